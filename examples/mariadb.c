@@ -7,7 +7,7 @@
  *   cc mariadb.c $(pkg-config --cflags --libs libtx libmariadb)
  *
  * It needs:
- * - a key with the role client, named by ASSENT_IDENTITY; or ASSENT_INSECURE=1, on a laptop
+ * - a key with the role client, named by ASSENT_IDENTITY; or ASSENT_INSECURE=1 for local tests
  * - a coordinator (ASSENT_COORDINATORS, default tcp://127.0.0.1:7401)
  * - an agent that serves the two databases as the resources bank_a and bank_b
  * - sql/setup-mariadb.sql, run with USER among its @applications

@@ -4,7 +4,7 @@
  *   order 'host=… dbname=…' PORT ITEM [N]
  *
  * It needs:
- * - a key with the role client, named by ASSENT_IDENTITY; or ASSENT_INSECURE=1, on a laptop
+ * - a key with the role client, named by ASSENT_IDENTITY; or ASSENT_INSECURE=1 for local tests
  * - a coordinator (ASSENT_COORDINATORS, default tcp://127.0.0.1:7401)
  * - an agent that serves the database as the resource bank_a
  * - in that database:

@@ -4,7 +4,7 @@
  *   service FILE PORT
  *
  * It serves the resource "stock". ASSENT_COORDINATORS says where the coordinators are. ASSENT_IDENTITY names
- * its key, which needs the role agent for "stock"; or set ASSENT_INSECURE=1, on a laptop.
+ * its key, which needs the role agent for "stock"; or set ASSENT_INSECURE=1 for local tests.
  *
  * It accepts requests over TCP on the loopback address, one per line:
  *

@@ -66,7 +66,7 @@ extern "C" {
     X(TX_EHAZARD, -14, "a branch may have been finished against the decision (heuristic hazard)") \
     X(TX_ENOTFOUND, -15, "not found")                                                             \
     X(TX_ESTATEMENT, -16, "the resource refused the statement")                                   \
-    X(TX_ETOOBIG, -17, "larger than a message may be")                                            \
+    X(TX_ETOOBIG, -17, "larger than the size limit of a message")                                 \
     X(TX_EREFUSED, -18, "refused")                                                                \
     X(TX_EUNKNOWN, -19, "it is not known whether the request took effect")                        \
     X(TX_EDENIED, -20, "not permitted")                                                           \

@@ -89,8 +89,9 @@ static void check_group(struct admin_task *t, cJSON *findings)
     if (warning != NULL)
         add_finding(findings, "warning", "group", "see txadmin node list", "%s", warning);
     else if (voters == 1)
-        add_finding(findings, "ok", "group", NULL,
-                    "one node: commits wait while it is down; a group of three goes on without one");
+        add_finding(
+            findings, "ok", "group", NULL,
+            "one node: commits wait while it is down; a group of three tolerates the failure of one node");
     else if (up < voters)
         add_finding(findings, "warning", "group", "see txadmin node list", "%zu of %zu nodes are up", up,
                     voters);

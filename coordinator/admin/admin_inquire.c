@@ -77,6 +77,6 @@ int admin_inquire(struct admin_task *t, const struct admin_inquiry *q, struct tx
         admin_task_hold(t);
     else
         cJSON_AddStringToObject(q->into, "unanswered",
-                                rc == TX_ENOTFOUND ? "no living agent serves the resource" : why.msg);
+                                rc == TX_ENOTFOUND ? "no running agent serves the resource" : why.msg);
     return TX_OK;
 }

@@ -336,7 +336,7 @@ static int explain_missing_agent(const struct admin_task *t, const char *name, s
                        "nobody declared or serves resource %s: txadmin resource add, and start txagentd with "
                        "--serve %s",
                        name, name);
-    return err_set(e, TX_ENOTFOUND, "no living agent serves resource %s: start %s", name,
+    return err_set(e, TX_ENOTFOUND, "no running agent serves resource %s: start %s", name,
                    leader_server_of(r->kind));
 }
 

@@ -236,8 +236,8 @@ static void warn_of_move(struct group *g)
     if (g->lost_ms == 0 || now < g->lost_ms)
         return;
     g->lost_ms = now + GROUP_COMPLAIN_MS;
-    log_line(LOG_ERROR, "moved", "peer_address=%s text=\"no other node is heard: %s\"", g->options.peer_address,
-             group_remedy(g));
+    log_line(LOG_ERROR, "moved", "peer_address=%s text=\"no messages arrive from other nodes: %s\"",
+             g->options.peer_address, group_remedy(g));
 }
 
 static void group_on_timer(uv_timer_t *timer)

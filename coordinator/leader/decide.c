@@ -161,7 +161,7 @@ static void decide_check_resources(struct leader *ld, struct flight *f, const st
                            resource, resource);
         else if (m->branches[i].kind == BRANCH_REMOTE && agents_known(ld) &&
                  bindings_first(ld, resource) == NULL)
-            flights_reason(f, "no living agent serves resource %s", resource);
+            flights_reason(f, "no running agent serves resource %s", resource);
         else if (m->verdict == VERDICT_STAGED && never_settles(known->kind))
             flights_reason(f, "resource %s is of kind %s, and takes no part in parallel commit", resource,
                            known->kind);

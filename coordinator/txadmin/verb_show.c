@@ -181,7 +181,7 @@ static void print_witnesses(const cJSON *witnesses)
     struct table table;
     const cJSON *w;
 
-    table_init(&table, "KNOWN IN|BEGUN BY ITS AGENT|PREPARED|COMMITTED|ITS AGENT WAS TOLD|PROBLEM");
+    table_init(&table, "RESOURCE|BEGUN BY AGENT|PREPARED|COMMITTED|DECISION AT AGENT|PROBLEM");
     cJSON_ArrayForEach(w, witnesses)
     {
         const cJSON *trace = json_member(w, "trace");

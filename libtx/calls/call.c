@@ -230,11 +230,11 @@ static void call_give_up(struct call *c, uint64_t now)
 
     call_list(c, list, sizeof list);
     if (leaderless)
-        snprintf(majority, sizeof majority, ", for want of a majority: %zu of %zu answers", calls_answering(cs),
+        snprintf(majority, sizeof majority, " (no majority: %zu of %zu answered)", calls_answering(cs),
                  cs->n_coordinators);
     err_set(&c->error, c->sent ? TX_ETIMEOUT : TX_EUNREACHABLE, "no %s within %llu ms%s: %s",
             c->agent != NULL ? "agent answered"
-            : leaderless     ? "coordinator led"
+            : leaderless     ? "leader answered"
                              : "coordinator answered",
             (unsigned long long)(now - c->started_ms), majority, list);
 }

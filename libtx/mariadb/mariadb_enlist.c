@@ -147,4 +147,4 @@ int txn_enlist_mariadb(txn *t, const char *resource, MYSQL *conn, struct tx_erro
 
 _Static_assert((int)BEGUN_LOCATION + (int)MARIADB_LOCATION_COLUMNS <= (int)MARIADB_COLUMNS &&
                    (int)MARIADB_LOCATION_LIMIT < (int)MARIADB_COLUMN_SIZE,
-               "what a reply keeps");
+               "a stored reply");

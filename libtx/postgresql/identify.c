@@ -116,11 +116,11 @@ static void identify_explain(struct txn_branch *b, const char *here, const char 
     const char *name = identity_name(here), *other = identity_name(served);
 
     if (strcmp(name, other) == 0)
-        err_set(
-            &b->cause, TX_EROLLBACK,
-            "%s: its connection leads to the %.60s of another server than the agent serves under this name; "
-            "enlist it under its own resource's name",
-            b->resource, name);
+        err_set(&b->cause, TX_EROLLBACK,
+                "%s: its connection leads to the %.60s of a server other than the one that the agent serves "
+                "under this name; "
+                "enlist it under its own resource's name",
+                b->resource, name);
     else
         err_set(
             &b->cause, TX_EROLLBACK,

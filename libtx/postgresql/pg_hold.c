@@ -72,15 +72,15 @@ static void pg_report_fate(struct txn_branch *b, enum pg_fate fate)
     b->answer = l->gone || l->interrupted ? ANSWER_NO : ANSWER_YES;
     if (fate == PG_COMMITTED)
         err_set(&b->cause, TX_EHEURISTIC,
-                "%s: its part is committed, because COMMIT was sent on its connection" PG_ENDED_REMEDY,
+                "%s: its branch is committed, because COMMIT was sent on its connection" PG_ENDED_REMEDY,
                 b->resource);
     else if (fate == PG_UNKNOWN)
         err_set(&b->cause, TX_EHAZARD,
-                "%s: its part may be committed, because COMMIT or PREPARE TRANSACTION was sent on its "
+                "%s: its branch may be committed, because COMMIT or PREPARE TRANSACTION was sent on its "
                 "connection" PG_ENDED_REMEDY,
                 b->resource);
     else if (l->gone)
-        pg_refuse(b, "its part is rolled back, because ROLLBACK or a COMMIT that failed was sent on its "
+        pg_refuse(b, "its branch is rolled back, because ROLLBACK or a COMMIT that failed was sent on its "
                      "connection, or the connection was closed" PG_ENDED_REMEDY);
 }
 

@@ -85,7 +85,7 @@ static void agent_take_item(struct agent *a, const struct wire_work_item *item)
     branch->by_application =
         branch->by_application || (branch->state == AT_NONE && item->branch_kind == BRANCH_DIRECT);
     if (item->kind == WORK_PREPARE && !statements_may_prepare(branch, item->owner)) {
-        branches_set_text(&branch->text, "the branch was begun by another client than the transaction's");
+        branches_set_text(&branch->text, "the branch was begun by a client that does not own the transaction");
         agent_log(branch, LOG_WARN, "audit", branch->text);
         agent_event(branch, ON_INCOMPLETE);
         /* The last statement may still prepare the branch, which must not be reported as a vote. */

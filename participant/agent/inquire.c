@@ -223,7 +223,7 @@ static void inquire_unopened(struct agent *a, const struct txid *id, const struc
     cJSON_AddFalseToObject(check, "ok");
     cJSON_AddStringToObject(check, "text", r->problem);
     cJSON_AddStringToObject(check, "remedy",
-                            "txadmin resource add, or alter; for another kind remove it and add it anew");
+                            "txadmin resource add, or alter; for another kind remove it and add it again");
     inquire_reply(a, id, r->name, o, NULL);
 }
 

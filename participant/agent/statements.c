@@ -39,7 +39,7 @@ static bool statements_encode(struct statements *s, const struct reply_to *to, c
     if (rc == TX_OK)
         return true;
     failed.error.code = rc;
-    failed.error.text = rc == TX_ETOOBIG ? "the rows are more than a message may carry" : "out of memory";
+    failed.error.text = rc == TX_ETOOBIG ? "the rows exceed the size limit of a message" : "out of memory";
     buf_reset(&s->out);
     return wire_encode_in(to->version, &failed, &s->out) == TX_OK;
 }
@@ -92,7 +92,7 @@ int statements_check_owner(const struct statements *s, const struct agent_branch
 
     if (s->who == NULL || *owner == '\0' || strcmp(s->who, owner) == 0)
         return TX_OK;
-    return err_set(e, TX_EDENIED, "the branch was begun by another client than %s", s->who);
+    return err_set(e, TX_EDENIED, "the branch was begun by a client other than %s", s->who);
 }
 
 void statements_own(const struct statements *s, struct agent_branch *branch)
@@ -419,7 +419,7 @@ int statements_join(struct statements *s, const struct wire_exec *x, struct tx_e
     if (branch == NULL)
         return e->code;
     if (statements_is_repeated(branch, x->number))
-        return err_set(e, TX_EREFUSED, "request %u of this transaction was taken before", x->number);
+        return err_set(e, TX_EREFUSED, "request %u of this transaction is a duplicate", x->number);
     branch->touched_ms = agent_now(s->agent);
     rule = agent_event(branch, ON_STATEMENT);
     if (rule == NULL)

@@ -38,7 +38,7 @@ static const struct branch_rule agent_branch_rules[] = {
     ROW(ACTIVE, FINISH_ROLLBACK, LEAVING, ABANDON, "the application rolls back"),
     ROW(ACTIVE, FINISH_ONE_PHASE, ONE_PHASE, ONE_PHASE_COMMIT, "the only branch of its transaction"),
     ROW(ACTIVE, TIMEOUT, LEAVING, ABANDON, "the application was silent for too long"),
-    ROW(ACTIVE, INCOMPLETE, LEAVING, ABANDON | REPORT_NO, "a duplicate of its first statement began it anew"),
+    ROW(ACTIVE, INCOMPLETE, LEAVING, ABANDON | REPORT_NO, "a duplicate of its first statement began it again"),
     ROW(ACTIVE, LOST, ROLLED_BACK, 0, "the server rolls back what was not prepared"),
     ROW(ACTIVE, FOUND, DOUBLE, ABANDON, "prepared before a restart: this is a duplicate"),
 

@@ -168,7 +168,7 @@ static int rm_admit(struct rm *handle, const char *gid, struct tx_error *e)
     if (!rm->seen.complete)
         return err_set(e, TX_EUNREACHABLE, "the service has not reported yet what it has prepared");
     if (service_seen_has(&rm->seen, gid))
-        return err_set(e, TX_EREFUSED, "the request was taken before: its branch is prepared");
+        return err_set(e, TX_EREFUSED, "the request is a duplicate: its branch is already prepared");
     return TX_OK;
 }
 

@@ -274,11 +274,9 @@ static void maria_finish_verified(struct maria_finish *f, const struct maria_rep
     else if (v.listed)
         maria_finish_is_listed(f, &v);
     else if (v.written)
-        maria_finish_end(
-            f, RM_FAILED,
-            "not in XA RECOVER, but its receipt exists: the server is still rolling it back, or has "
-            "lost it and brings it "
-            "back with a restart");
+        maria_finish_end(f, RM_FAILED,
+                         "not in XA RECOVER, but its receipt exists: the server is still rolling it back, or "
+                         "has lost track of it until the next server restart");
     else if (f->commit)
         maria_finish_end(f, RM_HAZARD, "not prepared, and without a receipt its outcome is unknown");
     else
@@ -343,7 +341,7 @@ static void maria_finish_replied(struct maria_job *job, struct maria_conn *c, co
 static struct maria_finish *maria_finish_new(enum maria_finish_phase phase, const char *gid, rm_answer_cb done,
                                              void *arg)
 {
-    struct maria_finish *f = memory_require(1, sizeof *f, "an order");
+    struct maria_finish *f = memory_require(1, sizeof *f, "a request to finish a branch");
 
     f->phase = phase;
     f->done = done;

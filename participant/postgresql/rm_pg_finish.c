@@ -219,7 +219,7 @@ static bool finish_log_was_cut(const struct pg_finish *f, const PGresult *r)
 static void finish_proved(struct pg_finish *f, const PGresult *r)
 {
     if (finish_log_was_cut(f, r)) {
-        finish_without_proof(f, "not prepared, and the server was put back to a state before the vote");
+        finish_without_proof(f, "not prepared, and the server was restored to a state from before the vote");
         return;
     }
     switch (finish_read_status(r)) {
@@ -351,7 +351,7 @@ static void finish_replied(struct pg_job *job, struct pg_conn *c, const struct p
 static struct pg_finish *finish_new(struct pg_rm *rm, enum pg_finish_phase phase, const char *gid,
                                     rm_answer_cb done, void *arg)
 {
-    struct pg_finish *f = memory_require(1, sizeof *f, "an order");
+    struct pg_finish *f = memory_require(1, sizeof *f, "a request to finish a branch");
 
     f->rm = rm;
     f->phase = phase;

@@ -162,8 +162,8 @@ static void diagnose_ends(cJSON *answer, const PGresult *r)
 
     snprintf(remedy, sizeof remedy, PG_MAY_END_REMEDY, rm_pg_text(r, FACT_USER));
     if (rm_pg_is_true(r, FACT_SUPERUSER) || rm_pg_is_true(r, FACT_MAY_END))
-        rm_report_finding(answer, "ok", "can end backends", "sessions that have staged something can be ended",
-                          NULL);
+        rm_report_finding(answer, "ok", "can end backends",
+                          "the agent can end the sessions of staged transactions", NULL);
     else if (rm_pg_is_true(r, FACT_MEMBER))
         rm_report_finding(answer, "ok", "can end backends", PG_MAY_END_SOME_TEXT, NULL);
     else

@@ -73,8 +73,8 @@ static const char *lineage_of_fork(const struct pg_conn *c, const struct pg_proo
                  vote->timeline, c->timeline, LSN_PARTS(fork));
     else
         snprintf(text, TEXT_LIMIT + 1,
-                 "lost in a failover: it was prepared on timeline %" PRIu32 " behind " LSN
-                 ", and the server that answers now left that at " LSN " for timeline %" PRIu32,
+                 "lost in a failover: it was prepared on timeline %" PRIu32 " after " LSN
+                 ", and the current server left that timeline at " LSN " for timeline %" PRIu32,
                  vote->timeline, LSN_PARTS(vote->lsn), LSN_PARTS(fork), c->timeline);
     return text;
 }

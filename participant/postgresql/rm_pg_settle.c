@@ -141,7 +141,7 @@ static void settle_format_role(const struct pg_settle *s, char *out, size_t size
     char *quoted = PQescapeIdentifier(s->conn->pg, s->role, strlen(s->role));
 
     if (quoted == NULL)
-        memory_exhausted("a question to PostgreSQL");
+        memory_exhausted("a PostgreSQL query");
     snprintf(out, size, "SET ROLE %s", quoted);
     PQfreemem(quoted);
 }
@@ -349,7 +349,7 @@ static void settle_replied(struct pg_job *job, struct pg_conn *c, const struct p
  * again. */
 void rm_pg_settle(struct rm *rm, const struct rm_look *l, rm_answer_cb done, void *arg)
 {
-    struct pg_settle *s = memory_require(1, sizeof *s, "a question to PostgreSQL");
+    struct pg_settle *s = memory_require(1, sizeof *s, "a PostgreSQL query");
 
     s->rm = pg_rm_of(rm);
     s->named = pg_backend_parse(l->backend, &s->backend);

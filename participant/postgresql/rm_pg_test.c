@@ -55,7 +55,7 @@ static const struct rm_remedy pg_connect_remedies[] = {
     {"private key file", "make it readable only by the agent's user (chmod 600)"},
     {"password", "put the role's password into the agent's passfile (passfile=…, PGPASSFILE or ~/.pgpass), for "
                  "this host, port, database and user; a blank at the end of its line counts as a part of it"},
-    {"pg_hba.conf", "let the agent's role in: a line for it in the server's pg_hba.conf, and reload"},
+    {"pg_hba.conf", "admit the agent's role: add a line for it to the server's pg_hba.conf, and reload"},
     {"does not exist", "correct dbname or user (txadmin resource alter), or make them: "
                        "sql/setup-postgresql.sql makes the role"},
     {"Connection refused", "start the server, or correct host and port (txadmin resource alter)"},
@@ -161,7 +161,7 @@ static void check_ends(struct pg_test *t, const PGresult *r)
 
     snprintf(remedy, sizeof remedy, PG_MAY_END_REMEDY, rm_pg_text(r, TEST_USER));
     if (rm_pg_is_true(r, TEST_SUPERUSER) || rm_pg_is_true(r, TEST_MAY_END))
-        rm_report_check(t->answer, "can end backends", "sessions that have staged something can be ended",
+        rm_report_check(t->answer, "can end backends", "the agent can end the sessions of staged transactions",
                         NULL);
     else if (rm_pg_is_true(r, TEST_MEMBER))
         rm_report_check(t->answer, "can end backends", PG_MAY_END_SOME_TEXT, NULL);

@@ -471,7 +471,7 @@ static void lose_majority(unsigned first, unsigned second)
     txn_free(t);
     options.connect_timeout_ms = 2000;
     assert_int_not_equal(tx_client_open(&late, &options, &e), TX_OK);
-    if (strstr(e.msg, "majority: 1 of 3 answers") == NULL || strstr(e.msg, "knows of no leader") == NULL)
+    if (strstr(e.msg, "majority: 1 of 3 answered") == NULL || strstr(e.msg, "knows of no leader") == NULL)
         fail_msg("does not say what is missing: %s", e.msg);
     kit_assert_admin(&kit, WORLD_ARGS("sessions"), 4, "is unreachable, 1 of 3 reachable, 2 needed");
     kit_assert_admin(&kit, WORLD_ARGS("sessions"), 4, "cannot be reached");

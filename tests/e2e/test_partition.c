@@ -240,7 +240,7 @@ static void test_no_majority(void **state)
     before = kit.load.account.n;
     await_reported(TX_EINDOUBT);
     assert_int_equal(count_results(before, TX_OK), 0);
-    assert_true(world_process_logged(kit.load.client, "for want of a majority"));
+    assert_true(world_process_logged(kit.load.client, "(no majority"));
     await_admin(WORLD_ARGS("node", "list"), "no majority");
     await_admin(WORLD_ARGS("status"), "no leader is known");
     await_admin(WORLD_ARGS("doctor"), "bring a majority of the group's nodes up");
@@ -284,7 +284,7 @@ static void test_client_reaches_minority(void **state)
 
     (void)state;
     from_peers(leader, world_host_cut);
-    client_reaches(leader, "for want of a majority");
+    client_reaches(leader, "(no majority");
 }
 
 /* Lets an agent reach only `node`, and expects `complaints` in its log. Its prepared branches have to wait. */

@@ -51,7 +51,7 @@ static void assert_refused(const char *mode, int processes)
 
     world_pooler_open(&pooler, bank, mode, mode, processes);
     serve(world_pooler_conninfo(&pooler, "assent_agent", settings));
-    kit_await_admin(&kit, WORLD_ARGS("resources"), DONE, "hands out sessions by the transaction");
+    kit_await_admin(&kit, WORLD_ARGS("resources"), DONE, "assigns sessions per transaction");
     kit_assert_admin(&kit, WORLD_ARGS("resource", "test", "bank"), FINDINGS, "pool_mode = session");
     kit_assert_admin(&kit, WORLD_ARGS("doctor"), FINDINGS, "pool_mode = session");
     world_pooler_close(&pooler);
@@ -120,7 +120,7 @@ static void test_session_pooling_serves_all(void **state)
     kit_await_admin(&kit, WORLD_ARGS("resources"), DONE, "up");
     assert_pays(world_pooler_conninfo(&pooler, "app", settings));
     world_pooler_configure(&pooler, "transaction"); /* while the agent has connections */
-    kit_await_admin(&kit, WORLD_ARGS("resources"), DONE, "hands out sessions by the transaction");
+    kit_await_admin(&kit, WORLD_ARGS("resources"), DONE, "assigns sessions per transaction");
     serve(world_server_conninfo(bank, "assent_agent", settings));
     world_pooler_close(&pooler);
 }

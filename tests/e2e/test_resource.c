@@ -350,7 +350,7 @@ static void test_a_resource_that_is_well(void **state)
     world_process_kill(kit.coordinator);
     world_process_start_ready(kit.coordinator, NULL);
     kit_assert_admin(&kit, WORLD_ARGS("resource", "test", "bank_b"), REFUSED,
-                     "no living agent serves resource bank_b");
+                     "no running agent serves resource bank_b");
 }
 
 static void test_a_server_that_is_down(void **state)
@@ -404,8 +404,8 @@ static void test_missing_grants(void **state)
     assert_test(FINDINGS, "sql/setup-postgresql.sql");
     world_sql(kit.bank[1], "GRANT EXECUTE ON FUNCTION assent.timeline_history() TO assent_agent");
     world_sql(kit.bank[1], "REVOKE pg_signal_backend FROM assent_agent");
-    assert_test(DONE, "the applications whose roles it may take on");
-    kit_assert_admin(&kit, WORLD_ARGS("doctor"), DONE, "the applications whose roles it may take on");
+    assert_test(DONE, "applications whose roles it is a member of");
+    kit_assert_admin(&kit, WORLD_ARGS("doctor"), DONE, "applications whose roles it is a member of");
     world_sql(kit.bank[1], "REVOKE app FROM assent_agent");
     assert_test(FINDINGS, "GRANT pg_signal_backend, pg_read_all_stats");
     kit_assert_admin(&kit, WORLD_ARGS("doctor"), DONE, "GRANT pg_signal_backend, pg_read_all_stats");

@@ -245,7 +245,7 @@ static void test_an_older_copy_of_the_server_is_a_hazard(void **state)
     fail_over(copy);
     give_out_again(xid);
     start_agent_b();
-    assert_hazard(id, WORLD_ARGS("put back to a state before the vote"));
+    assert_hazard(id, WORLD_ARGS("restored to a state from before the vote"));
     forget(id);
 }
 

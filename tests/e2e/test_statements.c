@@ -268,7 +268,7 @@ static void another_clients_branch(void **state)
     assert_int_equal(exec(t, ANY, "UPDATE accounts SET balance = balance - $2 WHERE id = $1", &e), TX_OK);
     assert_int_equal(ask_as(other, txn_id(t), &statement, WIRE_ROWS, &e), TX_EDENIED);
     assert_int_equal(ask_as(other, txn_id(t), &roll_back, WIRE_FINISHED, &e), TX_EDENIED);
-    assert_non_null(strstr(e.msg, "another client"));
+    assert_non_null(strstr(e.msg, "begun by a client"));
     world_process_await(agents[ANY], "event=audit name=other", 1000);
     if (txn_commit(t, TXN_COMPLETED, &e) != TX_OK)
         fail_msg("%s", e.msg);
@@ -319,7 +319,7 @@ static void work_after_a_restart(tx_client *client, tx_client *other, bool last)
         fail_msg("%s", e.msg);
     assert_true(!last || world_wait(SETTLE_MS, something_is_prepared, NULL));
     assert_int_equal(txn_commit(t, TXN_COMPLETED, &e), TX_EROLLBACK);
-    assert_non_null(strstr(e.msg, "begun by another client"));
+    assert_non_null(strstr(e.msg, "begun by a client"));
     txn_free(t);
     assert_true(world_wait(SETTLE_MS, nothing_is_prepared, NULL));
     assert_balance(BALANCE);

@@ -93,7 +93,7 @@ def test_ctrl_c_while_libtx_works(client, a, b, monkeypatch, name, expected):
 
 
 def test_commit_as_a_statement_is_reported(client, a, b):
-    with pytest.raises(assent.Heuristic, match="bank_a: its part is committed"), client.transaction() as t:
+    with pytest.raises(assent.Heuristic, match="bank_a: its branch is committed"), client.transaction() as t:
         move(t, a, b)
         sql(a, "COMMIT")
     assert balances() == [990, 1000]

@@ -270,7 +270,7 @@ static void a_branch_belongs_to_the_client_that_began_it(void **state)
     assert_int_equal(exec_as(BANK, 1, 3000, &e), TX_EDENIED); /* a duplicate does not get the stored answer */
     assert_int_equal(roll_back_as(BANK, &e), TX_EDENIED);
     assert_audit("act=finish resource=stock outcome=denied");
-    assert_non_null(strstr(e.msg, "begun by another client"));
+    assert_non_null(strstr(e.msg, "begun by a client"));
     assert_int_equal(exec_as(SHOP_LATER, 2, 3000, &e), TX_OK); /* another key of the same name */
     assert_int_equal(roll_back_as(SHOP, &e), TX_OK);
 }

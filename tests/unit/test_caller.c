@@ -67,7 +67,7 @@ static const struct caller_case {
     {"an outsider is skipped", "status", 20000, {OUTSIDE, LEADS}, EXIT_DONE, false, ""},
     {"only outsiders answer", "status", 20000, {OUTSIDE, OUTSIDE}, EXIT_DONE, true, ""},
     {"only outsiders refuse", "forget", 20000, {REFUSES, REFUSES}, EXIT_REFUSED, true, "wants it; ipc://"},
-    {"nobody leads", "forget", 30000, {LEADERLESS, LEADERLESS}, EXIT_SILENCE, true, "majority: ipc://"},
+    {"nobody leads", "forget", 30000, {LEADERLESS, LEADERLESS}, EXIT_SILENCE, true, "majority): ipc://"},
     {"no early repeat", "forget", 2500, {FOLLOWS, HANGS}, EXIT_SILENCE, false, "socket: no answer"},
     {"no repeat while probes are answered",
      "node_add",

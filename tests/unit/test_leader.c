@@ -422,7 +422,7 @@ static void test_no_living_agent(void **state)
     ask = kit_decide(k, 1, VERDICT_COMMIT, WAIT_DECIDED, kit_remote);
     kit_turn(k);
     assert_string_equal(kit_expect_decided(k, ask, VERDICT_ABORT).reason,
-                        "no living agent serves resource bank_a");
+                        "no running agent serves resource bank_a");
     kit_free(k);
 }
 

@@ -149,7 +149,7 @@ static void test_locate(void **state)
     m.locate.resource = "bnak";
     assert_string_equal(
         kit_expect_error(k, kit_ask(k, &m), TX_ENOTFOUND).text,
-        "no living agent serves resource bnak; start txagentd for it (a service serves itself), "
+        "no running agent serves resource bnak; start txagentd for it (a service serves itself), "
         "or correct the name");
     kit_pass(k, 11000);
     m.locate.resource = "bank_a";

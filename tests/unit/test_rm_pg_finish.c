@@ -260,7 +260,7 @@ static void test_details(void **state)
         {COMMIT,
          BEFORE,
          {"!42704", "(2\t0/FF\tx)"},
-         "on timeline 2 behind 0/100, and the server that answers now left that at 0/FF for timeline 1"},
+         "on timeline 2 after 0/100, and the current server left that timeline at 0/FF for timeline 1"},
         {COMMIT,
          "xid=7 sys=71 tli=2",
          {"!42704", "(3\t0/1\tx\n\n2\t1/FF\tx)"},

@@ -3,8 +3,8 @@
  */
 #include "tests/unit/rm_inspect_kit.h"
 
-#define SHARES "hands out sessions by the transaction"
-#define UNKNOWN "cannot be found out: "
+#define SHARES "assigns sessions per transaction"
+#define UNKNOWN "cannot be determined: "
 
 struct played_pooler {
     const char *session; /* answer to the query for the session; NULL: each connection has its own */
@@ -101,7 +101,7 @@ static void test_the_operators_trial_names_the_pooler(void **state)
         begin(&poolers[i]);
         kit_script(&k, "(agent|on|t|NULL|NULL|9|0|t|f|bank|t|104|f)");
         kit_try(&k);
-        kit_assert_has(k.log, i == 0 ? "ok pooler: a pooler stands between agent and server, and keeps"
+        kit_assert_has(k.log, i == 0 ? "ok pooler: a pooler is between agent and server, and keeps"
                                      : "needs its own; name the");
         assert_int_equal(strstr(k.log, "role: ") != NULL, i == 0);
         kit_end(&k);

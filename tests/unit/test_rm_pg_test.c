@@ -22,7 +22,7 @@ static const struct situation situations[] = {
      "ROLLBACK PREPARED 'g'\n"
      "ok connection: bank as agent, server version 15; -\n"
      "ok role: may finish what applications prepare; -\n"
-     "ok can end backends: sessions that have staged something can be ended; -\n"
+     "ok can end backends: the agent can end the sessions of staged transactions; -\n"
      "ok max_prepared_transactions: 99 of 100 slots are taken; -\n"
      "ok timeline history: can be read; -\n"
      "ok prepare and roll back: done with an empty transaction; -\n"},
@@ -33,7 +33,7 @@ static const struct situation situations[] = {
      "ROLLBACK PREPARED 'g'\n"
      "ok connection: bank as agent, server version 15; -\n"
      "ok role: a superuser; it needs fewer rights; -\n"
-     "ok can end backends: sessions that have staged something can be ended; -\n"
+     "ok can end backends: the agent can end the sessions of staged transactions; -\n"
      "bad max_prepared_transactions: 100 of 100 slots are taken; raise it and restart the server; look in\n"
      "ok timeline history: can be read; -\n"
      "ok prepare and roll back: done with an empty transaction; -\n"},
@@ -45,7 +45,7 @@ static const struct situation situations[] = {
      "bad role: branches of app cannot be finished by agent; GRANT app TO agent, as a superuser or as\n"
      "bad branches of superusers: branches of boss, a superuser, cannot be finished by agent; finish them as a "
      "superuser: txadmin show\n"
-     "ok can end backends: sessions of the applications whose roles it may take on can be ended; -\n"
+     "ok can end backends: the agent can end the sessions of applications whose roles it is a member of; -\n"
      "bad max_prepared_transactions: is 0: nothing can be prepared; set max_prepared_transactions = 200 (ALT\n"
      "bad timeline history: cannot be read: after a failover, branches that were committed before it may be "
      "reported as hazards; run sql/setup-postgresql.sql in database\n"
@@ -72,7 +72,7 @@ static const struct situation situations[] = {
      "PREPARE TRANSACTION 'g'\n"
      "ok connection: bank as agent, server version 15; -\n"
      "ok role: may finish what applications prepare; -\n"
-     "ok can end backends: sessions that have staged something can be ended; -\n"
+     "ok can end backends: the agent can end the sessions of staged transactions; -\n"
      "ok max_prepared_transactions: 0 of 9 slots are taken; -\n"
      "ok timeline history: can be read; -\n"
      "bad prepare and roll back: 25006: as the test says; name the primary in the settings: this s\n"},
@@ -83,7 +83,7 @@ static const struct situation situations[] = {
      "PREPARE TRANSACTION 'g'\n"
      "ok connection: bank as agent, server version 15; -\n"
      "ok role: may finish what applications prepare; -\n"
-     "ok can end backends: sessions that have staged something can be ended; -\n"
+     "ok can end backends: the agent can end the sessions of staged transactions; -\n"
      "ok max_prepared_transactions: 0 of 9 slots are taken; -\n"
      "bad timeline history: 42501: as the test says; run sql/setup-postgresql.sql in database\n"
      "bad prepare and roll back: 53400: as the test says; raise max_prepared_transactions and rest\n"},

@@ -211,7 +211,7 @@ static void test_only_the_owner_ends_a_branch_and_only_before_its_vote(void **st
     (void)state;
     s->who = "other";
     ask(FINISH_ROLLBACK, NULL);
-    assert_happened("[audit] error(the branch was begun by another client than other) ");
+    assert_happened("[audit] error(the branch was begun by a client other than other) ");
     s->who = "app";
     branch->state = AT_PREPARED;
     branch->asked = true;

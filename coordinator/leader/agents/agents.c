@@ -36,7 +36,7 @@ void agents_locate(struct leader *ld, const struct reply_to *from, const struct 
     } else if (binding == NULL) {
         leader_reply_error(
             ld, from, TX_ENOTFOUND,
-            "no living agent serves resource %s; start txagentd for it (a service serves itself), "
+            "no running agent serves resource %s; start txagentd for it (a service serves itself), "
             "or correct the name",
             m->resource);
     } else if (binding->agent->address[0] == '\0') {
@@ -275,7 +275,7 @@ static struct known_agent *agent_get(struct leader *ld, const struct caller *cal
 
     if (!name_is_free(ld, caller, m->name, &a)) {
         leader_reply_error(ld, from, TX_EREFUSED,
-                           "the name %s is in use by a living agent with another key; give this one another "
+                           "the name %s is in use by a running agent with another key; give this one another "
                            "name",
                            m->name);
         return NULL;

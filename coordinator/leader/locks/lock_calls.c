@@ -175,7 +175,8 @@ static int admit_lock_call(const struct leader *ld, struct lock_call *c, const c
     if (used.of_session >= LOCK_SESSION_LIMIT)
         return err_set(e, TX_EBUSY, "this client has reached its limit of %d locks", LOCK_SESSION_LIMIT);
     if (used.of_lock >= LOCK_QUEUE_LIMIT && c->op != LOCK_REQUIRE)
-        return err_set(e, TX_EBUSY, "it has reached its limit of %d owners and waiters", LOCK_QUEUE_LIMIT);
+        return err_set(e, TX_EBUSY, "the lock has reached its limit of %d owners and waiters",
+                       LOCK_QUEUE_LIMIT);
     snprintf(c->claimed, sizeof c->claimed, "%s", name);
     return TX_OK;
 }

@@ -44,7 +44,7 @@ int leader_inquire(struct leader *ld, uint64_t now, const struct leader_inquiry 
     if (!ld->leading)
         return refuse_as_follower(ld, e);
     if (!can_answer(ld, q))
-        return err_set(e, TX_ENOTFOUND, "no living agent serves resource %s", q->resource);
+        return err_set(e, TX_ENOTFOUND, "no running agent serves resource %s", q->resource);
     if (pending_is_full(ld))
         return refuse_as_busy(e);
     pending_add_inquiry(ld, q, answer, arg);

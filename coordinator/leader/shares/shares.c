@@ -171,10 +171,11 @@ static int shares_check_resource(struct leader *ld, const struct owner *o, const
 
     if (all + (RESOURCE_PART - 1) * share_size(ld, o, resource) < RESOURCE_PART * shares_free_slots(ld))
         return TX_OK;
-    return err_set(e, TX_EBUSY,
-                   "%zu transactions are unfinished in resource %s, and the rest is kept free for other "
-                   "resources: see txadmin doctor",
-                   all, resource);
+    return err_set(
+        e, TX_EBUSY,
+        "%zu transactions are unfinished in resource %s, and the remaining slots are reserved for other "
+        "resources: see txadmin doctor",
+        all, resource);
 }
 
 static bool fits_small_share(const struct leader *ld, const struct owner *o, const struct branch_ref *branches,
@@ -195,10 +196,10 @@ int shares_check(struct leader *ld, const struct owner *o, const struct branch_r
     if (o == NULL)
         o = &ld->owners.nobody;
     if (o != &ld->owners.nobody && o->flights >= shares_free_slots(ld) && !fits_small_share(ld, o, branches, n))
-        return err_set(
-            e, TX_EBUSY,
-            "%zu transactions of client %s are under way, and the rest is kept free for other clients",
-            o->flights, o->name);
+        return err_set(e, TX_EBUSY,
+                       "%zu transactions of client %s are under way, and the remaining slots are reserved for "
+                       "other clients",
+                       o->flights, o->name);
     for (size_t i = 0; i < n && rc == TX_OK; i++)
         if (ledger_get_resource(ld->ledger, branches[i].resource) != NULL)
             rc = shares_check_resource(ld, o, branches[i].resource, e);

@@ -45,8 +45,8 @@ static bool ask_once(struct asking *q, struct call *call)
 static void complain_of_silence(const struct arguments *a, const struct call_attempts *attempts)
 {
     if (attempts->has_reached)
-        complain("no leading coordinator answered within %s%s: %s", age_text(a->timeout_ms),
-                 attempts->is_leaderless ? ", for want of a majority" : "", attempts->text);
+        complain("no leader answered within %s%s: %s", age_text(a->timeout_ms),
+                 attempts->is_leaderless ? " (no majority)" : "", attempts->text);
     else
         complain("no coordinator can be reached at %s within %s; is txcoordd running?", a->coordinators,
                  age_text(a->timeout_ms));

@@ -59,7 +59,7 @@ int security_open(struct security *s, const struct security_options *options, st
         return err_set(
             e, TX_EINVAL,
             "identity: %s needs a key of its own: txadmin keygen FILE makes one; or set insecure = true, "
-            "on a laptop",
+            "for local tests",
             options->purpose);
     rc = identity_load(&s->self, options->identity, e);
     if (rc != TX_OK)

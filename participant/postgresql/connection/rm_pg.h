@@ -217,7 +217,7 @@ void rm_pg_session_connect(struct rm_conn *conn);
 /* poolers: rm_pg_pooler.c */
 
 #define PG_POOLER_TEXT \
-    "a pooler between agent and server hands out sessions by the transaction, and the agent needs its own"
+    "a pooler between agent and server assigns sessions per transaction, and the agent needs its own"
 #define PG_POOLER_REMEDY                                                                                \
     "name the server's own address in the settings, or a pool in session mode (PgBouncer: pool_mode = " \
     "session)"

@@ -172,11 +172,11 @@ enum pg_pooler rm_pg_pooler_probe(const char *settings, bool again, char *text, 
     enum pg_pooler verdict = probe_with_retries(&l);
 
     if (verdict == PG_POOLER_KEEPS)
-        snprintf(text, size, "a pooler stands between agent and server, and keeps each session for the agent");
+        snprintf(text, size, "a pooler is between agent and server, and keeps each session for the agent");
     else if (verdict == PG_POOLER_SHARES)
         snprintf(text, size, "%s", PG_POOLER_TEXT ": " PG_POOLER_REMEDY);
     else
-        snprintf(text, size, "a pooler stands between agent and server, and its mode cannot be found out: %s",
+        snprintf(text, size, "a pooler is between agent and server, and its mode cannot be determined: %s",
                  l.why);
     return verdict;
 }
@@ -252,7 +252,7 @@ static void pooler_task_start(struct pg_rm *rm)
     struct pooler_task *l = calloc(1, sizeof *l);
 
     if (l == NULL || (l->settings = strdup(rm->settings)) == NULL)
-        memory_exhausted("a look at the pooler");
+        memory_exhausted("the pooler check");
     l->rm = rm;
     l->work.data = l;
     l->again = rm->pooler == PG_POOLER_KEEPS;

@@ -26,7 +26,7 @@
 #define PG_MAY_END                                                                      \
     "(SELECT bool_and(pg_has_role(r, 'USAGE')) FROM unnest(ARRAY['pg_signal_backend', " \
     "'pg_read_all_stats']::name[]) r)"
-#define PG_MAY_END_SOME_TEXT "sessions of the applications whose roles it may take on can be ended"
+#define PG_MAY_END_SOME_TEXT "the agent can end the sessions of applications whose roles it is a member of"
 #define PG_MAY_END_TEXT                                                                          \
     "sessions of roles that it is not a member of cannot be ended: a staged branch that is not " \
     "prepared stays undecided until its session ends"
