@@ -22,7 +22,7 @@ tree = $(call obj,$(sort $(shell find $(1) -name '*.c')))
 DAEMON := $(call tree,libtx/shared/daemon)
 SHARED := $(filter-out $(DAEMON),$(call tree,libtx/shared))
 # A program that embeds a participant has the agent inside, without the drivers. A client needs no JSON.
-EMBED  := $(call tree,$(addprefix participant/,embedded agent branches access line) libtx/shared/util/json.c)
+EMBED  := $(call tree,$(addprefix participant/,embedded agent branches access line rm/rm_report.c) libtx/shared/util/json.c)
 CLIENT := $(filter-out $(DAEMON) $(EMBED),$(call tree,libtx))
 LIBTX  := $(CLIENT) $(EMBED)
 ADMIN  := $(call tree,coordinator/txadmin)

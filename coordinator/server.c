@@ -272,23 +272,23 @@ static void on_server_tick(uv_timer_t *timer)
     audit_tick(s->options.audit, uv_now(s->loop));
 }
 
+static void server_flush(struct server *s)
+{
+    leader_flush(s->leader, uv_now(s->loop));
+    server_send_many(s);
+}
+
 /* One loop turn runs timers, prepare, poll (incoming messages, and results of the log's threads) and check, in
  * this order. Flushing in prepare leaves nothing unsent while the loop sleeps; flushing in check combines
  * everything that one poll brought. */
 static void on_prepare(uv_prepare_t *prepare)
 {
-    struct server *s = prepare->data;
-
-    leader_flush(s->leader, uv_now(s->loop));
-    server_send_many(s);
+    server_flush(prepare->data);
 }
 
 static void on_check(uv_check_t *check)
 {
-    struct server *s = check->data;
-
-    leader_flush(s->leader, uv_now(s->loop));
-    server_send_many(s);
+    server_flush(check->data);
 }
 
 /* Opening and closing */

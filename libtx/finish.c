@@ -190,7 +190,7 @@ static bool finish_step_hand_over(struct finish *f)
     if (!call_step(&f->call))
         return false;
     rc = finish_answer(f, reason, &e);
-    if (finish_unanswered(rc))
+    if (call_is_unanswered(rc))
         finish_keep_resending(f, VERDICT_ABORT);
     if (rc == TX_ESESSION)
         finish_not_handed_over(f, &e);

@@ -132,11 +132,6 @@ void finish_keep_resending(struct finish *f, enum verdict verdict)
     resends_add(&f->txn->client->session.resends, &m);
 }
 
-bool finish_unanswered(int rc)
-{
-    return rc == TX_ETIMEOUT || rc == TX_EUNREACHABLE;
-}
-
 /* PHASE_DECIDE */
 
 /* Asks the coordinator to commit. If there are direct branches, the request waits only for the decision,
@@ -361,7 +356,7 @@ static void finish_answered(struct finish *f)
 
     if (rc == TX_OK && f->completed)
         finish_enter(f, PHASE_OVER);
-    else if (call_now_ms() < f->deadline_ms && (rc == TX_OK || finish_unanswered(rc)))
+    else if (call_now_ms() < f->deadline_ms && (rc == TX_OK || call_is_unanswered(rc)))
         f->again_ms = call_now_ms() + AWAIT_PAUSE_MS;
     else
         finish_unfinished(f, rc);

@@ -74,8 +74,6 @@ void finish_asked(struct finish *f, int rc);
 /* Resends this verdict in the background until a coordinator answers it, because the application gets its
  * result now (resends.h). */
 void finish_keep_resending(struct finish *f, enum verdict verdict);
-/* Returns whether this result of a call means that no coordinator answered. */
-bool finish_unanswered(int rc);
 void finish_enter_explain(struct finish *f);
 bool finish_step_explain(struct finish *f);
 /* Acts on the result of finish_answer() or finish_ask(). `reason` is set if rc is TX_OK, `e` if it is not. */

@@ -145,7 +145,7 @@ bool finish_step_unstage(struct finish *f)
     if (!call_step(&f->call))
         return false;
     rc = finish_answer(f, reason, &e);
-    if (finish_unanswered(rc) && f->asked)
+    if (call_is_unanswered(rc) && f->asked)
         finish_keep_resending(f, VERDICT_ABORT);
     /* The branch's own error is clearer than the reason in the coordinator's log. */
     if (rc == TX_OK && f->verdict == VERDICT_ABORT)

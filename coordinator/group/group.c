@@ -43,13 +43,12 @@ struct group {
     uint64_t foreign_messages, complained_ms;
 };
 
+/* Like group_find(), for a caller that changes the node. */
 static struct group_node *node_of(struct group *g, uint64_t id)
 {
-    for (size_t i = 0; i < g->n; i++) {
-        if (g->nodes[i].id == id)
-            return &g->nodes[i];
-    }
-    return NULL;
+    const struct group_node *n = group_find(g, id);
+
+    return n != NULL ? &g->nodes[n - g->nodes] : NULL;
 }
 
 /* Messages from other nodes */

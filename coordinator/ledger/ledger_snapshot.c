@@ -176,14 +176,6 @@ static bool session_plausible(const struct ledger *l, const struct session *s, b
     return !gone || (s->state == SESSION_CLOSED && s->retention_over);
 }
 
-static void get_key_bytes(struct cur *c, uint8_t key[KEY_SIZE])
-{
-    const uint8_t *bytes = cur_bytes(c, KEY_SIZE);
-
-    if (bytes != NULL)
-        memcpy(key, bytes, KEY_SIZE);
-}
-
 static int get_session(struct ledger *l, struct cur *c)
 {
     struct session_entry *e;
@@ -199,7 +191,7 @@ static int get_session(struct ledger *l, struct cur *c)
     s.opened_ms = cur_u64(c);
     s.ended_ms = cur_u64(c);
     s.name = cur_str_required(c, NAME_LIMIT);
-    get_key_bytes(c, s.owner);
+    cur_copy(c, s.owner, KEY_SIZE);
     if (c->bad || !session_plausible(l, &s, gone))
         return TX_ECORRUPT;
     e = ledger_add_session(l, &s, gone);
@@ -310,7 +302,7 @@ static int get_known_key(struct ledger *l, struct cur *c)
 {
     struct ledger_key k = {0};
 
-    get_key_bytes(c, k.key);
+    cur_copy(c, k.key, KEY_SIZE);
     k.name = cur_str_required(c, NAME_LIMIT);
     k.grant = cur_str_required(c, KEY_GRANT_LIMIT);
     k.roles = cur_u8(c);

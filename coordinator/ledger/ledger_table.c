@@ -7,6 +7,8 @@
 
 #include <utlist.h>
 
+#include "libtx/shared/util/buf.h"
+
 /* Two neighbouring fields of struct txid are a decision's key. */
 enum { DECISION_KEY = 2 * sizeof(uint64_t) };
 static_assert(offsetof(struct txid, sequence) == offsetof(struct txid, session) + sizeof(uint64_t),
@@ -139,23 +141,6 @@ struct decision_entry *ledger_find_decision(const struct ledger *l, uint64_t ses
     return e;
 }
 
-static size_t text_size(const char *s)
-{
-    return s == NULL ? 0 : strlen(s) + 1;
-}
-
-/* Copies a string to *at and advances *at past it. */
-static const char *text_put(char **at, const char *s)
-{
-    size_t n = text_size(s);
-    char *copy = *at;
-
-    if (s == NULL)
-        return NULL;
-    *at += n;
-    return memcpy(copy, s, n);
-}
-
 /* An outcome that is known to differ from the decision is worse than one that may differ. If both are known,
  * the first one counts. */
 static enum heuristic worse(enum heuristic a, enum heuristic b)
@@ -167,11 +152,12 @@ static enum heuristic worse(enum heuristic a, enum heuristic b)
 
 static size_t decision_size(const struct decision *d)
 {
-    size_t size = sizeof(struct decision_entry) + d->n_branches * sizeof *d->branches + text_size(d->reason);
+    size_t size =
+        sizeof(struct decision_entry) + d->n_branches * sizeof *d->branches + packed_text_size(d->reason);
 
     for (size_t i = 0; i < d->n_branches; i++)
-        size += text_size(d->branches[i].resource) + text_size(d->branches[i].proof) +
-                text_size(d->branches[i].heuristic_text);
+        size += packed_text_size(d->branches[i].resource) + packed_text_size(d->branches[i].proof) +
+                packed_text_size(d->branches[i].heuristic_text);
     return size;
 }
 
@@ -185,7 +171,7 @@ static struct decision_entry *decision_new(const struct decision *d)
     memset(e, 0, sizeof *e);
     at = (char *)&e->branches[d->n_branches];
     e->d = *d;
-    e->d.reason = text_put(&at, d->reason);
+    e->d.reason = pack_text(&at, d->reason);
     e->d.branches = e->branches;
     e->d.heuristic = HEURISTIC_NONE;
     for (size_t i = 0; i < d->n_branches; i++) {
@@ -193,9 +179,9 @@ static struct decision_entry *decision_new(const struct decision *d)
         struct decision_branch *to = &e->branches[i];
 
         *to = *from;
-        to->resource = text_put(&at, from->resource);
-        to->proof = text_put(&at, from->proof);
-        to->heuristic_text = text_put(&at, from->heuristic_text);
+        to->resource = pack_text(&at, from->resource);
+        to->proof = pack_text(&at, from->proof);
+        to->heuristic_text = pack_text(&at, from->heuristic_text);
         e->d.heuristic = worse(e->d.heuristic, to->heuristic);
     }
     return e;

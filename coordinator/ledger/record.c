@@ -317,17 +317,9 @@ int record_open(struct record_reader *reader, const void *data, size_t len, stru
     return 0;
 }
 
-static void record_get_key_bytes(struct cur *c, uint8_t key[KEY_SIZE])
-{
-    const uint8_t *bytes = cur_bytes(c, KEY_SIZE);
-
-    if (bytes != NULL)
-        memcpy(key, bytes, KEY_SIZE);
-}
-
 static void record_get_key(struct cur *c, struct record *r)
 {
-    record_get_key_bytes(c, r->key.key);
+    cur_copy(c, r->key.key, KEY_SIZE);
     r->key.name = cur_str_required(c, NAME_LIMIT);
     if (r->type == RECORD_REVOKE_KEY)
         return;
@@ -379,7 +371,7 @@ static void record_get_open_session(struct cur *c, struct record *r)
     r->open_session.session_timeout_ms = cur_u32(c);
     r->open_session.transaction_timeout_ms = cur_u32(c);
     r->open_session.name = cur_str_required(c, NAME_LIMIT);
-    record_get_key_bytes(c, r->open_session.owner);
+    cur_copy(c, r->open_session.owner, KEY_SIZE);
 }
 
 static void record_get_heuristic(struct cur *c, struct record *r)

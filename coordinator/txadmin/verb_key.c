@@ -14,14 +14,6 @@ enum { KEY_LINE_SIZE = 1024 };
 
 /* Actions that need no coordinator */
 
-static enum exit_status key_failed(const struct arguments *a, enum exit_status status, const struct tx_error *e)
-{
-    complain("%s", e->msg);
-    if (a->json)
-        caller_print_failure(e->code);
-    return status;
-}
-
 /* Prints the public key. `line` is the complete line for a keys file, or NULL. */
 static enum exit_status print_key(const struct arguments *a, const char *key, const char *line)
 {
@@ -66,10 +58,10 @@ enum exit_status verb_keygen(const struct arguments *a)
     int rc = TX_OK;
 
     if (sodium_init() < 0)
-        return key_failed(a, EXIT_REFUSED,
-                          &(struct tx_error){TX_EIO, "libsodium cannot be used on this machine"});
+        return caller_report_error(a, EXIT_REFUSED,
+                                   &(struct tx_error){TX_EIO, "libsodium cannot be used on this machine"});
     if (!whole && (a->name != NULL || a->role != NULL || a->resources != NULL))
-        return key_failed(
+        return caller_report_error(
             a, EXIT_USAGE,
             &(struct tx_error){TX_EINVAL, "give --name and --role together to get a line for the keys file"});
     identity_generate(&identity);
@@ -77,10 +69,10 @@ enum exit_status verb_keygen(const struct arguments *a)
     if (whole)
         rc = make_line((const char *const[]){a->name, a->role, key, a->resources}, line, &e);
     if (rc != TX_OK)
-        return key_failed(a, EXIT_USAGE, &e);
+        return caller_report_error(a, EXIT_USAGE, &e);
     rc = identity_write(&identity, a->operands[0], &e);
     identity_wipe(&identity);
-    return rc == TX_OK ? print_key(a, key, whole ? line : NULL) : key_failed(a, EXIT_REFUSED, &e);
+    return rc == TX_OK ? print_key(a, key, whole ? line : NULL) : caller_report_error(a, EXIT_REFUSED, &e);
 }
 
 static enum exit_status key_show(const struct arguments *a)
@@ -91,11 +83,11 @@ static enum exit_status key_show(const struct arguments *a)
     int rc;
 
     if (sodium_init() < 0)
-        return key_failed(a, EXIT_REFUSED,
-                          &(struct tx_error){TX_EIO, "libsodium cannot be used on this machine"});
+        return caller_report_error(a, EXIT_REFUSED,
+                                   &(struct tx_error){TX_EIO, "libsodium cannot be used on this machine"});
     rc = identity_load(&identity, a->operands[1], &e);
     if (rc != TX_OK)
-        return key_failed(a, EXIT_REFUSED, &e);
+        return caller_report_error(a, EXIT_REFUSED, &e);
     key_format(identity.public_key, key);
     identity_wipe(&identity);
     return print_key(a, key, NULL);
@@ -137,7 +129,7 @@ static enum exit_status key_add(const struct arguments *a)
 
     if (make_line((const char *const[]){a->operands[1], a->operands[2], a->operands[3], resources}, line, &e) !=
         TX_OK)
-        return key_failed(a, EXIT_USAGE, &e);
+        return caller_report_error(a, EXIT_USAGE, &e);
     question = caller_question("key_add");
     cJSON_AddStringToObject(question, "name", a->operands[1]);
     cJSON_AddStringToObject(question, "roles", a->operands[2]);
@@ -250,9 +242,9 @@ static enum exit_status key_revoke(const struct arguments *a)
     if (cJSON_GetArraySize(keys) == 0 && is_key)
         add_unknown_key(keys, named);
     if (cJSON_GetArraySize(keys) == 0)
-        status =
-            key_failed(a, EXIT_REFUSED,
-                       &(struct tx_error){TX_ENOTFOUND, "no active key has this name; see txadmin key list"});
+        status = caller_report_error(
+            a, EXIT_REFUSED,
+            &(struct tx_error){TX_ENOTFOUND, "no active key has this name; see txadmin key list"});
     else
         status = confirm_revocation(a, keys);
     if (status == EXIT_DONE)

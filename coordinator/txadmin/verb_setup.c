@@ -11,10 +11,7 @@ enum { START_TIMEOUT_MS = 60000, LIST_POLL_MS = 100 };
 
 static enum exit_status setup_failed(const struct arguments *a, const struct tx_error *e)
 {
-    complain("%s", e->msg);
-    if (a->json)
-        caller_print_failure(e->code);
-    return e->code == TX_EINVAL ? EXIT_USAGE : EXIT_REFUSED;
+    return caller_report_error(a, e->code == TX_EINVAL ? EXIT_USAGE : EXIT_REFUSED, e);
 }
 
 /* Prepares the databases before it writes the settings, so a mistyped database never reaches the agent. */

@@ -150,6 +150,12 @@ int call_result(struct call *c, const struct wire_message **reply, struct tx_err
 /* Ends the call in any state; later answers are dropped. It may be called twice. */
 void call_end(struct call *c);
 
+/* Returns whether this result of a call means that no peer answered. */
+static inline bool call_is_unanswered(int rc)
+{
+    return rc == TX_ETIMEOUT || rc == TX_EUNREACHABLE;
+}
+
 /* Does call_start() and waits for the end. The caller must run call_end() if this returns 0, and may do so
  * after an error. */
 int call_sync(struct call *c, struct calls *cs, const struct wire_message *m, struct peer *agent,

@@ -83,11 +83,6 @@ static int lock_exchange(struct tx_client *client, const struct wire_lock *lock,
     return rc;
 }
 
-static bool is_silence(int rc)
-{
-    return rc == TX_ETIMEOUT || rc == TX_EUNREACHABLE;
-}
-
 int lock_ask_take(struct tx_client *client, const struct wire_lock *m, uint64_t until_ms, uint64_t *token,
                   struct tx_error *e)
 {
@@ -98,7 +93,7 @@ int lock_ask_take(struct tx_client *client, const struct wire_lock *m, uint64_t 
         uint64_t silent_ms = call_now_ms() + 2 * LOCK_WATCH_MS + client->commit_timeout_ms;
 
         rc = lock_exchange(client, m, LOCK_AWAIT_GRANT, MIN(until_ms, silent_ms), token, e);
-        if (is_silence(rc) && until_ms < silent_ms)
+        if (call_is_unanswered(rc) && until_ms < silent_ms)
             return still_locked(e);
     }
     return rc;
@@ -121,7 +116,7 @@ int lock_ask_watch(struct tx_client *client, const struct wire_lock *m, uint64_t
             return rc;
         confirmed_ms = asked_ms;
         rc = lock_exchange(client, m, LOCK_AWAIT_LOSS, MIN(until_ms, asked_ms + patience_ms / 4), NULL, e);
-        if (rc != TX_OK && !is_silence(rc))
+        if (rc != TX_OK && !call_is_unanswered(rc))
             return rc;
     }
 }
@@ -133,7 +128,7 @@ int lock_ask_undo(struct tx_client *client, const struct wire_lock *m, enum lock
     int rc = lock_exchange(client, m, op, call_now_ms() + patience_ms, NULL, e);
 
     undo.lock.request.op = (uint8_t)op;
-    if (is_silence(rc) || rc == TX_ENOMEM)
+    if (call_is_unanswered(rc) || rc == TX_ENOMEM)
         resends_add(&client->session.resends, &undo);
     return rc == TX_ESESSION ? TX_OK : rc;
 }

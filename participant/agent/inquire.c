@@ -12,6 +12,7 @@
 #include "libtx/shared/log/log.h"
 #include "libtx/shared/util/json.h"
 #include "participant/agent/agent.h"
+#include "participant/rm/rm_report.h"
 
 enum {
     INQUIRIES_LIMIT = 64,
@@ -63,25 +64,19 @@ static void inquire_reply(struct agent *a, const struct txid *id, const char *re
 static void inquire_add_strange(struct agent *a, const char *name, cJSON *o)
 {
     const struct resource *r = agent_resource(a, name);
-    cJSON *findings = cJSON_GetObjectItem(o, "findings"), *f;
     char text[sizeof r->scan.strange.text + 96], remedy[192];
 
-    if (r == NULL || r->scan.strange.n == 0 || !cJSON_IsArray(findings))
+    if (r == NULL || r->scan.strange.n == 0 || !cJSON_IsArray(cJSON_GetObjectItem(o, "findings")))
         return;
     snprintf(text, sizeof text,
              "prepared transactions with this group's prefix, but an invalid name: %" PRIu32 ": %s",
              r->scan.strange.n, r->scan.strange.text);
-    f = cJSON_CreateObject();
-    cJSON_AddStringToObject(f, "level", "warning");
-    cJSON_AddStringToObject(f, "check", "strange names");
-    cJSON_AddStringToObject(f, "text", text);
     snprintf(
         remedy, sizeof remedy,
         "neither libtx nor an agent prepared it, and none of them finishes it: find out who did, and finish "
         "it by hand; see %s",
         r->ops->by_hand);
-    cJSON_AddStringToObject(f, "remedy", remedy);
-    cJSON_AddItemToArray(findings, f);
+    rm_report_finding(o, "warning", "strange names", text, remedy);
 }
 
 static void inquire_done(void *arg, const char *json, const char *error)
@@ -209,21 +204,17 @@ static void inquire_resource(struct agent *a, const struct txid *id, struct reso
     if (q == NULL)
         return;
     q->diagnose = true;
-    snprintf(prefix, sizeof prefix, GID_PREFIX "%016" PRIx64 "-", a->group);
+    gid_format_prefix(a->group, prefix);
     r->ops->diagnose(r->rm, prefix, inquire_done, q);
 }
 
 /* Answers the operator's test of a resource that is not open, with one failed check: its definition. */
 static void inquire_unopened(struct agent *a, const struct txid *id, const struct resource *r)
 {
-    cJSON *o = cJSON_CreateObject(), *check = cJSON_CreateObject();
+    cJSON *o = cJSON_CreateObject();
 
-    cJSON_AddItemToArray(cJSON_AddArrayToObject(o, "checks"), check);
-    cJSON_AddStringToObject(check, "check", "definition");
-    cJSON_AddFalseToObject(check, "ok");
-    cJSON_AddStringToObject(check, "text", r->problem);
-    cJSON_AddStringToObject(check, "remedy",
-                            "txadmin resource add, or alter; for another kind remove it and add it again");
+    rm_report_check(o, "definition", r->problem,
+                    "txadmin resource add, or alter; for another kind remove it and add it again");
     inquire_reply(a, id, r->name, o, NULL);
 }
 

@@ -30,9 +30,9 @@ void scan_request(struct resource *r, bool all)
 
 void scan_list(struct resource *r, const char *after, unsigned limit, rm_list_cb done)
 {
-    char prefix[sizeof GID_PREFIX + 20];
+    char prefix[GID_GROUP_PREFIX_LEN + 1];
 
-    snprintf(prefix, sizeof prefix, GID_PREFIX "%016" PRIx64 "-", r->agent->group);
+    gid_format_prefix(r->agent->group, prefix);
     r->ops->list(r->rm, prefix, after, limit, done, r);
 }
 

@@ -88,7 +88,7 @@ void trace(struct resource *r, const struct txid *id, rm_json_cb done, void *arg
 
     *t = (struct trace){.resource = r, .id = *id, .answer = cJSON_CreateObject(), .done = done, .arg = arg};
     txid_format(id, text);
-    snprintf(prefix, sizeof prefix, GID_PREFIX "%016" PRIx64 "-", id->group);
+    gid_format_prefix(id->group, prefix);
     snprintf(after, sizeof after, GID_PREFIX "%s", text);
     /* The transaction's gids all begin with `after`, so they come first in the list. */
     r->ops->list(r->rm, prefix, after, BRANCH_LIMIT, trace_prepared, t);

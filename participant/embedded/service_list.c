@@ -106,7 +106,6 @@ void service_rm_test(struct rm *rm, const char *gid, rm_json_cb done, void *arg)
 {
     char group[GID_SIZE];
 
-    /* The part of the gid before the session: all branches of the group begin with it. */
-    snprintf(group, sizeof group, "%.*s", (int)(sizeof GID_PREFIX - 1 + 17), gid);
+    snprintf(group, sizeof group, "%.*s", GID_GROUP_PREFIX_LEN, gid);
     service_queue((struct service_rm *)rm, SERVICE_LIST, group, arg, tested)->json_cb = done;
 }

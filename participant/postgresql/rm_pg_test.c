@@ -113,7 +113,7 @@ static PGresult *test_facts(struct pg_test *t)
              " current_setting('max_prepared_transactions'), (SELECT count(*) FROM pg_prepared_xacts),"
              " " PG_READS_HISTORY ", pg_is_in_recovery(), quote_ident(current_database()), " PG_MAY_END
              ", pg_backend_pid(), " PG_HAS_NO_HISTORY,
-             (int)(sizeof GID_PREFIX - 1 + 17), t->gid);
+             GID_GROUP_PREFIX_LEN, t->gid);
     return rm_pg_blocking_exec(&t->conn, sql);
 }
 

@@ -6,6 +6,7 @@
 
 #include "coordinator/leader/agents/queues.h"
 #include "coordinator/leader/shares/shares.h"
+#include "libtx/shared/util/buf.h"
 
 enum {
     /* The most requests that may wait for one transaction. A further one replaces the oldest. */
@@ -39,22 +40,6 @@ static void release_branch_work(struct flight *f)
     f->works = NULL;
 }
 
-static size_t flight_text_size(const char *text)
-{
-    return text != NULL ? strlen(text) + 1 : 0;
-}
-
-static const char *flight_pack_text(char **at, const char *text)
-{
-    char *copy = *at;
-
-    if (text == NULL)
-        return NULL;
-    strcpy(copy, text);
-    *at += strlen(text) + 1;
-    return copy;
-}
-
 static const char *best_proof(const struct branch_ref *ref)
 {
     return ref->early_vote != NULL ? ref->early_vote : ref->proof;
@@ -74,7 +59,7 @@ static struct commit_branch *copy_branches(const struct branch_ref *branches, si
     char *at;
 
     for (size_t i = 0; i < n; i++)
-        size += flight_text_size(branches[i].resource) + flight_text_size(best_proof(&branches[i]));
+        size += packed_text_size(branches[i].resource) + packed_text_size(best_proof(&branches[i]));
     if (size == 0)
         return NULL;
     copies = leader_alloc(1, size);
@@ -82,8 +67,8 @@ static struct commit_branch *copy_branches(const struct branch_ref *branches, si
     for (size_t i = 0; i < n; i++) {
         struct branch_ref ref = branches[i];
 
-        ref.resource = flight_pack_text(&at, ref.resource);
-        ref.proof = flight_pack_text(&at, best_proof(&ref));
+        ref.resource = pack_text(&at, ref.resource);
+        ref.proof = pack_text(&at, best_proof(&ref));
         commit_branch_init(&copies[i], &ref, reported_vote(&ref));
     }
     return copies;

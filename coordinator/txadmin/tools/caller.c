@@ -109,6 +109,15 @@ void caller_print_failure(int code)
     (void)caller_print_answer(answer);
 }
 
+enum exit_status caller_report_error(const struct arguments *a, enum exit_status status,
+                                     const struct tx_error *e)
+{
+    complain("%s", e->msg);
+    if (a->json)
+        caller_print_failure(e->code);
+    return status;
+}
+
 /* Sends a question and returns its answer, which may be {"ok": false, …}. */
 static enum exit_status caller_exchange(const struct arguments *a, cJSON *question, cJSON **answer)
 {

@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
+#include <sodium.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -14,11 +15,6 @@
 
 enum { PIECE_COUNT_LIMIT = 1 << 16 /* most pieces that one backup may have */ };
 
-static int digit(char c)
-{
-    return c >= '0' && c <= '9' ? c - '0' : c >= 'a' && c <= 'f' ? c - 'a' + 10 : -1;
-}
-
 /* Returns the number of bytes written; 0 if the text is not hexadecimal, or if the file cannot be written,
  * which sets its error indicator. */
 static size_t write_hex(FILE *f, const char *text)
@@ -26,9 +22,9 @@ static size_t write_hex(FILE *f, const char *text)
     size_t n = strlen(text) / 2;
 
     for (size_t i = 0; i < n; i++) {
-        int high = digit(text[2 * i]), low = digit(text[2 * i + 1]);
+        unsigned char byte;
 
-        if (high < 0 || low < 0 || putc(high << 4 | low, f) == EOF)
+        if (sodium_hex2bin(&byte, 1, text + 2 * i, 2, NULL, NULL, NULL) != 0 || putc(byte, f) == EOF)
             return 0;
     }
     return n;

@@ -131,6 +131,9 @@ enum exit_status caller_print(const struct arguments *a, cJSON *question);
 enum exit_status caller_print_answer(cJSON *answer);
 /* For --json: prints the last message of complain() as an answer with "ok": false. */
 void caller_print_failure(int code);
+/* Prints the error, with --json also as an answer. Returns `status`. */
+enum exit_status caller_report_error(const struct arguments *a, enum exit_status status,
+                                     const struct tx_error *e);
 /* Returns a new JSON question, {"verb": verb}. */
 cJSON *caller_question(const char *verb);
 /* For a verb that changes something: sends the question, then prints `done` and the coordinator's note. With

@@ -46,7 +46,7 @@ bool xa_xid_parse_key(const void *key, size_t len, struct txid *id, unsigned *br
     "SET STATEMENT time_zone = '+00:00' FOR" \
     " INSERT INTO assent.receipt (gid, thread, at) VALUES (%s, CONNECTION_ID(), SYSDATE(3))"
 /* Guards the receipt's INSERT within BEGIN NOT ATOMIC. Outside a branch the receipt would be autocommitted, and
- * would prove a commit that never happened. */
+ * would prove a commit that never happened. libtx knows the error number as MARIADB_ENDED. */
 #define XA_WHILE_IN_BRANCH                                                                                   \
     "IF NOT @@in_transaction THEN SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = 30003, MESSAGE_TEXT = 'ended'; " \
     "END IF; "

@@ -134,6 +134,14 @@ const uint8_t *cur_bytes(struct cur *c, size_t n)
     return p;
 }
 
+void cur_copy(struct cur *c, void *out, size_t n)
+{
+    const uint8_t *p = cur_bytes(c, n);
+
+    if (p != NULL)
+        memcpy(out, p, n);
+}
+
 static uint64_t cur_le(struct cur *c, size_t n)
 {
     const uint8_t *p = cur_bytes(c, n);

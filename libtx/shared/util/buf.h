@@ -7,6 +7,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <string.h>
 
 /* le_put() writes the lowest n bytes of v, at most 8; le_get() reads them. */
 static inline void le_put(uint8_t *out, uint64_t v, size_t n)
@@ -22,6 +23,24 @@ static inline uint64_t le_get(const uint8_t *in, size_t n)
     for (size_t i = 0; i < n; i++)
         v |= (uint64_t)in[i] << (8 * i);
     return v;
+}
+
+/* Returns the number of bytes that pack_text() writes: 0 for NULL. */
+static inline size_t packed_text_size(const char *s)
+{
+    return s == NULL ? 0 : strlen(s) + 1;
+}
+
+/* Copies a string to *at and advances *at past it. Returns the copy, or NULL if `s` is NULL. */
+static inline const char *pack_text(char **at, const char *s)
+{
+    size_t n = packed_text_size(s);
+    char *copy = *at;
+
+    if (s == NULL)
+        return NULL;
+    *at += n;
+    return memcpy(copy, s, n);
 }
 
 struct buf {
@@ -60,6 +79,8 @@ uint32_t cur_u32(struct cur *c);
 uint64_t cur_u64(struct cur *c);
 /* Returns a pointer into the input; NULL if it is too short. */
 const uint8_t *cur_bytes(struct cur *c, size_t n);
+/* Copies the next n bytes to `out`. If the input is too short, `out` stays unchanged. */
+void cur_copy(struct cur *c, void *out, size_t n);
 /* Returns a NUL-terminated string in the input; may be NULL (see buf_put_str()). If it is longer than max or
  * contains a NUL, sets `bad`. */
 const char *cur_str(struct cur *c, size_t max);

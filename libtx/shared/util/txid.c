@@ -12,6 +12,11 @@ void txid_format(const struct txid *id, char out[TXID_TEXT_SIZE])
              id->sequence, id->nonce);
 }
 
+void gid_format_prefix(uint64_t group, char out[GID_GROUP_PREFIX_LEN + 1])
+{
+    snprintf(out, GID_GROUP_PREFIX_LEN + 1, GID_PREFIX "%016" PRIx64 "-", group);
+}
+
 void gid_format(const struct txid *id, unsigned branch, char out[GID_SIZE])
 {
     char text[TXID_TEXT_SIZE];

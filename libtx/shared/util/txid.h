@@ -19,14 +19,17 @@ struct txid {
 
 enum { TXID_TEXT_SIZE = 80, GID_SIZE = 100 };
 #define GID_PREFIX "assent-"
+/* The length of "assent-<group>-", with which all gids of a group begin. */
+enum { GID_GROUP_PREFIX_LEN = sizeof GID_PREFIX - 1 + 16 + 1 };
 
 /* A reserved sequence number, with which an agent tests whether its resource can prepare. A prepared branch
  * with this number is always rolled back, regardless of its session. */
 #define TXID_TRIAL UINT64_MAX
 
-/* Both format functions write a NUL-terminated string. */
+/* The format functions write a NUL-terminated string. */
 void txid_format(const struct txid *id, char out[TXID_TEXT_SIZE]);
 void gid_format(const struct txid *id, unsigned branch, char out[GID_SIZE]);
+void gid_format_prefix(uint64_t group, char out[GID_GROUP_PREFIX_LEN + 1]);
 
 /* The parsers accept only the exact output of the format functions. Any database user who may prepare can
  * choose a gid, so they also reject numbers that are invalid in a message, such as branch 0. */
