@@ -388,7 +388,7 @@ static int leader_open(struct tx_error *e)
     return rc;
 }
 
-static const char *node_hindrance(void)
+static const char *node_unready_reason(void)
 {
     if (node.stopping)
         return "This node is stopping.\n";
@@ -402,7 +402,7 @@ static int page_start(const struct admin_options *admin, struct tx_error *e)
                                          .admin = *admin,
                                          .appends = &node.metrics.log_append,
                                          .wall_ms = server_wall_ms,
-                                         .hindrance = node_hindrance};
+                                         .unready_reason = node_unready_reason};
 
     return page_open(&node.page, &options, e);
 }
@@ -503,7 +503,7 @@ static void monitor_start(void)
                                                  .replog = node.replog,
                                                  .group = node.group,
                                                  .data_dir = settings->data_dir,
-                                                 .hindrance = node_hindrance};
+                                                 .unready_reason = node_unready_reason};
 
     connections_exempt(http_socket(node.http));
     node_metrics_start(&node.metrics, node.http, &metrics);

@@ -152,7 +152,7 @@ void finish_enter_decide(struct finish *f)
     if (rc == TX_OK)
         crash_point(CRASH_CLIENT_COMMIT_SENT);
     else
-        finish_obey(f, rc, NULL, &e);
+        finish_apply_answer(f, rc, NULL, &e);
 }
 
 /* The coordinator does not know the session. (For a session that merely expired it would have answered ABORT.)
@@ -242,7 +242,7 @@ static void finish_forget_agents(struct finish *f)
     }
 }
 
-void finish_obey(struct finish *f, int rc, const char *reason, const struct tx_error *e)
+void finish_apply_answer(struct finish *f, int rc, const char *reason, const struct tx_error *e)
 {
     char why[TEXT_LIMIT + 32];
 
@@ -269,7 +269,7 @@ bool finish_step_decide(struct finish *f)
     rc = finish_answer(f, reason, &e);
     if (rc == TX_OK && f->verdict == VERDICT_COMMIT)
         crash_point(CRASH_CLIENT_DECIDED);
-    finish_obey(f, rc, reason, &e);
+    finish_apply_answer(f, rc, reason, &e);
     return true;
 }
 

@@ -77,7 +77,7 @@ void finish_keep_resending(struct finish *f, enum verdict verdict);
 void finish_enter_explain(struct finish *f);
 bool finish_step_explain(struct finish *f);
 /* Acts on the result of finish_answer() or finish_ask(). `reason` is set if rc is TX_OK, `e` if it is not. */
-void finish_obey(struct finish *f, int rc, const char *reason, const struct tx_error *e);
+void finish_apply_answer(struct finish *f, int rc, const char *reason, const struct tx_error *e);
 
 void finish_enter_decide(struct finish *f);
 bool finish_step_decide(struct finish *f);

@@ -26,7 +26,7 @@ bool finish_can_stage(struct finish *f)
         b->session = b->kind == BRANCH_DIRECT && b->driver->session != NULL ? b->driver->session(b) : "";
         can = *b->session != '\0' &&
               (b->state == BRANCH_WRITER || (b->state == BRANCH_ACTIVE && finish_writes(f, b))) &&
-              !identify_mistaken(b);
+              !identify_branch_mismatch(b);
     }
     return can;
 }
@@ -119,7 +119,7 @@ bool finish_step_confirm(struct finish *f)
     if (rc == TX_OK && f->verdict == VERDICT_STAGED)
         finish_report_commit(f);
     if (rc == TX_OK || rc == TX_ESESSION)
-        finish_obey(f, rc, reason, &e);
+        finish_apply_answer(f, rc, reason, &e);
     else
         finish_enter(f, PHASE_DECIDE);
     return true;
@@ -133,7 +133,7 @@ void finish_enter_unstage(struct finish *f)
     int rc = finish_ask(f, VERDICT_ABORT, WAIT_DECIDED, true, f->deadline_ms, &e);
 
     if (rc != TX_OK)
-        finish_obey(f, rc, NULL, &e);
+        finish_apply_answer(f, rc, NULL, &e);
 }
 
 bool finish_step_unstage(struct finish *f)
@@ -150,6 +150,6 @@ bool finish_step_unstage(struct finish *f)
     /* The branch's own error is clearer than the reason in the coordinator's log. */
     if (rc == TX_OK && f->verdict == VERDICT_ABORT)
         finish_fail_branch(f, finish_find(f, BRANCH_UNKNOWN));
-    finish_obey(f, rc, reason, &e);
+    finish_apply_answer(f, rc, reason, &e);
     return true;
 }

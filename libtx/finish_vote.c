@@ -81,10 +81,10 @@ static struct txn_branch *finish_failed_vote(const struct finish *f)
 }
 
 /* Returns a branch whose connection leads to a different database than its resource's agent serves, or NULL. */
-static struct txn_branch *finish_mistaken(const struct finish *f)
+static struct txn_branch *finish_find_wrong_database(const struct finish *f)
 {
     for (size_t i = 0; i < f->txn->n_branches; i++) {
-        if (finish_branch(f, i)->state == BRANCH_PREPARED && identify_mistaken(finish_branch(f, i)))
+        if (finish_branch(f, i)->state == BRANCH_PREPARED && identify_branch_mismatch(finish_branch(f, i)))
             return finish_branch(f, i);
     }
     return NULL;
@@ -97,7 +97,7 @@ bool finish_step_vote(struct finish *f)
     struct txn_branch *no = finish_failed_vote(f);
 
     if (no == NULL && writers == 0)
-        no = finish_mistaken(f);
+        no = finish_find_wrong_database(f);
     if (no != NULL) {
         finish_fail_branch(f, no);
         finish_enter(f, PHASE_ROLLBACK);

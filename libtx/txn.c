@@ -108,7 +108,7 @@ static int txn_run(struct txn *t, struct finish *f, struct tx_error *error)
 }
 
 /* Allocates everything that a commit or rollback needs, before anything irrevocable happens. */
-static int txn_arm(struct txn *t, struct finish **f, struct tx_error *error)
+static int txn_allocate_finish(struct txn *t, struct finish **f, struct tx_error *error)
 {
     if (client_check_process(t->client, error) != TX_OK)
         return TX_EINVAL;
@@ -133,7 +133,7 @@ int txn_commit(txn *t, enum txn_return when, struct tx_error *error)
 
     if (when != TXN_COMPLETED && when != TXN_DECISION_LOGGED)
         return err_set(error, TX_EINVAL, "when: neither TXN_COMPLETED nor TXN_DECISION_LOGGED");
-    rc = txn_arm(t, &f, error);
+    rc = txn_allocate_finish(t, &f, error);
     if (rc != TX_OK)
         return rc;
     identify_resources(t);
@@ -147,7 +147,7 @@ int txn_commit(txn *t, enum txn_return when, struct tx_error *error)
 int txn_rollback(txn *t, struct tx_error *error)
 {
     struct finish *f;
-    int rc = txn_arm(t, &f, error);
+    int rc = txn_allocate_finish(t, &f, error);
 
     if (rc != TX_OK)
         return rc;

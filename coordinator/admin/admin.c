@@ -124,10 +124,10 @@ static void task_run(struct admin_task *t)
     if (rc != TX_OK)
         t->error.code = rc;
     /* The change is still in progress. A second audit line will report how it ends. */
-    if (admin_task_is_act(t) && !t->quiet && t->holds > 1)
+    if (admin_task_is_act(t) && !t->quiet && t->refs > 1)
         admin_audit_write(t, AUDIT_BEGUN);
     t->question = NULL;
-    admin_task_release(t);
+    admin_task_unref(t);
 }
 
 /* Refuses at once if the caller lacks the role, or if only the leader can answer. */

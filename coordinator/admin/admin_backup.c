@@ -142,7 +142,7 @@ static void on_point_done(void *arg, const struct tx_error *e, struct buf *backu
         json_add_number(t->answer, "created_ms", t->wall);
     if (e->code == TX_OK && backup->len > 0)
         add_point_backup(t, backup);
-    admin_task_release(t);
+    admin_task_unref(t);
 }
 
 /* ◆ Starts an attempt at a restore point or snapshot under a unique name, its target. Targets are never reused:
@@ -162,7 +162,7 @@ static int run_point(struct admin_task *t, enum point_step step, struct tx_error
         snprintf(target, sizeof target, "%s-%012" PRIx64, name, random_48_bits());
         admin_audit_add(t, "target", target);
     }
-    admin_task_hold(t);
+    admin_task_ref(t);
     point_begin(&t->admin->points, t->with->leader, t->now,
                 &(struct point_request){.step = step,
                                         .target = is_new ? target : name,

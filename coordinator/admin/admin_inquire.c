@@ -54,7 +54,7 @@ static void on_inquiry_answered(void *arg, const char *json)
         cJSON_AddItemToObject(w->into, w->name, answer);
     else
         cJSON_AddStringToObject(w->into, "unanswered", problem);
-    admin_task_release(w->task);
+    admin_task_unref(w->task);
 }
 
 int admin_inquire(struct admin_task *t, const struct admin_inquiry *q, struct tx_error *e)
@@ -74,7 +74,7 @@ int admin_inquire(struct admin_task *t, const struct admin_inquiry *q, struct tx
                         on_inquiry_answered, w, &why);
     cJSON_free(text);
     if (rc == TX_OK)
-        admin_task_hold(t);
+        admin_task_ref(t);
     else
         cJSON_AddStringToObject(q->into, "unanswered",
                                 rc == TX_ENOTFOUND ? "no running agent serves the resource" : why.msg);

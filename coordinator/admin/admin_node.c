@@ -94,7 +94,7 @@ static void on_changed(void *arg, int rc, const char *why)
         err_set(&t->error, rc, "%s", why != NULL ? why : tx_strerror(rc));
     else if (admin_group_warning(t->with->group) != NULL)
         cJSON_AddStringToObject(t->answer, "warning", admin_group_warning(t->with->group));
-    admin_task_release(t);
+    admin_task_unref(t);
 }
 
 /* Notes the change in the answer, and delays the answer until on_changed() releases the task. */
@@ -102,7 +102,7 @@ static void change_begin(struct admin_task *t, const char *verb, uint64_t id)
 {
     cJSON_AddStringToObject(t->answer, "verb", verb);
     json_add_number(t->answer, "node", id);
-    admin_task_hold(t);
+    admin_task_ref(t);
 }
 
 static int get_id(const struct admin_task *t, uint64_t *id, struct tx_error *e)

@@ -73,7 +73,7 @@ struct admin_task *admin_task_new(struct admin *a, const struct reply_to *from)
     t->admin = a;
     t->with = &a->with;
     t->from = *from;
-    t->holds = 1;
+    t->refs = 1;
     t->next = a->tasks;
     if (t->next != NULL)
         t->next->prev = t;
@@ -99,9 +99,9 @@ void admin_task_free(struct admin_task *t)
     free(t);
 }
 
-void admin_task_hold(struct admin_task *t)
+void admin_task_ref(struct admin_task *t)
 {
-    t->holds++;
+    t->refs++;
 }
 
 bool admin_task_is_act(const struct admin_task *t)
@@ -114,9 +114,9 @@ static enum audit_outcome outcome_of(int code)
     return code == TX_OK ? AUDIT_OK : code == TX_EUNKNOWN ? AUDIT_UNKNOWN : AUDIT_REFUSED;
 }
 
-void admin_task_release(struct admin_task *t)
+void admin_task_unref(struct admin_task *t)
 {
-    if (--t->holds > 0)
+    if (--t->refs > 0)
         return;
     if (t->finish != NULL)
         t->finish(t);
@@ -190,7 +190,7 @@ int admin_act_describe(struct admin_task *t, const char *verb, const char *name,
 int admin_act_begin(struct admin_task *t, int rc)
 {
     if (rc == TX_OK)
-        admin_task_hold(t);
+        admin_task_ref(t);
     return rc;
 }
 
@@ -200,7 +200,7 @@ void admin_act_end(struct admin_task *t, int rc)
         err_set(&t->error, rc,
                 "%s: leadership changed meanwhile; check whether the change took effect before you repeat it",
                 tx_strerror(rc));
-    admin_task_release(t);
+    admin_task_unref(t);
 }
 
 void admin_act_done(void *task, int rc, enum verdict decision)

@@ -1,8 +1,8 @@
 /* admin_task: one operator's question while it is being answered. Only admin.c and the files of its verbs
  * (admin_*.c) use it.
  *
- * A verb adds its results to the answer. If it must wait for the log or for agents, it holds the task and
- * releases it when the last result has arrived. The last release sends the answer.
+ * A verb adds its results to the answer. If it must wait for the log or for agents, it keeps a reference to the
+ * task and releases it when the last result has arrived. The last release sends the answer.
  */
 #ifndef ASSENT_ADMIN_TASK_H
 #define ASSENT_ADMIN_TASK_H
@@ -60,7 +60,7 @@ struct admin_task {
     const cJSON *question; /* valid only while the verb runs, then NULL */
     cJSON *answer;         /* the JSON object to send; it starts as {"ok": true} */
     struct tx_error error; /* if the code is not TX_OK, the answer is this error */
-    unsigned holds;
+    unsigned refs;
     void (*finish)(struct admin_task *t); /* called just before the answer is sent; may be NULL */
     struct admin_awaited *awaited;        /* answers of agents that the task waits for */
     size_t inquired_bytes;                /* size of the answers that agents have sent so far */
@@ -96,9 +96,9 @@ bool admin_task_is_act(const struct admin_task *t);
 /* Sends an error without a task. `leader` may be NULL. */
 void admin_reply_error(struct admin *a, const struct reply_to *to, int code, const char *text,
                        const char *leader);
-void admin_task_hold(struct admin_task *t);
-/* Removes one hold. The last release sends the answer and frees the task. */
-void admin_task_release(struct admin_task *t);
+void admin_task_ref(struct admin_task *t);
+/* Drops one reference. Dropping the last one sends the answer and frees the task. */
+void admin_task_unref(struct admin_task *t);
 
 /* Reads a string of the question, borrowed while the verb runs. Returns TX_EINVAL if it is missing or not a
  * string. */
@@ -134,9 +134,9 @@ int admin_list_end(struct admin_list *list, cJSON *answer, const char *name, str
 /* Adds a string, or null if `text` is NULL. */
 void admin_add_text(cJSON *object, const char *name, const char *text);
 
-/* Asks an agent of the resource, and holds the task until it answers. The agent's answer, an object, is added
- * to `into` under `name`; if none comes, the reason is added under "unanswered". `into` must live as long as
- * the task. Always frees `question`. May return TX_ENOMEM. */
+/* Asks an agent of the resource, and keeps a reference to the task until it answers. The agent's answer, an
+ * object, is added to `into` under `name`; if none comes, the reason is added under "unanswered". `into` must
+ * live as long as the task. Always frees `question`. May return TX_ENOMEM. */
 struct admin_inquiry {
     const char *resource, *name;
     const char *agent;   /* NULL: the first agent of the resource */
@@ -177,8 +177,8 @@ int admin_unlock(struct admin_task *t, struct tx_error *e);
 /* Starts the answer to a change with the verb and its subject, such as "id". May return TX_ENOMEM. */
 int admin_act_describe(struct admin_task *t, const char *verb, const char *name, const char *value,
                        struct tx_error *e);
-/* Call this after submitting a change to the leader, with the result in `rc`. If that is TX_OK, holds the task
- * until admin_act_end(). Returns `rc`. */
+/* Call this after submitting a change to the leader, with the result in `rc`. If that is TX_OK, keeps a
+ * reference to the task until admin_act_end(). Returns `rc`. */
 int admin_act_begin(struct admin_task *t, int rc);
 /* Records how the change ended, and releases the task. */
 void admin_act_end(struct admin_task *t, int rc);

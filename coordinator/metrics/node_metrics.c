@@ -38,8 +38,8 @@ static const char *node_why_unready(const struct node_metrics_options *with)
     struct replog_status log;
 
     replog_get_status(with->replog, &log);
-    if (with->hindrance() != NULL)
-        return with->hindrance();
+    if (with->unready_reason() != NULL)
+        return with->unready_reason();
     if (log.removed || group_find(with->group, log.node_id) == NULL)
         return "This node is not a member of a group. See txadmin help node.\n";
     if (group_voters_alive(with->group) <= group_voters(with->group) / 2)

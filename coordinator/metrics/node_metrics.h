@@ -18,7 +18,7 @@ struct node_metrics_options {
     const struct group *group;
     const char *data_dir;
     /* Returns why the process accepts no requests, as a line of text, or NULL if it accepts them. */
-    const char *(*hindrance)(void);
+    const char *(*unready_reason)(void);
 };
 
 /* The caller zeroes this struct, and keeps it until the event loop has ended. */

@@ -13,15 +13,15 @@
  * the event loop busy, within these bounds. */
 enum { SHARE_FACTOR = 100, SHARE_MIN_MS = 1000, SHARE_MAX_MS = 20000 };
 
-static void observer_send(const struct observer *o, uint64_t ticket, const char *json)
+static void observer_send(const struct observer *o, uint64_t request_id, const char *json)
 {
     if (o->http == NULL)
         return;
     if (json == NULL)
-        http_answer_text(&(struct http_request){.http = o->http, .ticket = ticket}, 503, "out of memory\n");
+        http_answer_text(&(struct http_request){.http = o->http, .id = request_id}, 503, "out of memory\n");
     else
         http_answer(
-            o->http, ticket,
+            o->http, request_id,
             &(struct http_response){.status = 200, .type = OBSERVER_TYPE, .body = json, .len = strlen(json)});
 }
 
@@ -119,11 +119,11 @@ void observer_ask(struct observer *o, const struct http_request *request, const 
     struct observer_answer *a = observer_place(o, question);
 
     if (a != NULL && a->json != NULL && uv_now(o->loop) < a->until_ms) {
-        observer_send(o, request->ticket, a->json);
+        observer_send(o, request->id, a->json);
     } else if (a == NULL || !observer_has_room(o, a, asks_agents)) {
         http_answer_text(request, 429, "too many questions are waiting for agents; try again\n");
     } else {
-        a->waiting[a->n_waiting++] = request->ticket;
+        a->waiting[a->n_waiting++] = request->id;
         if (a->n_waiting == 1)
             observer_renew(o, a, wall_ms);
     }

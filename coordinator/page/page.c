@@ -59,7 +59,7 @@ static void page_serve_file(void *arg, const struct http_request *request)
 {
     const struct page *p = arg;
 
-    http_answer(request->http, request->ticket,
+    http_answer(request->http, request->id,
                 &(struct http_response){.status = 200,
                                         .type = "text/html; charset=utf-8",
                                         .policy = p->policy,
@@ -80,7 +80,7 @@ static void page_take_reading(uv_timer_t *timer)
     struct replog_status log;
     bool keeps_up;
 
-    if (p->with.hindrance() != NULL)
+    if (p->with.unready_reason() != NULL)
         return;
     leader_count(node->leader, &counters);
     replog_get_status(node->replog, &log);
@@ -105,7 +105,7 @@ static void page_serve_history(const struct page *p, const struct http_request *
         http_answer_text(request, 503, "out of memory\n");
     else
         http_answer(
-            request->http, request->ticket,
+            request->http, request->id,
             &(struct http_response){.status = 200, .type = OBSERVER_TYPE, .body = json.data, .len = json.len});
     buf_release(&json);
 }
@@ -145,11 +145,11 @@ static bool page_show_question(const char *path, char out[OBSERVER_QUESTION_SIZE
 static void page_serve_data(void *arg, const struct http_request *request)
 {
     struct page *p = arg;
-    const char *hindrance = p->with.hindrance(), *question = page_question(request->rest);
+    const char *unready_reason = p->with.unready_reason(), *question = page_question(request->rest);
     char show[OBSERVER_QUESTION_SIZE];
 
-    if (hindrance != NULL)
-        http_answer_text(request, 503, hindrance);
+    if (unready_reason != NULL)
+        http_answer_text(request, 503, unready_reason);
     else if (strcmp(request->rest, "history") == 0)
         page_serve_history(p, request);
     else if (question != NULL)

@@ -17,7 +17,7 @@ struct page_options {
     const struct histogram *appends; /* how long log entries took to commit */
     uint64_t (*wall_ms)(void);
     /* Returns why the node accepts no requests, as a line of text, or NULL if it accepts them. */
-    const char *(*hindrance)(void);
+    const char *(*unready_reason)(void);
 };
 
 /* Adds the HTTP routes and starts recording the history. May return TX_ENOMEM. */

@@ -376,7 +376,7 @@ void replog_get_status(const struct replog *r, struct replog_status *out)
                                   .forced_ns = c.forced_ns,
                                   .snapshots = r->snapshots,
                                   .installs = r->installs,
-                                  .strangers = r->strangers,
+                                  .other_log_messages = r->other_log_messages,
                                   .log_bytes = c.disk_bytes};
 }
 

@@ -39,7 +39,7 @@ struct replog_status {
     uint64_t appends, forced_writes, snapshots; /* counted since the start */
     uint64_t forced_ns;                         /* total time of the forced writes */
     uint64_t installs;                          /* snapshots received from a leader since start */
-    uint64_t strangers;                         /* refused messages that belong to another log, since start */
+    uint64_t other_log_messages;                /* refused messages that belong to another log, since start */
     uint64_t log_bytes;                         /* size of the log on disk, including spare segments */
 };
 

@@ -83,7 +83,7 @@ void replog_admit_foreign(struct replog *r, const struct replog_message *m)
 {
     struct replog_message answer = {.type = REPLOG_MESSAGE_STRANGER, .to = m->from};
 
-    r->strangers++;
+    r->other_log_messages++;
     if (replog_may_warn(r, m->from))
         report_foreign_log(r, m);
     replog_change_foreign(r, m->from);

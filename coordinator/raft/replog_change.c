@@ -188,7 +188,7 @@ void replog_change_foreign(struct replog *r, uint64_t from)
 {
     if (r->change.stage != REPLOG_CHANGE_CATCHING_UP || from != r->change.id)
         return;
-    r->change.stranger = true;
+    r->change.has_foreign_log = true;
     stop_catching_up(r);
 }
 
@@ -258,7 +258,7 @@ static void settle_probing(struct replog *r)
 
 static void begin_again_or_withdraw(struct replog *r)
 {
-    if (r->change.stranger) {
+    if (r->change.has_foreign_log) {
         withdraw(r, TX_EREFUSED,
                  "the new node has data of another group, or of this one before it was restored; stop it, "
                  "empty its data directory, start it, and add it again");

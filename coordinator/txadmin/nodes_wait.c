@@ -63,7 +63,7 @@ static void print_node_list(const struct arguments *a, cJSON *answer)
 
 enum exit_status nodes_wait(const struct arguments *a)
 {
-    struct arguments patient = *a;
+    struct arguments with_timeout = *a;
     unsigned timeout_ms = a->timeout_given ? a->timeout_ms : NODES_WAIT_MS;
     uint64_t first = 0, end = call_now_ms() + timeout_ms;
     uint64_t index = 0;
@@ -74,8 +74,8 @@ enum exit_status nodes_wait(const struct arguments *a)
         cJSON *answer;
         bool is_ready;
 
-        patient.timeout_ms = now + NODES_REQUEST_MS < end ? (unsigned)(end - now) : NODES_REQUEST_MS;
-        status = caller_ask(&patient, caller_question("nodes"), &answer);
+        with_timeout.timeout_ms = now + NODES_REQUEST_MS < end ? (unsigned)(end - now) : NODES_REQUEST_MS;
+        status = caller_ask(&with_timeout, caller_question("nodes"), &answer);
         if (status != EXIT_DONE)
             return status;
         now = call_now_ms();

@@ -85,15 +85,15 @@ static bool parse_id(const char *text, uint64_t *id)
 static enum exit_status request_node_change(const struct arguments *a, const char *verb, const char *node,
                                             const char *address, const char *replaced)
 {
-    struct arguments patient = *a;
+    struct arguments with_timeout = *a;
     cJSON *question, *answer;
     enum exit_status status;
     uint64_t id = 0, replaces = 0;
 
     if ((node != NULL && !parse_id(node, &id)) || (replaced != NULL && !parse_id(replaced, &replaces)))
         return EXIT_USAGE;
-    if (!patient.timeout_given)
-        patient.timeout_ms = CHANGE_MS;
+    if (!with_timeout.timeout_given)
+        with_timeout.timeout_ms = CHANGE_MS;
     question = caller_question(verb);
     json_add_number(question, "node", id);
     if (address != NULL)
@@ -101,8 +101,8 @@ static enum exit_status request_node_change(const struct arguments *a, const cha
     if (replaced != NULL)
         json_add_number(question, "replaces", replaces);
     if (a->json)
-        return caller_print(&patient, question);
-    status = caller_ask(&patient, question, &answer);
+        return caller_print(&with_timeout, question);
+    status = caller_ask(&with_timeout, question, &answer);
     if (status != EXIT_DONE)
         return status;
     if (*json_text(answer, "warning") != '\0')

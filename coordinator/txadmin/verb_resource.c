@@ -165,14 +165,14 @@ static void print_checks(const cJSON *answer)
 static enum exit_status run_resource_test(const struct arguments *a)
 {
     enum { WAIT_FOR_TEST_MS = 15000 }; /* the agent may have to wait for a server that does not answer */
-    struct arguments patient = *a;
+    struct arguments with_timeout = *a;
     enum exit_status status;
     cJSON *answer;
     uint64_t failed;
 
     if (!a->timeout_given)
-        patient.timeout_ms = WAIT_FOR_TEST_MS;
-    status = caller_ask(&patient, resource_question("test_resource", a), &answer);
+        with_timeout.timeout_ms = WAIT_FOR_TEST_MS;
+    status = caller_ask(&with_timeout, resource_question("test_resource", a), &answer);
     if (status != EXIT_DONE)
         return status;
     failed = number_of(answer, "failed");

@@ -30,7 +30,7 @@ struct write_job {
     struct tx_error error;
 };
 
-struct ready_job {
+struct preallocate_job {
     uv_work_t req;
     bool running;
     struct wal_segment segment;
@@ -85,7 +85,7 @@ struct wal {
     /* average_write_ns is the moving average of the write time, or 0 if unknown. While it is at most
      * in_loop_ns, writes run on the event loop. */
     uint64_t average_write_ns, in_loop_ns;
-    struct ready_job ready;
+    struct preallocate_job ready;
     struct snapshot_job snap;
     struct install_job install;
     struct read_job read;

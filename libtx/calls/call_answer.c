@@ -56,7 +56,7 @@ static void call_pause(struct call *c, uint64_t now)
 /* Returns true if the peer is connected and has not been silent recently. */
 static bool call_may_ask(struct peer *p, uint64_t now)
 {
-    return channel_ready(&p->channel) && !peer_doubtful(p, now);
+    return channel_ready(&p->channel) && !peer_was_silent(p, now);
 }
 
 /* A follower answered. If it names no leader, and the presumed leader is not available either, the next one to

@@ -118,7 +118,7 @@ void calls_wait(struct calls *cs, struct waiter *w, struct pollfd *fds, size_t n
         timeout = !wait_once(cs, w, &watch, until_ms);
     w->woken = false;
     if (cs->poller == NULL && !TAILQ_EMPTY(&cs->asleep))
-        waiter_rouse(TAILQ_FIRST(&cs->asleep)); /* another thread takes over the polling */
+        waiter_interrupt_sleep(TAILQ_FIRST(&cs->asleep)); /* another thread takes over the polling */
     calls_unlock(cs);
     if (n > 0)
         memcpy(fds, &watch.fds[1], n * sizeof *fds);

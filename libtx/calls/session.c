@@ -37,7 +37,7 @@ static int session_ask(struct app_session *s, uint64_t *nonce, struct wire_sessi
     rc = call_sync(&call, s->calls, &m, NULL, WIRE_SESSION, now + s->connect_timeout_ms, &reply, e);
     if (rc == TX_OK) {
         *out = reply->session;
-        roster_obey(&s->roster, out->session, &out->detection);
+        roster_apply_answer(&s->roster, out->session, &out->detection);
     } else {
         err_wrap(e, rc, "open a session");
     }
@@ -249,7 +249,7 @@ static int session_send(struct app_session *s, uint64_t session, uint64_t nonce,
     session_acks_take(s, session, &acks, &m.heartbeat.acks);
     rc = call_sync(&call, s->calls, &m, NULL, want, deadline_ms, &reply, NULL);
     if (rc == TX_OK && type == WIRE_HEARTBEAT)
-        roster_obey(&s->roster, session, &reply->heartbeat_ok.detection);
+        roster_apply_answer(&s->roster, session, &reply->heartbeat_ok.detection);
     buf_release(&report);
     call_end(&call);
     if (rc == TX_OK)

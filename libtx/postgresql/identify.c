@@ -147,7 +147,7 @@ static bool identify_differs(struct tx_client *client, const char *resource, con
 }
 
 /* If the identities differ, asks again first, because the resource may have moved since the last question. */
-bool identify_mistaken(struct txn_branch *b)
+bool identify_branch_mismatch(struct txn_branch *b)
 {
     struct tx_client *client = b->txn->client;
     const char *here = b->driver->identity != NULL ? b->driver->identity(b) : "";
@@ -162,8 +162,8 @@ bool identify_mistaken(struct txn_branch *b)
     return true;
 }
 
-bool identify_is_other(struct tx_client *client, const char *resource, const char *here,
-                       char served[IDENTITY_LIMIT + 1])
+bool identify_connection_mismatch(struct tx_client *client, const char *resource, const char *here,
+                                  char served[IDENTITY_LIMIT + 1])
 {
     if (!identify_is_fresh(client, resource) || identify_differs(client, resource, here, served))
         identify_ask(client, resource);

@@ -14,10 +14,10 @@
 void identify_resources(struct txn *t);
 /* Returns true if the branch's connection leads to another database than the one that the resource's agent
  * serves; then b->cause says so. It confirms a mismatch with the coordinator first. */
-bool identify_mistaken(struct txn_branch *b);
-/* Like identify_mistaken(), for a connection outside a transaction, whose identity is `here`. On a mismatch it
- * returns true, and writes the identity of the agent's database to `served`. */
-bool identify_is_other(struct tx_client *client, const char *resource, const char *here,
-                       char served[IDENTITY_LIMIT + 1]);
+bool identify_branch_mismatch(struct txn_branch *b);
+/* Like identify_branch_mismatch(), for a connection outside a transaction, whose identity is `here`. On a
+ * mismatch it returns true, and writes the identity of the agent's database to `served`. */
+bool identify_connection_mismatch(struct tx_client *client, const char *resource, const char *here,
+                                  char served[IDENTITY_LIMIT + 1]);
 
 #endif

@@ -81,7 +81,7 @@ static void pg_start(struct txn_branch *b, enum branch_op op, uint64_t deadline_
     l->over = op == OP_ROLLBACK && pg_nothing_to_roll_back(b);
     if (op == OP_LOOK)
         l->over = pg_look(b);
-    if (op == OP_COMMIT_PREPARED && l->unheard) {
+    if (op == OP_COMMIT_PREPARED && l->may_miss_standby) {
         l->over = true;
         b->answer = ANSWER_LOST; /* leaves the commit to an agent, which does wait for the standby */
     }

@@ -24,9 +24,9 @@ struct pg_link {
      * NULL. */
     PGcancel *cancel;
     struct pg_query query;
-    bool confirming; /* OP_COMMIT: committed, but the synchronous standby may not have it yet */
-    bool unheard; /* COMMIT PREPARED would not wait for the synchronous standby, or nobody would see the warning
-                     that the server stopped waiting */
+    bool confirming;       /* OP_COMMIT: committed, but the synchronous standby may not have it yet */
+    bool may_miss_standby; /* COMMIT PREPARED would not wait for the synchronous standby, or nobody would see
+                     the warning that the server stopped waiting */
     char incarnation[PG_COLUMN_SIZE]; /* the server's incarnation when it issued the xid, see pg_proof.h */
     struct pg_status *status;         /* the look-up of a lost commit's outcome (OP_STATUS), or NULL */
 };

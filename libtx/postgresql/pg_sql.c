@@ -13,10 +13,10 @@
 #include "libtx/postgresql/pg_inside.h"
 
 /* True if the session does not wait for a synchronous standby, or would not hear that the wait stopped. */
-#define PG_CARELESS                                                                                            \
+#define PG_MAY_MISS_STANDBY                                                                                    \
     "pg_catalog.current_setting('synchronous_commit') OPERATOR(pg_catalog.=) ANY ('{off,local,remote_write}')" \
     " OR pg_catalog.current_setting('client_min_messages') OPERATOR(pg_catalog.=) 'error'"
-#define PG_HEAR                                                                                  \
+#define PG_ENABLE_WARNINGS                                                                       \
     "CASE WHEN pg_catalog.current_setting('client_min_messages') OPERATOR(pg_catalog.=) 'error'" \
     " THEN pg_catalog.set_config('client_min_messages', 'warning', true) END"
 #define PG_WAIT "pg_catalog.set_config('synchronous_commit', 'on', true)"
@@ -40,7 +40,7 @@ static bool pg_may_have_standby(const struct pg_system *system)
 }
 
 /* Returns SQL columns for the facts about the server that libtx does not know yet; "" if it knows all. */
-static const char *pg_unknown(const struct pg_system *system)
+static const char *pg_missing_columns(const struct pg_system *system)
 {
     if (*system->system == '\0')
         return ", " PG_PROOF_TIMELINE ", " PG_PROOF_SYSTEM ", " PG_BACKEND_COLUMN ", " PG_DATABASE_NUMBER
@@ -55,8 +55,8 @@ static void pg_prepare_sql(const struct txn_branch *b, const char *gid, char out
     const struct pg_system *system = pg_branch_system(b);
 
     snprintf(out, PG_SQL_SIZE, "SELECT " PG_PROOF_COLUMNS "%s%s; PREPARE TRANSACTION '%s'",
-             pg_may_have_standby(system) ? ", " PG_CARELESS ", " PG_WAIT ", " PG_HEAR : "", pg_unknown(system),
-             gid);
+             pg_may_have_standby(system) ? ", " PG_MAY_MISS_STANDBY ", " PG_WAIT ", " PG_ENABLE_WARNINGS : "",
+             pg_missing_columns(system), gid);
 }
 
 /* Writes the query that asks whether the branch has written, that is, has an xid. A branch that holds a lock or
@@ -69,7 +69,8 @@ static void pg_ask_sql(const struct txn_branch *b, char out[PG_SQL_SIZE])
         PQparameterStatus(pg_branch_conn(b), "in_hot_standby"); /* NULL: before PostgreSQL 14 */
     bool recovers = standby != NULL && strcmp(standby, "on") == 0;
 
-    snprintf(out, PG_SQL_SIZE, "SELECT CASE WHEN %s%s THEN pg_catalog.pg_current_xact_id() END, %s, " PG_HEAR,
+    snprintf(out, PG_SQL_SIZE,
+             "SELECT CASE WHEN %s%s THEN pg_catalog.pg_current_xact_id() END, %s, " PG_ENABLE_WARNINGS,
              t->wrote || t->notified ? "true" : PG_HOLDS,
              b->txn->n_branches == 1 ? " AND NOT pg_catalog.pg_is_in_recovery()" : "",
              recovers ? "NULL" : pg_incarnation(PQserverVersion(pg_branch_conn(b))));
@@ -90,7 +91,7 @@ void pg_sql(const struct txn_branch *b, enum branch_op op, char out[PG_SQL_SIZE]
         snprintf(out, PG_SQL_SIZE, "%s", op == OP_ROLLBACK ? "ROLLBACK" : "COMMIT");
 }
 
-/* Reads the columns that pg_unknown() asked for. */
+/* Reads the columns that pg_missing_columns() asked for. */
 static void pg_learn_system(struct pg_watch *w, uint32_t timeline, const char (*column)[PG_COLUMN_SIZE])
 {
     const struct pg_system_answer a = {.system = column[1],
@@ -116,7 +117,7 @@ static void pg_learn_prepare(struct txn_branch *b, const struct pg_response *r, 
     if (*system->system == '\0')
         pg_learn_system(l->watch, p->timeline, unknown);
     memcpy(p->system, system->system, sizeof p->system);
-    l->unheard = system->standby && (r->unheard || *r->column[PROOF_COLUMNS] == 't');
+    l->may_miss_standby = system->standby && (r->hides_warnings || *r->column[PROOF_COLUMNS] == 't');
 }
 
 void pg_learn(struct txn_branch *b, const struct pg_response *r)

@@ -65,7 +65,7 @@ static int check_database(struct tx_client *client, struct snapshot_part *p, str
 
     if (rc == TX_OK)
         rc = snapshot_parts_run(p, 1, SNAPSHOT_IDENTIFY, client->commit_timeout_ms, e);
-    if (rc != TX_OK || !identify_is_other(client, p->resource, p->identity, served))
+    if (rc != TX_OK || !identify_connection_mismatch(client, p->resource, p->identity, served))
         return rc;
     return err_set(
         e, TX_EINVAL,

@@ -129,8 +129,8 @@ static void agent_do(struct agent_branch *branch, unsigned actions)
 /* Whether a branch in this state still needs its struct rm_work. */
 static bool agent_needs_work(enum agent_branch_state s)
 {
-    return s == AT_ACTIVE || s == AT_LEAVING || s == AT_DOUBLE || s == AT_ONE_PHASE || s == AT_PREPARING ||
-           s == AT_LOOKING || s == AT_ROLLBACK_PENDING || s == AT_COMMIT_PENDING;
+    return s == AT_ACTIVE || s == AT_ABANDONING || s == AT_DROPPING_DUPLICATE || s == AT_ONE_PHASE ||
+           s == AT_PREPARING || s == AT_LOOKING || s == AT_ROLLBACK_PENDING || s == AT_COMMIT_PENDING;
 }
 
 static void agent_entered(struct agent_branch *branch, enum agent_branch_state before)
@@ -213,7 +213,7 @@ static void agent_note_text(struct agent_branch *branch, const struct rm_answer 
 {
     const char *text = branch->state == AT_LOOKING ? agent_looked_text(branch, answer) : answer->text;
 
-    if (text != branch->text && (branch->state != AT_LEAVING || answer->outcome != RM_DONE))
+    if (text != branch->text && (branch->state != AT_ABANDONING || answer->outcome != RM_DONE))
         branches_set_text(&branch->text, text);
 }
 

@@ -61,16 +61,16 @@ static void inquire_reply(struct agent *a, const struct txid *id, const char *re
 }
 
 /* Adds a warning if the scan saw prepared transactions with this group's prefix, but no valid branch name. */
-static void inquire_add_strange(struct agent *a, const char *name, cJSON *o)
+static void inquire_add_invalid_gids(struct agent *a, const char *name, cJSON *o)
 {
     const struct resource *r = agent_resource(a, name);
-    char text[sizeof r->scan.strange.text + 96], remedy[192];
+    char text[sizeof r->scan.invalid.text + 96], remedy[192];
 
-    if (r == NULL || r->scan.strange.n == 0 || !cJSON_IsArray(cJSON_GetObjectItem(o, "findings")))
+    if (r == NULL || r->scan.invalid.n == 0 || !cJSON_IsArray(cJSON_GetObjectItem(o, "findings")))
         return;
     snprintf(text, sizeof text,
              "prepared transactions with this group's prefix, but an invalid name: %" PRIu32 ": %s",
-             r->scan.strange.n, r->scan.strange.text);
+             r->scan.invalid.n, r->scan.invalid.text);
     snprintf(
         remedy, sizeof remedy,
         "neither libtx nor an agent prepared it, and none of them finishes it: find out who did, and finish "
@@ -88,7 +88,7 @@ static void inquire_done(void *arg, const char *json, const char *error)
     if (q->target[0] != '\0')
         cJSON_AddStringToObject(o, "target", q->target);
     if (q->diagnose)
-        inquire_add_strange(q->agent, q->resource, o);
+        inquire_add_invalid_gids(q->agent, q->resource, o);
     inquire_reply(q->agent, &q->id, q->resource, o, o == NULL ? error : NULL);
     free(q);
 }

@@ -153,7 +153,7 @@ static void resource_undefine(struct resource *r)
 
 /* Notes that the registry has the resource as another kind than the agent's own settings do. The settings take
  * precedence, but the agent gets no work for the resource. */
-static void resource_disagree(struct resource *r, const struct wire_definition *d)
+static void resource_note_kind_mismatch(struct resource *r, const struct wire_definition *d)
 {
     char text[TEXT_LIMIT + 1];
 
@@ -207,17 +207,17 @@ void resource_define(struct resource *r, const struct wire_definition *d)
 {
     bool done = true;
 
-    if (d->mark == r->definition)
+    if (d->hash == r->definition)
         return;
     if (d->kind == NULL)
         resource_undefine(r);
     else if (!r->by_registry)
-        resource_disagree(r, d);
+        resource_note_kind_mismatch(r, d);
     else
         done = resource_follow(r, d);
     if (!done)
         return; /* the coordinator will send the definition again */
-    r->definition = d->mark;
+    r->definition = d->hash;
     agent_report_resources(r->agent);
 }
 

@@ -48,7 +48,7 @@ static bool scan_may_go_on(const struct resource *r)
     bool idle = r->share.n - r->share.n_paused < SCAN_IDLE;
 
     /* If the next scan is already due, skip the pause between pages so that this one ends soon. */
-    return r->agent->outbox.received >= r->scan.mark &&
+    return r->agent->outbox.received >= r->scan.last_report &&
            (idle || r->scan.due || scan_may_look(r, r->scan.asked_ms));
 }
 
@@ -61,13 +61,13 @@ static void scan_ask(struct resource *r)
 void scan_seen(struct resource *r, const struct rm_list *list)
 {
     struct resource_scan *s = &r->scan;
-    uint32_t strange = s->strange.n > s->strange_seen.n ? s->strange.n : s->strange_seen.n;
+    uint32_t invalid = s->invalid.n > s->invalid_seen.n ? s->invalid.n : s->invalid_seen.n;
 
     if (list->total != s->in_doubt || list->total > 0)
         agent_report_resources(r->agent);
     s->in_doubt = list->total;
     s->oldest_ms = list->oldest_ms;
-    recovery_seen(r, list->in_doubt > strange ? list->in_doubt - strange : 0, list->oldest_ms);
+    recovery_seen(r, list->in_doubt > invalid ? list->in_doubt - invalid : 0, list->oldest_ms);
 }
 
 static void scan_report(struct resource *r, const struct txid *id, uint16_t number, const struct rm_found *f)
@@ -84,7 +84,7 @@ static void scan_report(struct resource *r, const struct txid *id, uint16_t numb
 
 /* Notes a prepared transaction with an invalid name for the operator, because the agent will never finish it.
  */
-static void scan_see_strange(struct scan_strange *s, const struct rm_found *f)
+static void scan_note_invalid_gid(struct scan_invalid_gids *s, const struct rm_found *f)
 {
     size_t n = strlen(s->text);
 
@@ -105,7 +105,7 @@ static void scan_see(struct resource *r, const struct rm_found *f)
 
     if (!gid_parse(f->gid, &id, &number) || id.group != r->agent->group) {
         if (!young)
-            scan_see_strange(&r->scan.strange_seen, f);
+            scan_note_invalid_gid(&r->scan.invalid_seen, f);
         return;
     }
     branch = branches_find(&r->agent->branches, &id, (uint16_t)number);
@@ -158,7 +158,7 @@ static void scan_end(struct resource *r, bool complete)
     scan_forget(r);
     s->all = s->all && s->due; /* keep `all` only if another scan was requested meanwhile */
     s->clear = s->fresh && s->in_doubt == 0;
-    s->strange = s->strange_seen;
+    s->invalid = s->invalid_seen;
     crash_point(CRASH_AGENT_SCANNED);
 }
 
@@ -181,7 +181,7 @@ static void scan_page(void *arg, const struct rm_list *list)
         return;
     }
     snprintf(s->after, sizeof s->after, "%s", list->found[list->n - 1].gid);
-    s->mark = r->agent->outbox.last;
+    s->last_report = r->agent->outbox.last;
     s->waiting = true;
 }
 
@@ -205,7 +205,7 @@ void scan_turn(struct resource *r)
     s->clear = false;
     s->running = true;
     s->begun++;
-    memset(&s->strange_seen, 0, sizeof s->strange_seen);
+    memset(&s->invalid_seen, 0, sizeof s->invalid_seen);
     s->after[0] = '\0';
     scan_ask(r);
     s->began_ms = s->asked_ms;

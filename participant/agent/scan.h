@@ -19,7 +19,7 @@ struct resource;
 
 /* Prepared transactions that have this group's prefix, but no valid branch name. `text` lists the first few
  * with their ages, for the operator. */
-struct scan_strange {
+struct scan_invalid_gids {
     uint32_t n;
     char text[640];
 };
@@ -27,17 +27,18 @@ struct scan_strange {
 struct resource_scan {
     bool due, running, waiting; /* waiting: a page is done, and the next one is not requested yet */
     bool all;                   /* the scan also reports branches that were prepared only a moment ago */
-    uint64_t next_ms, asked_ms, mark;
-    uint64_t began_ms; /* when the first page was requested */
-    uint64_t begun;    /* number of scans that have begun */
-    uint64_t look_ms;  /* how long the last listing took */
-    bool fresh;        /* a scan has begun since the resource was removed from the registry */
-    bool clear;        /* a scan that began after the resource's removal saw no branch of this group */
+    uint64_t next_ms, asked_ms;
+    uint64_t last_report; /* outbox.last when the last page was done */
+    uint64_t began_ms;    /* when the first page was requested */
+    uint64_t begun;       /* number of scans that have begun */
+    uint64_t look_ms;     /* how long the last listing took */
+    bool fresh;           /* a scan has begun since the resource was removed from the registry */
+    bool clear;           /* a scan that began after the resource's removal saw no branch of this group */
     char after[GID_SIZE];
     uint32_t in_doubt; /* the number of this group's prepared branches in the last listing */
     uint64_t oldest_ms;
     /* Invalid names seen by the last complete scan, and by the running one. */
-    struct scan_strange strange, strange_seen;
+    struct scan_invalid_gids invalid, invalid_seen;
 };
 
 /* Scans this resource soon. `all`: also reports branches that were prepared only a moment ago. */

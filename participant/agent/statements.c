@@ -266,8 +266,8 @@ static bool statements_is_last(const struct agent_branch *branch, const struct w
 {
     if (x->mark == 0)
         return false;
-    return x->number == 1 ? branches_remember(&branch->agent->branches, x->mark)
-                          : branches_knew(&branch->agent->branches, branch, x->mark);
+    return x->number == 1 ? branches_complete_since(&branch->agent->branches, x->mark)
+                          : branches_had_at_mark(&branch->agent->branches, branch, x->mark);
 }
 
 /* Refuses a large statement if memory is short. Drivers copy statements, and a stuck database piles them up. */
@@ -322,7 +322,7 @@ static int statements_check_first(const struct resource *r, const struct wire_ex
                        "restarted");
     /* The agent may have prepared this branch before its restart. Then the commit would apply that work, and
      * not the statement that it executes now. */
-    if (x->mark != 0 && !branches_gave(&r->agent->branches, x->mark))
+    if (x->mark != 0 && !branches_issued_mark(&r->agent->branches, x->mark))
         return err_set(e, TX_EROLLBACK,
                        "the agent was restarted meanwhile, and may have executed the statement before");
     gid_format(&x->id, x->branch, gid);
@@ -464,5 +464,5 @@ bool statements_complete(const struct agent_branch *branch, const char *proof)
     if (strtoul(proof + sizeof statements - 1, &rest, 10) != branch->statements->number)
         return false;
     return strncmp(rest, mark, sizeof mark - 1) != 0 ||
-           branches_knew(&branch->agent->branches, branch, strtoull(rest + sizeof mark - 1, NULL, 10));
+           branches_had_at_mark(&branch->agent->branches, branch, strtoull(rest + sizeof mark - 1, NULL, 10));
 }

@@ -34,32 +34,34 @@ static const struct branch_rule agent_branch_rules[] = {
     ROW(ACTIVE, STATEMENT, ACTIVE, EXEC, "the next statement"),
     ROW(ACTIVE, WORK_PREPARE, PREPARING, PREPARE, "phase one; or its last statement was executed"),
     ROW(ACTIVE, WORK_COMMIT, COMMIT_PENDING, ABANDON, "its vote came before a restart: this is a duplicate"),
-    ROW(ACTIVE, WORK_ROLLBACK, LEAVING, ABANDON, "the transaction is aborted"),
-    ROW(ACTIVE, FINISH_ROLLBACK, LEAVING, ABANDON, "the application rolls back"),
+    ROW(ACTIVE, WORK_ROLLBACK, ABANDONING, ABANDON, "the transaction is aborted"),
+    ROW(ACTIVE, FINISH_ROLLBACK, ABANDONING, ABANDON, "the application rolls back"),
     ROW(ACTIVE, FINISH_ONE_PHASE, ONE_PHASE, ONE_PHASE_COMMIT, "the only branch of its transaction"),
-    ROW(ACTIVE, TIMEOUT, LEAVING, ABANDON, "the application was silent for too long"),
-    ROW(ACTIVE, INCOMPLETE, LEAVING, ABANDON | REPORT_NO, "a duplicate of its first statement began it again"),
+    ROW(ACTIVE, TIMEOUT, ABANDONING, ABANDON, "the application was silent for too long"),
+    ROW(ACTIVE, INCOMPLETE, ABANDONING, ABANDON | REPORT_NO,
+        "a duplicate of its first statement began it again"),
     ROW(ACTIVE, LOST, ROLLED_BACK, 0, "the server rolls back what was not prepared"),
-    ROW(ACTIVE, FOUND, DOUBLE, ABANDON, "prepared before a restart: this is a duplicate"),
+    ROW(ACTIVE, FOUND, DROPPING_DUPLICATE, ABANDON, "prepared before a restart: this is a duplicate"),
 
-    ROW(DOUBLE, DONE, PREPARED, ASK, "the duplicate is gone; the branch is in doubt"),
-    ROW(DOUBLE, UNKNOWN, PREPARED, ASK, "the duplicate is gone; the branch is in doubt"),
-    ROW(DOUBLE, ANSWERED_HEURISTIC_COMMIT, PREPARED, ASK, "finished meanwhile; the coordinator knows"),
-    ROW(DOUBLE, WORK_PREPARE, DOUBLE, 0, "votes when it is asked again"),
-    ROW(DOUBLE, WORK_COMMIT, COMMIT_PENDING, 0, "as soon as the duplicate is gone"),
-    ROW(DOUBLE, WORK_ROLLBACK, ROLLBACK_PENDING, 0, "as soon as the duplicate is gone"),
-    ROW(DOUBLE, FOUND, DOUBLE, 0, "an earlier scan saw it"),
+    ROW(DROPPING_DUPLICATE, DONE, PREPARED, ASK, "the duplicate is gone; the branch is in doubt"),
+    ROW(DROPPING_DUPLICATE, UNKNOWN, PREPARED, ASK, "the duplicate is gone; the branch is in doubt"),
+    ROW(DROPPING_DUPLICATE, ANSWERED_HEURISTIC_COMMIT, PREPARED, ASK,
+        "finished meanwhile; the coordinator knows"),
+    ROW(DROPPING_DUPLICATE, WORK_PREPARE, DROPPING_DUPLICATE, 0, "votes when it is asked again"),
+    ROW(DROPPING_DUPLICATE, WORK_COMMIT, COMMIT_PENDING, 0, "as soon as the duplicate is gone"),
+    ROW(DROPPING_DUPLICATE, WORK_ROLLBACK, ROLLBACK_PENDING, 0, "as soon as the duplicate is gone"),
+    ROW(DROPPING_DUPLICATE, FOUND, DROPPING_DUPLICATE, 0, "an earlier scan saw it"),
 
-    ROW(LEAVING, DONE, ROLLED_BACK, REPORT | ANSWER, "rolled back"),
-    ROW(LEAVING, UNKNOWN, PREPARED, ASK | ANSWER, "it was a duplicate; the branch itself is prepared"),
-    ROW(LEAVING, ANSWERED_HEURISTIC_COMMIT, HEURISTIC_COMMIT, REPORT | ANSWER,
+    ROW(ABANDONING, DONE, ROLLED_BACK, REPORT | ANSWER, "rolled back"),
+    ROW(ABANDONING, UNKNOWN, PREPARED, ASK | ANSWER, "it was a duplicate; the branch itself is prepared"),
+    ROW(ABANDONING, ANSWERED_HEURISTIC_COMMIT, HEURISTIC_COMMIT, REPORT | ANSWER,
         "it was a duplicate of one that is committed, or somebody committed it"),
-    ROW(LEAVING, WORK_COMMIT, COMMIT_PENDING, 0, "its vote came before a restart: this is a duplicate"),
-    ROW(LEAVING, STATEMENT, LEAVING, ANSWER, "too late"),
-    ROW(LEAVING, WORK_PREPARE, LEAVING, REPORT_NO, "it can no longer be prepared"),
-    ROW(LEAVING, WORK_ROLLBACK, LEAVING, 0, "under way"),
-    ROW(LEAVING, FINISH_ROLLBACK, LEAVING, 0, "under way; answered when the branch ends"),
-    ROW(LEAVING, FINISH_ONE_PHASE, LEAVING, 0, "answered when the branch ends: rolled back"),
+    ROW(ABANDONING, WORK_COMMIT, COMMIT_PENDING, 0, "its vote came before a restart: this is a duplicate"),
+    ROW(ABANDONING, STATEMENT, ABANDONING, ANSWER, "too late"),
+    ROW(ABANDONING, WORK_PREPARE, ABANDONING, REPORT_NO, "it can no longer be prepared"),
+    ROW(ABANDONING, WORK_ROLLBACK, ABANDONING, 0, "under way"),
+    ROW(ABANDONING, FINISH_ROLLBACK, ABANDONING, 0, "under way; answered when the branch ends"),
+    ROW(ABANDONING, FINISH_ONE_PHASE, ABANDONING, 0, "answered when the branch ends: rolled back"),
 
     ROW(ONE_PHASE, DONE, COMMITTED, ANSWER, "committed"),
     ROW(ONE_PHASE, ANSWERED_REFUSED, ROLLED_BACK, ANSWER, "the resource rolled it back"),
@@ -244,7 +246,7 @@ int branch_result(enum agent_branch_state state)
     switch (state) {
     case AT_COMMITTED:
         return TX_OK;
-    case AT_LEAVING:
+    case AT_ABANDONING:
     case AT_READ_ONLY:
     case AT_REFUSED:
     case AT_ROLLED_BACK:

@@ -8,12 +8,12 @@
  *       │ └──────▶ LOOKING ◀───┼─┼────────────────┘             │  └── found again by the scan
  *       │ commit     │         │ └─▶ ONE_PHASE ─▶ COMMITTED     │ rollback
  *       └─▶ COMMITTING         ▼                                ▼
- *         (rollback likewise) LEAVING ─▶ ROLLED_BACK ◀── ROLLING_BACK ─▶ HEURISTIC_COMMIT
+ *      (rollback likewise) ABANDONING ─▶ ROLLED_BACK ◀── ROLLING_BACK ─▶ HEURISTIC_COMMIT
  *
  * A statement can arrive twice, with a restart of the agent in between. The duplicate then begins an ACTIVE
  * branch with the name of one that is already prepared or committed. The agent must never report the
- * duplicate's outcome as that of the original: in branch.c, see the rows of DOUBLE, and those for the answers
- * to DO_ABANDON.
+ * duplicate's outcome as that of the original: in branch.c, see the rows of DROPPING_DUPLICATE, and those for
+ * the answers to DO_ABANDON.
  *
  * If a transaction is staged, the coordinator may ask the agent to settle a branch (SETTLING). The agent then
  * also ends the database session that may still prepare it, so that "not found" is final. Such a branch is
@@ -31,28 +31,28 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-#define BRANCH_STATE_LIST(X)                                                                     \
-    X(NONE)              /* the agent knows nothing of the branch */                             \
-    X(ACTIVE)            /* statements run on the branch's connection */                         \
-    X(LEAVING)           /* the branch's connection is rolling back */                           \
-    X(DOUBLE)            /* already prepared; a duplicate request's work is being rolled back */ \
-    X(ONE_PHASE)         /* a commit in one phase is under way */                                \
-    X(ONE_PHASE_UNKNOWN) /* a one-phase commit has an unknown result; the proof will show it */  \
-    X(PREPARING)         /* the resource is preparing the branch */                              \
-    X(LOOKING)           /* the agent asks the resource whether the branch is prepared */        \
-    X(SETTLING)          /* like LOOKING, but also ends the session that may prepare it */       \
-    X(PREPARED)          /* voted yes, or a scan found it prepared */                            \
-    X(ROLLBACK_PENDING)  /* will be rolled back when the current operation has answered */       \
-    X(COMMIT_PENDING)    /* will be committed when the current operation has answered */         \
-    X(COMMITTING)        /* the prepared work is being committed, with retries */                \
-    X(ROLLING_BACK)      /* the prepared work is being rolled back, with retries */              \
-    X(READ_ONLY)         /* voted read-only: it was committed in phase one */                    \
-    X(REFUSED)           /* voted no: rolled back */                                             \
-    X(UNSETTLED)         /* no vote: it could not be settled; the coordinator asks again */      \
-    X(COMMITTED)                                                                                 \
-    X(ROLLED_BACK)                                                                               \
-    X(HEURISTIC_COMMIT)                                                                          \
-    X(HEURISTIC_ROLLBACK)                                                                        \
+#define BRANCH_STATE_LIST(X)                                                                      \
+    X(NONE)               /* the agent knows nothing of the branch */                             \
+    X(ACTIVE)             /* statements run on the branch's connection */                         \
+    X(ABANDONING)         /* the branch's connection is rolling back */                           \
+    X(DROPPING_DUPLICATE) /* already prepared; a duplicate request's work is being rolled back */ \
+    X(ONE_PHASE)          /* a commit in one phase is under way */                                \
+    X(ONE_PHASE_UNKNOWN)  /* a one-phase commit has an unknown result; the proof will show it */  \
+    X(PREPARING)          /* the resource is preparing the branch */                              \
+    X(LOOKING)            /* the agent asks the resource whether the branch is prepared */        \
+    X(SETTLING)           /* like LOOKING, but also ends the session that may prepare it */       \
+    X(PREPARED)           /* voted yes, or a scan found it prepared */                            \
+    X(ROLLBACK_PENDING)   /* will be rolled back when the current operation has answered */       \
+    X(COMMIT_PENDING)     /* will be committed when the current operation has answered */         \
+    X(COMMITTING)         /* the prepared work is being committed, with retries */                \
+    X(ROLLING_BACK)       /* the prepared work is being rolled back, with retries */              \
+    X(READ_ONLY)          /* voted read-only: it was committed in phase one */                    \
+    X(REFUSED)            /* voted no: rolled back */                                             \
+    X(UNSETTLED)          /* no vote: it could not be settled; the coordinator asks again */      \
+    X(COMMITTED)                                                                                  \
+    X(ROLLED_BACK)                                                                                \
+    X(HEURISTIC_COMMIT)                                                                           \
+    X(HEURISTIC_ROLLBACK)                                                                         \
     X(HAZARD)
 
 enum agent_branch_state {

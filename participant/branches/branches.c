@@ -18,17 +18,17 @@ uint64_t branches_mark(const struct branches *t)
     return t->entered;
 }
 
-bool branches_gave(const struct branches *t, uint64_t mark)
+bool branches_issued_mark(const struct branches *t, uint64_t mark)
 {
     return t->first <= mark && mark <= t->entered;
 }
 
-bool branches_knew(const struct branches *t, const struct agent_branch *branch, uint64_t mark)
+bool branches_had_at_mark(const struct branches *t, const struct agent_branch *branch, uint64_t mark)
 {
-    return branch->entry <= mark && branches_gave(t, mark);
+    return branch->entry <= mark && branches_issued_mark(t, mark);
 }
 
-bool branches_remember(const struct branches *t, uint64_t mark)
+bool branches_complete_since(const struct branches *t, uint64_t mark)
 {
     return t->forgotten <= mark && mark <= t->entered;
 }

@@ -119,13 +119,13 @@ void branches_init(struct branches *t, uint64_t mark);
 /* The number of the newest entry, never 0. The agent sends it to applications as its mark. */
 uint64_t branches_mark(const struct branches *t);
 /* Whether the mark comes from this process, and not from before a restart of the agent. */
-bool branches_gave(const struct branches *t, uint64_t mark);
+bool branches_issued_mark(const struct branches *t, uint64_t mark);
 /* Whether this process gave out the mark while `branch` was in the table. If not, the mark may belong to an
  * earlier branch of the same name. */
-bool branches_knew(const struct branches *t, const struct agent_branch *branch, uint64_t mark);
+bool branches_had_at_mark(const struct branches *t, const struct agent_branch *branch, uint64_t mark);
 /* Whether this process gave out the mark, and still has every branch that was added since. If so, a branch that
  * is missing from the table has not begun since the mark. */
-bool branches_remember(const struct branches *t, uint64_t mark);
+bool branches_complete_since(const struct branches *t, uint64_t mark);
 /* Frees all branches. The caller must have ended the `work` of each. */
 void branches_release(struct branches *t);
 struct agent_branch *branches_find(const struct branches *t, const struct txid *id, uint16_t number);

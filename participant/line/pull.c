@@ -14,10 +14,10 @@ enum {
     PULL_ASK_MS = 200,      /* a busy agent probes a leader that is silent for this long */
     /* An idle agent probes a leader that is silent for this long; the leader writes once a second. */
     PULL_ASK_IDLE_MS = 1200,
-    PULL_DOUBT_MS = 100,     /* if the leader takes this long to answer a probe, the agent probes all nodes */
-    PULL_SILENCE_MS = 2000,  /* the agent leaves a leader that is silent for this long */
-    PULL_ALONE_MS = 8000,    /* replaces PULL_SILENCE_MS if there is no other coordinator */
-    PULL_FIRST_PAUSE_MS = 5, /* first pause in the search for a leader; doubles up to PULL_PAUSE_MS */
+    PULL_SLOW_LEADER_MS = 100, /* if the leader takes this long to answer a probe, the agent probes all nodes */
+    PULL_SILENCE_MS = 2000,    /* the agent leaves a leader that is silent for this long */
+    PULL_ALONE_MS = 8000,      /* replaces PULL_SILENCE_MS if there is no other coordinator */
+    PULL_FIRST_PAUSE_MS = 5,   /* first pause in the search for a leader; doubles up to PULL_PAUSE_MS */
     PULL_PAUSE_MS = 40,
     PULL_LONG_PAUSE_MS = 500, /* the search's pause after PULL_LONG_MS without a leader */
     PULL_LONG_MS = 3000,
@@ -186,16 +186,16 @@ static void pull_follow(struct pull *p, struct pull_line *l)
     p->options.met(p->options.arg);
 }
 
-static bool pull_doubted(const struct pull *p)
+static bool pull_leader_is_slow(const struct pull *p)
 {
-    return p->asked_ms > p->heard_ms && pull_now(p) - p->asked_ms >= PULL_DOUBT_MS;
+    return p->asked_ms > p->heard_ms && pull_now(p) - p->asked_ms >= PULL_SLOW_LEADER_MS;
 }
 
 /* Handles coordinator `l`'s claim to lead. The agent ignores the claim while its present leader still answers,
  * because a deposed leader may not have noticed the election yet. */
 static void pull_leads(struct pull *p, struct pull_line *l)
 {
-    if (l == p->leader || (p->leader != NULL && !pull_doubted(p)))
+    if (l == p->leader || (p->leader != NULL && !pull_leader_is_slow(p)))
         return;
     if (p->leader != NULL)
         pull_give_up(p, "no answer, and another coordinator leads");
@@ -290,7 +290,7 @@ static void line_log_refusal(struct pull_line *l, bool refused)
 
 /* Checks whether the connection has just opened, and if so uses it at once. The leader gets a PULL, since it
  * may have forgotten the last one. If there is no leader, the agent asks this coordinator whether it leads. */
-static void line_look(struct pull_line *l)
+static void line_check_opened(struct pull_line *l)
 {
     struct channel_state state = channel_get_state(&l->channel);
     bool opened = contact_observe(&l->contact, state);
@@ -317,7 +317,7 @@ static void line_readable(uv_poll_t *handle, int status, int events)
         channel_release(&in);
     }
     if (l->poll == handle)
-        line_look(l);
+        line_check_opened(l);
 }
 
 /* keeping the connection to the leader */
@@ -346,7 +346,7 @@ static void pull_tick(uv_timer_t *timer)
     pull_sweep(p);
     for (size_t i = 0; i < p->n_lines; i++) {
         channel_keep(&p->lines[i]->channel);
-        line_look(p->lines[i]);
+        line_check_opened(p->lines[i]);
     }
     if (p->leader == NULL)
         return;
@@ -357,7 +357,7 @@ static void pull_tick(uv_timer_t *timer)
         return;
     }
     ask_ms = now - p->worked_ms < PULL_WORKING_MS ? PULL_ASK_MS : PULL_ASK_IDLE_MS;
-    if (pull_doubted(p))
+    if (pull_leader_is_slow(p))
         pull_ask_others(p);
     else if (now - p->heard_ms >= ask_ms && p->asked_ms <= p->heard_ms) {
         p->asked_ms = now;

@@ -80,7 +80,7 @@ static void maria_status_commit(struct maria_status *s)
 
 static void maria_status_known(struct maria_status *s, const struct maria_reply *reply)
 {
-    const char *mark = rm_mariadb_value(reply, MARIA_EVIDENCE - 1, 0);
+    const char *cutoff = rm_mariadb_value(reply, MARIA_EVIDENCE - 1, 0);
     struct maria_evidence v;
 
     if (!rm_mariadb_evidence(s->conn, reply, MARIA_EVIDENCE - 2, NULL, &v))
@@ -91,7 +91,7 @@ static void maria_status_known(struct maria_status *s, const struct maria_reply 
         maria_status_commit(s);
     else if (v.written)
         maria_status_end(s, RM_UNKNOWN, "its transaction is still open");
-    else if (s->written_at == 0 || (mark != NULL && s->written_at <= strtoull(mark, NULL, 10)))
+    else if (s->written_at == 0 || (cutoff != NULL && s->written_at <= strtoull(cutoff, NULL, 10)))
         maria_status_end(s, RM_HAZARD, "receipts as old as its own have been deleted");
     else
         maria_status_end(s, RM_REFUSED, "the agent or its connection was lost before XA COMMIT was done");

@@ -208,7 +208,7 @@ struct rm_work *rm_mariadb_work_begin(struct rm *rm, const char *gid, void (*los
 
     if (w == NULL)
         return NULL;
-    w->job.base.holds = true;
+    w->job.base.is_long_running = true;
     w->job.base.gid = w->gid;
     w->job.start = maria_work_start;
     w->job.replied = maria_work_replied;

@@ -212,7 +212,7 @@ struct rm_work *rm_pg_work_begin(struct rm *rm, const char *gid, void (*lost)(vo
     if (w == NULL)
         return NULL;
     snprintf(w->gid, sizeof w->gid, "%s", gid);
-    w->job.base.holds = true;
+    w->job.base.is_long_running = true;
     w->job.base.gid = w->gid;
     w->job.start = work_start;
     w->job.replied = work_replied;

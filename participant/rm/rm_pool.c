@@ -55,7 +55,7 @@ static void pool_failed(struct rm_pool *p, const char *why)
 
 static bool conn_is_held(const struct rm_conn *c)
 {
-    return c->state == RM_CONN_PARKED || (c->job != NULL && c->job->holds);
+    return c->state == RM_CONN_PARKED || (c->job != NULL && c->job->is_long_running);
 }
 
 /* Sets the connection's state and job, and updates the pool's counts. Nothing else may change the state. */
@@ -103,7 +103,7 @@ void rm_conn_ready(struct rm_conn *c)
 void rm_conn_start(struct rm_conn *c, struct rm_job *job)
 {
     conn_set_state(c, RM_CONN_WORKING, job);
-    job->deadline_ms = job->holds ? 0 : rm_pool_now(c->pool) + RM_FINISH_TIMEOUT_MS;
+    job->deadline_ms = job->is_long_running ? 0 : rm_pool_now(c->pool) + RM_FINISH_TIMEOUT_MS;
     c->pool->ops->start(c);
 }
 
@@ -207,7 +207,7 @@ static void pool_start_jobs(struct rm_pool *p)
     struct rm_job *job;
 
     while ((job = rm_queue_next(&p->queue, pool_holdable(p) > 0)) != NULL && (c = pool_idle(p, job)) != NULL) {
-        p->queue.works_turn = !job->holds;
+        p->queue.works_turn = !job->is_long_running;
         rm_queue_remove(&p->queue, job);
         rm_conn_start(c, job);
     }

@@ -20,16 +20,16 @@ static void queue_add_finishing(struct rm_queue *q, struct rm_job *job)
         DL_APPEND(q->finishing, job);
         return;
     }
-    if (q->last_first == NULL)
+    if (q->last_urgent == NULL)
         DL_PREPEND(q->finishing, job);
     else
-        DL_APPEND_ELEM(q->finishing, q->last_first, job);
-    q->last_first = job;
+        DL_APPEND_ELEM(q->finishing, q->last_urgent, job);
+    q->last_urgent = job;
 }
 
 void rm_queue_add(struct rm_queue *q, struct rm_job *job)
 {
-    if (!job->holds) {
+    if (!job->is_long_running) {
         queue_add_finishing(q, job);
     } else if (q->n_waiting == RM_WAITING_LIMIT) {
         queue_add_rejected(q, job, TX_EBUSY);
@@ -49,15 +49,15 @@ struct rm_job *rm_queue_next(const struct rm_queue *q, bool may_hold)
 
 void rm_queue_remove(struct rm_queue *q, struct rm_job *job)
 {
-    if (job->holds) {
+    if (job->is_long_running) {
         DL_DELETE(q->waiting, job);
         q->n_waiting--;
         return;
     }
     DL_DELETE(q->finishing, job);
     q->n_finishing--;
-    if (q->last_first == job)
-        q->last_first = NULL;
+    if (q->last_urgent == job)
+        q->last_urgent = NULL;
 }
 
 void rm_queue_reject(struct rm_queue *q, struct rm_job *job, int code)

@@ -11,7 +11,7 @@ enum { RM_WAITING_LIMIT = 4096 }; /* limit of branches that wait for a connectio
 struct rm_job {
     struct rm_job *prev, *next;
     const char *gid;      /* the branch's name if the job is a branch's work; otherwise NULL */
-    bool holds;           /* the job keeps its connection for long, so it must not take a reserved one */
+    bool is_long_running; /* the job keeps its connection for long, so it must not take a reserved one */
     bool first;           /* the job is urgent and short, so it goes ahead of other waiting jobs */
     int code;             /* the error with which the job was rejected; 0: not rejected */
     uint64_t queued_ms;   /* the loop time at which the job was queued */
@@ -24,9 +24,9 @@ struct rm_job {
 };
 
 struct rm_queue {
-    struct rm_job *waiting;    /* jobs that keep their connection for long (`holds`) */
-    struct rm_job *finishing;  /* short jobs, which may use a reserved connection */
-    struct rm_job *last_first; /* the last job in `finishing` that has `first` set; NULL: none */
+    struct rm_job *waiting;     /* jobs that keep their connection for long (`is_long_running`) */
+    struct rm_job *finishing;   /* short jobs, which may use a reserved connection */
+    struct rm_job *last_urgent; /* the last job in `finishing` that has `first` set; NULL: none */
     struct rm_job *rejected;
     unsigned n_waiting, n_finishing;
     bool works_turn; /* the next free connection goes to a job in `waiting`, not one in `finishing` */

@@ -127,8 +127,8 @@ static void serve_only_last(void *arg, const struct http_request *request)
 {
     if (strcmp(request->rest, "last") != 0)
         return;
-    for (uint64_t ticket = 1; ticket < request->ticket; ticket++)
-        http_answer_text(&(struct http_request){.http = request->http, .ticket = ticket}, 200, "late");
+    for (uint64_t request_id = 1; request_id < request->id; request_id++)
+        http_answer_text(&(struct http_request){.http = request->http, .id = request_id}, 200, "late");
     http_answer_text(request, 200, "last");
     uv_stop(arg);
 }

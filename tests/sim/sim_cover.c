@@ -3,9 +3,9 @@
 
 #include "tests/sim/sim_cover_judge.h"
 
-static const char *const event_names[] = {"asked",   "stage",    "chosen", "voted",  "refused",
-                                          "overdue", "doubted",  "held",   "stands", "presumed",
-                                          "lost",    "reported", "ended"};
+static const char *const event_names[] = {
+    "asked",        "stage",           "chosen",   "voted", "refused",  "overdue", "client_silent",
+    "stage_logged", "decision_logged", "presumed", "lost",  "reported", "ended"};
 
 /* The reasons why the callers of commit.c never reach certain rows. */
 static const char by_reports[] = "reports.c passes on what agents have finished only where a decision stands";
@@ -22,13 +22,14 @@ static const struct cover_never never[] = {
     {"deciding", "overdue", NULL, by_votes, false},
     {"resolving", "overdue", NULL, by_votes, false},
     {"ending", "overdue", NULL, by_votes, false},
-    {"resolving", "stands", NULL, by_first, false},
-    {"ending", "stands", NULL, by_first, false},
+    {"resolving", "decision_logged", NULL, by_first, false},
+    {"ending", "decision_logged", NULL, by_first, false},
     {"preparing", "stage", NULL, by_remote, false},
-    {"preparing", "held", NULL, by_remote, false},
-    {"staged", "stands", NULL, by_noop, false},
-    {"inspecting", "stands", NULL, by_noop, false},
-    {"staging", "stands", NULL, "by an abort that the simulator proposes late, just before the stage", true},
+    {"preparing", "stage_logged", NULL, by_remote, false},
+    {"staged", "decision_logged", NULL, by_noop, false},
+    {"inspecting", "decision_logged", NULL, by_noop, false},
+    {"staging", "decision_logged", NULL, "by an abort that the simulator proposes late, just before the stage",
+     true},
     {"staged", "refused", NULL, "asked by an earlier leader at the transaction's timeout, and answered late",
      true},
     {"resolving", "refused", NULL, "asked again at another start, while another agent has committed it", true},

@@ -22,12 +22,12 @@ static const struct cover_never never[] = {
     {"COMMIT_PENDING", "ANSWERED_NOT_FOUND", NULL, late_vote, true},
     {"COMMIT_PENDING", "RETRY", NULL, late_vote, true},
     {"COMMIT_PENDING", "WORK_PREPARE", NULL, late_vote, true},
-    {"ROLLBACK_PENDING", "ANSWERED_HEURISTIC_COMMIT", NULL, "a double, found prepared, and committed by hand",
-     true},
-    {"DOUBLE", "ANSWERED_HEURISTIC_COMMIT", NULL, "committed by another agent while a duplicate rolls back",
-     true},
-    {"LEAVING", "WORK_COMMIT", NULL, "a commit that comes as the agent gives a double up", true},
-    {"LEAVING", "FINISH_ONE_PHASE", NULL, "a commit that comes as the agent gives the application up", true},
+    {"ROLLBACK_PENDING", "ANSWERED_HEURISTIC_COMMIT", NULL,
+     "a duplicate, found prepared, and committed by hand", true},
+    {"DROPPING_DUPLICATE", "ANSWERED_HEURISTIC_COMMIT", NULL,
+     "committed by another agent while a duplicate rolls back", true},
+    {"ABANDONING", "WORK_COMMIT", NULL, "a commit that comes as the agent gives a duplicate up", true},
+    {"ABANDONING", "FINISH_ONE_PHASE", NULL, "a commit that comes as the agent gives the application up", true},
 };
 
 const struct branch_rule *__real_branch_on(enum agent_branch_state state, enum branch_event event);

@@ -25,8 +25,8 @@ int __real_wal_recover(const struct wal_dir *d, const struct wal_meta *meta, wal
                        struct wal_log *log, struct tx_error *e);
 int __wrap_wal_recover(const struct wal_dir *d, const struct wal_meta *meta, wal_recover_cb each, void *ctx,
                        struct wal_log *log, struct tx_error *e);
-bool __real_branches_knew(const struct branches *t, const struct agent_branch *h, uint64_t mark);
-bool __wrap_branches_knew(const struct branches *t, const struct agent_branch *h, uint64_t mark);
+bool __real_branches_had_at_mark(const struct branches *t, const struct agent_branch *h, uint64_t mark);
+bool __wrap_branches_had_at_mark(const struct branches *t, const struct agent_branch *h, uint64_t mark);
 
 /* the ledger */
 
@@ -213,7 +213,7 @@ int __wrap_wal_recover(const struct wal_dir *d, const struct wal_meta *meta, wal
 
 /* the agent */
 
-bool __wrap_branches_knew(const struct branches *t, const struct agent_branch *h, uint64_t mark)
+bool __wrap_branches_had_at_mark(const struct branches *t, const struct agent_branch *h, uint64_t mark)
 {
-    return __real_branches_knew(t, h, mark) || sim_options.sabotage == SABOTAGE_DUPLICATE_PREPARED;
+    return __real_branches_had_at_mark(t, h, mark) || sim_options.sabotage == SABOTAGE_DUPLICATE_PREPARED;
 }

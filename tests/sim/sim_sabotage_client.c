@@ -21,8 +21,8 @@ int __wrap_call_result(struct call *c, const struct wire_message **reply, struct
 
 void __real_finish_enter(struct finish *f, enum finish_phase phase);
 void __wrap_finish_enter(struct finish *f, enum finish_phase phase);
-void __real_finish_obey(struct finish *f, int rc, const char *reason, const struct tx_error *e);
-void __wrap_finish_obey(struct finish *f, int rc, const char *reason, const struct tx_error *e);
+void __real_finish_apply_answer(struct finish *f, int rc, const char *reason, const struct tx_error *e);
+void __wrap_finish_apply_answer(struct finish *f, int rc, const char *reason, const struct tx_error *e);
 bool __real_finish_step_confirm(struct finish *f);
 bool __wrap_finish_step_confirm(struct finish *f);
 
@@ -89,11 +89,11 @@ void __wrap_finish_enter(struct finish *f, enum finish_phase phase)
 }
 
 /* PHASE_TWO_EARLY makes the client commit the branches itself, because agents would wait for the decision. */
-void __wrap_finish_obey(struct finish *f, int rc, const char *reason, const struct tx_error *e)
+void __wrap_finish_apply_answer(struct finish *f, int rc, const char *reason, const struct tx_error *e)
 {
     if (sim_options.sabotage == SABOTAGE_PHASE_TWO_EARLY && f->phase == PHASE_CONFIRM)
         f->when = TXN_COMPLETED;
-    __real_finish_obey(f, rc, reason, e);
+    __real_finish_apply_answer(f, rc, reason, e);
 }
 
 bool __wrap_finish_step_confirm(struct finish *f)
@@ -103,6 +103,6 @@ bool __wrap_finish_step_confirm(struct finish *f)
     finish_asked(f, TX_ETIMEOUT);
     finish_keep_resending(f, VERDICT_COMMIT);
     f->verdict = VERDICT_COMMIT;
-    __real_finish_obey(f, TX_OK, NULL, NULL);
+    __real_finish_apply_answer(f, TX_OK, NULL, NULL);
     return true;
 }

@@ -2,12 +2,12 @@
 #include "coordinator/leader/holds/backlog.h"
 #include "tests/sim/sim.h"
 
-__typeof__(pauses_keep) __real_pauses_keep, __wrap_pauses_keep;
+__typeof__(pauses_delay) __real_pauses_delay, __wrap_pauses_delay;
 __typeof__(backlog_find) __real_backlog_find, __wrap_backlog_find;
 
-bool __wrap_pauses_keep(struct leader *d, struct flight *f)
+bool __wrap_pauses_delay(struct leader *d, struct flight *f)
 {
-    return sim_options.sabotage != SABOTAGE_NO_HOLD && __real_pauses_keep(d, f);
+    return sim_options.sabotage != SABOTAGE_NO_HOLD && __real_pauses_delay(d, f);
 }
 
 struct flight *__wrap_backlog_find(const struct leader *d, const struct commit_pause *p, uint64_t until_ms,

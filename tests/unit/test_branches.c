@@ -52,14 +52,14 @@ static void test_remembers_until_one_that_is_younger_goes(void **state)
 
     (void)state;
     assert_int_not_equal(mark, 0);
-    assert_true(branches_remember(t, mark));
+    assert_true(branches_complete_since(t, mark));
     young = add(1);
     later = branches_mark(t);
     branches_remove(t, old); /* added before the mark, so its duplicates carry an older one */
-    assert_true(branches_remember(t, mark));
+    assert_true(branches_complete_since(t, mark));
     branches_remove(t, young);
-    assert_false(branches_remember(t, mark));
-    assert_true(branches_remember(t, later));
+    assert_false(branches_complete_since(t, mark));
+    assert_true(branches_complete_since(t, later));
 }
 
 static void test_knows_no_other_agents_marks(void **state)
@@ -73,10 +73,11 @@ static void test_knows_no_other_agents_marks(void **state)
 
         branches_init(&other, begins[i]);
         assert_int_not_equal(branches_mark(&other), 0);
-        assert_int_equal(branches_remember(t, branches_mark(&other)), i == 4); /* case 4 has the same mark */
-        assert_false(branches_remember(t, branches_mark(&other) + 1));
+        assert_int_equal(branches_complete_since(t, branches_mark(&other)),
+                         i == 4); /* case 4 has the same mark */
+        assert_false(branches_complete_since(t, branches_mark(&other) + 1));
     }
-    assert_false(branches_remember(t, 0));
+    assert_false(branches_complete_since(t, 0));
 }
 
 /* After a restart, a late duplicate begins the branch again while the coordinator asks for the original's

@@ -117,8 +117,8 @@ static void an_outdated_clock_reading_ends_no_waiting_period(void **state)
     (void)state;
     assert_false(peer_denies(&cs, &p, 1000));
     assert_true(peer_denies(&cs, &p, 60000));
-    assert_true(peer_doubtful(&p, 1000));
-    assert_false(peer_doubtful(&p, 60000));
+    assert_true(peer_was_silent(&p, 1000));
+    assert_false(peer_was_silent(&p, 60000));
 }
 
 static void only_an_unlisted_and_unconfigured_coordinator_is_forgotten(void **state)

@@ -50,7 +50,7 @@ static void send_list(struct wire_list open)
                              .heartbeat = {.session = s.k->session, .nonce = KIT_NONCE, .open = open}};
 
     assert_true(kit_answer(s.k, kit_ask(s.k, &m), &m));
-    roster_obey(&s.roster, s.k->session, &m.heartbeat_ok.detection);
+    roster_apply_answer(&s.roster, s.k->session, &m.heartbeat_ok.detection);
 }
 
 static void report(void)

@@ -58,7 +58,7 @@ static void test_definitions(void **state)
     assert_string_equal(d->name, "bank_r");
     assert_null(d->kind);
     assert_null(ledger_get_resource(leader_ledger(k->d), "bank_r"));
-    r.definition = d->mark;
+    r.definition = d->hash;
     pull = pull_registry(k, &r);
     kit_turn(k);
     assert_int_equal(declare(k, "bank_r", NULL, "host=b"), TX_ENOTFOUND);
@@ -70,13 +70,13 @@ static void test_definitions(void **state)
     r.kind = d->kind;
     d = definition_in(k, pull_registry(k, &r)); /* resent until the agent confirms it */
     assert_string_equal(d->settings, "host=a");
-    r.definition = d->mark;
+    r.definition = d->hash;
     pull = pull_registry(k, &r);
     kit_turn(k);
     assert_int_equal(declare(k, "bank_r", NULL, "host=b"), 0);
     d = definition_in(k, pull);
     assert_string_equal(d->settings, "host=b");
-    assert_int_not_equal(d->mark, r.definition);
+    assert_int_not_equal(d->hash, r.definition);
     kit_free(k);
 }
 
@@ -154,7 +154,7 @@ static void test_remove_served_resource(void **state)
     (void)state;
     assert_int_equal(declare(k, "bank_r", "postgresql", "host=a"), 0);
     d = definition_in(k, pull_registry(k, &r));
-    r.definition = d->mark;
+    r.definition = d->hash;
     (void)pull_registry(k, &r);
     assert_int_equal(leader_remove_resource(k->d, k->now, KIT_WALL + k->now, "bank_r", on_counted, &calls, &e),
                      TX_EREFUSED); /* a branch is in doubt */

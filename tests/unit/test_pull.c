@@ -81,7 +81,7 @@ static void add_definitions(struct wire_work *work)
     memset(settings, 'x', SETTINGS_LIMIT);
     for (size_t i = 0; i < RESOURCE_LIMIT; i++)
         definitions[i] =
-            (struct wire_definition){.name = "bank", .mark = 1, .kind = "postgresql", .settings = settings};
+            (struct wire_definition){.name = "bank", .hash = 1, .kind = "postgresql", .settings = settings};
     work->definitions = definitions;
     work->n_definitions = RESOURCE_LIMIT;
 }

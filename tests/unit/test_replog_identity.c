@@ -60,7 +60,7 @@ static uint64_t strangers(const struct net *net, uint64_t id)
     struct replog_status s;
 
     replog_get_status(net->nodes[id].r, &s);
-    return s.strangers;
+    return s.other_log_messages;
 }
 
 /* The survivor has the longer log, so it could win an election if the new nodes took it for a member. */

@@ -31,7 +31,7 @@ static void complains_once_a_minute_about_each_sender(void **state)
     m.removed_index = 9;
     assert_true(complains(&m, "different groups"));
     assert_int_equal(said[2][REPLOG_MESSAGE_STRANGER].n, 1);
-    assert_int_equal(status().strangers, 3);
+    assert_int_equal(status().other_log_messages, 3);
     m = make(3, REPLOG_MESSAGE_STRANGER);
     m.to = 2;
     assert_true(complains(&m, "message_misdirected"));

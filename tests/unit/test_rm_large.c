@@ -51,8 +51,8 @@ static void test_postgresqls_limits(void **state)
     struct pg_conn c = {.base = {.fd = -1, .pool = &pool}, .job = &job, .in_flight = true};
 
     (void)state;
-    assert_false(is_too_large(&c, MIB) || c.bulky);
-    assert_true(!is_too_large(&c, MIB + 1) && c.bulky);
+    assert_false(is_too_large(&c, MIB) || c.has_large_buffer);
+    assert_true(!is_too_large(&c, MIB + 1) && c.has_large_buffer);
     assert_false(is_too_large(&c, ROWS_LIMIT + MIB));
     assert_true(is_too_large(&c, ROWS_LIMIT + MIB + 1));
     assert_false(fills(&c, 4095, 0, MEMORY_MOST + 1));

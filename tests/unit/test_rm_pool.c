@@ -117,8 +117,9 @@ static void submit(const char *letters)
     for (; *letters != '\0'; letters++) {
         struct rm_job *job = &x.jobs[(unsigned char)*letters];
 
-        *job = (struct rm_job){
-            .holds = *letters <= '9', .first = *letters >= 'A' && *letters <= 'Z', .dropped = note_dropped};
+        *job = (struct rm_job){.is_long_running = *letters <= '9',
+                               .first = *letters >= 'A' && *letters <= 'Z',
+                               .dropped = note_dropped};
         rm_pool_submit(&x.pool, job);
     }
 }

@@ -203,7 +203,7 @@ static void the_young_are_left_alone(void **state)
         uint64_t age_ms;
         bool all;
         size_t reported;
-        const char *strange;
+        const char *invalid;
     } cases[] = {
         {NULL, RM_YOUNG_MS - 1, false, 0, ""},
         {NULL, RM_YOUNG_MS - 1, true, 1, ""},
@@ -224,7 +224,7 @@ static void the_young_are_left_alone(void **state)
         scan_turn(r);
         x.page(x.page_arg, &(struct rm_list){.found = &found, .n = 1, .total = 1});
         assert_int_equal(reported(), cases[i].reported);
-        assert_string_equal(r->scan.strange.text, cases[i].strange);
+        assert_string_equal(r->scan.invalid.text, cases[i].invalid);
         outbox_received(&x.agent.outbox, 1);
     }
 }

@@ -172,8 +172,8 @@ static void test_strange_names_begin_no_recovery(void **state)
         turn_after(SCAN_INTERVAL_MS);
         answer_names(2, 3000);
         assert_happened("page() ");
-        assert_int_equal(bank->scan.strange.n, 2);
-        assert_string_equal(bank->scan.strange.text, "other (for 3 s), last (for 3 s)");
+        assert_int_equal(bank->scan.invalid.n, 2);
+        assert_string_equal(bank->scan.invalid.text, "other (for 3 s), last (for 3 s)");
     }
 }
 

@@ -249,7 +249,7 @@ static void same_work(const struct wire_work *a, const struct wire_work *b)
     assert_int_equal(a->n_definitions, b->n_definitions);
     for (size_t i = 0; i < a->n_definitions; i++) {
         same_text(a->definitions[i].name, b->definitions[i].name);
-        assert_int_equal(a->definitions[i].mark, b->definitions[i].mark);
+        assert_int_equal(a->definitions[i].hash, b->definitions[i].hash);
         same_text(a->definitions[i].kind, b->definitions[i].kind);
         same_text(a->definitions[i].settings, b->definitions[i].settings);
     }

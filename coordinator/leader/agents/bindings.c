@@ -34,7 +34,7 @@ struct binding *bindings_first_of(const struct leader *ld, const struct served_r
 
     DL_FOREACH2(s->bindings, binding, sibling_next)
     {
-        if (!leader_agent_is_alive(ld, binding->agent) || !binding->fit)
+        if (!leader_agent_is_alive(ld, binding->agent) || !binding->kind_matches)
             continue;
         if (binding->agent->address[0] != '\0')
             return binding;

@@ -15,7 +15,7 @@ static uint64_t hash_text(uint64_t h, const char *s)
     return h;
 }
 
-static uint64_t mark_of(const struct ledger_resource *r)
+static uint64_t definition_hash(const struct ledger_resource *r)
 {
     uint64_t h = hash_text(hash_text(0xcbf29ce484222325ULL, r->kind), r->settings);
 
@@ -27,12 +27,12 @@ static uint64_t mark_of(const struct ledger_resource *r)
 static struct wire_definition definition_for(const struct leader *ld, const struct binding *binding)
 {
     const struct ledger_resource *r = ledger_get_resource(ld->ledger, binding->served->name);
-    const struct wire_definition none = {.name = binding->served->name, .mark = DEFINITION_NONE};
+    const struct wire_definition none = {.name = binding->served->name, .hash = DEFINITION_NONE};
 
     if (r == NULL || !r->declared || (!binding->by_registry && strcmp(r->kind, binding->kind) == 0))
         return none;
     return (struct wire_definition){
-        .name = r->name, .mark = mark_of(r), .kind = r->kind, .settings = r->settings};
+        .name = r->name, .hash = definition_hash(r), .kind = r->kind, .settings = r->settings};
 }
 
 void definitions_update(struct leader *ld, struct binding *binding)
@@ -41,8 +41,8 @@ void definitions_update(struct leader *ld, struct binding *binding)
     uint64_t current =
         binding->definition == 0 && !binding->by_registry ? DEFINITION_NONE : binding->definition;
 
-    binding->fit = binding->kind[0] != '\0' && (r == NULL || strcmp(r->kind, binding->kind) == 0);
-    binding->define = current != definition_for(ld, binding).mark;
+    binding->kind_matches = binding->kind[0] != '\0' && (r == NULL || strcmp(r->kind, binding->kind) == 0);
+    binding->define = current != definition_for(ld, binding).hash;
     ld->work_dirty = ld->work_dirty || binding->define;
 }
 

@@ -54,7 +54,7 @@ static enum verdict pending_verdict(const struct leader *ld, const struct pendin
     const struct decision *decision = ledger_decision(ld->ledger, a->key.session, a->key.sequence);
 
     if (!a->resolve)
-        return a->stands;
+        return a->verdict;
     return decision != NULL ? decision->verdict : VERDICT_ABORT;
 }
 

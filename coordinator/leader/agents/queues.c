@@ -10,7 +10,7 @@ enum {
      * second, so this is a fraction of a second's work. Retries get at most half of the limit. */
     UNDER_WAY_LIMIT = 512,
     /* Sent work stops counting as under way after this time, unless its owner has queued it again. */
-    UNWANTED_MS = 3 * RESEND_MS,
+    SENT_WORK_EXPIRY_MS = 3 * RESEND_MS,
     /* After this time, stuck work is sent again even to the agent that keeps trying it. */
     STUCK_MS = 30000,
     /* After this many tries without a report, work no longer holds up new work. */
@@ -121,7 +121,7 @@ static bool may_take(const struct leader *ld, const struct work *w, const struct
 {
     switch (w->place) {
     case WORK_URGENT:
-        return w->tries > 0 && w->for_whom == FOR_ANY ? binding->fit && !is_doubtful(w, binding->agent)
+        return w->tries > 0 && w->for_whom == FOR_ANY ? binding->kind_matches && !is_doubtful(w, binding->agent)
                                                       : is_for(ld, w, binding);
     case WORK_AGAIN:
         return !is_doubtful(w, binding->agent);
@@ -158,13 +158,13 @@ static size_t queues_take_from(struct leader *ld, const struct binding *binding,
  *
  * If an agent does not report on work, it may not have received it, so the owner queues it again after
  * RESEND_MS. But the agent may also be slow, and must not get more and more. So the work counts as under way
- * until UNWANTED_MS.
+ * until SENT_WORK_EXPIRY_MS.
  */
-static void forget_unwanted(const struct leader *ld, struct served_resource *s)
+static void expire_sent_work(const struct leader *ld, struct served_resource *s)
 {
     struct work *oldest;
 
-    while ((oldest = s->work[WORK_UNDER_WAY]) != NULL && ld->now - oldest->sent_ms >= UNWANTED_MS)
+    while ((oldest = s->work[WORK_UNDER_WAY]) != NULL && ld->now - oldest->sent_ms >= SENT_WORK_EXPIRY_MS)
         queues_cancel(oldest);
 }
 
@@ -179,12 +179,12 @@ static size_t take_recovery(struct leader *ld, const struct binding *binding, st
     struct served_resource *s = binding->served;
     size_t first, again, n = 0;
 
-    forget_unwanted(ld, s);
+    expire_sent_work(ld, s);
     first = places_left(s->n_under_way + s->n_silent, UNDER_WAY_LIMIT);
     if (bindings_first_of(ld, s) == binding)
         n = queues_take_from(ld, binding, WORK_FIRST, items, first < room ? first : room);
     again = places_left(s->n_under_way, UNDER_WAY_LIMIT / 2);
-    if (binding->fit)
+    if (binding->kind_matches)
         n += queues_take_from(ld, binding, WORK_AGAIN, items + n, again < room - n ? again : room - n);
     return n;
 }

@@ -2,7 +2,7 @@
  *
  * The caller feeds it events (a vote, a logged decision, a report) and carries out the actions that it returns,
  * a set of enum commit_action. The state lasts only while this node leads. All durable state is in the ledger;
- * a new leader starts from there, with COMMIT_STANDS or COMMIT_HELD. */
+ * a new leader starts from there, with COMMIT_DECISION_LOGGED or COMMIT_STAGE_LOGGED. */
 #ifndef ASSENT_COMMIT_H
 #define ASSENT_COMMIT_H
 
@@ -35,12 +35,12 @@ enum commit_event {
     COMMIT_VOTED,
     /* A branch voted no. If staged: it is not prepared and never will be. */
     COMMIT_REFUSED,
-    COMMIT_OVERDUE, /* a vote did not come in time */
-    COMMIT_DOUBTED, /* a staged transaction has timed out, or its session has ended */
+    COMMIT_OVERDUE,       /* a vote did not come in time */
+    COMMIT_CLIENT_SILENT, /* a staged transaction has timed out, or its session has ended */
     /* The ledger has a staged record and no decision. The caller has copied the record's branches. */
-    COMMIT_HELD,
+    COMMIT_STAGE_LOGGED,
     /* The ledger has a decision. The caller has copied the record's branches. */
-    COMMIT_STANDS,
+    COMMIT_DECISION_LOGGED,
     COMMIT_PRESUMED, /* no decision can be logged any more, so abort is presumed */
     COMMIT_LOST,     /* it is unknown whether a proposal reached the log */
     COMMIT_REPORTED, /* a branch is finished, in whatever way */
@@ -85,7 +85,8 @@ struct commit {
     enum verdict verdict;
     bool agents_finish; /* agents finish direct branches too */
     size_t n;
-    /* Borrowed from the caller, who may replace the array before COMMIT_STANDS and COMMIT_HELD. */
+    /* Borrowed from the caller, who may replace the array before COMMIT_DECISION_LOGGED and
+     * COMMIT_STAGE_LOGGED. */
     struct commit_branch *branches;
     const char *why; /* the reason for the last step, a string constant */
 };

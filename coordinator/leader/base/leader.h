@@ -239,7 +239,7 @@ const char *leader_limit_reached(const struct leader *ld, uint64_t now, uint64_t
  * differ from the requested one, or with TX_EUNKNOWN. If this function returns an error, `done` is not called.
  * TX_EREFUSED: the transaction is decided already, or its client is still working on it. Also TX_ENOTFOUND,
  * TX_EBUSY, TX_ENOTLEADER. */
-typedef void (*leader_done_cb)(void *arg, int rc, enum verdict stands);
+typedef void (*leader_done_cb)(void *arg, int rc, enum verdict verdict);
 int leader_resolve(struct leader *ld, uint64_t now, uint64_t wall, const struct txid *id, enum verdict verdict,
                    leader_done_cb done, void *arg, struct tx_error *e);
 /* Takes a lock away from the owners whose fencing token is at most `token`. TX_ENOTFOUND: there is no such

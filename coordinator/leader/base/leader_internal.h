@@ -102,8 +102,8 @@ struct flight {
     struct flight *prev, *next;                 /* links in leader.due or leader.due_seldom */
     struct flight *end_prev, *end_next;         /* links in leader.ends */
     struct flight *sibling_prev, *sibling_next; /* links in lease.flights */
-    /* Links in leader.holds.kept; kept_prev is NULL unless a pause delays the flight. */
-    struct flight *kept_prev, *kept_next;
+    /* Links in leader.holds.delayed; delayed_prev is NULL unless a pause delays the flight. */
+    struct flight *delayed_prev, *delayed_next;
     UT_hash_handle hh;
 };
 
@@ -150,7 +150,7 @@ struct binding {
     struct served_resource *served;
     bool up, is_listed;        /* is_listed: the agent's newest list of resources contains this one */
     bool by_registry;          /* the agent opened the resource with the settings from the ledger */
-    bool fit;                  /* the agent opened the resource as the kind that the ledger names */
+    bool kind_matches;         /* the agent opened the resource as the kind that the ledger names */
     bool define;               /* the agent must be sent the ledger's kind and settings */
     char kind[NAME_LIMIT + 1]; /* the resource's kind at the agent; "" if it is not open */
     uint64_t definition;       /* the hash of the definition that the agent has */
@@ -226,9 +226,9 @@ struct discovered_txn {
 struct pending_proposal {
     uint64_t ticket;
     bool changes_keys;
-    bool resolve; /* `done` gets the ledger's verdict for `key` instead of `stands` */
+    bool resolve; /* `done` gets the ledger's verdict for `key` instead of `verdict` */
     struct flight_key key;
-    enum verdict stands;
+    enum verdict verdict;
     leader_done_cb done;
     void *arg;
     struct pending_proposal *prev, *next;
@@ -248,7 +248,7 @@ struct leader_holds {
     size_t n_holders, n_of_clients; /* n_of_clients does not count holds that have ended */
     uint64_t last_id, applied_index;
     struct commit_pause *pauses;
-    struct flight *kept;
+    struct flight *delayed;
     uint64_t paused_ms;      /* when the present pauses began */
     bool has_delayed;        /* the present pauses have delayed a commit */
     uint64_t rest_until_ms;  /* no pause begins before this */

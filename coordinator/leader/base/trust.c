@@ -70,7 +70,7 @@ void trust_restored(struct leader *ld)
     ld->work_dirty = true;
 }
 
-static bool operator_changes_them(const struct leader *ld)
+static bool has_pending_key_change(const struct leader *ld)
 {
     const struct pending_proposal *a;
 
@@ -84,7 +84,7 @@ static bool operator_changes_them(const struct leader *ld)
 
 bool trust_busy(const struct leader *ld)
 {
-    return ld->trust.last_ticket != 0 || operator_changes_them(ld);
+    return ld->trust.last_ticket != 0 || has_pending_key_change(ld);
 }
 
 /* Keys that clients and agents are sent */

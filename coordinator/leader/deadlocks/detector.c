@@ -58,7 +58,7 @@ static void detector_ask_resource(struct leader *ld, const char *resource)
         return;
     s->waits_asked_ms = ld->now;
     for (const struct binding *binding = s->bindings; binding != NULL; binding = binding->sibling_next) {
-        bool can_answer = binding->up && binding->fit && strcmp(binding->kind, KIND_SERVICE) != 0 &&
+        bool can_answer = binding->up && binding->kind_matches && strcmp(binding->kind, KIND_SERVICE) != 0 &&
                           ld->now - binding->agent->heard_ms <= PULL_OPEN_MS;
 
         if (can_answer && ld->deadlocks.current->n_questions < ROUND_QUESTIONS && !pending_is_full(ld))

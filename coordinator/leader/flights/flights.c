@@ -364,7 +364,7 @@ void flights_do(struct leader *ld, struct flight *f, unsigned actions)
         ask_votes(ld, f);
     if (actions & COMMIT_DO_SETTLE)
         staged_settle(ld, f);
-    if ((actions & COMMIT_DO_PROPOSE) && !pauses_keep(ld, f))
+    if ((actions & COMMIT_DO_PROPOSE) && !pauses_delay(ld, f))
         flights_propose(ld, f);
     if (actions & COMMIT_DO_ANSWER)
         answer_waiters(ld, f);
@@ -421,7 +421,7 @@ void flights_adopt(struct leader *ld, const struct decision *decision)
         return;
     }
     flights_load_decision(ld, f, decision);
-    flights_step(ld, f, COMMIT_STANDS);
+    flights_step(ld, f, COMMIT_DECISION_LOGGED);
 }
 
 void flights_decided(struct leader *ld, const struct record *r, const struct ledger_result *result)
@@ -449,7 +449,7 @@ void flights_decided(struct leader *ld, const struct record *r, const struct led
     }
     horizons_decided(ld, &f->id, decision);
     flights_load_decision(ld, f, decision);
-    flights_step(ld, f, COMMIT_STANDS);
+    flights_step(ld, f, COMMIT_DECISION_LOGGED);
 }
 
 struct flight *flights_ending(const struct leader *ld, const struct record *r)
@@ -502,7 +502,7 @@ void flights_session_over(struct leader *ld, struct lease *lease)
         if (f->commit.state == COMMIT_PREPARING)
             flights_step(ld, f, COMMIT_PRESUMED);
         else if (f->commit.state == COMMIT_STAGED)
-            flights_step(ld, f, COMMIT_DOUBTED);
+            flights_step(ld, f, COMMIT_CLIENT_SILENT);
         else if (f->commit.state == COMMIT_RESOLVING)
             flights_hand_out(ld, f);
     }

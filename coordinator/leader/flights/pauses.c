@@ -43,9 +43,9 @@ static bool is_stopped(const struct leader *ld, const struct flight *f)
 
 void pauses_forget(struct leader *ld, struct flight *f)
 {
-    if (f->kept_prev != NULL)
-        DL_DELETE2(ld->holds.kept, f, kept_prev, kept_next);
-    f->kept_prev = NULL;
+    if (f->delayed_prev != NULL)
+        DL_DELETE2(ld->holds.delayed, f, delayed_prev, delayed_next);
+    f->delayed_prev = NULL;
 }
 
 /* ◆ An operator's COMMIT names only the branches that scans have seen, so it may violate any pause. */
@@ -55,7 +55,7 @@ static void overrule_all(struct leader *ld)
         p->overruled = true;
 }
 
-bool pauses_keep(struct leader *ld, struct flight *f)
+bool pauses_delay(struct leader *ld, struct flight *f)
 {
     pauses_forget(ld, f);
     if (f->commit.verdict == VERDICT_ABORT)
@@ -66,7 +66,7 @@ bool pauses_keep(struct leader *ld, struct flight *f)
         return false;
     f->ticket = 0;
     ld->holds.has_delayed = true;
-    DL_APPEND2(ld->holds.kept, f, kept_prev, kept_next);
+    DL_APPEND2(ld->holds.delayed, f, delayed_prev, delayed_next);
     return true;
 }
 
@@ -74,7 +74,7 @@ void pauses_review(struct leader *ld)
 {
     struct flight *f, *next;
 
-    DL_FOREACH_SAFE2(ld->holds.kept, f, next, kept_next)
+    DL_FOREACH_SAFE2(ld->holds.delayed, f, next, delayed_next)
     {
         if (f->commit.state != COMMIT_STAGING && f->commit.state != COMMIT_DECIDING)
             pauses_forget(ld, f); /* an earlier proposal has reached the log meanwhile */

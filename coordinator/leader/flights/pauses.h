@@ -23,7 +23,7 @@ void pauses_end(struct leader *ld, struct commit_pause *p);
 void pauses_review(struct leader *ld);
 
 /* Call it before proposing the flight's verdict. Returns true if a pause delays it until pauses_review(). */
-bool pauses_keep(struct leader *ld, struct flight *f);
+bool pauses_delay(struct leader *ld, struct flight *f);
 /* Removes the flight from those that a pause delays. Call it before freeing the flight. */
 void pauses_forget(struct leader *ld, struct flight *f);
 

@@ -30,9 +30,9 @@ void staged_resume(struct leader *ld, struct flight *f)
 {
     staged_load_record(ld, f, ledger_decision(ld->ledger, f->id.session, f->id.sequence));
     flight_set_text(&f->reason, NULL); /* drop the reason of an abort that the ledger refused */
-    flights_step(ld, f, COMMIT_HELD);
+    flights_step(ld, f, COMMIT_STAGE_LOGGED);
     if (f->lease == NULL)
-        flights_step(ld, f, COMMIT_DOUBTED);
+        flights_step(ld, f, COMMIT_CLIENT_SILENT);
 }
 
 /* A flight that has proposed a verdict keeps waiting for it. But the ledger refuses an abort that this leader
@@ -127,5 +127,5 @@ void staged_tick(struct leader *ld, struct flight *f)
     if (f->commit.state == COMMIT_INSPECTING)
         staged_settle(ld, f);
     else if (s != NULL && ld->now - f->since_ms > s->transaction_timeout_ms)
-        flights_step(ld, f, COMMIT_DOUBTED);
+        flights_step(ld, f, COMMIT_CLIENT_SILENT);
 }

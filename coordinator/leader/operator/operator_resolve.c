@@ -124,7 +124,7 @@ int leader_forget(struct leader *ld, uint64_t now, uint64_t wall, const struct t
     }
     if (decision->heuristic == HEURISTIC_NONE)
         return err_set(e, TX_EREFUSED, "it has no heuristic outcome; its record is dropped automatically");
-    pending_add_proposal(ld, leader_log(ld, &r), done, arg)->stands = decision->verdict;
+    pending_add_proposal(ld, leader_log(ld, &r), done, arg)->verdict = decision->verdict;
     return 0;
 }
 

@@ -175,7 +175,7 @@ void view_next(struct view *v)
 
     if (state == COMMIT_PREPARING)
         next_vote(v);
-    else if (v->flight != NULL && v->flight->kept_prev != NULL)
+    else if (v->flight != NULL && v->flight->delayed_prev != NULL)
         say(v, "the leader logs it when a snapshot or restore point stops holding commits");
     else if (state == COMMIT_STAGING)
         say(v, "a majority of the coordinators logs that it is staged");

@@ -46,7 +46,7 @@ static void view_set_error(const struct leader *ld, const struct served_resource
         r->error = binding->error;
     DL_FOREACH2(s->bindings, other, sibling_next)
     {
-        if (r->error == NULL && !other->fit && leader_agent_is_alive(ld, other->agent) &&
+        if (r->error == NULL && !other->kind_matches && leader_agent_is_alive(ld, other->agent) &&
             other->error[0] != '\0')
             r->error = other->error;
     }
@@ -59,7 +59,7 @@ static uint32_t count_agents(const struct leader *ld, const struct served_resour
 
     DL_FOREACH2(s->bindings, binding, sibling_next)
     {
-        n += leader_agent_is_alive(ld, binding->agent) && binding->fit;
+        n += leader_agent_is_alive(ld, binding->agent) && binding->kind_matches;
     }
     return n;
 }
@@ -85,7 +85,7 @@ static bool view_emit_resource(const struct resource_walk *w, struct leader_reso
         r->by_registry = binding->by_registry;
         r->heard_ms = w->now - binding->agent->heard_ms;
         r->alive = r->heard_ms <= w->ld->options.agent_timeout_ms;
-        r->up = r->alive && binding->up && binding->fit;
+        r->up = r->alive && binding->up && binding->kind_matches;
         r->in_doubt = binding->in_doubt;
         r->oldest_ms = binding->oldest_ms;
         r->found = binding->found;

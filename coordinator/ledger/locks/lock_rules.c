@@ -55,8 +55,8 @@ void lock_rules_break(struct lock_table *t, struct lock_claim *c)
     if (k->state != LOCK_BROKEN)
         snprintf(k->broken, sizeof k->broken, "%s", c->lock->name);
     stop_waiting(t, k, LOCK_BROKEN);
-    for (struct lock_claim *upgrade = c->mate_next; upgrade != NULL; upgrade = next) {
-        next = upgrade->mate_next;
+    for (struct lock_claim *upgrade = c->locker_next; upgrade != NULL; upgrade = next) {
+        next = upgrade->locker_next;
         if (upgrade->lock == c->lock)
             give_up_claim(t, upgrade);
     }
@@ -123,7 +123,7 @@ static bool closes_cycle(struct lock_table *t, const struct lock_claim *c)
 /* Returns the locker's granted claim on `name`, or NULL. A shared claim counts only if `is_shared` is set. */
 static const struct lock_claim *owned_claim(const struct locker *k, const char *name, bool is_shared)
 {
-    for (const struct lock_claim *c = k->claims; c != NULL; c = c->mate_next)
+    for (const struct lock_claim *c = k->claims; c != NULL; c = c->locker_next)
         if (c->token != 0 && (is_shared || !c->is_shared) && strcmp(c->lock->name, name) == 0)
             return c;
     return NULL;

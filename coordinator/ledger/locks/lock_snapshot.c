@@ -91,8 +91,8 @@ static bool locker_plausible(const struct locker *k)
 {
     uint64_t request = 0;
 
-    for (const struct lock_claim *c = k->claims; c != NULL; c = c->mate_next) {
-        if (c->request <= request || (c->token == 0) != (k->state == LOCK_QUEUED && c->mate_next == NULL))
+    for (const struct lock_claim *c = k->claims; c != NULL; c = c->locker_next) {
+        if (c->request <= request || (c->token == 0) != (k->state == LOCK_QUEUED && c->locker_next == NULL))
             return false;
         request = c->request;
     }

@@ -76,7 +76,7 @@ void locker_set_state(struct locker *k, enum lock_state state)
 
 struct lock_claim *locker_last_claim(const struct locker *k)
 {
-    return k->claims != NULL ? k->claims->mate_prev : NULL;
+    return k->claims != NULL ? k->claims->locker_prev : NULL;
 }
 
 void locker_remove(struct lock_table *t, struct locker *k)
@@ -120,13 +120,13 @@ static void insert_by_request(struct locker *k, struct lock_claim *c)
 {
     struct lock_claim *next;
 
-    DL_APPEND2(k->claims, c, mate_prev, mate_next);
+    DL_APPEND2(k->claims, c, locker_prev, locker_next);
     for (struct lock_claim *other = k->claims; other != c; other = next) {
-        next = other->mate_next;
+        next = other->locker_next;
         if (other->request < c->request)
             continue;
-        DL_DELETE2(k->claims, other, mate_prev, mate_next);
-        DL_APPEND2(k->claims, other, mate_prev, mate_next);
+        DL_DELETE2(k->claims, other, locker_prev, locker_next);
+        DL_APPEND2(k->claims, other, locker_prev, locker_next);
     }
 }
 
@@ -154,7 +154,7 @@ struct named_lock *lock_claim_remove(struct lock_table *t, struct lock_claim *c)
     struct named_lock *lock = c->lock;
 
     DL_DELETE(*list_of_claim(c), c);
-    DL_DELETE2(c->locker->claims, c, mate_prev, mate_next);
+    DL_DELETE2(c->locker->claims, c, locker_prev, locker_next);
     c->locker->home->n_claims--;
     t->n_claims--;
     free(c);
@@ -172,7 +172,7 @@ void lock_table_clear(struct lock_table *t)
 
     HASH_ITER(hh, t->lockers, k, next)
     {
-        DL_FOREACH_SAFE2(k->claims, c, next_claim, mate_next)
+        DL_FOREACH_SAFE2(k->claims, c, next_claim, locker_next)
         {
             (void)lock_claim_remove(t, c);
         }

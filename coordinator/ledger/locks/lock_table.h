@@ -23,8 +23,8 @@ struct lock_claim {
     uint64_t token;    /* the fencing token; 0: the claim still waits */
     uint64_t since_ms; /* the leader's wall clock when the claim was queued or granted */
     bool is_shared;
-    struct lock_claim *prev, *next;           /* links in lock.owners or lock.waiters */
-    struct lock_claim *mate_prev, *mate_next; /* links in locker.claims */
+    struct lock_claim *prev, *next;               /* links in lock.owners or lock.waiters */
+    struct lock_claim *locker_prev, *locker_next; /* links in locker.claims */
 };
 
 /* A lock exists only while it has an owner. */

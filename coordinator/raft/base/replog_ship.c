@@ -15,14 +15,14 @@ enum {
     GIVE_UP_MS = 10000,   /* abandon a stalled transfer; libraft restarts it when the node is back */
 };
 
-struct replog_cargo {
+struct replog_snapshot_image {
     unsigned refs;
     uint64_t index;
     uint8_t *data;
     size_t len;
 };
 
-static void drop_cargo(struct replog_cargo *c)
+static void release_snapshot_image(struct replog_snapshot_image *c)
 {
     if (c == NULL || --c->refs > 0)
         return;
@@ -32,7 +32,7 @@ static void drop_cargo(struct replog_cargo *c)
 
 static void drop_ship(struct replog *r, struct replog_ship *s)
 {
-    drop_cargo(s->cargo);
+    release_snapshot_image(s->image);
     *s = r->ships.items[--r->ships.n];
     if (r->ships.n == 0)
         uv_timer_stop(&r->ships.timer);
@@ -51,7 +51,7 @@ static struct replog_ship *find_ship(struct replog *r, uint64_t to)
 static void send_pieces(struct replog *r, struct replog_ship *s, size_t window)
 {
     struct replog_message m = {.type = REPLOG_MESSAGE_PIECE, .to = s->to};
-    const struct replog_cargo *c = s->cargo;
+    const struct replog_snapshot_image *c = s->image;
     size_t len;
 
     while (s->next < c->len && s->next < s->acked + window) {
@@ -79,7 +79,7 @@ static void on_ship_tick(uv_timer_t *timer)
         if (now - s->progress_ms > GIVE_UP_MS) {
             log_line(LOG_WARN, "snapshot_stalled", "node=%" PRIu64, s->to);
             drop_ship(r, s);
-        } else if (s->cargo == NULL) {
+        } else if (s->image == NULL) {
             wal_read_snapshot(r->wal);
         } else if (now - s->sent_ms >= SHIP_RESEND_MS) {
             s->next = s->acked;
@@ -108,7 +108,7 @@ void replog_ship_send(struct replog *r, uint64_t to, const char *address)
 
 void replog_ship_read(void *ctx, uint64_t index, uint8_t *data, size_t len)
 {
-    struct replog_cargo *c = data == NULL ? NULL : calloc(1, sizeof *c);
+    struct replog_snapshot_image *c = data == NULL ? NULL : calloc(1, sizeof *c);
     struct replog *r = ctx;
 
     /* The file could not be read, or memory has run out. on_ship_tick() tries again. */
@@ -116,32 +116,32 @@ void replog_ship_read(void *ctx, uint64_t index, uint8_t *data, size_t len)
         free(data);
         return;
     }
-    *c = (struct replog_cargo){.refs = 1, .index = index, .data = data, .len = len};
+    *c = (struct replog_snapshot_image){.refs = 1, .index = index, .data = data, .len = len};
     for (size_t i = 0; i < r->ships.n; i++) {
         struct replog_ship *s = &r->ships.items[i];
 
-        if (s->cargo != NULL)
+        if (s->image != NULL)
             continue;
-        s->cargo = c;
+        s->image = c;
         c->refs++;
         log_line(LOG_INFO, "snapshot_send", "node=%" PRIu64 " index=%" PRIu64 " bytes=%zu", s->to, index, len);
         send_pieces(r, s, WINDOW);
     }
-    drop_cargo(c);
+    release_snapshot_image(c);
 }
 
 void replog_ship_acked(struct replog *r, const struct replog_message *m)
 {
     struct replog_ship *s = find_ship(r, m->from);
 
-    if (s == NULL || s->cargo == NULL || m->ack.term != r->ships.term || m->ack.index != s->cargo->index)
+    if (s == NULL || s->image == NULL || m->ack.term != r->ships.term || m->ack.index != s->image->index)
         return;
-    if (m->ack.received > s->acked && m->ack.received <= s->cargo->len) {
+    if (m->ack.received > s->acked && m->ack.received <= s->image->len) {
         s->acked = m->ack.received;
         s->progress_ms = uv_now(r->loop);
         if (s->next < s->acked)
             s->next = s->acked;
-        if (s->acked == s->cargo->len)
+        if (s->acked == s->image->len)
             drop_ship(r, s);
         else
             send_pieces(r, s, WINDOW);

@@ -16,12 +16,12 @@
 #include "coordinator/raft/line/replog_message.h"
 
 struct replog;
-struct replog_cargo; /* a snapshot's file in memory, shared by all transfers that send it */
+struct replog_snapshot_image; /* a snapshot's file in memory, shared by all transfers that send it */
 
 struct replog_ship {
     uint64_t to;
     char address[REPLOG_MESSAGE_ADDRESS + 1];
-    struct replog_cargo *cargo; /* NULL: the file is still being read */
+    struct replog_snapshot_image *image; /* NULL: the file is still being read */
     size_t next, acked;
     uint64_t progress_ms; /* when the follower last acknowledged something new */
     uint64_t sent_ms;     /* when pieces were last sent */

@@ -68,12 +68,12 @@ struct replog_change {
     char address[REPLOG_MESSAGE_ADDRESS + 1];
     uint64_t leaving; /* the node to remove: `id` itself, or the node that it replaces; 0: none */
     char leaving_address[REPLOG_MESSAGE_ADDRESS + 1];
-    uint64_t index;    /* the log entry that this stage waits for */
-    uint64_t term;     /* the term in which the change takes place */
-    uint64_t heard_ms; /* time of the joining node's last message, or of the start of the stage */
-    bool stranger;     /* the joining node has the data of another log */
-    bool emptied;      /* the joining node has lost data that it had acknowledged */
-    int rc;            /* in the stage WITHDRAWING, the result to report once the node is removed */
+    uint64_t index;       /* the log entry that this stage waits for */
+    uint64_t term;        /* the term in which the change takes place */
+    uint64_t heard_ms;    /* time of the joining node's last message, or of the start of the stage */
+    bool has_foreign_log; /* the joining node has the data of another log */
+    bool emptied;         /* the joining node has lost data that it had acknowledged */
+    int rc;               /* in the stage WITHDRAWING, the result to report once the node is removed */
     const char *why;
     replog_change_cb done;
     void *arg;
@@ -120,7 +120,7 @@ struct replog {
     struct replog_ships ships;
     struct replog_change change;
     uint64_t warned_ms[REPLOG_MESSAGE_NODES]; /* when a refused message was last logged, per sender */
-    uint64_t strangers;
+    uint64_t other_log_messages;
     struct replog_claim claim; /* set if another node counts this empty node as a voter */
     bool receiving;            /* libraft is processing entries from the leader's message */
     bool removed;              /* the leader has reported that this node is no longer a member */

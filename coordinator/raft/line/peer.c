@@ -128,7 +128,7 @@ static bool take_greeting(struct peers *p, struct cur *c, const struct head *h)
     if (!cur_done(c) || *g.clients == '\0' || !p->options.greeted(p->options.ctx, &g))
         return false;
     if (deaf)
-        peer_node_deaf(p, h->from);
+        peer_node_reconnect(p, h->from);
     return true;
 }
 

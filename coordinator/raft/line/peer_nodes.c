@@ -10,9 +10,9 @@
 enum {
     PEER_BUFFER = 16 << 20, /* bytes that may wait for one node; replog has at most a quarter of it in flight */
     PEER_RETRY_MS = 1,
-    PEER_STALE_MS = 500, /* older queued messages are dropped, because the node is probably down */
-    PEER_REQUEST = 1,    /* all messages use this request id, since none is answered */
-    PEER_DEAF_MS = 2000, /* minimum time between reconnects to a node that reports hearing nothing */
+    PEER_STALE_MS = 500,          /* older queued messages are dropped, because the node is probably down */
+    PEER_REQUEST = 1,             /* all messages use this request id, since none is answered */
+    PEER_RECONNECT_GAP_MS = 2000, /* minimum time between reconnects to a node that reports hearing nothing */
 };
 
 struct peer_message {
@@ -168,12 +168,12 @@ void peers_keep(struct peers *p, const uint64_t *ids, size_t n)
     }
 }
 
-void peer_node_deaf(struct peers *p, uint64_t id)
+void peer_node_reconnect(struct peers *p, uint64_t id)
 {
     struct peer_node *n = peer_node_find(p, id);
 
     if (n != NULL && n->poll != NULL && !channel_get_state(&n->channel).moving &&
-        uv_now(p->loop) - n->dialled_ms >= PEER_DEAF_MS)
+        uv_now(p->loop) - n->dialled_ms >= PEER_RECONNECT_GAP_MS)
         peer_node_close(n);
 }
 

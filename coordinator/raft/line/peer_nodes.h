@@ -60,7 +60,7 @@ struct peer_node *peer_node_at(struct peers *p, uint64_t id, const char *address
 void peer_node_close(struct peer_node *n);
 /* Handles a node's report that it receives nothing from this one. The report arrived, so only the outgoing
  * connection is broken. Replaces that connection, unless it is still sending a large message. */
-void peer_node_deaf(struct peers *p, uint64_t id);
+void peer_node_reconnect(struct peers *p, uint64_t id);
 /* Remembers the reason for peers_refusal(), unless it is "". */
 void peer_node_refused(struct peers *p, uint64_t id, const char *why);
 /* Sends the message in p->out. Prefers the address from which the node was last heard: `address` comes from the

@@ -38,7 +38,7 @@ enum exit_status points_fail(const struct arguments *a, enum exit_status status)
 enum exit_status points_ask(const struct arguments *a, const char *verb, const char *name, cJSON **answer)
 {
     cJSON *question = caller_question(verb);
-    struct arguments patient = *a;
+    struct arguments with_timeout = *a;
     enum exit_status status;
 
     *answer = NULL;
@@ -48,10 +48,10 @@ enum exit_status points_ask(const struct arguments *a, const char *verb, const c
         return points_fail(a, EXIT_USAGE);
     }
     if (!a->timeout_given)
-        patient.timeout_ms = POINTS_TIMEOUT_MS;
+        with_timeout.timeout_ms = POINTS_TIMEOUT_MS;
     cJSON_AddStringToObject(question, "name", name);
     json_add_number(question, "max_pause_ms", a->max_pause_ms);
-    status = caller_ask(&patient, question, answer);
+    status = caller_ask(&with_timeout, question, answer);
     if (status == EXIT_DONE)
         (void)add_without(*answer, a->without);
     return status;

@@ -190,7 +190,7 @@ static void roster_mark(struct roster_entry *t, const struct wire_victim *v)
     }
 }
 
-void roster_obey(struct roster *r, uint64_t session, const struct wire_detection *d)
+void roster_apply_answer(struct roster *r, uint64_t session, const struct wire_detection *d)
 {
     struct wire_victim v;
     struct cur victims;

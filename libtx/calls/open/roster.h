@@ -78,6 +78,6 @@ uint64_t roster_due_ms(struct roster *r, uint64_t session, uint64_t now);
 /* Writes the report into `memory`, which the result borrows. It is empty if memory runs out. */
 struct wire_list roster_report(struct roster *r, uint64_t session, uint64_t now, struct buf *memory);
 /* Applies the leader's answer to a report: adopts its settings, and marks the victims that it names. */
-void roster_obey(struct roster *r, uint64_t session, const struct wire_detection *d);
+void roster_apply_answer(struct roster *r, uint64_t session, const struct wire_detection *d);
 
 #endif

@@ -12,7 +12,7 @@
 #include <string.h>
 
 enum {
-    PEER_DOUBT_MS = 750, /* how long the client avoids a coordinator that did not answer */
+    PEER_AVOID_MS = 750, /* how long the client avoids a coordinator that did not answer */
     /* An agent may stay silent longer than a coordinator before the client reconnects, because statements take
      * time. */
     PEER_REDIAL_AGENT_MS = 5000,
@@ -227,9 +227,9 @@ const char *peer_why(const struct peer *p)
 
 /* choosing a coordinator */
 
-bool peer_doubtful(const struct peer *p, uint64_t now)
+bool peer_was_silent(const struct peer *p, uint64_t now)
 {
-    return p->silent_ms != 0 && now < p->silent_ms + PEER_DOUBT_MS;
+    return p->silent_ms != 0 && now < p->silent_ms + PEER_AVOID_MS;
 }
 
 struct peer *peer_after(struct calls *cs, const struct peer *p)
@@ -248,9 +248,9 @@ struct peer *peer_next(struct calls *cs, const struct peer *p, uint64_t now)
 {
     struct peer *first = peer_after(cs, p), *at = first;
 
-    for (size_t i = 0; i < cs->n_coordinators && peer_doubtful(at, now); i++)
+    for (size_t i = 0; i < cs->n_coordinators && peer_was_silent(at, now); i++)
         at = peer_after(cs, at);
-    return peer_doubtful(at, now) ? first : at;
+    return peer_was_silent(at, now) ? first : at;
 }
 
 struct peer *calls_turn(struct calls *cs, uint64_t now)

@@ -101,7 +101,7 @@ void calls_unlock(struct calls *cs);
 /* Makes calls_wait() return, because something has changed for `w`. NULL is allowed. */
 void waiter_wake(struct waiter *w);
 /* Interrupts the sleep of `w`, without making calls_wait() return. */
-void waiter_rouse(struct waiter *w);
+void waiter_interrupt_sleep(struct waiter *w);
 /* Makes the polling thread start again, because there is a new descriptor. */
 void waiter_look_again(struct calls *cs);
 void waiters_free(struct waiters *idle);
@@ -127,7 +127,7 @@ void peer_note_answer(struct peer *p, const char *why, const char *text);
 /* Returns why calls to the peer fail, for an error message. Valid until the next call on its channel. */
 const char *peer_why(const struct peer *p);
 /* Returns true if the peer did not answer recently, so that another one is the better choice. */
-bool peer_doubtful(const struct peer *p, uint64_t now);
+bool peer_was_silent(const struct peer *p, uint64_t now);
 /* Returns the next coordinator in the list, which is circular. */
 struct peer *peer_after(struct calls *cs, const struct peer *p);
 /* Returns the next coordinator that has not been silent recently; if all have, simply the next one. */

@@ -47,7 +47,7 @@ void calls_unlock(struct calls *cs)
 /* waiters */
 
 /* The thread may wake up by itself before this notification arrives. That costs one needless wake-up. */
-void waiter_rouse(struct waiter *w)
+void waiter_interrupt_sleep(struct waiter *w)
 {
     struct calls *cs = w->calls;
 
@@ -65,7 +65,7 @@ void waiter_wake(struct waiter *w)
     if (w == NULL)
         return;
     w->woken = true;
-    waiter_rouse(w);
+    waiter_interrupt_sleep(w);
 }
 
 struct waiter *calls_waiter_take(struct calls *cs)
@@ -105,7 +105,7 @@ void calls_waiter_give(struct calls *cs, struct waiter *w)
 void waiter_look_again(struct calls *cs)
 {
     if (cs->poller != NULL)
-        waiter_rouse(cs->poller);
+        waiter_interrupt_sleep(cs->poller);
 }
 
 void waiters_free(struct waiters *idle)

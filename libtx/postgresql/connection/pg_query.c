@@ -47,13 +47,13 @@ static void pg_take(struct pg_response *r, PGresult *res)
 
 /* libpq's default notice receiver, the only one that libtx replaces during a query. An application's receiver
  * could not be restored, because libpq does not return its argument. */
-static PQnoticeReceiver own_receiver;
+static PQnoticeReceiver default_receiver;
 
-static void find_own_receiver(void)
+static void find_default_receiver(void)
 {
     PGconn *none = PQconnectStart("="); /* an invalid string, so it connects nowhere */
 
-    own_receiver = PQsetNoticeReceiver(none, NULL, NULL);
+    default_receiver = PQsetNoticeReceiver(none, NULL, NULL);
     PQfinish(none);
 }
 
@@ -78,9 +78,9 @@ static void query_listen(struct pg_query *q)
 {
     static pthread_once_t once = PTHREAD_ONCE_INIT;
 
-    pthread_once(&once, find_own_receiver);
-    q->reply.unheard = PQsetNoticeReceiver(q->conn, NULL, NULL) != own_receiver;
-    if (!q->reply.unheard)
+    pthread_once(&once, find_default_receiver);
+    q->reply.hides_warnings = PQsetNoticeReceiver(q->conn, NULL, NULL) != default_receiver;
+    if (!q->reply.hides_warnings)
         q->receiver = PQsetNoticeReceiver(q->conn, query_notice, q);
 }
 

@@ -14,7 +14,7 @@ enum { PG_COLUMNS = 12, PG_COLUMN_SIZE = 64 };
 struct pg_response {
     bool lost; /* the connection is lost */
     /* The application has its own notice receiver, so libtx cannot see the warning that sets `early`. */
-    bool unheard;
+    bool hides_warnings;
     bool early; /* the server stopped waiting for its synchronous standby: the operation is done, but the
                    standby may lack it */
     bool rows;  /* a row arrived; `column` has its first values, with "" for null */

@@ -361,7 +361,7 @@ static int caller_next(struct channel *c, struct channel_message *m)
 {
     uint8_t header[STREAM_HEADER];
 
-    *m = (struct channel_message){.listened = false};
+    *m = (struct channel_message){.from_nanomsg = false};
     if (!stream_receive(c->stream, header, &m->chunk, &m->len))
         return 0;
     m->data = m->chunk;
@@ -377,7 +377,7 @@ static int server_next(struct channel *c, struct channel_message *m)
 
     if (rc != 1)
         return rc;
-    m->listened = true;
+    m->from_nanomsg = true;
     m->data = m->chunk;
     m->key = NULL;
     m->origin.len = (uint8_t)header;
@@ -449,7 +449,7 @@ void channel_keep(struct channel *c)
 
 void channel_release(struct channel_message *m)
 {
-    if (m->listened)
+    if (m->from_nanomsg)
         listener_free(m->chunk);
     else
         free(m->chunk);
@@ -461,7 +461,7 @@ bool channel_part(const struct channel_message *whole, const void *data, size_t 
 {
     *out = *whole;
     out->data = out->chunk = malloc(len + 1);
-    out->listened = false;
+    out->from_nanomsg = false;
     out->len = len;
     if (out->chunk == NULL)
         return false;

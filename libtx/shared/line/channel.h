@@ -64,7 +64,7 @@ struct channel_message {
     struct reply_to origin; /* server: where to send the reply */
     const uint8_t *key;     /* server: the caller's key, valid until the next message; NULL: insecure */
     void *chunk;            /* the memory that contains `data` */
-    bool listened;          /* `chunk` belongs to nanomsg */
+    bool from_nanomsg;      /* `chunk` belongs to nanomsg */
 };
 
 /* Opens the caller's end. The functions below connect, and reconnect whenever the connection breaks. So while

@@ -378,7 +378,7 @@ static void decode_item(struct wire_reader *r, struct wire_work_item *p)
 static void encode_definition(struct wire_writer *w, const struct wire_definition *p)
 {
     wire_put_str(w, p->name, NAME_LIMIT);
-    buf_put_u64(w->to, p->mark);
+    buf_put_u64(w->to, p->hash);
     wire_put_optional(w, p->kind, NAME_LIMIT);
     wire_put_optional(w, p->settings, SETTINGS_LIMIT);
 }
@@ -386,8 +386,8 @@ static void encode_definition(struct wire_writer *w, const struct wire_definitio
 static void decode_definition(struct wire_reader *r, struct wire_definition *p)
 {
     p->name = wire_get_name(r, "definition");
-    p->mark = wire_get_u64(r, "mark");
-    if (p->mark == 0)
+    p->hash = wire_get_u64(r, "mark");
+    if (p->hash == 0)
         wire_reject_field(r, "mark");
     p->kind = wire_get_optional(r, "definition's kind", NAME_LIMIT);
     p->settings = wire_get_optional(r, "settings", SETTINGS_LIMIT);

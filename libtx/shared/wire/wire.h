@@ -300,7 +300,7 @@ struct wire_work_item {
  * of its own, possibly of another kind, in its configuration. */
 struct wire_definition {
     const char *name;
-    uint64_t mark;    /* identifies this version of the definition; never 0 */
+    uint64_t hash;    /* identifies this version of the definition; never 0 */
     const char *kind; /* NULL: the registry has no such resource, or an agent's own configuration defines it */
     const char *settings; /* NULL if and only if `kind` is NULL */
 };

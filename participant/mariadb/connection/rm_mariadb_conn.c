@@ -150,7 +150,7 @@ static void maria_conn_clean(struct maria_conn *c)
 void rm_mariadb_conn_release(struct maria_conn *c, bool clean)
 {
     assert(c->base.state == RM_CONN_WORKING && !c->in_flight);
-    c->base.broken = c->base.broken || c->cancelled || rm_mariadb_flood_is_bulky(c) ||
+    c->base.broken = c->base.broken || c->cancelled || rm_mariadb_flood_has_large_buffer(c) ||
                      (!clean && c->rm->settings.dbname == NULL);
     if (clean || c->base.broken)
         rm_conn_enter(&c->base, RM_CONN_IDLE);

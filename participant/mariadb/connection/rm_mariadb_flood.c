@@ -23,7 +23,7 @@ bool rm_mariadb_flood_row_too_large(const struct maria_conn *c)
     return c->my->net.error == NET_FULL;
 }
 
-bool rm_mariadb_flood_is_bulky(const struct maria_conn *c)
+bool rm_mariadb_flood_has_large_buffer(const struct maria_conn *c)
 {
     return c->my->net.max_packet > MARIA_ROW_LARGE;
 }

@@ -323,7 +323,7 @@ void rm_mariadb_flood_limit(MYSQL *my);
 /* Whether the connection broke because a row exceeded the size set by rm_mariadb_flood_limit(). */
 bool rm_mariadb_flood_row_too_large(const struct maria_conn *c);
 /* Whether the client library's buffer has grown for a large row. Only closing the connection frees it. */
-bool rm_mariadb_flood_is_bulky(const struct maria_conn *c);
+bool rm_mariadb_flood_has_large_buffer(const struct maria_conn *c);
 /* Whether the agent is too short of memory to go on reading a result of this size. */
 bool rm_mariadb_flood_fills_memory(struct maria_conn *c, size_t bytes);
 

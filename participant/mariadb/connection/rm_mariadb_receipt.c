@@ -113,7 +113,7 @@ static const char delete_end[] = ") k STRAIGHT_JOIN assent.receipt r ON r.gid = 
 
 static void prune_delete(struct maria_prune *p, MYSQL_RES *rows)
 {
-    char mark[192] = "";
+    char cutoff_sql[192] = "";
     const char *batch[3];
     struct buf sql;
     MYSQL_ROW row;
@@ -124,7 +124,7 @@ static void prune_delete(struct maria_prune *p, MYSQL_RES *rows)
         buf_put_bytes(&sql, " UNION ALL SELECT X'", 20);
         buf_put_bytes(&sql, row[0], strlen(row[0]));
         buf_put_bytes(&sql, "'", 1);
-        snprintf(mark, sizeof mark,
+        snprintf(cutoff_sql, sizeof cutoff_sql,
                  "INSERT INTO assent.receipt (gid, thread, at) VALUES ('', 0, '%.30s')"
                  " ON DUPLICATE KEY UPDATE at = GREATEST(at, VALUES(at))",
                  row[1]);
@@ -134,7 +134,7 @@ static void prune_delete(struct maria_prune *p, MYSQL_RES *rows)
         memory_exhausted("a statement");
     p->deleting = true;
     p->more = mysql_num_rows(rows) == MARIA_PRUNE_BATCH;
-    batch[0] = mark;
+    batch[0] = cutoff_sql;
     /* At READ COMMITTED a server with binlog_format=STATEMENT refuses the DELETE (1665). REPEATABLE READ takes
      * no gap locks here, because each row is found by its key. */
     batch[1] = "SET TRANSACTION ISOLATION LEVEL REPEATABLE READ";

@@ -158,7 +158,7 @@ struct pg_conn {
      * began, at its last result, and now (`waited`, kept only for a Unix socket). */
     uint64_t statement_at, result_at, waited;
     size_t blocks;                   /* memory_large_blocks() before input was read, plus 1; 0: not measured */
-    bool bulky;                      /* libpq's input buffer has grown for a large row */
+    bool has_large_buffer;           /* libpq's input buffer has grown for a large row */
     bool sent_large;                 /* libpq's output buffer has grown for a large statement */
     bool awaits_probe;               /* the connection cannot be used until the pooler's mode is known */
     uint64_t pid;                    /* the backend's real pid; a pooler gives libpq another one */

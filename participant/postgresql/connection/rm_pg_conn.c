@@ -297,7 +297,7 @@ bool rm_pg_conn_suits(struct rm_conn *conn, const struct rm_job *job)
 void rm_pg_conn_release(struct pg_conn *c, bool clean)
 {
     assert(c->base.state == RM_CONN_WORKING && !c->in_flight);
-    if (PQtransactionStatus(c->pg) != PQTRANS_IDLE || c->cancelled || c->bulky || c->sent_large)
+    if (PQtransactionStatus(c->pg) != PQTRANS_IDLE || c->cancelled || c->has_large_buffer || c->sent_large)
         c->base.broken = true;
     if (clean || c->base.broken) {
         rm_conn_enter(&c->base, RM_CONN_IDLE);

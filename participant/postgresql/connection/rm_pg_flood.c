@@ -42,7 +42,7 @@ bool rm_pg_flood_row_too_large(struct pg_conn *c)
     uint64_t bytes = brings_rows(c) ? received(c) - c->result_at : 0;
 
     if (bytes > ROW_LARGE) {
-        c->bulky = true;
+        c->has_large_buffer = true;
         memory_note_large();
     }
     c->blocks = bytes >= ROW_BEGUN ? memory_large_blocks() + 1 : 0;
@@ -52,7 +52,8 @@ bool rm_pg_flood_row_too_large(struct pg_conn *c)
 bool rm_pg_flood_fills_memory(struct pg_conn *c)
 {
     size_t now = c->blocks != 0 && brings_rows(c) ? memory_large_blocks() : 0;
-    bool is_large = c->bulky || now > c->blocks + ROW_LARGE || c->result_at - c->statement_at > ROW_LARGE;
+    bool is_large =
+        c->has_large_buffer || now > c->blocks + ROW_LARGE || c->result_at - c->statement_at > ROW_LARGE;
 
     return now > c->blocks + PG_GROWTH_MAX_BYTES || !rm_conn_claim_memory(&c->base, now, is_large);
 }

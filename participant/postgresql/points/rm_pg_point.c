@@ -28,7 +28,7 @@ static const char check_sql[] = PG_OWN_NAMES
 
 /* pg_create_restore_point() does not flush its record. So the query takes an xid, which makes its commit flush
  * the WAL and wait for a synchronous standby. */
-#define MARK_SQL                                                                                         \
+#define RESTORE_POINT_SQL                                                                                \
     PG_OWN_NAMES "SET LOCAL synchronous_commit = on;"                                                    \
                  " SELECT json_build_object('lsn', lsn, 'wal_file', pg_walfile_name(lsn), 'timeline',"   \
                  " ('x' || left(pg_walfile_name(lsn), 8))::bit(32)::bigint::text), pg_current_xact_id()" \
@@ -51,12 +51,12 @@ static const char *const step_sql[POINT_STEP_COUNT] = {
 static void pg_point_send(struct pg_job *job, struct pg_conn *c)
 {
     const struct pg_point *p = (const struct pg_point *)job;
-    char mark[sizeof MARK_SQL + NAME_LIMIT];
+    char point_sql[sizeof RESTORE_POINT_SQL + NAME_LIMIT];
 
-    snprintf(mark, sizeof mark, MARK_SQL, p->target);
+    snprintf(point_sql, sizeof point_sql, RESTORE_POINT_SQL, p->target);
     job->base.deadline_ms = rm_pool_now(&c->rm->pool) + POINT_LEASE_MS;
     (void)rm_pg_standby_gave_up(c);
-    rm_pg_send(c, p->step == POINT_MARK ? mark : step_sql[p->step]);
+    rm_pg_send(c, p->step == POINT_MARK ? point_sql : step_sql[p->step]);
 }
 
 static void pg_point_answer(const struct pg_point *p, const struct pg_conn *c, const char *value)
@@ -85,9 +85,9 @@ static void pg_point_replied(struct pg_job *job, struct pg_conn *c, const struct
     else
         pg_point_answer(p, c, rm_pg_value(r, 0));
     p->done = NULL;
-    if (ok && job->base.holds && p->step != POINT_CLOSE)
+    if (ok && job->base.is_long_running && p->step != POINT_CLOSE)
         return;
-    rm_pg_conn_release(c, !job->base.holds);
+    rm_pg_conn_release(c, !job->base.is_long_running);
     free(p);
 }
 
@@ -103,7 +103,7 @@ static void pg_point_dropped(struct rm_job *job, int code, const char *text)
 
 static bool is_snapshot(const struct rm_job *job, const char *target)
 {
-    return job != NULL && job->holds && job->dropped == pg_point_dropped &&
+    return job != NULL && job->is_long_running && job->dropped == pg_point_dropped &&
            strcmp(((const struct pg_point *)job)->target, target) == 0;
 }
 
@@ -131,13 +131,14 @@ static struct pg_conn *snapshot_find(struct pg_rm *rm, const char *target)
     return (struct pg_conn *)c;
 }
 
-static struct pg_point *pg_point_submit(struct pg_rm *rm, const char *target, bool holds)
+static struct pg_point *pg_point_submit(struct pg_rm *rm, const char *target, bool is_long_running)
 {
     struct pg_point *p = memory_require(1, sizeof *p, "an inquiry");
 
-    p->job = (struct pg_job){.base = {.holds = holds, .first = !holds, .dropped = pg_point_dropped},
-                             .start = pg_point_send,
-                             .replied = pg_point_replied};
+    p->job = (struct pg_job){
+        .base = {.is_long_running = is_long_running, .first = !is_long_running, .dropped = pg_point_dropped},
+        .start = pg_point_send,
+        .replied = pg_point_replied};
     snprintf(p->target, sizeof p->target, "%s", target);
     rm_pool_submit(&rm->pool, &p->job.base);
     return p;

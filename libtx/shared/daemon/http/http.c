@@ -38,7 +38,7 @@ struct http_visit {
     /* When the connection times out. libmicrohttpd's own timeout restarts with every byte, so it would never
      * end a very slow request. */
     uint64_t deadline_ms;
-    uint64_t ticket;
+    uint64_t id;
     char path[HTTP_PATH_LIMIT + 1];
     unsigned status;
     struct MHD_Response *response;
@@ -60,7 +60,7 @@ struct http {
     size_t n_routes;
     pthread_mutex_t lock; /* guards the fields below; never held while a socket is read or written */
     bool is_closing;
-    uint64_t tickets;
+    uint64_t last_request_id;
     struct http_visit visits[HTTP_CONNECTION_LIMIT];
 };
 
@@ -183,7 +183,7 @@ static enum MHD_Result visit_advance(struct http *h, struct http_visit *v, const
     visit_enter(v, waits ? VISIT_QUEUED : VISIT_OPEN);
     if (waits) {
         snprintf(v->path, sizeof v->path, "%s", path);
-        v->ticket = ++h->tickets;
+        v->id = ++h->last_request_id;
         MHD_suspend_connection(v->connection);
         uv_async_send(&h->wake);
     }
@@ -251,11 +251,11 @@ static void visit_answer(struct http_visit *v, struct http_response answer)
     MHD_resume_connection(v->connection);
 }
 
-void http_answer(struct http *h, uint64_t ticket, const struct http_response *answer)
+void http_answer(struct http *h, uint64_t request_id, const struct http_response *answer)
 {
     pthread_mutex_lock(&h->lock);
     for (struct http_visit *v = h->visits; v < h->visits + HTTP_CONNECTION_LIMIT; v++) {
-        if (v->state == VISIT_ROUTED && v->ticket == ticket)
+        if (v->state == VISIT_ROUTED && v->id == request_id)
             visit_answer(v, *answer);
     }
     pthread_mutex_unlock(&h->lock);
@@ -265,7 +265,7 @@ void http_answer_text(const struct http_request *request, unsigned status, const
 {
     const struct http_response answer = plain_answer(status, text);
 
-    http_answer(request->http, request->ticket, &answer);
+    http_answer(request->http, request->id, &answer);
 }
 
 void http_route(struct http *h, const char *path, http_route_cb serve, void *arg)
@@ -295,7 +295,7 @@ static bool visit_take_oldest(struct http *h, struct http_visit *copy)
 
     pthread_mutex_lock(&h->lock);
     for (struct http_visit *v = h->visits; v < h->visits + HTTP_CONNECTION_LIMIT; v++) {
-        if (v->state == VISIT_QUEUED && (oldest == NULL || v->ticket < oldest->ticket))
+        if (v->state == VISIT_QUEUED && (oldest == NULL || v->id < oldest->id))
             oldest = v;
     }
     if (oldest != NULL) {
@@ -314,7 +314,7 @@ static void http_serve_next(uv_timer_t *pause)
 
     if (!visit_take_oldest(h, &v))
         return;
-    http_dispatch(h, (struct http_request){h, v.ticket, v.path});
+    http_dispatch(h, (struct http_request){h, v.id, v.path});
     pause_ms = HTTP_PAUSE_MIN_MS + HTTP_PAUSE_FACTOR * (uv_hrtime() - began_ns) / 1000000;
     uv_update_time(pause->loop);
     uv_timer_start(pause, http_serve_next, MIN(pause_ms, HTTP_PAUSE_MAX_MS), 0);

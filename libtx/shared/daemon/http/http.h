@@ -43,7 +43,7 @@ struct http_settings {
 
 struct http_request {
     struct http *http;
-    uint64_t ticket; /* identifies the request in http_answer(); never 0 */
+    uint64_t id; /* identifies the request in http_answer(); never 0 */
     /* The decoded rest of the path after the route's prefix. It may contain any bytes, and is valid until the
      * route returns. */
     const char *rest;
@@ -67,7 +67,7 @@ int http_open(struct http **out, uv_loop_t *loop, const struct http_settings *se
 /* Serves GET and HEAD for `path`, which is borrowed. A final '*' matches any suffix. */
 void http_route(struct http *h, const char *path, http_route_cb serve, void *arg);
 /* Copies the answer and sends it. Does nothing if the request has been answered or has timed out. */
-void http_answer(struct http *h, uint64_t ticket, const struct http_response *answer);
+void http_answer(struct http *h, uint64_t request_id, const struct http_response *answer);
 void http_answer_text(const struct http_request *request, unsigned status, const char *text);
 /* Returns the listening socket, or -1 if `h` is NULL. */
 int http_socket(const struct http *h);

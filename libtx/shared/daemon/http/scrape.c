@@ -111,6 +111,6 @@ void scrape_send(struct scrape *s, const struct http_request *request)
     if (s->text.failed)
         http_answer_text(request, 503, "Out of memory.\n");
     else
-        http_answer(request->http, request->ticket, &answer);
+        http_answer(request->http, request->id, &answer);
     buf_release(&s->text);
 }
