@@ -148,6 +148,8 @@ void finish_enter_decide(struct finish *f)
     crash_point(CRASH_CLIENT_ALL_PREPARED);
     if (wait == WAIT_COMPLETED && deadline_ms > call_now_ms() + 2 * DECIDED_MS)
         deadline_ms -= DECIDED_MS;
+    if (!direct && f->txn->lock_requests == 0) /* others may wait for a named lock */
+        calls_expect_decision(f->txn->client->calls, f->txn->waiter);
     rc = finish_ask(f, VERDICT_COMMIT, wait, logged, deadline_ms, &e);
     if (rc == TX_OK)
         crash_point(CRASH_CLIENT_COMMIT_SENT);

@@ -62,12 +62,14 @@ static void calls_sample_load(struct calls *cs)
 
 void calls_expect_decision(struct calls *cs, struct waiter *w)
 {
-    bool needs_sample;
+    uint64_t now = call_now_ms();
+    bool has_company, needs_sample;
 
     if (w == NULL || cs->siblings.delay == COMMIT_DELAY_OFF)
         return;
     calls_lock(cs);
-    needs_sample = siblings_add(&cs->siblings, &w->sibling, call_now_ms());
+    has_company = siblings_add(&cs->siblings, &w->sibling, now) || cs->leader->slow.in_flight != 0;
+    needs_sample = has_company && siblings_claim_sample(&cs->siblings, now);
     calls_unlock(cs);
     if (needs_sample)
         calls_sample_load(cs);
@@ -79,7 +81,7 @@ void calls_expect_no_decision(struct calls *cs, struct waiter *w)
         return;
     calls_lock(cs);
     (void)siblings_remove(&w->sibling);
-    peer_offer_batch(cs, cs->leader, call_now_ms());
+    peer_offer_batches(cs, cs->leader, call_now_ms());
     calls_unlock(cs);
 }
 
@@ -130,19 +132,24 @@ static bool call_frees(const struct wire_message *m)
     }
 }
 
-/* Only decisions that are answered quickly go into a batch. That excludes those that wait for the votes of
- * remote branches, or for completion. */
+static bool decision_awaits_agents(const struct wire_decide *d)
+{
+    for (size_t i = 0; i < d->n_branches; i++) {
+        if (d->branches[i].kind != BRANCH_DIRECT)
+            return true;
+    }
+    return d->wait != WAIT_DECIDED;
+}
+
 static enum call_route call_choose_route(const struct wire_message *m, const struct waiter *w)
 {
     if (m->type == WIRE_OUTCOME)
         return ROUTE_ANY;
-    if (w == NULL || m->type != WIRE_DECIDE || m->decide.wait != WAIT_DECIDED)
+    if (w == NULL || m->type != WIRE_DECIDE)
         return ROUTE_ALONE;
-    for (size_t i = 0; i < m->decide.n_branches; i++) {
-        if (m->decide.branches[i].kind != BRANCH_DIRECT)
-            return ROUTE_ALONE;
-    }
-    return ROUTE_BATCH;
+    if (!decision_awaits_agents(&m->decide))
+        return ROUTE_QUICK_BATCH;
+    return w->sibling.is_preparing ? ROUTE_SLOW_BATCH : ROUTE_ALONE;
 }
 
 int call_start(struct call *c, struct calls *cs, struct waiter *w, const struct wire_message *m,
@@ -175,7 +182,7 @@ int call_start(struct call *c, struct calls *cs, struct waiter *w, const struct 
     if (w != NULL && siblings_remove(&w->sibling))
         c->delay_until_ms = now + SIBLINGS_WAIT_MS;
     call_place(c, agent != NULL ? agent : c->route == ROUTE_ANY ? calls_turn(cs, now) : cs->leader, now);
-    peer_offer_batch(cs, cs->leader, now);
+    peer_offer_batches(cs, cs->leader, now);
     calls_unlock(cs);
     return TX_OK;
 }

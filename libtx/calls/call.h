@@ -13,7 +13,8 @@
  *
  * Decisions that many threads ask for at the same time go in batches (wire_many.h): while one batch is in
  * flight, new requests gather for the next one. On a busy machine they also wait for threads that are
- * about to ask (siblings.h). A lone request is never delayed.
+ * about to ask (siblings.h). A lone request is never delayed. Decisions about remote branches take longer. So
+ * they have batches of their own, and gather only on a busy machine.
  *
  * A large statement or reply travels in parts (wire_part.h). A connection carries one part at a time, and large
  * calls take turns. So a small call waits for one part at most.
@@ -51,9 +52,10 @@ enum call_state {
 };
 
 enum call_route {
-    ROUTE_ALONE, /* goes to its agent or to the leader, in a message of its own */
-    ROUTE_BATCH, /* goes to the leader, and may share a message with other calls */
-    ROUTE_ANY,   /* goes to any coordinator; one that lacks the answer redirects it to the leader */
+    ROUTE_ALONE,       /* goes to its agent or to the leader, in a message of its own */
+    ROUTE_QUICK_BATCH, /* a decision that the leader answers after one log write; may share a message */
+    ROUTE_SLOW_BATCH,  /* a decision that also waits for agents; may share a message only with its like */
+    ROUTE_ANY,         /* goes to any coordinator; one that lacks the answer redirects it to the leader */
 };
 
 /* Whether a call counts against its connection's OUTSTANDING_LIMIT unanswered calls (the "slots"). */

@@ -264,6 +264,15 @@ static void calls_take_part(struct calls *cs, struct peer *p, uint32_t id, const
     }
 }
 
+/* Returns true if `id` is the number of the batch in flight. Its first answer lets the next batch go. */
+static bool batch_take_answer(struct batch *b, uint32_t id)
+{
+    if (b->in_flight != id)
+        return false;
+    b->in_flight = 0;
+    return true;
+}
+
 void calls_receive(struct calls *cs, struct peer *p, uint64_t now)
 {
     struct channel_message m;
@@ -273,7 +282,7 @@ void calls_receive(struct calls *cs, struct peer *p, uint64_t now)
     for (int i = 0; i < RECEIVE_LIMIT && channel_receive(&p->channel, &m) == 1; i++) {
         p->silent_ms = p->unheard_ms = 0;
         p->heard_ms = now;
-        answered = answered || m.id == p->batch;
+        answered = batch_take_answer(&p->quick, m.id) || batch_take_answer(&p->slow, m.id) || answered;
         if (part_decode(&part, m.data, m.len)) {
             calls_take_part(cs, p, m.id, &part, now);
             channel_release(&m);
@@ -284,10 +293,8 @@ void calls_receive(struct calls *cs, struct peer *p, uint64_t now)
         else
             calls_take(cs, p, &m, m.id, now);
     }
-    if (answered) {
-        p->batch = 0;
-        peer_offer_batch(cs, p, now);
-    }
+    if (answered)
+        peer_offer_batches(cs, p, now);
     calls_look(cs, p, now);
     if (!p->contact.seen.open && trusted_channel(&cs->trusted) == NULL)
         calls_each(cs, p, now, call_mismatched);

@@ -55,8 +55,8 @@ void call_again(struct call *c, uint64_t now);
 /* A connection to this peer has opened. Sends the call if it waited for a connection. If the call was sent on
  * the previous connection, and will get no answer there, resends it. */
 void call_opened(struct call *c, struct peer *p, uint64_t now);
-/* Sends the peer's next batch, unless it must wait for the previous one or for other threads (siblings.h). */
-void peer_offer_batch(struct calls *cs, struct peer *p, uint64_t now);
+/* Sends the peer's next batches, unless they must wait for previous ones or for other threads (siblings.h). */
+void peer_offer_batches(struct calls *cs, struct peer *p, uint64_t now);
 
 /* Defined in call_parts.c */
 

@@ -19,6 +19,12 @@ static struct call_slots *call_slots_for(const struct call *c, struct peer *p)
     return c->slot == SLOT_NEEDED ? &p->requests : NULL;
 }
 
+/* Returns the batch that the call may join at this peer, or NULL. */
+static struct batch *call_batch_for(const struct call *c, struct peer *p)
+{
+    return c->route == ROUTE_QUICK_BATCH ? &p->quick : c->route == ROUTE_SLOW_BATCH ? &p->slow : NULL;
+}
+
 /* Assigns the call to a peer. `state` is CALL_QUEUED, CALL_GATHERED or CALL_UNDER_WAY. */
 static void call_attach(struct call *c, struct peer *p, enum call_state state)
 {
@@ -29,7 +35,7 @@ static void call_attach(struct call *c, struct peer *p, enum call_state state)
     c->slots = slots;
     p->n_calls++;
     if (state == CALL_GATHERED)
-        TAILQ_INSERT_TAIL(&p->gathered, c, queue);
+        TAILQ_INSERT_TAIL(&call_batch_for(c, p)->gathered, c, queue);
     else if (slots != NULL && state == CALL_QUEUED)
         TAILQ_INSERT_TAIL(&slots->queue, c, queue);
     else if (slots != NULL)
@@ -42,7 +48,7 @@ static void call_detach(struct call *c, struct peer *p)
     struct call_slots *slots = c->slots;
 
     if (c->state == CALL_GATHERED)
-        TAILQ_REMOVE(&p->gathered, c, queue);
+        TAILQ_REMOVE(&call_batch_for(c, p)->gathered, c, queue);
     else if (slots != NULL && c->state == CALL_QUEUED)
         TAILQ_REMOVE(&slots->queue, c, queue);
     else if (slots != NULL)
@@ -80,9 +86,11 @@ void call_leave(struct call *c, uint64_t now)
 /* Records that the call was just sent to `p`, in the message `id`. */
 static void call_sent(struct call *c, struct peer *p, uint32_t id, uint64_t now)
 {
-    if (c->route == ROUTE_BATCH) {
-        p->batch = id;
-        p->batch_ms = now;
+    struct batch *b = call_batch_for(c, p);
+
+    if (b != NULL) {
+        b->in_flight = id;
+        b->sent_ms = now;
     }
     call_attach(c, p, CALL_UNDER_WAY);
     c->sent_before = c->sent;
@@ -92,28 +100,34 @@ static void call_sent(struct call *c, struct peer *p, uint32_t id, uint64_t now)
     c->look_ms = now + CALL_LOOK_MS;
 }
 
-static bool call_fits_batch(const struct call *c)
+static bool batch_is_in_flight(const struct batch *b, uint64_t now)
 {
-    return c->route == ROUTE_BATCH && c->request.len <= MANY_BYTES_LIMIT / 4;
+    return b->in_flight != 0 && now < b->sent_ms + CALL_GATHER_MS;
 }
 
-static bool batch_is_in_flight(const struct peer *p, uint64_t now)
+/* A slow decision waits only for the previous batch, whose transactions have executed all their statements. A
+ * thread that still executes one may be waiting for this transaction's row locks. */
+static bool call_should_gather(const struct call *c, const struct batch *b, uint64_t now)
 {
-    return p->batch != 0 && now < p->batch_ms + CALL_GATHER_MS;
+    const struct siblings *s = &c->calls->siblings;
+    bool may_wait = now < c->delay_until_ms;
+
+    if (c->route == ROUTE_SLOW_BATCH)
+        return may_wait && siblings_allow_delay(s) && batch_is_in_flight(b, now);
+    return batch_is_in_flight(b, now) ||
+           (may_wait && (!TAILQ_EMPTY(&b->gathered) || siblings_are_worth_waiting(s, now)));
 }
 
-/* Adds the call to the next batch if one is in flight, or if other threads are about to ask. Returns false if
- * it can be sent now. Each call watches its own time limit, because the others may end early. */
+/* Adds the call to the next batch, or returns false if it must be sent now. Each call watches its own time
+ * limit, because the others may end early. */
 static bool call_gather(struct call *c, struct peer *p, uint64_t now)
 {
-    bool may_wait = now < c->delay_until_ms;
-    bool has_siblings =
-        may_wait && (!TAILQ_EMPTY(&p->gathered) || siblings_are_worth_waiting(&c->calls->siblings, now));
+    const struct batch *b = call_batch_for(c, p);
 
-    if (!call_fits_batch(c) || !(has_siblings || batch_is_in_flight(p, now)))
+    if (b == NULL || c->request.len > MANY_BYTES_LIMIT / 4 || !call_should_gather(c, b, now))
         return false;
     call_attach(c, p, CALL_GATHERED);
-    c->again_ms = may_wait ? c->delay_until_ms : p->batch_ms + CALL_GATHER_MS;
+    c->again_ms = now < c->delay_until_ms ? c->delay_until_ms : b->sent_ms + CALL_GATHER_MS;
     return true;
 }
 
@@ -161,14 +175,14 @@ void call_place(struct call *c, struct peer *p, uint64_t now)
  * and at the coordinator. */
 
 /* Puts as many calls as fit into cs->many, and returns their number. */
-static size_t encode_batch(struct calls *cs, struct peer *p)
+static size_t encode_batch(struct calls *cs, const struct batch *b)
 {
     size_t n = 0;
     struct call *c;
 
     buf_reset(&cs->many);
     many_begin(&cs->many);
-    TAILQ_FOREACH(c, &p->gathered, queue)
+    TAILQ_FOREACH(c, &b->gathered, queue)
     {
         if (n == MANY_LIMIT || cs->many.len + c->request.len > MANY_BYTES_LIMIT)
             break;
@@ -178,52 +192,52 @@ static size_t encode_batch(struct calls *cs, struct peer *p)
     return n;
 }
 
-static struct call *take_gathered(struct peer *p)
+static struct call *take_gathered(struct peer *p, struct batch *b)
 {
-    struct call *c = TAILQ_FIRST(&p->gathered);
+    struct call *c = TAILQ_FIRST(&b->gathered);
 
     call_detach(c, p);
     return c;
 }
 
 /* Sends each call by itself, to any peer that is reachable. */
-static void send_apart(struct peer *p, uint64_t now)
+static void send_apart(struct peer *p, struct batch *b, uint64_t now)
 {
     size_t n = 0;
     struct call *c;
 
-    TAILQ_FOREACH(c, &p->gathered, queue)
+    TAILQ_FOREACH(c, &b->gathered, queue)
     n++;
     while (n-- > 0) {
-        c = take_gathered(p);
+        c = take_gathered(p, b);
         call_place(c, p, now);
         waiter_wake(c->waiter); /* the call's next deadline has changed */
     }
 }
 
-static void peer_send_gathered(struct calls *cs, struct peer *p, uint64_t now)
+static void peer_send_gathered(struct calls *cs, struct peer *p, struct batch *b, uint64_t now)
 {
     uint32_t id = calls_number(cs);
     size_t n;
 
-    p->batch = 0;
-    n = encode_batch(cs, p);
+    b->in_flight = 0;
+    n = encode_batch(cs, b);
     if (n < 2 || cs->many.failed || p->redial ||
         channel_send(&p->channel, id, cs->many.data, cs->many.len) != TX_OK) {
-        send_apart(p, now);
+        send_apart(p, b, now);
         return;
     }
     while (n-- > 0)
-        call_sent(take_gathered(p), p, id, now);
+        call_sent(take_gathered(p, b), p, id, now);
 }
 
 /* Returns whether the batch should wait for other threads' requests. Each of its calls must allow the delay. */
-static bool batch_awaits_siblings(struct calls *cs, const struct peer *p, uint64_t now)
+static bool batch_awaits_siblings(struct calls *cs, const struct batch *b, uint64_t now)
 {
     const struct call *c;
     unsigned n = 0;
 
-    TAILQ_FOREACH(c, &p->gathered, queue)
+    TAILQ_FOREACH(c, &b->gathered, queue)
     {
         if (now >= c->delay_until_ms || ++n == SIBLINGS_ENOUGH)
             return false;
@@ -231,10 +245,17 @@ static bool batch_awaits_siblings(struct calls *cs, const struct peer *p, uint64
     return siblings_are_worth_waiting(&cs->siblings, now);
 }
 
-void peer_offer_batch(struct calls *cs, struct peer *p, uint64_t now)
+static bool batch_may_leave(const struct batch *b, uint64_t now)
 {
-    if (!TAILQ_EMPTY(&p->gathered) && !batch_is_in_flight(p, now) && !batch_awaits_siblings(cs, p, now))
-        peer_send_gathered(cs, p, now);
+    return !TAILQ_EMPTY(&b->gathered) && !batch_is_in_flight(b, now);
+}
+
+void peer_offer_batches(struct calls *cs, struct peer *p, uint64_t now)
+{
+    if (batch_may_leave(&p->quick, now) && !batch_awaits_siblings(cs, &p->quick, now))
+        peer_send_gathered(cs, p, &p->quick, now);
+    if (batch_may_leave(&p->slow, now))
+        peer_send_gathered(cs, p, &p->slow, now);
 }
 
 /* resending */
@@ -298,7 +319,8 @@ void call_again(struct call *c, uint64_t now)
     struct peer *last = c->at;
 
     if (c->state == CALL_GATHERED) {
-        peer_send_gathered(c->calls, last, now); /* the call has waited long enough for its batch */
+        peer_send_gathered(c->calls, last, call_batch_for(c, last),
+                           now); /* the call has waited long enough for its batch */
         return;
     }
     if (call_moves(c)) {

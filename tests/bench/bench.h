@@ -27,6 +27,7 @@ enum bench_mode {
     BENCH_APART,    /* like BENCH_REMOTE, with a tx_client for each thread instead of one for all */
     BENCH_LARGE,    /* like BENCH_REMOTE, while another client reads large rows */
     BENCH_EAGER,    /* like BENCH_DIRECT, with ASSENT_COMMIT_DELAY=off */
+    BENCH_ALONE,    /* like BENCH_REMOTE, with ASSENT_COMMIT_DELAY=off */
     BENCH_PEER,     /* another transaction manager, in its own process: see bench_peer.h */
     BENCH_MODES
 };
@@ -46,7 +47,7 @@ struct bench_setup {
     tx_client *client;   /* NULL if only floor, plain and journal run */
     tx_client *clear;    /* NULL if BENCH_CLEAR does not run */
     tx_client *parallel; /* NULL if BENCH_PARALLEL does not run */
-    tx_client *eager;    /* NULL if BENCH_EAGER does not run */
+    tx_client *eager;    /* NULL if neither BENCH_EAGER nor BENCH_ALONE runs */
     bool through_agents; /* all modes are remote, so only the first client connects, for the checks */
     const struct tx_client_options *apart; /* NULL if BENCH_APART does not run */
 };

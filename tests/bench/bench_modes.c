@@ -16,8 +16,9 @@ enum { SQL_SIZE = 256 };
 
 typedef char statement[SQL_SIZE];
 
-const char *const bench_mode_names[BENCH_MODES] = {"floor",  "plain",    "journal", "direct", "remote", "clear",
-                                                   "logged", "parallel", "apart",   "large",  "eager",  "peer"};
+const char *const bench_mode_names[BENCH_MODES] = {"floor", "plain",  "journal",  "direct", "remote",
+                                                   "clear", "logged", "parallel", "apart",  "large",
+                                                   "eager", "alone",  "peer"};
 
 double bench_now(void)
 {
@@ -311,11 +312,16 @@ static bool apart_transfer(struct bench_client *c)
     return remote_transfer_by(c, c->own);
 }
 
+static bool alone_transfer(struct bench_client *c)
+{
+    return remote_transfer_by(c, c->setup->eager);
+}
+
 bool bench_transfer(struct bench_client *c, enum bench_mode mode)
 {
     static bool (*const ways[BENCH_PEER])(struct bench_client *) = {
         floor_transfer,  plain_transfer,    journal_transfer, direct_transfer, remote_transfer, clear_transfer,
-        logged_transfer, parallel_transfer, apart_transfer,   remote_transfer, eager_transfer};
+        logged_transfer, parallel_transfer, apart_transfer,   remote_transfer, eager_transfer,  alone_transfer};
     bool ok;
 
     memset(c->steps, 0, sizeof c->steps);

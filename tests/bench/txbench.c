@@ -18,7 +18,7 @@
 #include "tests/bench/bench_profile.h"
 #include "tests/bench/bench_table.h"
 
-#define MODES "floor, plain, journal, direct, remote, clear, logged, parallel, apart, large, eager, peer"
+#define MODES "floor, plain, journal, direct, remote, clear, logged, parallel, apart, large, eager, alone, peer"
 
 enum { LIST_MAX = 16, CLIENTS_MAX = 1000 };
 
@@ -56,7 +56,7 @@ static const struct conf_key keys[] = {
      NULL},
     {"accounts", CONF_UINT, &set.accounts, "100000", "N", "rows of the table accounts", 2, 100000000, NULL},
     {"statements", CONF_UINT, &set.statements, "1", "N",
-     "consecutive statements in each database, in the modes remote and apart", 1, 1000, NULL},
+     "consecutive statements in each database, in the modes that use agents", 1, 1000, NULL},
     {"prepared", CONF_BOOL, &set.prepared, "false", "BOOL",
      "on the program's own connections, use a prepared UPDATE and send BEGIN with it, as JDBC does", 0, 0,
      NULL},
@@ -338,7 +338,7 @@ static bool open_journal(void)
 
 static bool is_remote(enum bench_mode mode)
 {
-    return mode == BENCH_REMOTE || mode == BENCH_APART || mode == BENCH_LARGE;
+    return mode == BENCH_REMOTE || mode == BENCH_APART || mode == BENCH_LARGE || mode == BENCH_ALONE;
 }
 
 static bool open_clients(struct bench_setup *setup, const enum bench_mode *modes, size_t n)
@@ -357,7 +357,7 @@ static bool open_clients(struct bench_setup *setup, const enum bench_mode *modes
             ok = open_one(&setup->clear, &clear);
         else if (modes[i] == BENCH_PARALLEL)
             ok = open_one(&setup->parallel, &parallel);
-        else if (modes[i] == BENCH_EAGER)
+        else if (modes[i] == BENCH_EAGER || modes[i] == BENCH_ALONE)
             ok = open_eager(&setup->eager);
         else if (modes[i] == BENCH_PEER)
             ok = peer.pid != 0 || bench_peer_open(&peer, set.peer, setup);

@@ -34,19 +34,30 @@ static struct {
 } x;
 
 /* Asks for the decision of thread i, and returns whether the request has left. */
-static bool ask(unsigned i)
+static bool ask_about(unsigned i, enum branch_kind kind)
 {
-    static const struct branch_ref direct = {1, BRANCH_DIRECT, "a", NULL, NULL, NULL};
+    const struct branch_ref branch = {1, (uint8_t)kind, "a", NULL, NULL, NULL};
     struct wire_message m = {.type = WIRE_DECIDE};
 
     m.decide.id = (struct txid){KIT_GROUP, KIT_SESSION, i + 1, 1};
     m.decide.verdict = VERDICT_COMMIT;
     m.decide.n_branches = 1;
-    m.decide.branches = &direct;
+    m.decide.branches = &branch;
     assert_int_equal(
         call_start(&x.calls[i], x.client, x.waiters[i], &m, NULL, WIRE_DECIDED, call_now_ms() + 60000, NULL),
         TX_OK);
     return call_has_left(&x.calls[i]);
+}
+
+static bool ask(unsigned i)
+{
+    return ask_about(i, BRANCH_DIRECT);
+}
+
+static bool ask_remote(unsigned i)
+{
+    calls_expect_decision(x.client, x.waiters[i]);
+    return ask_about(i, BRANCH_REMOTE);
 }
 
 static void await_answer(unsigned i)
@@ -194,6 +205,54 @@ static void test_the_last_sibling_to_abort_releases_the_batch(void **state)
     end();
 }
 
+static void test_remote_commits_gather_behind_the_previous_one(void **state)
+{
+    (void)state;
+    begin(COMMIT_DELAY_ON, 0);
+    assert_true(ask_remote(0));
+    assert_false(ask_remote(1));
+    assert_false(ask_remote(2));
+    await_answer(0);
+    assert_true(call_has_left(&x.calls[1]) && call_has_left(&x.calls[2]));
+    end();
+}
+
+static void test_the_limit_holds_behind_a_remote_commit(void **state)
+{
+    (void)state;
+    begin(COMMIT_DELAY_ON, 0);
+    assert_true(ask_remote(0));
+    assert_false(ask_remote(1));
+    expect_to_leave_at_the_limit(1);
+    end();
+}
+
+static void test_direct_and_remote_commits_do_not_wait_for_each_other(void **state)
+{
+    (void)state;
+    begin(COMMIT_DELAY_ON, 1);
+    assert_true(ask_remote(1)); /* although thread 0 is preparing */
+    assert_true(ask(0));
+    end();
+    begin(COMMIT_DELAY_ON, 0);
+    assert_true(ask(0));
+    assert_true(ask_remote(1));
+    end();
+}
+
+static void test_remote_commits_that_never_wait(void **state)
+{
+    (void)state;
+    begin(COMMIT_DELAY_AUTO, 0); /* one sample of the load does not make the machine busy */
+    assert_true(ask_remote(0));
+    assert_true(ask_remote(1));
+    end();
+    begin(COMMIT_DELAY_ON, 0);
+    assert_true(ask_remote(0));
+    assert_true(ask_about(1, BRANCH_REMOTE)); /* was not announced */
+    end();
+}
+
 static void test_auto_follows_the_load(void **state)
 {
     static const struct {
@@ -215,7 +274,8 @@ static void test_auto_follows_the_load(void **state)
         now += steps[i].ms;
         ticks.busy += steps[i].busy;
         ticks.idle += steps[i].idle;
-        if (siblings_add(&s, &one, now))
+        assert_true(siblings_add(&s, &one, now));
+        if (siblings_claim_sample(&s, now))
             siblings_take_sample(&s, ticks);
         assert_int_equal(siblings_are_worth_waiting(&s, now), steps[i].waits);
     }
@@ -250,6 +310,10 @@ int main(void)
         cmocka_unit_test(test_nobody_waits_for_a_stuck_or_ended_sibling),
         cmocka_unit_test(test_requests_that_never_wait),
         cmocka_unit_test(test_the_last_sibling_to_abort_releases_the_batch),
+        cmocka_unit_test(test_remote_commits_gather_behind_the_previous_one),
+        cmocka_unit_test(test_the_limit_holds_behind_a_remote_commit),
+        cmocka_unit_test(test_direct_and_remote_commits_do_not_wait_for_each_other),
+        cmocka_unit_test(test_remote_commits_that_never_wait),
         cmocka_unit_test(test_auto_follows_the_load),
         cmocka_unit_test(test_the_setting),
     };

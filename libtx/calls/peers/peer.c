@@ -93,7 +93,8 @@ int peer_add(struct calls *cs, const char *address, enum peer_kind kind, struct 
     p->parts.vacant = 1;
     TAILQ_INIT(&p->requests.queue);
     TAILQ_INIT(&p->parts.queue);
-    TAILQ_INIT(&p->gathered);
+    TAILQ_INIT(&p->quick.gathered);
+    TAILQ_INIT(&p->slow.gathered);
     cs->n_coordinators += coordinator;
     cs->peers[cs->n_peers++] = p;
     waiter_look_again(cs);

@@ -27,6 +27,13 @@ struct call_slots {
     struct call_list queue;
 };
 
+/* Requests for decisions that share a message. While one message is in flight, the next batch gathers. */
+struct batch {
+    struct call_list gathered;
+    uint32_t in_flight; /* the number of the last message; 0: it was answered */
+    uint64_t sent_ms;   /* when that message was sent; it may be lost, so the wait for it is limited */
+};
+
 struct peer {
     struct contact contact;
     struct channel channel;
@@ -52,9 +59,7 @@ struct peer {
     const struct peer *agent; /* the agent's first connection; NULL: this is the first one */
     unsigned branches;        /* number of branches that use this connection */
     struct call_slots requests, parts;
-    struct call_list gathered; /* the next batch; it waits for an answer to `batch`, or for more calls */
-    uint32_t batch;            /* the number of the batch in flight; 0: none */
-    uint64_t batch_ms;         /* when `batch` was sent; it may be lost, so the wait for it is limited */
+    struct batch quick, slow; /* for ROUTE_QUICK_BATCH and ROUTE_SLOW_BATCH */
 };
 
 struct waiter {

@@ -9,8 +9,12 @@ bool siblings_add(struct siblings *s, struct sibling *one, uint64_t now_ms)
     one->is_preparing = true;
     one->since_ms = now_ms;
     LIST_INSERT_HEAD(&s->preparing, one, link);
-    if (s->delay != COMMIT_DELAY_AUTO || LIST_NEXT(one, link) == NULL ||
-        now_ms < s->sampled_ms + SIBLINGS_SAMPLE_MS)
+    return LIST_NEXT(one, link) != NULL;
+}
+
+bool siblings_claim_sample(struct siblings *s, uint64_t now_ms)
+{
+    if (s->delay != COMMIT_DELAY_AUTO || now_ms < s->sampled_ms + SIBLINGS_SAMPLE_MS)
         return false;
     s->sampled_ms = now_ms;
     return true;
@@ -33,13 +37,16 @@ void siblings_take_sample(struct siblings *s, struct processor_ticks ticks)
     s->sample = ticks;
 }
 
+bool siblings_allow_delay(const struct siblings *s)
+{
+    return s->delay == COMMIT_DELAY_ON || s->is_busy;
+}
+
 bool siblings_are_worth_waiting(const struct siblings *s, uint64_t now_ms)
 {
     const struct sibling *newest = LIST_FIRST(&s->preparing);
 
-    if (newest == NULL || now_ms >= newest->since_ms + SIBLINGS_STUCK_MS)
-        return false;
-    return s->delay == COMMIT_DELAY_ON || s->is_busy;
+    return newest != NULL && now_ms < newest->since_ms + SIBLINGS_STUCK_MS && siblings_allow_delay(s);
 }
 
 struct processor_ticks siblings_read_ticks(void)

@@ -44,16 +44,19 @@ struct siblings {
     enum commit_delay delay;
     LIST_HEAD(, sibling) preparing; /* the newest comes first */
     struct processor_ticks sample;
-    uint64_t sampled_ms; /* when siblings_add() last asked for a sample */
+    uint64_t sampled_ms; /* when siblings_claim_sample() last returned true */
     bool is_busy;        /* the processors were busy between the last two samples */
 };
 
-/* Adds a transaction that begins to prepare. Returns true if the caller must now pass a new sample of the
- * machine's load to siblings_take_sample(); that is never needed while the transaction is alone. */
+/* Adds a transaction that begins to prepare. Returns whether another one is preparing too. */
 bool siblings_add(struct siblings *s, struct sibling *one, uint64_t now_ms);
+/* Returns true if the caller must now pass a new sample of the machine's load to siblings_take_sample(). */
+bool siblings_claim_sample(struct siblings *s, uint64_t now_ms);
 void siblings_take_sample(struct siblings *s, struct processor_ticks ticks);
 /* Returns false if the transaction was not in the set. */
 bool siblings_remove(struct sibling *one);
+/* Returns whether the setting and the machine's load let a request wait for others. */
+bool siblings_allow_delay(const struct siblings *s);
 /* Returns whether a sibling is about to ask for its decision, and waiting for it pays. */
 bool siblings_are_worth_waiting(const struct siblings *s, uint64_t now_ms);
 
