@@ -309,6 +309,20 @@ static void test_a_transaction_is_a_sibling_while_it_prepares(void **state)
     tx_client_close(client);
 }
 
+static void test_only_a_commit_of_remote_branches_goes_in_a_slow_batch(void **state)
+{
+    struct tx_client *client = open_client(LONG_MS);
+    const struct batch *slow = &client->calls->leader->slow;
+    struct tx_error e;
+
+    (void)state;
+    assert_int_equal(commit(client, BRANCH_DIRECT, "a", "b", &e), TX_OK);
+    assert_int_equal(slow->sent_ms, 0);
+    assert_int_equal(commit(client, BRANCH_REMOTE, "a", "b", &e), TX_OK);
+    assert_int_not_equal(slow->sent_ms, 0);
+    tx_client_close(client);
+}
+
 #define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
 
 int main(void)
@@ -323,6 +337,7 @@ int main(void)
         TEST(test_one_branch_is_rolled_back),
         TEST(test_branches_are_reported_at_once_only_on_request),
         TEST(test_a_transaction_is_a_sibling_while_it_prepares),
+        TEST(test_only_a_commit_of_remote_branches_goes_in_a_slow_batch),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
