@@ -19,7 +19,7 @@
 
 static struct {
     char *coordinators, *name, *listen, *advertise, *serve, *log_level, *identity, *keys, *statements;
-    unsigned connections, max_connections, scan_interval_ms;
+    unsigned connections, statement_cache, max_connections, scan_interval_ms;
     bool insecure;
     struct http_settings http;
 } conf;
@@ -182,6 +182,13 @@ static const struct conf_key txagentd_keys[] = {
      .help = "limit on connections to each resource",
      .min = 4,
      .max = 256},
+    {.name = "statement_cache",
+     .type = CONF_UINT,
+     .target = &conf.statement_cache,
+     .initial = "0",
+     .argument = "N",
+     .help = "statements that each PostgreSQL connection keeps prepared; 0 turns the cache off",
+     .max = 256},
     {.name = "max_connections",
      .type = CONF_UINT,
      .target = &conf.max_connections,
@@ -295,6 +302,7 @@ static int run_options(struct agent_options *o, char name[NAME_LIMIT + 1], struc
     o->listen = address.listen;
     o->advertise = address_advertised(&address);
     o->connections = conf.connections;
+    o->statement_cache = conf.statement_cache;
     o->scan_interval_ms = conf.scan_interval_ms;
     o->n_resources = resources.n;
     o->resources = resources.list;

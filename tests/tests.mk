@@ -67,12 +67,13 @@ LONGEST := $(patsubst %,$(B)/tests/unit/test_%,sim finish_stage call)
 run-tests:
 	@tests/lib/run-tests $(B)/log $(LONGEST) $(filter-out $(LONGEST),$(PARTED) $(UNITS))
 # Runs the tests that depend on PostgreSQL's version against other versions. By default they cover direct
-# branches, the agent's driver, the set-up without a superuser, and lost answers. TESTS=all runs every program
+# branches, the agent's driver and its cache, the set-up without a superuser, and lost answers. TESTS=all runs every program
 # in which the version may matter.
 POSTGRESQL ?= 13 16 17 18
-TESTS ?= commit one_phase_direct rm_pg managed
+TESTS ?= commit one_phase_direct rm_pg managed statement_cache
 TESTS_all := deadlock standby point_in_time one_phase parallel taken names commit statements exec_all resource refusals crash outages recovery \
-             roles tls pg_branches pg_facts pg_holds pg_synchronous managed bench by_hand rm_pg_settle rm_pg one_phase_direct
+             roles tls pg_branches pg_facts pg_holds pg_synchronous managed bench by_hand rm_pg_settle rm_pg one_phase_direct \
+             statement_cache
 test-postgresql: build-test ; @$(MAKE) --no-print-directory V=test run-postgresql
 run-postgresql:
 	@tests/lib/run-postgresql $(B)/log-postgresql '$(POSTGRESQL)' \

@@ -42,7 +42,7 @@ struct agent_options {
     const char *advertise;           /* the address that applications connect to; see address_advertised() */
     const struct security *security; /* borrowed; NULL: clear text */
     const struct named *named;       /* borrowed; the only statements that may run; NULL: any may */
-    unsigned connections, scan_interval_ms;
+    unsigned connections, statement_cache, scan_interval_ms;
     size_t n_resources;
     const struct resource_config *resources;
     /* rm_find() and rm_kinds(), for resources from the coordinators' registry (txadmin resource add). NULL if

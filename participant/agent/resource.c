@@ -61,6 +61,7 @@ static int resource_begin(struct resource *r, const struct resource_config *from
                                  .settings = from->settings,
                                  .context = from->context,
                                  .connections = r->agent->options.connections,
+                                 .statement_cache = r->agent->options.statement_cache,
                                  .status = resource_status,
                                  .arg = o};
     struct rm *rm;

@@ -59,9 +59,16 @@ static void statement_word(const char **p, char *word, size_t size)
     *p = s;
 }
 
+static bool statement_is_one_of(const char *word, const char *const *words)
+{
+    while (*words != NULL && strcmp(word, *words) != 0)
+        words++;
+    return *words != NULL;
+}
+
 enum pg_statement rm_pg_statement(const char *sql)
 {
-    static const char *const words[] = {"BEGIN", "START", "COMMIT", "END", "ABORT", "ROLLBACK"};
+    static const char *const words[] = {"BEGIN", "START", "COMMIT", "END", "ABORT", "ROLLBACK", NULL};
     char first[16], second[16];
 
     statement_word(&sql, first, sizeof first);
@@ -72,11 +79,18 @@ enum pg_statement rm_pg_statement(const char *sql)
         return PG_STATEMENT_SAVEPOINT;
     if (strcmp(first, "PREPARE") == 0 && strcmp(second, "TRANSACTION") == 0)
         return PG_STATEMENT_ENDS;
-    for (size_t i = 0; i < sizeof words / sizeof *words; i++) {
-        if (strcmp(first, words[i]) == 0)
-            return PG_STATEMENT_ENDS;
-    }
-    return PG_STATEMENT_PLAIN;
+    return statement_is_one_of(first, words) ? PG_STATEMENT_ENDS : PG_STATEMENT_PLAIN;
+}
+
+bool rm_pg_statement_spares_cache(const char *sql)
+{
+    static const char *const words[] = {"SELECT", "INSERT",    "UPDATE",  "DELETE",   "MERGE",
+                                        "WITH",   "VALUES",    "CALL",    "SET",      "SHOW",
+                                        "LOCK",   "SAVEPOINT", "RELEASE", "ROLLBACK", NULL};
+    char first[16];
+
+    statement_word(&sql, first, sizeof first);
+    return statement_is_one_of(first, words);
 }
 
 /* Returns the end of a string or a quoted name. */
@@ -87,27 +101,17 @@ static const char *statement_skip_quoted(const char *s)
     return end == NULL ? s + strlen(s) : end + 1;
 }
 
-static bool statement_is_write(const char *word)
-{
-    static const char *const words[] = {"INSERT", "UPDATE", "DELETE", "MERGE"};
-
-    for (size_t i = 0; i < sizeof words / sizeof *words; i++) {
-        if (strcmp(word, words[i]) == 0)
-            return true;
-    }
-    return false;
-}
-
 /* In a statement with WITH, a word such as UPDATE writes only if it follows a parenthesis, as in "… AS (UPDATE
  * …) INSERT …". In "… FOR UPDATE" it doesn't. */
 bool rm_pg_statement_writes(const char *sql)
 {
+    static const char *const writing[] = {"INSERT", "UPDATE", "DELETE", "MERGE", NULL};
     char word[16], before = '(';
 
     for (sql = statement_skip(sql); *sql != '\0'; sql = statement_skip(sql)) {
         if (isalpha((unsigned char)*sql)) {
             statement_word(&sql, word, sizeof word);
-            if ((before == '(' || before == ')') && statement_is_write(word))
+            if ((before == '(' || before == ')') && statement_is_one_of(word, writing))
                 return true;
             before = 'a';
         } else {
@@ -120,12 +124,10 @@ bool rm_pg_statement_writes(const char *sql)
 
 bool rm_pg_tag_ends(enum pg_statement statement, const char *tag)
 {
-    static const char *const tags[] = {"BEGIN", "START TRANSACTION", "COMMIT", "PREPARE TRANSACTION"};
+    static const char *const tags[] = {"BEGIN", "START TRANSACTION", "COMMIT", "PREPARE TRANSACTION", NULL};
 
-    for (size_t i = 0; i < sizeof tags / sizeof *tags; i++) {
-        if (strcmp(tag, tags[i]) == 0)
-            return true;
-    }
+    if (statement_is_one_of(tag, tags))
+        return true;
     /* ROLLBACK and ROLLBACK TO SAVEPOINT have the same command tag. */
     return strcmp(tag, "ROLLBACK") == 0 && statement != PG_STATEMENT_SAVEPOINT;
 }

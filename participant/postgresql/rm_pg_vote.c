@@ -80,7 +80,7 @@ static void work_prepared(struct pg_work *w, const struct pg_reply *reply)
     char text[TEXT_LIMIT + 1];
 
     w->prepared = false;
-    w->clean = rm_pg_is_tag(rm_pg_vote_result(reply, VOTE_DISCARD), "DISCARD ALL");
+    w->clean = rm_pg_is_session_reset(rm_pg_vote_result(reply, VOTE_RESET));
     if (!rm_pg_is_tag(r, "PREPARE TRANSACTION")) {
         work_refuse(w, PQresultStatus(r) == PGRES_PIPELINE_ABORTED ? proof : r, work_refusal(r, text));
         return;

@@ -29,7 +29,7 @@ struct pg_work {
     bool votes;    /* the present statement is the last, and PREPARE TRANSACTION was sent with it */
     bool prepared; /* the last statement has prepared the branch, and prepare() has not been called yet */
     bool undoes;   /* RM_WORK_ABANDONING: ROLLBACK PREPARED is sent */
-    bool clean;    /* DISCARD ALL has already reset the session */
+    bool clean;    /* the session has been reset already */
     bool writes;   /* the present statement writes, judging by its text */
     bool wrote;    /* an earlier statement has written */
     enum pg_statement statement; /* the kind of the present statement */
@@ -41,7 +41,7 @@ struct pg_work {
 };
 
 /* The positions of the results of a request that prepares the branch, counted from the end. */
-enum { VOTE_DISCARD, VOTE_PREPARE, VOTE_PROOF, VOTE_RESULTS };
+enum { VOTE_RESET, VOTE_PREPARE, VOTE_PROOF, VOTE_RESULTS };
 
 static inline const PGresult *rm_pg_vote_result(const struct pg_reply *reply, int from_last)
 {

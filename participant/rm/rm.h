@@ -113,6 +113,7 @@ struct rm_options {
     const char *settings;
     void *context;
     unsigned connections; /* the pool's maximum size; a few connections are reserved for finishing branches */
+    unsigned statement_cache; /* statements that each PostgreSQL connection keeps prepared */
     /* Called whenever the resource becomes reachable or unreachable, and when the reason changes (`error`,
      * borrowed). Before the first call the resource counts as down. */
     void (*status)(void *arg, bool up, const char *error);

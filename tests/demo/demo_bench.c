@@ -128,6 +128,13 @@ static int take_options(int argc, char **argv, struct stage_options *o)
     return n;
 }
 
+static bool has_argument(int argc, char **argv, const char *argument)
+{
+    while (argc > 0 && strcmp(argv[argc - 1], argument) != 0)
+        argc--;
+    return argc > 0;
+}
+
 int txbench_job(int argc, char **argv)
 {
     char program[WORLD_PATH_SIZE], clear[WORLD_PATH_SIZE], detecting[WORLD_PATH_SIZE], connections[32], cpu[32];
@@ -142,7 +149,8 @@ int txbench_job(int argc, char **argv)
         return 1;
     snprintf(connections, sizeof connections, "--connections=%u",
              2 * AGENT_CONNECTIONS / (options.databases + 2));
-    options.agent_flags = WORLD_ARGS(connections);
+    options.agent_flags =
+        WORLD_ARGS(connections, "--statement_cache", has_argument(argc, argv, "--prepared=true") ? "64" : "0");
     stage_open(&s, &options);
     start_clear(&s, "clear_coordinators", compares_detection ? "0s" : "1s", clear);
     args[n++] = world_program(s.world, "txbench", program);

@@ -4,6 +4,8 @@
  *   rm_pg_session.c    a new connection: where to connect, and what to ask the server first
  *   rm_pg_growth.c     how many connections to open for prepared branches
  *   rm_pg_conn.c       one connection on the loop: send, results, clean, cancel
+ *   rm_pg_pipeline.c   several commands in one round trip
+ *   rm_pg_cache.c      statements that stay prepared on a connection
  *   rm_pg_result.c     helpers that read results
  *   rm_pg_question.c   questions that take one round trip
  *   rm_pg_flood.c      rows that are too large
@@ -33,6 +35,7 @@
 #include "libtx/shared/databases/pg_proof.h"
 #include "libtx/shared/util/buf.h"
 #include "libtx/shared/util/txid.h"
+#include "participant/postgresql/connection/rm_pg_cache.h"
 #include "participant/postgresql/connection/rm_pg_growth.h"
 #include "participant/postgresql/connection/rm_pg_rights.h"
 #include "participant/rm/rm_pool.h"
@@ -90,6 +93,23 @@ struct pg_wrong_names {
  * follows the group's prefix, and is a printf format that takes TXID_TRIAL. */
 #define PG_WAIT_NAME "2-%" PRIu64 "-"
 
+/* DISCARD ALL without DEALLOCATE ALL and DISCARD PLANS (PostgreSQL 15 manual, "DISCARD"). */
+#define PG_RESET_USER "SET SESSION AUTHORIZATION DEFAULT"
+#define PG_RESET_SETTINGS "RESET ALL"
+#define PG_RESET_LOCKS "SELECT pg_catalog.pg_advisory_unlock_all()"
+#define PG_RESET_LAST "DISCARD SEQUENCES"
+#define PG_RESET_KEEPING_STATEMENTS                                                    \
+    "CLOSE ALL; " PG_RESET_USER "; " PG_RESET_SETTINGS "; UNLISTEN *; " PG_RESET_LOCKS \
+    "; DISCARD TEMP; " PG_RESET_LAST
+
+/* The progress of the request in flight. All zero if it is not a pipeline. */
+struct pg_pipeline {
+    unsigned sent, answered; /* commands, without the sync points */
+    unsigned syncs;          /* sync points that the server has not answered yet */
+    unsigned before_rows;    /* commands before the application's statement */
+    uint32_t joined;         /* bit i: commands i and i + 1 give the reply only one result */
+};
+
 /* The results of the last request, one for each statement, in order. They are cleared after replied(). */
 struct pg_reply {
     int n;
@@ -100,7 +120,7 @@ struct pg_request {
     bool begin;
     const struct rm_statement *statement; /* the application's statement; may be NULL */
     /* The gid under which to prepare the branch, or NULL. If it is set, the request also selects
-     * PG_PROOF_COLUMNS, and then sends PREPARE TRANSACTION and DISCARD ALL. */
+     * PG_PROOF_COLUMNS, sends PREPARE TRANSACTION, and resets the session. */
     const char *prepare;
 };
 
@@ -148,11 +168,12 @@ struct pg_conn {
     PGconn *pg;
     struct pg_job *job; /* gets the results of the request in flight: the pool's job, or `own` */
     struct pg_job own;  /* the job that opens or cleans the connection */
-    bool in_flight, one_row;
-    char role[PG_USER_SIZE];    /* the role from SET ROLE; "": the agent's own */
-    bool cancelled;             /* a cancel request may still be on its way, and must not hit another job */
-    bool gave_up;               /* the server stopped waiting for its standby too early */
-    unsigned syncs, statements; /* sync points and statements that the server has not answered yet */
+    bool in_flight;
+    char role[PG_USER_SIZE]; /* the role from SET ROLE; "": the agent's own */
+    bool cancelled;          /* a cancel request may still be on its way, and must not hit another job */
+    bool gave_up;            /* the server stopped waiting for its standby too early */
+    struct pg_pipeline pipeline;
+    struct pg_cache cache;
     struct pg_reply reply;
     /* Bytes received on the connection, from which rm_pg_flood.c measures rows: the total when the statement
      * began, at its last result, and now (`waited`, kept only for a Unix socket). */
@@ -180,21 +201,26 @@ void rm_pg_conn_ready(struct pg_conn *c);
 /* Sends SQL. If that fails, the connection is closed in the next loop iteration. */
 void rm_pg_send(struct pg_conn *c, const char *sql); /* uses the simple protocol */
 void rm_pg_send_statement(struct pg_conn *c, const struct rm_statement *s);
+/* Flushes a request that was queued with libpq. `ok`: libpq has accepted all of it. */
+void rm_pg_conn_sent(struct pg_conn *c, bool ok);
+
+/* Returns the job's connection to the pool. Set `clean` if the job has changed nothing in the session, except
+ * perhaps the role. */
+void rm_pg_conn_release(struct pg_conn *c, bool clean);
+/* Takes the reply to RESET ROLE or to a reset of the session. Returns true if the connection has the agent's
+ * role again. Otherwise it closes the connection and drops its job. */
+bool rm_pg_conn_take_reset(struct pg_conn *c, const struct pg_reply *reply);
+/* Asks the server to cancel the running statement. A thread sends the request, because PQcancel() blocks. */
+void rm_pg_conn_cancel(struct pg_conn *c);
+
+/* pipelines: rm_pg_pipeline.c */
+
 /* Sends up to PG_RESULTS statements in one round trip. Each is a transaction of its own, since a sync follows
  * it. */
 void rm_pg_send_batch(struct pg_conn *c, const char *const *sql, unsigned n);
 /* Sends what a branch's work needs, in one round trip. There is a result for each command, and the statement's
  * rows come one at a time. */
 void rm_pg_send_work(struct pg_conn *c, const struct pg_request *r);
-
-/* Returns the job's connection to the pool. Set `clean` if the job has changed nothing in the session, except
- * perhaps the role. */
-void rm_pg_conn_release(struct pg_conn *c, bool clean);
-/* Takes the reply to RESET ROLE or DISCARD ALL. Returns true if the connection has the agent's role again.
- * Otherwise it closes the connection and drops its job. */
-bool rm_pg_conn_take_reset(struct pg_conn *c, const struct pg_reply *reply);
-/* Asks the server to cancel the running statement. A thread sends the request, because PQcancel() blocks. */
-void rm_pg_conn_cancel(struct pg_conn *c);
 
 /* large rows: rm_pg_flood.c */
 
@@ -274,6 +300,8 @@ void rm_pg_error_text(const PGresult *r, char *out, size_t size);
 bool rm_pg_is_sqlstate(const PGresult *r, const char *state);
 /* Whether the command has succeeded, with this tag. */
 bool rm_pg_is_tag(const PGresult *r, const char *tag);
+/* Whether this is the last result of a successful reset of the session. */
+bool rm_pg_is_session_reset(const PGresult *r);
 /* A value of the first row. NULL: it is null, or there is no row or no result. */
 const char *rm_pg_value(const PGresult *r, int column);
 /* Like rm_pg_value(), but returns "" instead of NULL. */
@@ -339,6 +367,8 @@ enum pg_statement {
 enum pg_statement rm_pg_statement(const char *sql);
 /* Whether the statement's text contains an INSERT, UPDATE, DELETE or MERGE command. */
 bool rm_pg_statement_writes(const char *sql);
+/* Whether the statement is of a kind that neither creates nor drops prepared statements. */
+bool rm_pg_statement_spares_cache(const char *sql);
 /* Whether the command tag shows that the statement ended the transaction, although its text looked harmless. */
 bool rm_pg_tag_ends(enum pg_statement statement, const char *tag);
 

@@ -1,6 +1,5 @@
 /* rm_pg_conn: requests and their results on one PostgreSQL connection; see rm_pg.h. */
 #include <assert.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -36,6 +35,7 @@ void rm_pg_conn_disconnect(struct rm_conn *conn, char why[TEXT_LIMIT + 1])
     for (int i = 0; i < c->reply.n; i++)
         PQclear(c->reply.results[i]);
     PQfinish(c->pg);
+    pg_cache_clear(&c->cache);
     if (conn->pool->n_conns == 0)
         c->rm->pooler = PG_POOLER_UNKNOWN; /* the next connection may meet another pooler, or another mode */
 }
@@ -55,11 +55,28 @@ static void conn_complete(struct pg_conn *c)
         PQclear(reply.results[i]);
 }
 
+static bool conn_result_is_joined(const struct pg_conn *c)
+{
+    const struct pg_pipeline *p = &c->pipeline;
+
+    return c->reply.n > 0 && p->answered > 0 && (p->joined >> (p->answered - 1) & 1) != 0;
+}
+
+/* Adds a result to the reply. Of joined commands it keeps the first error, or else the last result. */
 static void conn_keep(struct pg_conn *c, PGresult *r)
 {
-    if (c->reply.n == PG_RESULTS)
-        PQclear(c->reply.results[--c->reply.n]);
-    c->reply.results[c->reply.n++] = r;
+    struct pg_reply *reply = &c->reply;
+    bool is_joined = conn_result_is_joined(c);
+
+    if (PQresultStatus(r) == PGRES_FATAL_ERROR)
+        c->cache.is_stale = true;
+    if (is_joined && PQresultStatus(reply->results[reply->n - 1]) == PGRES_FATAL_ERROR) {
+        PQclear(r);
+        return;
+    }
+    if (is_joined || reply->n == PG_RESULTS)
+        PQclear(reply->results[--reply->n]);
+    reply->results[reply->n++] = r;
 }
 
 /* Takes one result. Returns false if the reply is complete or the connection is gone. */
@@ -71,12 +88,12 @@ static bool conn_take(struct pg_conn *c)
         rm_conn_lost(&c->base, "connection lost");
         return false;
     }
-    if (r == NULL && c->syncs == 0) {
+    if (r == NULL && c->pipeline.syncs == 0) {
         conn_complete(c);
         return false;
     }
     if (r == NULL) { /* the end of one statement of a pipeline */
-        if (c->one_row && --c->statements == 1)
+        if (++c->pipeline.answered == c->pipeline.before_rows)
             PQsetSingleRowMode(c->pg);
         return true;
     }
@@ -87,7 +104,7 @@ static bool conn_take(struct pg_conn *c)
         return true;
     case PGRES_PIPELINE_SYNC:
         PQclear(r);
-        if (--c->syncs > 0)
+        if (--c->pipeline.syncs > 0)
             return true;
         PQexitPipelineMode(c->pg);
         conn_complete(c);
@@ -168,96 +185,33 @@ static void conn_poll(uv_poll_t *handle, int status, int events)
 
 /* Sending requests */
 
-static void conn_sent(struct pg_conn *c, int ok)
+void rm_pg_conn_sent(struct pg_conn *c, bool ok)
 {
     c->in_flight = true;
-    if (ok == 1 && conn_flush(c))
+    if (ok && conn_flush(c))
         return;
     rm_conn_break(&c->base);
 }
 
 void rm_pg_send(struct pg_conn *c, const char *sql)
 {
-    c->one_row = false;
-    conn_sent(c, PQsendQuery(c->pg, sql));
+    c->pipeline = (struct pg_pipeline){0};
+    rm_pg_conn_sent(c, PQsendQuery(c->pg, sql) == 1);
 }
 
 void rm_pg_send_statement(struct pg_conn *c, const struct rm_statement *s)
 {
-    c->one_row = false;
-    conn_sent(c, PQsendQueryParams(c->pg, s->text, s->n_values, NULL, s->values, NULL, NULL, 0));
-}
-
-/* Adds a statement to a pipeline. */
-static int conn_put(struct pg_conn *c, const char *sql)
-{
-    return PQsendQueryParams(c->pg, sql, 0, NULL, NULL, NULL, NULL, 0);
-}
-
-/* Ends the pipeline's implicit transaction, which covers all statements since the last sync. */
-static int conn_put_sync(struct pg_conn *c)
-{
-    c->syncs++;
-    return PQpipelineSync(c->pg);
-}
-
-void rm_pg_send_batch(struct pg_conn *c, const char *const *sql, unsigned n)
-{
-    int ok = PQenterPipelineMode(c->pg);
-
-    c->one_row = false;
-    c->syncs = 0;
-    for (unsigned i = 0; i < n && ok == 1; i++)
-        ok = conn_put(c, sql[i]) == 1 && conn_put_sync(c) == 1;
-    conn_sent(c, ok);
-}
-
-static int conn_put_statement(struct pg_conn *c, const struct rm_statement *s, bool first)
-{
-    int ok = PQsendQueryParams(c->pg, s->text, s->n_values, NULL, s->values, NULL, NULL, 0);
-
-    rm_pg_flood_note_statement(c, s);
-    c->one_row = !first; /* single-row mode can be set only after the result of BEGIN */
-    c->statements = 2;
-    return ok == 1 && first ? PQsetSingleRowMode(c->pg) : ok;
-}
-
-/* Adds the proof query, PREPARE TRANSACTION and DISCARD ALL to a pipeline. DISCARD ALL must be alone in its
- * transaction, but PREPARE ends the previous one. That saves a sync, which costs a packet each way. */
-static int conn_put_prepare(struct pg_conn *c, const char *gid)
-{
-    char sql[GID_SIZE + 32];
-
-    snprintf(sql, sizeof sql, "PREPARE TRANSACTION '%s'", gid);
-    return conn_put(c, "SELECT " PG_PROOF_COLUMNS ", " PG_SYNCHRONOUS) == 1 && conn_put(c, sql) == 1 &&
-           conn_put(c, "DISCARD ALL") == 1;
-}
-
-void rm_pg_send_work(struct pg_conn *c, const struct pg_request *r)
-{
-    int ok = PQenterPipelineMode(c->pg);
-
-    c->one_row = false;
-    c->syncs = 0;
-    rm_pg_flood_reset(c);
-    c->statement_at = c->result_at;
-    if (ok == 1 && r->begin)
-        ok = conn_put(c, "BEGIN");
-    if (ok == 1 && r->statement != NULL)
-        ok = conn_put_statement(c, r->statement, !r->begin);
-    if (ok == 1 && r->prepare != NULL)
-        ok = conn_put_prepare(c, r->prepare);
-    if (ok == 1)
-        ok = conn_put_sync(c);
-    conn_sent(c, ok);
+    c->pipeline = (struct pg_pipeline){0};
+    rm_pg_conn_sent(c, PQsendQueryParams(c->pg, s->text, s->n_values, NULL, s->values, NULL, NULL, 0) == 1);
 }
 
 /* Releasing a connection, and cancelling its statement */
 
 bool rm_pg_conn_take_reset(struct pg_conn *c, const struct pg_reply *reply)
 {
-    if (reply->n == 0 ||
-        !(rm_pg_is_tag(reply->results[0], "DISCARD ALL") || rm_pg_is_tag(reply->results[0], "RESET"))) {
+    const PGresult *last = rm_pg_result(reply, reply->n - 1);
+
+    if (!rm_pg_is_session_reset(last) && !rm_pg_is_tag(last, "RESET")) {
         rm_conn_lost(&c->base, "the session cannot be cleaned");
         return false;
     }
@@ -294,6 +248,17 @@ bool rm_pg_conn_suits(struct rm_conn *conn, const struct rm_job *job)
     return false;
 }
 
+/* SET, temporary tables, LISTEN and session locks of one application must not reach the next one. */
+static void conn_reset_session(struct pg_conn *c)
+{
+    if (pg_cache_is_usable(&c->cache)) {
+        conn_clean(c, PG_RESET_KEEPING_STATEMENTS);
+        return;
+    }
+    pg_cache_clear(&c->cache);
+    conn_clean(c, "DISCARD ALL");
+}
+
 void rm_pg_conn_release(struct pg_conn *c, bool clean)
 {
     assert(c->base.state == RM_CONN_WORKING && !c->in_flight);
@@ -303,8 +268,7 @@ void rm_pg_conn_release(struct pg_conn *c, bool clean)
         rm_conn_enter(&c->base, RM_CONN_IDLE);
         return;
     }
-    /* SET, temporary tables, LISTEN and session locks of one application must not reach the next one. */
-    conn_clean(c, "DISCARD ALL");
+    conn_reset_session(c);
 }
 
 struct pg_cancel {

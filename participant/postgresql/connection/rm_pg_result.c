@@ -37,6 +37,11 @@ bool rm_pg_is_tag(const PGresult *r, const char *tag)
            strcmp(PQcmdStatus((PGresult *)(uintptr_t)r), tag) == 0;
 }
 
+bool rm_pg_is_session_reset(const PGresult *r)
+{
+    return rm_pg_is_tag(r, "DISCARD ALL") || rm_pg_is_tag(r, PG_RESET_LAST);
+}
+
 const char *rm_pg_value(const PGresult *r, int column)
 {
     if (r == NULL || PQresultStatus(r) != PGRES_TUPLES_OK || PQntuples(r) == 0 || PQgetisnull(r, 0, column))

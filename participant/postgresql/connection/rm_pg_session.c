@@ -156,6 +156,7 @@ void rm_pg_session_connect(struct rm_conn *conn)
     PQconninfoOption *options;
 
     c->rm = (struct pg_rm *)conn->pool;
+    c->cache.limit = conn->pool->options.statement_cache;
     options = PQconninfoParse(c->rm->settings, NULL);
     if (!rm_resolve(conn, session_host(options), session_resolved))
         session_connect_to(c, NULL, NULL);
