@@ -117,19 +117,32 @@ int txn_export(txn *t, const char *resource, char context[TXN_CONTEXT_SIZE], str
     return TX_OK;
 }
 
+/* Sets b->cause, but keeps TX_EHEURISTIC (a statement ended the branch), because no rollback undoes that. */
+static void remote_explain(struct txn_branch *b, int code, const char *text)
+{
+    if (b->cause.code != TX_EHEURISTIC)
+        err_set(&b->cause, code, "%s: %s", b->resource, text);
+}
+
 void remote_abort_victim(struct txn_branch *b)
 {
     const struct remote_link *l = b->link;
     struct wire_message m = {.type = WIRE_FINISH};
     const struct wire_message *reply;
     struct call call;
+    int rc;
 
     if (b->driver != &remote_driver || l->agent == NULL)
         return;
     b->early_vote = NULL;
     m.finish = (struct wire_finish){FINISH_ROLLBACK, b->txn->id, b->number, b->resource, b->proof};
-    (void)call_sync(&call, b->txn->client->calls, &m, l->agent, WIRE_FINISHED,
-                    call_now_ms() + REMOTE_ROLLBACK_MS, &reply, NULL);
+    rc = call_sync(&call, b->txn->client->calls, &m, l->agent, WIRE_FINISHED,
+                   call_now_ms() + REMOTE_ROLLBACK_MS, &reply, NULL);
+    if (rc == TX_OK && reply->finished.code == TX_EHEURISTIC) {
+        remote_explain(b, TX_EHEURISTIC,
+                       reply->finished.text != NULL ? reply->finished.text : tx_strerror(TX_EHEURISTIC));
+        b->poisoned = true;
+    }
     call_end(&call);
 }
 
@@ -179,13 +192,6 @@ static enum branch_answer remote_lost(const struct txn_branch *b)
     const struct remote_link *l = b->link;
 
     return b->op == OP_COMMIT && (l->proving || *b->proof == '\0') ? ANSWER_NO : ANSWER_LOST;
-}
-
-/* Sets b->cause, but keeps TX_EHEURISTIC (a statement ended the branch), because no rollback undoes that. */
-static void remote_explain(struct txn_branch *b, int code, const char *text)
-{
-    if (b->cause.code != TX_EHEURISTIC)
-        err_set(&b->cause, code, "%s: %s", b->resource, text);
 }
 
 static void remote_finished(struct txn_branch *b, const struct wire_finished *w)

@@ -324,6 +324,20 @@ static int exec_all(struct txn *t, struct execution *x, size_t n, bool last, str
     return rc;
 }
 
+/* Rolls back the remote branches of a deadlock's victim. Returns `rc`, or TX_EHEURISTIC if a branch may have
+ * committed, because the application must not run the transaction again then. */
+static int exec_abort_victim(struct txn *t, int rc, struct tx_error *error)
+{
+    for (size_t i = 0; i < t->n_branches; i++) {
+        struct txn_branch *b = t->branches[i];
+
+        remote_abort_victim(b);
+        if (b->cause.code == TX_EHEURISTIC)
+            rc = err_set(error, TX_EHEURISTIC, "%s", b->cause.msg);
+    }
+    return rc;
+}
+
 int txn_exec_all(txn *t, const struct txn_statement *statements, size_t n, int last, struct tx_error *error)
 {
     struct execution *x;
@@ -344,8 +358,8 @@ int txn_exec_all(txn *t, const struct txn_statement *statements, size_t n, int l
     for (size_t i = 0; i < n; i++)
         x[i].statement = &statements[i];
     rc = exec_all(t, x, n, last != 0, error);
-    for (size_t i = 0; rc != TX_OK && !t->over && roster_victim(&t->listed) != NULL && i < t->n_branches; i++)
-        remote_abort_victim(t->branches[i]);
+    if (rc != TX_OK && !t->over && roster_victim(&t->listed) != NULL)
+        rc = exec_abort_victim(t, rc, error);
     free(x);
     return rc;
 }

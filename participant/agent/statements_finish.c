@@ -18,22 +18,39 @@ static void statements_finished(struct statements *s, const struct reply_to *to,
     statements_send(s, to, &m);
 }
 
-/* A successful rollback is normally answered with TX_OK. But a last statement may have prepared the branch
+/* Returns the answer to FINISH_ROLLBACK.
+ *
+ * ◆ AT_HEURISTIC_COMMIT can also mean that the agent abandoned a late duplicate of a properly committed branch.
+ * But libtx never rolls back a branch that it may have committed, so here the commit is against its decision.
+ *
+ * A successful rollback is normally answered with TX_OK. But a last statement may have prepared the branch
  * unnoticed: before a restart of the agent, or when the resource did not answer. In those cases the answer is
  * TX_EINDOUBT, unless the coordinator knows of the branch. */
+static int statements_rollback_result(const struct agent_branch *branch)
+{
+    const struct branch_statements *b = branch->statements;
+    int code = branch_result(branch->state);
+
+    if (b->is_heuristic || branch->state == AT_HEURISTIC_COMMIT)
+        return TX_EHEURISTIC;
+    if (code != TX_EROLLBACK)
+        return code;
+    return (b->number == 0 || b->unsure) && !branch->asked ? TX_EINDOUBT : TX_OK;
+}
+
 void statements_answer(struct agent_branch *branch)
 {
     struct branch_statements *b = branch->statements;
-    int code = branch_result(branch->state);
+    const char *text;
+    int code;
 
     if (b == NULL || !b->finish_asked)
         return;
-    if (b->finish == FINISH_ROLLBACK && code == TX_EROLLBACK)
-        code = (b->number == 0 || b->unsure) && !branch->asked ? TX_EINDOUBT : TX_OK;
+    code = b->finish == FINISH_ROLLBACK ? statements_rollback_result(branch) : branch_result(branch->state);
+    text = b->is_heuristic ? RM_ENDED_TEXT : branch->text;
     b->finish_asked = false;
     statements_finished(&branch->agent->statements, &b->finish_origin, code,
-                        branch->text != NULL || code == TX_OK ? branch->text : tx_strerror(code),
-                        branch->proof);
+                        text != NULL || code == TX_OK ? text : tx_strerror(code), branch->proof);
 }
 
 struct status_asked {

@@ -201,6 +201,7 @@ static const struct branch_rule agent_branch_rules[] = {
     ROW(HEURISTIC_COMMIT, WORK_COMMIT, COMMITTING, COMMIT,
         "a duplicate of it was given up; committing shows the outcome"),
     ROW(HEURISTIC_COMMIT, WORK_ROLLBACK, HEURISTIC_COMMIT, REPORT, "a duplicate: reported again"),
+    ROW(HEURISTIC_COMMIT, FINISH_ROLLBACK, HEURISTIC_COMMIT, ANSWER, "too late, or a duplicate"),
     ROW(HEURISTIC_COMMIT, FOUND, PREPARED, ASK, "the resource went back in time: asks for the decision"),
     ROW(HEURISTIC_ROLLBACK, WORK_COMMIT, HEURISTIC_ROLLBACK, REPORT, "a duplicate: reported again"),
     ROW(HEURISTIC_ROLLBACK, FOUND, PREPARED, ASK, "the resource went back in time: asks for the decision"),

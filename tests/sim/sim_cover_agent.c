@@ -26,6 +26,7 @@ static const struct cover_never never[] = {
      "a duplicate, found prepared, and committed by hand", true},
     {"DROPPING_DUPLICATE", "ANSWERED_HEURISTIC_COMMIT", NULL,
      "committed by another agent while a duplicate rolls back", true},
+    {"HEURISTIC_COMMIT", "FINISH_ROLLBACK", NULL, "committed by hand before the application rolls back", true},
     {"ABANDONING", "WORK_COMMIT", NULL, "a commit that comes as the agent gives a duplicate up", true},
     {"ABANDONING", "FINISH_ONE_PHASE", NULL, "a commit that comes as the agent gives the application up", true},
 };

@@ -53,6 +53,19 @@ static struct rm_work *begin(struct rm *rm, const char *gid, void (*lost)(void *
     return (void *)rm;
 }
 
+static rm_rows_cb executed;
+
+static int exec(struct rm_work *work, const struct rm_statement *statement, rm_rows_cb done, void *arg,
+                struct tx_error *e)
+{
+    (void)work;
+    (void)statement;
+    (void)arg;
+    (void)e;
+    executed = done;
+    return TX_OK;
+}
+
 static void end(struct rm_work *work)
 {
     (void)work;
@@ -72,9 +85,10 @@ static void note_reply(void)
         note("error(%s) ", m.error.text);
     else
         note("%s(%s|%s) ",
-             m.finished.code == TX_OK          ? "ok"
-             : m.finished.code == TX_EROLLBACK ? "rollback"
-                                               : "doubt",
+             m.finished.code == TX_OK           ? "ok"
+             : m.finished.code == TX_EROLLBACK  ? "rollback"
+             : m.finished.code == TX_EHEURISTIC ? "heuristic"
+                                                : "doubt",
              m.finished.text ? m.finished.text : "", m.finished.proof ? m.finished.proof : "");
     buf_reset(&s->out);
 }
@@ -103,6 +117,7 @@ static int set_up(void **state)
 {
     static const struct rm_ops ops = {.kind = "test",
                                       .begin = begin,
+                                      .exec = exec,
                                       .end = end,
                                       .prove = prove,
                                       .one_phase = one_phase,
@@ -219,6 +234,44 @@ static void test_only_the_owner_ends_a_branch_and_only_before_its_vote(void **st
     ask(FINISH_ROLLBACK, NULL);
     assert_happened("error(the coordinator ends this branch) error(the coordinator ends this branch) ");
     assert_false(branch->statements->finish_asked);
+}
+
+static void test_a_rollback_reports_a_branch_that_committed(void **state)
+{
+    (void)state;
+    ask(FINISH_ROLLBACK, NULL);
+    answer(RM_HEURISTIC_COMMIT, "ended", NULL);
+    ask(FINISH_ROLLBACK, NULL);
+    assert_happened(
+        "abandon [heuristic state=HEURISTIC_COMMIT text=\"ended\"] heuristic(ended|) heuristic(ended|) ");
+}
+
+/* The statement ends before the rollback arrives, and the client no longer waits for its reply. */
+static void test_a_rollback_reports_a_statement_that_ended_the_branch(void **state)
+{
+    const struct wire_exec x = {
+        .id = id, .branch = 1, .number = 2, .resource = "bank", .statement = "CALL p()"};
+
+    (void)state;
+    statements_exec(s, &x, &origin);
+    assert_non_null(executed);
+    executed(branch, &(struct wire_rows){.code = TX_EHEURISTIC, .text = "ended"}, true);
+    buf_reset(&s->out);
+    *transcript = '\0';
+    ask(FINISH_ROLLBACK, NULL);
+    assert_happened("heuristic(" RM_ENDED_TEXT "|) ");
+}
+
+/* The abandoned work may be a late duplicate of the branch that this request has committed. */
+static void test_a_repeated_commit_is_no_heuristic_outcome(void **state)
+{
+    (void)state;
+    ask(FINISH_PROOF, NULL);
+    answer(RM_DONE, NULL, "x1");
+    agent_event(branch, ON_TIMEOUT);
+    ask(FINISH_ONE_PHASE, "x1");
+    answer(RM_HEURISTIC_COMMIT, "duplicate", NULL);
+    assert_non_null(strstr(transcript, "doubt(duplicate|x1)"));
 }
 
 static void test_status(void **state)
@@ -338,6 +391,9 @@ int main(void)
         TEST(test_a_missing_statement_rolls_back),
         TEST(test_only_a_known_branch_is_surely_rolled_back),
         TEST(test_only_the_owner_ends_a_branch_and_only_before_its_vote),
+        TEST(test_a_rollback_reports_a_branch_that_committed),
+        TEST(test_a_rollback_reports_a_statement_that_ended_the_branch),
+        TEST(test_a_repeated_commit_is_no_heuristic_outcome),
         TEST(test_status),
         TEST(test_a_silent_resource_leaves_questions_to_others),
         TEST(test_the_application_learns_why_a_branch_was_abandoned),

@@ -398,7 +398,8 @@ struct wire_finish {
 struct wire_finished {
     /* TX_OK means done. TX_EROLLBACK means that the branch is rolled back or, for FINISH_PROOF, can only be
      * rolled back. TX_EINDOUBT means that the outcome is unknown; if this answer has a proof, a later
-     * FINISH_STATUS may establish it. */
+     * FINISH_STATUS may establish it. TX_EHEURISTIC answers only FINISH_ROLLBACK: the branch is or may be
+     * committed. */
     int32_t code;
     const char *text, *proof;
 };
