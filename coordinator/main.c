@@ -29,6 +29,7 @@
 #include "libtx/shared/daemon/harden.h"
 #include "libtx/shared/daemon/notify.h"
 #include "libtx/shared/log/log.h"
+#include "libtx/shared/util/durable.h"
 
 enum {
     TRANSFER_MS = 1000, /* how long a stopping leader waits for another node to take over */
@@ -310,6 +311,10 @@ static int data_dir_prepare(const char *path, struct tx_error *e)
         return err_set(e, TX_EIO, "data_dir %s: is not a directory", path);
     if (access(path, R_OK | W_OK | X_OK) < 0)
         return err_set(e, TX_EIO, "data_dir %s: cannot write to it: %s", path, strerror(errno));
+    if (durable_try_sync_directory_name(path) < 0)
+        return err_set(e, TX_EIO,
+                       "data_dir %s: cannot sync its parent: %s; look at the disk and the kernel's log", path,
+                       strerror(errno));
     return TX_OK;
 }
 

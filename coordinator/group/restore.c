@@ -11,6 +11,7 @@
 
 #include "coordinator/ledger/record.h"
 #include "libtx/shared/log/log.h"
+#include "libtx/shared/util/durable.h"
 #include "libtx/shared/util/memory.h"
 
 enum { RESTORE_PIECE = 256 << 10 /* bytes in one log record; even the smallest segment holds a few of them */ };
@@ -68,7 +69,7 @@ static int mark_make(const struct restore *r, struct tx_error *e)
 {
     int fd = open(r->mark, O_CREAT | O_EXCL | O_WRONLY, 0600);
 
-    if (fd < 0 || fsync(fd) < 0) {
+    if (fd < 0 || fsync(fd) < 0 || durable_sync_name(r->mark) < 0) {
         err_set(e, TX_EIO, "%s: %s", r->mark, strerror(errno));
         if (fd >= 0)
             close(fd);
@@ -178,7 +179,7 @@ static void restore_on_proposed(void *arg, enum replog_result result, uint64_t i
             &e);
     else if (r->at < r->backup.len)
         propose_next(r);
-    else if (unlink(r->mark) < 0)
+    else if (unlink(r->mark) < 0 || durable_sync_name(r->mark) < 0)
         restore_finish(r, err_set(&e, TX_EIO, "%s: %s", r->mark, strerror(errno)), &e);
     else
         restore_finish(r, TX_OK, &e);

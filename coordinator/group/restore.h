@@ -2,7 +2,10 @@
  *
  * This implements txcoordd --restore. It proposes the backup to the new group's log, piece by piece; the node
  * serves nobody before the last piece is applied. Until then a marker file in the data directory says that the
- * directory must not be used, in case this process dies in between. */
+ * directory must not be used, in case this process dies in between.
+ *
+ * ◆ The marker's removal is on disk before the node serves. A marker that returned after a power failure would
+ * tell the operator to empty a directory with acknowledged decisions. */
 #ifndef ASSENT_RESTORE_H
 #define ASSENT_RESTORE_H
 

@@ -5,10 +5,10 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
 #include "coordinator/txadmin/tools/save.h"
+#include "libtx/shared/util/durable.h"
 #include "libtx/shared/util/json.h"
 #include "libtx/shared/util/words.h"
 
@@ -24,7 +24,7 @@ bool catalog_open(const struct arguments *a, bool for_writing, char dir[CATALOG_
         complain("name the directory of the restore points with --dir");
         return false;
     }
-    if (for_writing && ((mkdir(dir, 0700) < 0 && errno != EEXIST) || access(dir, W_OK | X_OK) < 0)) {
+    if (for_writing && (durable_make_directory(dir, 0700) < 0 || access(dir, W_OK | X_OK) < 0)) {
         complain("cannot write to %s: %s. Choose another directory with --dir", dir, strerror(errno));
         return false;
     }

@@ -7,9 +7,9 @@
 #include <unistd.h>
 
 #include "coordinator/txadmin/setup/setup.h"
-#include "coordinator/txadmin/tools/save.h"
 #include "libtx/shared/conf/conf_line.h"
 #include "libtx/shared/conf/textfile.h"
+#include "libtx/shared/util/durable.h"
 #include "libtx/shared/util/utf8.h"
 
 enum { GIVEN_TEXT_LIMIT = 700 /* bytes; leaves room for what setup adds to a resource's settings */ };
@@ -65,7 +65,7 @@ int setup_write_file(const struct setup *s, const char *name, const char *text, 
         return err_set(e, TX_EIO, "cannot write in %s: %s", s->directory, strerror(errno));
     if (dprintf(fd, "%s", text) < 0 || fchown(fd, st.st_uid, st.st_gid) != 0 ||
         fchmod(fd, st.st_mode & 0777) != 0 || fsync(fd) != 0 || rename(draft, path) != 0 ||
-        !save_sync_directory(path)) {
+        durable_sync_name(path) != 0) {
         rc = err_set(e, TX_EIO, "cannot write %s: %s", path, strerror(errno));
         unlink(draft);
     }

@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "coordinator/txadmin/setup/setup.h"
+#include "libtx/shared/util/durable.h"
 
 /* The first line of the keys file. The Debian packages look for it too, when they are purged. */
 #define KEYS_MARK "# Created by txadmin setup."
@@ -57,7 +58,7 @@ static int open_node_directory(struct setup *s, const char *given, struct tx_err
     struct stat st;
 
     umask(022); /* the daemons' users must be able to enter the system's directory */
-    if ((mkdir(given, s->is_system ? 0755 : 0700) != 0 && errno != EEXIST) || realpath(given, path) == NULL ||
+    if (durable_make_directory(given, s->is_system ? 0755 : 0700) != 0 || realpath(given, path) == NULL ||
         stat(path, &st) != 0)
         return err_set(e, TX_EIO, "cannot create %s: %s", given, strerror(errno));
     if (!S_ISDIR(st.st_mode) || st.st_uid != geteuid() || (st.st_mode & 022) != 0)

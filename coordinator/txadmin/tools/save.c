@@ -11,6 +11,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "libtx/shared/util/durable.h"
 #include "libtx/shared/util/json.h"
 
 enum { PIECE_COUNT_LIMIT = 1 << 16 /* most pieces that one backup may have */ };
@@ -91,19 +92,6 @@ static FILE *open_private(const char *path)
     return f;
 }
 
-bool save_sync_directory(const char *path)
-{
-    const char *slash = strrchr(path, '/');
-    char *dir = slash == NULL ? strdup(".") : strndup(path, slash == path ? 1 : (size_t)(slash - path));
-    int fd = dir != NULL ? open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC) : -1;
-    bool done = fd >= 0 && fsync(fd) == 0;
-
-    if (fd >= 0)
-        close(fd);
-    free(dir);
-    return done;
-}
-
 /* Gives the finished file its name, durably. */
 static enum exit_status save_publish(const char *part, const char *path)
 {
@@ -111,7 +99,7 @@ static enum exit_status save_publish(const char *part, const char *path)
         complain("cannot rename \"%s\" to \"%s\": %s", part, path, strerror(errno));
         return EXIT_REFUSED;
     }
-    if (!save_sync_directory(path)) {
+    if (durable_sync_name(path) != 0) {
         complain("cannot sync the directory of %s, so a crash may lose the file: %s", path, strerror(errno));
         return EXIT_REFUSED;
     }

@@ -9,8 +9,6 @@
 /* Lets `fill` write a temporary file, forces it to disk and renames it, so that a file with the given name is
  * always complete. Only its owner can read it. Prints an error if it fails. */
 enum exit_status save_file(const char *path, enum exit_status (*fill)(void *arg, FILE *f), void *arg);
-/* Forces the directory that contains `path` to disk, so that a renamed file survives a power failure. */
-bool save_sync_directory(const char *path);
 
 struct ledger_fetch {
     const struct arguments *arguments;

@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "libtx/shared/conf/textfile.h"
+#include "libtx/shared/util/durable.h"
 #include "libtx/shared/util/words.h"
 
 enum { KEY_LINE = 1024, BASE64 = sodium_base64_VARIANT_URLSAFE_NO_PADDING };
@@ -54,7 +55,7 @@ int identity_write(const struct identity *i, const char *path, struct tx_error *
     key_format(i->public_key, public);
     snprintf(text, sizeof text, "# The secret of the key %s. Show it to nobody.\n%s%s\n", public, secret_word,
              secret);
-    failed = write_all(fd, text) < 0 ? errno : 0;
+    failed = write_all(fd, text) < 0 || durable_try_sync_name(path) < 0 ? errno : 0;
     sodium_memzero(seed, sizeof seed);
     sodium_memzero(secret, sizeof secret);
     sodium_memzero(text, sizeof text);

@@ -1,0 +1,165 @@
+/* test_durable: new and removed names reach the disk before anything relies on them. */
+#include <errno.h>
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <cmocka.h>
+
+#include "coordinator/group/restore.h"
+#include "coordinator/txadmin/points/catalog.h"
+#include "coordinator/txadmin/tools/save.h"
+#include "libtx/shared/secure/keys.h"
+
+static char dir[256], path[300];
+static bool is_on_disk; /* whether `path` existed when `dir` was last synced */
+static int sync_errno;  /* the error of syncing `dir`; 0: none */
+
+int fsync(int fd)
+{
+    struct stat synced, watched;
+
+    if (fstat(fd, &synced) != 0 || stat(dir, &watched) != 0 || synced.st_ino != watched.st_ino)
+        return 0;
+    if (sync_errno == 0)
+        is_on_disk = access(path, F_OK) == 0;
+    errno = sync_errno;
+    return sync_errno == 0 ? 0 : -1;
+}
+
+void replog_propose(struct replog *r, uint8_t *data, size_t len, replog_propose_cb cb, void *arg)
+{
+    (void)r;
+    (void)len;
+    free(data);
+    cb(arg, REPLOG_COMMITTED, 1);
+}
+
+static int set_up(void **state)
+{
+    (void)state;
+    snprintf(dir, sizeof dir, "%s/durable-XXXXXX", getenv("TMPDIR") != NULL ? getenv("TMPDIR") : "/tmp");
+    assert_non_null(mkdtemp(dir));
+    /* All tests use the name of a restore's marker. */
+    snprintf(path, sizeof path, "%s/restoring", dir);
+    is_on_disk = false;
+    sync_errno = 0;
+    return 0;
+}
+
+static int tear_down(void **state)
+{
+    (void)state;
+    (void)remove(path);
+    return rmdir(dir);
+}
+
+static enum exit_status write_backup(void *arg, FILE *f)
+{
+    struct ledger *l = ledger_new(7);
+    struct buf b;
+
+    (void)arg;
+    assert_non_null(l);
+    buf_init(&b);
+    backup_make(l, 1, &b);
+    assert_false(b.failed);
+    assert_int_equal(fwrite(b.data, 1, b.len, f), b.len);
+    buf_release(&b);
+    ledger_free(l);
+    return EXIT_DONE;
+}
+
+static struct restore *open_restore(void)
+{
+    char file[300];
+    struct restore *r;
+    struct tx_error e;
+    int rc;
+
+    snprintf(file, sizeof file, "%s.backup", dir);
+    assert_int_equal(save_file(file, write_backup, NULL), EXIT_DONE);
+    rc = restore_open(&r, file, NULL, false, dir, &e);
+    unlink(file);
+    assert_int_equal(rc, TX_OK);
+    return r;
+}
+
+static void on_restored(void *result, int rc, const struct tx_error *e)
+{
+    (void)e;
+    *(int *)result = rc;
+}
+
+static int run_restore(struct restore *r)
+{
+    int rc = TX_EUNKNOWN;
+
+    restore_run(r, NULL, 1, on_restored, &rc);
+    restore_free(r);
+    return rc;
+}
+
+static void test_the_marker_of_a_restore(void **state)
+{
+    struct restore *r = open_restore();
+
+    (void)state;
+    assert_true(is_on_disk);
+    assert_int_equal(run_restore(r), TX_OK);
+    assert_false(is_on_disk);
+}
+
+static void test_a_restore_fails_if_its_marker_may_return(void **state)
+{
+    struct restore *r = open_restore();
+
+    (void)state;
+    sync_errno = EIO;
+    assert_int_equal(run_restore(r), TX_EIO);
+}
+
+static void test_a_new_key(void **state)
+{
+    struct identity i = {0};
+    struct tx_error e;
+
+    (void)state;
+    sync_errno = EIO;
+    assert_int_equal(identity_write(&i, path, &e), TX_EIO);
+    sync_errno = EINVAL; /* the file system cannot sync directories */
+    assert_int_equal(identity_write(&i, path, &e), TX_OK);
+    unlink(path);
+    sync_errno = 0;
+    assert_int_equal(identity_write(&i, path, &e), TX_OK);
+    assert_true(is_on_disk);
+}
+
+static void test_a_new_directory(void **state)
+{
+    char given[310], opened[CATALOG_DIR_SIZE];
+
+    (void)state;
+    snprintf(given, sizeof given, "%s/", path);
+    assert_true(catalog_open(&(struct arguments){.dir = given}, true, opened));
+    assert_true(is_on_disk);
+}
+
+#define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(test_the_marker_of_a_restore),
+        TEST(test_a_restore_fails_if_its_marker_may_return),
+        TEST(test_a_new_key),
+        TEST(test_a_new_directory),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
