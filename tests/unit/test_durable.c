@@ -150,6 +150,15 @@ static void test_a_new_directory(void **state)
     assert_true(is_on_disk);
 }
 
+static void test_a_backup_that_is_not_synced_still_exists(void **state)
+{
+    (void)state;
+    sync_errno = EIO;
+    assert_int_equal(save_file(path, write_backup, NULL), EXIT_REFUSED);
+    assert_int_equal(access(path, F_OK), 0);
+    assert_non_null(strstr(complaint(), "a crash may lose"));
+}
+
 #define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
 
 int main(void)
@@ -159,6 +168,7 @@ int main(void)
         TEST(test_a_restore_fails_if_its_marker_may_return),
         TEST(test_a_new_key),
         TEST(test_a_new_directory),
+        TEST(test_a_backup_that_is_not_synced_still_exists),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

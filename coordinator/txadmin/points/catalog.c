@@ -48,6 +48,16 @@ static enum exit_status description_write(void *point, FILE *f)
     return is_written ? EXIT_DONE : EXIT_REFUSED;
 }
 
+/* Removes the files of a point that could not be saved completely. */
+static void catalog_discard(const char *dir, const cJSON *point)
+{
+    char path[PATH_MAX];
+    bool was_described = unlink(catalog_path(dir, point, "json", path)) == 0;
+
+    if (unlink(catalog_path(dir, point, "ledger", path)) == 0 || was_described)
+        complain("no restore point was made, and its files in %s were removed", dir);
+}
+
 enum exit_status catalog_add(const struct arguments *a, const char *dir, cJSON *point)
 {
     struct ledger_fetch fetch = {.arguments = a, .verb = "point_ledger"};
@@ -66,7 +76,7 @@ enum exit_status catalog_add(const struct arguments *a, const char *dir, cJSON *
     if (status == EXIT_DONE)
         status = save_file(catalog_path(dir, point, "json", description), description_write, point);
     if (status != EXIT_DONE)
-        unlink(ledger);
+        catalog_discard(dir, point);
     cJSON_AddStringToObject(point, "ledger", ledger);
     return status;
 }

@@ -64,10 +64,12 @@ int setup_write_file(const struct setup *s, const char *name, const char *text, 
     if (fd < 0)
         return err_set(e, TX_EIO, "cannot write in %s: %s", s->directory, strerror(errno));
     if (dprintf(fd, "%s", text) < 0 || fchown(fd, st.st_uid, st.st_gid) != 0 ||
-        fchmod(fd, st.st_mode & 0777) != 0 || fsync(fd) != 0 || rename(draft, path) != 0 ||
-        durable_sync_name(path) != 0) {
+        fchmod(fd, st.st_mode & 0777) != 0 || fsync(fd) != 0 || rename(draft, path) != 0) {
         rc = err_set(e, TX_EIO, "cannot write %s: %s", path, strerror(errno));
         unlink(draft);
+    } else if (durable_sync_name(path) != 0) {
+        rc = err_set(e, TX_EIO, "%s is written, but a crash may lose it: cannot sync its directory: %s", path,
+                     strerror(errno));
     }
     close(fd);
     return rc;

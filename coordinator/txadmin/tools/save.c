@@ -92,18 +92,20 @@ static FILE *open_private(const char *path)
     return f;
 }
 
-/* Gives the finished file its name, durably. */
-static enum exit_status save_publish(const char *part, const char *path)
+static enum exit_status save_rename(const char *part, const char *path)
 {
-    if (rename(part, path) != 0) {
-        complain("cannot rename \"%s\" to \"%s\": %s", part, path, strerror(errno));
-        return EXIT_REFUSED;
-    }
-    if (durable_sync_name(path) != 0) {
-        complain("cannot sync the directory of %s, so a crash may lose the file: %s", path, strerror(errno));
-        return EXIT_REFUSED;
-    }
-    return EXIT_DONE;
+    if (rename(part, path) == 0)
+        return EXIT_DONE;
+    complain("cannot rename \"%s\" to \"%s\": %s", part, path, strerror(errno));
+    return EXIT_REFUSED;
+}
+
+static enum exit_status save_sync_name(const char *path)
+{
+    if (durable_sync_name(path) == 0)
+        return EXIT_DONE;
+    complain("%s is written, but a crash may lose it: cannot sync its directory: %s", path, strerror(errno));
+    return EXIT_REFUSED;
 }
 
 enum exit_status save_file(const char *path, enum exit_status (*fill)(void *arg, FILE *f), void *arg)
@@ -135,11 +137,11 @@ enum exit_status save_file(const char *path, enum exit_status (*fill)(void *arg,
     }
     fclose(f);
     if (status == EXIT_DONE)
-        status = save_publish(part, path);
+        status = save_rename(part, path);
     if (status == EXIT_REFUSED)
         complain("%s: no backup was made", path);
     if (status != EXIT_DONE)
         unlink(part);
     free(part);
-    return status;
+    return status == EXIT_DONE ? save_sync_name(path) : status;
 }

@@ -7,7 +7,8 @@
 #include "coordinator/txadmin/tools/txadmin.h"
 
 /* Lets `fill` write a temporary file, forces it to disk and renames it, so that a file with the given name is
- * always complete. Only its owner can read it. Prints an error if it fails. */
+ * always complete. Only its owner can read it. Prints an error if it fails. If only the final sync of the
+ * directory fails, the file exists. */
 enum exit_status save_file(const char *path, enum exit_status (*fill)(void *arg, FILE *f), void *arg);
 
 struct ledger_fetch {
