@@ -4,8 +4,9 @@
  * doctor: {paged} -> subjects: [{subject, findings: [{level: "ok" | "warning" | "error", check, text,
  * remedy}]}], errors, warnings, next. The first subject is the coordinator, the others are resources.
  *
- * If more resources follow, a paged answer has "next", the number of resources so far. doctor_page: {from}
- * continues there, with an answer of the same form.
+ * If more resources follow, a paged answer has "next", the greatest name in the page. doctor_page: {after}
+ * continues with the names after that one, in an answer of the same form. So resources may come and go between
+ * two pages.
  */
 #include <errno.h>
 #include <inttypes.h>
@@ -342,8 +343,16 @@ struct doctor_walk {
     cJSON *subjects;
     struct tx_error *error;
     int rc;
-    uint64_t from, limit; /* the walk skips `from` resources, and then examines up to `limit` */
-    uint64_t n;           /* resources seen so far, including skipped ones */
+    const char *after,
+        *last;  /* the walk covers the names in (after, last]; `last` is NULL if there is no end */
+    uint64_t n; /* resources seen so far in that range */
+};
+
+/* The smallest names after `after`, sorted. One more than a page shows that another page follows. */
+struct doctor_names {
+    const char *after;
+    size_t n;
+    char names[DOCTOR_PAGE + 1][NAME_LIMIT + 1];
 };
 
 static void check_agent(const struct leader_resource *r, cJSON *findings)
@@ -406,8 +415,9 @@ static bool examine_resource(void *arg, const struct leader_resource *r)
     struct admin_inquiry q = {.resource = r->name, .name = "answer"};
     cJSON *findings;
 
-    w->n++;
-    if (w->n <= w->from || w->n - w->from > w->limit)
+    if (strcmp(r->name, w->after) <= 0 || (w->last != NULL && strcmp(r->name, w->last) > 0))
+        return true;
+    if (++w->n > DOCTOR_UNPAGED)
         return true;
     findings = add_subject(w->subjects, r->name, &q.into);
     check_agent(r, findings);
@@ -420,17 +430,38 @@ static bool examine_resource(void *arg, const struct leader_resource *r)
     return w->rc == TX_OK;
 }
 
+static bool collect_page_name(void *arg, const struct leader_resource *r)
+{
+    struct doctor_names *p = arg;
+    size_t at = p->n;
+
+    if (strcmp(r->name, p->after) <= 0)
+        return true;
+    while (at > 0 && strcmp(r->name, p->names[at - 1]) < 0)
+        at--;
+    if (at > DOCTOR_PAGE)
+        return true;
+    p->n += p->n <= DOCTOR_PAGE;
+    memmove(p->names + at + 1, p->names + at, (p->n - 1 - at) * sizeof *p->names);
+    snprintf(p->names[at], sizeof *p->names, "%s", r->name);
+    return true;
+}
+
 static void examine_page(struct doctor_walk *w)
 {
-    w->limit = DOCTOR_PAGE;
+    struct doctor_names page = {.after = w->after};
+
+    leader_each_resource(w->task->with->leader, w->task->now, collect_page_name, &page);
+    if (page.n > DOCTOR_PAGE) {
+        w->last = page.names[DOCTOR_PAGE - 1];
+        cJSON_AddStringToObject(w->task->answer, "next", w->last);
+    }
     leader_each_resource(w->task->with->leader, w->task->now, examine_resource, w);
-    if (w->n > w->from && w->n - w->from > DOCTOR_PAGE)
-        json_add_number(w->task->answer, "next", w->from + DOCTOR_PAGE);
+    w->last = NULL;
 }
 
 static void examine_unpaged(struct doctor_walk *w, cJSON *findings)
 {
-    w->limit = DOCTOR_UNPAGED;
     leader_each_resource(w->task->with->leader, w->task->now, examine_resource, w);
     if (w->n > DOCTOR_UNPAGED)
         add_finding(findings, "warning", "resources", "upgrade txadmin", "only %d of %" PRIu64 " were examined",
@@ -496,7 +527,7 @@ static void doctor_finish(struct admin_task *t)
 
 int admin_doctor(struct admin_task *t, struct tx_error *e)
 {
-    struct doctor_walk walk = {.task = t, .error = e};
+    struct doctor_walk walk = {.task = t, .error = e, .after = ""};
     cJSON *findings;
 
     t->finish = doctor_finish;
@@ -527,7 +558,7 @@ int admin_doctor(struct admin_task *t, struct tx_error *e)
 
 int admin_doctor_page(struct admin_task *t, struct tx_error *e)
 {
-    struct doctor_walk walk = {.task = t, .error = e, .from = admin_task_number(t, "from", 0)};
+    struct doctor_walk walk = {.task = t, .error = e, .after = json_text(t->question, "after")};
 
     t->finish = doctor_finish;
     walk.subjects = cJSON_AddArrayToObject(t->answer, "subjects");

@@ -5,6 +5,7 @@
 #include "coordinator/txadmin/tools/list.h"
 #include "coordinator/txadmin/tools/txadmin.h"
 #include "libtx/shared/util/json.h"
+#include "libtx/shared/util/words.h"
 
 static void print_finding(const cJSON *f)
 {
@@ -75,14 +76,15 @@ static void add_page_count(cJSON *answer, const cJSON *page, const char *name)
 /* Adds the resources that did not fit into the first answer. Frees the answer if that fails. */
 static enum exit_status add_further_pages(const struct arguments *a, cJSON *answer)
 {
-    uint64_t next = number_of(answer, "next");
+    char next[NAME_LIMIT + 1];
 
+    snprintf(next, sizeof next, "%s", json_text(answer, "next"));
     cJSON_DeleteItemFromObjectCaseSensitive(answer, "next");
-    while (next > 0) {
+    while (*next != '\0') {
         cJSON *question = caller_question("doctor_page"), *page;
         enum exit_status status;
 
-        json_add_number(question, "from", next);
+        cJSON_AddStringToObject(question, "after", next);
         status = caller_ask(a, question, &page);
         if (status != EXIT_DONE) {
             cJSON_Delete(answer);
@@ -91,7 +93,7 @@ static enum exit_status add_further_pages(const struct arguments *a, cJSON *answ
         list_move_items(json_member(page, "subjects"), json_member(answer, "subjects"));
         add_page_count(answer, page, "errors");
         add_page_count(answer, page, "warnings");
-        next = number_of(page, "next");
+        snprintf(next, sizeof next, "%s", json_text(page, "next"));
         cJSON_Delete(page);
     }
     return EXIT_DONE;

@@ -73,6 +73,42 @@ static void test_every_resource_is_examined(void **state)
     line_close(&line);
 }
 
+/* Returns the answer, and frees the question. */
+static cJSON *ask_admin(cJSON *question)
+{
+    char *text = cJSON_PrintUnformatted(question);
+
+    assert_true(line_open(&line, "operator"));
+    assert_non_null(
+        line_ask(&line, &(struct wire_message){.type = WIRE_ADMIN, .admin = {.json = text}}, LINE_MS));
+    cJSON_free(text);
+    cJSON_Delete(question);
+    question = cJSON_Parse(line.answer.admin.json);
+    line_close(&line);
+    return question;
+}
+
+static void test_a_removal_between_pages_hides_no_resource(void **state)
+{
+    int n = 1 + 2 * RESOURCE_LIMIT;
+    cJSON *first, *second, *question = cJSON_Parse("{\"verb\": \"doctor_page\"}");
+
+    (void)state;
+    assert_admin(WORLD_ARGS("resource", "add", "idle", "postgresql", "dbname=idle"), DONE, "idle");
+    introduce_agent(0, NULL, 0);
+    introduce_agent(1, NULL, 0);
+    assert_true(world_wait(KIT_SETTLE_MS, are_registered, &n));
+    first = ask_admin(cJSON_Parse("{\"verb\": \"doctor\", \"paged\": true}"));
+    assert_admin(WORLD_ARGS("resource", "remove", "idle"), DONE, "idle");
+    cJSON_AddItemToObject(question, "after", cJSON_DetachItemFromObject(first, "next"));
+    second = ask_admin(question);
+    assert_int_equal(cJSON_GetArraySize(cJSON_GetObjectItem(first, "subjects")) +
+                         cJSON_GetArraySize(cJSON_GetObjectItem(second, "subjects")),
+                     1 + n);
+    cJSON_Delete(first);
+    cJSON_Delete(second);
+}
+
 /* Opens a session, and returns the report of an old branch of it. If the session is closed, that counts as
  * aborted. */
 static struct wire_report old_branch(uint64_t age_ms, bool is_closed)
@@ -122,6 +158,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_every_resource_is_examined, open_coordinator, close_coordinator),
+        cmocka_unit_test_setup_teardown(test_a_removal_between_pages_hides_no_resource, open_coordinator,
+                                        close_coordinator),
         cmocka_unit_test_setup_teardown(test_each_finding_has_its_own_age, open_coordinator, close_coordinator),
         cmocka_unit_test_setup_teardown(test_a_full_list_of_lockouts_says_so, open_coordinator,
                                         close_coordinator),
