@@ -211,10 +211,9 @@ static void maria_work_send_receipt(struct maria_work *w)
 /* Reports that prove() has failed. After that the work can only be abandoned. */
 static void maria_work_not_proved(struct maria_work *w, const struct maria_result *r)
 {
-    if (w->failed)
-        snprintf(w->text, sizeof w->text, "%s", w->failure);
-    else
-        rm_mariadb_error_text(r, w->text, sizeof w->text);
+    if (!w->failed)
+        rm_mariadb_error_text(r, w->failure, sizeof w->failure);
+    snprintf(w->text, sizeof w->text, "%s", w->failure);
     w->failed = true;
     w->phase = RM_WORK_READY;
     rm_caller_answer_proof(&w->caller, RM_REFUSED, w->text);

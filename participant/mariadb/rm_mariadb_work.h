@@ -34,7 +34,7 @@ struct maria_work {
     char gid[GID_SIZE], xid[XA_XID_SQL_SIZE], key[MARIA_RECEIPT_SIZE];
     char text[TEXT_LIMIT + 1];
     struct maria_result result;   /* the result of the last statement */
-    char failure[TEXT_LIMIT + 1]; /* the error of the statement that set `failed` */
+    char failure[TEXT_LIMIT + 1]; /* the error of the statement or proof that set `failed` */
 };
 
 /* Defined in rm_mariadb_vote.c */

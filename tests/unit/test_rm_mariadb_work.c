@@ -153,6 +153,10 @@ static const struct kit_situation situations[] = {
     {{EXEC("UPDATE t"), PROVE, EXEC("UPDATE t")},
      {"=0", "=3", WROTE, "!1142"},
      UPDATES COUNTS_THEM WRITES_RECEIPT "REFUSED, as the server says\nrefused\n"},
+    {{EXEC("UPDATE t"), PROVE, PROVE},
+     {"=0", "=3", WROTE, "!1142", WROTE},
+     UPDATES COUNTS_THEM WRITES_RECEIPT "REFUSED, as the server says\n" COUNTS_THEM
+                                        "REFUSED, as the server says\n"},
     /* abandoned while the server works */
     {{EXEC("UPDATE t"), HOLD, EXEC("DELETE t"), ABANDON, LET_GO, KEPT},
      {"=0", "=3", "!1317", "=0", "=0", "=0"},
