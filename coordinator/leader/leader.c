@@ -302,6 +302,7 @@ static void count_as_leader(struct leader *ld, const struct record *r, const str
 {
     ld->counters.led.heuristic += r->type == RECORD_HEURISTIC;
     ld->counters.led.sessions_expired += r->type == RECORD_EXPIRE_SESSION;
+    ld->counters.led.sessions_expired += r->type == RECORD_REVOKE_KEY ? result->n_expired : 0;
     if (r->type != RECORD_DECIDE || !result->first)
         return;
     if (result->verdict != r->decide.verdict) /* the ledger aborted the transaction because it lost a lock */

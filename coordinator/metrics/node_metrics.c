@@ -140,7 +140,7 @@ static void scrape_decisions(struct scrape *s, const struct leader *d)
                   "Heuristic outcomes and hazards of branches that this node has logged as leader.");
     scrape_number(s, "assent_deadlocks_total", n.deadlocks, "Victims of deadlocks that this node has chosen.");
     scrape_number(s, "assent_sessions_expired_total", n.led.sessions_expired,
-                  "Sessions that timed out while this node led.");
+                  "Sessions that timed out, or whose key was revoked, while this node led.");
     scrape_number(s, "assent_transactions_in_flight", n.in_flight,
                   "Transactions that this node is deciding or finishing.");
 }

@@ -509,6 +509,7 @@ static void test_revoked_client(void **state)
     kit_expect_outcome(k, 2, TX_OUTCOME_ABORTED);
     leader_count(k->d, &c);
     assert_int_equal(c.sessions_expired, 1);
+    assert_int_equal(c.led.sessions_expired, 1);
     assert_int_equal(c.in_flight, 1);
     k->session--;
     k->nonce = 72;
