@@ -220,9 +220,10 @@ TX_API TX_MUST_USE int txn_check(const txn *t, struct tx_error *error);
  *                finish them
  * TX_EHEURISTIC  a branch was finished against the decision
  * TX_EHAZARD     a branch may have been finished against the decision
- * TX_EINVAL      the transaction was already over
+ * TX_EINVAL      nothing was done: the transaction was already over, or `when` is invalid and an open
+ *                transaction stays open
  * TX_ENOMEM      nothing was done; the transaction is still open
- * After every result but TX_ENOMEM the caller may use the enlisted connections for other work. */
+ * After every result but these two the caller may use the enlisted connections for other work. */
 TX_API TX_MUST_USE int txn_commit(txn *t, enum txn_return when, struct tx_error *error);
 
 /* Rolls back all branches. An unreachable branch is not an error: its server or its agent rolls it back.
