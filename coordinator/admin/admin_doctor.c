@@ -343,9 +343,9 @@ struct doctor_walk {
     cJSON *subjects;
     struct tx_error *error;
     int rc;
-    const char *after,
-        *last;  /* the walk covers the names in (after, last]; `last` is NULL if there is no end */
-    uint64_t n; /* resources seen so far in that range */
+    const char *after; /* the walk covers only greater names */
+    const char *last;  /* the greatest name that the walk covers; NULL: no limit */
+    uint64_t n;        /* covered resources so far */
 };
 
 /* The smallest names after `after`, sorted. One more than a page shows that another page follows. */
