@@ -28,8 +28,8 @@
 #include "libtx/shared/daemon/connections.h"
 #include "libtx/shared/daemon/harden.h"
 #include "libtx/shared/daemon/notify.h"
+#include "libtx/shared/files/durable.h"
 #include "libtx/shared/log/log.h"
-#include "libtx/shared/util/durable.h"
 
 enum {
     TRANSFER_MS = 1000, /* how long a stopping leader waits for another node to take over */

@@ -8,7 +8,7 @@
 #include <unistd.h>
 
 #include "coordinator/txadmin/tools/save.h"
-#include "libtx/shared/util/durable.h"
+#include "libtx/shared/files/durable.h"
 #include "libtx/shared/util/json.h"
 #include "libtx/shared/util/words.h"
 

@@ -9,7 +9,7 @@
 #include "coordinator/txadmin/setup/setup.h"
 #include "libtx/shared/conf/conf_line.h"
 #include "libtx/shared/conf/textfile.h"
-#include "libtx/shared/util/durable.h"
+#include "libtx/shared/files/durable.h"
 #include "libtx/shared/util/utf8.h"
 
 enum { GIVEN_TEXT_LIMIT = 700 /* bytes; leaves room for what setup adds to a resource's settings */ };

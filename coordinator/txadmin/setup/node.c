@@ -8,7 +8,7 @@
 #include <unistd.h>
 
 #include "coordinator/txadmin/setup/setup.h"
-#include "libtx/shared/util/durable.h"
+#include "libtx/shared/files/durable.h"
 
 /* The first line of the keys file. The Debian packages look for it too, when they are purged. */
 #define KEYS_MARK "# Created by txadmin setup."

@@ -11,7 +11,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "libtx/shared/util/durable.h"
+#include "libtx/shared/files/durable.h"
 #include "libtx/shared/util/json.h"
 
 enum { PIECE_COUNT_LIMIT = 1 << 16 /* most pieces that one backup may have */ };

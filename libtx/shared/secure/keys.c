@@ -11,7 +11,7 @@
 #include <unistd.h>
 
 #include "libtx/shared/conf/textfile.h"
-#include "libtx/shared/util/durable.h"
+#include "libtx/shared/files/durable.h"
 #include "libtx/shared/util/words.h"
 
 enum { KEY_LINE = 1024, BASE64 = sodium_base64_VARIANT_URLSAFE_NO_PADDING };

@@ -1,5 +1,5 @@
 /* durable: see durable.h. */
-#include "libtx/shared/util/durable.h"
+#include "libtx/shared/files/durable.h"
 
 #include <errno.h>
 #include <fcntl.h>
