@@ -28,7 +28,7 @@ static void finish_busy(struct txn_branch *b, enum branch_op op)
 }
 
 /* An operation is over: sets the branch's new state, and starts what must follow at once. */
-static void finish_settle(struct finish *f, struct txn_branch *b)
+static void finish_end_operation(struct finish *f, struct txn_branch *b)
 {
     enum branch_op op = b->op;
 
@@ -64,7 +64,7 @@ static void finish_abandon(struct finish *f, struct txn_branch *b)
                 branch_op_name(op), ms, setting);
     else if (b->answer == ANSWER_LOST && op == OP_COMMIT)
         err_wrap(&b->cause, b->cause.code, "no answer within %u ms, see %s", ms, setting);
-    finish_settle(f, b);
+    finish_end_operation(f, b);
 }
 
 static void finish_run_branch(struct finish *f, struct txn_branch *b, uint64_t now)
@@ -74,7 +74,7 @@ static void finish_run_branch(struct finish *f, struct txn_branch *b, uint64_t n
         finish_start(f, b, b->again_op);
     }
     while (b->op != OP_NONE && b->driver->step(b))
-        finish_settle(f, b);
+        finish_end_operation(f, b);
     if (now < f->deadline_ms)
         return;
     if (b->again_ms != 0)

@@ -107,7 +107,7 @@ static bool is_hazard(const struct leader *ld, const struct wire_report *r)
 
 /* Logs the real outcome of a branch that was reported as a hazard. That happens if the agent first reached the
  * wrong database server, and finished the branch when the right one was back. The operator still gets a record,
- * because the application was told of a hazard. */
+ * because the application has received TX_EHAZARD. */
 static void end_hazard(struct leader *ld, const struct wire_report *r, enum heuristic kind)
 {
     struct wire_report end = *r;

@@ -42,7 +42,7 @@ static int decision_make(struct ledger *l, uint64_t index, const struct record *
 
 /* ◆ Returns whether the record may decide a staged transaction.
  *
- * All its branches may be prepared, and its application may have been told that it is committed. So an ABORT
+ * All its branches may be prepared, and txn_commit() may have reported success already. So an ABORT
  * that ignores the state of the branches must fail: one that a leader proposed before it knew of the staged
  * record, or because of the branches' age. The client requests an abort only if it has not reported a commit.
  * An inspection requests one only if a branch can never be prepared. */

@@ -25,7 +25,7 @@ enum branch_state {
                          server */
     BRANCH_UNKNOWN,   /* the connection was lost during PREPARE: it is prepared, will be, or is rolled back */
     BRANCH_REFUSED,   /* voted no: it is rolled back, or its failed transaction block waits for ROLLBACK */
-    BRANCH_READ_ONLY, /* wrote nothing: committed and over, whatever happens to the others */
+    BRANCH_READ_ONLY, /* wrote nothing, so it has committed already; the decision does not affect it */
     BRANCH_COMMITTED,
     BRANCH_ROLLED_BACK,
     BRANCH_LEFT,     /* prepared, but this client could not finish it, so an agent will */

@@ -265,7 +265,7 @@ static void calls_take_part(struct calls *cs, struct peer *p, uint32_t id, const
 }
 
 /* Returns true if `id` is the number of the batch in flight. Its first answer lets the next batch go. */
-static bool batch_take_answer(struct batch *b, uint32_t id)
+static bool batch_take_answer(struct call_batch *b, uint32_t id)
 {
     if (b->in_flight != id)
         return false;

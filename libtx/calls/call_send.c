@@ -20,7 +20,7 @@ static struct call_slots *call_slots_for(const struct call *c, struct peer *p)
 }
 
 /* Returns the batch that the call may join at this peer, or NULL. */
-static struct batch *call_batch_for(const struct call *c, struct peer *p)
+static struct call_batch *call_batch_for(const struct call *c, struct peer *p)
 {
     return c->route == ROUTE_QUICK_BATCH ? &p->quick : c->route == ROUTE_SLOW_BATCH ? &p->slow : NULL;
 }
@@ -86,7 +86,7 @@ void call_leave(struct call *c, uint64_t now)
 /* Records that the call was just sent to `p`, in the message `id`. */
 static void call_sent(struct call *c, struct peer *p, uint32_t id, uint64_t now)
 {
-    struct batch *b = call_batch_for(c, p);
+    struct call_batch *b = call_batch_for(c, p);
 
     if (b != NULL) {
         b->in_flight = id;
@@ -100,14 +100,14 @@ static void call_sent(struct call *c, struct peer *p, uint32_t id, uint64_t now)
     c->look_ms = now + CALL_LOOK_MS;
 }
 
-static bool batch_is_in_flight(const struct batch *b, uint64_t now)
+static bool batch_is_in_flight(const struct call_batch *b, uint64_t now)
 {
     return b->in_flight != 0 && now < b->sent_ms + CALL_GATHER_MS;
 }
 
 /* A slow decision waits only for the previous batch, whose transactions have executed all their statements. A
  * thread that still executes one may be waiting for this transaction's row locks. */
-static bool call_should_gather(const struct call *c, const struct batch *b, uint64_t now)
+static bool call_should_gather(const struct call *c, const struct call_batch *b, uint64_t now)
 {
     const struct siblings *s = &c->calls->siblings;
     bool may_wait = now < c->delay_until_ms;
@@ -122,7 +122,7 @@ static bool call_should_gather(const struct call *c, const struct batch *b, uint
  * limit, because the others may end early. */
 static bool call_gather(struct call *c, struct peer *p, uint64_t now)
 {
-    const struct batch *b = call_batch_for(c, p);
+    const struct call_batch *b = call_batch_for(c, p);
 
     if (b == NULL || c->request.len > MANY_BYTES_LIMIT / 4 || !call_should_gather(c, b, now))
         return false;
@@ -175,7 +175,7 @@ void call_place(struct call *c, struct peer *p, uint64_t now)
  * and at the coordinator. */
 
 /* Puts as many calls as fit into cs->many, and returns their number. */
-static size_t encode_batch(struct calls *cs, const struct batch *b)
+static size_t encode_batch(struct calls *cs, const struct call_batch *b)
 {
     size_t n = 0;
     struct call *c;
@@ -192,7 +192,7 @@ static size_t encode_batch(struct calls *cs, const struct batch *b)
     return n;
 }
 
-static struct call *take_gathered(struct peer *p, struct batch *b)
+static struct call *take_gathered(struct peer *p, struct call_batch *b)
 {
     struct call *c = TAILQ_FIRST(&b->gathered);
 
@@ -201,7 +201,7 @@ static struct call *take_gathered(struct peer *p, struct batch *b)
 }
 
 /* Sends each call by itself, to any peer that is reachable. */
-static void send_apart(struct peer *p, struct batch *b, uint64_t now)
+static void send_apart(struct peer *p, struct call_batch *b, uint64_t now)
 {
     size_t n = 0;
     struct call *c;
@@ -215,7 +215,7 @@ static void send_apart(struct peer *p, struct batch *b, uint64_t now)
     }
 }
 
-static void peer_send_gathered(struct calls *cs, struct peer *p, struct batch *b, uint64_t now)
+static void peer_send_gathered(struct calls *cs, struct peer *p, struct call_batch *b, uint64_t now)
 {
     uint32_t id = calls_number(cs);
     size_t n;
@@ -232,7 +232,7 @@ static void peer_send_gathered(struct calls *cs, struct peer *p, struct batch *b
 }
 
 /* Returns whether the batch should wait for other threads' requests. Each of its calls must allow the delay. */
-static bool batch_awaits_siblings(struct calls *cs, const struct batch *b, uint64_t now)
+static bool batch_awaits_siblings(struct calls *cs, const struct call_batch *b, uint64_t now)
 {
     const struct call *c;
     unsigned n = 0;
@@ -245,7 +245,7 @@ static bool batch_awaits_siblings(struct calls *cs, const struct batch *b, uint6
     return siblings_are_worth_waiting(&cs->siblings, now);
 }
 
-static bool batch_may_leave(const struct batch *b, uint64_t now)
+static bool batch_may_leave(const struct call_batch *b, uint64_t now)
 {
     return !TAILQ_EMPTY(&b->gathered) && !batch_is_in_flight(b, now);
 }

@@ -19,8 +19,8 @@ enum {
     MARK_FRESH_MS = 500, /* how long an agent's mark is used; an older one may predate an unnoticed restart */
 };
 
-struct client_memory {
-    struct client_memory *next;
+struct driver_memory {
+    struct driver_memory *next;
     const void *driver;
     _Alignas(max_align_t) char bytes[];
 };
@@ -86,7 +86,7 @@ static int client_configure(struct tx_client *c, const struct tx_client_options 
 
 static void client_free(struct tx_client *c)
 {
-    struct client_memory *m;
+    struct driver_memory *m;
 
     while ((m = c->memories) != NULL) {
         c->memories = m->next;
@@ -152,7 +152,7 @@ int client_check_process(const struct tx_client *client, struct tx_error *e)
 
 void *client_memory(struct tx_client *client, const void *driver, size_t size)
 {
-    struct client_memory *m = client->memories;
+    struct driver_memory *m = client->memories;
 
     while (m != NULL && m->driver != driver)
         m = m->next;

@@ -27,7 +27,7 @@ struct resource_note {
     unsigned old_generation; /* calls_generation() of `old_agent` when it refused WIRE_EXEC_BINARY */
 };
 
-struct client_memory;
+struct driver_memory;
 
 struct tx_client {
     pid_t process; /* the process that opened the client */
@@ -41,7 +41,7 @@ struct tx_client {
     struct tx_stats stats;
     struct resource_note notes[NOTE_LIMIT];
     size_t n_notes;
-    struct client_memory *memories; /* data of the database drivers */
+    struct driver_memory *memories; /* data of the database drivers */
 };
 
 /* Returns TX_EINVAL in a child of the process that opened the client. The client's threads do not exist there,

@@ -28,7 +28,7 @@ struct identify_memory {
 };
 
 /* The caller must hold the client's mutex. NULL: out of memory. */
-static struct identify_memory *identify_memory(struct tx_client *client)
+static struct identify_memory *identify_get_memory(struct tx_client *client)
 {
     static const char key;
 
@@ -38,7 +38,7 @@ static struct identify_memory *identify_memory(struct tx_client *client)
 /* Returns NULL if the client has never asked for this resource. The caller must hold the client's mutex. */
 static struct known_identity *identify_known(struct tx_client *client, const char *resource)
 {
-    struct identify_memory *m = identify_memory(client);
+    struct identify_memory *m = identify_get_memory(client);
 
     for (size_t i = 0; m != NULL && i < IDENTIFY_LIMIT; i++) {
         if (strcmp(m->known[i].resource, resource) == 0)
@@ -66,7 +66,7 @@ static void identify_note(struct tx_client *client, const char *resource, const 
     struct known_identity *k;
 
     pthread_mutex_lock(&client->mutex);
-    m = identify_memory(client);
+    m = identify_get_memory(client);
     k = identify_known(client, resource);
     if (k == NULL && m != NULL) {
         k = &m->known[m->next++ % IDENTIFY_LIMIT];

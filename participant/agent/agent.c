@@ -352,7 +352,7 @@ void agent_stop(struct agent *a, void (*stopped)(void *arg), void *arg)
     uv_timer_stop(&a->tick);
     pull_close(&a->pull);
     statements_close(&a->statements);
-    a->n_open++; /* delays `stopped` until all resources have begun to close */
+    a->n_open++; /* an extra count, so that the callback `stopped` cannot run during the loop below */
     for (size_t i = 0; i < a->n_resources; i++)
         resource_close(&a->resources[i]);
     agent_closed(a);

@@ -164,7 +164,7 @@ static void inquire_trace(struct agent *a, const struct txid *id, struct resourc
     if (!txid_parse(cJSON_GetStringValue(cJSON_GetObjectItem(question, "trace")), &transaction))
         inquire_reply(a, id, r->name, NULL, "not a transaction");
     else if ((q = inquiry_new(a, id, r)) != NULL)
-        trace(r, &transaction, inquire_done, q);
+        trace_transaction(r, &transaction, inquire_done, q);
 }
 
 /* Requests a scan and answers when it ends. The scan's reports reach the coordinator before the answer. */

@@ -1,7 +1,7 @@
 /* inquire: passes the operator's questions (WORK_INQUIRE) on to the resource. The answer is a report. The
  * questions are
  *   {"inspect": "<transaction>", "branch": n, "resource": "…"}   one branch, its locks, and who waits for it
- *   {"trace": "<transaction>", "resource": "…"}                  see trace()
+ *   {"trace": "<transaction>", "resource": "…"}                  see trace_transaction()
  *   {"scan": "<resource>"}       answered when all prepared branches have been reported
  *   {"diagnose": "<resource>"}   the resource's problems
  *   {"waits": "<resource>"}      who waits for whose locks
@@ -29,6 +29,6 @@ void inquire_scanned(struct resource *r, bool complete);
  * `committed` are the branches that the resource can prove to be committed, `begun` those that applications
  * began at this agent. `told` is the decision that a coordinator sent to this agent for any branch of the
  * transaction; it is missing if none came, or if the agent has forgotten it. The resource must be open. */
-void trace(struct resource *r, const struct txid *id, rm_json_cb done, void *arg);
+void trace_transaction(struct resource *r, const struct txid *id, rm_json_cb done, void *arg);
 
 #endif

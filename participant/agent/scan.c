@@ -58,7 +58,7 @@ static void scan_ask(struct resource *r)
     scan_list(r, r->scan.after, SCAN_PAGE, scan_page);
 }
 
-void scan_seen(struct resource *r, const struct rm_list *list)
+void scan_update_totals(struct resource *r, const struct rm_list *list)
 {
     struct resource_scan *s = &r->scan;
     uint32_t invalid = s->invalid.n > s->invalid_seen.n ? s->invalid.n : s->invalid_seen.n;
@@ -96,7 +96,7 @@ static void scan_note_invalid_gid(struct scan_invalid_gids *s, const struct rm_f
 
 /* Handles one branch on the page. A branch that ended after the agent requested the page is ignored, because
  * the page is out of date. */
-static void scan_see(struct resource *r, const struct rm_found *f)
+static void scan_discover(struct resource *r, const struct rm_found *f)
 {
     struct txid id;
     unsigned number;
@@ -173,9 +173,9 @@ static void scan_page(void *arg, const struct rm_list *list)
         return;
     }
     for (int i = 0; i < list->n; i++)
-        scan_see(r, &list->found[i]);
+        scan_discover(r, &list->found[i]);
     if (s->after[0] == '\0')
-        scan_seen(r, list);
+        scan_update_totals(r, list);
     if (list->n < SCAN_PAGE) {
         scan_end(r, true);
         return;
@@ -283,7 +283,7 @@ static void recovery_looked(void *arg, const struct rm_list *list)
     r->recovery.looking = false;
     r->scan.look_ms = agent_now(r->agent) - r->recovery.asked_ms;
     if (list->n >= 0 && !r->agent->stopping)
-        scan_seen(r, list);
+        scan_update_totals(r, list);
 }
 
 void recovery_turn(struct resource *r)

@@ -48,7 +48,7 @@ void scan_list(struct resource *r, const char *after, unsigned limit, rm_list_cb
 /* Whether enough time has passed since `last_ms` to list the branches again without overloading the server. */
 bool scan_may_look(const struct resource *r, uint64_t last_ms);
 /* Updates the resource's totals from a list that starts at the first branch. */
-void scan_seen(struct resource *r, const struct rm_list *list);
+void scan_update_totals(struct resource *r, const struct rm_list *list);
 /* Begins a scan if one is due, or reads the next page if the scan may go on. */
 void scan_turn(struct resource *r);
 

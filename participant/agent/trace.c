@@ -81,7 +81,7 @@ static void trace_prepared(void *arg, const struct rm_list *list)
         trace_end(t, NULL);
 }
 
-void trace(struct resource *r, const struct txid *id, rm_json_cb done, void *arg)
+void trace_transaction(struct resource *r, const struct txid *id, rm_json_cb done, void *arg)
 {
     struct trace *t = memory_require(1, sizeof *t, "an inquiry");
     char text[TXID_TEXT_SIZE], prefix[GID_SIZE], after[GID_SIZE];

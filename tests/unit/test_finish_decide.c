@@ -312,7 +312,7 @@ static void test_a_transaction_is_a_sibling_while_it_prepares(void **state)
 static void test_only_a_commit_of_remote_branches_goes_in_a_slow_batch(void **state)
 {
     struct tx_client *client = open_client(LONG_MS);
-    const struct batch *slow = &client->calls->leader->slow;
+    const struct call_batch *slow = &client->calls->leader->slow;
     struct tx_error e;
 
     (void)state;

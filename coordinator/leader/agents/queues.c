@@ -97,8 +97,8 @@ static bool holder_lives(const struct leader *ld, const struct served_resource *
 }
 
 /* Returns whether this agent is the right one for the work. A branch is prepared by the agent that holds its
- * connection. If that agent is gone for good, the first agent is asked, because it can still find out whether
- * the branch was prepared. A new leader first gives the agent time to appear. */
+ * connection. If that agent is gone for good, the resource's preferred agent (bindings_first()) is asked. It
+ * can still find out whether the branch was prepared. A new leader first gives the agent time to appear. */
 static bool is_for(const struct leader *ld, const struct work *w, const struct binding *binding)
 {
     if (w->for_whom == FOR_NAMED)

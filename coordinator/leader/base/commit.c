@@ -8,20 +8,19 @@
  *       │ └─────────────────────────┼──────────────────────▶│                                       ▲
  *       │                           │ PRESUMED              │ PRESUMED                              │
  *       │                           └───────────────────────┴───────────────────────────────────────┤
- *       │ STANDS (of an earlier leader's, too)              │ STANDS                                │
+ *       │ DECISION_LOGGED (also by an earlier leader)       │ DECISION_LOGGED                       │
  *       └──────────────────────────────▶ RESOLVING ◀────────┘                                       │
  *                                            │ all REPORTED                                         │
  *                                            └──────────────▶ ENDING ───────────────────────────────┘
  *                                                                     ENDED
  *
- * In a parallel commit, the leader takes the path below while the branches prepare. HELD means that the ledger
- * has the transaction as staged, and no verdict yet.
+ * In a parallel commit, the leader takes the path below while the branches prepare.
  *
- *      NEW ──STAGE──▶ STAGING ──HELD──▶ STAGED ──DOUBTED──▶ INSPECTING
- *       │               │              ▲ │  ▲                │
- *       └─HELD──────────┼──────────────┘ │  │ HELD           │ ASKED, CHOSEN,
- *                       │ ASKED, CHOSEN  ▼  │                │ REFUSED, all VOTED
- *                       └─────────────▶ DECIDING ◀───────────┘
+ *      NEW ──STAGE──▶ STAGING ──STAGE_LOGGED──▶ STAGED ──CLIENT_SILENT──▶ INSPECTING
+ *       │               │                      ▲ │  ▲                      │
+ *       └─STAGE_LOGGED──┼──────────────────────┘ │  │ STAGE_LOGGED         │ ASKED, CHOSEN,
+ *                       │ ASKED, CHOSEN          ▼  │                      │ REFUSED, all VOTED
+ *                       └─────────────────────▶ DECIDING ◀─────────────────┘
  *
  * In NEW and PREPARING there is no verdict yet, and any failure leads to ABORT. STAGED and INSPECTING have no
  * verdict either, but the client may already know that it is COMMIT. So ABORT needs the client, an operator, or

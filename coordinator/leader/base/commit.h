@@ -100,13 +100,13 @@ void commit_branch_init(struct commit_branch *b, const struct branch_ref *ref, e
  * ends the program. Votes and reports from outside must go through the functions below, which ignore late and
  * duplicate ones. */
 unsigned commit_step(struct commit *c, enum commit_event event);
-/* Returns row `i` of the table, for tests, or false after the last one. After a step, struct commit's `why` is
- * the `reason` of the row that was taken. */
+/* One row of the transition table, for tests. A step copies its row's `reason` to struct commit's `why`. */
 struct commit_row {
     enum commit_state state, next;
     enum commit_event event;
     const char *reason;
 };
+/* Writes row `i` of the table, or returns false if there are fewer rows. */
 bool commit_get_row(size_t i, struct commit_row *out);
 
 /* Returns the branch with this number in this resource, or NULL. */

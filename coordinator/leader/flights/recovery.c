@@ -30,10 +30,10 @@ struct discovered_branch *recovery_find_branch(const struct leader *ld, const st
                                                const char *resource)
 {
     struct discovered_key key = key_of(id, branch, resource);
-    struct discovered_branch *f;
+    struct discovered_branch *discovered;
 
-    HASH_FIND(hh, ld->recovery.branches, &key, sizeof key, f);
-    return f;
+    HASH_FIND(hh, ld->recovery.branches, &key, sizeof key, discovered);
+    return discovered;
 }
 
 static struct discovered_txn *discovered_txn_find(const struct leader *ld, const struct txid *id)
@@ -51,28 +51,28 @@ struct discovered_branch *recovery_branches_of(const struct leader *ld, const st
     return t == NULL ? NULL : t->branches;
 }
 
-static void discovered_txn_join(struct leader *ld, struct discovered_branch *f)
+static void discovered_txn_join(struct leader *ld, struct discovered_branch *discovered)
 {
-    struct discovered_txn *t = discovered_txn_find(ld, &f->key.id);
+    struct discovered_txn *t = discovered_txn_find(ld, &discovered->key.id);
 
     if (t == NULL) {
         t = leader_alloc(1, sizeof *t);
-        t->id = f->key.id;
+        t->id = discovered->key.id;
         t->since_ms = ld->now;
         HASH_ADD(hh, ld->recovery.txns, id, sizeof t->id, t);
     }
-    f->parent = t;
-    DL_APPEND(t->branches, f);
+    discovered->parent = t;
+    DL_APPEND(t->branches, discovered);
 }
 
-static void discovered_txn_leave(struct leader *ld, struct discovered_branch *f)
+static void discovered_txn_leave(struct leader *ld, struct discovered_branch *discovered)
 {
-    DL_DELETE(f->parent->branches, f);
-    if (f->parent->branches != NULL)
+    DL_DELETE(discovered->parent->branches, discovered);
+    if (discovered->parent->branches != NULL)
         return;
-    HASH_DEL(ld->recovery.txns, f->parent);
-    free(f->parent->label);
-    free(f->parent);
+    HASH_DEL(ld->recovery.txns, discovered->parent);
+    free(discovered->parent->label);
+    free(discovered->parent);
 }
 
 /* Returns whether there is room for another branch of the resource. The table has max_transactions slots. One
@@ -88,93 +88,96 @@ static bool recovery_has_room(struct leader *ld, const char *resource)
 
 static struct discovered_branch *recovery_note_branch(struct leader *ld, const struct wire_report *r)
 {
-    struct discovered_branch *f = recovery_find_branch(ld, &r->id, r->branch, r->resource);
+    struct discovered_branch *discovered = recovery_find_branch(ld, &r->id, r->branch, r->resource);
 
-    if (f == NULL) {
+    if (discovered == NULL) {
         if (!recovery_has_room(ld, r->resource))
             return NULL;
         bindings_get_resource(ld, r->resource)->n_discovered++;
-        f = leader_alloc(1, sizeof *f);
-        f->key = key_of(&r->id, r->branch, r->resource);
-        HASH_ADD(hh, ld->recovery.branches, key, sizeof f->key, f);
-        discovered_txn_join(ld, f);
+        discovered = leader_alloc(1, sizeof *discovered);
+        discovered->key = key_of(&r->id, r->branch, r->resource);
+        HASH_ADD(hh, ld->recovery.branches, key, sizeof discovered->key, discovered);
+        discovered_txn_join(ld, discovered);
     } else {
-        DL_DELETE2(ld->recovery.by_age, f, heard_prev, heard_next);
+        DL_DELETE2(ld->recovery.by_age, discovered, heard_prev, heard_next);
     }
-    DL_APPEND2(ld->recovery.by_age, f, heard_prev, heard_next);
-    naming_keep(ld, &r->id, &f->parent->label);
-    f->age_ms = r->age_ms;
-    f->heard_ms = ld->now;
-    return f;
+    DL_APPEND2(ld->recovery.by_age, discovered, heard_prev, heard_next);
+    naming_keep(ld, &r->id, &discovered->parent->label);
+    discovered->age_ms = r->age_ms;
+    discovered->heard_ms = ld->now;
+    return discovered;
 }
 
-static void discovered_free(struct leader *ld, struct discovered_branch *f)
+static void discovered_free(struct leader *ld, struct discovered_branch *discovered)
 {
-    queues_cancel(&f->work);
-    bindings_get_resource(ld, f->key.resource)->n_discovered--;
-    discovered_txn_leave(ld, f);
-    DL_DELETE2(ld->recovery.by_age, f, heard_prev, heard_next);
-    HASH_DEL(ld->recovery.branches, f);
-    free(f->problem);
-    free(f);
+    queues_cancel(&discovered->work);
+    bindings_get_resource(ld, discovered->key.resource)->n_discovered--;
+    discovered_txn_leave(ld, discovered);
+    DL_DELETE2(ld->recovery.by_age, discovered, heard_prev, heard_next);
+    HASH_DEL(ld->recovery.branches, discovered);
+    free(discovered->problem);
+    free(discovered);
 }
 
 bool recovery_forget_branch(struct leader *ld, const struct txid *id, uint16_t branch, const char *resource)
 {
-    struct discovered_branch *f = recovery_find_branch(ld, id, branch, resource);
+    struct discovered_branch *discovered = recovery_find_branch(ld, id, branch, resource);
 
-    if (f != NULL)
-        discovered_free(ld, f);
-    return f != NULL;
+    if (discovered != NULL)
+        discovered_free(ld, discovered);
+    return discovered != NULL;
 }
 
 void recovery_forget_ended(struct leader *ld, const struct record *r)
 {
-    const struct flight *f = flights_ending(ld, r);
+    const struct flight *flight = flights_ending(ld, r);
 
-    for (size_t i = 0; f != NULL && i < f->commit.n; i++)
-        (void)recovery_forget_branch(ld, &f->id, f->commit.branches[i].number, f->commit.branches[i].resource);
+    for (size_t i = 0; flight != NULL && i < flight->commit.n; i++)
+        (void)recovery_forget_branch(ld, &flight->id, flight->commit.branches[i].number,
+                                     flight->commit.branches[i].resource);
 }
 
 size_t recovery_collect_branches(const struct leader *ld, const struct txid *id, struct branch_ref *out)
 {
     size_t n = 0;
 
-    for (const struct discovered_branch *f = recovery_branches_of(ld, id); f != NULL && n < BRANCH_LIMIT;
-         f = f->next)
-        out[n++] = (struct branch_ref){
-            .number = (uint16_t)f->key.branch, .kind = BRANCH_DIRECT, .resource = f->key.resource};
+    for (const struct discovered_branch *discovered = recovery_branches_of(ld, id);
+         discovered != NULL && n < BRANCH_LIMIT; discovered = discovered->next)
+        out[n++] = (struct branch_ref){.number = (uint16_t)discovered->key.branch,
+                                       .kind = BRANCH_DIRECT,
+                                       .resource = discovered->key.resource};
     return n;
 }
 
 static struct wire_work_item discovered_item(const struct leader *ld, const struct work *w)
 {
-    const struct discovered_branch *f =
+    const struct discovered_branch *discovered =
         (const struct discovered_branch *)((const char *)w - offsetof(struct discovered_branch, work));
 
     (void)ld;
-    return (struct wire_work_item){.kind = f->kind,
-                                   .id = f->key.id,
-                                   .label = f->parent->label,
-                                   .branch = (uint16_t)f->key.branch,
+    return (struct wire_work_item){.kind = discovered->kind,
+                                   .id = discovered->key.id,
+                                   .label = discovered->parent->label,
+                                   .branch = (uint16_t)discovered->key.branch,
                                    .branch_kind = BRANCH_DIRECT,
-                                   .resource = f->key.resource,
-                                   .proof = *f->proof != '\0' ? f->proof : NULL};
+                                   .resource = discovered->key.resource,
+                                   .proof = *discovered->proof != '\0' ? discovered->proof : NULL};
 }
 
 /* Copies the proof, because somebody else may finish the branch, and the record may be gone when the work is
  * sent. The proof then shows the agent that the branch was finished. */
-static void recovery_hand_out(struct leader *ld, struct discovered_branch *f, enum work_kind kind)
+static void recovery_hand_out(struct leader *ld, struct discovered_branch *discovered, enum work_kind kind)
 {
-    const char *proof = ledger_branch_proof(ld->ledger, &f->key.id, (uint16_t)f->key.branch, f->key.resource);
+    const char *proof = ledger_branch_proof(ld->ledger, &discovered->key.id, (uint16_t)discovered->key.branch,
+                                            discovered->key.resource);
 
-    if (!queues_due(ld, &f->work))
+    if (!queues_due(ld, &discovered->work))
         return;
-    f->kind = (uint8_t)kind;
-    snprintf(f->proof, sizeof f->proof, "%s", proof != NULL ? proof : "");
-    f->work.resource = f->key.resource;
-    f->work.item = discovered_item;
-    queues_add(ld, &f->work);
+    discovered->kind = (uint8_t)kind;
+    snprintf(discovered->proof, sizeof discovered->proof, "%s", proof != NULL ? proof : "");
+    discovered->work.resource = discovered->key.resource;
+    discovered->work.item = discovered_item;
+    queues_add(ld, &discovered->work);
 }
 
 static void propose_abort(struct leader *ld, const struct txid *id, enum origin origin, const char *reason)
@@ -197,16 +200,16 @@ static void propose_abort(struct leader *ld, const struct txid *id, enum origin 
 
 /* Proposes ABORT if the client has not requested the commit within the transaction's timeout. If the client
  * still does so later, it gets the logged decision. */
-static void abort_old(struct leader *ld, const struct discovered_branch *f)
+static void abort_old(struct leader *ld, const struct discovered_branch *discovered)
 {
-    const struct session *s = ledger_session(ld->ledger, f->key.id.session);
+    const struct session *s = ledger_session(ld->ledger, discovered->key.id.session);
     char reason[TEXT_LIMIT + 1];
 
-    if (s == NULL || f->age_ms <= s->transaction_timeout_ms)
+    if (s == NULL || discovered->age_ms <= s->transaction_timeout_ms)
         return;
     snprintf(reason, sizeof reason, "prepared for %llu s without a commit; the transaction's timeout is %u ms",
-             (unsigned long long)(f->age_ms / 1000), s->transaction_timeout_ms);
-    propose_abort(ld, &f->key.id, ORIGIN_RECOVERY, reason);
+             (unsigned long long)(discovered->age_ms / 1000), s->transaction_timeout_ms);
+    propose_abort(ld, &discovered->key.id, ORIGIN_RECOVERY, reason);
 }
 
 /* ◆ Returns whether the transaction began after the restore.
@@ -216,28 +219,28 @@ static void abort_old(struct leader *ld, const struct discovered_branch *f)
  * wrote nothing to its own server's tables gets its xid only then. So no branch may have begun earlier, and
  * agents get time to report all of them.
  */
-static bool began_later(const struct leader *ld, const struct discovered_branch *f)
+static bool began_later(const struct leader *ld, const struct discovered_branch *discovered)
 {
     bool later = false;
 
-    if (horizons_has_aborted(ld, &f->key.id))
-        return f->began != BEGAN_EARLIER;
-    for (const struct discovered_branch *b = f->parent->branches; b != NULL; b = b->next) {
+    if (horizons_has_aborted(ld, &discovered->key.id))
+        return discovered->began != BEGAN_EARLIER;
+    for (const struct discovered_branch *b = discovered->parent->branches; b != NULL; b = b->next) {
         if (b->began == BEGAN_EARLIER)
             return false;
         later = later || b->began == BEGAN_LATER;
     }
-    return later && ld->now - f->parent->since_ms >= ld->options.agent_timeout_ms;
+    return later && ld->now - discovered->parent->since_ms >= ld->options.agent_timeout_ms;
 }
 
 /* Handles a branch whose session is from before a restore. An operator must decide it, and may be doing so
  * right now. But if the transaction began after the restore, nobody can have decided it, and its client is
  * refused, so the leader aborts it. Nodes of an older version would ignore that ABORT in the log, so all nodes
  * must be new enough. */
-static void abort_later(struct leader *ld, struct discovered_branch *f, const struct wire_report *r)
+static void abort_later(struct leader *ld, struct discovered_branch *discovered, const struct wire_report *r)
 {
-    f->began = (uint8_t)horizons_compare(ld, r);
-    if (flights_find(ld, r->id.session, r->id.sequence) != NULL || !began_later(ld, f) ||
+    discovered->began = (uint8_t)horizons_compare(ld, r);
+    if (flights_find(ld, r->id.session, r->id.sequence) != NULL || !began_later(ld, discovered) ||
         readers_check(ld, RECORD_GRANTS, NULL) != TX_OK)
         return;
     propose_abort(ld, &r->id, ORIGIN_INSPECTION,
@@ -249,15 +252,15 @@ void recovery_take_report(struct leader *ld, const struct wire_report *r)
     enum ledger_status status = ledger_branch_status(ld->ledger, &r->id);
     struct flight *flight = flights_find(ld, r->id.session, r->id.sequence);
     struct commit_branch *b = flight == NULL ? NULL : commit_find(&flight->commit, r->branch, r->resource);
-    struct discovered_branch *f = status == STATUS_FOREIGN ? NULL : recovery_note_branch(ld, r);
+    struct discovered_branch *discovered = status == STATUS_FOREIGN ? NULL : recovery_note_branch(ld, r);
 
-    if (f == NULL)
+    if (discovered == NULL)
         return;
     if (status == STATUS_LOST) {
-        abort_later(ld, f, r);
+        abort_later(ld, discovered, r);
     } else if (status == STATUS_OPEN) {
         if (flight == NULL)
-            abort_old(ld, f);
+            abort_old(ld, discovered);
     } else if (status == STATUS_STAGED) {
         if (b != NULL && commit_staged(&flight->commit))
             staged_vote(ld, flight, b, r);
@@ -265,7 +268,7 @@ void recovery_take_report(struct leader *ld, const struct wire_report *r)
                b->state == BRANCH_FINISHING) {
         flights_seen(ld, flight, b);
     } else {
-        recovery_hand_out(ld, f, status == STATUS_COMMIT ? WORK_COMMIT : WORK_ROLLBACK);
+        recovery_hand_out(ld, discovered, status == STATUS_COMMIT ? WORK_COMMIT : WORK_ROLLBACK);
     }
 }
 
@@ -277,10 +280,10 @@ void recovery_tick(struct leader *ld)
 
 void recovery_clear(struct leader *ld)
 {
-    struct discovered_branch *f, *next;
+    struct discovered_branch *discovered, *next;
 
-    HASH_ITER(hh, ld->recovery.branches, f, next)
+    HASH_ITER(hh, ld->recovery.branches, discovered, next)
     {
-        discovered_free(ld, f);
+        discovered_free(ld, discovered);
     }
 }

@@ -6,7 +6,7 @@
 
 #include "coordinator/leader/flights/pauses.h"
 
-/* The result of the last search. The next one begins there, so that it rarely walks through all flights. */
+/* The transaction that last held up a snapshot. backlog_find() starts there, to avoid walking all flights. */
 struct backlog {
     struct txid id;
     char resource[NAME_LIMIT + 1]; /* the resource that the transaction holds up; "" if none */

@@ -17,8 +17,8 @@ enum {
 
 /* Commits pause from HOLDER_APPLYING to HOLDER_MARKING. */
 enum holder_state {
-    /* The hold waits for transactions decided earlier to finish. Commits go on meanwhile, because a slow client
-     * or a database that is down can make this take long. */
+    /* Waits until all previously decided transactions have finished. Commits continue meanwhile, because a slow
+     * client or an unavailable database can prolong the wait. */
     HOLDER_ANNOUNCED,
     HOLDER_QUEUED,     /* waits for the next pause */
     HOLDER_APPLYING,   /* waits for a log entry that follows all earlier proposals */

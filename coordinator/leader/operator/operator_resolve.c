@@ -9,7 +9,7 @@
 
 /* Resolving a transaction */
 
-/* The client may already have told the application that the transaction is committed. If the client is gone,
+/* The client may already have reported a commit to the application. If the client is gone,
  * agents inspect the branches. An operator may decide only during that inspection. */
 static int may_resolve_staged(const struct leader *ld, const struct txid *id, struct tx_error *e)
 {

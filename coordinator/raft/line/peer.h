@@ -56,8 +56,8 @@ struct peer_options {
     const struct channel_security *security; /* borrowed; NULL: clear text */
 };
 
-/* Opens the socket for other nodes. Errors: TX_EINVAL (not an address), TX_EIO (the address is in use, or not
- * of this machine), TX_ENOMEM. */
+/* Opens the socket for other nodes. Errors: TX_EINVAL (not an address), TX_EIO (the address is in use or is
+ * not local), TX_ENOMEM. */
 int peers_open(struct peers **out, uv_loop_t *loop, const struct peer_options *options, struct tx_error *e);
 /* Stops receiving. */
 void peers_stop(struct peers *p);

@@ -28,7 +28,7 @@ struct call_slots {
 };
 
 /* Requests for decisions that share a message. While one message is in flight, the next batch gathers. */
-struct batch {
+struct call_batch {
     struct call_list gathered;
     uint32_t in_flight; /* the number of the last message; 0: it was answered */
     uint64_t sent_ms;   /* when that message was sent; it may be lost, so the wait for it is limited */
@@ -59,7 +59,7 @@ struct peer {
     const struct peer *agent; /* the agent's first connection; NULL: this is the first one */
     unsigned branches;        /* number of branches that use this connection */
     struct call_slots requests, parts;
-    struct batch quick, slow; /* for ROUTE_QUICK_BATCH and ROUTE_SLOW_BATCH */
+    struct call_batch quick, slow; /* for ROUTE_QUICK_BATCH and ROUTE_SLOW_BATCH */
 };
 
 struct waiter {

@@ -150,7 +150,7 @@ static void add_family(struct endpoint *p, const struct addrinfo *list, int fami
 
 /* The resolver thread. Sends the addresses, or one byte if there are none. Closing the socket would not be
  * enough: a forked child may hold the descriptor too, and then the other end would see nothing. */
-static void *look_up(void *arg)
+static void *look_up_run(void *arg)
 {
     const struct addrinfo hints = {.ai_socktype = SOCK_STREAM};
     struct look_up *l = arg;
@@ -177,7 +177,7 @@ static bool look_up_start(const struct endpoint *p, int fd)
         return false;
     *l = (struct look_up){*p, fd};
     l->endpoint.n = 0;
-    if (thread_start(&thread, look_up, l) != 0) {
+    if (thread_start(&thread, look_up_run, l) != 0) {
         free(l);
         return false;
     }

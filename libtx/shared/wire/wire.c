@@ -617,7 +617,7 @@ static const struct wire_codec wire_codecs[] = {
 };
 
 /* Returns NULL for an unknown type. */
-static const struct wire_codec *wire_codec(unsigned type)
+static const struct wire_codec *wire_find_codec(unsigned type)
 {
     if (type == 0 || type >= sizeof wire_codecs / sizeof *wire_codecs)
         return NULL;
@@ -631,7 +631,7 @@ int wire_encode(const struct wire_message *m, struct buf *out)
 
 int wire_encode_in(uint8_t version, const struct wire_message *m, struct buf *out)
 {
-    const struct wire_codec *codec = wire_codec(m->type);
+    const struct wire_codec *codec = wire_find_codec(m->type);
     struct wire_writer w = {.to = out, .version = version != 0 ? version : wire_supported_versions().newest};
     size_t start = out->len;
 
@@ -660,7 +660,7 @@ static const struct wire_codec *decode_header(const uint8_t *p, size_t len, stru
     }
     if (wire_check_version(p[1], e) != TX_OK)
         return NULL;
-    codec = wire_codec(p[2]);
+    codec = wire_find_codec(p[2]);
     if (codec == NULL) {
         (void)err_set(e, TX_EPROTO, "a message of unknown type %d", p[2]);
         return NULL;
@@ -695,7 +695,7 @@ int wire_decode(struct wire_message *m, const void *data, size_t len, struct wir
 
 const char *wire_type_name(enum wire_type t)
 {
-    const struct wire_codec *codec = wire_codec(t);
+    const struct wire_codec *codec = wire_find_codec(t);
 
     return codec == NULL ? "unknown" : codec->name;
 }

@@ -60,7 +60,7 @@ static void maria_conn_options(MYSQL *my, const struct maria_settings *s)
         mysql_options(my, MYSQL_OPT_PROTOCOL, &(unsigned){MYSQL_PROTOCOL_TCP});
     if (tls)
         mysql_ssl_set(my, s->ssl_key, s->ssl_cert, s->ssl_ca, NULL, NULL);
-    /* Unless it is told otherwise, Connector/C 3.4 demands TLS and a certificate that it can verify. */
+    /* By default, Connector/C 3.4 demands TLS and a certificate that it can verify. */
     mysql_options(my, MYSQL_OPT_SSL_ENFORCE, &tls);
     mysql_options(my, MYSQL_OPT_SSL_VERIFY_SERVER_CERT, &verify);
 }
