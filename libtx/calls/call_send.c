@@ -19,10 +19,15 @@ static struct call_slots *call_slots_for(const struct call *c, struct peer *p)
     return c->slot == SLOT_NEEDED ? &p->requests : NULL;
 }
 
-/* Returns the batch that the call may join at this peer, or NULL. */
+static bool call_is_batched(const struct call *c)
+{
+    return c->route == ROUTE_QUICK_BATCH || c->route == ROUTE_SLOW_BATCH;
+}
+
+/* Returns the peer's batch for a call that is batched. */
 static struct call_batch *call_batch_for(const struct call *c, struct peer *p)
 {
-    return c->route == ROUTE_QUICK_BATCH ? &p->quick : c->route == ROUTE_SLOW_BATCH ? &p->slow : NULL;
+    return c->route == ROUTE_SLOW_BATCH ? &p->slow : &p->quick;
 }
 
 /* Assigns the call to a peer. `state` is CALL_QUEUED, CALL_GATHERED or CALL_UNDER_WAY. */
@@ -88,7 +93,7 @@ static void call_sent(struct call *c, struct peer *p, uint32_t id, uint64_t now)
 {
     struct call_batch *b = call_batch_for(c, p);
 
-    if (b != NULL) {
+    if (call_is_batched(c)) {
         b->in_flight = id;
         b->sent_ms = now;
     }
@@ -124,7 +129,7 @@ static bool call_gather(struct call *c, struct peer *p, uint64_t now)
 {
     const struct call_batch *b = call_batch_for(c, p);
 
-    if (b == NULL || c->request.len > MANY_BYTES_LIMIT / 4 || !call_should_gather(c, b, now))
+    if (!call_is_batched(c) || c->request.len > MANY_BYTES_LIMIT / 4 || !call_should_gather(c, b, now))
         return false;
     call_attach(c, p, CALL_GATHERED);
     c->again_ms = now < c->delay_until_ms ? c->delay_until_ms : b->sent_ms + CALL_GATHER_MS;

@@ -117,9 +117,8 @@ static void identify_explain(struct txn_branch *b, const char *here, const char 
 
     if (strcmp(name, other) == 0)
         err_set(&b->cause, TX_EROLLBACK,
-                "%s: its connection leads to the %.60s of a server other than the one that the agent serves "
-                "under this name; "
-                "enlist it under its own resource's name",
+                "%s: its connection leads to %.60s on another server, not on the one that the agent serves "
+                "under this name; enlist it under its own resource's name",
                 b->resource, name);
     else
         err_set(

@@ -52,11 +52,10 @@ static void test_values_are_parameters(void **state)
 
     (void)state;
     assert_int_equal(
-        exec_values(
-            w,
-            "SELECT ? AS t, ? AS none, CAST(? AS DECIMAL(4,2)) AS d, CAST(? AS DROPPING_DUPLICATE) AS f, "
-            "CAST(? AS DATETIME(1)) AS at, ? AS q, 7 AS n",
-            6, values),
+        exec_values(w,
+                    "SELECT ? AS t, ? AS none, CAST(? AS DECIMAL(4,2)) AS d, CAST(? AS DOUBLE) AS f, "
+                    "CAST(? AS DATETIME(1)) AS at, ? AS q, 7 AS n",
+                    6, values),
         TX_OK);
     CELLS("t", "none", "d", "f", "at", "q", "n", "zwölf €", NULL, "1.50", "0.1", "2026-01-02 03:04:05.6",
           "'; DROP TABLE accounts", "7");
