@@ -194,7 +194,7 @@ $(HARNESSES): $(B)/tests/all.a
 SECONDS ?= 60
 FUZZ_JOBS ?= 2
 FUZZ_CC ?= clang
-FUZZ_CFLAGS := -g -Wno-sign-conversion -Wno-string-conversion -Wno-gnu-variable-sized-type-not-at-end
+FUZZ_CFLAGS := $(CFLAGS) -Wno-sign-conversion -Wno-string-conversion -Wno-gnu-variable-sized-type-not-at-end
 fuzzmake = tests/lib/install-deps fuzz && \
            $(MAKE) --no-print-directory -j$(JOBS) V=fuzz CC=$(FUZZ_CC) CFLAGS="$(FUZZ_CFLAGS)" build/fuzz/fuzz
 build-fuzz: ; @$(fuzzmake)
