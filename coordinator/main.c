@@ -225,7 +225,8 @@ static void on_log_closed(void *arg)
     node.server = NULL;
 }
 
-/* Stops reading requests. Requests whose entry is in the last write still get their answer. */
+/* Closes the node's parts. It reads no more requests, but still answers those whose entry is in the log write
+ * in flight. */
 static void node_close(void)
 {
     if (node.closing)

@@ -59,8 +59,8 @@ static void server_send_many(struct server *s)
     buf_reset(&s->many);
 }
 
-/* Adds the answer in s->out to those for one batch, a message with several requests. They are sent together at
- * the end of the loop turn, or before an answer for another batch. */
+/* Collects the answer in s->out to a request from a batch (a message with several requests). The answers are
+ * sent together at the end of the loop turn, or before an answer for another batch. */
 static void server_add_part(struct server *s, const struct reply_to *to)
 {
     if (s->many.len > 0 && (!same_message(to, &s->many_to) || s->many.len + s->out.len > MANY_BYTES_LIMIT))

@@ -123,7 +123,7 @@ static void task_run(struct admin_task *t)
 
     if (rc != TX_OK)
         t->error.code = rc;
-    /* The change is still in progress. A second audit line will report how it ends. */
+    /* If the change is still in progress, audit its start. A second audit line will report how it ends. */
     if (admin_task_is_act(t) && !t->quiet && t->refs > 1)
         admin_audit_write(t, AUDIT_BEGUN);
     t->question = NULL;

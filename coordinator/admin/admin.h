@@ -2,7 +2,7 @@
  * WIRE_ADMIN_REPLY.
  *
  * A question is {"verb": "…", …}. An answer is {"ok": true, …} or {"ok": false, "code": …, "error": "…"}, where
- * code is an enum tx_err. The table in admin.c lists the verbs; a comment at each verb's function lists its
+ * code is an enum tx_err. The table in admin.c lists the verbs; a comment at each verb's code lists its
  * JSON fields, as "verb: {question} -> answer".
  *
  * The verbs read the state of the leader, the ledger and the log, and pass the operator's changes to the

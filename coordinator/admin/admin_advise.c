@@ -56,8 +56,7 @@ static struct advice_witness witness_of(const cJSON *item)
                                                                                 : VERDICT_NONE};
 }
 
-/* Reads the transaction's branches: which ones a staged record lists, and how long ago the last one was
- * prepared. */
+/* Notes in `c` which branches a staged record lists, and the age of the most recently prepared branch. */
 static void read_branches(const cJSON *transaction, struct advice_case *c)
 {
     bool staged = strcmp(json_text(transaction, "state"), "staged") == 0;
@@ -88,7 +87,8 @@ static void conclude(struct admin_task *t)
     }
     read_branches(transaction, &c);
     advise(&c, &advice);
-    /* Only a staged transaction has a record to forget. Any other has ended, and only an old scan lists it. */
+    /* Only a staged transaction has a record to forget. Any other has already ended, and is listed only because
+     * the last scan is out of date. */
     if (advice.action == ADVICE_FORGET && c.staged == 0)
         cJSON_AddTrueToObject(add_advice(transaction, "none", "no branch of it is prepared any more", NULL),
                               "over");

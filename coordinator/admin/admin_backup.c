@@ -16,7 +16,7 @@ enum {
     LAG_ENTRIES = 1000,       /* a follower may be this far behind under load without a warning */
 };
 
-/* 48 bits fit exactly into a JSON number, which is a double. */
+/* A JSON number is a double, which holds 48 bits without rounding. */
 static uint64_t random_48_bits(void)
 {
     uint8_t bytes[6];
@@ -146,7 +146,8 @@ static void on_point_done(void *arg, const struct tx_error *e, struct buf *backu
 }
 
 /* ◆ Starts an attempt at a restore point or snapshot under a unique name, its target. Targets are never reused:
- * a failed attempt leaves restore points behind, and PostgreSQL's recovery stops at the first name match. */
+ * a failed attempt leaves restore points behind, and PostgreSQL's recovery stops at the first one of that
+ * name. */
 static int run_point(struct admin_task *t, enum point_step step, struct tx_error *e)
 {
     bool is_new = step == POINT_CHECK || step == POINT_RESERVE;

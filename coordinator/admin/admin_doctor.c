@@ -316,7 +316,7 @@ static void check_keys(struct admin_task *t, cJSON *findings)
         add_finding(findings, "ok", "keys", NULL, "%zu are active", n.active);
 }
 
-/* Reports each program that was refused within the last minutes. */
+/* Reports each program whose key was refused within the last LOCKOUT_MS. */
 static void check_lockouts(struct admin_task *t, cJSON *findings)
 {
     const struct lockouts *lockouts = audit_lockouts(t->with->audit);
@@ -343,12 +343,12 @@ struct doctor_walk {
     cJSON *subjects;
     struct tx_error *error;
     int rc;
-    const char *after; /* the walk covers only greater names */
-    const char *last;  /* the greatest name that the walk covers; NULL: no limit */
-    uint64_t n;        /* covered resources so far */
+    const char *after; /* the page starts after the resource of this name */
+    const char *last;  /* the name of the page's last resource; NULL: no limit */
+    uint64_t n;        /* resources in the page so far */
 };
 
-/* The smallest names after `after`, sorted. One more than a page shows that another page follows. */
+/* The resource names that follow `after`, sorted. The extra slot shows whether another page follows. */
 struct doctor_names {
     const char *after;
     size_t n;

@@ -72,7 +72,7 @@ static int add_answer_text(struct admin_task *t, const char *name, const char *v
     return TX_OK;
 }
 
-/* Writes the question as a line of a keys file and parses that, so that the same rules apply. */
+/* Reads the new key from the question. Parses it as a line of a keys file, so that the same rules apply. */
 static int read_entry(const struct admin_task *t, struct key_entry *entry, struct tx_error *e)
 {
     const char *name, *roles, *key, *grant = json_text(t->question, "resources");

@@ -22,7 +22,8 @@ void admin_list_init(struct admin_list *list, const struct admin_task *t)
 
 bool admin_list_full(const struct admin_list *list)
 {
-    /* Once an item has not fit, the list takes no later ones. Otherwise the next page would skip that item. */
+    /* After one item did not fit, the list takes no later ones. Otherwise the next page would skip that
+     * item. */
     return list->taken < list->total || list->taken == list->limit;
 }
 

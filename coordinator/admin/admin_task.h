@@ -86,7 +86,7 @@ struct admin {
     size_t n_point_backups;
 };
 
-/* Creates a task with one hold (reference) on it. Returns NULL if memory runs out. */
+/* Creates a task with one reference. Returns NULL if memory runs out. */
 struct admin_task *admin_task_new(struct admin *a, const struct reply_to *from);
 /* Frees the task without an answer. */
 void admin_task_free(struct admin_task *t);
@@ -134,18 +134,18 @@ int admin_list_end(struct admin_list *list, cJSON *answer, const char *name, str
 /* Adds a string, or null if `text` is NULL. */
 void admin_add_text(cJSON *object, const char *name, const char *text);
 
-/* Asks an agent of the resource, and keeps a reference to the task until it answers. The agent's answer, an
- * object, is added to `into` under `name`; if none comes, the reason is added under "unanswered". `into` must
- * live as long as the task. Always frees `question`. May return TX_ENOMEM. */
 struct admin_inquiry {
     const char *resource, *name;
-    const char *agent;   /* NULL: the first agent of the resource */
+    const char *agent;   /* NULL: the agent that gets the resource's work first */
     unsigned timeout_ms; /* 0 selects the default of 3 seconds */
     cJSON *question, *into;
 };
+/* Asks an agent of q->resource, and keeps a reference to the task until it answers. The agent's answer, an
+ * object, is added to `into` under `name`; if none comes, the reason is added under "unanswered". `into` must
+ * live as long as the task. Always frees `question`. May return TX_ENOMEM. */
 int admin_inquire(struct admin_task *t, const struct admin_inquiry *q, struct tx_error *e);
 
-/* The verbs. Each function's definition documents its question and its answer. */
+/* The verbs. The file that defines a verb documents its question and its answer. */
 
 int admin_status(struct admin_task *t, struct tx_error *e);
 const char *admin_session_state(enum session_state s);
@@ -165,8 +165,8 @@ void admin_add_recovery(cJSON *to, const struct admin_recovery *r);
 int admin_transactions(struct admin_task *t, struct tx_error *e);
 int admin_deadlocks(struct admin_task *t, struct tx_error *e);
 int admin_show(struct admin_task *t, struct tx_error *e);
-/* Adds advice for the operator to a transaction that is part of the answer. Holds the task while agents are
- * asked. */
+/* Adds advice for the operator to a transaction that is part of the answer. Keeps a reference to the task while
+ * it asks agents. */
 int admin_advise(struct admin_task *t, cJSON *transaction, struct tx_error *e);
 int admin_look(struct admin_task *t, struct tx_error *e);
 
@@ -174,13 +174,13 @@ int admin_resolve(struct admin_task *t, struct tx_error *e);
 int admin_forget(struct admin_task *t, struct tx_error *e);
 int admin_locks(struct admin_task *t, struct tx_error *e);
 int admin_unlock(struct admin_task *t, struct tx_error *e);
-/* Starts the answer to a change with the verb and its subject, such as "id". May return TX_ENOMEM. */
+/* Adds "verb" and the change's subject, such as "id": `value`, to the answer. May return TX_ENOMEM. */
 int admin_act_describe(struct admin_task *t, const char *verb, const char *name, const char *value,
                        struct tx_error *e);
 /* Call this after submitting a change to the leader, with the result in `rc`. If that is TX_OK, keeps a
  * reference to the task until admin_act_end(). Returns `rc`. */
 int admin_act_begin(struct admin_task *t, int rc);
-/* Records how the change ended, and releases the task. */
+/* Records how the change ended, and drops the reference that admin_act_begin() took. */
 void admin_act_end(struct admin_task *t, int rc);
 /* Calls admin_act_end(). It is the leader's callback for a change whose result needs no further check. */
 void admin_act_done(void *task, int rc, enum verdict decision);

@@ -9,8 +9,8 @@
 
 enum {
     SETTLE_MS = 1000, /* time that a follower gets to learn the newest keys from its leader */
-    /* A group counts as new up to this age. A new group may have replaced the one that a refused program is
-     * looking for. */
+    /* A refused program learns whether the group is younger than this. A young group may have replaced the one
+     * that the program is looking for. */
     YOUNG_S = 86400,
 };
 
@@ -34,8 +34,8 @@ static bool accept_everybody(void *ctx, const uint8_t key[KEY_SIZE])
     return gate_find_caller(ctx, key, &caller);
 }
 
-/* Returns the ledger that decides about a node's key. An applied revocation is final, whatever the log
- * contained before it. */
+/* Returns the ledger in which to look up a node's key: `ahead` if it is set, otherwise the applied one. A
+ * revocation in the applied ledger is final, whatever `ahead` says. */
 static const struct ledger *keys_of_nodes(const struct gate *g, const uint8_t key[KEY_SIZE])
 {
     const struct ledger *applied = leader_ledger(g->leader);
@@ -198,8 +198,8 @@ void gate_look_ahead(struct gate *g, const struct replog *log)
     g->ahead_last = status.last_index;
 }
 
-/* Also counts as caught up once the whole log is applied. A new leader may have shortened the log, so that it
- * never reaches `ahead_last`. */
+/* A new leader may have shortened the log, so that it never reaches `ahead_last`. So it is also enough that the
+ * whole log is applied. */
 void gate_caught_up(struct gate *g, const struct replog *log)
 {
     struct replog_status status;

@@ -29,7 +29,7 @@ struct gate {
     struct ledger *ahead;
     uint64_t ahead_last; /* last log entry that `ahead` contains */
     uint64_t version;    /* version of the ledger's keys when gate_drop_revoked() last checked them */
-    /* Until this uv_now(), an unknown key gets no answer. Later it is refused with a reason. */
+    /* Until this uv_now(), an unknown key gets no answer; see gate_settle(). */
     uint64_t settled_ms;
 };
 

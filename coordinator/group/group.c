@@ -13,14 +13,15 @@
 
 enum {
     GROUP_GREET_MS = 250,
-    GROUP_GREETINGS = 4,     /* the keys are sent with every fourth greeting */
+    GROUP_GREETINGS = 4,     /* a node sends its key lists (enum group_note) with every fourth greeting */
     GROUP_SILENCE_MS = 2000, /* a node counts as down after this silence; Raft does not use this value */
     GROUP_COMPLAIN_MS = 60000,
     /* A node with a new address warns after hearing no other node for this long. */
     GROUP_LOST_MS = 5000,
 };
 
-/* The type of a note (a non-Raft message between nodes). It follows the sender's group id and log id. */
+/* The type of a note (a non-Raft message between nodes). A note begins with the sender's group id and log id,
+ * and then this type. */
 enum group_note {
     NOTE_LEDGER = 1, /* the coordinators' keys of the sender's ledger */
     NOTE_FILE = 2,   /* operators of the sender's keys file */
@@ -37,9 +38,10 @@ struct group {
     size_t n;
     unsigned greetings;       /* greetings since the keys were last sent */
     uint64_t impersonated_ms; /* time of the last log line about an impersonated node */
-    /* When to warn that all other nodes are silent; 0: they are not. */
+    /* When to warn next that this node has moved and hears no other node; 0: that is not the case. */
     uint64_t lost_ms;
-    /* How many messages about another group had arrived at the last warning, and when that was. */
+    /* At the last warning about another group: the leader's count of messages that referred to one, and the
+     * time. */
     uint64_t foreign_messages, complained_ms;
 };
 

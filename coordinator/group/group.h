@@ -13,9 +13,11 @@
 
 struct group;
 
+/* All pointers are borrowed. */
 struct group_options {
     uint64_t node_id;
-    /* Both are NULL if the node has no peers. All pointers in this struct are borrowed. */
+    /* Where this node listens for other nodes, and the address that they use. Both are NULL if it has no
+     * peers. */
     const char *peer_listen, *peer_address;
     const char *clients;                     /* this node's address for clients */
     const struct channel_security *security; /* NULL: clear text */

@@ -20,7 +20,7 @@ struct restore {
     struct backup backup;
     char mark[4096];
     struct replog *replog;
-    uint64_t wall, at; /* at: bytes proposed so far */
+    uint64_t wall, at; /* at: bytes of the backup proposed so far */
     bool running;
     void (*done)(void *arg, int rc, const struct tx_error *e);
     void *arg;

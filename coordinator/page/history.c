@@ -5,8 +5,8 @@
 #include <stdio.h>
 #include <string.h>
 
-/* Returns the 99th percentile between two readings. If it lies above the last bucket, returns the sum of all
- * durations, which is the only known upper bound. */
+/* Returns the 99th percentile of the durations recorded between two readings. If it lies above the last bucket,
+ * returns the sum of those durations, which is the only known upper bound. */
 static uint64_t history_p99_us(const struct histogram *before, const struct histogram *after)
 {
     uint64_t seen = 0;

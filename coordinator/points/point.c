@@ -196,7 +196,8 @@ static void answer_ignore(void *arg, const char *json)
     (void)json;
 }
 
-/* Names the resources that failed, and frees the connections that a snapshot has reserved. */
+/* Lists the failed resources in the answer. For a snapshot, also makes the agents free the reserved
+ * connections. */
 static void point_give_up(struct point *p)
 {
     cJSON *list = cJSON_AddArrayToObject(p->request.answer, "problems");

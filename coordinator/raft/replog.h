@@ -77,6 +77,7 @@ bool replog_receive(struct replog *r, const void *data, size_t len);
 /* Changes of the group's members. The leader makes them, one at a time. `done` gets the result: TX_OK;
  * TX_EREFUSED, with the reason in `why`; TX_EBUSY (another change is under way); TX_ENOTLEADER; TX_ETIMEOUT
  * (the new node did not catch up); TX_EUNKNOWN (this node lost its leadership meanwhile). */
+
 struct replog_newcomer {
     uint64_t id;
     const char *address;

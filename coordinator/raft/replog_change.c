@@ -156,8 +156,8 @@ void replog_change_committed(struct replog *r, uint64_t index)
     }
 }
 
-/* Notes the address that a node gives in its messages. The first one may be just another spelling of the
- * address that an operator wrote into the configuration. So the configuration is updated only if the node later
+/* Notes the address that a node gives in its messages. The first address heard may be just another spelling of
+ * the one that an operator wrote into the configuration. So the configuration is updated only if the node later
  * gives a different one. */
 static void note_advertised(struct replog *r, uint64_t id, const char *address)
 {
@@ -192,8 +192,8 @@ void replog_change_foreign(struct replog *r, uint64_t from)
     stop_catching_up(r);
 }
 
-/* libraft cannot use any message of a node that has lost its data. It forgets what the node had acknowledged
- * only if the node is removed, so the node is removed and added again. */
+/* libraft cannot use any message from a node that has lost its data, until it forgets what that node had
+ * acknowledged. Only a removal makes it forget, so the node is removed and added again. */
 void replog_change_emptied(struct replog *r, uint64_t from)
 {
     if (r->change.stage != REPLOG_CHANGE_CATCHING_UP || from != r->change.id || r->change.emptied)
@@ -204,7 +204,7 @@ void replog_change_emptied(struct replog *r, uint64_t from)
     stop_catching_up(r);
 }
 
-/* Appends an empty entry as a probe: the nodes that store it are up. */
+/* Appends an empty entry to find out which nodes are up: those that store it. */
 static void probe_remaining(struct replog *r)
 {
     void *data = calloc(1, PROBE_BYTES);
@@ -220,8 +220,8 @@ static void probe_remaining(struct replog *r)
     (void)replog_core_submit(r, RAFT_BARRIER, data, PROBE_BYTES);
 }
 
-/* Returns whether a majority of the remaining nodes has stored the entry r->change.index. It was written after
- * the request, so these nodes are up now. */
+/* Returns whether a majority of the voters that stay has stored the probe, the entry r->change.index. The probe
+ * was written after the removal was requested, so these nodes are up now. */
 static bool remaining_have_quorum(struct replog *r)
 {
     const struct raft_configuration *c = &r->raft.configuration;

@@ -87,8 +87,8 @@ static void submit_noop(struct replog *r)
     replog_core_submit(r, RAFT_BARRIER, data, NOOP_BYTES);
 }
 
-/* In a group of several voters, libraft appends the first entry of the term itself, in the same update, if its
- * log may have uncommitted entries. */
+/* Makes sure that the new term has a first entry. In a group of several voters, libraft appends one itself, in
+ * the same update, if its log may have uncommitted entries. */
 static void begin_leading(struct replog *r, const struct raft_update *u)
 {
     r->leading_term = raft_current_term(&r->raft);

@@ -9,7 +9,7 @@
 #include "coordinator/raft/replog_core.h"
 #include "libtx/shared/log/log.h"
 
-enum { UNKNOWN_SENDER = 0 /* stands for an unknown sender; node ids start at 1 */ };
+enum { UNKNOWN_SENDER = 0 /* node ids start at 1 */ };
 
 /* Returns false if this node itself leads in `term`: a term has only one leader. */
 static bool from_possible_leader(const struct replog *r, uint64_t term)
@@ -30,8 +30,8 @@ static bool is_from_emptied(struct replog *r, const struct replog_message *m)
            a->last_log_index < match;
 }
 
-/* Returns whether libraft can handle this result. A follower's log never ends before what it has acknowledged,
- * and libraft aborts the process if a result says so. */
+/* Returns whether libraft can handle this AppendEntries result. A follower's log never ends before what it has
+ * acknowledged, and libraft aborts the process if a result says that it does. */
 static bool is_possible_result(struct replog *r, const struct replog_message *m)
 {
     const struct raft_append_entries_result *a = &m->raft.append_entries_result;

@@ -22,8 +22,8 @@ static bool ended_as_decided(const cJSON *t)
     return true;
 }
 
-/* Refuses if an agent has not answered. It may know a prepared branch, and once the transaction is forgotten,
- * that branch would be rolled back. */
+/* Refuses if an agent has not answered. Its database may still have a prepared branch, which recovery would
+ * roll back once the transaction is forgotten. */
 static enum exit_status all_have_answered(const cJSON *fetched)
 {
     const cJSON *r;

@@ -48,7 +48,7 @@ static int make_line(const char *const field[4], char out[KEY_LINE_SIZE], struct
     return rc;
 }
 
-/* Checks all arguments before it creates the file. */
+/* Creates the key file only after it has checked all arguments. */
 enum exit_status verb_keygen(const struct arguments *a)
 {
     struct identity identity;

@@ -37,7 +37,7 @@ static const char *origin_text(const cJSON *r)
     return json_is_true(r, "declared") ? "operator" : "agent";
 }
 
-/* Returns the agent's name, with "+1" if another agent serves the resource, too. */
+/* Returns the agent's name, followed by "+N" if N more agents serve the resource. */
 static const char *agent_text(const cJSON *r)
 {
     static char text[96];

@@ -181,7 +181,7 @@ static void write_done(uv_work_t *req, int status)
         wal_fail(w, &w->write.error);
     } else {
         settle_write(w);
-        /* First start the next write, so that the disk works while the entries are applied. */
+        /* Start the next write first, so that the disk works while the entries are applied. */
         start_write(w);
         if (!w->failed)
             w->callbacks.persisted(w->callbacks.ctx, valid);
@@ -229,7 +229,7 @@ static size_t count_fitting(const struct wal *w)
     return i - w->head;
 }
 
-/* Continues in the next segment. Returns false if that is not ready yet, or if memory ran out. */
+/* Switches to the next segment. Returns false if it is not preallocated yet, or if memory ran out. */
 static bool advance(struct wal *w)
 {
     struct wal_segment ended = w->log.current;

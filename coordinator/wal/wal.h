@@ -2,9 +2,9 @@
  *
  * One write is in flight at a time. Entries that are appended meanwhile go into the next one, so writes are
  * shared without a timer. Everything that waits for the disk runs in libuv's thread pool (but see
- * in_loop_us). The log consists of segments, files that are prepared before they are needed:
+ * in_loop_us). The log consists of segments, files that are preallocated before they are needed:
  *
- *   spare ──make ready──▶ next ──full──▶ current ──end frame──▶ old ──snapshot──▶ spare
+ *   spare ──preallocate─▶ next ──full──▶ current ──end frame──▶ old ──snapshot──▶ spare
  *
  * If a node gets a snapshot from the leader, that replaces all segments, and a new segment becomes the
  * current one.

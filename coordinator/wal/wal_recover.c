@@ -102,7 +102,8 @@ static bool is_as_sealed(const struct wal_recovery *r, enum wal_frame_kind kind)
            log->offset == r->meta->sealed_offset && log->last_index == r->meta->sealed_index;
 }
 
-/* Checks the segment that has no end frame. No valid frame may follow the place where reading stopped. */
+/* Checks the end of the current segment, the first without an end frame. No valid frame may follow the place
+ * where reading stopped. */
 static int check_tail(struct wal_recovery *r, enum wal_frame_kind kind)
 {
     bool more;

@@ -100,7 +100,7 @@ void replog_ship_send(struct replog *r, uint64_t to, const char *address)
     s = &r->ships.items[r->ships.n++];
     *s = (struct replog_ship){.to = to, .progress_ms = uv_now(r->loop)};
     snprintf(s->address, sizeof s->address, "%s", address);
-    /* The wal refuses this if it is already reading a snapshot. Then on_ship_tick() asks again. */
+    /* The wal refuses this read if it is already reading a snapshot. Then on_ship_tick() asks again. */
     wal_read_snapshot(r->wal);
     if (r->ships.n == 1)
         uv_timer_start(&r->ships.timer, on_ship_tick, TICK_MS, TICK_MS);

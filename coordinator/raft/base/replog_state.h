@@ -104,7 +104,7 @@ struct replog {
     uint64_t leading_term; /* the term in which this node leads; 0: it does not lead */
     uint64_t noop_index;   /* first entry of this term if this node leads; 0: none */
     uint64_t announced_committed,
-        announced_uncommitted; /* the configurations' indexes when `members` was last called */
+        announced_uncommitted; /* configuration indexes at the last `members` callback */
     uint64_t commit, applied, snapshot_index;
     size_t snapshot_bytes, bytes_since_snapshot;
     size_t max_entry;

@@ -183,9 +183,9 @@ static bool take_head(struct cur *c, struct head *h)
     return is_message && !c->bad && h->from != 0 && *h->address != '\0';
 }
 
-/* Reports a node whose version this program does not speak, but only after a second of such messages. A node
- * may use another version for a moment, if it has not heard this one yet or if a newer program ran here before.
- */
+/* Reports a node whose protocol version this program does not speak, but only after a second of such messages.
+ * A node may use the wrong version for a moment: it has not heard from this node yet, or it remembers a newer
+ * program at this address. */
 static void refuse_version(struct peers *p, const struct head *h)
 {
     struct peer_refusal *r = &p->refusals[h->from % PEER_NODES];

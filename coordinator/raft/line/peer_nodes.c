@@ -12,7 +12,7 @@ enum {
     PEER_RETRY_MS = 1,
     PEER_STALE_MS = 500,          /* older queued messages are dropped, because the node is probably down */
     PEER_REQUEST = 1,             /* all messages use this request id, since none is answered */
-    PEER_RECONNECT_GAP_MS = 2000, /* minimum time between reconnects to a node that reports hearing nothing */
+    PEER_RECONNECT_GAP_MS = 2000, /* minimum time between reconnects to a node that cannot hear this one */
 };
 
 struct peer_message {
@@ -95,7 +95,8 @@ struct peer_node *peer_node_at(struct peers *p, uint64_t id, const char *address
     return n;
 }
 
-/* Nodes never answer a message. Only the handshake uses this direction, and channel handles that itself. */
+/* Reads from an outgoing connection. Only handshake replies arrive there, and channel_receive() handles them
+ * itself. */
 static void on_handshake_reply(uv_poll_t *poll, int status, int events)
 {
     struct peer_node *n = poll->data;

@@ -8,7 +8,7 @@
 enum {
     VERSION = 2,
     FLAG_TO_VOTER = 1,
-    /* The versions that libraft's own network code uses. */
+    /* The versions of libraft's message structs, as its own network code sets them. */
     REQUEST_VOTE_VERSION = 2,
     RESULT_VERSION = 2,
     /* Flags of RequestVote and of its result. */

@@ -121,11 +121,11 @@ static _Noreturn void exec_command(const struct locked_run *r, pid_t parent)
     _Exit(cause == ENOENT ? STATUS_NOT_FOUND : STATUS_NOT_EXECUTABLE);
 }
 
-/* The command gets a process group of its own, except on a terminal: there that would cut it off from the
- * keyboard and from the shell's job control.
+/* Starts the command in a process group of its own, except on a terminal, where a separate group would lose the
+ * keyboard and the shell's job control.
  *
- * txadmin adopts the command's orphans, so it finds them among its own descendants. But if it has inherited
- * children through exec(), it searches only below the command. */
+ * txadmin adopts the command's orphans, so all its descendants count as part of the command. But if txadmin has
+ * inherited children through exec(), only the command's own descendants count. */
 static bool start_command(struct locked_run *r)
 {
     bool is_group = !has_terminal(), has_children = waitpid(-1, NULL, WNOHANG) >= 0;
@@ -172,7 +172,8 @@ static int await_command(struct locked_run *r)
     return -1;
 }
 
-/* Repeats the signal for a quarter of the session timeout, or until no process is left. Signal 0 only waits. */
+/* Repeats the signal for a quarter of the session timeout, or until none of the command's processes is left.
+ * With signal 0 it only waits. */
 static void signal_until_gone(struct locked_run *r, int number)
 {
     uint64_t until_ms = call_now_ms() + r->client->session.session_timeout_ms / 4;

@@ -8,7 +8,7 @@
 #include "libtx/shared/util/json.h"
 #include "libtx/shared/util/words.h"
 
-enum { POINTS_TIMEOUT_MS = 30000 /* covers the checks, the wait for another pause, and the pause */ };
+enum { POINTS_TIMEOUT_MS = 30000 /* covers the checks, waiting for another attempt, and the commit pause */ };
 
 /* Adds the comma-separated resource names as the array "without". Returns false if a name is invalid. */
 static bool add_without(cJSON *to, const char *names)

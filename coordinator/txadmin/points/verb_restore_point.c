@@ -10,7 +10,7 @@
 #include "libtx/shared/util/utf8.h"
 #include "libtx/shared/util/words.h"
 
-/* The results of created_text() and without_text() stay valid until the function is called again. */
+/* created_text() and without_text() each return a static buffer, which their next call overwrites. */
 static const char *created_text(const cJSON *point)
 {
     static char text[64];

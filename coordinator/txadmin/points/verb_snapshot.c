@@ -32,7 +32,7 @@ static bool snapshot_send(const struct open_snapshot *s, const char *verb)
     return status == EXIT_DONE;
 }
 
-/* Waits for a signal, and renews the snapshots on SIGALRM. Returns a signal that ends txadmin, or else 0. */
+/* Waits for a signal, and renews the snapshots on SIGALRM. Returns the signal if txadmin must exit, else 0. */
 static int snapshot_wait(struct open_snapshot *s)
 {
     int number = sigwaitinfo(&s->signals, NULL);

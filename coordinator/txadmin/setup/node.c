@@ -10,7 +10,7 @@
 #include "coordinator/txadmin/setup/setup.h"
 #include "libtx/shared/files/durable.h"
 
-/* The first line of the keys file. The Debian packages look for it too, when they are purged. */
+/* The first line of a keys file that setup has created. Purging the Debian packages looks for it too. */
 #define KEYS_MARK "# Created by txadmin setup."
 #define ANY_SERVER "*:*:*:*:" /* matches every connection in libpq's password file */
 
@@ -57,7 +57,7 @@ static int open_node_directory(struct setup *s, const char *given, struct tx_err
     char path[PATH_MAX];
     struct stat st;
 
-    umask(022); /* the daemons' users must be able to enter the system's directory */
+    umask(022); /* the daemons' users must be able to enter /etc/assent */
     if (durable_make_directory(given, s->is_system ? 0755 : 0700) != 0 || realpath(given, path) == NULL ||
         stat(path, &st) != 0)
         return err_set(e, TX_EIO, "cannot create %s: %s", given, strerror(errno));

@@ -108,7 +108,7 @@ static bool stop_background(const struct setup *s, const struct background *b)
     return running_pid(b) == 0;
 }
 
-/* Binds the socket to an abstract name that the kernel chooses, and exports that name. */
+/* Binds the socket to an abstract name that the kernel chooses, and exports it as NOTIFY_SOCKET. */
 static bool announce_socket(int fd)
 {
     struct sockaddr_un address = {.sun_family = AF_UNIX};

@@ -115,8 +115,8 @@ static int run_psql(const struct setup *s, const struct setup_database *d, FILE 
     snprintf(socket_path, sizeof socket_path, POSTGRESQL_SOCKETS "/.s.PGSQL.%s",
              setup_database_value(d, "port", "5432", value));
     by_socket = uses_socket_login(s, d, socket_path);
-    /* A later keyword overrides an earlier one. The agent will not see our PGPORT, so psql must ignore it too.
-     */
+    /* d->settings override these defaults. The port is explicit because the agent will not see our PGPORT, so
+     * psql must not use it either. */
     fprintf(f, "port=5432 connect_timeout=30 %s", d->settings);
     if (setup_database_value(d, "passfile", NULL, value) != NULL)
         put_quoted(f, " passfile=", own_passfile != NULL ? own_passfile : "", "");

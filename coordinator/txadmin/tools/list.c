@@ -25,7 +25,7 @@ void list_move_items(cJSON *from, cJSON *to)
 
     while ((item = cJSON_DetachItemFromArray(from, 0)) != NULL) {
         if (!cJSON_AddItemToArray(to, item))
-            cJSON_Delete(item); /* the first page had no list */
+            cJSON_Delete(item); /* `to` is NULL */
     }
 }
 

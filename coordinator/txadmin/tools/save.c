@@ -16,8 +16,8 @@
 
 enum { PIECE_COUNT_LIMIT = 1 << 16 /* most pieces that one backup may have */ };
 
-/* Returns the number of bytes written; 0 if the text is not hexadecimal, or if the file cannot be written,
- * which sets its error indicator. */
+/* Decodes hexadecimal text into `f`, and returns the number of bytes. Returns 0 if the text is malformed or a
+ * write fails; ferror() distinguishes the two. */
 static size_t write_hex(FILE *f, const char *text)
 {
     size_t n = strlen(text) / 2;

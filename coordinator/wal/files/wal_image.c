@@ -11,8 +11,8 @@
 
 enum {
     READ_AHEAD = 256 << 10,
-    /* How many bytes are searched exhaustively for valid frames. This exceeds the largest write, and the
-     * default segment size. */
+    /* wal_image_has_frames() searches this many bytes exhaustively, and only samples the rest. This exceeds the
+     * largest write, and the default segment size. */
     NEAR = 16 << 20,
     SAMPLE = 128 << 10,
     SAMPLE_EVERY = 8 << 20,
