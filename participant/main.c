@@ -36,7 +36,7 @@ static void resource_release(struct resource_config *r)
     *r = (struct resource_config){0};
 }
 
-/* Parses "KIND SETTINGS". */
+/* Parses the value of --resource.NAME, which has the form "KIND SETTINGS". */
 static int resource_parse(struct resource_config *r, const char *name, const char *value, struct tx_error *e)
 {
     size_t n = strcspn(value, " \t");
@@ -204,7 +204,7 @@ static const struct conf_key txagentd_keys[] = {
      .argument = "TIME",
      .help = "time between scans for branches in doubt",
      .min = 100,
-     .max = 10000}, /* the coordinator forgets a branch that no scan has seen for 30 s */
+     .max = 10000}, /* well below the 30 s after which the coordinator forgets a branch that no scan reports */
     HTTP_CONF_KEYS(conf.http),
     {.name = "log_level",
      .type = CONF_STRING,

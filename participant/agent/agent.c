@@ -44,8 +44,8 @@ static struct agent_branch *agent_branch_for(struct agent *a, const struct wire_
     return branch;
 }
 
-/* Notes which database session to end when the branch is settled. A branch with work in this agent gets none:
- * the agent's own session may still prepare it, so the end of another session would prove nothing. */
+/* Notes which database session to end when the branch is settled. Notes none if the branch has work in this
+ * agent: the agent's own session may still prepare it, so ending another session would prove nothing. */
 static void agent_note_backend(struct agent_branch *branch, const char *backend)
 {
     if (branch->work == NULL)
@@ -88,7 +88,8 @@ static void agent_take_item(struct agent *a, const struct wire_work_item *item)
         branches_set_text(&branch->text, "the branch was begun by a client that does not own the transaction");
         agent_log(branch, LOG_WARN, "audit", branch->text);
         agent_event(branch, ON_INCOMPLETE);
-        /* The last statement may still prepare the branch, which must not be reported as a vote. */
+        /* A last statement that is under way may still prepare the branch. Clearing `asked` keeps the agent
+         * from reporting that as a vote. */
         branch->asked = false;
         return;
     }

@@ -100,7 +100,7 @@ struct agent_branch *agent_add_branch(struct resource *r, const struct txid *id,
  * nothing has changed. */
 const struct branch_rule *agent_event(struct agent_branch *branch, enum branch_event event);
 /* Whether one more branch of this resource may be retried in this tick. Thousands of branches may be stuck for
- * the same reason. So while retries fail, only a few in each tick check whether the reason still holds. */
+ * the same reason, so each tick retries only a few while retries fail. */
 bool agent_may_retry(const struct branch_share *share);
 /* Queues a report for the coordinator. If the queue is full, the report is dropped, and the coordinator asks
  * again. */

@@ -12,7 +12,7 @@ enum {
     AGENT_BACKOFF_MS = 100,
     AGENT_BACKOFF_MAX_MS = 5000,
     AGENT_RETRIES = 1024,  /* how many branches of a resource are retried in one tick */
-    AGENT_FAILING_MAX = 8, /* failures halve AGENT_RETRIES up to this many times */
+    AGENT_FAILING_MAX = 8, /* AGENT_RETRIES is halved at most this many times while retries fail */
 };
 
 /* actions of the rules */
@@ -148,8 +148,7 @@ static void agent_entered(struct agent_branch *branch, enum agent_branch_state b
         return;
     branch->ended_ms = agent_now(branch->agent);
     branch->backoff_ms = 0;
-    /* An unsettled branch keeps `stuck`, so that the next failed attempt does not report the same reason again.
-     */
+    /* An unsettled branch keeps `stuck`, so that the next failure does not report the same reason again. */
     if (branch->state == AT_UNSETTLED)
         return;
     if (branch->stuck != NULL)

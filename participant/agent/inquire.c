@@ -29,7 +29,7 @@ struct agent_inquiry {
     char target[NAME_LIMIT + 1]; /* the name of a restore point or snapshot, echoed in the answer; "" if none */
     bool diagnose;
     bool is_about_waits;
-    const char *member; /* the JSON member for the answer of inquire_text() */
+    const char *member; /* the JSON member under which inquire_text() reports the answer */
     uint64_t scan;      /* the number of the scan that the inquiry waits for; 0: none */
 };
 
@@ -106,8 +106,8 @@ static bool inquiry_known(const struct agent *a, const struct txid *id)
     return false;
 }
 
-/* Whether the resource may get another question. It may have only as many as remain free of INQUIRIES_LIMIT, so
- * a resource that does not answer cannot block questions to the others. */
+/* Whether the resource may get another question. It must have fewer open questions than there are free slots,
+ * so a resource that does not answer cannot block questions to the others. */
 static bool inquiry_has_room(const struct agent *a, const struct resource *r)
 {
     const struct agent_inquiry *q;

@@ -152,7 +152,7 @@ static void resource_undefine(struct resource *r)
     resource_problem(r, text);
 }
 
-/* Notes that the registry has the resource as another kind than the agent's own settings do. The settings take
+/* Notes that the registry and the agent's own settings disagree on the resource's kind. The settings take
  * precedence, but the agent gets no work for the resource. */
 static void resource_note_kind_mismatch(struct resource *r, const struct wire_definition *d)
 {

@@ -47,7 +47,8 @@ static bool scan_may_go_on(const struct resource *r)
 {
     bool idle = r->share.n - r->share.n_paused < SCAN_IDLE;
 
-    /* If the next scan is already due, skip the pause between pages so that this one ends soon. */
+    /* Waits until the coordinator has the previous page's reports. A busy resource also gets a pause between
+     * pages, unless the next scan is already due. */
     return r->agent->outbox.received >= r->scan.last_report &&
            (idle || r->scan.due || scan_may_look(r, r->scan.asked_ms));
 }

@@ -28,7 +28,7 @@ struct resource_scan {
     bool due, running, waiting; /* waiting: a page is done, and the next one is not requested yet */
     bool all;                   /* the scan also reports branches that were prepared only a moment ago */
     uint64_t next_ms, asked_ms;
-    uint64_t last_report; /* outbox.last when the last page was done */
+    uint64_t last_report; /* the next page waits until outbox.received reaches this serial number */
     uint64_t began_ms;    /* when the first page was requested */
     uint64_t begun;       /* number of scans that have begun */
     uint64_t look_ms;     /* how long the last listing took */

@@ -110,8 +110,9 @@ void statements_denied(struct statements *s, const char *act, const char *resour
 
 /* EXEC */
 
-/* Keeps the reply that was just sent, in case the statement comes again. Small replies are never evicted, nor
- * are medium ones of branches that still hold a connection. The table and the pool limit their number. */
+/* Keeps the reply that was just sent, in case the statement comes again. A reply up to REPLY_SMALL is never
+ * evicted, because the table of branches limits their number. The same holds up to REPLY_MEDIUM while the
+ * branch keeps its connection, because the pool limits those. */
 static void statements_keep(struct statements *s, struct agent_branch *branch)
 {
     struct branch_statements *b = branch->statements;
@@ -321,8 +322,8 @@ static int statements_check_first(const struct resource *r, const struct wire_ex
         return err_set(e, TX_EROLLBACK,
                        "the branch is not known here: rolled back after its timeout, or the agent was "
                        "restarted");
-    /* The agent may have prepared this branch before its restart. Then the commit would apply that work, and
-     * not the statement that it executes now. */
+    /* Before its restart, the agent may have executed this statement and prepared the branch. A commit would
+     * then apply that earlier work, and not what the agent executes now. */
     if (x->mark != 0 && !branches_issued_mark(&r->agent->branches, x->mark))
         return err_set(e, TX_EROLLBACK,
                        "the agent was restarted meanwhile, and may have executed the statement before");

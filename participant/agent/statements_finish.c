@@ -7,7 +7,8 @@
 #include "participant/agent/agent.h"
 #include "participant/agent/statements.h"
 
-/* The limit on FINISH_STATUS requests under way. One resource may have only as many as remain free. */
+/* The limit on FINISH_STATUS requests under way. A resource gets another only while it has fewer than there are
+ * free slots, so it cannot block the other resources. */
 enum { ASKING_LIMIT = 1024 };
 
 static void statements_finished(struct statements *s, const struct reply_to *to, int code, const char *text,
@@ -198,7 +199,8 @@ static struct agent_branch *statements_find_to_end(struct statements *s, const s
 
 /* Whether only the coordinator may end this branch. The application may still roll back a branch that its last
  * statement has prepared, but only until the coordinator has asked about it. After an early vote the
- * coordinator does not ask; libtx never rolls back a branch whose commit it may have requested. */
+ * coordinator does not ask. That is safe, because libtx never rolls back a branch whose commit it may have
+ * requested. */
 static bool statements_is_decided_elsewhere(const struct agent_branch *branch)
 {
     return branch->asked && branch_is_voting(branch->state);

@@ -62,7 +62,8 @@ enum agent_branch_state {
         AT_COUNT
 };
 
-/* X(name, source). The source is W for work from the coordinator, A for the application, I for internal. */
+/* The events, as X(name, source). The source is W for work from the coordinator, A for the application, I for
+ * internal. */
 #define BRANCH_EVENT_LIST(X)                                                           \
     X(WORK_PREPARE, W)                                                                 \
     X(WORK_COMMIT, W)                                                                  \

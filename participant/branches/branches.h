@@ -114,8 +114,8 @@ struct branches {
     uint64_t entered, forgotten; /* numbers of the newest entry, and of the newest one that was removed */
 };
 
-/* Entries are numbered from `mark`, which must be random, so that marks from before a restart are out of
- * range. */
+/* Numbers the table's entries from a start that is derived from `mark`. `mark` must be random, so that marks
+ * from before a restart are out of range. */
 void branches_init(struct branches *t, uint64_t mark);
 /* The number of the newest entry, never 0. The agent sends it to applications as its mark. */
 uint64_t branches_mark(const struct branches *t);
@@ -133,8 +133,8 @@ struct agent_branch *branches_find(const struct branches *t, const struct txid *
 /* Adds a branch in state NONE. `share` is its resource's. NULL: the table is full, or out of memory. */
 struct agent_branch *branches_add(struct branches *t, struct branch_share *share, const struct txid *id,
                                   uint16_t number);
-/* Whether the resource has room for a branch that the coordinator names and the table lacks. Recovery may use
- * half of the resource's share, so that applications can still begin branches. */
+/* Whether the agent may add a branch of this resource for the coordinator's work. It may only while the
+ * resource uses less than half of its share, so that applications can still begin branches. */
 bool branches_may_take_work(const struct branches *t, const struct branch_share *share);
 /* Puts a branch into the list for its new state. Must be called before the next branch is added. */
 void branches_moved(struct branches *t, struct agent_branch *branch);

@@ -19,7 +19,7 @@
 enum { SERVICE_TEXT = 1024 /* size in bytes of a callback's result or error text */ };
 
 enum service_op {
-    SERVICE_NOTHING, /* calls nothing; delays an answer that must not come from inside the call */
+    SERVICE_NOTHING, /* calls no callback; defers the answer of an rm.h operation until that has returned */
     SERVICE_EXEC,
     SERVICE_PREPARE,
     SERVICE_COMMIT,
@@ -58,8 +58,8 @@ struct service_job {
 
 TAILQ_HEAD(service_jobs, service_job);
 
-/* The job queues between the agent and the program; resource_config.context points to them. Initialise it with
- * service_init(). */
+/* The job queues between the agent and the program. resource_config.context points to this struct. Initialise
+ * it with service_init(). */
 struct service {
     struct tx_participant_callbacks callbacks;
     struct service_rm *rm;       /* NULL while the resource is not open */

@@ -19,7 +19,7 @@ struct service_rm {
     struct service *service;
     struct works works;
     struct service_seen seen;
-    bool has_reported_failure; /* the failure of the first listing has been reported */
+    bool has_reported_failure; /* the agent has reported that it cannot get the initial list of branches */
     uv_async_t async;          /* delays `closed`, which must not be called from inside close() */
     void (*closed)(void *arg);
     void *closed_arg;

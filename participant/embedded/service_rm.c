@@ -93,8 +93,8 @@ static bool work_is_ending(const struct service_work *w)
                                            job->op == SERVICE_ROLLBACK));
 }
 
-/* Has the program roll back its unfinished work on closing, because nobody can ask for that later. Branches
- * that it lists as prepared stay, since the coordinators' log may say that they are committed. */
+/* On closing, calls the program's rollback for each unprepared branch, because nobody can ask for that later.
+ * Branches that the program lists as prepared stay, since the coordinators may have logged COMMIT for them. */
 static void works_roll_back(struct service_rm *rm)
 {
     const struct tx_participant_callbacks *cb = &rm->service->callbacks;

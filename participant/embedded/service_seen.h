@@ -22,7 +22,8 @@ struct service_seen {
 };
 
 /* Takes the complete list of prepared branches with this `prefix`, and forgets those that have left it. Raises
- * each age to the time since its first listing. False: out of memory; some branches may be missing. */
+ * each age in `found` to at least the time since the branch was first listed. False: out of memory; some
+ * branches may be missing. */
 bool service_seen_take(struct service_seen *s, const char *prefix, struct rm_found *found, size_t n,
                        uint64_t now_ms);
 bool service_seen_has(const struct service_seen *s, const char *gid);

@@ -107,8 +107,8 @@ bool pull_connected(const struct pull *p)
     return p->leader != NULL;
 }
 
-/* A recent WORK message is not required, because every PULL postpones the empty WORK that an idle leader
- * sends. */
+/* Does not require a recent WORK message: an idle leader sends an empty one from time to time, but every PULL
+ * postpones it. */
 bool pull_is_served(const struct pull *p)
 {
     return pull_connected(p) && !p->is_foreign && pull_now(p) >= p->refused_until_ms;
@@ -218,7 +218,7 @@ static void pull_not_leader(struct pull *p, struct pull_line *l, const struct wi
 static void pull_error(struct pull *p, struct pull_line *l, const struct wire_error *error, uint32_t request)
 {
     if (error->code == TX_ENOTFOUND || error->code == TX_EUNREACHABLE) {
-        pull_leads(p, l); /* only a leader sends these errors, while it does not know this agent */
+        pull_leads(p, l); /* only a leader answers WIRE_LOCATE with these errors */
     } else if (error->code == TX_ENOTLEADER) {
         pull_not_leader(p, l, error);
     } else if (l == p->leader) {

@@ -66,7 +66,8 @@ struct pull {
     bool lost_logged, none_logged; /* the log already has state=lost, or state=none, for this outage */
     unsigned pause_ms;             /* the pause between two rounds of the search */
     uint64_t number;
-    /* When the leader's connection was last ready, and the times of its last PULL, answer and probe. */
+    /* When the connection to the leader was last ready, when the agent last sent it a PULL, last heard from it,
+     * and last probed it with WIRE_LOCATE. */
     uint64_t ready_ms, sent_ms, heard_ms, asked_ms;
     uint64_t worked_ms;             /* when the leader last sent work */
     uint32_t request, pull_request; /* numbers of the newest request and of the newest PULL */

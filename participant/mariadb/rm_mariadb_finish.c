@@ -116,8 +116,9 @@ static void maria_finish_send_kill(struct maria_finish *f, uint64_t thread)
     rm_mariadb_send(f->conn, batch, 1, false);
 }
 
-/* First asks whether the session still exists, and then whether the branch is prepared. In this order, "no" to
- * both is final. After a restart of the server, the session's id may belong to another session. */
+/* First asks whether the work's session still exists, and then whether the branch is prepared. In this order,
+ * "no" to both is final. If the server has restarted, the session counts as gone, because another one may have
+ * its id. */
 static void maria_finish_send_look(struct maria_finish *f)
 {
     struct maria_evidence_sql q;
@@ -231,7 +232,8 @@ static void maria_finish_tried(struct maria_finish *f, const struct maria_reply 
     maria_finish_send_evidence(f, MARIA_FINISH_AFTER);
 }
 
-/* Ends the job if the receipt confirms the command. Otherwise also reads XA RECOVER. */
+/* Ends the job if the receipt shows a commit, or confirms the rollback. Otherwise reads the receipt again,
+ * together with XA RECOVER. */
 static void maria_finish_checked(struct maria_finish *f, const struct maria_reply *reply)
 {
     struct maria_evidence v;

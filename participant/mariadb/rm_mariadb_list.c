@@ -32,7 +32,7 @@ struct maria_list {
     char prefix[GID_SIZE], after[GID_SIZE];
     struct list_entry *entries;
     size_t n, looked; /* receipts are read for the first `looked` of the `n` entries */
-    bool receipts;    /* the query for the receipts is sent */
+    bool receipts;    /* the query for the receipts has been sent */
 };
 
 static void maria_list_count(struct rm_list *list, uint64_t age_ms)

@@ -104,7 +104,7 @@ bool rm_mariadb_executes_others(const char *sql)
 
     sql = maria_statement_skip(sql);
     if (maria_statement_executable(sql) != NULL)
-        return true; /* some server versions execute this comment, so its words may come first */
+        return true; /* the server may execute the comment, so the statement's first word is unknown */
     maria_statement_word(&sql, first, sizeof first);
     for (size_t i = 0; i < sizeof plain / sizeof *plain; i++) {
         if (strcmp(first, plain[i]) == 0)

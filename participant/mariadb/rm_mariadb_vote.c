@@ -57,8 +57,8 @@ static void maria_work_receipt(const struct maria_work *w, char sql[XA_RECEIPT_S
     xa_xid_receipt(&id, branch, sql);
 }
 
-/* Prepares and commits in one request. It also writes the receipt of a prepared branch, because the branch
- * stays prepared if the connection breaks before XA COMMIT. */
+/* Does a one-phase commit as XA PREPARE and XA COMMIT in one request. It also writes the receipt that every
+ * prepared branch has, because the branch stays prepared if the connection breaks before XA COMMIT. */
 static void maria_work_commit_prepared(struct maria_work *w)
 {
     char receipt[XA_RECEIPT_SQL_SIZE], sql[XA_RECEIPT_SQL_SIZE + 3 * XA_XID_SQL_SIZE + 64];
@@ -80,7 +80,7 @@ void rm_mariadb_work_count(struct maria_work *w, enum rm_work_phase phase)
     rm_mariadb_send(w->conn, sql, 1, false);
 }
 
-/* Votes no, after XA ROLLBACK. */
+/* Notes why the prepare or commit fails, and sends XA ROLLBACK. maria_work_refused() then answers. */
 static void maria_work_refuse(struct maria_work *w, const struct maria_result *r, const char *text)
 {
     if (text == NULL)

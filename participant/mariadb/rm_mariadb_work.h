@@ -26,14 +26,14 @@ struct maria_work {
     enum rm_work_phase phase;
     bool failed;   /* a statement has failed */
     bool sent;     /* XA PREPARE or XA COMMIT may have taken effect */
-    bool prepares; /* one phase: the branch must be prepared first, or a crash could undo its commit */
+    bool prepares; /* a one-phase commit must prepare first, or a crash could undo it */
     struct rm_caller caller;
     /* The session's id and the server's start time. They are kept after the connection is gone, so that look()
      * can ask whether the session still exists. */
     uint64_t thread, since;
     char gid[GID_SIZE], xid[XA_XID_SQL_SIZE], key[MARIA_RECEIPT_SIZE];
     char text[TEXT_LIMIT + 1];
-    struct maria_result result;   /* the result of the last statement */
+    struct maria_result result;   /* the result of the application's most recent statement */
     char failure[TEXT_LIMIT + 1]; /* the error of the statement or proof that set `failed` */
 };
 

@@ -138,8 +138,9 @@ void rm_pg_command_ask_owner(struct pg_finish *f)
     rm_pg_send_batch(f->conn, batch, 2);
 }
 
-/* Caches the owner if it is the only other role with prepared transactions. Otherwise the agent might read
- * pg_prepared_xacts for each of thousands of refused branches, and that view is slow when it is long. */
+/* Caches the owner if no other role, except the agent's, has prepared transactions. Without the cache, the
+ * agent might read pg_prepared_xacts for each of thousands of refused branches, and that view is slow when it
+ * is long. */
 static void finish_note_sole_owner(struct pg_rm *rm, const char *owner, bool by_superuser, const char *others)
 {
     bool sole = owner != NULL && others != NULL && strcmp(others, "1") == 0 && strcmp(owner, rm->user) != 0;

@@ -73,11 +73,11 @@ struct pg_settle {
     struct pg_job job; /* must be first, because it is cast to this struct */
     struct pg_rm *rm;
     struct pg_conn *conn; /* NULL until the pool starts the job */
-    bool named;           /* `backend` is valid */
+    bool named;           /* the client has named its session, so `backend` is valid */
     struct pg_backend backend;
     unsigned round;
     bool prepared;           /* the branch is prepared, and the agent waits for the standby */
-    unsigned facts;          /* index of the session's row in the reply; the branch's row follows */
+    unsigned facts;          /* index in the reply of the result about the session; the branch's follows */
     char role[PG_USER_SIZE]; /* the session's role, for SET ROLE; "": the agent's own */
     rm_answer_cb done;
     void *arg;

@@ -55,9 +55,9 @@ static void work_done(struct pg_work *w, const char *proof)
 
 /* Preparing */
 
-/* Explains a failed PREPARE TRANSACTION, or returns NULL if the server's message is enough. Error 0A000
- * (feature cannot be prepared) does not arise in a transaction with a single branch, so the text recommends
- * one. */
+/* Explains a failed PREPARE TRANSACTION, or returns NULL if the server's message is enough. Error 0A000 means
+ * that the transaction used a feature that cannot be prepared. The text then recommends a transaction with a
+ * single branch, which needs no prepare. */
 static const char *work_refusal(const PGresult *r, char text[TEXT_LIMIT + 1])
 {
     char error[TEXT_LIMIT + 1];
@@ -107,7 +107,7 @@ void rm_pg_work_prepare(struct rm_work *work, const char *gid, rm_answer_cb done
         w->phase = RM_WORK_PREPARING;
         return;
     }
-    /* A failed transaction answers everything except ROLLBACK with an error, so there is no point in asking. */
+    /* A failed transaction rejects every query, so roll back without asking whether the branch wrote. */
     if (PQtransactionStatus(w->conn->pg) != PQTRANS_INTRANS) {
         snprintf(w->text, sizeof w->text, "a statement in this branch had failed");
         rm_pg_work_rollback(w, RM_WORK_REFUSING);
@@ -147,8 +147,8 @@ static void work_read_committed(struct pg_work *w, const PGresult *r)
 
 /* Committing in one phase, and rolling back abandoned work */
 
-/* If the work has locks or foreign writes but no xid, it gets one here, so that the outcome of its COMMIT can
- * be looked up. */
+/* If the work holds locks or has written to foreign tables but has no xid, it gets one here, so that the
+ * outcome of its COMMIT can be looked up. */
 void rm_pg_work_prove(struct rm_work *work, rm_answer_cb done, void *arg)
 {
     struct pg_work *w = (struct pg_work *)work;

@@ -72,7 +72,8 @@ struct rm_found {
     uint64_t age_ms;
     const char *proof; /* evidence from which the branch's outcome can be established later; may be NULL */
 };
-/* One page of the list of prepared branches. The last three fields cover this page and all later ones. */
+/* One page of the list of prepared branches. `total`, `in_doubt` and `oldest_ms` cover this page and all later
+ * ones. */
 struct rm_list {
     const struct rm_found *found;
     int n;              /* number of branches on this page; negative if the list could not be read */

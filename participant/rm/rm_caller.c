@@ -167,7 +167,7 @@ void rm_caller_answer_dropped(struct rm_caller *c, enum rm_work_phase phase, int
     case RM_WORK_PREPARING:
         rm_caller_answer(c, RM_UNKNOWN, text, NULL);
         return;
-    case RM_WORK_COMMITTING: /* a work without a proof has written nothing */
+    case RM_WORK_COMMITTING: /* without a proof the work wrote nothing, so its outcome doesn't matter */
         rm_caller_answer(c, rm_caller_proof(c) != NULL ? RM_UNKNOWN : RM_REFUSED, text, rm_caller_proof(c));
         return;
     case RM_WORK_ABANDONING: /* if the branch is prepared after all, the next scan discovers it */

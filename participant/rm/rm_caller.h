@@ -30,7 +30,7 @@ enum rm_work_phase {
 struct rm_caller {
     void (*lost)(void *arg, const char *why);
     rm_rows_cb rows_done;
-    /* Two callbacks, because abandon() can be called while prove() is under way. */
+    /* prove() has a callback of its own, because abandon() can be called while it is under way. */
     rm_answer_cb done, proved_done;
     void *lost_arg, *rows_arg, *arg, *proved_arg;
     bool abandoned; /* abandon() was called; the rollback follows the request under way */

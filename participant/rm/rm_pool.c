@@ -177,7 +177,7 @@ static void pool_drop_rejected(struct rm_pool *p)
         job->dropped(job, job->code, pool_rejection(p, job->code));
 }
 
-/* Whether the job can use the connection now. The driver starts cleaning an idle one that does not suit. */
+/* Whether the job can use the connection now. If an idle one needs cleaning first, the driver begins that. */
 static bool conn_offer(struct rm_conn *c, const struct rm_job *job)
 {
     return c->state == RM_CONN_IDLE && !c->broken &&

@@ -358,8 +358,8 @@ enum {
  * restart of the agent, a duplicate request can begin another branch of the same name. The suffix keeps their
  * receipts apart. */
 void rm_mariadb_receipt_one_phase(char key[MARIA_RECEIPT_SIZE], char *sql, size_t size);
-/* Reads the key (as SQL) and the time of the receipt that this proof names. If it names none, the key is NULL,
- * which no receipt has, and the time is 0. */
+/* Reads the key (as SQL) and the time of the receipt that this proof names. If it names none, the key is the
+ * SQL value NULL, which matches no receipt, and the time is 0. */
 void rm_mariadb_receipt_parse(const char *proof, char key[PROOF_LIMIT], uint64_t *at);
 /* Writes the xid (as SQL) of the branch that wrote the receipt with this key; "": the key is not from a commit
  * in one phase. */

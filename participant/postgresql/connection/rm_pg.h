@@ -89,11 +89,12 @@ struct pg_wrong_names {
     " database OPERATOR(pg_catalog.=) pg_catalog.current_database(), " PG_MAY_BE_SUPERUSER(     \
         "owner") " FROM pg_catalog.pg_prepared_xacts WHERE gid OPERATOR(pg_catalog.=) "
 
-/* A part of the gid of the empty branch that the agent prepares to wait for the standby (rm_pg_standby.c). It
- * follows the group's prefix, and is a printf format that takes TXID_TRIAL. */
+/* The part of the gid that follows the group's prefix, for the empty branch that the agent prepares to wait for
+ * the standby (rm_pg_standby.c). It is a printf format that takes TXID_TRIAL. */
 #define PG_WAIT_NAME "2-%" PRIu64 "-"
 
-/* DISCARD ALL without DEALLOCATE ALL and DISCARD PLANS (PostgreSQL 15 manual, "DISCARD"). */
+/* SQL that resets a session but keeps its prepared statements. PG_RESET_KEEPING_STATEMENTS is DISCARD ALL
+ * without DEALLOCATE ALL and DISCARD PLANS (PostgreSQL 15 manual, "DISCARD"). */
 #define PG_RESET_USER "SET SESSION AUTHORIZATION DEFAULT"
 #define PG_RESET_SETTINGS "RESET ALL"
 #define PG_RESET_LOCKS "SELECT pg_catalog.pg_advisory_unlock_all()"
@@ -104,10 +105,10 @@ struct pg_wrong_names {
 
 /* The progress of the request in flight. All zero if it is not a pipeline. */
 struct pg_pipeline {
-    unsigned sent, answered; /* commands, without the sync points */
+    unsigned sent, answered; /* numbers of commands, not counting sync points */
     unsigned syncs;          /* sync points that the server has not answered yet */
     unsigned before_rows;    /* commands before the application's statement */
-    uint32_t joined;         /* bit i: commands i and i + 1 give the reply only one result */
+    uint32_t joined;         /* bit i: commands i and i + 1 share one result in the reply */
 };
 
 /* The results of the last request, one for each statement, in order. They are cleared after replied(). */

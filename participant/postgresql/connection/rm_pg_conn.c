@@ -62,7 +62,8 @@ static bool conn_result_is_joined(const struct pg_conn *c)
     return c->reply.n > 0 && p->answered > 0 && (p->joined >> (p->answered - 1) & 1) != 0;
 }
 
-/* Adds a result to the reply. Of joined commands it keeps the first error, or else the last result. */
+/* Adds a result to the reply. Commands that share one result (pg_pipeline.joined) keep their first error, or
+ * else their last result. */
 static void conn_keep(struct pg_conn *c, PGresult *r)
 {
     struct pg_reply *reply = &c->reply;

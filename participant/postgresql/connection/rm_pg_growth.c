@@ -48,8 +48,8 @@ unsigned pg_growth_wanted(struct pg_growth *g, uint64_t now, unsigned have, unsi
     return 1;
 }
 
-/* Connections that are finishing branches count as available, because they are free before a new one is ready.
- */
+/* `have` includes connections that are finishing branches, because they will be free before a new one is
+ * ready. */
 unsigned pg_growth_wanted_to_work(const struct pg_growth *g, unsigned have, unsigned waiting, uint64_t wait_ms)
 {
     if (waiting > have)

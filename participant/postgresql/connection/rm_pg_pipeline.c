@@ -10,7 +10,7 @@ static bool pipeline_begin(struct pg_conn *c)
     return PQenterPipelineMode(c->pg) == 1;
 }
 
-/* Counts a command, given the result of the libpq function that has queued it. */
+/* Counts a queued command. `queued` is the result of libpq's PQsend function; returns whether it succeeded. */
 static bool pipeline_count(struct pg_conn *c, int queued)
 {
     c->pipeline.sent++;
@@ -48,7 +48,7 @@ static bool pipeline_put(struct pg_conn *c, const char *sql)
     return pipeline_put_unnamed(c, &(struct rm_statement){.text = sql});
 }
 
-/* For a statement that the agent sends in every branch. */
+/* Queues one of the agent's own statements through the cache, because every branch sends it. */
 static bool pipeline_put_frequent(struct pg_conn *c, const char *sql)
 {
     return pipeline_put_cached(c, &(struct rm_statement){.text = sql});
@@ -70,8 +70,9 @@ void rm_pg_send_batch(struct pg_conn *c, const char *const *sql, unsigned n)
     rm_pg_conn_sent(c, ok);
 }
 
-/* A statement without parameters is not cached, because its values are probably in its text. libpq accepts
- * single-row mode only for the command whose result comes next. */
+/* Queues the application's statement. One without parameters is not cached, because its values are probably in
+ * its text. libpq accepts single-row mode only for the command whose result comes next, so if other commands
+ * come first, conn_take() sets that mode later. */
 static bool pipeline_put_statement(struct pg_conn *c, const struct rm_statement *s)
 {
     bool ok = s->n_values > 0 ? pipeline_put_cached(c, s) : pipeline_put_unnamed(c, s);
@@ -81,8 +82,9 @@ static bool pipeline_put_statement(struct pg_conn *c, const struct rm_statement 
     return ok && (c->pipeline.before_rows > 0 || PQsetSingleRowMode(c->pg) == 1);
 }
 
-/* Resets the session after PREPARE TRANSACTION. To keep the cache, it sends only some parts of DISCARD ALL. The
- * server refuses to prepare a transaction that has used temporary tables, LISTEN or a cursor WITH HOLD. */
+/* Resets the session after PREPARE TRANSACTION. To keep the cache, it sends only some parts of DISCARD ALL.
+ * Temporary tables, LISTEN and cursors WITH HOLD need no reset, because the server refuses to prepare a
+ * transaction that has used them. */
 static bool pipeline_put_reset(struct pg_conn *c)
 {
     static const char *const parts[] = {PG_RESET_USER, PG_RESET_SETTINGS, PG_RESET_LOCKS};

@@ -149,8 +149,9 @@ static enum pg_pooler probe_once(struct pooler_probe *l)
     return verdict == PG_POOLER_KEEPS && !l->again ? probe_after_end(l) : verdict;
 }
 
-/* Repeats a failed probe, because with shared sessions another agent's probe may end the session in use. If
- * every try fails after ending its session, the pooler keeps sessions and is only slow to notice their end. */
+/* Repeats a failed probe, because with shared sessions another agent's probe may end the session in use. If in
+ * every try the statement after the session's end fails, the pooler does not share sessions; it is only slow to
+ * notice their end. */
 static enum pg_pooler probe_with_retries(struct pooler_probe *l)
 {
     const struct pg_blocking new = rm_pg_blocking_new(POOLER_MS);
@@ -199,7 +200,8 @@ static void pooler_task_run(uv_work_t *work)
     l->verdict = rm_pg_pooler_probe(l->settings, l->again, l->text, sizeof l->text);
 }
 
-/* Returns a connection that waits for the verdict. If the pooler shares sessions, returns any connection. */
+/* Returns the next connection that the probe's result affects: one that waits for it, or any if the pooler
+ * shares sessions. NULL: none is left. */
 static struct pg_conn *pooler_next_affected(struct pg_rm *rm)
 {
     for (struct rm_conn *conn = rm->pool.conns; conn != NULL; conn = conn->next) {

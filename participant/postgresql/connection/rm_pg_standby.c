@@ -27,7 +27,8 @@ static const char standby_wait[] = "SELECT pg_catalog.set_config('synchronous_co
                                    " pg_catalog.set_config('statement_timeout', '5s', false)";
 #define STANDBY_RESET "RESET synchronous_commit", "RESET client_min_messages", "RESET statement_timeout"
 
-/* The positions of the results in the replies. */
+/* Positions and numbers of the results in the replies to standby_try() (TRIAL_*) and standby_try_object()
+ * (OBJECT_*). */
 enum { TRIAL_PREPARE = 2, TRIAL_ROLLBACK = 4, TRIAL_RESULTS = 8, OBJECT_DONE = 1, OBJECT_RESULTS = 5 };
 
 void rm_pg_standby_notice(void *conn, const PGresult *r)

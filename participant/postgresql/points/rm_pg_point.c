@@ -34,8 +34,8 @@ static const char check_sql[] = PG_OWN_NAMES
                  " ('x' || left(pg_walfile_name(lsn), 8))::bit(32)::bigint::text), pg_current_xact_id()" \
                  " FROM pg_create_restore_point('%s') lsn"
 
-/* ◆ No query may follow BEGIN here: the transaction's first query takes its snapshot. The two timeouts are
- * switched off through pg_settings, because not every version has both. */
+/* ◆ No query may follow the second BEGIN, because a transaction's first query takes its snapshot. The two
+ * timeouts are switched off through pg_settings, because not every version has both. */
 static const char reserve_sql[] =
     "BEGIN; " PG_OWN_NAMES "SELECT set_config(name, '0', false) FROM pg_settings"
     " WHERE name IN ('idle_in_transaction_session_timeout', 'transaction_timeout');"
