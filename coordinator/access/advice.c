@@ -25,8 +25,9 @@ static const char splits[] = "the wrong decision leaves one part committed and a
 struct advice_rule {
     unsigned signs; /* the rule applies if all of these signs are present */
     enum advice_action action;
-    enum sign by; /* the reason names the first resource with this sign, between `before` and `after`; 0: it
-                     names none */
+    /* The reason is `before`, the name of the first resource with this sign, and `after`. 0: it names no
+     * resource. */
+    enum sign by;
     const char *before, *after;
     const char *risk;
 };

@@ -49,7 +49,7 @@ struct advice_case {
 struct advice {
     enum advice_action action;
     char reason[ADVICE_TEXT];
-    const char *risk; /* what the opposite decision would or might do; NULL: no harm */
+    const char *risk; /* the harm that the opposite decision could do; NULL: none */
 };
 
 void advise(const struct advice_case *c, struct advice *out);

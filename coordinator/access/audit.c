@@ -16,7 +16,7 @@
 
 enum {
     VALUE_LIMIT_BYTES = 512, /* a longer value is cut, and ends in an ellipsis */
-    KEY_PREFIX = 8,          /* characters of a key that a line shows */
+    KEY_PREFIX = 8,          /* how many leading characters of a key are logged */
     UNKNOWN_REPEATS =
         AUDIT_REPEATS / 2, /* counters that unknown keys may use, so that some remain for known ones */
 };
@@ -113,7 +113,7 @@ void audit_format(const struct audit_entry *entry, char out[AUDIT_LINE])
 
 /* The audit file */
 
-/* Counts repetitions of one denial: the same act, tried with the same key. */
+/* Counts repetitions of one denial: the same action, tried with the same key. */
 struct repeat {
     bool used, known, has_key;
     uint8_t key[KEY_SIZE];
@@ -125,7 +125,7 @@ struct audit {
     char *path; /* the audit file, owned; NULL if the lines go to the daemon's log */
     int fd;
     bool torn;                        /* the last line was written only in part */
-    struct repeat firsts[AUDIT_KEYS]; /* for each known key, the first act that it was denied */
+    struct repeat firsts[AUDIT_KEYS]; /* for each known key, counts the first action that it was denied */
     struct repeat repeats[AUDIT_REPEATS];
     struct repeat others; /* counts the denials that got no counter of their own */
     struct lockouts lockouts;

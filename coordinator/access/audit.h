@@ -19,7 +19,7 @@
 
 enum {
     AUDIT_LINE = 4096,      /* bytes of a line, including its NUL */
-    AUDIT_MORE = 3,         /* most extra key=value pairs in an audit line */
+    AUDIT_MORE = 3,         /* limit of extra key=value pairs in an audit line */
     AUDIT_WINDOW_MS = 1000, /* time between two lines about the same denial */
     AUDIT_KEYS = 64,        /* counters reserved for known keys, one for each key's first denied action */
     AUDIT_REPEATS = 16,     /* counters for all other denials; a denial without a free one counts as "others" */

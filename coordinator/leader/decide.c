@@ -63,7 +63,7 @@ static uint8_t wait_of(const struct wire_decide *m)
     return m->verdict == VERDICT_STAGED ? WAIT_DECIDED : m->wait;
 }
 
-/* Handles a repeated or a further request for a transaction that is staged or being staged. */
+/* Handles another request, possibly a duplicate, for a transaction that is staged or being staged. */
 static void join_staged(struct leader *ld, struct flight *f, const struct reply_to *from,
                         const struct wire_decide *m)
 {
@@ -82,7 +82,7 @@ static void join_staged(struct leader *ld, struct flight *f, const struct reply_
     }
 }
 
-/* Handles a repeated or a further request for a transaction that is being decided or finished. */
+/* Handles another request, possibly a duplicate, for a transaction that is being decided or finished. */
 static void decide_join(struct leader *ld, struct flight *f, const struct reply_to *from,
                         const struct wire_decide *m)
 {

@@ -12,7 +12,7 @@
 enum {
     IDENTITY_FRESH_MS = 10000,
     IDENTITY_WAIT_MS = 1000, /* timeout for the agent's answer; a commit waits meanwhile */
-    /* Most clients that wait for one answer; others ask again with their next commit. */
+    /* Limit of clients that wait for one answer; others ask again with their next commit. */
     IDENTITY_WAITERS_LIMIT = 64,
 };
 
@@ -35,7 +35,7 @@ static void identity_reply(struct leader *ld, const struct reply_to *to, const c
     leader_reply(ld, to, &m);
 }
 
-/* Takes the agent's answer about which database it serves. An older agent's answer has no identity. */
+/* Takes the agent's answer about which database it serves. An agent of an older release sends no identity. */
 static void identity_answered(void *arg, const char *json)
 {
     struct served_identity *i = arg;

@@ -62,7 +62,8 @@ static void log_heuristic(struct leader *ld, const struct wire_report *r, enum h
     (void)leader_log(ld, &record);
 }
 
-/* Finds the flight and the branch that the report is about; NULL if either is in another state. */
+/* Returns the flight that the report is about, and sets *b to the branch. Returns NULL unless they exist and
+ * are in the states `state` and `branch`. */
 static struct flight *flight_in(const struct leader *ld, const struct wire_report *r, enum commit_state state,
                                 enum commit_branch_state branch, struct commit_branch **b)
 {

@@ -26,7 +26,7 @@ struct opening {
     UT_hash_handle hh;
 };
 
-/* `o` may be NULL. */
+/* Removes one session from the client's count. `o` may be NULL. */
 static void owner_leave(struct leader *ld, struct owner *o)
 {
     if (o == NULL)
@@ -162,9 +162,9 @@ static void reply_heartbeat(struct leader *ld, const struct reply_to *to, struct
     leader_reply(ld, to, &ok);
 }
 
-/* Sends the list as a second answer to each client's last opening or heartbeat. A client that does not expect
- * it treats it as a duplicate. The answer may be lost, so the client counts as informed only after its next
- * request. */
+/* Sends the list of coordinators as a second answer to each client's last opening or heartbeat. A client that
+ * does not expect it treats it as a duplicate. The answer may be lost, so the client counts as informed only
+ * after its next request. */
 void sessions_list_nodes(struct leader *ld)
 {
     struct lease *lease, *next;
@@ -240,7 +240,7 @@ static bool refuse_at_limit(struct leader *ld, const struct caller *caller, cons
     return true;
 }
 
-/* Returns whether the nonce belongs to another client's session, or to one that is being opened. */
+/* Returns whether the nonce belongs to another client's session, which is open or being opened. */
 static bool is_nonce_taken(const struct leader *ld, const struct caller *caller, const struct lease *lease,
                            const struct opening *o)
 {
@@ -468,8 +468,8 @@ struct session_sweep {
     size_t excess; /* how many more ended sessions there are than the limit allows */
 };
 
-/* Drops a session whose retention time is over. If more sessions have ended than may be open, it also drops
- * the oldest ones that left no decisions. Otherwise a client that keeps dying and coming back would fill the
+/* Drops a session whose retention time is over. If there are more than max_sessions ended ones, it also drops
+ * the oldest that left no decisions. Otherwise a client that keeps dying and coming back would fill the
  * ledger. */
 static bool drop_one(void *arg, const struct session *s)
 {

@@ -19,7 +19,7 @@ struct backup {
     const uint8_t *ledger; /* borrowed from `file` */
     size_t len;
     const char *point;     /* the unique name of the backup's restore point; NULL for a plain backup */
-    uint64_t next_session; /* with `point`: all sessions with a branch before the point have lower numbers */
+    uint64_t next_session; /* with `point`: above every session that had a branch before the point */
     bool is_partial;       /* the restore point left a resource out */
     struct buf file;
 };

@@ -234,9 +234,9 @@ static bool is_branch(const struct decision_branch *b, const struct record *r)
     return b->number == r->heuristic.branch && strcmp(b->resource, r->heuristic.resource) == 0;
 }
 
-/* A known outcome replaces a hazard, and is never replaced itself. A branch that is missing in the record is
- * added. If the record is full, the report is ignored: no transaction has more branches, so it is not about one
- * of them. */
+/* Notes a branch's heuristic outcome in an existing record. A known outcome replaces a hazard, and is never
+ * replaced itself. A branch that the record lacks is added, unless the record has BRANCH_LIMIT branches: no
+ * transaction has more, so such a report is wrong. */
 static int heuristic_note(struct ledger *l, struct decision_entry *e, const struct record *r)
 {
     struct decision_branch branches[BRANCH_LIMIT];
@@ -402,7 +402,8 @@ static int apply_revoke_key(struct ledger *l, uint64_t index, const struct recor
     return ledger_revoke_key(l, index, r);
 }
 
-/* Collects the pieces of a backup, and restores it after the last. Ignores duplicate or out-of-order pieces. */
+/* Collects the pieces of a backup, and restores it after the last. A piece at offset 0 starts over. Other
+ * duplicate or out-of-order pieces are ignored. */
 static int apply_restore(struct ledger *l, const struct record *r)
 {
     int rc;
@@ -419,7 +420,7 @@ static int apply_restore(struct ledger *l, const struct record *r)
     rc = ledger_adopt(l, l->incoming.data, l->incoming.len, r->at_ms);
     buf_release(&l->incoming);
     buf_init(&l->incoming);
-    return rc == TX_ENOMEM ? rc : 0; /* a bad backup changes nothing; it was refused earlier */
+    return rc == TX_ENOMEM ? rc : 0; /* a corrupt backup changes nothing; backup_load() rejects it */
 }
 
 static int ledger_dispatch(struct ledger *l, uint64_t index, const struct record *r,

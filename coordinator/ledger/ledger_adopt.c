@@ -45,12 +45,12 @@ static bool has_staged(const struct session_entry *s)
     return false;
 }
 
-/* Marks the sessions that may have decisions in the lost log. These are sessions that were open when the
- * backup was made, sessions with staged transactions, and sessions that were opened later, whose numbers are
- * in the gap. Any of their transactions may have been committed.
+/* Marks the sessions that may have decisions in the lost log. These are sessions that were open when the backup
+ * was made, sessions with staged transactions, and sessions that were opened later, whose numbers the restore
+ * skips. Any of their transactions may have been committed.
  *
  * ◆ If the databases were restored to the same point (`rewound`), none has such a commit, so the sessions only
- * expire. Those in the gap stay lost: their branches can only be in a database that was not rewound. */
+ * expire. The skipped numbers stay lost: their branches can only be in a database that was not rewound. */
 static int lose_later_sessions(struct ledger *l, uint64_t at_ms, bool rewound)
 {
     uint64_t first = first_after_restore(l->next_session, at_ms);

@@ -89,8 +89,8 @@ static bool decide_makes_record(const struct ledger *l, const struct record *r)
     return s != NULL && r->decide.verdict == VERDICT_ABORT && r->decide.n_branches > 0;
 }
 
-/* ◆ A transaction that has lost a lock is aborted instead of committed or staged, whoever asks. The reason
- * follows the proposal's own text. A staged record's proofs prove no outcome, so they are dropped. */
+/* ◆ A transaction that has lost a lock is aborted instead of committed or staged, whoever asks. The reason is
+ * appended to the proposal's text. A staged record's proofs prove no outcome, so they are dropped. */
 static int decide_without_lock(struct ledger *l, uint64_t index, const struct record *r, const char *lock)
 {
     struct decision_branch branches[BRANCH_LIMIT];
@@ -116,8 +116,9 @@ static int decide_first(struct ledger *l, uint64_t index, const struct record *r
     return lock != NULL ? decide_without_lock(l, index, r, lock) : decision_make(l, index, r);
 }
 
-/* ◆ The lost log may contain a decision that a client has seen. So only an operator may decide. The exception
- * is an ABORT for a transaction that began after the restore, which the lost log cannot contain. */
+/* ◆ Returns whether the record may decide a transaction whose decision a restore may have lost. A client may
+ * have seen that decision, so only an operator may decide. The exception is an ABORT for a transaction that
+ * began after the restore, which the lost log cannot contain. */
 static bool decides_lost(const struct record *r)
 {
     return r->decide.origin == ORIGIN_OPERATOR ||

@@ -37,7 +37,7 @@ static int complete_decision(struct ledger *l, struct decision_entry *e)
     return has_changed && ledger_replace_decision(l, e, &d) == NULL ? TX_ENOMEM : 0;
 }
 
-/* A replaced decision moves to the end of the table, and its second visit changes nothing. */
+/* Completing a decision moves it to the end of the table, so the loop visits it again. That changes nothing. */
 int ledger_complete_proofs(struct ledger *l)
 {
     struct decision_entry *e, *next;

@@ -314,7 +314,8 @@ static int get_known_key(struct ledger *l, struct cur *c)
     return ledger_put_key(l, &k) == NULL ? TX_ENOMEM : 0;
 }
 
-/* The count may be wrong, so reading also stops where the input ends. */
+/* Reads a count, and then that many items with `get`. Stops at the first error, so a corrupt count cannot run
+ * past the input. */
 static int get_table(struct ledger *l, struct cur *c, int (*get)(struct ledger *, struct cur *))
 {
     uint64_t n = cur_u64(c);

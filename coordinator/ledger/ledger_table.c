@@ -141,8 +141,8 @@ struct decision_entry *ledger_find_decision(const struct ledger *l, uint64_t ses
     return e;
 }
 
-/* An outcome that is known to differ from the decision is worse than one that may differ. If both are known,
- * the first one counts. */
+/* Returns the worse outcome. One that is known to differ from the decision is worse than a hazard. If both are
+ * known, returns `a`. */
 static enum heuristic worse(enum heuristic a, enum heuristic b)
 {
     if (a == HEURISTIC_NONE)

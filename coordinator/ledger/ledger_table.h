@@ -73,7 +73,7 @@ struct ledger {
     size_t n_heuristic; /* decisions with a heuristic outcome */
     /* Sessions that continued after the backup, so some of their decisions may be missing. */
     struct ranges lost;
-    struct buf incoming; /* the pieces of an incomplete restore */
+    struct buf incoming; /* the pieces of a backup that RECORD_RESTORE has delivered so far */
 };
 
 /* Empties the tables, but keeps group and next_session. */
@@ -144,7 +144,7 @@ bool ledger_is_lost(const struct ledger *l, uint64_t session, uint64_t sequence)
  * is in the lost log. */
 bool ledger_staged_lost(const struct ledger *l, const struct decision_entry *e);
 
-/* Apply RECORD_LOCK and RECORD_BREAK_LOCK. */
+/* These two apply RECORD_LOCK and RECORD_BREAK_LOCK. */
 int ledger_apply_lock(struct ledger *l, uint64_t index, const struct record *r, struct ledger_result *result);
 int ledger_apply_break(struct ledger *l, uint64_t index, const struct record *r, struct ledger_result *result);
 /* Returns the name of a lock that an operator took from the transaction; NULL: there is none. */

@@ -84,7 +84,7 @@ static void pass_crash_points(const struct wire_work_item *items, size_t n)
 }
 
 /* Returns whether the agent lacks the clients' newest keys and has not been sent them yet. If they were sent
- * but lost, they go out again with the agent's next answer. */
+ * but lost, the next answer to a PULL carries them again. */
 static bool keys_due(const struct leader *ld, const struct known_agent *a)
 {
     uint64_t version = ledger_keys_version(ld->ledger);
@@ -157,7 +157,8 @@ void agents_keys_changed(struct leader *ld)
     ld->work_dirty = true;
 }
 
-/* The leader has ignored the resources that the agents' keys did not permit, so it needs the lists again. */
+/* The leader dropped the resources that these agents' keys did not permit, so the agents must list them
+ * again. */
 void agents_granted(struct leader *ld, const char *key_name)
 {
     struct known_agent *a, *next;
@@ -240,9 +241,9 @@ static struct known_agent *agent_new(struct leader *ld, const struct wire_pull *
     return a;
 }
 
-/* Returns false if a live agent has this name and its key has another name than the caller's. If such an agent
- * is dead, removes it, because its bindings were granted to its key. Sets *a to the known agent of this name,
- * or to NULL. */
+/* Returns false if a live agent uses this name with a key whose name differs from the caller's. If that agent
+ * is dead, removes it, so that the caller does not inherit its resources. Sets *a to the known agent of this
+ * name, or to NULL. */
 static bool name_is_free(struct leader *ld, const struct caller *caller, const char *name,
                          struct known_agent **a)
 {
@@ -330,15 +331,15 @@ void agents_wait(struct leader *ld, struct known_agent *a, const struct reply_to
 {
     a->parked = true;
     a->to = *from;
-    /* The agent repeats its reports until it gets an answer. So it is answered soon, and at once if there are
-     * many. */
+    /* The agent repeats its reports until it gets an answer, so a PULL with reports is answered by the next
+     * tick, and at once if it has many. */
     a->due_ms = m->n_reports > 0 ? ld->now : ld->now + KEEPALIVE_MS;
     ld->work_dirty = true;
     if (m->n_reports >= REPORT_LIMIT / 8)
         answer_pull(ld, a, queues_take(ld, a, ld->out.items));
 }
 
-/* Losing the lead */
+/* End of this node's leadership */
 
 void agents_clear(struct leader *ld, bool notify)
 {

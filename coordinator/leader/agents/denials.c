@@ -82,7 +82,8 @@ static void denial_new(struct leader *ld, const struct caller *caller, const cha
     HASH_ADD_STR(ld->denials.by_resource, resource, n);
 }
 
-/* If several agents offer the resource, only the first is recorded until it stops offering it. */
+/* Records a denial. A resource has only one: if several agents offer it, the earliest stays on record for as
+ * long as that agent offers it. */
 static void denials_note(struct leader *ld, const struct caller *caller, const char *agent,
                          const char *resource)
 {

@@ -10,7 +10,8 @@
 #include <string.h>
 
 enum {
-    /* Messages of an ended instance may still arrive this long after the first one of its successor. */
+    /* After a restart, late messages of the old process may arrive for this long. They do not count as a
+     * clash. */
     NAME_CLASH_LATE_MS = 2000,
     /* A name clash counts as over when the older agent has been silent for this long. */
     NAME_CLASH_HEARD_MS = 60000,

@@ -48,7 +48,8 @@ struct pending_proposal *pending_add_proposal(struct leader *ld, uint64_t ticket
     return a;
 }
 
-/* If a proposed decision left no record in the ledger, its session had ended, so abort is presumed. */
+/* Returns the verdict for the proposal's callback. If a proposed decision left no record in the ledger, its
+ * session had ended, so abort is presumed. */
 static enum verdict pending_verdict(const struct leader *ld, const struct pending_proposal *a)
 {
     const struct decision *decision = ledger_decision(ld->ledger, a->key.session, a->key.sequence);

@@ -13,11 +13,11 @@ struct pending_proposal *pending_add_proposal(struct leader *ld, uint64_t ticket
                                               void *arg);
 void pending_proposed(struct leader *ld, uint64_t ticket, bool committed);
 
-/* Sends the question to the agent that it names, or to the resource's first one. */
+/* Sends the question to the agent that it names, or else to the resource's first agent (bindings_first()). */
 void pending_add_inquiry(struct leader *ld, const struct leader_inquiry *q, leader_answer_cb answer, void *arg);
 /* Handles an agent's answer. Answers from agents that were not asked are ignored. */
 void pending_answered(struct leader *ld, const struct known_agent *a, const struct wire_report *r);
-/* Repeats questions, and gives up those that are too old. */
+/* Repeats unanswered questions, and gives up on those that have timed out. */
 void pending_tick(struct leader *ld);
 
 /* Drops all pending proposals and inquiries. Calls their callbacks if `notify` is set. */

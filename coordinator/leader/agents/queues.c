@@ -11,9 +11,9 @@ enum {
     UNDER_WAY_LIMIT = 512,
     /* Sent work stops counting as under way after this time, unless its owner has queued it again. */
     SENT_WORK_EXPIRY_MS = 3 * RESEND_MS,
-    /* After this time, stuck work is sent again even to the agent that keeps trying it. */
+    /* After this time, stuck work is resent even to the agent that is retrying it by itself. */
     STUCK_MS = 30000,
-    /* After this many tries without a report, work no longer holds up new work. */
+    /* Work that was sent this often without a report no longer counts against the limit for new work. */
     SILENT_TRIES = 10,
 };
 
@@ -97,8 +97,8 @@ static bool holder_lives(const struct leader *ld, const struct served_resource *
 }
 
 /* Returns whether this agent is the right one for the work. A branch is prepared by the agent that holds its
- * connection. If that agent is gone for good, the resource's preferred agent (bindings_first()) is asked. It
- * can still find out whether the branch was prepared. A new leader first gives the agent time to appear. */
+ * connection. If that agent is dead, the work goes to the resource's first agent (bindings_first()), which can
+ * still find out whether the branch was prepared. A new leader gives the holder APPEAR_MS to connect. */
 static bool is_for(const struct leader *ld, const struct work *w, const struct binding *binding)
 {
     if (w->for_whom == FOR_NAMED)

@@ -175,7 +175,7 @@ struct leader_resource {
     /* When the resource was added and last altered, by the wall clock; altered_ms is 0 if it never was. */
     uint64_t added_ms, altered_ms;
     bool alive, up;
-    /* How many live agents serve the resource; `agent` is the first of them. */
+    /* How many live agents serve the resource; `agent` is the one that gets its work first. */
     uint32_t agents;
     uint32_t in_doubt;
     /* The age of the oldest branch in doubt, and the time since the agent's last message. */
@@ -187,10 +187,10 @@ struct leader_resource {
     /* Why an agent that offers this resource may not serve it; NULL if there is no such agent. */
     const char *denied;
 };
-/* Returns what a user must start to serve a resource of this kind, to complete the message "start %s". kind:
- * NULL if unknown. */
+/* Returns what a user must start to serve a resource of this kind, to complete the message "start %s". `kind`
+ * may be NULL. */
 const char *leader_server_of(const char *kind);
-/* The name of an agent that two running agents use; NULL if there is none. */
+/* Returns a name that two running agents share; NULL if there is none. */
 const char *leader_clashing_name(struct leader *ld, uint64_t now);
 struct leader_name_clash {
     /* The name and address of the agent that started later. Valid until the next call into the leader. */
@@ -231,15 +231,15 @@ void leader_each_stale_peer(struct leader *ld, uint64_t now, uint64_t version,
 
 /* Milliseconds since this leader last heard of the session. */
 uint64_t leader_session_silence(const struct leader *ld, uint64_t now, uint64_t session);
-/* Returns the message of the last limit that made this node refuse a request within `within_ms`, or NULL.
- * Borrowed until the next call of the leader. */
+/* If a limit has made this node refuse a request in the last `within_ms`, returns the newest such error
+ * message; otherwise NULL. Borrowed until the next call into the leader. */
 const char *leader_limit_reached(const struct leader *ld, uint64_t now, uint64_t within_ms);
 
+typedef void (*leader_done_cb)(void *arg, int rc, enum verdict verdict);
 /* Proposes an operator's decision. `done` is called once, later: with TX_OK and the final verdict, which may
  * differ from the requested one, or with TX_EUNKNOWN. If this function returns an error, `done` is not called.
  * TX_EREFUSED: the transaction is decided already, or its client is still working on it. Also TX_ENOTFOUND,
  * TX_EBUSY, TX_ENOTLEADER. */
-typedef void (*leader_done_cb)(void *arg, int rc, enum verdict verdict);
 int leader_resolve(struct leader *ld, uint64_t now, uint64_t wall, const struct txid *id, enum verdict verdict,
                    leader_done_cb done, void *arg, struct tx_error *e);
 /* Takes a lock away from the owners whose fencing token is at most `token`. TX_ENOTFOUND: there is no such
@@ -287,7 +287,8 @@ struct leader_live_node {
 
 struct leader_revocation {
     const uint8_t *key; /* KEY_SIZE bytes */
-    /* A name for a key that the ledger does not know; NULL or "": the key itself, as text. */
+    /* The name to record if the ledger does not know the key. With NULL or "", the key's text serves as its
+     * name. */
     const char *name;
     bool force;
     /* The key of the operator who requests this; NULL if unknown. */
@@ -302,15 +303,15 @@ int leader_revoke_key(struct leader *ld, uint64_t now, uint64_t wall,
                       const struct leader_revocation *revocation, leader_done_cb done, void *arg,
                       struct tx_error *e);
 
-/* Sends a question to an agent of the resource (WORK_INQUIRE). `answer` is called once, later, with the agent's
- * JSON, or with NULL if it did not answer in time. If this function returns an error, `answer` is not called.
- * TX_ENOTFOUND: no live agent serves the resource. Also TX_EBUSY, TX_ENOTLEADER. */
 typedef void (*leader_answer_cb)(void *arg, const char *json);
 struct leader_inquiry {
     const char *resource, *question;
-    const char *agent;   /* the agent to ask; NULL selects the resource's first agent */
+    const char *agent;   /* the agent to ask; NULL: the one that gets the resource's work first */
     unsigned timeout_ms; /* 0 selects the default of 3 seconds */
 };
+/* Sends a question to an agent of the resource (WORK_INQUIRE). `answer` is called once, later, with the agent's
+ * JSON, or with NULL if it did not answer in time. If this function returns an error, `answer` is not called.
+ * TX_ENOTFOUND: no live agent serves the resource. Also TX_EBUSY, TX_ENOTLEADER. */
 int leader_inquire(struct leader *ld, uint64_t now, const struct leader_inquiry *q, leader_answer_cb answer,
                    void *arg, struct tx_error *e);
 

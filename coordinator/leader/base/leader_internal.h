@@ -29,7 +29,7 @@
 
 /* Limits, and times in milliseconds that no option sets. */
 enum {
-    PENDING_LIMIT = 256,   /* operators' proposals and questions to agents, together */
+    PENDING_LIMIT = 256,   /* limit of operators' proposals plus questions to agents */
     ENTRY_LIMIT = 1 << 17, /* the next log entry is proposed at once when it exceeds this many bytes */
     RESEND_MS = 1000,      /* work without a report is handed out again after this time */
     /* An agent that has sent no PULL for this long gets no more work. A healthy one sends a PULL every 2 s. */
@@ -61,7 +61,7 @@ struct work {
      * ledger. */
     struct wire_work_item (*item)(const struct leader *ld, const struct work *w);
     uint64_t sent_ms, sent_to; /* when the work was last sent, and to which known_agent.instance */
-    uint32_t sent_for;         /* low bits of the number of the PULL whose answer carried the work */
+    uint32_t sent_for;         /* low 32 bits of known_agent.number when the work was last sent */
     unsigned tries;            /* how often the work was sent */
     uint8_t for_whom;          /* enum work_for */
     enum work_place place;
@@ -87,7 +87,7 @@ struct flight {
     char *reason;        /* why an abort is proposed; may be NULL */
     char *label;         /* the transaction's business name; may be NULL */
     uint64_t started_ms; /* when the flight was created, on the monotonic clock */
-    /* When the request arrived. Reset when this leader applies the decision or the staged record. */
+    /* When the flight was created, or when this leader applied its decision or staged record. */
     uint64_t since_ms;
     uint64_t due_ms;     /* when to check the flight's timers again */
     uint64_t ticket;     /* identifies the log entry with the flight's last proposal */
@@ -118,7 +118,7 @@ struct lease {
     struct flight *flights;
     struct wire_label *labels; /* transactions' business names from the last heartbeat; owned */
     size_t n_labels;
-    struct open_txn *open; /* the old transactions that the client has reported; open_txns.c manages the list */
+    struct open_txn *open; /* transactions that the client has reported for deadlock detection */
     /* Transaction numbers that the client has acknowledged and that are not proposed for the log yet. */
     struct ranges acks;
     bool has_acks; /* the lease is in leader.sessions.with_acks */
@@ -135,7 +135,7 @@ struct lease {
     UT_hash_handle hh;
 };
 
-/* A client, identified by the name of its keys, and how much it uses. */
+/* A client, identified by the name of its keys, with the counts of its sessions and flights. */
 struct owner {
     char name[NAME_LIMIT + 1];
     size_t n;       /* sessions that are open or being opened */
@@ -205,7 +205,7 @@ struct served_resource {
     size_t unfinished;                /* unfinished branches; recounted whenever resources are listed */
     size_t n_discovered;              /* branches that scans have discovered in the resource */
     size_t flights;                   /* flights with an unfinished branch in the resource */
-    unsigned changes;                 /* counts changes of the resource's agents and of what they serve */
+    unsigned changes;                 /* grows when the resource's agents change; invalidates `identity` */
     uint64_t waits_asked_ms;          /* when the deadlock detector last asked for the lock waits */
     struct served_identity *identity; /* which database this is; NULL until a client asks */
     /* The database's xid after a restore (horizons.h); NULL until the leader asks. */
@@ -226,7 +226,7 @@ struct discovered_txn {
 struct pending_proposal {
     uint64_t ticket;
     bool changes_keys;
-    bool resolve; /* `done` gets the ledger's verdict for `key` instead of `verdict` */
+    bool resolve; /* `done` gets the verdict that the ledger has for `key`; `verdict` is unused */
     struct flight_key key;
     enum verdict verdict;
     leader_done_cb done;
@@ -269,7 +269,7 @@ struct leader {
     struct leader_ops ops;
     struct ledger *ledger;
     struct leader_counters counters;
-    char limit[TEXT_LIMIT + 1]; /* the last limit that a request has reached; "": none */
+    char limit[TEXT_LIMIT + 1]; /* message of the last refusal because of a limit; "": none */
     uint64_t limit_ms;
 
     bool leading;
@@ -277,7 +277,7 @@ struct leader {
     struct group_member members[NODE_LIMIT];
     size_t n_members;
     uint64_t leading_since;
-    uint64_t now, wall, wall_seen; /* `wall` was read when `now` was wall_seen */
+    uint64_t now, wall, wall_seen; /* wall_seen: the value of `now` when `wall` was read */
 
     struct {
         struct buf entry; /* the log entry that is being gathered */
@@ -376,7 +376,8 @@ void *leader_alloc(size_t n, size_t size);
 uint64_t leader_log(struct leader *ld, struct record *r);
 /* Ensures that the next records, up to ENTRY_LIMIT / 2 bytes, go into one entry and so are applied together. */
 void leader_keep_together(struct leader *ld);
-/* Has the next log entry proposed in this turn of the event loop, even without records. Returns its ticket. */
+/* Makes the leader propose a log entry in this turn of the event loop, even an empty one. Returns its
+ * ticket. */
 uint64_t leader_barrier(struct leader *ld);
 /* Proposes the gathered entry now. */
 void leader_propose(struct leader *ld);

@@ -57,8 +57,8 @@ void leader_set_members(struct leader *ld, uint64_t now, const uint64_t *ids, si
         nodes_begin(ld);
 }
 
-/* If a node reports its address again while the record is on its way to the log, the log gets it twice. That
- * changes nothing. */
+/* A node may report its address again before the record is applied. The record is then logged twice, which is
+ * harmless. */
 void leader_set_node_address(struct leader *ld, uint64_t now, uint64_t id, const char *address)
 {
     const struct ledger_node *n = ledger_get_node(ld->ledger, id);

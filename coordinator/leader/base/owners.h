@@ -1,4 +1,4 @@
-/* owners: clients, identified by the names of their keys, and how much each of them uses. */
+/* owners: counts the sessions and flights of each client. All keys of one name are one client. */
 #ifndef ASSENT_OWNERS_H
 #define ASSENT_OWNERS_H
 

@@ -5,7 +5,8 @@
 
 /* Keys from this node's file */
 
-/* Returns false if the ledger has the key, or if its name belongs to a key with other rights. */
+/* Proposes adding the key. Returns false if the ledger has it, or if its name belongs to a key with other
+ * rights. */
 static bool trust_propose_key(struct leader *ld, const struct key_entry *entry)
 {
     struct record r = {.type = RECORD_ADD_KEY,

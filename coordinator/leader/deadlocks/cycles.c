@@ -11,7 +11,7 @@ struct cycle_node {
     size_t first, next, end;  /* the range of the node's edges; `next` is the first one not followed yet */
     size_t order, low;        /* Tarjan's index (from 1) and lowlink */
     size_t component;         /* the node's strongly connected component; 0: not assigned yet */
-    struct cycle_node *below; /* the next node on the stack of open nodes */
+    struct cycle_node *below; /* the next node on Tarjan's stack */
     struct cycle_node *parent;
     bool is_reached; /* the breadth-first search has reached this node */
 };
@@ -41,7 +41,8 @@ static struct cycle_node *search_leave(struct cycle_search *s, const struct cycl
     return n->parent;
 }
 
-/* Follows the node's next edge, or goes back. Returns the node at which to continue. */
+/* One step of the depth-first search: follows the node's next edge, or returns to its parent. Returns the node
+ * at which to continue. */
 static struct cycle_node *search_step(struct cycle_search *s, struct cycle_node *n)
 {
     struct cycle_node *to;

@@ -10,7 +10,7 @@
 
 enum {
     VICTIM_GRACE_MS = 2000, /* how long a victim's client gets to end the wait */
-    VICTIM_CHOICES = 3,     /* how often one transaction is chosen as the victim before another one is */
+    VICTIM_CHOICES = 3,     /* after this many choices of the same victim, another one is chosen */
 };
 
 /* The branch that works in a database session. */
@@ -189,8 +189,8 @@ static void read_waits_answer(const struct leader *ld, struct lock_round *round,
 
 /* Edges */
 
-/* Ranks a transaction as a victim. One that was chosen before ranks highest, then the youngest. The id breaks
- * ties. */
+/* Ranks a transaction as a victim. An earlier victim ranks highest, then the youngest; the id breaks ties.
+ * Returns 0 if it must not be chosen. */
 static uint64_t victim_rank(const struct leader *ld, const struct open_txn *t)
 {
     uint64_t age_ms = t->age_ms + (ld->now - t->heard_ms);

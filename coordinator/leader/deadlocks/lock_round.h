@@ -42,7 +42,7 @@ struct lock_wait {
     const char *resource, *query;
     size_t n_holders;
     struct lock_holder holders[ROUND_HOLDERS];
-    /* Valid only while the round is evaluated. */
+    /* `txn`, `branch` and `sibling` are valid only while the round is evaluated. */
     struct open_txn *txn; /* NULL: the session belongs to no reported transaction */
     uint16_t branch;
     struct lock_wait *sibling; /* link in the list txn.waits */

@@ -11,7 +11,8 @@ enum {
     PACES_PER_TIMEOUT = 5,
     PACE_LEAST_MS = 120, /* InnoDB refreshes its list of waits only after 100 ms without a reader */
     PACE_MOST_MS = 5000,
-    /* In an outage all transactions become old. Clients then report only this many branches a millisecond. */
+    /* In an outage all transactions become old. The time between reports then grows, so that all clients
+     * together report about this many branches a millisecond. */
     BRANCHES_PER_MS = 4,
 };
 

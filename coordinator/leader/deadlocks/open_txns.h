@@ -21,9 +21,9 @@ struct open_txn {
     unsigned choices;   /* how often this leader has chosen the transaction as a victim */
     uint64_t chosen_ms; /* when the transaction was last chosen as a victim */
     struct wire_victim victim;
-    char reason[TEXT_LIMIT + 1];  /* the text that `victim` points to */
-    struct lock_wait *waits;      /* the transaction's lock waits; valid only while a round is evaluated */
-    bool is_listed;               /* the client's newest report lists this transaction */
+    char reason[TEXT_LIMIT + 1]; /* the text that `victim` points to */
+    struct lock_wait *waits;     /* the transaction's lock waits; valid only while a round is evaluated */
+    bool is_listed; /* set only during open_txns_report(): the new list contains this transaction */
     struct open_txn *prev, *next; /* links in lease.open */
     UT_hash_handle hh;
 };

@@ -17,7 +17,7 @@
 #include "coordinator/ledger/locks/lock_table.h"
 #include "libtx/shared/log/crash.h"
 
-/* The table */
+/* The table of flights */
 
 struct flight *flights_find(const struct leader *ld, uint64_t session, uint64_t sequence)
 {
@@ -145,7 +145,7 @@ static enum verdict flights_final_verdict(const struct decision *decision, const
     if (decision != NULL)
         return decision->verdict;
     if (f != NULL && (f->commit.state == COMMIT_RESOLVING || f->commit.state == COMMIT_ENDING))
-        return f->commit.verdict; /* an operator has just had the record deleted */
+        return f->commit.verdict; /* an operator's FORGET has just deleted the record */
     return VERDICT_ABORT;
 }
 
@@ -405,7 +405,6 @@ static void flights_load_decision(struct leader *ld, struct flight *f, const str
     f->since_ms = ld->now;
 }
 
-/* A transaction that was staged before the group was restored from a backup is left to an operator. */
 void flights_adopt(struct leader *ld, const struct decision *decision)
 {
     struct flight_start start = {
@@ -518,7 +517,7 @@ static void flights_client_finished(struct leader *ld, struct flight *f)
     flights_do(ld, f, commit_report_direct(&f->commit));
 }
 
-/* Walks through the range or through the session's flights, whichever is shorter. */
+/* Looks up each number of a short range. For a long one, walks the session's flights instead. */
 void flights_resolved(struct leader *ld, struct lease *lease, const struct range *range)
 {
     struct flight *f, *next;

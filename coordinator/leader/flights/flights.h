@@ -29,7 +29,7 @@ void flights_do(struct leader *ld, struct flight *f, unsigned actions);
 /* Passes the event to the state machine, and carries out its actions. */
 void flights_step(struct leader *ld, struct flight *f, enum commit_event event);
 
-/* Tells the waiting callers to ask again. Frees nothing. */
+/* Asks the waiting callers to repeat their requests. Frees nothing. */
 void flights_ask_again(struct leader *ld, struct flight *f);
 /* From now on, agents finish the direct branches, too. Frees nothing. */
 void flights_agents_finish(struct leader *ld, struct flight *f);
@@ -48,7 +48,7 @@ void flights_problem(struct flight *f, const struct commit_branch *b, const char
 
 /* The next four functions handle a record that the leader has just applied. */
 void flights_decided(struct leader *ld, const struct record *r, const struct ledger_result *result);
-/* Returns the transaction of this RECORD_END if its branches were being finished, or NULL. */
+/* Returns the flight that this RECORD_END ends, if its branches were being finished; otherwise NULL. */
 struct flight *flights_ending(const struct leader *ld, const struct record *r);
 void flights_ended(struct leader *ld, const struct record *r);
 void flights_heuristic(struct leader *ld, const struct record *r);

@@ -26,8 +26,8 @@ struct later_txns {
     size_t n; /* number of transactions noted so far; may exceed LATER_LIMIT */
 };
 
-/* Takes the agent's answer with the current xid. The field "moment" is missing if the agent is too old, or if
- * this kind of resource does not number its transactions. */
+/* Takes the agent's answer, whose field "moment" has the current xid. The field is missing if the agent is of
+ * an older release, or if this kind of resource does not number its transactions. */
 static void horizon_answered(void *arg, const char *json)
 {
     struct xid_horizon *m = arg;

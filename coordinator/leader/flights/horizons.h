@@ -17,7 +17,7 @@
 
 enum began {
     BEGAN_UNKNOWN, /* this kind of resource does not number its transactions */
-    BEGAN_EARLIER, /* the branch began before the restore, or the horizon is unknown */
+    BEGAN_EARLIER, /* the branch may have begun before the restore */
     BEGAN_LATER,
 };
 

@@ -48,7 +48,8 @@ void pauses_forget(struct leader *ld, struct flight *f)
     f->delayed_prev = NULL;
 }
 
-/* ◆ An operator's COMMIT names only the branches that scans have seen, so it may violate any pause. */
+/* ◆ Marks all pauses as overruled. An operator's COMMIT names only the branches that scans have seen, so it may
+ * affect the resources of any pause. */
 static void overrule_all(struct leader *ld)
 {
     for (struct commit_pause *p = ld->holds.pauses; p != NULL; p = p->next)

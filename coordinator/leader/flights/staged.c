@@ -5,7 +5,7 @@
 #include "coordinator/leader/flights/flights.h"
 #include "libtx/shared/log/crash.h"
 
-/* The log */
+/* The staged record */
 
 /* Copies the staged record's branches into the flight, without their proofs. In a staged record a proof only
  * names the database session for staged_settle(). */

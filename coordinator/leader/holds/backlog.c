@@ -33,7 +33,7 @@ static bool note_awaited(const struct leader *ld, const struct commit_pause *p, 
     return true;
 }
 
-/* Recent flights come first: an outage of another resource may have left very many old ones. */
+/* Searches `due` before `due_seldom`, which an outage of another resource may have made very long. */
 struct flight *backlog_find(const struct leader *ld, const struct commit_pause *p, uint64_t until_ms,
                             struct backlog *last)
 {

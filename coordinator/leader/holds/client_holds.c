@@ -6,7 +6,7 @@
 #include "coordinator/leader/holds/hold.h"
 
 enum {
-    CLIENT_HOLD_LIMIT = HOLD_LIMIT / 2, /* most holds for clients; the other half is kept for operators */
+    CLIENT_HOLD_LIMIT = HOLD_LIMIT / 2, /* limit for clients; the other half is kept for operators */
     /* Ended holds stay until there are this many, so that a late duplicate does not pause commits again. */
     CLIENT_HOLD_MEMORY = 1024,
 };

@@ -22,7 +22,7 @@ enum holder_state {
     HOLDER_ANNOUNCED,
     HOLDER_QUEUED,     /* waits for the next pause */
     HOLDER_APPLYING,   /* waits for a log entry that follows all earlier proposals */
-    HOLDER_FINISHING,  /* waits for the branches of the last decisions */
+    HOLDER_FINISHING,  /* waits until the decisions before the pause are carried out */
     HOLDER_MARKING,    /* the holder marks the databases, until it calls hold_release() */
     HOLDER_CONFIRMING, /* waits for a log entry that was proposed after the release */
     HOLDER_GONE,       /* freed by the next holds_flush() */

@@ -150,7 +150,8 @@ static struct lock_usage count_lock_usage(const struct leader *ld, uint64_t sess
     return used;
 }
 
-/* A duplicate, a late request and a known locker's withdrawal add nothing to the ledger. */
+/* Returns whether the request adds no claim or locker to the ledger: it is a duplicate, is late, or is a known
+ * locker's withdrawal. */
 static bool adds_nothing(const struct leader *ld, const struct lock_call *c)
 {
     const struct locker *k = locker_find(ledger_locks(ld->ledger), c->session, c->sequence);
@@ -181,7 +182,8 @@ static int admit_lock_call(const struct leader *ld, struct lock_call *c, const c
     return TX_OK;
 }
 
-/* Right after a start, the other nodes may not have reported their versions yet. The client then asks again. */
+/* Checks that all nodes can read lock records. They may not have reported their versions to a new leader yet,
+ * so at first a failure is TX_EUNKNOWN, and the client asks again. */
 static int check_lock_readers(const struct leader *ld, struct tx_error *e)
 {
     int rc = readers_check(ld, RECORD_LOCKS, e);

@@ -9,8 +9,8 @@
 
 /* Resolving a transaction */
 
-/* The client may already have reported a commit to the application. If the client is gone,
- * agents inspect the branches. An operator may decide only during that inspection. */
+/* Checks whether an operator may decide a staged transaction. That is allowed only while agents inspect its
+ * branches. Before that the client is still committing it, and may already have reported success. */
 static int may_resolve_staged(const struct leader *ld, const struct txid *id, struct tx_error *e)
 {
     const struct flight *f = flights_find(ld, id->session, id->sequence);

@@ -22,8 +22,8 @@ struct unfinished_search {
     const struct decision *seen;
 };
 
-/* Stops at the first unfinished transaction with a branch in the resource. Transactions that were staged
- * before a restore do not prevent removing the resource, because no client waits for them. */
+/* Stops at the first unfinished transaction with a branch in the resource. Skips those that were staged before
+ * a restore: no client waits for them, so they need not prevent removing the resource. */
 static bool search_unfinished(void *arg, const struct decision *decision)
 {
     struct unfinished_search *s = arg;

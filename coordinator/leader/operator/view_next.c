@@ -71,7 +71,7 @@ static void next_in_branch(struct view *v, const struct leader_branch *b)
         say(v, "%s %s %s's branch", binding->agent->name, commit ? "commits" : "rolls back", b->resource);
 }
 
-/* Returns false if no branch is left to finish. */
+/* Describes the first branch that is being committed or rolled back. Returns false if there is none. */
 static bool next_finish(struct view *v)
 {
     for (size_t i = 0; i < v->t.n_branches; i++) {

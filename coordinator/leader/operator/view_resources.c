@@ -35,8 +35,8 @@ struct resource_walk {
     void *arg;
 };
 
-/* Sets the error that this agent reports. If it reports none, takes the error of another agent that could not
- * open the resource. */
+/* Sets r->error to the error of the binding's agent. If it reports none, takes the error of another agent that
+ * could not open the resource. */
 static void view_set_error(const struct leader *ld, const struct served_resource *s,
                            const struct binding *binding, struct leader_resource *r)
 {

@@ -9,7 +9,7 @@
 #include "coordinator/leader/base/owners.h"
 
 enum {
-    RESOURCE_PART = 3, /* one resource's flights may number up to this multiple of the free slots */
+    RESOURCE_PART = 3, /* a resource is full when its flights reach this multiple of the free slots */
     /* A client that has used up its share may still take 1/SMALL_PART of the free slots in each resource. */
     SMALL_PART = 16,
 };

@@ -16,7 +16,8 @@ static bool has_conflict(const struct lock_claim *c)
     return false;
 }
 
-/* No request overtakes the first waiter, so readers cannot starve a writer. */
+/* Grants the lock to waiters in queue order, up to the first conflict. Nobody overtakes, so readers cannot
+ * starve a writer. */
 static void grant_waiters(struct lock_table *t, struct named_lock *lock)
 {
     struct lock_claim *c;
@@ -81,7 +82,8 @@ static bool is_stalled_by(const struct locker *owner, const struct locker *waite
     return owner == waiter || (owner->thread == waiter->thread && (owner->is_handle || waiter->is_handle));
 }
 
-/* Adds the locks that `owner` is blocked on to *todo. Returns true if the wait of `start` blocks it. */
+/* Adds the locks that `owner` is blocked on to *todo. Returns true if `owner` is blocked while `start` waits,
+ * which closes a cycle. */
 static bool follow_owner(const struct lock_table *t, const struct locker *owner, const struct locker *start,
                          struct named_lock **todo)
 {
@@ -144,7 +146,7 @@ static int enqueue_claim(struct lock_table *t, struct locker *k, const struct lo
 
     if (c == NULL)
         return TX_ENOMEM;
-    if (owned_claim(k, r->name, true) != NULL) { /* an upgrade goes first, since all others wait for it */
+    if (owned_claim(k, r->name, true) != NULL) { /* an upgrade goes first: all others wait for this owner */
         DL_DELETE(c->lock->waiters, c);
         DL_PREPEND(c->lock->waiters, c);
     }

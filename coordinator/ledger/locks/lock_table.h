@@ -31,7 +31,7 @@ struct lock_claim {
 struct named_lock {
     struct lock_claim *owners, *waiters;
     size_t n_claims;
-    uint64_t search; /* the last deadlock search that visited this lock */
+    uint64_t search; /* lock_table.searches when a deadlock search last visited this lock */
     struct named_lock *search_next;
     UT_hash_handle hh;
     char name[];
@@ -45,7 +45,7 @@ struct locker {
     enum lock_state state; /* the result of the locker's last request; LOCK_BROKEN is final */
     bool is_handle;
     char broken[LOCK_NAME_LIMIT + 1]; /* in state LOCK_BROKEN, the first lock that the locker lost */
-    struct lock_claim *claims;        /* ordered by request; with LOCK_QUEUED the last one waits */
+    struct lock_claim *claims;        /* ordered by request; in state LOCK_QUEUED the last one waits */
     struct lock_session *home;
     struct locker *prev, *next;           /* links in home.lockers */
     struct locker *wait_prev, *wait_next; /* links in home.waiting, while the state is LOCK_QUEUED */
