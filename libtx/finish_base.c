@@ -32,7 +32,7 @@ uint32_t finish_timeout_ms(const struct finish *f, enum finish_phase phase)
         return client->transaction_timeout_ms;
     case PHASE_CARRY_OUT:
     case PHASE_AWAIT:
-        return client->commit_timeout_ms / 2; /* these two phases share the commit timeout */
+        return client->commit_timeout_ms / 2; /* CARRY_OUT and AWAIT get half each */
     case PHASE_EXPLAIN:
         return EXPLAIN_MS;
     case PHASE_HAND_OVER:

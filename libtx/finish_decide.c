@@ -5,8 +5,8 @@
 #include "libtx/shared/log/crash.h"
 
 enum {
-    /* If remote branches are slow to finish, the client uses this last part of the commit timeout to ask for
-     * the decision alone. */
+    /* The end of the commit timeout that is reserved for asking only for the decision, in case the remote
+     * branches are slow to finish. */
     DECIDED_MS = 1000,
     AWAIT_PAUSE_MS = 100,
 };
@@ -148,7 +148,7 @@ void finish_enter_decide(struct finish *f)
     crash_point(CRASH_CLIENT_ALL_PREPARED);
     if (wait == WAIT_COMPLETED && deadline_ms > call_now_ms() + 2 * DECIDED_MS)
         deadline_ms -= DECIDED_MS;
-    if (!direct && f->txn->lock_requests == 0) /* others may wait for a named lock */
+    if (!direct && f->txn->lock_requests == 0) /* batching would delay lock release */
         calls_expect_decision(f->txn->client->calls, f->txn->waiter);
     rc = finish_ask(f, VERDICT_COMMIT, wait, logged, deadline_ms, &e);
     if (rc == TX_OK)

@@ -34,8 +34,8 @@ static bool finish_ready(struct finish *f)
     return f->code == TX_OK;
 }
 
-/* Prepares branches that have written without asking them first, which saves a round trip. But a branch that
- * may be the only writer is asked first, because it could commit in one phase. */
+/* Starts the vote of each direct branch. Known or expected writers skip OP_ASK and prepare at once, which saves
+ * a round trip. A branch that may be the only writer is still asked, because it could commit in one phase. */
 static void finish_begin_vote(struct finish *f)
 {
     struct txn *t = f->txn;
@@ -45,7 +45,7 @@ static void finish_begin_vote(struct finish *f)
     for (size_t i = 0; i < t->n_branches; i++)
         writers += finish_writes(f, t->branches[i]);
     predict = writers > 1 || t->logged || finish_remote(f) > 0;
-    if (writers > 1 && finish_remote(f) == 0 && t->lock_requests == 0) /* a delay would prolong named locks */
+    if (writers > 1 && finish_remote(f) == 0 && t->lock_requests == 0) /* batching would delay lock release */
         calls_expect_decision(t->client->calls, t->waiter);
     for (size_t i = 0; i < t->n_branches; i++) {
         struct txn_branch *b = t->branches[i];

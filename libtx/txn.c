@@ -165,7 +165,8 @@ void txn_free(txn *t)
     if (!t->over)
         (void)txn_rollback(t, NULL);
     roster_remove(&t->listed);
-    /* Remove the label here too, in case the rollback ran out of memory. */
+    /* The end of the transaction removes the label, but a rollback that ran out of memory has not got that
+     * far. */
     labels_set(&t->client->session.labels, &t->label, &t->id, "");
     for (size_t i = 0; i < t->n_branches; i++) {
         t->branches[i]->driver->release(t->branches[i]);

@@ -35,10 +35,10 @@ enum branch_state {
 enum branch_op {
     OP_NONE,
     OP_LOOK,             /* checks that the connection still holds the branch */
-    OP_ASK,              /* asks whether the branch has written, and fetches the proof */
-    OP_COMMIT_READ_ONLY, /* commit a branch that has written nothing */
+    OP_ASK,              /* asks whether the branch has written, and fetches its proof (struct branch_ref) */
+    OP_COMMIT_READ_ONLY, /* commits a branch that has written nothing */
     OP_PREPARE,
-    OP_COMMIT, /* commit in one phase */
+    OP_COMMIT, /* commits in one phase */
     OP_STATUS, /* asks for the outcome of OP_COMMIT, on a new connection, until the deadline */
     OP_ROLLBACK,
     OP_COMMIT_PREPARED,
@@ -70,8 +70,8 @@ struct branch_driver {
     void (*abandon)(struct txn_branch *b);
     void (*release)(struct txn_branch *b);
     /* Ends the database session of a prepared branch, so that agents can finish the branch. Called when the
-     * transaction is over. Only for databases in which no other session can finish it while that one lives;
-     * otherwise NULL. */
+     * transaction is over. NULL if the database lets other sessions finish a branch while its own session is
+     * still connected. */
     void (*leave)(struct txn_branch *b);
     /* Returns the database session that works in the branch, in the form that the resource's agent understands.
      * The agent may have to end it: otherwise nobody could distinguish a branch that will never be prepared

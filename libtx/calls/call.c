@@ -111,8 +111,8 @@ static int call_encode(struct call *c, const struct wire_message *m, size_t limi
 }
 
 /* Returns whether the request may free something that other calls wait for, such as a database connection. Such
- * a request must not queue behind them for a slot. A branch's first statement may, because it holds no database
- * connection yet. */
+ * a request must not queue behind them for a slot. A branch's first statement can queue safely, because the
+ * branch holds no database connection yet. */
 static bool call_frees(const struct wire_message *m)
 {
     switch (m->type) {

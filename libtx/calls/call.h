@@ -54,7 +54,7 @@ enum call_state {
 enum call_route {
     ROUTE_ALONE,       /* goes to its agent or to the leader, in a message of its own */
     ROUTE_QUICK_BATCH, /* a decision that the leader answers after one log write; may share a message */
-    ROUTE_SLOW_BATCH,  /* a decision that also waits for agents; may share a message only with its like */
+    ROUTE_SLOW_BATCH,  /* a decision that also waits for agents; batched separately from quick ones */
     ROUTE_ANY,         /* goes to any coordinator; one that lacks the answer redirects it to the leader */
 };
 
@@ -65,8 +65,8 @@ enum slot_need {
     SLOT_NONE,      /* never needs a slot, because the calls in the slots may be waiting for this one */
 };
 
-/* The caller provides the storage. It may read `sent`, `sent_before` and `generation` of a call that is over.
- */
+/* One request and its answer. The caller provides the storage, and may read `sent`, `sent_before` and
+ * `generation` once the call is over. */
 struct call {
     struct calls *calls;   /* NULL before call_start() and after call_end() */
     struct waiter *waiter; /* NULL if no thread waits for the call */
@@ -88,7 +88,7 @@ struct call {
     unsigned held_ms;     /* extra time for the answer, if the leader delays it on purpose */
     uint64_t started_ms, deadline_ms, again_ms;
     uint64_t look_ms;        /* when to check next whether the connection still exists */
-    uint64_t delay_until_ms; /* until when it may wait for other threads' requests (siblings.h); or 0 */
+    uint64_t delay_until_ms; /* the call may wait for other threads (siblings.h) until then; 0: no wait */
     struct buf request;
     /* The next step of a large transfer (PART_RUN, PART_PUT or PART_GET); PART_NONE: the request is sent
      * whole. */

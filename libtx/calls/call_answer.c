@@ -59,9 +59,9 @@ static bool call_may_ask(struct peer *p, uint64_t now)
     return channel_ready(&p->channel) && !peer_was_silent(p, now);
 }
 
-/* A follower answered. If it names no leader, and the presumed leader is not available either, the next one to
- * ask is the coordinator after this follower. (The call may have come to this follower only because it is next
- * in the list after the presumed leader.) */
+/* Handles a follower's answer: goes to the leader that it names. If it names none and the presumed leader is
+ * not available, the next one to ask is the coordinator after this follower. The one after the presumed leader
+ * could be this same follower again. */
 static void call_redirect(struct call *c, struct peer *from, const struct wire_error *err, uint64_t now)
 {
     struct calls *cs = c->calls;
@@ -264,7 +264,8 @@ static void calls_take_part(struct calls *cs, struct peer *p, uint32_t id, const
     }
 }
 
-/* Returns true if `id` is the number of the batch in flight. Its first answer lets the next batch go. */
+/* Notes an answer to the batch in flight, so that the next batch can be sent. Returns false if `id` is not that
+ * batch's number. */
 static bool batch_take_answer(struct call_batch *b, uint32_t id)
 {
     if (b->in_flight != id)

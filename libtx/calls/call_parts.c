@@ -37,7 +37,7 @@ int call_transmit(const struct call *c, struct peer *p)
 {
     struct wire_part part = c->part;
 
-    /* The sizes differ if the request was rewritten in an older version. */
+    /* A request that was rewritten in an older version may no longer match key.total; then it is sent whole. */
     if (part.kind == PART_NONE || (part.kind != PART_GET && part.key.total != c->request.len))
         return channel_send(&p->channel, c->id, c->request.data, c->request.len);
     if (part.kind == PART_PUT)

@@ -64,7 +64,7 @@ static void call_detach(struct call *c, struct peer *p)
     c->delay_until_ms = 0;
 }
 
-/* A call without a waiter skips the queue only on its first attempt. */
+/* Makes a call without a waiter take a slot from now on. Only its first attempt skips the queue. */
 static void call_require_slot(struct call *c)
 {
     if (c->slot == SLOT_ON_RESEND)
@@ -110,8 +110,9 @@ static bool batch_is_in_flight(const struct call_batch *b, uint64_t now)
     return b->in_flight != 0 && now < b->sent_ms + CALL_GATHER_MS;
 }
 
-/* A slow decision waits only for the previous batch, whose transactions have executed all their statements. A
- * thread that still executes one may be waiting for this transaction's row locks. */
+/* Returns whether the call should wait for the next batch. A slow decision waits only for the batch in flight,
+ * never for other threads: one that still executes a statement may be waiting for this transaction's row
+ * locks. */
 static bool call_should_gather(const struct call *c, const struct call_batch *b, uint64_t now)
 {
     const struct siblings *s = &c->calls->siblings;

@@ -117,7 +117,7 @@ static void resends_listen(struct resends *all)
     calls_waiter_give(all->calls, w);
 }
 
-/* Returns true if all requests are answered. */
+/* Resends what is due, and drops the requests that are over. Returns true if none is left. */
 static bool resends_step(struct resends *all)
 {
     struct resend *r, *next;

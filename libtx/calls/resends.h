@@ -49,7 +49,7 @@ enum verdict resends_verdict(struct resends *all, const struct txid *id);
 
 /* Returns when resends_ask() is due; far in the future if nothing is kept. */
 uint64_t resends_due_ms(struct resends *all);
-/* Takes the answers that are there or come within a moment, and resends the other requests. */
+/* Waits a moment for answers, and resends the requests that still have none. */
 void resends_ask(struct resends *all);
 /* Resends and waits until every request is answered. Returns at until_ms at the latest. */
 void resends_settle(struct resends *all, uint64_t until_ms);

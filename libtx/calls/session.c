@@ -141,8 +141,8 @@ void session_lost(struct app_session *s, uint64_t session)
 
 /* acknowledgements */
 
-/* Notes that there is an acknowledgement to send. Wakes the background thread only from a long sleep: while
- * transactions come and go, that thread wakes up by itself every ACK_DELAY_MS. */
+/* Notes that there is an acknowledgement to send. Wakes the background thread only from a long sleep: on a busy
+ * client, that thread wakes up by itself every ACK_DELAY_MS. */
 static void session_has_acks(struct app_session *s)
 {
     if (s->acks_ms == 0)

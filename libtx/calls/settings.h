@@ -22,8 +22,8 @@ const char *settings_coordinators(const char *option);
  * text says what to do. TX_EREFUSED: `insecure` with a coordinator on another machine, or other users may read
  * the key file. TX_EIO. *out must be all zero before; the caller must release it in any case. */
 int settings_security(const struct client_settings *s, struct security *out, struct tx_error *e);
-/* Returns whether parallel commit is allowed: from the option, else ASSENT_PARALLEL_COMMIT, else the default.
- * TX_EINVAL: any other value. */
+/* Sets *out to whether parallel commit is allowed: from the option, else ASSENT_PARALLEL_COMMIT, else the
+ * default. TX_EINVAL: the option or the variable has an invalid value. */
 int settings_parallel(int option, bool *out, struct tx_error *e);
 /* Reads ASSENT_COMMIT_DELAY. TX_EINVAL: it is neither auto, on nor off. */
 int settings_commit_delay(enum commit_delay *out, struct tx_error *e);

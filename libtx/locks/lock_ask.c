@@ -99,9 +99,9 @@ int lock_ask_take(struct tx_client *client, const struct wire_lock *m, uint64_t 
     return rc;
 }
 
-/* An answer proves that the session lasts for a whole timeout, counted from when the request was sent. The
- * leader delays its answer to LOCK_AWAIT_LOSS, so the loop alternates it with LOCK_CHECK, which is not delayed.
- */
+/* Each answer proves that the session stays open for session_timeout_ms from when the request was sent. The
+ * leader delays its answer to LOCK_AWAIT_LOSS, so the loop alternates it with LOCK_CHECK, which is not
+ * delayed. */
 int lock_ask_watch(struct tx_client *client, const struct wire_lock *m, uint64_t until_ms, struct tx_error *e)
 {
     uint32_t patience_ms = client->session.session_timeout_ms / 2;

@@ -58,8 +58,8 @@ static bool mariadb_ready(struct txn_branch *b)
            mariadb_refuse(b, "the connection has reconnected since it was enlisted");
 }
 
-/* Returns true if there is nothing to send. If the connection is not usable, ends it, so that the server rolls
- * back. */
+/* Returns true, and sets b->answer, if libtx sends no rollback. Breaks a connection that cannot take a
+ * statement, so that the server rolls back. */
 static bool mariadb_nothing_to_roll_back(struct txn_branch *b)
 {
     struct mariadb_link *l = b->link;
@@ -97,8 +97,9 @@ static void mariadb_start(struct txn_branch *b, enum branch_op op, uint64_t dead
     mariadb_query_start(&l->query, l->conn, sql);
 }
 
-/* Handles the reply to a statement that fails unless the session is in the branch. The victim of a deadlock is
- * still in it, but can only be rolled back. */
+/* Establishes from the reply to a prepare or commit whether the session was still in the branch, and translates
+ * the server's XA errors to MARIADB_ENDED or MARIADB_UNDONE. A deadlock's victim is still in the branch, but
+ * can only be rolled back. */
 static void mariadb_take_vote(struct mariadb_link *l, struct mariadb_reply *r)
 {
     if (!l->held && (r->error == MARIADB_NOTA || r->error == MARIADB_RMFAIL))

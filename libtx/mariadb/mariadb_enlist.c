@@ -18,7 +18,8 @@ static int mariadb_check_server(MYSQL *conn, struct tx_error *e)
     return TX_OK;
 }
 
-/* Refuses MYSQL_OPT_RECONNECT, because after a reconnect the application would continue outside the branch. */
+/* MYSQL_OPT_RECONNECT is refused because after a reconnect the application would continue outside the
+ * branch. */
 int mariadb_check_free(MYSQL *conn, struct tx_error *e)
 {
     my_bool reconnects = 0;

@@ -22,7 +22,7 @@ struct mariadb_link {
     MYSQL *conn;      /* the application's connection */
     MYSQL *login;     /* login data for a second connection that cancels statements; may be NULL */
     bool no_binlog;   /* the server writes no binary log */
-    bool over;        /* the answer is known without asking the server */
+    bool over;        /* the operation ended without asking the server */
     unsigned tries;   /* further statements that this operation tried after the first one failed */
     bool rolled_back; /* OP_COMMIT failed and has rolled the branch back */
     bool counted;     /* OP_ASK has found that the branch wrote, and that no statement failed */
@@ -67,7 +67,7 @@ struct mariadb_counts mariadb_read_counts(const struct mariadb_reply *r);
 /* Defined in mariadb_cancel.c */
 
 /* Returns an unconnected handle with the address, account and options of `from`, or NULL if memory runs out.
- * The cancelling thread cannot read `from` itself: mysql_change_user() and a reconnect free them. */
+ * The cancelling thread needs this copy, because mysql_change_user() and a reconnect free the originals. */
 MYSQL *mariadb_copy_login(MYSQL *from, bool has_tls);
 /* Kills the statement with this query id, from a second connection. Runs in its own thread. */
 void mariadb_cancel_statement(void *link, uint64_t statement);

@@ -7,9 +7,10 @@
 #include "libtx/mariadb/mariadb_inside.h"
 #include "libtx/shared/databases/mariadb_server.h"
 
-/* SQL for the session's counters, in two columns: writes plus rollbacks, and rollbacks alone. Internal
- * temporary tables have separate counters. Keep it short: apart from the commit, reading the counters takes
- * most of the server's time for a branch, and each further CAST or IF adds a tenth. */
+/* SELECT COUNTS COUNTERS reads the session's counters in two columns: writes plus rollbacks, and rollbacks
+ * alone (UNDONE). Internal temporary tables have separate counters. Keep it short: apart from the commit,
+ * reading the counters takes most of the server's time for a branch, and each further CAST or IF adds a
+ * tenth. */
 #define UNDONE "SUM(IF(VARIABLE_NAME = 'HANDLER_ROLLBACK', VARIABLE_VALUE, 0))"
 #define COUNTS "SUM(VARIABLE_VALUE), " UNDONE
 #define COUNTERS                                                     \

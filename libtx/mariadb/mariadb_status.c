@@ -24,8 +24,8 @@ enum {
 enum status_phase {
     STATUS_IN_PAUSE, /* no connection */
     STATUS_IN_CONNECTING,
-    STATUS_IN_SESSION, /* asks whether the session still exists */
-    STATUS_IN_WAITING, /* waits for the session to end */
+    STATUS_IN_SESSION, /* asks whether the session that sent the commit still exists */
+    STATUS_IN_WAITING, /* pauses before it asks about that session again */
     STATUS_IN_RECEIPT,
 };
 
@@ -90,7 +90,7 @@ void mariadb_copy_options(MYSQL *to, MYSQL *from, bool has_tls)
         if (mysql_get_optionv(from, texts[i], &value) == 0 && value != NULL)
             (void)mysql_optionsv(to, texts[i], value);
     }
-    /* Connector/C 3.4 requires TLS and a valid certificate by default. */
+    /* Set both options explicitly, because Connector/C 3.4 requires TLS and a valid certificate by default. */
     if (!tls || mysql_get_optionv(from, MYSQL_OPT_SSL_VERIFY_SERVER_CERT, &verify) == 0)
         (void)mysql_options(to, MYSQL_OPT_SSL_VERIFY_SERVER_CERT, &verify);
     (void)mysql_options(to, MYSQL_OPT_SSL_ENFORCE, &tls);

@@ -11,8 +11,8 @@ enum {
     IDENTIFY_WAIT_MS = 1000,
     IDENTIFY_FRESH_MS = 60000,
     IDENTIFY_AGAIN_MS = 1000, /* the shortest pause after a question that got no answer */
-    /* The pause after an unanswered question grows by this multiple of its duration, so a hanging agent costs
-     * little time. */
+    /* After a question that got no answer, the pause is longer by this many times the question's duration. So a
+     * hanging agent costs little time. */
     IDENTIFY_PAUSE = 50,
 };
 
@@ -145,7 +145,8 @@ static bool identify_differs(struct tx_client *client, const char *resource, con
     return differs;
 }
 
-/* If the identities differ, asks again first, because the resource may have moved since the last question. */
+/* On a mismatch, asks the coordinator again, because the resource may have moved since its answer was
+ * cached. */
 bool identify_branch_mismatch(struct txn_branch *b)
 {
     struct tx_client *client = b->txn->client;

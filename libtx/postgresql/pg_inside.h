@@ -17,7 +17,7 @@
 
 struct pg_link {
     struct pg_watch *watch; /* tracks the application's connection; NULL once the transaction is over */
-    bool over;              /* the answer is known without asking the server */
+    bool over;              /* the operation ended without asking the server */
     bool gone;              /* the connection no longer holds the branch; libtx leaves it alone */
     bool interrupted;       /* the connection was busy at commit or rollback */
     /* Created when the connection is enlisted, because the cancelling thread must not read the PGconn; may be

@@ -60,8 +60,8 @@ static void pg_prepare_sql(const struct txn_branch *b, const char *gid, char out
 }
 
 /* Writes the query that asks whether the branch has written, that is, has an xid. A branch that holds a lock or
- * wrote through a foreign table may lack one, and gets one here. A standby cannot assign an xid. That does no
- * harm if this is the only branch, because the lock then ends with the whole transaction. */
+ * wrote through a foreign table may lack one, and gets one here. A standby cannot assign an xid, so the query
+ * does not try that for a transaction's only branch: its locks end with the whole transaction anyway. */
 static void pg_ask_sql(const struct txn_branch *b, char out[PG_SQL_SIZE])
 {
     const struct pg_track *t = &((const struct pg_link *)b->link)->watch->track;

@@ -30,7 +30,7 @@ struct execution {
     bool first; /* no agent has heard of the branch yet */
     bool last, denied;
     bool old; /* the agent is too old for WIRE_EXEC_BINARY */
-    /* If the request is still unsent at `look_ms`, the client looks for another agent. */
+    /* If the request is still unsent at `look_ms`, the client asks for the agent's address again. */
     uint64_t deadline_ms, look_ms;
     uint64_t denied_ms; /* when the agent first answered TX_EDENIED; 0: never */
     struct waiter *waiter;

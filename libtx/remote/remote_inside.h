@@ -32,8 +32,8 @@ uint32_t remote_count(struct txn_branch *b);
 void remote_marked(struct txn_branch *b, uint64_t mark);
 /* Asks the agent to roll back this branch of a deadlock's victim now, which releases its locks. txn_commit() or
  * txn_rollback() repeats the request, and handles its errors. If the agent answers TX_EHEURISTIC, that becomes
- * the branch's cause. Does nothing for a direct branch, because the application's next statement there would
- * commit by itself. */
+ * the branch's cause. Does nothing for a direct branch: after a rollback, the application's next statement
+ * there would be autocommitted. */
 void remote_abort_victim(struct txn_branch *b);
 /* Frees the driver's data. The caller frees the branch itself. */
 void remote_release(struct txn_branch *b);

@@ -11,7 +11,7 @@ static void part_start(struct snapshot_part *p, enum snapshot_op op)
         err_set(&p->error, TX_EINVAL, "the connection is busy: read its results, then send ROLLBACK");
 }
 
-/* Returns how many parts are still running, and their descriptors. */
+/* Advances each running part. Returns how many are still running, and puts their descriptors into `fds`. */
 static size_t parts_step(struct snapshot_part *parts, size_t n, enum snapshot_op op, struct pollfd *fds)
 {
     size_t running = 0;

@@ -27,12 +27,12 @@ struct snapshot_driver {
     size_t query_size;
     /* TX_EINVAL: the connection is closed, busy or in a transaction. */
     int (*check_idle)(void *conn, struct tx_error *e);
-    /* Returns false if the connection cannot take a statement, because the application has not read a result.
-     */
+    /* Begins the operation. Returns false if the connection cannot take a statement, because the application
+     * has not read a result. */
     bool (*start)(struct snapshot_part *p, enum snapshot_op op);
     /* Returns true when the operation is over, and has set p->error if it failed. Otherwise sets *fd. */
     bool (*step)(struct snapshot_part *p, enum snapshot_op op, struct pollfd *fd);
-    /* Breaks the connection. */
+    /* Gives up on the operation, and breaks the connection. */
     void (*abandon)(struct snapshot_part *p);
 };
 

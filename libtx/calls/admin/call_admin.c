@@ -7,12 +7,12 @@
 #include "libtx/calls/call_inside.h"
 
 enum {
-    HEAD_START_MS = 100, /* how long a question waits for the connection to the first coordinator */
-    PROBE_MS = 1000,     /* the interval between two probes */
+    HEAD_START_MS = 100, /* longest wait for a connection to the coordinator that is listed first */
+    PROBE_MS = 1000,     /* time between two checks that the coordinator is alive */
 };
 
-/* Any node answers some questions, such as `status`. Those must go to the node that the operator named first,
- * not to the one with the fastest handshake. */
+/* Waits briefly for the connection to the coordinator that the operator listed first. Every node answers
+ * questions such as `status` itself, so the fastest handshake must not decide which node gets them. */
 static void await_first_choice(struct calls *cs, struct waiter *w, uint64_t deadline_ms)
 {
     uint64_t now = call_now_ms(), until_ms = now + HEAD_START_MS;
@@ -36,7 +36,8 @@ static void call_probe(struct call *c, const char *probe)
     buf_release(&request);
 }
 
-/* The probes need no timer, because a call that is under way wakes this loop every CALL_LOOK_MS. */
+/* Waits until the call is over, and sends `probe` every PROBE_MS. That needs no timer, because a call that is
+ * under way wakes this loop every CALL_LOOK_MS. */
 static void call_await_answer(struct call *c, const char *probe)
 {
     uint64_t probed_ms = call_now_ms();

@@ -21,7 +21,7 @@ int call_admin(struct call *c, struct calls *cs, const char *question, const cha
  * Returns false if no coordinator is left that may belong to a group. */
 bool calls_skip_outsider(struct calls *cs, const char *why);
 
-/* How the calls so far ended at the coordinators. */
+/* What went wrong at each coordinator so far, for an error message. */
 struct call_attempts {
     bool has_reached;          /* a coordinator was sent a question, or a handshake was refused */
     bool is_leaderless;        /* a coordinator has reported that the group has no leader */

@@ -91,8 +91,8 @@ void roster_remove(struct roster_entry *t)
 
 /* reports */
 
-/* Returns when the first transaction is old enough to report. An old transaction without a branch is checked
- * again soon, because it may get one at any moment. */
+/* Returns when the oldest transaction of the session is due to be reported. An old transaction without a branch
+ * is checked again soon, because it may get one at any moment. */
 static uint64_t roster_first_due_ms(const struct roster *r, uint64_t session, uint64_t now)
 {
     uint64_t due = now + r->timeout_ms;

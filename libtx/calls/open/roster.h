@@ -36,7 +36,7 @@ struct roster_entry {
     struct roster_branch *branches;
     bool is_ending;
     atomic_bool is_victim;
-    char reason[TEXT_LIMIT + 1]; /* never changes once is_victim is set */
+    char reason[TEXT_LIMIT + 1]; /* why the transaction is a victim; constant once is_victim is set */
     uint64_t choice, statement;  /* copied from the leader's struct wire_victim */
     /* The branch whose statement `canceller` cancels; if it is set, that thread must be joined. */
     const struct roster_branch *cancelled;
@@ -49,13 +49,14 @@ struct roster {
     struct roster_entry *entries; /* the oldest first */
     atomic_uint timeout_ms;       /* the leader's deadlock_timeout; 0: detection is off */
     uint32_t pace_ms;
-    uint64_t reported_ms; /* when the last report was made; 0: it was empty */
+    uint64_t reported_ms; /* when open transactions were last reported; 0: that report listed none */
 };
 
 void roster_init(struct roster *r);
 void roster_release(struct roster *r);
 
-/* For the transaction's own thread. The roster borrows entry and branches until roster_remove(). */
+/* The transaction's own thread calls the following functions. The roster borrows the entry and its branches
+ * until roster_remove(). */
 
 void roster_add(struct roster *r, struct roster_entry *t, const struct txid *id, uint64_t now);
 void roster_add_branch(struct roster_entry *t, struct roster_branch *b);

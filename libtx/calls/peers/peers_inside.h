@@ -30,8 +30,8 @@ struct call_slots {
 /* Requests for decisions that share a message. While one message is in flight, the next batch gathers. */
 struct call_batch {
     struct call_list gathered;
-    uint32_t in_flight; /* the number of the last message; 0: it was answered */
-    uint64_t sent_ms;   /* when that message was sent; it may be lost, so the wait for it is limited */
+    uint32_t in_flight; /* number of the batch that awaits its first answer; 0: none */
+    uint64_t sent_ms;   /* when the last batch was sent; it may be lost, so the wait for it is limited */
 };
 
 struct peer {
@@ -56,7 +56,7 @@ struct peer {
     uint8_t key[KEY_SIZE];
     bool has_other_key;
     struct channel_security security;
-    const struct peer *agent; /* the agent's first connection; NULL: this is the first one */
+    const struct peer *agent; /* the first connection that was opened to this agent; NULL: this one */
     unsigned branches;        /* number of branches that use this connection */
     struct call_slots requests, parts;
     struct call_batch quick, slow; /* for ROUTE_QUICK_BATCH and ROUTE_SLOW_BATCH */
@@ -69,7 +69,7 @@ struct waiter {
     bool asleep;
     bool roused;              /* the thread has been notified since it went to sleep */
     struct sibling sibling;   /* lets other threads wait for this one's decision request (siblings.h) */
-    TAILQ_ENTRY(waiter) link; /* in `idle`, or in `asleep` unless it is the poller */
+    TAILQ_ENTRY(waiter) link; /* in calls.idle, or in calls.asleep unless this thread is polling */
 };
 
 TAILQ_HEAD(waiters, waiter);

@@ -115,8 +115,8 @@ void pg_query_start(struct pg_query *q, PGconn *conn, const char *sql)
     q->just_sent = left >= 0;
 }
 
-/* A transaction waits for the standby only if it has written to the log. This query writes only to catalogs,
- * which consumers of logical decoding do not receive. */
+/* A transaction waits for the standby only if it has written to the log. So this one creates and deletes a
+ * large object. That changes only catalogs, which consumers of logical decoding do not receive. */
 void pg_query_start_confirming(struct pg_query *q, PGconn *conn)
 {
     pg_query_start(

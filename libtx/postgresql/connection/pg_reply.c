@@ -51,12 +51,13 @@ enum branch_answer pg_judge(enum branch_op op, const struct pg_response *r)
         return ANSWER_LOST;
     if (finishing && pg_is(r, "55000"))
         return ANSWER_BUSY;
-    /* This includes 42704 (not found), which does not show whether the branch was committed or rolled back. */
+    /* Any other reply means no. That includes 42704 (not found), which does not show whether the branch was
+     * committed or rolled back. */
     return ANSWER_NO;
 }
 
-/* The first row that matches counts. `sqlstate` matches every code that begins with it; OP_NONE matches any
- * operation. */
+/* What to do about each error; the first row that matches counts. `sqlstate` matches every code that begins
+ * with it; OP_NONE matches any operation. */
 static const struct {
     enum branch_op op;
     const char *sqlstate, *remedy;
@@ -90,7 +91,8 @@ const char *pg_remedy(enum branch_op op, const char *sqlstate)
     return NULL;
 }
 
-/* Recognises postgres_fdw by its name, which appears in the server's message in every language. */
+/* Like pg_remedy(), but also recognizes a PREPARE that postgres_fdw refused. That name appears in the server's
+ * message in every language. */
 static const char *pg_remedy_of(enum branch_op op, const struct pg_response *r)
 {
     if (op == OP_PREPARE && strstr(r->text, "postgres_fdw") != NULL)

@@ -188,8 +188,8 @@ static void entries_release(struct conf_entries *list)
 
 /* Reading flags */
 
-/* Returns the value of argv[*at]: after its =, or in the next argument. In the second case it moves *at there.
- */
+/* Sets *value to the value of the flag at argv[*at]: the text after its =, or else the next argument. In the
+ * second case it advances *at. */
 static int flag_value(const struct conf_run *c, int argc, char **argv, int *at, const char **value)
 {
     char *equals = strchr(argv[*at], '=');

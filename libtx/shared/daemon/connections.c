@@ -42,13 +42,13 @@ enum {
 };
 
 static unsigned connection_limit; /* 0: not set yet */
-static int descriptor_limit;      /* connections must have lower descriptors, so that some remain for files */
+static int descriptor_limit;      /* only lower descriptors may be connections, so that some remain for files */
 static _Atomic ino_t *taken;      /* for each descriptor, the inode of its last accepted connection; 0: none */
 static atomic_uint n_taken;       /* entries in `taken`; some may have been closed since */
 static atomic_uint_fast64_t counted_ms;
 static atomic_uint_fast64_t refused;   /* connections refused since the start */
 static atomic_uint_fast64_t ended;     /* silent connections closed since the last log line */
-static atomic_uint_fast64_t looked_ms; /* last search for silent connections */
+static atomic_uint_fast64_t looked_ms; /* when silent connections were last searched for */
 static uint64_t refused_ms;            /* when a refusal was last logged; 0: never */
 static atomic_int exempt = -1;
 static uv_timer_t report_timer;

@@ -1,7 +1,5 @@
-/* mariadb_server: what a MariaDB server's settings mean for a branch. Each macro is an SQL expression that is 1
- * if its comment holds. MariaDB manual: "InnoDB System Variables", "Replication and Binary Log System
- * Variables".
- */
+/* mariadb_server: what a MariaDB server's settings mean for a branch. Each macro is an SQL expression that
+ * yields 1 or 0. MariaDB manual: "InnoDB System Variables", "Replication and Binary Log System Variables". */
 #ifndef ASSENT_MARIADB_SERVER_H
 #define ASSENT_MARIADB_SERVER_H
 

@@ -28,9 +28,10 @@
 
 enum { PG_XID_SIZE = 24, PG_SYSTEM_SIZE = 24 };
 
-/* Columns to select together with PREPARE TRANSACTION: the xid if there was one already, the xid, and the end
- * of the log. PREPARE writes its record after this position. The query writes nothing else to the log, because
- * consumers of logical decoding would receive it. Every role may call these functions. */
+/* Columns to select together with PREPARE TRANSACTION: the xid so far (NULL if none), the xid (assigned now if
+ * necessary), and the end of the log. PREPARE writes its record after this position. The query writes nothing
+ * else to the log, because consumers of logical decoding would receive it. Every role may call these
+ * functions. */
 #define PG_PROOF_COLUMNS                                                             \
     "pg_catalog.pg_current_xact_id_if_assigned(), pg_catalog.pg_current_xact_id(), " \
     "pg_catalog.pg_current_wal_insert_lsn()"
@@ -61,8 +62,8 @@ enum { PG_XID_SIZE = 24, PG_SYSTEM_SIZE = 24 };
     " THEN l.mode OPERATOR(pg_catalog.<>) ALL ('{RowShareLock,RowExclusiveLock}')"                   \
     " OR (pg_catalog.pg_identify_object(1259, l.relation, 0)).type OPERATOR(pg_catalog.=) 'foreign " \
     "table' END))"
-/* The name of the log's current file, which begins with the timeline; and the system identifier. These fail
- * during recovery. */
+/* SQL for the name of the current WAL file, which begins with the timeline, and for the system identifier. The
+ * first fails during recovery. */
 #define PG_PROOF_TIMELINE "pg_catalog.pg_walfile_name(pg_catalog.pg_current_wal_insert_lsn())"
 #define PG_PROOF_SYSTEM "(pg_catalog.pg_control_system()).system_identifier"
 

@@ -23,7 +23,7 @@ enum {
 
 struct channel_caller {
     struct secure_caller secure;
-    uint64_t begun_ms;   /* start of the last handshake, or of its second half; 0: begin one at once */
+    uint64_t begun_ms;   /* when the last HELLO or AUTH was sent; 0: begin a handshake at once */
     unsigned timeout_ms; /* timeout of the current handshake */
     uint64_t opened_ms;  /* when the current session was opened */
     unsigned connection; /* stream_connections() when the current session was opened */
@@ -408,8 +408,8 @@ int channel_receive(struct channel *c, struct channel_message *m)
     return 0;
 }
 
-/* Receives and processes handshake messages. No answer can be lost here, because none arrives while no session
- * is open. */
+/* Receives and processes handshake messages. Call it only while no session is open, because it would discard
+ * the answer to a request. */
 static void take_handshake(struct channel *c)
 {
     struct channel_message m;
@@ -418,7 +418,7 @@ static void take_handshake(struct channel *c)
         channel_release(&m);
 }
 
-/* After each failed handshake, the next one gets twice the time. */
+/* Notes the start of a handshake. If the previous one timed out, this one gets twice the time. */
 static void handshake_begun(struct channel_caller *k, uint64_t now)
 {
     if (k->begun_ms != 0 && !k->refused && k->timeout_ms < CHANNEL_HANDSHAKE_MAX_MS)

@@ -54,15 +54,15 @@ struct stream {
     uint64_t connected_ms;
     unsigned connections;           /* number of connections so far */
     uint64_t sent_ms;               /* when bytes were last sent */
-    uint64_t received_ms, begun_ms; /* when bytes were last received, and when the message began */
-    int unsent; /* bytes of a large message that were still in the kernel at the last count */
+    uint64_t received_ms, begun_ms; /* when the newest and the first bytes of the incoming message arrived */
+    int unsent;                     /* bytes of a large message in the kernel's send queue, when last checked */
     unsigned pause_ms;
     size_t max_bytes;
-    /* The received part of the next message: first its frame, then its content. */
+    /* The incoming message so far: `frame` has its size and header, `data` its content. */
     uint8_t frame[FRAME_MAX];
     size_t received, len;
     uint8_t *data;
-    /* The unsent part of the last message. */
+    /* The end of the outgoing message, which the kernel has not accepted yet. */
     struct buf rest;
     size_t rest_at;
 };

@@ -45,8 +45,8 @@ static enum secure_event fail_handshake(struct secure_caller *c, const char *why
     return SECURE_REFUSED;
 }
 
-/* Writes the AUTH message. It also asks the server to drop the session before the current one, whose answers
- * have arrived by now or never will. */
+/* Writes the AUTH message. It also asks the server to drop the previous session (`old`), whose answers have
+ * arrived by now or never will. */
 static void authenticate(struct secure_caller *c, const uint8_t *welcome, struct secure_result *r)
 {
     const struct secure_parties parties = {.caller_ephemeral = c->public_key,

@@ -266,8 +266,8 @@ static bool count_one(struct counter *c, uint64_t second, unsigned limit)
     return true;
 }
 
-/* Reserves half of the total limit for connections that have not begun any handshake in this second. Otherwise
- * a few busy callers could shut out all others. */
+/* Returns whether the rate limits allow another handshake. Half of the total limit is reserved for connections
+ * that have not begun one in this second. Otherwise a few busy callers could shut out all others. */
 static bool may_begin(struct secure_server *s, uint64_t now_ms, uint32_t connection)
 {
     uint64_t second = now_ms / 1000 + 1;

@@ -102,7 +102,8 @@ bool security_is_local(const char *address)
     return strncmp(address, "tcp://", 6) == 0 && is_loopback(address + 6);
 }
 
-/* Text without a scheme is skipped, because the function that opens it gives a better error message. */
+/* Returns whether the n bytes have a scheme, such as "tcp://". Other text needs no check here, because opening
+ * it fails with a better error message. */
 static bool is_address(const char *text, size_t n)
 {
     const char *scheme = strstr(text, "://");

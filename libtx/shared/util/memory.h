@@ -13,7 +13,7 @@
 enum { MEMORY_SHARED = 512 << 20, MEMORY_MOST = 768 << 20 };
 
 /* Returns the bytes in blocks that malloc() got from mmap(). After memory_reuse(), large blocks are on the
- * heap, so it counts all allocated bytes. */
+ * heap, so the result includes all allocated bytes. */
 size_t memory_large_blocks(void);
 
 /* For a daemon that handles large rows: makes malloc() reuse their memory for the next ones. Fresh memory costs

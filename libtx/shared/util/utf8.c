@@ -91,7 +91,8 @@ void utf8_vformat(char *out, size_t size, const char *format, va_list args)
 {
     int n = vsnprintf(out, size, format, args);
 
-    /* A text that exactly fits may have been cut earlier, by another buffer of the same size. */
+    /* Also check the end of a text that exactly fits: another buffer of the same size may have cut it inside a
+     * character. */
     if (n < 0)
         *out = '\0';
     else if ((size_t)n >= size - 1)

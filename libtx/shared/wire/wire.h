@@ -193,7 +193,7 @@ struct wire_identity {
 /* Asks the leader to hold back commits in the listed resources. A request without resources ends the hold. */
 struct wire_hold {
     uint64_t token;     /* random; the same when the hold begins and when it ends */
-    uint64_t index;     /* when ending a hold: the index from the first answer, or 0 to abandon it */
+    uint64_t index;     /* to end a hold: wire_held.index from when it began, or 0 to abandon it */
     size_t n_resources; /* at most BRANCH_LIMIT */
     const char *const *resources;
 };
@@ -249,7 +249,7 @@ struct wire_resource {
     const char *name;
     const char *kind;    /* the kind in use, as in rm_find(); NULL if a registry resource is not open */
     uint8_t by_registry; /* 1: the registry defines it; 0: the agent's own configuration does */
-    uint64_t definition; /* the wire_definition.mark that the agent received last; 0: none yet */
+    uint64_t definition; /* the wire_definition.hash that the agent received last; 0: none yet */
     uint8_t up;
     uint32_t in_doubt;  /* prepared branches of this group at the last scan */
     uint64_t oldest_ms; /* age of the oldest branch in doubt */
@@ -377,7 +377,7 @@ enum wire_finish_op {
     FINISH_PROOF,
 };
 
-/* The parts of the proof in a FINISH_PROOF request; see `proof` below. */
+/* The keywords in the proof of a FINISH_PROOF request; see wire_finish.proof. */
 #define PROOF_STATEMENTS "statements="
 #define PROOF_MARK " mark="
 

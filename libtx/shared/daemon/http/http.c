@@ -191,8 +191,8 @@ static enum MHD_Result visit_advance(struct http *h, struct http_visit *v, const
     return waits ? MHD_YES : response_send(v->connection, v->status, response);
 }
 
-/* Called after the headers, at the end of the request, and after the loop has answered. If the first call
- * answers, libmicrohttpd also closes the connection. */
+/* libmicrohttpd calls this for a request after its headers, at its end, and after the loop has answered. If the
+ * first of these calls sends an answer, libmicrohttpd also closes the connection. */
 static enum MHD_Result on_http_request(void *arg, struct MHD_Connection *c, const char *path,
                                        const char *method, const char *version, const char *body,
                                        size_t *body_len, void **visit)
