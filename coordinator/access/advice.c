@@ -20,7 +20,7 @@ static const char splits_commit[] = "abort would undo a part of what is committe
 static const char splits_abort[] = "commit would keep a part of what is rolled back";
 static const char splits[] = "the wrong decision leaves one part committed and another rolled back";
 
-/* A row of the advice table; the first row whose signs are all present applies. Its reason must fit into
+/* A rule of advice. The first rule whose conditions (`signs`) all hold applies. Its reason must fit into
  * ADVICE_TEXT together with a resource's name and an agent's error. */
 struct advice_rule {
     unsigned signs; /* the rule applies if all of these signs are present */

@@ -60,7 +60,7 @@ static struct wire_part part_after(const struct wire_part *have)
         .kind = have->offset < have->key.total ? PART_PUT : PART_RUN, .key = have->key, .offset = have->offset};
 }
 
-/* A duplicate answer must not cause another request. Otherwise every later part would be sent twice. */
+/* Returns false for a duplicate answer. Acting on one would send every later part twice. */
 bool call_awaits_part(const struct call *c, const struct wire_part *answer)
 {
     bool same = part_key_equal(&c->part.key, &answer->key);

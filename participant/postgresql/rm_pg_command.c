@@ -9,7 +9,7 @@
 
 enum {
     FINISH_SQL_SIZE = GID_SIZE + 32,
-    SOLE_OWNER_MS = 5000, /* how long the agent trusts the cached `sole_owner` */
+    SOLE_OWNER_MS = 5000, /* how long the agent assumes that one role still owns all applications' branches */
 };
 
 /* SQL: how many roles besides the agent's have prepared transactions in this database. */

@@ -21,7 +21,7 @@ enum rm_work_phase {
     RM_WORK_COUNTING,         /* prove(): asks whether the branch has written (MariaDB) */
     RM_WORK_PROVING,          /* prove(): fetches the xid, or writes the receipt */
     RM_WORK_COMMITTING,       /* one_phase(): the command is sent */
-    RM_WORK_REFUSING,         /* prepare() or one_phase() has failed: the rollback is sent */
+    RM_WORK_REFUSING,         /* prepare() or one_phase() has failed; waits for the rollback */
     RM_WORK_ABANDONING,       /* abandon(): the rollback is sent */
     RM_WORK_OVER,             /* the work has given up its connection */
 };

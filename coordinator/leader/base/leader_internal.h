@@ -249,7 +249,7 @@ struct leader_holds {
     uint64_t last_id, applied_index;
     struct commit_pause *pauses;
     struct flight *delayed;
-    uint64_t paused_ms;      /* when the present pauses began */
+    uint64_t paused_ms;      /* when the leader began to hold commits back for the present holds */
     bool has_delayed;        /* the present pauses have delayed a commit */
     uint64_t rest_until_ms;  /* no pause begins before this */
     uint64_t hurry_until_ms; /* before this time, clients must report finished branches at once */

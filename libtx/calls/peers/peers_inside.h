@@ -31,7 +31,7 @@ struct call_slots {
 struct call_batch {
     struct call_list gathered;
     uint32_t in_flight; /* number of the batch that awaits its first answer; 0: none */
-    uint64_t sent_ms;   /* when the last batch was sent; it may be lost, so the wait for it is limited */
+    uint64_t sent_ms;   /* when the last batch was sent; the next one waits at most CALL_GATHER_MS for it */
 };
 
 struct peer {
