@@ -62,12 +62,13 @@ static void calls_sample_load(struct calls *cs)
 
 void calls_expect_decision(struct calls *cs, struct waiter *w)
 {
-    uint64_t now = call_now_ms();
     bool has_company, needs_sample;
+    uint64_t now;
 
     if (w == NULL || cs->siblings.delay == COMMIT_DELAY_OFF)
         return;
     calls_lock(cs);
+    now = call_now_ms();
     has_company = siblings_add(&cs->siblings, &w->sibling, now) || cs->leader->slow.in_flight != 0;
     needs_sample = has_company && siblings_claim_sample(&cs->siblings, now);
     calls_unlock(cs);

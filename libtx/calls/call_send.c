@@ -324,9 +324,8 @@ void call_again(struct call *c, uint64_t now)
 {
     struct peer *last = c->at;
 
-    if (c->state == CALL_GATHERED) {
-        peer_send_gathered(c->calls, last, call_batch_for(c, last),
-                           now); /* the call has waited long enough for its batch */
+    if (c->state == CALL_GATHERED) { /* the call has waited long enough for its batch */
+        peer_send_gathered(c->calls, last, call_batch_for(c, last), now);
         return;
     }
     if (call_moves(c)) {

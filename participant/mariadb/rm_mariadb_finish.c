@@ -117,8 +117,8 @@ static void maria_finish_send_kill(struct maria_finish *f, uint64_t thread)
 }
 
 /* First asks whether the work's session still exists, and then whether the branch is prepared. In this order,
- * "no" to both is final. If the server has restarted, the session counts as gone, because another one may have
- * its id. */
+ * "no" to both is final. If the server has restarted, the session counts as gone, because a new session may
+ * have the same id. */
 static void maria_finish_send_look(struct maria_finish *f)
 {
     struct maria_evidence_sql q;

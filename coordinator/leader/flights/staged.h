@@ -26,7 +26,7 @@ void staged_resolve(struct leader *ld, struct flight *f, enum verdict verdict);
 /* An agent reports that the branch is prepared (PREPARED, FOUND), or that it never will be (REFUSED). */
 void staged_vote(struct leader *ld, struct flight *f, struct commit_branch *b, const struct wire_report *r);
 
-/* Asks agents to settle the branches that are not yet known to be prepared. Frees nothing. */
+/* Asks agents to settle the branches that are not yet known to be prepared. Never frees the flight. */
 void staged_settle(struct leader *ld, struct flight *f);
 /* Starts the inspection after the transaction's timeout, and repeats unanswered questions. Call it
  * regularly. */

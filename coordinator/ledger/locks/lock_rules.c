@@ -82,8 +82,8 @@ static bool is_stalled_by(const struct locker *owner, const struct locker *waite
     return owner == waiter || (owner->thread == waiter->thread && (owner->is_handle || waiter->is_handle));
 }
 
-/* Adds the locks that `owner` is blocked on to *todo. Returns true if `owner` is blocked while `start` waits,
- * which closes a cycle. */
+/* Adds the locks that `owner` is blocked on to *todo. Returns true if the waiting request `start` is what
+ * stalls `owner`, which closes a cycle. */
 static bool follow_owner(const struct lock_table *t, const struct locker *owner, const struct locker *start,
                          struct named_lock **todo)
 {
