@@ -13,17 +13,22 @@
 #include "libtx/calls/call.h"
 #include "libtx/calls/settings.h"
 #include "tests/unit/coordinator_kit.h"
+#include "tests/unit/countdown.h"
 
-enum { THREADS = SIBLINGS_ENOUGH + 1 };
+enum { THREADS = SIBLINGS_ENOUGH + 1, THAW_MS = 20000 };
 
 static _Thread_local uint64_t frozen_ms; /* 0: the clock runs */
+static _Thread_local uint64_t thaw_ms;   /* on the real clock */
 
+/* A frozen clock runs again at `thaw_ms`. Otherwise a request that a failed allocation dropped would never be
+ * resent. */
 int clock_gettime(clockid_t clock, struct timespec *t)
 {
-    if (frozen_ms == 0)
-        return (int)syscall(SYS_clock_gettime, clock, t);
-    *t = (struct timespec){(time_t)(frozen_ms / 1000), (long)(frozen_ms % 1000) * 1000000};
-    return 0;
+    int rc = (int)syscall(SYS_clock_gettime, clock, t);
+
+    if (frozen_ms != 0 && (uint64_t)t->tv_sec * 1000 < thaw_ms)
+        *t = (struct timespec){(time_t)(frozen_ms / 1000), (long)(frozen_ms % 1000) * 1000000};
+    return rc;
 }
 
 static struct {
@@ -84,6 +89,7 @@ static void begin(enum commit_delay delay, unsigned preparing)
     (void)ask(0);
     await_answer(0);
     frozen_ms = call_now_ms();
+    thaw_ms = frozen_ms + (uint64_t)countdown_patience(THAW_MS);
     for (unsigned i = 0; i < preparing; i++)
         calls_expect_decision(x.client, x.waiters[i]);
 }
