@@ -3,7 +3,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "tests/lib/world_impl.h"
 
@@ -60,19 +59,16 @@ static void copy_cold(struct world_server *s, struct world_server *primary, cons
     append(s, "standby.signal", "");
 }
 
-/* Copies a running primary with pg_basebackup. Returns false if that program is missing. */
-static bool copy_hot(struct world_server *s, const char *conninfo)
+/* Copies a running primary with pg_basebackup. */
+static void copy_hot(struct world_server *s, const char *conninfo)
 {
     char program[WORLD_PATH_SIZE + 16], name[2 * WORLD_NAME_SIZE];
 
     snprintf(program, sizeof program, "%s/pg_basebackup", s->world->pg_bin);
-    if (access(program, X_OK) != 0)
-        return false;
     world_server_directory(s->world, s->data);
     snprintf(name, sizeof name, "%s-basebackup", s->name);
     run_as_server(s->world, name,
                   WORLD_ARGS(program, "-R", "-c", "fast", "-X", "stream", "-D", s->data, "-d", conninfo));
-    return true;
 }
 
 struct world_server *world_standby_new(struct world *w, const char *name, struct world_server *primary,
@@ -83,8 +79,10 @@ struct world_server *world_standby_new(struct world *w, const char *name, struct
 
     snprintf(conninfo, sizeof conninfo, "host=127.0.0.1 port=%u user=postgres application_name=%s",
              primary->port, name);
-    if (cold || !copy_hot(s, conninfo))
+    if (cold)
         copy_cold(s, primary, conninfo);
+    else
+        copy_hot(s, conninfo);
     world_server_start(s);
     world_standby_await(s, primary);
     return s;
