@@ -171,7 +171,7 @@ static void calls_take_unasked(struct calls *cs, const struct peer *p, const str
 /* The peer speaks an older version and has not processed the request. Resends it in that version. */
 static void call_send_older(struct call *c, struct peer *p, uint8_t version, uint64_t now)
 {
-    if (wire_rewrite(&c->request, version, p->contact.address, &c->calls->scratch, &c->error) != TX_OK) {
+    if (call_rewrite(c, p, version, &c->error) != TX_OK) {
         call_finish(c, now);
         return;
     }

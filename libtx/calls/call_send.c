@@ -8,6 +8,26 @@ uint32_t calls_number(struct calls *cs)
     return cs->last_id;
 }
 
+/* The new number is in the same bucket, because a caller may be walking through the open calls. */
+static void call_renumber(struct call *c)
+{
+    uint32_t bucket = c->id % CALL_BUCKETS;
+
+    do {
+        c->id = calls_number(c->calls);
+    } while (c->id % CALL_BUCKETS != bucket);
+}
+
+int call_rewrite(struct call *c, const struct peer *p, uint8_t version, struct tx_error *e)
+{
+    uint8_t before = wire_version_of(c->request.data, c->request.len);
+    int rc = wire_rewrite(&c->request, version, p->contact.address, &c->calls->scratch, e);
+
+    if (c->sent && wire_version_of(c->request.data, c->request.len) != before)
+        call_renumber(c);
+    return rc;
+}
+
 /* slots */
 
 /* Returns the slot pool that limits this call, or NULL if it needs no slot. Parts of a large message always
@@ -142,7 +162,7 @@ static bool call_send_to(struct call *c, struct peer *p, uint64_t now)
 {
     const struct call_slots *slots = call_slots_for(c, p);
 
-    if (wire_rewrite(&c->request, p->contact.version, p->contact.address, &c->calls->scratch, NULL) != TX_OK)
+    if (call_rewrite(c, p, p->contact.version, NULL) != TX_OK)
         return false;
     if (slots != NULL && slots->vacant == 0) {
         call_attach(c, p, CALL_QUEUED);

@@ -23,6 +23,8 @@ enum {
     PULL_LONG_MS = 3000,
     PULL_WHY = 192,      /* limit of the text that says why one coordinator does not lead */
     PULL_NONE_MS = 2000, /* time without a leader before the agent logs it; longer than an election */
+    PULL_REQUEST_MASK = 0x7fffffff,
+    PULL_REQUEST_WINDOW = 1 << 16, /* far more requests than the agent leaves unanswered */
 };
 
 /* sending */
@@ -47,7 +49,7 @@ static int pull_send_message(struct pull *p, struct pull_line *l, const struct w
     rc = wire_encode_in(l->contact.version, m, &p->out);
     if (rc != TX_OK)
         return rc;
-    p->request = (p->request + 1) & 0x7fffffff;
+    p->request = (p->request + 1) & PULL_REQUEST_MASK;
     return channel_send(&l->channel, p->request, p->out.data, p->out.len);
 }
 
@@ -240,12 +242,20 @@ static bool line_is_older(struct pull_line *l, const struct channel_message *in)
 
     if (version == 0)
         return false;
-    if (version < wire_supported_versions().oldest)
+    if (version < wire_supported_versions().oldest) {
         snprintf(l->said, sizeof l->said, "its protocol version %d is too old: upgrade it first", version);
-    else
+    } else {
         l->contact.version = version;
+        l->last_too_new = l->pull->request;
+    }
     pull_wake(l->pull);
     return true;
+}
+
+/* Whether this request left before the agent learned the coordinator's version. Request numbers wrap. */
+static bool line_was_too_new(const struct pull_line *l, uint32_t request)
+{
+    return l->contact.version != 0 && ((l->last_too_new - request) & PULL_REQUEST_MASK) < PULL_REQUEST_WINDOW;
 }
 
 static void pull_message(struct pull_line *l, const struct channel_message *in)
@@ -266,7 +276,8 @@ static void pull_message(struct pull_line *l, const struct channel_message *in)
     if (l == p->leader)
         p->heard_ms = l->heard_ms;
     if (m.type == WIRE_ERROR) {
-        pull_error(p, l, &m.error, in->id);
+        if (m.error.code != TX_EPROTO || !line_was_too_new(l, in->id))
+            pull_error(p, l, &m.error, in->id);
     } else if (m.type == WIRE_WORK && l == p->leader) {
         p->trusted.group = p->trusted.group == 0 ? m.work.group : p->trusted.group;
         p->is_foreign = m.work.group != p->trusted.group;

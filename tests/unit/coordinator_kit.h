@@ -144,10 +144,16 @@ static inline void kit_listen(struct kit *k)
     pthread_create(&k->thread, NULL, kit_run, k);
 }
 
+/* Stops the kit's thread but keeps its channel open, so that the test can receive and answer by itself. */
+static inline void kit_stall(struct kit *k)
+{
+    if (!atomic_exchange(&k->stop, true))
+        pthread_join(k->thread, NULL);
+}
+
 static inline void kit_silence(struct kit *k)
 {
-    atomic_store(&k->stop, true);
-    pthread_join(k->thread, NULL);
+    kit_stall(k);
     channel_close(&k->channel);
 }
 

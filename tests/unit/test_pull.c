@@ -45,6 +45,10 @@ struct fixture {
     bool taken[REPORTS + 1];
     int nobody;
     bool distant; /* answers are large and take longer than the silence timeout */
+    /* After its first answer the coordinator speaks only WIRE_OLDEST, and keeps its first refusal back. */
+    bool is_downgraded, has_answered, has_stalled;
+    struct reply_to stalled;
+    bool was_unserved; /* the agent reported that it was not served although work arrived */
     unsigned n_met;
     size_t n_definitions;
 };
@@ -58,7 +62,8 @@ static void reply(const struct reply_to *to, const struct wire_message *m)
     struct buf out;
 
     buf_init(&out);
-    assert_int_equal(wire_encode(m, &out), TX_OK);
+    assert_int_equal(wire_encode_in(x.is_downgraded && x.has_answered ? WIRE_OLDEST : 0, m, &out), TX_OK);
+    x.has_answered = true;
     (void)channel_reply(&x.server, to, out.data, out.len);
     buf_release(&out);
 }
@@ -104,6 +109,20 @@ static void take_pull(const struct reply_to *to, const struct wire_pull *m)
     reply(to, &answer);
 }
 
+/* Refuses a PULL that is too new, but only after the agent has probed the silent leader as well. */
+static void refuse_newer(const struct reply_to *to, enum wire_type type)
+{
+    const struct wire_message refusal = {.type = WIRE_ERROR, .error = {.code = TX_EPROTO, .text = "too new"}};
+
+    if (type == WIRE_PULL && !x.has_stalled) {
+        x.stalled = *to;
+        x.has_stalled = true;
+    } else if (x.has_stalled) {
+        reply(&x.stalled, &refusal);
+        reply(to, &refusal);
+    }
+}
+
 static void on_request(uv_poll_t *handle, int status, int events)
 {
     struct wire_message m, located = {.type = WIRE_LOCATED, .located = {.address = "tcp://127.0.0.1:1"}};
@@ -115,7 +134,9 @@ static void on_request(uv_poll_t *handle, int status, int events)
     (void)events;
     while (channel_receive(&x.server, &in) == 1) {
         assert_int_equal(wire_decode(&m, in.data, in.len, &x.scratch, &e), TX_OK);
-        if (m.type == WIRE_PULL)
+        if (x.is_downgraded && x.has_answered && wire_version_of(in.data, in.len) > WIRE_OLDEST)
+            refuse_newer(&in.origin, m.type);
+        else if (m.type == WIRE_PULL)
             take_pull(&in.origin, &m.pull);
         else
             reply(&in.origin, &located);
@@ -163,6 +184,7 @@ static void work(void *arg, const struct wire_work *m)
 {
     (void)arg;
     x.n_definitions += m->n_definitions;
+    x.was_unserved = x.was_unserved || !pull_is_served(&x.pull);
     outbox_received(&x.outbox, m->received);
     if (x.outbox.n == 0)
         stop();
@@ -326,6 +348,16 @@ static void test_none_is_to_blame_for_what_is_refused_anyway(void **state)
     assert_int_equal(x.outbox.n, REPORTS);
 }
 
+static void test_requests_that_were_too_new_are_no_refusal(void **state)
+{
+    (void)state;
+    x.is_downgraded = true;
+    run(LIMIT_MS);
+    assert_true(x.has_stalled);
+    assert_taken_but(0, 0);
+    assert_false(x.was_unserved);
+}
+
 static void test_all_arrive_in_secret(void **state)
 {
     uint64_t begun = uv_hrtime();
@@ -383,6 +415,7 @@ int main(void)
         TEST(test_all_arrive),
         TEST(test_a_refused_report_is_left_out),
         TEST(test_none_is_to_blame_for_what_is_refused_anyway),
+        TEST(test_requests_that_were_too_new_are_no_refusal),
         TEST(test_all_arrive_in_secret),
         TEST(test_nothing_goes_to_an_untrusted_peer),
         TEST(test_clear_text_is_not_spoken),

@@ -3,9 +3,9 @@
  * A message contains the version in which it is written. A caller writes its request in the newest version that
  * it speaks, and the server answers in the same one. If the request is too new for the server, the server does
  * nothing except answer with WIRE_ERROR in its own newest version. The caller then writes the request again in
- * that version. So both use the newest version that both speak, at the cost of one message per connection. A
- * message's first four bytes and WIRE_ERROR are the same in every version, so that even programs without a
- * common version can report this.
+ * that version, and ignores further refusals of what it sent before. So both use the newest version that both
+ * speak, at the cost of one message per connection. A message's first four bytes and WIRE_ERROR are the same in
+ * every version, so that even programs without a common version can report this.
  *
  * To change a message in a release: raise WIRE_VERSION, let the message's encoder and decoder check the version
  * of their writer or reader (wire_field.h), and set WIRE_OLDEST to what the previous release speaks.
