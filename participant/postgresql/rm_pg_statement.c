@@ -82,15 +82,40 @@ enum pg_statement rm_pg_statement(const char *sql)
     return statement_is_one_of(first, words) ? PG_STATEMENT_ENDS : PG_STATEMENT_PLAIN;
 }
 
+/* An application's own settings have a dot in their name. */
+static bool statement_names_own_setting(const char *s)
+{
+    while (isalnum((unsigned char)*s) || *s == '_')
+        s++;
+    return *s == '.';
+}
+
+/* `sql` follows the word SET. Settings such as TimeZone change what a literal means, but the server does not
+ * parse a prepared statement again for them. So only settings that are known to be harmless spare the cache. A
+ * word ends at an underscore: STATEMENT and LOCK stand for the two timeouts. */
+static bool statement_set_spares_cache(const char *sql)
+{
+    static const char *const words[] = {"ROLE", "CONSTRAINTS", "TRANSACTION", "STATEMENT", "LOCK", NULL};
+    const char *name = sql;
+    char word[16];
+
+    statement_word(&sql, word, sizeof word);
+    if (strcmp(word, "LOCAL") == 0 || strcmp(word, "SESSION") == 0) {
+        name = sql;
+        statement_word(&sql, word, sizeof word);
+    }
+    return statement_is_one_of(word, words) || statement_names_own_setting(statement_skip(name));
+}
+
 bool rm_pg_statement_spares_cache(const char *sql)
 {
-    static const char *const words[] = {"SELECT", "INSERT",    "UPDATE",  "DELETE",   "MERGE",
-                                        "WITH",   "VALUES",    "CALL",    "SET",      "SHOW",
-                                        "LOCK",   "SAVEPOINT", "RELEASE", "ROLLBACK", NULL};
+    static const char *const words[] = {"SELECT",    "INSERT",  "UPDATE",   "DELETE", "MERGE",
+                                        "WITH",      "VALUES",  "CALL",     "SHOW",   "LOCK",
+                                        "SAVEPOINT", "RELEASE", "ROLLBACK", NULL};
     char first[16];
 
     statement_word(&sql, first, sizeof first);
-    return statement_is_one_of(first, words);
+    return strcmp(first, "SET") == 0 ? statement_set_spares_cache(sql) : statement_is_one_of(first, words);
 }
 
 /* Returns the end of a string or a quoted name. */

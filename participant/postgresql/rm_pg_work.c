@@ -142,7 +142,7 @@ static void work_send(struct pg_work *w, const struct rm_statement *s, bool begi
     w->phase = RM_WORK_EXECUTING;
     w->writes = rm_pg_statement_writes(s->text);
     w->votes = s->last && (w->writes || w->wrote);
-    if (!rm_pg_statement_spares_cache(s->text))
+    if (pg_cache_is_usable(&w->conn->cache) && !rm_pg_statement_spares_cache(s->text))
         w->conn->cache.is_stale = true;
     rm_pg_send_work(w->conn, &(struct pg_request){begin, s, w->votes ? w->gid : NULL});
 }

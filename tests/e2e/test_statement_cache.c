@@ -228,6 +228,39 @@ static void test_a_schema_change_fails_once(void **state)
     txn_free(t);
 }
 
+/* The server converts a literal when it parses the statement, with the settings of that moment. */
+static void test_a_literal_follows_the_settings_of_its_branch(void **state)
+{
+    static const struct {
+        const char *set, *hour;
+    } branches[] = {{"SET LOCAL TimeZone = 'UTC'", "12"},
+                    {"SET TIME ZONE 'Asia/Tokyo'", "03"},
+                    {"set session \"timezone\" to 'Etc/GMT+2'", "14"}};
+    const char *sql = "SELECT to_char(timestamptz '2026-01-02 12:00' AT TIME ZONE 'UTC', $1)";
+
+    (void)state;
+    for (size_t i = 0; i < sizeof branches / sizeof *branches; i++) {
+        txn *t = i == 0 ? begin_observed() : begin_again();
+
+        ask(t, branches[i].set, NULL);
+        assert_string_equal(ask(t, sql, "HH24"), branches[i].hour);
+        commit_one(t);
+    }
+}
+
+static void test_settings_that_keep_the_cache(void **state)
+{
+    txn *t = begin_observed();
+
+    (void)state;
+    ask(t, "SET LOCAL statement_timeout = '1min'", NULL);
+    ask(t, "SET SESSION lock_timeout = '1min'", NULL);
+    ask(t, "SET LOCAL my_app2.tenant = 7", NULL);
+    ask(t, "SET CONSTRAINTS ALL DEFERRED", NULL);
+    commit_one(t);
+    assert_in_next_branch(CACHED, "1");
+}
+
 static void test_a_failed_prepare_is_a_no_vote(void **state)
 {
     const struct txn_statement last[] = {{"bank_a", "INSERT INTO twins VALUES ($1), ($1)", 1, &one, NULL},
@@ -262,6 +295,8 @@ int main(int argc, char **argv)
         WITH_CLIENT(test_a_full_cache_starts_again),
         WITH_CLIENT(test_a_refused_statement_is_not_cached),
         WITH_CLIENT(test_a_schema_change_fails_once),
+        WITH_CLIENT(test_a_literal_follows_the_settings_of_its_branch),
+        WITH_CLIENT(test_settings_that_keep_the_cache),
         WITH_CLIENT(test_a_failed_prepare_is_a_no_vote),
     };
 

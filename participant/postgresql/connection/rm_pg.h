@@ -368,7 +368,8 @@ enum pg_statement {
 enum pg_statement rm_pg_statement(const char *sql);
 /* Whether the statement's text contains an INSERT, UPDATE, DELETE or MERGE command. */
 bool rm_pg_statement_writes(const char *sql);
-/* Whether the statement is of a kind that neither creates nor drops prepared statements. */
+/* Whether the statement is of a kind that does not create or drop prepared statements, or change how
+ * the server would parse them. */
 bool rm_pg_statement_spares_cache(const char *sql);
 /* Whether the command tag shows that the statement ended the transaction, although its text looked harmless. */
 bool rm_pg_tag_ends(enum pg_statement statement, const char *tag);
