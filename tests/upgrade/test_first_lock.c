@@ -53,6 +53,25 @@ static void test_rolling_upgrade(void **state)
     tx_client_close(client);
 }
 
+/* The old node may acknowledge the lock's entry before it fails to apply it. */
+static void test_an_old_node_gets_no_vote(void **state)
+{
+    (void)state;
+    kit_remove_node(&kit, 3);
+    versions_set(&kit, kit.node[3], RELEASED);
+    world_process_start(kit.node[3], NULL);
+    world_process_await(kit.node[3], "event=waiting", KIT_SETTLE_MS);
+    versions_use(&kit, CURRENT);
+    kit_assert_admin(&kit, WORLD_ARGS("node", "add", "3", world_node_peer(kit.world, 3)), 1,
+                     "did not catch up");
+    assert_true(world_process_logged(kit.node[3], "upgrade this node"));
+    kit_assert_admin(&kit, WORLD_ARGS("node", "remove", "3"), 1, "not a member");
+    world_process_kill(kit.node[3]);
+    world_node_wipe(kit.world, 3);
+    versions_set(&kit, kit.node[3], CURRENT);
+    kit_add_node(&kit, 3);
+}
+
 /* Node 3 gets the lock with a snapshot. After the restart, node 1 stays down and reports no version. */
 static void test_the_migrated_data(void **state)
 {
@@ -92,6 +111,7 @@ static int open_group(void **state)
 int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {cmocka_unit_test(test_rolling_upgrade),
+                                       cmocka_unit_test(test_an_old_node_gets_no_vote),
                                        cmocka_unit_test(test_the_migrated_data)};
 
     kit_main(argc, argv);
