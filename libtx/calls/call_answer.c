@@ -135,7 +135,9 @@ static void call_answer(struct call *c, struct peer *from, struct channel_messag
     else if (reply->type != c->want)
         err_set(&c->error, TX_EPROTO, "%s answered a request with \"%s\"; is it another version?",
                 from->contact.address, wire_type_name(reply->type));
-    if (c->agent == NULL && c->route != ROUTE_ANY && from->kind == PEER_COORDINATOR) {
+    /* A follower too refuses a request that it cannot read. */
+    if (c->agent == NULL && c->route != ROUTE_ANY && from->kind == PEER_COORDINATOR &&
+        c->error.code != TX_EPROTO) {
         c->calls->leader = from;
         from->leaderless = false;
     }
@@ -168,9 +170,14 @@ static void calls_take_unasked(struct calls *cs, const struct peer *p, const str
         call_learn(cs, &reply);
 }
 
-/* The peer speaks an older version and has not processed the request. Resends it in that version. */
+/* The peer speaks an older version and has not processed the request. Resends it in that version, unless
+ * the call has moved on: it must then keep its number, for the other peer's answer. */
 static void call_send_older(struct call *c, struct peer *p, uint8_t version, uint64_t now)
 {
+    if (p != c->at && version >= wire_supported_versions().oldest) {
+        p->contact.version = version;
+        return;
+    }
     if (call_rewrite(c, p, version, &c->error) != TX_OK) {
         call_finish(c, now);
         return;

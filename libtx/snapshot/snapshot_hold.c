@@ -40,7 +40,7 @@ int snapshot_hold_begin(struct snapshot_hold *h, struct tx_client *client, const
     if (getrandom(&h->token, sizeof h->token, 0) != sizeof h->token)
         return err_set(e, TX_EIO, "no random numbers from the system");
     rc = hold_ask(h, resources, n, e);
-    if (rc == TX_ETIMEOUT)
+    if (rc == TX_ETIMEOUT || rc == TX_EPROTO) /* an old follower may refuse a hold that the leader has taken */
         hold_give_up(h);
     return rc;
 }

@@ -7,29 +7,40 @@
 
 #include <cmocka.h>
 
-#include "libtx/calls/call.h"
+#include "libtx/calls/call_inside.h"
 #include "tests/unit/coordinator_kit.h"
 #include "tests/unit/countdown.h"
 
 enum { PATIENCE_MS = 20000 };
 
 static struct {
-    struct kit *coordinator; /* stalled */
+    struct kit *older, *newer; /* stalled; the client knows the newer one only in some tests */
     struct calls *client;
     struct waiter *waiter;
     struct call calls[2];
     uint64_t deadline_ms;
 } x;
 
-static int set_up(void **state)
+static void open_client(bool knows_both)
 {
-    (void)state;
-    x.coordinator = kit_start(NULL);
-    kit_stall(x.coordinator);
-    assert_int_equal(calls_new(&x.client, x.coordinator->address, NULL, NULL), TX_OK);
+    char list[2 * sizeof x.older->address];
+
+    snprintf(list, sizeof list, "%s%s%s", x.older->address, knows_both ? "," : "",
+             knows_both ? x.newer->address : "");
+    assert_int_equal(calls_new(&x.client, list, NULL, NULL), TX_OK);
     x.waiter = calls_waiter_take(x.client);
     assert_non_null(x.waiter);
     x.deadline_ms = call_now_ms() + (uint64_t)countdown_patience(PATIENCE_MS);
+}
+
+static int set_up(void **state)
+{
+    (void)state;
+    memset(&x, 0, sizeof x);
+    x.older = kit_start(NULL);
+    x.newer = kit_start(NULL);
+    kit_stall(x.older);
+    kit_stall(x.newer);
     return 0;
 }
 
@@ -38,38 +49,40 @@ static int tear_down(void **state)
     (void)state;
     call_end(&x.calls[0]);
     call_end(&x.calls[1]);
-    calls_waiter_give(x.client, x.waiter);
+    if (x.client != NULL)
+        calls_waiter_give(x.client, x.waiter);
     calls_free(x.client);
-    kit_stop(x.coordinator);
+    kit_stop(x.older);
+    kit_stop(x.newer);
     return 0;
 }
 
 static void ask(unsigned i)
 {
-    const struct wire_message m = {.type = WIRE_OUTCOME, .outcome.id = {KIT_GROUP, KIT_SESSION, i + 1, 1}};
+    const struct wire_message m = {.type = WIRE_HOLD, .hold.token = i + 1};
 
-    assert_int_equal(
-        call_start(&x.calls[i], x.client, x.waiter, &m, NULL, WIRE_OUTCOME_IS, x.deadline_ms, NULL), TX_OK);
+    assert_int_equal(call_start(&x.calls[i], x.client, x.waiter, &m, NULL, WIRE_HELD, x.deadline_ms, NULL),
+                     TX_OK);
 }
 
 static bool is_copy(const struct channel_message *m, unsigned i, uint8_t version)
 {
     struct wire_message in;
 
-    assert_int_equal(wire_decode(&in, m->data, m->len, &x.coordinator->scratch, NULL), TX_OK);
-    return in.outcome.id.sequence == i + 1 && wire_version_of(m->data, m->len) == version;
+    assert_int_equal(wire_decode(&in, m->data, m->len, &x.older->scratch, NULL), TX_OK);
+    return in.hold.token == i + 1 && wire_version_of(m->data, m->len) == version;
 }
 
 /* Drives call i until a copy of it arrives in this version, and returns where to answer. Drops other requests.
  */
-static struct reply_to await_copy(unsigned i, uint8_t version)
+static struct reply_to await_copy(struct kit *k, unsigned i, uint8_t version)
 {
     struct channel_message m;
 
     for (bool found = false; !found;) {
         assert_false(call_step(&x.calls[i]));
         calls_wait(x.client, x.waiter, NULL, 0, call_now_ms() + 1);
-        if (channel_receive(&x.coordinator->channel, &m) == 1) {
+        if (channel_receive(&k->channel, &m) == 1) {
             found = is_copy(&m, i, version);
             channel_release(&m);
         }
@@ -77,19 +90,20 @@ static struct reply_to await_copy(unsigned i, uint8_t version)
     return m.origin;
 }
 
-static void answer(const struct reply_to *to, const struct wire_message *m)
+static void answer(struct kit *k, const struct reply_to *to, const struct wire_message *m)
 {
     struct buf out;
 
     buf_init(&out);
-    assert_int_equal(wire_encode_in(WIRE_OLDEST, m, &out), TX_OK);
-    assert_int_equal(channel_reply(&x.coordinator->channel, to, out.data, out.len), TX_OK);
+    assert_int_equal(wire_encode_in(k == x.older ? WIRE_OLDEST : WIRE_VERSION, m, &out), TX_OK);
+    assert_int_equal(channel_reply(&k->channel, to, out.data, out.len), TX_OK);
     buf_release(&out);
 }
 
 static void refuse(const struct reply_to *to)
 {
-    answer(to, &(struct wire_message){.type = WIRE_ERROR, .error = {.code = TX_EPROTO, .text = "refused"}});
+    answer(x.older, to,
+           &(struct wire_message){.type = WIRE_ERROR, .error = {.code = TX_EPROTO, .text = "refused"}});
 }
 
 static int await_result(unsigned i)
@@ -106,13 +120,14 @@ static void test_a_second_refusal_is_ignored(void **state)
     struct reply_to first, second, older;
 
     (void)state;
+    open_client(false);
     ask(0);
-    first = await_copy(0, WIRE_VERSION);
-    second = await_copy(0, WIRE_VERSION);
+    first = await_copy(x.older, 0, WIRE_VERSION);
+    second = await_copy(x.older, 0, WIRE_VERSION);
     refuse(&first);
-    older = await_copy(0, WIRE_OLDEST);
+    older = await_copy(x.older, 0, WIRE_OLDEST);
     refuse(&second);
-    answer(&older, &(struct wire_message){.type = WIRE_OUTCOME_IS});
+    answer(x.older, &older, &(struct wire_message){.type = WIRE_HELD});
     assert_int_equal(await_result(0), TX_OK);
 }
 
@@ -122,14 +137,15 @@ static void test_a_refusal_after_the_resend_is_ignored(void **state)
     struct reply_to first, second, older;
 
     (void)state;
+    open_client(false);
     ask(0);
-    first = await_copy(0, WIRE_VERSION);
+    first = await_copy(x.older, 0, WIRE_VERSION);
     ask(1);
-    second = await_copy(1, WIRE_VERSION);
+    second = await_copy(x.older, 1, WIRE_VERSION);
     refuse(&first);
-    older = await_copy(1, WIRE_OLDEST);
+    older = await_copy(x.older, 1, WIRE_OLDEST);
     refuse(&second);
-    answer(&older, &(struct wire_message){.type = WIRE_OUTCOME_IS});
+    answer(x.older, &older, &(struct wire_message){.type = WIRE_HELD});
     assert_int_equal(await_result(1), TX_OK);
 }
 
@@ -138,12 +154,32 @@ static void test_a_refusal_of_the_older_request_is_final(void **state)
     struct reply_to to;
 
     (void)state;
+    open_client(false);
     ask(0);
-    to = await_copy(0, WIRE_VERSION);
+    to = await_copy(x.older, 0, WIRE_VERSION);
     refuse(&to);
-    to = await_copy(0, WIRE_OLDEST);
+    to = await_copy(x.older, 0, WIRE_OLDEST);
     refuse(&to);
     assert_int_equal(await_result(0), TX_EPROTO);
+}
+
+/* The call has moved on to the newer coordinator when the older one refuses it. */
+static void test_a_refusal_from_elsewhere_keeps_the_answer(void **state)
+{
+    struct reply_to older, newer;
+
+    (void)state;
+    open_client(true);
+    ask(0);
+    older = await_copy(x.older, 0, WIRE_VERSION);
+    do {
+        newer = await_copy(x.newer, 0, WIRE_VERSION);
+    } while (x.calls[0].at != x.client->peers[1]);
+    refuse(&older);
+    while (x.client->peers[0]->contact.version == 0 && call_now_ms() < x.deadline_ms)
+        calls_wait(x.client, x.waiter, NULL, 0, call_now_ms() + 1);
+    answer(x.newer, &newer, &(struct wire_message){.type = WIRE_HELD});
+    assert_int_equal(await_result(0), TX_OK);
 }
 
 #define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
@@ -154,6 +190,7 @@ int main(void)
         TEST(test_a_second_refusal_is_ignored),
         TEST(test_a_refusal_after_the_resend_is_ignored),
         TEST(test_a_refusal_of_the_older_request_is_final),
+        TEST(test_a_refusal_from_elsewhere_keeps_the_answer),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
