@@ -22,10 +22,12 @@
 
 #include "libtx/calls/call.h"
 #include "tests/unit/coordinator_kit.h"
+#include "tests/unit/stepped_call_kit.h"
 
 enum {
     THREADS = 12,
     CALLS = 150,
+    PATIENCE_MS = 20000,
     MANY = 3 * OUTSTANDING_LIMIT,
     SLOW_LOOK_UP_MS = 2500,
     SLOW_BYTES = 65536,
@@ -43,24 +45,21 @@ static struct wire_message question(uint64_t sequence)
     return m;
 }
 
-/* Sends one request and returns its result. `lasted` receives the elapsed milliseconds and may be NULL. */
-static int ask(const char *coordinators, unsigned patience_ms, struct tx_error *e, uint64_t *lasted)
+/* Sends one request and returns its result. */
+static int ask(const char *coordinators, unsigned patience_ms, struct tx_error *e)
 {
     struct wire_message m = question(2);
     const struct wire_message *reply = NULL;
-    uint64_t start = call_now_ms();
     struct calls *cs;
     struct call call;
     int rc;
 
     assert_int_equal(calls_new(&cs, coordinators, NULL, e), TX_OK);
-    rc = call_sync(&call, cs, &m, NULL, WIRE_OUTCOME_IS, start + patience_ms, &reply, e);
+    rc = call_sync(&call, cs, &m, NULL, WIRE_OUTCOME_IS, call_now_ms() + patience_ms, &reply, e);
     if (rc == TX_OK)
         assert_int_equal(reply->outcome_is.outcome, 2);
     call_end(&call);
     calls_free(cs);
-    if (lasted != NULL)
-        *lasted = call_now_ms() - start;
     return rc;
 }
 
@@ -125,16 +124,33 @@ static int elected_in_its_place(struct kit *k, const struct wire_message *in, st
     return k->asked[WIRE_OUTCOME] < 5 ? kit_error(out, TX_ENOTLEADER, k->arg) : echo(k, in, out);
 }
 
+/* Stops the clock, and starts a request from a new client. */
+static struct calls *start_stepped(struct call *call, const char *coordinators)
+{
+    struct wire_message m = question(2);
+    struct calls *cs;
+
+    stepped_stop_clock();
+    assert_int_equal(calls_new(&cs, coordinators, NULL, NULL), TX_OK);
+    stepped_start(call, cs, &m, NULL, WIRE_OUTCOME_IS);
+    return cs;
+}
+
 static void asks_again_when_an_answer_is_lost(void **state)
 {
     struct kit *k = kit_start(echo_second);
-    struct tx_error e;
-    uint64_t lasted;
+    struct call call;
+    struct calls *cs = start_stepped(&call, k->address);
 
     (void)state;
-    assert_int_equal(ask(k->address, 3000, &e, &lasted), TX_OK);
+    assert_true(call.sent);
+    stopped_clock_move(240);
+    assert_false(stepped_turn(&call));
+    assert_false(call.sent_before);
+    stopped_clock_move(1000);
+    assert_int_equal(stepped_finish(&call, NULL), TX_OK);
     assert_int_equal(k->asked[WIRE_OUTCOME], 2);
-    assert_in_range(lasted, 240, 1500);
+    calls_free(cs);
     kit_stop(k);
 }
 
@@ -236,7 +252,7 @@ static void waits_for_a_slow_look_up(void **state)
     (void)state;
     cut_off_start(&c);
     snprintf(address, sizeof address, "tcp://coordinator.example%s", strrchr(c.address, ':'));
-    assert_int_equal(ask(address, SLOW_LOOK_UP_MS + 1000, &e, NULL), TX_ETIMEOUT); /* the request was sent */
+    assert_int_equal(ask(address, SLOW_LOOK_UP_MS + 1000, &e), TX_ETIMEOUT); /* the request was sent */
     assert_int_equal(looked_up, 1);
     cut_off_stop(&c);
 }
@@ -249,7 +265,7 @@ static void dials_the_silent_anew(void **state)
 
     (void)state;
     cut_off_start(&c);
-    assert_int_equal(ask(c.address, 6000, &e, NULL), TX_ETIMEOUT);
+    assert_int_equal(ask(c.address, 6000, &e), TX_ETIMEOUT);
     cut_off_stop(&c);
     assert_in_range(c.connections, 2, 10);
 }
@@ -282,16 +298,22 @@ static void lets_a_large_message_take_its_time(void **state)
     free(text);
 }
 
+/* The client goes to the leader before a resend is due. */
 static void follows_to_the_leader(void **state)
 {
     struct kit *leader = kit_start(echo), *follower = kit_start(follow);
-    struct tx_error e;
-    uint64_t lasted;
+    struct calls *cs;
+    struct call call;
 
     (void)state;
     follower->arg = leader->address;
-    assert_int_equal(ask(follower->address, 3000, &e, &lasted), TX_OK);
-    assert_in_range(lasted, 0, 200);
+    cs = start_stepped(&call, follower->address);
+    while (!stepped_turn(&call) && (cs->n_peers < 2 || !channel_connected(&cs->peers[1]->channel)))
+        ;
+    stopped_clock_move(200);
+    assert_int_equal(stepped_finish(&call, NULL), TX_OK);
+    assert_int_equal(leader->asked[WIRE_OUTCOME], 1);
+    calls_free(cs);
     kit_stop(follower);
     kit_stop(leader);
 }
@@ -302,7 +324,7 @@ static void waits_for_an_election(void **state)
     struct tx_error e;
 
     (void)state;
-    assert_int_equal(ask(k->address, 3000, &e, NULL), TX_OK);
+    assert_int_equal(ask(k->address, 3000, &e), TX_OK);
     kit_stop(k);
 }
 
@@ -316,7 +338,7 @@ static void leaves_a_silent_leader_alone(void **state)
     (void)state;
     a->arg = b->arg = frozen->address;
     snprintf(list, sizeof list, "%s,%s,%s", frozen->address, a->address, b->address);
-    assert_int_equal(ask(list, 5000, &e, NULL), TX_OK);
+    assert_int_equal(ask(list, 5000, &e), TX_OK);
     assert_int_equal(frozen->asked[WIRE_OUTCOME], 1);
     kit_stop(frozen);
     kit_stop(a);
@@ -397,7 +419,7 @@ static void survives_two_who_send_it_to_each_other(void **state)
     (void)state;
     a->arg = b->address;
     b->arg = a->address;
-    assert_int_equal(ask(a->address, 300, &e, NULL), TX_ETIMEOUT);
+    assert_int_equal(ask(a->address, 300, &e), TX_ETIMEOUT);
     assert_in_range(a->asked[WIRE_OUTCOME], 1, 60);
     assert_non_null(strstr(e.msg, "does not lead"));
     kit_stop(a);
@@ -412,7 +434,7 @@ static void passes_over_who_is_not_there(void **state)
 
     (void)state;
     snprintf(list, sizeof list, "%s,%s", nowhere, k->address);
-    assert_int_equal(ask(list, 3000, &e, NULL), TX_OK);
+    assert_int_equal(ask(list, 3000, &e), TX_OK);
     kit_stop(k);
 }
 
@@ -422,10 +444,10 @@ static void distinguishes_unsent_from_unanswered(void **state)
     struct tx_error e;
 
     (void)state;
-    assert_int_equal(ask(nowhere, 100, &e, NULL), TX_EUNREACHABLE);
+    assert_int_equal(ask(nowhere, 100, &e), TX_EUNREACHABLE);
     assert_non_null(strstr(e.msg, nowhere));
     assert_non_null(strstr(e.msg, "cannot be reached"));
-    assert_int_equal(ask(k->address, 400, &e, NULL), TX_ETIMEOUT);
+    assert_int_equal(ask(k->address, 400, &e), TX_ETIMEOUT);
     assert_non_null(strstr(e.msg, "no answer"));
     kit_stop(k);
 }
@@ -436,8 +458,8 @@ static void knows_passing_errors_from_final_ones(void **state)
     struct tx_error e;
 
     (void)state;
-    assert_int_equal(ask(busy->address, 3000, &e, NULL), TX_OK);
-    assert_int_equal(ask(no->address, 3000, &e, NULL), TX_ENOTFOUND);
+    assert_int_equal(ask(busy->address, 3000, &e), TX_OK);
+    assert_int_equal(ask(no->address, 3000, &e), TX_ENOTFOUND);
     assert_int_equal(no->asked[WIRE_OUTCOME], 1);
     assert_string_equal(e.msg, "as the test wants it");
     kit_stop(busy);
@@ -538,7 +560,7 @@ static void await_asked(struct kit *k, unsigned n)
 {
     unsigned asked = 0;
 
-    for (int i = 0; i < 2000 && asked < n; i++) {
+    for (int i = 0; i < countdown_patience(PATIENCE_MS) && asked < n; i++) {
         usleep(1000);
         pthread_mutex_lock(&k->mutex);
         asked = k->asked[WIRE_OUTCOME];
@@ -550,7 +572,7 @@ static void await_asked(struct kit *k, unsigned n)
 /* Waits until the connection is up and the call has been sent. */
 static void await_sent(struct call *c, struct calls *cs, struct waiter *w)
 {
-    for (int i = 0; i < 200 && !c->sent; i++) {
+    for (int i = 0; i < countdown_patience(PATIENCE_MS) / 10 && !c->sent; i++) {
         calls_wait(cs, w, NULL, 0, call_now_ms() + 10);
         assert_false(call_step(c));
     }
@@ -580,11 +602,13 @@ static void a_call_without_a_waiter_needs_no_slot(void **state)
     pthread_mutex_lock(&k->mutex);
     k->answer = echo;
     pthread_mutex_unlock(&k->mutex);
-    assert_int_equal(call_start(&unawaited, cs, NULL, &m, NULL, WIRE_OUTCOME_IS, call_now_ms() + 10000, &e), 0);
+    assert_int_equal(call_start(&unawaited, cs, NULL, &m, NULL, WIRE_OUTCOME_IS,
+                                call_now_ms() + (uint64_t)countdown_patience(PATIENCE_MS), &e),
+                     0);
     await_asked(k, OUTSTANDING_LIMIT + 1);
-    for (uint64_t end = call_now_ms() + 200; !call_step(&unawaited) && call_now_ms() < end;)
+    while (!call_step(&unawaited))
         calls_wait(cs, w, NULL, 0, call_now_ms() + 5);
-    assert_true(call_step(&unawaited));
+    assert_int_equal(unawaited.error.code, TX_OK);
     call_end(&unawaited);
     for (size_t i = 0; i < OUTSTANDING_LIMIT; i++)
         call_end(&calls[i]);
@@ -689,11 +713,11 @@ static void forgets_who_is_gone(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(asks_again_when_an_answer_is_lost),
+        cmocka_unit_test_teardown(asks_again_when_an_answer_is_lost, stopped_clock_end),
         cmocka_unit_test(dials_the_silent_anew),
         cmocka_unit_test(waits_for_a_slow_look_up),
         cmocka_unit_test(lets_a_large_message_take_its_time),
-        cmocka_unit_test(follows_to_the_leader),
+        cmocka_unit_test_teardown(follows_to_the_leader, stopped_clock_end),
         cmocka_unit_test(waits_for_an_election),
         cmocka_unit_test(spreads_questions_for_outcomes),
         cmocka_unit_test(leaves_a_silent_leader_alone),

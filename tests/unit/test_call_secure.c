@@ -10,6 +10,7 @@
 
 #include "libtx/calls/call.h"
 #include "tests/unit/coordinator_kit.h"
+#include "tests/unit/stepped_call_kit.h"
 
 /* Two trusted coordinators, one that no keys file lists, and an agent before and after a change of its key. */
 enum { FIRST, SECOND, FOREIGN, AGENT, AGENT_LATER, PARTIES };
@@ -20,7 +21,6 @@ static struct party {
     atomic_bool refuses;
 } parties[PARTIES];
 
-static const char *nowhere = "ipc:///tmp/assent-kit-nobody-listens-here";
 static struct security client;
 
 static bool accept_client(void *ctx, const uint8_t key[KEY_SIZE])
@@ -53,9 +53,8 @@ static int set_up(void **state)
 
 static int tear_down(void **state)
 {
-    (void)state;
     security_release(&client);
-    return 0;
+    return stopped_clock_end(state);
 }
 
 static int answer(struct kit *k, const struct wire_message *in, struct wire_message *out)
@@ -73,63 +72,87 @@ static struct kit *start(int party)
     return kit_start_secure(&parties[party].security, answer);
 }
 
-enum { PATIENCE_MS = 4000 };
-
-static int ask(struct calls *cs, struct peer *agent, struct tx_error *e, uint64_t *lasted)
+static struct wire_message request_for(const struct peer *agent)
 {
     struct wire_message m = {.type = WIRE_OUTCOME}, x = {.type = WIRE_EXEC};
-    uint64_t begun = call_now_ms();
-    const struct wire_message *reply;
-    struct call call;
-    int rc;
 
     m.outcome.id = (struct txid){KIT_GROUP, KIT_SESSION, 2, 1};
     x.exec = (struct wire_exec){
         .id = m.outcome.id, .branch = 1, .number = 1, .timeout_ms = 1000, .resource = "bank", .statement = "x"};
-    rc = call_sync(&call, cs, agent != NULL ? &x : &m, agent, agent != NULL ? WIRE_ROWS : WIRE_OUTCOME_IS,
-                   begun + PATIENCE_MS, &reply, e);
+    return agent != NULL ? x : m;
+}
+
+static int ask(struct calls *cs, struct peer *agent, struct tx_error *e)
+{
+    struct wire_message m = request_for(agent);
+    const struct wire_message *reply;
+    struct call call;
+    int rc = call_sync(&call, cs, &m, agent, agent != NULL ? WIRE_ROWS : WIRE_OUTCOME_IS,
+                       call_now_ms() + (uint64_t)countdown_patience(STEPPED_PATIENCE_MS), &reply, e);
+
     call_end(&call);
-    if (lasted != NULL)
-        *lasted = call_now_ms() - begun;
     return rc;
 }
 
+/* Starts a request under the stopped clock, and runs it until the client has seen a handshake fail. */
+static void ask_until_refused(struct call *call, struct calls *cs, struct peer *agent)
+{
+    struct wire_message m = request_for(agent);
+    const struct peer *p = agent != NULL ? agent : cs->leader;
+
+    stepped_start(call, cs, &m, agent, agent != NULL ? WIRE_ROWS : WIRE_OUTCOME_IS);
+    while (!stepped_turn(call) && p->refused_ms == 0)
+        ;
+}
+
 /* Sends one request from a new client. */
-static int ask_once(const char *coordinators, const struct security *as, struct tx_error *e, uint64_t *lasted)
+static int ask_once(const char *coordinators, struct tx_error *e)
 {
     struct calls *cs;
     int rc;
 
-    assert_int_equal(calls_new(&cs, coordinators, as, e), TX_OK);
-    rc = ask(cs, NULL, e, lasted);
+    assert_int_equal(calls_new(&cs, coordinators, &client, e), TX_OK);
+    rc = ask(cs, NULL, e);
     calls_free(cs);
     return rc;
+}
+
+/* Lets 200 ms pass first, because the client pauses before it replaces a younger connection. That is less than
+ * the handshake's timeout, which must not be what starts the next handshake. */
+static void restart_with_key(struct kit *k, int party)
+{
+    stopped_clock_move(200);
+    kit_silence(k);
+    k->security = &parties[party].security;
+    kit_listen(k);
 }
 
 static void the_first_call_goes_as_soon_as_the_line_is_there(void **state)
 {
     struct kit *k = start(FIRST);
-    uint64_t lasted, least = UINT64_MAX;
     struct tx_error e;
 
     (void)state;
-    for (int i = 0; i < 5; i++) {
-        assert_int_equal(ask_once(k->address, &client, &e, &lasted), TX_OK);
-        least = lasted < least ? lasted : least;
-    }
-    assert_in_range(least, 0, 60);
+    stepped_stop_clock();
+    for (int i = 0; i < 5; i++)
+        assert_int_equal(ask_once(k->address, &e), TX_OK);
     kit_stop(k);
 }
 
+/* Checks that a new client reports the refusal without waiting for any timer. */
 static void denied(const char *address, const struct security *as, const char *why)
 {
-    uint64_t lasted;
+    struct calls *cs;
+    struct call call;
     struct tx_error e;
 
-    assert_int_equal(ask_once(address, as, &e, &lasted), TX_EDENIED);
+    stepped_stop_clock();
+    assert_int_equal(calls_new(&cs, address, as, &e), TX_OK);
+    ask_until_refused(&call, cs, NULL);
+    assert_int_equal(stepped_finish(&call, &e), TX_EDENIED);
     if (strstr(e.msg, why) == NULL)
         fail_msg("\"%s\"", e.msg);
-    assert_in_range(lasted, 0, PATIENCE_MS / 2); /* fails well before the deadline */
+    calls_free(cs);
 }
 
 static void says_at_once_why_nobody_helps(void **state)
@@ -167,7 +190,7 @@ static void one_who_serves_is_enough(void **state)
     (void)state;
     atomic_store(&parties[SECOND].refuses, true);
     snprintf(list, sizeof list, "%s,%s,%s", refusing->address, foreign->address, k->address);
-    assert_int_equal(ask_once(list, &client, &e, NULL), TX_OK);
+    assert_int_equal(ask_once(list, &e), TX_OK);
     kit_stop(k);
     kit_stop(refusing);
     kit_stop(foreign);
@@ -176,21 +199,17 @@ static void one_who_serves_is_enough(void **state)
 static void a_restarted_coordinator_costs_next_to_nothing(void **state)
 {
     struct kit *k = start(FIRST);
-    uint64_t lasted, least = UINT64_MAX;
     struct calls *cs;
     struct tx_error e;
 
     (void)state;
+    stepped_stop_clock();
     assert_int_equal(calls_new(&cs, k->address, &client, &e), TX_OK);
+    assert_int_equal(ask(cs, NULL, &e), TX_OK);
     for (int i = 0; i < 5; i++) {
-        assert_int_equal(ask(cs, NULL, &e, NULL), TX_OK);
-        kit_silence(k);
-        kit_listen(k);
-        usleep(100000); /* time to reconnect; the handshake is still missing */
-        assert_int_equal(ask(cs, NULL, &e, &lasted), TX_OK);
-        least = lasted < least ? lasted : least;
+        restart_with_key(k, FIRST);
+        assert_int_equal(ask(cs, NULL, &e), TX_OK);
     }
-    assert_in_range(least, 0, 60);
     calls_free(cs);
     kit_stop(k);
 }
@@ -200,23 +219,27 @@ static void a_restarted_coordinator_costs_next_to_nothing(void **state)
 static void a_caller_accepted_before_doubts_a_refusal(void **state)
 {
     struct kit *k = start(FIRST);
-    uint64_t lasted;
     struct calls *cs;
+    struct call call;
     struct tx_error e;
 
     (void)state;
+    stepped_stop_clock();
     assert_int_equal(calls_new(&cs, k->address, &client, &e), TX_OK);
-    assert_int_equal(ask(cs, NULL, &e, NULL), TX_OK);
-    kit_silence(k);
+    assert_int_equal(ask(cs, NULL, &e), TX_OK);
     atomic_store(&parties[FIRST].refuses, true);
-    kit_listen(k);
-    assert_int_equal(ask(cs, NULL, &e, &lasted), TX_EDENIED);
-    assert_in_range(lasted, 2000, 3800);
-    assert_int_equal(ask(cs, NULL, &e, &lasted), TX_EDENIED);
-    assert_in_range(lasted, 0, 1500);
+    restart_with_key(k, FIRST);
+    ask_until_refused(&call, cs, NULL);
+    stopped_clock_move(2000);
+    assert_false(call_step(&call));
+    stopped_clock_move(1800);
+    assert_int_equal(stepped_finish(&call, &e), TX_EDENIED);
+    ask_until_refused(&call, cs, NULL); /* the next call gives up sooner */
+    stopped_clock_move(1500);
+    assert_int_equal(stepped_finish(&call, &e), TX_EDENIED);
     atomic_store(&parties[FIRST].refuses, false);
-    usleep(1000000);
-    assert_int_equal(ask(cs, NULL, &e, NULL), TX_OK);
+    stopped_clock_move(1000);
+    assert_int_equal(ask(cs, NULL, &e), TX_OK);
     calls_free(cs);
     kit_stop(k);
 }
@@ -269,13 +292,13 @@ static void trusts_the_keys_that_the_group_sends(void **state)
     snprintf(list, sizeof list, "%s,%s,%s", k->address, second->address, foreign->address);
     assert_int_equal(calls_new(&cs, list, &client, &e), TX_OK);
     for (int i = 0; i < 6; i++)
-        assert_int_equal(ask(cs, NULL, &e, NULL), TX_OK);
+        assert_int_equal(ask(cs, NULL, &e), TX_OK);
     assert_int_equal(foreign->asked[WIRE_OUTCOME], 0);
     beat(cs);
     usleep(1000000); /* FOREIGN has been refused before, and is tried again */
     second->asked[WIRE_OUTCOME] = 0;
     for (int i = 0; i < 12 || (i < 200 && foreign->asked[WIRE_OUTCOME] == 0); i++) {
-        assert_int_equal(ask(cs, NULL, &e, NULL), TX_OK);
+        assert_int_equal(ask(cs, NULL, &e), TX_OK);
         usleep(20000);
     }
     assert_int_equal(second->asked[WIRE_OUTCOME], 0);
@@ -289,27 +312,28 @@ static void trusts_the_keys_that_the_group_sends(void **state)
 /* The client trusts only the key that the coordinator last named for the agent. */
 static void an_agent_is_trusted_by_its_key(void **state)
 {
-    struct kit *k = start(AGENT);
-    uint64_t lasted;
+    struct kit *k = start(AGENT), *coordinator = start(FIRST);
+    struct call call;
     struct peer *agent, *again;
     struct calls *cs;
     struct tx_error e;
 
     (void)state;
-    assert_int_equal(calls_new(&cs, nowhere, &client, &e), TX_OK);
+    stepped_stop_clock();
+    assert_int_equal(calls_new(&cs, coordinator->address, &client, &e), TX_OK);
+    assert_int_equal(ask(cs, NULL, &e), TX_OK);
     assert_int_equal(calls_agent(cs, k->address, NULL, &agent, &e), TX_EDENIED);
     assert_int_equal(calls_agent(cs, k->address, parties[AGENT].self.public_key, &agent, &e), TX_OK);
-    assert_int_equal(ask(cs, agent, &e, NULL), TX_OK);
-    kit_silence(k);
-    k->security = &parties[AGENT_LATER].security;
-    kit_listen(k);
-    assert_int_equal(ask(cs, agent, &e, &lasted), TX_EDENIED);
-    assert_in_range(lasted, 0, PATIENCE_MS / 2); /* fails well before the deadline */
+    assert_int_equal(ask(cs, agent, &e), TX_OK);
+    restart_with_key(k, AGENT_LATER);
+    ask_until_refused(&call, cs, agent);
+    stopped_clock_move(500); /* too short for a second handshake */
+    assert_int_equal(stepped_finish(&call, &e), TX_EDENIED);
     assert_int_equal(calls_agent(cs, k->address, parties[AGENT_LATER].self.public_key, &again, &e), TX_OK);
     assert_ptr_equal(again, agent);
-    assert_int_equal(ask(cs, agent, &e, &lasted), TX_OK);
-    assert_in_range(lasted, 0, 500);
+    assert_int_equal(ask(cs, agent, &e), TX_OK);
     calls_free(cs);
+    kit_stop(coordinator);
     kit_stop(k);
 }
 

@@ -1,0 +1,78 @@
+/* stepped_call_kit: runs a call step by step under a stopped clock, so that the test can move the clock between
+ * two steps. Include it after cmocka.h, in only one file of a program. */
+#ifndef ASSENT_TESTS_STEPPED_CALL_KIT_H
+#define ASSENT_TESTS_STEPPED_CALL_KIT_H
+
+#include <poll.h>
+
+#include "libtx/calls/call.h"
+#include "libtx/calls/peers/peers_inside.h"
+#include "tests/lib/stopped_clock.h"
+#include "tests/unit/countdown.h"
+
+enum { STEPPED_PATIENCE_MS = 20000 };
+
+/* Shortened twice, because many failed allocations drop a message, and a stopped clock never resends it. */
+static inline int stepped_patience_ms(void)
+{
+    return countdown_patience(countdown_patience(STEPPED_PATIENCE_MS));
+}
+
+/* Replaces the C library's function: while the clock stands, only an event ends a sleep. */
+int poll(struct pollfd *fds, nfds_t n, int ms)
+{
+    struct timespec limit;
+
+    if (ms > 0 && stopped_clock_stands())
+        ms = stepped_patience_ms();
+    limit = (struct timespec){ms / 1000, (long)(ms % 1000) * 1000000};
+    return ppoll(fds, n, ms < 0 ? NULL : &limit, NULL);
+}
+
+/* The test's teardown must call stopped_clock_end(). */
+static inline void stepped_stop_clock(void)
+{
+    stopped_clock_begin(stepped_patience_ms());
+}
+
+static inline void stepped_receive(struct calls *cs, struct waiter *w)
+{
+    usleep(200);
+    calls_wait(cs, w, NULL, 0, call_now_ms());
+}
+
+/* Connects first, because without a handshake only a timer makes a call notice its new connection. */
+static inline void stepped_start(struct call *c, struct calls *cs, const struct wire_message *m,
+                                 struct peer *agent, enum wire_type want)
+{
+    struct waiter *w = calls_waiter_take(cs);
+
+    assert_non_null(w);
+    while (stopped_clock_stands() && !channel_connected(&cs->leader->channel))
+        stepped_receive(cs, w);
+    assert_int_equal(call_start(c, cs, w, m, agent, want, call_now_ms() + STEPPED_PATIENCE_MS, NULL), TX_OK);
+}
+
+/* Takes what has arrived, and steps the call. Returns true when the call is over. */
+static inline bool stepped_turn(struct call *c)
+{
+    stepped_receive(c->calls, c->waiter);
+    return call_step(c);
+}
+
+/* Runs the call to its end without moving the clock, and returns its result. */
+static inline int stepped_finish(struct call *c, struct tx_error *e)
+{
+    const struct wire_message *reply;
+    struct calls *cs = c->calls;
+    int rc;
+
+    while (!stepped_turn(c))
+        ;
+    rc = call_result(c, &reply, e);
+    call_end(c);
+    calls_waiter_give(cs, c->waiter);
+    return rc;
+}
+
+#endif
