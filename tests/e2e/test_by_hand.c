@@ -6,8 +6,9 @@
 
 #include "libtx/finish.h"
 #include "tests/e2e/client_kit.h"
+#include "tests/lib/stopped_clock.h"
 
-enum { VOTE_S = 2, HAND_OVER_MS = 5000 /* libtx gives up on a silent agent after this time */ };
+enum { VOTE_S = 2 };
 
 static int open_group(void **state)
 {
@@ -101,15 +102,21 @@ static void test_committed_by_hand(void **state)
     kit_assert_sound(&kit);
 }
 
-static uint64_t entered_ms[PHASE_OVER + 1];
+static bool was_confirmed;
 
+/* Stops the clock during the hand-over, so that only an answer can end it. */
 static void note_phase(enum finish_phase phase)
 {
-    entered_ms[phase] = world_now_ms();
+    if (phase == PHASE_HAND_OVER) {
+        stopped_clock_begin(KIT_SETTLE_MS);
+    } else if (phase == PHASE_OVER) {
+        was_confirmed = stopped_clock_stands();
+        stopped_clock_end(NULL);
+    }
 }
 
 /* This looks as if an agent had been faster, so nothing is wrong. The agent must confirm that. A timeout would
- * give the application the same result, so only the clock can tell the two apart. */
+ * give the application the same result. */
 static void test_rolled_back_by_hand(void **state)
 {
     txn *t = kit_begin(client);
@@ -117,8 +124,7 @@ static void test_rolled_back_by_hand(void **state)
     (void)state;
     finish_observe(note_phase);
     assert_int_equal(commit_against("ROLLBACK", t), TX_EROLLBACK);
-    assert_int_not_equal(entered_ms[PHASE_HAND_OVER], 0);
-    assert_true(entered_ms[PHASE_OVER] < entered_ms[PHASE_HAND_OVER] + HAND_OVER_MS);
+    assert_true(was_confirmed);
     txn_free(t);
     kit_assert_sound(&kit);
     kit_assert_admin(&kit, WORLD_ARGS("doctor"), 0, "");

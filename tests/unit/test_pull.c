@@ -19,8 +19,10 @@
 
 #include "libtx/shared/log/log.h"
 #include "participant/line/outbox.h"
-#include "participant/line/pull.h"
+#include "participant/line/pull_lines.h"
 #include "tests/lib/slow.h"
+#include "tests/lib/stopped_clock.h"
+#include "tests/unit/countdown.h"
 
 enum { REPORTS = 700, LIMIT_MS = 20000, GROUP = 7, BYTES_PER_SECOND = 20000 };
 
@@ -241,6 +243,15 @@ static struct slow *go_far(const char *address, char out[160])
     return line;
 }
 
+/* Under a stopped clock, lets the agent's timers fire once after it has connected. That starts the handshake.
+ */
+static void tick_once_connected(void)
+{
+    while (!x.over && !channel_connected(&x.pull.lines[0]->channel))
+        uv_run(&x.loop, UV_RUN_ONCE);
+    stopped_clock_move(100);
+}
+
 static void run(unsigned limit_ms)
 {
     struct slow *line = NULL;
@@ -271,6 +282,8 @@ static void run(unsigned limit_ms)
         line = go_far(address, far);
     options.coordinators = x.distant ? far : address;
     assert_int_equal(pull_open(&x.pull, &options, &e), TX_OK);
+    if (stopped_clock_stands())
+        tick_once_connected();
     uv_run(&x.loop, UV_RUN_DEFAULT);
     channel_close(&x.server);
     pull_release(&x.pull);
@@ -297,10 +310,9 @@ static int set_up(void **state)
 
 static int tear_down(void **state)
 {
-    (void)state;
     outbox_release(&x.outbox);
     security_release(&x.agent);
-    return 0;
+    return stopped_clock_end(state);
 }
 
 /* Asserts that all reports arrived except these two. */
@@ -358,16 +370,15 @@ static void test_requests_that_were_too_new_are_no_refusal(void **state)
     assert_false(x.was_unserved);
 }
 
+/* The handshake causes no delay: once it has begun, the agent waits for no timer. */
 static void test_all_arrive_in_secret(void **state)
 {
-    uint64_t begun = uv_hrtime();
-
     (void)state;
     secure(ROLE_COORDINATOR);
+    stopped_clock_begin(countdown_patience(LIMIT_MS));
     run(LIMIT_MS);
     assert_int_equal(x.outbox.n, 0);
     assert_taken_but(0, 0);
-    assert_in_range((uv_hrtime() - begun) / 1000000, 0, 1000); /* the handshake caused no delay */
 }
 
 /* The agent sends no report to a key that lacks the coordinator role. */
