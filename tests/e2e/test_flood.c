@@ -365,7 +365,7 @@ static void test_claims(void **state)
             assert_true(sp_open(&s, targets[i].address));
             sp_frame("", (size_t)lengths[k], frame);
             (void)sp_write(&s, frame, sizeof frame);
-            assert_int_equal(sp_receive(&s, frame, sizeof frame, 1000), -1);
+            assert_int_equal(sp_receive(&s, frame, sizeof frame, KIT_SETTLE_MS), -1);
             assert_true(sp_closed(&s));
             sp_close(&s);
         }

@@ -14,7 +14,6 @@
 
 enum {
     WINDOW = 64,     /* requests in flight */
-    LOST_MS = 2000,  /* after this much silence, open requests count as lost */
     KEPT = 300,      /* equals SESSIONS_PER_KEY */
     ENDED = 1000,    /* equals SESSIONS, which also limits the ended sessions that are kept */
     FOREVER = 10000, /* far more sessions than any limit allows */
@@ -99,7 +98,7 @@ static void ask_many(struct many *q, unsigned n, void (*make)(unsigned i, struct
             channel_release(&in);
             heard = world_now_ms();
         }
-        if (world_now_ms() - heard > LOST_MS)
+        if (world_now_ms() - heard > KIT_SETTLE_MS)
             fail_msg("%u of %u questions are not answered", q->asked - q->answered, q->asked);
     }
 }

@@ -161,8 +161,8 @@ static void named_statements_alone(void **state)
     assert_non_null(strstr(e.msg, "only named statements"));
     assert_int_equal(exec_alone(client, NAMED, "@credit", &e), TX_EDENIED);
     assert_balance(BALANCE - 10);
-    world_process_await(agents[NAMED], "event=audit name=client", 1000);
-    world_process_await(agents[NAMED], "act=exec resource=named outcome=denied", 1000);
+    world_process_await(agents[NAMED], "event=audit name=client", SETTLE_MS);
+    world_process_await(agents[NAMED], "act=exec resource=named outcome=denied", SETTLE_MS);
     tx_client_close(client);
 }
 
@@ -269,7 +269,7 @@ static void another_clients_branch(void **state)
     assert_int_equal(ask_as(other, txn_id(t), &statement, WIRE_ROWS, &e), TX_EDENIED);
     assert_int_equal(ask_as(other, txn_id(t), &roll_back, WIRE_FINISHED, &e), TX_EDENIED);
     assert_non_null(strstr(e.msg, "begun by a client"));
-    world_process_await(agents[ANY], "event=audit name=other", 1000);
+    world_process_await(agents[ANY], "event=audit name=other", SETTLE_MS);
     if (txn_commit(t, TXN_COMPLETED, &e) != TX_OK)
         fail_msg("%s", e.msg);
     assert_balance(BALANCE - 10);
