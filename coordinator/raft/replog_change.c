@@ -204,41 +204,20 @@ void replog_change_emptied(struct replog *r, uint64_t from)
     stop_catching_up(r);
 }
 
-/* Appends an empty entry, r->change.index. A node that stores it is up now. Returns false if that fails. */
-static bool append_probe(struct replog *r)
+/* Appends an empty entry to find out which nodes are up: those that store it. */
+static void probe_remaining(struct replog *r)
 {
     void *data = calloc(1, PROBE_BYTES);
 
     if (data == NULL) {
         end_change(r, TX_ENOMEM, "out of memory");
-        return false;
+        return;
     }
-    r->change.index = raft_last_index(&r->raft) + 1;
-    /* This fails only if this node stops leading, which replog_change_settle() notices. */
-    return replog_core_submit(r, RAFT_BARRIER, data, PROBE_BYTES) == 0;
-}
-
-static void probe_remaining(struct replog *r)
-{
     r->change.stage = REPLOG_CHANGE_PROBING;
     r->change.heard_ms = uv_now(r->loop);
-    (void)append_probe(r);
-}
-
-/* A node acknowledges entries before it applies them, and stops at one that it cannot apply, such as one of a
- * newer version. With a vote it could then cost the group its majority. So the new node must catch up once
- * more, to an entry that is appended after its acknowledgement. */
-static void on_caught_up(struct replog *r)
-{
-    if (!r->change.has_caught_up) {
-        r->change.has_caught_up = true;
-        if (append_probe(r))
-            catch_up(r);
-    } else if (r->change.leaving != 0) {
-        probe_remaining(r);
-    } else {
-        propose_or_finish(r, RAFT_VOTER, REPLOG_CHANGE_PROMOTING);
-    }
+    r->change.index = raft_last_index(&r->raft) + 1;
+    /* This fails only if this node stops leading, which replog_change_settle() notices. */
+    (void)replog_core_submit(r, RAFT_BARRIER, data, PROBE_BYTES);
 }
 
 /* Returns whether a majority of the voters that stay has stored the probe, the entry r->change.index. The probe
@@ -284,7 +263,7 @@ static void begin_again_or_withdraw(struct replog *r)
                  "the new node has data of another group, or of this one before it was restored; stop it, "
                  "empty its data directory, start it, and add it again");
     } else if (r->change.emptied) {
-        r->change.emptied = r->change.has_caught_up = false;
+        r->change.emptied = false;
         propose_or_finish(r, NOT_A_MEMBER, REPLOG_CHANGE_CLEARING);
     } else {
         withdraw(r, TX_ETIMEOUT,
@@ -299,8 +278,10 @@ static void settle_catch_up(struct replog *r)
 
     if (raft_catch_up(&r->raft, r->change.id, &status) != 0)
         return;
-    if (status == RAFT_CATCH_UP_FINISHED)
-        on_caught_up(r);
+    if (status == RAFT_CATCH_UP_FINISHED && r->change.leaving != 0)
+        probe_remaining(r);
+    else if (status == RAFT_CATCH_UP_FINISHED)
+        propose_or_finish(r, RAFT_VOTER, REPLOG_CHANGE_PROMOTING);
     else if (status == RAFT_CATCH_UP_ABORTED)
         begin_again_or_withdraw(r);
     if (status == RAFT_CATCH_UP_FINISHED || status == RAFT_CATCH_UP_ABORTED)

@@ -164,29 +164,10 @@ static void emptied_newcomer_begins_again(void **state)
     net_close(&net);
 }
 
-/* A node that cannot apply an entry acknowledges it first, and then stops. */
-static void newcomer_must_survive_its_log(void **state)
-{
-    (void)state;
-    begin_catching_up(0);
-    store_all(4);
-    assert_int_equal(replog_find_server(node(), 4)->role, RAFT_SPARE);
-    result_after(20001);
-    assert_int_equal(result_soon(), TX_ETIMEOUT);
-    assert_null(replog_find_server(node(), 4));
-    net_close(&net);
-    begin_catching_up(0);
-    store_all(4);
-    store_all(4);
-    assert_int_equal(replog_find_server(node(), 4)->role, RAFT_VOTER);
-    net_close(&net);
-}
-
 static void replacement_asks_after_catching_up(void **state)
 {
     (void)state;
     begin_catching_up(3);
-    store_all(4);
     store_all(4);
     assert_int_equal(node()->change.stage, REPLOG_CHANGE_PROBING);
     result_after(2001);
@@ -303,7 +284,6 @@ int main(void)
         cmocka_unit_test(newcomer_may_be_silent_for_a_while),
         cmocka_unit_test(newcomer_with_another_log_is_refused_at_once),
         cmocka_unit_test(emptied_newcomer_begins_again),
-        cmocka_unit_test(newcomer_must_survive_its_log),
         cmocka_unit_test(replacement_asks_after_catching_up),
         cmocka_unit_test(transfer_waits_for_the_whole_log),
         cmocka_unit_test(transfer_chooses_the_longest_log),

@@ -53,7 +53,8 @@ static void test_rolling_upgrade(void **state)
     tx_client_close(client);
 }
 
-/* The old node may acknowledge the lock's entry before it fails to apply it. */
+/* A follower applies committed entries before it acknowledges them, so the old node stops before it has caught
+ * up. */
 static void test_an_old_node_gets_no_vote(void **state)
 {
     (void)state;

@@ -73,7 +73,6 @@ struct replog_change {
     uint64_t heard_ms;    /* time of the joining node's last message, or of the start of the stage */
     bool has_foreign_log; /* the joining node has the data of another log */
     bool emptied;         /* the joining node has lost data that it had acknowledged */
-    bool has_caught_up;   /* the joining node has caught up once, and must now store the probe */
     int rc;               /* in the stage WITHDRAWING, the result to report once the node is removed */
     const char *why;
     replog_change_cb done;
