@@ -76,7 +76,7 @@ static int lock_exchange(struct tx_client *client, const struct wire_lock *lock,
     if (rc == TX_OK && op != LOCK_WITHDRAW && op != LOCK_RELEASE)
         rc = judge_lock_state(&reply->locked, e);
     else if (rc == TX_EPROTO)
-        rc = err_wrap(e, TX_EREFUSED, "the leader runs an older version: upgrade it first");
+        rc = err_wrap(e, TX_EREFUSED, "a coordinator runs an older version: upgrade it first");
     else if (rc == TX_ESESSION)
         session_lost(&client->session, lock->id.session);
     call_end(&call);

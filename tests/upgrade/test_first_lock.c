@@ -26,6 +26,7 @@ static void assert_no_locks_yet(tx_client *client, const char *why)
     tx_lock *lock;
 
     kit_make_leader(&kit, 1);
+    kit_transfer(&kit, client); /* finds the leader, because an old follower does not redirect a lock request */
     assert_int_equal(tx_lock_acquire(client, "a", TX_LOCK_EXCLUSIVE, 0, &lock, &e), TX_EREFUSED);
     assert_non_null(strstr(e.msg, why));
     kit_transfer(&kit, client);
@@ -44,7 +45,7 @@ static void test_rolling_upgrade(void **state)
     tx_client *client = open_client();
 
     (void)state;
-    assert_no_locks_yet(client, "the leader runs an older version");
+    assert_no_locks_yet(client, "a coordinator runs an older version");
     versions_change(&kit, kit.node[1], CURRENT);
     versions_change(&kit, kit.node[2], CURRENT);
     assert_no_locks_yet(client, "node 3 runs an older version");
