@@ -106,12 +106,14 @@ static void refuse(const struct reply_to *to)
            &(struct wire_message){.type = WIRE_ERROR, .error = {.code = TX_EPROTO, .text = "refused"}});
 }
 
+/* Does not step the call while it waits, so that no resend replaces the copy that was answered. */
 static int await_result(unsigned i)
 {
     const struct wire_message *reply;
 
-    while (!call_step(&x.calls[i]))
-        calls_wait(x.client, x.waiter, NULL, 0, call_due_ms(&x.calls[i]));
+    while (x.calls[i].state != CALL_DONE && call_now_ms() < x.deadline_ms)
+        calls_wait(x.client, x.waiter, NULL, 0, x.deadline_ms);
+    assert_true(call_step(&x.calls[i]));
     return call_result(&x.calls[i], &reply, NULL);
 }
 

@@ -4,32 +4,16 @@
 #include <stddef.h>
 #include <stdint.h>
 #include <stdlib.h>
-#include <sys/syscall.h>
-#include <time.h>
-#include <unistd.h>
 
 #include <cmocka.h>
 
 #include "libtx/calls/call.h"
 #include "libtx/calls/settings.h"
+#include "tests/lib/stopped_clock.h"
 #include "tests/unit/coordinator_kit.h"
 #include "tests/unit/countdown.h"
 
-enum { THREADS = SIBLINGS_ENOUGH + 1, THAW_MS = 20000 };
-
-static _Thread_local uint64_t frozen_ms; /* 0: the clock runs */
-static _Thread_local uint64_t thaw_ms;   /* on the real clock */
-
-/* A frozen clock runs again at `thaw_ms`. Otherwise a request that a failed allocation dropped would never be
- * resent. */
-int clock_gettime(clockid_t clock, struct timespec *t)
-{
-    int rc = (int)syscall(SYS_clock_gettime, clock, t);
-
-    if (frozen_ms != 0 && (uint64_t)t->tv_sec * 1000 < thaw_ms)
-        *t = (struct timespec){(time_t)(frozen_ms / 1000), (long)(frozen_ms % 1000) * 1000000};
-    return rc;
-}
+enum { THREADS = SIBLINGS_ENOUGH + 1, PATIENCE_MS = 20000 };
 
 static struct {
     struct kit *coordinator;
@@ -78,7 +62,7 @@ static void await_answer(unsigned i)
 /* Connects, stops the clock, and lets the first threads begin to prepare. */
 static void begin(enum commit_delay delay, unsigned preparing)
 {
-    frozen_ms = 0;
+    stopped_clock_end(NULL);
     x.coordinator = kit_start(NULL);
     assert_int_equal(calls_new(&x.client, x.coordinator->address, NULL, NULL), TX_OK);
     calls_set_commit_delay(x.client, delay);
@@ -88,8 +72,7 @@ static void begin(enum commit_delay delay, unsigned preparing)
     }
     (void)ask(0);
     await_answer(0);
-    frozen_ms = call_now_ms();
-    thaw_ms = frozen_ms + (uint64_t)countdown_patience(THAW_MS);
+    stopped_clock_begin(countdown_patience(PATIENCE_MS));
     for (unsigned i = 0; i < preparing; i++)
         calls_expect_decision(x.client, x.waiters[i]);
 }
@@ -97,7 +80,7 @@ static void begin(enum commit_delay delay, unsigned preparing)
 /* Checks that every request gets its answer. */
 static void end(void)
 {
-    frozen_ms = 0;
+    stopped_clock_end(NULL);
     for (unsigned i = 0; i < THREADS; i++) {
         if (x.calls[i].calls != NULL)
             await_answer(i);
@@ -133,10 +116,10 @@ static void test_the_wait_is_limited(void **state)
     (void)state;
     begin(COMMIT_DELAY_ON, 3);
     assert_false(ask(0));
-    assert_int_equal(call_due_ms(&x.calls[0]), frozen_ms + SIBLINGS_WAIT_MS);
-    frozen_ms += SIBLINGS_WAIT_MS - 1;
+    assert_int_equal(call_due_ms(&x.calls[0]), call_now_ms() + SIBLINGS_WAIT_MS);
+    stopped_clock_move(SIBLINGS_WAIT_MS - 1);
     assert_false(ask(1));
-    frozen_ms++;
+    stopped_clock_move(1);
     assert_false(call_step(&x.calls[0]));
     assert_true(call_has_left(&x.calls[0]) && call_has_left(&x.calls[1]));
     end();
@@ -144,8 +127,8 @@ static void test_the_wait_is_limited(void **state)
 
 static void expect_to_leave_at_the_limit(unsigned i)
 {
-    frozen_ms += SIBLINGS_WAIT_MS;
-    assert_int_equal(call_due_ms(&x.calls[i]), frozen_ms);
+    stopped_clock_move(SIBLINGS_WAIT_MS);
+    assert_int_equal(call_due_ms(&x.calls[i]), call_now_ms());
     assert_false(call_step(&x.calls[i]));
     assert_true(call_has_left(&x.calls[i]));
 }
@@ -178,7 +161,7 @@ static void test_nobody_waits_for_a_stuck_or_ended_sibling(void **state)
 {
     (void)state;
     begin(COMMIT_DELAY_ON, 2);
-    frozen_ms += SIBLINGS_STUCK_MS;
+    stopped_clock_move(SIBLINGS_STUCK_MS);
     assert_true(ask(0));
     end();
     begin(COMMIT_DELAY_ON, 2);
