@@ -30,8 +30,10 @@ static const char *path_of(const char *name)
 
 static void write_file(const char *path, const char *text, mode_t mode)
 {
-    FILE *f = fopen(path, "w");
+    FILE *f;
 
+    (void)unlink(path); /* an earlier test may have left it read-only */
+    f = fopen(path, "w");
     assert_non_null(f);
     fputs(text, f);
     fclose(f);
