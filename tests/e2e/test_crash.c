@@ -75,17 +75,32 @@ static const char *const names[CRASH_POINT_COUNT] = {
 #undef CRASH_NAME
 };
 
+static double status_of(const char *part, const char *name)
+{
+    cJSON *status = world_admin_json(kit.world, WORLD_ARGS("status"), NULL);
+    double value = cJSON_GetNumberValue(cJSON_GetObjectItem(cJSON_GetObjectItem(status, part), name));
+
+    cJSON_Delete(status);
+    assert_true(value >= 0); /* a missing field gives NaN */
+    return value;
+}
+
 /* kill -9 at the point */
 
 /* Kills a client at `point`, so that its session expires. It runs two transfers, because the first is never
- * staged. */
+ * staged. The request to stage may be lost when the client dies; then another client tries. */
 static void lose_a_client(const char *point)
 {
-    enum kit_mode mode = strcmp(point, "client.stage_sent") == 0 ? KIT_PARALLEL : KIT_DIRECT;
+    bool stages = strcmp(point, "client.stage_sent") == 0;
+    double staged = status_of("counters", "staged");
+    uint64_t end = world_now_ms() + KIT_SETTLE_MS;
     char env[96];
 
     snprintf(env, sizeof env, "ASSENT_CRASH=%s=kill", point);
-    kit_await_crash(kit_start_transfers(&kit, mode, 2, env), point);
+    do {
+        assert_true(world_now_ms() < end);
+        kit_await_crash(kit_start_transfers(&kit, stages ? KIT_PARALLEL : KIT_DIRECT, 2, env), point);
+    } while (stages && status_of("counters", "staged") == staged);
 }
 
 static void crash_client(const struct crash_case *c, const char *point, const char *env,
@@ -117,11 +132,16 @@ static void crash_daemon(const struct crash_case *c, const char *point, const ch
 {
     struct world_process *daemon = strncmp(point, "coord", 5) == 0 ? kit.coordinator : kit.agent[mariadb],
                          *client;
+    bool settles = c == &cases[CRASH_AGENT_SETTLING];
 
+    if (settles) /* the other agent's "no" would abort the transaction before this agent has settled */
+        world_process_signal(kit.agent[1], SIGSTOP);
     world_process_kill(daemon);
     world_process_start(daemon, env);
     client = kit_start_transfers(&kit, c->mode, c->count != 0 ? c->count : A_FEW, NULL);
     await_crash_of_daemon(daemon, point, client, account);
+    if (settles)
+        world_process_signal(kit.agent[1], SIGCONT);
     world_process_start_ready(daemon, NULL);
     kit_hear(client, account, 4 * KIT_SETTLE_MS);
     assert_int_equal(world_process_wait(client, KIT_SETTLE_MS), 0);
@@ -137,8 +157,7 @@ static void test_kill(void **state)
     account.n = 0;
     assert_int_not_equal(c->passage, 0); /* a point without a row */
     snprintf(env, sizeof env, "ASSENT_CRASH=%s:%d=kill", point, c->passage);
-    /* Kills several clients, because a client's last message may be lost when it dies. */
-    for (int i = 0; c->lost != NULL && i < 3; i++)
+    if (c->lost != NULL)
         lose_a_client(c->lost);
     if (strncmp(point, "client", 6) == 0)
         crash_client(c, point, env, &account);
@@ -201,15 +220,6 @@ static void test_server_dies_between_commits(void **state)
 }
 
 /* Size of the ledger and the log after all crashes */
-
-static double status_of(const char *part, const char *name)
-{
-    cJSON *status = world_admin_json(kit.world, WORLD_ARGS("status"), NULL);
-    double value = cJSON_GetNumberValue(cJSON_GetObjectItem(cJSON_GetObjectItem(status, part), name));
-
-    cJSON_Delete(status);
-    return value;
-}
 
 /* The ledger grows only with open transactions, and the log only with entries since the last snapshot. */
 static void test_ledger_and_disk_stay_small(void **state)

@@ -335,8 +335,8 @@ static void test_a_commit_that_the_standby_lacks_is_made_again(void **state)
     world_standby_cut(standby);
     start_agent_b();
     cancel_commit(id);
+    assert_int_equal(world_sql_number(standby, "SELECT count(*) FROM receipts WHERE name = '%s'", id), 0);
     fail_over(standby);
-    assert_int_equal(world_prepared_count(kit.bank[1]), 1);
     assert_committed(id);
 }
 
