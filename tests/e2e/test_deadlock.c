@@ -109,12 +109,17 @@ static void test_five(void **state)
     play_ring("ababb", REMOTE, 0);
 }
 
+/* From PostgreSQL 16 on, a membership keeps the INHERIT setting that the role had when it was granted. */
+#define GRANT_APP_AGAIN "; REVOKE app FROM assent_agent; GRANT app TO assent_agent"
+
 static void test_without_the_right_to_read_statements(void **state)
 {
     (void)state;
-    world_sql(banks[PG_A], "REVOKE pg_read_all_stats FROM assent_agent; ALTER ROLE assent_agent NOINHERIT");
+    world_sql(banks[PG_A],
+              "REVOKE pg_read_all_stats FROM assent_agent; ALTER ROLE assent_agent NOINHERIT" GRANT_APP_AGAIN);
     play_ring("ac", 0, 0);
-    world_sql(banks[PG_A], "ALTER ROLE assent_agent INHERIT; GRANT pg_read_all_stats TO assent_agent");
+    world_sql(banks[PG_A],
+              "ALTER ROLE assent_agent INHERIT; GRANT pg_read_all_stats TO assent_agent" GRANT_APP_AGAIN);
     kit_assert_admin(&kit, WORLD_ARGS("deadlocks", "--limit", "1"), 0, "insufficient privilege");
 }
 
