@@ -165,8 +165,8 @@ void txn_free(txn *t)
     if (!t->over)
         (void)txn_rollback(t, NULL);
     roster_remove(&t->listed);
-    /* The end of the transaction removes the label, but a rollback that ran out of memory has not got that
-     * far. */
+    /* Ending the transaction normally removes its label. If the rollback ran out of memory, the label is still
+     * there. */
     labels_set(&t->client->session.labels, &t->label, &t->id, "");
     for (size_t i = 0; i < t->n_branches; i++) {
         t->branches[i]->driver->release(t->branches[i]);

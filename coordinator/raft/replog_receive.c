@@ -30,8 +30,8 @@ static bool is_from_emptied(struct replog *r, const struct replog_message *m)
            a->last_log_index < match;
 }
 
-/* Returns whether libraft can handle this AppendEntries result. A follower's log never ends before what it has
- * acknowledged, and libraft aborts the process if a result says that it does. */
+/* Returns whether libraft can handle this AppendEntries result. libraft aborts the process if a follower
+ * reports a shorter log than it has already acknowledged. */
 static bool is_possible_result(struct replog *r, const struct replog_message *m)
 {
     const struct raft_append_entries_result *a = &m->raft.append_entries_result;

@@ -117,8 +117,8 @@ static int ask_once(const char *coordinators, struct tx_error *e)
     return rc;
 }
 
-/* Lets 200 ms pass first, because the client pauses before it replaces a younger connection. That is less than
- * the handshake's timeout, which must not be what starts the next handshake. */
+/* Moves the clock first, because the client does not replace a connection that has just opened. 200 ms is below
+ * the handshake's timeout, so that timeout cannot trigger the next handshake. */
 static void restart_with_key(struct kit *k, int party)
 {
     stopped_clock_move(200);

@@ -56,7 +56,7 @@ struct peer {
     uint8_t key[KEY_SIZE];
     bool has_other_key;
     struct channel_security security;
-    const struct peer *agent; /* the first connection that was opened to this agent; NULL: this one */
+    const struct peer *agent; /* the first connection to the same agent; NULL if this is the first */
     unsigned branches;        /* number of branches that use this connection */
     struct call_slots requests, parts;
     struct call_batch quick, slow; /* for ROUTE_QUICK_BATCH and ROUTE_SLOW_BATCH */

@@ -52,10 +52,11 @@ struct stream {
     int epoll, timer, socket;
     uint64_t due_ms; /* when the current state times out; UINT64_MAX: never */
     uint64_t connected_ms;
-    unsigned connections;           /* number of connections so far */
-    uint64_t sent_ms;               /* when bytes were last sent */
-    uint64_t received_ms, begun_ms; /* when the newest and the first bytes of the incoming message arrived */
-    int unsent;                     /* bytes of a large message in the kernel's send queue, when last checked */
+    unsigned connections; /* number of connections so far */
+    uint64_t sent_ms;     /* when bytes were last sent */
+    uint64_t received_ms; /* when bytes of the incoming message last arrived */
+    uint64_t begun_ms;    /* when its first bytes arrived */
+    int unsent;           /* bytes of a large message in the kernel's send queue, when last checked */
     unsigned pause_ms;
     size_t max_bytes;
     /* The incoming message so far: `frame` has its size and header, `data` its content. */
