@@ -10,8 +10,8 @@ enum { A_FEW = 5 };
 
 static struct kit kit;
 
-#define NEWER "ASSENT_WIRE=8-9"
-#define TOO_NEW "ASSENT_WIRE=9-10"
+#define NEWER "ASSENT_WIRE=9-10"
+#define TOO_NEW "ASSENT_WIRE=10-11"
 
 static void restart(struct world_process *daemon, const char *env)
 {
@@ -69,11 +69,11 @@ static void test_a_newer_coordinator_is_taken_back(void **state)
 static void test_newer_txadmin(void **state)
 {
     (void)state;
-    setenv("ASSENT_WIRE", "8-9", 1);
+    setenv("ASSENT_WIRE", "9-10", 1);
     kit_assert_admin(&kit, WORLD_ARGS("status"), 0, "Leader");
     kit_assert_admin(&kit, WORLD_ARGS("node", "list"), 0, "leader");
-    setenv("ASSENT_WIRE", "9-10", 1);
-    kit_assert_admin(&kit, WORLD_ARGS("status"), 1, "this program 9 to 10: upgrade the program there first");
+    setenv("ASSENT_WIRE", "10-11", 1);
+    kit_assert_admin(&kit, WORLD_ARGS("status"), 1, "this program 10 to 11: upgrade the program there first");
     unsetenv("ASSENT_WIRE");
 }
 
@@ -86,7 +86,7 @@ static void test_none_in_common(void **state)
     (void)state;
     assert_int_equal(world_process_stop(kit.agent[0]), 0);
     world_process_start(kit.agent[0], TOO_NEW);
-    world_process_await(kit.agent[0], "protocol version 8 is too old: upgrade it first", KIT_SETTLE_MS);
+    world_process_await(kit.agent[0], "protocol version 9 is too old: upgrade it first", KIT_SETTLE_MS);
     restart(kit.coordinator, TOO_NEW);
     kit_assert_admin(&kit, WORLD_ARGS("status"), 1, "upgrade the program that sent it first");
     assert_int_equal(tx_client_open(&client, &options, &e), TX_EPROTO);

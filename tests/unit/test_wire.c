@@ -525,8 +525,12 @@ static void foreign_headers_are_refused(void **state)
         uint8_t value;
         const char *why;
     } cases[] = {
-        {0, 'B', "not an Assent message"},  {3, 1, "not an Assent message"}, {1, 0, "version 0"},
-        {1, WIRE_VERSION + 1, "version 9"}, {2, 0, "unknown type 0"},        {2, WIRE_LAST + 1, "unknown type"},
+        {0, 'B', "not an Assent message"},
+        {3, 1, "not an Assent message"},
+        {1, 0, "version 0"},
+        {1, WIRE_VERSION + 1, "version 10"},
+        {2, 0, "unknown type 0"},
+        {2, WIRE_LAST + 1, "unknown type"},
         {2, 255, "unknown type 255"},
     };
 

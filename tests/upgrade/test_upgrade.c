@@ -148,7 +148,7 @@ static void test_the_next_protocol(void **state)
 
     (void)state;
     versions_use(k, CURRENT);
-    transfer_a_few(k, "ASSENT_WIRE=7-9");
+    transfer_a_few(k, "ASSENT_WIRE=7-10");
 }
 
 /* Adds an empty node of version `v`, which gets a snapshot from the others, and makes it the leader. */
