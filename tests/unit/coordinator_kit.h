@@ -30,9 +30,10 @@ struct kit {
     struct channel channel;
     pthread_t thread;
     atomic_bool stop;
-    pthread_mutex_t mutex; /* guards what follows */
-    unsigned asked[WIRE_LAST + 1];
-    unsigned messages;         /* one message may hold several requests */
+    /* Atomic, because a test reads them while the kit's thread may still serve a resend. */
+    atomic_uint asked[WIRE_LAST + 1];
+    atomic_uint messages;      /* one message may hold several requests */
+    pthread_mutex_t mutex;     /* guards what follows */
     struct wire_decide decide; /* the last DECIDE; its pointers are no longer valid */
     struct ranges acknowledged, resolved;
     struct wire_scratch scratch;
@@ -106,9 +107,7 @@ static inline void kit_serve(struct kit *k, struct channel_message *m)
     struct many_part part = {0, m->data, m->len};
     struct many many;
 
-    pthread_mutex_lock(&k->mutex);
     k->messages++;
-    pthread_mutex_unlock(&k->mutex);
     if (!many_is(m->data, m->len)) {
         kit_serve_one(k, m, &part);
         return;

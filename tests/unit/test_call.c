@@ -558,15 +558,9 @@ static int lead_many(struct kit *k, const struct wire_message *in, struct wire_m
 
 static void await_asked(struct kit *k, unsigned n)
 {
-    unsigned asked = 0;
-
-    for (int i = 0; i < countdown_patience(PATIENCE_MS) && asked < n; i++) {
+    for (int i = 0; i < countdown_patience(PATIENCE_MS) && k->asked[WIRE_OUTCOME] < n; i++)
         usleep(1000);
-        pthread_mutex_lock(&k->mutex);
-        asked = k->asked[WIRE_OUTCOME];
-        pthread_mutex_unlock(&k->mutex);
-    }
-    assert_int_equal(asked, n);
+    assert_int_equal(k->asked[WIRE_OUTCOME], n);
 }
 
 /* Waits until the connection is up and the call has been sent. */

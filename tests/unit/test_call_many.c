@@ -30,16 +30,6 @@ static struct wire_message decision(uint64_t sequence)
     return m;
 }
 
-static unsigned messages_of(struct kit *k)
-{
-    unsigned n;
-
-    pthread_mutex_lock(&k->mutex);
-    n = k->messages;
-    pthread_mutex_unlock(&k->mutex);
-    return n;
-}
-
 /* Starts n requests. Waits until the first has reached the coordinator before it starts the others. */
 static void start_decisions(struct call *calls, size_t n, struct kit *k, struct calls *cs, struct waiter *w)
 {
@@ -50,7 +40,7 @@ static void start_decisions(struct call *calls, size_t n, struct kit *k, struct 
         struct wire_message m = decision(i);
 
         assert_int_equal(call_start(&calls[i], cs, w, &m, NULL, WIRE_DECIDED, call_now_ms() + 10000, &e), 0);
-        while (i == 0 && messages_of(k) == 0 && call_now_ms() < until) {
+        while (i == 0 && k->messages == 0 && call_now_ms() < until) {
             calls_wait(cs, w, NULL, 0, call_now_ms() + 5); /* lets the connection come up */
             (void)call_step(&calls[0]);
         }
