@@ -190,7 +190,7 @@ help:
 	@echo
 	@echo 'make test            install what is missing, pass all tests'
 	@echo "make test-postgresql POSTGRESQL='13 16 17 18' TESTS=all: the tests of what speaks with PostgreSQL, against servers from conda-forge"
-	@echo 'make test-upgrade    this version together with the released one, upgraded and set back under load'
+	@echo 'make test-upgrade    this version together with each release, upgraded and set back under load'
 	@echo 'make test-paused-owner LOCK_ROUNDS=1000: a lock owner that sleeps beyond its lease, with etcd as the control'
 	@echo 'make test-python     the Python package: mypy, flake8, doctests, and tests with real servers'
 	@echo 'make test-deb        STEPS=upgrade: the packages on a clean Debian, as root; tests/deb/README.md'

@@ -78,15 +78,14 @@ test-postgresql: build-test ; @$(MAKE) --no-print-directory V=test run-postgresq
 run-postgresql:
 	@tests/lib/run-postgresql $(B)/log-postgresql '$(POSTGRESQL)' \
 	  $(patsubst %,$(B)/tests/e2e/test_%,$(if $(filter all,$(TESTS)),$(TESTS_all),$(TESTS)))
-# Tests this version against the released one: a rolling upgrade and downgrade, and the state that each leaves
+# Tests this version against each release: a rolling upgrade and downgrade, and the state that each leaves
 # for the other. RELEASED is built from the repository's history.
 RELEASED := build/released
 build-upgrade: ; @tests/lib/install-deps && JOBS=$(JOBS) tests/upgrade/build-released $(RELEASED) && \
 	  $(MAKE) --no-print-directory -j$(JOBS) V=test all $(UPGRADES:$(B)/%=build/test/%)
 test-upgrade: build-upgrade ; @$(MAKE) --no-print-directory V=test run-upgrade
-run-upgrade: export ASSENT_RELEASED := $(CURDIR)/$(RELEASED)/build/test
 run-upgrade:
-	@tests/lib/run-tests $(B)/log-upgrade $(UPGRADES)
+	@tests/upgrade/run $(RELEASED) $(B)/log-upgrade $(UPGRADES)
 # Reruns each unit test with one allocation failing (tests/unit/countdown.h describes what must happen). It
 # tries every allocation, or as many as fit into MS milliseconds per test. The slowest programs start first.
 # The simulator and the fuzz targets are left out.

@@ -1,7 +1,8 @@
-/* versions: mixes programs of the released version and of the current one in one kit.
+/* versions: mixes programs of a released version and of the current one in one kit.
  *
- * $ASSENT_RELEASED is the released version's build tree. It needs crash points, and tests/e2e/test_commit,
- * which serves as an application linked with the released libtx. world_program() finds the current version. */
+ * Each test program runs once for each release. $ASSENT_RELEASE is the release's number, and $ASSENT_RELEASED
+ * its build tree. That needs crash points, and tests/e2e/test_commit, which serves as an application linked
+ * with the released libtx. world_program() finds the current version. */
 #ifndef ASSENT_VERSIONS_H
 #define ASSENT_VERSIONS_H
 
@@ -22,6 +23,8 @@ void versions_set(struct kit *k, struct world_process *daemon, enum version v);
 void versions_change(struct kit *k, struct world_process *daemon, enum version v);
 /* Restarts all coordinators and agents in this version, one at a time. */
 void versions_change_all(struct kit *k, enum version v);
+/* Returns whether the release in this run is the one with this number, such as "0.1.0". */
+bool versions_release_is(const char *number);
 /* Returns "released" or "current". */
 const char *versions_name(enum version v);
 

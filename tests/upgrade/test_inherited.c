@@ -89,7 +89,8 @@ static void test_business_names_beside_released_programs(void **state)
     kit_commit(t, TXN_DECISION_LOGGED);
     kit_assert_admin(&kit, WORLD_ARGS("show", id), 0, "Name         checkout 4711");
     versions_change(&kit, kit.node[1], RELEASED);
-    kit_await_admin(&kit, WORLD_ARGS("show", id), 0, "name: checkout 4711");
+    kit_await_admin(&kit, WORLD_ARGS("show", id), 0,
+                    versions_release_is("0.1.0") ? "name: checkout 4711" : "Name         checkout 4711");
     world_process_start_ready(kit.agent[1], NULL);
     kit_assert_sound(&kit);
     tx_client_close(client);
@@ -149,7 +150,7 @@ static void test_backup_of_the_other_version(void **state)
     restore_with(CURRENT, RELEASED);
 }
 
-/* The released version refuses a log with a record that it cannot read, but it can restore a backup. */
+/* The first release refuses a log with a record that it cannot read. Every release can restore a backup. */
 static void test_no_way_back_with_a_new_record(void **state)
 {
     char file[WORLD_PATH_SIZE], key[KEY_TEXT_SIZE];
@@ -165,7 +166,10 @@ static void test_no_way_back_with_a_new_record(void **state)
     assert_int_equal(world_process_stop(kit.node[1]), 0);
     versions_set(&kit, kit.node[1], RELEASED);
     world_process_start(kit.node[1], NULL);
-    world_process_await(kit.node[1], "this program knows up to 4: upgrade this node", KIT_SETTLE_MS);
+    world_process_await(kit.node[1],
+                        versions_release_is("0.1.0") ? "this program knows up to 4: upgrade this node"
+                                                     : "event=ready",
+                        KIT_SETTLE_MS);
     restore(file, RELEASED);
     kit_assert_admin(&kit, WORLD_ARGS("key", "list"), 0, "bank_a,bank_b");
 }

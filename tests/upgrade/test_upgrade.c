@@ -222,7 +222,7 @@ static void test_branches_left_by_the_other_version(void **state)
     }
 }
 
-/* The new record is also refused while the last old node is down. */
+/* The new record is also refused while the last old node is down. Only the first release cannot read it. */
 static void test_a_new_record_waits_for_all_nodes(void **state)
 {
     struct kit *k = &kits[CURRENT];
@@ -234,11 +234,14 @@ static void test_a_new_record_waits_for_all_nodes(void **state)
     kit_make_leader(k, 1);
     world_identity_make(k->world, "branch", key);
     kit_assert_admin(k, WORLD_ARGS("key", "add", "branch", "agent", key, "bank_a"), 0, "");
-    kit_assert_admin(k, WORLD_ARGS("key", "add", "branch", "agent", key, "bank_b"), 1,
-                     "node 3 runs an older version: upgrade it first");
-    assert_int_equal(world_process_stop(k->node[NODES]), 0);
-    kit_assert_admin(k, WORLD_ARGS("key", "add", "branch", "agent", key, "bank_b"), 1, "node 3 runs an older");
-    versions_change(k, k->node[NODES], CURRENT);
+    if (versions_release_is("0.1.0")) {
+        kit_assert_admin(k, WORLD_ARGS("key", "add", "branch", "agent", key, "bank_b"), 1,
+                         "node 3 runs an older version: upgrade it first");
+        assert_int_equal(world_process_stop(k->node[NODES]), 0);
+        kit_assert_admin(k, WORLD_ARGS("key", "add", "branch", "agent", key, "bank_b"), 1,
+                         "node 3 runs an older");
+        versions_change(k, k->node[NODES], CURRENT);
+    }
     kit_await_admin(k, WORLD_ARGS("key", "add", "branch", "agent", key, "bank_b"), 0, "serve bank_a,bank_b");
     kit_await_group(k);
 }
