@@ -14,6 +14,8 @@ UPGRADES := $(patsubst %.c,$(B)/%,$(wildcard tests/upgrade/test_*.c))
 OPTIMIZED := %/test_record.o %/test_secure.o %/test_ledger_model.o %/test_fuzz_corpus.o
 $(filter-out $(OPTIMIZED),$(UNITS:=.o)) $(E2ES:=.o) $(UPGRADES:=.o): ALL_CFLAGS += -O0
 $(if $(filter asan tsan,$(V)),$(TLIB)): ALL_CFLAGS += -O0
+# The tests' tables leave out trailing zeros. Only clang warns of that in a table with designated fields.
+$(B)/tests/%.o: ALL_CFLAGS += $(if $(findstring clang,$(CC)),-Wno-missing-field-initializers)
 FAST_LINKER := $(if $(shell command -v ld.gold),-fuse-ld=gold)
 $(UNITS) $(E2ES) $(UPGRADES): ALL_LDFLAGS += $(FAST_LINKER)
 
@@ -189,13 +191,12 @@ $(HARNESSES): $(B)/tests/all.a
 	$(Q)$(CC) $(ALL_LDFLAGS) -o $@ $(filter %.o,$^) $(B)/tests/all.a $(AGENT_LIBS)
 
 # Fuzzes all code that reads external input: make fuzz SECONDS=60 TARGET=wire FUZZ_JOBS=2 SEED=1
-# The project follows gcc's warnings, so some that only clang gives are turned off.
+# This build also keeps the product free of clang's warnings.
 SECONDS ?= 60
 FUZZ_JOBS ?= 2
 FUZZ_CC ?= clang
-FUZZ_CFLAGS := $(CFLAGS) -Wno-sign-conversion -Wno-string-conversion -Wno-gnu-variable-sized-type-not-at-end
 fuzzmake = tests/lib/install-deps fuzz && \
-           $(MAKE) --no-print-directory -j$(JOBS) V=fuzz CC=$(FUZZ_CC) CFLAGS="$(FUZZ_CFLAGS)" build/fuzz/fuzz
+           $(MAKE) --no-print-directory -j$(JOBS) V=fuzz CC=$(FUZZ_CC) build/fuzz/fuzz
 build-fuzz: ; @$(fuzzmake)
 fuzz: build-fuzz ; @FUZZ_JOBS=$(FUZZ_JOBS) FUZZ_SEED=$(SEED) tests/fuzz/run $(SECONDS) $(TARGET)
 # Adds the fuzzer's new useful inputs to the repository's corpus.

@@ -252,7 +252,8 @@ static void handle_entries(struct replog *r, uint64_t index, const struct raft_e
 static void send_messages(struct replog *r, const struct raft_message *messages, size_t n)
 {
     for (size_t i = 0; i < n; i++) {
-        struct replog_message m = {.type = messages[i].type, .to = messages[i].server_id, .raft = messages[i]};
+        struct replog_message m = {
+            .type = (int)messages[i].type, .to = messages[i].server_id, .raft = messages[i]};
 
         if (m.type == RAFT_INSTALL_SNAPSHOT) {
             replog_ship_send(r, m.to, messages[i].server_address);

@@ -317,7 +317,7 @@ void rm_mariadb_work_abandon(struct rm_work *work, rm_answer_cb done, void *arg)
         w->job.base.deadline_ms = rm_pool_now(&w->rm->pool) + RM_ABANDON_TIMEOUT_MS;
         return;
     default:
-        assert(!"abandoned in this phase");
+        assert(false && "abandoned in this phase");
     }
 }
 

@@ -270,7 +270,7 @@ static void settle_spared(struct pg_settle *s)
 
 static bool settle_is(const PGresult *facts, enum settle_column column, const char *what)
 {
-    const char *value = rm_pg_value(facts, column);
+    const char *value = rm_pg_value(facts, (int)column);
 
     return value != NULL && strcmp(value, what) == 0;
 }

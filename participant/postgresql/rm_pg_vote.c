@@ -225,7 +225,7 @@ void rm_pg_work_abandon(struct rm_work *work, rm_answer_cb done, void *arg)
         w->job.base.deadline_ms = rm_pool_now(&w->rm->pool) + RM_ABANDON_TIMEOUT_MS;
         return;
     default:
-        assert(!"abandoned in this phase");
+        assert(false && "abandoned in this phase");
     }
 }
 
@@ -269,6 +269,6 @@ void rm_pg_vote_replied(struct pg_work *w, const struct pg_reply *reply)
         work_abandoned(w, last);
         return;
     default:
-        assert(!"a reply in this phase");
+        assert(false && "a reply in this phase");
     }
 }

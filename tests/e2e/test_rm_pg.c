@@ -115,7 +115,7 @@ static void test_an_end_is_never_a_success(void **state)
 /* The server has committed, but the driver reads the answer only after the branch was abandoned. */
 static void test_an_end_meets_a_rollback(void **state)
 {
-    const char *count = "SELECT count(*) FROM receipts";
+    static const char count[] = "SELECT count(*) FROM receipts";
     int64_t before = world_sql_number(bank, count);
     struct rm_work *w = begin("COMMIT");
 

@@ -29,9 +29,11 @@ struct line {
     size_t n;
 };
 
+enum handle_type { TIMER, PREPARE, POLL };
+
 struct handle {
     uv_handle_t *h; /* NULL if the slot is free */
-    enum { TIMER, PREPARE, POLL } type;
+    enum handle_type type;
     bool active;
     uv_timer_cb on_timer;
     uv_prepare_cb on_prepare;
@@ -318,7 +320,7 @@ static struct handle *handle_of(const void *h)
     fuzz_broken(__FILE__, __LINE__, "a handle that is known");
 }
 
-static struct handle *handle_add(uv_loop_t *loop, void *h, int type)
+static struct handle *handle_add(uv_loop_t *loop, void *h, enum handle_type type)
 {
     struct handle *own = NULL;
 

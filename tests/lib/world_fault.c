@@ -57,10 +57,7 @@ static int install_filter(void)
 struct parcel {
     char byte;
     struct iovec part;
-    union {
-        char bytes[CMSG_SPACE(sizeof(int))];
-        struct cmsghdr align;
-    } control;
+    _Alignas(struct cmsghdr) char control[CMSG_SPACE(sizeof(int))];
     struct msghdr message;
 };
 
@@ -70,8 +67,8 @@ static void parcel_init(struct parcel *p)
     p->part = (struct iovec){&p->byte, 1};
     p->message = (struct msghdr){.msg_iov = &p->part,
                                  .msg_iovlen = 1,
-                                 .msg_control = p->control.bytes,
-                                 .msg_controllen = sizeof p->control.bytes};
+                                 .msg_control = p->control,
+                                 .msg_controllen = sizeof p->control};
 }
 
 void world_watch_child(const struct world_watch *watch)

@@ -10,9 +10,11 @@
 
 #include "tests/sim/sim.h"
 
+enum handle_type { TIMER, IDLE, PREPARE, CHECK, POLL };
+
 struct handle {
     uv_handle_t *h;
-    enum { TIMER, IDLE, PREPARE, CHECK, POLL } type;
+    enum handle_type type;
     bool active, gone;
     void *cb;
     uint64_t due, order, repeat;
@@ -87,7 +89,7 @@ static struct handle *handle_of(const uv_handle_t *h)
     return h->u.reserved[3];
 }
 
-static void handle_init(uv_loop_t *uv, void *handle, int type)
+static void handle_init(uv_loop_t *uv, void *handle, enum handle_type type)
 {
     uv_handle_t *h = handle;
     struct loop *l = loop_of(uv);
@@ -302,10 +304,10 @@ static void run_timers(struct loop *l)
     }
 }
 
-static void run_all(struct loop *l, int type)
+static void run_all(struct loop *l, enum handle_type type)
 {
     for (size_t i = 0, n = l->n; i < n; i++) {
-        if ((int)l->handles[i]->type == type && l->handles[i]->active)
+        if (l->handles[i]->type == type && l->handles[i]->active)
             ((uv_prepare_cb)l->handles[i]->cb)((uv_prepare_t *)l->handles[i]->h);
     }
 }

@@ -105,7 +105,7 @@ struct part *stage_part(struct soak *s, enum part_kind kind, unsigned n)
         if (s->parts[i].kind == kind && n-- == 0)
             return &s->parts[i];
     }
-    assert(!"a part that is not there");
+    assert(false && "a part that is not there");
     return NULL;
 }
 

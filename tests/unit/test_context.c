@@ -74,8 +74,8 @@ static void what_is_not_written_is_not_read(void **state)
         "assent1:00000000000000ab-7-9-00000000000000cd:3:4:60000:stock ",
         "assent1:00000000000000ab-7-9-00000000000000cd:3:4:60000:stock\n",
         "assent1:00000000000000ab-7-9-00000000000000cd:3:4:60000:stock more",
-        "assent1:00000000000000ab-7-9-00000000000000cd:3:4:60000:"
-        "rrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrr", /* 64 characters */
+        ("assent1:00000000000000ab-7-9-00000000000000cd:3:4:60000:"
+         "rrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrr"), /* 64 characters */
     };
     struct context c;
 

@@ -459,7 +459,8 @@ static void play_many(int parallel_commit, unsigned least)
     o.coordinators = k->address;
     assert_int_equal(tx_client_open(&client, &o, &e), TX_OK);
     for (int i = 0; i < SCRIPTS; i++) {
-        print_message(i % 1000 == 0 ? "seed %llu\n" : "", seed);
+        if (i % 1000 == 0)
+            print_message("seed %llu\n", seed);
         run_play(k, client);
         staged += asked_stage;
     }

@@ -52,7 +52,7 @@ static int io_start(struct maria_conn *c, enum maria_op op)
     case MARIA_NOTHING:
         break;
     }
-    assert(!"begun");
+    assert(false && "begun");
     return 0;
 }
 
@@ -84,7 +84,7 @@ static int io_continue(struct maria_conn *c, int ready)
     case MARIA_NOTHING:
         break;
     }
-    assert(!"continued");
+    assert(false && "continued");
     return 0;
 }
 
@@ -332,7 +332,7 @@ static enum maria_op io_ended(struct maria_conn *c)
     case MARIA_NOTHING:
         break;
     }
-    assert(!"ended");
+    assert(false && "ended");
     return MARIA_NOTHING;
 }
 
