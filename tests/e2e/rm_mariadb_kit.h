@@ -303,7 +303,8 @@ static inline void session_prepare(MYSQL *my, char gid[GID_SIZE], int to, bool r
 static inline int open_group(void **state)
 {
     struct world_options options = {.name = "rm-mariadb", .fail = kit_fail};
-    struct world_server_options mariadb = {.mariadb = true};
+    /* From 11.4 on, a server without a certificate makes one for itself. */
+    struct world_server_options mariadb = {.mariadb = true, .settings = WORLD_ARGS("skip-ssl")};
 
     (void)state;
     world = world_new(&options);

@@ -227,12 +227,21 @@ static void test_mariadb_of_another_authority(void **state)
     assert_refused(maria, "localhost", settings, "SSL error", "ssl-ca");
 }
 
+/* Connector/C 3.4 checks no name if the host is written as 127.0.0.1, but it still checks the authority.
+ * "127.1" is another spelling of that address. */
 static void test_mariadb_of_another_name(void **state)
 {
     char settings[SETTINGS_SIZE];
 
     (void)state;
     snprintf(settings, sizeof settings, "ssl-ca=%s", file("right", "crt"));
+    assert_refused(maria, "127.1", settings, "SSL error", "ssl-ca");
+    if (MARIADB_PACKAGE_VERSION_ID >= 30400)
+        assert_accepted(maria, "127.0.0.1", settings);
+    else
+        assert_refused(maria, "127.0.0.1", settings, "SSL error", "ssl-ca");
+    assert_accepted(maria, "localhost", settings);
+    snprintf(settings, sizeof settings, "ssl-ca=%s", file("wrong", "crt"));
     assert_refused(maria, "127.0.0.1", settings, "SSL error", "ssl-ca");
 }
 
