@@ -11,6 +11,7 @@ import sys
 import time
 
 import psycopg
+from assent._libtx import libtx
 
 ROOT = pathlib.Path(__file__).parents[2]
 BUILD = pathlib.Path(os.environ["ASSENT_BUILD"])
@@ -48,7 +49,7 @@ def assert_usable(conn):
     conn.rollback()
     assert sql(conn, "SELECT balance FROM accounts WHERE id = 2") == 1000
     conn.commit()
-    assert not getattr(conn, "notices", [])
+    assert not getattr(conn, "notices", []), conn.notices
 
 
 def wait_until(condition):
@@ -73,6 +74,16 @@ def stopped(daemon):
         yield
     finally:
         os.kill(pid, signal.SIGCONT)
+
+
+def before_next(monkeypatch, name, action):
+    """Run an action just before the next call of one of libtx's functions."""
+    def wrapper(*arguments, function=getattr(libtx(), name)):
+        monkeypatch.setattr(libtx(), name, function)
+        action()
+        return function(*arguments)
+
+    monkeypatch.setattr(libtx(), name, wrapper)
 
 
 def run(*command, cwd=ROOT, status=0, **environment):

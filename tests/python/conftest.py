@@ -11,11 +11,21 @@ import sqlalchemy
 from banks import BANK_A, BANK_B, BANKS, admin, ask_stock, sql, txadmin, wait_until
 from sqlalchemy.orm import declarative_base
 
+# A row in this table makes PREPARE TRANSACTION wait for advisory lock 1.
+GATE = """
+CREATE TABLE gate (n int);
+ALTER TABLE gate OWNER TO app;
+CREATE FUNCTION pass() RETURNS trigger LANGUAGE plpgsql
+    AS 'BEGIN PERFORM pg_advisory_xact_lock(1); RETURN NULL; END';
+CREATE CONSTRAINT TRIGGER gate AFTER INSERT ON gate INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION pass()
+"""
+
 
 @pytest.fixture(scope="session")
 def client():
     for bank in BANKS:  # A duplicate in this table makes PREPARE TRANSACTION fail.
         sql(admin(bank), "CREATE TABLE once (n int UNIQUE INITIALLY DEFERRED); ALTER TABLE once OWNER TO app")
+    sql(admin(BANK_B), GATE)
     wait_until(lambda: txadmin("resources").split().count("up") == 4)
     ask_stock("put bolt 1000")
     with assent.Client() as client:

@@ -4,6 +4,8 @@ import asyncio
 import contextlib
 import gc
 import pickle
+import signal
+import threading
 
 import assent
 import psycopg
@@ -49,6 +51,66 @@ def test_ending_early(client, a, b, end, expected):
         assert balances() == expected
         with pytest.raises(assent.UsageError, match="over already"):
             t.commit()
+
+
+@pytest.mark.parametrize("error", [assent.RolledBack("another transaction"), ValueError()])
+def test_an_error_after_an_early_commit_says_committed(client, a, b, error):
+    with pytest.raises(assent.CommittedWithError, match="is committed") as caught, client.transaction() as t:
+        move(t, a, b)
+        t.commit()
+        raise error
+    assert (caught.value.__cause__, caught.value.transaction_id, balances()) == (error, t.id, MOVED)
+    assert not isinstance(caught.value, assent.RolledBack)
+
+
+def test_a_later_error_does_not_hide_a_heuristic_outcome(client, a, b):
+    with pytest.raises(assent.Heuristic), client.transaction() as t:
+        move(t, a, b)
+        sql(a, "COMMIT")
+        with pytest.raises(assent.Heuristic):
+            t.commit()
+        raise assent.RolledBack("another transaction")
+
+
+@pytest.mark.parametrize("values, outcome, expected", [
+    ("(1), (1)", assent.RolledBack, UNCHANGED), ("(NULL)", assent.CommittedWithError, MOVED)])
+def test_a_signal_handler_raises_during_the_commit(client, a, b, values, outcome, expected):
+    def time_out(*_):
+        raise TimeoutError
+
+    def signal_and_resume():
+        wait_until(lambda: sql(admin(BANK_B), "SELECT count(*) FROM pg_locks WHERE NOT granted"))
+        signal.pthread_kill(threading.main_thread().ident, signal.SIGUSR1)
+        sql(admin(BANK_B), "SELECT pg_advisory_unlock(1)")
+
+    previous = signal.signal(signal.SIGUSR1, time_out)
+    sql(admin(BANK_B), "SELECT pg_advisory_lock(1)")
+    with pytest.raises(outcome) as caught, client.transaction() as t:
+        move(t, a, b)
+        sql(b, f"INSERT INTO gate VALUES (1); INSERT INTO once VALUES {values}")
+        (thread := threading.Thread(target=signal_and_resume)).start()
+    thread.join()
+    signal.signal(signal.SIGUSR1, previous)
+    assert (type(caught.value.__cause__), balances()) == (TimeoutError, expected)
+    assert_usable(b)
+
+
+@only_psycopg2
+def test_a_failed_clean_up_only_closes_the_connection(client, a, caplog):
+    class Connection(psycopg2.extensions.connection):
+        def tpc_rollback(self):
+            raise ValueError("no clean-up")
+
+    with client.transaction() as t:
+        move(t, a, b := Connection(BANK_B))
+    with pytest.raises(assent.RolledBack), client.transaction() as t:
+        move(t, a, refusing := Connection(BANK_B))
+        sql(refusing, "INSERT INTO once VALUES (1), (1)")
+    with client.snapshot({"bank_a": a, "bank_b": (reader := Connection(BANK_B))}):
+        pass
+    assert b.closed and refusing.closed and reader.closed and "no clean-up" in caplog.text
+    assert balances() == MOVED
+    assert_usable(a)
 
 
 @pytest.mark.parametrize("autocommit", [False, True])

@@ -2,17 +2,19 @@
 
 import concurrent.futures
 import contextlib
+import ctypes
 import os
 import pathlib
 import shutil
 import signal
 import socket
+import threading
 
 import assent
 import psycopg2
 import pytest
-from banks import (BANK_A, BANK_B, BANKS, MOVED, UNCHANGED, admin, assert_usable, balances, move, python, sql,
-                   stopped, txadmin, wait_until)
+from banks import (BANK_A, BANK_B, BANKS, MOVED, UNCHANGED, admin, assert_usable, balances, before_next, move,
+                   python, sql, stopped, txadmin, wait_until)
 
 IS_IDLE = "SELECT state = 'idle' FROM pg_stat_activity WHERE pid = %s"
 TRANSFER = """
@@ -86,22 +88,18 @@ def test_another_threads_statement_prevents_the_commit(client, driver, a, b, thr
 
 
 @pytest.mark.parametrize("driver", [psycopg2])
-def test_a_statement_that_is_being_sent_prevents_the_commit(client, a, b, monkeypatch):
+def test_a_statement_that_is_being_sent_prevents_the_commit(client, b):
     """While a thread sends, it holds psycopg2's mutex, and libpq's status is not yet "active"."""
-    lib, mutex = assent._libtx.libtx(), id(a) + object.__basicsize__
-    with pytest.raises(assent.RolledBack, match="bank_a.*busy"), client.transaction() as t:
-        move(t, a, b)
-        lib.pthread_mutex_lock(mutex)
+    class Connection(psycopg2.extensions.connection):
+        def cancel(self):
+            sender.submit(libc.pthread_mutex_unlock, mutex)
 
-        def unlock_before(name):
-            def method(loan, *arguments):
-                monkeypatch.undo()
-                lib.pthread_mutex_unlock(mutex)
-                return getattr(loan, name)(*arguments)
-            monkeypatch.setattr(assent._drivers.Psycopg2Loan, name, method)
-
-        unlock_before("_execute")
-        unlock_before("fence")
+    a = Connection(BANK_A)
+    libc, mutex = ctypes.CDLL(None), ctypes.c_void_p(id(a) + object.__basicsize__)
+    with concurrent.futures.ThreadPoolExecutor(1) as sender:
+        with pytest.raises(assent.RolledBack, match="bank_a.*busy"), client.transaction() as t:
+            move(t, a, b)
+            sender.submit(libc.pthread_mutex_lock, mutex).result()
     assert balances() == UNCHANGED
 
 
@@ -115,10 +113,41 @@ def test_a_statement_during_the_commit_waits_and_commits_nothing(client, a, b, t
             late = threads.submit(sql, b, "UPDATE accounts SET balance = 0 WHERE id = 2")
             assert concurrent.futures.wait([late], timeout=0.2).not_done
         commit.result()
-    assert late.exception() is None or "read-only" in str(late.exception())
+    late.result()
     b.rollback()
     assert (balances(1), balances(2)) == (MOVED, UNCHANGED)
     assert_usable(b)
+
+
+@pytest.mark.parametrize("autocommit", [False, True])
+@pytest.mark.parametrize("end", ["commit", "rollback"])
+def test_waiting_statements_find_the_connection_as_it_was(client, a, b, threads, monkeypatch, end, autocommit):
+    """A thread that hogs the interpreter's lock delays each step of handing the connection back."""
+    def hog():
+        while not is_over.is_set():
+            pass
+
+    def write():
+        count = 0
+        while not (count and is_over.is_set()):
+            sql(b, "UPDATE accounts SET balance = balance + 1 WHERE id = 2")
+            count += 1
+        return count
+
+    b.autocommit, written = autocommit, 0
+    for _ in range(5):
+        is_over, tasks = threading.Event(), []
+        try:
+            with client.transaction() as t:
+                move(t, a, b)
+                before_next(monkeypatch, f"txn_{end}", lambda: tasks.extend(map(threads.submit, [hog, write])))
+                getattr(t, end)()
+        finally:
+            is_over.set()
+        written += tasks[1].result()
+        b.commit()
+        assert (b.autocommit, b.info.transaction_status, getattr(b, "notices", [])) == (autocommit, 0, [])
+        assert balances(2) == [1000, 1000 + written]
 
 
 def test_a_signal_handler_closes_a_connection_at_the_commit(client, a, b, threads):

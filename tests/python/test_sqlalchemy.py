@@ -1,11 +1,12 @@
 """A session over two engines."""
 
+import concurrent.futures
 import contextlib
 
 import assent
 import pytest
 from assent.sqlalchemy import atomic
-from banks import MOVED, UNCHANGED, balances
+from banks import BANK_A, BANK_B, MOVED, UNCHANGED, admin, balances, sql, stopped, wait_until
 from sqlalchemy import event, exc, text
 from sqlalchemy.orm import Session
 
@@ -93,6 +94,117 @@ def test_a_lost_connection(transfer, session, orm):
         session.execute(text("SELECT pg_terminate_backend(pg_backend_pid())"),
                         bind_arguments={"bind": orm.engine_b})
     assert balances() == UNCHANGED
+
+
+def execute_in_b(session, orm, statement):
+    return session.execute(text(statement), bind_arguments={"bind": orm.engine_b})
+
+
+def prepare_to_cut(session, orm):
+    """Return a function that ends the session's connection to bank_b."""
+    session.flush()
+    pid = execute_in_b(session, orm, "SELECT pg_backend_pid()").scalar()
+    return lambda: sql(admin(BANK_B), "SELECT pg_terminate_backend(%s, 60000)", pid)
+
+
+def test_a_connection_that_is_lost_after_its_prepare(transfer, session, orm, caplog):
+    def cut_and_resume():
+        with pause:
+            wait_until(lambda: sql(admin(BANK_B), "SELECT count(*) FROM pg_prepared_xacts"))
+            wait_until(lambda: sql(admin(BANK_B), "SELECT count(*) = 0 FROM pg_stat_activity "
+                                                  "WHERE usename = 'app' AND state = 'active'"))
+            cut()
+
+    commits = []
+    event.listen(session, "after_commit", commits.append, once=True)
+    with concurrent.futures.ThreadPoolExecutor(1) as pool, contextlib.ExitStack() as pause, transfer():
+        session.add(new := orm.AccountA(id=501, balance=0))
+        cut = prepare_to_cut(session, orm)
+        pause.enter_context(stopped("COORDINATOR"))
+        pool.submit(cut_and_resume)
+    sql(admin(BANK_A), "DELETE FROM accounts WHERE id = 501")
+    assert (balances(), commits, new in session) == (MOVED, [session], True)
+    assert not [record for record in caplog.records if record.name.startswith("sqlalchemy")]
+
+
+@pytest.mark.parametrize("error", [assent.RolledBack, ValueError])
+def test_a_lost_connection_does_not_hide_why_it_rolled_back(transfer, session, orm, caplog, error):
+    with pytest.raises(error), transfer():
+        prepare_to_cut(session, orm)()
+        if error is ValueError:
+            raise error
+    assert (balances(), caplog.records) == (UNCHANGED, [])
+
+
+@contextlib.contextmanager
+def failing(session, orm, name):
+    """Let an event's listener fail once, as if its own transaction had been rolled back."""
+    def fail(*_):
+        if errors:
+            raise errors.pop()
+
+    errors = [assent.RolledBack("the hook's transaction")]
+    target = session if name.startswith("after_") else orm.engine_b
+    event.listen(target, name, fail)
+    try:
+        yield errors[0]
+    finally:
+        event.remove(target, name, fail)
+        if name == "checkin":  # SQLAlchemy does not return the connections then
+            orm.engine_a.dispose()
+            orm.engine_b.dispose()
+    assert not errors
+
+
+@pytest.mark.parametrize("name", ["commit", "after_commit", "after_transaction_end", "checkin"])
+def test_a_listener_fails_after_the_commit(transfer, session, orm, name):
+    with contextlib.ExitStack() as stack:
+        with pytest.raises(assent.CommittedWithError) as caught, transfer() as t:
+            session.flush()
+            error = stack.enter_context(failing(session, orm, name))
+    assert (caught.value.__cause__, caught.value.transaction_id, balances()) == (error, t.id, MOVED)
+
+
+@pytest.mark.parametrize("name", ["after_rollback", "after_soft_rollback", "after_transaction_end", "checkin"])
+@pytest.mark.parametrize("statement, outcome, why", [
+    ("INSERT INTO once VALUES (1), (1)", assent.RolledBack, "duplicate key"),
+    ("COMMIT", assent.Heuristic, "committed"), ("SELECT 1 / 0", exc.DataError, "zero")])
+def test_a_listener_does_not_hide_a_failure(transfer, session, orm, name, statement, outcome, why):
+    with contextlib.ExitStack() as stack, pytest.raises(outcome, match=why), transfer():
+        session.flush()
+        stack.enter_context(failing(session, orm, name))
+        execute_in_b(session, orm, statement)
+
+
+def test_a_listener_does_not_hide_a_doubt(session, orm):
+    with assent.Client(commit_timeout_ms=2000) as client, contextlib.ExitStack() as stack:
+        with pytest.raises(assent.InDoubt):
+            with atomic(client, session, {"bank_a": orm.engine_a, "bank_b": orm.engine_b}):
+                session.get(orm.AccountA, 1).balance -= 10
+                session.get(orm.AccountB, 1).balance += 10
+                stack.enter_context(failing(session, orm, "after_rollback"))
+                stack.enter_context(stopped("COORDINATOR"))
+
+
+def test_after_commit_follows_the_commit_of_an_agent(client, session):
+    seen = []
+    event.listen(session, "after_commit", lambda _: seen.append(t.is_completed), once=True)
+    with atomic(client, session, {}) as t:
+        t.execute("bank_a", "UPDATE accounts SET balance = 1 WHERE id = 1")
+    assert seen == [True]
+
+
+@pytest.mark.parametrize("outer", [[], ["begin"], ["begin", "begin_nested"]], ids=str)
+def test_the_programs_own_connections(client, orm, outer):
+    with orm.engine_a.connect() as a, orm.engine_b.connect() as b:
+        for method in outer:
+            getattr(b, method)()
+        refusal = pytest.raises(assent.UsageError, match="outer") if outer else contextlib.nullcontext()
+        with refusal, Session(binds={orm.AccountA: a, orm.AccountB: b}) as session:
+            with atomic(client, session, {"bank_a": orm.engine_a, "bank_b": orm.engine_b}):
+                session.get(orm.AccountA, 1).balance -= 10
+                session.get(orm.AccountB, 1).balance += 10
+    assert balances() == (UNCHANGED if outer else MOVED)
 
 
 def test_savepoints(transfer, session, orm):

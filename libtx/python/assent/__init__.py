@@ -19,13 +19,14 @@ from ._lock import Lock
 from ._rows import Parameter, Rows
 from ._stats import Stats
 from ._transaction import Transaction
-from .errors import (Busy, Deadlock, Denied, Error, Hazard, Heuristic, InDoubt, LibraryError, Locked, LockLost,
-                     NotFound, Refused, RolledBack, StatementError, Timeout, TooBig, Unreachable, UsageError)
+from .errors import (Busy, CommittedWithError, Deadlock, Denied, Error, Hazard, Heuristic, InDoubt,
+                     LibraryError, Locked, LockLost, NotFound, Refused, RolledBack, StatementError, Timeout,
+                     TooBig, Unreachable, UsageError)
 
 __version__ = "0.2.0"
 __all__ = [
     "Client", "Lock", "Outcome", "Parameter", "Rows", "Stats", "Transaction",
-    "Busy", "Deadlock", "Denied", "Error", "Hazard", "Heuristic", "InDoubt", "LibraryError", "Locked",
-    "LockLost", "NotFound", "Refused", "RolledBack", "StatementError", "Timeout", "TooBig", "Unreachable",
-    "UsageError",
+    "Busy", "CommittedWithError", "Deadlock", "Denied", "Error", "Hazard", "Heuristic", "InDoubt",
+    "LibraryError", "Locked", "LockLost", "NotFound", "Refused", "RolledBack", "StatementError", "Timeout",
+    "TooBig", "Unreachable", "UsageError",
 ]

@@ -2,25 +2,23 @@
 
 import abc
 import contextlib
-import operator
+import logging
 import sys
 from collections.abc import Callable
-from functools import partial
 from typing import Any, NoReturn
 
 from ._libpq import check_same_libpq
 from ._libtx import libtx
+from ._mutex import Mutex
 from .errors import Error, UsageError
 
 PQTRANS_IDLE, PQTRANS_ACTIVE = 0, 1
 CANCEL_WAIT_SECONDS = 2
-# In these versions a connection's mutex is the first field after the object's header (psycopg/connection.h).
-PSYCOPG2_KNOWN_LAYOUTS = "2.8", "2.9"
 
 # Passes a PGconn to libtx.
 Join = Callable[[int], None]
-# Calls of C functions.
-Steps = list[Callable[[], Any]]
+
+_log = logging.getLogger("assent")
 
 
 class Loan(abc.ABC):
@@ -41,18 +39,14 @@ class Loan(abc.ABC):
 
     @abc.abstractmethod
     def seize(self) -> bool:
-        """Get the connection ready for libtx to end the branch. False: it had to cancel a statement."""
+        """Make other threads wait until `give_back()` is done. False: it had to cancel a statement."""
 
     @abc.abstractmethod
     def give_back(self, is_clean: bool) -> None:
-        """Leave the connection idle or closed. Raises no driver's error, which would hide the outcome.
+        """Leave the connection idle or closed, and let other threads use it.
 
         `is_clean`: libtx has ended the transaction, and has undone no write.
         """
-
-    def fence(self) -> tuple[Steps, Steps]:
-        """Return what `end_branches()` runs before and after libtx."""
-        return [], []
 
     def refuse(self, why: str) -> NoReturn:
         raise UsageError(f"{self.resource}: {why}")
@@ -124,26 +118,29 @@ class PsycopgLoan(Loan):
 
     def give_back(self, is_clean: bool) -> None:
         conn = self.connection
-        if self.is_guarded:
-            conn.pgconn.notice_handler = self.notice_handler
-            del conn.commit, conn.rollback
-            conn._num_transactions -= 1
-        if not self.has_lock:
-            return
-        conn.lock.release()
-        if not is_clean:
-            # psycopg must see a rollback, to drop prepared statements that refer to objects which are gone.
-            with contextlib.suppress(conn.Error):
-                with conn.lock:
-                    if conn.pgconn.transaction_status == PQTRANS_IDLE:
-                        conn.pgconn.exec_(b"BEGIN")
-                conn.rollback()
+        try:
+            if self.is_guarded:
+                conn.pgconn.notice_handler = self.notice_handler
+                del conn.commit, conn.rollback
+                conn._num_transactions -= 1
+            if self.has_lock and not is_clean and not conn.closed:
+                # psycopg must see a rollback, to drop prepared statements that refer to objects which are gone.
+                if conn.pgconn.transaction_status == PQTRANS_IDLE:
+                    conn.pgconn.exec_(b"BEGIN")
+                conn.wait(conn._rollback_gen())  # rollback() needs the lock, so it could undo a waiter's work
+        except Exception:
+            conn.close()
+            raise
+        finally:
+            if self.has_lock:
+                conn.lock.release()
 
 
 class Psycopg2Loan(Loan):
     """psycopg2's methods cannot be replaced. But after tpc_begin() it refuses commit() and rollback()."""
 
     had_autocommit = False
+    mutex: Mutex | None = None  # None if psycopg2's version is unknown
 
     def pgconn(self) -> Any:
         return self.connection.pgconn_ptr
@@ -153,6 +150,10 @@ class Psycopg2Loan(Loan):
         if conn.get_transaction_status() != PQTRANS_IDLE:
             self.refuse("the psycopg2 connection is in a transaction already; even a SELECT begins one. "
                         "Enlist it before its first statement, or call its commit() or rollback() first")
+        mutex = Mutex.find(conn)
+        if mutex and not mutex.make_recursive():
+            self.refuse("the connection is busy with another thread's statement")
+        self.mutex = mutex
         self.had_autocommit = conn.autocommit
         if self.had_autocommit:
             conn.autocommit = False
@@ -162,63 +163,48 @@ class Psycopg2Loan(Loan):
                 self._execute("ROLLBACK")  # psycopg2 does not notice this
             join(self.pgconn())
         except (conn.Error, Error):
-            self.give_back(False)
+            give_back_all([self], False)
             raise
 
     def _execute(self, statement: str) -> None:
         with self.connection.cursor() as cursor:
             cursor.execute(statement)
 
-    def _mutex(self) -> int | None:
-        """Return the address of the mutex that psycopg2 takes for each statement, if it is known."""
-        is_known = sys.modules["psycopg2"].__version__.startswith(PSYCOPG2_KNOWN_LAYOUTS)
-        return id(self.connection) + object.__basicsize__ if is_known else None
-
-    def _is_busy(self) -> bool:
-        """libpq's status changes only after a statement was sent, so this tests the mutex too."""
-        lib, mutex = libtx(), self._mutex()
-        # One call of any() locks and unlocks, so no signal handler can run in between.
-        steps = [lib.pthread_mutex_trylock, lib.pthread_mutex_unlock] if mutex else []
-        is_locked = any(map(operator.methodcaller("__call__", mutex), steps))
-        return is_locked or bool(self.connection.get_transaction_status() == PQTRANS_ACTIVE)
-
     def seize(self) -> bool:
         conn = self.connection
-        if conn.closed or not self._is_busy():
+        # libpq's status changes only after a statement was sent, so this tests the mutex too.
+        has_lock = self.mutex is None or self.mutex.try_lock()
+        if conn.closed or (has_lock and conn.get_transaction_status() != PQTRANS_ACTIVE):
             return True
         with contextlib.suppress(conn.Error):
             conn.cancel()
-        with contextlib.suppress(conn.Error):
-            self._execute("SELECT")  # waits for the other thread, on psycopg2's own lock
+        if self.mutex and not has_lock:
+            self.mutex.lock()
+        else:
+            with contextlib.suppress(conn.Error):
+                self._execute("SELECT")  # waits for the other thread, on psycopg2's own lock
         return False
 
-    def fence(self) -> tuple[Steps, Steps]:
-        """Hold the mutex that psycopg2 takes for each statement. It has no method for that."""
-        lib, mutex = libtx(), self._mutex()
-        if mutex is None:
-            return [], []
-        # psycopg2 sends no BEGIN until give_back(). So a write that has waited would commit on its own.
-        # The maps are lazy: they read the pointer under the mutex.
-        begin = map(lib.PQclear, map(lib.PQexec, map(getattr, [self.connection], ["pgconn_ptr"]),
-                                     [b"BEGIN READ ONLY"]))
-        unlock = partial(lib.pthread_mutex_unlock, mutex)
-        return [partial(lib.pthread_mutex_lock, mutex)], [begin.__next__, unlock]
-
     def give_back(self, is_clean: bool) -> None:
+        """Other threads must wait until the end of this.
+
+        Before tpc_rollback(), psycopg2 would send no BEGIN for them. And tpc_rollback() resets the connection's
+        state after it has released the mutex, so it would forget a BEGIN that a waiting thread has just sent.
+        """
         conn = self.connection
         try:
             # psycopg2 leaves its transaction only by sending ROLLBACK. Without BEGIN the server logs a warning.
             if conn.get_transaction_status() == PQTRANS_IDLE:
                 self._execute("BEGIN")
             conn.tpc_rollback()
-            if conn.get_transaction_status() != PQTRANS_IDLE:
-                self._execute("SELECT")  # tpc_rollback() can forget a BEGIN that another thread has just sent
             if self.had_autocommit:
                 conn.autocommit = True
-        except BaseException as cause:
+        except BaseException:
             conn.close()  # Otherwise psycopg2 would send no BEGIN, and each later statement would commit.
-            if not isinstance(cause, conn.Error):
-                raise
+            raise
+        finally:
+            if self.mutex:
+                self.mutex.unlock()
 
 
 def _is_instance(connection: object, module: str, name: str) -> bool:
@@ -254,27 +240,15 @@ def lend(loans: list[Loan], resource: str, connection: Any, join: Join, is_snaps
         raise
 
 
-def end_branches(loans: list[Loan], function: Any, *arguments: object) -> Any:
-    """Call a function of libtx that ends the connections' transactions, while other threads wait for them.
-
-    map() runs all steps without bytecode between them. So no signal handler can run there, and wait forever
-    in conn.close() for a mutex that its own thread holds.
-    """
-    fences = [loan.fence() for loan in loans]
-    before = [step for steps, _ in fences for step in steps]
-    after = [step for _, steps in fences for step in steps]
-    run: Callable[[Any], Any] = operator.call
-    results = map(run, [*before, partial(function, *arguments), *after])
-    try:
-        return list(results)[len(before)]
-    finally:
-        list(results)  # after an exception, the remaining steps
-
-
 def give_back_all(loans: list[Loan], is_clean: bool) -> None:
-    """End every loan, even if Ctrl-C interrupts one of them."""
-    if loans:
-        try:
-            loans.pop().give_back(is_clean)
-        finally:
-            give_back_all(loans, is_clean)
+    """End every loan, even if Ctrl-C interrupts one of them. Raises no error, which would hide the outcome."""
+    if not loans:
+        return
+    loan = loans.pop()
+    try:
+        loan.give_back(is_clean)
+    except Exception as cause:
+        if not isinstance(cause, loan.connection.Error):  # The outcome reports a lost connection if it matters.
+            _log.warning("%s: closed the connection, because its clean-up failed: %r", loan.resource, cause)
+    finally:
+        give_back_all(loans, is_clean)

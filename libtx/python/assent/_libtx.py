@@ -71,11 +71,6 @@ PROTOTYPES: dict[str, tuple[Any, ...]] = {
     "txn_rows_affected": (c_longlong, c_void_p),
     "txn_rows_free": (None, c_void_p),
     # from the libraries that libtx depends on
-    "pthread_mutex_lock": (c_int, c_void_p),
-    "pthread_mutex_trylock": (c_int, c_void_p),
-    "pthread_mutex_unlock": (c_int, c_void_p),
-    "PQclear": (None, c_void_p),
-    "PQexec": (c_void_p, c_void_p, c_char_p),
     "PQfireResultCreateEvents": (c_int, c_void_p, c_void_p),
 }
 

@@ -5,7 +5,7 @@ import ctypes
 import functools
 from collections.abc import Iterator, Mapping
 
-from ._drivers import Loan, end_branches, give_back_all, lend
+from ._drivers import Loan, give_back_all, lend
 from ._handle import Handle
 from ._libtx import call, encode, libtx
 
@@ -33,7 +33,7 @@ def _end_snapshot(snapshot: ctypes.c_void_p, loans: list[Loan]) -> None:
     try:
         for loan in loans:
             loan.seize()
-        end_branches(loans, libtx().tx_snapshot_free, snapshot)
+        libtx().tx_snapshot_free(snapshot)
         is_clean = True
     finally:
         give_back_all(loans, is_clean)

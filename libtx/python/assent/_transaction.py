@@ -4,19 +4,21 @@ import contextlib
 import ctypes
 import functools
 import logging
+import operator
 import threading
 from collections.abc import Mapping, Sequence
 from typing import Any, Self
 
-from ._drivers import Loan, end_branches, give_back_all, lend
+from ._drivers import Loan, give_back_all, lend
 from ._handle import Handle
 from ._libtx import (TXN_COMPLETED, TXN_CONTEXT_SIZE, TXN_DECISION_LOGGED, TxError, TxnStatement, call, encode,
                      libtx)
 from ._lock import Lock, lock_arguments
 from ._rows import Parameter, Rows, make_statement, read_rows
-from .errors import Deadlock, Error, Hazard, Heuristic, RolledBack, Timeout, UsageError
+from .errors import (CommittedWithError, Deadlock, Error, Hazard, Heuristic, InDoubt, RolledBack, Timeout,
+                     UsageError)
 
-_FINAL = Deadlock, Heuristic, Hazard
+_FINAL = Deadlock, Heuristic, Hazard, InDoubt, CommittedWithError
 _log = logging.getLogger("assent")
 
 
@@ -45,6 +47,8 @@ class Transaction:
         self._loans: list[Loan] = []
         self._lock = threading.RLock()
         self._deadlock: Error | None = None  # set by the rollback of a victim
+        self._is_committed = False
+        self._verdict: Error | None = None  # the exception that reports the outcome
         self._refusal: str | None = None  # why commit() and rollback() are not allowed
         self.is_completed = False
 
@@ -68,6 +72,9 @@ class Transaction:
         with self._locked():
             if self._pointer:
                 self._finish(commit=exception is None)
+        # Any exception means "rolled back", so the program may replace only that verdict with its own.
+        if isinstance(exception, Exception) and not isinstance(self._verdict, RolledBack):
+            self._raise_outcome_instead(exception)
         # A victim's driver reports only that its statement was cancelled.
         if self._deadlock and isinstance(exception, Exception) and not isinstance(exception, _FINAL):
             raise self._deadlock from exception
@@ -171,7 +178,10 @@ class Transaction:
             self._call(libtx().txn_require_lock, pointer)
 
     def commit(self) -> None:
-        """Commit before the end of the block. Raises `RolledBack`, `InDoubt`, `Heuristic` or `Hazard`."""
+        """Commit before the end of the block. Raises `RolledBack`, `InDoubt`, `Heuristic` or `Hazard`.
+
+        If the rest of the block then fails, its end raises `CommittedWithError`.
+        """
         self._end_early(commit=True)
 
     def rollback(self) -> None:
@@ -207,40 +217,66 @@ class Transaction:
             self._finish(commit)
 
     def _finish(self, commit: bool) -> None:
-        is_committed = False
         try:
-            busy = [loan.resource for loan in self._loans if not loan.seize()]
-            if commit and not busy:
-                self._commit()
-                is_committed = True
-            else:
-                self._roll_back()
-        finally:
-            self._free(is_committed)
-        if commit and busy:
-            raise RolledBack(f"{busy[0]}: rolled back, because the connection was busy at the commit. Wait for "
-                             "other threads, and read or close every stream, inside the block", self.id)
-
-    def _commit(self) -> None:
-        try:
-            self._call(functools.partial(end_branches, self._loans, libtx().txn_commit), self._when)
-            self.is_completed = self._when == TXN_COMPLETED
-        except Timeout as late:
-            _log.warning("%s", late)  # It is committed. An exception would invite a second run.
+            try:
+                busy = [loan.resource for loan in self._loans if not loan.seize()]
+                if commit and not busy:
+                    self._conclude(commit=True)
+                else:
+                    self._roll_back()
+                if commit and busy and self._verdict is None:
+                    self._verdict = RolledBack(
+                        f"{busy[0]}: rolled back, because the connection was busy at the commit. Wait for "
+                        "other threads, and read or close every stream, inside the block", self.id)
+            finally:
+                self._free()
+        except Exception as mishap:  # from a signal handler, for example
+            self._raise_outcome_instead(mishap)
+            raise
+        if self._verdict:
+            raise self._verdict
 
     def _roll_back(self) -> None:
         error = TxError()
         if code := libtx().txn_check(self._pointer, error):
             self._deadlock = error.to_exception(code, self.id)
-        self._call(functools.partial(end_branches, self._loans, libtx().txn_rollback))
+        self._conclude(commit=False)
 
-    def _free(self, is_committed: bool = False) -> None:
+    def _conclude(self, commit: bool) -> None:
+        """Have libtx end the transaction, and record the outcome."""
+        error = TxError()
+        end = (functools.partial(libtx().txn_commit, self._pointer, self._when, error) if commit else
+               functools.partial(libtx().txn_rollback, self._pointer, error))
+        codes: list[int] = []
+        try:
+            # A signal handler runs as soon as libtx returns to bytecode. By then extend() has saved the result.
+            codes.extend(map(operator.methodcaller("__call__"), [end]))
+        finally:
+            for code in codes:
+                self._is_committed = commit and code in (0, Timeout.code)
+                self.is_completed = commit and code == 0 and self._when == TXN_COMPLETED
+                if code and self._is_committed:  # An exception would invite a second run.
+                    _log.warning("%s", error.to_exception(code, self.id))
+                elif code:
+                    self._verdict = error.to_exception(code, self.id)
+
+    def _raise_outcome_instead(self, mishap: Exception) -> None:
+        """Return only if `mishap` reports the outcome truly."""
+        if mishap is self._verdict:
+            return
+        if self._is_committed:
+            self._verdict = CommittedWithError("the transaction is committed, so do not run it again. "
+                                               f"Afterwards this failed: {mishap!r}", self._final_id)
+        if self._verdict:
+            raise self._verdict from mishap
+
+    def _free(self) -> None:
         self._final_id = self.id if self._pointer else ""
         pointer, self._pointer = self._pointer, ctypes.c_void_p()
         try:
             libtx().txn_free(pointer)
         finally:
             try:
-                give_back_all(self._loans, is_committed)
+                give_back_all(self._loans, self._is_committed)
             finally:
                 self._client.release()

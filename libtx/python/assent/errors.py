@@ -54,6 +54,11 @@ class Hazard(Error):
     code = -14
 
 
+class CommittedWithError(Error):
+    """The transaction is committed, so do not run it again. `__cause__` is what failed afterwards."""
+    code = 0
+
+
 class UsageError(Error):
     """An argument is wrong, or the call is not allowed in this state."""
     code = -1
