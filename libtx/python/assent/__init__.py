@@ -23,7 +23,7 @@ from .errors import (Busy, CommittedWithError, Deadlock, Denied, Error, Hazard, 
                      LibraryError, Locked, LockLost, NotFound, Refused, RolledBack, StatementError, Timeout,
                      TooBig, Unreachable, UsageError)
 
-__version__ = "0.2.0"
+__version__ = "0.3.0"
 __all__ = [
     "Client", "Lock", "Outcome", "Parameter", "Rows", "Stats", "Transaction",
     "Busy", "CommittedWithError", "Deadlock", "Denied", "Error", "Hazard", "Heuristic", "InDoubt",
