@@ -5,7 +5,8 @@
 #include <string.h>
 
 #include "participant/agent/agent.h"
-#include "tests/sim/sim_server.h"
+#include "participant/rm/rm_waits.h"
+#include "tests/sim/sim_rows.h"
 #include "tests/sim/sim_world.h"
 
 struct rm {
@@ -28,7 +29,7 @@ struct rm_work {
     struct rm_work *next;
 };
 
-enum { LIST_MOST = 64 };
+enum { LIST_MOST = 64, POOL_PIDS = 10000 };
 
 /* A pending request for the list of prepared branches. */
 struct listing {
@@ -40,6 +41,14 @@ struct listing {
     struct rm_list list;
     struct rm_found found[LIST_MOST];
     char proofs[LIST_MOST][24], gids[LIST_MOST][GID_SIZE];
+};
+
+/* A pending request for the lock waits. */
+struct waits_request {
+    struct rm *rm;
+    cJSON *answer;
+    rm_json_cb done;
+    void *arg;
 };
 
 static struct rm *open_rms[SIM_AGENTS];
@@ -91,8 +100,16 @@ static void answer_rows(struct server_request *r, bool lost, const char *early_v
     ((rm_rows_cb)r->callback)(r->arg, &rows, lost);
 }
 
+/* A lock timeout fails the statement, but leaves the connection usable. */
 static void rows_answered(struct server_request *r)
 {
+    const struct wire_rows timed_out = {.code = TX_ESTATEMENT, .text = "lock timeout"};
+
+    if (r->op == SERVER_WORK && r->outcome == RM_FAILED) {
+        (void)take_pending(r);
+        ((rm_rows_cb)r->callback)(r->arg, &timed_out, false);
+        return;
+    }
     answer_rows(r, r->outcome != RM_DONE, NULL);
 }
 
@@ -138,6 +155,21 @@ static void last_statement_answered(struct server_request *r)
 
 /* operations on an open branch */
 
+/* Returns the first free session of the agent's pool. So a session soon works for another transaction. */
+static unsigned free_pid(const struct rm *rm)
+{
+    unsigned first = (rm->incarnation * SIM_AGENTS + rm->proc->number) * POOL_PIDS, pid = first;
+
+    for (const struct rm_work *w = works; w != NULL;) {
+        bool is_taken = w->rm == rm && w->work->pid == pid && (!w->ended || w->work->state == WORK_ACTIVE);
+
+        pid += is_taken;
+        w = is_taken ? works : w->next;
+    }
+    assert(pid < first + POOL_PIDS);
+    return pid;
+}
+
 static struct rm_work *sim_begin(struct rm *rm, const char *gid, void (*lost)(void *arg, const char *why),
                                  void *arg)
 {
@@ -149,6 +181,7 @@ static struct rm_work *sim_begin(struct rm *rm, const char *gid, void (*lost)(vo
         abort();
     w->rm = rm;
     w->work = server_begin(rm->server, NULL, &id, number);
+    w->work->pid = free_pid(rm);
     w->lost = lost;
     w->arg = arg;
     w->next = works;
@@ -325,6 +358,45 @@ static void sim_list(struct rm *rm, const char *prefix, const char *after, unsig
     server_send(r);
 }
 
+/* lock waits */
+
+static void waits_make(struct server_request *r)
+{
+    struct waits_request *q = r->arg;
+    char server[64];
+
+    snprintf(server, sizeof server, "%s %llu", server_name(r->server), (unsigned long long)r->epoch);
+    q->answer = rm_waits_new(server);
+    rows_report(r->server, q->answer);
+}
+
+/* Like the real drivers, names the branches' sessions when the answer arrives. The waits may be older. */
+static void waits_answered(struct server_request *r)
+{
+    struct waits_request *q = r->arg;
+    cJSON *answer = r->outcome == RM_DONE ? q->answer : NULL;
+
+    for (const struct rm_work *w = works; w != NULL && answer != NULL; w = w->next) {
+        if (w->rm == q->rm && !w->ended && !w->over && sim_options.sabotage != SABOTAGE_BRANCHES_UNNAMED)
+            rm_waits_add_branch(answer, w->work->pid, w->work->gid);
+    }
+    rm_report_send(answer, "connection lost", q->done, q->arg);
+    free(q);
+}
+
+static void sim_waits(struct rm *rm, rm_json_cb done, void *arg)
+{
+    struct server_request *r = server_ask(rm->server, SERVER_WAITS, NULL, NULL, NULL);
+    struct waits_request *q = calloc(1, sizeof *q);
+
+    assert(q != NULL);
+    *q = (struct waits_request){.rm = rm, .done = done, .arg = arg};
+    r->at_server = waits_make;
+    r->done = waits_answered;
+    r->arg = q;
+    server_send(r);
+}
+
 /* availability of the resource */
 
 static void report_status(void *arg)
@@ -397,6 +469,7 @@ static const struct rm_ops sim_ops = {
     .rollback = sim_rollback,
     .status = sim_status,
     .list = sim_list,
+    .waits = sim_waits,
 };
 
 void agent_main(void *arg)

@@ -11,9 +11,10 @@
 #include <string.h>
 
 #include "libtx/branch/txn.h"
+#include "tests/sim/sim_deadlock.h"
 #include "tests/sim/sim_hold.h"
 #include "tests/sim/sim_lock.h"
-#include "tests/sim/sim_server.h"
+#include "tests/sim/sim_rows.h"
 #include "tests/sim/sim_world.h"
 
 enum { DOUBTS = 256 };
@@ -178,6 +179,9 @@ static void direct_release(struct txn_branch *b)
 
     if (d->request != NULL)
         d->request->arg = NULL;
+    /* The ROLLBACK counted as done because the connection broke. The server has not noticed that yet. */
+    if (d->work->state == WORK_ACTIVE)
+        direct_lose(d);
     free(d);
 }
 
@@ -193,6 +197,20 @@ static bool direct_holds(struct txn_branch *b)
     return !((struct direct *)b->link)->doubtful;
 }
 
+/* Runs in a thread of its own. The request may be slow or lost. */
+static void direct_cancel(void *link, uint64_t statement)
+{
+    const struct direct *d = link;
+
+    (void)statement;
+    sim_point("a cancel request");
+    for (uint64_t end = sim_now_us + sim_random(!world_calm() && sim_chance(2000) ? 1500000 : 2000);
+         sim_now_us < end;)
+        fiber_wait(end);
+    if (sim_options.sabotage != SABOTAGE_NO_CANCEL && (world_calm() || !sim_chance(1000)))
+        rows_cancel(d->work);
+}
+
 static const struct branch_driver direct_driver = {
     .ready = direct_ready,
     .start = direct_start,
@@ -202,9 +220,13 @@ static const struct branch_driver direct_driver = {
     .release = direct_release,
     .session = direct_session,
     .holds = direct_holds,
+    .cancel = direct_cancel,
 };
 
-/* Sends a request on the branch's connection and waits. Returns false if no answer arrives in time. */
+/*
+ * Sends a request on the branch's connection and waits. Returns false if no answer arrives in time. A wait for
+ * a row has no such limit.
+ */
 static bool direct_send(struct direct *d, enum server_op op, const char *statement)
 {
     struct server_request *r = server_ask(d->work->server, op, d->work, statement, NULL);
@@ -214,8 +236,11 @@ static bool direct_send(struct direct *d, enum server_op op, const char *stateme
     d->request = r;
     d->over = false;
     server_send(r);
-    for (uint64_t end = sim_now_us + 3000000; !d->over && sim_now_us < end;)
+    for (uint64_t end = sim_now_us + 3000000; !d->over && sim_now_us < end;) {
         fiber_wait(end);
+        if (rows_is_waiting(d->work))
+            end = sim_now_us + 3000000;
+    }
     return d->over;
 }
 
@@ -243,6 +268,7 @@ static bool direct_enlist(struct worker *w, struct txn *t, unsigned server, bool
     struct direct *d = calloc(1, sizeof *d);
     struct txn_branch *b;
     struct tx_error e;
+    bool answered;
 
     assert(d != NULL);
     if (txn_add_branch(t, BRANCH_DIRECT, server_name(server), &direct_driver, d, &b, &e) != TX_OK)
@@ -252,7 +278,12 @@ static bool direct_enlist(struct worker *w, struct txn *t, unsigned server, bool
     if (d->connection->backend == NULL)
         d->connection->backend = server_connect(server);
     d->work = server_begin(server, d->connection->backend, &t->id, b->number);
-    if (!direct_send(d, SERVER_WORK, writes ? "write" : "read") || d->request->outcome != RM_DONE)
+    txn_list_branch(b, d->work->pid);
+    answered = direct_send(d, SERVER_WORK, writes ? "write" : "read");
+    /* After a lock timeout or a cancel request, the application returns to a savepoint. */
+    if (answered && d->request->outcome == RM_FAILED)
+        return txn_check(t, NULL) == TX_OK;
+    if (!answered || d->request->outcome != RM_DONE)
         direct_lose(d);
     if (d->lost)
         txn_poison(b, &(struct tx_error){TX_ESTATEMENT, "the statement failed"});
@@ -289,13 +320,19 @@ static bool work_on(struct worker *w, struct txn *t, unsigned server, const stru
 {
     bool direct = m->direct || sim_chance(5000), writes = sim_chance(m->direct ? 9800 : 8500), good = true;
 
-    if (direct)
-        return direct_enlist(w, t, server, writes);
+    if (writes)
+        deadlock_statement_begins(&t->id, server);
+    if (direct) {
+        good = direct_enlist(w, t, server, writes);
+        deadlock_statement_ends(&t->id);
+        return good;
+    }
     for (uint64_t i = 0, n = 1 + sim_random(3); i < n && good; i++) {
         const struct txn_statement s = {server_name(server), writes && i == 0 ? "write" : "read", 0, NULL,
                                         NULL};
 
         good = txn_exec_all(t, &s, 1, i == n - 1 && sim_chance(6000), NULL) == TX_OK;
+        deadlock_statement_ends(&t->id);
     }
     return good;
 }
@@ -303,12 +340,15 @@ static bool work_on(struct worker *w, struct txn *t, unsigned server, const stru
 static bool do_work(struct worker *w, struct txn *t, const struct manner *m)
 {
     unsigned first = (unsigned)sim_random(SIM_SERVERS), n = 1 + (unsigned)sim_random(SIM_SERVERS);
+    unsigned stride = sim_chance(5000) ? 1 : SIM_SERVERS - 1; /* opposite orders cause deadlocks */
     bool good = true;
 
     for (unsigned i = 0; i < n && good; i++) {
-        good = work_on(w, t, (first + i) % SIM_SERVERS, m);
+        good = work_on(w, t, (first + i * stride) % SIM_SERVERS, m);
         if (sim_chance(1000))
             fiber_sleep(sim_random(300000));
+        else if (deadlock_uses_rows())
+            fiber_sleep(sim_random(60000));
     }
     return good;
 }
@@ -328,6 +368,10 @@ static void log_result(struct app *a, struct txn *t, int code, const char *what,
     sim_log(a->proc->name, "%llu/%llu %s -> %s%s%s", (unsigned long long)t->id.session,
             (unsigned long long)t->id.sequence, what, tx_strerror(code), code == TX_OK ? "" : ": ",
             code == TX_OK ? "" : e->msg);
+    if (code == TX_EDEADLOCK) {
+        deadlock_check_victim(&t->id);
+        code = TX_EROLLBACK;
+    }
     sim_tally->outcomes[outcome_of(code)]++;
     check_reported(&t->id, code);
 }
@@ -349,6 +393,10 @@ static int end_taken(struct txn *t, int want, struct tx_error *e)
     bool commits = sim_chance(7000);
     int rc = commits ? txn_commit(t, TXN_COMPLETED, e) : txn_rollback(t, e);
 
+    if (rc == TX_EDEADLOCK) {
+        deadlock_check_victim(&t->id);
+        rc = TX_EROLLBACK;
+    }
     if (rc != (commits || want != TX_EROLLBACK ? want : TX_OK))
         sim_fail("truth: a branch was ended by the application, and it was told \"%s\"", tx_strerror(rc));
     return TX_EROLLBACK;
@@ -362,7 +410,7 @@ static void one_transaction(struct worker *w)
     struct tx_error e = {0};
     struct txn *t;
     int rc, taken = TX_OK;
-    bool good;
+    bool good, is_victim;
 
     if (txn_begin(a->client, &t, &e) != TX_OK) {
         fiber_sleep(50000);
@@ -372,12 +420,16 @@ static void one_transaction(struct worker *w)
     sim_tally->outcomes[OUTCOME_UNREPORTED]++; /* undone when the application gets the outcome */
     sim_log(a->proc->name, "%llu/%llu begins", (unsigned long long)t->id.session,
             (unsigned long long)t->id.sequence);
+    deadlock_begin(&t->id);
     sim_lock_take(t);
     if (logged)
         (void)txn_id(t);
     good = do_work(w, t, &m);
     if (good)
         taken = take_a_branch(t);
+    is_victim = txn_check(t, NULL) == TX_EDEADLOCK;
+    if (is_victim)
+        deadlock_check_victim(&t->id);
     if (taken != TX_OK) {
         log_result(a, t, end_taken(t, taken, &e), "ended by the application", &e);
     } else if (!good && sim_chance(7000)) {
@@ -386,6 +438,8 @@ static void one_transaction(struct worker *w)
     } else {
         rc = txn_commit(t, m.logged ? TXN_DECISION_LOGGED : TXN_COMPLETED, &e);
         log_result(a, t, rc, "commit", &e);
+        if (is_victim && rc != TX_EDEADLOCK && outcome_of(rc) != OUTCOME_HEURISTIC)
+            sim_fail("victim: its commit returned \"%s\"", tx_strerror(rc));
         if (rc == TX_OK || rc == TX_ETIMEOUT)
             check_committed(&t->id, rc == TX_OK && !m.logged);
         if (rc == TX_EINDOUBT || logged)
@@ -453,7 +507,7 @@ static void *work_loop(void *arg)
 
     assert(w != NULL);
     w->app = a;
-    while (!world_calm()) {
+    while (!world_calm() || deadlock_wants_work()) {
         one_transaction(w);
         sim_hold_read_snapshot(a->client);
         fiber_sleep(sim_random(sim_chance(500) ? 3000000 : 60000));
@@ -468,12 +522,14 @@ static void *work_loop(void *arg)
 
 static void open_client(struct app *a)
 {
+    unsigned timeout_ms = sim_chance(3000) ? 1500 : 4000;
     const struct tx_client_options options = {.coordinators = world_coordinators(),
                                               .application_name = a->proc->name,
                                               .insecure = 1,
                                               .connect_timeout_ms = 1500,
                                               .session_timeout_ms = sim_chance(5000) ? 2000 : 700,
-                                              .transaction_timeout_ms = sim_chance(3000) ? 1500 : 4000,
+                                              .transaction_timeout_ms =
+                                                  deadlock_uses_rows() ? DEADLOCK_PATIENCE_MS : timeout_ms,
                                               .commit_timeout_ms = 3000,
                                               .parallel_commit = sim_chance(8000) ? 1 : -1};
     struct tx_error e;

@@ -162,6 +162,11 @@ bool check_is_meddled(const struct txid *id)
     return truth_of(id->session, id->sequence)->meddled;
 }
 
+bool check_has_expired(const struct txid *id)
+{
+    return id->session < sessions.n && sessions.ended_us[id->session] != 0;
+}
+
 bool check_promised_before(const struct txid *id, uint64_t step)
 {
     const struct truth *t = truth_of(id->session, id->sequence);

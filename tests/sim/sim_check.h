@@ -15,6 +15,8 @@ struct work_item;
  * reported.
  */
 void check_meddled(const struct txid *id);
+/* Returns whether the transaction's session has ended. */
+bool check_has_expired(const struct txid *id);
 bool check_is_meddled(const struct txid *id);
 /* Returns whether the transaction was reported as committed before `step`. */
 bool check_promised_before(const struct txid *id, uint64_t step);

@@ -13,6 +13,7 @@
 #include "coordinator/raft/replog.h"
 #include "coordinator/server.h"
 #include "tests/sim/sim_check.h"
+#include "tests/sim/sim_deadlock.h"
 #include "tests/sim/sim_server.h"
 #include "tests/sim/sim_world.h"
 
@@ -191,12 +192,15 @@ static void open_log(struct node *n)
 static void open_leader(struct node *n)
 {
     const struct leader_options options = {.vote_timeout_ms = 1500,
+                                           .deadlock_timeout_ms =
+                                               deadlock_uses_rows() && sim_options.seed % 3 != 0 ? 200 : 1000,
                                            .grace_ms = 500,
                                            .agent_timeout_ms = 2000,
                                            .retention_ms = 4000,
                                            .node_id = places[n->proc->number].id,
                                            .address = n->listen};
-    const struct leader_ops ops = {.ctx = n, .reply = on_reply, .propose = on_propose};
+    const struct leader_ops ops = {
+        .ctx = n, .reply = on_reply, .propose = on_propose, .deadlock = deadlock_check_choice};
     struct tx_error e;
     int rc = leader_new(&n->leader, replog_group(n->replog), &options, &ops, &e);
 

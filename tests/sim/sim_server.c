@@ -6,6 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "tests/sim/sim_rows.h"
+
 enum { SERVICE = 0 }; /* this server is a custom service with two agents; the others are databases */
 
 static struct {
@@ -37,8 +39,8 @@ struct backend *server_connect(unsigned server)
     struct backend *b = calloc(1, sizeof *b);
 
     assert(b != NULL);
-    snprintf(b->text, sizeof b->text, "pid=%u start=%llu", ++servers[server].pid,
-             (unsigned long long)sim_now_us);
+    b->pid = ++servers[server].pid;
+    snprintf(b->text, sizeof b->text, "pid=%u start=%llu", b->pid, (unsigned long long)sim_now_us);
     b->epoch = servers[server].epoch;
     b->next = servers[server].backends;
     servers[server].backends = b;
@@ -74,6 +76,8 @@ static void move(struct work_item *w, enum work_state to, const char *why)
         servers[w->server].forced_xid = w->xid;
     w->prepared_us = sim_now_us;
     check_work(w);
+    if (to >= WORK_COMMITTED)
+        rows_release(w);
 }
 
 struct work_item *server_begin(unsigned server, struct backend *backend, const struct txid *id, unsigned number)
@@ -87,6 +91,7 @@ struct work_item *server_begin(unsigned server, struct backend *backend, const s
     w->id = *id;
     gid_format(id, number, w->gid);
     w->backend = backend;
+    w->pid = backend != NULL ? backend->pid : 0;
     w->holder = sim_self();
     w->incarnation = w->holder->incarnation;
     w->next = servers[server].works;
@@ -414,7 +419,7 @@ static void execute(void *arg, uint64_t x)
         [SERVER_WORK] = do_work,           [SERVER_PREPARE] = do_prepare, [SERVER_PROVE] = do_prove,
         [SERVER_ONE_PHASE] = do_one_phase, [SERVER_ABANDON] = do_abandon, [SERVER_LOOK] = do_look,
         [SERVER_SETTLE] = do_settle,       [SERVER_COMMIT] = do_commit,   [SERVER_ROLLBACK] = do_rollback,
-        [SERVER_STATUS] = do_status,       [SERVER_LIST] = do_list};
+        [SERVER_STATUS] = do_status,       [SERVER_LIST] = do_list,       [SERVER_WAITS] = do_list};
     struct server_request *r = arg;
     bool alive;
 
@@ -427,9 +432,20 @@ static void execute(void *arg, uint64_t x)
         begin_slowly(r);
         return;
     }
+    if (alive && r->op == SERVER_WORK && !r->cancelled && !rows_lock(r))
+        return;
     if (alive && !(r->cancelled && r->op != SERVER_PREPARE))
         ops[r->op](r);
     send_answer(r, alive);
+}
+
+void server_resume(struct server_request *r, bool locked)
+{
+    if (locked)
+        do_work(r);
+    else
+        r->outcome = r->work->state == WORK_ACTIVE ? RM_FAILED : RM_REFUSED;
+    send_answer(r, is_alive(r));
 }
 
 struct server_request *server_ask(unsigned server, enum server_op op, struct work_item *work, const char *gid,

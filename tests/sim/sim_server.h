@@ -16,6 +16,7 @@
 /* An application's database session. */
 struct backend {
     char text[40]; /* the identity by which agents find the session */
+    unsigned pid;
     uint64_t epoch;
     bool ends; /* the session is terminating, but completes its current statement */
     struct backend *next;
@@ -26,6 +27,7 @@ enum work_state { WORK_ACTIVE, WORK_PREPARED, WORK_COMMITTED, WORK_ROLLED_BACK }
 /* One transaction of a server. */
 struct work_item {
     unsigned server, number; /* number: the branch's number */
+    unsigned pid;            /* the server's number for the session */
     uint64_t xid;
     struct txid id;
     char gid[GID_SIZE];
@@ -54,7 +56,8 @@ enum server_op {
     SERVER_COMMIT,
     SERVER_ROLLBACK,
     SERVER_STATUS,
-    SERVER_LIST
+    SERVER_LIST,
+    SERVER_WAITS
 };
 
 /* A request under way. */
@@ -71,7 +74,7 @@ struct server_request {
     enum rm_outcome outcome;
     char answer[64]; /* the proof, or empty */
     const char *text;
-    void (*at_server)(struct server_request *r); /* for SERVER_LIST: builds the list at the server */
+    void (*at_server)(struct server_request *r); /* builds the answer to SERVER_LIST or SERVER_WAITS */
     void (*done)(struct server_request *r);
     void *arg, *callback;
 };
@@ -89,6 +92,8 @@ struct work_item *server_begin(unsigned server, struct backend *backend, const s
 struct server_request *server_ask(unsigned server, enum server_op op, struct work_item *work, const char *gid,
                                   const char *proof);
 void server_send(struct server_request *r);
+/* Continues a statement that has waited for a row. Without the lock it ends with RM_FAILED. */
+void server_resume(struct server_request *r, bool locked);
 
 void server_crash(unsigned server, uint64_t down_us);
 /* Closes the connections of a dead process after a short delay. */

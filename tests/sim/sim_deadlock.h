@@ -1,0 +1,47 @@
+/*
+ * sim_deadlock: knows who really waits for whom, and holds the product's deadlock detection to two rules: every
+ * victim was in a real cycle, and every cycle ends. It uses only what applications and servers have seen.
+ */
+#ifndef ASSENT_SIM_DEADLOCK_H
+#define ASSENT_SIM_DEADLOCK_H
+
+#include "tests/sim/sim_server.h"
+
+struct deadlock;
+
+enum {
+    /*
+     * Once the faults have stopped and no process is frozen, a cycle must end within this time. The leader may
+     * still wait five seconds for an agent, and then pauses twice as long.
+     */
+    DEADLOCK_BOUND_MS = 20000,
+    /* The transaction timeout in seeds with row locks. It comes too late to end a cycle within the bound. */
+    DEADLOCK_PATIENCE_MS = 35000,
+};
+
+/* Returns whether the applications of this seed lock rows. */
+bool deadlock_uses_rows(void);
+/* Returns whether applications go on although the faults have stopped, so that new cycles form. */
+bool deadlock_wants_work(void);
+
+/* An application calls these for its transaction. */
+void deadlock_begin(const struct txid *id);
+/* The next statement in this server may lock a row. */
+void deadlock_statement_begins(const struct txid *id, unsigned server);
+void deadlock_statement_ends(const struct txid *id);
+/* Checks a transaction that got TX_EDEADLOCK. */
+void deadlock_check_victim(const struct txid *id);
+
+/* Returns the row that the current statement of this branch locks, or 0 for none. */
+uint64_t deadlock_wanted_row(const struct work_item *w);
+/* Call this whenever a wait begins or gets another holder. */
+void deadlock_note_cycles(void);
+/* Returns whether the transaction is in a cycle that only a victim can end. */
+bool deadlock_is_stuck(const struct txid *id);
+
+/* Checks a leader's choice of a victim; see struct leader_ops. */
+void deadlock_check_choice(void *ctx, const struct deadlock *k);
+/* Checks that no cycle has lasted too long. */
+void deadlock_tick(void);
+
+#endif

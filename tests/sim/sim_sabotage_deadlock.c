@@ -1,0 +1,26 @@
+/* sim_sabotage_deadlock: breaks the rules of the leader's deadlock detector on purpose. */
+#include "coordinator/leader/deadlocks/lock_round.h"
+#include "tests/sim/sim.h"
+
+__typeof__(cycles_find) __real_cycles_find, __wrap_cycles_find;
+
+/* Takes any holder that waits elsewhere for a cycle. */
+static size_t find_chain(const struct cycle_graph *g, size_t *path)
+{
+    for (size_t i = 0; i < g->n_edges; i++) {
+        if (g->edges[i].rank != 0) {
+            path[0] = g->edges[i].to;
+            return 1;
+        }
+    }
+    return 0;
+}
+
+size_t __wrap_cycles_find(const struct cycle_graph *g, size_t *path)
+{
+    size_t length = __real_cycles_find(g, path);
+
+    if (sim_options.sabotage == SABOTAGE_CHAIN_IS_CYCLE && length == 0)
+        return find_chain(g, path);
+    return sim_options.sabotage == SABOTAGE_PAIRS_ONLY && length > 2 ? 0 : length;
+}
