@@ -90,7 +90,7 @@ static void pg_start(struct txn_branch *b, enum branch_op op, uint64_t deadline_
     l->confirming = false;
     if (op == OP_STATUS) {
         l->over = pg_status_start(&l->status, pg_branch_conn(b), b->proof + strlen(PROOF_PREFIX),
-                                  l->incarnation) != TX_OK;
+                                  l->incarnation, l->level) != TX_OK;
         b->answer = ANSWER_LOST;
         return;
     }
@@ -163,7 +163,7 @@ static bool pg_confirm(struct txn_branch *b)
     if (b->op != OP_COMMIT || !l->query.reply.early || l->query.reply.lost)
         return false;
     l->confirming = true;
-    pg_query_start_confirming(&l->query, pg_branch_conn(b));
+    pg_query_start_confirming(&l->query, pg_branch_conn(b), l->level);
     return true;
 }
 

@@ -24,8 +24,9 @@ struct pg_link {
      * NULL. */
     PGcancel *cancel;
     struct pg_query query;
+    enum pg_level level;   /* from OP_ASK or OP_PREPARE */
     bool confirming;       /* OP_COMMIT: committed, but the synchronous standby may not have it yet */
-    bool may_miss_standby; /* COMMIT PREPARED would not wait for the synchronous standby, or nobody would see
+    bool may_miss_standby; /* COMMIT PREPARED would not wait long enough for the standby, or nobody would see
                      the warning that the server stopped waiting */
     char incarnation[PG_COLUMN_SIZE]; /* the server's incarnation when it issued the xid, see pg_proof.h */
     struct pg_status *status;         /* the look-up of a lost commit's outcome (OP_STATUS), or NULL */
@@ -33,7 +34,7 @@ struct pg_link {
 
 extern const struct branch_driver pg_driver;
 
-enum { PG_SQL_SIZE = 2048 };
+enum { PG_SQL_SIZE = 2560 };
 
 /* Returns the application's connection, or NULL if the application has closed it. libpq's functions accept
  * NULL. */

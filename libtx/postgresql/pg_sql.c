@@ -4,27 +4,24 @@
  *
  * With a synchronous standby, a branch counts as prepared or committed only when the standby has it too. So
  * PREPARE waits for the standby whatever the session's settings say, and makes sure that libtx sees the warning
- * if the server stops waiting. COMMIT PREPARED cannot change the session's settings. If they are not
- * sufficient, libtx leaves the commit to the agent.
+ * if the server stops waiting. COMMIT PREPARED cannot change the session's settings, and SET LOCAL has
+ * ended by then. If they are not sufficient, libtx leaves the commit to the agent.
  */
 #include <stdio.h>
 #include <string.h>
 
 #include "libtx/postgresql/pg_inside.h"
 
-/* True if the session does not wait for a synchronous standby, or would not hear that the wait stopped. */
-#define PG_MAY_MISS_STANDBY                                                                                    \
-    "pg_catalog.current_setting('synchronous_commit') OPERATOR(pg_catalog.=) ANY ('{off,local,remote_write}')" \
-    " OR pg_catalog.current_setting('client_min_messages') OPERATOR(pg_catalog.=) 'error'"
-#define PG_ENABLE_WARNINGS                                                                       \
-    "CASE WHEN pg_catalog.current_setting('client_min_messages') OPERATOR(pg_catalog.=) 'error'" \
-    " THEN pg_catalog.set_config('client_min_messages', 'warning', true) END"
+/* True if the session would not hear that the server stopped waiting for its synchronous standby. */
+#define PG_HIDES_WARNINGS "pg_catalog.current_setting('client_min_messages') OPERATOR(pg_catalog.=) 'error'"
+#define PG_ENABLE_WARNINGS \
+    "CASE WHEN " PG_HIDES_WARNINGS " THEN pg_catalog.set_config('client_min_messages', 'warning', true) END"
 #define PG_WAIT "pg_catalog.set_config('synchronous_commit', 'on', true)"
 #define PG_STANDBY "pg_catalog.current_setting('synchronous_standby_names') OPERATOR(pg_catalog.<>) ''"
 
 /* The number of columns in the SELECT before PREPARE: those of the proof, and those that are added if the
  * server may have a synchronous standby. */
-enum { PROOF_COLUMNS = 3, CAREFUL_COLUMNS = 3 };
+enum { PROOF_COLUMNS = 4, CAREFUL_COLUMNS = 3 };
 
 struct pg_system *pg_branch_system(const struct txn_branch *b)
 {
@@ -49,14 +46,15 @@ static const char *pg_missing_columns(const struct pg_system *system)
 }
 
 /* Writes the SQL that fetches the proof and prepares the branch. The query assigns an xid if there is none, as
- * PREPARE would anyway. */
+ * PREPARE would anyway. SHOW returns the level with which COMMIT PREPARED would run. */
 static void pg_prepare_sql(const struct txn_branch *b, const char *gid, char out[PG_SQL_SIZE])
 {
     const struct pg_system *system = pg_branch_system(b);
+    bool careful = pg_may_have_standby(system);
 
-    snprintf(out, PG_SQL_SIZE, "SELECT " PG_PROOF_COLUMNS "%s%s; PREPARE TRANSACTION '%s'",
-             pg_may_have_standby(system) ? ", " PG_MAY_MISS_STANDBY ", " PG_WAIT ", " PG_ENABLE_WARNINGS : "",
-             pg_missing_columns(system), gid);
+    snprintf(out, PG_SQL_SIZE, "SELECT " PG_PROOF_COLUMNS "%s%s; PREPARE TRANSACTION '%s'%s",
+             careful ? ", " PG_HIDES_WARNINGS ", " PG_WAIT ", " PG_ENABLE_WARNINGS : "",
+             pg_missing_columns(system), gid, careful ? "; SHOW synchronous_commit" : "");
 }
 
 /* Writes the query that asks whether the branch has written, that is, has an xid. A branch that holds a lock or
@@ -70,7 +68,8 @@ static void pg_ask_sql(const struct txn_branch *b, char out[PG_SQL_SIZE])
     bool recovers = standby != NULL && strcmp(standby, "on") == 0;
 
     snprintf(out, PG_SQL_SIZE,
-             "SELECT CASE WHEN %s%s THEN pg_catalog.pg_current_xact_id() END, %s, " PG_ENABLE_WARNINGS,
+             "SELECT CASE WHEN %s%s THEN pg_catalog.pg_current_xact_id() END, %s, " PG_LEVEL_COLUMN
+             ", " PG_ENABLE_WARNINGS,
              t->wrote || t->notified ? "true" : PG_HOLDS,
              b->txn->n_branches == 1 ? " AND NOT pg_catalog.pg_is_in_recovery()" : "",
              recovers ? "NULL" : pg_incarnation(PQserverVersion(pg_branch_conn(b))));
@@ -104,20 +103,31 @@ static void pg_learn_system(struct pg_watch *w, uint32_t timeline, const char (*
     pg_system_learn(&w->system, &a, PQbackendPID(w->conn), call_now_ms());
 }
 
+/* Returns whether COMMIT PREPARED on this connection is known to wait long enough, and to report if it stops.
+ */
+static bool pg_session_waits(const struct pg_response *r, enum pg_level level)
+{
+    bool suffices = strcmp(r->shown, "remote_apply") == 0 || strcmp(r->shown, pg_level_setting(level)) == 0;
+
+    return suffices && !r->hides_warnings && *r->column[PROOF_COLUMNS] != 't';
+}
+
 static void pg_learn_prepare(struct txn_branch *b, const struct pg_response *r, struct pg_proof *p)
 {
     struct pg_link *l = b->link;
-    const struct pg_system *system = &l->watch->system;
+    struct pg_system *system = &l->watch->system;
     bool careful = pg_may_have_standby(system);
     const char(*unknown)[PG_COLUMN_SIZE] = &r->column[PROOF_COLUMNS + (careful ? CAREFUL_COLUMNS : 0)];
 
     snprintf(p->xid, sizeof p->xid, "%.20s", r->column[1]);
-    p->lsn = pg_lsn_parse(r->column[2]);
+    pg_proof_set_position(p, r->column[2], r->column[3]);
+    l->level = pg_level_parse(r->column[3]);
     p->timeline = system->timeline != 0 ? system->timeline : pg_timeline_parse(*unknown);
     if (*system->system == '\0')
         pg_learn_system(l->watch, p->timeline, unknown);
     memcpy(p->system, system->system, sizeof p->system);
-    l->may_miss_standby = system->standby && (r->hides_warnings || *r->column[PROOF_COLUMNS] == 't');
+    system->standby = system->standby || l->level != PG_LEVEL_UNSTATED;
+    l->may_miss_standby = l->level != PG_LEVEL_UNSTATED && !pg_session_waits(r, l->level);
 }
 
 void pg_learn(struct txn_branch *b, const struct pg_response *r)
@@ -130,6 +140,7 @@ void pg_learn(struct txn_branch *b, const struct pg_response *r)
     b->wrote = *r->column[0] != '\0';
     if (b->op == OP_ASK) {
         memcpy(l->incarnation, r->column[1], sizeof l->incarnation);
+        l->level = pg_level_parse(r->column[2]);
         snprintf(p.xid, sizeof p.xid, "%.20s", r->column[0]);
     } else {
         pg_learn_prepare(b, r, &p);

@@ -19,6 +19,7 @@ struct pg_status {
     PQconninfoOption *options; /* owns the strings of `keywords` and `values` */
     const char *keywords[STATUS_OPTIONS + 1], *values[STATUS_OPTIONS + 1];
     char xid[PG_XID_SIZE], incarnation[PG_COLUMN_SIZE];
+    enum pg_level level;
     PGconn *conn; /* NULL: between two attempts */
     /* `confirming`: the xid is committed, and libtx waits for the synchronous standby. */
     bool connected, confirming;
@@ -27,7 +28,8 @@ struct pg_status {
     struct pg_query query;
 };
 
-int pg_status_start(struct pg_status **out, const PGconn *lost, const char *xid, const char *incarnation)
+int pg_status_start(struct pg_status **out, const PGconn *lost, const char *xid, const char *incarnation,
+                    enum pg_level level)
 {
     struct pg_status *s = calloc(1, sizeof *s);
     size_t n = 0;
@@ -43,6 +45,7 @@ int pg_status_start(struct pg_status **out, const PGconn *lost, const char *xid,
     }
     snprintf(s->incarnation, sizeof s->incarnation, "%s", incarnation);
     snprintf(s->xid, sizeof s->xid, "%.20s", xid);
+    s->level = level;
     *out = s;
     return TX_OK;
 }
@@ -122,7 +125,7 @@ static bool pg_status_settles(struct pg_status *s, enum branch_answer *answer, u
 
     if (settled && !s->confirming && *answer == ANSWER_YES) {
         s->confirming = true;
-        pg_query_start_confirming(&s->query, s->conn);
+        pg_query_start_confirming(&s->query, s->conn, s->level);
         return false;
     }
     if (!settled)

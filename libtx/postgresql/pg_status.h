@@ -8,11 +8,13 @@
 #include <poll.h>
 
 #include "libtx/branch/txn_branch.h"
+#include "libtx/shared/databases/pg_proof.h"
 
 struct pg_status;
 
 /* Starts the look-up with the connection settings of `lost`. `incarnation` is "" if unknown. TX_ENOMEM. */
-int pg_status_start(struct pg_status **out, const PGconn *lost, const char *xid, const char *incarnation);
+int pg_status_start(struct pg_status **out, const PGconn *lost, const char *xid, const char *incarnation,
+                    enum pg_level level);
 /* Returns true when done. *answer is then YES (committed), NO (not committed, and never will be) or LOST
  * (nobody can find out). */
 bool pg_status_step(struct pg_status *s, enum branch_answer *answer);

@@ -67,34 +67,55 @@ static void finish_gather(struct pg_finish *f)
         struct pg_finish *next = (struct pg_finish *)rm->pool.queue.finishing;
 
         if (next->job.start != f->job.start || next->job.base.first != f->job.base.first ||
-            next->phase != PG_FINISH_COMMAND || next->alone || next->by_application != f->by_application)
+            next->phase != PG_FINISH_COMMAND || next->alone || next->by_application != f->by_application ||
+            next->level != f->level)
             return;
         rm_queue_remove(&rm->pool.queue, &next->job.base);
         f->batched[f->n_batched++] = next;
     }
 }
 
-/* Sends the batch's commands, and any change of role, in one round trip. Each command is a transaction of its
- * own. */
+/* Sends the batch's commands, and any change of role or level, in one round trip. Each command is a transaction
+ * of its own. */
 static void finish_send_commands(struct pg_finish *f)
 {
-    char set[2 * PG_USER_SIZE + 16], sql[PG_BATCH][FINISH_SQL_SIZE];
+    char level[48], set[2 * PG_USER_SIZE + 16], sql[PG_BATCH][FINISH_SQL_SIZE];
     const char *batch[PG_RESULTS];
     unsigned n = 0;
 
     f->phase = PG_FINISH_COMMAND;
     f->sets = strcmp(f->owner, f->conn->role) != 0;
     finish_format_role(f, set, sizeof set);
+    if (f->level != PG_LEVEL_UNSTATED) {
+        snprintf(level, sizeof level, "SET synchronous_commit TO '%s'", pg_level_setting(f->level));
+        batch[n++] = level;
+    }
     if (f->sets)
         batch[n++] = set;
     for (unsigned i = 0; i <= f->n_batched; i++) {
         finish_format(i == 0 ? f : f->batched[i - 1], sql[i]);
         batch[n++] = sql[i];
     }
+    if (f->level != PG_LEVEL_UNSTATED)
+        batch[n++] = "SET synchronous_commit TO DEFAULT";
     if (n == 1)
         rm_pg_send(f->conn, sql[0]);
     else
         rm_pg_send_batch(f->conn, batch, n);
+}
+
+bool rm_pg_command_take_level(struct pg_finish *f, struct pg_reply *reply)
+{
+    bool was_set = rm_pg_is_tag(rm_pg_result(reply, 0), "SET");
+
+    if (f->level == PG_LEVEL_UNSTATED)
+        return true;
+    if (!rm_pg_is_tag(rm_pg_result(reply, reply->n - 1), "SET"))
+        f->conn->base.broken = true;
+    reply->n = reply->n > 2 ? reply->n - 2 : 0;
+    for (int i = 0; i < reply->n; i++)
+        reply->results[i] = reply->results[i + 1];
+    return was_set;
 }
 
 /* Guesses that this branch has the same owner as the one finished last. The guess is made only when the branch
@@ -206,6 +227,6 @@ void rm_pg_command_note_role(struct pg_finish *f, const struct pg_reply *reply)
 
     if (reply->n != n)
         c->base.broken = true;
-    if (f->sets && rm_pg_is_tag(reply->results[0], f->owner[0] == '\0' ? "RESET" : "SET"))
+    if (f->sets && rm_pg_is_tag(rm_pg_result(reply, 0), f->owner[0] == '\0' ? "RESET" : "SET"))
         snprintf(c->role, sizeof c->role, "%s", f->owner);
 }

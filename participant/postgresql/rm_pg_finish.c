@@ -171,15 +171,17 @@ static void finish_batched(struct pg_finish *f, const struct pg_reply *reply, bo
     f->n_batched = 0;
 }
 
-static void finish_take_results(struct pg_finish *f, const struct pg_reply *reply)
+static void finish_take_results(struct pg_finish *f, const struct pg_reply *whole)
 {
-    const PGresult *set = f->sets ? rm_pg_result(reply, 0) : NULL;
-    const PGresult *r = rm_pg_result(reply, f->sets ? 1 : 0);
-    bool waited =
-        !rm_pg_standby_gave_up(f->conn) && !f->rm->skips_standby; /* the server has waited for the standby */
+    struct pg_reply reply = *whole;
+    bool had_level = rm_pg_command_take_level(f, &reply);
+    const PGresult *set = f->sets ? rm_pg_result(&reply, 0) : NULL;
+    const PGresult *r = rm_pg_result(&reply, f->sets ? 1 : 0);
+    /* Whether the server has waited for the standby. */
+    bool waited = !rm_pg_standby_gave_up(f->conn) && !f->rm->skips_standby && had_level;
 
-    rm_pg_command_note_role(f, reply);
-    finish_batched(f, reply, waited);
+    rm_pg_command_note_role(f, &reply);
+    finish_batched(f, &reply, waited);
     if (finish_is_done(f, r)) {
         if (f->owner[0] != '\0')
             snprintf(f->rm->owner, sizeof f->rm->owner, "%s", f->owner);
@@ -339,7 +341,7 @@ static void finish_replied(struct pg_job *job, struct pg_conn *c, const struct p
         finish_take_one_phase_status(f, first);
         return;
     case PG_FINISH_STANDBY:
-        finish_take_standby(f, rm_pg_standby_replied(c, reply));
+        finish_take_standby(f, rm_pg_standby_replied(c, reply, f->level));
         return;
     }
 }
@@ -376,6 +378,8 @@ static void finish_submit(struct pg_rm *rm, const struct rm_finish *what, bool c
     struct pg_finish *f = finish_new(rm, look_up ? PG_FINISH_OWNER : PG_FINISH_COMMAND, what->gid, done, arg);
 
     f->commit = commit;
+    if (commit)
+        f->level = pg_proof_level(what->decided_proof != NULL ? what->decided_proof : what->proof);
     f->job.base.first = what->awaited;
     f->by_application = what->by_application;
     if (what->proof != NULL)
@@ -412,6 +416,7 @@ void rm_pg_status(struct rm *rm, const char *proof, rm_answer_cb done, void *arg
     struct pg_finish *f = finish_new(pg_rm_of(rm), PG_FINISH_ONE_PHASE, "", done, arg);
 
     snprintf(f->proof, sizeof f->proof, "%s", proof);
+    f->level = rm_pg_proof_level_one_phase(proof);
     if (!rm_pg_proof_parse_one_phase(proof, f->xid, f->epoch))
         strcpy(f->xid, "0"); /* no transaction has this xid, so its status is unknown */
     rm_pool_submit(&pg_rm_of(rm)->pool, &f->job.base);

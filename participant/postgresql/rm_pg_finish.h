@@ -36,6 +36,7 @@ struct pg_finish {
     struct pg_conn *conn; /* NULL until the pool starts the job */
     enum pg_finish_phase phase;
     bool commit, looked_up, by_application;
+    enum pg_level level; /* what a commit must wait for; PG_LEVEL_UNSTATED in other jobs */
     bool sets;          /* SET ROLE or RESET ROLE was sent before the command */
     bool alone;         /* the branch failed in a batch, so it is retried alone */
     unsigned n_batched; /* number of jobs in `batched`, which this job owns and sends with its own command */
@@ -69,6 +70,9 @@ void rm_pg_command_take_owner(struct pg_finish *f, const struct pg_reply *reply)
 /* Handles a command that was denied for lack of a privilege. Retries as the branch's owner, and if that fails
  * too, reports the remedy. It never advises making the agent a superuser. */
 void rm_pg_command_refused(struct pg_finish *f, const PGresult *r);
+/* Removes the results of setting and resetting the level from the reply to a batch. Returns false if the level
+ * could not be set. If it could not be reset, the connection is not used again. */
+bool rm_pg_command_take_level(struct pg_finish *f, struct pg_reply *reply);
 /* Notes which role the connection has now. If that is uncertain, the connection is not used again. */
 void rm_pg_command_note_role(struct pg_finish *f, const struct pg_reply *reply);
 

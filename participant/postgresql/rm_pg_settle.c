@@ -325,7 +325,7 @@ static void settle_replied(struct pg_job *job, struct pg_conn *c, const struct p
     bool complete = reply->n == prepared + (s->role[0] == '\0' ? 1 : 2);
 
     if (s->prepared) {
-        settle_standby_known(s, rm_pg_standby_replied(c, reply));
+        settle_standby_known(s, rm_pg_standby_replied(c, reply, PG_LEVEL_FLUSH));
         return;
     }
     if (!complete || !settle_roles_were_set(s, reply)) {

@@ -1,6 +1,6 @@
-/* test_pg_synchronous: direct branches on a server with a synchronous standby. A branch
- * counts as prepared or committed only when the standby has it, even if the server stops waiting early or the
- * session has switched the wait off.
+/* test_pg_synchronous: branches on a server with a synchronous standby. A branch counts as prepared or
+ * committed only when the standby has it on disk, even if the server stops waiting early or the session has
+ * switched the wait off. With remote_apply, it counts as committed only when the standby shows it.
  */
 #include <pthread.h>
 #include <signal.h>
@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "participant/postgresql/connection/rm_pg.h"
 #include "tests/lib/kit.h"
 
 enum { COMMIT_MS = 3000 };
@@ -23,14 +24,63 @@ static bool is_synchronous(void *arg)
     return world_sql_number(arg, "SELECT count(*) FROM pg_stat_replication WHERE sync_state = 'sync'") == 1;
 }
 
+static void require_standby(const char *name)
+{
+    world_sql(kit.bank[1], "ALTER SYSTEM SET synchronous_standby_names = '%s'", name);
+    world_sql(kit.bank[1], "SELECT pg_reload_conf()");
+}
+
+static bool takes_report(void *writer)
+{
+    /* A standby status update with the positions written, flushed and applied (PostgreSQL 15 manual, "Streaming
+     * Replication Protocol"). */
+    static const char report[34] = {'r', [1] = 0x7f, [16] = 1, [24] = 1};
+    bool counts = is_synchronous(kit.bank[1]);
+
+    assert_int_equal(PQputCopyData(writer, report, sizeof report), 1);
+    assert_int_equal(PQflush(writer), 0);
+    return counts;
+}
+
+/* A real standby flushes right after it writes, so remote_write would look like "on". Here a replication client
+ * reports once that it has written all future WAL. The server remembers that until it stops, so a commit with
+ * remote_write never waits. */
+static void satisfy_remote_write(void)
+{
+    char settings[WORLD_PATH_SIZE + 64], conninfo[WORLD_PATH_SIZE];
+    char *lsn = world_sql_text(kit.bank[1], "SELECT pg_current_wal_flush_lsn()");
+    PGconn *writer;
+
+    snprintf(settings, sizeof settings, "%s replication=true application_name=writer",
+             world_server_conninfo(kit.bank[1], "postgres", conninfo));
+    writer = PQconnectdb(settings);
+    if (PQstatus(writer) != CONNECTION_OK)
+        fail_msg("%s", PQerrorMessage(writer));
+    require_standby("writer");
+    snprintf(settings, sizeof settings, "START_REPLICATION %s", lsn);
+    PQclear(PQexec(writer, settings));
+    assert_true(world_wait(KIT_SETTLE_MS, takes_report, writer));
+    world_sql(kit.bank[1], "SET synchronous_commit = remote_write; CREATE TABLE written ()");
+    PQfinish(writer);
+    free(lsn);
+}
+
+static bool standby_is_synchronous(void *arg)
+{
+    return world_sql_number(arg, "SELECT count(*) FROM pg_stat_replication WHERE sync_state = 'sync'"
+                                 " AND application_name = 'standby'") == 1;
+}
+
 static int open_group(void **state)
 {
     (void)state;
     kit_open(&kit, "pg-synchronous", NULL);
     standby = world_standby_new(kit.world, "standby", kit.bank[1], false);
-    world_sql(kit.bank[1], "ALTER SYSTEM SET synchronous_standby_names = 'standby'");
-    world_sql(kit.bank[1], "SELECT pg_reload_conf()");
-    assert_true(world_wait(KIT_SETTLE_MS, is_synchronous, kit.bank[1]));
+    world_sql(kit.bank[1], "GRANT EXECUTE ON FUNCTION pg_create_restore_point TO assent_agent");
+    world_sql(kit.bank[0], "GRANT EXECUTE ON FUNCTION pg_create_restore_point TO assent_agent");
+    satisfy_remote_write();
+    require_standby("standby");
+    assert_true(world_wait(KIT_SETTLE_MS, standby_is_synchronous, kit.bank[1]));
     return 0;
 }
 
@@ -47,13 +97,13 @@ static void let_run(void)
     receiver = 0;
 }
 
+/* *state is NULL unless the test needs a commit to time out. */
 static int set_up(void **state)
 {
     struct tx_client_options o = {.coordinators = world_coordinators(kit.world),
-                                  .commit_timeout_ms = COMMIT_MS};
+                                  .commit_timeout_ms = *state != NULL ? COMMIT_MS : KIT_SETTLE_MS};
     struct tx_error e;
 
-    (void)state;
     kit_settle(&kit);
     assert_int_equal(tx_client_open(&client, &o, &e), TX_OK);
     kit_connect_both(&kit, conn);
@@ -64,6 +114,8 @@ static int tear_down(void **state)
 {
     (void)state;
     let_run();
+    world_sql(standby, "SELECT pg_wal_replay_resume()");
+    world_sql(kit.bank[1], "ALTER ROLE app RESET synchronous_commit");
     kit_disconnect_both(conn);
     tx_client_close(client);
     return 0;
@@ -85,7 +137,12 @@ static void *run_commit(void *arg)
     return NULL;
 }
 
-static void start_commit(struct commit *c, const char *receipt, bool alone)
+static void start_thread(struct commit *c)
+{
+    assert_int_equal(pthread_create(&c->thread, NULL, run_commit, c), 0);
+}
+
+static void write_directly(struct commit *c, const char *receipt, bool alone)
 {
     c->t = kit_begin(client);
     if (!alone) {
@@ -94,7 +151,12 @@ static void start_commit(struct commit *c, const char *receipt, bool alone)
     }
     kit_enlist(c->t, "bank_b", conn[1]);
     kit_move(conn[1], receipt, 5);
-    assert_int_equal(pthread_create(&c->thread, NULL, run_commit, c), 0);
+}
+
+static void start_commit(struct commit *c, const char *receipt, bool alone)
+{
+    write_directly(c, receipt, alone);
+    start_thread(c);
 }
 
 static void end_commit(struct commit *c, int want, const char *says)
@@ -210,6 +272,7 @@ static void test_sessions_that_do_not_wait(void **state)
     (void)state;
     waits_in_spite_of("SET synchronous_commit = off");
     waits_in_spite_of("SET synchronous_commit = local");
+    waits_in_spite_of("SET synchronous_commit = remote_write");
     waits_in_spite_of("RESET synchronous_commit");
     assert_true(world_wait_nothing_prepared(kit.world, KIT_SETTLE_MS));
 }
@@ -237,17 +300,285 @@ static void test_a_receiver_of_the_application(void **state)
     assert_true(world_wait_nothing_prepared(kit.world, KIT_SETTLE_MS));
 }
 
+/* Levels of synchronous_commit. These tests use static commits, whose threads outlive a failure. */
+
+#define APPLY "SET LOCAL synchronous_commit = remote_apply"
+#define TRIAL " PREPARED ''assent-%-18446744073709551615-"
+
+static struct commit commit;
+
+/* Selects the sessions that wait in a statement like %s. The age excludes a wait that is about to end. */
+#define WAITERS                                                                   \
+    " FROM pg_stat_activity WHERE wait_event = 'SyncRep' AND query LIKE '%%%s%%'" \
+    " AND query_start < now() - interval '100 ms'"
+
+static bool anybody_waits(void *query)
+{
+    return world_sql_number(kit.bank[1], "SELECT count(*)" WAITERS, (const char *)query) > 0;
+}
+
+static void await_waiter(const char *query)
+{
+    if (!world_wait(KIT_SETTLE_MS / 2, anybody_waits, (void *)(uintptr_t)query))
+        fail_msg("\"%s\" does not wait for the standby", query);
+}
+
+static void interrupt_waiter(const char *function, const char *query)
+{
+    await_waiter(query);
+    world_sql(kit.bank[1], "SELECT %s(pid)" WAITERS, function, query);
+}
+
+/* The standby goes on flushing, so only remote_apply waits. */
+static void pause_replay(void)
+{
+    world_standby_await(standby, kit.bank[1]);
+    world_sql(standby, "SELECT pg_wal_replay_pause()");
+}
+
+static void resume_replay(void)
+{
+    world_sql(standby, "SELECT pg_wal_replay_resume()");
+}
+
+static void end_after_replay(const char *query, const char *receipt)
+{
+    await_waiter(query);
+    resume_replay();
+    end_commit(&commit, TX_OK, NULL);
+    assert_int_equal(world_sql_number(standby, "SELECT count(*) FROM receipts WHERE name = '%s'", receipt), 1);
+}
+
+static void write_remotely(const char *receipt, bool alone, const char *setting)
+{
+    static const char insert[] = "INSERT INTO receipts VALUES ($1)";
+
+    commit.t = kit_begin(client);
+    if (!alone)
+        assert_int_equal(txn_exec(commit.t, "bank_a", insert, 1, &receipt, NULL, NULL), TX_OK);
+    assert_int_equal(txn_exec(commit.t, "bank_b", setting, 0, NULL, NULL, NULL), TX_OK);
+    assert_int_equal(txn_exec(commit.t, "bank_b", insert, 1, &receipt, NULL, NULL), TX_OK);
+}
+
+static void test_direct_branches_wait_for_replay(void **state)
+{
+    static const struct {
+        const char *session, *local;
+        bool has_receiver, by_libtx;
+    } cases[] = {
+        {"SET synchronous_commit = remote_apply", "SELECT", false, true},
+        {"SET synchronous_commit = on", APPLY, false, false},
+        {"SET synchronous_commit = off", APPLY, false, false},
+        {"SET synchronous_commit = remote_apply", "SELECT", true, false},
+    };
+    static int notices;
+
+    (void)state;
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        const char receipt[] = {(char)('a' + i), '\0'};
+
+        if (cases[i].has_receiver)
+            PQsetNoticeReceiver(conn[1], count_notice, &notices);
+        kit_exec(conn[1], cases[i].session);
+        write_directly(&commit, receipt, false);
+        kit_exec(conn[1], cases[i].local);
+        pause_replay();
+        start_thread(&commit);
+        await_waiter("COMMIT PREPARED");
+        assert_int_equal(waits("COMMIT PREPARED"), cases[i].by_libtx);
+        end_after_replay("COMMIT PREPARED", receipt);
+    }
+}
+
+static void test_remote_branches_wait_for_replay_only_if_they_ask(void **state)
+{
+    (void)state;
+    for (int i = 0; i < 4; i++) {
+        const char asking[] = {(char)('a' + i), '\0'}, other[] = {(char)('A' + i), '\0'};
+
+        write_remotely(asking, i % 2 == 1, APPLY);
+        pause_replay();
+        start_thread(&commit);
+        end_after_replay("COMMIT", asking);
+        pause_replay();
+        write_remotely(other, i >= 2, "SELECT");
+        kit_commit(commit.t, TXN_COMPLETED);
+        resume_replay();
+    }
+}
+
+static void set_agents_level(const char *level)
+{
+    world_sql(kit.bank[1], "ALTER ROLE assent_agent SET synchronous_commit = %s", level);
+    assert_int_equal(world_process_stop(kit.agent[1]), 0);
+    world_process_start_ready(kit.agent[1], NULL);
+    kit_await_agents(&kit);
+}
+
+static void test_the_agents_own_level_does_not_count(void **state)
+{
+    (void)state;
+    set_agents_level("remote_apply");
+    kit_exec(conn[1], "SET synchronous_commit = local");
+    pause_replay();
+    start_commit(&commit, "own", false);
+    end_commit(&commit, TX_OK, NULL);
+    resume_replay();
+    set_agents_level("DEFAULT");
+}
+
+static void test_interrupted_waits_for_replay_are_repeated(void **state)
+{
+    static const char *const ways[] = {"pg_cancel_backend", "pg_terminate_backend"};
+
+    (void)state;
+    for (int i = 0; i < 6; i++) {
+        const char receipt[] = {(char)('a' + i), '\0'};
+        bool is_direct = i >= 4;
+
+        if (is_direct) {
+            write_directly(&commit, receipt, true);
+            kit_exec(conn[1], APPLY);
+        } else {
+            write_remotely(receipt, i >= 2, APPLY);
+        }
+        pause_replay();
+        start_thread(&commit);
+        interrupt_waiter(ways[i % 2], "COMMIT");
+        end_after_replay(is_direct ? "lo_create" : "COMMIT" TRIAL, receipt);
+    }
+}
+
+/* The program dies, and the coordinator and the agent restart, so only the log knows the level. */
+static void crash_at(enum kit_mode mode, const char *point)
+{
+    char env[64];
+
+    snprintf(env, sizeof env, "ASSENT_CRASH=%s=kill", point);
+    kit_await_crash(kit_start_transfers(&kit, mode, 5, env), point);
+    world_process_kill(kit.coordinator);
+    world_process_kill(kit.agent[1]);
+    pause_replay();
+    world_process_start_ready(kit.coordinator, NULL);
+    world_process_start_ready(kit.agent[1], NULL);
+}
+
+static void test_recovery_keeps_the_level(void **state)
+{
+    (void)state;
+    crash_at(KIT_DIRECT, "client.decided");
+    assert_true(world_wait_nothing_prepared(kit.world, KIT_SETTLE_MS));
+    resume_replay();
+    world_sql(kit.bank[1], "ALTER ROLE app SET synchronous_commit = remote_apply");
+    for (int i = 0; i < 2; i++) {
+        crash_at(i == 0 ? KIT_DIRECT : KIT_PARALLEL, i == 0 ? "client.decided" : "client.parallel_told");
+        await_waiter("COMMIT PREPARED");
+        resume_replay();
+        assert_true(world_wait_nothing_prepared(kit.world, KIT_SETTLE_MS));
+    }
+}
+
+/* The transaction's level is sufficient, but COMMIT PREPARED would run with the session's. */
+static void test_the_agent_waits_for_the_flush(void **state)
+{
+    (void)state;
+    kit_exec(conn[1], "SET synchronous_commit = remote_write");
+    write_directly(&commit, "flush", false);
+    kit_exec(conn[1], "SET LOCAL synchronous_commit = on");
+    world_process_signal(kit.coordinator, SIGSTOP);
+    start_thread(&commit);
+    assert_true(world_wait(KIT_SETTLE_MS, is_prepared, kit.bank[1]));
+    world_sql(kit.bank[1], "SELECT lo_unlink(lo_create(0))"); /* returns after the PREPARE's wait */
+    hold_up();
+    world_process_signal(kit.coordinator, SIGCONT);
+    interrupt_waiter("pg_cancel_backend", "COMMIT PREPARED");
+    await_waiter("ROLLBACK" TRIAL);
+    let_run();
+    end_commit(&commit, TX_OK, NULL);
+}
+
+static void test_a_remote_prepare_waits_for_the_flush(void **state)
+{
+    (void)state;
+    write_remotely("remote", false, "SET LOCAL synchronous_commit = remote_write");
+    hold_up();
+    start_thread(&commit);
+    await_waiter("PREPARE TRANSACTION");
+    let_run();
+    end_commit(&commit, TX_OK, NULL);
+}
+
+static void test_the_agent_knows_its_insufficient_levels(void **state)
+{
+    static const char *const levels[] = {"off", "local", "remote_write", "on", "remote_apply"};
+
+    (void)state;
+    for (int i = 0; i < 5; i++)
+        assert_int_equal(world_sql_number(kit.bank[1],
+                                          "SET synchronous_commit = %s; SELECT " PG_SKIPS_STANDBY "::int",
+                                          levels[i]),
+                         i < 3);
+}
+
+static void *release_restore_point(void *arg)
+{
+    PGconn *own = arg;
+    char sql[256];
+    bool has_waited = false;
+
+    snprintf(sql, sizeof sql, "SELECT" WAITERS, "pg_create_restore_point");
+    for (uint64_t end = world_now_ms() + KIT_SETTLE_MS / 2; !has_waited && world_now_ms() < end;) {
+        PGresult *r = PQexec(own, sql);
+
+        has_waited = PQntuples(r) > 0;
+        PQclear(r);
+        world_sleep_ms(20);
+    }
+    kill(receiver, SIGCONT);
+    return has_waited ? arg : NULL;
+}
+
+static void test_a_restore_point_waits_for_the_flush(void **state)
+{
+    char path[WORLD_PATH_SIZE];
+    struct world_output o;
+    pthread_t thread;
+    void *has_waited;
+
+    (void)state;
+    world_sql(kit.bank[1], "GRANT pg_read_all_stats TO app");
+    snprintf(path, sizeof path, "%s/point", world_dir(kit.world));
+    hold_up();
+    assert_int_equal(pthread_create(&thread, NULL, release_restore_point, conn[1]), 0);
+    o = world_admin(kit.world, WORLD_ARGS("restore-point", "point", "--dir", path));
+    pthread_join(thread, &has_waited);
+    if (o.code != 0)
+        fail_msg("%s", o.error);
+    world_output_release(&o);
+    assert_non_null(has_waited);
+}
+
 #define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
+#define HASTY_TEST(f) cmocka_unit_test_prestate_setup_teardown(f, set_up, tear_down, &kit)
 
 int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
-        TEST(test_prepare_that_stops_waiting_is_no_vote),
-        TEST(test_commit_that_stops_waiting_is_left_to_agents),
+        HASTY_TEST(test_prepare_that_stops_waiting_is_no_vote),
+        HASTY_TEST(test_commit_that_stops_waiting_is_left_to_agents),
         TEST(test_one_phase_waits_until_the_standby_has_it),
-        TEST(test_a_standby_that_never_answers_leaves_it_in_doubt),
+        HASTY_TEST(test_a_standby_that_never_answers_leaves_it_in_doubt),
         TEST(test_sessions_that_do_not_wait),
         TEST(test_a_receiver_of_the_application),
+        TEST(test_direct_branches_wait_for_replay),
+        TEST(test_remote_branches_wait_for_replay_only_if_they_ask),
+        TEST(test_the_agents_own_level_does_not_count),
+        TEST(test_interrupted_waits_for_replay_are_repeated),
+        TEST(test_recovery_keeps_the_level),
+        TEST(test_the_agent_waits_for_the_flush),
+        TEST(test_a_remote_prepare_waits_for_the_flush),
+        TEST(test_the_agent_knows_its_insufficient_levels),
+        TEST(test_a_restore_point_waits_for_the_flush),
     };
 
     kit_main(argc, argv);

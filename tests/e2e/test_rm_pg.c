@@ -469,10 +469,10 @@ static void test_nothing_is_done_that_the_standby_lacks(void **state)
     assert_waits(WORLD_ARGS("ROLLBACK PREPARED"), RM_UNKNOWN);
     rm_pg_look(rm, &settle, answered, NULL);
     assert_waits(WORLD_ARGS("ROLLBACK PREPARED"), RM_UNKNOWN);
+    rm_pg_commit(rm, &finish, answered, NULL); /* this proof has no level, so the check waits for replay */
+    assert_waits(WORLD_ARGS("COMMIT PREPARED ''" GID, "COMMIT PREPARED ''" GROUP "2-"), RM_UNKNOWN);
     rm_pg_commit(rm, &finish, answered, NULL);
-    assert_waits(WORLD_ARGS("COMMIT PREPARED", "ROLLBACK PREPARED"), RM_UNKNOWN);
-    rm_pg_commit(rm, &finish, answered, NULL);
-    assert_waits(WORLD_ARGS("ROLLBACK PREPARED"), RM_UNKNOWN);
+    assert_waits(WORLD_ARGS("COMMIT PREPARED ''" GROUP "2-"), RM_UNKNOWN);
     rm_pg_commit(rm, &finish, answered, NULL);
     set_standby("");
     assert_done();

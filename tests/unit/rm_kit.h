@@ -57,6 +57,7 @@ struct kit {
 };
 
 static const char *kit_pg_facts; /* overrides the answer of kit_begin_pg(), unless NULL */
+static bool kit_pg_scripts_levels; /* the test answers the statements that set the level of a commit */
 
 /*
  * By default a session's pid is its connection's number. Its user is no superuser and can't read the timeline
@@ -66,6 +67,8 @@ static inline const char *kit_begin_pg(unsigned connection, const char *sql)
 {
     static char facts[128];
 
+    if (strstr(sql, "SET synchronous_commit TO ") == sql && !kit_pg_scripts_levels)
+        return "=SET";
     if (strstr(sql, "SELECT pid, backend_start AT ") == NULL)
         return NULL;
     if (kit_pg_facts != NULL)

@@ -238,7 +238,8 @@ static void one_phase_proof_holds_an_incarnation(void **state)
     char text[PROOF_LIMIT + 1], xid[PG_XID_SIZE], epoch[PG_EPOCH_SIZE];
 
     (void)state;
-    rm_pg_proof_format_one_phase("18446744073709551615", incarnation, text);
+    rm_pg_proof_format_one_phase("18446744073709551615", incarnation, PG_LEVEL_APPLY, text);
+    assert_int_equal(rm_pg_proof_level_one_phase(text), PG_LEVEL_APPLY);
     assert_true(rm_pg_proof_parse_one_phase(text, xid, epoch));
     assert_string_equal(xid, "18446744073709551615");
     assert_string_equal(epoch, incarnation);

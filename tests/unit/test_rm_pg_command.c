@@ -25,7 +25,7 @@ static void submit(const char *gids)
 {
     for (; *gids != '\0'; gids++) {
         const struct rm_finish f = {.gid = (char[]){*gids, '\0'},
-                                    .proof = "xid=7",
+                                    .proof = "xid=7 sys=71 tli=1 lsn=0/100",
                                     .by_application = *gids >= 'A' && *gids <= 'Z',
                                     .awaited = *gids <= '9'};
 
@@ -202,6 +202,52 @@ static void test_the_standby_is_waited_for(void **state)
     kit_end(&k);
 }
 
+static void commit_at(const char *gid, const char *lsn)
+{
+    char proof[PROOF_LIMIT + 1];
+
+    snprintf(proof, sizeof proof, "xid=7 sys=71 tli=1%s", lsn);
+    kit_ops->commit(k.rm, &(struct rm_finish){.gid = gid, .proof = proof}, kit_answered, &k);
+}
+
+#define AT(level, commits) \
+    "SET synchronous_commit TO '" level "'\n" commits "SET synchronous_commit TO DEFAULT\n"
+#define COMMITS(gid) "COMMIT PREPARED '" gid "'\n"
+
+static void test_a_batch_has_one_level(void **state)
+{
+    (void)state;
+    begin(NULL);
+    kit_pg_scripts_levels = true;
+    k.answer = agree;
+    commit_at("a", " lsn=0/101");
+    commit_at("b", ""); /* a discovered branch */
+    commit_at("c", " lsn=0/102");
+    for (int i = 0; i < 5; i++)
+        commit_at("d", " lsn=0/100");
+    kit_settle(&k);
+    kit_pg_scripts_levels = false;
+    kit_assert_has(k.sql, AT("remote_apply", COMMITS("a") COMMITS("b")) AT("on", COMMITS("c")) COMMITS("d"));
+    kit_end(&k);
+}
+
+static void test_a_level_that_cannot_be_set_or_reset(void **state)
+{
+    (void)state;
+    begin(NULL);
+    kit_pg_scripts_levels = true;
+    kit_script(&k, "!57014", DONE, "=SET", "(t)");
+    commit_at("a", " lsn=0/101");
+    assert_string_equal(commit(""), "!a!?!");
+    kit_script(&k, "=SET", DONE, "!57014");
+    commit_at("a", " lsn=0/101");
+    assert_string_equal(commit(""), "!a!.");
+    kit_pg_scripts_levels = false;
+    kit_pass(&k, 500);
+    assert_false(db_mock_is_open(k.server, 1));
+    kit_end(&k);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -214,6 +260,8 @@ int main(void)
         cmocka_unit_test(test_the_history_is_read_in_the_agents_role),
         cmocka_unit_test(test_the_standby_is_asked_in_the_agents_role_or_not_at_all),
         cmocka_unit_test(test_the_standby_is_waited_for),
+        cmocka_unit_test(test_a_batch_has_one_level),
+        cmocka_unit_test(test_a_level_that_cannot_be_set_or_reset),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -6,8 +6,6 @@
 #include <string.h>
 #include <sys/socket.h>
 
-#include "libtx/shared/databases/pg_proof.h"
-
 static void pg_take_error(struct pg_response *r, const PGresult *res)
 {
     const char *sqlstate = PQresultErrorField(res, PG_DIAG_SQLSTATE);
@@ -24,6 +22,10 @@ static void pg_take_row(struct pg_response *r, const PGresult *res)
 {
     if (PQntuples(res) == 0)
         return;
+    if (*r->tag != '\0' && strcmp(PQcmdStatus((PGresult *)(uintptr_t)res), "SHOW") == 0) {
+        snprintf(r->shown, sizeof r->shown, "%s", PQgetvalue(res, 0, 0));
+        return;
+    }
     r->rows = true;
     for (int i = 0; i < PG_COLUMNS && i < PQnfields(res); i++)
         snprintf(r->column[i], PG_COLUMN_SIZE, "%s", PQgetvalue(res, 0, i));
@@ -117,14 +119,17 @@ void pg_query_start(struct pg_query *q, PGconn *conn, const char *sql)
 
 /* A transaction waits for the standby only if it has written to the log. So this one creates and deletes a
  * large object. That changes only catalogs, which consumers of logical decoding do not receive. */
-void pg_query_start_confirming(struct pg_query *q, PGconn *conn)
+void pg_query_start_confirming(struct pg_query *q, PGconn *conn, enum pg_level level)
 {
-    pg_query_start(
-        q, conn,
-        "SELECT pg_catalog.set_config('synchronous_commit', 'on', true),"
-        " pg_catalog.set_config('client_min_messages', 'warning', true),"
-        " CASE WHEN pg_catalog.current_setting('synchronous_standby_names') OPERATOR(pg_catalog.<>) ''"
-        " THEN pg_catalog.lo_unlink(pg_catalog.lo_create(0)) END");
+    char sql[384];
+
+    snprintf(sql, sizeof sql,
+             "SELECT pg_catalog.set_config('synchronous_commit', '%s', true),"
+             " pg_catalog.set_config('client_min_messages', 'warning', true),"
+             " CASE WHEN pg_catalog.current_setting('synchronous_standby_names') OPERATOR(pg_catalog.<>) ''"
+             " THEN pg_catalog.lo_unlink(pg_catalog.lo_create(0)) END",
+             pg_level_setting(level));
+    pg_query_start(q, conn, sql);
 }
 
 bool pg_query_has_confirmed(const struct pg_query *q)

@@ -9,6 +9,7 @@
 #include <poll.h>
 
 #include "libtx/postgresql/connection/pg_reply.h"
+#include "libtx/shared/databases/pg_proof.h"
 
 struct pg_query {
     PGconn *conn; /* borrowed; NULL: idle */
@@ -21,8 +22,8 @@ struct pg_query {
 /* Sends the SQL. pg_query_step() reports errors. */
 void pg_query_start(struct pg_query *q, PGconn *conn, const char *sql);
 /* Sends a small transaction that waits for the synchronous standby, if there is one. When it is over, the
- * standby also has everything that the server had committed before. */
-void pg_query_start_confirming(struct pg_query *q, PGconn *conn);
+ * standby also has everything that the server had committed before, at this level. */
+void pg_query_start_confirming(struct pg_query *q, PGconn *conn, enum pg_level level);
 /* Returns whether the transaction of pg_query_start_confirming() has reached the standby. */
 bool pg_query_has_confirmed(const struct pg_query *q);
 /* Returns true when the query is over: then q->reply is complete and the connection is free. */

@@ -9,7 +9,7 @@
 
 #include "libtx/branch/txn_branch.h"
 
-enum { PG_COLUMNS = 12, PG_COLUMN_SIZE = 64 };
+enum { PG_COLUMNS = 13, PG_COLUMN_SIZE = 64 };
 
 struct pg_response {
     bool lost; /* the connection is lost */
@@ -19,6 +19,7 @@ struct pg_response {
                    standby may lack it */
     bool rows;  /* a row arrived; `column` has its first values, with "" for null */
     char column[PG_COLUMNS][PG_COLUMN_SIZE];
+    char shown[16];   /* the value from a SHOW that follows a successful command; "" for none */
     char tag[32];     /* the tag of the last successful command, such as "PREPARE TRANSACTION" */
     char sqlstate[6]; /* the SQLSTATE of the first error; "" for none */
     char text[160];   /* the error's message */

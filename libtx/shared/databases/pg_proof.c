@@ -85,6 +85,34 @@ bool pg_proof_parse(const char *text, struct pg_proof *p)
     return strcmp(again, whole) == 0;
 }
 
+enum pg_level pg_level_parse(const char *column)
+{
+    return *column == '1' ? PG_LEVEL_APPLY : *column == '2' ? PG_LEVEL_FLUSH : PG_LEVEL_UNSTATED;
+}
+
+const char *pg_level_setting(enum pg_level level)
+{
+    return level == PG_LEVEL_APPLY ? "remote_apply" : "on";
+}
+
+enum { LEVEL_BITS = 3 };
+
+void pg_proof_set_position(struct pg_proof *p, const char *lsn, const char *level)
+{
+    p->lsn = pg_lsn_parse(lsn);
+    if (p->lsn != 0)
+        p->lsn = (p->lsn & ~(uint64_t)LEVEL_BITS) | pg_level_parse(level);
+}
+
+enum pg_level pg_proof_level(const char *text)
+{
+    struct pg_proof p;
+
+    if (!pg_proof_parse(text, &p) || p.lsn <= LEVEL_BITS || (p.lsn & LEVEL_BITS) > PG_LEVEL_FLUSH)
+        return PG_LEVEL_APPLY;
+    return (enum pg_level)(p.lsn & LEVEL_BITS);
+}
+
 /* The xids of transactions that run at the same time differ by less than 2^31. */
 bool pg_proof_is_later(const struct pg_proof *a, const struct pg_proof *b)
 {

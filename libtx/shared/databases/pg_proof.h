@@ -16,6 +16,10 @@
  * of the branch. (One case remains undetected: deferred triggers write to other tables during PREPARE, and the
  * fork lies between the position and these writes.)
  *
+ * The proof also says how long the branch's commit must wait for the synchronous standby. Older agents reject a
+ * proof with a further field, and would report a hazard. So the level is added to the position, whose two
+ * lowest bits are otherwise zero. The sum still lies before the end of PREPARE's record.
+ *
  * Pure.
  */
 #ifndef ASSENT_PG_PROOF_H
@@ -28,13 +32,31 @@
 
 enum { PG_XID_SIZE = 24, PG_SYSTEM_SIZE = 24 };
 
+/* What a branch's commit must wait for. PREPARE and ROLLBACK PREPARED never wait for more than the flush,
+ * whatever synchronous_commit says. The numbers are stored in proofs. */
+enum pg_level {
+    PG_LEVEL_UNSTATED, /* the server had no synchronous standby, or an older program made the proof */
+    PG_LEVEL_APPLY,    /* the standby shows the commit: remote_apply */
+    PG_LEVEL_FLUSH,    /* the standby has it on disk: on */
+};
+
+/* A column with the present transaction's enum pg_level. It must precede any change of synchronous_commit. */
+#define PG_LEVEL_COLUMN                                                                                   \
+    "CASE WHEN pg_catalog.current_setting('synchronous_standby_names') OPERATOR(pg_catalog.=) '' THEN 0"  \
+    " WHEN pg_catalog.current_setting('synchronous_commit') OPERATOR(pg_catalog.=) 'remote_apply' THEN 1" \
+    " ELSE 2 END"
+/* Reads the value of PG_LEVEL_COLUMN. */
+enum pg_level pg_level_parse(const char *column);
+/* Returns the value of synchronous_commit that waits long enough for this level. */
+const char *pg_level_setting(enum pg_level level);
+
 /* Columns to select together with PREPARE TRANSACTION: the xid so far (NULL if none), the xid (assigned now if
- * necessary), and the end of the log. PREPARE writes its record after this position. The query writes nothing
- * else to the log, because consumers of logical decoding would receive it. Every role may call these
- * functions. */
+ * necessary), the end of the log, and the level. PREPARE writes its record after this position. The query
+ * writes nothing else to the log, because consumers of logical decoding would receive it. Every role may call
+ * these functions. */
 #define PG_PROOF_COLUMNS                                                             \
     "pg_catalog.pg_current_xact_id_if_assigned(), pg_catalog.pg_current_xact_id(), " \
-    "pg_catalog.pg_current_wal_insert_lsn()"
+    "pg_catalog.pg_current_wal_insert_lsn(), " PG_LEVEL_COLUMN
 
 /* Columns to select with PG_PROOF_COLUMNS. They make the session wait for the synchronous standby until its
  * transaction ends, so PREPARE waits too. They also make the server send its warning if it stops waiting
@@ -86,6 +108,12 @@ struct pg_proof {
 void pg_proof_format(const struct pg_proof *p, char out[PROOF_LIMIT + 1]);
 /* Returns false if `text` is NULL or has another format. */
 bool pg_proof_parse(const char *text, struct pg_proof *p);
+
+/* Sets the proof's position and level from their columns in PG_PROOF_COLUMNS. */
+void pg_proof_set_position(struct pg_proof *p, const char *lsn, const char *level);
+/* Returns the level in a proof's text, which may be NULL. A proof without a position does not come from the
+ * branch's session. That may have asked for any level, so the result is PG_LEVEL_APPLY. */
+enum pg_level pg_proof_level(const char *text);
 
 /* Returns true if the transaction of `a` got its xid after that of `b`, in the same server's log. Returns false
  * if it was earlier, or if that is unknown. */

@@ -44,7 +44,7 @@ extern const struct rm_ops rm_pg_ops;
 
 enum {
     PG_BATCH = 8,              /* branches that are finished in one round trip if many wait */
-    PG_RESULTS = PG_BATCH + 2, /* the most results that one request keeps */
+    PG_RESULTS = PG_BATCH + 3, /* the most results that one request keeps */
     PG_ADDRESSES = 8,          /* addresses of a host name that are tried */
     PG_USER_SIZE = 64,
     PG_VERSION_MIN = 130000, /* the first version with pg_current_xact_id() and pg_xact_status(xid8) */
@@ -313,8 +313,12 @@ bool rm_pg_is_true(const PGresult *r, int column);
 void rm_pg_proof_of_vote(const struct pg_conn *c, const PGresult *r, char out[PROOF_LIMIT + 1]);
 /* Makes the proof for a commit in one phase, "xid=<n> epoch=<when>". The epoch (pg_incarnation()) reveals a
  * crash, after which the xid may be reused; a prepared branch's xid is on disk and needs none. A NULL `epoch`
- * is left out. If `xid` is NULL, the proof is empty. */
-void rm_pg_proof_format_one_phase(const char *xid, const char *epoch, char out[PROOF_LIMIT + 1]);
+ * is left out. If `xid` is NULL, the proof is empty. A second blank before "epoch" stands for PG_LEVEL_APPLY,
+ * because older agents skip blanks but reject a further field. */
+void rm_pg_proof_format_one_phase(const char *xid, const char *epoch, enum pg_level level,
+                                  char out[PROOF_LIMIT + 1]);
+/* Returns the level in a proof from rm_pg_proof_format_one_phase(). */
+enum pg_level rm_pg_proof_level_one_phase(const char *proof);
 /* Parses a proof from rm_pg_proof_format_one_phase(). `epoch` is empty if the proof has none. Returns false for
  * any other text. */
 bool rm_pg_proof_parse_one_phase(const char *proof, char xid[PG_XID_SIZE], char epoch[PG_EPOCH_SIZE]);
@@ -337,9 +341,9 @@ enum pg_standby {
 };
 #define PG_STANDBY_LACKS_TEXT "the server has it, but its synchronous standby may not have it yet"
 /* Asks whether the synchronous standby has all that the server has written so far. The connection must not be
- * in a transaction. The caller must pass each reply to rm_pg_standby_replied(). */
+ * in a transaction. The caller must pass each reply to rm_pg_standby_replied(), with the level to wait for. */
 void rm_pg_standby_ask(struct pg_conn *c);
-enum pg_standby rm_pg_standby_replied(struct pg_conn *c, const struct pg_reply *reply);
+enum pg_standby rm_pg_standby_replied(struct pg_conn *c, const struct pg_reply *reply, enum pg_level level);
 
 /* failover: rm_pg_lineage.c */
 

@@ -75,17 +75,24 @@ void rm_pg_proof_of_vote(const struct pg_conn *c, const PGresult *r, char out[PR
     const char *xid = rm_pg_value(r, 1);
 
     snprintf(p.xid, sizeof p.xid, "%s", xid == NULL ? "" : xid);
-    p.lsn = pg_lsn_parse(rm_pg_value(r, 2));
+    pg_proof_set_position(&p, rm_pg_value(r, 2), rm_pg_text(r, 3));
     pg_proof_format(&p, out);
 }
 
-void rm_pg_proof_format_one_phase(const char *xid, const char *epoch, char out[PROOF_LIMIT + 1])
+void rm_pg_proof_format_one_phase(const char *xid, const char *epoch, enum pg_level level,
+                                  char out[PROOF_LIMIT + 1])
 {
     out[0] = '\0';
     if (xid != NULL)
         snprintf(out, PROOF_LIMIT + 1, "xid=%.20s", xid);
     if (xid != NULL && epoch != NULL)
-        snprintf(out + strlen(out), PG_EPOCH_SIZE + 8, " epoch=%.*s", PG_EPOCH_SIZE - 1, epoch);
+        snprintf(out + strlen(out), PG_EPOCH_SIZE + 8, "%s epoch=%.*s", level == PG_LEVEL_APPLY ? " " : "",
+                 PG_EPOCH_SIZE - 1, epoch);
+}
+
+enum pg_level rm_pg_proof_level_one_phase(const char *proof)
+{
+    return strstr(proof, "  epoch=") != NULL ? PG_LEVEL_APPLY : PG_LEVEL_FLUSH;
 }
 
 bool rm_pg_proof_parse_one_phase(const char *proof, char xid[PG_XID_SIZE], char epoch[PG_EPOCH_SIZE])
