@@ -13,7 +13,7 @@ enum { ADMIN_TASK_LIMIT = 64 /* questions in progress at once */ };
 
 enum { READING = ROLE_OPERATOR | ROLE_OBSERVER, ACTING = ROLE_OPERATOR };
 
-static const struct admin_verb admin_verbs[] = {
+const struct admin_verb admin_verbs[] = {
     {"status", admin_status, false, READING, "see the status", NULL},
     {"transactions", admin_transactions, true, READING, "list transactions", NULL},
     {"show", admin_show, true, READING, "see a transaction", NULL},
@@ -47,6 +47,7 @@ static const struct admin_verb admin_verbs[] = {
     {"key_untold", admin_key_stale_peers, true, READING, "ask who has received a key", NULL},
     {"key_revoke", admin_key_revoke, true, ACTING, "revoke a key", "key"},
 };
+const size_t admin_verb_count = sizeof admin_verbs / sizeof *admin_verbs;
 
 int admin_new(struct admin **out, const struct admin_options *options, struct tx_error *e)
 {
@@ -87,7 +88,7 @@ static const struct admin_verb *admin_verb_find(const cJSON *question)
     static const struct admin_verb unknown = {"unknown", run_unknown, false, READING, "ask anything", NULL};
     const char *name = json_string(question, "verb");
 
-    for (size_t i = 0; name != NULL && i < sizeof admin_verbs / sizeof *admin_verbs; i++) {
+    for (size_t i = 0; name != NULL && i < admin_verb_count; i++) {
         if (strcmp(admin_verbs[i].name, name) == 0)
             return &admin_verbs[i];
     }

@@ -40,6 +40,9 @@ struct admin_verb {
     const char *subject; /* field of the question that names what a change acts on; NULL: none */
 };
 
+extern const struct admin_verb admin_verbs[];
+extern const size_t admin_verb_count;
+
 /* The identity of the caller. It is a copy, because the key may be revoked before the answer is sent. */
 struct admin_asker {
     bool known; /* false: the node runs with `insecure` and authenticates nobody */

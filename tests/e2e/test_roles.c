@@ -1,6 +1,9 @@
 /* test_roles: tries every request and every verb with every role. A caller can do only what its role allows,
  * and cannot touch the sessions or resources of others. */
+#include "coordinator/access/audit.h"
+#include "coordinator/admin/admin_task.h"
 #include "tests/e2e/keys_kit.h"
+#include "tests/lib/senders.h"
 
 enum { PARKED_MS = 300 /* a denial would arrive within this time */ };
 
@@ -35,53 +38,66 @@ static struct line line; /* static because it is large */
 static const struct txid nobodys = {.group = 1, .session = 4711, .sequence = 1, .nonce = 2};
 static const struct branch_ref branch = {1, BRANCH_DIRECT, "bank_a", NULL, NULL, NULL};
 
-/* Each request that a coordinator accepts, and some that no role may send, with the roles allowed to send
- * them. */
-static const struct {
-    struct wire_message message;
-    unsigned roles;
-} requests[] = {
-    {{.type = WIRE_OPEN_SESSION,
-      .open_session =
-          {.nonce = 99, .session_timeout_ms = 5000, .transaction_timeout_ms = 5000, .name = "test"}},
-     ROLE_CLIENT},
-    {{.type = WIRE_DECIDE,
-      .decide = {.id = {1, 4711, 1, 2}, .verdict = VERDICT_COMMIT, .n_branches = 1, .branches = &branch}},
-     ROLE_CLIENT},
-    {{.type = WIRE_HEARTBEAT, .heartbeat = {.session = 4711, .nonce = 2}}, ROLE_CLIENT},
-    {{.type = WIRE_CLOSE_SESSION, .heartbeat = {.session = 4711, .nonce = 2}}, ROLE_CLIENT},
-    {{.type = WIRE_OUTCOME, .outcome = {.id = {1, 4711, 1, 2}}}, ROLE_CLIENT},
-    {{.type = WIRE_LOCATE, .locate = {.resource = "bank_a"}}, ROLE_CLIENT | ROLE_AGENT},
-    {{.type = WIRE_PULL, .pull = {.instance = 5, .number = 1, .name = "agent"}}, ROLE_AGENT},
-    {{.type = WIRE_ADMIN, .admin = {.json = "{\"verb\": \"status\"}"}}, ROLE_OPERATOR | ROLE_OBSERVER},
-    {{.type = WIRE_CLOSED}, 0},
-    {{.type = WIRE_FINISH, .finish = {.op = FINISH_ROLLBACK, .id = {1, 1, 1, 2}, .branch = 1, .resource = "a"}},
-     0},
-};
-
 static void test_requests(void **state)
 {
     (void)state;
     for (size_t c = 0; c < CALLERS; c++) {
         assert_true(line_open(&line, callers[c].who));
-        for (size_t i = 0; i < sizeof requests / sizeof *requests; i++) {
-            bool may = (requests[i].roles & callers[c].role) != 0;
-            const struct wire_message *m = line_ask(&line, &requests[i].message, may ? PARKED_MS : LINE_MS);
+        for (const struct sender *s = senders; s < senders + SENDERS; s++) {
+            bool may = (s->to_coordinator & callers[c].role) != 0;
+            const struct wire_message *m = line_ask(&line, &s->message, may ? PARKED_MS : LINE_MS);
+            const char *type = wire_type_name(s->message.type);
 
-            if (is_denied(m) == may)
-                fail_msg("%s: %s is %s", callers[c].who, wire_type_name(requests[i].message.type),
-                         may ? m->error.text : "not denied");
-            if (!may && requests[i].roles != 0 && strstr(m->error.text, "key is needed") == NULL)
-                fail_msg("%s: %s: does not say what is missing: %s", callers[c].who,
-                         wire_type_name(requests[i].message.type), m->error.text);
+            /* A snapshot needs a listed name in addition to the role. */
+            if ((is_denied(m) && strstr(m->error.text, "snapshot_clients") == NULL) == may)
+                fail_msg("%s: %s is %s", callers[c].who, type, may ? m->error.text : "not denied");
+            if (!may && s->to_coordinator != 0 && strstr(m->error.text, "key is needed") == NULL)
+                fail_msg("%s: %s: does not say what is missing: %s", callers[c].who, type, m->error.text);
         }
         line_close(&line);
     }
 }
 
+static bool admits_client(void *address)
+{
+    bool admits = line_open_at(&line, "client", address);
+
+    line_close(&line);
+    return admits;
+}
+
+/* An agent checks the role in the handshake, with the list of keys that it gets from the leader. */
+static void test_requests_to_an_agent(void **state)
+{
+    char address[64];
+    struct world_process *agent;
+
+    (void)state;
+    snprintf(address, sizeof address, "tcp://127.0.0.1:%u", world_port(world));
+    agent = world_agent_new(world, "agent_r", NULL, 0,
+                            WORLD_ARGS("--listen", address, "--resource.r=postgresql host=/nonexistent"));
+    world_process_start_ready(agent, NULL);
+    assert_true(world_wait(KIT_SETTLE_MS, admits_client, address));
+    for (size_t c = 0; c < CALLERS; c++) {
+        bool is_admitted = line_open_at(&line, callers[c].who, address);
+
+        for (const struct sender *s = senders; s < senders + SENDERS; s++) {
+            const struct wire_message *m = is_admitted ? line_ask(&line, &s->message, LINE_MS) : NULL;
+            bool is_served = is_admitted && (m == NULL || m->type != WIRE_ERROR ||
+                                             strstr(m->error.text, "to a coordinator") == NULL);
+
+            if (is_served != ((s->to_agent & callers[c].role) != 0))
+                fail_msg("%s: %s is %s", callers[c].who, wire_type_name(s->message.type),
+                         is_served ? "served" : "refused");
+        }
+        line_close(&line);
+    }
+    assert_int_equal(world_process_stop(agent), 0);
+}
+
 /* Verbs */
 
-/* The admin verbs. Keep this list in step with the coordinator's table. */
+/* Every admin verb. Only operators may use one that acts. */
 static const struct {
     const char *verb;
     bool acts;
@@ -91,7 +107,9 @@ static const struct {
     {"add_resource", true}, {"alter_resource", true}, {"remove_resource", true}, {"test_resource", true},
     {"resolve", true},      {"forget", true},         {"backup", true},          {"node_init", true},
     {"node_add", true},     {"node_remove", true},    {"node_transfer", true},   {"key_add", true},
-    {"key_revoke", true},   {"doctor_page", false},
+    {"key_revoke", true},   {"doctor_page", false},   {"deadlocks", false},      {"look", false},
+    {"locks", false},       {"key_untold", false},    {"unlock", true},          {"point_create", true},
+    {"point_ledger", true}, {"snapshot_open", true},  {"snapshot_keep", true},   {"snapshot_close", true},
 };
 
 enum { VERBS = sizeof verbs / sizeof *verbs };
@@ -108,6 +126,20 @@ static bool deny_verb(const char *verb)
     if (m == NULL)
         fail_msg("no answer to %s", verb);
     return is_denied(m);
+}
+
+static void test_every_verb_has_a_row(void **state)
+{
+    (void)state;
+    for (size_t i = 0; i < admin_verb_count; i++) {
+        size_t row = 0;
+
+        while (row < VERBS && strcmp(verbs[row].verb, admin_verbs[i].name) != 0)
+            row++;
+        if (row == VERBS)
+            fail_msg("add a row for the verb %s", admin_verbs[i].name);
+    }
+    assert_int_equal(admin_verb_count, VERBS);
 }
 
 static void test_verbs(void **state)
@@ -129,12 +161,13 @@ static void test_verbs(void **state)
 static void test_denials_are_audited(void **state)
 {
     char text[KEY_TEXT_SIZE], words[256];
-    unsigned before;
+    unsigned before, denials = 0;
 
     (void)state;
-    world_sleep_ms(2500); /* let the rate limit on earlier denials expire */
     assert_true(line_open(&line, "observer"));
     for (size_t i = 0; i < VERBS; i++) {
+        if (verbs[i].acts && denials++ % (AUDIT_REPEATS - 2) == 0)
+            world_sleep_ms(2500); /* let the rate limit on earlier denials expire */
         snprintf(words, sizeof words,
                  "name=observer key=%.8s act=%s |outcome=denied error=", key_of("observer", text),
                  verbs[i].verb);
@@ -291,6 +324,7 @@ int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_requests),
+        cmocka_unit_test(test_every_verb_has_a_row),
         cmocka_unit_test(test_verbs),
         cmocka_unit_test(test_denials_are_audited),
         cmocka_unit_test(test_refusals_are_audited_once),
@@ -298,6 +332,7 @@ int main(int argc, char **argv)
         cmocka_unit_test(test_txadmin_says_what_is_missing),
         cmocka_unit_test(test_an_agents_resources),
         cmocka_unit_test(test_sessions_of_others),
+        cmocka_unit_test(test_requests_to_an_agent),
     };
 
     (void)argc;

@@ -1,6 +1,7 @@
 /* test_access: access control for each role and message, session ownership, grants, and keys that are revoked
  * or listed only in a keys file. */
 #include "coordinator/access/access.h"
+#include "tests/lib/senders.h"
 #include "tests/unit/ledger_kit.h"
 
 enum { SHOP = 1, SHOP_TOO, WEB, AGENT, ALL, OPS, EYE, NODE, BOTH, GONE, IN_FILE, STRANGER };
@@ -84,46 +85,28 @@ static void test_callers(void **state)
     assert_null(access_name(k.l, nobody));
 }
 
-/* Each request with the roles that may send it. Its session belongs to the caller or has no owner. */
-static const struct {
-    struct wire_message m;
-    unsigned roles;
-} requests[] = {
-    {{WIRE_OPEN_SESSION, .open_session = {1, 1, 1, "app"}}, ROLE_CLIENT},
-    {{WIRE_DECIDE, .decide = {.id = {GROUP, OF_NOBODY, 1, 103}}}, ROLE_CLIENT},
-    {{WIRE_HEARTBEAT, .heartbeat = {.session = OF_NOBODY}}, ROLE_CLIENT},
-    {{WIRE_CLOSE_SESSION, .heartbeat = {.session = OF_NOBODY}}, ROLE_CLIENT},
-    {{WIRE_OUTCOME, .outcome = {{GROUP, OF_NOBODY, 1, 103}}}, ROLE_CLIENT},
-    {{WIRE_LOCATE, .locate = {"bank_a"}}, ROLE_CLIENT | ROLE_AGENT},
-    {{WIRE_IDENTIFY, .locate = {"bank_a"}}, ROLE_CLIENT},
-    {{WIRE_HOLD, .hold = {.token = 1}}, ROLE_CLIENT},
-    {{WIRE_RESOLVED, .outcome = {{GROUP, OF_NOBODY, 1, 103}}}, ROLE_CLIENT},
-    {{WIRE_PULL, .pull = {.name = "agent"}}, ROLE_AGENT},
-    {{WIRE_ADMIN, .admin = {"{}"}}, ROLE_OPERATOR | ROLE_OBSERVER},
-    /* Coordinators do not serve these messages. */
-    {{WIRE_EXEC, .exec = {.branch = 1}}, 0},
-    {{WIRE_EXEC_BINARY, .exec = {.branch = 1}}, 0},
-    {{WIRE_FINISH, .finish = {.branch = 1}}, 0},
-    {{WIRE_WORK, .work = {.group = GROUP}}, 0},
-    {{WIRE_SESSION, .session = {.group = GROUP}}, 0},
-    {{WIRE_ERROR, .error = {.code = TX_EBUSY}}, 0},
-    {{.type = (enum wire_type)99}, 0},
-};
-
+/* Tries every type of message with every combination of roles. */
 static void test_roles(void **state)
 {
-    static const uint8_t who[] = {SHOP, AGENT, OPS, EYE, NODE, BOTH, IN_FILE};
+    static const struct wire_message unknown = {.type = (enum wire_type)99};
     static const struct caller insecure;
+    struct caller c = caller(SHOP);
 
     (void)state;
-    for (size_t i = 0; i < sizeof requests / sizeof requests[0]; i++) {
-        for (size_t w = 0; w < sizeof who; w++) {
-            bool may = (caller(who[w]).roles & requests[i].roles) != 0;
+    for (size_t i = 0; i < SENDERS; i++) {
+        const struct wire_message *m = &senders[i].message;
 
-            assert_int_equal(check(who[w], &requests[i].m), may ? TX_OK : TX_EDENIED);
+        assert_int_equal(m->type, i + 1);
+        for (c.roles = 1; c.roles <= ROLES_ALL; c.roles++) {
+            int want = (c.roles & senders[i].to_coordinator) != 0 ? TX_OK : TX_EDENIED;
+
+            if (access_check(k.l, &c, m, NULL) != want)
+                fail_msg("%s is %s for roles %u", wire_type_name(m->type), want == TX_OK ? "denied" : "allowed",
+                         c.roles);
         }
-        assert_int_equal(access_check(k.l, &insecure, &requests[i].m, NULL), TX_OK);
+        assert_int_equal(access_check(k.l, &insecure, m, NULL), TX_OK);
     }
+    assert_int_equal(check(BOTH, &unknown), TX_EDENIED);
 }
 
 static void test_sessions(void **state)
@@ -158,9 +141,11 @@ static void test_sessions(void **state)
             {WIRE_HEARTBEAT, .heartbeat = {.session = s, .nonce = 100 + s}},
             {WIRE_CLOSE_SESSION, .heartbeat = {.session = s, .nonce = 100 + s}},
             {WIRE_OUTCOME, .outcome = {{GROUP, s, 1, 100 + s}}},
+            {WIRE_RESOLVED, .outcome = {{GROUP, s, 1, 100 + s}}},
+            {WIRE_LOCK, .lock = {.id = {GROUP, s, 1, 100 + s}}},
         };
 
-        for (size_t n = 0; n < 4; n++)
+        for (size_t n = 0; n < sizeof messages / sizeof *messages; n++)
             assert_int_equal(check(cases[i].who, &messages[n]), cases[i].rc);
     }
 }
