@@ -10,6 +10,8 @@ struct resend {
     TAILQ_ENTRY(resend) link;
     struct txid id;
     enum verdict verdict;
+    bool is_undo;    /* withdraws a lock request, or releases a handle */
+    uint64_t number; /* counts the requests, from 1 */
     uint64_t since_ms;
     size_t bytes;
     struct call call;
@@ -67,10 +69,12 @@ void resends_add(struct resends *all, const struct wire_message *m)
         r->id = m->decide.id;
         r->verdict = (enum verdict)m->decide.verdict;
     }
+    r->is_undo = m->type == WIRE_LOCK && m->lock.request.number != 0;
     r->since_ms = call_now_ms();
     r->bytes = r->call.request.len;
     pthread_mutex_lock(&all->mutex);
     TAILQ_INSERT_TAIL(&all->requests, r, link);
+    r->number = ++all->n_added;
     all->n++;
     all->bytes += r->bytes;
     resends_trim(all);
@@ -105,15 +109,15 @@ uint64_t resends_due_ms(struct resends *all)
     return from + RESENDS_MS;
 }
 
-static void resends_listen(struct resends *all)
+static void resends_listen(struct resends *all, int ms)
 {
-    uint64_t until_ms = call_now_ms() + RESENDS_MOMENT_MS;
+    uint64_t until_ms = call_now_ms() + (uint64_t)ms;
     struct waiter *w = calls_waiter_take(all->calls);
 
     if (w != NULL)
         calls_wait(all->calls, w, NULL, 0, until_ms);
     else
-        (void)poll(NULL, 0, RESENDS_MOMENT_MS);
+        (void)poll(NULL, 0, ms);
     calls_waiter_give(all->calls, w);
 }
 
@@ -138,12 +142,42 @@ static bool resends_step(struct resends *all)
 /* Polls before it resends, because an answer may have arrived that no thread has read yet. */
 void resends_ask(struct resends *all)
 {
-    resends_listen(all);
+    resends_listen(all, RESENDS_MOMENT_MS);
     (void)resends_step(all);
+}
+
+/* Returns the number of the newest unanswered request up to `last`; 0: there is none. */
+static uint64_t resends_newest(struct resends *all, bool only_undos, uint64_t last)
+{
+    uint64_t newest = 0;
+    struct resend *r;
+
+    pthread_mutex_lock(&all->mutex);
+    TAILQ_FOREACH(r, &all->requests, link)
+    {
+        if (r->number <= last && (r->is_undo || !only_undos) && !resend_is_answered(r))
+            newest = r->number;
+    }
+    pthread_mutex_unlock(&all->mutex);
+    return newest;
+}
+
+/* An answer wakes nobody, so the pauses begin short. */
+bool resends_await(struct resends *all, bool only_undos, uint64_t until_ms)
+{
+    uint64_t last = UINT64_MAX;
+
+    for (int ms = 1; (last = resends_newest(all, only_undos, last)) != 0; ms += ms < RESENDS_MOMENT_MS) {
+        if (call_now_ms() >= until_ms)
+            return false;
+        resends_listen(all, ms);
+        (void)resends_step(all);
+    }
+    return true;
 }
 
 void resends_settle(struct resends *all, uint64_t until_ms)
 {
     while (!resends_step(all) && call_now_ms() < until_ms)
-        resends_listen(all);
+        resends_listen(all, RESENDS_MOMENT_MS);
 }

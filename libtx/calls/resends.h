@@ -32,6 +32,7 @@ struct resends {
     pthread_mutex_t mutex;
     struct resend_list requests; /* oldest first */
     size_t n, bytes;
+    uint64_t n_added;
     uint64_t asked_ms; /* when unanswered requests were last resent */
 };
 
@@ -51,6 +52,9 @@ enum verdict resends_verdict(struct resends *all, const struct txid *id);
 uint64_t resends_due_ms(struct resends *all);
 /* Waits a moment for answers, and resends the requests that still have none. */
 void resends_ask(struct resends *all);
+/* Waits until the requests that are kept now are answered; with `only_undos`, just those that undo a lock
+ * request. Returns false if one is still unanswered at until_ms. */
+bool resends_await(struct resends *all, bool only_undos, uint64_t until_ms);
 /* Resends and waits until every request is answered. Returns at until_ms at the latest. */
 void resends_settle(struct resends *all, uint64_t until_ms);
 

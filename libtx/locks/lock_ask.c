@@ -4,6 +4,8 @@
 #include <stdatomic.h>
 #include <sys/param.h>
 
+enum { ASK_AGAIN = 1 /* a result: the request was refused for a cycle that the leader could not confirm */ };
+
 /* Returns a number for the calling thread. Unlike a pthread_t, it is never reused. */
 static uint64_t thread_number(void)
 {
@@ -48,6 +50,8 @@ static int judge_lock_state(const struct wire_locked *answer, struct tx_error *e
     case LOCK_TAKEN:
         return still_locked(e);
     case LOCK_DEADLOCK:
+        if (answer->text != NULL)
+            return ASK_AGAIN;
         return err_set(e, TX_EDEADLOCK,
                        "deadlock: the wait depends on a lock of the caller; release it and try again");
     case LOCK_BROKEN:
@@ -83,19 +87,43 @@ static int lock_exchange(struct tx_client *client, const struct wire_lock *lock,
     return rc;
 }
 
-int lock_ask_take(struct tx_client *client, const struct wire_lock *m, uint64_t until_ms, uint64_t *token,
-                  struct tx_error *e)
+/* The request must not overtake what the client has given up. Otherwise the ledger would count those locks for
+ * the waiting thread, and see a cycle. Ended transactions count only if a handle waits (lock_table.h). */
+static int lock_ask_in_order(struct tx_client *client, const struct wire_lock *m, uint64_t *token,
+                             struct tx_error *e)
 {
-    enum lock_op op = (enum lock_op)m->request.op;
-    int rc = lock_exchange(client, m, op, call_now_ms() + client->commit_timeout_ms, token, e);
+    uint64_t deadline_ms = call_now_ms() + client->commit_timeout_ms;
 
-    while (rc == TX_ELOCKED && op == LOCK_ACQUIRE && call_now_ms() < until_ms) {
+    if (!resends_await(&client->session.resends, m->request.handle != m->id.sequence, deadline_ms))
+        return err_set(e, TX_ETIMEOUT, "no leader has answered this client's earlier requests within %u ms",
+                       (unsigned)client->commit_timeout_ms);
+    return lock_exchange(client, m, (enum lock_op)m->request.op, deadline_ms, token, e);
+}
+
+static int lock_ask_once(struct tx_client *client, const struct wire_lock *m, uint64_t until_ms,
+                         uint64_t *token, struct tx_error *e)
+{
+    int rc = lock_ask_in_order(client, m, token, e);
+
+    while (rc == TX_ELOCKED && m->request.op == LOCK_ACQUIRE && call_now_ms() < until_ms) {
         uint64_t silent_ms = call_now_ms() + 2 * LOCK_WATCH_MS + client->commit_timeout_ms;
 
         rc = lock_exchange(client, m, LOCK_AWAIT_GRANT, MIN(until_ms, silent_ms), token, e);
         if (call_is_unanswered(rc) && until_ms < silent_ms)
             return still_locked(e);
     }
+    return rc;
+}
+
+int lock_ask_take(struct tx_client *client, struct wire_lock *m, uint64_t until_ms, uint64_t *token,
+                  struct tx_error *e)
+{
+    int rc;
+
+    do {
+        m->request.number++;
+        rc = lock_ask_once(client, m, until_ms, token, e);
+    } while (rc == ASK_AGAIN);
     return rc;
 }
 

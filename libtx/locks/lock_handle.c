@@ -20,7 +20,7 @@ static int handle_take(struct tx_lock *lock, uint64_t until_ms, struct tx_error 
 
     if (rc != TX_OK)
         return rc;
-    m->request.number = 1;
+    m->request.number = 0;
     m->request.handle = m->id.sequence;
     m->request.name = lock->name;
     rc = lock_ask_take(lock->client, m, until_ms, &lock->token, e);

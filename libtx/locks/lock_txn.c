@@ -22,8 +22,9 @@ static int txn_take_lock(struct txn *t, const struct lock_request *r, int wait_m
     int rc;
 
     t->logged = true; /* ◆ a one-phase commit would bypass the ledger's check for lost locks */
-    m.request.number = ++t->lock_requests;
+    m.request.number = t->lock_requests;
     rc = lock_ask_take(t->client, &m, MIN(until_ms, t->begun_ms + t->client->transaction_timeout_ms), NULL, e);
+    t->lock_requests = m.request.number;
     if (rc == TX_ELOCKED && r->op == LOCK_ACQUIRE)
         (void)lock_ask_undo(t->client, &m, LOCK_WITHDRAW, LOCK_UNDO_MS, NULL);
     return lock_ask_result(rc, r->name, e);

@@ -285,6 +285,21 @@ static void test_permissions(void **state)
     release(lock);
 }
 
+/* The release is resent in the background, so the thread's next request could reach the new leader first. */
+static void test_a_late_release_is_no_deadlock(void **state)
+{
+    (void)state;
+    for (int i = 0; i < 3; i++) {
+        struct world_process *leader = kit.node[kit_await_group(&kit)];
+        txn *t = begin_locked("a");
+
+        world_process_kill(leader);
+        txn_free(t);
+        release(acquire("a", TX_LOCK_EXCLUSIVE));
+        world_process_start_ready(leader, NULL);
+    }
+}
+
 int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
@@ -298,6 +313,7 @@ int main(int argc, char **argv)
         cmocka_unit_test_setup_teardown(test_command_ends_with_its_lock, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_children_end_with_the_lock_on_a_terminal, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_permissions, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(test_a_late_release_is_no_deadlock, set_up, tear_down),
     };
 
     kit_main(argc, argv);

@@ -60,11 +60,73 @@ static void test_limits_count_requests_under_way(void **state)
     kit_free(k);
 }
 
+static uint32_t ask_second_lock(struct kit *k, uint64_t sequence, uint8_t op, const char *name)
+{
+    return kit_ask(k, &(struct wire_message){WIRE_LOCK, .lock = {kit_id(k, sequence), {op, 0, 2, 1, 0, name}}});
+}
+
+/* Transaction 1 owns "a" and waits for "b". Transaction 2 owns "b", and the ledger refuses it "a". Returns the
+ * watch of transaction 2, after which the leader has answered that of transaction 1. */
+static uint32_t close_cycle(struct kit *k)
+{
+    uint32_t watch, request;
+
+    (void)ask_lock(k, 1, LOCK_ACQUIRE, "a");
+    (void)ask_lock(k, 2, LOCK_ACQUIRE, "b");
+    (void)ask_second_lock(k, 1, LOCK_ACQUIRE, "b");
+    kit_turn(k);
+    watch = ask_second_lock(k, 1, LOCK_AWAIT_GRANT, "b");
+    kit_pass(k, 10);
+    request = ask_second_lock(k, 2, LOCK_ACQUIRE, "a");
+    kit_turn(k);
+    assert_int_equal(answered_state(k, request), LOCK_QUEUED);
+    request = ask_second_lock(k, 2, LOCK_AWAIT_GRANT, "a");
+    kit_turn(k);
+    assert_int_equal(answered_state(k, watch), LOCK_QUEUED);
+    kit_expect_silence(k, request);
+    return request;
+}
+
+static bool is_confirmed_deadlock(struct kit *k, uint32_t request)
+{
+    struct wire_message m;
+
+    assert_true(kit_answer(k, request, &m));
+    assert_int_equal(m.locked.state, LOCK_DEADLOCK);
+    return m.locked.text == NULL;
+}
+
+static void test_a_renewed_watch_confirms_a_deadlock(void **state)
+{
+    struct kit *k = kit_new(NULL);
+    uint32_t request = close_cycle(k);
+
+    (void)state;
+    (void)ask_second_lock(k, 1, LOCK_AWAIT_GRANT, "b");
+    kit_turn(k);
+    assert_true(is_confirmed_deadlock(k, request));
+    kit_free(k);
+}
+
+static void test_a_waiter_whose_withdrawal_is_late_confirms_none(void **state)
+{
+    struct kit *k = kit_new(NULL);
+    uint32_t request = close_cycle(k);
+
+    (void)state;
+    kit_pass(k, LOCK_WATCH_MS);
+    kit_turn(k);
+    assert_false(is_confirmed_deadlock(k, request));
+    kit_free(k);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_the_logged_release_wakes_the_waiter),
         cmocka_unit_test(test_limits_count_requests_under_way),
+        cmocka_unit_test(test_a_renewed_watch_confirms_a_deadlock),
+        cmocka_unit_test(test_a_waiter_whose_withdrawal_is_late_confirms_none),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -259,6 +259,7 @@ struct leader_holds {
 struct leader_locks {
     /* `logged` requests wait for the log, `watches` wait for a lock to change. Both are oldest first. */
     struct lock_call *logged, *watches;
+    struct lock_call *suspects; /* watches of requests whose deadlock is not confirmed yet */
     size_t n_calls;
     uint64_t wakeups; /* lock_table.wakeups when the watches were last checked */
 };

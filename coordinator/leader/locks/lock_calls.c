@@ -17,16 +17,21 @@ struct lock_call {
     enum lock_op op;
     uint64_t ticket; /* for a logged request: the log entry that it waits for */
     uint64_t due_ms; /* for a watch: when to answer even if the lock has not changed */
-    /* The lock that a logged request will claim, for counting against the limits; "" if none. */
-    char claimed[LOCK_NAME_LIMIT + 1];
+    char name[LOCK_NAME_LIMIT + 1];
+    bool will_claim; /* a logged request will add a claim, which counts against the limits */
+    bool is_reached; /* for a watch: the last search for a cycle has passed it */
+    struct lock_call *search_next;
     struct lock_call *prev, *next;
 };
 
-/* Answers */
+static const struct locker *locker_of_call(const struct leader *ld, const struct lock_call *c)
+{
+    return locker_find(ledger_locks(ld->ledger), c->session, c->sequence);
+}
 
 static struct wire_locked state_of_call(const struct leader *ld, const struct lock_call *c)
 {
-    const struct locker *k = locker_find(ledger_locks(ld->ledger), c->session, c->sequence);
+    const struct locker *k = locker_of_call(ld, c);
 
     if (k != NULL && k->state == LOCK_BROKEN)
         return (struct wire_locked){.state = LOCK_BROKEN, .text = k->broken};
@@ -35,11 +40,82 @@ static struct wire_locked state_of_call(const struct leader *ld, const struct lo
     return (struct wire_locked){.state = (uint8_t)k->state, .token = k->claims != NULL ? k->claims->token : 0};
 }
 
+/* Deadlocks. The ledger refuses a request that closes a cycle of queued requests. But one of those may have
+ * been given up, with its withdrawal still on the way. So the refused request is only a suspect, until each
+ * other member of a cycle has renewed its watch. */
+
+static bool is_waiting_watch(const struct leader *ld, const struct lock_call *w)
+{
+    for (const struct lock_call *c = ld->locks.logged; c != NULL; c = c->next)
+        if (c->session == w->session && c->sequence == w->sequence && c->op >= LOCK_WITHDRAW)
+            return false;
+    return w->op == LOCK_AWAIT_GRANT && state_of_call(ld, w).state == LOCK_QUEUED;
+}
+
+/* Adds the watches that stall `owner` to *todo, except those that are due before due_ms. */
+static void reach_watches(const struct leader *ld, const struct locker *owner, uint64_t due_ms,
+                          struct lock_call **todo)
+{
+    for (struct lock_call *w = owner->home->waiting != NULL ? ld->locks.watches : NULL; w != NULL;
+         w = w->next) {
+        if (w->is_reached || w->session != owner->session || w->due_ms < due_ms || !is_waiting_watch(ld, w) ||
+            !locker_is_stalled_by(owner, locker_of_call(ld, w)))
+            continue;
+        w->is_reached = true;
+        w->search_next = *todo;
+        *todo = w;
+    }
+}
+
+/* Returns whether the suspect closes a cycle of watches that are due at due_ms or later. */
+static bool closes_watched_cycle(const struct leader *ld, const struct lock_call *suspect, uint64_t due_ms)
+{
+    const struct locker *start = locker_of_call(ld, suspect);
+    struct lock_call *todo = NULL;
+    bool is_closed = false;
+
+    for (struct lock_call *w = ld->locks.watches; w != NULL; w = w->next)
+        w->is_reached = false;
+    for (const struct lock_call *c = suspect; c != NULL;) {
+        const struct named_lock *lock = lock_table_find(ledger_locks(ld->ledger), c->name);
+
+        for (const struct lock_claim *o = lock != NULL ? lock->owners : NULL; o != NULL; o = o->next) {
+            if (c == suspect && o->locker == start)
+                continue; /* an upgrade does not wait for itself */
+            is_closed |= o->locker->session == start->session && locker_is_stalled_by(o->locker, start);
+            reach_watches(ld, o->locker, due_ms, &todo);
+        }
+        c = todo;
+        todo = todo != NULL ? todo->search_next : NULL;
+    }
+    return is_closed;
+}
+
+/* Returns whether the ledger has refused the request, and no cycle is confirmed. Only watches that came after
+ * the request's own watch confirm one. */
+static bool is_suspect(const struct leader *ld, const struct lock_call *c)
+{
+    return c->op != LOCK_WITHDRAW && state_of_call(ld, c).state == LOCK_DEADLOCK &&
+           !closes_watched_cycle(ld, c, c->op == LOCK_AWAIT_GRANT ? c->due_ms : UINT64_MAX);
+}
+
+/* Answers */
+
+/* A suspect counts as queued at first, so that its client watches it. */
+static struct wire_locked answer_of_call(const struct leader *ld, const struct lock_call *c)
+{
+    if (!is_suspect(ld, c))
+        return state_of_call(ld, c);
+    if (c->op != LOCK_AWAIT_GRANT)
+        return (struct wire_locked){.state = LOCK_QUEUED};
+    return (struct wire_locked){.state = LOCK_DEADLOCK, .text = "unconfirmed"};
+}
+
 /* A client takes an answer as proof that its request has renewed the session. So it gets TX_EUNKNOWN while the
  * session's expiry is proposed and not yet logged. */
 static void answer_lock_call(struct leader *ld, const struct lock_call *c)
 {
-    const struct wire_message m = {.type = WIRE_LOCKED, .locked = state_of_call(ld, c)};
+    const struct wire_message m = {.type = WIRE_LOCKED, .locked = answer_of_call(ld, c)};
     const struct lease *lease = leader_find_lease(ld, c->session);
 
     if (lease == NULL)
@@ -89,11 +165,41 @@ static bool keeps_watching(const struct leader *ld, const struct lock_call *c)
            state_of_call(ld, c).state == (c->op == LOCK_AWAIT_GRANT ? LOCK_QUEUED : LOCK_GRANTED);
 }
 
+/* Answers the watches that the suspect depends on. A client that still waits renews its watch at once. */
+static void keep_suspect(struct leader *ld, const struct lock_call *suspect)
+{
+    struct lock_call *c, *next;
+
+    (void)closes_watched_cycle(ld, suspect, 0);
+    DL_FOREACH_SAFE(ld->locks.watches, c, next)
+    {
+        if (!c->is_reached || c->due_ms >= suspect->due_ms)
+            continue;
+        answer_lock_call(ld, c);
+        drop_lock_call(ld, &ld->locks.watches, c);
+    }
+    keep_lock_call(ld, &ld->locks.suspects, suspect);
+}
+
+static void flush_suspects(struct leader *ld)
+{
+    struct lock_call *c, *next;
+
+    DL_FOREACH_SAFE(ld->locks.suspects, c, next)
+    {
+        if (ld->now < c->due_ms && is_suspect(ld, c))
+            continue;
+        answer_lock_call(ld, c);
+        drop_lock_call(ld, &ld->locks.suspects, c);
+    }
+}
+
 void lock_calls_flush(struct leader *ld)
 {
     uint64_t wakeups = ledger_locks(ld->ledger)->wakeups;
     struct lock_call *c, *next;
 
+    flush_suspects(ld);
     DL_FOREACH_SAFE(ld->locks.watches, c, next)
     {
         if (wakeups == ld->locks.wakeups && ld->now < c->due_ms)
@@ -122,6 +228,7 @@ void lock_calls_clear(struct leader *ld, bool notify)
 {
     drop_lock_calls(ld, &ld->locks.logged, notify);
     drop_lock_calls(ld, &ld->locks.watches, notify);
+    drop_lock_calls(ld, &ld->locks.suspects, notify);
 }
 
 /* Requests */
@@ -141,11 +248,11 @@ static struct lock_usage count_lock_usage(const struct leader *ld, uint64_t sess
                               lock != NULL ? lock->n_claims : 0};
 
     for (const struct lock_call *c = ld->locks.logged; c != NULL; c = c->next) {
-        if (*c->claimed == '\0')
+        if (!c->will_claim)
             continue;
         used.of_group++;
         used.of_session += c->session == session;
-        used.of_lock += strcmp(c->claimed, name) == 0;
+        used.of_lock += strcmp(c->name, name) == 0;
     }
     return used;
 }
@@ -154,7 +261,7 @@ static struct lock_usage count_lock_usage(const struct leader *ld, uint64_t sess
  * locker's withdrawal. */
 static bool adds_nothing(const struct leader *ld, const struct lock_call *c)
 {
-    const struct locker *k = locker_find(ledger_locks(ld->ledger), c->session, c->sequence);
+    const struct locker *k = locker_of_call(ld, c);
 
     for (const struct lock_call *o = ld->locks.logged; o != NULL; o = o->next)
         if (o->session == c->session && o->sequence == c->sequence && o->number == c->number)
@@ -178,7 +285,7 @@ static int admit_lock_call(const struct leader *ld, struct lock_call *c, const c
     if (used.of_lock >= LOCK_QUEUE_LIMIT && c->op != LOCK_REQUIRE)
         return err_set(e, TX_EBUSY, "the lock has reached its limit of %d owners and waiters",
                        LOCK_QUEUE_LIMIT);
-    snprintf(c->claimed, sizeof c->claimed, "%s", name);
+    c->will_claim = true;
     return TX_OK;
 }
 
@@ -250,6 +357,7 @@ void lock_calls_request(struct leader *ld, struct lease *lease, const struct rep
                           .op = (enum lock_op)m->request.op,
                           .due_ms = ld->now + LOCK_WATCH_MS};
 
+    snprintf(c.name, sizeof c.name, "%s", m->request.name != NULL ? m->request.name : "");
     if (ld->locks.n_calls >= 2 * LOCK_GROUP_LIMIT)
         leader_reply_error(ld, from, TX_EBUSY, "too many requests for locks are under way");
     else if (c.op <= LOCK_WITHDRAW)
@@ -258,6 +366,8 @@ void lock_calls_request(struct leader *ld, struct lease *lease, const struct rep
         log_lock_release(ld, lease, &c);
     else if (keeps_watching(ld, &c))
         keep_lock_call(ld, &ld->locks.watches, &c);
+    else if (c.op == LOCK_AWAIT_GRANT && is_suspect(ld, &c))
+        keep_suspect(ld, &c);
     else
         answer_lock_call(ld, &c);
 }

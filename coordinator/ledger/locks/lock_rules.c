@@ -75,9 +75,7 @@ void lock_rules_release(struct lock_table *t, struct locker *k)
 /* Deadlocks. A waiter depends on every owner of its lock, directly or through the waiters before it. Only a new
  * waiter can close a cycle, so the search starts there. */
 
-/* Returns whether `owner` is blocked while `waiter`, of the same session, waits. A handle belongs to the thread
- * that acquired it. Two transactions are independent, because they may move between the threads of a pool. */
-static bool is_stalled_by(const struct locker *owner, const struct locker *waiter)
+bool locker_is_stalled_by(const struct locker *owner, const struct locker *waiter)
 {
     return owner == waiter || (owner->thread == waiter->thread && (owner->is_handle || waiter->is_handle));
 }
@@ -90,7 +88,7 @@ static bool follow_owner(const struct lock_table *t, const struct locker *owner,
     for (const struct locker *w = owner->home->waiting; w != NULL; w = w->wait_next) {
         struct named_lock *lock = locker_last_claim(w)->lock;
 
-        if (!is_stalled_by(owner, w))
+        if (!locker_is_stalled_by(owner, w))
             continue;
         if (w == start)
             return true;

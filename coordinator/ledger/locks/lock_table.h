@@ -92,6 +92,9 @@ void lock_table_clear(struct lock_table *t);
 
 /* Applies a LOCK_ACQUIRE, LOCK_TRY, LOCK_REQUIRE or LOCK_WITHDRAW request. Returns 0 or TX_ENOMEM. */
 int lock_rules_request(struct lock_table *t, uint64_t session, uint64_t sequence, const struct lock_request *r);
+/* Returns whether `owner` is blocked while `waiter`, of the same session, waits. A handle belongs to the thread
+ * that acquired it. Two transactions are independent, because they may move between the threads of a pool. */
+bool locker_is_stalled_by(const struct locker *owner, const struct locker *waiter);
 /* Takes the lock away from this owner, and grants it to the next waiters. */
 void lock_rules_break(struct lock_table *t, struct lock_claim *c);
 /* Removes the locker, and grants its locks to the next waiters. */
