@@ -72,6 +72,7 @@ enum {
     X(SOME_PREPARED, "one prepared branch commits a staged transaction", 60)                \
     X(NO_RECOVERY, "the branches of staged transactions are never checked", 60)             \
     X(CHAIN_IS_CYCLE, "a chain of waits counts as a deadlock", 60)                          \
+    X(ONE_LOOK, "a wait counts although only one look has seen it", 400)                    \
     X(PAIRS_ONLY, "the leader overlooks cycles of more than two transactions", 150)         \
     X(BRANCHES_UNNAMED, "agents do not say which sessions have their branches", 60)         \
     X(NO_CANCEL, "a victim's statement is not cancelled", 60)
@@ -204,7 +205,8 @@ struct fiber {
     void *fake; /* AddressSanitizer's fake stack */
     void (*entry)(void *arg);
     void *arg;
-    uint64_t waits; /* counts the waits, so that a stale wake-up can be ignored */
+    uint64_t waits;  /* counts the waits, so that a stale wake-up can be ignored */
+    uint64_t number; /* unique in the run, from 1 */
     bool waiting, ended;
     struct fiber *next;
 };

@@ -339,10 +339,20 @@ static void list_answered(struct server_request *r)
     free(l);
 }
 
+static void ask_server(const struct rm *rm, enum server_op op, void (*at_server)(struct server_request *r),
+                       void (*done)(struct server_request *r), void *arg)
+{
+    struct server_request *r = server_ask(rm->server, op, NULL, NULL, NULL);
+
+    r->at_server = at_server;
+    r->done = done;
+    r->arg = arg;
+    server_send(r);
+}
+
 static void sim_list(struct rm *rm, const char *prefix, const char *after, unsigned limit, rm_list_cb done,
                      void *arg)
 {
-    struct server_request *r = server_ask(rm->server, SERVER_LIST, NULL, NULL, NULL);
     struct listing *l = calloc(1, sizeof *l);
 
     assert(l != NULL);
@@ -352,10 +362,7 @@ static void sim_list(struct rm *rm, const char *prefix, const char *after, unsig
     l->arg = arg;
     snprintf(l->prefix, sizeof l->prefix, "%s", prefix);
     snprintf(l->after, sizeof l->after, "%s", after);
-    r->at_server = list_make;
-    r->done = list_answered;
-    r->arg = l;
-    server_send(r);
+    ask_server(rm, SERVER_LIST, list_make, list_answered, l);
 }
 
 /* lock waits */
@@ -386,15 +393,11 @@ static void waits_answered(struct server_request *r)
 
 static void sim_waits(struct rm *rm, rm_json_cb done, void *arg)
 {
-    struct server_request *r = server_ask(rm->server, SERVER_WAITS, NULL, NULL, NULL);
     struct waits_request *q = calloc(1, sizeof *q);
 
     assert(q != NULL);
     *q = (struct waits_request){.rm = rm, .done = done, .arg = arg};
-    r->at_server = waits_make;
-    r->done = waits_answered;
-    r->arg = q;
-    server_send(r);
+    ask_server(rm, SERVER_WAITS, waits_make, waits_answered, q);
 }
 
 /* availability of the resource */

@@ -349,6 +349,8 @@ static bool do_work(struct worker *w, struct txn *t, const struct manner *m)
             fiber_sleep(sim_random(300000));
         else if (deadlock_uses_rows())
             fiber_sleep(sim_random(60000));
+        if (good && deadlock_uses_rows() && sim_chance(3000))
+            sim_lock_take(t); /* with a row locked, so that both kinds of locks form cycles */
     }
     return good;
 }
@@ -446,6 +448,7 @@ static void one_transaction(struct worker *w)
             remember_doubt(a, t);
     }
     sim_tally->outcomes[OUTCOME_UNREPORTED]--;
+    deadlock_end(&t->id);
     txn_free(t);
 }
 

@@ -7,12 +7,21 @@
 #include <utlist.h>
 
 #include "coordinator/leader/deadlocks/victims.h"
+#include "coordinator/ledger/locks/lock_table.h"
 #include "tests/sim/sim_check.h"
 #include "tests/sim/sim_rows.h"
+#include "tests/sim/sim_world.h"
 
 enum {
     CALM_WORK_US = 2000000,
     ROW_LIFE_US = 2000000, /* applications then move on to other rows, since a dead one may hold the old ones */
+};
+
+/* Sets of named locks, a bit for each. */
+struct named_locks {
+    unsigned shared, exclusive; /* granted */
+    unsigned given_up;          /* the request failed, but the leader may still have it queued or granted */
+    unsigned given_up_handles;  /* those of them that were requests for a handle */
 };
 
 /* A transaction, as a node in the graph of waits. */
@@ -22,10 +31,14 @@ struct member {
     unsigned incarnation;
     uint64_t row; /* the row that its application's current statement locks, or 0 */
     unsigned server;
-    bool was_in_cycle, is_victim;
+    struct lock_wish wish; /* its application's last request for a named lock */
+    bool is_wishing;       /* that request is under way */
+    struct named_locks named;
+    bool is_over, was_in_cycle, is_victim;
     uint64_t stuck_us; /* since when it is in a cycle that only a victim can end; 0: it is not */
     uint64_t search;   /* the last search that visited it */
     struct member *next;
+    struct member *next_named; /* link in `naming` */
 };
 
 /*
@@ -35,6 +48,7 @@ struct member {
 enum waits { ANY_WAITS, LIVE_WAITS };
 
 static struct member *members; /* the newest first */
+static struct member *naming;  /* those that may hold or await a named lock */
 static uint64_t searches;
 static uint64_t faults_us, quiet_us; /* the last time with faults; with faults or a frozen process */
 
@@ -87,6 +101,44 @@ void deadlock_statement_ends(const struct txid *id)
     member_of(id)->row = 0;
 }
 
+void deadlock_lock_begins(const struct txid *id, const struct lock_wish *wish)
+{
+    struct member *m = member_of(id), *listed = naming;
+
+    while (listed != NULL && listed != m)
+        listed = listed->next_named;
+    if (listed == NULL)
+        LL_PREPEND2(naming, m, next_named);
+    sim_log(sim_self()->name, "%" PRIu64 "/%" PRIu64 " asks for %s lock %c%s, %d ms", id->session, id->sequence,
+            wish->mode == TX_LOCK_SHARED ? "shared" : "exclusive", (int)('a' + wish->name),
+            wish->by_handle ? " by a handle" : "", wish->wait_ms);
+    m->wish = *wish;
+    m->is_wishing = true;
+    deadlock_note_cycles();
+}
+
+void deadlock_lock_ends(const struct txid *id, int rc)
+{
+    struct member *m = member_of(id);
+    unsigned bit = 1U << m->wish.name;
+
+    m->is_wishing = false;
+    if (rc == TX_OK && m->wish.mode == TX_LOCK_SHARED) {
+        m->named.shared |= bit;
+    } else if (rc == TX_OK) {
+        m->named.exclusive |= bit;
+    } else {
+        m->named.given_up |= bit;
+        m->named.given_up_handles |= m->wish.by_handle ? bit : 0;
+    }
+    deadlock_note_cycles();
+}
+
+void deadlock_end(const struct txid *id)
+{
+    member_of(id)->is_over = true;
+}
+
 uint64_t deadlock_wanted_row(const struct work_item *w)
 {
     const struct member *m = member_of(&w->id);
@@ -108,6 +160,25 @@ static bool waits_in(const struct member *m, const struct row_claim *c, enum wai
             (is_running(m) && deadlock_wanted_row(c->work) != 0 && !check_has_expired(&m->id)));
 }
 
+/* A transaction never waits for its own lock, but its thread's handle may. */
+static bool may_wait_for(const struct member *m, const struct member *owner)
+{
+    unsigned wished = m->is_wishing && m->wish.wait_ms != 0 ? 1U << m->wish.name : 0;
+    unsigned awaited =
+        m != owner ? wished | m->named.given_up : (m->wish.by_handle ? wished : 0) | m->named.given_up_handles;
+
+    return (awaited & (owner->named.shared | owner->named.exclusive | owner->named.given_up)) != 0;
+}
+
+static bool must_wait_for(const struct member *m, const struct member *owner)
+{
+    unsigned conflicts = owner->named.exclusive | (m->wish.mode == TX_LOCK_EXCLUSIVE ? owner->named.shared : 0);
+
+    return m->is_wishing && m->wish.wait_ms < 0 && is_running(m) && !check_has_expired(&m->id) &&
+           !check_has_expired(&owner->id) && (m != owner || m->wish.by_handle) &&
+           (conflicts >> m->wish.name & 1) != 0;
+}
+
 /* A wait leads to the lock's holder only. One that merely queues is in no cycle. */
 static bool leads_to(struct member *from, const struct member *to, enum waits waits)
 {
@@ -118,6 +189,12 @@ static bool leads_to(struct member *from, const struct member *to, enum waits wa
         struct member *holder = waits_in(from, c, waits) ? member_of(&rows_holder(c)->work->id) : NULL;
 
         if (holder != NULL && (holder == to || leads_to(holder, to, waits)))
+            return true;
+    }
+    for (struct member *owner = naming; owner != NULL; owner = owner->next_named) {
+        bool waits_for = waits == ANY_WAITS ? may_wait_for(from, owner) : must_wait_for(from, owner);
+
+        if (waits_for && (owner == to || leads_to(owner, to, waits)))
             return true;
     }
     return false;
@@ -144,6 +221,8 @@ void deadlock_note_cycles(void)
         if (c->waiting != NULL)
             note_member(member_of(&c->work->id));
     }
+    for (struct member *m = naming; m != NULL; m = m->next_named)
+        note_member(m);
 }
 
 bool deadlock_is_stuck(const struct txid *id)
@@ -197,8 +276,43 @@ static void check_member(struct member *m)
         fail_member(m, "liveness", "its cycle of waits does not end");
 }
 
+/* Returns a ledger that has applied every entry that any node has applied, or NULL. */
+static const struct ledger *newest_ledger(void)
+{
+    static uint64_t newest;
+    const struct ledger *l = NULL;
+
+    for (unsigned i = 0; i < SIM_NODES; i++) {
+        if (node_ledger(&sim_procs[i]) != NULL && node_applied(&sim_procs[i]) >= newest) {
+            newest = node_applied(&sim_procs[i]);
+            l = node_ledger(&sim_procs[i]);
+        }
+    }
+    return l;
+}
+
+/* The named locks of a finished transaction count until their release is in the log. */
+static void forget_named_locks(void)
+{
+    const struct ledger *l = naming != NULL ? newest_ledger() : NULL;
+
+    for (struct member **at = &naming; l != NULL && *at != NULL;) {
+        struct member *m = *at;
+
+        if ((m->is_over || (!is_running(m) && check_has_expired(&m->id))) &&
+            locker_find(ledger_locks(l), m->id.session, m->id.sequence) == NULL) {
+            m->named = (struct named_locks){0};
+            m->is_wishing = false;
+            *at = m->next_named;
+        } else {
+            at = &m->next_named;
+        }
+    }
+}
+
 void deadlock_tick(void)
 {
+    forget_named_locks();
     if (!world_calm())
         faults_us = quiet_us = sim_now_us;
     for (unsigned i = 0; i < SIM_PROCS; i++) {

@@ -5,6 +5,7 @@
 #ifndef ASSENT_SIM_DEADLOCK_H
 #define ASSENT_SIM_DEADLOCK_H
 
+#include "libtx/libtx_lock.h"
 #include "tests/sim/sim_server.h"
 
 struct deadlock;
@@ -19,6 +20,14 @@ enum {
     DEADLOCK_PATIENCE_MS = 35000,
 };
 
+/* A request for a named lock. */
+struct lock_wish {
+    unsigned name; /* an index below 32 */
+    enum tx_lock_mode mode;
+    int wait_ms;
+    bool by_handle; /* the transaction's thread acquires a handle, and the transaction then requires it */
+};
+
 /* Returns whether the applications of this seed lock rows. */
 bool deadlock_uses_rows(void);
 /* Returns whether applications go on although the faults have stopped, so that new cycles form. */
@@ -29,6 +38,9 @@ void deadlock_begin(const struct txid *id);
 /* The next statement in this server may lock a row. */
 void deadlock_statement_begins(const struct txid *id, unsigned server);
 void deadlock_statement_ends(const struct txid *id);
+void deadlock_lock_begins(const struct txid *id, const struct lock_wish *wish);
+void deadlock_lock_ends(const struct txid *id, int rc);
+void deadlock_end(const struct txid *id);
 /* Checks a transaction that got TX_EDEADLOCK. */
 void deadlock_check_victim(const struct txid *id);
 

@@ -7,7 +7,9 @@
 #include "coordinator/ledger/ledger_table.h"
 #include "libtx/branch/txn.h"
 #include "libtx/libtx_lock.h"
+#include "libtx/locks/lock_ask.h"
 #include "tests/sim/sim_check.h"
+#include "tests/sim/sim_deadlock.h"
 #include "tests/sim/sim_server.h"
 #include "tests/sim/sim_world.h"
 
@@ -32,6 +34,18 @@ static bool uses_locks(void)
                               : s >= SABOTAGE_LOCK_UNCHECKED && s <= SABOTAGE_LOCK_RELEASED_EARLY;
 }
 
+__typeof__(lock_ask_init) __real_lock_ask_init, __wrap_lock_ask_init;
+
+/* libtx numbers its callers with a thread-local variable, which all fibers share. */
+int __wrap_lock_ask_init(struct lock_request *r, const char *name, enum tx_lock_mode mode, int wait_ms,
+                         struct tx_error *e)
+{
+    int rc = __real_lock_ask_init(r, name, mode, wait_ms, e);
+
+    r->thread = fiber_current()->number;
+    return rc;
+}
+
 static int take_through_handle(txn *t, struct seen_grant *g, int wait_ms)
 {
     tx_lock *lock;
@@ -45,15 +59,27 @@ static int take_through_handle(txn *t, struct seen_grant *g, int wait_ms)
     return rc;
 }
 
+static struct lock_wish draw_wish(void)
+{
+    struct lock_wish w = {.name = (unsigned)sim_random(2)};
+
+    w.wait_ms = sim_chance(2000) ? 0 : (int)sim_random(600);
+    w.mode = sim_chance(3000) ? TX_LOCK_SHARED : TX_LOCK_EXCLUSIVE;
+    w.by_handle = sim_chance(2500);
+    return w;
+}
+
 static void take_one_lock(txn *t)
 {
-    struct seen_grant g = {.id = t->id, .name = lock_names[sim_random(2)]};
-    int rc, wait_ms = sim_chance(2000) ? 0 : (int)sim_random(600);
+    const struct lock_wish w = draw_wish();
+    struct seen_grant g = {.id = t->id, .name = lock_names[w.name], .mode = w.mode};
+    int rc;
 
-    g.mode = sim_chance(3000) ? TX_LOCK_SHARED : TX_LOCK_EXCLUSIVE;
-    rc = sim_chance(2500) ? take_through_handle(t, &g, wait_ms) : txn_lock(t, g.name, g.mode, wait_ms, NULL);
+    deadlock_lock_begins(&t->id, &w);
+    rc = w.by_handle ? take_through_handle(t, &g, w.wait_ms) : txn_lock(t, g.name, g.mode, w.wait_ms, NULL);
     sim_log(sim_self()->name, "%" PRIu64 "/%" PRIu64 " lock %s -> %s", g.id.session, g.id.sequence, g.name,
             tx_strerror(rc));
+    deadlock_lock_ends(&t->id, rc);
     if (rc == TX_EDEADLOCK)
         sim_count(FAULT_lock_deadlock);
     if (rc != TX_OK || n_grants == GRANT_LIMIT)

@@ -32,7 +32,7 @@ struct proc sim_procs[SIM_PROCS];
 static struct {
     struct event *heap;
     size_t n, cap;
-    uint64_t order, random, digest;
+    uint64_t order, random, digest, fibers;
     struct fiber *current;
     struct fiber_place place;
     void *fake;
@@ -254,6 +254,7 @@ struct fiber *fiber_new(struct proc *p, void (*entry)(void *arg), void *arg)
                                      MAP_PRIVATE | MAP_ANONYMOUS | MAP_STACK, -1, 0);
     assert(f->stack != MAP_FAILED);
     f->proc = p;
+    f->number = ++os.fibers;
     f->entry = entry;
     f->arg = arg;
     f->next = p->fibers;

@@ -104,7 +104,8 @@ bool rows_lock(struct server_request *r)
     log_claim(c, "waits");
     sim_count(FAULT_row_wait);
     c->waiting = r;
-    sim_at(sim_random(2 * LOCK_TIMEOUT_US), time_out, NULL, c->statement);
+    sim_at(sim_random(sim_chance(5000) ? LOCK_TIMEOUT_US / 5 : 2 * LOCK_TIMEOUT_US), time_out, NULL,
+           c->statement);
     deadlock_note_cycles();
     return false;
 }

@@ -3,6 +3,22 @@
 #include "tests/sim/sim.h"
 
 __typeof__(cycles_find) __real_cycles_find, __wrap_cycles_find;
+__typeof__(lock_round_join) __real_lock_round_join, __wrap_lock_round_join;
+
+/* ONE_LOOK reads the answers, dates their waits back, and lets the round confirm itself. */
+void __wrap_lock_round_join(struct leader *ld, struct lock_round *round, const struct lock_round *before)
+{
+    if (sim_options.sabotage == SABOTAGE_ONE_LOOK) {
+        __real_lock_round_join(ld, round, NULL);
+        for (struct lock_wait *w = round->waits; w != NULL; w = w->hh.next) {
+            w->since_ms = 0;
+            for (size_t i = 0; i < w->n_holders; i++)
+                w->holders[i].since_ms = 0;
+        }
+        before = round;
+    }
+    __real_lock_round_join(ld, round, before);
+}
 
 /* Takes any holder that waits elsewhere for a cycle. */
 static size_t find_chain(const struct cycle_graph *g, size_t *path)

@@ -360,6 +360,9 @@ static uint64_t lateness(const struct server_request *r)
         [SERVER_LIST] = 700, [SERVER_LOOK] = 700, [SERVER_ABANDON] = 300, [SERVER_PREPARE] = 300};
     unsigned chance = r->op < sizeof chances / sizeof *chances && chances[r->op] != 0 ? chances[r->op] : 100;
 
+    /* The servers then list their waits at different moments, and together may show a cycle that never was. */
+    if (r->op == SERVER_WAITS && !world_calm() && sim_chance(1000))
+        return sim_random(300000);
     if (world_calm() || !sim_chance(chance))
         return 0;
     sim_count(FAULT_slow_answer);
