@@ -23,7 +23,7 @@ SET search_path = pg_catalog, pg_temp;
 \echo 'Prepared here, oldest first (up to 100)'
 SELECT gid, owner, date_trunc('second', clock_timestamp() - prepared) AS age, transaction AS xid
 FROM pg_prepared_xacts
-WHERE database = current_database() AND starts_with(gid, 'assent-')
+WHERE database = current_database() AND gid LIKE 'assent-%'
 ORDER BY prepared
 LIMIT 100;
 
@@ -31,7 +31,7 @@ LIMIT 100;
 SELECT database, substring(gid FROM '^assent-([0-9a-f]{16})-') AS "group", count(*),
        date_trunc('second', max(clock_timestamp() - prepared)) AS oldest
 FROM pg_prepared_xacts
-WHERE starts_with(gid, 'assent-')
+WHERE gid LIKE 'assent-%'
 GROUP BY 1, 2
 ORDER BY 1, 2;
 
@@ -41,7 +41,7 @@ SELECT p.gid, l.locktype, l.relation::regclass AS relation, l.mode, count(*)
 FROM pg_prepared_xacts p
 JOIN pg_locks x ON x.locktype = 'transactionid' AND x.transactionid = p.transaction AND x.pid IS NULL
 JOIN pg_locks l ON l.virtualtransaction = x.virtualtransaction AND l.pid IS NULL
-WHERE p.database = current_database() AND starts_with(p.gid, 'assent-')
+WHERE p.database = current_database() AND p.gid LIKE 'assent-%'
 GROUP BY 1, 2, 3, 4
 ORDER BY 1, 2, 3
 LIMIT 200;

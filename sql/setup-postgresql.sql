@@ -77,7 +77,7 @@ WHERE trim(a) <> ''
                   (:'inherit'::boolean)::text, g.rolname)
     FROM pg_auth_members m JOIN pg_roles r ON r.oid = m.roleid JOIN pg_roles a ON a.oid = m.member
          JOIN pg_roles g ON g.oid = m.grantor
-    WHERE a.rolname = :'agent' AND NOT starts_with(r.rolname, 'pg_') AND :'set_inherit'::boolean
+    WHERE a.rolname = :'agent' AND r.rolname !~ '^pg_' AND :'set_inherit'::boolean
       AND pg_has_role(g.oid, 'USAGE')
     \gexec
 \endif

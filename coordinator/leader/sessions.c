@@ -305,6 +305,7 @@ void sessions_heartbeat(struct leader *ld, const struct reply_to *from, const st
     }
     naming_heard(lease, m);
     open_txns_report(ld, lease, &m->open);
+    open_txns_stamp(ld, lease, &m->stamps);
     if (!sessions_take_acks(ld, lease, &m->acks)) {
         reply_heartbeat(ld, from, lease);
         return;

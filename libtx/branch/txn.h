@@ -32,8 +32,8 @@ int txn_add_branch(struct txn *t, enum branch_kind kind, const char *resource,
 /* Removes the branch that was added last. The caller owns its link again. */
 void txn_drop_branch(struct txn *t, struct txn_branch *b);
 /* Makes the branch known to deadlock detection (roster.h); a second call does nothing. Do not call
- * txn_drop_branch() afterwards. `backend`: see struct wire_open_branch. */
-void txn_list_branch(struct txn_branch *b, uint64_t backend);
+ * txn_drop_branch() afterwards. `backend` and `stamp`: see struct roster_branch. */
+void txn_list_branch(struct txn_branch *b, uint64_t backend, uint64_t stamp);
 /* Returns NULL if the resource has no branch. */
 struct txn_branch *txn_find_branch(const struct txn *t, const char *resource);
 /* Marks the branch so that it can only be rolled back. `e` says why; the first reason stays. */

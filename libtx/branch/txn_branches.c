@@ -59,12 +59,14 @@ void txn_drop_branch(struct txn *t, struct txn_branch *b)
     free(b);
 }
 
-void txn_list_branch(struct txn_branch *b, uint64_t backend)
+void txn_list_branch(struct txn_branch *b, uint64_t backend, uint64_t stamp)
 {
     if (b->listed.wire.number != 0)
         return;
-    b->listed = (struct roster_branch){
-        .wire = {b->resource, backend, b->number}, .cancel = b->driver->cancel, .link = b->link};
+    b->listed = (struct roster_branch){.wire = {b->resource, backend, b->number},
+                                       .cancel = b->driver->cancel,
+                                       .link = b->link,
+                                       .stamp = stamp};
     roster_add_branch(&b->txn->listed, &b->listed);
 }
 

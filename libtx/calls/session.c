@@ -237,11 +237,14 @@ static int session_send(struct app_session *s, uint64_t session, uint64_t nonce,
     struct wire_label labels[LABEL_LIMIT];
     struct session_acks acks;
     struct call call;
-    struct buf report;
+    struct buf report, stamps;
+    uint64_t now = call_now_ms();
     int rc;
 
     buf_init(&report);
-    m.heartbeat.open = roster_report(&s->roster, session, call_now_ms(), &report);
+    buf_init(&stamps);
+    m.heartbeat.open = roster_report(&s->roster, session, now, &report);
+    m.heartbeat.stamps = roster_stamps(&s->roster, session, now, &stamps);
     m.heartbeat.session = session;
     m.heartbeat.nonce = nonce;
     m.heartbeat.labels = labels;
@@ -251,6 +254,7 @@ static int session_send(struct app_session *s, uint64_t session, uint64_t nonce,
     if (rc == TX_OK && type == WIRE_HEARTBEAT)
         roster_apply_answer(&s->roster, session, &reply->heartbeat_ok.detection);
     buf_release(&report);
+    buf_release(&stamps);
     call_end(&call);
     if (rc == TX_OK)
         session_acks_delivered(s, &acks);

@@ -41,7 +41,7 @@ static bool mariadb_can_send(struct txn_branch *b)
 /* Returns whether the handle has reconnected since the branch began. */
 static bool mariadb_has_reconnected(const struct mariadb_link *l)
 {
-    return mysql_thread_id(l->conn) != l->origin.thread;
+    return mysql_thread_id(l->conn) != l->greeted_thread;
 }
 
 /* Checks that the connection is usable and has not reconnected. Also saves the application's last error, which

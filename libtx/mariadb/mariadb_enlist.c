@@ -87,12 +87,14 @@ static int mariadb_begin(struct mariadb_link *l, struct tx_error *e)
 
     mariadb_sql_begin(l, sql);
     l->origin.tls = mysql_get_ssl_cipher(l->conn) != NULL;
-    l->origin.thread = mysql_thread_id(l->conn);
+    l->greeted_thread = mysql_thread_id(l->conn);
     l->origin.enlisted_ms = call_now_ms();
     mariadb_query_run(&l->query, l->conn, sql);
     if (r->error != 0)
         return err_set(e, TX_EINVAL, "XA START failed: %u %s", r->error, r->text);
     l->begun = mariadb_read_counts(r);
+    l->origin.thread = strtoul(r->column[BEGUN_THREAD], NULL, 10);
+    l->stamp = strtoull(r->column[BEGUN_STAMP], NULL, 10);
     snprintf(l->origin.server_id, sizeof l->origin.server_id, "%.15s", r->column[BEGUN_SERVER_ID]);
     l->no_binlog = strcmp(r->column[BEGUN_NO_BINLOG], "1") == 0;
     mariadb_identify(l, r);
@@ -115,7 +117,7 @@ static int mariadb_join(struct txn *t, const char *resource, struct mariadb_link
     rc = mariadb_begin(l, e);
     if (rc == TX_OK) {
         l->login = mariadb_copy_login(l->conn, l->origin.tls);
-        txn_list_branch(b, l->origin.thread);
+        txn_list_branch(b, l->origin.thread, l->stamp);
         return rc;
     }
     mariadb_sql_operation(l, OP_ROLLBACK, sql);

@@ -32,6 +32,8 @@ struct mariadb_link {
     struct mariadb_reply failure; /* OP_COMMIT: why the branch was rolled back */
     struct mariadb_reply last;    /* the error of the application's last call before txn_commit(), if any */
     struct mariadb_origin origin;
+    unsigned long greeted_thread; /* mysql_thread_id() at the start; a proxy gives a number of its own */
+    uint64_t stamp;               /* the value of MARIADB_STAMP */
     struct mariadb_counts begun; /* the session's counters when the branch began */
     char xid[XA_XID_SQL_SIZE], receipt[XA_RECEIPT_SQL_SIZE], key[XA_KEY_SQL_SIZE];
     char identity[MARIADB_IDENTITY_SIZE]; /* identifies the server; see identity.h */
@@ -50,6 +52,8 @@ enum begun_column {
     BEGUN_FORCES_LOG, /* the value of MARIADB_FORCES_LOG */
     BEGUN_FORCES_BINLOG,
     BEGUN_NO_BINLOG,
+    BEGUN_THREAD,
+    BEGUN_STAMP,
     BEGUN_LOCATION, /* the first column of MARIADB_LOCATION */
 };
 

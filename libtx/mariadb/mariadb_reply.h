@@ -9,7 +9,7 @@
 #include "libtx/branch/txn_branch.h"
 #include "libtx/shared/databases/mariadb_errors.h"
 
-enum { MARIADB_COLUMNS = 11, MARIADB_COLUMN_SIZE = 128 };
+enum { MARIADB_COLUMNS = 13, MARIADB_COLUMN_SIZE = 128 };
 
 /* libtx's own error codes, beside those of the server. */
 enum {

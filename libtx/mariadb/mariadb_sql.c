@@ -36,7 +36,8 @@ void mariadb_sql_begin(const struct mariadb_link *l, char sql[MARIADB_SQL_SIZE])
 {
     snprintf(sql, MARIADB_SQL_SIZE,
              "BEGIN NOT ATOMIC SELECT " COUNTS ", @@server_id, " MARIADB_FORCES_LOG ", " MARIADB_FORCES_BINLOG
-             ", NOT @@log_bin, " MARIADB_LOCATION ", " MARKER " := %s" COUNTERS "; XA START %s; END",
+             ", NOT @@log_bin, CONNECTION_ID(), " MARIADB_STAMP ", " MARIADB_LOCATION ", " MARKER
+             " := %s" COUNTERS "; XA START %s; END",
              l->key, l->xid);
 }
 

@@ -1,6 +1,7 @@
 /* pg_enlist: enlists the application's libpq connections. See libtx_pg.h. */
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "libtx/postgresql/pg_inside.h"
 #include "libtx/shared/util/err.h"
@@ -41,6 +42,42 @@ static int pg_check_enlisted(const struct txn *t, PGconn *conn, struct pg_watch 
     return TX_OK;
 }
 
+/* Finds out once which session the connection leads to. It asks only outside a transaction block, because a
+ * query would fix the block's snapshot and isolation level. Inside one, an earlier PREPARE may have the answer.
+ */
+static int pg_learn_session(struct pg_watch *w, struct tx_error *e)
+{
+    struct pg_backend backend;
+    char why[200];
+    PGresult *res;
+
+    if (!w->session.is_known && pg_backend_parse(w->system.backend, &backend))
+        w->session = (struct pg_session){.is_known = true, .start = backend.start};
+    if (w->session.is_known || PQtransactionStatus(w->conn) != PQTRANS_IDLE)
+        return TX_OK;
+    res = PQexec(w->conn, "SELECT pg_catalog.pg_backend_pid(), " PG_BACKEND_COLUMN);
+    w->session.is_known = true;
+    if (PQntuples(res) == 1 && PQnfields(res) == 2) {
+        w->session.is_pooled = strtol(PQgetvalue(res, 0, 0), NULL, 10) != PQbackendPID(w->conn);
+        w->session.start = pg_backend_parse(PQgetvalue(res, 0, 1), &backend) ? backend.start : 0;
+    }
+    PQclear(res);
+    if (PQstatus(w->conn) == CONNECTION_OK)
+        return TX_OK;
+    pg_first_line(why, sizeof why, PQerrorMessage(w->conn));
+    return err_set(e, TX_EINVAL, "the connection is lost: %s", why);
+}
+
+static void pg_list_branch(struct txn_branch *b, const struct pg_watch *w)
+{
+    const char *standby = PQparameterStatus(w->conn, "in_hot_standby"); /* NULL: before PostgreSQL 14 */
+
+    if (w->session.is_pooled || (standby != NULL && strcmp(standby, "on") == 0))
+        txn_list_branch(b, OPEN_HIDDEN_BACKEND, 0);
+    else
+        txn_list_branch(b, (uint32_t)PQbackendPID(w->conn), (uint64_t)w->session.start);
+}
+
 /* Begins a transaction block if there is none, and marks it with the branch's name. */
 static int pg_begin(const struct txn_branch *b, struct tx_error *e)
 {
@@ -77,14 +114,16 @@ static int pg_join(struct txn *t, const char *resource, struct pg_link *l, struc
 
     if (rc != TX_OK)
         return rc;
-    rc = pg_begin(b, e);
+    rc = pg_learn_session(l->watch, e);
+    if (rc == TX_OK)
+        rc = pg_begin(b, e);
     if (rc != TX_OK) {
         txn_drop_branch(t, b);
         return rc;
     }
     pg_watch_hold(l->watch, b);
     l->cancel = PQgetCancel(l->watch->conn);
-    txn_list_branch(b, (uint32_t)PQbackendPID(l->watch->conn));
+    pg_list_branch(b, l->watch);
     return TX_OK;
 }
 

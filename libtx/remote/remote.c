@@ -106,7 +106,7 @@ int txn_export(txn *t, const char *resource, char context[TXN_CONTEXT_SIZE], str
     if (rc != TX_OK)
         return rc;
     ((struct remote_link *)b->link)->exported = true;
-    txn_list_branch(b, 0);
+    txn_list_branch(b, 0, 0);
     t->logged = true; /* the client cannot ask the service for the outcome */
     c = (struct context){.id = t->id,
                          .branch = b->number,

@@ -310,7 +310,7 @@ static int exec_all(struct txn *t, struct execution *x, size_t n, bool last, str
             x[i].waiter = w;
             x[i].deadline_ms = deadline_ms;
             x[i].last = exec_link(&x[i])->last = last;
-            txn_list_branch(x[i].branch, 0);
+            txn_list_branch(x[i].branch, 0, 0);
             exec_encode(&x[i]);
         }
         exec_run(t->client->calls, w, x, n);

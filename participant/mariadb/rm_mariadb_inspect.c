@@ -13,6 +13,7 @@
 #include "libtx/shared/databases/mariadb_server.h"
 #include "libtx/shared/util/json.h"
 #include "libtx/shared/util/memory.h"
+#include "libtx/shared/util/utf8.h"
 #include "participant/mariadb/connection/rm_mariadb_impl.h"
 #include "participant/rm/rm_report.h"
 
@@ -33,6 +34,8 @@ static void inspect_end(struct maria_inspect *i, const char *error)
 {
     char *json = error == NULL ? cJSON_PrintUnformatted(i->answer) : NULL;
 
+    if (json != NULL)
+        utf8_repair(json);
     if (i->conn != NULL)
         rm_mariadb_conn_release(i->conn, true);
     i->done(i->arg, json, error);

@@ -11,6 +11,7 @@
 
 #include "libtx/shared/util/memory.h"
 #include "participant/postgresql/connection/rm_pg.h"
+#include "participant/postgresql/locks/rm_pg_decode.h"
 #include "participant/postgresql/points/rm_pg_point.h"
 #include "participant/rm/rm_report.h"
 
@@ -31,7 +32,8 @@ static const char branch_query[] =
     " v AS (SELECT l.virtualtransaction AS vx FROM pg_locks l JOIN p ON l.transactionid = p.transaction"
     "   WHERE l.locktype = 'transactionid' AND l.pid IS NULL AND l.granted),"
     " held AS (SELECT l.* FROM pg_locks l JOIN v ON l.virtualtransaction = v.vx WHERE l.pid IS NULL),"
-    " waiting AS (SELECT DISTINCT w.pid FROM pg_locks w JOIN held h ON NOT w.granted"
+    " waiting AS (SELECT DISTINCT coalesce(a.leader_pid, w.pid) AS pid"
+    "   FROM pg_locks w JOIN pg_stat_activity a USING (pid) JOIN held h ON NOT w.granted"
     "   AND (w.locktype, w.database, w.relation, w.page, w.tuple, w.virtualxid, w.transactionid, w.classid,"
     "        w.objid, w.objsubid) IS NOT DISTINCT FROM"
     "       (h.locktype, h.database, h.relation, h.page, h.tuple, h.virtualxid, h.transactionid, h.classid,"
@@ -74,13 +76,13 @@ enum resource_fact {
     "   || coalesce(' and ' || nullif(max(total) - count(*), 0) || ' more', '')"                         \
     " FROM (SELECT *, count(*) OVER () AS total FROM " rows " ORDER BY prepared LIMIT 10) s)"
 #define PG_OLD_BRANCHES PG_OLDEST_OF("mine WHERE prepared < clock_timestamp() - interval '1 hour'")
-#define PG_ORPHANS                                                                                       \
-    PG_OLDEST_OF("pg_prepared_xacts WHERE database = current_database() AND starts_with(gid, 'assent-')" \
-                 " AND NOT starts_with(gid, (SELECT name FROM given))")
+#define PG_ORPHANS                                                                               \
+    PG_OLDEST_OF("pg_prepared_xacts WHERE database = current_database() AND gid LIKE 'assent-%'" \
+                 " AND gid NOT LIKE (SELECT name FROM given) || '%'")
 
 /* inspect_start() puts "WITH given(name) AS (…)," in front of this query. */
 static const char resource_query[] =
-    " mine AS (SELECT * FROM pg_prepared_xacts JOIN given ON starts_with(gid, name)"
+    " mine AS (SELECT * FROM pg_prepared_xacts JOIN given ON gid LIKE name || '%'"
     "   WHERE database = current_database())"
     " SELECT current_setting('server_version'), quote_ident(current_user), current_setting('is_superuser'),"
     " current_setting('max_prepared_transactions'), (SELECT count(*) FROM pg_prepared_xacts),"
@@ -220,7 +222,8 @@ static void inspect_start(struct pg_job *job, struct pg_conn *c)
     struct pg_inspect *i = (struct pg_inspect *)job;
     char *name = PQescapeLiteral(c->pg, i->name, strlen(i->name)), *sql;
 
-    if (name == NULL || asprintf(&sql, PG_OWN_NAMES "WITH given(name) AS (SELECT %s::text),%s", name,
+    if (name == NULL || asprintf(&sql, PG_OWN_NAMES "%sWITH given(name) AS (SELECT %s::text),%s",
+                                 i->what == INSPECT_BRANCH ? PG_STORED_BYTES : "", name,
                                  i->what == INSPECT_BRANCH ? branch_query : resource_query) < 0)
         memory_exhausted("an inquiry");
     rm_pg_send(c, sql);
@@ -232,15 +235,18 @@ static void inspect_replied(struct pg_job *job, struct pg_conn *c, const struct 
 {
     struct pg_inspect *i = (struct pg_inspect *)job;
     const PGresult *r = rm_pg_result(reply, reply->n - 1);
-    char error[TEXT_LIMIT + 1] = "";
+    char error[TEXT_LIMIT + 1] = "", *json = NULL;
 
     if (rm_pg_value(r, 0) == NULL)
         rm_pg_error_text(r, error, sizeof error);
+    else if (i->what == INSPECT_BRANCH)
+        json = rm_pg_decode(c->pg, rm_pg_value(r, 0));
     rm_pg_conn_release(c, true);
     if (*error == '\0' && i->what == INSPECT_RESOURCE)
         rm_report_send(findings_of(r), "out of memory", i->done, i->arg);
     else
-        i->done(i->arg, rm_pg_value(r, 0), error);
+        i->done(i->arg, json, error);
+    free(json);
     free(i);
 }
 

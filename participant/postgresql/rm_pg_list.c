@@ -27,7 +27,10 @@ static void list_dropped(struct rm_job *job, int code, const char *text)
 }
 
 /* Queries pg_prepared_xacts. It omits the empty branches that agents prepare in order to wait for a standby,
- * because those need no recovery. */
+ * because those need no recovery.
+ *
+ * The view also has the gids of other databases, in their encodings. starts_with() fails if they are invalid in
+ * this one, but LIKE compares a prefix as bytes. */
 static void list_start(struct pg_job *job, struct pg_conn *c)
 {
     struct pg_list *l = (struct pg_list *)job;
@@ -43,9 +46,10 @@ static void list_start(struct pg_job *job, struct pg_conn *c)
         "   OPERATOR(pg_catalog.-) prepared) OPERATOR(pg_catalog.*) 1000)::bigint AS age"
         "  FROM pg_catalog.pg_prepared_xacts"
         "  WHERE database OPERATOR(pg_catalog.=) pg_catalog.current_database()"
-        "   AND pg_catalog.starts_with(gid, $1)"
+        "   AND gid OPERATOR(pg_catalog.~~) pg_catalog.textcat($1, '%')"
         "   AND gid COLLATE pg_catalog.\"C\" OPERATOR(pg_catalog.>) $2"
-        "   AND NOT (pg_catalog.starts_with(gid, $5) AND prepared OPERATOR(pg_catalog.>)"
+        "   AND NOT (gid OPERATOR(pg_catalog.~~) pg_catalog.textcat($5, '%')"
+        "    AND prepared OPERATOR(pg_catalog.>)"
         "    (pg_catalog.clock_timestamp() OPERATOR(pg_catalog.-) '1 minute'::interval))) p"
         " ORDER BY gid COLLATE pg_catalog.\"C\" LIMIT $3::int",
         5, values, false};

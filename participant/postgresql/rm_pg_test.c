@@ -107,7 +107,7 @@ static PGresult *test_facts(struct pg_test *t)
     snprintf(sql, sizeof sql,
              PG_OWN_NAMES
              "WITH mine AS (SELECT * FROM pg_prepared_xacts WHERE database = current_database()"
-             " AND starts_with(gid, '%.*s')) "
+             " AND gid LIKE '%.*s%%') "
              "SELECT quote_ident(current_user), current_setting('is_superuser'), " PG_MAY_BECOME_SOME ","
              " " PG_FOREIGN_OWNERS ","
              " current_setting('max_prepared_transactions'), (SELECT count(*) FROM pg_prepared_xacts),"

@@ -16,6 +16,7 @@ static struct scene {
     struct roster_branch branch[TXNS][2];
     atomic_int cancels[TXNS][2];
     const char *waits[2]; /* each bank's lock waits; # stands for the statement's number */
+    const char *more;     /* further members of each answer, each with a comma after it; may be NULL */
     bool statements_change, is_silent;
     unsigned reports, questions;
     uint32_t pull;
@@ -39,7 +40,8 @@ static void begin(int i, uint64_t backend)
         s.branch[i][bank] = (struct roster_branch){{kit_resources[bank].name, backend, (uint16_t)(bank + 1)},
                                                    cancel_slowly,
                                                    &s.cancels[i][bank],
-                                                   NULL};
+                                                   NULL,
+                                                   0};
         roster_add_branch(&s.txn[i], &s.branch[i][bank]);
     }
 }
@@ -48,8 +50,13 @@ static void send_list(struct wire_list open)
 {
     struct wire_message m = {WIRE_HEARTBEAT,
                              .heartbeat = {.session = s.k->session, .nonce = KIT_NONCE, .open = open}};
+    struct buf memory = {0};
+    bool is_answered;
 
-    assert_true(kit_answer(s.k, kit_ask(s.k, &m), &m));
+    m.heartbeat.stamps = roster_stamps(&s.roster, s.k->session, s.k->now, &memory);
+    is_answered = kit_answer(s.k, kit_ask(s.k, &m), &m);
+    buf_release(&memory);
+    assert_true(is_answered);
     roster_apply_answer(&s.roster, s.k->session, &m.heartbeat_ok.detection);
 }
 
@@ -73,7 +80,8 @@ static void answer_questions(void)
         const struct wire_work_item *item = &m.work.items[n];
         int bank = strcmp(item->resource, "bank_b") == 0;
 
-        snprintf(json[n], sizeof json[n], "{\"server\":\"%d\",\"waits\":[%s]}", bank, s.waits[bank]);
+        snprintf(json[n], sizeof json[n], "{\"server\":\"%d\",%s\"waits\":[%s]}", bank,
+                 s.more != NULL ? s.more : "", s.waits[bank]);
         for (char *p = json[n]; (p = strchr(p, '#')) != NULL;)
             *p = s.statements_change && s.questions / 2 % 2 == 1 ? '8' : '7';
         reports[n] = (struct wire_report){
@@ -307,6 +315,44 @@ static void damaged_reports_and_answers_make_no_victim(void **state)
     assert_int_equal(victims(), 0);
 }
 
+#define STAMP(backend, stamp) "\"stamps\":[{\"backend\":" #backend ",\"stamp\":" #stamp "}],"
+
+static void another_session_with_the_same_number_makes_no_victim(void **state)
+{
+    (void)state;
+    s.branch[0][0].stamp = 5;
+    s.more = STAMP(1, 6);
+    expect_victims(LONG_MS, 0);
+    s.more = STAMP(0, 6);
+    expect_victims(LONG_MS, 0);
+    s.more = STAMP(1, 5);
+    expect_victims(1000, 2);
+}
+
+static void an_agent_without_stamps_is_trusted(void **state)
+{
+    (void)state;
+    s.branch[0][0].stamp = 5;
+    expect_victims(2000, 2);
+}
+
+/* The agent still has a connection from before the server's restart. */
+static void an_agents_former_session_makes_no_victim(void **state)
+{
+    static const char format[] = STAMP(0, 6) "\"branches\":[{\"backend\":1,\"gid\":\"%s\",\"stamp\":%d}],";
+    static char more[256];
+    char gid[GID_SIZE];
+
+    (void)state;
+    s.branch[0][0].wire.backend = s.branch[0][1].wire.backend = 0;
+    gid_format(&s.txn[0].id, 1, gid);
+    s.more = more;
+    snprintf(more, sizeof more, format, gid, 5);
+    expect_victims(LONG_MS, 0);
+    snprintf(more, sizeof more, format, gid, 6);
+    expect_victims(1000, 2);
+}
+
 #define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
 
 int main(void)
@@ -323,6 +369,9 @@ int main(void)
         TEST(a_cycle_in_one_database_is_left_to_it),
         TEST(a_transaction_that_only_queues_is_spared),
         TEST(a_session_that_two_claim_makes_no_victim),
+        TEST(another_session_with_the_same_number_makes_no_victim),
+        TEST(an_agent_without_stamps_is_trusted),
+        TEST(an_agents_former_session_makes_no_victim),
         TEST(another_is_chosen_if_cancelling_fails),
         TEST(a_new_leader_keeps_the_victim),
         TEST(a_leader_can_switch_detection_off),

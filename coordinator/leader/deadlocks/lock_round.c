@@ -22,6 +22,13 @@ struct backend_owner {
     UT_hash_handle hh;
 };
 
+/* What an agent has read as the stamp of a session, or with backend 0 of all sessions of a server. */
+struct backend_stamp {
+    struct backend_key key;
+    uint64_t stamp;
+    UT_hash_handle hh;
+};
+
 static const char *waits_json_text(const cJSON *o, const char *name)
 {
     const char *text = cJSON_GetStringValue(cJSON_GetObjectItem(o, name));
@@ -35,6 +42,38 @@ static struct backend_key backend_of(const struct waits_question *q, const cJSON
 }
 
 /* Which transaction owns a database session */
+
+static struct backend_stamp *backend_stamp_find(const struct lock_round *round, const struct backend_key *key)
+{
+    struct backend_stamp *s;
+
+    HASH_FIND(hh, round->stamps, key, sizeof *key, s);
+    return s;
+}
+
+static void backend_stamp_add(struct lock_round *round, const struct waits_question *q, const cJSON *o)
+{
+    const struct backend_stamp read = {.key = backend_of(q, o),
+                                       .stamp = json_number(json_member(o, "stamp"), 0)};
+    struct backend_stamp *s;
+
+    if (read.stamp == 0 || backend_stamp_find(round, &read.key) != NULL)
+        return;
+    s = leader_alloc(1, sizeof *s);
+    *s = read;
+    HASH_ADD(hh, round->stamps, key, sizeof s->key, s);
+}
+
+/* Returns whether the server's session is another one than the branch's, although it has the same number. The
+ * branch may be on another server, or its session may have ended. If a stamp is unknown, the number decides. */
+static bool backend_is_other(const struct lock_round *round, const struct backend_key *key, uint64_t stamp)
+{
+    const struct backend_stamp *s = backend_stamp_find(round, key);
+
+    if (s == NULL)
+        s = backend_stamp_find(round, &(struct backend_key){key->server, 0});
+    return stamp != 0 && s != NULL && s->stamp != stamp;
+}
 
 static struct backend_owner *backend_owner_find(const struct lock_round *round, const struct backend_key *key)
 {
@@ -66,7 +105,8 @@ static void claim_remote(const struct leader *ld, struct lock_round *round, cons
     struct txid id;
     unsigned number;
 
-    if (!gid_parse(waits_json_text(branch, "gid"), &id, &number))
+    if (!gid_parse(waits_json_text(branch, "gid"), &id, &number) ||
+        backend_is_other(round, &claim.key, json_number(json_member(branch, "stamp"), 0)))
         return;
     claim.txn = open_txns_find(ld, &id);
     claim.branch = (uint16_t)number;
@@ -77,10 +117,10 @@ static void claim_direct(struct lock_round *round, struct open_txn *t, const str
 {
     for (size_t i = 0; b->backend != 0 && i < round->n_questions; i++) {
         const struct waits_question *q = &round->questions[i];
+        const struct backend_key key = {q->server, b->backend};
 
-        if (strcmp(q->resource, b->resource) == 0)
-            backend_owner_add(
-                round, &(struct backend_owner){.key = {q->server, b->backend}, .txn = t, .branch = b->number});
+        if (strcmp(q->resource, b->resource) == 0 && !backend_is_other(round, &key, b->stamp))
+            backend_owner_add(round, &(struct backend_owner){.key = key, .txn = t, .branch = b->number});
     }
 }
 
@@ -170,6 +210,7 @@ static void read_waits_answer(const struct leader *ld, struct lock_round *round,
 {
     const char *server = waits_json_text(q->answer, "server");
     const cJSON *branches = cJSON_GetObjectItem(q->answer, "branches");
+    const cJSON *stamps = cJSON_GetObjectItem(q->answer, "stamps");
     const cJSON *waits = cJSON_GetObjectItem(q->answer, "waits"), *o;
     uint8_t hash[crypto_hash_sha256_BYTES];
 
@@ -177,6 +218,10 @@ static void read_waits_answer(const struct leader *ld, struct lock_round *round,
         return;
     crypto_hash_sha256(hash, (const uint8_t *)server, strlen(server));
     q->server = le_get(hash, sizeof q->server);
+    cJSON_ArrayForEach(o, stamps)
+    {
+        backend_stamp_add(round, q, o);
+    }
     cJSON_ArrayForEach(o, branches)
     {
         claim_remote(ld, round, q, o);
@@ -261,10 +306,16 @@ void lock_round_join(struct leader *ld, struct lock_round *round, const struct l
 
 void lock_round_free(struct lock_round *round)
 {
+    struct backend_stamp *s, *next_stamp;
     struct backend_owner *o, *next;
 
     if (round == NULL)
         return;
+    HASH_ITER(hh, round->stamps, s, next_stamp)
+    {
+        HASH_DEL(round->stamps, s);
+        free(s);
+    }
     HASH_ITER(hh, round->owners, o, next)
     {
         HASH_DEL(round->owners, o);

@@ -61,6 +61,7 @@ struct lock_round {
     size_t n_questions, n_unanswered;
     uint64_t begun_ms, ended_ms;
     uint64_t slowest_ms; /* how long the round's slowest answer took */
+    struct backend_stamp *stamps;
     struct backend_owner *owners;
     struct lock_wait *waits, *nodes[ROUND_WAITS];
     struct cycle_graph graph;

@@ -97,6 +97,23 @@ void open_txns_report(struct leader *ld, struct lease *lease, const struct wire_
     }
 }
 
+void open_txns_stamp(struct leader *ld, const struct lease *lease, const struct wire_list *list)
+{
+    struct wire_stamp s;
+    struct cur entries;
+
+    cur_init(&entries, list->data, list->len);
+    for (size_t n = 0; n < OPEN_LIMIT && wire_stamp_next(&entries, &s); n++) {
+        const struct txid id = {ld->group, lease->id, s.sequence, lease->nonce};
+        struct open_txn *t = open_txns_find(ld, &id);
+
+        for (size_t i = 0; t != NULL && i < t->n_branches; i++) {
+            if (t->branches[i].number == s.branch)
+                t->branches[i].stamp = s.stamp;
+        }
+    }
+}
+
 uint32_t open_txns_pace_ms(const struct leader *ld)
 {
     size_t ms = ld->options.deadlock_timeout_ms / PACES_PER_TIMEOUT;

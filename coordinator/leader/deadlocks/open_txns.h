@@ -8,6 +8,7 @@
 struct open_branch {
     char resource[NAME_LIMIT + 1];
     uint64_t backend; /* the branch's database session, according to the client; 0: a remote branch */
+    uint64_t stamp;   /* see struct wire_stamp; 0: unknown */
     uint16_t number;
 };
 
@@ -30,6 +31,8 @@ struct open_txn {
 
 /* Replaces the session's transactions by those in the list. */
 void open_txns_report(struct leader *ld, struct lease *lease, const struct wire_list *list);
+/* Adds the stamps to the branches that the same heartbeat has reported. */
+void open_txns_stamp(struct leader *ld, const struct lease *lease, const struct wire_list *list);
 /* Returns NULL if no client has reported the transaction. */
 struct open_txn *open_txns_find(const struct leader *ld, const struct txid *id);
 /* The time between two reports of a client, and between two rounds of detection. */

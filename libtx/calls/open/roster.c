@@ -131,6 +131,12 @@ static void roster_describe(const struct roster_entry *t, uint64_t now, struct w
         o->branches[o->n_branches++] = b->wire;
 }
 
+static bool roster_is_reported(const struct roster *r, const struct roster_entry *t, uint64_t session,
+                               uint64_t now)
+{
+    return t->id.session == session && t->branches != NULL && t->begun_ms + r->timeout_ms <= now;
+}
+
 struct wire_list roster_report(struct roster *r, uint64_t session, uint64_t now, struct buf *memory)
 {
     struct wire_open o;
@@ -138,7 +144,7 @@ struct wire_list roster_report(struct roster *r, uint64_t session, uint64_t now,
 
     pthread_mutex_lock(&r->mutex);
     for (const struct roster_entry *t = r->entries; t != NULL && r->timeout_ms != 0; t = t->next) {
-        if (t->id.session != session || t->branches == NULL || t->begun_ms + r->timeout_ms > now)
+        if (!roster_is_reported(r, t, session, now))
             continue;
         roster_describe(t, now, &o);
         n += o.n_branches;
@@ -147,6 +153,23 @@ struct wire_list roster_report(struct roster *r, uint64_t session, uint64_t now,
         wire_open_put(memory, &o);
     }
     r->reported_ms = n > 0 ? now : 0;
+    pthread_mutex_unlock(&r->mutex);
+    return (struct wire_list){memory->data, memory->failed ? 0 : memory->len};
+}
+
+struct wire_list roster_stamps(struct roster *r, uint64_t session, uint64_t now, struct buf *memory)
+{
+    size_t n = 0;
+
+    pthread_mutex_lock(&r->mutex);
+    for (const struct roster_entry *t = r->entries; t != NULL && r->timeout_ms != 0; t = t->next) {
+        if (!roster_is_reported(r, t, session, now))
+            continue;
+        for (const struct roster_branch *b = t->branches; b != NULL; b = b->next) {
+            if (b->stamp != 0 && n++ < OPEN_LIMIT)
+                wire_stamp_put(memory, &(struct wire_stamp){t->id.sequence, b->stamp, b->wire.number});
+        }
+    }
     pthread_mutex_unlock(&r->mutex);
     return (struct wire_list){memory->data, memory->failed ? 0 : memory->len};
 }

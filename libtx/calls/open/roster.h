@@ -24,6 +24,7 @@ struct roster_branch {
     void (*cancel)(void *link, uint64_t statement);
     void *link;
     struct roster_branch *next;
+    uint64_t stamp; /* see struct wire_stamp; 0: unknown */
 };
 
 /* A transaction's entry. It starts zeroed, and only roster.c uses the fields. */
@@ -78,6 +79,8 @@ void roster_remove(struct roster_entry *t);
 uint64_t roster_due_ms(struct roster *r, uint64_t session, uint64_t now);
 /* Writes the report into `memory`, which the result borrows. It is empty if memory runs out. */
 struct wire_list roster_report(struct roster *r, uint64_t session, uint64_t now, struct buf *memory);
+/* Like roster_report(), for the stamps of the reported branches. Call it afterwards, with the same `now`. */
+struct wire_list roster_stamps(struct roster *r, uint64_t session, uint64_t now, struct buf *memory);
 /* Applies the leader's answer to a report: adopts its settings, and marks the victims that it names. */
 void roster_apply_answer(struct roster *r, uint64_t session, const struct wire_detection *d);
 

@@ -35,6 +35,7 @@ static void watch_reset(struct pg_watch *w)
 {
     pg_track_lost(&w->track);
     w->system = (struct pg_system){.until_ms = 0};
+    w->session = (struct pg_session){.is_known = false};
 }
 
 static void watch_free_if_unused(struct pg_watch *w)

@@ -15,6 +15,13 @@
 #include "libtx/postgresql/connection/pg_system.h"
 #include "libtx/postgresql/connection/pg_track.h"
 
+/* The connection's session, for deadlock detection. It never changes until the connection is reset. */
+struct pg_session {
+    bool is_known;
+    bool is_pooled; /* a pooler has given libpq a pid of its own */
+    int64_t start;  /* as in struct pg_backend; 0: the role may not read it */
+};
+
 struct pg_watch {
     _Atomic bool has_left;           /* for other threads: the connection is no longer in the branch */
     PGconn *conn;                    /* NULL after the application has closed the connection */
@@ -24,6 +31,7 @@ struct pg_watch {
     bool wait_has_ended;
     struct pg_track track;
     struct pg_system system;
+    struct pg_session session;
 };
 
 /* Returns the connection's watch, and creates it if necessary. NULL: out of memory. */

@@ -1,5 +1,5 @@
-/* mariadb_server: what a MariaDB server's settings mean for a branch. Each macro is an SQL expression that
- * yields 1 or 0. MariaDB manual: "InnoDB System Variables", "Replication and Binary Log System Variables". */
+/* mariadb_server: what a MariaDB server's settings mean for a branch. Each macro is an SQL
+ * expression. MariaDB manual: "InnoDB System Variables", "Replication and Binary Log System Variables". */
 #ifndef ASSENT_MARIADB_SERVER_H
 #define ASSENT_MARIADB_SERVER_H
 
@@ -13,5 +13,9 @@
  * first and then commit it. (With the value 3 InnoDB always flushes. The setting can change at any time, so
  * check it for each commit.) */
 #define MARIADB_FORCES_ONE_PHASE "(NOT @@log_bin OR @@innodb_flush_log_at_trx_commit = 3)"
+
+/* SQL: a number that differs between servers, and after a restart, when sessions are numbered anew. A UUID ends
+ * with a random number that the server has chosen at its start, and with its hardware address. */
+#define MARIADB_STAMP "CRC32(CONCAT(@@port, RIGHT(UUID(), 17)))"
 
 #endif

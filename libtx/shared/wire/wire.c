@@ -98,6 +98,8 @@ static void encode_heartbeat(struct wire_writer *w, const struct wire_message *m
     buf_put_u64(w->to, m->heartbeat.nonce);
     wire_put_acks(w, &m->heartbeat.acks);
     wire_put_list(w, &m->heartbeat.open);
+    if (w->version >= 9)
+        wire_put_list(w, &m->heartbeat.stamps);
     wire_put_labels(w, m->heartbeat.labels, m->heartbeat.n_labels);
 }
 
@@ -107,6 +109,8 @@ static void decode_heartbeat(struct wire_reader *r, struct wire_message *m)
     m->heartbeat.nonce = wire_get_u64(r, "nonce");
     wire_get_acks(r, &m->heartbeat.acks);
     wire_get_list(r, "open transactions", &m->heartbeat.open);
+    if (r->version >= 9)
+        wire_get_list(r, "stamps", &m->heartbeat.stamps);
     m->heartbeat.labels = wire_get_labels(r, &m->heartbeat.n_labels);
 }
 

@@ -165,6 +165,7 @@ struct wire_heartbeat {
     const struct wire_label *labels;
     /* The client's long-running transactions. Each list replaces the previous one; empty before version 8. */
     struct wire_list open;
+    struct wire_list stamps; /* of the direct branches in `open`; empty before version 9 */
 };
 
 struct wire_outcome {

@@ -185,6 +185,7 @@ struct maria_conn {
     struct maria_bind bind;
     struct maria_reply reply;
     uint64_t thread;              /* the server's number for this session */
+    uint64_t stamp;               /* the value of MARIADB_STAMP */
     uint64_t server_since;        /* when the server started, in its own unix time */
     struct maria_counters before; /* the session's counters before the current branch began */
     char gid[GID_SIZE];           /* the prepared branch that a parked connection holds */

@@ -34,7 +34,8 @@ enum {
     SERVER_FORCES_LOG,
     SERVER_SYNC_SETTING,
     SERVER_FORCES_BINLOG,
-    SERVER_IS_GALERA
+    SERVER_IS_GALERA,
+    SERVER_STAMP
 };
 
 static const struct {
@@ -45,7 +46,7 @@ static const struct {
                           " @@innodb_flush_log_at_trx_commit, " MARIADB_FORCES_LOG
                           ", @@sync_binlog, " MARIADB_FORCES_BINLOG
                           ", (SELECT VARIABLE_VALUE = 'ON' FROM information_schema.GLOBAL_VARIABLES"
-                          " WHERE VARIABLE_NAME = 'WSREP_ON')",
+                          " WHERE VARIABLE_NAME = 'WSREP_ON'), " MARIADB_STAMP,
                           "the server's settings cannot be read"},
     [SESSION_IN_UPTIME] = {"SHOW GLOBAL STATUS LIKE 'Uptime'", "the server's uptime cannot be read"},
     [SESSION_IN_RECEIPT] = {"SELECT gid, thread, at FROM assent.receipt WHERE FALSE", RECEIPT_REMEDY},
@@ -105,6 +106,7 @@ static void maria_session_replied(struct maria_job *job, struct maria_conn *c, c
         return;
     }
     c->thread = strtoull(rm_mariadb_value(reply, SESSION_IN_FACTS, SERVER_THREAD), NULL, 10);
+    c->stamp = strtoull(rm_mariadb_text(reply, SESSION_IN_FACTS, SERVER_STAMP), NULL, 10);
     snprintf(c->rm->user, sizeof c->rm->user, "%s", rm_mariadb_value(reply, SESSION_IN_FACTS, SERVER_USER));
     c->server_since = strtoull(rm_mariadb_value(reply, SESSION_IN_FACTS, SERVER_TIME), NULL, 10) -
                       strtoull(rm_mariadb_value(reply, SESSION_IN_UPTIME, 1), NULL, 10);

@@ -1,17 +1,39 @@
 /* rm_mariadb_waits: says which sessions of a MariaDB server wait for which in InnoDB; see rm_waits.h. It needs
  * the PROCESS privilege. */
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
 
 #include "libtx/shared/databases/identity.h"
+#include "libtx/shared/databases/mariadb_server.h"
+#include "libtx/shared/util/memory.h"
 #include "participant/mariadb/connection/rm_mariadb_impl.h"
 #include "participant/rm/rm_waits.h"
 
+struct maria_waits {
+    struct maria_job job; /* must be first, because it is cast to this struct */
+    rm_json_cb done;
+    void *arg;
+};
+
+enum { LOOK_BEGIN, LOOK_SERVER, LOOK_END, LOOK_WAITS, LOOK_STATEMENTS };
+enum { SERVER_NAME, SERVER_STAMP, SERVER_IS_FRESH };
+
 /* Identifies the server. Servers in containers can share names and paths, so the query adds the end of a UUID:
- * a random number chosen at the server's start, and its hardware address. */
-static const char maria_server_sql[] = "SELECT CONCAT_WS(' ', " MARIADB_LOCATION ", RIGHT(UUID(), 17))";
+ * a random number chosen at the server's start, and its hardware address.
+ *
+ * InnoDB refreshes its tables of transactions and waits only if nobody has read them for 100 ms. In stale
+ * tables a holder may be long gone, and its session in another transaction. So the query runs in a transaction,
+ * contains a new number, and looks for its own text in those tables. If that is missing, the answer has no
+ * waits. Of several agents that read one server at once, the first reports them for all. */
+#define MARIA_SERVER_SQL                                                                               \
+    "SELECT CONCAT_WS(' ', " MARIADB_LOCATION ", RIGHT(UUID(), 17)), " MARIADB_STAMP ","               \
+    " EXISTS (SELECT 1 FROM information_schema.INNODB_TRX WHERE trx_mysql_thread_id = CONNECTION_ID()" \
+    " AND LOCATE('look %" PRIu64 "', trx_query) > 0)"
 
 /* Three conditions keep false waits out:
- * - InnoDB refreshes these tables only if nobody has read them for 100 ms. So a wait counts only if it began
- *   during the session's present statement. The server rounds the wait's start down to a second.
+ * - The process list is newer than InnoDB's tables. So a wait counts only if it began during the session's
+ *   present statement. The server rounds the wait's start down to a second.
  * - All transactions that have not written have the id 0. Such a holder counts only if it is the only one with
  *   locks.
  * - An AUTO-INC lock ends with its statement. So a holder counts only if it is idle or waits itself.
@@ -39,35 +61,66 @@ static void maria_waits_add_branches(cJSON *answer, const struct rm_pool *pool)
         const struct maria_conn *c = (const struct maria_conn *)conn;
 
         if (conn->state == RM_CONN_PARKED)
-            rm_waits_add_branch(answer, c->thread, c->gid);
+            rm_waits_add_branch(answer, c->thread, c->stamp, c->gid);
         else if (conn->job != NULL && conn->job->gid != NULL)
-            rm_waits_add_branch(answer, c->thread, conn->job->gid);
+            rm_waits_add_branch(answer, c->thread, c->stamp, conn->job->gid);
     }
 }
 
 static cJSON *maria_waits_read(const struct maria_conn *c, const struct maria_reply *reply)
 {
-    cJSON *answer = rm_waits_new(rm_mariadb_value(reply, 0, 0));
+    cJSON *answer = rm_waits_new(rm_mariadb_text(reply, LOOK_SERVER, SERVER_NAME));
+    bool is_fresh = rm_mariadb_is_true(reply, LOOK_SERVER, SERVER_IS_FRESH);
     MYSQL_ROW row;
 
+    rm_waits_add_stamp(answer, 0, strtoull(rm_mariadb_text(reply, LOOK_SERVER, SERVER_STAMP), NULL, 10));
     maria_waits_add_branches(answer, c->base.pool);
-    while ((row = mysql_fetch_row(reply->results[1].rows)) != NULL)
+    while (is_fresh && (row = mysql_fetch_row(reply->results[LOOK_WAITS].rows)) != NULL)
         rm_waits_add(answer, (const char *const *)row);
     return answer;
 }
 
-static bool maria_waits_answer(const struct maria_conn *c, const struct maria_reply *reply, rm_json_cb done,
-                               void *arg)
+static void maria_waits_start(struct maria_job *job, struct maria_conn *c)
 {
-    if (!rm_mariadb_all_done(reply, 2))
-        return false;
-    rm_report_send(maria_waits_read(c, reply), "out of memory", done, arg);
-    return true;
+    char server[sizeof MARIA_SERVER_SQL + 20];
+    const char *const sql[LOOK_STATEMENTS] = {[LOOK_BEGIN] = "START TRANSACTION WITH CONSISTENT SNAPSHOT",
+                                              [LOOK_SERVER] = server,
+                                              [LOOK_END] = "COMMIT AND NO CHAIN NO RELEASE",
+                                              [LOOK_WAITS] = maria_waits_sql};
+
+    (void)job;
+    snprintf(server, sizeof server, MARIA_SERVER_SQL, uv_hrtime());
+    rm_mariadb_send(c, sql, LOOK_STATEMENTS, true);
+}
+
+static void maria_waits_replied(struct maria_job *job, struct maria_conn *c, const struct maria_reply *reply)
+{
+    struct maria_waits *w = (struct maria_waits *)job;
+    bool is_done = rm_mariadb_all_done(reply, LOOK_STATEMENTS);
+    char error[TEXT_LIMIT + 1] = "out of memory";
+    cJSON *answer = is_done ? maria_waits_read(c, reply) : NULL;
+
+    if (!is_done)
+        rm_mariadb_error_text(rm_mariadb_failure(reply), error, sizeof error);
+    rm_mariadb_conn_release(c, is_done);
+    rm_report_send(answer, error, w->done, w->arg);
+    free(w);
+}
+
+static void maria_waits_dropped(struct rm_job *job, int code, const char *text)
+{
+    struct maria_waits *w = (struct maria_waits *)job;
+
+    (void)code;
+    w->done(w->arg, NULL, text);
+    free(w);
 }
 
 void rm_mariadb_waits(struct rm *rm, rm_json_cb done, void *arg)
 {
-    static const struct maria_question question = {2, {maria_server_sql, maria_waits_sql}, maria_waits_answer};
+    struct maria_waits *w = memory_require(1, sizeof *w, "an inquiry");
 
-    rm_mariadb_ask(rm, &question, done, arg);
+    *w = (struct maria_waits){{.start = maria_waits_start, .replied = maria_waits_replied}, done, arg};
+    w->job.base = (struct rm_job){.first = true, .dropped = maria_waits_dropped};
+    rm_pool_submit(&maria_rm_of(rm)->pool, &w->job.base);
 }

@@ -17,8 +17,8 @@
     "'SET' ELSE 'MEMBER' END"
 
 /* SQL that needs PG_OWN_NAMES: whether the agent may SET ROLE to any role other than its own and pg_*. */
-#define PG_MAY_BECOME_SOME                                                                                \
-    "EXISTS (SELECT FROM pg_roles WHERE NOT starts_with(rolname, 'pg_') AND rolname <> current_user AND " \
+#define PG_MAY_BECOME_SOME                                                                  \
+    "EXISTS (SELECT FROM pg_roles WHERE rolname !~ '^pg_' AND rolname <> current_user AND " \
     "pg_has_role(oid, " PG_MAY_BECOME "))"
 
 /* SQL that needs PG_OWN_NAMES: whether the agent may see and end the sessions of all roles except superusers.

@@ -39,6 +39,21 @@ bool wire_open_next(struct cur *list, struct wire_open *o)
     return is_valid;
 }
 
+void wire_stamp_put(struct buf *list, const struct wire_stamp *s)
+{
+    buf_put_u64(list, s->sequence);
+    buf_put_u64(list, s->stamp);
+    buf_put_u16(list, s->branch);
+}
+
+bool wire_stamp_next(struct cur *list, struct wire_stamp *s)
+{
+    s->sequence = cur_u64(list);
+    s->stamp = cur_u64(list);
+    s->branch = cur_u16(list);
+    return !list->bad;
+}
+
 void wire_victim_put(struct buf *list, const struct wire_victim *v)
 {
     buf_put_u64(list, v->sequence);

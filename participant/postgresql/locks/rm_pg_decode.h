@@ -1,0 +1,18 @@
+/* rm_pg_decode: converts texts that others have written, such as statements and names, to UTF-8.
+ *
+ * The server fails a whole query if it cannot convert one character of the result. That happens with invalid
+ * bytes in SQL_ASCII, with characters that Unicode lacks, and with names from a database of another encoding.
+ * So a query that reports such texts asks for the stored bytes, and the agent converts them. */
+#ifndef ASSENT_RM_PG_DECODE_H
+#define ASSENT_RM_PG_DECODE_H
+
+#include <libpq-fe.h>
+
+/* SQL: turns the server's conversion off until the transaction ends. */
+#define PG_STORED_BYTES "SET LOCAL client_encoding = SQL_ASCII; "
+
+/* Returns valid UTF-8, with `?` for each byte that cannot be converted from the encoding of the connection's
+ * database. The caller frees it. */
+char *rm_pg_decode(const PGconn *pg, const char *stored);
+
+#endif
