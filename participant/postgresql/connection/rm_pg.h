@@ -184,6 +184,7 @@ struct pg_conn {
     bool sent_large;                 /* libpq's output buffer has grown for a large statement */
     bool awaits_probe;               /* the connection cannot be used until the pooler's mode is known */
     uint64_t pid;                    /* the backend's real pid; a pooler gives libpq another one */
+    uint64_t stamp;                  /* the value of PG_BACKEND_START */
     char backend[PG_CONDITION_SIZE]; /* SQL condition that identifies this backend by its pid and start */
     /* The server's system identifier and timeline. On a primary, both stay the same while the connection
      * lasts. */

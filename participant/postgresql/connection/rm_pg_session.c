@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "libtx/shared/databases/pg_backend.h"
 #include "participant/postgresql/connection/rm_pg.h"
 
 enum { PG_HOST_SIZE = 256 };
@@ -33,6 +34,7 @@ static void session_replied(struct pg_job *job, struct pg_conn *c, const struct 
         return;
     }
     c->pid = strtoull(PQgetvalue(r, 0, 0), NULL, 10);
+    c->stamp = strtoull(rm_pg_text(r, 9), NULL, 10);
     snprintf(c->backend, sizeof c->backend,
              "pid OPERATOR(pg_catalog.=) %s AND backend_start OPERATOR(pg_catalog.=) '%s'", PQgetvalue(r, 0, 0),
              PQgetvalue(r, 0, 1));
@@ -62,7 +64,7 @@ static void session_connected(struct pg_conn *c)
                "SELECT pid, backend_start AT TIME ZONE 'UTC' || '+00', current_user,"
                " current_setting('is_superuser') = 'on', pg_is_in_recovery()," PG_PROOF_SYSTEM ","
                " CASE WHEN NOT pg_is_in_recovery() THEN " PG_PROOF_TIMELINE " END, " PG_READS_HISTORY
-               ", " PG_SKIPS_STANDBY " FROM pg_stat_activity WHERE pid = pg_backend_pid()");
+               ", " PG_SKIPS_STANDBY ", " PG_BACKEND_START " FROM pg_stat_activity WHERE pid = pg_backend_pid()");
 }
 
 /* connecting */

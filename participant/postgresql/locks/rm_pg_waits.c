@@ -66,7 +66,7 @@ static void pg_waits_add_branches(cJSON *answer, const struct rm_pool *pool)
         const struct pg_conn *c = (const struct pg_conn *)conn;
 
         if (conn->job != NULL && conn->job->gid != NULL)
-            rm_waits_add_branch(answer, c->pid, 0, conn->job->gid);
+            rm_waits_add_branch(answer, c->pid, c->stamp, conn->job->gid);
     }
 }
 
