@@ -385,7 +385,7 @@ static void waits_answered(struct server_request *r)
 
     for (const struct rm_work *w = works; w != NULL && answer != NULL; w = w->next) {
         if (w->rm == q->rm && !w->ended && !w->over && sim_options.sabotage != SABOTAGE_BRANCHES_UNNAMED)
-            rm_waits_add_branch(answer, w->work->pid, w->work->gid);
+            rm_waits_add_branch(answer, w->work->pid, 0, w->work->gid);
     }
     rm_report_send(answer, "connection lost", q->done, q->arg);
     free(q);

@@ -278,7 +278,7 @@ static bool direct_enlist(struct worker *w, struct txn *t, unsigned server, bool
     if (d->connection->backend == NULL)
         d->connection->backend = server_connect(server);
     d->work = server_begin(server, d->connection->backend, &t->id, b->number);
-    txn_list_branch(b, d->work->pid);
+    txn_list_branch(b, d->work->pid, 0);
     answered = direct_send(d, SERVER_WORK, writes ? "write" : "read");
     /* After a lock timeout or a cancel request, the application returns to a savepoint. */
     if (answered && d->request->outcome == RM_FAILED)
