@@ -245,6 +245,9 @@ typedef struct txn_rows txn_rows;
  * an SQL null. A value ends at its first zero byte, so pass binary data as hexadecimal digits: UNHEX(?) in
  * MariaDB, decode($1, 'hex') in PostgreSQL. `rows` may be NULL; otherwise the caller frees *rows.
  *
+ * MariaDB gets each value as a string, and computes `balance + ?` with a string in floating point, which
+ * rounds. Pass numbers with txn_exec_typed().
+ *
  * After any of these errors the transaction can only be rolled back:
  * TX_ESTATEMENT    the server refused the statement; msg has SQLSTATE and text
  * TX_EDEADLOCK     the transaction is the victim of a deadlock across databases; run it again
@@ -280,6 +283,46 @@ struct txn_statement {
  */
 TX_API TX_MUST_USE int txn_exec_all(txn *t, const struct txn_statement *statements, size_t n, int last,
                                     struct tx_error *error);
+
+/* The type of a parameter. Each is written as text. PostgreSQL infers the SQL type from the statement, and a
+ * service gets only the text. */
+enum txn_type {
+    TXN_TEXT, /* a string, as in txn_exec() */
+    /* An exact integer or decimal number: "-10", "0.25", "1E+3". MariaDB takes up to 65 digits, of which 38 may
+     * follow the point. */
+    TXN_NUMBER,
+    TXN_FLOAT, /* a double: "0.1", "1e-300". MariaDB has no NaN and no infinity */
+    /* A time or timestamp with an offset from UTC: "2026-01-02 03:04:05+02:00". The statement fails if
+     * PostgreSQL takes it as a type without time zone and the offset is not "+00:00", or if MariaDB raises a
+     * warning, as it does when it drops an offset. MariaDB takes it only in a query or a plain write, because
+     * CALL and the like can hide warnings. */
+    TXN_ZONED_TIME,
+};
+
+struct txn_value {
+    enum txn_type type;
+    const char *data; /* NULL for an SQL null */
+    size_t length;    /* bytes of `data`, none of them zero; 0: `data` ends at its first zero byte */
+};
+
+/* Like txn_exec(), with typed values. Further errors:
+ * TX_EINVAL      a value has an unknown type or contains a zero byte
+ * TX_ESTATEMENT  the database cannot take a value unchanged
+ * TX_EREFUSED    the agent is older than 0.3.0, and a value could change without its type. The agent did not
+ *                execute the statement */
+TX_API TX_MUST_USE int txn_exec_typed(txn *t, const char *resource, const char *statement, int n_values,
+                                      const struct txn_value *values, txn_rows **rows, struct tx_error *error);
+
+struct txn_typed_statement {
+    const char *resource, *text;
+    int n_values;
+    const struct txn_value *values;
+    txn_rows **rows;
+};
+
+/* Like txn_exec_all(), with typed values; see txn_exec_typed(). */
+TX_API TX_MUST_USE int txn_exec_all_typed(txn *t, const struct txn_typed_statement *statements, size_t n,
+                                          int last, struct tx_error *error);
 
 TX_API int txn_rows_count(const txn_rows *rows);
 TX_API int txn_rows_columns(const txn_rows *rows);

@@ -97,6 +97,20 @@ unsigned calls_generation(struct calls *cs, struct peer *p)
     return generation;
 }
 
+bool calls_speaks_older(struct calls *cs, struct peer *p, uint8_t version)
+{
+    bool is_older;
+
+    calls_lock(cs);
+    is_older = p->contact.version != 0 && p->contact.version < version;
+    if (is_older) { /* the connection may be a new one by now */
+        calls_look(cs, p, call_now_ms());
+        is_older = p->contact.version != 0;
+    }
+    calls_unlock(cs);
+    return is_older;
+}
+
 /* Starting, advancing and ending a call */
 
 static int call_encode(struct call *c, const struct wire_message *m, size_t limit, struct tx_error *e)

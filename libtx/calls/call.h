@@ -119,6 +119,8 @@ void calls_expect_no_decision(struct calls *cs, struct waiter *w);
 /* Returns the generation of the peer's connection. It changes with every new connection: another process may
  * then answer, which does not know the earlier requests. */
 unsigned calls_generation(struct calls *cs, struct peer *p);
+/* Returns whether the peer has asked for a protocol version before `version` on its present connection. */
+bool calls_speaks_older(struct calls *cs, struct peer *p, uint8_t version);
 
 /* Sends the request and returns at once; answers wake `w`. It goes to `agent`, or to the leader if that is
  * NULL. The message is encoded at once, so the caller keeps it. If this returns an error (TX_ENOMEM,

@@ -161,8 +161,11 @@ static bool call_gather(struct call *c, struct peer *p, uint64_t now)
 static bool call_send_to(struct call *c, struct peer *p, uint64_t now)
 {
     const struct call_slots *slots = call_slots_for(c, p);
+    int rc = call_rewrite(c, p, p->contact.version, NULL);
 
-    if (call_rewrite(c, p, p->contact.version, NULL) != TX_OK)
+    /* A request that is too new for the peer's last known version goes as it is. The peer may have been
+     * upgraded since; otherwise its refusal ends the call. */
+    if (rc != TX_OK && rc != TX_EPROTO)
         return false;
     if (slots != NULL && slots->vacant == 0) {
         call_attach(c, p, CALL_QUEUED);

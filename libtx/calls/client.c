@@ -306,33 +306,28 @@ void client_note_mark(struct tx_client *client, const char *resource, struct pee
     pthread_mutex_unlock(&client->mutex);
 }
 
-bool client_agent_is_old(struct tx_client *client, const char *resource, struct peer *agent)
+bool client_has_fact(struct tx_client *client, const char *resource, enum agent_fact fact, struct peer *agent)
 {
     const struct resource_note *n;
-    struct peer *old = NULL;
-    unsigned generation = 0;
+    struct fact_note noted = {.agent = NULL};
 
     pthread_mutex_lock(&client->mutex);
     n = client_note(client, resource, false);
-    if (n != NULL && n->old_agent != NULL && peer_agent(n->old_agent) == peer_agent(agent)) {
-        old = n->old_agent;
-        generation = n->old_generation;
-    }
+    if (n != NULL && n->facts[fact].agent != NULL && peer_agent(n->facts[fact].agent) == peer_agent(agent))
+        noted = n->facts[fact];
     pthread_mutex_unlock(&client->mutex);
-    return old != NULL && generation == calls_generation(client->calls, old);
+    return noted.agent != NULL && noted.generation == calls_generation(client->calls, noted.agent);
 }
 
-void client_note_old_agent(struct tx_client *client, const char *resource, struct peer *agent,
-                           unsigned generation)
+void client_note_fact(struct tx_client *client, const char *resource, enum agent_fact fact, struct peer *agent,
+                      unsigned generation)
 {
     struct resource_note *n;
 
     pthread_mutex_lock(&client->mutex);
     n = client_note(client, resource, true);
-    if (n != NULL) {
-        n->old_agent = agent;
-        n->old_generation = generation;
-    }
+    if (n != NULL)
+        n->facts[fact] = (struct fact_note){agent, generation};
     pthread_mutex_unlock(&client->mutex);
 }
 

@@ -14,17 +14,28 @@
 
 enum { NOTE_LIMIT = 64 }; /* resources that a client keeps notes about */
 
+enum agent_fact {
+    AGENT_IS_OLD,    /* it does not know WIRE_EXEC_BINARY */
+    AGENT_SERVES_PG, /* the resource is a PostgreSQL database */
+    AGENT_FACTS,
+};
+
+/* The connection to an agent for which a fact was established. */
+struct fact_note {
+    struct peer *agent;  /* NULL: none */
+    unsigned generation; /* calls_generation() of `agent` at that time */
+};
+
 /* What earlier transactions showed about a resource. A missing or outdated note only costs time. */
 struct resource_note {
     char resource[NAME_LIMIT + 1];
-    bool wrote;              /* the last branch on this resource wrote */
-    struct peer *agent;      /* the resource's agent; NULL: ask the coordinator */
-    uint64_t mark;           /* the last wire_rows.mark from the resource's agent; 0: none */
-    struct peer *marked;     /* the connection over which the agent sent `mark` */
-    unsigned generation;     /* calls_generation() of `marked` when the mark arrived */
-    uint64_t marked_ms;      /* when the mark came */
-    struct peer *old_agent;  /* a connection to an agent that does not know WIRE_EXEC_BINARY; NULL: none */
-    unsigned old_generation; /* calls_generation() of `old_agent` when it refused WIRE_EXEC_BINARY */
+    bool wrote;          /* the last branch on this resource wrote */
+    struct peer *agent;  /* the resource's agent; NULL: ask the coordinator */
+    uint64_t mark;       /* the last wire_rows.mark from the resource's agent; 0: none */
+    struct peer *marked; /* the connection over which the agent sent `mark` */
+    unsigned generation; /* calls_generation() of `marked` when the mark arrived */
+    uint64_t marked_ms;  /* when the mark came */
+    struct fact_note facts[AGENT_FACTS];
 };
 
 struct driver_memory;
@@ -68,11 +79,11 @@ int client_locate(struct tx_client *client, const char *resource, uint64_t deadl
 uint64_t client_agent_mark(struct tx_client *client, const char *resource, struct peer *agent);
 void client_note_mark(struct tx_client *client, const char *resource, struct peer *agent, unsigned generation,
                       uint64_t mark);
-/* Returns whether the resource's agent is too old for WIRE_EXEC_BINARY, as far as the client knows. A new
- * connection may lead to another process, so an old note does not count there. */
-bool client_agent_is_old(struct tx_client *client, const char *resource, struct peer *agent);
-void client_note_old_agent(struct tx_client *client, const char *resource, struct peer *agent,
-                           unsigned generation);
+/* Returns whether the fact was noted about the resource's agent. A new connection may lead to another process,
+ * so an old note does not count there. */
+bool client_has_fact(struct tx_client *client, const char *resource, enum agent_fact fact, struct peer *agent);
+void client_note_fact(struct tx_client *client, const char *resource, enum agent_fact fact, struct peer *agent,
+                      unsigned generation);
 /* Drops the cached agent of a resource after it failed to answer. The next transaction asks the coordinator
  * again. */
 void client_forget_agent(struct tx_client *client, const char *resource);

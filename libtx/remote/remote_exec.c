@@ -1,4 +1,4 @@
-/* remote_exec: txn_exec() and txn_exec_all() of libtx.h. It sends statements to agents, several at the same
+/* remote_exec: txn_exec() of libtx.h, and its variants. It sends statements to agents, several at the same
  * time.
  *
  *   exec_place ──▶ under way ──▶ answered
@@ -15,6 +15,7 @@
 
 #include "libtx/libtx.h"
 #include "libtx/remote/remote_inside.h"
+#include "libtx/remote/remote_values.h"
 #include "libtx/remote/rows.h"
 #include "libtx/shared/util/err.h"
 
@@ -24,7 +25,7 @@ enum {
 };
 
 struct execution {
-    const struct txn_statement *statement;
+    const struct txn_typed_statement *statement;
     struct txn_branch *branch;
     bool begun; /* this txn_exec_all() has added the branch to the transaction */
     bool first; /* no agent has heard of the branch yet */
@@ -47,12 +48,14 @@ static struct remote_link *exec_link(const struct execution *x)
     return x->branch->link;
 }
 
-static int exec_check(const struct txn_statement *s, size_t n, struct tx_error *e)
+static int exec_check(const struct txn_typed_statement *s, size_t n, struct tx_error *e)
 {
     for (size_t i = 0; i < n; i++) {
         if (s[i].resource == NULL || s[i].text == NULL || s[i].n_values < 0 || s[i].n_values > VALUE_LIMIT)
             return err_set(e, TX_EINVAL, "a statement needs a resource, a text, and 0 to %d values",
                            VALUE_LIMIT);
+        if (remote_check_values(&s[i], e) != TX_OK)
+            return TX_EINVAL;
         for (size_t j = 0; j < i; j++) {
             if (strcmp(s[i].resource, s[j].resource) == 0)
                 return err_set(e, TX_EINVAL, "%s is named twice; one statement at a time in each resource",
@@ -86,21 +89,17 @@ static int exec_enlist(struct txn *t, struct execution *x, size_t n, struct tx_e
 static void exec_encode(struct execution *x)
 {
     struct txn_branch *b = x->branch;
-    const struct txn_statement *s = x->statement;
+    const struct txn_typed_statement *s = x->statement;
 
     buf_init(&x->cells);
-    for (int i = 0; i < s->n_values; i++)
-        buf_put_str(&x->cells, s->values[i]);
     x->request.exec = (struct wire_exec){.id = b->txn->id,
                                          .label = b->txn->label.text,
                                          .branch = b->number,
                                          .number = remote_count(b),
                                          .timeout_ms = b->txn->client->transaction_timeout_ms,
                                          .resource = b->resource,
-                                         .statement = s->text,
-                                         .n_values = (uint16_t)s->n_values,
-                                         .values = x->cells.data,
-                                         .values_len = x->cells.len};
+                                         .statement = s->text};
+    remote_encode_values(s, &x->cells, &x->request.exec);
     x->rc = x->cells.failed ? err_set(&x->error, TX_ENOMEM, "out of memory") : TX_OK;
 }
 
@@ -121,11 +120,25 @@ static void exec_mark(struct execution *x)
     b->txn->logged = b->txn->logged || l->prepares; /* a prepared branch cannot commit in one phase */
 }
 
+/* Removes the types from the request, for an agent that knows none. TX_EREFUSED: that could change a value. */
+static int exec_drop_types(struct execution *x, struct tx_error *e)
+{
+    int rc = remote_check_untyped(x->branch->txn->client, exec_link(x)->agent, x->statement, x->deadline_ms, e);
+
+    if (rc == TX_OK)
+        x->request.exec.types = NULL;
+    return rc;
+}
+
 static void exec_send(struct execution *x)
 {
     struct txn_branch *b = x->branch;
-    bool old = x->old || client_agent_is_old(b->txn->client, b->resource, exec_link(x)->agent);
+    bool old = x->old || client_has_fact(b->txn->client, b->resource, AGENT_IS_OLD, exec_link(x)->agent);
 
+    /* If the types must stay, the agent gets the request anyway, because it may have been upgraded. */
+    if (x->request.exec.types != NULL &&
+        calls_speaks_older(b->txn->client->calls, exec_link(x)->agent, WIRE_TYPES_VERSION))
+        (void)exec_drop_types(x, NULL);
     x->request.type = old ? WIRE_EXEC : WIRE_EXEC_BINARY;
     x->rc = call_start(&x->call, x->branch->txn->client->calls, x->waiter, &x->request, exec_link(x)->agent,
                        WIRE_ROWS, x->deadline_ms, &x->error);
@@ -192,7 +205,7 @@ static void exec_send_plain(struct execution *x)
 {
     struct txn_branch *b = x->branch;
 
-    client_note_old_agent(b->txn->client, b->resource, exec_link(x)->agent, x->call.generation);
+    client_note_fact(b->txn->client, b->resource, AGENT_IS_OLD, exec_link(x)->agent, x->call.generation);
     x->old = true;
     exec_send(x);
 }
@@ -221,6 +234,10 @@ static bool exec_step(struct execution *x)
     if (late && x->call.sent) { /* the request was sent after all, so it must stay with this agent */
         x->look_ms = UINT64_MAX;
         exec_send(x);
+    } else if (x->rc == TX_EPROTO && x->request.exec.types != NULL) {
+        x->rc = exec_drop_types(x, &x->error);
+        if (x->rc == TX_OK)
+            exec_send(x);
     } else if (x->rc == TX_EPROTO && !x->old) {
         exec_send_plain(x);
     } else if (x->rc == TX_EDENIED &&
@@ -338,7 +355,8 @@ static int exec_abort_victim(struct txn *t, int rc, struct tx_error *error)
     return rc;
 }
 
-int txn_exec_all(txn *t, const struct txn_statement *statements, size_t n, int last, struct tx_error *error)
+int txn_exec_all_typed(txn *t, const struct txn_typed_statement *statements, size_t n, int last,
+                       struct tx_error *error)
 {
     struct execution *x;
     int rc;
@@ -361,6 +379,31 @@ int txn_exec_all(txn *t, const struct txn_statement *statements, size_t n, int l
     if (rc != TX_OK && !t->over && roster_victim(&t->listed) != NULL)
         rc = exec_abort_victim(t, rc, error);
     free(x);
+    return rc;
+}
+
+int txn_exec_typed(txn *t, const char *resource, const char *statement, int n_values,
+                   const struct txn_value *values, txn_rows **rows, struct tx_error *error)
+{
+    const struct txn_typed_statement s = {resource, statement, n_values, values, rows};
+
+    return txn_exec_all_typed(t, &s, 1, 0, error);
+}
+
+int txn_exec_all(txn *t, const struct txn_statement *statements, size_t n, int last, struct tx_error *error)
+{
+    struct txn_typed_statement *typed;
+    int rc;
+
+    for (size_t i = 0; i < n; i++) {
+        if (statements[i].rows != NULL)
+            *statements[i].rows = NULL;
+    }
+    typed = remote_type_as_text(statements, n);
+    if (typed == NULL)
+        return err_set(error, TX_ENOMEM, "out of memory");
+    rc = txn_exec_all_typed(t, typed, n, last, error);
+    free(typed);
     return rc;
 }
 

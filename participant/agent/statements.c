@@ -289,7 +289,7 @@ static void statements_execute(struct statements *s, struct agent_branch *branch
 {
     struct branch_statements *b = branch->statements;
     bool last = statements_is_last(branch, x);
-    struct rm_statement statement = {sql, statements_values(s, x), s->values, last};
+    struct rm_statement statement = {sql, statements_values(s, x), s->values, last, x->types};
     struct tx_error e = {0};
     size_t size_bytes = strlen(sql) + x->values_len;
     int rc = statements_check_memory(branch->resource, size_bytes, &e);

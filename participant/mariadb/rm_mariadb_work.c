@@ -4,6 +4,7 @@
 #include <assert.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 static struct maria_work *maria_work_of(struct maria_job *job)
 {
@@ -89,6 +90,26 @@ static void maria_work_statement_over(struct maria_work *w)
     maria_work_rows_result(w, &w->result);
 }
 
+/* Asks whether the statement has ended the branch, if that is possible; otherwise reports its result. */
+static void maria_work_check_branch(struct maria_work *w)
+{
+    if (rm_mariadb_executes_others(w->caller.statement.text) ||
+        (w->result.error == 0 && !rm_mariadb_io_in_transaction(w->conn)))
+        rm_mariadb_work_count(w, RM_WORK_CHECKING);
+    else
+        maria_work_statement_over(w);
+}
+
+/* Returns the number of the statement's first parameter that has an offset from UTC, or 0. */
+static int maria_work_zoned(const struct maria_work *w)
+{
+    for (int i = 0; i < w->caller.statement.n_values; i++) {
+        if (rm_value_type(&w->caller.statement, i) == TXN_ZONED_TIME)
+            return i + 1;
+    }
+    return 0;
+}
+
 static void maria_work_executed(struct maria_work *w, const struct maria_reply *reply)
 {
     const struct maria_result *last = &reply->results[reply->n - 1];
@@ -101,11 +122,33 @@ static void maria_work_executed(struct maria_work *w, const struct maria_reply *
         return;
     }
     w->result = *last;
-    if (rm_mariadb_executes_others(w->caller.statement.text) ||
-        (last->error == 0 && !rm_mariadb_io_in_transaction(w->conn)))
-        rm_mariadb_work_count(w, RM_WORK_CHECKING);
-    else
-        maria_work_statement_over(w);
+    w->asks_warnings = last->error == 0 && maria_work_zoned(w) != 0;
+    if (w->asks_warnings) { /* the library does not report warnings that follow a prepared statement's rows */
+        w->phase = RM_WORK_CHECKING;
+        rm_mariadb_send(w->conn, (const char *const[]){"SELECT @@warning_count LIMIT 1"}, 1, false);
+    } else {
+        maria_work_check_branch(w);
+    }
+}
+
+/* A string column keeps an offset. If the server reads the value as a time, it drops the offset with a warning.
+ * In a procedure or compound statement, a later statement can clear that warning. */
+static void maria_work_warned(struct maria_work *w, const struct maria_reply *reply)
+{
+    const struct maria_result *failed = rm_mariadb_failure(reply);
+
+    w->asks_warnings = false;
+    if (failed != NULL) {
+        w->result = *failed;
+    } else if (strcmp(rm_mariadb_text(reply, 0, 0), "0") != 0 ||
+               rm_mariadb_executes_others(w->caller.statement.text)) {
+        w->result.error = MARIADB_WRONG_ARGUMENTS;
+        snprintf(w->result.text, sizeof w->result.text,
+                 "parameter %d may have lost its offset from UTC: MariaDB's times have none, and the "
+                 "statement raised a warning or can hide one. Convert it, and pass it without an offset",
+                 maria_work_zoned(w));
+    }
+    maria_work_check_branch(w);
 }
 
 /* The message for a branch that the server has rolled back while a procedure hid the error. */
@@ -195,6 +238,8 @@ static void maria_work_replied(struct maria_job *job, struct maria_conn *c, cons
     (void)c;
     if (w->phase == RM_WORK_EXECUTING)
         maria_work_executed(w, reply);
+    else if (w->phase == RM_WORK_CHECKING && w->asks_warnings)
+        maria_work_warned(w, reply);
     else if (w->phase == RM_WORK_CHECKING)
         maria_work_checked(w, reply);
     else

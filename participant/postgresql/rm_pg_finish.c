@@ -31,7 +31,7 @@ static void finish_ask_proof(struct pg_finish *f)
     const char *xid = f->vote.xid;
     struct rm_statement s = {
         "SELECT pg_catalog.pg_xact_status($1::pg_catalog.xid8), pg_catalog.pg_current_wal_insert_lsn()", 1,
-        &xid, false};
+        &xid, false, NULL};
 
     if (rm_pg_command_reset_role(f, finish_ask_proof))
         return;
@@ -54,7 +54,7 @@ static void finish_ask_status(struct pg_finish *f)
 {
     const char *xid = f->xid;
     char sql[512];
-    struct rm_statement s = {sql, 1, &xid, false};
+    struct rm_statement s = {sql, 1, &xid, false, NULL};
 
     snprintf(sql, sizeof sql, "SELECT pg_catalog.pg_xact_status($1::pg_catalog.xid8), %s",
              pg_incarnation(PQserverVersion(f->conn->pg)));

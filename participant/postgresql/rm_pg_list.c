@@ -52,7 +52,7 @@ static void list_start(struct pg_job *job, struct pg_conn *c)
         "    AND prepared OPERATOR(pg_catalog.>)"
         "    (pg_catalog.clock_timestamp() OPERATOR(pg_catalog.-) '1 minute'::interval))) p"
         " ORDER BY gid COLLATE pg_catalog.\"C\" LIMIT $3::int",
-        5, values, false};
+        5, values, false, NULL};
 
     snprintf(young, sizeof young, "%d", RM_YOUNG_MS);
     snprintf(limit, sizeof limit, "%u", l->limit);

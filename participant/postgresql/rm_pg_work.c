@@ -6,6 +6,10 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "libtx/shared/databases/values.h"
+
+enum { TIME_OID = 1083, TIMESTAMP_OID = 1114 }; /* the types without time zone, from pg_type */
+
 static struct pg_work *work_of(struct pg_job *job)
 {
     return (struct pg_work *)job;
@@ -102,15 +106,55 @@ static bool work_changed(const PGresult *r)
     return strtoull(PQcmdTuples((PGresult *)(uintptr_t)r), NULL, 10) > 0;
 }
 
+static bool work_has_offset(const struct rm_statement *s, int i)
+{
+    return rm_value_type(s, i) == TXN_ZONED_TIME && !value_is_utc(s->values[i]);
+}
+
+static bool work_has_offsets(const struct rm_statement *s)
+{
+    for (int i = 0; s->types != NULL && i < s->n_values; i++) {
+        if (work_has_offset(s, i))
+            return true;
+    }
+    return false;
+}
+
+/* The server silently ignores an offset when it reads a value as a type without time zone. If that has
+ * happened, this ends the work and returns true. */
+static bool work_refuse_lost_offset(struct pg_work *w, const PGresult *description)
+{
+    const struct rm_statement *s = &w->caller.statement;
+
+    for (int i = 0; i < s->n_values && i < PQnparams(description); i++) {
+        Oid type = PQparamtype(description, i);
+
+        if (!work_has_offset(s, i) || (type != TIME_OID && type != TIMESTAMP_OID))
+            continue;
+        snprintf(
+            w->text, sizeof w->text,
+            "parameter %d would lose its offset from UTC, because the statement takes it as a type without "
+            "time zone. Convert it, and pass it without an offset",
+            i + 1);
+        w->conn->base.broken = true; /* closing the connection rolls the branch back */
+        rm_pg_work_over(w);
+        rm_caller_end_statement(&w->caller, TX_ESTATEMENT, w->text);
+        return true;
+    }
+    return false;
+}
+
 static void work_executed(struct pg_work *w, const struct pg_reply *reply)
 {
-    const PGresult *r = rm_pg_vote_result(reply, w->votes ? VOTE_RESULTS : 0);
+    const PGresult *r = rm_pg_vote_result(reply, w->votes ? VOTE_RESULTS : w->describes ? 1 : 0);
     bool votes = w->votes, open = votes || PQtransactionStatus(w->conn->pg) != PQTRANS_IDLE;
 
     if (work_ended(w, r, open)) {
         work_ended_by_statement(w);
         return;
     }
+    if (w->describes && work_refuse_lost_offset(w, rm_pg_vote_result(reply, 0)))
+        return;
     w->wrote = w->wrote || (w->writes && work_changed(r));
     w->prepared = votes && rm_pg_is_tag(rm_pg_vote_result(reply, VOTE_PREPARE), "PREPARE TRANSACTION");
     if (w->caller.abandoned) {
@@ -136,15 +180,16 @@ static void work_executed(struct pg_work *w, const struct pg_reply *reply)
         rm_pg_vote_replied(w, reply);
 }
 
-/* Sends a statement. If it is the last one of a branch that writes, PREPARE TRANSACTION goes with it. */
+/* Sends a statement. If it is the last one of a branch that writes, PREPARE TRANSACTION goes with it,
+ * unless its offsets must be checked first. */
 static void work_send(struct pg_work *w, const struct rm_statement *s, bool begin)
 {
     w->phase = RM_WORK_EXECUTING;
     w->writes = rm_pg_statement_writes(s->text);
-    w->votes = s->last && (w->writes || w->wrote);
+    w->votes = s->last && !w->describes && (w->writes || w->wrote);
     if (pg_cache_is_usable(&w->conn->cache) && !rm_pg_statement_spares_cache(s->text))
         w->conn->cache.is_stale = true;
-    rm_pg_send_work(w->conn, &(struct pg_request){begin, s, w->votes ? w->gid : NULL});
+    rm_pg_send_work(w->conn, &(struct pg_request){begin, s, w->votes ? w->gid : NULL, w->describes});
 }
 
 static void work_start(struct pg_job *job, struct pg_conn *c)
@@ -154,7 +199,8 @@ static void work_start(struct pg_job *job, struct pg_conn *c)
     w->conn = c;
     snprintf(w->backend, sizeof w->backend, "%s", c->backend);
     work_send(w, &w->caller.statement, true);
-    rm_caller_free_statement(&w->caller);
+    if (!w->describes)
+        rm_caller_free_statement(&w->caller);
 }
 
 int rm_pg_work_exec(struct rm_work *work, const struct rm_statement *s, rm_rows_cb done, void *arg,
@@ -169,8 +215,9 @@ int rm_pg_work_exec(struct rm_work *work, const struct rm_statement *s, rm_rows_
             e, TX_EREFUSED,
             "transactions are begun and ended by the coordinator; leave BEGIN, COMMIT, ROLLBACK and PREPARE "
             "TRANSACTION to it (savepoints are allowed)");
+    w->describes = work_has_offsets(s);
     /* The first statement has to wait for a connection. */
-    if (w->phase == RM_WORK_NEW && rm_caller_keep_statement(&w->caller, s, e) != TX_OK)
+    if ((w->phase == RM_WORK_NEW || w->describes) && rm_caller_keep_statement(&w->caller, s, e) != TX_OK)
         return TX_ENOMEM;
     rm_caller_expect_rows(&w->caller, done, arg);
     w->statement = statement;

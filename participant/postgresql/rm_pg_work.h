@@ -26,12 +26,13 @@ struct pg_work {
     struct pg_rm *rm;
     struct pg_conn *conn; /* NULL while the work has no connection */
     enum rm_work_phase phase;
-    bool votes;    /* the present statement is the last, and PREPARE TRANSACTION was sent with it */
-    bool prepared; /* the last statement has prepared the branch, and prepare() has not been called yet */
-    bool undoes;   /* RM_WORK_ABANDONING: ROLLBACK PREPARED is sent */
-    bool clean;    /* the session has been reset already */
-    bool writes;   /* the present statement writes, judging by its text */
-    bool wrote;    /* an earlier statement has written */
+    bool votes;     /* the present statement is the last, and PREPARE TRANSACTION was sent with it */
+    bool prepared;  /* the last statement has prepared the branch, and prepare() has not been called yet */
+    bool undoes;    /* RM_WORK_ABANDONING: ROLLBACK PREPARED is sent */
+    bool describes; /* the present statement has offsets to check, so caller.statement keeps a copy of it */
+    bool clean;     /* the session has been reset already */
+    bool writes;    /* the present statement writes, judging by its text */
+    bool wrote;     /* an earlier statement has written */
     enum pg_statement statement; /* the kind of the present statement */
     struct rm_caller caller;
     char gid[GID_SIZE], text[TEXT_LIMIT + 1];

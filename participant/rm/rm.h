@@ -55,7 +55,15 @@ struct rm_statement {
      * so the driver can do both in one round trip. The driver may set `early_vote` in the rows only if that
      * prepare() will answer RM_DONE before any other event. */
     bool last;
+    const uint8_t *types; /* one enum txn_type for each value; NULL: all are TXN_TEXT */
 };
+
+/* Returns the type of value `i`. An SQL null counts as TXN_TEXT. */
+static inline enum txn_type rm_value_type(const struct rm_statement *s, int i)
+{
+    return s->types == NULL || s->values[i] == NULL ? TXN_TEXT : (enum txn_type)s->types[i];
+}
+
 /* The reason that comes with TX_EHEURISTIC. */
 #define RM_ENDED_TEXT                                                                                 \
     "the statement ended the transaction by itself, so this branch's work up to it is no longer the " \

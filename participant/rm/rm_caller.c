@@ -15,10 +15,12 @@ void rm_caller_release(struct rm_caller *c)
     buf_release(&c->cells);
 }
 
-/* The copy is a single allocation: the array of values first, then all strings. */
+/* The copy is a single allocation: the array of values first, then their types, then all strings. */
 int rm_caller_keep_statement(struct rm_caller *c, const struct rm_statement *s, struct tx_error *e)
 {
-    size_t size = (size_t)s->n_values * sizeof(char *) + strlen(s->text) + 1;
+    size_t n_types = s->types != NULL ? (size_t)s->n_values : 0;
+    size_t size = (size_t)s->n_values * sizeof(char *) + n_types + strlen(s->text) + 1;
+    const uint8_t *types;
     const char **values;
     char *p;
 
@@ -28,12 +30,14 @@ int rm_caller_keep_statement(struct rm_caller *c, const struct rm_statement *s, 
     if (values == NULL)
         return err_set(e, TX_ENOMEM, "no memory for the statement");
     p = (char *)(values + s->n_values);
+    types = n_types > 0 ? memcpy(p, s->types, n_types) : NULL;
+    p += n_types;
     for (int i = 0; i < s->n_values; i++) {
         values[i] = s->values[i] == NULL ? NULL : p;
         if (s->values[i] != NULL)
             p = stpcpy(p, s->values[i]) + 1;
     }
-    c->statement = (struct rm_statement){strcpy(p, s->text), s->n_values, values, s->last};
+    c->statement = (struct rm_statement){strcpy(p, s->text), s->n_values, values, s->last, types};
     c->statement_memory = values;
     return TX_OK;
 }

@@ -14,9 +14,9 @@ enum rm_work_phase {
     RM_WORK_WAITING, /* the first statement waits for a connection */
     RM_WORK_READY,   /* between statements */
     RM_WORK_EXECUTING,
-    RM_WORK_CHECKING,         /* exec(): asks whether a procedure has ended the branch (MariaDB) */
-    RM_WORK_ASKING,           /* prepare(): asks whether the branch is read-only */
-    RM_WORK_PREPARING,        /* prepare(): the command is sent */
+    RM_WORK_CHECKING,  /* exec(): asks for warnings, or whether a procedure has ended the branch (MariaDB) */
+    RM_WORK_ASKING,    /* prepare(): asks whether the branch is read-only */
+    RM_WORK_PREPARING, /* prepare(): the command is sent */
     RM_WORK_COMMITTING_READS, /* prepare(): commits a read-only branch instead */
     RM_WORK_COUNTING,         /* prove(): asks whether the branch has written (MariaDB) */
     RM_WORK_PROVING,          /* prove(): fetches the xid, or writes the receipt */

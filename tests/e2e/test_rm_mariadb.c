@@ -172,7 +172,7 @@ static void test_statement_that_ends_it_by_another(void **state)
 /* The branch is abandoned while the procedure that committed it is still running. */
 static void test_abandon_finds_it_ended(void **state)
 {
-    struct rm_statement s = {"CALL ends()", 0, NULL, false};
+    struct rm_statement s = {"CALL ends()", 0, NULL, false, NULL};
     char gid[GID_SIZE];
     struct rm_work *w = begin(gid, "UPDATE accounts SET balance = balance + 1 WHERE id = 1");
     struct tx_error e;
@@ -368,7 +368,7 @@ static void on_reported_rows(void *arg, const struct wire_rows *rows, bool lost)
 
 static void exec_at_once(struct rm_work *w, const char *sql, struct reported *t)
 {
-    struct rm_statement s = {sql, 0, NULL, false};
+    struct rm_statement s = {sql, 0, NULL, false, NULL};
     struct tx_error e;
 
     assert_int_equal(ops->exec(w, &s, on_reported_rows, t, &e), TX_OK);
@@ -428,7 +428,7 @@ static void test_abandon_stops_a_statement(void **state)
 {
     char gid[GID_SIZE];
     struct rm_work *w = begin(gid, "UPDATE accounts SET balance = 1 WHERE id = 1");
-    struct rm_statement s = {"SELECT SLEEP(1000)", 0, NULL, false};
+    struct rm_statement s = {"SELECT SLEEP(1000)", 0, NULL, false, NULL};
     struct tx_error e;
 
     (void)state;

@@ -329,7 +329,7 @@ static void test_long_list(void **state)
 static void test_closed_meanwhile(void **state)
 {
     static const char *const sql = "UPDATE accounts SET balance = balance + 1 WHERE id = %d";
-    struct rm_statement slow = {"SELECT SLEEP(20)", 0, NULL, false};
+    struct rm_statement slow = {"SELECT SLEEP(20)", 0, NULL, false, NULL};
     char parked[GID_SIZE], executing[GID_SIZE], preparing[GID_SIZE], foreign[GID_SIZE], text[128];
     struct rm_work *w[3];
     struct tx_error e;

@@ -82,8 +82,8 @@ static void work_lost(void *arg, const char *why)
 
 static struct rm_work *begin(const char *sql)
 {
-    struct rm_statement first = {"INSERT INTO receipts VALUES ('first')", 0, NULL, false},
-                        s = {sql, 0, NULL, false};
+    struct rm_statement first = {"INSERT INTO receipts VALUES ('first')", 0, NULL, false, NULL},
+                        s = {sql, 0, NULL, false, NULL};
     struct rm_work *w = rm_pg_work_begin(rm, GID, work_lost, NULL);
 
     seen.rows_came = false;
@@ -133,7 +133,7 @@ static void test_an_end_meets_a_rollback(void **state)
 
 static void test_savepoints_go_on(void **state)
 {
-    struct rm_statement back = {"ROLLBACK TO s", 0, NULL, false};
+    struct rm_statement back = {"ROLLBACK TO s", 0, NULL, false, NULL};
     struct rm_work *w = begin("SAVEPOINT s");
 
     (void)state;
@@ -153,7 +153,7 @@ static void test_savepoints_go_on(void **state)
 static bool is_kept_after(int text_bytes, size_t value_bytes)
 {
     static char text[2 << 20], value[2 << 20];
-    const struct rm_statement s = {text, 2, (const char *[]){value, NULL}, false};
+    const struct rm_statement s = {text, 2, (const char *[]){value, NULL}, false, NULL};
     struct rm_work *w = rm_pg_work_begin(rm, GID, work_lost, NULL);
     bool is_kept = false;
     uint64_t pid;
@@ -195,7 +195,7 @@ static void executed_last(void *arg, const struct wire_rows *rows, bool lost)
 
 static struct rm_work *begin_last(const char *sql)
 {
-    struct rm_statement s = {sql, 0, NULL, true};
+    struct rm_statement s = {sql, 0, NULL, true, NULL};
     struct rm_work *w = rm_pg_work_begin(rm, GID, work_lost, NULL);
 
     seen.rows_came = seen.came = seen.lost = false;
@@ -330,7 +330,7 @@ static void test_last_that_is_abandoned_and_lost(void **state)
  * statement. */
 static enum rm_outcome vote(const char *before, const char *sql, bool last)
 {
-    struct rm_statement first = {before, 0, NULL, false}, s = {sql, 0, NULL, last};
+    struct rm_statement first = {before, 0, NULL, false, NULL}, s = {sql, 0, NULL, last, NULL};
     struct rm_work *w = rm_pg_work_begin(rm, GID, work_lost, NULL);
 
     seen.rows_came = seen.came = seen.lost = false;
@@ -391,7 +391,7 @@ static void proved(void *arg, const struct rm_answer *a)
 /* As the only branch, such a write commits in one phase, and its outcome can be looked up. */
 static void test_a_write_to_a_foreign_table_commits_alone(void **state)
 {
-    struct rm_statement s = {"INSERT INTO far VALUES ('alone')", 0, NULL, false};
+    struct rm_statement s = {"INSERT INTO far VALUES ('alone')", 0, NULL, false, NULL};
     struct rm_work *w = rm_pg_work_begin(rm, GID, work_lost, NULL);
     bool has_proof = false;
 
@@ -500,7 +500,7 @@ static void test_the_standby_is_asked_where_no_slot_is_free(void **state)
 
 static void test_one_phase_waits_for_the_standby(void **state)
 {
-    struct rm_statement s = {"INSERT INTO receipts VALUES ('waits alone')", 0, NULL, false};
+    struct rm_statement s = {"INSERT INTO receipts VALUES ('waits alone')", 0, NULL, false, NULL};
     struct rm_work *w = rm_pg_work_begin(rm, GID, work_lost, NULL);
     char proof[PROOF_LIMIT + 1];
 

@@ -282,6 +282,43 @@ static void test_a_failed_prepare_is_a_no_vote(void **state)
     assert_int_equal(kit_receipts(&kit, one), 0);
 }
 
+/* The cache does not depend on the types of the values, and a cached statement drops no offset either. */
+static void test_typed_values_of_a_cached_statement(void **state)
+{
+    static const char sql[] = "SELECT $1::time";
+    const struct txn_value cut = {TXN_ZONED_TIME, "03:04:05+00:00 and more", 14},
+                           east = {TXN_ZONED_TIME, "03:04:05+02:00", 0};
+    txn *t = kit_begin(client);
+    struct tx_error e;
+    txn_rows *rows;
+
+    (void)state;
+    assert_string_equal(ask(t, sql, "01:02"), "01:02:00");
+    assert_int_equal(txn_exec_typed(t, "bank_a", sql, 1, &cut, &rows, &e), TX_OK);
+    assert_string_equal(txn_rows_value(rows, 0, 0), "03:04:05");
+    txn_rows_free(rows);
+    assert_int_equal(txn_exec_typed(t, "bank_a", "SELECT $1::timetz", 1, &east, &rows, &e), TX_OK);
+    assert_string_equal(txn_rows_value(rows, 0, 0), "03:04:05+02");
+    txn_rows_free(rows);
+    assert_int_equal(txn_exec_typed(t, "bank_a", sql, 1, &east, NULL, &e), TX_ESTATEMENT);
+    assert_non_null(strstr(e.msg, "offset"));
+    assert_int_equal(txn_commit(t, TXN_COMPLETED, &e), TX_EROLLBACK);
+    txn_free(t);
+}
+
+static void test_invalid_typed_values(void **state)
+{
+    const struct txn_value invalid[] = {{TXN_TEXT, "a\0b", 3}, {TXN_ZONED_TIME + 1, "1", 0}};
+
+    (void)state;
+    for (size_t i = 0; i < sizeof invalid / sizeof *invalid; i++) {
+        txn *t = kit_begin(client);
+
+        assert_int_equal(txn_exec_typed(t, "bank_a", "SELECT $1", 1, &invalid[i], NULL, NULL), TX_EINVAL);
+        txn_free(t);
+    }
+}
+
 #define WITH_CLIENT(test) cmocka_unit_test_setup_teardown(test, set_up_client, tear_down_client)
 
 int main(int argc, char **argv)
@@ -289,6 +326,8 @@ int main(int argc, char **argv)
     const struct CMUnitTest tests[] = {
         WITH_CLIENT(test_statements_outlast_their_branch),
         WITH_CLIENT(test_rows_of_a_cached_statement),
+        WITH_CLIENT(test_typed_values_of_a_cached_statement),
+        WITH_CLIENT(test_invalid_typed_values),
         WITH_CLIENT(test_the_session_is_reset),
         WITH_CLIENT(test_what_only_one_phase_allows_is_reset),
         WITH_CLIENT(test_an_application_may_prepare_and_deallocate),

@@ -56,7 +56,7 @@ struct kit {
     char cells[256];           /* the last rows; a long value appears as its length */
 };
 
-static const char *kit_pg_facts; /* overrides the answer of kit_begin_pg(), unless NULL */
+static const char *kit_pg_facts;   /* overrides the answer of kit_begin_pg(), unless NULL */
 static bool kit_pg_scripts_levels; /* the test answers the statements that set the level of a commit */
 
 /*
@@ -290,7 +290,7 @@ static inline struct rm_work *kit_work(struct kit *k)
 
 static inline int kit_exec(struct kit *k, struct rm_work *w, const char *sql, bool last)
 {
-    return kit_ops->exec(w, &(struct rm_statement){sql, 0, NULL, last}, kit_rows, k, &k->e);
+    return kit_ops->exec(w, &(struct rm_statement){sql, 0, NULL, last, NULL}, kit_rows, k, &k->e);
 }
 
 static inline void kit_status(void *arg, bool up, const char *error)

@@ -454,9 +454,33 @@ static void required_strings_may_not_be_null(void **state)
     assert_refused(&b, "resource");
 }
 
+static void types_are_checked_and_never_dropped(void **state)
+{
+    static struct wire_scratch memory;
+    uint8_t types[] = {TXN_NUMBER, TXN_ZONED_TIME};
+    const uint8_t nulls[8] = {0};
+    struct wire_message m = {WIRE_EXEC,
+                             .exec = {id, 1, 1, 0, 0, "a", "x", 2, nulls, sizeof nulls, NULL, types}},
+                        back;
+    struct buf b = encoded(&m), older;
+
+    (void)state;
+    assert_int_equal(wire_decode(&back, b.data, b.len, &memory, NULL), TX_OK);
+    assert_memory_equal(back.exec.types, types, sizeof types);
+    b.len--;
+    assert_refused(&b, "bytes after its end");
+    types[1]++;
+    b = encoded(&m);
+    assert_refused(&b, "exec message: types");
+    buf_init(&older);
+    assert_int_equal(wire_encode_in(8, &m, &older), TX_EPROTO);
+    buf_release(&older);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(types_are_checked_and_never_dropped),
         cmocka_unit_test(counts_over_the_bounds_are_refused),
         cmocka_unit_test(encoder_keeps_the_counts),
         cmocka_unit_test(encoder_keeps_the_lengths),

@@ -9,6 +9,7 @@ from . import errors
 
 SONAME = "libtx.so.0"
 TXN_COMPLETED, TXN_DECISION_LOGGED = 0, 1
+TXN_TEXT, TXN_NUMBER, TXN_FLOAT, TXN_ZONED_TIME = range(4)
 TXN_CONTEXT_SIZE = 256
 
 
@@ -28,9 +29,15 @@ class TxClientOptions(ctypes.Structure):
     ]
 
 
+class TxnValue(ctypes.Structure):
+    _fields_ = [("type", c_int), ("data", c_char_p), ("length", c_size_t)]
+
+
 class TxnStatement(ctypes.Structure):
+    """struct txn_typed_statement"""
+
     _fields_ = [
-        ("resource", c_char_p), ("text", c_char_p), ("n_values", c_int), ("values", POINTER(c_char_p)),
+        ("resource", c_char_p), ("text", c_char_p), ("n_values", c_int), ("values", POINTER(TxnValue)),
         ("rows", POINTER(c_void_p)),
     ]
 
@@ -55,7 +62,7 @@ PROTOTYPES: dict[str, tuple[Any, ...]] = {
     "txn_id": (c_char_p, c_void_p),
     "txn_set_name": (c_int, c_void_p, c_char_p),
     "txn_enlist_pg": (c_int, c_void_p, c_char_p, c_void_p, _ERROR),
-    "txn_exec_all": (c_int, c_void_p, POINTER(TxnStatement), c_size_t, c_int, _ERROR),
+    "txn_exec_all_typed": (c_int, c_void_p, POINTER(TxnStatement), c_size_t, c_int, _ERROR),
     "txn_export": (c_int, c_void_p, c_char_p, c_char_p, _ERROR),
     "txn_lock": (c_int, c_void_p, c_char_p, c_int, c_int, _ERROR),
     "txn_require_lock": (c_int, c_void_p, c_void_p, _ERROR),

@@ -7,7 +7,8 @@ import enum
 import uuid
 from collections.abc import Sequence
 
-from ._libtx import TxnStatement, encode, libtx
+from ._libtx import TXN_FLOAT, TXN_NUMBER, TXN_TEXT, TXN_ZONED_TIME, TxnStatement, TxnValue, encode, libtx
+from .errors import UsageError
 
 Parameter = str | int | float | decimal.Decimal | uuid.UUID | datetime.date | datetime.time | None
 
@@ -27,17 +28,30 @@ class Rows(list[tuple[str | None, ...]]):
     affected: int = 0
 
 
-def _encode_parameter(number: int, value: object) -> bytes | None:
+def _choose_type(number: int, value: object) -> int:
+    if isinstance(value, (int, decimal.Decimal)):
+        return TXN_NUMBER
+    if isinstance(value, float):
+        return TXN_FLOAT
+    if isinstance(value, (datetime.datetime, datetime.time)) and value.tzinfo is not None:
+        if value.utcoffset() is None:
+            raise UsageError(f"parameter {number}: the zone {value.tzinfo} gives it no offset from UTC; "
+                             "pass a datetime, or use a fixed datetime.timezone")
+        return TXN_ZONED_TIME
+    if isinstance(value, (str, uuid.UUID, datetime.date, datetime.time)):
+        return TXN_TEXT
+    raise TypeError(f"parameter {number}: cannot send {type(value).__name__}; convert it to text. Pass bytes "
+                    "as value.hex(), with decode($1, 'hex') in PostgreSQL or UNHEX(?) in MariaDB")
+
+
+def _encode_parameter(number: int, value: object) -> TxnValue:
     if isinstance(value, enum.Enum):
         value = value.value
     if value is None:
-        return None
+        return TxnValue()
     if isinstance(value, bool):
-        return b"1" if value else b"0"  # the one spelling that both PostgreSQL and MariaDB accept
-    if isinstance(value, (str, int, float, decimal.Decimal, uuid.UUID, datetime.date, datetime.time)):
-        return encode(f"parameter {number}", str(value))
-    raise TypeError(f"parameter {number}: cannot send {type(value).__name__}; convert it to text. Pass bytes "
-                    "as value.hex(), with decode($1, 'hex') in PostgreSQL or UNHEX(?) in MariaDB")
+        value = int(value)  # the one spelling that both PostgreSQL and MariaDB accept
+    return TxnValue(_choose_type(number, value), encode(f"parameter {number}", str(value)))
 
 
 def make_statement(resource: str, text: str, parameters: Sequence[Parameter]) -> TxnStatement:
@@ -46,7 +60,7 @@ def make_statement(resource: str, text: str, parameters: Sequence[Parameter]) ->
         raise TypeError(f"parameters must be a list or tuple, not {type(parameters).__name__}")
     values = [_encode_parameter(number, value) for number, value in enumerate(parameters, 1)]
     return TxnStatement(encode("the resource", resource), encode("the statement", text), len(values),
-                        (ctypes.c_char_p * len(values))(*values), ctypes.pointer(ctypes.c_void_p()))
+                        (TxnValue * len(values))(*values), ctypes.pointer(ctypes.c_void_p()))
 
 
 def _read_value(handle: int, row: int, column: int) -> str | None:

@@ -144,7 +144,8 @@ class Transaction:
         """
         made = {name: make_statement(name, text, values) for name, (text, values) in statements.items()}
         try:
-            self._call(libtx().txn_exec_all, (TxnStatement * len(made))(*made.values()), len(made), bool(last))
+            array = (TxnStatement * len(made))(*made.values())
+            self._call(libtx().txn_exec_all_typed, array, len(made), bool(last))
             return {name: read_rows(statement.rows[0]) for name, statement in made.items()}
         finally:
             for statement in made.values():

@@ -33,6 +33,11 @@ bool identity_same(const char *a, const char *b)
     return n == strcspn(b, " ") && memcmp(a, b, n) == 0;
 }
 
+bool identity_is_pg(const char *identity)
+{
+    return identity[strcspn(identity, "/ ")] == '/';
+}
+
 const char *identity_name(const char *identity)
 {
     size_t n = strcspn(identity, " ");

@@ -31,6 +31,8 @@ void identity_format_mariadb(const char *const columns[MARIADB_LOCATION_COLUMNS]
                              char out[MARIADB_IDENTITY_SIZE]);
 /* Returns whether both identify the same database. */
 bool identity_same(const char *a, const char *b);
+/* Returns whether identity_format_pg() wrote this identity. */
+bool identity_is_pg(const char *identity);
 /* Returns the name after the identifier. */
 const char *identity_name(const char *identity);
 

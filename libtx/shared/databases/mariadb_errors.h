@@ -6,12 +6,13 @@
 #include <stdbool.h>
 
 enum {
-    MARIADB_DENIED = 1045,      /* wrong user or password */
-    MARIADB_INTERRUPTED = 1317, /* KILL QUERY has ended the statement */
-    MARIADB_NOTA = 1397,        /* XAER_NOTA: this session can find no such branch */
-    MARIADB_RMFAIL = 1399,      /* XAER_RMFAIL: not allowed in this state of the branch */
-    MARIADB_OUTSIDE = 1400,     /* XAER_OUTSIDE: the session is in another transaction */
-    MARIADB_RB_ROLLBACK = 1402, /* XA_RBROLLBACK: the server has rolled the branch back */
+    MARIADB_DENIED = 1045,          /* wrong user or password */
+    MARIADB_WRONG_ARGUMENTS = 1210, /* the values do not suit the statement */
+    MARIADB_INTERRUPTED = 1317,     /* KILL QUERY has ended the statement */
+    MARIADB_NOTA = 1397,            /* XAER_NOTA: this session can find no such branch */
+    MARIADB_RMFAIL = 1399,          /* XAER_RMFAIL: not allowed in this state of the branch */
+    MARIADB_OUTSIDE = 1400,         /* XAER_OUTSIDE: the session is in another transaction */
+    MARIADB_RB_ROLLBACK = 1402,     /* XA_RBROLLBACK: the server has rolled the branch back */
     MARIADB_RB_TIMEOUT = 1613,
     MARIADB_RB_DEADLOCK = 1614,
     MARIADB_CONNECTION_LOST = 2013,

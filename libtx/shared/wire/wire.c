@@ -465,6 +465,7 @@ static void encode_exec(struct wire_writer *w, const struct wire_message *m)
     buf_put_u16(w->to, x->n_values);
     wire_put_block(w, x->values, x->values_len);
     wire_put_label(w, x->label);
+    wire_put_types(w, x->types, x->n_values);
 }
 
 static void decode_exec(struct wire_reader *r, struct wire_message *m)
@@ -485,6 +486,7 @@ static void decode_exec(struct wire_reader *r, struct wire_message *m)
     x->n_values = wire_get_u16(r, "values");
     x->values = wire_get_block(r, "values", x->n_values, &x->values_len);
     x->label = wire_get_label(r);
+    x->types = wire_get_types(r, x->n_values);
 }
 
 static void encode_rows(struct wire_writer *w, const struct wire_message *m)
@@ -647,10 +649,10 @@ int wire_encode_in(uint8_t version, const struct wire_message *m, struct buf *ou
     codec->encode(&w, m);
     if (out->failed)
         return TX_ENOMEM;
-    if (!w.too_big && out->len - start <= codec->limit)
+    if (!w.too_big && !w.too_new && out->len - start <= codec->limit)
         return 0;
     out->len = start;
-    return TX_ETOOBIG;
+    return w.too_new ? TX_EPROTO : TX_ETOOBIG;
 }
 
 /* Returns the codec for the type in the header, or NULL after setting the error. */

@@ -352,6 +352,9 @@ struct wire_exec {
     const uint8_t *values; /* n_values strings as buf_put_str() writes them; NULL for an SQL null */
     size_t values_len;
     const char *label; /* the name from txn_set_name(); may be NULL */
+    /* One enum txn_type for each value; NULL: all are TXN_TEXT. Since version 9. A message with types cannot be
+     * encoded in an older version, because the agent would take the values as text. */
+    const uint8_t *types;
 };
 
 struct wire_rows {
@@ -457,7 +460,8 @@ struct wire_scratch {
 /* Appends the message to `out`, in the newest version. Returns TX_ENOMEM, or TX_ETOOBIG if it exceeds a limit
  * of words.h. */
 int wire_encode(const struct wire_message *m, struct buf *out);
-/* Like wire_encode(), in any version that this program supports (wire_version.h). 0 means the newest. */
+/* Like wire_encode(), in any version that this program supports (wire_version.h). 0 means the newest.
+ * TX_EPROTO: the message would lose its meaning in that version. */
 int wire_encode_in(uint8_t version, const struct wire_message *m, struct buf *out);
 
 /* Decodes one whole message. TX_EPROTO: malformed; the error's text names the field. It never reads outside of

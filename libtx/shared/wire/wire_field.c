@@ -379,6 +379,27 @@ const uint8_t *wire_get_cells(struct wire_reader *r, const char *field, uint64_t
     return get_block(r, field, names, values, skip_value, len);
 }
 
+/* types of values */
+
+void wire_put_types(struct wire_writer *w, const uint8_t *types, size_t n)
+{
+    if (types == NULL)
+        return;
+    w->too_new = w->too_new || w->version < WIRE_TYPES_VERSION;
+    buf_put_bytes(w->to, types, n);
+}
+
+const uint8_t *wire_get_types(struct wire_reader *r, size_t n)
+{
+    const uint8_t *types = r->from.p;
+
+    if (r->version < WIRE_TYPES_VERSION || n == 0 || (size_t)(r->from.end - r->from.p) != n)
+        return NULL;
+    for (size_t i = 0; i < n && !r->from.bad; i++)
+        (void)wire_get_enum(r, "types", TXN_TEXT, TXN_ZONED_TIME);
+    return r->from.bad ? NULL : types;
+}
+
 /* deadlock detection */
 
 enum { DETECTION_VERSION = 8 };

@@ -13,6 +13,7 @@ struct wire_writer {
     struct buf *to;
     uint8_t version; /* protocol version of the message */
     bool too_big;    /* a limit of words.h is exceeded */
+    bool too_new;    /* the version lacks a field that must not be left out */
 };
 
 struct wire_reader {
@@ -82,6 +83,12 @@ void wire_put_label(struct wire_writer *w, const char *label);
 const char *wire_get_label(struct wire_reader *r);
 void wire_put_labels(struct wire_writer *w, const struct wire_label *labels, size_t n);
 const struct wire_label *wire_get_labels(struct wire_reader *r, size_t *n);
+
+/* The types of `n` values, since version 9. They end their message and take no space if `types` is NULL. So an
+ * untyped statement keeps its size in version 8, and can still travel in parts. */
+
+void wire_put_types(struct wire_writer *w, const uint8_t *types, size_t n);
+const uint8_t *wire_get_types(struct wire_reader *r, size_t n);
 
 /* Deadlock detection. Before version 8 these functions do nothing. */
 

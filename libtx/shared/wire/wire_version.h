@@ -22,6 +22,7 @@
 #include "libtx/shared/util/err.h"
 
 enum { WIRE_OLDEST = 7, WIRE_VERSION = 9 };
+enum { WIRE_TYPES_VERSION = 9 /* the first version with typed values */ };
 
 struct wire_scratch;
 
@@ -47,7 +48,7 @@ uint8_t wire_wants_older(uint8_t asked, const void *answer, size_t len);
 /* Returns the protocol version of a message, or 0 if it has no valid header. */
 uint8_t wire_version_of(const void *message, size_t len);
 /* Re-encodes a newer request in `version`. Does nothing if `version` is 0. TX_EPROTO: the program at `address`
- * is too old for this program; TX_ENOMEM. After an error the request is unchanged. */
+ * is too old for this program or this request; TX_ENOMEM. After an error the request is unchanged. */
 int wire_rewrite(struct buf *request, uint8_t version, const char *address, struct wire_scratch *scratch,
                  struct tx_error *e);
 

@@ -1,7 +1,10 @@
-/* rm_mariadb_bind: a prepared statement's parameters and columns, all as strings; see rm_mariadb_impl.h. */
+/* rm_mariadb_bind: a prepared statement's parameters and columns; see rm_mariadb_impl.h. */
+#include <errno.h>
+#include <math.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "libtx/shared/databases/values.h"
 #include "libtx/shared/util/memory.h"
 #include "participant/mariadb/connection/rm_mariadb_impl.h"
 
@@ -40,15 +43,67 @@ static void bind_make(struct maria_bind *b, unsigned n)
     }
 }
 
-void rm_mariadb_bind_values(struct maria_bind *b, const struct rm_statement *s)
+static void bind_text(MYSQL_BIND *bind, const char *text)
+{
+    bind->buffer = (void *)(uintptr_t)text;
+    bind->buffer_length = *bind->length = strlen(text);
+}
+
+/* Binds a number in the type that the server gives to a literal: BIGINT, BIGINT UNSIGNED or DECIMAL. */
+static bool bind_number(MYSQL_BIND *bind, const char *text, char room[BIND_ROOM])
+{
+    char plain[VALUE_NUMBER_SIZE], *end;
+    uint64_t bits;
+
+    if (!value_expand_number(text, plain))
+        return false;
+    errno = 0;
+    bits = plain[0] == '-' ? (uint64_t)strtoll(plain, &end, 10) : strtoull(plain, &end, 10);
+    if (errno != 0 || *end != '\0') {
+        bind->buffer_type = MYSQL_TYPE_NEWDECIMAL;
+        bind_text(bind, memcpy(room, plain, sizeof plain));
+        return true;
+    }
+    bind->buffer_type = MYSQL_TYPE_LONGLONG;
+    bind->is_unsigned = plain[0] != '-' && bits > INT64_MAX;
+    bind->buffer = memcpy(room, &bits, sizeof bits);
+    return true;
+}
+
+static bool bind_float(MYSQL_BIND *bind, const char *text, char room[BIND_ROOM])
+{
+    char *end;
+    double number = strtod(text, &end);
+
+    bind->buffer_type = MYSQL_TYPE_DOUBLE;
+    bind->buffer = memcpy(room, &number, sizeof number);
+    return end != text && *end == '\0' && isfinite(number);
+}
+
+int rm_mariadb_bind_values(struct maria_bind *b, const struct rm_statement *s, struct tx_error *e)
 {
     bind_make(b, (unsigned)s->n_values);
-    for (unsigned i = 0; i < b->n; i++) {
-        b->nulls[i] = s->values[i] == NULL;
-        b->lengths[i] = s->values[i] == NULL ? 0 : strlen(s->values[i]);
-        b->binds[i].buffer = (void *)(uintptr_t)(s->values[i] == NULL ? "" : s->values[i]);
-        b->binds[i].buffer_length = b->lengths[i];
+    if (s->types != NULL)
+        b->memory = bind_alloc(b->n, BIND_ROOM);
+    for (int i = 0; i < s->n_values; i++) {
+        enum txn_type type = rm_value_type(s, i);
+        const char *text = s->values[i];
+
+        b->nulls[i] = text == NULL;
+        bind_text(&b->binds[i], text == NULL ? "" : text);
+        if (type == TXN_NUMBER && !bind_number(&b->binds[i], text, b->memory + (size_t)i * BIND_ROOM))
+            return err_set(e, TX_ESTATEMENT,
+                           "parameter %d is not a number that MariaDB can hold exactly: at most %d digits, %d "
+                           "of them after the point. Round it, or pass it as a float or as text",
+                           i + 1, VALUE_DIGITS_LIMIT, VALUE_SCALE_LIMIT);
+        if (type == TXN_FLOAT && !bind_float(&b->binds[i], text, b->memory + (size_t)i * BIND_ROOM))
+            return err_set(
+                e, TX_ESTATEMENT,
+                "parameter %d is not a finite float. MariaDB has no NaN and no infinity; pass a null "
+                "or another value",
+                i + 1);
     }
+    return TX_OK;
 }
 
 void rm_mariadb_bind_columns(struct maria_bind *b, unsigned n)

@@ -223,8 +223,9 @@ bool rm_mariadb_io_in_transaction(const struct maria_conn *c);
 /* Frees what a request in flight holds, and closes the library's connection. */
 void rm_mariadb_io_release(struct maria_conn *c);
 
-/* Binds a prepared statement's parameters, as strings. The values are borrowed from `s`. */
-void rm_mariadb_bind_values(struct maria_bind *b, const struct rm_statement *s);
+/* Binds a prepared statement's parameters by their types. Strings are borrowed from `s`. TX_ESTATEMENT: the
+ * server has no type that holds a value. */
+int rm_mariadb_bind_values(struct maria_bind *b, const struct rm_statement *s, struct tx_error *e);
 /* Binds a prepared statement's result columns, which are fetched as strings. */
 void rm_mariadb_bind_columns(struct maria_bind *b, unsigned n);
 /* Returns the row that was just fetched, borrowed until the next one. NULL: the statement has an error. */

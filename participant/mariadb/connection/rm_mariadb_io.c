@@ -256,6 +256,7 @@ static enum maria_op io_stmt_prepared(struct maria_conn *c)
 {
     const struct rm_statement *s = c->request.statement;
     unsigned long wanted = mysql_stmt_param_count(c->stmt);
+    struct tx_error e;
     char text[128];
 
     if (c->status != 0) {
@@ -265,10 +266,13 @@ static enum maria_op io_stmt_prepared(struct maria_conn *c)
     if (wanted != (unsigned long)s->n_values) {
         snprintf(text, sizeof text, "the statement has %lu placeholders (?), and %d values came with it",
                  wanted, s->n_values);
-        io_error(c, 1210, text);
+        io_error(c, MARIADB_WRONG_ARGUMENTS, text);
         return MARIA_STMT_CLOSE;
     }
-    rm_mariadb_bind_values(&c->bind, s);
+    if (rm_mariadb_bind_values(&c->bind, s, &e) != TX_OK) {
+        io_error(c, MARIADB_WRONG_ARGUMENTS, e.msg);
+        return MARIA_STMT_CLOSE;
+    }
     if (mysql_stmt_bind_param(c->stmt, c->bind.binds) == 0)
         return MARIA_STMT_EXECUTE;
     io_stmt_error(c);

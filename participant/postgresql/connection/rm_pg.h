@@ -123,6 +123,7 @@ struct pg_request {
     /* The gid under which to prepare the branch, or NULL. If it is set, the request also selects
      * PG_PROOF_COLUMNS, sends PREPARE TRANSACTION, and resets the session. */
     const char *prepare;
+    bool describe; /* adds a result after the statement's, with the SQL types of its parameters */
 };
 
 struct pg_job {

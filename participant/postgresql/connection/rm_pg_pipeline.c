@@ -28,13 +28,15 @@ static bool pipeline_put_unnamed(struct pg_conn *c, const struct rm_statement *s
     return pipeline_count(c, PQsendQueryParams(c->pg, s->text, s->n_values, NULL, s->values, NULL, NULL, 0));
 }
 
-static bool pipeline_put_cached(struct pg_conn *c, const struct rm_statement *s)
+/* Sets `name` to the name of the prepared statement; "" is the unnamed one. */
+static bool pipeline_put_cached(struct pg_conn *c, const struct rm_statement *s, char name[PG_CACHE_NAME_SIZE])
 {
-    char name[PG_CACHE_NAME_SIZE];
     enum pg_cache_answer answer = pg_cache_find(&c->cache, s->text, s->n_values, name);
 
-    if (answer == PG_CACHE_SKIPPED)
+    if (answer == PG_CACHE_SKIPPED) {
+        name[0] = '\0';
         return pipeline_put_unnamed(c, s);
+    }
     if (answer == PG_CACHE_ADDED) {
         if (!pipeline_count(c, PQsendPrepare(c->pg, name, s->text, s->n_values, NULL)))
             return false;
@@ -51,7 +53,9 @@ static bool pipeline_put(struct pg_conn *c, const char *sql)
 /* Queues one of the agent's own statements through the cache, because every branch sends it. */
 static bool pipeline_put_frequent(struct pg_conn *c, const char *sql)
 {
-    return pipeline_put_cached(c, &(struct rm_statement){.text = sql});
+    char name[PG_CACHE_NAME_SIZE];
+
+    return pipeline_put_cached(c, &(struct rm_statement){.text = sql}, name);
 }
 
 /* Ends the pipeline's implicit transaction, which covers all statements since the last sync. */
@@ -73,13 +77,15 @@ void rm_pg_send_batch(struct pg_conn *c, const char *const *sql, unsigned n)
 /* Queues the application's statement. One without parameters is not cached, because its values are probably in
  * its text. libpq accepts single-row mode only for the command whose result comes next, so if other commands
  * come first, conn_take() sets that mode later. */
-static bool pipeline_put_statement(struct pg_conn *c, const struct rm_statement *s)
+static bool pipeline_put_statement(struct pg_conn *c, const struct rm_statement *s, bool describe)
 {
-    bool ok = s->n_values > 0 ? pipeline_put_cached(c, s) : pipeline_put_unnamed(c, s);
+    char name[PG_CACHE_NAME_SIZE] = "";
+    bool ok = s->n_values > 0 ? pipeline_put_cached(c, s, name) : pipeline_put_unnamed(c, s);
 
     rm_pg_flood_note_statement(c, s);
     c->pipeline.before_rows = c->pipeline.sent - 1;
-    return ok && (c->pipeline.before_rows > 0 || PQsetSingleRowMode(c->pg) == 1);
+    ok = ok && (c->pipeline.before_rows > 0 || PQsetSingleRowMode(c->pg) == 1);
+    return ok && (!describe || pipeline_count(c, PQsendDescribePrepared(c->pg, name)));
 }
 
 /* Resets the session after PREPARE TRANSACTION. To keep the cache, it sends only some parts of DISCARD ALL.
@@ -121,7 +127,7 @@ void rm_pg_send_work(struct pg_conn *c, const struct pg_request *r)
     if (ok && r->begin)
         ok = pipeline_put_frequent(c, "BEGIN");
     if (ok && r->statement != NULL)
-        ok = pipeline_put_statement(c, r->statement);
+        ok = pipeline_put_statement(c, r->statement, r->describe);
     if (ok && r->prepare != NULL)
         ok = pipeline_put_prepare(c, r->prepare);
     rm_pg_conn_sent(c, ok && pipeline_put_sync(c));

@@ -1,0 +1,22 @@
+/* values: reads the text of typed parameters (enum txn_type). Pure. */
+#ifndef ASSENT_VALUES_H
+#define ASSENT_VALUES_H
+
+#include <stdbool.h>
+
+/* The limits of MariaDB's DECIMAL. */
+enum {
+    VALUE_DIGITS_LIMIT = 65,
+    VALUE_SCALE_LIMIT = 38,                    /* digits after the point */
+    VALUE_NUMBER_SIZE = VALUE_DIGITS_LIMIT + 4 /* with "-0." and the terminating NUL */
+};
+
+/* Writes a TXN_NUMBER without its exponent and without leading zeros. It keeps trailing zeros after the point
+ * as far as they fit. Returns false if the text is not a finite number, or if its value exceeds the limits. */
+bool value_expand_number(const char *text, char out[VALUE_NUMBER_SIZE]);
+/* Returns whether a TXN_FLOAT is written in digits, unlike NaN and infinity. */
+bool value_is_finite(const char *text);
+/* Returns whether a TXN_ZONED_TIME has the offset "+00:00". */
+bool value_is_utc(const char *text);
+
+#endif
