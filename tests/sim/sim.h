@@ -30,51 +30,52 @@ enum {
 };
 
 /* X(name, what it breaks, seeds within which it must be caught) */
-#define SABOTAGE_LIST(X)                                                                    \
-    X(NONE, "", 0)                                                                          \
-    X(NO_FENCE, "a COMMIT after the session expired is accepted", 300)                      \
-    X(LAST_WINS, "a later decision overrides the first", 120)                               \
-    X(DROP_UNACKNOWLEDGED, "a record is dropped before its client has acknowledged it", 60) \
-    X(DROP_UNRESOLVED, "a record is dropped before all branches have reported", 60)         \
-    X(DECIDED_ANEW, "an acknowledged transaction is decided again", 60)                     \
-    X(LYING_DISK, "the disk acknowledges a sync without doing it", 60)                      \
-    X(DOUBLE_VOTE, "a vote for a leader does not survive a crash", 120)                     \
-    X(NOT_FOUND_IS_SUCCESS, "\"not found\" at commit counts as success", 150)               \
-    X(NOT_FOUND_IS_ROLLED_BACK, "\"not found\" at rollback counts as success", 400)         \
-    X(PRESUME_OPEN, "an agent rolls back a branch that must wait", 60)                      \
-    X(UNFORCED_TAIL, "the tail of the log that recovery read is not forced", 150)           \
-    X(EARLY_PROOF, "a branch's transaction id is trusted without its vote", 300)            \
-    X(DUPLICATE_PREPARED, "an agent prepares a branch that a late duplicate began", 250)    \
-    X(ROWS_ARE_YES, "the rows of a last statement count as a yes vote", 60)                 \
-    X(VOTE_LOST, "a branch that voted yes is not durable", 60)                              \
-    X(CLIENT_GIVES_UP, "a client treats a missing answer as an abort", 60)                  \
-    X(DOUBT_WAITS, "a client in doubt does not resend its request", 200)                    \
-    X(SILENCE_IS_YES, "the leader commits without waiting for every vote", 60)              \
-    X(NO_SCAN, "agents never look for branches in doubt", 60)                               \
-    X(NO_END, "records are never ended", 60)                                                \
-    X(UNORDERED, "a node applies its entries differently from the others", 60)              \
-    X(NO_HOLD, "commits go on during a restore point or snapshot", 60)                      \
-    X(HOLD_UNFINISHED, "a snapshot does not wait for decided branches", 60)                 \
-    X(HOLD_UNCONFIRMED, "a snapshot counts although its hold was not confirmed", 200)       \
-    X(LATE_BACKUP, "a restore point copies the ledger after the marks", 200)                \
-    X(LOCK_UNCHECKED, "a transaction commits although its lock was broken", 60)             \
-    X(LOCK_ONE_PHASE, "a transaction with a lock commits in one phase", 60)                 \
-    X(LOCK_GRANTED_TWICE, "a new leader grants locks that are held", 100)                   \
-    X(LOCK_RELEASED_EARLY, "a lock is released before the branches are finished", 60)       \
-    X(PHASE_TWO_EARLY, "a client commits branches that are only staged", 60)                \
-    X(FENCE_HITS_STAGED, "a staged transaction is aborted when its session ends", 60)       \
-    X(BACKEND_LIVES, "a branch counts as missing while its session lives", 400)             \
-    X(TIMEOUT_HITS_STAGED, "a leader's timeout aborts a staged transaction", 120)           \
-    X(ABORT_UNSEEN, "a staged transaction is aborted without checking its branches", 60)    \
-    X(TELL_UNSTAGED, "a client reports a commit before the staged record is logged", 60)    \
-    X(LOST_IS_NO, "a staged branch's lost vote counts as a no", 250)                        \
-    X(STAGED_IS_PRESUMED, "a staged transaction is treated as having no record", 60)        \
-    X(SOME_PREPARED, "one prepared branch commits a staged transaction", 60)                \
-    X(NO_RECOVERY, "the branches of staged transactions are never checked", 60)             \
-    X(CHAIN_IS_CYCLE, "a chain of waits counts as a deadlock", 60)                          \
-    X(ONE_LOOK, "a wait counts although only one look has seen it", 400)                    \
-    X(PAIRS_ONLY, "the leader overlooks cycles of more than two transactions", 150)         \
-    X(BRANCHES_UNNAMED, "agents do not say which sessions have their branches", 60)         \
+#define SABOTAGE_LIST(X)                                                                         \
+    X(NONE, "", 0)                                                                               \
+    X(NO_FENCE, "a COMMIT after the session expired is accepted", 300)                           \
+    X(LAST_WINS, "a later decision overrides the first", 120)                                    \
+    X(DROP_UNACKNOWLEDGED, "a record is dropped before its client has acknowledged it", 60)      \
+    X(DROP_UNRESOLVED, "a record is dropped before all branches have reported", 60)              \
+    X(DECIDED_ANEW, "an acknowledged transaction is decided again", 60)                          \
+    X(LYING_DISK, "the disk acknowledges a sync without doing it", 60)                           \
+    X(DOUBLE_VOTE, "a vote for a leader does not survive a crash", 120)                          \
+    X(NOT_FOUND_IS_SUCCESS, "\"not found\" at commit counts as success", 150)                    \
+    X(NOT_FOUND_IS_ROLLED_BACK, "\"not found\" at rollback counts as success", 400)              \
+    X(PRESUME_OPEN, "an agent rolls back a branch that must wait", 60)                           \
+    X(UNFORCED_TAIL, "the tail of the log that recovery read is not forced", 150)                \
+    X(EARLY_PROOF, "a branch's transaction id is trusted without its vote", 300)                 \
+    X(DUPLICATE_PREPARED, "an agent prepares a branch that a late duplicate began", 250)         \
+    X(ROWS_ARE_YES, "the rows of a last statement count as a yes vote", 60)                      \
+    X(VOTE_LOST, "a branch that voted yes is not durable", 60)                                   \
+    X(CLIENT_GIVES_UP, "a client treats a missing answer as an abort", 60)                       \
+    X(DOUBT_WAITS, "a client in doubt does not resend its request", 200)                         \
+    X(SILENCE_IS_YES, "the leader commits without waiting for every vote", 60)                   \
+    X(NO_SCAN, "agents never look for branches in doubt", 60)                                    \
+    X(NO_END, "records are never ended", 60)                                                     \
+    X(UNORDERED, "a node applies its entries differently from the others", 60)                   \
+    X(NO_HOLD, "commits go on during a restore point or snapshot", 60)                           \
+    X(HOLD_UNFINISHED, "a snapshot does not wait for decided branches", 60)                      \
+    X(HOLD_UNCONFIRMED, "a snapshot counts although its hold was not confirmed", 200)            \
+    X(LATE_BACKUP, "a restore point copies the ledger after the marks", 200)                     \
+    X(LOCK_UNCHECKED, "a transaction commits although its lock was broken", 60)                  \
+    X(LOCK_ONE_PHASE, "a transaction with a lock commits in one phase", 60)                      \
+    X(LOCK_GRANTED_TWICE, "a new leader grants locks that are held", 100)                        \
+    X(LOCK_RELEASED_EARLY, "a lock is released before the branches are finished", 60)            \
+    X(LOCK_OVERTAKES, "a request for a named lock overtakes its thread's earlier releases", 150) \
+    X(PHASE_TWO_EARLY, "a client commits branches that are only staged", 60)                     \
+    X(FENCE_HITS_STAGED, "a staged transaction is aborted when its session ends", 60)            \
+    X(BACKEND_LIVES, "a branch counts as missing while its session lives", 400)                  \
+    X(TIMEOUT_HITS_STAGED, "a leader's timeout aborts a staged transaction", 120)                \
+    X(ABORT_UNSEEN, "a staged transaction is aborted without checking its branches", 60)         \
+    X(TELL_UNSTAGED, "a client reports a commit before the staged record is logged", 60)         \
+    X(LOST_IS_NO, "a staged branch's lost vote counts as a no", 250)                             \
+    X(STAGED_IS_PRESUMED, "a staged transaction is treated as having no record", 60)             \
+    X(SOME_PREPARED, "one prepared branch commits a staged transaction", 60)                     \
+    X(NO_RECOVERY, "the branches of staged transactions are never checked", 60)                  \
+    X(CHAIN_IS_CYCLE, "a chain of waits counts as a deadlock", 60)                               \
+    X(ONE_LOOK, "a wait counts although only one look has seen it", 400)                         \
+    X(PAIRS_ONLY, "the leader overlooks cycles of more than two transactions", 150)              \
+    X(BRANCHES_UNNAMED, "agents do not say which sessions have their branches", 60)              \
     X(NO_CANCEL, "a victim's statement is not cancelled", 60)
 
 enum sabotage {

@@ -29,12 +29,13 @@ struct member {
     struct txid id;
     const struct proc *proc;
     unsigned incarnation;
+    const struct fiber *thread;
     uint64_t row; /* the row that its application's current statement locks, or 0 */
     unsigned server;
     struct lock_wish wish; /* its application's last request for a named lock */
     bool is_wishing;       /* that request is under way */
     struct named_locks named;
-    bool is_over, was_in_cycle, is_victim;
+    bool is_over, is_end_lost, was_in_cycle, is_victim;
     uint64_t stuck_us; /* since when it is in a cycle that only a victim can end; 0: it is not */
     uint64_t search;   /* the last search that visited it */
     struct member *next;
@@ -83,6 +84,7 @@ void deadlock_begin(const struct txid *id)
 
     assert(m != NULL);
     *m = (struct member){.id = *id, .proc = sim_self(), .incarnation = sim_self()->incarnation};
+    m->thread = fiber_current();
     LL_PREPEND(members, m);
 }
 
@@ -117,7 +119,7 @@ void deadlock_lock_begins(const struct txid *id, const struct lock_wish *wish)
     deadlock_note_cycles();
 }
 
-void deadlock_lock_ends(const struct txid *id, int rc)
+void deadlock_lock_ends(const struct txid *id, int rc, bool is_undone)
 {
     struct member *m = member_of(id);
     unsigned bit = 1U << m->wish.name;
@@ -127,16 +129,23 @@ void deadlock_lock_ends(const struct txid *id, int rc)
         m->named.shared |= bit;
     } else if (rc == TX_OK) {
         m->named.exclusive |= bit;
-    } else {
+    } else if (!is_undone) {
         m->named.given_up |= bit;
         m->named.given_up_handles |= m->wish.by_handle ? bit : 0;
     }
+    if (rc == TX_EDEADLOCK)
+        deadlock_check_victim(id);
     deadlock_note_cycles();
 }
 
 void deadlock_end(const struct txid *id)
 {
     member_of(id)->is_over = true;
+}
+
+void deadlock_end_lost(const struct txid *id)
+{
+    member_of(id)->is_end_lost = true;
 }
 
 uint64_t deadlock_wanted_row(const struct work_item *w)
@@ -167,6 +176,8 @@ static bool may_wait_for(const struct member *m, const struct member *owner)
     unsigned awaited =
         m != owner ? wished | m->named.given_up : (m->wish.by_handle ? wished : 0) | m->named.given_up_handles;
 
+    if (m->is_end_lost && m->thread == owner->thread && m != owner)
+        return true;
     return (awaited & (owner->named.shared | owner->named.exclusive | owner->named.given_up)) != 0;
 }
 

@@ -39,8 +39,11 @@ void deadlock_begin(const struct txid *id);
 void deadlock_statement_begins(const struct txid *id, unsigned server);
 void deadlock_statement_ends(const struct txid *id);
 void deadlock_lock_begins(const struct txid *id, const struct lock_wish *wish);
-void deadlock_lock_ends(const struct txid *id, int rc);
+/* `is_undone`: the request has failed, and the log is known to have no trace of it left. */
+void deadlock_lock_ends(const struct txid *id, int rc, bool is_undone);
 void deadlock_end(const struct txid *id);
+/* Notes that libtx had no memory for the transaction's last request. Its thread then keeps its named locks. */
+void deadlock_end_lost(const struct txid *id);
 /* Checks a transaction that got TX_EDEADLOCK. */
 void deadlock_check_victim(const struct txid *id);
 

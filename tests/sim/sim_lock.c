@@ -31,10 +31,23 @@ static bool uses_locks(void)
     enum sabotage s = sim_options.sabotage;
 
     return s == SABOTAGE_NONE ? sim_options.seed % 4 == 0
-                              : s >= SABOTAGE_LOCK_UNCHECKED && s <= SABOTAGE_LOCK_RELEASED_EARLY;
+                              : s >= SABOTAGE_LOCK_UNCHECKED && s <= SABOTAGE_LOCK_OVERTAKES;
 }
 
 __typeof__(lock_ask_init) __real_lock_ask_init, __wrap_lock_ask_init;
+__typeof__(lock_ask_undo) __real_lock_ask_undo, __wrap_lock_ask_undo;
+
+/* The result of the last undo. No other fiber runs between it and the end of the failed request. */
+static bool was_undo_logged;
+
+int __wrap_lock_ask_undo(struct tx_client *client, const struct wire_lock *m, enum lock_op op,
+                         uint32_t patience_ms, struct tx_error *e)
+{
+    int rc = __real_lock_ask_undo(client, m, op, patience_ms, e);
+
+    was_undo_logged = rc == TX_OK;
+    return rc;
+}
 
 /* libtx numbers its callers with a thread-local variable, which all fibers share. */
 int __wrap_lock_ask_init(struct lock_request *r, const char *name, enum tx_lock_mode mode, int wait_ms,
@@ -79,7 +92,7 @@ static void take_one_lock(txn *t)
     rc = w.by_handle ? take_through_handle(t, &g, w.wait_ms) : txn_lock(t, g.name, g.mode, w.wait_ms, NULL);
     sim_log(sim_self()->name, "%" PRIu64 "/%" PRIu64 " lock %s -> %s", g.id.session, g.id.sequence, g.name,
             tx_strerror(rc));
-    deadlock_lock_ends(&t->id, rc);
+    deadlock_lock_ends(&t->id, rc, rc == TX_ELOCKED && (was_undo_logged || (w.wait_ms == 0 && !w.by_handle)));
     if (rc == TX_EDEADLOCK)
         sim_count(FAULT_lock_deadlock);
     if (rc != TX_OK || n_grants == GRANT_LIMIT)
@@ -155,6 +168,13 @@ void sim_lock_check(void)
 }
 
 /* Sabotage */
+
+__typeof__(resends_await) __real_resends_await, __wrap_resends_await;
+
+bool __wrap_resends_await(struct resends *all, bool only_undos, uint64_t until_ms)
+{
+    return sim_options.sabotage == SABOTAGE_LOCK_OVERTAKES || __real_resends_await(all, only_undos, until_ms);
+}
 
 const char *__real_ledger_lost_lock(const struct ledger *l, uint64_t session, uint64_t sequence);
 const char *__wrap_ledger_lost_lock(const struct ledger *l, uint64_t session, uint64_t sequence);

@@ -11,6 +11,7 @@
 #include "libtx/finish_inside.h"
 #include "tests/sim/sim.h"
 #include "tests/sim/sim_app.h"
+#include "tests/sim/sim_deadlock.h"
 
 int __real_call_start(struct call *c, struct calls *cs, struct waiter *w, const struct wire_message *m,
                       struct peer *agent, enum wire_type want, uint64_t deadline_ms, struct tx_error *e);
@@ -50,9 +51,11 @@ static void add_proofs(const struct finish *f, const struct wire_message *m, str
 }
 
 /* Sometimes drops a request that nobody waits for, as if the client had no memory to queue it. */
-static bool final_lost(const struct waiter *w)
+static bool final_lost(const struct waiter *w, const struct wire_message *m)
 {
-    if (w != NULL || world_calm() || !sim_chance(1000))
+    bool undoes_lock = m->type == WIRE_LOCK && m->lock.request.number != 0; /* it ends no transaction */
+
+    if (w != NULL || undoes_lock || world_calm() || !sim_chance(1000))
         return false;
     sim_count(FAULT_final_lost);
     return true;
@@ -66,7 +69,9 @@ int __wrap_call_start(struct call *c, struct calls *cs, struct waiter *w, const 
 
     if (sim_options.sabotage == SABOTAGE_DOUBT_WAITS && w == NULL)
         return TX_ENOMEM;
-    if (final_lost(w)) {
+    if (final_lost(w, m)) {
+        if (m->type == WIRE_LOCK || m->type == WIRE_DECIDE)
+            deadlock_end_lost(m->type == WIRE_LOCK ? &m->lock.id : &m->decide.id);
         check_final_lost(&m->decide.id);
         return TX_ENOMEM;
     }
