@@ -449,15 +449,25 @@ static void test_interrupted_waits_for_replay_are_repeated(void **state)
     }
 }
 
-/* The program dies, and the coordinator and the agent restart, so only the log knows the level. */
+static bool is_overdue(void *server)
+{
+    return world_sql_number(server,
+                            "SELECT count(*) FROM pg_prepared_xacts WHERE prepared > now() - interval '%d ms'",
+                            RM_YOUNG_MS) == 0;
+}
+
+/* The program dies, and the coordinator and the agent restart, so only the log knows the level. The agent's
+ * first scan discovers the branch before the decision arrives. */
 static void crash_at(enum kit_mode mode, const char *point)
 {
     char env[64];
 
     snprintf(env, sizeof env, "ASSENT_CRASH=%s=kill", point);
     kit_await_crash(kit_start_transfers(&kit, mode, 5, env), point);
+    assert_true(world_wait(KIT_SETTLE_MS, is_prepared, kit.bank[1])); /* earlier transfers are finished */
     world_process_kill(kit.coordinator);
     world_process_kill(kit.agent[1]);
+    assert_true(world_wait(KIT_SETTLE_MS, is_overdue, kit.bank[1]));
     pause_replay();
     world_process_start_ready(kit.coordinator, NULL);
     world_process_start_ready(kit.agent[1], NULL);
@@ -471,7 +481,7 @@ static void test_recovery_keeps_the_level(void **state)
     resume_replay();
     world_sql(kit.bank[1], "ALTER ROLE app SET synchronous_commit = remote_apply");
     for (int i = 0; i < 2; i++) {
-        crash_at(i == 0 ? KIT_DIRECT : KIT_PARALLEL, i == 0 ? "client.decided" : "client.parallel_told");
+        crash_at(i == 0 ? KIT_DIRECT : KIT_PARALLEL, i == 0 ? "client.decided" : "client.staged");
         await_waiter("COMMIT PREPARED");
         resume_replay();
         assert_true(world_wait_nothing_prepared(kit.world, KIT_SETTLE_MS));
