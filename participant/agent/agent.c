@@ -101,8 +101,6 @@ static void agent_take_item(struct agent *a, const struct wire_work_item *item)
         agent_note_backend(branch, item->proof);
     else if (branch->proof == NULL && item->kind != WORK_PREPARE)
         branches_set_text(&branch->proof, item->proof);
-    else if (item->kind == WORK_COMMIT && item->proof != NULL && strcmp(item->proof, branch->proof) != 0)
-        branches_set_text(&branch->decided_proof, item->proof);
     agent_event(branch, work_events[item->kind]);
 }
 

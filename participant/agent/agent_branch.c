@@ -82,8 +82,7 @@ static void agent_do_by_gid(struct agent_branch *branch, unsigned actions)
 {
     const struct rm_ops *ops = branch->resource->ops;
     char gid[GID_SIZE];
-    struct rm_finish f = {gid, branch->proof, branch->by_application, branch->statements != NULL,
-                          branch->decided_proof};
+    struct rm_finish f = {gid, branch->proof, branch->by_application, branch->statements != NULL};
     struct rm_look l = {gid, branch->work, (actions & DO_SETTLE) != 0 ? branch->backend : NULL};
 
     gid_format(&branch->key.id, (unsigned)branch->key.number, gid);

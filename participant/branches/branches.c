@@ -126,7 +126,6 @@ void branches_remove(struct branches *t, struct agent_branch *branch)
         replies_drop(&t->replies, &branch->statements->reply);
     free(branch->statements);
     free(branch->proof);
-    free(branch->decided_proof);
     free(branch->text);
     free(branch->backend);
     free(branch->stuck);

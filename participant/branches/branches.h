@@ -98,7 +98,6 @@ struct agent_branch {
     uint64_t retry_ms; /* when RETRY is due; 0: never */
     unsigned backoff_ms;
     char *proof, *text; /* owned; may be NULL. `text` says why the branch ended as it did */
-    char *decided_proof; /* owned; see struct rm_finish */
     char *label;        /* owned; the transaction's business name, for the log; may be NULL */
     char *backend;      /* owned; the database session to end when settling (struct rm_look), or NULL */
     char *stuck;        /* owned; the last reported reason for being stuck, to avoid repeating it */

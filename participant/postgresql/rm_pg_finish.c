@@ -379,7 +379,7 @@ static void finish_submit(struct pg_rm *rm, const struct rm_finish *what, bool c
 
     f->commit = commit;
     if (commit)
-        f->level = pg_proof_level(what->decided_proof != NULL ? what->decided_proof : what->proof);
+        f->level = pg_proof_level(what->proof);
     f->job.base.first = what->awaited;
     f->by_application = what->by_application;
     if (what->proof != NULL)

@@ -103,9 +103,6 @@ struct rm_finish {
     /* The application prepared the branch on its own connection, so another role may own it. */
     bool by_application;
     bool awaited; /* an application is waiting, so the branch goes ahead of those from recovery */
-    /* The proof in the decision to commit, if it is not `proof`; else NULL. It may know more about the session
-     * that prepared the branch, since `proof` may come from a scan. */
-    const char *decided_proof;
 };
 
 /* The branch that look() asks about. Everything is borrowed for the call. */

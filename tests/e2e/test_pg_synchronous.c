@@ -449,15 +449,7 @@ static void test_interrupted_waits_for_replay_are_repeated(void **state)
     }
 }
 
-static bool is_overdue(void *server)
-{
-    return world_sql_number(server,
-                            "SELECT count(*) FROM pg_prepared_xacts WHERE prepared > now() - interval '%d ms'",
-                            RM_YOUNG_MS) == 0;
-}
-
-/* The program dies, and the coordinator and the agent restart, so only the log knows the level. The agent's
- * first scan discovers the branch before the decision arrives. */
+/* The program dies, and the coordinator and the agent restart, so only the log knows the level. */
 static void crash_at(enum kit_mode mode, const char *point)
 {
     char env[64];
@@ -467,7 +459,6 @@ static void crash_at(enum kit_mode mode, const char *point)
     assert_true(world_wait(KIT_SETTLE_MS, is_prepared, kit.bank[1])); /* earlier transfers are finished */
     world_process_kill(kit.coordinator);
     world_process_kill(kit.agent[1]);
-    assert_true(world_wait(KIT_SETTLE_MS, is_overdue, kit.bank[1]));
     pause_replay();
     world_process_start_ready(kit.coordinator, NULL);
     world_process_start_ready(kit.agent[1], NULL);
