@@ -359,9 +359,9 @@ static void on_deadlock(void *ctx, const struct deadlock *k)
     for (const struct deadlock_wait *w = k->waits; w < k->waits + k->n_waits; w++)
         log_line(LOG_INFO, "deadlock_wait",
                  "number=%" PRIu64 " transaction=%s name=\"%s\" resource=%s backend=%" PRIu64
-                 " statement=\"%s\"",
+                 " statement=\"%s\" lock=\"%s\"",
                  k->number, *w->transaction != '\0' ? w->transaction : "none", w->name, w->resource, w->backend,
-                 w->query);
+                 w->query, w->lock);
 }
 
 static int leader_open(struct tx_error *e)

@@ -133,6 +133,7 @@ static cJSON *deadlock_wait_json(const struct admin_task *t, const struct deadlo
     add_unless_empty(o, "application", w->application);
     add_unless_empty(o, "name", w->name);
     add_unless_empty(o, "resource", w->resource);
+    add_unless_empty(o, "lock", w->lock);
     json_add_number(o, "backend", w->backend);
     add_unless_empty(o, "statement", t->asker.is_operator ? w->query : "");
     return o;

@@ -304,7 +304,7 @@ void sessions_heartbeat(struct leader *ld, const struct reply_to *from, const st
         return;
     }
     naming_heard(lease, m);
-    open_txns_report(ld, lease, &m->open);
+    open_txns_report(ld, lease, m);
     open_txns_stamp(ld, lease, &m->stamps);
     if (!sessions_take_acks(ld, lease, &m->acks)) {
         reply_heartbeat(ld, from, lease);
@@ -380,7 +380,7 @@ static void lease_free(struct leader *ld, struct lease *lease)
 {
     unqueue_acks(ld, lease);
     stop_heartbeat(ld, lease);
-    open_txns_report(ld, lease, &(struct wire_list){NULL, 0});
+    open_txns_report(ld, lease, &(struct wire_heartbeat){0});
     ranges_release(&lease->acks);
     owner_leave(ld, lease->owner);
     HASH_DEL(ld->leases, lease);

@@ -5,6 +5,7 @@
 #include "coordinator/txadmin/tools/list.h"
 #include "coordinator/txadmin/tools/txadmin.h"
 #include "libtx/shared/util/json.h"
+#include "libtx/shared/util/words.h"
 
 static cJSON *filter_question(const struct arguments *a)
 {
@@ -59,6 +60,20 @@ enum exit_status verb_transactions(const struct arguments *a)
     return list_print(a, filter_question(a), &list);
 }
 
+static void add_deadlock_place(struct table *table, const cJSON *wait)
+{
+    char lock[LOCK_NAME_LIMIT + sizeof "lock \"\""];
+
+    if (*json_text(wait, "lock") == '\0') {
+        table_add(table, json_text(wait, "resource"));
+        table_add_number(table, number_of(wait, "backend"));
+        return;
+    }
+    snprintf(lock, sizeof lock, "lock \"%s\"", json_text(wait, "lock"));
+    table_add(table, lock);
+    table_add(table, "-");
+}
+
 static void add_deadlock_rows(struct table *table, const cJSON *deadlock)
 {
     const cJSON *waits = json_member(deadlock, "waits"), *w;
@@ -71,8 +86,7 @@ static void add_deadlock_rows(struct table *table, const cJSON *deadlock)
         table_add(table, w == waits->child ? "yes" : "no");
         table_add(table, or_dash(json_text(w, "application")));
         table_add(table, or_dash(json_text(w, "name")));
-        table_add(table, json_text(w, "resource"));
-        table_add_number(table, number_of(w, "backend"));
+        add_deadlock_place(table, w);
         table_add(table, or_dash(json_text(w, "statement")));
     }
 }

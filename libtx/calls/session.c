@@ -20,7 +20,8 @@ enum {
 /* opening */
 
 /* Asks for a session with a new nonce. The mutex must not be held. */
-static int session_ask(struct app_session *s, uint64_t *nonce, struct wire_session *out, struct tx_error *e)
+static int session_ask(struct app_session *s, uint32_t timeout_ms, uint64_t *nonce, struct wire_session *out,
+                       struct tx_error *e)
 {
     struct wire_message m = {.type = WIRE_OPEN_SESSION};
     uint64_t now = call_now_ms();
@@ -34,7 +35,7 @@ static int session_ask(struct app_session *s, uint64_t *nonce, struct wire_sessi
                                                 .session_timeout_ms = s->session_timeout_ms,
                                                 .transaction_timeout_ms = s->transaction_timeout_ms,
                                                 .name = s->name};
-    rc = call_sync(&call, s->calls, &m, NULL, WIRE_SESSION, now + s->connect_timeout_ms, &reply, e);
+    rc = call_sync(&call, s->calls, &m, NULL, WIRE_SESSION, now + timeout_ms, &reply, e);
     if (rc == TX_OK) {
         *out = reply->session;
         roster_apply_answer(&s->roster, out->session, &out->detection);
@@ -76,13 +77,15 @@ static int session_join(struct app_session *s, struct tx_error *e)
 }
 
 /* Opens a session if there is none. The caller holds the mutex; it is released during the request. */
-static int session_renew(struct app_session *s, struct tx_error *e)
+static int session_renew(struct app_session *s, bool is_keeper, struct tx_error *e)
 {
     struct wire_session w = {0};
     struct tx_error failure;
     uint64_t nonce;
     int rc;
 
+    while (s->keeper_opens) /* it gives up early, so its failure does not count */
+        pthread_cond_wait(&s->changed, &s->mutex);
     if (s->opening)
         return session_join(s, e);
     if (!s->lost)
@@ -90,10 +93,11 @@ static int session_renew(struct app_session *s, struct tx_error *e)
     if (s->closing)
         return err_set(e, TX_EINVAL, "the client is closing");
     s->opening = true;
+    s->keeper_opens = is_keeper;
     pthread_mutex_unlock(&s->mutex);
-    rc = session_ask(s, &nonce, &w, &failure);
+    rc = session_ask(s, is_keeper ? HEARTBEAT_MS : s->connect_timeout_ms, &nonce, &w, &failure);
     pthread_mutex_lock(&s->mutex);
-    s->opening = false;
+    s->opening = s->keeper_opens = false;
     if (rc == TX_OK)
         session_adopt(s, &w, nonce);
     else
@@ -107,7 +111,7 @@ int session_begin(struct app_session *s, struct txid *id, struct tx_error *e)
     int rc;
 
     pthread_mutex_lock(&s->mutex);
-    rc = session_renew(s, e);
+    rc = session_renew(s, false, e);
     if (rc == TX_OK)
         *id = (struct txid){s->group, s->id, ++s->sequence, s->nonce};
     pthread_mutex_unlock(&s->mutex);
@@ -134,8 +138,10 @@ void session_doubt(struct app_session *s, uint64_t session)
 void session_lost(struct app_session *s, uint64_t session)
 {
     pthread_mutex_lock(&s->mutex);
-    if (session == s->id)
+    if (session == s->id) {
         s->lost = true;
+        roster_forget_report(&s->roster);
+    }
     pthread_mutex_unlock(&s->mutex);
 }
 
@@ -237,14 +243,16 @@ static int session_send(struct app_session *s, uint64_t session, uint64_t nonce,
     struct wire_label labels[LABEL_LIMIT];
     struct session_acks acks;
     struct call call;
-    struct buf report, stamps;
+    struct buf report, stamps, details;
     uint64_t now = call_now_ms();
     int rc;
 
     buf_init(&report);
+    buf_init(&details);
     buf_init(&stamps);
     m.heartbeat.open = roster_report(&s->roster, session, now, &report);
     m.heartbeat.stamps = roster_stamps(&s->roster, session, now, &stamps);
+    m.heartbeat.details = roster_report_details(&s->roster, session, now, &details);
     m.heartbeat.session = session;
     m.heartbeat.nonce = nonce;
     m.heartbeat.labels = labels;
@@ -254,6 +262,7 @@ static int session_send(struct app_session *s, uint64_t session, uint64_t nonce,
     if (rc == TX_OK && type == WIRE_HEARTBEAT)
         roster_apply_answer(&s->roster, session, &reply->heartbeat_ok.detection);
     buf_release(&report);
+    buf_release(&details);
     buf_release(&stamps);
     call_end(&call);
     if (rc == TX_OK)
@@ -267,15 +276,15 @@ static int session_send(struct app_session *s, uint64_t session, uint64_t nonce,
     return rc;
 }
 
-/* Returns when the next heartbeat is due; UINT64_MAX if there is no session. */
+/* Returns when the next heartbeat is due. Without a session, only a report of open transactions needs one. */
 static uint64_t session_beat_due(struct app_session *s, uint64_t now)
 {
-    uint64_t report = roster_due_ms(&s->roster, s->id, now);
+    uint64_t report = roster_due_ms(&s->roster, now);
     uint32_t period = s->session_timeout_ms / KEEPALIVES;
     uint64_t due = s->beat_ms + (period < HEARTBEAT_MOST_MS ? period : HEARTBEAT_MOST_MS);
 
     if (s->lost)
-        return UINT64_MAX;
+        return report > s->retry_ms ? report : s->retry_ms;
     if (s->acks_ms != 0 && s->acks_ms + ACK_DELAY_MS < due)
         due = s->acks_ms + ACK_DELAY_MS;
     if (report < due)
@@ -319,6 +328,13 @@ static void session_beat(struct app_session *s, uint64_t now)
         s->retry_ms = call_now_ms() + HEARTBEAT_RETRY_MS;
 }
 
+/* Opens a session in which to report the transactions of the lost one. The caller holds the mutex. */
+static void session_reopen(struct app_session *s)
+{
+    if (s->opening || session_renew(s, true, NULL) != TX_OK)
+        s->retry_ms = call_now_ms() + HEARTBEAT_MS;
+}
+
 static void *session_keep(void *arg)
 {
     struct app_session *s = arg;
@@ -332,8 +348,12 @@ static void *session_keep(void *arg)
             session_sleep(s, now, due);
             continue;
         }
-        if (now >= session_beat_due(s, now))
-            session_beat(s, now);
+        if (now >= session_beat_due(s, now)) {
+            if (s->lost)
+                session_reopen(s);
+            else
+                session_beat(s, now);
+        }
         pthread_mutex_unlock(&s->mutex);
         if (call_now_ms() >= resends_due_ms(&s->resends))
             resends_ask(&s->resends);
@@ -379,7 +399,7 @@ int session_open(struct app_session *s, struct tx_error *e)
 
     session_init(s);
     pthread_mutex_lock(&s->mutex);
-    rc = session_renew(s, e);
+    rc = session_renew(s, false, e);
     pthread_mutex_unlock(&s->mutex);
     if (rc == TX_OK && thread_start(&s->keeper, session_keep, s) != 0)
         rc = err_set(e, TX_ENOMEM, "cannot start a thread");

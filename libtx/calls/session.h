@@ -42,6 +42,7 @@ struct app_session {
     pthread_cond_t changed;
     pthread_t keeper;
     bool opening, lost, closing;
+    bool keeper_opens; /* it is the background thread that is `opening` */
     bool doubt; /* a transaction of this session ended in doubt */
     /* The background thread sleeps longer than ACK_DELAY_MS, so a new acknowledgement must wake it. */
     bool sleeps_long;

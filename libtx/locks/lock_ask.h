@@ -22,11 +22,11 @@ int lock_ask_init(struct lock_request *r, const char *name, enum tx_lock_mode mo
 uint64_t lock_ask_until(int wait_ms);
 
 /* Sends the request and waits for the grant. It raises the request's number each time it asks. The wait for
- * other owners ends at until_ms. Errors are those of libtx_lock.h, and TX_ESESSION. After an error the request
- * may still be granted, so the caller must undo it.
+ * other owners ends at until_ms, or when `listed` becomes a deadlock's victim. Errors are those of
+ * libtx_lock.h, and TX_ESESSION. After an error the request may still be granted, so the caller must undo it.
  */
-int lock_ask_take(struct tx_client *client, struct wire_lock *m, uint64_t until_ms, uint64_t *token,
-                  struct tx_error *e);
+int lock_ask_take(struct tx_client *client, struct wire_lock *m, struct roster_entry *listed, uint64_t until_ms,
+                  uint64_t *token, struct tx_error *e);
 /* Waits up to until_ms for the loss of the lock. Errors are those of tx_lock_watch(), and TX_ESESSION.
  */
 int lock_ask_watch(struct tx_client *client, const struct wire_lock *m, uint64_t until_ms, struct tx_error *e);

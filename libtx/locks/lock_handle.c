@@ -16,6 +16,8 @@ static int handle_end(const struct tx_lock *lock, uint32_t patience_ms, struct t
 static int handle_take(struct tx_lock *lock, uint64_t until_ms, struct tx_error *e)
 {
     struct wire_lock *m = &lock->granted;
+    struct roster *roster = &lock->client->session.roster;
+    struct roster_entry listed = {.roster = NULL};
     int rc = session_begin(&lock->client->session, &m->id, e);
 
     if (rc != TX_OK)
@@ -23,7 +25,11 @@ static int handle_take(struct tx_lock *lock, uint64_t until_ms, struct tx_error 
     m->request.number = 0;
     m->request.handle = m->id.sequence;
     m->request.name = lock->name;
-    rc = lock_ask_take(lock->client, m, until_ms, &lock->token, e);
+    if (roster_has_lockers(
+            roster)) /* otherwise nobody can depend on this thread, so the wait needs no reports */
+        roster_add(roster, &listed, &m->id, call_now_ms());
+    rc = lock_ask_take(lock->client, m, &listed, until_ms, &lock->token, e);
+    roster_remove(&listed);
     if (rc != TX_OK)
         (void)handle_end(lock, LOCK_UNDO_MS, NULL);
     return rc;
@@ -55,11 +61,13 @@ int tx_lock_acquire(tx_client *client, const char *name, enum tx_lock_mode mode,
     *lock = (struct tx_lock){.client = client, .granted.request = request};
     snprintf(lock->name, sizeof lock->name, "%s", name);
     rc = handle_take_anew(lock, lock_ask_until(wait_ms), error);
-    if (rc == TX_OK)
-        *out = lock;
-    else
+    if (rc != TX_OK) {
         free(lock);
-    return rc;
+        return rc;
+    }
+    roster_count_handles(&client->session.roster, 1);
+    *out = lock;
+    return TX_OK;
 }
 
 uint64_t tx_lock_token(const tx_lock *lock)
@@ -83,6 +91,7 @@ int tx_lock_release(tx_lock *lock, struct tx_error *error)
     if (lock == NULL || rc != TX_OK)
         return rc;
     rc = lock_ask_result(handle_end(lock, lock->client->session.connect_timeout_ms, error), lock->name, error);
+    roster_count_handles(&lock->client->session.roster, -1);
     free(lock);
     return rc;
 }

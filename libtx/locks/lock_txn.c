@@ -12,6 +12,8 @@ static int txn_may_lock(const struct txn *t, struct tx_error *e)
         return err_set(e, TX_EINVAL, "the transaction is over already");
     if (t->lock_failure.code != TX_OK)
         return err_set(e, t->lock_failure.code, "%s", t->lock_failure.msg);
+    if (roster_victim(&t->listed) != NULL)
+        return err_set(e, TX_EDEADLOCK, "%s", roster_victim(&t->listed));
     return TX_OK;
 }
 
@@ -23,9 +25,10 @@ static int txn_take_lock(struct txn *t, const struct lock_request *r, int wait_m
 
     t->logged = true; /* ◆ a one-phase commit would bypass the ledger's check for lost locks */
     m.request.number = t->lock_requests;
-    rc = lock_ask_take(t->client, &m, MIN(until_ms, t->begun_ms + t->client->transaction_timeout_ms), NULL, e);
+    rc = lock_ask_take(t->client, &m, &t->listed,
+                       MIN(until_ms, t->begun_ms + t->client->transaction_timeout_ms), NULL, e);
     t->lock_requests = m.request.number;
-    if (rc == TX_ELOCKED && r->op == LOCK_ACQUIRE)
+    if ((rc == TX_ELOCKED || roster_victim(&t->listed) != NULL) && r->op == LOCK_ACQUIRE)
         (void)lock_ask_undo(t->client, &m, LOCK_WITHDRAW, LOCK_UNDO_MS, NULL);
     return lock_ask_result(rc, r->name, e);
 }

@@ -330,7 +330,9 @@ static int exec_all(struct txn *t, struct execution *x, size_t n, bool last, str
             txn_list_branch(x[i].branch, 0, 0);
             exec_encode(&x[i]);
         }
+        roster_begin_wait(&t->listed, 0);
         exec_run(t->client->calls, w, x, n);
+        roster_end_wait(&t->listed);
         rc = exec_result(x, n, error);
         for (size_t i = 0; i < n; i++) {
             call_end(&x[i].call);

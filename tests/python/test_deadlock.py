@@ -59,3 +59,15 @@ def test_in_sessions(client, orm):
 
     engines = {"bank_a": orm.engine_a, "bank_b": orm.engine_b}
     assert "canceling statement" in str(collide(transaction).__cause__)
+
+
+def test_of_a_named_lock_and_a_row(client):
+    def transaction(steps):
+        with client.transaction() as t:
+            for step in steps:
+                if step == "bank_a":
+                    t.lock("stock")
+                else:
+                    t.execute_all({name: (ADD, ()) for name in NAMES})
+
+    assert 'lock "stock"' in str(collide(transaction))

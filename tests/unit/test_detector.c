@@ -50,11 +50,13 @@ static void send_list(struct wire_list open)
 {
     struct wire_message m = {WIRE_HEARTBEAT,
                              .heartbeat = {.session = s.k->session, .nonce = KIT_NONCE, .open = open}};
-    struct buf memory = {0};
+    struct buf memory = {0}, details = {0};
     bool is_answered;
 
     m.heartbeat.stamps = roster_stamps(&s.roster, s.k->session, s.k->now, &memory);
+    m.heartbeat.details = roster_report_details(&s.roster, s.k->session, s.k->now, &details);
     is_answered = kit_answer(s.k, kit_ask(s.k, &m), &m);
+    buf_release(&details);
     buf_release(&memory);
     assert_true(is_answered);
     roster_apply_answer(&s.roster, s.k->session, &m.heartbeat_ok.detection);
@@ -97,7 +99,7 @@ static void pass(uint64_t ms)
     for (uint64_t i = 0; i < ms; i += STEP_MS) {
         kit_pass(s.k, STEP_MS);
         answer_questions();
-        if (!s.is_silent && roster_due_ms(&s.roster, s.k->session, s.k->now) <= s.k->now)
+        if (!s.is_silent && roster_due_ms(&s.roster, s.k->now) <= s.k->now)
             report();
     }
 }
@@ -353,6 +355,67 @@ static void an_agents_former_session_makes_no_victim(void **state)
     expect_victims(1000, 2);
 }
 
+static void ask_for_lock(int i, uint64_t number, enum lock_op op, const char *name)
+{
+    const struct lock_request r = {(uint8_t)op, 0, number, (uint64_t)i + 1, 0, name};
+
+    (void)kit_ask(s.k, &(struct wire_message){WIRE_LOCK, .lock = {s.txn[i].id, r}});
+    kit_turn(s.k);
+}
+
+/* The second transaction waits for the first one's named lock, instead of its row. */
+static void wait_for_named_lock(void)
+{
+    s.waits[0] = "";
+    ask_for_lock(0, 1, LOCK_ACQUIRE, "x");
+    ask_for_lock(1, 1, LOCK_ACQUIRE, "x");
+    roster_begin_wait(&s.txn[1], 1);
+}
+
+static void a_named_lock_closes_a_cycle_and_nothing_is_cancelled(void **state)
+{
+    (void)state;
+    wait_for_named_lock();
+    expect_victims(1800, 2);
+    assert_non_null(strstr(roster_victim(&s.txn[1]), "across lock \"x\", bank_b with "));
+    roster_begin_end(&s.txn[1]);
+    assert_int_equal(s.cancels[1][0] + s.cancels[1][1], 0);
+}
+
+static void a_queued_request_that_was_given_up_makes_no_victim(void **state)
+{
+    (void)state;
+    wait_for_named_lock();
+    roster_end_wait(&s.txn[1]);
+    expect_victims(LONG_MS, 0);
+}
+
+static void a_choice_that_comes_after_the_wait_for_a_named_lock_is_ignored(void **state)
+{
+    struct leader_counters n = {0};
+
+    (void)state;
+    wait_for_named_lock();
+    for (int i = 0; i < LONG_MS / STEP_MS && n.deadlocks == 0; i++) {
+        s.is_silent = true;
+        report();
+        pass(STEP_MS);
+        leader_count(s.k->d, &n);
+    }
+    assert_int_equal(n.deadlocks, 1);
+    roster_end_wait(&s.txn[1]);
+    report();
+    assert_int_equal(victims(), 0);
+}
+
+static void a_transaction_of_another_open_session_is_not_taken(void **state)
+{
+    (void)state;
+    s.txn[0].id.session = kit_session(s.k, 5);
+    s.txn[0].id.nonce = 5;
+    expect_victims(LONG_MS, 0);
+}
+
 #define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
 
 int main(void)
@@ -372,6 +435,10 @@ int main(void)
         TEST(another_session_with_the_same_number_makes_no_victim),
         TEST(an_agent_without_stamps_is_trusted),
         TEST(an_agents_former_session_makes_no_victim),
+        TEST(a_named_lock_closes_a_cycle_and_nothing_is_cancelled),
+        TEST(a_queued_request_that_was_given_up_makes_no_victim),
+        TEST(a_choice_that_comes_after_the_wait_for_a_named_lock_is_ignored),
+        TEST(a_transaction_of_another_open_session_is_not_taken),
         TEST(another_is_chosen_if_cancelling_fails),
         TEST(a_new_leader_keeps_the_victim),
         TEST(a_leader_can_switch_detection_off),

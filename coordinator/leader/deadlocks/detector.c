@@ -66,12 +66,24 @@ static void detector_ask_resource(struct leader *ld, const char *resource)
     }
 }
 
+static bool detector_sees_named_wait(const struct leader *ld)
+{
+    for (const struct open_txn *t = ld->deadlocks.open; t != NULL; t = t->hh.next) {
+        if (t->lock_request != 0)
+            return true;
+    }
+    return false;
+}
+
+/* Without a wait for a named lock, a cycle that no database sees needs a transaction with several branches. */
 static void detector_begin_round(struct leader *ld)
 {
+    size_t least_branches = detector_sees_named_wait(ld) ? 1 : 2;
+
     ld->deadlocks.current = leader_alloc(1, sizeof *ld->deadlocks.current);
     ld->deadlocks.current->begun_ms = ld->now;
     for (const struct open_txn *t = ld->deadlocks.open; t != NULL; t = t->hh.next) {
-        for (size_t i = 0; t->n_branches > 1 && i < t->n_branches; i++)
+        for (size_t i = 0; t->n_branches >= least_branches && i < t->n_branches; i++)
             detector_ask_resource(ld, t->branches[i].resource);
     }
     if (ld->deadlocks.current->n_questions == 0)

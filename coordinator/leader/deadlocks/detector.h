@@ -1,6 +1,6 @@
 /* detector: looks for deadlocks across databases (docs/deadlocks.md). While clients report old transactions
- * with several branches, it asks the agents of their resources again and again who waits for whom. It writes
- * nothing to the log: the victim's client rolls back (libtx/calls/open/roster.h). */
+ * with several branches, or waits for named locks, it asks the agents again and again who waits for whom. It
+ * writes nothing to the log: the victim's client rolls back (libtx/calls/open/roster.h). */
 #ifndef ASSENT_DETECTOR_H
 #define ASSENT_DETECTOR_H
 

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "coordinator/leader/deadlocks/named_waits.h"
 #include "libtx/shared/util/json.h"
 
 enum {
@@ -157,25 +158,35 @@ static void lock_wait_read_holders(struct lock_wait *w, const char *text)
     }
 }
 
+/* Returns a new node, or NULL if the round has it already or is full. */
+static struct lock_wait *lock_wait_new(struct lock_round *round, const struct backend_key *key)
+{
+    struct lock_wait *w;
+
+    if (round->graph.n_nodes == ROUND_WAITS || key->backend == 0 || lock_wait_find(round, key) != NULL)
+        return NULL;
+    w = leader_alloc(1, sizeof *w);
+    w->key = *key;
+    w->node = round->graph.n_nodes++;
+    w->since_ms = round->ended_ms;
+    round->nodes[w->node] = w;
+    HASH_ADD(hh, round->waits, key, sizeof w->key, w);
+    return w;
+}
+
 /* Adds a lock wait to the round. Duplicates are normal: several agents, or several resources in one server,
  * report the same wait. */
 static void lock_wait_add(struct lock_round *round, const struct waits_question *q, const cJSON *o)
 {
     struct backend_key key = backend_of(q, o);
-    struct lock_wait *w;
+    struct lock_wait *w = lock_wait_new(round, &key);
 
-    if (round->graph.n_nodes == ROUND_WAITS || key.backend == 0 || lock_wait_find(round, &key) != NULL)
+    if (w == NULL)
         return;
-    w = leader_alloc(1, sizeof *w);
-    w->key = key;
-    w->node = round->graph.n_nodes++;
     w->statement = json_number(cJSON_GetObjectItem(o, "statement"), 0);
-    w->since_ms = round->ended_ms;
     w->resource = q->resource;
     w->query = waits_json_text(o, "query");
     lock_wait_read_holders(w, waits_json_text(o, "holders"));
-    round->nodes[w->node] = w;
-    HASH_ADD(hh, round->waits, key, sizeof w->key, w);
 }
 
 static void lock_wait_continue(struct lock_wait *w, const struct lock_wait *before)
@@ -206,6 +217,25 @@ static void lock_wait_assign(struct lock_wait *w, const struct backend_owner *o)
     }
 }
 
+/* Adds the transaction's wait for a named lock, if it has one. Only its client knows whether it still waits. So
+ * it counts if the previous round had it too, and the client has reported it since. */
+static void named_wait_add(const struct leader *ld, struct lock_round *round, const struct lock_round *before,
+                           struct open_txn *t)
+{
+    const struct backend_key key = {t->id.session, t->id.sequence};
+    const struct lock_claim *claim = named_waits_claim(ld, t);
+    struct lock_wait *w = claim != NULL ? lock_wait_new(round, &key) : NULL;
+
+    if (w == NULL)
+        return;
+    w->claim = claim;
+    w->statement = claim->request;
+    w->resource = w->query = "";
+    lock_wait_continue(w, before != NULL ? lock_wait_find(before, &key) : NULL);
+    if (before != NULL && w->since_ms < round->ended_ms)
+        lock_wait_assign(w, &(struct backend_owner){.txn = if_reported_since(t, before->ended_ms)});
+}
+
 static void read_waits_answer(const struct leader *ld, struct lock_round *round, struct waits_question *q)
 {
     const char *server = waits_json_text(q->answer, "server");
@@ -234,17 +264,19 @@ static void read_waits_answer(const struct leader *ld, struct lock_round *round,
 
 /* Edges */
 
-/* Ranks a transaction as a victim. An earlier victim ranks highest, then the youngest; the id breaks ties.
- * Returns 0 if it must not be chosen. */
+/* Ranks a transaction as a victim. An earlier victim ranks highest, then one that has lost its session, then
+ * the youngest; the id breaks ties. Returns 0 if it must not be chosen. */
 static uint64_t victim_rank(const struct leader *ld, const struct open_txn *t)
 {
     uint64_t age_ms = t->age_ms + (ld->now - t->heard_ms);
     uint64_t youth = age_ms < UINT32_MAX ? UINT32_MAX - age_ms : 1;
     uint64_t is_victim = t->state == OPEN_VICTIM || t->choices > 0;
+    uint64_t is_fenced = t->id.session != t->lease->id;
 
     if (t->state == OPEN_ENDING || t->choices >= VICTIM_CHOICES)
         return 0;
-    return is_victim << 63 | youth << 24 | (t->id.session & 0xfff) << 12 | (t->id.sequence & 0xfff);
+    return is_victim << 63 | is_fenced << 62 | youth << 24 | (t->id.session & 0xfff) << 12 |
+           (t->id.sequence & 0xfff);
 }
 
 static void edge_add(struct cycle_graph *g, const struct lock_wait *from, const struct lock_wait *to,
@@ -255,6 +287,48 @@ static void edge_add(struct cycle_graph *g, const struct lock_wait *from, const 
     if (g->edges == NULL)
         g->edges = leader_alloc(ROUND_EDGES, sizeof *g->edges);
     g->edges[g->n_edges++] = (struct cycle_edge){from->node, to->node, rank};
+}
+
+/* The lowest rank, for a victim whose rollback does not release the lock. It would only meet the cycle again.
+ */
+static uint64_t last_resort_rank(const struct leader *ld, const struct open_txn *t)
+{
+    return victim_rank(ld, t) != 0;
+}
+
+static void edges_to_txn(struct lock_round *round, const struct lock_wait *w, const struct open_txn *t,
+                         uint64_t rank)
+{
+    for (const struct lock_wait *other = t->waits; other != NULL; other = other->sibling)
+        edge_add(&round->graph, w, other, rank);
+}
+
+/* Adds edges to the other waits that block the locker's thread. `k` may be NULL. */
+static void edges_to_thread(const struct leader *ld, struct lock_round *round, const struct lock_wait *w,
+                            const struct locker *k)
+{
+    const struct lease *lease = k != NULL ? leader_find_lease(ld, k->session) : NULL;
+
+    for (const struct open_txn *t = lease != NULL ? lease->open : NULL; t != NULL; t = t->next) {
+        if (t->waits != NULL && named_waits_stalls(ld, t, k))
+            edges_to_txn(round, w, t, last_resort_rank(ld, t));
+    }
+}
+
+static void edges_to_owners(const struct leader *ld, struct lock_round *round, const struct lock_round *before,
+                            const struct lock_wait *w)
+{
+    if (!named_waits_is_blocked(ld, w->claim, before->ended_ms))
+        return;
+    for (const struct lock_claim *o = w->claim->lock->owners; o != NULL; o = o->next) {
+        const struct open_txn *t = named_waits_txn(ld, o->locker);
+
+        if (o->locker == w->claim->locker || o->token >= before->next_token)
+            continue;
+        if (t != NULL && t->waits != NULL)
+            edges_to_txn(round, w, t, named_waits_has_handle(o) ? last_resort_rank(ld, t) : victim_rank(ld, t));
+        edges_to_thread(ld, round, w, o->locker);
+    }
 }
 
 static void edges_to_holder(const struct leader *ld, struct lock_round *round, const struct lock_wait *w,
@@ -271,13 +345,18 @@ static void edges_to_holder(const struct leader *ld, struct lock_round *round, c
         if (other != itself)
             edge_add(&round->graph, w, other, victim_rank(ld, t));
     }
+    if (t != NULL)
+        edges_to_thread(ld, round, w, locker_find(ledger_locks(ld->ledger), t->id.session, t->id.sequence));
 }
 
-static void edges_from(const struct leader *ld, struct lock_round *round, const struct lock_wait *w)
+static void edges_from(const struct leader *ld, struct lock_round *round, const struct lock_round *before,
+                       const struct lock_wait *w)
 {
     if (w->txn != NULL && w->txn->choices > 0 &&
         ld->now - w->txn->chosen_ms < VICTIM_GRACE_MS + open_txns_pace_ms(ld))
         return;
+    if (w->claim != NULL && w->txn != NULL)
+        edges_to_owners(ld, round, before, w);
     for (size_t i = 0; i < w->n_holders; i++) {
         if (w->holders[i].since_ms < round->ended_ms)
             edges_to_holder(ld, round, w, &w->holders[i]);
@@ -287,21 +366,27 @@ static void edges_from(const struct leader *ld, struct lock_round *round, const 
 void lock_round_join(struct leader *ld, struct lock_round *round, const struct lock_round *before)
 {
     round->ended_ms = ld->now;
+    round->next_token = ledger_locks(ld->ledger)->next_token;
     for (size_t i = 0; i < round->n_questions; i++)
         read_waits_answer(ld, round, &round->questions[i]);
+    for (struct open_txn *t = ld->deadlocks.open; t != NULL; t = t->hh.next) {
+        t->waits = NULL;
+        named_wait_add(ld, round, before, t);
+    }
     if (before == NULL || round->waits == NULL)
         return;
     for (struct open_txn *t = ld->deadlocks.open; t != NULL; t = t->hh.next) {
-        t->waits = NULL;
         for (size_t i = 0; i < t->n_branches; i++)
             claim_direct(round, t, &t->branches[i]);
     }
     for (struct lock_wait *w = round->waits; w != NULL; w = w->hh.next) {
+        if (w->claim != NULL)
+            continue;
         lock_wait_continue(w, lock_wait_find(before, &w->key));
         lock_wait_assign(w, backend_owner_find(round, &w->key));
     }
     for (size_t i = 0; i < round->graph.n_nodes; i++)
-        edges_from(ld, round, round->nodes[i]);
+        edges_from(ld, round, before, round->nodes[i]);
 }
 
 void lock_round_free(struct lock_round *round)

@@ -6,6 +6,8 @@
  * edges, and only they can yield a victim. So a cycle within one database is left to that database. And a
  * transaction that merely waits in a lock's queue is never the victim: the next one would take its place.
  *
+ * A request that waits for a named lock is a node too. Its edges lead to the waits of the lock's owners.
+ *
  * The answers come from different moments, so their waits may never have existed together. So an edge counts
  * only if the previous round had it too, for the same statement. All such waits coexisted between the
  * rounds. */
@@ -40,6 +42,9 @@ struct lock_wait {
     size_t node;
     uint64_t statement, since_ms;
     const char *resource, *query;
+    /* For a wait for a named lock, `key` holds the session and the sequence number, and `statement` the
+     * request's number. `claim` is then set, and valid only while the round is evaluated. */
+    const struct lock_claim *claim;
     size_t n_holders;
     struct lock_holder holders[ROUND_HOLDERS];
     /* `txn`, `branch` and `sibling` are valid only while the round is evaluated. */
@@ -62,6 +67,7 @@ struct lock_round {
     uint64_t begun_ms, ended_ms;
     uint64_t slowest_ms; /* how long the round's slowest answer took */
     struct backend_stamp *stamps;
+    uint64_t next_token; /* named locks with a lower token were granted before the round ended */
     struct backend_owner *owners;
     struct lock_wait *waits, *nodes[ROUND_WAITS];
     struct cycle_graph graph;

@@ -29,6 +29,8 @@ static struct open_txn *open_txn_add(struct leader *ld, struct lease *lease, con
     struct open_txn *t = leader_alloc(1, sizeof *t);
 
     t->id = *id;
+    t->lease = lease;
+    ld->deadlocks.n_open_branches += wire_open_weight(0);
     t->heard_ms = ld->now;
     HASH_ADD(hh, ld->deadlocks.open, id, sizeof t->id, t);
     DL_APPEND(lease->open, t);
@@ -37,7 +39,7 @@ static struct open_txn *open_txn_add(struct leader *ld, struct lease *lease, con
 
 static void open_txn_free(struct leader *ld, struct lease *lease, struct open_txn *t)
 {
-    ld->deadlocks.n_open_branches -= t->n_branches;
+    ld->deadlocks.n_open_branches -= wire_open_weight(t->n_branches);
     DL_DELETE(lease->open, t);
     HASH_DEL(ld->deadlocks.open, t);
     free(t->branches);
@@ -47,8 +49,9 @@ static void open_txn_free(struct leader *ld, struct lease *lease, struct open_tx
 static void open_txn_set_branches(struct leader *ld, struct open_txn *t, const struct wire_open *o)
 {
     free(t->branches);
-    t->branches = leader_alloc(o->n_branches, sizeof *t->branches);
-    ld->deadlocks.n_open_branches = ld->deadlocks.n_open_branches - t->n_branches + o->n_branches;
+    t->branches = leader_alloc(wire_open_weight(o->n_branches), sizeof *t->branches);
+    ld->deadlocks.n_open_branches -= wire_open_weight(t->n_branches);
+    ld->deadlocks.n_open_branches += wire_open_weight(o->n_branches);
     t->n_branches = o->n_branches;
     for (size_t i = 0; i < o->n_branches; i++) {
         snprintf(t->branches[i].resource, sizeof t->branches[i].resource, "%s", o->branches[i].resource);
@@ -57,14 +60,30 @@ static void open_txn_set_branches(struct leader *ld, struct open_txn *t, const s
     }
 }
 
+/* A client may report the transactions of its present session, and those of its own ended ones. */
+static bool may_report(const struct leader *ld, const struct lease *lease, const struct txid *id)
+{
+    const struct session *own = ledger_session(ld->ledger, lease->id),
+                         *s = ledger_session(ld->ledger, id->session);
+
+    if (id->session == lease->id)
+        return id->nonce == lease->nonce;
+    if (s == NULL) /* the ledger has dropped the session */
+        return id->session < lease->id;
+    return s->state != SESSION_OPEN && s->nonce == id->nonce && own != NULL && key_equal(s->owner, own->owner);
+}
+
 /* Adds or updates a reported transaction. Keeps the highest age, because a delayed report makes it look
  * younger. */
-static void open_txn_take(struct leader *ld, struct lease *lease, const struct wire_open *o)
+static void open_txn_take(struct leader *ld, struct lease *lease, const struct wire_detail *d)
 {
-    const struct txid id = {ld->group, lease->id, o->sequence, lease->nonce};
+    const struct txid id = {ld->group, d->session, d->sequence, d->nonce};
+    const struct wire_open *o = &d->open;
     struct open_txn *t = open_txns_find(ld, &id);
+    size_t others = ld->deadlocks.n_open_branches - (t != NULL ? wire_open_weight(t->n_branches) : 0);
 
-    if (ld->deadlocks.n_open_branches - (t != NULL ? t->n_branches : 0) + o->n_branches > OPEN_BRANCH_LIMIT)
+    if (others + wire_open_weight(o->n_branches) > OPEN_BRANCH_LIMIT ||
+        !(t != NULL ? t->lease == lease : may_report(ld, lease, &id)))
         return;
     if (t == NULL)
         t = open_txn_add(ld, lease, &id);
@@ -72,6 +91,9 @@ static void open_txn_take(struct leader *ld, struct lease *lease, const struct w
     if (o->age_ms > t->age_ms)
         t->age_ms = o->age_ms < UINT32_MAX ? o->age_ms : UINT32_MAX;
     t->heard_ms = ld->now;
+    t->reported_sequence = o->sequence;
+    t->thread = d->thread;
+    t->lock_request = d->lock_request;
     t->state = o->state;
     t->is_listed = true;
     utf8_format(t->name, sizeof t->name, "%s", o->name);
@@ -79,15 +101,29 @@ static void open_txn_take(struct leader *ld, struct lease *lease, const struct w
     open_txn_set_branches(ld, t, o);
 }
 
-void open_txns_report(struct leader *ld, struct lease *lease, const struct wire_list *list)
+static void open_txns_take(struct leader *ld, struct lease *lease, const struct wire_heartbeat *m)
+{
+    struct wire_detail d = {.session = lease->id, .nonce = lease->nonce};
+    struct cur entries;
+    size_t n = 0;
+
+    cur_init(&entries, m->open.data, m->open.len);
+    while (wire_open_next(&entries, &d.open) && (n += wire_open_weight(d.open.n_branches)) <= OPEN_LIMIT) {
+        d.sequence = d.open.sequence;
+        open_txn_take(ld, lease, &d);
+    }
+    n = 0;
+    cur_init(&entries, m->details.data, m->details.len);
+    while (wire_detail_next(&entries, &d) && (n += wire_open_weight(d.open.n_branches)) <= OPEN_LIMIT)
+        open_txn_take(ld, lease, &d);
+}
+
+void open_txns_report(struct leader *ld, struct lease *lease, const struct wire_heartbeat *m)
 {
     struct open_txn *t, *next;
-    struct wire_open o;
-    struct cur entries;
 
-    cur_init(&entries, list->data, ld->options.deadlock_timeout_ms != 0 ? list->len : 0);
-    for (size_t n = 0; wire_open_next(&entries, &o) && n + o.n_branches <= OPEN_LIMIT; n += o.n_branches)
-        open_txn_take(ld, lease, &o);
+    if (ld->options.deadlock_timeout_ms != 0)
+        open_txns_take(ld, lease, m);
     DL_FOREACH_SAFE(lease->open, t, next)
     {
         if (t->is_listed)
@@ -97,6 +133,17 @@ void open_txns_report(struct leader *ld, struct lease *lease, const struct wire_
     }
 }
 
+/* Returns the transaction that the client names by this sequence number, or NULL. */
+static struct open_txn *open_txn_reported_as(const struct leader *ld, const struct lease *lease,
+                                             uint64_t sequence)
+{
+    struct open_txn *t = open_txns_find(ld, &(struct txid){ld->group, lease->id, sequence, lease->nonce});
+
+    if (t == NULL)
+        DL_SEARCH_SCALAR(lease->open, t, reported_sequence, sequence);
+    return t;
+}
+
 void open_txns_stamp(struct leader *ld, const struct lease *lease, const struct wire_list *list)
 {
     struct wire_stamp s;
@@ -104,8 +151,7 @@ void open_txns_stamp(struct leader *ld, const struct lease *lease, const struct 
 
     cur_init(&entries, list->data, list->len);
     for (size_t n = 0; n < OPEN_LIMIT && wire_stamp_next(&entries, &s); n++) {
-        const struct txid id = {ld->group, lease->id, s.sequence, lease->nonce};
-        struct open_txn *t = open_txns_find(ld, &id);
+        struct open_txn *t = open_txn_reported_as(ld, lease, s.sequence);
 
         for (size_t i = 0; t != NULL && i < t->n_branches; i++) {
             if (t->branches[i].number == s.branch)

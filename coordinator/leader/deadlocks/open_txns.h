@@ -1,4 +1,5 @@
-/* open_txns: the transactions that clients have reported as older than deadlock_timeout. */
+/* open_txns: the transactions that clients have reported as older than deadlock_timeout. A tx_lock handle that
+ * waits counts as a transaction without branches. */
 #ifndef ASSENT_OPEN_TXNS_H
 #define ASSENT_OPEN_TXNS_H
 
@@ -14,6 +15,9 @@ struct open_branch {
 
 struct open_txn {
     struct txid id;
+    const struct lease *lease;     /* the session that reports it; another one if its own has ended */
+    uint64_t reported_sequence;    /* how that session's client names it */
+    uint64_t thread, lock_request; /* see struct wire_detail */
     char name[NAME_LIMIT + 1];
     enum open_state state;
     uint64_t heard_ms, age_ms; /* when the transaction was last reported, and its age then */
@@ -29,8 +33,8 @@ struct open_txn {
     UT_hash_handle hh;
 };
 
-/* Replaces the session's transactions by those in the list. */
-void open_txns_report(struct leader *ld, struct lease *lease, const struct wire_list *list);
+/* Replaces the session's transactions by those in the heartbeat. */
+void open_txns_report(struct leader *ld, struct lease *lease, const struct wire_heartbeat *m);
 /* Adds the stamps to the branches that the same heartbeat has reported. */
 void open_txns_stamp(struct leader *ld, const struct lease *lease, const struct wire_list *list);
 /* Returns NULL if no client has reported the transaction. */

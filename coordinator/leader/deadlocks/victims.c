@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "coordinator/ledger/locks/lock_table.h"
 #include "libtx/shared/util/utf8.h"
 
 enum { ROUND_VICTIMS = 64 /* most victims in one round; further cycles wait for the next */ };
@@ -29,12 +30,15 @@ static void deadlock_add_wait(const struct leader *ld, struct deadlock *k, const
     struct deadlock_wait *to = &k->waits[k->n_waits++];
     const struct session *s;
 
-    to->backend = w->key.backend;
+    if (w->claim != NULL)
+        snprintf(to->lock, sizeof to->lock, "%s", w->claim->lock->name);
+    else
+        to->backend = w->key.backend;
     snprintf(to->resource, sizeof to->resource, "%s", w->resource);
     utf8_format(to->query, sizeof to->query, "%s", w->query);
     if (w->txn == NULL)
         return;
-    s = ledger_session(ld->ledger, w->txn->id.session);
+    s = ledger_session(ld->ledger, w->txn->lease->id);
     txid_format(&w->txn->id, to->transaction);
     snprintf(to->application, sizeof to->application, "%s", s != NULL ? s->name : "");
     memcpy(to->name, w->txn->name, sizeof to->name);
@@ -47,10 +51,11 @@ static void reason_append(char reason[TEXT_LIMIT + 1], const char *separator, co
     utf8_format(reason + len, TEXT_LIMIT + 1 - len, "%s%s", separator, word);
 }
 
-static bool deadlock_repeats_resource(const struct deadlock *k, size_t at)
+static bool deadlock_repeats_place(const struct deadlock *k, size_t at)
 {
     for (size_t i = 0; i < at; i++) {
-        if (strcmp(k->waits[i].resource, k->waits[at].resource) == 0)
+        if (strcmp(k->waits[i].resource, k->waits[at].resource) == 0 &&
+            strcmp(k->waits[i].lock, k->waits[at].lock) == 0)
             return true;
     }
     return false;
@@ -62,8 +67,12 @@ static void deadlock_explain(const struct deadlock *k, char reason[TEXT_LIMIT + 
     size_t others = 0;
 
     for (size_t i = 0; i < k->n_waits; i++) {
-        if (!deadlock_repeats_resource(k, i))
-            reason_append(reason, i == 0 ? "deadlock across " : ", ", k->waits[i].resource);
+        const struct deadlock_wait *w = &k->waits[i];
+        char lock[LOCK_NAME_LIMIT + sizeof "lock \"\""];
+
+        snprintf(lock, sizeof lock, "lock \"%s\"", w->lock);
+        if (!deadlock_repeats_place(k, i))
+            reason_append(reason, i == 0 ? "deadlock across " : ", ", *w->lock != '\0' ? lock : w->resource);
     }
     for (size_t i = 1; i < k->n_waits; i++) {
         if (*k->waits[i].transaction != '\0')
@@ -99,7 +108,7 @@ static void victim_choose(struct leader *ld, struct lock_round *round, const siz
     if (t->choices++ == 0)
         deadlock_note(ld, round, path, length);
     t->chosen_ms = ld->now;
-    t->victim = (struct wire_victim){t->id.sequence, leader_wall(ld), w->statement, w->branch, t->reason};
+    t->victim = (struct wire_victim){t->reported_sequence, leader_wall(ld), w->statement, w->branch, t->reason};
     for (w = t->waits; w != NULL; w = w->sibling)
         cycles_remove(&round->graph, w->node);
 }

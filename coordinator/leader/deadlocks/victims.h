@@ -13,6 +13,7 @@ enum {
 struct deadlock_wait {
     char transaction[TXID_TEXT_SIZE]; /* "": the session belongs to no reported transaction */
     char application[NAME_LIMIT + 1], name[NAME_LIMIT + 1], resource[NAME_LIMIT + 1];
+    char lock[LOCK_NAME_LIMIT + 1]; /* the named lock that it waits for; "": it waits in `resource` */
     uint64_t backend;
     char query[DEADLOCK_QUERY_SIZE];
 };

@@ -26,6 +26,7 @@ void roster_add(struct roster *r, struct roster_entry *t, const struct txid *id,
     t->id = *id;
     t->begun_ms = now;
     pthread_mutex_lock(&r->mutex);
+    t->alias = UINT64_MAX - r->n_added++;
     DL_APPEND(r->entries, t);
     pthread_mutex_unlock(&r->mutex);
 }
@@ -47,6 +48,54 @@ void roster_set_name(struct roster_entry *t, const char *name)
     pthread_mutex_lock(&t->roster->mutex);
     snprintf(t->name, sizeof t->name, "%s", name);
     pthread_mutex_unlock(&t->roster->mutex);
+}
+
+uint64_t roster_thread(void)
+{
+    static atomic_uint_fast64_t last;
+    static _Thread_local uint64_t own;
+
+    if (own == 0)
+        own = ++last;
+    return own;
+}
+
+static void roster_set_wait(struct roster_entry *t, uint64_t thread, uint64_t lock_request)
+{
+    pthread_mutex_lock(&t->roster->mutex);
+    t->thread = thread;
+    t->lock_request = lock_request;
+    t->has_asked_for_lock |= lock_request != 0;
+    pthread_mutex_unlock(&t->roster->mutex);
+}
+
+/* The thread of a statement matters only if it may own a handle. */
+void roster_begin_wait(struct roster_entry *t, uint64_t lock_request)
+{
+    if (t->roster != NULL && (lock_request != 0 || t->roster->n_handles > 0))
+        roster_set_wait(t, roster_thread(), lock_request);
+}
+
+void roster_end_wait(struct roster_entry *t)
+{
+    if (t->roster != NULL && t->thread != 0)
+        roster_set_wait(t, 0, 0);
+}
+
+void roster_count_handles(struct roster *r, int change)
+{
+    r->n_handles += (unsigned)change;
+}
+
+bool roster_has_lockers(struct roster *r)
+{
+    bool has_lockers = r->n_handles > 0;
+
+    pthread_mutex_lock(&r->mutex);
+    for (const struct roster_entry *t = r->entries; t != NULL && !has_lockers; t = t->next)
+        has_lockers = t->has_asked_for_lock;
+    pthread_mutex_unlock(&r->mutex);
+    return has_lockers;
 }
 
 const char *roster_victim(const struct roster_entry *t)
@@ -91,38 +140,53 @@ void roster_remove(struct roster_entry *t)
 
 /* reports */
 
-/* Returns when the oldest transaction of the session is due to be reported. An old transaction without a branch
- * is checked again soon, because it may get one at any moment. */
-static uint64_t roster_first_due_ms(const struct roster *r, uint64_t session, uint64_t now)
+static bool roster_may_wait(const struct roster_entry *t)
+{
+    return t->branches != NULL || t->lock_request != 0;
+}
+
+/* Returns when the oldest entry is due to be reported. An old one that cannot be waiting is checked again soon,
+ * because that may change at any moment. */
+static uint64_t roster_first_due_ms(const struct roster *r, uint64_t now)
 {
     uint64_t due = now + r->timeout_ms;
 
     for (const struct roster_entry *t = r->entries; t != NULL; t = t->next) {
         uint64_t old_ms = t->begun_ms + r->timeout_ms;
 
-        if (t->id.session != session)
-            continue;
-        if (old_ms > now || t->branches != NULL)
+        if (old_ms > now || roster_may_wait(t))
             return old_ms < due ? old_ms : due;
         due = now + r->pace_ms;
     }
     return due;
 }
 
-uint64_t roster_due_ms(struct roster *r, uint64_t session, uint64_t now)
+uint64_t roster_due_ms(struct roster *r, uint64_t now)
 {
     uint64_t due = UINT64_MAX;
 
     pthread_mutex_lock(&r->mutex);
     if (r->timeout_ms != 0)
-        due = r->reported_ms != 0 ? r->reported_ms + r->pace_ms : roster_first_due_ms(r, session, now);
+        due = r->reported_ms != 0 ? r->reported_ms + r->pace_ms : roster_first_due_ms(r, now);
     pthread_mutex_unlock(&r->mutex);
     return due;
 }
 
-static void roster_describe(const struct roster_entry *t, uint64_t now, struct wire_open *o)
+static uint64_t roster_reported_sequence(const struct roster_entry *t, uint64_t session)
 {
-    o->sequence = t->id.sequence;
+    return t->id.session == session ? t->id.sequence : t->alias;
+}
+
+static void roster_describe(const struct roster_entry *t, uint64_t session, uint64_t now, struct wire_detail *d)
+{
+    struct wire_open *o = &d->open;
+
+    d->session = t->id.session;
+    d->nonce = t->id.nonce;
+    d->sequence = t->id.sequence;
+    d->thread = t->thread;
+    d->lock_request = t->lock_request;
+    o->sequence = roster_reported_sequence(t, session);
     o->age_ms = now - t->begun_ms;
     o->name = t->name;
     o->state = t->is_ending ? OPEN_ENDING : t->is_victim ? OPEN_VICTIM : OPEN_WORKING;
@@ -131,30 +195,51 @@ static void roster_describe(const struct roster_entry *t, uint64_t now, struct w
         o->branches[o->n_branches++] = b->wire;
 }
 
-static bool roster_is_reported(const struct roster *r, const struct roster_entry *t, uint64_t session,
-                               uint64_t now)
+static bool roster_is_reported(const struct roster *r, const struct roster_entry *t, uint64_t now)
 {
-    return t->id.session == session && t->branches != NULL && t->begun_ms + r->timeout_ms <= now;
+    return roster_may_wait(t) && t->begun_ms + r->timeout_ms <= now;
 }
 
-struct wire_list roster_report(struct roster *r, uint64_t session, uint64_t now, struct buf *memory)
+static struct wire_list roster_list(struct roster *r, uint64_t session, uint64_t now, bool is_details,
+                                    struct buf *memory)
 {
-    struct wire_open o;
+    struct wire_detail d;
     size_t n = 0;
 
     pthread_mutex_lock(&r->mutex);
     for (const struct roster_entry *t = r->entries; t != NULL && r->timeout_ms != 0; t = t->next) {
-        if (!roster_is_reported(r, t, session, now))
+        if (!roster_is_reported(r, t, now))
             continue;
-        roster_describe(t, now, &o);
-        n += o.n_branches;
+        roster_describe(t, session, now, &d);
+        n += wire_open_weight(d.open.n_branches);
         if (n > OPEN_LIMIT)
             break;
-        wire_open_put(memory, &o);
+        if (is_details && (d.session != session || d.thread != 0))
+            wire_detail_put(memory, &d);
+        else if (!is_details && d.session == session && d.open.n_branches > 0)
+            wire_open_put(memory, &d.open);
     }
-    r->reported_ms = n > 0 ? now : 0;
+    if (!is_details || n > 0)
+        r->reported_ms = n > 0 ? now : 0;
     pthread_mutex_unlock(&r->mutex);
     return (struct wire_list){memory->data, memory->failed ? 0 : memory->len};
+}
+
+struct wire_list roster_report(struct roster *r, uint64_t session, uint64_t now, struct buf *memory)
+{
+    return roster_list(r, session, now, false, memory);
+}
+
+struct wire_list roster_report_details(struct roster *r, uint64_t session, uint64_t now, struct buf *memory)
+{
+    return roster_list(r, session, now, true, memory);
+}
+
+void roster_forget_report(struct roster *r)
+{
+    pthread_mutex_lock(&r->mutex);
+    r->reported_ms = 0;
+    pthread_mutex_unlock(&r->mutex);
 }
 
 struct wire_list roster_stamps(struct roster *r, uint64_t session, uint64_t now, struct buf *memory)
@@ -163,11 +248,12 @@ struct wire_list roster_stamps(struct roster *r, uint64_t session, uint64_t now,
 
     pthread_mutex_lock(&r->mutex);
     for (const struct roster_entry *t = r->entries; t != NULL && r->timeout_ms != 0; t = t->next) {
-        if (!roster_is_reported(r, t, session, now))
+        if (!roster_is_reported(r, t, now))
             continue;
         for (const struct roster_branch *b = t->branches; b != NULL; b = b->next) {
             if (b->stamp != 0 && n++ < OPEN_LIMIT)
-                wire_stamp_put(memory, &(struct wire_stamp){t->id.sequence, b->stamp, b->wire.number});
+                wire_stamp_put(memory, &(struct wire_stamp){roster_reported_sequence(t, session), b->stamp,
+                                                            b->wire.number});
         }
     }
     pthread_mutex_unlock(&r->mutex);
@@ -203,6 +289,8 @@ static void roster_mark(struct roster_entry *t, const struct wire_victim *v)
 {
     if (t->is_ending || t->is_cancelling || t->choice == v->choice)
         return;
+    if (v->branch == 0 && v->statement != t->lock_request)
+        return; /* that wait for a named lock is over */
     t->choice = v->choice;
     if (!t->is_victim)
         snprintf(t->reason, sizeof t->reason, "%s", v->reason);
@@ -224,7 +312,7 @@ void roster_apply_answer(struct roster *r, uint64_t session, const struct wire_d
     cur_init(&victims, d->victims.data, d->victims.len);
     while (wire_victim_next(&victims, &v)) {
         for (struct roster_entry *t = r->entries; t != NULL; t = t->next) {
-            if (t->id.session == session && t->id.sequence == v.sequence)
+            if (roster_reported_sequence(t, session) == v.sequence)
                 roster_mark(t, &v);
         }
     }

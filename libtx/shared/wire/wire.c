@@ -101,6 +101,8 @@ static void encode_heartbeat(struct wire_writer *w, const struct wire_message *m
     if (w->version >= 9)
         wire_put_list(w, &m->heartbeat.stamps);
     wire_put_labels(w, m->heartbeat.labels, m->heartbeat.n_labels);
+    if (w->version >= 9)
+        wire_put_list(w, &m->heartbeat.details);
 }
 
 static void decode_heartbeat(struct wire_reader *r, struct wire_message *m)
@@ -112,6 +114,8 @@ static void decode_heartbeat(struct wire_reader *r, struct wire_message *m)
     if (r->version >= 9)
         wire_get_list(r, "stamps", &m->heartbeat.stamps);
     m->heartbeat.labels = wire_get_labels(r, &m->heartbeat.n_labels);
+    if (r->version >= 9)
+        wire_get_list(r, "details of open transactions", &m->heartbeat.details);
 }
 
 static void encode_heartbeat_ok(struct wire_writer *w, const struct wire_message *m)

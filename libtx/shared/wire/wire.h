@@ -165,6 +165,7 @@ struct wire_heartbeat {
     const struct wire_label *labels;
     /* The client's long-running transactions. Each list replaces the previous one; empty before version 8. */
     struct wire_list open;
+    struct wire_list details; /* adds to `open`, and replaces entries of it; empty before version 9 */
     struct wire_list stamps; /* of the direct branches in `open`; empty before version 9 */
 };
 
@@ -215,7 +216,9 @@ struct wire_lock {
 struct wire_locked {
     uint8_t state;    /* enum lock_state */
     uint64_t token;   /* the fencing token of the requester's first lock; 0: it holds none */
-    const char *text; /* the lock's name for LOCK_BROKEN, the exceeded limit for LOCK_FULL; otherwise NULL */
+    /* The lock's name for LOCK_BROKEN, the exceeded limit for LOCK_FULL. Any text with LOCK_DEADLOCK means that
+     * the cycle is unconfirmed, so the client should make a new request. Otherwise NULL. */
+    const char *text;
 };
 
 /* Messages between agent and coordinator */

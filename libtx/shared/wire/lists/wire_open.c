@@ -32,8 +32,7 @@ bool wire_open_next(struct cur *list, struct wire_open *o)
     o->name = cur_str_required(list, NAME_LIMIT);
     o->state = (enum open_state)cur_u8(list);
     o->n_branches = cur_u8(list);
-    is_valid =
-        o->sequence != 0 && o->state <= OPEN_ENDING && o->n_branches > 0 && o->n_branches <= BRANCH_LIMIT;
+    is_valid = !list->bad && o->sequence != 0 && o->state <= OPEN_ENDING && o->n_branches <= BRANCH_LIMIT;
     for (size_t i = 0; is_valid && i < o->n_branches; i++)
         is_valid = open_next_branch(list, &o->branches[i]);
     return is_valid;
@@ -52,6 +51,26 @@ bool wire_stamp_next(struct cur *list, struct wire_stamp *s)
     s->stamp = cur_u64(list);
     s->branch = cur_u16(list);
     return !list->bad;
+}
+
+void wire_detail_put(struct buf *list, const struct wire_detail *d)
+{
+    buf_put_u64(list, d->session);
+    buf_put_u64(list, d->nonce);
+    buf_put_u64(list, d->sequence);
+    buf_put_u64(list, d->thread);
+    buf_put_u64(list, d->lock_request);
+    wire_open_put(list, &d->open);
+}
+
+bool wire_detail_next(struct cur *list, struct wire_detail *d)
+{
+    d->session = cur_u64(list);
+    d->nonce = cur_u64(list);
+    d->sequence = cur_u64(list);
+    d->thread = cur_u64(list);
+    d->lock_request = cur_u64(list);
+    return wire_open_next(list, &d->open) && d->sequence != 0;
 }
 
 void wire_victim_put(struct buf *list, const struct wire_victim *v)
