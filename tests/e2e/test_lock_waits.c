@@ -135,6 +135,16 @@ static void expect_no_victim(void)
     assert_int_equal(players[1].rc, TX_OK);
 }
 
+/* Ends player 1, whose statement has returned `rc`. Of two transactions of about the same age, either may be
+ * the victim. */
+static void expect_one_victim(int rc)
+{
+    txn_free(players[1].t);
+    pthread_join(players[0].thread, NULL);
+    assert_int_equal(rc == TX_OK ? players[0].rc : rc, TX_EDEADLOCK);
+    assert_true(rc == TX_OK || players[0].rc == TX_OK);
+}
+
 static MYSQL *connect_mariadb(struct world_server *server)
 {
     MYSQL *my = kit_connect_mariadb(world_server_port(server));
@@ -158,9 +168,9 @@ static atomic_int monitor_reads; /* negative: the monitor must stop */
 
 static void *monitor(void *my)
 {
-    while (atomic_fetch_add(&monitor_reads, 1) >= 0) {
-        if (mysql_query(my, "SELECT COUNT(*) FROM information_schema.INNODB_TRX") == 0)
-            mysql_free_result(mysql_store_result(my));
+    while (monitor_reads >= 0 && mysql_query(my, "SELECT COUNT(*) FROM information_schema.INNODB_TRX") == 0) {
+        mysql_free_result(mysql_store_result(my));
+        monitor_reads++;
         world_sleep_ms(5);
     }
     mysql_close(my);
@@ -206,6 +216,7 @@ static void play_with_stale_tables(unsigned remote)
 static void test_stale_tables_make_no_victim(void **state)
 {
     (void)state;
+    world_sql(banks[MARIA_B], "GRANT PROCESS ON *.* TO app@'127.0.0.1'");
     play_with_stale_tables(0);
     play_with_stale_tables(REMOTE);
 }
@@ -321,10 +332,7 @@ static void test_a_worker_waits(void **state)
         begin_parallel(&players[1]);
         assert_int_equal(player_add(&players[1], MARIA_B, 1, 0), TX_OK);
         player_give(&players[0], MARIA_B, 1);
-        assert_int_equal(player_run(&players[1], PG_A, "SELECT sum(rate(0)) FROM accounts"), TX_EDEADLOCK);
-        txn_free(players[1].t);
-        pthread_join(players[0].thread, NULL);
-        assert_int_equal(players[0].rc, TX_OK);
+        expect_one_victim(player_run(&players[1], PG_A, "SELECT sum(rate(0)) FROM accounts"));
     }
 }
 
@@ -393,10 +401,7 @@ static void close_a_cycle(const char *resource, int other)
 {
     player_take(&players[1], other, 2);
     player_give(&players[0], other, 2);
-    assert_int_equal(txn_exec(players[1].t, resource, ROW_1, 0, NULL, NULL, NULL), TX_EDEADLOCK);
-    txn_free(players[1].t);
-    pthread_join(players[0].thread, NULL);
-    assert_int_equal(players[0].rc, TX_OK);
+    expect_one_victim(txn_exec(players[1].t, resource, ROW_1, 0, NULL, NULL, NULL));
 }
 
 /* The text repeats far beyond what the server keeps. Both limits cut it at another place for each `shift`. */
@@ -454,6 +459,9 @@ static bool is_gone(void *part)
     return !has_prepared(part);
 }
 
+/* It is as long as a group's prefix, and ends inside a character if it is read as UTF-8. */
+#define OTHER_GID "'a program with its own \xf0'"
+
 static void test_recovery_beside_a_gid_in_another_encoding(void **state)
 {
     PGconn *other = connect_to("latin1"), *own = kit_connect(&kit, PG_A);
@@ -461,7 +469,7 @@ static void test_recovery_beside_a_gid_in_another_encoding(void **state)
     bool is_recovered;
 
     (void)state;
-    kit_exec(other, "BEGIN; PREPARE TRANSACTION 'other\xf0'");
+    kit_exec(other, "BEGIN; PREPARE TRANSACTION " OTHER_GID);
     player_begin(players);
     txn_free(players->t);
     snprintf(sql, sizeof sql, "BEGIN; PREPARE TRANSACTION 'assent-%s-1'", players->id);
@@ -469,7 +477,7 @@ static void test_recovery_beside_a_gid_in_another_encoding(void **state)
     players->client = NULL;
     kit_exec(own, sql);
     is_recovered = world_wait(KIT_SETTLE_MS, is_gone, players->id);
-    kit_exec(other, "ROLLBACK PREPARED 'other\xf0'");
+    kit_exec(other, "ROLLBACK PREPARED " OTHER_GID);
     PQfinish(other);
     PQfinish(own);
     assert_true(is_recovered);

@@ -17,7 +17,7 @@ struct maria_waits {
 };
 
 enum { LOOK_BEGIN, LOOK_SERVER, LOOK_END, LOOK_WAITS, LOOK_STATEMENTS };
-enum { SERVER_NAME, SERVER_STAMP, SERVER_IS_FRESH };
+enum { SEEN_NAME, SEEN_STAMP, SEEN_IS_FRESH };
 
 /* Identifies the server. Servers in containers can share names and paths, so the query adds the end of a UUID:
  * a random number chosen at the server's start, and its hardware address.
@@ -69,11 +69,11 @@ static void maria_waits_add_branches(cJSON *answer, const struct rm_pool *pool)
 
 static cJSON *maria_waits_read(const struct maria_conn *c, const struct maria_reply *reply)
 {
-    cJSON *answer = rm_waits_new(rm_mariadb_text(reply, LOOK_SERVER, SERVER_NAME));
-    bool is_fresh = rm_mariadb_is_true(reply, LOOK_SERVER, SERVER_IS_FRESH);
+    cJSON *answer = rm_waits_new(rm_mariadb_text(reply, LOOK_SERVER, SEEN_NAME));
+    bool is_fresh = rm_mariadb_is_true(reply, LOOK_SERVER, SEEN_IS_FRESH);
     MYSQL_ROW row;
 
-    rm_waits_add_stamp(answer, 0, strtoull(rm_mariadb_text(reply, LOOK_SERVER, SERVER_STAMP), NULL, 10));
+    rm_waits_add_stamp(answer, 0, strtoull(rm_mariadb_text(reply, LOOK_SERVER, SEEN_STAMP), NULL, 10));
     maria_waits_add_branches(answer, c->base.pool);
     while (is_fresh && (row = mysql_fetch_row(reply->results[LOOK_WAITS].rows)) != NULL)
         rm_waits_add(answer, (const char *const *)row);
