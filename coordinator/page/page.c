@@ -121,6 +121,7 @@ static const char *page_question(const char *path)
     static const char *const questions[][2] = {
         {"status", "{\"verb\":\"status\"}"},
         {"resources", "{\"verb\":\"resources\"}"},
+        {"deadlocks", "{\"verb\":\"deadlocks\",\"limit\":5}"},
         {"transactions", "{" LIST_TRANSACTIONS "}"},
         {"in-doubt", "{" LIST_TRANSACTIONS ",\"in_doubt\":true}"},
     };

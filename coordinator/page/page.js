@@ -253,6 +253,14 @@ function resourcesView({ resources, total, truncated }) {
   ];
 }
 
+const deadlockView = ({ number, age_ms: ms, waits }) =>
+  table(`Deadlock ${number}, ${age(ms)} ago. Each row waited for the next, and the last for the first.`, waits, {
+    Transaction: (w) => [code(w.transaction) || 'not reported', w === waits[0] && [' ', toned('bad', 'victim')]],
+    Application: (w) => w.application,
+    Name: (w) => w.name,
+    'Waited for': (w) => (w.lock ? `lock "${w.lock}"` : `a lock in ${w.resource}`),
+  });
+
 // Plots
 
 function roundUp(value) {
@@ -327,10 +335,12 @@ function render() {
   fill('pause', state.isPaused ? 'Resume' : 'Pause');
   document.body.classList.toggle('stale', Boolean(state.failure));
   if (!state.data) return;
-  const { status, resources } = state.data;
+  const { status, resources, deadlocks = [] } = state.data;
   document.title = `${tone === 'bad' ? '(!) ' : ''}Assent node ${status.node}`;
   fill('identity', `Node ${status.node}, ${status.role} · group ${status.group} · version ${status.version} · up ${age(status.uptime_ms)}`);
   fill('transactions', resources ? transactionsView(transactions, state.data) : leaderHint(status));
+  fill('deadlocks', deadlocks.map(deadlockView));
+  document.getElementById('deadlocks').parentElement.hidden = deadlocks.length === 0;
   fill('resources', resources ? resourcesView(resources) : leaderHint(status));
   fill('group', groupView(status));
   renderPlots(state.data);
@@ -361,7 +371,8 @@ async function load() {
   // Old heuristic outcomes can fill the list, and must not hide the transactions that hold locks.
   const inDoubt = list.truncated ? (await ask('in-doubt')).transactions : [];
   const byId = new Map([...inDoubt, ...list.transactions].map((t) => [t.id, t]));
-  return { status, history, resources, transactions: [...byId.values()], total: list.total };
+  const { deadlocks } = await ask('deadlocks');
+  return { status, history, resources, deadlocks, transactions: [...byId.values()], total: list.total };
 }
 
 // Returns the transactions to inspect next: the expanded ones, then the most overdue.

@@ -1,11 +1,13 @@
 /* scene: three coordinators, PostgreSQL, MariaDB and their agents, for test_page.js. It reads one command a
  * line and answers each with one line. At the end of its input it takes everything down. Node 3 requires a
  * token. */
+#include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 
+#include "libtx/libtx_lock.h"
 #include "libtx/shared/databases/xa_xid.h"
 #include "libtx/shared/util/utf8.h"
 #include "tests/lib/kit.h"
@@ -82,6 +84,27 @@ static void transfer(char *count)
 {
     for (long n = strtol(count, NULL, 10); n > 0; n--)
         kit_commit(write_in_both(kit_begin(client)), TXN_COMPLETED);
+}
+
+static void *write_and_commit(void *t)
+{
+    kit_commit(write_in_both(t), TXN_COMPLETED);
+    return NULL;
+}
+
+/* Causes a deadlock of this named lock and a row. Answers with the victim's id. */
+static void deadlock(char *lock)
+{
+    txn *owner = kit_begin(client), *writer;
+    pthread_t thread;
+
+    assert_int_equal(txn_lock(owner, lock, TX_LOCK_EXCLUSIVE, 0, NULL), TX_OK);
+    writer = write_in_both(kit_begin(client));
+    assert_int_equal(pthread_create(&thread, NULL, write_and_commit, owner), 0);
+    assert_int_equal(txn_lock(writer, lock, TX_LOCK_EXCLUSIVE, TX_WAIT_FOREVER, NULL), TX_EDEADLOCK);
+    printf("%s", txn_id(writer));
+    txn_free(writer);
+    pthread_join(thread, NULL);
 }
 
 /* Begins a transaction that lasts until the scene ends. Answers with its id. */
@@ -207,6 +230,7 @@ static void obey(char *line)
         void (*run)(char *argument);
     } commands[] = {{"open", open_scene},
                     {"transfer", transfer},
+                    {"deadlock", deadlock},
                     {"stick", stick},
                     {"block", block},
                     {"txadmin", run_txadmin},

@@ -86,6 +86,12 @@ const steps = {
         }
     },
 
+    async 'a deadlock names its victim and what each member waited for'() {
+        const victim = await order(`deadlock ${HOSTILE}`);
+        await see('#deadlocks tr', `${victim} victimshoplock "${HOSTILE}"`);
+        await see('#deadlocks tr', 'a lock in bank_a');
+    },
+
     async 'a stuck branch rises above an older one once it blocks a session'() {
         await order('stick refund 208');
         await see('summary', 'holds');
