@@ -139,8 +139,8 @@ static struct open_txn *open_txn_reported_as(const struct leader *ld, const stru
 {
     struct open_txn *t = open_txns_find(ld, &(struct txid){ld->group, lease->id, sequence, lease->nonce});
 
-    if (t == NULL)
-        DL_SEARCH_SCALAR(lease->open, t, reported_sequence, sequence);
+    for (struct open_txn *other = lease->open; t == NULL && other != NULL; other = other->next)
+        t = other->reported_sequence == sequence ? other : NULL;
     return t;
 }
 
