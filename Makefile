@@ -58,7 +58,7 @@ $(B)/txcoordd: $(B)/coordinator/main.o $(COORD) $(SHARED) $(DAEMON)
 $(B)/txagentd: $(B)/participant/main.o $(AGENT) $(SHARED) $(DAEMON)
 	$(say) LINK $@
 	$(Q)$(CC) $(ALL_LDFLAGS) -o $@ $^ $(AGENT_LIBS)
-$(B)/txadmin: $(ADMIN) $(call tree,libtx/calls libtx/locks) $(SHARED)
+$(B)/txadmin: $(ADMIN) $(call tree,libtx/branch libtx/calls libtx/locks) $(SHARED)
 	$(say) LINK $@
 	$(Q)$(CC) $(ALL_LDFLAGS) -o $@ $^ -lcjson $(MSG_LIBS)
 $(B)/txbench: $(BENCH) $(LIBTX)

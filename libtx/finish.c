@@ -219,7 +219,8 @@ static void finish_enter_over(struct finish *f)
                           "decided: %s; a branch was finished against the decision, see txadmin show %s",
                           commit ? "commit" : "rollback", f->txn->text);
     else if (f->ended.code != TX_OK)
-        f->code = err_set(&f->error, f->ended.code, "rolled back, but not all of it: %s", f->ended.msg);
+        f->code = err_set(&f->error, f->ended.code, "rolled back, but %snot all of it: %s",
+                          f->ended.code == TX_EHAZARD ? "perhaps " : "", f->ended.msg);
 }
 
 /* `enter` begins a phase. `step` runs when no branch has an operation in progress; it returns false if the
@@ -271,6 +272,8 @@ static void finish_init(struct finish *f, struct txn *t)
 {
     memset(f, 0, sizeof *f);
     f->txn = t;
+    if (txn_is_damaged(t))
+        f->ended = t->failure;
 }
 
 void finish_commit(struct finish *f, struct txn *t, enum txn_return when)

@@ -20,14 +20,14 @@ static bool finish_ready(struct finish *f)
         f->code = err_set(&f->error, TX_EROLLBACK,
                           "rolled back: the transaction is %llu ms old, transaction_timeout_ms is %u",
                           (unsigned long long)age_ms, (unsigned)timeout_ms);
-    if (t->lock_failure.code != TX_OK)
-        f->code = err_set(&f->error, TX_EROLLBACK, "rolled back: %s", t->lock_failure.msg);
+    if (t->failure.code != TX_OK)
+        f->code = err_set(&f->error, TX_EROLLBACK, "rolled back: %s", t->failure.msg);
     if (roster_victim(&t->listed) != NULL)
         finish_fail(f, TX_EROLLBACK, roster_victim(&t->listed));
     for (size_t i = 0; i < t->n_branches; i++) {
         struct txn_branch *b = t->branches[i];
 
-        if (!b->poisoned && b->state == BRANCH_ACTIVE && b->driver->ready(b))
+        if (b->state == BRANCH_ACTIVE && b->driver->ready(b))
             continue;
         finish_fail_branch(f, b);
     }

@@ -248,10 +248,13 @@ typedef struct txn_rows txn_rows;
  * MariaDB gets each value as a string, and computes `balance + ?` with a string in floating point, which
  * rounds. Pass numbers with txn_exec_typed().
  *
- * After any of these errors the transaction can only be rolled back:
+ * TX_EINVAL leaves the transaction as it was: an argument is wrong, and nothing was sent. After every other
+ * error the transaction can only be rolled back. Further statements then return that error, and txn_commit()
+ * refuses. The usual errors:
  * TX_ESTATEMENT    the server refused the statement; msg has SQLSTATE and text
  * TX_EDEADLOCK     the transaction is the victim of a deadlock across databases; run it again
- * TX_EREFUSED      the statement would end the transaction, so the agent did not execute it
+ * TX_EREFUSED      the statement would end the transaction, so the agent did not execute it; or the
+ *                  transaction would have more than 64 branches
  * TX_EHEURISTIC    the statement did end the transaction, although its text did not show that. What the
  *                  branch did before is now committed, rolled back or prepared, whatever becomes of the
  *                  transaction
@@ -278,8 +281,9 @@ struct txn_statement {
  * its branch together with the statement if it can, which saves the commit a round trip to each resource. Set
  * it to 0 if more statements may follow.
  *
- * Returns the first error in the order of `statements`; see txn_exec(). After an error no statement returns
- * rows. TX_EINVAL: a resource is named twice, or has already had its last statement; nothing was done.
+ * Returns the first error in the order of `statements`, but TX_EHEURISTIC and TX_EHAZARD before all others; see
+ * txn_exec(). After an error no statement returns rows. TX_EINVAL: a resource is named twice, or has already
+ * had its last statement; nothing was done.
  */
 TX_API TX_MUST_USE int txn_exec_all(txn *t, const struct txn_statement *statements, size_t n, int last,
                                     struct tx_error *error);
@@ -352,8 +356,9 @@ TX_API void txn_rows_free(txn_rows *rows);
  * Get a new context for every request, and send one request after the other. Every request must reach the
  * service: if one is lost, the service does not vote yes, and the transaction is rolled back. The coordinator
  * always logs the outcome of a transaction with such a branch. TX_EINVAL: the transaction is over, `resource`
- * is not a valid name, or a connection is enlisted under it. If the transaction can only be rolled back,
- * returns the error that caused this. */
+ * is not a valid name, or a connection is enlisted under it; the transaction stays as it was. After
+ * TX_EREFUSED (more than 64 branches) or TX_ENOMEM it can only be rolled back. If that was so before, returns
+ * the error that caused it. */
 TX_API TX_MUST_USE int txn_export(txn *t, const char *resource, char context[TXN_CONTEXT_SIZE],
                                   struct tx_error *error);
 

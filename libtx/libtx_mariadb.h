@@ -45,7 +45,10 @@ extern "C" {
  *
  * TX_EINVAL: the connection is closed, busy, in a transaction, uses MYSQL_OPT_RECONNECT, or is enlisted twice;
  * the server is not MariaDB 10.6 or later, or its settings may lose prepared branches
- * (innodb_flush_log_at_trx_commit, sync_binlog). */
+ * (innodb_flush_log_at_trx_commit, sync_binlog).
+ *
+ * TX_EINVAL leaves the transaction as it was, without this branch. After TX_EREFUSED (more than 64 branches) or
+ * TX_ENOMEM it can only be rolled back. */
 TX_API TX_MUST_USE int txn_enlist_mariadb(txn *t, const char *resource, MYSQL *conn, struct tx_error *error);
 
 /* Adds `conn` to a closed snapshot, which borrows it. TX_EINVAL: the connection is not idle, or does not lead

@@ -160,7 +160,7 @@ TX_API void tx_participant_dispatch(tx_participant *p);
  * Errors: TX_EINVAL: not a context, or one for another resource. TX_EREFUSED: this context was used before.
  * TX_EROLLBACK: the branch is over, or the service has lost an earlier request of it in a restart; do not do
  * the work. TX_EUNREACHABLE: not ready yet, because libtx has not reached a coordinator, or list_in_doubt has
- * not succeeded. */
+ * not succeeded. The transaction cannot commit until each of its contexts has been joined successfully. */
 TX_API TX_MUST_USE int tx_participant_join(tx_participant *p, const char *context, char branch[TX_BRANCH_SIZE],
                                            struct tx_error *error);
 

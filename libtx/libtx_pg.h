@@ -29,7 +29,10 @@ extern "C" {
  * out.
  *
  * A transaction can enlist a connection only once, and a resource only once. TX_EINVAL: the connection is
- * closed, failed, busy, in pipeline mode, in the middle of a COPY, or enlisted twice. */
+ * closed, failed, busy, in pipeline mode, in the middle of a COPY, or enlisted twice.
+ *
+ * TX_EINVAL leaves the transaction as it was, without this branch. After TX_EREFUSED (more than 64 branches) or
+ * TX_ENOMEM it can only be rolled back. */
 TX_API TX_MUST_USE int txn_enlist_pg(txn *t, const char *resource, PGconn *conn, struct tx_error *error);
 
 /* Adds `conn` to a closed snapshot, which borrows it. TX_EINVAL: the connection is not idle, or does not lead

@@ -19,7 +19,7 @@ struct txn {
     struct waiter *waiter; /* lets the thread sleep; set only during commit or rollback */
     struct roster_entry listed;
     uint64_t lock_requests;       /* number of lock requests that the transaction has sent */
-    struct tx_error lock_failure; /* a lock error that forbids the commit; code 0: none */
+    struct tx_error failure;      /* the error that forbids the commit, from txn_fail(); code 0: none */
     size_t n_branches;
     struct txn_branch *branches[BRANCH_LIMIT]; /* the transaction owns its branches */
 };
@@ -36,7 +36,18 @@ void txn_drop_branch(struct txn *t, struct txn_branch *b);
 void txn_list_branch(struct txn_branch *b, uint64_t backend, uint64_t stamp);
 /* Returns NULL if the resource has no branch. */
 struct txn_branch *txn_find_branch(const struct txn *t, const char *resource);
-/* Marks the branch so that it can only be rolled back. `e` says why; the first reason stays. */
+/* Forbids the commit. `e` says why. The first reason stays, but TX_EHAZARD replaces an ordinary error, and
+ * TX_EHEURISTIC replaces both. */
+void txn_fail(struct txn *t, const struct tx_error *e);
+/* Calls txn_fail() for the branch's transaction. */
 void txn_poison(struct txn_branch *b, const struct tx_error *e);
+/* Returns the error that forbids the commit, or TX_OK. */
+int txn_check_failure(const struct txn *t, struct tx_error *e);
+/* Returns whether that error is TX_EHEURISTIC or TX_EHAZARD, which no rollback undoes. */
+bool txn_is_damaged(const struct txn *t);
+/* Ends every public call that adds a branch or a statement, so that a program that overlooks an error cannot
+ * commit the rest. If `rc` is an error, `e` describes it and is copied to `out`, which may be NULL. Every error
+ * but TX_EINVAL forbids the commit. Returns `rc`. */
+int txn_return_work(struct txn *t, int rc, const struct tx_error *e, struct tx_error *out);
 
 #endif

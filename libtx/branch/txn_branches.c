@@ -1,4 +1,4 @@
-/* txn_branches: finds, adds, removes and poisons the branches of a transaction. See txn.h. */
+/* txn_branches: keeps the branches of a transaction, and the error that forbids its commit. See txn.h. */
 #include <assert.h>
 #include <stdlib.h>
 #include <string.h>
@@ -81,10 +81,39 @@ int txn_check(const txn *t, struct tx_error *error)
     return err_set(error, t->client->knows_deadlock ? TX_EDEADLOCK : TX_EROLLBACK, "%s", reason);
 }
 
+static int txn_severity(int code)
+{
+    return code == TX_EHEURISTIC ? 3 : code == TX_EHAZARD ? 2 : code != TX_OK;
+}
+
+void txn_fail(struct txn *t, const struct tx_error *e)
+{
+    if (txn_severity(e->code) > txn_severity(t->failure.code))
+        t->failure = *e;
+}
+
 void txn_poison(struct txn_branch *b, const struct tx_error *e)
 {
-    if (b->poisoned)
-        return;
-    b->poisoned = true;
-    b->cause = *e;
+    txn_fail(b->txn, e);
+}
+
+int txn_check_failure(const struct txn *t, struct tx_error *e)
+{
+    if (t->failure.code == TX_OK)
+        return TX_OK;
+    return err_set(e, t->failure.code, "the transaction can only be rolled back: %s", t->failure.msg);
+}
+
+bool txn_is_damaged(const struct txn *t)
+{
+    return t->failure.code == TX_EHEURISTIC || t->failure.code == TX_EHAZARD;
+}
+
+int txn_return_work(struct txn *t, int rc, const struct tx_error *e, struct tx_error *out)
+{
+    if (rc == TX_OK)
+        return TX_OK;
+    if (rc != TX_EINVAL)
+        txn_fail(t, e);
+    return err_set(out, rc, "%s", e->msg);
 }

@@ -10,8 +10,8 @@ static int txn_may_lock(const struct txn *t, struct tx_error *e)
         return TX_EINVAL;
     if (t->over)
         return err_set(e, TX_EINVAL, "the transaction is over already");
-    if (t->lock_failure.code != TX_OK)
-        return err_set(e, t->lock_failure.code, "%s", t->lock_failure.msg);
+    if (t->failure.code != TX_OK)
+        return txn_check_failure(t, e);
     if (roster_victim(&t->listed) != NULL)
         return err_set(e, TX_EDEADLOCK, "%s", roster_victim(&t->listed));
     return TX_OK;
@@ -38,7 +38,7 @@ static int txn_take_lock(struct txn *t, const struct lock_request *r, int wait_m
 static int txn_lock_failed(struct txn *t, const struct tx_error *e, struct tx_error *out)
 {
     if (e->code != TX_ELOCKED)
-        t->lock_failure = *e;
+        txn_fail(t, e);
     return err_set(out, e->code, "%s", e->msg);
 }
 

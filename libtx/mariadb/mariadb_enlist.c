@@ -129,23 +129,26 @@ static int mariadb_join(struct txn *t, const char *resource, struct mariadb_link
 int txn_enlist_mariadb(txn *t, const char *resource, MYSQL *conn, struct tx_error *error)
 {
     struct mariadb_link *l = NULL;
-    int rc = client_check_process(t->client, error);
+    struct tx_error e;
+    int rc = client_check_process(t->client, &e);
 
     if (rc == TX_OK)
-        rc = mariadb_check_free(conn, error);
+        rc = mariadb_check_free(conn, &e);
     if (rc == TX_OK)
-        rc = mariadb_check_enlisted(t, conn, error);
+        rc = mariadb_check_enlisted(t, conn, &e);
     if (rc == TX_OK)
-        rc = mariadb_check_idle(conn, error);
+        rc = mariadb_check_idle(conn, &e);
     if (rc == TX_OK && (l = calloc(1, sizeof *l)) == NULL)
-        rc = err_set(error, TX_ENOMEM, "out of memory");
+        rc = err_set(&e, TX_ENOMEM, "out of memory");
     if (rc == TX_OK) {
         l->conn = conn;
-        rc = mariadb_join(t, resource, l, error);
+        rc = mariadb_join(t, resource, l, &e);
     }
-    if (rc != TX_OK)
+    if (rc != TX_OK) {
         free(l);
-    return rc != TX_OK ? err_wrap(error, rc, "enlist %.63s", resource != NULL ? resource : "NULL") : TX_OK;
+        err_wrap(&e, rc, "enlist %.63s", resource != NULL ? resource : "NULL");
+    }
+    return txn_return_work(t, rc, &e, error);
 }
 
 _Static_assert((int)BEGUN_LOCATION + (int)MARIADB_LOCATION_COLUMNS <= (int)MARIADB_COLUMNS &&

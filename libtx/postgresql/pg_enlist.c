@@ -131,19 +131,22 @@ int txn_enlist_pg(txn *t, const char *resource, PGconn *conn, struct tx_error *e
 {
     struct pg_watch *watch = NULL;
     struct pg_link *l = NULL;
-    int rc = client_check_process(t->client, error);
+    struct tx_error e;
+    int rc = client_check_process(t->client, &e);
 
     if (rc == TX_OK)
-        rc = pg_check_free(conn, error);
+        rc = pg_check_free(conn, &e);
     if (rc == TX_OK)
-        rc = pg_check_enlisted(t, conn, &watch, error);
+        rc = pg_check_enlisted(t, conn, &watch, &e);
     if (rc == TX_OK && (l = calloc(1, sizeof *l)) == NULL)
-        rc = err_set(error, TX_ENOMEM, "out of memory");
+        rc = err_set(&e, TX_ENOMEM, "out of memory");
     if (rc == TX_OK) {
         l->watch = watch;
-        rc = pg_join(t, resource, l, error);
+        rc = pg_join(t, resource, l, &e);
     }
-    if (rc != TX_OK)
+    if (rc != TX_OK) {
         free(l);
-    return rc != TX_OK ? err_wrap(error, rc, "enlist %.63s", resource != NULL ? resource : "NULL") : TX_OK;
+        err_wrap(&e, rc, "enlist %.63s", resource != NULL ? resource : "NULL");
+    }
+    return txn_return_work(t, rc, &e, error);
 }

@@ -48,12 +48,12 @@ int remote_branch(struct txn *t, const char *resource, struct txn_branch **out, 
         return err_set(e, TX_EINVAL, "the transaction is over already");
     if (roster_victim(&t->listed) != NULL && (rc = txn_check(t, e)) != TX_OK)
         return rc;
+    if ((rc = txn_check_failure(t, e)) != TX_OK)
+        return rc;
     *out = resource != NULL ? txn_find_branch(t, resource) : NULL;
     if (*out != NULL && (*out)->driver != &remote_driver)
         return err_set(e, TX_EINVAL,
                        "%s is enlisted with a connection; execute the statement on that connection", resource);
-    if (*out != NULL && (*out)->poisoned)
-        return err_set(e, (*out)->cause.code, "the transaction can only be rolled back: %s", (*out)->cause.msg);
     if (*out != NULL && ((struct remote_link *)(*out)->link)->last)
         return err_set(e, TX_EINVAL,
                        "%s has had its last statement; only txn_commit() or txn_rollback() follows", resource);
@@ -101,10 +101,11 @@ int txn_export(txn *t, const char *resource, char context[TXN_CONTEXT_SIZE], str
 {
     struct txn_branch *b;
     struct context c;
-    int rc = remote_branch(t, resource, &b, error);
+    struct tx_error e;
+    int rc = remote_branch(t, resource, &b, &e);
 
     if (rc != TX_OK)
-        return rc;
+        return txn_return_work(t, rc, &e, error);
     ((struct remote_link *)b->link)->exported = true;
     txn_list_branch(b, 0, 0);
     t->logged = true; /* the client cannot ask the service for the outcome */
@@ -117,11 +118,9 @@ int txn_export(txn *t, const char *resource, char context[TXN_CONTEXT_SIZE], str
     return TX_OK;
 }
 
-/* Sets b->cause, but keeps TX_EHEURISTIC (a statement ended the branch), because no rollback undoes that. */
 static void remote_explain(struct txn_branch *b, int code, const char *text)
 {
-    if (b->cause.code != TX_EHEURISTIC)
-        err_set(&b->cause, code, "%s: %s", b->resource, text);
+    err_set(&b->cause, code, "%s: %s", b->resource, text);
 }
 
 void remote_abort_victim(struct txn_branch *b)
@@ -141,7 +140,7 @@ void remote_abort_victim(struct txn_branch *b)
     if (rc == TX_OK && reply->finished.code == TX_EHEURISTIC) {
         remote_explain(b, TX_EHEURISTIC,
                        reply->finished.text != NULL ? reply->finished.text : tx_strerror(TX_EHEURISTIC));
-        b->poisoned = true;
+        txn_fail(b->txn, &b->cause);
     }
     call_end(&call);
 }

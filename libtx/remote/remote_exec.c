@@ -301,8 +301,10 @@ static int exec_result(struct execution *x, size_t n, struct tx_error *e)
         }
         if (x[i].rc == TX_OK)
             continue;
-        txn_poison(x[i].branch, &x[i].error);
-        if (rc == TX_OK && e != NULL)
+        if (x[i].rc == TX_EINVAL) /* that code would promise a usable transaction */
+            x[i].rc = x[i].error.code = TX_EREFUSED;
+        txn_fail(x[i].branch->txn, &x[i].error);
+        if (rc == TX_OK)
             *e = x[i].error;
         rc = rc == TX_OK ? x[i].rc : rc;
     }
@@ -343,22 +345,18 @@ static int exec_all(struct txn *t, struct execution *x, size_t n, bool last, str
     return rc;
 }
 
-/* Rolls back the remote branches of a deadlock's victim. Returns `rc`, or TX_EHEURISTIC if a branch may have
- * committed, because the application must not run the transaction again then. */
-static int exec_abort_victim(struct txn *t, int rc, struct tx_error *error)
+/* Follows an error: rolls back the remote branches of a deadlock's victim. Returns `rc`, or TX_EHEURISTIC or
+ * TX_EHAZARD if a branch has or may have committed, because the application must not run the transaction again
+ * then. */
+static int exec_failed(struct txn *t, int rc, struct tx_error *e)
 {
-    for (size_t i = 0; i < t->n_branches; i++) {
-        struct txn_branch *b = t->branches[i];
-
-        remote_abort_victim(b);
-        if (b->cause.code == TX_EHEURISTIC)
-            rc = err_set(error, TX_EHEURISTIC, "%s", b->cause.msg);
-    }
-    return rc;
+    for (size_t i = 0; i < t->n_branches && roster_victim(&t->listed) != NULL; i++)
+        remote_abort_victim(t->branches[i]);
+    return txn_is_damaged(t) ? err_set(e, t->failure.code, "%s", t->failure.msg) : rc;
 }
 
-int txn_exec_all_typed(txn *t, const struct txn_typed_statement *statements, size_t n, int last,
-                       struct tx_error *error)
+static int exec_statements(txn *t, const struct txn_typed_statement *statements, size_t n, int last,
+                           struct tx_error *error)
 {
     struct execution *x;
     int rc;
@@ -378,10 +376,18 @@ int txn_exec_all_typed(txn *t, const struct txn_typed_statement *statements, siz
     for (size_t i = 0; i < n; i++)
         x[i].statement = &statements[i];
     rc = exec_all(t, x, n, last != 0, error);
-    if (rc != TX_OK && !t->over && roster_victim(&t->listed) != NULL)
-        rc = exec_abort_victim(t, rc, error);
+    if (rc != TX_OK && !t->over)
+        rc = exec_failed(t, rc, error);
     free(x);
     return rc;
+}
+
+int txn_exec_all_typed(txn *t, const struct txn_typed_statement *statements, size_t n, int last,
+                       struct tx_error *error)
+{
+    struct tx_error e;
+
+    return txn_return_work(t, exec_statements(t, statements, n, last, &e), &e, error);
 }
 
 int txn_exec_typed(txn *t, const char *resource, const char *statement, int n_values,
@@ -403,7 +409,7 @@ int txn_exec_all(txn *t, const struct txn_statement *statements, size_t n, int l
     }
     typed = remote_type_as_text(statements, n);
     if (typed == NULL)
-        return err_set(error, TX_ENOMEM, "out of memory");
+        return txn_return_work(t, TX_ENOMEM, &(struct tx_error){TX_ENOMEM, "out of memory"}, error);
     rc = txn_exec_all_typed(t, typed, n, last, error);
     free(typed);
     return rc;

@@ -51,6 +51,22 @@ def test_a_failed_statement_prevents_the_commit(client):
     assert (caught.value.transaction_id, balances()) == (t.id, UNCHANGED)
 
 
+def test_a_refused_branch_prevents_the_commit(client, a, b):
+    with pytest.raises(assent.RolledBack, match="at most 64 branches"), client.transaction() as t:
+        move(t, a, b)
+        with pytest.raises(assent.Refused):
+            t.execute_all({f"bank_{i}": ("SELECT 1", []) for i in range(63)})
+    assert balances() == UNCHANGED
+
+
+def test_a_usage_error_leaves_the_transaction_usable(client, a, b):
+    with client.transaction() as t:
+        move(t, a, b)
+        with pytest.raises(assent.UsageError):
+            t.execute("no name", "SELECT 1")
+    assert balances() == MOVED
+
+
 def test_postgresql_mariadb_and_a_service_commit_together(client, a, b):
     bolts = int(ask_stock("count bolt").split()[1])
     with client.transaction() as t:
