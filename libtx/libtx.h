@@ -258,6 +258,8 @@ typedef struct txn_rows txn_rows;
  * TX_EHEURISTIC    the statement did end the transaction, although its text did not show that. What the
  *                  branch did before is now committed, rolled back or prepared, whatever becomes of the
  *                  transaction
+ * TX_EHAZARD       the statement may have ended the transaction, and its agent could not rule that out. Only
+ *                  MariaDB allows this, for example in a CALL. Do not run the transaction again unchecked
  * TX_ENOTFOUND     no agent serves the resource
  * TX_EDENIED       the agent executes only named statements ("@name"), or none, or does not know this
  *                  program's key

@@ -39,8 +39,6 @@ struct txn_branch *txn_find_branch(const struct txn *t, const char *resource);
 /* Forbids the commit. `e` says why. The first reason stays, but TX_EHAZARD replaces an ordinary error, and
  * TX_EHEURISTIC replaces both. */
 void txn_fail(struct txn *t, const struct tx_error *e);
-/* Calls txn_fail() for the branch's transaction. */
-void txn_poison(struct txn_branch *b, const struct tx_error *e);
 /* Returns the error that forbids the commit, or TX_OK. */
 int txn_check_failure(const struct txn *t, struct tx_error *e);
 /* Returns whether that error is TX_EHEURISTIC or TX_EHAZARD, which no rollback undoes. */

@@ -92,11 +92,6 @@ void txn_fail(struct txn *t, const struct tx_error *e)
         t->failure = *e;
 }
 
-void txn_poison(struct txn_branch *b, const struct tx_error *e)
-{
-    txn_fail(b->txn, e);
-}
-
 int txn_check_failure(const struct txn *t, struct tx_error *e)
 {
     if (t->failure.code == TX_OK)

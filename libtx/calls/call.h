@@ -66,7 +66,7 @@ enum slot_need {
 };
 
 /* One request and its answer. The caller provides the storage, and may read `sent`, `sent_before` and
- * `generation` once the call is over. */
+ * the generations once the call is over. */
 struct call {
     struct calls *calls;   /* NULL before call_start() and after call_end() */
     struct waiter *waiter; /* NULL if no thread waits for the call */
@@ -82,6 +82,7 @@ struct call {
     bool sent;            /* the request was sent at least once, so a peer may have acted on it */
     bool sent_before;     /* an earlier attempt was sent too, so another peer may have acted on it */
     unsigned generation;  /* the connection's generation (contact.h) when the request was sent */
+    unsigned first_generation; /* the same for the first attempt */
     unsigned redirects;   /* redirects followed at once since the last pause */
     unsigned pause_ms;    /* how long to wait for an answer before the next resend */
     unsigned election_ms; /* how long to pause after the next "no leader" or "busy" */

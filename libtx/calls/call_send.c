@@ -118,6 +118,8 @@ static void call_sent(struct call *c, struct peer *p, uint32_t id, uint64_t now)
         b->sent_ms = now;
     }
     call_attach(c, p, CALL_UNDER_WAY);
+    if (!c->sent)
+        c->first_generation = p->contact.generation;
     c->sent_before = c->sent;
     c->sent = p->was_asked = true;
     c->generation = p->contact.generation;

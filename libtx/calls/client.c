@@ -336,6 +336,30 @@ void client_forget_agent(struct tx_client *client, const char *resource)
     client_note_agent(client, resource, NULL);
 }
 
+enum resource_kind client_resource_kind(struct tx_client *client, const char *resource)
+{
+    const struct resource_note *n;
+    enum resource_kind kind;
+
+    pthread_mutex_lock(&client->mutex);
+    n = client_note(client, resource, false);
+    kind = n != NULL ? n->kind : RESOURCE_UNKNOWN;
+    pthread_mutex_unlock(&client->mutex);
+    return kind;
+}
+
+/* `kind` is NULL if the coordinator is too old to report it. */
+static void client_note_kind(struct tx_client *client, const char *resource, const char *kind)
+{
+    struct resource_note *n;
+
+    pthread_mutex_lock(&client->mutex);
+    n = client_note(client, resource, true);
+    if (n != NULL && kind != NULL)
+        n->kind = strcmp(kind, "mariadb") == 0 ? RESOURCE_MARIADB : RESOURCE_OTHER;
+    pthread_mutex_unlock(&client->mutex);
+}
+
 int client_locate(struct tx_client *client, const char *resource, uint64_t deadline_ms, struct peer **agent,
                   struct tx_error *e)
 {
@@ -350,10 +374,12 @@ int client_locate(struct tx_client *client, const char *resource, uint64_t deadl
     rc = call_sync(&call, client->calls, &m, NULL, WIRE_LOCATED, deadline_ms, &reply, e);
     if (rc == TX_OK)
         rc = calls_agent(client->calls, reply->located.address, reply->located.key, agent, e);
-    if (rc == TX_OK)
+    if (rc == TX_OK) {
+        client_note_kind(client, resource, reply->located.kind);
         client_note_agent(client, resource, *agent);
-    else
+    } else {
         err_wrap(e, rc, "find an agent of %s", resource);
+    }
     call_end(&call);
     return rc;
 }

@@ -26,11 +26,15 @@ struct fact_note {
     unsigned generation; /* calls_generation() of `agent` at that time */
 };
 
+/* Whether a statement can end its own branch in a resource. Only MariaDB allows that. */
+enum resource_kind { RESOURCE_UNKNOWN, RESOURCE_MARIADB, RESOURCE_OTHER };
+
 /* What earlier transactions showed about a resource. A missing or outdated note only costs time. */
 struct resource_note {
     char resource[NAME_LIMIT + 1];
     bool wrote;          /* the last branch on this resource wrote */
     struct peer *agent;  /* the resource's agent; NULL: ask the coordinator */
+    enum resource_kind kind; /* from WIRE_LOCATED */
     uint64_t mark;       /* the last wire_rows.mark from the resource's agent; 0: none */
     struct peer *marked; /* the connection over which the agent sent `mark` */
     unsigned generation; /* calls_generation() of `marked` when the mark arrived */
@@ -73,6 +77,8 @@ void *client_memory(struct tx_client *client, const void *driver, size_t size);
  * agent. */
 int client_locate(struct tx_client *client, const char *resource, uint64_t deadline_ms, struct peer **agent,
                   struct tx_error *e);
+/* Returns the kind that the last client_locate() has learned. */
+enum resource_kind client_resource_kind(struct tx_client *client, const char *resource);
 /* Returns the last mark that the resource's agent gave out, for a branch that will be prepared together with
  * its first statement. Returns 0 if no mark came on the present connection, or none recently. An agent that was
  * restarted since then would refuse the statement, and the client may not have noticed the restart yet. */

@@ -18,16 +18,16 @@
 #include "libtx/shared/util/err.h"
 #include "libtx/shared/wire/context.h"
 
-enum {
-    /* How long the client waits for an agent to roll back. After that it leaves the rollback to the agent's
-     * timeout or the coordinator. */
-    REMOTE_ROLLBACK_MS = 2000,
-    REMOTE_STATUS_MS = 200, /* pause between two requests for the outcome */
-};
+enum { REMOTE_STATUS_MS = 200 }; /* pause between two requests for the outcome */
 
 /* Beginning a branch and numbering its requests */
 
 static const struct branch_driver remote_driver;
+
+struct remote_link *remote_link_of(const struct txn_branch *b)
+{
+    return b->driver == &remote_driver ? b->link : NULL;
+}
 
 void remote_release(struct txn_branch *b)
 {
@@ -121,28 +121,6 @@ int txn_export(txn *t, const char *resource, char context[TXN_CONTEXT_SIZE], str
 static void remote_explain(struct txn_branch *b, int code, const char *text)
 {
     err_set(&b->cause, code, "%s: %s", b->resource, text);
-}
-
-void remote_abort_victim(struct txn_branch *b)
-{
-    const struct remote_link *l = b->link;
-    struct wire_message m = {.type = WIRE_FINISH};
-    const struct wire_message *reply;
-    struct call call;
-    int rc;
-
-    if (b->driver != &remote_driver || l->agent == NULL)
-        return;
-    b->early_vote = NULL;
-    m.finish = (struct wire_finish){FINISH_ROLLBACK, b->txn->id, b->number, b->resource, b->proof};
-    rc = call_sync(&call, b->txn->client->calls, &m, l->agent, WIRE_FINISHED,
-                   call_now_ms() + REMOTE_ROLLBACK_MS, &reply, NULL);
-    if (rc == TX_OK && reply->finished.code == TX_EHEURISTIC) {
-        remote_explain(b, TX_EHEURISTIC,
-                       reply->finished.text != NULL ? reply->finished.text : tx_strerror(TX_EHEURISTIC));
-        txn_fail(b->txn, &b->cause);
-    }
-    call_end(&call);
 }
 
 /* The operations of struct branch_driver */

@@ -30,6 +30,8 @@ struct execution {
     bool begun; /* this txn_exec_all() has added the branch to the transaction */
     bool first; /* no agent has heard of the branch yet */
     bool last, denied;
+    bool is_refused; /* the agent has answered this request without executing it */
+    bool can_end;    /* the statement could end its own branch */
     bool old; /* the agent is too old for WIRE_EXEC_BINARY */
     /* If the request is still unsent at `look_ms`, the client asks for the agent's address again. */
     uint64_t deadline_ms, look_ms;
@@ -130,6 +132,18 @@ static int exec_drop_types(struct execution *x, struct tx_error *e)
     return rc;
 }
 
+/* Marks the branch as suspect if the call, which is over, has sent a statement that can end it. */
+static void exec_note_sent(struct execution *x)
+{
+    struct remote_link *l = exec_link(x);
+
+    if (!x->can_end || !x->call.sent || l->is_suspect)
+        return;
+    l->is_suspect = true;
+    l->generation = x->call.first_generation;
+    l->sent_ms = x->call.started_ms;
+}
+
 static void exec_send(struct execution *x)
 {
     struct txn_branch *b = x->branch;
@@ -140,6 +154,7 @@ static void exec_send(struct execution *x)
         calls_speaks_older(b->txn->client->calls, exec_link(x)->agent, WIRE_TYPES_VERSION))
         (void)exec_drop_types(x, NULL);
     x->request.type = old ? WIRE_EXEC : WIRE_EXEC_BINARY;
+    exec_note_sent(x);
     x->rc = call_start(&x->call, x->branch->txn->client->calls, x->waiter, &x->request, exec_link(x)->agent,
                        WIRE_ROWS, x->deadline_ms, &x->error);
 }
@@ -159,6 +174,10 @@ static void exec_place(struct execution *x)
     }
     b->agent = peer_address(l->agent);
     x->look_ms = x->first ? call_now_ms() + EXEC_LOCATE_MS : UINT64_MAX;
+    x->can_end = remote_can_end_branch(b, x->statement->text);
+    /* Notice a connection that is already lost. A statement that was sent on it would count as executed. */
+    if (x->can_end)
+        calls_wait(b->txn->client->calls, x->waiter, NULL, 0, 0);
     exec_mark(x);
     exec_send(x);
 }
@@ -188,6 +207,7 @@ static void exec_answered(struct execution *x)
     const struct wire_rows *rows = &x->reply->rows;
     struct txn_branch *b = x->branch;
 
+    x->is_refused = rows->mark == 0;
     if (rows->mark != 0) {
         remote_marked(b, rows->mark);
         client_note_mark(b->txn->client, b->resource, exec_link(x)->agent, x->call.generation, rows->mark);
@@ -286,6 +306,34 @@ static void exec_run(struct calls *calls, struct waiter *w, struct execution *x,
 
 /* the result */
 
+/* Returns whether the statement's result shows what it did to the branch. An error does so only if it comes
+ * from the process that got the statement first. TX_EROLLBACK can mean that the agent has lost its connection
+ * to the database, or that it refuses a duplicate while the statement still runs. A refusal has no mark. */
+static bool exec_is_explained(const struct execution *x)
+{
+    const struct remote_link *l = exec_link(x);
+
+    if (x->rc == TX_OK || x->rc == TX_EHEURISTIC || x->rc == TX_EHAZARD)
+        return true;
+    if (x->rc == TX_ESTATEMENT && l->statements > 1) /* a new process executes only a first statement */
+        return true;
+    if (l->generation != calls_generation(x->branch->txn->client->calls, l->agent))
+        return false;
+    if (x->rc == TX_EROLLBACK)
+        return x->is_refused && !x->call.sent_before;
+    return x->rc != TX_ETIMEOUT && x->rc != TX_EDEADLOCK;
+}
+
+static void exec_end(struct execution *x)
+{
+    struct remote_link *l = exec_link(x);
+
+    call_end(&x->call);
+    buf_release(&x->cells);
+    exec_note_sent(x);
+    l->is_suspect = l->is_suspect && !exec_is_explained(x);
+}
+
 /* Passes the rows to the caller: all or none. */
 static int exec_result(struct execution *x, size_t n, struct tx_error *e)
 {
@@ -336,22 +384,18 @@ static int exec_all(struct txn *t, struct execution *x, size_t n, bool last, str
         exec_run(t->client->calls, w, x, n);
         roster_end_wait(&t->listed);
         rc = exec_result(x, n, error);
-        for (size_t i = 0; i < n; i++) {
-            call_end(&x[i].call);
-            buf_release(&x[i].cells);
-        }
+        for (size_t i = 0; i < n; i++)
+            exec_end(&x[i]);
     }
     calls_waiter_give(t->client->calls, w);
     return rc;
 }
 
-/* Follows an error: rolls back the remote branches of a deadlock's victim. Returns `rc`, or TX_EHEURISTIC or
- * TX_EHAZARD if a branch has or may have committed, because the application must not run the transaction again
- * then. */
+/* Follows an error: see remote_abort(). Returns `rc`, or TX_EHEURISTIC or TX_EHAZARD if a branch has or may
+ * have committed, because the application must not run the transaction again then. */
 static int exec_failed(struct txn *t, int rc, struct tx_error *e)
 {
-    for (size_t i = 0; i < t->n_branches && roster_victim(&t->listed) != NULL; i++)
-        remote_abort_victim(t->branches[i]);
+    remote_abort(t);
     return txn_is_damaged(t) ? err_set(e, t->failure.code, "%s", t->failure.msg) : rc;
 }
 

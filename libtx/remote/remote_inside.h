@@ -1,9 +1,14 @@
-/* remote_inside: what remote.c (a branch at an agent, and its end) and remote_exec.c (its statements) share.
+/* remote_inside: what remote.c (a branch at an agent, and its end), remote_exec.c (its statements) and
+ * remote_abort.c (its rollback after a failed statement) share.
  */
 #ifndef LIBTX_REMOTE_INSIDE_H
 #define LIBTX_REMOTE_INSIDE_H
 
 #include "libtx/branch/txn.h"
+
+/* How long the client waits for an agent to roll back. After that it leaves the rollback to the agent's timeout
+ * or the coordinator. */
+enum { REMOTE_ROLLBACK_MS = 2000 };
 
 struct remote_link {
     struct peer *agent;  /* the branch's connection to its agent; NULL: no statement sent yet */
@@ -13,6 +18,10 @@ struct remote_link {
     bool prepares; /* the agent may prepare the branch with its last statement, before the coordinator asks */
     char early_vote[PROOF_LIMIT + 1]; /* the memory behind txn_branch.early_vote */
     bool exported;
+    /* The newest statement may have committed the branch, and no answer has shown that it did not. */
+    bool is_suspect;
+    unsigned generation; /* calls_generation() of the connection on which that statement was first sent */
+    uint64_t sent_ms;    /* it was not sent before this time */
     struct call call; /* the request of the operation in progress */
     bool calling;
     bool proving;                   /* OP_COMMIT: the client has not yet asked for the commit itself */
@@ -30,11 +39,15 @@ uint32_t remote_count(struct txn_branch *b);
 /* Records the agent's mark (struct wire_rows) from an answer. Only the first mark is kept: after the agent
  * restarts, later answers may come from a new branch that a duplicate request has begun. */
 void remote_marked(struct txn_branch *b, uint64_t mark);
-/* Asks the agent to roll back this branch of a deadlock's victim now, which releases its locks. txn_commit() or
- * txn_rollback() repeats the request, and handles its errors. If the agent answers TX_EHEURISTIC, that becomes
- * the branch's cause. Does nothing for a direct branch: after a rollback, the application's next statement
- * there would be autocommitted. */
-void remote_abort_victim(struct txn_branch *b);
+/* Returns the branch's link, or NULL for a direct branch. */
+struct remote_link *remote_link_of(const struct txn_branch *b);
+/* Returns whether this statement could end the branch, as far as the client knows. */
+bool remote_can_end_branch(const struct txn_branch *b, const char *statement);
+/* Follows a failed statement. Asks the agents to roll back the suspect branches now, and all remote branches of
+ * a deadlock's victim, which releases their locks. txn_commit() or txn_rollback() repeats the request, and
+ * handles its errors. If a branch has or may have committed, calls txn_fail() with TX_EHEURISTIC or TX_EHAZARD.
+ * Leaves direct branches alone: after a rollback, the application's next statement would be autocommitted. */
+void remote_abort(struct txn *t);
 /* Frees the driver's data. The caller frees the branch itself. */
 void remote_release(struct txn_branch *b);
 

@@ -182,8 +182,8 @@ static void statements_executed(void *arg, const struct wire_rows *rows, bool lo
         statements_send_cut(s, &b->origin, &m);
     b->ended = lost;
     statements_keep(s, branch);
-    b->is_heuristic = rows->code == TX_EHEURISTIC;
-    if (b->is_heuristic)
+    b->damage = rows->code == TX_EHEURISTIC || rows->code == TX_EHAZARD ? rows->code : TX_OK;
+    if (b->damage != TX_OK)
         agent_log(branch, LOG_WARN, "heuristic", rows->text);
     b->unsure = b->last && rows->code != TX_OK && rows->code != TX_ESTATEMENT;
     if (lost)

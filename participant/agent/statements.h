@@ -31,6 +31,7 @@ struct statements {
     struct depot depot;
     uv_timer_t expiry; /* runs while the depot holds messages, to drop idle ones */
     bool listening;
+    uint64_t opened_ms; /* when statements_open() was called */
     /* The key and the name of the client whose message is being handled. NULL: the message came in clear text,
      * or the request comes from this program itself. */
     const uint8_t *key;

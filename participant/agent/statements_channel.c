@@ -154,6 +154,7 @@ int statements_open(struct statements *s, struct agent *a, const char *address, 
 
     memset(s, 0, sizeof *s);
     s->agent = a;
+    s->opened_ms = agent_now(a);
     s->channel.socket = -1;
     buf_init(&s->out);
     if (address == NULL)

@@ -32,26 +32,45 @@ static int statements_rollback_result(const struct agent_branch *branch)
     const struct branch_statements *b = branch->statements;
     int code = branch_result(branch->state);
 
-    if (b->is_heuristic || branch->state == AT_HEURISTIC_COMMIT)
+    if (branch->state == AT_HEURISTIC_COMMIT)
         return TX_EHEURISTIC;
+    if (b->damage != TX_OK)
+        return b->damage;
     if (code != TX_EROLLBACK)
         return code;
     return (b->number == 0 || b->unsure) && !branch->asked ? TX_EINDOUBT : TX_OK;
 }
 
+/* Returns the proof for the answer to WIRE_FINISH; `intact` is memory for it. See PROOF_INTACT. */
+static const char *statements_answer_proof(const struct agent_branch *branch, char intact[PROOF_LIMIT + 1])
+{
+    const struct branch_statements *b = branch->statements;
+
+    if (b->finish != FINISH_ROLLBACK || b->finish_origin.version < 9 || b->number == 0 || b->executing ||
+        b->damage != TX_OK || branch_result(branch->state) != TX_EROLLBACK)
+        return branch->proof;
+    snprintf(intact, PROOF_LIMIT + 1, PROOF_INTACT "%llu",
+             (unsigned long long)(agent_now(branch->agent) - branch->agent->statements.opened_ms));
+    return intact;
+}
+
 void statements_answer(struct agent_branch *branch)
 {
     struct branch_statements *b = branch->statements;
+    char intact[PROOF_LIMIT + 1];
     const char *text;
     int code;
 
     if (b == NULL || !b->finish_asked)
         return;
     code = b->finish == FINISH_ROLLBACK ? statements_rollback_result(branch) : branch_result(branch->state);
-    text = b->is_heuristic ? RM_ENDED_TEXT : branch->text;
+    text = b->damage == TX_EHEURISTIC ? RM_ENDED_TEXT
+           : b->damage == TX_EHAZARD  ? RM_UNCHECKED_TEXT
+                                      : branch->text;
     b->finish_asked = false;
     statements_finished(&branch->agent->statements, &b->finish_origin, code,
-                        text != NULL || code == TX_OK ? text : tx_strerror(code), branch->proof);
+                        text != NULL || code == TX_OK ? text : tx_strerror(code),
+                        statements_answer_proof(branch, intact));
 }
 
 struct status_asked {

@@ -37,7 +37,7 @@ struct branch_statements {
     bool executing;
     bool binary;             /* the client accepts values that contain zero bytes */
     bool ended;              /* the newest statement ended the branch; `reply` says why */
-    bool is_heuristic;       /* the newest statement ended the transaction by itself, and may have committed */
+    int damage;              /* TX_EHEURISTIC, TX_EHAZARD: a statement has or may have ended the transaction */
     bool unsure;             /* the resource did not answer the last statement, so the branch may be prepared */
     struct reply_to origin;  /* the client that sent the newest statement */
     struct kept_reply reply; /* the encoded reply to the newest statement, kept for duplicates */

@@ -4,6 +4,8 @@
 #include <assert.h>
 #include <stdio.h>
 #include <stdlib.h>
+
+#include "libtx/shared/statements/mariadb_statement.h"
 #include <string.h>
 
 static struct maria_work *maria_work_of(struct maria_job *job)
@@ -93,7 +95,7 @@ static void maria_work_statement_over(struct maria_work *w)
 /* Asks whether the statement has ended the branch, if that is possible; otherwise reports its result. */
 static void maria_work_check_branch(struct maria_work *w)
 {
-    if (rm_mariadb_executes_others(w->caller.statement.text) ||
+    if (mariadb_statement_executes_others(w->caller.statement.text) ||
         (w->result.error == 0 && !rm_mariadb_io_in_transaction(w->conn)))
         rm_mariadb_work_count(w, RM_WORK_CHECKING);
     else
@@ -141,7 +143,7 @@ static void maria_work_warned(struct maria_work *w, const struct maria_reply *re
     if (failed != NULL) {
         w->result = *failed;
     } else if (strcmp(rm_mariadb_text(reply, 0, 0), "0") != 0 ||
-               rm_mariadb_executes_others(w->caller.statement.text)) {
+               mariadb_statement_executes_others(w->caller.statement.text)) {
         w->result.error = MARIADB_WRONG_ARGUMENTS;
         snprintf(w->result.text, sizeof w->result.text,
                  "parameter %d may have lost its offset from UTC: MariaDB's times have none, and the "
@@ -192,7 +194,7 @@ int rm_mariadb_work_exec(struct rm_work *work, const struct rm_statement *s, rm_
     struct maria_work *w = (struct maria_work *)work;
 
     assert(w->phase == RM_WORK_NEW || w->phase == RM_WORK_READY);
-    if (rm_mariadb_ends_transaction(s->text))
+    if (mariadb_statement_ends_transaction(s->text))
         return err_set(
             e, TX_EREFUSED,
             "transactions are begun and ended by the coordinator; leave XA, BEGIN, COMMIT and ROLLBACK "
@@ -214,6 +216,13 @@ int rm_mariadb_work_exec(struct rm_work *work, const struct rm_statement *s, rm_
 
 /* Callbacks for the connection pool */
 
+/* Whether a statement is under way that may have ended the branch, and the agent has not checked that yet. */
+static bool maria_work_is_unchecked(const struct maria_work *w, enum rm_work_phase phase)
+{
+    return phase == RM_WORK_CHECKING ||
+           (phase == RM_WORK_EXECUTING && mariadb_statement_executes_others(w->caller.statement.text));
+}
+
 static void maria_work_dropped(struct rm_job *job, int code, const char *text)
 {
     struct maria_work *w = (struct maria_work *)job;
@@ -221,6 +230,11 @@ static void maria_work_dropped(struct rm_job *job, int code, const char *text)
 
     w->conn = NULL;
     w->phase = RM_WORK_OVER;
+    if (maria_work_is_unchecked(w, phase)) {
+        snprintf(w->text, sizeof w->text, RM_UNCHECKED_TEXT ": %.100s", text);
+        rm_caller_end_statement(&w->caller, TX_EHAZARD, w->text);
+        return;
+    }
     /* XA PREPARE or XA COMMIT can take effect despite an error. The answer to XA ROLLBACK would have shown
      * whether it did, but that answer is lost. */
     if (phase == RM_WORK_REFUSING)

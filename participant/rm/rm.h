@@ -68,10 +68,13 @@ static inline enum txn_type rm_value_type(const struct rm_statement *s, int i)
 #define RM_ENDED_TEXT                                                                                 \
     "the statement ended the transaction by itself, so this branch's work up to it is no longer the " \
     "coordinator's to commit or roll back"
+/* The reason that comes with TX_EHAZARD. */
+#define RM_UNCHECKED_TEXT \
+    "the statement may have ended the transaction by itself; the agent could not check that"
 /* Receives a statement's rows, or an error in rows->code and rows->text: TX_ESTATEMENT, TX_EBUSY (no connection
  * is free), TX_EUNREACHABLE, TX_ETOOBIG, TX_EREFUSED, TX_EROLLBACK, TX_EHEURISTIC (the statement itself ended
- * the transaction). If `lost` is true, the work is over and the branch is rolled back; after TX_EHEURISTIC it
- * may be committed instead. */
+ * the transaction), TX_EHAZARD (it may have). If `lost` is true, the work is over and the branch is rolled
+ * back; after the last two codes it may be committed instead. */
 typedef void (*rm_rows_cb)(void *arg, const struct wire_rows *rows, bool lost);
 
 /* One branch that the resource lists as prepared. */

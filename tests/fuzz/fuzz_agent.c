@@ -99,7 +99,7 @@ static void check_report(const struct wire_report *r)
 
 static void located(unsigned line, uint32_t id)
 {
-    const struct wire_message m = {WIRE_LOCATED, .located = {here, NULL}};
+    const struct wire_message m = {WIRE_LOCATED, .located = {here, NULL, NULL}};
     struct buf b;
 
     buf_init(&b);
@@ -505,7 +505,7 @@ static void put_work(struct buf *to, uint8_t kind, uint64_t sequence)
 static void put_begin(struct buf *to)
 {
     static const struct wire_definition definition = {"b", 7, "fuzz", "good"};
-    const struct wire_message said = {WIRE_LOCATED, .located = {"tcp://h:1", NULL}};
+    const struct wire_message said = {WIRE_LOCATED, .located = {"tcp://h:1", NULL, NULL}};
     const struct wire_message work = {WIRE_WORK, .work = {.group = FUZZ_AGENT_GROUP,
                                                           .introduce = 1,
                                                           .n_definitions = 1,

@@ -451,7 +451,7 @@ static void add_branches(struct txn *t, uint8_t how)
         else if ((how & 8) != 0)
             rc = txn_export(t, names[i], context, NULL);
         else
-            rc = txn_exec(t, names[i], "UPDATE", 0, NULL, NULL, NULL);
+            rc = txn_exec(t, names[i], "UPDATE t SET n = 1", 0, NULL, NULL, NULL);
         fuzz_check(rc == TX_OK || (how >> (4 + i) & 1) == 1);
     }
 }

@@ -286,7 +286,7 @@ static bool direct_enlist(struct worker *w, struct txn *t, unsigned server, bool
     if (!answered || d->request->outcome != RM_DONE)
         direct_lose(d);
     if (d->lost)
-        txn_poison(b, &(struct tx_error){TX_ESTATEMENT, "the statement failed"});
+        txn_fail(t, &(struct tx_error){TX_ESTATEMENT, "the statement failed"});
     return !d->lost;
 }
 

@@ -53,7 +53,7 @@ static int coordinate(struct kit *k, const struct wire_message *in, struct wire_
 
     (void)k;
     if (in->type == WIRE_LOCATE) {
-        *out = (struct wire_message){.type = WIRE_LOCATED, .located = {x.listen, x.agent.public_key}};
+        *out = (struct wire_message){.type = WIRE_LOCATED, .located = {x.listen, x.agent.public_key, NULL}};
         return 1;
     }
     if (x.version == 0 || in->pull.keys_version == x.version)

@@ -163,7 +163,7 @@ static int coordinate(struct kit *k, const struct wire_message *in, struct wire_
 {
     (void)k;
     if (in->type == WIRE_LOCATE) {
-        *out = (struct wire_message){.type = WIRE_LOCATED, .located = {x.kit->address, NULL}};
+        *out = (struct wire_message){.type = WIRE_LOCATED, .located = {x.kit->address, NULL, NULL}};
         return 1;
     }
     note_reports(&in->pull);

@@ -6,12 +6,12 @@
 
 #include <cmocka.h>
 
-#include "participant/mariadb/connection/rm_mariadb_impl.h"
+#include "libtx/shared/statements/mariadb_statement.h"
 
 static void assert_all(const char *const *sql, size_t n, bool want)
 {
     for (size_t i = 0; i < n; i++) {
-        if (rm_mariadb_ends_transaction(sql[i]) != want)
+        if (mariadb_statement_ends_transaction(sql[i]) != want)
             fail_msg("\"%s\" %s", sql[i], want ? "passes" : "is refused");
     }
 }

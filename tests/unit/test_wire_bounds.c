@@ -127,7 +127,7 @@ static void encoder_keeps_the_lengths(void **state)
                                 .exec = {.id = id, .branch = 1, .number = 1, .resource = "a", .statement = s}};
     struct wire_message admin = {WIRE_ADMIN, .admin = {s + ROWS_LIMIT - MESSAGE_LIMIT / 2 - 1}};
     struct wire_message locate = {WIRE_LOCATE, .locate = {s + ROWS_LIMIT - NAME_LIMIT - 1}};
-    struct wire_message located = {WIRE_LOCATED, .located = {s + ROWS_LIMIT - ADDRESS_LIMIT - 1, NULL}};
+    struct wire_message located = {WIRE_LOCATED, .located = {s + ROWS_LIMIT - ADDRESS_LIMIT - 1, NULL, NULL}};
     struct wire_message finish = {WIRE_FINISH,
                                   .finish = {FINISH_STATUS, id, 1, "a", s + ROWS_LIMIT - PROOF_LIMIT - 1}};
     struct buf b;
@@ -235,7 +235,7 @@ static void no_key_is_all_zeros(void **state)
     const struct wire_client_key client = {nobody, "shop"};
     uint8_t two[2 * KEY_SIZE] = {1};
     struct wire_message cases[] = {
-        {WIRE_LOCATED, .located = {"tcp://10.0.0.1:7501", nobody}},
+        {WIRE_LOCATED, .located = {"tcp://10.0.0.1:7501", nobody, NULL}},
         {WIRE_HEARTBEAT_OK, .heartbeat_ok = {{0, NULL, 1, nobody}}},
         {WIRE_HEARTBEAT_OK, .heartbeat_ok = {{0, NULL, 2, two}}},
         {WIRE_WORK, .work = {.keys_version = 1, .n_clients = 1, .clients = &client}},
@@ -270,11 +270,11 @@ static void clients_are_named_and_versioned(void **state)
 
 static void a_key_is_there_or_not(void **state)
 {
-    struct wire_message m = {WIRE_LOCATED, .located = {"a", key}};
+    struct wire_message m = {WIRE_LOCATED, .located = {"a", key, NULL}};
     struct buf b = encoded(&m);
 
     (void)state;
-    b.data[b.len - KEY_SIZE - 1] = 2;
+    b.data[b.len - sizeof(uint32_t) - KEY_SIZE - 1] = 2; /* an empty kind follows the key */
     assert_refused(&b, "located message: key");
 }
 

@@ -45,6 +45,7 @@ void agents_locate(struct leader *ld, const struct reply_to *from, const struct 
                            binding->agent->name, m->resource);
     } else {
         answer.located.address = binding->agent->address;
+        answer.located.kind = binding->kind;
         answer.located.key = binding->agent->has_key ? binding->agent->key : NULL;
         leader_reply(ld, from, &answer);
     }

@@ -164,12 +164,16 @@ static void encode_located(struct wire_writer *w, const struct wire_message *m)
 {
     wire_put_str(w, m->located.address, ADDRESS_LIMIT);
     wire_put_key(w, m->located.key);
+    if (w->version >= 9)
+        wire_put_optional(w, m->located.kind, NAME_LIMIT);
 }
 
 static void decode_located(struct wire_reader *r, struct wire_message *m)
 {
     m->located.address = wire_get_str(r, "address", ADDRESS_LIMIT);
     m->located.key = wire_get_key(r, "key");
+    if (r->version >= 9)
+        m->located.kind = wire_get_optional(r, "kind", NAME_LIMIT);
 }
 
 static void encode_identity(struct wire_writer *w, const struct wire_message *m)

@@ -186,6 +186,7 @@ struct wire_locate {
 struct wire_located {
     const char *address; /* where a live agent of the resource listens */
     const uint8_t *key;  /* the only key to trust for this agent, KEY_SIZE bytes; NULL: insecure */
+    const char *kind;    /* the resource's kind, as in struct wire_resource. Since version 9; NULL before */
 };
 
 struct wire_identity {
@@ -387,6 +388,9 @@ enum wire_finish_op {
 /* The keywords in the proof of a FINISH_PROOF request; see wire_finish.proof. */
 #define PROOF_STATEMENTS "statements="
 #define PROOF_MARK " mark="
+/* Begins the proof in an answer to FINISH_ROLLBACK: no statement that this process executed has ended the
+ * branch. The process's age in milliseconds follows. Since version 9. */
+#define PROOF_INTACT "intact="
 
 /* WIRE_FINISH goes to the agent that executed the statements; FINISH_STATUS may go to any agent of the
  * resource. */
@@ -405,8 +409,8 @@ struct wire_finish {
 struct wire_finished {
     /* TX_OK means done. TX_EROLLBACK means that the branch is rolled back or, for FINISH_PROOF, can only be
      * rolled back. TX_EINDOUBT means that the outcome is unknown; if this answer has a proof, a later
-     * FINISH_STATUS may establish it. TX_EHEURISTIC answers only FINISH_ROLLBACK: the branch is or may be
-     * committed. */
+     * FINISH_STATUS may establish it. TX_EHEURISTIC and TX_EHAZARD answer only FINISH_ROLLBACK: the branch
+     * is or may be committed. */
     int32_t code;
     const char *text, *proof;
 };

@@ -10,7 +10,6 @@
  *   rm_mariadb_session.c    what the agent asks the server before it uses a connection
  *   rm_mariadb_work.c       a branch's work: its statements
  *   rm_mariadb_vote.c       the end of that work: prepare, one-phase commit, rollback
- *   rm_mariadb_statement.c  statements that a branch may not execute
  *   rm_mariadb_flood.c      rows that are too large, or too many at once
  *   rm_mariadb_finish.c     a prepared branch: look, commit, rollback
  *   rm_mariadb_status.c     the outcome of a commit in one phase
@@ -310,13 +309,6 @@ void rm_mariadb_evidence_sql(struct maria_evidence_sql *q, const char *key);
  * Pass NULL as `gid` if XA RECOVER was left out. Returns false if a statement has failed. */
 bool rm_mariadb_evidence(const struct maria_conn *c, const struct maria_reply *reply, unsigned last,
                          const char *gid, struct maria_evidence *v);
-
-/* statements: rm_mariadb_statement.c */
-
-/* Whether the statement would begin or end a transaction, or change its XA state. */
-bool rm_mariadb_ends_transaction(const char *sql);
-/* Whether the statement may run a procedure or dynamic SQL, which could end the transaction. */
-bool rm_mariadb_executes_others(const char *sql);
 
 /* large rows: rm_mariadb_flood.c */
 

@@ -1,13 +1,8 @@
-/* rm_mariadb_statement: what the agent learns from a statement's text; see rm_mariadb_impl.h. No I/O.
- *
- * Inside a branch the server itself refuses COMMIT, and every statement that implies it (XAER_RMFAIL). The
- * agent still reads the text: to give a message that helps, and to refuse XA, which the server allows. It can't
- * see here what a procedure or dynamic SQL executes. So rm_mariadb_work.c asks the server
- * about that afterwards. */
+/* mariadb_statement: see mariadb_statement.h. */
+#include "libtx/shared/statements/mariadb_statement.h"
+
 #include <ctype.h>
 #include <string.h>
-
-#include "participant/mariadb/connection/rm_mariadb_impl.h"
 
 /* Returns the end of the comment whose text begins at `s`. NULL: the comment has no end. Set `nests` for an
  * executable comment, which can contain other comments. */
@@ -97,7 +92,7 @@ static bool maria_statement_ends(const char *sql)
     return false;
 }
 
-bool rm_mariadb_executes_others(const char *sql)
+bool mariadb_statement_executes_others(const char *sql)
 {
     static const char *const plain[] = {"SELECT", "INSERT", "UPDATE", "DELETE", "REPLACE", "WITH", "SAVEPOINT"};
     char first[16];
@@ -115,7 +110,7 @@ bool rm_mariadb_executes_others(const char *sql)
 
 /* The server's version decides which comments are executed. So the statement is checked both with and without
  * each leading executable comment. */
-bool rm_mariadb_ends_transaction(const char *sql)
+bool mariadb_statement_ends_transaction(const char *sql)
 {
     const char *inside;
 

@@ -1,0 +1,20 @@
+/* mariadb_statement: what the text of a remote statement shows about its effect on a MariaDB branch. Pure.
+ *
+ * Inside a branch the server itself refuses COMMIT, and every statement that implies it (XAER_RMFAIL). The
+ * agent still reads the text: to give a message that helps, and to refuse XA, which the server allows. The text
+ * does not show what a procedure or dynamic SQL executes, so the agent asks the server about that afterwards.
+ */
+#ifndef ASSENT_MARIADB_STATEMENT_H
+#define ASSENT_MARIADB_STATEMENT_H
+
+#include <stdbool.h>
+
+/* Whether the statement would begin or end a transaction, or change its XA state. */
+bool mariadb_statement_ends_transaction(const char *sql);
+/* Whether the statement may run a procedure or dynamic SQL, which could end the transaction.
+ *
+ * Functions and triggers don't count. XA takes an xid only as a literal, and they cannot use dynamic SQL. So
+ * they could end a branch only if somebody had written them for this one transaction. */
+bool mariadb_statement_executes_others(const char *sql);
+
+#endif

@@ -1,0 +1,85 @@
+/* test_exec_unanswered: a statement fails without showing whether it has ended its own branch. The table has
+ * the answers of agents and coordinators of each release, and what the application must hear. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "libtx/libtx.h"
+#include "tests/unit/coordinator_kit.h"
+
+#define PG_IDENTITY "7001/16384 bank"
+#define MARIADB_IDENTITY "00ff db/1:3306"
+
+static const struct scene {
+    const char *statement;
+    const char *kind, *identity; /* from the coordinator; an older one reports no kind */
+    int rollback_code;
+    const char *proof; /* an older agent sends none */
+    int result;
+} scenes[] = {
+    {"CALL p()", "mariadb", NULL, TX_OK, PROOF_INTACT "1", TX_EROLLBACK},
+    {"CALL p()", "mariadb", NULL, TX_EINDOUBT, PROOF_INTACT "1", TX_EROLLBACK}, /* perhaps prepared */
+    {"CALL p()", "mariadb", NULL, TX_EINDOUBT, NULL, TX_EHAZARD},               /* forgotten */
+    {"CALL p()", "mariadb", NULL, TX_OK, NULL, TX_EHAZARD},
+    {"CALL p()", "mariadb", NULL, TX_EHEURISTIC, NULL, TX_EHEURISTIC},
+    {"@debit", "mariadb", NULL, TX_OK, NULL, TX_EHAZARD},
+    {"update_balance", "mariadb", NULL, TX_OK, NULL, TX_EHAZARD},
+    {"/* CALL */ UPDATE t SET n = 1", "mariadb", NULL, TX_EINDOUBT, NULL, TX_EROLLBACK},
+    {"@debit", "postgresql", NULL, TX_EINDOUBT, NULL, TX_EROLLBACK},
+    {"take bolt", KIND_SERVICE, NULL, TX_EINDOUBT, NULL, TX_EROLLBACK},
+    {"CALL p()", NULL, PG_IDENTITY, TX_OK, NULL, TX_EROLLBACK},
+    {"CALL p()", NULL, MARIADB_IDENTITY, TX_OK, NULL, TX_EHAZARD},
+    {"CALL p()", NULL, NULL, TX_OK, NULL, TX_EHAZARD},
+};
+
+static const struct scene *_Atomic scene;
+
+/* Acts as both the coordinator and an agent that has lost its database session during the statement. */
+static int answer(struct kit *k, const struct wire_message *in, struct wire_message *out)
+{
+    if (in->type == WIRE_LOCATE)
+        *out = (struct wire_message){WIRE_LOCATED, .located = {.address = k->address, .kind = scene->kind}};
+    else if (in->type == WIRE_IDENTIFY)
+        *out = (struct wire_message){WIRE_IDENTITY, .identity = {scene->identity}};
+    else if (in->type == WIRE_EXEC_BINARY)
+        *out = (struct wire_message){WIRE_ROWS, .rows = {.code = TX_EROLLBACK, .text = "lost", .mark = 5}};
+    else if (in->type == WIRE_FINISH)
+        *out = (struct wire_message){WIRE_FINISHED, .finished = {scene->rollback_code, "text", scene->proof}};
+    else
+        return kit_answer_well(in, out);
+    return 1;
+}
+
+static void only_a_certain_rollback_is_reported(void **state)
+{
+    struct kit *k = kit_start(answer);
+    struct tx_client_options o = {.coordinators = k->address, .application_name = "test", .insecure = 1};
+
+    (void)state;
+    for (size_t i = 0; i < sizeof scenes / sizeof *scenes; i++) {
+        struct tx_client *client;
+        int executed, committed;
+        txn *t;
+
+        scene = &scenes[i];
+        assert_int_equal(tx_client_open(&client, &o, NULL), TX_OK);
+        assert_int_equal(txn_begin(client, &t, NULL), TX_OK);
+        executed = txn_exec(t, "bank", scenes[i].statement, 0, NULL, NULL, NULL);
+        committed = txn_commit(t, TXN_COMPLETED, NULL);
+        txn_free(t);
+        tx_client_close(client);
+        if (executed != scenes[i].result || committed != scenes[i].result)
+            fail_msg("scene %zu: the statement returns %d, and the commit %d", i, executed, committed);
+    }
+    kit_stop(k);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {cmocka_unit_test(only_a_certain_rollback_is_reported)};
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
