@@ -1,5 +1,5 @@
 /* stage test|bench COMMAND…: runs a command beside two PostgreSQL servers, a coordinator and an agent. Tests
- * also get MariaDB and the example service. The variables STAGE_* tell the command where they are. */
+ * also get MariaDB, a standby of bank_b and the example service. The variables STAGE_* say where they are. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -49,11 +49,14 @@ static void open_stage(struct world *w, bool is_test)
 {
     struct world_server *banks[3] = {open_bank(w, "bank_a", "STAGE_BANK_A"),
                                      open_bank(w, "bank_b", "STAGE_BANK_B")};
-    char key[WORLD_PATH_SIZE];
+    char key[WORLD_PATH_SIZE], conninfo[WORLD_PATH_SIZE];
 
     start_daemon(world_coordinator_new(w, "coordinator", WORLD_ARGS("--snapshot_clients=client")),
                  "STAGE_COORDINATOR_PID");
     if (is_test) {
+        struct world_server *standby = world_standby_new(w, "standby", banks[1], false);
+
+        setenv("STAGE_STANDBY", world_server_conninfo(standby, "app", conninfo), 1);
         banks[2] = world_server_new(w, "bank_m", &(struct world_server_options){.mariadb = true});
         start_stock(w);
     }

@@ -1,7 +1,8 @@
-"""A cancel ends the wait for a synchronous standby. The server reports that only in a notice."""
+"""Waits for a synchronous standby. If a cancel ends one, the server reports that only in a notice."""
 
 import concurrent.futures
 import contextlib
+import os
 
 import assent
 import pytest
@@ -15,9 +16,9 @@ def hasty_client():
 
 
 @contextlib.contextmanager
-def absent_standby():
+def synchronous(standby):
     try:
-        require_standby("absent")
+        require_standby(standby)
         yield
     finally:
         require_standby("")
@@ -33,7 +34,7 @@ def require_standby(name):
 def commit_and_cancel_waits(t, conn):
     pid = conn.info.backend_pid
     cancel = "SELECT count(pg_cancel_backend(pid)) FROM pg_stat_activity WHERE (pid, wait_event) = (%s, %s)"
-    with concurrent.futures.ThreadPoolExecutor(1) as threads, absent_standby():
+    with concurrent.futures.ThreadPoolExecutor(1) as threads, synchronous("absent"):
         commit = threads.submit(t.commit)
         wait_until(lambda: not sql(admin(BANK_B), cancel, pid, "SyncRep") and commit.done())
     commit.result()
@@ -51,3 +52,23 @@ def test_an_unconfirmed_commit_is_in_doubt(hasty_client, b):
         t.enlist("bank_b", b)
         sql(b, "UPDATE accounts SET balance = 1 WHERE id = 1")
         commit_and_cancel_waits(t, b)
+
+
+@pytest.mark.parametrize("scope", ["SESSION", "LOCAL"])
+def test_remote_apply_waits_until_the_standby_shows_the_commit(client, a, b, scope):
+    standby = admin(os.environ["STAGE_STANDBY"])
+    waits = ("SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'SyncRep'"
+             " AND query LIKE '%COMMIT PREPARED%' AND query_start < now() - interval '200 ms'")
+    with concurrent.futures.ThreadPoolExecutor(1) as threads, synchronous("standby"):
+        with client.transaction() as t:
+            move(t, a, b)
+            sql(b, f"SET {scope} synchronous_commit = remote_apply")
+            try:
+                sql(standby, "SELECT pg_wal_replay_pause()")
+                commit = threads.submit(t.commit)
+                wait_until(lambda: commit.done() or sql(admin(BANK_B), waits))
+                assert not commit.done()
+            finally:
+                sql(standby, "SELECT pg_wal_replay_resume()")
+            commit.result()
+        assert sql(standby, "SELECT balance FROM accounts WHERE id = 1") == 1010
