@@ -15,6 +15,7 @@
 #include "libtx/shared/util/memory.h"
 #include "libtx/shared/util/utf8.h"
 #include "participant/mariadb/connection/rm_mariadb_impl.h"
+#include "participant/mariadb/locks/rm_mariadb_fresh.h"
 #include "participant/rm/rm_report.h"
 
 enum { INSPECT_BRANCHES = 256, INSPECT_NAMED = 10, INSPECT_LIST_SIZE = 2048, INSPECT_OLD_MS = 3600000 };
@@ -89,24 +90,28 @@ static void branch_start(struct maria_job *job, struct maria_conn *c)
     rm_mariadb_send(c, sql, MARIA_EVIDENCE + 2, false);
 }
 
+enum { WAITING_BEGIN, WAITING_IS_FRESH, WAITING_END, WAITING_ROWS, WAITING_STATEMENTS };
+
 /* Asks who waits for the branch, and for which locks. */
 static void branch_ask_waiting(struct maria_inspect *i, uint64_t thread)
 {
-    char sql[1024];
-    const char *const batch[] = {sql};
+    char fresh[sizeof MARIA_IS_FRESH + 32], sql[1024];
+    const char *const batch[WAITING_STATEMENTS] = {MARIA_LOOK_BEGIN, fresh, MARIA_LOOK_END, sql};
 
-    snprintf(sql, sizeof sql,
-             "SELECT t.trx_mysql_thread_id, p.USER, LEFT(t.trx_query, 200),"
-             " TIMESTAMPDIFF(MICROSECOND, t.trx_wait_started, NOW(6)) DIV 1000,"
-             " l.lock_mode, l.lock_type, l.lock_table"
-             " FROM information_schema.INNODB_LOCK_WAITS w"
-             " JOIN information_schema.INNODB_TRX b ON b.trx_id = w.blocking_trx_id"
-             " JOIN information_schema.INNODB_TRX t ON t.trx_id = w.requesting_trx_id"
-             " JOIN information_schema.INNODB_LOCKS l ON l.lock_id = w.blocking_lock_id"
-             " LEFT JOIN information_schema.PROCESSLIST p ON p.ID = t.trx_mysql_thread_id"
-             " WHERE b.trx_mysql_thread_id = %" PRIu64 " LIMIT 50",
-             thread);
-    rm_mariadb_send(i->conn, batch, 1, false);
+    snprintf(fresh, sizeof fresh, "SELECT " MARIA_IS_FRESH, uv_hrtime());
+    snprintf(
+        sql, sizeof sql,
+        "SET STATEMENT time_zone = 'SYSTEM' FOR SELECT t.trx_mysql_thread_id, p.USER, LEFT(t.trx_query, 200),"
+        " TIMESTAMPDIFF(MICROSECOND, t.trx_wait_started, NOW(6)) DIV 1000,"
+        " l.lock_mode, l.lock_type, l.lock_table"
+        " FROM information_schema.INNODB_LOCK_WAITS w"
+        " JOIN information_schema.INNODB_TRX b ON b.trx_id = w.blocking_trx_id"
+        " JOIN information_schema.INNODB_TRX t ON t.trx_id = w.requesting_trx_id"
+        " JOIN information_schema.INNODB_LOCKS l ON l.lock_id = w.blocking_lock_id"
+        " JOIN information_schema.PROCESSLIST p ON p.ID = t.trx_mysql_thread_id"
+        " WHERE " MARIA_STILL_WAITS " AND b.trx_mysql_thread_id = %" PRIu64 " LIMIT 50",
+        thread);
+    rm_mariadb_send(i->conn, batch, WAITING_STATEMENTS, false);
 }
 
 static void branch_known(struct maria_inspect *i, const struct maria_reply *reply)
@@ -148,9 +153,11 @@ static void branch_waiting_known(struct maria_inspect *i, const struct maria_rep
 {
     cJSON *locks = cJSON_AddArrayToObject(i->answer, "locks");
     cJSON *blocked = cJSON_AddArrayToObject(i->answer, "blocked"), *o;
-    MYSQL_RES *rows = reply->n == 1 ? reply->results[0].rows : NULL;
+    MYSQL_RES *rows = reply->n == WAITING_STATEMENTS ? reply->results[WAITING_ROWS].rows : NULL;
     MYSQL_ROW row;
 
+    if (!rm_mariadb_is_true(reply, WAITING_IS_FRESH, 0))
+        cJSON_AddBoolToObject(i->answer, "stale", true);
     while (rows != NULL && (row = mysql_fetch_row(rows)) != NULL) {
         o = cJSON_CreateObject();
         json_add_number(o, "pid", strtoull(text_or_empty(row[0]), NULL, 10));

@@ -71,9 +71,10 @@ enum resource_fact {
 };
 
 /* SQL that names the ten oldest prepared transactions in `rows`, and counts the others. */
-#define PG_OLDEST_OF(rows)                                                                               \
-    "(SELECT string_agg(gid || ' (' || date_trunc('second', clock_timestamp() - prepared) || ')', ', ')" \
-    "   || coalesce(' and ' || nullif(max(total) - count(*), 0) || ' more', '')"                         \
+#define PG_OLDEST_OF(rows)                                                       \
+    "(SELECT string_agg(" PG_ESCAPED_GID " || ' (' ||"                           \
+    "   date_trunc('second', clock_timestamp() - prepared) || ')', ', ')"        \
+    "   || coalesce(' and ' || nullif(max(total) - count(*), 0) || ' more', '')" \
     " FROM (SELECT *, count(*) OVER () AS total FROM " rows " ORDER BY prepared LIMIT 10) s)"
 #define PG_OLD_BRANCHES PG_OLDEST_OF("mine WHERE prepared < clock_timestamp() - interval '1 hour'")
 #define PG_ORPHANS                                                                               \

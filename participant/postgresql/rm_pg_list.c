@@ -5,6 +5,7 @@
 
 #include "libtx/shared/util/memory.h"
 #include "participant/postgresql/connection/rm_pg.h"
+#include "participant/postgresql/locks/rm_pg_decode.h"
 
 struct pg_list {
     struct pg_job job; /* must be first, because it is cast to this struct */
@@ -30,7 +31,7 @@ static void list_dropped(struct rm_job *job, int code, const char *text)
  * because those need no recovery.
  *
  * The view also has the gids of other databases, in their encodings. starts_with() fails if they are invalid in
- * this one, but LIKE compares a prefix as bytes. */
+ * this one, but LIKE compares a prefix as bytes. OFFSET 0 makes the server drop them before it escapes gids. */
 static void list_start(struct pg_job *job, struct pg_conn *c)
 {
     struct pg_list *l = (struct pg_list *)job;
@@ -42,15 +43,16 @@ static void list_start(struct pg_job *job, struct pg_conn *c)
         " pg_catalog.count(*) OVER (),"
         " pg_catalog.count(*) FILTER (WHERE age OPERATOR(pg_catalog.>=) $4::bigint) OVER (),"
         " pg_catalog.max(age) OVER ()"
-        " FROM (SELECT gid, transaction, greatest(0, extract(epoch FROM pg_catalog.clock_timestamp()"
+        " FROM (SELECT " PG_ESCAPED_GID " AS gid, transaction,"
+        "   greatest(0, extract(epoch FROM pg_catalog.clock_timestamp()"
         "   OPERATOR(pg_catalog.-) prepared) OPERATOR(pg_catalog.*) 1000)::bigint AS age"
         "  FROM pg_catalog.pg_prepared_xacts"
         "  WHERE database OPERATOR(pg_catalog.=) pg_catalog.current_database()"
         "   AND gid OPERATOR(pg_catalog.~~) pg_catalog.textcat($1, '%')"
-        "   AND gid COLLATE pg_catalog.\"C\" OPERATOR(pg_catalog.>) $2"
         "   AND NOT (gid OPERATOR(pg_catalog.~~) pg_catalog.textcat($5, '%')"
         "    AND prepared OPERATOR(pg_catalog.>)"
-        "    (pg_catalog.clock_timestamp() OPERATOR(pg_catalog.-) '1 minute'::interval))) p"
+        "    (pg_catalog.clock_timestamp() OPERATOR(pg_catalog.-) '1 minute'::interval)) OFFSET 0) p"
+        " WHERE gid COLLATE pg_catalog.\"C\" OPERATOR(pg_catalog.>) $2"
         " ORDER BY gid COLLATE pg_catalog.\"C\" LIMIT $3::int",
         5, values, false, NULL};
 

@@ -1,5 +1,6 @@
 /* test_lock_waits: what the agents read about lock waits is true and complete, whatever the servers' caches,
  * session numbers, parallel workers and encodings do. */
+#include <dlfcn.h>
 #include <stdatomic.h>
 
 #include "tests/e2e/deadlock_kit.h"
@@ -183,6 +184,23 @@ static bool monitor_has_read(void *arg)
     return monitor_reads > 1;
 }
 
+static pthread_t start_monitor(void)
+{
+    pthread_t thread;
+
+    world_sql(banks[MARIA_B], "GRANT PROCESS ON *.* TO app@'127.0.0.1'");
+    monitor_reads = 0;
+    assert_int_equal(pthread_create(&thread, NULL, monitor, connect_mariadb(banks[MARIA_B])), 0);
+    assert_true(world_wait(KIT_SETTLE_MS, monitor_has_read, NULL));
+    return thread;
+}
+
+static void stop_monitor(pthread_t thread)
+{
+    monitor_reads = -1000;
+    pthread_join(thread, NULL);
+}
+
 /* The tables still say that the waiter waits for the first holder, whose session is in the next transaction. */
 static void play_with_stale_tables(unsigned remote)
 {
@@ -199,16 +217,13 @@ static void play_with_stale_tables(unsigned remote)
     player_give(waiter, MARIA_B, 1);
     await_waiters(MARIA_B, 2);
     let_it_look(waiter);
-    monitor_reads = 0;
-    assert_int_equal(pthread_create(&thread, NULL, monitor, connect_mariadb(banks[MARIA_B])), 0);
-    assert_true(world_wait(KIT_SETTLE_MS, monitor_has_read, NULL));
+    thread = start_monitor();
     kit_commit(pooled->t, TXN_COMPLETED);
     assert_int_equal(mysql_read_query_result(heir), 0);
     player_take(pooled, MARIA_B, 2);
     player_give(pooled, PG_A, 1);
     let_it_look(pooled);
-    monitor_reads = -1000;
-    pthread_join(thread, NULL);
+    stop_monitor(thread);
     mysql_close(heir);
     expect_no_victim();
 }
@@ -216,7 +231,6 @@ static void play_with_stale_tables(unsigned remote)
 static void test_stale_tables_make_no_victim(void **state)
 {
     (void)state;
-    world_sql(banks[MARIA_B], "GRANT PROCESS ON *.* TO app@'127.0.0.1'");
     play_with_stale_tables(0);
     play_with_stale_tables(REMOTE);
 }
@@ -292,6 +306,56 @@ static void test_a_proxys_number_is_ignored(void **state)
     player_give(&players[0], PG_A, 1);
     player_give(&players[1], MARIA_B, 1);
     players_await(players, 2);
+}
+
+/* A standby on another machine may use a pid of the primary. On one machine, only libpq can be made to say so.
+ */
+static const PGconn *_Atomic renumbered;
+static int renumbered_pid;
+
+int PQbackendPID(const PGconn *conn)
+{
+    union {
+        void *symbol;
+        int (*function)(const PGconn *);
+    } real = {dlsym(RTLD_NEXT, "PQbackendPID")};
+
+    return conn == renumbered ? renumbered_pid : real.function(conn);
+}
+
+/* Player 0 waits for an outsider on the primary. Player 1 reads on the standby, and waits for player 0. */
+static void read_on_standby(struct world_server *standby, bool in_block)
+{
+    PGconn *outsider = kit_connect(&kit, PG_A), *reader = world_server_connect(standby, "app");
+
+    kit_exec(outsider, "BEGIN; " ROW_1);
+    renumbered_pid = PQbackendPID(outsider);
+    renumbered = players[1].pg[PG_A] = reader;
+    if (in_block)
+        kit_exec(reader, "BEGIN");
+    player_begin(&players[1]);
+    assert_int_equal(player_run(&players[1], PG_A, "TABLE rates"), TX_OK);
+    player_take(&players[0], MARIA_B, 1);
+    player_give(&players[0], PG_A, 1);
+    player_give(&players[1], MARIA_B, 1);
+    await_waiters(PG_A, 1);
+    await_waiters(MARIA_B, 1);
+    let_it_look(&players[0]);
+    PQfinish(outsider);
+    expect_no_victim();
+    renumbered = NULL;
+    player_close(&players[1]);
+}
+
+static void test_a_standbys_pid_makes_no_victim(void **state)
+{
+    struct world_server *standby = world_standby_new(kit.world, "standby", banks[PG_A], false);
+
+    (void)state;
+    read_on_standby(standby, false);
+    /* Older servers do not tell libpq that they are a standby. */
+    if (world_sql_number(standby, "SHOW server_version_num") >= 140000)
+        read_on_standby(standby, true);
 }
 
 static void test_enlisting_leaves_the_isolation_level_open(void **state)
@@ -462,25 +526,82 @@ static bool is_gone(void *part)
 /* It is as long as a group's prefix, and ends inside a character if it is read as UTF-8. */
 #define OTHER_GID "'a program with its own \xf0'"
 
-static void test_recovery_beside_a_gid_in_another_encoding(void **state)
+/* Leaves a prepared branch of a client that has gone, and returns whether the agent rolls it back. */
+static bool recovers_in(PGconn *own)
 {
-    PGconn *other = connect_to("latin1"), *own = kit_connect(&kit, PG_A);
     char sql[2 * KIT_ID_SIZE];
-    bool is_recovered;
 
-    (void)state;
-    kit_exec(other, "BEGIN; PREPARE TRANSACTION " OTHER_GID);
     player_begin(players);
     txn_free(players->t);
     snprintf(sql, sizeof sql, "BEGIN; PREPARE TRANSACTION 'assent-%s-1'", players->id);
     tx_client_close(players->client);
     players->client = NULL;
     kit_exec(own, sql);
-    is_recovered = world_wait(KIT_SETTLE_MS, is_gone, players->id);
+    return world_wait(KIT_SETTLE_MS, is_gone, players->id);
+}
+
+static void test_recovery_beside_a_gid_in_another_encoding(void **state)
+{
+    PGconn *other = connect_to("latin1"), *own = kit_connect(&kit, PG_A);
+    bool is_recovered;
+
+    (void)state;
+    kit_exec(other, "BEGIN; PREPARE TRANSACTION " OTHER_GID);
+    is_recovered = recovers_in(own);
     kit_exec(other, "ROLLBACK PREPARED " OTHER_GID);
     PQfinish(other);
     PQfinish(own);
     assert_true(is_recovered);
+}
+
+/* One gid begins like those of this group, and one like those of another. */
+static void test_recovery_beside_gids_that_are_no_utf8(void **state)
+{
+    PGconn *conn = connect_to("sql_ascii"), *own = kit_connect(&kit, PG_A);
+    char sql[2 * KIT_ID_SIZE];
+    struct world_output o;
+    bool is_recovered;
+
+    (void)state;
+    player_begin(players);
+    txn_free(players->t);
+    snprintf(sql, sizeof sql, "BEGIN; PREPARE TRANSACTION 'assent-%.16s-\xff'", players->id);
+    kit_exec(conn, sql);
+    kit_exec(conn, "BEGIN; PREPARE TRANSACTION 'assent-other-\xff'");
+    is_recovered = recovers_in(conn) && recovers_in(own);
+    o = world_admin(kit.world, WORLD_ARGS("doctor"));
+    snprintf(sql, sizeof sql, "ROLLBACK PREPARED 'assent-%.16s-\xff'", players->id);
+    kit_exec(conn, sql);
+    kit_exec(conn, "ROLLBACK PREPARED 'assent-other-\xff'");
+    PQfinish(conn);
+    PQfinish(own);
+    assert_true(is_recovered);
+    assert_non_null(strstr(o.text, "assent-other-\\377"));
+    world_output_release(&o);
+}
+
+/* The tables still list a waiter whose statement has ended. */
+static void test_show_does_not_trust_stale_tables(void **state)
+{
+    static const char wait[] = ROW_1 " /* the waiter */";
+    MYSQL *waiter = connect_mariadb(banks[MARIA_B]);
+    struct world_output o;
+    pthread_t thread;
+
+    (void)state;
+    prepare_row_1("bank_b", PG_A);
+    assert_int_equal(mysql_send_query(waiter, wait, sizeof wait - 1), 0);
+    kit_await_admin(&kit, WORLD_ARGS("show", players[0].id), 0, "the waiter");
+    thread = start_monitor();
+    world_sql(banks[MARIA_B], "KILL QUERY %lu", mysql_thread_id(waiter));
+    assert_int_not_equal(mysql_read_query_result(waiter), 0);
+    o = world_admin(kit.world, WORLD_ARGS("show", players[0].id));
+    kit_await_admin(&kit, WORLD_ARGS("show", players[0].id), 0, "may be out of date");
+    stop_monitor(thread);
+    txn_free(players[0].t);
+    mysql_close(waiter);
+    assert_null(strstr(o.text, "the waiter"));
+    world_output_release(&o);
 }
 
 static void test_texts_in_mariadb(void **state)
@@ -517,12 +638,15 @@ int main(int argc, char **argv)
     const struct CMUnitTest tests[] = {
         TEST(test_stale_tables_make_no_victim),
         TEST(test_a_proxys_number_is_ignored),
+        TEST(test_a_standbys_pid_makes_no_victim),
         TEST(test_enlisting_leaves_the_isolation_level_open),
         TEST(test_a_worker_waits),
         TEST(test_a_workers_lock_ends_with_its_statement),
         TEST(test_texts_in_postgresql),
         TEST(test_texts_in_mariadb),
         TEST(test_recovery_beside_a_gid_in_another_encoding),
+        TEST(test_recovery_beside_gids_that_are_no_utf8),
+        TEST(test_show_does_not_trust_stale_tables),
         TEST(test_a_number_from_before_a_restart_makes_no_victim),
     };
 

@@ -81,7 +81,7 @@ static const struct situation situations[] = {
      "SELECT VERSION(), DATABASE(), CURRENT_USER()\n"
      "error connection: lost; start the server, or correct its setting\n"},
     {INSPECT,
-     {ROW("1", "3"), "=0", "(9|1000000|agent)", "=0", "()", "=0", "(2024-01-01T00:00:00Z)",
+     {ROW("1", "3"), "=0", "(9|1000000|agent)", "=0", "()", "=0", "(2024-01-01T00:00:00Z)", "=0", "(1)", "=0",
       "(7|app|UPDATE t|80|X|RECORD|t)"},
      "XA RECOVER\n"
      "SET TRANSACTION ISOLATION LEVEL READ UNCOMMI\n"
@@ -90,7 +90,10 @@ static const struct situation situations[] = {
      "SELECT 1 FROM assent.receipt WHERE gid = X'0\n"
      "SET TRANSACTION ISOLATION LEVEL READ UNCOMMI\n"
      "SELECT DATE_FORMAT(CONVERT_TZ(at, @@time_zon\n"
-     "SELECT t.trx_mysql_thread_id, p.USER, LEFT(t\n"
+     "START TRANSACTION WITH CONSISTENT SNAPSHOT\n"
+     "SELECT EXISTS (SELECT 1 FROM information_sch\n"
+     "COMMIT AND NO CHAIN NO RELEASE\n"
+     "SET STATEMENT time_zone = 'SYSTEM' FOR SELEC\n"
      "{\"prepared\":true,\"committed\":false,\"prepared_at\":\"2024-01-01T00:00:00Z\",\"thread\":9,"
      "\"connected\":true,\"locks\":[{\"mode\":\"X\",\"type\":\"RECORD\",\"relation\":\"t\",\"granted\":true}],"
      "\"blocked\":[{\"pid\":7,\"user\":\"app\",\"application\":\"\",\"query\":\"UPDATE "
@@ -272,8 +275,12 @@ static void test_statements_name_the_branch(void **state)
     static const struct situation details[] = {
         {LIST, {ROW("1", "3"), "=0", "()", "()"}, "WHERE gid IN (''," KEY "0001')\n"},
         {COMMITTED, {"=0", "()"}, "BETWEEN " KEY "0000' AND " KEY "ffff'\n"},
-        {INSPECT, {"()", "=0", "(9|1000000|app)", "=0", "()", "=0", "()", "()"}, "thread_id = 9 LIMIT"},
-        {INSPECT, {"()", "=0", "(9|1000000|NULL)", "=0", "()", "=0", "()", "()"}, "thread_id = 0 LIMIT"},
+        {INSPECT,
+         {"()", "=0", "(9|1000000|app)", "=0", "()", "=0", "()", "=0", "(1)", "=0", "()"},
+         "thread_id = 9 LIMIT"},
+        {INSPECT,
+         {"()", "=0", "(9|1000000|NULL)", "=0", "()", "=0", "()", "=0", "(1)", "=0", "()"},
+         "thread_id = 0 LIMIT"},
         {TRY, {"(10.11|bank|agent|1)", "=0", "lost"}, KEY "0001'"},
     };
     struct kit k;

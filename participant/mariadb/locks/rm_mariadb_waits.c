@@ -8,6 +8,7 @@
 #include "libtx/shared/databases/mariadb_server.h"
 #include "libtx/shared/util/memory.h"
 #include "participant/mariadb/connection/rm_mariadb_impl.h"
+#include "participant/mariadb/locks/rm_mariadb_fresh.h"
 #include "participant/rm/rm_waits.h"
 
 struct maria_waits {
@@ -22,18 +23,13 @@ enum { SEEN_NAME, SEEN_STAMP, SEEN_IS_FRESH };
 /* Identifies the server. Servers in containers can share names and paths, so the query adds the end of a UUID:
  * a random number chosen at the server's start, and its hardware address.
  *
- * InnoDB refreshes its tables of transactions and waits only if nobody has read them for 100 ms. In stale
- * tables a holder may be long gone, and its session in another transaction. So the query runs in a transaction,
- * contains a new number, and looks for its own text in those tables. If that is missing, the answer has no
- * waits. Of several agents that read one server at once, the first reports them for all. */
-#define MARIA_SERVER_SQL                                                                               \
-    "SELECT CONCAT_WS(' ', " MARIADB_LOCATION ", RIGHT(UUID(), 17)), " MARIADB_STAMP ","               \
-    " EXISTS (SELECT 1 FROM information_schema.INNODB_TRX WHERE trx_mysql_thread_id = CONNECTION_ID()" \
-    " AND LOCATE('look %" PRIu64 "', trx_query) > 0)"
+ * If InnoDB's tables are stale, the answer has no waits. Of several agents that read one server at once, the
+ * first reports them for all. */
+#define MARIA_SERVER_SQL \
+    "SELECT CONCAT_WS(' ', " MARIADB_LOCATION ", RIGHT(UUID(), 17)), " MARIADB_STAMP ", " MARIA_IS_FRESH
 
 /* Three conditions keep false waits out:
- * - The process list is newer than InnoDB's tables. So a wait counts only if it began during the session's
- *   present statement. The server rounds the wait's start down to a second.
+ * - The process list must confirm the wait.
  * - All transactions that have not written have the id 0. Such a holder counts only if it is the only one with
  *   locks.
  * - An AUTO-INC lock ends with its statement. So a holder counts only if it is idle or waits itself.
@@ -52,8 +48,7 @@ static const char maria_waits_sql[] =
     " FROM information_schema.INNODB_TRX t"
     " STRAIGHT_JOIN information_schema.PROCESSLIST p ON p.ID = t.trx_mysql_thread_id"
     " STRAIGHT_JOIN w ON w.requested_lock_id = t.trx_requested_lock_id"
-    " WHERE p.COMMAND <> 'Sleep' AND t.trx_wait_started >= NOW() - INTERVAL (p.TIME + 2) SECOND"
-    " ORDER BY t.trx_started LIMIT " RM_WAITS_LIMIT;
+    " WHERE " MARIA_STILL_WAITS " ORDER BY t.trx_started LIMIT " RM_WAITS_LIMIT;
 
 static void maria_waits_add_branches(cJSON *answer, const struct rm_pool *pool)
 {
@@ -83,9 +78,9 @@ static cJSON *maria_waits_read(const struct maria_conn *c, const struct maria_re
 static void maria_waits_start(struct maria_job *job, struct maria_conn *c)
 {
     char server[sizeof MARIA_SERVER_SQL + 20];
-    const char *const sql[LOOK_STATEMENTS] = {[LOOK_BEGIN] = "START TRANSACTION WITH CONSISTENT SNAPSHOT",
+    const char *const sql[LOOK_STATEMENTS] = {[LOOK_BEGIN] = MARIA_LOOK_BEGIN,
                                               [LOOK_SERVER] = server,
-                                              [LOOK_END] = "COMMIT AND NO CHAIN NO RELEASE",
+                                              [LOOK_END] = MARIA_LOOK_END,
                                               [LOOK_WAITS] = maria_waits_sql};
 
     (void)job;

@@ -11,6 +11,10 @@
 /* SQL: turns the server's conversion off until the transaction ends. */
 #define PG_STORED_BYTES "SET LOCAL client_encoding = SQL_ASCII; "
 
+/* SQL: the column `gid` in ASCII, with other bytes as octal escapes. It fails for some gids of other databases.
+ */
+#define PG_ESCAPED_GID "pg_catalog.encode(pg_catalog.convert_to(gid, 'SQL_ASCII'), 'escape')"
+
 /* Returns valid UTF-8, with `?` for each byte that cannot be converted from the encoding of the connection's
  * database. The caller frees it. */
 char *rm_pg_decode(const PGconn *pg, const char *stored);
