@@ -74,6 +74,8 @@ enum {
     X(NO_RECOVERY, "the branches of staged transactions are never checked", 60)                  \
     X(CHAIN_IS_CYCLE, "a chain of waits counts as a deadlock", 60)                               \
     X(ONE_LOOK, "a wait counts although only one look has seen it", 400)                         \
+    X(MIXED_UNSEEN, "the detector overlooks waits for named locks", 100)                         \
+    X(EXPIRED_UNSEEN, "the detector overlooks transactions whose session has expired", 200)      \
     X(PAIRS_ONLY, "the leader overlooks cycles of more than two transactions", 150)              \
     X(BRANCHES_UNNAMED, "agents do not say which sessions have their branches", 60)              \
     X(NO_CANCEL, "a victim's statement is not cancelled", 60)
@@ -88,62 +90,64 @@ enum sabotage {
 /*
  * X(name): the faults that are injected in the first part of a run, followed by other events that are counted.
  */
-#define FAULT_LIST(X)       \
-    X(drop)                 \
-    X(delay)                \
-    X(duplicate)            \
-    X(replay)               \
-    X(echo)                 \
-    X(cut)                  \
-    X(one_way_cut)          \
-    X(crash)                \
-    X(crash_point)          \
-    X(app_death)            \
-    X(server_crash)         \
-    X(connection_lost)      \
-    X(refusal)              \
-    X(late_prepare)         \
-    X(slow_answer)          \
-    X(slow_prepare)         \
-    X(settle_waits)         \
-    X(final_lost)           \
-    X(unforced_lost)        \
-    X(torn_write)           \
-    X(disk_error)           \
-    X(by_hand)              \
-    X(set_back)             \
-    X(stumble)              \
-    X(trip)                 \
-    X(resolve)              \
-    X(node_added)           \
-    X(node_removed)         \
-    X(transfer)             \
-    X(pause)                \
-    X(late_proposal)        \
-    X(snapshot)             \
-    X(install)              \
-    X(expired)              \
-    X(fenced)               \
-    X(decided_twice)        \
-    X(decided_otherwise)    \
-    X(late_duplicate)       \
-    X(early_vote)           \
-    X(staged)               \
-    X(spared)               \
-    X(restore_point)        \
-    X(snapshot_read)        \
-    X(hold_broken)          \
-    X(lock_granted)         \
-    X(lock_broken)          \
-    X(lock_deadlock)        \
-    X(row_wait)             \
-    X(row_timeout)          \
-    X(row_cancel)           \
-    X(in_cycle)             \
-    X(chosen_during_faults) \
-    X(chosen_after_faults)  \
-    X(victim)               \
-    X(inspected)            \
+#define FAULT_LIST(X)        \
+    X(drop)                  \
+    X(delay)                 \
+    X(duplicate)             \
+    X(replay)                \
+    X(echo)                  \
+    X(cut)                   \
+    X(one_way_cut)           \
+    X(crash)                 \
+    X(crash_point)           \
+    X(app_death)             \
+    X(server_crash)          \
+    X(connection_lost)       \
+    X(refusal)               \
+    X(late_prepare)          \
+    X(slow_answer)           \
+    X(slow_prepare)          \
+    X(settle_waits)          \
+    X(final_lost)            \
+    X(unforced_lost)         \
+    X(torn_write)            \
+    X(disk_error)            \
+    X(by_hand)               \
+    X(set_back)              \
+    X(stumble)               \
+    X(trip)                  \
+    X(resolve)               \
+    X(node_added)            \
+    X(node_removed)          \
+    X(transfer)              \
+    X(pause)                 \
+    X(late_proposal)         \
+    X(snapshot)              \
+    X(install)               \
+    X(expired)               \
+    X(fenced)                \
+    X(decided_twice)         \
+    X(decided_otherwise)     \
+    X(late_duplicate)        \
+    X(early_vote)            \
+    X(staged)                \
+    X(spared)                \
+    X(restore_point)         \
+    X(snapshot_read)         \
+    X(hold_broken)           \
+    X(lock_granted)          \
+    X(lock_broken)           \
+    X(lock_deadlock)         \
+    X(row_wait)              \
+    X(row_timeout)           \
+    X(row_cancel)            \
+    X(in_cycle)              \
+    X(chosen_during_faults)  \
+    X(chosen_after_faults)   \
+    X(chosen_expired)        \
+    X(chosen_in_mixed_cycle) \
+    X(victim)                \
+    X(inspected)             \
     X(taken)
 
 enum fault {

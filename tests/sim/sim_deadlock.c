@@ -50,6 +50,11 @@ enum waits { ANY_WAITS, LIVE_WAITS };
 
 static struct member *members; /* the newest first */
 static struct member *naming;  /* those that may hold or await a named lock */
+static struct handle {
+    struct txid id;
+    struct member *member; /* the transaction of the thread that waited for it */
+    struct handle *next;
+} * handles;
 static uint64_t searches;
 static uint64_t faults_us, quiet_us; /* the last time with faults; with faults or a frozen process */
 
@@ -74,6 +79,8 @@ static struct member *member_of(const struct txid *id)
 
     while (m != NULL && !txid_equal(&m->id, id))
         m = m->next;
+    for (const struct handle *h = handles; m == NULL && h != NULL; h = h->next)
+        m = txid_equal(&h->id, id) ? h->member : NULL;
     assert(m != NULL);
     return m;
 }
@@ -138,6 +145,20 @@ void deadlock_lock_ends(const struct txid *id, int rc, bool is_undone)
     deadlock_note_cycles();
 }
 
+void deadlock_note_waiter(const struct txid *id)
+{
+    struct member *m;
+    struct handle *h;
+
+    LL_SEARCH_SCALAR(members, m, thread, fiber_current());
+    if (m == NULL || txid_equal(&m->id, id))
+        return;
+    h = calloc(1, sizeof *h);
+    assert(h != NULL);
+    *h = (struct handle){*id, m, handles};
+    handles = h;
+}
+
 void deadlock_end(const struct txid *id)
 {
     member_of(id)->is_over = true;
@@ -165,8 +186,7 @@ static bool is_running(const struct member *m)
 static bool waits_in(const struct member *m, const struct row_claim *c, enum waits waits)
 {
     return c->waiting != NULL && txid_equal(&c->work->id, &m->id) &&
-           (waits == ANY_WAITS ||
-            (is_running(m) && deadlock_wanted_row(c->work) != 0 && !check_has_expired(&m->id)));
+           (waits == ANY_WAITS || (is_running(m) && deadlock_wanted_row(c->work) != 0));
 }
 
 /* A transaction never waits for its own lock, but its thread's handle may. */
@@ -185,6 +205,9 @@ static bool must_wait_for(const struct member *m, const struct member *owner)
 {
     unsigned conflicts = owner->named.exclusive | (m->wish.mode == TX_LOCK_EXCLUSIVE ? owner->named.shared : 0);
 
+    /* Only a named lock of its own ties a transaction to the thread that waits for a handle. */
+    if (m->wish.by_handle && (m->named.shared | m->named.exclusive) == 0)
+        return false;
     return m->is_wishing && m->wish.wait_ms < 0 && is_running(m) && !check_has_expired(&m->id) &&
            !check_has_expired(&owner->id) && (m != owner || m->wish.by_handle) &&
            (conflicts >> m->wish.name & 1) != 0;
@@ -249,6 +272,15 @@ static void fail_member(const struct member *m, const char *rule, const char *wh
     sim_fail("%s: transaction %" PRIu64 "/%" PRIu64 ": %s", rule, m->id.session, m->id.sequence, what);
 }
 
+static bool has_named_wait(const struct deadlock *k)
+{
+    for (size_t i = 0; i < k->n_waits; i++) {
+        if (*k->waits[i].lock != '\0')
+            return true;
+    }
+    return false;
+}
+
 void deadlock_check_choice(void *ctx, const struct deadlock *k)
 {
     struct txid id;
@@ -258,6 +290,10 @@ void deadlock_check_choice(void *ctx, const struct deadlock *k)
         sim_fail("victim: the leader chose \"%s\", which is no transaction", k->waits[0].transaction);
     sim_log(sim_self()->name, "%" PRIu64 "/%" PRIu64 " is chosen as a victim", id.session, id.sequence);
     sim_count(world_calm() ? FAULT_chosen_after_faults : FAULT_chosen_during_faults);
+    if (check_has_expired(&id))
+        sim_count(FAULT_chosen_expired);
+    if (has_named_wait(k))
+        sim_count(FAULT_chosen_in_mixed_cycle);
     if (!member_of(&id)->was_in_cycle)
         fail_member(member_of(&id), "victim", "the leader chose it, and it was never in a cycle");
 }

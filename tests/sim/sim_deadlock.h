@@ -41,6 +41,8 @@ void deadlock_statement_ends(const struct txid *id);
 void deadlock_lock_begins(const struct txid *id, const struct lock_wish *wish);
 /* `is_undone`: the request has failed, and the log is known to have no trace of it left. */
 void deadlock_lock_ends(const struct txid *id, int rc, bool is_undone);
+/* Notes the id under which libtx reports the current wait. For a handle it is not the transaction's. */
+void deadlock_note_waiter(const struct txid *id);
 void deadlock_end(const struct txid *id);
 /* Notes that libtx had no memory for the transaction's last request. Its thread then keeps its named locks. */
 void deadlock_end_lost(const struct txid *id);

@@ -30,11 +30,13 @@ static bool uses_locks(void)
 {
     enum sabotage s = sim_options.sabotage;
 
-    return s == SABOTAGE_NONE ? sim_options.seed % 4 == 0
-                              : s >= SABOTAGE_LOCK_UNCHECKED && s <= SABOTAGE_LOCK_OVERTAKES;
+    return s == SABOTAGE_NONE
+               ? sim_options.seed % 4 == 0
+               : (s >= SABOTAGE_LOCK_UNCHECKED && s <= SABOTAGE_LOCK_OVERTAKES) || s == SABOTAGE_MIXED_UNSEEN;
 }
 
 __typeof__(lock_ask_init) __real_lock_ask_init, __wrap_lock_ask_init;
+__typeof__(roster_begin_wait) __real_roster_begin_wait, __wrap_roster_begin_wait;
 __typeof__(lock_ask_undo) __real_lock_ask_undo, __wrap_lock_ask_undo;
 
 /* The result of the last undo. No other fiber runs between it and the end of the failed request. */
@@ -59,6 +61,14 @@ int __wrap_lock_ask_init(struct lock_request *r, const char *name, enum tx_lock_
     return rc;
 }
 
+void __wrap_roster_begin_wait(struct roster_entry *t, uint64_t lock_request)
+{
+    __real_roster_begin_wait(t, lock_request);
+    deadlock_note_waiter(&t->id);
+    if (t->thread != 0)
+        t->thread = fiber_current()->number;
+}
+
 static int take_through_handle(txn *t, struct seen_grant *g, int wait_ms)
 {
     tx_lock *lock;
@@ -77,6 +87,8 @@ static struct lock_wish draw_wish(void)
     struct lock_wish w = {.name = (unsigned)sim_random(2)};
 
     w.wait_ms = sim_chance(2000) ? 0 : (int)sim_random(600);
+    if (deadlock_uses_rows() && sim_chance(6000))
+        w.wait_ms = -1;
     w.mode = sim_chance(3000) ? TX_LOCK_SHARED : TX_LOCK_EXCLUSIVE;
     w.by_handle = sim_chance(2500);
     return w;

@@ -1,13 +1,30 @@
 /* sim_sabotage_deadlock: breaks the rules of the leader's deadlock detector on purpose. */
 #include "coordinator/leader/deadlocks/lock_round.h"
+#include "coordinator/leader/deadlocks/named_waits.h"
 #include "tests/sim/sim.h"
 
 __typeof__(cycles_find) __real_cycles_find, __wrap_cycles_find;
 __typeof__(lock_round_join) __real_lock_round_join, __wrap_lock_round_join;
+__typeof__(named_waits_claim) __real_named_waits_claim, __wrap_named_waits_claim;
+
+const struct lock_claim *__wrap_named_waits_claim(const struct leader *ld, const struct open_txn *t)
+{
+    return sim_options.sabotage == SABOTAGE_MIXED_UNSEEN ? NULL : __real_named_waits_claim(ld, t);
+}
+
+static void outdate_expired(const struct leader *ld)
+{
+    for (struct open_txn *t = ld->deadlocks.open; t != NULL; t = t->hh.next) {
+        if (t->id.session != t->lease->id)
+            t->heard_ms = 0;
+    }
+}
 
 /* ONE_LOOK reads the answers, dates their waits back, and lets the round confirm itself. */
 void __wrap_lock_round_join(struct leader *ld, struct lock_round *round, const struct lock_round *before)
 {
+    if (sim_options.sabotage == SABOTAGE_EXPIRED_UNSEEN)
+        outdate_expired(ld);
     if (sim_options.sabotage == SABOTAGE_ONE_LOOK) {
         __real_lock_round_join(ld, round, NULL);
         for (struct lock_wait *w = round->waits; w != NULL; w = w->hh.next) {
