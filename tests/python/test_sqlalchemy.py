@@ -194,6 +194,20 @@ def test_after_commit_follows_the_commit_of_an_agent(client, session):
     assert seen == [True]
 
 
+@pytest.mark.parametrize("vetoes", [False, True])
+def test_a_late_before_commit_hook_precedes_the_commit_of_an_agent(client, session, orm, vetoes):
+    def hook(_):
+        if vetoes:
+            raise ValueError
+        session.get(orm.AccountB, 1).balance += 10
+
+    with pytest.raises(ValueError) if vetoes else contextlib.nullcontext():
+        with atomic(client, session, {"bank_b": orm.engine_b}) as t:
+            t.execute("bank_a", "UPDATE accounts SET balance = balance - 10 WHERE id = 1")
+            event.listen(session, "before_commit", hook, once=True)
+    assert balances() == (UNCHANGED if vetoes else MOVED)
+
+
 @pytest.mark.parametrize("outer", [[], ["begin"], ["begin", "begin_nested"]], ids=str)
 def test_the_programs_own_connections(client, orm, outer):
     with orm.engine_a.connect() as a, orm.engine_b.connect() as b:

@@ -69,9 +69,12 @@ class _Bridge(contextlib.ExitStack):
     def before_commit(self, session: Session) -> None:
         if self.stage is not _Stage.COMMITTING and not session.in_nested_transaction():
             raise UsageError(_NO_END)
+
+    def commit_if_unconnected(self, session: Session) -> None:
+        """Without a connection on_commit() never runs, but the after_commit hooks do."""
         if self.stage is _Stage.COMMITTING and not self.connections:
             session.flush()
-            if not self.connections:  # Then on_commit() never runs, but the after_commit hooks do.
+            if not self.connections:
                 self.commit()
 
     def on_commit(self, connection: Connection) -> None:
@@ -114,6 +117,8 @@ class _Bridge(contextlib.ExitStack):
                 try:
                     yield
                     self.allow_commit(outermost.is_active)
+                    # Added last, because the program's own listeners may still write, or prevent the commit.
+                    self.listen(session, "before_commit", self.commit_if_unconnected)
                 except BaseException as failure:
                     self.failure = failure
                     raise
