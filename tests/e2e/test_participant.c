@@ -312,13 +312,13 @@ static void set(int *what, int value)
 static void add(txn *t, int amount, long sum)
 {
     char text[16], want[16];
-    const char *values[] = {text};
+    const struct txn_value value = {.type = TXN_NUMBER, .data = text};
     struct tx_error e;
     txn_rows *rows;
 
     snprintf(text, sizeof text, "%d", amount);
     snprintf(want, sizeof want, "%ld", sum);
-    if (txn_exec(t, "shop", "add", 1, values, &rows, &e) != TX_OK)
+    if (txn_exec_typed(t, "shop", "add", 1, &value, &rows, &e) != TX_OK)
         fail_msg("add %d: %s", amount, e.msg);
     assert_string_equal(txn_rows_value(rows, 0, 0), want);
     txn_rows_free(rows);

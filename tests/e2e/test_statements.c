@@ -166,6 +166,20 @@ static void named_statements_alone(void **state)
     tx_client_close(client);
 }
 
+static void a_named_statement_takes_typed_values(void **state)
+{
+    const struct txn_value values[] = {{TXN_NUMBER, "1", 0}, {TXN_NUMBER, "100", 2}};
+    tx_client *client = open_client_of(NAMED);
+    txn *t = begin(client);
+
+    (void)state;
+    assert_int_equal(txn_exec_typed(t, resources[NAMED], "@debit", 2, values, NULL, NULL), TX_OK);
+    assert_int_equal(txn_commit(t, TXN_COMPLETED, NULL), TX_OK);
+    txn_free(t);
+    assert_balance(BALANCE - 10);
+    tx_client_close(client);
+}
+
 /* A denied statement forces a rollback, like any other failed statement. */
 static void a_denied_statement_leaves_rollback(void **state)
 {
@@ -476,6 +490,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(named_statements_alone),
+        TEST(a_named_statement_takes_typed_values),
         TEST(a_denied_statement_leaves_rollback),
         TEST(no_statements_but_recovery),
         TEST(a_bad_file_ends_the_agent),
