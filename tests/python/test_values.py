@@ -38,6 +38,9 @@ def select(client, resource, statement, *values):
     ("? + 1", 10**64, str(10**64 + 1)),
     ("?", Decimal("-1.50"), "-1.50"),
     ("?", Decimal("1E-38"), "0." + "0" * 37 + "1"),
+    ("? > 0.1", Decimal(0.1), "1"),
+    ("? > 0", Decimal("1E-65"), "1"),
+    ("CAST(12345678901234.5678 + ? AS DECIMAL(19,4))", Decimal(1234.56), "12345678902469.1278"),
     ("?", 0.1 + 0.2, "0.30000000000000004"),
     ("?", -1.7976931348623157e308, "-1.7976931348623157e308"),
     ("?", 5e-324, "5e-324"),
@@ -51,7 +54,7 @@ def test_mariadb_gets_exact_values(client, expression, value, result):
 
 
 @pytest.mark.parametrize("value", [
-    10**65, Decimal("1E+999999"), Decimal("1E-39"), Decimal(0.1), Decimal("NaN"), Decimal("-Infinity"),
+    10**65, Decimal("1E+999999"), Decimal("1E-66"), Decimal("NaN"), Decimal("-Infinity"),
     float("nan"), float("inf")], ids=str)
 def test_mariadb_refuses_what_it_cannot_hold(client, value):
     with pytest.raises(assent.StatementError, match="parameter 2 is not a"):

@@ -24,10 +24,10 @@ static void numbers_keep_their_value(void **state)
         {"15e-3", "0.015"},
         {"0.001e2", "0.1"},
         {"0e99999999999999999999", "0"},
-        {"0e-99999999999999999999", "0." ZEROS_30 "00000000"},
+        {"0e-99999999999999999999", "0." ZEROS_30 ZEROS_30 "00000"},
         {"-1e64", "-1" ZEROS_30 ZEROS_30 "0000"},
-        {"1e-38", "0." ZEROS_30 "00000001"},
-        {"1." ZEROS_30 ZEROS_30, "1." ZEROS_30 "00000000"},
+        {"-1e-65", "-0." ZEROS_30 ZEROS_30 "00001"},
+        {"1." ZEROS_30 ZEROS_30 ZEROS_10, "1." ZEROS_30 ZEROS_30 "0000"},
         {"-1" ZEROS_30 ZEROS_30 ".1" ZEROS_10, "-1" ZEROS_30 ZEROS_30 ".1000"},
     };
     char out[VALUE_NUMBER_SIZE];
@@ -56,7 +56,7 @@ static void other_texts_are_refused(void **state)
                                         "inf",
                                         "1.2.3",
                                         "1e65",
-                                        "1e-39",
+                                        "1e-66",
                                         "1e 1",
                                         "1e99999999999999999999",
                                         "1e-99999999999999999999",

@@ -68,7 +68,7 @@ bool value_expand_number(const char *text, char out[VALUE_NUMBER_SIZE])
     while (end > first && number_digit(&n, end - 1) == '0')
         end--;
     n_whole = first < end && point > first ? point - first : 0;
-    scale = written - point < VALUE_SCALE_LIMIT ? written - point : VALUE_SCALE_LIMIT;
+    scale = written - point;
     if (scale > VALUE_DIGITS_LIMIT - n_whole)
         scale = VALUE_DIGITS_LIMIT - n_whole;
     if (n_whole > VALUE_DIGITS_LIMIT || (first < end && end - point > scale))

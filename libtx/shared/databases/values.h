@@ -4,15 +4,14 @@
 
 #include <stdbool.h>
 
-/* The limits of MariaDB's DECIMAL. */
+/* The limit of MariaDB's DECIMAL. Unlike a column, a value may have all of its digits after the point. */
 enum {
     VALUE_DIGITS_LIMIT = 65,
-    VALUE_SCALE_LIMIT = 38,                    /* digits after the point */
     VALUE_NUMBER_SIZE = VALUE_DIGITS_LIMIT + 4 /* with "-0." and the terminating NUL */
 };
 
 /* Writes a TXN_NUMBER without its exponent and without leading zeros. It keeps trailing zeros after the point
- * as far as they fit. Returns false if the text is not a finite number, or if its value exceeds the limits. */
+ * as far as they fit. Returns false if the text is not a finite number, or if its value exceeds the limit. */
 bool value_expand_number(const char *text, char out[VALUE_NUMBER_SIZE]);
 /* Returns whether a TXN_FLOAT is written in digits, unlike NaN and infinity. */
 bool value_is_finite(const char *text);

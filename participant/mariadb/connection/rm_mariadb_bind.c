@@ -93,9 +93,9 @@ int rm_mariadb_bind_values(struct maria_bind *b, const struct rm_statement *s, s
         bind_text(&b->binds[i], text == NULL ? "" : text);
         if (type == TXN_NUMBER && !bind_number(&b->binds[i], text, b->memory + (size_t)i * BIND_ROOM))
             return err_set(e, TX_ESTATEMENT,
-                           "parameter %d is not a number that MariaDB can hold exactly: at most %d digits, %d "
-                           "of them after the point. Round it, or pass it as a float or as text",
-                           i + 1, VALUE_DIGITS_LIMIT, VALUE_SCALE_LIMIT);
+                           "parameter %d is not a number that MariaDB can hold exactly: at most %d digits. "
+                           "Round it, or pass it as a float or as text",
+                           i + 1, VALUE_DIGITS_LIMIT);
         if (type == TXN_FLOAT && !bind_float(&b->binds[i], text, b->memory + (size_t)i * BIND_ROOM))
             return err_set(
                 e, TX_ESTATEMENT,
