@@ -294,8 +294,7 @@ TX_API TX_MUST_USE int txn_exec_all(txn *t, const struct txn_statement *statemen
  * service gets only the text. */
 enum txn_type {
     TXN_TEXT, /* a string, as in txn_exec() */
-    /* An exact integer or decimal number: "-10", "0.25", "1E+3". MariaDB takes up to 65 digits, of which 38 may
-     * follow the point. */
+    /* An exact integer or decimal number: "-10", "0.25", "1E+3". MariaDB takes up to 65 digits. */
     TXN_NUMBER,
     TXN_FLOAT, /* a double: "0.1", "1e-300". MariaDB has no NaN and no infinity */
     /* A time or timestamp with an offset from UTC: "2026-01-02 03:04:05+02:00". The statement fails if
