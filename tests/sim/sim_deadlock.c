@@ -4,7 +4,6 @@
 #include <assert.h>
 #include <inttypes.h>
 #include <stdlib.h>
-#include <utlist.h>
 
 #include "coordinator/leader/deadlocks/victims.h"
 #include "coordinator/ledger/locks/lock_table.h"
@@ -92,7 +91,8 @@ void deadlock_begin(const struct txid *id)
     assert(m != NULL);
     *m = (struct member){.id = *id, .proc = sim_self(), .incarnation = sim_self()->incarnation};
     m->thread = fiber_current();
-    LL_PREPEND(members, m);
+    m->next = members;
+    members = m;
 }
 
 void deadlock_statement_begins(const struct txid *id, unsigned server)
@@ -116,8 +116,10 @@ void deadlock_lock_begins(const struct txid *id, const struct lock_wish *wish)
 
     while (listed != NULL && listed != m)
         listed = listed->next_named;
-    if (listed == NULL)
-        LL_PREPEND2(naming, m, next_named);
+    if (listed == NULL) {
+        m->next_named = naming;
+        naming = m;
+    }
     sim_log(sim_self()->name, "%" PRIu64 "/%" PRIu64 " asks for %s lock %c%s, %d ms", id->session, id->sequence,
             wish->mode == TX_LOCK_SHARED ? "shared" : "exclusive", (int)('a' + wish->name),
             wish->by_handle ? " by a handle" : "", wish->wait_ms);
@@ -147,10 +149,11 @@ void deadlock_lock_ends(const struct txid *id, int rc, bool is_undone)
 
 void deadlock_note_waiter(const struct txid *id)
 {
-    struct member *m;
+    struct member *m = members;
     struct handle *h;
 
-    LL_SEARCH_SCALAR(members, m, thread, fiber_current());
+    while (m != NULL && m->thread != fiber_current())
+        m = m->next;
     if (m == NULL || txid_equal(&m->id, id))
         return;
     h = calloc(1, sizeof *h);

@@ -5,7 +5,6 @@
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
-#include <utlist.h>
 
 #include "participant/rm/rm_waits.h"
 #include "tests/sim/sim_deadlock.h"
@@ -18,6 +17,25 @@ static uint64_t statements;
 const struct row_claim *rows_claims(void)
 {
     return claims;
+}
+
+/* Returns the pointer that leads to `c`; for NULL, the end of the list. */
+static struct row_claim **link_to(const struct row_claim *c)
+{
+    struct row_claim **at = &claims;
+
+    while (*at != c)
+        at = &(*at)->next;
+    return at;
+}
+
+static struct row_claim *claim_of(const struct work_item *w)
+{
+    struct row_claim *c = claims;
+
+    while (c != NULL && c->work != w)
+        c = c->next;
+    return c;
 }
 
 static bool is_same_row(const struct row_claim *a, const struct row_claim *b)
@@ -50,7 +68,7 @@ static void drop_claim(struct row_claim *c, const char *why)
 {
     struct row_claim *next;
 
-    LL_DELETE(claims, c);
+    *link_to(c) = c->next;
     if (c->waiting != NULL) {
         log_claim(c, why);
         server_resume(c->waiting, false);
@@ -71,10 +89,11 @@ static void drop_claim(struct row_claim *c, const char *why)
  */
 static void time_out(void *arg, uint64_t statement)
 {
-    struct row_claim *c;
+    struct row_claim *c = claims;
 
     (void)arg;
-    LL_SEARCH_SCALAR(claims, c, statement, statement);
+    while (c != NULL && c->statement != statement)
+        c = c->next;
     if (c == NULL || c->waiting == NULL)
         return;
     if (deadlock_is_stuck(&c->work->id) && (world_calm() || !sim_chance(500))) {
@@ -90,13 +109,12 @@ bool rows_lock(struct server_request *r)
     uint64_t row = deadlock_wanted_row(r->work);
     struct row_claim *c;
 
-    LL_SEARCH_SCALAR(claims, c, work, r->work);
-    if (row == 0 || c != NULL || r->work->state != WORK_ACTIVE)
+    if (row == 0 || claim_of(r->work) != NULL || r->work->state != WORK_ACTIVE)
         return true;
     c = calloc(1, sizeof *c);
     assert(c != NULL);
     *c = (struct row_claim){.work = r->work, .row = row, .statement = ++statements};
-    LL_APPEND(claims, c);
+    *link_to(NULL) = c;
     if (first_claim(c) == c) {
         log_claim(c, "locked");
         return true;
@@ -112,17 +130,15 @@ bool rows_lock(struct server_request *r)
 
 bool rows_is_waiting(const struct work_item *w)
 {
-    const struct row_claim *c;
+    const struct row_claim *c = claim_of(w);
 
-    LL_SEARCH_SCALAR(claims, c, work, w);
     return c != NULL && c->waiting != NULL;
 }
 
 void rows_release(const struct work_item *w)
 {
-    struct row_claim *c;
+    struct row_claim *c = claim_of(w);
 
-    LL_SEARCH_SCALAR(claims, c, work, w);
     if (c != NULL)
         drop_claim(c, "its transaction has ended");
 }
