@@ -37,13 +37,60 @@ static int fill_start(struct replog *r, struct raft_event *event, struct raft_sn
     return 0;
 }
 
-void replog_disk_start(struct replog *r)
+/* Finds out whether the newest recovered configuration gives only this node a vote. */
+static int find_lone_voter(const struct replog *r, bool *is_lone)
+{
+    struct buf config = r->recovered.config;
+    struct raft_configuration c;
+    int rv;
+
+    for (const struct replog_entry *e = r->log.entries; r->log.n > 0 && e < r->log.entries + r->log.n; e++) {
+        if (e->type == RAFT_CHANGE)
+            config = (struct buf){.data = e->data, .len = e->len};
+    }
+    *is_lone = false;
+    if (config.len == 0)
+        return 0;
+    rv = replog_decode_config(&config, &c);
+    if (rv != 0)
+        return rv;
+    for (unsigned i = 0; i < c.n; i++) {
+        if (c.servers[i].role != RAFT_VOTER)
+            continue;
+        *is_lone = c.servers[i].id == r->raft.id;
+        if (!*is_lone)
+            break;
+    }
+    raft_configuration_close(&c);
+    return 0;
+}
+
+/* libraft lets a lone voter lead in its old term. But a leader sends entries while it still writes them, so a
+ * node that was being added may have entries of that term that a crash took from this log. Other entries with
+ * the same index and term would make the two logs differ for good. A log of one entry has never had a second
+ * node. */
+static void begin_term_if_lone(struct replog *r)
+{
+    struct tx_error e;
+    bool is_lone;
+    int rv = find_lone_voter(r, &is_lone);
+
+    if (rv != 0) {
+        replog_die_raft(r, rv, "start");
+    } else if (is_lone && replog_log_last(&r->log) > 1) {
+        r->term++;
+        r->vote = r->raft.id;
+        if (wal_set_vote(r->wal, r->term, r->vote, &e) != 0)
+            replog_die(r, &e);
+    }
+}
+
+static void start_libraft(struct replog *r)
 {
     struct raft_event event = {.type = RAFT_START, .start = {.term = r->term, .voted_for = r->vote}};
     struct raft_snapshot_metadata m;
     int rv = fill_start(r, &event, &m);
 
-    r->started = true;
     if (rv != 0) {
         if (event.start.metadata != NULL)
             raft_configuration_close(&m.configuration);
@@ -56,6 +103,14 @@ void replog_disk_start(struct replog *r)
         free(event.start.entries);
     else
         r->log.n = 0;
+}
+
+void replog_disk_start(struct replog *r)
+{
+    r->started = true;
+    begin_term_if_lone(r);
+    if (!r->fatal)
+        start_libraft(r);
 }
 
 void replog_disk_persisted(void *ctx, uint64_t index)

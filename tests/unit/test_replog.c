@@ -69,7 +69,7 @@ static void on_role(void *ctx, enum replog_role role, uint64_t term, uint64_t le
     struct machine *m = ctx;
 
     assert_int_equal(role, REPLOG_LEADER);
-    assert_int_equal(term, 1);
+    assert_true(term >= 1);
     assert_int_equal(leader_id, 1);
     m->leader++;
     uv_stop(&m->loop);

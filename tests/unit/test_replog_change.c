@@ -90,6 +90,27 @@ static void leader_of_two_hands_over_first(void **state)
     net_close(&net);
 }
 
+/* A node that was being added may have entries of the old term that the crash took from the lone voter. */
+static void lone_voter_restarts_in_a_new_term(void **state)
+{
+    static struct net net;
+
+    (void)state;
+    net_open(&net);
+    net_group(&net, 1);
+    for (int i = 0; i < 2; i++) {
+        uint64_t term;
+
+        net_commit(&net, 3);
+        term = net.nodes[1].term;
+        net_kill(&net, 1);
+        net_start(&net, 1);
+        assert_int_equal(net_wait_leader(&net), 1);
+        assert_true(net.nodes[1].term > term);
+    }
+    net_close(&net);
+}
+
 static void lose_promotion(struct net *net, uint64_t from, uint64_t to, const void *data, size_t len)
 {
     (void)data;
@@ -219,6 +240,7 @@ int main(void)
         cmocka_unit_test(stays_able_to_go_on),
         cmocka_unit_test(asks_and_is_deposed),
         cmocka_unit_test(leader_of_two_hands_over_first),
+        cmocka_unit_test(lone_voter_restarts_in_a_new_term),
         cmocka_unit_test(newcomer_votes_before_it_knows),
         cmocka_unit_test(one_takes_anothers_place),
         cmocka_unit_test(one_of_four_is_replaced),
