@@ -199,6 +199,44 @@ static void test_through_a_thread_that_waits_for_a_handle(void **state)
     assert_int_equal(tx_lock_release(held, NULL), TX_OK);
 }
 
+static void *finish_under_a_handle(void *arg)
+{
+    struct player *p = arg;
+    tx_lock *lock = NULL;
+
+    p->statement_rc = tx_lock_acquire(p->client, "x", TX_LOCK_EXCLUSIVE, WAIT_MS, &lock, &p->error);
+    if (p->statement_rc == TX_OK)
+        (void)player_finish(p);
+    (void)tx_lock_release(lock, NULL);
+    return NULL;
+}
+
+/* Each thread stalls the other through a handle, so neither member is a better victim. Only the call fails: the
+ * thread's transaction can still commit. */
+static void test_the_victim_waits_in_tx_lock_acquire(void **state)
+{
+    tx_lock *wanted = NULL;
+    struct tx_error e;
+
+    (void)state;
+    player_take(older, PG_A, 1);
+    assert_int_equal(txn_lock(older->t, "y", TX_LOCK_EXCLUSIVE, 0, NULL), TX_OK);
+    younger->remote = REMOTE;
+    player_take(younger, PG_A, 2);
+    younger->bank = PG_A;
+    younger->row = 1;
+    assert_int_equal(pthread_create(&younger->thread, NULL, finish_under_a_handle, younger), 0);
+    kit_await_admin(&kit, WORLD_ARGS("locks", "x"), 0, "exclusive");
+    assert_int_equal(tx_lock_acquire(older->client, "x", TX_LOCK_EXCLUSIVE, WAIT_MS, &wanted, &e),
+                     TX_EDEADLOCK);
+    assert_null(wanted);
+    assert_non_null(strstr(e.msg, younger->id));
+    kit_commit(older->t, TXN_COMPLETED);
+    pthread_join(younger->thread, NULL);
+    assert_int_equal(younger->statement_rc, TX_OK);
+    assert_int_equal(younger->rc, TX_OK);
+}
+
 /* The lock's owner waits for a row, but that row's holder waits for nobody. */
 static void test_a_chain_has_no_victim(void **state)
 {
@@ -254,13 +292,10 @@ static void test_a_member_has_lost_its_session(void **state)
 int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
-        TEST(test_the_victim_waits_in_txn_lock),
-        TEST(test_the_victim_waits_in_a_statement),
-        TEST(test_a_writer_that_only_queues_is_spared),
-        TEST(test_through_a_transaction_without_a_branch),
-        TEST(test_through_the_owner_of_a_handle),
-        TEST(test_through_a_thread_that_waits_for_a_handle),
-        TEST(test_a_chain_has_no_victim),
+        TEST(test_the_victim_waits_in_txn_lock),        TEST(test_the_victim_waits_in_a_statement),
+        TEST(test_a_writer_that_only_queues_is_spared), TEST(test_through_a_transaction_without_a_branch),
+        TEST(test_through_the_owner_of_a_handle),       TEST(test_through_a_thread_that_waits_for_a_handle),
+        TEST(test_the_victim_waits_in_tx_lock_acquire), TEST(test_a_chain_has_no_victim),
         TEST(test_a_member_has_lost_its_session),
     };
 
