@@ -300,6 +300,27 @@ static void test_a_late_release_is_no_deadlock(void **state)
     }
 }
 
+static void test_the_wait_for_a_release_ends_without_a_leader(void **state)
+{
+    const struct tx_client_options options = {.coordinators = world_coordinators(kit.world),
+                                              .commit_timeout_ms = 2000};
+    tx_lock *lock = NULL;
+    txn *t;
+
+    (void)state;
+    tx_client_close(client);
+    assert_int_equal(tx_client_open(&client, &options, &e), TX_OK);
+    t = begin_locked("a");
+    for (int id = 1; id <= 3; id++)
+        world_process_kill(kit.node[id]);
+    txn_free(t);
+    assert_int_equal(tx_lock_acquire(client, "b", TX_LOCK_EXCLUSIVE, TX_WAIT_FOREVER, &lock, &e), TX_ETIMEOUT);
+    assert_non_null(strstr(e.msg, "earlier requests"));
+    for (int id = 1; id <= 3; id++)
+        world_process_start(kit.node[id], NULL);
+    (void)kit_await_group(&kit);
+}
+
 int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
@@ -314,6 +335,7 @@ int main(int argc, char **argv)
         cmocka_unit_test_setup_teardown(test_children_end_with_the_lock_on_a_terminal, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_permissions, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_a_late_release_is_no_deadlock, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(test_the_wait_for_a_release_ends_without_a_leader, set_up, tear_down),
     };
 
     kit_main(argc, argv);
