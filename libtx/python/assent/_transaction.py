@@ -6,7 +6,7 @@ import functools
 import logging
 import operator
 import threading
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Self
 
 from ._drivers import Loan, give_back_all, lend
@@ -47,6 +47,7 @@ class Transaction:
         self._loans: list[Loan] = []
         self._lock = threading.RLock()
         self._deadlock: Error | None = None  # set by the rollback of a victim
+        self._veto: str | None = None  # why the commit must roll back, although libtx may know no reason
         self._is_committed = False
         self._verdict: Error | None = None  # the exception that reports the outcome
         self._refusal: str | None = None  # why commit() and rollback() are not allowed
@@ -121,7 +122,10 @@ class Transaction:
             lend(self._loans, resource, connection, functools.partial(self._call, libtx().txn_enlist_pg, name))
 
     def execute(self, resource: str, statement: str, parameters: Sequence[Parameter] = ()) -> Rows:
-        """Have the resource's agent execute a statement. If that fails, the transaction cannot commit.
+        """Have the resource's agent execute a statement.
+
+        After any `Error` but `UsageError`, the transaction cannot commit. If the arguments are rejected, with
+        `UsageError`, `TypeError` or `ValueError`, nothing is sent and the transaction stays as it was.
 
         Write parameters as $1, $2 for PostgreSQL, and as ? for MariaDB. They travel apart from the statement.
 
@@ -167,16 +171,22 @@ class Transaction:
     def lock(self, name: str, *, wait_ms: int | None = None, shared: bool = False) -> None:
         """Hold a named lock until the transaction is finished. Call it before reading anything.
 
-        Raises `Locked` if others still hold it after `wait_ms`, or at the transaction's timeout.
+        Raises `Locked` if others still hold it after `wait_ms`, or at the transaction's timeout. After any
+        other exception the transaction cannot commit.
         """
-        self._call(libtx().txn_lock, *lock_arguments(name, shared, wait_ms))
+        with self._vetoing():
+            self._call(libtx().txn_lock, *lock_arguments(name, shared, wait_ms))
 
     def require(self, lock: Lock) -> None:
-        """Commit only if this lock from `Client.lock()` is still held. Raises `LockLost` if it is lost now."""
-        if not isinstance(lock, Lock):
-            raise TypeError(f"expected the Lock from `with client.lock(...)`, not {type(lock).__name__}")
-        with lock._handle as pointer:
-            self._call(libtx().txn_require_lock, pointer)
+        """Commit only if this lock from `Client.lock()` is still held.
+
+        Raises `LockLost` if it is lost now. After any exception the transaction cannot commit.
+        """
+        with self._vetoing():
+            if not isinstance(lock, Lock):
+                raise TypeError(f"expected the Lock from `with client.lock(...)`, not {type(lock).__name__}")
+            with lock._handle as pointer:
+                self._call(libtx().txn_require_lock, pointer)
 
     def commit(self) -> None:
         """Commit before the end of the block. Raises `RolledBack`, `InDoubt`, `Heuristic` or `Hazard`.
@@ -207,6 +217,17 @@ class Transaction:
                 # The transaction may go on after a UsageError, and reading its id would change how it commits.
                 raise error.to_exception(code, None if code == UsageError.code else self.id)
 
+    @contextlib.contextmanager
+    def _vetoing(self) -> Iterator[None]:
+        """Forbid the commit if a lock's arguments are rejected. libtx does so for the errors that it sees."""
+        with self._locked():
+            self._check_open()
+            try:
+                yield
+            except (UsageError, TypeError, ValueError) as cause:
+                self._veto = self._veto or f"rolled back, because a request for a lock failed: {cause}"
+                raise
+
     def _end_early(self, commit: bool) -> None:
         if self._refusal is not None:
             raise UsageError(self._refusal)
@@ -221,14 +242,15 @@ class Transaction:
         try:
             try:
                 busy = [loan.resource for loan in self._loans if not loan.seize()]
-                if commit and not busy:
+                if busy:
+                    self._veto = (f"{busy[0]}: rolled back, because the connection was busy at the commit. "
+                                  "Wait for other threads, and read or close every stream, inside the block")
+                if commit and not self._veto:
                     self._conclude(commit=True)
                 else:
                     self._roll_back()
-                if commit and busy and self._verdict is None:
-                    self._verdict = RolledBack(
-                        f"{busy[0]}: rolled back, because the connection was busy at the commit. Wait for "
-                        "other threads, and read or close every stream, inside the block", self.id)
+                if commit and self._veto and self._verdict is None:
+                    self._verdict = RolledBack(self._veto, self.id)
             finally:
                 self._free()
         except Exception as mishap:  # from a signal handler, for example
