@@ -31,6 +31,7 @@ struct execution {
     bool first; /* no agent has heard of the branch yet */
     bool last, denied;
     bool is_refused; /* the agent has answered this request without executing it */
+    bool is_unread;  /* `call` was sent only once, to an agent that could not read it */
     bool can_end;    /* the statement could end its own branch */
     bool old; /* the agent is too old for WIRE_EXEC_BINARY */
     /* If the request is still unsent at `look_ms`, the client asks for the agent's address again. */
@@ -137,7 +138,7 @@ static void exec_note_sent(struct execution *x)
 {
     struct remote_link *l = exec_link(x);
 
-    if (!x->can_end || !x->call.sent || l->is_suspect)
+    if (!x->can_end || !x->call.sent || x->is_unread || l->is_suspect)
         return;
     l->is_suspect = true;
     l->generation = x->call.first_generation;
@@ -155,6 +156,7 @@ static void exec_send(struct execution *x)
         (void)exec_drop_types(x, NULL);
     x->request.type = old ? WIRE_EXEC : WIRE_EXEC_BINARY;
     exec_note_sent(x);
+    x->is_unread = false;
     x->rc = call_start(&x->call, x->branch->txn->client->calls, x->waiter, &x->request, exec_link(x)->agent,
                        WIRE_ROWS, x->deadline_ms, &x->error);
 }
@@ -251,6 +253,7 @@ static bool exec_step(struct execution *x)
         return true;
     }
     call_end(&x->call);
+    x->is_unread = x->rc == TX_EPROTO && !x->call.sent_before;
     if (late && x->call.sent) { /* the request was sent after all, so it must stay with this agent */
         x->look_ms = UINT64_MAX;
         exec_send(x);
@@ -264,7 +267,8 @@ static bool exec_step(struct execution *x)
                client_renew_agent_key(x->branch->txn->client, x->branch->resource, exec_link(x)->agent,
                                       &x->denied_ms, x->deadline_ms)) {
         exec_send(x);
-    } else if (x->first && !x->call.sent && (x->rc == TX_EUNREACHABLE || x->rc == TX_EDENIED))
+    } else if (x->first && !x->call.sent && !exec_link(x)->is_suspect &&
+               (x->rc == TX_EUNREACHABLE || x->rc == TX_EDENIED))
         exec_place_elsewhere(x);
     return x->rc != TX_OK;
 }

@@ -77,9 +77,67 @@ static void only_a_certain_rollback_is_reported(void **state)
     kit_stop(k);
 }
 
+static struct kit *_Atomic old_agent;
+static atomic_bool has_refused;
+
+static int refuse_as_unknown(struct kit *k, const struct wire_message *in, struct wire_message *out)
+{
+    (void)k;
+    if (in->type == WIRE_FINISH)
+        *out = (struct wire_message){WIRE_FINISHED, .finished = {.code = TX_OK}};
+    else if (strcmp(in->exec.statement, "SELECT 1") == 0)
+        *out = (struct wire_message){WIRE_ROWS, .rows = {.code = TX_ESTATEMENT, .text = "no", .mark = 5}};
+    else
+        has_refused = kit_error(out, TX_EPROTO, NULL);
+    return 1;
+}
+
+/* Names the old agent once. During the next lookup, that agent refuses its request and ends. */
+static int locate_once(struct kit *k, const struct wire_message *in, struct wire_message *out)
+{
+    if (in->type != WIRE_LOCATE)
+        return kit_answer_well(in, out);
+    if (k->asked[WIRE_LOCATE] == 1) {
+        *out = (struct wire_message){WIRE_LOCATED, .located = {old_agent->address, NULL, "mariadb"}};
+        return 1;
+    }
+    if (k->asked[WIRE_LOCATE] == 2) {
+        while (!has_refused)
+            (void)poll(NULL, 0, 1);
+        kit_silence(old_agent);
+    }
+    return kit_error(out, TX_ENOTFOUND, NULL);
+}
+
+static void a_refused_call_whose_agent_ends_is_rolled_back(void **state)
+{
+    const struct txn_statement statements[] = {{.resource = "bank", .text = "CALL p()"},
+                                               {.resource = "other", .text = "SELECT 1"}};
+    struct kit *k = kit_start(locate_once);
+    struct tx_client_options o = {.coordinators = k->address, .application_name = "test", .insecure = 1};
+    struct tx_client *client;
+    txn *t;
+
+    (void)state;
+    old_agent = kit_start(refuse_as_unknown);
+    assert_int_equal(tx_client_open(&client, &o, NULL), TX_OK);
+    assert_int_equal(txn_begin(client, &t, NULL), TX_OK);
+    assert_int_equal(txn_exec(t, "bank", "SELECT 1", 0, NULL, NULL, NULL), TX_ESTATEMENT); /* connects */
+    txn_free(t);
+    assert_int_equal(txn_begin(client, &t, NULL), TX_OK);
+    assert_int_equal(txn_exec_all(t, statements, 2, 0, NULL), TX_ENOTFOUND);
+    assert_int_equal(txn_commit(t, TXN_COMPLETED, NULL), TX_EROLLBACK);
+    txn_free(t);
+    tx_client_close(client);
+    kit_stop(k);
+    kit_listen(old_agent);
+    kit_stop(old_agent);
+}
+
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(only_a_certain_rollback_is_reported)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(only_a_certain_rollback_is_reported),
+                                       cmocka_unit_test(a_refused_call_whose_agent_ends_is_rolled_back)};
 
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
