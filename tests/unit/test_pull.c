@@ -50,12 +50,19 @@ struct fixture {
     /* After its first answer the coordinator speaks only WIRE_OLDEST, and keeps its first refusal back. */
     bool is_downgraded, has_answered, has_stalled;
     struct reply_to stalled;
+    bool names_others; /* the coordinator names a leader and a node, both on other machines */
     bool was_unserved; /* the agent reported that it was not served although work arrived */
     unsigned n_met;
     size_t n_definitions;
 };
 
 static struct fixture x;
+
+/* Multicast addresses: TCP cannot connect to them, so no packet leaves even if the guard fails. */
+static const char *const other_nodes[] = {"tcp://233.252.0.2:7401"};
+static const struct wire_message redirect = {
+    .type = WIRE_ERROR,
+    .error = {.code = TX_ENOTLEADER, .text = "follows", .leader = "tcp://233.252.0.3:7401"}};
 
 /* The coordinator's end */
 
@@ -105,6 +112,8 @@ static void take_pull(const struct reply_to *to, const struct wire_pull *m)
         for (size_t i = 0; i < m->n_reports; i++)
             x.taken[m->reports[i].id.sequence] = true;
         answer.work = (struct wire_work){.group = GROUP, .received = m->number};
+        if (x.names_others)
+            answer.work.nodes = (struct wire_nodes){.n = 1, .addresses = other_nodes};
         if (x.distant)
             add_definitions(&answer.work);
     }
@@ -138,6 +147,8 @@ static void on_request(uv_poll_t *handle, int status, int events)
         assert_int_equal(wire_decode(&m, in.data, in.len, &x.scratch, &e), TX_OK);
         if (x.is_downgraded && x.has_answered && wire_version_of(in.data, in.len) > WIRE_OLDEST)
             refuse_newer(&in.origin, m.type);
+        else if (x.names_others && !x.has_answered)
+            reply(&in.origin, &redirect);
         else if (m.type == WIRE_PULL)
             take_pull(&in.origin, &m.pull);
         else
@@ -186,6 +197,8 @@ static void work(void *arg, const struct wire_work *m)
 {
     (void)arg;
     x.n_definitions += m->n_definitions;
+    if (x.names_others)
+        assert_int_equal(x.pull.n_lines, 1);
     x.was_unserved = x.was_unserved || !pull_is_served(&x.pull);
     outbox_received(&x.outbox, m->received);
     if (x.outbox.n == 0)
@@ -258,7 +271,7 @@ static void run(unsigned limit_ms)
     char far[160];
     struct pull_options options = {.loop = &x.loop,
                                    .probe = "bank",
-                                   .security = x.secure ? &x.agent : NULL,
+                                   .security = x.secure || x.agent.insecure ? &x.agent : NULL,
                                    .fill = fill,
                                    .sent = sent,
                                    .work = work,
@@ -418,6 +431,14 @@ static void test_a_large_answer_takes_its_time(void **state)
     assert_int_equal(x.n_met, 1);
 }
 
+static void test_clear_text_stays_on_this_machine(void **state)
+{
+    (void)state;
+    x.agent.insecure = x.names_others = true;
+    run(LIMIT_MS);
+    assert_taken_but(0, 0);
+}
+
 #define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
 
 int main(void)
@@ -430,6 +451,7 @@ int main(void)
         TEST(test_all_arrive_in_secret),
         TEST(test_nothing_goes_to_an_untrusted_peer),
         TEST(test_clear_text_is_not_spoken),
+        TEST(test_clear_text_stays_on_this_machine),
         TEST(test_a_large_answer_takes_its_time),
     };
 
