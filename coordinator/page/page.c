@@ -122,6 +122,7 @@ static const char *page_question(const char *path)
         {"status", "{\"verb\":\"status\"}"},
         {"resources", "{\"verb\":\"resources\"}"},
         {"deadlocks", "{\"verb\":\"deadlocks\",\"limit\":5}"},
+        {"locks", "{\"verb\":\"locks\",\"limit\":100}"},
         {"transactions", "{" LIST_TRANSACTIONS "}"},
         {"in-doubt", "{" LIST_TRANSACTIONS ",\"in_doubt\":true}"},
     };

@@ -80,6 +80,11 @@ function patchChildren(parent, wanted) {
 
 const fill = (id, content) => patchChildren(document.getElementById(id), element('div', {}, content));
 
+function fillOrHide(id, content) {
+  fill(id, content);
+  document.getElementById(id).parentElement.hidden = !document.getElementById(id).hasChildNodes();
+}
+
 // Formatting
 
 const figure = (n) => n.toLocaleString('en', { maximumSignificantDigits: 3 });
@@ -102,27 +107,38 @@ const findings = (branches, kind) => branches.flatMap(({ resource, inspection })
   Array.isArray(inspection?.[kind]) ? inspection[kind].map((item) => ({ ...item, resource, isCertain: inspection.connected !== false })) : []);
 const areCertain = (items) => items.every((item) => item.isCertain);
 
+// Returns the requests that wait for a named lock that this transaction owns.
+function lockWaiters(id) {
+  const claims = state.data.named?.locks ?? [];
+  const owned = claims.filter((c) => c.transaction === id && c.state !== 'waiting').map((c) => c.name);
+  return claims.filter((c) => c.state === 'waiting' && c.transaction !== id && owned.includes(c.name));
+}
+
 // Adds the last inspection to a listed transaction, unless its state has changed since.
 function assess(listed) {
   const shown = state.inspections.get(listed.id)?.transaction;
   const { branches = listed.branches, advice, witnesses = [] } = shown?.state === listed.state ? shown : {};
-  return { ...listed, branches, advice, witnesses, locks: findings(branches, 'locks'), blocked: findings(branches, 'blocked') };
+  const [locks, blocked] = [findings(branches, 'locks'), findings(branches, 'blocked')];
+  return { ...listed, branches, advice, witnesses, locks, blocked, waiters: lockWaiters(listed.id) };
 }
 
 // Agents can inspect only prepared branches, and a transaction that is still open has none.
 const isEnding = (t) => t.state !== 'open';
 
-const byHarm = (a, b) => b.blocked.length - a.blocked.length || b.locks.length - a.locks.length || b.age_ms - a.age_ms;
+const victims = (t) => t.blocked.length + t.waiters.length;
+const byHarm = (a, b) => victims(b) - victims(a) || b.locks.length - a.locks.length || b.age_ms - a.age_ms;
 
-function harm({ branches, blocked, locks }) {
+function harm(t) {
+  const { branches, blocked, locks, waiters } = t;
   const atLeast = (items, limit) => (items.length >= limit ? 'at least ' : '');
   const unknown = branches.filter((b) => !b.inspection?.blocked && b.inspection?.prepared !== false).map((b) => b.resource);
   const parts = [
     blocked.length > 0 && `${areCertain(blocked) ? 'blocks' : 'may block'} ${atLeast(blocked, BLOCKED_LIMIT)}${count(blocked.length, 'session')}`,
+    waiters.length > 0 && `blocks ${count(waiters.length, 'request')} for a named lock`,
     locks.length > 0 && `${areCertain(locks) ? 'holds' : 'may hold'} ${atLeast(locks, LOCK_LIMIT)}${count(locks.length, 'lock')}`,
-    unknown.length > 0 && `locks in ${unknown.join(', ')} not known`,
+    isEnding(t) ? unknown.length > 0 && `locks in ${unknown.join(', ')} not known` : 'not prepared; locks not known',
   ];
-  return toned(blocked.length > 0 ? 'bad' : 'quiet', parts.filter(Boolean).join(', ') || 'blocks nobody');
+  return toned(victims(t) > 0 ? 'bad' : 'quiet', parts.filter(Boolean).join(', ') || 'blocks nobody');
 }
 
 // Returns an explanation, and the commands that the coordinator accepts in this state.
@@ -195,7 +211,7 @@ function transactionView(t) {
       element('span', {}, t.name ? element('b', { dir: 'auto' }, t.name) : code(t.id), ' ',
         toned('quiet', t.application && `from ${t.application}`)),
       toned({ heuristic: 'bad', open: 'quiet' }[t.state] ?? 'warn', t.state),
-      isEnding(t) ? harm(t) : toned('quiet', 'not prepared; locks not known'), element('span', {}, age(t.age_ms))),
+      harm(t), element('span', {}, age(t.age_ms))),
     isExpanded(t.id) && element('div', { class: 'detail' }, facts(t), element('p', {}, explanation),
       commands.map((command) => commandLine(`txadmin ${command}`)), detailTables(t)));
 }
@@ -253,6 +269,18 @@ function resourcesView({ resources, total, truncated }) {
   ];
 }
 
+const locksView = ({ locks, total, truncated }) => [
+  table(null, locks, {
+    Lock: (c) => element('b', { dir: 'auto' }, c.name),
+    Mode: (c) => c.mode,
+    State: (c) => toned(c.state === 'held' ? 'quiet' : 'warn', c.state),
+    For: (c) => age(c.age_ms),
+    Application: (c) => c.application,
+    Transaction: (c) => code(c.transaction),
+  }),
+  truncated && note(`These are ${locks.length} of ${total}. `, code('txadmin locks'), ' lists all.'),
+];
+
 const deadlockView = ({ number, age_ms: ms, waits }) =>
   table(`Deadlock ${number}, ${age(ms)} ago. Each row waited for the next, and the last for the first.`, waits, {
     Transaction: (w) => [code(w.transaction) || 'not reported', w === waits[0] && [' ', toned('bad', 'victim')]],
@@ -268,11 +296,17 @@ function roundUp(value) {
   return power * [1, 2, 5, 10].find((factor) => factor * power >= value);
 }
 
-// A missing step or value interrupts the line. "h0" makes a lone point visible.
+// The line passes over idle steps, which have no value. Only a missing step interrupts it. "h0" makes a lone point
+// visible.
 function curve(steps, valueOf, top) {
-  return steps.filter((step) => valueOf(step) !== null).map((step, i, all) => {
+  let isDrawing = false;
+  return steps.map((step, i) => {
+    isDrawing &&= steps[i - 1].ago === step.ago + step.span;
+    if (valueOf(step) === null) return '';
     const point = `${((PLOT_MS - step.ago) / 1000).toFixed(1)} ${(100 - 100 * valueOf(step) / top).toFixed(1)}`;
-    return all[i - 1]?.ago === step.ago + step.span ? `L${point}` : `M${point}h0`;
+    const piece = isDrawing ? `L${point}` : `M${point}h0`;
+    isDrawing = true;
+    return piece;
   }).join('');
 }
 
@@ -335,12 +369,12 @@ function render() {
   fill('pause', state.isPaused ? 'Resume' : 'Pause');
   document.body.classList.toggle('stale', Boolean(state.failure));
   if (!state.data) return;
-  const { status, resources, deadlocks = [] } = state.data;
+  const { status, resources, named, deadlocks = [] } = state.data;
   document.title = `${tone === 'bad' ? '(!) ' : ''}Assent node ${status.node}`;
   fill('identity', `Node ${status.node}, ${status.role} · group ${status.group} · version ${status.version} · up ${age(status.uptime_ms)}`);
   fill('transactions', resources ? transactionsView(transactions, state.data) : leaderHint(status));
-  fill('deadlocks', deadlocks.map(deadlockView));
-  document.getElementById('deadlocks').parentElement.hidden = deadlocks.length === 0;
+  fillOrHide('locks', named && locksView(named));
+  fillOrHide('deadlocks', deadlocks.map(deadlockView));
   fill('resources', resources ? resourcesView(resources) : leaderHint(status));
   fill('group', groupView(status));
   renderPlots(state.data);
@@ -371,8 +405,8 @@ async function load() {
   // Old heuristic outcomes can fill the list, and must not hide the transactions that hold locks.
   const inDoubt = list.truncated ? (await ask('in-doubt')).transactions : [];
   const byId = new Map([...inDoubt, ...list.transactions].map((t) => [t.id, t]));
-  const { deadlocks } = await ask('deadlocks');
-  return { status, history, resources, deadlocks, transactions: [...byId.values()], total: list.total };
+  const [named, { deadlocks }] = [await ask('locks'), await ask('deadlocks')];
+  return { status, history, resources, named, deadlocks, transactions: [...byId.values()], total: list.total };
 }
 
 // Returns the transactions to inspect next: the expanded ones, then the most overdue.

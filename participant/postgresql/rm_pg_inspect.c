@@ -3,7 +3,8 @@
  *
  * The server itself writes the JSON for a branch. The locks of a prepared transaction have no pid, so the query
  * finds them through its transactionid lock. (The '-1/xid' in the manual is true only after a restart of the
- * server.)
+ * server.) Locks that somebody waits for come first. The list leaves out read locks on catalogs, whose oids are
+ * below 16384, unless somebody waits for one. Assent's own queries in the branch take such locks.
  */
 #include <stdio.h>
 #include <stdlib.h>
@@ -31,20 +32,24 @@ static const char branch_query[] =
     "current_database()),"
     " v AS (SELECT l.virtualtransaction AS vx FROM pg_locks l JOIN p ON l.transactionid = p.transaction"
     "   WHERE l.locktype = 'transactionid' AND l.pid IS NULL AND l.granted),"
-    " held AS (SELECT l.* FROM pg_locks l JOIN v ON l.virtualtransaction = v.vx WHERE l.pid IS NULL),"
-    " waiting AS (SELECT DISTINCT coalesce(a.leader_pid, w.pid) AS pid"
+    " held AS (SELECT l.*, row_number() OVER () AS n, coalesce(l.relation < 16384, false) AS is_catalog"
+    "   FROM pg_locks l JOIN v ON l.virtualtransaction = v.vx WHERE l.pid IS NULL),"
+    " waits AS (SELECT coalesce(a.leader_pid, w.pid) AS pid, h.n"
     "   FROM pg_locks w JOIN pg_stat_activity a USING (pid) JOIN held h ON NOT w.granted"
     "   AND (w.locktype, w.database, w.relation, w.page, w.tuple, w.virtualxid, w.transactionid, w.classid,"
     "        w.objid, w.objsubid) IS NOT DISTINCT FROM"
     "       (h.locktype, h.database, h.relation, h.page, h.tuple, h.virtualxid, h.transactionid, h.classid,"
-    "        h.objid, h.objsubid))"
+    "        h.objid, h.objsubid)),"
+    " waiting AS (SELECT DISTINCT pid FROM waits),"
+    " ranked AS (SELECT *, n IN (SELECT n FROM waits) AS is_awaited FROM held)"
     " SELECT json_build_object('prepared', EXISTS (SELECT FROM p),"
     "  'prepared_at', (SELECT to_char(prepared AT TIME ZONE 'UTC', 'YYYY-MM-DD\"T\"HH24:MI:SS.MS\"Z\"') FROM "
     "p),"
     "  'owner', (SELECT owner FROM p),"
     "  'locks', coalesce((SELECT json_agg(json_strip_nulls(json_build_object('mode', mode, 'type', locktype,"
     "     'relation', relation::regclass::text, 'granted', granted)))"
-    "     FROM (SELECT * FROM held ORDER BY relation, mode LIMIT 100) s), '[]'),"
+    "     FROM (SELECT * FROM ranked WHERE is_awaited OR NOT (is_catalog AND mode = 'AccessShareLock')"
+    "      ORDER BY is_awaited DESC, is_catalog, mode = 'AccessShareLock', relation, mode LIMIT 100) s), '[]'),"
     "  'blocked', coalesce((SELECT json_agg(json_build_object('pid', a.pid, 'user', a.usename,"
     "     'application', a.application_name, 'query', left(a.query, 200),"
     "     'waiting_ms', coalesce((extract(epoch FROM clock_timestamp() - a.state_change) * 1000)::bigint, 0)))"

@@ -107,6 +107,40 @@ static void deadlock(char *lock)
     pthread_join(thread, NULL);
 }
 
+static struct {
+    char name[WORLD_LINE_SIZE];
+    txn *owner;
+    pthread_t waiter;
+} contended;
+
+static void *wait_for_lock(void *unused)
+{
+    tx_lock *lock;
+
+    assert_int_equal(tx_lock_acquire(client, contended.name, TX_LOCK_EXCLUSIVE, TX_WAIT_FOREVER, &lock, NULL),
+                     TX_OK);
+    assert_int_equal(tx_lock_release(lock, NULL), TX_OK);
+    return unused;
+}
+
+/* Takes this named lock in a transaction, and lets a thread wait for it. Answers with the owner's id. */
+static void contend(char *lock)
+{
+    snprintf(contended.name, sizeof contended.name, "%s", lock);
+    contended.owner = kit_begin(client);
+    assert_int_equal(txn_lock(contended.owner, lock, TX_LOCK_EXCLUSIVE, 0, NULL), TX_OK);
+    assert_int_equal(txn_exec(contended.owner, "bank_a", "SELECT 1", 0, NULL, NULL, NULL), TX_OK);
+    assert_int_equal(pthread_create(&contended.waiter, NULL, wait_for_lock, NULL), 0);
+    printf("%s", txn_id(contended.owner));
+}
+
+static void release(char *unused)
+{
+    (void)unused;
+    txn_free(contended.owner);
+    pthread_join(contended.waiter, NULL);
+}
+
 /* Begins a transaction that lasts until the scene ends. Answers with its id. */
 static txn *begin_lasting(const char *name)
 {
@@ -132,7 +166,8 @@ static void stick(char *name)
     char sql[256];
 
     snprintf(sql, sizeof sql,
-             "BEGIN; UPDATE accounts SET balance = 0 WHERE id = %d; PREPARE TRANSACTION 'assent-%s-1'",
+             "BEGIN; UPDATE accounts SET balance = 0 WHERE id = %d; SELECT FROM pg_roles;"
+             " PREPARE TRANSACTION 'assent-%s-1'",
              n_stuck + 1, txn_id(t));
     kit_exec(conn, sql);
 }
@@ -231,6 +266,8 @@ static void obey(char *line)
     } commands[] = {{"open", open_scene},
                     {"transfer", transfer},
                     {"deadlock", deadlock},
+                    {"contend", contend},
+                    {"release", release},
                     {"stick", stick},
                     {"block", block},
                     {"txadmin", run_txadmin},

@@ -84,6 +84,16 @@ const steps = {
     }
   },
 
+  async 'latency is one line although the node was idle between commits'() {
+    const measured = [[8000, 2000, 1, 0, 900, 1000], [6000, 2000, 0, 0, 0, 0], [4000, 2000, 1, 0, 700, 1000]];
+    const pieces = async () => (await page.getAttribute('#latency path', 'd')).match(/[ML]/g)?.join('');
+    await page.route('**/api/history', (route) => route.fulfill({ json: { ok: true, steps: measured } }));
+    await until(async () => await pieces() === 'ML');
+    measured.splice(1, 1); // the node has not measured this step
+    await until(async () => await pieces() === 'MM');
+    await page.unrouteAll({ behavior: 'wait' });
+  },
+
   async 'a deadlock names its victim and what each member waited for'() {
     const victim = await order(`deadlock ${HOSTILE}`);
     await see('#deadlocks tr', `${victim} victimshoplock "${HOSTILE}"`);
@@ -102,6 +112,12 @@ const steps = {
     await see('#summary', '1 transaction blocks others');
     assert.equal(await focusedRow(), checkout);
     await pictures('stuck');
+  },
+
+  async 'the lock that somebody waits for comes first, and reading a catalog does not count'() {
+    const locks = row(checkout).locator('table', { hasText: 'Mode' }).locator('tbody tr');
+    assert.match(await locks.first().textContent(), /transactionid/);
+    assert.doesNotMatch((await locks.allTextContents()).join(), /pg_/);
   },
 
   async 'the keyboard copies the command, and a refresh keeps focus and selection'() {
@@ -178,6 +194,17 @@ const steps = {
     await row(id).locator('summary', { hasText: /report 9.*open.*locks not known/ }).click();
     await row(id).locator('tr', { hasText: 'bank_bremoteopen' }).waitFor();
     assert.equal(await row(id).locator('.command').count(), 0);
+  },
+
+  async 'named locks show with their owners and waiters'() {
+    const id = await order(`contend ${HOSTILE}`);
+    await see('#locks tr', `${HOSTILE}exclusiveheld`);
+    await see('#locks tr', `${HOSTILE}exclusivewaiting`);
+    await see('#locks tr', id);
+    await row(id).locator('summary', { hasText: 'blocks 1 request for a named lock' }).waitFor();
+    await pictures('locks');
+    await order('release all');
+    await page.locator('#locks').waitFor({ state: 'hidden' });
   },
 
   async 'MariaDB cannot say which branch blocks a session, but a finished one does not'() {
