@@ -79,7 +79,7 @@ static void member_late(struct point_member *m)
     enum point_step step = m->point->step;
 
     if (!leader_is_active(m->point->leader))
-        point_fail(m->point, TX_ENOTLEADER, "the leader has changed, and nothing is held; try again");
+        point_fail(m->point, TX_ENOTLEADER, "the leader has changed, and nothing is held");
     else if (step == POINT_MARK || step == POINT_EXPORT)
         member_fail(m, TX_ETIMEOUT, "the database or its agent did not answer within --max-pause");
     else
@@ -271,7 +271,8 @@ static void point_on_hold(void *arg, enum hold_event event, const struct tx_erro
             if (p->members[i].is_asked && e->code == TX_ETIMEOUT)
                 member_late(&p->members[i]);
         }
-        point_fail(p, e->code, e->msg);
+        /* TX_EREFUSED: an operator's decision spoiled this hold, but it does not spoil the next one. */
+        point_fail(p, e->code == TX_EREFUSED ? TX_EBUSY : e->code, e->msg);
     }
     point_advance(p);
 }
@@ -328,18 +329,26 @@ static struct point_member *member_add(struct point *p, const char *resource, co
     return m;
 }
 
+bool point_leaves_out(const cJSON *question, const char *resource)
+{
+    const cJSON *name;
+
+    cJSON_ArrayForEach(name, cJSON_GetObjectItem(question, "without"))
+    {
+        if (cJSON_IsString(name) && strcmp(name->valuestring, resource) == 0)
+            return true;
+    }
+    return false;
+}
+
 static bool point_consider(void *arg, const struct leader_resource *r)
 {
     struct point *p = arg;
     struct point_member *m;
-    const cJSON *name;
 
-    cJSON_ArrayForEach(name, cJSON_GetObjectItem(p->request.question, "without"))
-    {
-        if (cJSON_IsString(name) && strcmp(name->valuestring, r->name) == 0) {
-            p->is_partial = true;
-            return true;
-        }
+    if (point_leaves_out(p->request.question, r->name)) {
+        p->is_partial = true;
+        return true;
     }
     m = member_add(p, r->name, r->agent != NULL ? r->agent : "");
     if (m != NULL && !r->alive)

@@ -34,5 +34,7 @@ struct point_request {
 void point_begin(struct point **list, struct leader *d, uint64_t now, const struct point_request *request);
 /* Frees all attempts without calling them back. Free the leader first. */
 void point_free_all(struct point **list);
+/* Returns whether the question lists the resource under "without". */
+bool point_leaves_out(const cJSON *question, const char *resource);
 
 #endif

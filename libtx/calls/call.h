@@ -65,8 +65,8 @@ enum slot_need {
     SLOT_NONE,      /* never needs a slot, because the calls in the slots may be waiting for this one */
 };
 
-/* One request and its answer. The caller provides the storage, and may read `sent`, `sent_before` and
- * the generations once the call is over. */
+/* One request and its answer. The caller provides the storage, and may read `sent`, `sent_before`, `unanswered`
+ * and the generations once the call is over. */
 struct call {
     struct calls *calls;   /* NULL before call_start() and after call_end() */
     struct waiter *waiter; /* NULL if no thread waits for the call */
@@ -79,14 +79,15 @@ struct call {
     struct peer *at; /* the peer where the call is queued, gathered or under way; otherwise NULL */
     /* The slot pool in which the call holds or awaits a slot; NULL if it needs none. */
     struct call_slots *slots;
-    bool sent;            /* the request was sent at least once, so a peer may have acted on it */
-    bool sent_before;     /* an earlier attempt was sent too, so another peer may have acted on it */
-    unsigned generation;  /* the connection's generation (contact.h) when the request was sent */
+    bool sent;                 /* the request was sent at least once, so a peer may have acted on it */
+    bool sent_before;          /* an earlier attempt was sent too, so another peer may have acted on it */
+    unsigned unanswered;       /* copies that were sent, minus those that a peer turned away without acting */
+    unsigned generation;       /* the connection's generation (contact.h) when the request was sent */
     unsigned first_generation; /* the same for the first attempt */
-    unsigned redirects;   /* redirects followed at once since the last pause */
-    unsigned pause_ms;    /* how long to wait for an answer before the next resend */
-    unsigned election_ms; /* how long to pause after the next "no leader" or "busy" */
-    unsigned held_ms;     /* extra time for the answer, if the leader delays it on purpose */
+    unsigned redirects;        /* redirects followed at once since the last pause */
+    unsigned pause_ms;         /* how long to wait for an answer before the next resend */
+    unsigned election_ms;      /* how long to pause after the next "no leader" or "busy" */
+    unsigned held_ms;          /* extra time for the answer, if the leader delays it on purpose */
     uint64_t started_ms, deadline_ms, again_ms;
     uint64_t look_ms;        /* when to check next whether the connection still exists */
     uint64_t delay_until_ms; /* the call may wait for other threads (siblings.h) until then; 0: no wait */

@@ -122,6 +122,7 @@ static void call_answer(struct call *c, struct peer *from, struct channel_messag
     if (reply->type == WIRE_ERROR && (err->code == TX_ENOTLEADER || error_is_temporary(c, err->code))) {
         if (from != c->at)
             return; /* a late answer: the call was sent to another peer since */
+        c->unanswered -= c->unanswered > 0 && (err->code == TX_ENOTLEADER || err->code == TX_EBUSY);
         if (err->code == TX_ENOTLEADER && c->agent == NULL) {
             call_redirect(c, from, err, now);
             return;

@@ -120,6 +120,7 @@ static void call_sent(struct call *c, struct peer *p, uint32_t id, uint64_t now)
     call_attach(c, p, CALL_UNDER_WAY);
     if (!c->sent)
         c->first_generation = p->contact.generation;
+    c->unanswered++;
     c->sent_before = c->sent;
     c->sent = p->was_asked = true;
     c->generation = p->contact.generation;
@@ -298,6 +299,7 @@ void call_opened(struct call *c, struct peer *p, uint64_t now)
         call_place(c, p, now);
     } else if (c->at == p && c->state == CALL_UNDER_WAY && c->generation != p->contact.generation) {
         (void)call_transmit(c, p);
+        c->unanswered++;
         c->sent_before = true;
         c->generation = p->contact.generation;
         c->again_ms = now + c->pause_ms;

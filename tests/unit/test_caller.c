@@ -12,7 +12,23 @@
 #include "libtx/calls/call_inside.h"
 #include "tests/unit/coordinator_kit.h"
 
-enum node_mood { LEADS, FOLLOWS, LEADERLESS, OUTSIDE, REFUSES, HANGS, WORKS_LONG };
+/* A multicast address: TCP cannot connect to it, so no packet leaves even if the guard fails. */
+#define FAR "tcp://233.252.0.2:7401"
+
+enum node_mood {
+    LEADS,
+    FOLLOWS,
+    LEADERLESS,
+    OUTSIDE,
+    REFUSES,
+    HANGS,
+    WORKS_LONG,
+    FOLLOWS_FAR, /* names a leader on another machine */
+    STAYS_BUSY,
+    IS_BUSY_ONCE,   /* and then leads */
+    IS_UNSURE_ONCE, /* does not know the change's outcome, and then has made it */
+    HAS_MADE_IT,    /* refuses the change, because it is in effect */
+};
 
 static struct scripted_node {
     struct kit *kit;
@@ -41,6 +57,21 @@ static int answer_by_mood(struct kit *k, const struct wire_message *in, struct w
     switch (node->mood) {
     case FOLLOWS:
         return kit_error(out, TX_ENOTLEADER, nodes[1].kit->address);
+    case FOLLOWS_FAR:
+        atomic_fetch_add(&skipped_s, 1);
+        return kit_error(out, TX_ENOTLEADER, FAR);
+    case STAYS_BUSY:
+    case IS_BUSY_ONCE:
+        out->admin.json = "{\"ok\":false,\"code\":-6,\"error\":\"busy\",\"ask_again\":true}";
+        node->mood = node->mood == IS_BUSY_ONCE ? LEADS : STAYS_BUSY;
+        return 1;
+    case IS_UNSURE_ONCE:
+        out->admin.json = "{\"ok\":false,\"code\":-19,\"ask_again\":true}";
+        node->mood = HAS_MADE_IT;
+        return 1;
+    case HAS_MADE_IT:
+        out->admin.json = "{\"ok\":false,\"error\":\"exists\",\"in_effect\":true}";
+        return 1;
     case LEADERLESS:
         atomic_fetch_add(&skipped_s, 1);
         return kit_error(out, TX_ENOTLEADER, NULL);
@@ -77,6 +108,18 @@ static const struct caller_case {
      false,
      "socket: no answer"},
     {"a node that hangs is left", "node_add", 20000, {HANGS, LEADS}, EXIT_DONE, false, ""},
+    {"no clear text to another machine",
+     "forget",
+     6000,
+     {FOLLOWS_FAR, FOLLOWS_FAR},
+     EXIT_SILENCE,
+     true,
+     "\"" FAR "\" is not a loopback address"},
+    {"a passing state is waited for", "forget", 20000, {FOLLOWS, IS_BUSY_ONCE}, EXIT_DONE, true, ""},
+    {"the wait ends with the last refusal", "forget", 1500, {FOLLOWS, STAYS_BUSY}, EXIT_REFUSED, true, "busy"},
+    {"its own change is no refusal", "forget", 20000, {FOLLOWS, IS_UNSURE_ONCE}, EXIT_DONE, true, ""},
+    {"a lost copy may have made the change", "node_add", 20000, {HANGS, HAS_MADE_IT}, EXIT_DONE, false, ""},
+    {"an earlier change is a refusal", "forget", 20000, {FOLLOWS, HAS_MADE_IT}, EXIT_REFUSED, false, "exists"},
 };
 
 static void run_case(void **state)

@@ -10,13 +10,17 @@
 #include "libtx/shared/util/json.h"
 #include "libtx/shared/util/utf8.h"
 
-enum { OUTSIDER_PAUSE_MS = 200 /* the pause after an answer from a node that belongs to no group */ };
+enum {
+    ASK_PAUSE_MS = 200, /* the pause before a question is repeated */
+    ASK_LAST_MS = 700,  /* a question is not repeated this close to the deadline, so that its answer arrives */
+};
 
 struct asking {
     const struct arguments *arguments;
     struct calls *calls;
     const char *question, *probe;
     uint64_t deadline_ms;
+    bool may_have_acted; /* the outcome of an earlier copy of the question is unknown */
     cJSON *answer;
     struct tx_error error;
 };
@@ -28,7 +32,43 @@ static bool may_take_long(const cJSON *question)
            cJSON_HasObjectItem(question, "max_pause_ms");
 }
 
-/* Sets q->answer or q->error. Returns false to ask again: the node was in no group, but another may be. */
+/* Removes a field that is meant for txadmin alone, and returns whether it was true. */
+static bool take_flag(cJSON *answer, const char *name)
+{
+    bool is_set = json_is_true(answer, name);
+
+    cJSON_DeleteItemFromObjectCaseSensitive(answer, name);
+    return is_set;
+}
+
+/* Keeps the refusal's text as a note, because the operator may have named something that never existed. */
+static void turn_into_success(cJSON *answer)
+{
+    char note[TEXT_LIMIT + 128];
+
+    snprintf(note, sizeof note, "The request was sent again, and nothing was left to do: %s",
+             json_text(answer, "error"));
+    cJSON_ReplaceItemInObjectCaseSensitive(answer, "ok", cJSON_CreateTrue());
+    cJSON_DeleteItemFromObjectCaseSensitive(answer, "code");
+    cJSON_DeleteItemFromObjectCaseSensitive(answer, "error");
+    cJSON_DeleteItemFromObjectCaseSensitive(answer, "note");
+    cJSON_AddStringToObject(answer, "note", note);
+}
+
+/* Returns false if the answer reflects a state that passes by itself, and there is time to ask again. A change
+ * that is refused as already made is a success if an earlier copy of this question may have made it. */
+static bool accept_answer(struct asking *q, const struct call *call)
+{
+    const cJSON *code = json_member(q->answer, "code");
+    bool is_unknown = cJSON_IsNumber(code) && code->valueint == TX_EUNKNOWN;
+
+    q->may_have_acted = q->may_have_acted || is_unknown || call->unanswered > 1;
+    if (take_flag(q->answer, "in_effect") && q->may_have_acted)
+        turn_into_success(q->answer);
+    return !take_flag(q->answer, "ask_again") || call_now_ms() + ASK_LAST_MS >= q->deadline_ms;
+}
+
+/* Sets q->answer or q->error. Returns false to ask again. If the node was in no group, another may be. */
 static bool ask_once(struct asking *q, struct call *call)
 {
     const struct wire_message *reply;
@@ -39,12 +79,19 @@ static bool ask_once(struct asking *q, struct call *call)
     if (rc == TX_OK && q->answer == NULL)
         err_set(&q->error, TX_EPROTO, "the coordinator sent an invalid answer");
     outside = rc == TX_EREFUSED ? q->error.msg : json_text(q->answer, "outside");
-    return *outside == '\0' || !calls_skip_outsider(q->calls, outside);
+    if (*outside != '\0' && calls_skip_outsider(q->calls, outside))
+        return false;
+    return q->answer == NULL || accept_answer(q, call);
 }
 
-static void complain_of_silence(const struct arguments *a, const struct call_attempts *attempts)
+static void complain_of_silence(const struct arguments *a, const struct call_attempts *attempts,
+                                bool may_have_acted)
 {
-    if (attempts->has_reached)
+    if (may_have_acted)
+        complain(
+            "the leader changed, and no new one answered within %s, so the command may have taken effect: %s",
+            age_text(a->timeout_ms), attempts->text);
+    else if (attempts->has_reached)
         complain("no leader answered within %s%s: %s", age_text(a->timeout_ms),
                  attempts->is_leaderless ? " (no majority)" : "", attempts->text);
     else
@@ -60,7 +107,7 @@ static enum exit_status complain_of_call(struct asking *q, const struct call *ca
 
     calls_list_attempts(q->calls, &attempts);
     if (code == TX_ETIMEOUT || code == TX_EUNREACHABLE) {
-        complain_of_silence(q->arguments, &attempts);
+        complain_of_silence(q->arguments, &attempts, q->may_have_acted);
         q->error.code = TX_EUNREACHABLE;
         return EXIT_SILENCE;
     }
@@ -76,7 +123,7 @@ static enum exit_status ask_group(struct asking *q)
     while (!ask_once(q, &call)) {
         call_end(&call);
         cJSON_Delete(q->answer);
-        poll(NULL, 0, OUTSIDER_PAUSE_MS);
+        poll(NULL, 0, ASK_PAUSE_MS);
     }
     status = q->answer != NULL ? EXIT_DONE : complain_of_call(q, &call);
     call_end(&call);
