@@ -147,7 +147,7 @@ static void assert_refuses(const char *file)
     world_process_start(kit.coordinator, NULL);
     assert_int_equal(world_process_wait(kit.coordinator, 20000), 1);
     assert_true(world_process_logged(kit.coordinator, file));
-    assert_true(world_process_logged(kit.coordinator, "restore the data directory"));
+    assert_true(world_process_logged(kit.coordinator, "restore a txadmin backup, never a copy"));
     assert_false(world_process_logged(kit.coordinator, "event=ready"));
 }
 

@@ -84,7 +84,7 @@ static int64_t try_open(struct fixture *fx)
     rc = kit_open(k);
     if (rc != 0) {
         assert_int_equal(rc, TX_ECORRUPT);
-        assert_non_null(strstr(k->error.msg, "restore the data directory from a backup"));
+        assert_non_null(strstr(k->error.msg, "restore a txadmin backup"));
         assert_non_null(strstr(k->error.msg, k->dir));
         return -1;
     }

@@ -48,8 +48,8 @@ int wal_dir_damaged(const struct wal_dir *d, const char *name, const char *what,
 {
     return err_set(
         e, TX_ECORRUPT,
-        "%s: %s; restore the data directory from a backup, or in a group of several wipe it and rejoin "
-        "this node; never delete log files by hand (%s)",
+        "%s: %s; move the data directory away, then rejoin the group or restore a txadmin backup, never "
+        "a copy; never delete log files by hand (%s)",
         name, what, d->path);
 }
 
