@@ -159,9 +159,21 @@ int admin_advise(struct admin_task *t, cJSON *transaction, struct tx_error *e)
                          json_text(transaction, "id"), e);
 }
 
+static void take_scans(struct admin_task *t)
+{
+    const cJSON *r;
+
+    cJSON_ArrayForEach(r, json_member(t->answer, "resources"))
+    {
+        if (json_member(r, "scan") != NULL)
+            leader_scan_ended(t->with->leader, json_text(r, "resource"), t->now);
+    }
+}
+
 /* look: {} -> resources: [{resource, scan | unanswered}]. Makes the agents scan for prepared branches now. When
  * the answer arrives, the lists of transactions contain what they found. */
 int admin_look(struct admin_task *t, struct tx_error *e)
 {
+    t->finish = take_scans;
     return ask_witnesses(t, cJSON_AddArrayToObject(t->answer, "resources"), "scan", NULL, e);
 }

@@ -17,6 +17,7 @@
 #include <sys/statvfs.h>
 
 #include "coordinator/admin/admin_task.h"
+#include "coordinator/leader/operator/suspects.h"
 #include "libtx/shared/util/utf8.h"
 
 enum {
@@ -117,6 +118,7 @@ static void check_other_groups(struct admin_task *t, cJSON *findings)
 
 static void check_ledger(struct admin_task *t, cJSON *findings)
 {
+    size_t suspects = suspects_count(leader_ledger(t->with->leader));
     struct ledger_counts n;
 
     ledger_count(leader_ledger(t->with->leader), &n);
@@ -127,12 +129,16 @@ static void check_ledger(struct admin_task *t, cJSON *findings)
                     "no resource is registered");
     else
         add_finding(findings, "ok", "resources", NULL, "%zu registered", n.resources);
-    if (n.heuristic > 0)
+    if (suspects > 0)
         add_finding(findings, "error", "heuristic",
-                    "see txadmin transactions and show ID, repair the data by hand where they need it, "
-                    "then txadmin forget ID; or forget --all for those that ended as operators have decided",
-                    "transactions that an operator decided by force, or with a branch that was, or may have "
-                    "been, finished against the decision: %zu",
+                    "txadmin transactions lists them, and show ID says what to check; then txadmin forget ID, "
+                    "or forget --all for those that ended as decided",
+                    "transactions whose databases may disagree, because of an operator's decision or a branch "
+                    "that may not have followed the decision: %zu",
+                    suspects);
+    else if (n.heuristic > 0)
+        add_finding(findings, "ok", "heuristic", NULL,
+                    "%zu on record, and the databases agree; txadmin forget --all drops the records",
                     n.heuristic);
     else
         add_finding(findings, "ok", "heuristic", NULL, "no heuristic outcome");
@@ -147,6 +153,17 @@ struct stale {
     uint64_t left; /* transactions that only an operator can decide, of any age */
 };
 
+static bool has_finishing_branch(const struct leader_transaction *t)
+{
+    for (size_t i = 0; i < t->n_branches; i++) {
+        const char *state = t->branches[i].state;
+
+        if (strcmp(state, "committing") == 0 || strcmp(state, "rolling back") == 0)
+            return true;
+    }
+    return false;
+}
+
 static bool count_stale(void *arg, const struct leader_transaction *t)
 {
     struct stale *s = arg;
@@ -154,7 +171,7 @@ static bool count_stale(void *arg, const struct leader_transaction *t)
 
     s->left += t->left_to_operator;
     if (t->left_to_operator || t->age_ms < STALE_MS || strcmp(t->state, "open") == 0 ||
-        strcmp(t->state, "finished") == 0 || strcmp(t->state, "heuristic") == 0)
+        strcmp(t->state, "finished") == 0 || (strcmp(t->state, "heuristic") == 0 && !has_finishing_branch(t)))
         return true;
     count->n++;
     if (t->age_ms > count->oldest_ms)

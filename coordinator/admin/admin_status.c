@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "coordinator/admin/admin_task.h"
+#include "coordinator/leader/operator/suspects.h"
 
 /* status: {} -> node, log, peers, ledger, counters, resources */
 
@@ -62,6 +63,7 @@ static void add_ledger(struct admin_task *t)
     json_add_number(o, "decisions", n.decisions);
     json_add_number(o, "resources", n.resources);
     json_add_number(o, "heuristic", n.heuristic);
+    json_add_number(o, "suspect", suspects_count(leader_ledger(t->with->leader)));
 }
 
 static void add_counters(struct admin_task *t)

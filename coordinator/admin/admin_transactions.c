@@ -33,6 +33,7 @@ static cJSON *transaction_json(const struct leader_transaction *t)
     cJSON_AddStringToObject(o, "verdict", verdict_name(t->verdict));
     admin_add_text(o, "origin", t->verdict == VERDICT_NONE ? NULL : origin_name(t->origin));
     cJSON_AddStringToObject(o, "heuristic", heuristic_name(t->heuristic));
+    cJSON_AddBoolToObject(o, "suspect", t->suspect);
     json_add_number(o, "age_ms", t->age_ms);
     admin_add_text(o, "reason", t->reason);
     json_add_number(o, "session", t->id.session);
@@ -180,8 +181,12 @@ static void take_transaction(void *arg, const struct leader_transaction *t)
 }
 
 /* Sets an error that explains, from the ledger's status, why the leader cannot show the transaction. */
-static int nothing_known(enum ledger_status status, struct tx_error *e)
+static int nothing_known(const struct ledger *l, const struct txid *id, struct tx_error *e)
 {
+    enum ledger_status status = ledger_outcome(l, id);
+
+    if (status == STATUS_FORGOTTEN && ledger_session_lost(l, id->session))
+        status = STATUS_LOST;
     switch (status) {
     case STATUS_ABORT:
         return err_set(e, TX_ENOTFOUND,
@@ -193,13 +198,14 @@ static int nothing_known(enum ledger_status status, struct tx_error *e)
                        "agent has seen a branch of it prepared");
     case STATUS_LOST:
         return err_set(e, TX_ENOTFOUND,
-                       "not in the backup that this group was restored from, and no agent sees a branch of it");
+                       "not in the backup that this group was restored from, and no agent sees a branch of it, "
+                       "so the group cannot know its outcome: look for its changes in its databases");
     case STATUS_FOREIGN:
         return err_set(e, TX_ENOTFOUND, "not a transaction of this coordinator group");
     default:
         return err_set(e, TX_ENOTFOUND,
-                       "finished and forgotten: every branch is resolved and its application knows the "
-                       "outcome, or it is older than the retention time");
+                       "finished and forgotten: the group no longer keeps its outcome, because its application "
+                       "has acknowledged it, an operator has dropped it, or the retention time is over");
     }
 }
 
@@ -230,7 +236,7 @@ int admin_show(struct admin_task *t, struct tx_error *e)
     if (rc != TX_OK)
         return rc;
     if (!leader_show(leader, t->now, t->wall, &id, take_transaction, &transaction))
-        return nothing_known(ledger_outcome(leader_ledger(leader), &id), e);
+        return nothing_known(leader_ledger(leader), &id, e);
     cJSON_AddItemToObject(t->answer, "transaction", transaction);
     rc = admin_advise(t, transaction, e);
     if (json_is_true(t->question, "brief"))

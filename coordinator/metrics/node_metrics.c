@@ -6,6 +6,7 @@
 #include <sys/param.h>
 #include <time.h>
 
+#include "coordinator/leader/operator/suspects.h"
 #include "libtx/shared/daemon/http/scrape.h"
 
 /* Events */
@@ -154,6 +155,8 @@ static void scrape_ledger(struct scrape *s, const struct ledger *l)
     scrape_number(s, "assent_recorded_decisions", n.decisions, "Decisions that the ledger keeps.");
     scrape_number(s, "assent_heuristic_transactions", n.heuristic,
                   "Transactions that wait for txadmin forget.");
+    scrape_number(s, "assent_suspect_transactions", suspects_count(l),
+                  "Transactions that wait for txadmin forget, and whose databases may disagree.");
 }
 
 /* Prometheus requires all samples of a metric to be adjacent, so each metric makes its own pass over the

@@ -5,18 +5,20 @@
 #include "coordinator/txadmin/tools/batch.h"
 #include "libtx/shared/util/json.h"
 
-/* Whether an operator has decided the transaction, and every branch ended that way. Then there is no data to
- * repair. */
+/* Whether every branch ended as decided, after an operator's decision or a hazard. */
 static bool ended_as_decided(const cJSON *t)
 {
     const char *as = strcmp(json_text(t, "verdict"), "commit") == 0 ? "heuristic commit" : "heuristic rollback";
+    bool forced = strcmp(json_text(t, "origin"), "operator") == 0;
     const cJSON *branch;
 
-    if (strcmp(json_text(t, "origin"), "operator") != 0 || strcmp(json_text(t, "state"), "heuristic") != 0)
+    if (strcmp(json_text(t, "state"), "heuristic") != 0 || !(forced || show_is_harmless(t)))
         return false;
     cJSON_ArrayForEach(branch, json_member(t, "branches"))
     {
-        if (strcmp(json_text(branch, "state"), as) != 0)
+        const char *state = json_text(branch, "state");
+
+        if (strcmp(state, as) != 0 && (forced || strcmp(state, "committed") != 0))
             return false;
     }
     return true;
@@ -60,8 +62,8 @@ static enum exit_status confirm_forgetting(const struct arguments *a, size_t n)
         return EXIT_DONE;
     status = confirm_possible();
     snprintf(question, sizeof question,
-             "This drops the records of %s that an operator has decided, and whose branches all "
-             "ended as decided.\nApplications can no longer look up these outcomes.",
+             "This drops the records of %s whose branches all ended as decided."
+             "\nApplications can no longer look up these outcomes.",
              count_text(n, "transaction"));
     return status == EXIT_DONE ? confirm(question) : status;
 }

@@ -66,7 +66,7 @@ static const struct verb verbs[] = {
      "It refuses a transaction that is already decided, or that its application still works on."},
     {"forget", "ID", 0, 1, "all yes ", "drop a heuristic outcome after you have repaired the data", verb_forget,
      "forget ID      drop one outcome\n"
-     "forget --all   drop all decisions of operators that every branch has followed\n"
+     "forget --all   drop all outcomes in which every branch has followed the decision\n"
      "\n"
      "A heuristic outcome stays on the list until you forget it. The command asks before it acts."},
     {"lock", "NAME -- COMMAND...", 1, 1, "shared wait nonblock conflict-exit-code lease ",

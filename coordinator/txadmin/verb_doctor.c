@@ -65,6 +65,38 @@ static void prefer_leader(const struct arguments *a, cJSON **answer)
     *answer = better;
 }
 
+static bool advises_resolving(const cJSON *answer)
+{
+    const cJSON *f;
+
+    cJSON_ArrayForEach(f, json_member(cJSON_GetArrayItem(json_member(answer, "subjects"), 0), "findings"))
+    {
+        if (strcmp(json_text(f, "check"), "left by a restore") == 0)
+            return true;
+    }
+    return false;
+}
+
+/* The leader remembers a branch for a while after the last scan that saw it. So before doctor sends the
+ * operator to `resolve --all`, it has the agents scan as that command does, and asks again. If that fails,
+ * nothing changes. */
+static void confirm_leftovers(const struct arguments *a, cJSON **answer)
+{
+    struct arguments quiet = *a;
+    cJSON *newer;
+
+    quiet.json = false;
+    if (!advises_resolving(*answer) || *json_text(*answer, "follows") != '\0' ||
+        caller_ask(&quiet, caller_question("look"), &newer) != EXIT_DONE)
+        return;
+    cJSON_Delete(newer);
+    if (caller_ask(&quiet, doctor_question(), &newer) != EXIT_DONE)
+        return;
+    cJSON_Delete(*answer);
+    *answer = newer;
+    prefer_leader(a, answer);
+}
+
 static void add_page_count(cJSON *answer, const cJSON *page, const char *name)
 {
     uint64_t sum = number_of(answer, name) + number_of(page, name);
@@ -109,6 +141,7 @@ enum exit_status verb_doctor(const struct arguments *a)
     if (status != EXIT_DONE)
         return status;
     prefer_leader(a, &answer);
+    confirm_leftovers(a, &answer);
     status = add_further_pages(a, answer);
     if (status != EXIT_DONE)
         return status;

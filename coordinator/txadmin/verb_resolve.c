@@ -139,9 +139,11 @@ enum exit_status verb_forget(const struct arguments *a)
         status = show_first(a, &answer);
         if (status != EXIT_DONE)
             return status;
+        status = confirm(show_is_harmless(json_member(answer, "transaction"))
+                             ? "This drops the record from the list."
+                             : "This drops the heuristic outcome from the list. Check and repair the data "
+                               "first:\nnothing will remind you of it afterwards.");
         cJSON_Delete(answer);
-        status = confirm("This drops the heuristic outcome from the list. Repair the data first: nothing "
-                         "will\nremind you of it afterwards.");
     }
     return status == EXIT_DONE ? caller_act(a, transaction_question("forget", a), "Forgotten.") : status;
 }

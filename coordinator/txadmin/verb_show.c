@@ -16,6 +16,11 @@ static bool is_none(const char *text)
     return *text == '\0' || strcmp(text, "none") == 0;
 }
 
+bool show_is_harmless(const cJSON *transaction)
+{
+    return !is_none(json_text(transaction, "heuristic")) && cJSON_IsFalse(json_member(transaction, "suspect"));
+}
+
 static void print_head(const cJSON *t)
 {
     printf("Transaction  %s\n", json_text(t, "id"));
@@ -28,7 +33,9 @@ static void print_head(const cJSON *t)
         printf("Verdict      %s, decided by %s\n", json_text(t, "verdict"), json_text(t, "origin"));
     if (*json_text(t, "reason") != '\0')
         printf("Reason       %s\n", json_text(t, "reason"));
-    if (!is_none(json_text(t, "heuristic")))
+    if (show_is_harmless(t))
+        printf("Outcome      as decided\n");
+    else if (!is_none(json_text(t, "heuristic")))
         printf("Outcome      %s\n", json_text(t, "heuristic"));
     printf("Age          %s\n", age_text(number_of(t, "age_ms")));
     printf("Session      %" PRIu64 " (%s)%s%s\n", number_of(t, "session"),

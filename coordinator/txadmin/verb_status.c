@@ -59,6 +59,9 @@ static void print_recovery(const cJSON *v)
 
 static void print_resources(const cJSON *resources, const cJSON *ledger)
 {
+    /* Coordinators before 0.3.0 don't count suspects. */
+    uint64_t suspects = json_number(json_member(ledger, "suspect"), number_of(ledger, "heuristic"));
+
     printf("Resources     %" PRIu64 ", of which %" PRIu64 " served and up\n", number_of(resources, "total"),
            number_of(resources, "up"));
     if (number_of(resources, "in_doubt") > 0)
@@ -67,9 +70,8 @@ static void print_resources(const cJSON *resources, const cJSON *ledger)
     else
         printf("In doubt      no branch\n");
     print_recovery(json_member(resources, "recovery"));
-    if (number_of(ledger, "heuristic") > 0)
-        printf("Heuristic     %s to review: see txadmin transactions\n",
-               count_text(number_of(ledger, "heuristic"), "outcome"));
+    if (suspects > 0)
+        printf("Heuristic     %s to review: see txadmin transactions\n", count_text(suspects, "outcome"));
 }
 
 enum exit_status verb_status(const struct arguments *a)

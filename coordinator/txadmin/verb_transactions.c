@@ -43,7 +43,7 @@ static void add_transaction_row(struct table *table, const cJSON *t)
 
     branches_text(t, branches, sizeof branches);
     table_add(table, json_text(t, "id"));
-    table_add(table, json_text(t, "state"));
+    table_add(table, show_is_harmless(t) ? "heuristic, harmless" : json_text(t, "state"));
     table_add(table, age_text(number_of(t, "age_ms")));
     table_add(table, or_dash(json_text(t, "application")));
     table_add(table, or_dash(branches));

@@ -150,6 +150,8 @@ static void test_a_heuristic_outcome(void **state)
     world_sql(group.bank, "ROLLBACK PREPARED 'assent-%s-1'", id);
     world_sql(group.bank, "GRANT app TO assent_agent");
     await_equal(leader, "assent_heuristic_transactions", 1);
+    for (int node = 1; node <= 3; node++)
+        await_equal(&group.node[node], "assent_suspect_transactions", 1);
     await_equal(leader, "assent_transactions_in_flight", 0);
     assert_int_equal(sum_of_nodes("assent_heuristic_outcomes_total"), 1);
     run_txadmin(WORLD_ARGS("forget", id, "--yes"));

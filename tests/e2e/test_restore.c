@@ -217,6 +217,9 @@ static void test_rolled_back_while_one_agent_was_away(void **state)
     kit_await_admin(&kit, WORLD_ARGS("show", id), 0, "Advice: abort: the agent of bank_a was told");
     kit_assert_admin(&kit, WORLD_ARGS("resolve", id, "--yes"), 0, "Decided: abort");
     kit_assert_sound(&kit);
+    kit_await_admin(&kit, WORLD_ARGS("show", id), 0, "may have been told that it committed");
+    kit_assert_admin(&kit, WORLD_ARGS("doctor"), 3, "databases may disagree");
+    kit_assert_admin(&kit, WORLD_ARGS("forget", id, "--yes"), 0, "Forgotten");
     assert_int_equal(kit_receipts(&kit, id), 0);
 }
 
@@ -282,6 +285,37 @@ static void test_staged_in_the_backup(void **state)
     kit_assert_results(&kit, &heard);
 }
 
+/* The leader has heard of prepared branches, but somebody finishes them afterwards. */
+static void test_finished_after_the_scan(void **state)
+{
+    (void)state;
+    stop_agents(true, true);
+    commit_some(1);
+    lose_and_restore();
+    start_agents();
+    kit_await_admin(&kit, WORLD_ARGS("doctor"), 3, "resolve --all");
+    for (int i = 0; i < 2; i++)
+        world_sql(kit.bank[i], "COMMIT PREPARED 'assent-%s-%d'", reported[0], i + 1);
+    kit_assert_admin(&kit, WORLD_ARGS("doctor"), 0, "no heuristic outcome");
+    kit_assert_admin(&kit, WORLD_ARGS("resolve", "--all"), 0, "Nothing is left");
+    assert_nothing_undone();
+}
+
+/* A commit with remote branches ends after the backup, and its application never gets the answer. */
+static void test_an_outcome_that_the_backup_lacks(void **state)
+{
+    struct world_process *client =
+        kit_start_transfers(&kit, KIT_REMOTE, 1, "ASSENT_CRASH=client.commit_sent=kill");
+
+    (void)state;
+    kit_hear(client, &heard, KIT_SETTLE_MS);
+    kit_await_crash(client, "client.commit_sent");
+    kit_await_admin(&kit, WORLD_ARGS("show", heard.results[0].id), 0, "finished");
+    lose_and_restore();
+    kit_await_agents(&kit);
+    kit_assert_admin(&kit, WORLD_ARGS("show", heard.results[0].id), 1, "the group cannot know its outcome");
+}
+
 /* A transaction that began after the restore and has a live session needs no operator. */
 static void test_what_runs_is_left_alone(void **state)
 {
@@ -338,12 +372,14 @@ static int open_banks_and_stock(void **state)
 int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup(test_finished_after_the_scan, back_up),
         cmocka_unit_test_setup(test_committed_while_both_agents_were_away, back_up),
         cmocka_unit_test_setup(test_committed_while_one_agent_was_away, back_up),
         cmocka_unit_test_setup(test_nobody_remembers, back_up),
         cmocka_unit_test_setup(test_rolled_back_while_one_agent_was_away, back_up),
         cmocka_unit_test_setup(test_resource_is_gone, back_up),
         cmocka_unit_test_setup(test_staged_in_the_backup, back_up),
+        cmocka_unit_test_setup(test_an_outcome_that_the_backup_lacks, back_up),
         cmocka_unit_test_setup(test_what_runs_is_left_alone, back_up),
     };
     const struct CMUnitTest with_stock[] = {

@@ -65,6 +65,22 @@ tests:
         exp_samples: [{labels: '{alertname="AssentHeuristicOutcome",severity="critical",job="assent"}', value: 1}]
       - *quiet_after
 
+  - name: one group has a suspect transaction, and another only the record of a clean abort
+    interval: 10s
+    input_series:
+      - {series: 'assent_heuristic_transactions{job="assent",instance="a"}', values: 1x29}
+      - {series: 'assent_suspect_transactions{job="assent",instance="a"}', values: 0x5 1x17 0x5}
+      - {series: 'assent_ready{job="assent",instance="a"}', values: 1x29}
+      - {series: 'assent_heuristic_transactions{job="other",instance="b"}', values: 1x29}
+      - {series: 'assent_suspect_transactions{job="other",instance="b"}', values: 0x29}
+      - {series: 'assent_ready{job="other",instance="b"}', values: 1x29}
+    promql_expr_test:
+      - *quiet_before
+      - expr: *firing
+        eval_time: 3m50s
+        exp_samples: [{labels: '{alertname="AssentHeuristicOutcome",severity="critical",job="assent"}', value: 1}]
+      - *quiet_after
+
   - name: a database is down, and another only restarts
     interval: 10s
     input_series:

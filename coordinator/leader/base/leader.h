@@ -142,6 +142,7 @@ struct leader_transaction {
     enum verdict verdict; /* VERDICT_NONE if undecided; never VERDICT_STAGED */
     enum origin origin;
     enum heuristic heuristic;
+    bool suspect; /* because of its heuristic outcome, its databases may disagree */
     uint64_t age_ms;
     const char *reason;      /* why the transaction was aborted; may be NULL */
     const char *application; /* the name of the client's session; may be NULL */
@@ -164,6 +165,10 @@ void leader_each_transaction(struct leader *ld, uint64_t now, uint64_t wall, con
 /* Calls f for this transaction only. Returns false if nothing is known of it. */
 bool leader_show(struct leader *ld, uint64_t now, uint64_t wall, const struct txid *id,
                  void (*f)(void *arg, const struct leader_transaction *t), void *arg);
+
+/* An agent has completed a scan of the resource that was requested at `asked_ms`. Forgets the branches there
+ * that were left to an operator and that the scan did not report, because somebody has finished them. */
+void leader_scan_ended(struct leader *ld, const char *resource, uint64_t asked_ms);
 
 struct leader_resource {
     /* `agent` is NULL if no agent has reported this resource to the present leader. */

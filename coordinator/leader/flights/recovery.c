@@ -272,6 +272,20 @@ void recovery_take_report(struct leader *ld, const struct wire_report *r)
     }
 }
 
+void leader_scan_ended(struct leader *ld, const char *resource, uint64_t asked_ms)
+{
+    struct discovered_branch *discovered, *next;
+
+    DL_FOREACH_SAFE2(ld->recovery.by_age, discovered, next, heard_next)
+    {
+        if (discovered->heard_ms >= asked_ms)
+            return;
+        if (strcmp(discovered->key.resource, resource) == 0 &&
+            ledger_branch_status(ld->ledger, &discovered->key.id) == STATUS_LOST)
+            discovered_free(ld, discovered);
+    }
+}
+
 void recovery_tick(struct leader *ld)
 {
     while (ld->recovery.by_age != NULL && ld->now - ld->recovery.by_age->heard_ms > DISCOVERED_MS)

@@ -5,6 +5,7 @@
 #include "coordinator/leader/flights/staged.h"
 #include "coordinator/leader/locks/lock_calls.h"
 #include "coordinator/leader/operator/operator.h"
+#include "coordinator/leader/operator/suspects.h"
 #include "coordinator/leader/sessions.h"
 
 /* Resolving a transaction */
@@ -72,8 +73,10 @@ int leader_resolve(struct leader *ld, uint64_t now, uint64_t wall, const struct 
         f = flights_find(ld, id->session, id->sequence);
         staged_resolve(ld, f, verdict);
     } else {
+        bool safe = verdict == VERDICT_ABORT && ledger_branch_status(ld->ledger, id) == STATUS_OPEN;
+
         f = flights_add(ld, &start);
-        flights_reason(f, "decided by the operator");
+        flights_reason(f, "%s", safe ? REASON_SAFE_ABORT : "decided by the operator");
         flights_step(ld, f, COMMIT_CHOSEN);
     }
     a = pending_add_proposal(ld, f->ticket, done, arg);

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "coordinator/leader/agents/bindings.h"
+#include "coordinator/leader/operator/suspects.h"
 
 static void say(struct view *v, const char *format, ...) __attribute__((format(printf, 2, 3)));
 static void say(struct view *v, const char *format, ...)
@@ -151,15 +152,28 @@ static void next_inspected(struct view *v)
     }
 }
 
-static void next_of_record(struct view *v)
+static void next_of_heuristic(struct view *v)
 {
+    static const char *const steps[] = {
+        [SUSPICION_NONE] = "every branch ended as decided, so there is nothing to repair; to drop this record,",
+        [SUSPICION_BRANCH] = "waits for an operator: repair the data, then",
+        [SUSPICION_FORCED_COMMIT] = "waits for an operator: the listed branches are committed; check that no "
+                                    "other branch is missing, then",
+        [SUSPICION_FORCED_ABORT] = "waits for an operator: the listed branches are rolled back, but its "
+                                   "application may have been told that it committed; check the data, then",
+    };
     char id[TXID_TEXT_SIZE];
 
+    txid_format(&v->t.id, id);
+    say(v, "%s run txadmin forget %s", steps[suspects_judge(v->decision)], id);
+}
+
+static void next_of_record(struct view *v)
+{
     if (next_finish(v))
         return;
-    txid_format(&v->t.id, id);
-    if (v->t.heuristic != HEURISTIC_NONE)
-        say(v, "waits for an operator: repair the data, then run txadmin forget %s", id);
+    if (v->decision != NULL && v->decision->heuristic != HEURISTIC_NONE)
+        next_of_heuristic(v);
     else if (v->decision != NULL && !v->decision->ended)
         say(v, "the coordinator logs that it is finished");
     else if (v->session != NULL && v->session->state == SESSION_OPEN)

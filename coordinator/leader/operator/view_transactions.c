@@ -7,6 +7,7 @@
 #include "coordinator/leader/flights/flights.h"
 #include "coordinator/leader/flights/recovery.h"
 #include "coordinator/leader/naming/naming.h"
+#include "coordinator/leader/operator/suspects.h"
 #include "coordinator/leader/operator/view_next.h"
 
 /* Branches */
@@ -158,6 +159,7 @@ static void set_decided(struct view *v)
     v->t.verdict = decision->verdict;
     v->t.origin = decision->origin;
     v->t.heuristic = decision->heuristic;
+    v->t.suspect = suspects_judge(decision) != SUSPICION_NONE;
     v->t.reason = naming_reason(decision);
     v->t.age_ms = v->wall > decision->at_ms ? v->wall - decision->at_ms : 0;
     if (decision->heuristic != HEURISTIC_NONE)

@@ -98,6 +98,9 @@ int setup_collect_database(void *options, const char *rest, const char *value, s
 
 /* Prints a transaction as the verb show does. Also used before an operator decides a transaction. */
 void show_print(const cJSON *transaction);
+/* Returns whether the transaction has a heuristic outcome, and the coordinator knows that its databases agree.
+ */
+bool show_is_harmless(const cJSON *transaction);
 /* Prints the group's nodes, and a warning if something is wrong with the group. */
 void nodes_print(const cJSON *answer);
 /* Runs node list --wait. Returns EXIT_REFUSED if not all nodes are up and caught up within a->timeout_ms, or
