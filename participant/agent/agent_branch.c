@@ -11,6 +11,7 @@
 enum {
     AGENT_BACKOFF_MS = 100,
     AGENT_BACKOFF_MAX_MS = 5000,
+    AGENT_STUCK_MS = 1600, /* the pause between retries has grown to this after three seconds of them */
     AGENT_RETRIES = 1024,  /* how many branches of a resource are retried in one tick */
     AGENT_FAILING_MAX = 8, /* AGENT_RETRIES is halved at most this many times while retries fail */
 };
@@ -159,6 +160,23 @@ static void agent_entered(struct agent_branch *branch, enum agent_branch_state b
         agent_log(branch, LOG_WARN, "heuristic", branch->text);
 }
 
+static bool agent_is_finishing(const struct agent_branch *branch)
+{
+    return branch->state == AT_COMMITTING || branch->state == AT_ROLLING_BACK;
+}
+
+/* Tells a new leader why the branch is stuck. It resends the work if it has a decision's record. A presumed
+ * abort has none, so any leader knows of that branch only while scans report it. */
+static void agent_repeat_stuck(struct agent_branch *branch, enum branch_event event)
+{
+    bool scanned = event == ON_FOUND && branch->state == AT_ROLLING_BACK;
+
+    if (scanned)
+        agent_report_branch(branch, REPORT_FOUND, NULL);
+    if (scanned || event == ON_WORK_COMMIT || event == ON_WORK_ROLLBACK)
+        agent_report_branch(branch, REPORT_STUCK, branch->stuck);
+}
+
 const struct branch_rule *agent_event(struct agent_branch *branch, enum branch_event event)
 {
     const struct branch_rule *rule = branch_on(branch->state, event);
@@ -177,6 +195,8 @@ const struct branch_rule *agent_event(struct agent_branch *branch, enum branch_e
                           "a statement is under way or missing: the agent was restarted meanwhile");
     agent_log(branch, LOG_DEBUG, branch_event_name(event), rule->reason);
     agent_entered(branch, before);
+    if (branch->state == before && agent_is_finishing(branch) && branch->stuck != NULL)
+        agent_repeat_stuck(branch, event);
     agent_do(branch, rule->actions);
     return rule;
 }
@@ -229,6 +249,14 @@ static void agent_pace_retries(struct branch_share *share, enum rm_outcome outco
         share->failing--;
 }
 
+/* Returns whether a temporary failure has lasted so long that operators must learn its reason. If the whole
+ * resource is down, its own error explains every branch. */
+static bool agent_failure_lasts(const struct agent_branch *branch, const struct rm_answer *answer)
+{
+    return answer->outcome == RM_UNKNOWN && answer->text != NULL && agent_is_finishing(branch) &&
+           branch->backoff_ms >= AGENT_STUCK_MS && branch->resource->up;
+}
+
 static void agent_answered(void *arg, const struct rm_answer *answer)
 {
     static const enum branch_event answer_events[] = {
@@ -252,7 +280,7 @@ static void agent_answered(void *arg, const struct rm_answer *answer)
     if (answer->proof != NULL)
         branches_set_text(&branch->proof, answer->proof);
     agent_note_text(branch, answer);
-    agent_event(branch, answer_events[answer->outcome]);
+    agent_event(branch, agent_failure_lasts(branch, answer) ? ON_FAILED : answer_events[answer->outcome]);
 }
 
 void agent_work_lost(void *arg, const char *why)

@@ -193,6 +193,16 @@ static void maria_finish_is_committed(struct maria_finish *f)
         maria_finish_end(f, RM_HEURISTIC_COMMIT, "somebody committed it by hand (its receipt is there)");
 }
 
+static void maria_finish_is_connected(struct maria_finish *f, uint64_t thread)
+{
+    snprintf(f->text, sizeof f->text,
+             "its session, thread %" PRIu64
+             ", is still connected, so no other can finish it. If its application "
+             "hangs, end that, or run KILL %" PRIu64,
+             thread, thread);
+    maria_finish_end(f, RM_UNKNOWN, f->text);
+}
+
 static void maria_finish_seen(struct maria_finish *f, const struct maria_reply *reply)
 {
     struct maria_evidence v;
@@ -207,8 +217,7 @@ static void maria_finish_seen(struct maria_finish *f, const struct maria_reply *
     } else if (v.connected && v.own) {
         maria_finish_send_kill(f, v.thread);
     } else if (v.connected) {
-        snprintf(f->text, sizeof f->text, "its session, thread %" PRIu64 ", is still connected", v.thread);
-        maria_finish_end(f, RM_UNKNOWN, f->text);
+        maria_finish_is_connected(f, v.thread);
     } else if (v.written) {
         maria_finish_send_command(f, MARIA_FINISH_COMMAND, MARIA_PAUSE_SQL);
     } else {
@@ -272,7 +281,7 @@ static void maria_finish_verified(struct maria_finish *f, const struct maria_rep
     else if (v.committed)
         maria_finish_is_committed(f);
     else if (v.connected)
-        maria_finish_end(f, RM_UNKNOWN, "its session is connected");
+        maria_finish_is_connected(f, v.thread);
     else if (v.listed)
         maria_finish_is_listed(f, &v);
     else if (v.written)

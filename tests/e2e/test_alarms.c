@@ -1,0 +1,150 @@
+/* test_alarms: follows troubleshooting.md for stuck transactions, in a group of three with PostgreSQL and
+ * MariaDB. txadmin must explain what is wrong and raise no false alarm, also after a change of the leader. */
+#include <cjson/cJSON.h>
+#include <signal.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "libtx/shared/util/json.h"
+#include "tests/lib/kit.h"
+
+enum { NODES = 3 };
+
+static struct kit kit;
+static struct kit_account heard;
+
+static int settle(void **state)
+{
+    (void)state;
+    kit_settle(&kit);
+    heard.n = 0;
+    return 0;
+}
+
+static void change_the_leader(void)
+{
+    kit_make_leader(&kit, kit_await_group(&kit) % NODES + 1);
+    kit_await_agents(&kit);
+}
+
+static uint64_t ledger_count(const char *name)
+{
+    cJSON *status = world_admin_json(kit.world, WORLD_ARGS("status"), NULL);
+    uint64_t n = json_number(json_member(json_member(status, "ledger"), name), UINT64_MAX);
+
+    cJSON_Delete(status);
+    return n;
+}
+
+/* An operator's decisions */
+
+/* Leaves two prepared branches without a decision, and returns their transaction's id. */
+static const char *leave_in_doubt(void)
+{
+    struct world_process *client = kit_start_patient(&kit, "ASSENT_CRASH=client.all_prepared=kill");
+    const char *id = heard.results[0].id;
+
+    kit_hear(client, &heard, KIT_SETTLE_MS);
+    kit_await_crash(client, "client.all_prepared");
+    kit_await_admin(&kit, WORLD_ARGS("transactions", "--in-doubt", "--resource", "bank_a"), 0, id);
+    kit_await_admin(&kit, WORLD_ARGS("transactions", "--in-doubt", "--resource", "bank_b"), 0, id);
+    return id;
+}
+
+static void test_a_clean_abort_is_listed_without_an_alarm(void **state)
+{
+    const char *id = leave_in_doubt();
+
+    (void)state;
+    kit_assert_admin(&kit, WORLD_ARGS("resolve", id, "abort", "--yes"), 0, "Decided: abort");
+    kit_assert_sound(&kit);
+    for (int leaders = 0; leaders < 2; leaders++) {
+        kit_await_admin(&kit, WORLD_ARGS("show", id), 0, "nothing to repair");
+        kit_await_admin(&kit, WORLD_ARGS("doctor"), 0, "the databases agree");
+        kit_assert_admin(&kit, WORLD_ARGS("transactions"), 0, id);
+        assert_int_equal(ledger_count("heuristic"), 1);
+        assert_int_equal(ledger_count("suspect"), 0);
+        if (leaders == 0)
+            change_the_leader();
+    }
+    kit_assert_admin(&kit, WORLD_ARGS("forget", "--all", "--yes"), 0, "Forgotten: 1 transaction");
+}
+
+/* The transaction may have had a branch that was never prepared. */
+static void test_a_forced_commit_raises_the_alarm(void **state)
+{
+    const char *id = leave_in_doubt();
+
+    (void)state;
+    kit_assert_admin(&kit, WORLD_ARGS("resolve", id, "commit", "--yes"), 0, "Decided: commit");
+    kit_assert_sound(&kit);
+    change_the_leader();
+    kit_await_admin(&kit, WORLD_ARGS("show", id), 0, "check that no other branch is missing");
+    kit_assert_admin(&kit, WORLD_ARGS("doctor"), 3, "databases may disagree");
+    kit_assert_admin(&kit, WORLD_ARGS("forget", id, "--yes"), 0, "Forgotten");
+}
+
+/* A frozen application */
+
+/* Only the frozen program's own session can finish its MariaDB branch. Until then the transaction keeps its row
+ * locks and named locks. The operator kills the thread that `show` names. */
+static void explain_and_kill(const char *crash, long long receipts)
+{
+    struct world_process *client = kit_start_transfers(&kit, KIT_DIRECT, 1, crash);
+    const char *id = heard.results[0].id, *command;
+    uint64_t end = world_now_ms() + KIT_SETTLE_MS;
+    char logged[KIT_ID_SIZE + 32];
+    struct world_output o;
+
+    while (heard.n == 0 || !world_process_stopped(client)) {
+        assert_true(world_now_ms() < end);
+        kit_hear(client, &heard, 5);
+    }
+    kit_await_admin(&kit, WORLD_ARGS("show", id), 0, "is still connected");
+    snprintf(logged, sizeof logged, "event=stuck transaction=%s", id);
+    world_process_await(kit.agent[1], logged, KIT_SETTLE_MS);
+    change_the_leader();
+    kit_await_admin(&kit, WORLD_ARGS("show", id), 0, "is still connected");
+    o = world_admin(kit.world, WORLD_ARGS("show", id));
+    command = strstr(o.text, "KILL ");
+    assert_non_null(command);
+    world_sql(kit.bank[1], "%.*s", (int)strcspn(command, "\n"), command);
+    world_output_release(&o);
+    kit_assert_sound(&kit);
+    assert_int_equal(kit_receipts(&kit, id), receipts);
+    world_process_kill(client);
+}
+
+static void test_frozen_after_the_decision(void **state)
+{
+    (void)state;
+    explain_and_kill("ASSENT_CRASH=client.decided=stop", 2);
+}
+
+static void test_frozen_before_the_decision(void **state)
+{
+    (void)state;
+    explain_and_kill("ASSENT_CRASH=client.all_prepared=stop", 0);
+}
+
+static int open_group(void **state)
+{
+    const struct kit_options options = {.nodes = NODES, .mariadb = true};
+
+    (void)state;
+    kit_open(&kit, "alarms", &options);
+    return 0;
+}
+
+int main(int argc, char **argv)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup(test_a_clean_abort_is_listed_without_an_alarm, settle),
+        cmocka_unit_test_setup(test_a_forced_commit_raises_the_alarm, settle),
+        cmocka_unit_test_setup(test_frozen_after_the_decision, settle),
+        cmocka_unit_test_setup(test_frozen_before_the_decision, settle),
+    };
+
+    kit_main(argc, argv);
+    return kit_close(&kit, cmocka_run_group_tests(tests, open_group, NULL));
+}
