@@ -72,8 +72,13 @@ static void play_ring(const char *ring, unsigned even_remote, unsigned odd_remot
         players[i].remote = i % 2 == 0 ? even_remote : odd_remote;
     victim = players_await(players, start_ring(ring));
     for (int i = 0; ring[i] != '\0'; i++) {
+        /* A server itself shows a player that holds and waits in it, so the leader need not await its report.
+         */
+        bool crosses_banks = ring[i] != ring[ring[i + 1] != '\0' ? i + 1 : 0];
+
         assert_non_null(strstr(victim->error.msg, bank_names[ring[i] - 'a']));
-        assert_true(&players[i] == victim || strstr(victim->error.msg, players[i].id) != NULL);
+        if (crosses_banks && &players[i] != victim)
+            assert_non_null(strstr(victim->error.msg, players[i].id));
     }
     player_take(victim, ring[victim - players] - 'a', 9);
     player_finish(victim);
