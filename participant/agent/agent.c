@@ -17,6 +17,7 @@
 enum {
     AGENT_TICK_MS = 100,
     AGENT_RESOURCES_TICKS = 20, /* resources are reported again after so many ticks, in case a PULL was lost */
+    AGENT_OPEN_TICKS = 10,      /* open branches are reported after so many ticks, if there are any */
     AGENT_KEEP_MS = 600000,     /* how long an ended branch is remembered, to recognise late duplicates */
 };
 
@@ -178,6 +179,7 @@ static void agent_work(void *arg, const struct wire_work *work)
         agent_define(a, &work->definitions[i]);
     for (size_t i = 0; i < work->n_items; i++)
         agent_take_item(a, &work->items[i]);
+    open_branches_abandon(a, &work->abandoned);
     for (size_t i = 0; i < a->n_resources; i++)
         scan_turn(&a->resources[i]);
     if (agent_has_more(a, work))
@@ -220,6 +222,8 @@ static void agent_fill(void *arg, struct wire_pull *pull)
     pull->n_resources =
         a->must_report_resources && a->group != 0 && pull_connected(&a->pull) ? agent_fill_resources(a) : 0;
     pull->resources = a->resource_states;
+    if (pull->n_resources > 0)
+        open_branches_fill(a, pull);
     pull->n_reports = outbox_fill(&a->outbox, pull->number, a->reports);
     pull->reports = a->reports;
     pull->keys_version = a->clients.version;
@@ -268,6 +272,8 @@ static void agent_tick(uv_timer_t *timer)
 
     if (++a->ticks % AGENT_RESOURCES_TICKS == 0)
         a->must_report_resources = true;
+    if (a->ticks % AGENT_OPEN_TICKS == 0 && open_branches_are_due(a))
+        agent_report_resources(a);
     for (size_t i = 0; i < a->n_resources; i++)
         a->resources[i].share.retried = 0;
     DL_FOREACH_SAFE(a->branches.lists[BRANCHES_OPEN], branch, next)
@@ -371,6 +377,7 @@ void agent_release(struct agent *a)
     branches_release(&a->branches);
     verdicts_release(&a->verdicts);
     outbox_release(&a->outbox);
+    buf_release(&a->unprepared);
     pull_release(&a->pull);
     statements_release(&a->statements);
     clients_release(&a->clients);

@@ -7,12 +7,13 @@
 #include <utlist.h>
 
 #include "libtx/shared/log/log.h"
+#include "libtx/shared/wire/lists/wire_unprepared.h"
 
 enum {
     OUTBOX_LIMIT = 8192,
     OUTBOX_BYTES = 8 << 20, /* size limit of the queue; large, because answers to inquiries can be long */
-    /* Room for reports in one PULL; the rest is for the list of resources. */
-    PULL_BYTES = MESSAGE_LIMIT - 65536,
+    /* Room for reports in one PULL; the rest is for the lists of resources and of open branches. */
+    PULL_BYTES = MESSAGE_LIMIT - 65536 - UNPREPARED_BYTES,
     REPORT_OVERHEAD = 96, /* size of an encoded report without its texts */
 };
 

@@ -13,6 +13,7 @@
 #include "coordinator/leader/agents/queues.h"
 #include "coordinator/leader/base/nodes.h"
 #include "coordinator/leader/base/trust.h"
+#include "coordinator/leader/unprepared/unprepared.h"
 #include "libtx/shared/log/crash.h"
 
 enum {
@@ -53,6 +54,7 @@ void agents_locate(struct leader *ld, const struct reply_to *from, const struct 
 
 static void agent_free(struct leader *ld, struct known_agent *a)
 {
+    unprepared_forget(ld, a);
     bindings_leave(a);
     HASH_DEL(ld->agents, a);
     free(a);
@@ -117,7 +119,8 @@ static void answer_pull(struct leader *ld, struct known_agent *a, size_t n)
                                 .items = ld->out.items,
                                 .n_definitions = definitions_take(ld, a),
                                 .definitions = ld->out.definitions,
-                                .nodes = nodes_list(ld)};
+                                .nodes = nodes_list(ld),
+                                .abandoned = unprepared_abandoned(ld, a)};
     a->node_keys_sent = ld->trust.node_keys_version;
     add_clients(ld, a, &m.work);
     a->parked = ld->now - a->heard_ms < PULL_OPEN_MS;
@@ -324,6 +327,7 @@ struct known_agent *agents_heard(struct leader *ld, const struct caller *caller,
     snprintf(a->address, sizeof a->address, "%s", m->address != NULL ? m->address : "");
     denials_take(ld, caller, from, m);
     bindings_take(ld, a, caller, m);
+    unprepared_take(ld, a, m);
     return a;
 }
 
@@ -352,6 +356,7 @@ void agents_clear(struct leader *ld, bool notify)
             leader_reply_deposed(ld, &a->to);
         agent_free(ld, a);
     }
+    buf_release(&ld->out.abandoned);
     bindings_clear(ld);
     denials_clear(ld);
 }

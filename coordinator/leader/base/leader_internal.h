@@ -190,6 +190,9 @@ struct known_agent {
     struct reply_to to;
     uint64_t due_ms; /* when the waiting PULL is answered even without work */
     struct binding *bindings;
+    struct unprepared_branch *unprepared; /* the open branches that the agent has reported */
+    enum wire_listing listing;            /* whether `unprepared` has them all */
+    uint64_t unprepared_checked_ms;       /* when the leader last looked for abandoned ones */
     struct name_clash name_clash;
     UT_hash_handle hh;
 };
@@ -310,6 +313,10 @@ struct leader {
         struct discovered_txn *txns;
     } recovery;
     struct {
+        struct unprepared_txn *txns;
+        size_t n_branches;
+    } unprepared;
+    struct {
         struct denied_resource *by_resource;
         bool has_unlogged; /* saves a search of the table if there is nothing new to log */
     } denials;
@@ -358,7 +365,7 @@ struct leader {
         struct wire_work_item items[REPORT_LIMIT];
         struct wire_definition definitions[RESOURCE_LIMIT];
         struct wire_client_key clients[KEY_LIMIT];
-        struct buf victims;
+        struct buf victims, abandoned;
     } out;
 };
 

@@ -331,6 +331,10 @@ static void encode_pull(struct wire_writer *w, const struct wire_message *m)
     for (size_t i = 0; i < n; i++)
         encode_report(w, &p->reports[i]);
     buf_put_u64(w->to, p->keys_version);
+    if (w->version >= 9) {
+        buf_put_u8(w->to, p->listing);
+        wire_put_list(w, &p->unprepared);
+    }
 }
 
 static void decode_pull(struct wire_reader *r, struct wire_message *m)
@@ -350,6 +354,10 @@ static void decode_pull(struct wire_reader *r, struct wire_message *m)
     for (size_t i = 0; i < p->n_reports; i++)
         decode_report(r, &r->scratch->reports[i]);
     p->keys_version = wire_get_u64(r, "keys' version");
+    if (r->version >= 9) {
+        p->listing = wire_get_enum(r, "listing", LISTING_NONE, LISTING_CUT);
+        wire_get_list(r, "open branches", &p->unprepared);
+    }
 }
 
 static void encode_item(struct wire_writer *w, const struct wire_work_item *p)
@@ -423,6 +431,8 @@ static void encode_work(struct wire_writer *w, const struct wire_message *m)
     wire_put_nodes(w, &m->work.nodes);
     buf_put_u64(w->to, m->work.keys_version);
     wire_put_clients(w, m->work.clients, m->work.n_clients);
+    if (w->version >= 9)
+        wire_put_list(w, &m->work.abandoned);
 }
 
 static void decode_work(struct wire_reader *r, struct wire_message *m)
@@ -443,6 +453,8 @@ static void decode_work(struct wire_reader *r, struct wire_message *m)
     m->work.clients = wire_get_clients(r, &m->work.n_clients);
     if (m->work.keys_version == 0 && m->work.n_clients > 0)
         wire_reject_field(r, "keys' version");
+    if (r->version >= 9)
+        wire_get_list(r, "abandoned branches", &m->work.abandoned);
 }
 
 /* Messages between txadmin and coordinator */

@@ -102,7 +102,7 @@ struct wire_nodes {
     const uint8_t *keys; /* n_keys times KEY_SIZE bytes */
 };
 
-/* An encoded list of open transactions or of deadlock victims; see wire_open.h. */
+/* A list of encoded entries; see wire_open.h and wire_unprepared.h. */
 struct wire_list {
     const uint8_t *data;
     size_t len;
@@ -166,7 +166,7 @@ struct wire_heartbeat {
     /* The client's long-running transactions. Each list replaces the previous one; empty before version 8. */
     struct wire_list open;
     struct wire_list details; /* adds to `open`, and replaces entries of it; empty before version 9 */
-    struct wire_list stamps; /* of the direct branches in `open`; empty before version 9 */
+    struct wire_list stamps;  /* of the direct branches in `open`; empty before version 9 */
 };
 
 struct wire_outcome {
@@ -215,8 +215,8 @@ struct wire_lock {
 };
 
 struct wire_locked {
-    uint8_t state;    /* enum lock_state */
-    uint64_t token;   /* the fencing token of the requester's first lock; 0: it holds none */
+    uint8_t state;  /* enum lock_state */
+    uint64_t token; /* the fencing token of the requester's first lock; 0: it holds none */
     /* The lock's name for LOCK_BROKEN, the exceeded limit for LOCK_FULL. Any text with LOCK_DEADLOCK means that
      * the cycle is unconfirmed, so the client should make a new request. Otherwise NULL. */
     const char *text;
@@ -265,6 +265,9 @@ struct wire_resource {
     const char *error; /* why the resource is down, or what is wrong with its definition; may be NULL */
 };
 
+/* Says whether a PULL lists the agent's open branches. */
+enum wire_listing { LISTING_NONE, LISTING_WHOLE, LISTING_CUT };
+
 /* Asks for work, and reports finished work. An agent's newest PULL replaces its older ones, which never get an
  * answer. */
 struct wire_pull {
@@ -277,6 +280,9 @@ struct wire_pull {
     size_t n_reports;
     const struct wire_report *reports; /* resent until wire_work.received acknowledges them */
     uint64_t keys_version;             /* version of the agent's list of client keys; 0: it has none */
+    /* Since version 9, `resources` comes with the open branches that are older than a second, oldest first. */
+    uint8_t listing; /* enum wire_listing */
+    struct wire_list unprepared;
 };
 
 enum work_kind {
@@ -329,6 +335,7 @@ struct wire_work {
     uint64_t keys_version; /* version of `clients`, which is the complete list; 0: unchanged */
     size_t n_clients;      /* at most KEY_LIMIT; 0 without keys_version */
     const struct wire_client_key *clients;
+    struct wire_list abandoned; /* the entries of wire_pull.unprepared to roll back; since version 9 */
 };
 
 /* Messages between txadmin and coordinator */
