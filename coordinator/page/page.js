@@ -124,6 +124,9 @@ function assess(listed) {
 
 // Agents can inspect only prepared branches, and a transaction that is still open has none.
 const isEnding = (t) => t.state !== 'open';
+const isFinishing = (t) => t.branches.some((b) => b.state === 'committing' || b.state === 'rolling back');
+// Every branch ended as decided, and only the record remains.
+const isHarmless = (t) => t.state === 'heuristic' && !t.suspect && !isFinishing(t);
 
 const victims = (t) => t.blocked.length + t.waiters.length;
 const byHarm = (a, b) => victims(b) - victims(a) || b.locks.length - a.locks.length || b.age_ms - a.age_ms;
@@ -156,9 +159,10 @@ function remedy(t) {
     return ['Its application may have been told that it committed, so bring its agents back if you can. ' +
       'Otherwise look in each database: commit if every branch is prepared, and abort if one never can be.', commit, abort];
   }
-  if (t.branches.some((b) => b.state === 'committing' || b.state === 'rolling back')) {
+  if (isFinishing(t)) {
     return ['The decision is final, and agents carry it out as soon as they can. To see what stops them:', 'doctor'];
   }
+  if (isHarmless(t)) return ['The databases agree. To drop this record:', forget];
   if (t.state === 'heuristic') return ['Check that the databases agree, and repair them if not. Then:', forget];
   return ['It is being decided, so it cannot be resolved by hand. If that takes long:', 'doctor'];
 }
@@ -171,7 +175,7 @@ function facts(t) {
     Transaction: code(t.id),
     Verdict: unlessNone(t.verdict) ? `${t.verdict}, decided by ${t.origin}` : 'none yet',
     Reason: t.reason,
-    Outcome: unlessNone(t.heuristic),
+    Outcome: isHarmless(t) ? 'as decided' : unlessNone(t.heuristic),
     Session: `${t.session} (${t.session_state ?? 'not known'})`,
     Next: t.next,
   };
@@ -210,7 +214,7 @@ function transactionView(t) {
     element('summary', {},
       element('span', {}, t.name ? element('b', { dir: 'auto' }, t.name) : code(t.id), ' ',
         toned('quiet', t.application && `from ${t.application}`)),
-      toned({ heuristic: 'bad', open: 'quiet' }[t.state] ?? 'warn', t.state),
+      isHarmless(t) ? toned('quiet', 'heuristic, harmless') : toned(t.suspect ? 'bad' : isEnding(t) ? 'warn' : 'quiet', t.state),
       harm(t), element('span', {}, age(t.age_ms))),
     isExpanded(t.id) && element('div', { class: 'detail' }, facts(t), element('p', {}, explanation),
       commands.map((command) => commandLine(`txadmin ${command}`)), detailTables(t)));
@@ -352,10 +356,11 @@ function summary(transactions) {
     !status.leader && 'No leader: this node cannot commit',
     some(certain, 'transaction blocks others', 'transactions block others'),
     some(blockers.length - certain, 'transaction may block others', 'transactions may block others'),
-    some(status.ledger.heuristic, 'heuristic outcome'),
+    some(status.ledger.suspect, 'heuristic outcome'),
     resources && some(status.resources.total - status.resources.up, 'resource is down', 'resources are down'),
   ].filter(Boolean);
-  const all = [...urgent, transactions.some(isEnding) && some(total, 'unfinished transaction'),
+  const live = transactions.filter((t) => !isHarmless(t));
+  const all = [...urgent, live.some(isEnding) && some(total - transactions.length + live.length, 'unfinished transaction'),
     some(status.nodes.filter((n) => !n.alive).length, 'node is down', 'nodes are down'), status.warning].filter(Boolean);
   if (all.length > 0) return [urgent.length > 0 ? 'bad' : 'warn', all.join(' · ')];
   return resources ? ['good', 'All nodes and resources are up, and no commit is stuck.'] : ['quiet', 'All nodes are up. This one is a follower.'];

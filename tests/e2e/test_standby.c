@@ -226,6 +226,8 @@ static void test_another_cluster_under_the_name_is_a_hazard(void **state)
     fail_over(right);
     if (!world_wait(KIT_SETTLE_MS, shows_its_end, &s))
         fail_msg("its end is not shown: %s", s.json);
+    assert_non_null(strstr(s.json, "\"suspect\":false"));
+    kit_await_admin(&kit, WORLD_ARGS("show", id), 0, "nothing to repair");
     free(s.json);
     assert_int_equal(kit_receipts(&kit, id), 2);
     forget(id);
