@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "tests/lib/kit.h"
+#include "tests/lib/manual.h"
 
 enum { DONE, REFUSED, USAGE, FINDINGS };
 
@@ -44,13 +45,28 @@ static void serve(const char *settings)
     kit_assert_admin(&kit, WORLD_ARGS("resource", "alter", "bank", settings), DONE, "");
 }
 
+/* Runs the check that the manual recommends before an upgrade. */
+static void assert_upgrade_check(const char *settings, const char *verdict)
+{
+    const char *const words[] = {"host=db1 dbname=bank user=assent_agent passfile=/etc/assent/bank_a.pass",
+                                 settings, "<<'EOF'", "<<'EOF' >verdict", NULL};
+    struct world_output o;
+
+    manual_follow(&(struct manual){.world = kit.world, .page = "docs/upgrade.md", .words = words},
+                  "### Check for a pooler");
+    o = world_run(kit.world, WORLD_ARGS("/bin/cat", "verdict"));
+    assert_string_equal(o.text, verdict);
+    world_output_release(&o);
+}
+
 static void assert_refused(const char *mode, int processes)
 {
     char settings[WORLD_PATH_SIZE];
     struct world_pooler pooler;
 
     world_pooler_open(&pooler, bank, mode, mode, processes);
-    serve(world_pooler_conninfo(&pooler, "assent_agent", settings));
+    assert_upgrade_check(world_pooler_conninfo(&pooler, "assent_agent", settings), "shared sessions\n");
+    serve(settings);
     kit_await_admin(&kit, WORLD_ARGS("resources"), DONE, "assigns sessions per transaction");
     kit_assert_admin(&kit, WORLD_ARGS("resource", "test", "bank"), FINDINGS, "pool_mode = session");
     kit_assert_admin(&kit, WORLD_ARGS("doctor"), FINDINGS, "pool_mode = session");
@@ -115,7 +131,9 @@ static void test_session_pooling_serves_all(void **state)
 
     (void)state;
     world_pooler_open(&pooler, bank, "session", "session", 1);
-    serve(world_pooler_conninfo(&pooler, "assent_agent", settings));
+    assert_upgrade_check(world_server_conninfo(bank, "assent_agent", settings), "ok\n");
+    assert_upgrade_check(world_pooler_conninfo(&pooler, "assent_agent", settings), "ok\n");
+    serve(settings);
     kit_await_admin(&kit, WORLD_ARGS("resource", "test", "bank"), DONE, "keeps each session for the agent");
     kit_await_admin(&kit, WORLD_ARGS("resources"), DONE, "up");
     assert_pays(world_pooler_conninfo(&pooler, "app", settings));
