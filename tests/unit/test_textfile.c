@@ -140,6 +140,47 @@ static void test_values_and_comments(void **state)
     }
 }
 
+/* Release 0.1.0 had no comments after a value, and 0.2.0 took every # after a blank for one. */
+static void test_a_hash_in_a_resources_settings(void **state)
+{
+    static const struct {
+        const char *given, *value; /* a NULL value means that the line is refused */
+    } cases[] = {
+        {"password = #abcd", "password = #abcd"},
+        {"password\t=\t#abcd user=u # mine", "password\t=\t#abcd user=u"},
+        {"password= #abcd user=u", "password= #abcd user=u"},
+        {"dbname = #1 sslpassword = #2", "dbname = #1 sslpassword = #2"},
+        {"password=ab\\ #cd", "password=ab\\ #cd"},
+        {"password=a\\ #b\\ #c user='u v' # mine", "password=a\\ #b\\ #c user='u v'"},
+        {"password= #abcd", NULL},
+        {"password=ab\\ # user=u", NULL},
+        {"password = # none", "password ="},
+        {"password = #not needed here", "password ="},
+        {"passfile=/p password = #old", "passfile=/p password ="},
+        {"port = #5433", "port ="},
+        {"password=YQ== #base64", "password=YQ=="},
+        {"password=a #user=u", "password=a"},
+        {"password='' #none", "password=''"},
+        {"password=a\\\\ #b", "password=a\\\\"},
+        {"password=a\\ # ends in a backslash", "password=a\\"},
+        {"application_name=password = #x", "application_name=password ="},
+    };
+    static const char start[] = "mariadb host=h ";
+    char line[128], *key, *value;
+    struct tx_error e;
+
+    (void)state;
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        int rc;
+
+        snprintf(line, sizeof line, "resource.a = %s%s", start, cases[i].given);
+        rc = conf_line_split(line, &key, &value, &e);
+        if (cases[i].value == NULL ? rc != TX_EINVAL || strstr(e.msg, "resource.a: the # may be") == NULL
+                                   : rc != TX_OK || strcmp(value + strlen(start), cases[i].value) != 0)
+            fail_msg("\"%s\" gives \"%s\"", cases[i].given, rc == TX_OK ? value : e.msg);
+    }
+}
+
 static void test_what_is_not_certain_is_refused(void **state)
 {
     static const struct {
@@ -219,6 +260,7 @@ int main(void)
         cmocka_unit_test(test_too_much_is_refused),
         cmocka_unit_test(test_what_another_library_would_misread),
         cmocka_unit_test(test_values_and_comments),
+        cmocka_unit_test(test_a_hash_in_a_resources_settings),
         cmocka_unit_test(test_what_is_not_certain_is_refused),
         cmocka_unit_test(test_a_file_of_that_name_is_not_passed_over),
         cmocka_unit_test(test_existing_names_are_not_cut),

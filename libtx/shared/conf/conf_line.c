@@ -6,6 +6,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "libtx/shared/conf/pairs.h"
 #include "libtx/shared/conf/textfile.h"
 
 /* Detects U+00A0, which is common in text that was copied from a web page. */
@@ -24,9 +25,67 @@ static bool starts_word(const char *value, const char *p)
     return p == value || isblank((unsigned char)p[-1]) || (p - value >= 2 && is_no_break_space(p - 2));
 }
 
+/* Release 0.1.0 had no comments after a value, so a resource's password could begin with a #, or contain one
+ * after an escaped blank. */
+
+enum hash_meaning { HASH_COMMENT, HASH_TEXT, HASH_AMBIGUOUS };
+
+/* Returns the number of pairs before the end of the text or a comment, or -1 if it is not a list of pairs. */
+static int count_pairs(const char *text)
+{
+    char keyword[PAIR_KEYWORD_SIZE], value[PAIR_VALUE_SIZE];
+    int n = 0;
+
+    for (; strchr("#", text[strspn(text, " \t")]) == NULL; n++) {
+        if (!pair_read(&text, keyword, value))
+            return -1;
+    }
+    return n;
+}
+
+/* Whether an empty value makes little sense for the keyword, and a # may begin one. */
+static bool is_free_text(const char *keyword)
+{
+    return strstr(keyword, "password") != NULL || strcmp(keyword, "user") == 0 ||
+           strcmp(keyword, "dbname") == 0;
+}
+
+/* `pair` is the text of the pair whose value would contain the #. */
+static enum hash_meaning weigh_hash_in_pair(const char *pair, const char *keyword, const char *hash,
+                                            bool has_passfile)
+{
+    const char *equals = strchr(pair, '=');
+    bool stands_alone = hash[1] == '\0' || starts_with_blank(hash + 1);
+    int pairs = count_pairs(pair);
+
+    if (pairs < 0 || hash < equals)
+        return HASH_COMMENT;
+    if (hash != equals + 1 + strspn(equals + 1, " \t")) /* it follows an escaped blank */
+        return stands_alone ? HASH_AMBIGUOUS : HASH_TEXT;
+    if (stands_alone || !is_free_text(keyword) || (has_passfile && strcmp(keyword, "password") == 0))
+        return HASH_COMMENT;
+    /* "password= #word" at the end may also be an empty password and a comment. */
+    return pairs > 1 || isblank((unsigned char)equals[-1]) ? HASH_TEXT : HASH_AMBIGUOUS;
+}
+
+/* `value` is "KIND SETTINGS". `hash` follows a blank, outside quotes. */
+static enum hash_meaning weigh_hash(const char *value, const char *hash)
+{
+    char keyword[PAIR_KEYWORD_SIZE], text[PAIR_VALUE_SIZE];
+    const char *next = value + strcspn(value, " \t");
+    bool has_passfile = false;
+
+    for (const char *pair = next; pair < hash && pair_read(&next, keyword, text); pair = next) {
+        if (next > hash)
+            return weigh_hash_in_pair(pair, keyword, hash, has_passfile);
+        has_passfile = has_passfile || strcmp(keyword, "passfile") == 0;
+    }
+    return HASH_COMMENT;
+}
+
 /* Returns the # that begins a comment in an unquoted value, or NULL. A resource's settings may contain quoted
- * parts after a =, and backslash escapes. Sets *open if a # follows an unclosed quote. */
-static char *find_comment(char *value, bool *open)
+ * parts after a =, and backslash escapes. Sets *ambiguous if a # may or may not begin one. */
+static char *find_comment(char *value, bool is_resource, bool *ambiguous)
 {
     char *passed = NULL;
     bool quoted = false;
@@ -34,16 +93,21 @@ static char *find_comment(char *value, bool *open)
     for (char *p = value; *p != '\0'; p++) {
         bool begins = *p == '#' && starts_word(value, p);
 
-        if (*p == '\\' && p[1] != '\0')
+        if (*p == '\\' && p[1] != '\0') {
             p++;
-        else if (*p == '\'')
+        } else if (*p == '\'') {
             quoted = !quoted && p > value && strchr("= \t", p[-1]) != NULL;
-        else if (begins && !quoted)
-            return p;
-        else if (begins)
+        } else if (begins && !quoted) {
+            enum hash_meaning meaning = is_resource ? weigh_hash(value, p) : HASH_COMMENT;
+
+            *ambiguous = meaning == HASH_AMBIGUOUS;
+            if (meaning != HASH_TEXT)
+                return p;
+        } else if (begins) {
             passed = p;
+        }
     }
-    *open = quoted && passed != NULL;
+    *ambiguous = quoted && passed != NULL;
     return NULL;
 }
 
@@ -76,10 +140,10 @@ static bool has_foreign_comment(const char *value)
 
 static int cut_comment(const char *key, char *value, struct tx_error *e)
 {
-    bool open = false;
-    char *comment = find_comment(value, &open);
+    bool ambiguous = false;
+    char *comment = find_comment(value, strncmp(key, "resource.", strlen("resource.")) == 0, &ambiguous);
 
-    if (open ||
+    if (ambiguous ||
         (comment == NULL ? may_hide_a_comment(value) : comment != value && may_be_a_path(value, comment)))
         return err_set(e, TX_EINVAL,
                        "%.60s: the # may be a part of the value, or begin a comment; put the value in double "
