@@ -2,6 +2,7 @@
 #include <inttypes.h>
 
 #include "coordinator/txadmin/tools/save.h"
+#include "libtx/calls/peers/peers.h"
 #include "libtx/shared/util/json.h"
 
 static void print_made(const struct arguments *a, uint64_t index, const char *warning)
@@ -24,9 +25,14 @@ static void print_made(const struct arguments *a, uint64_t index, const char *wa
 
 enum exit_status verb_backup(const struct arguments *a)
 {
-    struct ledger_fetch fetch = {.arguments = a, .verb = "backup"};
-    enum exit_status status = save_file(a->operands[0], save_ledger, &fetch);
+    struct ledger_fetch fetch = {
+        .arguments = a, .verb = "backup", .deadline_ms = call_now_ms() + a->timeout_ms};
+    enum exit_status status;
 
+    do {
+        fetch.is_dropped = false;
+        status = save_file(a->operands[0], save_ledger, &fetch);
+    } while (fetch.is_dropped);
     if (status == EXIT_DONE)
         print_made(a, number_of(fetch.answer, "index"), json_text(fetch.answer, "warning"));
     cJSON_Delete(fetch.answer);

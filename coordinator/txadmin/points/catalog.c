@@ -58,9 +58,8 @@ static void catalog_discard(const char *dir, const cJSON *point)
         complain("no restore point was made, and its files in %s were removed", dir);
 }
 
-enum exit_status catalog_add(const struct arguments *a, const char *dir, cJSON *point)
+enum exit_status catalog_add(struct ledger_fetch *fetch, const char *dir, cJSON *point)
 {
-    struct ledger_fetch fetch = {.arguments = a, .verb = "point_ledger"};
     char ledger[PATH_MAX], description[PATH_MAX];
     enum exit_status status;
 
@@ -68,9 +67,10 @@ enum exit_status catalog_add(const struct arguments *a, const char *dir, cJSON *
         complain("the coordinator's answer is malformed");
         return EXIT_REFUSED;
     }
-    fetch.answer = cJSON_DetachItemFromObject(point, "backup");
-    status = save_file(catalog_path(dir, point, "ledger", ledger), save_ledger, &fetch);
-    cJSON_Delete(fetch.answer);
+    fetch->verb = "point_ledger";
+    fetch->answer = cJSON_DetachItemFromObject(point, "backup");
+    status = save_file(catalog_path(dir, point, "ledger", ledger), save_ledger, fetch);
+    cJSON_Delete(fetch->answer);
     cJSON_DeleteItemFromObject(point, "ok");
     json_add_number(point, "version", CATALOG_VERSION);
     if (status == EXIT_DONE)

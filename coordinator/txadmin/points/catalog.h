@@ -6,7 +6,7 @@
 
 #include <limits.h>
 
-#include "coordinator/txadmin/tools/txadmin.h"
+#include "coordinator/txadmin/tools/save.h"
 
 enum { CATALOG_DIR_SIZE = PATH_MAX - 128 };
 
@@ -14,8 +14,8 @@ enum { CATALOG_DIR_SIZE = PATH_MAX - 128 };
  * is writable. */
 bool catalog_open(const struct arguments *a, bool for_writing, char dir[CATALOG_DIR_SIZE]);
 /* Saves the restore point that the leader has returned in `point`. Afterwards `point` has the same fields as an
- * item from catalog_read(). */
-enum exit_status catalog_add(const struct arguments *a, const char *dir, cJSON *point);
+ * item from catalog_read(). The caller sets `arguments` and `deadline_ms` of a zeroed `fetch`. */
+enum exit_status catalog_add(struct ledger_fetch *fetch, const char *dir, cJSON *point);
 /* Adds the descriptions to an array, oldest first, each with the path of its "ledger". Skips damaged or
  * unreadable ones, and then returns false. */
 bool catalog_read(const char *dir, cJSON *points);

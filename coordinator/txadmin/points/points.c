@@ -35,6 +35,11 @@ enum exit_status points_fail(const struct arguments *a, enum exit_status status)
     return status;
 }
 
+unsigned points_timeout_ms(const struct arguments *a)
+{
+    return a->timeout_given ? a->timeout_ms : POINTS_TIMEOUT_MS;
+}
+
 enum exit_status points_ask(const struct arguments *a, const char *verb, const char *name, cJSON **answer)
 {
     cJSON *question = caller_question(verb);
@@ -47,8 +52,7 @@ enum exit_status points_ask(const struct arguments *a, const char *verb, const c
         complain("--without takes names of resources, separated by commas");
         return points_fail(a, EXIT_USAGE);
     }
-    if (!a->timeout_given)
-        with_timeout.timeout_ms = POINTS_TIMEOUT_MS;
+    with_timeout.timeout_ms = points_timeout_ms(a);
     cJSON_AddStringToObject(question, "name", name);
     json_add_number(question, "max_pause_ms", a->max_pause_ms);
     status = caller_ask(&with_timeout, question, answer);

@@ -5,6 +5,8 @@
 #include "coordinator/txadmin/tools/txadmin.h"
 #include "libtx/shared/databases/point_step.h"
 
+/* Returns --timeout, or its default for restore points and snapshots. */
+unsigned points_timeout_ms(const struct arguments *a);
 /* Like caller_ask(), but adds --without and --max-pause to the question. Copies the list "without" into the
  * answer. */
 enum exit_status points_ask(const struct arguments *a, const char *verb, const char *name, cJSON **answer);

@@ -7,6 +7,7 @@
 #include "coordinator/txadmin/points/catalog.h"
 #include "coordinator/txadmin/points/points.h"
 #include "coordinator/txadmin/tools/table.h"
+#include "libtx/calls/peers/peers.h"
 #include "libtx/shared/util/utf8.h"
 #include "libtx/shared/util/words.h"
 
@@ -71,19 +72,26 @@ static enum exit_status point_print(const struct arguments *a, cJSON *point)
     return EXIT_DONE;
 }
 
+/* Makes a new restore point if a change of leader takes the ledger of the last one away. */
 static enum exit_status point_create(const struct arguments *a, const char *dir)
 {
-    cJSON *point;
-    enum exit_status status = points_ask(a, "point_create", a->operands[0], &point);
+    uint64_t deadline_ms = call_now_ms() + points_timeout_ms(a);
     struct arguments plain = *a;
+    struct ledger_fetch fetch;
 
-    if (status != EXIT_DONE)
-        return status;
     plain.json = false;
-    cJSON_AddStringToObject(point, "name", a->operands[0]);
-    if (catalog_add(&plain, dir, point) == EXIT_DONE)
-        return point_print(a, point);
-    cJSON_Delete(point);
+    do {
+        cJSON *point;
+        enum exit_status status = points_ask(a, "point_create", a->operands[0], &point);
+
+        if (status != EXIT_DONE)
+            return status;
+        cJSON_AddStringToObject(point, "name", a->operands[0]);
+        fetch = (struct ledger_fetch){.arguments = &plain, .deadline_ms = deadline_ms};
+        if (catalog_add(&fetch, dir, point) == EXIT_DONE)
+            return point_print(a, point);
+        cJSON_Delete(point);
+    } while (fetch.is_dropped);
     return points_fail(a, EXIT_REFUSED);
 }
 

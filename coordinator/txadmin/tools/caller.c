@@ -165,8 +165,7 @@ enum exit_status caller_report_error(const struct arguments *a, enum exit_status
     return status;
 }
 
-/* Sends a question and returns its answer, which may be {"ok": false, …}. */
-static enum exit_status caller_exchange(const struct arguments *a, cJSON *question, cJSON **answer)
+enum exit_status caller_exchange(const struct arguments *a, cJSON *question, cJSON **answer)
 {
     char *text = cJSON_PrintUnformatted(question);
     struct asking q = {.arguments = a,
@@ -202,14 +201,14 @@ static void complain_of_answer(const cJSON *answer)
         complain("%s", json_text(answer, "error"));
 }
 
-enum exit_status caller_ask(const struct arguments *a, cJSON *question, cJSON **answer)
+enum exit_status caller_check(const struct arguments *a, cJSON **answer)
 {
-    enum exit_status status = caller_exchange(a, question, answer);
+    enum exit_status status;
 
     if (!a->json)
         clean_texts(*answer);
-    if (status != EXIT_DONE || json_is_true(*answer, "ok"))
-        return status;
+    if (json_is_true(*answer, "ok"))
+        return EXIT_DONE;
     if (a->json) {
         status = caller_print_answer(*answer);
     } else {
@@ -219,6 +218,13 @@ enum exit_status caller_ask(const struct arguments *a, cJSON *question, cJSON **
     }
     *answer = NULL;
     return status;
+}
+
+enum exit_status caller_ask(const struct arguments *a, cJSON *question, cJSON **answer)
+{
+    enum exit_status status = caller_exchange(a, question, answer);
+
+    return status == EXIT_DONE ? caller_check(a, answer) : status;
 }
 
 enum exit_status caller_print_answer(cJSON *answer)

@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
+#include <poll.h>
 #include <sodium.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -11,10 +12,15 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "libtx/calls/peers/peers.h"
 #include "libtx/shared/files/durable.h"
 #include "libtx/shared/util/json.h"
 
-enum { PIECE_COUNT_LIMIT = 1 << 16 /* most pieces that one backup may have */ };
+enum {
+    PIECE_COUNT_LIMIT = 1 << 16, /* most pieces that one backup may have */
+    /* The longest pause before a new start. It is random, so that two backups stop replacing each other. */
+    RESTART_PAUSE_MS = 500,
+};
 
 /* Decodes hexadecimal text into `f`, and returns the number of bytes. Returns 0 if the text is malformed or a
  * write fails; ferror() distinguishes the two. */
@@ -34,11 +40,22 @@ static size_t write_hex(FILE *f, const char *text)
 static enum exit_status piece_fetch(struct ledger_fetch *fetch, uint64_t at)
 {
     cJSON *question = caller_question(fetch->verb);
+    enum exit_status status;
 
     json_add_number(question, "at", at);
     json_add_number(question, "number", number_of(fetch->answer, "number"));
     cJSON_Delete(fetch->answer);
-    return caller_ask(fetch->arguments, question, &fetch->answer);
+    status = caller_exchange(fetch->arguments, question, &fetch->answer);
+    if (status != EXIT_DONE)
+        return status;
+    fetch->is_dropped = at > 0 && cJSON_GetNumberValue(json_member(fetch->answer, "code")) == TX_EREFUSED &&
+                        call_now_ms() + RESTART_PAUSE_MS < fetch->deadline_ms;
+    if (!fetch->is_dropped)
+        return caller_check(fetch->arguments, &fetch->answer);
+    cJSON_Delete(fetch->answer);
+    fetch->answer = NULL;
+    poll(NULL, 0, (int)randombytes_uniform(RESTART_PAUSE_MS));
+    return EXIT_SILENCE;
 }
 
 enum exit_status save_ledger(void *arg, FILE *f)

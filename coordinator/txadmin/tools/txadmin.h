@@ -124,6 +124,10 @@ void credentials_close(void);
 
 /* caller.c */
 
+/* Like caller_ask(), but also returns EXIT_DONE for an answer with "ok": false, and cleans no texts. */
+enum exit_status caller_exchange(const struct arguments *a, cJSON *question, cJSON **answer);
+/* Finishes what caller_ask() does, after caller_exchange() has returned EXIT_DONE. */
+enum exit_status caller_check(const struct arguments *a, cJSON **answer);
 /* Sends a question and waits for the answer, at most for a->timeout_ms. Frees the question. After EXIT_DONE the
  * caller frees *answer; unless --json was given, its texts are safe to print on a terminal. After any other
  * status the error is already printed, with --json as an answer with "ok": false. */
