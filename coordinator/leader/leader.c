@@ -358,6 +358,7 @@ static void follow_up(struct leader *ld, const struct record *r, const struct le
     case RECORD_FORGET:
     case RECORD_LOCK:
     case RECORD_BREAK_LOCK:
+    case RECORD_POSITION:
         break;
     case RECORD_ADD_NODE:
     case RECORD_REMOVE_NODE:
@@ -431,7 +432,7 @@ void leader_proposed(struct leader *ld, uint64_t now, uint64_t ticket, bool comm
 
 void leader_snapshot(const struct leader *ld, struct buf *out)
 {
-    ledger_snapshot(ld->ledger, out);
+    ledger_snapshot_whole(ld->ledger, out);
 }
 
 int leader_restore(struct leader *ld, const void *data, size_t len, struct tx_error *e)

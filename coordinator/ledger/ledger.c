@@ -469,6 +469,10 @@ static int ledger_dispatch(struct ledger *l, uint64_t index, const struct record
         return ledger_apply_lock(l, index, r, result);
     case RECORD_BREAK_LOCK:
         return ledger_apply_break(l, index, r, result);
+    case RECORD_POSITION:
+        ledger_put_position(l, r->position.resource,
+                            &(struct ledger_position){r->position.text, r->position.problem});
+        break;
     }
     return 0;
 }
@@ -477,7 +481,7 @@ int ledger_apply(struct ledger *l, uint64_t index, const struct record *r, struc
 {
     int rc;
 
-    assert(r->type >= RECORD_OPEN_SESSION && r->type <= RECORD_BREAK_LOCK);
+    assert(r->type >= RECORD_OPEN_SESSION && r->type <= RECORD_POSITION);
     memset(result, 0, sizeof *result);
     l->locks.now_ms = r->at_ms;
     rc = ledger_dispatch(l, index, r, result);

@@ -74,6 +74,12 @@ struct ledger_resource {
     uint64_t added_ms, altered_ms; /* altered_ms: 0 if never */
 };
 
+/* The server on which a resource's branches were last committed (leader/lineage/lineage.h). */
+struct ledger_position {
+    const char *text;    /* only agents interpret it; "": none */
+    const char *problem; /* why an operator must accept the server; "": no need */
+};
+
 /* A coordinator of the group, and where it listens for clients. */
 struct ledger_node {
     uint64_t id;
@@ -156,6 +162,10 @@ const struct session *ledger_session(const struct ledger *l, uint64_t id);
 const struct decision *ledger_decision(const struct ledger *l, uint64_t session, uint64_t sequence);
 const struct ledger_node *ledger_get_node(const struct ledger *l, uint64_t id);
 const struct ledger_resource *ledger_get_resource(const struct ledger *l, const char *name);
+/* Both strings are "" if the resource is unknown. */
+struct ledger_position ledger_get_position(const struct ledger *l, const char *resource);
+/* Returns whether a resource has a position. Then the log and its snapshots have version RECORD_POSITIONS. */
+bool ledger_has_positions(const struct ledger *l);
 /* NULL if the ledger does not know the key. */
 const struct ledger_key *ledger_get_key(const struct ledger *l, const uint8_t key[KEY_SIZE]);
 /* Returns a number that changes whenever the keys do. It is the same on all nodes, and never 0. */
@@ -186,9 +196,12 @@ void ledger_count(const struct ledger *l, struct ledger_counts *out);
 /* How many branches in the resource have a heuristic outcome; 0 if the resource is unknown. */
 size_t ledger_heuristic_in(const struct ledger *l, const char *resource);
 
-/* Writes the whole state as bytes, with a version, and reads it back. ledger_restore() replaces the state.
- * After TX_ECORRUPT, TX_EPROTO or TX_ENOMEM it is unchanged. */
+/* Writes the state as bytes, with a version, and reads it back. ledger_restore() replaces the state. After
+ * TX_ECORRUPT, TX_EPROTO or TX_ENOMEM it is unchanged. This form is for backups, and lacks the positions: the
+ * databases may be restored too, and older versions can read it. */
 void ledger_snapshot(const struct ledger *l, struct buf *out);
+/* Like ledger_snapshot(), with the positions. */
+void ledger_snapshot_whole(const struct ledger *l, struct buf *out);
 /* Marks a valid snapshot, in place, as "rewound": the databases were restored to the same moment. A restore
  * from it treats sessions below `next_session` as expired instead of lost. */
 void ledger_snapshot_rewind(uint8_t *snapshot, uint64_t next_session);

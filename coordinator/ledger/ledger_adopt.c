@@ -13,9 +13,10 @@
  * the result still fits into a double, as JSON needs. */
 enum { RESTORE_PER_MS_BITS = 12 };
 
+/* No backup has positions. */
 bool ledger_may_begin(const struct ledger *l)
 {
-    return l->next_session < RESTORE_LIMIT && l->keys_version < RESTORE_LIMIT &&
+    return !ledger_has_positions(l) && l->next_session < RESTORE_LIMIT && l->keys_version < RESTORE_LIMIT &&
            l->locks.next_token < RESTORE_LIMIT;
 }
 

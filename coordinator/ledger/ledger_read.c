@@ -102,6 +102,22 @@ const struct ledger_resource *ledger_get_resource(const struct ledger *l, const 
     return r == NULL ? NULL : &r->r;
 }
 
+struct ledger_position ledger_get_position(const struct ledger *l, const char *resource)
+{
+    const struct resource_entry *r = ledger_find_resource(l, resource);
+
+    return r == NULL ? (struct ledger_position){"", ""} : (struct ledger_position){r->position, r->problem};
+}
+
+bool ledger_has_positions(const struct ledger *l)
+{
+    for (const struct resource_entry *r = l->resources; r != NULL; r = r->hh.next) {
+        if (r->position[0] != '\0' || r->problem[0] != '\0')
+            return true;
+    }
+    return false;
+}
+
 const struct ledger_node *ledger_get_node(const struct ledger *l, uint64_t id)
 {
     const struct node_entry *n = ledger_find_node(l, id);

@@ -27,6 +27,9 @@ enum { LEDGER_SNAPSHOT_REWOUND = 6, SNAPSHOT_VERSION_AT = 4, SNAPSHOT_NEXT_SESSI
 /* Version 7 is written once the group has used a lock. A flag after the next session says whether the snapshot
  * is rewound, and the locks follow the keys. There is no version 5. */
 enum { LEDGER_SNAPSHOT_LOCKS = 7, SNAPSHOT_REWOUND_AT = 24 };
+/* Version 8 is a frame: magic number, version, a snapshot of an earlier version, and the position of each of
+ * its resources. */
+enum { LEDGER_SNAPSHOT_POSITIONS = 8 };
 
 /* Writing */
 
@@ -136,6 +139,21 @@ void ledger_snapshot(const struct ledger *l, struct buf *out)
         put_known_key(out, e);
     if (ledger_uses_locks(l))
         lock_snapshot_put(&l->locks, out);
+}
+
+void ledger_snapshot_whole(const struct ledger *l, struct buf *out)
+{
+    bool has_positions = ledger_has_positions(l);
+
+    if (has_positions) {
+        buf_put_u32(out, LEDGER_SNAPSHOT_MAGIC);
+        buf_put_u32(out, LEDGER_SNAPSHOT_POSITIONS);
+    }
+    ledger_snapshot(l, out);
+    for (const struct resource_entry *r = l->resources; has_positions && r != NULL; r = r->hh.next) {
+        buf_put_str(out, r->position);
+        buf_put_str(out, r->problem);
+    }
 }
 
 /* Reading. These functions return TX_ECORRUPT or TX_ENOMEM. */
@@ -355,7 +373,31 @@ static bool settled(const struct ledger *l)
     return ledger_locks_settled(l);
 }
 
-static int get_ledger(struct ledger *l, struct cur *c, uint32_t version)
+static int get_positions(struct ledger *l, struct cur *c)
+{
+    for (const struct resource_entry *r = l->resources; r != NULL; r = r->hh.next) {
+        struct ledger_position p = {.text = cur_str_required(c, TEXT_LIMIT)};
+
+        p.problem = cur_str_required(c, TEXT_LIMIT);
+        if (c->bad)
+            return TX_ECORRUPT;
+        ledger_put_position(l, r->name, &p);
+    }
+    return ledger_has_positions(l) ? 0 : TX_ECORRUPT;
+}
+
+/* Skips the head of a frame of version 8. Returns false if there is none. */
+static bool get_frame(struct cur *c)
+{
+    struct cur ahead = *c;
+
+    if (cur_u32(&ahead) != LEDGER_SNAPSHOT_MAGIC || cur_u32(&ahead) != LEDGER_SNAPSHOT_POSITIONS)
+        return false;
+    *c = ahead;
+    return true;
+}
+
+static int get_ledger(struct ledger *l, struct cur *c, uint32_t version, bool has_positions)
 {
     int rc;
 
@@ -377,6 +419,8 @@ static int get_ledger(struct ledger *l, struct cur *c, uint32_t version)
         rc = get_known_keys(l, c);
     if (rc == 0 && version >= LEDGER_SNAPSHOT_LOCKS)
         rc = lock_snapshot_get(&l->locks, c);
+    if (rc == 0 && has_positions)
+        rc = get_positions(l, c);
     return rc == 0 && (!cur_done(c) || !settled(l)) ? TX_ECORRUPT : rc;
 }
 
@@ -393,7 +437,7 @@ static int get_header(const struct ledger *l, struct cur *c, uint32_t *out, stru
         return err_set(
             e, TX_EPROTO,
             "snapshot of the ledger has version %u and this program knows up to %d: upgrade this node",
-            (unsigned)version, LEDGER_SNAPSHOT_LOCKS);
+            (unsigned)version, LEDGER_SNAPSHOT_POSITIONS);
     if (group != l->group)
         return err_set(e, TX_ECORRUPT, "snapshot of the ledger of another group (%016llx, not %016llx)",
                        (unsigned long long)group, (unsigned long long)l->group);
@@ -407,14 +451,16 @@ int ledger_restore(struct ledger *l, const void *data, size_t len, struct tx_err
     struct ledger old;
     struct cur c;
     uint32_t version = 0;
+    bool has_positions;
     int rc;
 
     cur_init(&c, data, len);
+    has_positions = get_frame(&c);
     rc = get_header(l, &c, &version, e);
     if (rc != 0)
         return rc;
     fresh = ledger_new(l->group);
-    rc = fresh == NULL ? TX_ENOMEM : get_ledger(fresh, &c, version);
+    rc = fresh == NULL ? TX_ENOMEM : get_ledger(fresh, &c, version, has_positions);
     if (rc != 0) {
         err_set(e, rc, "snapshot of the ledger: %s", tx_strerror(rc));
         goto out;

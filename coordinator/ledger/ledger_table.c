@@ -358,6 +358,16 @@ struct resource_entry *ledger_put_resource(struct ledger *l, const struct ledger
     return e;
 }
 
+void ledger_put_position(struct ledger *l, const char *resource, const struct ledger_position *p)
+{
+    struct resource_entry *e = ledger_find_resource(l, resource);
+
+    if (e == NULL)
+        return;
+    text_copy(e->position, p->text, TEXT_LIMIT);
+    text_copy(e->problem, p->problem, TEXT_LIMIT);
+}
+
 void ledger_remove_resource(struct ledger *l, struct resource_entry *r)
 {
     HASH_DELETE(hh, l->resources, r);

@@ -43,6 +43,7 @@ struct decision_entry {
 struct resource_entry {
     struct ledger_resource r;
     char name[NAME_LIMIT + 1], kind[NAME_LIMIT + 1], settings[SETTINGS_LIMIT + 1];
+    char position[TEXT_LIMIT + 1], problem[TEXT_LIMIT + 1]; /* see struct ledger_position */
     size_t n_heuristic; /* branches in this resource with a heuristic outcome */
     UT_hash_handle hh;
 };
@@ -112,6 +113,8 @@ void ledger_remove_decision(struct ledger *l, struct decision_entry *e);
 struct resource_entry *ledger_find_resource(const struct ledger *l, const char *name);
 /* Adds the resource, or replaces all fields of an existing one. NULL: out of memory, nothing has changed. */
 struct resource_entry *ledger_put_resource(struct ledger *l, const struct ledger_resource *r);
+/* Does nothing if the resource does not exist. */
+void ledger_put_position(struct ledger *l, const char *resource, const struct ledger_position *p);
 void ledger_remove_resource(struct ledger *l, struct resource_entry *r);
 
 struct node_entry *ledger_find_node(const struct ledger *l, uint64_t id);

@@ -90,6 +90,12 @@ static bool heuristic_valid(const struct record *r)
            name_valid(r->heuristic.resource) && text_valid(r->heuristic.text, TEXT_LIMIT);
 }
 
+static bool position_valid(const struct record *r)
+{
+    return name_valid(r->position.resource) && r->position.text != NULL && r->position.problem != NULL &&
+           text_valid(r->position.text, TEXT_LIMIT) && text_valid(r->position.problem, TEXT_LIMIT);
+}
+
 static bool valid(const struct record *r)
 {
     switch (r->type) {
@@ -131,6 +137,8 @@ static bool valid(const struct record *r)
         return r->lock.op <= LOCK_WITHDRAW && lock_request_valid(&r->lock);
     case RECORD_BREAK_LOCK:
         return r->break_lock.name != NULL && text_valid(r->break_lock.name, LOCK_NAME_LIMIT);
+    case RECORD_POSITION:
+        return position_valid(r);
     }
     return false;
 }
@@ -257,6 +265,11 @@ static void record_put_body(struct buf *b, const struct record *r)
         buf_put_str(b, r->break_lock.name);
         buf_put_u64(b, r->break_lock.token);
         break;
+    case RECORD_POSITION:
+        buf_put_str(b, r->position.resource);
+        buf_put_str(b, r->position.text);
+        buf_put_str(b, r->position.problem);
+        break;
     }
 }
 
@@ -279,6 +292,8 @@ unsigned record_version(const struct record *r)
         return restore_version(r);
     if (r->type == RECORD_LOCK || r->type == RECORD_BREAK_LOCK)
         return RECORD_LOCKS;
+    if (r->type == RECORD_POSITION)
+        return RECORD_POSITIONS;
     return r->type == RECORD_GRANT_KEY ? RECORD_GRANTS : RECORD_COMMON;
 }
 
@@ -454,6 +469,11 @@ static void record_get_body(struct record_reader *reader, struct record *r)
         r->break_lock.name = cur_str_required(c, LOCK_NAME_LIMIT);
         r->break_lock.token = cur_u64(c);
         break;
+    case RECORD_POSITION:
+        r->position.resource = cur_str_required(c, NAME_LIMIT);
+        r->position.text = cur_str_required(c, TEXT_LIMIT);
+        r->position.problem = cur_str_required(c, TEXT_LIMIT);
+        break;
     }
 }
 
@@ -503,6 +523,7 @@ const char *record_type_name(enum record_type t)
         [RECORD_GRANT_KEY] = "grant key",
         [RECORD_LOCK] = "lock",
         [RECORD_BREAK_LOCK] = "break lock",
+        [RECORD_POSITION] = "position",
     };
 
     if ((size_t)t >= sizeof names / sizeof names[0] || names[t] == NULL)

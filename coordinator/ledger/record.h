@@ -16,7 +16,7 @@
 #include "libtx/shared/util/words.h"
 
 /* Version 4 is the first that was released. Version 5 added GRANT_KEY. Version 6 added RESTORE to a restore
- * point. Version 7 added LOCK and BREAK_LOCK.
+ * point. Version 7 added LOCK and BREAK_LOCK. Version 8 added POSITION.
  *
  * A node stops at an entry that is too new for it. So an entry has the lowest version that knows all its
  * records, and the leader proposes a record that is newer than RECORD_COMMON only after readers_check(). If an
@@ -28,7 +28,8 @@ enum {
     RECORD_GRANTS = 5,
     RECORD_REWIND = 6,
     RECORD_LOCKS = 7,
-    RECORD_VERSION = 7,
+    RECORD_POSITIONS = 8,
+    RECORD_VERSION = 8,
 };
 
 enum record_type {
@@ -57,6 +58,7 @@ enum record_type {
     RECORD_GRANT_KEY,  /* adds resources to all agent keys with the same name */
     RECORD_LOCK,       /* a client's request for a named lock */
     RECORD_BREAK_LOCK, /* an operator takes a lock from its owners */
+    RECORD_POSITION,   /* replaces the position of a resource's server; see struct ledger_position */
 };
 
 struct record {
@@ -118,6 +120,9 @@ struct record {
             const char *name;
             uint64_t token; /* owners with a greater token keep the lock */
         } break_lock;
+        struct {
+            const char *resource, *text, *problem; /* the last two may be empty */
+        } position;
     };
 };
 

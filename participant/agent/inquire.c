@@ -275,6 +275,30 @@ static void inquire_moment(struct agent *a, const struct txid *id, struct resour
     inquire_text(a, id, r, "moment", r->ops->moment);
 }
 
+static void lineage_done(void *arg, const struct rm_lineage_answer *answer, const char *error)
+{
+    cJSON *o = answer != NULL ? cJSON_CreateObject() : NULL;
+
+    /* The position comes last. So if memory runs out, an answer with a position is complete. */
+    if (o != NULL && cJSON_AddStringToObject(o, "lacks", answer->lacks) != NULL &&
+        cJSON_AddBoolToObject(o, "successor", answer->is_successor) != NULL &&
+        cJSON_AddBoolToObject(o, "lacks_witness", answer->lacks_witness) != NULL)
+        cJSON_AddStringToObject(o, "position", answer->position);
+    rm_report_send(o, error, inquire_done, arg);
+}
+
+static void inquire_lineage(struct agent *a, const struct txid *id, struct resource *r, const cJSON *question)
+{
+    const struct rm_lineage l = {json_text(question, "position"), json_text(question, "gid"),
+                                 json_text(question, "proof")};
+    struct agent_inquiry *q;
+
+    if (r->ops->lineage == NULL)
+        inquire_reply(a, id, r->name, NULL, "this kind of resource cannot check its server");
+    else if ((q = inquiry_new(a, id, r)) != NULL)
+        r->ops->lineage(r->rm, &l, lineage_done, q);
+}
+
 static void inquire_point(struct agent *a, const struct txid *id, struct resource *r, const cJSON *question)
 {
     const char *name = cJSON_GetStringValue(cJSON_GetObjectItem(question, "point"));
@@ -356,6 +380,7 @@ static const struct inquiry_kind questions[] = {
     {"diagnose", "diagnose", false, inquire_resource},
     {"identify", "identify", false, inquire_identity},
     {"moment", "moment", false, inquire_moment},
+    {"lineage", "lineage", false, inquire_lineage},
     {"point", "resource", false, inquire_point},
     {"waits", "waits", false, inquire_waits},
     {"test", "test", true, inquire_test},

@@ -84,6 +84,7 @@ const struct rm_ops rm_mariadb_ops = {
     .diagnose = rm_mariadb_diagnose,
     .test = rm_mariadb_test,
     .identify = rm_mariadb_identify,
+    .lineage = rm_mariadb_lineage,
     .waits = rm_mariadb_waits,
     .point = rm_mariadb_point,
 };

@@ -128,6 +128,7 @@ const struct rm_ops rm_pg_ops = {
     .identify = rm_pg_identify,
     .waits = rm_pg_waits,
     .moment = rm_pg_moment,
+    .lineage = rm_pg_position,
     .slots = rm_pg_slots,
     .point = rm_pg_point,
 };

@@ -118,6 +118,22 @@ struct rm_look {
     const char *backend;
 };
 
+/* The question of rm_ops.lineage(). Everything is borrowed for the call, and may be "". */
+struct rm_lineage {
+    const char *position; /* from an earlier answer, by any agent */
+    /* The witness: a branch that was committed recently, and the proof from its vote. */
+    const char *gid, *proof;
+};
+
+struct rm_lineage_answer {
+    char position[TEXT_LIMIT + 1]; /* names this server, and the witness or else the old position's commit */
+    char lacks[TEXT_LIMIT + 1];    /* why the server does not continue the old position; "": it does */
+    bool is_successor;             /* the old position names another server or timeline */
+    bool lacks_witness;
+};
+/* After a failure `answer` is NULL, and `error` says why. */
+typedef void (*rm_lineage_cb)(void *arg, const struct rm_lineage_answer *answer, const char *error);
+
 struct rm_options {
     uv_loop_t *loop;
     const char *name; /* the resource's name */
@@ -222,6 +238,9 @@ struct rm_ops {
      * branch that has written something before this call has an earlier proof, and every branch that begins
      * after the answer has a later one (pg_proof_is_later()). NULL: the proofs of this kind have no order. */
     void (*moment)(struct rm *rm, rm_text_cb done, void *arg);
+    /* Checks whether the server has the commits that were finished in this resource. It writes nothing. NULL:
+     * this kind cannot find out. */
+    void (*lineage)(struct rm *rm, const struct rm_lineage *question, rm_lineage_cb done, void *arg);
     /* Says which sessions wait for whose locks; see rm_waits.h. NULL: this kind cannot find out. */
     void (*waits)(struct rm *rm, rm_json_cb done, void *arg);
     /* Answers "USED LIMIT": how many transactions the whole server has prepared, and how many it allows. NULL:

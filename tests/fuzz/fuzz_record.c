@@ -188,6 +188,7 @@ void fuzz_ledger_entry(struct buf *entry)
         {.type = RECORD_LOCK, .session = 1, .sequence = 3, .lock = {LOCK_ACQUIRE, 1, 1, 5, 0, "a"}},
         {.type = RECORD_LOCK, .session = 1, .sequence = 4, .lock = {LOCK_WITHDRAW, 0, 1, 1, 0, "a"}},
         {.type = RECORD_BREAK_LOCK, .break_lock = {"a", 1}},
+        {.type = RECORD_POSITION, .position = {"a", "1 1", ""}},
         {.type = RECORD_DECIDE,
          .session = 1,
          .sequence = 1,

@@ -42,7 +42,8 @@ static void copy_data(struct world_server *s, struct world_server *of)
 
 struct world_server *world_server_copy(struct world *w, const char *name, struct world_server *of)
 {
-    struct world_server *s = world_server_make(w, name, NULL);
+    struct world_server *s =
+        world_server_make(w, name, &(struct world_server_options){.mariadb = of->engine == &world_mariadb});
 
     copy_data(s, of);
     world_server_start(s);
@@ -131,16 +132,17 @@ void world_standby_promote(struct world_server *standby)
 
 void world_server_take_over(struct world_server *heir, struct world_server *dead)
 {
+    const char *key = heir->engine == &world_mariadb ? "--port=" : "port=";
     char **arg = heir->process->argv, port[32];
 
     if (world_process_running(heir->process))
         world_server_stop(heir);
-    while (*arg != NULL && strncmp(*arg, "port=", 5) != 0)
+    while (*arg != NULL && strncmp(*arg, key, strlen(key)) != 0)
         arg++;
     if (*arg == NULL)
         world_fail(heir->world, "%s has no port", heir->name);
     heir->port = dead->port;
-    snprintf(port, sizeof port, "port=%u", heir->port);
+    snprintf(port, sizeof port, "%s%u", key, heir->port);
     free(*arg);
     *arg = strdup(port);
     world_server_start(heir);

@@ -157,6 +157,41 @@ static void test_header(void **state)
     ledger_free(other);
 }
 
+static void test_positions(void **state)
+{
+    struct kit k, other;
+    struct buf plain, backup, whole;
+
+    (void)state;
+    fill(&k);
+    take(k.l, &plain);
+    kit_apply(&k, (struct record){.type = RECORD_POSITION, .position = {"unknown", "7 1", ""}});
+    assert_false(ledger_has_positions(k.l));
+    kit_apply(&k, (struct record){.type = RECORD_POSITION, .position = {"bank_b", "7 2", "it is behind"}});
+    take(k.l, &backup);
+    assert_int_equal(backup.len, plain.len);
+    assert_memory_equal(backup.data, plain.data, plain.len);
+
+    buf_init(&whole);
+    ledger_snapshot_whole(k.l, &whole);
+    assert_false(whole.failed);
+    assert_int_equal(whole.data[4], RECORD_POSITIONS);
+    kit_init(&other);
+    for (size_t len = plain.len; len < whole.len; len++)
+        assert_int_equal(ledger_restore(other.l, whole.data, len, NULL), TX_ECORRUPT);
+    assert_int_equal(ledger_restore(other.l, whole.data, whole.len, NULL), 0);
+    kit_assert_same(k.l, other.l);
+    assert_string_equal(ledger_get_position(other.l, "bank_a").text, "");
+    assert_string_equal(ledger_get_position(other.l, "bank_b").text, "7 2");
+    assert_string_equal(ledger_get_position(other.l, "bank_b").problem, "it is behind");
+    assert_false(ledger_may_begin(other.l));
+    buf_release(&plain);
+    buf_release(&backup);
+    buf_release(&whole);
+    kit_release(&k);
+    kit_release(&other);
+}
+
 /* Nodes */
 
 /* Returns the offset of the first node. Its id and the length of its address take the 12 bytes before the
@@ -215,7 +250,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_restore_replaces),   cmocka_unit_test(test_every_truncation),
         cmocka_unit_test(test_every_byte_flipped), cmocka_unit_test(test_header),
-        cmocka_unit_test(test_nodes_refused),
+        cmocka_unit_test(test_positions),          cmocka_unit_test(test_nodes_refused),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

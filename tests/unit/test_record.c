@@ -84,6 +84,7 @@ static size_t samples(struct record out[MOST_SAMPLES])
     out[n++] = (struct record){.type = RECORD_GRANT_KEY, .key = {.key = SOME_KEY, .name = "a", .grant = "b,c"}};
     out[n++] = (struct record){.type = RECORD_LOCK, .lock = {LOCK_REQUIRE, 1, 5, 6, 7, "stock/7"}};
     out[n++] = (struct record){.type = RECORD_BREAK_LOCK, .break_lock = {"stock/7", 9}};
+    out[n++] = (struct record){.type = RECORD_POSITION, .position = {name63, text255, ""}};
     return n;
 }
 
@@ -117,6 +118,11 @@ static void assert_same_body(const struct record *a, const struct record *b)
         assert_true(a->lock.number == b->lock.number && a->lock.thread == b->lock.thread);
         assert_int_equal(a->lock.handle, b->lock.handle);
         assert_string_equal(a->lock.name, b->lock.name);
+        break;
+    case RECORD_POSITION:
+        assert_string_equal(a->position.resource, b->position.resource);
+        assert_string_equal(a->position.text, b->position.text);
+        assert_string_equal(a->position.problem, b->position.problem);
         break;
     case RECORD_BREAK_LOCK:
         assert_int_equal(a->break_lock.token, b->break_lock.token);
@@ -252,7 +258,7 @@ static void test_empty_and_version(void **state)
 /* An entry gets the lowest version that can hold its records, so that the previous release can read it. */
 static void test_lowest_version(void **state)
 {
-    static const uint8_t backup[] = {'A', 'X', 'A', 'L', RECORD_VERSION, 0, 0, 0, 1};
+    static const uint8_t backup[] = {'A', 'X', 'A', 'L', RECORD_LOCKS, 0, 0, 0, 1};
     struct record records[] = {
         {.type = RECORD_END, .session = 1},
         {.type = RECORD_GRANT_KEY, .key = {.key = SOME_KEY, .name = "a", .grant = "b"}},
@@ -269,7 +275,7 @@ static void test_lowest_version(void **state)
     assert_int_equal(entry.data[0], RECORD_GRANTS);
     buf_release(&entry);
     entry_of(&entry, records + 3, 1);
-    assert_int_equal(entry.data[0], RECORD_VERSION);
+    assert_int_equal(entry.data[0], RECORD_LOCKS);
     buf_release(&entry);
 }
 
@@ -533,7 +539,7 @@ static void test_type_names(void **state)
     for (int t = RECORD_OPEN_SESSION; t <= RECORD_REVOKE_KEY; t++)
         assert_string_not_equal(record_type_name((enum record_type)t), "unknown");
     assert_string_equal(record_type_name((enum record_type)0), "unknown");
-    assert_string_equal(record_type_name((enum record_type)(RECORD_BREAK_LOCK + 1)), "unknown");
+    assert_string_equal(record_type_name((enum record_type)(RECORD_POSITION + 1)), "unknown");
     assert_string_equal(record_type_name((enum record_type)200), "unknown");
 }
 

@@ -20,6 +20,7 @@
  *   rm_mariadb_inspect.c    answers for the operator
  *   rm_mariadb_test.c       a test for the operator
  *   rm_mariadb_identity.c   which server it is
+ *   rm_mariadb_lineage.c    whether it has the commits that were finished in the resource
  *
  * All these files follow some rules:
  *
@@ -367,6 +368,7 @@ void rm_mariadb_diagnose(struct rm *rm, const char *prefix, rm_json_cb done, voi
 void rm_mariadb_waits(struct rm *rm, rm_json_cb done, void *arg);
 void rm_mariadb_test(struct rm *rm, const char *gid, rm_json_cb done, void *arg);
 
+void rm_mariadb_lineage(struct rm *rm, const struct rm_lineage *question, rm_lineage_cb done, void *arg);
 void rm_mariadb_identify(struct rm *rm, rm_text_cb done, void *arg);
 
 #endif

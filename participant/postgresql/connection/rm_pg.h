@@ -18,6 +18,7 @@
  *   rm_pg_settle.c     a staged branch: look, and end the session that may still prepare it
  *   rm_pg_standby.c    whether the synchronous standby has what the server has done
  *   rm_pg_lineage.c    whether a vote's xid means the same on the present server
+ *   rm_pg_position.c   whether the server has the commits that were finished in the resource
  *   rm_pg_list.c       the prepared branches
  *   rm_pg_inspect.c    answers for the operator
  *   rm_pg_test.c       a test for the operator, on a connection of its own
@@ -410,6 +411,7 @@ void rm_pg_waits(struct rm *rm, rm_json_cb done, void *arg);
 void rm_pg_test(struct rm *rm, const char *gid, rm_json_cb done, void *arg);
 void rm_pg_identify(struct rm *rm, rm_text_cb done, void *arg);
 void rm_pg_moment(struct rm *rm, rm_text_cb done, void *arg);
+void rm_pg_position(struct rm *rm, const struct rm_lineage *question, rm_lineage_cb done, void *arg);
 void rm_pg_slots(struct rm *rm, rm_text_cb done, void *arg);
 
 #endif

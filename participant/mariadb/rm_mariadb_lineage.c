@@ -1,0 +1,106 @@
+/* rm_mariadb_lineage: whether the server has the commits that were finished in the resource; see
+ * rm_mariadb_impl.h.
+ *
+ * A position is "SERVER_ID TIME GID": a server, and the receipt of a committed branch. A replica has another
+ * server_id than its primary. A missing receipt counts as present if the server has deleted receipts of that
+ * age. */
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "libtx/shared/util/memory.h"
+#include "participant/mariadb/connection/rm_mariadb_impl.h"
+
+enum { NUMBER_SIZE = 24 };
+enum lineage_column { COLUMN_SERVER, COLUMN_OLD, COLUMN_WITNESS, COLUMN_CUTOFF };
+
+struct maria_lineage {
+    struct maria_job job; /* must be first, because it is cast to this struct */
+    rm_lineage_cb done;
+    void *arg;
+    char server[NUMBER_SIZE], at[NUMBER_SIZE], gid[GID_SIZE]; /* the old position; "": it lacks that part */
+    char witness[GID_SIZE];
+};
+
+/* Writes the SQL for the receipt's key. If `gid` names no branch, that is NULL, which matches no row. */
+static void lineage_key(const char *gid, char key[XA_KEY_SQL_SIZE])
+{
+    struct txid id;
+    unsigned branch;
+
+    if (gid_parse(gid, &id, &branch))
+        xa_xid_key(&id, branch, key);
+    else
+        snprintf(key, XA_KEY_SQL_SIZE, "NULL");
+}
+
+#define RECEIPT_TIME "(SELECT UNIX_TIMESTAMP(at) FROM assent.receipt WHERE gid = %s)"
+
+static void maria_lineage_start(struct maria_job *job, struct maria_conn *c)
+{
+    const struct maria_lineage *l = (struct maria_lineage *)job;
+    char old[XA_KEY_SQL_SIZE], witness[XA_KEY_SQL_SIZE], sql[512];
+    const char *const batch[] = {"SET TRANSACTION ISOLATION LEVEL READ COMMITTED", sql};
+
+    lineage_key(l->gid, old);
+    lineage_key(l->witness, witness);
+    snprintf(sql, sizeof sql, "SELECT @@server_id, " RECEIPT_TIME ", " RECEIPT_TIME ", " RECEIPT_TIME, old,
+             witness, "''");
+    rm_mariadb_send(c, batch, 2, false);
+}
+
+static void maria_lineage_judge(const struct maria_lineage *l, const struct maria_reply *reply)
+{
+    const char *server = rm_mariadb_text(reply, 1, COLUMN_SERVER);
+    const char *witness_at = rm_mariadb_value(reply, 1, COLUMN_WITNESS);
+    const char *cutoff = rm_mariadb_value(reply, 1, COLUMN_CUTOFF);
+    bool is_deleted = cutoff != NULL && strtod(cutoff, NULL) >= strtod(l->at, NULL);
+    struct rm_lineage_answer a = {.is_successor = l->server[0] != '\0' && strcmp(server, l->server) != 0,
+                                  .lacks_witness = l->witness[0] != '\0' && witness_at == NULL};
+
+    if (l->gid[0] != '\0' && rm_mariadb_value(reply, 1, COLUMN_OLD) == NULL && !is_deleted)
+        snprintf(a.lacks, sizeof a.lacks, "it lacks the receipt of %s, which was committed on server_id %s",
+                 l->gid, l->server);
+    snprintf(a.position, sizeof a.position, "%.20s %.20s %s", server, witness_at != NULL ? witness_at : l->at,
+             witness_at != NULL ? l->witness : l->gid);
+    l->done(l->arg, &a, NULL);
+}
+
+static void maria_lineage_replied(struct maria_job *job, struct maria_conn *c, const struct maria_reply *reply)
+{
+    struct maria_lineage *l = (struct maria_lineage *)job;
+    char error[TEXT_LIMIT + 1];
+
+    rm_mariadb_conn_release(c, true);
+    if (rm_mariadb_all_done(reply, 2)) {
+        maria_lineage_judge(l, reply);
+    } else {
+        rm_mariadb_error_text(rm_mariadb_failure(reply), error, sizeof error);
+        l->done(l->arg, NULL, error);
+    }
+    free(l);
+}
+
+static void maria_lineage_dropped(struct rm_job *job, int code, const char *text)
+{
+    struct maria_lineage *l = (struct maria_lineage *)job;
+
+    (void)code;
+    l->done(l->arg, NULL, text);
+    free(l);
+}
+
+void rm_mariadb_lineage(struct rm *rm, const struct rm_lineage *question, rm_lineage_cb done, void *arg)
+{
+    struct maria_lineage *l = memory_require(1, sizeof *l, "an inquiry");
+
+    l->job = (struct maria_job){.base = {.first = true, .dropped = maria_lineage_dropped},
+                                .start = maria_lineage_start,
+                                .replied = maria_lineage_replied};
+    l->done = done;
+    l->arg = arg;
+    if (sscanf(question->position, "%23s %23s %99s", l->server, l->at, l->gid) != 3)
+        l->at[0] = l->gid[0] = '\0';
+    snprintf(l->witness, sizeof l->witness, "%s", question->gid);
+    rm_pool_submit(&maria_rm_of(rm)->pool, &l->job.base);
+}

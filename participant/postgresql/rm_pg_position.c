@@ -1,0 +1,163 @@
+/* rm_pg_position: whether the server has the commits that were finished in the resource; see rm_pg.h.
+ *
+ * A position is "SYSTEM TIMELINE PROOF": a server, and the vote's proof of a committed branch. It does not use
+ * the end of the server's log, because a synchronous standby may lack that without lacking a commit. */
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "libtx/shared/util/memory.h"
+#include "participant/postgresql/connection/rm_pg.h"
+
+enum position_result { RESULT_OLD, RESULT_WITNESS, RESULT_LSN, RESULT_HISTORY, POSITION_RESULTS };
+
+struct pg_position {
+    struct pg_job job; /* must be first, because it is cast to this struct */
+    rm_lineage_cb done;
+    void *arg;
+    char system[PG_SYSTEM_SIZE]; /* "": there is no old position */
+    uint32_t timeline;
+    struct pg_proof old, witness; /* the xid is "" if there is none */
+};
+
+static bool is_of_other_timeline(const struct pg_conn *c, const struct pg_proof *p)
+{
+    return p->timeline != 0 && p->timeline != c->timeline;
+}
+
+static void position_status_sql(const struct pg_proof *p, char sql[96])
+{
+    if (p->xid[0] == '\0')
+        snprintf(sql, 96, "SELECT NULL");
+    else
+        snprintf(sql, 96, "SELECT pg_catalog.pg_xact_status('%s')", p->xid);
+}
+
+static void position_start(struct pg_job *job, struct pg_conn *c)
+{
+    const struct pg_position *p = (struct pg_position *)job;
+    char old[96], witness[96], history[96];
+    const char *const sql[POSITION_RESULTS] = {old, witness, "SELECT pg_catalog.pg_current_wal_insert_lsn()",
+                                               history};
+    bool needs_history = (p->timeline != 0 && p->timeline != c->timeline) || is_of_other_timeline(c, &p->old) ||
+                         is_of_other_timeline(c, &p->witness);
+
+    position_status_sql(&p->old, old);
+    position_status_sql(&p->witness, witness);
+    rm_pg_lineage_question(c, history);
+    rm_pg_send_batch(c, sql, needs_history && c->timeline > 1 ? POSITION_RESULTS : RESULT_HISTORY);
+}
+
+/* pg_xact_status() fails like this for an xid that the server has not issued yet. */
+static bool is_in_future(const PGresult *r)
+{
+    return rm_pg_is_sqlstate(r, "22023");
+}
+
+/* Returns a result whose failure may pass, or NULL. The agent does without what it may never read. */
+static const PGresult *position_failure(const struct pg_reply *reply)
+{
+    for (int i = 0; i < reply->n; i++) {
+        const PGresult *r = rm_pg_result(reply, i);
+
+        if (PQresultStatus(r) != PGRES_TUPLES_OK && !is_in_future(r) && !rm_pg_is_sqlstate(r, "42501") &&
+            !rm_pg_is_sqlstate(r, "42883") && !rm_pg_is_sqlstate(r, "3F000") && !rm_pg_is_sqlstate(r, "58P01"))
+            return r;
+    }
+    return NULL;
+}
+
+/* Returns whether the server has the log of `timeline` up to `lsn`. Without the history, a later timeline is
+ * taken to have it. */
+static bool has_log(const struct pg_conn *c, const struct pg_reply *reply, uint32_t timeline, uint64_t lsn)
+{
+    const char *history = rm_pg_value(rm_pg_result(reply, RESULT_HISTORY), 0);
+    uint64_t end = pg_lsn_parse(rm_pg_value(rm_pg_result(reply, RESULT_LSN), 0));
+
+    if (timeline == c->timeline)
+        return end == 0 || lsn <= end;
+    if (history == NULL)
+        return timeline < c->timeline;
+    return rm_pg_history_fork(history, timeline, &end) && lsn <= end;
+}
+
+/* The status is null if there is no xid, or if it is so old that the server has deleted its status. */
+static bool has_commit(const struct pg_conn *c, const struct pg_reply *reply, const struct pg_proof *p,
+                       enum position_result which)
+{
+    const char *status = rm_pg_value(rm_pg_result(reply, (int)which), 0);
+
+    if (p->system[0] != '\0' && (strcmp(p->system, c->system) != 0 || !has_log(c, reply, p->timeline, p->lsn)))
+        return false;
+    return !is_in_future(rm_pg_result(reply, (int)which)) &&
+           (status == NULL || strcmp(status, "committed") == 0);
+}
+
+static void position_judge(const struct pg_position *p, const struct pg_conn *c, const struct pg_reply *reply,
+                           struct rm_lineage_answer *a)
+{
+    bool has_old = p->system[0] != '\0';
+    char proof[PROOF_LIMIT + 1];
+
+    if (has_old && strcmp(p->system, c->system) != 0)
+        snprintf(a->lacks, sizeof a->lacks, "its system identifier is %s, and branches were committed on %s",
+                 c->system, p->system);
+    else if (has_old && !has_log(c, reply, p->timeline, 0))
+        snprintf(a->lacks, sizeof a->lacks,
+                 "it is on timeline %" PRIu32 ", and branches were committed on timeline %" PRIu32, c->timeline,
+                 p->timeline);
+    else if (!has_commit(c, reply, &p->old, RESULT_OLD))
+        snprintf(a->lacks, sizeof a->lacks, "it lacks the commit of xid %s on timeline %" PRIu32, p->old.xid,
+                 p->timeline);
+    a->is_successor = has_old && p->timeline != c->timeline;
+    a->lacks_witness = !has_commit(c, reply, &p->witness, RESULT_WITNESS);
+    pg_proof_format(a->lacks_witness || p->witness.xid[0] == '\0' ? &p->old : &p->witness, proof);
+    snprintf(a->position, sizeof a->position, "%s %" PRIu32 " %s", c->system, c->timeline, proof);
+}
+
+static void position_replied(struct pg_job *job, struct pg_conn *c, const struct pg_reply *reply)
+{
+    struct pg_position *p = (struct pg_position *)job;
+    const PGresult *failure = position_failure(reply);
+    struct rm_lineage_answer a = {0};
+    char error[TEXT_LIMIT + 1];
+
+    if (failure != NULL)
+        rm_pg_error_text(failure, error, sizeof error);
+    else
+        position_judge(p, c, reply, &a);
+    rm_pg_conn_release(c, true);
+    if (failure != NULL)
+        p->done(p->arg, NULL, error);
+    else
+        p->done(p->arg, &a, NULL);
+    free(p);
+}
+
+static void position_dropped(struct rm_job *job, int code, const char *text)
+{
+    struct pg_position *p = (struct pg_position *)job;
+
+    (void)code;
+    p->done(p->arg, NULL, text);
+    free(p);
+}
+
+void rm_pg_position(struct rm *rm, const struct rm_lineage *question, rm_lineage_cb done, void *arg)
+{
+    struct pg_position *p = memory_require(1, sizeof *p, "an inquiry");
+    int proof_at = 0;
+
+    p->job = (struct pg_job){.base = {.first = true, .dropped = position_dropped},
+                             .start = position_start,
+                             .replied = position_replied};
+    p->done = done;
+    p->arg = arg;
+    if (sscanf(question->position, "%23s %9" SCNu32 " %n", p->system, &p->timeline, &proof_at) != 2 ||
+        !pg_proof_parse(question->position + proof_at, &p->old))
+        p->old = (struct pg_proof){0};
+    if (!pg_proof_parse(question->proof, &p->witness))
+        p->witness = (struct pg_proof){0};
+    rm_pool_submit(&pg_rm_of(rm)->pool, &p->job.base);
+}
