@@ -170,6 +170,26 @@ static void take_scans(struct admin_task *t)
     }
 }
 
+int admin_ask_witnesses(struct admin_task *t, const char *id, struct tx_error *e)
+{
+    return ask_witnesses(t, cJSON_AddArrayToObject(t->answer, "witnesses"), "trace", id, e);
+}
+
+unsigned admin_find_unprepared(const struct admin_task *t)
+{
+    uint64_t begun = 0, known = 0;
+    const cJSON *item;
+
+    cJSON_ArrayForEach(item, json_member(t->answer, "witnesses"))
+    {
+        struct advice_witness w = witness_of(item);
+
+        begun |= w.begun;
+        known |= w.prepared | w.committed;
+    }
+    return (unsigned)__builtin_ffsll((long long)(begun & ~known));
+}
+
 /* look: {} -> resources: [{resource, scan | unanswered}]. Makes the agents scan for prepared branches now. When
  * the answer arrives, the lists of transactions contain what they found. */
 int admin_look(struct admin_task *t, struct tx_error *e)

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "coordinator/admin/admin_task.h"
+#include "coordinator/leader/base/leader_internal.h"
 #include "coordinator/ledger/locks/lock_table.h"
 
 static void audit_label(void *arg, const struct leader_transaction *transaction)
@@ -40,11 +41,37 @@ static int parse_verdict(const char *text, enum verdict *out, struct tx_error *e
     return TX_OK;
 }
 
+/* Proposes COMMIT after the agents have answered, unless one of them knows of a branch that is not prepared. */
+static void commit_if_prepared(struct admin_task *t)
+{
+    struct leader *ld = t->with->leader;
+    unsigned branch = admin_find_unprepared(t);
+    struct txid id;
+
+    cJSON_DeleteItemFromObjectCaseSensitive(t->answer, "witnesses");
+    if (t->error.code != TX_OK || !txid_parse(json_text(t->answer, "id"), &id))
+        return;
+    if (branch != 0 && ledger_branch_status(leader_ledger(ld), &id) == STATUS_OPEN)
+        err_set(&t->error, TX_EREFUSED,
+                "branch %u is not prepared, although an agent began it, so a commit would lose its work and "
+                "split the transaction; resolve it as abort",
+                branch);
+    else
+        (void)admin_act_begin(
+            t, leader_resolve(ld, ld->now, leader_wall(ld), &id, VERDICT_COMMIT, on_resolved, t, &t->error));
+}
+
+static void note_unasked(void *arg, const struct leader_transaction *transaction)
+{
+    *(bool *)arg = transaction->is_incomplete && !transaction->left_to_operator;
+}
+
 int admin_resolve(struct admin_task *t, struct tx_error *e)
 {
     enum verdict verdict = VERDICT_NONE;
     const char *text = "";
     char id_text[TXID_TEXT_SIZE];
+    bool is_unasked = false;
     struct txid id;
     int rc = admin_task_id(t, &id, e);
 
@@ -61,6 +88,13 @@ int admin_resolve(struct admin_task *t, struct tx_error *e)
     if (rc != TX_OK || cJSON_AddStringToObject(t->answer, "asked", text) == NULL)
         return err_set(e, TX_ENOMEM, "no memory for the answer");
     (void)leader_show(t->with->leader, t->now, t->wall, &id, audit_label, t);
+    /* The agents' reports lack young branches, and those that were rolled back. So ask the agents now. After a
+     * restore that would prove nothing, because a branch that is gone may have committed. */
+    (void)leader_show(t->with->leader, t->now, t->wall, &id, note_unasked, &is_unasked);
+    if (verdict == VERDICT_COMMIT && is_unasked) {
+        t->finish = commit_if_prepared;
+        return admin_ask_witnesses(t, id_text, e);
+    }
     rc = leader_resolve(t->with->leader, t->now, t->wall, &id, verdict, on_resolved, t, e);
     return admin_act_begin(t, rc);
 }

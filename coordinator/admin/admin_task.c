@@ -116,10 +116,14 @@ static enum audit_outcome outcome_of(int code)
 
 void admin_task_unref(struct admin_task *t)
 {
+    void (*finish)(struct admin_task * t) = t->finish;
+
+    if (t->refs == 1 && finish != NULL) {
+        t->finish = NULL;
+        finish(t);
+    }
     if (--t->refs > 0)
         return;
-    if (t->finish != NULL)
-        t->finish(t);
     if (admin_task_is_act(t) && (!t->quiet || t->error.code != TX_OK))
         admin_audit_write(t, outcome_of(t->error.code));
     task_answer(t);

@@ -64,9 +64,10 @@ struct admin_task {
     cJSON *answer;         /* the JSON object to send; it starts as {"ok": true} */
     struct tx_error error; /* if the code is not TX_OK, the answer is this error */
     unsigned refs;
-    void (*finish)(struct admin_task *t); /* called just before the answer is sent; may be NULL */
-    struct admin_awaited *awaited;        /* answers of agents that the task waits for */
-    size_t inquired_bytes;                /* size of the answers that agents have sent so far */
+    /* Called once, before the last reference is dropped. It may take a new one. May be NULL. */
+    void (*finish)(struct admin_task *t);
+    struct admin_awaited *awaited; /* answers of agents that the task waits for */
+    size_t inquired_bytes;         /* size of the answers that agents have sent so far */
     struct admin_task *prev, *next;
 };
 
@@ -171,6 +172,11 @@ int admin_show(struct admin_task *t, struct tx_error *e);
 /* Adds advice for the operator to a transaction that is part of the answer. Keeps a reference to the task while
  * it asks agents. */
 int admin_advise(struct admin_task *t, cJSON *transaction, struct tx_error *e);
+/* Asks an agent of every resource what it knows about the transaction `id`, and adds "witnesses" to the answer.
+ */
+int admin_ask_witnesses(struct admin_task *t, const char *id, struct tx_error *e);
+/* Returns the number of a branch that one of those agents began and none sees prepared; 0 if there is none. */
+unsigned admin_find_unprepared(const struct admin_task *t);
 int admin_look(struct admin_task *t, struct tx_error *e);
 
 int admin_resolve(struct admin_task *t, struct tx_error *e);

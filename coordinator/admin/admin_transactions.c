@@ -6,6 +6,7 @@
 
 #include "coordinator/admin/admin_task.h"
 #include "coordinator/leader/deadlocks/victims.h"
+#include "coordinator/leader/unprepared/unprepared.h"
 
 static cJSON *branch_json(const struct leader_branch *b)
 {
@@ -18,6 +19,8 @@ static cJSON *branch_json(const struct leader_branch *b)
     cJSON_AddStringToObject(o, "heuristic", heuristic_name((enum heuristic)b->heuristic));
     json_add_number(o, "prepared_ms", b->prepared_ms);
     admin_add_text(o, "problem", b->problem);
+    if (b->holder != NULL)
+        cJSON_AddStringToObject(o, "holder", b->holder);
     return o;
 }
 
@@ -41,10 +44,20 @@ static cJSON *transaction_json(const struct leader_transaction *t)
     admin_add_text(o, "application", t->application);
     admin_add_text(o, "next", t->next);
     cJSON_AddBoolToObject(o, "left_to_operator", t->left_to_operator);
+    cJSON_AddBoolToObject(o, "incomplete", t->is_incomplete);
     branches = cJSON_AddArrayToObject(o, "branches");
     for (size_t i = 0; i < t->n_branches; i++)
         cJSON_AddItemToArray(branches, branch_json(&t->branches[i]));
     return o;
+}
+
+/* Adds "unseen", the reason why the branches in some resource may be missing from the answer. */
+static void add_unseen(const struct admin_task *t, cJSON *to)
+{
+    char why[TEXT_LIMIT + 1];
+
+    if (unprepared_find_unseen(t->with->leader, why))
+        cJSON_AddStringToObject(to, "unseen", why);
 }
 
 /* transactions: {all, in_doubt, left_to_operator, older_ms, resource, limit, after} -> one page of transactions
@@ -115,6 +128,7 @@ int admin_transactions(struct admin_task *t, struct tx_error *e)
     admin_list_init(&w.list, t);
     leader_each_transaction(t->with->leader, t->now, t->wall, text == NULL ? NULL : &after, add_transaction,
                             &w);
+    add_unseen(t, t->answer);
     return admin_list_end(&w.list, t->answer, "transactions", e);
 }
 
@@ -238,6 +252,8 @@ int admin_show(struct admin_task *t, struct tx_error *e)
     if (!leader_show(leader, t->now, t->wall, &id, take_transaction, &transaction))
         return nothing_known(leader_ledger(leader), &id, e);
     cJSON_AddItemToObject(t->answer, "transaction", transaction);
+    if (json_is_true(transaction, "incomplete"))
+        add_unseen(t, transaction);
     rc = admin_advise(t, transaction, e);
     if (json_is_true(t->question, "brief"))
         return rc;

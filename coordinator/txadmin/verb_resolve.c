@@ -60,12 +60,12 @@ static enum exit_status confirm_verdict(const char *verdict, const cJSON *advice
         snprintf(question, sizeof question, "Careful: %s. It cannot be undone.", risk);
         return confirm_word(question, verdict);
     }
-    return confirm(
-        strcmp(verdict, "commit") == 0
-            ? "This commits every branch that is prepared. A branch that was never prepared is lost:\n"
-              "its changes will be missing, although the others commit. It cannot be undone."
-            : "This rolls every branch back. The transaction's changes are lost in all resources.\n"
-              "It cannot be undone.");
+    return confirm(strcmp(verdict, "commit") == 0
+                       ? "This commits every branch that is prepared. A branch that was never prepared is "
+                         "lost, and may not be\n"
+                         "listed: its changes will be missing, although the others commit. It cannot be undone."
+                       : "This rolls every branch back. The transaction's changes are lost in all resources.\n"
+                         "It cannot be undone.");
 }
 
 /* Takes the recommended verdict if the operator has given none, and asks for a confirmation. */

@@ -97,6 +97,18 @@ static void print_branches(const cJSON *branches)
     print_section(&table);
 }
 
+static void print_incomplete(const cJSON *t)
+{
+    if (!json_is_true(t, "incomplete"))
+        return;
+    printf(
+        "\nThe transaction may have more branches: one that was never prepared can vanish without a trace.\n");
+    if (*json_text(t, "unseen") != '\0')
+        printf("Also, %s.\n", json_text(t, "unseen"));
+    if (!json_is_true(t, "left_to_operator"))
+        printf("A commit could split the transaction. An abort cannot, because nothing is decided yet.\n");
+}
+
 static void print_omissions(const cJSON *branches, const char *list, int limit)
 {
     const cJSON *b;
@@ -222,6 +234,7 @@ void show_print(const cJSON *transaction)
 
     print_head(transaction);
     print_branches(branches);
+    print_incomplete(transaction);
     print_locks(branches);
     print_blocked(branches);
     print_uncertain_blocking(branches);

@@ -22,19 +22,25 @@ static cJSON *filter_question(const struct arguments *a)
     return q;
 }
 
-/* Lists the branches' resources, as in "bank_a, bank_b". The text is cut if there are many branches. */
+/* Lists the branches' resources, as in "bank_a, bank_b (open)". The text is cut if there are many branches. */
 static void branches_text(const cJSON *t, char *out, size_t size)
 {
+    bool is_all_open = strcmp(json_text(t, "state"), "open") == 0;
     const cJSON *branch;
     size_t n = 0;
 
     out[0] = '\0';
     cJSON_ArrayForEach(branch, json_member(t, "branches"))
     {
-        n += (size_t)snprintf(out + n, size - n, "%s%s", n > 0 ? ", " : "", json_text(branch, "resource"));
+        bool is_open = !is_all_open && strcmp(json_text(branch, "state"), "open") == 0;
+
+        n += (size_t)snprintf(out + n, size - n, "%s%s%s", n > 0 ? ", " : "", json_text(branch, "resource"),
+                              is_open ? " (open)" : "");
         if (n >= size)
             return;
     }
+    if (!is_all_open && json_is_true(t, "incomplete"))
+        snprintf(out + n, size - n, ", maybe more");
 }
 
 static void add_transaction_row(struct table *table, const cJSON *t)

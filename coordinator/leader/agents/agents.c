@@ -337,8 +337,8 @@ void agents_wait(struct leader *ld, struct known_agent *a, const struct reply_to
     a->parked = true;
     a->to = *from;
     /* The agent repeats its reports until it gets an answer, so a PULL with reports is answered by the next
-     * tick, and at once if it has many. */
-    a->due_ms = m->n_reports > 0 ? ld->now : ld->now + KEEPALIVE_MS;
+     * tick, and at once if it has many. A list of open branches needs an answer before the next one arrives. */
+    a->due_ms = m->n_reports > 0 || m->unprepared.len > 0 ? ld->now : ld->now + KEEPALIVE_MS;
     ld->work_dirty = true;
     if (m->n_reports >= REPORT_LIMIT / 8)
         answer_pull(ld, a, queues_take(ld, a, ld->out.items));

@@ -122,22 +122,24 @@ struct leader_branch {
     uint8_t kind;      /* enum branch_kind */
     uint8_t heuristic; /* enum heuristic */
     const char *resource;
-    /* "preparing", "voted yes", "read-only", "prepared" (by its client, or seen by a scan), "committing",
-     * "committed", "rolling back", "rolled back", "heuristic …" */
+    /* "open", "unknown" (it was open, and may be prepared or lost), "preparing", "voted yes", "read-only",
+     * "prepared" (by its client, or seen by a scan), "committing", "committed", "rolling back", "rolled back",
+     * "heuristic …" */
     const char *state;
     /* The last error that an agent reported for the branch; may be NULL. */
     const char *problem;
     /* How long the branch had been prepared at its agent's last scan; 0 if no scan has seen it. */
     uint64_t prepared_ms;
+    const char *holder; /* the agent that has reported the branch as open; may be NULL */
 };
 
 /* A transaction as operators see it. It is in flight, has a record in the ledger, or is known only from agents'
  * scans or its client's reports. Borrowed during the callback. */
 struct leader_transaction {
     struct txid id;
-    /* "open" (its client reports it as old), "preparing", "staging", "staged", "inspecting" (staged, and agents
-     * are checking which branches are prepared), "deciding", "in doubt", "committing", "aborting", "finished",
-     * "heuristic" */
+    /* "open" (its client or an agent reports it as old), "preparing", "staging", "staged", "inspecting"
+     * (staged, and agents are checking which branches are prepared), "deciding", "in doubt", "committing",
+     * "aborting", "finished", "heuristic" */
     const char *state;
     enum verdict verdict; /* VERDICT_NONE if undecided; never VERDICT_STAGED */
     enum origin origin;
@@ -153,6 +155,8 @@ struct leader_transaction {
     const char *next;
     size_t n_branches;
     const struct leader_branch *branches; /* sorted by number */
+    /* The leader has no request or record that lists the branches, so there may be more. */
+    bool is_incomplete;
     /* The group was restored from a backup, and the decision may have been in the part of the log that is
      * lost. */
     bool left_to_operator;
@@ -243,8 +247,8 @@ const char *leader_limit_reached(const struct leader *ld, uint64_t now, uint64_t
 typedef void (*leader_done_cb)(void *arg, int rc, enum verdict verdict);
 /* Proposes an operator's decision. `done` is called once, later: with TX_OK and the final verdict, which may
  * differ from the requested one, or with TX_EUNKNOWN. If this function returns an error, `done` is not called.
- * TX_EREFUSED: the transaction is decided already, or its client is still working on it. Also TX_ENOTFOUND,
- * TX_EBUSY, TX_ENOTLEADER. */
+ * TX_EREFUSED: the transaction is decided already, or its client is committing it, or COMMIT would leave out an
+ * open branch. Also TX_ENOTFOUND, TX_EBUSY, TX_ENOTLEADER. */
 int leader_resolve(struct leader *ld, uint64_t now, uint64_t wall, const struct txid *id, enum verdict verdict,
                    leader_done_cb done, void *arg, struct tx_error *e);
 /* Takes a lock away from the owners whose fencing token is at most `token`. TX_ENOTFOUND: there is no such

@@ -7,6 +7,7 @@
 #include "coordinator/leader/operator/operator.h"
 #include "coordinator/leader/operator/suspects.h"
 #include "coordinator/leader/sessions.h"
+#include "coordinator/leader/unprepared/unprepared.h"
 
 /* Resolving a transaction */
 
@@ -25,12 +26,24 @@ static int may_resolve_staged(const struct leader *ld, const struct txid *id, st
     return TX_OK;
 }
 
-/* An operator may decide a transaction that is in doubt: it is prepared somewhere, has no decision, and
- * nobody is working on it. */
-static int may_resolve(const struct leader *ld, const struct txid *id, size_t n_discovered, struct tx_error *e)
+/* Returns a branch that its agent has reported as open, and that no scan has seen prepared; or NULL. */
+static const struct unprepared_branch *find_open_branch(const struct leader *ld, const struct txid *id)
+{
+    const struct unprepared_branch *u = unprepared_branches_of(ld, id);
+
+    while (u != NULL && recovery_find_branch(ld, id, u->number, u->resource) != NULL)
+        u = u->next;
+    return u;
+}
+
+/* An operator may decide a transaction that has no decision, if nobody is committing it and agents see a branch
+ * of it. An open branch allows only ABORT. */
+static int may_resolve(const struct leader *ld, const struct txid *id, enum verdict verdict,
+                       size_t n_discovered, struct tx_error *e)
 {
     const struct decision *decision = ledger_decision(ld->ledger, id->session, id->sequence);
     enum ledger_status status = ledger_branch_status(ld->ledger, id);
+    const struct unprepared_branch *open = status == STATUS_ABORT ? NULL : find_open_branch(ld, id);
 
     if (status == STATUS_FOREIGN)
         return err_set(e, TX_ENOTFOUND, "no such transaction was ever begun in this group");
@@ -47,7 +60,12 @@ static int may_resolve(const struct leader *ld, const struct txid *id, size_t n_
         return err_set(e, TX_EREFUSED,
                        "its session is over or has acknowledged it, so it is aborted: its agents "
                        "roll back what is prepared");
-    if (n_discovered == 0)
+    if (open != NULL && verdict == VERDICT_COMMIT)
+        return err_set(e, TX_EREFUSED,
+                       "branch %u in %s is not prepared, so a commit would lose its work and split the "
+                       "transaction; resolve it as abort",
+                       (unsigned)open->number, open->resource);
+    if (n_discovered == 0 && (open == NULL || status != STATUS_OPEN))
         return err_set(e, TX_ENOTFOUND, "no agent sees a prepared branch of it");
     return flights_full(ld) ? err_set(e, TX_EBUSY, "too many transactions are under way (max_transactions)")
                             : 0;
@@ -66,7 +84,7 @@ int leader_resolve(struct leader *ld, uint64_t now, uint64_t wall, const struct 
     if (rc != 0)
         return rc;
     start.n = recovery_collect_branches(ld, id, branches);
-    rc = may_resolve(ld, id, start.n, e);
+    rc = may_resolve(ld, id, verdict, start.n, e);
     if (rc != 0)
         return rc;
     if (ledger_branch_status(ld->ledger, id) == STATUS_STAGED) {

@@ -9,6 +9,7 @@
 #include "coordinator/leader/naming/naming.h"
 #include "coordinator/leader/operator/suspects.h"
 #include "coordinator/leader/operator/view_next.h"
+#include "coordinator/leader/unprepared/unprepared.h"
 
 /* Branches */
 
@@ -143,6 +144,60 @@ static void add_discovered_branches(struct view *v)
     }
 }
 
+/* Adds a branch that only its agent or its client has reported. Returns NULL if it is listed already. */
+static struct leader_branch *add_reported_branch(struct view *v, uint16_t number, uint8_t kind,
+                                                 const char *resource, const char *state)
+{
+    struct leader_branch *b;
+
+    if (v->t.n_branches == BRANCH_LIMIT || branch_find(v, number, resource) != NULL)
+        return NULL;
+    b = branch_add(v, number, kind, resource);
+    b->state = state;
+    return b;
+}
+
+/* Adds the open branches that agents hold. The report may be older than a commit in one phase, or than a
+ * decision that the ledger has dropped. So a presumed abort says nothing about these branches. */
+static void add_unprepared_branches(struct view *v)
+{
+    bool is_aborted = v->decision != NULL && v->decision->verdict == VERDICT_ABORT;
+
+    if (!is_aborted && v->status != STATUS_OPEN && (v->status != STATUS_LOST || v->t.n_branches == 0))
+        return;
+    for (const struct unprepared_branch *u = unprepared_branches_of(v->ld, &v->t.id); u != NULL; u = u->next) {
+        bool is_alive = leader_agent_is_alive(v->ld, u->agent);
+        const char *state = is_aborted ? "rolling back" : is_alive ? "open" : "unknown";
+        struct leader_branch *b = is_aborted && !is_alive
+                                      ? NULL
+                                      : add_reported_branch(v, u->number, BRANCH_REMOTE, u->resource, state);
+
+        if (b != NULL)
+            b->holder = u->agent->name;
+    }
+}
+
+/* Adds the branches that the client has reported for deadlock detection. */
+static void add_client_branches(struct view *v, const char *state)
+{
+    const struct open_txn *t = open_txns_find(v->ld, &v->t.id);
+
+    for (size_t i = 0; t != NULL && i < t->n_branches; i++) {
+        const struct open_branch *b = &t->branches[i];
+
+        (void)add_reported_branch(v, b->number, b->backend != 0 ? BRANCH_DIRECT : BRANCH_REMOTE, b->resource,
+                                  state);
+    }
+}
+
+static bool has_holder(const struct view *v)
+{
+    for (size_t i = 0; i < v->t.n_branches; i++)
+        if (v->branches[i].holder != NULL)
+            return true;
+    return false;
+}
+
 static int compare_branch(const void *pa, const void *pb)
 {
     const struct leader_branch *a = pa, *b = pb;
@@ -164,7 +219,7 @@ static void set_decided(struct view *v)
     v->t.age_ms = v->wall > decision->at_ms ? v->wall - decision->at_ms : 0;
     if (decision->heuristic != HEURISTIC_NONE)
         v->t.state = "heuristic";
-    else if (decision->ended)
+    else if (decision->ended && !has_holder(v))
         v->t.state = "finished";
     else
         v->t.state = decision->verdict == VERDICT_COMMIT ? "committing" : "aborting";
@@ -197,27 +252,33 @@ static void set_undecided(struct view *v)
             v->t.age_ms = v->branches[i].prepared_ms;
 }
 
-/* Shows a transaction that only its client has reported so far. */
-static void set_open(struct view *v, const struct open_txn *t)
+/* Shows a transaction that has no prepared branch, and has not asked for a decision. */
+static void set_open(struct view *v)
 {
-    if (t == NULL || v->status != STATUS_OPEN)
-        return;
-    for (size_t i = 0; i < t->n_branches; i++) {
-        const struct open_branch *b = &t->branches[i];
+    const struct open_txn *t = open_txns_find(v->ld, &v->t.id);
 
-        branch_add(v, b->number, b->backend != 0 ? BRANCH_DIRECT : BRANCH_REMOTE, b->resource)->state = "open";
-    }
-    qsort(v->branches, v->t.n_branches, sizeof *v->branches, compare_branch);
     v->t.state = "open";
-    v->t.age_ms = t->age_ms + (v->now - t->heard_ms);
-    v->t.label = *t->name != '\0' ? t->name : NULL;
-    v->t.reason = t->choices > 0 ? t->reason : NULL;
     v->t.next = "waits for its application to commit or roll back, and keeps its locks until then";
+    if (t != NULL) {
+        v->t.age_ms = t->age_ms + (v->now - t->heard_ms);
+        v->t.label = *t->name != '\0' ? t->name : NULL;
+        v->t.reason = t->choices > 0 ? t->reason : NULL;
+    }
+    for (const struct unprepared_branch *u = unprepared_branches_of(v->ld, &v->t.id); u != NULL; u = u->next) {
+        if (u->age_ms + (v->now - u->heard_ms) > v->t.age_ms)
+            v->t.age_ms = u->age_ms + (v->now - u->heard_ms);
+        if (v->t.label == NULL && *u->label != '\0')
+            v->t.label = u->label;
+        v->t.next = "waits for its application to commit or roll back, and keeps its locks until then; agents "
+                    "roll its remote branches back when its session ends";
+    }
 }
 
 /* Returns false if nothing is known of the transaction. */
 static bool view_make(struct view *v, const struct txid *id)
 {
+    bool is_unasked, is_open;
+
     v->t = (struct leader_transaction){.id = *id, .branches = v->branches};
     v->flight = flights_find(v->ld, id->session, id->sequence);
     v->decision = ledger_decision(v->ld->ledger, id->session, id->sequence);
@@ -236,6 +297,12 @@ static bool view_make(struct view *v, const struct txid *id)
         add_decision_branches(v);
     if (v->decision == NULL || !v->decision->ended)
         add_discovered_branches(v);
+    is_unasked = v->flight == NULL && v->status == STATUS_OPEN;
+    is_open = is_unasked && v->t.n_branches == 0;
+    add_unprepared_branches(v);
+    if (is_unasked)
+        add_client_branches(v, is_open ? "open" : "unknown");
+    v->t.is_incomplete = is_unasked || (v->status == STATUS_LOST && v->flight == NULL && v->decision == NULL);
     if (v->t.n_branches > 0)
         qsort(v->branches, v->t.n_branches, sizeof *v->branches, compare_branch);
     if (v->decision != NULL && v->decision->verdict == VERDICT_STAGED)
@@ -247,8 +314,8 @@ static bool view_make(struct view *v, const struct txid *id)
     v->t.label = naming_find(v->ld, id, v->label);
     v->t.left_to_operator = v->status == STATUS_LOST && v->flight == NULL;
     view_next(v);
-    if (v->flight == NULL && v->decision == NULL && v->t.n_branches == 0)
-        set_open(v, open_txns_find(v->ld, id));
+    if (is_open)
+        set_open(v);
     return v->flight != NULL || v->decision != NULL || v->t.n_branches > 0;
 }
 
@@ -315,6 +382,8 @@ static void list_all(struct leader *ld, struct txid_list *l)
             list_add(l, &discovered->id);
     }
     for (const struct open_txn *t = ld->deadlocks.open; t != NULL; t = t->hh.next)
+        list_add(l, &t->id);
+    for (const struct unprepared_txn *t = ld->unprepared.txns; t != NULL; t = t->hh.next)
         list_add(l, &t->id);
     if (l->n > 0)
         qsort(l->items, l->n, sizeof *l->items, compare_txid);

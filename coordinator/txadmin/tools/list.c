@@ -81,6 +81,8 @@ enum exit_status list_print(const struct arguments *a, cJSON *question, const st
     table_print(&table);
     if (json_is_true(answer, "truncated"))
         printf("(the first %d of %" PRIu64 ")\n", cJSON_GetArraySize(items), number_of(answer, "total"));
+    if (*json_text(answer, "unseen") != '\0')
+        printf("(this list may be incomplete: %s)\n", json_text(answer, "unseen"));
     cJSON_Delete(answer);
     return EXIT_DONE;
 }
