@@ -131,8 +131,8 @@ WHERE has_function_privilege('pg_create_restore_point(text)', 'EXECUTE WITH GRAN
 -- time. A change needs a restart. A standby needs at least as many slots as its primary.
 SELECT CASE
            WHEN setting::int = 0 THEN
-               'max_prepared_transactions is 0: set it to 200 (ALTER SYSTEM; on a managed server where its parameters '
-               'are set), then restart'
+               'max_prepared_transactions is 0. Run ALTER SYSTEM SET max_prepared_transactions = 200; on standbys first. '
+               'Then restart the server. On a managed server, change its parameters instead'
            ELSE 'max_prepared_transactions is ' || setting
        END AS "next"
 FROM pg_settings

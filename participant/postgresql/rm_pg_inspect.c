@@ -103,20 +103,15 @@ static const char resource_query[] =
 static void diagnose_slots(cJSON *answer, const PGresult *r)
 {
     long max = atol(rm_pg_text(r, FACT_MAX_PREPARED)), used = atol(rm_pg_text(r, FACT_PREPARED));
-    char text[128];
+    char text[128], remedy[TEXT_LIMIT + 1];
 
     snprintf(text, sizeof text, "%ld of %ld slots are in use", used, max);
+    snprintf(remedy, sizeof remedy, "look for branches in doubt, or " PG_SLOTS_REMEDY("%ld"), 2 * max);
     if (max == 0)
-        rm_report_finding(
-            answer, "error", "max_prepared_transactions",
-            "max_prepared_transactions = 0: nothing can be prepared",
-            "set it to at least the number of connections that commit at once (on a managed server where its "
-            "parameters are set), and restart the server");
+        rm_report_finding(answer, "error", "max_prepared_transactions",
+                          "max_prepared_transactions = 0: nothing can be prepared", PG_SLOTS_REMEDY("200"));
     else if (used * 10 >= max * 8)
-        rm_report_finding(
-            answer, "warning", "max_prepared_transactions", text,
-            "raise max_prepared_transactions (on standbys first), restart the server; look for branches in "
-            "doubt");
+        rm_report_finding(answer, "warning", "max_prepared_transactions", text, remedy);
     else
         rm_report_finding(answer, "ok", "max_prepared_transactions", text, NULL);
 }

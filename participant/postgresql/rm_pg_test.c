@@ -173,21 +173,17 @@ static void check_slots(struct pg_test *t, const PGresult *r)
 {
     long slots = strtol(rm_pg_text(r, TEST_SLOTS), NULL, 10),
          taken = strtol(rm_pg_text(r, TEST_TAKEN), NULL, 10);
-    char text[TEST_TEXT];
+    char text[TEST_TEXT], remedy[TEST_TEXT];
 
     if (slots == 0) {
-        rm_report_check(
-            t->answer, "max_prepared_transactions", "is 0: nothing can be prepared",
-            "set max_prepared_transactions = 200 (ALTER SYSTEM; on a managed server where its parameters are "
-            "set), on standbys first, and restart the server");
+        rm_report_check(t->answer, "max_prepared_transactions", "is 0: nothing can be prepared",
+                        PG_SLOTS_REMEDY("200"));
         return;
     }
     snprintf(text, sizeof text, "%ld of %ld slots are taken", taken, slots);
-    rm_report_check(
-        t->answer, "max_prepared_transactions", text,
-        taken < slots
-            ? NULL
-            : "raise it and restart the server; look in pg_prepared_xacts for abandoned transactions");
+    snprintf(remedy, sizeof remedy,
+             "look in pg_prepared_xacts for abandoned transactions, or " PG_SLOTS_REMEDY("%ld"), 2 * slots);
+    rm_report_check(t->answer, "max_prepared_transactions", text, taken < slots ? NULL : remedy);
 }
 
 /* Checks that the agent can read the timeline history. A missing history file (58P01) is fine, because the
@@ -239,7 +235,7 @@ static bool check_pooler(struct pg_test *t, const PGresult *r)
 static const char *prepare_remedy(const PGresult *r)
 {
     if (rm_pg_is_sqlstate(r, "55000"))
-        return "set max_prepared_transactions and restart the server";
+        return PG_SLOTS_REMEDY("200");
     if (rm_pg_is_sqlstate(r, "25006"))
         return "name the primary in the settings: this server takes no writes";
     if (rm_pg_is_sqlstate(r, "53400") || rm_pg_is_sqlstate(r, "53200"))

@@ -155,7 +155,8 @@ static void test_prepared_transactions_switched_off(void **state)
     PGconn *special = world_server_connect(bank_0, "app");
 
     (void)state;
-    assert_refused(begin_with(special, "bank_0"), "bank_0|max_prepared_transactions|restart");
+    assert_refused(begin_with(special, "bank_0"),
+                   "bank_0|ALTER SYSTEM SET max_prepared_transactions = 200;|restart the server");
     kit_assert_usable(special);
     PQfinish(special);
 }

@@ -27,7 +27,7 @@ static const struct situation situations[] = {
      "ok restore points: can be created; -\n"},
     {"(15.4|agent|on|100|80|f|f|app|boss|NULL|NULL|bank|f|f|f|t)",
      "ok connection: PostgreSQL 15.4, database bank, as agent; -\n"
-     "warning max_prepared_transactions: 80 of 100 slots are in use; raise max_prepared_transactions (on stan\n"
+     "warning max_prepared_transactions: 80 of 100 slots are in use; look for branches in doubt, or ALTER SYS\n"
      "warning role: the agent's role is a superuser; it needs fewer rights; sql/setup-postgresql.sql makes a "
      "role wi\n"
      "warning pg_read_all_stats: queries of sessions that wait for a branch cannot be shown; GRANT "
@@ -39,8 +39,7 @@ static const struct situation situations[] = {
      "ok restore points: not possible, because wal_level is minimal; -\n"},
     {"(15.4|agent|off|0|0|f|f|app|boss|g1 for two hours|g2 for an hour|bank|f|f|t|f)",
      "ok connection: PostgreSQL 15.4, database bank, as agent; -\n"
-     "error max_prepared_transactions: max_prepared_transactions = 0: nothing can be prepared; set it to at "
-     "least the number of connect\n"
+     "error max_prepared_transactions: max_prepared_transactions = 0: nothing can be prepared; ALTER SYSTEM SET max_prepared_transactio\n"
      "error role: branches of app cannot be finished by agent; GRANT app TO agent, as a superuser or as\n"
      "warning pg_read_all_stats: queries of sessions that wait for a branch cannot be shown; GRANT "
      "pg_read_all_stats TO agent, as a s\n"

@@ -34,7 +34,7 @@ static const struct situation situations[] = {
      "ok connection: bank as agent, server version 15; -\n"
      "ok role: a superuser; it needs fewer rights; -\n"
      "ok can end backends: the agent can end the sessions of staged transactions; -\n"
-     "bad max_prepared_transactions: 100 of 100 slots are taken; raise it and restart the server; look in\n"
+     "bad max_prepared_transactions: 100 of 100 slots are taken; look in pg_prepared_xacts for abandoned \n"
      "ok timeline history: can be read; -\n"
      "ok prepare and roll back: done with an empty transaction; -\n"},
     {{"(agent|off|t|app|boss|0|0|f|f|bank|f|2|f)", "=BEGIN", "!55000"},
@@ -46,10 +46,10 @@ static const struct situation situations[] = {
      "bad branches of superusers: branches of boss, a superuser, cannot be finished by agent; finish them as a "
      "superuser: txadmin show\n"
      "ok can end backends: the agent can end the sessions of applications whose roles it is a member of; -\n"
-     "bad max_prepared_transactions: is 0: nothing can be prepared; set max_prepared_transactions = 200 (ALT\n"
+     "bad max_prepared_transactions: is 0: nothing can be prepared; ALTER SYSTEM SET max_prepared_transactio\n"
      "bad timeline history: cannot be read: after a failover, branches that were committed before it may be "
      "reported as hazards; run sql/setup-postgresql.sql in database\n"
-     "bad prepare and roll back: 55000: as the test says; set max_prepared_transactions and restar\n"},
+     "bad prepare and roll back: 55000: as the test says; ALTER SYSTEM SET max_prepared_transactio\n"},
     {{"(agent|off|f|NULL|NULL|9|0|f|f|bank|f|2|t)", "=BEGIN", "=PREPARE TRANSACTION", "!57014"},
      "SET LOCAL search_path = pg_catalog, pg_temp;\n"
      "BEGIN\n"

@@ -65,7 +65,8 @@ static const struct {
     {OP_PREPARE, "0A000",
      "do not use temporary tables, the session's advisory locks, LISTEN/NOTIFY, WITH HOLD cursors, exported "
      "snapshots here"},
-    {OP_PREPARE, "55000", "set max_prepared_transactions in postgresql.conf and restart the server"},
+    {OP_PREPARE, "55000",
+     "ALTER SYSTEM SET max_prepared_transactions = 200; as a superuser, then restart the server"},
     {OP_PREPARE, "53200", "raise max_prepared_transactions, or see txadmin transactions for stuck ones"},
     {OP_PREPARE, "42710", "check whether another program uses this branch's name"},
     {OP_PREPARE, "25006", "enlist a connection to the primary, not to a standby"},

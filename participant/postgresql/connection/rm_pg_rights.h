@@ -56,6 +56,12 @@
     "run sql/setup-postgresql.sql in database %.100s as a superuser. A managed server has none: then check " \
     "the data of such a branch yourself"
 
+/* How to raise max_prepared_transactions to `slots`, which is a string literal. */
+#define PG_SLOTS_REMEDY(slots)                                       \
+    "ALTER SYSTEM SET max_prepared_transactions = " slots            \
+    "; as a superuser, on standbys first. Then restart the server. " \
+    "On a managed server, change its parameters instead"
+
 /* A format that takes the role to grant, and the role that lacks it. */
 #define PG_GRANT_REMEDY "GRANT %.200s TO %.100s, as a superuser or as a role with ADMIN OPTION on it"
 
