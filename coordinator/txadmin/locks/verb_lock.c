@@ -17,6 +17,7 @@
 #include "coordinator/txadmin/tools/txadmin.h"
 #include "libtx/locks/lock_ask.h"
 #include "libtx/shared/line/thread.h"
+#include "libtx/shared/secure/security.h"
 
 enum { STATUS_NOT_EXECUTABLE = 126, STATUS_NOT_FOUND = 127, STATUS_SIGNAL = 128, STOP_POLL_MS = 10 };
 
@@ -247,10 +248,13 @@ static int open_lock_client(struct locked_run *r)
                                         .connect_timeout_ms = r->a->timeout_ms,
                                         .commit_timeout_ms = r->a->timeout_ms,
                                         .session_timeout_ms = r->a->lock.lease_ms,
-                                        .identity = r->a->identity,
                                         .keys = r->a->keys,
                                         .insecure = r->a->insecure};
+    struct security_options found;
 
+    if (credentials_find(r->a, "app.key", &found, &r->error) != TX_OK)
+        return r->error.code;
+    options.identity = found.identity;
     (void)gethostname(host, sizeof host - 1);
     snprintf(name, sizeof name, "txadmin.%s.%d", host, (int)getpid());
     options.application_name = wire_name_valid(name) ? name : NULL;

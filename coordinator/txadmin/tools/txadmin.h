@@ -115,7 +115,12 @@ void key_await_delivery(const struct arguments *a, cJSON *answer);
 /* credentials.c */
 
 struct security;
+struct security_options;
 struct tx_error;
+/* Finds the key files in the options and the environment. The default identity is the file `name` beside the
+ * keys file, where setup puts it. *out is valid until the next call. TX_EINVAL: there is no identity. */
+int credentials_find(const struct arguments *a, const char *name, struct security_options *out,
+                     struct tx_error *e);
 /* Reads this program's key and the keys of the coordinators that it trusts. *out is valid until
  * credentials_close(). Errors are those of security_open() and security_check_address(). */
 int credentials_open(const struct arguments *a, const struct security **out, struct tx_error *e);
