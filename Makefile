@@ -58,9 +58,10 @@ $(B)/txcoordd: $(B)/coordinator/main.o $(COORD) $(SHARED) $(DAEMON)
 $(B)/txagentd: $(B)/participant/main.o $(AGENT) $(SHARED) $(DAEMON)
 	$(say) LINK $@
 	$(Q)$(CC) $(ALL_LDFLAGS) -o $@ $^ $(AGENT_LIBS)
-$(B)/txadmin: $(ADMIN) $(call tree,libtx/branch libtx/calls libtx/locks) $(SHARED)
+$(B)/txadmin: $(ADMIN) $(call tree,libtx/branch libtx/calls libtx/locks) $(SHARED) \
+              $(B)/participant/mariadb/connection/rm_mariadb_settings.o
 	$(say) LINK $@
-	$(Q)$(CC) $(ALL_LDFLAGS) -o $@ $^ -lcjson $(MSG_LIBS)
+	$(Q)$(CC) $(ALL_LDFLAGS) -o $@ $^ $(PG_LIBS) -lcjson $(MSG_LIBS)
 $(B)/txbench: $(BENCH) $(LIBTX)
 	$(say) LINK $@
 	$(Q)$(CC) $(ALL_LDFLAGS) -o $@ $^ $(TX_LIBS)

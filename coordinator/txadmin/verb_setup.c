@@ -20,10 +20,12 @@ static int create_node(struct setup *s, struct tx_error *e)
     int rc = sodium_init() < 0 ? err_set(e, TX_EIO, "libsodium cannot be used on this machine")
                                : setup_open_node(s, e);
 
+    setup_forget_servers();
     if (rc == TX_OK)
         rc = setup_read_plan(s, e);
     for (size_t i = 0; rc == TX_OK && i < s->n_databases; i++)
         rc = setup_prepare_database(s, &s->databases[i], e);
+    setup_forget_logins();
     if (rc == TX_OK)
         rc = setup_create_keys(s, e);
     return rc == TX_OK ? setup_configure(s, e) : rc;

@@ -14,11 +14,13 @@ static unsigned ports[2];
 /* Every command starts in the world's directory. The node's name needs quoting in settings and shell. */
 static const char prelude[] =
     "node=\"$PWD/it's #1\"; PATH=${1%/*}:$PATH; listen=tcp://127.0.0.1:$2; agent=tcp://127.0.0.1:$3;"
-    "A=\"host=127.0.0.1 port=$4 dbname=bank\"; B=\"host=127.0.0.1 port=$5 dbname=bank\";"
+    "a=$4; b=$5; A=\"host=127.0.0.1 port=$4 dbname=bank\"; B=\"host=127.0.0.1 port=$5 dbname=bank\";"
     "setup() { grep -qs ^listen \"$node/txagentd.conf\" || set -- --listen $listen --agent-listen $agent "
     "\"$@\";"
     "txadmin setup --timeout 50s --directory \"$node\" \"$@\"; };"
-    "export ASSENT_COORDINATORS=ipc://$PWD/nobody; exec 2>&1; eval \"$6\"";
+    "add() { setup --applications app --database \"$@\"; };"
+    "socket() { mariadb --no-defaults -N -h 127.0.0.1 -P $b -u root -e 'SELECT CONCAT(@@datadir, @@socket)'; };"
+    "export HOME=$PWD ASSENT_COORDINATORS=ipc://$PWD/nobody; exec 2>&1; eval \"$6\"";
 
 static struct world_output run_in_shell(const char *command)
 {
@@ -44,12 +46,37 @@ static void assert_command(const char *command, int code, const char *part)
     world_output_release(&o);
 }
 
+/* Returns "keyword=FILE" for one of the world's certificates or keys. */
+static const char *tls_setting(const char *keyword, const char *type, char out[2 * WORLD_PATH_SIZE])
+{
+    char path[WORLD_PATH_SIZE];
+
+    snprintf(out, 2 * WORLD_PATH_SIZE, "%s=%s", keyword, world_tls_file(kit.world, "server", type, path));
+    return out;
+}
+
 static int open_servers(void **state)
 {
+    char certificate[2 * WORLD_PATH_SIZE], key[2 * WORLD_PATH_SIZE], plugins[2 * WORLD_PATH_SIZE];
+
     (void)state;
     kit.world = world_new(&(struct world_options){.name = "setup", .no_fsync = true, .fail = kit_fail});
-    kit.bank[0] = world_server_new(kit.world, "bank_a", NULL);
-    kit.bank[1] = world_server_new(kit.world, "bank_b", &(struct world_server_options){.mariadb = true});
+    world_tls_authority(kit.world, "right");
+    world_tls_authority(kit.world, "wrong");
+    world_tls_certificate(kit.world, "right", "server", "localhost");
+    world_tls_give_to_servers(kit.world, "server");
+    snprintf(plugins, sizeof plugins, "plugin-dir=%s", world_dir(kit.world));
+    kit.bank[0] =
+        world_server_new(kit.world, "bank_a",
+                         &(struct world_server_options){
+                             .settings = WORLD_ARGS("ssl=on", tls_setting("ssl_cert_file", "crt", certificate),
+                                                    tls_setting("ssl_key_file", "key", key))});
+    kit.bank[1] =
+        world_server_new(kit.world, "bank_b",
+                         &(struct world_server_options){
+                             .mariadb = true,
+                             .settings = WORLD_ARGS(plugins, tls_setting("ssl-cert", "crt", certificate),
+                                                    tls_setting("ssl-key", "key", key))});
     for (size_t i = 0; i < 2; i++) {
         ports[i] = world_port(kit.world);
         world_accounts(kit.bank[i], 1, 1000);
@@ -102,10 +129,15 @@ static void test_mistakes_change_nothing(void **state)
         {"setup --database \"a oracle $A\"", "postgresql or mariadb"},
         {"setup --database \"a postgresql $A\"", "--applications"},
         {"setup --database \"a postgresql $A password=x\"", "leave the password out"},
-        {"setup --database \"a postgresql $A passfile=x\"", "absolute path"},
+        {"add \"a postgresql postgresql://u:x@127.0.0.1:$a/bank\"", "leave the password out"},
+        {"add \"a postgresql $A service=typo\"", "service \"typo\" not found"},
+        {"printf '[s]\\nhost=localhost\\nprot=1\\n' >bad; PGSERVICEFILE=bad add \"a postgresql $A service=s\"",
+         "line 3"},
+        {"add \"a mariadb $B prot=1\"", "\"prot\" is not a keyword"},
+        {"add \"a mariadb $B unix_socket=$PWD/s\"", "either host or unix_socket"},
         {"setup --database \"a postgresql $A user='x\"", "keyword=value"},
-        {"setup --database \"a postgresql $A\ninsecure=on\"", "control characters"},
-        {"setup --database 'a postgresql dbname=bank'", "need a host"},
+        {"setup --database \"a postgresql $A options='\ninsecure=on'\"", "control characters"},
+        {"setup --database 'a postgresql host=localhost'", "need a dbname"},
         {"setup --database \"a mariadb $B,mysql\"", "comma"},
         {"setup --database=\"a postgresql $A\"{,}", "given twice"},
         {"setup --database={1..9}", "at most 8"},
@@ -133,7 +165,7 @@ static void test_failed_sql_configures_nothing(void **state)
     assert_command("setup --database \"a postgresql $A\" --applications nobody", 1,
                    "role \"nobody\" does not exist");
     assert_command("setup --database \"b mariadb $B\" --applications nobody", 1,
-                   "Check --database, --applications");
+                   "check --database, --applications");
     assert_command("test ! -e \"$node/txagentd.conf\"", 0, "");
 }
 
@@ -215,12 +247,108 @@ static void test_a_mariadb_administrator_is_asked_for_the_password(void **state)
                            "IDENTIFIED BY 'sesame' WITH GRANT OPTION");
     assert_command(
         "export node place; export -f setup;"
-        "socket=$(mariadb --no-defaults -N -h 127.0.0.1 -P $5 -u root -e 'SELECT CONCAT(@@datadir, @@socket)');"
+        "socket=$(socket);"
         "chmod o+x ${socket%/*};"
         "for place in \"unix_socket=$socket dbname=bank\" \"$B\"; do "
         "while echo sesame; do sleep 0.2; done | SHELL=/bin/bash script -qec "
         "'setup --admin boss --applications app --database \"bank_b mariadb $place\"' /dev/null; done",
         0, "Enter password");
+}
+
+/* Before each form, the agent loses a right that only a run of the script in its database gives back. */
+static void test_every_form_of_postgresql_settings(void **state)
+{
+    static const char *const forms[] = {
+        "postgresql://127.0.0.1:$a/b%61nk?application_name=a%20b",
+        "hostaddr=127.0.0.1 port=$a dbname=bank",
+        "host=$PWD/none,127.0.0.1 port=1,$a dbname=bank target_session_attrs=read-write",
+        "host = '127.0.0.1'\tport= $a dbname=ba\\nk application_name='\\\"it\\'s #1\\\"' options=",
+        "host=localhost hostaddr=127.0.0.1 port=$a dbname=bank sslmode=verify-full sslrootcert=tls-right.crt",
+        "service=bank",
+    };
+    char command[512];
+
+    (void)state;
+    assert_command(
+        "printf '[bank]\\nhost=127.0.0.1\\nport=%s\\ndbname=bank\\nuser=assent_agent\\n' $a >.pg_service.conf;"
+        "printf '[other]\\ndbname=gone\\n' >>.pg_service.conf; echo '\\q' >.psqlrc",
+        0, "");
+    for (size_t i = 0; i < sizeof forms / sizeof *forms; i++) {
+        world_sql(kit.bank[0], "DROP SCHEMA assent CASCADE");
+        snprintf(command, sizeof command,
+                 "PGHOST=$PWD PGHOSTADDR=invalid PGPORT=$b PGDATABASE=gone PGSERVICE=other PGPASSWORD=sesame "
+                 "PGOPTIONS='-c default_transaction_read_only=on' add \"bank_a postgresql %s\" --admin boss",
+                 forms[i]);
+        assert_command(command, 0, "The node is running");
+        assert_int_equal(world_sql_number(kit.bank[0], "SELECT count(to_regnamespace('assent'))"), 1);
+    }
+}
+
+static void test_a_service_with_its_own_login(void **state)
+{
+    (void)state;
+    world_server_let_in(kit.bank[0], "host all assent_agent,boss,served all scram-sha-256");
+    assert_command(
+        "printf '[own]\\nhost=127.0.0.1\\nport=%s\\nuser=served\\npassword=its own\\n' $a >>.pg_service.conf;"
+        "PGPASSWORD=sesame add 'bank_a postgresql service=own dbname=bank' --admin boss",
+        0, "The node is running");
+    assert_true(
+        world_sql_number(kit.bank[0], "SELECT count(*) FROM pg_stat_activity WHERE usename = 'served'") > 0);
+}
+
+/* Of the option file, only the administrator's password may count. */
+static void test_every_form_of_mariadb_settings(void **state)
+{
+    static const char *const forms[] = {
+        "unix_socket=$(socket) dbname=bank",
+        "host=127.0.0.1 port=$b",
+        "host = localhost port='$b' dbname=bank ssl=on",
+        "host=localhost port=$b dbname=bank ssl-ca=tls-right.crt",
+    };
+    char command[512];
+
+    (void)state;
+    assert_command(
+        "printf '%s\\n' [client] host=127.0.0.1 port=$a socket=$PWD/none protocol=tcp user=shop "
+        "password=sesame "
+        "ssl-ca=$PWD/tls-wrong.crt ssl-verify-server-cert [mysql] database=gone force 'execute=DO 0' >.my.cnf",
+        0, "");
+    for (size_t i = 0; i < sizeof forms / sizeof *forms; i++) {
+        world_sql(kit.bank[1], "DROP DATABASE assent");
+        snprintf(command, sizeof command,
+                 "MYSQL_HOST=127.0.0.1 MYSQL_TCP_PORT=$a add \"bank_b mariadb %s\" --admin boss", forms[i]);
+        assert_command(command, 0, "The node is running");
+        assert_int_equal(world_sql_number(kit.bank[1], "SELECT COUNT(*) FROM information_schema.tables WHERE "
+                                                       "table_schema = 'assent' AND table_name = 'receipt'"),
+                         1);
+    }
+    assert_command("rm .my.cnf; add \"bank_b mariadb host=localhost port=$b ssl-ca=tls-wrong.crt\"", 1, "TLS");
+}
+
+static void test_mariadb_validates_passwords(void **state)
+{
+    (void)state;
+    assert_command(
+        "cc -shared -fPIC -o policy.so ${1%/*}/../../tests/e2e/password_policy.c; chmod 755 policy.so", 0, "");
+    world_sql(kit.bank[1], "INSTALL SONAME 'policy.so'");
+    assert_command("add \"bank_b mariadb $B user=checked\"", 0, "The node is running");
+    assert_command("umask 077; echo simple >my.pass; add \"bank_b mariadb $B user=own passfile=my.pass\"", 1,
+                   "password validation rejects the agent's password");
+    assert_command("echo \"It's 1 \\\\better\" >my.pass; add \"bank_b mariadb $B user=own passfile=my.pass\"",
+                   0, "The node is running");
+}
+
+static void test_a_new_shell_finds_the_operators_key(void **state)
+{
+    (void)state;
+    assert_command("unset ASSENT_IDENTITY ASSENT_INSECURE; export ASSENT_COORDINATORS=$listen; "
+                   "ASSENT_KEYS=$node/keys txadmin status",
+                   0, "leader");
+    assert_command("unset ASSENT_IDENTITY ASSENT_INSECURE; txadmin --keys $PWD/keys status", 2,
+                   "--identity FILE or ASSENT_IDENTITY");
+    assert_command("unset ASSENT_IDENTITY ASSENT_INSECURE; txadmin --coordinators $listen --keys "
+                   "\"$node/keys\" lock a -- echo held",
+                   0, "held");
 }
 
 static void test_a_purged_daemon_is_explained(void **state)
@@ -267,8 +395,13 @@ int main(void)
         cmocka_unit_test(test_printed_sql_works_and_quotes_names),
         cmocka_unit_test(test_a_postgresql_administrator_with_a_password),
         cmocka_unit_test(test_a_mariadb_administrator_is_asked_for_the_password),
+        cmocka_unit_test(test_every_form_of_postgresql_settings),
+        cmocka_unit_test(test_every_form_of_mariadb_settings),
+        cmocka_unit_test(test_mariadb_validates_passwords),
+        cmocka_unit_test(test_a_new_shell_finds_the_operators_key),
         cmocka_unit_test(test_a_purged_daemon_is_explained),
         cmocka_unit_test(test_an_existing_role_keeps_its_password),
+        cmocka_unit_test(test_a_service_with_its_own_login),
         cmocka_unit_test(test_a_taken_port_is_explained),
         cmocka_unit_test(test_the_printed_command_stops_the_node),
     };

@@ -14,16 +14,22 @@
 
 enum { GIVEN_TEXT_LIMIT = 700 /* bytes; leaves room for what setup adds to a resource's settings */ };
 
-int setup_check_text(const char *what, const char *text, struct tx_error *e)
+int setup_check_pairs(const char *what, const char *text, struct tx_error *e)
 {
     if (strlen(text) > GIVEN_TEXT_LIMIT)
         return err_set(e, TX_EINVAL, "%s must not be longer than %d bytes", what, GIVEN_TEXT_LIMIT);
     for (const char *p = text; *p != '\0'; p += utf8_length(p)) {
-        if (*p == '"' || utf8_visible_length(p) == 0)
-            return err_set(e, TX_EINVAL, "%s must be UTF-8 text without double quotes or control characters",
-                           what);
+        if (utf8_visible_length(p) == 0)
+            return err_set(e, TX_EINVAL, "%s must be UTF-8 text without control characters", what);
     }
     return TX_OK;
+}
+
+int setup_check_text(const char *what, const char *text, struct tx_error *e)
+{
+    if (strchr(text, '"') != NULL)
+        return err_set(e, TX_EINVAL, "%s must not contain double quotes", what);
+    return setup_check_pairs(what, text, e);
 }
 
 void setup_quote(FILE *f, const char *text)
@@ -145,7 +151,8 @@ int setup_write_setting(const struct setup *s, const char *name, const char *key
     if (f == NULL)
         return err_set(e, TX_ENOMEM, "out of memory");
     rc = search_file(s, name, (struct setting_search){.key = key, .others = f}, e);
-    fprintf(f, "%s = \"%s\"\n", key, value);
+    /* Only a resource's pairs can contain a double quote. Each # in them is in single quotes. */
+    fprintf(f, strchr(value, '"') != NULL ? "%s = %s\n" : "%s = \"%s\"\n", key, value);
     if (fclose(f) != 0)
         rc = err_set(e, TX_ENOMEM, "out of memory");
     if (rc == TX_OK)

@@ -13,6 +13,8 @@
 /* The first line of a keys file that setup has created. Purging the Debian packages looks for it too. */
 #define KEYS_MARK "# Created by txadmin setup."
 #define ANY_SERVER "*:*:*:*:" /* matches every connection in libpq's password file */
+/* Servers that validate passwords demand several kinds of characters. The secret is what follows this. */
+#define PASSWORD_PREFIX "Az1-By2_Cx3+"
 
 /* Leaves `out` empty if the file cannot be read. */
 static void read_first_line(const struct setup *s, const char *name, char out[SETUP_TEXT_SIZE])
@@ -135,7 +137,8 @@ static int create_password(const struct setup *s, const struct setup_database *d
     uint8_t bytes[16];
 
     randombytes_buf(bytes, sizeof bytes);
-    sodium_bin2hex(out, SETUP_PASSWORD_SIZE, bytes, sizeof bytes);
+    strcpy(out, PASSWORD_PREFIX);
+    sodium_bin2hex(out + strlen(out), SETUP_PASSWORD_SIZE - strlen(out), bytes, sizeof bytes);
     snprintf(line, sizeof line, "%s%s\n", d->is_mariadb ? "" : ANY_SERVER, out);
     return setup_write_file(s, password_file(d), line, 0600, s->agent, e);
 }
@@ -247,12 +250,11 @@ static int configure_database(const struct setup *s, const struct setup_database
     if (f == NULL)
         return err_set(e, TX_ENOMEM, "out of memory");
     fprintf(f, "%s %s", d->kind, d->settings);
-    if (setup_database_value(d, "user", NULL, value) == NULL)
-        fputs(" user=" SETUP_AGENT_ROLE, f);
-    if (setup_database_value(d, "passfile", NULL, value) == NULL) {
-        fputs(" passfile=", f);
-        setup_quote(f, setup_path(s, password_file(d), path));
-    }
+    if (setup_find_pair(d->settings, "user", NULL, value) == NULL &&
+        strcmp(setup_database_value(d, "user", SETUP_AGENT_ROLE, value), SETUP_AGENT_ROLE) == 0)
+        setup_put_pair(f, "user", SETUP_AGENT_ROLE);
+    if (setup_database_value(d, "passfile", NULL, value) == NULL && *d->password == '\0')
+        setup_put_pair(f, "passfile", setup_path(s, password_file(d), path));
     fclose(f);
     snprintf(key, sizeof key, "resource.%s", d->name);
     return setup_write_setting(s, "txagentd.conf", key, line, e);

@@ -6,67 +6,39 @@
 #include "libtx/shared/conf/secret.h"
 #include "libtx/shared/conf/textfile.h"
 
-#define EXAMPLE "'bank_a postgresql host=localhost dbname=bank'"
-
-const char *setup_database_value(const struct setup_database *d, const char *keyword, const char *otherwise,
-                                 char out[SETUP_TEXT_SIZE])
+static int read_settings(const struct setup *s, struct setup_database *d, const char *text, struct tx_error *e)
 {
-    char word[PAIR_KEYWORD_SIZE], value[PAIR_VALUE_SIZE];
-    const char *rest = d->settings, *result = otherwise;
+    int rc;
 
-    while (pair_read(&rest, word, value)) {
-        if (strcmp(word, keyword) == 0)
-            result = *value != '\0' ? strcpy(out, value) : otherwise;
-    }
-    return result;
-}
-
-static int check_database_settings(const struct setup_database *d, struct tx_error *e)
-{
-    char word[PAIR_KEYWORD_SIZE], value[SETUP_TEXT_SIZE];
-
-    if (secret_within(d->settings))
-        return err_set(e, TX_EINVAL,
-                       "%s: leave the password out. Setup creates one, or uses your passfile=FILE", d->name);
-    for (const char *rest = d->settings; rest[strspn(rest, " ")] != '\0';) {
-        if (!pair_read(&rest, word, value))
-            return err_set(e, TX_EINVAL, "%s: write the settings as keyword=value, as in " EXAMPLE, d->name);
-    }
-    if (*setup_database_value(d, "passfile", "/", value) != '/')
-        return err_set(e, TX_EINVAL, "%s: give passfile as an absolute path", d->name);
-    if (setup_database_value(d, "host", NULL, value) == NULL &&
-        setup_database_value(d, "unix_socket", NULL, value) == NULL)
-        return err_set(e, TX_EINVAL, "%s: the settings need a host, as in " EXAMPLE, d->name);
-    if (setup_database_value(d, "dbname", NULL, value) == NULL)
-        return err_set(e, TX_EINVAL, "%s: the settings need a dbname, as in " EXAMPLE, d->name);
-    if (d->is_mariadb && strpbrk(value, "`,") != NULL)
-        return err_set(e, TX_EINVAL, "%s: a MariaDB dbname must not contain a comma or a backtick", d->name);
-    return TX_OK;
+    if (secret_within(text))
+        return err_set(e, TX_EINVAL, "leave the password out. Setup creates one, or uses your passfile=FILE");
+    rc = d->is_mariadb ? setup_read_mariadb(d, text, e) : setup_read_postgresql(s, d, text, e);
+    return rc == TX_OK ? setup_check_pairs("the settings", d->settings, e) : rc;
 }
 
 /* `text` is "NAME KIND SETTINGS". */
-static int parse_database(struct setup_database *d, const char *text, struct tx_error *e)
+static int parse_database(const struct setup *s, struct setup_database *d, const char *text, struct tx_error *e)
 {
     int settings_at = 0;
 
-    if (sscanf(text, "%63s%*[ ]%15s %n", d->name, d->kind, &settings_at) != 2 || !wire_name_valid(d->name))
+    if (sscanf(text, "%63s%*[ \t]%15s %n", d->name, d->kind, &settings_at) != 2 || !wire_name_valid(d->name))
         return err_set(e, TX_EINVAL,
-                       "a database is NAME KIND SETTINGS, as in " EXAMPLE
+                       "a database is NAME KIND SETTINGS, as in " SETUP_EXAMPLE
                        ". NAME has up to %d letters, digits and _ . -",
                        NAME_LIMIT);
     d->is_mariadb = strcmp(d->kind, "mariadb") == 0;
     if (!d->is_mariadb && strcmp(d->kind, "postgresql") != 0)
-        return err_set(e, TX_EINVAL, "%s: the kind must be postgresql or mariadb, as in " EXAMPLE, d->name);
-    snprintf(d->settings, sizeof d->settings, "%s", text + settings_at);
-    return check_database_settings(d, e);
+        return err_set(e, TX_EINVAL, "%s: the kind must be postgresql or mariadb, as in " SETUP_EXAMPLE,
+                       d->name);
+    return read_settings(s, d, text + settings_at, e) == TX_OK ? TX_OK : err_wrap(e, TX_EINVAL, "%s", d->name);
 }
 
 static int add_database(struct setup *s, const char *text, struct tx_error *e)
 {
-    struct setup_database d;
+    struct setup_database d = {0};
     size_t used = strlen(s->resources);
 
-    if (setup_check_text("a database", text, e) != TX_OK || parse_database(&d, text, e) != TX_OK)
+    if (parse_database(s, &d, text, e) != TX_OK)
         return TX_EINVAL;
     if (grant_has(s->resources, d.name))
         return err_set(e, TX_EINVAL, "%s is given twice. Each database needs a name of its own", d.name);
@@ -159,7 +131,7 @@ int setup_read_plan(struct setup *s, struct tx_error *e)
     if (s->n_databases > 0)
         return read_applications(s, e);
     if (!setup_has_file(s, "keys") || s->options->print_sql || s->options->applications != NULL)
-        return err_set(e, TX_EINVAL, "name at least one database, as in --database " EXAMPLE);
+        return err_set(e, TX_EINVAL, "name at least one database, as in --database " SETUP_EXAMPLE);
     return TX_OK;
 }
 

@@ -64,6 +64,21 @@ int setup_run_program(const struct setup *s, const char *const *argv, FILE *inpu
     return TX_OK;
 }
 
+FILE *setup_capture_program(const char *const *argv)
+{
+    FILE *output = tmpfile();
+    pid_t pid = 0;
+    int status;
+
+    if (output == NULL)
+        return NULL;
+    if (spawn_program(&pid, argv, STDIN_FILENO, fileno(output)) == 0 && waitpid(pid, &status, 0) == pid &&
+        status == 0 && fseek(output, 0, SEEK_SET) == 0)
+        return output;
+    fclose(output);
+    return NULL;
+}
+
 /* Starts a daemon under systemd. The units have no start timeout, so systemctl runs under timeout(1). */
 static int start_unit(const struct setup *s, const char *daemon, bool restart, struct tx_error *e)
 {

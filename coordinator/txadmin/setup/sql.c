@@ -5,34 +5,12 @@
  */
 #include <errno.h>
 #include <sodium.h>
-#include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "coordinator/txadmin/setup/setup.h"
-#include "libtx/shared/conf/conf_value.h"
 #include "libtx/shared/conf/textfile.h"
 
-/* Where Debian's servers have their sockets. */
-#define POSTGRESQL_SOCKETS "/var/run/postgresql"
-#define MARIADB_SOCKET "/run/mysqld/mysqld.sock"
-
 enum { SCRAM_ROUNDS = 4096, SCRAM_SALT_SIZE = 16, SCRAM_KEY_SIZE = crypto_auth_hmacsha256_BYTES };
-
-static bool is_on_this_machine(const struct setup_database *d)
-{
-    char value[SETUP_TEXT_SIZE];
-    const char *host = setup_database_value(d, "host", "localhost", value);
-
-    return strcmp(host, "localhost") == 0 || strcmp(host, "127.0.0.1") == 0 || strcmp(host, "::1") == 0 ||
-           strcmp(host, POSTGRESQL_SOCKETS) == 0;
-}
-
-/* Whether to log in through the Unix socket. In a default installation the superuser has no other way in. */
-static bool uses_socket_login(const struct setup *s, const struct setup_database *d, const char *socket_path)
-{
-    return s->is_system && s->options->admin == NULL && is_on_this_machine(d) && access(socket_path, F_OK) == 0;
-}
 
 static void put_quoted(FILE *f, const char *before, const char *text, const char *after)
 {
@@ -100,32 +78,6 @@ static void put_postgresql_preamble(FILE *f, const struct setup *s, const struct
           f);
 }
 
-static int run_psql(const struct setup *s, const struct setup_database *d, FILE *script, struct tx_error *e)
-{
-    char conninfo[3 * SETUP_TEXT_SIZE] = "", socket_path[PATH_MAX], value[SETUP_TEXT_SIZE];
-    const char *const argv[] = {"/sbin/runuser", "-u",    "postgres", "--",     "env", "--chdir=/",
-                                "psql",          "-XqAt", "-d",       conninfo, NULL};
-    const char *const *psql = argv + 6;
-    const char *own_passfile = getenv("PGPASSFILE");
-    FILE *f = fmemopen(conninfo, sizeof conninfo - 1, "w");
-    bool by_socket;
-
-    if (f == NULL)
-        return err_set(e, TX_ENOMEM, "out of memory");
-    snprintf(socket_path, sizeof socket_path, POSTGRESQL_SOCKETS "/.s.PGSQL.%s",
-             setup_database_value(d, "port", "5432", value));
-    by_socket = uses_socket_login(s, d, socket_path);
-    /* d->settings override these defaults. The port is explicit because the agent will not see our PGPORT, so
-     * psql must not use it either. */
-    fprintf(f, "port=5432 connect_timeout=30 %s", d->settings);
-    if (setup_database_value(d, "passfile", NULL, value) != NULL)
-        put_quoted(f, " passfile=", own_passfile != NULL ? own_passfile : "", "");
-    put_quoted(f, " user=", s->options->admin != NULL ? s->options->admin : "postgres",
-               by_socket ? " host=" POSTGRESQL_SOCKETS : "");
-    fclose(f);
-    return setup_run_program(s, by_socket ? argv : psql, script, e);
-}
-
 /* MariaDB */
 
 /* An account is a user and a host, so an application's user stands for all accounts of that name. */
@@ -143,6 +95,23 @@ static void put_mariadb_applications(FILE *f, const struct setup *s)
     }
 }
 
+/* A hash keeps the password out of the binary log, but a server that validates passwords refuses hashes (1290).
+ */
+static const char create_mariadb_user[] =
+    "DELIMITER //\n"
+    "BEGIN NOT ATOMIC\n"
+    "    DECLARE statement TEXT DEFAULT CONCAT('CREATE USER IF NOT EXISTS ', @agent, ' IDENTIFIED BY ');\n"
+    "    DECLARE EXIT HANDLER FOR 1819 SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT =\n"
+    "        'The server''s password validation rejects the agent''s password. Write one that it accepts into "
+    "'\n"
+    "        'mariadb.pass in the node''s directory, or into your own passfile';\n"
+    "    BEGIN\n"
+    "        DECLARE EXIT HANDLER FOR 1290 EXECUTE IMMEDIATE CONCAT(statement, QUOTE(@password));\n"
+    "        EXECUTE IMMEDIATE CONCAT(statement, 'PASSWORD ', QUOTE(PASSWORD(@password)));\n"
+    "    END;\n"
+    "END //\n"
+    "DELIMITER ;\n\n";
+
 static void put_mariadb_preamble(FILE *f, const struct setup *s, const struct setup_database *d,
                                  const char *password)
 {
@@ -151,7 +120,7 @@ static void put_mariadb_preamble(FILE *f, const struct setup *s, const struct se
 
     /* With this sql_mode, backslashes are escape characters, and a GRANT to an unknown user fails. */
     fputs("SET NAMES utf8mb4, sql_mode = 'NO_AUTO_CREATE_USER';\n", f);
-    if (host != NULL && is_on_this_machine(d))
+    if (host != NULL && setup_is_loopback(host))
         put_quoted(f, "SET @host = IF(@@skip_name_resolve, ", strcmp(host, "::1") == 0 ? host : "127.0.0.1",
                    ", 'localhost');\n");
     else
@@ -160,76 +129,8 @@ static void put_mariadb_preamble(FILE *f, const struct setup *s, const struct se
                "), '@', QUOTE(@host));\n");
     put_quoted(f, "SET @databases = ", setup_database_value(d, "dbname", "", value), ";\n");
     put_mariadb_applications(f, s);
-    put_quoted(f, "SET @secret = PASSWORD(", password, ");\n");
-    fputs("EXECUTE IMMEDIATE CONCAT('CREATE USER IF NOT EXISTS ', @agent, ' IDENTIFIED BY PASSWORD ', "
-          "QUOTE(@secret));\n\n",
-          f);
-}
-
-struct client_command {
-    const char *argv[32];
-    char values[32][SETUP_TEXT_SIZE];
-    size_t n;
-};
-
-/* Passes one of the database's settings on to the client. Returns whether it has a value. */
-static bool pass_setting(struct client_command *c, const char *flag, const struct setup_database *d,
-                         const char *keyword, const char *otherwise)
-{
-    const char *value = setup_database_value(d, keyword, otherwise, c->values[c->n]);
-
-    if (value != NULL) {
-        c->argv[c->n++] = flag;
-        c->argv[c->n++] = value;
-    }
-    return value != NULL;
-}
-
-static bool is_switched_on(const struct setup_database *d, const char *keyword, bool fallback)
-{
-    char value[SETUP_TEXT_SIZE];
-    bool is_on = fallback;
-
-    if (setup_database_value(d, keyword, NULL, value) != NULL)
-        conf_value_set(&(struct conf_key){.name = keyword, .type = CONF_BOOL, .target = &is_on}, NULL, value,
-                       NULL);
-    return is_on;
-}
-
-/* Passes the address and TLS settings to the mariadb client, so that it connects as securely as the agent. */
-static void pass_network_settings(struct client_command *c, const struct setup_database *d)
-{
-    bool has_authority = pass_setting(c, "--ssl-ca", d, "ssl-ca", NULL);
-    bool has_certificate = pass_setting(c, "--ssl-cert", d, "ssl-cert", NULL);
-
-    pass_setting(c, "--ssl-key", d, "ssl-key", NULL);
-    if (has_authority || has_certificate || is_switched_on(d, "ssl", false))
-        c->argv[c->n++] = is_switched_on(d, "ssl-verify", true) ? "--ssl-verify-server-cert" : "--ssl";
-    pass_setting(c, "--host", d, "host", NULL);
-    pass_setting(c, "--port", d, "port", "3306");
-    c->argv[c->n++] = "--protocol=tcp";
-}
-
-static int run_mariadb(const struct setup *s, const struct setup_database *d, FILE *script, struct tx_error *e)
-{
-    struct client_command c = {.argv = {"mariadb", "-N", "--connect-timeout=30", "--user",
-                                        s->options->admin != NULL ? s->options->admin : "root"},
-                               .n = 5};
-    char port[SETUP_TEXT_SIZE];
-    bool by_socket = strcmp(setup_database_value(d, "port", "3306", port), "3306") == 0 &&
-                     uses_socket_login(s, d, MARIADB_SOCKET);
-
-    pass_setting(&c, "--database", d, "dbname", NULL);
-    by_socket = pass_setting(&c, "--socket", d, "unix_socket", by_socket ? MARIADB_SOCKET : NULL);
-    if (by_socket)
-        c.argv[c.n++] = "--protocol=socket";
-    else
-        pass_network_settings(&c, d);
-    /* Unlike psql, the mariadb client prompts for a password only with --password. */
-    if ((!by_socket || !s->is_system || s->options->admin != NULL) && isatty(STDIN_FILENO) &&
-        getenv("MYSQL_PWD") == NULL)
-        c.argv[c.n++] = "--password";
-    return setup_run_program(s, c.argv, script, e);
+    put_quoted(f, "SET @password = ", password, ";\n");
+    fputs(create_mariadb_user, f);
 }
 
 /* Running the script */
@@ -242,14 +143,15 @@ static int put_script(FILE *f, const struct setup *s, const struct setup_databas
 
     if (setup_find_file("../share/assent/sql", "../../sql",
                         d->is_mariadb ? "setup-mariadb.sql" : "setup-postgresql.sql", path, e) != TX_OK ||
-        setup_load_password(s, d, password, e) != TX_OK)
+        (*d->password == '\0' && setup_load_password(s, d, password, e) != TX_OK))
         return e->code;
     installed = fopen(path, "re");
     if (installed == NULL)
         return err_set(e, TX_EIO, "cannot read %s: %s", path, strerror(errno));
     fprintf(f, "-- Resource %s: run this with %s as a superuser, in %s\n", d->name,
             d->is_mariadb ? "mariadb" : "psql", d->settings);
-    (d->is_mariadb ? put_mariadb_preamble : put_postgresql_preamble)(f, s, d, password);
+    (d->is_mariadb ? put_mariadb_preamble
+                   : put_postgresql_preamble)(f, s, d, *d->password != '\0' ? d->password : password);
     for (int c; (c = fgetc(installed)) != EOF;)
         fputc(c, f);
     has_failed = ferror(installed) || fflush(f) != 0 || ferror(f);
@@ -271,11 +173,11 @@ int setup_prepare_database(const struct setup *s, const struct setup_database *d
     fprintf(s->progress, "Preparing %s\n", d->name);
     rc = put_script(script, s, d, e);
     rewind(script);
-    if (rc == TX_OK && (d->is_mariadb ? run_mariadb : run_psql)(s, d, script, &cause) != TX_OK)
-        rc = err_set(
-            e, cause.code,
-            "%s: %s. Check --database, --applications and --admin, and run setup again; or use --print-sql",
-            d->name, cause.msg);
+    if (rc == TX_OK && (d->is_mariadb ? setup_run_mariadb : setup_run_psql)(s, d, script, &cause) != TX_OK)
+        rc = err_set(e, cause.code,
+                     "%s: %s. Correct that and run setup again. If the cause is unclear, check --database, "
+                     "--applications and --admin, or use --print-sql",
+                     d->name, cause.msg);
     fclose(script);
     return rc;
 }
