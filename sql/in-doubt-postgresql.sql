@@ -8,6 +8,9 @@
 --
 --   txadmin show <transaction>
 --
+-- The prepared branches may not be all that the transaction had: one that was never prepared is rolled back without a
+-- trace. So they do not show that a commit is safe.
+--
 -- Leave the branch to the agent if the agent can do its work. Finish a branch by hand only as the last resort, and only
 -- with the verdict that txadmin shows, because another database may already have applied that verdict:
 --

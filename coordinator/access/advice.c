@@ -11,8 +11,9 @@ enum sign {
     RECEIVED_COMMIT = 1 << 2, /* an agent remembers that the group decided COMMIT */
     RECEIVED_ABORT = 1 << 3,
     YOUNG = 1 << 4,
-    UNSEEN = 1 << 5,  /* a resource cannot be asked */
-    MISSING = 1 << 6, /* there may be a branch that no resource reports */
+    UNSEEN = 1 << 5,   /* a resource cannot be asked */
+    MISSING = 1 << 6,  /* there may be a branch that no resource reports */
+    UNLISTED = 1 << 7, /* no staged record lists the branches */
 };
 
 static const char undoes_reported[] = "abort may undo what its application was told is committed";
@@ -50,6 +51,10 @@ static const struct advice_rule advice_rules[] = {
      ", and nothing proves what became of its other branches: look for what it changed elsewhere. If that is "
      "there, commit it; if not, abort it",
      splits},
+    {PREPARED | UNLISTED, ADVICE_COMMIT, 0,
+     "every branch that is known is prepared and none is finished, so its application may have been told that "
+     "it is committed. But if it had one more that was never prepared, commit splits it: check that first",
+     "", undoes_reported},
     {PREPARED, ADVICE_COMMIT, 0,
      "every branch that is known is prepared and none is finished, so its application may have been told that "
      "it is "
@@ -91,7 +96,7 @@ static unsigned signs_of(const struct advice_case *c)
         known |= c->witnesses[i].prepared | c->witnesses[i].committed;
         begun |= c->witnesses[i].begun;
     }
-    return signs | (is_missing(c->staged, begun, known) ? MISSING : 0);
+    return signs | (c->staged == 0 ? UNLISTED : 0) | (is_missing(c->staged, begun, known) ? MISSING : 0);
 }
 
 static const struct advice_witness *witness_with(const struct advice_case *c, enum sign sign)

@@ -134,7 +134,7 @@ const byHarm = (a, b) => victims(b) - victims(a) || b.locks.length - a.locks.len
 function harm(t) {
   const { branches, blocked, locks, waiters } = t;
   const atLeast = (items, limit) => (items.length >= limit ? 'at least ' : '');
-  const unknown = branches.filter((b) => !b.inspection?.blocked && b.inspection?.prepared !== false).map((b) => b.resource);
+  const unknown = branches.filter((b) => b.holder || (!b.inspection?.blocked && b.inspection?.prepared !== false)).map((b) => b.resource);
   const parts = [
     blocked.length > 0 && `${areCertain(blocked) ? 'blocks' : 'may block'} ${atLeast(blocked, BLOCKED_LIMIT)}${count(blocked.length, 'session')}`,
     waiters.length > 0 && `blocks ${count(waiters.length, 'request')} for a named lock`,
@@ -153,8 +153,11 @@ function remedy(t) {
     const commands = { commit: [commit], abort: [abort], forget: [forget], look: [commit, abort] }[action] ?? [];
     return [`Advice: ${action}: ${reason}.${risk ? ` Careful: ${risk}.` : ''}`, ...commands];
   }
-  if (!isEnding(t)) return ['Its application is still working in it, so there is nothing to resolve.'];
-  if (t.state === 'in doubt') return ['To roll it back now and release its locks:', abort];
+  if (!isEnding(t)) {
+    return t.branches.some((b) => b.holder) ? ['Its application may still be working in it. If that has died, release its locks with:', abort]
+      : ['Its application has not asked for a commit, and no agent holds a branch, so there is nothing to resolve.'];
+  }
+  if (t.state === 'in doubt') return ['A commit could split it. To roll it back now and release its locks:', abort];
   if (t.state === 'inspecting') {
     return ['Its application may have been told that it committed, so bring its agents back if you can. ' +
       'Otherwise look in each database: commit if every branch is prepared, and abort if one never can be.', commit, abort];
@@ -199,6 +202,7 @@ const detailTables = (t) => [
     State: (b) => unlessNone(b.heuristic) || b.state, Prepared: preparedFor, Owner: (b) => b.inspection?.owner,
     Problem: (b) => [b.problem, b.unanswered].filter(Boolean).join('; '),
   }),
+  t.incomplete && note('It may have more branches: one that was never prepared can vanish without a trace.'),
   table('Locks', t.locks, { Resource: (l) => l.resource, Type: (l) => l.type, Object: (l) => l.relation, Mode: (l) => l.mode }),
   table('What the agents know', t.witnesses, {
     Resource: (w) => w.resource, Begun: (w) => w.trace?.begun?.toString(), Prepared: (w) => w.trace?.prepared?.toString(),
@@ -220,11 +224,11 @@ function transactionView(t) {
       commands.map((command) => commandLine(`txadmin ${command}`)), detailTables(t)));
 }
 
-function transactionsView(transactions, { total, status }) {
+function transactionsView(transactions, { total, unseen }) {
   const more = total > transactions.length;
   return [
     total === 0 && note('None is older than a second.'),
-    status.resources.up < status.resources.total && note('A resource that is down may have more, which nobody can see now.'),
+    unseen && note(`This list may be incomplete: ${unseen}.`),
     more && note(`These are ${transactions.length} of ${total}; others may do more harm. `, code('txadmin transactions'), ' lists all.'),
     element('div', { class: transactions.length > 12 ? 'long' : '' }, transactions.map(transactionView)),
   ];
@@ -411,7 +415,7 @@ async function load() {
   const inDoubt = list.truncated ? (await ask('in-doubt')).transactions : [];
   const byId = new Map([...inDoubt, ...list.transactions].map((t) => [t.id, t]));
   const [named, { deadlocks }] = [await ask('locks'), await ask('deadlocks')];
-  return { status, history, resources, named, deadlocks, transactions: [...byId.values()], total: list.total };
+  return { status, history, resources, named, deadlocks, transactions: [...byId.values()], total: list.total, unseen: list.unseen };
 }
 
 // Returns the transactions to inspect next: the expanded ones, then the most overdue.

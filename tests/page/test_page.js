@@ -190,11 +190,13 @@ const steps = {
     await runOffered(id, 'forget');
   },
 
-  async 'an open transaction has its name, and no command'() {
+  async 'an open transaction has its name, and can only be aborted'() {
     const id = await order('leave-open report 9');
     await row(id).locator('summary', { hasText: /report 9.*open.*locks not known/ }).click();
     await row(id).locator('tr', { hasText: 'bank_bremoteopen' }).waitFor();
-    assert.equal(await row(id).locator('.command').count(), 0);
+    await row(id).getByText('It may have more branches').waitFor();
+    await row(id).locator('.command').waitFor();
+    assert.deepEqual(await row(id).locator('.command code').allTextContents(), [`txadmin resolve ${id} abort`]);
   },
 
   async 'named locks show with their owners and waiters'() {
