@@ -6,7 +6,6 @@
 
 #include "libtx/finish.h"
 #include "libtx/libtx_pg.h"
-#include "libtx/shared/databases/pg_proof.h"
 #include "tests/bench/bench.h"
 #include "tests/bench/bench_journal.h"
 
@@ -194,7 +193,9 @@ static bool journal_transfer(struct bench_client *c)
     bool ok = work(c);
 
     enter(c, BENCH_PREPARE);
-    ok = ok && send_named(c, "SELECT " PG_PROOF_COLUMNS "; PREPARE TRANSACTION");
+    ok = ok && send_named(c, "SELECT pg_catalog.pg_current_xact_id_if_assigned(),"
+                             " pg_catalog.pg_current_xact_id(), pg_catalog.pg_current_wal_insert_lsn();"
+                             " PREPARE TRANSACTION");
     enter(c, BENCH_DECIDE);
     if (ok && !bench_journal_force())
         ok = fail(c, "journal", "cannot be written");
