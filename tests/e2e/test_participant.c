@@ -466,22 +466,35 @@ static void assert_refused(txn *t, const char *reason)
         fail_msg("the application reads: %s", e.msg);
 }
 
+/* The group drops the record a moment after the client has the outcome, so txadmin may come too late. */
+static bool operator_sees_refusal(void *reason)
+{
+    txn *t = begin_all("no");
+    char id[KIT_ID_SIZE];
+    struct world_output o;
+    bool is_shown;
+
+    snprintf(id, sizeof id, "%s", txn_id(t));
+    assert_refused(t, reason);
+    o = world_admin(kit.world, WORLD_ARGS("show", id));
+    is_shown = o.code == 0;
+    assert_non_null(is_shown ? strstr(o.text, reason) : strstr(o.error, "finished and forgotten"));
+    world_output_release(&o);
+    return is_shown;
+}
+
 /* The service's reason for voting no reaches the application and the operator. This holds for immediate and
  * late answers, and if the service has the only branch. */
 static void refused_with_a_reason(void **state)
 {
     static const int answers[] = {TX_EROLLBACK, REFUSE_AT_ONCE};
-    static const char *const reasons[] = {"the till is closed", "no more today"};
-    char id[KIT_ID_SIZE];
+    static char *const reasons[] = {"the till is closed", "no more today"};
     txn *t;
 
     (void)state;
     for (int i = 0; i < 2; i++) {
         set(&prepare_answer, answers[i]);
-        t = begin_all("no");
-        snprintf(id, sizeof id, "%s", txn_id(t));
-        assert_refused(t, reasons[i]);
-        kit_assert_admin(&kit, WORLD_ARGS("show", id), 0, reasons[i]);
+        assert_true(world_wait(KIT_SETTLE_MS, operator_sees_refusal, reasons[i]));
         t = kit_begin(client);
         add(t, 5, 5);
         assert_refused(t, reasons[i]);
