@@ -143,7 +143,7 @@ const steps = {
   async 'the offered commands make it vanish, but not from a paused page'() {
     await runOffered(checkout, 'resolve');
     await see('summary', /checkout 4711.*heuristic, harmless.*blocks nobody/);
-    await see('.banner', 'no commit is stuck');
+    await see('.banner', /^1 unfinished transaction$/); // the older one
     await see('.command', 'forget');
     await page.click('#pause');
     await runOffered(checkout, 'forget');
