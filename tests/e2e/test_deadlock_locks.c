@@ -270,9 +270,11 @@ static void end_session(const struct player *p)
     call_end(&call);
 }
 
-/* The older transaction is the victim, because it cannot commit anyway. */
+/* The older transaction is the victim, because it cannot commit anyway. Its branches are direct: agents would
+ * roll back remote ones as soon as the session has ended. */
 static void play_after_the_session(int bank)
 {
+    older->remote = 0;
     player_take(older, bank, 1);
     end_session(older);
     player_take(younger, 1 - bank, 2);
