@@ -34,12 +34,17 @@ CREATE TABLE IF NOT EXISTS assent.receipt (
     KEY (at)
 ) ENGINE = InnoDB;
 
+-- For txadmin restore-point, which checks that binlog_do_db and binlog_ignore_db keep nothing out of the binary log that
+-- a restore needs. The agent does not get the privilege BINLOG MONITOR itself, with which it could read the whole log.
+CREATE PROCEDURE IF NOT EXISTS assent.binlog_status() SQL SECURITY DEFINER SHOW MASTER STATUS;
+
 DELIMITER //
 BEGIN NOT ATOMIC
     DECLARE rest TEXT DEFAULT @databases;
     EXECUTE IMMEDIATE CONCAT('CREATE USER IF NOT EXISTS ', @agent);
     EXECUTE IMMEDIATE CONCAT('GRANT PROCESS ON *.* TO ', @agent);
     EXECUTE IMMEDIATE CONCAT('GRANT SELECT, INSERT, UPDATE, DELETE ON assent.receipt TO ', @agent);
+    EXECUTE IMMEDIATE CONCAT('GRANT EXECUTE ON PROCEDURE assent.binlog_status TO ', @agent);
     IF @applications <> '' THEN
         EXECUTE IMMEDIATE CONCAT('GRANT SELECT, INSERT ON assent.receipt TO ', @applications);
     END IF;

@@ -22,7 +22,8 @@ static bool maria_identify_answer(const struct maria_conn *c, const struct maria
 
 void rm_mariadb_identify(struct rm *rm, rm_text_cb done, void *arg)
 {
-    static const struct maria_question question = {1, {"SELECT " MARIADB_LOCATION}, maria_identify_answer};
+    static const struct maria_question question = {
+        .n_sql = 1, .sql = {"SELECT " MARIADB_LOCATION}, .answer = maria_identify_answer};
 
     rm_mariadb_ask(rm, &question, done, arg);
 }

@@ -16,6 +16,7 @@
 #include "libtx/shared/util/utf8.h"
 #include "participant/mariadb/connection/rm_mariadb_impl.h"
 #include "participant/mariadb/locks/rm_mariadb_fresh.h"
+#include "participant/mariadb/points/rm_mariadb_point.h"
 #include "participant/rm/rm_report.h"
 
 enum { INSPECT_BRANCHES = 256, INSPECT_NAMED = 10, INSPECT_LIST_SIZE = 2048, INSPECT_OLD_MS = 3600000 };
@@ -301,15 +302,43 @@ static void diagnose_server(struct maria_inspect *i, const struct maria_reply *r
     snprintf(text, sizeof text, "receipts reach back to %.40s",
              rm_mariadb_value(reply, 1, 0) == NULL ? "now" : rm_mariadb_value(reply, 1, 0));
     rm_report_finding(i->answer, "ok", "receipts", text, NULL);
-    rm_report_finding(i->answer, "ok", "restore points",
-                      rm_mariadb_is_true(reply, 0, 5) ? "can be created"
-                                                      : "not possible, because the binary log is off",
-                      NULL);
 }
 
-/* Finds the non-transactional tables in the resource's database. */
+static void diagnose_list(struct maria_inspect *i)
+{
+    rm_mariadb_list(i->rm, GID_PREFIX, "", INSPECT_BRANCHES, diagnose_branches, i);
+}
+
+/* Takes the answer to POINT_CHECK. Its texts end with the remedy, after the last semicolon. */
+static void diagnose_points(void *arg, const char *json, const char *error)
+{
+    struct maria_inspect *i = arg;
+    cJSON *answer = json != NULL ? json_parse(json) : NULL;
+    char text[2 * TEXT_LIMIT], *remedy;
+
+    snprintf(text, sizeof text, "%s", error != NULL ? error : json_text(answer, "warning"));
+    cJSON_Delete(answer);
+    remedy = strrchr(text, ';');
+    if (remedy != NULL)
+        *remedy++ = '\0';
+    if (*text == '\0')
+        rm_report_finding(i->answer, "ok", "restore points", "can be created", NULL);
+    else
+        rm_report_finding(i->answer, "warning", "restore points", text,
+                          remedy != NULL ? remedy + strspn(remedy, " ") : "see the server's log");
+    diagnose_list(i);
+}
+
+/* Finds the non-transactional tables in the resource's database. If the binary log is on, the last column has
+ * the tables without a primary key. */
 static const char engines_sql[] =
-    "SELECT COUNT(*), SUBSTRING_INDEX(GROUP_CONCAT(TABLE_NAME ORDER BY TABLE_NAME), ',', 5)"
+    "SELECT COUNT(*), SUBSTRING_INDEX(GROUP_CONCAT(TABLE_NAME ORDER BY TABLE_NAME), ',', 5),"
+    " IF(@@log_bin, (SELECT SUBSTRING_INDEX(GROUP_CONCAT(TABLE_NAME ORDER BY TABLE_NAME), ',', 5)"
+    " FROM information_schema.TABLES WHERE TABLE_SCHEMA = DATABASE() AND ENGINE = 'InnoDB' AND TABLE_NAME NOT "
+    "IN"
+    " (SELECT TABLE_NAME FROM information_schema.COLUMNS WHERE TABLE_SCHEMA = DATABASE() AND COLUMN_KEY = "
+    "'PRI')),"
+    " NULL)"
     " FROM information_schema.TABLES WHERE TABLE_SCHEMA = DATABASE() AND TABLE_TYPE = 'BASE TABLE' AND ENGINE"
     " NOT IN (SELECT ENGINE FROM information_schema.ENGINES WHERE TRANSACTIONS = 'YES')";
 
@@ -330,9 +359,27 @@ static void diagnose_engines(struct maria_inspect *i, const struct maria_reply *
                       "ALTER TABLE ... ENGINE = InnoDB, or leave them alone in transactions");
 }
 
+/* The log has XA PREPARE and XA COMMIT apart. A replay that scans a table in between waits for the prepared
+ * branch's row, although the original statement did not. */
+static void diagnose_keys(struct maria_inspect *i, const struct maria_reply *reply)
+{
+    const char *tables = rm_mariadb_value(reply, 2, 2);
+    char text[512];
+
+    if (tables == NULL)
+        return;
+    snprintf(
+        text, sizeof text,
+        "a restore or a replica can get stuck at UPDATE or DELETE in tables without a primary key, such as "
+        "%.330s",
+        tables);
+    rm_report_finding(i->answer, "warning", "primary keys", text, "add a primary key, then take a new backup");
+}
+
 static void resource_replied(struct maria_job *job, struct maria_conn *c, const struct maria_reply *reply)
 {
     struct maria_inspect *i = (struct maria_inspect *)job;
+    bool has_binlog = rm_mariadb_is_true(reply, 0, 5);
     char error[TEXT_LIMIT + 1];
 
     if (!rm_mariadb_all_done(reply, 3)) {
@@ -342,9 +389,15 @@ static void resource_replied(struct maria_job *job, struct maria_conn *c, const 
     }
     diagnose_server(i, reply);
     diagnose_engines(i, reply);
+    diagnose_keys(i, reply);
     i->conn = NULL;
     rm_mariadb_conn_release(c, true);
-    rm_mariadb_list(i->rm, GID_PREFIX, "", INSPECT_BRANCHES, diagnose_branches, i);
+    if (has_binlog) {
+        rm_mariadb_point(i->rm, POINT_CHECK, "", diagnose_points, i);
+        return;
+    }
+    rm_report_finding(i->answer, "ok", "restore points", "not possible, because the binary log is off", NULL);
+    diagnose_list(i);
 }
 
 static void resource_start(struct maria_job *job, struct maria_conn *c)

@@ -1,15 +1,18 @@
 /* test_point_in_time: takes restore points under load, and restores the databases and the ledger to each of
  * them, as docs/restore-points.md describes. PostgreSQL recovers from its WAL archive, MariaDB from its binary
- * log. */
+ * log, with the commands that the page prints. */
 #include <unistd.h>
 
 #include "tests/e2e/points_kit.h"
+#include "tests/lib/manual.h"
 
 #define GRANT_APP "SET client_min_messages = warning; GRANT app TO assent_agent"
 
+#define MARIADB_SETTINGS WORLD_ARGS("log-bin=binlog", "sync-binlog=1", "binlog-format=ROW")
+
 enum { POINTS = 3 };
 
-static char base_gtid[WORLD_NAME_SIZE], crashed_ids[POINTS][KIT_ID_SIZE];
+static char crashed_ids[POINTS][KIT_ID_SIZE];
 
 static void shell(const char *script, const char *first, const char *second)
 {
@@ -20,24 +23,93 @@ static void shell(const char *script, const char *first, const char *second)
     world_output_release(&o);
 }
 
+/* MariaDB's procedures */
+
+static struct world_process *log_server;
+
+/* Stands in for systemd-run. */
+static void start_log_server(const char *command)
+{
+    char *words = strdup(command), *rest = words, temporary[WORLD_PATH_SIZE + 32];
+    const char *argv[WORLD_ARG_LIMIT] = {NULL};
+
+    for (size_t n = 0; rest != NULL; n++)
+        argv[n] = strsep(&rest, " ");
+    snprintf(temporary, sizeof temporary, "--tmpdir=%s/mysql-logs", world_dir(kit.world));
+    log_server = world_process_make(kit.world, "log_server", argv, WORLD_ARGS(temporary));
+    log_server->as_server_user = true;
+    world_process_start(log_server, NULL);
+    free(words);
+}
+
+static void act(void *server, const char *host, const char *request)
+{
+    static const char run[] = "systemd-run --unit=mariadb-logs --uid=mysql ";
+
+    (void)host;
+    if (strncmp(request, run, strlen(run)) == 0) {
+        start_log_server(request + strlen(run));
+    } else if (strcmp(request, "systemctl stop mariadb-logs") == 0) {
+        assert_int_equal(world_process_stop(log_server), 0);
+    } else if (strcmp(request, "systemctl start mariadb") == 0) {
+        world_server_start(server);
+    } else {
+        assert_string_equal(request, "systemctl restart mariadb");
+        world_server_stop(server);
+        world_server_start(server);
+    }
+}
+
+/* Runs the page's commands for the server `s`. It replaces only the example's values, and the options that a
+ * machine's option files would give. */
+static void follow(const char *heading, struct world_server *s, const char *gtid)
+{
+    char backup[2 * WORLD_PATH_SIZE], client[2 * WORLD_PATH_SIZE], install[2 * WORLD_PATH_SIZE];
+    char base[WORLD_PATH_SIZE + 16], binlog[WORLD_PATH_SIZE + 16], logs[WORLD_PATH_SIZE + 16], owner[32],
+        port[16];
+    const char *dir = world_dir(kit.world);
+    /* clang-format off */
+    const char *const words[] = {"mariadb-backup ", backup,
+                                 "mariadb <<", client,
+                                 "mariadb-install-db ", install,
+                                 "systemd-run", "ask systemd-run",
+                                 "/usr/sbin/mariadbd", s->process->argv[0],
+                                 "/backup/base", base,
+                                 "/backup/binlog", binlog,
+                                 "/var/lib/mysql-logs", logs,
+                                 "/var/lib/mysql", s->data,
+                                 "mysql:", owner,
+                                 "3307", port,
+                                 "0-1-412", gtid,
+                                 NULL};
+    /* clang-format on */
+
+    snprintf(backup, sizeof backup, "TMPDIR=%s mariadb-backup --no-defaults -uroot -H127.0.0.1 -P%u ", dir,
+             s->port);
+    snprintf(client, sizeof client, "mariadb --no-defaults -uroot -h127.0.0.1 -P%u <<", s->port);
+    snprintf(install, sizeof install, "TMPDIR=%s mariadb-install-db ", dir);
+    snprintf(base, sizeof base, "%s/base", dir);
+    snprintf(binlog, sizeof binlog, "%s/binlog", kit.bank[1]->data);
+    snprintf(logs, sizeof logs, "%s/mysql-logs", dir);
+    snprintf(owner, sizeof owner, "%u", geteuid() == 0 ? kit.world->server_uid : geteuid());
+    snprintf(port, sizeof port, "%u", world_port(kit.world));
+    manual_follow(
+        &(struct manual){
+            .world = kit.world, .page = "docs/restore-points.md", .words = words, .act = act, .arg = s},
+        heading);
+}
+
 /* Backups */
 
 static void take_base_backup(struct world_server *s)
 {
     char archive[WORLD_PATH_SIZE + 16];
 
-    if (world_server_is_mariadb(s)) {
-        char *gtid = world_sql_text(s, "SELECT @@gtid_binlog_pos");
-
-        snprintf(base_gtid, sizeof base_gtid, "%s", gtid);
-        free(gtid);
-    } else {
-        snprintf(archive, sizeof archive, "%s.archive", s->data);
-        world_server_directory(kit.world, archive);
-        world_sql(s, "ALTER SYSTEM SET archive_mode = on");
-        world_sql(s, "ALTER SYSTEM SET archive_command = 'cp %%p %s/%%f'", archive);
-        world_sql(s, "ALTER SYSTEM SET restore_command = 'cp %s/%%f %%p'", archive);
-    }
+    snprintf(archive, sizeof archive, "%s.archive", s->data);
+    world_server_directory(kit.world, archive);
+    world_sql(s, "ALTER SYSTEM SET archive_mode = on");
+    world_sql(s, "ALTER SYSTEM SET archive_command = 'cp %%p %s/%%f'", archive);
+    world_sql(s, "ALTER SYSTEM SET restore_command = 'cp %s/%%f %%p'", archive);
     world_server_stop(s);
     shell("cp -a \"$1\" \"$1.base\"", s->data, "");
     world_server_start(s);
@@ -45,15 +117,14 @@ static void take_base_backup(struct world_server *s)
 
 static void open_banks(bool mariadb)
 {
-    points_open(
-        "point_in_time",
-        &(struct kit_options){.nodes = 1,
-                              .agent_flags = WORLD_ARGS("--scan_interval", "10s"),
-                              .mariadb = mariadb,
-                              .settings = mariadb ? WORLD_ARGS("log-bin=binlog", "sync-binlog=1") : NULL});
+    points_open("point_in_time", &(struct kit_options){.nodes = 1,
+                                                       .agent_flags = WORLD_ARGS("--scan_interval", "10s"),
+                                                       .mariadb = mariadb,
+                                                       .settings = mariadb ? MARIADB_SETTINGS : NULL});
     for (int i = 0; i < 2; i++) {
         world_process_stop(kit.agent[i]);
-        take_base_backup(kit.bank[i]);
+        if (!world_server_is_mariadb(kit.bank[i]))
+            take_base_backup(kit.bank[i]);
     }
     kit_settle(&kit);
     for (int i = 0; i < 2; i++)
@@ -67,7 +138,7 @@ static bool has_archived(void *server)
                             "SELECT count(*) FROM pg_ls_archive_statusdir() WHERE name LIKE '%%.ready'") == 0;
 }
 
-/* Leaves only base backups, archives, and MariaDB as the source of its binary log. */
+/* Leaves only base backups, archives and binary logs. */
 static void lose_everything(void)
 {
     assert_true(load_goes_on(KIT_SETTLE_MS));
@@ -76,10 +147,10 @@ static void lose_everything(void)
     world_process_kill(kit.node[1]);
     for (int i = 0; i < 2; i++) {
         world_process_kill(kit.agent[i]);
-        if (world_server_is_mariadb(kit.bank[i]))
-            continue;
-        world_sql(kit.bank[i], "SELECT pg_switch_wal()");
-        assert_true(world_wait(KIT_SETTLE_MS, has_archived, kit.bank[i]));
+        if (!world_server_is_mariadb(kit.bank[i])) {
+            world_sql(kit.bank[i], "SELECT pg_switch_wal()");
+            assert_true(world_wait(KIT_SETTLE_MS, has_archived, kit.bank[i]));
+        }
         world_server_kill(kit.bank[i]);
     }
 }
@@ -106,20 +177,6 @@ static bool is_promoted(void *server)
     return world_sql_number(server, "SELECT pg_is_in_recovery()::int") == 0;
 }
 
-static void replay_binary_log(struct world_server *s, const char *gtid)
-{
-    world_sql(s,
-              "SET GLOBAL gtid_slave_pos = '%s';"
-              "CHANGE MASTER TO master_host = '127.0.0.1', master_port = %u, master_user = 'root', "
-              "master_use_gtid = slave_pos;"
-              "START REPLICA UNTIL master_gtid_pos = '%s'",
-              base_gtid, world_server_port(kit.bank[1]), gtid);
-    assert_int_equal(world_sql_number(s, "SELECT MASTER_GTID_WAIT('%s', 60)", gtid), 0);
-    world_sql(s, "STOP REPLICA; RESET REPLICA ALL");
-    world_server_stop(s);
-    world_server_start(s);
-}
-
 static struct world_server *restore_bank(const cJSON *point, int i)
 {
     bool mariadb = world_server_is_mariadb(kit.bank[i]);
@@ -133,13 +190,14 @@ static struct world_server *restore_bank(const cJSON *point, int i)
         kit.world, name,
         &(struct world_server_options){
             .mariadb = mariadb,
-            .settings = mariadb ? WORLD_ARGS("server-id=2")
-                                : WORLD_ARGS(target, timeline, "recovery_target_action=promote")});
-    shell("cp -a \"$1.base\" \"$2\"; touch \"$2/recovery.signal\"", kit.bank[i]->data, s->data);
-    world_server_start(s);
+            .settings =
+                mariadb ? MARIADB_SETTINGS : WORLD_ARGS(target, timeline, "recovery_target_action=promote")});
     if (mariadb) {
-        replay_binary_log(s, bank_field(point, i, "gtid"));
+        follow("### 3. Restore each MariaDB server", s, bank_field(point, i, "gtid"));
+        assert_int_equal(world_sql_number(s, "SELECT sum(n) FROM keyless"), 30);
     } else {
+        shell("cp -a \"$1.base\" \"$2\"; touch \"$2/recovery.signal\"", kit.bank[i]->data, s->data);
+        world_server_start(s);
         assert_true(world_wait(KIT_SETTLE_MS, is_promoted, s));
         world_sql(s, GRANT_APP); /* one point is taken while this grant is revoked */
     }
@@ -356,6 +414,43 @@ static void test_the_ledger_must_belong_to_the_target(void **state)
     world_process_kill(node);
 }
 
+static void execute(MYSQL *my, const char *const *statements)
+{
+    for (; *statements != NULL; statements++) {
+        if (mysql_query(my, *statements) != 0)
+            fail_msg("%s: %s", *statements, mysql_error(my));
+    }
+}
+
+/* A transfer is prepared while the backup runs, and commits after it. A dump would lack it. */
+static void back_up_mariadb(void)
+{
+    struct world_process *client;
+
+    setenv("KIT_ROW", "2", 1);
+    client = kit_start_patient(&kit, "ASSENT_CRASH=client.all_prepared=stop");
+    unsetenv("KIT_ROW");
+    world_process_await(client, "client.all_prepared", KIT_SETTLE_MS);
+    follow("### Back up MariaDB", kit.bank[1], "");
+    world_process_signal(client, SIGCONT);
+    assert_int_equal(world_process_wait(client, KIT_SETTLE_MS), 0);
+}
+
+/* Without a key, the replay of the branch scans and locks both rows. A replica unlocks the unchanged one at XA
+ * PREPARE, but a session that reads from mariadb-binlog does not. */
+static void update_beside_a_prepared_branch(void)
+{
+    MYSQL *my = kit_connect_mariadb(world_server_port(kit.bank[1]));
+
+    world_sql(kit.bank[1], "CREATE TABLE keyless (n int); INSERT INTO keyless VALUES (1), (2)");
+    execute(my, WORLD_ARGS("SET TRANSACTION ISOLATION LEVEL READ COMMITTED", "XA START 'x'",
+                           "UPDATE keyless SET n = 20 WHERE n = 2", "XA END 'x'", "XA PREPARE 'x'"));
+    world_sql(kit.bank[1],
+              "SET TRANSACTION ISOLATION LEVEL READ COMMITTED; UPDATE keyless SET n = 10 WHERE n = 1");
+    execute(my, WORLD_ARGS("XA COMMIT 'x'"));
+    mysql_close(my);
+}
+
 /* One client dies with both branches prepared, so the binary log ends with an open XA transaction. */
 static void test_with_mariadb(void **state)
 {
@@ -363,8 +458,11 @@ static void test_with_mariadb(void **state)
     cJSON *point;
 
     (void)state;
-    open_banks(true);
     load_start();
+    assert_true(load_goes_on(KIT_SETTLE_MS));
+    back_up_mariadb();
+    update_beside_a_prepared_branch();
+    kit_assert_admin(&kit, WORLD_ARGS("doctor", "--json"), 0, "without a primary key");
     assert_true(load_goes_on(KIT_SETTLE_MS));
     kit_await_crash(kit_start_patient(&kit, "ASSENT_CRASH=client.all_prepared=kill"), "client.all_prepared");
     before = receipts_in(kit.bank[0]);
@@ -376,6 +474,44 @@ static void test_with_mariadb(void **state)
     cJSON_Delete(point);
 }
 
+/* Restarts bank_b with up to two more options, and expects this text from restore-point and from doctor. */
+static void assert_filter(const char *first, const char *second, int code, const char *text)
+{
+    static const char *settings[6] = {"log-bin=binlog", "sync-binlog=1", "binlog-format=ROW"};
+    struct world_server *s = kit.bank[1];
+
+    settings[3] = first;
+    settings[4] = second;
+    world_server_stop(s);
+    s->engine->define_process(s, &(struct world_server_options){.mariadb = true, .settings = settings});
+    world_server_start(s);
+    kit_await_admin(&kit, WORLD_ARGS("restore-point", "filtered", PATIENT), code, text != NULL ? text : "GTID");
+    kit_await_admin(&kit, WORLD_ARGS("doctor", "--json"), 0, text != NULL ? text : "can be created");
+}
+
+static void test_a_filtered_binary_log_is_refused(void **state)
+{
+    (void)state;
+    assert_filter("binlog-do-db=shop", NULL, 1, "binlog_do_db keeps the database bank out");
+    assert_filter("binlog-do-db=bank", NULL, 1, "binlog_do_db keeps the database assent out");
+    assert_filter("binlog-do-db=bank,assent", NULL, 1, "it takes one name and no list");
+    assert_filter("binlog-do-db=bank", "binlog-do-db=assent", 0, NULL);
+    assert_filter("binlog-ignore-db=shop", "binlog-ignore-db=bank", 1,
+                  "binlog_ignore_db keeps the database bank");
+    assert_filter("binlog-ignore-db=bank2", NULL, 0, NULL);
+    world_sql(kit.bank[1], "DROP PROCEDURE assent.binlog_status");
+    kit_assert_admin(&kit, WORLD_ARGS("restore-point", "unchecked", PATIENT), 0,
+                     "Warning: the agent cannot check");
+    kit_assert_admin(&kit, WORLD_ARGS("doctor"), 0, "run sql/setup-mariadb.sql again");
+}
+
+static int open_mariadb(void **state)
+{
+    (void)state;
+    open_banks(true);
+    return 0;
+}
+
 int main(int argc, char **argv)
 {
     const struct CMUnitTest postgresql[] = {
@@ -385,7 +521,10 @@ int main(int argc, char **argv)
         cmocka_unit_test(test_without_the_hold_they_do_not),
         cmocka_unit_test(test_the_ledger_must_belong_to_the_target),
     };
-    const struct CMUnitTest mariadb[] = {cmocka_unit_test(test_with_mariadb)};
+    const struct CMUnitTest mariadb[] = {
+        cmocka_unit_test(test_a_filtered_binary_log_is_refused),
+        cmocka_unit_test(test_with_mariadb),
+    };
     int failed;
 
     kit_main(argc, argv);
@@ -396,5 +535,5 @@ int main(int argc, char **argv)
     cJSON_Delete(control);
     cJSON_Delete(in_recovery);
     cJSON_Delete(partial);
-    return kit_close(&kit, cmocka_run_group_tests(mariadb, NULL, NULL)) || failed;
+    return kit_close(&kit, cmocka_run_group_tests(mariadb, open_mariadb, NULL)) || failed;
 }

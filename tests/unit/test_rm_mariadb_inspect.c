@@ -16,7 +16,8 @@ struct situation {
 
 static const struct situation situations[] = {
     /* The answers: (version|database|user|log forced|binary log forced|binary log on|replicas), the oldest
-     * receipt, the non-transactional tables, and XA RECOVER. */
+     * receipt, the non-transactional tables, the binary log's position and filters if it is on, and XA RECOVER.
+     */
     {DIAGNOSE,
      {"(10.11|bank|agent|1|1|0|0)", "(2024)", "(0|NULL)", "()"},
      "SELECT VERSION(), DATABASE(), CURRENT_USER()\n"
@@ -28,16 +29,18 @@ static const struct situation situations[] = {
      "ok sync_binlog: the binary log is off; -\n"
      "ok replicas: none is connected; -\n"
      "ok receipts: receipts reach back to 2024; -\n"
-     "ok restore points: not possible, because the binary log is off; -\n"
      "ok engines: all tables here are transactional; -\n"
+     "ok restore points: not possible, because the binary log is off; -\n"
      "ok in doubt: nothing has been prepared for more than an hour; -\n"
      "ok orphans: no branches of other coordinator groups; -\n"},
     {DIAGNOSE,
-     {"(10.11|bank|agent|0|0|1|2)", "(NULL)", "(3|a,b,c)", ROW("1", "3") ROW("2", "5"), "=0",
-      "(" ID("1", "3") "|9|3600000)(" ID("2", "5") "|9|10)", "()"},
+     {"(10.11|bank|agent|0|0|1|2)", "(NULL)", "(3|a,b,c)", "(1|0-1-2|bank)", "(f|4|bank2,assent|)",
+      ROW("1", "3") ROW("2", "5"), "=0", "(" ID("1", "3") "|9|3600000)(" ID("2", "5") "|9|10)", "()"},
      "SELECT VERSION(), DATABASE(), CURRENT_USER()\n"
      "SELECT MIN(at) FROM assent.receipt WHERE gid\n"
      "SELECT COUNT(*), SUBSTRING_INDEX(GROUP_CONCA\n"
+     "SELECT @@log_bin, @@gtid_binlog_pos, DATABAS\n"
+     "CALL assent.binlog_status()\n"
      "XA RECOVER\n"
      "SET TRANSACTION ISOLATION LEVEL READ UNCOMMI\n"
      "SELECT gid, thread, CAST((UNIX_TIMESTAMP(NOW\n"
@@ -50,26 +53,29 @@ static const struct situation situations[] = {
      "warning replicas: 2 connected: after a crash of this server a replica can stop with error 1397, or keep "
      "a branch prepared that is finished here; after a crash, check SHOW REPLICA STATUS\n"
      "ok receipts: receipts reach back to now; -\n"
-     "ok restore points: can be created; -\n"
      "warning engines: 3 tables without transactions, which keep what a branch wrote when it is rolled back: "
      "a,b,c; ALTER TABLE ... ENGINE = InnoDB, or leav\n"
+     "warning restore points: binlog_do_db keeps the database bank out of the binary log; remove that option "
+     "and restart the serve\n"
      "warning in doubt: prepared for more than an hour: assent-0000000000000001-2-3-0000000000000004-1 (3600 "
      "s); they hold locks and hold up purge; run t\n"
      "warning orphans: prepared by another coordinator group: assent-0000000000000002-2-5-0000000000000004-1 "
      "(0 s); this group does not finish them. If the \n"},
     {DIAGNOSE,
-     {"(10.11|bank|agent|1|1|1|0)", "(2024)", "(0|NULL)", "!1142"},
+     {"(10.11|bank|agent|1|1|1|0)", "(2024)", "(0|NULL)", "(1|0-1-2|bank)", "(f|4||banks)", "!1142"},
      "SELECT VERSION(), DATABASE(), CURRENT_USER()\n"
      "SELECT MIN(at) FROM assent.receipt WHERE gid\n"
      "SELECT COUNT(*), SUBSTRING_INDEX(GROUP_CONCA\n"
+     "SELECT @@log_bin, @@gtid_binlog_pos, DATABAS\n"
+     "CALL assent.binlog_status()\n"
      "XA RECOVER\n"
      "ok connection: MariaDB 10.11, database bank, as agent; -\n"
      "ok innodb_flush_log_at_trx_commit: every commit is forced to the disk; -\n"
      "ok sync_binlog: the binary log is on, and forced to the disk; -\n"
      "ok replicas: none is connected; -\n"
      "ok receipts: receipts reach back to 2024; -\n"
-     "ok restore points: can be created; -\n"
      "ok engines: all tables here are transactional; -\n"
+     "ok restore points: can be created; -\n"
      "error in doubt: XA RECOVER cannot be read; see the agent's log\n"},
     {DIAGNOSE,
      {"(10.11|bank|agent|1|1|1|0)", "!1142"},

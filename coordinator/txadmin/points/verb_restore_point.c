@@ -49,6 +49,8 @@ static void position_print(const cJSON *point, const cJSON *r)
                "recovery_target_timeline = '%s'\n",
                json_text(r, "resource"), json_text(r, "lsn"), json_text(r, "wal_file"),
                json_text(point, "target"), json_text(r, "timeline"));
+    if (cJSON_HasObjectItem(r, "warning"))
+        printf("  Warning: %s\n", json_text(r, "warning"));
 }
 
 /* Prints a restore point and frees it. */

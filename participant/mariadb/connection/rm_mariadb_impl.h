@@ -253,9 +253,10 @@ struct maria_question {
     const char *sql[2];
     /* Calls `done` with the answer. If the reply contains none, returns false instead. */
     bool (*answer)(const struct maria_conn *c, const struct maria_reply *reply, rm_text_cb done, void *arg);
+    bool changes_session; /* by a write, for example, which advances the session's counters */
 };
 
-/* Sends the question ahead of waiting jobs. `question` must be static, and must not change the session. */
+/* Sends the question ahead of waiting jobs. `question` must be static. */
 void rm_mariadb_ask(struct rm *rm, const struct maria_question *question, rm_text_cb done, void *arg);
 
 /* small helpers: rm_mariadb_result.c */

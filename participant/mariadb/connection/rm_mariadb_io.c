@@ -215,7 +215,8 @@ static enum maria_op io_stored(struct maria_conn *c)
         io_query_error(c);
     io_result(c)->rows = c->rows;
     c->rows = NULL;
-    return io_own_done(c);
+    /* If the agent calls a procedure, a status follows the rows. */
+    return io_more(c) == MARIA_NEXT ? MARIA_NEXT : io_own_done(c);
 }
 
 static enum maria_op io_fetched(struct maria_conn *c)
@@ -319,6 +320,8 @@ static enum maria_op io_ended(struct maria_conn *c)
     case MARIA_NEXT:
         if (c->status > 0)
             io_query_error(c);
+        if (!c->request.statement_sent)
+            return io_own_done(c);
         return c->status != 0 ? MARIA_NOTHING : io_executed(c);
     case MARIA_STMT_PREPARE:
         return io_stmt_prepared(c);

@@ -23,7 +23,7 @@ static void maria_question_replied(struct maria_job *job, struct maria_conn *c, 
     struct maria_question_job *q = (struct maria_question_job *)job;
     char error[TEXT_LIMIT + 1];
 
-    rm_mariadb_conn_release(c, true);
+    rm_mariadb_conn_release(c, !q->question->changes_session);
     if (!q->question->answer(c, reply, q->done, q->arg)) {
         rm_mariadb_error_text(rm_mariadb_failure(reply), error, sizeof error);
         q->done(q->arg, NULL, error);
