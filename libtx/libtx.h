@@ -380,7 +380,11 @@ TX_API TX_MUST_USE int tx_snapshot_new(tx_client *client, tx_snapshot **out, str
  * client's key; otherwise this returns TX_EDENIED. */
 TX_API TX_MUST_USE int tx_snapshot_open(tx_snapshot *s, struct tx_error *error);
 
-/* Ends the read-only transactions. The snapshot is closed even after an error, and can be opened again. */
+/* Ends the read-only transactions. The snapshot is closed even after an error, and can be opened again.
+ *
+ * TX_ESTATEMENT: a PostgreSQL table that was read had been rewritten, truncated or replaced since the snapshot
+ * was opened, so it may have looked empty. Discard what you have read. tx_snapshot_free() does not check this.
+ */
 TX_API int tx_snapshot_close(tx_snapshot *s, struct tx_error *error);
 
 /* Closes and frees the snapshot. Call it before closing its connections or its client. `s` may be NULL. */

@@ -138,6 +138,9 @@ static void on_point_done(void *arg, const struct tx_error *e, struct buf *backu
     struct admin_task *t = arg;
 
     t->error = *e;
+    /* A finished dump must not fail because its agent has not reached a new leader yet. */
+    if (e->code != TX_OK && e->code != TX_EREFUSED && json_is_true(t->question, "verify"))
+        cJSON_AddTrueToObject(t->answer, "ask_again");
     if (e->code == TX_OK)
         json_add_number(t->answer, "created_ms", t->wall);
     if (e->code == TX_OK && backup->len > 0)
@@ -204,11 +207,12 @@ int admin_snapshot_open(struct admin_task *t, struct tx_error *e)
     return run_point(t, POINT_RESERVE, e);
 }
 
-/* snapshot_keep and snapshot_close: {target, resources}, as snapshot_open returned them. */
+/* snapshot_keep and snapshot_close: {target, resources}, as snapshot_open returned them. With
+ * {verify: true}, snapshot_keep also returns "changed" for each resource whose agent can check that. */
 int admin_snapshot_keep(struct admin_task *t, struct tx_error *e)
 {
     t->quiet = true;
-    return run_point(t, POINT_KEEP, e);
+    return run_point(t, json_is_true(t->question, "verify") ? POINT_VERIFY : POINT_KEEP, e);
 }
 
 int admin_snapshot_close(struct admin_task *t, struct tx_error *e)

@@ -102,6 +102,8 @@ static void member_answered(void *arg, const char *json)
     error = json_text(m->answer, "error");
     if (json == NULL)
         member_late(m);
+    else if (m->point->step == POINT_VERIFY && strcmp(error, POINT_UNKNOWN_STEP_TEXT) == 0)
+        cJSON_DeleteItemFromObject(m->answer, "changed"); /* txadmin reports that this agent cannot check */
     else if (strcmp(error, TEXT_UNKNOWN_QUESTION) == 0)
         member_fail(m, TX_EREFUSED, "its agent is too old; upgrade it");
     else if (*error != '\0')
@@ -172,8 +174,8 @@ static cJSON *member_add_to(const struct point_member *m, cJSON *list)
 
 static void point_add_results(const struct point *p)
 {
-    static const char *const fields[] = {"lsn",      "timeline", "wal_file", "gtid",
-                                         "snapshot", "host",     "port",     "database"};
+    static const char *const fields[] = {"lsn",  "timeline", "wal_file", "gtid",    "snapshot",
+                                         "host", "port",     "database", "warning", "changed"};
     cJSON *list;
 
     cJSON_AddStringToObject(p->request.answer, "target", p->target);

@@ -23,6 +23,8 @@ static bool mariadb_snapshot_start(struct snapshot_part *p, enum snapshot_op op)
 {
     MYSQL *conn = p->conn;
 
+    if (op == SNAPSHOT_VERIFY) /* the server itself refuses to read a table that was rebuilt since */
+        return false;
     if (conn->status != MYSQL_STATUS_READY || (conn->server_status & SERVER_MORE_RESULTS_EXIST) != 0)
         return false;
     mariadb_query_start(p->query, conn, mariadb_snapshot_sql[op]);

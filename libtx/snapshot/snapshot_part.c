@@ -7,7 +7,7 @@ static void part_start(struct snapshot_part *p, enum snapshot_op op)
     p->is_running = p->driver->start(p, op);
     if (p->conn == NULL)
         err_set(&p->error, TX_EINVAL, "the connection was closed before the snapshot");
-    else if (!p->is_running)
+    else if (!p->is_running && op != SNAPSHOT_VERIFY)
         err_set(&p->error, TX_EINVAL, "the connection is busy: read its results, then send ROLLBACK");
 }
 

@@ -10,6 +10,7 @@ enum snapshot_op {
     SNAPSHOT_IDENTIFY, /* asks which database this is */
     SNAPSHOT_BEGIN,    /* runs before commits are paused, so that a database that hangs delays no commit */
     SNAPSHOT_TAKE,     /* takes the snapshot while commits are held back */
+    SNAPSHOT_VERIFY,   /* fails if a table that was read has changed in a way that the snapshot does not hide */
     SNAPSHOT_END,
 };
 
@@ -28,7 +29,7 @@ struct snapshot_driver {
     /* TX_EINVAL: the connection is closed, busy or in a transaction. */
     int (*check_idle)(void *conn, struct tx_error *e);
     /* Begins the operation. Returns false if the connection cannot take a statement, because the application
-     * has not read a result. */
+     * has not read a result. For SNAPSHOT_VERIFY, false means that there is nothing to check. */
     bool (*start)(struct snapshot_part *p, enum snapshot_op op);
     /* Returns true when the operation is over, and has set p->error if it failed. Otherwise sets *fd. */
     bool (*step)(struct snapshot_part *p, enum snapshot_op op, struct pollfd *fd);

@@ -1,6 +1,7 @@
 /* snapshot_pg: a libpq connection in a tx_snapshot. In REPEATABLE READ, the first query takes the snapshot, not
  * BEGIN. */
 #include "libtx/postgresql/pg_inside.h"
+#include "libtx/shared/snapshot/pg_changed.h"
 #include "libtx/snapshot/snapshot_part.h"
 
 static const char *const pg_snapshot_sql[] = {
@@ -8,6 +9,7 @@ static const char *const pg_snapshot_sql[] = {
                            ", pg_catalog.current_database()"),
     [SNAPSHOT_BEGIN] = "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY",
     [SNAPSHOT_TAKE] = "SELECT pg_catalog.pg_is_in_recovery()",
+    [SNAPSHOT_VERIFY] = (PG_CHANGED_AND_READ_SQL),
     [SNAPSHOT_END] = "ROLLBACK",
 };
 
@@ -42,7 +44,11 @@ static bool pg_snapshot_watch(struct snapshot_part *p, enum snapshot_op op)
 
 static bool pg_snapshot_start(struct snapshot_part *p, enum snapshot_op op)
 {
+    const struct pg_snapshot_query *q = p->query;
+
     if (!pg_snapshot_watch(p, op))
+        return false;
+    if (op == SNAPSHOT_VERIFY && (q->watch->conn == NULL || PQtransactionStatus(p->conn) != PQTRANS_INTRANS))
         return false;
     if (PQtransactionStatus(p->conn) == PQTRANS_ACTIVE || PQpipelineStatus(p->conn) != PQ_PIPELINE_OFF)
         return false;
@@ -63,6 +69,9 @@ static bool pg_snapshot_step(struct snapshot_part *p, enum snapshot_op op, struc
         err_set(&p->error, TX_EIO, "connection lost: %s", r->text);
     else if (*r->sqlstate != '\0' || *r->text != '\0')
         err_set(&p->error, TX_ESTATEMENT, "%s %s", r->sqlstate, r->text);
+    else if (op == SNAPSHOT_VERIFY && *r->column[0] != '\0')
+        err_set(&p->error, TX_ESTATEMENT, "%s " PG_CHANGED_TEXT "; discard what was read, and open it again",
+                r->column[0]);
     else if (*r->column[0] == 't')
         err_set(&p->error, TX_EINVAL, "the server is a standby, which may lag; connect to the primary");
     else if (op == SNAPSHOT_IDENTIFY)

@@ -145,19 +145,22 @@ int tx_snapshot_open(tx_snapshot *s, struct tx_error *error)
 
 int tx_snapshot_close(tx_snapshot *s, struct tx_error *error)
 {
-    int rc = client_check_process(s->client, error);
+    int rc = client_check_process(s->client, error), ended;
 
     if (rc != TX_OK || !s->is_open)
         return rc;
     s->is_open = false;
-    return run_everywhere(s, SNAPSHOT_END, error);
+    rc = run_everywhere(s, SNAPSHOT_VERIFY, error);
+    ended = run_everywhere(s, SNAPSHOT_END, rc == TX_OK ? error : NULL);
+    return rc == TX_OK ? ended : rc;
 }
 
 void tx_snapshot_free(tx_snapshot *s)
 {
     if (s == NULL)
         return;
-    (void)tx_snapshot_close(s, NULL);
+    if (s->is_open && client_check_process(s->client, NULL) == TX_OK)
+        (void)run_everywhere(s, SNAPSHOT_END, NULL);
     for (size_t i = 0; i < s->n; i++)
         free(s->parts[i].query);
     free(s);

@@ -171,7 +171,8 @@ static void test_a_snapshot_stays_open(void **state)
     world_server_end_sessions(kit.bank[0], SNAPSHOT_SESSION);
     world_process_signal(txadmin, SIGALRM);
     world_process_await(txadmin, "bank_a: the snapshot is gone", KIT_SETTLE_MS);
-    assert_int_equal(world_process_stop(txadmin), 0);
+    assert_int_equal(world_process_stop(txadmin), 1);
+    assert_true(world_process_logged(txadmin, "bank_a: cannot check"));
     assert_true(snapshots_are_closed(NULL));
     cJSON_Delete(answer);
     free(output);
@@ -193,6 +194,55 @@ static void test_commands(void **state)
     world_process_await(txadmin, "started", KIT_SETTLE_MS);
     assert_int_equal(world_process_stop(txadmin), 1);
     assert_true(snapshots_are_closed(NULL));
+}
+
+/* Runs `sql` in bank_b after the snapshot is taken, and before bank_b's command would read. */
+static void assert_change(const char *sql, int code, const char *text)
+{
+    world_sql(kit.bank[1],
+              "SET client_min_messages = warning; DROP SCHEMA IF EXISTS s, z CASCADE; CREATE SCHEMA s;"
+              "CREATE TABLE s.t AS SELECT 1 a, 2 b; CREATE TABLE s.u AS SELECT 3 a, 4 b;"
+              "CREATE TABLE s.p (a int, b int) PARTITION BY LIST (a);"
+              "CREATE TABLE s.p1 PARTITION OF s.p FOR VALUES IN (1)");
+    kit_assert_admin(&kit,
+                     WORLD_ARGS("snapshot", PATIENT, "--", "sh", "-c",
+                                "test {resource} = bank_a || psql -XqU postgres -c \"$0\"", sql),
+                     code, text);
+}
+
+static void test_a_table_changes_under_the_snapshot(void **state)
+{
+    static const char *const changes[] = {
+        "ALTER TABLE s.t ALTER a TYPE bigint",
+        "TRUNCATE s.t",
+        "DROP TABLE s.t; CREATE TABLE s.t (a int, b int)",
+        "ALTER TABLE s.t RENAME TO x; ALTER TABLE s.u RENAME TO t; ALTER TABLE s.x RENAME TO u",
+        "ALTER TABLE s.t DROP b; ALTER TABLE s.t ADD b int",
+    };
+    struct world_process *txadmin;
+
+    (void)state;
+    for (size_t i = 0; i < sizeof changes / sizeof *changes; i++)
+        assert_change(changes[i], 1, "bank_b: s.t");
+    assert_change("TRUNCATE s.p", 1, "bank_b: s.p1 ");
+    assert_change("ALTER TABLE s.p DETACH PARTITION s.p1", 1, "bank_b: s.p1 ");
+    assert_change("ALTER TABLE s.p ATTACH PARTITION s.u FOR VALUES IN (3)", 1, "bank_b: s.u ");
+    assert_change("ALTER SCHEMA s RENAME TO z", 1, "bank_b: s.p, s.p1, s.t and 1 more");
+    assert_change(
+        "BEGIN; TRUNCATE s.t, s.p; ROLLBACK; ALTER TABLE s.t ADD c int DEFAULT 5; CREATE INDEX ON s.t (a);"
+        "GRANT ALL ON s.p1 TO app; ALTER TABLE s.t ALTER a SET NOT NULL; ANALYZE s.t; DELETE FROM s.u;"
+        "CREATE TABLE s.p2 PARTITION OF s.p FOR VALUES IN (2); SELECT 'harmless'",
+        0, "harmless");
+    txadmin = txadmin_start(WORLD_ARGS("snapshot", PATIENT));
+    world_process_await(txadmin, "Ctrl-C", KIT_SETTLE_MS);
+    world_sql(kit.bank[1], "SET client_min_messages = warning; DROP SCHEMA s CASCADE");
+    assert_int_equal(world_process_stop(txadmin), 1);
+    assert_true(world_process_logged(txadmin, "bank_b: s.p, "));
+    txadmin = txadmin_start(WORLD_ARGS("snapshot", PATIENT));
+    world_process_await(txadmin, "Ctrl-C", KIT_SETTLE_MS);
+    world_process_kill(kit.node[kit_await_group(&kit)]); /* the check must wait for the next leader's agents */
+    world_process_signal(txadmin, SIGTERM);
+    assert_int_equal(world_process_wait(txadmin, KIT_SETTLE_MS), 0);
 }
 
 static void test_dumps_under_load_fit_together(void **state)
@@ -289,6 +339,7 @@ int main(int argc, char **argv)
         cmocka_unit_test_setup(test_a_ledger_of_several_pieces, set_up),
         cmocka_unit_test_setup(test_a_snapshot_stays_open, set_up),
         cmocka_unit_test_setup(test_commands, set_up),
+        cmocka_unit_test_setup(test_a_table_changes_under_the_snapshot, set_up),
         cmocka_unit_test_setup(test_dumps_under_load_fit_together, set_up),
         cmocka_unit_test_setup(test_two_resources_on_one_server, set_up),
         cmocka_unit_test_setup(test_what_cannot_take_part, set_up),

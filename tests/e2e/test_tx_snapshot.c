@@ -201,6 +201,59 @@ static void snapshots_without_the_hold_see_half_a_transfer(void **state)
     expect_half_a_transfer(read_snapshot);
 }
 
+/* Runs `change` in bank_b after the snapshot is open, and then reads the table there. Returns whether the
+ * database answered. */
+static bool read_after(const char *change, const char *query)
+{
+    PGresult *rows;
+    bool is_read;
+
+    world_sql(kit.bank[1],
+              "DROP TABLE IF EXISTS t, u; CREATE TABLE t AS SELECT 1 a; CREATE TABLE u AS SELECT 2 a");
+    expect(open_patiently(), TX_OK, "");
+    world_sql(kit.bank[1], "%s", change);
+    if (my != NULL) {
+        if (mysql_query(my, query) == 0)
+            mysql_free_result(mysql_store_result(my));
+        return mysql_errno(my) == 0;
+    }
+    rows = PQexec(pg[1], query);
+    is_read = PQresultStatus(rows) == PGRES_TUPLES_OK;
+    PQclear(rows);
+    return is_read;
+}
+
+/* MariaDB refuses the read. PostgreSQL answers with an empty table, so libtx must notice. */
+static void a_rewritten_table_is_an_error(void **state)
+{
+    const char *const changes[] = {my != NULL ? "ALTER TABLE t MODIFY a bigint"
+                                              : "ALTER TABLE t ALTER a TYPE bigint",
+                                   "TRUNCATE t", "DROP TABLE t; CREATE TABLE t (a int)"};
+
+    (void)state;
+    if (my == NULL)
+        world_sql(kit.bank[1], "ALTER DEFAULT PRIVILEGES GRANT SELECT ON TABLES TO app");
+    for (size_t i = 0; i < sizeof changes / sizeof *changes; i++) {
+        assert_int_equal(read_after(changes[i], "SELECT * FROM t"), my == NULL);
+        expect(tx_snapshot_close(snapshot, &e), my == NULL ? TX_ESTATEMENT : TX_OK, "bank_b: public.t ");
+    }
+    assert_true(read_after("TRUNCATE t", "SELECT * FROM u"));
+    expect(tx_snapshot_close(snapshot, &e), TX_OK, "");
+    assert_false(read_after("DROP TABLE t", "SELECT * FROM t"));
+    expect(tx_snapshot_close(snapshot, &e), TX_OK, "");
+}
+
+static void a_detached_partition_is_an_error(void **state)
+{
+    (void)state;
+    world_sql(kit.bank[1],
+              "CREATE TABLE p (a int) PARTITION BY LIST (a); CREATE TABLE p1 PARTITION OF p DEFAULT;"
+              "GRANT SELECT ON p TO app");
+    assert_true(read_after("ALTER TABLE p DETACH PARTITION p1", "SELECT * FROM p"));
+    expect(tx_snapshot_close(snapshot, &e), TX_ESTATEMENT, "bank_b: public.p1 ");
+    assert_int_equal(PQtransactionStatus(pg[1]), PQTRANS_IDLE);
+}
+
 static void it_has_earlier_commits_and_no_later_ones(void **state)
 {
     long long before = read_pg(pg[0]);
@@ -351,6 +404,8 @@ int main(int argc, char **argv)
         TEST(it_has_earlier_commits_and_no_later_ones),
         TEST(it_waits_for_the_branch_of_a_dead_client),
         TEST(mistakes_are_named),
+        TEST(a_rewritten_table_is_an_error),
+        TEST(a_detached_partition_is_an_error),
         TEST(a_lost_connection_leaves_the_others_idle),
         TEST(a_closed_connection_is_left_alone),
         TEST(a_client_needs_the_permission),
@@ -361,6 +416,7 @@ int main(int argc, char **argv)
     const struct CMUnitTest mariadb[] = {
         TEST(it_has_earlier_commits_and_no_later_ones),
         TEST(mistakes_are_named),
+        TEST(a_rewritten_table_is_an_error),
         TEST(only_reads_without_a_snapshot_see_half_a_transfer),
         TEST(snapshots_without_the_hold_see_half_a_transfer),
     };

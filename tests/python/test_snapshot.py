@@ -24,6 +24,17 @@ def test_a_later_commit_is_invisible(client, a, b, connect):
     assert_usable(a)
 
 
+def test_a_truncated_table_is_an_error(client, a, connect):
+    other = connect("bank_a")
+    other.autocommit = True
+    sql(other, "CREATE TABLE emptied AS SELECT 1 AS id")
+    with pytest.raises(assent.StatementError, match="bank_a: public.emptied"), client.snapshot({"bank_a": a}):
+        sql(other, "TRUNCATE emptied")
+        assert sql(a, "SELECT count(*) FROM emptied") == 0
+    sql(other, "DROP TABLE emptied")
+    assert_usable(a)
+
+
 def test_it_is_read_only(client, driver, a):
     with pytest.raises(driver.errors.ReadOnlySqlTransaction), client.snapshot({"bank_a": a}):
         sql(a, "DELETE FROM accounts")

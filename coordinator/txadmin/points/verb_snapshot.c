@@ -8,6 +8,7 @@
 #include "coordinator/txadmin/points/command.h"
 #include "coordinator/txadmin/points/points.h"
 #include "coordinator/txadmin/tools/table.h"
+#include "libtx/shared/snapshot/pg_changed.h"
 
 enum {
     RENEW_S = 5,
@@ -32,6 +33,39 @@ static bool snapshot_send(const struct open_snapshot *s, const char *verb)
     return status == EXIT_DONE;
 }
 
+/* Returns whether the snapshot has shown all tables of this database until now, and otherwise prints why not.
+ * An older agent or leader cannot check that, which is only a warning. */
+static bool snapshot_verify(const struct open_snapshot *s, const cJSON *resource)
+{
+    cJSON *question = caller_question("snapshot_keep"), *answer = NULL;
+    const char *name = json_text(resource, "resource");
+    struct arguments patient = s->arguments;
+    const cJSON *result;
+    bool is_whole;
+
+    cJSON_AddStringToObject(question, "target", json_text(s->answer, "target"));
+    cJSON_AddTrueToObject(question, "verify");
+    cJSON_AddItemToArray(cJSON_AddArrayToObject(question, "resources"), cJSON_Duplicate(resource, true));
+    patient.timeout_ms = points_timeout_ms(&patient);
+    if (caller_ask(&patient, question, &answer) != EXIT_DONE) {
+        complain(
+            "%s: cannot check whether a table was rewritten meanwhile, so a dump may lack rows; take a new one",
+            name);
+        return false;
+    }
+    result = cJSON_GetArrayItem(cJSON_GetObjectItem(answer, "resources"), 0);
+    is_whole = *json_text(result, "changed") == '\0';
+    if (!is_whole)
+        complain("%s: %s " PG_CHANGED_TEXT ", so a dump may lack rows; take a new one", name,
+                 json_text(result, "changed"));
+    else if (!cJSON_HasObjectItem(result, "changed"))
+        complain("warning: %s: its agent or the leader is too old to check whether a table was rewritten "
+                 "meanwhile; upgrade them",
+                 name);
+    cJSON_Delete(answer);
+    return is_whole;
+}
+
 /* Waits for a signal, and renews the snapshots on SIGALRM. Returns the signal if txadmin must exit, else 0. */
 static int snapshot_wait(struct open_snapshot *s)
 {
@@ -44,8 +78,7 @@ static int snapshot_wait(struct open_snapshot *s)
     return number < 0 || number == SIGALRM || number == SIGCHLD ? 0 : number;
 }
 
-/* Runs the command for one database. A failed renewal does not stop it: a snapshot that it has imported stays
- * valid, and an import fails if the snapshot is gone. */
+/* Runs the command for one database. A failed renewal does not stop it, because a later one may succeed. */
 static bool snapshot_run(struct open_snapshot *s, const cJSON *resource)
 {
     pid_t pid = command_start(s->arguments.command, resource);
@@ -69,16 +102,33 @@ static bool snapshot_run(struct open_snapshot *s, const cJSON *resource)
     return status == 0 && !is_stopped;
 }
 
+/* A changed table does not stop the later commands, because the operator may not need that table. */
 static enum exit_status snapshot_run_all(struct open_snapshot *s)
 {
+    enum exit_status status = EXIT_DONE;
     const cJSON *resource;
 
     cJSON_ArrayForEach(resource, cJSON_GetObjectItem(s->answer, "resources"))
     {
         if (!snapshot_run(s, resource))
             return EXIT_REFUSED;
+        if (!snapshot_verify(s, resource))
+            status = EXIT_REFUSED;
     }
-    return EXIT_DONE;
+    return status;
+}
+
+static enum exit_status snapshot_verify_all(const struct open_snapshot *s)
+{
+    enum exit_status status = EXIT_DONE;
+    const cJSON *resource;
+
+    cJSON_ArrayForEach(resource, cJSON_GetObjectItem(s->answer, "resources"))
+    {
+        if (!snapshot_verify(s, resource))
+            status = EXIT_REFUSED;
+    }
+    return status;
 }
 
 static void snapshot_print(const cJSON *answer)
@@ -94,8 +144,9 @@ static void snapshot_print(const cJSON *answer)
             table_add(&t, json_text(resource, columns[i]));
     }
     table_print(&t);
-    printf("\nUse pg_dump --snapshot=SNAPSHOT, or SET TRANSACTION SNAPSHOT 'SNAPSHOT'.\n"
-           "The snapshots stay open until you press Ctrl-C.\n");
+    printf(
+        "\nUse pg_dump --snapshot=SNAPSHOT, or SET TRANSACTION SNAPSHOT 'SNAPSHOT'.\n"
+        "The snapshots stay open until you press Ctrl-C. Keep the dumps only if txadmin then exits with 0.\n");
 }
 
 static enum exit_status snapshot_offer(struct open_snapshot *s, bool json)
@@ -107,7 +158,7 @@ static enum exit_status snapshot_offer(struct open_snapshot *s, bool json)
     fflush(stdout);
     while (s->failures < RENEW_ATTEMPTS) {
         if (snapshot_wait(s) != 0)
-            return EXIT_DONE;
+            return snapshot_verify_all(s);
     }
     complain("the snapshots cannot be kept open; take new ones");
     return EXIT_REFUSED;

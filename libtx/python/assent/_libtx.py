@@ -57,6 +57,7 @@ PROTOTYPES: dict[str, tuple[Any, ...]] = {
     "tx_snapshot_new": (c_int, c_void_p, _OUT, _ERROR),
     "tx_snapshot_add_pg": (c_int, c_void_p, c_char_p, c_void_p, _ERROR),
     "tx_snapshot_open": (c_int, c_void_p, _ERROR),
+    "tx_snapshot_close": (c_int, c_void_p, _ERROR),
     "tx_snapshot_free": (None, c_void_p),
     "txn_begin": (c_int, c_void_p, _OUT, _ERROR),
     "txn_id": (c_char_p, c_void_p),

@@ -5,11 +5,12 @@
 #define ASSENT_POINT_STEP_H
 
 enum point_step {
-    POINT_CHECK,   /* checks that POINT_MARK would work, without changing anything */
+    POINT_CHECK,   /* checks that POINT_MARK would work, without changing any data */
     POINT_MARK,    /* marks the database's log, and returns the position */
     POINT_RESERVE, /* takes a connection for POINT_EXPORT, which must not wait for one while commits are held */
     POINT_EXPORT,  /* exports a snapshot, and returns its name and the database's address */
     POINT_KEEP,    /* keeps the snapshot open for another POINT_LEASE_MS; fails if it is gone */
+    POINT_VERIFY,  /* like POINT_KEEP, and returns as "changed" the tables that the snapshot no longer shows */
     POINT_CLOSE,
     POINT_STEP_COUNT,
 };
@@ -19,9 +20,12 @@ enum {
     POINT_LEASE_MS = 60000, /* an agent closes a snapshot this long after the last step */
 };
 
+#define POINT_UNKNOWN_STEP_TEXT "not a step and a target" /* an agent before 0.3.0 answers POINT_VERIFY so */
+
 static inline const char *point_step_name(enum point_step step)
 {
-    static const char *const names[POINT_STEP_COUNT] = {"check", "mark", "reserve", "export", "keep", "close"};
+    static const char *const names[POINT_STEP_COUNT] = {"check", "mark",   "reserve", "export",
+                                                        "keep",  "verify", "close"};
 
     return names[step];
 }

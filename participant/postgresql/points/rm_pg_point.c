@@ -1,4 +1,4 @@
-/* rm_pg_point: see rm_pg_point.h. The server writes each answer as JSON.
+/* rm_pg_point: see rm_pg_point.h. The server writes most answers as JSON.
  *
  * A snapshot is a job that keeps its connection from POINT_RESERVE on. Its lease is the job's deadline, so the
  * pool closes the connection of a snapshot that nobody renews.
@@ -9,6 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "libtx/shared/snapshot/pg_changed.h"
 #include "libtx/shared/util/memory.h"
 #include "participant/rm/rm_report.h"
 
@@ -44,8 +45,12 @@ static const char reserve_sql[] =
 static const char export_sql[] = PG_OWN_NAMES "SELECT json_build_object('snapshot', pg_export_snapshot())";
 
 static const char *const step_sql[POINT_STEP_COUNT] = {
-    [POINT_CHECK] = check_sql,    [POINT_RESERVE] = reserve_sql, [POINT_EXPORT] = export_sql,
-    [POINT_KEEP] = "SELECT '{}'", [POINT_CLOSE] = "ROLLBACK",
+    [POINT_CHECK] = check_sql,
+    [POINT_RESERVE] = reserve_sql,
+    [POINT_EXPORT] = export_sql,
+    [POINT_KEEP] = "SELECT '{}'",
+    [POINT_VERIFY] = PG_CHANGED_ANYWHERE_SQL,
+    [POINT_CLOSE] = "ROLLBACK",
 };
 
 static void pg_point_send(struct pg_job *job, struct pg_conn *c)
@@ -61,8 +66,10 @@ static void pg_point_send(struct pg_job *job, struct pg_conn *c)
 
 static void pg_point_answer(const struct pg_point *p, const struct pg_conn *c, const char *value)
 {
-    cJSON *o = cJSON_Parse(value != NULL ? value : "{}");
+    cJSON *o = cJSON_Parse(value != NULL && p->step != POINT_VERIFY ? value : "{}");
 
+    if (p->step == POINT_VERIFY)
+        cJSON_AddStringToObject(o, "changed", value);
     if (p->step == POINT_EXPORT) {
         cJSON_AddStringToObject(o, "host", PQhost(c->pg));
         cJSON_AddStringToObject(o, "port", PQport(c->pg));
@@ -83,7 +90,8 @@ static void pg_point_replied(struct pg_job *job, struct pg_conn *c, const struct
     if (!ok || rm_pg_standby_gave_up(c))
         p->done(p->arg, NULL, error);
     else
-        pg_point_answer(p, c, rm_pg_value(r, 0));
+        pg_point_answer(p, c,
+                        rm_pg_value(p->step == POINT_VERIFY ? rm_pg_result(reply, PG_CHANGED_RESULT) : r, 0));
     p->done = NULL;
     if (ok && job->base.is_long_running && p->step != POINT_CLOSE)
         return;
@@ -151,7 +159,7 @@ void rm_pg_point(struct rm *rm, enum point_step step, const char *target, rm_jso
     if (step == POINT_CLOSE && (c == NULL || c->in_flight)) {
         snapshot_close(pg_rm_of(rm), target);
         done(arg, "{}", NULL);
-    } else if (c == NULL && (step == POINT_EXPORT || step == POINT_KEEP)) {
+    } else if (c == NULL && (step == POINT_EXPORT || step == POINT_KEEP || step == POINT_VERIFY)) {
         done(arg, NULL, "the snapshot is gone: its connection or its lease has ended");
     } else if (c != NULL && step == POINT_RESERVE) {
         done(arg, "{}", NULL);
