@@ -25,7 +25,7 @@ def test_a_later_commit_is_invisible(client, a, b, connect):
 
 
 def test_a_truncated_table_is_an_error(client, a, connect):
-    other = connect("bank_a")
+    other = connect(BANKS[0])
     other.autocommit = True
     sql(other, "CREATE TABLE emptied AS SELECT 1 AS id")
     with pytest.raises(assent.StatementError, match="bank_a: public.emptied"), client.snapshot({"bank_a": a}):
