@@ -11,6 +11,7 @@
 --                 through the agent, separated by commas                     [none]
 --
 -- The agent's user is created without a password. Give it one with ALTER USER … IDENTIFIED BY, or use unix_socket.
+-- If the server validates passwords, create the user yourself first.
 --
 -- Receipts: each branch writes a row as its last statement before XA PREPARE. So everybody can see the row if and only
 -- if the branch is committed, which makes it the proof of the branch's outcome. Never delete rows by hand. The agent
@@ -41,6 +42,8 @@ CREATE PROCEDURE IF NOT EXISTS assent.binlog_status() SQL SECURITY DEFINER SHOW 
 DELIMITER //
 BEGIN NOT ATOMIC
     DECLARE rest TEXT DEFAULT @databases;
+    DECLARE EXIT HANDLER FOR 1819 SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT =
+        'This server validates passwords. Create the agent''s user with a password, then run this script again';
     EXECUTE IMMEDIATE CONCAT('CREATE USER IF NOT EXISTS ', @agent);
     EXECUTE IMMEDIATE CONCAT('GRANT PROCESS ON *.* TO ', @agent);
     EXECUTE IMMEDIATE CONCAT('GRANT SELECT, INSERT, UPDATE, DELETE ON assent.receipt TO ', @agent);

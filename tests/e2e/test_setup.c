@@ -336,6 +336,9 @@ static void test_mariadb_validates_passwords(void **state)
                    "password validation rejects the agent's password");
     assert_command("echo \"It's 1 \\\\better\" >my.pass; add \"bank_b mariadb $B user=own passfile=my.pass\"",
                    0, "The node is running");
+    assert_command("mariadb --no-defaults -h 127.0.0.1 -P $b -u root --init-command=\"SET @agent = 'by_hand'\" "
+                   "<${1%/*}/../../sql/setup-mariadb.sql 2>&1 | grep ^ERROR",
+                   0, "This server validates passwords");
 }
 
 static void test_a_new_shell_finds_the_operators_key(void **state)
