@@ -5,7 +5,7 @@
 #include <unistd.h>
 
 #include "coordinator/txadmin/setup/setup.h"
-#include "participant/mariadb/connection/rm_mariadb_impl.h"
+#include "participant/mariadb/connection/rm_mariadb_settings.h"
 
 #define MARIADB_SOCKET "/run/mysqld/mysqld.sock" /* where Debian's server has its socket */
 

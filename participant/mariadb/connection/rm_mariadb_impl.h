@@ -45,6 +45,7 @@
 #include "libtx/shared/databases/xa_xid.h"
 #include "libtx/shared/util/buf.h"
 #include "libtx/shared/util/txid.h"
+#include "participant/mariadb/connection/rm_mariadb_settings.h"
 #include "participant/rm/rm_pool.h"
 
 enum {
@@ -55,7 +56,6 @@ enum {
     MARIA_EVIDENCE = 5, /* number of statements in rm_mariadb_evidence_sql() */
     MARIA_EVIDENCE_SIZE = 512,
     MARIA_VERSION_MIN = 100600,
-    MARIA_USER_SIZE = 256,
 };
 
 struct maria_conn;
@@ -83,26 +83,6 @@ struct maria_job {
     void (*columns)(struct maria_job *job, const MYSQL_FIELD *fields, unsigned n);
     void (*row)(struct maria_job *job, const char *const *values, const unsigned long *lengths, unsigned n);
 };
-
-/* settings: rm_mariadb_settings.c */
-
-struct maria_settings {
-    char *host, *user, *password, *passfile, *dbname, *unix_socket; /* each is NULL if the settings omit it */
-    char *ssl_ca, *ssl_cert, *ssl_key;
-    unsigned port;
-    bool tls, ssl_verify; /* TLS is required if the settings ask for it or name a certificate */
-    unsigned receipts_ms; /* receipts older than this are deleted */
-};
-
-/* Reads keyword=value, as in libpq's settings; values with blanks are in single quotes. TX_EINVAL: the message
- * names the keyword, and never a value; TX_ENOMEM. */
-int rm_mariadb_settings_parse(struct maria_settings *s, const char *text, struct tx_error *e);
-void rm_mariadb_settings_release(struct maria_settings *s);
-/* Finds the password: in the settings, in the first line of the password file, or in MYSQL_PWD in the
- * environment. TX_EINVAL: the file can't be read; TX_EREFUSED: others may read it. */
-int rm_mariadb_settings_password(const struct maria_settings *s, char out[MARIA_USER_SIZE], struct tx_error *e);
-/* Whether the first line of the password file ends with a blank, which then belongs to the password. */
-bool rm_mariadb_settings_has_trailing_blank(const struct maria_settings *s);
 
 struct maria_rm {
     struct rm_pool pool; /* must be first, because it is cast to this struct */

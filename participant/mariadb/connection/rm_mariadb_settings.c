@@ -1,4 +1,6 @@
-/* rm_mariadb_settings: parses the connection settings of a MariaDB resource; see rm_mariadb_impl.h. */
+/* rm_mariadb_settings: see rm_mariadb_settings.h. */
+#include "participant/mariadb/connection/rm_mariadb_settings.h"
+
 #include <ctype.h>
 #include <errno.h>
 #include <stdio.h>
@@ -9,7 +11,6 @@
 #include "libtx/shared/conf/pairs.h"
 #include "libtx/shared/conf/secret.h"
 #include "libtx/shared/conf/textfile.h"
-#include "participant/mariadb/connection/rm_mariadb_impl.h"
 
 enum { RECEIPTS_MIN_MS = 3600000 };
 

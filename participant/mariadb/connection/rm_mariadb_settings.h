@@ -1,0 +1,29 @@
+/* rm_mariadb_settings: the connection settings of a MariaDB resource. */
+#ifndef ASSENT_RM_MARIADB_SETTINGS_H
+#define ASSENT_RM_MARIADB_SETTINGS_H
+
+#include <stdbool.h>
+
+#include "libtx/shared/util/err.h"
+
+enum { MARIA_USER_SIZE = 256 };
+
+struct maria_settings {
+    char *host, *user, *password, *passfile, *dbname, *unix_socket; /* each is NULL if the settings omit it */
+    char *ssl_ca, *ssl_cert, *ssl_key;
+    unsigned port;
+    bool tls, ssl_verify; /* TLS is required if the settings ask for it or name a certificate */
+    unsigned receipts_ms; /* receipts older than this are deleted */
+};
+
+/* Reads keyword=value, as in libpq's settings; values with blanks are in single quotes. TX_EINVAL: the message
+ * names the keyword, and never a value; TX_ENOMEM. */
+int rm_mariadb_settings_parse(struct maria_settings *s, const char *text, struct tx_error *e);
+void rm_mariadb_settings_release(struct maria_settings *s);
+/* Finds the password: in the settings, in the first line of the password file, or in MYSQL_PWD in the
+ * environment. TX_EINVAL: the file can't be read; TX_EREFUSED: others may read it. */
+int rm_mariadb_settings_password(const struct maria_settings *s, char out[MARIA_USER_SIZE], struct tx_error *e);
+/* Whether the first line of the password file ends with a blank, which then belongs to the password. */
+bool rm_mariadb_settings_has_trailing_blank(const struct maria_settings *s);
+
+#endif
