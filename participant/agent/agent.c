@@ -12,6 +12,7 @@
 #include "libtx/shared/log/crash.h"
 #include "libtx/shared/log/log.h"
 #include "libtx/shared/util/memory.h"
+#include "libtx/shared/wire/lists/wire_unprepared.h"
 #include "participant/agent/inquire.h"
 
 enum {
@@ -20,6 +21,66 @@ enum {
     AGENT_OPEN_TICKS = 10,      /* open branches are reported after so many ticks, if there are any */
     AGENT_KEEP_MS = 600000,     /* how long an ended branch is remembered, to recognise late duplicates */
 };
+
+/* open branches; see wire_unprepared.h */
+
+/* Young branches are left out, so that ordinary transactions cause no report. */
+static bool agent_lists_branch(const struct agent_branch *branch, uint64_t now)
+{
+    return branch->state == AT_ACTIVE && now - branch->seen_ms >= RM_YOUNG_MS;
+}
+
+/* Whether the leader needs a new list: a branch is old enough, or the last list was not empty. */
+static bool agent_must_list_open(const struct agent *a)
+{
+    uint64_t now = agent_now(a);
+
+    for (const struct agent_branch *b = a->branches.lists[BRANCHES_OPEN]; b != NULL; b = b->next) {
+        if (agent_lists_branch(b, now))
+            return true;
+    }
+    return a->unprepared.len > 0;
+}
+
+static void agent_fill_open(struct agent *a, struct wire_pull *pull)
+{
+    struct buf *list = &a->unprepared;
+    uint64_t now = agent_now(a);
+    bool fits = true;
+
+    buf_reset(list);
+    for (const struct agent_branch *b = a->branches.lists[BRANCHES_OPEN]; b != NULL && fits; b = b->next) {
+        const struct wire_unprepared u = {b->key.id, (uint16_t)b->key.number, now - b->seen_ms,
+                                          b->resource->name, b->label != NULL ? b->label : ""};
+
+        fits = !agent_lists_branch(b, now) || wire_unprepared_put(list, &u);
+    }
+    pull->listing = fits ? LISTING_WHOLE : LISTING_CUT;
+    pull->unprepared = (struct wire_list){list->data, list->failed ? 0 : list->len};
+}
+
+/* The list may be out of date, so it only shortens the timeout of a branch that is still active. Unlike
+ * WORK_ROLLBACK, it never touches a branch that has since been prepared, or committed in one phase. */
+static void agent_take_abandoned(struct agent *a, const struct wire_list *list)
+{
+    static const char why[] =
+        "its transaction was aborted, or its session has ended; the branch was rolled back";
+    struct wire_unprepared u;
+    struct cur entries;
+
+    if (list->len == 0)
+        return;
+    cur_init(&entries, list->data, list->len);
+    while (wire_unprepared_next(&entries, &u)) {
+        struct agent_branch *branch = branches_find(&a->branches, &u.id, u.number);
+
+        if (branch == NULL || branch->state != AT_ACTIVE)
+            continue;
+        branches_set_text(&branch->text, why);
+        agent_log(branch, LOG_INFO, "abandoned", why);
+        agent_event(branch, ON_TIMEOUT);
+    }
+}
 
 /* work from the coordinator */
 
@@ -179,7 +240,7 @@ static void agent_work(void *arg, const struct wire_work *work)
         agent_define(a, &work->definitions[i]);
     for (size_t i = 0; i < work->n_items; i++)
         agent_take_item(a, &work->items[i]);
-    open_branches_abandon(a, &work->abandoned);
+    agent_take_abandoned(a, &work->abandoned);
     for (size_t i = 0; i < a->n_resources; i++)
         scan_turn(&a->resources[i]);
     if (agent_has_more(a, work))
@@ -223,7 +284,7 @@ static void agent_fill(void *arg, struct wire_pull *pull)
         a->must_report_resources && a->group != 0 && pull_connected(&a->pull) ? agent_fill_resources(a) : 0;
     pull->resources = a->resource_states;
     if (pull->n_resources > 0)
-        open_branches_fill(a, pull);
+        agent_fill_open(a, pull);
     pull->n_reports = outbox_fill(&a->outbox, pull->number, a->reports);
     pull->reports = a->reports;
     pull->keys_version = a->clients.version;
@@ -272,7 +333,7 @@ static void agent_tick(uv_timer_t *timer)
 
     if (++a->ticks % AGENT_RESOURCES_TICKS == 0)
         a->must_report_resources = true;
-    if (a->ticks % AGENT_OPEN_TICKS == 0 && open_branches_are_due(a))
+    if (a->ticks % AGENT_OPEN_TICKS == 0 && agent_must_list_open(a))
         agent_report_resources(a);
     for (size_t i = 0; i < a->n_resources; i++)
         a->resources[i].share.retried = 0;

@@ -125,11 +125,4 @@ void agent_log(const struct agent_branch *branch, enum log_level level, const ch
  * struct agent_branch. */
 void agent_work_lost(void *arg, const char *why);
 
-/* Whether the leader needs a new list of open branches: one is old enough, or the last list was not empty. */
-bool open_branches_are_due(const struct agent *a);
-/* Adds the list of open branches to the PULL. It is valid until the next call. */
-void open_branches_fill(struct agent *a, struct wire_pull *pull);
-/* Rolls back the branches in the leader's list that are still open. */
-void open_branches_abandon(struct agent *a, const struct wire_list *list);
-
 #endif

@@ -11,6 +11,7 @@
 
 #include "coordinator/access/access.h"
 #include "coordinator/leader/base/leader.h"
+#include "libtx/shared/wire/lists/wire_unprepared.h"
 #include "tests/fuzz/fuzz_ledger.h"
 #include "tests/fuzz/fuzz_wire.h"
 #include "tests/fuzz/targets.h"
@@ -381,9 +382,14 @@ static void put_begin(struct buf *to)
         {.name = "a", .kind = "postgresql", .up = 1},
         {.name = "b", .by_registry = 1, .kind = "postgresql", .up = 1}};
     const struct wire_message open = {WIRE_OPEN_SESSION, .open_session = {5, 3000, 6000, "shop"}};
-    const struct wire_message pull = {WIRE_PULL, .pull = {1, 1, "bank", "tcp://h:1", 2, resources, 0, NULL, 0}};
+    struct wire_message pull = {WIRE_PULL, .pull = {1, 1, "bank", "tcp://h:1", 2, resources, 0, NULL, 0}};
+    struct buf list = {0};
 
+    (void)wire_unprepared_put(&list, &(struct wire_unprepared){{FUZZ_GROUP, 1, 1, 5}, 2, 1500, "b", "order 1"});
+    pull.pull.listing = LISTING_WHOLE;
+    pull.pull.unprepared = (struct wire_list){list.data, list.len};
     put_request(to, BANK, &pull);
+    buf_release(&list);
     put_request(to, SHOP, &open);
 }
 

@@ -47,7 +47,8 @@ static void unprepared_add(struct leader *ld, struct known_agent *a, const struc
     utf8_format(b->label, sizeof b->label, "%s", u->label);
     utf8_make_line(b->label);
     DL_APPEND(t->branches, b);
-    LL_PREPEND2(a->unprepared, b, next_of_agent);
+    b->next_of_agent = a->unprepared;
+    a->unprepared = b;
     ld->unprepared.n_branches++;
 }
 
