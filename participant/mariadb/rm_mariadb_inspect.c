@@ -310,7 +310,7 @@ static void diagnose_list(struct maria_inspect *i)
 }
 
 /* Takes the answer to POINT_CHECK. Its texts end with the remedy, after the last semicolon. */
-static void diagnose_points(void *arg, const char *json, const char *error)
+static void diagnose_binlog(void *arg, const char *json, const char *error)
 {
     struct maria_inspect *i = arg;
     cJSON *answer = json != NULL ? json_parse(json) : NULL;
@@ -393,7 +393,7 @@ static void resource_replied(struct maria_job *job, struct maria_conn *c, const 
     i->conn = NULL;
     rm_mariadb_conn_release(c, true);
     if (has_binlog) {
-        rm_mariadb_point(i->rm, POINT_CHECK, "", diagnose_points, i);
+        rm_mariadb_point(i->rm, POINT_CHECK, "", diagnose_binlog, i);
         return;
     }
     rm_report_finding(i->answer, "ok", "restore points", "not possible, because the binary log is off", NULL);

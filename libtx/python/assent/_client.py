@@ -113,7 +113,7 @@ class Client:
         """Let idle connections, by resource name, read their databases as of one moment in a `with` block.
 
         Commits pause while it opens, so the coordinators' setting snapshot_clients must name the client's key.
-        The end of the block raises `StatementError` if a table that it has read was rewritten or truncated meanwhile.
+        The end of the block raises `StatementError` if a table that it has read was rewritten meanwhile.
 
         >>> with client.snapshot({"bank_a": conn_a, "bank_b": conn_b}):
         ...     sum(c.execute("SELECT sum(balance) FROM accounts").fetchone()[0] for c in (conn_a, conn_b))
