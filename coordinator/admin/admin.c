@@ -23,6 +23,7 @@ const struct admin_verb admin_verbs[] = {
     {"add_resource", admin_add_resource, true, ACTING, "add a resource", "name"},
     {"alter_resource", admin_alter_resource, true, ACTING, "alter a resource", "name"},
     {"remove_resource", admin_remove_resource, true, ACTING, "remove a resource", "name"},
+    {"accept_resource", admin_accept_resource, true, ACTING, "accept a resource's server", "name"},
     {"test_resource", admin_test_resource, true, ACTING, "test a resource", "name"},
     {"sessions", admin_sessions, true, READING, "list sessions", NULL},
     {"resolve", admin_resolve, true, ACTING, "resolve a transaction", "id"},

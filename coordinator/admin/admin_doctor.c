@@ -169,7 +169,7 @@ static bool count_stale(void *arg, const struct leader_transaction *t)
     struct stale *s = arg;
     struct stale_count *count = t->verdict != VERDICT_NONE ? &s->decided : &s->in_doubt;
 
-    s->left += t->left_to_operator;
+    s->left += t->lacking_resource == NULL && t->left_to_operator;
     if (t->left_to_operator || t->age_ms < STALE_MS || strcmp(t->state, "open") == 0 ||
         strcmp(t->state, "finished") == 0 || (strcmp(t->state, "heuristic") == 0 && !has_finishing_branch(t)))
         return true;
@@ -405,6 +405,22 @@ static void check_agent(const struct leader_resource *r, cJSON *findings)
         add_finding(findings, "ok", "agent", NULL, "served by %s", r->agent);
 }
 
+static void check_lineage(const struct leader_resource *r, cJSON *findings)
+{
+    char remedy[512];
+
+    if (r->lacks == NULL)
+        return;
+    snprintf(remedy, sizeof remedy,
+             "if the wrong server answers, switch to the one that has these commits. To keep this one, run "
+             "txadmin resolve --all, redo the missing changes by hand, then run txadmin resource accept %s",
+             r->name);
+    add_finding(findings, "error", "server", remedy,
+                "its server lacks commits: %s. The other databases have their parts of those transactions. "
+                "Prepared branches that may belong to them are not rolled back",
+                r->lacks);
+}
+
 /* Reports the progress of a recovery after an outage. */
 static void check_recovery(const struct leader_resource *r, cJSON *findings)
 {
@@ -438,6 +454,7 @@ static bool examine_resource(void *arg, const struct leader_resource *r)
         return true;
     findings = add_subject(w->subjects, r->name, &q.into);
     check_agent(r, findings);
+    check_lineage(r, findings);
     check_recovery(r, findings);
     if (!r->alive || !r->up)
         return true;

@@ -263,9 +263,12 @@ int admin_alter_resource(struct admin_task *t, struct tx_error *e)
     return admin_act_begin(t, rc);
 }
 
-/* remove_resource: {name} -> resource */
+/* remove_resource, accept_resource: {name} -> resource */
 
-int admin_remove_resource(struct admin_task *t, struct tx_error *e)
+static int act_on_resource(struct admin_task *t, const char *verb,
+                           int (*act)(struct leader *, uint64_t, uint64_t, const char *, leader_done_cb, void *,
+                                      struct tx_error *),
+                           struct tx_error *e)
 {
     const char *name;
     int rc = admin_task_string(t, "name", &name, e);
@@ -273,11 +276,20 @@ int admin_remove_resource(struct admin_task *t, struct tx_error *e)
     if (rc == TX_OK)
         rc = check_name(name, "name for a resource", e);
     if (rc == TX_OK)
-        rc = admin_act_describe(t, "remove_resource", "resource", name, e);
+        rc = admin_act_describe(t, verb, "resource", name, e);
     if (rc != TX_OK)
         return rc;
-    return admin_act_begin(
-        t, leader_remove_resource(t->with->leader, t->now, t->wall, name, admin_act_done, t, e));
+    return admin_act_begin(t, act(t->with->leader, t->now, t->wall, name, admin_act_done, t, e));
+}
+
+int admin_remove_resource(struct admin_task *t, struct tx_error *e)
+{
+    return act_on_resource(t, "remove_resource", leader_remove_resource, e);
+}
+
+int admin_accept_resource(struct admin_task *t, struct tx_error *e)
+{
+    return act_on_resource(t, "accept_resource", leader_accept_resource, e);
 }
 
 /* test_resource: {name} -> resource, agents: [{agent, tested: {checks: [{check, ok, text, remedy}]} |

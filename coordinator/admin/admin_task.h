@@ -201,6 +201,7 @@ void admin_audit_write(const struct admin_task *t, enum audit_outcome outcome);
 int admin_resources(struct admin_task *t, struct tx_error *e);
 int admin_add_resource(struct admin_task *t, struct tx_error *e);
 int admin_alter_resource(struct admin_task *t, struct tx_error *e);
+int admin_accept_resource(struct admin_task *t, struct tx_error *e);
 int admin_remove_resource(struct admin_task *t, struct tx_error *e);
 int admin_test_resource(struct admin_task *t, struct tx_error *e);
 

@@ -18,6 +18,7 @@
 #include "coordinator/leader/holds/client_holds.h"
 #include "coordinator/leader/holds/hold.h"
 #include "coordinator/leader/identities.h"
+#include "coordinator/leader/lineage/lineage.h"
 #include "coordinator/leader/locks/lock_calls.h"
 #include "coordinator/leader/reports.h"
 #include "coordinator/leader/sessions.h"
@@ -223,6 +224,7 @@ void leader_tick(struct leader *ld, uint64_t now, uint64_t wall)
     flights_tick(ld);
     recovery_tick(ld);
     horizons_tick(ld);
+    lineage_tick(ld);
     pending_tick(ld);
     detector_tick(ld);
     agents_tick(ld);
@@ -352,13 +354,17 @@ static void follow_up(struct leader *ld, const struct record *r, const struct le
         break;
     case RECORD_REMOVE_RESOURCE:
         bindings_resource_removed(ld, r->resource.name);
+        lineage_reset(ld, r->resource.name);
+        break;
+    case RECORD_POSITION:
+        if (*r->position.text == '\0' && *r->position.problem == '\0')
+            lineage_reset(ld, r->position.resource);
         break;
     case RECORD_DROP_SESSION:
     case RECORD_ACKNOWLEDGE:
     case RECORD_FORGET:
     case RECORD_LOCK:
     case RECORD_BREAK_LOCK:
-    case RECORD_POSITION:
         break;
     case RECORD_ADD_NODE:
     case RECORD_REMOVE_NODE:

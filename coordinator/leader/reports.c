@@ -11,6 +11,7 @@
 #include "coordinator/leader/flights/flights.h"
 #include "coordinator/leader/flights/recovery.h"
 #include "coordinator/leader/flights/staged.h"
+#include "coordinator/leader/lineage/lineage.h"
 #include "coordinator/leader/shares/shares.h"
 
 static void take_vote(struct leader *ld, const struct wire_report *r, enum commit_branch_state vote)
@@ -128,6 +129,8 @@ static void take_finished(struct leader *ld, const struct wire_report *r, enum v
 
     if (recovery_forget_branch(ld, &r->id, r->branch, r->resource) && f == NULL)
         ld->counters.recovered++;
+    if (f != NULL && as == VERDICT_COMMIT)
+        lineage_note_commit(ld, f, b, true);
     if (f == NULL)
         end_hazard(ld, r, kind);
     else if (f->commit.verdict != as)

@@ -43,11 +43,13 @@ static const struct verb verbs[] = {
      "Only operators see the statements. A new leader starts with an empty list."},
     {"resources", "", 0, 0, "limit ", "list databases and services, and the agents that serve them",
      verb_resources, "IN DOUBT counts the branches that are prepared there and not finished."},
-    {"resource", "list|add|alter|remove|test ...", 1, 4, "limit ", "define and test resources", verb_resource,
+    {"resource", "list|add|alter|remove|accept|test ...", 1, 4, "limit yes ", "define and test resources",
+     verb_resource,
      "resource list                         same as txadmin resources\n"
      "resource add NAME KIND [\"SETTINGS\"]   define a resource; agents with --serve NAME open it\n"
      "resource alter NAME \"SETTINGS\"        change its settings; agents reopen it\n"
      "resource remove NAME                  remove it; agents close it\n"
+     "resource accept NAME                  keep its server, although doctor says that it lacks commits\n"
      "resource test NAME                    let its agents test it; exit status 3 if a check fails\n"
      "\n"
      "SETTINGS is one argument, such as \"host=db1 dbname=bank user=assent_agent\"; see txagentd(8).\n"

@@ -124,6 +124,20 @@ static enum exit_status run_resource_remove(const struct arguments *a)
     return request_resource_change(a, resource_question("remove_resource", a), "removed");
 }
 
+static enum exit_status run_resource_accept(const struct arguments *a)
+{
+    enum exit_status status = a->yes ? EXIT_DONE : confirm_possible();
+
+    if (status == EXIT_DONE && !a->yes)
+        status =
+            confirm("This keeps the present server, although it lacks commits that the other databases have.\n"
+                    "Redo the missing changes first: nothing will remind you of them afterwards.");
+    if (status != EXIT_DONE)
+        return status;
+    return request_resource_change(a, resource_question("accept_resource", a),
+                                   "accepted with its present server");
+}
+
 /* txadmin resource test */
 
 static void add_check(struct table *table, const cJSON *agent, const cJSON *check)
@@ -192,6 +206,7 @@ enum exit_status verb_resource(const struct arguments *a)
         {"add", " NAME KIND [\"SETTINGS\"]", 3, 4, run_resource_add},
         {"alter", " NAME \"SETTINGS\"", 3, 3, run_resource_alter},
         {"remove", " NAME", 2, 2, run_resource_remove},
+        {"accept", " NAME", 2, 2, run_resource_accept},
         {"test", " NAME", 2, 2, run_resource_test},
         {NULL, NULL, 0, 0, NULL},
     };

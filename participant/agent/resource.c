@@ -252,5 +252,6 @@ struct wire_resource resource_state(const struct resource *r)
                                   .found = v->found,
                                   .resolved = v->found - v->remaining,
                                   .rate = v->rate,
-                                  .error = error};
+                                  .error = error,
+                                  .checks_lineage = r->rm != NULL && r->ops->lineage != NULL};
 }

@@ -51,6 +51,7 @@ enum {
     X(DOUBT_WAITS, "a client in doubt does not resend its request", 200)                         \
     X(SILENCE_IS_YES, "the leader commits without waiting for every vote", 60)                   \
     X(NO_SCAN, "agents never look for branches in doubt", 60)                                    \
+    X(SERVER_UNCHECKED, "a forgotten branch is rolled back on an old copy of its server", 200)   \
     X(NO_END, "records are never ended", 60)                                                     \
     X(UNORDERED, "a node applies its entries differently from the others", 60)                   \
     X(NO_HOLD, "commits go on during a restore point or snapshot", 60)                           \
@@ -114,6 +115,7 @@ enum sabotage {
     X(disk_error)            \
     X(by_hand)               \
     X(set_back)              \
+    X(old_copy)              \
     X(stumble)               \
     X(trip)                  \
     X(resolve)               \

@@ -6,6 +6,7 @@
 
 #include "participant/agent/agent.h"
 #include "participant/rm/rm_waits.h"
+#include "tests/sim/sim_lineage.h"
 #include "tests/sim/sim_rows.h"
 #include "tests/sim/sim_world.h"
 
@@ -48,6 +49,13 @@ struct waits_request {
     struct rm *rm;
     cJSON *answer;
     rm_json_cb done;
+    void *arg;
+};
+
+/* A pending check of the server. */
+struct lineage_request {
+    struct rm_lineage_answer answer;
+    rm_lineage_cb done;
     void *arg;
 };
 
@@ -282,6 +290,7 @@ static void sim_commit(struct rm *rm, const struct rm_finish *f, rm_answer_cb do
 
 static void sim_rollback(struct rm *rm, const struct rm_finish *f, rm_answer_cb done, void *arg)
 {
+    sim_lineage_check_rollback(rm->server, f->gid);
     ask_gid(rm, SERVER_ROLLBACK, NULL, f, done, arg);
 }
 
@@ -323,8 +332,11 @@ static void list_make(struct server_request *r)
         snprintf(l->proofs[n], sizeof l->proofs[0], "x%llu", (unsigned long long)w->xid);
         snprintf(l->gids[n], sizeof l->gids[0], "%s", w->gid);
         l->found[n] = (struct rm_found){l->gids[n], (sim_now_us - w->prepared_us) / 1000, l->proofs[n]};
+        server_note_listed(w);
         n++;
     }
+    if (sim_lineage_stale_gid(r->server) != NULL && l->after[0] == '\0' && (unsigned)n < limit)
+        l->found[n++] = (struct rm_found){sim_lineage_stale_gid(r->server), RM_YOUNG_MS, NULL};
     l->list.n = n;
 }
 
@@ -400,6 +412,35 @@ static void sim_waits(struct rm *rm, rm_json_cb done, void *arg)
     ask_server(rm, SERVER_WAITS, waits_make, waits_answered, q);
 }
 
+/* checks of the server */
+
+static void lineage_make(struct server_request *r)
+{
+    struct lineage_request *q = r->arg;
+
+    if (sim_lineage_stale_gid(r->server) != NULL)
+        snprintf(q->answer.lacks, sizeof q->answer.lacks, "it is an old copy");
+}
+
+static void lineage_answered(struct server_request *r)
+{
+    struct lineage_request *q = r->arg;
+
+    q->done(q->arg, r->outcome == RM_DONE ? &q->answer : NULL, "connection lost");
+    free(q);
+}
+
+static void sim_lineage(struct rm *rm, const struct rm_lineage *question, rm_lineage_cb done, void *arg)
+{
+    struct lineage_request *q = calloc(1, sizeof *q);
+
+    assert(q != NULL);
+    *q = (struct lineage_request){.done = done, .arg = arg};
+    snprintf(q->answer.position, sizeof q->answer.position, "%s",
+             *question->gid != '\0' ? question->gid : question->position);
+    ask_server(rm, SERVER_LIST, lineage_make, lineage_answered, q);
+}
+
 /* availability of the resource */
 
 static void report_status(void *arg)
@@ -472,6 +513,7 @@ static const struct rm_ops sim_ops = {
     .rollback = sim_rollback,
     .status = sim_status,
     .list = sim_list,
+    .lineage = sim_lineage,
     .waits = sim_waits,
 };
 

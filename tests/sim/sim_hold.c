@@ -166,7 +166,7 @@ static void mark_next_server(void *arg)
         return;
     }
     if (sim_options.sabotage == SABOTAGE_LATE_BACKUP)
-        leader_snapshot(d, &c->backup);
+        ledger_snapshot(leader_ledger(d), &c->backup);
     hold_release(d, c->hold);
 }
 
@@ -176,7 +176,7 @@ static void on_point_event(void *arg, enum hold_event event, const struct tx_err
 
     sim_log(sim_self()->name, "restore point: %s", e != NULL ? e->msg : event == HOLD_READY ? "held" : "made");
     if (event == HOLD_READY && sim_options.sabotage != SABOTAGE_LATE_BACKUP)
-        leader_snapshot(node_leader(sim_self()), &c->backup);
+        ledger_snapshot(node_ledger(sim_self()), &c->backup);
     if (event == HOLD_READY)
         loop_post(sim_self(), sim_random(1000), mark_next_server, c);
     if (event == HOLD_CONFIRMED)

@@ -601,6 +601,12 @@ bool server_set_back(void)
     return false;
 }
 
+void server_note_listed(const struct work_item *listed)
+{
+    for (struct work_item *w = servers[listed->server].works; w != NULL; w = w->next)
+        w->was_listed = w->was_listed || w == listed;
+}
+
 const struct work_item *server_pick_prepared(void)
 {
     unsigned s = (unsigned)sim_random(SIM_SERVERS);

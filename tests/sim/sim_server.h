@@ -36,6 +36,7 @@ struct work_item {
     bool preparing;  /* its PREPARE has begun, and can no longer be stopped */
     bool by_hand;    /* an operator finished the transaction */
     bool taken;      /* the application ended the transaction behind libtx's back */
+    bool was_listed; /* a scan has seen it */
     bool after_vote; /* rolled back although it was prepared */
     uint64_t prepared_us;
     uint64_t reached[WORK_ROLLED_BACK + 1]; /* the step at which it got into each state; 0: never */
@@ -109,6 +110,7 @@ bool server_lacks(const struct txid *id, bool prepared);
 const struct work_item *server_pick_prepared(void);
 /* Returns the next prepared branch after `after`, in gid order, whose gid starts with `prefix`. */
 const struct work_item *server_next(unsigned server, const char *prefix, const char *after);
+void server_note_listed(const struct work_item *listed);
 /* Notifies the server's agents that it went down or came back. */
 void agent_server_changed(unsigned server);
 

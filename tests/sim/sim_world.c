@@ -12,6 +12,7 @@
 #include "libtx/shared/util/err.h"
 #include "tests/sim/sim_deadlock.h"
 #include "tests/sim/sim_hold.h"
+#include "tests/sim/sim_lineage.h"
 #include "tests/sim/sim_lock.h"
 #include "tests/sim/sim_server.h"
 
@@ -347,6 +348,7 @@ static void tick(void *arg, uint64_t x)
     drive_change();
     sim_hold_make_point(leader());
     sim_lock_break(leader());
+    sim_lineage_tick(leader());
     deadlock_tick();
     if (!world.calm && sim_now_us >= world.next_fault_us) {
         world.next_fault_us = sim_now_us + sim_random(600000);

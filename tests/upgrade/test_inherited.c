@@ -28,7 +28,9 @@ static void leave(struct world_process *client, const char *point, struct kit_ac
     assert_true(account->n > 0);
 }
 
-static void leave_staged(enum version from, enum version to, const char *point)
+/* Changes the coordinator or the agents. With both in this version, the log would get a position, and there
+ * would be no way back. */
+static void leave_staged(enum version from, enum version to, const char *point, bool changes_agents)
 {
     static struct kit_account account;
     char env[64];
@@ -39,7 +41,10 @@ static void leave_staged(enum version from, enum version to, const char *point)
     /* Kill the agents, or they would settle the staged transaction when its session expires in two seconds. */
     for (int i = 0; i < 2; i++)
         world_process_kill(kit.agent[i]);
-    versions_change_all(&kit, to);
+    versions_change(&kit, kit.node[1], changes_agents ? RELEASED : to);
+    for (int i = 0; i < 2; i++)
+        versions_change(&kit, kit.agent[i], changes_agents ? to : RELEASED);
+    versions_use(&kit, to);
     kit_assert_results(&kit, &account);
 }
 
@@ -49,8 +54,10 @@ static void test_staged_by_the_other_version(void **state)
 
     (void)state;
     for (size_t i = 0; i < sizeof points / sizeof *points; i++) {
-        leave_staged(RELEASED, CURRENT, points[i]);
-        leave_staged(CURRENT, RELEASED, points[i]);
+        for (int changes_agents = 0; changes_agents < 2; changes_agents++) {
+            leave_staged(RELEASED, CURRENT, points[i], changes_agents);
+            leave_staged(CURRENT, RELEASED, points[i], changes_agents);
+        }
     }
 }
 
@@ -150,13 +157,17 @@ static void test_backup_of_the_other_version(void **state)
     restore_with(CURRENT, RELEASED);
 }
 
-/* The first release refuses a log with a record that it cannot read. Every release can restore a backup. */
+/* A release refuses a log with a record that it cannot read, but can restore a backup. */
 static void test_no_way_back_with_a_new_record(void **state)
 {
     char file[WORLD_PATH_SIZE], key[KEY_TEXT_SIZE];
+    static struct kit_account account;
 
     (void)state;
     versions_change_all(&kit, CURRENT);
+    kit_await_agents(&kit);
+    kit_hear(kit_start_transfers(&kit, KIT_REMOTE, 1, NULL), &account, KIT_SETTLE_MS);
+    kit_await_admin(&kit, WORLD_ARGS("show", account.results[0].id), 1, ""); /* it ends after the positions */
     world_identity_make(kit.world, "branch", key);
     kit_assert_admin(&kit, WORLD_ARGS("key", "add", "branch", "agent", key, "bank_a"), 0, "serve bank_a");
     kit_assert_admin(&kit, WORLD_ARGS("key", "add", "branch", "agent", key, "bank_b"), 0,
@@ -166,10 +177,7 @@ static void test_no_way_back_with_a_new_record(void **state)
     assert_int_equal(world_process_stop(kit.node[1]), 0);
     versions_set(&kit, kit.node[1], RELEASED);
     world_process_start(kit.node[1], NULL);
-    world_process_await(kit.node[1],
-                        versions_release_is("0.1.0") ? "this program knows up to 4: upgrade this node"
-                                                     : "event=ready",
-                        KIT_SETTLE_MS);
+    world_process_await(kit.node[1], "upgrade this node", KIT_SETTLE_MS);
     restore(file, RELEASED);
     kit_assert_admin(&kit, WORLD_ARGS("key", "list"), 0, "bank_a,bank_b");
 }

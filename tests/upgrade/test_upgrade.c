@@ -1,6 +1,7 @@
 /*
- * test_upgrade: upgrades three coordinators, their agents and their clients one at a time under load, and then
- * downgrades them. It uses PostgreSQL and MariaDB, with direct and remote branches.
+ * test_upgrade: upgrades three coordinators, their agents and their clients one at a time under load. Before
+ * the last coordinator it downgrades them once. It uses PostgreSQL and MariaDB, with direct and remote
+ * branches.
  */
 #include <stdio.h>
 #include <stdlib.h>
@@ -105,21 +106,33 @@ static void change(struct world_process *daemon, enum version v)
     load_progress();
 }
 
-static void change_all(enum version v)
+static void change_all(enum version v, unsigned n_nodes)
 {
-    for (unsigned id = 1; id <= NODES; id++)
+    for (unsigned id = 1; id <= n_nodes; id++)
         change(kits[v].node[id], v);
     for (int i = 0; i < 2; i++)
         change(kits[v].agent[i], v);
 }
 
+static void upgrade(unsigned n_nodes)
+{
+    load_begin(RELEASED, KIT_MIXED);
+    load_begin(CURRENT, KIT_DIRECT);
+    change_all(CURRENT, n_nodes);
+    load_end((const size_t[2]){1, 0});
+}
+
+/* While one node is old, the log gets no position that would prevent a downgrade. */
+static void test_upgrade_but_for_one_node(void **state)
+{
+    (void)state;
+    upgrade(NODES - 1);
+}
+
 static void test_upgrade(void **state)
 {
     (void)state;
-    load_begin(RELEASED, KIT_MIXED);
-    load_begin(CURRENT, KIT_DIRECT);
-    change_all(CURRENT);
-    load_end((const size_t[2]){1, 0});
+    upgrade(NODES);
 }
 
 static void test_going_back(void **state)
@@ -127,7 +140,7 @@ static void test_going_back(void **state)
     (void)state;
     load_begin(RELEASED, KIT_DIRECT);
     load_begin(CURRENT, KIT_REMOTE);
-    change_all(RELEASED);
+    change_all(RELEASED, NODES - 1);
     load_end((const size_t[2]){0, 2});
 }
 
@@ -264,13 +277,14 @@ static int open_group(void **state)
 int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup(test_upgrade, set_up),
+        cmocka_unit_test_setup(test_upgrade_but_for_one_node, set_up),
         cmocka_unit_test_setup(test_going_back, set_up),
         cmocka_unit_test_setup(test_the_next_protocol, set_up),
         cmocka_unit_test_setup(test_new_node_of_the_other_version, set_up),
         cmocka_unit_test_setup(test_branches_left_by_the_other_version, set_up),
-        /* last: it prevents a downgrade */
+        /* last: they prevent a downgrade */
         cmocka_unit_test_setup(test_a_new_record_waits_for_all_nodes, set_up),
+        cmocka_unit_test_setup(test_upgrade, set_up),
     };
 
     kit_main(argc, argv);

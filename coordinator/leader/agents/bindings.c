@@ -134,6 +134,7 @@ static void binding_take(struct leader *ld, struct binding *binding, const struc
         binding->served->changes++;
     binding->is_listed = true;
     binding->up = r->up != 0;
+    binding->checks_lineage = r->checks_lineage != 0;
     binding->by_registry = r->by_registry != 0;
     binding->definition = r->definition;
     binding->in_doubt = r->in_doubt;
@@ -233,6 +234,7 @@ void bindings_clear(struct leader *ld)
         HASH_DEL(ld->served, s);
         free(s->identity);
         free(s->horizon);
+        free(s->lineage);
         free(s);
     }
 }

@@ -160,6 +160,9 @@ struct leader_transaction {
     /* The group was restored from a backup, and the decision may have been in the part of the log that is
      * lost. */
     bool left_to_operator;
+    /* Or else it is left to an operator because its record is dropped, and this resource's server lacks
+     * commits. Otherwise NULL. */
+    const char *lacking_resource;
 };
 
 /* Calls f for each transaction, ordered by session and sequence number, starting past `after` (NULL: from the
@@ -195,6 +198,7 @@ struct leader_resource {
     size_t unfinished;
     /* Why an agent that offers this resource may not serve it; NULL if there is no such agent. */
     const char *denied;
+    const char *lacks; /* why its server is known to lack commits (lineage.h); may be NULL */
 };
 /* Returns what a user must start to serve a resource of this kind, to complete the message "start %s". `kind`
  * may be NULL. */
@@ -277,6 +281,11 @@ int leader_alter_resource(struct leader *ld, uint64_t now, uint64_t wall,
 /* Removes a resource; agents that opened it with the registry's settings close it. TX_EREFUSED: an agent
  * serves it by its own configuration, or it has unfinished branches. TX_ENOTFOUND. */
 int leader_remove_resource(struct leader *ld, uint64_t now, uint64_t wall, const char *name,
+                           leader_done_cb done, void *arg, struct tx_error *e);
+
+/* Accepts the resource's server, although it lacks commits. TX_EREFUSED: it lacks none, no agent reaches it, or
+ * a branch in it waits for an operator. TX_ENOTFOUND. */
+int leader_accept_resource(struct leader *ld, uint64_t now, uint64_t wall, const char *name,
                            leader_done_cb done, void *arg, struct tx_error *e);
 
 /* Adds a key to the group's keys, one change at a time. The entry is borrowed for the call; the caller has

@@ -95,8 +95,9 @@ struct flight {
     struct owner *owner; /* the client whose share of max_transactions the flight uses */
     /* One bit for each branch that counts in its resource's share, see shares.h. */
     uint64_t counted;
-    bool ending_queued; /* the flight waits in leader.ends for its end record */
-    bool seldom;        /* the flight is in leader.due_seldom instead of leader.due */
+    bool ending_queued;   /* the flight waits in leader.ends for its end record */
+    bool awaits_position; /* its end record may have to wait for a check of a server (lineage.h) */
+    bool seldom;          /* the flight is in leader.due_seldom instead of leader.due */
     size_t n_waiters;
     struct flight_waiter *waiters;              /* callers that await an answer; at most WAITER_LIMIT */
     struct flight *prev, *next;                 /* links in leader.due or leader.due_seldom */
@@ -151,6 +152,7 @@ struct binding {
     bool up, is_listed;        /* is_listed: the agent's newest list of resources contains this one */
     bool by_registry;          /* the agent opened the resource with the settings from the ledger */
     bool kind_matches;         /* the agent opened the resource as the kind that the ledger names */
+    bool checks_lineage;       /* see struct wire_resource */
     bool define;               /* the agent must be sent the ledger's kind and settings */
     char kind[NAME_LIMIT + 1]; /* the resource's kind at the agent; "" if it is not open */
     uint64_t definition;       /* the hash of the definition that the agent has */
@@ -213,6 +215,7 @@ struct served_resource {
     struct served_identity *identity; /* which database this is; NULL until a client asks */
     /* The database's xid after a restore (horizons.h); NULL until the leader asks. */
     struct xid_horizon *horizon;
+    struct lineage *lineage; /* NULL until the server is checked */
     UT_hash_handle hh;
 };
 
@@ -311,6 +314,7 @@ struct leader {
         /* The prepared branches that scans have discovered. by_age orders them by their latest report. */
         struct discovered_branch *branches, *by_age;
         struct discovered_txn *txns;
+        size_t n_held; /* branches whose `check` is set */
     } recovery;
     struct {
         struct unprepared_txn *txns;

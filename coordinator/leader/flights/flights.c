@@ -12,6 +12,7 @@
 #include "coordinator/leader/flights/horizons.h"
 #include "coordinator/leader/flights/pauses.h"
 #include "coordinator/leader/flights/staged.h"
+#include "coordinator/leader/lineage/lineage.h"
 #include "coordinator/leader/naming/naming.h"
 #include "coordinator/leader/shares/shares.h"
 #include "coordinator/ledger/locks/lock_table.h"
@@ -319,6 +320,8 @@ void flights_flush(struct leader *ld)
     {
         struct record r = {.type = RECORD_END, .session = f->id.session, .sequence = f->id.sequence};
 
+        if (!lineage_allows_end(ld, f))
+            continue;
         crash_point(CRASH_COORD_BEFORE_END);
         f->ticket = leader_log(ld, &r);
         f->ending_queued = false;
@@ -511,9 +514,15 @@ static void flights_client_finished(struct leader *ld, struct flight *f)
 {
     if (f->commit.state != COMMIT_RESOLVING || f->origin == ORIGIN_OPERATOR)
         return;
-    for (size_t i = 0; i < f->commit.n; i++)
-        if (f->commit.branches[i].kind == BRANCH_DIRECT)
-            flight_cancel(f, &f->commit.branches[i]);
+    for (size_t i = 0; i < f->commit.n; i++) {
+        struct commit_branch *b = &f->commit.branches[i];
+
+        if (b->kind != BRANCH_DIRECT)
+            continue;
+        if (f->commit.verdict == VERDICT_COMMIT && b->state == BRANCH_FINISHING)
+            lineage_note_commit(ld, f, b, false);
+        flight_cancel(f, b);
+    }
     flights_do(ld, f, commit_report_direct(&f->commit));
 }
 

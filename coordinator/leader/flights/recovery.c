@@ -11,6 +11,7 @@
 #include "coordinator/leader/flights/flights.h"
 #include "coordinator/leader/flights/horizons.h"
 #include "coordinator/leader/flights/staged.h"
+#include "coordinator/leader/lineage/lineage.h"
 #include "coordinator/leader/naming/naming.h"
 #include "coordinator/leader/shares/shares.h"
 
@@ -108,8 +109,16 @@ static struct discovered_branch *recovery_note_branch(struct leader *ld, const s
     return discovered;
 }
 
+static void discovered_set_check(struct leader *ld, struct discovered_branch *discovered, uint64_t check)
+{
+    ld->recovery.n_held -= discovered->check != 0;
+    discovered->check = check;
+    ld->recovery.n_held += discovered->check != 0;
+}
+
 static void discovered_free(struct leader *ld, struct discovered_branch *discovered)
 {
+    discovered_set_check(ld, discovered, 0);
     queues_cancel(&discovered->work);
     bindings_get_resource(ld, discovered->key.resource)->n_discovered--;
     discovered_txn_leave(ld, discovered);
@@ -247,6 +256,61 @@ static void abort_later(struct leader *ld, struct discovered_branch *discovered,
                   "its session is from before the restore, and it began after that");
 }
 
+/* ◆ The ledger may have dropped a COMMIT of this transaction. So the abort is presumed only after a check,
+ * begun after this report, has shown that the server has all commits. */
+static void take_forgotten(struct leader *ld, struct discovered_branch *discovered, const struct wire_report *r)
+{
+    uint64_t check = discovered->choice == VERDICT_NONE ? lineage_note_forgotten(ld, r) : 0;
+
+    if (check == 0 || discovered->check == 0)
+        discovered_set_check(ld, discovered, check);
+    if (check == 0)
+        recovery_hand_out(ld, discovered, discovered->choice == VERDICT_COMMIT ? WORK_COMMIT : WORK_ROLLBACK);
+    else
+        queues_cancel(&discovered->work);
+}
+
+bool recovery_needs_choice(const struct leader *ld, const struct discovered_branch *discovered)
+{
+    return discovered->check != 0 && lineage_problem(ld, discovered->key.resource) != NULL;
+}
+
+bool recovery_choose(struct leader *ld, const struct txid *id, enum verdict verdict)
+{
+    bool has_chosen = false;
+
+    for (struct discovered_branch *b = recovery_branches_of(ld, id); b != NULL; b = b->next) {
+        if (!recovery_needs_choice(ld, b))
+            continue;
+        has_chosen = true;
+        b->choice = verdict;
+        discovered_set_check(ld, b, 0);
+        recovery_hand_out(ld, b, verdict == VERDICT_COMMIT ? WORK_COMMIT : WORK_ROLLBACK);
+    }
+    return has_chosen;
+}
+
+/* A branch that was seen during a problem is dropped when that is over. It was probably on the other server; if
+ * not, the next scan reports it again. */
+static void release_held(struct leader *ld)
+{
+    struct discovered_branch *b, *next;
+
+    HASH_ITER(hh, ld->recovery.branches, b, next)
+    {
+        if (b->check == 0)
+            continue;
+        if (recovery_needs_choice(ld, b)) {
+            b->is_doubted = true;
+        } else if (b->is_doubted) {
+            discovered_free(ld, b);
+        } else if (lineage_has_passed(ld, b->key.resource, b->check)) {
+            discovered_set_check(ld, b, 0);
+            recovery_hand_out(ld, b, WORK_ROLLBACK);
+        }
+    }
+}
+
 void recovery_take_report(struct leader *ld, const struct wire_report *r)
 {
     enum ledger_status status = ledger_branch_status(ld->ledger, &r->id);
@@ -267,7 +331,11 @@ void recovery_take_report(struct leader *ld, const struct wire_report *r)
     } else if (flight != NULL && flight->commit.state == COMMIT_RESOLVING && b != NULL &&
                b->state == BRANCH_FINISHING) {
         flights_seen(ld, flight, b);
+    } else if (r->id.sequence != TXID_TRIAL && ledger_outcome(ld->ledger, &r->id) == STATUS_FORGOTTEN) {
+        take_forgotten(ld, discovered, r);
     } else {
+        if (status == STATUS_COMMIT)
+            lineage_note_prepared_again(ld, r);
         recovery_hand_out(ld, discovered, status == STATUS_COMMIT ? WORK_COMMIT : WORK_ROLLBACK);
     }
 }
@@ -288,6 +356,8 @@ void leader_scan_ended(struct leader *ld, const char *resource, uint64_t asked_m
 
 void recovery_tick(struct leader *ld)
 {
+    if (ld->recovery.n_held > 0)
+        release_held(ld);
     while (ld->recovery.by_age != NULL && ld->now - ld->recovery.by_age->heard_ms > DISCOVERED_MS)
         discovered_free(ld, ld->recovery.by_age);
 }

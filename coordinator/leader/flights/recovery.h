@@ -23,6 +23,10 @@ struct discovered_branch {
     char *problem;
     uint8_t began; /* enum began; only for a session from before a restore */
     uint8_t kind;  /* enum work_kind */
+    /* These three are for a branch whose outcome the ledger has forgotten (lineage.h). */
+    uint64_t check;      /* the check of its server that holds it back; 0: none */
+    bool is_doubted;     /* its server had a problem */
+    enum verdict choice; /* an operator's verdict, which is not logged */
     /* A copy of the branch's proof, because the ledger's record may be gone when the work is sent. */
     char proof[PROOF_LIMIT + 1];
     struct work work; /* used if no flight handles the branch */
@@ -44,6 +48,11 @@ struct discovered_branch *recovery_branches_of(const struct leader *ld, const st
 /* Lists the branches of the transaction that scans saw, as direct ones, at most BRANCH_LIMIT. Returns how
  * many there are. Their strings are borrowed until one of the branches is finished. */
 size_t recovery_collect_branches(const struct leader *ld, const struct txid *id, struct branch_ref *out);
+
+/* Returns whether the branch waits for an operator, because its server lacks commits. */
+bool recovery_needs_choice(const struct leader *ld, const struct discovered_branch *discovered);
+/* Has agents finish those branches of the transaction as an operator says. Returns false if there are none. */
+bool recovery_choose(struct leader *ld, const struct txid *id, enum verdict verdict);
 
 void recovery_tick(struct leader *ld);
 void recovery_clear(struct leader *ld);

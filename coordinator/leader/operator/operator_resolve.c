@@ -83,6 +83,10 @@ int leader_resolve(struct leader *ld, uint64_t now, uint64_t wall, const struct 
 
     if (rc != 0)
         return rc;
+    if (recovery_choose(ld, id, verdict)) {
+        pending_add_proposal(ld, leader_barrier(ld), done, arg)->verdict = verdict;
+        return 0;
+    }
     start.n = recovery_collect_branches(ld, id, branches);
     rc = may_resolve(ld, id, verdict, start.n, e);
     if (rc != 0)

@@ -4,6 +4,7 @@
 #include "coordinator/leader/agents/bindings.h"
 #include "coordinator/leader/agents/pending.h"
 #include "coordinator/leader/flights/recovery.h"
+#include "coordinator/leader/lineage/lineage.h"
 #include "coordinator/leader/operator/operator.h"
 
 /* Unfinished branches of a resource */
@@ -184,6 +185,46 @@ int leader_remove_resource(struct leader *ld, uint64_t now, uint64_t wall, const
     r.resource.name = name;
     (void)pending_add_proposal(ld, leader_log(ld, &r), done, arg);
     return 0;
+}
+
+/* Branches that a scan saw on another server don't count, once the agents see nothing prepared. */
+static int may_accept_resource(const struct leader *ld, const char *name, struct tx_error *e)
+{
+    const struct binding *binding = bindings_first(ld, name);
+    char text[TXID_TEXT_SIZE];
+
+    if (ledger_get_resource(ld->ledger, name) == NULL)
+        return not_registered(name, e);
+    if (lineage_problem(ld, name) == NULL)
+        return err_set(e, TX_EREFUSED,
+                       "the server of %s is not known to lack commits: there is nothing to accept", name);
+    if (binding == NULL || !binding->up)
+        return err_set(e, TX_EREFUSED, "no agent reaches the server of %s: see txadmin resource test %s", name,
+                       name);
+    if (blocking_binding(ld, name, true) == NULL)
+        return TX_OK;
+    for (const struct discovered_branch *b = ld->recovery.branches; b != NULL; b = b->hh.next) {
+        if (strcmp(b->key.resource, name) != 0 || (b->check == 0 && b->choice == VERDICT_NONE))
+            continue;
+        txid_format(&b->key.id, text);
+        return err_set(e, TX_EREFUSED,
+                       "transaction %s is still prepared in %s, and may be committed elsewhere: run txadmin "
+                       "resolve --all first",
+                       text, name);
+    }
+    return TX_OK;
+}
+
+int leader_accept_resource(struct leader *ld, uint64_t now, uint64_t wall, const char *name,
+                           leader_done_cb done, void *arg, struct tx_error *e)
+{
+    int rc = operator_admit(ld, now, wall, e);
+
+    if (rc == 0)
+        rc = may_accept_resource(ld, name, e);
+    if (rc == 0)
+        (void)pending_add_proposal(ld, lineage_accept(ld, name), done, arg);
+    return rc;
 }
 
 const char *leader_local_agent(struct leader *ld, uint64_t now, const char *resource)

@@ -183,11 +183,26 @@ static void next_of_record(struct view *v)
         say(v, "its record is dropped when its session's retention time is over");
 }
 
+static void next_forgotten(struct view *v)
+{
+    char id[TXID_TEXT_SIZE];
+
+    txid_format(&v->t.id, id);
+    say(v,
+        "waits for an operator: the server of %s lacks commits, and this transaction's record is dropped. It "
+        "may "
+        "be committed in its other databases, so an abort could split it; see txadmin doctor, and txadmin "
+        "resolve %s",
+        v->t.lacking_resource, id);
+}
+
 void view_next(struct view *v)
 {
     enum commit_state state = v->flight != NULL ? v->flight->commit.state : COMMIT_NEW;
 
-    if (state == COMMIT_PREPARING)
+    if (v->t.lacking_resource != NULL)
+        next_forgotten(v);
+    else if (state == COMMIT_PREPARING)
         next_vote(v);
     else if (v->flight != NULL && v->flight->delayed_prev != NULL)
         say(v, "the leader logs it when a snapshot or restore point stops holding commits");

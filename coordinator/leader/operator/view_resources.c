@@ -1,9 +1,11 @@
 /* view_resources: shows operators the state of resources, agents and sessions. See leader.h. */
+#include <stdio.h>
 #include <string.h>
 
 #include "coordinator/leader/agents/bindings.h"
 #include "coordinator/leader/agents/denials.h"
 #include "coordinator/leader/agents/name_clash.h"
+#include "coordinator/leader/lineage/lineage.h"
 
 static void count_unfinished(struct leader *ld)
 {
@@ -68,8 +70,14 @@ static bool view_emit_resource(const struct resource_walk *w, struct leader_reso
 {
     const struct binding *binding;
     const struct served_resource *s;
+    char lacks[TEXT_LIMIT + 64];
 
     r->denied = r->error = denials_why(w->ld, r->name);
+    r->lacks = lineage_problem(w->ld, r->name);
+    if (r->lacks != NULL && r->error == NULL) {
+        snprintf(lacks, sizeof lacks, "its server lacks commits: %s; see txadmin doctor", r->lacks);
+        r->error = lacks;
+    }
     s = bindings_find_resource(w->ld, r->name);
     if (s == NULL)
         return w->f(w->arg, r);

@@ -252,6 +252,29 @@ static void set_undecided(struct view *v)
             v->t.age_ms = v->branches[i].prepared_ms;
 }
 
+/* Shows a transaction whose record is dropped, and whose branches are not simply rolled back (lineage.h). */
+static void set_forgotten(struct view *v)
+{
+    for (const struct discovered_branch *f = recovery_branches_of(v->ld, &v->t.id); f != NULL; f = f->next) {
+        struct leader_branch *b = branch_find(v, f->key.branch, f->key.resource);
+
+        if (b != NULL && recovery_needs_choice(v->ld, f)) {
+            b->state = "prepared";
+            v->t.state = "in doubt";
+            v->t.verdict = VERDICT_NONE;
+            v->t.reason = NULL;
+            v->t.left_to_operator = v->t.is_incomplete = true;
+            v->t.lacking_resource = f->key.resource;
+        } else if (b != NULL && f->choice != VERDICT_NONE && v->t.lacking_resource == NULL) {
+            b->state = f->choice == VERDICT_COMMIT ? "committing" : "rolling back";
+            v->t.state = f->choice == VERDICT_COMMIT ? "committing" : "aborting";
+            v->t.verdict = f->choice;
+            v->t.origin = ORIGIN_OPERATOR;
+            v->t.reason = NULL;
+        }
+    }
+}
+
 /* Shows a transaction that has no prepared branch, and has not asked for a decision. */
 static void set_open(struct view *v)
 {
@@ -313,6 +336,7 @@ static bool view_make(struct view *v, const struct txid *id)
         set_undecided(v);
     v->t.label = naming_find(v->ld, id, v->label);
     v->t.left_to_operator = v->status == STATUS_LOST && v->flight == NULL;
+    set_forgotten(v);
     view_next(v);
     if (is_open)
         set_open(v);

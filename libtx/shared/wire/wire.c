@@ -269,6 +269,8 @@ static void encode_resource(struct wire_writer *w, const struct wire_resource *p
     buf_put_u32(w->to, p->resolved);
     buf_put_u32(w->to, p->rate);
     wire_put_text(w, p->error);
+    if (w->version >= 9)
+        buf_put_u8(w->to, p->checks_lineage);
 }
 
 static void decode_resource(struct wire_reader *r, struct wire_resource *p)
@@ -286,6 +288,7 @@ static void decode_resource(struct wire_reader *r, struct wire_resource *p)
     p->resolved = wire_get_u32(r, "resolved");
     p->rate = wire_get_u32(r, "rate");
     p->error = wire_get_optional(r, "error", TEXT_LIMIT);
+    p->checks_lineage = r->version >= 9 ? wire_get_enum(r, "checks lineage", 0, 1) : 0;
 }
 
 static void encode_report(struct wire_writer *w, const struct wire_report *p)

@@ -259,10 +259,11 @@ struct wire_resource {
     uint32_t in_doubt;  /* prepared branches of this group at the last scan */
     uint64_t oldest_ms; /* age of the oldest branch in doubt */
     /* The progress of the current recovery. All three are 0 if none is running. */
-    uint32_t found;    /* overdue branches discovered since the recovery began */
-    uint32_t resolved; /* overdue branches finished since the recovery began */
-    uint32_t rate;     /* recent rate, in branches finished per second */
-    const char *error; /* why the resource is down, or what is wrong with its definition; may be NULL */
+    uint32_t found;         /* overdue branches discovered since the recovery began */
+    uint32_t resolved;      /* overdue branches finished since the recovery began */
+    uint32_t rate;          /* recent rate, in branches finished per second */
+    const char *error;      /* why the resource is down, or what is wrong with its definition; may be NULL */
+    uint8_t checks_lineage; /* 1: the agent answers the question "lineage". Since version 9 */
 };
 
 /* Says whether a PULL lists the agent's open branches. */

@@ -1,0 +1,259 @@
+/* test_lineage: a resource's server is replaced by one that lacks commits whose records are dropped. Recovery
+ * must not roll back their branches. Each test has its own world. */
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "tests/lib/kit.h"
+
+#define LACKS "its server lacks commits"
+
+static struct kit kit;
+static char id[KIT_ID_SIZE];
+
+static int open_with(const struct kit_options *options)
+{
+    kit_open(&kit, "lineage", options);
+    kit_await_agents(&kit);
+    return 0;
+}
+
+/* A short retention time makes the ledger forget the commits of a client that has died. */
+static const char *const forgetful[] = {"--retention", "1s", NULL};
+
+static int set_up(void **state)
+{
+    (void)state;
+    return open_with(&(struct kit_options){.coordinator_flags = forgetful});
+}
+
+static int set_up_mariadb(void **state)
+{
+    (void)state;
+    return open_with(&(struct kit_options){.coordinator_flags = forgetful, .mariadb = true});
+}
+
+static int tear_down(void **state)
+{
+    (void)state;
+    return kit_close(&kit, 0);
+}
+
+static void transfer(const char *env)
+{
+    static struct kit_account account;
+    struct world_process *client = kit_start_transfers(&kit, KIT_DIRECT, 1, env);
+
+    account.n = 0;
+    kit_hear(client, &account, KIT_SETTLE_MS);
+    world_process_wait(client, KIT_SETTLE_MS);
+    assert_int_equal(account.n, 1);
+    snprintf(id, sizeof id, "%s", account.results[0].id);
+}
+
+/* Leaves a committed transaction whose branch in bank_b is still prepared. That bank's agent stays down. */
+static void leave_prepared(void)
+{
+    world_process_kill(kit.agent[1]);
+    transfer("ASSENT_CRASH=client.decided=kill");
+    assert_int_equal(world_prepared_count(kit.bank[1]), 1);
+}
+
+/* Lets the agent commit that branch, and waits until the record is dropped. */
+static void finish_and_forget(void)
+{
+    world_process_start_ready(kit.agent[1], NULL);
+    kit_await_admin(&kit, WORLD_ARGS("show", id), 1, "");
+    assert_int_equal(kit_receipts(&kit, id), 2);
+}
+
+static void replace_server(struct world_server *heir)
+{
+    world_server_kill(kit.bank[1]);
+    world_server_take_over(heir, kit.bank[1]);
+    kit.bank[1] = heir;
+}
+
+static void restart_coordinator(void)
+{
+    world_process_kill(kit.coordinator);
+    world_process_start_ready(kit.coordinator, NULL);
+}
+
+/* kit_assert_sound() would also count the money on servers that were replaced. */
+static void assert_whole(void)
+{
+    char *receipts[2];
+
+    assert_true(world_wait_nothing_prepared(kit.world, KIT_SETTLE_MS));
+    for (int i = 0; i < 2; i++)
+        receipts[i] = kit_all_receipts(&kit, i);
+    assert_string_equal(receipts[0], receipts[1]);
+    free(receipts[0]);
+    free(receipts[1]);
+}
+
+static void assert_held(const char *why)
+{
+    kit_await_admin(&kit, WORLD_ARGS("doctor"), 3, why);
+    kit_await_admin(&kit, WORLD_ARGS("show", id), 0, "waits for an operator");
+    kit_assert_admin(&kit, WORLD_ARGS("transactions"), 0, "in doubt");
+    kit_assert_admin(&kit, WORLD_ARGS("resources"), 0, LACKS);
+    kit_assert_admin(&kit, WORLD_ARGS("resource", "accept", "bank_b", "--yes"), 1, id);
+    assert_int_equal(world_prepared_count(kit.bank[1]), 1);
+}
+
+static void accept_server(void)
+{
+    kit_await_admin(&kit, WORLD_ARGS("resource", "accept", "bank_b", "--yes"), 0, "accepted");
+    kit_await_admin(&kit, WORLD_ARGS("doctor"), 0, "");
+    transfer(NULL);
+    assert_whole();
+    kit_await_admin(&kit, WORLD_ARGS("doctor"), 0, "");
+}
+
+static void commit_and_accept(void)
+{
+    kit_assert_admin(&kit, WORLD_ARGS("resolve", id, "commit", "--yes"), 0, "Decided: commit");
+    assert_true(world_wait_nothing_prepared(kit.world, KIT_SETTLE_MS));
+    assert_int_equal(kit_receipts(&kit, id), 2);
+    accept_server();
+}
+
+/* Commits a branch on the promoted standby, and then brings the old primary back. Returns the standby. */
+static struct world_server *return_to_old_primary(void)
+{
+    struct world_server *old = kit.bank[1], *standby = world_standby_new(kit.world, "standby", old, false);
+
+    leave_prepared();
+    world_standby_await(standby, old);
+    world_standby_promote(standby);
+    replace_server(standby);
+    finish_and_forget();
+    restart_coordinator();
+    replace_server(old);
+    return standby;
+}
+
+static void test_the_old_primary_comes_back(void **state)
+{
+    (void)state;
+    (void)return_to_old_primary();
+    assert_held("it is on timeline 1, and branches were committed on timeline 2");
+    kit_await_admin(&kit, WORLD_ARGS("resolve", "--all", "--yes"), 0, "was told to commit it");
+    assert_true(world_wait_nothing_prepared(kit.world, KIT_SETTLE_MS));
+    assert_int_equal(kit_receipts(&kit, id), 2);
+    accept_server();
+}
+
+static void test_the_right_server_ends_the_alarm(void **state)
+{
+    struct world_server *standby = return_to_old_primary();
+
+    (void)state;
+    assert_held(LACKS);
+    replace_server(standby);
+    kit_await_admin(&kit, WORLD_ARGS("doctor"), 0, "");
+    assert_whole();
+}
+
+/* After commits on both servers, neither has all of them. */
+static void test_commits_on_both_servers_keep_the_alarm(void **state)
+{
+    struct world_server *standby = return_to_old_primary();
+
+    (void)state;
+    assert_held(LACKS);
+    kit_assert_admin(&kit, WORLD_ARGS("resolve", id, "abort", "--yes"), 0, "Decided: abort");
+    assert_true(world_wait_nothing_prepared(kit.world, KIT_SETTLE_MS));
+    leave_prepared();
+    finish_and_forget();
+    restart_coordinator();
+    replace_server(standby);
+    kit_await_agents(&kit);
+    kit_assert_admin(&kit, WORLD_ARGS("doctor"), 3, LACKS);
+}
+
+static void test_a_standby_lacks_only_the_commit(void **state)
+{
+    struct world_server *standby = world_standby_new(kit.world, "standby", kit.bank[1], false);
+
+    (void)state;
+    leave_prepared();
+    world_standby_await(standby, kit.bank[1]);
+    world_standby_cut(standby);
+    finish_and_forget();
+    world_standby_promote(standby);
+    replace_server(standby);
+    assert_held("it lacks the commit of xid");
+    commit_and_accept();
+}
+
+static void test_a_restored_copy(void **state)
+{
+    struct world_server *copy;
+
+    (void)state;
+    leave_prepared();
+    copy = world_server_copy(kit.world, "copy", kit.bank[1]);
+    finish_and_forget();
+    restart_coordinator();
+    replace_server(copy);
+    assert_held(LACKS);
+    commit_and_accept();
+}
+
+/* The server crashes with a branch that was never decided, and that the ledger has forgotten. */
+static void test_a_crash_needs_no_operator(void **state)
+{
+    (void)state;
+    leave_prepared();
+    finish_and_forget();
+    world_process_kill(kit.agent[1]);
+    transfer("ASSENT_CRASH=client.all_prepared=kill");
+    kit_await_admin(&kit, WORLD_ARGS("sessions"), 0, "There are no sessions");
+    world_server_kill(kit.bank[1]);
+    world_server_start(kit.bank[1]);
+    world_process_start_ready(kit.agent[1], NULL);
+    assert_whole();
+    kit_await_admin(&kit, WORLD_ARGS("doctor"), 0, "");
+    kit_assert_admin(&kit, WORLD_ARGS("resource", "accept", "bank_b", "--yes"), 1, "nothing to accept");
+}
+
+static void test_a_complete_standby_needs_no_operator(void **state)
+{
+    struct world_server *standby = world_standby_new(kit.world, "standby", kit.bank[1], false);
+
+    (void)state;
+    leave_prepared();
+    finish_and_forget();
+    world_standby_await(standby, kit.bank[1]);
+    world_standby_promote(standby);
+    replace_server(standby);
+    leave_prepared();
+    finish_and_forget();
+    kit_await_admin(&kit, WORLD_ARGS("doctor"), 0, "");
+}
+
+#define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
+#define MARIADB_TEST(f)                                   \
+    {                                                     \
+#f "_mariadb", f, set_up_mariadb, tear_down, NULL \
+    }
+
+int main(int argc, char **argv)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(test_the_old_primary_comes_back),
+        TEST(test_the_right_server_ends_the_alarm),
+        TEST(test_commits_on_both_servers_keep_the_alarm),
+        TEST(test_a_standby_lacks_only_the_commit),
+        TEST(test_a_restored_copy),
+        MARIADB_TEST(test_a_restored_copy),
+        TEST(test_a_crash_needs_no_operator),
+        MARIADB_TEST(test_a_crash_needs_no_operator),
+        TEST(test_a_complete_standby_needs_no_operator),
+    };
+
+    kit_main(argc, argv);
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

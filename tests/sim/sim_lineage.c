@@ -1,0 +1,77 @@
+/* sim_lineage: see sim_lineage.h. */
+#include "tests/sim/sim_lineage.h"
+
+#include <string.h>
+
+#include "coordinator/leader/lineage/lineage.h"
+#include "tests/sim/sim_check.h"
+#include "tests/sim/sim_world.h"
+
+static struct {
+    const struct work_item *stale; /* NULL: the right server answers */
+    uint64_t until_us;
+} old_copies[SIM_SERVERS];
+
+uint64_t __real_lineage_note_forgotten(struct leader *ld, const struct wire_report *r);
+uint64_t __wrap_lineage_note_forgotten(struct leader *ld, const struct wire_report *r);
+
+uint64_t __wrap_lineage_note_forgotten(struct leader *ld, const struct wire_report *r)
+{
+    return sim_options.sabotage == SABOTAGE_SERVER_UNCHECKED ? 0 : __real_lineage_note_forgotten(ld, r);
+}
+
+const char *sim_lineage_stale_gid(unsigned server)
+{
+    return old_copies[server].stale != NULL ? old_copies[server].stale->gid : NULL;
+}
+
+void sim_lineage_check_rollback(unsigned server, const char *gid)
+{
+    const struct work_item *w = old_copies[server].stale;
+
+    if (w != NULL && strcmp(w->gid, gid) == 0 && !check_is_meddled(&w->id))
+        sim_fail("atomicity: %s is committed, and is rolled back on an old copy of its server", gid);
+}
+
+/* Picks a branch that no scan has seen, because an order to roll it back may be on its way otherwise. */
+static void begin_old_copy(const struct ledger *l, unsigned server)
+{
+    if (!server_up(server) || *ledger_get_position(l, server_name(server)).text == '\0')
+        return;
+    for (const struct work_item *w = server_works(server); w != NULL; w = w->next) {
+        if (w->state != WORK_COMMITTED || w->reached[WORK_PREPARED] == 0 || w->was_listed ||
+            w->backend == NULL || check_is_meddled(&w->id) || ledger_outcome(l, &w->id) != STATUS_FORGOTTEN)
+            continue;
+        sim_count(FAULT_old_copy);
+        sim_log(server_name(server), "is replaced by an old copy, in which %s is prepared", w->gid);
+        server_note_listed(w);
+        old_copies[server].stale = w;
+        old_copies[server].until_us = sim_now_us + 2000000 + sim_random(4000000);
+        server_crash(server, 50000);
+        return;
+    }
+}
+
+static void accept_servers(void *arg)
+{
+    struct leader *ld = node_leader(arg);
+
+    for (unsigned s = 0; s < SIM_SERVERS && ld != NULL && leader_is_active(ld); s++) {
+        if (lineage_problem(ld, server_name(s)) != NULL)
+            (void)lineage_accept(ld, server_name(s));
+    }
+}
+
+void sim_lineage_tick(struct proc *leader)
+{
+    for (unsigned s = 0; s < SIM_SERVERS; s++) {
+        if (old_copies[s].stale != NULL && (world_calm() || sim_now_us >= old_copies[s].until_us)) {
+            sim_log(server_name(s), "replaces its old copy");
+            old_copies[s].stale = NULL;
+        } else if (old_copies[s].stale == NULL && leader != NULL && !world_calm() && sim_chance(3)) {
+            begin_old_copy(node_ledger(leader), s);
+        }
+    }
+    if (world_calm() && leader != NULL && sim_chance(500))
+        loop_post(leader, 0, accept_servers, leader);
+}

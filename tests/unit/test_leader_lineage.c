@@ -1,0 +1,180 @@
+/* Tests how the leader checks a resource's server, and what waits for that. */
+#include "coordinator/leader/lineage/lineage.h"
+#include "tests/unit/leader_kit.h"
+
+#define FIRST "{\"position\":\"first\"}"
+#define SUCCESSOR "{\"position\":\"second\",\"successor\":true}"
+#define BEHIND "{\"position\":\"first\",\"lacks\":\"it is behind\"}"
+
+enum { OLD_MS = 5000 };
+
+/* Reports the resources. Only the server of bank_b can be checked. */
+static void introduce(struct kit *k, bool up)
+{
+    const struct wire_resource resources[] = {
+        kit_resources[0], {.name = "bank_b", .kind = "postgresql", .up = up, .checks_lineage = 1}};
+    struct wire_message m = {.type = WIRE_PULL};
+
+    m.pull = (struct wire_pull){
+        .instance = 1, .number = ++k->pulled, .name = "agent-a", .n_resources = 2, .resources = resources};
+    (void)kit_ask(k, &m);
+    kit_turn(k);
+}
+
+static void reconnect(struct kit *k)
+{
+    introduce(k, false);
+    introduce(k, true);
+}
+
+/* Returns the newest work of this kind for bank_b, after a pause that lets the leader send it. */
+static const struct wire_work_item *next_work(struct kit *k, enum work_kind kind, uint16_t branch)
+{
+    uint32_t pull = kit_pull(k, NULL, 0);
+
+    kit_pass(k, 1200);
+    return kit_work(k, pull, kind, branch);
+}
+
+/* Answers the open question, which must contain `part`. */
+static void answer(struct kit *k, const char *part, const char *json)
+{
+    const struct wire_work_item *item = next_work(k, WORK_INQUIRE, 0);
+    struct wire_report r = {.kind = REPORT_ANSWER, .resource = "bank_b", .text = json};
+
+    assert_non_null(item);
+    assert_non_null(strstr(item->text, part));
+    r.id = item->id;
+    (void)kit_pull(k, &r, 1);
+    kit_turn(k);
+    kit_turn(k);
+}
+
+static void commit_by_agent(struct kit *k, uint64_t sequence)
+{
+    (void)kit_decide(k, sequence, VERDICT_COMMIT, WAIT_DECIDED, kit_direct);
+    kit_turn(k);
+    (void)kit_report(k, sequence, 1, REPORT_COMMITTED);
+    (void)kit_report(k, sequence, 2, REPORT_COMMITTED);
+    (void)kit_beat(k, WIRE_HEARTBEAT, &(struct range){sequence, sequence}, NULL);
+    kit_pass(k, 200);
+}
+
+static bool has_record(const struct kit *k, uint64_t sequence)
+{
+    return ledger_decision(leader_ledger(k->d), k->session, sequence) != NULL;
+}
+
+static struct ledger_position position(const struct kit *k)
+{
+    return ledger_get_position(leader_ledger(k->d), "bank_b");
+}
+
+/* Leaves transaction 1 committed and forgotten. Its record must wait for the first position. */
+static int set_up(void **state)
+{
+    struct kit *k = kit_new(NULL);
+
+    introduce(k, true);
+    commit_by_agent(k, 1);
+    assert_true(has_record(k, 1));
+    answer(k, "\"gid\":\"assent-", FIRST);
+    assert_string_equal(position(k).text, "first");
+    assert_false(has_record(k, 1));
+    *state = k;
+    return 0;
+}
+
+static int tear_down(void **state)
+{
+    kit_free(*state);
+    return 0;
+}
+
+static void test_an_idle_server_is_not_checked(void **state)
+{
+    assert_null(next_work(*state, WORK_INQUIRE, 0));
+}
+
+static void test_a_forgotten_branch_waits_for_a_check(void **state)
+{
+    struct kit *k = *state;
+
+    (void)kit_found(k, 1, 2, OLD_MS);
+    assert_null(next_work(k, WORK_ROLLBACK, 2));
+    answer(k, "first", FIRST);
+    assert_non_null(next_work(k, WORK_ROLLBACK, 2));
+}
+
+static void test_a_branch_of_the_wrong_server_is_never_rolled_back(void **state)
+{
+    struct kit *k = *state;
+
+    (void)kit_found(k, 1, 2, OLD_MS);
+    answer(k, "first", BEHIND);
+    assert_string_equal(lineage_problem(k->d, "bank_b"), "it is behind");
+    assert_null(next_work(k, WORK_ROLLBACK, 2));
+    answer(k, "first", FIRST);
+    assert_null(lineage_problem(k->d, "bank_b"));
+    assert_null(next_work(k, WORK_ROLLBACK, 2));
+}
+
+static void test_a_record_waits_for_the_position_of_a_successor(void **state)
+{
+    struct kit *k = *state;
+
+    reconnect(k);
+    commit_by_agent(k, 2);
+    answer(k, "first", SUCCESSOR);
+    answer(k, "scan", "{}");
+    assert_true(has_record(k, 2));
+    answer(k, "first", SUCCESSOR);
+    assert_string_equal(position(k).text, "second");
+    assert_false(has_record(k, 2));
+}
+
+static void test_a_successor_with_a_forgotten_branch_needs_an_operator(void **state)
+{
+    struct kit *k = *state;
+
+    reconnect(k);
+    answer(k, "first", SUCCESSOR);
+    (void)kit_found(k, 1, 2, OLD_MS);
+    answer(k, "scan", "{}");
+    answer(k, "first", SUCCESSOR);
+    assert_non_null(strstr(position(k).problem, "prepared branches"));
+    kit_fail_over(k);
+    kit_agent(k); /* an agent that cannot check its server */
+    (void)kit_found(k, 1, 2, OLD_MS);
+    assert_null(next_work(k, WORK_ROLLBACK, 2));
+}
+
+static void test_a_missing_witness_counts_only_after_a_reconnect(void **state)
+{
+    static const char missing[] = "{\"position\":\"first\",\"lacks_witness\":true}";
+    struct kit *k = *state;
+
+    commit_by_agent(k, 2);
+    answer(k, "first", missing);
+    assert_null(lineage_problem(k->d, "bank_b"));
+    commit_by_agent(k, 3);
+    reconnect(k);
+    answer(k, "first", missing);
+    assert_string_equal(position(k).problem, "it lacks one of the last commits");
+}
+
+#define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(test_an_idle_server_is_not_checked),
+        TEST(test_a_forgotten_branch_waits_for_a_check),
+        TEST(test_a_branch_of_the_wrong_server_is_never_rolled_back),
+        TEST(test_a_record_waits_for_the_position_of_a_successor),
+        TEST(test_a_successor_with_a_forgotten_branch_needs_an_operator),
+        TEST(test_a_missing_witness_counts_only_after_a_reconnect),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
