@@ -17,9 +17,9 @@ static const struct branch_ref some_branches[] = {
     {2, BRANCH_REMOTE, "bank.b-2", NULL, "tcp://10.0.0.1:7402", "xid=78"},
     {UINT16_MAX, BRANCH_DIRECT, "c", "", NULL, NULL}};
 static const struct wire_resource some_resources[] = {
-    {"bank_a", "postgresql", 1, UINT64_MAX, 1, 3, 99000, 7, 4, 2, NULL},
-    {"bank_b", "mariadb", 0, 0, 0, 0, 0, 0, 0, 0, "connection refused"},
-    {"bank_c", NULL, 1, 1, 0, 0, 0, 0, 0, 0, "not in the registry"}};
+    {"bank_a", "postgresql", 1, UINT64_MAX, 1, 3, 99000, 7, 4, 2, NULL, 1},
+    {"bank_b", "mariadb", 0, 0, 0, 0, 0, 0, 0, 0, "connection refused", 0},
+    {"bank_c", NULL, 1, 1, 0, 0, 0, 0, 0, 0, "not in the registry", 0}};
 static const struct wire_definition some_definitions[] = {{"bank_a", 7, "postgresql", "host=a dbname=bank"},
                                                           {"bank_b", UINT64_MAX, "redis", ""},
                                                           {"bank_c", 1, NULL, NULL}};
@@ -201,6 +201,7 @@ static void same_resource(const struct wire_resource *a, const struct wire_resou
     assert_int_equal(a->found, b->found);
     assert_int_equal(a->resolved, b->resolved);
     assert_int_equal(a->rate, b->rate);
+    assert_int_equal(a->checks_lineage, b->checks_lineage);
     same_text(a->error, b->error);
 }
 
