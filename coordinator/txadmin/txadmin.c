@@ -65,7 +65,8 @@ static const struct verb verbs[] = {
      "resolve --all --json      only print the plan; add --yes to carry it out\n"
      "\n"
      "Use it if an application will not come back in time, or after a restore. It asks before it acts.\n"
-     "It refuses a transaction that is already decided, or that its application still works on."},
+     "It refuses a transaction that is already decided, or that its application is committing.\n"
+     "Abort also ends open remote branches. Commit splits the transaction if a branch was never prepared."},
     {"forget", "ID", 0, 1, "all yes ", "drop a heuristic outcome after you have repaired the data", verb_forget,
      "forget ID      drop one outcome\n"
      "forget --all   drop all outcomes in which every branch has followed the decision\n"
