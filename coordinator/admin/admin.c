@@ -7,46 +7,48 @@
 #include <string.h>
 
 #include "coordinator/admin/admin_task.h"
+#include "coordinator/leader/operator/transient.h"
 #include "coordinator/points/point.h"
 
 enum { ADMIN_TASK_LIMIT = 64 /* questions in progress at once */ };
 
 enum { READING = ROLE_OPERATOR | ROLE_OBSERVER, ACTING = ROLE_OPERATOR };
+enum { CHANGING = WAIT_LOG | WAIT_OUTCOME };
 
 const struct admin_verb admin_verbs[] = {
-    {"status", admin_status, false, READING, "see the status", NULL},
-    {"transactions", admin_transactions, true, READING, "list transactions", NULL},
-    {"show", admin_show, true, READING, "see a transaction", NULL},
-    {"deadlocks", admin_deadlocks, true, READING, "list deadlocks", NULL},
-    {"look", admin_look, true, READING, "request a scan for prepared branches", NULL},
-    {"resources", admin_resources, true, READING, "list resources", NULL},
-    {"add_resource", admin_add_resource, true, ACTING, "add a resource", "name"},
-    {"alter_resource", admin_alter_resource, true, ACTING, "alter a resource", "name"},
-    {"remove_resource", admin_remove_resource, true, ACTING, "remove a resource", "name"},
-    {"accept_resource", admin_accept_resource, true, ACTING, "accept a resource's server", "name"},
-    {"test_resource", admin_test_resource, true, ACTING, "test a resource", "name"},
-    {"sessions", admin_sessions, true, READING, "list sessions", NULL},
-    {"resolve", admin_resolve, true, ACTING, "resolve a transaction", "id"},
-    {"forget", admin_forget, true, ACTING, "forget a heuristic outcome", "id"},
-    {"locks", admin_locks, true, READING, "list locks", NULL},
-    {"unlock", admin_unlock, true, ACTING, "break a lock", "name"},
-    {"doctor", admin_doctor, false, READING, "run doctor", NULL},
-    {"doctor_page", admin_doctor_page, true, READING, "run doctor", NULL},
-    {"backup", admin_backup, false, ACTING, "make a backup", NULL},
-    {"point_create", admin_point_create, true, ACTING, "create a restore point", "name"},
-    {"point_ledger", admin_point_ledger, true, ACTING, "fetch a restore point's ledger", NULL},
-    {"snapshot_open", admin_snapshot_open, true, ACTING, "take a snapshot", NULL},
-    {"snapshot_keep", admin_snapshot_keep, true, ACTING, "keep a snapshot open", "target"},
-    {"snapshot_close", admin_snapshot_close, true, ACTING, "close a snapshot", "target"},
-    {"nodes", admin_nodes, false, READING, "list nodes", NULL},
-    {"node_init", admin_node_init, false, ACTING, "create a group", NULL},
-    {"node_add", admin_node_add, true, ACTING, "add a node", "node"},
-    {"node_remove", admin_node_remove, true, ACTING, "remove a node", "node"},
-    {"node_transfer", admin_node_transfer, true, ACTING, "transfer leadership", "node"},
-    {"keys", admin_keys, true, READING, "list keys", NULL},
-    {"key_add", admin_key_add, true, ACTING, "add a key", "name"},
-    {"key_untold", admin_key_stale_peers, true, READING, "ask who has received a key", NULL},
-    {"key_revoke", admin_key_revoke, true, ACTING, "revoke a key", "key"},
+    {"status", admin_status, false, READING, "see the status", NULL, 0},
+    {"transactions", admin_transactions, true, READING, "list transactions", NULL, WAIT_AGENTS},
+    {"show", admin_show, true, READING, "see a transaction", NULL, WAIT_AGENTS | WAIT_SCANS},
+    {"deadlocks", admin_deadlocks, true, READING, "list deadlocks", NULL, 0},
+    {"look", admin_look, true, READING, "request a scan for prepared branches", NULL, WAIT_AGENTS},
+    {"resources", admin_resources, true, READING, "list resources", NULL, WAIT_AGENTS},
+    {"add_resource", admin_add_resource, true, ACTING, "add a resource", "name", WAIT_LOG},
+    {"alter_resource", admin_alter_resource, true, ACTING, "alter a resource", "name", WAIT_LOG},
+    {"remove_resource", admin_remove_resource, true, ACTING, "remove a resource", "name", WAIT_LOG},
+    {"accept_resource", admin_accept_resource, true, ACTING, "accept a resource's server", "name", WAIT_LOG},
+    {"test_resource", admin_test_resource, true, ACTING, "test a resource", "name", 0},
+    {"sessions", admin_sessions, true, READING, "list sessions", NULL, 0},
+    {"resolve", admin_resolve, true, ACTING, "resolve a transaction", "id", CHANGING | WAIT_SCANS},
+    {"forget", admin_forget, true, ACTING, "forget a heuristic outcome", "id", CHANGING},
+    {"locks", admin_locks, true, READING, "list locks", NULL, 0},
+    {"unlock", admin_unlock, true, ACTING, "break a lock", "name", CHANGING},
+    {"doctor", admin_doctor, false, READING, "run doctor", NULL, WAIT_LEADER | WAIT_AGENTS},
+    {"doctor_page", admin_doctor_page, true, READING, "run doctor", NULL, WAIT_AGENTS},
+    {"backup", admin_backup, false, ACTING, "make a backup", NULL, WAIT_LEADER},
+    {"point_create", admin_point_create, true, ACTING, "create a restore point", "name", WAIT_LOG},
+    {"point_ledger", admin_point_ledger, true, ACTING, "fetch a restore point's ledger", NULL, 0},
+    {"snapshot_open", admin_snapshot_open, true, ACTING, "take a snapshot", NULL, WAIT_LOG},
+    {"snapshot_keep", admin_snapshot_keep, true, ACTING, "keep a snapshot open", "target", 0},
+    {"snapshot_close", admin_snapshot_close, true, ACTING, "close a snapshot", "target", 0},
+    {"nodes", admin_nodes, false, READING, "list nodes", NULL, 0},
+    {"node_init", admin_node_init, false, ACTING, "create a group", NULL, 0},
+    {"node_add", admin_node_add, true, ACTING, "add a node", "node", CHANGING | WAIT_NODES},
+    {"node_remove", admin_node_remove, true, ACTING, "remove a node", "node", CHANGING | WAIT_NODES},
+    {"node_transfer", admin_node_transfer, true, ACTING, "transfer leadership", "node", CHANGING | WAIT_NODES},
+    {"keys", admin_keys, true, READING, "list keys", NULL, 0},
+    {"key_add", admin_key_add, true, ACTING, "add a key", "name", CHANGING | WAIT_NODES},
+    {"key_untold", admin_key_stale_peers, true, READING, "ask who has received a key", NULL, 0},
+    {"key_revoke", admin_key_revoke, true, ACTING, "revoke a key", "key", CHANGING | WAIT_NODES},
 };
 const size_t admin_verb_count = sizeof admin_verbs / sizeof *admin_verbs;
 
@@ -86,7 +88,7 @@ static int run_unknown(struct admin_task *t, struct tx_error *e)
 /* Never returns NULL: for an unknown name it returns a verb that answers with an error. */
 static const struct admin_verb *admin_verb_find(const cJSON *question)
 {
-    static const struct admin_verb unknown = {"unknown", run_unknown, false, READING, "ask anything", NULL};
+    static const struct admin_verb unknown = {"unknown", run_unknown, false, READING, "ask anything", NULL, 0};
     const char *name = json_string(question, "verb");
 
     for (size_t i = 0; name != NULL && i < admin_verb_count; i++) {
@@ -119,14 +121,83 @@ static void reply_not_leader(struct admin *a, const struct reply_to *to)
     admin_reply_error(a, to, TX_ENOTLEADER, text, NULL);
 }
 
+/* Passing states */
+
+static bool is_electing(const struct admin_task *t)
+{
+    const struct group *g = t->with->group;
+    uint64_t leader = leader_node_id(t->with->leader);
+    struct replog_status log;
+
+    replog_get_status(t->with->replog, &log);
+    return !t->was_leader && !log.removed && (leader == 0 || leader == log.node_id) &&
+           group_voters_alive(g) > group_voters(g) / 2;
+}
+
+static bool has_unheard_node(const struct admin_task *t)
+{
+    size_t n;
+    const struct group_node *nodes = group_nodes(t->with->group, &n);
+
+    for (size_t i = 0; i < n; i++) {
+        if (nodes[i].id != leader_node_id(t->with->leader) && !nodes[i].greeted)
+            return true;
+    }
+    return false;
+}
+
+/* Whether only an agent's report can make the question's transaction known. */
+static bool needs_report(const struct admin_task *t)
+{
+    enum ledger_status status;
+    struct txid id;
+
+    if (admin_task_id(t, &id, NULL) != TX_OK)
+        return false;
+    status = ledger_branch_status(leader_ledger(t->with->leader), &id);
+    return status == STATUS_OPEN || status == STATUS_LOST;
+}
+
+/* Whether the verb, which has returned `rc`, ran during one of the states that it waits for. */
+static bool ran_too_early(const struct admin_task *t, int rc)
+{
+    unsigned waits = t->verb->waits;
+
+    if ((waits & WAIT_LEADER) != 0 && is_electing(t))
+        return true;
+    if (!transient_is_new(t->with->leader, t->now))
+        return false;
+    if (rc == TX_OK)
+        return (waits & WAIT_AGENTS) != 0 && transient_awaits_agent(t->with->leader, t->now, t->wall, NULL);
+    if (rc == TX_ENOTFOUND)
+        return (waits & WAIT_SCANS) != 0 && needs_report(t);
+    return rc == TX_EREFUSED && (waits & WAIT_NODES) != 0 && has_unheard_node(t);
+}
+
+/* Running a verb */
+
+static int run_verb(struct admin_task *t)
+{
+    struct replog_status log;
+
+    replog_get_status(t->with->replog, &log);
+    if (log.is_transferring && (t->verb->waits & WAIT_LOG) != 0)
+        return err_set(&t->error, TX_EBUSY, "the leadership is being transferred");
+    return t->verb->run(t, &t->error);
+}
+
 static void task_run(struct admin_task *t)
 {
-    int rc = t->verb->run(t, &t->error);
+    int rc;
 
+    t->was_leader = leader_is_active(t->with->leader);
+    rc = run_verb(t);
     if (rc != TX_OK)
         t->error.code = rc;
+    t->is_early = t->is_early || ran_too_early(t, rc);
     /* If the change is still in progress, audit its start. A second audit line will report how it ends. */
-    if (admin_task_is_act(t) && !t->quiet && t->refs > 1)
+    t->is_begun = admin_task_is_act(t) && !t->quiet && t->refs > 1;
+    if (t->is_begun)
         admin_audit_write(t, AUDIT_BEGUN);
     t->question = NULL;
     admin_task_unref(t);
@@ -182,7 +253,7 @@ void admin_request(struct admin *a, uint64_t now, uint64_t wall, const struct ca
     struct admin_task *t;
 
     if (a->n_tasks >= ADMIN_TASK_LIMIT) {
-        admin_reply_error(a, from, TX_EBUSY, "too many txadmin requests are in progress; try again", NULL);
+        admin_reply_error(a, from, TX_EBUSY, "too many txadmin requests are in progress", NULL);
         return;
     }
     t = admin_task_new(a, from);

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "coordinator/admin/admin_task.h"
+#include "coordinator/leader/operator/transient.h"
 #include "coordinator/ledger/backup.h"
 #include "coordinator/points/point.h"
 
@@ -133,19 +134,33 @@ static void add_point_backup(struct admin_task *t, struct buf *file)
     buf_init(file);
 }
 
+static bool is_passing_failure(const struct admin_task *t, int code)
+{
+    /* TX_ENOTFOUND: the agent that keeps a snapshot is not connected. A finished dump waits for it even if the
+     * leader is not new any more. */
+    return !leader_is_active(t->with->leader) ||
+           (code == TX_ENOTFOUND && transient_is_new(t->with->leader, t->now)) ||
+           (code != TX_EREFUSED && json_is_true(t->question, "verify"));
+}
+
 static void on_point_done(void *arg, const struct tx_error *e, struct buf *backup)
 {
     struct admin_task *t = arg;
 
     t->error = *e;
-    /* A finished dump must not fail because its agent has not reached a new leader yet. */
-    if (e->code != TX_OK && e->code != TX_EREFUSED && json_is_true(t->question, "verify"))
-        cJSON_AddTrueToObject(t->answer, "ask_again");
+    t->is_early = e->code != TX_OK && is_passing_failure(t, e->code);
     if (e->code == TX_OK)
         json_add_number(t->answer, "created_ms", t->wall);
     if (e->code == TX_OK && backup->len > 0)
         add_point_backup(t, backup);
     admin_task_unref(t);
+}
+
+static bool await_member(void *arg, const struct ledger_resource *r)
+{
+    struct admin_task *t = arg;
+
+    return point_leaves_out(t->question, r->name) || admin_await_agent(t, r->name, &t->error) == TX_OK;
 }
 
 /* ◆ Starts an attempt at a restore point or snapshot under a unique name, its target. Targets are never reused:
@@ -163,6 +178,9 @@ static int run_point(struct admin_task *t, enum point_step step, struct tx_error
     if (!wire_name_valid(name) || (is_new && strlen(name) > POINT_NAME_LIMIT))
         return err_set(e, TX_EINVAL, "the name is too long, or has characters that are not allowed");
     if (is_new) {
+        ledger_each_resource(leader_ledger(t->with->leader), await_member, t);
+        if (t->error.code != TX_OK)
+            return t->error.code;
         snprintf(target, sizeof target, "%s-%012" PRIx64, name, random_48_bits());
         admin_audit_add(t, "target", target);
     }

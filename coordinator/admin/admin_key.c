@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "coordinator/admin/admin_task.h"
+#include "coordinator/leader/operator/transient.h"
 
 /* keys: {limit, after} -> one page of keys, in the order in which they were added */
 
@@ -120,6 +121,25 @@ static void on_key_added(void *arg, int rc, enum verdict decision)
     admin_act_end(t, rc);
 }
 
+static void note_if_added(struct admin_task *t, const struct key_entry *entry)
+{
+    const struct ledger_key *k = ledger_get_key(leader_ledger(t->with->leader), entry->key);
+    char grant[KEY_GRANT_LIMIT + 1];
+
+    t->is_in_effect = k != NULL && !k->revoked && strcmp(k->name, entry->name) == 0 &&
+                      k->roles == entry->roles && grant_join(k->grant, entry->grant, grant, NULL) == TX_OK &&
+                      strcmp(k->grant, grant) == 0;
+    if (t->is_in_effect)
+        describe_added_key(t, k);
+}
+
+/* Like admin_act_begin(). TX_EBUSY may also mean that the group has too many keys, and that stays so. */
+static int key_change_begin(struct admin_task *t, int rc)
+{
+    t->is_final = rc == TX_EBUSY && !transient_keys_are_busy(t->with->leader);
+    return admin_act_begin(t, rc);
+}
+
 int admin_key_add(struct admin_task *t, struct tx_error *e)
 {
     struct key_entry entry;
@@ -143,7 +163,9 @@ int admin_key_add(struct admin_task *t, struct tx_error *e)
         rc = add_answer_text(t, "resources", entry.grant, e);
     if (rc == TX_OK)
         rc = leader_add_key(t->with->leader, t->now, t->wall, &entry, on_key_added, t, e);
-    return admin_act_begin(t, rc);
+    if (rc == TX_EREFUSED)
+        note_if_added(t, &entry);
+    return key_change_begin(t, rc);
 }
 
 /* key_untold: {version} -> untold, some. "untold" counts the sessions and agents that have not received this
@@ -211,6 +233,7 @@ int admin_key_revoke(struct admin_task *t, struct tx_error *e)
     struct leader_revocation revocation = {.asker = t->asker.known ? t->asker.key : NULL,
                                            .live_nodes = live_nodes,
                                            .n_live_nodes = group_live_nodes(t->with->group, live_nodes)};
+    const struct ledger_key *known;
     uint8_t key[KEY_SIZE];
     char text[KEY_TEXT_SIZE];
     int rc = read_revocation(t, key, &revocation, e);
@@ -227,5 +250,7 @@ int admin_key_revoke(struct admin_task *t, struct tx_error *e)
         rc = add_answer_text(t, "name", revocation.name != NULL ? revocation.name : "", e);
     if (rc == TX_OK)
         rc = leader_revoke_key(t->with->leader, t->now, t->wall, &revocation, admin_act_done, t, e);
-    return admin_act_begin(t, rc);
+    known = ledger_get_key(leader_ledger(t->with->leader), key);
+    t->is_in_effect = rc == TX_EREFUSED && known != NULL && known->revoked;
+    return key_change_begin(t, rc);
 }

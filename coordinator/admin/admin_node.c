@@ -97,11 +97,22 @@ static void on_changed(void *arg, int rc, const char *why)
     admin_task_unref(t);
 }
 
-/* Notes the change in the answer, and delays the answer until on_changed() releases the task. */
-static void change_begin(struct admin_task *t, const char *verb, uint64_t id)
+static void change_describe(struct admin_task *t, const char *verb, uint64_t id)
 {
     cJSON_AddStringToObject(t->answer, "verb", verb);
     json_add_number(t->answer, "node", id);
+}
+
+static void change_is_in_effect(struct admin_task *t, const char *verb, uint64_t id)
+{
+    change_describe(t, verb, id);
+    t->is_in_effect = true;
+}
+
+/* Notes the change in the answer, and delays the answer until on_changed() releases the task. */
+static void change_begin(struct admin_task *t, const char *verb, uint64_t id)
+{
+    change_describe(t, verb, id);
     admin_task_ref(t);
 }
 
@@ -146,6 +157,14 @@ static bool is_node_added(const struct group *g, const struct replog_newcomer *n
 
     return n != NULL && n->voter && strcmp(n->address, new->address) == 0 &&
            (new->replaces == 0 || group_find(g, new->replaces) == NULL);
+}
+
+/* Whether a change of leader has interrupted this replacement after it removed the old node. */
+static bool is_half_replaced(const struct group *g, const struct replog_newcomer *new)
+{
+    const struct group_node *n = group_find(g, new->id);
+
+    return n != NULL && !n->voter && group_find(g, new->replaces) == NULL;
 }
 
 /* If the new node stays silent, replog_add() reports only a timeout. If a handshake with that node has failed,
@@ -225,6 +244,8 @@ int admin_node_add(struct admin_task *t, struct tx_error *e)
             snprintf(replaced, sizeof replaced, "%" PRIu64, new.replaces);
             admin_audit_add(t, "replaces", replaced);
         }
+        if (is_half_replaced(t->with->group, &new))
+            new.replaces = 0;
         rc = check_node_addition(t, &new, e);
     }
     if (rc != TX_OK)
@@ -247,6 +268,8 @@ int admin_node_remove(struct admin_task *t, struct tx_error *e)
 
     if (rc == TX_OK)
         rc = check_node_removal(t, id, e);
+    if (rc == TX_ENOTFOUND)
+        change_is_in_effect(t, "node_remove", id);
     if (rc != TX_OK)
         return rc;
     change_begin(t, "node_remove", id);
@@ -274,14 +297,25 @@ static int check_node_transfer(const struct admin_task *t, uint64_t id, struct t
     return TX_OK;
 }
 
+/* The next leader could not tell whether this transfer took place, and would hand the leadership on. */
+static void on_transferred_to_any(void *arg, int rc, const char *why)
+{
+    struct admin_task *t = arg;
+
+    t->is_final = rc == TX_EUNKNOWN;
+    on_changed(t, rc, why);
+}
+
 int admin_node_transfer(struct admin_task *t, struct tx_error *e)
 {
     uint64_t id = admin_task_number(t, "node", 0);
     int rc = check_node_transfer(t, id, e);
 
+    if (rc != TX_OK && id == leader_node_id(t->with->leader))
+        change_is_in_effect(t, "node_transfer", id);
     if (rc != TX_OK)
         return rc;
     change_begin(t, "node_transfer", id);
-    replog_transfer(t->with->replog, id, on_changed, t);
+    replog_transfer(t->with->replog, id, id == 0 ? on_transferred_to_any : on_changed, t);
     return TX_OK;
 }

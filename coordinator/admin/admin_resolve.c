@@ -66,6 +66,15 @@ static void note_unasked(void *arg, const struct leader_transaction *transaction
     *(bool *)arg = transaction->is_incomplete && !transaction->left_to_operator;
 }
 
+static void note_if_resolved(struct admin_task *t, const struct txid *id, enum verdict verdict)
+{
+    const struct decision *d = ledger_decision(leader_ledger(t->with->leader), id->session, id->sequence);
+
+    t->is_in_effect = d != NULL && d->origin == ORIGIN_OPERATOR && d->verdict == verdict;
+    if (t->is_in_effect)
+        cJSON_AddStringToObject(t->answer, "verdict", verdict_name(verdict));
+}
+
 int admin_resolve(struct admin_task *t, struct tx_error *e)
 {
     enum verdict verdict = VERDICT_NONE;
@@ -92,10 +101,15 @@ int admin_resolve(struct admin_task *t, struct tx_error *e)
      * restore that would prove nothing, because a branch that is gone may have committed. */
     (void)leader_show(t->with->leader, t->now, t->wall, &id, note_unasked, &is_unasked);
     if (verdict == VERDICT_COMMIT && is_unasked) {
+        rc = admin_await_agent(t, NULL, e);
+        if (rc != TX_OK)
+            return rc;
         t->finish = commit_if_prepared;
         return admin_ask_witnesses(t, id_text, e);
     }
     rc = leader_resolve(t->with->leader, t->now, t->wall, &id, verdict, on_resolved, t, e);
+    if (rc == TX_EREFUSED)
+        note_if_resolved(t, &id, verdict);
     return admin_act_begin(t, rc);
 }
 
@@ -114,7 +128,9 @@ int admin_forget(struct admin_task *t, struct tx_error *e)
     if (rc != TX_OK)
         return rc;
     (void)leader_show(t->with->leader, t->now, t->wall, &id, audit_label, t);
-    return admin_act_begin(t, leader_forget(t->with->leader, t->now, t->wall, &id, admin_act_done, t, e));
+    rc = leader_forget(t->with->leader, t->now, t->wall, &id, admin_act_done, t, e);
+    t->is_in_effect = rc == TX_ENOTFOUND || rc == TX_EREFUSED; /* it has no heuristic outcome */
+    return admin_act_begin(t, rc);
 }
 
 /* locks: {name, limit, after} -> locks: owners and waiters, by lock. `after` is a row number. */
@@ -193,6 +209,7 @@ int admin_unlock(struct admin_task *t, struct tx_error *e)
         return rc;
     snprintf(text, sizeof text, "%" PRIu64, token);
     admin_audit_add(t, "token", text);
-    return admin_act_begin(
-        t, leader_break_lock(t->with->leader, t->now, t->wall, name, token, admin_act_done, t, e));
+    rc = leader_break_lock(t->with->leader, t->now, t->wall, name, token, admin_act_done, t, e);
+    t->is_in_effect = rc == TX_ENOTFOUND;
+    return admin_act_begin(t, rc);
 }

@@ -225,6 +225,13 @@ static void warn_kind(struct admin_task *t, const char *kind)
 
 /* add_resource: {name, kind, settings} -> resource, settings, kind, possibly a note */
 
+static bool is_declared_as(const struct admin_task *t, const struct leader_declaration *d)
+{
+    const struct ledger_resource *r = ledger_get_resource(leader_ledger(t->with->leader), d->name);
+
+    return r != NULL && r->declared && strcmp(r->kind, d->kind) == 0 && strcmp(r->settings, d->settings) == 0;
+}
+
 int admin_add_resource(struct admin_task *t, struct tx_error *e)
 {
     struct leader_declaration d = {0};
@@ -236,9 +243,11 @@ int admin_add_resource(struct admin_task *t, struct tx_error *e)
         rc = declare(t, "add_resource", &d, e);
     if (rc == TX_OK && is_service(d.kind) && *d.settings != '\0')
         rc = err_set(e, TX_EINVAL, "a service serves itself, and has no settings");
-    if (rc == TX_OK)
-        rc = leader_add_resource(t->with->leader, t->now, t->wall, &d, on_declared, t, e);
-    if (rc == TX_OK) {
+    if (rc != TX_OK)
+        return rc;
+    rc = leader_add_resource(t->with->leader, t->now, t->wall, &d, on_declared, t, e);
+    t->is_in_effect = rc == TX_EREFUSED && is_declared_as(t, &d);
+    if (rc == TX_OK || t->is_in_effect) {
         admin_add_text(t->answer, "kind", d.kind);
         warn_kind(t, d.kind);
     }
@@ -277,6 +286,8 @@ static int act_on_resource(struct admin_task *t, const char *verb,
         rc = check_name(name, "name for a resource", e);
     if (rc == TX_OK)
         rc = admin_act_describe(t, verb, "resource", name, e);
+    if (rc == TX_OK)
+        rc = admin_await_agent(t, name, e); /* both verbs depend on what the agent reports */
     if (rc != TX_OK)
         return rc;
     return admin_act_begin(t, act(t->with->leader, t->now, t->wall, name, admin_act_done, t, e));
@@ -284,7 +295,10 @@ static int act_on_resource(struct admin_task *t, const char *verb,
 
 int admin_remove_resource(struct admin_task *t, struct tx_error *e)
 {
-    return act_on_resource(t, "remove_resource", leader_remove_resource, e);
+    int rc = act_on_resource(t, "remove_resource", leader_remove_resource, e);
+
+    t->is_in_effect = rc == TX_ENOTFOUND;
+    return rc;
 }
 
 int admin_accept_resource(struct admin_task *t, struct tx_error *e)
@@ -337,6 +351,7 @@ static void test_finish(struct admin_task *t)
         }
     }
     json_add_number(t->answer, "failed", failed);
+    t->is_early = failed > 0 && !leader_is_active(t->with->leader);
 }
 
 static int explain_missing_agent(const struct admin_task *t, const char *name, struct tx_error *e)
@@ -359,6 +374,8 @@ int admin_test_resource(struct admin_task *t, struct tx_error *e)
 
     if (rc == TX_OK)
         rc = check_name(w.name, "name for a resource", e);
+    if (rc == TX_OK)
+        rc = admin_await_agent(t, w.name, e);
     if (rc != TX_OK)
         return rc;
     cJSON_AddStringToObject(t->answer, "resource", w.name);

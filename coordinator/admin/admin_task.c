@@ -5,6 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "coordinator/leader/operator/transient.h"
+
 /* Answers */
 
 void admin_reply_error(struct admin *a, const struct reply_to *to, int code, const char *text,
@@ -28,13 +30,35 @@ static void add_outside(struct admin_task *t)
     cJSON_AddStringToObject(t->answer, "outside", text);
 }
 
+static bool may_ask_again(const struct admin_task *t)
+{
+    int code = t->error.code;
+    bool is_deposed = t->was_leader && !leader_is_active(t->with->leader);
+
+    if (code == TX_EUNKNOWN)
+        return (t->verb->waits & WAIT_OUTCOME) != 0 && !t->is_final;
+    return t->is_early || code == TX_ENOTLEADER || (code == TX_EBUSY && !t->is_final) ||
+           (is_deposed && (t->verb->waits & WAIT_AGENTS) != 0);
+}
+
+int admin_await_agent(const struct admin_task *t, const char *resource, struct tx_error *e)
+{
+    if (!transient_awaits_agent(t->with->leader, t->now, t->wall, resource))
+        return TX_OK;
+    return err_set(e, TX_EBUSY, "the agent of %s has not connected to the new leader yet",
+                   resource != NULL ? resource : "a resource");
+}
+
 static void task_answer(struct admin_task *t)
 {
     struct wire_message m = {.type = WIRE_ADMIN_REPLY};
     char *text;
 
     add_outside(t);
-
+    if (t->is_in_effect)
+        cJSON_AddTrueToObject(t->answer, "in_effect");
+    else if (may_ask_again(t))
+        cJSON_AddTrueToObject(t->answer, "ask_again");
     if (t->error.code != TX_OK) {
         cJSON_ReplaceItemInObjectCaseSensitive(t->answer, "ok", cJSON_CreateFalse());
         cJSON_AddNumberToObject(t->answer, "code", t->error.code);
@@ -114,6 +138,14 @@ static enum audit_outcome outcome_of(int code)
     return code == TX_OK ? AUDIT_OK : code == TX_EUNKNOWN ? AUDIT_UNKNOWN : AUDIT_REFUSED;
 }
 
+/* A change that must wait and has not begun leaves no audit line, because txadmin repeats it many times. */
+static bool is_audited(const struct admin_task *t)
+{
+    if (!admin_task_is_act(t))
+        return false;
+    return t->error.code == TX_OK ? !t->quiet : t->is_begun || t->is_in_effect || !may_ask_again(t);
+}
+
 void admin_task_unref(struct admin_task *t)
 {
     void (*finish)(struct admin_task * t) = t->finish;
@@ -124,7 +156,7 @@ void admin_task_unref(struct admin_task *t)
     }
     if (--t->refs > 0)
         return;
-    if (admin_task_is_act(t) && (!t->quiet || t->error.code != TX_OK))
+    if (is_audited(t))
         admin_audit_write(t, outcome_of(t->error.code));
     task_answer(t);
     admin_task_free(t);

@@ -3,6 +3,10 @@
  *
  * A verb adds its results to the answer. If it must wait for the log or for agents, it keeps a reference to the
  * task and releases it when the last result has arrived. The last release sends the answer.
+ *
+ * Two fields of an answer are for txadmin, which repeats questions. "ask_again": the answer reflects a state
+ * that passes by itself, and repeating the question is safe. "in_effect": a change is refused only because it
+ * has been made, perhaps by an earlier copy of the question.
  */
 #ifndef ASSENT_ADMIN_TASK_H
 #define ASSENT_ADMIN_TASK_H
@@ -31,6 +35,18 @@ struct admin_awaited {
 /* Returns TX_OK, or an error that becomes the answer. */
 typedef int (*admin_run)(struct admin_task *t, struct tx_error *e);
 
+/* The passing states that make txadmin ask a verb again. All verbs also wait for TX_EBUSY and TX_ENOTLEADER. */
+enum admin_wait {
+    WAIT_LEADER = 1 << 0, /* any node answers, but the answer is poorer during an election */
+    WAIT_AGENTS = 1 << 1, /* the answer is incomplete until the agents have connected to a new leader */
+    WAIT_SCANS = 1 << 2,  /* a new leader may not have heard of the transaction's branches yet */
+    WAIT_NODES = 1 << 3,  /* a new leader may refuse because it has not heard from a node yet */
+    WAIT_LOG = 1 << 4,    /* the verb writes to the log, which refuses that during a transfer of leadership */
+    /* The leader lost the lead before it knew the change's outcome. Only for verbs that find out from the
+     * group's state whether the change was made. */
+    WAIT_OUTCOME = 1 << 5,
+};
+
 struct admin_verb {
     const char *name;
     admin_run run;
@@ -38,6 +54,7 @@ struct admin_verb {
     unsigned roles;      /* the caller needs one of these roles; see also admin_task_is_act() */
     const char *act;     /* the action, as a denial names it: "add a node" in "may not add a node" */
     const char *subject; /* field of the question that names what a change acts on; NULL: none */
+    unsigned waits;      /* enum admin_wait */
 };
 
 extern const struct admin_verb admin_verbs[];
@@ -58,6 +75,11 @@ struct admin_task {
     struct admin_asker asker;
     cJSON *audit_pairs; /* key=value pairs for this task's audit lines */
     bool quiet;         /* audit only failures: the task continues an audited action, such as a backup */
+    bool is_begun;      /* the audit has a line about the start of the change */
+    bool is_early;      /* the answer reflects a state that passes by itself */
+    bool is_final;      /* txadmin must not repeat the question after TX_EBUSY or TX_EUNKNOWN */
+    bool is_in_effect;  /* the change is refused because everything is as requested already */
+    bool was_leader;    /* this node led when the question arrived */
     struct reply_to from;
     uint64_t now, wall;
     const cJSON *question; /* valid only while the verb runs, then NULL */
@@ -97,6 +119,9 @@ void admin_task_free(struct admin_task *t);
 /* Whether the verb changes something, and must be audited. That applies to every verb that observers may not
  * use. */
 bool admin_task_is_act(const struct admin_task *t);
+/* Returns TX_EBUSY if the resource's agent may still be on its way to this new leader. NULL stands for any
+ * resource. */
+int admin_await_agent(const struct admin_task *t, const char *resource, struct tx_error *e);
 /* Sends an error without a task. `leader` may be NULL. */
 void admin_reply_error(struct admin *a, const struct reply_to *to, int code, const char *text,
                        const char *leader);

@@ -364,6 +364,7 @@ void replog_get_status(const struct replog *r, struct replog_status *out)
     wal_get_counters(r->wal, &c);
     *out = (struct replog_status){.role = r->role,
                                   .removed = r->removed,
+                                  .is_transferring = replog_change_refuses(r),
                                   .term = raft_current_term(&r->raft),
                                   .leader_id = r->leader_id,
                                   .node_id = r->raft.id,

@@ -33,7 +33,8 @@ struct replog_options {
 
 struct replog_status {
     enum replog_role role;
-    bool removed; /* a leader has reported that this node is no longer a member */
+    bool removed;         /* a leader has reported that this node is no longer a member */
+    bool is_transferring; /* this node hands the leadership over, and refuses proposals meanwhile */
     uint64_t term, leader_id, node_id;
     uint64_t last_index, commit_index, applied_index, snapshot_index;
     uint64_t appends, forced_writes, snapshots; /* counted since the start */

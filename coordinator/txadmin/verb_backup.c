@@ -27,7 +27,7 @@ enum exit_status verb_backup(const struct arguments *a)
 {
     struct ledger_fetch fetch = {
         .arguments = a, .verb = "backup", .deadline_ms = call_now_ms() + a->timeout_ms};
-    enum exit_status status;
+    enum exit_status status = EXIT_REFUSED;
 
     do {
         fetch.is_dropped = false;

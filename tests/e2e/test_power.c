@@ -28,22 +28,6 @@ static void assert_admin(const char *const *args)
     world_output_release(&o);
 }
 
-static bool admin_succeeds(void *args)
-{
-    struct world_output o = world_admin(world, args);
-    bool ok = o.code == 0;
-
-    world_output_release(&o);
-    return ok;
-}
-
-/* Retries, because a new leader refuses key changes until it has logged the keys from its own file. */
-static void await_admin(const char *const *args)
-{
-    if (!world_wait(COME_BACK_MS, admin_succeeds, (void *)(uintptr_t)args))
-        assert_admin(args);
-}
-
 static void new_node(unsigned id)
 {
     char path[WORLD_PATH_SIZE];
@@ -57,7 +41,7 @@ static void join(unsigned id)
     char name[16], text[KEY_TEXT_SIZE];
 
     snprintf(name, sizeof name, "node_%u", id);
-    await_admin(WORLD_ARGS("key", "add", name, "coordinator", world_public_key(world, name, text)));
+    assert_admin(WORLD_ARGS("key", "add", name, "coordinator", world_public_key(world, name, text)));
     new_node(id);
     world_node_add(world, node[id], id);
 }
@@ -223,7 +207,7 @@ static void test_all_get_new_addresses(void **state)
     power_off();
     for (unsigned id = 1; id <= NODES; id++)
         world_process_start(old[id], NULL);
-    await_admin(WORLD_ARGS("--coordinators", addresses, "node", "list", "--wait", "--timeout", "20s"));
+    assert_admin(WORLD_ARGS("--coordinators", addresses, "node", "list", "--wait", "--timeout", "20s"));
 }
 
 static void make_leader(unsigned id, unsigned nodes)

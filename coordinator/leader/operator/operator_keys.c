@@ -12,7 +12,7 @@ static int admit_key_change(struct leader *ld, uint64_t now, uint64_t wall, stru
     int rc = operator_admit(ld, now, wall, e);
 
     if (rc == 0 && trust_busy(ld))
-        return err_set(e, TX_EBUSY, "another change of the keys is under way; try again");
+        return err_set(e, TX_EBUSY, "another change of the keys is under way");
     return rc;
 }
 
