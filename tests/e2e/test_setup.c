@@ -139,6 +139,7 @@ static void test_mistakes_change_nothing(void **state)
         {"setup --database \"a postgresql $A options='\ninsecure=on'\"", "control characters"},
         {"setup --database 'a postgresql host=localhost'", "need a dbname"},
         {"setup --database \"a mariadb $B,mysql\"", "comma"},
+        {"setup --database \"a mariadb $B\"'`'", "a name with `"},
         {"setup --database=\"a postgresql $A\"{,}", "given twice"},
         {"setup --database={1..9}", "at most 8"},
         {"setup --json --insecure", "\"ok\":\tfalse"},
@@ -296,6 +297,16 @@ static void test_a_service_with_its_own_login(void **state)
         world_sql_number(kit.bank[0], "SELECT count(*) FROM pg_stat_activity WHERE usename = 'served'") > 0);
 }
 
+static void test_a_new_role_gets_the_password_in_its_passfile(void **state)
+{
+    (void)state;
+    world_server_let_in(kit.bank[0], "host all assent_agent,boss,filed all scram-sha-256");
+    assert_command(
+        "umask 077; printf '%s\\n' '*:*:*:other:wrong' \"127.0.0.1:$a:bank:filed:a\\\\:b\" >filed.pass;"
+        "PGPASSWORD=sesame add \"bank_a postgresql $A user=filed passfile=filed.pass\" --admin boss",
+        0, "The node is running");
+}
+
 /* Of the option file, only the administrator's password may count. */
 static void test_every_form_of_mariadb_settings(void **state)
 {
@@ -405,6 +416,7 @@ int main(void)
         cmocka_unit_test(test_a_purged_daemon_is_explained),
         cmocka_unit_test(test_an_existing_role_keeps_its_password),
         cmocka_unit_test(test_a_service_with_its_own_login),
+        cmocka_unit_test(test_a_new_role_gets_the_password_in_its_passfile),
         cmocka_unit_test(test_a_taken_port_is_explained),
         cmocka_unit_test(test_the_printed_command_stops_the_node),
     };

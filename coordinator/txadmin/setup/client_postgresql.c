@@ -82,6 +82,27 @@ static int put_agent_defaults(FILE *f, const struct setup *s, const char *servic
     return rc;
 }
 
+/* Lets libpq find the agent's line in its passfile, with an attempt that stops as in check_service(). Leaves
+ * the password empty if there is no such line. */
+static void read_passfile(struct setup_database *d)
+{
+    static const char *const keywords[] = {"passfile", "host", "hostaddr", "port",
+                                           "dbname",   "user", "sslmode",  NULL};
+    char texts[6][SETUP_TEXT_SIZE], *nothing = NULL, **own = environ;
+    const char *values[8] = {[6] = "invalid"};
+    PGconn *none;
+
+    for (size_t i = 0; i < sizeof texts / sizeof *texts; i++)
+        values[i] = setup_database_value(d, keywords[i], NULL, texts[i]);
+    if (values[0] == NULL)
+        return;
+    environ = &nothing; /* PGPASSWORD is the administrator's */
+    none = PQconnectStartParams(keywords, values, 0);
+    environ = own;
+    snprintf(d->password, sizeof d->password, "%s", none != NULL ? PQpass(none) : "");
+    PQfinish(none);
+}
+
 static int resolve_settings(const struct setup *s, struct setup_database *d, struct tx_error *e)
 {
     char service[SETUP_TEXT_SIZE], user[SETUP_TEXT_SIZE], dbname[SETUP_TEXT_SIZE];
@@ -99,7 +120,8 @@ static int resolve_settings(const struct setup *s, struct setup_database *d, str
     if (setup_database_value(d, "dbname", NULL, dbname) == NULL &&
         strcmp(setup_database_value(d, "user", SETUP_AGENT_ROLE, user), SETUP_AGENT_ROLE) == 0)
         return err_set(e, TX_EINVAL, "the settings need a dbname, as in " SETUP_EXAMPLE);
-    setup_database_value(d, "password", NULL, d->password);
+    if (setup_database_value(d, "password", NULL, d->password) == NULL)
+        read_passfile(d);
     return TX_OK;
 }
 

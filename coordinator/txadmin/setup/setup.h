@@ -30,7 +30,7 @@ struct setup_database {
     bool is_mariadb;
     char settings[SETUP_TEXT_SIZE];     /* the operator's connection settings, as keyword=value pairs */
     char resolved[3 * SETUP_TEXT_SIZE]; /* the same after their defaults: the user, and a PostgreSQL service */
-    char password[SETUP_TEXT_SIZE];     /* from the service or MariaDB's passfile; empty if they have none */
+    char password[SETUP_TEXT_SIZE];     /* from the service or the passfile; empty if they have none */
 };
 
 struct setup_owner {
