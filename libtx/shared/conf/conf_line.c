@@ -47,7 +47,7 @@ static int count_pairs(const char *text)
 static bool is_free_text(const char *keyword)
 {
     return strstr(keyword, "password") != NULL || strcmp(keyword, "user") == 0 ||
-           strcmp(keyword, "dbname") == 0;
+           strstr(keyword, "name") != NULL;
 }
 
 /* `pair` is the text of the pair whose value would contain the #. */
@@ -62,8 +62,10 @@ static enum hash_meaning weigh_hash_in_pair(const char *pair, const char *keywor
         return HASH_COMMENT;
     if (hash != equals + 1 + strspn(equals + 1, " \t")) /* it follows an escaped blank */
         return stands_alone ? HASH_AMBIGUOUS : HASH_TEXT;
-    if (stands_alone || !is_free_text(keyword) || (has_passfile && strcmp(keyword, "password") == 0))
+    if (!is_free_text(keyword) || (stands_alone && pairs == 1))
         return HASH_COMMENT;
+    if (stands_alone || (has_passfile && strcmp(keyword, "password") == 0))
+        return HASH_AMBIGUOUS;
     /* "password= #word" at the end may also be an empty password and a comment. */
     return pairs > 1 || isblank((unsigned char)equals[-1]) ? HASH_TEXT : HASH_AMBIGUOUS;
 }
