@@ -172,7 +172,7 @@ static void test_slots_full(void **state)
     kit_exec(other, "CREATE TABLE occupied ()");
     kit_exec(other, "PREPARE TRANSACTION 'somebody else''s'");
     assert_int_equal(txn_commit(t, TXN_COMPLETED, &e), TX_EROLLBACK);
-    assert_says(&e, "bank_1|max_prepared_transactions");
+    assert_says(&e, "bank_1|ALTER SYSTEM SET max_prepared_transactions = 2;|restart the server");
     txn_free(t);
     kit_assert_usable(special);
     /* Assent must leave a prepared transaction alone if it is not one of its own. */

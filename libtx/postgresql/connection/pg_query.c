@@ -3,6 +3,7 @@
 
 #include <pthread.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
 
@@ -10,12 +11,16 @@ static void pg_take_error(struct pg_response *r, const PGresult *res)
 {
     const char *sqlstate = PQresultErrorField(res, PG_DIAG_SQLSTATE);
     const char *text = PQresultErrorField(res, PG_DIAG_MESSAGE_PRIMARY);
+    const char *hint = PQresultErrorField(res, PG_DIAG_MESSAGE_HINT);
 
     if (*r->sqlstate != '\0' || *r->text != '\0')
         return;
     if (sqlstate != NULL)
         snprintf(r->sqlstate, sizeof r->sqlstate, "%s", sqlstate);
     pg_first_line(r->text, sizeof r->text, text != NULL ? text : PQresultErrorMessage(res));
+    /* In every language, the value is the only number in this hint. */
+    if (hint != NULL && strstr(hint, "max_prepared_transactions") != NULL)
+        r->slots = (unsigned)strtoul(hint + strcspn(hint, "0123456789"), NULL, 10);
 }
 
 static void pg_take_row(struct pg_response *r, const PGresult *res)

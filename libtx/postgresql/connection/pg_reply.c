@@ -92,10 +92,19 @@ const char *pg_remedy(enum branch_op op, const char *sqlstate)
     return NULL;
 }
 
-/* Like pg_remedy(), but also recognizes a PREPARE that postgres_fdw refused. That name appears in the server's
- * message in every language. */
-static const char *pg_remedy_of(enum branch_op op, const struct pg_response *r)
+enum { PG_REMEDY_SIZE = 160 };
+
+/* Like pg_remedy(), but names a number of slots if all are taken, and recognizes a PREPARE that postgres_fdw
+ * refused. That name appears in the server's message in every language. */
+static const char *pg_remedy_of(enum branch_op op, const struct pg_response *r, char text[PG_REMEDY_SIZE])
 {
+    if (op == OP_PREPARE && pg_is(r, "53200") && r->slots > 0) {
+        snprintf(text, PG_REMEDY_SIZE,
+                 "see txadmin transactions for stuck ones, or ALTER SYSTEM SET max_prepared_transactions = %u; "
+                 "and restart the server, standbys first",
+                 2 * r->slots);
+        return text;
+    }
     if (op == OP_PREPARE && strstr(r->text, "postgres_fdw") != NULL)
         return "enlist a connection to the foreign table's own server instead";
     return pg_remedy(op, r->sqlstate);
@@ -103,7 +112,8 @@ static const char *pg_remedy_of(enum branch_op op, const struct pg_response *r)
 
 void pg_explain(struct tx_error *e, const char *resource, enum branch_op op, const struct pg_response *r)
 {
-    const char *remedy = pg_remedy_of(op, r), *what = branch_op_name(op);
+    char text[PG_REMEDY_SIZE];
+    const char *remedy = pg_remedy_of(op, r, text), *what = branch_op_name(op);
 
     if (r->early)
         err_set(e, TX_EROLLBACK,

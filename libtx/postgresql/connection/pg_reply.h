@@ -23,6 +23,7 @@ struct pg_response {
     char tag[32];     /* the tag of the last successful command, such as "PREPARE TRANSACTION" */
     char sqlstate[6]; /* the SQLSTATE of the first error; "" for none */
     char text[160];   /* the error's message */
+    unsigned slots;   /* max_prepared_transactions, if the error's hint names its value; otherwise 0 */
 };
 
 /* Copies the first line of a message of libpq or the server, cut to size. `text` may be NULL, which gives "".
