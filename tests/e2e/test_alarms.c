@@ -3,8 +3,10 @@
 #include <cjson/cJSON.h>
 #include <signal.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
+#include "libtx/libtx_lock.h"
 #include "libtx/shared/util/json.h"
 #include "tests/lib/kit.h"
 
@@ -86,16 +88,30 @@ static void test_a_forced_commit_raises_the_alarm(void **state)
 
 /* A frozen application */
 
+/* Takes the lock that the clients' transactions take, and releases it. Returns the first call's result. */
+static int try_the_lock(int wait_ms)
+{
+    tx_client *client = kit_client(&kit);
+    tx_lock *lock = NULL;
+    int rc = tx_lock_acquire(client, getenv("KIT_LOCK"), TX_LOCK_EXCLUSIVE, wait_ms, &lock, NULL);
+
+    assert_int_equal(tx_lock_release(lock, NULL), TX_OK);
+    tx_client_close(client);
+    return rc;
+}
+
 /* Only the frozen program's own session can finish its MariaDB branch. Until then the transaction keeps its row
- * locks and named locks. The operator kills the thread that `show` names. */
+ * locks, and its named locks if it is committed. The operator kills the thread that `show` names. */
 static void explain_and_kill(const char *crash, long long receipts)
 {
-    struct world_process *client = kit_start_transfers(&kit, KIT_DIRECT, 1, crash);
+    struct world_process *client;
     const char *id = heard.results[0].id, *command;
     uint64_t end = world_now_ms() + KIT_SETTLE_MS;
     char logged[KIT_ID_SIZE + 32];
     struct world_output o;
 
+    assert_int_equal(setenv("KIT_LOCK", "account 1", 1), 0);
+    client = kit_start_transfers(&kit, KIT_DIRECT, 1, crash);
     while (heard.n == 0 || !world_process_stopped(client)) {
         assert_true(world_now_ms() < end);
         kit_hear(client, &heard, 5);
@@ -105,6 +121,11 @@ static void explain_and_kill(const char *crash, long long receipts)
     world_process_await(kit.agent[1], logged, KIT_SETTLE_MS);
     change_the_leader();
     kit_await_admin(&kit, WORLD_ARGS("show", id), 0, "is still connected");
+    if (receipts > 0) {
+        assert_int_equal(try_the_lock(100), TX_ELOCKED);
+        kit_assert_admin(&kit, WORLD_ARGS("locks"), 0, "finishing");
+        kit_assert_admin(&kit, WORLD_ARGS("locks"), 0, id);
+    }
     o = world_admin(kit.world, WORLD_ARGS("show", id));
     command = strstr(o.text, "KILL ");
     assert_non_null(command);
@@ -112,7 +133,9 @@ static void explain_and_kill(const char *crash, long long receipts)
     world_output_release(&o);
     kit_assert_sound(&kit);
     assert_int_equal(kit_receipts(&kit, id), receipts);
+    assert_int_equal(try_the_lock(KIT_SETTLE_MS), TX_OK);
     world_process_kill(client);
+    assert_int_equal(unsetenv("KIT_LOCK"), 0);
 }
 
 static void test_frozen_after_the_decision(void **state)

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "libtx/libtx_lock.h"
 #include "tests/lib/kit.h"
 #include "tests/lib/proxy.h"
 
@@ -119,9 +120,10 @@ static int work(struct run *r, txn *t, int bank, struct tx_error *e)
 }
 
 /* Makes one transfer, and returns false if it failed before the commit. With a single branch it must not ask
- * for the transaction's id, because the decision would then be logged. */
+ * for the transaction's id, because the decision would then be logged. $KIT_LOCK names a lock to take first. */
 static bool transfer(struct run *r)
 {
+    const char *lock = getenv("KIT_LOCK");
     struct tx_error e = {0};
     char id[KIT_ID_SIZE] = "-";
     bool worked;
@@ -134,7 +136,9 @@ static bool transfer(struct run *r)
     }
     if (r->mode != KIT_SINGLE)
         snprintf(id, sizeof id, "%s", txn_id(t));
-    rc = work(r, t, r->mode == KIT_SINGLE && r->mariadb != 0, &e);
+    rc = lock != NULL ? txn_lock(t, lock, TX_LOCK_EXCLUSIVE, KIT_SETTLE_MS, &e) : TX_OK;
+    if (rc == TX_OK)
+        rc = work(r, t, r->mode == KIT_SINGLE && r->mariadb != 0, &e);
     if (rc == TX_OK && r->mode != KIT_SINGLE)
         rc = work(r, t, 1, &e);
     if (rc == TX_OK && r->stock != 0)
