@@ -390,8 +390,9 @@ static int get_positions(struct ledger *l, struct cur *c)
 static bool get_frame(struct cur *c)
 {
     struct cur ahead = *c;
+    uint32_t magic = cur_u32(&ahead), version = cur_u32(&ahead);
 
-    if (cur_u32(&ahead) != LEDGER_SNAPSHOT_MAGIC || cur_u32(&ahead) != LEDGER_SNAPSHOT_POSITIONS)
+    if (magic != LEDGER_SNAPSHOT_MAGIC || version != LEDGER_SNAPSHOT_POSITIONS)
         return false;
     *c = ahead;
     return true;

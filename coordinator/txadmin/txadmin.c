@@ -60,7 +60,7 @@ static const struct verb verbs[] = {
     {"resolve", "ID [commit|abort]", 0, 2, "all yes ", "decide a transaction in doubt by hand", verb_resolve,
      "resolve ID commit|abort   decide it yourself\n"
      "resolve ID                follow the advice of txadmin show\n"
-     "resolve --all             follow the advice for every transaction that a restore left open;\n"
+     "resolve --all             follow the advice for every transaction that is left to an operator;\n"
      "                          exit status 3 if some remain\n"
      "resolve --all --json      only print the plan; add --yes to carry it out\n"
      "\n"

@@ -164,10 +164,10 @@ static bool is_reading(const char *json)
 {
     static const char *const verbs[] = {"status",   "transactions", "show",  "resources",
                                         "sessions", "doctor",       "nodes", "keys"};
-    static const char *const acts[] = {"add_resource", "alter_resource", "remove_resource", "test_resource",
-                                       "resolve",      "forget",         "backup",          "node_init",
-                                       "node_add",     "node_remove",    "node_transfer",   "key_add",
-                                       "key_revoke",   "unlock"};
+    static const char *const acts[] = {"add_resource",  "alter_resource", "remove_resource", "accept_resource",
+                                       "test_resource", "resolve",        "forget",          "backup",
+                                       "node_init",     "node_add",       "node_remove",     "node_transfer",
+                                       "key_add",       "key_revoke",     "unlock"};
     cJSON *o = cJSON_Parse(json);
     const char *verb = cJSON_GetStringValue(member(o, "verb"));
     bool reading = verb == NULL, act = false;
