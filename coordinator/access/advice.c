@@ -14,6 +14,7 @@ enum sign {
     UNSEEN = 1 << 5,   /* a resource cannot be asked */
     MISSING = 1 << 6,  /* there may be a branch that no resource reports */
     UNLISTED = 1 << 7, /* no staged record lists the branches */
+    VACANT = 1 << 8,   /* a resource reports no branch */
 };
 
 static const char undoes_reported[] = "abort may undo what its application was told is committed";
@@ -51,9 +52,13 @@ static const struct advice_rule advice_rules[] = {
      ", and nothing proves what became of its other branches: look for what it changed elsewhere. If that is "
      "there, commit it; if not, abort it",
      splits},
+    {PREPARED | UNLISTED | VACANT, ADVICE_LOOK, VACANT, "its known branches are prepared, but it has none in ",
+     ", and a lost branch leaves no trace. Abort it if it wrote to a resource without a listed branch and the "
+     "change is not there; otherwise commit it, because its application may have seen a success",
+     splits},
     {PREPARED | UNLISTED, ADVICE_COMMIT, 0,
-     "every branch that is known is prepared and none is finished, so its application may have been told that "
-     "it is committed. But if it had one more that was never prepared, commit splits it: check that first",
+     "it has a prepared branch in every resource, so its application may have been told that it is committed. "
+     "But if it had a second branch in one of them that was never prepared, commit splits it",
      "", undoes_reported},
     {PREPARED, ADVICE_COMMIT, 0,
      "every branch that is known is prepared and none is finished, so its application may have been told that "
@@ -67,16 +72,16 @@ static unsigned signs_of_witness(const struct advice_witness *w)
 {
     return (w->prepared != 0 ? PREPARED : 0) | (w->committed != 0 ? COMMITTED : 0) |
            (w->received == VERDICT_COMMIT ? RECEIVED_COMMIT : 0) |
-           (w->received == VERDICT_ABORT ? RECEIVED_ABORT : 0) | (w->unanswered != NULL ? UNSEEN : 0);
+           (w->received == VERDICT_ABORT ? RECEIVED_ABORT : 0) | (w->unanswered != NULL ? UNSEEN : 0) |
+           ((w->prepared | w->committed) == 0 ? VACANT : 0);
 }
 
-/* Whether the transaction may have had a branch that no resource reports.
+/* Whether there is evidence of a branch that no resource reports.
  *
- * Without a staged record nobody knows how many branches there were. Branches are numbered from 1. If two or
- * more are known and their numbers have no gap, they count as all of them, unless an agent remembers starting
- * another one: a remote branch is prepared only when the application asks for the commit. A single known branch
- * suggests a missing one, because a transaction with one branch needs no decision unless its application has
- * asked for its id. */
+ * Without a staged record nobody knows how many branches there were. Branches are numbered from 1, so a gap
+ * shows a missing one. A missing last branch shows only if an agent remembers starting it. A single known
+ * branch suggests a missing one, because a transaction with one branch needs no decision unless its application
+ * has asked for its id. */
 static bool is_missing(uint64_t staged, uint64_t begun, uint64_t known)
 {
     if ((begun & ~known) != 0)

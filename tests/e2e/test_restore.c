@@ -346,9 +346,24 @@ static void test_a_remote_branch_was_never_prepared(void **state)
     kit_await_admin(&kit, WORLD_ARGS("resolve", "--all", "--yes"), 3, "nothing proves");
     assert_int_equal(world_prepared_count(kit.bank[0]), 1);
     kit_assert_admin(&kit, WORLD_ARGS("resolve", id, "abort", "--yes"), 0, "Decided: abort");
-    /* The third branch would wait an hour for its application. */
+    kit_assert_sound(&kit);
+    assert_int_equal(kit_receipts(&kit, id), 0);
+}
+
+/* As above, but the service has restarted, so nobody remembers the third branch. */
+static void test_the_last_branch_left_no_trace(void **state)
+{
+    const char *id = leave_in_doubt(kit_start_patient(&kit, "ASSENT_CRASH=client.all_prepared=kill"));
+
+    (void)state;
     world_process_kill(kit.stock.process);
+    lose_and_restore();
     world_process_start_ready(kit.stock.process, NULL);
+    kit_await_agents(&kit);
+    stock_await(kit.world);
+    kit_await_admin(&kit, WORLD_ARGS("resolve", "--all", "--yes"), 3, "it has none in stock");
+    assert_int_equal(world_prepared_count(kit.bank[0]), 1);
+    kit_assert_admin(&kit, WORLD_ARGS("resolve", id, "abort", "--yes"), 0, "Decided: abort");
     kit_assert_sound(&kit);
     assert_int_equal(kit_receipts(&kit, id), 0);
 }
@@ -384,6 +399,7 @@ int main(int argc, char **argv)
     };
     const struct CMUnitTest with_stock[] = {
         cmocka_unit_test_setup(test_a_remote_branch_was_never_prepared, back_up),
+        cmocka_unit_test_setup(test_the_last_branch_left_no_trace, back_up),
     };
     int code;
 
