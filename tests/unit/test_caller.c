@@ -28,6 +28,8 @@ enum node_mood {
     IS_BUSY_ONCE,   /* and then leads */
     IS_UNSURE_ONCE, /* does not know the change's outcome, and then has made it */
     HAS_MADE_IT,    /* refuses the change, because it is in effect */
+    IS_UNSURE_THEN_BUSY,
+    IS_UNSURE_THEN_LEADERLESS,
 };
 
 static struct scripted_node {
@@ -66,8 +68,12 @@ static int answer_by_mood(struct kit *k, const struct wire_message *in, struct w
         node->mood = node->mood == IS_BUSY_ONCE ? LEADS : STAYS_BUSY;
         return 1;
     case IS_UNSURE_ONCE:
-        out->admin.json = "{\"ok\":false,\"code\":-19,\"ask_again\":true}";
-        node->mood = HAS_MADE_IT;
+    case IS_UNSURE_THEN_BUSY:
+    case IS_UNSURE_THEN_LEADERLESS:
+        out->admin.json = "{\"ok\":false,\"code\":-19,\"error\":\"unsure\",\"ask_again\":true}";
+        node->mood = node->mood == IS_UNSURE_ONCE        ? HAS_MADE_IT
+                     : node->mood == IS_UNSURE_THEN_BUSY ? STAYS_BUSY
+                                                         : LEADERLESS;
         return 1;
     case HAS_MADE_IT:
         out->admin.json = "{\"ok\":false,\"error\":\"exists\",\"in_effect\":true}";
@@ -118,6 +124,14 @@ static const struct caller_case {
     {"a passing state is waited for", "forget", 20000, {FOLLOWS, IS_BUSY_ONCE}, EXIT_DONE, true, ""},
     {"the wait ends with the last refusal", "forget", 1500, {FOLLOWS, STAYS_BUSY}, EXIT_REFUSED, true, "busy"},
     {"its own change is no refusal", "forget", 20000, {FOLLOWS, IS_UNSURE_ONCE}, EXIT_DONE, true, ""},
+    {"unknown outlasts busy", "forget", 3000, {FOLLOWS, IS_UNSURE_THEN_BUSY}, EXIT_REFUSED, true, "unsure"},
+    {"unknown outlasts silence",
+     "forget",
+     6000,
+     {FOLLOWS, IS_UNSURE_THEN_LEADERLESS},
+     EXIT_REFUSED,
+     true,
+     "unsure"},
     {"a lost copy may have made the change", "node_add", 20000, {HANGS, HAS_MADE_IT}, EXIT_DONE, false, ""},
     {"an earlier change is a refusal", "forget", 20000, {FOLLOWS, HAS_MADE_IT}, EXIT_REFUSED, false, "exists"},
 };

@@ -21,6 +21,8 @@ struct asking {
     const char *question, *probe;
     uint64_t deadline_ms;
     bool may_have_acted; /* the outcome of an earlier copy of the question is unknown */
+    bool is_passing;     /* the latest answer reflects a state that passes by itself */
+    cJSON *unsure;       /* the latest earlier answer with TX_EUNKNOWN, or NULL */
     cJSON *answer;
     struct tx_error error;
 };
@@ -55,17 +57,22 @@ static void turn_into_success(cJSON *answer)
     cJSON_AddStringToObject(answer, "note", note);
 }
 
+static bool is_unknown(const cJSON *answer)
+{
+    const cJSON *code = json_member(answer, "code");
+
+    return cJSON_IsNumber(code) && code->valueint == TX_EUNKNOWN;
+}
+
 /* Returns false if the answer reflects a state that passes by itself, and there is time to ask again. A change
  * that is refused as already made is a success if an earlier copy of this question may have made it. */
 static bool accept_answer(struct asking *q, const struct call *call)
 {
-    const cJSON *code = json_member(q->answer, "code");
-    bool is_unknown = cJSON_IsNumber(code) && code->valueint == TX_EUNKNOWN;
-
-    q->may_have_acted = q->may_have_acted || is_unknown || call->unanswered > 1;
+    q->may_have_acted = q->may_have_acted || is_unknown(q->answer) || call->unanswered > 1;
     if (take_flag(q->answer, "in_effect") && q->may_have_acted)
         turn_into_success(q->answer);
-    return !take_flag(q->answer, "ask_again") || call_now_ms() + ASK_LAST_MS >= q->deadline_ms;
+    q->is_passing = take_flag(q->answer, "ask_again");
+    return !q->is_passing || call_now_ms() + ASK_LAST_MS >= q->deadline_ms;
 }
 
 /* Sets q->answer or q->error. Returns false to ask again. If the node was in no group, another may be. */
@@ -84,14 +91,9 @@ static bool ask_once(struct asking *q, struct call *call)
     return q->answer == NULL || accept_answer(q, call);
 }
 
-static void complain_of_silence(const struct arguments *a, const struct call_attempts *attempts,
-                                bool may_have_acted)
+static void complain_of_silence(const struct arguments *a, const struct call_attempts *attempts)
 {
-    if (may_have_acted)
-        complain(
-            "the leader changed, and no new one answered within %s, so the command may have taken effect: %s",
-            age_text(a->timeout_ms), attempts->text);
-    else if (attempts->has_reached)
+    if (attempts->has_reached)
         complain("no leader answered within %s%s: %s", age_text(a->timeout_ms),
                  attempts->is_leaderless ? " (no majority)" : "", attempts->text);
     else
@@ -107,7 +109,7 @@ static enum exit_status complain_of_call(struct asking *q, const struct call *ca
 
     calls_list_attempts(q->calls, &attempts);
     if (code == TX_ETIMEOUT || code == TX_EUNREACHABLE) {
-        complain_of_silence(q->arguments, &attempts, q->may_have_acted);
+        complain_of_silence(q->arguments, &attempts);
         q->error.code = TX_EUNREACHABLE;
         return EXIT_SILENCE;
     }
@@ -115,6 +117,14 @@ static enum exit_status complain_of_call(struct asking *q, const struct call *ca
     return code == TX_EDENIED ? EXIT_DENIED : EXIT_REFUSED;
 }
 
+static void move_answer(cJSON **to, cJSON **from)
+{
+    cJSON_Delete(*to);
+    *to = *from;
+    *from = NULL;
+}
+
+/* An unknown outcome stays the result unless a later answer is definite: the change may have taken effect. */
 static enum exit_status ask_group(struct asking *q)
 {
     enum exit_status status;
@@ -122,9 +132,14 @@ static enum exit_status ask_group(struct asking *q)
 
     while (!ask_once(q, &call)) {
         call_end(&call);
+        if (is_unknown(q->answer))
+            move_answer(&q->unsure, &q->answer);
         cJSON_Delete(q->answer);
         poll(NULL, 0, ASK_PAUSE_MS);
     }
+    if (q->unsure != NULL && (q->answer == NULL || q->is_passing))
+        move_answer(&q->answer, &q->unsure);
+    cJSON_Delete(q->unsure);
     status = q->answer != NULL ? EXIT_DONE : complain_of_call(q, &call);
     call_end(&call);
     return status;
