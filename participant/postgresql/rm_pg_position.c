@@ -110,7 +110,7 @@ static void position_judge(const struct pg_position *p, const struct pg_conn *c,
     else if (!has_commit(c, reply, &p->old, RESULT_OLD))
         snprintf(a->lacks, sizeof a->lacks, "it lacks the commit of xid %s on timeline %" PRIu32, p->old.xid,
                  p->timeline);
-    a->is_successor = has_old && p->timeline != c->timeline;
+    a->is_successor = has_old && (p->timeline != c->timeline || strcmp(p->system, c->system) != 0);
     a->lacks_witness = !has_commit(c, reply, &p->witness, RESULT_WITNESS);
     pg_proof_format(a->lacks_witness || p->witness.xid[0] == '\0' ? &p->old : &p->witness, proof);
     snprintf(a->position, sizeof a->position, "%s %" PRIu32 " %s", c->system, c->timeline, proof);

@@ -111,11 +111,15 @@ static void accept_server(void)
     kit_await_admin(&kit, WORLD_ARGS("doctor"), 0, "");
 }
 
+/* The commit gives the server what the position asks for. That must not end the alarm. */
 static void commit_and_accept(void)
 {
     kit_assert_admin(&kit, WORLD_ARGS("resolve", id, "commit", "--yes"), 0, "Decided: commit");
     assert_true(world_wait_nothing_prepared(kit.world, KIT_SETTLE_MS));
     assert_int_equal(kit_receipts(&kit, id), 2);
+    restart_coordinator();
+    kit_await_agents(&kit);
+    kit_assert_admin(&kit, WORLD_ARGS("doctor"), 3, LACKS);
     accept_server();
 }
 

@@ -4,7 +4,8 @@
 
 #define FIRST "{\"position\":\"first\"}"
 #define SUCCESSOR "{\"position\":\"second\",\"successor\":true}"
-#define BEHIND "{\"position\":\"first\",\"lacks\":\"it is behind\"}"
+#define BEHIND "{\"position\":\"second\",\"successor\":true,\"lacks\":\"it is behind\"}"
+#define COPY "{\"position\":\"first\",\"lacks\":\"it is a copy\"}"
 
 enum { OLD_MS = 5000 };
 
@@ -119,6 +120,37 @@ static void test_a_branch_of_the_wrong_server_is_never_rolled_back(void **state)
     assert_null(next_work(k, WORK_ROLLBACK, 2));
 }
 
+/* A copy issues the missing commit's xid again. Then it would answer like the right server. */
+static void test_a_copy_is_not_checked_again(void **state)
+{
+    struct kit *k = *state;
+
+    (void)kit_found(k, 1, 2, OLD_MS);
+    answer(k, "first", COPY);
+    assert_string_equal(position(k).problem, "it is a copy");
+    assert_null(next_work(k, WORK_INQUIRE, 0));
+}
+
+static void ignore_result(void *arg, int rc, enum verdict verdict)
+{
+    (void)arg, (void)rc, (void)verdict;
+}
+
+/* The operator may commit the very branch that the position names. The server can still lack others. */
+static void test_an_operators_choice_keeps_the_problem(void **state)
+{
+    struct kit *k = *state;
+    const struct txid id = kit_id(k, 1);
+
+    (void)kit_found(k, 1, 2, OLD_MS);
+    answer(k, "first", BEHIND);
+    assert_string_equal(position(k).problem, "");
+    assert_int_equal(
+        leader_resolve(k->d, k->now, KIT_WALL + k->now, &id, VERDICT_COMMIT, ignore_result, NULL, NULL), 0);
+    kit_turn(k);
+    assert_string_equal(position(k).problem, "it is behind");
+}
+
 static void test_a_record_waits_for_the_position_of_a_successor(void **state)
 {
     struct kit *k = *state;
@@ -131,6 +163,22 @@ static void test_a_record_waits_for_the_position_of_a_successor(void **state)
     answer(k, "first", SUCCESSOR);
     assert_string_equal(position(k).text, "second");
     assert_false(has_record(k, 2));
+}
+
+static void assert_names_check(void *arg, const struct leader_transaction *t)
+{
+    (void)arg;
+    assert_non_null(strstr(t->next, "an agent of bank_b has checked its server"));
+}
+
+static void test_show_says_that_a_record_waits_for_a_check(void **state)
+{
+    struct kit *k = *state;
+    const struct txid id = kit_id(k, 2);
+
+    reconnect(k);
+    commit_by_agent(k, 2);
+    assert_true(leader_show(k->d, k->now, KIT_WALL + k->now, &id, assert_names_check, NULL));
 }
 
 static void test_a_successor_with_a_forgotten_branch_needs_an_operator(void **state)
@@ -171,7 +219,10 @@ int main(void)
         TEST(test_an_idle_server_is_not_checked),
         TEST(test_a_forgotten_branch_waits_for_a_check),
         TEST(test_a_branch_of_the_wrong_server_is_never_rolled_back),
+        TEST(test_a_copy_is_not_checked_again),
+        TEST(test_an_operators_choice_keeps_the_problem),
         TEST(test_a_record_waits_for_the_position_of_a_successor),
+        TEST(test_show_says_that_a_record_waits_for_a_check),
         TEST(test_a_successor_with_a_forgotten_branch_needs_an_operator),
         TEST(test_a_missing_witness_counts_only_after_a_reconnect),
     };

@@ -320,7 +320,7 @@ void flights_flush(struct leader *ld)
     {
         struct record r = {.type = RECORD_END, .session = f->id.session, .sequence = f->id.sequence};
 
-        if (!lineage_allows_end(ld, f))
+        if (lineage_delaying_end(ld, f) != NULL)
             continue;
         crash_point(CRASH_COORD_BEFORE_END);
         f->ticket = leader_log(ld, &r);

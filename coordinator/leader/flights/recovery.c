@@ -283,6 +283,7 @@ bool recovery_choose(struct leader *ld, const struct txid *id, enum verdict verd
         if (!recovery_needs_choice(ld, b))
             continue;
         has_chosen = true;
+        lineage_keep_problem(ld, b->key.resource);
         b->choice = verdict;
         discovered_set_check(ld, b, 0);
         recovery_hand_out(ld, b, verdict == VERDICT_COMMIT ? WORK_COMMIT : WORK_ROLLBACK);

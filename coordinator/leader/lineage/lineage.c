@@ -4,8 +4,12 @@
  *       ├─▶ a successor ──▶ scan ──▶ ask again ──────▶ the same, unless the scan saw a forgotten branch
  *       └─▶ commits are missing ──▶ a problem
  *
- * A problem ends when the right server answers again. But if branches were committed on both servers, neither
- * has all commits. Then the problem is logged, and stays until an operator accepts a server. */
+ * A problem ends when the right server answers again. In these cases it is logged instead, and stays until an
+ * operator accepts a server:
+ *
+ * - Branches were committed on both servers, or an operator has resolved one. Then neither is complete.
+ * - The wrong server is a copy with the right one's name. It could pass a later check without having the
+ *   commits, because it issues their xids again, or deletes receipts of their age. */
 #include "coordinator/leader/lineage/lineage.h"
 
 #include <stdio.h>
@@ -224,7 +228,7 @@ static void check_judge(struct lineage *g, const cJSON *answer)
     bool is_successor = json_is_true(answer, "successor");
 
     if (lacks != NULL && *lacks != '\0')
-        check_refuse(g, lacks, false);
+        check_refuse(g, lacks, !is_successor);
     else if (text == NULL || strlen(text) > TEXT_LIMIT)
         check_end(g, true);
     else if (json_is_true(answer, "lacks_witness") && *old != '\0' && (is_successor || !is_unchanged(g)))
@@ -244,7 +248,8 @@ static void check_judge(struct lineage *g, const cJSON *answer)
 static void check_answered(void *arg, const char *json)
 {
     struct lineage *g = arg;
-    cJSON *answer = json != NULL && !g->is_outdated ? json_parse(json) : NULL;
+    bool is_wanted = !g->is_outdated && *position_of(g).problem == '\0';
+    cJSON *answer = json != NULL && is_wanted ? json_parse(json) : NULL;
 
     check_judge(g, answer);
     cJSON_Delete(answer);
@@ -324,15 +329,15 @@ void lineage_note_commit(struct leader *ld, struct flight *f, const struct commi
     check_begin_if_due(g);
 }
 
-bool lineage_allows_end(const struct leader *ld, const struct flight *f)
+const char *lineage_delaying_end(const struct leader *ld, const struct flight *f)
 {
     for (size_t i = 0; f->awaits_position && i < f->commit.n; i++) {
         const struct lineage *g = lineage_find(ld, f->commit.branches[i].resource);
 
         if (g != NULL && g->for_ends != 0)
-            return false;
+            return g->served->name;
     }
-    return true;
+    return NULL;
 }
 
 /* Branches that scans report */
@@ -375,6 +380,15 @@ const char *lineage_problem(const struct leader *ld, const char *resource)
     if (*logged != '\0')
         return logged;
     return g != NULL && g->problem[0] != '\0' ? g->problem : NULL;
+}
+
+void lineage_keep_problem(struct leader *ld, const char *resource)
+{
+    const struct lineage *g = lineage_find(ld, resource);
+
+    if (g != NULL && g->problem[0] != '\0' && *position_of(g).problem == '\0' &&
+        readers_check(ld, RECORD_POSITIONS, NULL) == TX_OK)
+        (void)log_position(ld, resource, position_of(g).text, g->problem);
 }
 
 uint64_t lineage_accept(struct leader *ld, const char *resource)

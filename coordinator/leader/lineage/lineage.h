@@ -15,8 +15,9 @@
 
 /* Notes that a branch of the flight is committed, according to an agent or else to its client. */
 void lineage_note_commit(struct leader *ld, struct flight *f, const struct commit_branch *b, bool by_agent);
-/* Returns whether the flight's end record may be proposed. If not, the leader is made to flush when it may. */
-bool lineage_allows_end(const struct leader *ld, const struct flight *f);
+/* Returns a resource whose check the flight's end record must wait for, or NULL. The leader is made to flush
+ * when the wait is over. */
+const char *lineage_delaying_end(const struct leader *ld, const struct flight *f);
 
 /* Notes a prepared branch that counts as committed, and still has its record. */
 void lineage_note_prepared_again(struct leader *ld, const struct wire_report *r);
@@ -28,6 +29,8 @@ bool lineage_has_passed(const struct leader *ld, const char *resource, uint64_t 
 
 /* Returns why the resource's server is not trusted to have all commits, or NULL. */
 const char *lineage_problem(const struct leader *ld, const char *resource);
+/* Proposes that the present problem stays until an operator accepts a server. */
+void lineage_keep_problem(struct leader *ld, const char *resource);
 /* Proposes to start afresh with the present server. Returns the entry's ticket. */
 uint64_t lineage_accept(struct leader *ld, const char *resource);
 /* Forgets what this leader has learned, because the resource was removed or its server accepted. */

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "coordinator/leader/agents/bindings.h"
+#include "coordinator/leader/lineage/lineage.h"
 #include "coordinator/leader/operator/suspects.h"
 
 static void say(struct view *v, const char *format, ...) __attribute__((format(printf, 2, 3)));
@@ -170,10 +171,15 @@ static void next_of_heuristic(struct view *v)
 
 static void next_of_record(struct view *v)
 {
+    const char *unchecked = v->flight != NULL ? lineage_delaying_end(v->ld, v->flight) : NULL;
+
     if (next_finish(v))
         return;
     if (v->decision != NULL && v->decision->heuristic != HEURISTIC_NONE)
         next_of_heuristic(v);
+    else if (unchecked != NULL)
+        say(v, "it ends when an agent of %s has checked its server; if that lasts, see txadmin resources",
+            unchecked);
     else if (v->decision != NULL && !v->decision->ended)
         say(v, "the coordinator logs that it is finished");
     else if (v->session != NULL && v->session->state == SESSION_OPEN)
@@ -190,8 +196,7 @@ static void next_forgotten(struct view *v)
     txid_format(&v->t.id, id);
     say(v,
         "waits for an operator: the server of %s lacks commits, and this transaction's record is dropped. It "
-        "may "
-        "be committed in its other databases, so an abort could split it; see txadmin doctor, and txadmin "
+        "may be committed in its other databases, so an abort could split it; see txadmin doctor, and txadmin "
         "resolve %s",
         v->t.lacking_resource, id);
 }
