@@ -120,6 +120,29 @@ static void test_a_branch_of_the_wrong_server_is_never_rolled_back(void **state)
     assert_null(next_work(k, WORK_ROLLBACK, 2));
 }
 
+/* An agent with an address gets the work before one without. The two may reach different servers. */
+static void test_the_agent_that_would_roll_back_is_asked(void **state)
+{
+    struct kit *k = *state;
+    const struct wire_resource bank_b = {.name = "bank_b", .kind = "postgresql", .up = 1, .checks_lineage = 1};
+    struct wire_message m = {.type = WIRE_PULL};
+    uint32_t pull;
+
+    introduce(k, true); /* without an address */
+    m.pull = (struct wire_pull){.instance = 2,
+                                .number = ++k->pulled,
+                                .name = "agent-b",
+                                .address = "tcp://127.0.0.1:7501",
+                                .n_resources = 1,
+                                .resources = &bank_b};
+    (void)kit_ask(k, &m);
+    kit_turn(k);
+    m.pull.number = ++k->pulled;
+    pull = kit_ask(k, &m);
+    kit_pass(k, 200);
+    kit_expect_work(k, pull, WORK_INQUIRE, 0);
+}
+
 /* A copy issues the missing commit's xid again. Then it would answer like the right server. */
 static void test_a_copy_is_not_checked_again(void **state)
 {
@@ -219,6 +242,7 @@ int main(void)
         TEST(test_an_idle_server_is_not_checked),
         TEST(test_a_forgotten_branch_waits_for_a_check),
         TEST(test_a_branch_of_the_wrong_server_is_never_rolled_back),
+        TEST(test_the_agent_that_would_roll_back_is_asked),
         TEST(test_a_copy_is_not_checked_again),
         TEST(test_an_operators_choice_keeps_the_problem),
         TEST(test_a_record_waits_for_the_position_of_a_successor),

@@ -62,11 +62,14 @@ static struct lineage *lineage_find(const struct leader *ld, const char *resourc
     return s != NULL ? s->lineage : NULL;
 }
 
-/* Returns an agent that can check the server, if possible one that is connected to it; or NULL. */
+/* Returns an agent that can check the server, if possible one that is connected to it; or NULL. Agents may
+ * reach different servers, so it prefers the one that gets the rollbacks. */
 static const struct binding *checking_binding(const struct leader *ld, const struct served_resource *s)
 {
-    const struct binding *binding, *down = NULL;
+    const struct binding *binding = bindings_first_of(ld, s), *down = NULL;
 
+    if (binding != NULL && binding->checks_lineage && binding->up)
+        return binding;
     DL_FOREACH2(s->bindings, binding, sibling_next)
     {
         if (!binding->checks_lineage || !binding->kind_matches || !leader_agent_is_alive(ld, binding->agent))
