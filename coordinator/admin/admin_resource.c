@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "coordinator/admin/admin_task.h"
+#include "coordinator/leader/base/leader_internal.h"
 #include "libtx/shared/conf/secret.h"
 
 /* resources: {limit, after} -> one page of resources */
@@ -274,36 +275,62 @@ int admin_alter_resource(struct admin_task *t, struct tx_error *e)
 
 /* remove_resource, accept_resource: {name} -> resource */
 
-static int act_on_resource(struct admin_task *t, const char *verb,
-                           int (*act)(struct leader *, uint64_t, uint64_t, const char *, leader_done_cb, void *,
-                                      struct tx_error *),
-                           struct tx_error *e)
+static int name_resource(struct admin_task *t, const char *verb, const char **name, struct tx_error *e)
 {
-    const char *name;
-    int rc = admin_task_string(t, "name", &name, e);
+    int rc = admin_task_string(t, "name", name, e);
 
     if (rc == TX_OK)
-        rc = check_name(name, "name for a resource", e);
+        rc = check_name(*name, "name for a resource", e);
     if (rc == TX_OK)
-        rc = admin_act_describe(t, verb, "resource", name, e);
+        rc = admin_act_describe(t, verb, "resource", *name, e);
     if (rc == TX_OK)
-        rc = admin_await_agent(t, name, e); /* both verbs depend on what the agent reports */
-    if (rc != TX_OK)
-        return rc;
-    return admin_act_begin(t, act(t->with->leader, t->now, t->wall, name, admin_act_done, t, e));
+        rc = admin_await_agent(t, *name, e); /* both verbs depend on what the agent reports */
+    return rc;
 }
 
 int admin_remove_resource(struct admin_task *t, struct tx_error *e)
 {
-    int rc = act_on_resource(t, "remove_resource", leader_remove_resource, e);
+    const char *name;
+    int rc = name_resource(t, "remove_resource", &name, e);
 
+    if (rc != TX_OK)
+        return rc;
+    rc = leader_remove_resource(t->with->leader, t->now, t->wall, name, admin_act_done, t, e);
     t->is_in_effect = rc == TX_ENOTFOUND;
-    return rc;
+    return admin_act_begin(t, rc);
 }
 
+static void accept_if_scanned(struct admin_task *t)
+{
+    struct leader *ld = t->with->leader;
+    const char *name = json_text(t->answer, "resource"), *why = json_string(t->answer, "unanswered");
+
+    if (t->error.code == TX_OK && why != NULL)
+        err_set(&t->error, TX_EREFUSED,
+                "the prepared branches in %s cannot be listed: %s; see txadmin resource test %s", name, why,
+                name);
+    cJSON_DeleteItemFromObjectCaseSensitive(t->answer, "unanswered");
+    cJSON_DeleteItemFromObjectCaseSensitive(t->answer, "scan");
+    if (t->error.code == TX_OK)
+        (void)admin_act_begin(
+            t, leader_accept_resource(ld, ld->now, leader_wall(ld), name, admin_act_done, t, &t->error));
+}
+
+/* Accepting lets recovery roll back the branches that wait for an operator. A new leader, or one whose agent
+ * has just restarted, may not know them yet. So the agent scans first. */
 int admin_accept_resource(struct admin_task *t, struct tx_error *e)
 {
-    return act_on_resource(t, "accept_resource", leader_accept_resource, e);
+    struct admin_inquiry q = {.name = "scan", .into = t->answer};
+    int rc = name_resource(t, "accept_resource", &q.resource, e);
+
+    if (rc != TX_OK)
+        return rc;
+    t->finish = accept_if_scanned;
+    if (ledger_get_resource(leader_ledger(t->with->leader), q.resource) == NULL)
+        return TX_OK; /* the leader refuses it */
+    q.question = cJSON_CreateObject();
+    cJSON_AddStringToObject(q.question, "scan", q.resource);
+    return admin_inquire(t, &q, e);
 }
 
 /* test_resource: {name} -> resource, agents: [{agent, tested: {checks: [{check, ok, text, remedy}]} |

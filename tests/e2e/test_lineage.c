@@ -1,5 +1,6 @@
 /* test_lineage: a resource's server is replaced by one that lacks commits whose records are dropped. Recovery
  * must not roll back their branches. Each test has its own world. */
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -146,6 +147,10 @@ static void test_the_old_primary_comes_back(void **state)
     kit_await_admin(&kit, WORLD_ARGS("resolve", "--all", "--yes"), 0, "was told to commit it");
     assert_true(world_wait_nothing_prepared(kit.world, KIT_SETTLE_MS));
     assert_int_equal(kit_receipts(&kit, id), 2);
+    /* The leader's list of prepared branches may be out of date, so accepting takes a new one. */
+    world_process_signal(kit.agent[1], SIGSTOP);
+    kit_assert_admin(&kit, WORLD_ARGS("resource", "accept", "bank_b", "--yes"), 1, "cannot be listed");
+    world_process_signal(kit.agent[1], SIGCONT);
     accept_server();
 }
 
