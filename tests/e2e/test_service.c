@@ -242,10 +242,11 @@ static void restarted_at_work(void **state)
     assert_reported();
 }
 
+/* The branch ends by its timeout, or earlier if the leader knows that its transaction is over. */
 static bool has_given_it_up(void *arg)
 {
     (void)arg;
-    return world_process_logged(service, "event=timeout");
+    return world_process_logged(service, "event=timeout") || world_process_logged(service, "event=abandoned");
 }
 
 /* A committed transaction's request arrives again after a restart. The service's own records reject it, and the

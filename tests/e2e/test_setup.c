@@ -325,12 +325,12 @@ static void test_every_form_of_mariadb_settings(void **state)
         "ssl-ca=$PWD/tls-wrong.crt ssl-verify-server-cert [mysql] database=gone force 'execute=DO 0' >.my.cnf",
         0, "");
     for (size_t i = 0; i < sizeof forms / sizeof *forms; i++) {
-        world_sql(kit.bank[1], "DROP DATABASE assent");
+        world_sql(kit.bank[1], "DROP PROCEDURE assent.binlog_status");
         snprintf(command, sizeof command,
                  "MYSQL_HOST=127.0.0.1 MYSQL_TCP_PORT=$a add \"bank_b mariadb %s\" --admin boss", forms[i]);
         assert_command(command, 0, "The node is running");
-        assert_int_equal(world_sql_number(kit.bank[1], "SELECT COUNT(*) FROM information_schema.tables WHERE "
-                                                       "table_schema = 'assent' AND table_name = 'receipt'"),
+        assert_int_equal(world_sql_number(kit.bank[1], "SELECT COUNT(*) FROM information_schema.routines WHERE "
+                                                       "routine_name = 'binlog_status'"),
                          1);
     }
     assert_command("rm .my.cnf; add \"bank_b mariadb host=localhost port=$b ssl-ca=tls-wrong.crt\"", 1, "TLS");
