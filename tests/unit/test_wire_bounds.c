@@ -274,7 +274,8 @@ static void a_key_is_there_or_not(void **state)
     struct buf b = encoded(&m);
 
     (void)state;
-    b.data[b.len - sizeof(uint32_t) - KEY_SIZE - 1] = 2; /* an empty kind follows the key */
+    /* An empty kind and the number of agents follow the key. */
+    b.data[b.len - sizeof(uint16_t) - sizeof(uint32_t) - KEY_SIZE - 1] = 2;
     assert_refused(&b, "located message: key");
 }
 

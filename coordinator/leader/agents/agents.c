@@ -323,6 +323,7 @@ struct known_agent *agents_heard(struct leader *ld, const struct caller *caller,
         return NULL;
     a->number = m->number;
     a->keys_version = m->keys_version;
+    a->availability = m->availability;
     a->heard_ms = ld->now;
     snprintf(a->address, sizeof a->address, "%s", m->address != NULL ? m->address : "");
     denials_take(ld, caller, from, m);

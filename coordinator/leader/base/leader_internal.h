@@ -187,6 +187,7 @@ struct known_agent {
     uint64_t keys_version, keys_sent;
     uint64_t node_keys_sent; /* version of the coordinators' keys that the agent was last sent */
     uint64_t heard_ms;
+    struct wire_availability availability; /* from its newest PULL */
     bool introduced; /* the agent has sent its list of resources */
     bool parked;     /* the agent's PULL waits for work */
     struct reply_to to;

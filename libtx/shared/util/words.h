@@ -17,6 +17,8 @@ enum {
     RANGE_LIMIT = 64,          /* ranges of sequence numbers in a message */
     REPORT_LIMIT = 256,        /* reports or work items in a message */
     RESOURCE_LIMIT = 64,       /* resources of an agent */
+    LOCATED_LIMIT = 16,        /* agents of a resource that a client learns of */
+    WEIGHT_LIMIT = 1000,       /* an agent's weight */
     NODE_LIMIT = 16,           /* coordinators in a message or ledger; a group has at most five */
     NODE_KEY_LIMIT = 64,       /* coordinators' keys in a message */
     OUTSTANDING_LIMIT = 64,    /* unanswered requests on a connection (nanomsg drops replies beyond that) */

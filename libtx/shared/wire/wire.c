@@ -162,18 +162,40 @@ static void decode_locate(struct wire_reader *r, struct wire_message *m)
 
 static void encode_located(struct wire_writer *w, const struct wire_message *m)
 {
-    wire_put_str(w, m->located.address, ADDRESS_LIMIT);
-    wire_put_key(w, m->located.key);
-    if (w->version >= 9)
-        wire_put_optional(w, m->located.kind, NAME_LIMIT);
+    const struct wire_located *l = &m->located;
+    size_t n;
+
+    wire_put_str(w, l->address, ADDRESS_LIMIT);
+    wire_put_key(w, l->key);
+    if (w->version < 9)
+        return;
+    wire_put_optional(w, l->kind, NAME_LIMIT);
+    n = wire_put_count(w, l->n_agents, LOCATED_LIMIT);
+    for (size_t i = 0; i < n; i++) {
+        wire_put_str(w, l->agents[i].address, ADDRESS_LIMIT);
+        wire_put_key(w, l->agents[i].key);
+        buf_put_u16(w->to, l->agents[i].weight);
+    }
 }
 
 static void decode_located(struct wire_reader *r, struct wire_message *m)
 {
-    m->located.address = wire_get_str(r, "address", ADDRESS_LIMIT);
-    m->located.key = wire_get_key(r, "key");
-    if (r->version >= 9)
-        m->located.kind = wire_get_optional(r, "kind", NAME_LIMIT);
+    struct wire_located *l = &m->located;
+
+    l->address = wire_get_str(r, "address", ADDRESS_LIMIT);
+    l->key = wire_get_key(r, "key");
+    if (r->version < 9)
+        return;
+    l->kind = wire_get_optional(r, "kind", NAME_LIMIT);
+    l->agents = r->scratch->agents;
+    l->n_agents = wire_get_count(r, "agents", LOCATED_LIMIT);
+    for (size_t i = 0; i < l->n_agents; i++) {
+        struct wire_located_agent *a = &r->scratch->agents[i];
+
+        a->address = wire_get_str(r, "agent's address", ADDRESS_LIMIT);
+        a->key = wire_get_key(r, "agent's key");
+        a->weight = wire_get_u16(r, "weight");
+    }
 }
 
 static void encode_identity(struct wire_writer *w, const struct wire_message *m)
@@ -337,6 +359,9 @@ static void encode_pull(struct wire_writer *w, const struct wire_message *m)
     if (w->version >= 9) {
         buf_put_u8(w->to, p->listing);
         wire_put_list(w, &p->unprepared);
+        buf_put_u16(w->to, p->availability.renew_ms);
+        buf_put_u16(w->to, p->availability.weight);
+        buf_put_u8(w->to, p->availability.stopping);
     }
 }
 
@@ -360,6 +385,9 @@ static void decode_pull(struct wire_reader *r, struct wire_message *m)
     if (r->version >= 9) {
         p->listing = wire_get_enum(r, "listing", LISTING_NONE, LISTING_CUT);
         wire_get_list(r, "open branches", &p->unprepared);
+        p->availability.renew_ms = wire_get_u16(r, "renewal");
+        p->availability.weight = wire_get_u16(r, "weight");
+        p->availability.stopping = wire_get_enum(r, "stopping", 0, 1);
     }
 }
 

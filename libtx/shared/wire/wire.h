@@ -183,10 +183,20 @@ struct wire_locate {
     const char *resource;
 };
 
-struct wire_located {
-    const char *address; /* where a live agent of the resource listens */
+struct wire_located_agent {
+    const char *address; /* where the agent listens */
     const uint8_t *key;  /* the only key to trust for this agent, KEY_SIZE bytes; NULL: insecure */
-    const char *kind;    /* the resource's kind, as in struct wire_resource. Since version 9; NULL before */
+    uint16_t weight;     /* 0: it may still hold branches, but takes no new ones */
+};
+
+struct wire_located {
+    /* The one agent for a client that ignores `agents`, as in struct wire_located_agent. */
+    const char *address;
+    const uint8_t *key;
+    /* Since version 9; zero before. */
+    const char *kind; /* the resource's kind, as in struct wire_resource */
+    size_t n_agents;  /* at most LOCATED_LIMIT */
+    const struct wire_located_agent *agents;
 };
 
 struct wire_identity {
@@ -269,6 +279,13 @@ struct wire_resource {
 /* Says whether a PULL lists the agent's open branches. */
 enum wire_listing { LISTING_NONE, LISTING_WHOLE, LISTING_CUT };
 
+/* How much new work an agent wants. All zero before version 9; such an agent has weight 1. */
+struct wire_availability {
+    uint16_t renew_ms; /* the agent sends its next PULL within this time */
+    uint16_t weight;   /* at most WEIGHT_LIMIT; valid only if renew_ms is not 0 */
+    uint8_t stopping;  /* 1: the agent only finishes the branches that it holds, and then exits */
+};
+
 /* Asks for work, and reports finished work. An agent's newest PULL replaces its older ones, which never get an
  * answer. */
 struct wire_pull {
@@ -284,6 +301,7 @@ struct wire_pull {
     /* Since version 9, `resources` comes with the open branches that are older than a second, oldest first. */
     uint8_t listing; /* enum wire_listing */
     struct wire_list unprepared;
+    struct wire_availability availability;
 };
 
 enum work_kind {
@@ -466,6 +484,7 @@ struct wire_scratch {
     struct wire_report reports[REPORT_LIMIT];
     struct wire_work_item items[REPORT_LIMIT];
     struct wire_definition definitions[RESOURCE_LIMIT];
+    struct wire_located_agent agents[LOCATED_LIMIT];
     const char *nodes[NODE_LIMIT];
     const char *held[BRANCH_LIMIT];
     struct wire_client_key clients[KEY_LIMIT];
