@@ -19,7 +19,7 @@
 
 static struct {
     char *coordinators, *name, *listen, *advertise, *serve, *log_level, *identity, *keys, *statements;
-    unsigned connections, statement_cache, max_connections, scan_interval_ms;
+    unsigned connections, statement_cache, max_connections, scan_interval_ms, weight;
     bool insecure;
     struct http_settings http;
 } conf;
@@ -174,6 +174,13 @@ static const struct conf_key txagentd_keys[] = {
      .target = &conf.serve,
      .argument = "NAME[,NAME]",
      .help = "resources to serve that were defined with txadmin resource add, separated by commas"},
+    {.name = "weight",
+     .type = CONF_UINT,
+     .target = &conf.weight,
+     .initial = "1",
+     .argument = "N",
+     .help = "share of new work among the agents of a resource; 0 takes none while another agent can",
+     .max = WEIGHT_LIMIT},
     {.name = "connections",
      .type = CONF_UINT,
      .target = &conf.connections,
@@ -245,7 +252,7 @@ static void run_signal(uv_signal_t *handle, int number)
 {
     struct run *run = handle->data;
 
-    if (run->agent.stopping)
+    if (run->agent.closing)
         return;
     notify("STOPPING=1");
     log_line(LOG_INFO, "stopping", "signal=%d", number);
@@ -304,6 +311,8 @@ static int run_options(struct agent_options *o, char name[NAME_LIMIT + 1], struc
     o->connections = conf.connections;
     o->statement_cache = conf.statement_cache;
     o->scan_interval_ms = conf.scan_interval_ms;
+    o->weight = conf.weight;
+    o->is_spare = conf.weight == 0;
     o->n_resources = resources.n;
     o->resources = resources.list;
     o->find_kind = rm_find;

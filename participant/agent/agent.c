@@ -270,6 +270,13 @@ static size_t agent_fill_resources(struct agent *a)
     return a->n_resources;
 }
 
+static uint16_t agent_weight(const struct agent_options *o)
+{
+    if (o->is_spare)
+        return 0;
+    return o->weight != 0 ? (uint16_t)o->weight : 1;
+}
+
 static void agent_fill(void *arg, struct wire_pull *pull)
 {
     struct agent *a = arg;
@@ -288,6 +295,8 @@ static void agent_fill(void *arg, struct wire_pull *pull)
     pull->n_reports = outbox_fill(&a->outbox, pull->number, a->reports);
     pull->reports = a->reports;
     pull->keys_version = a->clients.version;
+    pull->availability.weight = agent_weight(&a->options);
+    pull->availability.stopping = a->stopping;
 }
 
 static void agent_sent(void *arg, const struct wire_pull *pull)
@@ -412,9 +421,15 @@ int agent_open(struct agent *a, uv_loop_t *loop, const struct agent_options *opt
     return rc;
 }
 
-void agent_stop(struct agent *a, void (*stopped)(void *arg), void *arg)
+void agent_drain(struct agent *a)
 {
     a->stopping = true;
+    pull_wake(&a->pull);
+}
+
+void agent_stop(struct agent *a, void (*stopped)(void *arg), void *arg)
+{
+    a->stopping = a->closing = true;
     a->stopped = stopped;
     a->stopped_arg = arg;
     uv_timer_stop(&a->tick);

@@ -43,6 +43,8 @@ struct agent_options {
     const struct security *security; /* borrowed; NULL: clear text */
     const struct named *named;       /* borrowed; the only statements that may run; NULL: any may */
     unsigned connections, statement_cache, scan_interval_ms;
+    unsigned weight; /* the agent's share of new work, at most WEIGHT_LIMIT; 0 means 1 */
+    bool is_spare;   /* the agent reports weight 0, whatever `weight` says */
     size_t n_resources;
     const struct resource_config *resources;
     /* rm_find() and rm_kinds(), for resources from the coordinators' registry (txadmin resource add). NULL if
@@ -70,7 +72,9 @@ struct agent {
     struct agent_meters meters;
     uv_timer_t tick;
     struct log_limiter lines; /* limits log lines about branches */
-    bool must_report_resources, stopping;
+    bool must_report_resources;
+    bool stopping; /* the agent begins no new branches; see agent_drain() */
+    bool closing;  /* agent_stop() was called; implies `stopping` */
     unsigned ticks;
     struct agent_inquiry *inquiries;                      /* the unanswered questions; see inquire.h */
     struct wire_resource resource_states[RESOURCE_LIMIT]; /* the resources that the newest PULL names */
@@ -84,6 +88,9 @@ struct agent {
  * address is not on this machine; TX_EIO: cannot listen; TX_ENOMEM. After an error the caller must still call
  * agent_stop() and agent_release(), for what was opened before. */
 int agent_open(struct agent *a, uv_loop_t *loop, const struct agent_options *options, struct tx_error *e);
+/* Reports to the leader that the agent is stopping. The agent then begins no new branches, but goes on serving
+ * those that it holds, until agent_stop(). */
+void agent_drain(struct agent *a);
 /* Rolls active branches back, leaves prepared ones, closes all handles, then calls `stopped`. */
 void agent_stop(struct agent *a, void (*stopped)(void *arg), void *arg);
 /* Frees everything. The loop must have ended. */
@@ -114,7 +121,7 @@ void agent_retry_now(struct resource *r);
 void agent_abandon(struct resource *r, const char *why);
 /* Whether the resource has a branch that has not ended. */
 bool agent_is_busy(const struct resource *r);
-/* Call this when a resource manager has finished closing. After the last one, a stopping agent calls `stopped`.
+/* Call this when a resource manager has finished closing. After the last one, a closing agent calls `stopped`.
  */
 void agent_closed(struct agent *a);
 /* Sends a PULL soon, with the state of all resources. */

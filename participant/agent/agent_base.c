@@ -56,6 +56,6 @@ static void agent_tick_closed(uv_handle_t *handle)
 
 void agent_closed(struct agent *a)
 {
-    if (--a->n_open == 0 && a->stopping)
+    if (--a->n_open == 0 && a->closing)
         uv_close((uv_handle_t *)&a->tick, agent_tick_closed);
 }

@@ -272,7 +272,7 @@ static void agent_answered(void *arg, const struct rm_answer *answer)
     };
     struct agent_branch *branch = arg;
 
-    if (branch->agent->stopping)
+    if (branch->agent->closing)
         return;
     meters_note_answer(&branch->agent->meters, &branch->resource->meters, branch, answer->outcome);
     agent_pace_retries(branch->share, answer->outcome);
@@ -287,7 +287,7 @@ void agent_work_lost(void *arg, const char *why)
 {
     struct agent_branch *branch = arg;
 
-    if (branch->agent->stopping || branch->state != AT_ACTIVE)
+    if (branch->agent->closing || branch->state != AT_ACTIVE)
         return;
     branches_set_text(&branch->text, why);
     agent_event(branch, ON_LOST);

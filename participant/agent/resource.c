@@ -28,7 +28,7 @@ static void resource_status(void *arg, bool up, const char *error)
     const struct rm_instance *o = arg;
     struct resource *r = o->resource;
 
-    if (!o->current || r->agent->stopping)
+    if (!o->current || r->agent->closing)
         return;
     r->up = up;
     snprintf(r->error, sizeof r->error, "%s", error == NULL ? "" : error);

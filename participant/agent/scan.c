@@ -169,7 +169,7 @@ static void scan_page(void *arg, const struct rm_list *list)
     struct resource_scan *s = &r->scan;
 
     s->look_ms = agent_now(r->agent) - s->asked_ms;
-    if (list->n < 0 || r->agent->stopping) {
+    if (list->n < 0 || r->agent->closing) {
         scan_end(r, false);
         return;
     }
@@ -190,7 +190,7 @@ void scan_turn(struct resource *r)
 {
     struct resource_scan *s = &r->scan;
 
-    if (r->agent->group == 0 || r->agent->stopping)
+    if (r->agent->group == 0 || r->agent->closing)
         return;
     if (s->running) {
         if (s->waiting && scan_may_go_on(r)) {
@@ -283,7 +283,7 @@ static void recovery_looked(void *arg, const struct rm_list *list)
 
     r->recovery.looking = false;
     r->scan.look_ms = agent_now(r->agent) - r->recovery.asked_ms;
-    if (list->n >= 0 && !r->agent->stopping)
+    if (list->n >= 0 && !r->agent->closing)
         scan_update_totals(r, list);
 }
 

@@ -9,7 +9,9 @@
 
 enum {
     PULL_TICK_MS = 50,
-    PULL_RENEW_MS = 2000,   /* longest pause between two PULLs; the leader waits for 10 s at most */
+    PULL_RENEW_MS = 250, /* longest pause between two PULLs; the leader soon notices that they are missing */
+    /* Replaces PULL_RENEW_MS if the leader ignores struct wire_availability; it waits for 10 s at most. */
+    PULL_RENEW_OLD_MS = 2000,
     PULL_WORKING_MS = 5000, /* the agent counts as busy for this long after its last work */
     PULL_ASK_MS = 200,      /* a busy agent probes a leader that is silent for this long */
     /* An idle agent probes a leader that is silent for this long; the leader writes once a second. */
@@ -59,6 +61,7 @@ static void pull_send(struct pull *p)
     int rc;
 
     m.pull.number = p->number + 1;
+    m.pull.availability.renew_ms = PULL_RENEW_MS;
     p->options.fill(p->options.arg, &m.pull);
     p->n_reports = m.pull.n_reports;
     rc = pull_send_message(p, p->leader, &m);
@@ -109,8 +112,13 @@ bool pull_connected(const struct pull *p)
     return p->leader != NULL;
 }
 
-/* Does not require a recent WORK message: an idle leader sends an empty one from time to time, but every PULL
- * postpones it. */
+bool pull_reports_availability(const struct pull *p)
+{
+    return p->leader != NULL && (p->leader->contact.version == 0 || p->leader->contact.version >= 9);
+}
+
+/* Does not require a recent WORK message: an idle leader sends an empty one from time to time, but before
+ * version 9 every PULL postpones it. */
 bool pull_is_served(const struct pull *p)
 {
     return pull_connected(p) && !p->is_foreign && pull_now(p) >= p->refused_until_ms;
@@ -228,7 +236,7 @@ static void pull_error(struct pull *p, struct pull_line *l, const struct wire_er
             log_line(LOG_WARN, "coordinator", "state=refuses address=%s error=\"%s\"", l->contact.address,
                      error->text);
         snprintf(p->reason, sizeof p->reason, "%s", error->text);
-        p->refused_until_ms = pull_now(p) + PULL_RENEW_MS + PULL_SILENCE_MS;
+        p->refused_until_ms = pull_now(p) + PULL_RENEW_OLD_MS + PULL_SILENCE_MS;
         if (error->code == TX_EPROTO && request == p->pull_request)
             pull_refused(p, error->text);
     }
@@ -348,6 +356,12 @@ static const char *pull_lost(struct pull *p, uint64_t now)
     return NULL;
 }
 
+/* A leader that refuses the PULLs gains nothing from frequent ones. */
+static uint64_t pull_renew_ms(const struct pull *p)
+{
+    return pull_reports_availability(p) && pull_is_served(p) ? PULL_RENEW_MS : PULL_RENEW_OLD_MS;
+}
+
 static void pull_tick(uv_timer_t *timer)
 {
     struct pull *p = timer->data;
@@ -374,7 +388,7 @@ static void pull_tick(uv_timer_t *timer)
         p->asked_ms = now;
         pull_ask(p, p->leader);
     }
-    if (now - p->sent_ms >= PULL_RENEW_MS || p->due)
+    if (now + PULL_TICK_MS / 2 - p->sent_ms >= pull_renew_ms(p) || p->due)
         pull_send(p);
 }
 

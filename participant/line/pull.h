@@ -27,7 +27,7 @@ struct pull_options {
     const char *coordinators;        /* "tcp://host:port[,…]" */
     const struct security *security; /* NULL: clear text */
     const char *probe;               /* any resource's name, to ask about in WIRE_LOCATE */
-    /* Fills in the next PULL, except for its `number`. */
+    /* Fills in the next PULL, except for its `number` and `availability.renew_ms`. */
     void (*fill)(void *arg, struct wire_pull *pull);
     /* Called after the PULL from fill() has been handed to the connection. */
     void (*sent)(void *arg, const struct wire_pull *pull);
@@ -87,6 +87,8 @@ int pull_open(struct pull *p, const struct pull_options *options, struct tx_erro
 /* Sends a PULL at the end of this turn of the loop. */
 void pull_wake(struct pull *p);
 bool pull_connected(const struct pull *p);
+/* Whether there is a leader, and its protocol version has struct wire_availability. */
+bool pull_reports_availability(const struct pull *p);
 /* Whether a leader of the agent's own group answers, and has refused no recent PULL. */
 bool pull_is_served(const struct pull *p);
 /* Closes all connections and handles; the handles close on the loop. Also allowed if pull_open() has failed or

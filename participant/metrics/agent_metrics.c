@@ -43,7 +43,7 @@ static void ask_for_slots(uv_timer_t *timer)
 {
     struct agent_metrics *m = timer->data;
 
-    for (size_t i = 0; i < m->agent->n_resources && !m->agent->stopping; i++) {
+    for (size_t i = 0; i < m->agent->n_resources && !m->agent->closing; i++) {
         const struct resource *r = &m->agent->resources[i];
 
         if (m->slots[i].is_asking)

@@ -335,11 +335,15 @@ struct known_agent *agents_heard(struct leader *ld, const struct caller *caller,
 void agents_wait(struct leader *ld, struct known_agent *a, const struct reply_to *from,
                  const struct wire_pull *m)
 {
-    a->parked = true;
     a->to = *from;
     /* The agent repeats its reports until it gets an answer, so a PULL with reports is answered by the next
-     * tick, and at once if it has many. A list of open branches needs an answer before the next one arrives. */
-    a->due_ms = m->n_reports > 0 || m->unprepared.len > 0 ? ld->now : ld->now + KEEPALIVE_MS;
+     * tick, and at once if it has many. A list of open branches needs an answer before the next one arrives.
+     * A stopping agent waits for an answer before it exits. */
+    if (m->n_reports > 0 || m->unprepared.len > 0 || m->availability.stopping)
+        a->due_ms = ld->now;
+    else if (!a->parked || m->availability.renew_ms == 0) /* frequent PULLs must not postpone the keepalive */
+        a->due_ms = ld->now + KEEPALIVE_MS;
+    a->parked = true;
     ld->work_dirty = true;
     if (m->n_reports >= REPORT_LIMIT / 8)
         answer_pull(ld, a, queues_take(ld, a, ld->out.items));
