@@ -5,6 +5,7 @@
 
 #include "coordinator/leader/agents/agents.h"
 #include "coordinator/leader/agents/bindings.h"
+#include "coordinator/leader/agents/locate.h"
 #include "coordinator/leader/agents/pending.h"
 #include "coordinator/leader/base/leader_internal.h"
 #include "coordinator/leader/base/nodes.h"
@@ -28,6 +29,7 @@ enum {
     LAZY_MS = 100,
     /* A longer pause between two ticks means that the process was stopped, or its machine slept. */
     STANDSTILL_MS = 2000,
+    LATE_TICK_MS = 200, /* no more of a pause between two ticks counts as time awake */
 };
 
 /* Creation and end */
@@ -187,7 +189,7 @@ void leader_request(struct leader *ld, uint64_t now, uint64_t wall, const struct
         decide_outcome(ld, from, &m->outcome);
         break;
     case WIRE_LOCATE:
-        agents_locate(ld, from, &m->locate);
+        locate_answer(ld, from, &m->locate);
         break;
     case WIRE_IDENTIFY:
         identities_ask(ld, from, m->locate.resource);
@@ -219,6 +221,7 @@ void leader_tick(struct leader *ld, uint64_t now, uint64_t wall)
         sessions_refresh(ld);
         agents_refresh(ld);
     }
+    ld->loop.awake_ms += now - ld->loop.ticked_ms < LATE_TICK_MS ? now - ld->loop.ticked_ms : LATE_TICK_MS;
     ld->loop.ticked_ms = now;
     sessions_tick(ld);
     flights_tick(ld);

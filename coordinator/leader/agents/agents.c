@@ -22,36 +22,6 @@ enum {
     KEEPALIVE_MS = 1000, /* a waiting PULL is answered after this time even without work */
 };
 
-void agents_locate(struct leader *ld, const struct reply_to *from, const struct wire_locate *m)
-{
-    const struct binding *binding = bindings_first(ld, m->resource);
-    const char *denied = denials_why(ld, m->resource);
-    struct wire_message answer = {.type = WIRE_LOCATED};
-
-    if (binding == NULL && ld->now - ld->leading_since < APPEAR_MS &&
-        ledger_get_resource(ld->ledger, m->resource) != NULL) {
-        leader_reply_error(ld, from, TX_EUNREACHABLE,
-                           "no agent of resource %s has connected to the new leader yet", m->resource);
-    } else if (binding == NULL && denied != NULL) {
-        leader_reply_error(ld, from, TX_ENOTFOUND, "no agent serves resource %s: %s", m->resource, denied);
-    } else if (binding == NULL) {
-        leader_reply_error(
-            ld, from, TX_ENOTFOUND,
-            "no running agent serves resource %s; start txagentd for it (a service serves itself), "
-            "or correct the name",
-            m->resource);
-    } else if (binding->agent->address[0] == '\0') {
-        leader_reply_error(ld, from, TX_ENOTFOUND,
-                           "agent %s of resource %s accepts no statements; start it with --listen",
-                           binding->agent->name, m->resource);
-    } else {
-        answer.located.address = binding->agent->address;
-        answer.located.kind = binding->kind;
-        answer.located.key = binding->agent->has_key ? binding->agent->key : NULL;
-        leader_reply(ld, from, &answer);
-    }
-}
-
 static void agent_free(struct leader *ld, struct known_agent *a)
 {
     unprepared_forget(ld, a);
@@ -325,6 +295,7 @@ struct known_agent *agents_heard(struct leader *ld, const struct caller *caller,
     a->keys_version = m->keys_version;
     a->availability = m->availability;
     a->heard_ms = ld->now;
+    a->heard_awake_ms = ld->loop.awake_ms;
     snprintf(a->address, sizeof a->address, "%s", m->address != NULL ? m->address : "");
     denials_take(ld, caller, from, m);
     bindings_take(ld, a, caller, m);

@@ -1,9 +1,7 @@
 /* agents: which agents are alive, and the answers to their PULLs.
  *
  * A PULL is the request that an agent keeps open to get work. The leader answers it every time there is work,
- * until the agent's next PULL replaces it, so work never waits for a PULL. Work for a resource goes to its
- * first live agent, which is also the one that clients send statements to. After a failed attempt, any agent of
- * the resource may take the work. */
+ * until the agent's next PULL replaces it, so work never waits for a PULL. */
 #ifndef ASSENT_AGENTS_H
 #define ASSENT_AGENTS_H
 
@@ -16,7 +14,6 @@ struct known_agent *agents_heard(struct leader *ld, const struct caller *caller,
 /* Keeps the PULL open for work. Call it after its reports were handled. */
 void agents_wait(struct leader *ld, struct known_agent *a, const struct reply_to *from,
                  const struct wire_pull *m);
-void agents_locate(struct leader *ld, const struct reply_to *from, const struct wire_locate *m);
 
 /* The clients' keys have changed: sends them to the agents. */
 void agents_keys_changed(struct leader *ld);

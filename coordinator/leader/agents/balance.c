@@ -8,11 +8,16 @@ unsigned balance_weight(const struct known_agent *a)
     return a->availability.renew_ms != 0 ? a->availability.weight : 1;
 }
 
+uint64_t balance_silence_ms(const struct leader *ld, const struct known_agent *a)
+{
+    return ld->loop.awake_ms - a->heard_awake_ms;
+}
+
 static bool is_silent(const struct leader *ld, const struct known_agent *a)
 {
     uint64_t renew_ms = a->availability.renew_ms;
 
-    return ld->now - a->heard_ms > (renew_ms != 0 ? MISSED_PULLS * renew_ms : PULL_OPEN_MS);
+    return balance_silence_ms(ld, a) > (renew_ms != 0 ? MISSED_PULLS * renew_ms : PULL_OPEN_MS);
 }
 
 enum agent_state balance_state(const struct leader *ld, const struct binding *binding)
@@ -28,6 +33,11 @@ enum agent_state balance_state(const struct leader *ld, const struct binding *bi
     if (a->availability.stopping)
         return AGENT_STOPPING;
     return balance_weight(a) == 0 ? AGENT_SPARE : AGENT_SERVING;
+}
+
+bool balance_is_responsive(const struct leader *ld, const struct binding *binding)
+{
+    return balance_state(ld, binding) <= AGENT_STOPPING;
 }
 
 double balance_share(const struct leader *ld, const struct binding *binding)

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "coordinator/access/access.h"
+#include "coordinator/leader/agents/balance.h"
 #include "coordinator/leader/agents/definitions.h"
 
 struct served_resource *bindings_find_resource(const struct leader *ld, const char *name)
@@ -28,20 +29,43 @@ struct served_resource *bindings_get_resource(struct leader *ld, const char *nam
     return s;
 }
 
-struct binding *bindings_first_of(const struct leader *ld, const struct served_resource *s)
+static bool is_listening(const struct binding *binding)
 {
-    struct binding *binding, *fallback = NULL;
+    return binding->agent->address[0] != '\0';
+}
+
+struct binding *bindings_oldest(const struct leader *ld, const struct served_resource *s)
+{
+    struct binding *binding, *oldest = NULL;
 
     DL_FOREACH2(s->bindings, binding, sibling_next)
     {
-        if (!leader_agent_is_alive(ld, binding->agent) || !binding->kind_matches)
-            continue;
-        if (binding->agent->address[0] != '\0')
-            return binding;
-        if (fallback == NULL)
-            fallback = binding;
+        if (balance_state(ld, binding) != AGENT_GONE &&
+            (oldest == NULL || (is_listening(binding) && !is_listening(oldest))))
+            oldest = binding;
     }
-    return fallback;
+    return oldest;
+}
+
+bool bindings_is_service(const struct binding *binding)
+{
+    return strcmp(binding->kind, KIND_SERVICE) == 0;
+}
+
+struct binding *bindings_first_of(const struct leader *ld, const struct served_resource *s)
+{
+    struct binding *binding, *first = bindings_oldest(ld, s);
+
+    if (first == NULL || bindings_is_service(first))
+        return first;
+    DL_FOREACH2(s->bindings, binding, sibling_next)
+    {
+        enum agent_state state = balance_state(ld, binding), best = balance_state(ld, first);
+
+        if (state < best || (state == best && is_listening(binding) && !is_listening(first)))
+            first = binding;
+    }
+    return first;
 }
 
 const struct binding *bindings_first(const struct leader *ld, const char *resource)

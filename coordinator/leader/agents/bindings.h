@@ -9,11 +9,14 @@
 struct served_resource *bindings_find_resource(const struct leader *ld, const char *name);
 /* Returns the leader's state for the resource, and creates it if necessary. */
 struct served_resource *bindings_get_resource(struct leader *ld, const char *resource);
-/* Returns the binding of the resource's "first agent", which gets its work first; NULL if no live agent has
- * opened it as the right kind. Agents that listen for statements come first, because only they can prepare a
- * branch. */
+/* Returns the live agent that connected first, whatever its state; NULL if no live agent has opened the
+ * resource as the right kind. Agents that listen for statements come first. */
+struct binding *bindings_oldest(const struct leader *ld, const struct served_resource *s);
+/* Returns the resource's "first agent": the oldest of those in the best state (balance.h), or NULL as above.
+ * For a service it is the oldest of all, because the leader cannot know which process holds a branch. */
 const struct binding *bindings_first(const struct leader *ld, const char *resource);
 struct binding *bindings_first_of(const struct leader *ld, const struct served_resource *s);
+bool bindings_is_service(const struct binding *binding);
 
 /* Returns false, and refuses the PULL, if the agent uses a registered name for a resource of another kind.
  * That is a mistake in a configuration, and would mix up the branches of two resources. If an operator

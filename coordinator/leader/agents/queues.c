@@ -103,6 +103,8 @@ static bool is_for(const struct leader *ld, const struct work *w, const struct b
 {
     if (w->for_whom == FOR_NAMED)
         return strcmp(w->who, binding->agent->name) == 0;
+    if (w->for_whom == FOR_HOLDER && w->who == NULL)
+        return bindings_oldest(ld, binding->served) == binding;
     if (w->for_whom != FOR_HOLDER)
         return bindings_first_of(ld, binding->served) == binding;
     if (strcmp(w->who, binding->agent->address) == 0)

@@ -187,6 +187,7 @@ struct known_agent {
     uint64_t keys_version, keys_sent;
     uint64_t node_keys_sent; /* version of the coordinators' keys that the agent was last sent */
     uint64_t heard_ms;
+    uint64_t heard_awake_ms;               /* leader.loop.awake_ms at its newest PULL */
     struct wire_availability availability; /* from its newest PULL */
     bool introduced; /* the agent has sent its list of resources */
     bool parked;     /* the agent's PULL waits for work */
@@ -304,6 +305,7 @@ struct leader {
     /* Each struct below belongs to the file or folder that it is named after. */
     struct {
         uint64_t ticked_ms;
+        uint64_t awake_ms; /* a clock that advances with each tick, and stands still while the leader stalls */
         struct record_reader reader;
     } loop; /* leader.c */
     struct {

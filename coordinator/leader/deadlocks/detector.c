@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "coordinator/leader/agents/balance.h"
 #include "coordinator/leader/agents/bindings.h"
 #include "coordinator/leader/agents/pending.h"
 #include "coordinator/leader/deadlocks/victims.h"
@@ -58,8 +59,7 @@ static void detector_ask_resource(struct leader *ld, const char *resource)
         return;
     s->waits_asked_ms = ld->now;
     for (const struct binding *binding = s->bindings; binding != NULL; binding = binding->sibling_next) {
-        bool can_answer = binding->up && binding->kind_matches && strcmp(binding->kind, KIND_SERVICE) != 0 &&
-                          ld->now - binding->agent->heard_ms <= PULL_OPEN_MS;
+        bool can_answer = balance_is_responsive(ld, binding) && !bindings_is_service(binding);
 
         if (can_answer && ld->deadlocks.current->n_questions < ROUND_QUESTIONS && !pending_is_full(ld))
             detector_ask_agent(ld, binding);

@@ -221,7 +221,7 @@ void flights_queue(struct leader *ld, struct flight *f, struct commit_branch *b,
     w->urgent = f->n_waiters > 0;
     w->for_whom = FOR_ANY;
     if (kind == WORK_PREPARE) /* only the agent that holds the branch can prepare it */
-        w->for_whom = w->who != NULL ? FOR_HOLDER : FOR_FIRST;
+        w->for_whom = FOR_HOLDER;
     w->resource = b->resource;
     w->item = branch_work_item;
     queues_add(ld, w);
