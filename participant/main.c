@@ -1,5 +1,5 @@
 /* txagentd: the participant agent. Reads its settings, opens the agent, and runs the loop until SIGTERM or
- * SIGINT. */
+ * SIGINT. Then it lets the open branches finish. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -19,7 +19,7 @@
 
 static struct {
     char *coordinators, *name, *listen, *advertise, *serve, *log_level, *identity, *keys, *statements;
-    unsigned connections, statement_cache, max_connections, scan_interval_ms, weight;
+    unsigned connections, statement_cache, max_connections, scan_interval_ms, weight, stop_timeout_ms;
     bool insecure;
     struct http_settings http;
 } conf;
@@ -212,6 +212,13 @@ static const struct conf_key txagentd_keys[] = {
      .help = "time between scans for branches in doubt",
      .min = 100,
      .max = 10000}, /* well below the 30 s after which the coordinator forgets a branch that no scan reports */
+    {.name = "stop_timeout",
+     .type = CONF_DURATION,
+     .target = &conf.stop_timeout_ms,
+     .initial = "10s",
+     .argument = "TIME",
+     .help = "time that open branches get to finish after SIGTERM or SIGINT",
+     .max = 60000}, /* below the unit's TimeoutStopSec */
     HTTP_CONF_KEYS(conf.http),
     {.name = "log_level",
      .type = CONF_STRING,
@@ -224,6 +231,8 @@ static const struct conf_key txagentd_keys[] = {
 
 /* Running the agent */
 
+enum { RUN_DRAIN_TICK_MS = 20 };
+
 struct run {
     struct agent agent;
     struct security security;
@@ -231,6 +240,7 @@ struct run {
     struct http *http; /* NULL unless http_listen is set */
     struct agent_metrics metrics;
     uv_signal_t term, interrupt;
+    uv_timer_t drain;
     bool watching;
 };
 
@@ -242,21 +252,42 @@ static void run_stopped(void *arg)
         return;
     uv_close((uv_handle_t *)&run->term, NULL);
     uv_close((uv_handle_t *)&run->interrupt, NULL);
+    uv_close((uv_handle_t *)&run->drain, NULL);
     connections_unwatch();
     if (run->http != NULL)
         agent_metrics_stop(&run->metrics);
     http_close(run->http);
 }
 
+static void run_stop(struct run *run)
+{
+    uv_timer_stop(&run->drain);
+    agent_stop(&run->agent, run_stopped, run);
+}
+
+static void run_drain(uv_timer_t *timer)
+{
+    struct run *run = timer->data;
+
+    if (drain_turn(&run->agent, conf.stop_timeout_ms))
+        run_stop(run);
+}
+
+/* The first signal begins the drain, and the second one cuts it short. */
 static void run_signal(uv_signal_t *handle, int number)
 {
     struct run *run = handle->data;
 
     if (run->agent.closing)
         return;
-    notify("STOPPING=1");
     log_line(LOG_INFO, "stopping", "signal=%d", number);
-    agent_stop(&run->agent, run_stopped, run);
+    if (run->agent.stopping) {
+        run_stop(run);
+        return;
+    }
+    notify("STOPPING=1\nSTATUS=Finishes its open branches");
+    agent_drain(&run->agent);
+    uv_timer_start(&run->drain, run_drain, RUN_DRAIN_TICK_MS, RUN_DRAIN_TICK_MS);
 }
 
 static void run_ready(void)
@@ -345,6 +376,8 @@ static void run_begin(struct run *run, uv_loop_t *loop)
         agent_metrics_start(&run->metrics, run->http, &run->agent);
     uv_signal_init(loop, &run->term);
     uv_signal_init(loop, &run->interrupt);
+    uv_timer_init(loop, &run->drain);
+    run->drain.data = run;
     run->term.data = run;
     run->interrupt.data = run;
     uv_signal_start(&run->term, run_signal, SIGTERM);

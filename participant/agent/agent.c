@@ -241,6 +241,7 @@ static void agent_work(void *arg, const struct wire_work *work)
     for (size_t i = 0; i < work->n_items; i++)
         agent_take_item(a, &work->items[i]);
     agent_take_abandoned(a, &work->abandoned);
+    drain_received(a, work->received);
     for (size_t i = 0; i < a->n_resources; i++)
         scan_turn(&a->resources[i]);
     if (agent_has_more(a, work))
@@ -252,6 +253,8 @@ static void agent_met(void *arg)
     struct agent *a = arg;
 
     a->must_report_resources = true; /* so that the coordinator need not ask for the resources */
+    a->drain.first_pull = 0;
+    a->drain.is_acknowledged = false;
     for (size_t i = 0; i < a->n_resources; i++)
         scan_request(&a->resources[i], false);
 }
@@ -304,6 +307,8 @@ static void agent_sent(void *arg, const struct wire_pull *pull)
     struct agent *a = arg;
 
     a->must_report_resources = a->must_report_resources && pull->n_resources == 0;
+    if (pull->availability.stopping && a->drain.first_pull == 0)
+        a->drain.first_pull = pull->number;
     for (size_t i = 0; i < pull->n_reports; i++) {
         if (pull->reports[i].kind == REPORT_PREPARED)
             crash_point(CRASH_AGENT_VOTED);
@@ -424,6 +429,7 @@ int agent_open(struct agent *a, uv_loop_t *loop, const struct agent_options *opt
 void agent_drain(struct agent *a)
 {
     a->stopping = true;
+    a->drain.began_ms = agent_now(a);
     pull_wake(&a->pull);
 }
 

@@ -10,6 +10,7 @@
  *   scan        looks for prepared branches in the resources, and tracks the progress of recovery
  *   inquire     answers the operator's questions; trace: what is known of one transaction
  *   verdicts    remembers the coordinators' decisions
+ *   drain       decides when a stopping agent may exit
  *   resource    opens, redefines and closes a resource; rm is the interface to its database
  * agent.c and agent_branch.c connect them: work comes in, becomes events of branches, and these lead to
  * actions. There is one loop and one thread, and nothing blocks.
@@ -28,6 +29,7 @@
 #include "libtx/shared/wire/wire.h"
 #include "participant/access/clients.h"
 #include "participant/access/named.h"
+#include "participant/agent/drain.h"
 #include "participant/agent/resource.h"
 #include "participant/agent/statements.h"
 #include "participant/branches/branches.h"
@@ -75,6 +77,7 @@ struct agent {
     bool must_report_resources;
     bool stopping; /* the agent begins no new branches; see agent_drain() */
     bool closing;  /* agent_stop() was called; implies `stopping` */
+    struct drain drain;
     unsigned ticks;
     struct agent_inquiry *inquiries;                      /* the unanswered questions; see inquire.h */
     struct wire_resource resource_states[RESOURCE_LIMIT]; /* the resources that the newest PULL names */
@@ -89,7 +92,7 @@ struct agent {
  * agent_stop() and agent_release(), for what was opened before. */
 int agent_open(struct agent *a, uv_loop_t *loop, const struct agent_options *options, struct tx_error *e);
 /* Reports to the leader that the agent is stopping. The agent then begins no new branches, but goes on serving
- * those that it holds, until agent_stop(). */
+ * those that it holds, until agent_stop(). drain_turn() says when to call that. */
 void agent_drain(struct agent *a);
 /* Rolls active branches back, leaves prepared ones, closes all handles, then calls `stopped`. */
 void agent_stop(struct agent *a, void (*stopped)(void *arg), void *arg);

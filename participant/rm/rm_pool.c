@@ -130,6 +130,8 @@ void rm_conn_close(struct rm_conn *c, int code, const char *why)
     conn_free(c, text);
     if (was_opening)
         pool_failed(p, text);
+    else if (p->n_conns == p->n_opening)
+        p->retry_at_ms = 0; /* the next attempt shows whether the resource is down, so it must not wait */
     if (job != NULL)
         job->dropped(job, code, text);
     pool_kick(p);

@@ -272,6 +272,23 @@ static void test_pauses_grow_up_to_five_seconds(void **state)
     end();
 }
 
+/* The pause after a refused connection must not delay the discovery that the server is gone. */
+static void test_the_last_connection_is_replaced_at_once(void **state)
+{
+    (void)state;
+    begin(1);
+    x.grows = true;
+    submit("12");
+    expect("1@1 +2 ");
+    rm_conn_lost(conn(2), "no slot");
+    expect("-2 ");
+    rm_conn_lost(conn(1), "crash");
+    expect("-1 1:unknown(crash) +3 ");
+    rm_conn_lost(conn(3), "off");
+    expect("-3 down:off 2:unreachable(off) ");
+    end();
+}
+
 static void test_no_job_waits_for_a_server_that_is_down(void **state)
 {
     (void)state;
@@ -411,6 +428,7 @@ int main(void)
         cmocka_unit_test(test_works_leave_two_connections_free),
         cmocka_unit_test(test_it_opens_what_jobs_can_use),
         cmocka_unit_test(test_pauses_grow_up_to_five_seconds),
+        cmocka_unit_test(test_the_last_connection_is_replaced_at_once),
         cmocka_unit_test(test_no_job_waits_for_a_server_that_is_down),
         cmocka_unit_test(test_time_limits),
         cmocka_unit_test(test_unfit_connections_get_no_job),
