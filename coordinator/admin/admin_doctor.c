@@ -18,6 +18,7 @@
 
 #include "coordinator/admin/admin_task.h"
 #include "coordinator/leader/operator/suspects.h"
+#include "coordinator/leader/operator/view_agents.h"
 #include "libtx/shared/util/utf8.h"
 
 enum {
@@ -405,6 +406,53 @@ static void check_agent(const struct leader_resource *r, cJSON *findings)
         add_finding(findings, "ok", "agent", NULL, "served by %s", r->agent);
 }
 
+/* Warns of the first agent in this state and only counts the others, so that a page stays small. */
+static void check_agents_in(enum agent_state state, const struct agent_view *agents, size_t n, cJSON *findings)
+{
+    const struct agent_view *first = NULL;
+    size_t count = 0;
+    char more[64] = "";
+
+    for (size_t i = 0; i < n; i++) {
+        if (agents[i].state == state && count++ == 0)
+            first = &agents[i];
+    }
+    if (first == NULL)
+        return;
+    if (count > 1)
+        snprintf(more, sizeof more, " (and %zu more; see txadmin resources)", count - 1);
+    if (state == AGENT_DOWN)
+        add_finding(findings, "warning", "agents",
+                    "another agent does its work. txadmin resource test NAME says what to do",
+                    "agent %s%s cannot reach it: %s", first->name, more,
+                    first->error != NULL ? first->error : "no reason given");
+    else
+        add_finding(findings, "warning", "agents",
+                    "another agent does its work. Start it, or check its connection to the leader. If it is "
+                    "gone for good, this warning ends after an hour",
+                    "agent %s%s has been silent for %" PRIu64 " s", first->name, more, first->heard_ms / 1000);
+}
+
+/* Reports lost redundancy. If no agent is healthy, check_agent() reports the outage. */
+static void check_balance(const struct admin_task *t, const char *resource, cJSON *findings)
+{
+    struct agent_view agents[VIEW_AGENT_LIMIT];
+    size_t n = view_agents(t->with->leader, t->now, resource, agents);
+    bool has_healthy = false, has_weight = false;
+
+    for (size_t i = 0; i < n; i++) {
+        has_healthy |= agents[i].state < AGENT_SILENT;
+        has_weight |= agents[i].weight > 0;
+    }
+    if (!has_healthy)
+        return;
+    check_agents_in(AGENT_DOWN, agents, n, findings);
+    check_agents_in(AGENT_SILENT, agents, n, findings);
+    if (!has_weight)
+        add_finding(findings, "warning", "weight", "give an agent a weight of 1 or more, and restart it",
+                    "all its agents have weight 0, and get its work only because there is no other");
+}
+
 static void check_lineage(const struct leader_resource *r, cJSON *findings)
 {
     char remedy[512];
@@ -454,6 +502,8 @@ static bool examine_resource(void *arg, const struct leader_resource *r)
         return true;
     findings = add_subject(w->subjects, r->name, &q.into);
     check_agent(r, findings);
+    if (r->up && w->n <= DOCTOR_PAGE) /* an unpaged answer has no room for more */
+        check_balance(w->task, r->name, findings);
     check_lineage(r, findings);
     check_recovery(r, findings);
     if (!r->alive || !r->up)

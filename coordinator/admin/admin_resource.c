@@ -6,6 +6,7 @@
 
 #include "coordinator/admin/admin_task.h"
 #include "coordinator/leader/base/leader_internal.h"
+#include "coordinator/leader/operator/view_agents.h"
 #include "libtx/shared/conf/secret.h"
 
 /* resources: {limit, after} -> one page of resources */
@@ -13,8 +14,8 @@
 /* Collects the resources whose name follows `after`, to sort them by name: the ledger has them in the order of
  * registration. */
 struct resource_items {
+    const struct admin_task *task;
     const char *after;
-    uint64_t wall;
     cJSON **items; /* owned until they are added to the list */
     size_t n, cap;
     bool failed;
@@ -32,7 +33,27 @@ static void add_definition(cJSON *o, const struct leader_resource *r, uint64_t w
         json_add_number(o, "altered_ms", wall > r->altered_ms ? wall - r->altered_ms : 0);
 }
 
-static cJSON *resource_json(const struct leader_resource *r, uint64_t wall)
+static void add_agents(cJSON *to, const struct admin_task *t, const char *resource)
+{
+    struct agent_view agents[VIEW_AGENT_LIMIT];
+    size_t n = view_agents(t->with->leader, t->now, resource, agents);
+    cJSON *list = cJSON_AddArrayToObject(to, "served_by");
+
+    for (size_t i = 0; list != NULL && i < n; i++) {
+        cJSON *o = cJSON_CreateObject();
+
+        admin_add_text(o, "agent", agents[i].name);
+        admin_add_text(o, "address", agents[i].address);
+        admin_add_text(o, "state", view_agent_state(agents[i].state));
+        json_add_number(o, "weight", agents[i].weight);
+        cJSON_AddNumberToObject(o, "share", agents[i].share);
+        json_add_number(o, "heard_ms", agents[i].heard_ms);
+        admin_add_text(o, "error", agents[i].error);
+        cJSON_AddItemToArray(list, o);
+    }
+}
+
+static cJSON *resource_json(const struct admin_task *t, const struct leader_resource *r)
 {
     cJSON *o = cJSON_CreateObject();
     struct admin_recovery recovery = {0};
@@ -40,7 +61,7 @@ static cJSON *resource_json(const struct leader_resource *r, uint64_t wall)
     admin_sum_recovery(&recovery, r);
     admin_add_text(o, "resource", r->name);
     admin_add_text(o, "kind", r->kind);
-    add_definition(o, r, wall);
+    add_definition(o, r, t->wall);
     admin_add_text(o, "agent", r->agent);
     json_add_number(o, "agents", r->agents);
     admin_add_text(o, "address", r->address);
@@ -52,6 +73,7 @@ static cJSON *resource_json(const struct leader_resource *r, uint64_t wall)
     admin_add_recovery(o, &recovery);
     json_add_number(o, "heard_ms", r->heard_ms);
     json_add_number(o, "unfinished", r->unfinished);
+    add_agents(o, t, r->name);
     return o;
 }
 
@@ -70,7 +92,7 @@ static bool collect_resource_item(void *arg, const struct leader_resource *r)
         all->items = more;
         all->cap = all->cap * 2 + 64;
     }
-    all->items[all->n++] = resource_json(r, all->wall);
+    all->items[all->n++] = resource_json(all->task, r);
     return true;
 }
 
@@ -81,7 +103,7 @@ static int compare_resources(const void *a, const void *b)
 
 int admin_resources(struct admin_task *t, struct tx_error *e)
 {
-    struct resource_items all = {.wall = t->wall, .after = json_string(t->question, "after")};
+    struct resource_items all = {.task = t, .after = json_string(t->question, "after")};
     struct admin_list list;
     char key[NAME_LIMIT + 1];
 

@@ -65,6 +65,43 @@ static void add_resource_row(struct table *table, const cJSON *r)
     table_add(table, or_dash(json_text(r, "settings")));
 }
 
+static void add_agent_row(struct table *table, const cJSON *r, const cJSON *agent)
+{
+    char share[16];
+
+    snprintf(share, sizeof share, "%.0f%%", 100 * cJSON_GetNumberValue(json_member(agent, "share")));
+    table_add(table, json_text(r, "resource"));
+    table_add(table, json_text(agent, "agent"));
+    table_add(table, json_text(agent, "state"));
+    table_add_number(table, number_of(agent, "weight"));
+    table_add(table, share);
+    table_add(table, age_text(number_of(agent, "heard_ms")));
+    table_add(table, or_dash(json_text(agent, "error")));
+}
+
+/* Prints the agents of each resource that has several. Coordinators before 0.3.0 list none. */
+static void print_agents(const cJSON *answer)
+{
+    const cJSON *r, *agent;
+    struct table table;
+
+    table_init(&table, "RESOURCE|AGENT|STATE|>WEIGHT|>SHARE|>HEARD|PROBLEM");
+    cJSON_ArrayForEach(r, json_member(answer, "resources"))
+    {
+        const cJSON *agents = json_member(r, "served_by");
+
+        if (cJSON_GetArraySize(agents) < 2)
+            continue;
+        cJSON_ArrayForEach(agent, agents)
+        {
+            add_agent_row(&table, r, agent);
+        }
+    }
+    if (!table_empty(&table))
+        printf("\n");
+    table_print(&table);
+}
+
 enum exit_status verb_resources(const struct arguments *a)
 {
     static const struct list list = {
@@ -73,9 +110,18 @@ enum exit_status verb_resources(const struct arguments *a)
         add_resource_row,
         "No resource is registered: txadmin resource add NAME KIND SETTINGS, or start an agent (txagentd) that "
         "serves one."};
-    cJSON *question = caller_question("resources");
+    cJSON *question = caller_question("resources"), *answer;
+    enum exit_status status = list_fetch(a, question, list.name, &answer);
 
-    return list_print(a, question, &list);
+    cJSON_Delete(question);
+    if (status != EXIT_DONE)
+        return status;
+    if (a->json)
+        return caller_print_answer(answer);
+    list_print_table(answer, &list);
+    print_agents(answer);
+    cJSON_Delete(answer);
+    return EXIT_DONE;
 }
 
 /* Actions that change a resource's definition */

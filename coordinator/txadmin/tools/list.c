@@ -58,18 +58,11 @@ enum exit_status list_fetch(const struct arguments *a, const cJSON *question, co
     return EXIT_DONE;
 }
 
-enum exit_status list_print(const struct arguments *a, cJSON *question, const struct list *l)
+void list_print_table(const cJSON *answer, const struct list *l)
 {
     const cJSON *items, *item;
     struct table table;
-    cJSON *answer;
-    enum exit_status status = list_fetch(a, question, l->name, &answer);
 
-    cJSON_Delete(question);
-    if (status != EXIT_DONE)
-        return status;
-    if (a->json)
-        return caller_print_answer(answer);
     items = json_member(answer, l->name);
     table_init(&table, l->columns);
     cJSON_ArrayForEach(item, items)
@@ -83,6 +76,19 @@ enum exit_status list_print(const struct arguments *a, cJSON *question, const st
         printf("(the first %d of %" PRIu64 ")\n", cJSON_GetArraySize(items), number_of(answer, "total"));
     if (*json_text(answer, "unseen") != '\0')
         printf("(this list may be incomplete: %s)\n", json_text(answer, "unseen"));
+}
+
+enum exit_status list_print(const struct arguments *a, cJSON *question, const struct list *l)
+{
+    cJSON *answer;
+    enum exit_status status = list_fetch(a, question, l->name, &answer);
+
+    cJSON_Delete(question);
+    if (status != EXIT_DONE)
+        return status;
+    if (a->json)
+        return caller_print_answer(answer);
+    list_print_table(answer, l);
     cJSON_Delete(answer);
     return EXIT_DONE;
 }

@@ -18,6 +18,8 @@ enum exit_status list_fetch(const struct arguments *a, const cJSON *question, co
 /* Fetches the list as list_fetch() does, and prints it as a table, or as JSON with --json. Frees the question.
  */
 enum exit_status list_print(const struct arguments *a, cJSON *question, const struct list *l);
+/* Prints the answer of list_fetch() as a table. */
+void list_print_table(const cJSON *answer, const struct list *l);
 
 /* Moves all items of the array `from` to the end of `to`. Frees them if `to` is NULL. */
 void list_move_items(cJSON *from, cJSON *to);

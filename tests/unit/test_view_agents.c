@@ -1,0 +1,130 @@
+/* test_view_agents: how the leader shows operators the agents of a resource. */
+#include "coordinator/leader/operator/view_agents.h"
+#include "tests/unit/leader_kit.h"
+
+enum { RENEW_MS = 250, DEAD_MS = 10001 };
+
+static const struct wire_resource reached = {.name = "bank_a", .kind = "postgresql", .up = 1};
+static const struct wire_resource unreached = {.name = "bank_a", .kind = "postgresql", .error = "refused"};
+
+static struct kit *k;
+static struct agent_view agents[VIEW_AGENT_LIMIT];
+
+static int open_leader(void **state)
+{
+    (void)state;
+    k = kit_bare(NULL);
+    return 0;
+}
+
+static int close_leader(void **state)
+{
+    (void)state;
+    kit_free(k);
+    return 0;
+}
+
+static void report(const char *name, const struct wire_resource *r, uint16_t weight, bool stopping)
+{
+    const struct wire_message m = {.type = WIRE_PULL,
+                                   .pull = {.instance = 1,
+                                            .number = ++k->pulled,
+                                            .name = name,
+                                            .address = "tcp://127.0.0.1:7500",
+                                            .n_resources = 1,
+                                            .resources = r,
+                                            .availability = {RENEW_MS, weight, stopping}}};
+
+    kit_ask(k, &m);
+    kit_turn(k);
+}
+
+/* Returns "name state weight percent" for each agent. */
+static const char *listed(void)
+{
+    static char text[256];
+    size_t n = view_agents(k->d, k->now, "bank_a", agents), len = 0;
+
+    *text = '\0';
+    for (const struct agent_view *a = agents; a < agents + n; a++)
+        len += (size_t)snprintf(text + len, sizeof text - len, "%s %s %u %.0f;", a->name,
+                                view_agent_state(a->state), a->weight, 100 * a->share);
+    return text;
+}
+
+static void test_states_weights_and_shares(void **state)
+{
+    (void)state;
+    assert_string_equal(listed(), "");
+    report("e", &unreached, 5, false);
+    report("d", &reached, 2, true);
+    report("c", &reached, 0, false);
+    report("b", &reached, 3, false);
+    kit_pull_as(k, "a", 1, true, NULL, 0); /* an agent of an earlier release reports no weight */
+    assert_string_equal(listed(), "a serving 1 25;b serving 3 75;c spare 0 0;d stopping 2 0;e down 5 0;");
+    assert_null(agents[0].error);
+    assert_string_equal(agents[4].error, "refused");
+}
+
+static void test_a_dead_agent_stays_for_a_while_and_a_stopped_one_leaves(void **state)
+{
+    const uint64_t steps_ms[] = {4ULL * RENEW_MS, DEAD_MS};
+
+    (void)state;
+    report("dead", &reached, 1, false);
+    report("stopped", &reached, 1, true);
+    for (size_t i = 0; i < 2; i++) {
+        kit_pass(k, steps_ms[i]);
+        report("live", &reached, 1, false);
+        assert_string_equal(listed(), "dead silent 1 0;live serving 1 100;");
+    }
+    k->now += VIEW_SILENT_MS;
+    report("live", &reached, 1, false);
+    assert_string_equal(listed(), "live serving 1 100;");
+}
+
+static void test_dead_agents_do_not_displace_a_live_one(void **state)
+{
+    char name[16];
+
+    (void)state;
+    for (int i = 0; i < VIEW_AGENT_LIMIT + 5; i++) {
+        snprintf(name, sizeof name, "dead-%d", i);
+        report(name, &reached, 1, false);
+    }
+    k->now += DEAD_MS;
+    report("live", &reached, 1, false);
+    assert_int_equal(view_agents(k->d, k->now, "bank_a", agents), VIEW_AGENT_LIMIT);
+    assert_string_equal(agents[VIEW_AGENT_LIMIT - 1].name, "live");
+}
+
+static bool note_up(void *is_up, const struct leader_resource *r)
+{
+    *(bool *)is_up = r->up && r->error == NULL && strcmp(r->agent, "second") == 0;
+    return true;
+}
+
+static void test_one_healthy_agent_keeps_a_resource_up(void **state)
+{
+    bool is_up = false;
+
+    (void)state;
+    report("first", &unreached, 1, false);
+    report("second", &reached, 1, false);
+    leader_each_resource(k->d, k->now, note_up, &is_up);
+    assert_true(is_up);
+}
+
+#define WITH_LEADER(test) cmocka_unit_test_setup_teardown(test, open_leader, close_leader)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        WITH_LEADER(test_states_weights_and_shares),
+        WITH_LEADER(test_a_dead_agent_stays_for_a_while_and_a_stopped_one_leaves),
+        WITH_LEADER(test_dead_agents_do_not_displace_a_live_one),
+        WITH_LEADER(test_one_healthy_agent_keeps_a_resource_up),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
