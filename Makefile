@@ -132,7 +132,7 @@ pc_file = sed -e 's|@PREFIX@|$(PREFIX)|; s|@VERSION@|$(VERSION)|; s|@PG_CFLAGS@|
 COMPLETIONS := $(addprefix share/bash-completion/completions/,$(notdir $(PROGRAMS)))
 install_text := install -m644 /dev/stdin
 # These keep their paths below share/assent, so that the links between them work there.
-MANUAL := README.md LICENSE $(wildcard docs/*.* docs/man/* examples/*.* examples/monitoring/* tests/*/README.md)
+MANUAL := README.md LICENSE $(wildcard docs/*.* docs/man/* examples/*.* examples/*/* tests/*/README.md)
 
 install: all
 	install -d "$(ROOT)/sbin" "$(ROOT)/bin" "$(ROOT)/lib/pkgconfig" "$(ROOT)/include" \

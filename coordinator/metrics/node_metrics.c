@@ -56,6 +56,15 @@ static void node_serve_readiness(void *arg, const struct http_request *request)
     http_answer_text(request, why == NULL ? 200 : 503, why == NULL ? "ok\n" : why);
 }
 
+/* Lets a load balancer find the leader. */
+static void node_serve_leadership(void *arg, const struct http_request *request)
+{
+    const struct node_metrics *m = arg;
+    bool is_leader = leader_is_active(m->with.leader);
+
+    http_answer_text(request, is_leader ? 200 : 503, is_leader ? "ok\n" : "This node does not lead.\n");
+}
+
 /* The group and its log */
 
 static void scrape_role(struct scrape *s, const struct node_metrics *m, const struct replog_status *log)
@@ -232,6 +241,7 @@ void node_metrics_start(struct node_metrics *m, struct http *http, const struct 
     disk_watch_start(&m->disk, options->loop, options->data_dir, options->replog);
     http_route(http, "/metrics", node_serve_metrics, m);
     http_route(http, "/readyz", node_serve_readiness, m);
+    http_route(http, "/leaderz", node_serve_leadership, m);
 }
 
 void node_metrics_stop(struct node_metrics *m)

@@ -1,0 +1,383 @@
+/* test_haproxy: programs reach PostgreSQL, or the coordinators, only through a real HAProxy. It runs the
+ * configurations of examples/haproxy, with this world's addresses. */
+#include <netinet/in.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include "tests/lib/kit.h"
+#include "tests/lib/monitored.h"
+#include "tests/lib/world_impl.h"
+
+enum { NODES = 3, CLIENTS = 3, TRANSFERS = 8000, EDIT_LIMIT = 8 };
+
+static struct kit kit;
+static struct world_process *haproxy;
+
+/* HAProxy */
+
+/* A text of the example, and its replacement. */
+static struct edit {
+    char from[WORLD_NAME_SIZE], to[WORLD_PATH_SIZE];
+} edits[EDIT_LIMIT];
+static size_t n_edits;
+
+static void replace(const char *from, const char *to)
+{
+    assert_true(n_edits < EDIT_LIMIT);
+    snprintf(edits[n_edits].from, sizeof edits->from, "%s", from);
+    snprintf(edits[n_edits++].to, sizeof edits->to, "%s", to);
+}
+
+static void replace_address(const char *from, unsigned port)
+{
+    char to[WORLD_NAME_SIZE];
+
+    snprintf(to, sizeof to, "127.0.0.1:%u", port);
+    replace(from, to);
+}
+
+/* Returns the first edit whose text `at` begins with, or NULL. */
+static const struct edit *find_edit(const char *at)
+{
+    for (size_t i = 0; i < n_edits; i++) {
+        if (strncmp(at, edits[i].from, strlen(edits[i].from)) == 0)
+            return &edits[i];
+    }
+    return NULL;
+}
+
+/* Writes haproxy.cfg: a global section in place of the distribution's, then the edited example. */
+static void configure(const char *example)
+{
+    char path[2 * WORLD_PATH_SIZE], line[WORLD_LINE_SIZE];
+    FILE *in = fopen(example, "r"), *out;
+
+    snprintf(path, sizeof path, "%s/haproxy.cfg", world_dir(kit.world));
+    out = fopen(path, "w");
+    assert_non_null(in);
+    assert_non_null(out);
+    fputs("global\n    log stderr format raw daemon\n    maxconn 200\n", out);
+    while (fgets(line, sizeof line, in) != NULL) {
+        for (const char *at = line; *at != '\0';) {
+            const struct edit *e = find_edit(at);
+
+            if (e != NULL) {
+                fputs(e->to, out);
+                at += strlen(e->from);
+            } else {
+                assert_int_not_equal(strncmp(at, "10.0.0.", 7), 0); /* never contact the example's hosts */
+                fputc(*at++, out);
+            }
+        }
+    }
+    fclose(in);
+    assert_int_equal(fclose(out), 0);
+    n_edits = 0;
+}
+
+/* Returns when HAProxy has logged `ready`. */
+static void start_haproxy(const char *name, const char *ready)
+{
+    haproxy = world_process_new(kit.world, name, WORLD_ARGS("/usr/sbin/haproxy", "-db", "-f", "haproxy.cfg"));
+    world_process_start(haproxy, "ASSENT_HTTP_TOKEN=" MONITORED_TOKEN);
+    world_process_await(haproxy, ready, KIT_SETTLE_MS);
+}
+
+static void start_agents(void)
+{
+    for (int i = 0; i < 2; i++) {
+        kit.agent[i] = world_agent_new(kit.world, i == 0 ? "agent_a" : "agent_b", &kit.bank[i], 1,
+                                       WORLD_ARGS("--scan_interval", "500ms"));
+        world_process_start_ready(kit.agent[i], NULL);
+    }
+    kit_await_agents(&kit);
+}
+
+static void assert_nothing_in_doubt(void)
+{
+    kit_await_admin(&kit, WORLD_ARGS("transactions", "--json"), 0, "\"total\":\t0,");
+}
+
+static int tear_down(void **state)
+{
+    (void)state;
+    return kit_close(&kit, 0);
+}
+
+/* In front of PostgreSQL */
+
+static struct kit_load loads[CLIENTS];
+
+static size_t count_commits(const struct kit_account *account)
+{
+    size_t n = 0;
+
+    for (size_t i = 0; i < account->n; i++)
+        n += account->results[i].rc == TX_OK;
+    return n;
+}
+
+static bool all_have_reached(void *arg)
+{
+    const size_t *goals = arg;
+    bool reached = true;
+
+    for (int i = 0; i < CLIENTS; i++) {
+        kit_hear(loads[i].client, &loads[i].account, 5);
+        reached = reached && count_commits(&loads[i].account) >= goals[i];
+    }
+    return reached;
+}
+
+/* Waits until each client has committed transfers that it began after this call. */
+static void await_commits(void)
+{
+    size_t goals[CLIENTS];
+
+    for (int i = 0; i < CLIENTS; i++) {
+        kit_hear(loads[i].client, &loads[i].account, 100);
+        goals[i] = count_commits(&loads[i].account) + KIT_LOAD_PROGRESS;
+    }
+    assert_true(world_wait(2 * KIT_SETTLE_MS, all_have_reached, goals));
+}
+
+static bool is_synchronous(void *primary)
+{
+    return world_sql_number(primary, "SELECT count(*) FROM pg_stat_replication WHERE sync_state = 'sync'") == 1;
+}
+
+static struct world_server *add_synchronous_standby(struct world_server *primary)
+{
+    struct world_server *standby = world_standby_new(kit.world, "standby", primary, false);
+
+    world_sql(primary, "ALTER SYSTEM SET synchronous_standby_names = 'standby'");
+    world_sql(primary, "SELECT pg_reload_conf()");
+    assert_true(world_wait(KIT_SETTLE_MS, is_synchronous, primary));
+    return standby;
+}
+
+static void balance_servers(unsigned port, struct world_server *primary, const struct world_server *standby)
+{
+    char *check = realpath("examples/haproxy/is-primary", NULL);
+
+    assert_non_null(check);
+    world_sql(primary, "CREATE ROLE haproxy LOGIN");
+    replace("/usr/local/bin/is-primary", check);
+    free(check);
+    replace_address("10.0.0.10:5432", port);
+    replace_address("10.0.0.11:5432", world_server_port(primary));
+    replace_address("10.0.0.12:5432", world_server_port(standby));
+    configure("examples/haproxy/postgresql.cfg");
+    start_haproxy("haproxy", "postgresql/db2 is DOWN");
+}
+
+/* Takes a dead server out of the world, so that the checks of the books don't ask it. */
+static void discard_server(struct world_server *dead)
+{
+    struct world *w = kit.world;
+    size_t i = 0;
+
+    while (w->servers[i] != dead)
+        i++;
+    w->servers[i] = w->servers[--w->n_servers];
+    world_server_release(dead);
+}
+
+static int set_up_banks(void **state)
+{
+    (void)state;
+    kit_open(&kit, "haproxy", &(struct kit_options){.no_agents = true});
+    return 0;
+}
+
+static void test_the_primary_is_switched_under_load(void **state)
+{
+    struct world_server *primary = kit.bank[1], *standby = add_synchronous_standby(primary);
+    struct world_server front = *primary; /* bank_b as the programs see it */
+
+    (void)state;
+    front.port = world_port(kit.world);
+    balance_servers(front.port, primary, standby);
+    kit.bank[1] = &front;
+    start_agents();
+    loads[0].client = kit_start_transfers(&kit, KIT_CROWD, TRANSFERS, NULL);
+    loads[1].client = kit_start_transfers(&kit, KIT_REMOTE, TRANSFERS, "KIT_ROW=10");
+    loads[2].client = kit_start_transfers(&kit, KIT_PARALLEL, TRANSFERS, "KIT_ROW=11");
+    kit.bank[1] = standby;
+    await_commits();
+
+    world_server_kill(primary);
+    world_standby_promote(standby);
+    discard_server(primary);
+    world_process_await(haproxy, "postgresql/db2 is UP", KIT_SETTLE_MS);
+    await_commits();
+
+    for (int i = 0; i < CLIENTS; i++) {
+        world_process_kill(loads[i].client);
+        kit_hear(loads[i].client, &loads[i].account, KIT_SETTLE_MS);
+    }
+    for (int i = 0; i < CLIENTS; i++)
+        kit_assert_results(&kit, &loads[i].account);
+    assert_nothing_in_doubt();
+}
+
+/* In front of the coordinators */
+
+static int walls[NODES + 1]; /* by node id; 0 if the node advertises its real address */
+
+static void set_flag(struct world_process *p, const char *flag, const char *value)
+{
+    char **arg = p->argv;
+
+    while (*arg != NULL && strcmp(*arg, flag) != 0)
+        arg++;
+    if (*arg == NULL)
+        *arg = strdup(flag);
+    free(arg[1]);
+    arg[1] = strdup(value);
+}
+
+/* Makes the node advertise an address that never answers, like one behind a firewall. */
+static void hide_node(unsigned id)
+{
+    unsigned port = world_port(kit.world);
+    struct sockaddr_in at = {
+        .sin_family = AF_INET, .sin_port = htons((uint16_t)port), .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
+    char address[WORLD_NAME_SIZE];
+
+    walls[id] = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    assert_int_equal(setsockopt(walls[id], SOL_SOCKET, SO_REUSEADDR, &(int){1}, sizeof(int)), 0);
+    assert_int_equal(bind(walls[id], (struct sockaddr *)&at, sizeof at), 0);
+    assert_int_equal(listen(walls[id], 0), 0);
+    snprintf(address, sizeof address, "tcp://127.0.0.1:%u", port);
+    set_flag(kit.node[id], "--advertise", address);
+}
+
+/* Gives the stopped node an HTTP endpoint, and puts its addresses into the example. */
+static void balance_node(unsigned id)
+{
+    const char *address = world_node_address(kit.world, id) + strlen("tcp://");
+    char from[WORLD_NAME_SIZE], to[WORLD_PATH_SIZE];
+    struct monitored http;
+
+    monitored_init(&http, kit.world);
+    set_flag(kit.node[id], "--http_listen", http.listen);
+    set_flag(kit.node[id], "--http_token_file", http.token_file);
+    snprintf(from, sizeof from, "10.0.0.%u:7401 check port 7480", id);
+    snprintf(to, sizeof to, "%s check port %u", address, http.port);
+    replace(from, to);
+    snprintf(from, sizeof from, "10.0.0.%u:7401", id);
+    replace(from, address);
+}
+
+/* From here on, agents, clients and txadmin get only HAProxy's address. */
+static void open_group(bool is_hidden)
+{
+    unsigned port;
+
+    kit_open(&kit, "haproxy", &(struct kit_options){.nodes = NODES, .no_agents = true});
+    for (unsigned id = 1; id <= NODES; id++) {
+        world_process_kill(kit.node[id]);
+        balance_node(id);
+        if (is_hidden)
+            hide_node(id);
+        world_process_start(kit.node[id], NULL);
+    }
+    port = world_port(kit.world);
+    replace_address("10.0.0.10:7401", port);
+    configure("examples/haproxy/coordinators.cfg");
+    start_haproxy("haproxy", "is DOWN");
+    snprintf(kit.world->coordinators, sizeof kit.world->coordinators, "tcp://127.0.0.1:%u", port);
+    kit_await_admin(&kit, WORLD_ARGS("node", "list", "--wait"), 0, "leader");
+    start_agents();
+}
+
+static int set_up_reachable(void **state)
+{
+    (void)state;
+    open_group(false);
+    return 0;
+}
+
+static int set_up_hidden(void **state)
+{
+    (void)state;
+    open_group(true);
+    return 0;
+}
+
+static int tear_down_hidden(void **state)
+{
+    for (unsigned id = 1; id <= NODES; id++)
+        close(walls[id]);
+    return tear_down(state);
+}
+
+static void await_progress(void)
+{
+    kit_load_drain(&kit);
+    kit_load_progress(&kit, KIT_LOAD_PROGRESS);
+}
+
+static void test_the_leader_hands_over_and_dies(void **state)
+{
+    unsigned leader = kit_await_group(&kit) % NODES + 1;
+
+    (void)state;
+    kit_load_begin(&kit, KIT_MIXED);
+    kit_make_leader(&kit, leader);
+    await_progress();
+    world_process_kill(kit.node[leader]);
+    await_progress();
+    kit_load_end(&kit);
+    assert_nothing_in_doubt();
+    kit_await_admin(&kit, WORLD_ARGS("node", "list"), 0, "down");
+    world_process_start_ready(kit.node[leader], NULL);
+}
+
+/* The client's session of two seconds may expire before HAProxy has noticed. */
+static void test_the_leader_freezes(void **state)
+{
+    unsigned leader = kit_await_group(&kit);
+
+    (void)state;
+    kit_load_begin(&kit, KIT_MIXED);
+    world_process_signal(kit.node[leader], SIGSTOP);
+    await_progress();
+    assert_int_not_equal(world_group_leader(kit.world, NODES), leader);
+    world_process_signal(kit.node[leader], SIGCONT);
+    kit_load_end_mixed(&kit);
+    assert_nothing_in_doubt();
+}
+
+static void test_doctor_reports_a_lost_majority(void **state)
+{
+    unsigned leader = kit_await_group(&kit);
+
+    (void)state;
+    world_process_kill(kit.node[leader]);
+    world_process_kill(kit.node[leader % NODES + 1]);
+    kit_await_admin(&kit, WORLD_ARGS("doctor"), 3, "no majority");
+}
+
+int main(int argc, char **argv)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(test_the_primary_is_switched_under_load, set_up_banks, tear_down),
+        cmocka_unit_test_setup_teardown(test_the_leader_hands_over_and_dies, set_up_reachable, tear_down),
+    };
+    const struct CMUnitTest hidden[] = {
+        cmocka_unit_test(test_the_leader_hands_over_and_dies),
+        cmocka_unit_test(test_the_leader_freezes),
+        cmocka_unit_test(test_doctor_reports_a_lost_majority),
+    };
+    int failed;
+
+    kit_main(argc, argv);
+    failed = cmocka_run_group_tests_name("haproxy", tests, NULL, NULL);
+    return failed + cmocka_run_group_tests_name("hidden nodes", hidden, set_up_hidden, tear_down_hidden) != 0;
+}
