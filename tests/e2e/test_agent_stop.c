@@ -1,8 +1,9 @@
 /* test_agent_stop: an agent that is stopped lets its open branches finish, for a limited time. An agent that
  * loses its database says so. bank_a is PostgreSQL, and bank_b is MariaDB. */
+#include <pthread.h>
 #include <signal.h>
 #include <stdlib.h>
-#include <string.h>
+#include <time.h>
 
 #include "tests/e2e/banks_kit.h"
 
@@ -148,6 +149,40 @@ static void test_a_resource_is_down_only_if_it_refuses_connections(void **state)
     kit_await_agents(&kit);
 }
 
+static void *exec_in_vain(void *t)
+{
+    return txn_exec(t, "bank_a", "SELECT 1", 0, NULL, NULL, NULL) != TX_OK ? t : NULL;
+}
+
+static bool backend_is_gone(void *pid)
+{
+    return kill(*(pid_t *)pid, 0) != 0;
+}
+
+/* A backend that ends with a statement unread sends an error message, and then resets the connection. */
+static void test_a_reset_after_the_last_message_is_noticed(void **state)
+{
+    txn *t = begin_in_both();
+    pid_t backend = (pid_t)world_sql_number(
+        kit.bank[0], "SELECT pid FROM pg_locks WHERE relation = 'receipts'::regclass AND pid IS NOT NULL");
+    pthread_t thread;
+    void *failed;
+
+    (void)state;
+    assert_true(backend > 0);
+    kill(backend, SIGSTOP);
+    pthread_create(&thread, NULL, exec_in_vain, t);
+    world_sleep_ms(500); /* if the statement comes later, it fails in the ordinary way */
+    world_process_signal(kit.agent[0], SIGSTOP);
+    kill(backend, SIGTERM);
+    kill(backend, SIGCONT);
+    assert_true(world_wait(KIT_SETTLE_MS, backend_is_gone, &backend));
+    world_process_signal(kit.agent[0], SIGCONT);
+    assert_int_equal(pthread_timedjoin_np(thread, &failed, &(struct timespec){time(NULL) + 60, 0}), 0);
+    assert_non_null(failed);
+    assert_rolled_back(t);
+}
+
 static int set_up(void **state)
 {
     const struct tx_client_options options = {.coordinators = world_coordinators(kit.world),
@@ -180,6 +215,7 @@ int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
         TEST(test_a_resource_is_down_only_if_it_refuses_connections),
+        TEST(test_a_reset_after_the_last_message_is_noticed),
         TEST(test_open_branches_commit_during_the_drain),
         TEST(test_a_second_signal_stops_at_once),
         TEST(test_an_agent_stops_without_a_leader),

@@ -176,6 +176,13 @@ static void conn_poll(uv_poll_t *handle, int status, int events)
 {
     struct pg_conn *c = handle->data;
 
+    /* libuv stops watching after an error. But libpq may first read the server's last message, and find the
+     * error only in a later read. */
+    if (status != 0) {
+        rm_socket_pause(&c->base);
+        if (!rm_socket_watch(&c->base, c->base.fd, UV_READABLE, conn_poll))
+            rm_conn_break(&c->base);
+    }
     if (status == 0 && (events & UV_WRITABLE) != 0 && !conn_flush(c)) {
         rm_conn_lost(&c->base, "connection lost");
         return;
