@@ -261,19 +261,48 @@ const groupView = (status) => [
 // `lag` compares with the answering node, which may itself be behind.
 const behind = (status, node) => Math.max(...status.nodes.map((n) => n.last_index ?? 0)) - node.last_index;
 
+// Returns the agents of the resources that have several.
+const sharingAgents = (resources) =>
+    resources.filter((r) => r.served_by?.length > 1)
+        .flatMap(({resource, up, served_by : agents}) => agents.map((a) => ({...a, resource, up})));
+const hasFailed = (a) => a.state === 'down' || a.state === 'silent';
+// Counts each agent once, and leaves out resources that are down altogether.
+const countFailedAgents = (resources) =>
+    new Set(sharingAgents(resources).filter((a) => a.up && hasFailed(a)).map((a) => a.agent)).size;
+
+const agentsView =
+    (agents) => [table('Agents that share a resource', agents, {
+                     Resource : (a) => a.resource,
+                     Agent : (a) => element('b', {}, a.agent),
+                     State : (a) => toned(hasFailed(a)            ? 'bad'
+                                          : a.state === 'serving' ? 'good'
+                                                                  : 'quiet',
+                                          a.state === 'silent' ? `silent for ${age(a.heard_ms)}` : a.state),
+                     Weight : (a) => a.weight,
+                     Share : (a) => `${Math.round(100 * a.share)}%`,
+                 }),
+                 agents.map((a) => a.error &&
+                                   element('p', {class : 'bad'}, `${a.agent} for ${a.resource}: ${a.error}`)),
+];
+
 function resourcesView({ resources, total, truncated }) {
   if (total === 0) return note('None yet. Start txagentd beside a database.');
   return [
-    table(null, [...resources].sort((a, b) => a.up - b.up), {
-      Resource: (r) => element('b', {}, r.resource),
-      Kind: (r) => r.kind,
-      State: (r) => (r.up ? toned('good', 'up') : toned('bad', r.alive ? 'down' : 'no agent')),
-      Agent: (r) => r.agent && [r.agent, r.agents > 1 && ` +${r.agents - 1}`, !r.alive && `, silent for ${age(r.heard_ms)}`],
-      'In doubt': (r) => (r.up ? [r.in_doubt, r.in_doubt > 0 && `, oldest ${age(r.oldest_ms)}`] : 'not known'),
-      Recovery: (r) => r.recovery && `${r.recovery.resolved} of ${r.recovery.found}`,
-    }),
-    resources.map((r) => r.error && element('p', { class: 'bad' }, `${r.resource}: ${r.error}`)),
-    truncated && note(`These are ${resources.length} of ${total}. `, code('txadmin resources'), ' lists all.'),
+      table(null, [...resources ].sort((a, b) => a.up - b.up), {
+          Resource : (r) => element('b', {}, r.resource),
+          Kind : (r) => r.kind,
+          State : (r) => (r.up ? toned('good', 'up') : toned('bad', r.alive ? 'down' : 'no agent')),
+          Agent : (r) =>
+              r.agent &&
+              [ r.agent, r.agents > 1 && ` +${r.agents - 1}`, !r.alive && `, silent for ${age(r.heard_ms)}` ],
+          'In doubt' : (r) =>
+              (r.up ? [ r.in_doubt, r.in_doubt > 0 && `, oldest ${age(r.oldest_ms)}` ] : 'not known'),
+          Recovery : (r) => r.recovery && `${r.recovery.resolved} of ${r.recovery.found}`,
+      }),
+      resources.map((r) => r.error && element('p', {class : 'bad'}, `${r.resource}: ${r.error}`)),
+      agentsView(sharingAgents(resources)),
+      truncated &&
+          note(`These are ${resources.length} of ${total}. `, code('txadmin resources'), ' lists all.'),
   ];
 }
 
@@ -364,8 +393,13 @@ function summary(transactions) {
     resources && some(status.resources.total - status.resources.up, 'resource is down', 'resources are down'),
   ].filter(Boolean);
   const live = transactions.filter((t) => !isHarmless(t));
-  const all = [...urgent, live.some(isEnding) && some(total - transactions.length + live.length, 'unfinished transaction'),
-    some(status.nodes.filter((n) => !n.alive).length, 'node is down', 'nodes are down'), status.warning].filter(Boolean);
+  const all = [
+      ...urgent,
+      live.some(isEnding) && some(total - transactions.length + live.length, 'unfinished transaction'),
+      resources &&
+          some(countFailedAgents(resources.resources), 'agent is down or silent', 'agents are down or silent'),
+      some(status.nodes.filter((n) => !n.alive).length, 'node is down', 'nodes are down'), status.warning
+  ].filter(Boolean);
   if (all.length > 0) return [urgent.length > 0 ? 'bad' : 'warn', all.join(' · ')];
   return resources ? ['good', 'All nodes and resources are up, and no commit is stuck.'] : ['quiet', 'All nodes are up. This one is a follower.'];
 }

@@ -21,6 +21,7 @@ static txn *stuck[STUCK_LIMIT];
 static int n_stuck;
 static PGconn *conn, *victim;
 static MYSQL *mariadb_victim;
+static struct world_process *second_agent;
 
 static void open_nodes(const char *token)
 {
@@ -64,6 +65,7 @@ static void open_scene(char *token)
         world_process_start_ready(kit.agent[i], NULL);
     }
     kit_await_agents(&kit);
+    second_agent = world_agent_new(kit.world, "agent_c", &kit.bank[1], 1, WORLD_ARGS("--weight", "3"));
     conn = kit_connect(&kit, 0);
     setenv("ASSENT_COORDINATORS", world_coordinators(kit.world), 1);
     if (tx_client_open(&client, &options, &e) != TX_OK)
@@ -235,9 +237,10 @@ static void run_txadmin(char *words)
 
 static struct world_process *process_named(const char *name)
 {
-    struct world_process *const all[] = {kit.node[1], kit.node[2], kit.node[3], kit.agent[0], kit.agent[1]};
+    struct world_process *const all[] = {kit.node[1],  kit.node[2],  kit.node[3],
+                                         kit.agent[0], kit.agent[1], second_agent};
 
-    for (size_t i = 0; i < NODES + 2; i++)
+    for (size_t i = 0; i < NODES + 3; i++)
         if (strcmp(world_process_name(all[i]), name) == 0)
             return all[i];
     world_fail(kit.world, "no process %s", name);

@@ -68,202 +68,250 @@ async function runOffered(id, verb) {
 }
 
 const steps = {
-  async 'a healthy group, with plots from before the page was opened'() {
-    const end = Date.now() + LOAD_SECONDS * 1000;
-    for (; Date.now() < end; await sleep(200)) await order('transfer 3');
-    await until(async () => {
-      await order('transfer 2');
-      return (await (await fetch(url(1, 'api/history'))).json()).steps.some(([, , commits]) => commits > 0);
-    });
-    await page.goto(url(1));
-    await see('#summary', 'no commit is stuck');
-    await see('#group tr', /1 \(this\)leaderup0 entries/);
-    await see('#resources tr', /bank_bmariadbupagent_b/);
-    for (const plot of ['#throughput svg', '#latency svg']) {
-      assert.match(await page.getAttribute(plot, 'aria-label'), /highest value is [0.]*[1-9]/);
-    }
-  },
+    async 'a healthy group, with plots from before the page was opened'() {
+        const end = Date.now() + LOAD_SECONDS * 1000;
+        for (; Date.now() < end; await sleep(200))
+            await order('transfer 3');
+        await until(async () => {
+            await order('transfer 2');
+            return (await (await fetch(url(1, 'api/history'))).json()).steps.some(([, ,
+                                                                                    commits ]) => commits > 0);
+        });
+        await page.goto(url(1));
+        await see('#summary', 'no commit is stuck');
+        await see('#group tr', /1 \(this\)leaderup0 entries/);
+        await see('#resources tr', /bank_bmariadbupagent_b/);
+        for (const plot of ['#throughput svg', '#latency svg']) {
+            assert.match(await page.getAttribute(plot, 'aria-label'), /highest value is [0.]*[1-9]/);
+        }
+    },
 
-  async 'latency is one line although the node was idle between commits'() {
-    const measured = [[8000, 2000, 1, 0, 900, 1000], [6000, 2000, 0, 0, 0, 0], [4000, 2000, 1, 0, 700, 1000]];
-    const pieces = async () => (await page.getAttribute('#latency path', 'd')).match(/[ML]/g)?.join('');
-    await page.route('**/api/history', (route) => route.fulfill({ json: { ok: true, steps: measured } }));
-    await until(async () => await pieces() === 'ML');
-    measured.splice(1, 1); // the node has not measured this step
-    await until(async () => await pieces() === 'MM');
-    await page.unrouteAll({ behavior: 'wait' });
-  },
+    async 'several agents of a resource show with their weights and shares'() {
+        assert.equal(await page.locator('#resources table').count(), 1);
+        await order('start agent_c');
+        await see('#resources tr', 'bank_bagent_bserving125%');
+        await see('#resources tr', 'bank_bagent_cserving375%');
+    },
 
-  async 'a deadlock names its victim and what each member waited for'() {
-    const victim = await order(`deadlock ${HOSTILE}`);
-    await see('#deadlocks tr', `${victim} victimshoplock "${HOSTILE}"`);
-    await see('#deadlocks tr', 'a lock in bank_a');
-  },
+    async 'a dead agent leaves its resource up'() {
+        await order('kill agent_c');
+        await see('#resources tr', /bank_bagent_csilent for \d+ s30%/);
+        await see('#resources tr', 'bank_bagent_bserving1100%');
+        await see('#resources tr', 'bank_bmariadbupagent_b');
+        await see('#summary .warn', '1 agent is down or silent');
+        await pictures('agents');
+        await order('start agent_c');
+        await see('#summary', 'no commit is stuck');
+    },
 
-  async 'a stuck branch rises above an older one once it blocks a session'() {
-    await order('stick refund 208');
-    await see('summary', 'holds');
-    checkout = await order('stick checkout 4711');
-    await see('details:nth-of-type(2)', /checkout 4711.*holds/);
-    for (const key of ['Tab', 'Tab', 'Tab', 'Enter']) await page.keyboard.press(key);
-    const pid = await order('block billing');
-    await see('details:first-of-type', /checkout 4711.*in doubt.*blocks 1 session/);
-    await see('details tr', new RegExp(`bank_a${pid}appbilling.*UPDATE accounts`));
-    await see('#summary', '1 transaction blocks others');
-    assert.equal(await focusedRow(), checkout);
-    await pictures('stuck');
-  },
+    async "an agent's error stays text"() {
+        await page.route('**/api/resources', async (route) => {
+            const json = await (await route.fetch()).json();
+            json.resources[1].served_by[1].error = HOSTILE;
+            await route.fulfill({json});
+        });
+        await see('#resources p', `agent_c for bank_b: ${HOSTILE}`);
+        await page.unrouteAll({behavior : 'wait'});
+    },
 
-  async 'the lock that somebody waits for comes first, and reading a catalog does not count'() {
-    const locks = row(checkout).locator('table', { hasText: 'Mode' }).locator('tbody tr');
-    assert.match(await locks.first().textContent(), /transactionid/);
-    assert.doesNotMatch((await locks.allTextContents()).join(), /pg_/);
-  },
+    async 'latency is one line although the node was idle between commits'() {
+        const measured =
+            [ [ 8000, 2000, 1, 0, 900, 1000 ], [ 6000, 2000, 0, 0, 0, 0 ], [ 4000, 2000, 1, 0, 700, 1000 ] ];
+        const pieces = async () => (await page.getAttribute('#latency path', 'd')).match(/[ML]/g)?.join('');
+        await page.route('**/api/history', (route) => route.fulfill({json : {ok : true, steps : measured}}));
+        await until(async () => await pieces() === 'ML');
+        measured.splice(1, 1); // the node has not measured this step
+        await until(async () => await pieces() === 'MM');
+        await page.unrouteAll({behavior : 'wait'});
+    },
 
-  async 'the keyboard copies the command, and a refresh keeps focus and selection'() {
-    const command = `txadmin resolve ${checkout} abort`;
-    for (const key of ['Tab', 'Enter']) await page.keyboard.press(key);
-    assert.equal(await page.evaluate(() => navigator.clipboard.readText()), command);
-    await nextRefresh();
-    await nextRefresh();
-    assert.equal(await page.evaluate(() => getSelection().toString()), command);
-    assert.equal(await focusedRow(), checkout);
-  },
+    async 'a deadlock names its victim and what each member waited for'() {
+        const victim = await order(`deadlock ${HOSTILE}`);
+        await see('#deadlocks tr', `${victim} victimshoplock "${HOSTILE}"`);
+        await see('#deadlocks tr', 'a lock in bank_a');
+    },
 
-  async 'contrast and structure pass axe, and nothing is wider than the screen'() {
-    await page.evaluate(axe.source);
-    await eachLook(async (width, scheme) => {
-      assert(await page.evaluate(() => document.documentElement.scrollWidth) <= width);
-      if ((width === 390) !== (scheme === 'dark')) return; // each width and each scheme once
-      const violations = await page.evaluate(async () => (await window.axe.run({ resultTypes: ['violations'] })).violations);
-      assert.deepEqual(violations.map((v) => `${v.id}: ${v.nodes[0].html}`), []);
-    });
-  },
+    async 'a stuck branch rises above an older one once it blocks a session'() {
+        await order('stick refund 208');
+        await see('summary', 'holds');
+        checkout = await order('stick checkout 4711');
+        await see('details:nth-of-type(2)', /checkout 4711.*holds/);
+        for (const key of ['Tab', 'Tab', 'Tab', 'Enter'])
+            await page.keyboard.press(key);
+        const pid = await order('block billing');
+        await see('details:first-of-type', /checkout 4711.*in doubt.*blocks 1 session/);
+        await see('details tr', new RegExp(`bank_a${pid}appbilling.*UPDATE accounts`));
+        await see('#summary', '1 transaction blocks others');
+        assert.equal(await focusedRow(), checkout);
+        await pictures('stuck');
+    },
 
-  async 'the offered commands make it vanish, but not from a paused page'() {
-    await runOffered(checkout, 'resolve');
-    await see('summary', /checkout 4711.*heuristic, harmless.*blocks nobody/);
-    await see('.banner', /^1 unfinished transaction$/); // the older one
-    await see('.command', 'forget');
-    await page.click('#pause');
-    await runOffered(checkout, 'forget');
-    await sleep(2500);
-    assert.equal(await row(checkout).count(), 1);
-    await page.click('#pause');
-    await row(checkout).waitFor({ state: 'detached' });
-  },
+    async 'the lock that somebody waits for comes first, and reading a catalog does not count'() {
+        const locks = row(checkout).locator('table', {hasText : 'Mode'}).locator('tbody tr');
+        assert.match(await locks.first().textContent(), /transactionid/);
+        assert.doesNotMatch((await locks.allTextContents()).join(), /pg_/);
+    },
 
-  async 'hostile names stay text'() {
-    const id = await order(`stick ${HOSTILE}`);
-    await order(`block ${HOSTILE}`);
-    await row(id).locator('summary').click();
-    assert.equal(await row(id).locator('summary b').textContent(), HOSTILE);
-    assert.equal(await row(id).locator('[data-label=Application]').textContent(), HOSTILE);
-    assert.equal(await page.locator('img').count(), 0);
-  },
+    async 'the keyboard copies the command, and a refresh keeps focus and selection'() {
+        const command = `txadmin resolve ${checkout} abort`;
+        for (const key of ['Tab', 'Enter'])
+            await page.keyboard.press(key);
+        assert.equal(await page.evaluate(() => navigator.clipboard.readText()), command);
+        await nextRefresh();
+        await nextRefresh();
+        assert.equal(await page.evaluate(() => getSelection().toString()), command);
+        assert.equal(await focusedRow(), checkout);
+    },
 
-  async 'no text from an agent or a database becomes markup or carries control characters'() {
-    const id = await order('stick texts');
-    const bad = `${HOSTILE}\u001b\u0085\u202e\u2066!`;
-    const spoil = (change) => async (route) => {
-      const json = await (await route.fetch()).json();
-      change(json);
-      await route.fulfill({ json });
-    };
-    await page.route('**/api/resources', spoil(({ resources: [r] }) => Object.assign(r, { error: bad, agent: bad })));
-    await page.route('**/api/transactions', spoil(({ transactions }) =>
-      Object.assign(transactions.find((t) => t.id === id) ?? {}, { name: bad, application: bad, reason: bad, next: bad })));
-    await page.route(`**/api/show/${id}`, spoil(({ transaction }) => {
-      const [blocked, locks] = [[{ user: bad, application: bad, query: bad }], [{ type: bad, relation: bad, mode: bad }]];
-      Object.assign(transaction.branches[0], { problem: bad, inspection: { prepared: true, owner: bad, blocked, locks } });
-      transaction.witnesses = [{ resource: 'bank_a', unanswered: bad }];
-    }));
-    await row(id).locator('summary').click();
-    const text = () => page.locator('#transactions, #resources').allTextContents().then((all) => all.join(''));
-    await row(id).locator('[data-label=Query]').waitFor();
-    await see('#resources p', 'onerror');
-    assert.doesNotMatch(await text(), /[\p{Cc}\p{Bidi_Control}]/u);
-    assert.equal((await text()).split(`${HOSTILE}    !`).length - 1, 15);
-    assert.equal(await page.locator('img').count(), 0);
-    await page.unrouteAll({ behavior: 'wait' });
-    await runOffered(id, 'resolve');
-    await runOffered(id, 'forget');
-  },
+    async 'contrast and structure pass axe, and nothing is wider than the screen'() {
+        await page.evaluate(axe.source);
+        await eachLook(async (width, scheme) => {
+            assert(await page.evaluate(() => document.documentElement.scrollWidth) <= width);
+            if ((width === 390) !== (scheme === 'dark'))
+                return; // each width and each scheme once
+            const violations = await page.evaluate(
+                async () => (await window.axe.run({resultTypes : [ 'violations' ]})).violations);
+            assert.deepEqual(violations.map((v) => `${v.id}: ${v.nodes[0].html}`), []);
+        });
+    },
 
-  async 'an open transaction has its name, and can only be aborted'() {
-    const id = await order('leave-open report 9');
-    await row(id).locator('summary', { hasText: /report 9.*open.*locks not known/ }).click();
-    await row(id).locator('tr', { hasText: 'bank_bremoteopen' }).waitFor();
-    await row(id).getByText('It may have more branches').waitFor();
-    await row(id).locator('.command').waitFor();
-    assert.deepEqual(await row(id).locator('.command code').allTextContents(), [`txadmin resolve ${id} abort`]);
-  },
+    async 'the offered commands make it vanish, but not from a paused page'() {
+        await runOffered(checkout, 'resolve');
+        await see('summary', /checkout 4711.*heuristic, harmless.*blocks nobody/);
+        await see('.banner', /^1 unfinished transaction$/); // the older one
+        await see('.command', 'forget');
+        await page.click('#pause');
+        await runOffered(checkout, 'forget');
+        await sleep(2500);
+        assert.equal(await row(checkout).count(), 1);
+        await page.click('#pause');
+        await row(checkout).waitFor({state : 'detached'});
+    },
 
-  async 'named locks show with their owners and waiters'() {
-    const id = await order(`contend ${HOSTILE}`);
-    await see('#locks tr', `${HOSTILE}exclusiveheld`);
-    await see('#locks tr', `${HOSTILE}exclusivewaiting`);
-    await see('#locks tr', id);
-    await row(id).locator('summary', { hasText: 'blocks 1 request for a named lock' }).waitFor();
-    await pictures('locks');
-    await order('release all');
-    await page.locator('#locks').waitFor({ state: 'hidden' });
-  },
+    async 'hostile names stay text'() {
+        const id = await order(`stick ${HOSTILE}`);
+        await order(`block ${HOSTILE}`);
+        await row(id).locator('summary').click();
+        assert.equal(await row(id).locator('summary b').textContent(), HOSTILE);
+        assert.equal(await row(id).locator('[data-label=Application]').textContent(), HOSTILE);
+        assert.equal(await page.locator('img').count(), 0);
+    },
 
-  async 'MariaDB cannot say which branch blocks a session, but a finished one does not'() {
-    const innocent = await order('stick-mariadb innocent');
-    await order('stick-mariadb culprit');
-    const thread = await order('block-mariadb 3600');
-    await see('summary', /culprit.*may block 1 session/);
-    await row(innocent).locator('summary', { hasText: 'may block 1 session' }).click();
-    await see('details tr', new RegExp(`bank_b${thread}app.*FOR UPDATE`));
-    await see('#summary', '1 transaction blocks others · 2 transactions may block others');
-    assert.match(await order(`txadmin show ${innocent}`), /bank_b may wait for another branch/);
-    await pictures('mariadb');
-    await runOffered(innocent, 'resolve');
-    await see('summary', /innocent.*heuristic.*blocks nobody/);
-    await runOffered(innocent, 'forget');
-  },
+    async 'no text from an agent or a database becomes markup or carries control characters'() {
+        const id = await order('stick texts');
+        const bad = `${HOSTILE}\u001b\u0085\u202e\u2066!`;
+        const spoil = (change) => async (route) => {
+            const json = await (await route.fetch()).json();
+            change(json);
+            await route.fulfill({json});
+        };
+        await page.route('**/api/resources',
+                         spoil(({resources : [ r ]}) => Object.assign(r, {error : bad, agent : bad})));
+        await page.route('**/api/transactions',
+                         spoil(({transactions}) =>
+                                   Object.assign(transactions.find((t) => t.id === id) ?? {},
+                                                 {name : bad, application : bad, reason : bad, next : bad})));
+        await page.route(`**/api/show/${id}`, spoil(({transaction}) => {
+                             const [blocked, locks] = [
+                                 [ {user : bad, application : bad, query : bad} ],
+                                 [ {type : bad, relation : bad, mode : bad} ]
+                             ];
+                             Object.assign(
+                                 transaction.branches[0],
+                                 {problem : bad, inspection : {prepared : true, owner : bad, blocked, locks}});
+                             transaction.witnesses = [ {resource : 'bank_a', unanswered : bad} ];
+                         }));
+        await row(id).locator('summary').click();
+        const text = () =>
+            page.locator('#transactions, #resources').allTextContents().then((all) => all.join(''));
+        await row(id).locator('[data-label=Query]').waitFor();
+        await see('#resources p', 'onerror');
+        assert.doesNotMatch(await text(), /[\p{Cc}\p{Bidi_Control}]/u);
+        assert.equal((await text()).split(`${HOSTILE}    !`).length - 1, 15);
+        assert.equal(await page.locator('img').count(), 0);
+        await page.unrouteAll({behavior : 'wait'});
+        await runOffered(id, 'resolve');
+        await runOffered(id, 'forget');
+    },
 
-  async 'the routes offer no other verb, and require the token'() {
-    for (const path of ['backup', 'keys', `forget/${checkout}`, 'show/', `show/${checkout}","verb":"forget`]) {
-      assert.equal((await fetch(url(1, `api/${path}`))).status, 404, path);
-    }
-    assert.equal((await fetch(url(3, 'api/status'))).status, 401);
-    assert.equal((await (await fetch(url(2, 'api/transactions'))).json()).ok, false);
-  },
+    async 'an open transaction has its name, and can only be aborted'() {
+        const id = await order('leave-open report 9');
+        await row(id).locator('summary', {hasText : /report 9.*open.*locks not known/}).click();
+        await row(id).locator('tr', {hasText : 'bank_bremoteopen'}).waitFor();
+        await row(id).getByText('It may have more branches').waitFor();
+        await row(id).locator('.command').waitFor();
+        assert.deepEqual(await row(id).locator('.command code').allTextContents(),
+                         [ `txadmin resolve ${id} abort` ]);
+    },
 
-  async 'a long list says what it leaves out'() {
-    for (let i = 0; i < 100; i++) await order(`stick batch ${i}`);
-    await see('#transactions', 'These are 101 of 104'); // 100 in doubt, and the open one
-  },
+    async 'named locks show with their owners and waiters'() {
+        const id = await order(`contend ${HOSTILE}`);
+        await see('#locks tr', `${HOSTILE}exclusiveheld`);
+        await see('#locks tr', `${HOSTILE}exclusivewaiting`);
+        await see('#locks tr', id);
+        await row(id).locator('summary', {hasText : 'blocks 1 request for a named lock'}).waitFor();
+        await pictures('locks');
+        await order('release all');
+        await page.locator('#locks').waitFor({state : 'hidden'});
+    },
 
-  async 'without an agent the harm is unknown, and only a few questions wait for it'() {
-    await order('kill agent_a');
-    const { transactions } = await (await fetch(url(1, 'api/transactions'))).json();
-    const responses = await Promise.all(transactions.slice(-10).map(({ id }) => fetch(url(1, `api/show/${id}`))));
-    assert.deepEqual(new Set(responses.map((r) => r.status)), new Set([200, 429]));
-    await see('#resources tr', /bank_a.*no agent/);
-    await see('details[open] summary', 'locks in bank_a not known');
-    await pictures('outage');
-  },
+    async 'MariaDB cannot say which branch blocks a session, but a finished one does not'() {
+        const innocent = await order('stick-mariadb innocent');
+        await order('stick-mariadb culprit');
+        const thread = await order('block-mariadb 3600');
+        await see('summary', /culprit.*may block 1 session/);
+        await row(innocent).locator('summary', {hasText : 'may block 1 session'}).click();
+        await see('details tr', new RegExp(`bank_b${thread}app.*FOR UPDATE`));
+        await see('#summary', '1 transaction blocks others · 2 transactions may block others');
+        assert.match(await order(`txadmin show ${innocent}`), /bank_b may wait for another branch/);
+        await pictures('mariadb');
+        await runOffered(innocent, 'resolve');
+        await see('summary', /innocent.*heuristic.*blocks nobody/);
+        await runOffered(innocent, 'forget');
+    },
 
-  async 'a follower behind a token names the leader, dies, and comes back'() {
-    await page.goto(url(3));
-    await see('#transactions', 'Open the page of node 1');
-    await order('kill node_3');
-    await see('#summary', /does not answer.*What you see is from/);
-    await pictures('lost');
-    await order('start node_3');
-    await see('#summary', 'This one is a follower');
-  },
+    async 'the routes offer no other verb, and require the token'() {
+        for (const path
+                 of ['backup', 'keys', `forget/${checkout}`, 'show/', `show/${checkout}","verb":"forget`]) {
+            assert.equal((await fetch(url(1, `api/${path}`))).status, 404, path);
+        }
+        assert.equal((await fetch(url(3, 'api/status'))).status, 401);
+        assert.equal((await (await fetch(url(2, 'api/transactions'))).json()).ok, false);
+    },
 
-  async 'a node without a majority says so, and stops cleanly under the open page'() {
-    await order('kill node_2');
-    assert.equal(await order('stop node_1'), '0');
-    await see('#summary', /2 nodes are down.*no majority/);
-    assert.equal(await order('stop node_3'), '0');
-  },
+    async 'a long list says what it leaves out'() {
+        for (let i = 0; i < 100; i++)
+            await order(`stick batch ${i}`);
+        await see('#transactions', 'These are 101 of 104'); // 100 in doubt, and the open one
+    },
+
+    async 'without an agent the harm is unknown, and only a few questions wait for it'() {
+        await order('kill agent_a');
+        const {transactions} = await (await fetch(url(1, 'api/transactions'))).json();
+        const responses =
+            await Promise.all(transactions.slice(-10).map(({id}) => fetch(url(1, `api/show/${id}`))));
+        assert.deepEqual(new Set(responses.map((r) => r.status)), new Set([ 200, 429 ]));
+        await see('#resources tr', /bank_a.*no agent/);
+        await see('details[open] summary', 'locks in bank_a not known');
+        await pictures('outage');
+    },
+
+    async 'a follower behind a token names the leader, dies, and comes back'() {
+        await page.goto(url(3));
+        await see('#transactions', 'Open the page of node 1');
+        await order('kill node_3');
+        await see('#summary', /does not answer.*What you see is from/);
+        await pictures('lost');
+        await order('start node_3');
+        await see('#summary', 'This one is a follower');
+    },
+
+    async 'a node without a majority says so, and stops cleanly under the open page'() {
+        await order('kill node_2');
+        assert.equal(await order('stop node_1'), '0');
+        await see('#summary', /2 nodes are down.*no majority/);
+        assert.equal(await order('stop node_3'), '0');
+    },
 };
 
 test('the status page', async (t) => {
