@@ -16,28 +16,35 @@ static int close_coordinator(void **state)
     return world_free(world, false) ? 0 : -1;
 }
 
-/* Introduces an agent whose databases are all unreachable. They are called r<agent>_0, r<agent>_1 and so on. */
-static void introduce_agent(unsigned agent, const struct wire_report *reports, size_t n_reports)
+/* Introduces an agent whose databases are all unreachable. They are called r<set>_0, r<set>_1 and so on. */
+static void introduce_for(unsigned agent, unsigned set, const char *error, const struct wire_report *reports,
+                          size_t n_reports)
 {
     struct wire_resource resources[RESOURCE_LIMIT];
-    char names[RESOURCE_LIMIT][32];
+    char name[32], names[RESOURCE_LIMIT][32];
     const struct wire_message m = {.type = WIRE_PULL,
                                    .pull = {.instance = agent + 1,
                                             .number = 1,
-                                            .name = names[0],
+                                            .name = name,
                                             .n_resources = RESOURCE_LIMIT,
                                             .resources = resources,
                                             .n_reports = n_reports,
                                             .reports = reports}};
 
+    snprintf(name, sizeof name, "r%u_0", agent);
     for (int i = 0; i < RESOURCE_LIMIT; i++) {
-        snprintf(names[i], sizeof names[i], "r%u_%d", agent, i);
-        resources[i] = (struct wire_resource){.name = names[i], .kind = "postgresql"};
+        snprintf(names[i], sizeof names[i], "r%u_%d", set, i);
+        resources[i] = (struct wire_resource){.name = names[i], .kind = "postgresql", .error = error};
     }
     assert_true(line_open(&line, "agent"));
     assert_non_null(line_ask(&line, &m, LINE_MS));
     assert_int_equal(line.answer.type, WIRE_WORK);
     line_close(&line);
+}
+
+static void introduce_agent(unsigned agent, const struct wire_report *reports, size_t n_reports)
+{
+    introduce_for(agent, agent, NULL, reports, n_reports);
 }
 
 static bool are_registered(void *n)
@@ -154,11 +161,41 @@ static void test_a_full_list_of_lockouts_says_so(void **state)
     assert_admin(WORLD_ARGS("doctor"), DONE, "only the last 8 refused programs are listed|audit log");
 }
 
+/* The whole list is larger than a message. */
+static void test_many_agents_of_many_resources_are_listed(void **state)
+{
+    char error[TEXT_LIMIT + 1] = "\033[2J";
+    const cJSON *resources, *r;
+    struct world_output o;
+    cJSON *answer;
+    int n = RESOURCE_LIMIT;
+
+    (void)state;
+    memset(error + strlen(error), '"', TEXT_LIMIT - strlen(error));
+    for (unsigned i = 0; i < 33; i++)
+        introduce_for(i, 0, error, NULL, 0);
+    assert_true(world_wait(KIT_SETTLE_MS, are_registered, &n));
+    answer = world_admin_json(world, WORLD_ARGS("resources"), NULL);
+    resources = cJSON_GetObjectItem(answer, "resources");
+    assert_int_equal(cJSON_GetArraySize(resources), RESOURCE_LIMIT);
+    cJSON_ArrayForEach(r, resources)
+    {
+        assert_int_equal(cJSON_GetArraySize(cJSON_GetObjectItem(r, "served_by")), 32);
+    }
+    cJSON_Delete(answer);
+    o = world_admin(world, WORLD_ARGS("resources"));
+    assert_non_null(strstr(o.text, "WEIGHT"));
+    assert_null(strchr(o.text, '\033'));
+    world_output_release(&o);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_every_resource_is_examined, open_coordinator, close_coordinator),
         cmocka_unit_test_setup_teardown(test_a_removal_between_pages_hides_no_resource, open_coordinator,
+                                        close_coordinator),
+        cmocka_unit_test_setup_teardown(test_many_agents_of_many_resources_are_listed, open_coordinator,
                                         close_coordinator),
         cmocka_unit_test_setup_teardown(test_each_finding_has_its_own_age, open_coordinator, close_coordinator),
         cmocka_unit_test_setup_teardown(test_a_full_list_of_lockouts_says_so, open_coordinator,
