@@ -7,6 +7,7 @@
 #include <time.h>
 
 #include "coordinator/leader/operator/suspects.h"
+#include "coordinator/metrics/balance_metrics.h"
 #include "libtx/shared/daemon/http/scrape.h"
 
 /* Events */
@@ -230,6 +231,7 @@ static void node_serve_metrics(void *arg, const struct http_request *request)
     if (leader_is_active(m->with.leader)) {
         scrape_members(&s, m, &log);
         scrape_listed_resources(&s, &m->with);
+        balance_metrics_scrape(&s, m->with.leader, uv_now(m->with.loop));
     }
     scrape_send(&s, request);
 }

@@ -71,6 +71,29 @@ groups:
             Start its txagentd or service. If that runs, "txadmin doctor" says why it is refused. If the resource is
             retired, run "txadmin resource remove {{ $labels.resource }}".
 
+      - alert: AssentAgentFailed
+        expr: >-
+          max by (job, resource, agent) (assent_resource_agent_state{state=~"down|silent"})
+          and on (job, resource) assent_resource_up == 1
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: Agent {{ $labels.agent }} does not serve {{ $labels.resource }}, and another does its work
+          description: >-
+            "txadmin resources" says whether it is silent or cannot reach the database. Start it, or correct its
+            connection, before another agent fails.
+
+      - alert: AssentOnlySpareAgents
+        expr: max by (job, resource) (assent_resource_agent_weight) == 0
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: All agents of {{ $labels.resource }} have weight 0
+          description: >-
+            Start the agent that should do the work, or give one a weight of 1 or more and restart it.
+
       - alert: AssentPreparedSlotsLow
         expr: min by (job, resource) (assent_prepared_free_slots / clamp_min(assent_prepared_max_slots, 1)) < 0.2
         for: 1m

@@ -86,6 +86,7 @@ tests:
     input_series:
       - {series: 'assent_resource_up{job="assent",resource="db"}', values: 1x5 0x17 1x5}
       - {series: 'assent_resource_agents{job="assent",resource="db"}', values: 1x29}
+      - {series: 'assent_resource_agent_state{job="assent",resource="db",agent="a",state="down"}', values: _x6 1x17 stale}
       - {series: 'assent_resource_up{job="assent",resource="other"}', values: 1x19 0x3 1x5}
       - {series: 'assent_resource_agents{job="assent",resource="other"}', values: 1x29}
     promql_expr_test:
@@ -105,6 +106,35 @@ tests:
       - expr: *firing
         eval_time: 3m50s
         exp_samples: [{labels: '{alertname="AssentAgentMissing",severity="critical",job="assent",resource="db"}', value: 1}]
+      - *quiet_after
+
+  - name: one of three agents loses its database, and then dies
+    interval: 10s
+    input_series:
+      - {series: 'assent_resource_up{job="assent",resource="db"}', values: 1x29}
+      - {series: 'assent_resource_agent_state{job="assent",resource="db",agent="a",state="down"}', values: _x6 1x8 stale}
+      - {series: 'assent_resource_agent_state{job="assent",resource="db",agent="a",state="silent"}', values: _x15 1x8 stale}
+      - {series: 'assent_resource_agent_state{job="assent",resource="db",agent="b",state="serving"}', values: 1x29}
+      - {series: 'assent_resource_agent_state{job="assent",resource="db",agent="c",state="spare"}', values: 1x29}
+    promql_expr_test:
+      - *quiet_before
+      - expr: *firing
+        eval_time: 3m50s
+        exp_samples: [{labels: '{alertname="AssentAgentFailed",severity="warning",job="assent",resource="db",agent="a"}', value: 1}]
+      - *quiet_after
+
+  - name: one resource has only spare agents, and another has one beside a working agent
+    interval: 10s
+    input_series:
+      - {series: 'assent_resource_agent_weight{job="assent",resource="db",agent="a"}', values: 1x5 0x17 1x5}
+      - {series: 'assent_resource_agent_weight{job="assent",resource="db",agent="b"}', values: 0x29}
+      - {series: 'assent_resource_agent_weight{job="assent",resource="other",agent="b"}', values: 0x29}
+      - {series: 'assent_resource_agent_weight{job="assent",resource="other",agent="c"}', values: 1x29}
+    promql_expr_test:
+      - *quiet_before
+      - expr: *firing
+        eval_time: 3m50s
+        exp_samples: [{labels: '{alertname="AssentOnlySpareAgents",severity="warning",job="assent",resource="db"}', value: 1}]
       - *quiet_after
 
   - name: slots run out
