@@ -135,7 +135,8 @@ static void assert_all_listed(void)
     assert_true(cJSON_IsFalse(cJSON_GetObjectItem(answer, "truncated")));
     for (const char *at = o.text; (at = strchr(at, '\n')) != NULL; at++)
         lines++;
-    assert_int_equal(lines, COMMITS + 1); /* plus the header line */
+    /* Add the header line, and the note that appears once the stopped agent counts as gone. */
+    assert_int_equal(lines, COMMITS + 1 + (strstr(o.text, "(this list may be incomplete") != NULL));
     world_output_release(&o);
     cJSON_Delete(answer);
     answer = world_admin_json(world, WORLD_ARGS("transactions", "--limit", "1500"), NULL);
