@@ -17,11 +17,10 @@
 #define PG_ENABLE_WARNINGS \
     "CASE WHEN " PG_HIDES_WARNINGS " THEN pg_catalog.set_config('client_min_messages', 'warning', true) END"
 #define PG_WAIT "pg_catalog.set_config('synchronous_commit', 'on', true)"
-#define PG_STANDBY "pg_catalog.current_setting('synchronous_standby_names') OPERATOR(pg_catalog.<>) ''"
 
-/* The number of columns in the SELECT before PREPARE: those of the proof, and those that are added if the
- * server may have a synchronous standby. */
-enum { PROOF_COLUMNS = 4, CAREFUL_COLUMNS = 3 };
+/* The number of columns in the SELECT before PREPARE: the xid so far and those of the proof, and those that are
+ * added if the server may have a synchronous standby. */
+enum { PROOF_COLUMNS = 5, CAREFUL_COLUMNS = 3 };
 
 struct pg_system *pg_branch_system(const struct txn_branch *b)
 {
@@ -41,18 +40,21 @@ static const char *pg_missing_columns(const struct pg_system *system)
 {
     if (*system->system == '\0')
         return ", " PG_PROOF_TIMELINE ", " PG_PROOF_SYSTEM ", " PG_BACKEND_COLUMN ", " PG_DATABASE_NUMBER
-               ", pg_catalog.current_database(), " PG_STANDBY;
+               ", pg_catalog.current_database()";
     return system->timeline == 0 ? ", " PG_PROOF_TIMELINE : "";
 }
 
 /* Writes the SQL that fetches the proof and prepares the branch. The query assigns an xid if there is none, as
- * PREPARE would anyway. SHOW returns the level with which COMMIT PREPARED would run. */
+ * PREPARE would anyway. Its first column is null if the branch has not written. SHOW returns the level with
+ * which COMMIT PREPARED would run. */
 static void pg_prepare_sql(const struct txn_branch *b, const char *gid, char out[PG_SQL_SIZE])
 {
     const struct pg_system *system = pg_branch_system(b);
     bool careful = pg_may_have_standby(system);
+    bool wrote = ((const struct pg_link *)b->link)->watch->track.wrote;
 
-    snprintf(out, PG_SQL_SIZE, "SELECT " PG_PROOF_COLUMNS "%s%s; PREPARE TRANSACTION '%s'%s",
+    snprintf(out, PG_SQL_SIZE, "SELECT %s, " PG_PROOF_COLUMNS "%s%s; PREPARE TRANSACTION '%s'%s",
+             wrote ? "1" : "pg_catalog.pg_current_xact_id_if_assigned()",
              careful ? ", " PG_HIDES_WARNINGS ", " PG_WAIT ", " PG_ENABLE_WARNINGS : "",
              pg_missing_columns(system), gid, careful ? "; SHOW synchronous_commit" : "");
 }
@@ -68,7 +70,7 @@ static void pg_ask_sql(const struct txn_branch *b, char out[PG_SQL_SIZE])
     bool recovers = standby != NULL && strcmp(standby, "on") == 0;
 
     snprintf(out, PG_SQL_SIZE,
-             "SELECT CASE WHEN %s%s THEN pg_catalog.pg_current_xact_id() END, %s, " PG_LEVEL_COLUMN
+             "SELECT CASE WHEN %s%s THEN pg_catalog.pg_current_xact_id() END, %s, " PG_LEVEL_COLUMNS
              ", " PG_ENABLE_WARNINGS,
              t->wrote || t->notified ? "true" : PG_HOLDS,
              b->txn->n_branches == 1 ? " AND NOT pg_catalog.pg_is_in_recovery()" : "",
@@ -97,8 +99,7 @@ static void pg_learn_system(struct pg_watch *w, uint32_t timeline, const char (*
                                        .backend = column[2],
                                        .database_number = column[3],
                                        .database_name = column[4],
-                                       .timeline = timeline,
-                                       .standby = *column[5] == 't'};
+                                       .timeline = timeline};
 
     pg_system_learn(&w->system, &a, PQbackendPID(w->conn), call_now_ms());
 }
@@ -120,8 +121,8 @@ static void pg_learn_prepare(struct txn_branch *b, const struct pg_response *r, 
     const char(*unknown)[PG_COLUMN_SIZE] = &r->column[PROOF_COLUMNS + (careful ? CAREFUL_COLUMNS : 0)];
 
     snprintf(p->xid, sizeof p->xid, "%.20s", r->column[1]);
-    pg_proof_set_position(p, r->column[2], r->column[3]);
-    l->level = pg_level_parse(r->column[3]);
+    l->level = pg_level_parse(r->column[3], r->column[4]);
+    pg_proof_set_position(p, r->column[2], l->level);
     p->timeline = system->timeline != 0 ? system->timeline : pg_timeline_parse(*unknown);
     if (*system->system == '\0')
         pg_learn_system(l->watch, p->timeline, unknown);
@@ -140,7 +141,7 @@ void pg_learn(struct txn_branch *b, const struct pg_response *r)
     b->wrote = *r->column[0] != '\0';
     if (b->op == OP_ASK) {
         memcpy(l->incarnation, r->column[1], sizeof l->incarnation);
-        l->level = pg_level_parse(r->column[2]);
+        l->level = pg_level_parse(r->column[2], r->column[3]);
         snprintf(p.xid, sizeof p.xid, "%.20s", r->column[0]);
     } else {
         pg_learn_prepare(b, r, &p);

@@ -54,7 +54,7 @@ static bool pg_moment_answer(const struct pg_conn *c, const struct pg_reply *rep
     const PGresult *r = rm_pg_result(reply, 0);
     char text[TEXT_LIMIT + 1];
 
-    if (rm_pg_value(r, 1) == NULL)
+    if (rm_pg_value(r, 0) == NULL)
         return false;
     rm_pg_proof_of_vote(c, r, text);
     done(arg, text, NULL);

@@ -159,7 +159,7 @@ void rm_pg_work_prove(struct rm_work *work, rm_answer_cb done, void *arg)
     w->caller.proved_arg = arg;
     w->phase = RM_WORK_PROVING;
     snprintf(sql, sizeof sql,
-             "SELECT CASE WHEN %s THEN pg_catalog.pg_current_xact_id() END, %s, " PG_LEVEL_COLUMN,
+             "SELECT CASE WHEN %s THEN pg_catalog.pg_current_xact_id() END, %s, " PG_LEVEL_COLUMNS,
              w->wrote ? "true" : PG_HOLDS, pg_incarnation(PQserverVersion(w->conn->pg)));
     rm_pg_send(w->conn, sql);
 }
@@ -173,8 +173,8 @@ static void work_proof_known(struct pg_work *w, const PGresult *r)
     }
     w->phase = RM_WORK_READY;
     if (PQresultStatus(r) == PGRES_TUPLES_OK) {
-        rm_pg_proof_format_one_phase(rm_pg_value(r, 0), rm_pg_value(r, 1), pg_level_parse(rm_pg_text(r, 2)),
-                                     w->caller.proof);
+        rm_pg_proof_format_one_phase(rm_pg_value(r, 0), rm_pg_value(r, 1),
+                                     pg_level_parse(rm_pg_text(r, 2), rm_pg_text(r, 3)), w->caller.proof);
         rm_caller_answer_proof(&w->caller, RM_DONE, NULL);
         return;
     }

@@ -256,13 +256,12 @@ static void knows_a_server_for_a_while(void **state)
     struct pg_system s = {.until_ms = 0};
 
     (void)state;
-    pg_system_learn(&s, &(struct pg_system_answer){"77", backend, "5", "bank", 3, true}, 7, 1000);
+    pg_system_learn(&s, &(struct pg_system_answer){"77", backend, "5", "bank", 3}, 7, 1000);
     pg_system_age(&s, 1000 + PG_SYSTEM_MS - 1);
     assert_string_equal(s.system, "77");
     assert_string_equal(s.backend, backend);
     assert_string_equal(s.identity, "77/5 bank");
     assert_int_equal(s.timeline, 3);
-    assert_true(s.standby);
     pg_system_age(&s, 1000 + PG_SYSTEM_MS);
     assert_string_equal(s.system, "");
     assert_string_equal(s.backend, "");
@@ -277,7 +276,7 @@ static void trusts_no_backend_of_another_pid(void **state)
 
     (void)state;
     for (size_t i = 0; i < sizeof texts / sizeof *texts; i++) {
-        pg_system_learn(&s, &(struct pg_system_answer){"77", texts[i], "5", "bank", 3, false}, 7, 1000);
+        pg_system_learn(&s, &(struct pg_system_answer){"77", texts[i], "5", "bank", 3}, 7, 1000);
         assert_string_equal(s.system, "77");
         assert_string_equal(s.backend, "");
         assert_int_equal(s.timeline, 0); /* the pooler may switch to a server on another timeline */

@@ -121,7 +121,7 @@ static void test_questions(void **state)
 {
     static const char *const answers[] = {"({\"prepared\": true})",
                                           "(5|bank)",
-                                          "(NULL|7|0/100)",
+                                          "(7|0/100||on)",
                                           "(g|70|4294967290|8589934600|3|2|80)(h|80|9|8589934600|3|2|80)",
                                           "!57014",
                                           "!57014",
@@ -142,7 +142,7 @@ static void test_questions(void **state)
                                "{\"prepared\": true}\n"
                                "SELECT (SELECT oid FROM pg_catalog.pg_databa\n"
                                "71/5 bank\n"
-                               "SELECT pg_catalog.pg_current_xact_id_if_assi\n"
+                               "SELECT pg_catalog.pg_current_xact_id(), pg_c\n"
                                "xid=7 sys=71 tli=1 lsn=0/100\n"
                                "SELECT gid, age, transaction, (SELECT pg_cat -- "
                                "assent-1-,assent-1-5,10,1000,assent-1-2-18446744073709551615-\n"
@@ -153,7 +153,7 @@ static void test_questions(void **state)
                                "-, as the server says\n"
                                "SELECT (SELECT oid FROM pg_catalog.pg_databa\n"
                                "-, as the server says\n"
-                               "SELECT pg_catalog.pg_current_xact_id_if_assi\n"
+                               "SELECT pg_catalog.pg_current_xact_id(), pg_c\n"
                                "-, as the server says\n"
                                "SELECT gid, age, transaction, (SELECT pg_cat -- "
                                "assent-1-,assent-1-5,10,1000,assent-1-2-18446744073709551615-\n"
@@ -162,7 +162,7 @@ static void test_questions(void **state)
                                "-, why\n"
                                "SELECT (SELECT oid FROM pg_catalog.pg_databa\n"
                                "-, why\n"
-                               "SELECT pg_catalog.pg_current_xact_id_if_assi\n"
+                               "SELECT pg_catalog.pg_current_xact_id(), pg_c\n"
                                "-, why\n"
                                "SELECT gid, age, transaction, (SELECT pg_cat -- "
                                "assent-1-,assent-1-5,10,1000,assent-1-2-18446744073709551615-\n"

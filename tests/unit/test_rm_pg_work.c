@@ -2,11 +2,11 @@
  * back; for each answer that the server can give, what is sent next and what is reported. */
 #include "tests/unit/rm_work_kit.h"
 
-#define VOTE "(7|7|0/100|on|warning)"
+#define VOTE "(7|0/100||on|on|warning)"
 #define PREPARED VOTE, "=PREPARE TRANSACTION", "=DISCARD ALL"
 
 /* Recurring parts of the expected log, in which long statements are shortened. */
-#define TRIES_PREPARE "SELECT pg_catalog.pg_current_xact_id_if_assi\nPREPARE TRANSACTION 'g'\n"
+#define TRIES_PREPARE "SELECT pg_catalog.pg_current_xact_id(), pg_c\nPREPARE TRANSACTION 'g'\n"
 #define PREPARES TRIES_PREPARE "DISCARD ALL\n"
 #define ASKS_WHAT_IT_HOLDS "SELECT (pg_catalog.pg_current_xact_id_if_ass\n"
 #define ASKS_XID "SELECT CASE WHEN true THEN pg_catalog.pg_cur\n"
@@ -66,7 +66,7 @@ static const struct kit_situation situations[] = {
      UPDATES PREPARES "UNKNOWN xid=7 sys=71 tli=1 lsn=0/100, why\n"},
     {{EXEC("UPDATE t"), PREPARE},
      {"=BEGIN", "=UPDATE 3", VOTE, "lost"},
-     UPDATES "SELECT pg_catalog.pg_current_xact_id_if_assi\nPREPARE TRANSACTION 'g'\nUNKNOWN, why\n"},
+     UPDATES "SELECT pg_catalog.pg_current_xact_id(), pg_c\nPREPARE TRANSACTION 'g'\nUNKNOWN, why\n"},
     {{EXEC("UPDATE t"), PREPARE},
      {"=BEGIN", "=UPDATE 3", VOTE, "=PREPARE TRANSACTION", "!57014", "=DISCARD ALL"},
      UPDATES PREPARES "DONE xid=7 sys=71 tli=1 lsn=0/100\nDISCARD ALL\n"},
@@ -191,7 +191,7 @@ static const struct kit_situation situations[] = {
     {{EXEC("UPDATE t"), ABANDON, KEPT}, {"=BEGIN", "=UPDATE 3", "=BEGIN"}, UPDATES "ROLLBACK\nDONE\nclosed\n"},
     {{EXEC("UPDATE t"), PREPARE, SAYS("57014")},
      {"=BEGIN", "=UPDATE 3", "!57014", "=ROLLBACK", "=DISCARD ALL"},
-     UPDATES "SELECT pg_catalog.pg_current_xact_id_if_assi\nROLLBACK\n"
+     UPDATES "SELECT pg_catalog.pg_current_xact_id(), pg_c\nROLLBACK\n"
              "REFUSED, as the server says\nDISCARD ALL\n"},
     {{EXEC("UPDATE t"), PROVE, SAYS("had failed")},
      {"=BEGIN", "=UPDATE 3", "!25P02"},

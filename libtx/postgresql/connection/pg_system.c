@@ -15,7 +15,6 @@ void pg_system_learn(struct pg_system *s, const struct pg_system_answer *a, int 
 
     *s = (struct pg_system){.until_ms = now_ms + PG_SYSTEM_MS};
     snprintf(s->system, sizeof s->system, "%.20s", a->system);
-    s->standby = a->standby;
     identity_format_pg(a->system, a->database_number, a->database_name, s->identity);
     if (!pg_backend_parse(a->backend, &b) || b.pid != pid)
         return;

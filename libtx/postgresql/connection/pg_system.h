@@ -34,7 +34,6 @@ void pg_system_age(struct pg_system *s, uint64_t now_ms);
 struct pg_system_answer {
     const char *system, *backend, *database_number, *database_name;
     uint32_t timeline;
-    bool standby;
 };
 void pg_system_learn(struct pg_system *s, const struct pg_system_answer *a, int pid, uint64_t now_ms);
 

@@ -85,9 +85,11 @@ bool pg_proof_parse(const char *text, struct pg_proof *p)
     return strcmp(again, whole) == 0;
 }
 
-enum pg_level pg_level_parse(const char *column)
+enum pg_level pg_level_parse(const char *standby_names, const char *synchronous_commit)
 {
-    return *column == '1' ? PG_LEVEL_APPLY : *column == '2' ? PG_LEVEL_FLUSH : PG_LEVEL_UNSTATED;
+    if (*standby_names == '\0')
+        return PG_LEVEL_UNSTATED;
+    return strcmp(synchronous_commit, "remote_apply") == 0 ? PG_LEVEL_APPLY : PG_LEVEL_FLUSH;
 }
 
 const char *pg_level_setting(enum pg_level level)
@@ -97,11 +99,11 @@ const char *pg_level_setting(enum pg_level level)
 
 enum { LEVEL_BITS = 3 };
 
-void pg_proof_set_position(struct pg_proof *p, const char *lsn, const char *level)
+void pg_proof_set_position(struct pg_proof *p, const char *lsn, enum pg_level level)
 {
     p->lsn = pg_lsn_parse(lsn);
     if (p->lsn != 0)
-        p->lsn = (p->lsn & ~(uint64_t)LEVEL_BITS) | pg_level_parse(level);
+        p->lsn = (p->lsn & ~(uint64_t)LEVEL_BITS) | level;
 }
 
 enum pg_level pg_proof_level(const char *text)

@@ -40,23 +40,21 @@ enum pg_level {
     PG_LEVEL_FLUSH,    /* the standby has it on disk: on */
 };
 
-/* A column with the present transaction's enum pg_level. It must precede any change of synchronous_commit. */
-#define PG_LEVEL_COLUMN                                                                                   \
-    "CASE WHEN pg_catalog.current_setting('synchronous_standby_names') OPERATOR(pg_catalog.=) '' THEN 0"  \
-    " WHEN pg_catalog.current_setting('synchronous_commit') OPERATOR(pg_catalog.=) 'remote_apply' THEN 1" \
-    " ELSE 2 END"
-/* Reads the value of PG_LEVEL_COLUMN. */
-enum pg_level pg_level_parse(const char *column);
+/* Two columns that give the present transaction's enum pg_level. They must precede any change of
+ * synchronous_commit. Comparing them in SQL would cost the server almost twice as much. */
+#define PG_LEVEL_COLUMNS                                        \
+    "pg_catalog.current_setting('synchronous_standby_names'), " \
+    "pg_catalog.current_setting('synchronous_commit')"
+/* Reads the values of PG_LEVEL_COLUMNS. */
+enum pg_level pg_level_parse(const char *standby_names, const char *synchronous_commit);
 /* Returns the value of synchronous_commit that waits long enough for this level. */
 const char *pg_level_setting(enum pg_level level);
 
-/* Columns to select together with PREPARE TRANSACTION: the xid so far (NULL if none), the xid (assigned now if
- * necessary), the end of the log, and the level. PREPARE writes its record after this position. The query
- * writes nothing else to the log, because consumers of logical decoding would receive it. Every role may call
- * these functions. */
-#define PG_PROOF_COLUMNS                                                             \
-    "pg_catalog.pg_current_xact_id_if_assigned(), pg_catalog.pg_current_xact_id(), " \
-    "pg_catalog.pg_current_wal_insert_lsn(), " PG_LEVEL_COLUMN
+/* Columns to select together with PREPARE TRANSACTION: the xid (assigned now if necessary), the end of the log,
+ * and PG_LEVEL_COLUMNS. PREPARE writes its record after this position. The query writes nothing else to the
+ * log, because consumers of logical decoding would receive it. Every role may call these functions. */
+#define PG_PROOF_COLUMNS \
+    "pg_catalog.pg_current_xact_id(), pg_catalog.pg_current_wal_insert_lsn(), " PG_LEVEL_COLUMNS
 
 /* Columns to select with PG_PROOF_COLUMNS. They make the session wait for the synchronous standby until its
  * transaction ends, so PREPARE waits too. They also make the server send its warning if it stops waiting
@@ -109,8 +107,8 @@ void pg_proof_format(const struct pg_proof *p, char out[PROOF_LIMIT + 1]);
 /* Returns false if `text` is NULL or has another format. */
 bool pg_proof_parse(const char *text, struct pg_proof *p);
 
-/* Sets the proof's position and level from their columns in PG_PROOF_COLUMNS. */
-void pg_proof_set_position(struct pg_proof *p, const char *lsn, const char *level);
+/* Sets the proof's position, from its column in PG_PROOF_COLUMNS, and its level. */
+void pg_proof_set_position(struct pg_proof *p, const char *lsn, enum pg_level level);
 /* Returns the level in a proof's text, which may be NULL. A proof without a position does not come from the
  * branch's session. That may have asked for any level, so the result is PG_LEVEL_APPLY. */
 enum pg_level pg_proof_level(const char *text);
