@@ -126,13 +126,13 @@ bool pg_proof_is_later(const struct pg_proof *a, const struct pg_proof *b)
 
 uint64_t pg_lsn_parse(const char *text)
 {
-    uint32_t high, low;
-    int end = 0;
+    static const char hex[] = "0123456789ABCDEF";
+    char high[9], low[9];
 
-    if (text == NULL || strspn(text, "0123456789ABCDEF/") != strlen(text) ||
-        sscanf(text, "%8" SCNx32 "/%8" SCNx32 "%n", &high, &low, &end) != 2 || text[end] != '\0')
+    if (text == NULL || !proof_field(&text, "", hex, high, 8) || !proof_field(&text, "/", hex, low, 8) ||
+        *text != '\0')
         return 0;
-    return (uint64_t)high << 32 | low;
+    return (uint64_t)strtoul(high, NULL, 16) << 32 | strtoul(low, NULL, 16);
 }
 
 uint32_t pg_timeline_parse(const char *file)

@@ -6,10 +6,40 @@
 #include <stdlib.h>
 #include <string.h>
 
+/* Every process formats several names for each transaction, and snprintf() takes ten times as long. The
+ * put_…() functions return the end of their text, and do not terminate it. */
+static char *put_hex(char *out, uint64_t n)
+{
+    for (int shift = 60; shift >= 0; shift -= 4)
+        *out++ = "0123456789abcdef"[n >> shift & 15];
+    return out;
+}
+
+/* Writes a dash and the number. */
+static char *put_decimal(char *out, uint64_t n)
+{
+    char digits[20];
+    size_t len = 0;
+
+    do
+        digits[len++] = (char)('0' + n % 10);
+    while ((n /= 10) != 0);
+    *out++ = '-';
+    while (len > 0)
+        *out++ = digits[--len];
+    return out;
+}
+
+static char *put_txid(char *out, const struct txid *id)
+{
+    out = put_decimal(put_decimal(put_hex(out, id->group), id->session), id->sequence);
+    *out++ = '-';
+    return put_hex(out, id->nonce);
+}
+
 void txid_format(const struct txid *id, char out[TXID_TEXT_SIZE])
 {
-    snprintf(out, TXID_TEXT_SIZE, "%016" PRIx64 "-%" PRIu64 "-%" PRIu64 "-%016" PRIx64, id->group, id->session,
-             id->sequence, id->nonce);
+    *put_txid(out, id) = '\0';
 }
 
 void gid_format_prefix(uint64_t group, char out[GID_GROUP_PREFIX_LEN + 1])
@@ -19,10 +49,7 @@ void gid_format_prefix(uint64_t group, char out[GID_GROUP_PREFIX_LEN + 1])
 
 void gid_format(const struct txid *id, unsigned branch, char out[GID_SIZE])
 {
-    char text[TXID_TEXT_SIZE];
-
-    txid_format(id, text);
-    snprintf(out, GID_SIZE, GID_PREFIX "%s-%u", text, branch);
+    *put_decimal(put_txid(stpcpy(out, GID_PREFIX), id), branch) = '\0';
 }
 
 /* Reads the fields without strict checks. The callers format the result again and compare it, so each name has
