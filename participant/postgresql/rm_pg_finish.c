@@ -406,8 +406,11 @@ void rm_pg_look(struct rm *rm, const struct rm_look *l, rm_answer_cb done, void 
         return;
     }
     f = finish_new(pg_rm_of(rm), PG_FINISH_LOOK, l->gid, done, arg);
-    if (l->work != NULL)
+    if (l->work != NULL) {
         snprintf(f->backend, sizeof f->backend, "%s", rm_pg_work_backend(l->work));
+        /* A proof from pg_prepared_xacts would lack the level. */
+        snprintf(f->proof, sizeof f->proof, "%s", rm_pg_work_vote(l->work));
+    }
     rm_pool_submit(&pg_rm_of(rm)->pool, &f->job.base);
 }
 

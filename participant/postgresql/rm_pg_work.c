@@ -282,6 +282,15 @@ void rm_pg_work_end(struct rm_work *work)
     free(w);
 }
 
+const char *rm_pg_work_vote(const struct rm_work *work)
+{
+    const struct pg_work *w = (const struct pg_work *)work;
+    struct pg_proof p;
+
+    /* A proof for a commit in one phase has no position. */
+    return pg_proof_parse(w->caller.proof, &p) && p.lsn != 0 ? w->caller.proof : "";
+}
+
 const char *rm_pg_work_backend(const struct rm_work *work)
 {
     const struct pg_work *w = (const struct pg_work *)work;

@@ -559,6 +559,44 @@ static void test_a_restore_point_waits_for_the_flush(void **state)
     assert_non_null(has_waited);
 }
 
+static bool has_no_standby(void *server)
+{
+    return world_sql_number(server, "SELECT length(current_setting('synchronous_standby_names'))") == 0;
+}
+
+/* Lets a new agent prepare branches while the server has no synchronous standby. */
+static void prepare_without_standby(void)
+{
+    require_standby("");
+    assert_true(world_wait(KIT_SETTLE_MS, has_no_standby, kit.bank[1]));
+    world_process_kill(kit.agent[1]);
+    world_process_start_ready(kit.agent[1], NULL);
+    kit_await_agents(&kit);
+    for (int i = 0; i < 8; i++) {
+        const char receipt[] = {(char)('a' + i), '\0'};
+
+        write_remotely(receipt, false, "SELECT");
+        kit_commit(commit.t, TXN_COMPLETED);
+    }
+    require_standby("standby");
+    assert_true(world_wait(KIT_SETTLE_MS, standby_is_synchronous, kit.bank[1]));
+}
+
+/* The first vote waits for the flush too, and its commit does not wait for replay. */
+static void test_a_remote_prepare_waits_for_a_new_standby(void **state)
+{
+    (void)state;
+    prepare_without_standby();
+    pause_replay();
+    write_remotely("new", false, "SET LOCAL synchronous_commit = off");
+    hold_up();
+    start_thread(&commit);
+    await_waiter("PREPARE");
+    assert_int_equal(world_sql_number(kit.bank[0], "SELECT count(*) FROM receipts WHERE name = 'new'"), 0);
+    let_run();
+    end_commit(&commit, TX_OK, NULL);
+}
+
 #define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
 #define HASTY_TEST(f) cmocka_unit_test_prestate_setup_teardown(f, set_up, tear_down, &kit)
 
@@ -578,6 +616,7 @@ int main(int argc, char **argv)
         TEST(test_recovery_keeps_the_level),
         TEST(test_the_agent_waits_for_the_flush),
         TEST(test_a_remote_prepare_waits_for_the_flush),
+        TEST(test_a_remote_prepare_waits_for_a_new_standby),
         TEST(test_the_agent_knows_its_insufficient_levels),
         TEST(test_a_restore_point_waits_for_the_flush),
     };

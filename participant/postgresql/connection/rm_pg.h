@@ -175,6 +175,7 @@ struct pg_conn {
     char role[PG_USER_SIZE]; /* the role from SET ROLE; "": the agent's own */
     bool cancelled;          /* a cancel request may still be on its way, and must not hit another job */
     bool gave_up;            /* the server stopped waiting for its standby too early */
+    bool had_no_standby;     /* at the last vote, the server had no synchronous standby */
     struct pg_pipeline pipeline;
     struct pg_cache cache;
     struct pg_reply reply;
@@ -312,6 +313,8 @@ const char *rm_pg_value(const PGresult *r, int column);
 const char *rm_pg_text(const PGresult *r, int column);
 /* Whether the value is a true boolean, or a setting that is on. */
 bool rm_pg_is_true(const PGresult *r, int column);
+/* Returns the level in a row of PG_PROOF_COLUMNS. */
+enum pg_level rm_pg_level_of_vote(const PGresult *r);
 /* Makes the proof for a vote from a row of PG_PROOF_COLUMNS. */
 void rm_pg_proof_of_vote(const struct pg_conn *c, const PGresult *r, char out[PROOF_LIMIT + 1]);
 /* Makes the proof for a commit in one phase, "xid=<n> epoch=<when>". The epoch (pg_incarnation()) reveals a
@@ -392,6 +395,8 @@ void rm_pg_work_prove(struct rm_work *work, rm_answer_cb done, void *arg);
 void rm_pg_work_one_phase(struct rm_work *work, rm_answer_cb done, void *arg);
 void rm_pg_work_abandon(struct rm_work *work, rm_answer_cb done, void *arg);
 void rm_pg_work_end(struct rm_work *work);
+/* Returns the proof of the work's successful PREPARE, or "". */
+const char *rm_pg_work_vote(const struct rm_work *work);
 /* Returns the SQL condition that selects the work's backend in pg_stat_activity, or "" if it never had one. */
 const char *rm_pg_work_backend(const struct rm_work *work);
 

@@ -12,7 +12,7 @@
 
 enum {
     PG_CACHE_TEXT_BYTES = 8192, /* longer statements are not cached */
-    PG_CACHE_OWN = 6,           /* extra entries for the agent's own statements */
+    PG_CACHE_OWN = 7,           /* extra entries for the agent's own statements */
     PG_CACHE_NAME_SIZE = 24,
 };
 

@@ -69,13 +69,18 @@ static struct pg_proof proof_here(const struct pg_conn *c)
     return p;
 }
 
+enum pg_level rm_pg_level_of_vote(const PGresult *r)
+{
+    return pg_level_parse(rm_pg_text(r, 2), rm_pg_text(r, 3));
+}
+
 void rm_pg_proof_of_vote(const struct pg_conn *c, const PGresult *r, char out[PROOF_LIMIT + 1])
 {
     struct pg_proof p = proof_here(c);
     const char *xid = rm_pg_value(r, 0);
 
     snprintf(p.xid, sizeof p.xid, "%s", xid == NULL ? "" : xid);
-    pg_proof_set_position(&p, rm_pg_value(r, 1), pg_level_parse(rm_pg_text(r, 2), rm_pg_text(r, 3)));
+    pg_proof_set_position(&p, rm_pg_value(r, 1), rm_pg_level_of_vote(r));
     pg_proof_format(&p, out);
 }
 
