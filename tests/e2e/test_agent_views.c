@@ -91,6 +91,20 @@ static void test_a_frozen_agent(void **state)
     monitored_await_value(&leader, AGENT("share", "heavy") "}", 0.75, 0.75);
 }
 
+static bool is_heavy_unlisted(void *unused)
+{
+    (void)unused;
+    return !prints("resources", "heavy");
+}
+
+static void test_a_stopped_agent_leaves_without_a_warning(void **state)
+{
+    (void)state;
+    assert_int_equal(world_process_stop(heavy), 0);
+    assert_true(world_wait(KIT_SETTLE_MS, is_heavy_unlisted, NULL));
+    assert_false(prints("doctor", "heavy"));
+}
+
 static void test_an_agent_that_cannot_log_in(void **state)
 {
     char conninfo[WORLD_PATH_SIZE], flag[2 * WORLD_PATH_SIZE];
@@ -111,6 +125,7 @@ int main(int argc, char **argv)
         cmocka_unit_test(test_a_lone_spare),
         cmocka_unit_test(test_shares_follow_weights),
         cmocka_unit_test(test_a_frozen_agent),
+        cmocka_unit_test(test_a_stopped_agent_leaves_without_a_warning),
         cmocka_unit_test(test_an_agent_that_cannot_log_in),
     };
     int failed;
