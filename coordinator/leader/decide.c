@@ -92,6 +92,12 @@ static void decide_join(struct leader *ld, struct flight *f, const struct reply_
         join_staged(ld, f, from, m);
         return;
     }
+    for (size_t i = 0; i < m->n_branches; i++) {
+        struct commit_branch *b = commit_find(&f->commit, m->branches[i].number, m->branches[i].resource);
+
+        if (b != NULL)
+            flights_learn_holder(ld, f, b, m->branches[i].agent);
+    }
     if (m->agents_finish && !f->commit.agents_finish)
         flights_agents_finish(ld, f);
     if (decided && (wait_of(m) == WAIT_DECIDED || commit_completed(&f->commit)))

@@ -14,7 +14,19 @@
 #include "coordinator/leader/lineage/lineage.h"
 #include "coordinator/leader/shares/shares.h"
 
-static void take_vote(struct leader *ld, const struct wire_report *r, enum commit_branch_state vote)
+static void explain_refusal(struct flight *f, const char *holder, const struct known_agent *voter,
+                            const struct wire_report *r)
+{
+    if (holder != NULL && strcmp(holder, voter->address) != 0)
+        flights_reason(f, "branch %u on %s was not prepared, and its agent at %s did not vote",
+                       (unsigned)r->branch, r->resource, holder);
+    else
+        flights_reason(f, "branch %u on %s voted no: %s", (unsigned)r->branch, r->resource,
+                       r->text != NULL ? r->text : "no reason given");
+}
+
+static void take_vote(struct leader *ld, const struct known_agent *a, const struct wire_report *r,
+                      enum commit_branch_state vote)
 {
     struct flight *f = flights_find(ld, r->id.session, r->id.sequence);
     struct commit_branch *b = f == NULL ? NULL : commit_find(&f->commit, r->branch, r->resource);
@@ -29,11 +41,12 @@ static void take_vote(struct leader *ld, const struct wire_report *r, enum commi
     if (b->kind != BRANCH_REMOTE)
         return;
     if (vote == BRANCH_VOTED_NO && f->commit.state == COMMIT_PREPARING) {
-        flights_reason(f, "branch %u on %s voted no: %s", (unsigned)r->branch, r->resource,
-                       r->text != NULL ? r->text : "no reason given");
+        explain_refusal(f, flight_get_holder(f, b), a, r);
         f->origin = ORIGIN_COORDINATOR;
         f->cause = CAUSE_VOTE_NO;
     }
+    if (vote == BRANCH_VOTED_YES)
+        flights_learn_holder(ld, f, b, a->address);
     flights_do(ld, f, commit_vote(&f->commit, b, vote, flight_keep_proof(f, b, r->proof)));
 }
 
@@ -121,7 +134,8 @@ static void end_hazard(struct leader *ld, const struct wire_report *r, enum heur
 
 /* Handles a finished branch. If it ended against the decision, the outcome is heuristic. If an operator made
  * the decision, the outcome always counts as heuristic and stays visible (docs/architecture.md, "Recovery"). */
-static void take_finished(struct leader *ld, const struct wire_report *r, enum verdict as)
+static void take_finished(struct leader *ld, const struct known_agent *a, const struct wire_report *r,
+                          enum verdict as)
 {
     enum heuristic kind = as == VERDICT_COMMIT ? HEURISTIC_COMMIT : HEURISTIC_ROLLBACK;
     struct commit_branch *b;
@@ -130,7 +144,7 @@ static void take_finished(struct leader *ld, const struct wire_report *r, enum v
     if (recovery_forget_branch(ld, &r->id, r->branch, r->resource) && f == NULL)
         ld->counters.recovered++;
     if (f != NULL && as == VERDICT_COMMIT)
-        lineage_note_commit(ld, f, b, true);
+        lineage_note_commit(ld, f, b, a);
     if (f == NULL)
         end_hazard(ld, r, kind);
     else if (f->commit.verdict != as)
@@ -167,22 +181,22 @@ static void reports_dispatch(struct leader *ld, const struct known_agent *a, con
         return;
     switch ((enum report_kind)r->kind) {
     case REPORT_PREPARED:
-        take_vote(ld, r, BRANCH_VOTED_YES);
+        take_vote(ld, a, r, BRANCH_VOTED_YES);
         break;
     case REPORT_READ_ONLY:
-        take_vote(ld, r, BRANCH_VOTED_READ_ONLY);
+        take_vote(ld, a, r, BRANCH_VOTED_READ_ONLY);
         break;
     case REPORT_REFUSED:
-        take_vote(ld, r, BRANCH_VOTED_NO);
+        take_vote(ld, a, r, BRANCH_VOTED_NO);
         break;
     case REPORT_COMMITTED:
-        take_finished(ld, r, VERDICT_COMMIT);
+        take_finished(ld, a, r, VERDICT_COMMIT);
         break;
     case REPORT_ROLLED_BACK:
-        take_finished(ld, r, VERDICT_ABORT);
+        take_finished(ld, a, r, VERDICT_ABORT);
         break;
     case REPORT_FOUND:
-        recovery_take_report(ld, r);
+        recovery_take_report(ld, a, r);
         break;
     case REPORT_HEURISTIC_COMMIT:
         take_heuristic(ld, r, HEURISTIC_COMMIT);

@@ -8,6 +8,7 @@
 #include "coordinator/access/access.h"
 #include "coordinator/leader/agents/balance.h"
 #include "coordinator/leader/agents/definitions.h"
+#include "coordinator/leader/agents/work_lists.h"
 
 struct served_resource *bindings_find_resource(const struct leader *ld, const char *name)
 {
@@ -52,6 +53,12 @@ bool bindings_is_service(const struct binding *binding)
     return strcmp(binding->kind, KIND_SERVICE) == 0;
 }
 
+bool bindings_is_checked(const struct binding *binding)
+{
+    return binding->check.passed != 0 && binding->check.changes == binding->served->changes && binding->up &&
+           binding->instance == binding->agent->instance;
+}
+
 struct binding *bindings_first_of(const struct leader *ld, const struct served_resource *s)
 {
     struct binding *binding, *first = bindings_oldest(ld, s);
@@ -78,20 +85,27 @@ const struct binding *bindings_first(const struct leader *ld, const char *resour
 static void binding_free(struct binding *binding)
 {
     binding->served->changes++;
+    work_lists_merge(&binding->served->work, &binding->work);
     DL_DELETE(binding->agent->bindings, binding);
     DL_DELETE2(binding->served->bindings, binding, sibling_prev, sibling_next);
     free(binding);
 }
 
+struct binding *bindings_find(const struct known_agent *a, const char *resource)
+{
+    struct binding *binding = a->bindings;
+
+    while (binding != NULL && strcmp(binding->served->name, resource) != 0)
+        binding = binding->next;
+    return binding;
+}
+
 static struct binding *binding_get(struct leader *ld, struct known_agent *a, const char *resource)
 {
-    struct binding *binding;
+    struct binding *binding = bindings_find(a, resource);
 
-    DL_FOREACH(a->bindings, binding)
-    {
-        if (strcmp(binding->served->name, resource) == 0)
-            return binding;
-    }
+    if (binding != NULL)
+        return binding;
     binding = leader_alloc(1, sizeof *binding);
     binding->agent = a;
     binding->served = bindings_get_resource(ld, resource);
@@ -154,8 +168,10 @@ static void bindings_register_resource(struct leader *ld, const struct wire_reso
 
 static void binding_take(struct leader *ld, struct binding *binding, const struct wire_resource *r)
 {
-    if (!binding->up || r->definition != binding->definition)
+    if (r->up != 0 &&
+        (!binding->up || binding->instance != binding->agent->instance || r->definition != binding->definition))
         binding->served->changes++;
+    binding->instance = binding->agent->instance;
     binding->is_listed = true;
     binding->up = r->up != 0;
     binding->checks_lineage = r->checks_lineage != 0;

@@ -16,7 +16,11 @@ struct binding *bindings_oldest(const struct leader *ld, const struct served_res
  * For a service it is the oldest of all, because the leader cannot know which process holds a branch. */
 const struct binding *bindings_first(const struct leader *ld, const char *resource);
 struct binding *bindings_first_of(const struct leader *ld, const struct served_resource *s);
+/* Returns NULL if the agent does not serve the resource. */
+struct binding *bindings_find(const struct known_agent *a, const char *resource);
 bool bindings_is_service(const struct binding *binding);
+/* Returns whether the agent's server has passed a check (lineage.h), and no agent has reconnected since. */
+bool bindings_is_checked(const struct binding *binding);
 
 /* Returns false, and refuses the PULL, if the agent uses a registered name for a resource of another kind.
  * That is a mistake in a configuration, and would mix up the branches of two resources. If an operator
@@ -28,8 +32,8 @@ bool bindings_check_kinds(struct leader *ld, const struct caller *caller, const 
  * list changes nothing. */
 void bindings_take(struct leader *ld, struct known_agent *a, const struct caller *caller,
                    const struct wire_pull *m);
-/* Makes the agent the last choice for all its resources. Call it when the agent was silent: clients now send
- * statements to the agent that took its place, and their branches must be prepared there. */
+/* Makes the agent the youngest for all its resources. Call it when the agent was gone, so that the one that
+ * took its place stays the first. */
 void bindings_move_last(struct known_agent *a);
 void bindings_leave(struct known_agent *a);
 

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "coordinator/leader/agents/bindings.h"
 #include "coordinator/leader/agents/queues.h"
 
 enum {
@@ -128,16 +129,8 @@ static void inquiry_end(struct leader *ld, struct pending_inquiry *i, bool notif
 
 static bool was_asked(const struct pending_inquiry *i, const struct known_agent *a, const struct wire_report *r)
 {
-    const struct binding *binding;
-
-    if (strcmp(i->resource, r->resource) != 0 || (i->agent[0] != '\0' && strcmp(i->agent, a->name) != 0))
-        return false;
-    DL_FOREACH(a->bindings, binding)
-    {
-        if (strcmp(binding->served->name, i->resource) == 0)
-            return true;
-    }
-    return false;
+    return strcmp(i->resource, r->resource) == 0 && (i->agent[0] == '\0' || strcmp(i->agent, a->name) == 0) &&
+           bindings_find(a, i->resource) != NULL;
 }
 
 void pending_answered(struct leader *ld, const struct known_agent *a, const struct wire_report *r)

@@ -37,9 +37,16 @@ enum {
     APPEAR_MS = 3000, /* time for all running agents to connect to a new leader */
 };
 
-/* Which agents may take the work. For a resource's "first agent", see bindings_first(). */
+/* Which agent gets the work; see routes.h. For a resource's "first agent", see bindings_first(). */
 enum work_for {
-    FOR_ANY,   /* the resource's first agent; after a failed attempt, any of its agents */
+    /* These three prefer one agent. If it makes no progress, the others get a turn. */
+    FOR_HOLDER_OR_ANY,   /* the agent at the address in `who`, if any; else one that is chosen by hash */
+    FOR_REPORTER_OR_ANY, /* the agent whose name is in `who`, if no other is in a better state; else by hash */
+    FOR_FIRST_OR_ANY,    /* the resource's first agent */
+
+    FOR_CHECKED, /* only an agent whose server has passed the check numbered `check`, or a later one */
+
+    /* These three do not count against the limit of work under way. */
     FOR_FIRST, /* only the resource's first agent */
     /* The agent at the address in `who`, which holds the branch. If it is gone, the resource's first agent. */
     FOR_HOLDER,
@@ -49,13 +56,19 @@ enum work_for {
 /* The list that the work is in; see queues.h. */
 enum work_place { WORK_URGENT, WORK_FIRST, WORK_AGAIN, WORK_UNDER_WAY, WORK_PLACES };
 
-/* One piece of work for an agent. It waits in its resource's queue and is sent; if no report comes, its owner
+struct work_lists {
+    struct work *work[WORK_PLACES];
+    size_t n_under_way, n_silent;
+};
+
+/* One piece of work for an agent. It waits in a queue and is sent; if no report comes, its owner
  * (a flight, a discovered branch or an inquiry) queues it again. The owner also owns the strings. */
 struct work {
-    struct work *prev, *next; /* links in the list served->work[place] */
-    /* The resource whose list contains this work; NULL if it is neither queued nor under way. */
-    struct served_resource *served;
+    struct work *prev, *next; /* links in lists->work[place] */
+    struct work_lists *lists; /* NULL if the work is neither queued nor under way */
     const char *resource;
+    const struct txid *id; /* its transaction; NULL for an inquiry */
+    uint64_t check;        /* only for FOR_CHECKED */
     const char *who; /* an agent's address or name, depending on `for_whom`; may be NULL */
     /* Makes the message item when the work is sent. The item borrows from the work's owner and from the
      * ledger. */
@@ -66,6 +79,7 @@ struct work {
     uint8_t for_whom;          /* enum work_for */
     enum work_place place;
     bool urgent; /* a caller waits for the result */
+    bool is_held; /* it is for a remote branch, which some agent may hold */
     bool stuck;  /* the agent has reported that it cannot finish the work now */
     bool silent; /* the work is queued again because no report came */
 };
@@ -95,8 +109,9 @@ struct flight {
     struct owner *owner; /* the client whose share of max_transactions the flight uses */
     /* One bit for each branch that counts in its resource's share, see shares.h. */
     uint64_t counted;
+    /* Its last commit that waits for a check of a server (lineage.h), numbered by leader.lineage; 0: none. */
+    uint64_t unchecked;
     bool ending_queued;   /* the flight waits in leader.ends for its end record */
-    bool awaits_position; /* its end record may have to wait for a check of a server (lineage.h) */
     bool seldom;          /* the flight is in leader.due_seldom instead of leader.due */
     size_t n_waiters;
     struct flight_waiter *waiters;              /* callers that await an answer; at most WAITER_LIMIT */
@@ -145,6 +160,14 @@ struct owner {
     UT_hash_handle hh;
 };
 
+/* What the checks have shown about the server that one agent reaches; see lineage.h. */
+struct server_check {
+    uint64_t passed, passed_ms; /* the last check that it passed, and when; 0: none */
+    unsigned changes;           /* served->changes when that check began */
+    /* The check that its commits wait for, or 0; and the number of the oldest of those commits. */
+    uint64_t needed, oldest;
+};
+
 /* Links an agent to a resource that it serves. */
 struct binding {
     struct known_agent *agent;
@@ -160,6 +183,13 @@ struct binding {
     uint64_t oldest_ms;
     uint32_t found, resolved, rate; /* progress of the running recovery, see struct wire_resource */
     char error[TEXT_LIMIT + 1];
+    uint64_t instance;      /* the agent's process that listed the resource */
+    struct work_lists work; /* the work that is assigned to this agent */
+    struct {
+        bool is_known;
+        unsigned state, weight;
+    } routed; /* as routes_refresh() last saw them */
+    struct server_check check;
     struct binding *prev, *next; /* links in agent.bindings */
     /* Links in served.bindings, in the order in which the agents connected. */
     struct binding *sibling_prev, *sibling_next;
@@ -207,8 +237,11 @@ struct served_resource {
     bool adding; /* a RECORD_ADD_RESOURCE is under way */
     uint64_t ticket;
     struct binding *bindings;
-    struct work *work[WORK_PLACES];
-    size_t n_under_way, n_silent;
+    struct work_lists work; /* urgent work, and work that no agent can take now */
+    struct {
+        unsigned changes;
+        bool is_new_leader;
+    } routed;                         /* as routes_refresh() last saw them */
     size_t unfinished;                /* unfinished branches; recounted whenever resources are listed */
     size_t n_discovered;              /* branches that scans have discovered in the resource */
     size_t flights;                   /* flights with an unfinished branch in the resource */
@@ -354,6 +387,9 @@ struct leader {
         struct lookup *waiting;
         size_t n;
     } lookups;
+    struct {
+        uint64_t n_unchecked; /* numbers the commits that wait for a check of their server */
+    } lineage;
     struct {
         struct later_txns *later; /* transactions aborted because they began after the restore; may be NULL */
     } horizons;

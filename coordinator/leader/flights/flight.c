@@ -28,16 +28,15 @@ void flight_set_text(char **to, const char *text)
 
 /* Branches */
 
-static void release_branch_work(struct flight *f)
+static void free_branch_works(struct branch_work *works, size_t n)
 {
-    for (size_t i = 0; f->works != NULL && i < f->commit.n; i++) {
-        queues_cancel(&f->works[i].work);
-        free(f->works[i].problem);
-        free((void *)(uintptr_t)f->works[i].work.who);
-        free(f->works[i].proof);
+    for (size_t i = 0; works != NULL && i < n; i++) {
+        queues_cancel(&works[i].work);
+        free(works[i].problem);
+        free((void *)(uintptr_t)works[i].work.who);
+        free(works[i].proof);
     }
-    free(f->works);
-    f->works = NULL;
+    free(works);
 }
 
 static const char *best_proof(const struct branch_ref *ref)
@@ -77,15 +76,30 @@ static struct commit_branch *copy_branches(const struct branch_ref *branches, si
 void flight_set_branches(struct flight *f, const struct branch_ref *branches, size_t n)
 {
     struct commit_branch *copies = copy_branches(branches, n);
+    struct branch_work *old_works = f->works;
+    size_t n_old = f->commit.n;
 
     shares_forget(f);
-    release_branch_work(f);
     free(f->commit.branches);
+    f->works = NULL;
     f->commit.branches = copies;
     f->commit.n = n;
     for (size_t i = 0; i < n; i++)
-        if (branches[i].kind == BRANCH_REMOTE && branches[i].agent != NULL)
-            flight_get_work(f, &f->commit.branches[i])->work.who = flight_copy_text(branches[i].agent);
+        (void)flight_set_holder(f, &copies[i], branches[i].agent);
+    free_branch_works(old_works, n_old); /* last, because `branches` may borrow their holders */
+}
+
+const char *flight_get_holder(const struct flight *f, const struct commit_branch *b)
+{
+    return f->works != NULL ? flight_find_work(f, b)->work.who : NULL;
+}
+
+bool flight_set_holder(struct flight *f, const struct commit_branch *b, const char *address)
+{
+    if (b->kind != BRANCH_REMOTE || address == NULL || *address == '\0' || flight_get_holder(f, b) != NULL)
+        return false;
+    flight_get_work(f, b)->work.who = flight_copy_text(address);
+    return true;
 }
 
 struct branch_work *flight_get_work(struct flight *f, const struct commit_branch *b)
@@ -151,7 +165,7 @@ void flight_keep_waiters(struct flight *f, size_t n)
 
 void flight_release(struct flight *f)
 {
-    release_branch_work(f);
+    free_branch_works(f->works, f->commit.n);
     free(f->commit.branches);
     free(f->waiters);
     free(f->reason);

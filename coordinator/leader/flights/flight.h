@@ -27,6 +27,12 @@ struct branch_work {
  * BRANCH_VOTED_YES, the others as BRANCH_VOTING. */
 void flight_set_branches(struct flight *f, const struct branch_ref *branches, size_t n);
 
+/* Returns the address of the agent that holds a remote branch, or NULL if it is unknown. */
+const char *flight_get_holder(const struct flight *f, const struct commit_branch *b);
+/* Copies the address, which may be NULL or empty. Returns whether the holder is known now and was not before.
+ */
+bool flight_set_holder(struct flight *f, const struct commit_branch *b, const char *address);
+
 /* Return the agents' work on the branch. If there is none, flight_get_work() creates it and flight_find_work()
  * returns NULL. Valid until the branches are replaced. */
 struct branch_work *flight_get_work(struct flight *f, const struct commit_branch *b);

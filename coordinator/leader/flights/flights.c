@@ -219,9 +219,12 @@ void flights_queue(struct leader *ld, struct flight *f, struct commit_branch *b,
         w->stuck = false;
     branch_work->kind = (uint8_t)kind;
     w->urgent = f->n_waiters > 0;
-    w->for_whom = FOR_ANY;
-    if (kind == WORK_PREPARE) /* only the agent that holds the branch can prepare it */
+    if (kind == WORK_PREPARE)
         w->for_whom = FOR_HOLDER;
+    else /* votes on a staged branch come from one agent, whose server is also the one that is checked */
+        w->for_whom = kind == WORK_SETTLE ? FOR_FIRST_OR_ANY : FOR_HOLDER_OR_ANY;
+    w->id = &f->id;
+    w->is_held = b->kind == BRANCH_REMOTE;
     w->resource = b->resource;
     w->item = branch_work_item;
     queues_add(ld, w);
@@ -265,6 +268,15 @@ void flights_seen(struct leader *ld, struct flight *f, struct commit_branch *b)
 {
     if (f->commit.state == COMMIT_RESOLVING && b->state == BRANCH_FINISHING && for_agents(ld, f, b))
         flights_queue(ld, f, b, f->commit.verdict == VERDICT_COMMIT ? WORK_COMMIT : WORK_ROLLBACK);
+}
+
+void flights_learn_holder(struct leader *ld, struct flight *f, struct commit_branch *b, const char *address)
+{
+    if (!flight_set_holder(f, b, address) || b->state != BRANCH_FINISHING)
+        return;
+    flight_cancel(f, b);
+    flight_get_work(f, b)->work.tries = 0;
+    flights_seen(ld, f, b);
 }
 
 /* Proposals */
@@ -394,9 +406,12 @@ static void flights_load_decision(struct leader *ld, struct flight *f, const str
 
     for (size_t i = 0; i < decision->n_branches; i++) {
         const struct decision_branch *from = &decision->branches[i];
+        const struct commit_branch *known = commit_find(&f->commit, from->number, from->resource);
 
-        branches[i] =
-            (struct branch_ref){.number = from->number, .kind = from->kind, .resource = from->resource};
+        branches[i] = (struct branch_ref){.number = from->number,
+                                          .kind = from->kind,
+                                          .resource = from->resource,
+                                          .agent = known != NULL ? flight_get_holder(f, known) : NULL};
     }
     flight_set_branches(f, branches, decision->n_branches);
     for (size_t i = 0; i < decision->n_branches; i++)
@@ -520,7 +535,7 @@ static void flights_client_finished(struct leader *ld, struct flight *f)
         if (b->kind != BRANCH_DIRECT)
             continue;
         if (f->commit.verdict == VERDICT_COMMIT && b->state == BRANCH_FINISHING)
-            lineage_note_commit(ld, f, b, false);
+            lineage_note_commit(ld, f, b, NULL);
         flight_cancel(f, b);
     }
     flights_do(ld, f, commit_report_direct(&f->commit));

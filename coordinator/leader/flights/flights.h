@@ -41,6 +41,9 @@ void flights_answer(struct leader *ld, const struct txid *id, const struct fligh
 void flights_queue(struct leader *ld, struct flight *f, struct commit_branch *b, enum work_kind kind);
 /* A scan has seen the branch prepared: queues its commit or rollback, unless that happened recently. */
 void flights_seen(struct leader *ld, struct flight *f, struct commit_branch *b);
+/* Notes which agent holds a remote branch, unless that is known, and sends it the decision if there is one.
+ * The log does not name holders, so a new leader learns them this way. Frees nothing. */
+void flights_learn_holder(struct leader *ld, struct flight *f, struct commit_branch *b, const char *address);
 /* Logs a heuristic outcome. The branch counts as finished once that is in the log. Frees nothing. */
 void flights_note_heuristic(struct leader *ld, struct flight *f, struct commit_branch *b, enum heuristic kind,
                             const char *text);

@@ -175,7 +175,8 @@ static struct wire_work_item discovered_item(const struct leader *ld, const stru
 
 /* Copies the proof, because somebody else may finish the branch, and the record may be gone when the work is
  * sent. The proof then shows the agent that the branch was finished. */
-static void recovery_hand_out(struct leader *ld, struct discovered_branch *discovered, enum work_kind kind)
+static void recovery_hand_out(struct leader *ld, struct discovered_branch *discovered, enum work_kind kind,
+                              enum work_for for_whom)
 {
     const char *proof = ledger_branch_proof(ld->ledger, &discovered->key.id, (uint16_t)discovered->key.branch,
                                             discovered->key.resource);
@@ -185,8 +186,18 @@ static void recovery_hand_out(struct leader *ld, struct discovered_branch *disco
     discovered->kind = (uint8_t)kind;
     snprintf(discovered->proof, sizeof discovered->proof, "%s", proof != NULL ? proof : "");
     discovered->work.resource = discovered->key.resource;
+    discovered->work.id = &discovered->key.id;
+    discovered->work.for_whom = (uint8_t)for_whom;
+    discovered->work.who = discovered->reporter;
     discovered->work.item = discovered_item;
     queues_add(ld, &discovered->work);
+}
+
+/* The operator chose for the server that has the branch. Other agents may reach the right server. */
+static void hand_out_choice(struct leader *ld, struct discovered_branch *discovered)
+{
+    recovery_hand_out(ld, discovered, discovered->choice == VERDICT_COMMIT ? WORK_COMMIT : WORK_ROLLBACK,
+                      FOR_NAMED);
 }
 
 static void propose_abort(struct leader *ld, const struct txid *id, enum origin origin, const char *reason)
@@ -264,8 +275,10 @@ static void take_forgotten(struct leader *ld, struct discovered_branch *discover
 
     if (check == 0 || discovered->check == 0)
         discovered_set_check(ld, discovered, check);
-    if (check == 0)
-        recovery_hand_out(ld, discovered, discovered->choice == VERDICT_COMMIT ? WORK_COMMIT : WORK_ROLLBACK);
+    if (discovered->choice != VERDICT_NONE)
+        hand_out_choice(ld, discovered);
+    else if (check == 0)
+        recovery_hand_out(ld, discovered, WORK_ROLLBACK, FOR_REPORTER_OR_ANY);
     else
         queues_cancel(&discovered->work);
 }
@@ -286,7 +299,7 @@ bool recovery_choose(struct leader *ld, const struct txid *id, enum verdict verd
         lineage_keep_problem(ld, b->key.resource);
         b->choice = verdict;
         discovered_set_check(ld, b, 0);
-        recovery_hand_out(ld, b, verdict == VERDICT_COMMIT ? WORK_COMMIT : WORK_ROLLBACK);
+        hand_out_choice(ld, b);
     }
     return has_chosen;
 }
@@ -306,13 +319,14 @@ static void release_held(struct leader *ld)
         } else if (b->is_doubted) {
             discovered_free(ld, b);
         } else if (lineage_has_passed(ld, b->key.resource, b->check)) {
+            b->work.check = b->check;
             discovered_set_check(ld, b, 0);
-            recovery_hand_out(ld, b, WORK_ROLLBACK);
+            recovery_hand_out(ld, b, WORK_ROLLBACK, FOR_CHECKED);
         }
     }
 }
 
-void recovery_take_report(struct leader *ld, const struct wire_report *r)
+void recovery_take_report(struct leader *ld, const struct known_agent *a, const struct wire_report *r)
 {
     enum ledger_status status = ledger_branch_status(ld->ledger, &r->id);
     struct flight *flight = flights_find(ld, r->id.session, r->id.sequence);
@@ -321,6 +335,7 @@ void recovery_take_report(struct leader *ld, const struct wire_report *r)
 
     if (discovered == NULL)
         return;
+    memcpy(discovered->reporter, a->name, sizeof discovered->reporter);
     if (status == STATUS_LOST) {
         abort_later(ld, discovered, r);
     } else if (status == STATUS_OPEN) {
@@ -337,7 +352,8 @@ void recovery_take_report(struct leader *ld, const struct wire_report *r)
     } else {
         if (status == STATUS_COMMIT)
             lineage_note_prepared_again(ld, r);
-        recovery_hand_out(ld, discovered, status == STATUS_COMMIT ? WORK_COMMIT : WORK_ROLLBACK);
+        recovery_hand_out(ld, discovered, status == STATUS_COMMIT ? WORK_COMMIT : WORK_ROLLBACK,
+                          FOR_REPORTER_OR_ANY);
     }
 }
 

@@ -20,6 +20,7 @@ struct discovered_branch {
     struct discovered_branch *prev, *next;             /* links in parent.branches */
     struct discovered_branch *heard_prev, *heard_next; /* links in leader.recovery.by_age */
     uint64_t age_ms, heard_ms; /* the branch's age at its latest report, and the time of that report */
+    char reporter[NAME_LIMIT + 1]; /* the agent that sent that report */
     char *problem;
     uint8_t began; /* enum began; only for a session from before a restore */
     uint8_t kind;  /* enum work_kind */
@@ -35,7 +36,7 @@ struct discovered_branch {
 
 /* Handles a report that a branch is prepared. If there is a decision, hands it out. If there is none and the
  * branch is too old, proposes ABORT. If the transaction is staged, the report counts as a vote. */
-void recovery_take_report(struct leader *ld, const struct wire_report *r);
+void recovery_take_report(struct leader *ld, const struct known_agent *a, const struct wire_report *r);
 /* Returns NULL if no scan saw the branch. */
 struct discovered_branch *recovery_find_branch(const struct leader *ld, const struct txid *id, uint16_t branch,
                                                const char *resource);

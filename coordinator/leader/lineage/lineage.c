@@ -16,6 +16,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "coordinator/leader/agents/balance.h"
 #include "coordinator/leader/agents/bindings.h"
 #include "coordinator/leader/agents/pending.h"
 #include "coordinator/leader/base/readers.h"
@@ -37,12 +38,16 @@ struct witness {
 
 struct lineage {
     struct leader *leader;
-    const struct served_resource *served;
+    struct served_resource *served;
     /* Checks are numbered from 1: the last one that began, the last one that passed, and the ones that end
      * records and forgotten branches wait for. */
     uint64_t begun, passed, for_ends, for_branches;
-    uint64_t ended_ms, passed_ms;
-    unsigned asked_changes, passed_changes; /* served->changes when those checks began */
+    uint64_t ended_ms;
+    /* Numbers of commits (flight.unchecked): the first one after the last check began, and the first one that
+     * may still wait. */
+    uint64_t first_later, first_waiting;
+    char agent[NAME_LIMIT + 1];             /* the agent that the last check asked */
+    unsigned asked_changes, passed_changes; /* served->changes when the first two of those checks began */
     bool is_busy;                           /* a question or a proposal is under way */
     bool is_outdated;                       /* lineage_reset() came during the check */
     bool has_failed;                        /* the last check got no answer */
@@ -62,8 +67,8 @@ static struct lineage *lineage_find(const struct leader *ld, const char *resourc
     return s != NULL ? s->lineage : NULL;
 }
 
-/* Returns an agent that can check the server, if possible one that is connected to it; or NULL. Agents may
- * reach different servers, so it prefers the one that gets the rollbacks. */
+/* Returns an agent that can check the server, if possible the first agent, or one that is connected; or NULL.
+ */
 static const struct binding *checking_binding(const struct leader *ld, const struct served_resource *s)
 {
     const struct binding *binding = bindings_first_of(ld, s), *down = NULL;
@@ -112,15 +117,60 @@ static bool is_unchanged(const struct lineage *g)
     return g->passed != 0 && g->passed_changes == g->served->changes;
 }
 
+/* Agents may reach different servers, so a check vouches only for the agent that made it. */
+
+static bool can_check(const struct lineage *g, const struct binding *binding)
+{
+    return binding->checks_lineage && balance_is_responsive(g->leader, binding);
+}
+
+static struct binding *asked_binding(const struct lineage *g)
+{
+    struct known_agent *a;
+
+    HASH_FIND_STR(g->leader->agents, g->agent, a);
+    return a != NULL ? bindings_find(a, g->served->name) : NULL;
+}
+
+/* Returns the agent whose commits have waited longest for a check, or NULL. If an agent cannot check its server
+ * any more, the others' checks must do. */
+static const struct binding *needy_binding(const struct lineage *g)
+{
+    const struct binding *needy = NULL;
+
+    for (const struct binding *b = g->served->bindings; b != NULL; b = b->sibling_next) {
+        if (b->check.needed != 0 && can_check(g, b) && (needy == NULL || b->check.oldest < needy->check.oldest))
+            needy = b;
+    }
+    return needy;
+}
+
+/* A problem stays with its agent. Otherwise another agent's check would end it while that agent gets work. */
+static const struct binding *next_binding(const struct lineage *g)
+{
+    const struct binding *binding = g->problem[0] != '\0' ? asked_binding(g) : NULL;
+
+    if (binding == NULL || !can_check(g, binding))
+        binding = needy_binding(g);
+    return binding != NULL ? binding : checking_binding(g->leader, g->served);
+}
+
 /* A check */
+
+static void flush_ends(struct lineage *g)
+{
+    leader_propose_soon(g->leader);
+    (void)leader_barrier(g->leader); /* an end record may release locks */
+}
 
 static void release_ends(struct lineage *g)
 {
     if (g->for_ends == 0)
         return;
     g->for_ends = 0;
-    leader_propose_soon(g->leader);
-    (void)leader_barrier(g->leader); /* an end record may release locks */
+    for (struct binding *b = g->served->bindings; b != NULL; b = b->sibling_next)
+        b->check.needed = 0;
+    flush_ends(g);
 }
 
 static void check_end(struct lineage *g, bool has_failed)
@@ -132,15 +182,43 @@ static void check_end(struct lineage *g, bool has_failed)
     g->ended_ms = g->leader->now;
 }
 
+static void vouch_for(const struct lineage *g, struct server_check *check)
+{
+    check->passed = g->begun;
+    check->passed_ms = g->leader->now;
+    check->changes = g->asked_changes;
+    check->oldest = g->first_later;
+    if (check->needed <= g->begun)
+        check->needed = 0;
+}
+
+static void release_covered_ends(struct lineage *g)
+{
+    const struct binding *needy = needy_binding(g);
+
+    if (needy == NULL && g->for_ends <= g->passed) {
+        release_ends(g);
+    } else {
+        g->first_waiting =
+            needy != NULL && needy->check.oldest < g->first_later ? needy->check.oldest : g->first_later;
+        flush_ends(g);
+    }
+}
+
 static void check_pass(struct lineage *g)
 {
+    struct binding *binding = asked_binding(g);
+
+    /* The position has moved to a successor, and other agents may still reach the old server. */
+    if (g->has_scanned && g->asked_changes == g->served->changes)
+        g->asked_changes = ++g->served->changes;
     g->asked.gid[0] = g->problem[0] = '\0';
     g->is_used = false;
     g->passed = g->begun;
-    g->passed_ms = g->leader->now;
     g->passed_changes = g->asked_changes;
-    if (g->for_ends <= g->passed)
-        release_ends(g);
+    if (binding != NULL)
+        vouch_for(g, &binding->check);
+    release_covered_ends(g);
     check_end(g, false);
 }
 
@@ -183,7 +261,7 @@ static void check_refuse(struct lineage *g, const char *problem, bool is_lasting
 
 static void check_inquire(struct lineage *g, cJSON *question, leader_answer_cb answer)
 {
-    const struct binding *binding = checking_binding(g->leader, g->served);
+    const struct binding *binding = asked_binding(g);
     char *json = cJSON_PrintUnformatted(question);
     struct leader_inquiry q = {.resource = g->served->name, .question = json};
 
@@ -228,13 +306,15 @@ static void check_judge(struct lineage *g, const cJSON *answer)
 {
     const char *text = json_string(answer, "position"), *lacks = json_string(answer, "lacks");
     const char *old = position_of(g).text;
+    const struct binding *binding = asked_binding(g);
     bool is_successor = json_is_true(answer, "successor");
+    bool is_same = !is_successor && binding != NULL && bindings_is_checked(binding);
 
     if (lacks != NULL && *lacks != '\0')
         check_refuse(g, lacks, !is_successor);
     else if (text == NULL || strlen(text) > TEXT_LIMIT)
         check_end(g, true);
-    else if (json_is_true(answer, "lacks_witness") && *old != '\0' && (is_successor || !is_unchanged(g)))
+    else if (json_is_true(answer, "lacks_witness") && *old != '\0' && !is_same)
         check_refuse(g, "it lacks one of the last commits", true);
     else if (is_successor && !g->has_scanned)
         check_scan(g);
@@ -286,12 +366,14 @@ static bool check_is_due(const struct lineage *g)
 
 static void check_begin_if_due(struct lineage *g)
 {
-    const struct binding *binding = checking_binding(g->leader, g->served);
+    const struct binding *binding = next_binding(g);
 
     if (g->is_busy || binding == NULL || !binding->up || *position_of(g).problem != '\0' || !check_is_due(g) ||
         pending_is_full(g->leader))
         return;
     g->begun++;
+    g->first_later = g->leader->lineage.n_unchecked + 1;
+    memcpy(g->agent, binding->agent->name, sizeof g->agent);
     g->is_busy = true;
     g->is_outdated = g->has_scanned = false;
     g->asked_changes = g->served->changes;
@@ -312,11 +394,22 @@ void lineage_tick(struct leader *ld)
 
 /* Commits */
 
+/* An agent that cannot check its server relies on the one that can. */
+static bool is_vouched_for(const struct lineage *g, const struct binding *binding)
+{
+    if (binding == NULL || !binding->checks_lineage)
+        binding = checking_binding(g->leader, g->served);
+    return binding != NULL && bindings_is_checked(binding) &&
+           g->leader->now - binding->check.passed_ms < LINEAGE_VALID_MS;
+}
+
 /* ◆ Only an agent can commit a branch on another server than the one that prepared it. That server must be in
  * the log before the record goes. Otherwise the first server could come back, and pass the check. */
-void lineage_note_commit(struct leader *ld, struct flight *f, const struct commit_branch *b, bool by_agent)
+void lineage_note_commit(struct leader *ld, struct flight *f, const struct commit_branch *b,
+                         const struct known_agent *by)
 {
     struct lineage *g = lineage_get(ld, bindings_get_resource(ld, b->resource));
+    struct binding *binding = by != NULL ? bindings_find(by, b->resource) : NULL;
     const char *proof;
 
     if (g == NULL || *position_of(g).problem != '\0')
@@ -325,19 +418,23 @@ void lineage_note_commit(struct leader *ld, struct flight *f, const struct commi
     gid_format(&f->id, b->number, g->newest.gid);
     snprintf(g->newest.proof, sizeof g->newest.proof, "%s", proof != NULL ? proof : "");
     g->is_used = g->problem[0] != '\0';
-    if (!by_agent || (is_unchanged(g) && !g->is_used && ld->now - g->passed_ms < LINEAGE_VALID_MS))
+    if (by == NULL || (!g->is_used && is_vouched_for(g, binding)))
         return;
-    f->awaits_position = true;
+    f->unchecked = ++ld->lineage.n_unchecked;
     g->for_ends = g->begun + 1;
+    if (binding != NULL && binding->check.needed == 0)
+        binding->check.oldest = f->unchecked;
+    if (binding != NULL)
+        binding->check.needed = g->for_ends;
     check_begin_if_due(g);
 }
 
 const char *lineage_delaying_end(const struct leader *ld, const struct flight *f)
 {
-    for (size_t i = 0; f->awaits_position && i < f->commit.n; i++) {
+    for (size_t i = 0; f->unchecked != 0 && i < f->commit.n; i++) {
         const struct lineage *g = lineage_find(ld, f->commit.branches[i].resource);
 
-        if (g != NULL && g->for_ends != 0)
+        if (g != NULL && g->for_ends != 0 && f->unchecked >= g->first_waiting)
             return g->served->name;
     }
     return NULL;
@@ -409,5 +506,7 @@ void lineage_reset(struct leader *ld, const char *resource)
     g->is_outdated = true;
     g->is_used = false;
     g->passed = g->for_branches = 0;
+    for (struct binding *b = g->served->bindings; b != NULL; b = b->sibling_next)
+        b->check.passed = 0;
     release_ends(g);
 }

@@ -13,8 +13,10 @@
 
 #include "coordinator/leader/base/leader_internal.h"
 
-/* Notes that a branch of the flight is committed, according to an agent or else to its client. */
-void lineage_note_commit(struct leader *ld, struct flight *f, const struct commit_branch *b, bool by_agent);
+/* Notes that a branch of the flight is committed, according to the agent `by`, or to its client if that is
+ * NULL. */
+void lineage_note_commit(struct leader *ld, struct flight *f, const struct commit_branch *b,
+                         const struct known_agent *by);
 /* Returns a resource whose check the flight's end record must wait for, or NULL. The leader is made to flush
  * when the wait is over. */
 const char *lineage_delaying_end(const struct leader *ld, const struct flight *f);
@@ -24,7 +26,8 @@ void lineage_note_prepared_again(struct leader *ld, const struct wire_report *r)
 /* Notes a prepared branch whose outcome the ledger has forgotten. Returns the number of the check that must
  * pass before the branch may be rolled back, or 0 if it needs none. */
 uint64_t lineage_note_forgotten(struct leader *ld, const struct wire_report *r);
-/* Returns whether the server has passed that check or a later one, and has not changed since. */
+/* Returns whether a server has passed that check or a later one, and has not changed since. Only the agent that
+ * made the check may roll the branch back (FOR_CHECKED). */
 bool lineage_has_passed(const struct leader *ld, const char *resource, uint64_t check);
 
 /* Returns why the resource's server is not trusted to have all commits, or NULL. */
