@@ -234,16 +234,6 @@ bool finish_step_explain(struct finish *f)
     return true;
 }
 
-/* Drops the cached agents of the remote branches, which may have been replaced. The next transaction asks the
- * coordinator for them. */
-static void finish_forget_agents(struct finish *f)
-{
-    for (size_t i = 0; i < f->txn->n_branches; i++) {
-        if (finish_branch(f, i)->kind == BRANCH_REMOTE)
-            client_forget_agent(f->txn->client, finish_branch(f, i)->resource);
-    }
-}
-
 void finish_apply_answer(struct finish *f, int rc, const char *reason, const struct tx_error *e)
 {
     char why[TEXT_LIMIT + 32];
@@ -255,7 +245,6 @@ void finish_apply_answer(struct finish *f, int rc, const char *reason, const str
     } else {
         snprintf(why, sizeof why, "rolled back: %s", reason);
         finish_fail(f, TX_EROLLBACK, why);
-        finish_forget_agents(f);
         finish_enter(f, PHASE_ROLLBACK);
     }
 }

@@ -347,6 +347,13 @@ int call_result(struct call *c, const struct wire_message **reply, struct tx_err
     return TX_OK;
 }
 
+int call_decode_result(const struct call *c, struct wire_message *reply, struct wire_scratch *scratch)
+{
+    assert(c->state == CALL_DONE);
+    return c->error.code != TX_OK ? c->error.code
+                                  : wire_decode(reply, c->message.data, c->message.len, scratch, NULL);
+}
+
 void call_end(struct call *c)
 {
     struct calls *cs = c->calls;

@@ -153,6 +153,10 @@ uint64_t call_due_ms(const struct call *c);
  * TX_EPROTO        the answer has the wrong type */
 int call_result(struct call *c, const struct wire_message **reply, struct tx_error *e);
 
+/* Like call_result(), for an answer that has lists. Those of call_result() are overwritten by the client's next
+ * message; these are in `scratch`. */
+int call_decode_result(const struct call *c, struct wire_message *reply, struct wire_scratch *scratch);
+
 /* Ends the call in any state; later answers are dropped. It may be called twice. */
 void call_end(struct call *c);
 

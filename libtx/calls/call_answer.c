@@ -290,6 +290,7 @@ void calls_receive(struct calls *cs, struct peer *p, uint64_t now)
 
     for (int i = 0; i < RECEIVE_LIMIT && channel_receive(&p->channel, &m) == 1; i++) {
         p->silent_ms = p->unheard_ms = 0;
+        p->probes = 0;
         p->heard_ms = now;
         answered = batch_take_answer(&p->quick, m.id) || batch_take_answer(&p->slow, m.id) || answered;
         if (part_decode(&part, m.data, m.len)) {

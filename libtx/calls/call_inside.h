@@ -42,8 +42,6 @@ void call_finish(struct call *c, uint64_t now);
 
 /* Defined in call_send.c */
 
-/* Returns the number for the next message; never 0. */
-uint32_t calls_number(struct calls *cs);
 /* Rewrites the request in the version that `p` speaks; see wire_rewrite(). If copies in a newer version have
  * left, the call gets a new number. Otherwise their late refusals would look like answers to this request. */
 int call_rewrite(struct call *c, const struct peer *p, uint8_t version, struct tx_error *e);

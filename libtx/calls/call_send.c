@@ -2,12 +2,6 @@
 #include "libtx/calls/call_inside.h"
 #include "libtx/shared/wire/wire_many.h"
 
-uint32_t calls_number(struct calls *cs)
-{
-    cs->last_id = cs->last_id % 0x7fffffff + 1;
-    return cs->last_id;
-}
-
 /* The new number is in the same bucket, because a caller may be walking through the open calls. */
 static void call_renumber(struct call *c)
 {

@@ -15,8 +15,6 @@ enum {
     DEFAULT_SESSION_MS = 30000,
     DEFAULT_TRANSACTION_MS = 60000,
     DEFAULT_COMMIT_MS = 30000,
-    NEW_KEY_MS = 5000,   /* after this time the coordinator knows the new key of a restarted agent */
-    MARK_FRESH_MS = 500, /* how long an agent's mark is used; an older one may predate an unnoticed restart */
 };
 
 struct driver_memory {
@@ -78,10 +76,12 @@ static int client_configure(struct tx_client *c, const struct tx_client_options 
         rc = settings_security(&settings, &c->security, e);
     if (rc == TX_OK)
         rc = calls_new(&c->calls, settings_coordinators(o->coordinators), &c->security, e);
-    if (rc == TX_OK)
-        calls_set_commit_delay(c->calls, delay);
+    if (rc != TX_OK)
+        return rc;
+    calls_set_commit_delay(c->calls, delay);
+    directory_open(&c->directory, c->calls);
     s->calls = c->calls;
-    return rc;
+    return TX_OK;
 }
 
 static void client_free(struct tx_client *c)
@@ -92,6 +92,8 @@ static void client_free(struct tx_client *c)
         c->memories = m->next;
         free(m);
     }
+    if (c->calls != NULL)
+        directory_close(&c->directory);
     calls_free(c->calls);
     security_release(&c->security);
     pthread_mutex_destroy(&c->mutex);
@@ -249,153 +251,4 @@ void client_note_write(struct tx_client *client, const char *resource, bool wrot
     if (n != NULL)
         n->wrote = wrote;
     pthread_mutex_unlock(&client->mutex);
-}
-
-static struct peer *client_noted_agent(struct tx_client *client, const char *resource)
-{
-    struct resource_note *n;
-    struct peer *p;
-
-    pthread_mutex_lock(&client->mutex);
-    n = client_note(client, resource, false);
-    p = n != NULL ? n->agent : NULL;
-    pthread_mutex_unlock(&client->mutex);
-    return p;
-}
-
-static void client_note_agent(struct tx_client *client, const char *resource, struct peer *agent)
-{
-    struct resource_note *n;
-
-    pthread_mutex_lock(&client->mutex);
-    n = client_note(client, resource, agent != NULL);
-    if (n != NULL && n->agent != agent) {
-        n->agent = agent;
-        n->mark = 0;
-    }
-    pthread_mutex_unlock(&client->mutex);
-}
-
-uint64_t client_agent_mark(struct tx_client *client, const char *resource, struct peer *agent)
-{
-    const struct resource_note *n;
-    struct resource_note noted = {.mark = 0};
-
-    pthread_mutex_lock(&client->mutex);
-    n = client_note(client, resource, false);
-    if (n != NULL && n->agent == peer_agent(agent) && call_now_ms() - n->marked_ms < MARK_FRESH_MS)
-        noted = *n;
-    pthread_mutex_unlock(&client->mutex);
-    return noted.mark != 0 && noted.generation == calls_generation(client->calls, noted.marked) ? noted.mark
-                                                                                                : 0;
-}
-
-void client_note_mark(struct tx_client *client, const char *resource, struct peer *agent, unsigned generation,
-                      uint64_t mark)
-{
-    struct resource_note *n;
-
-    pthread_mutex_lock(&client->mutex);
-    n = client_note(client, resource, true);
-    if (n != NULL && n->agent == peer_agent(agent)) {
-        n->marked = agent;
-        n->generation = generation;
-        n->marked_ms = call_now_ms();
-        n->mark = mark;
-    }
-    pthread_mutex_unlock(&client->mutex);
-}
-
-bool client_has_fact(struct tx_client *client, const char *resource, enum agent_fact fact, struct peer *agent)
-{
-    const struct resource_note *n;
-    struct fact_note noted = {.agent = NULL};
-
-    pthread_mutex_lock(&client->mutex);
-    n = client_note(client, resource, false);
-    if (n != NULL && n->facts[fact].agent != NULL && peer_agent(n->facts[fact].agent) == peer_agent(agent))
-        noted = n->facts[fact];
-    pthread_mutex_unlock(&client->mutex);
-    return noted.agent != NULL && noted.generation == calls_generation(client->calls, noted.agent);
-}
-
-void client_note_fact(struct tx_client *client, const char *resource, enum agent_fact fact, struct peer *agent,
-                      unsigned generation)
-{
-    struct resource_note *n;
-
-    pthread_mutex_lock(&client->mutex);
-    n = client_note(client, resource, true);
-    if (n != NULL)
-        n->facts[fact] = (struct fact_note){agent, generation};
-    pthread_mutex_unlock(&client->mutex);
-}
-
-void client_forget_agent(struct tx_client *client, const char *resource)
-{
-    client_note_agent(client, resource, NULL);
-}
-
-enum resource_kind client_resource_kind(struct tx_client *client, const char *resource)
-{
-    const struct resource_note *n;
-    enum resource_kind kind;
-
-    pthread_mutex_lock(&client->mutex);
-    n = client_note(client, resource, false);
-    kind = n != NULL ? n->kind : RESOURCE_UNKNOWN;
-    pthread_mutex_unlock(&client->mutex);
-    return kind;
-}
-
-/* `kind` is NULL if the coordinator is too old to report it. */
-static void client_note_kind(struct tx_client *client, const char *resource, const char *kind)
-{
-    struct resource_note *n;
-
-    pthread_mutex_lock(&client->mutex);
-    n = client_note(client, resource, true);
-    if (n != NULL && kind != NULL)
-        n->kind = strcmp(kind, "mariadb") == 0 ? RESOURCE_MARIADB : RESOURCE_OTHER;
-    pthread_mutex_unlock(&client->mutex);
-}
-
-int client_locate(struct tx_client *client, const char *resource, uint64_t deadline_ms, struct peer **agent,
-                  struct tx_error *e)
-{
-    struct wire_message m = {.type = WIRE_LOCATE, .locate = {resource}};
-    const struct wire_message *reply;
-    struct call call;
-    int rc;
-
-    *agent = client_noted_agent(client, resource);
-    if (*agent != NULL)
-        return TX_OK;
-    rc = call_sync(&call, client->calls, &m, NULL, WIRE_LOCATED, deadline_ms, &reply, e);
-    if (rc == TX_OK)
-        rc = calls_agent(client->calls, reply->located.address, reply->located.key, agent, e);
-    if (rc == TX_OK) {
-        client_note_kind(client, resource, reply->located.kind);
-        client_note_agent(client, resource, *agent);
-    } else {
-        err_wrap(e, rc, "find an agent of %s", resource);
-    }
-    call_end(&call);
-    return rc;
-}
-
-bool client_renew_agent_key(struct tx_client *client, const char *resource, struct peer *agent,
-                            uint64_t *since_ms, uint64_t deadline_ms)
-{
-    uint64_t now = call_now_ms();
-    struct peer *located;
-
-    *since_ms = *since_ms == 0 ? now : *since_ms;
-    if (deadline_ms > *since_ms + NEW_KEY_MS)
-        deadline_ms = *since_ms + NEW_KEY_MS;
-    if (now >= deadline_ms || !calls_has_other_key(client->calls, agent))
-        return false;
-    client_forget_agent(client, resource);
-    return client_locate(client, resource, deadline_ms, &located, NULL) == TX_OK &&
-           located == peer_agent(agent);
 }

@@ -7,7 +7,7 @@
  *
  * OP_COMMIT sends FINISH_PROOF, then FINISH_ONE_PHASE. If the first gets no answer, nothing is committed. If
  * the second gets no answer, for example because the agent died just after the COMMIT, OP_STATUS asks for the
- * outcome with the proof.
+ * outcome with the proof. Any agent of a database can answer that.
  */
 #include <stdio.h>
 #include <stdlib.h>
@@ -33,7 +33,7 @@ void remote_release(struct txn_branch *b)
 {
     struct remote_link *l = b->link;
 
-    calls_leave(b->txn->client->calls, l->agent);
+    directory_leave(&b->txn->client->directory, b->resource, l->agent);
     free(l);
 }
 
@@ -144,15 +144,21 @@ static void remote_send(struct txn_branch *b, enum wire_finish_op op)
                                     .resource = b->resource,
                                     .proof = *b->proof != '\0' ? b->proof : NULL};
     l->again_ms = 0;
+    remote_watch_begin(l);
     b->rollback_pending = op == FINISH_ROLLBACK && (l->prepares || (l->exported && l->agent == NULL));
     l->calling = l->agent != NULL && call_start(&l->call, calls, b->txn->waiter, &m, l->agent, WIRE_FINISHED,
                                                 l->deadline_ms, &b->cause) == TX_OK;
 }
 
+uint64_t remote_rollback_deadline_ms(const struct remote_link *l)
+{
+    return call_now_ms() + (l->is_lost ? REMOTE_ROLLBACK_LOST_MS : REMOTE_ROLLBACK_MS);
+}
+
 static void remote_start(struct txn_branch *b, enum branch_op op, uint64_t deadline_ms)
 {
     struct remote_link *l = b->link;
-    uint64_t soon = call_now_ms() + REMOTE_ROLLBACK_MS;
+    uint64_t soon = remote_rollback_deadline_ms(l);
 
     l->deadline_ms = op == OP_ROLLBACK && soon < deadline_ms ? soon : deadline_ms;
     l->proving = op == OP_COMMIT;
@@ -210,8 +216,8 @@ static void remote_settle(struct txn_branch *b)
     if (rc != TX_OK)
         remote_explain(b, rc, e.msg);
     if (b->op == OP_STATUS && rc == TX_EDENIED)
-        l->is_unknowable =
-            !client_renew_agent_key(b->txn->client, b->resource, l->agent, &l->denied_ms, l->deadline_ms);
+        l->is_unknowable = !directory_renew_key(&b->txn->client->directory, b->resource, l->agent,
+                                                &l->denied_ms, l->deadline_ms);
     call_end(&l->call);
     l->calling = false;
     if (l->proving && b->answer == ANSWER_YES)
@@ -221,14 +227,57 @@ static void remote_settle(struct txn_branch *b)
         l->again_ms = call_now_ms() + REMOTE_STATUS_MS;
 }
 
+/* Makes another agent of the resource the one to ask for the outcome. Returns false if none is usable.
+ *
+ * ◆ A database knows whether the branch can still commit. Another instance of a service does not: it would
+ * report a rollback, although the frozen instance may yet continue and commit. */
+static bool remote_change_agent(struct txn_branch *b)
+{
+    struct remote_link *l = b->link;
+    struct directory *d = &b->txn->client->directory;
+    enum resource_kind kind = directory_kind(d, b->resource);
+    struct peer *other = NULL;
+
+    if (kind == RESOURCE_POSTGRESQL || kind == RESOURCE_MARIADB)
+        other = directory_join_other(d, b->resource, &b->txn->id, l->agent);
+    if (other == NULL)
+        return false;
+    call_end(&l->call);
+    directory_leave(d, b->resource, l->agent);
+    l->agent = other;
+    b->agent = peer_address(other);
+    return true;
+}
+
+/* Ends the call to an agent that counts as lost. But once the commit may have been requested, only an agent can
+ * report its outcome. Without another agent, the call then goes on until its deadline. */
+static void remote_give_up(struct txn_branch *b, const struct tx_error *e)
+{
+    struct remote_link *l = b->link;
+    bool is_in_doubt = remote_lost(b) == ANSWER_LOST && (b->op == OP_STATUS || call_has_left(&l->call));
+
+    if (is_in_doubt && !remote_change_agent(b))
+        return;
+    call_end(&l->call);
+    l->calling = false;
+    l->is_lost = !is_in_doubt;
+    b->answer = b->op == OP_COMMIT && !l->call.sent ? ANSWER_NO : remote_lost(b);
+    remote_explain(b, e->code, b->answer == ANSWER_LOST ? "its agent was lost during the commit" : e->msg);
+    if (b->op == OP_STATUS)
+        l->again_ms = call_now_ms();
+}
+
 static bool remote_step(struct txn_branch *b)
 {
     struct remote_link *l = b->link;
+    struct tx_error e;
 
     if (l->again_ms != 0 && call_now_ms() >= l->again_ms)
         remote_send(b, FINISH_STATUS);
     if (l->calling && call_step(&l->call))
         remote_settle(b);
+    else if (l->calling && b->op != OP_ROLLBACK && remote_watch_step(b, &e))
+        remote_give_up(b, &e);
     return !l->calling && l->again_ms == 0;
 }
 
@@ -238,6 +287,8 @@ static size_t remote_wants(struct txn_branch *b, struct pollfd *fd, uint64_t *un
     uint64_t due = l->calling ? call_due_ms(&l->call) : l->again_ms;
 
     (void)fd;
+    if (l->calling && b->op != OP_ROLLBACK && l->watch.due_ms < due)
+        due = l->watch.due_ms;
     if (due < *until_ms)
         *until_ms = due;
     return 0;

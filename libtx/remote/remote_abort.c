@@ -15,9 +15,13 @@
 
 bool remote_can_end_branch(const struct txn_branch *b, const char *statement)
 {
+    enum resource_kind kind;
+
     /* A single word may name a statement whose text only the agent knows. */
-    return (strpbrk(statement, " \t\r\n(") == NULL || mariadb_statement_executes_others(statement)) &&
-           client_resource_kind(b->txn->client, b->resource) != RESOURCE_OTHER;
+    if (strpbrk(statement, " \t\r\n(") != NULL && !mariadb_statement_executes_others(statement))
+        return false;
+    kind = directory_kind(&b->txn->client->directory, b->resource);
+    return kind == RESOURCE_MARIADB || kind == RESOURCE_UNKNOWN;
 }
 
 /* Returns whether the agent's proof covers the suspect statement. On a new connection another process may
@@ -43,7 +47,7 @@ static bool abort_is_postgresql(const struct txn_branch *b)
     struct call call;
     bool is_postgresql;
 
-    if (client_resource_kind(client, b->resource) != RESOURCE_UNKNOWN)
+    if (directory_kind(&client->directory, b->resource) != RESOURCE_UNKNOWN)
         return false;
     if (call_sync(&call, client->calls, &m, NULL, WIRE_IDENTITY, call_now_ms() + REMOTE_ROLLBACK_MS, &reply,
                   NULL) == TX_OK)
@@ -79,7 +83,7 @@ static void abort_branch(struct txn_branch *b)
     const struct wire_message *reply;
     struct call call;
     int rc = call_sync(&call, b->txn->client->calls, &m, l->agent, WIRE_FINISHED,
-                       call_now_ms() + REMOTE_ROLLBACK_MS, &reply, NULL);
+                       remote_rollback_deadline_ms(l), &reply, NULL);
 
     b->early_vote = NULL;
     abort_judge(b, rc == TX_OK ? &reply->finished : &silence);

@@ -3,7 +3,8 @@
  *
  *   exec_place ──▶ under way ──▶ answered
  *       ▲              │
- *       └──────────────┘ a branch's first statement, as long as it has not left this process
+ *       └──────────────┘ a branch's first statement, if it has not left this process, or the agent has declined
+ * it
  *
  * If the agent should prepare the branch together with a statement, the statement carries a mark of that agent.
  * Suppose the agent restarts and the answer is lost. The new process then refuses the statement, because the
@@ -20,8 +21,9 @@
 #include "libtx/shared/util/err.h"
 
 enum {
-    EXEC_CHECK_MS = 50,   /* how often a waiting statement checks whether it is a deadlock's victim */
-    EXEC_LOCATE_MS = 1000 /* if an agent is unreachable this long, the client asks for its address again */
+    EXEC_CHECK_MS = 50,    /* how often a waiting statement checks whether it is a deadlock's victim */
+    EXEC_LOCATE_MS = 250,  /* if an agent is unreachable this long, a new branch looks for another one */
+    EXEC_DECLINED_MS = 50, /* the pause before a branch is offered again, if its last resort is stopping */
 };
 
 struct execution {
@@ -30,12 +32,15 @@ struct execution {
     bool begun; /* this txn_exec_all() has added the branch to the transaction */
     bool first; /* no agent has heard of the branch yet */
     bool last, denied;
+    bool is_retry;   /* see struct placement */
+    bool has_left;   /* an earlier call has sent the statement to the present agent */
     bool is_refused; /* the agent has answered this request without executing it */
     bool is_unread;  /* `call` was sent only once, to an agent that could not read it */
     bool can_end;    /* the statement could end its own branch */
     bool old; /* the agent is too old for WIRE_EXEC_BINARY */
-    /* If the request is still unsent at `look_ms`, the client asks for the agent's address again. */
+    /* If the request is still unsent at `look_ms`, the client looks for another agent. */
     uint64_t deadline_ms, look_ms;
+    uint64_t again_ms;  /* the branch has no agent, and is placed at this time; 0: it has one */
     uint64_t denied_ms; /* when the agent first answered TX_EDENIED; 0: never */
     struct waiter *waiter;
     struct wire_message request;
@@ -117,7 +122,8 @@ static void exec_mark(struct execution *x)
     uint64_t mark = 0;
 
     if (x->last && (b->txn->n_branches > 1 || b->txn->logged))
-        mark = x->request.exec.number > 1 ? l->mark : client_agent_mark(b->txn->client, b->resource, l->agent);
+        mark = x->request.exec.number > 1 ? l->mark
+                                          : directory_mark(&b->txn->client->directory, b->resource, l->agent);
     x->request.exec.mark = mark;
     l->prepares = mark != 0;
     b->txn->logged = b->txn->logged || l->prepares; /* a prepared branch cannot commit in one phase */
@@ -148,7 +154,8 @@ static void exec_note_sent(struct execution *x)
 static void exec_send(struct execution *x)
 {
     struct txn_branch *b = x->branch;
-    bool old = x->old || client_has_fact(b->txn->client, b->resource, AGENT_IS_OLD, exec_link(x)->agent);
+    bool old = x->old ||
+               directory_has_fact(&b->txn->client->directory, b->resource, AGENT_IS_OLD, exec_link(x)->agent);
 
     /* If the types must stay, the agent gets the request anyway, because it may have been upgraded. */
     if (x->request.exec.types != NULL &&
@@ -156,7 +163,11 @@ static void exec_send(struct execution *x)
         (void)exec_drop_types(x, NULL);
     x->request.type = old ? WIRE_EXEC : WIRE_EXEC_BINARY;
     exec_note_sent(x);
+    x->has_left = x->has_left || (x->call.sent && !x->is_unread);
+    if (x->has_left)
+        x->look_ms = UINT64_MAX;
     x->is_unread = false;
+    remote_watch_begin(exec_link(x));
     x->rc = call_start(&x->call, x->branch->txn->client->calls, x->waiter, &x->request, exec_link(x)->agent,
                        WIRE_ROWS, x->deadline_ms, &x->error);
 }
@@ -165,14 +176,16 @@ static void exec_place(struct execution *x)
 {
     struct txn_branch *b = x->branch;
     struct remote_link *l = b->link;
-    struct peer *agent;
+    struct placement p = {.resource = b->resource, .id = &b->txn->id, .is_retry = x->is_retry};
 
+    x->again_ms = 0;
     x->first = x->first || l->agent == NULL;
     if (l->agent == NULL) {
-        x->rc = client_locate(b->txn->client, b->resource, x->deadline_ms, &agent, &x->error);
+        x->rc = directory_join(&b->txn->client->directory, &p, x->deadline_ms, &x->error);
         if (x->rc != TX_OK)
             return;
-        l->agent = calls_join(b->txn->client->calls, agent);
+        l->agent = p.connection;
+        x->request.exec.insists = p.is_last_resort;
     }
     b->agent = peer_address(l->agent);
     x->look_ms = x->first ? call_now_ms() + EXEC_LOCATE_MS : UINT64_MAX;
@@ -184,24 +197,73 @@ static void exec_place(struct execution *x)
     exec_send(x);
 }
 
-/* Looks up the agent again and sends it the request, which no agent has received so far. After TX_EDENIED it
- * retries only once, in case the agent was restarted with another key. */
-static void exec_place_elsewhere(struct execution *x)
+/* Takes the branch from its agent, which has not executed the statement. The call must be over. */
+static void exec_withdraw(struct execution *x)
 {
     struct txn_branch *b = x->branch;
     struct remote_link *l = b->link;
+
+    directory_leave(&b->txn->client->directory, b->resource, l->agent);
+    l->agent = NULL;
+    l->prepares = l->is_suspect = false;
+    b->agent = NULL;
+    x->call.sent = x->has_left = x->old = false;
+    x->is_retry = true;
+}
+
+/* Chooses an agent again and sends it the request, which no agent has received so far. After TX_EDENIED it
+ * retries only once, in case the agent was restarted with another key. */
+static void exec_place_elsewhere(struct execution *x)
+{
     bool again = call_now_ms() < x->deadline_ms && !(x->rc == TX_EDENIED && x->denied);
 
-    client_forget_agent(b->txn->client, b->resource);
-    calls_leave(b->txn->client->calls, l->agent);
-    l->agent = NULL;
-    l->prepares = false;
-    b->agent = NULL;
+    exec_withdraw(x);
     x->denied = x->rc == TX_EDENIED;
     if (!again)
         return;
     x->rc = TX_OK;
     exec_place(x);
+}
+
+/* The agent has declined one copy of the statement; what matters is the fate of the others. It never prepares
+ * them. But if its database comes back, it may execute one, whose locks would block the branch elsewhere. So a
+ * statement that was resent stays, unless the agent declines even when the client insists: then it is stopping,
+ * and declines every copy. An earlier process may have executed a copy too. That work was rolled back with the
+ * process, unless the statement can end its own branch. */
+static void exec_declined(struct execution *x)
+{
+    struct txn_branch *b = x->branch;
+    struct remote_link *l = b->link;
+    const char *why = x->reply->rows.text;
+    bool was_resent = x->has_left || x->call.sent_before, has_insisted = x->request.exec.insists;
+
+    err_set(&x->error, TX_EUNREACHABLE, "%s at %s: %s", b->resource, b->agent, why != NULL ? why : "declined");
+    x->reply = NULL;
+    call_end(&x->call);
+    exec_note_sent(x);
+    directory_note_declined(&b->txn->client->directory, b->resource, l->agent);
+    if (!x->first || (l->is_suspect && was_resent && l->generation != x->call.generation)) {
+        x->rc = TX_EUNREACHABLE;
+    } else if (was_resent && !has_insisted) {
+        x->request.exec.insists = true;
+        exec_send(x);
+    } else {
+        exec_withdraw(x);
+        x->again_ms = call_now_ms() + (has_insisted ? EXEC_DECLINED_MS : 0);
+        x->rc = x->again_ms < x->deadline_ms ? TX_OK : TX_EUNREACHABLE;
+    }
+}
+
+/* Fails the statement if its agent gives no sign of life. A branch that no agent has heard of moves instead. */
+static void exec_watch(struct execution *x)
+{
+    struct tx_error e;
+
+    if (!remote_watch_step(x->branch, &e) || (x->look_ms != UINT64_MAX && !call_has_left(&x->call)))
+        return;
+    call_end(&x->call);
+    exec_link(x)->is_lost = true;
+    x->rc = err_set(&x->error, e.code, "%s: %s", x->branch->resource, e.msg);
 }
 
 static void exec_answered(struct execution *x)
@@ -212,7 +274,8 @@ static void exec_answered(struct execution *x)
     x->is_refused = rows->mark == 0;
     if (rows->mark != 0) {
         remote_marked(b, rows->mark);
-        client_note_mark(b->txn->client, b->resource, exec_link(x)->agent, x->call.generation, rows->mark);
+        directory_note_mark(&b->txn->client->directory, b->resource, exec_link(x)->agent, x->call.generation,
+                            rows->mark);
     }
     if (rows->code != TX_OK)
         x->rc = err_set(&x->error, rows->code, "%s: %s", b->resource,
@@ -227,7 +290,8 @@ static void exec_send_plain(struct execution *x)
 {
     struct txn_branch *b = x->branch;
 
-    client_note_fact(b->txn->client, b->resource, AGENT_IS_OLD, exec_link(x)->agent, x->call.generation);
+    directory_note_fact(&b->txn->client->directory, b->resource, AGENT_IS_OLD, exec_link(x)->agent,
+                        x->call.generation);
     x->old = true;
     exec_send(x);
 }
@@ -243,11 +307,22 @@ static bool exec_step(struct execution *x)
         x->rc = txn_check(x->branch->txn, &x->error);
         return true;
     }
+    if (x->again_ms != 0) {
+        if (call_now_ms() >= x->again_ms)
+            exec_place(x);
+        return x->rc != TX_OK;
+    }
     late = call_now_ms() >= x->look_ms && !call_has_left(&x->call);
-    if (!late && !call_step(&x->call))
-        return false;
+    if (!late && !call_step(&x->call)) {
+        exec_watch(x);
+        return x->rc != TX_OK;
+    }
     x->rc = late ? err_set(&x->error, TX_EUNREACHABLE, "%s: its agent cannot be reached", x->branch->resource)
                  : call_result(&x->call, &x->reply, &x->error);
+    if (x->rc == TX_OK && x->reply->rows.is_declined) {
+        exec_declined(x);
+        return x->rc != TX_OK;
+    }
     if (x->rc == TX_OK) {
         exec_answered(x);
         return true;
@@ -255,7 +330,6 @@ static bool exec_step(struct execution *x)
     call_end(&x->call);
     x->is_unread = x->rc == TX_EPROTO && !x->call.sent_before;
     if (late && x->call.sent) { /* the request was sent after all, so it must stay with this agent */
-        x->look_ms = UINT64_MAX;
         exec_send(x);
     } else if (x->rc == TX_EPROTO && x->request.exec.types != NULL) {
         x->rc = exec_drop_types(x, &x->error);
@@ -264,19 +338,24 @@ static bool exec_step(struct execution *x)
     } else if (x->rc == TX_EPROTO && !x->old) {
         exec_send_plain(x);
     } else if (x->rc == TX_EDENIED &&
-               client_renew_agent_key(x->branch->txn->client, x->branch->resource, exec_link(x)->agent,
-                                      &x->denied_ms, x->deadline_ms)) {
+               directory_renew_key(&x->branch->txn->client->directory, x->branch->resource, exec_link(x)->agent,
+                                   &x->denied_ms, x->deadline_ms)) {
         exec_send(x);
     } else if (x->first && !x->call.sent && !exec_link(x)->is_suspect &&
-               (x->rc == TX_EUNREACHABLE || x->rc == TX_EDENIED))
+               (!x->has_left || x->request.exec.mark == 0) && (x->rc == TX_EUNREACHABLE || x->rc == TX_EDENIED))
         exec_place_elsewhere(x);
     return x->rc != TX_OK;
 }
 
 static uint64_t exec_due_ms(const struct execution *x)
 {
-    uint64_t due = call_due_ms(&x->call), check_ms = call_now_ms() + EXEC_CHECK_MS;
+    uint64_t due, check_ms = call_now_ms() + EXEC_CHECK_MS;
 
+    if (x->again_ms != 0)
+        return x->again_ms;
+    due = call_due_ms(&x->call);
+    if (exec_link(x)->watch.due_ms < due)
+        due = exec_link(x)->watch.due_ms;
     if (roster_is_watched(&x->branch->txn->listed) && check_ms < due)
         due = check_ms;
     return x->look_ms < due && !call_has_left(&x->call) ? x->look_ms : due;
@@ -321,7 +400,7 @@ static bool exec_is_explained(const struct execution *x)
         return true;
     if (x->rc == TX_ESTATEMENT && l->statements > 1) /* a new process executes only a first statement */
         return true;
-    if (l->generation != calls_generation(x->branch->txn->client->calls, l->agent))
+    if (l->is_lost || l->generation != calls_generation(x->branch->txn->client->calls, l->agent))
         return false;
     if (x->rc == TX_EROLLBACK)
         return x->is_refused && !x->call.sent_before;

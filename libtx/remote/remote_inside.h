@@ -1,5 +1,5 @@
-/* remote_inside: what remote.c (a branch at an agent, and its end), remote_exec.c (its statements) and
- * remote_abort.c (its rollback after a failed statement) share.
+/* remote_inside: what remote.c (a branch at an agent, and its end), remote_exec.c (its statements),
+ * remote_abort.c (its rollback after a failed statement) and remote_watch.c (its agent's signs of life) share.
  */
 #ifndef LIBTX_REMOTE_INSIDE_H
 #define LIBTX_REMOTE_INSIDE_H
@@ -8,7 +8,14 @@
 
 /* How long the client waits for an agent to roll back. After that it leaves the rollback to the agent's timeout
  * or the coordinator. */
-enum { REMOTE_ROLLBACK_MS = 2000 };
+enum { REMOTE_ROLLBACK_MS = 2000, REMOTE_ROLLBACK_LOST_MS = 100 /* for an agent that counts as lost */ };
+
+/* Watches the agent while a request has no answer. */
+struct remote_watch {
+    uint64_t due_ms;   /* when to call remote_watch_step() again */
+    uint64_t heard_ms; /* from the last check */
+    unsigned silent_checks;
+};
 
 struct remote_link {
     struct peer *agent;  /* the branch's connection to its agent; NULL: no statement sent yet */
@@ -18,6 +25,8 @@ struct remote_link {
     bool prepares; /* the agent may prepare the branch with its last statement, before the coordinator asks */
     char early_vote[PROOF_LIMIT + 1]; /* the memory behind txn_branch.early_vote */
     bool exported;
+    struct remote_watch watch;
+    bool is_lost; /* the watch has given up on the agent */
     /* The newest statement may have committed the branch, and no answer has shown that it did not. */
     bool is_suspect;
     unsigned generation; /* calls_generation() of the connection on which that statement was first sent */
@@ -48,6 +57,13 @@ bool remote_can_end_branch(const struct txn_branch *b, const char *statement);
  * handles its errors. If a branch has or may have committed, calls txn_fail() with TX_EHEURISTIC or TX_EHAZARD.
  * Leaves direct branches alone: after a rollback, the application's next statement would be autocommitted. */
 void remote_abort(struct txn *t);
+/* Returns when the client stops waiting for a rollback that it requests now. */
+uint64_t remote_rollback_deadline_ms(const struct remote_link *l);
+/* Starts to watch the branch's agent, for a request that is sent now. */
+void remote_watch_begin(struct remote_link *l);
+/* Probes the agent if that is due. Returns true if it has given no sign of life for seconds; `e` then has
+ * TX_EUNREACHABLE and the reason. */
+bool remote_watch_step(struct txn_branch *b, struct tx_error *e);
 /* Frees the driver's data. The caller frees the branch itself. */
 void remote_release(struct txn_branch *b);
 

@@ -116,14 +116,14 @@ static bool untyped_may_reach_mariadb(struct tx_client *client, struct peer *age
 
     if (s->text[0] != '@' && strchr(s->text, '?') == NULL)
         return false;
-    if (client_has_fact(client, s->resource, AGENT_SERVES_PG, agent))
+    if (directory_has_fact(&client->directory, s->resource, AGENT_SERVES_PG, agent))
         return false;
     generation = calls_generation(client->calls, agent);
     is_pg = call_sync(&call, client->calls, &m, NULL, WIRE_IDENTITY, deadline_ms, &reply, NULL) == TX_OK &&
             reply->identity.identity != NULL && identity_is_pg(reply->identity.identity);
     call_end(&call);
     if (is_pg)
-        client_note_fact(client, s->resource, AGENT_SERVES_PG, agent, generation);
+        directory_note_fact(&client->directory, s->resource, AGENT_SERVES_PG, agent, generation);
     return !is_pg;
 }
 

@@ -385,13 +385,52 @@ int statements_admit(const struct statements *s, const struct txid *id, struct t
     return TX_OK;
 }
 
+/* Returns whether the client should begin this branch at another agent. Clients before version 9 cannot do
+ * that, so they are served as long as possible. An earlier process may have prepared the branch of a statement
+ * that has its mark, so that branch must not begin elsewhere either. */
+static bool statements_should_decline(const struct statements *s, const struct wire_exec *x,
+                                      const struct reply_to *from)
+{
+    struct agent *a = s->agent;
+    const struct resource *r;
+
+    if (x->number != 1 || from->version < 9)
+        return false;
+    r = agent_resource(a, x->resource);
+    return r != NULL && (a->stopping || (!r->up && !x->insists)) &&
+           statements_admit(s, &x->id, NULL) == TX_OK &&
+           branches_find(&a->branches, &x->id, x->branch) == NULL &&
+           (x->mark == 0 || branches_issued_mark(&a->branches, x->mark));
+}
+
+/* ◆ A late copy of the statement may arrive when the resource is up again. If its mark were still good, it
+ * would be prepared under the name of the branch that ran elsewhere, and recovery would commit it too. The
+ * table keeps no entry for the branch, because this agent may later have to finish the other agent's. */
+static void statements_decline(struct statements *s, const struct reply_to *to)
+{
+    const struct wire_message m = {.type = WIRE_ROWS,
+                                   .rows = {.code = TX_EUNREACHABLE,
+                                            .text = s->agent->stopping
+                                                        ? "its agent is stopping; start another one"
+                                                        : "its agent cannot reach it; see txadmin doctor",
+                                            .is_declined = true}};
+
+    branches_outdate_marks(&s->agent->branches);
+    statements_send(s, to, &m);
+}
+
 void statements_exec(struct statements *s, const struct wire_exec *x, const struct reply_to *from)
 {
     struct tx_error e = {0};
     const char *sql = named_resolve(s->agent->options.named, x->statement, &e);
     const struct branch_rule *rule;
-    struct agent_branch *branch = sql == NULL ? NULL : statements_find(s, x, &e);
+    struct agent_branch *branch;
 
+    if (sql != NULL && statements_should_decline(s, x, from)) {
+        statements_decline(s, from);
+        return;
+    }
+    branch = sql == NULL ? NULL : statements_find(s, x, &e);
     if (branch == NULL && e.code == TX_EDENIED)
         statements_denied(s, "exec", x->resource, e.msg);
     if (branch == NULL) {

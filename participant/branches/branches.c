@@ -33,6 +33,11 @@ bool branches_complete_since(const struct branches *t, uint64_t mark)
     return t->forgotten <= mark && mark <= t->entered;
 }
 
+void branches_outdate_marks(struct branches *t)
+{
+    t->forgotten = ++t->entered;
+}
+
 static struct branch_key branches_key(const struct txid *id, uint16_t number)
 {
     struct branch_key key;

@@ -127,6 +127,9 @@ bool branches_had_at_mark(const struct branches *t, const struct agent_branch *b
 /* Whether this process gave out the mark, and still has every branch that was added since. If so, a branch that
  * is missing from the table has not begun since the mark. */
 bool branches_complete_since(const struct branches *t, uint64_t mark);
+/* Acts as if a branch had been added and removed, so branches_complete_since() is false for all marks so far.
+ */
+void branches_outdate_marks(struct branches *t);
 /* Frees all branches. The caller must have ended the `work` of each. */
 void branches_release(struct branches *t);
 struct agent_branch *branches_find(const struct branches *t, const struct txid *id, uint16_t number);

@@ -226,7 +226,7 @@ static void test_binary_value_for_an_old_program(void **state)
                                       .statement = "SELECT X'610062' AS n"}};
     const struct wire_message *reply;
     txn *t = kit_begin(client);
-    struct peer *agent;
+    struct placement p = {.resource = "bank_b", .id = &m.exec.id};
     struct tx_error e;
     struct call call;
     struct cur c;
@@ -234,8 +234,8 @@ static void test_binary_value_for_an_old_program(void **state)
 
     (void)state;
     assert_true(txid_parse(txn_id(t), &m.exec.id));
-    assert_int_equal(client_locate(client, "bank_b", until_ms, &agent, &e), TX_OK);
-    if (call_sync(&call, client->calls, &m, agent, WIRE_ROWS, until_ms, &reply, &e) != TX_OK)
+    assert_int_equal(directory_join(&client->directory, &p, until_ms, &e), TX_OK);
+    if (call_sync(&call, client->calls, &m, p.connection, WIRE_ROWS, until_ms, &reply, &e) != TX_OK)
         fail_msg("%s", e.msg);
     cur_init(&c, reply->rows.cells, reply->rows.cells_len);
     assert_string_equal(cur_value(&c, ROWS_LIMIT, &n), "n");

@@ -241,6 +241,14 @@ static void a_bad_file_ends_the_agent(void **state)
 
 /* who may execute statements */
 
+static struct peer *agent_of_any(tx_client *other)
+{
+    struct placement p = {.resource = "any", .id = &(struct txid){0}};
+
+    assert_int_equal(directory_join(&other->directory, &p, call_now_ms() + SETTLE_MS, NULL), TX_OK);
+    return p.connection;
+}
+
 /* Sends a request about transaction `id` to the agent, as the client `other`. Returns the result code. */
 static int ask_as(tx_client *other, const char *id, const struct wire_message *what, enum wire_type want,
                   struct tx_error *e)
@@ -248,15 +256,13 @@ static int ask_as(tx_client *other, const char *id, const struct wire_message *w
     struct wire_message m = *what;
     struct txid txid;
     const struct wire_message *reply;
-    struct peer *peer;
     struct call call;
     int rc;
 
     assert_true(txid_parse(id, &txid));
     m.exec.id = m.type == WIRE_EXEC ? txid : m.exec.id;
     m.finish.id = m.type == WIRE_FINISH ? txid : m.finish.id;
-    assert_int_equal(client_locate(other, "any", call_now_ms() + SETTLE_MS, &peer, e), TX_OK);
-    rc = call_sync(&call, other->calls, &m, peer, want, call_now_ms() + SETTLE_MS, &reply, e);
+    rc = call_sync(&call, other->calls, &m, agent_of_any(other), want, call_now_ms() + SETTLE_MS, &reply, e);
     if (rc == TX_OK && want == WIRE_ROWS)
         rc = reply->rows.code;
     call_end(&call);
@@ -314,7 +320,6 @@ static void work_after_a_restart(tx_client *client, tx_client *other, bool last)
                                               .resource = "any",
                                               .statement = "UPDATE accounts SET balance = 0"}};
     struct tx_error e;
-    struct peer *peer;
     txn *t = begin(client);
 
     assert_true(*txn_id(t) != '\0'); /* reading the id rules out a one-phase commit */
@@ -325,8 +330,7 @@ static void work_after_a_restart(tx_client *client, tx_client *other, bool last)
     for (int i = 0; last && i < 100 && statement.exec.mark == 0; i++) {
         assert_int_equal(exec_alone(other, ANY, "UPDATE accounts SET balance = balance WHERE id = $1", &e),
                          TX_OK);
-        assert_int_equal(client_locate(other, "any", call_now_ms() + SETTLE_MS, &peer, &e), TX_OK);
-        statement.exec.mark = client_agent_mark(other, "any", peer);
+        statement.exec.mark = directory_mark(&other->directory, "any", agent_of_any(other));
     }
     assert_int_equal(statement.exec.mark != 0, last);
     if (ask_as(other, txn_id(t), &statement, WIRE_ROWS, &e) != TX_OK)

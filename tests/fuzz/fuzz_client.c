@@ -612,7 +612,7 @@ static void seed_answers(struct fuzz_sink *to)
         {WIRE_DECIDED, .decided = {VERDICT_COMMIT, 1, HEURISTIC_HAZARD, "refused", 1}},
         {WIRE_DECIDED, .decided = {VERDICT_ABORT, 1, HEURISTIC_NONE, "refused", 0}},
         {WIRE_FINISHED, .finished = {TX_EINDOUBT, "lost", "x7"}},
-        {WIRE_ROWS, .rows = {TX_ESTATEMENT, "division by zero", 0, 0, 0, NULL, 0, 0, NULL}},
+        {WIRE_ROWS, .rows = {.code = TX_ESTATEMENT, .text = "division by zero"}},
         {WIRE_HEARTBEAT_OK, .heartbeat_ok = {nodes, {1000, 200, {NULL, 0}}}},
         {WIRE_OUTCOME_IS, .outcome_is = {TX_OUTCOME_COMMITTED}},
     };

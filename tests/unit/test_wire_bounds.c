@@ -386,7 +386,7 @@ static void cells_are_counted(void **state)
         assert_refused(&b, "rows message: cells");
     }
     /* Rows without columns take no bytes, so any number of them is valid. */
-    m.rows = (struct wire_rows){TX_OK, NULL, 0, UINT32_MAX, 0, NULL, 0, 0, NULL};
+    m.rows = (struct wire_rows){.n_rows = UINT32_MAX};
     b = encoded(&m);
     assert_int_equal(decode_exact(b.data, b.len, NULL), 0);
     buf_release(&b);

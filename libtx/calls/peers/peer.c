@@ -26,6 +26,12 @@ enum {
     PEER_KEEP_NEVER_MS = 3600000,
 };
 
+uint32_t calls_number(struct calls *cs)
+{
+    cs->last_id = cs->last_id % 0x7fffffff + 1;
+    return cs->last_id;
+}
+
 /* adding peers */
 
 static struct peer *peer_find(struct calls *cs, const char *address, enum peer_kind kind)
@@ -151,6 +157,8 @@ int calls_agent(struct calls *cs, const char *address, const uint8_t *key, struc
         if (peer_agent(cs->peers[i]) == *out)
             peer_trust_key(cs, cs->peers[i], key);
     }
+    if (rc == TX_OK)
+        (*out)->holders++;
     calls_unlock(cs);
     return rc;
 }
@@ -323,17 +331,26 @@ void calls_learn(struct calls *cs, struct wire_nodes *nodes)
     nodes->n = nodes->n_keys = 0;
 }
 
+static bool peer_is_unwanted(const struct peer *p)
+{
+    if (p->kind == PEER_AGENT)
+        return peer_agent(p)->holders == 0;
+    return p->kind == PEER_FORGOTTEN && p->n_calls == 0;
+}
+
+/* Goes backwards, because an agent's further connections point to its first one. */
 void calls_sweep(struct calls *cs)
 {
     struct peer *p;
 
-    for (size_t i = cs->n_peers; i-- > 0 && cs->n_forgotten > 0;) {
+    for (size_t i = cs->n_peers; i-- > 0 && (cs->n_forgotten > 0 || cs->has_unheld_agents);) {
         p = cs->peers[i];
-        if (p->kind != PEER_FORGOTTEN || p->n_calls > 0)
+        if (!peer_is_unwanted(p))
             continue;
+        cs->n_forgotten -= p->kind == PEER_FORGOTTEN;
         channel_close(&p->channel);
         free(p);
         memmove(&cs->peers[i], &cs->peers[i + 1], (--cs->n_peers - i) * sizeof p);
-        cs->n_forgotten--;
     }
+    cs->has_unheld_agents = false;
 }

@@ -56,8 +56,11 @@ struct peer {
     uint8_t key[KEY_SIZE];
     bool has_other_key;
     struct channel_security security;
-    const struct peer *agent; /* the first connection to the same agent; NULL if this is the first */
+    struct peer *agent;       /* the first connection to the same agent; NULL if this is the first */
     unsigned branches;        /* number of branches that use this connection */
+    unsigned holders;   /* first connection only: calls_agent() results not yet released, plus all branches */
+    unsigned probes;    /* probes since the agent's last message */
+    uint64_t probed_ms; /* when the last probe was due */
     struct call_slots requests, parts;
     struct call_batch quick, slow; /* for ROUTE_QUICK_BATCH and ROUTE_SLOW_BATCH */
 };
@@ -78,6 +81,7 @@ struct calls {
     pthread_mutex_t mutex;
     struct peer *peers[PEER_LIMIT];
     size_t n_peers, n_coordinators, n_forgotten;
+    bool has_unheld_agents;          /* calls_sweep() may find agents to free */
     struct peer *leader;             /* the coordinator to ask first */
     struct peer *turn;               /* the coordinator that got the last ROUTE_ANY call */
     const struct security *security; /* NULL: no encryption */
@@ -113,6 +117,8 @@ void waiters_free(struct waiters *idle);
 
 /* peer.c: the caller must hold the mutex, unless no other thread knows `cs` yet */
 
+/* Returns the number for the next message; never 0. */
+uint32_t calls_number(struct calls *cs);
 /* Opens a connection to the address, even if there already is one. Errors are those of peer_find_or_add(). */
 int peer_add(struct calls *cs, const char *address, enum peer_kind kind, struct peer **out, struct tx_error *e);
 /* Connects to the coordinators of a list "address[,…]". They are never forgotten. */
@@ -146,7 +152,7 @@ void calls_redial(struct calls *cs);
 /* Adopts the leader's list of the group's coordinators. A coordinator that is neither listed nor configured is
  * forgotten. Empties `nodes`, because its content is only valid until the next message. */
 void calls_learn(struct calls *cs, struct wire_nodes *nodes);
-/* Frees the forgotten coordinators. No thread may be polling. */
+/* Frees the forgotten coordinators, and the agents that nobody holds. No thread may be polling. */
 void calls_sweep(struct calls *cs);
 
 #endif

@@ -473,7 +473,8 @@ int stream_send(struct stream *s, const uint8_t header[STREAM_HEADER], const voi
             stream_lost(s);
         return TX_EBUSY;
     }
-    s->sent_ms = stream_now_ms();
+    if (len >= STREAM_LARGE || s->unsent == 0) /* a small message behind a stuck one is no progress */
+        s->sent_ms = stream_now_ms();
     if (len >= STREAM_LARGE)
         s->unsent = 1;
     if ((size_t)n < parts[0].iov_len + len)

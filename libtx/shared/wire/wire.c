@@ -517,6 +517,8 @@ static void encode_exec(struct wire_writer *w, const struct wire_message *m)
     wire_put_block(w, x->values, x->values_len);
     wire_put_label(w, x->label);
     wire_put_types(w, x->types, x->n_values);
+    if (w->version >= 9)
+        buf_put_u8(w->to, x->insists);
 }
 
 static void decode_exec(struct wire_reader *r, struct wire_message *m)
@@ -538,6 +540,8 @@ static void decode_exec(struct wire_reader *r, struct wire_message *m)
     x->values = wire_get_block(r, "values", x->n_values, &x->values_len);
     x->label = wire_get_label(r);
     x->types = wire_get_types(r, x->n_values);
+    if (r->version >= 9)
+        x->insists = wire_get_enum(r, "insists", 0, 1);
 }
 
 static void encode_rows(struct wire_writer *w, const struct wire_message *m)
@@ -552,6 +556,8 @@ static void encode_rows(struct wire_writer *w, const struct wire_message *m)
     wire_put_block(w, x->cells, x->cells_len);
     buf_put_u64(w->to, x->mark);
     wire_put_early_vote(w, x->early_vote);
+    if (w->version >= 9)
+        buf_put_u8(w->to, x->is_declined);
 }
 
 static void decode_rows(struct wire_reader *r, struct wire_message *m)
@@ -566,6 +572,8 @@ static void decode_rows(struct wire_reader *r, struct wire_message *m)
     x->cells = wire_get_cells(r, "cells", x->n_columns, (uint64_t)x->n_rows * x->n_columns, &x->cells_len);
     x->mark = wire_get_u64(r, "mark");
     x->early_vote = wire_get_early_vote(r);
+    if (r->version >= 9)
+        x->is_declined = wire_get_enum(r, "declined", 0, 1);
 }
 
 static void encode_finish(struct wire_writer *w, const struct wire_message *m)

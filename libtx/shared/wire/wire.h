@@ -385,6 +385,9 @@ struct wire_exec {
     /* One enum txn_type for each value; NULL: all are TXN_TEXT. Since version 9. A message with types cannot be
      * encoded in an older version, because the agent would take the values as text. */
     const uint8_t *types;
+    /* The client knows no better agent, so this one should try even if its resource is down. Since version 9.
+     */
+    bool insists;
 };
 
 struct wire_rows {
@@ -400,6 +403,9 @@ struct wire_rows {
     /* The branch's proof if this statement has also prepared the branch, otherwise NULL. It is a yes vote,
      * which the client passes on to the leader. Since version 8. */
     const char *early_vote;
+    /* The agent does not begin the branch, because it is stopping or its resource is down. It will never
+     * prepare a copy of this statement. The code is TX_EUNREACHABLE. Since version 9. */
+    bool is_declined;
 };
 
 enum wire_finish_op {
