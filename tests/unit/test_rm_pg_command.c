@@ -80,8 +80,8 @@ static void test_a_batch_that_fails_in_part(void **state)
     assert_string_equal(commit("abcdefg"), "abcd.efg...b.c.d!");
     kit_script(&k, DONE, "~COMMIT PREPARED", "(f)", DONE, "(t)");
     assert_string_equal(commit("abc"), "ab?.c.?!");
-    kit_script(&k, DONE, "lost");
-    assert_string_equal(commit("abc"), "ab!!");
+    kit_script(&k, DONE, "lost", DONE); /* c gets a new connection */
+    assert_string_equal(commit("abc"), "ab!!c.");
     kit_end(&k);
 }
 
