@@ -423,12 +423,12 @@ static void check_agents_in(enum agent_state state, const struct agent_view *age
         snprintf(more, sizeof more, " (and %zu more; see txadmin resources)", count - 1);
     if (state == AGENT_DOWN)
         add_finding(findings, "warning", "agents",
-                    "another agent does its work. txadmin resource test NAME says what to do",
+                    "another agent reaches it. txadmin resource test NAME says what to do",
                     "agent %s%s cannot reach it: %s", first->name, more,
                     first->error != NULL ? first->error : "no reason given");
     else
         add_finding(findings, "warning", "agents",
-                    "another agent does its work. Start it, or check its connection to the leader. If it is "
+                    "start it, or check its connection to the leader. If it is "
                     "gone for good, this warning ends after an hour",
                     "agent %s%s has been silent for %" PRIu64 " s", first->name, more, first->heard_ms / 1000);
 }
@@ -438,19 +438,20 @@ static void check_balance(const struct admin_task *t, const char *resource, cJSO
 {
     struct agent_view agents[VIEW_AGENT_LIMIT];
     size_t n = view_agents(t->with->leader, t->now, resource, agents);
-    bool has_healthy = false, has_weight = false;
+    enum agent_state best = AGENT_GONE;
 
     for (size_t i = 0; i < n; i++) {
-        has_healthy |= agents[i].state < AGENT_SILENT;
-        has_weight |= agents[i].weight > 0;
+        if (agents[i].state < best)
+            best = agents[i].state;
     }
-    if (!has_healthy)
+    if (best >= AGENT_SILENT)
         return;
     check_agents_in(AGENT_DOWN, agents, n, findings);
     check_agents_in(AGENT_SILENT, agents, n, findings);
-    if (!has_weight)
-        add_finding(findings, "warning", "weight", "give an agent a weight of 1 or more, and restart it",
-                    "all its agents have weight 0, and get its work only because there is no other");
+    if (best == AGENT_SPARE)
+        add_finding(findings, "warning", "weight",
+                    "start another agent, or give one a weight of 1 or more and restart it",
+                    "all its healthy agents have weight 0, so new remote branches are refused");
 }
 
 static void check_lineage(const struct leader_resource *r, cJSON *findings)

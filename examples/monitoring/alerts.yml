@@ -79,18 +79,20 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: Agent {{ $labels.agent }} does not serve {{ $labels.resource }}, and another does its work
+          summary: Agent {{ $labels.agent }} does not serve {{ $labels.resource }}, which is still up
           description: >-
             "txadmin resources" says whether it is silent or cannot reach the database. Start it, or correct its
             connection, before another agent fails.
 
       - alert: AssentOnlySpareAgents
-        expr: max by (job, resource) (assent_resource_agent_weight) == 0
+        expr: >-
+          max by (job, resource) (assent_resource_agent_state{state="spare"})
+          unless on (job, resource) assent_resource_agent_state{state="serving"}
         for: 2m
         labels:
           severity: warning
         annotations:
-          summary: All agents of {{ $labels.resource }} have weight 0
+          summary: All healthy agents of {{ $labels.resource }} have weight 0, so remote branches are refused
           description: >-
             Start the agent that should do the work, or give one a weight of 1 or more and restart it.
 

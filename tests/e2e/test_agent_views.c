@@ -53,7 +53,7 @@ static void test_a_lone_spare(void **state)
 {
     (void)state;
     start_agent("spare", "0");
-    await_output("doctor", "all its agents have weight 0");
+    await_output("doctor", "all its healthy agents have weight 0");
     monitored_await(&leader, "/metrics", AGENT("state", "spare") ",state=\"spare\"} 1");
     assert_false(prints("resources", "WEIGHT"));
 }

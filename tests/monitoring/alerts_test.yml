@@ -126,10 +126,10 @@ tests:
   - name: one resource has only spare agents, and another has one beside a working agent
     interval: 10s
     input_series:
-      - {series: 'assent_resource_agent_weight{job="assent",resource="db",agent="a"}', values: 1x5 0x17 1x5}
-      - {series: 'assent_resource_agent_weight{job="assent",resource="db",agent="b"}', values: 0x29}
-      - {series: 'assent_resource_agent_weight{job="assent",resource="other",agent="b"}', values: 0x29}
-      - {series: 'assent_resource_agent_weight{job="assent",resource="other",agent="c"}', values: 1x29}
+      - {series: 'assent_resource_agent_state{job="assent",resource="db",agent="a",state="serving"}', values: 1x5 stale _x17 1x5}
+      - {series: 'assent_resource_agent_state{job="assent",resource="db",agent="b",state="spare"}', values: 1x29}
+      - {series: 'assent_resource_agent_state{job="assent",resource="other",agent="b",state="spare"}', values: 1x29}
+      - {series: 'assent_resource_agent_state{job="assent",resource="other",agent="c",state="serving"}', values: 1x29}
     promql_expr_test:
       - *quiet_before
       - expr: *firing
