@@ -516,9 +516,9 @@ static void encode_exec(struct wire_writer *w, const struct wire_message *m)
     buf_put_u16(w->to, x->n_values);
     wire_put_block(w, x->values, x->values_len);
     wire_put_label(w, x->label);
-    wire_put_types(w, x->types, x->n_values);
     if (w->version >= 9)
         buf_put_u8(w->to, x->insists);
+    wire_put_types(w, x->types, x->n_values); /* must be last, because only the length shows them */
 }
 
 static void decode_exec(struct wire_reader *r, struct wire_message *m)
@@ -539,9 +539,9 @@ static void decode_exec(struct wire_reader *r, struct wire_message *m)
     x->n_values = wire_get_u16(r, "values");
     x->values = wire_get_block(r, "values", x->n_values, &x->values_len);
     x->label = wire_get_label(r);
-    x->types = wire_get_types(r, x->n_values);
     if (r->version >= 9)
         x->insists = wire_get_enum(r, "insists", 0, 1);
+    x->types = wire_get_types(r, x->n_values);
 }
 
 static void encode_rows(struct wire_writer *w, const struct wire_message *m)
