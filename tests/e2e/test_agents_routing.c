@@ -1,0 +1,152 @@
+/* Tests which of two agents the leader gives work to. Each agent serves both banks. */
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "tests/lib/kit.h"
+
+enum { AT_ONCE = 4, ROUNDS = 10, DIRECT_TRANSFERS = 200 };
+
+/* The debug log gives these reasons for a commit: of a branch that the agent holds, and of any other. */
+#define HELD "phase two"
+#define NOT_HELD "a direct branch, or prepared before a restart"
+
+static struct kit kit;
+
+static size_t count_logged(int agent, const char *text)
+{
+    char *log = world_process_output(kit.agent[agent]);
+    size_t n = 0;
+
+    for (const char *at = strstr(log, text); at != NULL; at = strstr(at + 1, text))
+        n++;
+    free(log);
+    return n;
+}
+
+static bool all_serve(void *arg)
+{
+    struct world_output o = world_admin(kit.world, WORLD_ARGS("resources"));
+    int n = 0;
+
+    (void)arg;
+    for (const char *at = strstr(o.text, "serving"); at != NULL; at = strstr(at + 1, "serving"))
+        n++;
+    world_output_release(&o);
+    return n == 4;
+}
+
+static void start_agent(int i, size_t n_banks, const char *const *flags)
+{
+    const char *name = i == 0 ? "first" : "second";
+
+    kit.agent[i] = world_agent_new(kit.world, name, &kit.bank[2 - n_banks], n_banks, flags);
+    world_process_start_ready(kit.agent[i], NULL);
+    kit_await_admin(&kit, WORLD_ARGS("resources"), 0, name);
+}
+
+/* The first agent has weight 1, and connects first. The second reaches bank_a as another user. */
+static void open_kit(bool mariadb, unsigned nodes, const char *second_weight)
+{
+    char conninfo[WORLD_PATH_SIZE], bank_a[2 * WORLD_PATH_SIZE];
+
+    kit_open(&kit, "routing", &(struct kit_options){.no_agents = true, .mariadb = mariadb, .nodes = nodes});
+    snprintf(bank_a, sizeof bank_a, "--resource.bank_a=postgresql %s",
+             world_server_conninfo(kit.bank[0], "postgres", conninfo));
+    start_agent(0, 2, WORLD_ARGS("--log_level", "debug"));
+    start_agent(1, 1, WORLD_ARGS("--log_level", "debug", "--weight", second_weight, bank_a));
+    assert_true(world_wait(KIT_SETTLE_MS, all_serve, NULL));
+}
+
+static int tear_down(void **state)
+{
+    (void)state;
+    return kit_close(&kit, 0);
+}
+
+/* Keeps several transactions open together, so that both agents hold branches. */
+static void commit_remote_transfers(tx_client *client, int first_receipt)
+{
+    txn *t[AT_ONCE];
+    struct tx_error e;
+    char sql[64];
+
+    for (int i = 0; i < AT_ONCE; i++) {
+        t[i] = kit_begin(client);
+        snprintf(sql, sizeof sql, "INSERT INTO receipts VALUES ('%d')", first_receipt + i);
+        if (txn_exec(t[i], "bank_a", sql, 0, NULL, NULL, &e) != TX_OK ||
+            txn_exec(t[i], "bank_b", sql, 0, NULL, NULL, &e) != TX_OK)
+            fail_msg("%s", e.msg);
+    }
+    for (int i = 0; i < AT_ONCE; i++)
+        kit_commit(t[i], TXN_COMPLETED);
+}
+
+/* On a busy machine an agent may count as silent for a moment, so a few commits may go elsewhere. */
+static void test_commits_go_to_the_holder_under_every_leader(void **state)
+{
+    tx_client *client;
+    int receipt = 0;
+
+    (void)state;
+    open_kit(true, 3, "1");
+    client = kit_client(&kit);
+    for (unsigned leader = 1; leader <= 3; leader++) {
+        kit_make_leader(&kit, leader);
+        assert_true(world_wait(KIT_SETTLE_MS, all_serve, NULL));
+        for (int round = 0; round < ROUNDS; round++, receipt += AT_ONCE)
+            commit_remote_transfers(client, receipt);
+    }
+    tx_client_close(client);
+    kit_assert_sound(&kit);
+    assert_int_not_equal(count_logged(0, HELD), 0);
+    assert_int_not_equal(count_logged(1, HELD), 0);
+    assert_in_range(count_logged(0, NOT_HELD) + count_logged(1, NOT_HELD), 0, receipt / 5);
+}
+
+static void test_agents_finish_direct_branches_by_weight(void **state)
+{
+    static struct kit_account account;
+    size_t first, second;
+
+    (void)state;
+    open_kit(false, 0, "3");
+    kit_hear(kit_start_transfers(&kit, KIT_LOGGED, DIRECT_TRANSFERS, NULL), &account, 4 * KIT_SETTLE_MS);
+    kit_assert_results(&kit, &account);
+    first = count_logged(0, NOT_HELD);
+    second = count_logged(1, NOT_HELD);
+    assert_true(first + second >= DIRECT_TRANSFERS);
+    assert_in_range(100 * first / (first + second), 10, 42);
+}
+
+static void test_the_second_agent_replaces_one_that_lost_its_database(void **state)
+{
+    char folder[WORLD_PATH_SIZE];
+    tx_client *client;
+
+    (void)state;
+    open_kit(false, 0, "1");
+    world_sql(kit.bank[0], "ALTER ROLE assent_agent NOLOGIN");
+    world_server_end_sessions(kit.bank[0], "usename = 'assent_agent'");
+    kit_await_admin(&kit, WORLD_ARGS("resources"), 0, "down");
+
+    client = kit_client(&kit);
+    commit_remote_transfers(client, 0);
+    tx_client_close(client);
+    snprintf(folder, sizeof folder, "%s/points", world_dir(kit.world));
+    kit_await_admin(&kit, WORLD_ARGS("restore-point", "point", "--dir", folder), 0, "point");
+    kit_await_admin(&kit, WORLD_ARGS("snapshot", "--", "true"), 0, "");
+    kit_assert_sound(&kit);
+}
+
+int main(int argc, char **argv)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_teardown(test_commits_go_to_the_holder_under_every_leader, tear_down),
+        cmocka_unit_test_teardown(test_agents_finish_direct_branches_by_weight, tear_down),
+        cmocka_unit_test_teardown(test_the_second_agent_replaces_one_that_lost_its_database, tear_down),
+    };
+
+    kit_main(argc, argv);
+    return cmocka_run_group_tests_name("agents_routing", tests, NULL, NULL);
+}
