@@ -79,6 +79,8 @@ static void call_redirect(struct call *c, struct peer *from, const struct wire_e
         return;
     }
     if (!call_may_ask(p, now)) {
+        if (p->heard_ms == 0)
+            peer_seek_leader(cs, from, now);
         cs->leader = peer_next(cs, from, now); /* the named leader seems to be down; expect an election */
         call_pause(c, now);
         return;

@@ -217,7 +217,8 @@ static void pull_leads(struct pull *p, struct pull_line *l)
 static void pull_not_leader(struct pull *p, struct pull_line *l, const struct wire_error *error)
 {
     snprintf(l->said, sizeof l->said, "%s", error->leader != NULL ? "does not lead" : "knows of no leader");
-    if (error->leader != NULL)
+    l->names_leader = error->leader != NULL;
+    if (l->names_leader)
         pull_learn_address(p, error->leader);
     if (l != p->leader)
         return;

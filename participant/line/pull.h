@@ -50,6 +50,7 @@ struct pull_line {
     bool has_left;         /* the coordinator has left the group, so the next tick frees this struct */
     uint64_t heard_ms;     /* when the coordinator's last message arrived */
     char said[64];         /* why the coordinator does not lead, according to its newest answer */
+    bool names_leader;     /* that answer named another coordinator as the leader */
     bool refusal_logged;   /* the log already says that the handshake was refused */
     uv_poll_t *poll;       /* NULL: not connected */
     uint32_t last_too_new; /* the last request before `contact.version` was set */

@@ -141,8 +141,11 @@ void pull_redial_silent(struct pull *p)
 
     for (size_t i = 0; i < p->n_lines; i++) {
         struct pull_line *l = p->lines[i];
+        /* If a follower keeps naming a leader that the agent cannot reach, its answers don't count. The address
+         * may be a load balancer's, which may choose the leader for a new connection. */
+        uint64_t heard_ms = l->contact.is_configured && l->names_leader ? p->heard_ms : l->heard_ms;
 
-        if (contact_redial_due(&l->contact, channel_get_state(&l->channel), l->heard_ms, COORDINATOR_REDIAL_MS,
+        if (contact_redial_due(&l->contact, channel_get_state(&l->channel), heard_ms, COORDINATOR_REDIAL_MS,
                                now))
             line_redial(l);
     }

@@ -16,7 +16,7 @@ void pull_learn(struct pull *p, const struct wire_nodes *nodes);
 
 /* Replaces the connection, so late answers on the old one are lost. If that fails, pull_sweep() retries. */
 void line_redial(struct pull_line *l);
-/* Reconnects to the coordinators that have been silent for too long. */
+/* Reconnects to the coordinators that have been silent, or have named an unreachable leader, for too long. */
 void pull_redial_silent(struct pull *p);
 /* Frees the connections to coordinators that have left the group. Do not call it while handling a message. */
 void pull_sweep(struct pull *p);

@@ -354,6 +354,24 @@ static void test_the_leader_freezes(void **state)
     assert_nothing_in_doubt();
 }
 
+/* After a reload the old process keeps its connections, but checks the nodes no more. */
+static void test_the_leader_changes_after_a_reload(void **state)
+{
+    unsigned leader = kit_await_group(&kit);
+    struct world_process *old = haproxy;
+
+    (void)state;
+    kit_load_begin(&kit, KIT_MIXED);
+    start_haproxy("reloaded", "is DOWN");
+    world_process_signal(old, SIGUSR1);
+    world_process_await(old, "Proxy coordinators stopped", KIT_SETTLE_MS);
+    kit_make_leader(&kit, leader % NODES + 1);
+    await_progress();
+    kit_await_agents(&kit);
+    kit_load_end_mixed(&kit);
+    assert_nothing_in_doubt();
+}
+
 static void test_doctor_reports_a_lost_majority(void **state)
 {
     unsigned leader = kit_await_group(&kit);
@@ -373,6 +391,7 @@ int main(int argc, char **argv)
     const struct CMUnitTest hidden[] = {
         cmocka_unit_test(test_the_leader_hands_over_and_dies),
         cmocka_unit_test(test_the_leader_freezes),
+        cmocka_unit_test(test_the_leader_changes_after_a_reload),
         cmocka_unit_test(test_doctor_reports_a_lost_majority),
     };
     int failed;

@@ -285,6 +285,15 @@ void peer_unheard(struct calls *cs, struct peer *p, uint64_t now)
     waiter_look_again(cs);
 }
 
+void peer_seek_leader(struct calls *cs, struct peer *p, uint64_t now)
+{
+    if (!p->contact.is_configured ||
+        !contact_redial_due(&p->contact, channel_get_state(&p->channel), 0, COORDINATOR_REDIAL_MS, now))
+        return;
+    p->redial = true;
+    waiter_look_again(cs);
+}
+
 /* If dialling fails, `redial` stays set, so the next poll tries again. */
 void calls_redial(struct calls *cs)
 {

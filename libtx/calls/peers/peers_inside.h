@@ -147,6 +147,9 @@ struct peer *peer_next(struct calls *cs, const struct peer *p, uint64_t now);
 struct peer *calls_turn(struct calls *cs, uint64_t now);
 /* Call this if the peer is unreachable or gave no answer in time. If that lasts, the client reconnects. */
 void peer_unheard(struct calls *cs, struct peer *p, uint64_t now);
+/* Call this if the follower `p` names a leader that has never answered at its own address. If `p` is a
+ * configured address, the client reconnects from time to time: a load balancer may then choose the leader. */
+void peer_seek_leader(struct calls *cs, struct peer *p, uint64_t now);
 /* Reconnects to the peers whose `redial` is set. No thread may be polling. */
 void calls_redial(struct calls *cs);
 /* Adopts the leader's list of the group's coordinators. A coordinator that is neither listed nor configured is
