@@ -85,9 +85,9 @@ const struct binding *bindings_first(const struct leader *ld, const char *resour
 static void binding_free(struct binding *binding)
 {
     binding->served->changes++;
-    work_lists_merge(&binding->served->work, &binding->work);
     DL_DELETE(binding->agent->bindings, binding);
     DL_DELETE2(binding->served->bindings, binding, sibling_prev, sibling_next);
+    work_lists_merge(&binding->served->work, &binding->work);
     free(binding);
 }
 

@@ -59,7 +59,7 @@ static struct binding *choose_by_hash(const struct leader *ld, const struct serv
 
         if (state == AGENT_GONE || state > best_state)
             continue;
-        if (state < best_state ||
+        if (best == NULL || state < best_state ||
             rendezvous_prefers(w->id, &(struct contender){b->agent->name, balance_weight(b->agent)},
                                &(struct contender){best->agent->name, balance_weight(best->agent)})) {
             best = b;
