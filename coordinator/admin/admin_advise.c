@@ -1,5 +1,5 @@
-/* admin_advise: advises an operator on a transaction that only an operator can decide. It asks an agent of
- * every resource what it knows about the transaction (participant/agent/inquire.h); advice.h draws the
+/* admin_advise: advises an operator on a transaction that only an operator can decide. It asks the agents
+ * of every resource what they know about the transaction (participant/agent/inquire.h); advice.h draws the
  * conclusion. The verb look is also here.
  */
 #include <stdio.h>
@@ -7,6 +7,7 @@
 
 #include "coordinator/access/advice.h"
 #include "coordinator/admin/admin_task.h"
+#include "coordinator/leader/operator/view_agents.h"
 
 enum { WITNESS_LIMIT = 200 /* most resources to ask; stays below the leader's PENDING_LIMIT */ };
 
@@ -100,9 +101,9 @@ static void conclude(struct admin_task *t)
 
 /* Adds a resource to the list of those to ask. Skips one that is unregistered and has no permitted agent,
  * because it can't have any branches. */
-static bool add_witness(void *arg, const struct leader_resource *r)
+static bool add_witness(cJSON *witnesses, const struct leader_resource *r)
 {
-    cJSON *witnesses = arg, *item;
+    cJSON *item;
     char why[TEXT_LIMIT + 1];
 
     if (!r->listed && r->agent == NULL)
@@ -119,18 +120,51 @@ static bool add_witness(void *arg, const struct leader_resource *r)
     return false;
 }
 
-/* Asks an agent of every resource about the transaction `about`, or about its resource if `about` is NULL. */
+/* Only the agent that began a branch or got its decision remembers that. So this adds a witness for each
+ * responsive agent besides the first. */
+static void add_other_agents(const struct admin_task *t, cJSON *witnesses, const struct leader_resource *r)
+{
+    struct agent_view agents[VIEW_AGENT_LIMIT];
+    size_t n = view_agents(t->with->leader, t->now, r->name, agents);
+
+    for (size_t i = 0; i < n && r->agent != NULL && cJSON_GetArraySize(witnesses) <= WITNESS_LIMIT; i++) {
+        if (agents[i].state > AGENT_STOPPING || strcmp(agents[i].name, r->agent) == 0)
+            continue;
+        (void)add_witness(witnesses, r);
+        cJSON_AddStringToObject(cJSON_GetArrayItem(witnesses, cJSON_GetArraySize(witnesses) - 1), "agent",
+                                agents[i].name);
+    }
+}
+
+struct witness_search {
+    const struct admin_task *task;
+    cJSON *witnesses;
+    bool wants_all_agents;
+};
+
+static bool add_witnesses(void *arg, const struct leader_resource *r)
+{
+    const struct witness_search *search = arg;
+
+    if (add_witness(search->witnesses, r) && search->wants_all_agents)
+        add_other_agents(search->task, search->witnesses, r);
+    return cJSON_GetArraySize(search->witnesses) <= WITNESS_LIMIT;
+}
+
+/* Asks all agents about the transaction `about`. If it is NULL, asks one agent about each resource. */
 static int ask_witnesses(struct admin_task *t, cJSON *witnesses, const char *question, const char *about,
                          struct tx_error *e)
 {
     cJSON *witness;
     int rc = TX_OK;
 
-    leader_each_resource(t->with->leader, t->now, add_witness, witnesses);
+    leader_each_resource(t->with->leader, t->now, add_witnesses,
+                         &(struct witness_search){t, witnesses, about != NULL});
     cJSON_ArrayForEach(witness, witnesses)
     {
         const char *resource = json_text(witness, "resource");
-        struct admin_inquiry q = {.resource = resource, .name = question, .into = witness};
+        struct admin_inquiry q = {
+            .resource = resource, .agent = json_string(witness, "agent"), .name = question, .into = witness};
 
         if (json_member(witness, "unanswered") != NULL)
             continue;

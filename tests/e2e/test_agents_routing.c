@@ -53,7 +53,7 @@ static void open_kit(bool mariadb, unsigned nodes, const char *second_weight)
     kit_open(&kit, "routing", &(struct kit_options){.no_agents = true, .mariadb = mariadb, .nodes = nodes});
     snprintf(bank_a, sizeof bank_a, "--resource.bank_a=postgresql %s",
              world_server_conninfo(kit.bank[0], "postgres", conninfo));
-    start_agent(0, 2, WORLD_ARGS("--log_level", "debug"));
+    start_agent(0, 2, WORLD_ARGS("--log_level", "debug", "--scan_interval", "500ms"));
     start_agent(1, 1, WORLD_ARGS("--log_level", "debug", "--weight", second_weight, bank_a));
     assert_true(world_wait(KIT_SETTLE_MS, all_serve, NULL));
 }
@@ -139,12 +139,47 @@ static void test_the_second_agent_replaces_one_that_lost_its_database(void **sta
     kit_assert_sound(&kit);
 }
 
+/* Only the agent that began a branch remembers it. Each transaction loses branch 1, and has branch 2 prepared.
+ */
+static void test_resolve_asks_every_agent_for_lost_branches(void **state)
+{
+    tx_client *client;
+    txn *t[AT_ONCE];
+    struct tx_error e;
+
+    (void)state;
+    open_kit(false, 0, "1");
+    assert_int_equal(tx_client_open(&client,
+                                    &(struct tx_client_options){.coordinators = world_coordinators(kit.world),
+                                                                .transaction_timeout_ms = 600000},
+                                    &e),
+                     TX_OK);
+    for (int i = 0; i < AT_ONCE; i++) {
+        t[i] = kit_begin(client);
+        assert_int_equal(txn_exec(t[i], "bank_a", "SELECT 'lost'", 0, NULL, NULL, &e), TX_OK);
+    }
+    world_server_end_sessions(kit.bank[0], "state = 'idle in transaction'");
+    for (int i = 0; i < AT_ONCE; i++) {
+        char *gid;
+
+        kit_prepare(&kit, txn_id(t[i]));
+        gid = world_sql_text(kit.bank[0], "SELECT gid FROM pg_prepared_xacts");
+        world_sql(kit.bank[0], "ROLLBACK PREPARED '%s'", gid);
+        free(gid);
+        kit_await_admin(&kit, WORLD_ARGS("resolve", txn_id(t[i]), "commit", "--yes"), 1,
+                        "although an agent began it");
+        txn_free(t[i]);
+    }
+    tx_client_close(client);
+}
+
 int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_teardown(test_commits_go_to_the_holder_under_every_leader, tear_down),
         cmocka_unit_test_teardown(test_agents_finish_direct_branches_by_weight, tear_down),
         cmocka_unit_test_teardown(test_the_second_agent_replaces_one_that_lost_its_database, tear_down),
+        cmocka_unit_test_teardown(test_resolve_asks_every_agent_for_lost_branches, tear_down),
     };
 
     kit_main(argc, argv);
