@@ -385,6 +385,12 @@ int statements_admit(const struct statements *s, const struct txid *id, struct t
     return TX_OK;
 }
 
+/* A resource that was just opened is not down yet: a statement waits for its first connection. */
+static bool statements_is_down(const struct resource *r)
+{
+    return !r->up && strcmp(r->error, TEXT_NOT_CONNECTED) != 0;
+}
+
 /* Returns whether the client should begin this branch at another agent. Clients before version 9 cannot do
  * that, so they are served as long as possible. An earlier process may have prepared the branch of a statement
  * that has its mark, so that branch must not begin elsewhere either. */
@@ -397,7 +403,7 @@ static bool statements_should_decline(const struct statements *s, const struct w
     if (x->number != 1 || from->version < 9)
         return false;
     r = agent_resource(a, x->resource);
-    return r != NULL && (a->stopping || (!r->up && !x->insists)) &&
+    return r != NULL && (a->stopping || (statements_is_down(r) && !x->insists)) &&
            statements_admit(s, &x->id, NULL) == TX_OK &&
            branches_find(&a->branches, &x->id, x->branch) == NULL &&
            (x->mark == 0 || branches_issued_mark(&a->branches, x->mark));
