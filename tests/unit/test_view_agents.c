@@ -115,6 +115,27 @@ static void test_one_healthy_agent_keeps_a_resource_up(void **state)
     assert_true(is_up);
 }
 
+static bool note_count(void *count, const struct leader_resource *r)
+{
+    *(uint32_t *)count = r->agents;
+    return true;
+}
+
+static void test_a_stopped_agent_is_not_counted(void **state)
+{
+    uint32_t count = 0;
+
+    (void)state;
+    report("stopped", &reached, 1, true);
+    report("live", &reached, 1, false);
+    leader_each_resource(k->d, k->now, note_count, &count);
+    assert_int_equal(count, 2);
+    kit_pass(k, 4ULL * RENEW_MS);
+    report("live", &reached, 1, false);
+    leader_each_resource(k->d, k->now, note_count, &count);
+    assert_int_equal(count, 1);
+}
+
 #define WITH_LEADER(test) cmocka_unit_test_setup_teardown(test, open_leader, close_leader)
 
 int main(void)
@@ -124,6 +145,7 @@ int main(void)
         WITH_LEADER(test_a_dead_agent_stays_for_a_while_and_a_stopped_one_leaves),
         WITH_LEADER(test_dead_agents_do_not_displace_a_live_one),
         WITH_LEADER(test_one_healthy_agent_keeps_a_resource_up),
+        WITH_LEADER(test_a_stopped_agent_is_not_counted),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -2,6 +2,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "coordinator/leader/agents/balance.h"
 #include "coordinator/leader/agents/bindings.h"
 #include "coordinator/leader/agents/denials.h"
 #include "coordinator/leader/agents/name_clash.h"
@@ -61,6 +62,8 @@ static uint32_t count_agents(const struct leader *ld, const struct served_resour
 
     DL_FOREACH2(s->bindings, binding, sibling_next)
     {
+        if (binding->agent->availability.stopping && !balance_is_responsive(ld, binding))
+            continue; /* it has announced its stop, and exited */
         n += leader_agent_is_alive(ld, binding->agent) && binding->kind_matches;
     }
     return n;
