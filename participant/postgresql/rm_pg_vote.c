@@ -74,7 +74,7 @@ static const char *work_refusal(const PGresult *r, char text[TEXT_LIMIT + 1])
 
 /* PG_SYNCHRONOUS is a third of the proof's cost, so a connection omits it while the server has no standby. If
  * there is one now, this PREPARE may not have waited for it. */
-static void work_note_standby(struct pg_conn *c, const PGresult *proof)
+void rm_pg_work_note_standby(struct pg_conn *c, const PGresult *proof)
 {
     bool has_standby = rm_pg_level_of_vote(proof) != PG_LEVEL_UNSTATED;
 
@@ -95,7 +95,7 @@ static void work_prepared(struct pg_work *w, const struct pg_reply *reply)
         work_refuse(w, PQresultStatus(r) == PGRES_PIPELINE_ABORTED ? proof : r, work_refusal(r, text));
         return;
     }
-    work_note_standby(w->conn, proof);
+    rm_pg_work_note_standby(w->conn, proof);
     rm_pg_proof_of_vote(w->conn, proof, w->caller.proof);
     work_done(w, w->caller.proof);
 }

@@ -57,9 +57,15 @@ static uint64_t work_affected(const PGresult *r)
  * synchronous standby may lack does not count as prepared. */
 static const char *work_early_vote(struct pg_work *w, const struct pg_reply *reply)
 {
-    if (!w->prepared || w->conn->gave_up)
+    const PGresult *proof;
+
+    if (!w->prepared)
         return NULL;
-    rm_pg_proof_of_vote(w->conn, rm_pg_vote_result(reply, VOTE_PROOF), w->caller.proof);
+    proof = rm_pg_vote_result(reply, VOTE_PROOF);
+    rm_pg_work_note_standby(w->conn, proof);
+    if (w->conn->gave_up)
+        return NULL;
+    rm_pg_proof_of_vote(w->conn, proof, w->caller.proof);
     return rm_caller_proof(&w->caller);
 }
 

@@ -55,6 +55,8 @@ static inline const PGresult *rm_pg_vote_result(const struct pg_reply *reply, in
 void rm_pg_work_over(struct pg_work *w);
 /* Sends the rollback, with a time limit. `phase`: RM_WORK_REFUSING or RM_WORK_ABANDONING. */
 void rm_pg_work_rollback(struct pg_work *w, enum rm_work_phase phase);
+/* Sets c->gave_up if the PREPARE with this proof has skipped a new standby. It may be called twice. */
+void rm_pg_work_note_standby(struct pg_conn *c, const PGresult *proof);
 /* Takes the reply to anything except an application's statement. */
 void rm_pg_vote_replied(struct pg_work *w, const struct pg_reply *reply);
 

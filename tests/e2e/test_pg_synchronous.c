@@ -597,6 +597,30 @@ static void test_a_remote_prepare_waits_for_a_new_standby(void **state)
     end_commit(&commit, TX_OK, NULL);
 }
 
+static void *run_last_statement_and_commit(void *arg)
+{
+    static const struct txn_statement last = {.resource = "bank_b",
+                                              .text = "INSERT INTO receipts VALUES ('last')"};
+    struct commit *c = arg;
+
+    c->rc = txn_exec_all(c->t, &last, 1, 1, &c->e);
+    return c->rc == TX_OK ? run_commit(c) : NULL;
+}
+
+static void test_an_early_vote_waits_for_a_new_standby(void **state)
+{
+    (void)state;
+    prepare_without_standby();
+    write_remotely("early", false, "SET LOCAL synchronous_commit = off");
+    hold_up();
+    assert_int_equal(pthread_create(&commit.thread, NULL, run_last_statement_and_commit, &commit), 0);
+    await_waiter("PREPARE");
+    world_sleep_ms(1000); /* time for a wrong decision to show */
+    assert_int_equal(world_sql_number(kit.bank[0], "SELECT count(*) FROM receipts WHERE name = 'early'"), 0);
+    let_run();
+    end_commit(&commit, TX_OK, NULL);
+}
+
 #define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
 #define HASTY_TEST(f) cmocka_unit_test_prestate_setup_teardown(f, set_up, tear_down, &kit)
 
@@ -617,6 +641,7 @@ int main(int argc, char **argv)
         TEST(test_the_agent_waits_for_the_flush),
         TEST(test_a_remote_prepare_waits_for_the_flush),
         TEST(test_a_remote_prepare_waits_for_a_new_standby),
+        TEST(test_an_early_vote_waits_for_a_new_standby),
         TEST(test_the_agent_knows_its_insufficient_levels),
         TEST(test_a_restore_point_waits_for_the_flush),
     };
