@@ -13,6 +13,7 @@ static const char *const addresses[AGENTS] = {"tcp://127.0.0.1:7501", "tcp://127
 /* Three agents of the resource "bank". They report only what a test tells them to. */
 static struct {
     struct wire_availability availability;
+    const char *address; /* NULL: it does not listen */
     bool is_silent, is_down, checks_lineage;
     size_t n_work[WORK_INQUIRE + 1]; /* items that it got, by kind */
     struct txid inquiry;             /* the last one that it got */
@@ -63,7 +64,7 @@ static void pull(int agent, const struct wire_report *report)
     m.pull = (struct wire_pull){.instance = (uint64_t)agent + 1,
                                 .number = ++k->pulled,
                                 .name = names[agent],
-                                .address = strcmp(kind, KIND_SERVICE) != 0 ? addresses[agent] : NULL,
+                                .address = agents[agent].address,
                                 .n_resources = 1,
                                 .resources = &resource,
                                 .n_reports = report != NULL,
@@ -114,8 +115,10 @@ static void begin(const char *resource_kind)
 {
     kind = resource_kind;
     memset(agents, 0, sizeof agents);
-    for (int agent = A; agent < AGENTS; agent++)
+    for (int agent = A; agent < AGENTS; agent++) {
         agents[agent].availability = (struct wire_availability){.renew_ms = RENEW_MS, .weight = 1};
+        agents[agent].address = strcmp(kind, KIND_SERVICE) != 0 ? addresses[agent] : NULL;
+    }
     k = kit_bare(NULL);
     k->nonce = KIT_NONCE;
     k->session = kit_session(k, KIT_NONCE);
@@ -214,6 +217,29 @@ static void test_clients_learn_the_weights_of_serving_agents(void **state)
     agents[C].is_silent = true;
     pass(11000);
     expect_located("A1");
+}
+
+/* A client trusts one key for an address, and that must not be the dead agent's. */
+static void test_a_replaced_agent_is_not_listed(void **state)
+{
+    (void)state;
+    agents[A].is_silent = true;
+    agents[C].address = addresses[A];
+    pass(SILENT_MS);
+    expect_located("B1A1");
+}
+
+static void test_a_service_gets_no_statements_at_a_second_process(void **state)
+{
+    tear_down(state);
+    begin(KIND_SERVICE);
+    agents[A].address = addresses[A];
+    agents[B].address = addresses[B];
+    pull_all();
+    expect_located("A1");
+    agents[A].is_silent = true;
+    pass(11000);
+    expect_located("B1");
 }
 
 static void test_weight_0_takes_no_statements_but_recovers(void **state)
@@ -486,6 +512,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(test_clients_learn_the_weights_of_serving_agents),
+        TEST(test_a_replaced_agent_is_not_listed),
+        TEST(test_a_service_gets_no_statements_at_a_second_process),
         TEST(test_weight_0_takes_no_statements_but_recovers),
         TEST(test_a_stalled_leader_blames_no_agent),
         TEST(test_an_inquiry_moves_on),

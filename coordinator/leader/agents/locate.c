@@ -1,19 +1,35 @@
 /* locate: see locate.h. */
 #include "coordinator/leader/agents/locate.h"
 
+#include <string.h>
+
 #include "coordinator/leader/agents/balance.h"
 #include "coordinator/leader/agents/bindings.h"
 #include "coordinator/leader/agents/denials.h"
 
+static bool has_address(const struct binding *const *listeners, size_t n, const char *address)
+{
+    for (size_t i = 0; i < n; i++) {
+        if (strcmp(listeners[i]->agent->address, address) == 0)
+            return true;
+    }
+    return false;
+}
+
+/* Lists each address once, for the agent in the best state. A client would otherwise trust the key of a dead
+ * agent instead of its replacement's. Only one process of a service is listed, because another one could not
+ * finish its branches. */
 static size_t find_listeners(const struct leader *ld, const char *resource,
                              const struct binding *out[LOCATED_LIMIT])
 {
     const struct served_resource *s = bindings_find_resource(ld, resource);
+    const struct binding *oldest = s != NULL ? bindings_oldest(ld, s) : NULL;
     size_t n = 0;
 
-    for (enum agent_state state = AGENT_SERVING; s != NULL && state < AGENT_GONE; state++) {
+    for (enum agent_state state = AGENT_SERVING; oldest != NULL && state < AGENT_GONE; state++) {
         for (const struct binding *b = s->bindings; b != NULL && n < LOCATED_LIMIT; b = b->sibling_next) {
-            if (b->agent->address[0] != '\0' && balance_state(ld, b) == state)
+            if (b->agent->address[0] != '\0' && balance_state(ld, b) == state &&
+                (b == oldest || !bindings_is_service(b)) && !has_address(out, n, b->agent->address))
                 out[n++] = b;
         }
     }
