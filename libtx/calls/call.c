@@ -212,16 +212,24 @@ static const struct peer *call_leaderless(const struct calls *cs)
     return NULL;
 }
 
-static size_t calls_answering(const struct calls *cs)
+/* Omits the numbers if they are not the group's: the client knows a single address, or reaches the nodes only
+ * through a load balancer. */
+static void calls_explain_no_majority(const struct calls *cs, char *out, size_t size)
 {
-    size_t n = 0;
+    size_t n_nodes = 0, n_answering = 0;
 
     for (size_t i = 0; i < cs->n_peers; i++) {
         struct peer *p = cs->peers[i];
 
-        n += p->kind == PEER_COORDINATOR && p->silent_ms == 0 && channel_ready(&p->channel);
+        if (p->kind != PEER_COORDINATOR || p->is_unlisted)
+            continue;
+        n_nodes++;
+        n_answering += p->silent_ms == 0 && channel_ready(&p->channel);
     }
-    return n;
+    if (n_nodes > 1 && n_answering > 0)
+        snprintf(out, size, " (no majority: %zu of %zu answered)", n_answering, n_nodes);
+    else
+        snprintf(out, size, " (no majority)");
 }
 
 /* Lists why the call failed at each peer. Silent peers come first, because the text may be cut off.
@@ -248,12 +256,11 @@ static void call_give_up(struct call *c, uint64_t now)
 {
     const struct calls *cs = c->calls;
     bool leaderless = c->agent == NULL && call_leaderless(cs) != NULL;
-    char list[sizeof c->error.msg] = "", majority[64] = "";
+    char list[sizeof c->error.msg] = "", majority[80] = "";
 
     call_list(c, list, sizeof list);
     if (leaderless)
-        snprintf(majority, sizeof majority, " (no majority: %zu of %zu answered)", calls_answering(cs),
-                 cs->n_coordinators);
+        calls_explain_no_majority(cs, majority, sizeof majority);
     err_set(&c->error, c->sent ? TX_ETIMEOUT : TX_EUNREACHABLE, "no %s within %llu ms%s: %s",
             c->agent != NULL ? "agent answered"
             : leaderless     ? "leader answered"

@@ -503,6 +503,36 @@ static void test_leader_left_alone(void **state)
     lose_majority(leader % NODES + 1, (leader + 1) % NODES + 1);
 }
 
+/* To a client, another name for a node looks like a load balancer's address. */
+static void test_a_second_address_is_not_counted_as_a_node(void **state)
+{
+    unsigned leader = kit_await_group(&kit), alone = leader % NODES + 1, other = alone % NODES + 1;
+    char address[64];
+    const struct tx_client_options options = {.coordinators = address, .commit_timeout_ms = 3000};
+    enum tx_outcome outcome;
+    struct tx_error e;
+    tx_client *client;
+    txn *t;
+
+    (void)state;
+    snprintf(address, sizeof address, "tcp://localhost%s", strrchr(world_node_address(kit.world, alone), ':'));
+    assert_int_equal(tx_client_open(&client, &options, &e), TX_OK);
+    t = kit_begin(client);
+    world_process_kill(kit.node[leader]);
+    world_process_kill(kit.node[other]);
+    for (uint64_t end_ms = world_now_ms() + KIT_SETTLE_MS; world_now_ms() < end_ms;) {
+        assert_int_not_equal(tx_client_outcome(client, txn_id(t), &outcome, &e), TX_OK);
+        if (strstr(e.msg, "no majority: ") != NULL)
+            break;
+    }
+    world_process_start_ready(kit.node[leader], NULL);
+    world_process_start_ready(kit.node[other], NULL);
+    txn_free(t);
+    tx_client_close(client);
+    if (strstr(e.msg, " of 3 answered") == NULL)
+        fail_msg("%s", e.msg);
+}
+
 /* The group */
 
 static int open_group(void **state)
@@ -538,6 +568,7 @@ int main(int argc, char **argv)
         TEST(test_change_past_frozen_node),
         TEST(test_follower_left_alone),
         TEST(test_leader_left_alone),
+        TEST(test_a_second_address_is_not_counted_as_a_node),
     };
 
     kit_main(argc, argv);

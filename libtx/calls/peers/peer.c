@@ -310,6 +310,15 @@ void calls_redial(struct calls *cs)
 
 /* the list of coordinators */
 
+static bool peer_is_listed(const struct peer *p, const struct wire_nodes *nodes)
+{
+    for (size_t i = 0; i < nodes->n; i++) {
+        if (strcmp(nodes->addresses[i], p->contact.address) == 0)
+            return true;
+    }
+    return false;
+}
+
 /* If the leader has dropped a key, its owner may still be connected. So the client reconnects to all
  * coordinators but the leader, which makes each prove its key again. */
 static void calls_learn_keys(struct calls *cs, const struct wire_nodes *nodes)
@@ -329,6 +338,8 @@ void calls_learn(struct calls *cs, struct wire_nodes *nodes)
     calls_learn_keys(cs, nodes);
     for (size_t i = 0; i < cs->n_peers; i++) {
         p = cs->peers[i];
+        if (p->kind == PEER_COORDINATOR && nodes->n > 0)
+            p->is_unlisted = !peer_is_listed(p, nodes);
         if (p->kind != PEER_COORDINATOR || p == cs->leader || !contact_has_left(&p->contact, nodes))
             continue;
         p->kind = PEER_FORGOTTEN;

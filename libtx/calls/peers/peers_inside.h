@@ -45,6 +45,7 @@ struct peer {
     char said[TEXT_LIMIT + 1]; /* the full text of the answer that `why` describes */
     bool was_asked;            /* a call has been sent to the peer */
     bool is_outside;           /* the coordinator has answered that it belongs to no group */
+    bool is_unlisted;          /* the leader does not list this address; it may be a load balancer's */
     bool garbled;              /* has sent an answer that cannot be decoded */
     bool leaderless;           /* the peer last answered that it knows of no leader */
     uint64_t heard_ms;         /* when the peer's last message arrived */
@@ -56,8 +57,8 @@ struct peer {
     uint8_t key[KEY_SIZE];
     bool has_other_key;
     struct channel_security security;
-    struct peer *agent;       /* the first connection to the same agent; NULL if this is the first */
-    unsigned branches;        /* number of branches that use this connection */
+    struct peer *agent; /* the first connection to the same agent; NULL if this is the first */
+    unsigned branches;  /* number of branches that use this connection */
     unsigned holders;   /* first connection only: calls_agent() results not yet released, plus all branches */
     unsigned probes;    /* probes since the agent's last message */
     uint64_t probed_ms; /* when the last probe was due */
