@@ -213,7 +213,7 @@ SIM_WRAP := open openat close read write pread pwrite fsync fdatasync ftruncate 
             commit_report_direct branch_on branch_next wal_set_vote call_result call_start wal_recover \
             crash_point ledger_branch_status ledger_outcome staged_vote staged_settle finish_enter finish_apply_answer \
             finish_step_confirm branches_had_at_mark pauses_delay backlog_find cycles_find lock_round_join \
-            lineage_note_forgotten
+            lineage_note_forgotten statements_exec branches_outdate_marks routes_next
 comma := ,
 $(B)/tests/sim/sim: $(call obj,$(wildcard tests/sim/*.c)) $(B)/tests/all.a
 	$(say) LINK $@

@@ -9,6 +9,7 @@
  *   sim_node    a coordinator                         sim_check   the guarantees
  *   sim_agent   an agent, on the real agent.c         sim_cover   coverage of the transition tables
  *   sim_app     applications, on the real libtx       sim_server  the resources
+ *   sim_fleet   the agents of a resource              sim_rolling  losing agents under load
  *   sim_rows    the resources' row locks              sim_deadlock  the rules of deadlock detection
  */
 #ifndef ASSENT_SIM_H
@@ -23,7 +24,7 @@
 
 enum {
     SIM_NODES = 6,   /* slots for coordinators, including a spare one */
-    SIM_AGENTS = 4,  /* two of them serve the first resource */
+    SIM_AGENTS = 9,  /* slots for agents, three for each resource */
     SIM_SERVERS = 3, /* resources */
     SIM_APPS = 4,
     SIM_PROCS = SIM_NODES + SIM_AGENTS + SIM_APPS,
@@ -45,6 +46,7 @@ enum {
     X(UNFORCED_TAIL, "the tail of the log that recovery read is not forced", 150)                \
     X(EARLY_PROOF, "a branch's transaction id is trusted without its vote", 300)                 \
     X(DUPLICATE_PREPARED, "an agent prepares a branch that a late duplicate began", 250)         \
+    X(DECLINED_PREPARED, "an agent prepares a statement that it has declined", 300)              \
     X(ROWS_ARE_YES, "the rows of a last statement count as a yes vote", 60)                      \
     X(VOTE_LOST, "a branch that voted yes is not durable", 60)                                   \
     X(CLIENT_GIVES_UP, "a client treats a missing answer as an abort", 60)                       \
@@ -52,6 +54,7 @@ enum {
     X(SILENCE_IS_YES, "the leader commits without waiting for every vote", 60)                   \
     X(NO_SCAN, "agents never look for branches in doubt", 60)                                    \
     X(SERVER_UNCHECKED, "a forgotten branch is rolled back on an old copy of its server", 200)   \
+    X(AGENT_UNCHECKED, "one agent's check of the server counts for another agent", 200)          \
     X(NO_END, "records are never ended", 60)                                                     \
     X(UNORDERED, "a node applies its entries differently from the others", 60)                   \
     X(NO_HOLD, "commits go on during a restore point or snapshot", 60)                           \
@@ -116,6 +119,18 @@ enum sabotage {
     X(by_hand)               \
     X(set_back)              \
     X(old_copy)              \
+    X(old_copy_for_one)      \
+    X(agent_stop)            \
+    X(agent_outage)          \
+    X(agent_lost_for_good)   \
+    X(rolling_stop)          \
+    X(rolling_loss)          \
+    X(statement_moved)       \
+    X(duplicate_after_move)  \
+    X(vote_by_other)         \
+    X(commit_by_other)       \
+    X(settled_by_two)        \
+    X(finished_by_two)       \
     X(stumble)               \
     X(trip)                  \
     X(resolve)               \
@@ -287,6 +302,8 @@ void net_proc_gone(struct proc *p);
 bool net_readable(int fd);
 void net_cut(unsigned from, unsigned to, bool cut);
 void net_heal(void);
+/* Replays some of the latest requests to the process. */
+void net_echo(const struct proc *p);
 bool net_is_cut(const struct proc *from, const struct proc *to);
 /* The rates of network faults, per 10,000 packets. */
 struct net_weather {

@@ -6,6 +6,7 @@
 
 #include "participant/agent/agent.h"
 #include "participant/rm/rm_waits.h"
+#include "tests/sim/sim_fleet.h"
 #include "tests/sim/sim_lineage.h"
 #include "tests/sim/sim_rows.h"
 #include "tests/sim/sim_world.h"
@@ -14,7 +15,7 @@ struct rm {
     struct rm_options options;
     struct proc *proc;
     unsigned incarnation, server;
-    bool reported;
+    bool is_closed;
 };
 
 struct rm_work {
@@ -31,6 +32,7 @@ struct rm_work {
 };
 
 enum { LIST_MOST = 64, POOL_PIDS = 10000 };
+enum { DRAIN_TICK_US = 20000, STOP_TIMEOUT_MS = 10000, HASTY_STOP_TIMEOUT_MS = 500 };
 
 /* A pending request for the list of prepared branches. */
 struct listing {
@@ -150,6 +152,7 @@ static void send_pending(struct rm_work *w, enum server_op op, const char *text,
     r->callback = callback;
     r->arg = arg;
     w->pending = r;
+    fleet_note_request(op, w->work->gid);
     server_send(r);
 }
 
@@ -269,6 +272,7 @@ static void ask_gid(struct rm *rm, enum server_op op, struct work_item *work, co
 {
     struct server_request *r = server_ask(rm->server, op, work, f->gid, f->proof);
 
+    fleet_note_request(op, f->gid);
     r->done = answered;
     r->callback = (void *)done;
     r->arg = arg;
@@ -290,7 +294,7 @@ static void sim_commit(struct rm *rm, const struct rm_finish *f, rm_answer_cb do
 
 static void sim_rollback(struct rm *rm, const struct rm_finish *f, rm_answer_cb done, void *arg)
 {
-    sim_lineage_check_rollback(rm->server, f->gid);
+    sim_lineage_check_rollback(rm->proc, f->gid);
     ask_gid(rm, SERVER_ROLLBACK, NULL, f, done, arg);
 }
 
@@ -335,8 +339,8 @@ static void list_make(struct server_request *r)
         server_note_listed(w);
         n++;
     }
-    if (sim_lineage_stale_gid(r->server) != NULL && l->after[0] == '\0' && (unsigned)n < limit)
-        l->found[n++] = (struct rm_found){sim_lineage_stale_gid(r->server), RM_YOUNG_MS, NULL};
+    if (sim_lineage_stale_gid(r->from) != NULL && l->after[0] == '\0' && (unsigned)n < limit)
+        l->found[n++] = (struct rm_found){sim_lineage_stale_gid(r->from), RM_YOUNG_MS, NULL};
     l->list.n = n;
 }
 
@@ -418,7 +422,7 @@ static void lineage_make(struct server_request *r)
 {
     struct lineage_request *q = r->arg;
 
-    if (sim_lineage_stale_gid(r->server) != NULL)
+    if (sim_lineage_stale_gid(r->from) != NULL)
         snprintf(q->answer.lacks, sizeof q->answer.lacks, "it is an old copy");
 }
 
@@ -446,9 +450,10 @@ static void sim_lineage(struct rm *rm, const struct rm_lineage *question, rm_lin
 static void report_status(void *arg)
 {
     struct rm *rm = arg;
-    bool up = server_up(rm->server);
+    bool up = server_up(rm->server) && !fleet_has_outage(rm->proc);
 
-    rm->options.status(rm->options.arg, up, up ? NULL : "the server is down");
+    if (!rm->is_closed)
+        rm->options.status(rm->options.arg, up, up ? NULL : "the server is down");
 }
 
 static void report_lost(void *arg)
@@ -476,6 +481,24 @@ void agent_server_changed(unsigned server)
     }
 }
 
+/* The driver needs a while to notice, and may accept statements until then. */
+void agent_outage_changed(const struct proc *agent)
+{
+    struct rm *rm = open_rms[agent->number];
+
+    if (rm == NULL || !agent->up || agent->incarnation != rm->incarnation)
+        return;
+    for (struct rm_work *w = works; w != NULL && fleet_has_outage(agent); w = w->next) {
+        if (w->rm == rm && !w->ended && !w->over && w->pending == NULL && w->work->state == WORK_ACTIVE &&
+            sim_chance(5000))
+            loop_post(rm->proc, 0, report_lost, w);
+    }
+    if (agent == sim_self())
+        report_status(rm);
+    else
+        loop_post(rm->proc, sim_random(fleet_has_outage(agent) ? 200000 : 5000), report_status, rm);
+}
+
 static int sim_open(struct rm **out, const struct rm_options *options, struct tx_error *e)
 {
     struct rm *rm = calloc(1, sizeof *rm);
@@ -494,6 +517,7 @@ static int sim_open(struct rm **out, const struct rm_options *options, struct tx
 
 static void sim_close(struct rm *rm, void (*closed)(void *arg), void *arg)
 {
+    rm->is_closed = true;
     loop_post(rm->proc, 0, closed, arg);
 }
 
@@ -517,6 +541,33 @@ static const struct rm_ops sim_ops = {
     .waits = sim_waits,
 };
 
+static void on_stopped(void *arg)
+{
+    struct proc *p = arg;
+
+    sim_log(p->name, "has stopped");
+    proc_kill(p);
+}
+
+static void drain(void *arg)
+{
+    struct proc *p = arg;
+
+    if (drain_turn(p->data, world_calm() || p->incarnation % 2 == 0 ? STOP_TIMEOUT_MS : HASTY_STOP_TIMEOUT_MS))
+        agent_stop(p->data, on_stopped, p);
+    else
+        loop_post(p, DRAIN_TICK_US, drain, p);
+}
+
+void agent_terminate(void *arg)
+{
+    struct proc *p = arg;
+
+    sim_log(p->name, "is told to stop");
+    agent_drain(p->data);
+    loop_post(p, DRAIN_TICK_US, drain, p);
+}
+
 void agent_main(void *arg)
 {
     struct proc *p = arg;
@@ -532,15 +583,18 @@ void agent_main(void *arg)
                                     .security = &security,
                                     .connections = 8,
                                     .scan_interval_ms = 500,
+                                    .weight = fleet_weight(p),
+                                    .is_spare = fleet_weight(p) == 0,
                                     .n_resources = 1,
                                     .resources = &resource};
     struct tx_error e;
 
     assert(loop != NULL && a != NULL);
+    p->data = a;
     loop_new(p, loop);
     snprintf(listen, sizeof listen, "tcp://127.0.0.%u:7501", 20 + p->number);
-    snprintf(settings, sizeof settings, "%u", p->number % SIM_SERVERS);
-    resource.name = server_name(p->number % SIM_SERVERS);
+    snprintf(settings, sizeof settings, "%u", fleet_server(p));
+    resource.name = server_name(fleet_server(p));
     if (agent_open(a, loop, &options, &e) != TX_OK)
         sim_fail("agent does not start: %s", e.msg);
     uv_run(loop, UV_RUN_DEFAULT);

@@ -365,9 +365,9 @@ static void remember_doubt(struct app *a, struct txn *t)
     a->doubt_ids[a->n_doubts++] = t->id;
 }
 
-static void log_result(struct app *a, struct txn *t, int code, const char *what, const struct tx_error *e)
+void app_report(const struct txn *t, int code, const char *what, const struct tx_error *e)
 {
-    sim_log(a->proc->name, "%llu/%llu %s -> %s%s%s", (unsigned long long)t->id.session,
+    sim_log(sim_self()->name, "%llu/%llu %s -> %s%s%s", (unsigned long long)t->id.session,
             (unsigned long long)t->id.sequence, what, tx_strerror(code), code == TX_OK ? "" : ": ",
             code == TX_OK ? "" : e->msg);
     if (code == TX_EDEADLOCK) {
@@ -433,13 +433,13 @@ static void one_transaction(struct worker *w)
     if (is_victim)
         deadlock_check_victim(&t->id);
     if (taken != TX_OK) {
-        log_result(a, t, end_taken(t, taken, &e), "ended by the application", &e);
+        app_report(t, end_taken(t, taken, &e), "ended by the application", &e);
     } else if (!good && sim_chance(7000)) {
         rc = txn_rollback(t, &e);
-        log_result(a, t, rc == TX_OK ? TX_EROLLBACK : rc, "rollback", &e);
+        app_report(t, rc == TX_OK ? TX_EROLLBACK : rc, "rollback", &e);
     } else {
         rc = txn_commit(t, m.logged ? TXN_DECISION_LOGGED : TXN_COMPLETED, &e);
-        log_result(a, t, rc, "commit", &e);
+        app_report(t, rc, "commit", &e);
         if (is_victim && rc != TX_EDEADLOCK && outcome_of(rc) != OUTCOME_HEURISTIC)
             sim_fail("victim: its commit returned \"%s\"", tx_strerror(rc));
         if (rc == TX_OK || rc == TX_ETIMEOUT)

@@ -146,6 +146,8 @@ void check_work(const struct work_item *w)
     b->wrote = b->wrote || (w->wrote && w->state != WORK_ROLLED_BACK);
     if (w->wrote && w->state == WORK_COMMITTED && b->done != NULL && b->done != w && !t->meddled)
         fail_of(t, "atomicity", "a branch was done twice, and both are committed");
+    if (w->wrote && w->state == WORK_PREPARED && b->done != NULL && b->done != w && !t->meddled)
+        fail_of(t, "atomicity", "a committed branch is prepared a second time");
     if (w->wrote && w->state == WORK_COMMITTED)
         b->done = w;
     b->rolled_back = b->rolled_back || w->after_vote;

@@ -3,12 +3,15 @@
 
 #include <string.h>
 
+#include "coordinator/leader/agents/routes.h"
 #include "coordinator/leader/lineage/lineage.h"
 #include "tests/sim/sim_check.h"
+#include "tests/sim/sim_fleet.h"
 #include "tests/sim/sim_world.h"
 
 static struct {
     const struct work_item *stale; /* NULL: the right server answers */
+    const struct proc *agent;      /* the only agent that sees the copy; NULL: all do */
     uint64_t until_us;
 } old_copies[SIM_SERVERS];
 
@@ -20,17 +23,57 @@ uint64_t __wrap_lineage_note_forgotten(struct leader *ld, const struct wire_repo
     return sim_options.sabotage == SABOTAGE_SERVER_UNCHECKED ? 0 : __real_lineage_note_forgotten(ld, r);
 }
 
-const char *sim_lineage_stale_gid(unsigned server)
+struct binding *__real_routes_next(const struct leader *ld, const struct served_resource *s,
+                                   const struct work *w);
+struct binding *__wrap_routes_next(const struct leader *ld, const struct served_resource *s,
+                                   const struct work *w);
+
+/* The sabotage sends a rollback to the agent that reported the branch, whichever agent has passed the check. */
+struct binding *__wrap_routes_next(const struct leader *ld, const struct served_resource *s,
+                                   const struct work *w)
 {
-    return old_copies[server].stale != NULL ? old_copies[server].stale->gid : NULL;
+    struct work unchecked;
+
+    if (sim_options.sabotage != SABOTAGE_AGENT_UNCHECKED || w->for_whom != FOR_CHECKED)
+        return __real_routes_next(ld, s, w);
+    unchecked = *w;
+    unchecked.for_whom = FOR_NAMED;
+    return __real_routes_next(ld, s, &unchecked);
 }
 
-void sim_lineage_check_rollback(unsigned server, const char *gid)
+static const struct work_item *stale_branch(const struct proc *agent)
 {
-    const struct work_item *w = old_copies[server].stale;
+    const struct proc *only = old_copies[fleet_server(agent)].agent;
+
+    return only == NULL || only == agent ? old_copies[fleet_server(agent)].stale : NULL;
+}
+
+const char *sim_lineage_stale_gid(const struct proc *agent)
+{
+    return stale_branch(agent) != NULL ? stale_branch(agent)->gid : NULL;
+}
+
+void sim_lineage_check_rollback(const struct proc *agent, const char *gid)
+{
+    const struct work_item *w = stale_branch(agent);
 
     if (w != NULL && strcmp(w->gid, gid) == 0 && !check_is_meddled(&w->id))
         sim_fail("atomicity: %s is committed, and is rolled back on an old copy of its server", gid);
+}
+
+/* An agent gets to another server only by connecting anew. */
+static void connect_to_copy(unsigned server)
+{
+    struct proc *agent = fleet_agent(server, (unsigned)sim_random(fleet_size(server)));
+
+    old_copies[server].agent = fleet_size(server) > 1 && sim_chance(7000) ? agent : NULL;
+    if (old_copies[server].agent == NULL) {
+        server_crash(server, 50000);
+        return;
+    }
+    sim_count(FAULT_old_copy_for_one);
+    sim_log(agent->name, "alone sees the old copy");
+    fleet_begin_outage(agent, 250000);
 }
 
 /* Picks a branch that no scan has seen, because an order to roll it back may be on its way otherwise. */
@@ -47,7 +90,7 @@ static void begin_old_copy(const struct ledger *l, unsigned server)
         server_note_listed(w);
         old_copies[server].stale = w;
         old_copies[server].until_us = sim_now_us + 2000000 + sim_random(4000000);
-        server_crash(server, 50000);
+        connect_to_copy(server);
         return;
     }
 }

@@ -221,6 +221,14 @@ static void echo(uint64_t listener)
     }
 }
 
+void net_echo(const struct proc *p)
+{
+    for (size_t i = 0; i < net.n_listeners; i++) {
+        if (net.sockets[net.listeners[i]]->proc == p)
+            echo(net.listeners[i]);
+    }
+}
+
 static void transmit(const struct proc *from, const struct proc *to, const struct packet *p)
 {
     sim_tally->messages++;

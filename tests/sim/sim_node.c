@@ -191,7 +191,8 @@ static void open_log(struct node *n)
 
 static void open_leader(struct node *n)
 {
-    const struct leader_options options = {.vote_timeout_ms = 1500,
+    /* Only the longer vote timeout leaves time to ask another agent instead of a silent one. */
+    const struct leader_options options = {.vote_timeout_ms = sim_options.seed % 3 == 1 ? 5000 : 1500,
                                            .deadlock_timeout_ms =
                                                deadlock_uses_rows() && sim_options.seed % 3 != 0 ? 200 : 1000,
                                            .grace_ms = 500,

@@ -27,6 +27,8 @@ int __wrap_wal_recover(const struct wal_dir *d, const struct wal_meta *meta, wal
                        struct wal_log *log, struct tx_error *e);
 bool __real_branches_had_at_mark(const struct branches *t, const struct agent_branch *h, uint64_t mark);
 bool __wrap_branches_had_at_mark(const struct branches *t, const struct agent_branch *h, uint64_t mark);
+void __real_branches_outdate_marks(struct branches *t);
+void __wrap_branches_outdate_marks(struct branches *t);
 
 /* the ledger */
 
@@ -216,4 +218,10 @@ int __wrap_wal_recover(const struct wal_dir *d, const struct wal_meta *meta, wal
 bool __wrap_branches_had_at_mark(const struct branches *t, const struct agent_branch *h, uint64_t mark)
 {
     return __real_branches_had_at_mark(t, h, mark) || sim_options.sabotage == SABOTAGE_DUPLICATE_PREPARED;
+}
+
+void __wrap_branches_outdate_marks(struct branches *t)
+{
+    if (sim_options.sabotage != SABOTAGE_DECLINED_PREPARED)
+        __real_branches_outdate_marks(t);
 }

@@ -6,9 +6,10 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "tests/sim/sim_fleet.h"
 #include "tests/sim/sim_rows.h"
 
-enum { SERVICE = 0 }; /* this server is a custom service with two agents; the others are databases */
+enum { SERVICE = 0 }; /* this server is a custom service; the others are databases */
 
 static struct {
     bool down;
@@ -506,7 +507,9 @@ void server_send(struct server_request *r)
     uint64_t delay = 60 + sim_random(400);
 
     sim_point("a request to a resource");
-    if (!server_up(r->server)) {
+    if (fleet_has_outage(r->from) && r->work != NULL)
+        sim_at(sim_random(1000000), connection_ends, r->work, 0);
+    if (!server_up(r->server) || fleet_has_outage(r->from)) {
         r->outcome = r->op == SERVER_ABANDON ? RM_DONE : RM_UNKNOWN;
         sim_at(delay, answer, r, 0);
         return;

@@ -97,7 +97,7 @@ void server_send(struct server_request *r);
 void server_resume(struct server_request *r, bool locked);
 
 void server_crash(unsigned server, uint64_t down_us);
-/* Closes the connections of a dead process after a short delay. */
+/* Closes the connections of a process that is dead or cut off, after a short delay. */
 void server_holder_gone(struct proc *p);
 /* Finishes a prepared branch by hand, as an operator would. Returns false if there is none. */
 bool server_meddle(void);

@@ -11,9 +11,11 @@
 #include "libtx/shared/log/log.h"
 #include "libtx/shared/util/err.h"
 #include "tests/sim/sim_deadlock.h"
+#include "tests/sim/sim_fleet.h"
 #include "tests/sim/sim_hold.h"
 #include "tests/sim/sim_lineage.h"
 #include "tests/sim/sim_lock.h"
+#include "tests/sim/sim_rolling.h"
 #include "tests/sim/sim_server.h"
 
 enum { TICK_US = 20000, REST_US = 90000000, SETUP_US = 60000000, NOBODY = SIM_NODES };
@@ -61,9 +63,19 @@ static unsigned count_of(enum proc_kind kind)
     return kind == PROC_NODE ? SIM_NODES : kind == PROC_AGENT ? SIM_AGENTS : SIM_APPS;
 }
 
+static unsigned draw_slot(unsigned first, unsigned count)
+{
+    unsigned slot;
+
+    do
+        slot = first + (unsigned)sim_random(count);
+    while (!fleet_is_wanted(&sim_procs[slot]));
+    return slot;
+}
+
 static struct proc *draw_proc(enum proc_kind kind)
 {
-    return &sim_procs[first_of(kind) + sim_random(count_of(kind))];
+    return &sim_procs[draw_slot(first_of(kind), count_of(kind))];
 }
 
 static struct proc *leader(void)
@@ -91,12 +103,20 @@ static void want(struct proc *p)
         proc_start(p);
 }
 
+static void want_all(enum proc_kind kind)
+{
+    for (unsigned i = first_of(kind); i < first_of(kind) + count_of(kind); i++) {
+        if (fleet_is_wanted(&sim_procs[i]))
+            want(&sim_procs[i]);
+    }
+}
+
 static void bring_back(void)
 {
     for (unsigned i = 0; i < SIM_PROCS; i++) {
         struct proc *p = &sim_procs[i];
 
-        if (p->up || !world.wanted[i] || (world.calm && p->kind == PROC_APP))
+        if (p->up || !world.wanted[i] || !fleet_is_wanted(p) || (world.calm && p->kind == PROC_APP))
             continue;
         if (world.restart_us[i] == 0)
             world.restart_us[i] =
@@ -242,7 +262,7 @@ static void crash(enum proc_kind kind)
 
 static void cut(void)
 {
-    unsigned a = (unsigned)sim_random(SIM_PROCS), b = (unsigned)sim_random(SIM_PROCS);
+    unsigned a = draw_slot(0, SIM_PROCS), b = draw_slot(0, SIM_PROCS);
     bool both = sim_chance(5000);
 
     sim_count(both ? FAULT_cut : FAULT_one_way_cut);
@@ -275,11 +295,21 @@ static void change_weather(void)
 
 static void pause_one(void)
 {
-    struct proc *p = &sim_procs[sim_random(SIM_PROCS)];
+    struct proc *p = &sim_procs[draw_slot(0, SIM_PROCS)];
 
     sim_count(FAULT_pause);
     p->paused_us = sim_now_us + sim_random(sim_chance(2000) ? 8000000 : 3000000);
     sim_log(p->name, "stands still");
+}
+
+static void trouble_agent(void)
+{
+    struct proc *agent = draw_proc(PROC_AGENT);
+
+    if (sim_chance(5000))
+        fleet_stop(agent);
+    else
+        fleet_begin_outage(agent, 20000 + sim_random(sim_chance(3000) ? 4000000 : 500000));
 }
 
 static void meddle(void)
@@ -292,7 +322,7 @@ static void meddle(void)
         sim_count(FAULT_by_hand);
 }
 
-static void transfer(void)
+void world_transfer(void)
 {
     if (leader() == NULL)
         return;
@@ -331,7 +361,7 @@ static void fault(void)
     else if (draw < 88)
         meddle();
     else if (draw < 92)
-        transfer();
+        world_transfer();
     else if (draw < 96)
         late_proposals();
     else
@@ -354,6 +384,8 @@ static void tick(void *arg, uint64_t x)
         world.next_fault_us = sim_now_us + sim_random(600000);
         fault();
     }
+    if (!world.calm && sim_chance(100))
+        trouble_agent();
     if (!world.calm && sim_now_us >= world.heal_us) {
         world.heal_us = sim_now_us + 500000 + sim_random(3500000);
         net_heal();
@@ -361,8 +393,10 @@ static void tick(void *arg, uint64_t x)
     sim_at(TICK_US, tick, NULL, 0);
 }
 
-static void run_until(uint64_t until_us)
+void world_run_for(uint64_t duration_us)
 {
+    uint64_t until_us = sim_now_us + duration_us;
+
     while (sim_step(until_us))
         ;
     sim_now_us = until_us;
@@ -409,7 +443,7 @@ static void form_group(void)
                 sim_fail("liveness: the group was not formed");
             if (i > 0 && leader() != NULL && node_change_rc != 1)
                 node_change(leader(), true, i, 0);
-            run_until(sim_now_us + TICK_US);
+            world_run_for(TICK_US);
         }
     }
     world.change = STABLE;
@@ -424,6 +458,7 @@ static void begin_calm(void)
     net_weather = (struct net_weather){0};
     for (unsigned i = 0; i < SIM_PROCS; i++)
         sim_procs[i].crash_in = 0;
+    fleet_lose_some();
 }
 
 static const char *what_is_left(void)
@@ -437,6 +472,8 @@ static const char *what_is_left(void)
         if (p->up && !app_finished(p))
             return "an application has not finished";
     }
+    if (fleet_is_stopping())
+        return "an agent does not stop";
     for (unsigned i = 0; i < SIM_NODES && rest == NULL; i++) {
         if (is_member_place(i) && node_applied(node_at(i)) != node_applied(l))
             return "a node has not caught up";
@@ -452,7 +489,7 @@ static void come_to_rest(void)
     while ((left = what_is_left()) != NULL) {
         if (sim_now_us >= end)
             sim_fail("liveness: %s", left);
-        run_until(sim_now_us + 500000);
+        world_run_for(500000);
     }
     sim_log("world", "is at rest");
 }
@@ -483,14 +520,16 @@ void world_run(void)
     sim_tally->groups[world.nodes]++;
     world.election_ms = sim_chance(3000) ? 60 : 300;
     make_procs();
+    fleet_draw();
     world.calm = true; /* no faults until the group is formed */
     form_group();
+    want_all(PROC_AGENT);
+    rolling_run(&sim_procs[first_of(PROC_APP)]);
     world.calm = false;
-    for (unsigned i = SIM_NODES; i < SIM_PROCS; i++)
-        want(&sim_procs[i]);
-    run_until(sim_now_us + 1000000);
+    want_all(PROC_APP);
+    world_run_for(1000000);
     sim_at(0, tick, NULL, 0);
-    run_until(sim_now_us + 6000000 + sim_random(14000000));
+    world_run_for(6000000 + sim_random(14000000));
     begin_calm();
     come_to_rest();
     sim_tally->simulated_ms += (sim_now_us - begin) / 1000;

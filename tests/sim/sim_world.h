@@ -5,11 +5,21 @@
 #include "tests/sim/sim.h"
 
 struct ledger;
+struct txn;
+struct tx_error;
 
 void node_main(void *arg);
 void agent_main(void *arg);
 void app_main(void *arg);
 
+/* Does what SIGTERM does to the agent. Call it in the agent's own loop; `arg` is its process. */
+void agent_terminate(void *arg);
+/* Notifies an agent that its outage has begun or ended. It notices at once if it is the caller. */
+void agent_outage_changed(const struct proc *agent);
+
+void world_run_for(uint64_t duration_us);
+/* Asks the leader, if there is one, to hand over to another node. */
+void world_transfer(void);
 /* Makes the process crash within a few steps and restart at once. */
 void world_stumble(struct proc *p);
 /* Returns this seed's election timeout. A short one causes competing candidates. */
@@ -48,6 +58,8 @@ extern int node_change_rc;
 
 /* sim_app */
 bool app_finished(const struct proc *p);
+/* Logs, counts and checks the result with which a transaction has ended. */
+void app_report(const struct txn *t, int code, const char *what, const struct tx_error *e);
 
 /* sim_check */
 /* Returns NULL if everything has finished, or else a description of what has not. */

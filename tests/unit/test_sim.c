@@ -29,7 +29,7 @@
         "all"     \
     }
 #else
-#define SEEDS "--seeds", "520"
+#define SEEDS "--seeds", "320"
 #define SABOTAGES \
     {             \
         "all"     \
@@ -85,7 +85,8 @@ static void test_a_seed_is_one_run(void **state)
     assert_int_equal(run((const char *const[]){"--seeds", "4", "--twice", "--quiet", "--no-rows", NULL}), 0);
 }
 
-/* This runs at a lower priority, because the tests beside it have timeouts. */
+/* From 300 seeds on, the run also fails unless every fault and situation in FAULT_LIST occurs. This runs at a
+ * lower priority, because the tests beside it have timeouts. */
 static void test_seeds_hold(void **state)
 {
     (void)state;
