@@ -74,13 +74,13 @@ static void test_an_error_in_latin_1(void **state)
 static bool all_reasons_reported(void *arg)
 {
     struct world_output o = world_admin(kit.world, WORLD_ARGS("--json", "resources"));
-    int n = 0;
+    size_t n = 0;
 
     (void)arg;
-    for (const char *p = o.text; (p = strstr(p, "\"error\":\t\"")) != NULL; p++)
+    for (const char *p = o.text; (p = strstr(p, "\"error\":\t\"Unix-domain")) != NULL; p++)
         n++;
     world_output_release(&o);
-    return n == sizeof shifts / sizeof *shifts;
+    return n == 2 * (sizeof shifts / sizeof *shifts); /* once for each resource, and once for its agent */
 }
 
 /* A resource is down for a reason with a long name in it, which is cut on its way to txadmin. */
