@@ -328,7 +328,14 @@ static bool call_moves(const struct call *c)
 static void call_note_silence(struct call *c, uint64_t now)
 {
     struct peer *p = c->at;
+    /* The leader answers other requests, so this decision waits for an agent. Avoiding the leader would delay
+     * all other threads. */
+    bool awaits_agent = c->route == ROUTE_SLOW_BATCH && now - p->heard_ms < c->pause_ms;
 
+    if (c->pause_ms < CALL_LAST_PAUSE_MS)
+        c->pause_ms *= 2;
+    if (awaits_agent)
+        return;
     p->why = p->garbled                   ? "its answer cannot be read; is it another version?"
              : channel_ready(&p->channel) ? "no answer"
                                           : "the connection was lost";
@@ -336,8 +343,6 @@ static void call_note_silence(struct call *c, uint64_t now)
     peer_unheard(c->calls, p, now);
     if (p->silent_ms == 0)
         p->silent_ms = now;
-    if (c->pause_ms < CALL_LAST_PAUSE_MS)
-        c->pause_ms *= 2;
 }
 
 /* Trying the next coordinator helps even if that is a follower, because it can name the leader. */

@@ -13,15 +13,13 @@
 
 enum {
     THREADS = 3,
-    SETTLE_US = 600000,     /* after an agent's start, before the next one goes */
-    TAKEOVER_US = 1000000,  /* after a loss, the other agents must have taken over */
-    ADOPTION_US = 200000,   /* after a transfer, the new leader has sent the work that it adopted */
-    ABSENCE_US = 1800000,   /* the length of a loss */
-    PROMPT_US = 500000,     /* the limit for a transaction that no loss has hit */
-    VOTE_WAIT_US = 4000000, /* after a loss, the leader may wait this long for the agent's vote */
-    AVOIDANCE_US = 750000,  /* how long libtx avoids a coordinator that did not answer */
-    HIT_US = 10000000,      /* the limit for any other */
-    STOP_US = 5000000,      /* the limit for an orderly stop */
+    SETTLE_US = 600000,    /* after an agent's start, before the next one goes */
+    TAKEOVER_US = 1000000, /* after a loss, the other agents must have taken over */
+    ADOPTION_US = 200000,  /* after a transfer, the new leader has sent the work that it adopted */
+    ABSENCE_US = 1800000,  /* the length of a loss */
+    PROMPT_US = 500000,    /* the limit for a transaction that no loss has hit */
+    HIT_US = 10000000,     /* the limit for any other */
+    STOP_US = 5000000,     /* the limit for an orderly stop */
 };
 
 static struct {
@@ -46,13 +44,6 @@ static int run_statements(struct txn *t, struct tx_error *e)
     return rc;
 }
 
-/* While the leader waits for a lost agent's vote, it does not answer that commit. libtx may then take the
- * leader for silent, and avoid it for the requests of all its threads. */
-static uint64_t prompt_us(uint64_t began_us)
-{
-    return PROMPT_US + (began_us < rolling.lost_us + VOTE_WAIT_US ? AVOIDANCE_US : 0);
-}
-
 static void judge(const struct txid *id, uint64_t began_us, int rc, const struct tx_error *e)
 {
     bool is_hit = began_us < rolling.lost_us + TAKEOVER_US;
@@ -61,7 +52,7 @@ static void judge(const struct txid *id, uint64_t began_us, int rc, const struct
     sim_about(id->session, id->sequence);
     if (rc != TX_OK && !is_hit)
         sim_fail("takeover: transaction %" PRIu64 "/%" PRIu64 " fails: %s", id->session, id->sequence, e->msg);
-    if (took_us > (is_hit ? HIT_US : prompt_us(began_us)))
+    if (took_us > (is_hit ? HIT_US : PROMPT_US))
         sim_fail("takeover: transaction %" PRIu64 "/%" PRIu64 " takes %" PRIu64 " ms", id->session,
                  id->sequence, took_us / 1000);
 }
