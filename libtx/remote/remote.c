@@ -229,16 +229,16 @@ static void remote_settle(struct txn_branch *b)
 
 /* Makes another agent of the resource the one to ask for the outcome. Returns false if none is usable.
  *
- * ◆ A database knows whether the branch can still commit. Another instance of a service does not: it would
- * report a rollback, although the frozen instance may yet continue and commit. */
+ * ◆ PostgreSQL knows whether the branch can still commit, and the proof shows whether the same server answers.
+ * A MariaDB replica that lags, or another instance of a service, would report a rollback of a branch that has
+ * committed or may yet commit. */
 static bool remote_change_agent(struct txn_branch *b)
 {
     struct remote_link *l = b->link;
     struct directory *d = &b->txn->client->directory;
-    enum resource_kind kind = directory_kind(d, b->resource);
     struct peer *other = NULL;
 
-    if (kind == RESOURCE_POSTGRESQL || kind == RESOURCE_MARIADB)
+    if (directory_kind(d, b->resource) == RESOURCE_POSTGRESQL)
         other = directory_join_other(d, b->resource, &b->txn->id, l->agent);
     if (other == NULL)
         return false;

@@ -213,6 +213,17 @@ bool statements_is_repeated(const struct agent_branch *branch, uint32_t number)
     return b != NULL && number == b->number && (branch->state == AT_ACTIVE || b->last || b->ended);
 }
 
+/* ◆ Before its restart, the agent may have executed this first statement and prepared the branch. A commit
+ * would then apply that earlier work, and not what this process executes, or has executed for a late duplicate.
+ */
+static int statements_check_mark(const struct agent *a, const struct wire_exec *x, struct tx_error *e)
+{
+    if (x->number != 1 || x->mark == 0 || branches_issued_mark(&a->branches, x->mark))
+        return TX_OK;
+    return err_set(e, TX_EROLLBACK,
+                   "the agent was restarted meanwhile, and may have executed the statement before");
+}
+
 /* Checks that this is the next statement of its branch, or a duplicate of the newest one. */
 static int statements_check(const struct agent_branch *branch, const struct wire_exec *x, struct tx_error *e)
 {
@@ -220,6 +231,8 @@ static int statements_check(const struct agent_branch *branch, const struct wire
 
     if (strcmp(branch->resource->name, x->resource) != 0)
         return err_set(e, TX_EINVAL, "the branch belongs to resource %s", branch->resource->name);
+    if (b != NULL && statements_check_mark(branch->resource->agent, x, e) != TX_OK)
+        return TX_EROLLBACK;
     if (b == NULL || branch->state != AT_ACTIVE)
         return TX_OK; /* the branch's state machine decides */
     if (x->number < b->number || x->number > b->number + 1)
@@ -322,11 +335,8 @@ static int statements_check_first(const struct resource *r, const struct wire_ex
         return err_set(e, TX_EROLLBACK,
                        "the branch is not known here: rolled back after its timeout, or the agent was "
                        "restarted");
-    /* Before its restart, the agent may have executed this statement and prepared the branch. A commit would
-     * then apply that earlier work, and not what the agent executes now. */
-    if (x->mark != 0 && !branches_issued_mark(&r->agent->branches, x->mark))
-        return err_set(e, TX_EROLLBACK,
-                       "the agent was restarted meanwhile, and may have executed the statement before");
+    if (statements_check_mark(r->agent, x, e) != TX_OK)
+        return TX_EROLLBACK;
     gid_format(&x->id, x->branch, gid);
     return r->ops->admit == NULL ? TX_OK : r->ops->admit(r->rm, gid, e);
 }

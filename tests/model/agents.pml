@@ -14,7 +14,6 @@ byte sent, agent_of[REQUESTS];
 bool is_marked[REQUESTS];
 bool is_issued[REQUESTS]; /* the agent's present process issued the mark */
 bool is_good[REQUESTS];   /* branches_complete_since() */
-bool is_lost[REQUESTS];   /* no more copies arrive */
 
 /* The client */
 byte holder = NOBODY, seen, told;
@@ -43,7 +42,7 @@ inline commit(work) {
 
 #define A (_pid % 2)
 #define R (_pid % REQUESTS)
-#define MAY_ARRIVE (R < sent && !is_lost[R])
+#define MAY_ARRIVE (R < sent)
 #define MAY_BEGIN (!is_marked[R] || is_issued[R])
 
 #ifdef BREAK_OLD_MARK_DECLINED
@@ -52,6 +51,13 @@ inline commit(work) {
 #define MAY_DECLINE MAY_BEGIN
 #else
 #define MAY_DECLINE (entry[agent_of[R]] == 0 && MAY_BEGIN)
+#endif
+
+/* statements_check_mark() */
+#ifdef BREAK_OLD_MARK_REPEATED
+#define MAY_REPEAT true
+#else
+#define MAY_REPEAT (!is_marked[sent - 1] || is_issued[sent - 1])
 #endif
 
 /* statements_complete(): the proof has the mark of the reply that the client saw. */
@@ -105,7 +111,7 @@ end:
         fi;
         sent++ }
     /* The client gets the rows, and chooses how to commit. */
-    :: atomic { holder == A && seen == 0 && entry[A] != 0 ->
+    :: atomic { holder == A && seen == 0 && entry[A] != 0 && MAY_REPEAT ->
         seen = entry[A];
         if
         :: !is_marked[sent - 1] -> is_one_phase = true
@@ -113,12 +119,11 @@ end:
         fi }
     /* The agent rolls its run back, or forgets a finished one. It keeps a prepared one. */
     :: atomic { entry[A] != 0 && entry[A] != prepared -> entry[A] = 0; outdate_marks(A) }
-    /* A restart. The client resends only its newest request; the others end with their connection. */
+    /* A restart. */
     :: atomic { entry[A] = 0;
         outdate_marks(A);
         for (k : 0 .. REQUESTS - 1) {
-            is_issued[k] = is_issued[k] && agent_of[k] != A;
-            is_lost[k] = is_lost[k] || agent_of[k] == A && k + 1 < sent
+            is_issued[k] = is_issued[k] && agent_of[k] != A
         } }
     /* The leader may ask either agent for the vote, at any time. */
     :: atomic { seen != 0 && !is_one_phase && IS_PROVED && entry[A] != committed && prepared == 0 -> prepared = entry[A] }

@@ -140,6 +140,18 @@ static int set_up(void **state)
     return 0;
 }
 
+/* The branch here may be a late duplicate of the one that the earlier process has prepared. */
+static void test_a_mark_of_an_earlier_process_joins_no_branch(void **state)
+{
+    struct wire_exec x = {.id = id, .branch = 1, .number = 1, .resource = "bank"};
+    struct tx_error e;
+
+    (void)state;
+    x.mark = branches_mark(&agent.branches) + 1000;
+    assert_int_equal(statements_join(s, &x, &e), TX_EROLLBACK);
+    assert_non_null(strstr(e.msg, "the agent was restarted meanwhile"));
+}
+
 static void test_duplicates_prove_and_commit_once(void **state)
 {
     (void)state;
@@ -384,6 +396,7 @@ static void test_a_flood_of_log_lines_is_counted(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        TEST(test_a_mark_of_an_earlier_process_joins_no_branch),
         TEST(test_duplicates_prove_and_commit_once),
         TEST(test_a_branch_that_only_read_has_no_proof),
         TEST(test_a_failed_proof_allows_no_commit),
