@@ -18,8 +18,8 @@ struct txn {
     uint64_t begun_ms;
     struct waiter *waiter; /* lets the thread sleep; set only during commit or rollback */
     struct roster_entry listed;
-    uint64_t lock_requests;       /* number of lock requests that the transaction has sent */
-    struct tx_error failure;      /* the error that forbids the commit, from txn_fail(); code 0: none */
+    uint64_t lock_requests;  /* number of lock requests that the transaction has sent */
+    struct tx_error failure; /* the error that forbids the commit, from txn_fail(); code 0: none */
     size_t n_branches;
     struct txn_branch *branches[BRANCH_LIMIT]; /* the transaction owns its branches */
 };

@@ -43,7 +43,7 @@ struct app_session {
     pthread_t keeper;
     bool opening, lost, closing;
     bool keeper_opens; /* it is the background thread that is `opening` */
-    bool doubt; /* a transaction of this session ended in doubt */
+    bool doubt;        /* a transaction of this session ended in doubt */
     /* The background thread sleeps longer than ACK_DELAY_MS, so a new acknowledgement must wake it. */
     bool sleeps_long;
     uint64_t group, id, nonce, sequence;

@@ -34,7 +34,7 @@ struct mariadb_link {
     struct mariadb_origin origin;
     unsigned long greeted_thread; /* mysql_thread_id() at the start; a proxy gives a number of its own */
     uint64_t stamp;               /* the value of MARIADB_STAMP */
-    struct mariadb_counts begun; /* the session's counters when the branch began */
+    struct mariadb_counts begun;  /* the session's counters when the branch began */
     char xid[XA_XID_SQL_SIZE], receipt[XA_RECEIPT_SQL_SIZE], key[XA_KEY_SQL_SIZE];
     char identity[MARIADB_IDENTITY_SIZE]; /* identifies the server; see identity.h */
     struct mariadb_status *status;        /* the look-up of a lost commit's outcome (OP_STATUS), or NULL */

@@ -37,7 +37,7 @@ struct execution {
     bool is_refused; /* the agent has answered this request without executing it */
     bool is_unread;  /* `call` was sent only once, to an agent that could not read it */
     bool can_end;    /* the statement could end its own branch */
-    bool old; /* the agent is too old for WIRE_EXEC_BINARY */
+    bool old;        /* the agent is too old for WIRE_EXEC_BINARY */
     /* If the request is still unsent at `look_ms`, the client looks for another agent. */
     uint64_t deadline_ms, look_ms;
     uint64_t again_ms;  /* the branch has no agent, and is placed at this time; 0: it has one */

@@ -31,7 +31,7 @@ struct remote_link {
     bool is_suspect;
     unsigned generation; /* calls_generation() of the connection on which that statement was first sent */
     uint64_t sent_ms;    /* it was not sent before this time */
-    struct call call; /* the request of the operation in progress */
+    struct call call;    /* the request of the operation in progress */
     bool calling;
     bool proving;                   /* OP_COMMIT: the client has not yet asked for the commit itself */
     bool is_unknowable;             /* OP_STATUS: nobody will ever know the outcome */

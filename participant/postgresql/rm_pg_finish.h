@@ -37,9 +37,9 @@ struct pg_finish {
     enum pg_finish_phase phase;
     bool commit, looked_up, by_application;
     enum pg_level level; /* what a commit must wait for; PG_LEVEL_UNSTATED in other jobs */
-    bool sets;          /* SET ROLE or RESET ROLE was sent before the command */
-    bool alone;         /* the branch failed in a batch, so it is retried alone */
-    unsigned n_batched; /* number of jobs in `batched`, which this job owns and sends with its own command */
+    bool sets;           /* SET ROLE or RESET ROLE was sent before the command */
+    bool alone;          /* the branch failed in a batch, so it is retried alone */
+    unsigned n_batched;  /* number of jobs in `batched`, which this job owns and sends with its own command */
     struct pg_finish *batched[PG_BATCH - 1];
     void (*resume)(struct pg_finish *f); /* the step to run after PG_FINISH_RESET */
     rm_answer_cb done;

@@ -65,10 +65,8 @@ static void parcel_init(struct parcel *p)
 {
     memset(p, 0, sizeof *p);
     p->part = (struct iovec){&p->byte, 1};
-    p->message = (struct msghdr){.msg_iov = &p->part,
-                                 .msg_iovlen = 1,
-                                 .msg_control = p->control,
-                                 .msg_controllen = sizeof p->control};
+    p->message = (struct msghdr){
+        .msg_iov = &p->part, .msg_iovlen = 1, .msg_control = p->control, .msg_controllen = sizeof p->control};
 }
 
 void world_watch_child(const struct world_watch *watch)

@@ -39,7 +39,8 @@ static const struct situation situations[] = {
      "ok restore points: not possible, because wal_level is minimal; -\n"},
     {"(15.4|agent|off|0|0|f|f|app|boss|g1 for two hours|g2 for an hour|bank|f|f|t|f)",
      "ok connection: PostgreSQL 15.4, database bank, as agent; -\n"
-     "error max_prepared_transactions: max_prepared_transactions = 0: nothing can be prepared; ALTER SYSTEM SET max_prepared_transactio\n"
+     "error max_prepared_transactions: max_prepared_transactions = 0: nothing can be prepared; ALTER SYSTEM "
+     "SET max_prepared_transactio\n"
      "error role: branches of app cannot be finished by agent; GRANT app TO agent, as a superuser or as\n"
      "warning pg_read_all_stats: queries of sessions that wait for a branch cannot be shown; GRANT "
      "pg_read_all_stats TO agent, as a s\n"

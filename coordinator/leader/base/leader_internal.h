@@ -69,7 +69,7 @@ struct work {
     const char *resource;
     const struct txid *id; /* its transaction; NULL for an inquiry */
     uint64_t check;        /* only for FOR_CHECKED */
-    const char *who; /* an agent's address or name, depending on `for_whom`; may be NULL */
+    const char *who;       /* an agent's address or name, depending on `for_whom`; may be NULL */
     /* Makes the message item when the work is sent. The item borrows from the work's owner and from the
      * ledger. */
     struct wire_work_item (*item)(const struct leader *ld, const struct work *w);
@@ -78,10 +78,10 @@ struct work {
     unsigned tries;            /* how often the work was sent */
     uint8_t for_whom;          /* enum work_for */
     enum work_place place;
-    bool urgent; /* a caller waits for the result */
+    bool urgent;  /* a caller waits for the result */
     bool is_held; /* it is for a remote branch, which some agent may hold */
-    bool stuck;  /* the agent has reported that it cannot finish the work now */
-    bool silent; /* the work is queued again because no report came */
+    bool stuck;   /* the agent has reported that it cannot finish the work now */
+    bool silent;  /* the work is queued again because no report came */
 };
 
 struct flight_key {
@@ -111,8 +111,8 @@ struct flight {
     uint64_t counted;
     /* Its last commit that waits for a check of a server (lineage.h), numbered by leader.lineage; 0: none. */
     uint64_t unchecked;
-    bool ending_queued;   /* the flight waits in leader.ends for its end record */
-    bool seldom;          /* the flight is in leader.due_seldom instead of leader.due */
+    bool ending_queued; /* the flight waits in leader.ends for its end record */
+    bool seldom;        /* the flight is in leader.due_seldom instead of leader.due */
     size_t n_waiters;
     struct flight_waiter *waiters;              /* callers that await an answer; at most WAITER_LIMIT */
     struct flight *prev, *next;                 /* links in leader.due or leader.due_seldom */
@@ -219,8 +219,8 @@ struct known_agent {
     uint64_t heard_ms;
     uint64_t heard_awake_ms;               /* leader.loop.awake_ms at its newest PULL */
     struct wire_availability availability; /* from its newest PULL */
-    bool introduced; /* the agent has sent its list of resources */
-    bool parked;     /* the agent's PULL waits for work */
+    bool introduced;                       /* the agent has sent its list of resources */
+    bool parked;                           /* the agent's PULL waits for work */
     struct reply_to to;
     uint64_t due_ms; /* when the waiting PULL is answered even without work */
     struct binding *bindings;

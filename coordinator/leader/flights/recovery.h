@@ -19,7 +19,7 @@ struct discovered_branch {
     struct discovered_txn *parent;
     struct discovered_branch *prev, *next;             /* links in parent.branches */
     struct discovered_branch *heard_prev, *heard_next; /* links in leader.recovery.by_age */
-    uint64_t age_ms, heard_ms; /* the branch's age at its latest report, and the time of that report */
+    uint64_t age_ms, heard_ms;     /* the branch's age at its latest report, and the time of that report */
     char reporter[NAME_LIMIT + 1]; /* the agent that sent that report */
     char *problem;
     uint8_t began; /* enum began; only for a session from before a restore */

@@ -60,11 +60,12 @@ static void session_connected(struct pg_conn *c)
     }
     c->own.replied = session_replied;
     c->job = &c->own;
-    rm_pg_send(c, PG_OWN_NAMES
-               "SELECT pid, backend_start AT TIME ZONE 'UTC' || '+00', current_user,"
-               " current_setting('is_superuser') = 'on', pg_is_in_recovery()," PG_PROOF_SYSTEM ","
-               " CASE WHEN NOT pg_is_in_recovery() THEN " PG_PROOF_TIMELINE " END, " PG_READS_HISTORY
-               ", " PG_SKIPS_STANDBY ", " PG_BACKEND_START " FROM pg_stat_activity WHERE pid = pg_backend_pid()");
+    rm_pg_send(c,
+               PG_OWN_NAMES "SELECT pid, backend_start AT TIME ZONE 'UTC' || '+00', current_user,"
+                            " current_setting('is_superuser') = 'on', pg_is_in_recovery()," PG_PROOF_SYSTEM ","
+                            " CASE WHEN NOT pg_is_in_recovery() THEN " PG_PROOF_TIMELINE
+                            " END, " PG_READS_HISTORY ", " PG_SKIPS_STANDBY ", " PG_BACKEND_START
+                            " FROM pg_stat_activity WHERE pid = pg_backend_pid()");
 }
 
 /* connecting */
