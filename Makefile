@@ -22,13 +22,13 @@ tree = $(call obj,$(sort $(shell find $(1) -name '*.c')))
 DAEMON := $(call tree,libtx/shared/daemon)
 SHARED := $(filter-out $(DAEMON),$(call tree,libtx/shared))
 # A program that embeds a participant has the agent inside, without the drivers. A client needs no JSON.
-EMBED  := $(call tree,$(addprefix participant/,embedded agent branches access line rm/rm_report.c) libtx/shared/util/json.c)
-CLIENT := $(filter-out $(DAEMON) $(EMBED),$(call tree,libtx))
+EMBED  := $(call tree,$(addprefix participant/,service agent) participant/rm/rm_report.c libtx/shared/util/json.c)
+BENCH  := $(call tree,libtx/txbench)
+CLIENT := $(filter-out $(DAEMON) $(EMBED) $(BENCH),$(call tree,libtx))
 LIBTX  := $(CLIENT) $(EMBED)
 ADMIN  := $(call tree,coordinator/txadmin)
 COORD  := $(filter-out %/main.o $(ADMIN),$(call tree,coordinator))
-AGENT  := $(filter-out %/main.o $(call tree,participant/embedded),$(call tree,participant))
-BENCH  := $(call obj,$(wildcard tests/bench/*.c))
+AGENT  := $(filter-out %/main.o $(call tree,participant/service),$(call tree,participant))
 EXAMPLES := $(patsubst %.c,$(B)/%,$(wildcard examples/*.c))
 
 PROGRAMS := $(B)/txcoordd $(B)/txagentd $(B)/txadmin $(B)/txbench
@@ -50,7 +50,7 @@ $(B)/%.o: %.c
 	$(Q)mkdir -p $(@D)
 	$(Q)$(CC) $(ALL_CFLAGS) -c -o $@ $<
 
-$(B)/coordinator/page/page.o: $(addprefix coordinator/page/page.,html css js)
+$(B)/coordinator/http/page.o: $(addprefix coordinator/http/page.,html css js)
 
 $(B)/txcoordd: $(B)/coordinator/main.o $(COORD) $(SHARED) $(DAEMON)
 	$(say) LINK $@
@@ -58,8 +58,8 @@ $(B)/txcoordd: $(B)/coordinator/main.o $(COORD) $(SHARED) $(DAEMON)
 $(B)/txagentd: $(B)/participant/main.o $(AGENT) $(SHARED) $(DAEMON)
 	$(say) LINK $@
 	$(Q)$(CC) $(ALL_LDFLAGS) -o $@ $^ $(AGENT_LIBS)
-$(B)/txadmin: $(ADMIN) $(call tree,libtx/branch libtx/calls libtx/locks) $(SHARED) \
-              $(B)/participant/mariadb/connection/rm_mariadb_settings.o
+$(B)/txadmin: $(ADMIN) $(call tree,libtx/client) $(SHARED) \
+              $(call obj,participant/mariadb/rm_mariadb_settings.c)
 	$(say) LINK $@
 	$(Q)$(CC) $(ALL_LDFLAGS) -o $@ $^ $(PG_LIBS) -lcjson $(MSG_LIBS)
 $(B)/txbench: $(BENCH) $(LIBTX)
@@ -124,11 +124,11 @@ say  := $(if $(VERBOSE),@:,@printf '  %-4s %s\n')
 ROOT = $(DESTDIR)$(PREFIX)
 
 # Prints a systemd unit, with the hardening settings that both daemons share.
-unit = sed -e '/@HARDENING@/{r libtx/shared/unit-hardening.in' -e 'd}' -e 's|@PREFIX@|$(PREFIX)|' $(1)
-UNIT_FILES := coordinator/txcoordd.service participant/txagentd.service
+unit = sed -e '/@HARDENING@/{r libtx/packaging/unit-hardening.in' -e 'd}' -e 's|@PREFIX@|$(PREFIX)|' $(1)
+UNIT_FILES := $(addprefix libtx/packaging/,txcoordd.service txagentd.service)
 
 pc_file = sed -e 's|@PREFIX@|$(PREFIX)|; s|@VERSION@|$(VERSION)|; s|@PG_CFLAGS@|$(shell pkg-config --cflags libpq)|' \
-              -e 's|@PG_LIBS@|$(PG_LIBS)|; s|@PRIVATE_LIBS@|$(filter-out $(PG_LIBS),$(TX_LIBS))|' libtx/libtx.pc.in
+              -e 's|@PG_LIBS@|$(PG_LIBS)|; s|@PRIVATE_LIBS@|$(filter-out $(PG_LIBS),$(TX_LIBS))|' libtx/packaging/libtx.pc.in
 COMPLETIONS := $(addprefix share/bash-completion/completions/,$(notdir $(PROGRAMS)))
 install_text := install -m644 /dev/stdin
 # These keep their paths below share/assent, so that the links between them work there.
@@ -148,10 +148,10 @@ install: all
 	  sed 's|/usr/local/|$(PREFIX)/|' docs/man/$$page | $(install_text) "$(ROOT)/share/man/man$${page##*.}/$$page" || exit; done
 	for file in $(MANUAL); do install -D -m644 $$file "$(ROOT)/share/assent/$$file" || exit; done
 	ln -sfnT ../assent/docs "$(ROOT)/share/doc/assent"
-	for file in $(COMPLETIONS); do install -D -m644 libtx/shared/completion.bash "$(ROOT)/$$file" || exit; done
+	for file in $(COMPLETIONS); do install -D -m644 libtx/packaging/completion.bash "$(ROOT)/$$file" || exit; done
 	install -m644 sql/* "$(ROOT)/share/assent/sql"
 	$(foreach u,$(UNIT_FILES),$(call unit,$(u).in) > "$(ROOT)/lib/systemd/system/$(notdir $(u))" &&) :
-	install -m644 libtx/shared/assent.sysusers "$(ROOT)/lib/sysusers.d/assent.conf"
+	install -m644 libtx/packaging/assent.sysusers "$(ROOT)/lib/sysusers.d/assent.conf"
 	@[ -n "$(DESTDIR)" ] || [ "$$(id -u)" != 0 ] || ldconfig
 
 # Removes the installed files, but no directory that other software may use.
@@ -172,7 +172,7 @@ systemd-score:
 clean:
 	rm -rf build
 
-include libtx/debian/deb.mk
+include libtx/packaging/debian/deb.mk
 include tests/tests.mk tests/manual/manual.mk tests/monitoring/monitoring.mk tests/page/page.mk
 include tests/pause/pause.mk tests/locks/locks.mk
 include libtx/python/install.mk tests/python/python.mk

@@ -15,21 +15,21 @@
 #include <uv.h>
 
 #include "coordinator/admin/admin.h"
-#include "coordinator/group/gate.h"
+#include "coordinator/auth/gate.h"
 #include "coordinator/group/group.h"
 #include "coordinator/group/restore.h"
-#include "coordinator/leader/base/leader.h"
-#include "coordinator/leader/deadlocks/victims.h"
-#include "coordinator/metrics/node_metrics.h"
-#include "coordinator/page/page.h"
+#include "coordinator/http/node_metrics.h"
+#include "coordinator/http/page.h"
+#include "coordinator/leader/leader.h"
+#include "coordinator/leader/victims.h"
 #include "coordinator/raft/replog.h"
 #include "coordinator/server.h"
 #include "coordinator/settings.h"
 #include "libtx/shared/daemon/connections.h"
 #include "libtx/shared/daemon/harden.h"
 #include "libtx/shared/daemon/notify.h"
-#include "libtx/shared/files/durable.h"
-#include "libtx/shared/log/log.h"
+#include "libtx/shared/util/durable.h"
+#include "libtx/shared/util/log.h"
 
 enum {
     TRANSFER_MS = 1000, /* how long a stopping leader waits for another node to take over */
@@ -385,7 +385,7 @@ static int leader_open(struct tx_error *e)
     if (rc == TX_OK && node.has_snapshot)
         rc = leader_restore(node.leader, node.snapshot.data, node.snapshot.len, e);
     buf_release(&node.snapshot);
-    node.gate.leader = node.leader;
+    node.gate.ledger = leader_ledger(node.leader);
     gate_look_ahead(&node.gate, node.replog);
     if (replog_group(node.replog) != 0)
         gate_settle(&node.gate, false, false);

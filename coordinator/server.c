@@ -6,8 +6,8 @@
 #include <string.h>
 #include <time.h>
 
-#include "libtx/shared/log/log.h"
-#include "libtx/shared/wire/wire_many.h"
+#include "libtx/shared/protocol/wire_many.h"
+#include "libtx/shared/util/log.h"
 
 enum {
     /* The most requests to read in one loop turn, counting each request inside a combined message. The loop

@@ -10,12 +10,12 @@
 
 #include <uv.h>
 
-#include "coordinator/access/audit.h"
 #include "coordinator/admin/admin.h"
-#include "coordinator/leader/base/leader.h"
-#include "libtx/shared/line/channel.h"
+#include "coordinator/auth/audit.h"
+#include "coordinator/leader/leader.h"
+#include "libtx/shared/net/channel.h"
+#include "libtx/shared/protocol/wire.h"
 #include "libtx/shared/util/err.h"
-#include "libtx/shared/wire/wire.h"
 
 struct server;
 

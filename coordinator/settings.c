@@ -3,11 +3,11 @@
 
 #include <string.h>
 
-#include "libtx/shared/conf/conf.h"
-#include "libtx/shared/line/address.h"
-#include "libtx/shared/log/log.h"
-#include "libtx/shared/secure/security.h"
-#include "libtx/shared/util/words.h"
+#include "libtx/shared/net/address.h"
+#include "libtx/shared/net/security.h"
+#include "libtx/shared/protocol/words.h"
+#include "libtx/shared/util/conf.h"
+#include "libtx/shared/util/log.h"
 
 static struct node_settings configured;
 

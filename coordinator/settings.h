@@ -7,7 +7,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-#include "libtx/shared/daemon/http/http.h"
+#include "libtx/shared/daemon/http.h"
 #include "libtx/shared/util/err.h"
 
 struct node_settings {

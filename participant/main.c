@@ -5,17 +5,17 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "libtx/shared/conf/conf.h"
-#include "libtx/shared/conf/textfile.h"
 #include "libtx/shared/daemon/connections.h"
 #include "libtx/shared/daemon/harden.h"
-#include "libtx/shared/daemon/http/http.h"
+#include "libtx/shared/daemon/http.h"
 #include "libtx/shared/daemon/notify.h"
-#include "libtx/shared/line/address.h"
-#include "libtx/shared/log/log.h"
+#include "libtx/shared/net/address.h"
+#include "libtx/shared/util/conf.h"
+#include "libtx/shared/util/log.h"
 #include "libtx/shared/util/memory.h"
+#include "libtx/shared/util/textfile.h"
 #include "participant/agent/agent.h"
-#include "participant/metrics/agent_metrics.h"
+#include "participant/agent_metrics.h"
 
 static struct {
     char *coordinators, *name, *listen, *advertise, *serve, *log_level, *identity, *keys, *statements;

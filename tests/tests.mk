@@ -116,9 +116,9 @@ run-thread-tests:
 	@tests/lib/run-tests $(B)/log $(THREADED)
 
 # Branch coverage of the protocol's core by the unit tests and the simulator: see docs/testing.md.
-PURE := coordinator/leader/base/commit.c participant/branches/branch.c libtx/branch/txn_branch.c \
+PURE := coordinator/leader/commit.c participant/agent/branch.c libtx/txn/txn_branch.c \
         $(filter-out %/restore.c %/backup.c,$(wildcard coordinator/ledger/*.c)) \
-        $(wildcard libtx/shared/wire/*.c libtx/shared/secure/secure*.c libtx/shared/databases/pg_*.c)
+        $(wildcard libtx/shared/protocol/*.c libtx/shared/net/handshake*.c libtx/shared/db/postgresql.c)
 coverage:
 	@tests/lib/install-deps && tests/lib/install-deps coverage
 	@$(MAKE) --no-print-directory -j$(JOBS) V=cov run-coverage
@@ -181,11 +181,11 @@ proof: deps
 
 # The programs that demonstrate, stress and measure a whole system. The archive must be linked last.
 HARNESSES := $(foreach h,demo soak failover recovery outage pause,$(B)/tests/$(h)/$(h))
-$(B)/tests/demo/demo: $(call obj,$(wildcard tests/demo/*.c)) $(B)/tests/bench/bench_stats.o
+$(B)/tests/demo/demo: $(call obj,$(wildcard tests/demo/*.c)) $(B)/libtx/txbench/bench_stats.o
 $(B)/tests/soak/soak: $(call obj,$(wildcard tests/soak/*.c))
 $(B)/tests/failover/failover: $(call obj,$(wildcard tests/failover/*.c))
-$(B)/tests/recovery/recovery: $(call obj,$(wildcard tests/recovery/*.c)) $(B)/tests/bench/bench_stats.o
-$(B)/tests/outage/outage: $(call obj,$(wildcard tests/outage/*.c) tests/bench/bench_cpu.c)
+$(B)/tests/recovery/recovery: $(call obj,$(wildcard tests/recovery/*.c)) $(B)/libtx/txbench/bench_stats.o
+$(B)/tests/outage/outage: $(call obj,$(wildcard tests/outage/*.c) libtx/txbench/bench_cpu.c)
 $(HARNESSES): $(B)/tests/all.a
 	$(say) LINK $@
 	$(Q)$(CC) $(ALL_LDFLAGS) -o $@ $(filter %.o,$^) $(B)/tests/all.a $(AGENT_LIBS)

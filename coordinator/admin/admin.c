@@ -7,8 +7,8 @@
 #include <string.h>
 
 #include "coordinator/admin/admin_task.h"
-#include "coordinator/leader/operator/transient.h"
-#include "coordinator/points/point.h"
+#include "coordinator/admin/point.h"
+#include "coordinator/leader/transient.h"
 
 enum { ADMIN_TASK_LIMIT = 64 /* questions in progress at once */ };
 

@@ -19,13 +19,13 @@
 
 #include <stdint.h>
 
-#include "coordinator/access/access.h"
-#include "coordinator/access/audit.h"
+#include "coordinator/auth/access.h"
+#include "coordinator/auth/audit.h"
 #include "coordinator/group/group.h"
-#include "coordinator/leader/base/leader.h"
+#include "coordinator/leader/leader.h"
 #include "coordinator/raft/replog.h"
-#include "libtx/shared/line/channel.h"
-#include "libtx/shared/wire/wire.h"
+#include "libtx/shared/net/channel.h"
+#include "libtx/shared/protocol/wire.h"
 
 struct admin;
 

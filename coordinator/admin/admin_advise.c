@@ -5,9 +5,9 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "coordinator/access/advice.h"
 #include "coordinator/admin/admin_task.h"
-#include "coordinator/leader/operator/view_agents.h"
+#include "coordinator/admin/advice.h"
+#include "coordinator/leader/view_agents.h"
 
 enum { WITNESS_LIMIT = 200 /* most resources to ask; stays below the leader's PENDING_LIMIT */ };
 

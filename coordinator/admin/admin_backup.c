@@ -7,9 +7,9 @@
 #include <string.h>
 
 #include "coordinator/admin/admin_task.h"
-#include "coordinator/leader/operator/transient.h"
+#include "coordinator/admin/point.h"
+#include "coordinator/leader/transient.h"
 #include "coordinator/ledger/backup.h"
-#include "coordinator/points/point.h"
 
 enum {
     BACKUP_PIECE = 192 << 10, /* bytes of a backup in one answer, before hexadecimal encoding doubles them */

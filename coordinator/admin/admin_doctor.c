@@ -17,8 +17,8 @@
 #include <sys/statvfs.h>
 
 #include "coordinator/admin/admin_task.h"
-#include "coordinator/leader/operator/suspects.h"
-#include "coordinator/leader/operator/view_agents.h"
+#include "coordinator/leader/suspects.h"
+#include "coordinator/leader/view_agents.h"
 #include "libtx/shared/util/utf8.h"
 
 enum {

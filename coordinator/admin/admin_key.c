@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "coordinator/admin/admin_task.h"
-#include "coordinator/leader/operator/transient.h"
+#include "coordinator/leader/transient.h"
 
 /* keys: {limit, after} -> one page of keys, in the order in which they were added */
 

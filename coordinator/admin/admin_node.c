@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "coordinator/admin/admin_task.h"
-#include "libtx/shared/secure/security.h"
+#include "libtx/shared/net/security.h"
 
 enum { NODE_ID_LIMIT = 65535 };
 

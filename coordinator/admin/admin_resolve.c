@@ -6,8 +6,8 @@
 #include <string.h>
 
 #include "coordinator/admin/admin_task.h"
-#include "coordinator/leader/base/leader_internal.h"
-#include "coordinator/ledger/locks/lock_table.h"
+#include "coordinator/leader/leader_internal.h"
+#include "coordinator/ledger/lock_table.h"
 
 static void audit_label(void *arg, const struct leader_transaction *transaction)
 {

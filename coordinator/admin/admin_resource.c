@@ -5,9 +5,9 @@
 #include <string.h>
 
 #include "coordinator/admin/admin_task.h"
-#include "coordinator/leader/base/leader_internal.h"
-#include "coordinator/leader/operator/view_agents.h"
-#include "libtx/shared/conf/secret.h"
+#include "coordinator/leader/leader_internal.h"
+#include "coordinator/leader/view_agents.h"
+#include "libtx/shared/util/secret.h"
 
 /* resources: {limit, after} -> one page of resources */
 

@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "coordinator/admin/admin_task.h"
-#include "coordinator/leader/operator/suspects.h"
+#include "coordinator/leader/suspects.h"
 
 /* status: {} -> node, log, peers, ledger, counters, resources */
 

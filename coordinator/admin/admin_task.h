@@ -14,8 +14,8 @@
 #include <cjson/cJSON.h>
 #include <stdbool.h>
 
-#include "coordinator/access/audit.h"
 #include "coordinator/admin/admin.h"
+#include "coordinator/auth/audit.h"
 #include "libtx/shared/util/json.h"
 
 /* The most bytes that a list, or all agents' answers together, may take. A whole answer must fit into

@@ -5,8 +5,8 @@
 #include <string.h>
 
 #include "coordinator/admin/admin_task.h"
-#include "coordinator/leader/deadlocks/victims.h"
-#include "coordinator/leader/unprepared/unprepared.h"
+#include "coordinator/leader/unprepared.h"
+#include "coordinator/leader/victims.h"
 
 static cJSON *branch_json(const struct leader_branch *b)
 {

@@ -6,10 +6,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "coordinator/group/file_operators.h"
-#include "coordinator/group/relayed_keys.h"
+#include "coordinator/auth/file_operators.h"
+#include "coordinator/auth/relayed_keys.h"
 #include "coordinator/ledger/record.h"
-#include "libtx/shared/log/log.h"
+#include "libtx/shared/util/log.h"
 
 enum {
     GROUP_GREET_MS = 250,

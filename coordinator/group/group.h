@@ -6,9 +6,9 @@
 #ifndef ASSENT_GROUP_H
 #define ASSENT_GROUP_H
 
-#include "coordinator/group/gate.h"
-#include "coordinator/leader/base/leader.h"
-#include "coordinator/raft/line/peer.h"
+#include "coordinator/auth/gate.h"
+#include "coordinator/leader/leader.h"
+#include "coordinator/raft/peer.h"
 #include "coordinator/raft/replog.h"
 
 struct group;

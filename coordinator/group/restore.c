@@ -10,8 +10,8 @@
 #include <unistd.h>
 
 #include "coordinator/ledger/record.h"
-#include "libtx/shared/files/durable.h"
-#include "libtx/shared/log/log.h"
+#include "libtx/shared/util/durable.h"
+#include "libtx/shared/util/log.h"
 #include "libtx/shared/util/memory.h"
 
 enum { RESTORE_PIECE = 256 << 10 /* bytes in one log record; even the smallest segment holds a few of them */ };

@@ -3,16 +3,16 @@
 
 #include <string.h>
 
-#include "coordinator/leader/agents/bindings.h"
-#include "coordinator/leader/flights/flight.h"
-#include "coordinator/leader/flights/flights.h"
-#include "coordinator/leader/flights/horizons.h"
-#include "coordinator/leader/flights/lookups.h"
-#include "coordinator/leader/flights/staged.h"
+#include "coordinator/leader/bindings.h"
+#include "coordinator/leader/flight.h"
+#include "coordinator/leader/flights.h"
+#include "coordinator/leader/horizons.h"
+#include "coordinator/leader/lookups.h"
 #include "coordinator/leader/sessions.h"
-#include "coordinator/leader/shares/shares.h"
-#include "libtx/shared/databases/pg_backend.h"
-#include "libtx/shared/log/crash.h"
+#include "coordinator/leader/shares.h"
+#include "coordinator/leader/staged.h"
+#include "libtx/shared/db/pg_backend.h"
+#include "libtx/shared/util/crash.h"
 
 /* ◆ Answers a request whose outcome the ledger does not know. If the session is from before a restore, the lost
  * group may have accepted the request, and only the client knows whether it sent it there. This group has not

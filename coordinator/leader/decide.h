@@ -2,7 +2,7 @@
 #ifndef ASSENT_DECIDE_H
 #define ASSENT_DECIDE_H
 
-#include "coordinator/leader/base/leader_internal.h"
+#include "coordinator/leader/leader_internal.h"
 
 void decide_request(struct leader *ld, const struct reply_to *from, const struct wire_decide *m);
 /* Answers if the applied log contains the decision, which never changes; any node may do so. Otherwise it

@@ -6,8 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "coordinator/leader/agents/bindings.h"
-#include "coordinator/leader/agents/pending.h"
+#include "coordinator/leader/bindings.h"
+#include "coordinator/leader/pending.h"
 
 enum {
     IDENTITY_FRESH_MS = 10000,

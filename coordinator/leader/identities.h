@@ -7,7 +7,7 @@
 #ifndef ASSENT_IDENTITIES_H
 #define ASSENT_IDENTITIES_H
 
-#include "coordinator/leader/base/leader_internal.h"
+#include "coordinator/leader/leader_internal.h"
 
 /* Replies with WIRE_IDENTITY, after asking the resource's agent if necessary. The reply has no identity if no
  * agent can supply one now. */

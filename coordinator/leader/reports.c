@@ -4,15 +4,15 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "coordinator/access/access.h"
-#include "coordinator/leader/agents/pending.h"
-#include "coordinator/leader/agents/queues.h"
-#include "coordinator/leader/flights/flight.h"
-#include "coordinator/leader/flights/flights.h"
-#include "coordinator/leader/flights/recovery.h"
-#include "coordinator/leader/flights/staged.h"
-#include "coordinator/leader/lineage/lineage.h"
-#include "coordinator/leader/shares/shares.h"
+#include "coordinator/auth/access.h"
+#include "coordinator/leader/flight.h"
+#include "coordinator/leader/flights.h"
+#include "coordinator/leader/lineage.h"
+#include "coordinator/leader/pending.h"
+#include "coordinator/leader/queues.h"
+#include "coordinator/leader/recovery.h"
+#include "coordinator/leader/shares.h"
+#include "coordinator/leader/staged.h"
 
 static void explain_refusal(struct flight *f, const char *holder, const struct known_agent *voter,
                             const struct wire_report *r)

@@ -3,7 +3,7 @@
 #ifndef ASSENT_REPORTS_H
 #define ASSENT_REPORTS_H
 
-#include "coordinator/leader/base/leader_internal.h"
+#include "coordinator/leader/leader_internal.h"
 
 /* Skips reports on resources that the caller may not serve. */
 void reports_take(struct leader *ld, const struct known_agent *a, const struct caller *caller,

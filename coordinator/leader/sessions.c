@@ -5,12 +5,12 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "coordinator/leader/base/nodes.h"
-#include "coordinator/leader/base/owners.h"
-#include "coordinator/leader/deadlocks/open_txns.h"
-#include "coordinator/leader/flights/flights.h"
-#include "coordinator/leader/naming/naming.h"
-#include "libtx/shared/log/crash.h"
+#include "coordinator/leader/flights.h"
+#include "coordinator/leader/naming.h"
+#include "coordinator/leader/nodes.h"
+#include "coordinator/leader/open_txns.h"
+#include "coordinator/leader/owners.h"
+#include "libtx/shared/util/crash.h"
 
 enum {
     /* How often the leader looks for sessions whose retention time is over. */

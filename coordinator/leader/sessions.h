@@ -6,7 +6,7 @@
 #ifndef ASSENT_SESSIONS_H
 #define ASSENT_SESSIONS_H
 
-#include "coordinator/leader/base/leader_internal.h"
+#include "coordinator/leader/leader_internal.h"
 
 void sessions_open(struct leader *ld, const struct caller *caller, const struct reply_to *from,
                    const struct wire_open_session *m);

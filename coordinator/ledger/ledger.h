@@ -21,11 +21,11 @@
 #include <stdint.h>
 
 #include "coordinator/ledger/record.h"
+#include "libtx/shared/protocol/ranges.h"
+#include "libtx/shared/protocol/txid.h"
+#include "libtx/shared/protocol/words.h"
 #include "libtx/shared/util/buf.h"
 #include "libtx/shared/util/err.h"
-#include "libtx/shared/util/txid.h"
-#include "libtx/shared/util/words.h"
-#include "libtx/shared/wire/ranges.h"
 
 struct ledger;
 

@@ -7,7 +7,7 @@
  */
 #include "coordinator/ledger/ledger_table.h"
 
-#include "libtx/shared/databases/pg_proof.h"
+#include "libtx/shared/db/pg_proof.h"
 
 /* If the branch's proof lacks an LSN, builds one with the lowest LSN in `text`, and returns true. */
 static bool complete_proof(struct decision_branch *b, char text[PROOF_LIMIT + 1])

@@ -12,8 +12,8 @@
 #include <uthash.h>
 
 #include "coordinator/ledger/ledger.h"
-#include "coordinator/ledger/locks/lock_table.h"
-#include "libtx/shared/wire/ranges.h"
+#include "coordinator/ledger/lock_table.h"
+#include "libtx/shared/protocol/ranges.h"
 
 struct decision_entry;
 

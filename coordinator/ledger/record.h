@@ -9,11 +9,11 @@
 
 #include <stdint.h>
 
-#include "libtx/shared/locks/lock_request.h"
-#include "libtx/shared/secure/keys.h"
+#include "libtx/shared/net/keys.h"
+#include "libtx/shared/protocol/lock_request.h"
+#include "libtx/shared/protocol/words.h"
 #include "libtx/shared/util/buf.h"
 #include "libtx/shared/util/err.h"
-#include "libtx/shared/util/words.h"
 
 /* Version 4 is the first that was released. Version 5 added GRANT_KEY. Version 6 added RESTORE to a restore
  * point. Version 7 added LOCK and BREAK_LOCK. Version 8 added POSITION.

@@ -13,7 +13,7 @@
 #include "coordinator/raft/replog_change.h"
 #include "coordinator/raft/replog_core.h"
 #include "coordinator/raft/replog_disk.h"
-#include "libtx/shared/log/log.h"
+#include "libtx/shared/util/log.h"
 
 enum {
     INSTALL_ELECTIONS = 4,

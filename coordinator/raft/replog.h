@@ -15,7 +15,7 @@
 #include <stdint.h>
 #include <uv.h>
 
-#include "coordinator/raft/base/replog_types.h"
+#include "coordinator/raft/replog_types.h"
 
 struct replog_options {
     const char *data_dir; /* must exist; this process locks it until replog_close() */

@@ -3,10 +3,10 @@
 
 #include <inttypes.h>
 
-#include "coordinator/raft/base/replog_send.h"
 #include "coordinator/raft/replog_change.h"
 #include "coordinator/raft/replog_disk.h"
-#include "libtx/shared/log/log.h"
+#include "coordinator/raft/replog_send.h"
+#include "libtx/shared/util/log.h"
 
 /* A node refuses to create a group for this long after it was addressed as a voter. */
 enum { CLAIM_MS = 10000 };

@@ -14,7 +14,7 @@
 
 #include <stdbool.h>
 
-#include "coordinator/raft/line/replog_message.h"
+#include "coordinator/raft/replog_message.h"
 #include "libtx/shared/util/err.h"
 
 struct replog;

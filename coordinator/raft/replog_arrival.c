@@ -3,9 +3,9 @@
 
 #include <inttypes.h>
 
-#include "coordinator/raft/base/replog_send.h"
 #include "coordinator/raft/replog_core.h"
-#include "libtx/shared/log/log.h"
+#include "coordinator/raft/replog_send.h"
+#include "libtx/shared/util/log.h"
 
 enum { FILE_LIMIT = 1 << 30 };
 

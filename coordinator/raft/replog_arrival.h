@@ -3,7 +3,7 @@
 #ifndef ASSENT_REPLOG_ARRIVAL_H
 #define ASSENT_REPLOG_ARRIVAL_H
 
-#include "coordinator/raft/base/replog_state.h"
+#include "coordinator/raft/replog_state.h"
 
 /* Stores a piece, and acknowledges how much of the file has arrived. */
 void replog_arrival_take(struct replog *r, const struct replog_message *m);

@@ -6,9 +6,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "coordinator/raft/base/replog_send.h"
 #include "coordinator/raft/replog_core.h"
-#include "libtx/shared/log/log.h"
+#include "coordinator/raft/replog_send.h"
+#include "libtx/shared/util/log.h"
 
 enum {
     SILENCE_ELECTIONS = 20,  /* number of election timeouts that a node may stay silent while it catches up */

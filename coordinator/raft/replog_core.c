@@ -6,10 +6,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "coordinator/raft/base/replog_send.h"
-#include "coordinator/raft/base/replog_snapshot.h"
 #include "coordinator/raft/replog_change.h"
-#include "libtx/shared/log/log.h"
+#include "coordinator/raft/replog_send.h"
+#include "coordinator/raft/replog_snapshot.h"
+#include "libtx/shared/util/log.h"
 
 enum {
     /* Limits on the unacknowledged data sent to a node, in bytes and in entries. The bytes must fit into the

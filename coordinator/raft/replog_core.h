@@ -14,7 +14,7 @@
 #ifndef ASSENT_REPLOG_CORE_H
 #define ASSENT_REPLOG_CORE_H
 
-#include "coordinator/raft/base/replog_state.h"
+#include "coordinator/raft/replog_state.h"
 
 /* Passes an event to libraft and carries out the update. Returns 0, or a raft error code: RAFT_NOTLEADER or
  * RAFT_CANTCHANGE for a refused SUBMIT; RAFT_NOTLEADER, RAFT_NOTFOUND or RAFT_BADID for a refused TRANSFER. Any

@@ -7,7 +7,7 @@
 
 #include "coordinator/raft/replog_arrival.h"
 #include "coordinator/raft/replog_core.h"
-#include "libtx/shared/log/log.h"
+#include "libtx/shared/util/log.h"
 
 /* Describes the recovered snapshot and log for libraft's first event. */
 static int fill_start(struct replog *r, struct raft_event *event, struct raft_snapshot_metadata *m)

@@ -3,7 +3,7 @@
 #ifndef ASSENT_REPLOG_DISK_H
 #define ASSENT_REPLOG_DISK_H
 
-#include "coordinator/raft/base/replog_state.h"
+#include "coordinator/raft/replog_state.h"
 
 /* Starts libraft with the recovered snapshot and log, once the node has a group. */
 void replog_disk_start(struct replog *r);

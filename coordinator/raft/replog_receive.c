@@ -1,13 +1,13 @@
 /* replog_receive: checks the messages of other nodes, and passes them on. See replog_receive() in replog.h. */
 #include <inttypes.h>
 
-#include "coordinator/raft/base/replog_send.h"
 #include "coordinator/raft/replog.h"
 #include "coordinator/raft/replog_admit.h"
 #include "coordinator/raft/replog_arrival.h"
 #include "coordinator/raft/replog_change.h"
 #include "coordinator/raft/replog_core.h"
-#include "libtx/shared/log/log.h"
+#include "coordinator/raft/replog_send.h"
+#include "libtx/shared/util/log.h"
 
 enum { UNKNOWN_SENDER = 0 /* node ids start at 1 */ };
 

@@ -2,7 +2,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "coordinator/txadmin/tools/batch.h"
+#include "coordinator/txadmin/batch.h"
 #include "libtx/shared/util/json.h"
 
 /* Whether every branch ended as decided, after an operator's decision or a hazard. */

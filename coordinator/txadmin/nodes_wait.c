@@ -7,8 +7,8 @@
 #include <stdint.h>
 #include <string.h>
 
-#include "coordinator/txadmin/tools/txadmin.h"
-#include "libtx/calls/peers/peers.h"
+#include "coordinator/txadmin/txadmin.h"
+#include "libtx/client/peers.h"
 #include "libtx/shared/util/json.h"
 
 enum {

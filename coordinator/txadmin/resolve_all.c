@@ -1,4 +1,4 @@
-/* resolve_all: see batch.h. The coordinator's advice (coordinator/access/advice.h) says what to do with each
+/* resolve_all: see batch.h. The coordinator's advice (coordinator/admin/advice.h) says what to do with each
  * transaction. txadmin asks for the advice again right before it acts, since somebody else may have changed
  * something meanwhile.
  */
@@ -6,9 +6,9 @@
 #include <string.h>
 #include <time.h>
 
-#include "coordinator/txadmin/tools/batch.h"
-#include "coordinator/txadmin/tools/list.h"
-#include "coordinator/txadmin/tools/table.h"
+#include "coordinator/txadmin/batch.h"
+#include "coordinator/txadmin/list.h"
+#include "coordinator/txadmin/table.h"
 #include "libtx/shared/util/json.h"
 
 enum { FINISH_POLL_MS = 200 };

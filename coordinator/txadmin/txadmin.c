@@ -1,6 +1,6 @@
 /* txadmin: the operator's command line. This file reads the arguments and runs a verb from its table. See
  * txadmin.h. */
-#include "coordinator/txadmin/tools/txadmin.h"
+#include "coordinator/txadmin/txadmin.h"
 
 #include <ctype.h>
 #include <stdio.h>
@@ -8,9 +8,9 @@
 #include <string.h>
 
 #include "libtx/libtx.h"
-#include "libtx/shared/conf/conf_value.h"
-#include "libtx/shared/secure/security.h"
-#include "libtx/shared/util/txid.h"
+#include "libtx/shared/net/security.h"
+#include "libtx/shared/protocol/txid.h"
+#include "libtx/shared/util/conf_value.h"
 
 struct verb {
     const char *name, *operands; /* printed in the usage text */

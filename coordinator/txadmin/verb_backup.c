@@ -1,8 +1,8 @@
 /* verb_backup: saves a coordinator's ledger to a file. */
 #include <inttypes.h>
 
-#include "coordinator/txadmin/tools/save.h"
-#include "libtx/calls/peers/peers.h"
+#include "coordinator/txadmin/save.h"
+#include "libtx/client/peers.h"
 #include "libtx/shared/util/json.h"
 
 static void print_made(const struct arguments *a, uint64_t index, const char *warning)

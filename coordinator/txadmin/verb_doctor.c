@@ -2,10 +2,10 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "coordinator/txadmin/tools/list.h"
-#include "coordinator/txadmin/tools/txadmin.h"
+#include "coordinator/txadmin/list.h"
+#include "coordinator/txadmin/txadmin.h"
+#include "libtx/shared/protocol/words.h"
 #include "libtx/shared/util/json.h"
-#include "libtx/shared/util/words.h"
 
 static void print_finding(const cJSON *f)
 {

@@ -4,10 +4,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "coordinator/txadmin/tools/act.h"
-#include "coordinator/txadmin/tools/list.h"
-#include "coordinator/txadmin/tools/txadmin.h"
-#include "libtx/shared/secure/keys.h"
+#include "coordinator/txadmin/act.h"
+#include "coordinator/txadmin/list.h"
+#include "coordinator/txadmin/txadmin.h"
+#include "libtx/shared/net/keys.h"
 #include "libtx/shared/util/json.h"
 
 enum { KEY_LINE_SIZE = 1024 };

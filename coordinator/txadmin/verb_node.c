@@ -5,10 +5,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "coordinator/txadmin/tools/act.h"
-#include "coordinator/txadmin/tools/table.h"
-#include "coordinator/txadmin/tools/txadmin.h"
-#include "libtx/shared/contact/contact.h"
+#include "coordinator/txadmin/act.h"
+#include "coordinator/txadmin/table.h"
+#include "coordinator/txadmin/txadmin.h"
+#include "libtx/shared/net/contact.h"
 #include "libtx/shared/util/json.h"
 
 enum { CHANGE_MS = 120000 /* long enough for a new node to catch up */ };

@@ -3,8 +3,8 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "coordinator/txadmin/tools/batch.h"
-#include "coordinator/txadmin/tools/txadmin.h"
+#include "coordinator/txadmin/batch.h"
+#include "coordinator/txadmin/txadmin.h"
 #include "libtx/shared/util/err.h"
 #include "libtx/shared/util/json.h"
 

@@ -1,8 +1,8 @@
 /* verb_sessions: lists the applications' sessions. */
 #include <string.h>
 
-#include "coordinator/txadmin/tools/list.h"
-#include "coordinator/txadmin/tools/txadmin.h"
+#include "coordinator/txadmin/list.h"
+#include "coordinator/txadmin/txadmin.h"
 
 static void add_session_row(struct table *table, const cJSON *s)
 {

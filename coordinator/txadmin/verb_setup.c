@@ -3,8 +3,8 @@
 #include <sodium.h>
 #include <string.h>
 
-#include "coordinator/txadmin/setup/setup.h"
-#include "coordinator/txadmin/tools/list.h"
+#include "coordinator/txadmin/list.h"
+#include "coordinator/txadmin/setup.h"
 #include "libtx/shared/util/json.h"
 
 enum { START_TIMEOUT_MS = 60000, LIST_POLL_MS = 100 };

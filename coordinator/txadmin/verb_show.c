@@ -3,8 +3,8 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "coordinator/txadmin/tools/table.h"
-#include "coordinator/txadmin/tools/txadmin.h"
+#include "coordinator/txadmin/table.h"
+#include "coordinator/txadmin/txadmin.h"
 #include "libtx/shared/util/json.h"
 #include "libtx/shared/util/utf8.h"
 

@@ -2,7 +2,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "coordinator/txadmin/tools/txadmin.h"
+#include "coordinator/txadmin/txadmin.h"
 #include "libtx/shared/util/json.h"
 
 static void print_node(const cJSON *s)

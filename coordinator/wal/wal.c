@@ -7,7 +7,7 @@
 #include <unistd.h>
 
 #include "coordinator/wal/wal_internal.h"
-#include "libtx/shared/log/crash.h"
+#include "libtx/shared/util/crash.h"
 
 static void start_write(struct wal *w);
 static void maybe_finish_close(struct wal *w);

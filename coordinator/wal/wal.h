@@ -20,9 +20,9 @@
 #include <stdint.h>
 #include <uv.h>
 
-#include "coordinator/wal/files/snapshot.h"
-#include "coordinator/wal/files/wal_format.h"
-#include "coordinator/wal/files/wal_meta.h"
+#include "coordinator/wal/snapshot.h"
+#include "coordinator/wal/wal_format.h"
+#include "coordinator/wal/wal_meta.h"
 #include "libtx/shared/util/err.h"
 
 struct wal;

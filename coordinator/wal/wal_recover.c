@@ -8,8 +8,8 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "coordinator/wal/files/wal_image.h"
-#include "libtx/shared/log/log.h"
+#include "coordinator/wal/wal_image.h"
+#include "libtx/shared/util/log.h"
 
 struct wal_recovery {
     const struct wal_dir *d;

@@ -12,8 +12,8 @@
 #ifndef ASSENT_WAL_RECOVER_H
 #define ASSENT_WAL_RECOVER_H
 
-#include "coordinator/wal/files/wal_meta.h"
-#include "coordinator/wal/files/wal_segment.h"
+#include "coordinator/wal/wal_meta.h"
+#include "coordinator/wal/wal_segment.h"
 
 /* A segment that is part of the log. last_index is the log's last index at the end of this segment. */
 struct wal_part {

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <sys/random.h>
 
-#include "coordinator/wal/files/snapshot.h"
+#include "coordinator/wal/snapshot.h"
 
 /* Writes changed metadata, and updates the copy in memory only once it is durable. */
 static int store_meta(struct wal_store *s, const struct wal_meta *changed, struct tx_error *e)

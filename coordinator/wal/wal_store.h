@@ -7,9 +7,9 @@
 #include <stdint.h>
 #include <uv.h>
 
-#include "coordinator/wal/files/wal_meta.h"
-#include "coordinator/wal/files/wal_segment.h"
+#include "coordinator/wal/wal_meta.h"
 #include "coordinator/wal/wal_recover.h"
+#include "coordinator/wal/wal_segment.h"
 
 struct wal_store {
     struct wal_dir dir;

@@ -4,11 +4,11 @@
 #ifndef LIBTX_MARIADB_INSIDE_H
 #define LIBTX_MARIADB_INSIDE_H
 
-#include "libtx/branch/txn.h"
 #include "libtx/libtx_mariadb.h"
 #include "libtx/mariadb/mariadb_query.h"
 #include "libtx/mariadb/mariadb_status.h"
-#include "libtx/shared/databases/identity.h"
+#include "libtx/shared/db/identity.h"
+#include "libtx/txn/txn.h"
 
 enum { MARIADB_SQL_SIZE = 2048 };
 

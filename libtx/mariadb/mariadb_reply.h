@@ -6,8 +6,8 @@
 
 #include <stdbool.h>
 
-#include "libtx/branch/txn_branch.h"
-#include "libtx/shared/databases/mariadb_errors.h"
+#include "libtx/shared/db/mariadb_errors.h"
+#include "libtx/txn/txn_branch.h"
 
 enum { MARIADB_COLUMNS = 13, MARIADB_COLUMN_SIZE = 128 };
 

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 
 #include "libtx/mariadb/mariadb_inside.h"
-#include "libtx/shared/databases/mariadb_server.h"
+#include "libtx/shared/db/mariadb_server.h"
 
 /* SELECT COUNTS COUNTERS reads the session's counters in two columns: writes plus rollbacks, and rollbacks
  * alone (UNDONE). Internal temporary tables have separate counters. Keep it short: apart from the commit,

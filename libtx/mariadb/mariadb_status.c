@@ -10,7 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "libtx/calls/call.h"
+#include "libtx/client/call.h"
 #include "libtx/mariadb/mariadb_query.h"
 
 enum {

@@ -12,9 +12,9 @@
 
 #include <poll.h>
 
-#include "libtx/branch/txn_branch.h"
 #include "libtx/mariadb/mariadb_calls.h"
-#include "libtx/shared/databases/xa_xid.h"
+#include "libtx/shared/db/xa_xid.h"
+#include "libtx/txn/txn_branch.h"
 
 struct mariadb_status;
 

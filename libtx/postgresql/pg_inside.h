@@ -4,11 +4,11 @@
 #ifndef LIBTX_PG_INSIDE_H
 #define LIBTX_PG_INSIDE_H
 
-#include "libtx/branch/txn.h"
 #include "libtx/libtx_pg.h"
-#include "libtx/postgresql/connection/pg_query.h"
-#include "libtx/postgresql/connection/pg_watch.h"
+#include "libtx/postgresql/pg_query.h"
 #include "libtx/postgresql/pg_status.h"
+#include "libtx/postgresql/pg_watch.h"
+#include "libtx/txn/txn.h"
 
 /* A parameter that marks an enlisted transaction: libtx sets it to the branch's name with SET LOCAL. It lasts
  * exactly as long as the transaction, whatever happens to savepoints. And unlike a SELECT, it leaves the

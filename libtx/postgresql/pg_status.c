@@ -4,10 +4,10 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "libtx/calls/call.h"
-#include "libtx/postgresql/connection/pg_query.h"
-#include "libtx/shared/databases/pg_proof.h"
-#include "libtx/shared/databases/pg_xact.h"
+#include "libtx/client/call.h"
+#include "libtx/postgresql/pg_query.h"
+#include "libtx/shared/db/pg_proof.h"
+#include "libtx/shared/db/pg_xact.h"
 
 enum {
     STATUS_CONNECT_MS = 3000, /* time limit for one attempt to connect and get an answer */

@@ -7,8 +7,8 @@
 #include <libpq-fe.h>
 #include <poll.h>
 
-#include "libtx/branch/txn_branch.h"
-#include "libtx/shared/databases/pg_proof.h"
+#include "libtx/shared/db/pg_proof.h"
+#include "libtx/txn/txn_branch.h"
 
 struct pg_status;
 

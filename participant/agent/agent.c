@@ -9,10 +9,10 @@
 #include <sys/random.h>
 #include <utlist.h>
 
-#include "libtx/shared/log/crash.h"
-#include "libtx/shared/log/log.h"
+#include "libtx/shared/protocol/wire_unprepared.h"
+#include "libtx/shared/util/crash.h"
+#include "libtx/shared/util/log.h"
 #include "libtx/shared/util/memory.h"
-#include "libtx/shared/wire/lists/wire_unprepared.h"
 #include "participant/agent/inquire.h"
 
 enum {

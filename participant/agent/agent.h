@@ -23,19 +23,19 @@
 #include <stdint.h>
 #include <uv.h>
 
-#include "libtx/shared/log/log.h"
-#include "libtx/shared/secure/security.h"
+#include "libtx/shared/net/security.h"
+#include "libtx/shared/protocol/wire.h"
 #include "libtx/shared/util/err.h"
-#include "libtx/shared/wire/wire.h"
-#include "participant/access/clients.h"
-#include "participant/access/named.h"
+#include "libtx/shared/util/log.h"
+#include "participant/agent/branches.h"
+#include "participant/agent/clients.h"
 #include "participant/agent/drain.h"
+#include "participant/agent/named.h"
+#include "participant/agent/outbox.h"
+#include "participant/agent/pull.h"
 #include "participant/agent/resource.h"
 #include "participant/agent/statements.h"
-#include "participant/branches/branches.h"
-#include "participant/branches/verdicts.h"
-#include "participant/line/outbox.h"
-#include "participant/line/pull.h"
+#include "participant/agent/verdicts.h"
 #include "participant/rm/rm.h"
 
 struct agent_options {

@@ -9,8 +9,8 @@
 #include <sys/random.h>
 #include <utlist.h>
 
-#include "libtx/shared/log/log.h"
 #include "libtx/shared/util/json.h"
+#include "libtx/shared/util/log.h"
 #include "participant/agent/agent.h"
 #include "participant/rm/rm_report.h"
 

@@ -13,7 +13,7 @@
 
 #include <stdbool.h>
 
-#include "libtx/shared/wire/wire.h"
+#include "libtx/shared/protocol/wire.h"
 #include "participant/rm/rm.h"
 
 struct agent;

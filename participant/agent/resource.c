@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "libtx/shared/log/log.h"
+#include "libtx/shared/util/log.h"
 #include "participant/agent/agent.h"
 #include "participant/agent/inquire.h"
 

@@ -13,12 +13,12 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "libtx/shared/protocol/wire.h"
+#include "libtx/shared/protocol/words.h"
 #include "libtx/shared/util/err.h"
-#include "libtx/shared/util/words.h"
-#include "libtx/shared/wire/wire.h"
+#include "participant/agent/branches.h"
+#include "participant/agent/meters.h"
 #include "participant/agent/scan.h"
-#include "participant/branches/branches.h"
-#include "participant/branches/meters.h"
 #include "participant/rm/rm.h"
 
 struct agent;

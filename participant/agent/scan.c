@@ -6,8 +6,8 @@
 #include <string.h>
 #include <utlist.h>
 
-#include "libtx/shared/log/crash.h"
-#include "libtx/shared/log/log.h"
+#include "libtx/shared/util/crash.h"
+#include "libtx/shared/util/log.h"
 #include "participant/agent/agent.h"
 #include "participant/agent/inquire.h"
 

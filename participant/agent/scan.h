@@ -12,7 +12,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "libtx/shared/util/txid.h"
+#include "libtx/shared/protocol/txid.h"
 #include "participant/rm/rm.h"
 
 struct resource;

@@ -4,8 +4,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "libtx/shared/log/crash.h"
-#include "libtx/shared/log/log.h"
+#include "libtx/shared/util/crash.h"
+#include "libtx/shared/util/log.h"
 #include "libtx/shared/util/memory.h"
 #include "participant/agent/agent.h"
 #include "participant/agent/statements.h"

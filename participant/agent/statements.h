@@ -14,11 +14,11 @@
 
 #include <uv.h>
 
-#include "libtx/shared/line/channel.h"
+#include "libtx/shared/net/channel.h"
+#include "libtx/shared/protocol/wire.h"
 #include "libtx/shared/util/buf.h"
-#include "libtx/shared/wire/wire.h"
-#include "participant/access/denials.h"
-#include "participant/line/depot.h"
+#include "participant/agent/denials.h"
+#include "participant/agent/depot.h"
 
 struct agent;
 struct agent_branch;

@@ -6,8 +6,8 @@
 
 #include "participant/mariadb/rm_mariadb.h"
 
-#include "participant/mariadb/connection/rm_mariadb_impl.h"
-#include "participant/mariadb/points/rm_mariadb_point.h"
+#include "participant/mariadb/rm_mariadb_impl.h"
+#include "participant/mariadb/rm_mariadb_point.h"
 
 /* Callbacks for the connection pool */
 

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 
 #include "libtx/shared/util/memory.h"
-#include "participant/mariadb/connection/rm_mariadb_impl.h"
+#include "participant/mariadb/rm_mariadb_impl.h"
 
 struct maria_committed {
     struct maria_job job; /* must be first, because it is cast to this struct */

@@ -7,7 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "participant/mariadb/connection/rm_mariadb_impl.h"
+#include "participant/mariadb/rm_mariadb_impl.h"
 
 enum { AT_RECOVER, AT_UNCOMMITTED, AT_RECEIPT, AT_READ_COMMITTED, AT_COMMITTED };
 

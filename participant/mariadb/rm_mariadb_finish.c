@@ -17,7 +17,7 @@
 #include <string.h>
 
 #include "libtx/shared/util/memory.h"
-#include "participant/mariadb/connection/rm_mariadb_impl.h"
+#include "participant/mariadb/rm_mariadb_impl.h"
 
 /* The pause before finishing a branch without a receipt. The agent does not know which session prepared it, so
  * it can only allow that session time to end. */

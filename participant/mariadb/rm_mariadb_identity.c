@@ -1,8 +1,8 @@
 /* rm_mariadb_identity: says which server a resource is, for applications that enlist their own connections; see
  * rm_mariadb_impl.h. */
 
-#include "libtx/shared/databases/identity.h"
-#include "participant/mariadb/connection/rm_mariadb_impl.h"
+#include "libtx/shared/db/identity.h"
+#include "participant/mariadb/rm_mariadb_impl.h"
 
 static bool maria_identify_answer(const struct maria_conn *c, const struct maria_reply *reply, rm_text_cb done,
                                   void *arg)

@@ -10,13 +10,13 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "libtx/shared/databases/mariadb_server.h"
+#include "libtx/shared/db/mariadb_server.h"
 #include "libtx/shared/util/json.h"
 #include "libtx/shared/util/memory.h"
 #include "libtx/shared/util/utf8.h"
-#include "participant/mariadb/connection/rm_mariadb_impl.h"
-#include "participant/mariadb/locks/rm_mariadb_fresh.h"
-#include "participant/mariadb/points/rm_mariadb_point.h"
+#include "participant/mariadb/rm_mariadb_fresh.h"
+#include "participant/mariadb/rm_mariadb_impl.h"
+#include "participant/mariadb/rm_mariadb_point.h"
 #include "participant/rm/rm_report.h"
 
 enum { INSPECT_BRANCHES = 256, INSPECT_NAMED = 10, INSPECT_LIST_SIZE = 2048, INSPECT_OLD_MS = 3600000 };

@@ -9,7 +9,7 @@
 #include <string.h>
 
 #include "libtx/shared/util/memory.h"
-#include "participant/mariadb/connection/rm_mariadb_impl.h"
+#include "participant/mariadb/rm_mariadb_impl.h"
 
 enum { NUMBER_SIZE = 24 };
 enum lineage_column { COLUMN_SERVER, COLUMN_OLD, COLUMN_WITNESS, COLUMN_CUTOFF };

@@ -12,7 +12,7 @@
 #include <string.h>
 
 #include "libtx/shared/util/memory.h"
-#include "participant/mariadb/connection/rm_mariadb_impl.h"
+#include "participant/mariadb/rm_mariadb_impl.h"
 
 enum { LIST_OLD_MS = 3600000, LIST_SPARE = 1000 };
 

@@ -10,7 +10,7 @@
 #include <string.h>
 
 #include "libtx/shared/util/memory.h"
-#include "participant/mariadb/connection/rm_mariadb_impl.h"
+#include "participant/mariadb/rm_mariadb_impl.h"
 
 struct maria_status {
     struct maria_job job;    /* must be first, because it is cast to this struct */

@@ -7,9 +7,9 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "libtx/shared/databases/mariadb_server.h"
+#include "libtx/shared/db/mariadb_server.h"
 #include "libtx/shared/util/memory.h"
-#include "participant/mariadb/connection/rm_mariadb_impl.h"
+#include "participant/mariadb/rm_mariadb_impl.h"
 #include "participant/rm/rm_report.h"
 
 enum test_statement {

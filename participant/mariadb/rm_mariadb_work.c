@@ -5,7 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "libtx/shared/statements/mariadb_statement.h"
+#include "libtx/shared/db/mariadb_statement.h"
 #include <string.h>
 
 static struct maria_work *maria_work_of(struct maria_job *job)

@@ -16,7 +16,7 @@
 #ifndef ASSENT_RM_MARIADB_WORK_H
 #define ASSENT_RM_MARIADB_WORK_H
 
-#include "participant/mariadb/connection/rm_mariadb_impl.h"
+#include "participant/mariadb/rm_mariadb_impl.h"
 #include "participant/rm/rm_caller.h"
 
 struct maria_work {

@@ -1,13 +1,13 @@
 /* rm_pg: PostgreSQL as a resource manager: the table of operations, opening and closing; see rm_pg.h. */
-#include "participant/postgresql/connection/rm_pg.h"
+#include "participant/postgresql/rm_pg.h"
 
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "libtx/shared/conf/textfile.h"
-#include "participant/postgresql/points/rm_pg_point.h"
+#include "libtx/shared/util/textfile.h"
+#include "participant/postgresql/rm_pg_point.h"
 
 /* Callbacks for the connection pool */
 

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "libtx/shared/databases/pg_xact.h"
+#include "libtx/shared/db/pg_xact.h"
 #include "libtx/shared/util/memory.h"
 
 static struct pg_finish *finish_of(struct pg_job *job)

@@ -16,7 +16,7 @@
 #ifndef ASSENT_RM_PG_FINISH_H
 #define ASSENT_RM_PG_FINISH_H
 
-#include "participant/postgresql/connection/rm_pg.h"
+#include "participant/postgresql/rm_pg.h"
 
 enum pg_finish_phase {
     PG_FINISH_OWNER,   /* asks which role owns the branch */

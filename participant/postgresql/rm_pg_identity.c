@@ -2,8 +2,8 @@
  * rm_pg.h. */
 #include <stdio.h>
 
-#include "libtx/shared/databases/identity.h"
-#include "participant/postgresql/connection/rm_pg.h"
+#include "libtx/shared/db/identity.h"
+#include "participant/postgresql/rm_pg.h"
 
 static bool pg_identify_answer(const struct pg_conn *c, const struct pg_reply *reply, rm_text_cb done,
                                void *arg)

@@ -11,9 +11,9 @@
 #include <string.h>
 
 #include "libtx/shared/util/memory.h"
-#include "participant/postgresql/connection/rm_pg.h"
-#include "participant/postgresql/locks/rm_pg_decode.h"
-#include "participant/postgresql/points/rm_pg_point.h"
+#include "participant/postgresql/rm_pg.h"
+#include "participant/postgresql/rm_pg_decode.h"
+#include "participant/postgresql/rm_pg_point.h"
 #include "participant/rm/rm_report.h"
 
 enum inspect_what { INSPECT_BRANCH, INSPECT_RESOURCE };

@@ -12,7 +12,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "participant/postgresql/connection/rm_pg.h"
+#include "participant/postgresql/rm_pg.h"
 
 /* For snprintf: an LSN as PostgreSQL writes it. */
 #define LSN "%" PRIX32 "/%" PRIX32

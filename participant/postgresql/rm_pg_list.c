@@ -4,8 +4,8 @@
 #include <stdlib.h>
 
 #include "libtx/shared/util/memory.h"
-#include "participant/postgresql/connection/rm_pg.h"
-#include "participant/postgresql/locks/rm_pg_decode.h"
+#include "participant/postgresql/rm_pg.h"
+#include "participant/postgresql/rm_pg_decode.h"
 
 struct pg_list {
     struct pg_job job; /* must be first, because it is cast to this struct */

@@ -8,7 +8,7 @@
 #include <string.h>
 
 #include "libtx/shared/util/memory.h"
-#include "participant/postgresql/connection/rm_pg.h"
+#include "participant/postgresql/rm_pg.h"
 
 enum position_result { RESULT_OLD, RESULT_WITNESS, RESULT_LSN, RESULT_HISTORY, POSITION_RESULTS };
 

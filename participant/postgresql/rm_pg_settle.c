@@ -27,10 +27,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "libtx/shared/databases/pg_backend.h"
-#include "libtx/shared/log/log.h"
+#include "libtx/shared/db/pg_backend.h"
+#include "libtx/shared/util/log.h"
 #include "libtx/shared/util/memory.h"
-#include "participant/postgresql/connection/rm_pg.h"
+#include "participant/postgresql/rm_pg.h"
 
 /* How long each round waits after signalling the session. A busy session is usually gone after the first pause.
  * The pauses are short, so that a stuck session cannot occupy the agent's connection for long. */

@@ -9,7 +9,7 @@
 #include <ctype.h>
 #include <string.h>
 
-#include "participant/postgresql/connection/rm_pg.h"
+#include "participant/postgresql/rm_pg.h"
 
 /* Returns the end of the comment that begins at `s`. If the comment has no end, that is the end of the text. */
 static const char *statement_skip_comment(const char *s)

@@ -10,7 +10,7 @@
 #include <string.h>
 
 #include "libtx/shared/util/memory.h"
-#include "participant/postgresql/connection/rm_pg.h"
+#include "participant/postgresql/rm_pg.h"
 #include "participant/rm/rm_report.h"
 
 enum { PG_TEST_MS = 6000, TEST_TEXT = 512 };

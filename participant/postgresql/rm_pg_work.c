@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "libtx/shared/databases/values.h"
+#include "libtx/shared/db/values.h"
 
 enum { TIME_OID = 1083, TIMESTAMP_OID = 1114 }; /* the types without time zone, from pg_type */
 

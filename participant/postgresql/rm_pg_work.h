@@ -18,7 +18,7 @@
 #ifndef ASSENT_RM_PG_WORK_H
 #define ASSENT_RM_PG_WORK_H
 
-#include "participant/postgresql/connection/rm_pg.h"
+#include "participant/postgresql/rm_pg.h"
 #include "participant/rm/rm_caller.h"
 
 struct pg_work {

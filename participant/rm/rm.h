@@ -13,9 +13,9 @@
 #include <stdint.h>
 #include <uv.h>
 
-#include "libtx/shared/databases/point_step.h"
+#include "libtx/shared/db/point_step.h"
+#include "libtx/shared/protocol/wire.h"
 #include "libtx/shared/util/err.h"
-#include "libtx/shared/wire/wire.h"
 
 /* A branch that was prepared more recently than this is young: its application will usually finish it. */
 enum { RM_YOUNG_MS = 1000 };
@@ -232,7 +232,7 @@ struct rm_ops {
      * it back; if a crash leaves that branch behind, recovery rolls it back. NULL: this kind has no test. */
     void (*test)(struct rm *rm, const char *gid, rm_json_cb done, void *arg);
     /* Says which database this is, in the form that libtx uses for a connection to the same database
-     * (libtx/shared/databases/identity.h). NULL: applications have no connections to this kind. */
+     * (libtx/shared/db/identity.h). NULL: applications have no connections to this kind. */
     void (*identify)(struct rm *rm, rm_text_cb done, void *arg);
     /* Returns a proof that marks the present moment, comparable with the branches' proofs from list(). Every
      * branch that has written something before this call has an earlier proof, and every branch that begins

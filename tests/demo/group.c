@@ -12,7 +12,7 @@
 #include <string.h>
 #include <time.h>
 
-#include "tests/bench/bench.h"
+#include "libtx/txbench/bench.h"
 #include "tests/demo/demo.h"
 #include "tests/lib/decisions.h"
 

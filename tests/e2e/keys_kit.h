@@ -15,9 +15,9 @@
 #include <cjson/cJSON.h>
 #include <cmocka.h>
 
-#include "libtx/shared/line/channel.h"
-#include "libtx/shared/secure/security.h"
-#include "libtx/shared/wire/wire.h"
+#include "libtx/shared/net/channel.h"
+#include "libtx/shared/net/security.h"
+#include "libtx/shared/protocol/wire.h"
 #include "tests/lib/kit.h"
 
 /* txadmin's exit codes, from its manual page. */

@@ -9,7 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "coordinator/txadmin/tools/txadmin.h"
+#include "coordinator/txadmin/txadmin.h"
 #include "tests/lib/kit.h"
 #include "tests/lib/world_impl.h"
 

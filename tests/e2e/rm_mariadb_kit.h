@@ -9,7 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "libtx/shared/databases/xa_xid.h"
+#include "libtx/shared/db/xa_xid.h"
 #include "participant/mariadb/rm_mariadb.h"
 #include "tests/lib/kit.h"
 

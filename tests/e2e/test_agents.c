@@ -8,8 +8,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "libtx/calls/peers/peers_inside.h"
-#include "libtx/remote/remote_inside.h"
+#include "libtx/client/peers_inside.h"
+#include "libtx/txn/remote_inside.h"
 #include "tests/e2e/banks_kit.h"
 
 enum { AGENTS = 4, SERVING = 3, TOTAL_WEIGHT = 6, THREADS = 24, TRANSACTIONS = 600, WRITERS = 6 };

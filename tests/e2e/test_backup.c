@@ -8,8 +8,8 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "libtx/shared/line/channel.h"
-#include "libtx/shared/wire/wire.h"
+#include "libtx/shared/net/channel.h"
+#include "libtx/shared/protocol/wire.h"
 #include "tests/e2e/banks_kit.h"
 
 enum { NODES = 3 };

@@ -1,6 +1,6 @@
 /* test_deadlock_locks: deadlocks that involve named locks or an expired session, with PostgreSQL and MariaDB.
  */
-#include "libtx/calls/client.h"
+#include "libtx/client/client.h"
 #include "libtx/libtx_lock.h"
 #include "tests/e2e/deadlock_kit.h"
 

@@ -9,8 +9,8 @@
 #include <string.h>
 
 #include "libtx/libtx_participant.h"
-#include "libtx/shared/wire/context.h"
-#include "libtx/shared/wire/wire.h"
+#include "libtx/shared/protocol/context.h"
+#include "libtx/shared/protocol/wire.h"
 #include "tests/lib/kit.h"
 
 enum { SCAN_MS = 300, TRANSACTION_MS = 3000, COMMIT_MS = 15000, DUPLICATE_MS = 5000 };

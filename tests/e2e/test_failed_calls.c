@@ -7,7 +7,7 @@
 
 #include "libtx/libtx_lock.h"
 #include "libtx/libtx_mariadb.h"
-#include "libtx/shared/wire/wire.h"
+#include "libtx/shared/protocol/wire.h"
 #include "tests/e2e/client_kit.h"
 
 static MYSQL *maria;

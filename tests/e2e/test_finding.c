@@ -5,7 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "libtx/shared/secure/keys.h"
+#include "libtx/shared/net/keys.h"
 #include "tests/lib/kit.h"
 
 enum { NODES = 3, STRANGER_MS = 500 /* enough for the agent to start while its coordinator is stopped */ };

@@ -5,7 +5,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "libtx/shared/daemon/http/http.h"
+#include "libtx/shared/daemon/http.h"
 #include "tests/lib/kit.h"
 #include "tests/lib/monitored.h"
 

@@ -9,8 +9,8 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "libtx/shared/secure/secure_inside.h"
-#include "libtx/shared/wire/wire.h"
+#include "libtx/shared/net/secure_inside.h"
+#include "libtx/shared/protocol/wire.h"
 #include "tests/lib/kit.h"
 #include "tests/lib/relay.h"
 #include "tests/lib/sp.h"

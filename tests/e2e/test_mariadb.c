@@ -7,8 +7,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "libtx/calls/client.h"
-#include "libtx/shared/databases/xa_xid.h"
+#include "libtx/client/client.h"
+#include "libtx/shared/db/xa_xid.h"
 #include "tests/e2e/client_kit.h"
 #include "tests/e2e/commit_kit.h"
 

@@ -3,7 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "libtx/calls/client.h"
+#include "libtx/client/client.h"
 #include "tests/lib/kit.h"
 
 enum { LARGE = 8 * PART_BYTES, THREADS = 4 };

@@ -11,7 +11,7 @@
 #include <cmocka.h>
 
 #include "libtx/libtx.h"
-#include "libtx/shared/secure/keys.h"
+#include "libtx/shared/net/keys.h"
 #include "tests/lib/kit.h"
 
 enum { NODES = 3, SPARE = 4, COME_BACK_MS = 20000, APART_MS = 1500 };

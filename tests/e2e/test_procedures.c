@@ -10,7 +10,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "libtx/shared/secure/keys.h"
+#include "libtx/shared/net/keys.h"
 #include "tests/lib/kit.h"
 #include "tests/lib/manual.h"
 

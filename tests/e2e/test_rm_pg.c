@@ -2,7 +2,7 @@
  * branch together with its last statement, the votes of branches without an xid, and statements that end the
  * transaction unexpectedly. No known statement gets past the check of its text, so these tests turn that check
  * off. */
-#include "participant/postgresql/connection/rm_pg.h"
+#include "participant/postgresql/rm_pg.h"
 
 enum pg_statement rm_pg_statement_read(const char *sql);
 #define rm_pg_statement rm_pg_statement_read

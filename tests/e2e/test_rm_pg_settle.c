@@ -9,8 +9,8 @@
 
 #include <linux/ptrace.h>
 
-#include "libtx/shared/databases/pg_backend.h"
-#include "participant/postgresql/connection/rm_pg.h"
+#include "libtx/shared/db/pg_backend.h"
+#include "participant/postgresql/rm_pg.h"
 #include "tests/lib/kit.h"
 
 enum { TURNS_MS = 30000, ASKED = 3, ACCOUNTS = 100 };

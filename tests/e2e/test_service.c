@@ -11,7 +11,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "libtx/shared/util/txid.h"
+#include "libtx/shared/protocol/txid.h"
 #include "tests/lib/kit.h"
 
 enum { PIECES = STOCK_PIECES, ORDERS = 40, LINE = STOCK_LINE };

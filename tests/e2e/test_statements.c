@@ -2,7 +2,7 @@
  * access to another client's branch, and added and revoked keys. */
 #include "tests/e2e/keys_kit.h"
 
-#include "libtx/calls/client.h"
+#include "libtx/client/client.h"
 #include "libtx/libtx_pg.h"
 
 enum { SETTLE_MS = 30000, ACCOUNTS = 10, BALANCE = 1000 };

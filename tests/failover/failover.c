@@ -11,7 +11,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "libtx/shared/conf/conf.h"
+#include "libtx/shared/util/conf.h"
 #include "tests/failover/failover.h"
 
 enum { ACCOUNTS = 100, BALANCE = 1000000 };

@@ -7,9 +7,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "coordinator/access/audit.h"
-#include "libtx/shared/log/log.h"
-#include "libtx/shared/log/log_format.h"
+#include "coordinator/auth/audit.h"
+#include "libtx/shared/util/log.h"
+#include "libtx/shared/util/log_format.h"
 #include "tests/fuzz/targets.h"
 
 enum { VALUES = 4 };

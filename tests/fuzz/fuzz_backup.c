@@ -7,7 +7,7 @@
 #include <stdlib.h>
 
 #include "coordinator/ledger/backup.h"
-#include "coordinator/wal/files/snapshot.h"
+#include "coordinator/wal/snapshot.h"
 #include "tests/fuzz/fuzz_ledger.h"
 #include "tests/fuzz/targets.h"
 

@@ -12,7 +12,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "libtx/branch/txn.h"
+#include "libtx/txn/txn.h"
 #include "tests/fuzz/fuzz_net.h"
 #include "tests/fuzz/fuzz_wire.h"
 #include "tests/fuzz/targets.h"

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "libtx/shared/conf/conf.h"
+#include "libtx/shared/util/conf.h"
 #include "tests/fuzz/targets.h"
 
 static struct {

@@ -9,8 +9,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "libtx/shared/secure/keys.h"
-#include "libtx/shared/wire/wire.h"
+#include "libtx/shared/net/keys.h"
+#include "libtx/shared/protocol/wire.h"
 #include "tests/fuzz/targets.h"
 
 enum { LINE = 1024 };

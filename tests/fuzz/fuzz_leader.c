@@ -9,9 +9,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "coordinator/access/access.h"
-#include "coordinator/leader/base/leader.h"
-#include "libtx/shared/wire/lists/wire_unprepared.h"
+#include "coordinator/auth/access.h"
+#include "coordinator/leader/leader.h"
+#include "libtx/shared/protocol/wire_unprepared.h"
 #include "tests/fuzz/fuzz_ledger.h"
 #include "tests/fuzz/fuzz_wire.h"
 #include "tests/fuzz/targets.h"

@@ -9,13 +9,13 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "coordinator/wal/files/wal_dir.h"
-#include "coordinator/wal/files/wal_segment.h"
-#include "libtx/shared/databases/pg_backend.h"
-#include "libtx/shared/databases/pg_proof.h"
-#include "libtx/shared/databases/xa_xid.h"
-#include "libtx/shared/wire/context.h"
-#include "participant/postgresql/connection/rm_pg.h"
+#include "coordinator/wal/wal_dir.h"
+#include "coordinator/wal/wal_segment.h"
+#include "libtx/shared/db/pg_backend.h"
+#include "libtx/shared/db/pg_proof.h"
+#include "libtx/shared/db/xa_xid.h"
+#include "libtx/shared/protocol/context.h"
+#include "participant/postgresql/rm_pg.h"
 #include "tests/fuzz/fuzz_names.h"
 #include "tests/fuzz/targets.h"
 

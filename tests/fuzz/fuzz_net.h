@@ -9,7 +9,7 @@
 #ifndef ASSENT_TESTS_FUZZ_NET_H
 #define ASSENT_TESTS_FUZZ_NET_H
 
-#include "libtx/shared/line/channel.h"
+#include "libtx/shared/net/channel.h"
 #include "tests/fuzz/fuzz.h"
 
 enum { FUZZ_LINES = 16, FUZZ_LETTERS = 8 /* queued messages per connection; more are dropped */ };

@@ -10,9 +10,9 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "coordinator/raft/line/peer.h"
+#include "coordinator/raft/peer.h"
+#include "libtx/shared/protocol/words.h"
 #include "libtx/shared/util/buf.h"
-#include "libtx/shared/util/words.h"
 #include "tests/fuzz/targets.h"
 
 enum { HERE = 1, THERE = 2, SENTINEL = 99, LIMIT = 1 << 16, MESSAGES = 16, PATIENCE_MS = 10000 };

@@ -10,9 +10,9 @@
 
 #include <libpq-fe.h>
 
-#include "libtx/shared/conf/secret.h"
-#include "libtx/shared/daemon/http/http_guard.h"
-#include "participant/mariadb/connection/rm_mariadb_impl.h"
+#include "libtx/shared/daemon/http_guard.h"
+#include "libtx/shared/util/secret.h"
+#include "participant/mariadb/rm_mariadb_impl.h"
 #include "tests/fuzz/targets.h"
 
 static void try_mariadb(const char *text)

@@ -8,8 +8,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "libtx/remote/rows.h"
-#include "libtx/shared/wire/wire_many.h"
+#include "libtx/shared/protocol/wire_many.h"
+#include "libtx/txn/rows.h"
 #include "tests/fuzz/fuzz_wire.h"
 #include "tests/fuzz/targets.h"
 

@@ -4,7 +4,7 @@
 #ifndef ASSENT_TESTS_FUZZ_WIRE_H
 #define ASSENT_TESTS_FUZZ_WIRE_H
 
-#include "libtx/shared/wire/wire.h"
+#include "libtx/shared/protocol/wire.h"
 #include "tests/fuzz/fuzz.h"
 
 /*

@@ -6,8 +6,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "libtx/shared/protocol/wire.h"
 #include "libtx/shared/util/err.h"
-#include "libtx/shared/wire/wire.h"
 #include "tests/lib/world.h"
 
 struct decisions_options {

@@ -8,8 +8,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "libtx/shared/line/channel.h"
-#include "libtx/shared/wire/wire.h"
+#include "libtx/shared/net/channel.h"
+#include "libtx/shared/protocol/wire.h"
 
 enum {
     CONNECTIONS = 16,

@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "libtx/shared/secure/keys.h"
+#include "libtx/shared/net/keys.h"
 #include "tests/lib/world_impl.h"
 
 enum { KIT_FLAGS = 16 };

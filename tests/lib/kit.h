@@ -13,7 +13,7 @@
 
 #include "libtx/libtx_mariadb.h"
 #include "libtx/libtx_pg.h"
-#include "libtx/shared/line/channel.h"
+#include "libtx/shared/net/channel.h"
 #include "tests/lib/stock.h"
 #include "tests/lib/world.h"
 

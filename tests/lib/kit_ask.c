@@ -1,7 +1,7 @@
 /* kit_ask: see kit.h. Queries one node directly, because libtx would go on to ask the others. */
 #include <stdlib.h>
 
-#include "libtx/shared/wire/wire.h"
+#include "libtx/shared/protocol/wire.h"
 #include "tests/lib/kit.h"
 
 enum { CONNECT_MS = 5000, ANSWER_MS = 1000 };

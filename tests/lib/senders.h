@@ -3,8 +3,8 @@
 #ifndef ASSENT_TESTS_SENDERS_H
 #define ASSENT_TESTS_SENDERS_H
 
-#include "libtx/shared/secure/keys.h"
-#include "libtx/shared/wire/wire.h"
+#include "libtx/shared/net/keys.h"
+#include "libtx/shared/protocol/wire.h"
 
 #define SENDERS_ID    \
     {                 \

@@ -9,7 +9,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "libtx/shared/util/txid.h"
+#include "libtx/shared/protocol/txid.h"
 #include "tests/lib/kit.h"
 
 enum { ANSWER_MS = 2000 };

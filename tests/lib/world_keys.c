@@ -5,8 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "libtx/shared/line/channel.h"
-#include "libtx/shared/secure/security.h"
+#include "libtx/shared/net/channel.h"
+#include "libtx/shared/net/security.h"
 #include "tests/lib/world_impl.h"
 
 struct world_security {

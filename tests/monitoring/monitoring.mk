@@ -3,7 +3,7 @@
 $(B)/tests/monitoring/test_prometheus $(B)/tests/monitoring/scrape_cost: %: %.o $(B)/tests/all.a
 	$(say) LINK $@
 	$(Q)$(CC) $(ALL_LDFLAGS) -o $@ $^ -lcmocka $(AGENT_LIBS)
-$(B)/tests/monitoring/scrape_cost: $(B)/tests/bench/bench_stats.o
+$(B)/tests/monitoring/scrape_cost: $(B)/libtx/txbench/bench_stats.o
 
 test-monitoring: deps
 	@tests/lib/install-deps monitoring && $(call build,test,monitoring/test_prometheus)

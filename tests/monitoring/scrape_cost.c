@@ -7,8 +7,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "libtx/shared/log/histogram.h"
-#include "tests/bench/bench.h"
+#include "libtx/shared/util/histogram.h"
+#include "libtx/txbench/bench.h"
 #include "tests/lib/decisions.h"
 #include "tests/lib/monitored.h"
 

@@ -14,8 +14,8 @@
 #include <unistd.h>
 
 #include "libtx/libtx_pg.h"
-#include "libtx/shared/conf/conf.h"
-#include "tests/bench/bench_cpu.h"
+#include "libtx/shared/util/conf.h"
+#include "libtx/txbench/bench_cpu.h"
 #include "tests/lib/world.h"
 #include "tests/outage/floor.h"
 

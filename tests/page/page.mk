@@ -15,7 +15,7 @@ test-page: deps
 
 run-page: export NODE_PATH := $(CURDIR)/$(NODE_MODULES)
 run-page: $(PROGRAMS) $(B)/tests/page/scene $(NODE_MODULES)/.package-lock.json
-	@$(NODE_MODULES)/.bin/eslint --max-warnings 0 --config tests/page/eslint.config.js coordinator/page tests/page
+	@$(NODE_MODULES)/.bin/eslint --max-warnings 0 --config tests/page/eslint.config.js coordinator/http tests/page
 	@tests/lib/in-temporary node tests/page/test_page.js $(B)/tests/page/scene
 
 .PHONY: test-page run-page

@@ -11,8 +11,8 @@
 #include <uv.h>
 
 #include "libtx/libtx_pg.h"
-#include "libtx/shared/conf/conf.h"
-#include "tests/bench/bench.h"
+#include "libtx/shared/util/conf.h"
+#include "libtx/txbench/bench.h"
 #include "tests/lib/world.h"
 
 enum { CLIENTS_MAX = 64, COMMANDS = 3, REST_MS = 50, WAIT_MS = 30000 };

@@ -11,8 +11,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "libtx/shared/conf/conf.h"
-#include "tests/bench/bench.h"
+#include "libtx/shared/util/conf.h"
+#include "libtx/txbench/bench.h"
 #include "tests/lib/doubts.h"
 
 enum { ROUNDS_MAX = 99, CONNECTIONS_MAX = 128, RESOLVE_MS = 600000, LOOK_MS = 20 };

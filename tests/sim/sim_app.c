@@ -10,7 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "libtx/branch/txn.h"
+#include "libtx/txn/txn.h"
 #include "tests/sim/sim_deadlock.h"
 #include "tests/sim/sim_hold.h"
 #include "tests/sim/sim_lock.h"

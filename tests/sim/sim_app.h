@@ -5,7 +5,7 @@
 #include <stdbool.h>
 
 #include "libtx/libtx.h"
-#include "libtx/shared/util/txid.h"
+#include "libtx/shared/protocol/txid.h"
 
 /*
  * Checks a result of txn_commit(), txn_rollback() or tx_client_outcome(). TX_OK means committed in every

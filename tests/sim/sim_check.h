@@ -5,7 +5,7 @@
 #define ASSENT_SIM_CHECK_H
 
 #include "coordinator/ledger/ledger.h"
-#include "libtx/shared/wire/wire.h"
+#include "libtx/shared/protocol/wire.h"
 #include "tests/sim/sim.h"
 
 struct work_item;

@@ -1,5 +1,5 @@
-/* sim_cover_agent: coverage of the transition table in participant/branches/branch.c. */
-#include "participant/branches/branch.h"
+/* sim_cover_agent: coverage of the transition table in participant/agent/branch.c. */
+#include "participant/agent/branch.h"
 #include "tests/sim/sim.h"
 #include "tests/sim/sim_cover_judge.h"
 

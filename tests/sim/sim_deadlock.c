@@ -5,8 +5,8 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
-#include "coordinator/leader/deadlocks/victims.h"
-#include "coordinator/ledger/locks/lock_table.h"
+#include "coordinator/leader/victims.h"
+#include "coordinator/ledger/lock_table.h"
 #include "tests/sim/sim_check.h"
 #include "tests/sim/sim_rows.h"
 #include "tests/sim/sim_world.h"

@@ -4,8 +4,8 @@
 #include <assert.h>
 #include <stdlib.h>
 
-#include "coordinator/leader/holds/hold.h"
-#include "libtx/snapshot/snapshot_hold.h"
+#include "coordinator/leader/hold.h"
+#include "libtx/txn/snapshot_hold.h"
 #include "tests/sim/sim_check.h"
 #include "tests/sim/sim_server.h"
 #include "tests/sim/sim_world.h"

@@ -3,8 +3,8 @@
 
 #include <string.h>
 
-#include "coordinator/leader/agents/routes.h"
-#include "coordinator/leader/lineage/lineage.h"
+#include "coordinator/leader/lineage.h"
+#include "coordinator/leader/routes.h"
 #include "tests/sim/sim_check.h"
 #include "tests/sim/sim_fleet.h"
 #include "tests/sim/sim_world.h"

@@ -3,11 +3,11 @@
 
 #include <inttypes.h>
 
-#include "coordinator/leader/base/leader.h"
+#include "coordinator/leader/leader.h"
 #include "coordinator/ledger/ledger_table.h"
-#include "libtx/branch/txn.h"
+#include "libtx/client/lock_ask.h"
 #include "libtx/libtx_lock.h"
-#include "libtx/locks/lock_ask.h"
+#include "libtx/txn/txn.h"
 #include "tests/sim/sim_check.h"
 #include "tests/sim/sim_deadlock.h"
 #include "tests/sim/sim_server.h"

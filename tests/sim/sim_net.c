@@ -8,7 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "libtx/shared/line/channel.h"
+#include "libtx/shared/net/channel.h"
 #include "tests/sim/sim.h"
 
 enum { CONNECT_US = 3000, HEADER = 12, ADDRESS_SIZE = 32, ECHOES = 16 };

@@ -9,7 +9,7 @@
 #include <string.h>
 
 #include "coordinator/group/group.h"
-#include "coordinator/leader/base/leader.h"
+#include "coordinator/leader/leader.h"
 #include "coordinator/raft/replog.h"
 #include "coordinator/server.h"
 #include "tests/sim/sim_check.h"

@@ -4,11 +4,11 @@
  */
 #include <string.h>
 
-#include "coordinator/leader/base/commit.h"
+#include "coordinator/leader/commit.h"
 #include "coordinator/ledger/ledger_table.h"
 #include "coordinator/wal/wal.h"
 #include "coordinator/wal/wal_recover.h"
-#include "participant/branches/branches.h"
+#include "participant/agent/branches.h"
 #include "tests/sim/sim_check.h"
 #include "tests/sim/sim_cover.h"
 #include "tests/sim/sim_world.h"

@@ -6,9 +6,9 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "libtx/branch/txn.h"
-#include "libtx/calls/call.h"
-#include "libtx/finish_inside.h"
+#include "libtx/client/call.h"
+#include "libtx/txn/finish_inside.h"
+#include "libtx/txn/txn.h"
 #include "tests/sim/sim.h"
 #include "tests/sim/sim_app.h"
 #include "tests/sim/sim_deadlock.h"

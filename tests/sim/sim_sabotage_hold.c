@@ -1,5 +1,5 @@
 /* sim_sabotage_hold: breaks the leader's rules of a hold on purpose. sim_hold.c breaks the holder's. */
-#include "coordinator/leader/holds/backlog.h"
+#include "coordinator/leader/backlog.h"
 #include "tests/sim/sim.h"
 
 __typeof__(pauses_delay) __real_pauses_delay, __wrap_pauses_delay;

@@ -9,7 +9,7 @@
 #ifndef ASSENT_SIM_SERVER_H
 #define ASSENT_SIM_SERVER_H
 
-#include "libtx/shared/util/txid.h"
+#include "libtx/shared/protocol/txid.h"
 #include "participant/rm/rm.h"
 #include "tests/sim/sim.h"
 

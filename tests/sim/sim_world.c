@@ -7,9 +7,9 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "libtx/shared/log/crash.h"
-#include "libtx/shared/log/log.h"
+#include "libtx/shared/util/crash.h"
 #include "libtx/shared/util/err.h"
+#include "libtx/shared/util/log.h"
 #include "tests/sim/sim_deadlock.h"
 #include "tests/sim/sim_fleet.h"
 #include "tests/sim/sim_hold.h"

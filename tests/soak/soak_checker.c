@@ -12,8 +12,8 @@
 #include <string.h>
 
 #include "libtx/libtx.h"
-#include "libtx/shared/line/channel.h"
-#include "libtx/shared/wire/wire.h"
+#include "libtx/shared/net/channel.h"
+#include "libtx/shared/protocol/wire.h"
 #include "tests/soak/soak.h"
 
 enum {

@@ -14,10 +14,10 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "libtx/shared/line/channel.h"
-#include "libtx/shared/wire/ranges.h"
-#include "libtx/shared/wire/wire.h"
-#include "libtx/shared/wire/wire_many.h"
+#include "libtx/shared/net/channel.h"
+#include "libtx/shared/protocol/ranges.h"
+#include "libtx/shared/protocol/wire.h"
+#include "libtx/shared/protocol/wire_many.h"
 
 enum { KIT_GROUP = 7, KIT_SESSION = 11 };
 

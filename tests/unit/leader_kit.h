@@ -13,7 +13,7 @@
 
 #include <cmocka.h>
 
-#include "coordinator/leader/base/leader.h"
+#include "coordinator/leader/leader.h"
 
 enum { KIT_REPLIES = 4096, KIT_ENTRIES = 256 };
 #define KIT_GROUP 0xabcdULL

@@ -19,7 +19,7 @@
 #include <time.h>
 
 #include "coordinator/raft/replog.h"
-#include "libtx/shared/log/log.h"
+#include "libtx/shared/util/log.h"
 #include "tests/unit/countdown.h"
 
 enum {

@@ -5,8 +5,8 @@
 
 #include <poll.h>
 
-#include "libtx/calls/call.h"
-#include "libtx/calls/peers/peers_inside.h"
+#include "libtx/client/call.h"
+#include "libtx/client/peers_inside.h"
 #include "tests/lib/stopped_clock.h"
 #include "tests/unit/countdown.h"
 

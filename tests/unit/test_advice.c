@@ -1,5 +1,5 @@
 /* test_advice: every row of the advice table, and the conditions that select a row. */
-#include "coordinator/access/advice.h"
+#include "coordinator/admin/advice.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -14,8 +14,8 @@
 
 #include <cmocka.h>
 
-#include "coordinator/access/audit.h"
-#include "libtx/shared/log/log.h"
+#include "coordinator/auth/audit.h"
+#include "libtx/shared/util/log.h"
 
 static const uint8_t key_one[KEY_SIZE] = {1};
 

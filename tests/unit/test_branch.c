@@ -9,8 +9,8 @@
 #include <cmocka.h>
 #include <string.h>
 
-#include "libtx/shared/wire/wire.h"
-#include "participant/branches/branch.h"
+#include "libtx/shared/protocol/wire.h"
+#include "participant/agent/branch.h"
 
 /* rows */
 

@@ -11,8 +11,8 @@
 
 #include <cmocka.h>
 
-#include "libtx/calls/call.h"
-#include "participant/line/depot.h"
+#include "libtx/client/call.h"
+#include "participant/agent/depot.h"
 #include "tests/unit/countdown.h"
 
 enum { CALLS = 3, LARGE = 3 * PART_BYTES - 1000, SMALL = 10, MARK = 5, PATIENCE_MS = 30000 };

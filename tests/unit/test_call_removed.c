@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "libtx/calls/call.h"
+#include "libtx/client/call.h"
 #include "tests/unit/coordinator_kit.h"
 #include "tests/unit/countdown.h"
 

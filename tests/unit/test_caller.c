@@ -8,8 +8,8 @@
 
 #include <cmocka.h>
 
-#include "coordinator/txadmin/tools/txadmin.h"
-#include "libtx/calls/call_inside.h"
+#include "coordinator/txadmin/txadmin.h"
+#include "libtx/client/call_inside.h"
 #include "tests/unit/coordinator_kit.h"
 
 /* A multicast address: TCP cannot connect to it, so no packet leaves even if the guard fails. */

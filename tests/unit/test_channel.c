@@ -17,8 +17,8 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "libtx/shared/line/channel.h"
-#include "libtx/shared/line/stream.h"
+#include "libtx/shared/net/channel.h"
+#include "libtx/shared/net/stream.h"
 #include "tests/lib/sp.h"
 
 enum { LIMIT = 1 << 20, WAIT_MS = 5000, STEP_MS = 5, AGAIN_MS = 1000 /* pause after a refusal */ };

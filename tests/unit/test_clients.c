@@ -8,9 +8,9 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "libtx/shared/log/log.h"
-#include "participant/access/clients.h"
-#include "participant/access/denials.h"
+#include "libtx/shared/util/log.h"
+#include "participant/agent/clients.h"
+#include "participant/agent/denials.h"
 #include "tests/unit/countdown.h"
 
 enum { MANY = KEY_LIMIT };

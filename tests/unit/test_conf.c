@@ -13,7 +13,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "libtx/shared/conf/conf.h"
+#include "libtx/shared/util/conf.h"
 
 static struct {
     char *listen, *data_dir, *note;

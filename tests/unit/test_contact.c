@@ -6,8 +6,8 @@
 
 #include <cmocka.h>
 
-#include "libtx/calls/peers/peers_inside.h"
-#include "libtx/shared/contact/contact.h"
+#include "libtx/client/peers_inside.h"
+#include "libtx/shared/net/contact.h"
 
 static const struct channel_state closed = {.open = false}, ready = {.open = true};
 

@@ -1,5 +1,5 @@
 /* test_counting: the causes of decisions, and the buckets of a histogram. */
-#include "libtx/shared/log/histogram.h"
+#include "libtx/shared/util/histogram.h"
 #include "tests/unit/leader_kit.h"
 
 static void test_each_abort_has_its_cause(void **state)

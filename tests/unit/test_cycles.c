@@ -7,7 +7,7 @@
 
 #include <cmocka.h>
 
-#include "coordinator/leader/deadlocks/cycles.h"
+#include "coordinator/leader/cycles.h"
 
 enum { NODES = 12, GRAPHS = 2000, FAR = 1000, RING = 50000 };
 

@@ -12,9 +12,9 @@
 #include <cmocka.h>
 
 #include "coordinator/group/restore.h"
-#include "coordinator/txadmin/points/catalog.h"
-#include "coordinator/txadmin/tools/save.h"
-#include "libtx/shared/secure/keys.h"
+#include "coordinator/txadmin/catalog.h"
+#include "coordinator/txadmin/save.h"
+#include "libtx/shared/net/keys.h"
 
 static char dir[256], path[300];
 static bool is_on_disk; /* whether `path` existed when `dir` was last synced */

@@ -8,7 +8,7 @@
 
 #include <cmocka.h>
 
-#include "libtx/branch/txn.h"
+#include "libtx/txn/txn.h"
 #include "tests/unit/coordinator_kit.h"
 
 enum { SCRIPTS = 2500, STAGED_LEAST = 300, BRANCHES = 3, OPS = OP_ROLLBACK_PREPARED + 1 };

@@ -7,8 +7,8 @@
 
 #include <cmocka.h>
 
-#include "libtx/branch/txn.h"
-#include "libtx/calls/peers/peers_inside.h"
+#include "libtx/client/peers_inside.h"
+#include "libtx/txn/txn.h"
 #include "tests/unit/coordinator_kit.h"
 
 enum { COMMITS = 3, SHORT_MS = 400, LONG_MS = 2200 };

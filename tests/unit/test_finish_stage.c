@@ -7,7 +7,7 @@
 
 #include <cmocka.h>
 
-#include "libtx/branch/txn.h"
+#include "libtx/txn/txn.h"
 #include "tests/unit/coordinator_kit.h"
 
 enum { BRANCHES = 2, OPS = OP_ROLLBACK_PREPARED + 1, SOON_MS = 2000 };

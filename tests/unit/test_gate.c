@@ -8,7 +8,7 @@
 
 #include <cmocka.h>
 
-#include "coordinator/group/gate.h"
+#include "coordinator/auth/gate.h"
 #include "coordinator/ledger/record.h"
 
 enum { GROUP = 7, LAST = 9, FIRST = 1, SECOND, ADDED, CLIENT, STRANGER, RENEWED };
@@ -17,12 +17,6 @@ static struct ledger *ledger; /* the applied state */
 static struct buf entry;      /* the only unapplied log entry */
 
 /* Stubs for the leader and the log. */
-const struct ledger *leader_ledger(const struct leader *d)
-{
-    (void)d;
-    return ledger;
-}
-
 void replog_get_status(const struct replog *r, struct replog_status *out)
 {
     (void)r;
@@ -55,7 +49,6 @@ static void apply(struct ledger *l, struct record r)
 static int open_gate(void **state)
 {
     static struct gate gate;
-    static int leader; /* a dummy, since leader_ledger() is a stub */
     const struct gate_options options = {.security = {.insecure = true}, .loop = uv_default_loop()};
 
     ledger = ledger_new(GROUP);
@@ -66,7 +59,7 @@ static int open_gate(void **state)
     record_begin(&entry);
     assert_int_equal(gate_open(&gate, &options, NULL), TX_OK);
     gate.security.insecure = false;
-    gate.leader = (const struct leader *)&leader;
+    gate.ledger = ledger;
     gate_settle(&gate, false, false);
     *state = &gate;
     return 0;

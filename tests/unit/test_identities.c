@@ -2,7 +2,7 @@
  * clients, and again when the answer may have changed. */
 #include "tests/unit/leader_kit.h"
 
-#include "libtx/shared/databases/identity.h"
+#include "libtx/shared/db/identity.h"
 
 static uint32_t ask_identity(struct kit *k, const char *resource)
 {

@@ -8,8 +8,8 @@
 
 #include <cmocka.h>
 
-#include "coordinator/group/keys_ahead.h"
-#include "coordinator/group/relayed_keys.h"
+#include "coordinator/auth/keys_ahead.h"
+#include "coordinator/auth/relayed_keys.h"
 
 enum { GROUP = 7, LEFT = 1, STAYS, COMES, CLIENT };
 

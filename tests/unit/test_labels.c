@@ -8,9 +8,9 @@
 
 #include <cmocka.h>
 
-#include "coordinator/leader/naming/naming.h"
-#include "libtx/calls/monitor/labels.h"
-#include "libtx/calls/monitor/tally.h"
+#include "coordinator/leader/naming.h"
+#include "libtx/client/labels.h"
+#include "libtx/client/tally.h"
 
 static struct wire_scratch scratch;
 

@@ -1,5 +1,5 @@
 /* test_leader_base: the helpers that all parts of the leader share. */
-#include "coordinator/leader/base/leader_internal.h"
+#include "coordinator/leader/leader_internal.h"
 #include "tests/unit/leader_kit.h"
 
 /* Some records must be applied together, so they share a log entry even if it reaches its size limit. */

@@ -1,5 +1,5 @@
 /* test_leader_hold: the leader holds back commits for restore points and snapshots. */
-#include "coordinator/leader/holds/hold.h"
+#include "coordinator/leader/hold.h"
 #include "tests/unit/staged_kit.h"
 
 enum { NO_EVENT = -1 };

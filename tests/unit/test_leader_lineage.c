@@ -1,5 +1,5 @@
 /* Tests how the leader checks a resource's server, and what waits for that. */
-#include "coordinator/leader/lineage/lineage.h"
+#include "coordinator/leader/lineage.h"
 #include "tests/unit/leader_kit.h"
 
 #define FIRST "{\"position\":\"first\"}"

@@ -16,7 +16,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "libtx/shared/line/listener.h"
+#include "libtx/shared/net/listener.h"
 
 enum { LIMIT = 1 << 20 };
 

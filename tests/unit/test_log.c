@@ -11,7 +11,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "libtx/shared/log/log.h"
+#include "libtx/shared/util/log.h"
 
 static char last[8192];
 

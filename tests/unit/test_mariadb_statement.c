@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "libtx/shared/statements/mariadb_statement.h"
+#include "libtx/shared/db/mariadb_statement.h"
 
 static void assert_all(const char *const *sql, size_t n, bool want)
 {

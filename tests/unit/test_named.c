@@ -10,7 +10,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "participant/access/named.h"
+#include "participant/agent/named.h"
 
 static char path[] = "/tmp/assent-named-XXXXXX";
 

@@ -9,7 +9,7 @@
 
 #include <cmocka.h>
 
-#include "participant/postgresql/connection/rm_pg_growth.h"
+#include "participant/postgresql/rm_pg_growth.h"
 
 enum { TURN_MS = 10, MOST = 32 };
 

@@ -11,10 +11,10 @@
 
 #include <cmocka.h>
 
-#include "libtx/postgresql/connection/pg_system.h"
-#include "libtx/shared/databases/pg_backend.h"
-#include "libtx/shared/databases/pg_xact.h"
-#include "participant/postgresql/connection/rm_pg.h"
+#include "libtx/postgresql/pg_system.h"
+#include "libtx/shared/db/pg_backend.h"
+#include "libtx/shared/db/pg_xact.h"
+#include "participant/postgresql/rm_pg.h"
 
 static void same(const struct pg_proof *a, const struct pg_proof *b)
 {

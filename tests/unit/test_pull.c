@@ -17,9 +17,9 @@
 #include <unistd.h>
 #include <uv.h>
 
-#include "libtx/shared/log/log.h"
-#include "participant/line/outbox.h"
-#include "participant/line/pull_lines.h"
+#include "libtx/shared/util/log.h"
+#include "participant/agent/outbox.h"
+#include "participant/agent/pull_lines.h"
 #include "tests/lib/slow.h"
 #include "tests/lib/stopped_clock.h"
 #include "tests/unit/countdown.h"

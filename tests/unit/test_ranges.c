@@ -10,7 +10,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "libtx/shared/wire/ranges.h"
+#include "libtx/shared/protocol/ranges.h"
 
 enum { NUMBERS = 128, STEPS = 20000 };
 

@@ -6,9 +6,9 @@
 
 #include <signal.h>
 
-#include "coordinator/raft/base/replog_state.h"
 #include "coordinator/raft/replog.h"
-#include "libtx/shared/log/log.h"
+#include "coordinator/raft/replog_state.h"
+#include "libtx/shared/util/log.h"
 
 enum { SEGMENT = 16384, SNAPSHOT = 32768, ENTRY = 100 };
 

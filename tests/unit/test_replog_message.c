@@ -8,8 +8,8 @@
 #include <cmocka.h>
 #include <string.h>
 
-#include "coordinator/raft/base/replog_state.h"
-#include "coordinator/raft/line/replog_message.h"
+#include "coordinator/raft/replog_message.h"
+#include "coordinator/raft/replog_state.h"
 
 struct member {
     uint64_t id;

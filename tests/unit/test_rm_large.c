@@ -2,7 +2,7 @@
 #include <malloc.h>
 
 #include "libtx/shared/util/memory.h"
-#include "participant/postgresql/connection/rm_pg.h"
+#include "participant/postgresql/rm_pg.h"
 #include "participant/rm/rm_caller.h"
 #include "tests/unit/rm_kit.h"
 

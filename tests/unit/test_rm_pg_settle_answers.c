@@ -1,6 +1,6 @@
 /* Tests of settling a branch of a staged transaction in PostgreSQL: for each answer that the server can give,
  * what is sent next and what is reported. */
-#include "libtx/shared/log/log.h"
+#include "libtx/shared/util/log.h"
 #include "tests/unit/rm_kit.h"
 
 /*

@@ -11,7 +11,7 @@
 #include <limits.h>
 #include <stdlib.h>
 
-#include "libtx/remote/rows.h"
+#include "libtx/txn/rows.h"
 
 static txn_rows *take(const struct wire_rows *w)
 {

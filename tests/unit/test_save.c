@@ -7,7 +7,7 @@
 
 #include <cmocka.h>
 
-#include "coordinator/txadmin/tools/txadmin.h"
+#include "coordinator/txadmin/txadmin.h"
 #include "tests/unit/coordinator_kit.h"
 
 static atomic_uint n_begun, n_dropped;

@@ -13,7 +13,7 @@
 #include <string.h>
 #include <uv.h>
 
-#include "libtx/shared/log/log.h"
+#include "libtx/shared/util/log.h"
 #include "participant/agent/agent.h"
 
 enum { GROUP = 7, LONG_MS = 60000 };

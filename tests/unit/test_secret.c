@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "libtx/shared/conf/secret.h"
+#include "libtx/shared/util/secret.h"
 
 static void test_passwords(void **state)
 {

@@ -13,7 +13,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "participant/embedded/service.h"
+#include "participant/service/service.h"
 
 enum { LISTED = 7 };
 

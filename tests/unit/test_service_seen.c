@@ -8,8 +8,8 @@
 
 #include <string.h>
 
-#include "libtx/shared/util/txid.h"
-#include "participant/embedded/service_seen.h"
+#include "libtx/shared/protocol/txid.h"
+#include "participant/service/service_seen.h"
 #include "tests/unit/countdown.h"
 
 #define BRANCH "assent-00000000000000ab-7-9-00000000000000cd-1"

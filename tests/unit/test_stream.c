@@ -17,7 +17,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "libtx/shared/line/stream.h"
+#include "libtx/shared/net/stream.h"
 #include "tests/lib/sp.h"
 #include "tests/unit/countdown.h"
 

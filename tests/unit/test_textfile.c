@@ -10,8 +10,8 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "libtx/shared/conf/conf_line.h"
-#include "libtx/shared/conf/textfile.h"
+#include "libtx/shared/util/conf_line.h"
+#include "libtx/shared/util/textfile.h"
 
 /* Appends "number:line;" to what `arg` points to. */
 static int note_line(void *arg, char *line, unsigned number, struct tx_error *e)

@@ -9,9 +9,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "libtx/shared/protocol/txid.h"
 #include "libtx/shared/util/buf.h"
 #include "libtx/shared/util/err.h"
-#include "libtx/shared/util/txid.h"
 
 /* txid */
 

@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "libtx/shared/databases/values.h"
+#include "libtx/shared/db/values.h"
 
 #define ZEROS_10 "0000000000"
 #define ZEROS_30 ZEROS_10 ZEROS_10 ZEROS_10

@@ -5,7 +5,7 @@
 #include "tests/unit/wal_kit.h"
 
 #include "coordinator/wal/wal_recover.h"
-#include "libtx/shared/log/log.h"
+#include "libtx/shared/util/log.h"
 
 enum { MAX_FRAMES = 64 };
 

@@ -4,7 +4,7 @@
  */
 #include "tests/unit/wal_kit.h"
 
-#include "libtx/shared/log/log.h"
+#include "libtx/shared/util/log.h"
 
 /* Writes n entries of a later term from `index` on, and waits for the disk. */
 static void replace(struct kit *k, uint64_t index, size_t n)

@@ -8,9 +8,9 @@
 
 #include <string.h>
 
+#include "libtx/shared/protocol/wire.h"
+#include "libtx/shared/protocol/wire_many.h"
 #include "libtx/shared/util/err.h"
-#include "libtx/shared/wire/wire.h"
-#include "libtx/shared/wire/wire_many.h"
 
 static void parts_come_back(void **state)
 {

@@ -12,7 +12,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "libtx/shared/wire/wire.h"
+#include "libtx/shared/protocol/wire.h"
 
 static inline struct buf encoded(const struct wire_message *m)
 {

@@ -24,7 +24,7 @@
 #include <unistd.h>
 
 #include "libtx/shared/daemon/silence.h"
-#include "libtx/shared/log/log.h"
+#include "libtx/shared/util/log.h"
 
 enum {
     WATCH_MS = 1000,

@@ -12,7 +12,7 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-#include "libtx/shared/log/log.h"
+#include "libtx/shared/util/log.h"
 
 enum { LOW_PORTS = 1024 };
 

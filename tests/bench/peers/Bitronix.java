@@ -2,7 +2,7 @@
  * Bitronix: txbench's transfer with Bitronix and PostgreSQL's JDBC driver, in a typical set-up: a pool of XA
  * connections for each database, and a journal on disk with forced writes.
  *
- * tests/bench/bench_peer.h describes the input and the output.
+ * libtx/txbench/bench_peer.h describes the input and the output.
  */
 import bitronix.tm.BitronixTransactionManager;
 import bitronix.tm.Configuration;

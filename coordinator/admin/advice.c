@@ -1,0 +1,144 @@
+/* advice: see advice.h. */
+#include "coordinator/admin/advice.h"
+
+#include <stdbool.h>
+#include <stdio.h>
+
+/* Facts about a transaction that the advice rules test for, as bits. */
+enum sign {
+    PREPARED = 1 << 0,        /* a branch is prepared and waits for the decision */
+    COMMITTED = 1 << 1,       /* a resource proves that its branch is committed */
+    RECEIVED_COMMIT = 1 << 2, /* an agent remembers that the group decided COMMIT */
+    RECEIVED_ABORT = 1 << 3,
+    YOUNG = 1 << 4,
+    UNSEEN = 1 << 5,   /* a resource cannot be asked */
+    MISSING = 1 << 6,  /* there may be a branch that no resource reports */
+    UNLISTED = 1 << 7, /* no staged record lists the branches */
+    VACANT = 1 << 8,   /* a resource reports no branch */
+};
+
+static const char undoes_reported[] = "abort may undo what its application was told is committed";
+static const char splits_commit[] = "abort would undo a part of what is committed";
+static const char splits_abort[] = "commit would keep a part of what is rolled back";
+static const char splits[] = "the wrong decision leaves one part committed and another rolled back";
+
+/* A rule of advice. The first rule whose conditions (`signs`) all hold applies. Its reason must fit into
+ * ADVICE_TEXT together with a resource's name and an agent's error. */
+struct advice_rule {
+    unsigned signs; /* the rule applies if all of these signs are present */
+    enum advice_action action;
+    /* The reason is `before`, the name of the first resource with this sign, and `after`. 0: it names no
+     * resource. */
+    enum sign by;
+    const char *before, *after;
+    const char *risk;
+};
+
+static const struct advice_rule advice_rules[] = {
+    {PREPARED | COMMITTED | RECEIVED_ABORT, ADVICE_LOOK, COMMITTED, "it is committed in ",
+     ", but an agent was told to roll it back: compare the data", splits},
+    {PREPARED | RECEIVED_COMMIT | RECEIVED_ABORT, ADVICE_LOOK, RECEIVED_ABORT, "the agent of ",
+     " was told to roll it back, and another one to commit it: compare the data", splits},
+    {PREPARED | COMMITTED, ADVICE_COMMIT, COMMITTED, "it is committed in ", ", so that was the decision",
+     splits_commit},
+    {PREPARED | RECEIVED_COMMIT, ADVICE_COMMIT, RECEIVED_COMMIT, "the agent of ",
+     " was told to commit it, so that was the decision", splits_commit},
+    {PREPARED | RECEIVED_ABORT, ADVICE_ABORT, RECEIVED_ABORT, "the agent of ",
+     " was told to roll it back, so no application was told that it is committed", splits_abort},
+    {PREPARED | YOUNG, ADVICE_WAIT, PREPARED, "it was prepared in ",
+     " a moment ago, and its application may still be working on it", NULL},
+    {UNSEEN, ADVICE_WAIT, UNSEEN, "", " may have a branch of it, and cannot be asked", NULL},
+    {PREPARED | MISSING, ADVICE_LOOK, PREPARED, "it is prepared in ",
+     ", and nothing proves what became of its other branches: look for what it changed elsewhere. If that is "
+     "there, commit it; if not, abort it",
+     splits},
+    {PREPARED | UNLISTED | VACANT, ADVICE_LOOK, VACANT, "its known branches are prepared, but it has none in ",
+     ", and a lost branch leaves no trace. Abort it if it wrote to a resource without a listed branch and the "
+     "change is not there; otherwise commit it, because its application may have seen a success",
+     splits},
+    {PREPARED | UNLISTED, ADVICE_COMMIT, 0,
+     "it has a prepared branch in every resource, so its application may have been told that it is committed. "
+     "But if it had a second branch in one of them that was never prepared, commit splits it",
+     "", undoes_reported},
+    {PREPARED, ADVICE_COMMIT, 0,
+     "every branch that is known is prepared and none is finished, so its application may have been told that "
+     "it is "
+     "committed",
+     "", undoes_reported},
+    {0, ADVICE_FORGET, 0, "no branch of it is prepared any more, and only its record is left", "", NULL},
+};
+
+static unsigned signs_of_witness(const struct advice_witness *w)
+{
+    return (w->prepared != 0 ? PREPARED : 0) | (w->committed != 0 ? COMMITTED : 0) |
+           (w->received == VERDICT_COMMIT ? RECEIVED_COMMIT : 0) |
+           (w->received == VERDICT_ABORT ? RECEIVED_ABORT : 0) | (w->unanswered != NULL ? UNSEEN : 0) |
+           ((w->prepared | w->committed) == 0 ? VACANT : 0);
+}
+
+/* Whether there is evidence of a branch that no resource reports.
+ *
+ * Without a staged record nobody knows how many branches there were. Branches are numbered from 1, so a gap
+ * shows a missing one. A missing last branch shows only if an agent remembers starting it. A single known
+ * branch suggests a missing one, because a transaction with one branch needs no decision unless its application
+ * has asked for its id. */
+static bool is_missing(uint64_t staged, uint64_t begun, uint64_t known)
+{
+    if ((begun & ~known) != 0)
+        return true;
+    if (staged != 0)
+        return (staged & ~known) != 0;
+    return known == 1 || (known & (known + 1)) != 0;
+}
+
+static unsigned signs_of(const struct advice_case *c)
+{
+    unsigned signs = c->age_ms < ADVICE_YOUNG_MS ? YOUNG : 0;
+    uint64_t known = 0, begun = 0;
+
+    for (size_t i = 0; i < c->n; i++) {
+        signs |= signs_of_witness(&c->witnesses[i]);
+        known |= c->witnesses[i].prepared | c->witnesses[i].committed;
+        begun |= c->witnesses[i].begun;
+    }
+    return signs | (c->staged == 0 ? UNLISTED : 0) | (is_missing(c->staged, begun, known) ? MISSING : 0);
+}
+
+static const struct advice_witness *witness_with(const struct advice_case *c, enum sign sign)
+{
+    static const struct advice_witness none = {.resource = ""};
+
+    for (size_t i = 0; i < c->n; i++) {
+        if ((signs_of_witness(&c->witnesses[i]) & sign) != 0)
+            return &c->witnesses[i];
+    }
+    return &none;
+}
+
+static void write_reason(struct advice *out, const struct advice_rule *rule, const struct advice_witness *w)
+{
+    int n = snprintf(out->reason, sizeof out->reason, "%s%s%s", rule->before, w->resource, rule->after);
+
+    if (rule->by == UNSEEN)
+        snprintf(out->reason + n, sizeof out->reason - (size_t)n,
+                 ": %s. If it is gone for good: txadmin resource remove %s", w->unanswered, w->resource);
+}
+
+void advise(const struct advice_case *c, struct advice *out)
+{
+    const struct advice_rule *rule = advice_rules;
+    unsigned signs = signs_of(c);
+
+    while ((rule->signs & signs) != rule->signs)
+        rule++;
+    out->action = rule->action;
+    out->risk = rule->risk;
+    write_reason(out, rule, witness_with(c, rule->by));
+}
+
+const char *advice_action_name(enum advice_action action)
+{
+    static const char *const names[] = {"commit", "abort", "forget", "look", "wait"};
+
+    return names[action];
+}

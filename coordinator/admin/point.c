@@ -1,0 +1,394 @@
+/* point: see point.h. */
+#include "coordinator/admin/point.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <utlist.h>
+
+#include "coordinator/leader/hold.h"
+#include "coordinator/leader/leader_internal.h"
+#include "coordinator/ledger/backup.h"
+#include "libtx/shared/util/json.h"
+#include "libtx/shared/util/utf8.h"
+
+enum {
+    POINT_RESOURCE_LIMIT = 128,
+    POINT_ANSWER_LIMIT = 2048, /* longest answer of one agent, in bytes */
+    POINT_STEP_MS = 3000,      /* timeout for an agent's answer while commits are not paused */
+};
+
+/* A resource that takes part in the attempt. */
+struct point_member {
+    struct point *point;
+    char resource[NAME_LIMIT + 1], agent[NAME_LIMIT + 1];
+    char problem[TEXT_LIMIT + 1]; /* why this resource has failed; empty if it has not */
+    bool is_asked;                /* the agent has been asked and has not answered yet */
+    cJSON *answer;
+};
+
+struct point {
+    struct point *prev, *next, **list;
+    struct leader *leader;
+    struct point_request request;
+    char target[NAME_LIMIT + 1];
+    enum point_step step;
+    bool is_partial; /* a resource is left out */
+    unsigned limit_ms;
+    uint64_t hold; /* id of the hold that pauses commits; 0 if there is none */
+    uint64_t begun_ms, pause_ms, index;
+    struct buf ledger;
+    struct tx_error error;
+    size_t n;
+    struct point_member members[POINT_RESOURCE_LIMIT];
+};
+
+static void point_advance(struct point *p);
+
+/* Failures */
+
+/* Records the first error and lets commits resume at once. The attempt ends when no agent's answer is
+ * outstanding. */
+static void point_fail(struct point *p, int code, const char *why)
+{
+    if (p->error.code == TX_OK)
+        err_set(&p->error, code, "%s", why);
+    if (p->hold != 0)
+        hold_cancel(p->leader, p->hold);
+    p->hold = 0;
+}
+
+static void member_fail(struct point_member *m, int code, const char *why)
+{
+    struct point *p = m->point;
+
+    if (m->problem[0] == '\0')
+        utf8_format(m->problem, sizeof m->problem, "%s", why);
+    if (p->step == POINT_CHECK || p->step == POINT_RESERVE)
+        point_fail(p, TX_EREFUSED,
+                   "not every resource can take part, so nothing was held. Fix that, or leave them out with "
+                   "--without NAME,...");
+    else if (p->step == POINT_MARK || p->step == POINT_EXPORT)
+        point_fail(p, code, "the attempt has failed, and commits go on. Check the resource and try again");
+    else
+        point_fail(p, code, "the snapshot could not be reached in every database");
+}
+
+static void member_late(struct point_member *m)
+{
+    enum point_step step = m->point->step;
+
+    if (!leader_is_active(m->point->leader))
+        point_fail(m->point, TX_ENOTLEADER, "the leader has changed, and nothing is held");
+    else if (step == POINT_MARK || step == POINT_EXPORT)
+        member_fail(m, TX_ETIMEOUT, "the database or its agent did not answer within --max-pause");
+    else
+        member_fail(m, TX_ETIMEOUT,
+                    "the database or its agent did not answer, or the agent has no free connection");
+}
+
+/* One step in all resources */
+
+/* ◆ Each leader numbers its questions from 1, so a late answer to an earlier leader can match this question's
+ * number. Comparing the target rejects such an answer. */
+static void member_answered(void *arg, const char *json)
+{
+    struct point_member *m = arg;
+    const char *error;
+
+    m->is_asked = false;
+    cJSON_Delete(m->answer);
+    m->answer = json != NULL && strlen(json) <= POINT_ANSWER_LIMIT ? json_parse(json) : NULL;
+    error = json_text(m->answer, "error");
+    if (json == NULL)
+        member_late(m);
+    else if (m->point->step == POINT_VERIFY && strcmp(error, POINT_UNKNOWN_STEP_TEXT) == 0)
+        cJSON_DeleteItemFromObject(m->answer, "changed"); /* txadmin reports that this agent cannot check */
+    else if (strcmp(error, TEXT_UNKNOWN_QUESTION) == 0)
+        member_fail(m, TX_EREFUSED, "its agent is too old; upgrade it");
+    else if (*error != '\0')
+        member_fail(m, TX_EREFUSED, error);
+    else if (strcmp(json_text(m->answer, "target"), m->point->target) != 0)
+        member_fail(m, TX_EPROTO, "the agent's answer is too long, or belongs to another question");
+    point_advance(m->point);
+}
+
+static int member_ask(struct point_member *m, leader_answer_cb answered, struct tx_error *e)
+{
+    const struct point *p = m->point;
+    char question[4 * NAME_LIMIT];
+    const struct leader_inquiry q = {.resource = m->resource,
+                                     .question = question,
+                                     .agent = m->agent,
+                                     .timeout_ms = p->hold != 0 ? p->limit_ms : POINT_STEP_MS};
+
+    snprintf(question, sizeof question, "{\"point\":\"%s\",\"resource\":\"%s\",\"target\":\"%s\"}",
+             point_step_name(p->step), m->resource, p->target);
+    return leader_inquire(p->leader, p->leader->now, &q, answered, m, e);
+}
+
+static void point_ask_all(struct point *p, enum point_step step)
+{
+    struct tx_error e;
+
+    p->step = step;
+    for (struct point_member *m = p->members; m < p->members + p->n; m++) {
+        if (m->problem[0] != '\0')
+            continue;
+        m->is_asked = member_ask(m, member_answered, &e) == TX_OK;
+        if (!m->is_asked)
+            member_fail(m, e.code, e.msg);
+    }
+}
+
+/* Ending an attempt */
+
+static void point_free(struct point **list, struct point *p)
+{
+    DL_DELETE(*list, p);
+    for (size_t i = 0; i < p->n; i++)
+        cJSON_Delete(p->members[i].answer);
+    buf_release(&p->ledger);
+    free(p);
+}
+
+void point_free_all(struct point **list)
+{
+    for (struct point *p = *list, *next; p != NULL; p = next) {
+        next = p->next;
+        point_free(list, p);
+    }
+}
+
+static cJSON *member_add_to(const struct point_member *m, cJSON *list)
+{
+    cJSON *o = cJSON_CreateObject();
+
+    if (!cJSON_AddItemToArray(list, o)) {
+        cJSON_Delete(o);
+        return NULL;
+    }
+    cJSON_AddStringToObject(o, "resource", m->resource);
+    return o;
+}
+
+static void point_add_results(const struct point *p)
+{
+    static const char *const fields[] = {"lsn",  "timeline", "wal_file", "gtid",    "snapshot",
+                                         "host", "port",     "database", "warning", "changed"};
+    cJSON *list;
+
+    cJSON_AddStringToObject(p->request.answer, "target", p->target);
+    json_add_number(p->request.answer, "pause_ms", p->pause_ms);
+    list = cJSON_AddArrayToObject(p->request.answer, "resources");
+    for (const struct point_member *m = p->members; m < p->members + p->n; m++) {
+        cJSON *o = member_add_to(m, list);
+
+        cJSON_AddStringToObject(o, "agent", m->agent);
+        for (size_t i = 0; i < sizeof fields / sizeof *fields; i++) {
+            if (cJSON_HasObjectItem(m->answer, fields[i]))
+                cJSON_AddStringToObject(o, fields[i], json_text(m->answer, fields[i]));
+        }
+    }
+}
+
+static void answer_ignore(void *arg, const char *json)
+{
+    (void)arg;
+    (void)json;
+}
+
+/* Lists the failed resources in the answer. For a snapshot, also makes the agents free the reserved
+ * connections. */
+static void point_give_up(struct point *p)
+{
+    cJSON *list = cJSON_AddArrayToObject(p->request.answer, "problems");
+
+    p->step = POINT_CLOSE;
+    for (struct point_member *m = p->members; m < p->members + p->n; m++) {
+        if (m->problem[0] != '\0')
+            cJSON_AddStringToObject(member_add_to(m, list), "problem", m->problem);
+        if (p->request.step == POINT_RESERVE)
+            (void)member_ask(m, answer_ignore, NULL);
+    }
+}
+
+/* ◆ Reads the next session number only now, after all databases have their restore point. A session that opened
+ * while commits were paused may have prepared a branch before that point. */
+static void point_make_backup(struct point *p, struct buf *file)
+{
+    const struct ledger *l = leader_ledger(p->leader);
+    struct ledger_counts counts;
+
+    ledger_count(l, &counts);
+    backup_write(&(struct backup){.group = ledger_group(l),
+                                  .index = p->index,
+                                  .ledger = p->ledger.data,
+                                  .len = p->ledger.len,
+                                  .point = p->target,
+                                  .next_session = counts.next_session,
+                                  .is_partial = p->is_partial},
+                 file);
+    if (p->ledger.failed || file->failed)
+        point_fail(p, TX_ENOMEM, "no memory for a backup");
+}
+
+static void point_end(struct point *p)
+{
+    struct buf file;
+
+    buf_init(&file);
+    if (p->error.code == TX_OK && p->step == POINT_MARK)
+        point_make_backup(p, &file);
+    if (p->error.code == TX_OK)
+        point_add_results(p);
+    else
+        point_give_up(p);
+    p->request.done(p->request.arg, &p->error, &file);
+    buf_release(&file);
+    point_free(p->list, p);
+}
+
+/* Holding commits back */
+
+static void point_held(struct point *p)
+{
+    if (p->step == POINT_CHECK) {
+        p->index = p->leader->holds.applied_index;
+        ledger_snapshot(leader_ledger(p->leader), &p->ledger);
+    }
+    point_ask_all(p, p->step == POINT_CHECK ? POINT_MARK : POINT_EXPORT);
+}
+
+static void point_on_hold(void *arg, enum hold_event event, const struct tx_error *e)
+{
+    struct point *p = arg;
+
+    if (event == HOLD_READY)
+        point_held(p);
+    else
+        p->hold = 0;
+    if (event == HOLD_FAILED) {
+        for (size_t i = 0; i < p->n; i++) {
+            if (p->members[i].is_asked && e->code == TX_ETIMEOUT)
+                member_late(&p->members[i]);
+        }
+        /* TX_EREFUSED: an operator's decision spoiled this hold, but it does not spoil the next one. */
+        point_fail(p, e->code == TX_EREFUSED ? TX_EBUSY : e->code, e->msg);
+    }
+    point_advance(p);
+}
+
+static void point_hold(struct point *p)
+{
+    const char *resources[POINT_RESOURCE_LIMIT];
+    const struct hold_request request = {.strength = p->step == POINT_CHECK ? HOLD_APPLIED : HOLD_FINISHED,
+                                         .limit_ms = p->limit_ms,
+                                         .n_resources = p->step == POINT_CHECK ? 0 : p->n,
+                                         .resources = resources,
+                                         .on_event = point_on_hold,
+                                         .arg = p};
+
+    for (size_t i = 0; i < p->n; i++)
+        resources[i] = p->members[i].resource;
+    p->begun_ms = p->leader->now;
+    if (hold_begin(p->leader, p->begun_ms, &request, &p->hold, &p->error) != TX_OK)
+        point_end(p);
+}
+
+/* Takes the next step, unless an answer is outstanding. May free the attempt. */
+static void point_advance(struct point *p)
+{
+    for (size_t i = 0; i < p->n; i++) {
+        if (p->members[i].is_asked)
+            return;
+    }
+    if (p->hold != 0) {
+        p->pause_ms = p->leader->now - p->begun_ms;
+        hold_release(p->leader, p->hold);
+    } else if (p->error.code == TX_OK && (p->step == POINT_CHECK || p->step == POINT_RESERVE)) {
+        point_hold(p);
+    } else {
+        point_end(p);
+    }
+}
+
+/* Choosing the resources */
+
+static struct point_member *member_add(struct point *p, const char *resource, const char *agent)
+{
+    struct point_member *m = p->members + p->n;
+
+    if (p->n == POINT_RESOURCE_LIMIT || !wire_name_valid(resource)) {
+        err_set(&p->error, TX_EINVAL, "at most %d resources can take part, each with a valid name",
+                POINT_RESOURCE_LIMIT);
+        return NULL;
+    }
+    p->n++;
+    m->point = p;
+    snprintf(m->resource, sizeof m->resource, "%s", resource);
+    snprintf(m->agent, sizeof m->agent, "%s", agent);
+    return m;
+}
+
+bool point_leaves_out(const cJSON *question, const char *resource)
+{
+    const cJSON *name;
+
+    cJSON_ArrayForEach(name, cJSON_GetObjectItem(question, "without"))
+    {
+        if (cJSON_IsString(name) && strcmp(name->valuestring, resource) == 0)
+            return true;
+    }
+    return false;
+}
+
+static bool point_consider(void *arg, const struct leader_resource *r)
+{
+    struct point *p = arg;
+    struct point_member *m;
+
+    if (point_leaves_out(p->request.question, r->name)) {
+        p->is_partial = true;
+        return true;
+    }
+    m = member_add(p, r->name, r->agent != NULL ? r->agent : "");
+    if (m != NULL && !r->alive)
+        member_fail(m, TX_EREFUSED, r->denied != NULL ? r->denied : "no running agent serves it");
+    return m != NULL;
+}
+
+static void point_gather(struct point *p, uint64_t now)
+{
+    const cJSON *r;
+
+    p->leader->now = now;
+    if (p->step == POINT_CHECK || p->step == POINT_RESERVE) {
+        leader_each_resource(p->leader, now, point_consider, p);
+    } else {
+        cJSON_ArrayForEach(r, cJSON_GetObjectItem(p->request.question, "resources"))
+        {
+            (void)member_add(p, json_text(r, "resource"), json_text(r, "agent"));
+        }
+    }
+    if (p->n == 0)
+        point_fail(p, TX_EREFUSED, "no resource takes part; see txadmin resources");
+}
+
+void point_begin(struct point **list, struct leader *d, uint64_t now, const struct point_request *request)
+{
+    uint64_t limit_ms = json_number(cJSON_GetObjectItem(request->question, "max_pause_ms"), 0);
+    struct point *p = leader_alloc(1, sizeof *p);
+
+    p->list = list;
+    p->leader = d;
+    p->request = *request;
+    p->step = request->step;
+    p->limit_ms = limit_ms == 0 ? HOLD_DEFAULT_MS : limit_ms < HOLD_MOST_MS ? (unsigned)limit_ms : HOLD_MOST_MS;
+    snprintf(p->target, sizeof p->target, "%s", request->target);
+    buf_init(&p->ledger);
+    DL_APPEND(*list, p);
+    point_gather(p, now);
+    point_ask_all(p, p->step);
+    point_advance(p);
+}

@@ -1,0 +1,141 @@
+/* access: see access.h. */
+#include "coordinator/auth/access.h"
+
+#include <stdio.h>
+#include <string.h>
+
+/* The roles that may send each request; one of them is enough. A request that is not in this table is refused
+ * for everybody. */
+static const struct access_rule {
+    unsigned roles;
+    const char *act;
+} access_rules[] = {
+    [WIRE_OPEN_SESSION] = {ROLE_CLIENT, "open a session"},
+    [WIRE_DECIDE] = {ROLE_CLIENT, "commit"},
+    [WIRE_HEARTBEAT] = {ROLE_CLIENT, "keep a session open"},
+    [WIRE_CLOSE_SESSION] = {ROLE_CLIENT, "close a session"},
+    [WIRE_OUTCOME] = {ROLE_CLIENT, "ask for an outcome"},
+    [WIRE_LOCATE] = {ROLE_CLIENT | ROLE_AGENT, "look for an agent"},
+    [WIRE_IDENTIFY] = {ROLE_CLIENT, "ask which database a resource is"},
+    [WIRE_HOLD] = {ROLE_CLIENT, "open a snapshot"},
+    [WIRE_LOCK] = {ROLE_CLIENT, "use a lock"},
+    [WIRE_RESOLVED] = {ROLE_CLIENT, "report finished branches"},
+    [WIRE_PULL] = {ROLE_AGENT, "pull work"},
+    [WIRE_ADMIN] = {ROLE_OPERATOR | ROLE_OBSERVER, "use txadmin"},
+};
+
+bool access_caller(const struct ledger *l, const struct keyring *file, const uint8_t key[KEY_SIZE],
+                   struct caller *out)
+{
+    const struct ledger_key *known = ledger_get_key(l, key);
+    const struct key_entry *entry = known == NULL && file != NULL ? keyring_find(file, key) : NULL;
+
+    if (known != NULL && !known->revoked)
+        *out = (struct caller){known->key, known->name, known->roles, known->grant};
+    else if (entry != NULL)
+        *out = (struct caller){entry->key, entry->name, entry->roles, entry->grant};
+    else
+        return false;
+    return true;
+}
+
+const char *access_name(const struct ledger *l, const uint8_t key[KEY_SIZE])
+{
+    const struct ledger_key *known = ledger_get_key(l, key);
+
+    return known != NULL ? known->name : NULL;
+}
+
+static const char *with_article(const char *role)
+{
+    return strchr("aeiou", *role) != NULL ? "an" : "a";
+}
+
+/* Lists the roles for an error message, as in "an operator's or an observer's". */
+static void describe_roles(unsigned roles, char *out, size_t size)
+{
+    size_t at = 0;
+
+    *out = '\0';
+    for (unsigned role = 1; role <= ROLES_ALL && at < size; role *= 2) {
+        char name[ROLES_TEXT_SIZE];
+
+        if ((roles & role) == 0)
+            continue;
+        roles_format(role, name);
+        at +=
+            (size_t)snprintf(out + at, size - at, "%s%s %s's", at > 0 ? " or " : "", with_article(name), name);
+    }
+}
+
+int access_check_verb(const struct caller *c, const char *act, unsigned roles, struct tx_error *e)
+{
+    char has[ROLES_TEXT_SIZE], needed[128];
+
+    if (c->key == NULL || (c->roles & roles) != 0)
+        return TX_OK;
+    roles_format(c->roles, has);
+    describe_roles(roles, needed, sizeof needed);
+    return err_set(e, TX_EDENIED, "%s \"%s\" may not %s; %s key is needed", has, c->name, act, needed);
+}
+
+bool access_owns(const struct ledger *l, const struct caller *c, const struct session *s)
+{
+    const struct ledger_key *owner;
+
+    if (c->key == NULL || !ledger_session_owned(s) || key_equal(s->owner, c->key))
+        return true;
+    owner = ledger_get_key(l, s->owner);
+    return owner != NULL && strcmp(owner->name, c->name) == 0;
+}
+
+/* Checks that the caller may use the session. An unknown session passes, since a request can reveal or change
+ * nothing in it. */
+static int check_session(const struct ledger *l, const struct caller *c, uint64_t session, const char *act,
+                         struct tx_error *e)
+{
+    const struct session *s = ledger_session(l, session);
+
+    if (s == NULL || access_owns(l, c, s))
+        return TX_OK;
+    return err_set(e, TX_EDENIED,
+                   "client \"%s\" may not %s: session %llu belongs to another client; use the key that "
+                   "opened it, or another key of that name",
+                   c->name, act, (unsigned long long)session);
+}
+
+bool access_serves(const struct caller *c, const char *resource)
+{
+    return c->key == NULL || grant_has(c->grant, resource);
+}
+
+int access_check(const struct ledger *l, const struct caller *c, const struct wire_message *m,
+                 struct tx_error *e)
+{
+    static const struct access_rule none = {0, NULL};
+    const struct access_rule *rule =
+        (size_t)m->type < sizeof access_rules / sizeof *access_rules ? &access_rules[m->type] : &none;
+    int rc;
+
+    if (c->key == NULL)
+        return TX_OK;
+    if (rule->act == NULL)
+        return err_set(e, TX_EDENIED, "a coordinator does not accept %s messages", wire_type_name(m->type));
+    rc = access_check_verb(c, rule->act, rule->roles, e);
+    if (rc != TX_OK)
+        return rc;
+    switch (m->type) {
+    case WIRE_DECIDE:
+        return check_session(l, c, m->decide.id.session, rule->act, e);
+    case WIRE_HEARTBEAT:
+    case WIRE_CLOSE_SESSION:
+        return check_session(l, c, m->heartbeat.session, rule->act, e);
+    case WIRE_LOCK:
+        return check_session(l, c, m->lock.id.session, rule->act, e);
+    case WIRE_OUTCOME:
+    case WIRE_RESOLVED:
+        return check_session(l, c, m->outcome.id.session, rule->act, e);
+    default:
+        return TX_OK;
+    }
+}

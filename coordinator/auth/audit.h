@@ -1,0 +1,72 @@
+/* audit: records what operators do, and which requests were denied to whom.
+ *
+ * Each action gets one line, in a file of its own or in the daemon's log with event=audit:
+ *
+ * 2026-11-27T19:39:24.123Z name=ops key=pJ0vXXa1 act=resolve what=… verdict=commit outcome=ok
+ *
+ * No value can forge a line or a key=value pair: every value with special characters is quoted and escaped. The
+ * line is written before the answer is sent. Repeated denials are counted and reported once a second, so that
+ * hostile traffic cannot fill the disk. */
+#ifndef ASSENT_AUDIT_H
+#define ASSENT_AUDIT_H
+
+#include "coordinator/auth/lockouts.h"
+#include <stddef.h>
+#include <stdint.h>
+
+#include "libtx/shared/net/keys.h"
+#include "libtx/shared/util/err.h"
+
+enum {
+    AUDIT_LINE = 4096,      /* bytes of a line, including its NUL */
+    AUDIT_MORE = 3,         /* limit of extra key=value pairs in an audit line */
+    AUDIT_WINDOW_MS = 1000, /* time between two lines about the same denial */
+    AUDIT_KEYS = 64,        /* counters reserved for known keys, one for each key's first denied action */
+    AUDIT_REPEATS = 16,     /* counters for all other denials; a denial without a free one counts as "others" */
+};
+
+enum audit_outcome {
+    AUDIT_BEGUN,   /* the action has started; a later audit line reports its result */
+    AUDIT_OK,      /* the action succeeded */
+    AUDIT_UNKNOWN, /* the action started, and this node does not know how it ended */
+    AUDIT_REFUSED, /* the caller had permission, but the action was invalid or failed */
+    AUDIT_DENIED,  /* the caller lacks the permission */
+};
+
+struct audit_entry {
+    const char *name;   /* the caller's name; NULL if it is unknown, or the node runs with `insecure` */
+    const uint8_t *key; /* the caller's public key; NULL if there is none */
+    const char *act;    /* a verb, a message type, or "handshake" */
+    const char *what;   /* the subject, such as a transaction id; may be NULL */
+    struct audit_pair {
+        const char *name, *value; /* value NULL: this pair is left out */
+    } more[AUDIT_MORE];
+    enum audit_outcome outcome;
+    bool locked_out;   /* the denial keeps a program from doing its work; audit_lockouts() then lists it */
+    const char *error; /* may be NULL */
+    uint64_t count;    /* how many repeated denials this line sums up; 0 for a single action */
+};
+
+/* Formats the key=value pairs of an audit line, without time and newline. */
+void audit_format(const struct audit_entry *entry, char out[AUDIT_LINE]);
+
+struct audit;
+
+/* Opens the audit log. Appends to `path`, or creates it with mode 0600. If `path` is NULL, the lines go to the
+ * daemon's log. Returns TX_EIO, TX_ENOMEM, or TX_EINVAL if the path is not a regular file. */
+int audit_open(struct audit **out, const char *path, struct tx_error *e);
+/* Writes the denials that are counted and not reported yet, and frees `a`, which may be NULL. */
+void audit_close(struct audit *a);
+/* Opens the file again after it was renamed (SIGHUP). If that fails, keeps writing to the old file and reports
+ * it in the daemon's log. */
+void audit_reopen(struct audit *a);
+
+/* Writes a line. `now` is monotonic, in milliseconds. If the file cannot be written, the line and the reason go
+ * to the daemon's log. */
+void audit_write(struct audit *a, uint64_t now, const struct audit_entry *entry);
+/* Returns the programs that were recently refused. */
+const struct lockouts *audit_lockouts(const struct audit *a);
+/* Reports the counted denials. Call it about every 100 ms. */
+void audit_tick(struct audit *a, uint64_t now);
+
+#endif

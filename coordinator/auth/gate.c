@@ -1,0 +1,233 @@
+/* gate: see gate.h. */
+#include "coordinator/auth/gate.h"
+
+#include <string.h>
+#include <time.h>
+
+#include "coordinator/auth/access.h"
+#include "coordinator/auth/keys_ahead.h"
+
+enum {
+    SETTLE_MS = 1000, /* time that a follower gets to learn the newest keys from its leader */
+    /* A refused program learns whether the group is younger than this. A young group may have replaced the one
+     * that the program is looking for. */
+    YOUNG_S = 86400,
+};
+
+/* Looks up the key in the applied ledger, as the server does for each request. */
+static bool gate_find_caller(const struct gate *g, const uint8_t key[KEY_SIZE], struct caller *out)
+{
+    const struct key_entry *entry;
+
+    if (g->ledger != NULL)
+        return access_caller(g->ledger, &g->security.ring, key, out);
+    entry = keyring_find(&g->security.ring, key);
+    if (entry != NULL)
+        *out = (struct caller){entry->key, entry->name, entry->roles, entry->grant};
+    return entry != NULL;
+}
+
+static bool accept_everybody(void *ctx, const uint8_t key[KEY_SIZE])
+{
+    struct caller caller;
+
+    return gate_find_caller(ctx, key, &caller);
+}
+
+/* Returns the ledger in which to look up a node's key: `ahead` if it is set, otherwise the applied one. A
+ * revocation in the applied ledger is final, whatever `ahead` says. */
+static const struct ledger *keys_of_nodes(const struct gate *g, const uint8_t key[KEY_SIZE])
+{
+    const struct ledger *applied = g->ledger;
+    const struct ledger_key *k = ledger_get_key(applied, key);
+
+    return g->ahead == NULL || (k != NULL && k->revoked) ? applied : g->ahead;
+}
+
+static bool find_node(const struct gate *g, const uint8_t key[KEY_SIZE], struct caller *out)
+{
+    if (g->ledger == NULL)
+        return gate_find_caller(g, key, out);
+    return access_caller(keys_of_nodes(g, key), &g->security.ring, key, out);
+}
+
+bool gate_is_coordinator(const struct gate *g, const uint8_t key[KEY_SIZE])
+{
+    struct caller caller;
+
+    return find_node(g, key, &caller) && (caller.roles & ROLE_COORDINATOR) != 0;
+}
+
+/* Returns the key's name from the list of keys that another node has sent, or NULL. The list counts only while
+ * this node trusts its sender without any list. */
+static const char *relayed_name(const struct gate *g, const uint8_t key[KEY_SIZE])
+{
+    if (g->ledger == NULL || ledger_get_key(keys_of_nodes(g, key), key) != NULL ||
+        !gate_is_coordinator(g, g->relayed.by))
+        return NULL;
+    return relayed_keys_name(&g->relayed, key);
+}
+
+/* Returns the name of a trusted coordinator's key, NULL for any other key. */
+static const char *node_name(const struct gate *g, const uint8_t key[KEY_SIZE])
+{
+    struct caller caller;
+
+    if (find_node(g, key, &caller))
+        return (caller.roles & ROLE_COORDINATOR) != 0 ? caller.name : NULL;
+    return relayed_name(g, key);
+}
+
+static bool accept_nodes(void *ctx, const uint8_t key[KEY_SIZE])
+{
+    return node_name(ctx, key) != NULL;
+}
+
+bool gate_one_node(const struct gate *g, const uint8_t a[KEY_SIZE], const uint8_t b[KEY_SIZE])
+{
+    const char *name_a = node_name(g, a), *name_b = node_name(g, b);
+
+    return name_a != NULL && name_b != NULL && strcmp(name_a, name_b) == 0;
+}
+
+/* Audits a refused handshake. Returns false to leave the refused program without an answer. If the applied
+ * ledger has this key as a coordinator's, it was refused only because of a revocation in the log that is not
+ * applied yet. That revocation may never be committed, so the key is treated as unknown here. */
+static bool on_refused(void *ctx, const uint8_t key[KEY_SIZE])
+{
+    struct gate *g = ctx;
+    struct caller caller = {.name = NULL};
+    struct audit_entry entry = {.key = key, .act = "handshake", .outcome = AUDIT_DENIED, .locked_out = true};
+    bool has_other_role = gate_find_caller(g, key, &caller) && (caller.roles & ROLE_COORDINATOR) == 0;
+
+    if (!has_other_role && uv_now(g->loop) < g->settled_ms)
+        return false;
+    if (!has_other_role && g->ledger != NULL)
+        caller.name = access_name(g->ledger, key);
+    entry.error =
+        has_other_role ? "this port accepts only coordinators' keys" : "this key is not known, or was revoked";
+    entry.name = caller.name;
+    audit_write(g->audit, uv_now(g->loop), &entry);
+    return true;
+}
+
+/* Finds the time when the oldest key was added. */
+static bool find_oldest(void *arg, const struct ledger_key *k)
+{
+    uint64_t *oldest = arg;
+
+    if (k->added_ms != 0 && k->added_ms < *oldest)
+        *oldest = k->added_ms;
+    return true;
+}
+
+/* Describes this group to a refused program. That program may have worked with another group before: a
+ * coordinator that has lost its data directory begins a new one. */
+static struct secure_group on_group(void *ctx)
+{
+    const struct gate *g = ctx;
+    uint64_t oldest = UINT64_MAX;
+
+    if (g->ledger == NULL)
+        return (struct secure_group){0};
+    ledger_each_key(g->ledger, find_oldest, &oldest);
+    return (struct secure_group){ledger_group(g->ledger),
+                                 oldest / 1000 + YOUNG_S > (uint64_t)time(NULL) && oldest != UINT64_MAX};
+}
+
+bool gate_take_keys(struct gate *g, const uint8_t by[KEY_SIZE], const void *list, size_t len)
+{
+    if (!gate_is_coordinator(g, by))
+        return true;
+    if (!gate_is_coordinator(g, g->relayed.by))
+        g->relayed = (struct relayed_keys){.n = 0};
+    return relayed_keys_read(&g->relayed, by, list, len);
+}
+
+void gate_settle(struct gate *g, bool leading, bool knows_leader)
+{
+    g->settled_ms = leading ? 0 : knows_leader ? uv_now(g->loop) + SETTLE_MS : UINT64_MAX;
+}
+
+int gate_open(struct gate *g, const struct gate_options *options, struct tx_error *e)
+{
+    *g = (struct gate){.audit = options->audit, .loop = options->loop};
+    g->everybody = (struct channel_security){.self = &g->security.self,
+                                             .accept = accept_everybody,
+                                             .refused = on_refused,
+                                             .ctx = g,
+                                             .group = on_group,
+                                             .limits = options->limits};
+    g->nodes = g->everybody;
+    g->nodes.accept = accept_nodes;
+    g->nodes.group = NULL;
+    return security_open(&g->security, &options->security, e);
+}
+
+void gate_release(struct gate *g)
+{
+    ledger_free(g->ahead);
+    g->ahead = NULL;
+    security_release(&g->security);
+}
+
+const struct channel_security *gate_everybody(const struct gate *g)
+{
+    return g->security.insecure ? NULL : &g->everybody;
+}
+
+const struct channel_security *gate_nodes(const struct gate *g)
+{
+    return g->security.insecure ? NULL : &g->nodes;
+}
+
+const struct keyring *gate_file(const struct gate *g)
+{
+    return g->security.insecure ? NULL : &g->security.ring;
+}
+
+void gate_look_ahead(struct gate *g, const struct replog *log)
+{
+    struct replog_status status;
+
+    if (g->security.insecure || g->ledger == NULL)
+        return;
+    replog_get_status(log, &status);
+    ledger_free(g->ahead);
+    g->ahead = keys_ahead(g->ledger, log);
+    g->ahead_last = status.last_index;
+}
+
+/* A new leader may have shortened the log, so that it never reaches `ahead_last`. So it is also enough that the
+ * whole log is applied. */
+void gate_caught_up(struct gate *g, const struct replog *log)
+{
+    struct replog_status status;
+
+    if (g->ahead == NULL)
+        return;
+    replog_get_status(log, &status);
+    if (status.applied_index < g->ahead_last && status.applied_index < status.last_index)
+        return;
+    ledger_free(g->ahead);
+    g->ahead = NULL;
+}
+
+static bool drop_revoked(void *arg, const struct ledger_key *k)
+{
+    void (**drop)(const uint8_t key[KEY_SIZE]) = arg;
+
+    if (k->revoked)
+        (*drop)(k->key);
+    return true;
+}
+
+void gate_drop_revoked(struct gate *g, void (*drop)(const uint8_t key[KEY_SIZE]))
+{
+    const struct ledger *l = g->ledger;
+
+    if (g->security.insecure || ledger_keys_version(l) == g->version)
+        return;
+    g->version = ledger_keys_version(l);
+    ledger_each_key(l, drop_revoked, &drop);
+}

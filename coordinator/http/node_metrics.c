@@ -1,0 +1,252 @@
+/* node_metrics: see node_metrics.h. */
+#include "coordinator/http/node_metrics.h"
+
+#include <inttypes.h>
+#include <math.h>
+#include <sys/param.h>
+#include <time.h>
+
+#include "coordinator/http/balance_metrics.h"
+#include "coordinator/leader/suspects.h"
+#include "libtx/shared/daemon/scrape.h"
+
+/* Events */
+
+void node_metrics_note_proposal(struct node_metrics *m, uint64_t ticket)
+{
+    m->newest_ticket = ticket;
+    m->proposed_us[ticket % METRICS_PROPOSAL_LIMIT] = histogram_now_us();
+}
+
+void node_metrics_note_commit(struct node_metrics *m, uint64_t ticket)
+{
+    if (m->newest_ticket - ticket < METRICS_PROPOSAL_LIMIT)
+        histogram_add(&m->log_append, histogram_now_us() - m->proposed_us[ticket % METRICS_PROPOSAL_LIMIT]);
+}
+
+void node_metrics_note_leader(struct node_metrics *m, uint64_t term, uint64_t leader_id)
+{
+    if (leader_id == 0 || term == m->elected_term)
+        return;
+    m->elected_term = term;
+    m->elections++;
+}
+
+/* Readiness */
+
+/* Returns the reason that /readyz reports, or NULL if the node is ready. */
+static const char *node_why_unready(const struct node_metrics_options *with)
+{
+    struct replog_status log;
+
+    replog_get_status(with->replog, &log);
+    if (with->unready_reason() != NULL)
+        return with->unready_reason();
+    if (log.removed || group_find(with->group, log.node_id) == NULL)
+        return "This node is not a member of a group. See txadmin help node.\n";
+    if (group_voters_alive(with->group) <= group_voters(with->group) / 2)
+        return "This node does not hear a majority of its group. Run txadmin doctor.\n";
+    return leader_node_id(with->leader) == 0 ? "This node knows no leader. Run txadmin doctor.\n" : NULL;
+}
+
+static void node_serve_readiness(void *arg, const struct http_request *request)
+{
+    const struct node_metrics *m = arg;
+    const char *why = node_why_unready(&m->with);
+
+    http_answer_text(request, why == NULL ? 200 : 503, why == NULL ? "ok\n" : why);
+}
+
+/* Lets a load balancer find the leader. */
+static void node_serve_leadership(void *arg, const struct http_request *request)
+{
+    const struct node_metrics *m = arg;
+    bool is_leader = leader_is_active(m->with.leader);
+
+    http_answer_text(request, is_leader ? 200 : 503, is_leader ? "ok\n" : "This node does not lead.\n");
+}
+
+/* The group and its log */
+
+static void scrape_role(struct scrape *s, const struct node_metrics *m, const struct replog_status *log)
+{
+    scrape_family(s, "assent_node_info", "Always 1; the labels name this node and its group.");
+    scrape_sample(s, 1, "node=\"%" PRIu64 "\",group_id=\"%016" PRIx64 "\"", log->node_id,
+                  replog_group(m->with.replog));
+    scrape_number(s, "assent_ready", node_why_unready(&m->with) == NULL,
+                  "1 if this node knows a leader and hears a majority.");
+    scrape_number(s, "assent_is_leader", leader_is_active(m->with.leader), "1 if this node leads.");
+    scrape_number(s, "assent_leader_node", leader_node_id(m->with.leader),
+                  "The leader's number; 0 if unknown.");
+    scrape_number(s, "assent_term", log->term, "The Raft term.");
+    scrape_number(s, "assent_elections_total", m->elections, "Elections whose winner this node has seen.");
+}
+
+static void scrape_members(struct scrape *s, const struct node_metrics *m, const struct replog_status *log)
+{
+    struct replog_member members[PEER_NODES];
+    size_t n;
+    const struct group_node *nodes = group_nodes(m->with.group, &n);
+
+    scrape_family(s, "assent_node_up", "1 if the leader has heard this member within two seconds.");
+    for (size_t i = 0; i < n; i++)
+        scrape_sample(s, group_alive(m->with.group, &nodes[i]), "node=\"%" PRIu64 "\"", nodes[i].id);
+    scrape_family(s, "assent_node_lag_entries", "Log entries that this follower has not acknowledged.");
+    n = replog_members(m->with.replog, members, PEER_NODES);
+    for (size_t i = 0; i < MIN(n, PEER_NODES); i++) {
+        if (members[i].id != log->node_id && members[i].match_index != 0)
+            scrape_sample(s, (double)(log->last_index - members[i].match_index), "node=\"%" PRIu64 "\"",
+                          members[i].id);
+    }
+}
+
+static void scrape_peers(struct scrape *s, struct peer_traffic n)
+{
+    scrape_number(s, "assent_peer_sent_messages_total", n.sent_messages, "Messages sent to other nodes.");
+    scrape_number(s, "assent_peer_sent_bytes_total", n.sent, "Size of the messages sent to other nodes.");
+    scrape_number(s, "assent_peer_received_messages_total", n.received_messages, "Messages from other nodes.");
+    scrape_number(s, "assent_peer_received_bytes_total", n.received, "Size of the messages from other nodes.");
+}
+
+static void scrape_log(struct scrape *s, const struct replog_status *log, const struct disk_usage *disk)
+{
+    scrape_number(s, "assent_log_appends_total", log->appends, "Entries appended to this node's log.");
+    scrape_number(s, "assent_forced_writes_total", log->forced_writes, "Writes of the log forced to disk.");
+    scrape_seconds(s, "assent_forced_write_seconds_total", log->forced_ns / 1000,
+                   "Time spent in forced writes.");
+    scrape_number(s, "assent_log_size_bytes", log->log_bytes, "Size of the log files, including spare ones.");
+    scrape_number(s, "assent_snapshots_total", log->snapshots, "Snapshots written.");
+    if (disk->knows_snapshot)
+        scrape_number(s, "assent_snapshot_size_bytes", disk->snapshot_bytes, "Size of the newest snapshot.");
+    if (!disk->knows_space)
+        return;
+    scrape_number(s, "assent_disk_free_bytes", disk->free_bytes, "Free space in the file system of data_dir.");
+    scrape_number(s, "assent_disk_size_bytes", disk->size_bytes, "Size of the file system of data_dir.");
+}
+
+/* Transactions */
+
+static void scrape_causes(struct scrape *s, const uint64_t *counts, int n)
+{
+    static const char *const names[DECISION_CAUSES] = {
+        [CAUSE_APPLICATION] = "application", [CAUSE_RECOVERY] = "recovery",
+        [CAUSE_OPERATOR] = "operator",       [CAUSE_REFUSED] = "refused",
+        [CAUSE_VOTE_NO] = "vote_no",         [CAUSE_VOTE_TIMEOUT] = "vote_timeout",
+    };
+
+    for (int i = 0; i < n; i++)
+        scrape_sample(s, (double)counts[i], "cause=\"%s\"", names[i]);
+}
+
+static void scrape_decisions(struct scrape *s, const struct leader *d)
+{
+    struct leader_counters n;
+
+    leader_count(d, &n);
+    scrape_family(s, "assent_commits_total", "COMMIT decisions that this node has logged as leader.");
+    scrape_causes(s, n.led.commits, CAUSE_REFUSED);
+    scrape_family(s, "assent_aborts_total", "ABORT decisions that this node has logged as leader.");
+    scrape_causes(s, n.led.aborts, DECISION_CAUSES);
+    scrape_number(s, "assent_heuristic_outcomes_total", n.led.heuristic,
+                  "Heuristic outcomes and hazards of branches that this node has logged as leader.");
+    scrape_number(s, "assent_deadlocks_total", n.deadlocks, "Victims of deadlocks that this node has chosen.");
+    scrape_number(s, "assent_sessions_expired_total", n.led.sessions_expired,
+                  "Sessions that timed out, or whose key was revoked, while this node led.");
+    scrape_number(s, "assent_transactions_in_flight", n.in_flight,
+                  "Transactions that this node is deciding or finishing.");
+}
+
+static void scrape_ledger(struct scrape *s, const struct ledger *l)
+{
+    struct ledger_counts n;
+
+    ledger_count(l, &n);
+    scrape_number(s, "assent_open_sessions", n.open_sessions, "Open sessions, one for each tx_client.");
+    scrape_number(s, "assent_recorded_decisions", n.decisions, "Decisions that the ledger keeps.");
+    scrape_number(s, "assent_heuristic_transactions", n.heuristic,
+                  "Transactions that wait for txadmin forget.");
+    scrape_number(s, "assent_suspect_transactions", suspects_count(l),
+                  "Transactions that wait for txadmin forget, and whose databases may disagree.");
+}
+
+/* Prometheus requires all samples of a metric to be adjacent, so each metric makes its own pass over the
+ * resources. */
+
+struct resource_column {
+    struct scrape *scrape;
+    size_t index;
+    bool has_more; /* another metric follows the one at `index` */
+};
+
+/* Returns NAN for a resource that is down, because its last scan is out of date. */
+static double if_up(const struct leader_resource *r, double value)
+{
+    return r->up ? value : NAN;
+}
+
+static bool scrape_listed_resource(void *arg, const struct leader_resource *r)
+{
+    struct resource_column *c = arg;
+    const struct scrape_cell row[] = {
+        {"assent_resource_up", r->up, "1 if a live agent reaches the resource."},
+        {"assent_resource_agents", r->agents, "Live agents that serve the resource."},
+        {"assent_in_doubt_branches", if_up(r, r->in_doubt), "Prepared branches at the last scan."},
+        {"assent_in_doubt_oldest_seconds", if_up(r, (double)r->oldest_ms / 1000),
+         "Age of the oldest prepared branch at the last scan."},
+        {"assent_recovery_found_branches", if_up(r, r->found),
+         "Overdue branches that the running recovery has discovered."},
+        {"assent_recovery_resolved_branches", if_up(r, r->resolved),
+         "Branches that the running recovery has finished."},
+    };
+
+    scrape_resource(c->scrape, r->name, &row[c->index]);
+    c->has_more = c->index + 1 < sizeof row / sizeof *row;
+    return true;
+}
+
+static void scrape_listed_resources(struct scrape *s, const struct node_metrics_options *with)
+{
+    struct resource_column column = {.scrape = s};
+
+    do {
+        leader_each_listed_resource(with->leader, uv_now(with->loop), scrape_listed_resource, &column);
+        column.index++;
+    } while (column.has_more);
+}
+
+static void node_serve_metrics(void *arg, const struct http_request *request)
+{
+    const struct node_metrics *m = arg;
+    struct replog_status log;
+    struct scrape s;
+
+    scrape_begin(&s, "txcoordd", m->started_s);
+    replog_get_status(m->with.replog, &log);
+    scrape_role(&s, m, &log);
+    scrape_peers(&s, group_traffic(m->with.group));
+    scrape_log(&s, &log, &m->disk.usage);
+    scrape_step(&s, "log_append", &m->log_append);
+    scrape_decisions(&s, m->with.leader);
+    scrape_ledger(&s, leader_ledger(m->with.leader));
+    if (leader_is_active(m->with.leader)) {
+        scrape_members(&s, m, &log);
+        scrape_listed_resources(&s, &m->with);
+        balance_metrics_scrape(&s, m->with.leader, uv_now(m->with.loop));
+    }
+    scrape_send(&s, request);
+}
+
+void node_metrics_start(struct node_metrics *m, struct http *http, const struct node_metrics_options *options)
+{
+    m->with = *options;
+    m->started_s = time(NULL);
+    disk_watch_start(&m->disk, options->loop, options->data_dir, options->replog);
+    http_route(http, "/metrics", node_serve_metrics, m);
+    http_route(http, "/readyz", node_serve_readiness, m);
+    http_route(http, "/leaderz", node_serve_leadership, m);
+}
+
+void node_metrics_stop(struct node_metrics *m)
+{
+    disk_watch_stop(&m->disk);
+}

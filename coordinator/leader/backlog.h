@@ -1,0 +1,19 @@
+/* backlog: finds the transactions that a snapshot must wait for: those that are staged, and those that are
+ * committed and have an unfinished branch in one of its resources.
+ */
+#ifndef ASSENT_BACKLOG_H
+#define ASSENT_BACKLOG_H
+
+#include "coordinator/leader/pauses.h"
+
+/* The transaction that last held up a snapshot. backlog_find() starts there, to avoid walking all flights. */
+struct backlog {
+    struct txid id;
+    char resource[NAME_LIMIT + 1]; /* the resource that the transaction holds up; "" if none */
+};
+
+/* Returns a flight that was decided or staged by `until_ms` and holds up the snapshot of `p`, or NULL. */
+struct flight *backlog_find(const struct leader *ld, const struct commit_pause *p, uint64_t until_ms,
+                            struct backlog *last);
+
+#endif

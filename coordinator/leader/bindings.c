@@ -1,0 +1,280 @@
+/* bindings: see bindings.h. */
+#include "coordinator/leader/bindings.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "coordinator/auth/access.h"
+#include "coordinator/leader/balance.h"
+#include "coordinator/leader/definitions.h"
+#include "coordinator/leader/work_lists.h"
+
+struct served_resource *bindings_find_resource(const struct leader *ld, const char *name)
+{
+    struct served_resource *s;
+
+    HASH_FIND_STR(ld->served, name, s);
+    return s;
+}
+
+struct served_resource *bindings_get_resource(struct leader *ld, const char *name)
+{
+    struct served_resource *s = bindings_find_resource(ld, name);
+
+    if (s != NULL)
+        return s;
+    s = leader_alloc(1, sizeof *s);
+    snprintf(s->name, sizeof s->name, "%s", name);
+    HASH_ADD_STR(ld->served, name, s);
+    return s;
+}
+
+static bool is_listening(const struct binding *binding)
+{
+    return binding->agent->address[0] != '\0';
+}
+
+struct binding *bindings_oldest(const struct leader *ld, const struct served_resource *s)
+{
+    struct binding *binding, *oldest = NULL;
+
+    DL_FOREACH2(s->bindings, binding, sibling_next)
+    {
+        if (balance_state(ld, binding) != AGENT_GONE &&
+            (oldest == NULL || (is_listening(binding) && !is_listening(oldest))))
+            oldest = binding;
+    }
+    return oldest;
+}
+
+bool bindings_is_service(const struct binding *binding)
+{
+    return strcmp(binding->kind, KIND_SERVICE) == 0;
+}
+
+bool bindings_is_checked(const struct binding *binding)
+{
+    return binding->check.passed != 0 && binding->check.changes == binding->served->changes && binding->up &&
+           binding->instance == binding->agent->instance;
+}
+
+struct binding *bindings_first_of(const struct leader *ld, const struct served_resource *s)
+{
+    struct binding *binding, *first = bindings_oldest(ld, s);
+
+    if (first == NULL || bindings_is_service(first))
+        return first;
+    DL_FOREACH2(s->bindings, binding, sibling_next)
+    {
+        enum agent_state state = balance_state(ld, binding), best = balance_state(ld, first);
+
+        if (state < best || (state == best && is_listening(binding) && !is_listening(first)))
+            first = binding;
+    }
+    return first;
+}
+
+const struct binding *bindings_first(const struct leader *ld, const char *resource)
+{
+    const struct served_resource *s = bindings_find_resource(ld, resource);
+
+    return s == NULL ? NULL : bindings_first_of(ld, s);
+}
+
+static void binding_free(struct binding *binding)
+{
+    binding->served->changes++;
+    DL_DELETE(binding->agent->bindings, binding);
+    DL_DELETE2(binding->served->bindings, binding, sibling_prev, sibling_next);
+    work_lists_merge(&binding->served->work, &binding->work);
+    free(binding);
+}
+
+struct binding *bindings_find(const struct known_agent *a, const char *resource)
+{
+    struct binding *binding = a->bindings;
+
+    while (binding != NULL && strcmp(binding->served->name, resource) != 0)
+        binding = binding->next;
+    return binding;
+}
+
+static struct binding *binding_get(struct leader *ld, struct known_agent *a, const char *resource)
+{
+    struct binding *binding = bindings_find(a, resource);
+
+    if (binding != NULL)
+        return binding;
+    binding = leader_alloc(1, sizeof *binding);
+    binding->agent = a;
+    binding->served = bindings_get_resource(ld, resource);
+    DL_APPEND(a->bindings, binding);
+    DL_APPEND2(binding->served->bindings, binding, sibling_prev, sibling_next);
+    return binding;
+}
+
+void bindings_leave(struct known_agent *a)
+{
+    while (a->bindings != NULL)
+        binding_free(a->bindings);
+}
+
+void bindings_move_last(struct known_agent *a)
+{
+    struct binding *binding;
+
+    DL_FOREACH(a->bindings, binding)
+    {
+        DL_DELETE2(binding->served->bindings, binding, sibling_prev, sibling_next);
+        DL_APPEND2(binding->served->bindings, binding, sibling_prev, sibling_next);
+    }
+}
+
+/* Agents' lists of resources */
+
+bool bindings_check_kinds(struct leader *ld, const struct caller *caller, const struct reply_to *from,
+                          const struct wire_pull *m)
+{
+    for (size_t i = 0; i < m->n_resources; i++) {
+        const struct ledger_resource *known = ledger_get_resource(ld->ledger, m->resources[i].name);
+
+        if (m->resources[i].by_registry || known == NULL || known->declared ||
+            !access_serves(caller, known->name))
+            continue;
+        if (strcmp(known->kind, m->resources[i].kind) != 0) {
+            leader_reply_error(ld, from, TX_EREFUSED,
+                               "resource %s is registered as %s and agent %s calls it %s; give it another name "
+                               "or remove the old one (txadmin)",
+                               known->name, known->kind, m->name, m->resources[i].kind);
+            return false;
+        }
+    }
+    return true;
+}
+
+static void bindings_register_resource(struct leader *ld, const struct wire_resource *r)
+{
+    struct served_resource *s = bindings_get_resource(ld, r->name);
+    struct record record = {.type = RECORD_ADD_RESOURCE};
+
+    if (s->adding || ledger_get_resource(ld->ledger, r->name) != NULL)
+        return;
+    record.resource.name = r->name;
+    record.resource.kind = r->kind;
+    s->adding = true;
+    s->ticket = leader_log(ld, &record);
+}
+
+static void binding_take(struct leader *ld, struct binding *binding, const struct wire_resource *r)
+{
+    if (r->up != 0 &&
+        (!binding->up || binding->instance != binding->agent->instance || r->definition != binding->definition))
+        binding->served->changes++;
+    binding->instance = binding->agent->instance;
+    binding->is_listed = true;
+    binding->up = r->up != 0;
+    binding->checks_lineage = r->checks_lineage != 0;
+    binding->by_registry = r->by_registry != 0;
+    binding->definition = r->definition;
+    binding->in_doubt = r->in_doubt;
+    binding->oldest_ms = r->oldest_ms;
+    binding->found = r->found;
+    binding->resolved = r->resolved;
+    binding->rate = r->rate;
+    snprintf(binding->kind, sizeof binding->kind, "%s", r->kind != NULL ? r->kind : "");
+    snprintf(binding->error, sizeof binding->error, "%s", r->error != NULL ? r->error : "");
+    definitions_update(ld, binding);
+}
+
+void bindings_take(struct leader *ld, struct known_agent *a, const struct caller *caller,
+                   const struct wire_pull *m)
+{
+    struct binding *binding, *next;
+
+    if (m->n_resources == 0)
+        return;
+    DL_FOREACH(a->bindings, binding)
+    {
+        binding->is_listed = false;
+    }
+    for (size_t i = 0; i < m->n_resources; i++) {
+        const struct wire_resource *r = &m->resources[i];
+
+        if (!access_serves(caller, r->name))
+            continue;
+        if (r->by_registry == 0)
+            bindings_register_resource(ld, r);
+        binding_take(ld, binding_get(ld, a, r->name), r);
+    }
+    DL_FOREACH_SAFE(a->bindings, binding, next)
+    {
+        if (!binding->is_listed)
+            binding_free(binding);
+    }
+    a->introduced = true;
+}
+
+/* Applied records */
+
+void bindings_resource_added(struct leader *ld, const char *name)
+{
+    struct served_resource *s = bindings_find_resource(ld, name);
+
+    if (s != NULL)
+        s->adding = false;
+    bindings_resource_changed(ld, name);
+}
+
+void bindings_resource_removed(struct leader *ld, const char *name)
+{
+    struct served_resource *s = bindings_find_resource(ld, name);
+    struct binding *binding;
+
+    if (s == NULL)
+        return;
+    DL_FOREACH2(s->bindings, binding, sibling_next)
+    {
+        binding->agent->introduced = false;
+        definitions_update(ld, binding);
+    }
+    ld->work_dirty = true;
+}
+
+void bindings_resource_changed(struct leader *ld, const char *name)
+{
+    struct served_resource *s = bindings_find_resource(ld, name);
+    struct binding *binding;
+
+    if (s == NULL)
+        return;
+    DL_FOREACH2(s->bindings, binding, sibling_next)
+    {
+        definitions_update(ld, binding);
+    }
+}
+
+void bindings_lost(struct leader *ld, uint64_t ticket)
+{
+    struct served_resource *s, *next;
+
+    HASH_ITER(hh, ld->served, s, next)
+    {
+        if (s->ticket == ticket)
+            s->adding = false;
+    }
+}
+
+void bindings_clear(struct leader *ld)
+{
+    struct served_resource *s, *next;
+
+    HASH_ITER(hh, ld->served, s, next)
+    {
+        HASH_DEL(ld->served, s);
+        free(s->identity);
+        free(s->horizon);
+        free(s->lineage);
+        free(s);
+    }
+}

@@ -1,0 +1,130 @@
+/* leader_base: what all parts of the leader use: the log entry that is being gathered, answers, and memory.
+ * See leader_internal.h. */
+#include <assert.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "coordinator/leader/leader_internal.h"
+#include "coordinator/leader/readers.h"
+
+bool leader_check_group(struct leader *ld, const struct txid *id)
+{
+    if (id->group == ld->group)
+        return true;
+    ld->counters.foreign_messages++;
+    ld->counters.foreign_group = id->group;
+    return false;
+}
+
+bool leader_agent_is_alive(const struct leader *ld, const struct known_agent *a)
+{
+    return ld->now - a->heard_ms <= ld->options.agent_timeout_ms;
+}
+
+struct lease *leader_find_lease(const struct leader *ld, uint64_t session)
+{
+    struct lease *lease;
+
+    HASH_FIND(hh, ld->leases, &session, sizeof session, lease);
+    return lease;
+}
+
+void *leader_alloc(size_t n, size_t size)
+{
+    return memory_require(n, size, "the leader's state");
+}
+
+uint64_t leader_wall(const struct leader *ld)
+{
+    return ld->wall + (ld->now - ld->wall_seen);
+}
+
+void leader_propose(struct leader *ld)
+{
+    size_t len;
+    uint8_t *data;
+
+    if (ld->batch.entry.failed)
+        memory_exhausted("an entry of the log");
+    data = buf_detach(&ld->batch.entry, &len);
+    ld->batch.n_records = 0;
+    ld->ops.propose(ld->ops.ctx, data, len, ld->batch.ticket++);
+}
+
+uint64_t leader_log(struct leader *ld, struct record *r)
+{
+    assert(record_version(r) <= RECORD_COMMON || readers_check(ld, record_version(r), NULL) == TX_OK);
+    r->at_ms = leader_wall(ld);
+    if (ld->batch.n_records > 0 && ld->batch.entry.len > ENTRY_LIMIT)
+        leader_propose(ld);
+    if (ld->batch.n_records++ == 0)
+        record_begin(&ld->batch.entry);
+    record_append(&ld->batch.entry, r);
+    return ld->batch.ticket;
+}
+
+void leader_keep_together(struct leader *ld)
+{
+    if (ld->batch.entry.len > ENTRY_LIMIT / 2)
+        leader_propose(ld);
+}
+
+uint64_t leader_barrier(struct leader *ld)
+{
+    if (ld->batch.n_records++ == 0)
+        record_begin(&ld->batch.entry);
+    return ld->batch.ticket;
+}
+
+void leader_propose_soon(struct leader *ld)
+{
+    if (ld->batch.lazy_since == 0)
+        ld->batch.lazy_since = ld->now + 1; /* + 1 avoids 0, which means that nothing waits */
+}
+
+const char *leader_address(const struct leader *ld)
+{
+    const struct ledger_node *n = ledger_get_node(ld->ledger, ld->leader_id);
+
+    if (ld->leader_id != 0 && ld->leader_id == ld->options.node_id && ld->options.address != NULL)
+        return ld->options.address;
+    return n != NULL ? n->address : "";
+}
+
+void leader_reply(struct leader *ld, const struct reply_to *to, const struct wire_message *m)
+{
+    ld->counters.answers++;
+    ld->counters.agent_answers += m->type == WIRE_WORK || m->type == WIRE_LOCATED;
+    ld->ops.reply(ld->ops.ctx, to, m);
+}
+
+void leader_reply_error(struct leader *ld, const struct reply_to *to, int code, const char *format, ...)
+{
+    struct wire_message m = {.type = WIRE_ERROR};
+    char text[TEXT_LIMIT + 1];
+    va_list args;
+
+    va_start(args, format);
+    vsnprintf(text, sizeof text, format, args);
+    va_end(args);
+    if (code == TX_EBUSY) {
+        memcpy(ld->limit, text, sizeof ld->limit);
+        ld->limit_ms = ld->now;
+    }
+    m.error = (struct wire_error){.code = code, .text = text};
+    if (code == TX_ENOTLEADER && !ld->leading && *leader_address(ld) != '\0')
+        m.error.leader = leader_address(ld);
+    leader_reply(ld, to, &m);
+}
+
+void leader_reply_unknown(struct leader *ld, const struct reply_to *to)
+{
+    leader_reply_error(ld, to, TX_EUNKNOWN, "it is not known whether the request was logged; ask again");
+}
+
+void leader_reply_deposed(struct leader *ld, const struct reply_to *to)
+{
+    leader_reply_error(ld, to, TX_ENOTLEADER, "this coordinator has lost the lead");
+}

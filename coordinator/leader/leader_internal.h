@@ -1,0 +1,448 @@
+/* leader_internal: the state that the leader's parts share, apart from the ledger.
+ * docs/architecture.md, "Folders", lists the parts.
+ *
+ * leader.c calls the parts through functions with these suffixes:
+ *
+ *   _tick       handles timeouts, about every 100 ms
+ *   _flush      runs at the end of each turn of the event loop
+ *   _proposed   the proposal of a log entry has ended; its `ticket` is the number from leader_log()
+ *   _lost       likewise, but the entry may not have reached the log
+ *   _clear      frees the part's state; with `notify`, waiting callers get an error
+ *
+ * All this state is lost when the node stops leading (leader_set_role()). The next leader gets it from clients
+ * and agents again, or rebuilds it from the ledger. Tables are walked in the order in which their items were
+ * added, so the same input always gives the same output. When memory runs out the program ends: another node
+ * then leads, and loses nothing by that.
+ */
+#ifndef ASSENT_LEADER_INTERNAL_H
+#define ASSENT_LEADER_INTERNAL_H
+
+/* Without this, uthash would call exit() and log nothing. */
+#define uthash_fatal(message) memory_exhausted("the leader's state")
+#include <uthash.h>
+#include <utlist.h>
+
+#include "coordinator/leader/commit.h"
+#include "coordinator/leader/leader.h"
+#include "coordinator/ledger/record.h"
+#include "libtx/shared/util/memory.h"
+
+/* Limits, and times in milliseconds that no option sets. */
+enum {
+    PENDING_LIMIT = 256,   /* limit of operators' proposals plus questions to agents */
+    ENTRY_LIMIT = 1 << 17, /* the next log entry is proposed at once when it exceeds this many bytes */
+    RESEND_MS = 1000,      /* work without a report is handed out again after this time */
+    /* An agent that has sent no PULL for this long gets no more work. A healthy one sends a PULL every 2 s. */
+    PULL_OPEN_MS = 2500,
+    APPEAR_MS = 3000, /* time for all running agents to connect to a new leader */
+};
+
+/* Which agent gets the work; see routes.h. For a resource's "first agent", see bindings_first(). */
+enum work_for {
+    /* These three prefer one agent. If it makes no progress, the others get a turn. */
+    FOR_HOLDER_OR_ANY,   /* the agent at the address in `who`, if any; else one that is chosen by hash */
+    FOR_REPORTER_OR_ANY, /* the agent whose name is in `who`, if no other is in a better state; else by hash */
+    FOR_FIRST_OR_ANY,    /* the resource's first agent */
+
+    FOR_CHECKED, /* only an agent whose server has passed the check numbered `check`, or a later one */
+
+    /* These three do not count against the limit of work under way. */
+    FOR_FIRST, /* only the resource's first agent */
+    /* The agent at the address in `who`, which holds the branch. If it is gone, the resource's first agent. */
+    FOR_HOLDER,
+    FOR_NAMED, /* only the agent whose name is in `who` */
+};
+
+/* The list that the work is in; see queues.h. */
+enum work_place { WORK_URGENT, WORK_FIRST, WORK_AGAIN, WORK_UNDER_WAY, WORK_PLACES };
+
+struct work_lists {
+    struct work *work[WORK_PLACES];
+    size_t n_under_way, n_silent;
+};
+
+/* One piece of work for an agent. It waits in a queue and is sent; if no report comes, its owner
+ * (a flight, a discovered branch or an inquiry) queues it again. The owner also owns the strings. */
+struct work {
+    struct work *prev, *next; /* links in lists->work[place] */
+    struct work_lists *lists; /* NULL if the work is neither queued nor under way */
+    const char *resource;
+    const struct txid *id; /* its transaction; NULL for an inquiry */
+    uint64_t check;        /* only for FOR_CHECKED */
+    const char *who;       /* an agent's address or name, depending on `for_whom`; may be NULL */
+    /* Makes the message item when the work is sent. The item borrows from the work's owner and from the
+     * ledger. */
+    struct wire_work_item (*item)(const struct leader *ld, const struct work *w);
+    uint64_t sent_ms, sent_to; /* when the work was last sent, and to which known_agent.instance */
+    uint32_t sent_for;         /* low 32 bits of known_agent.number when the work was last sent */
+    unsigned tries;            /* how often the work was sent */
+    uint8_t for_whom;          /* enum work_for */
+    enum work_place place;
+    bool urgent;  /* a caller waits for the result */
+    bool is_held; /* it is for a remote branch, which some agent may hold */
+    bool stuck;   /* the agent has reported that it cannot finish the work now */
+    bool silent;  /* the work is queued again because no report came */
+};
+
+struct flight_key {
+    uint64_t session, sequence;
+};
+
+/* A transaction that is being decided or finished. */
+struct flight {
+    /* The table's key is the session and the sequence number, which are adjacent in memory. */
+    struct txid id;
+    struct commit commit;
+    /* The agents' work, one item for each branch; NULL as long as agents have nothing to do. */
+    struct branch_work *works;
+    enum origin origin;
+    /* Set if a vote, or the lack of one, made the leader propose ABORT. */
+    enum decision_cause cause;
+    char *reason;        /* why an abort is proposed; may be NULL */
+    char *label;         /* the transaction's business name; may be NULL */
+    uint64_t started_ms; /* when the flight was created, on the monotonic clock */
+    /* When the flight was created, or when this leader applied its decision or staged record. */
+    uint64_t since_ms;
+    uint64_t due_ms;     /* when to check the flight's timers again */
+    uint64_t ticket;     /* identifies the log entry with the flight's last proposal */
+    struct lease *lease; /* NULL if its session has ended */
+    struct owner *owner; /* the client whose share of max_transactions the flight uses */
+    /* One bit for each branch that counts in its resource's share, see shares.h. */
+    uint64_t counted;
+    /* Its last commit that waits for a check of a server (lineage.h), numbered by leader.lineage; 0: none. */
+    uint64_t unchecked;
+    bool ending_queued; /* the flight waits in leader.ends for its end record */
+    bool seldom;        /* the flight is in leader.due_seldom instead of leader.due */
+    size_t n_waiters;
+    struct flight_waiter *waiters;              /* callers that await an answer; at most WAITER_LIMIT */
+    struct flight *prev, *next;                 /* links in leader.due or leader.due_seldom */
+    struct flight *end_prev, *end_next;         /* links in leader.ends */
+    struct flight *sibling_prev, *sibling_next; /* links in lease.flights */
+    /* Links in leader.holds.delayed; delayed_prev is NULL unless a pause delays the flight. */
+    struct flight *delayed_prev, *delayed_next;
+    UT_hash_handle hh;
+};
+
+/* An open session, which expires unless its client renews it within the timeout. */
+struct lease {
+    uint64_t id, nonce;
+    uint64_t heard_ms;
+    uint32_t timeout_ms;
+    /* ledger_keys_version() when the client was last sent the coordinators' keys; 0: not yet. */
+    uint64_t node_keys_sent;
+    struct owner *owner; /* the session's client; NULL if it has no key */
+    struct flight *flights;
+    struct wire_label *labels; /* transactions' business names from the last heartbeat; owned */
+    size_t n_labels;
+    struct open_txn *open; /* transactions that the client has reported for deadlock detection */
+    /* Transaction numbers that the client has acknowledged and that are not proposed for the log yet. */
+    struct ranges acks;
+    bool has_acks; /* the lease is in leader.sessions.with_acks */
+    bool expiring, closing, heartbeat_waits, heartbeat_sent;
+    uint64_t ticket; /* identifies the log entry that expires or closes the session */
+    /* Identifies the log entry with the heartbeat's acknowledgements. Valid only if heartbeat_sent is set. */
+    uint64_t heartbeat_ticket;
+    struct reply_to closer, heartbeat;
+    /* The last request whose answer listed the coordinators; listed.len is 0 if there was none. */
+    struct reply_to listed;
+    bool listed_at_opening; /* the request in `listed` opened the session */
+    struct lease *ack_prev, *ack_next;
+    struct lease *beat_prev, *beat_next; /* links in leader.sessions.heartbeats */
+    UT_hash_handle hh;
+};
+
+/* A client, identified by the name of its keys, with the counts of its sessions and flights. */
+struct owner {
+    char name[NAME_LIMIT + 1];
+    size_t n;       /* sessions that are open or being opened */
+    size_t flights; /* transactions under way, including those of ended sessions */
+    struct share *shares;
+    UT_hash_handle hh;
+};
+
+/* What the checks have shown about the server that one agent reaches; see lineage.h. */
+struct server_check {
+    uint64_t passed, passed_ms; /* the last check that it passed, and when; 0: none */
+    unsigned changes;           /* served->changes when that check began */
+    /* The check that its commits wait for, or 0; and the number of the oldest of those commits. */
+    uint64_t needed, oldest;
+};
+
+/* Links an agent to a resource that it serves. */
+struct binding {
+    struct known_agent *agent;
+    struct served_resource *served;
+    bool up, is_listed;        /* is_listed: the agent's newest list of resources contains this one */
+    bool by_registry;          /* the agent opened the resource with the settings from the ledger */
+    bool kind_matches;         /* the agent opened the resource as the kind that the ledger names */
+    bool checks_lineage;       /* see struct wire_resource */
+    bool define;               /* the agent must be sent the ledger's kind and settings */
+    char kind[NAME_LIMIT + 1]; /* the resource's kind at the agent; "" if it is not open */
+    uint64_t definition;       /* the hash of the definition that the agent has */
+    uint32_t in_doubt;
+    uint64_t oldest_ms;
+    uint32_t found, resolved, rate; /* progress of the running recovery, see struct wire_resource */
+    char error[TEXT_LIMIT + 1];
+    uint64_t instance;      /* the agent's process that listed the resource */
+    struct work_lists work; /* the work that is assigned to this agent */
+    struct {
+        bool is_known;
+        unsigned state, weight;
+    } routed; /* as routes_refresh() last saw them */
+    struct server_check check;
+    struct binding *prev, *next; /* links in agent.bindings */
+    /* Links in served.bindings, in the order in which the agents connected. */
+    struct binding *sibling_prev, *sibling_next;
+};
+
+enum { NAME_CLASH_LIMIT = 4 };
+
+/* The processes that have used one agent name; see name_clash.h. */
+struct name_clash {
+    /* Processes (known_agent.instance) that used the name before, the newest first; 0: none. */
+    uint64_t earlier[NAME_CLASH_LIMIT];
+    uint64_t since_ms; /* when the present instance took the name */
+    uint64_t heard_ms; /* when an earlier instance was last heard; 0: never */
+    /* An earlier instance is still running, and leader_take_name_clash() has not reported the clash yet. */
+    bool is_unlogged;
+};
+
+struct known_agent {
+    char name[NAME_LIMIT + 1], address[ADDRESS_LIMIT + 1];
+    uint64_t instance, number; /* identify the agent's process and its newest PULL */
+    bool has_key;              /* the agent authenticated with a key */
+    uint8_t key[KEY_SIZE];
+    char key_name[NAME_LIMIT + 1]; /* "" if the agent has no key */
+    /* Versions of the clients' keys: the one that the agent says it has, and the one that it was last sent. */
+    uint64_t keys_version, keys_sent;
+    uint64_t node_keys_sent; /* version of the coordinators' keys that the agent was last sent */
+    uint64_t heard_ms;
+    uint64_t heard_awake_ms;               /* leader.loop.awake_ms at its newest PULL */
+    struct wire_availability availability; /* from its newest PULL */
+    bool introduced;                       /* the agent has sent its list of resources */
+    bool parked;                           /* the agent's PULL waits for work */
+    struct reply_to to;
+    uint64_t due_ms; /* when the waiting PULL is answered even without work */
+    struct binding *bindings;
+    struct unprepared_branch *unprepared; /* the open branches that the agent has reported */
+    enum wire_listing listing;            /* whether `unprepared` has them all */
+    uint64_t unprepared_checked_ms;       /* when the leader last looked for abandoned ones */
+    struct name_clash name_clash;
+    UT_hash_handle hh;
+};
+
+/* A resource, and the agents that serve it. */
+struct served_resource {
+    char name[NAME_LIMIT + 1];
+    bool adding; /* a RECORD_ADD_RESOURCE is under way */
+    uint64_t ticket;
+    struct binding *bindings;
+    struct work_lists work; /* urgent work, and work that no agent can take now */
+    struct {
+        unsigned changes;
+        bool is_new_leader;
+    } routed;                         /* as routes_refresh() last saw them */
+    size_t unfinished;                /* unfinished branches; recounted whenever resources are listed */
+    size_t n_discovered;              /* branches that scans have discovered in the resource */
+    size_t flights;                   /* flights with an unfinished branch in the resource */
+    unsigned changes;                 /* grows when the resource's agents change; invalidates `identity` */
+    uint64_t waits_asked_ms;          /* when the deadlock detector last asked for the lock waits */
+    struct served_identity *identity; /* which database this is; NULL until a client asks */
+    /* The database's xid after a restore (horizons.h); NULL until the leader asks. */
+    struct xid_horizon *horizon;
+    struct lineage *lineage; /* NULL until the server is checked */
+    UT_hash_handle hh;
+};
+
+/* A transaction with prepared branches that scans have discovered. */
+struct discovered_txn {
+    struct txid id;
+    uint64_t since_ms; /* when this leader first heard of the transaction */
+    char *label;       /* the business name, or NULL; a copy, since it must outlive the session */
+    struct discovered_branch *branches;
+    UT_hash_handle hh;
+};
+
+/* An operator's change that waits for the log. */
+struct pending_proposal {
+    uint64_t ticket;
+    bool changes_keys;
+    bool resolve; /* `done` gets the verdict that the ledger has for `key`; `verdict` is unused */
+    struct flight_key key;
+    enum verdict verdict;
+    leader_done_cb done;
+    void *arg;
+    struct pending_proposal *prev, *next;
+};
+
+/* A node of the group, whether it is up or not. */
+struct group_member {
+    uint64_t id;
+    /* The newest version of log records that the node can read; 0: it has not reported that yet. */
+    unsigned reads;
+};
+
+/* The state of holds on commits; see hold.h, pauses.h and client_holds.h. */
+struct leader_holds {
+    struct commit_holder *holders;
+    struct client_hold *of_clients;
+    size_t n_holders, n_of_clients; /* n_of_clients does not count holds that have ended */
+    uint64_t last_id, applied_index;
+    struct commit_pause *pauses;
+    struct flight *delayed;
+    uint64_t paused_ms;      /* when the leader began to hold commits back for the present holds */
+    bool has_delayed;        /* the present pauses have delayed a commit */
+    uint64_t rest_until_ms;  /* no pause begins before this */
+    uint64_t hurry_until_ms; /* before this time, clients must report finished branches at once */
+};
+
+/* Unanswered requests about named locks; see lock_calls.h. */
+struct leader_locks {
+    /* `logged` requests wait for the log, `watches` wait for a lock to change. Both are oldest first. */
+    struct lock_call *logged, *watches;
+    struct lock_call *suspects; /* watches of requests whose deadlock is not confirmed yet */
+    size_t n_calls;
+    uint64_t wakeups; /* lock_table.wakeups when the watches were last checked */
+};
+
+struct leader {
+    uint64_t group;
+    struct leader_options options;
+    struct leader_ops ops;
+    struct ledger *ledger;
+    struct leader_counters counters;
+    char limit[TEXT_LIMIT + 1]; /* message of the last refusal because of a limit; "": none */
+    uint64_t limit_ms;
+
+    bool leading;
+    uint64_t leader_id;
+    struct group_member members[NODE_LIMIT];
+    size_t n_members;
+    uint64_t leading_since;
+    uint64_t now, wall, wall_seen; /* wall_seen: the value of `now` when `wall` was read */
+
+    struct {
+        struct buf entry; /* the log entry that is being gathered */
+        size_t n_records;
+        uint64_t ticket; /* the ticket that `entry` will get */
+        /* When end records or acknowledgements began to wait for a log entry; 0 if none wait. */
+        uint64_t lazy_since;
+    } batch;
+
+    struct flight *flights, *due, *due_seldom, *ends;
+    struct lease *leases;
+    struct known_agent *agents;
+    struct served_resource *served;
+    bool work_dirty; /* there is new work, or a new PULL that waits for it */
+
+    /* Each struct below belongs to the file or folder that it is named after. */
+    struct {
+        uint64_t ticked_ms;
+        uint64_t awake_ms; /* a clock that advances with each tick, and stands still while the leader stalls */
+        struct record_reader reader;
+    } loop; /* leader.c */
+    struct {
+        struct owner *by_name;
+        /* Stand-in owners: `recovery` for flights that recovery began, `nobody` for clients without a key. */
+        struct owner recovery, nobody;
+    } owners;
+    struct {
+        /* The prepared branches that scans have discovered. by_age orders them by their latest report. */
+        struct discovered_branch *branches, *by_age;
+        struct discovered_txn *txns;
+        size_t n_held; /* branches whose `check` is set */
+    } recovery;
+    struct {
+        struct unprepared_txn *txns;
+        size_t n_branches;
+    } unprepared;
+    struct {
+        struct denied_resource *by_resource;
+        bool has_unlogged; /* saves a search of the table if there is nothing new to log */
+    } denials;
+    struct {
+        bool has_unlogged; /* saves a search of the agents if there is nothing new to log */
+    } name_clash;
+    struct {
+        struct opening *openings;
+        struct lease *with_acks;  /* sessions whose acknowledgements are not proposed yet */
+        struct lease *heartbeats; /* sessions whose heartbeat waits for the log */
+        uint64_t retention_checked_ms;
+        /* The coordinators or their keys have changed, and sessions have not been sent the new list yet. */
+        bool nodes_changed;
+    } sessions;
+    struct {
+        uint8_t node_keys[NODE_KEY_LIMIT * KEY_SIZE];
+        size_t n_node_keys;
+        uint64_t node_keys_version;         /* ledger_keys_version() when node_keys was filled; 0: never */
+        bool is_due;                        /* the ledger may lack keys from this node's keys file */
+        uint64_t first_ticket, last_ticket; /* the proposed entries that add the file's keys; 0: none */
+    } trust;
+    struct {
+        struct pending_proposal *proposals;
+        struct pending_inquiry *inquiries;
+        uint64_t last_number;
+    } pending;
+    struct {
+        struct lookup *waiting;
+        size_t n;
+    } lookups;
+    struct {
+        uint64_t n_unchecked; /* numbers the commits that wait for a check of their server */
+    } lineage;
+    struct {
+        struct later_txns *later; /* transactions aborted because they began after the restore; may be NULL */
+    } horizons;
+    struct {
+        struct open_txn *open;
+        size_t n_open_branches;
+        struct lock_round *current, *previous; /* `current` waits for answers; both may be NULL */
+        struct deadlock *history;
+    } deadlocks;
+    struct leader_holds holds;
+    struct leader_locks locks;
+
+    /* Storage for the lists in the message that is being built. */
+    struct {
+        const char *nodes[NODE_LIMIT];
+        struct wire_work_item items[REPORT_LIMIT];
+        struct wire_definition definitions[RESOURCE_LIMIT];
+        struct wire_client_key clients[KEY_LIMIT];
+        struct buf victims, abandoned;
+    } out;
+};
+
+/* leader_base.c: for all parts of the leader */
+
+/* Returns whether the transaction belongs to this group. If not, counts it in `foreign_messages`. */
+bool leader_check_group(struct leader *ld, const struct txid *id);
+
+/* Returns whether the agent was heard from recently, and so counts as alive. */
+bool leader_agent_is_alive(const struct leader *ld, const struct known_agent *a);
+/* Returns NULL if the session is not open. */
+struct lease *leader_find_lease(const struct leader *ld, uint64_t session);
+/* Returns zeroed memory, never NULL. */
+void *leader_alloc(size_t n, size_t size);
+/* Adds a record to the entry that is being gathered, and returns that entry's ticket. Sets r->at_ms. */
+uint64_t leader_log(struct leader *ld, struct record *r);
+/* Ensures that the next records, up to ENTRY_LIMIT / 2 bytes, go into one entry and so are applied together. */
+void leader_keep_together(struct leader *ld);
+/* Makes the leader propose a log entry in this turn of the event loop, even an empty one. Returns its
+ * ticket. */
+uint64_t leader_barrier(struct leader *ld);
+/* Proposes the gathered entry now. */
+void leader_propose(struct leader *ld);
+/* Makes sure that the queued end records and acknowledgements are proposed after a short wait. */
+void leader_propose_soon(struct leader *ld);
+/* The wall clock at ld->now. */
+uint64_t leader_wall(const struct leader *ld);
+void leader_reply(struct leader *ld, const struct reply_to *to, const struct wire_message *m);
+void leader_reply_error(struct leader *ld, const struct reply_to *to, int code, const char *format, ...)
+    __attribute__((format(printf, 4, 5)));
+/* Answers that the request was proposed, and that nobody knows whether it is in the log. The caller must ask
+ * again. */
+void leader_reply_unknown(struct leader *ld, const struct reply_to *to);
+/* Answers a waiting caller that this node no longer leads. */
+void leader_reply_deposed(struct leader *ld, const struct reply_to *to);
+
+#endif

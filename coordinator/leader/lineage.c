@@ -1,0 +1,512 @@
+/* lineage: see lineage.h. A resource has one check under way at most:
+ *
+ *   ask ──▶ the same server ─────────────────────────▶ log the new position ──▶ passed
+ *       ├─▶ a successor ──▶ scan ──▶ ask again ──────▶ the same, unless the scan saw a forgotten branch
+ *       └─▶ commits are missing ──▶ a problem
+ *
+ * A problem ends when the right server answers again. In these cases it is logged instead, and stays until an
+ * operator accepts a server:
+ *
+ * - Branches were committed on both servers, or an operator has resolved one. Then neither is complete.
+ * - The wrong server is a copy with the right one's name. It could pass a later check without having the
+ *   commits, because it issues their xids again, or deletes receipts of their age. */
+#include "coordinator/leader/lineage.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "coordinator/leader/balance.h"
+#include "coordinator/leader/bindings.h"
+#include "coordinator/leader/pending.h"
+#include "coordinator/leader/readers.h"
+#include "libtx/shared/util/json.h"
+
+enum {
+    LINEAGE_PACE_MS = 1000,  /* time between two checks that nobody waits for */
+    LINEAGE_RETRY_MS = 200,  /* pause after a check that got no answer */
+    LINEAGE_VALID_MS = 2000, /* a check vouches for the server this long, unless an agent reconnects */
+    /* A younger branch may have been committed and forgotten while the scan's report was on its way. */
+    LINEAGE_OLD_MS = 500,
+};
+
+/* A branch that is known to be committed. */
+struct witness {
+    char gid[GID_SIZE]; /* "": none */
+    char proof[PROOF_LIMIT + 1];
+};
+
+struct lineage {
+    struct leader *leader;
+    struct served_resource *served;
+    /* Checks are numbered from 1: the last one that began, the last one that passed, and the ones that end
+     * records and forgotten branches wait for. */
+    uint64_t begun, passed, for_ends, for_branches;
+    uint64_t ended_ms;
+    /* Numbers of commits (flight.unchecked): the first one after the last check began, and the first one that
+     * may still wait. */
+    uint64_t first_later, first_waiting;
+    char agent[NAME_LIMIT + 1];             /* the agent that the last check asked */
+    unsigned asked_changes, passed_changes; /* served->changes when the first two of those checks began */
+    bool is_busy;                           /* a question or a proposal is under way */
+    bool is_outdated;                       /* lineage_reset() came during the check */
+    bool has_failed;                        /* the last check got no answer */
+    bool has_scanned;                       /* this check has had a successor scanned */
+    bool saw_forgotten, saw_committed;      /* that scan saw a finished branch without a record, or with one */
+    bool is_used;                           /* a branch was committed since `problem` was set */
+    struct witness newest, asked;           /* for the next check, and in the present one */
+    char problem[TEXT_LIMIT + 1];
+};
+
+static void check_ask(struct lineage *g);
+
+static struct lineage *lineage_find(const struct leader *ld, const char *resource)
+{
+    const struct served_resource *s = bindings_find_resource(ld, resource);
+
+    return s != NULL ? s->lineage : NULL;
+}
+
+/* Returns an agent that can check the server, if possible the first agent, or one that is connected; or NULL.
+ */
+static const struct binding *checking_binding(const struct leader *ld, const struct served_resource *s)
+{
+    const struct binding *binding = bindings_first_of(ld, s), *down = NULL;
+
+    if (binding != NULL && binding->checks_lineage && binding->up)
+        return binding;
+    DL_FOREACH2(s->bindings, binding, sibling_next)
+    {
+        if (!binding->checks_lineage || !binding->kind_matches || !leader_agent_is_alive(ld, binding->agent))
+            continue;
+        if (binding->up)
+            return binding;
+        down = binding;
+    }
+    return down;
+}
+
+/* An agent of an older version has taken over, so no check will come. */
+static bool is_left_unchecked(const struct leader *ld, const struct served_resource *s)
+{
+    return checking_binding(ld, s) == NULL && bindings_first_of(ld, s) != NULL;
+}
+
+/* Returns NULL if the resource's server is not checked. A resource with a position is checked even if no agent
+ * is known, because an agent's reports can reach a new leader before its list of resources. */
+static struct lineage *lineage_get(struct leader *ld, struct served_resource *s)
+{
+    if (ledger_get_resource(ld->ledger, s->name) == NULL || is_left_unchecked(ld, s) ||
+        (checking_binding(ld, s) == NULL && *ledger_get_position(ld->ledger, s->name).text == '\0'))
+        return NULL;
+    if (s->lineage == NULL && readers_check(ld, RECORD_POSITIONS, NULL) == TX_OK) {
+        s->lineage = leader_alloc(1, sizeof *s->lineage);
+        s->lineage->leader = ld;
+        s->lineage->served = s;
+    }
+    return s->lineage;
+}
+
+static struct ledger_position position_of(const struct lineage *g)
+{
+    return ledger_get_position(g->leader->ledger, g->served->name);
+}
+
+static bool is_unchanged(const struct lineage *g)
+{
+    return g->passed != 0 && g->passed_changes == g->served->changes;
+}
+
+/* Agents may reach different servers, so a check vouches only for the agent that made it. */
+
+static bool can_check(const struct lineage *g, const struct binding *binding)
+{
+    return binding->checks_lineage && balance_is_responsive(g->leader, binding);
+}
+
+static struct binding *asked_binding(const struct lineage *g)
+{
+    struct known_agent *a;
+
+    HASH_FIND_STR(g->leader->agents, g->agent, a);
+    return a != NULL ? bindings_find(a, g->served->name) : NULL;
+}
+
+/* Returns the agent whose commits have waited longest for a check, or NULL. If an agent cannot check its server
+ * any more, the others' checks must do. */
+static const struct binding *needy_binding(const struct lineage *g)
+{
+    const struct binding *needy = NULL;
+
+    for (const struct binding *b = g->served->bindings; b != NULL; b = b->sibling_next) {
+        if (b->check.needed != 0 && can_check(g, b) && (needy == NULL || b->check.oldest < needy->check.oldest))
+            needy = b;
+    }
+    return needy;
+}
+
+/* A problem stays with its agent. Otherwise another agent's check would end it while that agent gets work. */
+static const struct binding *next_binding(const struct lineage *g)
+{
+    const struct binding *binding = g->problem[0] != '\0' ? asked_binding(g) : NULL;
+
+    if (binding == NULL || !can_check(g, binding))
+        binding = needy_binding(g);
+    return binding != NULL ? binding : checking_binding(g->leader, g->served);
+}
+
+/* A check */
+
+static void flush_ends(struct lineage *g)
+{
+    leader_propose_soon(g->leader);
+    (void)leader_barrier(g->leader); /* an end record may release locks */
+}
+
+static void release_ends(struct lineage *g)
+{
+    if (g->for_ends == 0)
+        return;
+    g->for_ends = 0;
+    for (struct binding *b = g->served->bindings; b != NULL; b = b->sibling_next)
+        b->check.needed = 0;
+    flush_ends(g);
+}
+
+static void check_end(struct lineage *g, bool has_failed)
+{
+    if (g->newest.gid[0] == '\0' && !g->is_outdated)
+        g->newest = g->asked;
+    g->is_busy = false;
+    g->has_failed = has_failed;
+    g->ended_ms = g->leader->now;
+}
+
+static void vouch_for(const struct lineage *g, struct server_check *check)
+{
+    check->passed = g->begun;
+    check->passed_ms = g->leader->now;
+    check->changes = g->asked_changes;
+    check->oldest = g->first_later;
+    if (check->needed <= g->begun)
+        check->needed = 0;
+}
+
+static void release_covered_ends(struct lineage *g)
+{
+    const struct binding *needy = needy_binding(g);
+
+    if (needy == NULL && g->for_ends <= g->passed) {
+        release_ends(g);
+    } else {
+        g->first_waiting =
+            needy != NULL && needy->check.oldest < g->first_later ? needy->check.oldest : g->first_later;
+        flush_ends(g);
+    }
+}
+
+static void check_pass(struct lineage *g)
+{
+    struct binding *binding = asked_binding(g);
+
+    /* The position has moved to a successor, and other agents may still reach the old server. */
+    if (g->has_scanned && g->asked_changes == g->served->changes)
+        g->asked_changes = ++g->served->changes;
+    g->asked.gid[0] = g->problem[0] = '\0';
+    g->is_used = false;
+    g->passed = g->begun;
+    g->passed_changes = g->asked_changes;
+    if (binding != NULL)
+        vouch_for(g, &binding->check);
+    release_covered_ends(g);
+    check_end(g, false);
+}
+
+static void check_logged(void *arg, int rc, enum verdict unused)
+{
+    struct lineage *g = arg;
+
+    (void)unused;
+    if (rc == TX_OK && !g->is_outdated && *position_of(g).problem == '\0')
+        check_pass(g);
+    else
+        check_end(g, true);
+}
+
+static uint64_t log_position(struct leader *ld, const char *resource, const char *text, const char *problem)
+{
+    struct record r = {.type = RECORD_POSITION, .position = {resource, text, problem}};
+
+    return leader_log(ld, &r);
+}
+
+static void check_log(struct lineage *g, const char *text, const char *problem)
+{
+    if (readers_check(g->leader, RECORD_POSITIONS, NULL) != TX_OK) {
+        check_pass(g); /* a node went back to an older version before the first position */
+        return;
+    }
+    (void)pending_add_proposal(g->leader, log_position(g->leader, g->served->name, text, problem), check_logged,
+                               g);
+}
+
+static void check_refuse(struct lineage *g, const char *problem, bool is_lasting)
+{
+    snprintf(g->problem, sizeof g->problem, "%s", problem);
+    if (is_lasting || g->is_used || g->for_ends != 0)
+        check_log(g, position_of(g).text, g->problem);
+    else
+        check_end(g, false);
+}
+
+static void check_inquire(struct lineage *g, cJSON *question, leader_answer_cb answer)
+{
+    const struct binding *binding = asked_binding(g);
+    char *json = cJSON_PrintUnformatted(question);
+    struct leader_inquiry q = {.resource = g->served->name, .question = json};
+
+    cJSON_Delete(question);
+    if (json == NULL || binding == NULL) {
+        check_end(g, true);
+    } else {
+        q.agent = binding->agent->name;
+        pending_add_inquiry(g->leader, &q, answer, g);
+    }
+    free(json);
+}
+
+static void check_scanned(void *arg, const char *json)
+{
+    struct lineage *g = arg;
+    cJSON *answer = json != NULL ? json_parse(json) : NULL;
+
+    g->has_scanned = answer != NULL && json_member(answer, "error") == NULL;
+    cJSON_Delete(answer);
+    if (g->has_scanned)
+        check_ask(g);
+    else
+        check_end(g, true);
+}
+
+/* A successor may have the position's commit and lack a later one. If it has that branch at all, the branch is
+ * prepared again. So the check passes only after a scan that reports no such branch. If the record is still
+ * there, an agent commits the branch, and the next check passes. */
+static void check_scan(struct lineage *g)
+{
+    cJSON *question = cJSON_CreateObject();
+
+    g->saw_forgotten = g->saw_committed = false;
+    cJSON_AddStringToObject(question, "scan", g->served->name);
+    check_inquire(g, question, check_scanned);
+}
+
+/* If the server has stayed the same, a missing witness is ignored: its client has reported a commit that did
+ * not happen in this resource. */
+static void check_judge(struct lineage *g, const cJSON *answer)
+{
+    const char *text = json_string(answer, "position"), *lacks = json_string(answer, "lacks");
+    const char *old = position_of(g).text;
+    const struct binding *binding = asked_binding(g);
+    bool is_successor = json_is_true(answer, "successor");
+    bool is_same = !is_successor && binding != NULL && bindings_is_checked(binding);
+
+    if (lacks != NULL && *lacks != '\0')
+        check_refuse(g, lacks, !is_successor);
+    else if (text == NULL || strlen(text) > TEXT_LIMIT)
+        check_end(g, true);
+    else if (json_is_true(answer, "lacks_witness") && *old != '\0' && !is_same)
+        check_refuse(g, "it lacks one of the last commits", true);
+    else if (is_successor && !g->has_scanned)
+        check_scan(g);
+    else if (is_successor && g->saw_forgotten)
+        check_refuse(g, "it took over with prepared branches of transactions that were finished before", true);
+    else if (is_successor && g->saw_committed)
+        check_end(g, true);
+    else if (strcmp(text, old) != 0)
+        check_log(g, text, "");
+    else
+        check_pass(g);
+}
+
+static void check_answered(void *arg, const char *json)
+{
+    struct lineage *g = arg;
+    bool is_wanted = !g->is_outdated && *position_of(g).problem == '\0';
+    cJSON *answer = json != NULL && is_wanted ? json_parse(json) : NULL;
+
+    check_judge(g, answer);
+    cJSON_Delete(answer);
+}
+
+static void check_ask(struct lineage *g)
+{
+    cJSON *question = cJSON_CreateObject();
+
+    cJSON_AddStringToObject(question, "lineage", g->served->name);
+    cJSON_AddStringToObject(question, "position", position_of(g).text);
+    cJSON_AddStringToObject(question, "gid", g->asked.gid);
+    cJSON_AddStringToObject(question, "proof", g->asked.proof);
+    check_inquire(g, question, check_answered);
+}
+
+static bool check_is_due(const struct lineage *g)
+{
+    uint64_t idle_ms = g->leader->now - g->ended_ms;
+    bool has_problem = g->problem[0] != '\0';
+
+    if (g->has_failed && idle_ms < LINEAGE_RETRY_MS)
+        return false;
+    if (g->for_ends != 0 || g->for_branches > (has_problem ? g->begun : g->passed))
+        return true;
+    if (*position_of(g).text != '\0' && !is_unchanged(g) &&
+        (!has_problem || g->asked_changes != g->served->changes))
+        return true;
+    return (has_problem || g->newest.gid[0] != '\0') && idle_ms >= LINEAGE_PACE_MS;
+}
+
+static void check_begin_if_due(struct lineage *g)
+{
+    const struct binding *binding = next_binding(g);
+
+    if (g->is_busy || binding == NULL || !binding->up || *position_of(g).problem != '\0' || !check_is_due(g) ||
+        pending_is_full(g->leader))
+        return;
+    g->begun++;
+    g->first_later = g->leader->lineage.n_unchecked + 1;
+    memcpy(g->agent, binding->agent->name, sizeof g->agent);
+    g->is_busy = true;
+    g->is_outdated = g->has_scanned = false;
+    g->asked_changes = g->served->changes;
+    g->asked = g->newest;
+    g->newest.gid[0] = '\0';
+    check_ask(g);
+}
+
+void lineage_tick(struct leader *ld)
+{
+    for (struct served_resource *s = ld->served; s != NULL; s = s->hh.next) {
+        if (lineage_get(ld, s) != NULL)
+            check_begin_if_due(s->lineage);
+        if (s->lineage != NULL && (*position_of(s->lineage).problem != '\0' || is_left_unchecked(ld, s)))
+            release_ends(s->lineage);
+    }
+}
+
+/* Commits */
+
+/* An agent that cannot check its server relies on the one that can. */
+static bool is_vouched_for(const struct lineage *g, const struct binding *binding)
+{
+    if (binding == NULL || !binding->checks_lineage)
+        binding = checking_binding(g->leader, g->served);
+    return binding != NULL && bindings_is_checked(binding) &&
+           g->leader->now - binding->check.passed_ms < LINEAGE_VALID_MS;
+}
+
+/* ◆ Only an agent can commit a branch on another server than the one that prepared it. That server must be in
+ * the log before the record goes. Otherwise the first server could come back, and pass the check. */
+void lineage_note_commit(struct leader *ld, struct flight *f, const struct commit_branch *b,
+                         const struct known_agent *by)
+{
+    struct lineage *g = lineage_get(ld, bindings_get_resource(ld, b->resource));
+    struct binding *binding = by != NULL ? bindings_find(by, b->resource) : NULL;
+    const char *proof;
+
+    if (g == NULL || *position_of(g).problem != '\0')
+        return;
+    proof = ledger_branch_proof(ld->ledger, &f->id, b->number, b->resource);
+    gid_format(&f->id, b->number, g->newest.gid);
+    snprintf(g->newest.proof, sizeof g->newest.proof, "%s", proof != NULL ? proof : "");
+    g->is_used = g->problem[0] != '\0';
+    if (by == NULL || (!g->is_used && is_vouched_for(g, binding)))
+        return;
+    f->unchecked = ++ld->lineage.n_unchecked;
+    g->for_ends = g->begun + 1;
+    if (binding != NULL && binding->check.needed == 0)
+        binding->check.oldest = f->unchecked;
+    if (binding != NULL)
+        binding->check.needed = g->for_ends;
+    check_begin_if_due(g);
+}
+
+const char *lineage_delaying_end(const struct leader *ld, const struct flight *f)
+{
+    for (size_t i = 0; f->unchecked != 0 && i < f->commit.n; i++) {
+        const struct lineage *g = lineage_find(ld, f->commit.branches[i].resource);
+
+        if (g != NULL && g->for_ends != 0 && f->unchecked >= g->first_waiting)
+            return g->served->name;
+    }
+    return NULL;
+}
+
+/* Branches that scans report */
+
+void lineage_note_prepared_again(struct leader *ld, const struct wire_report *r)
+{
+    struct lineage *g = lineage_find(ld, r->resource);
+
+    if (g != NULL)
+        g->saw_committed = true;
+}
+
+uint64_t lineage_note_forgotten(struct leader *ld, const struct wire_report *r)
+{
+    struct lineage *g = lineage_get(ld, bindings_get_resource(ld, r->resource));
+
+    if (g == NULL)
+        return *ledger_get_position(ld->ledger, r->resource).problem != '\0' ? 1 : 0;
+    if (*position_of(g).text == '\0' && *position_of(g).problem == '\0')
+        return 0;
+    g->saw_forgotten = g->saw_forgotten || r->age_ms >= LINEAGE_OLD_MS;
+    g->for_branches = g->begun + 1;
+    return g->for_branches;
+}
+
+bool lineage_has_passed(const struct leader *ld, const char *resource, uint64_t check)
+{
+    const struct lineage *g = lineage_find(ld, resource);
+
+    return g != NULL && g->passed >= check && is_unchanged(g) && lineage_problem(ld, resource) == NULL;
+}
+
+/* For operators */
+
+const char *lineage_problem(const struct leader *ld, const char *resource)
+{
+    const char *logged = ledger_get_position(ld->ledger, resource).problem;
+    const struct lineage *g = lineage_find(ld, resource);
+
+    if (*logged != '\0')
+        return logged;
+    return g != NULL && g->problem[0] != '\0' ? g->problem : NULL;
+}
+
+void lineage_keep_problem(struct leader *ld, const char *resource)
+{
+    const struct lineage *g = lineage_find(ld, resource);
+
+    if (g != NULL && g->problem[0] != '\0' && *position_of(g).problem == '\0' &&
+        readers_check(ld, RECORD_POSITIONS, NULL) == TX_OK)
+        (void)log_position(ld, resource, position_of(g).text, g->problem);
+}
+
+uint64_t lineage_accept(struct leader *ld, const char *resource)
+{
+    return log_position(ld, resource, "", "");
+}
+
+void lineage_reset(struct leader *ld, const char *resource)
+{
+    struct lineage *g = lineage_find(ld, resource);
+
+    if (g == NULL)
+        return;
+    g->newest.gid[0] = g->problem[0] = '\0';
+    g->is_outdated = true;
+    g->is_used = false;
+    g->passed = g->for_branches = 0;
+    for (struct binding *b = g->served->bindings; b != NULL; b = b->sibling_next)
+        b->check.passed = 0;
+    release_ends(g);
+}

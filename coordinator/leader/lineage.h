@@ -1,0 +1,44 @@
+/* lineage: whether a resource's server has the commits that the group has finished there (docs/architecture.md,
+ * "A server that lacks commits").
+ *
+ * The record of a COMMIT is dropped when its branches are committed. An old primary or a restored copy may
+ * still have such a branch prepared, and presumed abort would roll it back. So the ledger keeps a position for
+ * each resource, which names a server and a recently committed branch. An agent checks its server against the
+ * position, and returns the next one (rm_ops.lineage()).
+ *
+ * Nothing is checked while only agents of older versions serve a resource, or a node cannot read
+ * RECORD_POSITION. */
+#ifndef ASSENT_LINEAGE_H
+#define ASSENT_LINEAGE_H
+
+#include "coordinator/leader/leader_internal.h"
+
+/* Notes that a branch of the flight is committed, according to the agent `by`, or to its client if that is
+ * NULL. */
+void lineage_note_commit(struct leader *ld, struct flight *f, const struct commit_branch *b,
+                         const struct known_agent *by);
+/* Returns a resource whose check the flight's end record must wait for, or NULL. The leader is made to flush
+ * when the wait is over. */
+const char *lineage_delaying_end(const struct leader *ld, const struct flight *f);
+
+/* Notes a prepared branch that counts as committed, and still has its record. */
+void lineage_note_prepared_again(struct leader *ld, const struct wire_report *r);
+/* Notes a prepared branch whose outcome the ledger has forgotten. Returns the number of the check that must
+ * pass before the branch may be rolled back, or 0 if it needs none. */
+uint64_t lineage_note_forgotten(struct leader *ld, const struct wire_report *r);
+/* Returns whether a server has passed that check or a later one, and has not changed since. Only the agent that
+ * made the check may roll the branch back (FOR_CHECKED). */
+bool lineage_has_passed(const struct leader *ld, const char *resource, uint64_t check);
+
+/* Returns why the resource's server is not trusted to have all commits, or NULL. */
+const char *lineage_problem(const struct leader *ld, const char *resource);
+/* Proposes that the present problem stays until an operator accepts a server. */
+void lineage_keep_problem(struct leader *ld, const char *resource);
+/* Proposes to start afresh with the present server. Returns the entry's ticket. */
+uint64_t lineage_accept(struct leader *ld, const char *resource);
+/* Forgets what this leader has learned, because the resource was removed or its server accepted. */
+void lineage_reset(struct leader *ld, const char *resource);
+
+void lineage_tick(struct leader *ld);
+
+#endif

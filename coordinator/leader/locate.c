@@ -1,0 +1,104 @@
+/* locate: see locate.h. */
+#include "coordinator/leader/locate.h"
+
+#include <string.h>
+
+#include "coordinator/leader/balance.h"
+#include "coordinator/leader/bindings.h"
+#include "coordinator/leader/denials.h"
+
+static bool has_address(const struct binding *const *listeners, size_t n, const char *address)
+{
+    for (size_t i = 0; i < n; i++) {
+        if (strcmp(listeners[i]->agent->address, address) == 0)
+            return true;
+    }
+    return false;
+}
+
+/* Lists each address once, for the agent in the best state. A client would otherwise trust the key of a dead
+ * agent instead of its replacement's. Only one process of a service is listed, because another one could not
+ * finish its branches. */
+static size_t find_listeners(const struct leader *ld, const char *resource,
+                             const struct binding *out[LOCATED_LIMIT])
+{
+    const struct served_resource *s = bindings_find_resource(ld, resource);
+    const struct binding *oldest = s != NULL ? bindings_oldest(ld, s) : NULL;
+    size_t n = 0;
+
+    for (enum agent_state state = AGENT_SERVING; oldest != NULL && state < AGENT_GONE; state++) {
+        for (const struct binding *b = s->bindings; b != NULL && n < LOCATED_LIMIT; b = b->sibling_next) {
+            if (b->agent->address[0] != '\0' && balance_state(ld, b) == state &&
+                (b == oldest || !bindings_is_service(b)) && !has_address(out, n, b->agent->address))
+                out[n++] = b;
+        }
+    }
+    return n;
+}
+
+static bool agents_may_appear(const struct leader *ld, const char *resource)
+{
+    return ld->now - ld->leading_since < APPEAR_MS && ledger_get_resource(ld->ledger, resource) != NULL;
+}
+
+static void refuse_without_listener(struct leader *ld, const struct reply_to *from, const char *resource)
+{
+    const struct binding *binding = bindings_first(ld, resource);
+    const char *denied = denials_why(ld, resource);
+
+    if (binding != NULL)
+        leader_reply_error(ld, from, TX_ENOTFOUND,
+                           "agent %s of resource %s accepts no statements; start it with --listen",
+                           binding->agent->name, resource);
+    else if (agents_may_appear(ld, resource))
+        leader_reply_error(ld, from, TX_EUNREACHABLE,
+                           "no agent of resource %s has connected to the new leader yet", resource);
+    else if (denied != NULL)
+        leader_reply_error(ld, from, TX_ENOTFOUND, "no agent serves resource %s: %s", resource, denied);
+    else
+        leader_reply_error(
+            ld, from, TX_ENOTFOUND,
+            "no running agent serves resource %s; start txagentd for it (a service serves itself), "
+            "or correct the name",
+            resource);
+}
+
+static void reply_listeners(struct leader *ld, const struct reply_to *from, const struct binding **listeners,
+                            size_t n)
+{
+    struct wire_located_agent agents[LOCATED_LIMIT] = {0};
+    struct wire_message answer = {.type = WIRE_LOCATED};
+
+    for (size_t i = 0; i < n; i++) {
+        const struct known_agent *a = listeners[i]->agent;
+
+        agents[i].address = a->address;
+        agents[i].key = a->has_key ? a->key : NULL;
+        if (balance_state(ld, listeners[i]) == AGENT_SERVING)
+            agents[i].weight = (uint16_t)balance_weight(a);
+    }
+    if (agents[0].weight == 0)
+        agents[0].weight = 1;
+    answer.located = (struct wire_located){.address = agents[0].address,
+                                           .key = agents[0].key,
+                                           .kind = listeners[0]->kind,
+                                           .n_agents = n,
+                                           .agents = agents};
+    leader_reply(ld, from, &answer);
+}
+
+void locate_answer(struct leader *ld, const struct reply_to *from, const struct wire_locate *m)
+{
+    const struct binding *listeners[LOCATED_LIMIT];
+    size_t n = find_listeners(ld, m->resource, listeners);
+
+    if (n == 0)
+        refuse_without_listener(ld, from, m->resource);
+    else if (balance_state(ld, listeners[0]) == AGENT_SPARE)
+        leader_reply_error(ld, from, agents_may_appear(ld, m->resource) ? TX_EUNREACHABLE : TX_ENOTFOUND,
+                           "every healthy agent of resource %s has weight 0; raise the weight of agent %s, or "
+                           "start another agent",
+                           m->resource, listeners[0]->agent->name);
+    else
+        reply_listeners(ld, from, listeners, n);
+}

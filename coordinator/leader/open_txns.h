@@ -1,0 +1,48 @@
+/* open_txns: the transactions that clients have reported as older than deadlock_timeout. A tx_lock handle that
+ * waits counts as a transaction without branches. */
+#ifndef ASSENT_OPEN_TXNS_H
+#define ASSENT_OPEN_TXNS_H
+
+#include "coordinator/leader/leader_internal.h"
+#include "libtx/shared/protocol/wire_open.h"
+
+struct open_branch {
+    char resource[NAME_LIMIT + 1];
+    uint64_t backend; /* the branch's database session, according to the client; 0: a remote branch */
+    uint64_t stamp;   /* see struct wire_stamp; 0: unknown */
+    uint16_t number;
+};
+
+struct open_txn {
+    struct txid id;
+    const struct lease *lease;     /* the session that reports it; another one if its own has ended */
+    uint64_t reported_sequence;    /* how that session's client names it */
+    uint64_t thread, lock_request; /* see struct wire_detail */
+    char name[NAME_LIMIT + 1];
+    enum open_state state;
+    uint64_t heard_ms, age_ms; /* when the transaction was last reported, and its age then */
+    size_t n_branches;
+    struct open_branch *branches;
+    unsigned choices;   /* how often this leader has chosen the transaction as a victim */
+    uint64_t chosen_ms; /* when the transaction was last chosen as a victim */
+    struct wire_victim victim;
+    char reason[TEXT_LIMIT + 1]; /* the text that `victim` points to */
+    struct lock_wait *waits;     /* the transaction's lock waits; valid only while a round is evaluated */
+    bool is_listed; /* set only during open_txns_report(): the new list contains this transaction */
+    struct open_txn *prev, *next; /* links in lease.open */
+    UT_hash_handle hh;
+};
+
+/* Replaces the session's transactions by those in the heartbeat. */
+void open_txns_report(struct leader *ld, struct lease *lease, const struct wire_heartbeat *m);
+/* Adds the stamps to the branches that the same heartbeat has reported. */
+void open_txns_stamp(struct leader *ld, const struct lease *lease, const struct wire_list *list);
+/* Returns NULL if no client has reported the transaction. */
+struct open_txn *open_txns_find(const struct leader *ld, const struct txid *id);
+/* The time between two reports of a client, and between two rounds of detection. */
+uint32_t open_txns_pace_ms(const struct leader *ld);
+/* Returns the reporting intervals and the victims for this session's client, valid until the next call. `lease`
+ * may be NULL. */
+struct wire_detection open_txns_answer(struct leader *ld, const struct lease *lease);
+
+#endif

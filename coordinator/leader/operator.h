@@ -1,0 +1,10 @@
+/* operator: the check that precedes every change by an operator. */
+#ifndef ASSENT_OPERATOR_H
+#define ASSENT_OPERATOR_H
+
+#include "coordinator/leader/leader_internal.h"
+
+/* Sets the leader's clocks, and checks whether another request may start. TX_ENOTLEADER, TX_EBUSY. */
+int operator_admit(struct leader *ld, uint64_t now, uint64_t wall, struct tx_error *e);
+
+#endif

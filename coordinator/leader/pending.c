@@ -1,0 +1,175 @@
+/* pending: see pending.h. */
+#include "coordinator/leader/pending.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "coordinator/leader/bindings.h"
+#include "coordinator/leader/queues.h"
+
+enum {
+    INQUIRY_MS = 3000, /* how long an agent may take to answer a question */
+};
+
+struct pending_inquiry {
+    uint64_t number, since_ms;
+    /* An empty `agent` selects the resource's first agent. */
+    char resource[NAME_LIMIT + 1], agent[NAME_LIMIT + 1];
+    unsigned timeout_ms;
+    char *question;
+    leader_answer_cb answer;
+    void *arg;
+    struct work work;
+    struct pending_inquiry *prev, *next;
+};
+
+bool pending_is_full(const struct leader *ld)
+{
+    const struct pending_proposal *a;
+    const struct pending_inquiry *i;
+    size_t n_proposals, n_inquiries;
+
+    DL_COUNT(ld->pending.proposals, a, n_proposals);
+    DL_COUNT(ld->pending.inquiries, i, n_inquiries);
+    return n_proposals + n_inquiries >= PENDING_LIMIT;
+}
+
+/* Proposals */
+
+struct pending_proposal *pending_add_proposal(struct leader *ld, uint64_t ticket, leader_done_cb done,
+                                              void *arg)
+{
+    struct pending_proposal *a = leader_alloc(1, sizeof *a);
+
+    a->ticket = ticket;
+    a->done = done;
+    a->arg = arg;
+    DL_APPEND(ld->pending.proposals, a);
+    return a;
+}
+
+/* Returns the verdict for the proposal's callback. If a proposed decision left no record in the ledger, its
+ * session had ended, so abort is presumed. */
+static enum verdict pending_verdict(const struct leader *ld, const struct pending_proposal *a)
+{
+    const struct decision *decision = ledger_decision(ld->ledger, a->key.session, a->key.sequence);
+
+    if (!a->resolve)
+        return a->verdict;
+    return decision != NULL ? decision->verdict : VERDICT_ABORT;
+}
+
+void pending_proposed(struct leader *ld, uint64_t ticket, bool committed)
+{
+    struct pending_proposal *a, *next, *ended = NULL;
+
+    DL_FOREACH_SAFE(ld->pending.proposals, a, next)
+    {
+        if (a->ticket == ticket) {
+            DL_DELETE(ld->pending.proposals, a);
+            DL_APPEND(ended, a);
+        }
+    }
+    DL_FOREACH_SAFE(ended, a, next)
+    {
+        a->done(a->arg, committed ? TX_OK : TX_EUNKNOWN, committed ? pending_verdict(ld, a) : VERDICT_NONE);
+        free(a);
+    }
+}
+
+/* Questions to agents */
+
+static struct wire_work_item inquiry_item(const struct leader *ld, const struct work *w)
+{
+    const struct pending_inquiry *i =
+        (const struct pending_inquiry *)((const char *)w - offsetof(struct pending_inquiry, work));
+
+    return (struct wire_work_item){.kind = WORK_INQUIRE,
+                                   .id = {.group = ld->group, .sequence = i->number},
+                                   .resource = i->resource,
+                                   .text = i->question};
+}
+
+static void queue_inquiry(struct leader *ld, struct pending_inquiry *i)
+{
+    i->work.for_whom = i->agent[0] != '\0' ? FOR_NAMED : FOR_FIRST;
+    i->work.who = i->agent;
+    i->work.resource = i->resource;
+    i->work.item = inquiry_item;
+    queues_add(ld, &i->work);
+}
+
+void pending_add_inquiry(struct leader *ld, const struct leader_inquiry *q, leader_answer_cb answer, void *arg)
+{
+    struct pending_inquiry *i = leader_alloc(1, sizeof *i);
+
+    i->number = ++ld->pending.last_number;
+    i->since_ms = ld->now;
+    i->timeout_ms = q->timeout_ms != 0 ? q->timeout_ms : INQUIRY_MS;
+    snprintf(i->resource, sizeof i->resource, "%s", q->resource);
+    snprintf(i->agent, sizeof i->agent, "%s", q->agent != NULL ? q->agent : "");
+    i->question = leader_alloc(1, strlen(q->question) + 1);
+    strcpy(i->question, q->question);
+    i->answer = answer;
+    i->arg = arg;
+    DL_APPEND(ld->pending.inquiries, i);
+    queue_inquiry(ld, i);
+}
+
+static void inquiry_end(struct leader *ld, struct pending_inquiry *i, bool notify, const char *json)
+{
+    queues_cancel(&i->work);
+    DL_DELETE(ld->pending.inquiries, i);
+    if (notify)
+        i->answer(i->arg, json);
+    free(i->question);
+    free(i);
+}
+
+static bool was_asked(const struct pending_inquiry *i, const struct known_agent *a, const struct wire_report *r)
+{
+    return strcmp(i->resource, r->resource) == 0 && (i->agent[0] == '\0' || strcmp(i->agent, a->name) == 0) &&
+           bindings_find(a, i->resource) != NULL;
+}
+
+void pending_answered(struct leader *ld, const struct known_agent *a, const struct wire_report *r)
+{
+    struct pending_inquiry *i, *next;
+
+    DL_FOREACH_SAFE(ld->pending.inquiries, i, next)
+    {
+        if (i->number == r->id.sequence && was_asked(i, a, r)) {
+            inquiry_end(ld, i, true, r->text);
+            return;
+        }
+    }
+}
+
+void pending_tick(struct leader *ld)
+{
+    struct pending_inquiry *i, *next;
+
+    DL_FOREACH_SAFE(ld->pending.inquiries, i, next)
+    {
+        if (ld->now - i->since_ms >= i->timeout_ms)
+            inquiry_end(ld, i, true, NULL);
+        else if (queues_due(ld, &i->work))
+            queue_inquiry(ld, i);
+    }
+}
+
+void pending_clear(struct leader *ld, bool notify)
+{
+    struct pending_proposal *proposals = ld->pending.proposals, *a, *next;
+
+    ld->pending.proposals = NULL;
+    DL_FOREACH_SAFE(proposals, a, next)
+    {
+        if (notify)
+            a->done(a->arg, TX_EUNKNOWN, VERDICT_NONE);
+        free(a);
+    }
+    while (ld->pending.inquiries != NULL)
+        inquiry_end(ld, ld->pending.inquiries, notify, NULL);
+}

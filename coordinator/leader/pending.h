@@ -1,0 +1,26 @@
+/* pending: requests that complete through a callback: operators' proposals, which wait for the log, and
+ * inquiries, which wait for an agent's answer. Each callback runs once. */
+#ifndef ASSENT_PENDING_H
+#define ASSENT_PENDING_H
+
+#include "coordinator/leader/leader_internal.h"
+
+/* Returns whether PENDING_LIMIT is reached. */
+bool pending_is_full(const struct leader *ld);
+/* Calls `done` when the entry `ticket` is applied or lost. The caller may set the verdict for `done` in the
+ * returned struct. */
+struct pending_proposal *pending_add_proposal(struct leader *ld, uint64_t ticket, leader_done_cb done,
+                                              void *arg);
+void pending_proposed(struct leader *ld, uint64_t ticket, bool committed);
+
+/* Sends the question to the agent that it names, or else to the resource's first agent (bindings_first()). */
+void pending_add_inquiry(struct leader *ld, const struct leader_inquiry *q, leader_answer_cb answer, void *arg);
+/* Handles an agent's answer. Answers from agents that were not asked are ignored. */
+void pending_answered(struct leader *ld, const struct known_agent *a, const struct wire_report *r);
+/* Repeats unanswered questions, and gives up on those that have timed out. */
+void pending_tick(struct leader *ld);
+
+/* Drops all pending proposals and inquiries. Calls their callbacks if `notify` is set. */
+void pending_clear(struct leader *ld, bool notify);
+
+#endif

@@ -1,0 +1,390 @@
+/* recovery: see recovery.h. */
+#include "coordinator/leader/recovery.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "coordinator/leader/bindings.h"
+#include "coordinator/leader/flights.h"
+#include "coordinator/leader/horizons.h"
+#include "coordinator/leader/lineage.h"
+#include "coordinator/leader/naming.h"
+#include "coordinator/leader/queues.h"
+#include "coordinator/leader/readers.h"
+#include "coordinator/leader/shares.h"
+#include "coordinator/leader/staged.h"
+
+enum {
+    DISCOVERED_MS = 30000, /* a discovered branch is forgotten when no scan has seen it for this long */
+};
+
+static struct discovered_key key_of(const struct txid *id, uint16_t branch, const char *resource)
+{
+    struct discovered_key key = {.id = *id, .branch = branch};
+
+    strncpy(key.resource, resource, NAME_LIMIT); /* pads with zeros */
+    return key;
+}
+
+struct discovered_branch *recovery_find_branch(const struct leader *ld, const struct txid *id, uint16_t branch,
+                                               const char *resource)
+{
+    struct discovered_key key = key_of(id, branch, resource);
+    struct discovered_branch *discovered;
+
+    HASH_FIND(hh, ld->recovery.branches, &key, sizeof key, discovered);
+    return discovered;
+}
+
+static struct discovered_txn *discovered_txn_find(const struct leader *ld, const struct txid *id)
+{
+    struct discovered_txn *t;
+
+    HASH_FIND(hh, ld->recovery.txns, id, sizeof *id, t);
+    return t;
+}
+
+struct discovered_branch *recovery_branches_of(const struct leader *ld, const struct txid *id)
+{
+    const struct discovered_txn *t = discovered_txn_find(ld, id);
+
+    return t == NULL ? NULL : t->branches;
+}
+
+static void discovered_txn_join(struct leader *ld, struct discovered_branch *discovered)
+{
+    struct discovered_txn *t = discovered_txn_find(ld, &discovered->key.id);
+
+    if (t == NULL) {
+        t = leader_alloc(1, sizeof *t);
+        t->id = discovered->key.id;
+        t->since_ms = ld->now;
+        HASH_ADD(hh, ld->recovery.txns, id, sizeof t->id, t);
+    }
+    discovered->parent = t;
+    DL_APPEND(t->branches, discovered);
+}
+
+static void discovered_txn_leave(struct leader *ld, struct discovered_branch *discovered)
+{
+    DL_DELETE(discovered->parent->branches, discovered);
+    if (discovered->parent->branches != NULL)
+        return;
+    HASH_DEL(ld->recovery.txns, discovered->parent);
+    free(discovered->parent->label);
+    free(discovered->parent);
+}
+
+/* Returns whether there is room for another branch of the resource. The table has max_transactions slots. One
+ * resource may use as many of them as it leaves free for the others. So an agent that reports branches without
+ * end cannot keep those of other agents from being finished. The next scan reports a skipped branch again. */
+static bool recovery_has_room(struct leader *ld, const char *resource)
+{
+    size_t n = HASH_COUNT(ld->recovery.branches);
+
+    return n < ld->options.max_transactions &&
+           bindings_get_resource(ld, resource)->n_discovered < ld->options.max_transactions - n;
+}
+
+static struct discovered_branch *recovery_note_branch(struct leader *ld, const struct wire_report *r)
+{
+    struct discovered_branch *discovered = recovery_find_branch(ld, &r->id, r->branch, r->resource);
+
+    if (discovered == NULL) {
+        if (!recovery_has_room(ld, r->resource))
+            return NULL;
+        bindings_get_resource(ld, r->resource)->n_discovered++;
+        discovered = leader_alloc(1, sizeof *discovered);
+        discovered->key = key_of(&r->id, r->branch, r->resource);
+        HASH_ADD(hh, ld->recovery.branches, key, sizeof discovered->key, discovered);
+        discovered_txn_join(ld, discovered);
+    } else {
+        DL_DELETE2(ld->recovery.by_age, discovered, heard_prev, heard_next);
+    }
+    DL_APPEND2(ld->recovery.by_age, discovered, heard_prev, heard_next);
+    naming_keep(ld, &r->id, &discovered->parent->label);
+    discovered->age_ms = r->age_ms;
+    discovered->heard_ms = ld->now;
+    return discovered;
+}
+
+static void discovered_set_check(struct leader *ld, struct discovered_branch *discovered, uint64_t check)
+{
+    ld->recovery.n_held -= discovered->check != 0;
+    discovered->check = check;
+    ld->recovery.n_held += discovered->check != 0;
+}
+
+static void discovered_free(struct leader *ld, struct discovered_branch *discovered)
+{
+    discovered_set_check(ld, discovered, 0);
+    queues_cancel(&discovered->work);
+    bindings_get_resource(ld, discovered->key.resource)->n_discovered--;
+    discovered_txn_leave(ld, discovered);
+    DL_DELETE2(ld->recovery.by_age, discovered, heard_prev, heard_next);
+    HASH_DEL(ld->recovery.branches, discovered);
+    free(discovered->problem);
+    free(discovered);
+}
+
+bool recovery_forget_branch(struct leader *ld, const struct txid *id, uint16_t branch, const char *resource)
+{
+    struct discovered_branch *discovered = recovery_find_branch(ld, id, branch, resource);
+
+    if (discovered != NULL)
+        discovered_free(ld, discovered);
+    return discovered != NULL;
+}
+
+void recovery_forget_ended(struct leader *ld, const struct record *r)
+{
+    const struct flight *flight = flights_ending(ld, r);
+
+    for (size_t i = 0; flight != NULL && i < flight->commit.n; i++)
+        (void)recovery_forget_branch(ld, &flight->id, flight->commit.branches[i].number,
+                                     flight->commit.branches[i].resource);
+}
+
+size_t recovery_collect_branches(const struct leader *ld, const struct txid *id, struct branch_ref *out)
+{
+    size_t n = 0;
+
+    for (const struct discovered_branch *discovered = recovery_branches_of(ld, id);
+         discovered != NULL && n < BRANCH_LIMIT; discovered = discovered->next)
+        out[n++] = (struct branch_ref){.number = (uint16_t)discovered->key.branch,
+                                       .kind = BRANCH_DIRECT,
+                                       .resource = discovered->key.resource};
+    return n;
+}
+
+static struct wire_work_item discovered_item(const struct leader *ld, const struct work *w)
+{
+    const struct discovered_branch *discovered =
+        (const struct discovered_branch *)((const char *)w - offsetof(struct discovered_branch, work));
+
+    (void)ld;
+    return (struct wire_work_item){.kind = discovered->kind,
+                                   .id = discovered->key.id,
+                                   .label = discovered->parent->label,
+                                   .branch = (uint16_t)discovered->key.branch,
+                                   .branch_kind = BRANCH_DIRECT,
+                                   .resource = discovered->key.resource,
+                                   .proof = *discovered->proof != '\0' ? discovered->proof : NULL};
+}
+
+/* Copies the proof, because somebody else may finish the branch, and the record may be gone when the work is
+ * sent. The proof then shows the agent that the branch was finished. */
+static void recovery_hand_out(struct leader *ld, struct discovered_branch *discovered, enum work_kind kind,
+                              enum work_for for_whom)
+{
+    const char *proof = ledger_branch_proof(ld->ledger, &discovered->key.id, (uint16_t)discovered->key.branch,
+                                            discovered->key.resource);
+
+    if (!queues_due(ld, &discovered->work))
+        return;
+    discovered->kind = (uint8_t)kind;
+    snprintf(discovered->proof, sizeof discovered->proof, "%s", proof != NULL ? proof : "");
+    discovered->work.resource = discovered->key.resource;
+    discovered->work.id = &discovered->key.id;
+    discovered->work.for_whom = (uint8_t)for_whom;
+    discovered->work.who = discovered->reporter;
+    discovered->work.item = discovered_item;
+    queues_add(ld, &discovered->work);
+}
+
+/* The operator chose for the server that has the branch. Other agents may reach the right server. */
+static void hand_out_choice(struct leader *ld, struct discovered_branch *discovered)
+{
+    recovery_hand_out(ld, discovered, discovered->choice == VERDICT_COMMIT ? WORK_COMMIT : WORK_ROLLBACK,
+                      FOR_NAMED);
+}
+
+static void propose_abort(struct leader *ld, const struct txid *id, enum origin origin, const char *reason)
+{
+    struct branch_ref branches[BRANCH_LIMIT];
+    const struct flight_start start = {.id = *id,
+                                       .verdict = VERDICT_ABORT,
+                                       .origin = origin,
+                                       .agents_finish = true,
+                                       .n = recovery_collect_branches(ld, id, branches),
+                                       .branches = branches};
+    struct flight *flight;
+
+    if (shares_check(ld, &ld->owners.recovery, start.branches, start.n, NULL) != TX_OK)
+        return;
+    flight = flights_add(ld, &start);
+    flights_reason(flight, "%s", reason);
+    flights_step(ld, flight, COMMIT_CHOSEN);
+}
+
+/* Proposes ABORT if the client has not requested the commit within the transaction's timeout. If the client
+ * still does so later, it gets the logged decision. */
+static void abort_old(struct leader *ld, const struct discovered_branch *discovered)
+{
+    const struct session *s = ledger_session(ld->ledger, discovered->key.id.session);
+    char reason[TEXT_LIMIT + 1];
+
+    if (s == NULL || discovered->age_ms <= s->transaction_timeout_ms)
+        return;
+    snprintf(reason, sizeof reason, "prepared for %llu s without a commit; the transaction's timeout is %u ms",
+             (unsigned long long)(discovered->age_ms / 1000), s->transaction_timeout_ms);
+    propose_abort(ld, &discovered->key.id, ORIGIN_RECOVERY, reason);
+}
+
+/* ◆ Returns whether the transaction began after the restore.
+ *
+ * Normally one branch that began later is enough, because an application requests the commit only when every
+ * branch has done its work. But a parallel commit is requested while the branches prepare, and a branch that
+ * wrote nothing to its own server's tables gets its xid only then. So no branch may have begun earlier, and
+ * agents get time to report all of them.
+ */
+static bool began_later(const struct leader *ld, const struct discovered_branch *discovered)
+{
+    bool later = false;
+
+    if (horizons_has_aborted(ld, &discovered->key.id))
+        return discovered->began != BEGAN_EARLIER;
+    for (const struct discovered_branch *b = discovered->parent->branches; b != NULL; b = b->next) {
+        if (b->began == BEGAN_EARLIER)
+            return false;
+        later = later || b->began == BEGAN_LATER;
+    }
+    return later && ld->now - discovered->parent->since_ms >= ld->options.agent_timeout_ms;
+}
+
+/* Handles a branch whose session is from before a restore. An operator must decide it, and may be doing so
+ * right now. But if the transaction began after the restore, nobody can have decided it, and its client is
+ * refused, so the leader aborts it. Nodes of an older version would ignore that ABORT in the log, so all nodes
+ * must be new enough. */
+static void abort_later(struct leader *ld, struct discovered_branch *discovered, const struct wire_report *r)
+{
+    discovered->began = (uint8_t)horizons_compare(ld, r);
+    if (flights_find(ld, r->id.session, r->id.sequence) != NULL || !began_later(ld, discovered) ||
+        readers_check(ld, RECORD_GRANTS, NULL) != TX_OK)
+        return;
+    propose_abort(ld, &r->id, ORIGIN_INSPECTION,
+                  "its session is from before the restore, and it began after that");
+}
+
+/* ◆ The ledger may have dropped a COMMIT of this transaction. So the abort is presumed only after a check,
+ * begun after this report, has shown that the server has all commits. */
+static void take_forgotten(struct leader *ld, struct discovered_branch *discovered, const struct wire_report *r)
+{
+    uint64_t check = discovered->choice == VERDICT_NONE ? lineage_note_forgotten(ld, r) : 0;
+
+    if (check == 0 || discovered->check == 0)
+        discovered_set_check(ld, discovered, check);
+    if (discovered->choice != VERDICT_NONE)
+        hand_out_choice(ld, discovered);
+    else if (check == 0)
+        recovery_hand_out(ld, discovered, WORK_ROLLBACK, FOR_REPORTER_OR_ANY);
+    else
+        queues_cancel(&discovered->work);
+}
+
+bool recovery_needs_choice(const struct leader *ld, const struct discovered_branch *discovered)
+{
+    return discovered->check != 0 && lineage_problem(ld, discovered->key.resource) != NULL;
+}
+
+bool recovery_choose(struct leader *ld, const struct txid *id, enum verdict verdict)
+{
+    bool has_chosen = false;
+
+    for (struct discovered_branch *b = recovery_branches_of(ld, id); b != NULL; b = b->next) {
+        if (!recovery_needs_choice(ld, b))
+            continue;
+        has_chosen = true;
+        lineage_keep_problem(ld, b->key.resource);
+        b->choice = verdict;
+        discovered_set_check(ld, b, 0);
+        hand_out_choice(ld, b);
+    }
+    return has_chosen;
+}
+
+/* A branch that was seen during a problem is dropped when that is over. It was probably on the other server; if
+ * not, the next scan reports it again. */
+static void release_held(struct leader *ld)
+{
+    struct discovered_branch *b, *next;
+
+    HASH_ITER(hh, ld->recovery.branches, b, next)
+    {
+        if (b->check == 0)
+            continue;
+        if (recovery_needs_choice(ld, b)) {
+            b->is_doubted = true;
+        } else if (b->is_doubted) {
+            discovered_free(ld, b);
+        } else if (lineage_has_passed(ld, b->key.resource, b->check)) {
+            b->work.check = b->check;
+            discovered_set_check(ld, b, 0);
+            recovery_hand_out(ld, b, WORK_ROLLBACK, FOR_CHECKED);
+        }
+    }
+}
+
+void recovery_take_report(struct leader *ld, const struct known_agent *a, const struct wire_report *r)
+{
+    enum ledger_status status = ledger_branch_status(ld->ledger, &r->id);
+    struct flight *flight = flights_find(ld, r->id.session, r->id.sequence);
+    struct commit_branch *b = flight == NULL ? NULL : commit_find(&flight->commit, r->branch, r->resource);
+    struct discovered_branch *discovered = status == STATUS_FOREIGN ? NULL : recovery_note_branch(ld, r);
+
+    if (discovered == NULL)
+        return;
+    memcpy(discovered->reporter, a->name, sizeof discovered->reporter);
+    if (status == STATUS_LOST) {
+        abort_later(ld, discovered, r);
+    } else if (status == STATUS_OPEN) {
+        if (flight == NULL)
+            abort_old(ld, discovered);
+    } else if (status == STATUS_STAGED) {
+        if (b != NULL && commit_staged(&flight->commit))
+            staged_vote(ld, flight, b, r);
+    } else if (flight != NULL && flight->commit.state == COMMIT_RESOLVING && b != NULL &&
+               b->state == BRANCH_FINISHING) {
+        flights_seen(ld, flight, b);
+    } else if (r->id.sequence != TXID_TRIAL && ledger_outcome(ld->ledger, &r->id) == STATUS_FORGOTTEN) {
+        take_forgotten(ld, discovered, r);
+    } else {
+        if (status == STATUS_COMMIT)
+            lineage_note_prepared_again(ld, r);
+        recovery_hand_out(ld, discovered, status == STATUS_COMMIT ? WORK_COMMIT : WORK_ROLLBACK,
+                          FOR_REPORTER_OR_ANY);
+    }
+}
+
+void leader_scan_ended(struct leader *ld, const char *resource, uint64_t asked_ms)
+{
+    struct discovered_branch *discovered, *next;
+
+    DL_FOREACH_SAFE2(ld->recovery.by_age, discovered, next, heard_next)
+    {
+        if (discovered->heard_ms >= asked_ms)
+            return;
+        if (strcmp(discovered->key.resource, resource) == 0 &&
+            ledger_branch_status(ld->ledger, &discovered->key.id) == STATUS_LOST)
+            discovered_free(ld, discovered);
+    }
+}
+
+void recovery_tick(struct leader *ld)
+{
+    if (ld->recovery.n_held > 0)
+        release_held(ld);
+    while (ld->recovery.by_age != NULL && ld->now - ld->recovery.by_age->heard_ms > DISCOVERED_MS)
+        discovered_free(ld, ld->recovery.by_age);
+}
+
+void recovery_clear(struct leader *ld)
+{
+    struct discovered_branch *discovered, *next;
+
+    HASH_ITER(hh, ld->recovery.branches, discovered, next)
+    {
+        discovered_free(ld, discovered);
+    }
+}

@@ -1,0 +1,212 @@
+/* routes: see routes.h. */
+#include "coordinator/leader/routes.h"
+
+#include <string.h>
+
+#include "coordinator/leader/balance.h"
+#include "coordinator/leader/bindings.h"
+#include "coordinator/leader/rendezvous.h"
+
+enum {
+    /* A new leader keeps a branch's commit or rollback this long for a holder that has not connected yet. */
+    HOLDER_APPEAR_MS = 1000,
+    /* After this much silence from the holder, another agent votes. That usually aborts the transaction. */
+    HOLDER_SILENCE_MS = 3000,
+    PREFERRED_TRIES = 3, /* after this many attempts without a report, the agents take turns */
+};
+
+static struct binding *find_named(const struct served_resource *s, const char *name)
+{
+    struct binding *b = s->bindings;
+
+    while (b != NULL && strcmp(b->agent->name, name) != 0)
+        b = b->sibling_next;
+    return b;
+}
+
+/* A dead agent and its replacement may have the same address, so the better state wins. */
+static struct binding *find_holder(const struct leader *ld, const struct served_resource *s,
+                                   const char *address)
+{
+    struct binding *holder = NULL;
+
+    for (struct binding *b = s->bindings; b != NULL; b = b->sibling_next) {
+        if (strcmp(b->agent->address, address) == 0 &&
+            balance_state(ld, b) < (holder != NULL ? balance_state(ld, holder) : AGENT_GONE))
+            holder = b;
+    }
+    return holder;
+}
+
+static struct binding *find_checked(const struct served_resource *s, uint64_t check)
+{
+    struct binding *b = s->bindings;
+
+    while (b != NULL && !(b->check.passed >= check && bindings_is_checked(b)))
+        b = b->sibling_next;
+    return b;
+}
+
+/* Chooses among the agents in the best state. */
+static struct binding *choose_by_hash(const struct leader *ld, const struct served_resource *s,
+                                      const struct work *w)
+{
+    struct binding *best = NULL;
+    enum agent_state best_state = AGENT_GONE;
+
+    for (struct binding *b = s->bindings; b != NULL; b = b->sibling_next) {
+        enum agent_state state = balance_state(ld, b);
+
+        if (state == AGENT_GONE || state > best_state)
+            continue;
+        if (best == NULL || state < best_state ||
+            rendezvous_prefers(w->id, &(struct contender){b->agent->name, balance_weight(b->agent)},
+                               &(struct contender){best->agent->name, balance_weight(best->agent)})) {
+            best = b;
+            best_state = state;
+        }
+    }
+    return best;
+}
+
+static struct binding *choose_any(const struct leader *ld, const struct served_resource *s,
+                                  const struct work *w)
+{
+    struct binding *oldest = bindings_oldest(ld, s);
+
+    return oldest == NULL || bindings_is_service(oldest) ? oldest : choose_by_hash(ld, s, w);
+}
+
+static bool is_new_leader(const struct leader *ld)
+{
+    return ld->now - ld->leading_since < HOLDER_APPEAR_MS;
+}
+
+static struct binding *choose_finisher(const struct leader *ld, const struct served_resource *s,
+                                       const struct work *w)
+{
+    struct binding *holder;
+
+    if (w->who == NULL)
+        return choose_any(ld, s, w);
+    holder = find_holder(ld, s, w->who);
+    if (holder != NULL && balance_is_responsive(ld, holder))
+        return holder;
+    return holder == NULL && is_new_leader(ld) ? NULL : choose_any(ld, s, w);
+}
+
+/* Only the holder can prepare a branch. Another agent can still find out whether it is prepared. */
+static struct binding *choose_voter(const struct leader *ld, const struct served_resource *s,
+                                    const struct work *w)
+{
+    struct binding *holder;
+
+    if (w->who == NULL)
+        return bindings_oldest(ld, s);
+    holder = find_holder(ld, s, w->who);
+    if (holder == NULL)
+        return ld->now - ld->leading_since < APPEAR_MS ? NULL : bindings_first_of(ld, s);
+    if (balance_silence_ms(ld, holder->agent) > HOLDER_SILENCE_MS ||
+        (!holder->up && w->tries >= PREFERRED_TRIES))
+        return bindings_first_of(ld, s);
+    return holder;
+}
+
+/* Agents may reach different servers. One that does not see the branch would report its rollback as done. */
+static struct binding *choose_reporter(const struct leader *ld, const struct served_resource *s,
+                                       const struct work *w)
+{
+    struct binding *reporter = find_named(s, w->who), *any = choose_any(ld, s, w);
+
+    if (reporter == NULL || any == NULL || bindings_is_service(any))
+        return any;
+    return balance_state(ld, reporter) == balance_state(ld, any) ? reporter : any;
+}
+
+struct binding *routes_preferred(const struct leader *ld, const struct served_resource *s, const struct work *w)
+{
+    switch ((enum work_for)w->for_whom) {
+    case FOR_HOLDER_OR_ANY:
+        return choose_finisher(ld, s, w);
+    case FOR_REPORTER_OR_ANY:
+        return choose_reporter(ld, s, w);
+    case FOR_FIRST_OR_ANY:
+    case FOR_FIRST:
+        return bindings_first_of(ld, s);
+    case FOR_CHECKED:
+        return find_checked(s, w->check);
+    case FOR_HOLDER:
+        return choose_voter(ld, s, w);
+    case FOR_NAMED:
+        return find_named(s, w->who);
+    }
+    return NULL;
+}
+
+bool routes_is_doubtful(const struct work *w, const struct known_agent *a)
+{
+    return w->sent_to == a->instance && w->sent_for == (uint32_t)a->number;
+}
+
+static struct binding *find_recipient(const struct served_resource *s, const struct work *w)
+{
+    struct binding *b = s->bindings;
+
+    while (b != NULL && b->agent->instance != w->sent_to)
+        b = b->sibling_next;
+    return b;
+}
+
+static bool goes_round(const struct leader *ld, const struct work *w, const struct binding *preferred)
+{
+    if (w->tries == 0 || w->for_whom > FOR_FIRST_OR_ANY)
+        return false;
+    if (w->is_held && w->who == NULL) /* in MariaDB only the holder can finish it, so each agent must try */
+        return true;
+    return w->stuck || w->tries >= PREFERRED_TRIES || !balance_is_responsive(ld, preferred) ||
+           routes_is_doubtful(w, preferred->agent);
+}
+
+struct binding *routes_next(const struct leader *ld, const struct served_resource *s, const struct work *w)
+{
+    struct binding *preferred = routes_preferred(ld, s, w), *last, *b;
+
+    if (preferred == NULL || !goes_round(ld, w, preferred))
+        return preferred;
+    last = find_recipient(s, w);
+    if (last == NULL || (!balance_is_responsive(ld, last) && balance_is_responsive(ld, preferred)))
+        return preferred;
+    b = last;
+    do {
+        b = b->sibling_next != NULL ? b->sibling_next : s->bindings;
+    } while (b != last && !balance_is_responsive(ld, b));
+    return balance_is_responsive(ld, b) ? b : preferred;
+}
+
+bool routes_is_stranded(const struct leader *ld, const struct served_resource *s, const struct work *w)
+{
+    const struct binding *b = find_recipient(s, w);
+
+    if (b == NULL || balance_is_responsive(ld, b))
+        return false;
+    b = routes_next(ld, s, w);
+    return b != NULL && balance_is_responsive(ld, b);
+}
+
+bool routes_refresh(const struct leader *ld, struct served_resource *s)
+{
+    bool has_changed = s->routed.changes != s->changes || s->routed.is_new_leader != is_new_leader(ld);
+
+    s->routed.changes = s->changes;
+    s->routed.is_new_leader = is_new_leader(ld);
+    for (struct binding *b = s->bindings; b != NULL; b = b->sibling_next) {
+        unsigned state = balance_state(ld, b), weight = balance_weight(b->agent);
+
+        has_changed =
+            has_changed || !b->routed.is_known || b->routed.state != state || b->routed.weight != weight;
+        b->routed.is_known = true;
+        b->routed.state = state;
+        b->routed.weight = weight;
+    }
+    return has_changed;
+}

@@ -1,0 +1,58 @@
+/* suspects: see suspects.h. */
+#include "coordinator/leader/suspects.h"
+
+#include <string.h>
+
+#include "coordinator/leader/naming.h"
+
+static bool branches_followed(const struct decision *decision)
+{
+    enum heuristic decided = decision->verdict == VERDICT_COMMIT ? HEURISTIC_COMMIT : HEURISTIC_ROLLBACK;
+
+    for (size_t i = 0; i < decision->n_branches; i++) {
+        if (decision->branches[i].heuristic != HEURISTIC_NONE && decision->branches[i].heuristic != decided)
+            return false;
+    }
+    return true;
+}
+
+enum suspicion suspects_judge(const struct decision *decision)
+{
+    const char *reason = naming_reason(decision);
+
+    if (decision->heuristic == HEURISTIC_NONE)
+        return SUSPICION_NONE;
+    if (!branches_followed(decision))
+        return SUSPICION_BRANCH;
+    /* Agents report a rollback as heuristic only if they had to commit. So this ABORT was presumed when the
+     * record of a COMMIT was already gone. */
+    if (decision->origin != ORIGIN_OPERATOR)
+        return decision->verdict == VERDICT_COMMIT ? SUSPICION_NONE : SUSPICION_BRANCH;
+    if (decision->verdict == VERDICT_COMMIT)
+        return SUSPICION_FORCED_COMMIT;
+    return reason != NULL && strcmp(reason, REASON_SAFE_ABORT) == 0 ? SUSPICION_NONE : SUSPICION_FORCED_ABORT;
+}
+
+struct suspect_tally {
+    size_t unseen, suspects; /* unseen: heuristic outcomes that the walk has not reached yet */
+};
+
+static bool tally_suspect(void *arg, const struct decision *decision)
+{
+    struct suspect_tally *tally = arg;
+
+    tally->unseen -= decision->heuristic != HEURISTIC_NONE;
+    tally->suspects += suspects_judge(decision) != SUSPICION_NONE;
+    return tally->unseen > 0;
+}
+
+size_t suspects_count(const struct ledger *l)
+{
+    struct ledger_counts n;
+    struct suspect_tally tally = {0};
+
+    ledger_count(l, &n);
+    tally.unseen = n.heuristic;
+    ledger_each_decision(l, tally_suspect, &tally);
+    return tally.suspects;
+}

@@ -1,0 +1,15 @@
+/* transient: states of a leader that pass by themselves, so that an operator's request had better wait. */
+#ifndef ASSENT_TRANSIENT_H
+#define ASSENT_TRANSIENT_H
+
+#include "coordinator/leader/leader.h"
+
+/* Returns whether this node took the lead so recently that agents and nodes may still be connecting to it. */
+bool transient_is_new(const struct leader *ld, uint64_t now);
+/* Returns whether this node is a new leader, and the resource's agent has not connected to it yet. NULL stands
+ * for any resource. Resources that were added under this leader don't count. */
+bool transient_awaits_agent(const struct leader *ld, uint64_t now, uint64_t wall, const char *resource);
+/* Returns whether a change of the keys must wait for other requests to end. */
+bool transient_keys_are_busy(const struct leader *ld);
+
+#endif

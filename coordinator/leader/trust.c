@@ -1,0 +1,155 @@
+/* trust: see trust.h. */
+#include "coordinator/leader/trust.h"
+
+#include <string.h>
+
+/* Keys from this node's file */
+
+/* Proposes adding the key. Returns false if the ledger has it, or if its name belongs to a key with other
+ * rights. */
+static bool trust_propose_key(struct leader *ld, const struct key_entry *entry)
+{
+    struct record r = {.type = RECORD_ADD_KEY,
+                       .key = {.name = entry->name, .roles = (uint8_t)entry->roles, .grant = entry->grant}};
+
+    if (ledger_get_key(ld->ledger, entry->key) != NULL ||
+        !ledger_key_fits(ld->ledger, entry->name, entry->roles, entry->grant))
+        return false;
+    memcpy(r.key.key, entry->key, KEY_SIZE);
+    ld->trust.last_ticket = leader_log(ld, &r);
+    if (ld->trust.first_ticket == 0)
+        ld->trust.first_ticket = ld->trust.last_ticket;
+    return true;
+}
+
+/* The coordinators' keys go first, so that they are in one log entry: a program that has received some of the
+ * coordinators' keys trusts no other coordinator. */
+void trust_begin(struct leader *ld)
+{
+    const struct keyring *file = ld->options.bootstrap;
+
+    ld->trust.is_due = false;
+    for (size_t i = 0; file != NULL && i < file->n; i++)
+        if (file->entries[i].roles & ROLE_COORDINATOR)
+            (void)trust_propose_key(ld, &file->entries[i]);
+    for (size_t i = 0; file != NULL && i < file->n; i++)
+        if ((file->entries[i].roles & ROLE_COORDINATOR) == 0)
+            (void)trust_propose_key(ld, &file->entries[i]);
+}
+
+bool leader_add_operator(struct leader *ld, uint64_t now, const struct key_entry *entry)
+{
+    ld->now = now;
+    return ld->leading && !trust_busy(ld) && trust_propose_key(ld, entry);
+}
+
+void trust_tick(struct leader *ld)
+{
+    if (ld->trust.is_due && ld->trust.last_ticket == 0)
+        trust_begin(ld);
+}
+
+void trust_proposed(struct leader *ld, uint64_t ticket, bool committed)
+{
+    if (ld->trust.last_ticket == 0 || ticket < ld->trust.first_ticket || ticket > ld->trust.last_ticket)
+        return;
+    if (!committed)
+        ld->trust.is_due = true;
+    if (ticket == ld->trust.last_ticket)
+        ld->trust.first_ticket = ld->trust.last_ticket = 0;
+}
+
+void trust_clear(struct leader *ld)
+{
+    ld->trust.is_due = false;
+    ld->trust.first_ticket = ld->trust.last_ticket = 0;
+}
+
+void trust_restored(struct leader *ld)
+{
+    ld->trust.is_due = true;
+    ld->work_dirty = true;
+}
+
+static bool has_pending_key_change(const struct leader *ld)
+{
+    const struct pending_proposal *a;
+
+    DL_FOREACH(ld->pending.proposals, a)
+    {
+        if (a->changes_keys)
+            return true;
+    }
+    return false;
+}
+
+bool trust_busy(const struct leader *ld)
+{
+    return ld->trust.last_ticket != 0 || has_pending_key_change(ld);
+}
+
+/* Keys that clients and agents are sent */
+
+static bool take_node(void *arg, const struct ledger_key *k)
+{
+    struct leader *ld = arg;
+
+    if (k->revoked || (k->roles & ROLE_COORDINATOR) == 0)
+        return true;
+    memcpy(ld->trust.node_keys + ld->trust.n_node_keys++ * KEY_SIZE, k->key, KEY_SIZE);
+    return ld->trust.n_node_keys < NODE_KEY_LIMIT;
+}
+
+void trust_nodes(struct leader *ld, struct wire_nodes *nodes)
+{
+    if (ld->trust.node_keys_version != ledger_keys_version(ld->ledger)) {
+        ld->trust.n_node_keys = 0;
+        ledger_each_key(ld->ledger, take_node, ld);
+        ld->trust.node_keys_version = ledger_keys_version(ld->ledger);
+    }
+    nodes->n_keys = ld->trust.n_node_keys;
+    nodes->keys = ld->trust.node_keys;
+}
+
+void leader_each_stale_peer(struct leader *ld, uint64_t now, uint64_t version,
+                            void (*f)(void *arg, const struct leader_stale_peer *u), void *arg)
+{
+    struct lease *lease, *next;
+    struct known_agent *a, *next_agent;
+
+    ld->now = now;
+    HASH_ITER(hh, ld->leases, lease, next)
+    {
+        const struct session *s = ledger_session(ld->ledger, lease->id);
+
+        if (lease->node_keys_sent < version && s != NULL)
+            f(arg, &(struct leader_stale_peer){lease->id, s->name});
+    }
+    HASH_ITER(hh, ld->agents, a, next_agent)
+    {
+        if (a->node_keys_sent < version && leader_agent_is_alive(ld, a))
+            f(arg, &(struct leader_stale_peer){0, a->name});
+    }
+}
+
+struct client_list {
+    struct leader *ld;
+    size_t n;
+};
+
+static bool take_client(void *arg, const struct ledger_key *k)
+{
+    struct client_list *c = arg;
+
+    if (!k->revoked && (k->roles & ROLE_CLIENT) != 0)
+        c->ld->out.clients[c->n++] = (struct wire_client_key){k->key, k->name};
+    return c->n < KEY_LIMIT;
+}
+
+size_t trust_clients(struct leader *ld)
+{
+    struct client_list c = {.ld = ld};
+
+    ledger_each_key(ld->ledger, take_client, &c);
+    return c.n;
+}

@@ -1,0 +1,24 @@
+/* view_next: says in one sentence what will happen next to a transaction, and who does it. */
+#ifndef ASSENT_VIEW_NEXT_H
+#define ASSENT_VIEW_NEXT_H
+
+#include "coordinator/leader/leader_internal.h"
+
+/* One transaction, as view_transactions.c puts it together for an operator. */
+struct view {
+    struct leader *ld;
+    uint64_t now, wall;
+    const struct flight *flight;
+    const struct decision *decision;
+    const struct session *session;
+    enum ledger_status status;
+    struct leader_transaction t;
+    struct leader_branch branches[BRANCH_LIMIT];
+    char next[512];
+    char label[NAME_LIMIT + 1];
+};
+
+/* Sets t.next. Everything else must be filled in. */
+void view_next(struct view *v);
+
+#endif

@@ -1,0 +1,225 @@
+/* view_resources: shows operators the state of resources, agents and sessions. See leader.h. */
+#include <stdio.h>
+#include <string.h>
+
+#include "coordinator/leader/balance.h"
+#include "coordinator/leader/bindings.h"
+#include "coordinator/leader/denials.h"
+#include "coordinator/leader/lineage.h"
+#include "coordinator/leader/name_clash.h"
+
+static void count_unfinished(struct leader *ld)
+{
+    struct served_resource *s, *next;
+    struct flight *f, *next_flight;
+
+    HASH_ITER(hh, ld->served, s, next)
+    {
+        s->unfinished = 0;
+    }
+    HASH_ITER(hh, ld->flights, f, next_flight)
+    {
+        for (size_t i = 0; i < f->commit.n; i++) {
+            const struct commit_branch *b = &f->commit.branches[i];
+
+            if (b->state != BRANCH_VOTING && b->state != BRANCH_FINISHING)
+                continue;
+            s = bindings_find_resource(ld, b->resource);
+            if (s != NULL)
+                s->unfinished++;
+        }
+    }
+}
+
+struct resource_walk {
+    struct leader *ld;
+    uint64_t now;
+    bool (*f)(void *arg, const struct leader_resource *r);
+    void *arg;
+};
+
+/* Sets r->error to the error of the binding's agent. If it reports none, takes the error of another agent that
+ * could not open the resource. */
+static void view_set_error(const struct leader *ld, const struct served_resource *s,
+                           const struct binding *binding, struct leader_resource *r)
+{
+    const struct binding *other;
+
+    if (binding->error[0] != '\0')
+        r->error = binding->error;
+    DL_FOREACH2(s->bindings, other, sibling_next)
+    {
+        if (r->error == NULL && !other->kind_matches && leader_agent_is_alive(ld, other->agent) &&
+            other->error[0] != '\0')
+            r->error = other->error;
+    }
+}
+
+static uint32_t count_agents(const struct leader *ld, const struct served_resource *s)
+{
+    const struct binding *binding;
+    uint32_t n = 0;
+
+    DL_FOREACH2(s->bindings, binding, sibling_next)
+    {
+        if (binding->agent->availability.stopping && !balance_is_responsive(ld, binding))
+            continue; /* it has announced its stop, and exited */
+        n += leader_agent_is_alive(ld, binding->agent) && binding->kind_matches;
+    }
+    return n;
+}
+
+static bool view_emit_resource(const struct resource_walk *w, struct leader_resource *r)
+{
+    const struct binding *binding;
+    const struct served_resource *s;
+    char lacks[TEXT_LIMIT + 64];
+
+    r->denied = r->error = denials_why(w->ld, r->name);
+    r->lacks = lineage_problem(w->ld, r->name);
+    if (r->lacks != NULL && r->error == NULL) {
+        snprintf(lacks, sizeof lacks, "its server lacks commits: %s; see txadmin doctor", r->lacks);
+        r->error = lacks;
+    }
+    s = bindings_find_resource(w->ld, r->name);
+    if (s == NULL)
+        return w->f(w->arg, r);
+    r->unfinished = s->unfinished;
+    binding = bindings_first_of(w->ld, s);
+    if (binding == NULL)
+        binding = s->bindings; /* no agent is usable, so show the one that connected first */
+    if (binding != NULL) {
+        r->agent = binding->agent->name;
+        r->address = binding->agent->address[0] != '\0' ? binding->agent->address : NULL;
+        r->agents = count_agents(w->ld, s);
+        view_set_error(w->ld, s, binding, r);
+        r->by_registry = binding->by_registry;
+        r->heard_ms = w->now - binding->agent->heard_ms;
+        r->alive = r->heard_ms <= w->ld->options.agent_timeout_ms;
+        r->up = r->alive && binding->up && binding->kind_matches;
+        r->in_doubt = binding->in_doubt;
+        r->oldest_ms = binding->oldest_ms;
+        r->found = binding->found;
+        r->resolved = binding->resolved;
+        r->rate = binding->rate;
+    }
+    return w->f(w->arg, r);
+}
+
+static bool walk_resource(void *arg, const struct ledger_resource *resource)
+{
+    struct leader_resource r = {.name = resource->name,
+                                .kind = resource->kind,
+                                .settings = resource->settings,
+                                .listed = true,
+                                .declared = resource->declared,
+                                .added_ms = resource->added_ms,
+                                .altered_ms = resource->altered_ms};
+
+    return view_emit_resource(arg, &r);
+}
+
+/* Lists resources whose agents expect settings from the ledger, but that no operator has declared. */
+static void walk_undeclared(struct resource_walk *w)
+{
+    const struct served_resource *s, *next;
+
+    HASH_ITER(hh, w->ld->served, s, next)
+    {
+        struct leader_resource r = {.name = s->name};
+
+        if (s->bindings == NULL || !s->bindings->by_registry ||
+            ledger_get_resource(w->ld->ledger, s->name) != NULL)
+            continue;
+        if (!view_emit_resource(w, &r))
+            return;
+    }
+}
+
+/* Lists resources that agents offer without permission, unless they were listed already. */
+static void walk_denied(struct resource_walk *w)
+{
+    const struct denied_resource *n, *next;
+    const struct served_resource *s;
+
+    HASH_ITER(hh, w->ld->denials.by_resource, n, next)
+    {
+        struct leader_resource r = {.name = n->resource};
+
+        s = bindings_find_resource(w->ld, n->resource);
+        if ((s != NULL && s->bindings != NULL) || ledger_get_resource(w->ld->ledger, n->resource) != NULL ||
+            denials_why(w->ld, n->resource) == NULL)
+            continue;
+        if (!view_emit_resource(w, &r))
+            return;
+    }
+}
+
+void leader_each_resource(struct leader *ld, uint64_t now,
+                          bool (*f)(void *arg, const struct leader_resource *r), void *arg)
+{
+    struct resource_walk w = {.ld = ld, .now = now, .f = f, .arg = arg};
+
+    ld->now = now;
+    count_unfinished(ld);
+    ledger_each_resource(ld->ledger, walk_resource, &w);
+    if (ld->leading) {
+        walk_undeclared(&w);
+        walk_denied(&w);
+    }
+}
+
+void leader_each_listed_resource(struct leader *ld, uint64_t now,
+                                 bool (*f)(void *arg, const struct leader_resource *r), void *arg)
+{
+    ld->now = now;
+    ledger_each_resource(ld->ledger, walk_resource,
+                         &(struct resource_walk){.ld = ld, .now = now, .f = f, .arg = arg});
+}
+
+const char *leader_clashing_name(struct leader *ld, uint64_t now)
+{
+    struct known_agent *a, *next;
+
+    ld->now = now;
+    HASH_ITER(hh, ld->agents, a, next)
+    {
+        if (name_clash_exists(ld, a))
+            return a->name;
+    }
+    return NULL;
+}
+
+uint64_t leader_session_silence(const struct leader *ld, uint64_t now, uint64_t session)
+{
+    struct lease *lease = leader_find_lease(ld, session);
+
+    return lease == NULL ? 0 : now - lease->heard_ms;
+}
+
+const char *leader_limit_reached(const struct leader *ld, uint64_t now, uint64_t within_ms)
+{
+    return *ld->limit != '\0' && now - ld->limit_ms < within_ms ? ld->limit : NULL;
+}
+
+const char *leader_server_of(const char *kind)
+{
+    return kind != NULL && strcmp(kind, KIND_SERVICE) == 0 ? "the service itself" : "txagentd for it";
+}
+
+void leader_each_agent(struct leader *ld, uint64_t now, const char *resource,
+                       void (*f)(void *arg, const char *agent), void *arg)
+{
+    const struct served_resource *s;
+    const struct binding *binding;
+
+    ld->now = now;
+    s = bindings_find_resource(ld, resource);
+    if (s == NULL)
+        return;
+    DL_FOREACH2(s->bindings, binding, sibling_next)
+    {
+        if (leader_agent_is_alive(ld, binding->agent))
+            f(arg, binding->agent->name);
+    }
+}

@@ -1,0 +1,431 @@
+/* view_transactions: lists transactions and their branches for operators. See leader.h. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "coordinator/leader/flight.h"
+#include "coordinator/leader/flights.h"
+#include "coordinator/leader/naming.h"
+#include "coordinator/leader/open_txns.h"
+#include "coordinator/leader/recovery.h"
+#include "coordinator/leader/suspects.h"
+#include "coordinator/leader/unprepared.h"
+#include "coordinator/leader/view_next.h"
+
+/* Branches */
+
+/* Returns the branch as it is in the ledger, or NULL. */
+static const struct decision_branch *recorded_branch(const struct view *v, uint16_t number)
+{
+    for (size_t i = 0; v->decision != NULL && i < v->decision->n_branches; i++)
+        if (v->decision->branches[i].number == number)
+            return &v->decision->branches[i];
+    return NULL;
+}
+
+static uint8_t heuristic_of(const struct view *v, uint16_t number)
+{
+    const struct decision_branch *b = recorded_branch(v, number);
+
+    return b != NULL ? b->heuristic : HEURISTIC_NONE;
+}
+
+static const char *finished_name(enum verdict verdict, uint8_t heuristic)
+{
+    if (heuristic != HEURISTIC_NONE)
+        return heuristic_name((enum heuristic)heuristic);
+    return verdict == VERDICT_COMMIT ? "committed" : "rolled back";
+}
+
+static const char *view_branch_state(const struct view *v, const struct commit_branch *b, uint8_t heuristic)
+{
+    bool commit = v->flight->commit.verdict == VERDICT_COMMIT;
+
+    switch ((enum commit_branch_state)b->state) {
+    case BRANCH_VOTING:
+        return "preparing";
+    case BRANCH_VOTED_YES:
+        return b->kind == BRANCH_REMOTE ? "voted yes" : "prepared";
+    case BRANCH_VOTED_READ_ONLY:
+        return "read-only";
+    case BRANCH_VOTED_NO:
+        return "rolled back";
+    case BRANCH_FINISHING:
+        if (heuristic != HEURISTIC_NONE)
+            break;
+        return commit ? "committing" : "rolling back";
+    case BRANCH_DONE:
+        break;
+    }
+    return finished_name(v->flight->commit.verdict, heuristic);
+}
+
+static struct leader_branch *branch_add(struct view *v, uint16_t number, uint8_t kind, const char *resource)
+{
+    struct leader_branch *b = &v->branches[v->t.n_branches++];
+
+    *b = (struct leader_branch){
+        .number = number, .kind = kind, .resource = resource, .heuristic = heuristic_of(v, number)};
+    return b;
+}
+
+static void add_flight_branches(struct view *v)
+{
+    const struct commit *c = &v->flight->commit;
+
+    for (size_t i = 0; i < c->n; i++) {
+        const struct commit_branch *from = &c->branches[i];
+        struct leader_branch *b = branch_add(v, from->number, from->kind, from->resource);
+
+        b->state = view_branch_state(v, from, b->heuristic);
+        if (b->heuristic != HEURISTIC_NONE)
+            b->problem = recorded_branch(v, from->number)->heuristic_text;
+        else if (flight_find_work(v->flight, from) != NULL)
+            b->problem = flight_find_work(v->flight, from)->problem;
+    }
+}
+
+static void add_decision_branches(struct view *v)
+{
+    for (size_t i = 0; i < v->decision->n_branches; i++) {
+        const struct decision_branch *from = &v->decision->branches[i];
+        struct leader_branch *b = branch_add(v, from->number, from->kind, from->resource);
+
+        b->state = v->decision->verdict == VERDICT_STAGED
+                       ? "preparing"
+                       : finished_name(v->decision->verdict, from->heuristic);
+        b->problem = from->heuristic_text;
+    }
+}
+
+static struct leader_branch *branch_find(struct view *v, uint64_t number, const char *resource)
+{
+    for (size_t i = 0; i < v->t.n_branches; i++)
+        if (v->branches[i].number == number && strcmp(v->branches[i].resource, resource) == 0)
+            return &v->branches[i];
+    return NULL;
+}
+
+static bool is_finished(const struct view *v, uint16_t number, const char *resource)
+{
+    const struct commit_branch *b =
+        v->flight == NULL ? NULL : commit_find(&v->flight->commit, number, resource);
+
+    return b != NULL && b->state == BRANCH_DONE;
+}
+
+static const char *discovered_state(const struct view *v)
+{
+    if (v->status == STATUS_OPEN || v->status == STATUS_STAGED || v->status == STATUS_LOST)
+        return "prepared";
+    return v->status == STATUS_COMMIT ? "committing" : "rolling back";
+}
+
+/* Adds what agents' scans saw: the age of a branch that is listed already, or a branch that is not. Skips
+ * finished branches, because the scan saw them before they were finished. */
+static void add_discovered_branches(struct view *v)
+{
+    for (const struct discovered_branch *f = recovery_branches_of(v->ld, &v->t.id); f != NULL; f = f->next) {
+        uint16_t number = (uint16_t)f->key.branch;
+        struct leader_branch *b = branch_find(v, number, f->key.resource);
+
+        if (is_finished(v, number, f->key.resource))
+            continue;
+        if (b == NULL) {
+            if (v->t.n_branches == BRANCH_LIMIT)
+                return;
+            b = branch_add(v, number, BRANCH_DIRECT, f->key.resource);
+            b->state = discovered_state(v);
+        }
+        b->prepared_ms = f->age_ms + (v->now - f->heard_ms);
+        if (v->status == STATUS_LOST)
+            b->state = discovered_state(v);
+        if (b->problem == NULL)
+            b->problem = f->problem;
+    }
+}
+
+/* Adds a branch that only its agent or its client has reported. Returns NULL if it is listed already. */
+static struct leader_branch *add_reported_branch(struct view *v, uint16_t number, uint8_t kind,
+                                                 const char *resource, const char *state)
+{
+    struct leader_branch *b;
+
+    if (v->t.n_branches == BRANCH_LIMIT || branch_find(v, number, resource) != NULL)
+        return NULL;
+    b = branch_add(v, number, kind, resource);
+    b->state = state;
+    return b;
+}
+
+/* Adds the open branches that agents hold. The report may be older than a commit in one phase, or than a
+ * decision that the ledger has dropped. So a presumed abort says nothing about these branches. */
+static void add_unprepared_branches(struct view *v)
+{
+    bool is_aborted = v->decision != NULL && v->decision->verdict == VERDICT_ABORT;
+
+    if (!is_aborted && v->status != STATUS_OPEN && (v->status != STATUS_LOST || v->t.n_branches == 0))
+        return;
+    for (const struct unprepared_branch *u = unprepared_branches_of(v->ld, &v->t.id); u != NULL; u = u->next) {
+        bool is_alive = leader_agent_is_alive(v->ld, u->agent);
+        const char *state = is_aborted ? "rolling back" : is_alive ? "open" : "unknown";
+        struct leader_branch *b = is_aborted && !is_alive
+                                      ? NULL
+                                      : add_reported_branch(v, u->number, BRANCH_REMOTE, u->resource, state);
+
+        if (b != NULL)
+            b->holder = u->agent->name;
+    }
+}
+
+/* Adds the branches that the client has reported for deadlock detection. */
+static void add_client_branches(struct view *v, const char *state)
+{
+    const struct open_txn *t = open_txns_find(v->ld, &v->t.id);
+
+    for (size_t i = 0; t != NULL && i < t->n_branches; i++) {
+        const struct open_branch *b = &t->branches[i];
+
+        (void)add_reported_branch(v, b->number, b->backend != 0 ? BRANCH_DIRECT : BRANCH_REMOTE, b->resource,
+                                  state);
+    }
+}
+
+static bool has_holder(const struct view *v)
+{
+    for (size_t i = 0; i < v->t.n_branches; i++)
+        if (v->branches[i].holder != NULL)
+            return true;
+    return false;
+}
+
+static int compare_branch(const void *pa, const void *pb)
+{
+    const struct leader_branch *a = pa, *b = pb;
+
+    return a->number < b->number ? -1 : a->number > b->number;
+}
+
+/* Transactions */
+
+static void set_decided(struct view *v)
+{
+    const struct decision *decision = v->decision;
+
+    v->t.verdict = decision->verdict;
+    v->t.origin = decision->origin;
+    v->t.heuristic = decision->heuristic;
+    v->t.suspect = suspects_judge(decision) != SUSPICION_NONE;
+    v->t.reason = naming_reason(decision);
+    v->t.age_ms = v->wall > decision->at_ms ? v->wall - decision->at_ms : 0;
+    if (decision->heuristic != HEURISTIC_NONE)
+        v->t.state = "heuristic";
+    else if (decision->ended && !has_holder(v))
+        v->t.state = "finished";
+    else
+        v->t.state = decision->verdict == VERDICT_COMMIT ? "committing" : "aborting";
+}
+
+/* Only the leader has a flight; other nodes know no more than "staged". */
+static void set_staged(struct view *v)
+{
+    v->t.state = v->flight != NULL ? commit_state_name(v->flight->commit.state) : "staged";
+    v->t.origin = v->decision->origin;
+    v->t.age_ms = v->wall > v->decision->at_ms ? v->wall - v->decision->at_ms : 0;
+}
+
+static void set_undecided(struct view *v)
+{
+    v->t.origin = v->flight != NULL ? v->flight->origin : ORIGIN_RECOVERY;
+    if (v->flight != NULL) {
+        v->t.state = commit_state_name(v->flight->commit.state);
+        v->t.age_ms = v->now - v->flight->started_ms;
+        v->t.reason = v->flight->reason;
+    } else if (v->status == STATUS_ABORT) {
+        v->t.state = "aborting";
+        v->t.verdict = VERDICT_ABORT;
+        v->t.reason = "no decision was made before its session was over";
+    } else {
+        v->t.state = "in doubt";
+    }
+    for (size_t i = 0; v->flight == NULL && i < v->t.n_branches; i++)
+        if (v->branches[i].prepared_ms > v->t.age_ms)
+            v->t.age_ms = v->branches[i].prepared_ms;
+}
+
+/* Shows a transaction whose record is dropped, and whose branches are not simply rolled back (lineage.h). */
+static void set_forgotten(struct view *v)
+{
+    for (const struct discovered_branch *f = recovery_branches_of(v->ld, &v->t.id); f != NULL; f = f->next) {
+        struct leader_branch *b = branch_find(v, f->key.branch, f->key.resource);
+
+        if (b != NULL && recovery_needs_choice(v->ld, f)) {
+            b->state = "prepared";
+            v->t.state = "in doubt";
+            v->t.verdict = VERDICT_NONE;
+            v->t.reason = NULL;
+            v->t.left_to_operator = v->t.is_incomplete = true;
+            v->t.lacking_resource = f->key.resource;
+        } else if (b != NULL && f->choice != VERDICT_NONE && v->t.lacking_resource == NULL) {
+            b->state = f->choice == VERDICT_COMMIT ? "committing" : "rolling back";
+            v->t.state = f->choice == VERDICT_COMMIT ? "committing" : "aborting";
+            v->t.verdict = f->choice;
+            v->t.origin = ORIGIN_OPERATOR;
+            v->t.reason = NULL;
+        }
+    }
+}
+
+/* Shows a transaction that has no prepared branch, and has not asked for a decision. */
+static void set_open(struct view *v)
+{
+    const struct open_txn *t = open_txns_find(v->ld, &v->t.id);
+
+    v->t.state = "open";
+    v->t.next = "waits for its application to commit or roll back, and keeps its locks until then";
+    if (t != NULL) {
+        v->t.age_ms = t->age_ms + (v->now - t->heard_ms);
+        v->t.label = *t->name != '\0' ? t->name : NULL;
+        v->t.reason = t->choices > 0 ? t->reason : NULL;
+    }
+    for (const struct unprepared_branch *u = unprepared_branches_of(v->ld, &v->t.id); u != NULL; u = u->next) {
+        if (u->age_ms + (v->now - u->heard_ms) > v->t.age_ms)
+            v->t.age_ms = u->age_ms + (v->now - u->heard_ms);
+        if (v->t.label == NULL && *u->label != '\0')
+            v->t.label = u->label;
+        v->t.next = "waits for its application to commit or roll back, and keeps its locks until then; agents "
+                    "roll its remote branches back when its session ends";
+    }
+}
+
+/* Returns false if nothing is known of the transaction. */
+static bool view_make(struct view *v, const struct txid *id)
+{
+    bool is_unasked, is_open;
+
+    v->t = (struct leader_transaction){.id = *id, .branches = v->branches};
+    v->flight = flights_find(v->ld, id->session, id->sequence);
+    v->decision = ledger_decision(v->ld->ledger, id->session, id->sequence);
+    v->session = ledger_session(v->ld->ledger, id->session);
+    v->status = ledger_branch_status(v->ld->ledger, id);
+    if (v->status == STATUS_FOREIGN)
+        return false;
+    if (v->session != NULL) {
+        v->t.session_known = true;
+        v->t.session_state = v->session->state;
+        v->t.application = v->session->name;
+    }
+    if (v->flight != NULL)
+        add_flight_branches(v);
+    else if (v->decision != NULL)
+        add_decision_branches(v);
+    if (v->decision == NULL || !v->decision->ended)
+        add_discovered_branches(v);
+    is_unasked = v->flight == NULL && v->status == STATUS_OPEN;
+    is_open = is_unasked && v->t.n_branches == 0;
+    add_unprepared_branches(v);
+    if (is_unasked)
+        add_client_branches(v, is_open ? "open" : "unknown");
+    v->t.is_incomplete = is_unasked || (v->status == STATUS_LOST && v->flight == NULL && v->decision == NULL);
+    if (v->t.n_branches > 0)
+        qsort(v->branches, v->t.n_branches, sizeof *v->branches, compare_branch);
+    if (v->decision != NULL && v->decision->verdict == VERDICT_STAGED)
+        set_staged(v);
+    else if (v->decision != NULL)
+        set_decided(v);
+    else
+        set_undecided(v);
+    v->t.label = naming_find(v->ld, id, v->label);
+    v->t.left_to_operator = v->status == STATUS_LOST && v->flight == NULL;
+    set_forgotten(v);
+    view_next(v);
+    if (is_open)
+        set_open(v);
+    return v->flight != NULL || v->decision != NULL || v->t.n_branches > 0;
+}
+
+bool leader_show(struct leader *ld, uint64_t now, uint64_t wall, const struct txid *id,
+                 void (*f)(void *arg, const struct leader_transaction *t), void *arg)
+{
+    struct view v = {.ld = ld, .now = now, .wall = wall};
+
+    if (!view_make(&v, id))
+        return false;
+    f(arg, &v.t);
+    return true;
+}
+
+struct txid_list {
+    struct txid *items; /* owned */
+    size_t n, cap;
+};
+
+static void list_add(struct txid_list *l, const struct txid *id)
+{
+    if (l->n == l->cap) {
+        struct txid *more = leader_alloc(l->cap * 2 + 64, sizeof *more);
+
+        if (l->n > 0)
+            memcpy(more, l->items, l->n * sizeof *more);
+        free(l->items);
+        l->items = more;
+        l->cap = l->cap * 2 + 64;
+    }
+    l->items[l->n++] = *id;
+}
+
+static bool list_decision(void *arg, const struct decision *decision)
+{
+    list_add(arg, &decision->id);
+    return true;
+}
+
+static int compare_txid(const void *pa, const void *pb)
+{
+    const struct txid *a = pa, *b = pb;
+
+    if (a->session != b->session)
+        return a->session < b->session ? -1 : 1;
+    return a->sequence < b->sequence ? -1 : a->sequence > b->sequence;
+}
+
+static void list_all(struct leader *ld, struct txid_list *l)
+{
+    struct flight *f, *next;
+    struct discovered_txn *discovered, *next_txn;
+
+    ledger_each_decision(ld->ledger, list_decision, l);
+    HASH_ITER(hh, ld->flights, f, next)
+    {
+        if (ledger_decision(ld->ledger, f->id.session, f->id.sequence) == NULL)
+            list_add(l, &f->id);
+    }
+    HASH_ITER(hh, ld->recovery.txns, discovered, next_txn)
+    {
+        if (ledger_decision(ld->ledger, discovered->id.session, discovered->id.sequence) == NULL &&
+            flights_find(ld, discovered->id.session, discovered->id.sequence) == NULL)
+            list_add(l, &discovered->id);
+    }
+    for (const struct open_txn *t = ld->deadlocks.open; t != NULL; t = t->hh.next)
+        list_add(l, &t->id);
+    for (const struct unprepared_txn *t = ld->unprepared.txns; t != NULL; t = t->hh.next)
+        list_add(l, &t->id);
+    if (l->n > 0)
+        qsort(l->items, l->n, sizeof *l->items, compare_txid);
+}
+
+void leader_each_transaction(struct leader *ld, uint64_t now, uint64_t wall, const struct txid *after,
+                             bool (*f)(void *arg, const struct leader_transaction *t), void *arg)
+{
+    struct view v = {.ld = ld, .now = now, .wall = wall};
+    struct txid_list list = {0};
+
+    list_all(ld, &list);
+    for (size_t i = 0; i < list.n; i++) {
+        if ((i > 0 && compare_txid(&list.items[i - 1], &list.items[i]) == 0) ||
+            (after != NULL && compare_txid(&list.items[i], after) <= 0))
+            continue;
+        if (view_make(&v, &list.items[i]) && !f(arg, &v.t))
+            break;
+    }
+    free(list.items);
+}

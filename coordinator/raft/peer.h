@@ -1,0 +1,88 @@
+/* peer: the connections between the coordinators of a group. They carry one-way messages, which may be lost,
+ * duplicated or reordered.
+ *
+ * There is one channel that listens, and one to each other node, which is opened for the first message to it. A
+ * message is a request of that channel which is never answered; only the handshake sends replies. Nothing
+ * blocks: a message that the channel does not take at once waits in a queue. It is dropped if the queue is full
+ * or if it waits too long, and Raft repeats it.
+ *
+ * With encryption, a message is accepted only from a trusted coordinator key, which is checked for each
+ * message. A node id belongs to the first key that used it, and to other keys of the same node, as long as that
+ * key is trusted.
+ *
+ * Every message carries its sender's id and address, so the others learn when a node has moved. Nodes regularly
+ * send greetings to all members. From these they learn which nodes are up, and where those listen for
+ * clients. */
+#ifndef ASSENT_PEER_H
+#define ASSENT_PEER_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <uv.h>
+
+#include "libtx/shared/net/channel.h"
+#include "libtx/shared/util/err.h"
+
+enum { PEER_NODES = 16 /* size of the table of other nodes */ };
+
+struct peers;
+
+/* A periodic message that shows other nodes that its sender is up. peer_greet() fills in `id` and `address`. */
+struct peer_greeting {
+    uint64_t id, group, log;
+    uint64_t last_index; /* last index of the sender's log */
+    uint8_t reads;       /* newest version of log records that the sender can read; 0: unknown */
+    const char *address; /* where the sender listens for other nodes */
+    const char *clients; /* where the sender listens for clients */
+};
+
+struct peer_options {
+    uint64_t node_id;
+    const char *listen;  /* NULL: no connections to other nodes; nothing is sent or received */
+    const char *address; /* where other nodes reach this one; borrowed */
+    /* Callbacks for messages of other nodes. They return false if the sender is not part of this group. */
+    bool (*receive)(void *ctx, uint64_t from, const void *data, size_t len);
+    bool (*greeted)(void *ctx, const struct peer_greeting *greeting);
+    /* Receives a message that was sent with peer_note(). `key` is the sender's key, or NULL without encryption.
+     * Returns false if the sender is not part of this group. */
+    bool (*noted)(void *ctx, uint64_t from, const uint8_t *key, const void *data, size_t len);
+    /* Returns whether two trusted keys belong to the same node, as during a key rotation. If this callback is
+     * NULL, they never do. */
+    bool (*one_node)(void *ctx, const uint8_t a[KEY_SIZE], const uint8_t b[KEY_SIZE]);
+    /* Reports a message that uses a node's number with the key of another node. May be NULL. */
+    void (*impersonated)(void *ctx, uint64_t id, const uint8_t key[KEY_SIZE]);
+    void *ctx;
+    const struct channel_security *security; /* borrowed; NULL: clear text */
+};
+
+/* Opens the socket for other nodes. Errors: TX_EINVAL (not an address), TX_EIO (the address is in use or is
+ * not local), TX_ENOMEM. */
+int peers_open(struct peers **out, uv_loop_t *loop, const struct peer_options *options, struct tx_error *e);
+/* Stops receiving. */
+void peers_stop(struct peers *p);
+/* Closes all connections, and frees `p` in a later turn of the loop. */
+void peers_close(struct peers *p);
+
+/* Sends a Raft message to node `to`. Uses the address from which the node was last heard; `address` is the
+ * fallback until then. */
+void peer_send(struct peers *p, uint64_t to, const char *address, const void *data, size_t len);
+/* Like peer_send(), for a message that the receiver passes to its `noted` callback instead of Raft. */
+void peer_note(struct peers *p, uint64_t to, const char *address, const void *data, size_t len);
+/* Closes the connections to all nodes that are not in this list, and forgets their addresses. */
+void peers_keep(struct peers *p, const uint64_t *ids, size_t n);
+/* Returns why the node was unreachable in the last few seconds: a failed handshake, or no common protocol
+ * version. Returns "" if neither happened; the node may still be down. */
+const char *peers_refusal(const struct peers *p, uint64_t id);
+/* Returns the key of the node's last message, or NULL if there was none or it was not encrypted. */
+const uint8_t *peers_key(const struct peers *p, uint64_t id);
+/* Ends all incoming encrypted connections that use this key. */
+void peers_drop(struct peers *p, const uint8_t key[KEY_SIZE]);
+/* Totals since the start. `sent` and `received` are bytes, without the overhead of encryption. */
+struct peer_traffic {
+    uint64_t sent_messages, received_messages, sent, received;
+};
+struct peer_traffic peers_traffic(const struct peers *p);
+void peer_greet(struct peers *p, uint64_t to, const char *address, const struct peer_greeting *greeting);
+
+#endif

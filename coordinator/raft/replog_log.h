@@ -1,0 +1,47 @@
+/* replog_log: the log's entries in memory. They start shortly before the last snapshot. The wal (the log on
+ * disk) borrows their bytes from here while it writes them. */
+#ifndef ASSENT_REPLOG_LOG_H
+#define ASSENT_REPLOG_LOG_H
+
+#include <stddef.h>
+#include <stdint.h>
+
+#include "coordinator/raft/replog_types.h"
+
+struct replog_entry {
+    uint64_t term;
+    uint32_t type; /* an enum raft_entry_type */
+    uint32_t len;
+    uint8_t *data;        /* owned */
+    replog_propose_cb cb; /* callback of the proposal that waits for this entry, or NULL */
+    void *arg;
+};
+
+struct replog_log {
+    struct replog_entry *entries; /* entries[i] has the index first + i */
+    uint64_t first;
+    size_t n, cap;
+    size_t bytes;       /* total size of the entries' data */
+    uint8_t **replaced; /* data of removed entries, which the wal may still be reading */
+    size_t n_replaced;
+};
+
+void replog_log_init(struct replog_log *log);
+void replog_log_release(struct replog_log *log);
+
+/* Index of the last entry; first - 1 if there is none. */
+uint64_t replog_log_last(const struct replog_log *log);
+/* Returns the entry with this index, which must exist. Borrowed until the log changes. */
+struct replog_entry *replog_log_at(const struct replog_log *log, uint64_t index);
+/* Appends an entry. Always takes ownership of e->data. May return TX_ENOMEM. */
+int replog_log_add(struct replog_log *log, const struct replog_entry *e);
+/* Removes all entries from `index` on. The wal may still be writing them, so their data is kept until
+ * replog_log_free_replaced(). May return TX_ENOMEM. */
+int replog_log_truncate(struct replog_log *log, uint64_t index);
+void replog_log_free_replaced(struct replog_log *log);
+/* Removes all entries, keeping their data like replog_log_truncate(). The next entry gets the index `first`. */
+int replog_log_restart(struct replog_log *log, uint64_t first);
+/* Frees all entries before `keep`. The wal must have written them. */
+void replog_log_drop_before(struct replog_log *log, uint64_t keep);
+
+#endif

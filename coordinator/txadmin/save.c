@@ -1,0 +1,164 @@
+/* save: see save.h. */
+#include "coordinator/txadmin/save.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <poll.h>
+#include <sodium.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "libtx/client/peers.h"
+#include "libtx/shared/util/durable.h"
+#include "libtx/shared/util/json.h"
+
+enum {
+    PIECE_COUNT_LIMIT = 1 << 16, /* most pieces that one backup may have */
+    /* The longest pause before a new start. It is random, so that two backups stop replacing each other. */
+    RESTART_PAUSE_MS = 500,
+};
+
+/* Decodes hexadecimal text into `f`, and returns the number of bytes. Returns 0 if the text is malformed or a
+ * write fails; ferror() distinguishes the two. */
+static size_t write_hex(FILE *f, const char *text)
+{
+    size_t n = strlen(text) / 2;
+
+    for (size_t i = 0; i < n; i++) {
+        unsigned char byte;
+
+        if (sodium_hex2bin(&byte, 1, text + 2 * i, 2, NULL, NULL, NULL) != 0 || putc(byte, f) == EOF)
+            return 0;
+    }
+    return n;
+}
+
+static enum exit_status piece_fetch(struct ledger_fetch *fetch, uint64_t at)
+{
+    cJSON *question = caller_question(fetch->verb);
+    enum exit_status status;
+
+    json_add_number(question, "at", at);
+    json_add_number(question, "number", number_of(fetch->answer, "number"));
+    cJSON_Delete(fetch->answer);
+    status = caller_exchange(fetch->arguments, question, &fetch->answer);
+    if (status != EXIT_DONE)
+        return status;
+    fetch->is_dropped = at > 0 && cJSON_GetNumberValue(json_member(fetch->answer, "code")) == TX_EREFUSED &&
+                        call_now_ms() + RESTART_PAUSE_MS < fetch->deadline_ms;
+    if (!fetch->is_dropped)
+        return caller_check(fetch->arguments, &fetch->answer);
+    cJSON_Delete(fetch->answer);
+    fetch->answer = NULL;
+    poll(NULL, 0, (int)randombytes_uniform(RESTART_PAUSE_MS));
+    return EXIT_SILENCE;
+}
+
+enum exit_status save_ledger(void *arg, FILE *f)
+{
+    struct ledger_fetch *fetch = arg;
+    uint64_t at = 0, size = 1;
+
+    for (int i = 0; i < PIECE_COUNT_LIMIT && at < size; i++) {
+        enum exit_status status = at == 0 && fetch->answer != NULL ? EXIT_DONE : piece_fetch(fetch, at);
+        size_t n;
+
+        if (status != EXIT_DONE)
+            return status;
+        size = number_of(fetch->answer, "size");
+        n = write_hex(f, json_text(fetch->answer, "data"));
+        if (n == 0) {
+            if (ferror(f))
+                complain("cannot write the file: %s", strerror(errno));
+            else
+                complain("the coordinator's answer is malformed");
+            return EXIT_REFUSED;
+        }
+        at += n;
+    }
+    if (at >= size)
+        return EXIT_DONE;
+    complain("the ledger has %" PRIu64 " bytes, and only %" PRIu64 " could be fetched", size, at);
+    return EXIT_REFUSED;
+}
+
+/* Refuses an existing path that is not a regular file, because the rename would replace a device or a pipe. */
+static bool may_replace(const char *path)
+{
+    struct stat st;
+
+    if (stat(path, &st) < 0 || S_ISREG(st.st_mode))
+        return true;
+    complain("%s: is not a file", path);
+    return false;
+}
+
+/* Opens a file that only its owner can read: the backup contains enough data to act in a client's session.
+ * Returns NULL with errno set if that fails. */
+static FILE *open_private(const char *path)
+{
+    int fd = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
+    FILE *f = fd >= 0 && fchmod(fd, 0600) == 0 ? fdopen(fd, "w") : NULL;
+
+    if (f == NULL && fd >= 0)
+        close(fd);
+    return f;
+}
+
+static enum exit_status save_rename(const char *part, const char *path)
+{
+    if (rename(part, path) == 0)
+        return EXIT_DONE;
+    complain("cannot rename \"%s\" to \"%s\": %s", part, path, strerror(errno));
+    return EXIT_REFUSED;
+}
+
+static enum exit_status save_sync_name(const char *path)
+{
+    if (durable_sync_name(path) == 0)
+        return EXIT_DONE;
+    complain("%s is written, but a crash may lose it: cannot sync its directory: %s", path, strerror(errno));
+    return EXIT_REFUSED;
+}
+
+enum exit_status save_file(const char *path, enum exit_status (*fill)(void *arg, FILE *f), void *arg)
+{
+    size_t size = strlen(path) + sizeof ".part";
+    char *part = malloc(size);
+    enum exit_status status;
+    FILE *f;
+
+    if (part == NULL) {
+        complain("%s: out of memory", path);
+        return EXIT_REFUSED;
+    }
+    if (!may_replace(path)) {
+        free(part);
+        return EXIT_USAGE;
+    }
+    snprintf(part, size, "%s.part", path);
+    f = open_private(part);
+    if (f == NULL) {
+        complain("%s: %s", part, strerror(errno));
+        free(part);
+        return EXIT_USAGE;
+    }
+    status = fill(arg, f);
+    if ((fflush(f) != 0 || fsync(fileno(f)) != 0) && status == EXIT_DONE) {
+        complain("cannot write the file: %s", strerror(errno));
+        status = EXIT_REFUSED;
+    }
+    fclose(f);
+    if (status == EXIT_DONE)
+        status = save_rename(part, path);
+    if (status == EXIT_REFUSED)
+        complain("%s: no backup was made", path);
+    if (status != EXIT_DONE)
+        unlink(part);
+    free(part);
+    return status == EXIT_DONE ? save_sync_name(path) : status;
+}

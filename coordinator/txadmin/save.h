@@ -1,0 +1,27 @@
+/* save: writes the files of backups and restore points. */
+#ifndef ASSENT_TXADMIN_SAVE_H
+#define ASSENT_TXADMIN_SAVE_H
+
+#include <stdio.h>
+
+#include "coordinator/txadmin/txadmin.h"
+
+/* Lets `fill` write a temporary file, forces it to disk and renames it, so that a file with the given name is
+ * always complete. Only its owner can read it. Prints an error if it fails. If only the final sync of the
+ * directory fails, the file exists. */
+enum exit_status save_file(const char *path, enum exit_status (*fill)(void *arg, FILE *f), void *arg);
+
+struct ledger_fetch {
+    const struct arguments *arguments;
+    const char *verb;     /* the request that fetches one piece */
+    cJSON *answer;        /* the latest piece; the caller frees it, and may preset it to the first piece */
+    uint64_t deadline_ms; /* until this time, by call_now_ms(), the caller will start again if `is_dropped` */
+    /* The coordinator no longer has the ledger, and there is time for a new one. Nothing has been printed. */
+    bool is_dropped;
+};
+
+/* Fetches a backup piece by piece and writes it to `f`. This is a callback for save_file(); `arg` is a struct
+ * ledger_fetch. */
+enum exit_status save_ledger(void *arg, FILE *f);
+
+#endif

@@ -1,0 +1,146 @@
+/* setup: the parts of the verb setup, which turns a fresh installation into a working single node.
+ *
+ * Every step keeps what an earlier run has made, so the operator can repeat the verb after a failure, or to add
+ * a database. Functions that return an int return 0, or an error code with the cause and the remedy in `e`.
+ */
+#ifndef ASSENT_SETUP_H
+#define ASSENT_SETUP_H
+
+#include <limits.h>
+#include <stdio.h>
+#include <sys/types.h>
+
+#include "coordinator/txadmin/txadmin.h"
+#include "libtx/shared/net/keys.h"
+#include "libtx/shared/util/pairs.h"
+
+enum {
+    SETUP_DIRECTORY_LIMIT = 255, /* longest path of the node's directory, in bytes */
+    SETUP_PASSWORD_SIZE = 65,
+    SETUP_TEXT_SIZE = PAIR_VALUE_SIZE, /* buffer size for an option, a typed answer or a setting */
+};
+
+#define SETUP_SYSTEM_DIRECTORY "/etc/assent"
+#define SETUP_AGENT_ROLE "assent_agent"
+#define SETUP_EXAMPLE "'bank_a postgresql host=localhost dbname=bank'"
+
+struct setup_database {
+    char name[NAME_LIMIT + 1];
+    char kind[16];
+    bool is_mariadb;
+    char settings[SETUP_TEXT_SIZE];     /* the operator's connection settings, as keyword=value pairs */
+    char resolved[3 * SETUP_TEXT_SIZE]; /* the same after their defaults: the user, and a PostgreSQL service */
+    char password[SETUP_TEXT_SIZE];     /* from the service or the passfile; empty if they have none */
+};
+
+struct setup_owner {
+    uid_t uid;
+    gid_t gid;
+};
+
+/* With this owner, a file stays with the user who runs setup. */
+#define SETUP_CALLER ((struct setup_owner){(uid_t)-1, (gid_t)-1})
+
+struct setup {
+    const struct setup_options *options;
+    bool is_system;                            /* the node uses /etc/assent and systemd */
+    char directory[SETUP_DIRECTORY_LIMIT + 1]; /* an absolute path */
+    struct setup_owner coordinator, agent, person;
+    struct setup_database databases[SETUP_DATABASE_LIMIT];
+    size_t n_databases;
+    char resources[KEY_GRANT_LIMIT + 1]; /* the databases' names, separated by commas */
+    char applications[SETUP_TEXT_SIZE];
+    FILE *progress; /* for progress messages: stdout, or stderr if stdout carries JSON or SQL */
+    unsigned start_timeout_ms;
+};
+
+/* plan.c: the databases and applications to set up */
+
+/* Fills in the databases and applications from the options, and asks on a terminal for what is missing. */
+int setup_read_plan(struct setup *s, struct tx_error *e);
+
+/* connection.c: connection settings */
+
+/* Returns the keyword's last value in `out`, or `otherwise` if that is missing or empty. */
+const char *setup_find_pair(const char *pairs, const char *keyword, const char *otherwise,
+                            char out[SETUP_TEXT_SIZE]);
+/* The same for the settings with which the agent will connect. */
+const char *setup_database_value(const struct setup_database *d, const char *keyword, const char *otherwise,
+                                 char out[SETUP_TEXT_SIZE]);
+void setup_put_pair(FILE *f, const char *keyword, const char *value);
+/* Like setup_put_pair(), but makes a file's name absolute, because the agent has another working directory. */
+void setup_put_setting(FILE *f, const char *keyword, const char *value);
+/* Terminates the text and closes a stream from fmemopen(). Fails if the text did not fit into its `size`. */
+int setup_close_text(FILE *f, size_t size, struct tx_error *e);
+bool setup_is_loopback(const char *host);
+/* Whether to log in through the socket of a local server. In a default installation the superuser has no other
+ * way in. */
+bool setup_may_use_socket(const struct setup *s, const char *path);
+/* Removes the environment variables that could lead a client or the agent to another server or database. */
+void setup_forget_servers(void);
+/* Removes those with the administrator's credentials, which an agent that setup starts would inherit. */
+void setup_forget_logins(void);
+
+/* client_postgresql.c, client_mariadb.c. They change the environment, so no other thread may run yet. */
+
+/* Fill in the database's settings, resolved settings and password from the operator's text. */
+int setup_read_postgresql(const struct setup *s, struct setup_database *d, const char *text,
+                          struct tx_error *e);
+int setup_read_mariadb(struct setup_database *d, const char *text, struct tx_error *e);
+/* Run the script as the administrator. */
+int setup_run_psql(const struct setup *s, const struct setup_database *d, FILE *script, struct tx_error *e);
+int setup_run_mariadb(const struct setup *s, const struct setup_database *d, FILE *script, struct tx_error *e);
+
+/* files.c: the node's directory. `name` is a file in it. */
+
+/* Checks that a value fits into a settings file. `what` names it in the message. */
+int setup_check_text(const char *what, const char *text, struct tx_error *e);
+/* The same for text from setup_put_pair(), which may also contain double quotes. */
+int setup_check_pairs(const char *what, const char *text, struct tx_error *e);
+/* Writes the text in single quotes, as libpq's settings, psql's \set and MariaDB read it. */
+void setup_quote(FILE *f, const char *text);
+const char *setup_path(const struct setup *s, const char *name, char out[PATH_MAX]);
+bool setup_has_file(const struct setup *s, const char *name);
+/* Replaces the file atomically and durably. An existing file keeps its owner and mode. */
+int setup_write_file(const struct setup *s, const char *name, const char *text, mode_t mode,
+                     struct setup_owner owner, struct tx_error *e);
+/* Reads a daemon's setting. Leaves `out` unchanged if the file or the setting is missing. */
+int setup_read_setting(const struct setup *s, const char *name, const char *key, char out[SETUP_TEXT_SIZE],
+                       struct tx_error *e);
+/* Sets s->resources to all databases in the agent's settings, including those of earlier runs. */
+int setup_read_resources(struct setup *s, struct tx_error *e);
+/* Replaces or appends a daemon's setting, and keeps all other lines. */
+int setup_write_setting(const struct setup *s, const char *name, const char *key, const char *value,
+                        struct tx_error *e);
+
+/* node.c: keys, passwords and settings */
+
+/* Finds the directory and the users. Refuses a node that setup did not create. */
+int setup_open_node(struct setup *s, struct tx_error *e);
+/* Reads the agent's password for this kind of database, and creates it the first time. */
+int setup_load_password(const struct setup *s, const struct setup_database *d, char out[SETUP_PASSWORD_SIZE],
+                        struct tx_error *e);
+int setup_create_keys(const struct setup *s, struct tx_error *e);
+int setup_configure(const struct setup *s, struct tx_error *e);
+
+/* sql.c */
+
+/* Runs the database's setup SQL with its own client program, or prints the SQL. */
+int setup_prepare_database(const struct setup *s, const struct setup_database *d, struct tx_error *e);
+
+/* programs.c */
+
+/* Finds a file of this installation. Both directories are relative to that of txadmin: one for an installed
+ * txadmin, one for the build tree. */
+int setup_find_file(const char *installed, const char *built, const char *name, char out[PATH_MAX],
+                    struct tx_error *e);
+/* Runs a program from PATH, with `input` as its standard input, or txadmin's own if that is NULL. Fails unless
+ * it exits with 0. */
+int setup_run_program(const struct setup *s, const char *const *argv, FILE *input, struct tx_error *e);
+/* Returns the output of a program from PATH, or NULL if it fails. The caller closes the stream. */
+FILE *setup_capture_program(const char *const *argv);
+/* Starts the daemon and waits until it is ready. A daemon that already runs is left alone, unless `restart` is
+ * set. */
+int setup_start_daemon(const struct setup *s, const char *daemon, bool restart, struct tx_error *e);
+
+#endif

@@ -1,0 +1,116 @@
+/* text: prints errors, formats values and asks for confirmations. See txadmin.h. */
+#include <inttypes.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "coordinator/txadmin/txadmin.h"
+#include "libtx/shared/util/json.h"
+#include "libtx/shared/util/utf8.h"
+
+static char last_complaint[1024];
+
+void complain(const char *format, ...)
+{
+    char line[sizeof last_complaint];
+    va_list args;
+
+    va_start(args, format);
+    utf8_vformat(last_complaint, sizeof last_complaint, format, args);
+    va_end(args);
+    memcpy(line, last_complaint, sizeof line);
+    utf8_make_line(line);
+    fprintf(stderr, "txadmin: %s\n", line);
+}
+
+const char *complaint(void)
+{
+    return last_complaint;
+}
+
+void clean_texts(cJSON *answer)
+{
+    cJSON *child;
+
+    if (cJSON_IsString(answer))
+        utf8_make_line(answer->valuestring);
+    cJSON_ArrayForEach(child, answer)
+    {
+        clean_texts(child);
+    }
+}
+
+uint64_t number_of(const cJSON *o, const char *name)
+{
+    return json_number(json_member(o, name), 0);
+}
+
+const char *or_dash(const char *text)
+{
+    return *text != '\0' ? text : "-";
+}
+
+/* Returns one of eight buffers in turn, so that one printf can use several results. */
+static char *scratch(size_t *size)
+{
+    static char texts[8][64];
+    static unsigned next;
+
+    *size = sizeof texts[0];
+    return texts[next++ % 8];
+}
+
+const char *age_text(uint64_t ms)
+{
+    uint64_t s = ms / 1000;
+    size_t size;
+    char *out = scratch(&size);
+
+    if (ms < 1000)
+        snprintf(out, size, "%" PRIu64 "ms", ms);
+    else if (s < 60)
+        snprintf(out, size, "%" PRIu64 "s", s);
+    else if (s < 3600)
+        snprintf(out, size, "%" PRIu64 "m%02" PRIu64 "s", s / 60, s % 60);
+    else if (s < 86400)
+        snprintf(out, size, "%" PRIu64 "h%02" PRIu64 "m", s / 3600, s / 60 % 60);
+    else
+        snprintf(out, size, "%" PRIu64 "d%" PRIu64 "h", s / 86400, s / 3600 % 24);
+    return out;
+}
+
+const char *count_text(uint64_t n, const char *what)
+{
+    size_t size;
+    char *out = scratch(&size);
+
+    snprintf(out, size, "%" PRIu64 " %s%s", n, what, n == 1 ? "" : "s");
+    return out;
+}
+
+enum exit_status confirm_possible(void)
+{
+    if (isatty(STDIN_FILENO))
+        return EXIT_DONE;
+    complain("this verb asks for confirmation, and there is no terminal to ask on; add --yes");
+    return EXIT_USAGE;
+}
+
+enum exit_status confirm_word(const char *question, const char *word)
+{
+    char answer[16] = "";
+
+    printf("\n%s\nType \"%s\" to go on: ", question, word);
+    fflush(stdout);
+    if (fgets(answer, sizeof answer, stdin) != NULL && strcspn(answer, "\n") == strlen(word) &&
+        strncmp(answer, word, strlen(word)) == 0 && strchr(answer, '\n') != NULL)
+        return EXIT_DONE;
+    complain("nothing was done");
+    return EXIT_REFUSED;
+}
+
+enum exit_status confirm(const char *question)
+{
+    return confirm_word(question, "yes");
+}

@@ -1,0 +1,401 @@
+/* call: see call.h. This file starts, steps and ends one call. */
+#include "libtx/client/call_inside.h"
+
+#include <assert.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+int calls_new(struct calls **out, const char *coordinators, const struct security *security, struct tx_error *e)
+{
+    struct calls *cs = calloc(1, sizeof *cs);
+    int rc;
+
+    if (cs == NULL)
+        return err_set(e, TX_ENOMEM, "out of memory");
+    pthread_mutex_init(&cs->mutex, NULL);
+    TAILQ_INIT(&cs->asleep);
+    TAILQ_INIT(&cs->idle);
+    buf_init(&cs->many);
+    cs->security = security;
+    trusted_init(&cs->trusted, security);
+    rc = calls_dial(cs, coordinators, e);
+    if (rc != TX_OK) {
+        calls_free(cs);
+        return rc;
+    }
+    cs->leader = cs->peers[0];
+    /* Spreads the clients' first look-ups over the coordinators. */
+    cs->turn = cs->peers[call_now_ms() % cs->n_peers];
+    *out = cs;
+    return TX_OK;
+}
+
+void calls_free(struct calls *cs)
+{
+    if (cs == NULL)
+        return;
+    for (size_t i = 0; i < cs->n_peers; i++) {
+        channel_close(&cs->peers[i]->channel);
+        free(cs->peers[i]);
+    }
+    waiters_free(&cs->idle);
+    buf_release(&cs->many);
+    pthread_mutex_destroy(&cs->mutex);
+    free(cs);
+}
+
+void calls_set_commit_delay(struct calls *cs, enum commit_delay delay)
+{
+    cs->siblings.delay = delay;
+}
+
+/* Reads /proc/stat without the mutex, because reading it takes long on a machine with many processors. */
+static void calls_sample_load(struct calls *cs)
+{
+    struct processor_ticks ticks = siblings_read_ticks();
+
+    calls_lock(cs);
+    siblings_take_sample(&cs->siblings, ticks);
+    calls_unlock(cs);
+}
+
+void calls_expect_decision(struct calls *cs, struct waiter *w)
+{
+    bool has_company, needs_sample;
+    uint64_t now;
+
+    if (w == NULL || cs->siblings.delay == COMMIT_DELAY_OFF)
+        return;
+    calls_lock(cs);
+    now = call_now_ms();
+    has_company = siblings_add(&cs->siblings, &w->sibling, now) || cs->leader->slow.in_flight != 0;
+    needs_sample = has_company && siblings_claim_sample(&cs->siblings, now);
+    calls_unlock(cs);
+    if (needs_sample)
+        calls_sample_load(cs);
+}
+
+void calls_expect_no_decision(struct calls *cs, struct waiter *w)
+{
+    if (w == NULL || !w->sibling.is_preparing) /* only the waiter's own thread changes this flag */
+        return;
+    calls_lock(cs);
+    (void)siblings_remove(&w->sibling);
+    peer_offer_batches(cs, cs->leader, call_now_ms());
+    calls_unlock(cs);
+}
+
+unsigned calls_generation(struct calls *cs, struct peer *p)
+{
+    unsigned generation;
+
+    calls_lock(cs);
+    calls_look(cs, p, call_now_ms());
+    generation = p->contact.generation;
+    calls_unlock(cs);
+    return generation;
+}
+
+bool calls_speaks_older(struct calls *cs, struct peer *p, uint8_t version)
+{
+    bool is_older;
+
+    calls_lock(cs);
+    is_older = p->contact.version != 0 && p->contact.version < version;
+    if (is_older) { /* the connection may be a new one by now */
+        calls_look(cs, p, call_now_ms());
+        is_older = p->contact.version != 0;
+    }
+    calls_unlock(cs);
+    return is_older;
+}
+
+/* Starting, advancing and ending a call */
+
+static int call_encode(struct call *c, const struct wire_message *m, size_t limit, struct tx_error *e)
+{
+    int rc = wire_encode(m, &c->request);
+
+    if (rc == TX_OK && c->request.len > limit)
+        rc = TX_ETOOBIG;
+    if (rc == TX_OK)
+        return TX_OK;
+    buf_release(&c->request);
+    return err_set(e, rc, "%s message: %s", wire_type_name(m->type), tx_strerror(rc));
+}
+
+/* Returns whether the request may free something that other calls wait for, such as a database connection. Such
+ * a request must not queue behind them for a slot. A branch's first statement can queue safely, because the
+ * branch holds no database connection yet. */
+static bool call_frees(const struct wire_message *m)
+{
+    switch (m->type) {
+    case WIRE_DECIDE:
+    case WIRE_HEARTBEAT:
+    case WIRE_CLOSE_SESSION:
+    case WIRE_FINISH:
+    case WIRE_LOCK:
+        return true;
+    case WIRE_HOLD:
+        return m->hold.n_resources == 0;
+    case WIRE_EXEC:
+    case WIRE_EXEC_BINARY:
+        return m->exec.number > 1;
+    default:
+        return false;
+    }
+}
+
+static bool decision_awaits_agents(const struct wire_decide *d)
+{
+    for (size_t i = 0; i < d->n_branches; i++) {
+        if (d->branches[i].kind != BRANCH_DIRECT)
+            return true;
+    }
+    return d->wait != WAIT_DECIDED;
+}
+
+static enum call_route call_choose_route(const struct wire_message *m, const struct waiter *w)
+{
+    if (m->type == WIRE_OUTCOME)
+        return ROUTE_ANY;
+    if (w == NULL || m->type != WIRE_DECIDE)
+        return ROUTE_ALONE;
+    if (!decision_awaits_agents(&m->decide))
+        return ROUTE_QUICK_BATCH;
+    return w->sibling.is_preparing ? ROUTE_SLOW_BATCH : ROUTE_ALONE;
+}
+
+int call_start(struct call *c, struct calls *cs, struct waiter *w, const struct wire_message *m,
+               struct peer *agent, enum wire_type want, uint64_t deadline_ms, struct tx_error *e)
+{
+    uint64_t now = call_now_ms();
+    int rc;
+
+    memset(c, 0, sizeof *c);
+    rc = call_encode(c, m, agent != NULL ? ROWS_LIMIT : MESSAGE_LIMIT, e);
+    if (rc != TX_OK)
+        return rc;
+    c->calls = cs;
+    c->waiter = w;
+    c->want = want;
+    c->agent = agent;
+    c->route = agent != NULL ? ROUTE_ALONE : call_choose_route(m, w);
+    c->slot = w == NULL ? SLOT_ON_RESEND : call_frees(m) ? SLOT_NONE : SLOT_NEEDED;
+    c->started_ms = now;
+    c->deadline_ms = deadline_ms;
+    call_begin_parts(c, m);
+    c->pause_ms = call_first_pause_ms(c);
+    if (m->type == WIRE_LOCK &&
+        (m->lock.request.op == LOCK_AWAIT_GRANT || m->lock.request.op == LOCK_AWAIT_LOSS))
+        c->held_ms = LOCK_WATCH_MS;
+    c->election_ms = CALL_SHORT_MS;
+    calls_lock(cs);
+    c->id = calls_number(cs);
+    LIST_INSERT_HEAD(&cs->pending[c->id % CALL_BUCKETS], c, pending);
+    if (w != NULL && siblings_remove(&w->sibling))
+        c->delay_until_ms = now + SIBLINGS_WAIT_MS;
+    call_place(c, agent != NULL ? agent : c->route == ROUTE_ANY ? calls_turn(cs, now) : cs->leader, now);
+    peer_offer_batches(cs, cs->leader, now);
+    calls_unlock(cs);
+    return TX_OK;
+}
+
+/* Returns a coordinator that reported that there is no leader; NULL: none did. */
+static const struct peer *call_leaderless(const struct calls *cs)
+{
+    for (size_t i = 0; i < cs->n_peers; i++) {
+        if (cs->peers[i]->kind == PEER_COORDINATOR && cs->peers[i]->leaderless)
+            return cs->peers[i];
+    }
+    return NULL;
+}
+
+/* Omits the numbers if they are not the group's: the client knows a single address, or reaches the nodes only
+ * through a load balancer. */
+static void calls_explain_no_majority(const struct calls *cs, char *out, size_t size)
+{
+    size_t n_nodes = 0, n_answering = 0;
+
+    for (size_t i = 0; i < cs->n_peers; i++) {
+        struct peer *p = cs->peers[i];
+
+        if (p->kind != PEER_COORDINATOR || p->is_unlisted)
+            continue;
+        n_nodes++;
+        n_answering += p->silent_ms == 0 && channel_ready(&p->channel);
+    }
+    if (n_nodes > 1 && n_answering > 0)
+        snprintf(out, size, " (no majority: %zu of %zu answered)", n_answering, n_nodes);
+    else
+        snprintf(out, size, " (no majority)");
+}
+
+/* Lists why the call failed at each peer. Silent peers come first, because the text may be cut off.
+ */
+static void call_list(const struct call *c, char *list, size_t size)
+{
+    const struct calls *cs = c->calls;
+    size_t n = 0;
+
+    for (int answers = 0; answers <= 1; answers++) {
+        for (size_t i = 0; i < cs->n_peers && n < size; i++) {
+            const struct peer *p = cs->peers[i];
+
+            if ((c->agent != NULL ? p == c->agent : p->kind == PEER_COORDINATOR) && p->answers == answers)
+                n += (size_t)snprintf(list + n, size - n, "%s%s (%s)", n > 0 ? ", " : "", p->contact.address,
+                                      peer_why(p));
+        }
+    }
+}
+
+/* Sets the error of a call that has reached its deadline, for example "no coordinator answered within 5000 ms:
+ * tcp://a:1 (cannot be reached), tcp://b:1 (no answer)". */
+static void call_give_up(struct call *c, uint64_t now)
+{
+    const struct calls *cs = c->calls;
+    bool leaderless = c->agent == NULL && call_leaderless(cs) != NULL;
+    char list[sizeof c->error.msg] = "", majority[80] = "";
+
+    call_list(c, list, sizeof list);
+    if (leaderless)
+        calls_explain_no_majority(cs, majority, sizeof majority);
+    err_set(&c->error, c->sent ? TX_ETIMEOUT : TX_EUNREACHABLE, "no %s within %llu ms%s: %s",
+            c->agent != NULL ? "agent answered"
+            : leaderless     ? "leader answered"
+                             : "coordinator answered",
+            (unsigned long long)(now - c->started_ms), majority, list);
+}
+
+/* Returns true if every peer that could take the call rejects this program's key or is not trusted. A rejection
+ * from before this call may be outdated, so the call waits for another handshake first. */
+static bool call_denied(const struct call *c, uint64_t now)
+{
+    const struct calls *cs = c->calls;
+    bool denied = !cs->admitted || now - c->started_ms >= CALL_DENIED_MS;
+
+    if (c->agent != NULL)
+        return now - c->started_ms >= CALL_DENIED_AGENT_MS && peer_denies(cs, c->agent, now);
+    for (size_t i = 0; i < cs->n_peers && denied; i++)
+        denied = cs->peers[i]->kind != PEER_COORDINATOR || peer_denies(cs, cs->peers[i], now);
+    return denied;
+}
+
+static void call_deny(struct call *c)
+{
+    char list[sizeof c->error.msg] = "";
+
+    call_list(c, list, sizeof list);
+    err_set(&c->error, TX_EDENIED, "the handshake failed with %s: %s",
+            c->agent != NULL ? "the agent" : "every coordinator", list);
+}
+
+/* Returns true if the call waits for a coordinator whose connection has broken, so that no answer can come. */
+static bool call_cut_off(struct call *c, uint64_t now)
+{
+    if (c->state != CALL_UNDER_WAY || c->agent != NULL || now < c->look_ms)
+        return false;
+    c->look_ms = now + CALL_LOOK_MS;
+    return !channel_ready(&c->at->channel);
+}
+
+bool call_step(struct call *c)
+{
+    uint64_t now = call_now_ms();
+    bool over;
+
+    calls_lock(c->calls);
+    if (c->state != CALL_DONE && now >= c->deadline_ms) {
+        call_give_up(c, now);
+        call_finish(c, now);
+    } else if (c->state != CALL_DONE && call_denied(c, now)) {
+        call_deny(c);
+        call_finish(c, now);
+    }
+    if (c->state != CALL_DONE && (now >= c->again_ms || call_cut_off(c, now)))
+        call_again(c, now);
+    over = c->state == CALL_DONE;
+    calls_unlock(c->calls);
+    return over;
+}
+
+bool call_has_left(const struct call *c)
+{
+    bool sent;
+
+    calls_lock(c->calls);
+    sent = c->sent;
+    calls_unlock(c->calls);
+    return sent;
+}
+
+uint64_t call_due_ms(const struct call *c)
+{
+    uint64_t due;
+
+    calls_lock(c->calls);
+    due = c->state == CALL_DONE ? UINT64_MAX : c->again_ms < c->deadline_ms ? c->again_ms : c->deadline_ms;
+    if (c->state == CALL_UNDER_WAY && c->agent == NULL && c->look_ms < due)
+        due = c->look_ms;
+    calls_unlock(c->calls);
+    return due;
+}
+
+int call_result(struct call *c, const struct wire_message **reply, struct tx_error *e)
+{
+    assert(c->state == CALL_DONE);
+    if (c->error.code != TX_OK) {
+        if (e != NULL)
+            *e = c->error;
+        return c->error.code;
+    }
+    *reply = &c->reply;
+    return TX_OK;
+}
+
+int call_decode_result(const struct call *c, struct wire_message *reply, struct wire_scratch *scratch)
+{
+    assert(c->state == CALL_DONE);
+    return c->error.code != TX_OK ? c->error.code
+                                  : wire_decode(reply, c->message.data, c->message.len, scratch, NULL);
+}
+
+void call_end(struct call *c)
+{
+    struct calls *cs = c->calls;
+
+    if (cs == NULL)
+        return;
+    calls_lock(cs);
+    if (c->state != CALL_DONE) {
+        LIST_REMOVE(c, pending);
+        call_drop_parts(c);
+        call_leave(c, call_now_ms());
+    }
+    calls_unlock(cs);
+    if (c->message.data != NULL)
+        channel_release(&c->message);
+    buf_release(&c->request);
+    free(c->fetched);
+    c->calls = NULL;
+}
+
+int call_sync(struct call *c, struct calls *cs, const struct wire_message *m, struct peer *agent,
+              enum wire_type want, uint64_t deadline_ms, const struct wire_message **reply, struct tx_error *e)
+{
+    struct waiter *w = calls_waiter_take(cs);
+    int rc;
+
+    c->calls = NULL;
+    if (w == NULL)
+        return err_set(e, TX_ENOMEM, "out of memory or file descriptors");
+    rc = call_start(c, cs, w, m, agent, want, deadline_ms, e);
+    if (rc == TX_OK) {
+        while (!call_step(c))
+            calls_wait(cs, w, NULL, 0, call_due_ms(c));
+        rc = call_result(c, reply, e);
+    }
+    calls_waiter_give(cs, w);
+    return rc;
+}

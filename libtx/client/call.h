@@ -1,0 +1,181 @@
+/* call: sends requests to coordinators and agents, for many threads at once. Each call gets one answer.
+ *
+ * A call is one encoded request. It is resent, always with the same content and number, until its answer
+ * arrives or its deadline is over. It goes to the coordinator that leads. If a follower answers, it goes to the
+ * leader that the follower names; while none answers, it goes to each coordinator in turn. A look-up of an
+ * outcome goes to each coordinator in turn from the start, because any of them may know. A coordinator that
+ * gave no answer recently, or whose connection broke, is skipped while there are others. The list of
+ * coordinators is the configured one plus those that the leader reports.
+ *
+ * Every connection begins with a handshake (channel.h), and a call waits until one is ready. While any thread
+ * polls, the client keeps connections to all coordinators ready. A restarted coordinator does not know the old
+ * connection any more: whatever was sent on it is resent as soon as there is a new one.
+ *
+ * Decisions that many threads ask for at the same time go in batches (wire_many.h): while one batch is in
+ * flight, new requests gather for the next one. On a busy machine they also wait for threads that are
+ * about to ask (siblings.h). A lone request is never delayed. Decisions about remote branches take longer. So
+ * they have batches of their own, and gather only on a busy machine.
+ *
+ * A large statement or reply travels in parts (wire_part.h). A connection carries one part at a time, and large
+ * calls take turns. So a small call waits for one part at most.
+ *
+ * There is no I/O thread. A thread that waits for an answer polls the sockets if no other thread does. It
+ * passes the other threads their answers, and hands over the polling when its own answer is there
+ * (leader/followers, Schmidt et al. 2000). Every waiter sleeps in poll(), so it can watch its own descriptors
+ * at the same time. This also works for a caller with an event loop.
+ */
+#ifndef LIBTX_CALL_H
+#define LIBTX_CALL_H
+
+#include <poll.h>
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <sys/queue.h>
+
+#include "libtx/client/peers.h"
+#include "libtx/client/siblings.h"
+#include "libtx/shared/net/channel.h"
+#include "libtx/shared/net/security.h"
+#include "libtx/shared/protocol/wire.h"
+#include "libtx/shared/protocol/wire_part.h"
+#include "libtx/shared/util/buf.h"
+#include "libtx/shared/util/err.h"
+
+enum call_state {
+    CALL_PAUSED,      /* has no peer, and is sent at `again_ms` */
+    CALL_UNREACHABLE, /* found no reachable peer; is sent at `again_ms`, or when a connection opens */
+    CALL_QUEUED,      /* waits, because its peer has too many unanswered calls */
+    CALL_GATHERED,    /* waits in its peer's next batch */
+    CALL_UNDER_WAY,   /* was sent to its peer */
+    CALL_DONE,        /* has its reply or an error */
+};
+
+enum call_route {
+    ROUTE_ALONE,       /* goes to its agent or to the leader, in a message of its own */
+    ROUTE_QUICK_BATCH, /* a decision that the leader answers after one log write; may share a message */
+    ROUTE_SLOW_BATCH,  /* a decision that also waits for agents; batched separately from quick ones */
+    ROUTE_ANY,         /* goes to any coordinator; one that lacks the answer redirects it to the leader */
+};
+
+/* Whether a call counts against its connection's OUTSTANDING_LIMIT unanswered calls (the "slots"). */
+enum slot_need {
+    SLOT_NEEDED,
+    SLOT_ON_RESEND, /* the first attempt needs no slot, but a resend does */
+    SLOT_NONE,      /* never needs a slot, because the calls in the slots may be waiting for this one */
+};
+
+/* One request and its answer. The caller provides the storage, and may read `sent`, `sent_before`, `unanswered`
+ * and the generations once the call is over. */
+struct call {
+    struct calls *calls;   /* NULL before call_start() and after call_end() */
+    struct waiter *waiter; /* NULL if no thread waits for the call */
+    enum call_state state;
+    enum slot_need slot;
+    enum wire_type want; /* expected type of the answer */
+    uint32_t id;
+    struct peer *agent; /* the connection to an agent; NULL: the leading coordinator */
+    enum call_route route;
+    struct peer *at; /* the peer where the call is queued, gathered or under way; otherwise NULL */
+    /* The slot pool in which the call holds or awaits a slot; NULL if it needs none. */
+    struct call_slots *slots;
+    bool sent;                 /* the request was sent at least once, so a peer may have acted on it */
+    bool sent_before;          /* an earlier attempt was sent too, so another peer may have acted on it */
+    unsigned unanswered;       /* copies that were sent, minus those that a peer turned away without acting */
+    unsigned generation;       /* the connection's generation (contact.h) when the request was sent */
+    unsigned first_generation; /* the same for the first attempt */
+    unsigned redirects;        /* redirects followed at once since the last pause */
+    unsigned pause_ms;         /* how long to wait for an answer before the next resend */
+    unsigned election_ms;      /* how long to pause after the next "no leader" or "busy" */
+    unsigned held_ms;          /* extra time for the answer, if the leader delays it on purpose */
+    uint64_t started_ms, deadline_ms, again_ms;
+    uint64_t look_ms;        /* when to check next whether the connection still exists */
+    uint64_t delay_until_ms; /* the call may wait for other threads (siblings.h) until then; 0: no wait */
+    struct buf request;
+    /* The next step of a large transfer (PART_RUN, PART_PUT or PART_GET); PART_NONE: the request is sent
+     * whole. */
+    struct wire_part part;
+    uint8_t *fetched;               /* PART_GET: the reply, filled up to part.offset */
+    struct channel_message message; /* owns what `reply` borrows */
+    struct wire_message reply;
+    struct tx_error error;
+    LIST_ENTRY(call) pending;
+    TAILQ_ENTRY(call) queue; /* links the call into its peer's queue or next batch */
+};
+
+/* Connects to the coordinators of a list "address[,…]". `security` is borrowed; NULL: no encryption. TX_EINVAL:
+ * not an address; TX_EREFUSED: insecure, but the address is on another machine; TX_ENOMEM; TX_EIO. */
+int calls_new(struct calls **out, const char *coordinators, const struct security *security,
+              struct tx_error *e);
+/* No call may be open. `cs` may be NULL. */
+void calls_free(struct calls *cs);
+
+/* Sets when decisions wait to share a message (siblings.h); default: never. Call it before the first commit. */
+void calls_set_commit_delay(struct calls *cs, enum commit_delay delay);
+/* Announces that the thread of `w` will probably ask for a decision soon, so that it and other threads may wait
+ * for each other and share a message (siblings.h). `w` may be NULL. */
+void calls_expect_decision(struct calls *cs, struct waiter *w);
+/* Undoes calls_expect_decision(), if it was called, and sends the requests that waited only for `w`. */
+void calls_expect_no_decision(struct calls *cs, struct waiter *w);
+
+/* Returns the generation of the peer's connection. It changes with every new connection: another process may
+ * then answer, which does not know the earlier requests. */
+unsigned calls_generation(struct calls *cs, struct peer *p);
+/* Returns whether the peer has asked for a protocol version before `version` on its present connection. */
+bool calls_speaks_older(struct calls *cs, struct peer *p, uint8_t version);
+
+/* Sends the request and returns at once; answers wake `w`. It goes to `agent`, or to the leader if that is
+ * NULL. The message is encoded at once, so the caller keeps it. If this returns an error (TX_ENOMEM,
+ * TX_ETOOBIG), nothing has started. Otherwise the caller must call call_end().
+ *
+ * If `w` is NULL, no thread waits for the answer, and any thread that polls takes it. The call is sent at once,
+ * because it needs no slot and joins no batch. The caller must send at most one such call for each answer that
+ * it gets, so that a connection carries at most twice OUTSTANDING_LIMIT calls. A resend needs a slot as
+ * usual. */
+int call_start(struct call *c, struct calls *cs, struct waiter *w, const struct wire_message *m,
+               struct peer *agent, enum wire_type want, uint64_t deadline_ms, struct tx_error *e);
+
+/* Does what is due: resends, or gives up at the deadline. Returns true when the call is over. */
+bool call_step(struct call *c);
+
+/* Returns whether the request has left this process, so that a peer may have taken it. */
+bool call_has_left(const struct call *c);
+
+/* Returns when to run call_step() again at the latest; UINT64_MAX if the call is over. */
+uint64_t call_due_ms(const struct call *c);
+
+/* Returns the answer of a call that is over; *reply is valid until call_end(). Errors are those that the peer
+ * answered, and:
+ * TX_EUNREACHABLE  it was never sent, so it has had no effect
+ * TX_EDENIED       no peer both accepts this program's key and is trusted; c->sent says whether it may have
+ *                  had an effect before
+ * TX_ETIMEOUT      it was sent, but no answer came
+ * TX_EPROTO        the answer has the wrong type */
+int call_result(struct call *c, const struct wire_message **reply, struct tx_error *e);
+
+/* Like call_result(), for an answer that has lists. Those of call_result() are overwritten by the client's next
+ * message; these are in `scratch`. */
+int call_decode_result(const struct call *c, struct wire_message *reply, struct wire_scratch *scratch);
+
+/* Ends the call in any state; later answers are dropped. It may be called twice. */
+void call_end(struct call *c);
+
+/* Returns whether this result of a call means that no peer answered. */
+static inline bool call_is_unanswered(int rc)
+{
+    return rc == TX_ETIMEOUT || rc == TX_EUNREACHABLE;
+}
+
+/* Does call_start() and waits for the end. The caller must run call_end() if this returns 0, and may do so
+ * after an error. */
+int call_sync(struct call *c, struct calls *cs, const struct wire_message *m, struct peer *agent,
+              enum wire_type want, uint64_t deadline_ms, const struct wire_message **reply, struct tx_error *e);
+
+/* Sleeps until a call of `w` may be over, or one of the caller's fds has events (see their revents). Returns at
+ * until_ms at the latest. */
+void calls_wait(struct calls *cs, struct waiter *w, struct pollfd *fds, size_t n, uint64_t until_ms);
+
+/* Returns the time left before until_ms, as a timeout for poll(): never negative, never infinite. */
+int calls_poll_ms(uint64_t until_ms);
+
+#endif

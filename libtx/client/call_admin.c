@@ -1,0 +1,112 @@
+/* call_admin: see call_admin.h. */
+#include "libtx/client/call_admin.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "libtx/client/call_inside.h"
+
+enum {
+    HEAD_START_MS = 100, /* longest wait for a connection to the coordinator that is listed first */
+    PROBE_MS = 1000,     /* time between two checks that the coordinator is alive */
+};
+
+/* Waits briefly for the connection to the coordinator that the operator listed first. Every node answers
+ * questions such as `status` itself, so the fastest handshake must not decide which node gets them. */
+static void await_first_choice(struct calls *cs, struct waiter *w, uint64_t deadline_ms)
+{
+    uint64_t now = call_now_ms(), until_ms = now + HEAD_START_MS;
+
+    for (; now < until_ms && now < deadline_ms && !channel_ready(&cs->leader->channel); now = call_now_ms())
+        calls_wait(cs, w, NULL, 0, now + 1);
+}
+
+/* Postpones the resend if the coordinator is alive, and sends a probe, whose answer only updates `heard_ms`. */
+static void call_probe(struct call *c, const char *probe)
+{
+    const struct wire_message m = {.type = WIRE_ADMIN, .admin = {.json = probe}};
+    struct peer *p = c->at;
+    struct buf request;
+
+    if (c->again_ms < p->heard_ms + PROBE_MS + CALL_ADMIN_MS)
+        c->again_ms = p->heard_ms + PROBE_MS + CALL_ADMIN_MS;
+    buf_init(&request);
+    if (wire_encode_in(p->contact.version, &m, &request) == TX_OK)
+        (void)channel_send(&p->channel, calls_number(c->calls), request.data, request.len);
+    buf_release(&request);
+}
+
+/* Waits until the call is over, and sends `probe` every PROBE_MS. That needs no timer, because a call that is
+ * under way wakes this loop every CALL_LOOK_MS. */
+static void call_await_answer(struct call *c, const char *probe)
+{
+    uint64_t probed_ms = call_now_ms();
+
+    while (!call_step(c)) {
+        if (probe != NULL && c->state == CALL_UNDER_WAY && call_now_ms() >= probed_ms + PROBE_MS) {
+            call_probe(c, probe);
+            probed_ms = call_now_ms();
+        }
+        calls_wait(c->calls, c->waiter, NULL, 0, call_due_ms(c));
+    }
+}
+
+int call_admin(struct call *c, struct calls *cs, const char *question, const char *probe, uint64_t deadline_ms,
+               const struct wire_message **reply, struct tx_error *e)
+{
+    const struct wire_message m = {.type = WIRE_ADMIN, .admin = {.json = question}};
+    struct waiter *w = calls_waiter_take(cs);
+    int rc;
+
+    memset(c, 0, sizeof *c);
+    if (w == NULL)
+        return err_set(e, TX_ENOMEM, "out of memory or file descriptors");
+    await_first_choice(cs, w, deadline_ms);
+    if (call_now_ms() < deadline_ms)
+        rc = call_start(c, cs, w, &m, NULL, WIRE_ADMIN_REPLY, deadline_ms, e);
+    else
+        rc = err_set(e, TX_EUNREACHABLE, "no coordinator was connected in time");
+    if (rc == TX_OK) {
+        call_await_answer(c, probe);
+        rc = call_result(c, reply, e);
+    }
+    calls_waiter_give(cs, w);
+    return rc;
+}
+
+bool calls_skip_outsider(struct calls *cs, const char *why)
+{
+    cs->leader->is_outside = true;
+    peer_note_answer(cs->leader, "belongs to no group", why);
+    cs->leader = peer_next(cs, cs->leader, call_now_ms());
+    for (size_t i = 0; i < cs->n_peers; i++) {
+        if (!cs->peers[i]->is_outside)
+            return true;
+    }
+    return false;
+}
+
+static const char *last_attempt(struct peer *p)
+{
+    if (*channel_why(&p->channel) != '\0')
+        return channel_why(&p->channel);
+    if (p->answers)
+        return p->said;
+    if (!channel_ready(&p->channel))
+        return "cannot be reached";
+    return p->was_asked ? "no answer" : "not asked";
+}
+
+void calls_list_attempts(struct calls *cs, struct call_attempts *out)
+{
+    memset(out, 0, sizeof *out);
+    for (size_t i = 0; i < cs->n_peers; i++) {
+        struct peer *p = cs->peers[i];
+        size_t at = strlen(out->text);
+
+        out->has_reached = out->has_reached || p->was_asked || *channel_why(&p->channel) != '\0';
+        out->is_leaderless = out->is_leaderless || p->leaderless;
+        snprintf(out->text + at, sizeof out->text - at, "%s%s: %s", i > 0 ? "; " : "", p->contact.address,
+                 last_attempt(p));
+    }
+}

@@ -1,0 +1,313 @@
+/* call_answer: passes answers, and changes of a connection, to the calls that they concern; see call_inside.h.
+ */
+#include "libtx/client/call_inside.h"
+#include "libtx/shared/protocol/wire_many.h"
+
+/* connections */
+
+/* The peer requires encryption, so it ignored this request. */
+static void call_mismatched(struct call *c, struct peer *p, uint64_t now)
+{
+    if (c->at != p || c->state != CALL_UNDER_WAY)
+        return;
+    c->sent = c->sent_before;
+    c->again_ms = now + CALL_UNREACHABLE_MS;
+    waiter_wake(c->waiter);
+}
+
+/* Runs f for every open call, because a change of the peer may concern any of them. */
+static void calls_each(struct calls *cs, struct peer *p, uint64_t now,
+                       void (*f)(struct call *c, struct peer *p, uint64_t now))
+{
+    struct call *c;
+
+    for (size_t i = 0; i < CALL_BUCKETS; i++) {
+        LIST_FOREACH(c, &cs->pending[i], pending)
+        f(c, p, now);
+    }
+}
+
+void calls_look(struct calls *cs, struct peer *p, uint64_t now)
+{
+    if (peer_look(cs, p, now))
+        calls_each(cs, p, now, call_opened);
+}
+
+/* Handling replies */
+
+void call_finish(struct call *c, uint64_t now)
+{
+    LIST_REMOVE(c, pending);
+    call_drop_parts(c);
+    call_leave(c, now);
+    c->state = CALL_DONE;
+    waiter_wake(c->waiter);
+}
+
+/* Postpones the call, with a growing pause. It then goes to whichever coordinator is presumed to lead. */
+static void call_pause(struct call *c, uint64_t now)
+{
+    call_leave(c, now);
+    c->again_ms = now + c->election_ms;
+    c->election_ms = c->election_ms * 2 < CALL_ELECTION_MS ? c->election_ms * 2 : CALL_ELECTION_MS;
+    waiter_wake(c->waiter);
+}
+
+/* Returns true if the peer is connected and has not been silent recently. */
+static bool call_may_ask(struct peer *p, uint64_t now)
+{
+    return channel_ready(&p->channel) && !peer_was_silent(p, now);
+}
+
+/* Handles a follower's answer: goes to the leader that it names. If it names none and the presumed leader is
+ * not available, the next one to ask is the coordinator after this follower. The one after the presumed leader
+ * could be this same follower again. */
+static void call_redirect(struct call *c, struct peer *from, const struct wire_error *err, uint64_t now)
+{
+    struct calls *cs = c->calls;
+    struct peer *p = NULL;
+    struct tx_error e;
+
+    from->leaderless = err->leader == NULL;
+    peer_note_answer(from, from->leaderless ? "knows of no leader" : "does not lead", err->text);
+    if (err->leader != NULL && peer_find_or_add(cs, err->leader, PEER_COORDINATOR, &p, &e) != TX_OK)
+        peer_note_answer(from, "names a leader at an unusable address", e.msg);
+    if (p == NULL) {
+        if (cs->leader == from || !call_may_ask(cs->leader, now))
+            cs->leader = peer_next(cs, from, now);
+        call_pause(c, now);
+        return;
+    }
+    if (!call_may_ask(p, now)) {
+        if (p->heard_ms == 0)
+            peer_seek_leader(cs, from, now);
+        cs->leader = peer_next(cs, from, now); /* the named leader seems to be down; expect an election */
+        call_pause(c, now);
+        return;
+    }
+    p->silent_ms = 0;
+    cs->leader = p;
+    if (p == from || ++c->redirects > REDIRECT_LIMIT) {
+        call_pause(c, now);
+        return;
+    }
+    call_leave(c, now);
+    call_place(c, p, now);
+    waiter_wake(c->waiter);
+}
+
+/* Returns whether an error only means "not now", so that the same request may succeed later. TX_EBUSY for a new
+ * session is not temporary: the limit of sessions stays reached as long as the other programs run. */
+static bool error_is_temporary(const struct call *c, int code)
+{
+    return (code == TX_EBUSY && c->want != WIRE_SESSION) || code == TX_ETIMEOUT || code == TX_EUNREACHABLE ||
+           code == TX_EUNKNOWN;
+}
+
+/* Adopts the list of coordinators, if the answer has one. */
+static void call_learn(struct calls *cs, struct wire_message *reply)
+{
+    if (reply->type == WIRE_SESSION)
+        cs->trusted.group = reply->session.group;
+    if (reply->type == WIRE_SESSION)
+        calls_learn(cs, &reply->session.nodes);
+    else if (reply->type == WIRE_HEARTBEAT_OK)
+        calls_learn(cs, &reply->heartbeat_ok.nodes);
+}
+
+/* Handles an answer. If the answer ends the call, the call owns the message afterwards. */
+static void call_answer(struct call *c, struct peer *from, struct channel_message *m,
+                        const struct wire_message *reply, uint64_t now)
+{
+    const struct wire_error *err = &reply->error;
+
+    if (reply->type == WIRE_ERROR && (err->code == TX_ENOTLEADER || error_is_temporary(c, err->code))) {
+        if (from != c->at)
+            return; /* a late answer: the call was sent to another peer since */
+        c->unanswered -= c->unanswered > 0 && (err->code == TX_ENOTLEADER || err->code == TX_EBUSY);
+        if (err->code == TX_ENOTLEADER && c->agent == NULL) {
+            call_redirect(c, from, err, now);
+            return;
+        }
+        peer_note_answer(from, tx_strerror(err->code), err->text);
+        call_pause(c, now);
+        return;
+    }
+    if (reply->type == WIRE_ERROR)
+        err_set(&c->error, err->code, "%s", err->text != NULL ? err->text : tx_strerror(err->code));
+    else if (reply->type != c->want)
+        err_set(&c->error, TX_EPROTO, "%s answered a request with \"%s\"; is it another version?",
+                from->contact.address, wire_type_name(reply->type));
+    /* A follower too refuses a request that it cannot read. */
+    if (c->agent == NULL && c->route != ROUTE_ANY && from->kind == PEER_COORDINATOR &&
+        c->error.code != TX_EPROTO) {
+        c->calls->leader = from;
+        from->leaderless = false;
+    }
+    c->message = *m;
+    c->reply = *reply;
+    call_learn(c->calls, &c->reply);
+    m->data = NULL;
+    call_finish(c, now);
+}
+
+static struct call *calls_find(struct calls *cs, uint32_t id)
+{
+    struct call *c;
+
+    LIST_FOREACH(c, &cs->pending[id % CALL_BUCKETS], pending)
+    {
+        if (c->id == id)
+            return c;
+    }
+    return NULL;
+}
+
+/* No call waits for this message: it is late or a duplicate. But the leader also repeats an answer when the
+ * list of coordinators has changed, so the client adopts that list. */
+static void calls_take_unasked(struct calls *cs, const struct peer *p, const struct channel_message *m)
+{
+    struct wire_message reply;
+
+    if (p == cs->leader && wire_decode(&reply, m->data, m->len, &cs->scratch, NULL) == TX_OK)
+        call_learn(cs, &reply);
+}
+
+/* The peer speaks an older version and has not processed the request. Resends it in that version, unless
+ * the call has moved on: it must then keep its number, for the other peer's answer. */
+static void call_send_older(struct call *c, struct peer *p, uint8_t version, uint64_t now)
+{
+    if (p != c->at && version >= wire_supported_versions().oldest) {
+        p->contact.version = version;
+        return;
+    }
+    if (call_rewrite(c, p, version, &c->error) != TX_OK) {
+        call_finish(c, now);
+        return;
+    }
+    p->contact.version = version;
+    (void)call_transmit(c, p);
+}
+
+/* An answer that cannot be decoded counts as lost, so the call is resent. An operator's question fails instead,
+ * because the group may have acted on it. */
+static void call_take_garbled(struct call *c, struct peer *p, const char *why, uint64_t now)
+{
+    p->garbled = true;
+    if (c->want != WIRE_ADMIN_REPLY)
+        return;
+    err_set(&c->error, TX_EPROTO, "%s sent an invalid answer: %s", p->contact.address, why);
+    call_finish(c, now);
+}
+
+/* Takes an answer to the call with this number. The message is released, or given to the call if it still
+ * exists. */
+static void calls_take(struct calls *cs, struct peer *p, struct channel_message *m, uint32_t id, uint64_t now)
+{
+    struct call *c = calls_find(cs, id);
+    struct wire_message reply;
+    struct tx_error e;
+    uint8_t older = 0;
+
+    if (c != NULL)
+        older = wire_wants_older(wire_version_of(c->request.data, c->request.len), m->data, m->len);
+    if (c == NULL)
+        calls_take_unasked(cs, p, m);
+    else if (older != 0)
+        call_send_older(c, p, older, now);
+    else if (wire_decode(&reply, m->data, m->len, &cs->scratch, &e) != TX_OK)
+        call_take_garbled(c, p, e.msg, now);
+    else
+        call_answer(c, p, m, &reply, now);
+    if (m->data != NULL)
+        channel_release(m);
+}
+
+/* Takes a message with answers to several calls, and releases it. */
+static void calls_take_many(struct calls *cs, struct peer *p, struct channel_message *m, uint64_t now)
+{
+    struct channel_message one;
+    struct many_part part;
+    struct many many;
+    int rc;
+
+    many_open(&many, m->data, m->len);
+    while ((rc = many_next(&many, &part)) == 1) {
+        if (channel_part(m, part.data, part.len, &one))
+            calls_take(cs, p, &one, part.number, now);
+    }
+    p->garbled = p->garbled || rc != 0;
+    channel_release(m);
+}
+
+/* Decodes a reply whose last part has arrived, and ends the call. */
+static void call_take_fetched(struct call *c, struct peer *p, uint64_t now)
+{
+    if (wire_decode(&c->reply, c->fetched, c->part.key.total, &c->calls->scratch, NULL) != TX_OK ||
+        c->reply.type != c->want)
+        err_set(&c->error, TX_EIO, "%s sent rows that cannot be read", p->contact.address);
+    c->message = (struct channel_message){.data = c->fetched, .len = c->part.key.total, .chunk = c->fetched};
+    c->fetched = NULL;
+    call_finish(c, now);
+}
+
+/* Takes the answer to one step of a large message, and sends the next step. */
+static void calls_take_part(struct calls *cs, struct peer *p, uint32_t id, const struct wire_part *part,
+                            uint64_t now)
+{
+    struct call *c = calls_find(cs, id);
+
+    if (c == NULL || c->agent != p || !call_awaits_part(c, part))
+        return;
+    /* Send waiting calls first, so that a large message does not delay them until its last part. */
+    calls_each(cs, p, now, call_opened);
+    if (!call_apply_part(c, part)) {
+        err_set(&c->error, TX_ENOMEM, "out of memory for the rows of a statement");
+        call_finish(c, now);
+    } else if (c->part.kind == PART_GET && c->part.offset == c->part.key.total) {
+        call_take_fetched(c, p, now);
+    } else {
+        call_leave(c, now);
+        c->pause_ms = call_first_pause_ms(c);
+        call_place(c, p, now);
+        waiter_wake(c->waiter); /* the call's next deadline has changed */
+    }
+}
+
+/* Notes an answer to the batch in flight, so that the next batch can be sent. Returns false if `id` is not that
+ * batch's number. */
+static bool batch_take_answer(struct call_batch *b, uint32_t id)
+{
+    if (b->in_flight != id)
+        return false;
+    b->in_flight = 0;
+    return true;
+}
+
+void calls_receive(struct calls *cs, struct peer *p, uint64_t now)
+{
+    struct channel_message m;
+    struct wire_part part;
+    bool answered = false;
+
+    for (int i = 0; i < RECEIVE_LIMIT && channel_receive(&p->channel, &m) == 1; i++) {
+        p->silent_ms = p->unheard_ms = 0;
+        p->probes = 0;
+        p->heard_ms = now;
+        answered = batch_take_answer(&p->quick, m.id) || batch_take_answer(&p->slow, m.id) || answered;
+        if (part_decode(&part, m.data, m.len)) {
+            calls_take_part(cs, p, m.id, &part, now);
+            channel_release(&m);
+            break; /* the next part may be there already, and other threads need the mutex */
+        }
+        if (many_is(m.data, m.len))
+            calls_take_many(cs, p, &m, now);
+        else
+            calls_take(cs, p, &m, m.id, now);
+    }
+    if (answered)
+        peer_offer_batches(cs, p, now);
+    calls_look(cs, p, now);
+    if (!p->contact.seen.open && trusted_channel(&cs->trusted) == NULL)
+        calls_each(cs, p, now, call_mismatched);
+}

@@ -1,0 +1,77 @@
+/* call_inside: what the files of `call` share. Each file uses only those listed after it, and peers/:
+ *
+ *     call.c          starts, steps and ends one call
+ *     call_wait.c     sleeps, and polls for all threads
+ *     call_answer.c   takes answers, and follows redirects
+ *     call_send.c     queues, gathers, sends and resends
+ *     call_parts.c    splits a large statement, and joins a large reply
+ *
+ * The caller must hold the mutex, unless no other thread knows the call yet.
+ */
+#ifndef LIBTX_CALL_INSIDE_H
+#define LIBTX_CALL_INSIDE_H
+
+#include "libtx/client/call.h"
+#include "libtx/client/peers_inside.h"
+
+enum {
+    CALL_FIRST_PAUSE_MS = 250, /* the wait before the first resend; later waits double, up to a limit */
+    CALL_LAST_PAUSE_MS = 1000,
+    CALL_LARGE = 1 << 18,       /* a request of this many bytes counts as large */
+    CALL_LARGE_PAUSE_MS = 4000, /* the wait before resending a large request, which is rarely lost */
+    CALL_ADMIN_MS = 5000,       /* resend time of txadmin's questions; the leader may wait 3 s for agents */
+    CALL_LOOK_MS = 50,          /* how often a waiting call checks its connection */
+    CALL_SHORT_MS = 5,          /* the first pause after "no leader" or "busy" */
+    CALL_ELECTION_MS = 40,      /* the longest pause after "no leader" or "busy" */
+    CALL_UNREACHABLE_MS = 25,   /* no peer is connected: try again after this time */
+    CALL_DENIED_MS = 1200,      /* how long a call retries refused handshakes, if the key was accepted before */
+    CALL_DENIED_AGENT_MS = 50,  /* a call to an agent fails with TX_EDENIED no sooner than this */
+    CALL_GATHER_MS = 20,        /* the longest wait for the answer to the previous batch */
+    REDIRECT_LIMIT = 4,         /* redirects followed at once; after more, the call waits for the election */
+    RECEIVE_LIMIT = 256,        /* messages taken from one socket before the others get their turn */
+};
+
+/* Defined in call_answer.c */
+
+/* Takes the messages that have arrived from this peer, and wakes the threads that they concern. */
+void calls_receive(struct calls *cs, struct peer *p, uint64_t now);
+/* Checks whether the peer has a new connection, and sends the calls that waited for one. */
+void calls_look(struct calls *cs, struct peer *p, uint64_t now);
+/* Makes the call CALL_DONE, and wakes its thread. */
+void call_finish(struct call *c, uint64_t now);
+
+/* Defined in call_send.c */
+
+/* Rewrites the request in the version that `p` speaks; see wire_rewrite(). If copies in a newer version have
+ * left, the call gets a new number. Otherwise their late refusals would look like answers to this request. */
+int call_rewrite(struct call *c, const struct peer *p, uint8_t version, struct tx_error *e);
+/* Returns how long to wait for an answer before the first resend. */
+unsigned call_first_pause_ms(const struct call *c);
+/* Sends an unassigned call to `p`. If `p` is a coordinator and not connected, tries the others in turn. */
+void call_place(struct call *c, struct peer *p, uint64_t now);
+/* Takes the call from its peer, if it has one, and sends the calls that waited for its slot. */
+void call_leave(struct call *c, uint64_t now);
+/* No useful answer came in time: resends the request, to the next coordinator unless it is for an agent. */
+void call_again(struct call *c, uint64_t now);
+/* A connection to this peer has opened. Sends the call if it waited for a connection. If the call was sent on
+ * the previous connection, and will get no answer there, resends it. */
+void call_opened(struct call *c, struct peer *p, uint64_t now);
+/* Sends the peer's next batches, unless they must wait for previous ones or for other threads (siblings.h). */
+void peer_offer_batches(struct calls *cs, struct peer *p, uint64_t now);
+
+/* Defined in call_parts.c */
+
+/* Decides whether the request, which is `m` encoded, is sent in parts. */
+void call_begin_parts(struct call *c, const struct wire_message *m);
+/* Returns whether the call's next message, or the answer to it, is a part with content. */
+bool call_carries_part(const struct call *c);
+/* Sends the request, or the present step of its parts. Errors are those of channel_send(), and TX_ENOMEM. */
+int call_transmit(const struct call *c, struct peer *p);
+/* Returns whether the answer advances the transfer. A late or duplicate answer does not. */
+bool call_awaits_part(const struct call *c, const struct wire_part *answer);
+/* Advances the transfer by an answer that call_awaits_part() has accepted. False: out of memory. */
+bool call_apply_part(struct call *c, const struct wire_part *answer);
+/* Asks the agent to free this call's parts. If the message is lost, the agent frees them after a while. */
+void call_drop_parts(const struct call *c);
+
+#endif

@@ -1,0 +1,370 @@
+/* call_send: assigns a call to a peer, sends it when a slot is free, and resends it; see call_inside.h. */
+#include "libtx/client/call_inside.h"
+#include "libtx/shared/protocol/wire_many.h"
+
+/* The new number is in the same bucket, because a caller may be walking through the open calls. */
+static void call_renumber(struct call *c)
+{
+    uint32_t bucket = c->id % CALL_BUCKETS;
+
+    do {
+        c->id = calls_number(c->calls);
+    } while (c->id % CALL_BUCKETS != bucket);
+}
+
+int call_rewrite(struct call *c, const struct peer *p, uint8_t version, struct tx_error *e)
+{
+    uint8_t before = wire_version_of(c->request.data, c->request.len);
+    int rc = wire_rewrite(&c->request, version, p->contact.address, &c->calls->scratch, e);
+
+    if (c->sent && wire_version_of(c->request.data, c->request.len) != before)
+        call_renumber(c);
+    return rc;
+}
+
+/* slots */
+
+/* Returns the slot pool that limits this call, or NULL if it needs no slot. Parts of a large message always
+ * need one. Waiting for that slot cannot deadlock, because an agent answers a part at once. */
+static struct call_slots *call_slots_for(const struct call *c, struct peer *p)
+{
+    if (call_carries_part(c))
+        return &p->parts;
+    return c->slot == SLOT_NEEDED ? &p->requests : NULL;
+}
+
+static bool call_is_batched(const struct call *c)
+{
+    return c->route == ROUTE_QUICK_BATCH || c->route == ROUTE_SLOW_BATCH;
+}
+
+/* Returns the peer's batch for a call that is batched. */
+static struct call_batch *call_batch_for(const struct call *c, struct peer *p)
+{
+    return c->route == ROUTE_SLOW_BATCH ? &p->slow : &p->quick;
+}
+
+/* Assigns the call to a peer. `state` is CALL_QUEUED, CALL_GATHERED or CALL_UNDER_WAY. */
+static void call_attach(struct call *c, struct peer *p, enum call_state state)
+{
+    struct call_slots *slots = call_slots_for(c, p);
+
+    c->at = p;
+    c->state = state;
+    c->slots = slots;
+    p->n_calls++;
+    if (state == CALL_GATHERED)
+        TAILQ_INSERT_TAIL(&call_batch_for(c, p)->gathered, c, queue);
+    else if (slots != NULL && state == CALL_QUEUED)
+        TAILQ_INSERT_TAIL(&slots->queue, c, queue);
+    else if (slots != NULL)
+        slots->vacant--;
+}
+
+/* Undoes call_attach(). */
+static void call_detach(struct call *c, struct peer *p)
+{
+    struct call_slots *slots = c->slots;
+
+    if (c->state == CALL_GATHERED)
+        TAILQ_REMOVE(&call_batch_for(c, p)->gathered, c, queue);
+    else if (slots != NULL && c->state == CALL_QUEUED)
+        TAILQ_REMOVE(&slots->queue, c, queue);
+    else if (slots != NULL)
+        slots->vacant++;
+    p->n_calls--;
+    c->at = NULL;
+    c->state = CALL_PAUSED;
+    c->delay_until_ms = 0;
+}
+
+/* Makes a call without a waiter take a slot from now on. Only its first attempt skips the queue. */
+static void call_require_slot(struct call *c)
+{
+    if (c->slot == SLOT_ON_RESEND)
+        c->slot = SLOT_NEEDED;
+}
+
+void call_leave(struct call *c, uint64_t now)
+{
+    struct peer *p = c->at;
+    struct call_slots *slots = c->slots;
+
+    if (p == NULL)
+        return;
+    call_detach(c, p);
+    while (slots != NULL && slots->vacant > 0 && (c = TAILQ_FIRST(&slots->queue)) != NULL) {
+        call_detach(c, p);
+        call_place(c, p, now);
+        waiter_wake(c->waiter); /* the call's next deadline has changed */
+    }
+}
+
+/* Sending requests */
+
+/* Records that the call was just sent to `p`, in the message `id`. */
+static void call_sent(struct call *c, struct peer *p, uint32_t id, uint64_t now)
+{
+    struct call_batch *b = call_batch_for(c, p);
+
+    if (call_is_batched(c)) {
+        b->in_flight = id;
+        b->sent_ms = now;
+    }
+    call_attach(c, p, CALL_UNDER_WAY);
+    if (!c->sent)
+        c->first_generation = p->contact.generation;
+    c->unanswered++;
+    c->sent_before = c->sent;
+    c->sent = p->was_asked = true;
+    c->generation = p->contact.generation;
+    c->again_ms = now + c->pause_ms + c->held_ms;
+    c->look_ms = now + CALL_LOOK_MS;
+}
+
+static bool batch_is_in_flight(const struct call_batch *b, uint64_t now)
+{
+    return b->in_flight != 0 && now < b->sent_ms + CALL_GATHER_MS;
+}
+
+/* Returns whether the call should wait for the next batch. A slow decision waits only for the batch in flight,
+ * never for other threads: one that still executes a statement may be waiting for this transaction's row
+ * locks. */
+static bool call_should_gather(const struct call *c, const struct call_batch *b, uint64_t now)
+{
+    const struct siblings *s = &c->calls->siblings;
+    bool may_wait = now < c->delay_until_ms;
+
+    if (c->route == ROUTE_SLOW_BATCH)
+        return may_wait && siblings_allow_delay(s) && batch_is_in_flight(b, now);
+    return batch_is_in_flight(b, now) ||
+           (may_wait && (!TAILQ_EMPTY(&b->gathered) || siblings_are_worth_waiting(s, now)));
+}
+
+/* Adds the call to the next batch, or returns false if it must be sent now. Each call watches its own time
+ * limit, because the others may end early. */
+static bool call_gather(struct call *c, struct peer *p, uint64_t now)
+{
+    const struct call_batch *b = call_batch_for(c, p);
+
+    if (!call_is_batched(c) || c->request.len > MANY_BYTES_LIMIT / 4 || !call_should_gather(c, b, now))
+        return false;
+    call_attach(c, p, CALL_GATHERED);
+    c->again_ms = now < c->delay_until_ms ? c->delay_until_ms : b->sent_ms + CALL_GATHER_MS;
+    return true;
+}
+
+/* Sends the call to this peer, or queues it there. Returns false if the peer is not connected. */
+static bool call_send_to(struct call *c, struct peer *p, uint64_t now)
+{
+    const struct call_slots *slots = call_slots_for(c, p);
+    int rc = call_rewrite(c, p, p->contact.version, NULL);
+
+    /* A request that is too new for the peer's last known version goes as it is. The peer may have been
+     * upgraded since; otherwise its refusal ends the call. */
+    if (rc != TX_OK && rc != TX_EPROTO)
+        return false;
+    if (slots != NULL && slots->vacant == 0) {
+        call_attach(c, p, CALL_QUEUED);
+        c->again_ms = c->deadline_ms;
+        return true;
+    }
+    if (call_gather(c, p, now))
+        return true;
+    if (p->redial || call_transmit(c, p) != TX_OK) {
+        p->why = channel_get_state(&p->channel).moving ? "is still receiving what was sent before"
+                                                       : "cannot be reached";
+        p->answers = false;
+        peer_unheard(c->calls, p, now);
+        return false;
+    }
+    call_sent(c, p, c->id, now);
+    return true;
+}
+
+void call_place(struct call *c, struct peer *p, uint64_t now)
+{
+    size_t n = c->agent != NULL ? 1 : c->calls->n_coordinators;
+
+    for (size_t i = 0; i < n; i++) {
+        if (call_send_to(c, p, now))
+            return;
+        if (c->agent == NULL)
+            p = peer_after(c->calls, p);
+    }
+    c->state = CALL_UNREACHABLE;
+    c->again_ms = now + CALL_UNREACHABLE_MS;
+}
+
+/* Batches work like the log's group commit, one step earlier. The first request goes at once, and
+ * the others gather while its message is under way. So under load, fewer threads wake up per request, both here
+ * and at the coordinator. */
+
+/* Puts as many calls as fit into cs->many, and returns their number. */
+static size_t encode_batch(struct calls *cs, const struct call_batch *b)
+{
+    size_t n = 0;
+    struct call *c;
+
+    buf_reset(&cs->many);
+    many_begin(&cs->many);
+    TAILQ_FOREACH(c, &b->gathered, queue)
+    {
+        if (n == MANY_LIMIT || cs->many.len + c->request.len > MANY_BYTES_LIMIT)
+            break;
+        many_add(&cs->many, c->id, c->request.data, c->request.len);
+        n++;
+    }
+    return n;
+}
+
+static struct call *take_gathered(struct peer *p, struct call_batch *b)
+{
+    struct call *c = TAILQ_FIRST(&b->gathered);
+
+    call_detach(c, p);
+    return c;
+}
+
+/* Sends each call by itself, to any peer that is reachable. */
+static void send_apart(struct peer *p, struct call_batch *b, uint64_t now)
+{
+    size_t n = 0;
+    struct call *c;
+
+    TAILQ_FOREACH(c, &b->gathered, queue)
+    n++;
+    while (n-- > 0) {
+        c = take_gathered(p, b);
+        call_place(c, p, now);
+        waiter_wake(c->waiter); /* the call's next deadline has changed */
+    }
+}
+
+static void peer_send_gathered(struct calls *cs, struct peer *p, struct call_batch *b, uint64_t now)
+{
+    uint32_t id = calls_number(cs);
+    size_t n;
+
+    b->in_flight = 0;
+    n = encode_batch(cs, b);
+    if (n < 2 || cs->many.failed || p->redial ||
+        channel_send(&p->channel, id, cs->many.data, cs->many.len) != TX_OK) {
+        send_apart(p, b, now);
+        return;
+    }
+    while (n-- > 0)
+        call_sent(take_gathered(p, b), p, id, now);
+}
+
+/* Returns whether the batch should wait for other threads' requests. Each of its calls must allow the delay. */
+static bool batch_awaits_siblings(struct calls *cs, const struct call_batch *b, uint64_t now)
+{
+    const struct call *c;
+    unsigned n = 0;
+
+    TAILQ_FOREACH(c, &b->gathered, queue)
+    {
+        if (now >= c->delay_until_ms || ++n == SIBLINGS_ENOUGH)
+            return false;
+    }
+    return siblings_are_worth_waiting(&cs->siblings, now);
+}
+
+static bool batch_may_leave(const struct call_batch *b, uint64_t now)
+{
+    return !TAILQ_EMPTY(&b->gathered) && !batch_is_in_flight(b, now);
+}
+
+void peer_offer_batches(struct calls *cs, struct peer *p, uint64_t now)
+{
+    if (batch_may_leave(&p->quick, now) && !batch_awaits_siblings(cs, &p->quick, now))
+        peer_send_gathered(cs, p, &p->quick, now);
+    if (batch_may_leave(&p->slow, now))
+        peer_send_gathered(cs, p, &p->slow, now);
+}
+
+/* resending */
+
+void call_opened(struct call *c, struct peer *p, uint64_t now)
+{
+    if (c->state == CALL_UNREACHABLE && (c->agent == p || (c->agent == NULL && p->kind == PEER_COORDINATOR))) {
+        call_require_slot(c);
+        call_place(c, p, now);
+    } else if (c->at == p && c->state == CALL_UNDER_WAY && c->generation != p->contact.generation) {
+        (void)call_transmit(c, p);
+        c->unanswered++;
+        c->sent_before = true;
+        c->generation = p->contact.generation;
+        c->again_ms = now + c->pause_ms;
+    } else {
+        return;
+    }
+    waiter_wake(c->waiter); /* the call's next deadline has changed */
+}
+
+static bool call_is_large(const struct call *c)
+{
+    return c->part.kind == PART_PUT || (c->part.kind == PART_NONE && c->request.len >= CALL_LARGE);
+}
+
+unsigned call_first_pause_ms(const struct call *c)
+{
+    if (c->want == WIRE_ADMIN_REPLY)
+        return CALL_ADMIN_MS;
+    if (call_is_large(c))
+        return CALL_LARGE_PAUSE_MS;
+    return c->part.kind == PART_GET ? CALL_LAST_PAUSE_MS : CALL_FIRST_PAUSE_MS;
+}
+
+/* Returns true while a large message is still crossing the connection to the call's agent. It may be the
+ * request, its answer, or a message ahead of them. */
+static bool call_moves(const struct call *c)
+{
+    return c->agent != NULL && c->state == CALL_UNDER_WAY && c->generation == c->at->contact.generation &&
+           channel_get_state(&c->at->channel).moving;
+}
+
+static void call_note_silence(struct call *c, uint64_t now)
+{
+    struct peer *p = c->at;
+    /* The leader answers other requests, so this decision waits for an agent. Avoiding the leader would delay
+     * all other threads. */
+    bool awaits_agent = c->route == ROUTE_SLOW_BATCH && now - p->heard_ms < c->pause_ms;
+
+    if (c->pause_ms < CALL_LAST_PAUSE_MS)
+        c->pause_ms *= 2;
+    if (awaits_agent)
+        return;
+    p->why = p->garbled                   ? "its answer cannot be read; is it another version?"
+             : channel_ready(&p->channel) ? "no answer"
+                                          : "the connection was lost";
+    p->answers = false;
+    peer_unheard(c->calls, p, now);
+    if (p->silent_ms == 0)
+        p->silent_ms = now;
+}
+
+/* Trying the next coordinator helps even if that is a follower, because it can name the leader. */
+void call_again(struct call *c, uint64_t now)
+{
+    struct peer *last = c->at;
+
+    if (c->state == CALL_GATHERED) { /* the call has waited long enough for its batch */
+        peer_send_gathered(c->calls, last, call_batch_for(c, last), now);
+        return;
+    }
+    if (call_moves(c)) {
+        c->again_ms = now + c->pause_ms;
+        return;
+    }
+    if (c->state == CALL_UNDER_WAY)
+        call_note_silence(c, now);
+    c->redirects = 0;
+    call_leave(c, now);
+    call_require_slot(c);
+    if (c->agent != NULL)
+        call_place(c, c->agent, now);
+    else
+        call_place(c, last != NULL ? peer_next(c->calls, last, now) : c->calls->leader, now);
+}

@@ -1,0 +1,254 @@
+/* client: see client.h, and libtx.h for the public functions. */
+#include "libtx/client/client.h"
+
+#include <errno.h>
+#include <stddef.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "libtx/client/settings.h"
+#include "libtx/libtx.h"
+
+enum {
+    DEFAULT_CONNECT_MS = 5000,
+    DEFAULT_SESSION_MS = 30000,
+    DEFAULT_TRANSACTION_MS = 60000,
+    DEFAULT_COMMIT_MS = 30000,
+};
+
+struct driver_memory {
+    struct driver_memory *next;
+    const void *driver;
+    _Alignas(max_align_t) char bytes[];
+};
+
+/* opening and closing */
+
+static uint32_t value_or_default(unsigned value, unsigned otherwise)
+{
+    return value != 0 ? value : otherwise;
+}
+
+/* Sets the client's name. A name from the application must be valid. The default is the program's name, with
+ * invalid characters replaced. */
+static int client_set_name(char out[NAME_LIMIT + 1], const char *wanted, struct tx_error *e)
+{
+    const char *name = wanted != NULL ? wanted : program_invocation_short_name;
+    size_t n = strnlen(name, NAME_LIMIT + 1);
+
+    if (wanted != NULL && !wire_name_valid(wanted))
+        return err_set(e, TX_EINVAL, "application_name \"%.80s\": write 1 to %d of a-z A-Z 0-9 _ . -", wanted,
+                       NAME_LIMIT);
+    if (n > NAME_LIMIT)
+        n = NAME_LIMIT;
+    memcpy(out, name, n);
+    out[n] = '\0';
+    for (size_t i = 0; i < n; i++) {
+        char one[2] = {out[i], '\0'};
+
+        if (!wire_name_valid(one))
+            out[i] = '_';
+    }
+    if (n == 0)
+        strcpy(out, "application");
+    return TX_OK;
+}
+
+static int client_configure(struct tx_client *c, const struct tx_client_options *o, struct tx_error *e)
+{
+    struct app_session *s = &c->session;
+    const struct client_settings settings = {o->coordinators, o->identity, o->keys, o->insecure};
+    enum commit_delay delay = COMMIT_DELAY_OFF;
+    int rc = client_set_name(s->name, o->application_name, e);
+
+    if (rc != TX_OK)
+        return rc;
+    s->connect_timeout_ms = value_or_default(o->connect_timeout_ms, DEFAULT_CONNECT_MS);
+    s->session_timeout_ms = value_or_default(o->session_timeout_ms, DEFAULT_SESSION_MS);
+    s->transaction_timeout_ms = value_or_default(o->transaction_timeout_ms, DEFAULT_TRANSACTION_MS);
+    c->transaction_timeout_ms = s->transaction_timeout_ms;
+    c->commit_timeout_ms = value_or_default(o->commit_timeout_ms, DEFAULT_COMMIT_MS);
+    rc = settings_parallel(o->parallel_commit, &c->parallel, e);
+    if (rc == TX_OK)
+        rc = settings_commit_delay(&delay, e);
+    if (rc == TX_OK)
+        rc = settings_security(&settings, &c->security, e);
+    if (rc == TX_OK)
+        rc = calls_new(&c->calls, settings_coordinators(o->coordinators), &c->security, e);
+    if (rc != TX_OK)
+        return rc;
+    calls_set_commit_delay(c->calls, delay);
+    directory_open(&c->directory, c->calls);
+    s->calls = c->calls;
+    return TX_OK;
+}
+
+static void client_free(struct tx_client *c)
+{
+    struct driver_memory *m;
+
+    while ((m = c->memories) != NULL) {
+        c->memories = m->next;
+        free(m);
+    }
+    if (c->calls != NULL)
+        directory_close(&c->directory);
+    calls_free(c->calls);
+    security_release(&c->security);
+    pthread_mutex_destroy(&c->mutex);
+    free(c);
+}
+
+static int client_open(unsigned version, tx_client **out, const struct tx_client_options *options,
+                       struct tx_error *error)
+{
+    static const struct tx_client_options defaults;
+    struct tx_client *c = calloc(1, sizeof *c);
+    int rc;
+
+    if (c == NULL)
+        return err_set(error, TX_ENOMEM, "out of memory");
+    c->process = getpid();
+    c->knows_deadlock = version >= 2;
+    pthread_mutex_init(&c->mutex, NULL);
+    rc = client_configure(c, options != NULL ? options : &defaults, error);
+    if (rc == TX_OK)
+        rc = session_open(&c->session, error);
+    if (rc != TX_OK) {
+        client_free(c);
+        return rc;
+    }
+    *out = c;
+    return TX_OK;
+}
+
+TX_API __typeof__(tx_client_open) client_open_1 __asm__("tx_client_open");
+
+int client_open_1(tx_client **out, const struct tx_client_options *options, struct tx_error *error)
+{
+    return client_open(1, out, options, error);
+}
+
+int tx_client_open_2(tx_client **out, const struct tx_client_options *options, struct tx_error *error)
+{
+    return client_open(2, out, options, error);
+}
+
+void tx_client_close(tx_client *client)
+{
+    if (client == NULL || client_check_process(client, NULL) != TX_OK)
+        return;
+    session_close(&client->session);
+    client_free(client);
+}
+
+int client_check_process(const struct tx_client *client, struct tx_error *e)
+{
+    if (client->process == getpid())
+        return TX_OK;
+    return err_set(
+        e, TX_EINVAL,
+        "the client was opened before fork() and belongs to the parent process; open one in this process");
+}
+
+void *client_memory(struct tx_client *client, const void *driver, size_t size)
+{
+    struct driver_memory *m = client->memories;
+
+    while (m != NULL && m->driver != driver)
+        m = m->next;
+    if (m != NULL)
+        return m->bytes;
+    m = calloc(1, sizeof *m + size);
+    if (m == NULL)
+        return NULL;
+    m->driver = driver;
+    m->next = client->memories;
+    client->memories = m;
+    return m->bytes;
+}
+
+/* outcomes */
+
+/* Returns the outcome for the application, given the one that the coordinators `reported`. Only "pending" is
+ * replaced, and only if the transaction is `over` in this client. The client then knows the outcome before they
+ * do (`kept`, from resends.h), or knows that none will be logged. Before that it may be asking for an abort,
+ * but others can still decide differently. */
+static enum tx_outcome client_outcome(bool over, enum verdict kept, uint8_t reported)
+{
+    if (!over || reported != TX_OUTCOME_PENDING)
+        return (enum tx_outcome)reported;
+    return kept == VERDICT_COMMIT  ? TX_OUTCOME_COMMITTED
+           : kept == VERDICT_ABORT ? TX_OUTCOME_ABORTED
+                                   : TX_OUTCOME_FORGOTTEN;
+}
+
+int tx_client_outcome(tx_client *client, const char *id, enum tx_outcome *outcome, struct tx_error *error)
+{
+    struct wire_message m = {.type = WIRE_OUTCOME};
+    uint64_t deadline = call_now_ms() + client->commit_timeout_ms;
+    const struct wire_message *reply;
+    enum verdict kept;
+    struct call call;
+    bool over;
+    int rc = client_check_process(client, error);
+
+    if (rc != TX_OK)
+        return rc;
+    if (id == NULL || !txid_parse(id, &m.outcome.id))
+        return err_set(error, TX_EINVAL,
+                       "\"%.100s\" is not a transaction id; pass the text that txn_id() returned",
+                       id != NULL ? id : "");
+    over = session_is_over(&client->session, &m.outcome.id);
+    kept = resends_verdict(&client->session.resends, &m.outcome.id);
+    rc = call_sync(&call, client->calls, &m, NULL, WIRE_OUTCOME_IS, deadline, &reply, error);
+    if (rc == TX_OK)
+        *outcome = client_outcome(over, kept, reply->outcome_is.outcome);
+    else
+        err_wrap(error, rc, "outcome of %s", id);
+    call_end(&call);
+    return rc;
+}
+
+/* notes about resources */
+
+/* Returns the resource's note. If there is none, creates it if `add` is set and there is room, or else returns
+ * NULL. The caller must hold the mutex. */
+static struct resource_note *client_note(struct tx_client *c, const char *resource, bool add)
+{
+    struct resource_note *n;
+
+    for (size_t i = 0; i < c->n_notes; i++) {
+        if (strcmp(c->notes[i].resource, resource) == 0)
+            return &c->notes[i];
+    }
+    if (!add || c->n_notes == NOTE_LIMIT)
+        return NULL;
+    n = &c->notes[c->n_notes++];
+    strcpy(n->resource, resource);
+    return n;
+}
+
+bool client_expects_write(struct tx_client *client, const char *resource)
+{
+    struct resource_note *n;
+    bool wrote;
+
+    pthread_mutex_lock(&client->mutex);
+    n = client_note(client, resource, false);
+    wrote = n != NULL && n->wrote;
+    pthread_mutex_unlock(&client->mutex);
+    return wrote;
+}
+
+void client_note_write(struct tx_client *client, const char *resource, bool wrote)
+{
+    struct resource_note *n;
+
+    pthread_mutex_lock(&client->mutex);
+    n = client_note(client, resource, true);
+    if (n != NULL)
+        n->wrote = wrote;
+    pthread_mutex_unlock(&client->mutex);
+}

@@ -1,0 +1,56 @@
+/* client: what all transactions of one tx_client share: its settings, the calls to coordinators and agents, the
+ * session, and notes about resources.
+ */
+#ifndef LIBTX_CLIENT_H
+#define LIBTX_CLIENT_H
+
+#include <pthread.h>
+#include <stdbool.h>
+#include <sys/types.h>
+
+#include "libtx/client/call.h"
+#include "libtx/client/directory.h"
+#include "libtx/client/session.h"
+#include "libtx/shared/net/security.h"
+
+enum { NOTE_LIMIT = 64 }; /* resources that a client keeps notes about */
+
+/* What earlier transactions showed about a resource. A missing or outdated note only costs time. */
+struct resource_note {
+    char resource[NAME_LIMIT + 1];
+    bool wrote; /* the last branch on this resource wrote */
+};
+
+struct driver_memory;
+
+struct tx_client {
+    pid_t process; /* the process that opened the client */
+    struct security security;
+    struct calls *calls;
+    struct directory directory; /* open if `calls` is set */
+    struct app_session session;
+    uint32_t transaction_timeout_ms, commit_timeout_ms;
+    bool knows_deadlock;   /* the program was built for TX_INTERFACE 2, so it knows TX_EDEADLOCK */
+    bool parallel;         /* parallel commit is allowed */
+    pthread_mutex_t mutex; /* guards `stats`, `notes` and `memories` */
+    struct tx_stats stats;
+    struct resource_note notes[NOTE_LIMIT];
+    size_t n_notes;
+    struct driver_memory *memories; /* data of the database drivers */
+};
+
+/* Returns TX_EINVAL in a child of the process that opened the client. The client's threads do not exist there,
+ * its locks may be held forever, and its connections and session belong to the parent. So the child must
+ * neither use nor end any of it. */
+int client_check_process(const struct tx_client *client, struct tx_error *e);
+
+/* Returns whether the next branch on this resource is expected to write. */
+bool client_expects_write(struct tx_client *client, const char *resource);
+void client_note_write(struct tx_client *client, const char *resource, bool wrote);
+
+/* Returns memory in which a driver can keep data about this client's connections. `driver` is an address that
+ * identifies the driver. The memory has `size` bytes, initially zero, and lives as long as the client. The
+ * caller must hold the mutex. NULL: out of memory. */
+void *client_memory(struct tx_client *client, const void *driver, size_t size);
+
+#endif

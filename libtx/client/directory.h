@@ -1,0 +1,84 @@
+/* directory: the agents of each resource, as a client knows them, and which of them gets a new branch.
+ *
+ * A new branch goes to the agent with the fewest of this client's open branches for its weight. So a slow agent
+ * gets less work. An agent is skipped if its connection is broken, if it is silent, or if it has just declined
+ * a branch.
+ *
+ * The lists come from the leader. While a list is in use, the client asks for it several times a second, and
+ * does not wait for the answer. Any thread may call these functions.
+ */
+#ifndef LIBTX_DIRECTORY_H
+#define LIBTX_DIRECTORY_H
+
+#include <pthread.h>
+
+#include "libtx/client/call.h"
+
+enum { DIRECTORY_LIMIT = 1024 }; /* resources; one more replaces the one that was unused for longest */
+
+enum agent_fact {
+    AGENT_IS_OLD,    /* it does not know WIRE_EXEC_BINARY */
+    AGENT_SERVES_PG, /* the resource is a PostgreSQL database */
+    AGENT_FACTS,
+};
+
+/* The kind is unknown if the coordinator is too old to report it. */
+enum resource_kind { RESOURCE_UNKNOWN, RESOURCE_POSTGRESQL, RESOURCE_MARIADB, RESOURCE_OTHER };
+
+struct agent_list;
+
+/* Only directory.c may use the fields. */
+struct directory {
+    struct calls *calls;
+    pthread_mutex_t mutex; /* is taken before the mutex of `calls` */
+    struct agent_list *lists;
+    struct wire_scratch scratch;
+};
+
+/* A branch that needs an agent. */
+struct placement {
+    const char *resource;
+    const struct txid *id; /* breaks ties between agents */
+    bool is_retry;         /* an agent has declined the branch, or could not be reached */
+    /* The results. */
+    struct peer *connection;
+    bool is_last_resort; /* a retry has found no agent that seems able to take the branch */
+};
+
+void directory_open(struct directory *d, struct calls *calls);
+void directory_close(struct directory *d);
+
+/* Chooses the agent for a new branch. On success the caller must pass the connection to directory_leave() when
+ * the branch is over. Waits for the leader if the resource is unknown, or if a retry finds no usable agent.
+ * TX_ENOTFOUND: the resource has no agent. Other errors are those of call_result() and calls_agent(). */
+int directory_join(struct directory *d, struct placement *p, uint64_t deadline_ms, struct tx_error *e);
+/* Like directory_join(), but never waits. Returns NULL unless an agent other than that of `connection` is
+ * usable. */
+struct peer *directory_join_other(struct directory *d, const char *resource, const struct txid *id,
+                                  const struct peer *connection);
+/* `connection` may be NULL. */
+void directory_leave(struct directory *d, const char *resource, struct peer *connection);
+/* Skips the agent for a while, because it has declined a branch. */
+void directory_note_declined(struct directory *d, const char *resource, const struct peer *connection);
+
+/* Returns the kind that the leader has reported. */
+enum resource_kind directory_kind(struct directory *d, const char *resource);
+/* Returns the last mark that the agent gave out, for a branch that will be prepared together with its first
+ * statement. Returns 0 if no mark came on the present connection, or none recently. An agent that was restarted
+ * since then would refuse the statement, and the client may not have noticed the restart yet. */
+uint64_t directory_mark(struct directory *d, const char *resource, const struct peer *connection);
+void directory_note_mark(struct directory *d, const char *resource, struct peer *connection,
+                         unsigned generation, uint64_t mark);
+/* Returns whether the fact was noted about the agent. A new connection may lead to another process, so an old
+ * note does not count there. */
+bool directory_has_fact(struct directory *d, const char *resource, enum agent_fact fact,
+                        const struct peer *connection);
+void directory_note_fact(struct directory *d, const char *resource, enum agent_fact fact,
+                         struct peer *connection, unsigned generation);
+/* Call this if the agent denied a call. Returns true if the agent was restarted with another key, which the
+ * leader has reported or will report soon: then repeat the same request. `since_ms` is the time of the first
+ * denial; it must be 0 before that. */
+bool directory_renew_key(struct directory *d, const char *resource, struct peer *connection, uint64_t *since_ms,
+                         uint64_t deadline_ms);
+
+#endif

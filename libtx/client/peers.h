@@ -1,0 +1,60 @@
+/* peers: the coordinators and agents that a client is connected to, and the threads that wait for them. Any
+ * thread may call these functions.
+ */
+#ifndef LIBTX_PEERS_H
+#define LIBTX_PEERS_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "libtx/shared/net/contact.h"
+
+enum {
+    PEER_LIMIT = 256,    /* connections to coordinators and agents together */
+    PEER_PROBE_MS = 250, /* the shortest time between two probes of an agent */
+};
+
+struct calls;
+struct peer;
+struct waiter;
+
+/* Monotonic clock in milliseconds. */
+uint64_t call_now_ms(void);
+
+/* Returns the agent at this address, and connects to it the first time. It lives until the caller passes it
+ * to calls_release_agent(), or frees `cs`. Only an agent that proves `key` is trusted. If the key differs from
+ * an earlier call, the agent was replaced, and the client reconnects. TX_EINVAL, TX_EBUSY (PEER_LIMIT);
+ * TX_EDENIED: the agent has no key, but this client requires encryption. */
+int calls_agent(struct calls *cs, const char *address, const uint8_t *key, struct peer **out,
+                struct tx_error *e);
+/* The connections to an agent are closed when nobody holds it, and no branch uses them. */
+void calls_release_agent(struct calls *cs, struct peer *agent);
+/* Returns false if the connection to the agent is broken, or the agent has not answered a probe. */
+bool calls_agent_is_usable(struct calls *cs, struct peer *agent);
+
+/* What a connection shows about its agent. */
+struct agent_signs {
+    uint64_t heard_ms; /* when the last message arrived; 0: never */
+    bool is_busy;      /* a large message is making progress, or the agent is refusing handshakes */
+    bool is_connected;
+};
+
+/* Asks the agent for a sign of life, unless there was one just now. Any thread that polls takes the answer. */
+struct agent_signs calls_probe_agent(struct calls *cs, struct peer *connection);
+const char *peer_address(const struct peer *p);
+/* Assigns a new branch a connection to this agent. The branch sends all its requests on it, so that they arrive
+ * in order. The client opens enough connections for one open request of every branch. When the branch is over,
+ * the caller must call calls_leave(), which also accepts NULL. */
+struct peer *calls_join(struct calls *cs, struct peer *agent);
+void calls_leave(struct calls *cs, struct peer *connection);
+/* Returns the agent for which calls_join() returned this connection. */
+const struct peer *peer_agent(const struct peer *connection);
+/* Returns true if the agent has proved a different key from the one last passed to calls_agent(). */
+bool calls_has_other_key(struct calls *cs, const struct peer *agent);
+
+/* Takes a waiter from the pool. A thread needs one to sleep until its calls are answered. NULL: out of
+ * descriptors or memory. */
+struct waiter *calls_waiter_take(struct calls *cs);
+void calls_waiter_give(struct calls *cs, struct waiter *w);
+
+#endif

@@ -1,0 +1,162 @@
+/* peers_inside: the state of a client's connections and waiters. One mutex guards all of it, including the
+ * fields of every open call. Only the code in libtx/calls changes the lists of calls.
+ */
+#ifndef LIBTX_PEERS_INSIDE_H
+#define LIBTX_PEERS_INSIDE_H
+
+#include <pthread.h>
+#include <sys/queue.h>
+
+#include "libtx/client/peers.h"
+#include "libtx/client/siblings.h"
+#include "libtx/shared/net/trusted.h"
+
+enum { CALL_BUCKETS = 256, ROUSED_MOST = 64 };
+
+enum peer_kind {
+    PEER_COORDINATOR,
+    PEER_AGENT,
+    PEER_FORGOTTEN, /* the leader no longer lists this coordinator; it is freed when no call uses it */
+};
+
+TAILQ_HEAD(call_list, call);
+
+/* Limits the calls of one kind that are under way on a connection. */
+struct call_slots {
+    unsigned vacant;
+    struct call_list queue;
+};
+
+/* Requests for decisions that share a message. While one message is in flight, the next batch gathers. */
+struct call_batch {
+    struct call_list gathered;
+    uint32_t in_flight; /* number of the batch that awaits its first answer; 0: none */
+    uint64_t sent_ms;   /* when the last batch was sent; the next one waits at most CALL_GATHER_MS for it */
+};
+
+struct peer {
+    struct contact contact;
+    struct channel channel;
+    int fd;
+    enum peer_kind kind;
+    unsigned n_calls;          /* calls that are queued, gathered or under way here */
+    const char *why;           /* why the last call to this peer failed; a string literal */
+    bool answers;              /* `why` describes an answer from the peer, not its silence */
+    char said[TEXT_LIMIT + 1]; /* the full text of the answer that `why` describes */
+    bool was_asked;            /* a call has been sent to the peer */
+    bool is_outside;           /* the coordinator has answered that it belongs to no group */
+    bool is_unlisted;          /* the leader does not list this address; it may be a load balancer's */
+    bool garbled;              /* has sent an answer that cannot be decoded */
+    bool leaderless;           /* the peer last answered that it knows of no leader */
+    uint64_t heard_ms;         /* when the peer's last message arrived */
+    uint64_t silent_ms;        /* when a request first timed out; 0: the peer has answered since */
+    uint64_t unheard_ms;       /* like silent_ms, but failed sends count too and redirects do not reset it */
+    bool redial;               /* the client must reconnect before the next poll */
+    uint64_t refused_ms;       /* since when either side has been refusing handshakes; 0: no refusal */
+    /* Agents only: the only trusted key, and whether a process with another key has answered. */
+    uint8_t key[KEY_SIZE];
+    bool has_other_key;
+    struct channel_security security;
+    struct peer *agent; /* the first connection to the same agent; NULL if this is the first */
+    unsigned branches;  /* number of branches that use this connection */
+    unsigned holders;   /* first connection only: calls_agent() results not yet released, plus all branches */
+    unsigned probes;    /* probes since the agent's last message */
+    uint64_t probed_ms; /* when the last probe was due */
+    struct call_slots requests, parts;
+    struct call_batch quick, slow; /* for ROUTE_QUICK_BATCH and ROUTE_SLOW_BATCH */
+};
+
+struct waiter {
+    struct calls *calls;
+    int fd;     /* eventfd: other threads write to it to end this thread's poll() */
+    bool woken; /* one of this waiter's calls has changed */
+    bool asleep;
+    bool roused;              /* the thread has been notified since it went to sleep */
+    struct sibling sibling;   /* lets other threads wait for this one's decision request (siblings.h) */
+    TAILQ_ENTRY(waiter) link; /* in calls.idle, or in calls.asleep unless this thread is polling */
+};
+
+TAILQ_HEAD(waiters, waiter);
+
+struct calls {
+    pthread_mutex_t mutex;
+    struct peer *peers[PEER_LIMIT];
+    size_t n_peers, n_coordinators, n_forgotten;
+    bool has_unheld_agents;          /* calls_sweep() may find agents to free */
+    struct peer *leader;             /* the coordinator to ask first */
+    struct peer *turn;               /* the coordinator that got the last ROUTE_ANY call */
+    const struct security *security; /* NULL: no encryption */
+    struct trusted_keys trusted;
+    bool admitted; /* a coordinator has accepted this program's key before */
+    struct waiter *poller;
+    struct waiters asleep, idle;
+    struct siblings siblings;
+    int roused[ROUSED_MOST]; /* eventfds of sleeping threads; calls_unlock() writes to them */
+    size_t n_roused;
+    uint32_t last_id;
+    LIST_HEAD(, call) pending[CALL_BUCKETS];
+    struct wire_scratch scratch;
+    struct buf many; /* the batch that is being encoded */
+};
+
+/* Defined in waiter.c */
+
+void calls_lock(struct calls *cs);
+/* Unlocks, and then notifies the threads that waiter_wake() has marked. An earlier notification would only make
+ * them wait for the mutex. */
+void calls_unlock(struct calls *cs);
+
+/* waiter.c: the caller must hold the mutex */
+
+/* Makes calls_wait() return, because something has changed for `w`. NULL is allowed. */
+void waiter_wake(struct waiter *w);
+/* Interrupts the sleep of `w`, without making calls_wait() return. */
+void waiter_interrupt_sleep(struct waiter *w);
+/* Makes the polling thread start again, because there is a new descriptor. */
+void waiter_look_again(struct calls *cs);
+void waiters_free(struct waiters *idle);
+
+/* peer.c: the caller must hold the mutex, unless no other thread knows `cs` yet */
+
+/* Returns the number for the next message; never 0. */
+uint32_t calls_number(struct calls *cs);
+/* Opens a connection to the address, even if there already is one. Errors are those of peer_find_or_add(). */
+int peer_add(struct calls *cs, const char *address, enum peer_kind kind, struct peer **out, struct tx_error *e);
+/* Connects to the coordinators of a list "address[,…]". They are never forgotten. */
+int calls_dial(struct calls *cs, const char *coordinators, struct tx_error *e);
+/* Returns the peer at this address, and connects to it the first time. TX_EINVAL, TX_EBUSY, TX_ENOMEM, TX_EIO.
+ */
+int peer_find_or_add(struct calls *cs, const char *address, enum peer_kind kind, struct peer **out,
+                     struct tx_error *e);
+/* Returns how long poll() may sleep until the next step of the peer's handshake. */
+int peer_keep_ms(const struct peer *p, uint64_t now);
+/* Records the state of the peer's connection. Returns true if a new connection has just opened. */
+bool peer_look(struct calls *cs, struct peer *p, uint64_t now);
+/* Returns true if waiting longer would not help: the peer rejects this program's key, or is not trusted. */
+bool peer_denies(const struct calls *cs, const struct peer *p, uint64_t now);
+/* Records an answer that did not help a call. `why` is a short string literal; `text` may be NULL. */
+void peer_note_answer(struct peer *p, const char *why, const char *text);
+/* Returns why calls to the peer fail, for an error message. Valid until the next call on its channel. */
+const char *peer_why(const struct peer *p);
+/* Returns true if the peer did not answer recently, so that another one is the better choice. */
+bool peer_was_silent(const struct peer *p, uint64_t now);
+/* Returns the next coordinator in the list, which is circular. */
+struct peer *peer_after(struct calls *cs, const struct peer *p);
+/* Returns the next coordinator that has not been silent recently; if all have, simply the next one. */
+struct peer *peer_next(struct calls *cs, const struct peer *p, uint64_t now);
+/* Returns the coordinator to ask a question that any of them may answer. Each gets its turn. */
+struct peer *calls_turn(struct calls *cs, uint64_t now);
+/* Call this if the peer is unreachable or gave no answer in time. If that lasts, the client reconnects. */
+void peer_unheard(struct calls *cs, struct peer *p, uint64_t now);
+/* Call this if the follower `p` names a leader that has never answered at its own address. If `p` is a
+ * configured address, the client reconnects from time to time: a load balancer may then choose the leader. */
+void peer_seek_leader(struct calls *cs, struct peer *p, uint64_t now);
+/* Reconnects to the peers whose `redial` is set. No thread may be polling. */
+void calls_redial(struct calls *cs);
+/* Adopts the leader's list of the group's coordinators. A coordinator that is neither listed nor configured is
+ * forgotten. Empties `nodes`, because its content is only valid until the next message. */
+void calls_learn(struct calls *cs, struct wire_nodes *nodes);
+/* Frees the forgotten coordinators, and the agents that nobody holds. No thread may be polling. */
+void calls_sweep(struct calls *cs);
+
+#endif

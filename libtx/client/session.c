@@ -1,0 +1,451 @@
+/* session: see session.h. */
+#include "libtx/client/session.h"
+
+#include <assert.h>
+#include <string.h>
+#include <sys/random.h>
+#include <time.h>
+
+#include "libtx/shared/util/thread.h"
+
+enum {
+    ACK_DELAY_MS = 200,  /* how long an acknowledgement may wait for a request that carries it */
+    HEARTBEAT_MS = 1000, /* timeout of one heartbeat */
+    HEARTBEAT_RETRY_MS = 200,
+    CLOSE_MS = 2000,
+    KEEPALIVES = 4,           /* heartbeats per session timeout */
+    HEARTBEAT_MOST_MS = 5000, /* the longest time between two heartbeats */
+};
+
+/* opening */
+
+/* Asks for a session with a new nonce. The mutex must not be held. */
+static int session_ask(struct app_session *s, uint32_t timeout_ms, uint64_t *nonce, struct wire_session *out,
+                       struct tx_error *e)
+{
+    struct wire_message m = {.type = WIRE_OPEN_SESSION};
+    uint64_t now = call_now_ms();
+    const struct wire_message *reply;
+    struct call call;
+    int rc;
+
+    if (getrandom(nonce, sizeof *nonce, 0) != sizeof *nonce)
+        return err_set(e, TX_EIO, "no random numbers from the system");
+    m.open_session = (struct wire_open_session){.nonce = *nonce,
+                                                .session_timeout_ms = s->session_timeout_ms,
+                                                .transaction_timeout_ms = s->transaction_timeout_ms,
+                                                .name = s->name};
+    rc = call_sync(&call, s->calls, &m, NULL, WIRE_SESSION, now + timeout_ms, &reply, e);
+    if (rc == TX_OK) {
+        *out = reply->session;
+        roster_apply_answer(&s->roster, out->session, &out->detection);
+    } else {
+        err_wrap(e, rc, "open a session");
+    }
+    call_end(&call);
+    return rc;
+}
+
+/* Switches to a new session. Pending acknowledgements are dropped, because the end of the old session has made
+ * them unnecessary. */
+static void session_adopt(struct app_session *s, const struct wire_session *w, uint64_t nonce)
+{
+    s->group = w->group;
+    s->id = w->session;
+    s->nonce = nonce;
+    s->sequence = 0;
+    s->beat_ms = call_now_ms();
+    s->acks_ms = 0;
+    s->lost = false;
+    s->doubt = false;
+    ranges_release(&s->acknowledged);
+    ranges_release(&s->resolved);
+    ranges_release(&s->over);
+    ranges_init(&s->acknowledged);
+    ranges_init(&s->resolved);
+    ranges_init(&s->over);
+}
+
+/* Another thread is already opening a session: waits for it and shares its result. */
+static int session_join(struct app_session *s, struct tx_error *e)
+{
+    while (s->opening)
+        pthread_cond_wait(&s->changed, &s->mutex);
+    if (!s->lost)
+        return TX_OK;
+    return err_set(e, s->failure.code, "%s", s->failure.msg);
+}
+
+/* Opens a session if there is none. The caller holds the mutex; it is released during the request. */
+static int session_renew(struct app_session *s, bool is_keeper, struct tx_error *e)
+{
+    struct wire_session w = {0};
+    struct tx_error failure;
+    uint64_t nonce;
+    int rc;
+
+    while (s->keeper_opens) /* it gives up early, so its failure does not count */
+        pthread_cond_wait(&s->changed, &s->mutex);
+    if (s->opening)
+        return session_join(s, e);
+    if (!s->lost)
+        return TX_OK;
+    if (s->closing)
+        return err_set(e, TX_EINVAL, "the client is closing");
+    s->opening = true;
+    s->keeper_opens = is_keeper;
+    pthread_mutex_unlock(&s->mutex);
+    rc = session_ask(s, is_keeper ? HEARTBEAT_MS : s->connect_timeout_ms, &nonce, &w, &failure);
+    pthread_mutex_lock(&s->mutex);
+    s->opening = s->keeper_opens = false;
+    if (rc == TX_OK)
+        session_adopt(s, &w, nonce);
+    else
+        s->failure = failure;
+    pthread_cond_broadcast(&s->changed);
+    return rc == TX_OK ? TX_OK : err_set(e, rc, "%s", failure.msg);
+}
+
+int session_begin(struct app_session *s, struct txid *id, struct tx_error *e)
+{
+    int rc;
+
+    pthread_mutex_lock(&s->mutex);
+    rc = session_renew(s, false, e);
+    if (rc == TX_OK)
+        *id = (struct txid){s->group, s->id, ++s->sequence, s->nonce};
+    pthread_mutex_unlock(&s->mutex);
+    return rc;
+}
+
+/* Ends a long sleep of the background thread. The caller must hold the mutex. */
+static void session_wake(struct app_session *s)
+{
+    if (s->sleeps_long)
+        pthread_cond_broadcast(&s->changed);
+    s->sleeps_long = false;
+}
+
+void session_doubt(struct app_session *s, uint64_t session)
+{
+    pthread_mutex_lock(&s->mutex);
+    if (session == s->id)
+        s->doubt = true;
+    session_wake(s); /* the background thread may have a verdict to resend */
+    pthread_mutex_unlock(&s->mutex);
+}
+
+void session_lost(struct app_session *s, uint64_t session)
+{
+    pthread_mutex_lock(&s->mutex);
+    if (session == s->id) {
+        s->lost = true;
+        roster_forget_report(&s->roster);
+    }
+    pthread_mutex_unlock(&s->mutex);
+}
+
+/* acknowledgements */
+
+/* Notes that there is an acknowledgement to send. Wakes the background thread only from a long sleep: on a busy
+ * client, that thread wakes up by itself every ACK_DELAY_MS. */
+static void session_has_acks(struct app_session *s)
+{
+    if (s->acks_ms == 0)
+        s->acks_ms = call_now_ms();
+    session_wake(s);
+}
+
+/* If memory runs out, the transaction stays unacknowledged, and in the ledger, until the session ends. */
+void session_over(struct app_session *s, const struct txid *id, bool resolved)
+{
+    pthread_mutex_lock(&s->mutex);
+    if (id->session == s->id && !s->lost) {
+        (void)ranges_add(&s->acknowledged, id->sequence, id->sequence);
+        (void)ranges_add(&s->over, id->sequence, id->sequence);
+        if (resolved)
+            (void)ranges_add(&s->resolved, id->sequence, id->sequence);
+        session_has_acks(s);
+    }
+    session_wake(s); /* a verdict may need resending, even if the session is lost */
+    pthread_mutex_unlock(&s->mutex);
+}
+
+bool session_is_over(struct app_session *s, const struct txid *id)
+{
+    bool over;
+
+    pthread_mutex_lock(&s->mutex);
+    over = id->session == s->id && id->nonce == s->nonce && ranges_contains(&s->over, id->sequence);
+    pthread_mutex_unlock(&s->mutex);
+    return over;
+}
+
+static size_t acks_copy(struct range *to, const struct ranges *from)
+{
+    size_t n = from->n < RANGE_LIMIT ? from->n : RANGE_LIMIT;
+
+    if (n > 0)
+        memcpy(to, from->items, n * sizeof *to);
+    return n;
+}
+
+void session_acks_take(struct app_session *s, uint64_t session, struct session_acks *out,
+                       struct wire_acks *wire)
+{
+    out->n_acknowledged = out->n_resolved = 0;
+    out->session = session;
+    pthread_mutex_lock(&s->mutex);
+    if (session == s->id && !s->lost) {
+        out->n_acknowledged = acks_copy(out->acknowledged, &s->acknowledged);
+        out->n_resolved = acks_copy(out->resolved, &s->resolved);
+        if (s->acknowledged.n <= RANGE_LIMIT && s->resolved.n <= RANGE_LIMIT)
+            s->acks_ms = 0;
+    }
+    pthread_mutex_unlock(&s->mutex);
+    *wire = (struct wire_acks){out->n_acknowledged, out->n_resolved, out->acknowledged, out->resolved};
+}
+
+static void acks_remove(struct ranges *from, const struct range *reported, size_t n)
+{
+    for (size_t i = 0; i < n; i++)
+        (void)ranges_remove(from, reported[i].from,
+                            reported[i].to); /* if memory runs out, the range is sent again */
+}
+
+void session_acks_delivered(struct app_session *s, const struct session_acks *n)
+{
+    pthread_mutex_lock(&s->mutex);
+    if (n->session == s->id && !s->lost) {
+        acks_remove(&s->acknowledged, n->acknowledged, n->n_acknowledged);
+        acks_remove(&s->resolved, n->resolved, n->n_resolved);
+    }
+    pthread_mutex_unlock(&s->mutex);
+}
+
+void session_acks_missed(struct app_session *s, const struct session_acks *n)
+{
+    pthread_mutex_lock(&s->mutex);
+    if (n->session == s->id && n->n_acknowledged + n->n_resolved > 0)
+        session_has_acks(s);
+    pthread_mutex_unlock(&s->mutex);
+}
+
+/* keeping alive */
+
+/* Sends one heartbeat, or closes the session. The mutex must not be held. */
+static int session_send(struct app_session *s, uint64_t session, uint64_t nonce, enum wire_type type,
+                        uint64_t deadline_ms)
+{
+    struct wire_message m = {.type = type};
+    enum wire_type want = type == WIRE_HEARTBEAT ? WIRE_HEARTBEAT_OK : WIRE_CLOSED;
+    const struct wire_message *reply;
+    struct wire_label labels[LABEL_LIMIT];
+    struct session_acks acks;
+    struct call call;
+    struct buf report, stamps, details;
+    uint64_t now = call_now_ms();
+    int rc;
+
+    buf_init(&report);
+    buf_init(&details);
+    buf_init(&stamps);
+    m.heartbeat.open = roster_report(&s->roster, session, now, &report);
+    m.heartbeat.stamps = roster_stamps(&s->roster, session, now, &stamps);
+    m.heartbeat.details = roster_report_details(&s->roster, session, now, &details);
+    m.heartbeat.session = session;
+    m.heartbeat.nonce = nonce;
+    m.heartbeat.labels = labels;
+    m.heartbeat.n_labels = labels_copy(&s->labels, session, labels);
+    session_acks_take(s, session, &acks, &m.heartbeat.acks);
+    rc = call_sync(&call, s->calls, &m, NULL, want, deadline_ms, &reply, NULL);
+    if (rc == TX_OK && type == WIRE_HEARTBEAT)
+        roster_apply_answer(&s->roster, session, &reply->heartbeat_ok.detection);
+    buf_release(&report);
+    buf_release(&details);
+    buf_release(&stamps);
+    call_end(&call);
+    if (rc == TX_OK)
+        session_acks_delivered(s, &acks);
+    else
+        session_acks_missed(s, &acks);
+    /* A client whose key is no longer accepted has no session. The next transaction tries to open one, and its
+     * error says why that fails. */
+    if (rc == TX_ESESSION || rc == TX_EDENIED)
+        session_lost(s, session);
+    return rc;
+}
+
+/* Returns when the next heartbeat is due. Without a session, only a report of open transactions needs one. */
+static uint64_t session_beat_due(struct app_session *s, uint64_t now)
+{
+    uint64_t report = roster_due_ms(&s->roster, now);
+    uint32_t period = s->session_timeout_ms / KEEPALIVES;
+    uint64_t due = s->beat_ms + (period < HEARTBEAT_MOST_MS ? period : HEARTBEAT_MOST_MS);
+
+    if (s->lost)
+        return report > s->retry_ms ? report : s->retry_ms;
+    if (s->acks_ms != 0 && s->acks_ms + ACK_DELAY_MS < due)
+        due = s->acks_ms + ACK_DELAY_MS;
+    if (report < due)
+        due = report;
+    return due > s->retry_ms ? due : s->retry_ms;
+}
+
+/* Returns when the background thread must do something next. */
+static uint64_t session_due(struct app_session *s, uint64_t now)
+{
+    uint64_t beat = session_beat_due(s, now), ask = resends_due_ms(&s->resends);
+
+    return beat < ask ? beat : ask;
+}
+
+static void session_sleep(struct app_session *s, uint64_t now, uint64_t due)
+{
+    struct timespec until = {(time_t)(due / 1000), (long)(due % 1000) * 1000000};
+
+    /* A short sleep ends in time for any new acknowledgement, so nobody needs to interrupt it. A busy client
+     * therefore wakes the background thread at most once in ACK_DELAY_MS. */
+    s->sleeps_long = due - now > ACK_DELAY_MS;
+    if (due == UINT64_MAX)
+        pthread_cond_wait(&s->changed, &s->mutex);
+    else
+        pthread_cond_timedwait(&s->changed, &s->mutex, &until);
+    s->sleeps_long = false;
+}
+
+/* Sends one heartbeat. The caller holds the mutex; it is released meanwhile. */
+static void session_beat(struct app_session *s, uint64_t now)
+{
+    uint64_t id = s->id, nonce = s->nonce;
+    int rc;
+
+    s->beat_ms = now;
+    pthread_mutex_unlock(&s->mutex);
+    rc = session_send(s, id, nonce, WIRE_HEARTBEAT, now + HEARTBEAT_MS);
+    pthread_mutex_lock(&s->mutex);
+    if (rc != TX_OK)
+        s->retry_ms = call_now_ms() + HEARTBEAT_RETRY_MS;
+}
+
+/* Opens a session in which to report the transactions of the lost one. The caller holds the mutex. */
+static void session_reopen(struct app_session *s)
+{
+    if (s->opening || session_renew(s, true, NULL) != TX_OK)
+        s->retry_ms = call_now_ms() + HEARTBEAT_MS;
+}
+
+static void *session_keep(void *arg)
+{
+    struct app_session *s = arg;
+    uint64_t now, due;
+
+    pthread_mutex_lock(&s->mutex);
+    while (!s->closing) {
+        now = call_now_ms();
+        due = session_due(s, now);
+        if (now < due) {
+            session_sleep(s, now, due);
+            continue;
+        }
+        if (now >= session_beat_due(s, now)) {
+            if (s->lost)
+                session_reopen(s);
+            else
+                session_beat(s, now);
+        }
+        pthread_mutex_unlock(&s->mutex);
+        if (call_now_ms() >= resends_due_ms(&s->resends))
+            resends_ask(&s->resends);
+        pthread_mutex_lock(&s->mutex);
+    }
+    pthread_mutex_unlock(&s->mutex);
+    return NULL;
+}
+
+static void session_init(struct app_session *s)
+{
+    pthread_condattr_t attributes;
+
+    pthread_mutex_init(&s->mutex, NULL);
+    pthread_condattr_init(&attributes);
+    pthread_condattr_setclock(&attributes, CLOCK_MONOTONIC);
+    pthread_cond_init(&s->changed, &attributes);
+    pthread_condattr_destroy(&attributes);
+    ranges_init(&s->acknowledged);
+    ranges_init(&s->resolved);
+    ranges_init(&s->over);
+    labels_init(&s->labels);
+    resends_open(&s->resends, s->calls);
+    roster_init(&s->roster);
+    s->lost = true;
+}
+
+static void session_release(struct app_session *s)
+{
+    labels_release(&s->labels);
+    resends_close(&s->resends);
+    roster_release(&s->roster);
+    ranges_release(&s->acknowledged);
+    ranges_release(&s->resolved);
+    ranges_release(&s->over);
+    pthread_cond_destroy(&s->changed);
+    pthread_mutex_destroy(&s->mutex);
+}
+
+int session_open(struct app_session *s, struct tx_error *e)
+{
+    int rc;
+
+    session_init(s);
+    pthread_mutex_lock(&s->mutex);
+    rc = session_renew(s, false, e);
+    pthread_mutex_unlock(&s->mutex);
+    if (rc == TX_OK && thread_start(&s->keeper, session_keep, s) != 0)
+        rc = err_set(e, TX_ENOMEM, "cannot start a thread");
+    if (rc != TX_OK)
+        session_release(s);
+    return rc;
+}
+
+/* Sends the remaining acknowledgements, in extra heartbeats if one message cannot carry them. Then closes the
+ * session, unless a transaction ended in doubt. */
+static void session_send_last(struct app_session *s, uint64_t deadline)
+{
+    while (s->acknowledged.n > RANGE_LIMIT || s->resolved.n > RANGE_LIMIT) {
+        if (session_send(s, s->id, s->nonce, WIRE_HEARTBEAT, deadline) != TX_OK)
+            return;
+    }
+    if (!s->lost)
+        (void)session_send(s, s->id, s->nonce, s->doubt ? WIRE_HEARTBEAT : WIRE_CLOSE_SESSION, deadline);
+}
+
+void session_abandon(struct app_session *s)
+{
+    uint64_t id, nonce;
+
+    pthread_mutex_lock(&s->mutex);
+    s->closing = true;
+    id = s->id;
+    nonce = s->nonce;
+    pthread_mutex_unlock(&s->mutex);
+    (void)session_send(s, id, nonce, WIRE_CLOSE_SESSION, call_now_ms() + CLOSE_MS);
+    session_lost(s, id);
+}
+
+void session_close(struct app_session *s)
+{
+    uint64_t deadline;
+    int rc;
+
+    pthread_mutex_lock(&s->mutex);
+    s->closing = true;
+    pthread_cond_broadcast(&s->changed);
+    pthread_mutex_unlock(&s->mutex);
+    rc = pthread_join(s->keeper, NULL);
+    assert(rc == 0);
+    deadline = call_now_ms() + CLOSE_MS;
+    session_send_last(s, deadline);
+    resends_settle(&s->resends, deadline);
+    session_release(s);
+}

@@ -1,0 +1,92 @@
+/* session: the application's session with the coordinator group. It opens the session, keeps it alive, opens a
+ * new one if it is lost, and closes it. It also delivers the client's acknowledgements to the group.
+ *
+ * Acknowledgements (acks) are the sequence numbers that the client will never ask about again
+ * ("acknowledged"), and those whose direct branches it has finished itself ("resolved"). Every request carries
+ * them, until a request that carried them is answered. If no request comes along, a background thread (the
+ * keeper) sends them in a heartbeat. The keeper also resends unanswered verdicts (resends.h).
+ */
+#ifndef LIBTX_SESSION_H
+#define LIBTX_SESSION_H
+
+#include <pthread.h>
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "libtx/client/call.h"
+#include "libtx/client/labels.h"
+#include "libtx/client/resends.h"
+#include "libtx/client/roster.h"
+#include "libtx/shared/protocol/ranges.h"
+#include "libtx/shared/protocol/txid.h"
+#include "libtx/shared/protocol/wire.h"
+
+/* The acknowledgements that one request carries. */
+struct session_acks {
+    uint64_t session;
+    size_t n_acknowledged, n_resolved;
+    struct range acknowledged[RANGE_LIMIT], resolved[RANGE_LIMIT];
+};
+
+/* Only session.c may use the fields, except the settings, which must be set before session_open() and stay the
+ * same. */
+struct app_session {
+    struct calls *calls;
+    struct resends resends;
+    struct roster roster;
+    struct labels labels;
+    char name[NAME_LIMIT + 1];
+    uint32_t connect_timeout_ms, session_timeout_ms, transaction_timeout_ms;
+
+    pthread_mutex_t mutex;
+    pthread_cond_t changed;
+    pthread_t keeper;
+    bool opening, lost, closing;
+    bool keeper_opens; /* it is the background thread that is `opening` */
+    bool doubt;        /* a transaction of this session ended in doubt */
+    /* The background thread sleeps longer than ACK_DELAY_MS, so a new acknowledgement must wake it. */
+    bool sleeps_long;
+    uint64_t group, id, nonce, sequence;
+    struct tx_error failure; /* why the last attempt to open a session failed */
+    uint64_t beat_ms;  /* when the last heartbeat was sent; only heartbeats bring the list of coordinators */
+    uint64_t acks_ms;  /* when the oldest unsent acknowledgement was added; 0: there is none */
+    uint64_t retry_ms; /* no heartbeat before this time */
+    struct ranges acknowledged, resolved;
+    struct ranges over; /* the sequence numbers of ended transactions; each open one leaves a gap */
+};
+
+/* Opens the first session and starts the background thread. Errors: TX_EUNREACHABLE, TX_ETIMEOUT, TX_EBUSY,
+ * TX_ENOMEM; then there is nothing to close. */
+int session_open(struct app_session *s, struct tx_error *e);
+/* Sends the remaining acknowledgements, closes the session, and resends unanswered verdicts once more. Takes at
+ * most two seconds. */
+void session_close(struct app_session *s);
+/* Ends the session at the group while other threads still use it. They get TX_ESESSION, and no new one is
+ * opened. */
+void session_abandon(struct app_session *s);
+
+/* Issues the id of a new transaction. If the last session was lost, opens a new one first. Errors are those of
+ * session_open(). */
+int session_begin(struct app_session *s, struct txid *id, struct tx_error *e);
+/* Acknowledges a transaction that is over and whose outcome the caller knows. Set `resolved` if the coordinator
+ * knows its direct branches, and this client has finished all of them. */
+void session_over(struct app_session *s, const struct txid *id, bool resolved);
+
+/* Returns whether session_over() was called for this transaction, in the present session. */
+bool session_is_over(struct app_session *s, const struct txid *id);
+
+/* Fills in the acknowledgements for a request of this session, and lets `wire` borrow them. There are none if
+ * `session` is not the present one. When the request is over, call either session_acks_delivered() or
+ * session_acks_missed(). */
+void session_acks_take(struct app_session *s, uint64_t session, struct session_acks *out,
+                       struct wire_acks *wire);
+void session_acks_delivered(struct app_session *s, const struct session_acks *n);
+void session_acks_missed(struct app_session *s, const struct session_acks *n);
+
+/* A transaction of this session has ended in doubt. So the client does not close the session, but lets it
+ * expire: the group keeps its records of an expired session's transactions, and somebody will ask for them. */
+void session_doubt(struct app_session *s, uint64_t session);
+/* The group has reported that it does not know the session. The next transaction opens a new one. */
+void session_lost(struct app_session *s, uint64_t session);
+
+#endif

@@ -1,0 +1,40 @@
+/* pg_query: executes one string of SQL on a PGconn without blocking. It leaves the connection as it found it:
+ * all results are read, and blocking mode and notice receiver are restored. Only this file uses libpq's
+ * asynchronous calls.
+ */
+#ifndef LIBTX_PG_QUERY_H
+#define LIBTX_PG_QUERY_H
+
+#include <libpq-fe.h>
+#include <poll.h>
+
+#include "libtx/postgresql/pg_reply.h"
+#include "libtx/shared/db/pg_proof.h"
+
+struct pg_query {
+    PGconn *conn; /* borrowed; NULL: idle */
+    bool was_nonblocking, unsent;
+    bool just_sent;            /* the first step skips reading, because there cannot be an answer yet */
+    PQnoticeReceiver receiver; /* the notice receiver to restore; NULL: it was not replaced */
+    struct pg_response reply;
+};
+
+/* Sends the SQL. pg_query_step() reports errors. */
+void pg_query_start(struct pg_query *q, PGconn *conn, const char *sql);
+/* Sends a small transaction that waits for the synchronous standby, if there is one. When it is over, the
+ * standby also has everything that the server had committed before, at this level. */
+void pg_query_start_confirming(struct pg_query *q, PGconn *conn, enum pg_level level);
+/* Returns whether the transaction of pg_query_start_confirming() has reached the standby. */
+bool pg_query_has_confirmed(const struct pg_query *q);
+/* Returns true when the query is over: then q->reply is complete and the connection is free. */
+bool pg_query_step(struct pg_query *q);
+/* Returns the socket and events to poll before the next pg_query_step(). */
+void pg_query_wants(const struct pg_query *q, struct pollfd *fd);
+/* Gives up on the query and breaks the connection, because a late answer could be mistaken for that of the next
+ * query. Afterwards the state is the same as when pg_query_step() has returned true. */
+void pg_query_abandon(struct pg_query *q);
+
+/* Returns whether the notice says that the server has stopped waiting for its synchronous standby. */
+bool pg_is_ended_wait(const PGresult *notice);
+
+#endif

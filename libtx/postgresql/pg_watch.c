@@ -1,0 +1,115 @@
+/* pg_watch: see pg_watch.h. */
+#include "libtx/postgresql/pg_watch.h"
+
+#include <libpq-events.h>
+#include <stdlib.h>
+
+#include "libtx/postgresql/pg_query.h"
+
+static void watch_result(struct pg_watch *w, const PGresult *res)
+{
+    const char *sqlstate;
+
+    switch (PQresultStatus(res)) {
+    case PGRES_COMMAND_OK:
+    case PGRES_TUPLES_OK:
+        pg_track_command(&w->track, PQcmdStatus((PGresult *)(uintptr_t)res));
+        break;
+    case PGRES_FATAL_ERROR:
+        sqlstate = PQresultErrorField(res, PG_DIAG_SQLSTATE); /* NULL if the error comes from libpq itself */
+        if (sqlstate != NULL)
+            pg_track_error(&w->track, sqlstate, PQresultErrorField(res, PG_DIAG_MESSAGE_PRIMARY));
+        break;
+    case PGRES_NONFATAL_ERROR: /* only if a notice receiver calls PQfireResultCreateEvents() */
+        w->wait_has_ended |= pg_is_ended_wait(res);
+        break;
+    default:
+        break;
+    }
+    w->has_left = w->track.fate != PG_HELD && w->track.fate != PG_DOUBTFUL;
+}
+
+/* The connection has a new session, perhaps on another server. The old session has ended, and its transaction
+ * with it. */
+static void watch_reset(struct pg_watch *w)
+{
+    pg_track_lost(&w->track);
+    w->system = (struct pg_system){.until_ms = 0};
+    w->session = (struct pg_session){.is_known = false};
+}
+
+static void watch_free_if_unused(struct pg_watch *w)
+{
+    if (w->conn == NULL && w->branch == NULL && !w->in_snapshot)
+        free(w);
+}
+
+static void watch_closed(struct pg_watch *w)
+{
+    watch_reset(w);
+    w->conn = NULL;
+    watch_free_if_unused(w);
+}
+
+static int watch_event(PGEventId id, void *info, void *unused)
+{
+    struct pg_watch *w;
+
+    (void)unused;
+    if (id == PGEVT_RESULTCREATE) {
+        const PGEventResultCreate *e = info;
+
+        w = PQinstanceData(e->conn, watch_event);
+        if (w != NULL)
+            watch_result(w, e->result);
+    } else if (id == PGEVT_CONNRESET) {
+        w = PQinstanceData(((PGEventConnReset *)info)->conn, watch_event);
+        if (w != NULL)
+            watch_reset(w);
+    } else if (id == PGEVT_CONNDESTROY) {
+        w = PQinstanceData(((PGEventConnDestroy *)info)->conn, watch_event);
+        if (w != NULL)
+            watch_closed(w);
+    }
+    return 1;
+}
+
+struct pg_watch *pg_watch_of(PGconn *conn)
+{
+    struct pg_watch *w = PQinstanceData(conn, watch_event);
+
+    if (w != NULL)
+        return w;
+    w = calloc(1, sizeof *w);
+    if (w == NULL)
+        return NULL;
+    w->conn = conn;
+    w->track.savepoint = true; /* earlier commands were not seen, and may have set a savepoint */
+    if (PQregisterEventProc(conn, watch_event, "libtx", NULL) && PQsetInstanceData(conn, watch_event, w))
+        return w;
+    free(w);
+    return NULL;
+}
+
+void pg_watch_hold(struct pg_watch *w, const struct txn_branch *b)
+{
+    w->branch = b;
+    w->has_left = false;
+}
+
+void pg_watch_release(struct pg_watch *w)
+{
+    if (w == NULL)
+        return;
+    w->branch = NULL;
+    watch_free_if_unused(w);
+}
+
+bool pg_watch_leave_snapshot(struct pg_watch *w)
+{
+    bool is_open = w->conn != NULL;
+
+    w->in_snapshot = false;
+    watch_free_if_unused(w);
+    return is_open;
+}

@@ -1,0 +1,77 @@
+/* http: the read-only HTTP endpoint of a daemon.
+ *
+ * libmicrohttpd's own thread reads and writes the sockets, and refuses what http_guard.h does not allow. Only
+ * the routes run on the daemon's loop, one at a time and with a pause in between. So neither a slow reader nor
+ * a flood of requests holds up a commit. Call all functions on the loop.
+ */
+#ifndef ASSENT_HTTP_H
+#define ASSENT_HTTP_H
+
+#include <stddef.h>
+#include <stdint.h>
+#include <uv.h>
+
+#include "libtx/shared/util/conf.h"
+#include "libtx/shared/util/err.h"
+
+enum {
+    HTTP_CONNECTION_LIMIT = 64,
+    HTTP_PER_ADDRESS_LIMIT = 32,   /* connections from one IP address */
+    HTTP_REQUEST_LIMIT = 16 << 10, /* bytes of a request with its headers */
+    HTTP_PATH_LIMIT = 255,
+    HTTP_ROUTE_LIMIT = 16,
+    HTTP_TIMEOUT_MS = 10000, /* applies separately to receiving, handling and answering a request */
+};
+
+struct http;
+
+/* The settings http_listen, http_token_file and http_hosts. Each may be NULL. */
+struct http_settings {
+    char *listen, *token_file, *hosts;
+};
+
+/* The rows for the HTTP settings in a daemon's table of struct conf_key. */
+/* clang-format off */
+#define HTTP_CONF_KEYS(settings) \
+    {"http_listen", CONF_STRING, &(settings).listen, NULL, "IP:PORT", \
+     "address to serve metrics and health checks on, over HTTP [off]", 0, 0, NULL}, \
+    {"http_token_file", CONF_STRING, &(settings).token_file, NULL, "FILE", \
+     "file with the token that HTTP requests must send; required unless http_listen is loopback", 0, 0, NULL}, \
+    {"http_hosts", CONF_STRING, &(settings).hosts, NULL, "NAME[,NAME]", \
+     "host names that HTTP requests may use, besides localhost and IP addresses", 0, 0, NULL}
+/* clang-format on */
+
+struct http_request {
+    struct http *http;
+    uint64_t id; /* identifies the request in http_answer(); never 0 */
+    /* The decoded rest of the path after the route's prefix. It may contain any bytes, and is valid until the
+     * route returns. */
+    const char *rest;
+};
+
+struct http_response {
+    unsigned status;
+    const char *type;   /* Content-Type; NULL: plain text */
+    const char *policy; /* Content-Security-Policy; NULL: the browser may load and run nothing */
+    const void *body;
+    size_t len;
+};
+
+/* Handles a request. It must call http_answer(), at once or in a later turn of the loop. */
+typedef void (*http_route_cb)(void *arg, const struct http_request *request);
+
+/* Listens and serves /healthz. Without `listen` it succeeds with *out NULL. Borrows the settings. TX_EINVAL: a
+ * setting is wrong, the message names it; TX_EREFUSED: the token is missing or not private; TX_EIO; TX_ENOMEM.
+ */
+int http_open(struct http **out, uv_loop_t *loop, const struct http_settings *settings, struct tx_error *e);
+/* Serves GET and HEAD for `path`, which is borrowed. A final '*' matches any suffix. */
+void http_route(struct http *h, const char *path, http_route_cb serve, void *arg);
+/* Copies the answer and sends it. Does nothing if the request has been answered or has timed out. */
+void http_answer(struct http *h, uint64_t request_id, const struct http_response *answer);
+void http_answer_text(const struct http_request *request, unsigned status, const char *text);
+/* Returns the listening socket, or -1 if `h` is NULL. */
+int http_socket(const struct http *h);
+/* Ends all connections, and frees `h` in a later turn of the loop. Accepts NULL. */
+void http_close(struct http *h);
+
+#endif

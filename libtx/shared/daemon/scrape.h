@@ -1,0 +1,42 @@
+/* scrape: writes the answer to /metrics, in Prometheus's text format 0.0.4. */
+#ifndef ASSENT_SCRAPE_H
+#define ASSENT_SCRAPE_H
+
+#include "libtx/shared/daemon/http.h"
+#include "libtx/shared/util/buf.h"
+#include "libtx/shared/util/histogram.h"
+
+struct scrape {
+    struct buf text;
+    const char *family; /* the metric that is being written */
+    uint64_t began_us;
+};
+
+/* One metric of a resource. */
+struct scrape_cell {
+    const char *name;
+    double value;
+    const char *help;
+};
+
+/* Begins an answer with the metrics that both daemons have. `started_s` is the wall clock at the daemon's
+ * start. */
+void scrape_begin(struct scrape *s, const char *program, int64_t started_s);
+/* Begins a metric. It is a counter if its name ends with _total, and otherwise a gauge. */
+void scrape_family(struct scrape *s, const char *name, const char *help);
+/* Adds a sample with these labels, as in "node=\"%u\"". Nothing is escaped, so label values must be numbers,
+ * fixed words or names that wire_name_valid() accepts. NAN means unknown, and adds nothing. */
+void scrape_sample(struct scrape *s, double value, const char *labels, ...)
+    __attribute__((format(printf, 3, 4)));
+/* Adds a sample for the resource, and begins its metric if necessary. Write one metric for all resources before
+ * the next. */
+void scrape_resource(struct scrape *s, const char *resource, const struct scrape_cell *cell);
+/* Writes a whole metric without labels. */
+void scrape_number(struct scrape *s, const char *name, uint64_t value, const char *help);
+void scrape_seconds(struct scrape *s, const char *name, uint64_t value_us, const char *help);
+/* Writes the latency histogram of one commit step. All steps share a metric, so write them consecutively. */
+void scrape_step(struct scrape *s, const char *step, const struct histogram *h);
+/* Answers the request, and releases the text. */
+void scrape_send(struct scrape *s, const struct http_request *request);
+
+#endif

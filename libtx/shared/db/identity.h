@@ -1,0 +1,39 @@
+/* identity: a text that identifies the database behind a connection. libtx creates it for a connection that an
+ * application enlists, and the agent for the resource that it serves. If the two differ, the application has
+ * enlisted the connection under another resource's name.
+ *
+ * The part before the first blank is an identifier, to compare. The rest is the name, for people. Pure.
+ */
+#ifndef ASSENT_IDENTITY_H
+#define ASSENT_IDENTITY_H
+
+#include <stdbool.h>
+
+#include "libtx/shared/protocol/words.h"
+
+/* SQL for PostgreSQL: the database's number on its server. A promoted standby has the same number and the same
+ * system identifier as its primary, as does every other copy of a data directory. */
+#define PG_DATABASE_NUMBER                          \
+    "(SELECT oid FROM pg_catalog.pg_database WHERE" \
+    " datname OPERATOR(pg_catalog.=) pg_catalog.current_database())"
+
+/* SQL for MariaDB: the columns for identity_format_mariadb(). MariaDB's branches belong to the server, not to a
+ * database. (The server would take longer to combine the columns itself.) */
+#define MARIADB_LOCATION "@@hostname, @@port, @@socket, @@datadir"
+
+enum { PG_IDENTITY_SIZE = 128 };
+/* Writes "<system identifier>/<database's oid> <database's name>". */
+void identity_format_pg(const char *system, const char *number, const char *name, char out[PG_IDENTITY_SIZE]);
+enum { MARIADB_LOCATION_COLUMNS = 4, MARIADB_LOCATION_LIMIT = 127, MARIADB_IDENTITY_SIZE = 128 };
+/* Writes "<hash> <host>:<port>". It hashes the first MARIADB_LOCATION_LIMIT bytes of each column. A column
+ * may be NULL. */
+void identity_format_mariadb(const char *const columns[MARIADB_LOCATION_COLUMNS],
+                             char out[MARIADB_IDENTITY_SIZE]);
+/* Returns whether both identify the same database. */
+bool identity_same(const char *a, const char *b);
+/* Returns whether identity_format_pg() wrote this identity. */
+bool identity_is_pg(const char *identity);
+/* Returns the name after the identifier. */
+const char *identity_name(const char *identity);
+
+#endif

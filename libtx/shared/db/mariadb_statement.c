@@ -1,0 +1,126 @@
+/* mariadb_statement: see mariadb_statement.h. */
+#include "libtx/shared/db/mariadb_statement.h"
+
+#include <ctype.h>
+#include <string.h>
+
+/* Returns the end of the comment whose text begins at `s`. NULL: the comment has no end. Set `nests` for an
+ * executable comment, which can contain other comments. */
+static const char *maria_statement_comment_end(const char *s, bool nests)
+{
+    for (; *s != '\0'; s++) {
+        if (s[0] == '*' && s[1] == '/')
+            return s + 2;
+        if (nests && s[0] == '/' && s[1] == '*') {
+            s = maria_statement_comment_end(s + 2, false);
+            if (s == NULL)
+                return NULL;
+            s--;
+        }
+    }
+    return NULL;
+}
+
+/* Returns the text of a comment that the server executes if its version is high enough. NULL: there is none at
+ * `s`. */
+static const char *maria_statement_executable(const char *s)
+{
+    if (strncmp(s, "/*!", 3) == 0)
+        s += 3;
+    else if (strncmp(s, "/*M!", 4) == 0)
+        s += 4;
+    else
+        return NULL;
+    return s + strspn(s, "0123456789");
+}
+
+/* Skips blanks and ordinary comments. It stops at an executable comment, whose text is part of the statement.
+ */
+static const char *maria_statement_skip(const char *s)
+{
+    const char *end;
+
+    for (;;) {
+        while (isspace((unsigned char)*s) || *s == ';' || *s == '(')
+            s++;
+        if (*s == '#' || (s[0] == '-' && s[1] == '-'))
+            s += strcspn(s, "\n");
+        else if (s[0] == '*' && s[1] == '/')
+            s += 2;
+        else if (maria_statement_executable(s) == NULL && s[0] == '/' && s[1] == '*' &&
+                 (end = maria_statement_comment_end(s + 2, false)) != NULL)
+            s = end;
+        else
+            return s;
+    }
+}
+
+/* Reads the next word in upper case, and advances *p past it. */
+static void maria_statement_word(const char **p, char *word, size_t size)
+{
+    const char *s = maria_statement_skip(*p), *inside;
+    size_t n = 0;
+
+    while ((inside = maria_statement_executable(s)) != NULL)
+        s = maria_statement_skip(inside);
+    for (; isalpha((unsigned char)*s); s++) {
+        if (n + 1 < size)
+            word[n++] = (char)toupper((unsigned char)*s);
+    }
+    word[n] = '\0';
+    *p = s;
+}
+
+/* Whether the statement begins or ends a transaction, assuming that the server runs all executable comments. */
+static bool maria_statement_ends(const char *sql)
+{
+    static const char *const words[] = {"XA", "START", "COMMIT", "ROLLBACK"};
+    char first[16], second[16];
+
+    maria_statement_word(&sql, first, sizeof first);
+    maria_statement_word(&sql, second, sizeof second);
+    if (strcmp(first, "BEGIN") == 0) /* BEGIN NOT ATOMIC only begins a block of statements */
+        return strcmp(second, "NOT") != 0;
+    if (strcmp(first, "ROLLBACK") == 0 && strcmp(second, "WORK") == 0)
+        maria_statement_word(&sql, second, sizeof second);
+    if (strcmp(first, "ROLLBACK") == 0 && strcmp(second, "TO") == 0)
+        return false;
+    for (size_t i = 0; i < sizeof words / sizeof *words; i++) {
+        if (strcmp(first, words[i]) == 0)
+            return true;
+    }
+    return false;
+}
+
+bool mariadb_statement_executes_others(const char *sql)
+{
+    static const char *const plain[] = {"SELECT", "INSERT", "UPDATE", "DELETE", "REPLACE", "WITH", "SAVEPOINT"};
+    char first[16];
+
+    sql = maria_statement_skip(sql);
+    if (maria_statement_executable(sql) != NULL)
+        return true; /* the server may execute the comment, so the statement's first word is unknown */
+    maria_statement_word(&sql, first, sizeof first);
+    for (size_t i = 0; i < sizeof plain / sizeof *plain; i++) {
+        if (strcmp(first, plain[i]) == 0)
+            return false;
+    }
+    return true;
+}
+
+/* The server's version decides which comments are executed. So the statement is checked both with and without
+ * each leading executable comment. */
+bool mariadb_statement_ends_transaction(const char *sql)
+{
+    const char *inside;
+
+    for (sql = maria_statement_skip(sql); (inside = maria_statement_executable(sql)) != NULL;
+         sql = maria_statement_skip(sql)) {
+        if (maria_statement_ends(sql))
+            return true;
+        sql = maria_statement_comment_end(inside, true);
+        if (sql == NULL)
+            return false;
+    }
+    return maria_statement_ends(sql);
+}

@@ -1,0 +1,125 @@
+/* pg_proof: a text that comes with the vote of a PostgreSQL branch. If COMMIT PREPARED later returns "not
+ * found", the proof helps to find out what became of the branch. It names the transaction, its server, and a
+ * position in the server's log.
+ *
+ * pg_xact_status(xid) returns the outcome of a transaction, but only as long as the xid still belongs to it.
+ * After a failover to a standby that lacked the end of the log, or on another server under the same name, the
+ * xid may belong to another transaction. So the proof contains the server's system identifier, its timeline,
+ * and a position in its log. The branch was prepared after this position.
+ *
+ * A later timeline inherits the log up to the point where it forked:
+ * - If it forked before the position, the branch does not exist there.
+ * - If it forked after it, the log up to the position exists there, with everything that the branch had
+ *   written. Every record names its xid, so the server does not issue this xid again.
+ *
+ * A branch without any record has written only to unlogged tables. A failover empties these, whatever becomes
+ * of the branch. (One case remains undetected: deferred triggers write to other tables during PREPARE, and the
+ * fork lies between the position and these writes.)
+ *
+ * The proof also says how long the branch's commit must wait for the synchronous standby. Older agents reject a
+ * proof with a further field, and would report a hazard. So the level is added to the position, whose two
+ * lowest bits are otherwise zero. The sum still lies before the end of PREPARE's record.
+ *
+ * Pure.
+ */
+#ifndef ASSENT_PG_PROOF_H
+#define ASSENT_PG_PROOF_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "libtx/shared/protocol/words.h"
+
+enum { PG_XID_SIZE = 24, PG_SYSTEM_SIZE = 24 };
+
+/* What a branch's commit must wait for. PREPARE and ROLLBACK PREPARED never wait for more than the flush,
+ * whatever synchronous_commit says. The numbers are stored in proofs. */
+enum pg_level {
+    PG_LEVEL_UNSTATED, /* the server had no synchronous standby, or an older program made the proof */
+    PG_LEVEL_APPLY,    /* the standby shows the commit: remote_apply */
+    PG_LEVEL_FLUSH,    /* the standby has it on disk: on */
+};
+
+/* Two columns that give the present transaction's enum pg_level. They must precede any change of
+ * synchronous_commit. Comparing them in SQL would cost the server almost twice as much. */
+#define PG_LEVEL_COLUMNS                                        \
+    "pg_catalog.current_setting('synchronous_standby_names'), " \
+    "pg_catalog.current_setting('synchronous_commit')"
+/* Reads the values of PG_LEVEL_COLUMNS. */
+enum pg_level pg_level_parse(const char *standby_names, const char *synchronous_commit);
+/* Returns the value of synchronous_commit that waits long enough for this level. */
+const char *pg_level_setting(enum pg_level level);
+
+/* Columns to select together with PREPARE TRANSACTION: the xid (assigned now if necessary), the end of the log,
+ * and PG_LEVEL_COLUMNS. PREPARE writes its record after this position. The query writes nothing else to the
+ * log, because consumers of logical decoding would receive it. Every role may call these functions. */
+#define PG_PROOF_COLUMNS \
+    "pg_catalog.pg_current_xact_id(), pg_catalog.pg_current_wal_insert_lsn(), " PG_LEVEL_COLUMNS
+
+/* Columns to select with PG_PROOF_COLUMNS. They make the session wait for the synchronous standby until its
+ * transaction ends, so PREPARE waits too. They also make the server send its warning if it stops waiting
+ * early. */
+#define PG_SYNCHRONOUS                                          \
+    "pg_catalog.set_config('synchronous_commit', 'on', true), " \
+    "pg_catalog.set_config('client_min_messages', 'warning', true)"
+/* The PG_DIAG_SOURCE_FUNCTION of the warning that the server has stopped waiting for its synchronous standby.
+ * The warning's text cannot be used, because it may be translated. */
+#define PG_SYNCHRONOUS_WAIT "SyncRepWaitForLSN"
+
+/* A boolean column: whether the transaction holds something that must end together with the other branches.
+ * Without an xid it has written nothing here. But it may hold an advisory lock, or a table lock that no query
+ * takes, or it may have written to a foreign table or locked rows there. COMMIT would release all that.
+ *
+ * The query ignores SIReadLock, which only records what a serializable transaction has read. The server reads
+ * the locks only if there is no xid. That takes 60 µs with max_connections = 100, and 150 µs with 600. 1259 is
+ * pg_class. Every role may run this, on a standby too. */
+#define PG_HOLDS                                                                                     \
+    "(pg_catalog.pg_current_xact_id_if_assigned() IS NOT NULL OR EXISTS (SELECT"                     \
+    " FROM pg_catalog.pg_lock_status() l WHERE CASE"                                                 \
+    " WHEN l.pid OPERATOR(pg_catalog.=) pg_catalog.pg_backend_pid()"                                 \
+    " AND l.locktype OPERATOR(pg_catalog.<>) 'virtualxid'"                                           \
+    " AND l.mode OPERATOR(pg_catalog.<>) ALL ('{AccessShareLock,SIReadLock}')"                       \
+    " THEN l.mode OPERATOR(pg_catalog.<>) ALL ('{RowShareLock,RowExclusiveLock}')"                   \
+    " OR (pg_catalog.pg_identify_object(1259, l.relation, 0)).type OPERATOR(pg_catalog.=) 'foreign " \
+    "table' END))"
+/* SQL for the name of the current WAL file, which begins with the timeline, and for the system identifier. The
+ * first fails during recovery. */
+#define PG_PROOF_TIMELINE "pg_catalog.pg_walfile_name(pg_catalog.pg_current_wal_insert_lsn())"
+#define PG_PROOF_SYSTEM "(pg_catalog.pg_control_system()).system_identifier"
+
+/* Returns an SQL expression, for this PQserverVersion(), that yields the server's incarnation: a text that
+ * changes with every failover and every crash, even if the postmaster restarts everything by itself. A
+ * one-phase COMMIT needs it, because its xid may not have reached the disk. "committed" is only reliable in the
+ * incarnation that issued the xid. "aborted" is always reliable. The expression fails during recovery. */
+const char *pg_incarnation(int version);
+enum { PG_INCARNATION_SIZE = 40 };
+
+struct pg_proof {
+    char xid[PG_XID_SIZE]; /* decimal, 64 bits; "": none */
+    /* The system identifier in decimal; if it is "", `timeline` and `lsn` are unknown too. */
+    char system[PG_SYSTEM_SIZE];
+    uint32_t timeline; /* 0: unknown */
+    uint64_t lsn;      /* PREPARE's record comes after this position; 0: unknown */
+};
+
+/* Writes "xid=… sys=… tli=… lsn=…" without the unknown fields; "" without an xid. */
+void pg_proof_format(const struct pg_proof *p, char out[PROOF_LIMIT + 1]);
+/* Returns false if `text` is NULL or has another format. */
+bool pg_proof_parse(const char *text, struct pg_proof *p);
+
+/* Sets the proof's position, from its column in PG_PROOF_COLUMNS, and its level. */
+void pg_proof_set_position(struct pg_proof *p, const char *lsn, enum pg_level level);
+/* Returns the level in a proof's text, which may be NULL. A proof without a position does not come from the
+ * branch's session. That may have asked for any level, so the result is PG_LEVEL_APPLY. */
+enum pg_level pg_proof_level(const char *text);
+
+/* Returns true if the transaction of `a` got its xid after that of `b`, in the same server's log. Returns false
+ * if it was earlier, or if that is unknown. */
+bool pg_proof_is_later(const struct pg_proof *a, const struct pg_proof *b);
+
+/* Converts "0/16B3748" to a number; 0 if it is no log position. `text` may be NULL. */
+uint64_t pg_lsn_parse(const char *text);
+/* Returns the timeline in the name of a log file; 0 if it is no such name. `file` may be NULL. */
+uint32_t pg_timeline_parse(const char *file);
+
+#endif

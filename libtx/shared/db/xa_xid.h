@@ -1,0 +1,56 @@
+/* xa_xid: the name of a branch in databases that use X/Open XA in SQL, and the receipt that proves its commit
+ * there. Pure; it needs no client library.
+ *
+ * An xid consists of formatID 0x41535354 ("ASST"); gtrid: group, session, sequence and nonce, eight bytes each,
+ * big-endian; bqual: the branch's number, two bytes, big-endian (X/Open XA, "The XID": at most 64 bytes each).
+ *
+ * A receipt is a row in assent.receipt (sql/setup-mariadb.sql). The branch itself writes it as its last
+ * statement before XA PREPARE or XA COMMIT … ONE PHASE. So everybody can see the row if and only if the branch
+ * is committed. A reader at READ UNCOMMITTED also sees it while the branch is open or prepared, and learns from
+ * it to which session the branch belongs.
+ */
+#ifndef ASSENT_XA_XID_H
+#define ASSENT_XA_XID_H
+
+#include <stdbool.h>
+#include <stddef.h>
+
+#include "libtx/shared/protocol/txid.h"
+
+enum {
+    XA_FORMAT_ID = 0x41535354,
+    XA_GTRID_SIZE = 32,
+    XA_BQUAL_SIZE = 2,
+    XA_KEY_SIZE = XA_GTRID_SIZE + XA_BQUAL_SIZE, /* size of a receipt's key: gtrid and bqual */
+    XA_XID_SQL_SIZE = 2 * XA_KEY_SIZE + 24,      /* X'…',X'…',1095979860 and NUL */
+    XA_KEY_SQL_SIZE = 2 * XA_KEY_SIZE + 4,       /* X'…' and NUL */
+    XA_RECEIPT_SQL_SIZE = 2 * XA_KEY_SIZE + 160,
+};
+
+/* Writes "X'<gtrid>',X'<bqual>',1095979860", the format for XA START, PREPARE, COMMIT and ROLLBACK. */
+void xa_xid_format(const struct txid *id, unsigned branch, char out[XA_XID_SQL_SIZE]);
+/* Parses a row of XA RECOVER: format and lengths as the server returns them, and `len` bytes of data. Returns
+ * false if it is not exactly what xa_xid_format() writes. */
+bool xa_xid_parse(unsigned long long format, unsigned long long gtrid_len, unsigned long long bqual_len,
+                  const void *data, size_t len, struct txid *id, unsigned *branch);
+
+/* Writes the receipt's key: "X'<gtrid><bqual>'". */
+void xa_xid_key(const struct txid *id, unsigned branch, char out[XA_KEY_SQL_SIZE]);
+/* Parses the key in a row of assent.receipt. Returns false if it does not belong to a branch. */
+bool xa_xid_parse_key(const void *key, size_t len, struct txid *id, unsigned *branch);
+/* A receipt contains the server's real time. CURRENT_TIMESTAMP would return whatever the application has set
+ * with SET timestamp, and a receipt that seems old is deleted early. (With the option sysdate-is-now the server
+ * has no other time; the agent's test detects this.) UTC keeps the time unambiguous when daylight saving time
+ * ends. */
+#define XA_RECEIPT_INSERT                    \
+    "SET STATEMENT time_zone = '+00:00' FOR" \
+    " INSERT INTO assent.receipt (gid, thread, at) VALUES (%s, CONNECTION_ID(), SYSDATE(3))"
+/* Guards the receipt's INSERT within BEGIN NOT ATOMIC. Outside a branch the receipt would be autocommitted, and
+ * would prove a commit that never happened. libtx knows the error number as MARIADB_ENDED. */
+#define XA_WHILE_IN_BRANCH                                                                                   \
+    "IF NOT @@in_transaction THEN SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = 30003, MESSAGE_TEXT = 'ended'; " \
+    "END IF; "
+/* Writes the statement that inserts the receipt. */
+void xa_xid_receipt(const struct txid *id, unsigned branch, char out[XA_RECEIPT_SQL_SIZE]);
+
+#endif

@@ -1,0 +1,129 @@
+/* channel: carries requests and replies, in the wire format of nanomsg's REQ and REP sockets.
+ *
+ * The server's end uses nanomsg (listener.h). The caller's end is a stream (stream.h), because nanomsg does not
+ * work in a child process that was forked while a socket was open. A caller numbers its requests and may have
+ * many open on one connection. A server may answer them in any order. The channel itself never resends
+ * anything. Requests and replies may be lost, duplicated or late; the caller then repeats the request with the
+ * same content, and every request allows this.
+ *
+ * Nothing blocks: a function does its work now or returns TX_EBUSY. Wait with poll() on channel_fd().
+ *
+ * With a struct channel_security, every message is encrypted and authenticated (secure.h), and the server knows
+ * the caller's key. The functions below do the handshake by themselves. The caller's end is ready when the
+ * handshake is over.
+ */
+#ifndef ASSENT_CHANNEL_H
+#define ASSENT_CHANNEL_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "libtx/shared/net/keys.h"
+#include "libtx/shared/net/secure.h"
+#include "libtx/shared/util/err.h"
+
+/* The program's own identity, and whom it trusts. Must exist until its channels are closed. */
+struct channel_security {
+    const struct identity *self;
+    /* Returns whether to trust a peer that has proved that it owns this key. */
+    bool (*accept)(void *ctx, const uint8_t key[KEY_SIZE]);
+    /* Server: called for each key that was not accepted; may be NULL. Returns false if the key may still become
+     * known; then the caller gets no refusal, and tries again. */
+    bool (*refused)(void *ctx, const uint8_t key[KEY_SIZE]);
+    void *ctx;
+    struct secure_limits limits;             /* used only by a server */
+    struct secure_group (*group)(void *ctx); /* server: the group to report to refused callers; may be NULL */
+    const uint64_t *own_group;               /* caller: points to the id of this program's group; may be NULL */
+};
+
+struct channel {
+    int socket;                    /* the listener, or the stream's descriptor; -1: closed */
+    struct stream *stream;         /* set only at the caller's end */
+    struct secure_server *server;  /* server's end; NULL: no encryption */
+    struct channel_caller *caller; /* caller's end; NULL: no encryption */
+    bool mismatch;                 /* one end uses encryption, and the other does not */
+    int pid;                       /* the process that opened the channel */
+};
+
+/* Identifies a request for its answer: nanomsg's header, unchanged. Plain data that may be copied and stored.
+ */
+struct reply_to {
+    uint64_t session; /* the encrypted session that carried the request; 0: no encryption */
+    uint32_t part;    /* the request's number in a batch (wire_many.h); 0: it came alone */
+    uint8_t version;  /* protocol version of the answer (wire_version.h); 0: the newest */
+    uint8_t len;
+    uint8_t header[63];
+};
+
+/* One received message. Free it with channel_release(). */
+struct channel_message {
+    void *data;
+    size_t len;
+    uint32_t id;            /* caller: number of the request that this answers */
+    struct reply_to origin; /* server: where to send the reply */
+    const uint8_t *key;     /* server: the caller's key, valid until the next message; NULL: insecure */
+    void *chunk;            /* the memory that contains `data` */
+    bool from_nanomsg;      /* `chunk` belongs to nanomsg */
+};
+
+/* Opens the caller's end. The functions below connect, and reconnect whenever the connection breaks. So while
+ * the caller waits for anything, it must poll the descriptor and receive when it is readable. max_bytes limits
+ * the size of a received message. `security` NULL: no encryption. TX_EINVAL: not an address ("tcp://host:port",
+ * "ipc:///path"); TX_ENOMEM. */
+int channel_dial(struct channel *c, const char *address, size_t max_bytes,
+                 const struct channel_security *security, struct tx_error *e);
+
+/* Opens the server's end. TX_EINVAL: not an address; TX_EIO: the address is in use or not this machine's, or
+ * this process was forked from one that has used nanomsg; TX_ENOMEM. */
+int channel_listen(struct channel *c, const char *address, size_t max_bytes,
+                   const struct channel_security *security, struct tx_error *e);
+
+/* Closes the channel. It may be closed already. In a forked child, the parent's channel stays open. */
+void channel_close(struct channel *c);
+
+/* Returns a descriptor for poll() and uv_poll, which is readable (level-triggered) while a message waits or the
+ * connection has something to do. Never read from it. */
+int channel_fd(const struct channel *c);
+
+/* Caller's end: returns whether the socket is connected, even if the peer is not authenticated yet. */
+bool channel_connected(const struct channel *c);
+/* Caller's end: returns whether it is connected and both ends trust each other. There may still be no room for
+ * the next request, if a large one is being sent. */
+bool channel_ready(struct channel *c);
+/* Caller's end: continues the handshake. channel_send() and channel_ready() do this too. If there is nothing to
+ * send, call it about every 100 ms, so that the connection is ready when it is needed. */
+void channel_keep(struct channel *c);
+/* Caller's end: returns why one end does not trust the other; "" if unknown. Valid until the next call on this
+ * channel. */
+const char *channel_why(const struct channel *c);
+/* Caller's end: the state of the connection. */
+struct channel_state {
+    bool open;       /* both ends trust each other; without encryption: nothing indicates a problem */
+    bool refused;    /* one end rejects the other, and no new handshake has begun; see channel_why() */
+    unsigned lost;   /* counts the encrypted sessions that were lost; requests sent in them get no answer */
+    bool looking_up; /* still looking up the host's name; a new channel would have to start this again */
+    bool moving;     /* a message is partly transferred and making progress; reconnecting would restart it */
+};
+struct channel_state channel_get_state(const struct channel *c);
+/* Server's end: ends all encrypted sessions of this key. */
+void channel_drop(struct channel *c, const uint8_t key[KEY_SIZE]);
+
+/* Sends one request. Success does not mean that it arrives. Returns TX_EBUSY if the channel is not connected
+ * yet or its buffers are full. Returns TX_EIO if it is closed, and in a forked child, which would reuse the
+ * parent's nonces and so break the encryption. */
+int channel_send(struct channel *c, uint32_t id, const void *data, size_t len);
+
+/* Answers one request. Returns 0 even if the peer is gone. TX_EBUSY: buffers are full, so the answer is
+ * dropped, and the caller will repeat its request. */
+int channel_reply(struct channel *c, const struct reply_to *to, const void *data, size_t len);
+
+/* Receives one message. Returns 1, 0 if none is waiting, or TX_EIO. */
+int channel_receive(struct channel *c, struct channel_message *m);
+void channel_release(struct channel_message *m);
+/* Copies a part of a message into a message of its own, which the caller releases separately. Returns false if
+ * memory runs out. */
+bool channel_part(const struct channel_message *whole, const void *data, size_t len,
+                  struct channel_message *out);
+
+#endif

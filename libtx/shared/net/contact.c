@@ -1,0 +1,94 @@
+/* contact: see contact.h. */
+#include "libtx/shared/net/contact.h"
+
+#include <string.h>
+
+#define ADDRESS_SEPARATORS ", "
+
+static int address_list_put(struct address_list *list, const char *address, size_t len, struct tx_error *e)
+{
+    if (len > ADDRESS_LIMIT)
+        return err_set(e, TX_EINVAL, "the address \"%.40s…\" is longer than %d bytes", address, ADDRESS_LIMIT);
+    for (size_t i = 0; i < list->n; i++) {
+        if (strncmp(list->items[i], address, len) == 0 && list->items[i][len] == '\0')
+            return TX_OK;
+    }
+    if (list->n == COORDINATOR_LIMIT)
+        return err_set(e, TX_EBUSY, "too many coordinators; name at most %d", COORDINATOR_LIMIT);
+    memcpy(list->items[list->n], address, len);
+    list->items[list->n++][len] = '\0';
+    return TX_OK;
+}
+
+int address_list_parse(struct address_list *list, const char *text, struct tx_error *e)
+{
+    list->n = 0;
+    text += strspn(text, ADDRESS_SEPARATORS);
+    while (*text != '\0') {
+        size_t len = strcspn(text, ADDRESS_SEPARATORS);
+        int rc = address_list_put(list, text, len, e);
+
+        if (rc != TX_OK)
+            return rc;
+        text += len + strspn(text + len, ADDRESS_SEPARATORS);
+    }
+    if (list->n == 0)
+        return err_set(e, TX_EINVAL, "no coordinator is named; write tcp://host:port[,tcp://host:port…]");
+    return TX_OK;
+}
+
+int contact_init(struct contact *c, const char *address, const struct security *security, struct tx_error *e)
+{
+    if (strlen(address) > ADDRESS_LIMIT)
+        return err_set(e, TX_EINVAL, "an address is longer than %d bytes", ADDRESS_LIMIT);
+    if (security != NULL && security_check_address(security, "address", address, e) != TX_OK)
+        return TX_EREFUSED;
+    memset(c, 0, sizeof *c);
+    strcpy(c->address, address);
+    return TX_OK;
+}
+
+/* Starts a new generation, and forgets the negotiated protocol version, because a newer process may answer from
+ * now on. */
+static void contact_next_generation(struct contact *c)
+{
+    c->generation++;
+    c->version = 0;
+}
+
+void contact_dialled(struct contact *c, struct channel_state state, uint64_t now_ms)
+{
+    contact_next_generation(c);
+    c->seen = state;
+    c->progress_ms = now_ms;
+}
+
+bool contact_observe(struct contact *c, struct channel_state state)
+{
+    bool was_lost = state.lost != c->seen.lost, was_open = c->seen.open;
+
+    if (was_lost)
+        contact_next_generation(c);
+    c->seen = state;
+    return state.open && (was_lost || !was_open);
+}
+
+bool contact_redial_due(struct contact *c, struct channel_state state, uint64_t silent_since_ms,
+                        unsigned timeout_ms, uint64_t now_ms)
+{
+    if (state.looking_up || state.moving)
+        c->progress_ms = now_ms;
+    if (now_ms < silent_since_ms + timeout_ms || now_ms < c->progress_ms + timeout_ms)
+        return false;
+    c->progress_ms = now_ms;
+    return true;
+}
+
+bool contact_has_left(const struct contact *c, const struct wire_nodes *nodes)
+{
+    for (size_t i = 0; i < nodes->n; i++) {
+        if (strcmp(nodes->addresses[i], c->address) == 0)
+            return false;
+    }
+    return !c->is_configured && nodes->n > 0;
+}

@@ -1,0 +1,59 @@
+/* contact: the rules by which clients, agents and txadmin keep track of the servers that they call: which
+ * addresses they know, when they reconnect, and when they forget a coordinator. Pure: no I/O and no clock.
+ *
+ * Clients and txadmin find the leader through libtx/calls, which sends the request itself to one coordinator at
+ * a time. An agent must find a new leader even without a request, so it probes all at once.
+ */
+#ifndef ASSENT_CONTACT_H
+#define ASSENT_CONTACT_H
+
+#include "libtx/shared/net/channel.h"
+#include "libtx/shared/net/security.h"
+#include "libtx/shared/protocol/wire.h"
+
+enum {
+    COORDINATOR_LIMIT = 16, /* the most coordinators that a program knows, configured or learned */
+    /* After a network outage, TCP may wait up to two minutes before it retransmits. So a program reconnects to
+     * a coordinator that has been silent for this long. */
+    COORDINATOR_REDIAL_MS = 2000,
+};
+
+/* Coordinators' addresses without duplicates, in the order in which they were added. */
+struct address_list {
+    size_t n;
+    char items[COORDINATOR_LIMIT][ADDRESS_LIMIT + 1];
+};
+
+/* Splits the setting `coordinators` at commas and blanks. The syntax of an address is checked only when it is
+ * dialled. TX_EINVAL: there is no address, or one is too long. TX_EBUSY: there are too many. */
+int address_list_parse(struct address_list *list, const char *text, struct tx_error *e);
+
+/* What a program knows about one server and its connection to it. */
+struct contact {
+    char address[ADDRESS_LIMIT + 1];
+    bool is_configured;        /* the program's settings name this coordinator */
+    uint8_t version;           /* the older protocol version that the server asked for; 0: this program's own */
+    uint64_t progress_ms;      /* when the connection was dialled, or was last seen making progress */
+    struct channel_state seen; /* the connection's state when it was last observed */
+    unsigned generation;       /* goes up whenever the requests sent so far can no longer be answered */
+};
+
+/* Checks an address, whether it is configured or a server has named it, before the program dials it. `security`
+ * may be NULL. TX_EINVAL: it is too long. TX_EREFUSED: the program is insecure, and the address is not local.
+ */
+int contact_init(struct contact *c, const char *address, const struct security *security, struct tx_error *e);
+/* Records that a new connection replaces the old one. */
+void contact_dialled(struct contact *c, struct channel_state state, uint64_t now_ms);
+/* Records the connection's state. Returns true if a handshake has succeeded since the last call. */
+bool contact_observe(struct contact *c, struct channel_state state);
+/* Returns true if the program should reconnect to a server that has been silent since silent_since_ms; it does
+ * so at most once in timeout_ms. A name look-up or a transfer in progress postpones this, because a new
+ * connection would have to start it again. */
+bool contact_redial_due(struct contact *c, struct channel_state state, uint64_t silent_since_ms,
+                        unsigned timeout_ms, uint64_t now_ms);
+/* Returns true if the program should forget this coordinator, because the leader no longer lists it. A
+ * configured coordinator is never forgotten. An empty list means that the leader does not know the nodes yet.
+ */
+bool contact_has_left(const struct contact *c, const struct wire_nodes *nodes);
+
+#endif

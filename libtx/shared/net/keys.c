@@ -1,0 +1,404 @@
+/* keys: see keys.h. */
+#include "libtx/shared/net/keys.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <sodium.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "libtx/shared/protocol/words.h"
+#include "libtx/shared/util/durable.h"
+#include "libtx/shared/util/textfile.h"
+
+enum { KEY_LINE = 1024, BASE64 = sodium_base64_VARIANT_URLSAFE_NO_PADDING };
+
+static const char secret_word[] = "assent-secret-key ";
+
+/* A key pair */
+
+void identity_generate(struct identity *i)
+{
+    crypto_sign_keypair(i->public_key, i->secret_key);
+}
+
+void identity_wipe(struct identity *i)
+{
+    sodium_memzero(i, sizeof *i);
+}
+
+static int write_all(int fd, const char *text)
+{
+    for (ssize_t n; *text != '\0'; text += n) {
+        n = write(fd, text, strlen(text));
+        if (n < 0)
+            return -1;
+    }
+    return fsync(fd);
+}
+
+int identity_write(const struct identity *i, const char *path, struct tx_error *e)
+{
+    uint8_t seed[crypto_sign_SEEDBYTES];
+    char secret[KEY_TEXT_SIZE], public[KEY_TEXT_SIZE], text[256];
+    int fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600), failed;
+
+    if (fd < 0)
+        return err_set(e, TX_EIO, "%s: %s%s", path, strerror(errno),
+                       errno == EEXIST ? "; a key is never overwritten: choose another name, or remove it"
+                                       : "");
+    crypto_sign_ed25519_sk_to_seed(seed, i->secret_key);
+    key_format(seed, secret);
+    key_format(i->public_key, public);
+    snprintf(text, sizeof text, "# The secret of the key %s. Show it to nobody.\n%s%s\n", public, secret_word,
+             secret);
+    failed = write_all(fd, text) < 0 || durable_try_sync_name(path) < 0 ? errno : 0;
+    sodium_memzero(seed, sizeof seed);
+    sodium_memzero(secret, sizeof secret);
+    sodium_memzero(text, sizeof text);
+    close(fd);
+    if (failed == 0)
+        return TX_OK;
+    unlink(path);
+    return err_set(e, TX_EIO, "%s: %s", path, strerror(failed));
+}
+
+/* Refuses a file that has any of the permission bits in `mask`. For the error message, `what` says what these
+ * bits would let other users do. */
+static int check_mode(int fd, const char *path, mode_t mask, const char *what, struct tx_error *e)
+{
+    struct stat st;
+
+    if (fstat(fd, &st) < 0)
+        return err_set(e, TX_EIO, "%s: %s", path, strerror(errno));
+    if (!S_ISREG(st.st_mode))
+        return err_set(e, TX_EINVAL, "%s: is not a file", path);
+    if ((st.st_mode & mask) != 0)
+        return err_set(e, TX_EREFUSED, "%s: users other than its owner may %s (mode %03o): chmod %03o %s", path,
+                       what, st.st_mode & 0777U, st.st_mode & 0777U & ~mask, path);
+    return TX_OK;
+}
+
+struct secret_search {
+    struct identity *identity;
+    bool found;
+};
+
+static int secret_line(void *arg, char *line, unsigned number, struct tx_error *e)
+{
+    const size_t skip = sizeof secret_word - 1;
+    struct secret_search *search = arg;
+    uint8_t seed[crypto_sign_SEEDBYTES];
+
+    (void)number;
+    (void)e;
+    line = textfile_trim(line);
+    if (search->found || strncmp(line, secret_word, skip) != 0 || !key_parse(textfile_trim(line + skip), seed))
+        return TX_OK;
+    crypto_sign_seed_keypair(search->identity->public_key, search->identity->secret_key, seed);
+    sodium_memzero(seed, sizeof seed);
+    search->found = true;
+    return TX_OK;
+}
+
+/* Checks the file with check_mode(), and opens it as *f. Takes ownership of `fd`, even on failure. */
+static int open_checked(FILE **f, int fd, const char *path, mode_t mask, const char *what, struct tx_error *e)
+{
+    int rc = check_mode(fd, path, mask, what, e);
+
+    *f = rc == TX_OK ? fdopen(fd, "r") : NULL;
+    if (*f != NULL)
+        return TX_OK;
+    rc = rc == TX_OK ? err_set(e, TX_EIO, "%s: %s", path, strerror(errno)) : rc;
+    close(fd);
+    return rc;
+}
+
+/* Uses O_NONBLOCK, because opening a FIFO or a device could block forever. */
+static int open_text(const char *path)
+{
+    return open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
+}
+
+int identity_load(struct identity *i, const char *path, struct tx_error *e)
+{
+    struct secret_search search = {.identity = i};
+    int fd = open_text(path), rc;
+    FILE *f;
+
+    if (fd < 0)
+        return err_set(e, errno == EACCES ? TX_EREFUSED : TX_EIO, "%s: %s", path, strerror(errno));
+    rc = open_checked(&f, fd, path, 077, "read this secret", e);
+    if (rc != TX_OK)
+        return rc;
+    rc = textfile_each_line(f, path, secret_line, &search, e);
+    fclose(f);
+    if (rc == TX_OK && !search.found)
+        rc = err_set(e, TX_EINVAL, "%s: is not a key file; make one with: txadmin keygen FILE", path);
+    return rc;
+}
+
+/* Keys, roles and grants as text */
+
+void key_format(const uint8_t key[KEY_SIZE], char out[KEY_TEXT_SIZE])
+{
+    sodium_bin2base64(out, KEY_TEXT_SIZE, key, KEY_SIZE, BASE64);
+}
+
+/* libsodium's base64 decoder accepts some non-ASCII bytes, so they must be rejected first. */
+static bool is_ascii(const char *text)
+{
+    uint8_t all = 0;
+
+    for (; *text != '\0'; text++)
+        all |= (uint8_t)*text;
+    return all < 0x80;
+}
+
+bool key_parse(const char *text, uint8_t key[KEY_SIZE])
+{
+    size_t n;
+
+    return strlen(text) == KEY_TEXT_SIZE - 1 && is_ascii(text) &&
+           sodium_base642bin(key, KEY_SIZE, text, KEY_TEXT_SIZE - 1, NULL, &n, NULL, BASE64) == 0 &&
+           n == KEY_SIZE && !sodium_is_zero(key, KEY_SIZE);
+}
+
+bool key_equal(const uint8_t a[KEY_SIZE], const uint8_t b[KEY_SIZE])
+{
+    return memcmp(a, b, KEY_SIZE) == 0;
+}
+
+static const struct {
+    unsigned role;
+    const char *word;
+} role_words[] = {
+    {ROLE_CLIENT, "client"},           {ROLE_AGENT, "agent"},
+    {ROLE_OPERATOR, "operator"},       {ROLE_OBSERVER, "observer"},
+    {ROLE_COORDINATOR, "coordinator"},
+};
+
+void roles_format(unsigned roles, char out[ROLES_TEXT_SIZE])
+{
+    size_t n = 0;
+
+    *out = '\0';
+    for (size_t i = 0; i < sizeof role_words / sizeof *role_words; i++) {
+        if ((roles & role_words[i].role) != 0)
+            n += (size_t)snprintf(out + n, ROLES_TEXT_SIZE - n, "%s%s", n > 0 ? "," : "", role_words[i].word);
+    }
+}
+
+static unsigned role_parse(const char *word, size_t len)
+{
+    for (size_t i = 0; i < sizeof role_words / sizeof *role_words; i++) {
+        if (strlen(role_words[i].word) == len && strncmp(role_words[i].word, word, len) == 0)
+            return role_words[i].role;
+    }
+    return 0;
+}
+
+unsigned roles_parse(const char *text)
+{
+    unsigned roles = 0, role;
+    size_t n;
+
+    for (;; text += n + 1) {
+        n = strcspn(text, ",");
+        role = role_parse(text, n);
+        if (role == 0)
+            return 0;
+        roles |= role;
+        if (text[n] == '\0')
+            return roles;
+    }
+}
+
+bool grant_has(const char *grant, const char *name)
+{
+    size_t n, len = strlen(name);
+
+    if (grant == NULL || len == 0)
+        return false;
+    if (strcmp(grant, "*") == 0)
+        return true;
+    for (;; grant += n + 1) {
+        n = strcspn(grant, ",");
+        if (n == len && strncmp(grant, name, n) == 0)
+            return true;
+        if (grant[n] == '\0')
+            return false;
+    }
+}
+
+static int grant_too_long(struct tx_error *e)
+{
+    return err_set(e, TX_EINVAL, "an agent's resources take more than %d bytes; write * for all",
+                   KEY_GRANT_LIMIT);
+}
+
+int grant_join(const char *a, const char *b, char out[KEY_GRANT_LIMIT + 1], struct tx_error *e)
+{
+    size_t at = strlen(a), n;
+    char name[NAME_LIMIT + 1];
+
+    if (strcmp(a, "*") == 0 || strcmp(b, "*") == 0)
+        a = b = "*";
+    snprintf(out, KEY_GRANT_LIMIT + 1, "%s", a);
+    for (; *b != '\0'; b += n + (b[n] == ',')) {
+        n = strcspn(b, ",");
+        snprintf(name, sizeof name, "%.*s", (int)n, b);
+        if (grant_has(out, name))
+            continue;
+        if (at + 1 + n > KEY_GRANT_LIMIT)
+            return grant_too_long(e);
+        at += (size_t)snprintf(out + at, KEY_GRANT_LIMIT + 1 - at, "%s%s", at > 0 ? "," : "", name);
+    }
+    return TX_OK;
+}
+
+int grant_check(const char *grant, struct tx_error *e)
+{
+    char name[NAME_LIMIT + 2];
+    size_t n;
+
+    if (strcmp(grant, "*") == 0 || *grant == '\0')
+        return TX_OK;
+    if (strlen(grant) > KEY_GRANT_LIMIT)
+        return grant_too_long(e);
+    for (;; grant += n + 1) {
+        n = strcspn(grant, ",");
+        snprintf(name, sizeof name, "%.*s", (int)n, grant);
+        if (!wire_name_valid(name))
+            return err_set(e, TX_EINVAL,
+                           "\"%s\" is not a valid resource name; separate names with commas, or write *", name);
+        if (grant[n] == '\0')
+            return TX_OK;
+    }
+}
+
+/* A keys file */
+
+void key_entry_format(const struct key_entry *entry, char *out, size_t size)
+{
+    char roles[ROLES_TEXT_SIZE], key[KEY_TEXT_SIZE];
+
+    roles_format(entry->roles, roles);
+    key_format(entry->key, key);
+    snprintf(out, size, "%s %s %s%s%s", entry->name, roles, key, *entry->grant != '\0' ? " " : "",
+             entry->grant);
+}
+
+static int entry_fill(struct key_entry *out, char *const field[4], size_t n, struct tx_error *e)
+{
+    *out = (struct key_entry){.roles = n > 1 ? roles_parse(field[1]) : 0};
+    if (n < 3)
+        return err_set(e, TX_EINVAL, "write NAME ROLE[,ROLE] KEY [RESOURCE[,RESOURCE]]");
+    if (!wire_name_valid(field[0]))
+        return err_set(e, TX_EINVAL, "\"%.80s\" is not a valid name; use 1 to %d of a-z A-Z 0-9 _ . -",
+                       field[0], NAME_LIMIT);
+    if (out->roles == 0)
+        return err_set(e, TX_EINVAL,
+                       "\"%.80s\": roles are client, agent, operator, observer, coordinator, with commas",
+                       field[1]);
+    if (!key_parse(field[2], out->key))
+        return err_set(e, TX_EINVAL,
+                       "\"%.80s\" is not a public key; txadmin keygen prints one of %d characters", field[2],
+                       KEY_TEXT_SIZE - 1);
+    if (n == 4 && (out->roles & ROLE_AGENT) == 0)
+        return err_set(e, TX_EINVAL, "only the role agent takes a list of resources");
+    if (n < 4 && (out->roles & ROLE_AGENT) != 0)
+        return err_set(e, TX_EINVAL, "the role agent needs the resources that it may serve, with commas, or *");
+    if (n == 4 && grant_check(field[3], e) != TX_OK)
+        return TX_EINVAL;
+    snprintf(out->name, sizeof out->name, "%s", field[0]);
+    snprintf(out->grant, sizeof out->grant, "%s", n == 4 ? field[3] : "");
+    return TX_OK;
+}
+
+int key_entry_parse(const char *line, struct key_entry *out, struct tx_error *e)
+{
+    char copy[KEY_LINE], *rest = copy, *word, *field[4];
+    size_t n = 0;
+
+    if (strlen(line) >= sizeof copy)
+        return err_set(e, TX_EINVAL, "the line is too long");
+    strcpy(copy, line);
+    while ((word = strsep(&rest, " \t\r\n")) != NULL) {
+        if (*word == '\0')
+            continue;
+        if (n == 4)
+            return err_set(e, TX_EINVAL, "unexpected \"%.80s\"; separate resources with commas, without blanks",
+                           word);
+        field[n++] = word;
+    }
+    return entry_fill(out, field, n, e);
+}
+
+const struct key_entry *keyring_find(const struct keyring *r, const uint8_t key[KEY_SIZE])
+{
+    for (size_t i = 0; i < r->n; i++) {
+        if (key_equal(r->entries[i].key, key))
+            return &r->entries[i];
+    }
+    return NULL;
+}
+
+int keyring_add(struct keyring *r, const struct key_entry *entry, struct tx_error *e)
+{
+    struct key_entry *more;
+
+    if (r->n == KEY_LIMIT)
+        return err_set(e, TX_EBUSY, "more than %d keys", KEY_LIMIT);
+    more = realloc(r->entries, (r->n + 1) * sizeof *more);
+    if (more == NULL)
+        return err_set(e, TX_ENOMEM, "out of memory");
+    r->entries = more;
+    r->entries[r->n++] = *entry;
+    return TX_OK;
+}
+
+void keyring_release(struct keyring *r)
+{
+    free(r->entries);
+    *r = (struct keyring){0};
+}
+
+static int keyring_line(void *arg, char *line, unsigned number, struct tx_error *e)
+{
+    struct keyring *r = arg;
+    struct key_entry entry;
+    int rc;
+
+    (void)number;
+    line[strcspn(line, "#")] = '\0';
+    line = textfile_trim(line);
+    if (*line == '\0')
+        return TX_OK;
+    rc = key_entry_parse(line, &entry, e);
+    if (rc == TX_OK && keyring_find(r, entry.key) != NULL)
+        return err_set(e, TX_EINVAL, "the key of %s is listed twice; give all its roles on one line",
+                       entry.name);
+    return rc == TX_OK ? keyring_add(r, &entry, e) : rc;
+}
+
+int keyring_load(struct keyring *r, const char *path, struct tx_error *e)
+{
+    int fd = open_text(path), rc;
+    FILE *f;
+
+    *r = (struct keyring){0};
+    if (fd < 0)
+        return err_set(e, TX_EIO, "%s: %s", path, strerror(errno));
+    rc = open_checked(&f, fd, path, 022, "write this file, and so choose who is trusted", e);
+    if (rc != TX_OK)
+        return rc;
+    rc = textfile_each_line(f, path, keyring_line, r, e);
+    fclose(f);
+    if (rc != TX_OK)
+        keyring_release(r);
+    return rc;
+}

@@ -1,0 +1,93 @@
+/* keys: a program's own key pair, and the public keys of others with their names and roles.
+ *
+ * A key pair is Ed25519 (RFC 8032). A public key is written as 43 characters of URL-safe base64. The key pair
+ * is in a file that only its owner may read. A keys file lists whom a program trusts, one key per line:
+ *
+ *     # name    roles        key                                           resources
+ *     node1     coordinator  pJ0vXX…
+ *     bank_a    agent        9gk2Qm…                                       bank_a,bank_b
+ *
+ * Every program reads its files when it starts (security.h). The group's own list of keys is in the ledger. */
+#ifndef ASSENT_KEYS_H
+#define ASSENT_KEYS_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "libtx/shared/protocol/words.h"
+#include "libtx/shared/util/err.h"
+
+enum {
+    KEY_TEXT_SIZE = 44,    /* size of a key in base64, including the NUL */
+    KEY_GRANT_LIMIT = 511, /* bytes of an agent's list of resources */
+    ROLES_TEXT_SIZE = 64,
+};
+
+/* The roles of a key, as a bit mask. docs/security.md lists what each role may do. */
+enum role {
+    ROLE_CLIENT = 1,
+    ROLE_AGENT = 2,
+    ROLE_OPERATOR = 4,
+    ROLE_OBSERVER = 8,
+    ROLE_COORDINATOR = 16,
+    ROLES_ALL = 31,
+};
+
+struct identity {
+    uint8_t public_key[KEY_SIZE];
+    uint8_t secret_key[64]; /* libsodium's format: seed and public key */
+};
+
+void identity_generate(struct identity *i);
+/* Creates the file with mode 0600. TX_EIO: cannot write it, or it already exists. */
+int identity_write(const struct identity *i, const char *path, struct tx_error *e);
+/* Reads a key pair from a file. TX_EREFUSED: other users may read the file; TX_EINVAL: not a key file;
+ * TX_EIO. */
+int identity_load(struct identity *i, const char *path, struct tx_error *e);
+/* Overwrites the secret key in memory. */
+void identity_wipe(struct identity *i);
+
+void key_format(const uint8_t key[KEY_SIZE], char out[KEY_TEXT_SIZE]);
+/* Returns false if the text is not a key. All zeros are not a key either. */
+bool key_parse(const char *text, uint8_t key[KEY_SIZE]);
+bool key_equal(const uint8_t a[KEY_SIZE], const uint8_t b[KEY_SIZE]);
+
+/* Writes the roles separated by commas, as in "client,agent". */
+void roles_format(unsigned roles, char out[ROLES_TEXT_SIZE]);
+/* Parses roles separated by commas. Returns 0 if the text is empty or contains an unknown role. */
+unsigned roles_parse(const char *text);
+/* Returns whether `grant` contains `name`. `grant` is "*" (all), or names separated by commas; NULL: none. */
+bool grant_has(const char *grant, const char *name);
+/* Writes the union of two lists in the format of grant_has(), with the names of `a` first. Returns TX_EINVAL if
+ * it exceeds KEY_GRANT_LIMIT. */
+int grant_join(const char *a, const char *b, char out[KEY_GRANT_LIMIT + 1], struct tx_error *e);
+/* Returns TX_EINVAL if the grant is too long, or is neither "*" nor names separated by commas. */
+int grant_check(const char *grant, struct tx_error *e);
+
+struct key_entry {
+    uint8_t key[KEY_SIZE];
+    unsigned roles;
+    char name[NAME_LIMIT + 1];
+    char grant[KEY_GRANT_LIMIT + 1]; /* an agent's resources, in the format of grant_has(); "": none */
+};
+
+/* A list of trusted keys. A zeroed struct is an empty list. */
+struct keyring {
+    size_t n;
+    struct key_entry *entries; /* owned */
+};
+
+/* Reads a keys file. TX_EIO; TX_EREFUSED: other users may write the file; TX_EINVAL: the message names file and
+ * line and says how to fix it; TX_EBUSY: more than KEY_LIMIT keys; TX_ENOMEM. */
+int keyring_load(struct keyring *r, const char *path, struct tx_error *e);
+/* Appends a copy of the entry. Returns TX_EBUSY if the list has KEY_LIMIT keys already, or TX_ENOMEM. */
+int keyring_add(struct keyring *r, const struct key_entry *entry, struct tx_error *e);
+const struct key_entry *keyring_find(const struct keyring *r, const uint8_t key[KEY_SIZE]);
+void keyring_release(struct keyring *r);
+/* Writes the entry as a line of a keys file, without the newline. */
+void key_entry_format(const struct key_entry *entry, char *out, size_t size);
+/* Parses one line of a keys file. Returns TX_EINVAL if it is malformed. */
+int key_entry_parse(const char *line, struct key_entry *out, struct tx_error *e);
+
+#endif

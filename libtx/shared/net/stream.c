@@ -1,0 +1,533 @@
+/* stream: see stream.h. */
+#include "libtx/shared/net/stream.h"
+
+#include <errno.h>
+#include <linux/sockios.h>
+#include <netinet/tcp.h>
+#include <poll.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/epoll.h>
+#include <sys/ioctl.h>
+#include <sys/timerfd.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "libtx/shared/net/endpoint.h"
+#include "libtx/shared/util/buf.h"
+
+enum {
+    STREAM_PAUSE_MS = 20,      /* first pause after a failed connect; doubles each time */
+    STREAM_PAUSE_MAX_MS = 200, /* longest pause between two attempts to connect */
+    STREAM_NEXT_MS = 1000,     /* connect timeout if the host has another address to try */
+    STREAM_MOVING_MS = 2000,   /* longest pause between two parts of a message on a slow connection */
+    /* The lowest rate, in bytes per millisecond, at which an incoming message counts as progressing. If its
+     * length field is corrupt, the arriving bytes may belong to later messages. */
+    STREAM_SLOWEST = 64,
+    STREAM_LARGE = 1 << 16,    /* size of a message that may take long to leave the kernel */
+    STREAM_GREETING_MS = 1000, /* time limit for the server's greeting */
+    STREAM_BUFFER = 4 << 20,   /* send buffer of a Unix socket; TCP tunes its own */
+    GREETING_SIZE = 8,
+    SIZE_BYTES = 8,  /* each message begins with its size */
+    IPC_MESSAGE = 1, /* on a Unix socket, this byte comes before the size */
+    FRAME_MAX = 1 + SIZE_BYTES + STREAM_HEADER,
+};
+
+/* nanomsg's greetings. The number names the protocol: 3 * 16 + 0 for REQ, 3 * 16 + 1 for REP. */
+static const uint8_t request_greeting[GREETING_SIZE] = {0, 'S', 'P', 0, 0, 48, 0, 0};
+static const uint8_t reply_greeting[GREETING_SIZE] = {0, 'S', 'P', 0, 0, 49, 0, 0};
+
+enum stream_state {
+    STREAM_PAUSED,     /* waits until due_ms before it reconnects */
+    STREAM_LOOKING_UP, /* `socket` is the descriptor that delivers the result of the DNS look-up */
+    STREAM_CONNECTING,
+    STREAM_GREETING, /* has sent its greeting and waits for the other end's */
+    STREAM_CONNECTED,
+};
+
+struct stream {
+    struct endpoint endpoint;
+    enum stream_state state;
+    size_t at; /* index of the endpoint's address in use */
+    int epoll, timer, socket;
+    uint64_t due_ms; /* when the current state times out; UINT64_MAX: never */
+    uint64_t connected_ms;
+    unsigned connections; /* number of connections so far */
+    uint64_t sent_ms;     /* when bytes were last sent */
+    uint64_t received_ms; /* when bytes of the incoming message last arrived */
+    uint64_t begun_ms;    /* when its first bytes arrived */
+    int unsent;           /* bytes of a large message in the kernel's send queue, when last checked */
+    unsigned pause_ms;
+    size_t max_bytes;
+    /* The incoming message so far: `frame` has its size and header, `data` its content. */
+    uint8_t frame[FRAME_MAX];
+    size_t received, len;
+    uint8_t *data;
+    /* The end of the outgoing message, which the kernel has not accepted yet. */
+    struct buf rest;
+    size_t rest_at;
+};
+
+uint64_t stream_now_ms(void)
+{
+    struct timespec t;
+
+    clock_gettime(CLOCK_MONOTONIC, &t);
+    return (uint64_t)t.tv_sec * 1000 + (uint64_t)t.tv_nsec / 1000000;
+}
+
+static bool is_ipc(const struct stream *s)
+{
+    return s->endpoint.found[s->at].any.sa_family == AF_UNIX;
+}
+
+static size_t frame_size(const struct stream *s)
+{
+    return is_ipc(s) ? FRAME_MAX : FRAME_MAX - 1;
+}
+
+/* States */
+
+/* Makes the stream's descriptor readable after `ms`. 0 cancels the timer. */
+static void stream_set_timer(struct stream *s, unsigned ms)
+{
+    struct itimerspec t = {.it_value = {ms / 1000, (long)(ms % 1000) * 1000000}};
+
+    s->due_ms = ms > 0 ? stream_now_ms() + ms : UINT64_MAX;
+    (void)timerfd_settime(s->timer, 0, &t, NULL);
+}
+
+static bool stream_watch(struct stream *s, int operation, uint32_t events)
+{
+    struct epoll_event event = {.events = events};
+
+    return epoll_ctl(s->epoll, operation, s->socket, &event) == 0;
+}
+
+/* Removes the socket from epoll, shuts it down and closes it. close() alone would do neither of the first two
+ * if a forked child also holds the socket. */
+static void stream_hang_up(struct stream *s)
+{
+    if (s->socket >= 0) {
+        (void)stream_watch(s, EPOLL_CTL_DEL, 0);
+        (void)shutdown(s->socket, SHUT_RDWR);
+        close(s->socket);
+    }
+    s->socket = -1;
+    free(s->data);
+    s->data = NULL;
+    s->received = 0;
+    buf_release(&s->rest);
+    s->rest_at = 0;
+    s->unsent = 0;
+}
+
+static void stream_pause(struct stream *s)
+{
+    stream_hang_up(s);
+    s->state = STREAM_PAUSED;
+    stream_set_timer(s, s->pause_ms);
+    s->pause_ms = s->pause_ms * 2 < STREAM_PAUSE_MAX_MS ? s->pause_ms * 2 : STREAM_PAUSE_MAX_MS;
+}
+
+static bool stream_connect(struct stream *s)
+{
+    const union socket_address *to = &s->endpoint.found[s->at];
+    int buffer = STREAM_BUFFER, on = 1;
+
+    s->socket = socket(to->any.sa_family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+    if (s->socket < 0 || !endpoint_bind(&s->endpoint, s->socket, to->any.sa_family))
+        return false;
+    if (is_ipc(s))
+        setsockopt(s->socket, SOL_SOCKET, SO_SNDBUF, &buffer, sizeof buffer);
+    else
+        setsockopt(s->socket, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
+    return (connect(s->socket, &to->any, socket_address_size(to)) == 0 || errno == EINPROGRESS) &&
+           stream_watch(s, EPOLL_CTL_ADD, EPOLLOUT);
+}
+
+/* Connects to the first address, from `at` on, that does not fail at once. */
+static void stream_dial(struct stream *s)
+{
+    for (; s->at < s->endpoint.n; s->at++) {
+        if (stream_connect(s)) {
+            s->state = STREAM_CONNECTING;
+            stream_set_timer(s, s->at + 1 < s->endpoint.n ? STREAM_NEXT_MS : 0);
+            return;
+        }
+        stream_hang_up(s);
+    }
+    s->at = 0;
+    stream_pause(s);
+}
+
+static void stream_begin(struct stream *s)
+{
+    s->at = 0;
+    if (s->endpoint.host[0] == '\0') {
+        stream_dial(s);
+        return;
+    }
+    s->socket = endpoint_look_up(&s->endpoint);
+    if (s->socket < 0 || !stream_watch(s, EPOLL_CTL_ADD, EPOLLIN)) {
+        stream_pause(s);
+        return;
+    }
+    s->state = STREAM_LOOKING_UP;
+    stream_set_timer(s, 0);
+}
+
+/* Gives up on the current address and tries the next one. */
+static void stream_try_next(struct stream *s)
+{
+    stream_hang_up(s);
+    s->at++;
+    stream_dial(s);
+}
+
+/* Reconnects. If the connection had lasted, there is no pause, because it may have broken long ago unnoticed.
+ * If the connection ended right after the greeting, it counts as a failed attempt, so that the pauses keep
+ * growing. */
+static void stream_lost(struct stream *s)
+{
+    if (stream_now_ms() - s->connected_ms < STREAM_PAUSE_MAX_MS) {
+        stream_pause(s);
+        return;
+    }
+    s->pause_ms = STREAM_PAUSE_MS;
+    stream_hang_up(s);
+    stream_begin(s);
+}
+
+/* Connecting */
+
+static void stream_take_addresses(struct stream *s)
+{
+    if (!endpoint_take(&s->endpoint, s->socket))
+        return;
+    stream_hang_up(s);
+    stream_dial(s);
+}
+
+static void stream_greet(struct stream *s)
+{
+    struct pollfd p = {.fd = s->socket, .events = POLLOUT};
+    int code = 0;
+    socklen_t size = sizeof code;
+
+    if (poll(&p, 1, 0) <= 0)
+        return;
+    if (getsockopt(s->socket, SOL_SOCKET, SO_ERROR, &code, &size) != 0 || code != 0 ||
+        send(s->socket, request_greeting, GREETING_SIZE, MSG_NOSIGNAL) != GREETING_SIZE ||
+        !stream_watch(s, EPOLL_CTL_MOD, EPOLLIN)) {
+        stream_try_next(s);
+        return;
+    }
+    s->state = STREAM_GREETING;
+    stream_set_timer(s, STREAM_GREETING_MS);
+}
+
+/* Receives up to `want` bytes. Returns 0 if none are there, -1 if the connection is gone. */
+static ssize_t stream_read(struct stream *s, uint8_t *to, size_t want)
+{
+    ssize_t n = recv(s->socket, to, want, MSG_DONTWAIT);
+
+    if (n < 0 && (errno == EAGAIN || errno == EINTR))
+        return 0;
+    if (n <= 0)
+        return -1;
+    s->received_ms = stream_now_ms();
+    if (s->received == 0)
+        s->begun_ms = s->received_ms;
+    s->received += (size_t)n;
+    return n;
+}
+
+static void stream_take_greeting(struct stream *s)
+{
+    ssize_t n = stream_read(s, s->frame + s->received, GREETING_SIZE - s->received);
+
+    if (n >= 0 && s->received < GREETING_SIZE)
+        return;
+    if (n < 0 || memcmp(s->frame, reply_greeting, GREETING_SIZE) != 0) {
+        stream_try_next(s);
+        return;
+    }
+    s->received = 0;
+    s->state = STREAM_CONNECTED;
+    s->connected_ms = stream_now_ms();
+    s->connections++;
+    stream_set_timer(s, 0);
+}
+
+/* Sends the rest of the last message. */
+static void stream_flush(struct stream *s)
+{
+    ssize_t n = send(s->socket, s->rest.data + s->rest_at, s->rest.len - s->rest_at, MSG_NOSIGNAL);
+
+    if (n < 0 && (errno == EAGAIN || errno == EINTR))
+        return;
+    if (n < 0) {
+        stream_lost(s);
+        return;
+    }
+    s->rest_at += (size_t)n;
+    s->sent_ms = stream_now_ms();
+    if (s->rest_at < s->rest.len)
+        return;
+    buf_release(&s->rest);
+    s->rest_at = 0;
+    if (!stream_watch(s, EPOLL_CTL_MOD, EPOLLIN))
+        stream_lost(s);
+}
+
+void stream_keep(struct stream *s)
+{
+    if (s->state == STREAM_LOOKING_UP)
+        stream_take_addresses(s);
+    if (s->state == STREAM_CONNECTING)
+        stream_greet(s);
+    if (s->state == STREAM_GREETING)
+        stream_take_greeting(s);
+    if (s->state == STREAM_CONNECTED && s->rest.len > 0)
+        stream_flush(s);
+    if (s->state == STREAM_CONNECTED || stream_now_ms() < s->due_ms)
+        return;
+    if (s->state == STREAM_PAUSED)
+        stream_begin(s);
+    else
+        stream_try_next(s);
+}
+
+/* Opening and closing */
+
+static void stream_free(struct stream *s)
+{
+    if (s->timer >= 0)
+        close(s->timer);
+    if (s->epoll >= 0)
+        close(s->epoll);
+    buf_release(&s->rest);
+    free(s->data);
+    free(s);
+}
+
+static bool stream_open_descriptors(struct stream *s)
+{
+    struct epoll_event event = {.events = EPOLLIN};
+
+    s->epoll = epoll_create1(EPOLL_CLOEXEC);
+    s->timer = timerfd_create(CLOCK_MONOTONIC, TFD_CLOEXEC | TFD_NONBLOCK);
+    return s->epoll >= 0 && s->timer >= 0 && epoll_ctl(s->epoll, EPOLL_CTL_ADD, s->timer, &event) == 0;
+}
+
+int stream_open(struct stream **out, const char *address, size_t max_bytes, struct tx_error *e)
+{
+    struct stream *s = calloc(1, sizeof *s);
+
+    if (s == NULL)
+        return err_set(e, TX_ENOMEM, "out of memory");
+    s->epoll = s->timer = s->socket = -1;
+    s->max_bytes = max_bytes;
+    s->pause_ms = STREAM_PAUSE_MS;
+    buf_init(&s->rest);
+    if (!endpoint_parse(&s->endpoint, address)) {
+        stream_free(s);
+        return err_set(e, TX_EINVAL, "cannot connect to \"%s\"; write tcp://host:port or ipc:///path", address);
+    }
+    if (!stream_open_descriptors(s)) {
+        stream_free(s);
+        return err_set(e, TX_EIO, "cannot connect to %s: %s", address, strerror(errno));
+    }
+    stream_begin(s);
+    *out = s;
+    return TX_OK;
+}
+
+void stream_close(struct stream *s)
+{
+    stream_hang_up(s);
+    stream_free(s);
+}
+
+void stream_abandon(struct stream *s)
+{
+    if (s->socket >= 0)
+        close(s->socket);
+    stream_free(s);
+}
+
+int stream_fd(const struct stream *s)
+{
+    return s->epoll;
+}
+
+bool stream_connected(const struct stream *s)
+{
+    return s->state == STREAM_CONNECTED;
+}
+
+unsigned stream_connections(const struct stream *s)
+{
+    return s->connections;
+}
+
+bool stream_is_looking_up(const struct stream *s)
+{
+    return s->state == STREAM_LOOKING_UP;
+}
+
+/* Checks the kernel's send queue to see whether a large message is making progress. On a slow connection the
+ * kernel accepts megabytes long before it has sent them. */
+static void stream_count_unsent(struct stream *s)
+{
+    int unsent = 0;
+
+    if (s->unsent == 0)
+        return;
+    if (ioctl(s->socket, SIOCOUTQ, &unsent) == 0 && unsent < s->unsent)
+        s->sent_ms = stream_now_ms(); /* only a shrinking queue is progress; new messages make it grow */
+    s->unsent = unsent;
+}
+
+bool stream_is_moving(struct stream *s)
+{
+    uint64_t now;
+
+    if (s->state != STREAM_CONNECTED)
+        return false;
+    stream_count_unsent(s);
+    now = stream_now_ms();
+    return ((s->rest.len > 0 || s->unsent > 0) && now - s->sent_ms < STREAM_MOVING_MS) ||
+           (s->received > 0 && now - s->received_ms < STREAM_MOVING_MS &&
+            now - s->begun_ms < STREAM_MOVING_MS + s->received / STREAM_SLOWEST);
+}
+
+/* Messages */
+
+/* Returns whether the other end has closed the connection. Data that it sent before can still be received. */
+static bool stream_is_over(struct stream *s)
+{
+    struct pollfd p = {.fd = s->socket, .events = POLLRDHUP};
+    uint8_t byte;
+
+    if (poll(&p, 1, 0) <= 0)
+        return false;
+    if (recv(s->socket, &byte, 1, MSG_PEEK | MSG_DONTWAIT) <= 0)
+        stream_lost(s);
+    return true;
+}
+
+bool stream_is_up(struct stream *s)
+{
+    stream_keep(s);
+    return s->state == STREAM_CONNECTED && !stream_is_over(s);
+}
+
+bool stream_has_room(struct stream *s)
+{
+    return stream_is_up(s) && s->rest.len == 0;
+}
+
+static size_t frame_write(const struct stream *s, uint8_t frame[FRAME_MAX], const uint8_t header[STREAM_HEADER],
+                          size_t len)
+{
+    uint64_t size = len + STREAM_HEADER;
+    uint8_t *p = frame;
+
+    if (is_ipc(s))
+        *p++ = IPC_MESSAGE;
+    for (int shift = 56; shift >= 0; shift -= 8)
+        *p++ = (uint8_t)(size >> shift);
+    memcpy(p, header, STREAM_HEADER);
+    return frame_size(s);
+}
+
+/* Stores what did not fit into the kernel's buffer. If memory runs out, closes the connection, because half a
+ * message is useless. */
+static void stream_keep_rest(struct stream *s, const struct iovec parts[2], size_t sent)
+{
+    for (int i = 0; i < 2; i++) {
+        size_t gone = sent < parts[i].iov_len ? sent : parts[i].iov_len;
+
+        buf_put_bytes(&s->rest, (const uint8_t *)parts[i].iov_base + gone, parts[i].iov_len - gone);
+        sent -= gone;
+    }
+    if (s->rest.failed || (s->rest.len > 0 && !stream_watch(s, EPOLL_CTL_MOD, EPOLLIN | EPOLLOUT)))
+        stream_lost(s);
+}
+
+int stream_send(struct stream *s, const uint8_t header[STREAM_HEADER], const void *data, size_t len)
+{
+    uint8_t frame[FRAME_MAX];
+    struct iovec parts[2] = {{frame, 0}, {(void *)(uintptr_t)data, len}};
+    const struct msghdr message = {.msg_iov = parts, .msg_iovlen = 2};
+    ssize_t n;
+
+    if (!stream_has_room(s))
+        return TX_EBUSY;
+    parts[0].iov_len = frame_write(s, frame, header, len);
+    n = sendmsg(s->socket, &message, MSG_NOSIGNAL);
+    if (n < 0) {
+        if (errno != EAGAIN && errno != EINTR)
+            stream_lost(s);
+        return TX_EBUSY;
+    }
+    if (len >= STREAM_LARGE || s->unsent == 0) /* a small message behind a stuck one is no progress */
+        s->sent_ms = stream_now_ms();
+    if (len >= STREAM_LARGE)
+        s->unsent = 1;
+    if ((size_t)n < parts[0].iov_len + len)
+        stream_keep_rest(s, parts, (size_t)n);
+    return TX_OK;
+}
+
+/* Checks the received frame and allocates memory for the message's content. */
+static bool stream_take_frame(struct stream *s)
+{
+    const uint8_t *p = s->frame;
+    uint64_t size = 0;
+
+    if (is_ipc(s) && *p++ != IPC_MESSAGE)
+        return false;
+    for (int i = 0; i < SIZE_BYTES; i++)
+        size = size << 8 | *p++;
+    if (size < STREAM_HEADER || size - STREAM_HEADER > s->max_bytes)
+        return false;
+    s->len = (size_t)size - STREAM_HEADER;
+    s->data = malloc(s->len + 1);
+    return s->data != NULL;
+}
+
+/* Reads as much of the next message as has arrived. Returns false if a part is still missing. */
+static bool stream_receive_all(struct stream *s)
+{
+    size_t frame = frame_size(s), want;
+    uint8_t *to;
+    ssize_t n;
+
+    while ((want = (s->received < frame ? frame : frame + s->len) - s->received) > 0) {
+        to = s->received < frame ? s->frame + s->received : s->data + (s->received - frame);
+        n = stream_read(s, to, want);
+        if (n == 0)
+            return false;
+        if (n < 0 || (s->received == frame && !stream_take_frame(s))) {
+            stream_lost(s);
+            return false;
+        }
+    }
+    return true;
+}
+
+bool stream_receive(struct stream *s, uint8_t header[STREAM_HEADER], void **data, size_t *len)
+{
+    stream_keep(s);
+    if (s->state != STREAM_CONNECTED || !stream_receive_all(s))
+        return false;
+    memcpy(header, s->frame + frame_size(s) - STREAM_HEADER, STREAM_HEADER);
+    *data = s->data;
+    *len = s->len;
+    s->data = NULL;
+    s->received = 0;
+    return true;
+}

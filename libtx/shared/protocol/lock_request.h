@@ -1,0 +1,54 @@
+/* lock_request: a request about a named lock, as messages and log records carry it. The encoding and the
+ * numbers of both enums are stored on disk, so they must never change. */
+#ifndef ASSENT_LOCK_REQUEST_H
+#define ASSENT_LOCK_REQUEST_H
+
+#include "libtx/shared/protocol/words.h"
+#include "libtx/shared/util/buf.h"
+#include "libtx/shared/util/err.h"
+
+enum { LOCK_WATCH_MS = 1000 /* the leader answers LOCK_AWAIT_* after this time at the latest */ };
+
+enum lock_op {
+    LOCK_ACQUIRE = 1,
+    LOCK_TRY,      /* like ACQUIRE, but never joins the queue */
+    LOCK_REQUIRE,  /* a transaction shares the lock of a handle */
+    LOCK_WITHDRAW, /* undoes the request with the same number, even if it was granted */
+    /* The following operations appear only in messages, never in the log. */
+    LOCK_CHECK,       /* asks for the request's lock_state */
+    LOCK_AWAIT_GRANT, /* the leader delays its answer while the state is QUEUED */
+    LOCK_AWAIT_LOSS,  /* the leader delays its answer while the state is GRANTED */
+    /* Releases the locks of a transaction or handle by acknowledging its sequence number; needs no other
+     * field. */
+    LOCK_RELEASE,
+    LOCK_FINISHED, /* like RELEASE, and the client has finished the direct branches */
+};
+
+enum lock_state {
+    LOCK_GONE, /* withdrawn, released or unknown */
+    LOCK_QUEUED,
+    LOCK_GRANTED,
+    LOCK_TAKEN, /* others hold the lock, so LOCK_TRY failed */
+    LOCK_DEADLOCK,
+    LOCK_BROKEN, /* an operator has broken a lock of this transaction or handle */
+    LOCK_FULL,   /* only in messages: a limit is reached */
+};
+
+struct lock_request {
+    uint8_t op; /* enum lock_op */
+    uint8_t is_shared;
+    uint64_t number; /* counts the requests of one transaction or handle, from 1 */
+    uint64_t thread; /* identifies the calling thread within the session; not 0 */
+    uint64_t handle; /* sequence number of the tx_lock that asks, or that REQUIRE refers to; otherwise 0 */
+    const char *name;
+};
+
+bool lock_request_valid(const struct lock_request *r);
+void lock_request_put(struct buf *b, const struct lock_request *r);
+/* Decodes a request, which borrows its name from the input. Check it with lock_request_valid(). */
+void lock_request_get(struct cur *c, struct lock_request *r);
+
+/* Accepts 1 to LOCK_NAME_LIMIT bytes of UTF-8 without control characters. `name` may be NULL. TX_EINVAL. */
+int lock_name_check(const char *name, struct tx_error *e);
+
+#endif

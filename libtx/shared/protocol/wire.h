@@ -1,0 +1,513 @@
+/* wire: every message between application, agent, operator and coordinator: its struct, and functions to encode
+ * and decode it.
+ *
+ * Requests and replies use nanomsg's REQ/REP protocol in raw mode. Its header says which reply belongs to which
+ * request, so a message does not repeat this. Every request is idempotent: it may be lost, duplicated or late.
+ * The first bytes of a message are 'A', version, type, 0.
+ *
+ * A decoded message borrows its data: strings point into the input, arrays into the caller's struct
+ * wire_scratch.
+ */
+#ifndef ASSENT_WIRE_H
+#define ASSENT_WIRE_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "libtx/shared/protocol/lock_request.h"
+#include "libtx/shared/protocol/txid.h"
+#include "libtx/shared/protocol/wire_version.h"
+#include "libtx/shared/protocol/words.h"
+#include "libtx/shared/util/buf.h"
+#include "libtx/shared/util/err.h"
+
+enum wire_type {
+    /* application -> coordinator, and the answer */
+    WIRE_OPEN_SESSION = 1,
+    WIRE_SESSION,
+    WIRE_DECIDE,
+    WIRE_DECIDED,
+    WIRE_HEARTBEAT,
+    WIRE_HEARTBEAT_OK,
+    WIRE_CLOSE_SESSION,
+    WIRE_CLOSED,
+    WIRE_OUTCOME,
+    WIRE_OUTCOME_IS,
+    WIRE_LOCATE,
+    WIRE_LOCATED,
+    /* agent -> coordinator. One PULL can get several answers, until the next PULL */
+    WIRE_PULL,
+    WIRE_WORK,
+    /* txadmin -> coordinator */
+    WIRE_ADMIN,
+    WIRE_ADMIN_REPLY,
+    /* application -> agent */
+    WIRE_EXEC,
+    WIRE_ROWS,
+    WIRE_FINISH,
+    WIRE_FINISHED,
+    /* the answer to any request that the receiver cannot serve */
+    WIRE_ERROR,
+    /* application -> coordinator, and the answer. Older coordinators answer with an error. */
+    WIRE_IDENTIFY,
+    WIRE_IDENTITY,
+    /* application -> agent: like WIRE_EXEC, from a program that accepts values with zero bytes, and a reply in
+     * parts (wire_part.h). For WIRE_EXEC the agent sends only the part before the first zero byte. An agent
+     * that does not know this type answers with an error, and has done nothing. */
+    WIRE_EXEC_BINARY,
+    /* application -> coordinator, and the answer; since version 8 */
+    WIRE_HOLD,
+    WIRE_HELD,
+    /* application -> coordinator: the client has finished the transaction's direct branches. The leader does
+     * not answer, because the client's next acknowledgements repeat this. */
+    WIRE_RESOLVED,
+    /* application -> coordinator, and the answer; since version 8 */
+    WIRE_LOCK,
+    WIRE_LOCKED,
+    WIRE_LAST = WIRE_LOCKED,
+};
+
+/* Acknowledgements that a client attaches to its requests. `acknowledged` lists the transactions that it will
+ * never ask about again, and `resolved` those whose direct branches it has finished. The client repeats them
+ * until a request that carried them is answered. */
+struct wire_acks {
+    size_t n_acknowledged, n_resolved; /* at most RANGE_LIMIT each */
+    const struct range *acknowledged, *resolved;
+};
+
+/* A label is a transaction's business name (txn_set_name()): up to NAME_LIMIT bytes of UTF-8 without control
+ * characters. Messages before version 8 have none. NULL and "" both mean no label, and are decoded as NULL. */
+struct wire_label {
+    uint64_t sequence;
+    char text[NAME_LIMIT + 1];
+};
+
+enum { LABEL_LIMIT = 32 /* labels in a heartbeat */ };
+
+struct wire_open_session {
+    /* Random. A duplicate request with the same nonce gets the same session, as long as that is open. */
+    uint64_t nonce;
+    uint32_t session_timeout_ms, transaction_timeout_ms;
+    const char *name; /* the application's name */
+};
+
+/* The addresses where the group's coordinators listen for clients, so that a client that knows one learns all
+ * of them; and the keys that identify them as coordinators. */
+struct wire_nodes {
+    size_t n; /* at most NODE_LIMIT; 0: not known yet */
+    const char *const *addresses;
+    size_t n_keys;       /* at most NODE_KEY_LIMIT; 0: the keys known already remain valid */
+    const uint8_t *keys; /* n_keys times KEY_SIZE bytes */
+};
+
+/* A list of encoded entries; see wire_open.h and wire_unprepared.h. */
+struct wire_list {
+    const uint8_t *data;
+    size_t len;
+};
+
+/* What the leader asks of a client to detect deadlocks. All zero before version 8. */
+struct wire_detection {
+    uint32_t timeout_ms; /* the client reports transactions older than this; 0: detection is off */
+    uint32_t pace_ms;    /* time between two reports */
+    struct wire_list victims;
+};
+
+struct wire_session {
+    uint64_t group, session;
+    struct wire_nodes nodes;
+    struct wire_detection detection;
+};
+
+struct wire_heartbeat_ok {
+    struct wire_nodes nodes;
+    struct wire_detection detection;
+};
+
+/* Says when the coordinator answers a WIRE_DECIDE. */
+enum wire_wait {
+    WAIT_DECIDED,   /* answer as soon as the decision is in the log */
+    WAIT_COMPLETED, /* answer when the decision is logged and every remote branch is finished */
+};
+
+struct wire_decide {
+    struct txid id;
+    /* COMMIT, ABORT or STAGED. ABORT hands over prepared branches that the client could not reach. STAGED means
+     * that all branches are direct and are being prepared now. */
+    uint8_t verdict;
+    uint8_t wait;          /* enum wire_wait */
+    uint8_t agents_finish; /* 1: the client leaves the direct branches to the agents, who start at once */
+    size_t n_branches;
+    /* Direct branches are prepared already. A remote branch still has to vote, unless it has an `early_vote`.
+     * Its `proof` has the format of a FINISH_PROOF request. */
+    const struct branch_ref *branches;
+    struct wire_acks acks;
+    const char *label; /* the name from txn_set_name(); may be NULL */
+};
+
+struct wire_decided {
+    uint8_t verdict;    /* the decision in the log; never NONE. STAGED only if the request was STAGED */
+    uint8_t completed;  /* 1: every remote branch is finished */
+    uint8_t heuristic;  /* enum heuristic: the worst of all branches so far */
+    const char *reason; /* why the verdict is ABORT; may be NULL */
+    /* 1 asks the client to send WIRE_RESOLVED, because a snapshot may be waiting for it. Since version 8. */
+    uint8_t report_at_once;
+};
+
+/* Keeps the session alive, and carries acknowledgements if no other request does. Also used for
+ * WIRE_CLOSE_SESSION. */
+struct wire_heartbeat {
+    uint64_t session, nonce;
+    struct wire_acks acks;
+    size_t n_labels; /* number of labels of open transactions; at most LABEL_LIMIT */
+    const struct wire_label *labels;
+    /* The client's long-running transactions. Each list replaces the previous one; empty before version 8. */
+    struct wire_list open;
+    struct wire_list details; /* adds to `open`, and replaces entries of it; empty before version 9 */
+    struct wire_list stamps;  /* of the direct branches in `open`; empty before version 9 */
+};
+
+struct wire_outcome {
+    struct txid id;
+};
+
+struct wire_outcome_is {
+    uint8_t outcome; /* enum tx_outcome */
+};
+
+/* Asks where the agent of a resource listens for statements. As WIRE_IDENTIFY, asks which database the agent
+ * serves. */
+struct wire_locate {
+    const char *resource;
+};
+
+struct wire_located_agent {
+    const char *address; /* where the agent listens */
+    const uint8_t *key;  /* the only key to trust for this agent, KEY_SIZE bytes; NULL: insecure */
+    uint16_t weight;     /* 0: it may still hold branches, but takes no new ones */
+};
+
+struct wire_located {
+    /* The one agent for a client that ignores `agents`, as in struct wire_located_agent. */
+    const char *address;
+    const uint8_t *key;
+    /* Since version 9; zero before. */
+    const char *kind; /* the resource's kind, as in struct wire_resource */
+    size_t n_agents;  /* at most LOCATED_LIMIT */
+    const struct wire_located_agent *agents;
+};
+
+struct wire_identity {
+    const char *identity; /* from rm_ops.identify(); NULL if no agent can answer now */
+};
+
+/* Asks the leader to hold back commits in the listed resources. A request without resources ends the hold. */
+struct wire_hold {
+    uint64_t token;     /* random; the same when the hold begins and when it ends */
+    uint64_t index;     /* to end a hold: wire_held.index from when it began, or 0 to abandon it */
+    size_t n_resources; /* at most BRANCH_LIMIT */
+    const char *const *resources;
+};
+
+struct wire_held {
+    /* TX_OK means that commits are held or, when the hold ends, that they were held throughout. Any other code
+     * means that this hold has failed for good, and `text` says why. */
+    int32_t code;
+    const char *text;
+    uint64_t index;
+};
+
+struct wire_lock {
+    struct txid id; /* identifies the transaction or the tx_lock handle */
+    struct lock_request request;
+};
+
+struct wire_locked {
+    uint8_t state;  /* enum lock_state */
+    uint64_t token; /* the fencing token of the requester's first lock; 0: it holds none */
+    /* The lock's name for LOCK_BROKEN, the exceeded limit for LOCK_FULL. Any text with LOCK_DEADLOCK means that
+     * the cycle is unconfirmed, so the client should make a new request. Otherwise NULL. */
+    const char *text;
+};
+
+/* Messages between agent and coordinator */
+
+enum report_kind {
+    REPORT_PREPARED = 1, /* votes yes; the report carries the branch's proof */
+    REPORT_READ_ONLY,    /* votes read-only: the agent has committed and forgotten the branch */
+    REPORT_REFUSED,      /* votes no: the branch is rolled back; text says why */
+    REPORT_COMMITTED,    /* answers a request to commit: the branch is certainly committed */
+    REPORT_ROLLED_BACK,  /* answers a request to roll back: the branch is rolled back, or was never prepared */
+    REPORT_FOUND,        /* a scan discovered the branch, prepared age_ms ago; the agent asks what to do */
+    REPORT_HEURISTIC_COMMIT,
+    REPORT_HEURISTIC_ROLLBACK,
+    REPORT_HAZARD, /* the branch to commit is missing, and its outcome cannot be established */
+    REPORT_STUCK,  /* the agent cannot finish the branch and keeps trying; text says why */
+    REPORT_ANSWER, /* answers WORK_INQUIRE: its number in id.sequence, JSON in text (up to MESSAGE_LIMIT / 2) */
+};
+
+struct wire_report {
+    uint8_t kind; /* enum report_kind */
+    struct txid id;
+    uint16_t branch;
+    const char *resource;
+    uint64_t age_ms;
+    const char *proof; /* may be NULL */
+    const char *text;  /* may be NULL */
+};
+
+/* The state of one resource as its agent sees it. The agent sends all of them in its first PULL to a leader,
+ * and whenever one changes. */
+struct wire_resource {
+    const char *name;
+    const char *kind;    /* the kind in use, as in rm_find(); NULL if a registry resource is not open */
+    uint8_t by_registry; /* 1: the registry defines it; 0: the agent's own configuration does */
+    uint64_t definition; /* the wire_definition.hash that the agent received last; 0: none yet */
+    uint8_t up;
+    uint32_t in_doubt;  /* prepared branches of this group at the last scan */
+    uint64_t oldest_ms; /* age of the oldest branch in doubt */
+    /* The progress of the current recovery. All three are 0 if none is running. */
+    uint32_t found;         /* overdue branches discovered since the recovery began */
+    uint32_t resolved;      /* overdue branches finished since the recovery began */
+    uint32_t rate;          /* recent rate, in branches finished per second */
+    const char *error;      /* why the resource is down, or what is wrong with its definition; may be NULL */
+    uint8_t checks_lineage; /* 1: the agent answers the question "lineage". Since version 9 */
+};
+
+/* Says whether a PULL lists the agent's open branches. */
+enum wire_listing { LISTING_NONE, LISTING_WHOLE, LISTING_CUT };
+
+/* How much new work an agent wants. All zero before version 9; such an agent has weight 1. */
+struct wire_availability {
+    uint16_t renew_ms; /* the agent sends its next PULL within this time */
+    uint16_t weight;   /* at most WEIGHT_LIMIT; valid only if renew_ms is not 0 */
+    uint8_t stopping;  /* 1: the agent only finishes the branches that it holds, and then exits */
+};
+
+/* Asks for work, and reports finished work. An agent's newest PULL replaces its older ones, which never get an
+ * answer. */
+struct wire_pull {
+    uint64_t instance;   /* random, new for each start of the agent */
+    uint64_t number;     /* increases with each PULL, so that the leader can ignore late ones */
+    const char *name;    /* the agent's name */
+    const char *address; /* where the agent listens for statements; NULL if it does not */
+    size_t n_resources;
+    const struct wire_resource *resources; /* empty if no resource has changed */
+    size_t n_reports;
+    const struct wire_report *reports; /* resent until wire_work.received acknowledges them */
+    uint64_t keys_version;             /* version of the agent's list of client keys; 0: it has none */
+    /* Since version 9, `resources` comes with the open branches that are older than a second, oldest first. */
+    uint8_t listing; /* enum wire_listing */
+    struct wire_list unprepared;
+    struct wire_availability availability;
+};
+
+enum work_kind {
+    WORK_PREPARE = 1,
+    WORK_COMMIT,
+    WORK_ROLLBACK,
+    /* Settles a branch of a staged transaction. If it is prepared, the agent votes PREPARED. Otherwise it ends
+     * the database session named in `proof`, checks again, and votes PREPARED or REFUSED. */
+    WORK_SETTLE,
+    WORK_INQUIRE,
+};
+
+struct wire_work_item {
+    uint8_t kind;   /* enum work_kind */
+    struct txid id; /* WORK_INQUIRE: id.sequence is the number of the inquiry */
+    uint16_t branch;
+    uint8_t branch_kind; /* enum branch_kind */
+    const char *resource;
+    const char *proof; /* from the vote; may be NULL */
+    const char *text;  /* WORK_INQUIRE: the question as JSON; else NULL */
+    const char *owner; /* WORK_PREPARE: name of the client's key; NULL: insecure, any client */
+    const char *label; /* the name from txn_set_name(); may be NULL */
+};
+
+/* The registry's entry for a resource that the agent serves. The agent either uses this definition, or has one
+ * of its own, possibly of another kind, in its configuration. */
+struct wire_definition {
+    const char *name;
+    uint64_t hash;    /* identifies this version of the definition; never 0 */
+    const char *kind; /* NULL: the registry has no such resource, or an agent's own configuration defines it */
+    const char *settings; /* NULL if and only if `kind` is NULL */
+};
+
+/* A client that may execute statements at an agent. */
+struct wire_client_key {
+    const uint8_t *key; /* KEY_SIZE bytes */
+    const char *name;
+};
+
+struct wire_work {
+    uint64_t group;    /* the agent must not touch branches of any other group */
+    uint64_t received; /* number of the newest PULL whose reports the leader has processed */
+    uint8_t introduce; /* 1: the leader does not know this agent; send the resources */
+    size_t n_items;
+    /* The leader resends each item until it gets a report, so expect duplicates. */
+    const struct wire_work_item *items;
+    size_t n_definitions; /* at most RESOURCE_LIMIT */
+    const struct wire_definition *definitions;
+    struct wire_nodes nodes;
+    uint64_t keys_version; /* version of `clients`, which is the complete list; 0: unchanged */
+    size_t n_clients;      /* at most KEY_LIMIT; 0 without keys_version */
+    const struct wire_client_key *clients;
+    struct wire_list abandoned; /* the entries of wire_pull.unprepared to roll back; since version 9 */
+};
+
+/* Messages between txadmin and coordinator */
+
+struct wire_admin {
+    const char *json; /* {"verb": "…", …} */
+};
+
+/* Messages between application and agent */
+
+struct wire_exec {
+    struct txid id;
+    uint16_t branch;
+    /* Counts the branch's statements. Number 1 begins the branch. The agent does not execute a duplicate. */
+    uint32_t number;
+    /* The transaction's timeout. The agent rolls the branch back if it gets no request for this long. */
+    uint32_t timeout_ms;
+    /* If `mark` is not 0, this is the branch's last statement, and the agent prepares the branch together with
+     * it, unless the statement may be a late duplicate. Statement 1 carries the agent's newest mark (struct
+     * wire_rows). The agent checks that it has forgotten no branch since it gave out this mark, and refuses the
+     * mark of an earlier process. Later statements carry the mark from the branch's first answer. */
+    uint64_t mark;
+    const char *resource, *statement;
+    uint16_t n_values;
+    const uint8_t *values; /* n_values strings as buf_put_str() writes them; NULL for an SQL null */
+    size_t values_len;
+    const char *label; /* the name from txn_set_name(); may be NULL */
+    /* One enum txn_type for each value; NULL: all are TXN_TEXT. Since version 9. A message with types cannot be
+     * encoded in an older version, because the agent would take the values as text. */
+    const uint8_t *types;
+    /* The client knows no better agent, so this one should try even if its resource is down. Since version 9.
+     */
+    bool insists;
+};
+
+struct wire_rows {
+    int32_t code; /* TX_OK; or TX_ESTATEMENT, TX_EREFUSED …, and text says why */
+    const char *text;
+    uint64_t affected;
+    uint32_t n_rows;
+    uint16_t n_columns;
+    const uint8_t *cells; /* n_columns names, then n_rows * n_columns values, as buf_put_value() writes them */
+    size_t cells_len;
+    /* The agent's current mark: it counts the branches that the agent has begun, from a random start. */
+    uint64_t mark;
+    /* The branch's proof if this statement has also prepared the branch, otherwise NULL. It is a yes vote,
+     * which the client passes on to the leader. Since version 8. */
+    const char *early_vote;
+    /* The agent does not begin the branch, because it is stopping or its resource is down. It will never
+     * prepare a copy of this statement. The code is TX_EUNREACHABLE. Since version 9. */
+    bool is_declined;
+};
+
+enum wire_finish_op {
+    FINISH_ROLLBACK = 1,
+    FINISH_ONE_PHASE, /* commits the transaction's only branch; no decision is logged */
+    FINISH_STATUS,    /* asks for the outcome of a one-phase commit whose answer was lost, with the proof */
+    /* Precedes FINISH_ONE_PHASE: fetches the proof for looking up the outcome if the commit's answer is
+     * lost. */
+    FINISH_PROOF,
+};
+
+/* The keywords in the proof of a FINISH_PROOF request; see wire_finish.proof. */
+#define PROOF_STATEMENTS "statements="
+#define PROOF_MARK " mark="
+/* Begins the proof in an answer to FINISH_ROLLBACK: no statement that this process executed has ended the
+ * branch. The process's age in milliseconds follows. Since version 9. */
+#define PROOF_INTACT "intact="
+
+/* WIRE_FINISH goes to the agent that executed the statements; FINISH_STATUS may go to any agent of the
+ * resource. */
+struct wire_finish {
+    uint8_t op;
+    struct txid id;
+    uint16_t branch;
+    const char *resource;
+    /* FINISH_PROOF: "statements=<n> mark=<m>": the number of the branch's statements, and the mark that came
+     * with its first answer (struct wire_rows). FINISH_ONE_PHASE, FINISH_STATUS: the proof that FINISH_PROOF
+     * returned; NULL: the branch has written nothing. FINISH_ONE_PHASE does not commit a branch that has
+     * returned another proof. */
+    const char *proof;
+};
+
+struct wire_finished {
+    /* TX_OK means done. TX_EROLLBACK means that the branch is rolled back or, for FINISH_PROOF, can only be
+     * rolled back. TX_EINDOUBT means that the outcome is unknown; if this answer has a proof, a later
+     * FINISH_STATUS may establish it. TX_EHEURISTIC and TX_EHAZARD answer only FINISH_ROLLBACK: the branch
+     * is or may be committed. */
+    int32_t code;
+    const char *text, *proof;
+};
+
+struct wire_error {
+    int32_t code; /* enum tx_err */
+    const char *text;
+    const char *leader; /* the leader's address, with TX_ENOTLEADER; may be NULL */
+};
+
+struct wire_message {
+    enum wire_type type;
+    union {
+        struct wire_open_session open_session;
+        struct wire_session session;
+        struct wire_decide decide;
+        struct wire_decided decided;
+        struct wire_heartbeat heartbeat; /* also for WIRE_CLOSE_SESSION */
+        struct wire_heartbeat_ok heartbeat_ok;
+        struct wire_outcome outcome; /* also for WIRE_RESOLVED */
+        struct wire_outcome_is outcome_is;
+        struct wire_locate locate; /* also for WIRE_IDENTIFY */
+        struct wire_located located;
+        struct wire_pull pull;
+        struct wire_work work;
+        struct wire_admin admin; /* also for WIRE_ADMIN_REPLY */
+        struct wire_exec exec;   /* also for WIRE_EXEC_BINARY */
+        struct wire_rows rows;
+        struct wire_finish finish;
+        struct wire_finished finished;
+        struct wire_error error;
+        struct wire_identity identity;
+        struct wire_hold hold;
+        struct wire_held held;
+        struct wire_lock lock;
+        struct wire_locked locked;
+    };
+};
+
+/* Memory for the arrays of a decoded message; the caller can reuse it for the next one. */
+struct wire_scratch {
+    struct branch_ref branches[BRANCH_LIMIT];
+    struct range acknowledged[RANGE_LIMIT], resolved[RANGE_LIMIT];
+    struct wire_resource resources[RESOURCE_LIMIT];
+    struct wire_report reports[REPORT_LIMIT];
+    struct wire_work_item items[REPORT_LIMIT];
+    struct wire_definition definitions[RESOURCE_LIMIT];
+    struct wire_located_agent agents[LOCATED_LIMIT];
+    const char *nodes[NODE_LIMIT];
+    const char *held[BRANCH_LIMIT];
+    struct wire_client_key clients[KEY_LIMIT];
+    struct wire_label labels[LABEL_LIMIT];
+};
+
+/* Appends the message to `out`, in the newest version. Returns TX_ENOMEM, or TX_ETOOBIG if it exceeds a limit
+ * of words.h. */
+int wire_encode(const struct wire_message *m, struct buf *out);
+/* Like wire_encode(), in any version that this program supports (wire_version.h). 0 means the newest.
+ * TX_EPROTO: the message would lose its meaning in that version. */
+int wire_encode_in(uint8_t version, const struct wire_message *m, struct buf *out);
+
+/* Decodes one whole message. TX_EPROTO: malformed; the error's text names the field. It never reads outside of
+ * `data`, never trusts a length or count in it, and checks all enumerated fields. */
+int wire_decode(struct wire_message *m, const void *data, size_t len, struct wire_scratch *scratch,
+                struct tx_error *e);
+
+const char *wire_type_name(enum wire_type t);
+
+#endif

@@ -1,0 +1,93 @@
+/* words: the terms and limits of the protocol, for messages, log records and state machines. */
+#ifndef ASSENT_WORDS_H
+#define ASSENT_WORDS_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+/* All limits of the protocol. */
+enum {
+    NAME_LIMIT = 63,           /* bytes of a resource's, agent's or application's name */
+    ADDRESS_LIMIT = 127,       /* bytes of a nanomsg address */
+    TEXT_LIMIT = 255,          /* bytes of a reason or an error in a message or record */
+    SETTINGS_LIMIT = 1023,     /* bytes of a resource's settings in the registry */
+    PROOF_LIMIT = 127,         /* bytes of a resource manager's proof */
+    IDENTITY_LIMIT = 255,      /* bytes that identify a database */
+    KEY_SIZE = 32,             /* bytes of a public key */
+    KEY_LIMIT = 4096,          /* keys of a group, including revoked ones */
+    BRANCH_LIMIT = 64,         /* branches of a transaction */
+    RANGE_LIMIT = 64,          /* ranges of sequence numbers in a message */
+    REPORT_LIMIT = 256,        /* reports or work items in a message */
+    RESOURCE_LIMIT = 64,       /* resources of an agent */
+    LOCATED_LIMIT = 16,        /* agents of a resource that a client learns of */
+    WEIGHT_LIMIT = 1000,       /* an agent's weight */
+    NODE_LIMIT = 16,           /* coordinators in a message or ledger; a group has at most five */
+    NODE_KEY_LIMIT = 64,       /* coordinators' keys in a message */
+    OUTSTANDING_LIMIT = 64,    /* unanswered requests on a connection (nanomsg drops replies beyond that) */
+    LOCK_NAME_LIMIT = 127,     /* bytes of a lock's name */
+    LOCK_QUEUE_LIMIT = 1024,   /* owners and waiters of a lock */
+    LOCK_SESSION_LIMIT = 1024, /* locks that a session holds or waits for */
+    LOCK_GROUP_LIMIT = 100000, /* locks that all sessions together hold or wait for */
+    VALUE_LIMIT = 65535,       /* parameters of a statement */
+    MESSAGE_LIMIT = 1 << 20,   /* bytes of a message to or from a coordinator */
+    ROWS_LIMIT = 16 << 20,     /* bytes of a message between application and agent */
+};
+
+/* The resource kind of a program that embeds libtx's participant. txagentd serves all other kinds. */
+#define KIND_SERVICE "service"
+
+/* Other programs recognize these errors by their text, because earlier releases have no distinct codes for
+ * them. So the texts must not change. */
+#define TEXT_NOT_CONNECTED "not connected yet"
+#define TEXT_UNKNOWN_QUESTION "the agent does not understand the question"
+#define TEXT_UNKNOWN_VERB "verb that this coordinator knows" /* the end of a longer text */
+
+/* VERDICT_STAGED is not a decision yet. It is used in parallel commit, where a transaction is committed as soon
+ * as it is staged and all its branches are prepared (docs/architecture.md, "Parallel commit"). */
+enum verdict { VERDICT_NONE, VERDICT_COMMIT, VERDICT_ABORT, VERDICT_STAGED };
+
+/* Who proposed the decision in the log. */
+enum origin {
+    ORIGIN_CLIENT,      /* the application asked to commit, or to roll back branches that it cannot reach */
+    ORIGIN_COORDINATOR, /* a branch voted no or did not answer in time, or the request cannot be served */
+    ORIGIN_RECOVERY,    /* a branch in doubt is older than the transaction's timeout, or its session is over */
+    ORIGIN_OPERATOR,    /* txadmin resolve; a heuristic decision */
+    ORIGIN_INSPECTION,  /* the leader checked whether all branches of a staged transaction are prepared */
+};
+
+/* The owner of the connection that works in a branch: the application (direct) or the agent (remote). */
+enum branch_kind { BRANCH_DIRECT, BRANCH_REMOTE };
+
+/* How a branch's outcome differs, or may differ, from its transaction's decision (X/Open XA: XA_HEURCOM,
+ * XA_HEURRB, XA_HEURHAZ). */
+enum heuristic { HEURISTIC_NONE, HEURISTIC_COMMIT, HEURISTIC_ROLLBACK, HEURISTIC_HAZARD };
+
+/* A branch in a message or record. It borrows the strings. */
+struct branch_ref {
+    uint16_t number; /* within the transaction, from 1 */
+    uint8_t kind;    /* enum branch_kind */
+    const char *resource;
+    /* Lets the resource manager establish the outcome of a missing branch. For STAGED it names the branch's
+     * database session. It is opaque to all other code, and may be NULL. */
+    const char *proof;
+    /* In a request about a remote branch, the address of the agent that holds its connection. May be NULL. */
+    const char *agent;
+    /* In a request about a remote branch, the early vote from its agent (struct wire_rows). May be NULL. */
+    const char *early_vote;
+};
+
+/* The sequence numbers from..to, including both. */
+struct range {
+    uint64_t from, to;
+};
+
+const char *verdict_name(enum verdict v);
+const char *origin_name(enum origin o);
+const char *branch_kind_name(enum branch_kind k);
+const char *heuristic_name(enum heuristic h);
+
+/* Returns whether the text is a valid name of a resource, agent or application: 1 to NAME_LIMIT characters of
+ * a–z A–Z 0–9 _ . - */
+bool wire_name_valid(const char *name);
+
+#endif

@@ -1,0 +1,447 @@
+/* conf: see conf.h. conf_value.c converts the individual values. */
+#include "libtx/shared/util/conf.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "libtx/shared/util/conf_line.h"
+#include "libtx/shared/util/conf_print.h"
+#include "libtx/shared/util/conf_value.h"
+#include "libtx/shared/util/secret.h"
+#include "libtx/shared/util/textfile.h"
+#include "libtx/shared/util/utf8.h"
+
+/* One setting from a flag or a line of the file, with its row in the table. */
+struct conf_entry {
+    const struct conf_key *key;
+    char *rest;        /* CONF_EACH: the part after the dot; else NULL; owned */
+    const char *value; /* borrowed; for a file's entry it is valid only while its line is read */
+    unsigned line;     /* the line number in the file; 0 for a flag */
+};
+
+struct conf_entries {
+    struct conf_entry *items; /* owned */
+    size_t n;
+};
+
+struct conf_run {
+    const struct conf_key *keys;
+    const char *program, *summary, *default_file;
+    bool is_option;   /* the rules of conf_read_option() apply */
+    const char *file; /* the path given with --config, or NULL */
+    struct conf_entries flags;
+    struct conf_entries lines; /* the file's settings so far, to detect duplicates */
+    int fd;                    /* the file's descriptor, while it is being read */
+    struct tx_error *e;
+};
+
+/* Looking up a setting by its name */
+
+/* Flags may use - instead of _. */
+static bool same_letter(char want, char have, bool is_flag)
+{
+    return want == have || (is_flag && want == '_' && have == '-');
+}
+
+/* Whether the key is only the beginning of a name, such as "resource.". */
+static bool is_prefix_key(const struct conf_key *k)
+{
+    return k->name[strlen(k->name) - 1] == '.';
+}
+
+static bool name_matches(const struct conf_key *k, const char *name, size_t n, bool is_flag)
+{
+    size_t want = strlen(k->name);
+
+    if (is_prefix_key(k) ? n <= want : n != want)
+        return false;
+    for (size_t i = 0; i < want; i++) {
+        if (!same_letter(k->name[i], name[i], is_flag))
+            return false;
+    }
+    return true;
+}
+
+static size_t min3(size_t a, size_t b, size_t c)
+{
+    size_t m = a < b ? a : b;
+
+    return m < c ? m : c;
+}
+
+/* Returns the Levenshtein distance of two names, or SIZE_MAX if `b` is too long. */
+static size_t edit_distance(const char *a, size_t n_a, const char *b, size_t n_b)
+{
+    size_t row[64];
+
+    if (n_b >= sizeof row / sizeof *row)
+        return SIZE_MAX;
+    for (size_t j = 0; j <= n_b; j++)
+        row[j] = j;
+    for (size_t i = 1; i <= n_a; i++) {
+        size_t diagonal = row[0];
+
+        row[0] = i;
+        for (size_t j = 1; j <= n_b; j++) {
+            size_t above = row[j];
+
+            row[j] =
+                min3(above + 1, row[j - 1] + 1, diagonal + (same_letter(b[j - 1], a[i - 1], true) ? 0 : 1));
+            diagonal = above;
+        }
+    }
+    return row[n_b];
+}
+
+/* Returns the key that was probably meant, or NULL. For a CONF_EACH key such as "resource.", compares only the
+ * part up to the dot. */
+static const struct conf_key *closest_key(const struct conf_run *c, const char *name, size_t n)
+{
+    const struct conf_key *best = NULL;
+    size_t best_distance = 1 + n / 4;
+    const char *dot = memchr(name, '.', n);
+
+    for (const struct conf_key *k = c->keys; k->name != NULL; k++) {
+        size_t compared = is_prefix_key(k) && dot != NULL ? (size_t)(dot - name) + 1 : n;
+        size_t distance = edit_distance(name, compared, k->name, strlen(k->name));
+
+        if (distance <= best_distance && (best == NULL || distance < best_distance)) {
+            best = k;
+            best_distance = distance;
+        }
+    }
+    return best;
+}
+
+static int unknown_key(const struct conf_run *c, const char *name, size_t n, bool is_flag)
+{
+    const struct conf_key *meant = closest_key(c, name, n);
+    const char *what = is_flag ? "flag" : "key", *dashes = is_flag ? "--" : "";
+    int shown = n > 60 ? 60 : (int)n;
+
+    if (meant == NULL)
+        return err_set(c->e, TX_EINVAL, "unknown %s \"%s%.*s\"; %s --help lists them", what, dashes, shown,
+                       name, c->program);
+    return err_set(c->e, TX_EINVAL, "unknown %s \"%s%.*s\"; did you mean \"%s%s%s\"?", what, dashes, shown,
+                   name, dashes, meant->name, is_prefix_key(meant) ? "NAME" : "");
+}
+
+/* Finds the key for the n bytes at `name`. The caller must free entry->rest. */
+static int find_key(const struct conf_run *c, const char *name, size_t n, bool is_flag,
+                    struct conf_entry *entry)
+{
+    const struct conf_key *k = c->keys;
+
+    while (k->name != NULL && !name_matches(k, name, n, is_flag))
+        k++;
+    if (k->name == NULL)
+        return unknown_key(c, name, n, is_flag);
+    entry->key = k;
+    if (!is_prefix_key(k))
+        return 0;
+    entry->rest = strndup(name + strlen(k->name), n - strlen(k->name));
+    return entry->rest != NULL ? 0 : err_set(c->e, TX_ENOMEM, "out of memory");
+}
+
+static bool same_setting(const struct conf_entry *a, const struct conf_entry *b)
+{
+    return a->key == b->key && (a->rest == NULL || strcmp(a->rest, b->rest) == 0);
+}
+
+/* lists of entries */
+
+/* Appends the entry. Takes ownership of entry->rest, even on failure. */
+static int entries_take(struct conf_entries *list, const struct conf_entry *entry, struct tx_error *e)
+{
+    struct conf_entry *items = reallocarray(list->items, list->n + 1, sizeof *items);
+
+    if (items == NULL) {
+        free(entry->rest);
+        return err_set(e, TX_ENOMEM, "out of memory");
+    }
+    list->items = items;
+    list->items[list->n++] = *entry;
+    return 0;
+}
+
+/* Returns the first entry from index `from` on with the same key; NULL if there is none. */
+static const struct conf_entry *entries_find(const struct conf_entries *list, size_t from,
+                                             const struct conf_entry *entry)
+{
+    for (size_t i = from; i < list->n; i++) {
+        if (same_setting(&list->items[i], entry))
+            return &list->items[i];
+    }
+    return NULL;
+}
+
+static void entries_release(struct conf_entries *list)
+{
+    for (size_t i = 0; i < list->n; i++)
+        free(list->items[i].rest);
+    free(list->items);
+}
+
+/* Reading flags */
+
+/* Sets *value to the value of the flag at argv[*at]: the text after its =, or else the next argument. In the
+ * second case it advances *at. */
+static int flag_value(const struct conf_run *c, int argc, char **argv, int *at, const char **value)
+{
+    char *equals = strchr(argv[*at], '=');
+
+    if (equals != NULL) {
+        *value = equals + 1;
+        return 0;
+    }
+    if (*at + 1 >= argc || (!c->is_option && strncmp(argv[*at + 1], "--", 2) == 0))
+        return err_set(c->e, TX_EINVAL, "%s needs a value", argv[*at]);
+    *value = argv[++*at];
+    return 0;
+}
+
+/* Finds the key and the value of the flag at argv[*at]. The caller must free entry->rest, also after an error.
+ */
+static int parse_flag(const struct conf_run *c, int argc, char **argv, int *at, struct conf_entry *entry)
+{
+    const char *word = argv[*at];
+    size_t n = strcspn(word, "=");
+    int rc;
+
+    if (strncmp(word, "--", 2) != 0 || n == 2)
+        return err_set(c->e, TX_EINVAL, "\"%.60s\" is not a flag; %s --help lists them", word, c->program);
+    rc = find_key(c, word + 2, n - 2, true, entry);
+    if (rc != 0)
+        return rc;
+    if (!c->is_option || entry->key->type != CONF_BOOL)
+        return flag_value(c, argc, argv, at, &entry->value);
+    entry->value = "on";
+    return word[n] == '=' ? err_set(c->e, TX_EINVAL, "--%s takes no value", entry->key->name) : 0;
+}
+
+static int apply_option(const struct conf_entry *option, struct tx_error *e)
+{
+    const char *value = option->value;
+    size_t digits = strspn(value, "0123456789");
+    char seconds[32];
+    int rc;
+
+    if (option->key->type == CONF_DURATION && digits > 0 && value[digits] == '\0' &&
+        snprintf(seconds, sizeof seconds, "%ss", value) < (int)sizeof seconds)
+        value = seconds;
+    rc = conf_value_set(option->key, option->rest, value, e);
+    return rc == 0 ? 0 : err_wrap(e, rc, "--%s", option->key->name);
+}
+
+int conf_read_option(const struct conf_key *keys, const char *command, int argc, char **argv, int *at,
+                     struct tx_error *e)
+{
+    const struct conf_run c = {.keys = keys, .program = command, .is_option = true, .e = e};
+    struct conf_entry entry = {0};
+    int rc = parse_flag(&c, argc, argv, at, &entry);
+
+    if (rc == 0)
+        rc = apply_option(&entry, e);
+    free(entry.rest);
+    return rc;
+}
+
+static int read_flag(struct conf_run *c, int argc, char **argv, int *at)
+{
+    struct conf_entry entry = {0};
+    int rc;
+
+    if (strcmp(argv[*at], "--config") == 0 || strncmp(argv[*at], "--config=", strlen("--config=")) == 0)
+        return flag_value(c, argc, argv, at, &c->file);
+    rc = parse_flag(c, argc, argv, at, &entry);
+    if (rc != 0) {
+        free(entry.rest);
+        return rc;
+    }
+    return entries_take(&c->flags, &entry, c->e);
+}
+
+/* Handles --help, --sample-config and --version. Returns false for any other flag. */
+static bool print_if_asked(const struct conf_run *c, const char *flag)
+{
+    if (strcmp(flag, "--help") == 0)
+        conf_print_help(c->keys, c->program, c->summary, c->default_file);
+    else if (strcmp(flag, "--sample-config") == 0)
+        conf_print_sample(c->keys, c->program, c->default_file);
+    else if (strcmp(flag, "--version") == 0)
+        printf("%s %s\n", c->program, TX_VERSION);
+    else
+        return false;
+    return true;
+}
+
+/* Exits, with a failure if the output could not be written. A sample is usually redirected to a file, and a
+ * full disk must not look like success. */
+static _Noreturn void exit_after_printing(const char *program)
+{
+    if (fflush(stdout) == 0 && !ferror(stdout))
+        exit(EXIT_SUCCESS);
+    fprintf(stderr, "%s: cannot write to standard output: %s\n", program, strerror(errno));
+    exit(EXIT_FAILURE);
+}
+
+static int read_flags(struct conf_run *c, int argc, char **argv)
+{
+    int rc = 0;
+
+    for (int i = 1; i < argc && rc == 0; i++) {
+        if (print_if_asked(c, argv[i]))
+            exit_after_printing(c->program);
+        rc = read_flag(c, argc, argv, &i);
+    }
+    return rc;
+}
+
+/* Refuses passwords, because every user can see the arguments of all processes. */
+static int apply_flag(const struct conf_run *c, const struct conf_entry *f)
+{
+    if (secret_within(f->value))
+        return err_set(c->e, TX_EINVAL,
+                       "every user of this machine can see a password in a flag; name a file (passfile=…), set "
+                       "PGPASSWORD or MYSQL_PWD, or write it into the --config file, with mode 0600");
+    return conf_value_set(f->key, f->rest, f->value, c->e);
+}
+
+static int apply_flags(const struct conf_run *c)
+{
+    for (size_t i = 0; i < c->flags.n; i++) {
+        const struct conf_entry *f = &c->flags.items[i];
+        int rc;
+
+        if (entries_find(&c->flags, i + 1, f) != NULL)
+            continue; /* if a flag is given twice, the last one counts */
+        rc = apply_flag(c, f);
+        if (rc != 0)
+            return err_wrap(c->e, rc, "--%s%s", f->key->name, f->rest != NULL ? f->rest : "");
+    }
+    return 0;
+}
+
+/* Reading the settings file */
+
+static bool is_utf8(const char *text)
+{
+    size_t n;
+
+    while (*text != '\0' && (n = utf8_length(text)) > 0)
+        text += n;
+    return *text == '\0';
+}
+
+/* Stores a file's value. A value that is not UTF-8 is valid only if it is the name of an existing file. */
+static int set_from_file(const struct conf_entry *entry, struct tx_error *e)
+{
+    if (entry->key->type == CONF_STRING && !is_utf8(entry->value) && access(entry->value, F_OK) != 0)
+        return err_set(e, TX_EINVAL, "the value isn't in UTF-8; save the file in UTF-8");
+    return conf_value_set(entry->key, entry->rest, entry->value, e);
+}
+
+/* Checks the key, refuses duplicates, and stores the value unless there is a flag for the same key. */
+static int apply_entry(struct conf_run *c, const char *name, const char *value, unsigned line)
+{
+    struct conf_entry entry = {.value = value, .line = line};
+    const struct conf_entry *before;
+    int rc = find_key(c, name, strlen(name), false, &entry);
+
+    if (rc != 0)
+        return rc;
+    before = entries_find(&c->lines, 0, &entry);
+    if (before != NULL) {
+        free(entry.rest);
+        return err_set(c->e, TX_EINVAL, "\"%.60s\" is set in line %u already", name, before->line);
+    }
+    if (secret_within(value) && secret_check_file(c->fd, c->e) != TX_OK)
+        rc = TX_EINVAL;
+    else if (entries_find(&c->flags, 0, &entry) == NULL)
+        rc = set_from_file(&entry, c->e);
+    if (rc != 0) {
+        free(entry.rest);
+        return err_wrap(c->e, rc, "%.60s", name);
+    }
+    return entries_take(&c->lines, &entry, c->e);
+}
+
+static int apply_line(void *arg, char *text, unsigned line, struct tx_error *e)
+{
+    char *name, *value;
+    int rc = conf_line_split(text, &name, &value, e);
+
+    return rc != TX_OK || name == NULL ? rc : apply_entry(arg, name, value, line);
+}
+
+static int apply_file(struct conf_run *c)
+{
+    const char *path = c->file != NULL ? c->file : c->default_file;
+    FILE *f;
+    int rc;
+
+    if (path == NULL)
+        return 0;
+    f = fopen(path, "re");
+    if (f == NULL && c->file == NULL && errno == ENOENT)
+        return 0;
+    if (f == NULL)
+        return err_set(c->e, TX_EINVAL, "%s: %s", path, strerror(errno));
+    c->fd = fileno(f);
+    rc = textfile_each_line(f, path, apply_line, c, c->e);
+    fclose(f);
+    /* An unreadable file gets the same code as one that cannot be opened: the --config setting is wrong. */
+    if (rc == TX_EIO)
+        c->e->code = rc = TX_EINVAL;
+    return rc;
+}
+
+/* Loading */
+
+static int apply_defaults(const struct conf_run *c)
+{
+    for (const struct conf_key *k = c->keys; k->name != NULL; k++) {
+        int rc;
+
+        conf_value_clear(k);
+        if (k->initial == NULL || k->type == CONF_EACH)
+            continue;
+        rc = conf_value_set(k, NULL, k->initial, c->e);
+        assert(rc != TX_EINVAL); /* the program's own table is wrong */
+        if (rc != 0)
+            return rc;
+    }
+    return 0;
+}
+
+int conf_load(const struct conf_key *keys, const char *program, const char *summary, const char *default_file,
+              int argc, char **argv, struct tx_error *e)
+{
+    struct conf_run c = {
+        .keys = keys, .program = program, .summary = summary, .default_file = default_file, .e = e};
+    int rc = apply_defaults(&c);
+
+    if (rc == 0)
+        rc = read_flags(&c, argc, argv);
+    if (rc == 0)
+        rc = apply_file(&c);
+    if (rc == 0)
+        rc = apply_flags(&c);
+    entries_release(&c.flags);
+    entries_release(&c.lines);
+    return rc;
+}
+
+void conf_release(const struct conf_key *keys)
+{
+    for (const struct conf_key *k = keys; k->name != NULL; k++) {
+        if (k->type != CONF_STRING)
+            continue;
+        free(*(char **)k->target);
+        *(char **)k->target = NULL;
+    }
+}

@@ -1,0 +1,88 @@
+/* secret: see secret.h. */
+#include "libtx/shared/util/secret.h"
+
+#include <ctype.h>
+#include <errno.h>
+#include <stddef.h>
+#include <string.h>
+#include <sys/stat.h>
+
+static int hex_digit(char c)
+{
+    static const char digits[] = "0123456789abcdef";
+    const char *at = c == '\0' ? NULL : strchr(digits, tolower((unsigned char)c));
+
+    return at == NULL ? -1 : (int)(at - digits);
+}
+
+/* Returns the letter at *text, in lower case, and advances *text past it. A URI may encode the letter as
+ * %70. */
+static int next_letter(const char **text)
+{
+    const char *p = *text;
+    bool coded = p[0] == '%' && hex_digit(p[1]) >= 0 && hex_digit(p[2]) >= 0;
+
+    *text += coded ? 3 : 1;
+    return tolower(coded ? hex_digit(p[1]) * 16 + hex_digit(p[2]) : (unsigned char)p[0]);
+}
+
+/* Returns the text after `word`; NULL if `text` does not begin with it. */
+static const char *skip_keyword(const char *text, const char *word)
+{
+    for (; *word != '\0'; word++) {
+        if (*text == '\0' || next_letter(&text) != *word)
+            return NULL;
+    }
+    return text;
+}
+
+/* Returns whether the settings contain the keyword followed by "=", with or without blanks between, as libpq
+ * and similar libraries accept it. The end of a longer keyword counts too (sslpassword). */
+static bool has_keyword(const char *settings, const char *keyword)
+{
+    for (const char *p = settings; *p != '\0'; p++) {
+        const char *after = skip_keyword(p, keyword);
+
+        if (after != NULL && after[strspn(after, " \t\n\v\f\r")] == '=')
+            return true;
+    }
+    return false;
+}
+
+/* Finds scheme://user:secret@host. The secret may contain anything except a slash. */
+static bool has_login(const char *settings)
+{
+    const char *at, *colon;
+
+    while ((settings = strstr(settings, "://")) != NULL) {
+        settings += 3;
+        at = memchr(settings, '@', strcspn(settings, "/"));
+        colon = strchr(settings, ':');
+        if (at != NULL && colon != NULL && colon < at)
+            return true;
+    }
+    return false;
+}
+
+bool secret_within(const char *settings)
+{
+    static const char *const keywords[] = {"password", "passwd", "pwd", "secret", "token"};
+
+    for (size_t i = 0; i < sizeof keywords / sizeof *keywords; i++) {
+        if (has_keyword(settings, keywords[i]))
+            return true;
+    }
+    return has_login(settings);
+}
+
+int secret_check_file(int fd, struct tx_error *e)
+{
+    struct stat st;
+
+    if (fstat(fd, &st) != 0)
+        return err_set(e, TX_EIO, "%s", strerror(errno));
+    if ((st.st_mode & (st.st_uid == 0 ? S_IWGRP | S_IXGRP | S_IRWXO : S_IRWXG | S_IRWXO)) == 0)
+        return TX_OK;
+    return err_set(e, TX_EREFUSED, "others may read it (mode %03o), and it contains a password; chmod 600 it",
+                   (unsigned)st.st_mode & 0777);
+}

@@ -1,0 +1,128 @@
+/* textfile: see textfile.h. */
+#include "libtx/shared/util/textfile.h"
+
+#include <errno.h>
+#include <stdbool.h>
+#include <stdlib.h>
+#include <string.h>
+
+enum { FIRST_SIZE = 4096 };
+
+static const char byte_order_mark[] = "\xEF\xBB\xBF", no_break_space[] = "\xC2\xA0", blanks[] = " \t\r\n\v\f";
+
+struct content {
+    char *text; /* owned; a NUL follows the last byte */
+    size_t len;
+};
+
+static int read_more(struct content *c, size_t size, FILE *f, const char *path, struct tx_error *e)
+{
+    char *text = realloc(c->text, size + 1);
+
+    if (text == NULL)
+        return err_set(e, TX_ENOMEM, "out of memory");
+    c->text = text;
+    c->len += fread(text + c->len, 1, size - c->len, f);
+    text[c->len] = '\0';
+    return ferror(f) ? err_set(e, TX_EIO, "%s: %s", path, strerror(errno)) : TX_OK;
+}
+
+static int textfile_read(struct content *c, FILE *f, const char *path, struct tx_error *e)
+{
+    int rc = TX_OK;
+
+    setvbuf(f, NULL, _IONBF, 0); /* stdio would not wipe secrets from its buffer */
+    for (size_t size = FIRST_SIZE; rc == TX_OK && !feof(f) && c->len <= TEXTFILE_LIMIT; size *= 2)
+        rc = read_more(c, size, f, path, e);
+    if (rc == TX_OK && c->len > TEXTFILE_LIMIT)
+        rc = err_set(e, TX_EINVAL, "%s: is larger than %d MiB; is it the right file?", path,
+                     TEXTFILE_LIMIT >> 20);
+    return rc;
+}
+
+static bool is_utf16(const char *text, size_t len)
+{
+    return len >= 2 && (memcmp(text, "\xFF\xFE", 2) == 0 || memcmp(text, "\xFE\xFF", 2) == 0);
+}
+
+/* Checks a line of `len` bytes, without its newline. */
+static int check_line(char *line, size_t len, struct tx_error *e)
+{
+    if (len > 0 && line[len - 1] == '\r')
+        line[--len] = '\0';
+    if (strlen(line) != len)
+        return err_set(e, TX_EINVAL, "a NUL byte; save the file as text in UTF-8");
+    if (line[strcspn(line, "\r")] != '\0' && line[strspn(line, blanks)] != '\0')
+        return err_set(
+            e, TX_EINVAL,
+            "a carriage return within the line; save the file with the line ends of Unix or Windows");
+    return TX_OK;
+}
+
+static int each_line(const struct content *c, const char *path, textfile_line_cb take, void *arg,
+                     struct tx_error *e)
+{
+    char *line = c->text, *end = c->text + c->len, *next;
+    int rc = TX_OK;
+
+    if (strncmp(line, byte_order_mark, strlen(byte_order_mark)) == 0)
+        line += strlen(byte_order_mark);
+    for (unsigned number = 1; rc == TX_OK && line < end; number++, line = next + 1) {
+        next = memchr(line, '\n', (size_t)(end - line));
+        next = next != NULL ? next : end;
+        *next = '\0';
+        rc = check_line(line, (size_t)(next - line), e);
+        if (rc == TX_OK)
+            rc = take(arg, line, number, e);
+        if (rc != TX_OK)
+            err_wrap(e, rc, "%s:%u", path, number);
+    }
+    return rc;
+}
+
+int textfile_each_line(FILE *f, const char *path, textfile_line_cb take, void *arg, struct tx_error *e)
+{
+    struct content c = {0};
+    int rc = textfile_read(&c, f, path, e);
+
+    if (rc == TX_OK && is_utf16(c.text, c.len))
+        rc = err_set(e, TX_EINVAL, "%s: the text is in UTF-16; save it in UTF-8", path);
+    if (rc == TX_OK && c.text != NULL)
+        rc = each_line(&c, path, take, arg, e);
+    if (c.text != NULL)
+        explicit_bzero(c.text, c.len); /* the file may contain passwords */
+    free(c.text);
+    return rc;
+}
+
+int textfile_check_plain(const char *path, struct tx_error *e)
+{
+    const size_t n = strlen(byte_order_mark);
+    char first[sizeof byte_order_mark] = "";
+    FILE *f = fopen(path, "re");
+    size_t got;
+
+    if (f == NULL)
+        return TX_OK;
+    got = fread(first, 1, n, f);
+    fclose(f);
+    if (is_utf16(first, got) || (got == n && memcmp(first, byte_order_mark, n) == 0))
+        return err_set(e, TX_EINVAL,
+                       "%s: save it in UTF-8 without a byte-order mark, or its first line is ignored", path);
+    return TX_OK;
+}
+
+char *textfile_trim(char *s)
+{
+    const size_t wide = strlen(no_break_space);
+    size_t n;
+
+    while (*s != '\0' && (strchr(blanks, *s) != NULL || strncmp(s, no_break_space, wide) == 0))
+        s += strchr(blanks, *s) != NULL ? 1 : wide;
+    n = strlen(s);
+    while (n > 0 &&
+           (strchr(blanks, s[n - 1]) != NULL || (n >= wide && memcmp(s + n - wide, no_break_space, wide) == 0)))
+        n -= strchr(blanks, s[n - 1]) != NULL ? 1 : wide;
+    s[n] = '\0';
+    return s;
+}

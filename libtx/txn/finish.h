@@ -1,0 +1,74 @@
+/* finish: how a transaction ends. One state machine does both commit and rollback.
+ *
+ * It never blocks: finish_step() does what it can do now, and finish_wants() says what to poll for.
+ * txn_commit() is a loop around the two.
+ */
+#ifndef LIBTX_FINISH_H
+#define LIBTX_FINISH_H
+
+#include "libtx/txn/txn.h"
+
+/* The phases, in the order in which a commit passes them. A phase (except the first) begins only when
+ * everything that the previous phase started has ended. Each phase has one deadline. */
+enum finish_phase {
+    PHASE_LOOK,  /* check that each connection still holds its branch */
+    PHASE_VOTE,  /* direct branches report whether they wrote, and prepare; those that only read commit */
+    PHASE_STAGE, /* parallel commit: branches prepare while the coordinator logs "staged" */
+    /* All branches are prepared: wait until the "staged" record is logged, which commits the transaction. */
+    PHASE_CONFIRM,
+    PHASE_UNSTAGE,   /* a vote was lost: the coordinator must log an abort before any branch is rolled back */
+    PHASE_SINGLE,    /* only one branch wrote: it commits in one phase, without a logged decision */
+    PHASE_DECIDE,    /* ask the coordinator to log the decision */
+    PHASE_CARRY_OUT, /* committed: run COMMIT PREPARED on the direct branches */
+    PHASE_AWAIT,     /* committed: wait until the agents have finished the rest */
+    PHASE_ROLLBACK,  /* rolled back: roll back every branch */
+    PHASE_HAND_OVER, /* rolled back, but a branch is unreachable or missing: ask the agents to finish it */
+    PHASE_EXPLAIN,   /* in doubt: find out whether the coordinators or an agent failed to answer */
+    PHASE_OVER,
+};
+
+/* Sets a function that is called at each change of phase, in the thread that ends the transaction. Benchmarks
+ * use it to measure the phases. Set it before the first transaction. NULL: none (the default). */
+void finish_observe(void (*observer)(enum finish_phase phase));
+
+struct finish {
+    struct txn *txn;
+    enum finish_phase phase;
+    bool is_entering; /* `phase` is chosen, and has not begun yet */
+    enum txn_return when;
+    bool commits; /* true for a commit, false for a rollback */
+    uint64_t deadline_ms;
+    int code; /* what txn_commit() returns */
+    struct tx_error error;
+    enum verdict verdict;     /* the logged or presumed decision; NONE: unknown */
+    enum verdict proposed;    /* the verdict of the last request */
+    enum heuristic heuristic; /* the worst heuristic outcome that the coordinator has reported */
+    struct tx_error ended;    /* worst heuristic outcome that a driver found (txn_branch.h); code 0: none */
+    bool probed;              /* PHASE_SINGLE: the branch was already asked for the outcome of its commit */
+    bool asked;               /* a coordinator may have taken a request to decide or to stage */
+    bool completed;           /* the coordinator has reported that all branches are finished */
+    bool report_at_once;      /* the leader wants WIRE_RESOLVED as soon as the direct branches are finished */
+    bool calling;             /* `call` has started, and needs call_end() */
+    enum wire_wait wait;      /* when the coordinator must answer the request in `call` */
+    uint64_t again_ms;        /* PHASE_AWAIT: when to ask again; 0: never */
+    size_t n_prepared, n_committed;
+    struct call call;
+    struct session_acks acks;
+};
+
+/* Prepares `f` to commit, or to roll back; call finish_step() next. The caller must have set t->waiter. */
+void finish_commit(struct finish *f, struct txn *t, enum txn_return when);
+void finish_rollback(struct finish *f, struct txn *t);
+
+/* Does what can be done without waiting. Returns true when the transaction is over: then f->code and f->error
+ * are set, the connections are free, and the caller must call finish_release(). */
+bool finish_step(struct finish *f);
+
+/* Says what to poll for before the next finish_step(): fills in `fds` (at most BRANCH_LIMIT, returns their
+ * number) and *until_ms. Sets *calling if the transaction also waits for a coordinator or an agent. */
+size_t finish_wants(struct finish *f, struct pollfd *fds, uint64_t *until_ms, bool *calling);
+
+/* Lets go of the connections, ends any open call, and acknowledges the transaction unless it is in doubt. */
+void finish_release(struct finish *f);
+
+#endif

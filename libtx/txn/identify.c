@@ -1,0 +1,171 @@
+/* identify: see identify.h. */
+#include "libtx/txn/identify.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "libtx/shared/db/identity.h"
+
+enum {
+    IDENTIFY_LIMIT = 64, /* resources that a client remembers */
+    IDENTIFY_WAIT_MS = 1000,
+    IDENTIFY_FRESH_MS = 60000,
+    IDENTIFY_AGAIN_MS = 1000, /* the shortest pause after a question that got no answer */
+    /* After a question that got no answer, the pause is longer by this many times the question's duration. So a
+     * hanging agent costs little time. */
+    IDENTIFY_PAUSE = 50,
+};
+
+struct known_identity {
+    char resource[NAME_LIMIT + 1];
+    char identity[IDENTITY_LIMIT + 1]; /* the database that the agent serves; "": unknown */
+    uint64_t until_ms;
+};
+
+struct identify_memory {
+    struct known_identity known[IDENTIFY_LIMIT];
+    size_t next; /* next entry to overwrite, in turn */
+};
+
+/* The caller must hold the client's mutex. NULL: out of memory. */
+static struct identify_memory *identify_get_memory(struct tx_client *client)
+{
+    static const char key;
+
+    return client_memory(client, &key, sizeof(struct identify_memory));
+}
+
+/* Returns NULL if the client has never asked for this resource. The caller must hold the client's mutex. */
+static struct known_identity *identify_known(struct tx_client *client, const char *resource)
+{
+    struct identify_memory *m = identify_get_memory(client);
+
+    for (size_t i = 0; m != NULL && i < IDENTIFY_LIMIT; i++) {
+        if (strcmp(m->known[i].resource, resource) == 0)
+            return &m->known[i];
+    }
+    return NULL;
+}
+
+static bool identify_is_fresh(struct tx_client *client, const char *resource)
+{
+    const struct known_identity *k;
+    bool fresh;
+
+    pthread_mutex_lock(&client->mutex);
+    k = identify_known(client, resource);
+    fresh = k != NULL && call_now_ms() < k->until_ms;
+    pthread_mutex_unlock(&client->mutex);
+    return fresh;
+}
+
+/* Caches the resource's identity for `for_ms`. If `identity` is NULL, keeps the previous one. */
+static void identify_note(struct tx_client *client, const char *resource, const char *identity, uint64_t for_ms)
+{
+    struct identify_memory *m;
+    struct known_identity *k;
+
+    pthread_mutex_lock(&client->mutex);
+    m = identify_get_memory(client);
+    k = identify_known(client, resource);
+    if (k == NULL && m != NULL) {
+        k = &m->known[m->next++ % IDENTIFY_LIMIT];
+        k->identity[0] = '\0';
+        snprintf(k->resource, sizeof k->resource, "%s", resource);
+    }
+    if (k != NULL)
+        k->until_ms = call_now_ms() + for_ms;
+    if (k != NULL && identity != NULL)
+        snprintf(k->identity, sizeof k->identity, "%s", identity);
+    pthread_mutex_unlock(&client->mutex);
+}
+
+/* Asks which database the resource's agent serves, and caches the answer. A coordinator that is too old for
+ * this question answers with TX_EPROTO. */
+static void identify_ask(struct tx_client *client, const char *resource)
+{
+    const struct wire_message m = {.type = WIRE_IDENTIFY, .locate = {resource}};
+    uint64_t begun_ms = call_now_ms(), again_ms;
+    const struct wire_message *reply;
+    const char *identity;
+    struct call call;
+    int rc =
+        call_sync(&call, client->calls, &m, NULL, WIRE_IDENTITY, begun_ms + IDENTIFY_WAIT_MS, &reply, NULL);
+
+    identity = rc == TX_OK ? reply->identity.identity : NULL;
+    again_ms = IDENTIFY_AGAIN_MS + IDENTIFY_PAUSE * (call_now_ms() - begun_ms);
+    identify_note(client, resource, identity,
+                  identity != NULL || rc == TX_EPROTO ? IDENTIFY_FRESH_MS : again_ms);
+    call_end(&call);
+}
+
+void identify_resources(struct txn *t)
+{
+    if (t->n_branches < 2 && !t->logged)
+        return; /* a one-phase commit never involves the agent */
+    for (size_t i = 0; i < t->n_branches; i++) {
+        const struct txn_branch *b = t->branches[i];
+
+        if (b->driver->identity != NULL && !identify_is_fresh(t->client, b->resource))
+            identify_ask(t->client, b->resource);
+    }
+}
+
+static void identify_explain(struct txn_branch *b, const char *here, const char *served)
+{
+    const char *name = identity_name(here), *other = identity_name(served);
+
+    if (strcmp(name, other) == 0)
+        err_set(&b->cause, TX_EROLLBACK,
+                "%s: its connection leads to %.60s on another server, not on the one that the agent serves "
+                "under this name; enlist it under its own resource's name",
+                b->resource, name);
+    else
+        err_set(
+            &b->cause, TX_EROLLBACK,
+            "%s: its connection leads to %.60s, and the agent serves %.60s under this name; enlist it under "
+            "its own resource's name",
+            b->resource, name, other);
+}
+
+/* Returns true if the resource's agent is known to serve another database than `here`; then `served` is that
+ * database. */
+static bool identify_differs(struct tx_client *client, const char *resource, const char *here,
+                             char served[IDENTITY_LIMIT + 1])
+{
+    const struct known_identity *k;
+    bool differs;
+
+    pthread_mutex_lock(&client->mutex);
+    k = identify_known(client, resource);
+    differs = k != NULL && k->identity[0] != '\0' && !identity_same(k->identity, here);
+    if (differs)
+        strcpy(served, k->identity);
+    pthread_mutex_unlock(&client->mutex);
+    return differs;
+}
+
+/* On a mismatch, asks the coordinator again, because the resource may have moved since its answer was
+ * cached. */
+bool identify_branch_mismatch(struct txn_branch *b)
+{
+    struct tx_client *client = b->txn->client;
+    const char *here = b->driver->identity != NULL ? b->driver->identity(b) : "";
+    char served[IDENTITY_LIMIT + 1];
+
+    if (*here == '\0' || !identify_differs(client, b->resource, here, served))
+        return false;
+    identify_ask(client, b->resource);
+    if (!identify_differs(client, b->resource, here, served))
+        return false;
+    identify_explain(b, here, served);
+    return true;
+}
+
+bool identify_connection_mismatch(struct tx_client *client, const char *resource, const char *here,
+                                  char served[IDENTITY_LIMIT + 1])
+{
+    if (!identify_is_fresh(client, resource) || identify_differs(client, resource, here, served))
+        identify_ask(client, resource);
+    return identify_differs(client, resource, here, served);
+}

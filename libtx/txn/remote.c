@@ -1,0 +1,317 @@
+/* remote: branches on connections that an agent holds. This file has txn_export() of libtx.h and the driver for
+ * finish.c; remote_exec.c executes statements.
+ *
+ * The coordinator asks the agents to prepare and finish these branches. The client itself does only two things:
+ * it rolls back, and it commits in one phase if no other branch matters. Every request names its branch, and
+ * every statement has a number, so the agent recognizes duplicates.
+ *
+ * OP_COMMIT sends FINISH_PROOF, then FINISH_ONE_PHASE. If the first gets no answer, nothing is committed. If
+ * the second gets no answer, for example because the agent died just after the COMMIT, OP_STATUS asks for the
+ * outcome with the proof. Any agent of a database can answer that.
+ */
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "libtx/libtx.h"
+#include "libtx/shared/protocol/context.h"
+#include "libtx/shared/util/err.h"
+#include "libtx/txn/remote_inside.h"
+
+enum { REMOTE_STATUS_MS = 200 }; /* pause between two requests for the outcome */
+
+/* Beginning a branch and numbering its requests */
+
+static const struct branch_driver remote_driver;
+
+struct remote_link *remote_link_of(const struct txn_branch *b)
+{
+    return b->driver == &remote_driver ? b->link : NULL;
+}
+
+void remote_release(struct txn_branch *b)
+{
+    struct remote_link *l = b->link;
+
+    directory_leave(&b->txn->client->directory, b->resource, l->agent);
+    free(l);
+}
+
+int remote_branch(struct txn *t, const char *resource, struct txn_branch **out, struct tx_error *e)
+{
+    struct remote_link *l;
+    int rc = client_check_process(t->client, e);
+
+    if (rc != TX_OK)
+        return rc;
+    if (t->over)
+        return err_set(e, TX_EINVAL, "the transaction is over already");
+    if (roster_victim(&t->listed) != NULL && (rc = txn_check(t, e)) != TX_OK)
+        return rc;
+    if ((rc = txn_check_failure(t, e)) != TX_OK)
+        return rc;
+    *out = resource != NULL ? txn_find_branch(t, resource) : NULL;
+    if (*out != NULL && (*out)->driver != &remote_driver)
+        return err_set(e, TX_EINVAL,
+                       "%s is enlisted with a connection; execute the statement on that connection", resource);
+    if (*out != NULL && ((struct remote_link *)(*out)->link)->last)
+        return err_set(e, TX_EINVAL,
+                       "%s has had its last statement; only txn_commit() or txn_rollback() follows", resource);
+    if (*out != NULL)
+        return TX_OK;
+    l = calloc(1, sizeof *l);
+    if (l == NULL)
+        return err_set(e, TX_ENOMEM, "out of memory");
+    rc = txn_add_branch(t, BRANCH_REMOTE, resource, &remote_driver, l, out, e);
+    if (rc != TX_OK)
+        free(l);
+    return rc;
+}
+
+/* Writes the branch's provisional proof: the number of its statements, and the agent's mark. The agent may have
+ * restarted since, and a late duplicate of a statement may have begun the branch again. From this proof the
+ * agent sees that statements are missing, or that it holds another branch than the one that answered. */
+static void remote_put_proof(struct txn_branch *b)
+{
+    const struct remote_link *l = b->link;
+    int n = snprintf(b->proof, sizeof b->proof, PROOF_STATEMENTS "%u", (unsigned)l->statements);
+
+    if (l->mark != 0)
+        snprintf(b->proof + n, sizeof b->proof - (size_t)n, PROOF_MARK "%llu", (unsigned long long)l->mark);
+}
+
+uint32_t remote_count(struct txn_branch *b)
+{
+    struct remote_link *l = b->link;
+
+    l->statements++;
+    remote_put_proof(b);
+    return l->statements;
+}
+
+void remote_marked(struct txn_branch *b, uint64_t mark)
+{
+    struct remote_link *l = b->link;
+
+    l->mark = l->mark == 0 ? mark : l->mark;
+    remote_put_proof(b);
+}
+
+int txn_export(txn *t, const char *resource, char context[TXN_CONTEXT_SIZE], struct tx_error *error)
+{
+    struct txn_branch *b;
+    struct context c;
+    struct tx_error e;
+    int rc = remote_branch(t, resource, &b, &e);
+
+    if (rc != TX_OK)
+        return txn_return_work(t, rc, &e, error);
+    ((struct remote_link *)b->link)->exported = true;
+    txn_list_branch(b, 0, 0);
+    t->logged = true; /* the client cannot ask the service for the outcome */
+    c = (struct context){.id = t->id,
+                         .branch = b->number,
+                         .number = remote_count(b),
+                         .timeout_ms = t->client->transaction_timeout_ms};
+    snprintf(c.resource, sizeof c.resource, "%s", b->resource);
+    context_format(&c, context);
+    return TX_OK;
+}
+
+static void remote_explain(struct txn_branch *b, int code, const char *text)
+{
+    err_set(&b->cause, code, "%s: %s", b->resource, text);
+}
+
+/* The operations of struct branch_driver */
+
+static bool remote_ready(struct txn_branch *b)
+{
+    (void)b;
+    return true; /* the agent reports to the coordinator whether it can prepare */
+}
+
+/* Sends WIRE_FINISH to the branch's agent. If it cannot, `calling` is false and nothing was sent. */
+static void remote_send(struct txn_branch *b, enum wire_finish_op op)
+{
+    struct remote_link *l = b->link;
+    struct calls *calls = b->txn->client->calls;
+    struct wire_message m = {.type = WIRE_FINISH};
+
+    m.finish = (struct wire_finish){.op = (uint8_t)op,
+                                    .id = b->txn->id,
+                                    .branch = b->number,
+                                    .resource = b->resource,
+                                    .proof = *b->proof != '\0' ? b->proof : NULL};
+    l->again_ms = 0;
+    remote_watch_begin(l);
+    b->rollback_pending = op == FINISH_ROLLBACK && (l->prepares || (l->exported && l->agent == NULL));
+    l->calling = l->agent != NULL && call_start(&l->call, calls, b->txn->waiter, &m, l->agent, WIRE_FINISHED,
+                                                l->deadline_ms, &b->cause) == TX_OK;
+}
+
+uint64_t remote_rollback_deadline_ms(const struct remote_link *l)
+{
+    return call_now_ms() + (l->is_lost ? REMOTE_ROLLBACK_LOST_MS : REMOTE_ROLLBACK_MS);
+}
+
+static void remote_start(struct txn_branch *b, enum branch_op op, uint64_t deadline_ms)
+{
+    struct remote_link *l = b->link;
+    uint64_t soon = remote_rollback_deadline_ms(l);
+
+    l->deadline_ms = op == OP_ROLLBACK && soon < deadline_ms ? soon : deadline_ms;
+    l->proving = op == OP_COMMIT;
+    l->is_unknowable = false;
+    l->denied_ms = 0;
+    b->answer = op == OP_COMMIT ? ANSWER_NO : ANSWER_LOST;
+    remote_send(b, op == OP_COMMIT ? FINISH_PROOF : op == OP_STATUS ? FINISH_STATUS : FINISH_ROLLBACK);
+}
+
+/* Returns what a missing answer means. If the client had not yet asked for the COMMIT, or the branch has
+ * written nothing (it has no proof), nothing is committed. */
+static enum branch_answer remote_lost(const struct txn_branch *b)
+{
+    const struct remote_link *l = b->link;
+
+    return b->op == OP_COMMIT && (l->proving || *b->proof == '\0') ? ANSWER_NO : ANSWER_LOST;
+}
+
+static void remote_finished(struct txn_branch *b, const struct wire_finished *w)
+{
+    struct remote_link *l = b->link;
+
+    if (l->proving && w->code == TX_OK)
+        snprintf(b->proof, sizeof b->proof, "%s", w->proof != NULL ? w->proof : "");
+    l->is_unknowable = b->op == OP_STATUS && w->code == TX_EINDOUBT && w->proof == NULL;
+    b->rollback_pending = b->rollback_pending && w->code != TX_OK;
+    b->answer = w->code == TX_OK ? ANSWER_YES : w->code == TX_EROLLBACK ? ANSWER_NO : remote_lost(b);
+    remote_explain(b, w->code, w->text != NULL ? w->text : tx_strerror(w->code));
+}
+
+/* The proof has arrived, so the client can ask for the commit. If that request cannot be sent, nothing is
+ * committed. */
+static void remote_commit(struct txn_branch *b)
+{
+    struct remote_link *l = b->link;
+
+    l->proving = false;
+    b->answer = ANSWER_NO;
+    remote_send(b, FINISH_ONE_PHASE);
+}
+
+/* Sets the branch's answer from the finished call. A commit request that was never sent counts as refused, not
+ * as lost. */
+static void remote_settle(struct txn_branch *b)
+{
+    struct remote_link *l = b->link;
+    const struct wire_message *reply;
+    struct tx_error e;
+    int rc = call_result(&l->call, &reply, &e);
+
+    if (rc == TX_OK)
+        remote_finished(b, &reply->finished);
+    else
+        b->answer = b->op == OP_COMMIT && !l->call.sent ? ANSWER_NO : remote_lost(b);
+    if (rc != TX_OK)
+        remote_explain(b, rc, e.msg);
+    if (b->op == OP_STATUS && rc == TX_EDENIED)
+        l->is_unknowable = !directory_renew_key(&b->txn->client->directory, b->resource, l->agent,
+                                                &l->denied_ms, l->deadline_ms);
+    call_end(&l->call);
+    l->calling = false;
+    if (l->proving && b->answer == ANSWER_YES)
+        remote_commit(b);
+    else if (b->op == OP_STATUS && b->answer == ANSWER_LOST && !l->is_unknowable &&
+             call_now_ms() < l->deadline_ms)
+        l->again_ms = call_now_ms() + REMOTE_STATUS_MS;
+}
+
+/* Makes another agent of the resource the one to ask for the outcome. Returns false if none is usable.
+ *
+ * ◆ PostgreSQL knows whether the branch can still commit, and the proof shows whether the same server answers.
+ * A MariaDB replica that lags, or another instance of a service, would report a rollback of a branch that has
+ * committed or may yet commit. */
+static bool remote_change_agent(struct txn_branch *b)
+{
+    struct remote_link *l = b->link;
+    struct directory *d = &b->txn->client->directory;
+    struct peer *other = NULL;
+
+    if (directory_kind(d, b->resource) == RESOURCE_POSTGRESQL)
+        other = directory_join_other(d, b->resource, &b->txn->id, l->agent);
+    if (other == NULL)
+        return false;
+    call_end(&l->call);
+    directory_leave(d, b->resource, l->agent);
+    l->agent = other;
+    b->agent = peer_address(other);
+    return true;
+}
+
+/* Ends the call to an agent that counts as lost. But once the commit may have been requested, only an agent can
+ * report its outcome. Without another agent, the call then goes on until its deadline. */
+static void remote_give_up(struct txn_branch *b, const struct tx_error *e)
+{
+    struct remote_link *l = b->link;
+    bool is_in_doubt = remote_lost(b) == ANSWER_LOST && (b->op == OP_STATUS || call_has_left(&l->call));
+
+    if (is_in_doubt && !remote_change_agent(b))
+        return;
+    call_end(&l->call);
+    l->calling = false;
+    l->is_lost = !is_in_doubt;
+    b->answer = b->op == OP_COMMIT && !l->call.sent ? ANSWER_NO : remote_lost(b);
+    remote_explain(b, e->code, b->answer == ANSWER_LOST ? "its agent was lost during the commit" : e->msg);
+    if (b->op == OP_STATUS)
+        l->again_ms = call_now_ms();
+}
+
+static bool remote_step(struct txn_branch *b)
+{
+    struct remote_link *l = b->link;
+    struct tx_error e;
+
+    if (l->again_ms != 0 && call_now_ms() >= l->again_ms)
+        remote_send(b, FINISH_STATUS);
+    if (l->calling && call_step(&l->call))
+        remote_settle(b);
+    else if (l->calling && b->op != OP_ROLLBACK && remote_watch_step(b, &e))
+        remote_give_up(b, &e);
+    return !l->calling && l->again_ms == 0;
+}
+
+static size_t remote_wants(struct txn_branch *b, struct pollfd *fd, uint64_t *until_ms)
+{
+    const struct remote_link *l = b->link;
+    uint64_t due = l->calling ? call_due_ms(&l->call) : l->again_ms;
+
+    (void)fd;
+    if (l->calling && b->op != OP_ROLLBACK && l->watch.due_ms < due)
+        due = l->watch.due_ms;
+    if (due < *until_ms)
+        *until_ms = due;
+    return 0;
+}
+
+static void remote_abandon(struct txn_branch *b)
+{
+    struct remote_link *l = b->link;
+
+    if (l->calling) {
+        b->answer = remote_lost(b);
+        remote_explain(b, TX_ETIMEOUT, "no answer from its agent");
+        call_end(&l->call);
+    }
+    l->calling = false;
+    l->again_ms = 0;
+}
+
+static const struct branch_driver remote_driver = {
+    .ready = remote_ready,
+    .start = remote_start,
+    .step = remote_step,
+    .wants = remote_wants,
+    .abandon = remote_abandon,
+    .release = remote_release,
+};

@@ -1,0 +1,551 @@
+/* remote_exec: txn_exec() of libtx.h, and its variants. It sends statements to agents, several at the same
+ * time.
+ *
+ *   exec_place ──▶ under way ──▶ answered
+ *       ▲              │
+ *       └──────────────┘ a branch's first statement, if it has not left this process, or the agent has declined
+ * it
+ *
+ * If the agent should prepare the branch together with a statement, the statement carries a mark of that agent.
+ * Suppose the agent restarts and the answer is lost. The new process then refuses the statement, because the
+ * old one may have executed it and prepared the branch. A second execution could return something other than
+ * what will be committed.
+ */
+#include <stdlib.h>
+#include <string.h>
+
+#include "libtx/libtx.h"
+#include "libtx/shared/util/err.h"
+#include "libtx/txn/remote_inside.h"
+#include "libtx/txn/remote_values.h"
+#include "libtx/txn/rows.h"
+
+enum {
+    EXEC_CHECK_MS = 50,    /* how often a waiting statement checks whether it is a deadlock's victim */
+    EXEC_LOCATE_MS = 250,  /* if an agent is unreachable this long, a new branch looks for another one */
+    EXEC_DECLINED_MS = 50, /* the pause before a branch is offered again, if its last resort is stopping */
+};
+
+struct execution {
+    const struct txn_typed_statement *statement;
+    struct txn_branch *branch;
+    bool begun; /* this txn_exec_all() has added the branch to the transaction */
+    bool first; /* no agent has heard of the branch yet */
+    bool last, denied;
+    bool is_retry;   /* see struct placement */
+    bool has_left;   /* an earlier call has sent the statement to the present agent */
+    bool is_refused; /* the agent has answered this request without executing it */
+    bool is_unread;  /* `call` was sent only once, to an agent that could not read it */
+    bool can_end;    /* the statement could end its own branch */
+    bool old;        /* the agent is too old for WIRE_EXEC_BINARY */
+    /* If the request is still unsent at `look_ms`, the client looks for another agent. */
+    uint64_t deadline_ms, look_ms;
+    uint64_t again_ms;  /* the branch has no agent, and is placed at this time; 0: it has one */
+    uint64_t denied_ms; /* when the agent first answered TX_EDENIED; 0: never */
+    struct waiter *waiter;
+    struct wire_message request;
+    struct buf cells;
+    struct call call;
+    const struct wire_message *reply; /* NULL: no answer yet */
+    int rc;
+    struct tx_error error; /* set if rc is not 0 */
+};
+
+static struct remote_link *exec_link(const struct execution *x)
+{
+    return x->branch->link;
+}
+
+static int exec_check(const struct txn_typed_statement *s, size_t n, struct tx_error *e)
+{
+    for (size_t i = 0; i < n; i++) {
+        if (s[i].resource == NULL || s[i].text == NULL || s[i].n_values < 0 || s[i].n_values > VALUE_LIMIT)
+            return err_set(e, TX_EINVAL, "a statement needs a resource, a text, and 0 to %d values",
+                           VALUE_LIMIT);
+        if (remote_check_values(&s[i], e) != TX_OK)
+            return TX_EINVAL;
+        for (size_t j = 0; j < i; j++) {
+            if (strcmp(s[i].resource, s[j].resource) == 0)
+                return err_set(e, TX_EINVAL, "%s is named twice; one statement at a time in each resource",
+                               s[i].resource);
+        }
+    }
+    return TX_OK;
+}
+
+/* Finds or begins the branches. After an error the transaction is as before. */
+static int exec_enlist(struct txn *t, struct execution *x, size_t n, struct tx_error *e)
+{
+    int rc = TX_OK;
+    size_t i;
+
+    for (i = 0; i < n && rc == TX_OK; i++) {
+        size_t before = t->n_branches;
+
+        rc = remote_branch(t, x[i].statement->resource, &x[i].branch, e);
+        x[i].begun = t->n_branches > before;
+    }
+    while (rc != TX_OK && i-- > 0) {
+        if (!x[i].begun)
+            continue;
+        remote_release(x[i].branch);
+        txn_drop_branch(t, x[i].branch);
+    }
+    return rc;
+}
+
+static void exec_encode(struct execution *x)
+{
+    struct txn_branch *b = x->branch;
+    const struct txn_typed_statement *s = x->statement;
+
+    buf_init(&x->cells);
+    x->request.exec = (struct wire_exec){.id = b->txn->id,
+                                         .label = b->txn->label.text,
+                                         .branch = b->number,
+                                         .number = remote_count(b),
+                                         .timeout_ms = b->txn->client->transaction_timeout_ms,
+                                         .resource = b->resource,
+                                         .statement = s->text};
+    remote_encode_values(s, &x->cells, &x->request.exec);
+    x->rc = x->cells.failed ? err_set(&x->error, TX_ENOMEM, "out of memory") : TX_OK;
+}
+
+/* sending and waiting */
+
+/* Sets the request's mark, which lets the agent prepare the branch together with its last statement. The mark
+ * stays 0 unless the transaction needs two phases anyway. */
+static void exec_mark(struct execution *x)
+{
+    struct txn_branch *b = x->branch;
+    struct remote_link *l = b->link;
+    uint64_t mark = 0;
+
+    if (x->last && (b->txn->n_branches > 1 || b->txn->logged))
+        mark = x->request.exec.number > 1 ? l->mark
+                                          : directory_mark(&b->txn->client->directory, b->resource, l->agent);
+    x->request.exec.mark = mark;
+    l->prepares = mark != 0;
+    b->txn->logged = b->txn->logged || l->prepares; /* a prepared branch cannot commit in one phase */
+}
+
+/* Removes the types from the request, for an agent that knows none. TX_EREFUSED: that could change a value. */
+static int exec_drop_types(struct execution *x, struct tx_error *e)
+{
+    int rc = remote_check_untyped(x->branch->txn->client, exec_link(x)->agent, x->statement, x->deadline_ms, e);
+
+    if (rc == TX_OK)
+        x->request.exec.types = NULL;
+    return rc;
+}
+
+/* Marks the branch as suspect if the call, which is over, has sent a statement that can end it. */
+static void exec_note_sent(struct execution *x)
+{
+    struct remote_link *l = exec_link(x);
+
+    if (!x->can_end || !x->call.sent || x->is_unread || l->is_suspect)
+        return;
+    l->is_suspect = true;
+    l->generation = x->call.first_generation;
+    l->sent_ms = x->call.started_ms;
+}
+
+static void exec_send(struct execution *x)
+{
+    struct txn_branch *b = x->branch;
+    bool old = x->old ||
+               directory_has_fact(&b->txn->client->directory, b->resource, AGENT_IS_OLD, exec_link(x)->agent);
+
+    /* If the types must stay, the agent gets the request anyway, because it may have been upgraded. */
+    if (x->request.exec.types != NULL &&
+        calls_speaks_older(b->txn->client->calls, exec_link(x)->agent, WIRE_TYPES_VERSION))
+        (void)exec_drop_types(x, NULL);
+    x->request.type = old ? WIRE_EXEC : WIRE_EXEC_BINARY;
+    exec_note_sent(x);
+    x->has_left = x->has_left || (x->call.sent && !x->is_unread);
+    if (x->has_left)
+        x->look_ms = UINT64_MAX;
+    x->is_unread = false;
+    remote_watch_begin(exec_link(x));
+    x->rc = call_start(&x->call, x->branch->txn->client->calls, x->waiter, &x->request, exec_link(x)->agent,
+                       WIRE_ROWS, x->deadline_ms, &x->error);
+}
+
+static void exec_place(struct execution *x)
+{
+    struct txn_branch *b = x->branch;
+    struct remote_link *l = b->link;
+    struct placement p = {.resource = b->resource, .id = &b->txn->id, .is_retry = x->is_retry};
+
+    x->again_ms = 0;
+    x->first = x->first || l->agent == NULL;
+    if (l->agent == NULL) {
+        x->rc = directory_join(&b->txn->client->directory, &p, x->deadline_ms, &x->error);
+        if (x->rc != TX_OK)
+            return;
+        l->agent = p.connection;
+        x->request.exec.insists = p.is_last_resort;
+    }
+    b->agent = peer_address(l->agent);
+    x->look_ms = x->first ? call_now_ms() + EXEC_LOCATE_MS : UINT64_MAX;
+    x->can_end = remote_can_end_branch(b, x->statement->text);
+    /* Notice a connection that is already lost. A statement that was sent on it would count as executed. */
+    if (x->can_end)
+        calls_wait(b->txn->client->calls, x->waiter, NULL, 0, 0);
+    exec_mark(x);
+    exec_send(x);
+}
+
+/* Takes the branch from its agent, which has not executed the statement. The call must be over. */
+static void exec_withdraw(struct execution *x)
+{
+    struct txn_branch *b = x->branch;
+    struct remote_link *l = b->link;
+
+    directory_leave(&b->txn->client->directory, b->resource, l->agent);
+    l->agent = NULL;
+    l->prepares = l->is_suspect = false;
+    b->agent = NULL;
+    x->call.sent = x->has_left = x->old = false;
+    x->is_retry = true;
+}
+
+/* Chooses an agent again and sends it the request, which no agent has received so far. After TX_EDENIED it
+ * retries only once, in case the agent was restarted with another key. */
+static void exec_place_elsewhere(struct execution *x)
+{
+    bool again = call_now_ms() < x->deadline_ms && !(x->rc == TX_EDENIED && x->denied);
+
+    exec_withdraw(x);
+    x->denied = x->rc == TX_EDENIED;
+    if (!again)
+        return;
+    x->rc = TX_OK;
+    exec_place(x);
+}
+
+/* The agent has declined one copy of the statement; what matters is the fate of the others. It never prepares
+ * them. But if its database comes back, it may execute one, whose locks would block the branch elsewhere. So a
+ * statement that was resent stays, unless the agent declines even when the client insists: then it is stopping,
+ * and declines every copy. An earlier process may have executed a copy too. That work was rolled back with the
+ * process, unless the statement can end its own branch. */
+static void exec_declined(struct execution *x)
+{
+    struct txn_branch *b = x->branch;
+    struct remote_link *l = b->link;
+    const char *why = x->reply->rows.text;
+    bool was_resent = x->has_left || x->call.sent_before, has_insisted = x->request.exec.insists;
+
+    err_set(&x->error, TX_EUNREACHABLE, "%s at %s: %s", b->resource, b->agent, why != NULL ? why : "declined");
+    x->reply = NULL;
+    call_end(&x->call);
+    exec_note_sent(x);
+    directory_note_declined(&b->txn->client->directory, b->resource, l->agent);
+    if (!x->first || (l->is_suspect && was_resent && l->generation != x->call.generation)) {
+        x->rc = TX_EUNREACHABLE;
+    } else if (was_resent && !has_insisted) {
+        x->request.exec.insists = true;
+        exec_send(x);
+    } else {
+        exec_withdraw(x);
+        x->again_ms = call_now_ms() + (has_insisted ? EXEC_DECLINED_MS : 0);
+        x->rc = x->again_ms < x->deadline_ms ? TX_OK : TX_EUNREACHABLE;
+    }
+}
+
+/* Fails the statement if its agent gives no sign of life. A branch that no agent has heard of moves instead. */
+static void exec_watch(struct execution *x)
+{
+    struct tx_error e;
+
+    if (!remote_watch_step(x->branch, &e) || (x->look_ms != UINT64_MAX && !call_has_left(&x->call)))
+        return;
+    call_end(&x->call);
+    exec_link(x)->is_lost = true;
+    x->rc = err_set(&x->error, e.code, "%s: %s", x->branch->resource, e.msg);
+}
+
+static void exec_answered(struct execution *x)
+{
+    const struct wire_rows *rows = &x->reply->rows;
+    struct txn_branch *b = x->branch;
+
+    x->is_refused = rows->mark == 0;
+    if (rows->mark != 0) {
+        remote_marked(b, rows->mark);
+        directory_note_mark(&b->txn->client->directory, b->resource, exec_link(x)->agent, x->call.generation,
+                            rows->mark);
+    }
+    if (rows->code != TX_OK)
+        x->rc = err_set(&x->error, rows->code, "%s: %s", b->resource,
+                        rows->text != NULL ? rows->text : tx_strerror(rows->code));
+    else if (rows->early_vote != NULL)
+        b->early_vote = strcpy(exec_link(x)->early_vote, rows->early_vote);
+}
+
+/* Resends the statement as WIRE_EXEC to an older agent, which has refused WIRE_EXEC_BINARY without executing
+ * it. */
+static void exec_send_plain(struct execution *x)
+{
+    struct txn_branch *b = x->branch;
+
+    directory_note_fact(&b->txn->client->directory, b->resource, AGENT_IS_OLD, exec_link(x)->agent,
+                        x->call.generation);
+    x->old = true;
+    exec_send(x);
+}
+
+/* Returns true when the statement is answered or has failed. */
+static bool exec_step(struct execution *x)
+{
+    bool late;
+
+    if (x->rc != TX_OK || x->reply != NULL)
+        return true;
+    if (roster_victim(&x->branch->txn->listed) != NULL) {
+        x->rc = txn_check(x->branch->txn, &x->error);
+        return true;
+    }
+    if (x->again_ms != 0) {
+        if (call_now_ms() >= x->again_ms)
+            exec_place(x);
+        return x->rc != TX_OK;
+    }
+    late = call_now_ms() >= x->look_ms && !call_has_left(&x->call);
+    if (!late && !call_step(&x->call)) {
+        exec_watch(x);
+        return x->rc != TX_OK;
+    }
+    x->rc = late ? err_set(&x->error, TX_EUNREACHABLE, "%s: its agent cannot be reached", x->branch->resource)
+                 : call_result(&x->call, &x->reply, &x->error);
+    if (x->rc == TX_OK && x->reply->rows.is_declined) {
+        exec_declined(x);
+        return x->rc != TX_OK;
+    }
+    if (x->rc == TX_OK) {
+        exec_answered(x);
+        return true;
+    }
+    call_end(&x->call);
+    x->is_unread = x->rc == TX_EPROTO && !x->call.sent_before;
+    if (late && x->call.sent) { /* the request was sent after all, so it must stay with this agent */
+        exec_send(x);
+    } else if (x->rc == TX_EPROTO && x->request.exec.types != NULL) {
+        x->rc = exec_drop_types(x, &x->error);
+        if (x->rc == TX_OK)
+            exec_send(x);
+    } else if (x->rc == TX_EPROTO && !x->old) {
+        exec_send_plain(x);
+    } else if (x->rc == TX_EDENIED &&
+               directory_renew_key(&x->branch->txn->client->directory, x->branch->resource, exec_link(x)->agent,
+                                   &x->denied_ms, x->deadline_ms)) {
+        exec_send(x);
+    } else if (x->first && !x->call.sent && !exec_link(x)->is_suspect &&
+               (!x->has_left || x->request.exec.mark == 0) && (x->rc == TX_EUNREACHABLE || x->rc == TX_EDENIED))
+        exec_place_elsewhere(x);
+    return x->rc != TX_OK;
+}
+
+static uint64_t exec_due_ms(const struct execution *x)
+{
+    uint64_t due, check_ms = call_now_ms() + EXEC_CHECK_MS;
+
+    if (x->again_ms != 0)
+        return x->again_ms;
+    due = call_due_ms(&x->call);
+    if (exec_link(x)->watch.due_ms < due)
+        due = exec_link(x)->watch.due_ms;
+    if (roster_is_watched(&x->branch->txn->listed) && check_ms < due)
+        due = check_ms;
+    return x->look_ms < due && !call_has_left(&x->call) ? x->look_ms : due;
+}
+
+static void exec_run(struct calls *calls, struct waiter *w, struct execution *x, size_t n)
+{
+    size_t under_way;
+
+    for (size_t i = 0; i < n; i++) {
+        if (x[i].rc == TX_OK)
+            exec_place(&x[i]);
+    }
+    do {
+        uint64_t until_ms = UINT64_MAX;
+
+        under_way = 0;
+        for (size_t i = 0; i < n; i++) {
+            uint64_t due;
+
+            if (exec_step(&x[i]))
+                continue;
+            under_way++;
+            due = exec_due_ms(&x[i]); /* UINT64_MAX if another thread has just read the answer */
+            until_ms = due < until_ms ? due : until_ms;
+        }
+        if (under_way > 0)
+            calls_wait(calls, w, NULL, 0, until_ms);
+    } while (under_way > 0);
+}
+
+/* the result */
+
+/* Returns whether the statement's result shows what it did to the branch. An error does so only if it comes
+ * from the process that got the statement first. TX_EROLLBACK can mean that the agent has lost its connection
+ * to the database, or that it refuses a duplicate while the statement still runs. A refusal has no mark. */
+static bool exec_is_explained(const struct execution *x)
+{
+    const struct remote_link *l = exec_link(x);
+
+    if (x->rc == TX_OK || x->rc == TX_EHEURISTIC || x->rc == TX_EHAZARD)
+        return true;
+    if (x->rc == TX_ESTATEMENT && l->statements > 1) /* a new process executes only a first statement */
+        return true;
+    if (l->is_lost || l->generation != calls_generation(x->branch->txn->client->calls, l->agent))
+        return false;
+    if (x->rc == TX_EROLLBACK)
+        return x->is_refused && !x->call.sent_before;
+    return x->rc != TX_ETIMEOUT && x->rc != TX_EDEADLOCK;
+}
+
+static void exec_end(struct execution *x)
+{
+    struct remote_link *l = exec_link(x);
+
+    call_end(&x->call);
+    buf_release(&x->cells);
+    exec_note_sent(x);
+    l->is_suspect = l->is_suspect && !exec_is_explained(x);
+}
+
+/* Passes the rows to the caller: all or none. */
+static int exec_result(struct execution *x, size_t n, struct tx_error *e)
+{
+    int rc = TX_OK;
+
+    for (size_t i = 0; i < n; i++) {
+        txn_rows **rows = x[i].statement->rows;
+
+        if (x[i].rc == TX_OK && rows != NULL) {
+            *rows = rows_take(&x[i].reply->rows, &x[i].call.message);
+            if (*rows == NULL)
+                x[i].rc = err_set(&x[i].error, TX_ENOMEM, "out of memory for the rows of a statement");
+        }
+        if (x[i].rc == TX_OK)
+            continue;
+        if (x[i].rc == TX_EINVAL) /* that code would promise a usable transaction */
+            x[i].rc = x[i].error.code = TX_EREFUSED;
+        txn_fail(x[i].branch->txn, &x[i].error);
+        if (rc == TX_OK)
+            *e = x[i].error;
+        rc = rc == TX_OK ? x[i].rc : rc;
+    }
+    for (size_t i = 0; i < n && rc != TX_OK; i++) {
+        if (x[i].statement->rows == NULL)
+            continue;
+        txn_rows_free(*x[i].statement->rows);
+        *x[i].statement->rows = NULL;
+    }
+    return rc;
+}
+
+static int exec_all(struct txn *t, struct execution *x, size_t n, bool last, struct tx_error *error)
+{
+    uint64_t deadline_ms = call_now_ms() + t->client->transaction_timeout_ms;
+    struct waiter *w = calls_waiter_take(t->client->calls);
+    int rc = w == NULL ? err_set(error, TX_ENOMEM, "out of memory or file descriptors")
+                       : exec_enlist(t, x, n, error);
+
+    if (rc == TX_OK) {
+        for (size_t i = 0; i < n; i++) {
+            x[i].waiter = w;
+            x[i].deadline_ms = deadline_ms;
+            x[i].last = exec_link(&x[i])->last = last;
+            txn_list_branch(x[i].branch, 0, 0);
+            exec_encode(&x[i]);
+        }
+        roster_begin_wait(&t->listed, 0);
+        exec_run(t->client->calls, w, x, n);
+        roster_end_wait(&t->listed);
+        rc = exec_result(x, n, error);
+        for (size_t i = 0; i < n; i++)
+            exec_end(&x[i]);
+    }
+    calls_waiter_give(t->client->calls, w);
+    return rc;
+}
+
+/* Follows an error: see remote_abort(). Returns `rc`, or TX_EHEURISTIC or TX_EHAZARD if a branch has or may
+ * have committed, because the application must not run the transaction again then. */
+static int exec_failed(struct txn *t, int rc, struct tx_error *e)
+{
+    remote_abort(t);
+    return txn_is_damaged(t) ? err_set(e, t->failure.code, "%s", t->failure.msg) : rc;
+}
+
+static int exec_statements(txn *t, const struct txn_typed_statement *statements, size_t n, int last,
+                           struct tx_error *error)
+{
+    struct execution *x;
+    int rc;
+
+    for (size_t i = 0; i < n; i++) {
+        if (statements[i].rows != NULL)
+            *statements[i].rows = NULL;
+    }
+    rc = client_check_process(t->client, error);
+    if (rc == TX_OK)
+        rc = exec_check(statements, n, error);
+    if (rc != TX_OK || n == 0)
+        return rc;
+    x = calloc(n, sizeof *x);
+    if (x == NULL)
+        return err_set(error, TX_ENOMEM, "out of memory");
+    for (size_t i = 0; i < n; i++)
+        x[i].statement = &statements[i];
+    rc = exec_all(t, x, n, last != 0, error);
+    if (rc != TX_OK && !t->over)
+        rc = exec_failed(t, rc, error);
+    free(x);
+    return rc;
+}
+
+int txn_exec_all_typed(txn *t, const struct txn_typed_statement *statements, size_t n, int last,
+                       struct tx_error *error)
+{
+    struct tx_error e;
+
+    return txn_return_work(t, exec_statements(t, statements, n, last, &e), &e, error);
+}
+
+int txn_exec_typed(txn *t, const char *resource, const char *statement, int n_values,
+                   const struct txn_value *values, txn_rows **rows, struct tx_error *error)
+{
+    const struct txn_typed_statement s = {resource, statement, n_values, values, rows};
+
+    return txn_exec_all_typed(t, &s, 1, 0, error);
+}
+
+int txn_exec_all(txn *t, const struct txn_statement *statements, size_t n, int last, struct tx_error *error)
+{
+    struct txn_typed_statement *typed;
+    int rc;
+
+    for (size_t i = 0; i < n; i++) {
+        if (statements[i].rows != NULL)
+            *statements[i].rows = NULL;
+    }
+    typed = remote_type_as_text(statements, n);
+    if (typed == NULL)
+        return txn_return_work(t, TX_ENOMEM, &(struct tx_error){TX_ENOMEM, "out of memory"}, error);
+    rc = txn_exec_all_typed(t, typed, n, last, error);
+    free(typed);
+    return rc;
+}
+
+int txn_exec(txn *t, const char *resource, const char *statement, int n_values, const char *const *values,
+             txn_rows **rows, struct tx_error *error)
+{
+    const struct txn_statement s = {resource, statement, n_values, values, rows};
+
+    return txn_exec_all(t, &s, 1, 0, error);
+}

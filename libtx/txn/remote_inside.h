@@ -1,0 +1,70 @@
+/* remote_inside: what remote.c (a branch at an agent, and its end), remote_exec.c (its statements),
+ * remote_abort.c (its rollback after a failed statement) and remote_watch.c (its agent's signs of life) share.
+ */
+#ifndef LIBTX_REMOTE_INSIDE_H
+#define LIBTX_REMOTE_INSIDE_H
+
+#include "libtx/txn/txn.h"
+
+/* How long the client waits for an agent to roll back. After that it leaves the rollback to the agent's timeout
+ * or the coordinator. */
+enum { REMOTE_ROLLBACK_MS = 2000, REMOTE_ROLLBACK_LOST_MS = 100 /* for an agent that counts as lost */ };
+
+/* Watches the agent while a request has no answer. */
+struct remote_watch {
+    uint64_t due_ms;   /* when to call remote_watch_step() again */
+    uint64_t heard_ms; /* from the last check */
+    unsigned silent_checks;
+};
+
+struct remote_link {
+    struct peer *agent;  /* the branch's connection to its agent; NULL: no statement sent yet */
+    uint32_t statements; /* counts the branch's statements and txn_export() calls */
+    uint64_t mark;       /* the agent's mark from its first answer (struct wire_rows); 0: none yet */
+    bool last;           /* the branch has had its last statement */
+    bool prepares; /* the agent may prepare the branch with its last statement, before the coordinator asks */
+    char early_vote[PROOF_LIMIT + 1]; /* the memory behind txn_branch.early_vote */
+    bool exported;
+    struct remote_watch watch;
+    bool is_lost; /* the watch has given up on the agent */
+    /* The newest statement may have committed the branch, and no answer has shown that it did not. */
+    bool is_suspect;
+    unsigned generation; /* calls_generation() of the connection on which that statement was first sent */
+    uint64_t sent_ms;    /* it was not sent before this time */
+    struct call call;    /* the request of the operation in progress */
+    bool calling;
+    bool proving;                   /* OP_COMMIT: the client has not yet asked for the commit itself */
+    bool is_unknowable;             /* OP_STATUS: nobody will ever know the outcome */
+    uint64_t deadline_ms, again_ms; /* OP_STATUS asks again at `again_ms`, unless that is 0 */
+    uint64_t denied_ms;             /* when the agent first denied OP_STATUS; 0: never */
+};
+
+/* Returns the transaction's branch on a resource for one more request, and begins it if necessary. TX_EINVAL:
+ * no further request is allowed. If the transaction can only be rolled back, returns the error that caused
+ * this. */
+int remote_branch(struct txn *t, const char *resource, struct txn_branch **out, struct tx_error *e);
+/* Counts one more request in the branch, and returns its number. */
+uint32_t remote_count(struct txn_branch *b);
+/* Records the agent's mark (struct wire_rows) from an answer. Only the first mark is kept: after the agent
+ * restarts, later answers may come from a new branch that a duplicate request has begun. */
+void remote_marked(struct txn_branch *b, uint64_t mark);
+/* Returns the branch's link, or NULL for a direct branch. */
+struct remote_link *remote_link_of(const struct txn_branch *b);
+/* Returns whether this statement could end the branch, as far as the client knows. */
+bool remote_can_end_branch(const struct txn_branch *b, const char *statement);
+/* Follows a failed statement. Asks the agents to roll back the suspect branches now, and all remote branches of
+ * a deadlock's victim, which releases their locks. txn_commit() or txn_rollback() repeats the request, and
+ * handles its errors. If a branch has or may have committed, calls txn_fail() with TX_EHEURISTIC or TX_EHAZARD.
+ * Leaves direct branches alone: after a rollback, the application's next statement would be autocommitted. */
+void remote_abort(struct txn *t);
+/* Returns when the client stops waiting for a rollback that it requests now. */
+uint64_t remote_rollback_deadline_ms(const struct remote_link *l);
+/* Starts to watch the branch's agent, for a request that is sent now. */
+void remote_watch_begin(struct remote_link *l);
+/* Probes the agent if that is due. Returns true if it has given no sign of life for seconds; `e` then has
+ * TX_EUNREACHABLE and the reason. */
+bool remote_watch_step(struct txn_branch *b, struct tx_error *e);
+/* Frees the driver's data. The caller frees the branch itself. */
+void remote_release(struct txn_branch *b);
+
+#endif

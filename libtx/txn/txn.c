@@ -1,0 +1,176 @@
+/* txn: see txn.h, and libtx.h for the public functions. */
+#include "libtx/txn/txn.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "libtx/client/tally.h"
+#include "libtx/txn/finish.h"
+#include "libtx/txn/identify.h"
+
+/* counters */
+
+static void txn_count(struct tx_client *client, uint64_t *counter)
+{
+    pthread_mutex_lock(&client->mutex);
+    ++*counter;
+    pthread_mutex_unlock(&client->mutex);
+}
+
+static void txn_count_commit(struct tx_client *client, int code, uint64_t took_us)
+{
+    pthread_mutex_lock(&client->mutex);
+    tally_commit(&client->stats, code, took_us);
+    pthread_mutex_unlock(&client->mutex);
+}
+
+int tx_client_stats(tx_client *client, struct tx_stats *stats, size_t size)
+{
+    if (client == NULL || stats == NULL || client_check_process(client, NULL) != TX_OK)
+        return TX_EINVAL;
+    pthread_mutex_lock(&client->mutex);
+    tally_copy(&client->stats, stats, size);
+    pthread_mutex_unlock(&client->mutex);
+    return TX_OK;
+}
+
+/* Beginning a transaction */
+
+int txn_begin(tx_client *client, txn **out, struct tx_error *error)
+{
+    int rc = client_check_process(client, error);
+    struct txn *t;
+
+    if (rc != TX_OK)
+        return rc;
+    t = calloc(1, sizeof *t);
+    if (t == NULL)
+        return err_set(error, TX_ENOMEM, "out of memory");
+    rc = session_begin(&client->session, &t->id, error);
+    if (rc != TX_OK) {
+        free(t);
+        return rc;
+    }
+    t->client = client;
+    t->begun_ms = call_now_ms();
+    txid_format(&t->id, t->text);
+    roster_add(&client->session.roster, &t->listed, &t->id, t->begun_ms);
+    txn_count(client, &client->stats.begun);
+    *out = t;
+    return TX_OK;
+}
+
+const char *txn_id(txn *t)
+{
+    t->logged = true;
+    return t->unlogged ? "" : t->text;
+}
+
+int txn_set_name(txn *t, const char *name)
+{
+    if (t == NULL || client_check_process(t->client, NULL) != TX_OK || t->over)
+        return TX_EINVAL;
+    labels_set(&t->client->session.labels, &t->label, &t->id, name != NULL ? name : "");
+    roster_set_name(&t->listed, t->label.text);
+    return name != NULL && strlen(name) > NAME_LIMIT ? TX_ETOOBIG : TX_OK;
+}
+
+/* Ending a transaction */
+
+/* Sleeps until finish_step() has something to do. Polls the connections to coordinators and agents only while
+ * the transaction waits for an answer from them. */
+static void txn_wait(struct txn *t, struct finish *f)
+{
+    struct pollfd fds[BRANCH_LIMIT];
+    uint64_t until_ms = f->deadline_ms;
+    bool calling;
+    size_t n = finish_wants(f, fds, &until_ms, &calling);
+
+    if (calling)
+        calls_wait(t->client->calls, t->waiter, fds, n, until_ms);
+    else
+        (void)poll(fds, (nfds_t)n, calls_poll_ms(until_ms));
+}
+
+static int txn_run(struct txn *t, struct finish *f, struct tx_error *error)
+{
+    while (!finish_step(f))
+        txn_wait(t, f);
+    roster_remove(&t->listed);
+    finish_release(f);
+    calls_waiter_give(t->client->calls, t->waiter);
+    t->waiter = NULL;
+    labels_set(&t->client->session.labels, &t->label, &t->id, "");
+    t->over = true;
+    if (f->code != TX_OK && error != NULL)
+        *error = f->error;
+    return f->code;
+}
+
+/* Allocates everything that a commit or rollback needs, before anything irrevocable happens. */
+static int txn_allocate_finish(struct txn *t, struct finish **f, struct tx_error *error)
+{
+    if (client_check_process(t->client, error) != TX_OK)
+        return TX_EINVAL;
+    if (t->over)
+        return err_set(error, TX_EINVAL, "the transaction is over already");
+    t->waiter = calls_waiter_take(t->client->calls);
+    *f = t->waiter != NULL ? malloc(sizeof **f) : NULL;
+    if (*f != NULL) {
+        roster_begin_end(&t->listed);
+        return TX_OK;
+    }
+    calls_waiter_give(t->client->calls, t->waiter);
+    t->waiter = NULL;
+    return err_set(error, TX_ENOMEM, "out of memory or file descriptors; the transaction is still open");
+}
+
+int txn_commit(txn *t, enum txn_return when, struct tx_error *error)
+{
+    uint64_t began_us = tally_now_us();
+    struct finish *f;
+    int rc;
+
+    if (when != TXN_COMPLETED && when != TXN_DECISION_LOGGED)
+        return err_set(error, TX_EINVAL, "when: neither TXN_COMPLETED nor TXN_DECISION_LOGGED");
+    rc = txn_allocate_finish(t, &f, error);
+    if (rc != TX_OK)
+        return rc;
+    identify_resources(t);
+    finish_commit(f, t, when);
+    rc = txn_run(t, f, error);
+    txn_count_commit(t->client, rc, tally_now_us() - began_us);
+    free(f);
+    return rc == TX_EROLLBACK && roster_victim(&t->listed) != NULL ? txn_check(t, error) : rc;
+}
+
+int txn_rollback(txn *t, struct tx_error *error)
+{
+    struct finish *f;
+    int rc = txn_allocate_finish(t, &f, error);
+
+    if (rc != TX_OK)
+        return rc;
+    finish_rollback(f, t);
+    rc = txn_run(t, f, error);
+    txn_count(t->client, &t->client->stats.rolled_back);
+    free(f);
+    return rc;
+}
+
+void txn_free(txn *t)
+{
+    if (t == NULL || client_check_process(t->client, NULL) != TX_OK)
+        return;
+    if (!t->over)
+        (void)txn_rollback(t, NULL);
+    roster_remove(&t->listed);
+    /* Ending the transaction normally removes its label. If the rollback ran out of memory, the label is still
+     * there. */
+    labels_set(&t->client->session.labels, &t->label, &t->id, "");
+    for (size_t i = 0; i < t->n_branches; i++) {
+        t->branches[i]->driver->release(t->branches[i]);
+        free(t->branches[i]);
+    }
+    free(t);
+}

@@ -1,0 +1,51 @@
+/* txn: the state of a transaction and its list of branches. libtx.h has the public functions, and finish.h the
+ * state machine for commit and rollback. */
+#ifndef LIBTX_TXN_H
+#define LIBTX_TXN_H
+
+#include "libtx/client/client.h"
+#include "libtx/shared/protocol/txid.h"
+#include "libtx/txn/txn_branch.h"
+
+struct txn {
+    struct tx_client *client;
+    struct txid id;
+    char text[TXID_TEXT_SIZE];
+    struct label label;
+    bool logged;   /* the coordinator must log the outcome, for example after txn_id() or a lock */
+    bool unlogged; /* the transaction ended without a record in the ledger, so there is no outcome to look up */
+    bool over;
+    uint64_t begun_ms;
+    struct waiter *waiter; /* lets the thread sleep; set only during commit or rollback */
+    struct roster_entry listed;
+    uint64_t lock_requests;  /* number of lock requests that the transaction has sent */
+    struct tx_error failure; /* the error that forbids the commit, from txn_fail(); code 0: none */
+    size_t n_branches;
+    struct txn_branch *branches[BRANCH_LIMIT]; /* the transaction owns its branches */
+};
+
+/* Adds a branch. On success the branch owns `link`, the driver's data. TX_EINVAL: the transaction is over, the
+ * name is invalid, or the resource already has a branch; TX_EREFUSED: more than BRANCH_LIMIT branches;
+ * TX_ENOMEM. */
+int txn_add_branch(struct txn *t, enum branch_kind kind, const char *resource,
+                   const struct branch_driver *driver, void *link, struct txn_branch **out, struct tx_error *e);
+/* Removes the branch that was added last. The caller owns its link again. */
+void txn_drop_branch(struct txn *t, struct txn_branch *b);
+/* Makes the branch known to deadlock detection (roster.h); a second call does nothing. Do not call
+ * txn_drop_branch() afterwards. `backend` and `stamp`: see struct roster_branch. */
+void txn_list_branch(struct txn_branch *b, uint64_t backend, uint64_t stamp);
+/* Returns NULL if the resource has no branch. */
+struct txn_branch *txn_find_branch(const struct txn *t, const char *resource);
+/* Forbids the commit. `e` says why. The first reason stays, but TX_EHAZARD replaces an ordinary error, and
+ * TX_EHEURISTIC replaces both. */
+void txn_fail(struct txn *t, const struct tx_error *e);
+/* Returns the error that forbids the commit, or TX_OK. */
+int txn_check_failure(const struct txn *t, struct tx_error *e);
+/* Returns whether that error is TX_EHEURISTIC or TX_EHAZARD, which no rollback undoes. */
+bool txn_is_damaged(const struct txn *t);
+/* Ends every public call that adds a branch or a statement, so that a program that overlooks an error cannot
+ * commit the rest. If `rc` is an error, `e` describes it and is copied to `out`, which may be NULL. Every error
+ * but TX_EINVAL forbids the commit. Returns `rc`. */
+int txn_return_work(struct txn *t, int rc, const struct tx_error *e, struct tx_error *out);
+
+#endif

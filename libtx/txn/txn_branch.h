@@ -1,0 +1,133 @@
+/* txn_branch: one branch of a transaction as its client sees it, and the operations that every driver
+ * (PostgreSQL, MariaDB, remote) implements.
+ *
+ * A driver performs one operation on a branch at a time, without blocking, and returns an answer. The table in
+ * txn_branch.c maps operation and answer to the branch's next state. It is pure.
+ */
+#ifndef LIBTX_TXN_BRANCH_H
+#define LIBTX_TXN_BRANCH_H
+
+#include <poll.h>
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "libtx/client/roster.h"
+#include "libtx/libtx.h"
+#include "libtx/shared/protocol/words.h"
+
+struct txn;
+struct txn_branch;
+
+enum branch_state {
+    BRANCH_ACTIVE, /* open for the application's statements; the server rolls it back if the connection ends */
+    BRANCH_WRITER, /* like ACTIVE, but it has written, so it must be prepared, or committed in one phase */
+    BRANCH_PREPARED,  /* voted yes: only the decision ends it; it survives the loss of its connection and its
+                         server */
+    BRANCH_UNKNOWN,   /* the connection was lost during PREPARE: it is prepared, will be, or is rolled back */
+    BRANCH_REFUSED,   /* voted no: it is rolled back, or its failed transaction block waits for ROLLBACK */
+    BRANCH_READ_ONLY, /* wrote nothing, so it has committed already; the decision does not affect it */
+    BRANCH_COMMITTED,
+    BRANCH_ROLLED_BACK,
+    BRANCH_LEFT,     /* prepared, but this client could not finish it, so an agent will */
+    BRANCH_IN_DOUBT, /* a one-phase COMMIT was sent, but its answer was lost */
+};
+
+enum branch_op {
+    OP_NONE,
+    OP_LOOK,             /* checks that the connection still holds the branch */
+    OP_ASK,              /* asks whether the branch has written, and fetches its proof (struct branch_ref) */
+    OP_COMMIT_READ_ONLY, /* commits a branch that has written nothing */
+    OP_PREPARE,
+    OP_COMMIT, /* commits in one phase */
+    OP_STATUS, /* asks for the outcome of OP_COMMIT, on a new connection, until the deadline */
+    OP_ROLLBACK,
+    OP_COMMIT_PREPARED,
+    OP_ROLLBACK_PREPARED,
+};
+
+enum branch_answer {
+    ANSWER_YES,       /* success; for OP_ASK the branch has written, for OP_STATUS it is committed */
+    ANSWER_READ_ONLY, /* for OP_ASK: the branch has written nothing */
+    /* The server refused, and `cause` says why; for OP_STATUS and OP_COMMIT, the branch is rolled back. */
+    ANSWER_NO,
+    ANSWER_BUSY, /* another session is working on the prepared branch; try again soon */
+    ANSWER_LOST, /* the operation may or may not have happened. OP_STATUS: the outcome is unknown */
+};
+
+struct branch_driver {
+    /* Returns whether the branch can be prepared or committed at all; if not, b->cause says why. Sends nothing.
+     */
+    bool (*ready)(struct txn_branch *b);
+    /* Begins an operation that must end by deadline_ms. Reports every error as an answer of the operation. */
+    void (*start)(struct txn_branch *b, enum branch_op op, uint64_t deadline_ms);
+    /* Continues the operation. Returns true when it is over: then b->answer is set, and b->cause too if the
+     * answer is NO, BUSY or LOST. */
+    bool (*step)(struct txn_branch *b);
+    /* Says what step() waits for: fills in at most one descriptor, lowers *until_ms, and returns the number of
+     * descriptors. */
+    size_t (*wants)(struct txn_branch *b, struct pollfd *fd, uint64_t *until_ms);
+    /* Ends the operation at once because its deadline has passed, and sets an answer (usually ANSWER_LOST). */
+    void (*abandon)(struct txn_branch *b);
+    void (*release)(struct txn_branch *b);
+    /* Ends the database session of a prepared branch, so that agents can finish the branch. Called when the
+     * transaction is over. NULL if the database lets other sessions finish a branch while its own session is
+     * still connected. */
+    void (*leave)(struct txn_branch *b);
+    /* Returns the database session that works in the branch, in the form that the resource's agent understands.
+     * The agent may have to end it: otherwise nobody could distinguish a branch that will never be prepared
+     * from one that is not prepared yet. "": unknown. Valid until the next call. NULL: no parallel commit.
+     */
+    const char *(*session)(struct txn_branch *b);
+    /* Returns the identity of the database that the connection leads to (libtx/shared/db/identity.h).
+     * "": not known yet; it is known once the branch is prepared. Valid until the next call. NULL: this driver
+     * has no connection. */
+    const char *(*identity)(struct txn_branch *b);
+    /* Returns true if the connection certainly still holds the branch. Does not ask the server. If false,
+     * OP_LOOK must come first. NULL: ready() does this check instead. */
+    bool (*holds)(struct txn_branch *b);
+    /* Returns true if the branch has certainly written, according to the answers on its connection. If false,
+     * OP_ASK finds out. NULL: libtx assumes that the branch did the same as the last one on this resource; the
+     * driver must handle a wrong guess. */
+    bool (*writes)(struct txn_branch *b);
+    /* Called when the transaction is over; from then on other threads may use the connection. May be NULL. */
+    void (*let_go)(struct txn_branch *b);
+    /* Cancels the statement of a deadlock's victim; see struct roster_branch. */
+    void (*cancel)(void *link, uint64_t statement);
+};
+
+struct txn_branch {
+    struct txn *txn;
+    uint16_t number;
+    uint8_t kind; /* enum branch_kind */
+    char resource[NAME_LIMIT + 1];
+    enum branch_state state;
+    enum branch_op op; /* the operation in progress, or OP_NONE */
+    enum branch_answer answer;
+    bool wrote;            /* after OP_ASK or OP_PREPARE: the branch has written */
+    bool rollback_pending; /* remote: the rollback is unconfirmed, so the coordinator must order it */
+    /* Why the branch failed; code 0: it has not. TX_EHEURISTIC: somebody else ended the branch before
+     * txn_commit() or txn_rollback() did, and some of its work is committed. TX_EHAZARD: the same may have
+     * happened. txn_commit() and txn_rollback() return these codes whenever a driver reports them. */
+    struct tx_error cause;
+    char proof[PROOF_LIMIT + 1];
+    /* The vote that came with a remote branch's last statement (struct wire_rows), or NULL. The driver owns it.
+     */
+    const char *early_vote;
+    /* For parallel commit, the result of the driver's session(); NULL until that is called. */
+    const char *session;
+    const char *agent;       /* remote: address of the agent that has the connection; NULL: none yet */
+    enum branch_op again_op; /* the operation to repeat after ANSWER_BUSY */
+    uint64_t again_ms;       /* when to repeat again_op; 0: nothing to repeat */
+    uint64_t busy_ms;        /* time of the first ANSWER_BUSY; 0: not busy */
+    struct roster_branch listed;
+    const struct branch_driver *driver;
+    void *link; /* the driver's data */
+};
+
+/* Returns the branch's next state. Asserts that the table has a row for this operation and answer.
+ */
+enum branch_state branch_next(enum branch_op op, enum branch_answer answer);
+
+const char *branch_op_name(enum branch_op op);
+
+#endif

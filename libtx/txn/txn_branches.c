@@ -1,0 +1,114 @@
+/* txn_branches: keeps the branches of a transaction, and the error that forbids its commit. See txn.h. */
+#include <assert.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "libtx/shared/protocol/words.h"
+#include "libtx/txn/txn.h"
+
+struct txn_branch *txn_find_branch(const struct txn *t, const char *resource)
+{
+    for (size_t i = 0; i < t->n_branches; i++) {
+        if (strcmp(t->branches[i]->resource, resource) == 0)
+            return t->branches[i];
+    }
+    return NULL;
+}
+
+static int txn_check_branch(const struct txn *t, const char *resource, struct tx_error *e)
+{
+    if (t->over)
+        return err_set(e, TX_EINVAL, "the transaction is over already");
+    if (resource == NULL || !wire_name_valid(resource))
+        return err_set(e, TX_EINVAL, "resource \"%.80s\": write 1 to %d of a-z A-Z 0-9 _ . -",
+                       resource != NULL ? resource : "", NAME_LIMIT);
+    if (txn_find_branch(t, resource) != NULL)
+        return err_set(e, TX_EINVAL, "%s has a branch in this transaction already", resource);
+    if (t->n_branches == BRANCH_LIMIT)
+        return err_set(e, TX_EREFUSED, "a transaction has at most %d branches; use fewer resources in it",
+                       BRANCH_LIMIT);
+    return TX_OK;
+}
+
+int txn_add_branch(struct txn *t, enum branch_kind kind, const char *resource,
+                   const struct branch_driver *driver, void *link, struct txn_branch **out, struct tx_error *e)
+{
+    int rc = txn_check_branch(t, resource, e);
+    struct txn_branch *b;
+
+    if (rc != TX_OK)
+        return rc;
+    b = calloc(1, sizeof *b);
+    if (b == NULL)
+        return err_set(e, TX_ENOMEM, "out of memory");
+    strcpy(b->resource, resource);
+    b->txn = t;
+    b->kind = (uint8_t)kind;
+    b->driver = driver;
+    b->link = link;
+    t->branches[t->n_branches++] = b;
+    b->number = (uint16_t)t->n_branches;
+    *out = b;
+    return TX_OK;
+}
+
+void txn_drop_branch(struct txn *t, struct txn_branch *b)
+{
+    assert(t->branches[t->n_branches - 1] == b);
+    t->n_branches--;
+    free(b);
+}
+
+void txn_list_branch(struct txn_branch *b, uint64_t backend, uint64_t stamp)
+{
+    if (b->listed.wire.number != 0)
+        return;
+    b->listed = (struct roster_branch){.wire = {b->resource, backend, b->number},
+                                       .cancel = b->driver->cancel,
+                                       .link = b->link,
+                                       .stamp = stamp};
+    roster_add_branch(&b->txn->listed, &b->listed);
+}
+
+int txn_check(const txn *t, struct tx_error *error)
+{
+    const char *reason = roster_victim(&t->listed);
+
+    if (client_check_process(t->client, error) != TX_OK)
+        return TX_EINVAL;
+    if (reason == NULL)
+        return TX_OK;
+    return err_set(error, t->client->knows_deadlock ? TX_EDEADLOCK : TX_EROLLBACK, "%s", reason);
+}
+
+static int txn_severity(int code)
+{
+    return code == TX_EHEURISTIC ? 3 : code == TX_EHAZARD ? 2 : code != TX_OK;
+}
+
+void txn_fail(struct txn *t, const struct tx_error *e)
+{
+    if (txn_severity(e->code) > txn_severity(t->failure.code))
+        t->failure = *e;
+}
+
+int txn_check_failure(const struct txn *t, struct tx_error *e)
+{
+    if (t->failure.code == TX_OK)
+        return TX_OK;
+    return err_set(e, t->failure.code, "the transaction can only be rolled back: %s", t->failure.msg);
+}
+
+bool txn_is_damaged(const struct txn *t)
+{
+    return t->failure.code == TX_EHEURISTIC || t->failure.code == TX_EHAZARD;
+}
+
+int txn_return_work(struct txn *t, int rc, const struct tx_error *e, struct tx_error *out)
+{
+    if (rc == TX_OK)
+        return TX_OK;
+    if (rc != TX_EINVAL)
+        txn_fail(t, e);
+    return err_set(out, rc, "%s", e->msg);
+}

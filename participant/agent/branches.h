@@ -1,0 +1,155 @@
+/* branches: the table of branches that the agent knows, by transaction and branch number. Whoever changes the
+ * state of a branch must call branches_moved().
+ *
+ * The table is bounded. It remembers branches that have ended, to recognise duplicate requests, and removes
+ * them first when it is full. A resource may have only as many open (not ended) branches as remain free for
+ * others, so it cannot fill the table alone. At that limit, the table forgets one of the resource's branches
+ * that only waits for a retry, since the coordinator will ask for it again. If there is no such branch, the new
+ * one is refused, and the caller must ask again later. */
+#ifndef ASSENT_BRANCHES_H
+#define ASSENT_BRANCHES_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+/* Makes uthash leave hh.tbl NULL when memory runs out, instead of calling exit(). */
+#define HASH_NONFATAL_OOM 1
+#include <uthash.h>
+
+#include "libtx/shared/net/channel.h"
+#include "libtx/shared/protocol/txid.h"
+#include "libtx/shared/protocol/words.h"
+#include "participant/agent/branch.h"
+#include "participant/agent/replies.h"
+#include "participant/rm/rm.h"
+
+struct agent;
+struct resource;
+
+/* The state of a branch in which an application executes statements. */
+struct branch_statements {
+    /* The name of the client that began the branch. "": none yet, or the agent runs without keys. */
+    char owner[NAME_LIMIT + 1];
+    uint32_t number;     /* the number of the newest statement */
+    uint32_t timeout_ms; /* the branch is rolled back after so long without a statement */
+    bool last;           /* the newest statement is the last; if it succeeds, the branch is prepared */
+    bool executing;
+    bool binary;             /* the client accepts values that contain zero bytes */
+    bool ended;              /* the newest statement ended the branch; `reply` says why */
+    int damage;              /* TX_EHEURISTIC, TX_EHAZARD: a statement has or may have ended the transaction */
+    bool unsure;             /* the resource did not answer the last statement, so the branch may be prepared */
+    struct reply_to origin;  /* the client that sent the newest statement */
+    struct kept_reply reply; /* the encoded reply to the newest statement, kept for duplicates */
+    size_t size_bytes;       /* size of the newest statement's text and values */
+    bool finish_asked;       /* a client waits for the branch to end; `finish` and `finish_origin` are valid */
+    uint8_t finish;          /* enum wire_finish_op */
+    struct reply_to finish_origin;
+    /* `proving`: a FINISH_PROOF request waits for the resource. `proved`: the request has succeeded, and
+     * agent_branch.proof holds the result. */
+    bool proving, proved;
+    struct reply_to proof_origin;
+};
+
+/* One resource's share of the table of branches, and of the agent's retries and memory. */
+struct branch_share {
+    size_t n, n_paused;          /* branches that have not ended, and how many of those are in `paused` */
+    struct agent_branch *paused; /* the branches that may be forgotten: see branches_pause() */
+    unsigned retried;            /* branches that were retried in this tick */
+    unsigned failing;            /* rises while retries fail, falls while they succeed; limits `retried` */
+    size_t statement_bytes;      /* the size of all statements that wait or are being executed */
+    struct reply_share replies;
+};
+
+/* Each branch is in one of these lists. */
+enum branch_list {
+    BRANCHES_OPEN,   /* branches that have not ended; oldest first */
+    BRANCHES_ENDED,  /* ended branches in which this agent ran no statement; oldest first; evicted first */
+    BRANCHES_SERVED, /* ended branches in which this agent ran statements; oldest first */
+    BRANCHES_LISTS
+};
+
+struct branch_key {
+    struct txid id;
+    uint64_t number;
+};
+
+struct agent_branch {
+    UT_hash_handle hh;
+    struct branch_key key;
+    uint64_t entry;   /* serial number of the entry; see branches_mark() */
+    uint64_t age_ms;  /* how long the branch had been prepared when the newest scan saw it */
+    uint64_t seen_ms; /* when the branch's state last changed, or a scan last saw it prepared */
+    struct agent *agent;
+    struct resource *resource;
+    struct branch_share *share;                   /* points to resource->share */
+    enum branch_list list;                        /* the list that the branch is in */
+    struct agent_branch *prev, *next;             /* neighbours in the list that `list` names */
+    struct agent_branch *pause_prev, *pause_next; /* neighbours in share->paused */
+    bool paused;
+    enum agent_branch_state state;
+    enum verdict verdict; /* the last decision that a coordinator sent for the branch */
+    bool asked;           /* the coordinator knows of the branch, so the agent reports how it ends */
+    bool by_application;  /* a direct branch, prepared on the application's own connection */
+    struct rm_work *work;
+    uint64_t touched_ms; /* when the application was last active in the branch */
+    uint64_t called_us;  /* when the resource was last asked about the branch */
+    uint64_t ended_ms;
+    uint64_t retry_ms; /* when RETRY is due; 0: never */
+    unsigned backoff_ms;
+    char *proof, *text; /* owned; may be NULL. `text` says why the branch ended as it did */
+    char *label;        /* owned; the transaction's business name, for the log; may be NULL */
+    char *backend;      /* owned; the database session to end when settling (struct rm_look), or NULL */
+    char *stuck;        /* owned; the last reported reason for being stuck, to avoid repeating it */
+    struct branch_statements *statements; /* owned; NULL: no application used the branch here */
+};
+
+struct branches {
+    struct agent_branch *table;
+    struct agent_branch *lists[BRANCHES_LISTS];
+    struct replies replies;
+    size_t n;
+    size_t n_open;               /* branches that have not ended */
+    uint64_t first;              /* entries are numbered from first + 1 */
+    uint64_t entered, forgotten; /* numbers of the newest entry, and of the newest one that was removed */
+};
+
+/* Numbers the table's entries from a start that is derived from `mark`. `mark` must be random, so that marks
+ * from before a restart are out of range. */
+void branches_init(struct branches *t, uint64_t mark);
+/* The number of the newest entry, never 0. The agent sends it to applications as its mark. */
+uint64_t branches_mark(const struct branches *t);
+/* Whether the mark comes from this process, and not from before a restart of the agent. */
+bool branches_issued_mark(const struct branches *t, uint64_t mark);
+/* Whether this process gave out the mark while `branch` was in the table. If not, the mark may belong to an
+ * earlier branch of the same name. */
+bool branches_had_at_mark(const struct branches *t, const struct agent_branch *branch, uint64_t mark);
+/* Whether this process gave out the mark, and still has every branch that was added since. If so, a branch that
+ * is missing from the table has not begun since the mark. */
+bool branches_complete_since(const struct branches *t, uint64_t mark);
+/* Acts as if a branch had been added and removed, so branches_complete_since() is false for all marks so far.
+ */
+void branches_outdate_marks(struct branches *t);
+/* Frees all branches. The caller must have ended the `work` of each. */
+void branches_release(struct branches *t);
+struct agent_branch *branches_find(const struct branches *t, const struct txid *id, uint16_t number);
+/* Adds a branch in state NONE. `share` is its resource's. NULL: the table is full, or out of memory. */
+struct agent_branch *branches_add(struct branches *t, struct branch_share *share, const struct txid *id,
+                                  uint16_t number);
+/* Whether the agent may add a branch of this resource for the coordinator's work. It may only while the
+ * resource uses less than half of its share, so that applications can still begin branches. */
+bool branches_may_take_work(const struct branches *t, const struct branch_share *share);
+/* Puts a branch into the list for its new state. Must be called before the next branch is added. */
+void branches_moved(struct branches *t, struct agent_branch *branch);
+/* Marks the branch as idle until its next retry. A full table may then forget it, unless an application uses
+ * it. */
+void branches_pause(struct agent_branch *branch);
+/* Undoes branches_pause(), so the table keeps the branch. */
+void branches_resume(struct agent_branch *branch);
+/* Forgets the branches that ended before this time. */
+void branches_expire(struct branches *t, uint64_t before_ms);
+void branches_remove(struct branches *t, struct agent_branch *branch);
+/* Frees *to and sets it to a copy of `text`. Either string may be NULL. Sets NULL if memory runs out. */
+void branches_set_text(char **to, const char *text);
+
+#endif

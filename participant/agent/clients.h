@@ -1,0 +1,31 @@
+/* clients: the keys of the clients that may execute statements here. They come from the coordinator that leads.
+ *
+ * A WORK message has either all keys or none. Until the first keys have come the agent trusts no client,
+ * because it cannot distinguish clients from strangers. */
+#ifndef ASSENT_CLIENTS_H
+#define ASSENT_CLIENTS_H
+
+#include <stdint.h>
+
+#include "libtx/shared/net/keys.h"
+#include "libtx/shared/protocol/wire.h"
+#include "libtx/shared/util/err.h"
+
+struct client_key;
+
+/* A zeroed struct has no keys. */
+struct clients {
+    uint64_t version; /* the coordinator's version of the keys; 0: none have come yet */
+    struct client_key *table;
+};
+
+/* Replaces the keys by those in `work`, if it has any. Calls `gone` for each key that is no longer trusted;
+ * within `gone`, clients_name() already uses the new keys. TX_ENOMEM: nothing has changed. */
+int clients_take(struct clients *c, const struct wire_work *work,
+                 void (*gone)(void *arg, const uint8_t key[KEY_SIZE]), void *arg, struct tx_error *e);
+/* The name of the client with this key, borrowed until the next clients_take(). NULL: no client has this
+ * key. */
+const char *clients_name(const struct clients *c, const uint8_t key[KEY_SIZE]);
+void clients_release(struct clients *c);
+
+#endif

@@ -1,0 +1,27 @@
+/* meters: see meters.h. */
+#include "participant/agent/meters.h"
+
+#include <time.h>
+
+void meters_note_fault(struct resource_meters *r, enum resource_fault kind)
+{
+    r->failed_s[kind] = time(NULL);
+}
+
+void meters_note_answer(struct agent_meters *a, struct resource_meters *r, const struct agent_branch *branch,
+                        enum rm_outcome outcome)
+{
+    /* Do not time the prepare of a branch whose last statement may have prepared it already. */
+    if (branch->state == AT_PREPARING && (branch->statements == NULL || !branch->statements->last))
+        histogram_add(&a->prepare, histogram_now_us() - branch->called_us);
+    if (branch->state != AT_COMMITTING && branch->state != AT_ROLLING_BACK)
+        return;
+    if (outcome == RM_UNKNOWN || outcome == RM_FAILED) {
+        r->retries++;
+        meters_note_fault(r, FAULT_OF_PHASE_TWO);
+    } else if (outcome == RM_DONE && branch->state == AT_COMMITTING) {
+        histogram_add(&a->phase_two, histogram_now_us() - branch->called_us);
+    } else if (outcome == RM_DONE) {
+        a->rollbacks++;
+    }
+}

@@ -1,0 +1,42 @@
+/* named: the statements that applications may execute, if the agent is restricted to some. They are in a file,
+ * one on each line:
+ *
+ *     # name = SQL
+ *     debit = UPDATE accounts SET balance = balance - $2 WHERE id = $1
+ *
+ * An application sends "@debit" with its values. So somebody who has stolen a client's key can do no more in
+ * the database than the file allows. The agent reads the file once, when it starts.
+ */
+#ifndef ASSENT_NAMED_H
+#define ASSENT_NAMED_H
+
+#include <stdbool.h>
+#include <stddef.h>
+
+#include "libtx/shared/protocol/words.h"
+#include "libtx/shared/util/err.h"
+
+enum { NAMED_LIMIT = 4096 /* most statements in a file */ };
+
+struct named_statement {
+    char name[NAME_LIMIT + 1];
+    char *sql; /* owned */
+};
+
+/* A zeroed struct allows any statement. */
+struct named {
+    bool restricted; /* only statements in `list` may be executed; an empty list allows none */
+    size_t n;
+    struct named_statement *list; /* owned */
+};
+
+/* Loads the allowed statements. `setting` is "any", "none", or a file name. TX_EIO; TX_EINVAL: the message
+ * names file and line, and says what to write; TX_EBUSY: too many statements; TX_ENOMEM. After an error there
+ * is nothing to release. */
+int named_load(struct named *t, const char *setting, struct tx_error *e);
+/* Returns the SQL that must be executed for `statement`, borrowed from `t` or from `statement`. `t` NULL: any
+ * statement is allowed. If the statement is not allowed, returns NULL and sets `e` to TX_EDENIED. */
+const char *named_resolve(const struct named *t, const char *statement, struct tx_error *e);
+void named_release(struct named *t);
+
+#endif

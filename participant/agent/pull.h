@@ -1,0 +1,100 @@
+/* pull: the agent's connection to the coordinator that leads. It finds the leader, also after a failover, and
+ * keeps one PULL request open there. agent.c fills in the PULLs and handles the WORK messages that answer them.
+ * One PULL may get any number of answers.
+ *
+ * The agent has a connection to every coordinator. To find the leader it asks all of them a question that only
+ * a leader answers and followers refuse (WIRE_LOCATE). It does so when the leader says that it no longer leads,
+ * when the connection to it breaks, and when it doesn't answer that question itself. If the leader is merely
+ * silent, the agent leaves it only after another coordinator has answered as leader, or after a longer time.
+ *
+ * Every WORK names the group's coordinators and their keys, so the agent also learns of those that were added
+ * later (trusted.h). All connections are kept ready, so that a failover needs no handshake.
+ */
+#ifndef ASSENT_PULL_H
+#define ASSENT_PULL_H
+
+#include <stdbool.h>
+#include <stdint.h>
+#include <uv.h>
+
+#include "libtx/shared/net/contact.h"
+#include "libtx/shared/net/trusted.h"
+#include "libtx/shared/protocol/wire.h"
+#include "libtx/shared/util/buf.h"
+
+struct pull_options {
+    uv_loop_t *loop;
+    const char *coordinators;        /* "tcp://host:port[,…]" */
+    const struct security *security; /* NULL: clear text */
+    const char *probe;               /* any resource's name, to ask about in WIRE_LOCATE */
+    /* Fills in the next PULL, except for its `number` and `availability.renew_ms`. */
+    void (*fill)(void *arg, struct wire_pull *pull);
+    /* Called after the PULL from fill() has been handed to the connection. */
+    void (*sent)(void *arg, const struct wire_pull *pull);
+    void (*work)(void *arg, const struct wire_work *work);
+    /* Called if the leader refuses the newest PULL, which carried `n_reports` reports, as malformed. Returns
+     * true if the next PULL will differ, so that a retry is useful. */
+    bool (*refused)(void *arg, size_t n_reports, const char *why);
+    /* Called when the agent has found a new leader, or has reconnected to the same one. */
+    void (*met)(void *arg);
+    void *arg;
+};
+
+struct pull;
+
+/* The connection to one coordinator. */
+struct pull_line {
+    struct pull *pull;
+    struct contact contact;
+    struct channel channel;
+    bool has_left;         /* the coordinator has left the group, so the next tick frees this struct */
+    uint64_t heard_ms;     /* when the coordinator's last message arrived */
+    char said[64];         /* why the coordinator does not lead, according to its newest answer */
+    bool names_leader;     /* that answer named another coordinator as the leader */
+    bool refusal_logged;   /* the log already says that the handshake was refused */
+    uv_poll_t *poll;       /* NULL: not connected */
+    uint32_t last_too_new; /* the last request before `contact.version` was set */
+};
+
+struct pull {
+    struct pull_options options;
+    struct pull_line *lines[COORDINATOR_LIMIT]; /* owned */
+    size_t n_lines;
+    struct pull_line *leader; /* NULL while the agent searches for the leader */
+    uv_poll_cb on_readable;   /* poll callback of all connections; handle->data is the pull_line */
+    uv_timer_t tick, search;
+    uv_prepare_t turn;
+    bool due;                      /* a PULL must be sent as soon as possible */
+    bool lost_logged, none_logged; /* the log already has state=lost, or state=none, for this outage */
+    unsigned pause_ms;             /* the pause between two rounds of the search */
+    uint64_t number;
+    /* When the connection to the leader was last ready, when the agent last sent it a PULL, last heard from it,
+     * and last probed it with WIRE_LOCATE. */
+    uint64_t ready_ms, sent_ms, heard_ms, asked_ms;
+    uint64_t worked_ms;             /* when the leader last sent work */
+    uint32_t request, pull_request; /* numbers of the newest request and of the newest PULL */
+    size_t n_reports;               /* number of reports in the newest PULL */
+    uint64_t refused_until_ms;      /* after a refused PULL, pull_is_served() is false until this time */
+    bool is_foreign;                /* the newest WORK came from another group */
+    struct trusted_keys trusted;
+    struct buf out;
+    struct wire_scratch *scratch;
+    char reason[TEXT_LIMIT + 1]; /* why the agent left the last leader, or why the leader refuses it */
+};
+
+/* Connects to the coordinators. TX_EINVAL: `coordinators` is empty, too long, or contains something that is not
+ * an address; TX_ENOMEM. The strings in `options` are borrowed until pull_release(). */
+int pull_open(struct pull *p, const struct pull_options *options, struct tx_error *e);
+/* Sends a PULL at the end of this turn of the loop. */
+void pull_wake(struct pull *p);
+bool pull_connected(const struct pull *p);
+/* Whether there is a leader, and its protocol version has struct wire_availability. */
+bool pull_reports_availability(const struct pull *p);
+/* Whether a leader of the agent's own group answers, and has refused no recent PULL. */
+bool pull_is_served(const struct pull *p);
+/* Closes all connections and handles; the handles close on the loop. Also allowed if pull_open() has failed or
+ * was never called (all zeros). Call pull_release() when the loop has ended. */
+void pull_close(struct pull *p);
+void pull_release(struct pull *p);
+
+#endif

@@ -1,0 +1,69 @@
+/* verdicts: see verdicts.h. */
+#include "participant/agent/verdicts.h"
+
+#include <stdbool.h>
+#include <stdlib.h>
+
+/* One decision or begun branch. It omits the txid's nonce, because a group never reuses a session number. */
+struct verdict_entry {
+    uint64_t session, sequence;
+    enum verdict verdict; /* VERDICT_NONE: the entry says that `branch` was begun */
+    uint16_t branch;
+};
+
+static bool entry_is_about(const struct verdict_entry *entry, const struct txid *id)
+{
+    return entry->session == id->session && entry->sequence == id->sequence;
+}
+
+static void verdicts_append(struct verdicts *v, const struct txid *id, enum verdict verdict, uint16_t branch)
+{
+    if (v->ring == NULL)
+        v->ring = calloc(VERDICTS_LIMIT, sizeof *v->ring);
+    if (v->ring != NULL)
+        v->ring[v->n++ % VERDICTS_LIMIT] = (struct verdict_entry){id->session, id->sequence, verdict, branch};
+}
+
+void verdicts_note(struct verdicts *v, const struct txid *id, enum verdict verdict)
+{
+    verdicts_append(v, id, verdict, 0);
+}
+
+void verdicts_note_begun(struct verdicts *v, const struct txid *id, uint16_t branch)
+{
+    verdicts_append(v, id, VERDICT_NONE, branch);
+}
+
+enum verdict verdicts_find(const struct verdicts *v, const struct txid *id)
+{
+    size_t n = v->n < VERDICTS_LIMIT ? v->n : VERDICTS_LIMIT;
+
+    for (size_t i = 1; i <= n; i++) {
+        const struct verdict_entry *entry = &v->ring[(v->n - i) % VERDICTS_LIMIT];
+
+        if (entry->verdict != VERDICT_NONE && entry_is_about(entry, id))
+            return entry->verdict;
+    }
+    return VERDICT_NONE;
+}
+
+uint64_t verdicts_begun(const struct verdicts *v, const struct txid *id)
+{
+    size_t n = v->n < VERDICTS_LIMIT ? v->n : VERDICTS_LIMIT;
+    uint64_t begun = 0;
+
+    for (size_t i = 0; i < n; i++) {
+        const struct verdict_entry *entry = &v->ring[i];
+
+        if (entry->verdict == VERDICT_NONE && entry->branch >= 1 && entry->branch <= BRANCH_LIMIT &&
+            entry_is_about(entry, id))
+            begun |= UINT64_C(1) << (entry->branch - 1);
+    }
+    return begun;
+}
+
+void verdicts_release(struct verdicts *v)
+{
+    free(v->ring);
+    *v = (struct verdicts){0};
+}

@@ -1,0 +1,355 @@
+/* rm_mariadb_impl: what the files of the MariaDB resource manager share.
+ *
+ *   rm_mariadb.c            the table of operations, opening and closing
+ *   rm_mariadb_settings.c   the operator's settings
+ *   rm_mariadb_conn.c       one connection on the loop: connect, park, clean, close
+ *   rm_mariadb_io.c         requests and answers; the calls of the client library
+ *   rm_mariadb_bind.c       a prepared statement's parameters and columns
+ *   rm_mariadb_result.c     helpers that read results
+ *   rm_mariadb_question.c   questions that take one round trip
+ *   rm_mariadb_session.c    what the agent asks the server before it uses a connection
+ *   rm_mariadb_work.c       a branch's work: its statements
+ *   rm_mariadb_vote.c       the end of that work: prepare, one-phase commit, rollback
+ *   rm_mariadb_flood.c      rows that are too large, or too many at once
+ *   rm_mariadb_finish.c     a prepared branch: look, commit, rollback
+ *   rm_mariadb_status.c     the outcome of a commit in one phase
+ *   rm_mariadb_evidence.c   what the server knows of a branch
+ *   rm_mariadb_list.c       the prepared branches
+ *   rm_mariadb_committed.c  a transaction's committed branches
+ *   rm_mariadb_receipt.c    receipts: one for a commit in one phase; deleting old ones
+ *   rm_mariadb_inspect.c    answers for the operator
+ *   rm_mariadb_test.c       a test for the operator
+ *   rm_mariadb_identity.c   which server it is
+ *   rm_mariadb_lineage.c    whether it has the commits that were finished in the resource
+ *
+ * All these files follow some rules:
+ *
+ *   - The session that prepared a branch finishes it, so its connection is parked under the branch's gid. While
+ *     that session is connected, no other one can finish the branch. If another session's XA COMMIT races with
+ *     the disconnect, the server can answer OK and commit nothing. So the agent waits until the first session
+ *     is gone, pauses, and then trusts only the receipt.
+ *   - A branch writes its receipt (xa_xid.h) last of all. Everybody sees the receipt if and only if the
+ *     branch is committed. At READ UNCOMMITTED it is visible earlier, and names the session that wrote it.
+ *   - XAER_NOTA never means success.
+ *   - After a failed statement the server would still accept XA PREPARE, so the driver itself votes no.
+ *
+ * A job waits in the pool (rm_pool.h) for a connection. Then its start() sends a request. replied() gets the
+ * results, and either sends again or gives the connection back. dropped() is called if the connection breaks,
+ * or if there is none. MariaDB manual: "XA Transactions", "Using the Non-blocking Library". */
+#ifndef ASSENT_RM_MARIADB_IMPL_H
+#define ASSENT_RM_MARIADB_IMPL_H
+
+#include <mysql.h>
+
+#include "libtx/shared/db/mariadb_errors.h"
+#include "libtx/shared/db/xa_xid.h"
+#include "libtx/shared/protocol/txid.h"
+#include "libtx/shared/util/buf.h"
+#include "participant/mariadb/rm_mariadb_settings.h"
+#include "participant/rm/rm_pool.h"
+
+enum {
+    MARIA_RESULTS = 10,            /* most statements in one request */
+    MARIA_WAIT_TIMEOUT_MS = 10000, /* how long a branch waits for a connection */
+    MARIA_PRUNE_MS = 60000,        /* time between two searches for old receipts */
+    MARIA_PRUNE_BATCH = 500,
+    MARIA_EVIDENCE = 5, /* number of statements in rm_mariadb_evidence_sql() */
+    MARIA_EVIDENCE_SIZE = 512,
+    MARIA_VERSION_MIN = 100600,
+};
+
+struct maria_conn;
+
+/* The result of one statement. */
+struct maria_result {
+    unsigned error; /* the server's error code; 0: success */
+    char text[TEXT_LIMIT + 1];
+    MYSQL_RES *rows; /* NULL if the statement returned no result set */
+    uint64_t affected;
+};
+
+/* The results of the last request, in order, up to the first statement that failed. They are cleared after
+ * replied(). */
+struct maria_reply {
+    unsigned n;
+    struct maria_result results[MARIA_RESULTS];
+};
+
+struct maria_job {
+    struct rm_job base;
+    void (*start)(struct maria_job *job, struct maria_conn *c);
+    void (*replied)(struct maria_job *job, struct maria_conn *c, const struct maria_reply *reply);
+    /* These receive the first result set of an application's statement: the column names, then each row. */
+    void (*columns)(struct maria_job *job, const MYSQL_FIELD *fields, unsigned n);
+    void (*row)(struct maria_job *job, const char *const *values, const unsigned long *lengths, unsigned n);
+};
+
+struct maria_rm {
+    struct rm_pool pool; /* must be first, because it is cast to this struct */
+    struct maria_settings settings;
+    bool pruning;
+    uint64_t prune_at_ms;
+    char user[MARIA_USER_SIZE]; /* the agent's user, as the process list shows it */
+};
+
+static inline struct maria_rm *maria_rm_of(struct rm *rm)
+{
+    return (struct maria_rm *)rm;
+}
+
+/* a connection: rm_mariadb_conn.c */
+
+/* The call of the client library that is under way; see rm_mariadb_io.c. */
+enum maria_op {
+    MARIA_NOTHING,
+    MARIA_CONNECT,
+    MARIA_RESET,
+    MARIA_QUERY,
+    MARIA_STORE,
+    MARIA_FETCH,
+    MARIA_NEXT,
+    MARIA_STMT_PREPARE,
+    MARIA_STMT_EXECUTE,
+    MARIA_STMT_FETCH,
+    MARIA_STMT_NEXT,
+    MARIA_STMT_CLOSE,
+};
+
+/* A request: first the session may be reset, then the agent's own statements follow, then the application's. */
+struct maria_request {
+    bool reset;
+    bool tolerant; /* continues after a statement that failed */
+    unsigned n_sql, next;
+    char *sql[MARIA_RESULTS]; /* the agent's own statements; the request owns the strings */
+    /* The application's statement, or NULL; borrowed until replied() or dropped(). */
+    const struct rm_statement *statement;
+    bool statement_sent;
+    unsigned sets; /* result sets that the statement has returned so far */
+};
+
+/* The memory of a prepared statement; see rm_mariadb_bind.c. */
+struct maria_bind {
+    MYSQL_BIND *binds;
+    unsigned long *lengths;
+    my_bool *nulls;
+    char **values, *memory; /* values[i] points into `memory` or to big[i], which owns its text */
+    char **big;
+    unsigned n;
+};
+
+/* A session's status counters since its start or last reset. */
+struct maria_counters {
+    uint64_t writes;  /* rows inserted, updated or deleted */
+    uint64_t xa_ends; /* XA END statements; a branch cannot end without one */
+};
+
+struct maria_conn {
+    struct rm_conn base; /* must be first, because it is cast to this struct */
+    struct maria_rm *rm;
+    MYSQL *my;             /* NULL while its host name is looked up */
+    struct maria_job *job; /* gets the results of the request in flight: the pool's job, or `own` */
+    struct maria_job own;  /* the job that opens or cleans the connection */
+    bool in_flight;
+    char why[TEXT_LIMIT + 1]; /* why the connection broke; "" if unknown */
+    bool cancelled;           /* KILL QUERY may still be on its way, and must not hit another job */
+    struct maria_request request;
+    enum maria_op op;
+    int status; /* the return value of the client library's last call */
+    my_bool flag;
+    MYSQL *connected;
+    /* The client library keeps pointers to these while it connects. */
+    char host[256], password[MARIA_USER_SIZE];
+    MYSQL_RES *rows; /* the rows that are being fetched */
+    MYSQL_ROW row;
+    MYSQL_STMT *stmt;
+    struct maria_bind bind;
+    struct maria_reply reply;
+    uint64_t thread;              /* the server's number for this session */
+    uint64_t stamp;               /* the value of MARIADB_STAMP */
+    uint64_t server_since;        /* when the server started, in its own unix time */
+    struct maria_counters before; /* the session's counters before the current branch began */
+    char gid[GID_SIZE];           /* the prepared branch that a parked connection holds */
+};
+
+/* These implement struct rm_pool_ops. */
+void rm_mariadb_conn_connect(struct rm_conn *conn);
+void rm_mariadb_conn_disconnect(struct rm_conn *conn, char why[TEXT_LIMIT + 1]);
+void rm_mariadb_conn_start(struct rm_conn *conn);
+
+/* Returns the job's connection to the pool. Set `clean` if the job has changed nothing in the session. */
+void rm_mariadb_conn_release(struct maria_conn *c, bool clean);
+/* Keeps the connection that has prepared `gid` out of use, until rm_mariadb_conn_unpark() takes it to finish
+ * that branch. */
+void rm_mariadb_conn_park(struct maria_conn *c, const char *gid);
+/* Starts the job on the connection that is parked for this gid. False: there is none. */
+bool rm_mariadb_conn_unpark(struct maria_rm *rm, const char *gid, struct maria_job *job);
+/* Asks the server, on another connection, to stop the present statement. */
+void rm_mariadb_conn_cancel(struct maria_conn *c);
+
+/* sending: rm_mariadb_io.c. If sending fails the connection breaks later, never from inside these functions. */
+
+/* Sends up to MARIA_RESULTS statements. They run one after the other, up to the first that fails, or all of
+ * them if `tolerant` is set. */
+void rm_mariadb_send(struct maria_conn *c, const char *const *sql, unsigned n, bool tolerant);
+/* Sends the application's statement, after one of the agent's own (NULL: none). The job gets its rows one by
+ * one. */
+void rm_mariadb_send_statement(struct maria_conn *c, const char *before, const struct rm_statement *s);
+/* Resets the session, and then sends the statements. */
+void rm_mariadb_send_reset(struct maria_conn *c, const char *const *sql, unsigned n);
+/* Begins to connect c->my with c->password. `host`: an address or a name; NULL: the local socket. */
+void rm_mariadb_io_connect(struct maria_conn *c, const char *host);
+/* Whether the session is in a transaction, according to the server's last answer. */
+bool rm_mariadb_io_in_transaction(const struct maria_conn *c);
+/* Frees what a request in flight holds, and closes the library's connection. */
+void rm_mariadb_io_release(struct maria_conn *c);
+
+/* Binds a prepared statement's parameters by their types. Strings are borrowed from `s`. TX_ESTATEMENT: the
+ * server has no type that holds a value. */
+int rm_mariadb_bind_values(struct maria_bind *b, const struct rm_statement *s, struct tx_error *e);
+/* Binds a prepared statement's result columns, which are fetched as strings. */
+void rm_mariadb_bind_columns(struct maria_bind *b, unsigned n);
+/* Returns the row that was just fetched, borrowed until the next one. NULL: the statement has an error. */
+const char *const *rm_mariadb_bind_row(struct maria_bind *b, MYSQL_STMT *stmt);
+void rm_mariadb_bind_release(struct maria_bind *b);
+
+/* the session: rm_mariadb_session.c */
+
+/* Checks the settings and privileges of a new session. Ends with rm_conn_ready() or rm_conn_lost(). */
+void rm_mariadb_session_begin(struct maria_conn *c);
+/* SQL that gives a session the agent's own settings. */
+#define MARIA_SESSION_SQL "SET autocommit = 1, NAMES utf8mb4"
+/* SQL that reads a session's counters; rm_mariadb_counters() takes the answer. Internal temporary tables have
+ * counters of their own. An application's temporary tables count here, so a branch that wrote only to those is
+ * prepared like any other. */
+#define MARIA_COUNTERS_SQL                       \
+    "SHOW SESSION STATUS WHERE Variable_name IN" \
+    " ('Com_xa_end', 'Handler_delete', 'Handler_update', 'Handler_write')"
+bool rm_mariadb_counters(const struct maria_reply *reply, unsigned i, struct maria_counters *n);
+
+/* questions that take one round trip: rm_mariadb_question.c */
+
+struct maria_question {
+    unsigned n_sql;
+    const char *sql[2];
+    /* Calls `done` with the answer. If the reply contains none, returns false instead. */
+    bool (*answer)(const struct maria_conn *c, const struct maria_reply *reply, rm_text_cb done, void *arg);
+    bool changes_session; /* by a write, for example, which advances the session's counters */
+};
+
+/* Sends the question ahead of waiting jobs. `question` must be static. */
+void rm_mariadb_ask(struct rm *rm, const struct maria_question *question, rm_text_cb done, void *arg);
+
+/* small helpers: rm_mariadb_result.c */
+
+/* Writes "code: message". `r` may be NULL. */
+void rm_mariadb_error_text(const struct maria_result *r, char *out, size_t size);
+/* A value in the first row of the reply's i-th statement. NULL: it is null, or there is no row or no such
+ * result. */
+const char *rm_mariadb_value(const struct maria_reply *reply, unsigned i, unsigned column);
+/* Like rm_mariadb_value(), but returns "" instead of NULL. */
+const char *rm_mariadb_text(const struct maria_reply *reply, unsigned i, unsigned column);
+bool rm_mariadb_is_true(const struct maria_reply *reply, unsigned i, unsigned column);
+/* Whether all `n` statements were executed. */
+bool rm_mariadb_all_done(const struct maria_reply *reply, unsigned n);
+/* The first result that failed, or NULL. */
+const struct maria_result *rm_mariadb_failure(const struct maria_reply *reply);
+/* Finds the next row of XA RECOVER that is a branch of Assent. False: there is none. */
+bool rm_mariadb_next_gid(MYSQL_RES *rows, char gid[GID_SIZE]);
+/* Whether the reply's i-th statement, an XA RECOVER, lists this gid. */
+bool rm_mariadb_listed(const struct maria_reply *reply, unsigned i, const char *gid);
+/* These convert a gid to the SQL for its xid, and for its receipt's key. They abort if the gid is invalid. */
+void rm_mariadb_xid(const char *gid, char xid[XA_XID_SQL_SIZE]);
+void rm_mariadb_key(const char *gid, char key[XA_KEY_SQL_SIZE]);
+
+/* evidence: rm_mariadb_evidence.c */
+
+/* What the server knows of a branch. */
+struct maria_evidence {
+    bool listed;     /* XA RECOVER lists the branch */
+    bool written;    /* the branch's receipt row exists, committed or not */
+    bool committed;  /* the branch's receipt row is committed */
+    bool connected;  /* the session that wrote the receipt still exists */
+    bool own;        /* the session that wrote the receipt belongs to the agent's user */
+    uint64_t thread; /* id of the session that wrote the receipt; 0: not known */
+};
+
+/* A pause between the end of a session and XA COMMIT or XA ROLLBACK of the branch that it prepared. After a
+ * session has left the process list, the server needs a moment to detach its branch. With this pause none of
+ * 20,000 branches was lost; without it, 8 of 40,000 were. */
+#define MARIA_PAUSE_SQL "DO SLEEP(0.02)"
+
+struct maria_evidence_sql {
+    char receipt[MARIA_EVIDENCE_SIZE], committed[MARIA_EVIDENCE_SIZE];
+    const char *sql[MARIA_EVIDENCE];
+};
+
+/* Builds the statements that fill a struct maria_evidence. Their order guarantees that a branch that is not
+ * listed and has no receipt does not exist. The caller may skip the first one, XA RECOVER, which is slow if
+ * many branches are prepared; then `listed` is unknown. `key` is the receipt's key from xa_xid_key(). */
+void rm_mariadb_evidence_sql(struct maria_evidence_sql *q, const char *key);
+/* Reads the results of the statements from rm_mariadb_evidence_sql(); `last` is the index of the final one.
+ * Pass NULL as `gid` if XA RECOVER was left out. Returns false if a statement has failed. */
+bool rm_mariadb_evidence(const struct maria_conn *c, const struct maria_reply *reply, unsigned last,
+                         const char *gid, struct maria_evidence *v);
+
+/* large rows: rm_mariadb_flood.c */
+
+/* Limits what the library reads into memory. Must be called before it connects. */
+void rm_mariadb_flood_limit(MYSQL *my);
+/* Whether the connection broke because a row exceeded the size set by rm_mariadb_flood_limit(). */
+bool rm_mariadb_flood_row_too_large(const struct maria_conn *c);
+/* Whether the client library's buffer has grown for a large row. Only closing the connection frees it. */
+bool rm_mariadb_flood_has_large_buffer(const struct maria_conn *c);
+/* Whether the agent is too short of memory to go on reading a result of this size. */
+bool rm_mariadb_flood_fills_memory(struct maria_conn *c, size_t bytes);
+
+/* The operations of struct rm_ops */
+
+struct rm_work *rm_mariadb_work_begin(struct rm *rm, const char *gid, void (*lost)(void *arg, const char *why),
+                                      void *arg);
+int rm_mariadb_work_exec(struct rm_work *work, const struct rm_statement *s, rm_rows_cb done, void *arg,
+                         struct tx_error *e);
+void rm_mariadb_work_prepare(struct rm_work *work, const char *gid, rm_answer_cb done, void *arg);
+void rm_mariadb_work_prove(struct rm_work *work, rm_answer_cb done, void *arg);
+void rm_mariadb_work_one_phase(struct rm_work *work, rm_answer_cb done, void *arg);
+void rm_mariadb_work_abandon(struct rm_work *work, rm_answer_cb done, void *arg);
+void rm_mariadb_work_end(struct rm_work *work);
+/* Returns the id of the work's session, or 0 if it never had one. Also stores the server's start time. */
+uint64_t rm_mariadb_work_thread(const struct rm_work *work, uint64_t *server_since);
+
+void rm_mariadb_look(struct rm *rm, const struct rm_look *l, rm_answer_cb done, void *arg);
+void rm_mariadb_commit(struct rm *rm, const struct rm_finish *f, rm_answer_cb done, void *arg);
+void rm_mariadb_rollback(struct rm *rm, const struct rm_finish *f, rm_answer_cb done, void *arg);
+void rm_mariadb_status(struct rm *rm, const char *proof, rm_answer_cb done, void *arg);
+
+void rm_mariadb_list(struct rm *rm, const char *prefix, const char *after, unsigned limit, rm_list_cb done,
+                     void *arg);
+void rm_mariadb_committed(struct rm *rm, const struct txid *id, rm_list_cb done, void *arg);
+enum {
+    MARIA_TOKEN_SIZE = 8,
+    MARIA_RECEIPT_SIZE = 2 * MARIA_TOKEN_SIZE + XA_KEY_SQL_SIZE,
+    MARIA_RECEIPT_SQL_SIZE = 256, /* size of the SQL that inserts a receipt, without the key */
+};
+/* For a one-phase commit, adds a random suffix to `key` and builds the SQL that writes the receipt. After a
+ * restart of the agent, a duplicate request can begin another branch of the same name. The suffix keeps their
+ * receipts apart. */
+void rm_mariadb_receipt_one_phase(char key[MARIA_RECEIPT_SIZE], char *sql, size_t size);
+/* Reads the key (as SQL) and the time of the receipt that this proof names. If it names none, the key is the
+ * SQL value NULL, which matches no receipt, and the time is 0. */
+void rm_mariadb_receipt_parse(const char *proof, char key[PROOF_LIMIT], uint64_t *at);
+/* Writes the xid (as SQL) of the branch that wrote the receipt with this key; "": the key is not from a commit
+ * in one phase. */
+void rm_mariadb_receipt_xid(const char *key, char xid[XA_XID_SQL_SIZE]);
+
+/* Deletes a batch of old receipts, if it is time. If there are more, the next batch follows soon. */
+void rm_mariadb_prune(struct rm_pool *pool);
+
+void rm_mariadb_inspect(struct rm *rm, const char *gid, rm_json_cb done, void *arg);
+void rm_mariadb_diagnose(struct rm *rm, const char *prefix, rm_json_cb done, void *arg);
+void rm_mariadb_waits(struct rm *rm, rm_json_cb done, void *arg);
+void rm_mariadb_test(struct rm *rm, const char *gid, rm_json_cb done, void *arg);
+
+void rm_mariadb_lineage(struct rm *rm, const struct rm_lineage *question, rm_lineage_cb done, void *arg);
+void rm_mariadb_identify(struct rm *rm, rm_text_cb done, void *arg);
+
+#endif

@@ -1,0 +1,531 @@
+/* rm_mariadb_io: sends requests on a MariaDB connection, and reads the answers; see rm_mariadb_impl.h. Only
+ * this file calls those functions of the client library that wait.
+ *
+ * Each has a _start and a _cont form, which return the events to wait for. A request is a chain of such calls:
+ *
+ *   RESET ─▶ QUERY ─▶ STORE ─▶ QUERY … one for each of the agent's own statements, whose rows are kept
+ *   QUERY ─▶ FETCH … ─▶ NEXT …        the application's statement without values: the job gets row by row
+ *   STMT_PREPARE ─▶ STMT_EXECUTE ─▶ STMT_FETCH … ─▶ STMT_CLOSE     the same with values
+ *
+ * A request begins when the socket can be written, and so never from inside the call that sends it. */
+#include <assert.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/socket.h>
+
+#include "libtx/shared/util/memory.h"
+#include "participant/mariadb/rm_mariadb_impl.h"
+
+/* the library's calls */
+
+static const char *io_sql(const struct maria_conn *c)
+{
+    return c->request.statement_sent ? c->request.statement->text : c->request.sql[c->request.next];
+}
+
+static int io_start(struct maria_conn *c, enum maria_op op)
+{
+    c->op = op;
+    switch (op) {
+    case MARIA_RESET:
+        return mysql_reset_connection_start(&c->status, c->my);
+    case MARIA_QUERY:
+        return mysql_real_query_start(&c->status, c->my, io_sql(c), strlen(io_sql(c)));
+    case MARIA_STORE:
+        return mysql_store_result_start(&c->rows, c->my);
+    case MARIA_FETCH:
+        return mysql_fetch_row_start(&c->row, c->rows);
+    case MARIA_NEXT:
+        return mysql_next_result_start(&c->status, c->my);
+    case MARIA_STMT_PREPARE:
+        return mysql_stmt_prepare_start(&c->status, c->stmt, io_sql(c), strlen(io_sql(c)));
+    case MARIA_STMT_EXECUTE:
+        return mysql_stmt_execute_start(&c->status, c->stmt);
+    case MARIA_STMT_FETCH:
+        return mysql_stmt_fetch_start(&c->status, c->stmt);
+    case MARIA_STMT_NEXT:
+        return mysql_stmt_next_result_start(&c->status, c->stmt);
+    case MARIA_STMT_CLOSE:
+        return mysql_stmt_close_start(&c->flag, c->stmt);
+    case MARIA_CONNECT: /* begun by rm_mariadb_io_connect() */
+    case MARIA_NOTHING:
+        break;
+    }
+    assert(false && "begun");
+    return 0;
+}
+
+static int io_continue(struct maria_conn *c, int ready)
+{
+    switch (c->op) {
+    case MARIA_CONNECT:
+        return mysql_real_connect_cont(&c->connected, c->my, ready);
+    case MARIA_RESET:
+        return mysql_reset_connection_cont(&c->status, c->my, ready);
+    case MARIA_QUERY:
+        return mysql_real_query_cont(&c->status, c->my, ready);
+    case MARIA_STORE:
+        return mysql_store_result_cont(&c->rows, c->my, ready);
+    case MARIA_FETCH:
+        return mysql_fetch_row_cont(&c->row, c->rows, ready);
+    case MARIA_NEXT:
+        return mysql_next_result_cont(&c->status, c->my, ready);
+    case MARIA_STMT_PREPARE:
+        return mysql_stmt_prepare_cont(&c->status, c->stmt, ready);
+    case MARIA_STMT_EXECUTE:
+        return mysql_stmt_execute_cont(&c->status, c->stmt, ready);
+    case MARIA_STMT_FETCH:
+        return mysql_stmt_fetch_cont(&c->status, c->stmt, ready);
+    case MARIA_STMT_NEXT:
+        return mysql_stmt_next_result_cont(&c->status, c->stmt, ready);
+    case MARIA_STMT_CLOSE:
+        return mysql_stmt_close_cont(&c->flag, c->stmt, ready);
+    case MARIA_NOTHING:
+        break;
+    }
+    assert(false && "continued");
+    return 0;
+}
+
+/* Reading results */
+
+static struct maria_result *io_result(struct maria_conn *c)
+{
+    assert(c->reply.n > 0);
+    return &c->reply.results[c->reply.n - 1];
+}
+
+/* Notes the error of the present statement. If the session is gone, marks the connection as broken. */
+static void io_error(struct maria_conn *c, unsigned error, const char *text)
+{
+    struct maria_result *r = io_result(c);
+
+    r->error = error;
+    snprintf(r->text, sizeof r->text, "%s", text);
+    c->base.broken = c->base.broken || mariadb_ends_session(error) || rm_mariadb_flood_row_too_large(c);
+}
+
+static void io_query_error(struct maria_conn *c)
+{
+    io_error(c, mysql_errno(c->my), mysql_error(c->my));
+}
+
+/* Notes a prepared statement's error. During a fetch, the library records errors only on the connection. */
+static void io_stmt_error(struct maria_conn *c)
+{
+    if (mysql_stmt_errno(c->stmt) != 0)
+        io_error(c, mysql_stmt_errno(c->stmt), mysql_stmt_error(c->stmt));
+    else
+        io_query_error(c);
+}
+
+bool rm_mariadb_io_in_transaction(const struct maria_conn *c)
+{
+    unsigned status = 0;
+
+    return mariadb_get_infov(c->my, MARIADB_CONNECTION_SERVER_STATUS, &status) == 0 &&
+           (status & SERVER_STATUS_IN_TRANS) != 0;
+}
+
+static bool io_failed(struct maria_conn *c)
+{
+    return c->reply.n > 0 && io_result(c)->error != 0;
+}
+
+/* The steps of a request. Each returns the next library call to make, or MARIA_NOTHING if the request is
+ * done. */
+
+static enum maria_op io_next_statement(struct maria_conn *c)
+{
+    struct maria_request *q = &c->request;
+
+    if (io_failed(c) && !q->tolerant)
+        return MARIA_NOTHING;
+    if (q->next < q->n_sql) {
+        memset(&c->reply.results[c->reply.n++], 0, sizeof *c->reply.results);
+        return MARIA_QUERY;
+    }
+    if (q->statement == NULL || q->statement_sent)
+        return MARIA_NOTHING;
+    q->statement_sent = true;
+    memset(&c->reply.results[c->reply.n++], 0, sizeof *c->reply.results);
+    if (q->statement->n_values == 0)
+        return MARIA_QUERY;
+    c->stmt = mysql_stmt_init(c->my);
+    if (c->stmt == NULL)
+        memory_exhausted("a statement");
+    return MARIA_STMT_PREPARE;
+}
+
+/* Frees the agent's own statement that has just ended, and moves on to the next statement. */
+static enum maria_op io_own_done(struct maria_conn *c)
+{
+    free(c->request.sql[c->request.next]);
+    c->request.sql[c->request.next++] = NULL;
+    return io_next_statement(c);
+}
+
+/* A procedure can return several result sets. The job gets the first one, and the others are dropped. */
+static void io_columns(struct maria_conn *c, const MYSQL_FIELD *fields, unsigned n)
+{
+    if (c->request.sets++ == 0)
+        c->job->columns(c->job, fields, n);
+}
+
+static enum maria_op io_more(struct maria_conn *c)
+{
+    return !io_failed(c) && mysql_more_results(c->my) ? MARIA_NEXT : MARIA_NOTHING;
+}
+
+/* Begins to read the next result of the application's statement: its rows, or the number of affected rows. */
+static enum maria_op io_executed(struct maria_conn *c)
+{
+    unsigned n = mysql_field_count(c->my);
+
+    if (n == 0) {
+        io_result(c)->affected += mysql_affected_rows(c->my);
+        return io_more(c);
+    }
+    c->rows = mysql_use_result(c->my);
+    if (c->rows == NULL) {
+        io_query_error(c);
+        return MARIA_NOTHING;
+    }
+    io_columns(c, mysql_fetch_fields(c->rows), n);
+    return MARIA_FETCH;
+}
+
+static enum maria_op io_queried(struct maria_conn *c)
+{
+    if (c->status != 0)
+        io_query_error(c);
+    if (c->request.statement_sent)
+        return c->status != 0 ? MARIA_NOTHING : io_executed(c);
+    if (c->status == 0 && mysql_field_count(c->my) > 0)
+        return MARIA_STORE;
+    if (c->status == 0)
+        io_result(c)->affected = mysql_affected_rows(c->my);
+    return io_own_done(c);
+}
+
+static enum maria_op io_stored(struct maria_conn *c)
+{
+    if (c->rows == NULL)
+        io_query_error(c);
+    io_result(c)->rows = c->rows;
+    c->rows = NULL;
+    /* If the agent calls a procedure, a status follows the rows. */
+    return io_more(c) == MARIA_NEXT ? MARIA_NEXT : io_own_done(c);
+}
+
+static enum maria_op io_fetched(struct maria_conn *c)
+{
+    if (c->row != NULL) {
+        if (c->request.sets == 1)
+            c->job->row(c->job, (const char *const *)c->row, mysql_fetch_lengths(c->rows),
+                        mysql_num_fields(c->rows));
+        return MARIA_FETCH;
+    }
+    if (mysql_errno(c->my) != 0)
+        io_query_error(c);
+    mysql_free_result(c->rows);
+    c->rows = NULL;
+    return io_more(c);
+}
+
+/* Takes a result of a prepared statement. */
+static enum maria_op io_stmt_result(struct maria_conn *c)
+{
+    MYSQL_RES *names = mysql_stmt_result_metadata(c->stmt);
+
+    if (names == NULL) {
+        io_result(c)->affected += mysql_stmt_affected_rows(c->stmt);
+        return mysql_stmt_more_results(c->stmt) ? MARIA_STMT_NEXT : MARIA_STMT_CLOSE;
+    }
+    io_columns(c, mysql_fetch_fields(names), mysql_num_fields(names));
+    rm_mariadb_bind_columns(&c->bind, mysql_num_fields(names));
+    mysql_free_result(names);
+    if (mysql_stmt_bind_result(c->stmt, c->bind.binds) != 0) {
+        io_stmt_error(c);
+        return MARIA_STMT_CLOSE;
+    }
+    return MARIA_STMT_FETCH;
+}
+
+static enum maria_op io_stmt_prepared(struct maria_conn *c)
+{
+    const struct rm_statement *s = c->request.statement;
+    unsigned long wanted = mysql_stmt_param_count(c->stmt);
+    struct tx_error e;
+    char text[128];
+
+    if (c->status != 0) {
+        io_stmt_error(c);
+        return MARIA_STMT_CLOSE;
+    }
+    if (wanted != (unsigned long)s->n_values) {
+        snprintf(text, sizeof text, "the statement has %lu placeholders (?), and %d values came with it",
+                 wanted, s->n_values);
+        io_error(c, MARIADB_WRONG_ARGUMENTS, text);
+        return MARIA_STMT_CLOSE;
+    }
+    if (rm_mariadb_bind_values(&c->bind, s, &e) != TX_OK) {
+        io_error(c, MARIADB_WRONG_ARGUMENTS, e.msg);
+        return MARIA_STMT_CLOSE;
+    }
+    if (mysql_stmt_bind_param(c->stmt, c->bind.binds) == 0)
+        return MARIA_STMT_EXECUTE;
+    io_stmt_error(c);
+    return MARIA_STMT_CLOSE;
+}
+
+static enum maria_op io_stmt_fetched(struct maria_conn *c)
+{
+    const char *const *row;
+
+    if (c->status == MYSQL_NO_DATA)
+        return mysql_stmt_more_results(c->stmt) ? MARIA_STMT_NEXT : MARIA_STMT_CLOSE;
+    if (c->status != 0 && c->status != MYSQL_DATA_TRUNCATED) {
+        io_stmt_error(c);
+        return MARIA_STMT_CLOSE;
+    }
+    row = rm_mariadb_bind_row(&c->bind, c->stmt);
+    if (row == NULL) {
+        io_stmt_error(c);
+        return MARIA_STMT_CLOSE;
+    }
+    if (c->request.sets == 1)
+        c->job->row(c->job, row, c->bind.lengths, c->bind.n);
+    return MARIA_STMT_FETCH;
+}
+
+/* Handles the result of the library call that has just ended, and returns the next call to make. */
+static enum maria_op io_ended(struct maria_conn *c)
+{
+    switch (c->op) {
+    case MARIA_CONNECT:
+        explicit_bzero(c->password, sizeof c->password);
+        c->base.broken = c->connected == NULL;
+        return MARIA_NOTHING;
+    case MARIA_RESET:
+        c->base.broken = c->status != 0;
+        return c->base.broken ? MARIA_NOTHING : io_next_statement(c);
+    case MARIA_QUERY:
+        return io_queried(c);
+    case MARIA_STORE:
+        return io_stored(c);
+    case MARIA_FETCH:
+        return io_fetched(c);
+    case MARIA_NEXT:
+        if (c->status > 0)
+            io_query_error(c);
+        if (!c->request.statement_sent)
+            return io_own_done(c);
+        return c->status != 0 ? MARIA_NOTHING : io_executed(c);
+    case MARIA_STMT_PREPARE:
+        return io_stmt_prepared(c);
+    case MARIA_STMT_EXECUTE:
+    case MARIA_STMT_NEXT:
+        if (c->status == 0)
+            return io_stmt_result(c);
+        io_stmt_error(c);
+        return MARIA_STMT_CLOSE;
+    case MARIA_STMT_FETCH:
+        return io_stmt_fetched(c);
+    case MARIA_STMT_CLOSE:
+        c->stmt = NULL;
+        return MARIA_NOTHING;
+    case MARIA_NOTHING:
+        break;
+    }
+    assert(false && "ended");
+    return MARIA_NOTHING;
+}
+
+/* Running a request's steps on the event loop */
+
+static void io_ready(uv_poll_t *handle, int status, int events);
+
+/* Watches the socket for the MYSQL_WAIT_* events in `status`. */
+static bool io_watch(struct maria_conn *c, int status)
+{
+    int events = ((status & MYSQL_WAIT_READ) != 0 ? UV_READABLE : 0) |
+                 ((status & MYSQL_WAIT_WRITE) != 0 ? UV_WRITABLE : 0);
+
+    return rm_socket_watch(&c->base, (int)mysql_get_socket(c->my), events, io_ready);
+}
+
+static void io_free_results(struct maria_reply *reply)
+{
+    for (unsigned i = 0; i < reply->n; i++)
+        mysql_free_result(reply->results[i].rows);
+    reply->n = 0;
+}
+
+static void io_free_request(struct maria_conn *c)
+{
+    for (unsigned i = 0; i < c->request.n_sql; i++)
+        free(c->request.sql[i]);
+    memset(&c->request, 0, sizeof c->request);
+    rm_mariadb_bind_release(&c->bind);
+}
+
+/* Passes the complete reply to the job's replied(), which may send again, release the connection or close
+ * it. */
+static void io_complete(struct maria_conn *c)
+{
+    struct maria_reply reply = c->reply;
+
+    c->reply.n = 0;
+    c->in_flight = false;
+    c->op = MARIA_NOTHING;
+    io_free_request(c);
+    if (!io_watch(c, MYSQL_WAIT_READ))
+        rm_conn_lost(&c->base, "cannot watch its socket");
+    else
+        c->job->replied(c->job, c, &reply);
+    io_free_results(&reply);
+}
+
+static void io_broken(struct maria_conn *c)
+{
+    char text[TEXT_LIMIT + 1];
+
+    if (rm_mariadb_flood_row_too_large(c)) {
+        rm_conn_close(&c->base, TX_ETOOBIG, RM_LARGE_ROW_TEXT);
+        return;
+    }
+    snprintf(text, sizeof text, "%s%s", mysql_errno(c->my) != 0 ? mysql_error(c->my) : "connection lost",
+             mysql_errno(c->my) == MARIADB_DENIED && rm_mariadb_settings_has_trailing_blank(&c->rm->settings)
+                 ? "; the password in its passfile ends with a blank"
+                 : "");
+    rm_conn_lost(&c->base, text);
+}
+
+static bool io_fetches(const struct maria_conn *c)
+{
+    return c->op == MARIA_FETCH || c->op == MARIA_STMT_FETCH;
+}
+
+/* Runs the request until it ends or must wait. `status` has the MYSQL_WAIT_* events that the present call waits
+ * for, or is 0 if that call has ended. */
+static void io_advance(struct maria_conn *c, int status)
+{
+    enum maria_op next;
+
+    while (status == 0) {
+        next = io_ended(c);
+        if (c->base.broken) {
+            io_broken(c);
+            return;
+        }
+        if (next == MARIA_NOTHING) {
+            io_complete(c);
+            return;
+        }
+        status = io_start(c, next);
+    }
+    if (io_fetches(c) && rm_mariadb_flood_fills_memory(c, c->my->net.max_packet))
+        rm_conn_close(&c->base, TX_ETOOBIG, RM_MEMORY_TEXT);
+    else if (!io_watch(c, status))
+        rm_conn_lost(&c->base, "cannot watch its socket");
+}
+
+static enum maria_op io_first(struct maria_conn *c)
+{
+    return c->request.reset ? MARIA_RESET : io_next_statement(c);
+}
+
+/* Continues the request when its socket is ready. A socket error is left for the client library to report. */
+static void io_ready(uv_poll_t *handle, int status, int events)
+{
+    struct maria_conn *c = handle->data;
+    int ready = (status != 0 || (events & UV_READABLE) != 0 ? MYSQL_WAIT_READ : 0) |
+                (status != 0 || (events & UV_WRITABLE) != 0 ? MYSQL_WAIT_WRITE : 0);
+
+    if (c->op == MARIA_CONNECT)
+        rm_socket_pause(&c->base);
+    if (!c->in_flight)
+        rm_conn_lost(&c->base, "the server closed the connection");
+    else if (c->op == MARIA_CONNECT && c->connected != NULL) /* connected without waiting */
+        io_advance(c, 0);
+    else if (c->op != MARIA_NOTHING)
+        io_advance(c, io_continue(c, ready));
+    else
+        io_advance(c, io_start(c, io_first(c)));
+}
+
+/* Sending requests */
+
+static void io_send(struct maria_conn *c, const char *const *sql, unsigned n)
+{
+    assert(!c->in_flight && n <= MARIA_RESULTS);
+    c->in_flight = true;
+    c->request.n_sql = n;
+    for (unsigned i = 0; i < n; i++) {
+        c->request.sql[i] = strdup(sql[i]);
+        if (c->request.sql[i] == NULL)
+            memory_exhausted("a statement");
+    }
+    if (!io_watch(c, MYSQL_WAIT_WRITE))
+        rm_conn_break(&c->base);
+}
+
+void rm_mariadb_send(struct maria_conn *c, const char *const *sql, unsigned n, bool tolerant)
+{
+    c->request = (struct maria_request){.tolerant = tolerant};
+    io_send(c, sql, n);
+}
+
+void rm_mariadb_send_statement(struct maria_conn *c, const char *before, const struct rm_statement *s)
+{
+    c->request = (struct maria_request){.statement = s};
+    io_send(c, &before, before == NULL ? 0 : 1);
+}
+
+void rm_mariadb_send_reset(struct maria_conn *c, const char *const *sql, unsigned n)
+{
+    c->request = (struct maria_request){.reset = true};
+    io_send(c, sql, n);
+}
+
+/* connecting and closing */
+
+void rm_mariadb_io_connect(struct maria_conn *c, const char *host)
+{
+    const struct maria_settings *s = &c->rm->settings;
+    int status;
+
+    snprintf(c->host, sizeof c->host, "%s", host == NULL ? "" : host);
+    c->in_flight = true;
+    c->op = MARIA_CONNECT;
+    status = mysql_real_connect_start(&c->connected, c->my, host == NULL ? NULL : c->host, s->user, c->password,
+                                      s->dbname, s->port, s->unix_socket, 0);
+    if (status == 0 && c->connected == NULL)
+        snprintf(c->why, sizeof c->why, "%s", mysql_error(c->my));
+    else if (io_watch(c, status == 0 ? MYSQL_WAIT_WRITE : status))
+        return;
+    rm_conn_break(&c->base);
+}
+
+/* Shuts the socket down and detaches unread rows before closing, or the library would first read all that the
+ * server still sends. A prepared branch stays prepared; the server rolls back any other. */
+void rm_mariadb_io_release(struct maria_conn *c)
+{
+    int fd;
+
+    io_free_results(&c->reply);
+    io_free_request(c);
+    if (c->my == NULL)
+        return;
+    fd = (int)mysql_get_socket(c->my);
+    if (fd >= 0)
+        shutdown(fd, SHUT_RDWR);
+    if (c->rows != NULL)
+        c->rows->handle = NULL;
+    mysql_free_result(c->rows);
+    mysql_close(c->my);
+    if (c->stmt != NULL)
+        mysql_stmt_close(c->stmt);
+}

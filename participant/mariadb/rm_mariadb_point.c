@@ -1,0 +1,136 @@
+/* rm_mariadb_point: see rm_mariadb_point.h. */
+#include "participant/mariadb/rm_mariadb_point.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "libtx/shared/util/utf8.h"
+#include "participant/mariadb/rm_mariadb_impl.h"
+#include "participant/rm/rm_report.h"
+
+/* The statements of a position, and the columns of each. */
+enum { POSITION_SERVER, POSITION_FILTERS };
+enum { SERVER_HAS_LOG, SERVER_GTID, SERVER_DATABASE };
+enum { FILTERS_DO = 2, FILTERS_IGNORE };
+
+/* The procedure runs SHOW MASTER STATUS, whose privilege would also let the agent read the whole log. */
+#define POSITION_SQL                                                                     \
+    {                                                                                    \
+        "SELECT @@log_bin, @@gtid_binlog_pos, DATABASE()", "CALL assent.binlog_status()" \
+    }
+
+#define FILTER_REMEDY "; remove that option and restart the server, then take a new backup"
+
+/* Returns whether a change of the receipts reaches the binary log. It leaves no row behind. */
+static const char probe_sql[] =
+    "BEGIN NOT ATOMIC DECLARE earlier TEXT DEFAULT @@last_gtid;"
+    " DECLARE EXIT HANDLER FOR SQLEXCEPTION BEGIN ROLLBACK AND NO CHAIN NO RELEASE; RESIGNAL; END;"
+    " START TRANSACTION; INSERT INTO assent.receipt (gid, thread) VALUES (CONCAT('probe ', CONNECTION_ID()), "
+    "0);"
+    " DELETE FROM assent.receipt WHERE gid = CAST(CONCAT('probe ', CONNECTION_ID()) AS BINARY);"
+    " COMMIT AND NO CHAIN NO RELEASE; SELECT @@last_gtid <> earlier; END";
+
+static bool list_has(const char *list, const char *name)
+{
+    size_t n = strlen(name);
+
+    for (const char *at = list; (at = strstr(at, name)) != NULL; at++) {
+        if ((at == list || at[-1] == ',') && (at[n] == ',' || at[n] == '\0'))
+            return true;
+    }
+    return false;
+}
+
+/* Returns whether a replay could lack the resource's rows or the receipts, and writes why. If binlog_do_db is
+ * set, the server disregards binlog_ignore_db. */
+static bool log_is_incomplete(const struct maria_reply *reply, char why[TEXT_LIMIT + 1])
+{
+    const char *only = rm_mariadb_text(reply, POSITION_FILTERS, FILTERS_DO);
+    const char *ignored = rm_mariadb_text(reply, POSITION_FILTERS, FILTERS_IGNORE);
+    const char *option = *only != '\0' ? "binlog_do_db" : "binlog_ignore_db";
+    const char *const needed[] = {rm_mariadb_text(reply, POSITION_SERVER, SERVER_DATABASE), "assent"};
+
+    *why = '\0';
+    if (!rm_mariadb_is_true(reply, POSITION_SERVER, SERVER_HAS_LOG))
+        strcpy(why, "the binary log is off; set log_bin and sync_binlog = 1, and restart the server");
+    for (size_t i = 0; i < 2 && *why == '\0' && (*only != '\0' || *ignored != '\0'); i++) {
+        if (*needed[i] == '\0')
+            snprintf(why, TEXT_LIMIT + 1,
+                     "%s may keep its rows out of the binary log; add dbname to the resource's settings",
+                     option);
+        else if (*only != '\0' ? !list_has(only, needed[i]) : list_has(ignored, needed[i]))
+            utf8_format(why, TEXT_LIMIT + 1, "%s keeps the database %.64s out of the binary log" FILTER_REMEDY,
+                        option, needed[i]);
+    }
+    return *why != '\0';
+}
+
+static bool mark_answer(const struct maria_conn *c, const struct maria_reply *reply, rm_json_cb done, void *arg)
+{
+    char error[TEXT_LIMIT + 1], warning[2 * TEXT_LIMIT];
+    cJSON *o;
+
+    (void)c;
+    if (rm_mariadb_value(reply, POSITION_SERVER, SERVER_GTID) == NULL)
+        return false;
+    if (log_is_incomplete(reply, error)) {
+        done(arg, NULL, error);
+        return true;
+    }
+    o = cJSON_CreateObject();
+    cJSON_AddStringToObject(o, "gtid", rm_mariadb_text(reply, POSITION_SERVER, SERVER_GTID));
+    if (rm_mariadb_failure(reply) != NULL) {
+        rm_mariadb_error_text(rm_mariadb_failure(reply), error, sizeof error);
+        snprintf(warning, sizeof warning,
+                 "the agent cannot check whether binlog_do_db or binlog_ignore_db filters the binary log (%s); "
+                 "run sql/setup-mariadb.sql again",
+                 error);
+        cJSON_AddStringToObject(o, "warning", warning);
+    }
+    rm_report_send(o, "the agent is out of memory", done, arg);
+    return true;
+}
+
+static bool probe_answer(const struct maria_conn *c, const struct maria_reply *reply, rm_json_cb done,
+                         void *arg)
+{
+    (void)c;
+    if (rm_mariadb_value(reply, 0, 0) == NULL)
+        return false;
+    if (rm_mariadb_is_true(reply, 0, 0))
+        done(arg, "{}", NULL);
+    else
+        done(arg, NULL,
+             "binlog_do_db keeps the receipts out of the binary log, because it takes one name and no list; "
+             "remove that option and restart the server, then take a new backup");
+    return true;
+}
+
+/* The server shows `binlog_do_db = bank,assent` like two options, but takes it for one name and logs neither
+ * database. Only a write shows the difference. */
+static bool check_answer(const struct maria_conn *c, const struct maria_reply *reply, rm_json_cb done,
+                         void *arg)
+{
+    static const struct maria_question probe = {
+        .n_sql = 1, .sql = {probe_sql}, .answer = probe_answer, .changes_session = true};
+    char why[TEXT_LIMIT + 1];
+
+    if (*rm_mariadb_text(reply, POSITION_FILTERS, FILTERS_DO) == '\0' || log_is_incomplete(reply, why))
+        return mark_answer(c, reply, done, arg);
+    rm_mariadb_ask((struct rm *)c->rm, &probe, done, arg);
+    return true;
+}
+
+void rm_mariadb_point(struct rm *rm, enum point_step step, const char *target, rm_json_cb done, void *arg)
+{
+    static const struct maria_question check = {.n_sql = 2, .sql = POSITION_SQL, .answer = check_answer};
+    static const struct maria_question mark = {.n_sql = 2, .sql = POSITION_SQL, .answer = mark_answer};
+
+    (void)target;
+    if (step != POINT_CHECK && step != POINT_MARK) {
+        done(arg, NULL,
+             "MariaDB cannot pass a snapshot to another program; use a restore point, or tx_snapshot_open()");
+        return;
+    }
+    rm_mariadb_ask(rm, step == POINT_CHECK ? &check : &mark, done, arg);
+}

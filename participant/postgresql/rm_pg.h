@@ -1,0 +1,422 @@
+/* rm_pg: PostgreSQL (13 or later) as a resource manager. This header declares what these files share:
+ *
+ *   rm_pg.c            the table of operations, opening and closing
+ *   rm_pg_session.c    a new connection: where to connect, and what to ask the server first
+ *   rm_pg_growth.c     how many connections to open for prepared branches
+ *   rm_pg_conn.c       one connection on the loop: send, results, clean, cancel
+ *   rm_pg_pipeline.c   several commands in one round trip
+ *   rm_pg_cache.c      statements that stay prepared on a connection
+ *   rm_pg_result.c     helpers that read results
+ *   rm_pg_question.c   questions that take one round trip
+ *   rm_pg_flood.c      rows that are too large
+ *   rm_pg_pooler.c     whether a pooler shares sessions between its clients
+ *   rm_pg_work.c       a branch's work: its statements
+ *   rm_pg_vote.c       the end of that work: prepare, one-phase commit, rollback
+ *   rm_pg_statement.c  statements that a branch may not execute
+ *   rm_pg_finish.c     a prepared branch: look, commit, rollback, proof
+ *   rm_pg_command.c    COMMIT PREPARED and ROLLBACK PREPARED, in batches and with the right role
+ *   rm_pg_settle.c     a staged branch: look, and end the session that may still prepare it
+ *   rm_pg_standby.c    whether the synchronous standby has what the server has done
+ *   rm_pg_lineage.c    whether a vote's xid means the same on the present server
+ *   rm_pg_position.c   whether the server has the commits that were finished in the resource
+ *   rm_pg_list.c       the prepared branches
+ *   rm_pg_inspect.c    answers for the operator
+ *   rm_pg_test.c       a test for the operator, on a connection of its own
+ *   rm_pg_identity.c   which database it is
+ *   rm_pg_blocking.c   a connection for a thread that waits for its answers
+ *
+ * A job waits in the pool (rm_pool.h) for a connection. Then its start() sends a request. replied() gets the
+ * results, and either sends again or gives the connection back. dropped() is called if the connection breaks,
+ * or if there is none. PostgreSQL 15 manual: libpq, "Asynchronous Command Processing", "Pipeline Mode". */
+#ifndef ASSENT_RM_PG_H
+#define ASSENT_RM_PG_H
+
+#include <libpq-fe.h>
+
+#include "libtx/shared/db/pg_proof.h"
+#include "libtx/shared/protocol/txid.h"
+#include "libtx/shared/util/buf.h"
+#include "participant/postgresql/rm_pg_cache.h"
+#include "participant/postgresql/rm_pg_growth.h"
+#include "participant/postgresql/rm_pg_rights.h"
+#include "participant/rm/rm_pool.h"
+
+extern const struct rm_ops rm_pg_ops;
+
+enum {
+    PG_BATCH = 8,              /* branches that are finished in one round trip if many wait */
+    PG_RESULTS = PG_BATCH + 3, /* the most results that one request keeps */
+    PG_ADDRESSES = 8,          /* addresses of a host name that are tried */
+    PG_USER_SIZE = 64,
+    PG_VERSION_MIN = 130000, /* the first version with pg_current_xact_id() and pg_xact_status(xid8) */
+    PG_CONDITION_SIZE = 128, /* size of the SQL condition that identifies one backend */
+    PG_EPOCH_SIZE = PG_INCARNATION_SIZE,
+};
+
+struct pg_conn;
+
+/* What the agent knows of a pooler between itself and the server. */
+enum pg_pooler {
+    PG_POOLER_UNKNOWN,
+    PG_POOLER_KEEPS,  /* each connection keeps a session of its own until it is closed */
+    PG_POOLER_SHARES, /* a connection has a session only for a transaction, or for a statement */
+};
+
+/* Counts, per minute, how often a client named a backend that did not match the server's session with that pid
+ * (rm_pg_settle.c). */
+struct pg_wrong_names {
+    uint64_t minute_ms; /* start of the current one-minute window */
+    unsigned n;
+    bool is_logged;
+};
+
+/* The message and remedy for a resource whose server is a standby. */
+#define PG_STANDBY_TEXT "the server is a standby, and a standby prepares no transactions"
+#define PG_STANDBY_REMEDY                                                                               \
+    "name the primary in the resource's settings, or all servers and target_session_attrs=read-write; " \
+    "read from a standby on a connection that is not enlisted"
+
+/* SQL that needs PG_OWN_NAMES: whether the settings of the agent's role keep this session from waiting for a
+ * synchronous standby, or from getting a warning when the server stops waiting. */
+#define PG_SKIPS_STANDBY                                                   \
+    "(current_setting('synchronous_commit') NOT IN ('on', 'remote_apply')" \
+    " OR current_setting('client_min_messages') IN ('error', 'fatal', 'panic'))"
+
+/* SQL that selects a prepared transaction; append the quoted gid. The columns are: its owner, its 32-bit xid,
+ * the snapshot's xmax (to widen the xid to 64 bits), whether it is in this database, and whether the owner may
+ * be a superuser. */
+#define PG_PREPARED_ROW                                                                         \
+    "SELECT owner, transaction, pg_catalog.pg_snapshot_xmax(pg_catalog.pg_current_snapshot())," \
+    " database OPERATOR(pg_catalog.=) pg_catalog.current_database(), " PG_MAY_BE_SUPERUSER(     \
+        "owner") " FROM pg_catalog.pg_prepared_xacts WHERE gid OPERATOR(pg_catalog.=) "
+
+/* The part of the gid that follows the group's prefix, for the empty branch that the agent prepares to wait for
+ * the standby (rm_pg_standby.c). It is a printf format that takes TXID_TRIAL. */
+#define PG_WAIT_NAME "2-%" PRIu64 "-"
+
+/* SQL that resets a session but keeps its prepared statements. PG_RESET_KEEPING_STATEMENTS is DISCARD ALL
+ * without DEALLOCATE ALL and DISCARD PLANS (PostgreSQL 15 manual, "DISCARD"). */
+#define PG_RESET_USER "SET SESSION AUTHORIZATION DEFAULT"
+#define PG_RESET_SETTINGS "RESET ALL"
+#define PG_RESET_LOCKS "SELECT pg_catalog.pg_advisory_unlock_all()"
+#define PG_RESET_LAST "DISCARD SEQUENCES"
+#define PG_RESET_KEEPING_STATEMENTS                                                    \
+    "CLOSE ALL; " PG_RESET_USER "; " PG_RESET_SETTINGS "; UNLISTEN *; " PG_RESET_LOCKS \
+    "; DISCARD TEMP; " PG_RESET_LAST
+
+/* The progress of the request in flight. All zero if it is not a pipeline. */
+struct pg_pipeline {
+    unsigned sent, answered; /* numbers of commands, not counting sync points */
+    unsigned syncs;          /* sync points that the server has not answered yet */
+    unsigned before_rows;    /* commands before the application's statement */
+    uint32_t joined;         /* bit i: commands i and i + 1 share one result in the reply */
+};
+
+/* The results of the last request, one for each statement, in order. They are cleared after replied(). */
+struct pg_reply {
+    int n;
+    PGresult *results[PG_RESULTS];
+};
+
+struct pg_request {
+    bool begin;
+    const struct rm_statement *statement; /* the application's statement; may be NULL */
+    /* The gid under which to prepare the branch, or NULL. If it is set, the request also selects
+     * PG_PROOF_COLUMNS, sends PREPARE TRANSACTION, and resets the session. */
+    const char *prepare;
+    bool describe; /* adds a result after the statement's, with the SQL types of its parameters */
+};
+
+struct pg_job {
+    struct rm_job base;
+    /* The job runs SET ROLE itself, so it accepts a connection in any role, and may leave it in any role. */
+    bool sets_role;
+    void (*start)(struct pg_job *job, struct pg_conn *c);
+    void (*replied)(struct pg_job *job, struct pg_conn *c, const struct pg_reply *reply);
+    /* Receives each row of an application's statement. NULL in jobs that run none. */
+    void (*row)(struct pg_job *job, const PGresult *row);
+};
+
+struct pg_rm {
+    struct rm_pool pool; /* must be first, because it is cast to this struct */
+    char *settings;      /* libpq's connection string; owned */
+    struct pg_growth growth;
+    struct pg_wrong_names wrong_names;
+    char prefix[GID_SIZE]; /* the prefix of this group's gids, from the last list(); "": not known yet */
+    /* `user`: the agent's role, according to the newest connection. `owner`: the role that the agent last took
+     * on to finish a direct branch. */
+    char user[PG_USER_SIZE], owner[PG_USER_SIZE];
+    /* The only role besides the agent's that has prepared transactions in this database; "": not known. */
+    char sole_owner[PG_USER_SIZE];
+    bool by_superuser;      /* `sole_owner` may be a superuser */
+    uint64_t sole_owner_ms; /* when `sole_owner` was read */
+    /* Properties of the agent's role; see PG_READS_HISTORY and PG_SKIPS_STANDBY. */
+    bool superuser, reads_history, skips_standby;
+    /* The pooler's mode, valid while a connection is open; PG_POOLER_UNKNOWN if there is no pooler. */
+    enum pg_pooler pooler;
+    bool probes_pooler;    /* a thread is probing the pooler */
+    uint64_t pooler_at_ms; /* when the last probe ended */
+};
+
+static inline struct pg_rm *pg_rm_of(struct rm *rm)
+{
+    return (struct pg_rm *)rm;
+}
+
+/* a connection: rm_pg_conn.c */
+
+struct pg_conn {
+    struct rm_conn base; /* must be first, because it is cast to this struct */
+    struct pg_rm *rm;
+    PGconn *pg;
+    struct pg_job *job; /* gets the results of the request in flight: the pool's job, or `own` */
+    struct pg_job own;  /* the job that opens or cleans the connection */
+    bool in_flight;
+    char role[PG_USER_SIZE]; /* the role from SET ROLE; "": the agent's own */
+    bool cancelled;          /* a cancel request may still be on its way, and must not hit another job */
+    bool gave_up;            /* the server stopped waiting for its standby too early */
+    bool had_no_standby;     /* at the last vote, the server had no synchronous standby */
+    struct pg_pipeline pipeline;
+    struct pg_cache cache;
+    struct pg_reply reply;
+    /* Bytes received on the connection, from which rm_pg_flood.c measures rows: the total when the statement
+     * began, at its last result, and now (`waited`, kept only for a Unix socket). */
+    uint64_t statement_at, result_at, waited;
+    size_t blocks;                   /* memory_large_blocks() before input was read, plus 1; 0: not measured */
+    bool has_large_buffer;           /* libpq's input buffer has grown for a large row */
+    bool sent_large;                 /* libpq's output buffer has grown for a large statement */
+    bool awaits_probe;               /* the connection cannot be used until the pooler's mode is known */
+    uint64_t pid;                    /* the backend's real pid; a pooler gives libpq another one */
+    uint64_t stamp;                  /* the value of PG_BACKEND_START */
+    char backend[PG_CONDITION_SIZE]; /* SQL condition that identifies this backend by its pid and start */
+    /* The server's system identifier and timeline. On a primary, both stay the same while the connection
+     * lasts. */
+    char system[PG_SYSTEM_SIZE];
+    uint32_t timeline;
+};
+
+/* These implement struct rm_pool_ops. */
+void rm_pg_conn_disconnect(struct rm_conn *conn, char why[TEXT_LIMIT + 1]);
+bool rm_pg_conn_suits(struct rm_conn *conn, const struct rm_job *job);
+void rm_pg_conn_start(struct rm_conn *conn);
+
+/* Makes a new connection available to jobs, after its session has been checked. */
+void rm_pg_conn_ready(struct pg_conn *c);
+
+/* Sends SQL. If that fails, the connection is closed in the next loop iteration. */
+void rm_pg_send(struct pg_conn *c, const char *sql); /* uses the simple protocol */
+void rm_pg_send_statement(struct pg_conn *c, const struct rm_statement *s);
+/* Flushes a request that was queued with libpq. `ok`: libpq has accepted all of it. */
+void rm_pg_conn_sent(struct pg_conn *c, bool ok);
+
+/* Returns the job's connection to the pool. Set `clean` if the job has changed nothing in the session, except
+ * perhaps the role. */
+void rm_pg_conn_release(struct pg_conn *c, bool clean);
+/* Takes the reply to RESET ROLE or to a reset of the session. Returns true if the connection has the agent's
+ * role again. Otherwise it closes the connection and drops its job. */
+bool rm_pg_conn_take_reset(struct pg_conn *c, const struct pg_reply *reply);
+/* Asks the server to cancel the running statement. A thread sends the request, because PQcancel() blocks. */
+void rm_pg_conn_cancel(struct pg_conn *c);
+
+/* pipelines: rm_pg_pipeline.c */
+
+/* Sends up to PG_RESULTS statements in one round trip. Each is a transaction of its own, since a sync follows
+ * it. */
+void rm_pg_send_batch(struct pg_conn *c, const char *const *sql, unsigned n);
+/* Sends what a branch's work needs, in one round trip. There is a result for each command, and the statement's
+ * rows come one at a time. */
+void rm_pg_send_work(struct pg_conn *c, const struct pg_request *r);
+
+/* large rows: rm_pg_flood.c */
+
+/* Call this before reading input. Returns true if the incoming row no longer fits into a message. */
+bool rm_pg_flood_row_too_large(struct pg_conn *c);
+/* Call this after reading input. Returns true if the incoming row, or all unfinished results together, take too
+ * much memory. */
+bool rm_pg_flood_fills_memory(struct pg_conn *c);
+/* Starts measuring the next row. Call this after taking a result, and when sending a statement. */
+void rm_pg_flood_reset(struct pg_conn *c);
+/* libpq never shrinks its output buffer. So if the statement is large, this marks the connection to be closed
+ * after its branch. */
+void rm_pg_flood_note_statement(struct pg_conn *c, const struct rm_statement *s);
+
+/* a new connection: rm_pg_session.c */
+
+/* Implements rm_pool_ops.connect(). */
+void rm_pg_session_connect(struct rm_conn *conn);
+
+/* poolers: rm_pg_pooler.c */
+
+#define PG_POOLER_TEXT \
+    "a pooler between agent and server assigns sessions per transaction, and the agent needs its own"
+#define PG_POOLER_REMEDY                                                                                \
+    "name the server's own address in the settings, or a pool in session mode (PgBouncer: pool_mode = " \
+    "session)"
+
+/* Whether the connection goes through a pooler. It does if `pid`, which the server reported, differs from the
+ * pid that libpq got when it connected. */
+bool rm_pg_pooler_is_between(const PGconn *pg, const char *pid);
+/* Finds out whether the pooler shares sessions, and describes the result in `text`. It blocks for a few seconds
+ * at most. The full probe ends one of its own sessions; `again` skips that step. */
+enum pg_pooler rm_pg_pooler_probe(const char *settings, bool again, char *text, size_t size);
+/* Returns true if the connection may be used now. Returns false while the agent probes the pooler's mode;
+ * rm_pg_conn_ready() or rm_conn_lost() follows later. */
+bool rm_pg_pooler_allows(struct pg_conn *c, const char *pid);
+/* Must be called several times a second. Probes the pooler again from time to time, and closes all connections
+ * if it has begun to share sessions. */
+void rm_pg_pooler_tick(struct rm_pool *pool);
+
+/* a thread's own connection: rm_pg_blocking.c */
+
+struct pg_blocking {
+    PGconn *pg; /* the caller must PQfinish() it */
+    unsigned within_ms;
+    uint64_t deadline_ms; /* covers connecting and all statements */
+};
+
+struct pg_blocking rm_pg_blocking_new(unsigned within_ms);
+/* Returns false on failure or timeout. `name` is the default application_name. */
+bool rm_pg_blocking_connect(struct pg_blocking *b, const char *settings, const char *name);
+/* Returns the statement's last result, which the caller must PQclear(). NULL: no answer in time, or the
+ * connection is lost. */
+PGresult *rm_pg_blocking_exec(struct pg_blocking *b, const char *sql);
+/* Writes the error in `r`. If `r` is NULL, writes why the connection failed or timed out. */
+void rm_pg_blocking_why(const struct pg_blocking *b, const PGresult *r, char *out, size_t size);
+/* Copies libpq's message `said` to `out` without newlines. Both may be the same buffer. */
+void rm_pg_one_line(const char *said, char *out, size_t size);
+
+/* questions that take one round trip: rm_pg_question.c */
+
+struct pg_question {
+    const char *sql;
+    /* Calls `done` with the answer. If the reply contains none, returns false instead. */
+    bool (*answer)(const struct pg_conn *c, const struct pg_reply *reply, rm_text_cb done, void *arg);
+};
+
+/* Sends the question ahead of waiting jobs. `question` must be static, and must not change the session. */
+void rm_pg_ask(struct rm *rm, const struct pg_question *question, rm_text_cb done, void *arg);
+
+/* small helpers: rm_pg_result.c */
+
+/* Returns the i-th result, or NULL if there is none. */
+const PGresult *rm_pg_result(const struct pg_reply *reply, int i);
+/* Writes "SQLSTATE: message", without a newline. `r` may be NULL. */
+void rm_pg_error_text(const PGresult *r, char *out, size_t size);
+bool rm_pg_is_sqlstate(const PGresult *r, const char *state);
+/* Whether the command has succeeded, with this tag. */
+bool rm_pg_is_tag(const PGresult *r, const char *tag);
+/* Whether this is the last result of a successful reset of the session. */
+bool rm_pg_is_session_reset(const PGresult *r);
+/* A value of the first row. NULL: it is null, or there is no row or no result. */
+const char *rm_pg_value(const PGresult *r, int column);
+/* Like rm_pg_value(), but returns "" instead of NULL. */
+const char *rm_pg_text(const PGresult *r, int column);
+/* Whether the value is a true boolean, or a setting that is on. */
+bool rm_pg_is_true(const PGresult *r, int column);
+/* Returns the level in a row of PG_PROOF_COLUMNS. */
+enum pg_level rm_pg_level_of_vote(const PGresult *r);
+/* Makes the proof for a vote from a row of PG_PROOF_COLUMNS. */
+void rm_pg_proof_of_vote(const struct pg_conn *c, const PGresult *r, char out[PROOF_LIMIT + 1]);
+/* Makes the proof for a commit in one phase, "xid=<n> epoch=<when>". The epoch (pg_incarnation()) reveals a
+ * crash, after which the xid may be reused; a prepared branch's xid is on disk and needs none. A NULL `epoch`
+ * is left out. If `xid` is NULL, the proof is empty. A second blank before "epoch" stands for PG_LEVEL_APPLY,
+ * because older agents skip blanks but reject a further field. */
+void rm_pg_proof_format_one_phase(const char *xid, const char *epoch, enum pg_level level,
+                                  char out[PROOF_LIMIT + 1]);
+/* Returns the level in a proof from rm_pg_proof_format_one_phase(). */
+enum pg_level rm_pg_proof_level_one_phase(const char *proof);
+/* Parses a proof from rm_pg_proof_format_one_phase(). `epoch` is empty if the proof has none. Returns false for
+ * any other text. */
+bool rm_pg_proof_parse_one_phase(const char *proof, char xid[PG_XID_SIZE], char epoch[PG_EPOCH_SIZE]);
+/* Makes the proof for a row like PG_PREPARED_ROW. `snapshot_end` widens the xid to 64 bits. The proof has no
+ * LSN, because pg_prepared_xacts does not show one. */
+void rm_pg_proof_of_prepared(const struct pg_conn *c, const char *xid32, const char *snapshot_end,
+                             char out[PROOF_LIMIT + 1]);
+
+/* the synchronous standby: rm_pg_standby.c */
+
+/* libpq calls this for each notice on a connection. */
+void rm_pg_standby_notice(void *conn, const PGresult *r);
+/* Whether the server has stopped waiting for its standby too early since the last call of this function. */
+bool rm_pg_standby_gave_up(struct pg_conn *c);
+
+enum pg_standby {
+    PG_STANDBY_ASKED, /* a further query was sent; wait for its reply */
+    PG_STANDBY_HAS,   /* the standby has caught up, or there is none */
+    PG_STANDBY_LACKS, /* the standby has not confirmed */
+};
+#define PG_STANDBY_LACKS_TEXT "the server has it, but its synchronous standby may not have it yet"
+/* Asks whether the synchronous standby has all that the server has written so far. The connection must not be
+ * in a transaction. The caller must pass each reply to rm_pg_standby_replied(), with the level to wait for. */
+void rm_pg_standby_ask(struct pg_conn *c);
+enum pg_standby rm_pg_standby_replied(struct pg_conn *c, const struct pg_reply *reply, enum pg_level level);
+
+/* failover: rm_pg_lineage.c */
+
+/* Returns why the vote's xid does not mean the same transaction on this server, or NULL if nothing says so.
+ * Sets *ask if the timeline has changed; then rm_pg_lineage_question() must decide. */
+const char *rm_pg_lineage(const struct pg_conn *c, const struct pg_proof *vote, bool *ask,
+                          char text[TEXT_LIMIT + 1]);
+/* The SQL that asks for the history of the timeline that the server is on. */
+void rm_pg_lineage_question(const struct pg_conn *c, char sql[96]);
+/* Evaluates the reply to rm_pg_lineage_question(). Returns NULL if the vote's xid still means the same
+ * transaction on this server. Otherwise it returns `text`, which says why it does not or why that is unknown.
+ * Sets *again if the server could not answer now. */
+const char *rm_pg_lineage_answer(const struct pg_conn *c, const struct pg_proof *vote, const PGresult *r,
+                                 bool *again, char text[TEXT_LIMIT + 1]);
+/* Finds the LSN at which a later timeline forked from `timeline`, given the later one's history (PostgreSQL 15
+ * manual, "Timelines"). Returns false if it does not descend from `timeline`. */
+bool rm_pg_history_fork(const char *history, uint32_t timeline, uint64_t *lsn);
+
+/* statements: rm_pg_statement.c */
+
+enum pg_statement {
+    PG_STATEMENT_PLAIN,
+    PG_STATEMENT_SAVEPOINT, /* rolls back to a savepoint; applications may use savepoints */
+    PG_STATEMENT_ENDS,      /* would end the transaction behind the agent's back, or begin another */
+};
+enum pg_statement rm_pg_statement(const char *sql);
+/* Whether the statement's text contains an INSERT, UPDATE, DELETE or MERGE command. */
+bool rm_pg_statement_writes(const char *sql);
+/* Whether the statement is of a kind that does not create or drop prepared statements, or change how
+ * the server would parse them. */
+bool rm_pg_statement_spares_cache(const char *sql);
+/* Whether the command tag shows that the statement ended the transaction, although its text looked harmless. */
+bool rm_pg_tag_ends(enum pg_statement statement, const char *tag);
+
+/* The operations of struct rm_ops */
+
+struct rm_work *rm_pg_work_begin(struct rm *rm, const char *gid, void (*lost)(void *arg, const char *why),
+                                 void *arg);
+int rm_pg_work_exec(struct rm_work *work, const struct rm_statement *s, rm_rows_cb done, void *arg,
+                    struct tx_error *e);
+void rm_pg_work_prepare(struct rm_work *work, const char *gid, rm_answer_cb done, void *arg);
+void rm_pg_work_prove(struct rm_work *work, rm_answer_cb done, void *arg);
+void rm_pg_work_one_phase(struct rm_work *work, rm_answer_cb done, void *arg);
+void rm_pg_work_abandon(struct rm_work *work, rm_answer_cb done, void *arg);
+void rm_pg_work_end(struct rm_work *work);
+/* Returns the proof of the work's successful PREPARE, or "". */
+const char *rm_pg_work_vote(const struct rm_work *work);
+/* Returns the SQL condition that selects the work's backend in pg_stat_activity, or "" if it never had one. */
+const char *rm_pg_work_backend(const struct rm_work *work);
+
+void rm_pg_look(struct rm *rm, const struct rm_look *l, rm_answer_cb done, void *arg);
+/* Implements rm_pg_look() for a branch of a staged transaction: it also ends a session that could still prepare
+ * the branch. */
+void rm_pg_settle(struct rm *rm, const struct rm_look *l, rm_answer_cb done, void *arg);
+void rm_pg_commit(struct rm *rm, const struct rm_finish *f, rm_answer_cb done, void *arg);
+void rm_pg_rollback(struct rm *rm, const struct rm_finish *f, rm_answer_cb done, void *arg);
+void rm_pg_status(struct rm *rm, const char *proof, rm_answer_cb done, void *arg);
+
+void rm_pg_list(struct rm *rm, const char *prefix, const char *after, unsigned limit, rm_list_cb done,
+                void *arg);
+void rm_pg_inspect(struct rm *rm, const char *gid, rm_json_cb done, void *arg);
+void rm_pg_diagnose(struct rm *rm, const char *prefix, rm_json_cb done, void *arg);
+void rm_pg_waits(struct rm *rm, rm_json_cb done, void *arg);
+void rm_pg_test(struct rm *rm, const char *gid, rm_json_cb done, void *arg);
+void rm_pg_identify(struct rm *rm, rm_text_cb done, void *arg);
+void rm_pg_moment(struct rm *rm, rm_text_cb done, void *arg);
+void rm_pg_position(struct rm *rm, const struct rm_lineage *question, rm_lineage_cb done, void *arg);
+void rm_pg_slots(struct rm *rm, rm_text_cb done, void *arg);
+
+#endif

@@ -1,0 +1,135 @@
+/* rm_pg_pipeline: sends several commands in one round trip; see rm_pg.h. PostgreSQL 15 manual, libpq, "Pipeline
+ * Mode". Each pipeline_put…() returns false if libpq has refused a command. */
+#include <stdio.h>
+
+#include "participant/postgresql/rm_pg.h"
+
+static bool pipeline_begin(struct pg_conn *c)
+{
+    c->pipeline = (struct pg_pipeline){0};
+    return PQenterPipelineMode(c->pg) == 1;
+}
+
+/* Counts a queued command. `queued` is the result of libpq's PQsend function; returns whether it succeeded. */
+static bool pipeline_count(struct pg_conn *c, int queued)
+{
+    c->pipeline.sent++;
+    return queued == 1;
+}
+
+/* Makes the last command share its result with the next one. */
+static void pipeline_join(struct pg_conn *c)
+{
+    c->pipeline.joined |= UINT32_C(1) << (c->pipeline.sent - 1);
+}
+
+static bool pipeline_put_unnamed(struct pg_conn *c, const struct rm_statement *s)
+{
+    return pipeline_count(c, PQsendQueryParams(c->pg, s->text, s->n_values, NULL, s->values, NULL, NULL, 0));
+}
+
+/* Sets `name` to the name of the prepared statement; "" is the unnamed one. */
+static bool pipeline_put_cached(struct pg_conn *c, const struct rm_statement *s, char name[PG_CACHE_NAME_SIZE])
+{
+    enum pg_cache_answer answer = pg_cache_find(&c->cache, s->text, s->n_values, name);
+
+    if (answer == PG_CACHE_SKIPPED) {
+        name[0] = '\0';
+        return pipeline_put_unnamed(c, s);
+    }
+    if (answer == PG_CACHE_ADDED) {
+        if (!pipeline_count(c, PQsendPrepare(c->pg, name, s->text, s->n_values, NULL)))
+            return false;
+        pipeline_join(c);
+    }
+    return pipeline_count(c, PQsendQueryPrepared(c->pg, name, s->n_values, s->values, NULL, NULL, 0));
+}
+
+static bool pipeline_put(struct pg_conn *c, const char *sql)
+{
+    return pipeline_put_unnamed(c, &(struct rm_statement){.text = sql});
+}
+
+/* Queues one of the agent's own statements through the cache, because every branch sends it. */
+static bool pipeline_put_frequent(struct pg_conn *c, const char *sql)
+{
+    char name[PG_CACHE_NAME_SIZE];
+
+    return pipeline_put_cached(c, &(struct rm_statement){.text = sql}, name);
+}
+
+/* Ends the pipeline's implicit transaction, which covers all statements since the last sync. */
+static bool pipeline_put_sync(struct pg_conn *c)
+{
+    c->pipeline.syncs++;
+    return PQpipelineSync(c->pg) == 1;
+}
+
+void rm_pg_send_batch(struct pg_conn *c, const char *const *sql, unsigned n)
+{
+    bool ok = pipeline_begin(c);
+
+    for (unsigned i = 0; i < n && ok; i++)
+        ok = pipeline_put(c, sql[i]) && pipeline_put_sync(c);
+    rm_pg_conn_sent(c, ok);
+}
+
+/* Queues the application's statement. One without parameters is not cached, because its values are probably in
+ * its text. libpq accepts single-row mode only for the command whose result comes next, so if other commands
+ * come first, conn_take() sets that mode later. */
+static bool pipeline_put_statement(struct pg_conn *c, const struct rm_statement *s, bool describe)
+{
+    char name[PG_CACHE_NAME_SIZE] = "";
+    bool ok = s->n_values > 0 ? pipeline_put_cached(c, s, name) : pipeline_put_unnamed(c, s);
+
+    rm_pg_flood_note_statement(c, s);
+    c->pipeline.before_rows = c->pipeline.sent - 1;
+    ok = ok && (c->pipeline.before_rows > 0 || PQsetSingleRowMode(c->pg) == 1);
+    return ok && (!describe || pipeline_count(c, PQsendDescribePrepared(c->pg, name)));
+}
+
+/* Resets the session after PREPARE TRANSACTION. To keep the cache, it sends only some parts of DISCARD ALL.
+ * Temporary tables, LISTEN and cursors WITH HOLD need no reset, because the server refuses to prepare a
+ * transaction that has used them. */
+static bool pipeline_put_reset(struct pg_conn *c)
+{
+    static const char *const parts[] = {PG_RESET_USER, PG_RESET_SETTINGS, PG_RESET_LOCKS};
+
+    if (!pg_cache_is_usable(&c->cache)) {
+        pg_cache_clear(&c->cache);
+        return pipeline_put(c, "DISCARD ALL");
+    }
+    for (size_t i = 0; i < sizeof parts / sizeof *parts; i++) {
+        if (!pipeline_put_frequent(c, parts[i]))
+            return false;
+        pipeline_join(c);
+    }
+    return pipeline_put_frequent(c, PG_RESET_LAST);
+}
+
+/* DISCARD ALL must be alone in its transaction, but PREPARE ends the previous one. That saves a sync, which
+ * costs a packet each way. */
+static bool pipeline_put_prepare(struct pg_conn *c, const char *gid)
+{
+    const char *proof =
+        c->had_no_standby ? "SELECT " PG_PROOF_COLUMNS : "SELECT " PG_PROOF_COLUMNS ", " PG_SYNCHRONOUS;
+    char sql[GID_SIZE + 32];
+
+    snprintf(sql, sizeof sql, "PREPARE TRANSACTION '%s'", gid);
+    return pipeline_put_frequent(c, proof) && pipeline_put(c, sql) && pipeline_put_reset(c);
+}
+
+void rm_pg_send_work(struct pg_conn *c, const struct pg_request *r)
+{
+    bool ok = pipeline_begin(c);
+
+    rm_pg_flood_reset(c);
+    c->statement_at = c->result_at;
+    if (ok && r->begin)
+        ok = pipeline_put_frequent(c, "BEGIN");
+    if (ok && r->statement != NULL)
+        ok = pipeline_put_statement(c, r->statement, r->describe);
+    if (ok && r->prepare != NULL)
+        ok = pipeline_put_prepare(c, r->prepare);
+    rm_pg_conn_sent(c, ok && pipeline_put_sync(c));
+}

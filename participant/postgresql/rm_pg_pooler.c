@@ -1,0 +1,289 @@
+/* rm_pg_pooler: finds out whether a connection pooler stands between the agent and PostgreSQL, and whether it
+ * gives each client a session of its own; see rm_pg.h.
+ *
+ * The agent relies on its session: SET ROLE, which lets it finish an application's branch, must hold for its
+ * next statement, and for nobody else's. A pooler that gives out sessions for one transaction breaks both, so
+ * the agent refuses it. No pooler says in which mode it works. So the agent opens two connections and watches
+ * what happens:
+ *
+ *     both have the same session, or one's session changes        shared
+ *     otherwise the agent ends the first one's session while it is idle, and
+ *       - the connection breaks, or its next statement fails      not shared
+ *       - the next statement works, in another session            shared
+ *
+ * The second step catches poolers that the first one misses: those with several processes that have one idle
+ * session each, and those that prefer to give a client the session that it had before. */
+#include <poll.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "libtx/shared/util/memory.h"
+#include "participant/postgresql/rm_pg.h"
+
+enum {
+    POOLER_MS = 5000, /* time limit of the whole probe */
+    POOLER_TRIES = 3,
+    POOLER_NOTICES_MS = 500, /* how long a pooler may take to notice that a session has ended */
+    POOLER_AGAIN_MS = 10000, /* time between two probes, since the mode of a running pooler can change */
+};
+
+/* SQL: this session's pid and start. The pid alone is not enough, because pids are given out again. */
+#define POOLER_SESSION \
+    "SELECT pid, backend_start FROM pg_catalog.pg_stat_get_activity(pg_catalog.pg_backend_pid())"
+
+/* the probe, which runs in a thread */
+
+struct pooler_session {
+    char pid[12], start[40];
+};
+
+struct pooler_probe {
+    const char *settings;
+    bool again; /* a repeated probe, which ends no session */
+    /* Counts the tries in which the connection stayed open after its session was ended, but its next statement
+     * failed. */
+    unsigned failed;
+    struct pg_blocking b[2];
+    struct pooler_session s[2]; /* the first session that each connection saw */
+    char why[TEXT_LIMIT / 2];
+};
+
+/* Records why connection `i` failed. `r` is its unexpected result, or NULL. */
+static enum pg_pooler probe_fail(struct pooler_probe *l, int i, const PGresult *r)
+{
+    rm_pg_blocking_why(&l->b[i], r, l->why, sizeof l->why);
+    return PG_POOLER_UNKNOWN;
+}
+
+static bool is_same_session(const struct pooler_session *a, const struct pooler_session *b)
+{
+    return strcmp(a->pid, b->pid) == 0 && strcmp(a->start, b->start) == 0;
+}
+
+/* Checks that connection `i` still has its first session, and that the other connection has a different one. */
+static enum pg_pooler probe_session(struct pooler_probe *l, int i)
+{
+    PGresult *r = rm_pg_blocking_exec(&l->b[i], POOLER_SESSION);
+    enum pg_pooler verdict;
+    struct pooler_session now;
+
+    if (rm_pg_value(r, 0) == NULL || rm_pg_value(r, 1) == NULL) {
+        verdict = probe_fail(l, i, r);
+    } else {
+        snprintf(now.pid, sizeof now.pid, "%s", rm_pg_value(r, 0));
+        snprintf(now.start, sizeof now.start, "%s", rm_pg_value(r, 1));
+        if (l->s[i].pid[0] == '\0')
+            l->s[i] = now;
+        verdict = is_same_session(&now, &l->s[i]) && !is_same_session(&now, &l->s[1 - i]) ? PG_POOLER_KEEPS
+                                                                                          : PG_POOLER_SHARES;
+    }
+    PQclear(r);
+    return verdict;
+}
+
+/* Queries the session of both connections several times, in an irregular order. With a regular order, a
+ * round-robin pooler might always return the same session. */
+static enum pg_pooler probe_compare_sessions(struct pooler_probe *l)
+{
+    static const unsigned char order[] = {0, 1, 1, 0, 1, 0, 0, 0, 1, 1};
+    enum pg_pooler verdict = PG_POOLER_KEEPS;
+
+    for (size_t i = 0; i < sizeof order && verdict == PG_POOLER_KEEPS; i++)
+        verdict = probe_session(l, order[i]);
+    return verdict;
+}
+
+/* Ends the first connection's session from the second connection. That session should be idle; if it is busy,
+ * the pooler has given it to another client. */
+static enum pg_pooler probe_end_session(struct pooler_probe *l)
+{
+    enum pg_pooler verdict = PG_POOLER_KEEPS;
+    char sql[512];
+    PGresult *r;
+
+    snprintf(sql, sizeof sql,
+             "SELECT pg_catalog.pg_terminate_backend(pid) FROM pg_catalog.pg_stat_get_activity(%s)"
+             " WHERE backend_start OPERATOR(pg_catalog.=) '%s'::pg_catalog.timestamptz"
+             " AND (state OPERATOR(pg_catalog.=) 'idle' OR state OPERATOR(pg_catalog.=) 'disabled')",
+             l->s[0].pid, l->s[0].start);
+    r = rm_pg_blocking_exec(&l->b[1], sql);
+    if (PQresultStatus(r) != PGRES_TUPLES_OK)
+        verdict = probe_fail(l, 1, r);
+    else if (PQntuples(r) == 0)
+        verdict = PG_POOLER_SHARES;
+    PQclear(r);
+    return verdict;
+}
+
+/* Checks whether the first connection survives the end of its session. If it does, the pooler shares sessions.
+ */
+static enum pg_pooler probe_after_end(struct pooler_probe *l)
+{
+    struct pollfd idle = {.fd = PQsocket(l->b[0].pg), .events = POLLIN};
+    enum pg_pooler verdict = PG_POOLER_SHARES;
+    PGresult *r;
+
+    if (poll(&idle, 1, POOLER_NOTICES_MS) > 0)
+        return PG_POOLER_KEEPS;
+    r = rm_pg_blocking_exec(&l->b[0], "SELECT 1");
+    if (rm_pg_value(r, 0) == NULL) {
+        verdict = probe_fail(l, 0, r);
+        l->failed += r != NULL || PQstatus(l->b[0].pg) != CONNECTION_OK;
+    }
+    PQclear(r);
+    return verdict;
+}
+
+static enum pg_pooler probe_once(struct pooler_probe *l)
+{
+    enum pg_pooler verdict;
+
+    for (int i = 0; i < 2; i++) {
+        if (!rm_pg_blocking_connect(&l->b[i], l->settings, "txagentd pooler"))
+            return probe_fail(l, i, NULL);
+    }
+    verdict = probe_compare_sessions(l);
+    if (verdict == PG_POOLER_KEEPS && !l->again)
+        verdict = probe_end_session(l);
+    return verdict == PG_POOLER_KEEPS && !l->again ? probe_after_end(l) : verdict;
+}
+
+/* Repeats a failed probe, because with shared sessions another agent's probe may end the session in use. If in
+ * every try the statement after the session's end fails, the pooler does not share sessions; it is only slow to
+ * notice their end. */
+static enum pg_pooler probe_with_retries(struct pooler_probe *l)
+{
+    const struct pg_blocking new = rm_pg_blocking_new(POOLER_MS);
+    enum pg_pooler verdict = PG_POOLER_UNKNOWN;
+
+    for (int i = 0; i < POOLER_TRIES && verdict == PG_POOLER_UNKNOWN; i++) {
+        l->b[0] = l->b[1] = new;
+        l->s[0].pid[0] = l->s[1].pid[0] = '\0';
+        verdict = probe_once(l);
+        PQfinish(l->b[0].pg);
+        PQfinish(l->b[1].pg);
+    }
+    return l->failed == POOLER_TRIES ? PG_POOLER_KEEPS : verdict;
+}
+
+enum pg_pooler rm_pg_pooler_probe(const char *settings, bool again, char *text, size_t size)
+{
+    struct pooler_probe l = {.settings = settings, .again = again};
+    enum pg_pooler verdict = probe_with_retries(&l);
+
+    if (verdict == PG_POOLER_KEEPS)
+        snprintf(text, size, "a pooler is between agent and server, and keeps each session for the agent");
+    else if (verdict == PG_POOLER_SHARES)
+        snprintf(text, size, "%s", PG_POOLER_TEXT ": " PG_POOLER_REMEDY);
+    else
+        snprintf(text, size, "a pooler is between agent and server, and its mode cannot be determined: %s",
+                 l.why);
+    return verdict;
+}
+
+/* Starting the probe from the event loop, and applying its result */
+
+struct pooler_task {
+    uv_work_t work;
+    struct pg_rm *rm;
+    char *settings;
+    bool again;
+    enum pg_pooler verdict;
+    char text[TEXT_LIMIT + 1];
+};
+
+static void pooler_task_run(uv_work_t *work)
+{
+    struct pooler_task *l = work->data;
+
+    l->verdict = rm_pg_pooler_probe(l->settings, l->again, l->text, sizeof l->text);
+}
+
+/* Returns the next connection that the probe's result affects: one that waits for it, or any if the pooler
+ * shares sessions. NULL: none is left. */
+static struct pg_conn *pooler_next_affected(struct pg_rm *rm)
+{
+    for (struct rm_conn *conn = rm->pool.conns; conn != NULL; conn = conn->next) {
+        struct pg_conn *c = (struct pg_conn *)conn;
+
+        if (c->awaits_probe || rm->pooler == PG_POOLER_SHARES)
+            return c;
+    }
+    return NULL;
+}
+
+static void pooler_apply_verdict(struct pg_rm *rm, enum pg_pooler verdict, const char *text)
+{
+    struct pg_conn *c;
+
+    rm->pooler_at_ms = rm_pool_now(&rm->pool);
+    if (verdict != PG_POOLER_UNKNOWN) /* a failed probe keeps the previous verdict */
+        rm->pooler = verdict;
+    while ((c = pooler_next_affected(rm)) != NULL) {
+        c->awaits_probe = false;
+        if (rm->pooler == PG_POOLER_KEEPS)
+            rm_pg_conn_ready(c);
+        else
+            rm_conn_lost(&c->base, text);
+    }
+}
+
+static void pooler_task_start(struct pg_rm *rm);
+
+/* Applies a probe's result on the event loop. If all connections were closed during a repeated probe, the new
+ * ones need a full probe. */
+static void pooler_task_done(uv_work_t *work, int status)
+{
+    struct pooler_task *l = work->data;
+    struct pg_rm *rm = l->rm;
+
+    (void)status;
+    rm->pool.open_handles--;
+    rm->probes_pooler = false;
+    if (!l->again || rm->pooler == PG_POOLER_KEEPS)
+        pooler_apply_verdict(rm, l->verdict, l->text);
+    else if (pooler_next_affected(rm) != NULL)
+        pooler_task_start(rm);
+    free(l->settings);
+    free(l);
+}
+
+static void pooler_task_start(struct pg_rm *rm)
+{
+    struct pooler_task *l = calloc(1, sizeof *l);
+
+    if (l == NULL || (l->settings = strdup(rm->settings)) == NULL)
+        memory_exhausted("the pooler check");
+    l->rm = rm;
+    l->work.data = l;
+    l->again = rm->pooler == PG_POOLER_KEEPS;
+    rm->probes_pooler = true;
+    rm->pool.open_handles++;
+    if (uv_queue_work(rm->pool.options.loop, &l->work, pooler_task_run, pooler_task_done) != 0)
+        abort();
+}
+
+bool rm_pg_pooler_is_between(const PGconn *pg, const char *pid)
+{
+    return atoi(pid) != PQbackendPID(pg);
+}
+
+bool rm_pg_pooler_allows(struct pg_conn *c, const char *pid)
+{
+    if (c->rm->pooler == PG_POOLER_KEEPS || !rm_pg_pooler_is_between(c->pg, pid))
+        return true;
+    c->awaits_probe = true;
+    if (!c->rm->probes_pooler)
+        pooler_task_start(c->rm);
+    return false;
+}
+
+void rm_pg_pooler_tick(struct rm_pool *pool)
+{
+    struct pg_rm *rm = (struct pg_rm *)pool;
+
+    if (rm->pooler == PG_POOLER_KEEPS && !rm->probes_pooler &&
+        rm_pool_now(&rm->pool) - rm->pooler_at_ms >= POOLER_AGAIN_MS)
+        pooler_task_start(rm);
+}

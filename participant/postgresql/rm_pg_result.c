@@ -1,0 +1,128 @@
+/* rm_pg_result: helpers that read PostgreSQL's answers; see rm_pg.h. */
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "participant/postgresql/rm_pg.h"
+
+const PGresult *rm_pg_result(const struct pg_reply *reply, int i)
+{
+    return i >= 0 && i < reply->n ? reply->results[i] : NULL;
+}
+
+void rm_pg_error_text(const PGresult *r, char *out, size_t size)
+{
+    const char *state = r == NULL ? NULL : PQresultErrorField(r, PG_DIAG_SQLSTATE);
+    const char *message = r == NULL ? NULL : PQresultErrorField(r, PG_DIAG_MESSAGE_PRIMARY);
+    const char *hint = r == NULL ? NULL : PQresultErrorField(r, PG_DIAG_MESSAGE_HINT);
+
+    if (message == NULL)
+        snprintf(out, size, "unexpected answer %s", r == NULL ? "(none)" : PQresStatus(PQresultStatus(r)));
+    else
+        snprintf(out, size, "%s: %s%s%s", state == NULL ? "?????" : state, message,
+                 hint == NULL ? "" : "; hint: ", hint == NULL ? "" : hint);
+}
+
+bool rm_pg_is_sqlstate(const PGresult *r, const char *state)
+{
+    const char *have = r == NULL ? NULL : PQresultErrorField(r, PG_DIAG_SQLSTATE);
+
+    return have != NULL && strcmp(have, state) == 0;
+}
+
+bool rm_pg_is_tag(const PGresult *r, const char *tag)
+{
+    return r != NULL && PQresultStatus(r) == PGRES_COMMAND_OK &&
+           strcmp(PQcmdStatus((PGresult *)(uintptr_t)r), tag) == 0;
+}
+
+bool rm_pg_is_session_reset(const PGresult *r)
+{
+    return rm_pg_is_tag(r, "DISCARD ALL") || rm_pg_is_tag(r, PG_RESET_LAST);
+}
+
+const char *rm_pg_value(const PGresult *r, int column)
+{
+    if (r == NULL || PQresultStatus(r) != PGRES_TUPLES_OK || PQntuples(r) == 0 || PQgetisnull(r, 0, column))
+        return NULL;
+    return PQgetvalue(r, 0, column);
+}
+
+const char *rm_pg_text(const PGresult *r, int column)
+{
+    const char *value = rm_pg_value(r, column);
+
+    return value == NULL ? "" : value;
+}
+
+bool rm_pg_is_true(const PGresult *r, int column)
+{
+    return strcmp(rm_pg_text(r, column), "t") == 0 || strcmp(rm_pg_text(r, column), "on") == 0;
+}
+
+static struct pg_proof proof_here(const struct pg_conn *c)
+{
+    struct pg_proof p = {.timeline = c->timeline};
+
+    snprintf(p.system, sizeof p.system, "%s", c->system);
+    return p;
+}
+
+enum pg_level rm_pg_level_of_vote(const PGresult *r)
+{
+    return pg_level_parse(rm_pg_text(r, 2), rm_pg_text(r, 3));
+}
+
+void rm_pg_proof_of_vote(const struct pg_conn *c, const PGresult *r, char out[PROOF_LIMIT + 1])
+{
+    struct pg_proof p = proof_here(c);
+    const char *xid = rm_pg_value(r, 0);
+
+    snprintf(p.xid, sizeof p.xid, "%s", xid == NULL ? "" : xid);
+    pg_proof_set_position(&p, rm_pg_value(r, 1), rm_pg_level_of_vote(r));
+    pg_proof_format(&p, out);
+}
+
+void rm_pg_proof_format_one_phase(const char *xid, const char *epoch, enum pg_level level,
+                                  char out[PROOF_LIMIT + 1])
+{
+    out[0] = '\0';
+    if (xid != NULL)
+        snprintf(out, PROOF_LIMIT + 1, "xid=%.20s", xid);
+    if (xid != NULL && epoch != NULL)
+        snprintf(out + strlen(out), PG_EPOCH_SIZE + 8, "%s epoch=%.*s", level == PG_LEVEL_APPLY ? " " : "",
+                 PG_EPOCH_SIZE - 1, epoch);
+}
+
+enum pg_level rm_pg_proof_level_one_phase(const char *proof)
+{
+    return strstr(proof, "  epoch=") != NULL ? PG_LEVEL_APPLY : PG_LEVEL_FLUSH;
+}
+
+bool rm_pg_proof_parse_one_phase(const char *proof, char xid[PG_XID_SIZE], char epoch[PG_EPOCH_SIZE])
+{
+    int end = 0;
+
+    epoch[0] = '\0';
+    if (sscanf(proof, "xid=%20[0-9]%n epoch=%39[0-9./A-F]%n", xid, &end, epoch, &end) < 1)
+        return false;
+    return proof[end] == '\0';
+}
+
+void rm_pg_proof_of_prepared(const struct pg_conn *c, const char *xid32, const char *snapshot_end,
+                             char out[PROOF_LIMIT + 1])
+{
+    struct pg_proof p = proof_here(c);
+    uint64_t end, xid;
+
+    out[0] = '\0';
+    if (xid32 == NULL || snapshot_end == NULL)
+        return;
+    end = strtoull(snapshot_end, NULL, 10);
+    /* Widens the xid to 64 bits. A running xid is less than 2^31 away from the snapshot's xmax. It may be
+     * greater, because xmax only follows the newest finished transaction. */
+    xid = end + (uint64_t)(int64_t)(int32_t)((uint32_t)strtoul(xid32, NULL, 10) - (uint32_t)end);
+    snprintf(p.xid, sizeof p.xid, "%" PRIu64, xid);
+    pg_proof_format(&p, out);
+}

@@ -1,0 +1,92 @@
+/* service: makes a C program's callbacks a resource manager. Each operation of rm.h becomes a job, which waits
+ * until the program's thread runs it.
+ *
+ * The agent calls the operations on its loop, with the participant's lock held. participant.c takes one job
+ * after the other, calls the program's callback without the lock, and passes the answer back to the agent. The
+ * program never has more than one job of the same branch.
+ */
+#ifndef LIBTX_SERVICE_H
+#define LIBTX_SERVICE_H
+
+#include <stdbool.h>
+#include <sys/queue.h>
+
+#include "libtx/libtx_participant.h"
+#include "libtx/shared/protocol/txid.h"
+#include "libtx/shared/protocol/words.h"
+#include "participant/rm/rm.h"
+
+enum { SERVICE_TEXT = 1024 /* size in bytes of a callback's result or error text */ };
+
+enum service_op {
+    SERVICE_NOTHING, /* calls no callback; defers the answer of an rm.h operation until that has returned */
+    SERVICE_EXEC,
+    SERVICE_PREPARE,
+    SERVICE_COMMIT,
+    SERVICE_ROLLBACK,
+    SERVICE_LIST,
+};
+
+struct service_job {
+    TAILQ_ENTRY(service_job) link;
+    enum service_op op;
+    char branch[GID_SIZE]; /* the branch's gid; for SERVICE_LIST, the prefix of the gids to list */
+    bool answered;
+    bool later;             /* the answer came from tx_participant_answer() */
+    uint64_t not_before_ms; /* the earliest loop time at which the job may run */
+    int answer;
+    char text[SERVICE_TEXT];
+    /* The text from tx_participant_answer(). It is kept apart because a callback may still write to `text`. */
+    char later_text[SERVICE_TEXT];
+    char *statement; /* the statement of a SERVICE_EXEC job; the job owns it and `values` */
+    char **values;
+    int n_values;
+    /* The branches that a SERVICE_LIST job has collected; the job owns the array and its gids. */
+    struct rm_found *found;
+    size_t n_found, found_cap;
+    /* Converts the program's answer into the result of the rm.h operation that queued the job. */
+    void (*done)(struct service_job *job);
+    struct service_rm *rm;
+    rm_answer_cb answer_cb; /* the agent's callback; at most one of the four *_cb fields is set */
+    rm_rows_cb rows_cb;
+    rm_list_cb list_cb;
+    rm_json_cb json_cb;
+    void *arg;
+    char after[GID_SIZE];
+    unsigned limit;
+};
+
+TAILQ_HEAD(service_jobs, service_job);
+
+/* The job queues between the agent and the program. resource_config.context points to this struct. Initialise
+ * it with service_init(). */
+struct service {
+    struct tx_participant_callbacks callbacks;
+    struct service_rm *rm;       /* NULL while the resource is not open */
+    struct service_jobs waiting; /* jobs that have not run yet, oldest first */
+    struct service_jobs running; /* jobs handed to the program; some may be answered already */
+    void (*wake)(void *arg);     /* called when a new job waits */
+    void *wake_arg;
+};
+
+extern const struct rm_ops service_ops;
+
+void service_init(struct service *s);
+void service_job_free(struct service_job *job);
+/* Moves the next job that may run at this loop time to `running`, and returns it. NULL: none. */
+struct service_job *service_take(struct service *s, uint64_t now_ms);
+/* Calls the program, and returns its answer. The lock must not be held. */
+int service_call(struct service *s, struct service_job *job);
+/* Passes the answer of a running job on to the agent, and frees the job. */
+void service_done(struct service *s, struct service_job *job);
+/* The running job of this branch. NULL: none. */
+struct service_job *service_find(const struct service *s, const char *branch);
+/* Stores an answer from tx_participant_answer() in the branch's running job. Ignores it if no job waits. */
+void service_answer(struct service *s, const char *branch, int answer, const char *text);
+/* The loop time at which the next waiting job may run. UINT64_MAX: no job waits, or all wait for another job of
+ * the same branch. */
+uint64_t service_due_ms(const struct service *s);
+/* Frees all jobs. The agent must have stopped. */
+void service_close(struct service *s);
+
+#endif

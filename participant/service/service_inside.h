@@ -1,0 +1,47 @@
+/* service_inside: the declarations that are private to the service*.c files. */
+#ifndef LIBTX_SERVICE_INSIDE_H
+#define LIBTX_SERVICE_INSIDE_H
+
+#include "participant/service/service.h"
+#include "participant/service/service_seen.h"
+
+struct service_work {
+    LIST_ENTRY(service_work) link;
+    struct service_rm *rm;
+    char branch[GID_SIZE];
+    bool prepared; /* a one-phase commit has prepared the branch, but not committed it yet */
+};
+
+LIST_HEAD(works, service_work);
+
+struct service_rm {
+    struct rm_options options;
+    struct service *service;
+    struct works works;
+    struct service_seen seen;
+    bool has_reported_failure; /* the agent has reported that it cannot get the initial list of branches */
+    uv_async_t async;          /* delays `closed`, which must not be called from inside close() */
+    void (*closed)(void *arg);
+    void *closed_arg;
+};
+
+/* Returns NULL if memory runs out. */
+struct service_job *service_job_new(struct service_rm *rm, enum service_op op, const char *branch, void *arg);
+/* Queues the job, and wakes the program's thread. */
+void service_job_put(struct service_job *job);
+/* Queues a job for an operation that can't return an error. If memory runs out, the process ends; it recovers
+ * its branches after a restart. */
+struct service_job *service_queue(struct service_rm *rm, enum service_op op, const char *branch, void *arg,
+                                  void (*done)(struct service_job *job));
+/* Returns the program's text for its answer, or else the text of the answer's code. */
+const char *service_text(const struct service_job *job);
+/* Whether the result of a SERVICE_LIST job contains this branch. */
+bool service_lists(const struct service_job *job, const char *branch);
+
+void service_rm_list(struct rm *rm, const char *prefix, const char *after, unsigned limit, rm_list_cb done,
+                     void *arg);
+void service_rm_inspect(struct rm *rm, const char *gid, rm_json_cb done, void *arg);
+void service_rm_diagnose(struct rm *rm, const char *prefix, rm_json_cb done, void *arg);
+void service_rm_test(struct rm *rm, const char *gid, rm_json_cb done, void *arg);
+
+#endif

@@ -1,0 +1,483 @@
+/* service_rm: the operations of rm.h that call a program's callbacks, except for lists; see service.h. */
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "libtx/shared/util/buf.h"
+#include "participant/service/service_inside.h"
+
+enum { SERVICE_AGAIN_MS = 1000 /* the pause before a failed callback is retried */ };
+
+#define SERVICE_PROOF_PREFIX "branch="
+
+/* Queueing and retrying jobs */
+
+/* Queues a job that ends with an rm_answer. */
+static void job_ask(struct service_rm *rm, enum service_op op, const char *branch, rm_answer_cb cb, void *arg,
+                    void (*done)(struct service_job *job))
+{
+    service_queue(rm, op, branch, arg, done)->answer_cb = cb;
+}
+
+static void job_report(const struct service_job *job, enum rm_outcome outcome, const char *text,
+                       const char *proof)
+{
+    const struct rm_answer a = {.outcome = outcome, .text = text, .proof = proof};
+
+    job->answer_cb(job->arg, &a);
+}
+
+/* Repeats the same call after a pause. */
+static void job_retry(const struct service_job *job)
+{
+    struct service_job *again = service_queue(job->rm, job->op, job->branch, job->arg, job->done);
+
+    again->answer_cb = job->answer_cb;
+    again->not_before_ms = uv_now(job->rm->options.loop) + SERVICE_AGAIN_MS;
+}
+
+/* opening and closing */
+
+/* Handles the program's first list of prepared branches, which the agent needs to recognise duplicates. */
+static void first_listed(struct service_job *job)
+{
+    struct service_rm *rm = job->rm;
+
+    if (job->answer == TX_OK &&
+        service_seen_take(&rm->seen, job->branch, job->found, job->n_found, uv_now(rm->options.loop))) {
+        rm->options.status(rm->options.arg, true, NULL);
+        return;
+    }
+    if (!rm->has_reported_failure)
+        rm->options.status(rm->options.arg, false,
+                           "its list_in_doubt has failed, and the service accepts no work until that succeeds");
+    rm->has_reported_failure = true;
+    job_retry(job);
+}
+
+static int rm_open(struct rm **out, const struct rm_options *options, struct tx_error *e)
+{
+    struct service_rm *rm = calloc(1, sizeof *rm);
+
+    if (rm == NULL)
+        return err_set(e, TX_ENOMEM, "out of memory");
+    rm->options = *options;
+    rm->service = options->context;
+    LIST_INIT(&rm->works);
+    rm->async.data = rm;
+    if (uv_async_init(options->loop, &rm->async, NULL) != 0) {
+        free(rm);
+        return err_set(e, TX_EIO, "out of file descriptors");
+    }
+    rm->service->rm = rm;
+    service_queue(rm, SERVICE_LIST, GID_PREFIX, NULL, first_listed);
+    *out = (struct rm *)rm;
+    return TX_OK;
+}
+
+static void rm_closed(uv_handle_t *handle)
+{
+    struct service_rm *rm = handle->data;
+
+    rm->closed(rm->closed_arg);
+    service_seen_release(&rm->seen);
+    free(rm);
+}
+
+/* Whether the program is already preparing, committing or rolling back this work. */
+static bool work_is_ending(const struct service_work *w)
+{
+    const struct service_job *job = service_find(w->rm->service, w->branch);
+
+    return w->prepared || (job != NULL && (job->op == SERVICE_PREPARE || job->op == SERVICE_COMMIT ||
+                                           job->op == SERVICE_ROLLBACK));
+}
+
+/* On closing, calls the program's rollback for each unprepared branch, because nobody can ask for that later.
+ * Branches that the program lists as prepared stay, since the coordinators may have logged COMMIT for them. */
+static void works_roll_back(struct service_rm *rm)
+{
+    const struct tx_participant_callbacks *cb = &rm->service->callbacks;
+    struct service_job *list = service_job_new(rm, SERVICE_LIST, GID_PREFIX, NULL);
+    struct service_work *w;
+
+    if (list != NULL && service_call(rm->service, list) == TX_OK) {
+        LIST_FOREACH(w, &rm->works, link)
+        {
+            if (!work_is_ending(w) && !service_lists(list, w->branch))
+                (void)cb->rollback(cb->arg, w->branch);
+        }
+    }
+    if (list != NULL)
+        service_job_free(list);
+}
+
+/* Answers an unfinished job with an unknown result, because the participant is closing. */
+static void job_end(const struct service_job *job)
+{
+    static const char text[] = "the participant is being closed";
+    const struct wire_rows rows = {.code = TX_EUNREACHABLE, .text = text};
+    const struct rm_list list = {.n = -1};
+
+    if (job->answer_cb != NULL)
+        job_report(job, RM_UNKNOWN, text, NULL);
+    if (job->rows_cb != NULL)
+        job->rows_cb(job->arg, &rows, true);
+    if (job->list_cb != NULL)
+        job->list_cb(job->arg, &list);
+    if (job->json_cb != NULL)
+        job->json_cb(job->arg, NULL, text);
+}
+
+static void jobs_end(struct service_jobs *jobs)
+{
+    struct service_job *job;
+
+    while ((job = TAILQ_FIRST(jobs)) != NULL) {
+        TAILQ_REMOVE(jobs, job, link);
+        job_end(job);
+        service_job_free(job);
+    }
+}
+
+static void rm_close(struct rm *handle, void (*closed)(void *arg), void *arg)
+{
+    struct service_rm *rm = (struct service_rm *)handle;
+    struct service_work *w;
+
+    rm->closed = closed;
+    rm->closed_arg = arg;
+    if (!LIST_EMPTY(&rm->works))
+        works_roll_back(rm);
+    jobs_end(&rm->service->running);
+    jobs_end(&rm->service->waiting);
+    rm->service->rm = NULL;
+    while ((w = LIST_FIRST(&rm->works)) != NULL) {
+        LIST_REMOVE(w, link);
+        w->rm = NULL;
+    }
+    uv_close((uv_handle_t *)&rm->async, rm_closed);
+}
+
+/* a branch's work */
+
+static int rm_admit(struct rm *handle, const char *gid, struct tx_error *e)
+{
+    struct service_rm *rm = (struct service_rm *)handle;
+
+    if (!rm->seen.complete)
+        return err_set(e, TX_EUNREACHABLE, "the service has not reported yet what it has prepared");
+    if (service_seen_has(&rm->seen, gid))
+        return err_set(e, TX_EREFUSED, "the request is a duplicate: its branch is already prepared");
+    return TX_OK;
+}
+
+static struct rm_work *work_begin(struct rm *handle, const char *gid, void (*lost)(void *arg, const char *why),
+                                  void *arg)
+{
+    struct service_rm *rm = (struct service_rm *)handle;
+    struct service_work *w = calloc(1, sizeof *w);
+
+    (void)lost; /* there is no connection that could break */
+    (void)arg;
+    if (w == NULL)
+        return NULL;
+    w->rm = rm;
+    snprintf(w->branch, sizeof w->branch, "%s", gid);
+    LIST_INSERT_HEAD(&rm->works, w, link);
+    return (struct rm_work *)w;
+}
+
+static void work_end(struct rm_work *handle)
+{
+    struct service_work *w = (struct service_work *)handle;
+
+    if (w->rm != NULL)
+        LIST_REMOVE(w, link);
+    free(w);
+}
+
+/* Returns NULL if the branch has no work here. */
+static struct service_work *find_work(const struct service_rm *rm, const char *branch)
+{
+    struct service_work *w;
+
+    LIST_FOREACH(w, &rm->works, link)
+    {
+        if (strcmp(w->branch, branch) == 0)
+            break;
+    }
+    return w;
+}
+
+static void exec_done(struct service_job *job)
+{
+    /* The positive codes are votes, which make no sense for a statement. */
+    int code = job->answer > TX_OK ? TX_ESTATEMENT : job->answer;
+    struct wire_rows rows = {.code = code, .text = job->answer == TX_OK ? NULL : service_text(job)};
+    struct buf cells;
+
+    buf_init(&cells);
+    if (job->answer == TX_OK && *job->text != '\0') {
+        buf_put_str(&cells, "result");
+        buf_put_str(&cells, job->text);
+        rows.n_columns = 1;
+        rows.n_rows = 1;
+        rows.cells = cells.data;
+        rows.cells_len = cells.len;
+    }
+    job->rows_cb(job->arg, &rows, false);
+    buf_release(&cells);
+}
+
+static bool exec_copy(struct service_job *job, const struct rm_statement *s)
+{
+    job->statement = strdup(s->text);
+    job->values = calloc((size_t)s->n_values + 1, sizeof *job->values);
+    if (job->statement == NULL || job->values == NULL)
+        return false;
+    for (int i = 0; i < s->n_values; i++) {
+        job->n_values = i + 1;
+        job->values[i] = s->values[i] == NULL ? NULL : strdup(s->values[i]);
+        if (s->values[i] != NULL && job->values[i] == NULL)
+            return false;
+    }
+    return true;
+}
+
+static int work_exec(struct rm_work *handle, const struct rm_statement *s, rm_rows_cb done, void *arg,
+                     struct tx_error *e)
+{
+    struct service_work *w = (struct service_work *)handle;
+    struct service_job *job;
+
+    if (w->rm->service->callbacks.exec == NULL)
+        return err_set(e, TX_EREFUSED, "this service takes no statements; call it with txn_export()'s context");
+    job = service_job_new(w->rm, SERVICE_EXEC, w->branch, arg);
+    if (job == NULL || !exec_copy(job, s)) {
+        if (job != NULL)
+            service_job_free(job);
+        return err_set(e, TX_ENOMEM, "out of memory");
+    }
+    job->rows_cb = done;
+    job->done = exec_done;
+    service_job_put(job);
+    return TX_OK;
+}
+
+static void prepare_done(struct service_job *job)
+{
+    if (job->answer == TX_OK)
+        job_report(job, RM_DONE, NULL, NULL);
+    else if (job->answer == TX_PARTICIPANT_READ_ONLY)
+        job_report(job, RM_READ_ONLY, NULL, NULL);
+    else
+        job_report(job, RM_REFUSED, service_text(job), NULL);
+}
+
+static void work_prepare(struct rm_work *w, const char *gid, rm_answer_cb done, void *arg)
+{
+    job_ask(((struct service_work *)w)->rm, SERVICE_PREPARE, gid, done, arg, prepare_done);
+}
+
+static void proved(struct service_job *job)
+{
+    char proof[PROOF_LIMIT + 1];
+
+    snprintf(proof, sizeof proof, SERVICE_PROOF_PREFIX "%s", job->branch);
+    job_report(job, RM_DONE, NULL, proof);
+}
+
+static void work_prove(struct rm_work *handle, rm_answer_cb done, void *arg)
+{
+    struct service_work *w = (struct service_work *)handle;
+
+    job_ask(w->rm, SERVICE_NOTHING, w->branch, done, arg, proved);
+}
+
+/* Reports the result of committing a branch that is prepared, or may be. */
+static void commit_done(struct service_job *job)
+{
+    if (job->answer == TX_OK)
+        job_report(job, RM_DONE, NULL, NULL);
+    else if (job->answer == TX_ENOTFOUND)
+        job_report(job, RM_HAZARD, "the service knows nothing of this branch", NULL);
+    else if (job->answer == TX_EHEURISTIC)
+        job_report(job, RM_HEURISTIC_ROLLBACK, "the service has rolled it back by itself", NULL);
+    else
+        job_report(job, RM_FAILED, service_text(job), NULL);
+}
+
+/* Repeats the commit until the program has done it. The coordinator doesn't know of this branch, so otherwise
+ * it would stay prepared for a long time. */
+static void one_phase_committed(struct service_job *job)
+{
+    if (job->answer == TX_OK)
+        job_report(job, RM_DONE, NULL, NULL);
+    else if (job->answer == TX_ENOTFOUND || job->answer == TX_EHEURISTIC)
+        job_report(job, RM_UNKNOWN, service_text(job), NULL);
+    else
+        job_retry(job);
+}
+
+/* Continues a one-phase commit after the prepare callback; a service must prepare even then. If the program
+ * dies before the commit, a scan discovers the branch, and it is rolled back because no decision was logged. */
+static void one_phase_prepared(struct service_job *job)
+{
+    struct service_work *w = find_work(job->rm, job->branch);
+
+    if (job->answer == TX_OK) {
+        if (w != NULL)
+            w->prepared = true;
+        job_ask(job->rm, SERVICE_COMMIT, job->branch, job->answer_cb, job->arg, one_phase_committed);
+    } else if (job->answer == TX_PARTICIPANT_READ_ONLY) {
+        job_report(job, RM_DONE, NULL, NULL);
+    } else {
+        job_report(job, RM_REFUSED, service_text(job), NULL);
+    }
+}
+
+static void work_one_phase(struct rm_work *handle, rm_answer_cb done, void *arg)
+{
+    struct service_work *w = (struct service_work *)handle;
+
+    job_ask(w->rm, SERVICE_PREPARE, w->branch, done, arg, one_phase_prepared);
+}
+
+/* Repeats the rollback until the program has done it, or says that the branch is committed. */
+static void abandoned(struct service_job *job)
+{
+    if (job->answer == TX_OK)
+        job_report(job, RM_DONE, NULL, NULL);
+    else if (job->answer == TX_EHEURISTIC)
+        job_report(job, RM_HEURISTIC_COMMIT,
+                   "the service says that it is committed: a request was duplicated, or somebody "
+                   "committed it by hand",
+                   NULL);
+    else
+        job_retry(job);
+}
+
+/* Rolls back abandoned work, unless the program lists a prepared branch of the same name. In that case the work
+ * came from a duplicate request, and a rollback by name would undo the prepared branch. */
+static void abandon_listed(struct service_job *job)
+{
+    if (job->answer != TX_OK)
+        job_retry(job);
+    else if (service_lists(job, job->branch))
+        job_report(job, RM_UNKNOWN, "the branch is prepared; this request is a duplicate", NULL);
+    else
+        job_ask(job->rm, SERVICE_ROLLBACK, job->branch, job->answer_cb, job->arg, abandoned);
+}
+
+static void work_abandon(struct rm_work *handle, rm_answer_cb done, void *arg)
+{
+    struct service_work *w = (struct service_work *)handle;
+
+    job_ask(w->rm, SERVICE_LIST, w->branch, done, arg, abandon_listed);
+}
+
+/* Operations on prepared branches */
+
+static void looked(struct service_job *job)
+{
+    if (job->answer != TX_OK)
+        job_report(job, RM_UNKNOWN, service_text(job), NULL);
+    else
+        job_report(job, service_lists(job, job->branch) ? RM_DONE : RM_NOT_FOUND, NULL, NULL);
+}
+
+static void looked_to_settle(struct service_job *job)
+{
+    if (job->answer == TX_OK && !service_lists(job, job->branch))
+        job_report(job, RM_FAILED, "not prepared, and a service cannot rule out that it will be", NULL);
+    else
+        looked(job);
+}
+
+static void service_rm_look(struct rm *rm, const struct rm_look *l, rm_answer_cb done, void *arg)
+{
+    job_ask((struct service_rm *)rm, SERVICE_LIST, l->gid, done, arg,
+            l->backend == NULL ? looked : looked_to_settle);
+}
+
+static void rm_commit(struct rm *rm, const struct rm_finish *f, rm_answer_cb done, void *arg)
+{
+    job_ask((struct service_rm *)rm, SERVICE_COMMIT, f->gid, done, arg, commit_done);
+}
+
+static void rolled_back(struct service_job *job)
+{
+    if (job->answer == TX_OK)
+        job_report(job, RM_DONE, NULL, NULL);
+    else if (job->answer == TX_EHEURISTIC)
+        job_report(job, RM_HEURISTIC_COMMIT, "the service has committed it by itself", NULL);
+    else
+        job_report(job, RM_FAILED, service_text(job), NULL);
+}
+
+static void rm_rollback(struct rm *rm, const struct rm_finish *f, rm_answer_cb done, void *arg)
+{
+    job_ask((struct service_rm *)rm, SERVICE_ROLLBACK, f->gid, done, arg, rolled_back);
+}
+
+/* Derives a one-phase outcome from the commit callback's answer. Programs remember the branches that they have
+ * committed (libtx_participant.h), so an unknown branch in which nobody works was rolled back. */
+static void service_status_done(struct service_job *job)
+{
+    if (job->answer == TX_OK)
+        job_report(job, RM_DONE, NULL, NULL);
+    else if (job->answer == TX_ENOTFOUND || job->answer == TX_EHEURISTIC)
+        job_report(job, RM_REFUSED, "the service has rolled the branch back", NULL);
+    else
+        job_report(job, RM_UNKNOWN, service_text(job), NULL);
+}
+
+static void status_listed(struct service_job *job)
+{
+    if (job->answer != TX_OK || service_lists(job, job->branch) || find_work(job->rm, job->branch) != NULL)
+        job_report(job, RM_UNKNOWN, "not over yet", NULL);
+    else
+        job_ask(job->rm, SERVICE_COMMIT, job->branch, job->answer_cb, job->arg, service_status_done);
+}
+
+static void status_without_proof(struct service_job *job)
+{
+    job_report(job, RM_HAZARD, "the proof names no branch of this service", NULL);
+}
+
+static void rm_status(struct rm *handle, const char *proof, rm_answer_cb done, void *arg)
+{
+    struct service_rm *rm = (struct service_rm *)handle;
+    size_t n = strlen(SERVICE_PROOF_PREFIX);
+    struct txid id;
+    unsigned number;
+
+    if (strncmp(proof, SERVICE_PROOF_PREFIX, n) == 0 && gid_parse(proof + n, &id, &number))
+        job_ask(rm, SERVICE_LIST, proof + n, done, arg, status_listed);
+    else
+        job_ask(rm, SERVICE_NOTHING, "", done, arg, status_without_proof);
+}
+
+const struct rm_ops service_ops = {
+    .kind = KIND_SERVICE,
+    .by_hand = "the service's own manual",
+    .open = rm_open,
+    .close = rm_close,
+    .admit = rm_admit,
+    .begin = work_begin,
+    .exec = work_exec,
+    .prepare = work_prepare,
+    .prove = work_prove,
+    .one_phase = work_one_phase,
+    .abandon = work_abandon,
+    .end = work_end,
+    .look = service_rm_look,
+    .commit = rm_commit,
+    .rollback = rm_rollback,
+    .status = rm_status,
+    .list = service_rm_list,
+    .inspect = service_rm_inspect,
+    .diagnose = service_rm_diagnose,
+    .test = service_rm_test,
+};
