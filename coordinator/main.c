@@ -21,7 +21,7 @@
 #include "coordinator/http/node_metrics.h"
 #include "coordinator/http/page.h"
 #include "coordinator/leader/leader.h"
-#include "coordinator/leader/victims.h"
+#include "coordinator/leader/deadlock.h"
 #include "coordinator/raft/replog.h"
 #include "coordinator/server.h"
 #include "coordinator/settings.h"

@@ -5,8 +5,8 @@
 #include <string.h>
 
 #include "coordinator/admin/admin_task.h"
-#include "coordinator/leader/unprepared.h"
-#include "coordinator/leader/victims.h"
+#include "coordinator/leader/open_branches.h"
+#include "coordinator/leader/deadlock.h"
 
 static cJSON *branch_json(const struct leader_branch *b)
 {

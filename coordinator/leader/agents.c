@@ -6,15 +6,270 @@
 #include <string.h>
 
 #include "coordinator/auth/access.h"
-#include "coordinator/leader/bindings.h"
-#include "coordinator/leader/definitions.h"
-#include "coordinator/leader/denials.h"
-#include "coordinator/leader/name_clash.h"
-#include "coordinator/leader/nodes.h"
-#include "coordinator/leader/queues.h"
+#include "coordinator/leader/resources.h"
+#include "coordinator/leader/leader_internal.h"
+#include "coordinator/leader/tasks.h"
 #include "coordinator/leader/trust.h"
-#include "coordinator/leader/unprepared.h"
+#include "coordinator/leader/open_branches.h"
 #include "libtx/shared/util/crash.h"
+
+/* See name_clash.h.
+ *
+ * A restarted agent must get its name back at once, so a new process (instance) takes over the name. If an
+ * earlier instance sends a PULL after that, there was no restart: both are running. They would take the name
+ * from each other forever, and each would get half of the other's work. So the leader refuses the older one as
+ * long as the newer one is alive.
+ */
+
+enum {
+    /* After a restart, late messages of the old process may arrive for this long. They do not count as a
+     * clash. */
+    NAME_CLASH_LATE_MS = 2000,
+    /* A name clash counts as over when the older agent has been silent for this long. */
+    NAME_CLASH_HEARD_MS = 60000,
+};
+
+static bool name_clash_is_earlier(const struct name_clash *n, uint64_t instance)
+{
+    for (size_t i = 0; i < NAME_CLASH_LIMIT; i++) {
+        if (n->earlier[i] == instance)
+            return true;
+    }
+    return false;
+}
+
+static void name_clash_heard(struct leader *ld, struct known_agent *a)
+{
+    struct name_clash *n = &a->name_clash;
+
+    if (ld->now - n->since_ms < NAME_CLASH_LATE_MS)
+        return;
+    if (!name_clash_exists(ld, a)) {
+        n->is_unlogged = true;
+        ld->name_clash.has_unlogged = true;
+    }
+    n->heard_ms = ld->now;
+}
+
+/* Handles a PULL that has the name of `a` but comes from another process (instance). Returns true if that
+ * instance gets the name, because it was started later. Returns false if it had the name before: then two
+ * agents run under one name, and the older one must be refused. */
+static bool name_clash_take_over(struct leader *ld, struct known_agent *a, uint64_t instance)
+{
+    struct name_clash *n = &a->name_clash;
+
+    if (!leader_agent_is_alive(ld, a)) {
+        memset(n, 0, sizeof *n);
+    } else if (name_clash_is_earlier(n, instance)) {
+        name_clash_heard(ld, a);
+        return false;
+    } else {
+        memmove(n->earlier + 1, n->earlier, sizeof n->earlier - sizeof *n->earlier);
+        n->earlier[0] = a->instance;
+    }
+    n->since_ms = ld->now;
+    a->instance = instance;
+    a->introduced = false;
+    return true;
+}
+
+bool name_clash_exists(const struct leader *ld, const struct known_agent *a)
+{
+    return a->name_clash.heard_ms != 0 && ld->now - a->name_clash.heard_ms < NAME_CLASH_HEARD_MS;
+}
+
+bool leader_take_name_clash(struct leader *ld, struct leader_name_clash *out)
+{
+    struct known_agent *a, *next;
+
+    if (!ld->name_clash.has_unlogged)
+        return false;
+    HASH_ITER(hh, ld->agents, a, next)
+    {
+        if (a->name_clash.is_unlogged) {
+            a->name_clash.is_unlogged = false;
+            *out = (struct leader_name_clash){a->name, a->address};
+            return true;
+        }
+    }
+    ld->name_clash.has_unlogged = false;
+    return false;
+}
+
+/* Resources that agents offer although their keys do not permit it. */
+
+enum {
+    /* The most denials that the leader records. Further ones are reported only to the agent. */
+    DENIAL_LIMIT = 256,
+    DENIAL_LIST = 120, /* bytes for resources' names in a message */
+};
+
+static void denial_free(struct leader *ld, struct denied_resource *n)
+{
+    HASH_DEL(ld->denials.by_resource, n);
+    free(n);
+}
+
+static void denials_clear(struct leader *ld)
+{
+    struct denied_resource *n, *next;
+
+    HASH_ITER(hh, ld->denials.by_resource, n, next)
+    {
+        denial_free(ld, n);
+    }
+}
+
+/* Returns whether the agent still offers the resource: agents send their resources every few seconds. */
+static bool is_current(const struct leader *ld, const struct denied_resource *n)
+{
+    return ld->now - n->heard_ms <= ld->options.agent_timeout_ms;
+}
+
+static struct denied_resource *denials_find(const struct leader *ld, const char *resource)
+{
+    struct denied_resource *n;
+
+    HASH_FIND_STR(ld->denials.by_resource, resource, n);
+    return n;
+}
+
+const char *denials_why(const struct leader *ld, const char *resource)
+{
+    const struct denied_resource *n = denials_find(ld, resource);
+
+    return n != NULL && is_current(ld, n) ? n->text : NULL;
+}
+
+static bool denials_make_room(struct leader *ld)
+{
+    struct denied_resource *n, *next;
+
+    if (HASH_COUNT(ld->denials.by_resource) < DENIAL_LIMIT)
+        return true;
+    HASH_ITER(hh, ld->denials.by_resource, n, next)
+    {
+        if (!is_current(ld, n))
+            denial_free(ld, n);
+    }
+    return HASH_COUNT(ld->denials.by_resource) < DENIAL_LIMIT;
+}
+
+static void denial_new(struct leader *ld, const struct caller *caller, const char *agent, const char *resource)
+{
+    struct denied_resource *n;
+
+    if (!denials_make_room(ld))
+        return;
+    n = leader_alloc(1, sizeof *n);
+    n->heard_ms = ld->now;
+    n->is_unlogged = ld->denials.has_unlogged = true;
+    memcpy(n->key, caller->key, KEY_SIZE);
+    snprintf(n->resource, sizeof n->resource, "%s", resource);
+    snprintf(n->agent, sizeof n->agent, "%s", agent);
+    snprintf(n->key_name, sizeof n->key_name, "%s", caller->name);
+    snprintf(n->text, sizeof n->text, "agent %s may not serve it: its key \"%s\" does not name this resource",
+             agent, caller->name);
+    HASH_ADD_STR(ld->denials.by_resource, resource, n);
+}
+
+/* Records a denial. A resource has only one: if several agents offer it, the earliest stays on record for as
+ * long as that agent offers it. */
+static void denials_note(struct leader *ld, const struct caller *caller, const char *agent,
+                         const char *resource)
+{
+    struct denied_resource *n = denials_find(ld, resource);
+
+    if (n != NULL && is_current(ld, n) && strcmp(n->agent, agent) != 0)
+        return;
+    if (n != NULL && is_current(ld, n) && key_equal(n->key, caller->key)) {
+        n->heard_ms = ld->now;
+        return;
+    }
+    if (n != NULL)
+        denial_free(ld, n);
+    denial_new(ld, caller, agent, resource);
+}
+
+/* Removes the denial, because the agent now has permission to serve the resource. */
+static void denials_lift(struct leader *ld, const char *agent, const char *resource)
+{
+    struct denied_resource *n = denials_find(ld, resource);
+
+    if (n != NULL && strcmp(n->agent, agent) == 0)
+        denial_free(ld, n);
+}
+
+/* Returns true, and records a denial, if the agent's key does not permit the resource. */
+static bool denials_check(struct leader *ld, const struct caller *caller, const char *agent,
+                          const char *resource)
+{
+    if (access_serves(caller, resource)) {
+        denials_lift(ld, agent, resource);
+        return false;
+    }
+    denials_note(ld, caller, agent, resource);
+    return true;
+}
+
+/* Names every resource that the agent may not serve, not only the one that it has just offered, so that the
+ * text stays the same: the agent logs each distinct text once. */
+static void denials_reply(struct leader *ld, const struct caller *caller, const struct reply_to *from,
+                          const char *agent, const char *resource)
+{
+    struct denied_resource *n, *next;
+    char list[DENIAL_LIST];
+    size_t at = 0;
+
+    HASH_ITER(hh, ld->denials.by_resource, n, next)
+    {
+        if (strcmp(n->agent, agent) == 0 && is_current(ld, n) && at < sizeof list)
+            at += (size_t)snprintf(list + at, sizeof list - at, "%s%s", at > 0 ? ", " : "", n->resource);
+    }
+    leader_reply_error(ld, from, TX_EDENIED,
+                       "agent \"%s\" may not serve resource %s; an operator grants it: "
+                       "txadmin key add %s agent KEY RESOURCE",
+                       caller->name, at > 0 ? list : resource, caller->name);
+}
+
+/* Records the offered resources that the agent may not serve, and sends it an error that names them. */
+static void denials_take(struct leader *ld, const struct caller *caller, const struct reply_to *from,
+                  const struct wire_pull *m)
+{
+    const char *denied = NULL;
+
+    for (size_t i = 0; i < m->n_resources; i++) {
+        if (denials_check(ld, caller, m->name, m->resources[i].name))
+            denied = m->resources[i].name;
+    }
+    for (size_t i = 0; i < m->n_reports; i++) {
+        if (denials_check(ld, caller, m->name, m->reports[i].resource))
+            denied = m->reports[i].resource;
+    }
+    /* This answer does not end the PULL: work for the agent's other resources follows in later answers. */
+    if (denied != NULL)
+        denials_reply(ld, caller, from, m->name, denied);
+}
+
+bool leader_take_denial(struct leader *ld, struct leader_denial *out)
+{
+    struct denied_resource *n, *next;
+
+    if (!ld->denials.has_unlogged)
+        return false;
+    HASH_ITER(hh, ld->denials.by_resource, n, next)
+    {
+        if (n->is_unlogged) {
+            n->is_unlogged = false;
+            *out = (struct leader_denial){n->resource, n->key_name, n->text, n->key};
+            return true;
+        }
+    }
+    ld->denials.has_unlogged = false;
+    return false;
+}
+
+/* @MAIN PART */
 
 enum {
     /* Limit of messages to one agent in one turn of the event loop. */

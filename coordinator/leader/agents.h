@@ -2,8 +2,8 @@
  *
  * A PULL is the request that an agent keeps open to get work. The leader answers it every time there is work,
  * until the agent's next PULL replaces it, so work never waits for a PULL. */
-#ifndef ASSENT_AGENTS_H
-#define ASSENT_AGENTS_H
+#ifndef ASSENT_LEADER_AGENTS_H
+#define ASSENT_LEADER_AGENTS_H
 
 #include "coordinator/leader/leader_internal.h"
 
@@ -28,5 +28,26 @@ void agents_tick(struct leader *ld);
 /* Answers the open PULLs of agents that have work. */
 void agents_flush(struct leader *ld);
 void agents_clear(struct leader *ld, bool notify);
+
+/* Detects two running agents that use one name. */
+
+/* Returns whether two agents were heard under this name recently. */
+bool name_clash_exists(const struct leader *ld, const struct known_agent *a);
+
+/* Resources that agents offer although their keys do not permit it. Such an agent still serves its
+ * other resources. Operators are shown the refused ones, and the audit gets them through
+ * leader_take_denial(). */
+
+/* A resource that an agent offers without permission. */
+struct denied_resource {
+    char resource[NAME_LIMIT + 1], agent[NAME_LIMIT + 1], key_name[NAME_LIMIT + 1], text[TEXT_LIMIT + 1];
+    uint8_t key[KEY_SIZE];
+    uint64_t heard_ms;
+    bool is_unlogged; /* leader_take_denial() has not returned this denial yet */
+    UT_hash_handle hh;
+};
+
+/* Returns why an agent that offers the resource may not serve it; NULL if there is no such agent. */
+const char *denials_why(const struct leader *ld, const char *resource);
 
 #endif

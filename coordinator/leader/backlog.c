@@ -3,7 +3,7 @@
 
 #include <stdio.h>
 
-#include "coordinator/leader/flights.h"
+#include "coordinator/leader/transactions.h"
 
 static const char *awaited_resource(const struct leader *ld, const struct commit_pause *p,
                                     const struct flight *f)

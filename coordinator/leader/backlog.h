@@ -1,10 +1,10 @@
 /* backlog: finds the transactions that a snapshot must wait for: those that are staged, and those that are
  * committed and have an unfinished branch in one of its resources.
  */
-#ifndef ASSENT_BACKLOG_H
-#define ASSENT_BACKLOG_H
+#ifndef ASSENT_LEADER_BACKLOG_H
+#define ASSENT_LEADER_BACKLOG_H
 
-#include "coordinator/leader/pauses.h"
+#include "coordinator/leader/commit_pause.h"
 
 /* The transaction that last held up a snapshot. backlog_find() starts there, to avoid walking all flights. */
 struct backlog {

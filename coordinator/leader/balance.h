@@ -1,6 +1,6 @@
 /* balance: which of a resource's agents can take work, and how much of it each one gets. */
-#ifndef ASSENT_BALANCE_H
-#define ASSENT_BALANCE_H
+#ifndef ASSENT_LEADER_BALANCE_H
+#define ASSENT_LEADER_BALANCE_H
 
 #include "coordinator/leader/leader_internal.h"
 

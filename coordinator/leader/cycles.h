@@ -1,6 +1,6 @@
 /* cycles: finds the cycle to break in a graph of waits. Pure. */
-#ifndef ASSENT_CYCLES_H
-#define ASSENT_CYCLES_H
+#ifndef ASSENT_LEADER_CYCLES_H
+#define ASSENT_LEADER_CYCLES_H
 
 #include <stddef.h>
 #include <stdint.h>

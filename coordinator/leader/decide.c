@@ -1,18 +1,85 @@
 /* decide: see decide.h. */
 #include "coordinator/leader/decide.h"
 
+#include <stdlib.h>
 #include <string.h>
 
-#include "coordinator/leader/bindings.h"
-#include "coordinator/leader/flight.h"
-#include "coordinator/leader/flights.h"
-#include "coordinator/leader/horizons.h"
-#include "coordinator/leader/lookups.h"
+#include "coordinator/leader/resources.h"
+#include "coordinator/leader/transactions.h"
+#include "coordinator/leader/restore_xid.h"
 #include "coordinator/leader/sessions.h"
-#include "coordinator/leader/shares.h"
-#include "coordinator/leader/staged.h"
+#include "coordinator/leader/quota.h"
+#include "coordinator/leader/parallel_commit.h"
 #include "libtx/shared/db/pg_backend.h"
 #include "libtx/shared/util/crash.h"
+
+/* Look-ups of outcomes that may still change. */
+
+enum {
+    LOOKUP_LIMIT = 1024, /* limit of look-ups that wait for the log */
+};
+
+/* A look-up of an outcome. It is answered when the entry `ticket` is committed. */
+struct lookup {
+    uint64_t ticket;
+    struct txid id;
+    struct reply_to to;
+    struct lookup *prev, *next;
+};
+
+static void lookups_add(struct leader *ld, const struct reply_to *from, const struct txid *id)
+{
+    struct lookup *l;
+
+    if (ld->lookups.n >= LOOKUP_LIMIT) {
+        leader_reply_error(ld, from, TX_EBUSY, "%d look-ups of outcomes are under way, and that is the limit",
+                           LOOKUP_LIMIT);
+        return;
+    }
+    l = leader_alloc(1, sizeof *l);
+    l->to = *from;
+    l->id = *id;
+    l->ticket = leader_barrier(ld);
+    DL_APPEND(ld->lookups.waiting, l);
+    ld->lookups.n++;
+}
+
+static void lookup_free(struct leader *ld, struct lookup *l)
+{
+    DL_DELETE(ld->lookups.waiting, l);
+    ld->lookups.n--;
+    free(l);
+}
+
+void lookups_proposed(struct leader *ld, uint64_t ticket, bool committed, lookups_answer_cb answer)
+{
+    struct lookup *l, *next;
+
+    DL_FOREACH_SAFE(ld->lookups.waiting, l, next)
+    {
+        if (l->ticket != ticket)
+            continue;
+        if (committed)
+            answer(ld, &l->to, &l->id);
+        else
+            leader_reply_unknown(ld, &l->to);
+        lookup_free(ld, l);
+    }
+}
+
+void lookups_clear(struct leader *ld, bool notify)
+{
+    struct lookup *l, *next;
+
+    DL_FOREACH_SAFE(ld->lookups.waiting, l, next)
+    {
+        if (notify)
+            leader_reply_deposed(ld, &l->to);
+        lookup_free(ld, l);
+    }
+}
+
+/* @MAIN PART */
 
 /* ◆ Answers a request whose outcome the ledger does not know. If the session is from before a restore, the lost
  * group may have accepted the request, and only the client knows whether it sent it there. This group has not

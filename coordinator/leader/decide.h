@@ -1,6 +1,6 @@
 /* decide: requests about one transaction: DECIDE and OUTCOME. */
-#ifndef ASSENT_DECIDE_H
-#define ASSENT_DECIDE_H
+#ifndef ASSENT_LEADER_DECIDE_H
+#define ASSENT_LEADER_DECIDE_H
 
 #include "coordinator/leader/leader_internal.h"
 
@@ -11,5 +11,16 @@ bool decide_answer_if_final(struct leader *ld, const struct reply_to *from, cons
 /* Answers with the outcome that the ledger has now. */
 void decide_answer_outcome(struct leader *ld, const struct reply_to *to, const struct txid *id);
 void decide_outcome(struct leader *ld, const struct reply_to *from, const struct wire_outcome *m);
+
+/* Look-ups of outcomes that may still change. The leader answers them when an entry that it proposed
+ * after the question is committed. Otherwise a node that has lost the lead without knowing it could answer
+ * "pending" although another leader has decided (linearizable reads; Ongaro 2014, 6.4). */
+
+typedef void (*lookups_answer_cb)(struct leader *ld, const struct reply_to *to, const struct txid *id);
+
+/* Calls `answer` for each look-up that waited for the entry `ticket`. If the entry is not known to be
+ * committed, asks the callers to retry instead. */
+void lookups_proposed(struct leader *ld, uint64_t ticket, bool committed, lookups_answer_cb answer);
+void lookups_clear(struct leader *ld, bool notify);
 
 #endif

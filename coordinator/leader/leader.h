@@ -13,8 +13,8 @@
  * The leader does no I/O, reads no clock and writes no log lines, so the daemon and the simulator run the
  * same code. Time is an argument, in milliseconds: `now` is monotonic, `wall` counts since 1970.
  */
-#ifndef ASSENT_LEADER_H
-#define ASSENT_LEADER_H
+#ifndef ASSENT_LEADER_LEADER_H
+#define ASSENT_LEADER_LEADER_H
 
 #include <stdbool.h>
 #include <stddef.h>

@@ -14,15 +14,15 @@
  * added, so the same input always gives the same output. When memory runs out the program ends: another node
  * then leads, and loses nothing by that.
  */
-#ifndef ASSENT_LEADER_INTERNAL_H
-#define ASSENT_LEADER_INTERNAL_H
+#ifndef ASSENT_LEADER_LEADER_INTERNAL_H
+#define ASSENT_LEADER_LEADER_INTERNAL_H
 
 /* Without this, uthash would call exit() and log nothing. */
 #define uthash_fatal(message) memory_exhausted("the leader's state")
 #include <uthash.h>
 #include <utlist.h>
 
-#include "coordinator/leader/commit.h"
+#include "coordinator/leader/commit_fsm.h"
 #include "coordinator/leader/leader.h"
 #include "coordinator/ledger/record.h"
 #include "libtx/shared/util/memory.h"
@@ -444,5 +444,31 @@ void leader_reply_error(struct leader *ld, const struct reply_to *to, int code, 
 void leader_reply_unknown(struct leader *ld, const struct reply_to *to);
 /* Answers a waiting caller that this node no longer leads. */
 void leader_reply_deposed(struct leader *ld, const struct reply_to *to);
+
+/* Where the group's coordinators listen for clients. The ledger has the list, and clients and agents
+ * get it with their answers, together with the coordinators' keys (trust.h).
+ *
+ * Every node keeps reporting its address to the others. The leader compares it with the ledger and corrects
+ * the ledger.
+ */
+
+/* Updates the ledger's list of nodes. Call it when this node becomes the leader. */
+void nodes_begin(struct leader *ld);
+/* Returns the coordinators' addresses and keys for a message, valid until the next call. */
+struct wire_nodes nodes_list(struct leader *ld);
+
+/* Which log records every node of the group can read. A node stops when it meets a record that is too
+ * new for it. So the leader writes a new kind of record only after every member has reported that it can read
+ * it. That includes members that are joining, and members that are down: they will read the log when they are
+ * back.
+ *
+ * Members report their version in the messages between nodes. The versions are kept in memory only, so after a
+ * restart this node must hear from each member once.
+ */
+
+/* Checks whether every member can read records of this version. Call it before proposing a record that is newer
+ * than RECORD_COMMON: readers_check(ld, record_version(&r), e). TX_EREFUSED: the message names the node that
+ * must be upgraded or started. */
+int readers_check(const struct leader *ld, unsigned version, struct tx_error *e);
 
 #endif

@@ -8,8 +8,8 @@
  *
  * Nothing is checked while only agents of older versions serve a resource, or a node cannot read
  * RECORD_POSITION. */
-#ifndef ASSENT_LINEAGE_H
-#define ASSENT_LINEAGE_H
+#ifndef ASSENT_LEADER_LINEAGE_H
+#define ASSENT_LEADER_LINEAGE_H
 
 #include "coordinator/leader/leader_internal.h"
 

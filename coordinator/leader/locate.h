@@ -1,6 +1,6 @@
 /* locate: tells a client which agents take statements for a resource. */
-#ifndef ASSENT_LOCATE_H
-#define ASSENT_LOCATE_H
+#ifndef ASSENT_LEADER_LOCATE_H
+#define ASSENT_LEADER_LOCATE_H
 
 #include "coordinator/leader/leader_internal.h"
 

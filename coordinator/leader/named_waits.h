@@ -1,9 +1,9 @@
 /* named_waits: who waits for whom among named locks. It joins the ledger's queues with the clients' reports,
  * because a queued request may have been given up. */
-#ifndef ASSENT_NAMED_WAITS_H
-#define ASSENT_NAMED_WAITS_H
+#ifndef ASSENT_LEADER_NAMED_WAITS_H
+#define ASSENT_LEADER_NAMED_WAITS_H
 
-#include "coordinator/leader/open_txns.h"
+#include "coordinator/leader/deadlock.h"
 #include "coordinator/ledger/lock_table.h"
 
 /* Returns the queued claim that the client of `t` reports to be waiting for, or NULL. */

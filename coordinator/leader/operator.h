@@ -1,6 +1,6 @@
 /* operator: the check that precedes every change by an operator. */
-#ifndef ASSENT_OPERATOR_H
-#define ASSENT_OPERATOR_H
+#ifndef ASSENT_LEADER_OPERATOR_H
+#define ASSENT_LEADER_OPERATOR_H
 
 #include "coordinator/leader/leader_internal.h"
 

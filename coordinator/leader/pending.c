@@ -5,8 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "coordinator/leader/bindings.h"
-#include "coordinator/leader/queues.h"
+#include "coordinator/leader/resources.h"
+#include "coordinator/leader/tasks.h"
 
 enum {
     INQUIRY_MS = 3000, /* how long an agent may take to answer a question */

@@ -1,7 +1,7 @@
 /* pending: requests that complete through a callback: operators' proposals, which wait for the log, and
  * inquiries, which wait for an agent's answer. Each callback runs once. */
-#ifndef ASSENT_PENDING_H
-#define ASSENT_PENDING_H
+#ifndef ASSENT_LEADER_PENDING_H
+#define ASSENT_LEADER_PENDING_H
 
 #include "coordinator/leader/leader_internal.h"
 

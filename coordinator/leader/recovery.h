@@ -1,7 +1,7 @@
 /* recovery: decides what happens to the prepared branches that agents' scans discover (docs/architecture.md,
  * "Recovery"). */
-#ifndef ASSENT_RECOVERY_H
-#define ASSENT_RECOVERY_H
+#ifndef ASSENT_LEADER_RECOVERY_H
+#define ASSENT_LEADER_RECOVERY_H
 
 #include "coordinator/leader/leader_internal.h"
 

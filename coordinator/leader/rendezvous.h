@@ -4,8 +4,8 @@
  * Each agent draws a number u between 0 and 1 from the hash, and the lowest -log(u) / weight wins. So agents
  * win in proportion to their weights, and one that comes or goes changes nothing among the others. It uses only
  * integers, so all machines agree. */
-#ifndef ASSENT_RENDEZVOUS_H
-#define ASSENT_RENDEZVOUS_H
+#ifndef ASSENT_LEADER_RENDEZVOUS_H
+#define ASSENT_LEADER_RENDEZVOUS_H
 
 #include "coordinator/leader/leader.h"
 

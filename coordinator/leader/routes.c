@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "coordinator/leader/balance.h"
-#include "coordinator/leader/bindings.h"
+#include "coordinator/leader/resources.h"
 #include "coordinator/leader/rendezvous.h"
 
 enum {

@@ -1,6 +1,6 @@
 /* routes: which of a resource's agents gets a piece of work (docs/architecture.md, "Several agents"). */
-#ifndef ASSENT_ROUTES_H
-#define ASSENT_ROUTES_H
+#ifndef ASSENT_LEADER_ROUTES_H
+#define ASSENT_LEADER_ROUTES_H
 
 #include "coordinator/leader/leader_internal.h"
 

@@ -5,11 +5,11 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "coordinator/leader/flights.h"
-#include "coordinator/leader/naming.h"
-#include "coordinator/leader/nodes.h"
-#include "coordinator/leader/open_txns.h"
-#include "coordinator/leader/owners.h"
+#include "coordinator/leader/transactions.h"
+#include "coordinator/leader/txn_name.h"
+#include "coordinator/leader/leader_internal.h"
+#include "coordinator/leader/deadlock.h"
+#include "coordinator/leader/quota.h"
 #include "libtx/shared/util/crash.h"
 
 enum {

@@ -3,7 +3,7 @@
 
 #include <string.h>
 
-#include "coordinator/leader/naming.h"
+#include "coordinator/leader/txn_name.h"
 
 static bool branches_followed(const struct decision *decision)
 {

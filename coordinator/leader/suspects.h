@@ -1,7 +1,7 @@
 /* suspects: distinguishes the heuristic outcomes that call for a person from those that are only on record. It
  * reads nothing but the ledger, so every node gives the same answer. */
-#ifndef ASSENT_SUSPECTS_H
-#define ASSENT_SUSPECTS_H
+#ifndef ASSENT_LEADER_SUSPECTS_H
+#define ASSENT_LEADER_SUSPECTS_H
 
 #include "coordinator/ledger/ledger.h"
 

@@ -3,7 +3,7 @@
 
 #include <string.h>
 
-#include "coordinator/leader/bindings.h"
+#include "coordinator/leader/resources.h"
 #include "coordinator/leader/pending.h"
 #include "coordinator/leader/trust.h"
 

@@ -1,6 +1,6 @@
 /* transient: states of a leader that pass by themselves, so that an operator's request had better wait. */
-#ifndef ASSENT_TRANSIENT_H
-#define ASSENT_TRANSIENT_H
+#ifndef ASSENT_LEADER_TRANSIENT_H
+#define ASSENT_LEADER_TRANSIENT_H
 
 #include "coordinator/leader/leader.h"
 

@@ -1,7 +1,7 @@
 /* trust: distributes the group's keys. A new leader writes the keys from its own keys file into the ledger.
  * Clients and agents are sent the keys that they must trust. */
-#ifndef ASSENT_TRUST_H
-#define ASSENT_TRUST_H
+#ifndef ASSENT_LEADER_TRUST_H
+#define ASSENT_LEADER_TRUST_H
 
 #include "coordinator/leader/leader_internal.h"
 

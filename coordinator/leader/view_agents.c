@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "coordinator/leader/bindings.h"
+#include "coordinator/leader/resources.h"
 
 const char *view_agent_state(enum agent_state state)
 {

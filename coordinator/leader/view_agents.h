@@ -1,6 +1,6 @@
 /* view_agents: shows operators the agents of one resource. */
-#ifndef ASSENT_VIEW_AGENTS_H
-#define ASSENT_VIEW_AGENTS_H
+#ifndef ASSENT_LEADER_VIEW_AGENTS_H
+#define ASSENT_LEADER_VIEW_AGENTS_H
 
 #include "coordinator/leader/balance.h"
 

@@ -5,7 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "coordinator/leader/bindings.h"
+#include "coordinator/leader/resources.h"
 #include "coordinator/leader/lineage.h"
 #include "coordinator/leader/suspects.h"
 

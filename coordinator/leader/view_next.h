@@ -1,6 +1,6 @@
 /* view_next: says in one sentence what will happen next to a transaction, and who does it. */
-#ifndef ASSENT_VIEW_NEXT_H
-#define ASSENT_VIEW_NEXT_H
+#ifndef ASSENT_LEADER_VIEW_NEXT_H
+#define ASSENT_LEADER_VIEW_NEXT_H
 
 #include "coordinator/leader/leader_internal.h"
 

@@ -3,10 +3,9 @@
 #include <string.h>
 
 #include "coordinator/leader/balance.h"
-#include "coordinator/leader/bindings.h"
-#include "coordinator/leader/denials.h"
+#include "coordinator/leader/resources.h"
+#include "coordinator/leader/agents.h"
 #include "coordinator/leader/lineage.h"
-#include "coordinator/leader/name_clash.h"
 
 static void count_unfinished(struct leader *ld)
 {

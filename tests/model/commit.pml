@@ -76,7 +76,7 @@ bool propose_timeout; /* the leader's own ABORT, after a timeout or a request th
 #define propose_timeout propose_abort
 #endif
 
-/* The leader's memory, lost by failover (coordinator/leader/flights.c, commit.c). */
+/* The leader's memory, lost by failover (coordinator/leader/transactions.c, commit.c). */
 mtype flight = NONE;
 bool asked_votes;
 
@@ -700,7 +700,7 @@ end:
     od
 }
 
-/* A restore point or a snapshot (coordinator/leader/hold.c) */
+/* A restore point or a snapshot (coordinator/leader/commit_pause.c) */
 
 #ifdef HOLD
 #ifdef BREAK_HOLD_UNAPPLIED

@@ -5,7 +5,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
-#include "coordinator/leader/victims.h"
+#include "coordinator/leader/deadlock.h"
 #include "coordinator/ledger/lock_table.h"
 #include "tests/sim/sim_check.h"
 #include "tests/sim/sim_rows.h"

@@ -4,7 +4,7 @@
 #include <assert.h>
 #include <stdlib.h>
 
-#include "coordinator/leader/hold.h"
+#include "coordinator/leader/commit_pause.h"
 #include "libtx/txn/snapshot_hold.h"
 #include "tests/sim/sim_check.h"
 #include "tests/sim/sim_server.h"

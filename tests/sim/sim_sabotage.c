@@ -4,7 +4,7 @@
  */
 #include <string.h>
 
-#include "coordinator/leader/commit.h"
+#include "coordinator/leader/commit_fsm.h"
 #include "coordinator/ledger/ledger_table.h"
 #include "coordinator/wal/wal.h"
 #include "coordinator/wal/wal_recover.h"

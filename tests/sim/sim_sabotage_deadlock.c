@@ -1,5 +1,5 @@
 /* sim_sabotage_deadlock: breaks the rules of the leader's deadlock detector on purpose. */
-#include "coordinator/leader/lock_round.h"
+#include "coordinator/leader/wait_graph.h"
 #include "coordinator/leader/named_waits.h"
 #include "tests/sim/sim.h"
 

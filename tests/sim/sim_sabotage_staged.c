@@ -2,7 +2,7 @@
  * sim_sabotage_staged: breaks the coordinator's rules for staged transactions on purpose. sim_sabotage.c breaks
  * the ledger's rules for decisions, and sim_sabotage_client.c the client's.
  */
-#include "coordinator/leader/staged.h"
+#include "coordinator/leader/parallel_commit.h"
 #include "coordinator/ledger/ledger.h"
 #include "tests/sim/sim.h"
 

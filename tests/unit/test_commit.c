@@ -1,5 +1,5 @@
 /* test_commit: every row of commit's table, and every pair that it does not list. */
-#include "coordinator/leader/commit.h"
+#include "coordinator/leader/commit_fsm.h"
 
 #include <setjmp.h>
 #include <signal.h>

@@ -8,7 +8,7 @@
 
 #include <cmocka.h>
 
-#include "coordinator/leader/naming.h"
+#include "coordinator/leader/txn_name.h"
 #include "libtx/client/labels.h"
 #include "libtx/client/tally.h"
 

@@ -1,5 +1,5 @@
 /* test_leader_hold: the leader holds back commits for restore points and snapshots. */
-#include "coordinator/leader/hold.h"
+#include "coordinator/leader/commit_pause.h"
 #include "tests/unit/staged_kit.h"
 
 enum { NO_EVENT = -1 };

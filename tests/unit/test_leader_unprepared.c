@@ -1,5 +1,5 @@
 /* test_leader_unprepared: what the leader does with the open branches that agents report. */
-#include "coordinator/leader/unprepared.h"
+#include "coordinator/leader/open_branches.h"
 #include "libtx/shared/protocol/wire_unprepared.h"
 #include "tests/unit/leader_kit.h"
 

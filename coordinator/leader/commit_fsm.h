@@ -1,0 +1,137 @@
+/* commit_fsm: the state machine of one transaction at the leader: prepare, decide, finish. Pure.
+ *
+ * The caller feeds it events (a vote, a logged decision, a report) and carries out the actions that it returns,
+ * a set of enum commit_action. The state lasts only while this node leads. All durable state is in the ledger;
+ * a new leader starts from there, with COMMIT_DECISION_LOGGED or COMMIT_STAGE_LOGGED. */
+#ifndef ASSENT_LEADER_COMMIT_FSM_H
+#define ASSENT_LEADER_COMMIT_FSM_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "libtx/shared/protocol/words.h"
+
+enum commit_state {
+    COMMIT_NEW,
+    COMMIT_PREPARING, /* waits for the votes of remote branches */
+    COMMIT_STAGING,   /* waits for the staged record to be logged */
+    /* The transaction commits as soon as every branch is prepared. The leader waits for the client to confirm
+     * that. */
+    COMMIT_STAGED,
+    /* The client of a staged transaction is silent, so agents check which branches are prepared. */
+    COMMIT_INSPECTING,
+    COMMIT_DECIDING,  /* waits for the proposed verdict to be logged */
+    COMMIT_RESOLVING, /* the decision is logged, and the branches are being finished */
+    COMMIT_ENDING,    /* every branch is finished; the end must be logged */
+    COMMIT_OVER,
+};
+
+enum commit_event {
+    COMMIT_ASKED,  /* the client requests the commit, and the leader's checks have passed */
+    COMMIT_STAGE,  /* the client requests staging, and the leader's checks have passed */
+    COMMIT_CHOSEN, /* the verdict needs no votes: it is an abort, or an operator's decision */
+    /* A branch voted yes or read-only. If staged: the branch is prepared. */
+    COMMIT_VOTED,
+    /* A branch voted no. If staged: it is not prepared and never will be. */
+    COMMIT_REFUSED,
+    COMMIT_OVERDUE,       /* a vote did not come in time */
+    COMMIT_CLIENT_SILENT, /* a staged transaction has timed out, or its session has ended */
+    /* The ledger has a staged record and no decision. The caller has copied the record's branches. */
+    COMMIT_STAGE_LOGGED,
+    /* The ledger has a decision. The caller has copied the record's branches. */
+    COMMIT_DECISION_LOGGED,
+    COMMIT_PRESUMED, /* no decision can be logged any more, so abort is presumed */
+    COMMIT_LOST,     /* it is unknown whether a proposal reached the log */
+    COMMIT_REPORTED, /* a branch is finished, in whatever way */
+    COMMIT_ENDED,    /* the transaction's end record is logged */
+};
+
+enum { COMMIT_STATES = COMMIT_OVER + 1, COMMIT_EVENTS = COMMIT_ENDED + 1 };
+
+/* What the caller must do after a step, in this order. */
+enum commit_action {
+    COMMIT_DO_PREPARE = 1,   /* ask the remote branches for their votes */
+    COMMIT_DO_SETTLE = 2,    /* have agents check which branches are prepared */
+    COMMIT_DO_PROPOSE = 4,   /* propose the verdict */
+    COMMIT_DO_ANSWER = 8,    /* answer requests that wait for the decision */
+    COMMIT_DO_HAND_OUT = 16, /* have agents finish branches */
+    COMMIT_DO_COMPLETE = 32, /* answer requests that wait for completion, if it is reached */
+    COMMIT_DO_END = 64,      /* log the end record with a later entry */
+    COMMIT_DO_DROP = 128,    /* forget the transaction */
+};
+
+enum commit_branch_state {
+    BRANCH_VOTING,          /* the branch has not voted yet; it is remote, or the transaction is staged */
+    BRANCH_VOTED_YES,       /* prepared by its client (direct), or voted yes (remote) */
+    BRANCH_VOTED_READ_ONLY, /* the branch wrote nothing and has ended */
+    BRANCH_VOTED_NO,        /* the branch voted no and has rolled back */
+    BRANCH_FINISHING,       /* the decision is logged and must be carried out */
+    BRANCH_DONE,            /* the branch is finished, as decided or heuristically */
+};
+
+/* The strings are borrowed from the caller as long as the branch exists. */
+struct commit_branch {
+    uint16_t number;
+    uint8_t kind;  /* enum branch_kind */
+    uint8_t state; /* enum commit_branch_state */
+    const char *resource;
+    const char *proof; /* may be NULL */
+};
+
+struct commit {
+    enum commit_state state;
+    /* First the requested verdict, then the proposed one, and finally the logged one. May be VERDICT_STAGED. */
+    enum verdict verdict;
+    bool agents_finish; /* agents finish direct branches too */
+    size_t n;
+    /* Borrowed from the caller, who may replace the array before COMMIT_DECISION_LOGGED and
+     * COMMIT_STAGE_LOGGED. */
+    struct commit_branch *branches;
+    const char *why; /* the reason for the last step, a string constant */
+};
+
+/* Initializes the state machine. The caller must have filled in branches[0..n). */
+void commit_init(struct commit *c, enum verdict verdict, bool agents_finish, struct commit_branch *branches,
+                 size_t n);
+void commit_branch_init(struct commit_branch *b, const struct branch_ref *ref, enum commit_branch_state state);
+
+/* Makes one step and returns its actions. A pair of state and event that the table does not list is a bug and
+ * ends the program. Votes and reports from outside must go through the functions below, which ignore late and
+ * duplicate ones. */
+unsigned commit_step(struct commit *c, enum commit_event event);
+/* One row of the transition table, for tests. A step copies its row's `reason` to struct commit's `why`. */
+struct commit_row {
+    enum commit_state state, next;
+    enum commit_event event;
+    const char *reason;
+};
+/* Writes row `i` of the table, or returns false if there are fewer rows. */
+bool commit_get_row(size_t i, struct commit_row *out);
+
+/* Returns the branch with this number in this resource, or NULL. */
+struct commit_branch *commit_find(const struct commit *c, uint16_t number, const char *resource);
+/* Returns whether the transaction is staged and no verdict is proposed yet. */
+bool commit_staged(const struct commit *c);
+
+/* Takes a branch's vote: BRANCH_VOTED_YES (with its proof, which may be NULL), BRANCH_VOTED_READ_ONLY or
+ * BRANCH_VOTED_NO. Returns the actions. If ABORT is logged already, a "no" also means that the branch is
+ * finished. */
+unsigned commit_vote(struct commit *c, struct commit_branch *b, enum commit_branch_state vote,
+                     const char *proof);
+/* The branch is finished. Returns the actions. */
+unsigned commit_report(struct commit *c, struct commit_branch *b);
+/* The client has finished all direct branches. Returns the actions. */
+unsigned commit_report_direct(struct commit *c);
+
+/* Returns whether a request with WAIT_COMPLETED can be answered: the decision is logged, and agents have
+ * finished all branches that they must finish. */
+bool commit_completed(const struct commit *c);
+
+/* Writes the branches for the decision's record to `out`, which has room for c->n, and returns how many there
+ * are. Branches that voted read-only or no have ended, and are left out. */
+size_t commit_decided_branches(const struct commit *c, struct branch_ref *out);
+
+const char *commit_state_name(enum commit_state s);
+
+#endif

@@ -1,0 +1,103 @@
+/* commit_pause: the leader briefly holds back COMMIT decisions and staged records, so that the caller (the holder) can
+ * mark the same moment in several databases, with snapshots or restore points. Votes, aborts and the finishing
+ * of decided branches go on. docs/consistency.md explains why that is correct.
+ *
+ *   hold_begin() ─▶ HOLD_READY ─▶ the holder marks every database ─▶ hold_release() ─▶ HOLD_CONFIRMED
+ *
+ * HOLD_FAILED can come in place of either event, or between them. The marks are known to be consistent only
+ * after HOLD_CONFIRMED.
+ *
+ * Holds that can begin at the same time share one pause. Others wait for the next. After a pause that has
+ * delayed a commit, the next one waits for at least as long as that pause lasted.
+ */
+#ifndef ASSENT_LEADER_COMMIT_PAUSE_H
+#define ASSENT_LEADER_COMMIT_PAUSE_H
+
+#include "coordinator/leader/leader.h"
+#include "coordinator/leader/leader_internal.h"
+
+enum {
+    HOLD_LIMIT = 256, /* holds at a time, including those that wait */
+    HOLD_DEFAULT_MS = 1000,
+    HOLD_MOST_MS = 5000,
+    /* How long a HOLD_FINISHED hold waits for transactions decided earlier to finish. Commits go on
+     * meanwhile. */
+    HOLD_BACKLOG_MS = 3000,
+};
+
+/* The guarantee that lasts from HOLD_READY until the release. */
+enum hold_strength {
+    HOLD_APPLIED,  /* every COMMIT is applied to this node's ledger */
+    HOLD_FINISHED, /* every COMMIT is applied and carried out, and no transaction is staged */
+};
+
+enum hold_event {
+    /* ◆ A backup for this moment must copy the ledger inside this callback. Later, the ledger may have dropped
+     * the COMMIT of a branch that was still prepared at its database's mark. */
+    HOLD_READY,
+    HOLD_CONFIRMED, /* no node has logged a COMMIT that the hold covers between HOLD_READY and the release */
+    /* TX_ETIMEOUT: a time limit has passed. TX_ENOTLEADER: this node has lost the lead, or cannot prove that it
+     * has it. TX_EREFUSED: an operator has committed a transaction. */
+    HOLD_FAILED,
+};
+
+struct hold_request {
+    enum hold_strength strength;
+    unsigned limit_ms; /* the longest pause; 0: HOLD_DEFAULT_MS */
+    /* The hold covers transactions with a branch in one of these resources, or all transactions if the list is
+     * empty. The names are copied. */
+    size_t n_resources;
+    const char *const *resources;
+    /* Reports the hold's progress. It is never called from inside hold_begin(), hold_release() or
+     * hold_cancel(), and may call them. After HOLD_CONFIRMED or HOLD_FAILED the hold is gone. `e` is NULL
+     * except for HOLD_FAILED. leader_free() does not call it. */
+    void (*on_event)(void *arg, enum hold_event event, const struct tx_error *e);
+    void *arg;
+};
+
+/* Requests a hold and sets *id, which is never 0. Returns TX_ENOTLEADER, TX_EBUSY if there are HOLD_LIMIT holds
+ * already, or TX_EINVAL if limit_ms exceeds HOLD_MOST_MS. */
+int hold_begin(struct leader *ld, uint64_t now, const struct hold_request *request, uint64_t *id,
+               struct tx_error *e);
+/* Lets commits go on at once, and begins the confirmation. Does nothing unless the hold is ready. */
+void hold_release(struct leader *ld, uint64_t id);
+/* Ends the hold in any state, without a further event. Does nothing if it is gone. */
+void hold_cancel(struct leader *ld, uint64_t id);
+
+/* For leader.c */
+
+/* Advances all holds, and calls their holders. Must run before the gathered entry is proposed. */
+void holds_flush(struct leader *ld);
+void holds_proposed(struct leader *ld, uint64_t ticket, bool committed);
+void holds_clear(struct leader *ld, bool notify);
+
+/* Serves WIRE_HOLD, which tx_snapshot_open() sends to pause commits. */
+
+void client_holds_request(struct leader *ld, const struct caller *caller, const struct reply_to *from,
+                          const struct wire_hold *m);
+/* Frees the clients' holds. Call it after holds_clear(). */
+void client_holds_clear(struct leader *ld);
+
+/* Keeps flights from proposing COMMIT or a staged record during a hold (hold.h). A delayed flight stays
+ * in its state, as if the log were slow.
+ */
+
+/* A pause of the commits in some resources. The caller owns the struct. */
+struct commit_pause {
+    size_t n_resources; /* 0: the pause covers all resources */
+    char (*resources)[NAME_LIMIT + 1];
+    bool staged_may_commit; /* transactions that the ledger has as staged need not wait */
+    bool overruled;         /* an operator's COMMIT has bypassed the pause */
+    struct commit_pause *prev, *next;
+};
+
+bool pauses_covers(const struct commit_pause *p, const char *resource);
+/* Proposes the verdicts of the delayed flights that no pause covers any more. */
+void pauses_review(struct leader *ld);
+
+/* Call it before proposing the flight's verdict. Returns true if a pause delays it until pauses_review(). */
+bool pauses_delay(struct leader *ld, struct flight *f);
+/* Removes the flight from those that a pause delays. Call it before freeing the flight. */
+void pauses_forget(struct leader *ld, struct flight *f);
+
+#endif

@@ -1,0 +1,422 @@
+/* deadlock: see deadlock.h. */
+#include "coordinator/leader/deadlock.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "coordinator/leader/balance.h"
+#include "coordinator/leader/resources.h"
+#include "coordinator/leader/pending.h"
+#include "coordinator/ledger/lock_table.h"
+#include "libtx/shared/util/json.h"
+#include "libtx/shared/util/utf8.h"
+
+/* The transactions that clients have reported as older than deadlock_timeout. */
+
+enum {
+    OPEN_BRANCH_LIMIT = 65536, /* limit of reported branches, for all clients together */
+    PACES_PER_TIMEOUT = 5,
+    PACE_LEAST_MS = 120, /* InnoDB refreshes its list of waits only after 100 ms without a reader */
+    PACE_MOST_MS = 5000,
+    /* In an outage all transactions become old. The time between reports then grows, so that all clients
+     * together report about this many branches a millisecond. */
+    BRANCHES_PER_MS = 4,
+};
+
+struct open_txn *open_txns_find(const struct leader *ld, const struct txid *id)
+{
+    struct open_txn *t;
+
+    HASH_FIND(hh, ld->deadlocks.open, id, sizeof *id, t);
+    return t;
+}
+
+static struct open_txn *open_txn_add(struct leader *ld, struct lease *lease, const struct txid *id)
+{
+    struct open_txn *t = leader_alloc(1, sizeof *t);
+
+    t->id = *id;
+    t->lease = lease;
+    ld->deadlocks.n_open_branches += wire_open_weight(0);
+    t->heard_ms = ld->now;
+    HASH_ADD(hh, ld->deadlocks.open, id, sizeof t->id, t);
+    DL_APPEND(lease->open, t);
+    return t;
+}
+
+static void open_txn_free(struct leader *ld, struct lease *lease, struct open_txn *t)
+{
+    ld->deadlocks.n_open_branches -= wire_open_weight(t->n_branches);
+    DL_DELETE(lease->open, t);
+    HASH_DEL(ld->deadlocks.open, t);
+    free(t->branches);
+    free(t);
+}
+
+static void open_txn_set_branches(struct leader *ld, struct open_txn *t, const struct wire_open *o)
+{
+    free(t->branches);
+    t->branches = leader_alloc(wire_open_weight(o->n_branches), sizeof *t->branches);
+    ld->deadlocks.n_open_branches -= wire_open_weight(t->n_branches);
+    ld->deadlocks.n_open_branches += wire_open_weight(o->n_branches);
+    t->n_branches = o->n_branches;
+    for (size_t i = 0; i < o->n_branches; i++) {
+        snprintf(t->branches[i].resource, sizeof t->branches[i].resource, "%s", o->branches[i].resource);
+        t->branches[i].backend = o->branches[i].backend;
+        t->branches[i].number = o->branches[i].number;
+    }
+}
+
+/* A client may report the transactions of its present session, and those of its own ended ones. */
+static bool may_report(const struct leader *ld, const struct lease *lease, const struct txid *id)
+{
+    const struct session *own = ledger_session(ld->ledger, lease->id),
+                         *s = ledger_session(ld->ledger, id->session);
+
+    if (id->session == lease->id)
+        return id->nonce == lease->nonce;
+    if (s == NULL) /* the ledger has dropped the session */
+        return id->session < lease->id;
+    return s->state != SESSION_OPEN && s->nonce == id->nonce && own != NULL && key_equal(s->owner, own->owner);
+}
+
+/* Adds or updates a reported transaction. Keeps the highest age, because a delayed report makes it look
+ * younger. */
+static void open_txn_take(struct leader *ld, struct lease *lease, const struct wire_detail *d)
+{
+    const struct txid id = {ld->group, d->session, d->sequence, d->nonce};
+    const struct wire_open *o = &d->open;
+    struct open_txn *t = open_txns_find(ld, &id);
+    size_t others = ld->deadlocks.n_open_branches - (t != NULL ? wire_open_weight(t->n_branches) : 0);
+
+    if (others + wire_open_weight(o->n_branches) > OPEN_BRANCH_LIMIT ||
+        !(t != NULL ? t->lease == lease : may_report(ld, lease, &id)))
+        return;
+    if (t == NULL)
+        t = open_txn_add(ld, lease, &id);
+    t->age_ms += ld->now - t->heard_ms;
+    if (o->age_ms > t->age_ms)
+        t->age_ms = o->age_ms < UINT32_MAX ? o->age_ms : UINT32_MAX;
+    t->heard_ms = ld->now;
+    t->reported_sequence = o->sequence;
+    t->thread = d->thread;
+    t->lock_request = d->lock_request;
+    t->state = o->state;
+    t->is_listed = true;
+    utf8_format(t->name, sizeof t->name, "%s", o->name);
+    utf8_make_line(t->name);
+    open_txn_set_branches(ld, t, o);
+}
+
+static void open_txns_take(struct leader *ld, struct lease *lease, const struct wire_heartbeat *m)
+{
+    struct wire_detail d = {.session = lease->id, .nonce = lease->nonce};
+    struct cur entries;
+    size_t n = 0;
+
+    cur_init(&entries, m->open.data, m->open.len);
+    while (wire_open_next(&entries, &d.open) && (n += wire_open_weight(d.open.n_branches)) <= OPEN_LIMIT) {
+        d.sequence = d.open.sequence;
+        open_txn_take(ld, lease, &d);
+    }
+    n = 0;
+    cur_init(&entries, m->details.data, m->details.len);
+    while (wire_detail_next(&entries, &d) && (n += wire_open_weight(d.open.n_branches)) <= OPEN_LIMIT)
+        open_txn_take(ld, lease, &d);
+}
+
+void open_txns_report(struct leader *ld, struct lease *lease, const struct wire_heartbeat *m)
+{
+    struct open_txn *t, *next;
+
+    if (ld->options.deadlock_timeout_ms != 0)
+        open_txns_take(ld, lease, m);
+    DL_FOREACH_SAFE(lease->open, t, next)
+    {
+        if (t->is_listed)
+            t->is_listed = false;
+        else
+            open_txn_free(ld, lease, t);
+    }
+}
+
+/* Returns the transaction that the client names by this sequence number, or NULL. */
+static struct open_txn *open_txn_reported_as(const struct leader *ld, const struct lease *lease,
+                                             uint64_t sequence)
+{
+    struct open_txn *t = open_txns_find(ld, &(struct txid){ld->group, lease->id, sequence, lease->nonce});
+
+    for (struct open_txn *other = lease->open; t == NULL && other != NULL; other = other->next)
+        t = other->reported_sequence == sequence ? other : NULL;
+    return t;
+}
+
+void open_txns_stamp(struct leader *ld, const struct lease *lease, const struct wire_list *list)
+{
+    struct wire_stamp s;
+    struct cur entries;
+
+    cur_init(&entries, list->data, list->len);
+    for (size_t n = 0; n < OPEN_LIMIT && wire_stamp_next(&entries, &s); n++) {
+        struct open_txn *t = open_txn_reported_as(ld, lease, s.sequence);
+
+        for (size_t i = 0; t != NULL && i < t->n_branches; i++) {
+            if (t->branches[i].number == s.branch)
+                t->branches[i].stamp = s.stamp;
+        }
+    }
+}
+
+uint32_t open_txns_pace_ms(const struct leader *ld)
+{
+    size_t ms = ld->options.deadlock_timeout_ms / PACES_PER_TIMEOUT;
+
+    if (ms < ld->deadlocks.n_open_branches / BRANCHES_PER_MS)
+        ms = ld->deadlocks.n_open_branches / BRANCHES_PER_MS;
+    return ms < PACE_LEAST_MS ? PACE_LEAST_MS : ms > PACE_MOST_MS ? PACE_MOST_MS : (uint32_t)ms;
+}
+
+struct wire_detection open_txns_answer(struct leader *ld, const struct lease *lease)
+{
+    struct buf *list = &ld->out.victims;
+
+    buf_reset(list);
+    for (const struct open_txn *t = lease != NULL ? lease->open : NULL; t != NULL; t = t->next) {
+        if (t->choices > 0)
+            wire_victim_put(list, &t->victim);
+    }
+    return (struct wire_detection){
+        ld->options.deadlock_timeout_ms, open_txns_pace_ms(ld), {list->data, list->failed ? 0 : list->len}};
+}
+
+/* Chooses a victim for each cycle of waits, and keeps the latest deadlocks for operators. */
+
+enum { ROUND_VICTIMS = 64 /* most victims in one round; further cycles wait for the next */ };
+
+const struct deadlock *victims_history(const struct leader *ld)
+{
+    return ld->deadlocks.history;
+}
+
+/* Forgets all deadlocks but the latest n. */
+static void victims_keep(struct leader *ld, size_t n)
+{
+    while (ld->deadlocks.history != NULL && ld->counters.deadlocks - ld->deadlocks.history->prev->number >= n) {
+        struct deadlock *oldest = ld->deadlocks.history->prev;
+
+        DL_DELETE(ld->deadlocks.history, oldest);
+        free(oldest);
+    }
+}
+
+static void deadlock_add_wait(const struct leader *ld, struct deadlock *k, const struct lock_wait *w)
+{
+    struct deadlock_wait *to = &k->waits[k->n_waits++];
+    const struct session *s;
+
+    if (w->claim != NULL)
+        snprintf(to->lock, sizeof to->lock, "%s", w->claim->lock->name);
+    else
+        to->backend = w->key.backend;
+    snprintf(to->resource, sizeof to->resource, "%s", w->resource);
+    utf8_format(to->query, sizeof to->query, "%s", w->query);
+    if (w->txn == NULL)
+        return;
+    s = ledger_session(ld->ledger, w->txn->lease->id);
+    txid_format(&w->txn->id, to->transaction);
+    snprintf(to->application, sizeof to->application, "%s", s != NULL ? s->name : "");
+    memcpy(to->name, w->txn->name, sizeof to->name);
+}
+
+static void reason_append(char reason[TEXT_LIMIT + 1], const char *separator, const char *word)
+{
+    size_t len = strlen(reason);
+
+    utf8_format(reason + len, TEXT_LIMIT + 1 - len, "%s%s", separator, word);
+}
+
+static bool deadlock_repeats_place(const struct deadlock *k, size_t at)
+{
+    for (size_t i = 0; i < at; i++) {
+        if (strcmp(k->waits[i].resource, k->waits[at].resource) == 0 &&
+            strcmp(k->waits[i].lock, k->waits[at].lock) == 0)
+            return true;
+    }
+    return false;
+}
+
+/* Writes the reason for the victim's client. It must not reveal other clients' statements. */
+static void deadlock_explain(const struct deadlock *k, char reason[TEXT_LIMIT + 1])
+{
+    size_t others = 0;
+
+    for (size_t i = 0; i < k->n_waits; i++) {
+        const struct deadlock_wait *w = &k->waits[i];
+        char lock[LOCK_NAME_LIMIT + sizeof "lock \"\""];
+
+        snprintf(lock, sizeof lock, "lock \"%s\"", w->lock);
+        if (!deadlock_repeats_place(k, i))
+            reason_append(reason, i == 0 ? "deadlock across " : ", ", *w->lock != '\0' ? lock : w->resource);
+    }
+    for (size_t i = 1; i < k->n_waits; i++) {
+        if (*k->waits[i].transaction != '\0')
+            reason_append(reason, others++ == 0 ? " with " : ", ", k->waits[i].transaction);
+    }
+    reason_append(reason, "",
+                  k->length > 1
+                      ? "; run the transaction again"
+                      : ": it waits for another branch of its own; change this data through one resource");
+}
+
+static void deadlock_note(struct leader *ld, const struct lock_round *round, const size_t *path, size_t length)
+{
+    struct deadlock *k = leader_alloc(1, sizeof *k);
+
+    k->number = ++ld->counters.deadlocks;
+    k->at_ms = leader_wall(ld);
+    k->length = length;
+    for (size_t i = 0; i < length && i < DEADLOCK_WAITS_KEPT; i++)
+        deadlock_add_wait(ld, k, round->nodes[path[i]]);
+    deadlock_explain(k, round->nodes[path[0]]->txn->reason);
+    if (ld->ops.deadlock != NULL)
+        ld->ops.deadlock(ld->ops.ctx, k);
+    DL_PREPEND(ld->deadlocks.history, k);
+    victims_keep(ld, DEADLOCKS_KEPT);
+}
+
+static void victim_choose(struct leader *ld, struct lock_round *round, const size_t *path, size_t length)
+{
+    const struct lock_wait *w = round->nodes[path[0]];
+    struct open_txn *t = w->txn;
+
+    if (t->choices++ == 0)
+        deadlock_note(ld, round, path, length);
+    t->chosen_ms = ld->now;
+    t->victim = (struct wire_victim){t->reported_sequence, leader_wall(ld), w->statement, w->branch, t->reason};
+    for (w = t->waits; w != NULL; w = w->sibling)
+        cycles_remove(&round->graph, w->node);
+}
+
+/* Chooses a victim for each cycle in the round. Its client finds out from the answer to its next report. */
+static void victims_choose(struct leader *ld, struct lock_round *round)
+{
+    size_t *path = leader_alloc(round->graph.n_nodes + 1, sizeof *path), length;
+
+    for (int i = 0; i < ROUND_VICTIMS && (length = cycles_find(&round->graph, path)) > 0; i++)
+        victim_choose(ld, round, path, length);
+    free(path);
+}
+
+/* @MAIN PART */
+
+/* How long a round waits for an agent's answer. */
+enum { ROUND_ANSWER_MS = 5000 };
+
+static void detector_evaluate(struct leader *ld)
+{
+    lock_round_join(ld, ld->deadlocks.current, ld->deadlocks.previous);
+    victims_choose(ld, ld->deadlocks.current);
+    lock_round_free(ld->deadlocks.previous);
+    ld->deadlocks.previous = ld->deadlocks.current;
+    ld->deadlocks.current = NULL;
+}
+
+static void detector_answered(void *arg, const char *json)
+{
+    struct waits_question *q = arg;
+    struct leader *ld = q->leader;
+
+    q->answer = json != NULL ? json_parse(json) : NULL;
+    if (json != NULL)
+        ld->deadlocks.current->slowest_ms = ld->now - ld->deadlocks.current->begun_ms;
+    if (--ld->deadlocks.current->n_unanswered == 0 && ld->leading)
+        detector_evaluate(ld);
+}
+
+static void detector_ask_agent(struct leader *ld, const struct binding *binding)
+{
+    struct waits_question *q = &ld->deadlocks.current->questions[ld->deadlocks.current->n_questions++];
+    char text[NAME_LIMIT + 32];
+    const struct leader_inquiry inquiry = {.resource = q->resource,
+                                           .question = text,
+                                           .agent = binding->agent->name,
+                                           .timeout_ms = ROUND_ANSWER_MS};
+
+    q->leader = ld;
+    memcpy(q->resource, binding->served->name, sizeof q->resource);
+    snprintf(text, sizeof text, "{\"waits\":\"%s\"}", q->resource);
+    ld->deadlocks.current->n_unanswered++;
+    pending_add_inquiry(ld, &inquiry, detector_answered, q);
+}
+
+/* Asks every agent of the resource, because each knows only its own remote branches. */
+static void detector_ask_resource(struct leader *ld, const char *resource)
+{
+    struct served_resource *s = bindings_find_resource(ld, resource);
+
+    if (s == NULL || s->waits_asked_ms == ld->now)
+        return;
+    s->waits_asked_ms = ld->now;
+    for (const struct binding *binding = s->bindings; binding != NULL; binding = binding->sibling_next) {
+        bool can_answer = balance_is_responsive(ld, binding) && !bindings_is_service(binding);
+
+        if (can_answer && ld->deadlocks.current->n_questions < ROUND_QUESTIONS && !pending_is_full(ld))
+            detector_ask_agent(ld, binding);
+    }
+}
+
+static bool detector_sees_named_wait(const struct leader *ld)
+{
+    for (const struct open_txn *t = ld->deadlocks.open; t != NULL; t = t->hh.next) {
+        if (t->lock_request != 0)
+            return true;
+    }
+    return false;
+}
+
+/* Without a wait for a named lock, a cycle that no database sees needs a transaction with several branches. */
+static void detector_begin_round(struct leader *ld)
+{
+    size_t least_branches = detector_sees_named_wait(ld) ? 1 : 2;
+
+    ld->deadlocks.current = leader_alloc(1, sizeof *ld->deadlocks.current);
+    ld->deadlocks.current->begun_ms = ld->now;
+    for (const struct open_txn *t = ld->deadlocks.open; t != NULL; t = t->hh.next) {
+        for (size_t i = 0; t->n_branches >= least_branches && i < t->n_branches; i++)
+            detector_ask_resource(ld, t->branches[i].resource);
+    }
+    if (ld->deadlocks.current->n_questions == 0)
+        detector_evaluate(ld);
+}
+
+/* Returns whether the next round must wait. Listing long lock queues is slow, so the pause keeps a database
+ * from spending more than a third of its time on such lists. */
+static bool detector_pauses(const struct leader *ld, const struct lock_round *last)
+{
+    uint64_t paused_ms = ld->now - last->ended_ms;
+
+    return paused_ms < open_txns_pace_ms(ld) || paused_ms < 2 * last->slowest_ms;
+}
+
+void detector_tick(struct leader *ld)
+{
+    if (ld->deadlocks.current != NULL ||
+        (ld->deadlocks.previous != NULL && detector_pauses(ld, ld->deadlocks.previous)))
+        return;
+    if (ld->deadlocks.open != NULL) {
+        detector_begin_round(ld);
+    } else {
+        lock_round_free(ld->deadlocks.previous);
+        ld->deadlocks.previous = NULL;
+    }
+}
+
+void detector_clear(struct leader *ld)
+{
+    lock_round_free(ld->deadlocks.current);
+    lock_round_free(ld->deadlocks.previous);
+    ld->deadlocks.current = ld->deadlocks.previous = NULL;
+    victims_keep(ld, 0);
+    buf_release(&ld->out.victims);
+}

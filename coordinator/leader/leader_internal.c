@@ -1,0 +1,256 @@
+/* leader_internal: see leader_internal.h. */
+#include "coordinator/leader/leader_internal.h"
+
+#include <assert.h>
+#include <inttypes.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "coordinator/leader/trust.h"
+
+/* Which log records every node of the group can read. */
+
+void leader_set_node_version(struct leader *ld, uint64_t id, unsigned version)
+{
+    for (size_t i = 0; i < ld->n_members; i++) {
+        if (ld->members[i].id == id)
+            ld->members[i].reads = version;
+    }
+}
+
+int readers_check(const struct leader *ld, unsigned version, struct tx_error *e)
+{
+    if ((version <= RECORD_LOCKS && ledger_uses_locks(ld->ledger)) ||
+        (version <= RECORD_POSITIONS && ledger_has_positions(ld->ledger)))
+        return TX_OK; /* the log has such records already, so don't wait for a node that is down */
+    for (size_t i = 0; i < ld->n_members; i++) {
+        const struct group_member *m = &ld->members[i];
+
+        if (m->id == ld->options.node_id || m->reads >= version)
+            continue;
+        if (m->reads != 0)
+            return err_set(e, TX_EREFUSED, "node %" PRIu64 " runs an older version: upgrade it first", m->id);
+        return err_set(
+            e, TX_EREFUSED,
+            "node %" PRIu64
+            " has not reported its version yet: start it, or remove it (txadmin node remove), and try again",
+            m->id);
+    }
+    return TX_OK;
+}
+
+/* What all parts of the leader use: the log entry that is being gathered, answers, and memory.
+ * See leader_internal.h. */
+
+bool leader_check_group(struct leader *ld, const struct txid *id)
+{
+    if (id->group == ld->group)
+        return true;
+    ld->counters.foreign_messages++;
+    ld->counters.foreign_group = id->group;
+    return false;
+}
+
+bool leader_agent_is_alive(const struct leader *ld, const struct known_agent *a)
+{
+    return ld->now - a->heard_ms <= ld->options.agent_timeout_ms;
+}
+
+struct lease *leader_find_lease(const struct leader *ld, uint64_t session)
+{
+    struct lease *lease;
+
+    HASH_FIND(hh, ld->leases, &session, sizeof session, lease);
+    return lease;
+}
+
+void *leader_alloc(size_t n, size_t size)
+{
+    return memory_require(n, size, "the leader's state");
+}
+
+uint64_t leader_wall(const struct leader *ld)
+{
+    return ld->wall + (ld->now - ld->wall_seen);
+}
+
+void leader_propose(struct leader *ld)
+{
+    size_t len;
+    uint8_t *data;
+
+    if (ld->batch.entry.failed)
+        memory_exhausted("an entry of the log");
+    data = buf_detach(&ld->batch.entry, &len);
+    ld->batch.n_records = 0;
+    ld->ops.propose(ld->ops.ctx, data, len, ld->batch.ticket++);
+}
+
+uint64_t leader_log(struct leader *ld, struct record *r)
+{
+    assert(record_version(r) <= RECORD_COMMON || readers_check(ld, record_version(r), NULL) == TX_OK);
+    r->at_ms = leader_wall(ld);
+    if (ld->batch.n_records > 0 && ld->batch.entry.len > ENTRY_LIMIT)
+        leader_propose(ld);
+    if (ld->batch.n_records++ == 0)
+        record_begin(&ld->batch.entry);
+    record_append(&ld->batch.entry, r);
+    return ld->batch.ticket;
+}
+
+void leader_keep_together(struct leader *ld)
+{
+    if (ld->batch.entry.len > ENTRY_LIMIT / 2)
+        leader_propose(ld);
+}
+
+uint64_t leader_barrier(struct leader *ld)
+{
+    if (ld->batch.n_records++ == 0)
+        record_begin(&ld->batch.entry);
+    return ld->batch.ticket;
+}
+
+void leader_propose_soon(struct leader *ld)
+{
+    if (ld->batch.lazy_since == 0)
+        ld->batch.lazy_since = ld->now + 1; /* + 1 avoids 0, which means that nothing waits */
+}
+
+const char *leader_address(const struct leader *ld)
+{
+    const struct ledger_node *n = ledger_get_node(ld->ledger, ld->leader_id);
+
+    if (ld->leader_id != 0 && ld->leader_id == ld->options.node_id && ld->options.address != NULL)
+        return ld->options.address;
+    return n != NULL ? n->address : "";
+}
+
+void leader_reply(struct leader *ld, const struct reply_to *to, const struct wire_message *m)
+{
+    ld->counters.answers++;
+    ld->counters.agent_answers += m->type == WIRE_WORK || m->type == WIRE_LOCATED;
+    ld->ops.reply(ld->ops.ctx, to, m);
+}
+
+void leader_reply_error(struct leader *ld, const struct reply_to *to, int code, const char *format, ...)
+{
+    struct wire_message m = {.type = WIRE_ERROR};
+    char text[TEXT_LIMIT + 1];
+    va_list args;
+
+    va_start(args, format);
+    vsnprintf(text, sizeof text, format, args);
+    va_end(args);
+    if (code == TX_EBUSY) {
+        memcpy(ld->limit, text, sizeof ld->limit);
+        ld->limit_ms = ld->now;
+    }
+    m.error = (struct wire_error){.code = code, .text = text};
+    if (code == TX_ENOTLEADER && !ld->leading && *leader_address(ld) != '\0')
+        m.error.leader = leader_address(ld);
+    leader_reply(ld, to, &m);
+}
+
+void leader_reply_unknown(struct leader *ld, const struct reply_to *to)
+{
+    leader_reply_error(ld, to, TX_EUNKNOWN, "it is not known whether the request was logged; ask again");
+}
+
+void leader_reply_deposed(struct leader *ld, const struct reply_to *to)
+{
+    leader_reply_error(ld, to, TX_ENOTLEADER, "this coordinator has lost the lead");
+}
+
+/* Where the group's coordinators listen for clients. */
+
+static bool is_member(const struct leader *ld, uint64_t id)
+{
+    for (size_t i = 0; i < ld->n_members; i++) {
+        if (ld->members[i].id == id)
+            return true;
+    }
+    return false;
+}
+
+static bool remove_non_member(void *arg, const struct ledger_node *n)
+{
+    struct leader *ld = arg;
+    struct record r = {.type = RECORD_REMOVE_NODE, .node = {.id = n->id}};
+
+    if (!is_member(ld, n->id))
+        (void)leader_log(ld, &r);
+    return true;
+}
+
+void nodes_begin(struct leader *ld)
+{
+    if (ld->n_members > 0)
+        ledger_each_node(ld->ledger, remove_non_member, ld);
+    if (ld->options.address != NULL)
+        leader_set_node_address(ld, ld->now, ld->options.node_id, ld->options.address);
+}
+
+/* Returns the node's existing entry if it is a member already, otherwise a new one. */
+static struct group_member member_make(const struct leader *ld, uint64_t id)
+{
+    for (size_t i = 0; i < ld->n_members; i++) {
+        if (ld->members[i].id == id)
+            return ld->members[i];
+    }
+    return (struct group_member){.id = id};
+}
+
+void leader_set_members(struct leader *ld, uint64_t now, const uint64_t *ids, size_t n)
+{
+    struct group_member members[NODE_LIMIT];
+
+    ld->now = now;
+    n = n < NODE_LIMIT ? n : NODE_LIMIT;
+    for (size_t i = 0; i < n; i++)
+        members[i] = member_make(ld, ids[i]);
+    if (n > 0)
+        memcpy(ld->members, members, n * sizeof *members);
+    ld->n_members = n;
+    if (ld->leading)
+        nodes_begin(ld);
+}
+
+/* A node may report its address again before the record is applied. The record is then logged twice, which is
+ * harmless. */
+void leader_set_node_address(struct leader *ld, uint64_t now, uint64_t id, const char *address)
+{
+    const struct ledger_node *n = ledger_get_node(ld->ledger, id);
+    struct record r = {.type = RECORD_ADD_NODE, .node = {.id = id, .address = address}};
+
+    ld->now = now;
+    if (!ld->leading || !is_member(ld, id) || (n != NULL && strcmp(n->address, address) == 0))
+        return;
+    (void)leader_log(ld, &r);
+}
+
+struct node_listing {
+    struct leader *ld;
+    size_t n;
+};
+
+static bool list_node(void *arg, const struct ledger_node *n)
+{
+    struct node_listing *l = arg;
+
+    l->ld->out.nodes[l->n++] = n->address;
+    return l->n < NODE_LIMIT;
+}
+
+struct wire_nodes nodes_list(struct leader *ld)
+{
+    struct node_listing l = {.ld = ld};
+    struct wire_nodes nodes;
+
+    ledger_each_node(ld->ledger, list_node, &l);
+    nodes = (struct wire_nodes){.n = l.n, .addresses = ld->out.nodes};
+    trust_nodes(ld, &nodes);
+    return nodes;
+}

@@ -1,0 +1,18 @@
+/* locks: clients' requests about named locks. Owners and queues are in the ledger, so the leader keeps
+ * only the requests that it has not answered yet. It logs duplicates too; the ledger recognizes them. */
+#ifndef ASSENT_LEADER_LOCKS_H
+#define ASSENT_LEADER_LOCKS_H
+
+#include "coordinator/leader/leader_internal.h"
+
+/* `lease` belongs to the request's session. */
+void lock_calls_request(struct leader *ld, struct lease *lease, const struct reply_to *from,
+                        const struct wire_lock *m);
+void lock_calls_proposed(struct leader *ld, uint64_t ticket, bool committed);
+/* Answers the LOCK_AWAIT_* requests whose state has changed or whose time is over. */
+void lock_calls_flush(struct leader *ld);
+void lock_calls_clear(struct leader *ld, bool notify);
+/* Checks whether an operator can break the lock; see leader_break_lock(). */
+int lock_calls_may_break(const struct leader *ld, const char *name, uint64_t token, struct tx_error *e);
+
+#endif

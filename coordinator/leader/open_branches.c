@@ -1,0 +1,168 @@
+/* open_branches: see open_branches.h. */
+#include "coordinator/leader/open_branches.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "libtx/shared/protocol/wire_unprepared.h"
+#include "libtx/shared/util/utf8.h"
+
+enum {
+    UNPREPARED_LIMIT = 65536,  /* limit of reported branches, for all agents together */
+    UNPREPARED_CHECK_MS = 100, /* pause between two checks of one agent's branches */
+};
+
+static struct unprepared_txn *unprepared_find(const struct leader *ld, const struct txid *id)
+{
+    struct unprepared_txn *t;
+
+    HASH_FIND(hh, ld->unprepared.txns, id, sizeof *id, t);
+    return t;
+}
+
+const struct unprepared_branch *unprepared_branches_of(const struct leader *ld, const struct txid *id)
+{
+    const struct unprepared_txn *t = unprepared_find(ld, id);
+
+    return t == NULL ? NULL : t->branches;
+}
+
+static void unprepared_add(struct leader *ld, struct known_agent *a, const struct wire_unprepared *u)
+{
+    struct unprepared_branch *b = leader_alloc(1, sizeof *b);
+    struct unprepared_txn *t = unprepared_find(ld, &u->id);
+
+    if (t == NULL) {
+        t = leader_alloc(1, sizeof *t);
+        t->id = u->id;
+        HASH_ADD(hh, ld->unprepared.txns, id, sizeof t->id, t);
+    }
+    b->parent = t;
+    b->agent = a;
+    b->number = u->number;
+    b->age_ms = u->age_ms < UINT32_MAX ? u->age_ms : UINT32_MAX;
+    b->heard_ms = ld->now;
+    snprintf(b->resource, sizeof b->resource, "%s", u->resource);
+    utf8_format(b->label, sizeof b->label, "%s", u->label);
+    utf8_make_line(b->label);
+    DL_APPEND(t->branches, b);
+    b->next_of_agent = a->unprepared;
+    a->unprepared = b;
+    ld->unprepared.n_branches++;
+}
+
+void unprepared_forget(struct leader *ld, struct known_agent *a)
+{
+    while (a->unprepared != NULL) {
+        struct unprepared_branch *b = a->unprepared;
+
+        a->unprepared = b->next_of_agent;
+        DL_DELETE(b->parent->branches, b);
+        if (b->parent->branches == NULL) {
+            HASH_DEL(ld->unprepared.txns, b->parent);
+            free(b->parent);
+        }
+        free(b);
+        ld->unprepared.n_branches--;
+    }
+}
+
+static bool is_bound(const struct known_agent *a, const char *resource)
+{
+    const struct binding *binding = a->bindings;
+
+    while (binding != NULL && strcmp(binding->served->name, resource) != 0)
+        binding = binding->next;
+    return binding != NULL;
+}
+
+void unprepared_take(struct leader *ld, struct known_agent *a, const struct wire_pull *m)
+{
+    struct wire_unprepared u;
+    struct cur entries;
+
+    if (m->n_resources == 0)
+        return;
+    unprepared_forget(ld, a);
+    a->listing = (enum wire_listing)m->listing;
+    if (m->unprepared.len == 0)
+        return;
+    cur_init(&entries, m->unprepared.data, m->unprepared.len);
+    while (wire_unprepared_next(&entries, &u)) {
+        if (ld->unprepared.n_branches == UNPREPARED_LIMIT ||
+            (size_t)(entries.p - m->unprepared.data) > UNPREPARED_BYTES) {
+            a->listing = LISTING_CUT;
+            return;
+        }
+        if (u.id.group == ld->group && is_bound(a, u.resource))
+            unprepared_add(ld, a, &u);
+    }
+}
+
+/* A decision cannot include a branch that is still open, and an ended session gets no new decision. */
+static bool is_abandoned(const struct leader *ld, const struct txid *id)
+{
+    enum ledger_status status = ledger_branch_status(ld->ledger, id);
+
+    return status == STATUS_ABORT || status == STATUS_COMMIT || status == STATUS_LOST;
+}
+
+struct wire_list unprepared_abandoned(struct leader *ld, struct known_agent *a)
+{
+    struct buf *list = &ld->out.abandoned;
+
+    if (a->unprepared == NULL || ld->now - a->unprepared_checked_ms < UNPREPARED_CHECK_MS)
+        return (struct wire_list){0};
+    a->unprepared_checked_ms = ld->now;
+    buf_reset(list);
+    for (const struct unprepared_branch *b = a->unprepared; b != NULL; b = b->next_of_agent) {
+        if (is_abandoned(ld, &b->parent->id))
+            (void)wire_unprepared_put(list, &(struct wire_unprepared){b->parent->id, b->number, 0, "", ""});
+    }
+    return (struct wire_list){list->data, list->failed ? 0 : list->len};
+}
+
+/* Returns what keeps a live agent from reporting all branches of the resource, or NULL. */
+static const char *why_unreported(const struct binding *binding)
+{
+    if (binding->agent->listing == LISTING_NONE)
+        return "is older than 0.3.0, and reports no open branches";
+    if (binding->agent->listing == LISTING_CUT)
+        return "has too many open branches to report them all";
+    return binding->up ? NULL : "cannot reach it";
+}
+
+struct unseen_search {
+    const struct leader *ld;
+    char *why;
+};
+
+static bool resource_is_seen(void *arg, const struct ledger_resource *r)
+{
+    const struct unseen_search *search = arg;
+    const struct served_resource *s;
+    bool has_agent = false;
+
+    HASH_FIND_STR(search->ld->served, r->name, s);
+    for (const struct binding *b = s != NULL ? s->bindings : NULL; b != NULL; b = b->sibling_next) {
+        if (!leader_agent_is_alive(search->ld, b->agent))
+            continue;
+        has_agent = true;
+        if (why_unreported(b) != NULL) {
+            snprintf(search->why, TEXT_LIMIT + 1, "agent %s of resource %s %s", b->agent->name, r->name,
+                     why_unreported(b));
+            return false;
+        }
+    }
+    if (!has_agent)
+        snprintf(search->why, TEXT_LIMIT + 1, "no agent of resource %s is connected to the leader", r->name);
+    return has_agent;
+}
+
+bool unprepared_find_unseen(const struct leader *ld, char why[TEXT_LIMIT + 1])
+{
+    *why = '\0';
+    ledger_each_resource(ld->ledger, resource_is_seen, &(struct unseen_search){ld, why});
+    return *why != '\0';
+}

@@ -1,0 +1,271 @@
+/* quota: see quota.h. */
+#include "coordinator/leader/quota.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "coordinator/leader/resources.h"
+
+/* Counts the sessions and flights of each client. */
+
+/* Writes the key's name to `name`, or the key itself as text if this node does not know it. */
+static void name_key(const struct leader *ld, const uint8_t key[KEY_SIZE], char name[NAME_LIMIT + 1])
+{
+    const struct ledger_key *known = ledger_get_key(ld->ledger, key);
+    const struct keyring *file = ld->options.bootstrap;
+    const struct key_entry *entry = known == NULL && file != NULL ? keyring_find(file, key) : NULL;
+    char text[KEY_TEXT_SIZE];
+
+    key_format(key, text);
+    snprintf(name, NAME_LIMIT + 1, "%s", known != NULL ? known->name : entry != NULL ? entry->name : text);
+}
+
+static struct owner *owners_find_by_name(const struct leader *ld, const char *name)
+{
+    struct owner *o;
+
+    HASH_FIND_STR(ld->owners.by_name, name, o);
+    return o;
+}
+
+struct owner *owners_find(const struct leader *ld, const uint8_t key[KEY_SIZE])
+{
+    char name[NAME_LIMIT + 1];
+
+    name_key(ld, key, name);
+    return owners_find_by_name(ld, name);
+}
+
+struct owner *owners_get(struct leader *ld, const uint8_t key[KEY_SIZE])
+{
+    char name[NAME_LIMIT + 1];
+    struct owner *o;
+
+    name_key(ld, key, name);
+    o = owners_find_by_name(ld, name);
+    if (o != NULL)
+        return o;
+    o = leader_alloc(1, sizeof *o);
+    strcpy(o->name, name);
+    HASH_ADD_STR(ld->owners.by_name, name, o);
+    return o;
+}
+
+void owners_free_if_unused(struct leader *ld, struct owner *o)
+{
+    if (o->n > 0 || o->flights > 0 || o == &ld->owners.recovery || o == &ld->owners.nobody)
+        return;
+    HASH_DEL(ld->owners.by_name, o);
+    free(o);
+}
+
+/* @MAIN PART */
+
+enum {
+    RESOURCE_PART = 3, /* a resource is full when its flights reach this multiple of the free slots */
+    /* A client that has used up its share may still take 1/SMALL_PART of the free slots in each resource. */
+    SMALL_PART = 16,
+};
+
+/* Counts a client's flights in one resource. */
+struct share {
+    const char *name; /* the resource's name */
+    struct served_resource *served;
+    size_t n; /* the client's flights with an unfinished branch in the resource; never 0 */
+    UT_hash_handle hh;
+};
+
+_Static_assert(BRANCH_LIMIT <= 64, "flight.counted has a bit for each branch");
+
+/* A client's share of one resource */
+
+static struct share *share_find(const struct owner *o, const char *resource)
+{
+    struct share *s;
+
+    HASH_FIND_STR(o->shares, resource, s);
+    return s;
+}
+
+/* Returns NULL if the group does not know the resource. Then there is nothing to finish there. */
+static struct share *share_get(struct leader *ld, struct owner *o, const char *resource)
+{
+    struct share *s = share_find(o, resource);
+
+    if (s != NULL || ledger_get_resource(ld->ledger, resource) == NULL)
+        return s;
+    s = leader_alloc(1, sizeof *s);
+    s->served = bindings_get_resource(ld, resource);
+    s->name = s->served->name;
+    HASH_ADD_STR(o->shares, name, s);
+    return s;
+}
+
+static void share_release(struct owner *o, struct share *s)
+{
+    s->served->flights--;
+    if (--s->n > 0)
+        return;
+    HASH_DEL(o->shares, s);
+    free(s);
+}
+
+/* Counting a flight in the shares */
+
+static bool shares_is_unfinished(const struct commit_branch *b)
+{
+    return b->state != BRANCH_DONE && b->state != BRANCH_VOTED_READ_ONLY && b->state != BRANCH_VOTED_NO;
+}
+
+/* Returns whether the flight is counted in this resource. It counts once, however many branches it has
+ * there. */
+static bool is_counted(const struct flight *f, const char *resource)
+{
+    for (size_t i = 0; i < f->commit.n; i++)
+        if ((f->counted & (1ULL << i)) != 0 && strcmp(f->commit.branches[i].resource, resource) == 0)
+            return true;
+    return false;
+}
+
+static void shares_count_branch(struct leader *ld, struct flight *f, size_t i)
+{
+    const struct commit_branch *b = &f->commit.branches[i];
+    struct share *s =
+        shares_is_unfinished(b) && !is_counted(f, b->resource) ? share_get(ld, f->owner, b->resource) : NULL;
+
+    if (s == NULL)
+        return;
+    f->counted |= 1ULL << i;
+    s->n++;
+    s->served->flights++;
+}
+
+static void shares_uncount_branch(struct flight *f, size_t i)
+{
+    f->counted &= ~(1ULL << i);
+    share_release(f->owner, share_find(f->owner, f->commit.branches[i].resource));
+}
+
+void shares_forget(struct flight *f)
+{
+    for (size_t i = 0; f->counted != 0; i++)
+        if ((f->counted & (1ULL << i)) != 0)
+            shares_uncount_branch(f, i);
+}
+
+/* After a counted branch has finished, counts another unfinished branch of the flight in that resource, if
+ * there is one. */
+static void count_another(struct leader *ld, struct flight *f, const char *resource)
+{
+    for (size_t i = 0; i < f->commit.n; i++)
+        if (strcmp(f->commit.branches[i].resource, resource) == 0)
+            shares_count_branch(ld, f, i);
+}
+
+void shares_update(struct leader *ld, struct flight *f)
+{
+    bool begins = f->counted == 0;
+
+    for (size_t i = 0; i < f->commit.n; i++) {
+        if (begins) {
+            shares_count_branch(ld, f, i);
+        } else if ((f->counted & (1ULL << i)) != 0 && !shares_is_unfinished(&f->commit.branches[i])) {
+            shares_uncount_branch(f, i);
+            count_another(ld, f, f->commit.branches[i].resource);
+        }
+    }
+}
+
+void shares_join(struct leader *ld, struct flight *f)
+{
+    const struct session *s = ledger_session(ld->ledger, f->id.session);
+
+    if (f->origin == ORIGIN_RECOVERY)
+        f->owner = &ld->owners.recovery;
+    else if (s == NULL || !ledger_session_owned(s))
+        f->owner = &ld->owners.nobody;
+    else
+        f->owner = f->lease != NULL ? f->lease->owner : owners_get(ld, s->owner);
+    f->owner->flights++;
+}
+
+void shares_leave(struct leader *ld, struct flight *f)
+{
+    shares_forget(f);
+    f->owner->flights--;
+    owners_free_if_unused(ld, f->owner);
+}
+
+/* Admission */
+
+static size_t shares_free_slots(const struct leader *ld)
+{
+    size_t all = HASH_COUNT(ld->flights);
+
+    return all < ld->options.max_transactions ? ld->options.max_transactions - all : 0;
+}
+
+/* Returns how many flights the client has in the resource. Clients without a key have no shares of their
+ * own. */
+static size_t share_size(const struct leader *ld, const struct owner *o, const char *resource)
+{
+    const struct share *s = o != &ld->owners.nobody ? share_find(o, resource) : NULL;
+
+    return s != NULL ? s->n : 0;
+}
+
+/* Checks whether the resource has room for another flight of this client. The client's own flights count
+ * RESOURCE_PART times, so a busy client is refused before a new one is. A client that is alone may have half of
+ * all slots. */
+static int shares_check_resource(struct leader *ld, const struct owner *o, const char *resource,
+                                 struct tx_error *e)
+{
+    size_t all = bindings_get_resource(ld, resource)->flights;
+
+    if (all + (RESOURCE_PART - 1) * share_size(ld, o, resource) < RESOURCE_PART * shares_free_slots(ld))
+        return TX_OK;
+    return err_set(
+        e, TX_EBUSY,
+        "%zu transactions are unfinished in resource %s, and the remaining slots are reserved for other "
+        "resources: see txadmin doctor",
+        all, resource);
+}
+
+static bool fits_small_share(const struct leader *ld, const struct owner *o, const struct branch_ref *branches,
+                             size_t n)
+{
+    for (size_t i = 0; i < n; i++)
+        if (ledger_get_resource(ld->ledger, branches[i].resource) == NULL ||
+            SMALL_PART * share_size(ld, o, branches[i].resource) >= shares_free_slots(ld))
+            return false;
+    return n > 0;
+}
+
+int shares_check(struct leader *ld, const struct owner *o, const struct branch_ref *branches, size_t n,
+                 struct tx_error *e)
+{
+    int rc = TX_OK;
+
+    if (o == NULL)
+        o = &ld->owners.nobody;
+    if (o != &ld->owners.nobody && o->flights >= shares_free_slots(ld) && !fits_small_share(ld, o, branches, n))
+        return err_set(e, TX_EBUSY,
+                       "%zu transactions of client %s are under way, and the remaining slots are reserved for "
+                       "other clients",
+                       o->flights, o->name);
+    for (size_t i = 0; i < n && rc == TX_OK; i++)
+        if (ledger_get_resource(ld->ledger, branches[i].resource) != NULL)
+            rc = shares_check_resource(ld, o, branches[i].resource, e);
+    return rc;
+}
+
+bool shares_keep_heuristic(const struct leader *ld, const char *resource)
+{
+    struct ledger_counts c;
+
+    ledger_count(ld->ledger, &c);
+    return c.heuristic < ld->options.max_transactions &&
+           ledger_heuristic_in(ld->ledger, resource) <
+               RESOURCE_PART * (ld->options.max_transactions - c.heuristic);
+}

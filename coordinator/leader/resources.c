@@ -1,0 +1,437 @@
+/* resources: see resources.h. */
+#include "coordinator/leader/resources.h"
+
+#include <cjson/cJSON.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "coordinator/auth/access.h"
+#include "coordinator/leader/balance.h"
+#include "coordinator/leader/pending.h"
+#include "coordinator/leader/task_lists.h"
+
+/* Sends agents the definition (kind and settings) of their resources from the registry, the ledger's table of resources. */
+
+/* A definition is identified by its hash. This value stands for "no definition". */
+enum { DEFINITION_NONE = 1 };
+
+/* FNV-1a (Fowler, Noll, Vo), 64 bits. */
+static uint64_t hash_text(uint64_t h, const char *s)
+{
+    do {
+        h = (h ^ (uint8_t)*s) * 0x100000001b3ULL;
+    } while (*s++ != '\0');
+    return h;
+}
+
+static uint64_t definition_hash(const struct ledger_resource *r)
+{
+    uint64_t h = hash_text(hash_text(0xcbf29ce484222325ULL, r->kind), r->settings);
+
+    return h > DEFINITION_NONE ? h : h + 2;
+}
+
+/* Returns the definition that the agent must have. An agent's own settings take precedence, unless it opened
+ * the resource as another kind than the registry's. */
+static struct wire_definition definition_for(const struct leader *ld, const struct binding *binding)
+{
+    const struct ledger_resource *r = ledger_get_resource(ld->ledger, binding->served->name);
+    const struct wire_definition none = {.name = binding->served->name, .hash = DEFINITION_NONE};
+
+    if (r == NULL || !r->declared || (!binding->by_registry && strcmp(r->kind, binding->kind) == 0))
+        return none;
+    return (struct wire_definition){
+        .name = r->name, .hash = definition_hash(r), .kind = r->kind, .settings = r->settings};
+}
+
+void definitions_update(struct leader *ld, struct binding *binding)
+{
+    const struct ledger_resource *r = ledger_get_resource(ld->ledger, binding->served->name);
+    uint64_t current =
+        binding->definition == 0 && !binding->by_registry ? DEFINITION_NONE : binding->definition;
+
+    binding->kind_matches = binding->kind[0] != '\0' && (r == NULL || strcmp(r->kind, binding->kind) == 0);
+    binding->define = current != definition_for(ld, binding).hash;
+    ld->work_dirty = ld->work_dirty || binding->define;
+}
+
+bool definitions_due(const struct known_agent *a)
+{
+    const struct binding *binding;
+
+    DL_FOREACH(a->bindings, binding)
+    {
+        if (binding->define)
+            return true;
+    }
+    return false;
+}
+
+size_t definitions_take(struct leader *ld, struct known_agent *a)
+{
+    struct binding *binding;
+    size_t n = 0;
+
+    DL_FOREACH(a->bindings, binding)
+    {
+        if (!binding->define || n == RESOURCE_LIMIT)
+            continue;
+        ld->out.definitions[n++] = definition_for(ld, binding);
+        binding->define = false;
+    }
+    return n;
+}
+
+/* @MAIN PART */
+
+struct served_resource *bindings_find_resource(const struct leader *ld, const char *name)
+{
+    struct served_resource *s;
+
+    HASH_FIND_STR(ld->served, name, s);
+    return s;
+}
+
+struct served_resource *bindings_get_resource(struct leader *ld, const char *name)
+{
+    struct served_resource *s = bindings_find_resource(ld, name);
+
+    if (s != NULL)
+        return s;
+    s = leader_alloc(1, sizeof *s);
+    snprintf(s->name, sizeof s->name, "%s", name);
+    HASH_ADD_STR(ld->served, name, s);
+    return s;
+}
+
+static bool is_listening(const struct binding *binding)
+{
+    return binding->agent->address[0] != '\0';
+}
+
+struct binding *bindings_oldest(const struct leader *ld, const struct served_resource *s)
+{
+    struct binding *binding, *oldest = NULL;
+
+    DL_FOREACH2(s->bindings, binding, sibling_next)
+    {
+        if (balance_state(ld, binding) != AGENT_GONE &&
+            (oldest == NULL || (is_listening(binding) && !is_listening(oldest))))
+            oldest = binding;
+    }
+    return oldest;
+}
+
+bool bindings_is_service(const struct binding *binding)
+{
+    return strcmp(binding->kind, KIND_SERVICE) == 0;
+}
+
+bool bindings_is_checked(const struct binding *binding)
+{
+    return binding->check.passed != 0 && binding->check.changes == binding->served->changes && binding->up &&
+           binding->instance == binding->agent->instance;
+}
+
+struct binding *bindings_first_of(const struct leader *ld, const struct served_resource *s)
+{
+    struct binding *binding, *first = bindings_oldest(ld, s);
+
+    if (first == NULL || bindings_is_service(first))
+        return first;
+    DL_FOREACH2(s->bindings, binding, sibling_next)
+    {
+        enum agent_state state = balance_state(ld, binding), best = balance_state(ld, first);
+
+        if (state < best || (state == best && is_listening(binding) && !is_listening(first)))
+            first = binding;
+    }
+    return first;
+}
+
+const struct binding *bindings_first(const struct leader *ld, const char *resource)
+{
+    const struct served_resource *s = bindings_find_resource(ld, resource);
+
+    return s == NULL ? NULL : bindings_first_of(ld, s);
+}
+
+static void binding_free(struct binding *binding)
+{
+    binding->served->changes++;
+    DL_DELETE(binding->agent->bindings, binding);
+    DL_DELETE2(binding->served->bindings, binding, sibling_prev, sibling_next);
+    work_lists_merge(&binding->served->work, &binding->work);
+    free(binding);
+}
+
+struct binding *bindings_find(const struct known_agent *a, const char *resource)
+{
+    struct binding *binding = a->bindings;
+
+    while (binding != NULL && strcmp(binding->served->name, resource) != 0)
+        binding = binding->next;
+    return binding;
+}
+
+static struct binding *binding_get(struct leader *ld, struct known_agent *a, const char *resource)
+{
+    struct binding *binding = bindings_find(a, resource);
+
+    if (binding != NULL)
+        return binding;
+    binding = leader_alloc(1, sizeof *binding);
+    binding->agent = a;
+    binding->served = bindings_get_resource(ld, resource);
+    DL_APPEND(a->bindings, binding);
+    DL_APPEND2(binding->served->bindings, binding, sibling_prev, sibling_next);
+    return binding;
+}
+
+void bindings_leave(struct known_agent *a)
+{
+    while (a->bindings != NULL)
+        binding_free(a->bindings);
+}
+
+void bindings_move_last(struct known_agent *a)
+{
+    struct binding *binding;
+
+    DL_FOREACH(a->bindings, binding)
+    {
+        DL_DELETE2(binding->served->bindings, binding, sibling_prev, sibling_next);
+        DL_APPEND2(binding->served->bindings, binding, sibling_prev, sibling_next);
+    }
+}
+
+/* Agents' lists of resources */
+
+bool bindings_check_kinds(struct leader *ld, const struct caller *caller, const struct reply_to *from,
+                          const struct wire_pull *m)
+{
+    for (size_t i = 0; i < m->n_resources; i++) {
+        const struct ledger_resource *known = ledger_get_resource(ld->ledger, m->resources[i].name);
+
+        if (m->resources[i].by_registry || known == NULL || known->declared ||
+            !access_serves(caller, known->name))
+            continue;
+        if (strcmp(known->kind, m->resources[i].kind) != 0) {
+            leader_reply_error(ld, from, TX_EREFUSED,
+                               "resource %s is registered as %s and agent %s calls it %s; give it another name "
+                               "or remove the old one (txadmin)",
+                               known->name, known->kind, m->name, m->resources[i].kind);
+            return false;
+        }
+    }
+    return true;
+}
+
+static void bindings_register_resource(struct leader *ld, const struct wire_resource *r)
+{
+    struct served_resource *s = bindings_get_resource(ld, r->name);
+    struct record record = {.type = RECORD_ADD_RESOURCE};
+
+    if (s->adding || ledger_get_resource(ld->ledger, r->name) != NULL)
+        return;
+    record.resource.name = r->name;
+    record.resource.kind = r->kind;
+    s->adding = true;
+    s->ticket = leader_log(ld, &record);
+}
+
+static void binding_take(struct leader *ld, struct binding *binding, const struct wire_resource *r)
+{
+    if (r->up != 0 &&
+        (!binding->up || binding->instance != binding->agent->instance || r->definition != binding->definition))
+        binding->served->changes++;
+    binding->instance = binding->agent->instance;
+    binding->is_listed = true;
+    binding->up = r->up != 0;
+    binding->checks_lineage = r->checks_lineage != 0;
+    binding->by_registry = r->by_registry != 0;
+    binding->definition = r->definition;
+    binding->in_doubt = r->in_doubt;
+    binding->oldest_ms = r->oldest_ms;
+    binding->found = r->found;
+    binding->resolved = r->resolved;
+    binding->rate = r->rate;
+    snprintf(binding->kind, sizeof binding->kind, "%s", r->kind != NULL ? r->kind : "");
+    snprintf(binding->error, sizeof binding->error, "%s", r->error != NULL ? r->error : "");
+    definitions_update(ld, binding);
+}
+
+void bindings_take(struct leader *ld, struct known_agent *a, const struct caller *caller,
+                   const struct wire_pull *m)
+{
+    struct binding *binding, *next;
+
+    if (m->n_resources == 0)
+        return;
+    DL_FOREACH(a->bindings, binding)
+    {
+        binding->is_listed = false;
+    }
+    for (size_t i = 0; i < m->n_resources; i++) {
+        const struct wire_resource *r = &m->resources[i];
+
+        if (!access_serves(caller, r->name))
+            continue;
+        if (r->by_registry == 0)
+            bindings_register_resource(ld, r);
+        binding_take(ld, binding_get(ld, a, r->name), r);
+    }
+    DL_FOREACH_SAFE(a->bindings, binding, next)
+    {
+        if (!binding->is_listed)
+            binding_free(binding);
+    }
+    a->introduced = true;
+}
+
+/* Applied records */
+
+void bindings_resource_added(struct leader *ld, const char *name)
+{
+    struct served_resource *s = bindings_find_resource(ld, name);
+
+    if (s != NULL)
+        s->adding = false;
+    bindings_resource_changed(ld, name);
+}
+
+void bindings_resource_removed(struct leader *ld, const char *name)
+{
+    struct served_resource *s = bindings_find_resource(ld, name);
+    struct binding *binding;
+
+    if (s == NULL)
+        return;
+    DL_FOREACH2(s->bindings, binding, sibling_next)
+    {
+        binding->agent->introduced = false;
+        definitions_update(ld, binding);
+    }
+    ld->work_dirty = true;
+}
+
+void bindings_resource_changed(struct leader *ld, const char *name)
+{
+    struct served_resource *s = bindings_find_resource(ld, name);
+    struct binding *binding;
+
+    if (s == NULL)
+        return;
+    DL_FOREACH2(s->bindings, binding, sibling_next)
+    {
+        definitions_update(ld, binding);
+    }
+}
+
+void bindings_lost(struct leader *ld, uint64_t ticket)
+{
+    struct served_resource *s, *next;
+
+    HASH_ITER(hh, ld->served, s, next)
+    {
+        if (s->ticket == ticket)
+            s->adding = false;
+    }
+}
+
+void bindings_clear(struct leader *ld)
+{
+    struct served_resource *s, *next;
+
+    HASH_ITER(hh, ld->served, s, next)
+    {
+        HASH_DEL(ld->served, s);
+        free(s->identity);
+        free(s->horizon);
+        free(s->lineage);
+        free(s);
+    }
+}
+
+/* Which database the agent of a resource serves. */
+
+enum {
+    IDENTITY_FRESH_MS = 10000,
+    IDENTITY_WAIT_MS = 1000, /* timeout for the agent's answer; a commit waits meanwhile */
+    /* Limit of clients that wait for one answer; others ask again with their next commit. */
+    IDENTITY_WAITERS_LIMIT = 64,
+};
+
+/* The cached identity of one resource, and the clients that wait for it. */
+struct served_identity {
+    struct leader *leader;
+    const struct served_resource *served;
+    unsigned changes;              /* served->changes when the agent answered */
+    char text[IDENTITY_LIMIT + 1]; /* "": unknown */
+    uint64_t known_ms;             /* when the agent answered; 0: never */
+    bool asking;
+    size_t n_waiters;
+    struct reply_to waiters[IDENTITY_WAITERS_LIMIT];
+};
+
+static void identity_reply(struct leader *ld, const struct reply_to *to, const char *text)
+{
+    const struct wire_message m = {.type = WIRE_IDENTITY, .identity = {*text != '\0' ? text : NULL}};
+
+    leader_reply(ld, to, &m);
+}
+
+/* Takes the agent's answer about which database it serves. An agent of an older release sends no identity. */
+static void identity_answered(void *arg, const char *json)
+{
+    struct served_identity *i = arg;
+    cJSON *answer = json != NULL ? cJSON_Parse(json) : NULL;
+    const char *text = cJSON_GetStringValue(cJSON_GetObjectItem(answer, "identity"));
+
+    snprintf(i->text, sizeof i->text, "%s", text != NULL && strlen(text) <= IDENTITY_LIMIT ? text : "");
+    cJSON_Delete(answer);
+    i->known_ms = i->text[0] != '\0' ? i->leader->now : 0;
+    i->changes = i->served->changes;
+    i->asking = false;
+    for (size_t w = 0; w < i->n_waiters; w++)
+        identity_reply(i->leader, &i->waiters[w], i->text);
+    i->n_waiters = 0;
+}
+
+static struct served_identity *identity_of(struct leader *ld, struct served_resource *s)
+{
+    if (s->identity == NULL) {
+        s->identity = leader_alloc(1, sizeof *s->identity);
+        s->identity->leader = ld;
+        s->identity->served = s;
+    }
+    return s->identity;
+}
+
+static void identity_ask_agent(struct leader *ld, struct served_identity *i, const char *resource)
+{
+    char question[NAME_LIMIT + 32];
+    const struct leader_inquiry q = {
+        .resource = resource, .question = question, .timeout_ms = IDENTITY_WAIT_MS};
+
+    i->asking = true;
+    snprintf(question, sizeof question, "{\"identify\":\"%s\"}", resource);
+    pending_add_inquiry(ld, &q, identity_answered, i);
+}
+
+void identities_ask(struct leader *ld, const struct reply_to *from, const char *resource)
+{
+    const struct binding *binding = bindings_first(ld, resource);
+    struct served_identity *i = binding != NULL ? identity_of(ld, binding->served) : NULL;
+    bool fresh = i != NULL && i->known_ms != 0 && i->changes == i->served->changes &&
+                 ld->now - i->known_ms < IDENTITY_FRESH_MS;
+
+    if (fresh || i == NULL || i->n_waiters == IDENTITY_WAITERS_LIMIT || (!i->asking && pending_is_full(ld))) {
+        identity_reply(ld, from, fresh ? i->text : "");
+        return;
+    }
+    i->waiters[i->n_waiters++] = *from;
+    if (!i->asking)
+        identity_ask_agent(ld, i, resource);
+}

@@ -1,0 +1,121 @@
+/* transactions: the transactions that this leader is deciding or finishing. It carries out the steps of struct
+ * commit: asks for votes, proposes decisions, answers clients, hands out work, logs the end.
+ *
+ * Any function that takes a flight may free it, unless its comment says otherwise.
+ */
+#ifndef ASSENT_LEADER_TRANSACTIONS_H
+#define ASSENT_LEADER_TRANSACTIONS_H
+
+#include "coordinator/leader/leader_internal.h"
+
+struct flight_start {
+    struct txid id;
+    enum verdict verdict;
+    enum origin origin;
+    bool agents_finish;
+    size_t n;
+    const struct branch_ref *branches;
+};
+
+struct flight *flights_find(const struct leader *ld, uint64_t session, uint64_t sequence);
+bool flights_full(const struct leader *ld);
+/* Adds a flight in state COMMIT_NEW. No flight with this number may exist. The caller must follow up with
+ * flights_do(). */
+struct flight *flights_add(struct leader *ld, const struct flight_start *start);
+/* Sets the reason for the abort that will be proposed, unless the flight has a reason already. */
+void flights_reason(struct flight *f, const char *format, ...) __attribute__((format(printf, 2, 3)));
+/* Carries out the actions that a commit_step() returned. */
+void flights_do(struct leader *ld, struct flight *f, unsigned actions);
+/* Passes the event to the state machine, and carries out its actions. */
+void flights_step(struct leader *ld, struct flight *f, enum commit_event event);
+
+/* Asks the waiting callers to repeat their requests. Frees nothing. */
+void flights_ask_again(struct leader *ld, struct flight *f);
+/* From now on, agents finish the direct branches, too. Frees nothing. */
+void flights_agents_finish(struct leader *ld, struct flight *f);
+/* Answers with the final verdict. f may be NULL. */
+void flights_answer(struct leader *ld, const struct txid *id, const struct flight *f,
+                    const struct reply_to *to);
+
+/* Queues this work on the branch for an agent, unless that happened recently. Frees nothing. */
+void flights_queue(struct leader *ld, struct flight *f, struct commit_branch *b, enum work_kind kind);
+/* A scan has seen the branch prepared: queues its commit or rollback, unless that happened recently. */
+void flights_seen(struct leader *ld, struct flight *f, struct commit_branch *b);
+/* Notes which agent holds a remote branch, unless that is known, and sends it the decision if there is one.
+ * The log does not name holders, so a new leader learns them this way. Frees nothing. */
+void flights_learn_holder(struct leader *ld, struct flight *f, struct commit_branch *b, const char *address);
+/* Logs a heuristic outcome. The branch counts as finished once that is in the log. Frees nothing. */
+void flights_note_heuristic(struct leader *ld, struct flight *f, struct commit_branch *b, enum heuristic kind,
+                            const char *text);
+void flights_problem(struct flight *f, const struct commit_branch *b, const char *text);
+
+/* The next four functions handle a record that the leader has just applied. */
+void flights_decided(struct leader *ld, const struct record *r, const struct ledger_result *result);
+/* Returns the flight that this RECORD_END ends, if its branches were being finished; otherwise NULL. */
+struct flight *flights_ending(const struct leader *ld, const struct record *r);
+void flights_ended(struct leader *ld, const struct record *r);
+void flights_heuristic(struct leader *ld, const struct record *r);
+/* Creates a flight for a decision that has none and is not ended, and resumes it. Does nothing if a restore has
+ * left the transaction to an operator. */
+void flights_adopt(struct leader *ld, const struct decision *decision);
+/* Hands the flights of an ended session to the agents, and aborts those that still wait for votes. */
+void flights_session_over(struct leader *ld, struct lease *lease);
+/* The client has finished the direct branches of the transactions in this range. */
+void flights_resolved(struct leader *ld, struct lease *lease, const struct range *range);
+
+void flights_tick(struct leader *ld);
+/* Adds the queued end records to the log entry. */
+void flights_flush(struct leader *ld);
+void flights_lost(struct leader *ld, uint64_t ticket);
+/* Frees all flights. If `notify` is set, answers the waiting callers that this node does not lead. */
+void flights_clear(struct leader *ld, bool notify);
+
+/* The memory of one transaction in flight: its branches, agents' work on them, and the callers that
+ * wait for an answer. There may be a hundred thousand flights, so parts that a transaction with only direct
+ * branches does not need are allocated on demand. */
+
+struct flight_waiter {
+    struct reply_to to;
+    uint8_t wait; /* enum wire_wait */
+};
+
+/* What the leader keeps for a branch of a flight, beside struct commit_branch. */
+struct branch_work {
+    /* `work.who` (owned here) is the address of the agent that holds the branch's connection. */
+    struct work work;
+    struct flight *flight;
+    char *problem; /* the last error that an agent reported; may be NULL */
+    char *proof;   /* from the branch's vote; may be NULL */
+    uint8_t kind;  /* enum work_kind */
+    /* A heuristic outcome was proposed for this branch. It is not proposed again until the work is resent. */
+    bool noted;
+};
+
+/* Replaces the flight's branches by copies of `branches`. Direct branches and those with an early vote start as
+ * BRANCH_VOTED_YES, the others as BRANCH_VOTING. */
+void flight_set_branches(struct flight *f, const struct branch_ref *branches, size_t n);
+
+/* Returns the address of the agent that holds a remote branch, or NULL if it is unknown. */
+const char *flight_get_holder(const struct flight *f, const struct commit_branch *b);
+/* Copies the address, which may be NULL or empty. Returns whether the holder is known now and was not before.
+ */
+bool flight_set_holder(struct flight *f, const struct commit_branch *b, const char *address);
+
+/* Return the agents' work on the branch. If there is none, flight_get_work() creates it and flight_find_work()
+ * returns NULL. Valid until the branches are replaced. */
+struct branch_work *flight_get_work(struct flight *f, const struct commit_branch *b);
+const struct branch_work *flight_find_work(const struct flight *f, const struct commit_branch *b);
+/* Cancels the work on the branch. An agent that has received it may still do it. */
+void flight_cancel(struct flight *f, const struct commit_branch *b);
+
+/* Copies the proof that came with the branch's vote, and returns the copy. If there were several votes, the
+ * first proof stays. Valid until the branches are replaced. */
+const char *flight_keep_proof(struct flight *f, const struct commit_branch *b, const char *proof);
+
+/* Frees *to and replaces it by a copy of the text, or by NULL. */
+void flight_set_text(char **to, const char *text);
+
+/* Adds a caller that must be answered later. If there are WAITER_LIMIT already, the oldest is dropped. */
+void flight_wait(struct flight *f, const struct reply_to *to, uint8_t wait);
+
+#endif

@@ -1,0 +1,93 @@
+/* txn_name: see txn_name.h. */
+#include "coordinator/leader/txn_name.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "libtx/shared/util/utf8.h"
+
+/* Marks a label at the start of a decision's text. This is unambiguous, because no abort reason begins this way
+ * and a label contains no newline (wire.h). */
+#define LABEL_PREFIX "name: "
+
+static bool has_label(const struct decision *decision)
+{
+    return decision->reason != NULL && strncmp(decision->reason, LABEL_PREFIX, strlen(LABEL_PREFIX)) == 0;
+}
+
+const char *naming_join(const char *label, const char *reason, char out[TEXT_LIMIT + 1])
+{
+    if (label == NULL)
+        return reason;
+    utf8_format(out, TEXT_LIMIT + 1, LABEL_PREFIX "%s%s%s", label, reason != NULL ? "\n" : "",
+                reason != NULL ? reason : "");
+    return out;
+}
+
+const char *naming_reason(const struct decision *decision)
+{
+    const char *newline;
+
+    if (!has_label(decision))
+        return decision->reason;
+    newline = strchr(decision->reason, '\n');
+    return newline != NULL ? newline + 1 : NULL;
+}
+
+void naming_heard(struct lease *lease, const struct wire_heartbeat *m)
+{
+    free(lease->labels);
+    lease->labels = NULL;
+    lease->n_labels = m->n_labels;
+    if (m->n_labels == 0)
+        return;
+    lease->labels = leader_alloc(m->n_labels, sizeof *m->labels);
+    memcpy(lease->labels, m->labels, m->n_labels * sizeof *m->labels);
+}
+
+static const char *label_in_lease(const struct leader *ld, const struct txid *id)
+{
+    const struct lease *lease = leader_find_lease(ld, id->session);
+
+    for (size_t i = 0; lease != NULL && i < lease->n_labels; i++)
+        if (lease->labels[i].sequence == id->sequence)
+            return lease->labels[i].text;
+    return NULL;
+}
+
+static const char *label_in_memory(const struct leader *ld, const struct txid *id)
+{
+    const struct flight_key key = {id->session, id->sequence};
+    const struct flight *f;
+    const struct discovered_txn *discovered;
+    const char *label;
+
+    HASH_FIND(hh, ld->flights, &key, sizeof key, f);
+    if (f != NULL && f->label != NULL)
+        return f->label;
+    label = label_in_lease(ld, id);
+    HASH_FIND(hh, ld->recovery.txns, id, sizeof *id, discovered);
+    return label == NULL && discovered != NULL ? discovered->label : label;
+}
+
+const char *naming_find(const struct leader *ld, const struct txid *id, char room[NAME_LIMIT + 1])
+{
+    const struct decision *decision = ledger_decision(ld->ledger, id->session, id->sequence);
+    const char *label;
+
+    if (decision == NULL || !has_label(decision))
+        return label_in_memory(ld, id);
+    label = decision->reason + strlen(LABEL_PREFIX);
+    utf8_format(room, NAME_LIMIT + 1, "%.*s", (int)strcspn(label, "\n"), label);
+    utf8_make_line(room);
+    return room;
+}
+
+void naming_keep(const struct leader *ld, const struct txid *id, char **label)
+{
+    char room[NAME_LIMIT + 1];
+    const char *text = *label == NULL ? naming_find(ld, id, room) : NULL;
+
+    if (text != NULL)
+        *label = strcpy(leader_alloc(1, strlen(text) + 1), text);
+}
