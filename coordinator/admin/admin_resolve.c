@@ -7,7 +7,7 @@
 
 #include "coordinator/admin/admin_task.h"
 #include "coordinator/leader/leader_internal.h"
-#include "coordinator/ledger/lock_table.h"
+#include "coordinator/ledger/ledger_locks.h"
 
 static void audit_label(void *arg, const struct leader_transaction *transaction)
 {

@@ -8,7 +8,7 @@
 #include "coordinator/leader/balance.h"
 #include "coordinator/leader/resources.h"
 #include "coordinator/leader/pending.h"
-#include "coordinator/ledger/lock_table.h"
+#include "coordinator/ledger/ledger_locks.h"
 #include "libtx/shared/util/json.h"
 #include "libtx/shared/util/utf8.h"
 

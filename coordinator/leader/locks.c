@@ -9,7 +9,7 @@
 
 #include "coordinator/leader/transactions.h"
 #include "coordinator/leader/leader_internal.h"
-#include "coordinator/ledger/lock_table.h"
+#include "coordinator/ledger/ledger_locks.h"
 
 struct lock_call {
     struct reply_to to;

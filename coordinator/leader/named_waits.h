@@ -4,7 +4,7 @@
 #define ASSENT_LEADER_NAMED_WAITS_H
 
 #include "coordinator/leader/deadlock.h"
-#include "coordinator/ledger/lock_table.h"
+#include "coordinator/ledger/ledger_locks.h"
 
 /* Returns the queued claim that the client of `t` reports to be waiting for, or NULL. */
 const struct lock_claim *named_waits_claim(const struct leader *ld, const struct open_txn *t);

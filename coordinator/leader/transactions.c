@@ -14,7 +14,7 @@
 #include "coordinator/leader/tasks.h"
 #include "coordinator/leader/quota.h"
 #include "coordinator/leader/parallel_commit.h"
-#include "coordinator/ledger/lock_table.h"
+#include "coordinator/ledger/ledger_locks.h"
 #include "libtx/shared/util/buf.h"
 #include "libtx/shared/util/crash.h"
 

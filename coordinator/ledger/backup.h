@@ -5,8 +5,8 @@
  * Only a restore point's file has version 2. It adds `point` (a string), `next_session` (u64) and
  * `is_partial` (u8) before the checksum.
  */
-#ifndef ASSENT_BACKUP_H
-#define ASSENT_BACKUP_H
+#ifndef ASSENT_LEDGER_BACKUP_H
+#define ASSENT_LEDGER_BACKUP_H
 
 #include <stdint.h>
 

@@ -4,15 +4,15 @@
  * Every table is walked in the order in which its items were added. That order depends only on the records,
  * not on hashes or addresses, and a snapshot keeps it, so it is the same on every node.
  */
-#ifndef ASSENT_LEDGER_TABLE_H
-#define ASSENT_LEDGER_TABLE_H
+#ifndef ASSENT_LEDGER_LEDGER_TABLE_H
+#define ASSENT_LEDGER_LEDGER_TABLE_H
 
 /* When memory runs out, uthash then leaves hh.tbl NULL instead of calling exit(). */
 #define HASH_NONFATAL_OOM 1
 #include <uthash.h>
 
 #include "coordinator/ledger/ledger.h"
-#include "coordinator/ledger/lock_table.h"
+#include "coordinator/ledger/ledger_locks.h"
 #include "libtx/shared/protocol/ranges.h"
 
 struct decision_entry;

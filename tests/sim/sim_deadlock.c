@@ -6,7 +6,7 @@
 #include <stdlib.h>
 
 #include "coordinator/leader/deadlock.h"
-#include "coordinator/ledger/lock_table.h"
+#include "coordinator/ledger/ledger_locks.h"
 #include "tests/sim/sim_check.h"
 #include "tests/sim/sim_rows.h"
 #include "tests/sim/sim_world.h"

@@ -1,5 +1,5 @@
 /* test_ledger_locks: named locks in the ledger. Sessions 1 to 4 are open, and each has a transaction 1. */
-#include "coordinator/ledger/lock_table.h"
+#include "coordinator/ledger/ledger_locks.h"
 #include "tests/unit/ledger_kit.h"
 
 enum { EXCLUSIVE, SHARED, HANDLE = 9 /* the sequence number of a lock handle */ };

@@ -1,4 +1,4 @@
-/* lock_table: who owns each named lock and who waits for it. Like the rest of the ledger, it uses no clock and
+/* ledger_locks: who owns each named lock and who waits for it. Like the rest of the ledger, it uses no clock and
  * no I/O. It knows nothing of decisions; ledger_locks.c says when a locker ends.
  *
  * A locker is a transaction or a tx_lock handle. Both have a sequence number of their session. A locker numbers
@@ -7,8 +7,8 @@
  * Every node must get the same result from the same records, in every release. So these rules can change only
  * with a new type of record. For the same reason the leader enforces the limits, and this table has none.
  */
-#ifndef ASSENT_LOCK_TABLE_H
-#define ASSENT_LOCK_TABLE_H
+#ifndef ASSENT_LEDGER_LEDGER_LOCKS_H
+#define ASSENT_LEDGER_LEDGER_LOCKS_H
 
 #include <uthash.h>
 
@@ -80,23 +80,15 @@ struct locker *locker_add(struct lock_table *t, uint64_t session, uint64_t seque
 void locker_set_state(struct locker *k, enum lock_state state);
 /* Returns the locker's newest claim, or NULL if it has none. */
 struct lock_claim *locker_last_claim(const struct locker *k);
-/* Frees the locker, which must have no claims. */
-void locker_remove(struct lock_table *t, struct locker *k);
 /* Appends a copy of *from to the lock's owners, or to its waiters if from->token is 0. */
 struct lock_claim *lock_claim_add(struct lock_table *t, const char *name, const struct lock_claim *from);
-/* Removes the claim. Returns its lock, or NULL if the lock had no other claim and is gone. */
-struct named_lock *lock_claim_remove(struct lock_table *t, struct lock_claim *c);
 void lock_table_clear(struct lock_table *t);
 
 /* lock_rules.c */
 
-/* Applies a LOCK_ACQUIRE, LOCK_TRY, LOCK_REQUIRE or LOCK_WITHDRAW request. Returns 0 or TX_ENOMEM. */
-int lock_rules_request(struct lock_table *t, uint64_t session, uint64_t sequence, const struct lock_request *r);
 /* Returns whether `owner` is blocked while `waiter`, of the same session, waits. A handle belongs to the thread
  * that acquired it. Two transactions are independent, because they may move between the threads of a pool. */
 bool locker_is_stalled_by(const struct locker *owner, const struct locker *waiter);
-/* Takes the lock away from this owner, and grants it to the next waiters. */
-void lock_rules_break(struct lock_table *t, struct lock_claim *c);
 /* Removes the locker, and grants its locks to the next waiters. */
 void lock_rules_release(struct lock_table *t, struct locker *k);
 
