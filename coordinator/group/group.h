@@ -8,7 +8,7 @@
 
 #include "coordinator/auth/gate.h"
 #include "coordinator/leader/leader.h"
-#include "coordinator/raft/peer.h"
+#include "coordinator/raft/transport.h"
 #include "coordinator/raft/replog.h"
 
 struct group;

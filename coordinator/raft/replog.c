@@ -8,11 +8,10 @@
 #include <string.h>
 #include <sys/random.h>
 
-#include "coordinator/raft/replog_admit.h"
-#include "coordinator/raft/replog_arrival.h"
-#include "coordinator/raft/replog_change.h"
-#include "coordinator/raft/replog_core.h"
-#include "coordinator/raft/replog_disk.h"
+#include "coordinator/raft/receive.h"
+#include "coordinator/raft/install_snapshot.h"
+#include "coordinator/raft/membership.h"
+#include "coordinator/raft/step.h"
 #include "libtx/shared/util/log.h"
 
 enum {

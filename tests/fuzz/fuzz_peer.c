@@ -10,7 +10,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "coordinator/raft/peer.h"
+#include "coordinator/raft/transport.h"
 #include "libtx/shared/protocol/words.h"
 #include "libtx/shared/util/buf.h"
 #include "tests/fuzz/targets.h"

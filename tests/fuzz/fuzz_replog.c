@@ -7,8 +7,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "coordinator/raft/replog_message.h"
-#include "coordinator/raft/replog_state.h"
+#include "coordinator/raft/message.h"
+#include "coordinator/raft/replog_internal.h"
 #include "tests/fuzz/targets.h"
 
 static void try_config(const uint8_t *data, size_t len)

@@ -4,7 +4,7 @@
 
 #include "tests/unit/replog_kit.h"
 
-#include "coordinator/raft/replog_core.h"
+#include "coordinator/raft/step.h"
 
 /* Long enough for the test to control elections. become_leader() waits for this timeout. */
 enum { ELECTION_MS = 1000 };

@@ -17,7 +17,7 @@
 #include <nanomsg/reqrep.h>
 #include <sodium.h>
 
-#include "coordinator/raft/peer.h"
+#include "coordinator/raft/transport.h"
 #include "libtx/shared/util/buf.h"
 
 enum { PATIENCE_MS = 5000 };

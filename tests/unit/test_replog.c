@@ -7,7 +7,7 @@
 #include <signal.h>
 
 #include "coordinator/raft/replog.h"
-#include "coordinator/raft/replog_state.h"
+#include "coordinator/raft/replog_internal.h"
 #include "libtx/shared/util/log.h"
 
 enum { SEGMENT = 16384, SNAPSHOT = 32768, ENTRY = 100 };

@@ -4,7 +4,7 @@
  */
 #include "tests/unit/replog_kit.h"
 
-#include "coordinator/raft/replog_state.h"
+#include "coordinator/raft/replog_internal.h"
 
 static void start_three(struct net *net)
 {

@@ -8,8 +8,8 @@
 #include <cmocka.h>
 #include <string.h>
 
-#include "coordinator/raft/replog_message.h"
-#include "coordinator/raft/replog_state.h"
+#include "coordinator/raft/message.h"
+#include "coordinator/raft/replog_internal.h"
 
 struct member {
     uint64_t id;

@@ -1,7 +1,7 @@
 /* Tests of snapshots between nodes, piece by piece: what the leader sends when, and what a follower accepts. */
 #include "tests/unit/replog_play_kit.h"
 
-#include "coordinator/raft/replog_disk.h"
+#include "coordinator/raft/step.h"
 
 enum { CHUNK = REPLOG_MESSAGE_CHUNK, INDEX = 7, TERM = 2, LENGTH = 9 * CHUNK + 5 };
 

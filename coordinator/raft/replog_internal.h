@@ -1,12 +1,12 @@
-/* replog_state: the state of the replicated log, and the small functions on it that all its parts use. Internal
+/* replog_internal: the state of the replicated log, and the small functions on it that all its parts use. Internal
  * to replog. */
-#ifndef ASSENT_REPLOG_STATE_H
-#define ASSENT_REPLOG_STATE_H
+#ifndef ASSENT_RAFT_REPLOG_INTERNAL_H
+#define ASSENT_RAFT_REPLOG_INTERNAL_H
 
 #include <raft.h>
 
-#include "coordinator/raft/replog_log.h"
-#include "coordinator/raft/replog_ship.h"
+#include "coordinator/raft/log_cache.h"
+#include "coordinator/raft/install_snapshot.h"
 #include "coordinator/wal/snapshot.h"
 #include "coordinator/wal/wal.h"
 

@@ -1,5 +1,5 @@
-/* replog_log: see replog_log.h. */
-#include "coordinator/raft/replog_log.h"
+/* log_cache: see log_cache.h. */
+#include "coordinator/raft/log_cache.h"
 
 #include <assert.h>
 #include <stdlib.h>

@@ -1,13 +1,12 @@
-/* replog_change: see replog_change.h. */
-#include "coordinator/raft/replog_change.h"
+/* membership: see membership.h. */
+#include "coordinator/raft/membership.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "coordinator/raft/replog_core.h"
-#include "coordinator/raft/replog_send.h"
+#include "coordinator/raft/step.h"
 #include "libtx/shared/util/log.h"
 
 enum {

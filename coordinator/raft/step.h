@@ -1,4 +1,4 @@
-/* replog_core: runs libraft's core. It passes events to raft_step() and carries out the updates that this
+/* step: runs libraft's core. It passes events to raft_step() and carries out the updates that this
  * returns. Internal to replog.
  *
  * raft_step() does no I/O: it takes an event, and its update says what to store, send and commit. An entry
@@ -11,10 +11,10 @@
  * committed when a majority has stored it. A follower gets its entries from the leader; they may replace
  * entries that it had.
  */
-#ifndef ASSENT_REPLOG_CORE_H
-#define ASSENT_REPLOG_CORE_H
+#ifndef ASSENT_RAFT_STEP_H
+#define ASSENT_RAFT_STEP_H
 
-#include "coordinator/raft/replog_state.h"
+#include "coordinator/raft/replog_internal.h"
 
 /* Passes an event to libraft and carries out the update. Returns 0, or a raft error code: RAFT_NOTLEADER or
  * RAFT_CANTCHANGE for a refused SUBMIT; RAFT_NOTLEADER, RAFT_NOTFOUND or RAFT_BADID for a refused TRANSFER. Any
@@ -27,5 +27,24 @@ void replog_core_settle(struct replog *r);
 /* Appends one of replog's own entries: a barrier or a configuration. Takes ownership of `data`, which must come
  * from malloc(). Returns what replog_core_step() returns. */
 int replog_core_submit(struct replog *r, enum raft_entry_type type, void *data, size_t len);
+
+/* Reports to libraft what is on the disk: at the start, and whenever the wal has stored more.
+ * Internal to replog. */
+
+/* Starts libraft with the recovered snapshot and log, once the node has a group. */
+void replog_disk_start(struct replog *r);
+
+/* The wal's callbacks. `ctx` is the struct replog. */
+void replog_disk_persisted(void *ctx, uint64_t index);
+void replog_disk_snapshotted(void *ctx, struct snapshot *s);
+void replog_disk_installed(void *ctx, uint64_t index);
+void replog_disk_failed(void *ctx, const struct tx_error *e);
+
+/* Sends messages to other nodes. Internal to replog. */
+
+/* Sends a message. Fills in group, log, sender, and whether the receiver is a voter. */
+void replog_send(struct replog *r, struct replog_message *m, const char *address);
+/* Sends libraft's RAFT_APPEND_ENTRIES message, after filling in its entries from the log. */
+void replog_send_entries(struct replog *r, struct replog_message *m, const char *address);
 
 #endif

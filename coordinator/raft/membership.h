@@ -1,4 +1,4 @@
-/* replog_change: changes the group's members or its leader. Only the leader does this, one change at a time.
+/* membership: changes the group's members or its leader. Only the leader does this, one change at a time.
  * Internal to replog.
  *
  *   add:      none ─▶ JOINING (until the node is committed as a member without a vote) ─▶ CATCHING_UP
@@ -20,8 +20,8 @@
  * Only one voter is added or removed at a time, so that any two majorities have a node in common (Raft
  * dissertation, 4.1).
  */
-#ifndef ASSENT_REPLOG_CHANGE_H
-#define ASSENT_REPLOG_CHANGE_H
+#ifndef ASSENT_RAFT_MEMBERSHIP_H
+#define ASSENT_RAFT_MEMBERSHIP_H
 
 #include <stdbool.h>
 #include <stdint.h>

@@ -1,12 +1,12 @@
-/* replog_log: the log's entries in memory. They start shortly before the last snapshot. The wal (the log on
+/* log_cache: the log's entries in memory. They start shortly before the last snapshot. The wal (the log on
  * disk) borrows their bytes from here while it writes them. */
-#ifndef ASSENT_REPLOG_LOG_H
-#define ASSENT_REPLOG_LOG_H
+#ifndef ASSENT_RAFT_LOG_CACHE_H
+#define ASSENT_RAFT_LOG_CACHE_H
 
 #include <stddef.h>
 #include <stdint.h>
 
-#include "coordinator/raft/replog_types.h"
+#include "coordinator/raft/replog.h"
 
 struct replog_entry {
     uint64_t term;

@@ -1,5 +1,5 @@
-/* replog_message: see replog_message.h. */
-#include "coordinator/raft/replog_message.h"
+/* message: see message.h. */
+#include "coordinator/raft/message.h"
 
 #include <assert.h>
 #include <stdlib.h>

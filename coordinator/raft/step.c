@@ -1,15 +1,96 @@
-/* replog_core: see replog_core.h. */
-#include "coordinator/raft/replog_core.h"
+/* step: see step.h. */
+#include "coordinator/raft/step.h"
 
 #include <assert.h>
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "coordinator/raft/replog_change.h"
-#include "coordinator/raft/replog_send.h"
-#include "coordinator/raft/replog_snapshot.h"
+#include "coordinator/raft/install_snapshot.h"
+#include "coordinator/raft/membership.h"
 #include "libtx/shared/util/log.h"
+
+/* Sends messages to other nodes. */
+
+enum { MESSAGE_BYTES = 512 << 10 /* size limit for the entries of a message; a single entry may exceed it */ };
+
+void replog_send(struct replog *r, struct replog_message *m, const char *address)
+{
+    const struct raft_server *server = replog_find_server(r, m->to);
+    struct buf b;
+
+    m->group = r->identity.group;
+    m->log = r->identity.log;
+    m->from = r->raft.id;
+    m->address = r->raft.address;
+    m->to_voter = server != NULL && server->role == RAFT_VOTER;
+    buf_init(&b);
+    replog_message_encode(&b, m);
+    /* If memory runs out, the message counts as lost. */
+    if (!b.failed && r->cb.send != NULL)
+        r->cb.send(r->cb.ctx, m->to, address, b.data, b.len);
+    buf_release(&b);
+}
+
+/* Points a->entries at the log entries that follow a->prev_log_index: at most `n`, and no more than fit into a
+ * message. */
+static void fill_entries(struct replog *r, struct raft_append_entries *a, unsigned n)
+{
+    size_t bytes = 0;
+
+    a->n_entries = 0;
+    while (a->n_entries < n) {
+        const struct replog_entry *e = replog_log_at(&r->log, a->prev_log_index + 1 + a->n_entries);
+
+        bytes += e->len;
+        if (a->n_entries > 0 && bytes > MESSAGE_BYTES)
+            break;
+        a->entries[a->n_entries++] = (struct raft_entry){
+            .term = e->term, .type = (enum raft_entry_type)e->type, .buf = {e->data, e->len}};
+    }
+}
+
+/* Returns a pointer to the index of the last entry sent to a node. If two node ids map to the same slot, the
+ * latest one takes it over. */
+static uint64_t *end_of_sent(struct replog *r, uint64_t id)
+{
+    struct replog_sent *s = &r->sent[id % REPLOG_MESSAGE_NODES];
+
+    if (s->id != id)
+        *s = (struct replog_sent){.id = id};
+    return &s->end;
+}
+
+/* Sends entries, in several messages if they do not fit into one. But it sends only the first message if the
+ * entries do not continue those sent before. libraft is then still searching for the end of the follower's log,
+ * and would resend all later messages after each answer. */
+void replog_send_entries(struct replog *r, struct replog_message *m, const char *address)
+{
+    struct raft_append_entries *a = &m->raft.append_entries;
+    unsigned left = a->n_entries, room = left < REPLOG_MESSAGE_ENTRIES ? left : REPLOG_MESSAGE_ENTRIES;
+    uint64_t *end = end_of_sent(r, m->to);
+    bool goes_on = a->prev_log_index == *end;
+
+    a->entries = NULL;
+    if (left > 0) {
+        a->entries = calloc(room, sizeof *a->entries);
+        if (a->entries == NULL)
+            return;
+    }
+    do {
+        fill_entries(r, a, left < room ? left : room);
+        replog_send(r, m, address);
+        left -= a->n_entries;
+        if (a->n_entries > 0) {
+            a->prev_log_term = a->entries[a->n_entries - 1].term;
+            a->prev_log_index += a->n_entries;
+        }
+    } while (left > 0 && goes_on);
+    *end = a->prev_log_index;
+    free(a->entries);
+}
+
+/* @MAIN PART */
 
 enum {
     /* Limits on the unacknowledged data sent to a node, in bytes and in entries. The bytes must fit into the
@@ -412,4 +493,183 @@ static void arm_timer(struct replog *r)
 
     if (!r->fatal && !r->closing)
         uv_timer_start(&r->timer, on_raft_timeout, due > now ? due - now : 1, 0);
+}
+
+/* Reports to libraft what is on the disk: at the start, and whenever the wal has stored more. */
+
+/* Describes the recovered snapshot and log for libraft's first event. */
+static int fill_start(struct replog *r, struct raft_event *event, struct raft_snapshot_metadata *m)
+{
+    int rv;
+
+    if (r->recovered.index > 0) {
+        m->index = r->recovered.index;
+        m->term = r->recovered.term;
+        m->configuration_index = r->recovered.config_index;
+        rv = replog_decode_config(&r->recovered.config, &m->configuration);
+        if (rv != 0)
+            return rv;
+        event->start.metadata = m;
+    }
+    event->start.entries = calloc(r->log.n + 1, sizeof *event->start.entries);
+    if (event->start.entries == NULL)
+        return RAFT_NOMEM;
+    event->start.start_index = r->log.first;
+    event->start.n_entries = (unsigned)r->log.n;
+    for (size_t i = 0; i < r->log.n; i++) {
+        const struct replog_entry *e = &r->log.entries[i];
+
+        event->start.entries[i] =
+            (struct raft_entry){.term = e->term, .type = e->type, .buf = {e->data, e->len}, .batch = e->data};
+    }
+    return 0;
+}
+
+/* Finds out whether the newest recovered configuration gives only this node a vote. */
+static int find_lone_voter(const struct replog *r, bool *is_lone)
+{
+    struct buf config = r->recovered.config;
+    struct raft_configuration c;
+    int rv;
+
+    for (const struct replog_entry *e = r->log.entries; r->log.n > 0 && e < r->log.entries + r->log.n; e++) {
+        if (e->type == RAFT_CHANGE)
+            config = (struct buf){.data = e->data, .len = e->len};
+    }
+    *is_lone = false;
+    if (config.len == 0)
+        return 0;
+    rv = replog_decode_config(&config, &c);
+    if (rv != 0)
+        return rv;
+    for (unsigned i = 0; i < c.n; i++) {
+        if (c.servers[i].role != RAFT_VOTER)
+            continue;
+        *is_lone = c.servers[i].id == r->raft.id;
+        if (!*is_lone)
+            break;
+    }
+    raft_configuration_close(&c);
+    return 0;
+}
+
+/* libraft lets a lone voter lead in its old term. But a leader sends entries while it still writes them, so a
+ * node that was being added may have entries of that term that a crash took from this log. Other entries with
+ * the same index and term would make the two logs differ for good. A log of one entry has never had a second
+ * node. */
+static void begin_term_if_lone(struct replog *r)
+{
+    struct tx_error e;
+    bool is_lone;
+    int rv = find_lone_voter(r, &is_lone);
+
+    if (rv != 0) {
+        replog_die_raft(r, rv, "start");
+    } else if (is_lone && replog_log_last(&r->log) > 1) {
+        r->term++;
+        r->vote = r->raft.id;
+        if (wal_set_vote(r->wal, r->term, r->vote, &e) != 0)
+            replog_die(r, &e);
+    }
+}
+
+static void start_libraft(struct replog *r)
+{
+    struct raft_event event = {.type = RAFT_START, .start = {.term = r->term, .voted_for = r->vote}};
+    struct raft_snapshot_metadata m;
+    int rv = fill_start(r, &event, &m);
+
+    if (rv != 0) {
+        if (event.start.metadata != NULL)
+            raft_configuration_close(&m.configuration);
+        replog_die_raft(r, rv, "start");
+        return;
+    }
+    /* After an error it is unknown whether libraft has freed the entries. Leak them, since the process is about
+     * to exit. */
+    if (replog_core_step(r, &event) == 0)
+        free(event.start.entries);
+    else
+        r->log.n = 0;
+}
+
+void replog_disk_start(struct replog *r)
+{
+    r->started = true;
+    begin_term_if_lone(r);
+    if (!r->fatal)
+        start_libraft(r);
+}
+
+void replog_disk_persisted(void *ctx, uint64_t index)
+{
+    struct raft_event event = {.type = RAFT_PERSISTED_ENTRIES, .persisted_entries = {.index = index}};
+    struct replog *r = ctx;
+
+    replog_log_free_replaced(&r->log);
+    /* Skip libraft if all written entries were replaced meanwhile, or if a snapshot is about to replace the
+     * whole log. */
+    if (!r->installing && index > r->raft.last_stored)
+        replog_core_step(r, &event);
+}
+
+/* The wal has stored the snapshot. Now libraft and replog_log can drop the entries that it contains. */
+void replog_disk_snapshotted(void *ctx, struct snapshot *s)
+{
+    struct raft_event event = {.type = RAFT_SNAPSHOT};
+    struct replog *r = ctx;
+    int rv;
+
+    /* A newer snapshot from the leader may have arrived meanwhile. */
+    if (r->fatal || r->installing || s->index <= r->snapshot_index) {
+        r->snapshotting = false;
+        return;
+    }
+    event.snapshot.trailing = (unsigned)(s->index - r->snapshot_keep + 1);
+    event.snapshot.metadata.index = s->index;
+    event.snapshot.metadata.term = s->term;
+    event.snapshot.metadata.configuration_index = s->config_index;
+    rv = replog_decode_config(&s->config, &event.snapshot.metadata.configuration);
+    if (rv != 0) {
+        replog_die_raft(r, rv, "snapshot");
+        return;
+    }
+    replog_core_step(r, &event);
+    /* Clear `snapshotting` only now. Otherwise replog_core_step() could have started the next snapshot. */
+    r->snapshotting = false;
+    r->snapshot_index = s->index;
+    r->snapshots++;
+    replog_log_drop_before(&r->log, r->snapshot_keep);
+    log_line(LOG_INFO, "snapshot", "index=%" PRIu64 " bytes=%zu", s->index, s->data.len);
+}
+
+void replog_disk_installed(void *ctx, uint64_t index)
+{
+    struct raft_event event = {.type = RAFT_PERSISTED_SNAPSHOT, .persisted_snapshot = {.last = true}};
+    struct replog *r = ctx;
+    struct snapshot *s = &r->arrival.snapshot;
+    struct tx_error e;
+    int rc;
+
+    if (r->fatal || r->closing)
+        return;
+    rc = r->cb.restore(r->cb.ctx, s->data.data, s->data.len, &e);
+    if (rc != 0) {
+        err_wrap(&e, rc, "snapshot %" PRIu64 " from the leader", index);
+        replog_die(r, &e);
+        return;
+    }
+    replog_arrival_forget(r);
+    r->installing = false;
+    r->commit = r->applied = r->snapshot_index = index;
+    r->bytes_since_snapshot = 0;
+    r->installs++;
+    event.persisted_snapshot.metadata = r->installing_metadata;
+    memset(&r->installing_metadata, 0, sizeof r->installing_metadata);
+    replog_core_step(r, &event);
+}
+
+void replog_disk_failed(void *ctx, const struct tx_error *e)
+{
+    replog_die(ctx, e);
 }

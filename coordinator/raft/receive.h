@@ -1,4 +1,4 @@
-/* replog_admit: decides which messages a node acts on. It lets a node without data join a group, and detects a
+/* receive: decides which messages a node acts on. It lets a node without data join a group, and detects a
  * member that has lost its data. Internal to replog.
  *
  * If a voter forgets its acknowledged entries and its vote, a majority no longer protects committed entries. So
@@ -9,12 +9,12 @@
  * A group that is restored from a backup has the old group id but a new log id. Surviving nodes of the old
  * group may still send entries that the restored group never committed. So nodes with different logs refuse
  * each other's messages, and both report it. */
-#ifndef ASSENT_REPLOG_ADMIT_H
-#define ASSENT_REPLOG_ADMIT_H
+#ifndef ASSENT_RAFT_RECEIVE_H
+#define ASSENT_RAFT_RECEIVE_H
 
 #include <stdbool.h>
 
-#include "coordinator/raft/replog_message.h"
+#include "coordinator/raft/message.h"
 #include "libtx/shared/util/err.h"
 
 struct replog;
@@ -25,8 +25,6 @@ int replog_admit_bootstrap(const struct replog *r, struct tx_error *e);
 
 /* Returns whether the message belongs to this node's log. Always true if this node has no log yet. */
 bool replog_admit_same_log(const struct replog *r, const struct replog_message *m);
-/* Handles a message that belongs to another log: reports it, and notifies the sender. */
-void replog_admit_foreign(struct replog *r, const struct replog_message *m);
 /* Returns whether this node may act on the message. Call it only after replog_admit_same_log(). A node without
  * data may join the sender's group here, or stop with a fatal error. */
 bool replog_admit(struct replog *r, const struct replog_message *m);

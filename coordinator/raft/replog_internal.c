@@ -1,5 +1,5 @@
-/* replog_state: see replog_state.h. */
-#include "coordinator/raft/replog_state.h"
+/* replog_internal: see replog_internal.h. */
+#include "coordinator/raft/replog_internal.h"
 
 #include <stdlib.h>
 

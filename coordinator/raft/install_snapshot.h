@@ -1,4 +1,4 @@
-/* replog_ship: sends a snapshot from the leader to a follower that is too far behind to catch up from the log.
+/* install_snapshot: sends a snapshot from the leader to a follower that is too far behind to catch up from the log.
  * Internal to replog.
  *
  * The file is larger than a message may be, so it is sent in pieces. A few pieces are in flight at a time. The
@@ -6,14 +6,17 @@
  *
  * A transfer continues even if a newer snapshot exists: under load there is always a newer one.
  */
-#ifndef ASSENT_REPLOG_SHIP_H
-#define ASSENT_REPLOG_SHIP_H
+#ifndef ASSENT_RAFT_INSTALL_SNAPSHOT_H
+#define ASSENT_RAFT_INSTALL_SNAPSHOT_H
 
 #include <stddef.h>
 #include <stdint.h>
 #include <uv.h>
 
-#include "coordinator/raft/replog_message.h"
+#include "coordinator/raft/message.h"
+#include "coordinator/wal/snapshot.h"
+
+struct replog;
 
 struct replog;
 struct replog_snapshot_image; /* a snapshot's file in memory, shared by all transfers that send it */
@@ -42,5 +45,21 @@ void replog_ship_acked(struct replog *r, const struct replog_message *m);
 void replog_ship_read(void *ctx, uint64_t index, uint8_t *data, size_t len);
 /* Stops all transfers, at the end of a term or when the log closes. */
 void replog_ship_stop(struct replog *r);
+
+/* Receives the pieces of a snapshot that the leader sends (replog_ship.h), one snapshot at a
+ * time. When the file is complete, libraft gets it as one RAFT_INSTALL_SNAPSHOT message. Internal to replog. */
+
+/* Stores a piece, and acknowledges how much of the file has arrived. */
+void replog_arrival_take(struct replog *r, const struct replog_message *m);
+/* Discards the snapshot that is being received. */
+void replog_arrival_forget(struct replog *r);
+
+/* Hands snapshots to the wal: this node's own, and those from the leader. Internal to replog.
+ */
+
+/* Takes a snapshot if the log has grown enough since the last one. */
+void replog_snapshot_if_due(struct replog *r);
+/* Replaces state and log by the snapshot in r->arrival. libraft has already dropped its own log. */
+void replog_snapshot_install(struct replog *r, const struct raft_update *u);
 
 #endif

@@ -1,12 +1,12 @@
-/* replog_message: the format of the messages between the coordinators of a group: libraft's messages and a few
+/* message: the format of the messages between the coordinators of a group: libraft's messages and a few
  * additional ones. Pure functions.
  *
  * A message has version u8, type u8, flags u8, group u64, log u64, from u64, to u64 and the sender's address;
  * the rest depends on the type. Numbers are little-endian. Decoding checks every length and number, so a
  * decoded message meets all of libraft's assumptions. libraft would abort the process otherwise.
  */
-#ifndef ASSENT_REPLOG_MESSAGE_H
-#define ASSENT_REPLOG_MESSAGE_H
+#ifndef ASSENT_RAFT_MESSAGE_H
+#define ASSENT_RAFT_MESSAGE_H
 
 #include <raft.h>
 #include <stdbool.h>

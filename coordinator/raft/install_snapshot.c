@@ -1,0 +1,358 @@
+/* install_snapshot: see install_snapshot.h. */
+#include "coordinator/raft/install_snapshot.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "coordinator/raft/step.h"
+#include "coordinator/raft/replog_internal.h"
+#include "libtx/shared/util/log.h"
+
+enum {
+    WINDOW = 4 * REPLOG_MESSAGE_CHUNK, /* bytes in flight to a node */
+    TICK_MS = 50,
+    SHIP_RESEND_MS = 200, /* resend after this time without an acknowledgement */
+    GIVE_UP_MS = 10000,   /* abandon a stalled transfer; libraft restarts it when the node is back */
+};
+
+struct replog_snapshot_image {
+    unsigned refs;
+    uint64_t index;
+    uint8_t *data;
+    size_t len;
+};
+
+static void release_snapshot_image(struct replog_snapshot_image *c)
+{
+    if (c == NULL || --c->refs > 0)
+        return;
+    free(c->data);
+    free(c);
+}
+
+static void drop_ship(struct replog *r, struct replog_ship *s)
+{
+    release_snapshot_image(s->image);
+    *s = r->ships.items[--r->ships.n];
+    if (r->ships.n == 0)
+        uv_timer_stop(&r->ships.timer);
+}
+
+static struct replog_ship *find_ship(struct replog *r, uint64_t to)
+{
+    for (size_t i = 0; i < r->ships.n; i++) {
+        if (r->ships.items[i].to == to)
+            return &r->ships.items[i];
+    }
+    return NULL;
+}
+
+/* Sends pieces until `window` bytes are unacknowledged. */
+static void send_pieces(struct replog *r, struct replog_ship *s, size_t window)
+{
+    struct replog_message m = {.type = REPLOG_MESSAGE_PIECE, .to = s->to};
+    const struct replog_snapshot_image *c = s->image;
+    size_t len;
+
+    while (s->next < c->len && s->next < s->acked + window) {
+        len = c->len - s->next < REPLOG_MESSAGE_CHUNK ? c->len - s->next : REPLOG_MESSAGE_CHUNK;
+        m.piece = (struct replog_piece){.term = r->ships.term,
+                                        .index = c->index,
+                                        .total = c->len,
+                                        .offset = s->next,
+                                        .data = c->data + s->next,
+                                        .len = len};
+        s->next += len;
+        replog_send(r, &m, s->address);
+    }
+    s->sent_ms = uv_now(r->loop);
+}
+
+static void on_ship_tick(uv_timer_t *timer)
+{
+    struct replog *r = timer->data;
+    uint64_t now = uv_now(r->loop);
+    struct replog_ship *s;
+
+    for (size_t i = r->ships.n; i-- > 0;) {
+        s = &r->ships.items[i];
+        if (now - s->progress_ms > GIVE_UP_MS) {
+            log_line(LOG_WARN, "snapshot_stalled", "node=%" PRIu64, s->to);
+            drop_ship(r, s);
+        } else if (s->image == NULL) {
+            wal_read_snapshot(r->wal);
+        } else if (now - s->sent_ms >= SHIP_RESEND_MS) {
+            s->next = s->acked;
+            send_pieces(r, s, REPLOG_MESSAGE_CHUNK);
+        }
+    }
+}
+
+void replog_ship_send(struct replog *r, uint64_t to, const char *address)
+{
+    struct replog_ship *s;
+
+    if (r->ships.term != raft_current_term(&r->raft))
+        replog_ship_stop(r);
+    if (find_ship(r, to) != NULL || r->ships.n == REPLOG_MESSAGE_NODES || r->closing)
+        return;
+    r->ships.term = raft_current_term(&r->raft);
+    s = &r->ships.items[r->ships.n++];
+    *s = (struct replog_ship){.to = to, .progress_ms = uv_now(r->loop)};
+    snprintf(s->address, sizeof s->address, "%s", address);
+    /* The wal refuses this read if it is already reading a snapshot. Then on_ship_tick() asks again. */
+    wal_read_snapshot(r->wal);
+    if (r->ships.n == 1)
+        uv_timer_start(&r->ships.timer, on_ship_tick, TICK_MS, TICK_MS);
+}
+
+void replog_ship_read(void *ctx, uint64_t index, uint8_t *data, size_t len)
+{
+    struct replog_snapshot_image *c = data == NULL ? NULL : calloc(1, sizeof *c);
+    struct replog *r = ctx;
+
+    /* The file could not be read, or memory has run out. on_ship_tick() tries again. */
+    if (c == NULL) {
+        free(data);
+        return;
+    }
+    *c = (struct replog_snapshot_image){.refs = 1, .index = index, .data = data, .len = len};
+    for (size_t i = 0; i < r->ships.n; i++) {
+        struct replog_ship *s = &r->ships.items[i];
+
+        if (s->image != NULL)
+            continue;
+        s->image = c;
+        c->refs++;
+        log_line(LOG_INFO, "snapshot_send", "node=%" PRIu64 " index=%" PRIu64 " bytes=%zu", s->to, index, len);
+        send_pieces(r, s, WINDOW);
+    }
+    release_snapshot_image(c);
+}
+
+void replog_ship_acked(struct replog *r, const struct replog_message *m)
+{
+    struct replog_ship *s = find_ship(r, m->from);
+
+    if (s == NULL || s->image == NULL || m->ack.term != r->ships.term || m->ack.index != s->image->index)
+        return;
+    if (m->ack.received > s->acked && m->ack.received <= s->image->len) {
+        s->acked = m->ack.received;
+        s->progress_ms = uv_now(r->loop);
+        if (s->next < s->acked)
+            s->next = s->acked;
+        if (s->acked == s->image->len)
+            drop_ship(r, s);
+        else
+            send_pieces(r, s, WINDOW);
+    } else if (m->ack.received == 0 && s->acked > 0) {
+        /* The follower has restarted and lost what it had received. */
+        s->acked = s->next = 0;
+    }
+}
+
+void replog_ship_stop(struct replog *r)
+{
+    while (r->ships.n > 0)
+        drop_ship(r, &r->ships.items[0]);
+}
+
+/* Receives the pieces of a snapshot that the leader sends (replog_ship.h), one snapshot at a time. */
+
+enum { FILE_LIMIT = 1 << 30 };
+
+void replog_arrival_forget(struct replog *r)
+{
+    buf_release(&r->arrival.file);
+    snapshot_release(&r->arrival.snapshot);
+    r->arrival.from = 0;
+}
+
+static void arrival_acknowledge(struct replog *r, const struct replog_message *m, uint64_t received)
+{
+    struct replog_message a = {.type = REPLOG_MESSAGE_PIECE_ACK, .to = m->from};
+
+    a.ack = (struct replog_piece_ack){m->piece.term, m->piece.index, received};
+    replog_send(r, &a, m->address);
+}
+
+static bool same_arrival(const struct replog_arrival *a, const struct replog_message *m)
+{
+    return a->from == m->from && a->index == m->piece.index && a->total == m->piece.total;
+}
+
+/* Passes the complete snapshot to libraft, as if it had come in one message. */
+static void arrival_deliver(struct replog *r, const struct replog_message *m)
+{
+    struct snapshot *s = &r->arrival.snapshot;
+    struct raft_message message = {
+        .type = RAFT_INSTALL_SNAPSHOT, .server_id = m->from, .server_address = m->address};
+    struct raft_install_snapshot *i = &message.install_snapshot;
+    struct raft_event event = {.type = RAFT_RECEIVE, .receive = {.message = &message}};
+
+    i->term = m->piece.term;
+    i->last_index = s->index;
+    i->last_term = s->term;
+    i->conf_index = s->config_index;
+    /* libraft needs a buffer to free or hand back, so it gets a dummy. The state stays in `arrival`. */
+    i->data.base = raft_malloc(1);
+    if (i->data.base == NULL || replog_decode_config(&s->config, &i->conf) != 0)
+        replog_die_raft(r, RAFT_NOMEM, "snapshot from the leader");
+    else
+        replog_core_step(r, &event);
+}
+
+static bool is_usable(const struct replog *r, const struct replog_message *m)
+{
+    const struct snapshot *s = &r->arrival.snapshot;
+
+    return s->index == m->piece.index && s->term > 0 && s->term <= m->piece.term &&
+           s->config_index <= s->index && s->index > r->applied &&
+           replog_message_check_config(s->config.data, s->config.len);
+}
+
+static void arrival_complete(struct replog *r, const struct replog_message *m)
+{
+    struct replog_arrival *a = &r->arrival;
+    int rc = snapshot_decode(a->file.data, a->file.len, r->identity.group, &a->snapshot);
+
+    if (rc != 0 || !is_usable(r, m))
+        log_line(LOG_WARN, "snapshot_unusable", "node=%" PRIu64 " index=%" PRIu64 " damaged=%d", m->from,
+                 m->piece.index, rc != 0);
+    else
+        arrival_deliver(r, m);
+    if (!r->installing)
+        replog_arrival_forget(r);
+}
+
+static void report_too_large(struct replog *r, const struct replog_message *m)
+{
+    if (replog_may_warn(r, m->from))
+        log_line(LOG_ERROR, "snapshot_too_large",
+                 "node=%" PRIu64 " bytes=%" PRIu64 " limit=%d text=\"this node cannot catch up: the ledger "
+                 "exceeds the size limit for sending a snapshot\"",
+                 m->from, m->piece.total, FILE_LIMIT);
+}
+
+/* Starts to receive a snapshot, with the first piece of its file. It replaces an unfinished one if that is from
+ * the same node, or from a node with an older term. Returns false if the piece cannot start one. */
+static bool arrival_begin(struct replog *r, const struct replog_message *m)
+{
+    struct replog_arrival *a = &r->arrival;
+
+    if (m->piece.total > FILE_LIMIT)
+        report_too_large(r, m);
+    if (m->piece.offset != 0 || m->piece.total > FILE_LIMIT)
+        return false;
+    if (a->from != 0 && a->from != m->from && a->term >= m->piece.term)
+        return false;
+    replog_arrival_forget(r);
+    a->from = m->from;
+    a->term = m->piece.term;
+    a->index = m->piece.index;
+    a->total = m->piece.total;
+    return true;
+}
+
+void replog_arrival_take(struct replog *r, const struct replog_message *m)
+{
+    const struct replog_piece *p = &m->piece;
+    struct replog_arrival *a = &r->arrival;
+
+    if (p->term < raft_current_term(&r->raft) || r->installing || r->leading_term != 0)
+        return;
+    if (p->index <= r->applied) {
+        arrival_acknowledge(r, m, p->total); /* this node is past the snapshot, so end the transfer */
+        return;
+    }
+    if (!same_arrival(a, m) && !arrival_begin(r, m)) {
+        arrival_acknowledge(r, m, 0);
+        return;
+    }
+    if (p->offset == a->file.len)
+        buf_put_bytes(&a->file, p->data, p->len);
+    if (a->file.failed) {
+        log_line(LOG_WARN, "snapshot_memory", "bytes=%" PRIu64, p->total);
+        replog_arrival_forget(r);
+        return;
+    }
+    arrival_acknowledge(r, m, a->file.len);
+    if (a->file.len == p->total)
+        arrival_complete(r, m);
+}
+
+/* Hands snapshots to the wal: this node's own, and those from the leader. */
+
+enum { TRAILING = 64 /* smallest number of entries to keep before a snapshot */ };
+
+/* Returns the first entry to keep after taking a snapshot at `index`. A group of several nodes keeps one
+ * snapshot interval of log, so that a slow or restarted node can catch up without a snapshot. */
+static uint64_t keep_from(const struct replog *r, uint64_t index)
+{
+    uint64_t keep = index < TRAILING ? 1 : index - TRAILING + 1;
+    size_t bytes = 0;
+
+    if (r->raft.configuration.n > 1) {
+        for (uint64_t i = index; i >= r->log.first && bytes <= r->snapshot_bytes; i--) {
+            bytes += wal_format_entry_size(replog_log_at(&r->log, i)->len);
+            keep = i < keep ? i : keep;
+        }
+    }
+    return keep < r->log.first ? r->log.first : keep;
+}
+
+static int encode_config(struct replog *r, struct buf *out)
+{
+    struct raft_buffer b;
+    int rv = raft_configuration_encode(&r->raft.configuration_committed, &b);
+
+    if (rv != 0)
+        return TX_ENOMEM;
+    buf_put_bytes(out, b.base, b.len);
+    raft_free(b.base);
+    return out->failed ? TX_ENOMEM : 0;
+}
+
+void replog_snapshot_if_due(struct replog *r)
+{
+    struct snapshot s;
+    struct tx_error e;
+
+    if (r->bytes_since_snapshot < r->snapshot_bytes || r->applied == r->snapshot_index)
+        return;
+    if (r->snapshotting || r->installing || r->fatal || r->closing)
+        return;
+    /* A majority may have stored an entry that is not on this node's disk yet. A snapshot is valid only if the
+     * log on disk reaches its index, and if it covers its own configuration entry. So wait for both. */
+    if (r->applied > r->raft.last_stored || r->applied < r->raft.configuration_committed_index)
+        return;
+    snapshot_init(&s);
+    s.index = r->applied;
+    s.term = replog_log_at(&r->log, r->applied)->term;
+    s.config_index = r->raft.configuration_committed_index;
+    r->cb.snapshot(r->cb.ctx, &s.data);
+    if (s.data.failed || encode_config(r, &s.config) != 0) {
+        err_set(&e, TX_ENOMEM, "no memory for a snapshot");
+        replog_die(r, &e);
+    } else {
+        r->snapshot_keep = keep_from(r, s.index);
+        r->snapshotting = wal_snapshot(r->wal, &s, r->snapshot_keep);
+        r->bytes_since_snapshot = 0;
+    }
+    snapshot_release(&s);
+}
+
+void replog_snapshot_install(struct replog *r, const struct raft_update *u)
+{
+    r->installing = true;
+    r->installing_metadata = u->snapshot.metadata;
+    raft_free(u->snapshot.chunk.base);
+    log_line(LOG_INFO, "snapshot_install", "index=%llu bytes=%zu", u->snapshot.metadata.index,
+             r->arrival.file.len);
+    if (replog_log_restart(&r->log, u->snapshot.metadata.index + 1) != 0) {
+        replog_die_no_memory(r);
+        return;
+    }
+    wal_install(r->wal, u->snapshot.metadata.index, &r->arrival.file);
+}
