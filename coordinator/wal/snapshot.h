@@ -3,13 +3,13 @@
  * A file "snapshot-<index>" is complete and durable, because it is written under another name first. If a
  * follower is too far behind, the leader sends it the bytes of the file. The follower stores them as
  * "incoming-<index>" until they replace the follower's log. */
-#ifndef ASSENT_SNAPSHOT_H
-#define ASSENT_SNAPSHOT_H
+#ifndef ASSENT_WAL_SNAPSHOT_H
+#define ASSENT_WAL_SNAPSHOT_H
 
 #include <stddef.h>
 #include <stdint.h>
 
-#include "coordinator/wal/wal_dir.h"
+#include "coordinator/wal/data_dir.h"
 #include "libtx/shared/util/buf.h"
 
 #define SNAPSHOT_PREFIX "snapshot-"

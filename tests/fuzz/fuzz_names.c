@@ -9,8 +9,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "coordinator/wal/wal_dir.h"
-#include "coordinator/wal/wal_segment.h"
+#include "coordinator/wal/data_dir.h"
+#include "coordinator/wal/segments.h"
 #include "libtx/shared/db/pg_backend.h"
 #include "libtx/shared/db/pg_proof.h"
 #include "libtx/shared/db/xa_xid.h"

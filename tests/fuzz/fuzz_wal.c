@@ -13,7 +13,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "coordinator/wal/wal_recover.h"
+#include "coordinator/wal/recover.h"
 #include "tests/fuzz/targets.h"
 
 #define XXH_INLINE_ALL

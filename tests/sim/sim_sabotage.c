@@ -7,7 +7,7 @@
 #include "coordinator/leader/commit_fsm.h"
 #include "coordinator/ledger/ledger_table.h"
 #include "coordinator/wal/wal.h"
-#include "coordinator/wal/wal_recover.h"
+#include "coordinator/wal/recover.h"
 #include "participant/agent/branches.h"
 #include "tests/sim/sim_check.h"
 #include "tests/sim/sim_cover.h"

@@ -9,7 +9,7 @@
 
 #include <signal.h>
 
-#include "coordinator/wal/wal_store.h"
+#include "coordinator/wal/store.h"
 
 /* Format */
 

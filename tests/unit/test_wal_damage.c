@@ -4,7 +4,7 @@
  */
 #include "tests/unit/wal_kit.h"
 
-#include "coordinator/wal/wal_recover.h"
+#include "coordinator/wal/recover.h"
 #include "libtx/shared/util/log.h"
 
 enum { MAX_FRAMES = 64 };

@@ -1,7 +1,7 @@
 /* Tests of the log's files, one kind at a time: names, exact bytes, limits, and what a failure leaves. */
 #include "tests/unit/wal_kit.h"
 
-#include "coordinator/wal/wal_segment.h"
+#include "coordinator/wal/segments.h"
 #include "tests/unit/countdown.h"
 
 #define XXH_INLINE_ALL

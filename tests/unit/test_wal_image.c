@@ -10,7 +10,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "coordinator/wal/wal_image.h"
+#include "coordinator/wal/recover.h"
 
 enum { SIZE = 1 << 30, FEW = 1 << 20, SEQUENCE = 1, SALT = 77 };
 

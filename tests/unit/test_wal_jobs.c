@@ -5,7 +5,7 @@
 #include <fcntl.h>
 #include <sys/syscall.h>
 
-#include "coordinator/wal/wal_internal.h"
+#include "coordinator/wal/wal.h"
 #include "tests/unit/countdown.h"
 
 static struct kit k;

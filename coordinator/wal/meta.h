@@ -1,4 +1,4 @@
-/* wal_meta: the log's metadata file. It holds the node's identity, term and vote, and names the files that make
+/* meta: the log's metadata file. It holds the node's identity, term and vote, and names the files that make
  * up the log.
  *
  * The file is always replaced as a whole: written, synced, renamed, and the directory synced. So a damaged
@@ -10,7 +10,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "coordinator/wal/wal_dir.h"
+#include "coordinator/wal/data_dir.h"
 
 /* Identifies a log. The numbers are random and never 0 on disk. In memory both are 0 if there is no file
  * yet. */

@@ -1,5 +1,5 @@
-/* wal_format: see wal_format.h. */
-#include "coordinator/wal/wal_format.h"
+/* format: see format.h. */
+#include "coordinator/wal/format.h"
 
 #include <assert.h>
 #include <endian.h>

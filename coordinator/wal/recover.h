@@ -1,4 +1,4 @@
-/* wal_recover: reads the log when the node starts, and distinguishes an interrupted last write from damage.
+/* recover: reads the log when the node starts, and distinguishes an interrupted last write from damage.
  *
  * One frame is one write, and only one write is in flight at a time. So a crash can leave at most one bad
  * frame, the last one. It was never reported as durable, so it is cut off.
@@ -12,8 +12,10 @@
 #ifndef ASSENT_WAL_RECOVER_H
 #define ASSENT_WAL_RECOVER_H
 
-#include "coordinator/wal/wal_meta.h"
-#include "coordinator/wal/wal_segment.h"
+#include "coordinator/wal/data_dir.h"
+#include "coordinator/wal/format.h"
+#include "coordinator/wal/meta.h"
+#include "coordinator/wal/segments.h"
 
 /* A segment that is part of the log. last_index is the log's last index at the end of this segment. */
 struct wal_part {
@@ -48,5 +50,31 @@ void wal_log_release(struct wal_log *log);
 /* Makes s the current segment and takes ownership of it. Closing the previous one is the caller's job. May
  * return TX_ENOMEM. */
 int wal_log_advance(struct wal_log *log, struct wal_segment *s, struct tx_error *e);
+
+/* Reads a segment file during recovery. Only the necessary parts are read, so a large file with few
+ * entries takes no longer than a small one. */
+
+struct wal_image {
+    const struct wal_dir *d;
+    char name[WAL_DIR_NAME_SIZE];
+    int fd;
+    /* The file's content, owned. Only the first `read` bytes are loaded. NULL if there is no such file. */
+    uint8_t *data;
+    uint64_t size, read;              /* the file's size, and how much of it is in `data` */
+    struct wal_segment_header header; /* the caller parses it after wal_image_open() */
+};
+
+/* Opens the file and reads its first WAL_FORMAT_START bytes, or fewer if it is shorter. *i must be zero before
+ * the first use; a file that is still open is closed. Errors: TX_EIO, TX_ENOMEM. */
+int wal_image_open(struct wal_image *i, const struct wal_dir *d, uint64_t sequence, struct tx_error *e);
+void wal_image_close(struct wal_image *i);
+
+/* Reads a frame like wal_format_get_frame(). May return TX_EIO. */
+int wal_image_frame(struct wal_image *i, uint64_t offset, enum wal_frame_kind *kind, struct wal_frame *f,
+                    struct tx_error *e);
+
+/* Sets *has if there are valid frames at or after `offset`. It searches exhaustively near the offset and
+ * samples the rest, which is enough to detect a log that continues there. Returns TX_EIO if a read fails. */
+int wal_image_has_frames(struct wal_image *i, uint64_t offset, bool *has, struct tx_error *e);
 
 #endif

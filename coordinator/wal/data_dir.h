@@ -1,7 +1,7 @@
-/* wal_dir: the data directory and its files. Unless a comment says otherwise, a change is durable when the
+/* data_dir: the data directory and its files. Unless a comment says otherwise, a change is durable when the
  * function returns. */
-#ifndef ASSENT_WAL_DIR_H
-#define ASSENT_WAL_DIR_H
+#ifndef ASSENT_WAL_DATA_DIR_H
+#define ASSENT_WAL_DATA_DIR_H
 
 #include <stdbool.h>
 #include <stddef.h>

@@ -1,16 +1,16 @@
-/* wal_segment: the log's files. Each is preallocated, filled once, and then recycled.
+/* segments: the log's files. Each is preallocated, filled once, and then recycled.
  *
  * A segment has its full size, filled with zeros and synced, before it gets its first frame. So a forced
  * write never has to change the file system's metadata. A segment that the log does not need any more becomes
  * a spare file, and keeps its blocks for the next use. */
-#ifndef ASSENT_WAL_SEGMENT_H
-#define ASSENT_WAL_SEGMENT_H
+#ifndef ASSENT_WAL_SEGMENTS_H
+#define ASSENT_WAL_SEGMENTS_H
 
 #include <stddef.h>
 #include <stdint.h>
 
-#include "coordinator/wal/wal_dir.h"
-#include "coordinator/wal/wal_format.h"
+#include "coordinator/wal/data_dir.h"
+#include "coordinator/wal/format.h"
 
 #define WAL_SEGMENT_PREFIX "log-"
 #define WAL_SEGMENT_SPARE_PREFIX "spare-"

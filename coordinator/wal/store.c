@@ -1,5 +1,5 @@
-/* wal_store: see wal_store.h. */
-#include "coordinator/wal/wal_store.h"
+/* store: see store.h. */
+#include "coordinator/wal/store.h"
 
 #include <inttypes.h>
 #include <stdlib.h>

@@ -1,5 +1,5 @@
-/* wal_dir: see wal_dir.h. */
-#include "coordinator/wal/wal_dir.h"
+/* data_dir: see data_dir.h. */
+#include "coordinator/wal/data_dir.h"
 
 #include <dirent.h>
 #include <errno.h>

@@ -1,5 +1,5 @@
-/* wal_segment: see wal_segment.h. */
-#include "coordinator/wal/wal_segment.h"
+/* segments: see segments.h. */
+#include "coordinator/wal/segments.h"
 
 #include <errno.h>
 #include <fcntl.h>

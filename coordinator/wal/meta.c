@@ -1,5 +1,5 @@
-/* wal_meta: see wal_meta.h. */
-#include "coordinator/wal/wal_meta.h"
+/* meta: see meta.h. */
+#include "coordinator/wal/meta.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -1,4 +1,4 @@
-/* wal_store: what the log's threads share: the metadata, the spare files, and which segments make up the log.
+/* store: what the log's threads share: the metadata, the spare files, and which segments make up the log.
  * Every change is durable in the metadata before it takes effect. */
 #ifndef ASSENT_WAL_STORE_H
 #define ASSENT_WAL_STORE_H
@@ -7,9 +7,9 @@
 #include <stdint.h>
 #include <uv.h>
 
-#include "coordinator/wal/wal_meta.h"
-#include "coordinator/wal/wal_recover.h"
-#include "coordinator/wal/wal_segment.h"
+#include "coordinator/wal/meta.h"
+#include "coordinator/wal/recover.h"
+#include "coordinator/wal/segments.h"
 
 struct wal_store {
     struct wal_dir dir;
