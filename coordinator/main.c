@@ -15,7 +15,7 @@
 #include <uv.h>
 
 #include "coordinator/admin/admin.h"
-#include "coordinator/auth/gate.h"
+#include "coordinator/auth/authenticate.h"
 #include "coordinator/group/group.h"
 #include "coordinator/group/restore.h"
 #include "coordinator/http/node_metrics.h"

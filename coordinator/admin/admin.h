@@ -19,7 +19,7 @@
 
 #include <stdint.h>
 
-#include "coordinator/auth/access.h"
+#include "coordinator/auth/authorize.h"
 #include "coordinator/auth/audit.h"
 #include "coordinator/group/group.h"
 #include "coordinator/leader/leader.h"

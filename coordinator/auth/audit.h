@@ -7,15 +7,36 @@
  * No value can forge a line or a key=value pair: every value with special characters is quoted and escaped. The
  * line is written before the answer is sent. Repeated denials are counted and reported once a second, so that
  * hostile traffic cannot fill the disk. */
-#ifndef ASSENT_AUDIT_H
-#define ASSENT_AUDIT_H
+#ifndef ASSENT_AUTH_AUDIT_H
+#define ASSENT_AUTH_AUDIT_H
 
-#include "coordinator/auth/lockouts.h"
 #include <stddef.h>
 #include <stdint.h>
 
 #include "libtx/shared/net/keys.h"
+#include "libtx/shared/protocol/words.h"
 #include "libtx/shared/util/err.h"
+
+/* The programs that the coordinator recently refused, for an operator who wonders why one of them
+ * does not work. audit_write() fills the list. This module does no I/O. */
+
+enum {
+    LOCKOUT_LIMIT = 8,   /* when the list is full, a new program replaces the least recently refused one */
+    LOCKOUT_MS = 600000, /* a program is listed for this long after its last attempt */
+};
+
+struct lockout {
+    uint8_t key[KEY_SIZE];
+    char name[NAME_LIMIT + 1], why[TEXT_LIMIT + 1]; /* `name` is empty if the key is unknown */
+    uint64_t seen_ms;                               /* time of the last refusal; 0 marks a free slot */
+};
+
+struct lockouts {
+    struct lockout items[LOCKOUT_LIMIT];
+};
+
+/* Returns the i-th program that was refused within LOCKOUT_MS, or NULL if there are no more. */
+const struct lockout *lockouts_get(const struct lockouts *l, uint64_t now, size_t i);
 
 enum {
     AUDIT_LINE = 4096,      /* bytes of a line, including its NUL */

@@ -6,8 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "coordinator/auth/file_operators.h"
-#include "coordinator/auth/relayed_keys.h"
+#include "coordinator/auth/authenticate.h"
 #include "coordinator/ledger/record.h"
 #include "libtx/shared/util/log.h"
 

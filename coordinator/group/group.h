@@ -6,7 +6,7 @@
 #ifndef ASSENT_GROUP_H
 #define ASSENT_GROUP_H
 
-#include "coordinator/auth/gate.h"
+#include "coordinator/auth/authenticate.h"
 #include "coordinator/leader/leader.h"
 #include "coordinator/raft/transport.h"
 #include "coordinator/raft/replog.h"

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "coordinator/auth/access.h"
+#include "coordinator/auth/authorize.h"
 #include "coordinator/leader/resources.h"
 #include "coordinator/leader/leader_internal.h"
 #include "coordinator/leader/tasks.h"

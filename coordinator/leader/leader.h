@@ -20,7 +20,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "coordinator/auth/access.h"
+#include "coordinator/auth/authorize.h"
 #include "coordinator/ledger/ledger.h"
 #include "libtx/shared/net/channel.h"
 #include "libtx/shared/protocol/wire.h"

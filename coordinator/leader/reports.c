@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "coordinator/auth/access.h"
+#include "coordinator/auth/authorize.h"
 #include "coordinator/leader/transactions.h"
 #include "coordinator/leader/lineage.h"
 #include "coordinator/leader/pending.h"

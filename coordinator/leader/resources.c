@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "coordinator/auth/access.h"
+#include "coordinator/auth/authorize.h"
 #include "coordinator/leader/balance.h"
 #include "coordinator/leader/pending.h"
 #include "coordinator/leader/task_lists.h"

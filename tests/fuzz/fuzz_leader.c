@@ -9,7 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "coordinator/auth/access.h"
+#include "coordinator/auth/authorize.h"
 #include "coordinator/leader/leader.h"
 #include "libtx/shared/protocol/wire_unprepared.h"
 #include "tests/fuzz/fuzz_ledger.h"

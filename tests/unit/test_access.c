@@ -1,6 +1,6 @@
 /* test_access: access control for each role and message, session ownership, grants, and keys that are revoked
  * or listed only in a keys file. */
-#include "coordinator/auth/access.h"
+#include "coordinator/auth/authorize.h"
 #include "tests/lib/senders.h"
 #include "tests/unit/ledger_kit.h"
 

@@ -7,7 +7,7 @@
 
 #include <cmocka.h>
 
-#include "coordinator/auth/file_operators.h"
+#include "coordinator/auth/authenticate.h"
 
 enum { SHOP = 1, OPS, OPS_TOO, KNOWN };
 

@@ -8,7 +8,7 @@
 
 #include <cmocka.h>
 
-#include "coordinator/auth/gate.h"
+#include "coordinator/auth/authenticate.h"
 #include "coordinator/ledger/record.h"
 
 enum { GROUP = 7, LAST = 9, FIRST = 1, SECOND, ADDED, CLIENT, STRANGER, RENEWED };

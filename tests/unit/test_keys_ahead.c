@@ -8,8 +8,7 @@
 
 #include <cmocka.h>
 
-#include "coordinator/auth/keys_ahead.h"
-#include "coordinator/auth/relayed_keys.h"
+#include "coordinator/auth/authenticate.h"
 
 enum { GROUP = 7, LEFT = 1, STAYS, COMES, CLIENT };
 

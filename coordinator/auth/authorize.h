@@ -1,9 +1,9 @@
-/* access: which roles may send which request, and which sessions a client may use.
+/* authorize: which roles may send which request, and which sessions a client may use.
  *
  * It has no state and does no I/O. The coordinator checks every request here before it acts on it.
  * docs/security.md has the same table for users. */
-#ifndef ASSENT_ACCESS_H
-#define ASSENT_ACCESS_H
+#ifndef ASSENT_AUTH_AUTHORIZE_H
+#define ASSENT_AUTH_AUTHORIZE_H
 
 #include <stdbool.h>
 

@@ -1,21 +1,52 @@
-/* gate: this node's own key, and the check of every key that connects to it. The ledger's keys decide; the
+/* authenticate: this node's own key, and the check of every key that connects to it. The ledger's keys decide; the
  * node's keys file counts only for keys that the ledger does not know.
  *
  * The node's channels call it for every handshake. It audits the programs that it refuses. After each change of
  * the ledger's keys it closes the connections of other nodes whose key was revoked. Connections of revoked
  * clients stay open, and the server refuses their requests. */
-#ifndef ASSENT_GATE_H
-#define ASSENT_GATE_H
+#ifndef ASSENT_AUTH_AUTHENTICATE_H
+#define ASSENT_AUTH_AUTHENTICATE_H
 
 #include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
 #include <uv.h>
 
 #include "coordinator/auth/audit.h"
-#include "coordinator/auth/relayed_keys.h"
 #include "coordinator/ledger/ledger.h"
 #include "coordinator/raft/replog.h"
 #include "libtx/shared/net/channel.h"
 #include "libtx/shared/net/security.h"
+
+/* A list of the coordinators' keys, as nodes send it to each other.
+ *
+ * A node that was down when a coordinator's key was added does not trust that coordinator. If that coordinator
+ * leads now, the node never receives the entry that adds the key. So nodes send each other the coordinators'
+ * keys of their applied ledger. A node may rely on such a list, since it trusts the sender with everything
+ * else, too. Two rules limit the list: it never brings back a key that the receiver knows as revoked, and it
+ * counts only as long as the receiver trusts the sender without any list.
+ *
+ * group.c sends and receives the lists, and gate.c uses them. */
+
+struct relayed_key {
+    uint8_t key[KEY_SIZE];
+    char name[NAME_LIMIT + 1];
+};
+
+/* The coordinators' keys as another node has sent them. All zeros until a list arrives. */
+struct relayed_keys {
+    uint64_t version;     /* ledger_keys_version() of the sender's ledger */
+    uint8_t by[KEY_SIZE]; /* the sender's key */
+    size_t n;
+    struct relayed_key keys[NODE_KEY_LIMIT];
+};
+
+/* Appends this ledger's list, in the format of a message to another node. */
+void relayed_keys_write(const struct ledger *l, struct buf *out);
+/* Stores the list if it is newer than `t`. Returns false if it is malformed. */
+bool relayed_keys_read(struct relayed_keys *t, const uint8_t by[KEY_SIZE], const void *data, size_t len);
+/* The name of the key. NULL: the list does not have it. */
+const char *relayed_keys_name(const struct relayed_keys *t, const uint8_t key[KEY_SIZE]);
 
 struct gate {
     struct security security;
@@ -77,5 +108,39 @@ void gate_caught_up(struct gate *g, const struct replog *log);
 
 /* If the ledger's keys have changed since the last call, calls `drop` for each revoked key. */
 void gate_drop_revoked(struct gate *g, void (*drop)(const uint8_t key[KEY_SIZE]));
+
+/* The group's keys as they will be when all entries of this node's log are applied.
+ *
+ * Nodes trust each other by the keys in the ledger, and a node applies an entry only when a leader reports it
+ * as committed. But after a stop of the whole group, no leader can be elected before the nodes trust each
+ * other. So without a leader, a node also uses the entries of its log that are not applied yet.
+ *
+ * Such an entry may never be committed. Then, for a while, the node trusts a key that an operator was adding,
+ * or refuses one that an operator was revoking. */
+
+/* Returns a ledger that contains only keys; the caller frees it. NULL: no unapplied entry changes a key, so
+ * `now` is up to date. Ends the program if memory runs out. */
+struct ledger *keys_ahead(const struct ledger *now, const struct replog *log);
+
+/* The operators in a node's keys file that the ledger does not know, as a list that nodes send
+ * to each other.
+ *
+ * Only the leader writes keys into the ledger. An operator who has lost the last operator's key adds a line
+ * with a new key to one node's keys file, but cannot know which node leads. So every node sends such lines to
+ * the others, and the leader adds them. This gives nobody additional rights: whoever can write to a node's keys
+ * file could also make that node the leader, and become an operator that way.
+ *
+ * A key that the ledger knows is never sent or added, not even a revoked one.
+ */
+
+/* The most operators in one message. The rest are sent once the ledger has these. */
+enum { FILE_OPERATORS = 8 };
+
+/* Appends the list to `out` and returns the number of operators in it. Writes nothing if that is 0. */
+size_t file_operators_write(const struct keyring *file, const struct ledger *l, struct buf *out);
+/* Calls f() with each operator of the list. Returns false if it is malformed; f() may have been called before
+ * that. */
+bool file_operators_read(const void *data, size_t len, void (*f)(void *arg, const struct key_entry *entry),
+                         void *arg);
 
 #endif

@@ -1,5 +1,5 @@
-/* access: see access.h. */
-#include "coordinator/auth/access.h"
+/* authorize: see authorize.h. */
+#include "coordinator/auth/authorize.h"
 
 #include <stdio.h>
 #include <string.h>
