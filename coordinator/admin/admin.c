@@ -6,8 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "coordinator/admin/admin_task.h"
-#include "coordinator/admin/point.h"
+#include "coordinator/admin/request.h"
+#include "coordinator/admin/restore_point.h"
 #include "coordinator/leader/transient.h"
 
 enum { ADMIN_TASK_LIMIT = 64 /* questions in progress at once */ };

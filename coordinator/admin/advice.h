@@ -7,8 +7,8 @@
  *
  * advise() is pure. Its rules are a table in advice.c; the first rule that applies counts.
  */
-#ifndef ASSENT_ADVICE_H
-#define ASSENT_ADVICE_H
+#ifndef ASSENT_ADMIN_ADVICE_H
+#define ASSENT_ADMIN_ADVICE_H
 
 #include <stddef.h>
 #include <stdint.h>

@@ -1,6 +1,6 @@
 /* test_roles: tries every request and every verb with every role. A caller can do only what its role allows,
  * and cannot touch the sessions or resources of others. */
-#include "coordinator/admin/admin_task.h"
+#include "coordinator/admin/request.h"
 #include "coordinator/auth/audit.h"
 #include "tests/e2e/keys_kit.h"
 #include "tests/lib/senders.h"

@@ -1,10 +1,10 @@
-/* admin_status: the verbs status and sessions, which need no agent. */
+/* status: the verbs status and sessions, which need no agent. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "coordinator/admin/admin_task.h"
+#include "coordinator/admin/request.h"
 #include "coordinator/leader/suspects.h"
 
 /* status: {} -> node, log, peers, ledger, counters, resources */

@@ -1,11 +1,11 @@
-/* admin_resolve: the verbs with which an operator overrules an application: resolve and forget, locks and
+/* resolve: the verbs with which an operator overrules an application: resolve and forget, locks and
  * unlock. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "coordinator/admin/admin_task.h"
+#include "coordinator/admin/request.h"
 #include "coordinator/leader/leader_internal.h"
 #include "coordinator/ledger/ledger_locks.h"
 

@@ -1,10 +1,10 @@
-/* admin_resource: the verbs that list, add, alter, remove and test resources. */
+/* resource: the verbs that list, add, alter, remove and test resources. */
 #include <ctype.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "coordinator/admin/admin_task.h"
+#include "coordinator/admin/request.h"
 #include "coordinator/leader/leader_internal.h"
 #include "coordinator/leader/view_agents.h"
 #include "libtx/shared/util/secret.h"

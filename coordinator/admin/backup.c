@@ -1,4 +1,4 @@
-/* admin_backup: the verb backup, which sends the ledger as a file, in pieces. The node keeps one backup until
+/* backup: the verb backup, which sends the ledger as a file, in pieces. The node keeps one backup until
  * the next one begins. The verbs for restore points and snapshots are here too. */
 #include <inttypes.h>
 #include <sodium.h>
@@ -6,8 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "coordinator/admin/admin_task.h"
-#include "coordinator/admin/point.h"
+#include "coordinator/admin/request.h"
+#include "coordinator/admin/restore_point.h"
 #include "coordinator/leader/transient.h"
 #include "coordinator/ledger/backup.h"
 

@@ -1,11 +1,12 @@
-/* admin_task: creates tasks, reads their questions, audits them and sends their answers. See admin_task.h. */
-#include "coordinator/admin/admin_task.h"
+/* request: creates tasks, reads their questions, audits them and sends their answers. See admin_task.h. */
+#include "coordinator/admin/request.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "coordinator/leader/transient.h"
+#include "libtx/shared/util/utf8.h"
 
 /* Answers */
 
@@ -272,4 +273,139 @@ const char *admin_group_warning(const struct group *g)
     if (voters % 2 == 0 && voters > 0)
         return "an even number of nodes survives no more failures than one node less: add or remove one";
     return NULL;
+}
+
+/* Lists of limited size in an answer to an operator. See admin_task.h. */
+
+void admin_add_text(cJSON *object, const char *name, const char *text)
+{
+    if (text != NULL)
+        cJSON_AddStringToObject(object, name, text);
+    else
+        cJSON_AddNullToObject(object, name);
+}
+
+void admin_list_init(struct admin_list *list, const struct admin_task *t)
+{
+    memset(list, 0, sizeof *list);
+    buf_init(&list->text);
+    list->limit = admin_task_number(t, "limit", UINT64_MAX);
+    list->first = json_member(t->question, "after") == NULL;
+}
+
+bool admin_list_full(const struct admin_list *list)
+{
+    /* After one item did not fit, the list takes no later ones. Otherwise the next page would skip that
+     * item. */
+    return list->taken < list->total || list->taken == list->limit;
+}
+
+bool admin_list_add(struct admin_list *list, cJSON *item, const char *key)
+{
+    char *text = admin_list_full(list) ? NULL : cJSON_PrintUnformatted(item);
+    size_t len = text == NULL ? 0 : strlen(text);
+
+    cJSON_Delete(item);
+    list->total++;
+    if (text != NULL && list->text.len + len < ADMIN_LIST_BYTES) {
+        buf_put_u8(&list->text, list->taken == 0 ? '[' : ',');
+        buf_put_bytes(&list->text, text, len);
+        snprintf(list->next, sizeof list->next, "%s", key);
+        list->taken++;
+    }
+    cJSON_free(text);
+    return list->first || list->taken == list->total;
+}
+
+int admin_list_end(struct admin_list *list, cJSON *answer, const char *name, struct tx_error *e)
+{
+    bool failed;
+
+    buf_put_bytes(&list->text, list->taken == 0 ? "[]" : "]", list->taken == 0 ? 3 : 2);
+    failed = list->text.failed || cJSON_AddRawToObject(answer, name, (char *)list->text.data) == NULL;
+    if (list->first)
+        json_add_number(answer, "total", list->total);
+    cJSON_AddBoolToObject(answer, "truncated", list->taken < list->total);
+    if (list->taken > 0 && list->taken < list->total)
+        cJSON_AddStringToObject(answer, "next", list->next);
+    buf_release(&list->text);
+    return failed ? err_set(e, TX_ENOMEM, "no memory for the answer") : TX_OK;
+}
+
+/* Passes an operator's question to an agent. See admin_task.h. */
+
+static struct admin_awaited *awaited_new(struct admin_task *t, const struct admin_inquiry *q)
+{
+    struct admin_awaited *w = calloc(1, sizeof *w);
+
+    if (w == NULL)
+        return NULL;
+    w->task = t;
+    w->into = q->into;
+    strncpy(w->name, q->name, NAME_LIMIT);
+    w->next = t->awaited;
+    t->awaited = w;
+    return w;
+}
+
+/* Parses the agent's answer. Returns NULL, with the reason in `problem`, if the answer is missing, malformed or
+ * an error, or if all agents' answers together exceed ADMIN_LIST_BYTES. */
+static cJSON *agent_answer(struct admin_task *t, const char *json, char *problem, size_t size)
+{
+    cJSON *answer = NULL;
+    const char *error;
+
+    if (json == NULL) {
+        snprintf(problem, size, "the agent did not answer in time");
+        return NULL;
+    }
+    t->inquired_bytes += strlen(json);
+    if (t->inquired_bytes > ADMIN_LIST_BYTES) {
+        snprintf(problem, size, "the agent's answer is too long");
+        return NULL;
+    }
+    answer = json_parse(json);
+    error = json_string(answer, "error");
+    if (cJSON_IsObject(answer) && error == NULL)
+        return answer;
+    utf8_format(problem, size, "%s", error != NULL ? error : "the agent's answer is malformed");
+    cJSON_Delete(answer);
+    return NULL;
+}
+
+static void on_inquiry_answered(void *arg, const char *json)
+{
+    struct admin_awaited *w = arg;
+    char problem[TEXT_LIMIT + 1];
+    cJSON *answer = agent_answer(w->task, json, problem, sizeof problem);
+
+    if (answer != NULL)
+        cJSON_AddItemToObject(w->into, w->name, answer);
+    else
+        cJSON_AddStringToObject(w->into, "unanswered", problem);
+    admin_task_unref(w->task);
+}
+
+int admin_inquire(struct admin_task *t, const struct admin_inquiry *q, struct tx_error *e)
+{
+    struct admin_awaited *w = awaited_new(t, q);
+    char *text = cJSON_PrintUnformatted(q->question);
+    struct tx_error why;
+    int rc;
+
+    cJSON_Delete(q->question);
+    if (w == NULL || text == NULL || q->resource == NULL) {
+        cJSON_free(text);
+        return err_set(e, TX_ENOMEM, "no memory for an inquiry");
+    }
+    rc = leader_inquire(t->with->leader, t->now,
+                        &(struct leader_inquiry){q->resource, text, q->agent, q->timeout_ms},
+                        on_inquiry_answered, w, &why);
+    cJSON_free(text);
+    if (rc == TX_OK)
+        admin_task_ref(t);
+    else
+        cJSON_AddStringToObject(q->into, "unanswered",
+                                rc == TX_ENOTFOUND ? "no running agent serves the resource" : why.msg);
+    return TX_OK;
 }

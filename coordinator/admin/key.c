@@ -1,9 +1,9 @@
-/* admin_key: the verbs that list, add and revoke keys. The coordinator has only the public half of a key. */
+/* key: the verbs that list, add and revoke keys. The coordinator has only the public half of a key. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "coordinator/admin/admin_task.h"
+#include "coordinator/admin/request.h"
 #include "coordinator/leader/transient.h"
 
 /* keys: {limit, after} -> one page of keys, in the order in which they were added */

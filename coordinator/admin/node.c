@@ -1,11 +1,11 @@
-/* admin_node: the verbs that manage the group's nodes: nodes, node_init, node_add, node_remove, node_transfer.
+/* node: the verbs that manage the group's nodes: nodes, node_init, node_add, node_remove, node_transfer.
  * A change that would leave a group without a working majority is refused, and the refusal says what to do
  * instead. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 
-#include "coordinator/admin/admin_task.h"
+#include "coordinator/admin/request.h"
 #include "libtx/shared/net/security.h"
 
 enum { NODE_ID_LIMIT = 65535 };

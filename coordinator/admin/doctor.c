@@ -1,4 +1,4 @@
-/* admin_doctor: the verb doctor, which reports what is wrong and what to do about it. The coordinator checks
+/* doctor: the verb doctor, which reports what is wrong and what to do about it. The coordinator checks
  * its own state; each resource's agent checks the resource and its settings.
  *
  * doctor: {paged} -> subjects: [{subject, findings: [{level: "ok" | "warning" | "error", check, text,
@@ -16,7 +16,7 @@
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 
-#include "coordinator/admin/admin_task.h"
+#include "coordinator/admin/request.h"
 #include "coordinator/leader/suspects.h"
 #include "coordinator/leader/view_agents.h"
 #include "libtx/shared/util/utf8.h"

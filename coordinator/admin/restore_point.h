@@ -1,11 +1,11 @@
-/* point: leads all databases through one attempt at a restore point or a snapshot (docs/restore-points.md).
+/* restore_point: leads all databases through one attempt at a restore point or a snapshot (docs/restore-points.md).
  *
  *   check each database ─▶ pause commits ─▶ mark each log, or export each snapshot ─▶ resume commits ─▶ answer
  *
  * The leader remembers nothing afterwards. txadmin stores a restore point, and the agents keep a snapshot open.
  */
-#ifndef ASSENT_POINT_H
-#define ASSENT_POINT_H
+#ifndef ASSENT_ADMIN_RESTORE_POINT_H
+#define ASSENT_ADMIN_RESTORE_POINT_H
 
 #include <cjson/cJSON.h>
 

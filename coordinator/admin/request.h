@@ -1,4 +1,4 @@
-/* admin_task: one operator's question while it is being answered. Only admin.c and the files of its verbs
+/* request: one operator's question while it is being answered. Only admin.c and the files of its verbs
  * (admin_*.c) use it.
  *
  * A verb adds its results to the answer. If it must wait for the log or for agents, it keeps a reference to the
@@ -8,8 +8,8 @@
  * that passes by itself, and repeating the question is safe. "in_effect": a change is refused only because it
  * has been made, perhaps by an earlier copy of the question.
  */
-#ifndef ASSENT_ADMIN_TASK_H
-#define ASSENT_ADMIN_TASK_H
+#ifndef ASSENT_ADMIN_REQUEST_H
+#define ASSENT_ADMIN_REQUEST_H
 
 #include <cjson/cJSON.h>
 #include <stdbool.h>

@@ -1,5 +1,5 @@
-/* point: see point.h. */
-#include "coordinator/admin/point.h"
+/* restore_point: see restore_point.h. */
+#include "coordinator/admin/restore_point.h"
 
 #include <stdio.h>
 #include <stdlib.h>
