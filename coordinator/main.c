@@ -18,7 +18,7 @@
 #include "coordinator/auth/authenticate.h"
 #include "coordinator/group/group.h"
 #include "coordinator/group/restore.h"
-#include "coordinator/http/node_metrics.h"
+#include "coordinator/http/metrics.h"
 #include "coordinator/http/page.h"
 #include "coordinator/leader/leader.h"
 #include "coordinator/leader/deadlock.h"

@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "coordinator/http/history.h"
+#include "coordinator/http/page.h"
 
 static void assert_printed(const struct history *h, uint64_t now_ms, const char *wanted)
 {

@@ -1,12 +1,35 @@
-/* node_metrics: /metrics and /readyz of txcoordd. A scrape reads only counters and the lists of nodes and
+/* metrics: /metrics and /readyz of txcoordd. A scrape reads only counters and the lists of nodes and
  * resources. It must never walk through transactions or sessions, nor touch the disk. */
-#ifndef ASSENT_NODE_METRICS_H
-#define ASSENT_NODE_METRICS_H
+#ifndef ASSENT_HTTP_METRICS_H
+#define ASSENT_HTTP_METRICS_H
+
+#include <uv.h>
 
 #include "coordinator/group/group.h"
-#include "coordinator/http/disk_watch.h"
+#include "coordinator/leader/leader.h"
+#include "coordinator/raft/replog.h"
 #include "libtx/shared/daemon/http.h"
+#include "libtx/shared/daemon/scrape.h"
 #include "libtx/shared/util/histogram.h"
+
+/* Measures the data directory once a second. It uses libuv's threads, because a file system may
+ * take long to answer. */
+
+struct disk_usage {
+    bool knows_space, knows_snapshot;
+    uint64_t free_bytes, size_bytes, snapshot_bytes;
+};
+
+struct disk_watch {
+    struct disk_usage usage; /* the newest result */
+    const char *data_dir;
+    const struct replog *replog;
+    uv_timer_t timer;
+    uv_work_t work;
+    bool is_measuring; /* while this is true, a worker thread owns the fields below */
+    uint64_t snapshot_index;
+    struct disk_usage measured;
+};
 
 enum { METRICS_PROPOSAL_LIMIT = 4096 /* most proposals in flight whose latency is measured */ };
 
@@ -39,5 +62,7 @@ void node_metrics_stop(struct node_metrics *m);
 void node_metrics_note_proposal(struct node_metrics *m, uint64_t ticket);
 void node_metrics_note_commit(struct node_metrics *m, uint64_t ticket);
 void node_metrics_note_leader(struct node_metrics *m, uint64_t term, uint64_t leader_id);
+
+/* The state, weight and share of each agent for each resource, in the leader's /metrics. */
 
 #endif

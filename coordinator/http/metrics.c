@@ -1,14 +1,117 @@
-/* node_metrics: see node_metrics.h. */
-#include "coordinator/http/node_metrics.h"
+/* metrics: see metrics.h. */
+#include "coordinator/http/metrics.h"
 
 #include <inttypes.h>
+#include <limits.h>
 #include <math.h>
+#include <stdio.h>
 #include <sys/param.h>
+#include <sys/stat.h>
+#include <sys/statvfs.h>
 #include <time.h>
 
-#include "coordinator/http/balance_metrics.h"
 #include "coordinator/leader/suspects.h"
+#include "coordinator/leader/view_agents.h"
+#include "coordinator/wal/snapshot.h"
 #include "libtx/shared/daemon/scrape.h"
+
+/* Measures the data directory once a second. */
+
+enum { DISK_WATCH_MS = 1000 };
+
+static void disk_measure(uv_work_t *work)
+{
+    struct disk_watch *w = work->data;
+    char name[WAL_DIR_NAME_SIZE], path[PATH_MAX];
+    struct statvfs fs = {0};
+    struct stat snapshot = {0};
+
+    w->measured.knows_space = statvfs(w->data_dir, &fs) == 0;
+    w->measured.free_bytes = (uint64_t)fs.f_bavail * fs.f_frsize;
+    w->measured.size_bytes = (uint64_t)fs.f_blocks * fs.f_frsize;
+    wal_dir_name(name, SNAPSHOT_PREFIX, w->snapshot_index);
+    snprintf(path, sizeof path, "%s/%s", w->data_dir, name);
+    w->measured.knows_snapshot = w->snapshot_index == 0 || stat(path, &snapshot) == 0;
+    w->measured.snapshot_bytes = (uint64_t)snapshot.st_size;
+}
+
+static void on_disk_measured(uv_work_t *work, int status)
+{
+    struct disk_watch *w = work->data;
+
+    (void)status;
+    w->usage = w->measured;
+    w->is_measuring = false;
+}
+
+static void on_disk_timer(uv_timer_t *timer)
+{
+    struct disk_watch *w = timer->data;
+    struct replog_status log;
+
+    if (w->is_measuring)
+        return;
+    replog_get_status(w->replog, &log);
+    w->snapshot_index = log.snapshot_index;
+    w->is_measuring = uv_queue_work(timer->loop, &w->work, disk_measure, on_disk_measured) == 0;
+}
+
+/* `w` and `data_dir` must exist until the loop has ended, and `replog` until disk_watch_stop(). */
+static void disk_watch_start(struct disk_watch *w, uv_loop_t *loop, const char *data_dir, const struct replog *replog)
+{
+    *w = (struct disk_watch){.data_dir = data_dir, .replog = replog};
+    uv_timer_init(loop, &w->timer);
+    w->timer.data = w->work.data = w;
+    uv_timer_start(&w->timer, on_disk_timer, 0, DISK_WATCH_MS);
+}
+
+static void disk_watch_stop(struct disk_watch *w)
+{
+    uv_close((uv_handle_t *)&w->timer, NULL);
+}
+
+/* The state, weight and share of each agent for each resource, in the leader's /metrics. */
+
+#define LABELS "resource=\"%s\",agent=\"%s\""
+
+struct agent_column {
+    struct scrape *scrape;
+    struct leader *leader;
+    uint64_t now;
+    enum { COLUMN_STATE, COLUMN_WEIGHT, COLUMN_SHARE } shows;
+};
+
+static bool scrape_agents(void *arg, const struct leader_resource *r)
+{
+    const struct agent_column *c = arg;
+    struct agent_view agents[VIEW_AGENT_LIMIT];
+    size_t n = view_agents(c->leader, c->now, r->name, agents);
+
+    for (const struct agent_view *a = agents; a < agents + n; a++) {
+        if (c->shows == COLUMN_STATE)
+            scrape_sample(c->scrape, 1, LABELS ",state=\"%s\"", r->name, a->name, view_agent_state(a->state));
+        else
+            scrape_sample(c->scrape, c->shows == COLUMN_WEIGHT ? a->weight : a->share, LABELS, r->name,
+                          a->name);
+    }
+    return true;
+}
+
+static void balance_metrics_scrape(struct scrape *s, struct leader *ld, uint64_t now)
+{
+    static const char *const families[][2] = {
+        [COLUMN_STATE] = {"assent_resource_agent_state", "Always 1; a label has the agent's state."},
+        [COLUMN_WEIGHT] = {"assent_resource_agent_weight", "The agent's weight."},
+        [COLUMN_SHARE] = {"assent_resource_agent_share", "The part of new work that is meant for the agent."},
+    };
+
+    for (struct agent_column c = {s, ld, now, COLUMN_STATE}; c.shows <= COLUMN_SHARE; c.shows++) {
+        scrape_family(s, families[c.shows][0], families[c.shows][1]);
+        leader_each_listed_resource(ld, now, scrape_agents, &c);
+    }
+}
+
+/* @MAIN PART */
 
 /* Events */
 
