@@ -1,6 +1,6 @@
 /* descendants: signals a tree of processes that need not be a process group. */
-#ifndef ASSENT_DESCENDANTS_H
-#define ASSENT_DESCENDANTS_H
+#ifndef ASSENT_TXADMIN_DESCENDANTS_H
+#define ASSENT_TXADMIN_DESCENDANTS_H
 
 #include <stddef.h>
 #include <sys/types.h>

@@ -3,8 +3,8 @@
  * Every step keeps what an earlier run has made, so the operator can repeat the verb after a failure, or to add
  * a database. Functions that return an int return 0, or an error code with the cause and the remedy in `e`.
  */
-#ifndef ASSENT_SETUP_H
-#define ASSENT_SETUP_H
+#ifndef ASSENT_TXADMIN_SETUP_H
+#define ASSENT_TXADMIN_SETUP_H
 
 #include <limits.h>
 #include <stdio.h>

@@ -2,8 +2,8 @@
  *
  * txadmin.c reads the arguments and runs a verb from its table. A verb (verb_*.c) asks the coordinator
  * (caller.c) and prints the answer (table.c, text.c). */
-#ifndef ASSENT_TXADMIN_H
-#define ASSENT_TXADMIN_H
+#ifndef ASSENT_TXADMIN_TXADMIN_H
+#define ASSENT_TXADMIN_TXADMIN_H
 
 #include <cjson/cJSON.h>
 #include <stdbool.h>

@@ -12,7 +12,7 @@
 #include <cmocka.h>
 
 #include "coordinator/group/restore.h"
-#include "coordinator/txadmin/catalog.h"
+#include "coordinator/txadmin/cmd_restore_point.h"
 #include "coordinator/txadmin/save.h"
 #include "libtx/shared/net/keys.h"
 

@@ -1,0 +1,40 @@
+/* cmd_backup: saves a coordinator's ledger to a file. */
+#include <inttypes.h>
+
+#include "coordinator/txadmin/save.h"
+#include "libtx/client/peers.h"
+#include "libtx/shared/util/json.h"
+
+static void print_made(const struct arguments *a, uint64_t index, const char *warning)
+{
+    cJSON *o;
+
+    if (!a->json) {
+        printf("%s is the ledger as of log index %" PRIu64 ".\n", a->operands[0], index);
+        if (*warning != '\0')
+            printf("Warning: %s.\n", warning);
+        return;
+    }
+    o = cJSON_CreateObject();
+    cJSON_AddTrueToObject(o, "ok");
+    cJSON_AddStringToObject(o, "file", a->operands[0]);
+    json_add_number(o, "index", index);
+    cJSON_AddItemToObject(o, "warning", *warning != '\0' ? cJSON_CreateString(warning) : cJSON_CreateNull());
+    (void)caller_print_answer(o);
+}
+
+enum exit_status verb_backup(const struct arguments *a)
+{
+    struct ledger_fetch fetch = {
+        .arguments = a, .verb = "backup", .deadline_ms = call_now_ms() + a->timeout_ms};
+    enum exit_status status = EXIT_REFUSED;
+
+    do {
+        fetch.is_dropped = false;
+        status = save_file(a->operands[0], save_ledger, &fetch);
+    } while (fetch.is_dropped);
+    if (status == EXIT_DONE)
+        print_made(a, number_of(fetch.answer, "index"), json_text(fetch.answer, "warning"));
+    cJSON_Delete(fetch.answer);
+    return status;
+}

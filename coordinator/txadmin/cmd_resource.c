@@ -1,0 +1,261 @@
+/* cmd_resource: the verbs resources and resource. See txadmin.h. */
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "coordinator/txadmin/request.h"
+#include "coordinator/txadmin/output.h"
+#include "coordinator/txadmin/txadmin.h"
+#include "libtx/shared/protocol/words.h"
+#include "libtx/shared/util/json.h"
+
+static const char *state_text(const cJSON *r)
+{
+    if (!json_is_true(r, "alive"))
+        return "no agent";
+    return json_is_true(r, "up") ? "up" : "down";
+}
+
+/* Returns the progress of a running recovery, "4000 of 10000, 2400/s"; "-" if none is running. */
+static const char *recovery_text(const cJSON *r)
+{
+    static char text[96];
+    const cJSON *v = json_member(r, "recovery");
+
+    if (!cJSON_IsObject(v))
+        return "-";
+    snprintf(text, sizeof text, "%" PRIu64 " of %" PRIu64 ", %" PRIu64 "/s", number_of(v, "resolved"),
+             number_of(v, "found"), number_of(v, "rate"));
+    return text;
+}
+
+/* Returns who has defined the resource: an operator, or an agent's configuration. */
+static const char *origin_text(const cJSON *r)
+{
+    if (!json_is_true(r, "listed"))
+        return "nobody";
+    return json_is_true(r, "declared") ? "operator" : "agent";
+}
+
+/* Returns the agent's name, followed by "+N" if N more agents serve the resource. */
+static const char *agent_text(const cJSON *r)
+{
+    static char text[96];
+    uint64_t agents = number_of(r, "agents");
+
+    snprintf(text, sizeof text, agents > 1 ? "%s +%" PRIu64 : "%s", json_text(r, "agent"), agents - 1);
+    return or_dash(text);
+}
+
+static void add_resource_row(struct table *table, const cJSON *r)
+{
+    bool has_agent = *json_text(r, "agent") != '\0';
+
+    table_add(table, json_text(r, "resource"));
+    table_add(table, or_dash(json_text(r, "kind")));
+    table_add(table, origin_text(r));
+    table_add(table, state_text(r));
+    table_add(table, agent_text(r));
+    table_add(table, has_agent ? age_text(number_of(r, "heard_ms")) : "-");
+    table_add_number(table, number_of(r, "in_doubt"));
+    table_add(table, number_of(r, "in_doubt") > 0 ? age_text(number_of(r, "oldest_ms")) : "-");
+    table_add(table, recovery_text(r));
+    table_add_number(table, number_of(r, "unfinished"));
+    table_add(table, or_dash(json_text(r, "error")));
+    table_add(table, or_dash(json_text(r, "settings")));
+}
+
+static void add_agent_row(struct table *table, const cJSON *r, const cJSON *agent)
+{
+    char share[16];
+
+    snprintf(share, sizeof share, "%.0f%%", 100 * cJSON_GetNumberValue(json_member(agent, "share")));
+    table_add(table, json_text(r, "resource"));
+    table_add(table, json_text(agent, "agent"));
+    table_add(table, json_text(agent, "state"));
+    table_add_number(table, number_of(agent, "weight"));
+    table_add(table, share);
+    table_add(table, age_text(number_of(agent, "heard_ms")));
+    table_add(table, or_dash(json_text(agent, "error")));
+}
+
+/* Prints the agents of each resource that has several. Coordinators before 0.3.0 list none. */
+static void print_agents(const cJSON *answer)
+{
+    const cJSON *r, *agent;
+    struct table table;
+
+    table_init(&table, "RESOURCE|AGENT|STATE|>WEIGHT|>SHARE|>HEARD|PROBLEM");
+    cJSON_ArrayForEach(r, json_member(answer, "resources"))
+    {
+        const cJSON *agents = json_member(r, "served_by");
+
+        if (cJSON_GetArraySize(agents) < 2)
+            continue;
+        cJSON_ArrayForEach(agent, agents)
+        {
+            add_agent_row(&table, r, agent);
+        }
+    }
+    if (!table_empty(&table))
+        printf("\n");
+    table_print(&table);
+}
+
+enum exit_status verb_resources(const struct arguments *a)
+{
+    static const struct list list = {
+        "resources",
+        "RESOURCE|KIND|FROM|STATE|AGENT|>HEARD|>IN DOUBT|>OLDEST|>RECOVERED|>UNFINISHED|PROBLEM|SETTINGS",
+        add_resource_row,
+        "No resource is registered: txadmin resource add NAME KIND SETTINGS, or start an agent (txagentd) that "
+        "serves one."};
+    cJSON *question = caller_question("resources"), *answer;
+    enum exit_status status = list_fetch(a, question, list.name, &answer);
+
+    cJSON_Delete(question);
+    if (status != EXIT_DONE)
+        return status;
+    if (a->json)
+        return caller_print_answer(answer);
+    list_print_table(answer, &list);
+    print_agents(answer);
+    cJSON_Delete(answer);
+    return EXIT_DONE;
+}
+
+/* Actions that change a resource's definition */
+
+/* Makes a question about the resource that the operator has named. */
+static cJSON *resource_question(const char *verb, const struct arguments *a)
+{
+    cJSON *question = caller_question(verb);
+
+    cJSON_AddStringToObject(question, "name", a->operands[1]);
+    return question;
+}
+
+/* Sends a change. Prints "Resource NAME is", followed by `done`. */
+static enum exit_status request_resource_change(const struct arguments *a, cJSON *question, const char *done)
+{
+    char text[NAME_LIMIT + 160];
+
+    snprintf(text, sizeof text, "Resource %s is %s.", a->operands[1], done);
+    return caller_act(a, question, text);
+}
+
+static enum exit_status run_resource_add(const struct arguments *a)
+{
+    cJSON *question = resource_question("add_resource", a);
+
+    cJSON_AddStringToObject(question, "kind", a->operands[2]);
+    cJSON_AddStringToObject(question, "settings", a->n_operands > 3 ? a->operands[3] : "");
+    return request_resource_change(a, question,
+                                   strcmp(a->operands[2], KIND_SERVICE) == 0
+                                       ? "added; the service that opens a participant of this name serves it"
+                                       : "added; agents that are started with --serve open it");
+}
+
+static enum exit_status run_resource_alter(const struct arguments *a)
+{
+    cJSON *question = resource_question("alter_resource", a);
+
+    cJSON_AddStringToObject(question, "settings", a->operands[2]);
+    return request_resource_change(
+        a, question, "altered; agents that serve it reopen it (check it with txadmin resource test)");
+}
+
+static enum exit_status run_resource_remove(const struct arguments *a)
+{
+    return request_resource_change(a, resource_question("remove_resource", a), "removed");
+}
+
+static enum exit_status run_resource_accept(const struct arguments *a)
+{
+    enum exit_status status = a->yes ? EXIT_DONE : confirm_possible();
+
+    if (status == EXIT_DONE && !a->yes)
+        status =
+            confirm("This keeps the present server, although it lacks commits that the other databases have.\n"
+                    "Redo the missing changes first: nothing will remind you of them afterwards.");
+    if (status != EXIT_DONE)
+        return status;
+    return request_resource_change(a, resource_question("accept_resource", a),
+                                   "accepted with its present server");
+}
+
+/* txadmin resource test */
+
+static void add_check(struct table *table, const cJSON *agent, const cJSON *check)
+{
+    bool ok = json_is_true(check, "ok");
+
+    table_add(table, json_text(agent, "agent"));
+    table_add(table, json_text(check, "check"));
+    table_add(table, ok ? "ok" : "failed");
+    table_add(table, or_dash(json_text(check, "text")));
+    table_add(table, or_dash(ok ? "" : json_text(check, "remedy")));
+}
+
+static void print_checks(const cJSON *answer)
+{
+    const cJSON *agent, *check;
+    struct table table;
+
+    table_init(&table, "AGENT|CHECK|RESULT|FOUND|WHAT TO DO");
+    cJSON_ArrayForEach(agent, json_member(answer, "agents"))
+    {
+        const cJSON *tested = json_member(agent, "tested");
+
+        cJSON_ArrayForEach(check, json_member(tested, "checks"))
+        {
+            add_check(&table, agent, check);
+        }
+        if (*json_text(agent, "unanswered") == '\0')
+            continue;
+        table_add(&table, json_text(agent, "agent"));
+        table_add(&table, "answer");
+        table_add(&table, "failed");
+        table_add(&table, json_text(agent, "unanswered"));
+        table_add(&table, "-");
+    }
+    table_print(&table);
+}
+
+static enum exit_status run_resource_test(const struct arguments *a)
+{
+    enum { WAIT_FOR_TEST_MS = 15000 }; /* the agent may have to wait for a server that does not answer */
+    struct arguments with_timeout = *a;
+    enum exit_status status;
+    cJSON *answer;
+    uint64_t failed;
+
+    if (!a->timeout_given)
+        with_timeout.timeout_ms = WAIT_FOR_TEST_MS;
+    status = caller_ask(&with_timeout, resource_question("test_resource", a), &answer);
+    if (status != EXIT_DONE)
+        return status;
+    failed = number_of(answer, "failed");
+    if (a->json) {
+        status = caller_print_answer(answer);
+        return status != EXIT_DONE || failed == 0 ? status : EXIT_FINDINGS;
+    }
+    print_checks(answer);
+    cJSON_Delete(answer);
+    return failed == 0 ? EXIT_DONE : EXIT_FINDINGS;
+}
+
+enum exit_status verb_resource(const struct arguments *a)
+{
+    static const struct act acts[] = {
+        {"list", "", 1, 1, verb_resources},
+        {"add", " NAME KIND [\"SETTINGS\"]", 3, 4, run_resource_add},
+        {"alter", " NAME \"SETTINGS\"", 3, 3, run_resource_alter},
+        {"remove", " NAME", 2, 2, run_resource_remove},
+        {"accept", " NAME", 2, 2, run_resource_accept},
+        {"test", " NAME", 2, 2, run_resource_test},
+        {NULL, NULL, 0, 0, NULL},
+    };
+
+    return act_run(a, "resource", acts);
+}

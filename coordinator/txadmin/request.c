@@ -1,0 +1,383 @@
+/* request: sends one question to the coordinator group, and turns the result into output and an exit status. See
+ * txadmin.h.
+ */
+#include "coordinator/txadmin/request.h"
+
+#include <errno.h>
+#include <limits.h>
+#include <poll.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "coordinator/txadmin/txadmin.h"
+#include "libtx/client/call_admin.h"
+#include "libtx/shared/net/security.h"
+#include "libtx/shared/util/json.h"
+#include "libtx/shared/util/utf8.h"
+
+/* Txadmin's own key, and the coordinators' keys that it trusts. See txadmin.h. */
+
+static struct security credentials;
+static bool is_open;
+
+int credentials_find(const struct arguments *a, const char *name, struct security_options *out,
+                     struct tx_error *e)
+{
+    static char path[PATH_MAX];
+    const char *keys, *slash;
+    int rc;
+
+    *out = (struct security_options){
+        .identity = a->identity, .keys = a->keys, .insecure = a->insecure, .purpose = "txadmin"};
+    rc = security_environment(out, e);
+    if (rc != TX_OK || out->identity != NULL || out->insecure)
+        return rc;
+    keys = out->keys != NULL ? out->keys : SECURITY_KEYS_FILE;
+    slash = strrchr(keys, '/');
+    snprintf(path, sizeof path, "%.*s%s", slash != NULL ? (int)(slash + 1 - keys) : 0, keys, name);
+    if (access(path, R_OK) == 0) {
+        out->identity = path;
+        return TX_OK;
+    }
+    if (errno == EACCES)
+        return err_set(e, TX_EINVAL,
+                       "identity: you may not read %s. Use sudo, or name your own key with --identity FILE or "
+                       "ASSENT_IDENTITY",
+                       path);
+    return err_set(
+        e, TX_EINVAL,
+        "identity: txadmin needs a key of its own. Name yours with --identity FILE or ASSENT_IDENTITY. "
+        "If you have none, txadmin setup or txadmin keygen FILE creates one. For local tests, use --insecure");
+}
+
+/* Reads the files only once, since one run may ask many questions. */
+static int credentials_load(const struct arguments *a, struct tx_error *e)
+{
+    struct security_options options;
+    int rc;
+
+    if (is_open)
+        return TX_OK;
+    rc = credentials_find(a, "ops.key", &options, e);
+    if (rc == TX_OK)
+        rc = security_open(&credentials, &options, e);
+    is_open = rc == TX_OK;
+    return rc;
+}
+
+int credentials_open(const struct arguments *a, const struct security **out, struct tx_error *e)
+{
+    int rc = credentials_load(a, e);
+
+    *out = &credentials;
+    return rc == TX_OK ? security_check_address(&credentials, "coordinators", a->coordinators, e) : rc;
+}
+
+void credentials_close(void)
+{
+    if (is_open)
+        security_release(&credentials);
+    is_open = false;
+}
+
+/* @MAIN PART */
+
+enum {
+    ASK_PAUSE_MS = 200, /* the pause before a question is repeated */
+    ASK_LAST_MS = 700,  /* a question is not repeated this close to the deadline, so that its answer arrives */
+};
+
+struct asking {
+    const struct arguments *arguments;
+    struct calls *calls;
+    const char *question, *probe;
+    uint64_t deadline_ms;
+    bool may_have_acted; /* the outcome of an earlier copy of the question is unknown */
+    bool is_passing;     /* the latest answer reflects a state that passes by itself */
+    cJSON *unsure;       /* the latest earlier answer with TX_EUNKNOWN, or NULL */
+    cJSON *answer;
+    struct tx_error error;
+};
+
+/* Returns whether the question changes the group's nodes or pauses commits, which may take minutes. */
+static bool may_take_long(const cJSON *question)
+{
+    return strncmp(json_text(question, "verb"), "node_", 5) == 0 ||
+           cJSON_HasObjectItem(question, "max_pause_ms");
+}
+
+/* Removes a field that is meant for txadmin alone, and returns whether it was true. */
+static bool take_flag(cJSON *answer, const char *name)
+{
+    bool is_set = json_is_true(answer, name);
+
+    cJSON_DeleteItemFromObjectCaseSensitive(answer, name);
+    return is_set;
+}
+
+/* Keeps the refusal's text as a note, because the operator may have named something that never existed. */
+static void turn_into_success(cJSON *answer)
+{
+    char note[TEXT_LIMIT + 128];
+
+    snprintf(note, sizeof note, "The request was sent again, and nothing was left to do: %s",
+             json_text(answer, "error"));
+    cJSON_ReplaceItemInObjectCaseSensitive(answer, "ok", cJSON_CreateTrue());
+    cJSON_DeleteItemFromObjectCaseSensitive(answer, "code");
+    cJSON_DeleteItemFromObjectCaseSensitive(answer, "error");
+    cJSON_DeleteItemFromObjectCaseSensitive(answer, "note");
+    cJSON_AddStringToObject(answer, "note", note);
+}
+
+static bool is_unknown(const cJSON *answer)
+{
+    const cJSON *code = json_member(answer, "code");
+
+    return cJSON_IsNumber(code) && code->valueint == TX_EUNKNOWN;
+}
+
+/* Returns false if the answer reflects a state that passes by itself, and there is time to ask again. A change
+ * that is refused as already made is a success if an earlier copy of this question may have made it. */
+static bool accept_answer(struct asking *q, const struct call *call)
+{
+    q->may_have_acted = q->may_have_acted || is_unknown(q->answer) || call->unanswered > 1;
+    if (take_flag(q->answer, "in_effect") && q->may_have_acted)
+        turn_into_success(q->answer);
+    q->is_passing = take_flag(q->answer, "ask_again");
+    return !q->is_passing || call_now_ms() + ASK_LAST_MS >= q->deadline_ms;
+}
+
+/* Sets q->answer or q->error. Returns false to ask again. If the node was in no group, another may be. */
+static bool ask_once(struct asking *q, struct call *call)
+{
+    const struct wire_message *reply;
+    const char *outside;
+    int rc = call_admin(call, q->calls, q->question, q->probe, q->deadline_ms, &reply, &q->error);
+
+    q->answer = rc == TX_OK ? json_parse(reply->admin.json) : NULL;
+    if (rc == TX_OK && q->answer == NULL)
+        err_set(&q->error, TX_EPROTO, "the coordinator sent an invalid answer");
+    outside = rc == TX_EREFUSED ? q->error.msg : json_text(q->answer, "outside");
+    if (*outside != '\0' && calls_skip_outsider(q->calls, outside))
+        return false;
+    return q->answer == NULL || accept_answer(q, call);
+}
+
+static void complain_of_silence(const struct arguments *a, const struct call_attempts *attempts)
+{
+    if (attempts->has_reached)
+        complain("no leader answered within %s%s: %s", age_text(a->timeout_ms),
+                 attempts->is_leaderless ? " (no majority)" : "", attempts->text);
+    else
+        complain("no coordinator can be reached at %s within %s; is txcoordd running?", a->coordinators,
+                 age_text(a->timeout_ms));
+}
+
+static enum exit_status complain_of_call(struct asking *q, const struct call *call)
+{
+    int code = q->error.code;
+    bool all_refused = code == TX_EREFUSED || (code == TX_EDENIED && call->reply.type != WIRE_ERROR);
+    struct call_attempts attempts;
+
+    calls_list_attempts(q->calls, &attempts);
+    if (code == TX_ETIMEOUT || code == TX_EUNREACHABLE) {
+        complain_of_silence(q->arguments, &attempts);
+        q->error.code = TX_EUNREACHABLE;
+        return EXIT_SILENCE;
+    }
+    complain("%s", all_refused ? attempts.text : q->error.msg);
+    return code == TX_EDENIED ? EXIT_DENIED : EXIT_REFUSED;
+}
+
+static void move_answer(cJSON **to, cJSON **from)
+{
+    cJSON_Delete(*to);
+    *to = *from;
+    *from = NULL;
+}
+
+/* An unknown outcome stays the result unless a later answer is definite: the change may have taken effect. */
+static enum exit_status ask_group(struct asking *q)
+{
+    enum exit_status status;
+    struct call call;
+
+    while (!ask_once(q, &call)) {
+        call_end(&call);
+        if (is_unknown(q->answer))
+            move_answer(&q->unsure, &q->answer);
+        cJSON_Delete(q->answer);
+        poll(NULL, 0, ASK_PAUSE_MS);
+    }
+    if (q->unsure != NULL && (q->answer == NULL || q->is_passing))
+        move_answer(&q->answer, &q->unsure);
+    cJSON_Delete(q->unsure);
+    status = q->answer != NULL ? EXIT_DONE : complain_of_call(q, &call);
+    call_end(&call);
+    return status;
+}
+
+static enum exit_status connect_and_ask(struct asking *q)
+{
+    const struct security *security;
+    enum exit_status status;
+
+    if (credentials_open(q->arguments, &security, &q->error) != TX_OK ||
+        calls_new(&q->calls, q->arguments->coordinators, security, &q->error) != TX_OK) {
+        complain("%s", q->error.msg);
+        q->error.code = TX_EINVAL;
+        return EXIT_USAGE;
+    }
+    status = ask_group(q);
+    calls_free(q->calls);
+    return status;
+}
+
+void caller_print_failure(int code)
+{
+    cJSON *answer = cJSON_CreateObject();
+
+    cJSON_AddFalseToObject(answer, "ok");
+    cJSON_AddNumberToObject(answer, "code", code);
+    cJSON_AddStringToObject(answer, "error", complaint());
+    (void)caller_print_answer(answer);
+}
+
+enum exit_status caller_report_error(const struct arguments *a, enum exit_status status,
+                                     const struct tx_error *e)
+{
+    complain("%s", e->msg);
+    if (a->json)
+        caller_print_failure(e->code);
+    return status;
+}
+
+enum exit_status caller_exchange(const struct arguments *a, cJSON *question, cJSON **answer)
+{
+    char *text = cJSON_PrintUnformatted(question);
+    struct asking q = {.arguments = a,
+                       .question = text,
+                       .probe = may_take_long(question) ? "{\"verb\":\"nodes\"}" : NULL,
+                       .deadline_ms = call_now_ms() + a->timeout_ms,
+                       .error.code = TX_ENOMEM};
+    enum exit_status status = EXIT_REFUSED;
+
+    if (text != NULL)
+        status = connect_and_ask(&q);
+    else
+        complain("out of memory");
+    cJSON_free(text);
+    cJSON_Delete(question);
+    if (status != EXIT_DONE && a->json)
+        caller_print_failure(q.error.code);
+    *answer = q.answer;
+    return status;
+}
+
+static void complain_of_answer(const cJSON *answer)
+{
+    const cJSON *p;
+
+    cJSON_ArrayForEach(p, cJSON_GetObjectItem(answer, "problems"))
+    {
+        complain("%s: %s", json_text(p, "resource"), json_text(p, "problem"));
+    }
+    if (strstr(json_text(answer, "error"), TEXT_UNKNOWN_VERB) != NULL)
+        complain("the coordinator is too old for this command; upgrade it");
+    else
+        complain("%s", json_text(answer, "error"));
+}
+
+enum exit_status caller_check(const struct arguments *a, cJSON **answer)
+{
+    enum exit_status status;
+
+    if (!a->json)
+        clean_texts(*answer);
+    if (json_is_true(*answer, "ok"))
+        return EXIT_DONE;
+    if (a->json) {
+        status = caller_print_answer(*answer);
+    } else {
+        complain_of_answer(*answer);
+        cJSON_Delete(*answer);
+        status = EXIT_REFUSED;
+    }
+    *answer = NULL;
+    return status;
+}
+
+enum exit_status caller_ask(const struct arguments *a, cJSON *question, cJSON **answer)
+{
+    enum exit_status status = caller_exchange(a, question, answer);
+
+    return status == EXIT_DONE ? caller_check(a, answer) : status;
+}
+
+enum exit_status caller_print_answer(cJSON *answer)
+{
+    char *text = cJSON_Print(answer);
+    enum exit_status status = json_is_true(answer, "ok") ? EXIT_DONE : EXIT_REFUSED;
+
+    if (text != NULL)
+        utf8_repair(text);
+    puts(text != NULL ? text : "{}");
+    /* The verb doctor must return the same exit status with and without --json. */
+    if (status == EXIT_DONE && number_of(answer, "errors") > 0)
+        status = EXIT_FINDINGS;
+    cJSON_free(text);
+    cJSON_Delete(answer);
+    return status;
+}
+
+enum exit_status caller_print(const struct arguments *a, cJSON *question)
+{
+    cJSON *answer;
+    enum exit_status status = caller_ask(a, question, &answer);
+
+    return status == EXIT_DONE ? caller_print_answer(answer) : status;
+}
+
+enum exit_status caller_print_act(const struct arguments *a, cJSON *answer, const char *done)
+{
+    if (a->json)
+        return caller_print_answer(answer);
+    printf("%s\n", done);
+    if (*json_text(answer, "note") != '\0')
+        printf("%s\n", json_text(answer, "note"));
+    cJSON_Delete(answer);
+    return EXIT_DONE;
+}
+
+enum exit_status caller_act(const struct arguments *a, cJSON *question, const char *done)
+{
+    cJSON *answer;
+    enum exit_status status = caller_ask(a, question, &answer);
+
+    return status == EXIT_DONE ? caller_print_act(a, answer, done) : status;
+}
+
+cJSON *caller_question(const char *verb)
+{
+    cJSON *question = cJSON_CreateObject();
+
+    cJSON_AddStringToObject(question, "verb", verb);
+    return question;
+}
+
+/* Runs a verb that has several actions. */
+
+enum exit_status act_run(const struct arguments *a, const char *verb, const struct act *acts)
+{
+    for (const struct act *act = acts; act->name != NULL; act++) {
+        if (strcmp(act->name, a->operands[0]) != 0)
+            continue;
+        if (a->n_operands >= act->min && a->n_operands <= act->max)
+            return act->run(a);
+        complain("usage: txadmin [OPTION...] %s %s%s", verb, act->name, act->operands);
+        return EXIT_USAGE;
+    }
+    complain("unknown action \"%s %s\"; see txadmin help %s", verb, a->operands[0], verb);
+    return EXIT_USAGE;
+}

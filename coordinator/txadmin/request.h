@@ -1,0 +1,18 @@
+/* request: runs a verb that has several actions. The first operand selects one, as in "node remove". */
+#ifndef ASSENT_TXADMIN_REQUEST_H
+#define ASSENT_TXADMIN_REQUEST_H
+
+#include "coordinator/txadmin/txadmin.h"
+
+struct act {
+    const char *name;
+    const char *operands; /* printed after the name in the usage text */
+    int min, max;         /* number of operands, including the name of the action */
+    enum exit_status (*run)(const struct arguments *a);
+};
+
+/* Runs the action that a->operands[0] names. The table ends with a NULL name. Returns EXIT_USAGE if the action
+ * is unknown, or if the number of operands is wrong. */
+enum exit_status act_run(const struct arguments *a, const char *verb, const struct act *acts);
+
+#endif

@@ -1,0 +1,98 @@
+/* setup_conninfo: connection settings as keyword=value pairs, for both kinds of database. See setup.h. */
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "coordinator/txadmin/setup.h"
+
+const char *setup_find_pair(const char *pairs, const char *keyword, const char *otherwise,
+                            char out[SETUP_TEXT_SIZE])
+{
+    char word[PAIR_KEYWORD_SIZE], value[PAIR_VALUE_SIZE];
+    const char *result = otherwise;
+
+    while (pair_read(&pairs, word, value)) {
+        if (strcmp(word, keyword) == 0)
+            result = *value != '\0' ? strcpy(out, value) : otherwise;
+    }
+    return result;
+}
+
+const char *setup_database_value(const struct setup_database *d, const char *keyword, const char *otherwise,
+                                 char out[SETUP_TEXT_SIZE])
+{
+    return setup_find_pair(d->resolved, keyword, otherwise, out);
+}
+
+void setup_put_pair(FILE *f, const char *keyword, const char *value)
+{
+    fprintf(f, "%s%s=", ftell(f) > 0 ? " " : "", keyword);
+    if (*value == '\0' || strpbrk(value, " \t\n\r\v\f'\\#") != NULL)
+        setup_quote(f, value);
+    else
+        fputs(value, f);
+}
+
+static bool is_relative_file(const char *keyword, const char *value)
+{
+    static const char *const files[] = {"passfile",    "unix_socket", "ssl-ca", "ssl-cert", "ssl-key",
+                                        "sslrootcert", "sslcert",     "sslkey", "sslcrl",   "sslcrldir"};
+
+    /* @ begins an abstract socket's name, : follows an OpenSSL engine's, and "system" is OpenSSL's own store.
+     */
+    if (*value == '\0' || *value == '/' || *value == '@' || strchr(value, ':') != NULL ||
+        strcmp(value, "system") == 0)
+        return false;
+    for (size_t i = 0; i < sizeof files / sizeof *files; i++) {
+        if (strcmp(keyword, files[i]) == 0)
+            return true;
+    }
+    return false;
+}
+
+void setup_put_setting(FILE *f, const char *keyword, const char *value)
+{
+    char here[PATH_MAX], path[2 * PATH_MAX];
+
+    if (is_relative_file(keyword, value) && getcwd(here, sizeof here) != NULL) {
+        snprintf(path, sizeof path, "%s/%s", here, value);
+        value = path;
+    }
+    setup_put_pair(f, keyword, value);
+}
+
+int setup_close_text(FILE *f, size_t size, struct tx_error *e)
+{
+    bool fits = fputc('\0', f) != EOF && fflush(f) == 0 && (size_t)ftell(f) < size;
+
+    fclose(f);
+    return fits ? TX_OK : err_set(e, TX_EINVAL, "the settings are too long");
+}
+
+bool setup_is_loopback(const char *host)
+{
+    return strcmp(host, "localhost") == 0 || strcmp(host, "127.0.0.1") == 0 || strcmp(host, "::1") == 0;
+}
+
+bool setup_may_use_socket(const struct setup *s, const char *path)
+{
+    return s->is_system && s->options->admin == NULL && access(path, F_OK) == 0;
+}
+
+static void unset_all(const char *const *names)
+{
+    for (; *names != NULL; names++)
+        unsetenv(*names);
+}
+
+void setup_forget_servers(void)
+{
+    unset_all((const char *const[]){"PGHOST", "PGHOSTADDR", "PGPORT", "PGDATABASE", "PGUSER", "PGSERVICE",
+                                    "PGCLUSTER", "PGOPTIONS", "PGTARGETSESSIONATTRS", "PGLOADBALANCEHOSTS",
+                                    "MYSQL_HOST", "MARIADB_HOST", "MYSQL_TCP_PORT", "MYSQL_UNIX_PORT", NULL});
+}
+
+void setup_forget_logins(void)
+{
+    unset_all((const char *const[]){"PGPASSWORD", "PGPASSFILE", "PGSSLCERT", "PGSSLKEY", "MYSQL_PWD", NULL});
+}

@@ -1,0 +1,429 @@
+/* setup_node: the node's users, keys, passwords and settings. See setup.h. */
+#include <errno.h>
+#include <fcntl.h>
+#include <pwd.h>
+#include <sodium.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "coordinator/txadmin/setup.h"
+#include "libtx/shared/util/conf_line.h"
+#include "libtx/shared/util/durable.h"
+#include "libtx/shared/util/textfile.h"
+#include "libtx/shared/util/utf8.h"
+
+/* Reads and writes the files in the node's directory. See setup.h. */
+
+enum { GIVEN_TEXT_LIMIT = 700 /* bytes; leaves room for what setup adds to a resource's settings */ };
+
+int setup_check_pairs(const char *what, const char *text, struct tx_error *e)
+{
+    if (strlen(text) > GIVEN_TEXT_LIMIT)
+        return err_set(e, TX_EINVAL, "%s must not be longer than %d bytes", what, GIVEN_TEXT_LIMIT);
+    for (const char *p = text; *p != '\0'; p += utf8_length(p)) {
+        if (utf8_visible_length(p) == 0)
+            return err_set(e, TX_EINVAL, "%s must be UTF-8 text without control characters", what);
+    }
+    return TX_OK;
+}
+
+int setup_check_text(const char *what, const char *text, struct tx_error *e)
+{
+    if (strchr(text, '"') != NULL)
+        return err_set(e, TX_EINVAL, "%s must not contain double quotes", what);
+    return setup_check_pairs(what, text, e);
+}
+
+void setup_quote(FILE *f, const char *text)
+{
+    fputc('\'', f);
+    for (; *text != '\0'; text++) {
+        if (*text == '\'' || *text == '\\')
+            fputc('\\', f);
+        fputc(*text, f);
+    }
+    fputc('\'', f);
+}
+
+const char *setup_path(const struct setup *s, const char *name, char out[PATH_MAX])
+{
+    snprintf(out, PATH_MAX, "%s/%s", s->directory, name);
+    return out;
+}
+
+bool setup_has_file(const struct setup *s, const char *name)
+{
+    char path[PATH_MAX];
+
+    return access(setup_path(s, name, path), F_OK) == 0;
+}
+
+int setup_write_file(const struct setup *s, const char *name, const char *text, mode_t mode,
+                     struct setup_owner owner, struct tx_error *e)
+{
+    char path[PATH_MAX], draft[PATH_MAX];
+    struct stat st;
+    int fd, rc = TX_OK;
+
+    if (stat(setup_path(s, name, path), &st) != 0)
+        st = (struct stat){.st_mode = mode, .st_uid = owner.uid, .st_gid = owner.gid};
+    setup_path(s, ".setup-XXXXXX", draft);
+    fd = mkostemp(draft, O_CLOEXEC);
+    if (fd < 0)
+        return err_set(e, TX_EIO, "cannot write in %s: %s", s->directory, strerror(errno));
+    if (dprintf(fd, "%s", text) < 0 || fchown(fd, st.st_uid, st.st_gid) != 0 ||
+        fchmod(fd, st.st_mode & 0777) != 0 || fsync(fd) != 0 || rename(draft, path) != 0) {
+        rc = err_set(e, TX_EIO, "cannot write %s: %s", path, strerror(errno));
+        unlink(draft);
+    } else if (durable_sync_name(path) != 0) {
+        rc = err_set(e, TX_EIO, "%s is written, but a crash may lose it: cannot sync its directory: %s", path,
+                     strerror(errno));
+    }
+    close(fd);
+    return rc;
+}
+
+struct setting_search {
+    const char *key;
+    char *value;     /* receives the key's value; may be NULL */
+    FILE *others;    /* receives all other lines; may be NULL */
+    char *resources; /* collects the names of all resources; may be NULL */
+};
+
+static int collect_resource(char resources[KEY_GRANT_LIMIT + 1], const char *key, struct tx_error *e)
+{
+    char before[KEY_GRANT_LIMIT + 1];
+
+    if (strncmp(key, "resource.", strlen("resource.")) != 0)
+        return TX_OK;
+    return grant_join(strcpy(before, resources), key + strlen("resource."), resources, e);
+}
+
+static int search_line(void *arg, char *line, unsigned number, struct tx_error *e)
+{
+    const struct setting_search *search = arg;
+    char *copy = strdup(line), *key = NULL, *value = NULL;
+    int rc = copy != NULL ? conf_line_split(copy, &key, &value, e) : err_set(e, TX_ENOMEM, "out of memory");
+    bool matches = rc == TX_OK && key != NULL && strcmp(key, search->key) == 0;
+
+    (void)number;
+    if (matches && search->value != NULL)
+        snprintf(search->value, SETUP_TEXT_SIZE, "%s", textfile_trim(value));
+    if (!matches && search->others != NULL)
+        fprintf(search->others, "%s\n", line);
+    if (rc == TX_OK && key != NULL && search->resources != NULL)
+        rc = collect_resource(search->resources, key, e);
+    free(copy);
+    return rc;
+}
+
+static int search_file(const struct setup *s, const char *name, struct setting_search search,
+                       struct tx_error *e)
+{
+    char path[PATH_MAX];
+    FILE *f = fopen(setup_path(s, name, path), "re");
+    int rc;
+
+    if (f == NULL)
+        return errno == ENOENT ? TX_OK : err_set(e, TX_EIO, "cannot read %s: %s", path, strerror(errno));
+    rc = textfile_each_line(f, path, search_line, &search, e);
+    fclose(f);
+    return rc;
+}
+
+int setup_read_setting(const struct setup *s, const char *name, const char *key, char out[SETUP_TEXT_SIZE],
+                       struct tx_error *e)
+{
+    return search_file(s, name, (struct setting_search){.key = key, .value = out}, e);
+}
+
+int setup_read_resources(struct setup *s, struct tx_error *e)
+{
+    return search_file(s, "txagentd.conf", (struct setting_search){.key = "", .resources = s->resources}, e);
+}
+
+int setup_write_setting(const struct setup *s, const char *name, const char *key, const char *value,
+                        struct tx_error *e)
+{
+    char *text = NULL;
+    size_t size;
+    FILE *f = open_memstream(&text, &size);
+    int rc;
+
+    if (f == NULL)
+        return err_set(e, TX_ENOMEM, "out of memory");
+    rc = search_file(s, name, (struct setting_search){.key = key, .others = f}, e);
+    /* Only a resource's pairs can contain a double quote. Each # in them is in single quotes. */
+    fprintf(f, strchr(value, '"') != NULL ? "%s = %s\n" : "%s = \"%s\"\n", key, value);
+    if (fclose(f) != 0)
+        rc = err_set(e, TX_ENOMEM, "out of memory");
+    if (rc == TX_OK)
+        rc = setup_write_file(s, name, text, 0644, SETUP_CALLER, e);
+    free(text);
+    return rc;
+}
+
+/* @MAIN PART */
+
+/* The first line of a keys file that setup has created. Purging the Debian packages looks for it too. */
+#define KEYS_MARK "# Created by txadmin setup."
+#define ANY_SERVER "*:*:*:*:" /* matches every connection in libpq's password file */
+/* Servers that validate passwords demand several kinds of characters. The secret is what follows this. */
+#define PASSWORD_PREFIX "Az1-By2_Cx3+"
+
+/* Leaves `out` empty if the file cannot be read. */
+static void read_first_line(const struct setup *s, const char *name, char out[SETUP_TEXT_SIZE])
+{
+    char path[PATH_MAX];
+    FILE *f = fopen(setup_path(s, name, path), "re");
+
+    if (f == NULL || fgets(out, SETUP_TEXT_SIZE, f) == NULL)
+        *out = '\0';
+    out[strcspn(out, "\r\n")] = '\0';
+    if (f != NULL)
+        fclose(f);
+}
+
+/* Directory and users */
+
+static bool find_user(const char *name, struct setup_owner *out)
+{
+    const struct passwd *user = name != NULL ? getpwnam(name) : NULL;
+
+    if (user != NULL)
+        *out = (struct setup_owner){user->pw_uid, user->pw_gid};
+    return user != NULL;
+}
+
+static int check_system(struct setup *s, struct tx_error *e)
+{
+    if (geteuid() != 0)
+        return err_set(e, TX_EINVAL,
+                       "setup writes to " SETUP_SYSTEM_DIRECTORY
+                       ". Run it with sudo, or use --directory DIR for a node of your own");
+    if (access("/run/systemd/system", F_OK) != 0)
+        return err_set(e, TX_EINVAL, "systemd does not run here. Use --directory DIR for a node without it");
+    if (!find_user("assent", &s->coordinator) || !find_user("assent-agent", &s->agent))
+        return err_set(e, TX_EINVAL, "the user assent or assent-agent is missing. Run: sudo systemd-sysusers");
+    find_user(getenv("SUDO_USER"), &s->person);
+    return TX_OK;
+}
+
+static int open_node_directory(struct setup *s, const char *given, struct tx_error *e)
+{
+    char path[PATH_MAX];
+    struct stat st;
+
+    umask(022); /* the daemons' users must be able to enter /etc/assent */
+    if (durable_make_directory(given, s->is_system ? 0755 : 0700) != 0 || realpath(given, path) == NULL ||
+        stat(path, &st) != 0)
+        return err_set(e, TX_EIO, "cannot create %s: %s", given, strerror(errno));
+    if (!S_ISDIR(st.st_mode) || st.st_uid != geteuid() || (st.st_mode & 022) != 0)
+        return err_set(e, TX_EINVAL,
+                       "%s must be a directory that only you can write to, because it will hold keys", given);
+    if (strlen(path) > SETUP_DIRECTORY_LIMIT)
+        return err_set(e, TX_EINVAL, "the directory's path must not be longer than %d bytes",
+                       SETUP_DIRECTORY_LIMIT);
+    strcpy(s->directory, path);
+    return setup_check_text("the directory's path", path, e);
+}
+
+static int refuse_foreign_node(const struct setup *s, struct tx_error *e)
+{
+    static const char *const signs[] = {"identity", "insecure", "coordinators", "peer_listen"};
+    char line[SETUP_TEXT_SIZE], value[SETUP_TEXT_SIZE] = "";
+
+    read_first_line(s, "keys", line);
+    if (strstr(line, KEYS_MARK) != NULL)
+        return TX_OK;
+    for (size_t i = 0; i < sizeof signs / sizeof *signs; i++) {
+        if (setup_read_setting(s, "txcoordd.conf", signs[i], value, e) != TX_OK ||
+            setup_read_setting(s, "txagentd.conf", signs[i], value, e) != TX_OK)
+            return e->code;
+    }
+    if (*value != '\0' || setup_has_file(s, "keys"))
+        return err_set(e, TX_EREFUSED,
+                       "%s was configured by hand, so setup leaves it alone. To add a database, see "
+                       "resources.md in the manual",
+                       s->directory);
+    return TX_OK;
+}
+
+/* Fails if a daemon's key is gone but the keys file remains, as after purging that daemon's Debian package. */
+static int refuse_lost_key(const struct setup *s, const char *settings, const char *key, struct tx_error *e)
+{
+    char identity[SETUP_TEXT_SIZE] = "";
+    int rc = setup_read_setting(s, settings, "identity", identity, e);
+
+    if (rc != TX_OK || *identity != '\0' || !setup_has_file(s, "keys") || setup_has_file(s, key))
+        return rc;
+    return err_set(e, TX_EREFUSED,
+                   "%s/%s is missing. Restore it, or see \"After a purge\" in setup.md in the manual",
+                   s->directory, key);
+}
+
+int setup_open_node(struct setup *s, struct tx_error *e)
+{
+    char path[PATH_MAX];
+
+    s->is_system = s->options->directory == NULL;
+    s->coordinator = s->agent = s->person = SETUP_CALLER;
+    if (setup_find_file("../sbin", ".", "txcoordd", path, e) != TX_OK ||
+        setup_find_file("../sbin", ".", "txagentd", path, e) != TX_OK ||
+        (s->is_system && check_system(s, e) != TX_OK) ||
+        open_node_directory(s, s->is_system ? SETUP_SYSTEM_DIRECTORY : s->options->directory, e) != TX_OK)
+        return e->code;
+    if (refuse_foreign_node(s, e) != TX_OK || refuse_lost_key(s, "txcoordd.conf", "node1.key", e) != TX_OK)
+        return e->code;
+    return refuse_lost_key(s, "txagentd.conf", "agent.key", e);
+}
+
+/* Passwords. Databases of one kind share a password, because two of them may share a server and its roles. */
+
+static const char *password_file(const struct setup_database *d)
+{
+    return d->is_mariadb ? "mariadb.pass" : "postgresql.pass";
+}
+
+static int create_password(const struct setup *s, const struct setup_database *d, char out[SETUP_PASSWORD_SIZE],
+                           struct tx_error *e)
+{
+    char line[SETUP_TEXT_SIZE];
+    uint8_t bytes[16];
+
+    randombytes_buf(bytes, sizeof bytes);
+    strcpy(out, PASSWORD_PREFIX);
+    sodium_bin2hex(out + strlen(out), SETUP_PASSWORD_SIZE - strlen(out), bytes, sizeof bytes);
+    snprintf(line, sizeof line, "%s%s\n", d->is_mariadb ? "" : ANY_SERVER, out);
+    return setup_write_file(s, password_file(d), line, 0600, s->agent, e);
+}
+
+int setup_load_password(const struct setup *s, const struct setup_database *d, char out[SETUP_PASSWORD_SIZE],
+                        struct tx_error *e)
+{
+    char line[SETUP_TEXT_SIZE], excess;
+
+    if (!setup_has_file(s, password_file(d)))
+        return create_password(s, d, out, e);
+    read_first_line(s, password_file(d), line);
+    if (sscanf(line, d->is_mariadb ? "%64[ -~]%c" : ANY_SERVER "%64[^:\\]%c", out, &excess) != 1)
+        return err_set(e, TX_EINVAL,
+                       "%s/%s: the first line must be %sPASSWORD, with up to 64 letters and digits",
+                       s->directory, password_file(d), d->is_mariadb ? "" : ANY_SERVER);
+    return TX_OK;
+}
+
+/* Keys */
+
+/* Creates a key file, or reuses the one from an interrupted run. Writes the public key to `out`. */
+static int provide_key(const struct setup *s, const char *name, struct setup_owner owner,
+                       char out[KEY_TEXT_SIZE], struct tx_error *e)
+{
+    char path[PATH_MAX];
+    struct identity identity;
+    int rc;
+
+    setup_path(s, name, path);
+    identity_generate(&identity);
+    rc = setup_has_file(s, name) ? identity_load(&identity, path, e) : identity_write(&identity, path, e);
+    key_format(identity.public_key, out);
+    identity_wipe(&identity);
+    if (rc == TX_OK && lchown(path, owner.uid, owner.gid) != 0)
+        return err_set(e, TX_EIO, "cannot change the owner of %s: %s", path, strerror(errno));
+    return rc;
+}
+
+int setup_create_keys(const struct setup *s, struct tx_error *e)
+{
+    char node[KEY_TEXT_SIZE], agent[KEY_TEXT_SIZE], ops[KEY_TEXT_SIZE], app[KEY_TEXT_SIZE],
+        text[SETUP_TEXT_SIZE];
+
+    if (setup_has_file(s, "keys"))
+        return TX_OK;
+    fprintf(s->progress, "Creating keys in %s\n", s->directory);
+    if (provide_key(s, "node1.key", s->coordinator, node, e) != TX_OK ||
+        provide_key(s, "agent.key", s->agent, agent, e) != TX_OK ||
+        provide_key(s, "ops.key", s->person, ops, e) != TX_OK ||
+        provide_key(s, "app.key", s->person, app, e) != TX_OK)
+        return e->code;
+    snprintf(text, sizeof text,
+             "%s\nnode1 coordinator %s\nagent1 agent %s %s\nops operator %s\napp client %s\n", KEYS_MARK, node,
+             agent, s->resources, ops, app);
+    return setup_write_file(s, "keys", text, 0644, SETUP_CALLER, e);
+}
+
+/* Settings */
+
+struct node_setting {
+    const char *file, *key, *value; /* a NULL value is skipped */
+};
+
+/* Sets only paths that are not set yet, because the operator may have rotated a key or moved the data. */
+static int configure_paths(const struct setup *s, struct tx_error *e)
+{
+    const struct node_setting paths[] = {
+        {"txcoordd.conf", "identity", "node1.key"},
+        {"txcoordd.conf", "keys", "keys"},
+        {"txcoordd.conf", "data_dir", s->is_system ? NULL : "data"},
+        {"txagentd.conf", "identity", "agent.key"},
+        {"txagentd.conf", "keys", "keys"},
+    };
+    int rc = TX_OK;
+
+    for (size_t i = 0; rc == TX_OK && i < sizeof paths / sizeof *paths; i++) {
+        char present[SETUP_TEXT_SIZE] = "", path[PATH_MAX];
+
+        rc = setup_read_setting(s, paths[i].file, paths[i].key, present, e);
+        if (rc == TX_OK && *present == '\0' && paths[i].value != NULL)
+            rc = setup_write_setting(s, paths[i].file, paths[i].key, setup_path(s, paths[i].value, path), e);
+    }
+    return rc;
+}
+
+static int configure_addresses(const struct setup *s, struct tx_error *e)
+{
+    const struct node_setting addresses[] = {
+        {"txcoordd.conf", "listen", s->options->listen},
+        {"txagentd.conf", "coordinators", s->options->listen},
+        {"txagentd.conf", "listen", s->options->agent_listen},
+    };
+    int rc = TX_OK;
+
+    for (size_t i = 0; rc == TX_OK && i < sizeof addresses / sizeof *addresses; i++) {
+        if (addresses[i].value != NULL)
+            rc = setup_write_setting(s, addresses[i].file, addresses[i].key, addresses[i].value, e);
+    }
+    return rc;
+}
+
+static int configure_database(const struct setup *s, const struct setup_database *d, struct tx_error *e)
+{
+    char key[sizeof "resource." + NAME_LIMIT], line[2 * SETUP_TEXT_SIZE], value[SETUP_TEXT_SIZE],
+        path[PATH_MAX];
+    FILE *f = fmemopen(line, sizeof line, "w");
+
+    if (f == NULL)
+        return err_set(e, TX_ENOMEM, "out of memory");
+    fprintf(f, "%s %s", d->kind, d->settings);
+    if (setup_find_pair(d->settings, "user", NULL, value) == NULL &&
+        strcmp(setup_database_value(d, "user", SETUP_AGENT_ROLE, value), SETUP_AGENT_ROLE) == 0)
+        setup_put_pair(f, "user", SETUP_AGENT_ROLE);
+    if (setup_database_value(d, "passfile", NULL, value) == NULL && *d->password == '\0')
+        setup_put_pair(f, "passfile", setup_path(s, password_file(d), path));
+    fclose(f);
+    snprintf(key, sizeof key, "resource.%s", d->name);
+    return setup_write_setting(s, "txagentd.conf", key, line, e);
+}
+
+int setup_configure(const struct setup *s, struct tx_error *e)
+{
+    int rc = configure_paths(s, e);
+
+    if (rc == TX_OK)
+        rc = configure_addresses(s, e);
+    for (size_t i = 0; rc == TX_OK && i < s->n_databases; i++)
+        rc = configure_database(s, &s->databases[i], e);
+    return rc;
+}
