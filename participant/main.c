@@ -15,7 +15,7 @@
 #include "libtx/shared/util/memory.h"
 #include "libtx/shared/util/textfile.h"
 #include "participant/agent/agent.h"
-#include "participant/agent_metrics.h"
+#include "participant/metrics.h"
 
 static struct {
     char *coordinators, *name, *listen, *advertise, *serve, *log_level, *identity, *keys, *statements;

@@ -1,5 +1,5 @@
 /* rm: the interface between the agent and a resource manager. Each kind of resource manager implements struct
- * rm_ops in files of its own, and has a line in the table in participant/rm.c.
+ * rm_ops in files of its own, and has a line in the table in participant/drivers.c.
  *
  * All operations are asynchronous on the agent's loop. Each call gets one callback, never from inside the
  * call, and never after rm_ops.close() has ended. Strings in an answer are borrowed for the duration of the

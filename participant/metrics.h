@@ -1,7 +1,7 @@
-/* agent_metrics: /metrics and /readyz of txagentd. A scrape never asks a database, so it also works while one
+/* metrics: /metrics and /readyz of txagentd. A scrape never asks a database, so it also works while one
  * hangs. */
-#ifndef ASSENT_AGENT_METRICS_H
-#define ASSENT_AGENT_METRICS_H
+#ifndef ASSENT_PARTICIPANT_METRICS_H
+#define ASSENT_PARTICIPANT_METRICS_H
 
 #include "libtx/shared/daemon/http.h"
 #include "participant/agent/agent.h"

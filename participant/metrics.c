@@ -1,5 +1,5 @@
-/* agent_metrics: see agent_metrics.h. */
-#include "participant/agent_metrics.h"
+/* metrics: see metrics.h. */
+#include "participant/metrics.h"
 
 #include <math.h>
 #include <stdlib.h>
