@@ -11,7 +11,7 @@
 #include "coordinator/leader/view_agents.h"
 
 /* Advises an operator on a transaction that only an operator can decide. It asks the agents
- * of every resource what they know about the transaction (participant/agent/inquire.h); advice.h draws the
+ * of every resource what they know about the transaction (participant/agent/inspect.h); advice.h draws the
  * conclusion. The verb look is also here.
  */
 

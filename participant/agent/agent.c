@@ -13,7 +13,7 @@
 #include "libtx/shared/util/crash.h"
 #include "libtx/shared/util/log.h"
 #include "libtx/shared/util/memory.h"
-#include "participant/agent/inquire.h"
+#include "participant/agent/inspect.h"
 
 enum {
     AGENT_TICK_MS = 100,

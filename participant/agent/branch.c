@@ -1,302 +1,323 @@
-/* branch: see branch.h. The table defines all behaviour; the functions only look things up. */
-#include "participant/agent/branch.h"
+/* branch: applies events to one branch, calls its resource as the state machine's rules require, and
+ * handles the answers. See agent.h. */
+#include <assert.h>
+#include <stdio.h>
+#include <string.h>
+#include <utlist.h>
 
-#include "libtx/shared/protocol/wire.h"
+#include "libtx/shared/util/crash.h"
+#include "participant/agent/agent.h"
 
-/* Short names for the table. */
-#define ROW(state, event, next, actions, reason)               \
-    {                                                          \
-        AT_##state, ON_##event, AT_##next, (actions), (reason) \
-    }
-#define EXEC DO_EXEC
-#define PREPARE DO_PREPARE
-#define ONE_PHASE_COMMIT DO_ONE_PHASE
-#define ABANDON DO_ABANDON
-#define LOOK DO_LOOK
-#define SETTLE DO_SETTLE
-#define COMMIT DO_COMMIT
-#define ROLLBACK DO_ROLLBACK
-#define REPORT DO_REPORT
-#define REPORT_NO DO_REPORT_NO
-#define ASK DO_REPORT_FOUND
-#define STUCK DO_REPORT_STUCK
-#define LATER DO_RETRY_LATER
-#define ANSWER DO_ANSWER
-
-static const struct branch_rule agent_branch_rules[] = {
-    ROW(NONE, STATEMENT, ACTIVE, EXEC, "its first statement begins it"),
-    ROW(NONE, WORK_PREPARE, LOOKING, LOOK, "it may have been prepared before a restart"),
-    ROW(NONE, WORK_COMMIT, COMMITTING, COMMIT, "a direct branch, or prepared before a restart"),
-    ROW(NONE, WORK_ROLLBACK, ROLLING_BACK, ROLLBACK, "a direct branch, or prepared before a restart"),
-    ROW(NONE, WORK_SETTLE, SETTLING, SETTLE, "staged: is it prepared, or can it still become so?"),
-    ROW(NONE, FINISH_ROLLBACK, ROLLED_BACK, ANSWER, "there is nothing to roll back"),
-
-    ROW(ACTIVE, STATEMENT, ACTIVE, EXEC, "the next statement"),
-    ROW(ACTIVE, WORK_PREPARE, PREPARING, PREPARE, "phase one; or its last statement was executed"),
-    ROW(ACTIVE, WORK_COMMIT, COMMIT_PENDING, ABANDON, "its vote came before a restart: this is a duplicate"),
-    ROW(ACTIVE, WORK_ROLLBACK, ABANDONING, ABANDON, "the transaction is aborted"),
-    ROW(ACTIVE, FINISH_ROLLBACK, ABANDONING, ABANDON, "the application rolls back"),
-    ROW(ACTIVE, FINISH_ONE_PHASE, ONE_PHASE, ONE_PHASE_COMMIT, "the only branch of its transaction"),
-    ROW(ACTIVE, TIMEOUT, ABANDONING, ABANDON, "the application was silent for too long"),
-    ROW(ACTIVE, INCOMPLETE, ABANDONING, ABANDON | REPORT_NO,
-        "a duplicate of its first statement began it again"),
-    ROW(ACTIVE, LOST, ROLLED_BACK, 0, "the server rolls back what was not prepared"),
-    ROW(ACTIVE, FOUND, DROPPING_DUPLICATE, ABANDON, "prepared before a restart: this is a duplicate"),
-
-    ROW(DROPPING_DUPLICATE, DONE, PREPARED, ASK, "the duplicate is gone; the branch is in doubt"),
-    ROW(DROPPING_DUPLICATE, UNKNOWN, PREPARED, ASK, "the duplicate is gone; the branch is in doubt"),
-    ROW(DROPPING_DUPLICATE, ANSWERED_HEURISTIC_COMMIT, PREPARED, ASK,
-        "finished meanwhile; the coordinator knows"),
-    ROW(DROPPING_DUPLICATE, WORK_PREPARE, DROPPING_DUPLICATE, 0, "votes when it is asked again"),
-    ROW(DROPPING_DUPLICATE, WORK_COMMIT, COMMIT_PENDING, 0, "as soon as the duplicate is gone"),
-    ROW(DROPPING_DUPLICATE, WORK_ROLLBACK, ROLLBACK_PENDING, 0, "as soon as the duplicate is gone"),
-    ROW(DROPPING_DUPLICATE, FOUND, DROPPING_DUPLICATE, 0, "an earlier scan saw it"),
-
-    ROW(ABANDONING, DONE, ROLLED_BACK, REPORT | ANSWER, "rolled back"),
-    ROW(ABANDONING, UNKNOWN, PREPARED, ASK | ANSWER, "it was a duplicate; the branch itself is prepared"),
-    ROW(ABANDONING, ANSWERED_HEURISTIC_COMMIT, HEURISTIC_COMMIT, REPORT | ANSWER,
-        "it was a duplicate of one that is committed, or somebody committed it"),
-    ROW(ABANDONING, WORK_COMMIT, COMMIT_PENDING, 0, "its vote came before a restart: this is a duplicate"),
-    ROW(ABANDONING, STATEMENT, ABANDONING, ANSWER, "too late"),
-    ROW(ABANDONING, WORK_PREPARE, ABANDONING, REPORT_NO, "it can no longer be prepared"),
-    ROW(ABANDONING, WORK_ROLLBACK, ABANDONING, 0, "under way"),
-    ROW(ABANDONING, FINISH_ROLLBACK, ABANDONING, 0, "under way; answered when the branch ends"),
-    ROW(ABANDONING, FINISH_ONE_PHASE, ABANDONING, 0, "answered when the branch ends: rolled back"),
-
-    ROW(ONE_PHASE, DONE, COMMITTED, ANSWER, "committed"),
-    ROW(ONE_PHASE, ANSWERED_REFUSED, ROLLED_BACK, ANSWER, "the resource rolled it back"),
-    ROW(ONE_PHASE, UNKNOWN, ONE_PHASE_UNKNOWN, ANSWER, "the connection broke; the proof shows the outcome"),
-    ROW(ONE_PHASE, FINISH_ONE_PHASE, ONE_PHASE, 0, "a duplicate; answered when the branch ends"),
-    ROW(ONE_PHASE_UNKNOWN, FINISH_ONE_PHASE, ONE_PHASE_UNKNOWN, ANSWER,
-        "still not known; the proof shows the outcome"),
-    ROW(ONE_PHASE_UNKNOWN, FOUND, PREPARED, ASK, "it was prepared first, and the commit was lost"),
-
-    ROW(PREPARING, DONE, PREPARED, REPORT, "votes yes"),
-    ROW(PREPARING, ANSWERED_READ_ONLY, READ_ONLY, REPORT, "votes read-only"),
-    ROW(PREPARING, ANSWERED_REFUSED, REFUSED, REPORT, "votes no"),
-    ROW(PREPARING, UNKNOWN, LOOKING, LOOK, "the connection broke: it may be prepared"),
-    ROW(PREPARING, WORK_PREPARE, PREPARING, 0, "a duplicate; its vote is under way"),
-    ROW(PREPARING, WORK_ROLLBACK, ROLLBACK_PENDING, 0,
-        "aborted without this vote; first see what prepare does"),
-    ROW(PREPARING, FINISH_ROLLBACK, ROLLBACK_PENDING, 0,
-        "its last statement prepares it; no commit was asked for"),
-    ROW(PREPARING, INCOMPLETE, PREPARING, REPORT_NO, "another client's last statement prepares it"),
-    ROW(PREPARING, FOUND, PREPARING, 0, "its vote is under way"),
-
-    ROW(LOOKING, DONE, PREPARED, REPORT, "is prepared: votes yes"),
-    ROW(LOOKING, ANSWERED_NOT_FOUND, REFUSED, REPORT, "it can no longer be prepared: votes no"),
-    ROW(LOOKING, UNKNOWN, LOOKING, LATER, "it cannot vote until the resource answers"),
-    ROW(LOOKING, RETRY, LOOKING, LOOK, "looks again"),
-    ROW(LOOKING, WORK_PREPARE, LOOKING, 0, "a duplicate; its vote is under way"),
-    ROW(LOOKING, WORK_ROLLBACK, ROLLBACK_PENDING, 0, "aborted without this vote"),
-    ROW(LOOKING, WORK_COMMIT, COMMIT_PENDING, 0, "its vote was counted before a restart"),
-    ROW(LOOKING, FINISH_ROLLBACK, ROLLBACK_PENDING, 0,
-        "its last statement prepared it; no commit was asked for"),
-    ROW(LOOKING, INCOMPLETE, LOOKING, REPORT_NO, "another client's last statement prepared it"),
-    ROW(LOOKING, FOUND, LOOKING, 0, "its vote is under way"),
-
-    ROW(SETTLING, DONE, PREPARED, REPORT, "is prepared: votes yes"),
-    ROW(SETTLING, ANSWERED_NOT_FOUND, REFUSED, REPORT, "it can no longer be prepared: votes no"),
-    ROW(SETTLING, UNKNOWN, UNSETTLED, 0, "no vote; the coordinator asks again if it needs one"),
-    ROW(SETTLING, FAILED, UNSETTLED, STUCK, "its session cannot be ended: no vote, and reports why"),
-    ROW(SETTLING, WORK_SETTLE, SETTLING, 0, "a duplicate; its vote is under way"),
-    ROW(SETTLING, WORK_ROLLBACK, ROLLBACK_PENDING, 0, "aborted without this vote"),
-    ROW(SETTLING, WORK_COMMIT, COMMIT_PENDING, 0, "committed without this vote"),
-    ROW(SETTLING, FOUND, SETTLING, 0, "its vote is under way"),
-
-    ROW(PREPARED, WORK_PREPARE, PREPARED, REPORT, "a duplicate: votes again"),
-    ROW(PREPARED, WORK_SETTLE, PREPARED, REPORT, "found prepared, or a duplicate: votes yes"),
-    ROW(PREPARED, WORK_COMMIT, COMMITTING, COMMIT, "phase two"),
-    ROW(PREPARED, WORK_ROLLBACK, ROLLING_BACK, ROLLBACK, "phase two"),
-    ROW(PREPARED, FINISH_ROLLBACK, ROLLING_BACK, ROLLBACK,
-        "its last statement prepared it; no commit was asked for"),
-    ROW(PREPARED, INCOMPLETE, PREPARED, REPORT_NO,
-        "another client's last statement prepared it; the next scan asks for the decision"),
-    ROW(PREPARED, FOUND, PREPARED, ASK, "in doubt for a while: asks for the decision"),
-
-    ROW(ROLLBACK_PENDING, DONE, ROLLING_BACK, ROLLBACK, "is prepared"),
-    ROW(ROLLBACK_PENDING, ANSWERED_READ_ONLY, ROLLED_BACK, REPORT | ANSWER, "it wrote nothing"),
-    ROW(ROLLBACK_PENDING, ANSWERED_REFUSED, ROLLED_BACK, REPORT | ANSWER, "rolled back already"),
-    ROW(ROLLBACK_PENDING, ANSWERED_NOT_FOUND, ROLLED_BACK, REPORT | ANSWER, "rolled back already"),
-    ROW(ROLLBACK_PENDING, ANSWERED_HEURISTIC_COMMIT, HEURISTIC_COMMIT, REPORT | ANSWER,
-        "somebody committed it"),
-    ROW(ROLLBACK_PENDING, UNKNOWN, ROLLING_BACK, ROLLBACK, "may be prepared; a scan catches a late prepare"),
-    ROW(ROLLBACK_PENDING, RETRY, ROLLING_BACK, ROLLBACK, "may be prepared; a scan catches a late prepare"),
-    ROW(ROLLBACK_PENDING, FAILED, ROLLING_BACK, ROLLBACK, "may be prepared; a scan catches a late prepare"),
-    ROW(ROLLBACK_PENDING, WORK_SETTLE, ROLLBACK_PENDING, 0, "a late duplicate; it is aborted"),
-    ROW(ROLLBACK_PENDING, WORK_PREPARE, ROLLBACK_PENDING, 0, "a late duplicate; it is aborted"),
-    ROW(ROLLBACK_PENDING, WORK_ROLLBACK, ROLLBACK_PENDING, 0, "a duplicate"),
-    ROW(ROLLBACK_PENDING, FINISH_ROLLBACK, ROLLBACK_PENDING, 0, "answered when the branch ends"),
-    ROW(ROLLBACK_PENDING, FOUND, ROLLBACK_PENDING, 0, "about to be rolled back"),
-
-    ROW(COMMIT_PENDING, DONE, COMMITTING, COMMIT, "it is prepared, or the duplicate is rolled back"),
-    ROW(COMMIT_PENDING, ANSWERED_NOT_FOUND, COMMITTING, COMMIT, "the commit will check the proof"),
-    ROW(COMMIT_PENDING, ANSWERED_HEURISTIC_COMMIT, COMMITTING, COMMIT,
-        "a duplicate was in the way; it is committed"),
-    ROW(COMMIT_PENDING, UNKNOWN, COMMITTING, COMMIT, "the commit will show whether it is prepared"),
-    ROW(COMMIT_PENDING, RETRY, COMMITTING, COMMIT, "the commit will show whether it is prepared"),
-    ROW(COMMIT_PENDING, FAILED, COMMITTING, COMMIT, "the commit will show whether it is prepared"),
-    ROW(COMMIT_PENDING, WORK_SETTLE, COMMIT_PENDING, 0, "a late duplicate"),
-    ROW(COMMIT_PENDING, WORK_PREPARE, COMMIT_PENDING, 0, "a late duplicate"),
-    ROW(COMMIT_PENDING, WORK_COMMIT, COMMIT_PENDING, 0, "a duplicate"),
-    ROW(COMMIT_PENDING, FOUND, COMMIT_PENDING, 0, "about to be committed"),
-
-    ROW(COMMITTING, DONE, COMMITTED, REPORT, "committed"),
-    ROW(COMMITTING, ANSWERED_HEURISTIC_ROLLBACK, HEURISTIC_ROLLBACK, REPORT, "somebody rolled it back"),
-    ROW(COMMITTING, ANSWERED_HAZARD, HAZARD, REPORT, "not there, and no proof"),
-    ROW(COMMITTING, UNKNOWN, COMMITTING, LATER, "in doubt; tries again"),
-    ROW(COMMITTING, FAILED, COMMITTING, LATER | STUCK, "retries for ever, and reports why"),
-    ROW(COMMITTING, RETRY, COMMITTING, COMMIT, "tries again"),
-    ROW(COMMITTING, WORK_COMMIT, COMMITTING, 0, "a duplicate; it is under way"),
-    ROW(COMMITTING, WORK_PREPARE, COMMITTING, 0, "a late duplicate"),
-    ROW(COMMITTING, WORK_SETTLE, COMMITTING, 0, "a late duplicate"),
-    ROW(COMMITTING, FOUND, COMMITTING, 0, "it is under way"),
-
-    ROW(ROLLING_BACK, DONE, ROLLED_BACK, REPORT | ANSWER, "rolled back"),
-    ROW(ROLLING_BACK, ANSWERED_NOT_FOUND, ROLLED_BACK, REPORT | ANSWER,
-        "never prepared, or rolled back before"),
-    ROW(ROLLING_BACK, ANSWERED_HEURISTIC_COMMIT, HEURISTIC_COMMIT, REPORT | ANSWER, "somebody committed it"),
-    ROW(ROLLING_BACK, UNKNOWN, ROLLING_BACK, LATER, "in doubt; tries again"),
-    ROW(ROLLING_BACK, FAILED, ROLLING_BACK, LATER | STUCK, "retries for ever, and reports why"),
-    ROW(ROLLING_BACK, RETRY, ROLLING_BACK, ROLLBACK, "tries again"),
-    ROW(ROLLING_BACK, WORK_ROLLBACK, ROLLING_BACK, 0, "a duplicate; it is under way"),
-    ROW(ROLLING_BACK, WORK_PREPARE, ROLLING_BACK, 0, "a late duplicate"),
-    ROW(ROLLING_BACK, WORK_SETTLE, ROLLING_BACK, 0, "a late duplicate"),
-    ROW(ROLLING_BACK, FINISH_ROLLBACK, ROLLING_BACK, 0, "answered when the branch ends"),
-    ROW(ROLLING_BACK, FOUND, ROLLING_BACK, 0, "it is under way"),
-
-    ROW(READ_ONLY, WORK_PREPARE, READ_ONLY, REPORT, "a duplicate: votes again"),
-    ROW(READ_ONLY, WORK_COMMIT, COMMITTED, REPORT, "it was committed in phase one"),
-    ROW(READ_ONLY, WORK_ROLLBACK, ROLLED_BACK, REPORT, "it wrote nothing"),
-    ROW(READ_ONLY, FINISH_ROLLBACK, READ_ONLY, ANSWER, "it wrote nothing"),
-
-    ROW(REFUSED, WORK_PREPARE, REFUSED, REPORT, "a duplicate: votes again"),
-    ROW(REFUSED, WORK_SETTLE, SETTLING, SETTLE, "checks again, since the vote may be outdated"),
-    ROW(REFUSED, FINISH_ROLLBACK, REFUSED, ANSWER, "rolled back already"),
-    ROW(REFUSED, WORK_ROLLBACK, ROLLING_BACK, ROLLBACK, "it may have turned up prepared since"),
-    ROW(REFUSED, WORK_COMMIT, COMMITTING, COMMIT, "a vote before a restart was counted; the proof shows it"),
-    ROW(REFUSED, FOUND, PREPARED, ASK, "it turned up prepared after all"),
-
-    ROW(UNSETTLED, WORK_SETTLE, SETTLING, SETTLE, "asked again: still staged"),
-    ROW(UNSETTLED, WORK_ROLLBACK, ROLLING_BACK, ROLLBACK, "aborted without this vote"),
-    ROW(UNSETTLED, WORK_COMMIT, COMMITTING, COMMIT, "committed without this vote"),
-    ROW(UNSETTLED, FOUND, UNSETTLED, ASK, "reports it, but votes only after settling"),
-
-    ROW(COMMITTED, WORK_COMMIT, COMMITTED, REPORT, "a duplicate: reported again"),
-    ROW(COMMITTED, WORK_PREPARE, COMMITTED, 0, "a late duplicate"),
-    ROW(COMMITTED, WORK_SETTLE, COMMITTED, 0, "a late duplicate"),
-    ROW(COMMITTED, FINISH_ONE_PHASE, COMMITTED, ANSWER, "a duplicate: reported again"),
-    ROW(COMMITTED, FOUND, PREPARED, ASK, "the resource went back in time: asks for the decision"),
-
-    ROW(ROLLED_BACK, WORK_ROLLBACK, ROLLING_BACK, ROLLBACK, "it may have turned up prepared since"),
-    ROW(ROLLED_BACK, WORK_COMMIT, COMMITTING, COMMIT,
-        "a vote before a restart was counted; the proof shows it"),
-    ROW(ROLLED_BACK, WORK_PREPARE, ROLLED_BACK, REPORT_NO, "its work is gone: votes no"),
-    ROW(ROLLED_BACK, WORK_SETTLE, SETTLING, SETTLE, "nothing was there; its session may still prepare it"),
-    ROW(ROLLED_BACK, STATEMENT, ROLLED_BACK, ANSWER, "too late"),
-    ROW(ROLLED_BACK, FINISH_ROLLBACK, ROLLED_BACK, ANSWER, "a duplicate: reported again"),
-    ROW(ROLLED_BACK, FINISH_ONE_PHASE, ROLLED_BACK, ANSWER, "too late"),
-    ROW(ROLLED_BACK, FOUND, PREPARED, ASK, "its prepare was still on the way: asks for the decision"),
-
-    ROW(HEURISTIC_COMMIT, WORK_COMMIT, COMMITTING, COMMIT,
-        "a duplicate of it was given up; committing shows the outcome"),
-    ROW(HEURISTIC_COMMIT, WORK_ROLLBACK, HEURISTIC_COMMIT, REPORT, "a duplicate: reported again"),
-    ROW(HEURISTIC_COMMIT, FINISH_ROLLBACK, HEURISTIC_COMMIT, ANSWER, "too late, or a duplicate"),
-    ROW(HEURISTIC_COMMIT, FOUND, PREPARED, ASK, "the resource went back in time: asks for the decision"),
-    ROW(HEURISTIC_ROLLBACK, WORK_COMMIT, HEURISTIC_ROLLBACK, REPORT, "a duplicate: reported again"),
-    ROW(HEURISTIC_ROLLBACK, FOUND, PREPARED, ASK, "the resource went back in time: asks for the decision"),
-    ROW(HAZARD, WORK_COMMIT, COMMITTING, COMMIT, "looks again; it may have turned up"),
-    ROW(HAZARD, FOUND, PREPARED, ASK, "it turned up prepared after all"),
+enum {
+    AGENT_BACKOFF_MS = 100,
+    AGENT_BACKOFF_MAX_MS = 5000,
+    AGENT_STUCK_MS = 1600, /* the pause between retries has grown to this after three seconds of them */
+    AGENT_RETRIES = 1024,  /* how many branches of a resource are retried in one tick */
+    AGENT_FAILING_MAX = 8, /* AGENT_RETRIES is halved at most this many times while retries fail */
 };
 
-enum { BRANCH_RULES = sizeof agent_branch_rules / sizeof *agent_branch_rules };
+/* actions of the rules */
 
-const struct branch_rule *branch_on(enum agent_branch_state state, enum branch_event event)
+static void agent_answered(void *arg, const struct rm_answer *answer);
+
+static void agent_report_branch(struct agent_branch *branch, int kind, const char *text)
 {
-    for (size_t i = 0; i < BRANCH_RULES; i++) {
-        if (agent_branch_rules[i].state == state && agent_branch_rules[i].event == event)
-            return &agent_branch_rules[i];
+    struct wire_report report = {.kind = (uint8_t)kind,
+                                 .id = branch->key.id,
+                                 .branch = (uint16_t)branch->key.number,
+                                 .resource = branch->resource->name,
+                                 .age_ms = kind == REPORT_FOUND ? branch->age_ms : 0,
+                                 .proof = branch->proof,
+                                 .text = text};
+
+    if (kind == 0 || !branch->asked)
+        return;
+    agent_report(branch->agent, &report);
+}
+
+void agent_log(const struct agent_branch *branch, enum log_level level, const char *event, const char *text)
+{
+    char id[TXID_TEXT_SIZE], count[32] = "";
+    struct log_limiter *lines = &branch->agent->lines;
+
+    if (level != LOG_DEBUG && !log_limiter_allows(lines, agent_now(branch->agent)))
+        return;
+    if (level != LOG_DEBUG && lines->left_out > 0) {
+        snprintf(count, sizeof count, " left_out=%u", lines->left_out);
+        lines->left_out = 0;
     }
-    return NULL;
+    txid_format(&branch->key.id, id);
+    if (branch->label != NULL)
+        log_line(level, event,
+                 "transaction=%s branch=%u resource=%s state=%s%s text=\"%s\" transaction_name=\"%s\"", id,
+                 (unsigned)branch->key.number, branch->resource->name, branch_state_name(branch->state), count,
+                 text, branch->label);
+    else
+        log_line(level, event, "transaction=%s branch=%u resource=%s state=%s%s text=\"%s\"", id,
+                 (unsigned)branch->key.number, branch->resource->name, branch_state_name(branch->state), count,
+                 text);
 }
 
-const struct branch_rule *branch_rules(size_t *n)
+static void agent_report_stuck(struct agent_branch *branch)
 {
-    *n = BRANCH_RULES;
-    return agent_branch_rules;
+    if (branch->stuck != NULL && branch->text != NULL && strcmp(branch->stuck, branch->text) == 0)
+        return;
+    branches_set_text(&branch->stuck, branch->text);
+    agent_log(branch, LOG_WARN, "stuck", branch->text);
+    agent_report_branch(branch, REPORT_STUCK, branch->text);
 }
 
-int branch_report(enum agent_branch_state state)
+static void agent_retry_later(struct agent_branch *branch)
 {
-    static const int kinds[AT_COUNT] = {
-        [AT_PREPARED] = REPORT_PREPARED,
-        [AT_READ_ONLY] = REPORT_READ_ONLY,
-        [AT_REFUSED] = REPORT_REFUSED,
-        [AT_COMMITTED] = REPORT_COMMITTED,
-        [AT_ROLLED_BACK] = REPORT_ROLLED_BACK,
-        [AT_HEURISTIC_COMMIT] = REPORT_HEURISTIC_COMMIT,
-        [AT_HEURISTIC_ROLLBACK] = REPORT_HEURISTIC_ROLLBACK,
-        [AT_HAZARD] = REPORT_HAZARD,
-    };
+    unsigned twice = branch->backoff_ms * 2;
 
-    return kinds[state];
+    branch->backoff_ms = twice == 0 ? AGENT_BACKOFF_MS : twice;
+    if (branch->backoff_ms > AGENT_BACKOFF_MAX_MS)
+        branch->backoff_ms = AGENT_BACKOFF_MAX_MS;
+    branch->retry_ms = agent_now(branch->agent) + branch->backoff_ms;
+    branches_pause(branch);
 }
 
-int branch_result(enum agent_branch_state state)
+/* Carries out the actions that need the branch's gid: prepare, look, settle, commit and rollback. */
+static void agent_do_by_gid(struct agent_branch *branch, unsigned actions)
 {
-    switch (state) {
-    case AT_COMMITTED:
-        return TX_OK;
-    case AT_ABANDONING:
-    case AT_READ_ONLY:
-    case AT_REFUSED:
-    case AT_ROLLED_BACK:
-        return TX_EROLLBACK;
-    default:
-        return TX_EINDOUBT;
+    const struct rm_ops *ops = branch->resource->ops;
+    char gid[GID_SIZE];
+    struct rm_finish f = {gid, branch->proof, branch->by_application, branch->statements != NULL};
+    struct rm_look l = {gid, branch->work, (actions & DO_SETTLE) != 0 ? branch->backend : NULL};
+
+    gid_format(&branch->key.id, (unsigned)branch->key.number, gid);
+    branch->called_us = histogram_now_us();
+    if ((actions & DO_PREPARE) != 0) {
+        crash_point(CRASH_AGENT_BEFORE_PREPARE);
+        ops->prepare(branch->work, gid, agent_answered, branch);
+    } else if ((actions & (DO_LOOK | DO_SETTLE)) != 0) {
+        ops->look(branch->resource->rm, &l, agent_answered, branch);
+    } else if ((actions & DO_COMMIT) != 0) {
+        crash_point(CRASH_AGENT_BEFORE_COMMIT);
+        ops->commit(branch->resource->rm, &f, agent_answered, branch);
+    } else if ((actions & DO_ROLLBACK) != 0) {
+        crash_point(CRASH_AGENT_BEFORE_ROLLBACK);
+        ops->rollback(branch->resource->rm, &f, agent_answered, branch);
     }
 }
 
-bool branch_is_voting(enum agent_branch_state state)
+static void agent_do(struct agent_branch *branch, unsigned actions)
 {
-    return state == AT_PREPARING || state == AT_LOOKING || state == AT_PREPARED;
+    if ((actions & (DO_PREPARE | DO_LOOK | DO_SETTLE | DO_COMMIT | DO_ROLLBACK)) != 0)
+        agent_do_by_gid(branch, actions);
+    if ((actions & DO_ONE_PHASE) != 0) {
+        crash_point(CRASH_AGENT_BEFORE_COMMIT);
+        branch->resource->ops->one_phase(branch->work, agent_answered, branch);
+    }
+    if ((actions & DO_ABANDON) != 0)
+        branch->resource->ops->abandon(branch->work, agent_answered, branch);
+    if ((actions & DO_REPORT) != 0)
+        agent_report_branch(branch, branch_report(branch->state), branch->text);
+    if ((actions & DO_REPORT_NO) != 0)
+        agent_report_branch(branch, REPORT_REFUSED,
+                            branch->text != NULL ? branch->text : "the branch was rolled back before");
+    if ((actions & DO_REPORT_FOUND) != 0)
+        agent_report_branch(branch, REPORT_FOUND, NULL);
+    if ((actions & DO_REPORT_STUCK) != 0)
+        agent_report_stuck(branch);
+    if ((actions & DO_RETRY_LATER) != 0)
+        agent_retry_later(branch);
+    if ((actions & DO_ANSWER) != 0)
+        statements_answer(branch);
 }
 
-bool branch_is_final(enum agent_branch_state state)
+/* Whether a branch in this state still needs its struct rm_work. */
+static bool agent_needs_work(enum agent_branch_state s)
 {
-    return state == AT_ONE_PHASE_UNKNOWN || state >= AT_READ_ONLY;
+    return s == AT_ACTIVE || s == AT_ABANDONING || s == AT_DROPPING_DUPLICATE || s == AT_ONE_PHASE ||
+           s == AT_PREPARING || s == AT_LOOKING || s == AT_ROLLBACK_PENDING || s == AT_COMMIT_PENDING;
 }
 
-bool branch_event_is_foreign(enum branch_event event)
+static void agent_entered(struct agent_branch *branch, enum agent_branch_state before)
 {
-    enum { W = true, A = true, I = false };
-    static const bool foreign[] = {
-#define BRANCH_EVENT_FROM(name, from) from,
-        BRANCH_EVENT_LIST(BRANCH_EVENT_FROM)
-#undef BRANCH_EVENT_FROM
+    if (branch->work != NULL && !agent_needs_work(branch->state)) {
+        branch->resource->ops->end(branch->work);
+        branch->work = NULL;
+    }
+    if (branch->state == before)
+        return;
+    branches_moved(&branch->agent->branches, branch);
+    branch->seen_ms = agent_now(branch->agent);
+    branch->retry_ms = branch->retry_ms == 0 ? 0 : agent_now(branch->agent);
+    if (!branch_is_final(branch->state))
+        return;
+    branch->ended_ms = agent_now(branch->agent);
+    branch->backoff_ms = 0;
+    /* An unsettled branch keeps `stuck`, so that the next failure does not report the same reason again. */
+    if (branch->state == AT_UNSETTLED)
+        return;
+    if (branch->stuck != NULL)
+        agent_log(branch, LOG_INFO, "unstuck", branch->text);
+    branches_set_text(&branch->stuck, NULL);
+    if (branch->state == AT_HEURISTIC_COMMIT || branch->state == AT_HEURISTIC_ROLLBACK ||
+        branch->state == AT_HAZARD)
+        agent_log(branch, LOG_WARN, "heuristic", branch->text);
+}
+
+static bool agent_is_finishing(const struct agent_branch *branch)
+{
+    return branch->state == AT_COMMITTING || branch->state == AT_ROLLING_BACK;
+}
+
+/* Tells a new leader why the branch is stuck. It resends the work if it has a decision's record. A presumed
+ * abort has none, so any leader knows of that branch only while scans report it. */
+static void agent_repeat_stuck(struct agent_branch *branch, enum branch_event event)
+{
+    bool scanned = event == ON_FOUND && branch->state == AT_ROLLING_BACK;
+
+    if (scanned)
+        agent_report_branch(branch, REPORT_FOUND, NULL);
+    if (scanned || event == ON_WORK_COMMIT || event == ON_WORK_ROLLBACK)
+        agent_report_branch(branch, REPORT_STUCK, branch->stuck);
+}
+
+const struct branch_rule *agent_event(struct agent_branch *branch, enum branch_event event)
+{
+    const struct branch_rule *rule = branch_on(branch->state, event);
+    enum agent_branch_state before = branch->state;
+
+    if (rule == NULL) {
+        assert(branch_event_is_foreign(event));
+        /* Log only the coordinator's requests; an application gets an error reply. */
+        if (event <= ON_WORK_SETTLE)
+            agent_log(branch, LOG_WARN, "refused", branch_event_name(event));
+        return NULL;
+    }
+    branch->state = rule->next;
+    if (event == ON_INCOMPLETE && branch->text == NULL)
+        branches_set_text(&branch->text,
+                          "a statement is under way or missing: the agent was restarted meanwhile");
+    agent_log(branch, LOG_DEBUG, branch_event_name(event), rule->reason);
+    agent_entered(branch, before);
+    if (branch->state == before && agent_is_finishing(branch) && branch->stuck != NULL)
+        agent_repeat_stuck(branch, event);
+    agent_do(branch, rule->actions);
+    return rule;
+}
+
+/* answers of the resources */
+
+static void agent_crash_points(const struct agent_branch *branch, enum rm_outcome outcome)
+{
+    enum agent_branch_state s = branch->state;
+
+    if (s == AT_SETTLING)
+        crash_point(CRASH_AGENT_SETTLING);
+    if (outcome != RM_DONE)
+        return;
+    if (s == AT_PREPARING)
+        crash_point(CRASH_AGENT_PREPARED);
+    else if (s == AT_COMMITTING || s == AT_ONE_PHASE)
+        crash_point(CRASH_AGENT_COMMITTED);
+    else if (s == AT_ROLLING_BACK)
+        crash_point(CRASH_AGENT_ROLLED_BACK);
+}
+
+/* Explains why a branch turned out not to be prepared. If the agent itself tried to prepare it, the error of
+ * that attempt is the better explanation. */
+static const char *agent_looked_text(const struct agent_branch *branch, const struct rm_answer *answer)
+{
+    if (branch->text == NULL && answer->outcome == RM_NOT_FOUND)
+        return "the agent was restarted, or rolled the branch back; its work is lost";
+    return branch->text;
+}
+
+static void agent_note_text(struct agent_branch *branch, const struct rm_answer *answer)
+{
+    const char *text = branch->state == AT_LOOKING ? agent_looked_text(branch, answer) : answer->text;
+
+    if (text != branch->text && (branch->state != AT_ABANDONING || answer->outcome != RM_DONE))
+        branches_set_text(&branch->text, text);
+}
+
+bool agent_may_retry(const struct branch_share *share)
+{
+    return share->retried < (unsigned)AGENT_RETRIES >> share->failing;
+}
+
+static void agent_pace_retries(struct branch_share *share, enum rm_outcome outcome)
+{
+    if (outcome == RM_FAILED && share->failing < AGENT_FAILING_MAX)
+        share->failing++;
+    else if (outcome == RM_DONE && share->failing > 0)
+        share->failing--;
+}
+
+/* Returns whether a temporary failure has lasted so long that operators must learn its reason. If the whole
+ * resource is down, its own error explains every branch. */
+static bool agent_failure_lasts(const struct agent_branch *branch, const struct rm_answer *answer)
+{
+    return answer->outcome == RM_UNKNOWN && answer->text != NULL && agent_is_finishing(branch) &&
+           branch->backoff_ms >= AGENT_STUCK_MS && branch->resource->up;
+}
+
+static void agent_answered(void *arg, const struct rm_answer *answer)
+{
+    static const enum branch_event answer_events[] = {
+        [RM_DONE] = ON_DONE,
+        [RM_READ_ONLY] = ON_ANSWERED_READ_ONLY,
+        [RM_REFUSED] = ON_ANSWERED_REFUSED,
+        [RM_NOT_FOUND] = ON_ANSWERED_NOT_FOUND,
+        [RM_HEURISTIC_COMMIT] = ON_ANSWERED_HEURISTIC_COMMIT,
+        [RM_HEURISTIC_ROLLBACK] = ON_ANSWERED_HEURISTIC_ROLLBACK,
+        [RM_HAZARD] = ON_ANSWERED_HAZARD,
+        [RM_UNKNOWN] = ON_UNKNOWN,
+        [RM_FAILED] = ON_FAILED,
     };
+    struct agent_branch *branch = arg;
 
-    return foreign[event];
+    if (branch->agent->closing)
+        return;
+    meters_note_answer(&branch->agent->meters, &branch->resource->meters, branch, answer->outcome);
+    agent_pace_retries(branch->share, answer->outcome);
+    agent_crash_points(branch, answer->outcome);
+    if (answer->proof != NULL)
+        branches_set_text(&branch->proof, answer->proof);
+    agent_note_text(branch, answer);
+    agent_event(branch, agent_failure_lasts(branch, answer) ? ON_FAILED : answer_events[answer->outcome]);
 }
 
-const char *branch_state_name(enum agent_branch_state state)
+void agent_work_lost(void *arg, const char *why)
 {
-    static const char *const names[] = {
-#define BRANCH_STATE_NAME(name) #name,
-        BRANCH_STATE_LIST(BRANCH_STATE_NAME)
-#undef BRANCH_STATE_NAME
-    };
+    struct agent_branch *branch = arg;
 
-    return names[state];
+    if (branch->agent->closing || branch->state != AT_ACTIVE)
+        return;
+    branches_set_text(&branch->text, why);
+    agent_event(branch, ON_LOST);
 }
 
-const char *branch_event_name(enum branch_event event)
+void agent_retry_now(struct resource *r)
 {
-    static const char *const names[] = {
-#define BRANCH_EVENT_NAME(name, from) #name,
-        BRANCH_EVENT_LIST(BRANCH_EVENT_NAME)
-#undef BRANCH_EVENT_NAME
-    };
+    struct agent_branch *branch;
 
-    return names[event];
+    DL_FOREACH(r->agent->branches.lists[BRANCHES_OPEN], branch)
+    {
+        if (branch->resource == r && branch->retry_ms != 0)
+            branch->retry_ms = agent_now(r->agent);
+    }
+}
+
+void agent_abandon(struct resource *r, const char *why)
+{
+    struct agent_branch *branch, *next;
+
+    DL_FOREACH_SAFE(r->agent->branches.lists[BRANCHES_OPEN], branch, next)
+    {
+        if (branch->resource != r || branch->state != AT_ACTIVE)
+            continue;
+        branches_set_text(&branch->text, why);
+        agent_event(branch, ON_TIMEOUT);
+    }
+}
+
+bool agent_is_busy(const struct resource *r)
+{
+    return r->share.n > 0;
 }

@@ -9,8 +9,8 @@
  * is malformed. The outbox drops it, so that it doesn't block the others. If the leader refuses even that PULL,
  * the reports are not to blame.
  */
-#ifndef ASSENT_OUTBOX_H
-#define ASSENT_OUTBOX_H
+#ifndef ASSENT_PARTICIPANT_AGENT_OUTBOX_H
+#define ASSENT_PARTICIPANT_AGENT_OUTBOX_H
 
 #include <stdbool.h>
 #include <stddef.h>

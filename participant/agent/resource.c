@@ -7,7 +7,7 @@
 
 #include "libtx/shared/util/log.h"
 #include "participant/agent/agent.h"
-#include "participant/agent/inquire.h"
+#include "participant/agent/inspect.h"
 
 #define RESOURCE_UNDEFINED "not in the registry: txadmin resource add %s KIND SETTINGS"
 

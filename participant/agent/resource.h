@@ -16,9 +16,9 @@
 #include "libtx/shared/protocol/wire.h"
 #include "libtx/shared/protocol/words.h"
 #include "libtx/shared/util/err.h"
-#include "participant/agent/branches.h"
-#include "participant/agent/meters.h"
-#include "participant/agent/scan.h"
+#include "participant/agent/branch_table.h"
+#include "participant/agent/stats.h"
+#include "participant/agent/recovery.h"
 #include "participant/rm/rm.h"
 
 struct agent;

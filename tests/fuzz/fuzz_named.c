@@ -8,7 +8,7 @@
 #include <string.h>
 
 #include "libtx/shared/protocol/wire.h"
-#include "participant/agent/named.h"
+#include "participant/agent/allowlist.h"
 #include "tests/fuzz/targets.h"
 
 /* Returns whether `sql` occurs in the file with only white space between it and the end of the line. */

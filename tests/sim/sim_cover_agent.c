@@ -1,5 +1,5 @@
-/* sim_cover_agent: coverage of the transition table in participant/agent/branch.c. */
-#include "participant/agent/branch.h"
+/* sim_cover_agent: coverage of the transition table in participant/agent/branch_fsm.c. */
+#include "participant/agent/branch_fsm.h"
 #include "tests/sim/sim.h"
 #include "tests/sim/sim_cover_judge.h"
 

@@ -8,7 +8,7 @@
 #include "coordinator/ledger/ledger_table.h"
 #include "coordinator/wal/wal.h"
 #include "coordinator/wal/recover.h"
-#include "participant/agent/branches.h"
+#include "participant/agent/branch_table.h"
 #include "tests/sim/sim_check.h"
 #include "tests/sim/sim_cover.h"
 #include "tests/sim/sim_world.h"

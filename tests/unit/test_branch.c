@@ -10,7 +10,7 @@
 #include <string.h>
 
 #include "libtx/shared/protocol/wire.h"
-#include "participant/agent/branch.h"
+#include "participant/agent/branch_fsm.h"
 
 /* rows */
 

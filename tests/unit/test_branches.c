@@ -11,7 +11,7 @@
 #include <string.h>
 
 #include "participant/agent/agent.h"
-#include "participant/agent/branches.h"
+#include "participant/agent/branch_table.h"
 
 enum { FAR_TOO_MANY = 100000, ROOM = 32768 };
 

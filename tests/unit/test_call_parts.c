@@ -12,7 +12,7 @@
 #include <cmocka.h>
 
 #include "libtx/client/call.h"
-#include "participant/agent/depot.h"
+#include "participant/agent/chunks.h"
 #include "tests/unit/countdown.h"
 
 enum { CALLS = 3, LARGE = 3 * PART_BYTES - 1000, SMALL = 10, MARK = 5, PATIENCE_MS = 30000 };

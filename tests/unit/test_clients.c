@@ -9,8 +9,7 @@
 #include <string.h>
 
 #include "libtx/shared/util/log.h"
-#include "participant/agent/clients.h"
-#include "participant/agent/denials.h"
+#include "participant/agent/auth.h"
 #include "tests/unit/countdown.h"
 
 enum { MANY = KEY_LIMIT };

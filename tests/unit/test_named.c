@@ -10,7 +10,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "participant/agent/named.h"
+#include "participant/agent/allowlist.h"
 
 static char path[] = "/tmp/assent-named-XXXXXX";
 

@@ -19,7 +19,7 @@
 
 #include "libtx/shared/util/log.h"
 #include "participant/agent/outbox.h"
-#include "participant/agent/pull_lines.h"
+#include "participant/agent/coordinator_client.h"
 #include "tests/lib/slow.h"
 #include "tests/lib/stopped_clock.h"
 #include "tests/unit/countdown.h"

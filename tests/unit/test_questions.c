@@ -14,7 +14,7 @@
 #include <uv.h>
 
 #include "participant/agent/agent.h"
-#include "participant/agent/inquire.h"
+#include "participant/agent/inspect.h"
 
 enum { GROUP = 7, MANY = 4096 };
 

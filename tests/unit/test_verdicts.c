@@ -1,5 +1,5 @@
 /* test_verdicts: an agent keeps the newest decisions that it received, and evicts the oldest. */
-#include "participant/agent/verdicts.h"
+#include "participant/agent/decision_cache.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

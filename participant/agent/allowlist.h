@@ -1,4 +1,4 @@
-/* named: the statements that applications may execute, if the agent is restricted to some. They are in a file,
+/* allowlist: the statements that applications may execute, if the agent is restricted to some. They are in a file,
  * one on each line:
  *
  *     # name = SQL
@@ -7,8 +7,8 @@
  * An application sends "@debit" with its values. So somebody who has stolen a client's key can do no more in
  * the database than the file allows. The agent reads the file once, when it starts.
  */
-#ifndef ASSENT_NAMED_H
-#define ASSENT_NAMED_H
+#ifndef ASSENT_PARTICIPANT_AGENT_ALLOWLIST_H
+#define ASSENT_PARTICIPANT_AGENT_ALLOWLIST_H
 
 #include <stdbool.h>
 #include <stddef.h>

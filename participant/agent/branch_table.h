@@ -1,4 +1,4 @@
-/* branches: the table of branches that the agent knows, by transaction and branch number. Whoever changes the
+/* branch_table: the table of branches that the agent knows, by transaction and branch number. Whoever changes the
  * state of a branch must call branches_moved().
  *
  * The table is bounded. It remembers branches that have ended, to recognise duplicate requests, and removes
@@ -6,23 +6,55 @@
  * others, so it cannot fill the table alone. At that limit, the table forgets one of the resource's branches
  * that only waits for a retry, since the coordinator will ask for it again. If there is no such branch, the new
  * one is refused, and the caller must ask again later. */
-#ifndef ASSENT_BRANCHES_H
-#define ASSENT_BRANCHES_H
-
-#include <stdbool.h>
-#include <stddef.h>
-#include <stdint.h>
+#ifndef ASSENT_PARTICIPANT_AGENT_BRANCH_TABLE_H
+#define ASSENT_PARTICIPANT_AGENT_BRANCH_TABLE_H
 
 /* Makes uthash leave hh.tbl NULL when memory runs out, instead of calling exit(). */
 #define HASH_NONFATAL_OOM 1
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
 #include <uthash.h>
 
 #include "libtx/shared/net/channel.h"
 #include "libtx/shared/protocol/txid.h"
 #include "libtx/shared/protocol/words.h"
-#include "participant/agent/branch.h"
-#include "participant/agent/replies.h"
+#include "participant/agent/branch_fsm.h"
 #include "participant/rm/rm.h"
+
+/* Limits the memory of the replies that the agent keeps, in case a statement arrives twice.
+ *
+ * A client never acknowledges the reply to its last statement, so that reply stays for minutes after its branch
+ * has ended. Above REPLIES_BYTES, the resource that holds the most loses its oldest replies. So one resource
+ * cannot push out those of another.
+ */
+
+enum { REPLIES_BYTES = 128 << 20 };
+
+struct kept_reply {
+    uint8_t *data; /* the encoded reply, owned; NULL if none is kept */
+    size_t len;
+    struct reply_share *share; /* NULL if the reply does not count toward REPLIES_BYTES */
+    struct kept_reply *prev, *next;
+};
+
+/* The counted replies of one resource. A zeroed struct is empty. */
+struct reply_share {
+    struct kept_reply *oldest;
+    size_t bytes;
+    struct reply_share *prev, *next; /* links in replies.shares; `prev` is NULL before the first reply */
+};
+
+/* The kept replies of all resources. A zeroed struct is empty. */
+struct replies {
+    struct reply_share *shares;
+    size_t bytes;
+};
+
+/* Stores a copy of `data` in `reply`, and may drop other replies to make room. If `share` is NULL, the reply
+ * does not count toward the limit and is never evicted. Keeps nothing if memory runs out. */
+void replies_keep(struct replies *all, struct reply_share *share, struct kept_reply *reply, const void *data,
+                  size_t len);
 
 struct agent;
 struct resource;

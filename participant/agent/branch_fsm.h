@@ -1,4 +1,4 @@
-/* branch: the state machine of one branch at its agent. It begins with the first statement, or with the
+/* branch_fsm: the state machine of one branch at its agent. It begins with the first statement, or with the
  * coordinator's first request. It is pure: events go in, actions come out, and agent_branch.c carries them
  * out.
  *
@@ -25,8 +25,8 @@
  * The coordinator's requests may come twice, late, or after a restart that made the agent forget everything.
  * The table in branch.c has a row for each such case. If a look, commit or rollback has an unknown result, the
  * branch stays in its state, and the agent retries. */
-#ifndef ASSENT_BRANCH_H
-#define ASSENT_BRANCH_H
+#ifndef ASSENT_PARTICIPANT_AGENT_BRANCH_FSM_H
+#define ASSENT_PARTICIPANT_AGENT_BRANCH_FSM_H
 
 #include <stdbool.h>
 #include <stddef.h>

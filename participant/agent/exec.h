@@ -1,4 +1,4 @@
-/* statements: the applications' side of the agent. It listens on a channel, executes statements (WIRE_EXEC),
+/* exec: the applications' side of the agent. It listens on a channel, executes statements (WIRE_EXEC),
  * and ends branches as their applications ask (WIRE_FINISH).
  *
  * The statements of a branch are numbered. If a number comes again, the agent does not execute the statement
@@ -9,16 +9,16 @@
  * reasons. Until the coordinator has sent the clients' keys, the agent reads nothing from the channel, so that
  * callers wait instead of being refused.
  */
-#ifndef ASSENT_STATEMENTS_H
-#define ASSENT_STATEMENTS_H
+#ifndef ASSENT_PARTICIPANT_AGENT_EXEC_H
+#define ASSENT_PARTICIPANT_AGENT_EXEC_H
 
 #include <uv.h>
 
 #include "libtx/shared/net/channel.h"
 #include "libtx/shared/protocol/wire.h"
 #include "libtx/shared/util/buf.h"
-#include "participant/agent/denials.h"
-#include "participant/agent/depot.h"
+#include "participant/agent/auth.h"
+#include "participant/agent/chunks.h"
 
 struct agent;
 struct agent_branch;
@@ -72,7 +72,6 @@ void statements_answer(struct agent_branch *branch);
 
 /* The functions below are private to the statements*.c files. */
 
-void statements_send(struct statements *s, const struct reply_to *to, const struct wire_message *m);
 void statements_error(struct statements *s, const struct reply_to *to, int code, const char *text);
 /* Checks that this agent works for the transaction's group. TX_EUNREACHABLE: it doesn't know its group yet;
  * TX_EREFUSED: it works for another one. */
@@ -80,9 +79,6 @@ int statements_admit(const struct statements *s, const struct txid *id, struct t
 /* Checks that the branch (may be NULL) belongs to the sender of the current message. TX_EDENIED: another client
  * began it. */
 int statements_check_owner(const struct statements *s, const struct agent_branch *branch, struct tx_error *e);
-/* Makes the sender of the current message the branch's owner, unless the branch has one. A branch that no
- * application has used gets no owner. */
-void statements_own(const struct statements *s, struct agent_branch *branch);
 /* Writes an audit line about a refusal. */
 void statements_denied(struct statements *s, const char *act, const char *resource, const char *why);
 

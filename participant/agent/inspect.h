@@ -1,4 +1,4 @@
-/* inquire: passes the operator's questions (WORK_INQUIRE) on to the resource. The answer is a report. The
+/* inspect: passes the operator's questions (WORK_INQUIRE) on to the resource. The answer is a report. The
  * questions are
  *   {"inspect": "<transaction>", "branch": n, "resource": "…"}   one branch, its locks, and who waits for it
  *   {"trace": "<transaction>", "resource": "…"}                  see trace_transaction()
@@ -8,8 +8,8 @@
  *   {"test": "<resource>"}, {"identify": "<resource>"}, {"moment": "<resource>"}   see struct rm_ops
  *   {"point": "<step>", "resource": "…", "target": "…"}          see point_step.h
  * If something fails, the answer is {"error": "…"}. */
-#ifndef ASSENT_INQUIRE_H
-#define ASSENT_INQUIRE_H
+#ifndef ASSENT_PARTICIPANT_AGENT_INSPECT_H
+#define ASSENT_PARTICIPANT_AGENT_INSPECT_H
 
 #include <stdbool.h>
 

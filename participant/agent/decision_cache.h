@@ -1,8 +1,8 @@
-/* verdicts: remembers the decisions that coordinators have sent to this agent, and the branches that
+/* decision_cache: remembers the decisions that coordinators have sent to this agent, and the branches that
  * applications have begun here. After a restore from a backup, the group's own record may be incomplete, so
  * txadmin asks the agents what they remember. New entries replace the oldest ones. */
-#ifndef ASSENT_VERDICTS_H
-#define ASSENT_VERDICTS_H
+#ifndef ASSENT_PARTICIPANT_AGENT_DECISION_CACHE_H
+#define ASSENT_PARTICIPANT_AGENT_DECISION_CACHE_H
 
 #include <stddef.h>
 

@@ -1,4 +1,4 @@
-/* pull: the agent's connection to the coordinator that leads. It finds the leader, also after a failover, and
+/* coordinator_client: the agent's connection to the coordinator that leads. It finds the leader, also after a failover, and
  * keeps one PULL request open there. agent.c fills in the PULLs and handles the WORK messages that answer them.
  * One PULL may get any number of answers.
  *
@@ -10,8 +10,8 @@
  * Every WORK names the group's coordinators and their keys, so the agent also learns of those that were added
  * later (trusted.h). All connections are kept ready, so that a failover needs no handshake.
  */
-#ifndef ASSENT_PULL_H
-#define ASSENT_PULL_H
+#ifndef ASSENT_PARTICIPANT_AGENT_COORDINATOR_CLIENT_H
+#define ASSENT_PARTICIPANT_AGENT_COORDINATOR_CLIENT_H
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -96,5 +96,7 @@ bool pull_is_served(const struct pull *p);
  * was never called (all zeros). Call pull_release() when the loop has ended. */
 void pull_close(struct pull *p);
 void pull_release(struct pull *p);
+
+/* Opens, replaces and closes the agent's connections, one for each coordinator that it knows. */
 
 #endif

@@ -1,5 +1,5 @@
-/* meters: see meters.h. */
-#include "participant/agent/meters.h"
+/* stats: see stats.h. */
+#include "participant/agent/stats.h"
 
 #include <time.h>
 

@@ -1,15 +1,16 @@
-/* clients: the keys of the clients that may execute statements here. They come from the coordinator that leads.
+/* auth: the keys of the clients that may execute statements here. They come from the coordinator that leads.
  *
  * A WORK message has either all keys or none. Until the first keys have come the agent trusts no client,
  * because it cannot distinguish clients from strangers. */
-#ifndef ASSENT_CLIENTS_H
-#define ASSENT_CLIENTS_H
+#ifndef ASSENT_PARTICIPANT_AGENT_AUTH_H
+#define ASSENT_PARTICIPANT_AGENT_AUTH_H
 
 #include <stdint.h>
 
 #include "libtx/shared/net/keys.h"
 #include "libtx/shared/protocol/wire.h"
 #include "libtx/shared/util/err.h"
+#include "libtx/shared/util/log.h"
 
 struct client_key;
 
@@ -27,5 +28,18 @@ int clients_take(struct clients *c, const struct wire_work *work,
  * key. */
 const char *clients_name(const struct clients *c, const uint8_t key[KEY_SIZE]);
 void clients_release(struct clients *c);
+
+/* Writes the agent's audit lines about clients that were refused something. Only a few lines a second
+ * are written and the others counted, so that nobody can fill the disk with them. */
+
+struct denial {
+    const char *name;     /* the client's name; NULL: unknown */
+    const uint8_t *key;   /* NULL: the message came in clear text */
+    const char *act;      /* "handshake", "exec", "finish" */
+    const char *resource; /* NULL if the refusal concerns no resource */
+    const char *why;
+};
+
+void denial_log(struct log_limiter *lines, uint64_t now_ms, const struct denial *what);
 
 #endif

@@ -1,5 +1,5 @@
-/* named: see named.h. */
-#include "participant/agent/named.h"
+/* allowlist: see allowlist.h. */
+#include "participant/agent/allowlist.h"
 
 #include <errno.h>
 #include <stdio.h>

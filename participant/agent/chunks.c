@@ -1,5 +1,5 @@
-/* depot: see depot.h. */
-#include "participant/agent/depot.h"
+/* chunks: see chunks.h. */
+#include "participant/agent/chunks.h"
 
 #include <stdio.h>
 #include <stdlib.h>

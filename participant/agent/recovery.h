@@ -1,4 +1,4 @@
-/* scan: looks for prepared branches in a resource, and asks the coordinator about those that should have been
+/* recovery: looks for prepared branches in a resource, and asks the coordinator about those that should have been
  * finished by now (docs/architecture.md, "Recovery").
  *
  * A scan reads one page at a time, so that memory does not grow with the number of branches in doubt. It reads
@@ -6,8 +6,8 @@
  * most of its work. While the agent is busy, pages are read only from time to time: with a hundred thousand
  * prepared branches, each listing costs the server some tenths of a second.
  */
-#ifndef ASSENT_SCAN_H
-#define ASSENT_SCAN_H
+#ifndef ASSENT_PARTICIPANT_AGENT_RECOVERY_H
+#define ASSENT_PARTICIPANT_AGENT_RECOVERY_H
 
 #include <stdbool.h>
 #include <stdint.h>

@@ -1,4 +1,4 @@
-/* statements_channel: accepts applications' connections, reads their requests, and passes each one to its
+/* server: accepts applications' connections, reads their requests, and passes each one to its
  * handler. See statements.h. */
 #include <stdlib.h>
 #include <string.h>

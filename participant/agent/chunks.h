@@ -1,4 +1,4 @@
-/* depot: holds large statements while their parts arrive, and large replies while clients fetch their parts
+/* chunks: holds large statements while their parts arrive, and large replies while clients fetch their parts
  * (wire_part.h). Pure: no I/O and no clock.
  *
  * Messages are kept apart from branches: a first statement has no branch yet, and a branch that only read may
@@ -7,8 +7,8 @@
  *
  * `owner` is the client's name, "" without encryption. A client sees only its own messages.
  */
-#ifndef ASSENT_DEPOT_H
-#define ASSENT_DEPOT_H
+#ifndef ASSENT_PARTICIPANT_AGENT_CHUNKS_H
+#define ASSENT_PARTICIPANT_AGENT_CHUNKS_H
 
 #include "libtx/shared/protocol/wire_part.h"
 #include "libtx/shared/util/memory.h"

@@ -1,5 +1,5 @@
-/* scan: see scan.h. */
-#include "participant/agent/scan.h"
+/* recovery: see recovery.h. */
+#include "participant/agent/recovery.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -9,7 +9,7 @@
 #include "libtx/shared/util/crash.h"
 #include "libtx/shared/util/log.h"
 #include "participant/agent/agent.h"
-#include "participant/agent/inquire.h"
+#include "participant/agent/inspect.h"
 
 enum {
     SCAN_PAGE = 8 * REPORT_LIMIT,

@@ -1,12 +1,11 @@
-/* clients: see clients.h. */
-#include "participant/agent/clients.h"
-
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
+/* auth: see auth.h. */
+#include "participant/agent/auth.h"
 
 /* Makes uthash leave hh.tbl NULL when memory runs out, instead of calling exit(). */
 #define HASH_NONFATAL_OOM 1
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
 #include <uthash.h>
 
 struct client_key {
@@ -88,4 +87,24 @@ const char *clients_name(const struct clients *c, const uint8_t key[KEY_SIZE])
 void clients_release(struct clients *c)
 {
     free_table(&c->table);
+}
+
+/* Writes the agent's audit lines about clients that were refused something. */
+
+enum { DENIALS_KEY = 8 /* characters of the key that a line shows */ };
+
+void denial_log(struct log_limiter *lines, uint64_t now_ms, const struct denial *what)
+{
+    char key[KEY_TEXT_SIZE] = "none", count[32] = "";
+
+    if (!log_limiter_allows(lines, now_ms))
+        return;
+    if (what->key != NULL)
+        key_format(what->key, key);
+    if (lines->left_out > 0)
+        snprintf(count, sizeof count, " left_out=%u", lines->left_out);
+    lines->left_out = 0;
+    log_line(LOG_AUDIT, "audit", "name=%s key=%.*s act=%s resource=%s outcome=denied%s error=\"%s\"",
+             what->name != NULL ? what->name : "unknown", DENIALS_KEY, key, what->act,
+             what->resource != NULL ? what->resource : "none", count, what->why);
 }

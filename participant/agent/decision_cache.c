@@ -1,5 +1,5 @@
-/* verdicts: see verdicts.h. */
-#include "participant/agent/verdicts.h"
+/* decision_cache: see decision_cache.h. */
+#include "participant/agent/decision_cache.h"
 
 #include <stdbool.h>
 #include <stdlib.h>

@@ -1,9 +1,9 @@
-/* meters: the counters behind the agent's metrics. They start at zero, and no decision depends on them. */
-#ifndef ASSENT_METERS_H
-#define ASSENT_METERS_H
+/* stats: the counters behind the agent's metrics. They start at zero, and no decision depends on them. */
+#ifndef ASSENT_PARTICIPANT_AGENT_STATS_H
+#define ASSENT_PARTICIPANT_AGENT_STATS_H
 
 #include "libtx/shared/util/histogram.h"
-#include "participant/agent/branches.h"
+#include "participant/agent/branch_table.h"
 
 enum resource_fault { FAULT_OF_CONNECTION, FAULT_OF_DEFINITION, FAULT_OF_PHASE_TWO, FAULT_KINDS };
 

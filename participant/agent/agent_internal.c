@@ -1,4 +1,4 @@
-/* agent_base: the functions that all parts of the agent use. They call none of those parts. See agent.h. */
+/* agent_internal: the functions that all parts of the agent use. They call none of those parts. See agent.h. */
 #include <string.h>
 
 #include "participant/agent/agent.h"
