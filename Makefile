@@ -22,7 +22,7 @@ tree = $(call obj,$(sort $(shell find $(1) -name '*.c')))
 DAEMON := $(call tree,libtx/shared/daemon)
 SHARED := $(filter-out $(DAEMON),$(call tree,libtx/shared))
 # A program that embeds a participant has the agent inside, without the drivers. A client needs no JSON.
-EMBED  := $(call tree,$(addprefix participant/,service agent) participant/rm/rm_report.c libtx/shared/util/json.c)
+EMBED  := $(call tree,$(addprefix participant/,service agent) participant/rm/report.c libtx/shared/util/json.c)
 BENCH  := $(call tree,libtx/txbench)
 CLIENT := $(filter-out $(DAEMON) $(EMBED) $(BENCH),$(call tree,libtx))
 LIBTX  := $(CLIENT) $(EMBED)

@@ -13,7 +13,7 @@
 #include "libtx/shared/util/log.h"
 #include "libtx/shared/util/memory.h"
 #include "participant/agent/agent.h"
-#include "participant/rm/rm_report.h"
+#include "participant/rm/report.h"
 
 struct trace {
     struct resource *resource;

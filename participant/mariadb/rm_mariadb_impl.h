@@ -46,7 +46,7 @@
 #include "libtx/shared/protocol/txid.h"
 #include "libtx/shared/util/buf.h"
 #include "participant/mariadb/rm_mariadb_settings.h"
-#include "participant/rm/rm_pool.h"
+#include "participant/rm/pool.h"
 
 enum {
     MARIA_RESULTS = 10,            /* most statements in one request */

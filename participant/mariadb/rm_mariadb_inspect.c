@@ -17,7 +17,7 @@
 #include "participant/mariadb/rm_mariadb_fresh.h"
 #include "participant/mariadb/rm_mariadb_impl.h"
 #include "participant/mariadb/rm_mariadb_point.h"
-#include "participant/rm/rm_report.h"
+#include "participant/rm/report.h"
 
 enum { INSPECT_BRANCHES = 256, INSPECT_NAMED = 10, INSPECT_LIST_SIZE = 2048, INSPECT_OLD_MS = 3600000 };
 

@@ -6,7 +6,7 @@
 
 #include "libtx/shared/util/utf8.h"
 #include "participant/mariadb/rm_mariadb_impl.h"
-#include "participant/rm/rm_report.h"
+#include "participant/rm/report.h"
 
 /* The statements of a position, and the columns of each. */
 enum { POSITION_SERVER, POSITION_FILTERS };

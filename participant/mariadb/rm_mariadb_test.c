@@ -10,7 +10,7 @@
 #include "libtx/shared/db/mariadb_server.h"
 #include "libtx/shared/util/memory.h"
 #include "participant/mariadb/rm_mariadb_impl.h"
-#include "participant/rm/rm_report.h"
+#include "participant/rm/report.h"
 
 enum test_statement {
     MARIA_TEST_IN_SERVER,

@@ -9,7 +9,7 @@
 #include "libtx/shared/util/memory.h"
 #include "participant/mariadb/rm_mariadb_fresh.h"
 #include "participant/mariadb/rm_mariadb_impl.h"
-#include "participant/rm/rm_waits.h"
+#include "participant/rm/report.h"
 
 struct maria_waits {
     struct maria_job job; /* must be first, because it is cast to this struct */

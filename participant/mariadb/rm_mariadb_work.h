@@ -17,7 +17,7 @@
 #define ASSENT_RM_MARIADB_WORK_H
 
 #include "participant/mariadb/rm_mariadb_impl.h"
-#include "participant/rm/rm_caller.h"
+#include "participant/rm/branch.h"
 
 struct maria_work {
     struct maria_job job; /* must be first, because it is cast to this struct */

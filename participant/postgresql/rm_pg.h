@@ -39,7 +39,7 @@
 #include "participant/postgresql/rm_pg_cache.h"
 #include "participant/postgresql/rm_pg_growth.h"
 #include "participant/postgresql/rm_pg_rights.h"
-#include "participant/rm/rm_pool.h"
+#include "participant/rm/pool.h"
 
 extern const struct rm_ops rm_pg_ops;
 

@@ -14,7 +14,7 @@
 #include "participant/postgresql/rm_pg.h"
 #include "participant/postgresql/rm_pg_decode.h"
 #include "participant/postgresql/rm_pg_point.h"
-#include "participant/rm/rm_report.h"
+#include "participant/rm/report.h"
 
 enum inspect_what { INSPECT_BRANCH, INSPECT_RESOURCE };
 

@@ -11,7 +11,7 @@
 
 #include "libtx/shared/db/pg_changed.h"
 #include "libtx/shared/util/memory.h"
-#include "participant/rm/rm_report.h"
+#include "participant/rm/report.h"
 
 struct pg_point {
     struct pg_job job; /* must be first, because it is cast to this struct */

@@ -11,7 +11,7 @@
 
 #include "libtx/shared/util/memory.h"
 #include "participant/postgresql/rm_pg.h"
-#include "participant/rm/rm_report.h"
+#include "participant/rm/report.h"
 
 enum { PG_TEST_MS = 6000, TEST_TEXT = 512 };
 

@@ -6,7 +6,7 @@
 #include "libtx/shared/db/pg_backend.h"
 #include "participant/postgresql/rm_pg.h"
 #include "participant/postgresql/rm_pg_decode.h"
-#include "participant/rm/rm_waits.h"
+#include "participant/rm/report.h"
 
 enum { RESULT_SERVER = 3, RESULT_WAITS };
 

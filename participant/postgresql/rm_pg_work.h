@@ -19,7 +19,7 @@
 #define ASSENT_RM_PG_WORK_H
 
 #include "participant/postgresql/rm_pg.h"
-#include "participant/rm/rm_caller.h"
+#include "participant/rm/branch.h"
 
 struct pg_work {
     struct pg_job job; /* must be first, because it is cast to this struct */

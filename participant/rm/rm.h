@@ -5,8 +5,8 @@
  * call, and never after rm_ops.close() has ended. Strings in an answer are borrowed for the duration of the
  * callback.
  */
-#ifndef ASSENT_RM_H
-#define ASSENT_RM_H
+#ifndef ASSENT_PARTICIPANT_RM_RM_H
+#define ASSENT_PARTICIPANT_RM_RM_H
 
 #include <stdbool.h>
 #include <stddef.h>

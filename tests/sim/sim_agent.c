@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "participant/agent/agent.h"
-#include "participant/rm/rm_waits.h"
+#include "participant/rm/report.h"
 #include "tests/sim/sim_fleet.h"
 #include "tests/sim/sim_lineage.h"
 #include "tests/sim/sim_rows.h"

@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "participant/rm/rm_waits.h"
+#include "participant/rm/report.h"
 #include "tests/sim/sim_deadlock.h"
 
 enum { LOCK_TIMEOUT_US = 1500000, HOLDERS_SIZE = 1024 };

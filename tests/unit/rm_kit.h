@@ -16,7 +16,7 @@
 
 #include <cmocka.h>
 
-#include "participant/rm/rm_pool.h"
+#include "participant/rm/pool.h"
 #include "tests/lib/db_mock.h"
 #include "tests/unit/rm_clock_kit.h"
 

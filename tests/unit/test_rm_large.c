@@ -3,7 +3,7 @@
 
 #include "libtx/shared/util/memory.h"
 #include "participant/postgresql/rm_pg.h"
-#include "participant/rm/rm_caller.h"
+#include "participant/rm/branch.h"
 #include "tests/unit/rm_kit.h"
 
 enum { MIB = 1 << 20 };

@@ -2,7 +2,7 @@
  * "+2" opens the second connection, "-2" closes it, "a@2" starts job a on it, and "a:…" drops the job. */
 #include <fcntl.h>
 
-#include "participant/rm/rm_pool.h"
+#include "participant/rm/pool.h"
 #include "tests/unit/rm_kit.h"
 
 struct noted_conn {

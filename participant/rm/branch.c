@@ -1,5 +1,5 @@
-/* rm_caller: see rm_caller.h. */
-#include "participant/rm/rm_caller.h"
+/* branch: see branch.h. */
+#include "participant/rm/branch.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -1,10 +1,10 @@
-/* rm_caller: the part of a struct rm_work that all database drivers share. It stores the agent's callbacks, and
+/* branch: the part of a struct rm_work that all database drivers share. It stores the agent's callbacks, and
  * collects the rows and the proof to pass to them.
  *
  * Each call is answered once. An answer that says that the work is over may free the work, and this struct with
  * it. */
-#ifndef ASSENT_RM_CALLER_H
-#define ASSENT_RM_CALLER_H
+#ifndef ASSENT_PARTICIPANT_RM_BRANCH_H
+#define ASSENT_PARTICIPANT_RM_BRANCH_H
 
 #include "libtx/shared/util/buf.h"
 #include "participant/rm/rm.h"

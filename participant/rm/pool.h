@@ -1,4 +1,4 @@
-/* rm_pool: the connections to one database, for any driver. The pool decides when to open and close them, and
+/* pool: the connections to one database, for any driver. The pool decides when to open and close them, and
  * which job gets which. The driver sends the requests and reads the results.
  *
  *   opening ─▶ idle ⇄ working ─▶ cleaning ─▶ idle
@@ -8,11 +8,45 @@
  * A resource is up while it has a usable connection. When the last one has broken and no new one can be opened,
  * the resource is down. Then waiting jobs are dropped, and the pool keeps trying to connect.
  */
-#ifndef ASSENT_RM_POOL_H
-#define ASSENT_RM_POOL_H
+#ifndef ASSENT_PARTICIPANT_RM_POOL_H
+#define ASSENT_PARTICIPANT_RM_POOL_H
+
+#include <stdbool.h>
+#include <stdint.h>
 
 #include "participant/rm/rm.h"
-#include "participant/rm/rm_queue.h"
+
+/* The jobs that wait for a connection to a database, and which is next. No I/O or clock. */
+
+enum { RM_WAITING_LIMIT = 4096 }; /* limit of branches that wait for a connection */
+
+/* A task that needs exclusive use of a connection. It is the first member of each driver's job struct. */
+struct rm_job {
+    struct rm_job *prev, *next;
+    const char *gid;      /* the branch's name if the job is a branch's work; otherwise NULL */
+    bool is_long_running; /* the job keeps its connection for long, so it must not take a reserved one */
+    bool first;           /* the job is urgent and short, so it goes ahead of other waiting jobs */
+    int code;             /* the error with which the job was rejected; 0: not rejected */
+    uint64_t queued_ms;   /* the loop time at which the job was queued */
+    uint64_t deadline_ms; /* the loop time at which the pool closes the job's connection; 0: never */
+    /* Called if the job loses its connection or cannot get one. `code` is one of:
+     *   TX_EUNKNOWN: the connection broke. Whatever was under way may or may not have happened.
+     *   TX_ETOOBIG: like TX_EUNKNOWN, but the agent closed the connection because it has no room for the rows.
+     *   TX_EUNREACHABLE, TX_EBUSY, TX_EROLLBACK (taken out of the queue): nothing had begun. */
+    void (*dropped)(struct rm_job *job, int code, const char *text);
+};
+
+struct rm_queue {
+    struct rm_job *waiting;     /* jobs that keep their connection for long (`is_long_running`) */
+    struct rm_job *finishing;   /* short jobs, which may use a reserved connection */
+    struct rm_job *last_urgent; /* the last job in `finishing` that has `first` set; NULL: none */
+    struct rm_job *rejected;
+    unsigned n_waiting, n_finishing;
+    bool works_turn; /* the next free connection goes to a job in `waiting`, not one in `finishing` */
+};
+
+/* Removes a job, which must be in `waiting` or at the head of `finishing`. */
+void rm_queue_remove(struct rm_queue *q, struct rm_job *job);
 
 enum {
     RM_RESERVED = 2, /* connections kept for finishing branches; applications' statements cannot use them */
@@ -137,8 +171,6 @@ bool rm_socket_watch(struct rm_conn *c, int fd, int events, uv_poll_cb ready);
 /* Must be called before each step of connecting. The library may close the socket and open another one with the
  * same number, and the loop would not notice that. */
 void rm_socket_pause(struct rm_conn *c);
-/* Stops watching. The socket itself belongs to the library. */
-void rm_socket_release(struct rm_conn *c);
 
 /* host names: rm_resolve.c */
 

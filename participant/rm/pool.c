@@ -1,13 +1,164 @@
-/* rm_pool: see rm_pool.h. Queued jobs start in pool_turn(), which runs on a timer of 0 ms, and so never from
+/* pool: see rm_pool.h. Queued jobs start in pool_turn(), which runs on a timer of 0 ms, and so never from
  * inside a call. */
-#include "participant/rm/rm_pool.h"
+#include "participant/rm/pool.h"
 
+#include <arpa/inet.h>
+#include <fcntl.h>
+#include <netdb.h>
+#include <stddef.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <utlist.h>
 
+#include "libtx/shared/util/err.h"
 #include "libtx/shared/util/memory.h"
+
+/* The jobs that wait for a connection to a database, and which is next. */
+
+static void queue_add_rejected(struct rm_queue *q, struct rm_job *job, int code)
+{
+    job->code = code;
+    DL_APPEND(q->rejected, job);
+}
+
+/* Queues a short job. Jobs with `first` set go ahead of the others, in the order of their arrival. */
+static void queue_add_finishing(struct rm_queue *q, struct rm_job *job)
+{
+    q->n_finishing++;
+    if (!job->first) {
+        DL_APPEND(q->finishing, job);
+        return;
+    }
+    if (q->last_urgent == NULL)
+        DL_PREPEND(q->finishing, job);
+    else
+        DL_APPEND_ELEM(q->finishing, q->last_urgent, job);
+    q->last_urgent = job;
+}
+
+/* Queues the job. Rejects a branch's job with TX_EBUSY if RM_WAITING_LIMIT of them wait already. */
+static void rm_queue_add(struct rm_queue *q, struct rm_job *job)
+{
+    if (!job->is_long_running) {
+        queue_add_finishing(q, job);
+    } else if (q->n_waiting == RM_WAITING_LIMIT) {
+        queue_add_rejected(q, job, TX_EBUSY);
+    } else {
+        DL_APPEND(q->waiting, job);
+        q->n_waiting++;
+    }
+}
+
+/* Returns the next job without removing it, or NULL. Skips jobs that keep their connection for long, unless
+ * `may_hold` is set.
+ *
+ * `waiting` and `finishing` take turns, so that recovery and applications cannot starve each other. */
+static struct rm_job *rm_queue_next(const struct rm_queue *q, bool may_hold)
+{
+    struct rm_job *work = may_hold ? q->waiting : NULL;
+
+    return q->finishing == NULL || (work != NULL && q->works_turn) ? work : q->finishing;
+}
+
+void rm_queue_remove(struct rm_queue *q, struct rm_job *job)
+{
+    if (job->is_long_running) {
+        DL_DELETE(q->waiting, job);
+        q->n_waiting--;
+        return;
+    }
+    DL_DELETE(q->finishing, job);
+    q->n_finishing--;
+    if (q->last_urgent == job)
+        q->last_urgent = NULL;
+}
+
+/* Like rm_queue_remove(), but also appends the job to `rejected`. */
+static void rm_queue_reject(struct rm_queue *q, struct rm_job *job, int code)
+{
+    rm_queue_remove(q, job);
+    queue_add_rejected(q, job, code);
+}
+
+static void rm_queue_reject_all(struct rm_queue *q, int code)
+{
+    while (q->finishing != NULL)
+        rm_queue_reject(q, q->finishing, code);
+    while (q->waiting != NULL)
+        rm_queue_reject(q, q->waiting, code);
+}
+
+/* Takes out the first rejected job. NULL: there is none. */
+static struct rm_job *rm_queue_take_rejected(struct rm_queue *q)
+{
+    struct rm_job *job = q->rejected;
+
+    if (job != NULL)
+        DL_DELETE(q->rejected, job);
+    return job;
+}
+
+/* Watches the socket of a database's client library on the loop. */
+
+static void socket_released(uv_handle_t *handle)
+{
+    struct rm_pool *p = handle->data;
+
+    free(handle);
+    p->open_handles--;
+}
+
+/* Stops watching. The socket itself belongs to the library. */
+static void rm_socket_release(struct rm_conn *c)
+{
+    if (c->poll == NULL)
+        return;
+    c->poll->data = c->pool;
+    uv_close((uv_handle_t *)c->poll, socket_released);
+    c->poll = NULL;
+    c->events = 0;
+}
+
+static bool socket_adopt(struct rm_conn *c, int fd)
+{
+    uv_poll_t *poll = malloc(sizeof *poll);
+
+    if (poll == NULL || uv_poll_init(c->pool->options.loop, poll, fd) != 0) {
+        free(poll);
+        return false;
+    }
+    /* A child process must not inherit the socket. It would stay open after the library has closed it, and the
+     * loop would get its events forever. */
+    fcntl(fd, F_SETFD, FD_CLOEXEC);
+    c->pool->open_handles++;
+    poll->data = c;
+    c->poll = poll;
+    c->fd = fd;
+    return true;
+}
+
+bool rm_socket_watch(struct rm_conn *c, int fd, int events, uv_poll_cb ready)
+{
+    if (fd < 0)
+        return false;
+    if (c->fd != fd)
+        rm_socket_release(c);
+    if (c->poll == NULL && !socket_adopt(c, fd))
+        return false;
+    if (c->events == events)
+        return true;
+    c->events = events;
+    return uv_poll_start(c->poll, events, ready) == 0;
+}
+
+void rm_socket_pause(struct rm_conn *c)
+{
+    uv_poll_stop(c->poll);
+    c->events = 0;
+}
+
+/* @MAIN PART */
 
 enum { POOL_TIMERS = 2 };
 
@@ -356,4 +507,88 @@ void rm_pool_close(struct rm_pool *p, void (*closed)(void *arg), void *arg)
     pool_drop_rejected(p);
     uv_timer_stop(&p->kick);
     uv_timer_start(&p->tick, pool_wait_closed, 0, 10);
+}
+
+/* Looks up a server's host name in the loop's threads, because the client libraries would block;
+ * see rm_pool.h. All connections of a pool share one look-up, so a name that hangs holds only one thread. */
+
+struct rm_name_query {
+    uv_getaddrinfo_t request; /* must be first, because it is cast to this struct */
+    struct rm_pool *pool;
+    rm_resolve_cb done;
+    char host[];
+};
+
+static bool resolve_is_numeric(const char *host)
+{
+    struct in6_addr any;
+
+    return inet_pton(AF_INET, host, &any) == 1 || inet_pton(AF_INET6, host, &any) == 1;
+}
+
+static struct rm_conn *resolve_first_waiter(const struct rm_name_query *q)
+{
+    struct rm_conn *c = q->pool->conns;
+
+    while (c != NULL && c->query != q)
+        c = c->next;
+    return c;
+}
+
+static void resolve_answer(const struct rm_name_query *q, const struct addrinfo *found)
+{
+    struct rm_addresses a = {.host = q->host};
+
+    for (; found != NULL && a.n < RM_ADDRESS_LIMIT; found = found->ai_next) {
+        if (getnameinfo(found->ai_addr, found->ai_addrlen, a.numeric[a.n], sizeof *a.numeric, NULL, 0,
+                        NI_NUMERICHOST) == 0)
+            a.n++;
+    }
+    /* A callback may close connections, so each search starts at the head of the list. */
+    for (struct rm_conn *c; (c = resolve_first_waiter(q)) != NULL;) {
+        c->query = NULL;
+        if (a.n == 0)
+            rm_conn_lost(c, "its host name cannot be resolved");
+        else
+            q->done(c, &a);
+    }
+}
+
+static void resolve_ended(uv_getaddrinfo_t *request, int status, struct addrinfo *found)
+{
+    struct rm_name_query *q = (struct rm_name_query *)request;
+
+    q->pool->open_handles--;
+    q->pool->query = NULL;
+    resolve_answer(q, status == 0 ? found : NULL);
+    uv_freeaddrinfo(found);
+    free(q);
+}
+
+static struct rm_name_query *resolve_start(struct rm_pool *p, const char *host, rm_resolve_cb done)
+{
+    const struct addrinfo hints = {.ai_socktype = SOCK_STREAM};
+    struct rm_name_query *q = calloc(1, sizeof *q + strlen(host) + 1);
+
+    if (q == NULL)
+        return NULL;
+    q->pool = p;
+    q->done = done;
+    strcpy(q->host, host);
+    if (uv_getaddrinfo(p->options.loop, &q->request, resolve_ended, host, NULL, &hints) != 0) {
+        free(q);
+        return NULL;
+    }
+    p->open_handles++;
+    return q;
+}
+
+bool rm_resolve(struct rm_conn *c, const char *host, rm_resolve_cb done)
+{
+    if (host == NULL || resolve_is_numeric(host))
+        return false;
+    if (c->pool->query == NULL)
+        c->pool->query = resolve_start(c->pool, host, done);
+    c->query = c->pool->query;
+    return c->query != NULL;
 }

@@ -1,0 +1,62 @@
+/* report: builds the JSON answers of rm_ops.diagnose() and rm_ops.test(), which have the same form for every
+ * database. If memory runs out, entries are missing. */
+#ifndef ASSENT_PARTICIPANT_RM_REPORT_H
+#define ASSENT_PARTICIPANT_RM_REPORT_H
+
+#include <cjson/cJSON.h>
+
+#include "participant/rm/rm.h"
+
+/* Calls `done` with the answer and frees it. If `answer` is NULL, calls it with the error. */
+void rm_report_send(cJSON *answer, const char *error, rm_json_cb done, void *arg);
+
+/* Helpers for rm_ops.diagnose() */
+
+/* Adds a finding. `level` is "ok", "warning" or "error"; `remedy` may be NULL. */
+void rm_report_finding(cJSON *answer, const char *level, const char *check, const char *text,
+                       const char *remedy);
+void rm_report_unreachable(cJSON *answer, const char *why);
+/* Adds the finding about old branches. `gids` lists the branches that have been prepared for more than an hour,
+ * and may be empty. `cleanup` is the database's name for removing old row versions. */
+void rm_report_old_branches(cJSON *answer, const char *gids, const char *cleanup);
+/* Adds the finding about other groups' branches. `gids` lists the branches of other coordinator groups, and may
+ * be empty. `by_hand` is rm_ops.by_hand. */
+void rm_report_orphans(cJSON *answer, const char *gids, const char *by_hand);
+
+/* Helpers for rm_ops.test() */
+
+/* Adds a check. It has passed if `remedy` is NULL. */
+void rm_report_check(cJSON *answer, const char *check, const char *text, const char *remedy);
+
+/* Advice for the operator: `remedy` applies to any error message that contains `part`. */
+struct rm_remedy {
+    const char *part, *remedy;
+};
+/* Adds a failed connection check with the first remedy that matches `why`. The last `part` must be "". */
+void rm_report_no_connection(cJSON *answer, const char *why, const struct rm_remedy *remedies);
+
+/* Builds the answer of rm_ops.waits(), which says who waits for whose locks:
+ *
+ *   {"server": "…",                                 the same for all resources that share sessions
+ *    "stamps": [{"backend": n, "stamp": n}, …],     optional; backend 0 stands for all sessions
+ *    "branches": [{"backend": n, "gid": "…", "stamp": n}, …],   the agent's own sessions that have a branch
+ *    "waits": [{"backend": n, "statement": n, "query": "…", "holders": "…"}, …]}
+ *
+ * `backend` is the server's number for a session. `statement` stays the same during one wait. `holders` lists
+ * the lock holders, separated by spaces: backends, and gids of prepared branches that have no session. A
+ * stamp tells sessions with the same number apart (struct wire_stamp); if it is 0 or missing, it is unknown. */
+
+/* These limits are strings, so that they can be pasted into SQL. */
+#define RM_WAITS_LIMIT "512"  /* most waiting sessions in a report */
+#define RM_HOLDERS_LIMIT "64" /* most lock holders reported for one waiting session */
+#define RM_QUERY_LIMIT "200"  /* most characters reported of a statement */
+
+enum { RM_WAIT_BACKEND, RM_WAIT_STATEMENT, RM_WAIT_QUERY, RM_WAIT_HOLDERS, RM_WAIT_COLUMNS };
+
+cJSON *rm_waits_new(const char *server);
+void rm_waits_add_stamp(cJSON *answer, uint64_t backend, uint64_t stamp);
+void rm_waits_add_branch(cJSON *answer, uint64_t backend, uint64_t stamp, const char *gid);
+/* Adds one waiting session to the report. No column of `row` may be NULL. The query may contain any bytes. */
+void rm_waits_add(cJSON *answer, const char *const row[RM_WAIT_COLUMNS]);
+
+#endif
