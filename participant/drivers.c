@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "participant/mariadb/rm_mariadb.h"
-#include "participant/postgresql/rm_pg.h"
+#include "participant/postgresql/driver.h"
 
 static const struct rm_ops *const rm_table[] = {
     &rm_pg_ops,

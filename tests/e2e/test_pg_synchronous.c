@@ -8,7 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "participant/postgresql/rm_pg.h"
+#include "participant/postgresql/driver.h"
 #include "tests/lib/kit.h"
 
 enum { COMMIT_MS = 3000 };

@@ -2,14 +2,14 @@
  * branch together with its last statement, the votes of branches without an xid, and statements that end the
  * transaction unexpectedly. No known statement gets past the check of its text, so these tests turn that check
  * off. */
-#include "participant/postgresql/rm_pg.h"
+#include "participant/postgresql/driver.h"
 
 enum pg_statement rm_pg_statement_read(const char *sql);
 #define rm_pg_statement rm_pg_statement_read
-#include "participant/postgresql/rm_pg_statement.c"
+#include "participant/postgresql/exec.c"
 #undef rm_pg_statement
 
-#include "participant/postgresql/rm_pg_work.h"
+#include "participant/postgresql/exec.h"
 #include "tests/lib/kit.h"
 
 enum { TURNS_MS = 30000, CONNECTIONS = 4, SLOTS = 4 };

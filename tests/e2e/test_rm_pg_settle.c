@@ -10,7 +10,7 @@
 #include <linux/ptrace.h>
 
 #include "libtx/shared/db/pg_backend.h"
-#include "participant/postgresql/rm_pg.h"
+#include "participant/postgresql/driver.h"
 #include "tests/lib/kit.h"
 
 enum { TURNS_MS = 30000, ASKED = 3, ACCOUNTS = 100 };

@@ -9,7 +9,7 @@
 
 #include <cmocka.h>
 
-#include "participant/postgresql/rm_pg_growth.h"
+#include "participant/postgresql/pool_size.h"
 
 enum { TURN_MS = 10, MOST = 32 };
 

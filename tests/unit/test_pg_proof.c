@@ -14,7 +14,7 @@
 #include "libtx/postgresql/pg_system.h"
 #include "libtx/shared/db/pg_backend.h"
 #include "libtx/shared/db/pg_xact.h"
-#include "participant/postgresql/rm_pg.h"
+#include "participant/postgresql/driver.h"
 
 static void same(const struct pg_proof *a, const struct pg_proof *b)
 {

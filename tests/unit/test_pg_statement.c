@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "participant/postgresql/rm_pg.h"
+#include "participant/postgresql/driver.h"
 
 static void assert_all(const char *const *sql, size_t n, enum pg_statement want)
 {

@@ -2,7 +2,7 @@
 #include <malloc.h>
 
 #include "libtx/shared/util/memory.h"
-#include "participant/postgresql/rm_pg.h"
+#include "participant/postgresql/driver.h"
 #include "participant/rm/branch.h"
 #include "tests/unit/rm_kit.h"
 

@@ -7,7 +7,7 @@
 
 #include <cmocka.h>
 
-#include "participant/postgresql/rm_pg_cache.h"
+#include "participant/postgresql/pipeline.h"
 
 static struct pg_cache cache;
 static char name[PG_CACHE_NAME_SIZE];

@@ -2,7 +2,7 @@
  * Tests of finishing a prepared branch in PostgreSQL: for each answer of the server, what the driver sends next
  * and what it reports.
  */
-#include "participant/postgresql/rm_pg.h"
+#include "participant/postgresql/driver.h"
 #include "tests/unit/rm_kit.h"
 
 #define HERE "xid=7 sys=71 tli=1 lsn=0/100"

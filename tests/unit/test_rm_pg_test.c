@@ -1,5 +1,5 @@
 /* Tests of the checks that run when an operator tests a PostgreSQL resource. */
-#include "participant/postgresql/rm_pg.h"
+#include "participant/postgresql/driver.h"
 #include "tests/unit/rm_inspect_kit.h"
 
 /*

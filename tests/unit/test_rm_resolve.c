@@ -1,7 +1,7 @@
 /* Tests of how both database drivers reach a server over TCP. The test answers the look-ups of names itself. */
 #include <netinet/tcp.h>
 
-#include "participant/postgresql/rm_pg.h"
+#include "participant/postgresql/driver.h"
 #include "tests/unit/rm_kit.h"
 
 static const struct kit_kind *const kinds[] = {&kit_pg, &kit_mariadb};

@@ -1,5 +1,5 @@
-/* rm_pg_decode: see rm_pg_decode.h. */
-#include "participant/postgresql/rm_pg_decode.h"
+/* encoding: see encoding.h. */
+#include "participant/postgresql/encoding.h"
 
 #include <iconv.h>
 #include <stdbool.h>

@@ -1,4 +1,4 @@
-/* rm_pg_standby: finds out whether the synchronous standby has what the server has done; see rm_pg.h.
+/* standby: finds out whether the synchronous standby has what the server has done; see rm_pg.h.
  *
  * Normally PREPARE and COMMIT PREPARED answer only when the standby has them, too. But on a cancel, on a
  * timeout or at a restart the server stops waiting early. Then it answers with success and a warning, or not at
@@ -21,7 +21,7 @@
 #include <string.h>
 #include <sys/random.h>
 
-#include "participant/postgresql/rm_pg.h"
+#include "participant/postgresql/driver.h"
 
 #define STANDBY_WAIT                                                   \
     "SELECT pg_catalog.set_config('synchronous_commit', '%s', false)," \

@@ -1,4 +1,4 @@
-/* rm_pg_test: tests a PostgreSQL resource for the operator; see rm_pg.h.
+/* check: tests a PostgreSQL resource for the operator; see rm_pg.h.
  *
  * It opens a new connection with the resource's settings, and goes through everything that a branch needs:
  * rights, slots, the history of timelines, and an empty transaction that is prepared and rolled back. It runs
@@ -10,7 +10,7 @@
 #include <string.h>
 
 #include "libtx/shared/util/memory.h"
-#include "participant/postgresql/rm_pg.h"
+#include "participant/postgresql/driver.h"
 #include "participant/rm/report.h"
 
 enum { PG_TEST_MS = 6000, TEST_TEXT = 512 };

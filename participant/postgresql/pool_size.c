@@ -1,5 +1,5 @@
-/* rm_pg_growth: see rm_pg_growth.h. */
-#include "participant/postgresql/rm_pg_growth.h"
+/* pool_size: see pool_size.h. */
+#include "participant/postgresql/pool_size.h"
 
 #include <stdbool.h>
 

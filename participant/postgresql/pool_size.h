@@ -1,4 +1,4 @@
-/* rm_pg_growth: decides how many connections to open, so that a PostgreSQL server finishes prepared branches as
+/* pool_size: decides how many connections to open, so that a PostgreSQL server finishes prepared branches as
  * fast as possible. No I/O or clock.
  *
  * Several commits share a forced write. So on a slow disk each additional connection makes recovery faster, up
@@ -7,8 +7,8 @@
  * slower: with 100,000 prepared transactions it takes up to a second, during which the server finishes no
  * branch. So after the first few, connections are opened one at a time, and only if the previous one raised the
  * rate enough. */
-#ifndef ASSENT_RM_PG_GROWTH_H
-#define ASSENT_RM_PG_GROWTH_H
+#ifndef ASSENT_PARTICIPANT_POSTGRESQL_POOL_SIZE_H
+#define ASSENT_PARTICIPANT_POSTGRESQL_POOL_SIZE_H
 
 #include <stdint.h>
 

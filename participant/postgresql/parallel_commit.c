@@ -1,4 +1,4 @@
-/* rm_pg_settle: establishes for good whether a branch of a staged transaction is prepared; see rm_pg.h and
+/* parallel_commit: establishes for good whether a branch of a staged transaction is prepared; see rm_pg.h and
  * pg_backend.h.
  *
  * If the branch is prepared, there is nothing more to do. If it isn't, and the application's session is in no
@@ -30,7 +30,7 @@
 #include "libtx/shared/db/pg_backend.h"
 #include "libtx/shared/util/log.h"
 #include "libtx/shared/util/memory.h"
-#include "participant/postgresql/rm_pg.h"
+#include "participant/postgresql/driver.h"
 
 /* How long each round waits after signalling the session. A busy session is usually gone after the first pause.
  * The pauses are short, so that a stuck session cannot occupy the agent's connection for long. */

@@ -1,4 +1,4 @@
-/* rm_pg_position: whether the server has the commits that were finished in the resource; see rm_pg.h.
+/* lineage: whether the server has the commits that were finished in the resource; see rm_pg.h.
  *
  * A position is "SYSTEM TIMELINE PROOF": a server, and the vote's proof of a committed branch. It does not use
  * the end of the server's log, because a synchronous standby may lack that without lacking a commit. */
@@ -8,7 +8,7 @@
 #include <string.h>
 
 #include "libtx/shared/util/memory.h"
-#include "participant/postgresql/rm_pg.h"
+#include "participant/postgresql/driver.h"
 
 enum position_result { RESULT_OLD, RESULT_WITNESS, RESULT_LSN, RESULT_HISTORY, POSITION_RESULTS };
 

@@ -1,4 +1,4 @@
-/* rm_pg_inspect: answers the operator's questions about PostgreSQL: one prepared branch with its locks and the
+/* inspect: answers the operator's questions about PostgreSQL: one prepared branch with its locks and the
  * sessions that wait for them, and what is right and wrong with the resource; see rm_pg.h.
  *
  * The server itself writes the JSON for a branch. The locks of a prepared transaction have no pid, so the query
@@ -6,14 +6,17 @@
  * server.) Locks that somebody waits for come first. The list leaves out read locks on catalogs, whose oids are
  * below 16384, unless somebody waits for one. Assent's own queries in the branch take such locks.
  */
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "libtx/shared/db/identity.h"
+#include "libtx/shared/db/pg_backend.h"
 #include "libtx/shared/util/memory.h"
-#include "participant/postgresql/rm_pg.h"
-#include "participant/postgresql/rm_pg_decode.h"
-#include "participant/postgresql/rm_pg_point.h"
+#include "participant/postgresql/driver.h"
+#include "participant/postgresql/encoding.h"
+#include "participant/postgresql/restore_point.h"
 #include "participant/rm/report.h"
 
 enum inspect_what { INSPECT_BRANCH, INSPECT_RESOURCE };
@@ -286,4 +289,288 @@ void rm_pg_inspect(struct rm *rm, const char *gid, rm_json_cb done, void *arg)
 void rm_pg_diagnose(struct rm *rm, const char *prefix, rm_json_cb done, void *arg)
 {
     inspect_submit(pg_rm_of(rm), INSPECT_RESOURCE, prefix, done, arg);
+}
+
+/* Lists the branches that are prepared in a PostgreSQL database. */
+
+struct pg_list {
+    struct pg_job job; /* must be first, because it is cast to this struct */
+    rm_list_cb done;
+    void *arg;
+    unsigned limit;
+    char prefix[GID_SIZE], after[GID_SIZE];
+};
+
+static void list_dropped(struct rm_job *job, int code, const char *text)
+{
+    struct pg_list *l = (struct pg_list *)job;
+
+    const struct rm_list unknown = {.n = -1};
+
+    (void)code;
+    (void)text;
+    l->done(l->arg, &unknown);
+    free(l);
+}
+
+/* Queries pg_prepared_xacts. It omits the empty branches that agents prepare in order to wait for a standby,
+ * because those need no recovery.
+ *
+ * The view also has the gids of other databases, in their encodings. starts_with() fails if they are invalid in
+ * this one, but LIKE compares a prefix as bytes. OFFSET 0 makes the server drop them before it escapes gids. */
+static void list_start(struct pg_job *job, struct pg_conn *c)
+{
+    struct pg_list *l = (struct pg_list *)job;
+    char limit[16], young[16], wait[2 * GID_SIZE];
+    const char *values[] = {l->prefix, l->after, limit, young, wait};
+    const struct rm_statement s = {
+        "SELECT gid, age, transaction,"
+        " (SELECT pg_catalog.pg_snapshot_xmax(pg_catalog.pg_current_snapshot())),"
+        " pg_catalog.count(*) OVER (),"
+        " pg_catalog.count(*) FILTER (WHERE age OPERATOR(pg_catalog.>=) $4::bigint) OVER (),"
+        " pg_catalog.max(age) OVER ()"
+        " FROM (SELECT " PG_ESCAPED_GID " AS gid, transaction,"
+        "   greatest(0, extract(epoch FROM pg_catalog.clock_timestamp()"
+        "   OPERATOR(pg_catalog.-) prepared) OPERATOR(pg_catalog.*) 1000)::bigint AS age"
+        "  FROM pg_catalog.pg_prepared_xacts"
+        "  WHERE database OPERATOR(pg_catalog.=) pg_catalog.current_database()"
+        "   AND gid OPERATOR(pg_catalog.~~) pg_catalog.textcat($1, '%')"
+        "   AND NOT (gid OPERATOR(pg_catalog.~~) pg_catalog.textcat($5, '%')"
+        "    AND prepared OPERATOR(pg_catalog.>)"
+        "    (pg_catalog.clock_timestamp() OPERATOR(pg_catalog.-) '1 minute'::interval)) OFFSET 0) p"
+        " WHERE gid COLLATE pg_catalog.\"C\" OPERATOR(pg_catalog.>) $2"
+        " ORDER BY gid COLLATE pg_catalog.\"C\" LIMIT $3::int",
+        5, values, false, NULL};
+
+    snprintf(young, sizeof young, "%d", RM_YOUNG_MS);
+    snprintf(limit, sizeof limit, "%u", l->limit);
+    snprintf(wait, sizeof wait, "%s" PG_WAIT_NAME, l->prefix, TXID_TRIAL);
+    rm_pg_send_statement(c, &s);
+}
+
+static void list_replied(struct pg_job *job, struct pg_conn *c, const struct pg_reply *reply)
+{
+    struct pg_list *l = (struct pg_list *)job;
+    const PGresult *r = rm_pg_result(reply, 0);
+    bool good = PQresultStatus(r) == PGRES_TUPLES_OK;
+    int n = good ? PQntuples(r) : 0;
+    struct rm_found *found = calloc((size_t)n + 1, sizeof *found);
+    char(*proofs)[PROOF_LIMIT + 1] = calloc((size_t)n + 1, sizeof *proofs);
+    struct rm_list list = {.found = found, .n = good && found != NULL && proofs != NULL ? n : -1};
+
+    if (n > 0) {
+        list.total = (uint32_t)strtoul(PQgetvalue(r, 0, 4), NULL, 10);
+        list.in_doubt = (uint32_t)strtoul(PQgetvalue(r, 0, 5), NULL, 10);
+        list.oldest_ms = strtoull(PQgetvalue(r, 0, 6), NULL, 10);
+    }
+    for (int i = 0; i < list.n; i++) {
+        rm_pg_proof_of_prepared(c, PQgetvalue(r, i, 2), PQgetvalue(r, i, 3), proofs[i]);
+        found[i].gid = PQgetvalue(r, i, 0);
+        found[i].age_ms = strtoull(PQgetvalue(r, i, 1), NULL, 10);
+        found[i].proof = proofs[i];
+    }
+    rm_pg_conn_release(c, true);
+    l->done(l->arg, &list);
+    free(found);
+    free(proofs);
+    free(l);
+}
+
+void rm_pg_list(struct rm *rm, const char *prefix, const char *after, unsigned limit, rm_list_cb done,
+                void *arg)
+{
+    struct pg_list *l = memory_require(1, sizeof *l, "a list");
+
+    l->done = done;
+    l->arg = arg;
+    l->limit = limit;
+    l->job.base.first = true;
+    l->job.start = list_start;
+    l->job.replied = list_replied;
+    l->job.base.dropped = list_dropped;
+    snprintf(l->prefix, sizeof l->prefix, "%s", prefix);
+    snprintf(pg_rm_of(rm)->prefix, sizeof pg_rm_of(rm)->prefix, "%s", prefix);
+    snprintf(l->after, sizeof l->after, "%s", after);
+    rm_pool_submit(&pg_rm_of(rm)->pool, &l->job.base);
+}
+
+/* Reports a database's identity, its current xid, and its use of max_prepared_transactions; see
+ * rm_pg.h. */
+
+static bool pg_identify_answer(const struct pg_conn *c, const struct pg_reply *reply, rm_text_cb done,
+                               void *arg)
+{
+    const PGresult *r = rm_pg_result(reply, 0);
+    char text[TEXT_LIMIT + 1];
+
+    if (rm_pg_value(r, 1) == NULL)
+        return false;
+    identity_format_pg(c->system, rm_pg_value(r, 0), rm_pg_value(r, 1), text);
+    done(arg, text, NULL);
+    return true;
+}
+
+void rm_pg_identify(struct rm *rm, rm_text_cb done, void *arg)
+{
+    static const struct pg_question question = {"SELECT " PG_DATABASE_NUMBER ", pg_catalog.current_database()",
+                                                pg_identify_answer};
+
+    rm_pg_ask(rm, &question, done, arg);
+}
+
+static bool pg_slots_answer(const struct pg_conn *c, const struct pg_reply *reply, rm_text_cb done, void *arg)
+{
+    const PGresult *r = rm_pg_result(reply, 0);
+    char text[TEXT_LIMIT + 1];
+
+    (void)c;
+    if (rm_pg_value(r, 1) == NULL)
+        return false;
+    snprintf(text, sizeof text, "%s %s", rm_pg_text(r, 0), rm_pg_text(r, 1));
+    done(arg, text, NULL);
+    return true;
+}
+
+void rm_pg_slots(struct rm *rm, rm_text_cb done, void *arg)
+{
+    static const struct pg_question question = {
+        "SELECT pg_catalog.count(*), pg_catalog.current_setting('max_prepared_transactions')"
+        " FROM pg_catalog.pg_prepared_xacts",
+        pg_slots_answer};
+
+    rm_pg_ask(rm, &question, done, arg);
+}
+
+static bool pg_moment_answer(const struct pg_conn *c, const struct pg_reply *reply, rm_text_cb done, void *arg)
+{
+    const PGresult *r = rm_pg_result(reply, 0);
+    char text[TEXT_LIMIT + 1];
+
+    if (rm_pg_value(r, 0) == NULL)
+        return false;
+    rm_pg_proof_of_vote(c, r, text);
+    done(arg, text, NULL);
+    return true;
+}
+
+/* The query uses up one xid, and changes nothing else on the server. */
+void rm_pg_moment(struct rm *rm, rm_text_cb done, void *arg)
+{
+    static const struct pg_question question = {"SELECT " PG_PROOF_COLUMNS, pg_moment_answer};
+
+    rm_pg_ask(rm, &question, done, arg);
+}
+
+/* Says which sessions of a PostgreSQL database wait for which. Any role may run
+ * the query. Only the statements' texts need pg_read_all_stats. */
+
+enum { RESULT_SERVER = 3, RESULT_WAITS };
+
+/* pg_blocking_pids() returns 0 for every prepared transaction. So the query finds those itself: they hold the
+ * same lock in a conflicting mode (PostgreSQL 15 manual, "Conflicting Lock Modes").
+ *
+ * Reading pg_locks stops the lock manager and copies every lock, so the query does it only if a session waits.
+ * Without pg_read_all_stats it cannot see that (backend_type is null), and reads anyway. It omits lock types
+ * that are held only briefly: two samples can show such a wait although the statement makes progress.
+ *
+ * A parallel worker waits under its own pid, so the query joins its waits with those of its session.
+ * pg_blocking_pids() does the same for holders. But a worker's locks end with the statement, so a session with
+ * workers counts as a holder only if it has the lock itself, or waits too.
+ *
+ * A row without holders gives a session's stamp. */
+static const char pg_waits_sql[] = PG_OWN_NAMES PG_STORED_BYTES
+    "SET LOCAL jit = off;"
+    " SELECT extract(epoch FROM pg_postmaster_start_time());"
+    " WITH modes(mode, mask, conflicts) AS (VALUES ('AccessShareLock', 1, 128), ('RowShareLock', 2, 192),"
+    "   ('RowExclusiveLock', 4, 240), ('ShareUpdateExclusiveLock', 8, 248), ('ShareLock', 16, 236),"
+    "   ('ShareRowExclusiveLock', 32, 252), ('ExclusiveLock', 64, 254), ('AccessExclusiveLock', 128, 255)),"
+    " activity AS MATERIALIZED (SELECT pid, coalesce(leader_pid, pid) AS session, wait_event_type,"
+    "   backend_type, backend_start, xact_start, query_start, query"
+    "   FROM pg_stat_activity WHERE datname = current_database()),"
+    " parallel AS MATERIALIZED (SELECT session AS pid FROM activity WHERE session <> pid),"
+    " locks AS MATERIALIZED (SELECT pid, granted, virtualtransaction, transactionid, mask, conflicts,"
+    "   (locktype, database, relation, page, tuple, virtualxid, transactionid, classid, objid, objsubid)::text"
+    "   AS tag FROM pg_locks JOIN modes USING (mode)"
+    "   WHERE (pid IS NULL OR NOT granted OR pid IN (TABLE parallel))"
+    "   AND locktype NOT IN ('extend', 'page', 'frozenid', 'spectoken')"
+    "   AND EXISTS (SELECT FROM activity WHERE wait_event_type = 'Lock' OR backend_type IS NULL)),"
+    " held AS MATERIALIZED (SELECT p.gid, l.tag, l.mask FROM pg_prepared_xacts p"
+    "   JOIN locks x ON x.transactionid = p.transaction AND x.granted"
+    "   JOIN locks l ON l.virtualtransaction = x.virtualtransaction AND l.granted"
+    "   WHERE p.gid ~ '^" GID_PREFIX "[0-9a-f-]+$'),"
+    " wanted AS MATERIALIZED (SELECT session, pid, virtualtransaction, tag, conflicts, xact_start"
+    "   FROM locks JOIN activity USING (pid) WHERE NOT granted),"
+    " waits AS MATERIALIZED (SELECT w.*,"
+    "   ARRAY(SELECT gid FROM held h JOIN wanted x USING (tag)"
+    "     WHERE x.session = w.pid AND h.mask & x.conflicts <> 0) AS gids,"
+    "   ARRAY(SELECT b FROM unnest(pg_blocking_pids(w.pid)) b WHERE b <> 0 AND CASE"
+    "     WHEN b NOT IN (TABLE parallel) OR b IN (SELECT session FROM wanted) THEN true"
+    "     ELSE EXISTS (SELECT FROM locks h JOIN wanted x USING (tag)"
+    "       WHERE h.pid = b AND x.session = w.pid AND h.mask & x.conflicts <> 0) END"
+    "     LIMIT " RM_HOLDERS_LIMIT ") AS pids"
+    "   FROM (SELECT session AS pid, string_agg(virtualtransaction || tag, '' ORDER BY pid) AS what,"
+    "     min(xact_start) AS since FROM wanted GROUP BY session ORDER BY since LIMIT " RM_WAITS_LIMIT ") w)"
+    " (SELECT pid, abs(hashtext(concat(what, query_start))::bigint), left(query, " RM_QUERY_LIMIT "),"
+    "   array_to_string((gids || pids::text[])[1:" RM_HOLDERS_LIMIT "], ' ')"
+    "   FROM waits JOIN activity USING (pid) ORDER BY since)"
+    " UNION ALL SELECT pid, " PG_BACKEND_START ", NULL, NULL FROM activity"
+    "   WHERE pid IN (SELECT unnest(pid || pids) FROM waits)";
+
+static void pg_waits_add_branches(cJSON *answer, const struct rm_pool *pool)
+{
+    for (const struct rm_conn *conn = pool->conns; conn != NULL; conn = conn->next) {
+        const struct pg_conn *c = (const struct pg_conn *)conn;
+
+        if (conn->job != NULL && conn->job->gid != NULL)
+            rm_waits_add_branch(answer, c->pid, c->stamp, conn->job->gid);
+    }
+}
+
+static void pg_waits_add_row(cJSON *answer, const struct pg_conn *c, const PGresult *r, int i)
+{
+    const char *row[RM_WAIT_COLUMNS];
+    char *query;
+
+    for (int k = 0; k < RM_WAIT_COLUMNS; k++)
+        row[k] = PQgetvalue(r, i, k);
+    if (PQgetisnull(r, i, RM_WAIT_HOLDERS)) {
+        rm_waits_add_stamp(answer, strtoull(row[0], NULL, 10), strtoull(row[1], NULL, 10));
+        return;
+    }
+    row[RM_WAIT_QUERY] = query = rm_pg_decode(c->pg, row[RM_WAIT_QUERY]);
+    rm_waits_add(answer, row);
+    free(query);
+}
+
+/* Builds the JSON report of lock waits. Copies of a server share its system identifier, so the report names the
+ * server by its start time too. */
+static cJSON *pg_waits_read(const struct pg_conn *c, const char *started, const PGresult *r)
+{
+    char server[IDENTITY_LIMIT + 1];
+    cJSON *answer;
+
+    snprintf(server, sizeof server, "%s %s", c->system, started);
+    answer = rm_waits_new(server);
+    pg_waits_add_branches(answer, c->base.pool);
+    for (int i = 0; i < PQntuples(r); i++)
+        pg_waits_add_row(answer, c, r, i);
+    return answer;
+}
+
+static bool pg_waits_answer(const struct pg_conn *c, const struct pg_reply *reply, rm_json_cb done, void *arg)
+{
+    const char *started = rm_pg_value(rm_pg_result(reply, RESULT_SERVER), 0);
+    const PGresult *r = rm_pg_result(reply, RESULT_WAITS);
+
+    if (started == NULL || PQnfields(r) != RM_WAIT_COLUMNS)
+        return false;
+    rm_report_send(pg_waits_read(c, started, r), "out of memory", done, arg);
+    return true;
+}
+
+void rm_pg_waits(struct rm *rm, rm_json_cb done, void *arg)
+{
+    static const struct pg_question question = {pg_waits_sql, pg_waits_answer};
+
+    rm_pg_ask(rm, &question, done, arg);
 }

@@ -1,8 +1,8 @@
-/* rm_pg_point: PostgreSQL's part in restore points and snapshots. */
-#ifndef ASSENT_RM_PG_POINT_H
-#define ASSENT_RM_PG_POINT_H
+/* restore_point: PostgreSQL's part in restore points and snapshots. */
+#ifndef ASSENT_PARTICIPANT_POSTGRESQL_RESTORE_POINT_H
+#define ASSENT_PARTICIPANT_POSTGRESQL_RESTORE_POINT_H
 
-#include "participant/postgresql/rm_pg.h"
+#include "participant/postgresql/driver.h"
 
 /* SQL that needs PG_OWN_NAMES: the two conditions for a restore point on a primary. */
 #define PG_LOGS_FOR_POINTS "current_setting('wal_level') <> 'minimal'"

@@ -1,9 +1,9 @@
-/* rm_pg_point: see rm_pg_point.h. The server writes most answers as JSON.
+/* restore_point: see restore_point.h. The server writes most answers as JSON.
  *
  * A snapshot is a job that keeps its connection from POINT_RESERVE on. Its lease is the job's deadline, so the
  * pool closes the connection of a snapshot that nobody renews.
  */
-#include "participant/postgresql/rm_pg_point.h"
+#include "participant/postgresql/restore_point.h"
 
 #include <stdio.h>
 #include <stdlib.h>

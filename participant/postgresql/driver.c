@@ -1,5 +1,5 @@
-/* rm_pg: PostgreSQL as a resource manager: the table of operations, opening and closing; see rm_pg.h. */
-#include "participant/postgresql/rm_pg.h"
+/* driver: PostgreSQL as a resource manager: the table of operations, opening and closing; see rm_pg.h. */
+#include "participant/postgresql/driver.h"
 
 #include <limits.h>
 #include <stdio.h>
@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "libtx/shared/util/textfile.h"
-#include "participant/postgresql/rm_pg_point.h"
+#include "participant/postgresql/restore_point.h"
 
 /* Callbacks for the connection pool */
 

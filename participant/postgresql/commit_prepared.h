@@ -1,4 +1,4 @@
-/* rm_pg_finish: looks for a prepared branch in PostgreSQL, commits it, rolls it back, or establishes how it
+/* commit_prepared: looks for a prepared branch in PostgreSQL, commits it, rolls it back, or establishes how it
  * ended; see rm_pg.h.
  *
  * COMMIT PREPARED and ROLLBACK PREPARED work on any connection to the database. Only the branch's owner and
@@ -13,10 +13,10 @@
  *
  * If a right is missing or the server refuses for another reason, the answer is RM_FAILED, with what to do. If
  * the branch is busy (55000) or the connection breaks, it is RM_UNKNOWN. */
-#ifndef ASSENT_RM_PG_FINISH_H
-#define ASSENT_RM_PG_FINISH_H
+#ifndef ASSENT_PARTICIPANT_POSTGRESQL_COMMIT_PREPARED_H
+#define ASSENT_PARTICIPANT_POSTGRESQL_COMMIT_PREPARED_H
 
-#include "participant/postgresql/rm_pg.h"
+#include "participant/postgresql/driver.h"
 
 enum pg_finish_phase {
     PG_FINISH_OWNER,   /* asks which role owns the branch */
@@ -54,26 +54,7 @@ struct pg_finish {
 
 /* Defined in rm_pg_command.c */
 
-/* Gives the connection back, answers, and frees `f`. */
-void rm_pg_finish_end(struct pg_finish *f, enum rm_outcome outcome, const char *text);
-/* If the branch has no proof yet, makes one from its PG_PREPARED_ROW. */
-void rm_pg_finish_take_proof(struct pg_finish *f, const PGresult *r);
-/* Sends COMMIT PREPARED or ROLLBACK PREPARED for this branch, in one batch with other queued branches. */
-void rm_pg_command_send(struct pg_finish *f);
-/* If the connection has an application's role, sends RESET ROLE, returns true, and calls `resume` later. Call
- * it before a query, because an application's role may lack the rights. */
-bool rm_pg_command_reset_role(struct pg_finish *f, void (*resume)(struct pg_finish *f));
 /* Asks the server which role has prepared the branch. */
 void rm_pg_command_ask_owner(struct pg_finish *f);
-/* Takes the reply to rm_pg_command_ask_owner(), and sends the command as that owner. */
-void rm_pg_command_take_owner(struct pg_finish *f, const struct pg_reply *reply);
-/* Handles a command that was denied for lack of a privilege. Retries as the branch's owner, and if that fails
- * too, reports the remedy. It never advises making the agent a superuser. */
-void rm_pg_command_refused(struct pg_finish *f, const PGresult *r);
-/* Removes the results of setting and resetting the level from the reply to a batch. Returns false if the level
- * could not be set. If it could not be reset, the connection is not used again. */
-bool rm_pg_command_take_level(struct pg_finish *f, struct pg_reply *reply);
-/* Notes which role the connection has now. If that is uncertain, the connection is not used again. */
-void rm_pg_command_note_role(struct pg_finish *f, const struct pg_reply *reply);
 
 #endif

@@ -1,4 +1,4 @@
-/* rm_pg_work: a branch's work on its PostgreSQL connection, from the first statement to the vote; see rm_pg.h.
+/* exec: a branch's work on its PostgreSQL connection, from the first statement to the vote; see rm_pg.h.
  *
  *   exec … exec ─┬─▶ prepare:   writes or locks?  ─▶ neither: COMMIT (read-only)
  *                │                               └─▶ ask for the proof, and PREPARE TRANSACTION
@@ -15,10 +15,10 @@
  * establish the outcome even if the answer is lost. If the connection breaks before PREPARE or COMMIT was sent,
  * the work is certainly rolled back; later the outcome is unknown (PostgreSQL 15 manual, "PREPARE
  * TRANSACTION"). */
-#ifndef ASSENT_RM_PG_WORK_H
-#define ASSENT_RM_PG_WORK_H
+#ifndef ASSENT_PARTICIPANT_POSTGRESQL_EXEC_H
+#define ASSENT_PARTICIPANT_POSTGRESQL_EXEC_H
 
-#include "participant/postgresql/rm_pg.h"
+#include "participant/postgresql/driver.h"
 #include "participant/rm/branch.h"
 
 struct pg_work {
@@ -50,14 +50,5 @@ static inline const PGresult *rm_pg_vote_result(const struct pg_reply *reply, in
 }
 
 /* Defined in rm_pg_vote.c */
-
-/* Ends the work, and gives its connection back. */
-void rm_pg_work_over(struct pg_work *w);
-/* Sends the rollback, with a time limit. `phase`: RM_WORK_REFUSING or RM_WORK_ABANDONING. */
-void rm_pg_work_rollback(struct pg_work *w, enum rm_work_phase phase);
-/* Sets c->gave_up if the PREPARE with this proof has skipped a new standby. It may be called twice. */
-void rm_pg_work_note_standby(struct pg_conn *c, const PGresult *proof);
-/* Takes the reply to anything except an application's statement. */
-void rm_pg_vote_replied(struct pg_work *w, const struct pg_reply *reply);
 
 #endif

@@ -1,10 +1,10 @@
-/* rm_pg_decode: converts texts that others have written, such as statements and names, to UTF-8.
+/* encoding: converts texts that others have written, such as statements and names, to UTF-8.
  *
  * The server fails a whole query if it cannot convert one character of the result. That happens with invalid
  * bytes in SQL_ASCII, with characters that Unicode lacks, and with names from a database of another encoding.
  * So a query that reports such texts asks for the stored bytes, and the agent converts them. */
-#ifndef ASSENT_RM_PG_DECODE_H
-#define ASSENT_RM_PG_DECODE_H
+#ifndef ASSENT_PARTICIPANT_POSTGRESQL_ENCODING_H
+#define ASSENT_PARTICIPANT_POSTGRESQL_ENCODING_H
 
 #include <libpq-fe.h>
 

@@ -1,4 +1,4 @@
-/* rm_pg_lineage: whether the xid of a vote still means the same transaction on the PostgreSQL server that
+/* timeline: whether the xid of a vote still means the same transaction on the PostgreSQL server that
  * answers now; see rm_pg.h. The agent asks this when a branch that it must finish is missing.
  *
  *   same system identifier, same timeline   yes
@@ -12,7 +12,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "participant/postgresql/rm_pg.h"
+#include "participant/postgresql/driver.h"
 
 /* For snprintf: an LSN as PostgreSQL writes it. */
 #define LSN "%" PRIX32 "/%" PRIX32

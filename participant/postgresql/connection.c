@@ -1,0 +1,734 @@
+/* connection: requests and their results on one PostgreSQL connection; see rm_pg.h. */
+#include <assert.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/ioctl.h>
+
+#include "libtx/shared/daemon/silence.h"
+#include "libtx/shared/db/pg_backend.h"
+#include "libtx/shared/util/memory.h"
+#include "participant/postgresql/driver.h"
+
+/* Helpers that read PostgreSQL's answers. */
+
+const PGresult *rm_pg_result(const struct pg_reply *reply, int i)
+{
+    return i >= 0 && i < reply->n ? reply->results[i] : NULL;
+}
+
+void rm_pg_error_text(const PGresult *r, char *out, size_t size)
+{
+    const char *state = r == NULL ? NULL : PQresultErrorField(r, PG_DIAG_SQLSTATE);
+    const char *message = r == NULL ? NULL : PQresultErrorField(r, PG_DIAG_MESSAGE_PRIMARY);
+    const char *hint = r == NULL ? NULL : PQresultErrorField(r, PG_DIAG_MESSAGE_HINT);
+
+    if (message == NULL)
+        snprintf(out, size, "unexpected answer %s", r == NULL ? "(none)" : PQresStatus(PQresultStatus(r)));
+    else
+        snprintf(out, size, "%s: %s%s%s", state == NULL ? "?????" : state, message,
+                 hint == NULL ? "" : "; hint: ", hint == NULL ? "" : hint);
+}
+
+bool rm_pg_is_sqlstate(const PGresult *r, const char *state)
+{
+    const char *have = r == NULL ? NULL : PQresultErrorField(r, PG_DIAG_SQLSTATE);
+
+    return have != NULL && strcmp(have, state) == 0;
+}
+
+bool rm_pg_is_tag(const PGresult *r, const char *tag)
+{
+    return r != NULL && PQresultStatus(r) == PGRES_COMMAND_OK &&
+           strcmp(PQcmdStatus((PGresult *)(uintptr_t)r), tag) == 0;
+}
+
+bool rm_pg_is_session_reset(const PGresult *r)
+{
+    return rm_pg_is_tag(r, "DISCARD ALL") || rm_pg_is_tag(r, PG_RESET_LAST);
+}
+
+const char *rm_pg_value(const PGresult *r, int column)
+{
+    if (r == NULL || PQresultStatus(r) != PGRES_TUPLES_OK || PQntuples(r) == 0 || PQgetisnull(r, 0, column))
+        return NULL;
+    return PQgetvalue(r, 0, column);
+}
+
+const char *rm_pg_text(const PGresult *r, int column)
+{
+    const char *value = rm_pg_value(r, column);
+
+    return value == NULL ? "" : value;
+}
+
+bool rm_pg_is_true(const PGresult *r, int column)
+{
+    return strcmp(rm_pg_text(r, column), "t") == 0 || strcmp(rm_pg_text(r, column), "on") == 0;
+}
+
+static struct pg_proof proof_here(const struct pg_conn *c)
+{
+    struct pg_proof p = {.timeline = c->timeline};
+
+    snprintf(p.system, sizeof p.system, "%s", c->system);
+    return p;
+}
+
+enum pg_level rm_pg_level_of_vote(const PGresult *r)
+{
+    return pg_level_parse(rm_pg_text(r, 2), rm_pg_text(r, 3));
+}
+
+void rm_pg_proof_of_vote(const struct pg_conn *c, const PGresult *r, char out[PROOF_LIMIT + 1])
+{
+    struct pg_proof p = proof_here(c);
+    const char *xid = rm_pg_value(r, 0);
+
+    snprintf(p.xid, sizeof p.xid, "%s", xid == NULL ? "" : xid);
+    pg_proof_set_position(&p, rm_pg_value(r, 1), rm_pg_level_of_vote(r));
+    pg_proof_format(&p, out);
+}
+
+void rm_pg_proof_format_one_phase(const char *xid, const char *epoch, enum pg_level level,
+                                  char out[PROOF_LIMIT + 1])
+{
+    out[0] = '\0';
+    if (xid != NULL)
+        snprintf(out, PROOF_LIMIT + 1, "xid=%.20s", xid);
+    if (xid != NULL && epoch != NULL)
+        snprintf(out + strlen(out), PG_EPOCH_SIZE + 8, "%s epoch=%.*s", level == PG_LEVEL_APPLY ? " " : "",
+                 PG_EPOCH_SIZE - 1, epoch);
+}
+
+enum pg_level rm_pg_proof_level_one_phase(const char *proof)
+{
+    return strstr(proof, "  epoch=") != NULL ? PG_LEVEL_APPLY : PG_LEVEL_FLUSH;
+}
+
+bool rm_pg_proof_parse_one_phase(const char *proof, char xid[PG_XID_SIZE], char epoch[PG_EPOCH_SIZE])
+{
+    int end = 0;
+
+    epoch[0] = '\0';
+    if (sscanf(proof, "xid=%20[0-9]%n epoch=%39[0-9./A-F]%n", xid, &end, epoch, &end) < 1)
+        return false;
+    return proof[end] == '\0';
+}
+
+void rm_pg_proof_of_prepared(const struct pg_conn *c, const char *xid32, const char *snapshot_end,
+                             char out[PROOF_LIMIT + 1])
+{
+    struct pg_proof p = proof_here(c);
+    uint64_t end, xid;
+
+    out[0] = '\0';
+    if (xid32 == NULL || snapshot_end == NULL)
+        return;
+    end = strtoull(snapshot_end, NULL, 10);
+    /* Widens the xid to 64 bits. A running xid is less than 2^31 away from the snapshot's xmax. It may be
+     * greater, because xmax only follows the newest finished transaction. */
+    xid = end + (uint64_t)(int64_t)(int32_t)((uint32_t)strtoul(xid32, NULL, 10) - (uint32_t)end);
+    snprintf(p.xid, sizeof p.xid, "%" PRIu64, xid);
+    pg_proof_format(&p, out);
+}
+
+/* Notices rows that are too large, or too many at once.
+ *
+ * libpq reads a whole row into memory before it hands it out, and keeps that memory until the connection is
+ * closed. As soon as it knows the size of a row, it allocates memory for all of it. The functions here notice
+ * that before the memory is filled. After a large row within the limit, the connection is not reused. */
+
+enum {
+    PG_ROW_MAX_BYTES = ROWS_LIMIT + (1 << 20), /* bytes that may arrive without a complete result */
+    ROW_LARGE = 1 << 20,
+    PG_STATEMENT_LARGE_BYTES = 1 << 20,
+    ROW_BEGUN = 4096, /* memory use is measured only after this many bytes of a row */
+    PG_GROWTH_MAX_BYTES =
+        24 << 20, /* libpq's buffer takes 16 MiB for the largest valid row, and then doubles */
+};
+
+/* Returns the bytes received so far. On a Unix socket, it adds up the bytes that were unread at each call. */
+static uint64_t received(struct pg_conn *c)
+{
+    struct silence s;
+    int waiting = 0;
+
+    if (silence_of(c->base.fd, &s))
+        return s.bytes;
+    (void)ioctl(c->base.fd, FIONREAD, &waiting);
+    c->waited += (uint64_t)waiting;
+    return c->waited;
+}
+
+static bool brings_rows(const struct pg_conn *c)
+{
+    return c->in_flight && c->job->row != NULL;
+}
+
+bool rm_pg_flood_row_too_large(struct pg_conn *c)
+{
+    uint64_t bytes = brings_rows(c) ? received(c) - c->result_at : 0;
+
+    if (bytes > ROW_LARGE) {
+        c->has_large_buffer = true;
+        memory_note_large();
+    }
+    c->blocks = bytes >= ROW_BEGUN ? memory_large_blocks() + 1 : 0;
+    return bytes > PG_ROW_MAX_BYTES;
+}
+
+bool rm_pg_flood_fills_memory(struct pg_conn *c)
+{
+    size_t now = c->blocks != 0 && brings_rows(c) ? memory_large_blocks() : 0;
+    bool is_large =
+        c->has_large_buffer || now > c->blocks + ROW_LARGE || c->result_at - c->statement_at > ROW_LARGE;
+
+    return now > c->blocks + PG_GROWTH_MAX_BYTES || !rm_conn_claim_memory(&c->base, now, is_large);
+}
+
+void rm_pg_flood_reset(struct pg_conn *c)
+{
+    c->blocks = 0; /* a complete result must not count towards the next row */
+    if (c->job->row != NULL)
+        c->result_at = received(c);
+}
+
+void rm_pg_flood_note_statement(struct pg_conn *c, const struct rm_statement *s)
+{
+    size_t bytes = strlen(s->text);
+
+    for (int i = 0; i < s->n_values; i++)
+        bytes += s->values[i] == NULL ? 0 : strlen(s->values[i]);
+    if (bytes > PG_STATEMENT_LARGE_BYTES)
+        c->sent_large = true;
+}
+
+/* @MAIN PART */
+
+static void conn_poll(uv_poll_t *handle, int status, int events);
+
+/* Entering and leaving the pool */
+
+void rm_pg_conn_ready(struct pg_conn *c)
+{
+    uint64_t now = rm_pool_now(&c->rm->pool);
+
+    pg_growth_connected(&c->rm->growth, now, now - c->base.since_ms);
+    rm_conn_ready(&c->base);
+}
+
+void rm_pg_conn_start(struct rm_conn *conn)
+{
+    struct pg_conn *c = (struct pg_conn *)conn;
+
+    c->job = (struct pg_job *)conn->job;
+    c->job->start(c->job, c);
+}
+
+/* libpq's own error message, if there is one, replaces `why`. */
+void rm_pg_conn_disconnect(struct rm_conn *conn, char why[TEXT_LIMIT + 1])
+{
+    struct pg_conn *c = (struct pg_conn *)conn;
+    const char *said = c->pg == NULL ? "" : PQerrorMessage(c->pg);
+
+    rm_pg_one_line(*said == '\0' ? why : said, why, TEXT_LIMIT + 1);
+    for (int i = 0; i < c->reply.n; i++)
+        PQclear(c->reply.results[i]);
+    PQfinish(c->pg);
+    pg_cache_clear(&c->cache);
+    if (conn->pool->n_conns == 0)
+        c->rm->pooler = PG_POOLER_UNKNOWN; /* the next connection may meet another pooler, or another mode */
+}
+
+/* Reading results */
+
+/* Passes the complete reply to the job's replied(), which may send again, release the connection or close
+ * it. */
+static void conn_complete(struct pg_conn *c)
+{
+    struct pg_reply reply = c->reply;
+
+    c->in_flight = false;
+    c->reply.n = 0;
+    c->job->replied(c->job, c, &reply);
+    for (int i = 0; i < reply.n; i++)
+        PQclear(reply.results[i]);
+}
+
+static bool conn_result_is_joined(const struct pg_conn *c)
+{
+    const struct pg_pipeline *p = &c->pipeline;
+
+    return c->reply.n > 0 && p->answered > 0 && (p->joined >> (p->answered - 1) & 1) != 0;
+}
+
+/* Adds a result to the reply. Commands that share one result (pg_pipeline.joined) keep their first error, or
+ * else their last result. */
+static void conn_keep(struct pg_conn *c, PGresult *r)
+{
+    struct pg_reply *reply = &c->reply;
+    bool is_joined = conn_result_is_joined(c);
+
+    if (PQresultStatus(r) == PGRES_FATAL_ERROR)
+        c->cache.is_stale = true;
+    if (is_joined && PQresultStatus(reply->results[reply->n - 1]) == PGRES_FATAL_ERROR) {
+        PQclear(r);
+        return;
+    }
+    if (is_joined || reply->n == PG_RESULTS)
+        PQclear(reply->results[--reply->n]);
+    reply->results[reply->n++] = r;
+}
+
+/* Takes one result. Returns false if the reply is complete or the connection is gone. */
+static bool conn_take(struct pg_conn *c)
+{
+    PGresult *r = PQgetResult(c->pg);
+
+    if (r == NULL && PQstatus(c->pg) == CONNECTION_BAD) {
+        rm_conn_lost(&c->base, "connection lost");
+        return false;
+    }
+    if (r == NULL && c->pipeline.syncs == 0) {
+        conn_complete(c);
+        return false;
+    }
+    if (r == NULL) { /* the end of one statement of a pipeline */
+        if (++c->pipeline.answered == c->pipeline.before_rows)
+            PQsetSingleRowMode(c->pg);
+        return true;
+    }
+    switch (PQresultStatus(r)) {
+    case PGRES_SINGLE_TUPLE:
+        c->job->row(c->job, r);
+        PQclear(r);
+        return true;
+    case PGRES_PIPELINE_SYNC:
+        PQclear(r);
+        if (--c->pipeline.syncs > 0)
+            return true;
+        PQexitPipelineMode(c->pg);
+        conn_complete(c);
+        return false;
+    case PGRES_COPY_IN:
+    case PGRES_COPY_OUT:
+    case PGRES_COPY_BOTH:
+        PQclear(r);
+        rm_conn_lost(&c->base, "COPY is not possible through an agent");
+        return false;
+    default:
+        conn_keep(c, r);
+        return true;
+    }
+}
+
+/* Takes every result that has arrived. Returns false if the reply is complete or the connection is gone. */
+static bool conn_take_all(struct pg_conn *c)
+{
+    if (PQisBusy(c->pg))
+        return true;
+    do {
+        if (!conn_take(c))
+            return false;
+    } while (!PQisBusy(c->pg));
+    rm_pg_flood_reset(c);
+    return true;
+}
+
+static void conn_read(struct pg_conn *c)
+{
+    PGnotify *notify;
+
+    if (rm_pg_flood_row_too_large(c)) {
+        rm_conn_close(&c->base, TX_ETOOBIG, RM_LARGE_ROW_TEXT);
+        return;
+    }
+    if (!PQconsumeInput(c->pg)) {
+        /* Results that arrived before the connection closed may include the outcome, so take them first. */
+        if (!c->in_flight || PQisBusy(c->pg)) {
+            rm_conn_lost(&c->base, "connection lost");
+            return;
+        }
+    }
+    while ((notify = PQnotifies(c->pg)) != NULL)
+        PQfreemem(notify);
+    if (!c->in_flight) {
+        if (PQstatus(c->pg) == CONNECTION_BAD)
+            rm_conn_lost(&c->base, "connection lost");
+        return;
+    }
+    if (!conn_take_all(c))
+        return;
+    if (rm_pg_flood_fills_memory(c))
+        rm_conn_close(&c->base, TX_ETOOBIG, RM_MEMORY_TEXT);
+}
+
+/* Sends what libpq has in its buffer. If the socket is full, waits until there is room. */
+static bool conn_flush(struct pg_conn *c)
+{
+    int rc = PQflush(c->pg);
+
+    return rc >= 0 && rm_socket_watch(&c->base, PQsocket(c->pg),
+                                      rc == 0 ? UV_READABLE : UV_READABLE | UV_WRITABLE, conn_poll);
+}
+
+static void conn_poll(uv_poll_t *handle, int status, int events)
+{
+    struct pg_conn *c = handle->data;
+
+    /* libuv stops watching after an error. But libpq may first read the server's last message, and find the
+     * error only in a later read. */
+    if (status != 0) {
+        rm_socket_pause(&c->base);
+        if (!rm_socket_watch(&c->base, c->base.fd, UV_READABLE, conn_poll))
+            rm_conn_break(&c->base);
+    }
+    if (status == 0 && (events & UV_WRITABLE) != 0 && !conn_flush(c)) {
+        rm_conn_lost(&c->base, "connection lost");
+        return;
+    }
+    if (status != 0 || (events & UV_READABLE) != 0)
+        conn_read(c);
+}
+
+/* Sending requests */
+
+void rm_pg_conn_sent(struct pg_conn *c, bool ok)
+{
+    c->in_flight = true;
+    if (ok && conn_flush(c))
+        return;
+    rm_conn_break(&c->base);
+}
+
+void rm_pg_send(struct pg_conn *c, const char *sql)
+{
+    c->pipeline = (struct pg_pipeline){0};
+    rm_pg_conn_sent(c, PQsendQuery(c->pg, sql) == 1);
+}
+
+void rm_pg_send_statement(struct pg_conn *c, const struct rm_statement *s)
+{
+    c->pipeline = (struct pg_pipeline){0};
+    rm_pg_conn_sent(c, PQsendQueryParams(c->pg, s->text, s->n_values, NULL, s->values, NULL, NULL, 0) == 1);
+}
+
+/* Releasing a connection, and cancelling its statement */
+
+bool rm_pg_conn_take_reset(struct pg_conn *c, const struct pg_reply *reply)
+{
+    const PGresult *last = rm_pg_result(reply, reply->n - 1);
+
+    if (!rm_pg_is_session_reset(last) && !rm_pg_is_tag(last, "RESET")) {
+        rm_conn_lost(&c->base, "the session cannot be cleaned");
+        return false;
+    }
+    c->role[0] = '\0';
+    return true;
+}
+
+static void clean_replied(struct pg_job *job, struct pg_conn *c, const struct pg_reply *reply)
+{
+    (void)job;
+    if (rm_pg_conn_take_reset(c, reply))
+        rm_conn_enter(&c->base, RM_CONN_IDLE);
+}
+
+static void conn_clean(struct pg_conn *c, const char *sql)
+{
+    rm_conn_enter(&c->base, RM_CONN_CLEANING);
+    c->own.replied = clean_replied;
+    c->job = &c->own;
+    rm_pg_send(c, sql);
+}
+
+/* Only a job that sets its own role may get a connection with an application's role. An idle connection keeps
+ * that role for a moment, because the next branch probably has the same owner. */
+bool rm_pg_conn_suits(struct rm_conn *conn, const struct rm_job *job)
+{
+    struct pg_conn *c = (struct pg_conn *)conn;
+    bool may_keep_role = job != NULL ? ((const struct pg_job *)job)->sets_role
+                                     : rm_pool_now(conn->pool) - conn->since_ms < RM_TICK_MS;
+
+    if (c->role[0] == '\0' || may_keep_role)
+        return true;
+    conn_clean(c, "RESET ROLE");
+    return false;
+}
+
+/* SET, temporary tables, LISTEN and session locks of one application must not reach the next one. */
+static void conn_reset_session(struct pg_conn *c)
+{
+    if (pg_cache_is_usable(&c->cache)) {
+        conn_clean(c, PG_RESET_KEEPING_STATEMENTS);
+        return;
+    }
+    pg_cache_clear(&c->cache);
+    conn_clean(c, "DISCARD ALL");
+}
+
+void rm_pg_conn_release(struct pg_conn *c, bool clean)
+{
+    assert(c->base.state == RM_CONN_WORKING && !c->in_flight);
+    if (PQtransactionStatus(c->pg) != PQTRANS_IDLE || c->cancelled || c->has_large_buffer || c->sent_large)
+        c->base.broken = true;
+    if (clean || c->base.broken) {
+        rm_conn_enter(&c->base, RM_CONN_IDLE);
+        return;
+    }
+    conn_reset_session(c);
+}
+
+struct pg_cancel {
+    uv_work_t work;
+    PGcancel *cancel;
+    struct pg_rm *rm;
+};
+
+static void cancel_run(uv_work_t *work)
+{
+    struct pg_cancel *k = work->data;
+    char error[256];
+
+    PQcancel(k->cancel, error, sizeof error);
+}
+
+static void cancel_ran(uv_work_t *work, int status)
+{
+    struct pg_cancel *k = work->data;
+
+    (void)status;
+    k->rm->pool.open_handles--;
+    PQfreeCancel(k->cancel);
+    free(k);
+}
+
+void rm_pg_conn_cancel(struct pg_conn *c)
+{
+    struct pg_cancel *k = calloc(1, sizeof *k);
+
+    c->cancelled = true;
+    if (k == NULL)
+        return;
+    k->work.data = k;
+    k->rm = c->rm;
+    k->cancel = PQgetCancel(c->pg);
+    if (k->cancel == NULL || uv_queue_work(c->rm->pool.options.loop, &k->work, cancel_run, cancel_ran) != 0) {
+        PQfreeCancel(k->cancel);
+        free(k);
+        return;
+    }
+    c->rm->pool.open_handles++;
+}
+
+/* Opens a PostgreSQL connection for the pool.
+ *
+ *   look up the host ─▶ connect ─▶ ask for facts about the session ─▶ examine the pooler, if any ─▶ ready
+ */
+
+enum { PG_HOST_SIZE = 256 };
+
+/* facts about the session */
+
+/* Returns why the agent cannot use this server, or NULL if it can. */
+static const char *session_refusal(const PGresult *r)
+{
+    if (PQresultStatus(r) != PGRES_TUPLES_OK || PQntuples(r) != 1)
+        return PQresultErrorMessage(r);
+    if (strcmp(PQgetvalue(r, 0, 4), "t") == 0)
+        return PG_STANDBY_TEXT ": " PG_STANDBY_REMEDY;
+    return NULL;
+}
+
+static void session_replied(struct pg_job *job, struct pg_conn *c, const struct pg_reply *reply)
+{
+    const PGresult *r = rm_pg_result(reply, reply->n - 1);
+    const char *refusal = session_refusal(r);
+
+    (void)job;
+    if (refusal != NULL) {
+        rm_conn_lost(&c->base, refusal);
+        return;
+    }
+    c->pid = strtoull(PQgetvalue(r, 0, 0), NULL, 10);
+    c->stamp = strtoull(rm_pg_text(r, 9), NULL, 10);
+    snprintf(c->backend, sizeof c->backend,
+             "pid OPERATOR(pg_catalog.=) %s AND backend_start OPERATOR(pg_catalog.=) '%s'", PQgetvalue(r, 0, 0),
+             PQgetvalue(r, 0, 1));
+    snprintf(c->rm->user, sizeof c->rm->user, "%s", PQgetvalue(r, 0, 2));
+    c->rm->superuser = strcmp(PQgetvalue(r, 0, 3), "t") == 0;
+    c->rm->reads_history = strcmp(PQgetvalue(r, 0, 7), "t") == 0;
+    c->rm->skips_standby = strcmp(PQgetvalue(r, 0, 8), "t") == 0;
+    snprintf(c->system, sizeof c->system, "%s", PQgetvalue(r, 0, 5));
+    c->timeline = pg_timeline_parse(PQgetvalue(r, 0, 6));
+    if (rm_pg_pooler_allows(c, PQgetvalue(r, 0, 0)))
+        rm_pg_conn_ready(c);
+}
+
+static void session_connected(struct pg_conn *c)
+{
+    if (PQserverVersion(c->pg) < PG_VERSION_MIN) {
+        rm_conn_lost(&c->base, "the server is older than PostgreSQL 13");
+        return;
+    }
+    if (PQsetnonblocking(c->pg, 1) != 0) {
+        rm_conn_lost(&c->base, "cannot be made non-blocking");
+        return;
+    }
+    c->own.replied = session_replied;
+    c->job = &c->own;
+    rm_pg_send(c,
+               PG_OWN_NAMES "SELECT pid, backend_start AT TIME ZONE 'UTC' || '+00', current_user,"
+                            " current_setting('is_superuser') = 'on', pg_is_in_recovery()," PG_PROOF_SYSTEM ","
+                            " CASE WHEN NOT pg_is_in_recovery() THEN " PG_PROOF_TIMELINE
+                            " END, " PG_READS_HISTORY ", " PG_SKIPS_STANDBY ", " PG_BACKEND_START
+                            " FROM pg_stat_activity WHERE pid = pg_backend_pid()");
+}
+
+/* connecting */
+
+static void session_step(uv_poll_t *handle, int status, int events)
+{
+    struct pg_conn *c = handle->data;
+    PostgresPollingStatusType next;
+
+    (void)status;
+    (void)events;
+    rm_socket_pause(&c->base);
+    next = PQconnectPoll(c->pg);
+    if (next == PGRES_POLLING_OK)
+        session_connected(c);
+    else if (next != PGRES_POLLING_READING && next != PGRES_POLLING_WRITING)
+        rm_conn_lost(&c->base, "cannot connect");
+    else if (!rm_socket_watch(&c->base, PQsocket(c->pg),
+                              next == PGRES_POLLING_READING ? UV_READABLE : UV_WRITABLE, session_step))
+        rm_conn_lost(&c->base, "cannot watch its socket");
+}
+
+/* Starts to connect. The operator's settings override the keys before "dbname", but not those after it. `hosts`
+ * and `addresses` come from a DNS look-up; if they are NULL, the settings say where to connect. */
+static PGconn *session_dial(const char *settings, const char *hosts, const char *addresses)
+{
+    const char *keys[] = {"fallback_application_name",
+                          "keepalives_idle",
+                          "keepalives_interval",
+                          "keepalives_count",
+                          "tcp_user_timeout",
+                          "dbname",
+                          "client_encoding",
+                          hosts == NULL ? NULL : "host",
+                          "hostaddr",
+                          NULL};
+    const char *values[] = {"txagentd", "10", "5", "3", "30000", settings, "UTF8", hosts, addresses, NULL};
+
+    return PQconnectStartParams(keys, values, 1);
+}
+
+static void session_connect_to(struct pg_conn *c, const char *hosts, const char *addresses)
+{
+    c->pg = session_dial(c->rm->settings, hosts, addresses);
+    if (c->pg != NULL)
+        PQsetNoticeReceiver(c->pg, rm_pg_standby_notice, c);
+    if (PQstatus(c->pg) == CONNECTION_BAD ||
+        !rm_socket_watch(&c->base, PQsocket(c->pg), UV_WRITABLE, session_step))
+        rm_conn_break(&c->base);
+}
+
+/* Connects with the addresses from the DNS look-up. libpq tries them in order, and needs a host name for
+ * each. */
+static void session_resolved(struct rm_conn *conn, const struct rm_addresses *a)
+{
+    char hosts[PG_ADDRESSES * PG_HOST_SIZE] = "", addresses[PG_ADDRESSES * INET6_ADDRSTRLEN] = "";
+    char *host = hosts, *address = addresses;
+
+    for (unsigned i = 0; i < a->n && i < PG_ADDRESSES; i++) {
+        const char *comma = i == 0 ? "" : ",";
+
+        host = stpcpy(stpcpy(host, comma), a->host);
+        address = stpcpy(stpcpy(address, comma), a->numeric[i]);
+    }
+    session_connect_to((struct pg_conn *)conn, hosts, addresses);
+}
+
+static const char *option_value(const PQconninfoOption *options, const char *keyword)
+{
+    for (; options->keyword != NULL; options++) {
+        if (strcmp(options->keyword, keyword) == 0)
+            return options->val == NULL || *options->val == '\0' ? NULL : options->val;
+    }
+    return NULL;
+}
+
+/* The host that the agent looks up, or NULL. Socket directories need no look-up. Lists of hosts, and hosts from
+ * a service file, are left to libpq. */
+static const char *session_host(const PQconninfoOption *options)
+{
+    const char *host = options == NULL ? NULL : option_value(options, "host");
+
+    if (host == NULL || option_value(options, "hostaddr") != NULL || *host == '/' || *host == '@')
+        return NULL;
+    return strchr(host, ',') == NULL && strlen(host) < PG_HOST_SIZE ? host : NULL;
+}
+
+void rm_pg_session_connect(struct rm_conn *conn)
+{
+    struct pg_conn *c = (struct pg_conn *)conn;
+    PQconninfoOption *options;
+
+    c->rm = (struct pg_rm *)conn->pool;
+    c->cache.limit = conn->pool->options.statement_cache;
+    options = PQconninfoParse(c->rm->settings, NULL);
+    if (!rm_resolve(conn, session_host(options), session_resolved))
+        session_connect_to(c, NULL, NULL);
+    PQconninfoFree(options);
+}
+
+/* A job that sends one request and reports its result. */
+
+struct pg_question_job {
+    struct pg_job job; /* must be first, because it is cast to this struct */
+    const struct pg_question *question;
+    rm_text_cb done;
+    void *arg;
+};
+
+static void pg_question_start(struct pg_job *job, struct pg_conn *c)
+{
+    const struct pg_question_job *q = (struct pg_question_job *)job;
+
+    rm_pg_send(c, q->question->sql);
+}
+
+static void pg_question_replied(struct pg_job *job, struct pg_conn *c, const struct pg_reply *reply)
+{
+    struct pg_question_job *q = (struct pg_question_job *)job;
+    char error[TEXT_LIMIT + 1];
+
+    rm_pg_conn_release(c, true);
+    if (!q->question->answer(c, reply, q->done, q->arg)) {
+        rm_pg_error_text(rm_pg_result(reply, reply->n - 1), error, sizeof error);
+        q->done(q->arg, NULL, error);
+    }
+    free(q);
+}
+
+static void pg_question_dropped(struct rm_job *job, int code, const char *text)
+{
+    struct pg_question_job *q = (struct pg_question_job *)job;
+
+    (void)code;
+    q->done(q->arg, NULL, text);
+    free(q);
+}
+
+void rm_pg_ask(struct rm *rm, const struct pg_question *question, rm_text_cb done, void *arg)
+{
+    struct pg_question_job *q = memory_require(1, sizeof *q, "an inquiry");
+
+    *q = (struct pg_question_job){
+        {.start = pg_question_start, .replied = pg_question_replied}, question, done, arg};
+    q->job.base = (struct rm_job){.first = true, .dropped = pg_question_dropped};
+    rm_pool_submit(&pg_rm_of(rm)->pool, &q->job.base);
+}

@@ -1,0 +1,752 @@
+/* exec: executes a branch's statements; see rm_pg_work.h. */
+#include "participant/postgresql/exec.h"
+
+#include <assert.h>
+#include <ctype.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "libtx/shared/db/values.h"
+#include "participant/postgresql/driver.h"
+
+/* Ends a branch's work: prepares it, commits it in one phase, or rolls it back.
+ */
+
+/* Ends the work, and gives its connection back. */
+static void rm_pg_work_over(struct pg_work *w)
+{
+    struct pg_conn *c = w->conn;
+
+    w->phase = RM_WORK_OVER;
+    w->conn = NULL;
+    rm_pg_conn_release(c, w->clean);
+}
+
+/* Sends the rollback, with a time limit. `phase`: RM_WORK_REFUSING or RM_WORK_ABANDONING. */
+static void rm_pg_work_rollback(struct pg_work *w, enum rm_work_phase phase)
+{
+    char sql[GID_SIZE + 32] = "ROLLBACK";
+
+    w->undoes = w->prepared;
+    if (w->undoes)
+        snprintf(sql, sizeof sql, "ROLLBACK PREPARED '%s'", w->gid);
+    w->prepared = false;
+    w->phase = phase;
+    w->job.base.deadline_ms = rm_pool_now(&w->rm->pool) + RM_ABANDON_TIMEOUT_MS;
+    rm_pg_send(w->conn, sql);
+}
+
+/* Votes no. If the transaction is still open, rolls it back first. */
+static void work_refuse(struct pg_work *w, const PGresult *r, const char *text)
+{
+    if (text == NULL)
+        rm_pg_error_text(r, w->text, sizeof w->text);
+    else
+        snprintf(w->text, sizeof w->text, "%s", text);
+    if (PQtransactionStatus(w->conn->pg) != PQTRANS_IDLE) {
+        rm_pg_work_rollback(w, RM_WORK_REFUSING);
+        return;
+    }
+    rm_pg_work_over(w);
+    rm_caller_answer(&w->caller, RM_REFUSED, w->text, NULL);
+}
+
+/* Reports a successful PREPARE or COMMIT. If the server stopped waiting for its synchronous standby, the result
+ * is RM_UNKNOWN, and look() or status() must confirm it. */
+static void work_done(struct pg_work *w, const char *proof)
+{
+    bool gave_up = rm_pg_standby_gave_up(w->conn);
+
+    rm_pg_work_over(w);
+    rm_caller_answer(&w->caller, gave_up ? RM_UNKNOWN : RM_DONE, gave_up ? PG_STANDBY_LACKS_TEXT : NULL, proof);
+}
+
+/* Preparing */
+
+/* Explains a failed PREPARE TRANSACTION, or returns NULL if the server's message is enough. Error 0A000 means
+ * that the transaction used a feature that cannot be prepared. The text then recommends a transaction with a
+ * single branch, which needs no prepare. */
+static const char *work_refusal(const PGresult *r, char text[TEXT_LIMIT + 1])
+{
+    char error[TEXT_LIMIT + 1];
+
+    if (rm_pg_is_tag(r, "ROLLBACK"))
+        return "the transaction had failed";
+    if (!rm_pg_is_sqlstate(r, "0A000"))
+        return NULL;
+    rm_pg_error_text(r, error, sizeof error);
+    snprintf(text, TEXT_LIMIT + 1, "%.160s: do this in a transaction of its own, on this resource alone",
+             error);
+    return text;
+}
+
+/* Sets c->gave_up if the PREPARE with this proof has skipped a new standby. It may be called twice.
+ *
+ * PG_SYNCHRONOUS is a third of the proof's cost, so a connection omits it while the server has no standby. If
+ * there is one now, this PREPARE may not have waited for it. */
+static void rm_pg_work_note_standby(struct pg_conn *c, const PGresult *proof)
+{
+    bool has_standby = rm_pg_level_of_vote(proof) != PG_LEVEL_UNSTATED;
+
+    c->gave_up = c->gave_up || (has_standby && c->had_no_standby);
+    c->had_no_standby = !has_standby;
+}
+
+/* Votes yes only if the command tag is "PREPARE TRANSACTION". In a failed transaction the command also
+ * succeeds, but with the tag ROLLBACK. */
+static void work_prepared(struct pg_work *w, const struct pg_reply *reply)
+{
+    const PGresult *r = rm_pg_vote_result(reply, VOTE_PREPARE), *proof = rm_pg_vote_result(reply, VOTE_PROOF);
+    char text[TEXT_LIMIT + 1];
+
+    w->prepared = false;
+    w->clean = rm_pg_is_session_reset(rm_pg_vote_result(reply, VOTE_RESET));
+    if (!rm_pg_is_tag(r, "PREPARE TRANSACTION")) {
+        work_refuse(w, PQresultStatus(r) == PGRES_PIPELINE_ABORTED ? proof : r, work_refusal(r, text));
+        return;
+    }
+    rm_pg_work_note_standby(w->conn, proof);
+    rm_pg_proof_of_vote(w->conn, proof, w->caller.proof);
+    work_done(w, w->caller.proof);
+}
+
+static void work_send_prepare(struct pg_work *w)
+{
+    w->phase = RM_WORK_PREPARING;
+    rm_pg_send_work(w->conn, &(struct pg_request){.prepare = w->gid});
+}
+
+void rm_pg_work_prepare(struct rm_work *work, const char *gid, rm_answer_cb done, void *arg)
+{
+    struct pg_work *w = (struct pg_work *)work;
+
+    assert(w->phase == RM_WORK_READY && strcmp(gid, w->gid) == 0);
+    w->caller.done = done;
+    w->caller.arg = arg;
+    if (w->votes) {
+        /* PREPARE was sent with the last statement, so work_executed() reports the vote. */
+        w->phase = RM_WORK_PREPARING;
+        return;
+    }
+    /* A failed transaction rejects every query, so roll back without asking whether the branch wrote. */
+    if (PQtransactionStatus(w->conn->pg) != PQTRANS_INTRANS) {
+        snprintf(w->text, sizeof w->text, "a statement in this branch had failed");
+        rm_pg_work_rollback(w, RM_WORK_REFUSING);
+    } else if (w->wrote) {
+        work_send_prepare(w);
+    } else {
+        w->phase = RM_WORK_ASKING;
+        rm_pg_send(w->conn, "SELECT " PG_HOLDS);
+    }
+}
+
+static void work_holds_known(struct pg_work *w, const PGresult *r)
+{
+    const char *holds = rm_pg_value(r, 0);
+
+    if (holds == NULL) {
+        work_refuse(w, r, NULL);
+        return;
+    }
+    if (strcmp(holds, "t") == 0) {
+        work_send_prepare(w);
+        return;
+    }
+    w->phase = RM_WORK_COMMITTING_READS;
+    rm_pg_send(w->conn, "COMMIT");
+}
+
+static void work_read_committed(struct pg_work *w, const PGresult *r)
+{
+    if (!rm_pg_is_tag(r, "COMMIT")) {
+        work_refuse(w, r, NULL);
+        return;
+    }
+    rm_pg_work_over(w);
+    rm_caller_answer(&w->caller, RM_READ_ONLY, NULL, NULL);
+}
+
+/* Committing in one phase, and rolling back abandoned work */
+
+/* If the work holds locks or has written to foreign tables but has no xid, it gets one here, so that the
+ * outcome of its COMMIT can be looked up. */
+void rm_pg_work_prove(struct rm_work *work, rm_answer_cb done, void *arg)
+{
+    struct pg_work *w = (struct pg_work *)work;
+    char sql[2048];
+
+    assert(w->phase == RM_WORK_READY);
+    w->caller.proved_done = done;
+    w->caller.proved_arg = arg;
+    w->phase = RM_WORK_PROVING;
+    snprintf(sql, sizeof sql,
+             "SELECT CASE WHEN %s THEN pg_catalog.pg_current_xact_id() END, %s, " PG_LEVEL_COLUMNS,
+             w->wrote ? "true" : PG_HOLDS, pg_incarnation(PQserverVersion(w->conn->pg)));
+    rm_pg_send(w->conn, sql);
+}
+
+static void work_proof_known(struct pg_work *w, const PGresult *r)
+{
+    if (w->caller.abandoned) {
+        rm_caller_answer_proof(&w->caller, RM_REFUSED, "the branch was rolled back meanwhile");
+        rm_pg_work_rollback(w, RM_WORK_ABANDONING);
+        return;
+    }
+    w->phase = RM_WORK_READY;
+    if (PQresultStatus(r) == PGRES_TUPLES_OK) {
+        rm_pg_proof_format_one_phase(rm_pg_value(r, 0), rm_pg_value(r, 1),
+                                     pg_level_parse(rm_pg_text(r, 2), rm_pg_text(r, 3)), w->caller.proof);
+        rm_caller_answer_proof(&w->caller, RM_DONE, NULL);
+        return;
+    }
+    if (rm_pg_is_sqlstate(r, "25P02"))
+        snprintf(w->text, sizeof w->text, "a statement in this branch had failed");
+    else
+        rm_pg_error_text(r, w->text, sizeof w->text);
+    rm_caller_answer_proof(&w->caller, RM_REFUSED, w->text);
+}
+
+void rm_pg_work_one_phase(struct rm_work *work, rm_answer_cb done, void *arg)
+{
+    struct pg_work *w = (struct pg_work *)work;
+
+    assert(w->phase == RM_WORK_READY && w->caller.proved);
+    w->caller.done = done;
+    w->caller.arg = arg;
+    w->phase = RM_WORK_COMMITTING;
+    rm_pg_send(w->conn, "COMMIT");
+}
+
+static void work_one_committed(struct pg_work *w, const PGresult *r)
+{
+    if (!rm_pg_is_tag(r, "COMMIT")) {
+        work_refuse(w, r, rm_pg_is_tag(r, "ROLLBACK") ? "the transaction had failed" : NULL);
+        return;
+    }
+    work_done(w, rm_caller_proof(&w->caller));
+}
+
+void rm_pg_work_abandon(struct rm_work *work, rm_answer_cb done, void *arg)
+{
+    struct pg_work *w = (struct pg_work *)work;
+
+    w->caller.done = done;
+    w->caller.arg = arg;
+    w->caller.abandoned = true;
+    switch (w->phase) {
+    case RM_WORK_READY:
+        rm_pg_work_rollback(w, RM_WORK_ABANDONING);
+        return;
+    case RM_WORK_WAITING:
+        rm_pool_withdraw(&w->rm->pool, &w->job.base);
+        return;
+    case RM_WORK_EXECUTING:
+        w->job.base.deadline_ms = rm_pool_now(&w->rm->pool) + RM_ABANDON_TIMEOUT_MS;
+        rm_pg_conn_cancel(w->conn);
+        return;
+    case RM_WORK_PROVING: /* a short query is in flight, so there is no need to cancel it */
+        w->job.base.deadline_ms = rm_pool_now(&w->rm->pool) + RM_ABANDON_TIMEOUT_MS;
+        return;
+    default:
+        assert(false && "abandoned in this phase");
+    }
+}
+
+/* Reports the rollback of abandoned work. ROLLBACK PREPARED can fail if a late cancel request hits it; the
+ * result is then RM_UNKNOWN. */
+static void work_abandoned(struct pg_work *w, const PGresult *r)
+{
+    bool done = !w->undoes || rm_pg_is_tag(r, "ROLLBACK PREPARED") || rm_pg_is_sqlstate(r, "42704");
+
+    if (!done)
+        rm_pg_error_text(r, w->text, sizeof w->text);
+    rm_pg_work_over(w);
+    rm_caller_answer(&w->caller, done ? RM_DONE : RM_UNKNOWN, done ? NULL : w->text, NULL);
+}
+
+/* Takes the reply to anything except an application's statement. */
+static void rm_pg_vote_replied(struct pg_work *w, const struct pg_reply *reply)
+{
+    const PGresult *last = rm_pg_result(reply, reply->n - 1);
+
+    switch (w->phase) {
+    case RM_WORK_ASKING:
+        work_holds_known(w, last);
+        return;
+    case RM_WORK_PREPARING:
+        work_prepared(w, reply);
+        return;
+    case RM_WORK_COMMITTING_READS:
+        work_read_committed(w, last);
+        return;
+    case RM_WORK_PROVING:
+        work_proof_known(w, last);
+        return;
+    case RM_WORK_COMMITTING:
+        work_one_committed(w, last);
+        return;
+    case RM_WORK_REFUSING:
+        rm_pg_work_over(w);
+        rm_caller_answer(&w->caller, RM_REFUSED, w->text, NULL);
+        return;
+    case RM_WORK_ABANDONING:
+        work_abandoned(w, last);
+        return;
+    default:
+        assert(false && "a reply in this phase");
+    }
+}
+
+/* What the agent learns from a statement's text. No I/O.
+ *
+ * It reads blanks and comments as the server does (PostgreSQL 15 manual, "Lexical Structure"; scan.l): comments
+ * can be nested, and both CR and LF end a line. If a statement still gets past this check and ends the
+ * transaction, the tag of its answer shows it.
+ *
+ * Whether a statement writes is only a guess, which saves a question to the server: a function can write, and
+ * an UPDATE can find no row. */
+
+/* Returns the end of the comment that begins at `s`. If the comment has no end, that is the end of the text. */
+static const char *statement_skip_comment(const char *s)
+{
+    unsigned depth = 0;
+
+    while (*s != '\0') {
+        if (s[0] == '/' && s[1] == '*') {
+            depth++;
+            s += 2;
+        } else if (s[0] == '*' && s[1] == '/') {
+            s += 2;
+            if (--depth == 0)
+                return s;
+        } else {
+            s++;
+        }
+    }
+    return s;
+}
+
+static const char *statement_skip(const char *s)
+{
+    for (;;) {
+        while (isspace((unsigned char)*s) || *s == ';')
+            s++;
+        if (s[0] == '-' && s[1] == '-')
+            s += strcspn(s, "\r\n");
+        else if (s[0] == '/' && s[1] == '*')
+            s = statement_skip_comment(s);
+        else
+            return s;
+    }
+}
+
+/* Reads the next word in upper case, and advances *p past it. */
+static void statement_word(const char **p, char *word, size_t size)
+{
+    const char *s = statement_skip(*p);
+    size_t n = 0;
+
+    for (; isalpha((unsigned char)*s); s++) {
+        if (n + 1 < size)
+            word[n++] = (char)toupper((unsigned char)*s);
+    }
+    word[n] = '\0';
+    *p = s;
+}
+
+static bool statement_is_one_of(const char *word, const char *const *words)
+{
+    while (*words != NULL && strcmp(word, *words) != 0)
+        words++;
+    return *words != NULL;
+}
+
+enum pg_statement rm_pg_statement(const char *sql)
+{
+    static const char *const words[] = {"BEGIN", "START", "COMMIT", "END", "ABORT", "ROLLBACK", NULL};
+    char first[16], second[16];
+
+    statement_word(&sql, first, sizeof first);
+    statement_word(&sql, second, sizeof second);
+    if (strcmp(first, "ROLLBACK") == 0 && (strcmp(second, "WORK") == 0 || strcmp(second, "TRANSACTION") == 0))
+        statement_word(&sql, second, sizeof second);
+    if (strcmp(first, "ROLLBACK") == 0 && strcmp(second, "TO") == 0)
+        return PG_STATEMENT_SAVEPOINT;
+    if (strcmp(first, "PREPARE") == 0 && strcmp(second, "TRANSACTION") == 0)
+        return PG_STATEMENT_ENDS;
+    return statement_is_one_of(first, words) ? PG_STATEMENT_ENDS : PG_STATEMENT_PLAIN;
+}
+
+/* An application's own settings have a dot in their name. */
+static bool statement_names_own_setting(const char *s)
+{
+    while (isalnum((unsigned char)*s) || *s == '_')
+        s++;
+    return *s == '.';
+}
+
+/* `sql` follows the word SET. Settings such as TimeZone change what a literal means, but the server does not
+ * parse a prepared statement again for them. So only settings that are known to be harmless spare the cache. A
+ * word ends at an underscore: STATEMENT and LOCK stand for the two timeouts. */
+static bool statement_set_spares_cache(const char *sql)
+{
+    static const char *const words[] = {"ROLE", "CONSTRAINTS", "TRANSACTION", "STATEMENT", "LOCK", NULL};
+    const char *name = sql;
+    char word[16];
+
+    statement_word(&sql, word, sizeof word);
+    if (strcmp(word, "LOCAL") == 0 || strcmp(word, "SESSION") == 0) {
+        name = sql;
+        statement_word(&sql, word, sizeof word);
+    }
+    return statement_is_one_of(word, words) || statement_names_own_setting(statement_skip(name));
+}
+
+bool rm_pg_statement_spares_cache(const char *sql)
+{
+    static const char *const words[] = {"SELECT",    "INSERT",  "UPDATE",   "DELETE", "MERGE",
+                                        "WITH",      "VALUES",  "CALL",     "SHOW",   "LOCK",
+                                        "SAVEPOINT", "RELEASE", "ROLLBACK", NULL};
+    char first[16];
+
+    statement_word(&sql, first, sizeof first);
+    return strcmp(first, "SET") == 0 ? statement_set_spares_cache(sql) : statement_is_one_of(first, words);
+}
+
+/* Returns the end of a string or a quoted name. */
+static const char *statement_skip_quoted(const char *s)
+{
+    const char *end = strchr(s + 1, *s);
+
+    return end == NULL ? s + strlen(s) : end + 1;
+}
+
+/* In a statement with WITH, a word such as UPDATE writes only if it follows a parenthesis, as in "… AS (UPDATE
+ * …) INSERT …". In "… FOR UPDATE" it doesn't. */
+bool rm_pg_statement_writes(const char *sql)
+{
+    static const char *const writing[] = {"INSERT", "UPDATE", "DELETE", "MERGE", NULL};
+    char word[16], before = '(';
+
+    for (sql = statement_skip(sql); *sql != '\0'; sql = statement_skip(sql)) {
+        if (isalpha((unsigned char)*sql)) {
+            statement_word(&sql, word, sizeof word);
+            if ((before == '(' || before == ')') && statement_is_one_of(word, writing))
+                return true;
+            before = 'a';
+        } else {
+            before = *sql;
+            sql = *sql == '\'' || *sql == '"' ? statement_skip_quoted(sql) : sql + 1;
+        }
+    }
+    return false;
+}
+
+bool rm_pg_tag_ends(enum pg_statement statement, const char *tag)
+{
+    static const char *const tags[] = {"BEGIN", "START TRANSACTION", "COMMIT", "PREPARE TRANSACTION", NULL};
+
+    if (statement_is_one_of(tag, tags))
+        return true;
+    /* ROLLBACK and ROLLBACK TO SAVEPOINT have the same command tag. */
+    return strcmp(tag, "ROLLBACK") == 0 && statement != PG_STATEMENT_SAVEPOINT;
+}
+
+/* @MAIN PART */
+
+enum { TIME_OID = 1083, TIMESTAMP_OID = 1114 }; /* the types without time zone, from pg_type */
+
+static struct pg_work *work_of(struct pg_job *job)
+{
+    return (struct pg_work *)job;
+}
+
+/* Executing statements */
+
+static void work_names(struct pg_work *w, const PGresult *r)
+{
+    w->caller.n_columns = (uint16_t)PQnfields(r);
+    for (int i = 0; i < w->caller.n_columns; i++)
+        buf_put_str(&w->caller.cells, PQfname(r, i));
+}
+
+/* Takes one row of the answer. If the rows no longer fit into a message, the others are read and dropped, and
+ * the server is asked to stop. */
+static void work_row(struct pg_job *job, const PGresult *r)
+{
+    struct pg_work *w = work_of(job);
+
+    if (w->caller.refused != NULL)
+        return;
+    if (w->caller.n_rows == 0)
+        work_names(w, r);
+    for (int i = 0; i < w->caller.n_columns; i++)
+        buf_put_str(&w->caller.cells, PQgetisnull(r, 0, i) ? NULL : PQgetvalue(r, 0, i));
+    rm_caller_count_row(&w->caller);
+    if (w->caller.refused != NULL)
+        rm_pg_conn_cancel(w->conn);
+}
+
+static uint64_t work_affected(const PGresult *r)
+{
+    static const char *const tags[] = {"INSERT ", "UPDATE ", "DELETE ", "MERGE "};
+    const char *tag = PQcmdStatus((PGresult *)(uintptr_t)r);
+
+    for (size_t i = 0; i < sizeof tags / sizeof *tags; i++) {
+        if (strncmp(tag, tags[i], strlen(tags[i])) == 0)
+            return strtoull(PQcmdTuples((PGresult *)(uintptr_t)r), NULL, 10);
+    }
+    return 0;
+}
+
+/* Returns the branch's proof if its last statement has prepared it, otherwise NULL. A branch that the
+ * synchronous standby may lack does not count as prepared. */
+static const char *work_early_vote(struct pg_work *w, const struct pg_reply *reply)
+{
+    const PGresult *proof;
+
+    if (!w->prepared)
+        return NULL;
+    proof = rm_pg_vote_result(reply, VOTE_PROOF);
+    rm_pg_work_note_standby(w->conn, proof);
+    if (w->conn->gave_up)
+        return NULL;
+    rm_pg_proof_of_vote(w->conn, proof, w->caller.proof);
+    return rm_caller_proof(&w->caller);
+}
+
+static void work_rows_result(struct pg_work *w, const PGresult *r, const char *early_vote, bool lost)
+{
+    ExecStatusType status = PQresultStatus(r);
+
+    if (w->caller.refused != NULL) {
+        rm_caller_answer_error(&w->caller, TX_ETOOBIG, w->caller.refused, lost);
+        return;
+    }
+    if (status != PGRES_TUPLES_OK && status != PGRES_COMMAND_OK && status != PGRES_EMPTY_QUERY) {
+        rm_pg_error_text(r, w->text, sizeof w->text);
+        rm_caller_answer_error(&w->caller, TX_ESTATEMENT, w->text, lost);
+        return;
+    }
+    if (status == PGRES_TUPLES_OK && w->caller.n_rows == 0)
+        work_names(w, r);
+    rm_caller_answer_rows(&w->caller, work_affected(r), early_vote, lost);
+}
+
+/* Whether the statement has ended the transaction, though its text did not look like it. The earlier work is
+ * then committed or rolled back already, and later statements would run outside this branch. */
+static bool work_ended(const struct pg_work *w, const PGresult *r, bool open)
+{
+    ExecStatusType status = PQresultStatus(r);
+
+    if (status != PGRES_TUPLES_OK && status != PGRES_COMMAND_OK)
+        return false;
+    return !open || rm_pg_tag_ends(w->statement, PQcmdStatus((PGresult *)(uintptr_t)r));
+}
+
+static void work_ended_by_statement(struct pg_work *w)
+{
+    /* Closing the connection rolls back any transaction that the statement began. */
+    w->conn->base.broken = true;
+    rm_pg_work_over(w);
+    rm_caller_end_statement(&w->caller, TX_EHEURISTIC, RM_ENDED_TEXT);
+}
+
+/* Whether the statement has changed at least one row. */
+static bool work_changed(const PGresult *r)
+{
+    return strtoull(PQcmdTuples((PGresult *)(uintptr_t)r), NULL, 10) > 0;
+}
+
+static bool work_has_offset(const struct rm_statement *s, int i)
+{
+    return rm_value_type(s, i) == TXN_ZONED_TIME && !value_is_utc(s->values[i]);
+}
+
+static bool work_has_offsets(const struct rm_statement *s)
+{
+    for (int i = 0; s->types != NULL && i < s->n_values; i++) {
+        if (work_has_offset(s, i))
+            return true;
+    }
+    return false;
+}
+
+/* The server silently ignores an offset when it reads a value as a type without time zone. If that has
+ * happened, this ends the work and returns true. */
+static bool work_refuse_lost_offset(struct pg_work *w, const PGresult *description)
+{
+    const struct rm_statement *s = &w->caller.statement;
+
+    for (int i = 0; i < s->n_values && i < PQnparams(description); i++) {
+        Oid type = PQparamtype(description, i);
+
+        if (!work_has_offset(s, i) || (type != TIME_OID && type != TIMESTAMP_OID))
+            continue;
+        snprintf(
+            w->text, sizeof w->text,
+            "parameter %d would lose its offset from UTC, because the statement takes it as a type without "
+            "time zone. Convert it, and pass it without an offset",
+            i + 1);
+        w->conn->base.broken = true; /* closing the connection rolls the branch back */
+        rm_pg_work_over(w);
+        rm_caller_end_statement(&w->caller, TX_ESTATEMENT, w->text);
+        return true;
+    }
+    return false;
+}
+
+static void work_executed(struct pg_work *w, const struct pg_reply *reply)
+{
+    const PGresult *r = rm_pg_vote_result(reply, w->votes ? VOTE_RESULTS : w->describes ? 1 : 0);
+    bool votes = w->votes, open = votes || PQtransactionStatus(w->conn->pg) != PQTRANS_IDLE;
+
+    if (work_ended(w, r, open)) {
+        work_ended_by_statement(w);
+        return;
+    }
+    if (w->describes && work_refuse_lost_offset(w, rm_pg_vote_result(reply, 0)))
+        return;
+    w->wrote = w->wrote || (w->writes && work_changed(r));
+    w->prepared = votes && rm_pg_is_tag(rm_pg_vote_result(reply, VOTE_PREPARE), "PREPARE TRANSACTION");
+    if (w->caller.abandoned) {
+        rm_caller_answer_error(&w->caller, TX_EROLLBACK, "the branch was rolled back while the statement ran",
+                               false);
+        if (open) {
+            rm_pg_work_rollback(w, RM_WORK_ABANDONING);
+            return;
+        }
+        rm_pg_work_over(w);
+        rm_caller_answer(&w->caller, RM_DONE, NULL, NULL);
+        return;
+    }
+    if (open)
+        w->phase = RM_WORK_READY;
+    else
+        rm_pg_work_over(w);
+    work_rows_result(w, r, work_early_vote(w, reply), !open); /* frees `w`, if the transaction has ended */
+    if (!votes)
+        return;
+    w->votes = false;
+    if (w->phase == RM_WORK_PREPARING)
+        rm_pg_vote_replied(w, reply);
+}
+
+/* Sends a statement. If it is the last one of a branch that writes, PREPARE TRANSACTION goes with it,
+ * unless its offsets must be checked first. */
+static void work_send(struct pg_work *w, const struct rm_statement *s, bool begin)
+{
+    w->phase = RM_WORK_EXECUTING;
+    w->writes = rm_pg_statement_writes(s->text);
+    w->votes = s->last && !w->describes && (w->writes || w->wrote);
+    if (pg_cache_is_usable(&w->conn->cache) && !rm_pg_statement_spares_cache(s->text))
+        w->conn->cache.is_stale = true;
+    rm_pg_send_work(w->conn, &(struct pg_request){begin, s, w->votes ? w->gid : NULL, w->describes});
+}
+
+static void work_start(struct pg_job *job, struct pg_conn *c)
+{
+    struct pg_work *w = work_of(job);
+
+    w->conn = c;
+    snprintf(w->backend, sizeof w->backend, "%s", c->backend);
+    work_send(w, &w->caller.statement, true);
+    if (!w->describes)
+        rm_caller_free_statement(&w->caller);
+}
+
+int rm_pg_work_exec(struct rm_work *work, const struct rm_statement *s, rm_rows_cb done, void *arg,
+                    struct tx_error *e)
+{
+    struct pg_work *w = (struct pg_work *)work;
+    enum pg_statement statement = rm_pg_statement(s->text);
+
+    assert(w->phase == RM_WORK_NEW || w->phase == RM_WORK_READY);
+    if (statement == PG_STATEMENT_ENDS)
+        return err_set(
+            e, TX_EREFUSED,
+            "transactions are begun and ended by the coordinator; leave BEGIN, COMMIT, ROLLBACK and PREPARE "
+            "TRANSACTION to it (savepoints are allowed)");
+    w->describes = work_has_offsets(s);
+    /* The first statement has to wait for a connection. */
+    if ((w->phase == RM_WORK_NEW || w->describes) && rm_caller_keep_statement(&w->caller, s, e) != TX_OK)
+        return TX_ENOMEM;
+    rm_caller_expect_rows(&w->caller, done, arg);
+    w->statement = statement;
+    if (w->phase == RM_WORK_NEW) {
+        w->phase = RM_WORK_WAITING;
+        rm_pool_submit(&w->rm->pool, &w->job.base);
+        return TX_OK;
+    }
+    work_send(w, s, false);
+    return TX_OK;
+}
+
+/* Callbacks for the connection pool */
+
+static void work_dropped(struct rm_job *job, int code, const char *text)
+{
+    struct pg_work *w = (struct pg_work *)job;
+    enum rm_work_phase phase = w->phase;
+
+    w->conn = NULL;
+    w->phase = RM_WORK_OVER;
+    rm_caller_answer_dropped(&w->caller, phase, code, text);
+}
+
+static void work_replied(struct pg_job *job, struct pg_conn *c, const struct pg_reply *reply)
+{
+    struct pg_work *w = work_of(job);
+
+    (void)c;
+    if (w->phase == RM_WORK_EXECUTING)
+        work_executed(w, reply);
+    else
+        rm_pg_vote_replied(w, reply);
+}
+
+struct rm_work *rm_pg_work_begin(struct rm *rm, const char *gid, void (*lost)(void *arg, const char *why),
+                                 void *arg)
+{
+    struct pg_work *w = calloc(1, sizeof *w);
+
+    if (w == NULL)
+        return NULL;
+    snprintf(w->gid, sizeof w->gid, "%s", gid);
+    w->job.base.is_long_running = true;
+    w->job.base.gid = w->gid;
+    w->job.start = work_start;
+    w->job.replied = work_replied;
+    w->job.base.dropped = work_dropped;
+    w->job.row = work_row;
+    w->rm = pg_rm_of(rm);
+    w->caller.lost = lost;
+    w->caller.lost_arg = arg;
+    return (struct rm_work *)w;
+}
+
+void rm_pg_work_end(struct rm_work *work)
+{
+    struct pg_work *w = (struct pg_work *)work;
+
+    assert(w->phase == RM_WORK_OVER || w->phase == RM_WORK_NEW);
+    rm_caller_release(&w->caller);
+    free(w);
+}
+
+const char *rm_pg_work_vote(const struct rm_work *work)
+{
+    const struct pg_work *w = (const struct pg_work *)work;
+    struct pg_proof p;
+
+    /* A proof for a commit in one phase has no position. */
+    return pg_proof_parse(w->caller.proof, &p) && p.lsn != 0 ? w->caller.proof : "";
+}
+
+const char *rm_pg_work_backend(const struct rm_work *work)
+{
+    const struct pg_work *w = (const struct pg_work *)work;
+
+    return w->backend;
+}
