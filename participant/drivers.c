@@ -3,7 +3,7 @@
 
 #include <string.h>
 
-#include "participant/mariadb/rm_mariadb.h"
+#include "participant/mariadb/driver.h"
 #include "participant/postgresql/driver.h"
 
 static const struct rm_ops *const rm_table[] = {

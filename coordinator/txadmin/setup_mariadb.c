@@ -5,7 +5,7 @@
 #include <unistd.h>
 
 #include "coordinator/txadmin/setup.h"
-#include "participant/mariadb/rm_mariadb_settings.h"
+#include "participant/mariadb/settings.h"
 
 #define MARIADB_SOCKET "/run/mysqld/mysqld.sock" /* where Debian's server has its socket */
 

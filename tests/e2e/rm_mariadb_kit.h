@@ -10,7 +10,7 @@
 #include <string.h>
 
 #include "libtx/shared/db/xa_xid.h"
-#include "participant/mariadb/rm_mariadb.h"
+#include "participant/mariadb/driver.h"
 #include "tests/lib/kit.h"
 
 enum { CONNECTIONS = 4, TURNS_MS = 30000, RETRIES = 400 };

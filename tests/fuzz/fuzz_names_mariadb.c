@@ -1,7 +1,7 @@
 /* fuzz_names_mariadb: see fuzz_names.h. */
 #include <string.h>
 
-#include "participant/mariadb/rm_mariadb_impl.h"
+#include "participant/mariadb/driver.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/fuzz/fuzz_names.h"
 

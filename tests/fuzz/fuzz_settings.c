@@ -12,7 +12,7 @@
 
 #include "libtx/shared/daemon/http_guard.h"
 #include "libtx/shared/util/secret.h"
-#include "participant/mariadb/rm_mariadb_impl.h"
+#include "participant/mariadb/driver.h"
 #include "tests/fuzz/targets.h"
 
 static void try_mariadb(const char *text)

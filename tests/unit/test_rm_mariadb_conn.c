@@ -1,5 +1,5 @@
 /* Tests of the agent's connections to a MariaDB server. */
-#include "participant/mariadb/rm_mariadb_impl.h"
+#include "participant/mariadb/driver.h"
 #include "tests/unit/rm_conn_kit.h"
 
 /* Answers like a server on which everything works. */

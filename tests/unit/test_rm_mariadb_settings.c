@@ -12,7 +12,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "participant/mariadb/rm_mariadb_impl.h"
+#include "participant/mariadb/driver.h"
 
 static const char *or_dash(const char *text)
 {

@@ -2,7 +2,7 @@
  * for each answer that the server can give, what is sent next and what is reported. */
 #include <sys/random.h>
 
-#include "participant/mariadb/rm_mariadb_impl.h"
+#include "participant/mariadb/driver.h"
 #include "tests/unit/rm_work_kit.h"
 
 /* The session's counters: ended branches, and rows deleted, updated and written. */

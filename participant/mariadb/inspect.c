@@ -1,4 +1,4 @@
-/* rm_mariadb_inspect: answers the operator's questions about MariaDB: one prepared branch with its locks and
+/* inspect: answers the operator's questions about MariaDB: one prepared branch with its locks and
  * the sessions that wait for them, and what is right and wrong with the resource; see rm_mariadb_impl.h.
  *
  * The server doesn't show which InnoDB transaction belongs to which xid. It only shows to which session a
@@ -10,14 +10,242 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "libtx/shared/db/identity.h"
 #include "libtx/shared/db/mariadb_server.h"
 #include "libtx/shared/util/json.h"
 #include "libtx/shared/util/memory.h"
 #include "libtx/shared/util/utf8.h"
-#include "participant/mariadb/rm_mariadb_fresh.h"
-#include "participant/mariadb/rm_mariadb_impl.h"
-#include "participant/mariadb/rm_mariadb_point.h"
+#include "participant/mariadb/innodb_cache.h"
+#include "participant/mariadb/driver.h"
+#include "participant/mariadb/restore_point.h"
 #include "participant/rm/report.h"
+
+/* Lists the branches that are prepared in a MariaDB server.
+ *
+ * XA RECOVER lists all branches of the server, without order or age. Their uncommitted receipts show since when
+ * a branch is prepared and by which session. If a branch has no receipt and is still listed afterwards, Assent
+ * did not prepare it, and it counts as old.
+ *
+ * The agent looks up the receipts for one page plus LIST_SPARE, in case branches finish meanwhile. The totals
+ * count all further branches as in doubt, without reading their age. */
+
+enum { LIST_OLD_MS = 3600000, LIST_SPARE = 1000 };
+
+struct list_entry {
+    char gid[GID_SIZE], proof[PROOF_LIMIT + 1];
+    uint64_t age_ms;
+    /* `written`: the branch's receipt exists. `listed`: a second XA RECOVER still shows the branch. */
+    bool written, listed;
+};
+
+struct maria_list {
+    struct maria_job job; /* must be first, because it is cast to this struct */
+    struct maria_conn *conn;
+    rm_list_cb done;
+    void *arg;
+    unsigned limit;
+    char prefix[GID_SIZE], after[GID_SIZE];
+    struct list_entry *entries;
+    size_t n, looked; /* receipts are read for the first `looked` of the `n` entries */
+    bool receipts;    /* the query for the receipts has been sent */
+};
+
+static void maria_list_count(struct rm_list *list, uint64_t age_ms)
+{
+    list->total++;
+    list->in_doubt += age_ms >= RM_YOUNG_MS;
+    if (age_ms > list->oldest_ms)
+        list->oldest_ms = age_ms;
+}
+
+/* Fills in the page and the totals. `found` has room for the page. */
+static void maria_list_fill(const struct maria_list *l, struct rm_found *found, struct rm_list *list)
+{
+    for (size_t i = 0; i < l->looked; i++) {
+        const struct list_entry *entry = &l->entries[i];
+
+        if (!entry->written && !entry->listed)
+            continue;
+        maria_list_count(list, entry->age_ms);
+        if (list->n < (int)l->limit)
+            found[list->n++] =
+                (struct rm_found){entry->gid, entry->age_ms, entry->written ? entry->proof : NULL};
+    }
+    list->total += (uint32_t)(l->n - l->looked);
+    list->in_doubt += (uint32_t)(l->n - l->looked);
+}
+
+static void maria_list_end(struct maria_list *l, bool good)
+{
+    struct rm_found *found = good ? calloc(l->looked + 1, sizeof *found) : NULL;
+    struct rm_list list = {.found = found, .n = found == NULL ? -1 : 0};
+
+    if (found != NULL)
+        maria_list_fill(l, found, &list);
+    if (l->conn != NULL)
+        rm_mariadb_conn_release(l->conn, true);
+    l->done(l->arg, &list);
+    free(found);
+    free(l->entries);
+    free(l);
+}
+
+static void maria_list_dropped(struct rm_job *job, int code, const char *text)
+{
+    struct maria_list *l = (struct maria_list *)job;
+
+    (void)code;
+    (void)text;
+    l->conn = NULL;
+    maria_list_end(l, false);
+}
+
+static void maria_list_start(struct maria_job *job, struct maria_conn *c)
+{
+    struct maria_list *l = (struct maria_list *)job;
+    const char *const sql[] = {"XA RECOVER"};
+
+    l->conn = c;
+    rm_mariadb_send(c, sql, 1, false);
+}
+
+static int maria_list_compare(const void *a, const void *b)
+{
+    return strcmp(((const struct list_entry *)a)->gid, ((const struct list_entry *)b)->gid);
+}
+
+/* Keeps the requested branches from XA RECOVER, sorts them, and decides how many receipts to read. */
+static bool maria_list_take(struct maria_list *l, MYSQL_RES *rows)
+{
+    char gid[GID_SIZE];
+
+    l->entries = calloc((size_t)mysql_num_rows(rows) + 1, sizeof *l->entries);
+    if (l->entries == NULL)
+        return false;
+    while (rm_mariadb_next_gid(rows, gid)) {
+        if (strncmp(gid, l->prefix, strlen(l->prefix)) == 0 && strcmp(gid, l->after) > 0)
+            memcpy(l->entries[l->n++].gid, gid, sizeof gid);
+    }
+    qsort(l->entries, l->n, sizeof *l->entries, maria_list_compare);
+    l->looked = l->n < l->limit + LIST_SPARE ? l->n : l->limit + LIST_SPARE;
+    return true;
+}
+
+static void maria_list_ask_receipts(struct maria_list *l)
+{
+    char key[XA_KEY_SQL_SIZE];
+    const char *batch[3];
+    struct buf sql;
+
+    buf_init(&sql);
+    static const char select[] =
+        "SELECT gid, thread, CAST((UNIX_TIMESTAMP(NOW(3)) - UNIX_TIMESTAMP(at)) * 1000 AS "
+        "INTEGER) FROM assent.receipt WHERE gid IN (''";
+    buf_put_bytes(&sql, select, sizeof select - 1);
+    for (size_t i = 0; i < l->looked; i++) {
+        rm_mariadb_key(l->entries[i].gid, key);
+        buf_put_bytes(&sql, ",", 1);
+        buf_put_bytes(&sql, key, strlen(key));
+    }
+    buf_put_bytes(&sql, ")", 2);
+    if (sql.failed)
+        memory_exhausted("a statement");
+    l->receipts = true;
+    batch[0] = "SET TRANSACTION ISOLATION LEVEL READ UNCOMMITTED";
+    batch[1] = (const char *)sql.data;
+    batch[2] = "XA RECOVER";
+    rm_mariadb_send(l->conn, batch, 3, false);
+    buf_release(&sql);
+}
+
+static struct list_entry *maria_list_find(struct maria_list *l, const char *gid)
+{
+    struct list_entry key;
+
+    snprintf(key.gid, sizeof key.gid, "%s", gid);
+    return bsearch(&key, l->entries, l->looked, sizeof key, maria_list_compare);
+}
+
+static void maria_list_take_receipts(struct maria_list *l, MYSQL_RES *rows)
+{
+    struct list_entry *entry;
+    char gid[GID_SIZE];
+    struct txid id;
+    unsigned branch;
+    MYSQL_ROW row;
+
+    while (rows != NULL && (row = mysql_fetch_row(rows)) != NULL) {
+        if (!xa_xid_parse_key(row[0], mysql_fetch_lengths(rows)[0], &id, &branch))
+            continue;
+        gid_format(&id, branch, gid);
+        entry = maria_list_find(l, gid);
+        if (entry == NULL)
+            continue;
+        entry->written = true;
+        entry->age_ms = *row[2] == '-' ? 0 : strtoull(row[2], NULL, 10);
+        snprintf(entry->proof, sizeof entry->proof, "thread=%.20s", row[1]);
+    }
+}
+
+static void maria_list_take_again(struct maria_list *l, MYSQL_RES *rows)
+{
+    struct list_entry *entry;
+    char gid[GID_SIZE];
+
+    while (rm_mariadb_next_gid(rows, gid)) {
+        entry = maria_list_find(l, gid);
+        if (entry == NULL)
+            continue;
+        entry->listed = true;
+        if (!entry->written)
+            entry->age_ms = LIST_OLD_MS;
+    }
+}
+
+static void maria_list_receipts_known(struct maria_list *l, const struct maria_reply *reply)
+{
+    bool good = rm_mariadb_all_done(reply, 3);
+
+    if (good) {
+        maria_list_take_receipts(l, reply->results[1].rows);
+        maria_list_take_again(l, reply->results[2].rows);
+    }
+    maria_list_end(l, good);
+}
+
+static void maria_list_replied(struct maria_job *job, struct maria_conn *c, const struct maria_reply *reply)
+{
+    struct maria_list *l = (struct maria_list *)job;
+
+    (void)c;
+    if (l->receipts)
+        maria_list_receipts_known(l, reply);
+    else if (!rm_mariadb_all_done(reply, 1) || !maria_list_take(l, reply->results[0].rows))
+        maria_list_end(l, false);
+    else if (l->n == 0)
+        maria_list_end(l, true);
+    else
+        maria_list_ask_receipts(l);
+}
+
+void rm_mariadb_list(struct rm *rm, const char *prefix, const char *after, unsigned limit, rm_list_cb done,
+                     void *arg)
+{
+    struct maria_list *l = memory_require(1, sizeof *l, "a list");
+
+    l->done = done;
+    l->arg = arg;
+    l->limit = limit;
+    l->job.base.first = true;
+    l->job.start = maria_list_start;
+    l->job.replied = maria_list_replied;
+    l->job.base.dropped = maria_list_dropped;
+    snprintf(l->prefix, sizeof l->prefix, "%s", prefix);
+    snprintf(l->after, sizeof l->after, "%s", after);
+    rm_pool_submit(&maria_rm_of(rm)->pool, &l->job.base);
+}
+
+/* @MAIN PART */
 
 enum { INSPECT_BRANCHES = 256, INSPECT_NAMED = 10, INSPECT_LIST_SIZE = 2048, INSPECT_OLD_MS = 3600000 };
 
@@ -431,4 +659,143 @@ void rm_mariadb_diagnose(struct rm *rm, const char *prefix, rm_json_cb done, voi
     i->job.replied = resource_replied;
     i->job.base.dropped = resource_dropped;
     rm_pool_submit(&maria_rm_of(rm)->pool, &i->job.base);
+}
+
+/* Says which server a resource is, for applications that enlist their own connections; see
+ * rm_mariadb_impl.h. */
+
+static bool maria_identify_answer(const struct maria_conn *c, const struct maria_reply *reply, rm_text_cb done,
+                                  void *arg)
+{
+    const char *columns[MARIADB_LOCATION_COLUMNS];
+    char text[MARIADB_IDENTITY_SIZE];
+
+    (void)c;
+    if (!rm_mariadb_all_done(reply, 1))
+        return false;
+    for (unsigned k = 0; k < MARIADB_LOCATION_COLUMNS; k++)
+        columns[k] = rm_mariadb_value(reply, 0, k);
+    identity_format_mariadb(columns, text);
+    done(arg, text, NULL);
+    return true;
+}
+
+void rm_mariadb_identify(struct rm *rm, rm_text_cb done, void *arg)
+{
+    static const struct maria_question question = {
+        .n_sql = 1, .sql = {"SELECT " MARIADB_LOCATION}, .answer = maria_identify_answer};
+
+    rm_mariadb_ask(rm, &question, done, arg);
+}
+
+/* Says which sessions of a MariaDB server wait for which in InnoDB. It needs
+ * the PROCESS privilege. */
+
+struct maria_waits {
+    struct maria_job job; /* must be first, because it is cast to this struct */
+    rm_json_cb done;
+    void *arg;
+};
+
+enum { LOOK_BEGIN, LOOK_SERVER, LOOK_END, LOOK_WAITS, LOOK_STATEMENTS };
+enum { SEEN_NAME, SEEN_STAMP, SEEN_IS_FRESH };
+
+/* Identifies the server. Servers in containers can share names and paths, so the query adds the end of a UUID:
+ * a random number chosen at the server's start, and its hardware address.
+ *
+ * If InnoDB's tables are stale, the answer has no waits. Of several agents that read one server at once, the
+ * first reports them for all. */
+#define MARIA_SERVER_SQL \
+    "SELECT CONCAT_WS(' ', " MARIADB_LOCATION ", RIGHT(UUID(), 17)), " MARIADB_STAMP ", " MARIA_IS_FRESH
+
+/* Three conditions keep false waits out:
+ * - The process list must confirm the wait.
+ * - All transactions that have not written have the id 0. Such a holder counts only if it is the only one with
+ *   locks.
+ * - An AUTO-INC lock ends with its statement. So a holder counts only if it is idle or waits itself.
+ * A queue of n sessions has n * n / 2 rows in INNODB_LOCK_WAITS. The server indexes only grouped subqueries, so
+ * without GROUP BY the query would take seconds. Holders that don't wait themselves come first. */
+static const char maria_waits_sql[] =
+    "SET STATEMENT time_zone = 'SYSTEM' FOR"
+    " WITH h AS (SELECT trx_id, MIN(trx_mysql_thread_id) AS thread, MIN(trx_wait_started) AS since"
+    "   FROM information_schema.INNODB_TRX WHERE trx_lock_structs > 0 GROUP BY trx_id"
+    "   HAVING COUNT(*) = 1 AND (COUNT(trx_query) = 0 OR since IS NOT NULL)),"
+    " w AS (SELECT requested_lock_id,"
+    "     GROUP_CONCAT(thread ORDER BY since, thread SEPARATOR ' ' LIMIT " RM_HOLDERS_LIMIT ") AS holders"
+    "   FROM information_schema.INNODB_LOCK_WAITS STRAIGHT_JOIN h ON trx_id = blocking_trx_id"
+    "   GROUP BY requested_lock_id)"
+    " SELECT p.ID, p.QUERY_ID, COALESCE(LEFT(p.INFO, " RM_QUERY_LIMIT "), ''), COALESCE(w.holders, '')"
+    " FROM information_schema.INNODB_TRX t"
+    " STRAIGHT_JOIN information_schema.PROCESSLIST p ON p.ID = t.trx_mysql_thread_id"
+    " STRAIGHT_JOIN w ON w.requested_lock_id = t.trx_requested_lock_id"
+    " WHERE " MARIA_STILL_WAITS " ORDER BY t.trx_started LIMIT " RM_WAITS_LIMIT;
+
+static void maria_waits_add_branches(cJSON *answer, const struct rm_pool *pool)
+{
+    for (const struct rm_conn *conn = pool->conns; conn != NULL; conn = conn->next) {
+        const struct maria_conn *c = (const struct maria_conn *)conn;
+
+        if (conn->state == RM_CONN_PARKED)
+            rm_waits_add_branch(answer, c->thread, c->stamp, c->gid);
+        else if (conn->job != NULL && conn->job->gid != NULL)
+            rm_waits_add_branch(answer, c->thread, c->stamp, conn->job->gid);
+    }
+}
+
+static cJSON *maria_waits_read(const struct maria_conn *c, const struct maria_reply *reply)
+{
+    cJSON *answer = rm_waits_new(rm_mariadb_text(reply, LOOK_SERVER, SEEN_NAME));
+    bool is_fresh = rm_mariadb_is_true(reply, LOOK_SERVER, SEEN_IS_FRESH);
+    MYSQL_ROW row;
+
+    rm_waits_add_stamp(answer, 0, strtoull(rm_mariadb_text(reply, LOOK_SERVER, SEEN_STAMP), NULL, 10));
+    maria_waits_add_branches(answer, c->base.pool);
+    while (is_fresh && (row = mysql_fetch_row(reply->results[LOOK_WAITS].rows)) != NULL)
+        rm_waits_add(answer, (const char *const *)row);
+    return answer;
+}
+
+static void maria_waits_start(struct maria_job *job, struct maria_conn *c)
+{
+    char server[sizeof MARIA_SERVER_SQL + 20];
+    const char *const sql[LOOK_STATEMENTS] = {[LOOK_BEGIN] = MARIA_LOOK_BEGIN,
+                                              [LOOK_SERVER] = server,
+                                              [LOOK_END] = MARIA_LOOK_END,
+                                              [LOOK_WAITS] = maria_waits_sql};
+
+    (void)job;
+    snprintf(server, sizeof server, MARIA_SERVER_SQL, uv_hrtime());
+    rm_mariadb_send(c, sql, LOOK_STATEMENTS, true);
+}
+
+static void maria_waits_replied(struct maria_job *job, struct maria_conn *c, const struct maria_reply *reply)
+{
+    struct maria_waits *w = (struct maria_waits *)job;
+    bool is_done = rm_mariadb_all_done(reply, LOOK_STATEMENTS);
+    char error[TEXT_LIMIT + 1] = "out of memory";
+    cJSON *answer = is_done ? maria_waits_read(c, reply) : NULL;
+
+    if (!is_done)
+        rm_mariadb_error_text(rm_mariadb_failure(reply), error, sizeof error);
+    rm_mariadb_conn_release(c, is_done);
+    rm_report_send(answer, error, w->done, w->arg);
+    free(w);
+}
+
+static void maria_waits_dropped(struct rm_job *job, int code, const char *text)
+{
+    struct maria_waits *w = (struct maria_waits *)job;
+
+    (void)code;
+    w->done(w->arg, NULL, text);
+    free(w);
+}
+
+void rm_mariadb_waits(struct rm *rm, rm_json_cb done, void *arg)
+{
+    struct maria_waits *w = memory_require(1, sizeof *w, "an inquiry");
+
+    *w = (struct maria_waits){{.start = maria_waits_start, .replied = maria_waits_replied}, done, arg};
+    w->job.base = (struct rm_job){.first = true, .dropped = maria_waits_dropped};
+    rm_pool_submit(&maria_rm_of(rm)->pool, &w->job.base);
 }

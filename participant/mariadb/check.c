@@ -1,4 +1,4 @@
-/* rm_mariadb_test: tests a MariaDB resource for the operator; see rm_mariadb_impl.h.
+/* check: tests a MariaDB resource for the operator; see rm_mariadb_impl.h.
  *
  * It goes through everything that a branch needs, on one of the pool's connections, whose session the pool has
  * already checked: whether the server forces its log to the disk, whether a receipt can be written, and whether
@@ -9,7 +9,7 @@
 
 #include "libtx/shared/db/mariadb_server.h"
 #include "libtx/shared/util/memory.h"
-#include "participant/mariadb/rm_mariadb_impl.h"
+#include "participant/mariadb/driver.h"
 #include "participant/rm/report.h"
 
 enum test_statement {

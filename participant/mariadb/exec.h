@@ -1,4 +1,4 @@
-/* rm_mariadb_work: a branch's work on its MariaDB connection, from the first statement to the vote; see
+/* exec: a branch's work on its MariaDB connection, from the first statement to the vote; see
  * rm_mariadb_impl.h.
  *
  *   exec … exec ─┬─▶ prepare:  count writes ─▶ none: XA END, XA COMMIT ONE PHASE (read-only)
@@ -13,10 +13,10 @@
  * The server would prepare a branch even after one of its statements has failed. So after a failure the work
  * accepts no other statement, and votes no.
  */
-#ifndef ASSENT_RM_MARIADB_WORK_H
-#define ASSENT_RM_MARIADB_WORK_H
+#ifndef ASSENT_PARTICIPANT_MARIADB_EXEC_H
+#define ASSENT_PARTICIPANT_MARIADB_EXEC_H
 
-#include "participant/mariadb/rm_mariadb_impl.h"
+#include "participant/mariadb/driver.h"
 #include "participant/rm/branch.h"
 
 struct maria_work {
@@ -39,14 +39,5 @@ struct maria_work {
 };
 
 /* Defined in rm_mariadb_vote.c */
-
-/* Ends the work, and gives its connection back. */
-void rm_mariadb_work_over(struct maria_work *w);
-/* Sends the rollback, with a time limit. `phase`: RM_WORK_REFUSING or RM_WORK_ABANDONING. */
-void rm_mariadb_work_rollback(struct maria_work *w, enum rm_work_phase phase);
-/* Enters `phase`, and asks for the session's counters. */
-void rm_mariadb_work_count(struct maria_work *w, enum rm_work_phase phase);
-/* Takes the reply in any phase except RM_WORK_EXECUTING and RM_WORK_CHECKING. */
-void rm_mariadb_vote_replied(struct maria_work *w, const struct maria_reply *reply);
 
 #endif

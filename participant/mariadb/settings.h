@@ -1,6 +1,6 @@
-/* rm_mariadb_settings: the connection settings of a MariaDB resource. */
-#ifndef ASSENT_RM_MARIADB_SETTINGS_H
-#define ASSENT_RM_MARIADB_SETTINGS_H
+/* settings: the connection settings of a MariaDB resource. */
+#ifndef ASSENT_PARTICIPANT_MARIADB_SETTINGS_H
+#define ASSENT_PARTICIPANT_MARIADB_SETTINGS_H
 
 #include <stdbool.h>
 

@@ -1,7 +1,7 @@
-/* rm_mariadb_point: MariaDB's part in restore points: the position of its binary log. It refuses if the
+/* restore_point: MariaDB's part in restore points: the position of its binary log. It refuses if the
  * log lacks the resource's rows or the receipts. The answer has a "warning" if it cannot check that. */
-#ifndef ASSENT_RM_MARIADB_POINT_H
-#define ASSENT_RM_MARIADB_POINT_H
+#ifndef ASSENT_PARTICIPANT_MARIADB_RESTORE_POINT_H
+#define ASSENT_PARTICIPANT_MARIADB_RESTORE_POINT_H
 
 #include "participant/rm/rm.h"
 

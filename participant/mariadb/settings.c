@@ -1,5 +1,5 @@
-/* rm_mariadb_settings: see rm_mariadb_settings.h. */
-#include "participant/mariadb/rm_mariadb_settings.h"
+/* settings: see settings.h. */
+#include "participant/mariadb/settings.h"
 
 #include <ctype.h>
 #include <errno.h>

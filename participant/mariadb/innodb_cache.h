@@ -1,10 +1,10 @@
-/* rm_mariadb_fresh: SQL that finds out whether InnoDB's tables of transactions and waits are up to date.
+/* innodb_cache: SQL that finds out whether InnoDB's tables of transactions and waits are up to date.
  *
  * InnoDB refreshes them only if nobody has read them for 100 ms. In stale tables a holder may be long gone, and
  * its session in another transaction. So a query runs in a transaction, contains a new number, and looks for
  * its own text in those tables. */
-#ifndef ASSENT_RM_MARIADB_FRESH_H
-#define ASSENT_RM_MARIADB_FRESH_H
+#ifndef ASSENT_PARTICIPANT_MARIADB_INNODB_CACHE_H
+#define ASSENT_PARTICIPANT_MARIADB_INNODB_CACHE_H
 
 #include <inttypes.h>
 

@@ -1,4 +1,4 @@
-/* rm_mariadb_lineage: whether the server has the commits that were finished in the resource; see
+/* lineage: whether the server has the commits that were finished in the resource; see
  * rm_mariadb_impl.h.
  *
  * A position is "SERVER_ID TIME GID": a server, and the receipt of a committed branch. A replica has another
@@ -9,7 +9,7 @@
 #include <string.h>
 
 #include "libtx/shared/util/memory.h"
-#include "participant/mariadb/rm_mariadb_impl.h"
+#include "participant/mariadb/driver.h"
 
 enum { NUMBER_SIZE = 24 };
 enum lineage_column { COLUMN_SERVER, COLUMN_OLD, COLUMN_WITNESS, COLUMN_CUTOFF };

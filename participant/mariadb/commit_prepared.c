@@ -1,4 +1,4 @@
-/* rm_mariadb_finish: looks for a prepared branch in MariaDB, commits it or rolls it back; see
+/* commit_prepared: looks for a prepared branch in MariaDB, commits it or rolls it back; see
  * rm_mariadb_impl.h.
  *
  *   its connection is parked here ─▶ XA COMMIT or XA ROLLBACK on it
@@ -17,7 +17,7 @@
 #include <string.h>
 
 #include "libtx/shared/util/memory.h"
-#include "participant/mariadb/rm_mariadb_impl.h"
+#include "participant/mariadb/driver.h"
 
 /* The pause before finishing a branch without a receipt. The agent does not know which session prepared it, so
  * it can only allow that session time to end. */

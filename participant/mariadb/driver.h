@@ -1,4 +1,20 @@
-/* rm_mariadb_impl: what the files of the MariaDB resource manager share.
+/* driver: MariaDB (10.6 or later) as a resource manager. rm_mariadb_impl.h has what its files share. */
+#ifndef ASSENT_PARTICIPANT_MARIADB_DRIVER_H
+#define ASSENT_PARTICIPANT_MARIADB_DRIVER_H
+
+#include <mysql.h>
+
+#include "libtx/shared/db/mariadb_errors.h"
+#include "libtx/shared/db/xa_xid.h"
+#include "libtx/shared/protocol/txid.h"
+#include "libtx/shared/util/buf.h"
+#include "participant/mariadb/settings.h"
+#include "participant/rm/pool.h"
+#include "participant/rm/rm.h"
+
+extern const struct rm_ops rm_mariadb_ops;
+
+/* What the files of the MariaDB resource manager share.
  *
  *   rm_mariadb.c            the table of operations, opening and closing
  *   rm_mariadb_settings.c   the operator's settings
@@ -36,17 +52,6 @@
  * A job waits in the pool (rm_pool.h) for a connection. Then its start() sends a request. replied() gets the
  * results, and either sends again or gives the connection back. dropped() is called if the connection breaks,
  * or if there is none. MariaDB manual: "XA Transactions", "Using the Non-blocking Library". */
-#ifndef ASSENT_RM_MARIADB_IMPL_H
-#define ASSENT_RM_MARIADB_IMPL_H
-
-#include <mysql.h>
-
-#include "libtx/shared/db/mariadb_errors.h"
-#include "libtx/shared/db/xa_xid.h"
-#include "libtx/shared/protocol/txid.h"
-#include "libtx/shared/util/buf.h"
-#include "participant/mariadb/rm_mariadb_settings.h"
-#include "participant/rm/pool.h"
 
 enum {
     MARIA_RESULTS = 10,            /* most statements in one request */

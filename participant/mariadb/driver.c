@@ -1,13 +1,12 @@
-/* rm_mariadb: MariaDB as a resource manager: the table of operations, opening and closing; see
+/* driver: MariaDB as a resource manager: the table of operations, opening and closing; see
  * rm_mariadb_impl.h. */
+#include "participant/mariadb/driver.h"
+
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "participant/mariadb/rm_mariadb.h"
-
-#include "participant/mariadb/rm_mariadb_impl.h"
-#include "participant/mariadb/rm_mariadb_point.h"
+#include "participant/mariadb/restore_point.h"
 
 /* Callbacks for the connection pool */
 

@@ -1,11 +1,11 @@
-/* rm_mariadb_point: see rm_mariadb_point.h. */
-#include "participant/mariadb/rm_mariadb_point.h"
+/* restore_point: see restore_point.h. */
+#include "participant/mariadb/restore_point.h"
 
 #include <stdio.h>
 #include <string.h>
 
 #include "libtx/shared/util/utf8.h"
-#include "participant/mariadb/rm_mariadb_impl.h"
+#include "participant/mariadb/driver.h"
 #include "participant/rm/report.h"
 
 /* The statements of a position, and the columns of each. */

@@ -1,0 +1,506 @@
+/* connection: one MariaDB connection on the loop: connecting, giving back, parking, closing; see
+ * rm_mariadb_impl.h.
+ *
+ * A prepared branch keeps its connection, which is parked. If the connection breaks, the branch stays prepared.
+ * A new work waits while all unreserved connections are parked. Finishing a branch never waits for a work: a
+ * parked branch is finished on its own connection, and others on the reserved ones. */
+#include <assert.h>
+#include <inttypes.h>
+#include <netinet/in.h>
+#include <netinet/tcp.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/socket.h>
+
+#include "libtx/shared/db/mariadb_server.h"
+#include "libtx/shared/util/memory.h"
+#include "participant/mariadb/driver.h"
+
+/* Helpers that read MariaDB's answers. */
+
+void rm_mariadb_error_text(const struct maria_result *r, char *out, size_t size)
+{
+    if (r == NULL)
+        snprintf(out, size, "unexpected answer");
+    else
+        snprintf(out, size, "%u: %s", r->error, r->text);
+}
+
+const char *rm_mariadb_value(const struct maria_reply *reply, unsigned i, unsigned column)
+{
+    MYSQL_RES *rows = i < reply->n ? reply->results[i].rows : NULL;
+    MYSQL_ROW row;
+
+    if (rows == NULL || column >= mysql_num_fields(rows))
+        return NULL;
+    mysql_data_seek(rows, 0);
+    row = mysql_fetch_row(rows);
+    return row == NULL ? NULL : row[column];
+}
+
+const char *rm_mariadb_text(const struct maria_reply *reply, unsigned i, unsigned column)
+{
+    const char *value = rm_mariadb_value(reply, i, column);
+
+    return value == NULL ? "" : value;
+}
+
+bool rm_mariadb_is_true(const struct maria_reply *reply, unsigned i, unsigned column)
+{
+    return strcmp(rm_mariadb_text(reply, i, column), "1") == 0;
+}
+
+const struct maria_result *rm_mariadb_failure(const struct maria_reply *reply)
+{
+    for (unsigned i = 0; i < reply->n; i++) {
+        if (reply->results[i].error != 0)
+            return &reply->results[i];
+    }
+    return NULL;
+}
+
+bool rm_mariadb_all_done(const struct maria_reply *reply, unsigned n)
+{
+    return reply->n == n && rm_mariadb_failure(reply) == NULL;
+}
+
+void rm_mariadb_xid(const char *gid, char xid[XA_XID_SQL_SIZE])
+{
+    struct txid id;
+    unsigned branch;
+
+    if (!gid_parse(gid, &id, &branch))
+        abort();
+    xa_xid_format(&id, branch, xid);
+}
+
+void rm_mariadb_key(const char *gid, char key[XA_KEY_SQL_SIZE])
+{
+    struct txid id;
+    unsigned branch;
+
+    if (!gid_parse(gid, &id, &branch))
+        abort();
+    xa_xid_key(&id, branch, key);
+}
+
+bool rm_mariadb_next_gid(MYSQL_RES *rows, char gid[GID_SIZE])
+{
+    unsigned long *lengths;
+    struct txid id;
+    unsigned branch;
+    MYSQL_ROW row;
+
+    while (rows != NULL && (row = mysql_fetch_row(rows)) != NULL) {
+        lengths = mysql_fetch_lengths(rows);
+        if (!xa_xid_parse(strtoull(row[0], NULL, 10), strtoull(row[1], NULL, 10), strtoull(row[2], NULL, 10),
+                          row[3], lengths[3], &id, &branch))
+            continue;
+        gid_format(&id, branch, gid);
+        return true;
+    }
+    return false;
+}
+
+bool rm_mariadb_listed(const struct maria_reply *reply, unsigned i, const char *gid)
+{
+    MYSQL_RES *rows = i < reply->n ? reply->results[i].rows : NULL;
+    char listed[GID_SIZE];
+
+    if (rows != NULL)
+        mysql_data_seek(rows, 0);
+    while (rm_mariadb_next_gid(rows, listed)) {
+        if (strcmp(listed, gid) == 0)
+            return true;
+    }
+    return false;
+}
+
+/* What the agent asks a new MariaDB session before it uses it, and why a server may be
+ * unsuitable.
+ *
+ * The agent checks its privileges by trying statements that need them. None of the statements touches a row.
+ */
+
+#define RECEIPT_REMEDY "run sql/setup-mariadb.sql"
+
+/* The checks of a new session, in the order in which they are sent. */
+enum session_statement {
+    SESSION_IN_SETTINGS,
+    SESSION_IN_FACTS,
+    SESSION_IN_UPTIME,
+    SESSION_IN_RECEIPT,
+    SESSION_IN_INSERT,
+    SESSION_IN_DELETE,
+    SESSION_IN_PROCESS,
+    SESSION_IN_RECOVER,
+    SESSION_IN_WRITES
+};
+
+/* The columns of SESSION_IN_FACTS. */
+enum {
+    SERVER_THREAD,
+    SERVER_USER,
+    SERVER_TIME,
+    SERVER_FLUSH_SETTING,
+    SERVER_FORCES_LOG,
+    SERVER_SYNC_SETTING,
+    SERVER_FORCES_BINLOG,
+    SERVER_IS_GALERA,
+    SERVER_STAMP
+};
+
+static const struct {
+    const char *sql, *remedy;
+} session_statements[] = {
+    [SESSION_IN_SETTINGS] = {MARIA_SESSION_SQL, "the agent's session settings are refused"},
+    [SESSION_IN_FACTS] = {"SELECT CONNECTION_ID(), SUBSTRING_INDEX(USER(), '@', 1), UNIX_TIMESTAMP(),"
+                          " @@innodb_flush_log_at_trx_commit, " MARIADB_FORCES_LOG
+                          ", @@sync_binlog, " MARIADB_FORCES_BINLOG
+                          ", (SELECT VARIABLE_VALUE = 'ON' FROM information_schema.GLOBAL_VARIABLES"
+                          " WHERE VARIABLE_NAME = 'WSREP_ON'), " MARIADB_STAMP,
+                          "the server's settings cannot be read"},
+    [SESSION_IN_UPTIME] = {"SHOW GLOBAL STATUS LIKE 'Uptime'", "the server's uptime cannot be read"},
+    [SESSION_IN_RECEIPT] = {"SELECT gid, thread, at FROM assent.receipt WHERE FALSE", RECEIPT_REMEDY},
+    [SESSION_IN_INSERT] = {"INSERT INTO assent.receipt (gid, thread) SELECT '', 0 FROM DUAL WHERE FALSE"
+                           " ON DUPLICATE KEY UPDATE thread = 0",
+                           RECEIPT_REMEDY},
+    [SESSION_IN_DELETE] = {"DELETE FROM assent.receipt WHERE FALSE", RECEIPT_REMEDY},
+    [SESSION_IN_PROCESS] = {"SELECT trx_id FROM information_schema.INNODB_TRX LIMIT 1",
+                            "GRANT PROCESS ON *.* TO the agent's user, as sql/setup-mariadb.sql does"},
+    [SESSION_IN_RECOVER] = {"XA RECOVER", "the agent's user may not see what is prepared"},
+    [SESSION_IN_WRITES] = {MARIA_COUNTERS_SQL, "the session's counters cannot be read"},
+};
+
+enum { SESSION_STATEMENTS = sizeof session_statements / sizeof *session_statements };
+_Static_assert(SESSION_STATEMENTS <= (int)MARIA_RESULTS, "sent at once");
+
+/* Returns true if the agent cannot use this server, and writes the reason to `out`. */
+static bool maria_session_refusal(struct maria_conn *c, const struct maria_reply *reply,
+                                  char out[TEXT_LIMIT + 1])
+{
+    const struct maria_result *failed = rm_mariadb_failure(reply);
+
+    out[0] = '\0';
+    if (c->rm->settings.tls && mysql_get_ssl_cipher(c->my) == NULL)
+        snprintf(out, TEXT_LIMIT + 1, "the server does not offer TLS, which the settings ask for");
+    else if (!mariadb_connection(c->my) || mysql_get_server_version(c->my) < (unsigned long)MARIA_VERSION_MIN)
+        snprintf(out, TEXT_LIMIT + 1, "the server is %.40s; MariaDB 10.6 or later is needed",
+                 mysql_get_server_info(c->my));
+    else if (failed != NULL)
+        snprintf(out, TEXT_LIMIT + 1, "%s (%u: %.120s)", session_statements[reply->n - 1].remedy, failed->error,
+                 failed->text);
+    else if (rm_mariadb_is_true(reply, SESSION_IN_FACTS, SERVER_IS_GALERA))
+        snprintf(
+            out, TEXT_LIMIT + 1,
+            "the server is a node of a Galera cluster (wsrep_on), which has no XA: no branch can be prepared "
+            "there");
+    else if (!rm_mariadb_is_true(reply, SESSION_IN_FACTS, SERVER_FORCES_LOG))
+        snprintf(out, TEXT_LIMIT + 1,
+                 "innodb_flush_log_at_trx_commit is %s: prepared branches can be lost; set it to 1",
+                 rm_mariadb_value(reply, SESSION_IN_FACTS, SERVER_FLUSH_SETTING));
+    else if (!rm_mariadb_is_true(reply, SESSION_IN_FACTS, SERVER_FORCES_BINLOG))
+        snprintf(out, TEXT_LIMIT + 1,
+                 "the binary log is on and sync_binlog is %s: prepared branches can be lost; set it to 1",
+                 rm_mariadb_value(reply, SESSION_IN_FACTS, SERVER_SYNC_SETTING));
+    else if (!rm_mariadb_counters(reply, SESSION_IN_WRITES, &c->before))
+        snprintf(out, TEXT_LIMIT + 1, "the session's counters are missing");
+    return out[0] != '\0';
+}
+
+static void maria_session_replied(struct maria_job *job, struct maria_conn *c, const struct maria_reply *reply)
+{
+    char refusal[TEXT_LIMIT + 1];
+
+    (void)job;
+    if (maria_session_refusal(c, reply, refusal)) {
+        rm_conn_lost(&c->base, refusal);
+        return;
+    }
+    c->thread = strtoull(rm_mariadb_value(reply, SESSION_IN_FACTS, SERVER_THREAD), NULL, 10);
+    c->stamp = strtoull(rm_mariadb_text(reply, SESSION_IN_FACTS, SERVER_STAMP), NULL, 10);
+    snprintf(c->rm->user, sizeof c->rm->user, "%s", rm_mariadb_value(reply, SESSION_IN_FACTS, SERVER_USER));
+    c->server_since = strtoull(rm_mariadb_value(reply, SESSION_IN_FACTS, SERVER_TIME), NULL, 10) -
+                      strtoull(rm_mariadb_value(reply, SESSION_IN_UPTIME, 1), NULL, 10);
+    rm_conn_ready(&c->base);
+}
+
+bool rm_mariadb_counters(const struct maria_reply *reply, unsigned i, struct maria_counters *n)
+{
+    MYSQL_RES *rows = i < reply->n ? reply->results[i].rows : NULL;
+    MYSQL_ROW row;
+    unsigned counters = 0;
+
+    *n = (struct maria_counters){0};
+    while (rows != NULL && (row = mysql_fetch_row(rows)) != NULL) {
+        *(strcmp(row[0], "Com_xa_end") == 0 ? &n->xa_ends : &n->writes) += strtoull(row[1], NULL, 10);
+        counters++;
+    }
+    return counters == 4;
+}
+
+void rm_mariadb_session_begin(struct maria_conn *c)
+{
+    const char *sql[SESSION_STATEMENTS];
+
+    for (unsigned i = 0; i < SESSION_STATEMENTS; i++)
+        sql[i] = session_statements[i].sql;
+    c->own.replied = maria_session_replied;
+    rm_mariadb_send(c, sql, SESSION_STATEMENTS, false);
+}
+
+/* @MAIN PART */
+
+/* Connecting and disconnecting */
+
+/* Makes sure that the agent notices a silently dead server within half a minute. */
+static void maria_conn_keep_alive(const struct maria_conn *c)
+{
+    static const struct {
+        int level, name, value;
+    } options[] = {{SOL_SOCKET, SO_KEEPALIVE, 1},   {IPPROTO_TCP, TCP_KEEPIDLE, 10},
+                   {IPPROTO_TCP, TCP_KEEPINTVL, 5}, {IPPROTO_TCP, TCP_KEEPCNT, 3},
+                   {IPPROTO_TCP, TCP_NODELAY, 1},   {IPPROTO_TCP, TCP_USER_TIMEOUT, 30000}};
+
+    for (size_t i = 0; c->rm->settings.unix_socket == NULL && i < sizeof options / sizeof *options; i++)
+        setsockopt(c->base.fd, options[i].level, options[i].name, &options[i].value, sizeof options[i].value);
+}
+
+static void maria_connect_replied(struct maria_job *job, struct maria_conn *c, const struct maria_reply *reply)
+{
+    (void)job;
+    (void)reply;
+    maria_conn_keep_alive(c);
+    rm_mariadb_session_begin(c);
+}
+
+static bool maria_conn_verifies(const struct maria_settings *s)
+{
+    return s->ssl_verify && s->ssl_ca != NULL;
+}
+
+static void maria_conn_options(MYSQL *my, const struct maria_settings *s)
+{
+    my_bool verify = maria_conn_verifies(s), tls = s->tls, no = 0;
+
+    mysql_options(my, MYSQL_OPT_NONBLOCK, NULL);
+    mysql_options(my, MYSQL_SET_CHARSET_NAME, "utf8mb4");
+    mysql_options(my, MYSQL_OPT_RECONNECT, &no);
+    mysql_options(my, MYSQL_OPT_LOCAL_INFILE, &(unsigned){0});
+    rm_mariadb_flood_limit(my);
+    mysql_options4(my, MYSQL_OPT_CONNECT_ATTR_ADD, "program_name", "txagentd");
+    if (s->unix_socket != NULL)
+        mysql_options(my, MYSQL_OPT_PROTOCOL, &(unsigned){MYSQL_PROTOCOL_SOCKET});
+    else
+        mysql_options(my, MYSQL_OPT_PROTOCOL, &(unsigned){MYSQL_PROTOCOL_TCP});
+    if (tls)
+        mysql_ssl_set(my, s->ssl_key, s->ssl_cert, s->ssl_ca, NULL, NULL);
+    /* By default, Connector/C 3.4 demands TLS and a certificate that it can verify. */
+    mysql_options(my, MYSQL_OPT_SSL_ENFORCE, &tls);
+    mysql_options(my, MYSQL_OPT_SSL_VERIFY_SERVER_CERT, &verify);
+}
+
+static void maria_conn_connect_to(struct maria_conn *c, const char *host)
+{
+    const struct maria_settings *s = &c->rm->settings;
+    struct tx_error e;
+
+    c->my = mysql_init(NULL);
+    if (c->my == NULL)
+        memory_exhausted("a connection");
+    if (rm_mariadb_settings_password(s, c->password, &e) != TX_OK) {
+        snprintf(c->why, sizeof c->why, "%.*s", TEXT_LIMIT, e.msg);
+        rm_conn_break(&c->base);
+        return;
+    }
+    maria_conn_options(c->my, s);
+    rm_mariadb_io_connect(c, host);
+}
+
+/* Connects after the DNS look-up, to a different address at each attempt. If the certificate must be verified,
+ * the client library gets the host name instead, and repeats the look-up that has just succeeded. */
+static void maria_conn_resolved(struct rm_conn *conn, const struct rm_addresses *a)
+{
+    struct maria_conn *c = (struct maria_conn *)conn;
+
+    maria_conn_connect_to(c, maria_conn_verifies(&c->rm->settings) ? a->host
+                                                                   : a->numeric[conn->pool->failures % a->n]);
+}
+
+void rm_mariadb_conn_connect(struct rm_conn *conn)
+{
+    struct maria_conn *c = (struct maria_conn *)conn;
+
+    c->rm = (struct maria_rm *)conn->pool;
+    c->own.replied = maria_connect_replied;
+    c->job = &c->own;
+    if (!rm_resolve(conn, c->rm->settings.host, maria_conn_resolved))
+        maria_conn_connect_to(c, c->rm->settings.host);
+}
+
+void rm_mariadb_conn_disconnect(struct rm_conn *conn, char why[TEXT_LIMIT + 1])
+{
+    struct maria_conn *c = (struct maria_conn *)conn;
+
+    if (c->why[0] != '\0')
+        memcpy(why, c->why, sizeof c->why);
+    rm_mariadb_io_release(c);
+}
+
+void rm_mariadb_conn_start(struct rm_conn *conn)
+{
+    struct maria_conn *c = (struct maria_conn *)conn;
+
+    c->job = (struct maria_job *)conn->job;
+    c->job->start(c->job, c);
+}
+
+/* Releasing and parking a connection, and cancelling its statement */
+
+static void maria_clean_replied(struct maria_job *job, struct maria_conn *c, const struct maria_reply *reply)
+{
+    (void)job;
+    if (rm_mariadb_failure(reply) != NULL || !rm_mariadb_counters(reply, 2, &c->before)) {
+        rm_conn_lost(&c->base, "the session cannot be cleaned");
+        return;
+    }
+    rm_conn_enter(&c->base, RM_CONN_IDLE);
+}
+
+/* Resets the session, so that one application's variables, temporary tables, locks and current database do not
+ * reach the next. If the settings name no database, nothing can undo a USE, so the connection is closed
+ * instead. */
+static void maria_conn_clean(struct maria_conn *c)
+{
+    char use[272];
+    const char *const sql[] = {MARIA_SESSION_SQL, use, MARIA_COUNTERS_SQL};
+
+    snprintf(use, sizeof use, "USE `%.256s`", c->rm->settings.dbname);
+    rm_conn_enter(&c->base, RM_CONN_CLEANING);
+    c->own.replied = maria_clean_replied;
+    c->job = &c->own;
+    rm_mariadb_send_reset(c, sql, 3);
+}
+
+void rm_mariadb_conn_release(struct maria_conn *c, bool clean)
+{
+    assert(c->base.state == RM_CONN_WORKING && !c->in_flight);
+    c->base.broken = c->base.broken || c->cancelled || rm_mariadb_flood_has_large_buffer(c) ||
+                     (!clean && c->rm->settings.dbname == NULL);
+    if (clean || c->base.broken)
+        rm_conn_enter(&c->base, RM_CONN_IDLE);
+    else
+        maria_conn_clean(c);
+}
+
+void rm_mariadb_conn_park(struct maria_conn *c, const char *gid)
+{
+    assert(c->base.state == RM_CONN_WORKING && !c->in_flight);
+    snprintf(c->gid, sizeof c->gid, "%s", gid);
+    rm_conn_enter(&c->base, RM_CONN_PARKED);
+}
+
+bool rm_mariadb_conn_unpark(struct maria_rm *rm, const char *gid, struct maria_job *job)
+{
+    for (struct rm_conn *c = rm->pool.conns; c != NULL; c = c->next) {
+        if (c->state == RM_CONN_PARKED && !c->broken && strcmp(((struct maria_conn *)c)->gid, gid) == 0) {
+            rm_conn_start(c, &job->base);
+            return true;
+        }
+    }
+    return false;
+}
+
+struct maria_cancel {
+    struct maria_job job; /* must be first, because it is cast to this struct */
+    uint64_t thread;
+};
+
+static void maria_cancel_start(struct maria_job *job, struct maria_conn *c)
+{
+    const struct maria_cancel *k = (struct maria_cancel *)job;
+    char sql[48];
+    const char *const batch[] = {sql};
+
+    snprintf(sql, sizeof sql, "KILL QUERY %" PRIu64, k->thread);
+    job->base.deadline_ms = rm_pool_now(&c->rm->pool) + RM_ABANDON_TIMEOUT_MS;
+    rm_mariadb_send(c, batch, 1, false);
+}
+
+static void maria_cancel_replied(struct maria_job *job, struct maria_conn *c, const struct maria_reply *reply)
+{
+    (void)reply;
+    rm_mariadb_conn_release(c, true);
+    free(job);
+}
+
+static void maria_cancel_dropped(struct rm_job *job, int code, const char *text)
+{
+    (void)code;
+    (void)text;
+    free(job);
+}
+
+/* The session belongs to the agent's own user, so KILL QUERY needs no further right. */
+void rm_mariadb_conn_cancel(struct maria_conn *c)
+{
+    struct maria_cancel *k = calloc(1, sizeof *k);
+
+    c->cancelled = true;
+    if (k == NULL)
+        return;
+    k->thread = c->thread;
+    k->job.start = maria_cancel_start;
+    k->job.replied = maria_cancel_replied;
+    k->job.base.dropped = maria_cancel_dropped;
+    rm_pool_submit(&c->rm->pool, &k->job.base);
+}
+
+/* A job that sends one request and reports its result. */
+
+struct maria_question_job {
+    struct maria_job job; /* must be first, because it is cast to this struct */
+    const struct maria_question *question;
+    rm_text_cb done;
+    void *arg;
+};
+
+static void maria_question_start(struct maria_job *job, struct maria_conn *c)
+{
+    const struct maria_question_job *q = (struct maria_question_job *)job;
+
+    rm_mariadb_send(c, q->question->sql, q->question->n_sql, false);
+}
+
+static void maria_question_replied(struct maria_job *job, struct maria_conn *c, const struct maria_reply *reply)
+{
+    struct maria_question_job *q = (struct maria_question_job *)job;
+    char error[TEXT_LIMIT + 1];
+
+    rm_mariadb_conn_release(c, !q->question->changes_session);
+    if (!q->question->answer(c, reply, q->done, q->arg)) {
+        rm_mariadb_error_text(rm_mariadb_failure(reply), error, sizeof error);
+        q->done(q->arg, NULL, error);
+    }
+    free(q);
+}
+
+static void maria_question_dropped(struct rm_job *job, int code, const char *text)
+{
+    struct maria_question_job *q = (struct maria_question_job *)job;
+
+    (void)code;
+    q->done(q->arg, NULL, text);
+    free(q);
+}
+
+void rm_mariadb_ask(struct rm *rm, const struct maria_question *question, rm_text_cb done, void *arg)
+{
+    struct maria_question_job *q = memory_require(1, sizeof *q, "an inquiry");
+
+    *q = (struct maria_question_job){
+        {.start = maria_question_start, .replied = maria_question_replied}, question, done, arg};
+    q->job.base = (struct rm_job){.first = true, .dropped = maria_question_dropped};
+    rm_pool_submit(&maria_rm_of(rm)->pool, &q->job.base);
+}
