@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "libtx/shared/util/memory.h"
-#include "participant/service/service_inside.h"
+#include "participant/service/service_internal.h"
 
 struct service_job *service_job_new(struct service_rm *rm, enum service_op op, const char *branch, void *arg)
 {

@@ -5,8 +5,8 @@
  * after the other, calls the program's callback without the lock, and passes the answer back to the agent. The
  * program never has more than one job of the same branch.
  */
-#ifndef LIBTX_SERVICE_H
-#define LIBTX_SERVICE_H
+#ifndef ASSENT_PARTICIPANT_SERVICE_SERVICE_H
+#define ASSENT_PARTICIPANT_SERVICE_SERVICE_H
 
 #include <stdbool.h>
 #include <sys/queue.h>

@@ -9,7 +9,7 @@
 #include <string.h>
 
 #include "libtx/shared/protocol/txid.h"
-#include "participant/service/service_seen.h"
+#include "participant/service/seen.h"
 #include "tests/unit/countdown.h"
 
 #define BRANCH "assent-00000000000000ab-7-9-00000000000000cd-1"

@@ -1,9 +1,9 @@
-/* service_inside: the declarations that are private to the service*.c files. */
-#ifndef LIBTX_SERVICE_INSIDE_H
-#define LIBTX_SERVICE_INSIDE_H
+/* service_internal: the declarations that are private to the service*.c files. */
+#ifndef ASSENT_PARTICIPANT_SERVICE_SERVICE_INTERNAL_H
+#define ASSENT_PARTICIPANT_SERVICE_SERVICE_INTERNAL_H
 
 #include "participant/service/service.h"
-#include "participant/service/service_seen.h"
+#include "participant/service/seen.h"
 
 struct service_work {
     LIST_ENTRY(service_work) link;

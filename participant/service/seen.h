@@ -1,11 +1,11 @@
-/* service_seen: remembers which branches the program has listed as prepared, and since when, in the loop's
+/* seen: remembers which branches the program has listed as prepared, and since when, in the loop's
  * time.
  *
  * This has two uses. The agent refuses to begin a branch with the name of a prepared one, because rolling back
  * the new work would also roll back the prepared branch. And it can estimate a branch's age if the program
  * always reports 0. */
-#ifndef LIBTX_SERVICE_SEEN_H
-#define LIBTX_SERVICE_SEEN_H
+#ifndef ASSENT_PARTICIPANT_SERVICE_SEEN_H
+#define ASSENT_PARTICIPANT_SERVICE_SEEN_H
 
 #include <stdbool.h>
 #include <stddef.h>

@@ -1,5 +1,5 @@
-/* service_seen: see service_seen.h. */
-#include "participant/service/service_seen.h"
+/* seen: see seen.h. */
+#include "participant/service/seen.h"
 
 #include <stdio.h>
 #include <stdlib.h>
