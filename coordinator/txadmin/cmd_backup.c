@@ -2,7 +2,7 @@
 #include <inttypes.h>
 
 #include "coordinator/txadmin/save.h"
-#include "libtx/client/peers.h"
+#include "libtx/client/servers.h"
 #include "libtx/shared/util/json.h"
 
 static void print_made(const struct arguments *a, uint64_t index, const char *warning)

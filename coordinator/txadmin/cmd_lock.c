@@ -16,7 +16,7 @@
 #include "coordinator/txadmin/descendants.h"
 #include "coordinator/txadmin/output.h"
 #include "coordinator/txadmin/txadmin.h"
-#include "libtx/client/lock_ask.h"
+#include "libtx/client/lock.h"
 #include "libtx/shared/net/security.h"
 #include "libtx/shared/protocol/lock_request.h"
 #include "libtx/shared/util/json.h"

@@ -10,7 +10,7 @@
 #include "coordinator/txadmin/request.h"
 #include "coordinator/txadmin/output.h"
 #include "coordinator/txadmin/txadmin.h"
-#include "libtx/client/peers.h"
+#include "libtx/client/servers.h"
 #include "libtx/shared/net/contact.h"
 #include "libtx/shared/util/json.h"
 

@@ -12,7 +12,7 @@
 
 #include "coordinator/txadmin/save.h"
 #include "coordinator/txadmin/output.h"
-#include "libtx/client/peers.h"
+#include "libtx/client/servers.h"
 #include "libtx/libtx.h"
 #include "libtx/shared/protocol/words.h"
 #include "libtx/shared/util/durable.h"

@@ -11,7 +11,7 @@
 #include <unistd.h>
 
 #include "coordinator/txadmin/txadmin.h"
-#include "libtx/client/call_admin.h"
+#include "libtx/client/rpc_admin.h"
 #include "libtx/shared/net/security.h"
 #include "libtx/shared/util/json.h"
 #include "libtx/shared/util/utf8.h"

@@ -12,7 +12,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "libtx/client/peers.h"
+#include "libtx/client/servers.h"
 #include "libtx/shared/util/durable.h"
 #include "libtx/shared/util/json.h"
 

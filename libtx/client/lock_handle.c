@@ -3,7 +3,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "libtx/client/lock_ask.h"
+#include "libtx/client/lock.h"
 
 static int handle_end(const struct tx_lock *lock, uint32_t patience_ms, struct tx_error *e)
 {

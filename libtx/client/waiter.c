@@ -7,7 +7,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "libtx/client/peers_inside.h"
+#include "libtx/client/servers_internal.h"
 
 uint64_t call_now_ms(void)
 {

@@ -10,7 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "libtx/client/call.h"
+#include "libtx/client/rpc.h"
 #include "libtx/mariadb/mariadb_query.h"
 
 enum {

@@ -4,7 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "libtx/client/call.h"
+#include "libtx/client/rpc.h"
 #include "libtx/postgresql/pg_query.h"
 #include "libtx/shared/db/pg_proof.h"
 #include "libtx/shared/db/pg_xact.h"

@@ -1,7 +1,7 @@
 /* lock_txn: a transaction's locks; see libtx_lock.h. finish.c releases them. */
 #include <sys/param.h>
 
-#include "libtx/client/lock_ask.h"
+#include "libtx/client/lock.h"
 #include "libtx/txn/txn.h"
 
 static int txn_may_lock(const struct txn *t, struct tx_error *e)

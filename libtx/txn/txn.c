@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "libtx/client/tally.h"
+#include "libtx/client/stats.h"
 #include "libtx/txn/finish.h"
 #include "libtx/txn/identify.h"
 

@@ -11,7 +11,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "libtx/client/roster.h"
+#include "libtx/client/open_txns.h"
 #include "libtx/libtx.h"
 #include "libtx/shared/protocol/words.h"
 

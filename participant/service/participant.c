@@ -13,7 +13,7 @@
 #include <sys/epoll.h>
 #include <unistd.h>
 
-#include "libtx/client/settings.h"
+#include "libtx/client/client.h"
 #include "libtx/libtx_participant.h"
 #include "libtx/shared/net/address.h"
 #include "libtx/shared/protocol/context.h"

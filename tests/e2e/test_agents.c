@@ -8,7 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "libtx/client/peers_inside.h"
+#include "libtx/client/servers_internal.h"
 #include "libtx/txn/remote_inside.h"
 #include "tests/e2e/banks_kit.h"
 

@@ -8,7 +8,6 @@
 #include <time.h>
 
 #include "libtx/client/client.h"
-#include "libtx/client/settings.h"
 #include "libtx/libtx.h"
 
 enum { THREADS = 16, DEADLINE_MS = 60000, PULL_MS = 500 };

@@ -5,7 +5,7 @@
 
 #include "coordinator/leader/leader.h"
 #include "coordinator/ledger/ledger_table.h"
-#include "libtx/client/lock_ask.h"
+#include "libtx/client/lock.h"
 #include "libtx/libtx_lock.h"
 #include "libtx/txn/txn.h"
 #include "tests/sim/sim_check.h"

@@ -6,7 +6,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "libtx/client/call.h"
+#include "libtx/client/rpc.h"
 #include "libtx/txn/finish_inside.h"
 #include "libtx/txn/txn.h"
 #include "tests/sim/sim.h"

@@ -5,8 +5,8 @@
 
 #include <poll.h>
 
-#include "libtx/client/call.h"
-#include "libtx/client/peers_inside.h"
+#include "libtx/client/rpc.h"
+#include "libtx/client/servers_internal.h"
 #include "tests/lib/stopped_clock.h"
 #include "tests/unit/countdown.h"
 

@@ -20,7 +20,7 @@
 #include <nanomsg/nn.h>
 #include <nanomsg/reqrep.h>
 
-#include "libtx/client/call.h"
+#include "libtx/client/rpc.h"
 #include "tests/unit/coordinator_kit.h"
 #include "tests/unit/stepped_call_kit.h"
 

@@ -7,7 +7,7 @@
 
 #include <cmocka.h>
 
-#include "libtx/client/call.h"
+#include "libtx/client/rpc.h"
 #include "tests/unit/coordinator_kit.h"
 
 static int mute(struct kit *k, const struct wire_message *in, struct wire_message *out)

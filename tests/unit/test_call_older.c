@@ -7,7 +7,7 @@
 
 #include <cmocka.h>
 
-#include "libtx/client/call_inside.h"
+#include "libtx/client/rpc_internal.h"
 #include "tests/unit/coordinator_kit.h"
 #include "tests/unit/countdown.h"
 

@@ -11,7 +11,7 @@
 
 #include <cmocka.h>
 
-#include "libtx/client/call.h"
+#include "libtx/client/rpc.h"
 #include "participant/agent/chunks.h"
 #include "tests/unit/countdown.h"
 

@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "libtx/client/call.h"
+#include "libtx/client/rpc.h"
 #include "tests/unit/coordinator_kit.h"
 #include "tests/unit/countdown.h"
 

@@ -8,7 +8,7 @@
 #include <cmocka.h>
 #include <sodium.h>
 
-#include "libtx/client/call.h"
+#include "libtx/client/rpc.h"
 #include "tests/unit/coordinator_kit.h"
 #include "tests/unit/stepped_call_kit.h"
 

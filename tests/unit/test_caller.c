@@ -9,7 +9,7 @@
 #include <cmocka.h>
 
 #include "coordinator/txadmin/txadmin.h"
-#include "libtx/client/call_inside.h"
+#include "libtx/client/rpc_internal.h"
 #include "tests/unit/coordinator_kit.h"
 
 /* A multicast address: TCP cannot connect to it, so no packet leaves even if the guard fails. */

@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "libtx/client/peers_inside.h"
+#include "libtx/client/servers_internal.h"
 #include "libtx/shared/net/contact.h"
 
 static const struct channel_state closed = {.open = false}, ready = {.open = true};

@@ -2,7 +2,7 @@
  * fake clock. Transaction i uses backend i + 1 in both banks. */
 #include <unistd.h>
 
-#include "libtx/client/roster.h"
+#include "libtx/client/open_txns.h"
 #include "tests/unit/leader_kit.h"
 
 enum { TXNS = 3, STEP_MS = 50, LONG_MS = 4000 };

@@ -7,7 +7,7 @@
 
 #include <cmocka.h>
 
-#include "libtx/client/peers_inside.h"
+#include "libtx/client/servers_internal.h"
 #include "libtx/txn/txn.h"
 #include "tests/unit/coordinator_kit.h"
 

@@ -9,8 +9,8 @@
 #include <cmocka.h>
 
 #include "coordinator/leader/txn_name.h"
-#include "libtx/client/labels.h"
-#include "libtx/client/tally.h"
+#include "libtx/client/open_txns.h"
+#include "libtx/client/stats.h"
 
 static struct wire_scratch scratch;
 

@@ -1,5 +1,5 @@
-/* siblings: see siblings.h. */
-#include "libtx/client/siblings.h"
+/* commit_delay: see commit_delay.h. */
+#include "libtx/client/commit_delay.h"
 
 #include <stdio.h>
 

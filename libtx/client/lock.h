@@ -1,6 +1,6 @@
-/* lock_ask: the requests that transactions and tx_lock handles send about their locks. */
-#ifndef LIBTX_LOCK_ASK_H
-#define LIBTX_LOCK_ASK_H
+/* lock: the requests that transactions and tx_lock handles send about their locks. */
+#ifndef ASSENT_LIBTX_CLIENT_LOCK_H
+#define ASSENT_LIBTX_CLIENT_LOCK_H
 
 #include "libtx/client/client.h"
 #include "libtx/libtx_lock.h"

@@ -1,4 +1,4 @@
-/* directory: the agents of each resource, as a client knows them, and which of them gets a new branch.
+/* agent_directory: the agents of each resource, as a client knows them, and which of them gets a new branch.
  *
  * A new branch goes to the agent with the fewest of this client's open branches for its weight. So a slow agent
  * gets less work. An agent is skipped if its connection is broken, if it is silent, or if it has just declined
@@ -7,12 +7,12 @@
  * The lists come from the leader. While a list is in use, the client asks for it several times a second, and
  * does not wait for the answer. Any thread may call these functions.
  */
-#ifndef LIBTX_DIRECTORY_H
-#define LIBTX_DIRECTORY_H
+#ifndef ASSENT_LIBTX_CLIENT_AGENT_DIRECTORY_H
+#define ASSENT_LIBTX_CLIENT_AGENT_DIRECTORY_H
 
 #include <pthread.h>
 
-#include "libtx/client/call.h"
+#include "libtx/client/rpc.h"
 
 enum { DIRECTORY_LIMIT = 1024 }; /* resources; one more replaces the one that was unused for longest */
 

@@ -1,8 +1,8 @@
-/* peers: the coordinators and agents that a client is connected to, and the threads that wait for them. Any
+/* servers: the coordinators and agents that a client is connected to, and the threads that wait for them. Any
  * thread may call these functions.
  */
-#ifndef LIBTX_PEERS_H
-#define LIBTX_PEERS_H
+#ifndef ASSENT_LIBTX_CLIENT_SERVERS_H
+#define ASSENT_LIBTX_CLIENT_SERVERS_H
 
 #include <stdbool.h>
 #include <stdint.h>

@@ -1,14 +1,14 @@
-/* peers_inside: the state of a client's connections and waiters. One mutex guards all of it, including the
+/* servers_internal: the state of a client's connections and waiters. One mutex guards all of it, including the
  * fields of every open call. Only the code in libtx/calls changes the lists of calls.
  */
-#ifndef LIBTX_PEERS_INSIDE_H
-#define LIBTX_PEERS_INSIDE_H
+#ifndef ASSENT_LIBTX_CLIENT_SERVERS_INTERNAL_H
+#define ASSENT_LIBTX_CLIENT_SERVERS_INTERNAL_H
 
 #include <pthread.h>
 #include <sys/queue.h>
 
-#include "libtx/client/peers.h"
-#include "libtx/client/siblings.h"
+#include "libtx/client/servers.h"
+#include "libtx/client/commit_delay.h"
 #include "libtx/shared/net/trusted.h"
 
 enum { CALL_BUCKETS = 256, ROUSED_MOST = 64 };

@@ -1,5 +1,5 @@
-/* tally: see tally.h. */
-#include "libtx/client/tally.h"
+/* stats: see stats.h. */
+#include "libtx/client/stats.h"
 
 #include <string.h>
 #include <time.h>

@@ -1,13 +1,13 @@
-/* call_admin: an operator's question as a call (call.h). It finds the leader like any other call, but is
+/* rpc_admin: an operator's question as a call (call.h). It finds the leader like any other call, but is
  * repeated less readily, because the group may act on each copy: only after a refusal, a broken connection or
  * CALL_ADMIN_MS of silence.
  *
  * Only one thread may use the `struct calls`.
  */
-#ifndef LIBTX_CALL_ADMIN_H
-#define LIBTX_CALL_ADMIN_H
+#ifndef ASSENT_LIBTX_CLIENT_RPC_ADMIN_H
+#define ASSENT_LIBTX_CLIENT_RPC_ADMIN_H
 
-#include "libtx/client/call.h"
+#include "libtx/client/rpc.h"
 
 /* Sends a question in JSON and waits for its answer. Errors are those of call_sync(). In any case, the caller
  * must run call_end().

@@ -1,10 +1,12 @@
-/* roster: see roster.h. */
-#include "libtx/client/roster.h"
+/* open_txns: see open_txns.h. */
+#include "libtx/client/open_txns.h"
 
 #include <stdio.h>
+#include <string.h>
 #include <utlist.h>
 
 #include "libtx/shared/util/thread.h"
+#include "libtx/shared/util/utf8.h"
 
 enum { ROSTER_LEAST_MS = 50 /* the shortest time between two reports, even if the leader asks for less */ };
 
@@ -317,4 +319,50 @@ void roster_apply_answer(struct roster *r, uint64_t session, const struct wire_d
         }
     }
     pthread_mutex_unlock(&r->mutex);
+}
+
+/* The business names of a client's open transactions (txn_set_name()). */
+
+void labels_init(struct labels *all)
+{
+    pthread_mutex_init(&all->mutex, NULL);
+    all->list = NULL;
+}
+
+void labels_release(struct labels *all)
+{
+    pthread_mutex_destroy(&all->mutex);
+}
+
+void labels_set(struct labels *all, struct label *l, const struct txid *id, const char *text)
+{
+    bool was_listed = *l->text != '\0';
+
+    if (!was_listed && *text == '\0')
+        return;
+    pthread_mutex_lock(&all->mutex);
+    utf8_format(l->text, sizeof l->text, "%s", text);
+    utf8_make_line(l->text);
+    l->session = id->session;
+    l->sequence = id->sequence;
+    if (!was_listed && *l->text != '\0')
+        DL_APPEND(all->list, l);
+    else if (was_listed && *l->text == '\0')
+        DL_DELETE(all->list, l);
+    pthread_mutex_unlock(&all->mutex);
+}
+
+size_t labels_copy(struct labels *all, uint64_t session, struct wire_label out[LABEL_LIMIT])
+{
+    size_t n = 0;
+
+    pthread_mutex_lock(&all->mutex);
+    for (const struct label *l = all->list; l != NULL && n < LABEL_LIMIT; l = l->next) {
+        if (l->session != session)
+            continue;
+        out[n].sequence = l->sequence;
+        memcpy(out[n++].text, l->text, sizeof l->text);
+    }
+    pthread_mutex_unlock(&all->mutex);
+    return n;
 }

@@ -1,5 +1,5 @@
-/* directory: see directory.h. */
-#include "libtx/client/directory.h"
+/* agent_directory: see agent_directory.h. */
+#include "libtx/client/agent_directory.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -1,4 +1,4 @@
-/* siblings: decides whether a request for a decision should wait for the requests of other threads.
+/* commit_delay: decides whether a request for a decision should wait for the requests of other threads.
  *
  * A sibling is a transaction of the same client whose branches are preparing, so it will ask for its decision
  * soon. Requests that travel together share one message, one forced write and the context switches for both.
@@ -6,8 +6,8 @@
  *
  * The caller provides the locking.
  */
-#ifndef LIBTX_SIBLINGS_H
-#define LIBTX_SIBLINGS_H
+#ifndef ASSENT_LIBTX_CLIENT_COMMIT_DELAY_H
+#define ASSENT_LIBTX_CLIENT_COMMIT_DELAY_H
 
 #include <stdbool.h>
 #include <stdint.h>

@@ -1,6 +1,6 @@
-/* tally: counts a client's commits for tx_client_stats(). The caller does the locking. */
-#ifndef LIBTX_TALLY_H
-#define LIBTX_TALLY_H
+/* stats: counts a client's commits for tx_client_stats(). The caller does the locking. */
+#ifndef ASSENT_LIBTX_CLIENT_STATS_H
+#define ASSENT_LIBTX_CLIENT_STATS_H
 
 #include "libtx/libtx.h"
 

@@ -1,10 +1,10 @@
-/* call_admin: see call_admin.h. */
-#include "libtx/client/call_admin.h"
+/* rpc_admin: see rpc_admin.h. */
+#include "libtx/client/rpc_admin.h"
 
 #include <stdio.h>
 #include <string.h>
 
-#include "libtx/client/call_inside.h"
+#include "libtx/client/rpc_internal.h"
 
 enum {
     HEAD_START_MS = 100, /* longest wait for a connection to the coordinator that is listed first */

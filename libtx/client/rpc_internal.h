@@ -1,4 +1,4 @@
-/* call_inside: what the files of `call` share. Each file uses only those listed after it, and peers/:
+/* rpc_internal: what the files of `call` share. Each file uses only those listed after it, and peers/:
  *
  *     call.c          starts, steps and ends one call
  *     call_wait.c     sleeps, and polls for all threads
@@ -8,11 +8,11 @@
  *
  * The caller must hold the mutex, unless no other thread knows the call yet.
  */
-#ifndef LIBTX_CALL_INSIDE_H
-#define LIBTX_CALL_INSIDE_H
+#ifndef ASSENT_LIBTX_CLIENT_RPC_INTERNAL_H
+#define ASSENT_LIBTX_CLIENT_RPC_INTERNAL_H
 
-#include "libtx/client/call.h"
-#include "libtx/client/peers_inside.h"
+#include "libtx/client/rpc.h"
+#include "libtx/client/servers_internal.h"
 
 enum {
     CALL_FIRST_PAUSE_MS = 250, /* the wait before the first resend; later waits double, up to a limit */

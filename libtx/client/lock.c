@@ -1,5 +1,5 @@
-/* lock_ask: see lock_ask.h. */
-#include "libtx/client/lock_ask.h"
+/* lock: see lock.h. */
+#include "libtx/client/lock.h"
 
 #include <sys/param.h>
 

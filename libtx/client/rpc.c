@@ -1,5 +1,5 @@
-/* call: see call.h. This file starts, steps and ends one call. */
-#include "libtx/client/call_inside.h"
+/* rpc: see rpc.h. This file starts, steps and ends one call. */
+#include "libtx/client/rpc_internal.h"
 
 #include <assert.h>
 #include <stdio.h>

@@ -1,4 +1,4 @@
-/* call: sends requests to coordinators and agents, for many threads at once. Each call gets one answer.
+/* rpc: sends requests to coordinators and agents, for many threads at once. Each call gets one answer.
  *
  * A call is one encoded request. It is resent, always with the same content and number, until its answer
  * arrives or its deadline is over. It goes to the coordinator that leads. If a follower answers, it goes to the
@@ -24,8 +24,8 @@
  * (leader/followers, Schmidt et al. 2000). Every waiter sleeps in poll(), so it can watch its own descriptors
  * at the same time. This also works for a caller with an event loop.
  */
-#ifndef LIBTX_CALL_H
-#define LIBTX_CALL_H
+#ifndef ASSENT_LIBTX_CLIENT_RPC_H
+#define ASSENT_LIBTX_CLIENT_RPC_H
 
 #include <poll.h>
 #include <stdbool.h>
@@ -33,8 +33,8 @@
 #include <stdint.h>
 #include <sys/queue.h>
 
-#include "libtx/client/peers.h"
-#include "libtx/client/siblings.h"
+#include "libtx/client/servers.h"
+#include "libtx/client/commit_delay.h"
 #include "libtx/shared/net/channel.h"
 #include "libtx/shared/net/security.h"
 #include "libtx/shared/protocol/wire.h"

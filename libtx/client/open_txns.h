@@ -1,4 +1,4 @@
-/* roster: a client's open transactions, for deadlock detection (docs/deadlocks.md). The session's background
+/* open_txns: a client's open transactions, for deadlock detection (docs/deadlocks.md). The session's background
  * thread reports the old ones in heartbeats, and marks those that the leader names as victims.
  *
  * ◆ The leader only nominates a victim. The client marks it here, under the mutex that commit and rollback take
@@ -11,8 +11,8 @@
  * The client cancels the waiting statement itself, with the rights of its own connection. Commit and rollback
  * wait for the cancel request, which therefore cannot hit a later transaction.
  */
-#ifndef LIBTX_ROSTER_H
-#define LIBTX_ROSTER_H
+#ifndef ASSENT_LIBTX_CLIENT_OPEN_TXNS_H
+#define ASSENT_LIBTX_CLIENT_OPEN_TXNS_H
 
 #include <pthread.h>
 #include <stdatomic.h>
@@ -105,5 +105,31 @@ struct wire_list roster_report_details(struct roster *r, uint64_t session, uint6
 void roster_forget_report(struct roster *r);
 /* Applies the leader's answer to a report: adopts its settings, and marks the victims that it names. */
 void roster_apply_answer(struct roster *r, uint64_t session, const struct wire_detection *d);
+
+/* The business names of a client's open transactions (txn_set_name()).
+ *
+ * The coordinator first hears of a transaction when all its direct branches are prepared. If the commit hangs
+ * before that, an operator still wants the name. So heartbeats carry the names that were set longest ago.
+ */
+
+/* A transaction's name; all zero means that it has none. The transaction's thread may read it without a lock.
+ */
+struct label {
+    char text[NAME_LIMIT + 1]; /* "": no name, and the label is not in the list */
+    uint64_t session, sequence;
+    struct label *prev, *next;
+};
+
+struct labels {
+    pthread_mutex_t mutex;
+    struct label *list;
+};
+
+void labels_init(struct labels *all);
+void labels_release(struct labels *all);
+/* Sets or replaces a name, as one line of valid UTF-8. "" removes it; do that before freeing `l`. */
+void labels_set(struct labels *all, struct label *l, const struct txid *id, const char *text);
+/* Copies the oldest names of this session, and returns their number. */
+size_t labels_copy(struct labels *all, uint64_t session, struct wire_label out[LABEL_LIMIT]);
 
 #endif
