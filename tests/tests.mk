@@ -116,7 +116,7 @@ run-thread-tests:
 	@tests/lib/run-tests $(B)/log $(THREADED)
 
 # Branch coverage of the protocol's core by the unit tests and the simulator: see docs/testing.md.
-PURE := coordinator/leader/commit_fsm.c participant/agent/branch_fsm.c libtx/txn/txn_branch.c \
+PURE := coordinator/leader/commit_fsm.c participant/agent/branch_fsm.c libtx/txn/branch.c \
         $(filter-out %/restore.c %/backup.c,$(wildcard coordinator/ledger/*.c)) \
         $(wildcard libtx/shared/protocol/*.c libtx/shared/net/handshake*.c libtx/shared/db/postgresql.c)
 coverage:

@@ -7,7 +7,7 @@
 #include <stdbool.h>
 
 #include "libtx/shared/db/mariadb_errors.h"
-#include "libtx/txn/txn_branch.h"
+#include "libtx/txn/branch.h"
 
 enum { MARIADB_COLUMNS = 13, MARIADB_COLUMN_SIZE = 128 };
 

@@ -14,7 +14,7 @@
 
 #include "libtx/mariadb/mariadb_calls.h"
 #include "libtx/shared/db/xa_xid.h"
-#include "libtx/txn/txn_branch.h"
+#include "libtx/txn/branch.h"
 
 struct mariadb_status;
 

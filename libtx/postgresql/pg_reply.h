@@ -7,7 +7,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-#include "libtx/txn/txn_branch.h"
+#include "libtx/txn/branch.h"
 
 enum { PG_COLUMNS = 13, PG_COLUMN_SIZE = 64 };
 

@@ -8,7 +8,7 @@
 #include <poll.h>
 
 #include "libtx/shared/db/pg_proof.h"
-#include "libtx/txn/txn_branch.h"
+#include "libtx/txn/branch.h"
 
 struct pg_status;
 

@@ -13,7 +13,7 @@
 
 #include "libtx/postgresql/pg_system.h"
 #include "libtx/postgresql/pg_track.h"
-#include "libtx/txn/txn_branch.h"
+#include "libtx/txn/branch.h"
 
 /* The connection's session, for deadlock detection. It never changes until the connection is reset. */
 struct pg_session {

@@ -2,7 +2,7 @@
  * BEGIN. */
 #include "libtx/postgresql/pg_inside.h"
 #include "libtx/shared/db/pg_changed.h"
-#include "libtx/txn/snapshot_part.h"
+#include "libtx/txn/snapshot.h"
 
 static const char *const pg_snapshot_sql[] = {
     [SNAPSHOT_IDENTIFY] = ("SELECT pg_catalog.pg_is_in_recovery(), " PG_PROOF_SYSTEM ", " PG_DATABASE_NUMBER

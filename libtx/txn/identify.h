@@ -4,8 +4,8 @@
  * The driver knows which database a connection leads to. The group knows which one the resource's agent serves;
  * the client asks it once a minute. If nobody can answer, the transaction continues without this check.
  */
-#ifndef LIBTX_IDENTIFY_H
-#define LIBTX_IDENTIFY_H
+#ifndef ASSENT_LIBTX_TXN_IDENTIFY_H
+#define ASSENT_LIBTX_TXN_IDENTIFY_H
 
 #include "libtx/txn/txn.h"
 

@@ -16,7 +16,7 @@
 
 #include "libtx/libtx.h"
 #include "libtx/shared/util/err.h"
-#include "libtx/txn/remote_inside.h"
+#include "libtx/txn/remote.h"
 #include "libtx/txn/remote_values.h"
 #include "libtx/txn/rows.h"
 

@@ -1,6 +1,6 @@
 /* remote_values: the typed values of a statement, and whether an agent that knows no types may execute it. */
-#ifndef LIBTX_REMOTE_VALUES_H
-#define LIBTX_REMOTE_VALUES_H
+#ifndef ASSENT_LIBTX_TXN_REMOTE_VALUES_H
+#define ASSENT_LIBTX_TXN_REMOTE_VALUES_H
 
 #include "libtx/client/client.h"
 #include "libtx/libtx.h"

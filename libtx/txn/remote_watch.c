@@ -4,7 +4,7 @@
  * check, and does not blame the agent.
  */
 #include "libtx/shared/util/err.h"
-#include "libtx/txn/remote_inside.h"
+#include "libtx/txn/remote.h"
 
 enum { SILENT_CHECKS = 12 }; /* an agent counts as lost after this many checks without a sign of life */
 

@@ -1,6 +1,6 @@
 /* rows: the result of a statement that an agent executed (txn_rows of libtx.h). */
-#ifndef LIBTX_ROWS_H
-#define LIBTX_ROWS_H
+#ifndef ASSENT_LIBTX_TXN_ROWS_H
+#define ASSENT_LIBTX_TXN_ROWS_H
 
 #include "libtx/shared/net/channel.h"
 #include "libtx/shared/protocol/wire.h"

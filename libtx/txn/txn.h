@@ -1,11 +1,11 @@
 /* txn: the state of a transaction and its list of branches. libtx.h has the public functions, and finish.h the
  * state machine for commit and rollback. */
-#ifndef LIBTX_TXN_H
-#define LIBTX_TXN_H
+#ifndef ASSENT_LIBTX_TXN_TXN_H
+#define ASSENT_LIBTX_TXN_TXN_H
 
 #include "libtx/client/client.h"
 #include "libtx/shared/protocol/txid.h"
-#include "libtx/txn/txn_branch.h"
+#include "libtx/txn/branch.h"
 
 struct txn {
     struct tx_client *client;

@@ -4,7 +4,7 @@
 #include <stdio.h>
 #include <unistd.h>
 
-#include "libtx/txn/finish.h"
+#include "libtx/txn/commit.h"
 #include "tests/e2e/client_kit.h"
 #include "tests/lib/stopped_clock.h"
 

@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "libtx/client/rpc.h"
-#include "libtx/txn/finish_inside.h"
+#include "libtx/txn/commit_internal.h"
 #include "libtx/txn/txn.h"
 #include "tests/sim/sim.h"
 #include "tests/sim/sim_app.h"

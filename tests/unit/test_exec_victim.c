@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "libtx/txn/remote_inside.h"
+#include "libtx/txn/remote.h"
 #include "tests/unit/coordinator_kit.h"
 
 static txn *_Atomic victim;

@@ -9,7 +9,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "libtx/txn/finish_inside.h"
+#include "libtx/txn/commit_internal.h"
 
 /* In the order of enum branch_state. */
 static const char *const states[] = {"active",    "writer",    "prepared",    "unknown", "refused",

@@ -11,7 +11,7 @@
 #include <string.h>
 #include <time.h>
 
-#include "libtx/txn/finish_inside.h"
+#include "libtx/txn/commit_internal.h"
 
 enum { LOG = 4096, BEGAN_MS = 1000000 };
 

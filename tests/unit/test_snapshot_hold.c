@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "libtx/txn/snapshot_hold.h"
+#include "libtx/txn/snapshot.h"
 #include "tests/unit/coordinator_kit.h"
 #include "tests/unit/countdown.h"
 

@@ -1,8 +1,8 @@
-/* finish_base: what all phases use: the change of phase and its time limit, the branches, and the result. See
+/* commit_internal: what all phases use: the change of phase and its time limit, the branches, and the result. See
  * finish.h. */
-#include <stdio.h>
+#include "libtx/txn/commit_internal.h"
 
-#include "libtx/txn/finish_inside.h"
+#include <stdio.h>
 
 enum {
     CONFIRM_MS = 250, /* how long to wait for the "staged" record before asking for an ordinary decision */

@@ -1,12 +1,12 @@
-/* finish_inside: declarations that the finish*.c files share. finish.c (the state machine, rollback) calls the
+/* commit_internal: declarations that the finish*.c files share. finish.c (the state machine, rollback) calls the
  * phases: finish_look.c (branches that the application has ended itself), finish_vote.c (phase one),
  * finish_stage.c (parallel commit) and finish_decide.c (the decision and phase two). All of them use
  * finish_base.c.
  */
-#ifndef LIBTX_FINISH_INSIDE_H
-#define LIBTX_FINISH_INSIDE_H
+#ifndef ASSENT_LIBTX_TXN_COMMIT_INTERNAL_H
+#define ASSENT_LIBTX_TXN_COMMIT_INTERNAL_H
 
-#include "libtx/txn/finish.h"
+#include "libtx/txn/commit.h"
 
 /* Defined in finish_base.c */
 

@@ -1,10 +1,24 @@
-/* snapshot_part: one connection of a tx_snapshot, and what its kind of database must provide. */
-#ifndef LIBTX_SNAPSHOT_PART_H
-#define LIBTX_SNAPSHOT_PART_H
+/* snapshot: asks the leader to pause commits while a snapshot is taken (WIRE_HOLD). */
+#ifndef ASSENT_LIBTX_TXN_SNAPSHOT_H
+#define ASSENT_LIBTX_TXN_SNAPSHOT_H
 
 #include <poll.h>
 
 #include "libtx/client/client.h"
+
+struct snapshot_hold {
+    struct tx_client *client;
+    uint64_t token, index;
+};
+
+/* Returns when all commits in these resources are finished, and new ones wait. If it succeeds, the caller must
+ * call snapshot_hold_end() soon. */
+int snapshot_hold_begin(struct snapshot_hold *h, struct tx_client *client, const char *const *resources,
+                        size_t n, struct tx_error *e);
+/* Lets commits resume. ◆ Only TX_OK means that they were paused the whole time. */
+int snapshot_hold_end(struct snapshot_hold *h, struct tx_error *e);
+
+/* One connection of a tx_snapshot, and what its kind of database must provide. */
 
 enum snapshot_op {
     SNAPSHOT_IDENTIFY, /* asks which database this is */
@@ -36,11 +50,6 @@ struct snapshot_driver {
     /* Gives up on the operation, and breaks the connection. */
     void (*abandon)(struct snapshot_part *p);
 };
-
-/* Runs the operation on all parts at once, and returns the first error with its resource's name. Breaks any
- * connection that takes longer than `timeout_ms`. */
-int snapshot_parts_run(struct snapshot_part *parts, size_t n, enum snapshot_op op, unsigned timeout_ms,
-                       struct tx_error *e);
 
 /* Implements tx_snapshot_add_pg() and tx_snapshot_add_mariadb(). */
 int snapshot_add_part(tx_snapshot *s, const char *resource, const struct snapshot_driver *driver, void *conn,

@@ -1,8 +1,8 @@
-/* remote_inside: what remote.c (a branch at an agent, and its end), remote_exec.c (its statements),
+/* remote: what remote.c (a branch at an agent, and its end), remote_exec.c (its statements),
  * remote_abort.c (its rollback after a failed statement) and remote_watch.c (its agent's signs of life) share.
  */
-#ifndef LIBTX_REMOTE_INSIDE_H
-#define LIBTX_REMOTE_INSIDE_H
+#ifndef ASSENT_LIBTX_TXN_REMOTE_H
+#define ASSENT_LIBTX_TXN_REMOTE_H
 
 #include "libtx/txn/txn.h"
 
@@ -57,8 +57,6 @@ bool remote_can_end_branch(const struct txn_branch *b, const char *statement);
  * handles its errors. If a branch has or may have committed, calls txn_fail() with TX_EHEURISTIC or TX_EHAZARD.
  * Leaves direct branches alone: after a rollback, the application's next statement would be autocommitted. */
 void remote_abort(struct txn *t);
-/* Returns when the client stops waiting for a rollback that it requests now. */
-uint64_t remote_rollback_deadline_ms(const struct remote_link *l);
 /* Starts to watch the branch's agent, for a request that is sent now. */
 void remote_watch_begin(struct remote_link *l);
 /* Probes the agent if that is due. Returns true if it has given no sign of life for seconds; `e` then has

@@ -1,10 +1,10 @@
-/* finish: how a transaction ends. One state machine does both commit and rollback.
+/* commit: how a transaction ends. One state machine does both commit and rollback.
  *
  * It never blocks: finish_step() does what it can do now, and finish_wants() says what to poll for.
  * txn_commit() is a loop around the two.
  */
-#ifndef LIBTX_FINISH_H
-#define LIBTX_FINISH_H
+#ifndef ASSENT_LIBTX_TXN_COMMIT_H
+#define ASSENT_LIBTX_TXN_COMMIT_H
 
 #include "libtx/txn/txn.h"
 

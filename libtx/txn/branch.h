@@ -1,11 +1,11 @@
-/* txn_branch: one branch of a transaction as its client sees it, and the operations that every driver
+/* branch: one branch of a transaction as its client sees it, and the operations that every driver
  * (PostgreSQL, MariaDB, remote) implements.
  *
  * A driver performs one operation on a branch at a time, without blocking, and returns an answer. The table in
  * txn_branch.c maps operation and answer to the branch's next state. It is pure.
  */
-#ifndef LIBTX_TXN_BRANCH_H
-#define LIBTX_TXN_BRANCH_H
+#ifndef ASSENT_LIBTX_TXN_BRANCH_H
+#define ASSENT_LIBTX_TXN_BRANCH_H
 
 #include <poll.h>
 #include <stdbool.h>

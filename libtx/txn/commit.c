@@ -1,8 +1,8 @@
-/* finish: see finish.h. This file has the state machine itself, the operations on branches, and rollback. */
+/* commit: see commit.h. This file has the state machine itself, the operations on branches, and rollback. */
 #include <string.h>
 
 #include "libtx/shared/util/crash.h"
-#include "libtx/txn/finish_inside.h"
+#include "libtx/txn/commit_internal.h"
 
 enum {
     BUSY_PAUSE_MS = 10,

@@ -1,11 +1,117 @@
-/* tx_snapshot: reads of several databases as of one moment. See libtx.h and docs/consistency.md. */
+/* snapshot: reads of several databases as of one moment. See libtx.h and docs/consistency.md. */
+#include "libtx/txn/snapshot.h"
+
 #include <stdlib.h>
 #include <string.h>
+#include <sys/random.h>
 
 #include "libtx/shared/db/identity.h"
 #include "libtx/txn/identify.h"
-#include "libtx/txn/snapshot_hold.h"
-#include "libtx/txn/snapshot_part.h"
+
+/* Asks the leader to pause commits while a snapshot is taken (WIRE_HOLD). */
+
+static int hold_ask(struct snapshot_hold *h, const char *const *resources, size_t n, struct tx_error *e)
+{
+    const struct wire_message m = {.type = WIRE_HOLD, .hold = {h->token, h->index, n, resources}}, *reply;
+    uint64_t deadline_ms = call_now_ms() + h->client->commit_timeout_ms;
+    struct call call;
+    int rc = call_sync(&call, h->client->calls, &m, NULL, WIRE_HELD, deadline_ms, &reply, e);
+
+    if (rc == TX_EPROTO)
+        err_wrap(e, rc, "the coordinator may be too old for snapshots, upgrade it");
+    else if (rc == TX_OK && reply->held.code != TX_OK)
+        rc = err_set(e, reply->held.code, "%s", reply->held.text);
+    else if (rc == TX_OK)
+        h->index = reply->held.index;
+    call_end(&call);
+    return rc;
+}
+
+/* Cancels the hold without waiting for an answer. If the message is lost, the hold ends at the leader's time
+ * limit. */
+static void hold_give_up(const struct snapshot_hold *h)
+{
+    const struct wire_message m = {.type = WIRE_HOLD, .hold = {.token = h->token}};
+    struct call call;
+
+    if (call_start(&call, h->client->calls, NULL, &m, NULL, WIRE_HELD, UINT64_MAX, NULL) == TX_OK)
+        call_end(&call);
+}
+
+int snapshot_hold_begin(struct snapshot_hold *h, struct tx_client *client, const char *const *resources,
+                        size_t n, struct tx_error *e)
+{
+    int rc;
+
+    *h = (struct snapshot_hold){.client = client};
+    if (getrandom(&h->token, sizeof h->token, 0) != sizeof h->token)
+        return err_set(e, TX_EIO, "no random numbers from the system");
+    rc = hold_ask(h, resources, n, e);
+    if (rc == TX_ETIMEOUT || rc == TX_EPROTO) /* an old follower may refuse a hold that the leader has taken */
+        hold_give_up(h);
+    return rc;
+}
+
+int snapshot_hold_end(struct snapshot_hold *h, struct tx_error *e)
+{
+    return hold_ask(h, NULL, 0, e);
+}
+
+/* One connection of a tx_snapshot, and what its kind of database must provide. */
+
+static void part_start(struct snapshot_part *p, enum snapshot_op op)
+{
+    p->error.code = TX_OK;
+    p->is_running = p->driver->start(p, op);
+    if (p->conn == NULL)
+        err_set(&p->error, TX_EINVAL, "the connection was closed before the snapshot");
+    else if (!p->is_running && op != SNAPSHOT_VERIFY)
+        err_set(&p->error, TX_EINVAL, "the connection is busy: read its results, then send ROLLBACK");
+}
+
+/* Advances each running part. Returns how many are still running, and puts their descriptors into `fds`. */
+static size_t parts_step(struct snapshot_part *parts, size_t n, enum snapshot_op op, struct pollfd *fds)
+{
+    size_t running = 0;
+
+    for (struct snapshot_part *p = parts; p < parts + n; p++) {
+        p->is_running = p->is_running && !p->driver->step(p, op, &fds[running]);
+        running += p->is_running;
+    }
+    return running;
+}
+
+static void part_abandon(struct snapshot_part *p, unsigned timeout_ms)
+{
+    p->driver->abandon(p);
+    err_set(&p->error, TX_ETIMEOUT, "no answer within %u ms (commit_timeout_ms); open a new connection",
+            timeout_ms);
+}
+
+/* Runs the operation on all parts at once, and returns the first error with its resource's name. Breaks any
+ * connection that takes longer than `timeout_ms`. */
+static int snapshot_parts_run(struct snapshot_part *parts, size_t n, enum snapshot_op op, unsigned timeout_ms,
+                       struct tx_error *e)
+{
+    uint64_t deadline_ms = call_now_ms() + timeout_ms;
+    struct pollfd fds[BRANCH_LIMIT];
+    size_t running;
+    int rc = TX_OK;
+
+    for (size_t i = 0; i < n; i++)
+        part_start(&parts[i], op);
+    while ((running = parts_step(parts, n, op, fds)) > 0 && call_now_ms() < deadline_ms)
+        (void)poll(fds, running, calls_poll_ms(deadline_ms));
+    for (struct snapshot_part *p = parts; p < parts + n; p++) {
+        if (p->is_running)
+            part_abandon(p, timeout_ms);
+        if (rc == TX_OK && p->error.code != TX_OK)
+            rc = err_set(e, p->error.code, "%s: %s", p->resource, p->error.msg);
+    }
+    return rc;
+}
+
+/* @MAIN PART */
 
 enum { SNAPSHOT_TRIES = 5 /* a try fails if the leader changes, or an operator commits a transaction */ };
 

@@ -1,4 +1,4 @@
-/* finish_stage: parallel commit. The coordinator logs the transaction as staged while its branches prepare. A
+/* parallel_commit: parallel commit. The coordinator logs the transaction as staged while its branches prepare. A
  * transaction that is staged and has all branches prepared is committed. So the log's forced write overlaps
  * with those of the databases. Recovery can draw the same conclusion later from the log and the databases
  * (docs/architecture.md, "Parallel commit"). See finish.h.
@@ -10,7 +10,7 @@
  *   later. So the other branches are rolled back at once.
  */
 #include "libtx/shared/util/crash.h"
-#include "libtx/txn/finish_inside.h"
+#include "libtx/txn/commit_internal.h"
 #include "libtx/txn/identify.h"
 
 /* Parallel commit needs branches that are certain to be prepared, and that agents can settle. A branch that

@@ -1,8 +1,8 @@
-/* finish_decide: asks the coordinator for the decision, and does phase two of a commit. See finish.h. */
+/* commit_decide: asks the coordinator for the decision, and does phase two of a commit. See finish.h. */
 #include <stdio.h>
 
 #include "libtx/shared/util/crash.h"
-#include "libtx/txn/finish_inside.h"
+#include "libtx/txn/commit_internal.h"
 
 enum {
     /* The end of the commit timeout that is reserved for asking only for the decision, in case the remote

@@ -1,10 +1,79 @@
-/* txn_branches: keeps the branches of a transaction, and the error that forbids its commit. See txn.h. */
+/* branch: see branch.h. */
+#include "libtx/txn/branch.h"
+
 #include <assert.h>
+#include <stddef.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "libtx/shared/protocol/words.h"
 #include "libtx/txn/txn.h"
+
+static const struct {
+    enum branch_op op;
+    enum branch_answer answer;
+    enum branch_state next;
+} branch_transitions[] = {
+    {OP_LOOK, ANSWER_YES, BRANCH_ACTIVE},
+    {OP_LOOK, ANSWER_NO, BRANCH_REFUSED}, /* ended by somebody else, or unable to commit */
+
+    {OP_ASK, ANSWER_YES, BRANCH_WRITER},
+    {OP_ASK, ANSWER_READ_ONLY, BRANCH_ACTIVE}, /* OP_COMMIT_READ_ONLY follows at once */
+    {OP_ASK, ANSWER_NO, BRANCH_REFUSED},
+    {OP_ASK, ANSWER_LOST, BRANCH_ROLLED_BACK}, /* not prepared, so the server rolls it back */
+
+    {OP_COMMIT_READ_ONLY, ANSWER_YES, BRANCH_READ_ONLY},
+    {OP_COMMIT_READ_ONLY, ANSWER_NO, BRANCH_REFUSED},       /* for example, its reads cannot be serialized */
+    {OP_COMMIT_READ_ONLY, ANSWER_LOST, BRANCH_ROLLED_BACK}, /* it wrote nothing, so no work is in doubt */
+
+    {OP_PREPARE, ANSWER_YES, BRANCH_PREPARED},
+    {OP_PREPARE, ANSWER_NO, BRANCH_REFUSED},
+    {OP_PREPARE, ANSWER_LOST, BRANCH_UNKNOWN},
+
+    {OP_COMMIT, ANSWER_YES, BRANCH_COMMITTED},
+    {OP_COMMIT, ANSWER_NO, BRANCH_REFUSED},
+    {OP_COMMIT, ANSWER_LOST, BRANCH_IN_DOUBT},
+
+    {OP_STATUS, ANSWER_YES, BRANCH_COMMITTED},
+    {OP_STATUS, ANSWER_NO, BRANCH_REFUSED},
+    {OP_STATUS, ANSWER_LOST, BRANCH_IN_DOUBT},
+
+    {OP_ROLLBACK, ANSWER_YES, BRANCH_ROLLED_BACK},
+    {OP_ROLLBACK, ANSWER_NO, BRANCH_ROLLED_BACK},   /* the transaction has already ended in another way */
+    {OP_ROLLBACK, ANSWER_LOST, BRANCH_ROLLED_BACK}, /* its server or its agent rolls it back */
+
+    {OP_COMMIT_PREPARED, ANSWER_YES, BRANCH_COMMITTED},
+    {OP_COMMIT_PREPARED, ANSWER_BUSY, BRANCH_PREPARED},
+    {OP_COMMIT_PREPARED, ANSWER_NO, BRANCH_LEFT}, /* includes "not found", which an agent investigates */
+    {OP_COMMIT_PREPARED, ANSWER_LOST, BRANCH_LEFT},
+
+    {OP_ROLLBACK_PREPARED, ANSWER_YES, BRANCH_ROLLED_BACK},
+    {OP_ROLLBACK_PREPARED, ANSWER_BUSY, BRANCH_PREPARED},
+    {OP_ROLLBACK_PREPARED, ANSWER_NO, BRANCH_LEFT}, /* includes "not found": perhaps committed by hand */
+    {OP_ROLLBACK_PREPARED, ANSWER_LOST, BRANCH_LEFT},
+};
+
+enum branch_state branch_next(enum branch_op op, enum branch_answer answer)
+{
+    size_t i = 0;
+
+    while (branch_transitions[i].op != op || branch_transitions[i].answer != answer) {
+        i++;
+        assert(i < sizeof branch_transitions / sizeof branch_transitions[0]);
+    }
+    return branch_transitions[i].next;
+}
+
+const char *branch_op_name(enum branch_op op)
+{
+    static const char *const names[] = {
+        "nothing", "look",   "ask",      "commit (read-only)", "prepare",
+        "commit",  "status", "rollback", "commit prepared",    "rollback prepared"};
+
+    return names[op];
+}
+
+/* Keeps the branches of a transaction, and the error that forbids its commit. See txn.h. */
 
 struct txn_branch *txn_find_branch(const struct txn *t, const char *resource)
 {
