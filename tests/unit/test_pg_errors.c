@@ -10,7 +10,7 @@
 
 #include <cmocka.h>
 
-#include "libtx/postgresql/pg_reply.h"
+#include "libtx/postgresql/query.h"
 
 static struct pg_response tag(const char *text)
 {

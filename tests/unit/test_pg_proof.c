@@ -11,7 +11,7 @@
 
 #include <cmocka.h>
 
-#include "libtx/postgresql/pg_system.h"
+#include "libtx/postgresql/txn_state.h"
 #include "libtx/shared/db/pg_backend.h"
 #include "libtx/shared/db/pg_xact.h"
 #include "participant/postgresql/driver.h"

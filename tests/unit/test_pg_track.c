@@ -9,7 +9,7 @@
 
 #include <cmocka.h>
 
-#include "libtx/postgresql/pg_track.h"
+#include "libtx/postgresql/txn_state.h"
 
 /* Tracks these results. Each is a command tag, or "!" and the SQLSTATE of an error. */
 static struct pg_track after(const char *const *results, bool in_block)

@@ -1,13 +1,13 @@
-/* pg_inside: what the files of the PostgreSQL driver share: pg_enlist.c (enlisting), pg_hold.c (does the
+/* driver: what the files of the PostgreSQL driver share: pg_enlist.c (enlisting), pg_hold.c (does the
  * connection still hold the branch?), pg_sql.c (statements) and pg.c (the driver).
  */
-#ifndef LIBTX_PG_INSIDE_H
-#define LIBTX_PG_INSIDE_H
+#ifndef ASSENT_LIBTX_POSTGRESQL_DRIVER_H
+#define ASSENT_LIBTX_POSTGRESQL_DRIVER_H
 
 #include "libtx/libtx_pg.h"
-#include "libtx/postgresql/pg_query.h"
-#include "libtx/postgresql/pg_status.h"
-#include "libtx/postgresql/pg_watch.h"
+#include "libtx/postgresql/query.h"
+#include "libtx/postgresql/status.h"
+#include "libtx/postgresql/txn_state.h"
 #include "libtx/txn/txn.h"
 
 /* A parameter that marks an enlisted transaction: libtx sets it to the branch's name with SET LOCAL. It lasts
@@ -44,13 +44,8 @@ bool pg_refuse(struct txn_branch *b, const char *why);
 
 /* Defined in pg_sql.c */
 
-/* Returns the cached facts about the connection's server, after clearing them if they have expired. */
-struct pg_system *pg_branch_system(const struct txn_branch *b);
 /* Writes the SQL of an operation. Not for OP_LOOK and OP_STATUS. */
 void pg_sql(const struct txn_branch *b, enum branch_op op, char out[PG_SQL_SIZE]);
-/* Stores what the reply to OP_ASK or OP_PREPARE contains: the proof, whether the branch has written, and facts
- * about the server (pg_system.h). */
-void pg_learn(struct txn_branch *b, const struct pg_response *r);
 
 /* Defined in pg_hold.c */
 

@@ -1,6 +1,6 @@
-/* snapshot_pg: a libpq connection in a tx_snapshot. In REPEATABLE READ, the first query takes the snapshot, not
+/* snapshot: a libpq connection in a tx_snapshot. In REPEATABLE READ, the first query takes the snapshot, not
  * BEGIN. */
-#include "libtx/postgresql/pg_inside.h"
+#include "libtx/postgresql/driver.h"
 #include "libtx/shared/db/pg_changed.h"
 #include "libtx/txn/snapshot.h"
 

@@ -1,11 +1,11 @@
-/* pg_status: see pg_status.h. */
-#include "libtx/postgresql/pg_status.h"
+/* status: see status.h. */
+#include "libtx/postgresql/status.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 
 #include "libtx/client/rpc.h"
-#include "libtx/postgresql/pg_query.h"
+#include "libtx/postgresql/query.h"
 #include "libtx/shared/db/pg_proof.h"
 #include "libtx/shared/db/pg_xact.h"
 

@@ -1,8 +1,8 @@
-/* pg_status: finds out what became of a COMMIT whose answer was lost. It asks on its own connection, and
+/* status: finds out what became of a COMMIT whose answer was lost. It asks on its own connection, and
  * repeats this until it has an answer. pg_xact.h explains which answers it can trust.
  */
-#ifndef LIBTX_PG_STATUS_H
-#define LIBTX_PG_STATUS_H
+#ifndef ASSENT_LIBTX_POSTGRESQL_STATUS_H
+#define ASSENT_LIBTX_POSTGRESQL_STATUS_H
 
 #include <libpq-fe.h>
 #include <poll.h>

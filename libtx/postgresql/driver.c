@@ -1,0 +1,562 @@
+/* driver: the driver for direct branches on the application's libpq connections (libtx_pg.h). pg_enlist.c enlists a
+ * connection; pg_hold.c checks whether it still holds its branch.
+ *
+ * One operation is one string of SQL on the connection; see pg_sql.c.
+ */
+#include "libtx/postgresql/driver.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "libtx/shared/util/err.h"
+
+/* The SQL for each operation on a direct branch, and the meaning of its columns. One operation is one
+ * string of SQL. The string with PREPARE TRANSACTION also fetches the branch's proof (pg_proof.h), which is
+ * valid only if the PREPARE succeeds.
+ *
+ * With a synchronous standby, a branch counts as prepared or committed only when the standby has it too. So
+ * PREPARE waits for the standby whatever the session's settings say, and makes sure that libtx sees the warning
+ * if the server stops waiting. COMMIT PREPARED cannot change the session's settings, and SET LOCAL has
+ * ended by then. If they are not sufficient, libtx leaves the commit to the agent.
+ */
+
+/* True if the session would not hear that the server stopped waiting for its synchronous standby. */
+#define PG_HIDES_WARNINGS "pg_catalog.current_setting('client_min_messages') OPERATOR(pg_catalog.=) 'error'"
+#define PG_ENABLE_WARNINGS \
+    "CASE WHEN " PG_HIDES_WARNINGS " THEN pg_catalog.set_config('client_min_messages', 'warning', true) END"
+#define PG_WAIT "pg_catalog.set_config('synchronous_commit', 'on', true)"
+
+/* The number of columns in the SELECT before PREPARE: the xid so far and those of the proof, and those that are
+ * added if the server may have a synchronous standby. */
+enum { PROOF_COLUMNS = 5, CAREFUL_COLUMNS = 3 };
+
+/* Returns the cached facts about the connection's server, after clearing them if they have expired. */
+static struct pg_system *pg_branch_system(const struct txn_branch *b)
+{
+    struct pg_system *system = &((const struct pg_link *)b->link)->watch->system;
+
+    pg_system_age(system, call_now_ms());
+    return system;
+}
+
+static bool pg_may_have_standby(const struct pg_system *system)
+{
+    return *system->system == '\0' || system->standby;
+}
+
+/* Returns SQL columns for the facts about the server that libtx does not know yet; "" if it knows all. */
+static const char *pg_missing_columns(const struct pg_system *system)
+{
+    if (*system->system == '\0')
+        return ", " PG_PROOF_TIMELINE ", " PG_PROOF_SYSTEM ", " PG_BACKEND_COLUMN ", " PG_DATABASE_NUMBER
+               ", pg_catalog.current_database()";
+    return system->timeline == 0 ? ", " PG_PROOF_TIMELINE : "";
+}
+
+/* Writes the SQL that fetches the proof and prepares the branch. The query assigns an xid if there is none, as
+ * PREPARE would anyway. Its first column is null if the branch has not written. SHOW returns the level with
+ * which COMMIT PREPARED would run. */
+static void pg_prepare_sql(const struct txn_branch *b, const char *gid, char out[PG_SQL_SIZE])
+{
+    const struct pg_system *system = pg_branch_system(b);
+    bool careful = pg_may_have_standby(system);
+    bool wrote = ((const struct pg_link *)b->link)->watch->track.wrote;
+
+    snprintf(out, PG_SQL_SIZE, "SELECT %s, " PG_PROOF_COLUMNS "%s%s; PREPARE TRANSACTION '%s'%s",
+             wrote ? "1" : "pg_catalog.pg_current_xact_id_if_assigned()",
+             careful ? ", " PG_HIDES_WARNINGS ", " PG_WAIT ", " PG_ENABLE_WARNINGS : "",
+             pg_missing_columns(system), gid, careful ? "; SHOW synchronous_commit" : "");
+}
+
+/* Writes the query that asks whether the branch has written, that is, has an xid. A branch that holds a lock or
+ * wrote through a foreign table may lack one, and gets one here. A standby cannot assign an xid, so the query
+ * does not try that for a transaction's only branch: its locks end with the whole transaction anyway. */
+static void pg_ask_sql(const struct txn_branch *b, char out[PG_SQL_SIZE])
+{
+    const struct pg_track *t = &((const struct pg_link *)b->link)->watch->track;
+    const char *standby =
+        PQparameterStatus(pg_branch_conn(b), "in_hot_standby"); /* NULL: before PostgreSQL 14 */
+    bool recovers = standby != NULL && strcmp(standby, "on") == 0;
+
+    snprintf(out, PG_SQL_SIZE,
+             "SELECT CASE WHEN %s%s THEN pg_catalog.pg_current_xact_id() END, %s, " PG_LEVEL_COLUMNS
+             ", " PG_ENABLE_WARNINGS,
+             t->wrote || t->notified ? "true" : PG_HOLDS,
+             b->txn->n_branches == 1 ? " AND NOT pg_catalog.pg_is_in_recovery()" : "",
+             recovers ? "NULL" : pg_incarnation(PQserverVersion(pg_branch_conn(b))));
+}
+
+void pg_sql(const struct txn_branch *b, enum branch_op op, char out[PG_SQL_SIZE])
+{
+    char gid[GID_SIZE];
+
+    gid_format(&b->txn->id, b->number, gid);
+    if (op == OP_ASK)
+        pg_ask_sql(b, out);
+    else if (op == OP_PREPARE)
+        pg_prepare_sql(b, gid, out);
+    else if (op == OP_COMMIT_PREPARED || op == OP_ROLLBACK_PREPARED)
+        snprintf(out, PG_SQL_SIZE, "%s PREPARED '%s'", op == OP_COMMIT_PREPARED ? "COMMIT" : "ROLLBACK", gid);
+    else
+        snprintf(out, PG_SQL_SIZE, "%s", op == OP_ROLLBACK ? "ROLLBACK" : "COMMIT");
+}
+
+/* Reads the columns that pg_missing_columns() asked for. */
+static void pg_learn_system(struct pg_watch *w, uint32_t timeline, const char (*column)[PG_COLUMN_SIZE])
+{
+    const struct pg_system_answer a = {.system = column[1],
+                                       .backend = column[2],
+                                       .database_number = column[3],
+                                       .database_name = column[4],
+                                       .timeline = timeline};
+
+    pg_system_learn(&w->system, &a, PQbackendPID(w->conn), call_now_ms());
+}
+
+/* Returns whether COMMIT PREPARED on this connection is known to wait long enough, and to report if it stops.
+ */
+static bool pg_session_waits(const struct pg_response *r, enum pg_level level)
+{
+    bool suffices = strcmp(r->shown, "remote_apply") == 0 || strcmp(r->shown, pg_level_setting(level)) == 0;
+
+    return suffices && !r->hides_warnings && *r->column[PROOF_COLUMNS] != 't';
+}
+
+static void pg_learn_prepare(struct txn_branch *b, const struct pg_response *r, struct pg_proof *p)
+{
+    struct pg_link *l = b->link;
+    struct pg_system *system = &l->watch->system;
+    bool careful = pg_may_have_standby(system);
+    const char(*unknown)[PG_COLUMN_SIZE] = &r->column[PROOF_COLUMNS + (careful ? CAREFUL_COLUMNS : 0)];
+
+    snprintf(p->xid, sizeof p->xid, "%.20s", r->column[1]);
+    l->level = pg_level_parse(r->column[3], r->column[4]);
+    pg_proof_set_position(p, r->column[2], l->level);
+    p->timeline = system->timeline != 0 ? system->timeline : pg_timeline_parse(*unknown);
+    if (*system->system == '\0')
+        pg_learn_system(l->watch, p->timeline, unknown);
+    memcpy(p->system, system->system, sizeof p->system);
+    system->standby = system->standby || l->level != PG_LEVEL_UNSTATED;
+    l->may_miss_standby = l->level != PG_LEVEL_UNSTATED && !pg_session_waits(r, l->level);
+}
+
+/* Stores what the reply to OP_ASK or OP_PREPARE contains: the proof, whether the branch has written, and facts
+ * about the server (pg_system.h). */
+static void pg_learn(struct txn_branch *b, const struct pg_response *r)
+{
+    struct pg_link *l = b->link;
+    struct pg_proof p = {.timeline = 0};
+
+    if (!r->rows || (b->op != OP_ASK && b->op != OP_PREPARE))
+        return;
+    b->wrote = *r->column[0] != '\0';
+    if (b->op == OP_ASK) {
+        memcpy(l->incarnation, r->column[1], sizeof l->incarnation);
+        l->level = pg_level_parse(r->column[2], r->column[3]);
+        snprintf(p.xid, sizeof p.xid, "%.20s", r->column[0]);
+    } else {
+        pg_learn_prepare(b, r, &p);
+    }
+    pg_proof_format(&p, b->proof);
+}
+
+/* @MAIN PART */
+
+#define PROOF_PREFIX "xid="
+
+PGconn *pg_branch_conn(const struct txn_branch *b)
+{
+    return ((const struct pg_link *)b->link)->watch->conn;
+}
+
+bool pg_refuse(struct txn_branch *b, const char *why)
+{
+    err_set(&b->cause, TX_EROLLBACK, "%s: %s", b->resource, why);
+    return false;
+}
+
+/* Returns advice about an error of the application's own statement; "" for none. */
+static const char *pg_advice(const char *sqlstate)
+{
+    bool helps = strcmp(sqlstate, "25006") == 0 || strncmp(sqlstate, "40", 2) == 0;
+    const char *remedy = helps ? pg_remedy(OP_PREPARE, sqlstate) : NULL;
+
+    return remedy != NULL ? remedy : "";
+}
+
+/* Checks that the connection is alive and that no statement has failed. PHASE_LOOK has already made sure that
+ * it still holds the branch. */
+static bool pg_ready(struct txn_branch *b)
+{
+    const struct pg_track *t = &((struct pg_link *)b->link)->watch->track;
+    char why[sizeof t->text + 96];
+
+    if (PQstatus(pg_branch_conn(b)) != CONNECTION_OK)
+        return pg_refuse(b, "the connection is lost");
+    if (PQtransactionStatus(pg_branch_conn(b)) == PQTRANS_INTRANS)
+        return true;
+    snprintf(why, sizeof why, "a statement had failed: %s%s%s", t->text,
+             *pg_advice(t->sqlstate) != '\0' ? "; " : "", pg_advice(t->sqlstate));
+    return pg_refuse(b, why);
+}
+
+/* Returns true if there is nothing to roll back, so that no ROLLBACK is sent. */
+static bool pg_nothing_to_roll_back(struct txn_branch *b)
+{
+    const struct pg_link *l = b->link;
+
+    b->answer = l->gone || PQstatus(pg_branch_conn(b)) == CONNECTION_OK ? ANSWER_YES : ANSWER_LOST;
+    return l->gone || PQtransactionStatus(pg_branch_conn(b)) == PQTRANS_IDLE || b->answer == ANSWER_LOST;
+}
+
+static bool pg_writes(struct txn_branch *b)
+{
+    return ((struct pg_link *)b->link)->watch->track.wrote;
+}
+
+static const char *pg_session(struct txn_branch *b)
+{
+    return pg_branch_system(b)->backend;
+}
+
+static const char *pg_identity(struct txn_branch *b)
+{
+    return ((struct pg_link *)b->link)->watch->system.identity;
+}
+
+static void pg_start(struct txn_branch *b, enum branch_op op, uint64_t deadline_ms)
+{
+    struct pg_link *l = b->link;
+    char sql[PG_SQL_SIZE];
+
+    (void)deadline_ms; /* the caller abandons an operation that takes too long */
+    l->over = op == OP_ROLLBACK && pg_nothing_to_roll_back(b);
+    if (op == OP_LOOK)
+        l->over = pg_look(b);
+    if (op == OP_COMMIT_PREPARED && l->may_miss_standby) {
+        l->over = true;
+        b->answer = ANSWER_LOST; /* leaves the commit to an agent, which does wait for the standby */
+    }
+    if (l->over || op == OP_LOOK)
+        return;
+    l->confirming = false;
+    if (op == OP_STATUS) {
+        l->over = pg_status_start(&l->status, pg_branch_conn(b), b->proof + strlen(PROOF_PREFIX),
+                                  l->incarnation, l->level) != TX_OK;
+        b->answer = ANSWER_LOST;
+        return;
+    }
+    pg_sql(b, op, sql);
+    l->watch->wait_has_ended = false;
+    pg_query_start(&l->query, pg_branch_conn(b), sql);
+}
+
+/* Sets the branch's cause after a failure. For a commit in doubt, it says how to look up the outcome. */
+static void pg_explain_answer(struct txn_branch *b, const struct pg_response *r)
+{
+    const struct pg_link *l = b->link;
+
+    if (l->confirming && b->answer == ANSWER_LOST)
+        err_set(&b->cause, TX_EINDOUBT,
+                "%s: committed, but its synchronous standby has not confirmed it; after a failover the change "
+                "may be missing",
+                b->resource);
+    else if (b->op == OP_COMMIT && b->answer == ANSWER_LOST)
+        err_set(&b->cause, TX_EINDOUBT,
+                "%s: connection lost during COMMIT; run SELECT pg_xact_status('%s') there to find out "
+                "whether it committed",
+                b->resource, b->proof + strlen(PROOF_PREFIX));
+    else if (b->answer != ANSWER_YES && b->answer != ANSWER_READ_ONLY)
+        pg_explain(&b->cause, b->resource, b->op, r);
+}
+
+static void pg_take_reply(struct txn_branch *b)
+{
+    const struct pg_link *l = b->link;
+    const struct pg_response *r = &l->query.reply;
+
+    if (b->op == OP_LOOK) {
+        pg_take_marker(b, r);
+        return;
+    }
+    pg_learn(b, r);
+    if (l->confirming)
+        b->answer = pg_query_has_confirmed(&l->query) ? ANSWER_YES : ANSWER_LOST;
+    else
+        b->answer = pg_judge(b->op, r);
+    pg_explain_answer(b, r);
+}
+
+static bool pg_step_status(struct txn_branch *b)
+{
+    struct pg_link *l = b->link;
+
+    if (!pg_status_step(l->status, &b->answer))
+        return false;
+    if (b->answer == ANSWER_NO)
+        err_set(&b->cause, TX_EROLLBACK, "%s: connection lost during COMMIT, the server did not commit",
+                b->resource);
+    else if (b->answer == ANSWER_LOST)
+        err_set(&b->cause, TX_EINDOUBT,
+                "%s: connection lost during COMMIT, and the server crashed or was replaced since, so its xid "
+                "%s proves nothing; compare the data to find out whether it committed",
+                b->resource, b->proof + strlen(PROOF_PREFIX));
+    pg_status_free(l->status);
+    l->status = NULL;
+    return true;
+}
+
+/* If COMMIT succeeded but the server stopped waiting for its synchronous standby, starts a new wait and returns
+ * true. */
+static bool pg_confirm(struct txn_branch *b)
+{
+    struct pg_link *l = b->link;
+
+    if (b->op != OP_COMMIT || !l->query.reply.early || l->query.reply.lost)
+        return false;
+    l->confirming = true;
+    pg_query_start_confirming(&l->query, pg_branch_conn(b), l->level);
+    return true;
+}
+
+static void pg_take_forwarded_notice(struct pg_link *l)
+{
+    l->query.reply.early |= l->watch->wait_has_ended;
+    l->watch->wait_has_ended = false;
+}
+
+static bool pg_step(struct txn_branch *b)
+{
+    struct pg_link *l = b->link;
+
+    if (l->over)
+        return true;
+    if (b->op == OP_STATUS)
+        return pg_step_status(b);
+    if (!pg_query_step(&l->query))
+        return false;
+    pg_take_forwarded_notice(l);
+    if (pg_confirm(b))
+        return false;
+    pg_take_reply(b);
+    return true;
+}
+
+static size_t pg_wants(struct txn_branch *b, struct pollfd *fd, uint64_t *until_ms)
+{
+    struct pg_link *l = b->link;
+
+    if (b->op == OP_STATUS)
+        return pg_status_wants(l->status, fd, until_ms);
+    pg_query_wants(&l->query, fd);
+    return 1;
+}
+
+static void pg_abandon(struct txn_branch *b)
+{
+    struct pg_link *l = b->link;
+
+    if (l->over)
+        return;
+    if (b->op == OP_STATUS) {
+        pg_status_free(l->status);
+        l->status = NULL;
+        b->answer = ANSWER_LOST; /* b->cause keeps the error of the lost COMMIT */
+        return;
+    }
+    pg_query_abandon(&l->query);
+    pg_take_forwarded_notice(l);
+    pg_take_reply(b);
+}
+
+static void pg_let_go(struct txn_branch *b)
+{
+    struct pg_link *l = b->link;
+
+    pg_watch_release(l->watch);
+    l->watch = NULL;
+}
+
+/* PQcancel() returns when the server has signalled the backend. A backend that is idle by then ignores it. */
+static void pg_cancel_statement(void *link, uint64_t statement)
+{
+    const struct pg_link *l = link;
+    char error[256];
+
+    (void)statement;
+    if (l->cancel != NULL && !l->watch->has_left)
+        (void)PQcancel(l->cancel, error, sizeof error);
+}
+
+static void pg_release(struct txn_branch *b)
+{
+    struct pg_link *l = b->link;
+
+    pg_let_go(b);
+    PQfreeCancel(l->cancel);
+    pg_status_free(l->status);
+    free(l);
+}
+
+const struct branch_driver pg_driver = {
+    .ready = pg_ready,
+    .start = pg_start,
+    .step = pg_step,
+    .wants = pg_wants,
+    .abandon = pg_abandon,
+    .release = pg_release,
+    .session = pg_session,
+    .identity = pg_identity,
+    .holds = pg_holds,
+    .writes = pg_writes,
+    .let_go = pg_let_go,
+    .cancel = pg_cancel_statement,
+};
+
+/* Enlists the application's libpq connections. See libtx_pg.h. */
+
+enum { PG_OLDEST = 130000, PG_BEGIN_SIZE = GID_SIZE + 64 };
+
+int pg_check_free(const PGconn *conn, struct tx_error *e)
+{
+    if (conn == NULL || PQstatus(conn) != CONNECTION_OK)
+        return err_set(e, TX_EINVAL, "the connection is closed");
+    if (PQpipelineStatus(conn) != PQ_PIPELINE_OFF)
+        return err_set(e, TX_EINVAL, "the connection is in pipeline mode; leave it with PQexitPipelineMode()");
+    if (PQserverVersion(conn) < PG_OLDEST)
+        return err_set(e, TX_EINVAL, "the server is older than PostgreSQL 13");
+    switch (PQtransactionStatus(conn)) {
+    case PQTRANS_IDLE:
+    case PQTRANS_INTRANS:
+        return TX_OK;
+    case PQTRANS_INERROR:
+        return err_set(e, TX_EINVAL, "the connection's transaction has failed; send ROLLBACK first");
+    case PQTRANS_ACTIVE:
+        return err_set(e, TX_EINVAL, "the connection is busy: read its results, or end its COPY, first");
+    default:
+        return err_set(e, TX_EINVAL, "the connection is lost");
+    }
+}
+
+/* Refuses a connection that is already enlisted, in this transaction or another: the two branches would share
+ * one database transaction, and ending one would end both. */
+static int pg_check_enlisted(const struct txn *t, PGconn *conn, struct pg_watch **w, struct tx_error *e)
+{
+    *w = pg_watch_of(conn);
+    if (*w == NULL)
+        return err_set(e, TX_ENOMEM, "out of memory");
+    if ((*w)->branch != NULL)
+        return err_set(e, TX_EINVAL, "the connection is enlisted already, for %s%s", (*w)->branch->resource,
+                       (*w)->branch->txn == t ? "" : " in another transaction that is not over");
+    return TX_OK;
+}
+
+/* Finds out once which session the connection leads to. It asks only outside a transaction block, because a
+ * query would fix the block's snapshot and isolation level. Inside one, an earlier PREPARE may have the answer.
+ */
+static int pg_learn_session(struct pg_watch *w, struct tx_error *e)
+{
+    struct pg_backend backend;
+    char why[200];
+    PGresult *res;
+
+    if (!w->session.is_known && pg_backend_parse(w->system.backend, &backend))
+        w->session = (struct pg_session){.is_known = true, .start = backend.start};
+    if (w->session.is_known || PQtransactionStatus(w->conn) != PQTRANS_IDLE)
+        return TX_OK;
+    res = PQexec(w->conn, "SELECT pg_catalog.pg_backend_pid(), " PG_BACKEND_COLUMN);
+    w->session.is_known = true;
+    if (PQntuples(res) == 1 && PQnfields(res) == 2) {
+        w->session.is_pooled = strtol(PQgetvalue(res, 0, 0), NULL, 10) != PQbackendPID(w->conn);
+        w->session.start = pg_backend_parse(PQgetvalue(res, 0, 1), &backend) ? backend.start : 0;
+    }
+    PQclear(res);
+    if (PQstatus(w->conn) == CONNECTION_OK)
+        return TX_OK;
+    pg_first_line(why, sizeof why, PQerrorMessage(w->conn));
+    return err_set(e, TX_EINVAL, "the connection is lost: %s", why);
+}
+
+static void pg_list_branch(struct txn_branch *b, const struct pg_watch *w)
+{
+    const char *standby = PQparameterStatus(w->conn, "in_hot_standby"); /* NULL: before PostgreSQL 14 */
+
+    if (w->session.is_pooled || (standby != NULL && strcmp(standby, "on") == 0))
+        txn_list_branch(b, OPEN_HIDDEN_BACKEND, 0);
+    else
+        txn_list_branch(b, (uint32_t)PQbackendPID(w->conn), (uint64_t)w->session.start);
+}
+
+/* Begins a transaction block if there is none, and marks it with the branch's name. */
+static int pg_begin(const struct txn_branch *b, struct tx_error *e)
+{
+    struct pg_watch *w = ((struct pg_link *)b->link)->watch;
+    bool in_block = PQtransactionStatus(w->conn) == PQTRANS_INTRANS;
+    char gid[GID_SIZE], sql[PG_BEGIN_SIZE], why[200];
+    PGresult *res;
+    int rc = TX_OK;
+
+    if (in_block && !pg_track_needs_marker(&w->track)) {
+        pg_track_begin(&w->track, in_block);
+        return TX_OK;
+    }
+    gid_format(&b->txn->id, b->number, gid);
+    snprintf(sql, sizeof sql, "%sSET LOCAL " PG_MARKER " = '%s'", in_block ? "" : "BEGIN; ", gid);
+    res = PQexec(w->conn, sql);
+    if (PQresultStatus(res) != PGRES_COMMAND_OK) {
+        pg_first_line(why, sizeof why, PQerrorMessage(w->conn));
+        rc = err_set(e, TX_EINVAL, "%s failed: %s", in_block ? "SET LOCAL " PG_MARKER : "BEGIN", why);
+    }
+    PQclear(res);
+    if (rc != TX_OK && !in_block && PQtransactionStatus(w->conn) != PQTRANS_IDLE)
+        PQclear(PQexec(w->conn, "ROLLBACK"));
+    pg_track_begin(&w->track, in_block);
+    return rc;
+}
+
+/* Adds the branch to the transaction, which assigns the number that PG_MARKER needs, and then begins it on the
+ * server. If that fails, removes the branch again. */
+static int pg_join(struct txn *t, const char *resource, struct pg_link *l, struct tx_error *e)
+{
+    struct txn_branch *b;
+    int rc = txn_add_branch(t, BRANCH_DIRECT, resource, &pg_driver, l, &b, e);
+
+    if (rc != TX_OK)
+        return rc;
+    rc = pg_learn_session(l->watch, e);
+    if (rc == TX_OK)
+        rc = pg_begin(b, e);
+    if (rc != TX_OK) {
+        txn_drop_branch(t, b);
+        return rc;
+    }
+    pg_watch_hold(l->watch, b);
+    l->cancel = PQgetCancel(l->watch->conn);
+    pg_list_branch(b, l->watch);
+    return TX_OK;
+}
+
+int txn_enlist_pg(txn *t, const char *resource, PGconn *conn, struct tx_error *error)
+{
+    struct pg_watch *watch = NULL;
+    struct pg_link *l = NULL;
+    struct tx_error e;
+    int rc = client_check_process(t->client, &e);
+
+    if (rc == TX_OK)
+        rc = pg_check_free(conn, &e);
+    if (rc == TX_OK)
+        rc = pg_check_enlisted(t, conn, &watch, &e);
+    if (rc == TX_OK && (l = calloc(1, sizeof *l)) == NULL)
+        rc = err_set(&e, TX_ENOMEM, "out of memory");
+    if (rc == TX_OK) {
+        l->watch = watch;
+        rc = pg_join(t, resource, l, &e);
+    }
+    if (rc != TX_OK) {
+        free(l);
+        err_wrap(&e, rc, "enlist %.63s", resource != NULL ? resource : "NULL");
+    }
+    return txn_return_work(t, rc, &e, error);
+}

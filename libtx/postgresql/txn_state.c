@@ -1,0 +1,370 @@
+/* txn_state: checks before a transaction ends whether each connection still holds its branch. The application,
+ * its driver or its pool may have sent COMMIT or ROLLBACK on it. Somebody else may then be in a transaction on
+ * the same connection, and libtx must neither prepare nor end that one. See pg_track.h.
+ */
+#include "libtx/postgresql/txn_state.h"
+
+#include <libpq-events.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/socket.h>
+
+#include "libtx/postgresql/driver.h"
+#include "libtx/postgresql/query.h"
+#include "libtx/shared/util/err.h"
+
+/* What has become of an enlisted transaction, according to the results on its connection. */
+
+bool pg_track_needs_marker(const struct pg_track *t)
+{
+    return t->savepoint || t->uses_savepoints;
+}
+
+void pg_track_begin(struct pg_track *t, bool in_block)
+{
+    struct pg_track before = *t;
+
+    *t = (struct pg_track){.fate = PG_HELD, .in_block = true, .uses_savepoints = before.uses_savepoints};
+    if (!in_block)
+        return;
+    t->savepoint = before.savepoint;
+    t->wrote = before.wrote;
+    t->notified = before.notified;
+    t->unmarked = before.savepoint || !pg_track_needs_marker(&before);
+}
+
+static bool track_is(const char *tag, const char *command)
+{
+    return strcmp(tag, command) == 0;
+}
+
+/* A failed transaction accepts only commands that end it. So if another command succeeds after an error, that
+ * error came from the COMMIT itself, and the transaction was over with it. */
+static enum pg_fate track_next(const struct pg_track *t, const char *tag)
+{
+    if (t->fate != PG_HELD && t->fate != PG_DOUBTFUL)
+        return t->fate;
+    if (track_is(tag, "ROLLBACK"))
+        return t->savepoint ? PG_DOUBTFUL : PG_ROLLED_BACK;
+    if (t->failed)
+        return PG_ROLLED_BACK;
+    if (track_is(tag, "COMMIT") && t->fate == PG_HELD)
+        return PG_COMMITTED;
+    return track_is(tag, "COMMIT") || track_is(tag, "PREPARE TRANSACTION") ? PG_UNKNOWN : t->fate;
+}
+
+/* Whether a tag such as "UPDATE 3" or "INSERT 0 1" reports changed rows. */
+static bool track_writes(const char *tag)
+{
+    static const char *const commands[] = {"INSERT ", "UPDATE ", "DELETE ", "MERGE "};
+
+    for (size_t i = 0; i < sizeof commands / sizeof *commands; i++) {
+        if (strncmp(tag, commands[i], strlen(commands[i])) == 0)
+            return strtoull(strrchr(tag, ' '), NULL, 10) > 0;
+    }
+    return false;
+}
+
+/* Clears what is known about the connection's current transaction, because that has ended or its effects are
+ * unknown. */
+static void track_forget(struct pg_track *t)
+{
+    t->in_block = t->savepoint = t->wrote = t->notified = false;
+}
+
+void pg_track_command(struct pg_track *t, const char *tag)
+{
+    bool begins = track_is(tag, "BEGIN") || track_is(tag, "START TRANSACTION");
+
+    if (*tag == '\0')
+        return;
+    t->fate = track_next(t, tag);
+    if (track_is(tag, "COMMIT") || track_is(tag, "PREPARE TRANSACTION") ||
+        (track_is(tag, "ROLLBACK") && !t->savepoint) || (begins && (!t->in_block || t->failed)))
+        track_forget(t);
+    t->failed = false;
+    t->in_block = t->in_block || begins;
+    t->begun_again = t->begun_again || (begins && t->fate == PG_DOUBTFUL);
+    t->wrote = (t->wrote && !track_is(tag, "ROLLBACK")) || track_writes(tag);
+    t->notified = t->notified || track_is(tag, "NOTIFY");
+    t->unmarked = t->unmarked || track_is(tag, "RESET");
+    t->savepoint = t->savepoint || track_is(tag, "SAVEPOINT");
+    t->uses_savepoints = t->uses_savepoints || track_is(tag, "SAVEPOINT");
+}
+
+void pg_track_error(struct pg_track *t, const char *sqlstate, const char *text)
+{
+    if (t->failed)
+        return;
+    t->failed = true;
+    snprintf(t->sqlstate, sizeof t->sqlstate, "%s", sqlstate);
+    snprintf(t->text, sizeof t->text, "%s", text);
+}
+
+void pg_track_lost(struct pg_track *t)
+{
+    if (t->fate == PG_HELD || t->fate == PG_DOUBTFUL)
+        t->fate = PG_ROLLED_BACK;
+    track_forget(t);
+}
+
+enum pg_fate pg_track_fate(const struct pg_track *t, PGTransactionStatusType status)
+{
+    if (t->fate != PG_HELD && t->fate != PG_DOUBTFUL)
+        return t->fate;
+    if (status == PQTRANS_IDLE) /* without a ROLLBACK or an error, libtx must have missed a result */
+        return t->fate == PG_DOUBTFUL || t->failed ? PG_ROLLED_BACK : PG_UNKNOWN;
+    if (status == PQTRANS_INERROR)
+        return t->fate == PG_DOUBTFUL && t->begun_again ? PG_ROLLED_BACK : PG_HELD;
+    return t->failed ? PG_DOUBTFUL : t->fate;
+}
+
+enum pg_fate pg_track_marked(const struct pg_track *t, bool marked)
+{
+    if (marked)
+        return PG_HELD;
+    if (!t->unmarked)
+        return PG_ROLLED_BACK;
+    return t->begun_again ? PG_DOUBTFUL : PG_HELD;
+}
+
+/* @MAIN PART */
+
+#define PG_ENDED_REMEDY "; leave COMMIT and ROLLBACK to libtx"
+
+static enum pg_fate pg_branch_fate(const struct txn_branch *b)
+{
+    const struct pg_watch *w = ((const struct pg_link *)b->link)->watch;
+    bool lost = PQstatus(w->conn) != CONNECTION_OK;
+
+    if (lost && w->track.fate == PG_DOUBTFUL)
+        return PG_ROLLED_BACK;
+    return lost ? w->track.fate : pg_track_fate(&w->track, PQtransactionStatus(w->conn));
+}
+
+bool pg_holds(struct txn_branch *b)
+{
+    const PGconn *conn = pg_branch_conn(b);
+
+    return PQtransactionStatus(conn) != PQTRANS_ACTIVE && PQpipelineStatus(conn) == PQ_PIPELINE_OFF &&
+           pg_branch_fate(b) == PG_HELD;
+}
+
+/* Ends a statement, COPY or pipeline that the application left unfinished. Blocks until the server has
+ * cancelled it. */
+static void pg_quiesce(PGconn *conn)
+{
+    PGcancel *cancel = PQgetCancel(conn);
+    bool pipeline = PQpipelineStatus(conn) != PQ_PIPELINE_OFF;
+    char why[256];
+
+    if (cancel != NULL)
+        (void)PQcancel(cancel, why, sizeof why);
+    PQfreeCancel(cancel);
+    if (!pipeline) {
+        PQclear(PQexec(conn, "")); /* PQexec() first ends a COPY and reads all results */
+        return;
+    }
+    (void)PQpipelineSync(conn);
+    while (PQexitPipelineMode(conn) == 0 && PQstatus(conn) == CONNECTION_OK)
+        PQclear(PQgetResult(conn)); /* discards the results up to the synchronisation point */
+}
+
+/* If the connection is busy, interrupts it, sets the branch's cause and returns true. */
+static bool pg_interrupt(struct txn_branch *b)
+{
+    PGconn *conn = pg_branch_conn(b);
+
+    if (PQpipelineStatus(conn) != PQ_PIPELINE_OFF)
+        pg_refuse(b, "the connection is in pipeline mode; leave it before the commit");
+    else if (PQtransactionStatus(conn) == PQTRANS_ACTIVE)
+        pg_refuse(b, "the connection is busy: a result was not read or a COPY not ended before the commit");
+    else
+        return false;
+    pg_quiesce(conn);
+    return true;
+}
+
+static void pg_report_fate(struct txn_branch *b, enum pg_fate fate)
+{
+    struct pg_link *l = b->link;
+
+    l->gone = fate != PG_HELD;
+    b->answer = l->gone || l->interrupted ? ANSWER_NO : ANSWER_YES;
+    if (fate == PG_COMMITTED)
+        err_set(&b->cause, TX_EHEURISTIC,
+                "%s: its branch is committed, because COMMIT was sent on its connection" PG_ENDED_REMEDY,
+                b->resource);
+    else if (fate == PG_UNKNOWN)
+        err_set(&b->cause, TX_EHAZARD,
+                "%s: its branch may be committed, because COMMIT or PREPARE TRANSACTION was sent on its "
+                "connection" PG_ENDED_REMEDY,
+                b->resource);
+    else if (l->gone)
+        pg_refuse(b, "its branch is rolled back, because ROLLBACK or a COMMIT that failed was sent on its "
+                     "connection, or the connection was closed" PG_ENDED_REMEDY);
+}
+
+bool pg_look(struct txn_branch *b)
+{
+    struct pg_link *l = b->link;
+    char gid[GID_SIZE], sql[GID_SIZE + 128];
+    enum pg_fate fate;
+
+    l->interrupted = pg_interrupt(b);
+    fate = pg_branch_fate(b);
+    if (fate != PG_DOUBTFUL) {
+        pg_report_fate(b, fate);
+        return true;
+    }
+    gid_format(&b->txn->id, b->number, gid);
+    snprintf(sql, sizeof sql,
+             "SELECT pg_catalog.current_setting('" PG_MARKER "', true) OPERATOR(pg_catalog.=) '%s'", gid);
+    pg_query_start(&l->query, pg_branch_conn(b), sql);
+    return false;
+}
+
+/* Closes the connection if libtx cannot establish whether its open transaction is the branch or somebody
+ * else's. Then at least nobody commits that transaction by mistake. */
+void pg_take_marker(struct txn_branch *b, const struct pg_response *r)
+{
+    const struct pg_watch *w = ((const struct pg_link *)b->link)->watch;
+    enum pg_fate fate =
+        r->rows ? pg_track_marked(&w->track, strcmp(r->column[0], "t") == 0) : pg_branch_fate(b);
+
+    if (fate == PG_DOUBTFUL)
+        (void)shutdown(PQsocket(w->conn), SHUT_RDWR);
+    pg_report_fate(b, fate);
+}
+
+/* What libtx knows about one of the application's libpq connections: the transaction in which it is enlisted, what has happened to that transaction (pg_track.h), and the server (pg_system.h). */
+
+static void watch_result(struct pg_watch *w, const PGresult *res)
+{
+    const char *sqlstate;
+
+    switch (PQresultStatus(res)) {
+    case PGRES_COMMAND_OK:
+    case PGRES_TUPLES_OK:
+        pg_track_command(&w->track, PQcmdStatus((PGresult *)(uintptr_t)res));
+        break;
+    case PGRES_FATAL_ERROR:
+        sqlstate = PQresultErrorField(res, PG_DIAG_SQLSTATE); /* NULL if the error comes from libpq itself */
+        if (sqlstate != NULL)
+            pg_track_error(&w->track, sqlstate, PQresultErrorField(res, PG_DIAG_MESSAGE_PRIMARY));
+        break;
+    case PGRES_NONFATAL_ERROR: /* only if a notice receiver calls PQfireResultCreateEvents() */
+        w->wait_has_ended |= pg_is_ended_wait(res);
+        break;
+    default:
+        break;
+    }
+    w->has_left = w->track.fate != PG_HELD && w->track.fate != PG_DOUBTFUL;
+}
+
+/* The connection has a new session, perhaps on another server. The old session has ended, and its transaction
+ * with it. */
+static void watch_reset(struct pg_watch *w)
+{
+    pg_track_lost(&w->track);
+    w->system = (struct pg_system){.until_ms = 0};
+    w->session = (struct pg_session){.is_known = false};
+}
+
+static void watch_free_if_unused(struct pg_watch *w)
+{
+    if (w->conn == NULL && w->branch == NULL && !w->in_snapshot)
+        free(w);
+}
+
+static void watch_closed(struct pg_watch *w)
+{
+    watch_reset(w);
+    w->conn = NULL;
+    watch_free_if_unused(w);
+}
+
+static int watch_event(PGEventId id, void *info, void *unused)
+{
+    struct pg_watch *w;
+
+    (void)unused;
+    if (id == PGEVT_RESULTCREATE) {
+        const PGEventResultCreate *e = info;
+
+        w = PQinstanceData(e->conn, watch_event);
+        if (w != NULL)
+            watch_result(w, e->result);
+    } else if (id == PGEVT_CONNRESET) {
+        w = PQinstanceData(((PGEventConnReset *)info)->conn, watch_event);
+        if (w != NULL)
+            watch_reset(w);
+    } else if (id == PGEVT_CONNDESTROY) {
+        w = PQinstanceData(((PGEventConnDestroy *)info)->conn, watch_event);
+        if (w != NULL)
+            watch_closed(w);
+    }
+    return 1;
+}
+
+struct pg_watch *pg_watch_of(PGconn *conn)
+{
+    struct pg_watch *w = PQinstanceData(conn, watch_event);
+
+    if (w != NULL)
+        return w;
+    w = calloc(1, sizeof *w);
+    if (w == NULL)
+        return NULL;
+    w->conn = conn;
+    w->track.savepoint = true; /* earlier commands were not seen, and may have set a savepoint */
+    if (PQregisterEventProc(conn, watch_event, "libtx", NULL) && PQsetInstanceData(conn, watch_event, w))
+        return w;
+    free(w);
+    return NULL;
+}
+
+void pg_watch_hold(struct pg_watch *w, const struct txn_branch *b)
+{
+    w->branch = b;
+    w->has_left = false;
+}
+
+void pg_watch_release(struct pg_watch *w)
+{
+    if (w == NULL)
+        return;
+    w->branch = NULL;
+    watch_free_if_unused(w);
+}
+
+bool pg_watch_leave_snapshot(struct pg_watch *w)
+{
+    bool is_open = w->conn != NULL;
+
+    w->in_snapshot = false;
+    watch_free_if_unused(w);
+    return is_open;
+}
+
+/* Which server a connection leads to, and which backend serves it there. */
+
+void pg_system_age(struct pg_system *s, uint64_t now_ms)
+{
+    if (now_ms >= s->until_ms)
+        *s = (struct pg_system){.until_ms = 0};
+}
+
+void pg_system_learn(struct pg_system *s, const struct pg_system_answer *a, int pid, uint64_t now_ms)
+{
+    struct pg_backend b;
+
+    *s = (struct pg_system){.until_ms = now_ms + PG_SYSTEM_MS};
+    snprintf(s->system, sizeof s->system, "%.20s", a->system);
+    identity_format_pg(a->system, a->database_number, a->database_name, s->identity);
+    if (!pg_backend_parse(a->backend, &b) || b.pid != pid)
+        return;
+    pg_backend_format(&b, s->backend);
+    s->timeline = a->timeline;
+}

@@ -1,0 +1,135 @@
+/* txn_state: what has become of an enlisted transaction, according to the results on its connection. It sees
+ * every result that libpq returns, no matter who sent the statement: the application, its driver or its pool.
+ * Pure.
+ *
+ * COMMIT and PREPARE TRANSACTION end the transaction, even if they fail. ROLLBACK is ambiguous: its tag is the
+ * same whether it ends the transaction or returns to a savepoint. If there may be a savepoint, libtx must ask
+ * the server for the transaction's marker (PG_MARKER in pg_inside.h).
+ *
+ * See the PostgreSQL 15 manual, "Frontend/Backend Protocol", "CommandComplete".
+ */
+#ifndef ASSENT_LIBTX_POSTGRESQL_TXN_STATE_H
+#define ASSENT_LIBTX_POSTGRESQL_TXN_STATE_H
+
+#include <libpq-fe.h>
+#include <stdbool.h>
+
+#include "libtx/shared/db/identity.h"
+#include "libtx/shared/db/pg_backend.h"
+#include "libtx/shared/db/pg_proof.h"
+#include "libtx/txn/branch.h"
+
+enum pg_fate {
+    PG_HELD,        /* the connection is in the transaction, which may have failed */
+    PG_DOUBTFUL,    /* somebody sent ROLLBACK or ROLLBACK TO SAVEPOINT; only PG_MARKER shows which */
+    PG_ROLLED_BACK, /* the transaction was rolled back; the connection may be in another one */
+    PG_COMMITTED,   /* somebody committed the transaction; the connection may be in another one */
+    PG_UNKNOWN,     /* the transaction has ended, but libtx cannot find out how */
+};
+
+struct pg_track {
+    enum pg_fate fate;
+    /* The next four fields describe the connection's present transaction, enlisted or not. */
+    bool in_block;  /* BEGIN was seen */
+    bool savepoint; /* there may be a savepoint */
+    bool wrote;     /* INSERT, UPDATE, DELETE or MERGE has changed rows, and nothing was undone since */
+    bool notified;  /* NOTIFY was sent; it writes only at the commit */
+
+    bool uses_savepoints; /* the connection has set a savepoint at any time */
+    bool begun_again;     /* a BEGIN followed the ROLLBACK that led to PG_DOUBTFUL */
+    bool unmarked; /* the transaction may lack PG_MARKER: it got none, or lost it by RESET ALL, or by ROLLBACK
+                      to a savepoint from before it was enlisted */
+    bool failed;   /* a statement failed; `sqlstate` and `text` have its error */
+    char sqlstate[6], text[160];
+};
+
+/* Returns whether libtx must set PG_MARKER in a transaction that the application has begun. That costs a round
+ * trip, and is needed only if the connection may use savepoints. */
+bool pg_track_needs_marker(const struct pg_track *t);
+/* Starts tracking a transaction that was just enlisted. Set `in_block` if the application had sent BEGIN
+ * itself. */
+void pg_track_begin(struct pg_track *t, bool in_block);
+/* Records that a command succeeded with this tag, which may be "". */
+void pg_track_command(struct pg_track *t, const char *tag);
+/* Records that the server answered with an error. */
+void pg_track_error(struct pg_track *t, const char *sqlstate, const char *text);
+/* Records that the connection was closed, or now leads to another session. */
+void pg_track_lost(struct pg_track *t);
+
+/* Returns the transaction's fate, given the connection's present status (idle, in a transaction, or in a failed
+ * one). PG_DOUBTFUL: ask the server for PG_MARKER. */
+enum pg_fate pg_track_fate(const struct pg_track *t, PGTransactionStatusType status);
+/* Returns the transaction's fate once the server has said whether PG_MARKER names the branch. PG_DOUBTFUL:
+ * nobody can find out whose transaction is open. */
+enum pg_fate pg_track_marked(const struct pg_track *t, bool marked);
+
+/* Which server a connection leads to, and which backend serves it there.
+ *
+ * The server reads its control file to identify itself, which costs a few per cent of a transaction. A
+ * connection normally leads to the same server all the time, but a pooler in between may silently switch to
+ * another one. So libtx asks again every minute. An identifier that is too old can make a branch look as if it
+ * were on another server. That is reported as a hazard, never as success.
+ *
+ * libtx trusts the backend only if its pid is the one that libpq got when it connected. A pooler reports a pid
+ * of its own, and may use another backend for the next transaction.
+ */
+
+enum { PG_SYSTEM_MS = 60000 };
+
+struct pg_system {
+    uint64_t until_ms;               /* when this data expires */
+    char system[PG_SYSTEM_SIZE];     /* the server's system identifier; "": unknown */
+    char identity[PG_IDENTITY_SIZE]; /* identifies the database (identity.h); "": unknown */
+    char backend[PG_BACKEND_SIZE]; /* identifies the backend (pg_backend.h); "": unknown, or behind a pooler */
+    bool standby;                  /* the server has synchronous standbys; only valid if `system` is known */
+    uint32_t timeline; /* constant for the life of a backend on a primary; 0: unknown, or behind a pooler */
+};
+
+/* Drops the data if it is too old. */
+void pg_system_age(struct pg_system *s, uint64_t now_ms);
+/* What the server reports about itself. pg_system_learn() ignores `backend` unless it has libpq's `pid`. */
+struct pg_system_answer {
+    const char *system, *backend, *database_number, *database_name;
+    uint32_t timeline;
+};
+void pg_system_learn(struct pg_system *s, const struct pg_system_answer *a, int pid, uint64_t now_ms);
+
+/* What libtx knows about one of the application's libpq connections: the transaction in which it is
+ * enlisted, what has happened to that transaction (pg_track.h), and the server (pg_system.h). A watch lives as
+ * long as its connection.
+ *
+ * libpq calls an event procedure for each result that it returns, and when the connection is closed or reset
+ * (PostgreSQL 15 manual, libpq, "Event System"). A procedure cannot be unregistered.
+ *
+ * Threads: a watch belongs to the thread that uses the connection. A transaction releases it as soon as it is
+ * over, because another thread may use the connection before the transaction is freed.
+ */
+
+/* The connection's session, for deadlock detection. It never changes until the connection is reset. */
+struct pg_session {
+    bool is_known;
+    bool is_pooled; /* a pooler has given libpq a pid of its own */
+    int64_t start;  /* as in struct pg_backend; 0: the role may not read it */
+};
+
+struct pg_watch {
+    _Atomic bool has_left;           /* for other threads: the connection is no longer in the branch */
+    PGconn *conn;                    /* NULL after the application has closed the connection */
+    const struct txn_branch *branch; /* the branch that is enlisted on this connection, or NULL */
+    bool in_snapshot;                /* an open tx_snapshot uses the connection */
+    /* The server has stopped waiting for its standby; the application's notice receiver passed that on. */
+    bool wait_has_ended;
+    struct pg_track track;
+    struct pg_system system;
+    struct pg_session session;
+};
+
+/* Returns the connection's watch, and creates it if necessary. NULL: out of memory. */
+struct pg_watch *pg_watch_of(PGconn *conn);
+void pg_watch_hold(struct pg_watch *w, const struct txn_branch *b);
+/* Detaches the branch, and frees the watch if the connection is closed. `w` may be NULL. */
+void pg_watch_release(struct pg_watch *w);
+/* Clears `in_snapshot`. Returns false, and may free the watch, if the connection is closed. */
+bool pg_watch_leave_snapshot(struct pg_watch *w);
+
+#endif
