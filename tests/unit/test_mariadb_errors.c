@@ -11,7 +11,7 @@
 
 #include <cmocka.h>
 
-#include "libtx/mariadb/mariadb_reply.h"
+#include "libtx/mariadb/query.h"
 
 static const enum branch_op ops[] = {OP_ASK,      OP_COMMIT_READ_ONLY, OP_PREPARE,          OP_COMMIT,
                                      OP_ROLLBACK, OP_COMMIT_PREPARED,  OP_ROLLBACK_PREPARED};

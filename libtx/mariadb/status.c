@@ -1,17 +1,17 @@
-/* mariadb_status: see mariadb_status.h. MariaDB manual, "Using the Non-blocking Library".
+/* status: see status.h. MariaDB manual, "Using the Non-blocking Library".
  *
  * connect ─▶ is the session gone? ─┬─▶ no: pause, then ask again
  *                                  └─▶ look for the receipt; if there is none: may it have been deleted?
  * After any error it starts again after a pause.
  */
-#include "libtx/mariadb/mariadb_status.h"
+#include "libtx/mariadb/status.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "libtx/client/rpc.h"
-#include "libtx/mariadb/mariadb_query.h"
+#include "libtx/mariadb/query.h"
 
 enum {
     MARIADB_CONNECT_MS = 3000, /* time limit for connecting, and again for the queries */

@@ -1,9 +1,9 @@
-/* mariadb_calls: declares libmariadb's functions as weak symbols, so that libtx need not be linked with that
+/* weak_symbols: declares libmariadb's functions as weak symbols, so that libtx need not be linked with that
  * library. A program that enlists a MYSQL has it anyway, and a program that uses only PostgreSQL does not need
  * it. The mariadb*.c files include this header instead of mysql.h.
  */
-#ifndef LIBTX_MARIADB_CALLS_H
-#define LIBTX_MARIADB_CALLS_H
+#ifndef ASSENT_LIBTX_MARIADB_WEAK_SYMBOLS_H
+#define ASSENT_LIBTX_MARIADB_WEAK_SYMBOLS_H
 
 #include <errmsg.h>
 #include <mysql.h>

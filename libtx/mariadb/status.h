@@ -1,4 +1,4 @@
-/* mariadb_status: finds out what became of an XA COMMIT … ONE PHASE whose answer was lost. It asks on its own
+/* status: finds out what became of an XA COMMIT … ONE PHASE whose answer was lost. It asks on its own
  * connection, and repeats this until it has an answer.
  *
  * The receipt shows the outcome, but only after the session that sent the commit has left the process list, or
@@ -7,12 +7,12 @@
  *
  * Looking up a host's name may block, as in the library's own connect function.
  */
-#ifndef LIBTX_MARIADB_STATUS_H
-#define LIBTX_MARIADB_STATUS_H
+#ifndef ASSENT_LIBTX_MARIADB_STATUS_H
+#define ASSENT_LIBTX_MARIADB_STATUS_H
 
 #include <poll.h>
 
-#include "libtx/mariadb/mariadb_calls.h"
+#include "libtx/mariadb/weak_symbols.h"
 #include "libtx/shared/db/xa_xid.h"
 #include "libtx/txn/branch.h"
 

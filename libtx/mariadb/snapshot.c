@@ -1,6 +1,6 @@
-/* snapshot_mariadb: a libmariadb connection in a tx_snapshot. WITH CONSISTENT SNAPSHOT works only in REPEATABLE
+/* snapshot: a libmariadb connection in a tx_snapshot. WITH CONSISTENT SNAPSHOT works only in REPEATABLE
  * READ; SET TRANSACTION chooses that level for the next transaction alone. */
-#include "libtx/mariadb/mariadb_inside.h"
+#include "libtx/mariadb/driver.h"
 #include "libtx/txn/snapshot.h"
 
 static const char *const mariadb_snapshot_sql[] = {

@@ -1,12 +1,12 @@
-/* mariadb_inside: what the files of the MariaDB driver share: mariadb_enlist.c (enlisting), mariadb.c (the
+/* driver: what the files of the MariaDB driver share: mariadb_enlist.c (enlisting), mariadb.c (the
  * driver), mariadb_sql.c (statements) and mariadb_ended.c (branches that somebody else has ended).
  */
-#ifndef LIBTX_MARIADB_INSIDE_H
-#define LIBTX_MARIADB_INSIDE_H
+#ifndef ASSENT_LIBTX_MARIADB_DRIVER_H
+#define ASSENT_LIBTX_MARIADB_DRIVER_H
 
 #include "libtx/libtx_mariadb.h"
-#include "libtx/mariadb/mariadb_query.h"
-#include "libtx/mariadb/mariadb_status.h"
+#include "libtx/mariadb/query.h"
+#include "libtx/mariadb/status.h"
 #include "libtx/shared/db/identity.h"
 #include "libtx/txn/txn.h"
 
@@ -58,10 +58,6 @@ enum begun_column {
 };
 
 void mariadb_sql_begin(const struct mariadb_link *l, char sql[MARIADB_SQL_SIZE]);
-/* Writes the statement that performs the operation. */
-void mariadb_sql_operation(const struct mariadb_link *l, enum branch_op op, char sql[MARIADB_SQL_SIZE]);
-/* Prepares a branch that has written, or that must be prepared anyway. */
-void mariadb_sql_prepare(const struct mariadb_link *l, char sql[MARIADB_SQL_SIZE]);
 /* Writes a query for the session's counters, whether the branch began in this session, and whether the session
  * is in a transaction. */
 void mariadb_sql_ask(const struct mariadb_link *l, char sql[MARIADB_SQL_SIZE]);
@@ -73,14 +69,8 @@ struct mariadb_counts mariadb_read_counts(const struct mariadb_reply *r);
 /* Returns an unconnected handle with the address, account and options of `from`, or NULL if memory runs out.
  * The cancelling thread needs this copy, because mysql_change_user() and a reconnect free the originals. */
 MYSQL *mariadb_copy_login(MYSQL *from, bool has_tls);
-/* Kills the statement with this query id, from a second connection. Runs in its own thread. */
-void mariadb_cancel_statement(void *link, uint64_t statement);
 
 /* Defined in mariadb_ended.c */
-
-/* Call this if the session is not in the branch. The reply to mariadb_sql_ask() shows what became of the data
- * that was written on the connection. Sets b->cause accordingly. */
-void mariadb_judge_ended(struct txn_branch *b, const struct mariadb_reply *r);
 
 /* Returns TX_EINVAL if the connection is closed or busy, reconnects automatically, or leads to a server that is
  * too old. */
