@@ -6,7 +6,7 @@
 #include <string.h>
 #include <time.h>
 
-#include "libtx/shared/protocol/wire_many.h"
+#include "libtx/shared/protocol/wire_batch.h"
 #include "libtx/shared/util/log.h"
 
 enum {

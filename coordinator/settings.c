@@ -5,7 +5,7 @@
 
 #include "libtx/shared/net/address.h"
 #include "libtx/shared/net/security.h"
-#include "libtx/shared/protocol/words.h"
+#include "libtx/shared/protocol/protocol.h"
 #include "libtx/shared/util/conf.h"
 #include "libtx/shared/util/log.h"
 

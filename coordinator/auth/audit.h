@@ -14,7 +14,7 @@
 #include <stdint.h>
 
 #include "libtx/shared/net/keys.h"
-#include "libtx/shared/protocol/words.h"
+#include "libtx/shared/protocol/protocol.h"
 #include "libtx/shared/util/err.h"
 
 /* The programs that the coordinator recently refused, for an operator who wonders why one of them

@@ -6,7 +6,7 @@
 
 #include "coordinator/leader/leader_internal.h"
 #include "coordinator/leader/wait_graph.h"
-#include "libtx/shared/protocol/wire_open.h"
+#include "libtx/shared/protocol/wire_list.h"
 
 void detector_tick(struct leader *ld);
 /* Call pending_clear() first, because pending inquiries point into the detector's memory. */

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "libtx/shared/protocol/wire_unprepared.h"
+#include "libtx/shared/protocol/wire_list.h"
 #include "libtx/shared/util/utf8.h"
 
 enum {

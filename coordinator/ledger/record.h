@@ -11,7 +11,7 @@
 
 #include "libtx/shared/net/keys.h"
 #include "libtx/shared/protocol/lock_request.h"
-#include "libtx/shared/protocol/words.h"
+#include "libtx/shared/protocol/protocol.h"
 #include "libtx/shared/util/buf.h"
 #include "libtx/shared/util/err.h"
 

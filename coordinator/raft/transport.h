@@ -22,7 +22,7 @@
 #include <uv.h>
 
 #include "libtx/shared/net/channel.h"
-#include "libtx/shared/protocol/words.h"
+#include "libtx/shared/protocol/protocol.h"
 #include "libtx/shared/util/buf.h"
 #include "libtx/shared/util/err.h"
 

@@ -6,7 +6,7 @@
 #include "coordinator/txadmin/request.h"
 #include "coordinator/txadmin/output.h"
 #include "coordinator/txadmin/txadmin.h"
-#include "libtx/shared/protocol/words.h"
+#include "libtx/shared/protocol/protocol.h"
 #include "libtx/shared/util/json.h"
 
 static const char *state_text(const cJSON *r)

@@ -14,7 +14,7 @@
 #include "coordinator/txadmin/output.h"
 #include "libtx/client/servers.h"
 #include "libtx/libtx.h"
-#include "libtx/shared/protocol/words.h"
+#include "libtx/shared/protocol/protocol.h"
 #include "libtx/shared/util/durable.h"
 #include "libtx/shared/util/json.h"
 #include "libtx/shared/util/utf8.h"

@@ -15,7 +15,7 @@
 #include "coordinator/txadmin/output.h"
 #include "coordinator/txadmin/txadmin.h"
 #include "libtx/shared/db/pg_changed.h"
-#include "libtx/shared/protocol/words.h"
+#include "libtx/shared/protocol/protocol.h"
 #include "libtx/shared/util/buf.h"
 
 /* Starts the operator's command for one database of a snapshot. */

@@ -5,7 +5,7 @@
 
 #include "coordinator/txadmin/output.h"
 #include "coordinator/txadmin/txadmin.h"
-#include "libtx/shared/protocol/words.h"
+#include "libtx/shared/protocol/protocol.h"
 #include "libtx/shared/util/json.h"
 #include "libtx/shared/util/utf8.h"
 

@@ -18,7 +18,7 @@
 #include <stdatomic.h>
 
 #include "libtx/shared/protocol/wire.h"
-#include "libtx/shared/protocol/wire_open.h"
+#include "libtx/shared/protocol/wire_list.h"
 
 struct roster_branch {
     struct wire_open_branch wire;

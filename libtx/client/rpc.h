@@ -38,7 +38,7 @@
 #include "libtx/shared/net/channel.h"
 #include "libtx/shared/net/security.h"
 #include "libtx/shared/protocol/wire.h"
-#include "libtx/shared/protocol/wire_part.h"
+#include "libtx/shared/protocol/wire_chunk.h"
 #include "libtx/shared/util/buf.h"
 #include "libtx/shared/util/err.h"
 

@@ -6,7 +6,7 @@
 #include <unistd.h>
 
 #include "libtx/client/rpc_internal.h"
-#include "libtx/shared/protocol/wire_many.h"
+#include "libtx/shared/protocol/wire_batch.h"
 
 /* connections */
 

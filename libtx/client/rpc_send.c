@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "libtx/client/rpc_internal.h"
-#include "libtx/shared/protocol/wire_many.h"
+#include "libtx/shared/protocol/wire_batch.h"
 
 /* The client's side of wire_part.h: which message a call sends next, and what an answer changes.
  * All parts of a call carry the same request number, so only key and offset identify an answer. */

@@ -13,7 +13,7 @@
 
 #include "libtx/client/open_txns.h"
 #include "libtx/libtx.h"
-#include "libtx/shared/protocol/words.h"
+#include "libtx/shared/protocol/protocol.h"
 
 struct txn;
 struct txn_branch;

@@ -17,7 +17,7 @@
 
 #include "libtx/libtx.h"
 #include "libtx/shared/db/mariadb_statement.h"
-#include "libtx/shared/protocol/context.h"
+#include "libtx/shared/protocol/txid.h"
 #include "libtx/shared/util/err.h"
 
 enum { REMOTE_STATUS_MS = 200 }; /* pause between two requests for the outcome */

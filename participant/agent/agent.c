@@ -9,7 +9,7 @@
 #include <sys/random.h>
 #include <utlist.h>
 
-#include "libtx/shared/protocol/wire_unprepared.h"
+#include "libtx/shared/protocol/wire_list.h"
 #include "libtx/shared/util/crash.h"
 #include "libtx/shared/util/log.h"
 #include "libtx/shared/util/memory.h"

@@ -13,7 +13,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-#include "libtx/shared/protocol/words.h"
+#include "libtx/shared/protocol/protocol.h"
 #include "libtx/shared/util/err.h"
 
 enum { NAMED_LIMIT = 4096 /* most statements in a file */ };

@@ -18,7 +18,7 @@
 
 #include "libtx/shared/net/channel.h"
 #include "libtx/shared/protocol/txid.h"
-#include "libtx/shared/protocol/words.h"
+#include "libtx/shared/protocol/protocol.h"
 #include "participant/agent/branch_fsm.h"
 #include "participant/rm/rm.h"
 

@@ -10,7 +10,7 @@
 #ifndef ASSENT_PARTICIPANT_AGENT_CHUNKS_H
 #define ASSENT_PARTICIPANT_AGENT_CHUNKS_H
 
-#include "libtx/shared/protocol/wire_part.h"
+#include "libtx/shared/protocol/wire_chunk.h"
 #include "libtx/shared/util/memory.h"
 
 enum {

@@ -6,7 +6,7 @@
 #include <string.h>
 #include <utlist.h>
 
-#include "libtx/shared/protocol/wire_unprepared.h"
+#include "libtx/shared/protocol/wire_list.h"
 #include "libtx/shared/util/log.h"
 
 enum {

@@ -14,7 +14,7 @@
 #include <stdint.h>
 
 #include "libtx/shared/protocol/wire.h"
-#include "libtx/shared/protocol/words.h"
+#include "libtx/shared/protocol/protocol.h"
 #include "libtx/shared/util/err.h"
 #include "participant/agent/branch_table.h"
 #include "participant/agent/stats.h"

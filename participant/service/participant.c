@@ -16,7 +16,7 @@
 #include "libtx/client/client.h"
 #include "libtx/libtx_participant.h"
 #include "libtx/shared/net/address.h"
-#include "libtx/shared/protocol/context.h"
+#include "libtx/shared/protocol/txid.h"
 #include "libtx/shared/util/err.h"
 #include "libtx/shared/util/log.h"
 #include "libtx/shared/util/thread.h"

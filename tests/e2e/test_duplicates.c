@@ -9,7 +9,7 @@
 #include <string.h>
 
 #include "libtx/libtx_participant.h"
-#include "libtx/shared/protocol/context.h"
+#include "libtx/shared/protocol/txid.h"
 #include "libtx/shared/protocol/wire.h"
 #include "tests/lib/kit.h"
 

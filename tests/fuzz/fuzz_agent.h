@@ -6,7 +6,7 @@
 #define ASSENT_TESTS_FUZZ_AGENT_H
 
 #include "libtx/shared/protocol/txid.h"
-#include "libtx/shared/protocol/words.h"
+#include "libtx/shared/protocol/protocol.h"
 #include "participant/rm/rm.h"
 #include "tests/fuzz/fuzz.h"
 

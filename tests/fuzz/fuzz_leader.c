@@ -11,7 +11,7 @@
 
 #include "coordinator/auth/authorize.h"
 #include "coordinator/leader/leader.h"
-#include "libtx/shared/protocol/wire_unprepared.h"
+#include "libtx/shared/protocol/wire_list.h"
 #include "tests/fuzz/fuzz_ledger.h"
 #include "tests/fuzz/fuzz_wire.h"
 #include "tests/fuzz/targets.h"

@@ -14,7 +14,7 @@
 #include "libtx/shared/db/pg_backend.h"
 #include "libtx/shared/db/pg_proof.h"
 #include "libtx/shared/db/xa_xid.h"
-#include "libtx/shared/protocol/context.h"
+#include "libtx/shared/protocol/txid.h"
 #include "participant/postgresql/driver.h"
 #include "tests/fuzz/fuzz_names.h"
 #include "tests/fuzz/targets.h"

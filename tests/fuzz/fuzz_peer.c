@@ -11,7 +11,7 @@
 #include <unistd.h>
 
 #include "coordinator/raft/transport.h"
-#include "libtx/shared/protocol/words.h"
+#include "libtx/shared/protocol/protocol.h"
 #include "libtx/shared/util/buf.h"
 #include "tests/fuzz/targets.h"
 

@@ -8,7 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "libtx/shared/protocol/wire_many.h"
+#include "libtx/shared/protocol/wire_batch.h"
 #include "libtx/txn/rows.h"
 #include "tests/fuzz/fuzz_wire.h"
 #include "tests/fuzz/targets.h"

@@ -17,7 +17,7 @@
 #include "libtx/shared/net/channel.h"
 #include "libtx/shared/protocol/ranges.h"
 #include "libtx/shared/protocol/wire.h"
-#include "libtx/shared/protocol/wire_many.h"
+#include "libtx/shared/protocol/wire_batch.h"
 
 enum { KIT_GROUP = 7, KIT_SESSION = 11 };
 

@@ -9,7 +9,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "libtx/shared/protocol/context.h"
+#include "libtx/shared/protocol/txid.h"
 
 static const char *const good = "assent1:00000000000000ab-7-9-00000000000000cd:3:4:60000:stock";
 

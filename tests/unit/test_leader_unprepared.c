@@ -1,6 +1,6 @@
 /* test_leader_unprepared: what the leader does with the open branches that agents report. */
 #include "coordinator/leader/open_branches.h"
-#include "libtx/shared/protocol/wire_unprepared.h"
+#include "libtx/shared/protocol/wire_list.h"
 #include "tests/unit/leader_kit.h"
 
 /* Reports branch 2 of the first `n` transactions as open in the resource. Returns the request's number. */

@@ -1,7 +1,7 @@
 /* Unit tests of queues.c: how much work agents are given, and in which order. */
 #include "tests/unit/leader_kit.h"
 
-#include "libtx/shared/protocol/words.h"
+#include "libtx/shared/protocol/protocol.h"
 
 enum {
     MANY = 1500,      /* transactions that wait for an agent */

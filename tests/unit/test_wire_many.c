@@ -9,7 +9,7 @@
 #include <string.h>
 
 #include "libtx/shared/protocol/wire.h"
-#include "libtx/shared/protocol/wire_many.h"
+#include "libtx/shared/protocol/wire_batch.h"
 #include "libtx/shared/util/err.h"
 
 static void parts_come_back(void **state)

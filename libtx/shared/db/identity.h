@@ -9,7 +9,7 @@
 
 #include <stdbool.h>
 
-#include "libtx/shared/protocol/words.h"
+#include "libtx/shared/protocol/protocol.h"
 
 /* SQL for PostgreSQL: the database's number on its server. A promoted standby has the same number and the same
  * system identifier as its primary, as does every other copy of a data directory. */

@@ -28,7 +28,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "libtx/shared/protocol/words.h"
+#include "libtx/shared/protocol/protocol.h"
 
 enum { PG_XID_SIZE = 24, PG_SYSTEM_SIZE = 24 };
 

@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "libtx/shared/net/endpoint.h"
-#include "libtx/shared/protocol/words.h"
+#include "libtx/shared/protocol/protocol.h"
 
 const char *address_advertised(const struct address *a)
 {

@@ -15,7 +15,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "libtx/shared/protocol/words.h"
+#include "libtx/shared/protocol/protocol.h"
 #include "libtx/shared/util/err.h"
 
 enum {

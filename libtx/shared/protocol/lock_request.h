@@ -1,9 +1,9 @@
 /* lock_request: a request about a named lock, as messages and log records carry it. The encoding and the
  * numbers of both enums are stored on disk, so they must never change. */
-#ifndef ASSENT_LOCK_REQUEST_H
-#define ASSENT_LOCK_REQUEST_H
+#ifndef ASSENT_PROTOCOL_LOCK_REQUEST_H
+#define ASSENT_PROTOCOL_LOCK_REQUEST_H
 
-#include "libtx/shared/protocol/words.h"
+#include "libtx/shared/protocol/protocol.h"
 #include "libtx/shared/util/buf.h"
 #include "libtx/shared/util/err.h"
 

@@ -1,12 +1,12 @@
 /* ranges: a set of sequence numbers, stored as sorted closed intervals that never touch. So a session's
  * acknowledged numbers need only a few intervals, no matter how many transactions it has run. */
-#ifndef ASSENT_RANGES_H
-#define ASSENT_RANGES_H
+#ifndef ASSENT_PROTOCOL_RANGES_H
+#define ASSENT_PROTOCOL_RANGES_H
 
 #include <stdbool.h>
 #include <stddef.h>
 
-#include "libtx/shared/protocol/words.h"
+#include "libtx/shared/protocol/protocol.h"
 
 struct ranges {
     struct range *items; /* owned */

@@ -1,10 +1,13 @@
 /* txid: see txid.h. */
 #include "libtx/shared/protocol/txid.h"
 
+#include <assert.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+
+#include "libtx/shared/protocol/wire.h"
 
 /* Every process formats several names for each transaction, and snprintf() takes ten times as long. The
  * put_…() functions return the end of their text, and do not terminate it. */
@@ -102,4 +105,32 @@ bool txid_equal(const struct txid *a, const struct txid *b)
 {
     return a->group == b->group && a->session == b->session && a->sequence == b->sequence &&
            a->nonce == b->nonce;
+}
+
+/* The text that one request to a service carries about its transaction (libtx.h, txn_export()): *   assent1:<transaction>:<branch>:<number>:<timeout, ms>:<resource> */
+
+void context_format(const struct context *c, char out[TXN_CONTEXT_SIZE])
+{
+    char id[TXID_TEXT_SIZE];
+    int n;
+
+    txid_format(&c->id, id);
+    n = snprintf(out, TXN_CONTEXT_SIZE, "assent1:%s:%u:%" PRIu32 ":%" PRIu32 ":%s", id, (unsigned)c->branch,
+                 c->number, c->timeout_ms, c->resource);
+    assert(n > 0 && n < TXN_CONTEXT_SIZE);
+}
+
+/* Formats the result again and compares it, so that each context has only one valid text. */
+bool context_parse(const char *text, struct context *out)
+{
+    char id[TXID_TEXT_SIZE], again[TXN_CONTEXT_SIZE];
+
+    memset(out, 0, sizeof *out);
+    if (sscanf(text, "assent1:%79[^:]:%" SCNu16 ":%" SCNu32 ":%" SCNu32 ":%63s", id, &out->branch, &out->number,
+               &out->timeout_ms, out->resource) != 5)
+        return false;
+    if (!txid_parse(id, &out->id) || out->branch == 0 || out->number == 0 || !wire_name_valid(out->resource))
+        return false;
+    context_format(out, again);
+    return strcmp(again, text) == 0;
 }

@@ -4,11 +4,14 @@
  * branch is prepared in its resource under its gid: assent-<transaction>-<branch>. The random nonce makes the
  * name impossible to guess. The random group number distinguishes two groups that use the same server.
  */
-#ifndef ASSENT_TXID_H
-#define ASSENT_TXID_H
+#ifndef ASSENT_PROTOCOL_TXID_H
+#define ASSENT_PROTOCOL_TXID_H
 
 #include <stdbool.h>
 #include <stdint.h>
+
+#include "libtx/libtx.h"
+#include "libtx/shared/protocol/protocol.h"
 
 struct txid {
     uint64_t group;    /* random id of the coordinator group; never 0 */
@@ -37,5 +40,22 @@ bool txid_parse(const char *text, struct txid *id);
 bool gid_parse(const char *gid, struct txid *id, unsigned *branch);
 
 bool txid_equal(const struct txid *a, const struct txid *b);
+
+/* The text that one request to a service carries about its transaction (libtx.h, txn_export()):
+ *
+ *   assent1:<transaction>:<branch>:<number>:<timeout, ms>:<resource>
+ */
+
+struct context {
+    struct txid id;
+    uint16_t branch;
+    uint32_t number; /* counts the requests of the branch, from 1 */
+    uint32_t timeout_ms;
+    char resource[NAME_LIMIT + 1];
+};
+
+void context_format(const struct context *c, char out[TXN_CONTEXT_SIZE]);
+/* Returns false if the text is not exactly what context_format() writes. */
+bool context_parse(const char *text, struct context *out);
 
 #endif

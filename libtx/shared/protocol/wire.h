@@ -8,8 +8,8 @@
  * A decoded message borrows its data: strings point into the input, arrays into the caller's struct
  * wire_scratch.
  */
-#ifndef ASSENT_WIRE_H
-#define ASSENT_WIRE_H
+#ifndef ASSENT_PROTOCOL_WIRE_H
+#define ASSENT_PROTOCOL_WIRE_H
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -18,7 +18,7 @@
 #include "libtx/shared/protocol/lock_request.h"
 #include "libtx/shared/protocol/txid.h"
 #include "libtx/shared/protocol/wire_version.h"
-#include "libtx/shared/protocol/words.h"
+#include "libtx/shared/protocol/protocol.h"
 #include "libtx/shared/util/buf.h"
 #include "libtx/shared/util/err.h"
 

@@ -2,8 +2,8 @@
  *
  * A writer and a reader remember the first error. So a message's functions need no checks, and wire.c checks
  * once at the end. A reader's functions take the field's name for the error text. */
-#ifndef ASSENT_WIRE_FIELD_H
-#define ASSENT_WIRE_FIELD_H
+#ifndef ASSENT_PROTOCOL_WIRE_FIELD_H
+#define ASSENT_PROTOCOL_WIRE_FIELD_H
 
 #include "libtx/shared/protocol/wire.h"
 

@@ -11,8 +11,8 @@
  * of their writer or reader (wire_field.h). Version 7 is that of release 0.1.0, and 8 that of 0.2.0. Both stay
  * supported.
  */
-#ifndef ASSENT_WIRE_VERSION_H
-#define ASSENT_WIRE_VERSION_H
+#ifndef ASSENT_PROTOCOL_WIRE_VERSION_H
+#define ASSENT_PROTOCOL_WIRE_VERSION_H
 
 #include <stdbool.h>
 #include <stddef.h>

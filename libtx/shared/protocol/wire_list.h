@@ -1,12 +1,13 @@
-/* wire_open: the lists that heartbeats carry for deadlock detection. A client reports its transactions that
+/* wire_list: the lists that heartbeats carry for deadlock detection. A client reports its transactions that
  * are older than deadlock_timeout, and the leader's answer names the victims among them.
  *
  * A message holds each list as encoded entries (struct wire_list), so it needs no scratch memory. Decoded
  * entries borrow their strings from the list. */
-#ifndef ASSENT_WIRE_OPEN_H
-#define ASSENT_WIRE_OPEN_H
+#ifndef ASSENT_PROTOCOL_WIRE_LIST_H
+#define ASSENT_PROTOCOL_WIRE_LIST_H
 
-#include "libtx/shared/protocol/words.h"
+#include "libtx/shared/protocol/txid.h"
+#include "libtx/shared/protocol/protocol.h"
 #include "libtx/shared/util/buf.h"
 
 enum { OPEN_LIMIT = 1024 /* branches in one report; the oldest transactions come first */ };
@@ -74,5 +75,25 @@ bool wire_open_next(struct cur *list, struct wire_open *o);
 bool wire_stamp_next(struct cur *list, struct wire_stamp *s);
 bool wire_detail_next(struct cur *list, struct wire_detail *d);
 bool wire_victim_next(struct cur *list, struct wire_victim *v);
+
+/* Lists of open remote branches, which no scan of a database can discover. An agent reports
+ * those that it has held for a while, and the leader's answer names the ones that can no longer commit.
+ *
+ * A message holds the list as encoded entries (struct wire_list). Decoded entries borrow their strings. */
+
+enum { UNPREPARED_BYTES = 64 << 10 /* size limit of a list */ };
+
+struct wire_unprepared {
+    struct txid id;
+    uint16_t number;
+    uint64_t age_ms; /* time since the branch began */
+    const char *resource;
+    const char *label; /* from txn_set_name(); "": none */
+};
+
+/* Appends an entry. Returns false if the list is full, or memory has run out. */
+bool wire_unprepared_put(struct buf *list, const struct wire_unprepared *u);
+/* Reads the next entry. Returns false at the end of the list, or if the entry is malformed. */
+bool wire_unprepared_next(struct cur *list, struct wire_unprepared *u);
 
 #endif

@@ -1,4 +1,4 @@
-/* wire_part: splits a large statement or reply into parts. Each part is a separately encrypted message, so
+/* wire_chunk: splits a large statement or reply into parts. Each part is a separately encrypted message, so
  * other messages can pass between two parts.
  *
  *     client                                 agent
@@ -18,8 +18,8 @@
  * Only WIRE_EXEC_BINARY and its reply are sent in parts. An older agent refuses RUN as it refuses that type,
  * and an older client sends neither. A part begins with the same four bytes as other messages (wire.h), in the
  * version of its statement. */
-#ifndef ASSENT_WIRE_PART_H
-#define ASSENT_WIRE_PART_H
+#ifndef ASSENT_PROTOCOL_WIRE_CHUNK_H
+#define ASSENT_PROTOCOL_WIRE_CHUNK_H
 
 #include "libtx/shared/protocol/wire.h"
 

@@ -1,5 +1,5 @@
-/* wire_many: see wire_many.h. */
-#include "libtx/shared/protocol/wire_many.h"
+/* wire_batch: see wire_batch.h. */
+#include "libtx/shared/protocol/wire_batch.h"
 
 #include "libtx/shared/util/err.h"
 

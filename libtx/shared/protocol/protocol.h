@@ -1,6 +1,6 @@
-/* words: the terms and limits of the protocol, for messages, log records and state machines. */
-#ifndef ASSENT_WORDS_H
-#define ASSENT_WORDS_H
+/* protocol: the terms and limits of the protocol, for messages, log records and state machines. */
+#ifndef ASSENT_PROTOCOL_PROTOCOL_H
+#define ASSENT_PROTOCOL_PROTOCOL_H
 
 #include <stdbool.h>
 #include <stdint.h>

@@ -1,5 +1,5 @@
-/* words: see words.h. */
-#include "libtx/shared/protocol/words.h"
+/* protocol: see protocol.h. */
+#include "libtx/shared/protocol/protocol.h"
 
 #include <string.h>
 

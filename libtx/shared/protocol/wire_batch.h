@@ -1,12 +1,12 @@
-/* wire_many: a batch of messages in one envelope, so that simultaneous requests or answers wake their receiver
+/* wire_batch: a batch of messages in one envelope, so that simultaneous requests or answers wake their receiver
  * only once.
  *
  * A batch has the usual four-byte header (wire.h), with its own type. Each part follows as a number (u32), a
  * length (u32) and a whole message. An answer carries the number of the part that it answers. The answers to
  * one batch may arrive in several messages, in any order. A caller numbers parts like single requests, from
  * 1. */
-#ifndef ASSENT_WIRE_MANY_H
-#define ASSENT_WIRE_MANY_H
+#ifndef ASSENT_PROTOCOL_WIRE_BATCH_H
+#define ASSENT_PROTOCOL_WIRE_BATCH_H
 
 #include <stdbool.h>
 #include <stddef.h>

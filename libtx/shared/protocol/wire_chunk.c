@@ -1,5 +1,5 @@
-/* wire_part: see wire_part.h. */
-#include "libtx/shared/protocol/wire_part.h"
+/* wire_chunk: see wire_chunk.h. */
+#include "libtx/shared/protocol/wire_chunk.h"
 
 #include "libtx/shared/protocol/wire_field.h"
 
