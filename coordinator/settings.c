@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "libtx/shared/net/address.h"
-#include "libtx/shared/net/security.h"
+#include "libtx/shared/net/keys.h"
 #include "libtx/shared/protocol/protocol.h"
 #include "libtx/shared/util/conf.h"
 #include "libtx/shared/util/log.h"

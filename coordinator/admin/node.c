@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "coordinator/admin/request.h"
-#include "libtx/shared/net/security.h"
+#include "libtx/shared/net/keys.h"
 
 enum { NODE_ID_LIMIT = 65535 };
 

@@ -16,7 +16,7 @@
 #include "coordinator/ledger/ledger.h"
 #include "coordinator/raft/replog.h"
 #include "libtx/shared/net/channel.h"
-#include "libtx/shared/net/security.h"
+#include "libtx/shared/net/keys.h"
 
 /* A list of the coordinators' keys, as nodes send it to each other.
  *

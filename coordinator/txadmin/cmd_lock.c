@@ -17,7 +17,7 @@
 #include "coordinator/txadmin/output.h"
 #include "coordinator/txadmin/txadmin.h"
 #include "libtx/client/lock.h"
-#include "libtx/shared/net/security.h"
+#include "libtx/shared/net/keys.h"
 #include "libtx/shared/protocol/lock_request.h"
 #include "libtx/shared/util/json.h"
 #include "libtx/shared/util/thread.h"

@@ -11,7 +11,7 @@
 #include "coordinator/txadmin/output.h"
 #include "coordinator/txadmin/txadmin.h"
 #include "libtx/client/servers.h"
-#include "libtx/shared/net/contact.h"
+#include "libtx/shared/net/server_list.h"
 #include "libtx/shared/util/json.h"
 
 /* The action node list --wait. It asks for the list of nodes until all of them are up and have

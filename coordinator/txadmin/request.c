@@ -12,7 +12,7 @@
 
 #include "coordinator/txadmin/txadmin.h"
 #include "libtx/client/rpc_admin.h"
-#include "libtx/shared/net/security.h"
+#include "libtx/shared/net/keys.h"
 #include "libtx/shared/util/json.h"
 #include "libtx/shared/util/utf8.h"
 

@@ -8,7 +8,7 @@
 #include <string.h>
 
 #include "libtx/libtx.h"
-#include "libtx/shared/net/security.h"
+#include "libtx/shared/net/keys.h"
 #include "libtx/shared/protocol/txid.h"
 #include "libtx/shared/util/conf_value.h"
 

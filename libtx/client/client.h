@@ -12,7 +12,7 @@
 #include "libtx/client/agent_directory.h"
 #include "libtx/client/session.h"
 #include "libtx/client/commit_delay.h"
-#include "libtx/shared/net/security.h"
+#include "libtx/shared/net/keys.h"
 #include "libtx/shared/util/err.h"
 
 enum { NOTE_LIMIT = 64 }; /* resources that a client keeps notes about */

@@ -36,7 +36,7 @@
 #include "libtx/client/servers.h"
 #include "libtx/client/commit_delay.h"
 #include "libtx/shared/net/channel.h"
-#include "libtx/shared/net/security.h"
+#include "libtx/shared/net/keys.h"
 #include "libtx/shared/protocol/wire.h"
 #include "libtx/shared/protocol/wire_chunk.h"
 #include "libtx/shared/util/buf.h"

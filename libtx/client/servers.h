@@ -7,7 +7,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "libtx/shared/net/contact.h"
+#include "libtx/shared/net/server_list.h"
 
 enum {
     PEER_LIMIT = 256,    /* connections to coordinators and agents together */

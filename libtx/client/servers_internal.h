@@ -9,7 +9,7 @@
 
 #include "libtx/client/servers.h"
 #include "libtx/client/commit_delay.h"
-#include "libtx/shared/net/trusted.h"
+#include "libtx/shared/net/server_list.h"
 
 enum { CALL_BUCKETS = 256, ROUSED_MOST = 64 };
 

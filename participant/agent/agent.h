@@ -23,7 +23,7 @@
 #include <stdint.h>
 #include <uv.h>
 
-#include "libtx/shared/net/security.h"
+#include "libtx/shared/net/keys.h"
 #include "libtx/shared/protocol/wire.h"
 #include "libtx/shared/util/err.h"
 #include "libtx/shared/util/log.h"

@@ -17,8 +17,7 @@
 #include <stdint.h>
 #include <uv.h>
 
-#include "libtx/shared/net/contact.h"
-#include "libtx/shared/net/trusted.h"
+#include "libtx/shared/net/server_list.h"
 #include "libtx/shared/protocol/wire.h"
 #include "libtx/shared/util/buf.h"
 

@@ -16,7 +16,7 @@
 #include <cmocka.h>
 
 #include "libtx/shared/net/channel.h"
-#include "libtx/shared/net/security.h"
+#include "libtx/shared/net/keys.h"
 #include "libtx/shared/protocol/wire.h"
 #include "tests/lib/kit.h"
 

@@ -10,7 +10,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "libtx/shared/net/secure_inside.h"
+#include "libtx/shared/net/handshake_internal.h"
 #include "tests/e2e/strangers_kit.h"
 
 enum {

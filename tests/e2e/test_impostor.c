@@ -9,7 +9,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "libtx/shared/net/secure_inside.h"
+#include "libtx/shared/net/handshake_internal.h"
 #include "libtx/shared/protocol/wire.h"
 #include "tests/lib/kit.h"
 #include "tests/lib/relay.h"

@@ -14,7 +14,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "libtx/shared/net/secure_inside.h"
+#include "libtx/shared/net/handshake_internal.h"
 #include "tests/fuzz/targets.h"
 
 enum { CALLERS = 4, STRANGER = 2, FALSE_CALLER = 3 };

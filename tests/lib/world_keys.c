@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "libtx/shared/net/channel.h"
-#include "libtx/shared/net/security.h"
+#include "libtx/shared/net/keys.h"
 #include "tests/lib/world_impl.h"
 
 struct world_security {

@@ -15,7 +15,7 @@
 #include <sodium.h>
 #include <string.h>
 
-#include "libtx/shared/net/secure_inside.h"
+#include "libtx/shared/net/handshake_internal.h"
 
 enum { ROOM = 1024, REQUEST = 7 };
 

@@ -7,7 +7,7 @@
 #include <cmocka.h>
 
 #include "libtx/client/servers_internal.h"
-#include "libtx/shared/net/contact.h"
+#include "libtx/shared/net/server_list.h"
 
 static const struct channel_state closed = {.open = false}, ready = {.open = true};
 

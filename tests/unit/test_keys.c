@@ -16,7 +16,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "libtx/shared/net/security.h"
+#include "libtx/shared/net/keys.h"
 
 static char directory[128];
 

@@ -1,7 +1,7 @@
 /* test_secure: runs both ends of secure.h in one process, with the test carrying the messages. */
 #include "tests/unit/secure_kit.h"
 
-#include "libtx/shared/net/secure_inside.h"
+#include "libtx/shared/net/handshake_internal.h"
 
 static void test_a_question_and_its_answer(void **state)
 {

@@ -6,7 +6,7 @@
 #include <stdbool.h>
 
 #include "libtx/shared/daemon/http.h"
-#include "libtx/shared/net/endpoint.h"
+#include "libtx/shared/net/address.h"
 
 enum { HTTP_TOKEN_MIN = 16, HTTP_TOKEN_LIMIT = 1024 };
 

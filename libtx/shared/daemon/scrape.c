@@ -7,7 +7,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "libtx/shared/net/channel_traffic.h"
+#include "libtx/shared/net/channel.h"
 
 enum { SCRAPE_LABELS_SIZE = 192, SCRAPE_LINE_SIZE = 512 };
 

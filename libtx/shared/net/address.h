@@ -1,7 +1,14 @@
 /* address: the address on which a process listens, and the one under which others reach it.
  */
-#ifndef ASSENT_ADDRESS_H
-#define ASSENT_ADDRESS_H
+#ifndef ASSENT_NET_ADDRESS_H
+#define ASSENT_NET_ADDRESS_H
+
+#include <netinet/in.h>
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <sys/socket.h>
+#include <sys/un.h>
 
 #include "libtx/shared/util/err.h"
 
@@ -15,5 +22,42 @@ struct address {
 const char *address_advertised(const struct address *a);
 /* Returns TX_EINVAL if others could not connect to the advertised address, as with *:7401. */
 int address_check(const struct address *a, struct tx_error *e);
+
+/* Parses an address from the settings and resolves it to socket addresses.
+ *
+ * A separate thread looks up a name. Nobody ever waits for this thread; an answer that comes too late is
+ * dropped. */
+
+enum { ENDPOINT_LIMIT = 8 /* maximum number of socket addresses per host name */ };
+
+union socket_address {
+    struct sockaddr any;
+    struct sockaddr_in in;
+    struct sockaddr_in6 in6;
+    struct sockaddr_un un;
+};
+
+socklen_t socket_address_size(const union socket_address *a);
+
+struct endpoint {
+    char host[256];     /* the host name to resolve; "" if parsing has already filled in `found` */
+    char interface[64]; /* name or address of the local interface to connect from; "": any */
+    uint16_t port;
+    size_t n;
+    union socket_address found[ENDPOINT_LIMIT];
+};
+
+/* Parses "tcp://[interface;]host:port" or "ipc:///path". Returns false if it is neither. */
+bool endpoint_parse(struct endpoint *out, const char *address);
+
+/* Begins to look up the name. Returns a descriptor that becomes readable when this is done; -1: out of memory
+ * or descriptors. The caller may close it at any time. */
+int endpoint_look_up(const struct endpoint *p);
+/* Reads the result of endpoint_look_up() from `fd` into `found`, IPv4 addresses first. Returns false if the
+ * lookup is still running. */
+bool endpoint_take(struct endpoint *p, int fd);
+
+/* Binds the socket to the endpoint's interface, if it has one. Returns false if there is no such interface. */
+bool endpoint_bind(const struct endpoint *p, int socket, sa_family_t family);
 
 #endif

@@ -5,9 +5,8 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "libtx/shared/net/channel_traffic.h"
 #include "libtx/shared/net/listener.h"
-#include "libtx/shared/net/secure_inside.h"
+#include "libtx/shared/net/handshake_internal.h"
 #include "libtx/shared/net/stream.h"
 
 enum {

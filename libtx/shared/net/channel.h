@@ -12,15 +12,15 @@
  * the caller's key. The functions below do the handshake by themselves. The caller's end is ready when the
  * handshake is over.
  */
-#ifndef ASSENT_CHANNEL_H
-#define ASSENT_CHANNEL_H
+#ifndef ASSENT_NET_CHANNEL_H
+#define ASSENT_NET_CHANNEL_H
 
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
 #include "libtx/shared/net/keys.h"
-#include "libtx/shared/net/secure.h"
+#include "libtx/shared/net/handshake.h"
 #include "libtx/shared/util/err.h"
 
 /* The program's own identity, and whom it trusts. Must exist until its channels are closed. */
@@ -125,5 +125,14 @@ void channel_release(struct channel_message *m);
  * memory runs out. */
 bool channel_part(const struct channel_message *whole, const void *data, size_t len,
                   struct channel_message *out);
+
+/* What the calling thread has sent and received on all channels, including handshakes. A
+ * daemon uses its channels only on its loop, so these are its totals. */
+
+struct channel_traffic {
+    uint64_t sent_messages, sent_bytes, received_messages, received_bytes;
+};
+
+struct channel_traffic channel_count_traffic(void);
 
 #endif

@@ -12,7 +12,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "libtx/shared/net/endpoint.h"
+#include "libtx/shared/net/address.h"
 
 enum {
     LISTENER_BUFFER = 4 << 20,

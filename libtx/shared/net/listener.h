@@ -3,8 +3,8 @@
  *
  * A listener is identified by the number of its nanomsg socket. Nothing blocks.
  */
-#ifndef ASSENT_LISTENER_H
-#define ASSENT_LISTENER_H
+#ifndef ASSENT_NET_LISTENER_H
+#define ASSENT_NET_LISTENER_H
 
 #include <stddef.h>
 #include <stdint.h>

@@ -13,7 +13,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "libtx/shared/net/endpoint.h"
+#include "libtx/shared/net/address.h"
 #include "libtx/shared/util/buf.h"
 
 enum {

@@ -7,8 +7,8 @@
  * keep the connection alive, poll the descriptor and call stream_receive() when it is readable.
  *
  * Only one thread may use a stream at a time, but other threads may poll stream_fd() meanwhile. */
-#ifndef ASSENT_STREAM_H
-#define ASSENT_STREAM_H
+#ifndef ASSENT_NET_STREAM_H
+#define ASSENT_NET_STREAM_H
 
 #include <stdbool.h>
 #include <stddef.h>

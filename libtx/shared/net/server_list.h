@@ -1,14 +1,18 @@
-/* contact: the rules by which clients, agents and txadmin keep track of the servers that they call: which
+/* server_list: the rules by which clients, agents and txadmin keep track of the servers that they call: which
  * addresses they know, when they reconnect, and when they forget a coordinator. Pure: no I/O and no clock.
  *
  * Clients and txadmin find the leader through libtx/calls, which sends the request itself to one coordinator at
  * a time. An agent must find a new leader even without a request, so it probes all at once.
  */
-#ifndef ASSENT_CONTACT_H
-#define ASSENT_CONTACT_H
+#ifndef ASSENT_NET_SERVER_LIST_H
+#define ASSENT_NET_SERVER_LIST_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
 
 #include "libtx/shared/net/channel.h"
-#include "libtx/shared/net/security.h"
+#include "libtx/shared/net/keys.h"
 #include "libtx/shared/protocol/wire.h"
 
 enum {
@@ -55,5 +59,27 @@ bool contact_redial_due(struct contact *c, struct channel_state state, uint64_t 
  * configured coordinator is never forgotten. An empty list means that the leader does not know the nodes yet.
  */
 bool contact_has_left(const struct contact *c, const struct wire_nodes *nodes);
+
+/* The keys by which a program recognizes its group's coordinators. At first it trusts the
+ * coordinators in its keys file. When a coordinator has sent the group's own list, it trusts exactly the keys
+ * on that list. So a coordinator that was added later is trusted without a new file, and a revoked one is not.
+ */
+
+/* Must not move in memory between trusted_init() and the end of the channels that use it. */
+struct trusted_keys {
+    const struct security *security; /* borrowed; NULL: no encryption */
+    struct channel_security channel;
+    uint64_t group; /* the group that this program works with; 0: not known yet */
+    size_t n;       /* number of `keys`; while it is 0, the keys file applies */
+    uint8_t keys[NODE_KEY_LIMIT * KEY_SIZE];
+};
+
+/* If `security` is NULL or insecure, nothing is encrypted and every coordinator is trusted. */
+void trusted_init(struct trusted_keys *t, const struct security *security);
+/* Returns the `security` argument for channel_dial() to a coordinator. */
+const struct channel_security *trusted_channel(const struct trusted_keys *t);
+/* Adopts the list of keys that a trusted coordinator has sent. Returns true if a key is no longer trusted; the
+ * caller must then reconnect to the other coordinators. */
+bool trusted_learn(struct trusted_keys *t, const struct wire_nodes *nodes);
 
 #endif

@@ -1,8 +1,188 @@
-/* secure_caller: the caller's end of a connection. See secure.h. */
+/* handshake: see handshake.h. */
+#include "libtx/shared/net/handshake.h"
+
 #include <stdio.h>
 #include <string.h>
 
-#include "libtx/shared/net/secure_inside.h"
+#include "libtx/shared/net/handshake_internal.h"
+#include "libtx/shared/util/buf.h"
+
+/* Encoding numbers and headers */
+
+void secure_put_u64(uint8_t *out, uint64_t v)
+{
+    le_put(out, v, 8);
+}
+
+uint64_t secure_get_u64(const uint8_t *in)
+{
+    return le_get(in, 8);
+}
+
+void secure_head(uint8_t *out, enum secure_kind kind)
+{
+    out[0] = 'S';
+    out[1] = SECURE_VERSION;
+    out[2] = (uint8_t)kind;
+    out[3] = 0;
+}
+
+unsigned secure_kind_of(const uint8_t *message, size_t len)
+{
+    if (len < HEAD || message[0] != 'S' || message[1] != SECURE_VERSION || message[3] != 0)
+        return 0;
+    return message[2];
+}
+
+/* Signatures */
+
+enum { SIGNED_BYTES_MAX = 16 + 4 * KEY_SIZE };
+
+/* Writes the bytes that a signature covers. All fields have a fixed length, and the signer's role comes first.
+ * So no signature is valid for another purpose. */
+static size_t write_signed_bytes(uint8_t out[SIGNED_BYTES_MAX], const struct secure_parties *p)
+{
+    size_t n = 16;
+
+    memcpy(out, p->caller_key == NULL ? "assent-1 welcome" : "assent-1 auth   ", 16);
+    memcpy(out + n, p->caller_ephemeral, KEY_SIZE);
+    n += KEY_SIZE;
+    memcpy(out + n, p->server_ephemeral, KEY_SIZE);
+    n += KEY_SIZE;
+    memcpy(out + n, p->server_key, KEY_SIZE);
+    n += KEY_SIZE;
+    if (p->caller_key != NULL) {
+        memcpy(out + n, p->caller_key, KEY_SIZE);
+        n += KEY_SIZE;
+    }
+    return n;
+}
+
+void secure_sign(uint8_t out[SIGNATURE], const struct secure_parties *p, const struct identity *self)
+{
+    uint8_t text[SIGNED_BYTES_MAX];
+    size_t n = write_signed_bytes(text, p);
+
+    crypto_sign_detached(out, NULL, text, n, self->secret_key);
+}
+
+bool secure_verify(const uint8_t signature[SIGNATURE], const struct secure_parties *p)
+{
+    const uint8_t *signer = p->caller_key == NULL ? p->server_key : p->caller_key;
+    uint8_t text[SIGNED_BYTES_MAX];
+    size_t n = write_signed_bytes(text, p);
+
+    return crypto_sign_verify_detached(signature, text, n, signer) == 0;
+}
+
+/* Encryption. A handshake's key encrypts one message of each kind, and a session's key encrypts each number
+ * once. So no nonce is ever used twice with the same key. */
+
+enum { NONCE = crypto_aead_xchacha20poly1305_ietf_NPUBBYTES };
+
+static void nonce_make(uint8_t nonce[NONCE], enum secure_kind kind, uint64_t number)
+{
+    memset(nonce, 0, NONCE);
+    nonce[0] = (uint8_t)kind;
+    secure_put_u64(nonce + NONCE - 8, number);
+}
+
+void secure_wrap(uint8_t *message, size_t clear, const uint8_t *secret, size_t len, const uint8_t key[32])
+{
+    uint8_t nonce[NONCE];
+
+    nonce_make(nonce, (enum secure_kind)message[2], 0);
+    crypto_aead_xchacha20poly1305_ietf_encrypt(message + clear, NULL, secret, len, message, clear, NULL, nonce,
+                                               key);
+}
+
+bool secure_unwrap(const uint8_t *message, size_t clear, uint8_t *secret, size_t len, const uint8_t key[32])
+{
+    uint8_t nonce[NONCE];
+
+    nonce_make(nonce, (enum secure_kind)message[2], 0);
+    return crypto_aead_xchacha20poly1305_ietf_decrypt(secret, NULL, NULL, message + clear, len + TAG, message,
+                                                      clear, nonce, key) == 0;
+}
+
+/* Sessions */
+
+void secure_link_begin(struct secure_link *l, uint64_t id, const uint8_t rx[32], const uint8_t tx[32])
+{
+    *l = (struct secure_link){.id = id};
+    crypto_kdf_derive_from_key(l->rx, sizeof l->rx, SECURE_KIND_DATA, "assentDT", rx);
+    crypto_kdf_derive_from_key(l->tx, sizeof l->tx, SECURE_KIND_DATA, "assentDT", tx);
+}
+
+/* Writes the data that is authenticated together with the content: the message's clear part and the number of
+ * its request. */
+static void write_associated_data(uint8_t out[DATA_CLEAR + 4], const uint8_t *clear, uint32_t request)
+{
+    memcpy(out, clear, DATA_CLEAR);
+    le_put(out + DATA_CLEAR, request, 4);
+}
+
+size_t secure_link_seal(struct secure_link *l, uint32_t request, const void *data, size_t len, uint8_t *out)
+{
+    uint8_t nonce[NONCE], associated[DATA_CLEAR + 4];
+
+    l->sent++;
+    secure_head(out, SECURE_KIND_DATA);
+    secure_put_u64(out + HEAD, l->id);
+    secure_put_u64(out + HEAD + 8, l->sent);
+    write_associated_data(associated, out, request);
+    nonce_make(nonce, SECURE_KIND_DATA, l->sent);
+    crypto_aead_xchacha20poly1305_ietf_encrypt(out + DATA_CLEAR, NULL, data, len, associated, sizeof associated,
+                                               NULL, nonce, l->tx);
+    return len + SECURE_OVERHEAD;
+}
+
+enum { WORDS = sizeof((struct secure_window *)0)->bits / sizeof(uint64_t) };
+
+/* Returns whether the number was not received yet and is not older than the window. Numbers count from 1. */
+static bool window_accepts(const struct secure_window *w, uint64_t number)
+{
+    if (number == 0 || number + SECURE_WINDOW <= w->top)
+        return false;
+    return number > w->top || (w->bits[number / 64 % WORDS] >> (number % 64) & 1) == 0;
+}
+
+/* Marks a number as received. The bitmap is a ring that is one word longer than the window, so advancing can
+ * clear whole words (RFC 6479). */
+static void window_mark(struct secure_window *w, uint64_t number)
+{
+    if (number > w->top) {
+        uint64_t from = w->top / 64, to = number / 64;
+
+        for (uint64_t i = from + 1; i <= to && i <= from + WORDS; i++)
+            w->bits[i % WORDS] = 0;
+        w->top = number;
+    }
+    w->bits[number / 64 % WORDS] |= (uint64_t)1 << (number % 64);
+}
+
+enum secure_opened secure_link_open(struct secure_link *l, uint32_t request, uint8_t *message, size_t len,
+                                    size_t *n)
+{
+    uint8_t nonce[NONCE], associated[DATA_CLEAR + 4], *content = message + DATA_CLEAR;
+    uint64_t number;
+
+    if (len < SECURE_OVERHEAD)
+        return SECURE_FORGED;
+    number = secure_get_u64(message + HEAD + 8);
+    if (!window_accepts(&l->seen, number))
+        return SECURE_DUPLICATE;
+    write_associated_data(associated, message, request);
+    nonce_make(nonce, SECURE_KIND_DATA, number);
+    if (crypto_aead_xchacha20poly1305_ietf_decrypt(content, NULL, NULL, content, len - DATA_CLEAR, associated,
+                                                   sizeof associated, nonce, l->rx) != 0)
+        return SECURE_FORGED;
+    window_mark(&l->seen, number);
+    *n = len - SECURE_OVERHEAD;
+    return SECURE_GENUINE;
+}
+
+/* The caller's end of a connection. See secure.h. */
 
 void secure_caller_init(struct secure_caller *c, const struct identity *self,
                         bool (*accept)(void *ctx, const uint8_t key[KEY_SIZE]), void *ctx)

@@ -1,4 +1,4 @@
-/* secure_server: the server's end of all connections: handshakes under way, and sessions. See secure.h.
+/* handshake_server: the server's end of all connections: handshakes under way, and sessions. See secure.h.
  *
  * A caller that has not proved its identity costs little: one slot in a ring of fixed size, which later callers
  * reuse, and the work that the limits on handshakes allow. */
@@ -10,7 +10,7 @@
 #include <uthash.h>
 #include <utlist.h>
 
-#include "libtx/shared/net/secure_inside.h"
+#include "libtx/shared/net/handshake_internal.h"
 
 enum {
     IDLE_MS = 2 * 3600000, /* idle timeout of a session; callers renew theirs every hour */

@@ -1,12 +1,12 @@
-/* secure_inside: what secure_caller.c and secure_server.c share: the messages, keys and signatures of the
+/* handshake_internal: what secure_caller.c and secure_server.c share: the messages, keys and signatures of the
  * handshake, and the DATA messages. See secure.h.
  */
-#ifndef ASSENT_SECURE_INSIDE_H
-#define ASSENT_SECURE_INSIDE_H
+#ifndef ASSENT_NET_HANDSHAKE_INTERNAL_H
+#define ASSENT_NET_HANDSHAKE_INTERNAL_H
 
 #include <sodium.h>
 
-#include "libtx/shared/net/secure.h"
+#include "libtx/shared/net/handshake.h"
 
 enum { SECURE_VERSION = 1 };
 

@@ -1,4 +1,4 @@
-/* secure: authenticated and encrypted messages. Pure: no I/O and no clock; channel.c transports the messages.
+/* handshake: authenticated and encrypted messages. Pure: no I/O and no clock; channel.c transports the messages.
  *
  * The handshake follows SIGMA-I (Krawczyk, "SIGMA: the 'SIGn-and-MAc' approach to authenticated
  * Diffie-Hellman", CRYPTO 2003). It uses libsodium's documented constructions: crypto_kx (X25519, BLAKE2b),
@@ -28,8 +28,8 @@
  * ends one more handshake.
  *
  * The first bytes of a message are 'S', version, kind, 0. */
-#ifndef ASSENT_SECURE_H
-#define ASSENT_SECURE_H
+#ifndef ASSENT_NET_HANDSHAKE_H
+#define ASSENT_NET_HANDSHAKE_H
 
 #include <stdbool.h>
 #include <stddef.h>
