@@ -10,7 +10,7 @@
 #include <cjson/cJSON.h>
 
 #include "coordinator/leader/leader.h"
-#include "libtx/shared/db/point_step.h"
+#include "libtx/shared/db/restore_point.h"
 
 struct point;
 

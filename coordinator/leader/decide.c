@@ -10,7 +10,7 @@
 #include "coordinator/leader/sessions.h"
 #include "coordinator/leader/quota.h"
 #include "coordinator/leader/parallel_commit.h"
-#include "libtx/shared/db/pg_backend.h"
+#include "libtx/shared/db/postgresql.h"
 #include "libtx/shared/util/crash.h"
 
 /* Look-ups of outcomes that may still change. */

@@ -7,7 +7,7 @@
 
 #include "coordinator/leader/resources.h"
 #include "coordinator/leader/pending.h"
-#include "libtx/shared/db/pg_proof.h"
+#include "libtx/shared/db/postgresql.h"
 
 enum {
     HORIZON_AGAIN_MS = 5000, /* pause after a question that got no answer */

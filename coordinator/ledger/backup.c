@@ -10,7 +10,7 @@
 #include <xxhash.h>
 
 #include "coordinator/ledger/ledger_table.h"
-#include "libtx/shared/db/pg_proof.h"
+#include "libtx/shared/db/postgresql.h"
 
 /* Completes the proofs of a ledger whose databases were restored to its restore point.
  *

@@ -8,7 +8,7 @@
 
 #include "coordinator/txadmin/save.h"
 #include "coordinator/txadmin/txadmin.h"
-#include "libtx/shared/db/point_step.h"
+#include "libtx/shared/db/restore_point.h"
 
 enum { CATALOG_DIR_SIZE = PATH_MAX - 128 };
 

@@ -14,7 +14,7 @@
 #include "coordinator/txadmin/cmd_restore_point.h"
 #include "coordinator/txadmin/output.h"
 #include "coordinator/txadmin/txadmin.h"
-#include "libtx/shared/db/pg_changed.h"
+#include "libtx/shared/db/postgresql_snapshot.h"
 #include "libtx/shared/protocol/protocol.h"
 #include "libtx/shared/util/buf.h"
 

@@ -20,7 +20,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "libtx/shared/db/mariadb_server.h"
+#include "libtx/shared/db/mariadb.h"
 #include "libtx/shared/util/err.h"
 
 /* The statements of a direct branch. Each operation is one statement. If it

@@ -13,7 +13,7 @@
 #include <stdbool.h>
 
 #include "libtx/mariadb/weak_symbols.h"
-#include "libtx/shared/db/mariadb_errors.h"
+#include "libtx/shared/db/mariadb.h"
 #include "libtx/txn/branch.h"
 
 /* What MariaDB answered to one operation, and what the answer means. Pure, so that the tables

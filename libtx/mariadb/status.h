@@ -13,7 +13,7 @@
 #include <poll.h>
 
 #include "libtx/mariadb/weak_symbols.h"
-#include "libtx/shared/db/xa_xid.h"
+#include "libtx/shared/db/mariadb.h"
 #include "libtx/txn/branch.h"
 
 struct mariadb_status;

@@ -10,7 +10,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-#include "libtx/shared/db/pg_proof.h"
+#include "libtx/shared/db/postgresql.h"
 #include "libtx/txn/branch.h"
 
 /* What PostgreSQL answered to one operation, and what the answer means. Pure, so that the tables can

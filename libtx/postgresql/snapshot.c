@@ -1,7 +1,7 @@
 /* snapshot: a libpq connection in a tx_snapshot. In REPEATABLE READ, the first query takes the snapshot, not
  * BEGIN. */
 #include "libtx/postgresql/driver.h"
-#include "libtx/shared/db/pg_changed.h"
+#include "libtx/shared/db/postgresql_snapshot.h"
 #include "libtx/txn/snapshot.h"
 
 static const char *const pg_snapshot_sql[] = {

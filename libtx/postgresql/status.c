@@ -6,8 +6,7 @@
 
 #include "libtx/client/rpc.h"
 #include "libtx/postgresql/query.h"
-#include "libtx/shared/db/pg_proof.h"
-#include "libtx/shared/db/pg_xact.h"
+#include "libtx/shared/db/postgresql.h"
 
 enum {
     STATUS_CONNECT_MS = 3000, /* time limit for one attempt to connect and get an answer */

@@ -7,7 +7,7 @@
 #include <libpq-fe.h>
 #include <poll.h>
 
-#include "libtx/shared/db/pg_proof.h"
+#include "libtx/shared/db/postgresql.h"
 #include "libtx/txn/branch.h"
 
 struct pg_status;

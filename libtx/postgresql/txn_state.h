@@ -15,8 +15,7 @@
 #include <stdbool.h>
 
 #include "libtx/shared/db/identity.h"
-#include "libtx/shared/db/pg_backend.h"
-#include "libtx/shared/db/pg_proof.h"
+#include "libtx/shared/db/postgresql.h"
 #include "libtx/txn/branch.h"
 
 enum pg_fate {

@@ -7,7 +7,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "libtx/shared/db/mariadb_server.h"
+#include "libtx/shared/db/mariadb.h"
 #include "libtx/shared/util/memory.h"
 #include "participant/mariadb/driver.h"
 #include "participant/rm/report.h"

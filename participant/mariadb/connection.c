@@ -13,7 +13,7 @@
 #include <string.h>
 #include <sys/socket.h>
 
-#include "libtx/shared/db/mariadb_server.h"
+#include "libtx/shared/db/mariadb.h"
 #include "libtx/shared/util/memory.h"
 #include "participant/mariadb/driver.h"
 

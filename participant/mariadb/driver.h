@@ -4,8 +4,7 @@
 
 #include <mysql.h>
 
-#include "libtx/shared/db/mariadb_errors.h"
-#include "libtx/shared/db/xa_xid.h"
+#include "libtx/shared/db/mariadb.h"
 #include "libtx/shared/protocol/txid.h"
 #include "libtx/shared/util/buf.h"
 #include "participant/mariadb/settings.h"

@@ -11,7 +11,7 @@
 #include <string.h>
 
 #include "libtx/shared/db/identity.h"
-#include "libtx/shared/db/mariadb_server.h"
+#include "libtx/shared/db/mariadb.h"
 #include "libtx/shared/util/json.h"
 #include "libtx/shared/util/memory.h"
 #include "libtx/shared/util/utf8.h"

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "libtx/shared/db/pg_xact.h"
+#include "libtx/shared/db/postgresql.h"
 #include "libtx/shared/util/memory.h"
 
 /* Sends COMMIT PREPARED and ROLLBACK PREPARED, several at a time and in the role of the

@@ -7,7 +7,7 @@
 #include <sys/ioctl.h>
 
 #include "libtx/shared/daemon/silence.h"
-#include "libtx/shared/db/pg_backend.h"
+#include "libtx/shared/db/postgresql.h"
 #include "libtx/shared/util/memory.h"
 #include "participant/postgresql/driver.h"
 

@@ -33,7 +33,7 @@
 
 #include <libpq-fe.h>
 
-#include "libtx/shared/db/pg_proof.h"
+#include "libtx/shared/db/postgresql.h"
 #include "libtx/shared/protocol/txid.h"
 #include "libtx/shared/util/buf.h"
 #include "participant/postgresql/pipeline.h"

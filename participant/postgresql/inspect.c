@@ -12,7 +12,7 @@
 #include <string.h>
 
 #include "libtx/shared/db/identity.h"
-#include "libtx/shared/db/pg_backend.h"
+#include "libtx/shared/db/postgresql.h"
 #include "libtx/shared/util/memory.h"
 #include "participant/postgresql/driver.h"
 #include "participant/postgresql/encoding.h"

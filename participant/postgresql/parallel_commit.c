@@ -27,7 +27,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "libtx/shared/db/pg_backend.h"
+#include "libtx/shared/db/postgresql.h"
 #include "libtx/shared/util/log.h"
 #include "libtx/shared/util/memory.h"
 #include "participant/postgresql/driver.h"

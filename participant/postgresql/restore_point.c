@@ -9,7 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "libtx/shared/db/pg_changed.h"
+#include "libtx/shared/db/postgresql_snapshot.h"
 #include "libtx/shared/util/memory.h"
 #include "participant/rm/report.h"
 

@@ -13,7 +13,7 @@
 #include <stdint.h>
 #include <uv.h>
 
-#include "libtx/shared/db/point_step.h"
+#include "libtx/shared/db/restore_point.h"
 #include "libtx/shared/protocol/wire.h"
 #include "libtx/shared/util/err.h"
 

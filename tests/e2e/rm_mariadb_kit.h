@@ -9,7 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "libtx/shared/db/xa_xid.h"
+#include "libtx/shared/db/mariadb.h"
 #include "participant/mariadb/driver.h"
 #include "tests/lib/kit.h"
 

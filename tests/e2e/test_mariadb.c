@@ -8,7 +8,7 @@
 #include <string.h>
 
 #include "libtx/client/client.h"
-#include "libtx/shared/db/xa_xid.h"
+#include "libtx/shared/db/mariadb.h"
 #include "tests/e2e/client_kit.h"
 #include "tests/e2e/commit_kit.h"
 

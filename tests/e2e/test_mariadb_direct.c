@@ -1,7 +1,7 @@
 /* test_mariadb_direct: transactions over PostgreSQL and MariaDB on the application's own connections. See
  * test_mariadb_direct_lost for lost connections and servers, test_mariadb_direct_ended for branches that the
  * application ends, and test_crash for the client's crash points. */
-#include "libtx/shared/db/xa_xid.h"
+#include "libtx/shared/db/mariadb.h"
 #include "tests/e2e/mariadb_direct_kit.h"
 
 /* Commit and rollback */

@@ -1,7 +1,7 @@
 /* test_mariadb_direct_ended: the application, its driver or its pool ends the branch on an enlisted MariaDB
  * connection, and may keep working on it. libtx must report any work that this commits. ROLLBACK TO a savepoint
  * is allowed. */
-#include "libtx/shared/db/xa_xid.h"
+#include "libtx/shared/db/mariadb.h"
 #include "tests/e2e/mariadb_direct_kit.h"
 
 #define WORK "INSERT INTO receipts VALUES ('afterwards')"

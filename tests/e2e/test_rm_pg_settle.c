@@ -9,7 +9,7 @@
 
 #include <linux/ptrace.h>
 
-#include "libtx/shared/db/pg_backend.h"
+#include "libtx/shared/db/postgresql.h"
 #include "participant/postgresql/driver.h"
 #include "tests/lib/kit.h"
 

@@ -5,7 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "libtx/shared/db/xa_xid.h"
+#include "libtx/shared/db/mariadb.h"
 #include "tests/e2e/banks_kit.h"
 
 enum { PG, MARIADB, TIMEOUT_MS = 3000, LONG_MS = 9000 };

@@ -7,7 +7,7 @@
 
 #include <cjson/cJSON.h>
 
-#include "libtx/shared/db/pg_proof.h"
+#include "libtx/shared/db/postgresql.h"
 #include "tests/lib/kit.h"
 
 enum { XIDS_TO_BURN = 200 };

@@ -8,7 +8,7 @@
 #include <sys/stat.h>
 
 #include "libtx/libtx_lock.h"
-#include "libtx/shared/db/xa_xid.h"
+#include "libtx/shared/db/mariadb.h"
 #include "libtx/shared/util/utf8.h"
 #include "tests/lib/kit.h"
 

@@ -12,8 +12,7 @@
 #include <cmocka.h>
 
 #include "libtx/postgresql/txn_state.h"
-#include "libtx/shared/db/pg_backend.h"
-#include "libtx/shared/db/pg_xact.h"
+#include "libtx/shared/db/postgresql.h"
 #include "participant/postgresql/driver.h"
 
 static void same(const struct pg_proof *a, const struct pg_proof *b)

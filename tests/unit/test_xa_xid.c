@@ -9,7 +9,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "libtx/shared/db/xa_xid.h"
+#include "libtx/shared/db/mariadb.h"
 
 static const struct txid ids[] = {
     {1, 1, 1, 0},

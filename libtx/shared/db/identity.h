@@ -4,8 +4,8 @@
  *
  * The part before the first blank is an identifier, to compare. The rest is the name, for people. Pure.
  */
-#ifndef ASSENT_IDENTITY_H
-#define ASSENT_IDENTITY_H
+#ifndef ASSENT_DB_IDENTITY_H
+#define ASSENT_DB_IDENTITY_H
 
 #include <stdbool.h>
 

@@ -4,8 +4,8 @@
  * agent still reads the text: to give a message that helps, and to refuse XA, which the server allows. The text
  * does not show what a procedure or dynamic SQL executes, so the agent asks the server about that afterwards.
  */
-#ifndef ASSENT_MARIADB_STATEMENT_H
-#define ASSENT_MARIADB_STATEMENT_H
+#ifndef ASSENT_DB_MARIADB_STATEMENT_H
+#define ASSENT_DB_MARIADB_STATEMENT_H
 
 #include <stdbool.h>
 

@@ -1,6 +1,6 @@
 /* values: reads the text of typed parameters (enum txn_type). Pure. */
-#ifndef ASSENT_VALUES_H
-#define ASSENT_VALUES_H
+#ifndef ASSENT_DB_VALUES_H
+#define ASSENT_DB_VALUES_H
 
 #include <stdbool.h>
 

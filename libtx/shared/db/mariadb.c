@@ -1,5 +1,5 @@
-/* xa_xid: see xa_xid.h. */
-#include "libtx/shared/db/xa_xid.h"
+/* mariadb: see mariadb.h. */
+#include "libtx/shared/db/mariadb.h"
 
 #include <stdint.h>
 #include <stdio.h>

@@ -1,4 +1,4 @@
-/* pg_changed: SQL that finds the tables which a transaction's snapshot no longer shows as they were. PostgreSQL
+/* postgresql_snapshot: SQL that finds the tables which a transaction's snapshot no longer shows as they were. PostgreSQL
  * reads rows by the snapshot, but finds names, files and partitions in the present catalog. So a table that was
  * rewritten or replaced since looks empty, without any error (PostgreSQL 15 manual, 13.6 "Caveats").
  *
@@ -8,8 +8,8 @@
  *
  * A session refreshes its catalog caches only when it takes a lock that it does not hold yet. The savepoint
  * releases the query's locks, so that it can be repeated in one transaction. */
-#ifndef ASSENT_PG_CHANGED_H
-#define ASSENT_PG_CHANGED_H
+#ifndef ASSENT_DB_POSTGRESQL_SNAPSHOT_H
+#define ASSENT_DB_POSTGRESQL_SNAPSHOT_H
 
 /* Returns one row: the first three names and the number of further ones, as text; "" for none. `condition`
  * selects the tables. It can use c (pg_class), `name` (with the schema), `parent` (of a partition), and the

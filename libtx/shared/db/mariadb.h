@@ -1,4 +1,4 @@
-/* xa_xid: the name of a branch in databases that use X/Open XA in SQL, and the receipt that proves its commit
+/* mariadb: the name of a branch in databases that use X/Open XA in SQL, and the receipt that proves its commit
  * there. Pure; it needs no client library.
  *
  * An xid consists of formatID 0x41535354 ("ASST"); gtrid: group, session, sequence and nonce, eight bytes each,
@@ -9,8 +9,8 @@
  * is committed. A reader at READ UNCOMMITTED also sees it while the branch is open or prepared, and learns from
  * it to which session the branch belongs.
  */
-#ifndef ASSENT_XA_XID_H
-#define ASSENT_XA_XID_H
+#ifndef ASSENT_DB_MARIADB_H
+#define ASSENT_DB_MARIADB_H
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -52,5 +52,53 @@ bool xa_xid_parse_key(const void *key, size_t len, struct txid *id, unsigned *br
     "END IF; "
 /* Writes the statement that inserts the receipt. */
 void xa_xid_receipt(const struct txid *id, unsigned branch, char out[XA_RECEIPT_SQL_SIZE]);
+
+/* The server's error codes that libtx and the agent treat specially. MariaDB manual, "MariaDB
+ * Error Code Reference". */
+
+enum {
+    MARIADB_DENIED = 1045,          /* wrong user or password */
+    MARIADB_WRONG_ARGUMENTS = 1210, /* the values do not suit the statement */
+    MARIADB_INTERRUPTED = 1317,     /* KILL QUERY has ended the statement */
+    MARIADB_NOTA = 1397,            /* XAER_NOTA: this session can find no such branch */
+    MARIADB_RMFAIL = 1399,          /* XAER_RMFAIL: not allowed in this state of the branch */
+    MARIADB_OUTSIDE = 1400,         /* XAER_OUTSIDE: the session is in another transaction */
+    MARIADB_RB_ROLLBACK = 1402,     /* XA_RBROLLBACK: the server has rolled the branch back */
+    MARIADB_RB_TIMEOUT = 1613,
+    MARIADB_RB_DEADLOCK = 1614,
+    MARIADB_CONNECTION_LOST = 2013,
+};
+
+/* The session is gone after any error of the client library, and after the server reports a shutdown, an
+ * aborted or killed connection, or an idle timeout. */
+static inline bool mariadb_ends_session(unsigned error)
+{
+    return (error >= 2000 && error < 3000) || error == 1053 || error == 1152 || error == 1927 || error == 4031;
+}
+
+/* Whether this answer to XA ROLLBACK (0: success) means that nothing of the branch is left. */
+static inline bool mariadb_is_rolled_back(unsigned error)
+{
+    return error == 0 || error == MARIADB_RB_ROLLBACK || error == MARIADB_RB_TIMEOUT ||
+           error == MARIADB_RB_DEADLOCK;
+}
+
+/* What a MariaDB server's settings mean for a branch. Each macro is an SQL
+ * expression. MariaDB manual: "InnoDB System Variables", "Replication and Binary Log System Variables". */
+
+/* SQL: whether the server flushes XA PREPARE, and the commit of a prepared branch, to disk before it
+ * answers. */
+#define MARIADB_FORCES_LOG "@@innodb_flush_log_at_trx_commit IN (1, 3)"
+#define MARIADB_FORCES_BINLOG "(NOT @@log_bin OR @@sync_binlog = 1)"
+/* SQL: whether the server also flushes a one-phase commit before it answers. With the binary log on, InnoDB
+ * skips this flush, because the recovery of the binary log would commit the transaction. But that recovery
+ * ignores XA, so after a crash the branch is prepared instead of committed. On such a server, prepare a branch
+ * first and then commit it. (With the value 3 InnoDB always flushes. The setting can change at any time, so
+ * check it for each commit.) */
+#define MARIADB_FORCES_ONE_PHASE "(NOT @@log_bin OR @@innodb_flush_log_at_trx_commit = 3)"
+
+/* SQL: a number that differs between servers, and after a restart, when sessions are numbered anew. A UUID ends
+ * with a random number that the server has chosen at its start, and with its hardware address. */
+#define MARIADB_STAMP "CRC32(CONCAT(@@port, RIGHT(UUID(), 17)))"
 
 #endif

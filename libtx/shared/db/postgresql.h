@@ -1,4 +1,4 @@
-/* pg_proof: a text that comes with the vote of a PostgreSQL branch. If COMMIT PREPARED later returns "not
+/* postgresql: a text that comes with the vote of a PostgreSQL branch. If COMMIT PREPARED later returns "not
  * found", the proof helps to find out what became of the branch. It names the transaction, its server, and a
  * position in the server's log.
  *
@@ -22,8 +22,8 @@
  *
  * Pure.
  */
-#ifndef ASSENT_PG_PROOF_H
-#define ASSENT_PG_PROOF_H
+#ifndef ASSENT_DB_POSTGRESQL_H
+#define ASSENT_DB_POSTGRESQL_H
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -121,5 +121,61 @@ bool pg_proof_is_later(const struct pg_proof *a, const struct pg_proof *b);
 uint64_t pg_lsn_parse(const char *text);
 /* Returns the timeline in the name of a log file; 0 if it is no such name. `file` may be NULL. */
 uint32_t pg_timeline_parse(const char *file);
+
+/* Interprets the answers of PostgreSQL's pg_xact_status(), for libtx and for the agent. Pure. */
+
+enum pg_xact {
+    PG_XACT_COMMITTED,
+    PG_XACT_ABORTED,
+    PG_XACT_OPEN,      /* still running or prepared: ask again later */
+    PG_XACT_FORGOTTEN, /* so old that the server has deleted its status */
+    PG_XACT_UNISSUED,  /* the server has never issued this xid, or has lost the end of its log */
+    PG_XACT_AMBIGUOUS, /* committed, but that may be another transaction with the same xid */
+    PG_XACT_ERROR,     /* the query failed: ask again later */
+};
+
+/* `status` is the function's result: "" if that is null, and NULL if the query failed. `sqlstate` may be NULL.
+ * Never returns PG_XACT_AMBIGUOUS: the caller must make sure that the xid is still its own (pg_proof.h). */
+enum pg_xact pg_xact_read(const char *sqlstate, const char *status);
+
+/* Returns the outcome of a one-phase commit, given the status that a primary reports for its xid. `then` and
+ * `now` are the server's incarnations (pg_proof.h) before the commit and at present; "" means unknown.
+ *
+ * After a crash or a failover, the server can issue an xid again if it had not reached the disk. So "committed"
+ * counts only within the same incarnation. An xid that the server has never issued has left nothing there, and
+ * counts as aborted. */
+enum pg_xact pg_xact_one_phase_outcome(enum pg_xact status, const char *then, const char *now);
+
+/* A text that identifies the backend that works in a branch of a staged transaction
+ * (docs/architecture.md, "Parallel commit"). Before an agent can settle such a branch, it must end this
+ * backend, because the backend may still prepare the branch.
+ *
+ * A pid alone is not enough, because the system reuses pids. So the text also contains the backend's start time
+ * in microseconds. The server itself creates and compares the text, with the same expression. The time is a
+ * whole number since 1970, so it does not depend on a session's time zone or date style. Pure.
+ */
+
+/* SQL: start time of the backend in this row of pg_stat_get_activity(), in microseconds since 1970. */
+#define PG_BACKEND_START "(extract(epoch FROM backend_start) OPERATOR(pg_catalog.*) 1000000)::bigint"
+/* SQL, one column: the text for the present session. It is NULL if the role may not see its own start time, for
+ * example after SET ROLE; then the transaction cannot be staged. Numbers are cast to text first, because up to
+ * PostgreSQL 13 the operator that joins a number and a text is written in SQL, and finds other operators by the
+ * search path. */
+#define PG_BACKEND_COLUMN                                                                            \
+    "(SELECT 'pid=' OPERATOR(pg_catalog.||) pid::pg_catalog.text OPERATOR(pg_catalog.||) ' start=' " \
+    "OPERATOR(pg_catalog.||) " PG_BACKEND_START "::pg_catalog.text"                                  \
+    " FROM pg_catalog.pg_stat_get_activity(pg_catalog.pg_backend_pid()))"
+
+/* The text has the form "pid=<10 digits> start=<19 digits>". */
+enum { PG_BACKEND_SIZE = 48 };
+
+struct pg_backend {
+    int32_t pid;   /* always positive */
+    int64_t start; /* microseconds since 1970, > 0 */
+};
+
+void pg_backend_format(const struct pg_backend *b, char out[PG_BACKEND_SIZE]);
+/* Returns false if `text` is NULL or has another format. */
+bool pg_backend_parse(const char *text, struct pg_backend *b);
 
 #endif

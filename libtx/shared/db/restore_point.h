@@ -1,8 +1,8 @@
-/* point_step: the steps by which a database takes part in a restore point or a snapshot. The leader sends each
+/* restore_point: the steps by which a database takes part in a restore point or a snapshot. The leader sends each
  * as the question {"point": "<step>", "resource": "…", "target": "…"}. The target names one attempt, and the
  * answer repeats it. Every step is safe to repeat. */
-#ifndef ASSENT_POINT_STEP_H
-#define ASSENT_POINT_STEP_H
+#ifndef ASSENT_DB_RESTORE_POINT_H
+#define ASSENT_DB_RESTORE_POINT_H
 
 enum point_step {
     POINT_CHECK,   /* checks that POINT_MARK would work, without changing any data */

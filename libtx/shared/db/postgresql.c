@@ -1,5 +1,5 @@
-/* pg_proof: see pg_proof.h. PostgreSQL 15 manual, "System Administration Functions", "WAL Internals". */
-#include "libtx/shared/db/pg_proof.h"
+/* postgresql: see pg_proof.h. PostgreSQL 15 manual, "System Administration Functions", "WAL Internals". */
+#include "libtx/shared/db/postgresql.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -144,4 +144,47 @@ uint32_t pg_timeline_parse(const char *file)
     memcpy(digits, file, 8);
     digits[8] = '\0';
     return (uint32_t)strtoul(digits, NULL, 16);
+}
+
+/* See pg_xact.h. PostgreSQL 15 manual, "Transaction ID and Snapshot Information Functions". */
+
+enum pg_xact pg_xact_read(const char *sqlstate, const char *status)
+{
+    if (sqlstate != NULL && strcmp(sqlstate, "22023") == 0)
+        return PG_XACT_UNISSUED;
+    if (status == NULL)
+        return PG_XACT_ERROR;
+    if (*status == '\0')
+        return PG_XACT_FORGOTTEN;
+    if (strcmp(status, "committed") == 0)
+        return PG_XACT_COMMITTED;
+    return strcmp(status, "aborted") == 0 ? PG_XACT_ABORTED : PG_XACT_OPEN;
+}
+
+enum pg_xact pg_xact_one_phase_outcome(enum pg_xact status, const char *then, const char *now)
+{
+    if (status == PG_XACT_COMMITTED && (*then == '\0' || strcmp(then, now) != 0))
+        return PG_XACT_AMBIGUOUS;
+    return status == PG_XACT_UNISSUED ? PG_XACT_ABORTED : status;
+}
+
+/* A text that identifies the backend that works in a branch of a staged transaction (docs/architecture.md, "Parallel commit"). */
+
+void pg_backend_format(const struct pg_backend *b, char out[PG_BACKEND_SIZE])
+{
+    snprintf(out, PG_BACKEND_SIZE, "pid=%" PRId32 " start=%" PRId64, b->pid, b->start);
+}
+
+bool pg_backend_parse(const char *text, struct pg_backend *b)
+{
+    char again[PG_BACKEND_SIZE];
+
+    if (text == NULL || strlen(text) >= sizeof again ||
+        sscanf(text, "pid=%10" SCNd32 " start=%19" SCNd64, &b->pid, &b->start) != 2 || b->pid <= 0 ||
+        b->start <= 0)
+        return false;
+    /* Formats the result again and compares it. This rejects numbers that are too large or written differently.
+     */
+    pg_backend_format(b, again);
+    return strcmp(again, text) == 0;
 }
