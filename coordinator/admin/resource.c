@@ -7,7 +7,7 @@
 #include "coordinator/admin/request.h"
 #include "coordinator/leader/leader_internal.h"
 #include "coordinator/leader/view_agents.h"
-#include "libtx/shared/util/secret.h"
+#include "libtx/shared/util/conninfo.h"
 
 /* resources: {limit, after} -> one page of resources */
 

@@ -11,7 +11,7 @@
 #include "coordinator/leader/tasks.h"
 #include "coordinator/leader/trust.h"
 #include "coordinator/leader/open_branches.h"
-#include "libtx/shared/util/crash.h"
+#include "libtx/shared/util/crash_point.h"
 
 /* See name_clash.h.
  *

@@ -11,7 +11,7 @@
 #include "coordinator/leader/quota.h"
 #include "coordinator/leader/parallel_commit.h"
 #include "libtx/shared/db/postgresql.h"
-#include "libtx/shared/util/crash.h"
+#include "libtx/shared/util/crash_point.h"
 
 /* Look-ups of outcomes that may still change. */
 

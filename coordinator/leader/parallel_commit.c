@@ -2,7 +2,7 @@
 #include "coordinator/leader/parallel_commit.h"
 
 #include "coordinator/leader/transactions.h"
-#include "libtx/shared/util/crash.h"
+#include "libtx/shared/util/crash_point.h"
 
 /* The staged record */
 

@@ -10,7 +10,7 @@
 #include "coordinator/leader/leader_internal.h"
 #include "coordinator/leader/deadlock.h"
 #include "coordinator/leader/quota.h"
-#include "libtx/shared/util/crash.h"
+#include "libtx/shared/util/crash_point.h"
 
 enum {
     /* How often the leader looks for sessions whose retention time is over. */

@@ -16,7 +16,7 @@
 #include "coordinator/leader/parallel_commit.h"
 #include "coordinator/ledger/ledger_locks.h"
 #include "libtx/shared/util/buf.h"
-#include "libtx/shared/util/crash.h"
+#include "libtx/shared/util/crash_point.h"
 
 /* The memory of one transaction in flight: its branches, agents' work on them, and the callers that wait for an answer. */
 

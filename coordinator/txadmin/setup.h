@@ -12,7 +12,7 @@
 
 #include "coordinator/txadmin/txadmin.h"
 #include "libtx/shared/net/keys.h"
-#include "libtx/shared/util/pairs.h"
+#include "libtx/shared/util/conninfo.h"
 
 enum {
     SETUP_DIRECTORY_LIMIT = 255, /* longest path of the node's directory, in bytes */

@@ -10,7 +10,7 @@
 #include "libtx/libtx.h"
 #include "libtx/shared/net/keys.h"
 #include "libtx/shared/protocol/txid.h"
-#include "libtx/shared/util/conf_value.h"
+#include "libtx/shared/util/conf.h"
 
 struct verb {
     const char *name, *operands; /* printed in the usage text */

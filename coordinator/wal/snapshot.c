@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "libtx/shared/util/crash.h"
+#include "libtx/shared/util/crash_point.h"
 
 #define XXH_INLINE_ALL
 #include <xxhash.h>

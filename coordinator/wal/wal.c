@@ -8,7 +8,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "libtx/shared/util/crash.h"
+#include "libtx/shared/util/crash_point.h"
 
 /* The log's snapshots. It stores one beside the log, replaces the log by one from the leader,
  * and reads the newest one. wal.h declares these functions, and wal_internal.h says what may run at the same

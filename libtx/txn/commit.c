@@ -1,7 +1,7 @@
 /* commit: see commit.h. This file has the state machine itself, the operations on branches, and rollback. */
 #include <string.h>
 
-#include "libtx/shared/util/crash.h"
+#include "libtx/shared/util/crash_point.h"
 #include "libtx/txn/commit_internal.h"
 
 enum {

@@ -1,7 +1,7 @@
 /* commit_decide: asks the coordinator for the decision, and does phase two of a commit. See finish.h. */
 #include <stdio.h>
 
-#include "libtx/shared/util/crash.h"
+#include "libtx/shared/util/crash_point.h"
 #include "libtx/txn/commit_internal.h"
 
 enum {

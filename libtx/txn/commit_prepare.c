@@ -4,7 +4,7 @@
  */
 #include <stdio.h>
 
-#include "libtx/shared/util/crash.h"
+#include "libtx/shared/util/crash_point.h"
 #include "libtx/txn/commit_internal.h"
 #include "libtx/txn/identify.h"
 

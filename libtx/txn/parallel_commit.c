@@ -9,7 +9,7 @@
  * - A "no" is final for the whole transaction. That branch is not prepared, and nobody can find it prepared
  *   later. So the other branches are rolled back at once.
  */
-#include "libtx/shared/util/crash.h"
+#include "libtx/shared/util/crash_point.h"
 #include "libtx/txn/commit_internal.h"
 #include "libtx/txn/identify.h"
 

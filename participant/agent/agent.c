@@ -10,7 +10,7 @@
 #include <utlist.h>
 
 #include "libtx/shared/protocol/wire_list.h"
-#include "libtx/shared/util/crash.h"
+#include "libtx/shared/util/crash_point.h"
 #include "libtx/shared/util/log.h"
 #include "libtx/shared/util/memory.h"
 #include "participant/agent/inspect.h"

@@ -5,7 +5,7 @@
 #include <string.h>
 #include <utlist.h>
 
-#include "libtx/shared/util/crash.h"
+#include "libtx/shared/util/crash_point.h"
 #include "participant/agent/agent.h"
 
 enum {

@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "libtx/shared/util/crash.h"
+#include "libtx/shared/util/crash_point.h"
 #include "libtx/shared/util/log.h"
 #include "libtx/shared/util/memory.h"
 #include "participant/agent/agent.h"

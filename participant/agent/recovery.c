@@ -6,7 +6,7 @@
 #include <string.h>
 #include <utlist.h>
 
-#include "libtx/shared/util/crash.h"
+#include "libtx/shared/util/crash_point.h"
 #include "libtx/shared/util/log.h"
 #include "participant/agent/agent.h"
 #include "participant/agent/inspect.h"

@@ -7,9 +7,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "libtx/shared/util/conf_value.h"
-#include "libtx/shared/util/pairs.h"
-#include "libtx/shared/util/secret.h"
+#include "libtx/shared/util/conf.h"
+#include "libtx/shared/util/conninfo.h"
 #include "libtx/shared/util/textfile.h"
 
 enum { RECEIPTS_MIN_MS = 3600000 };

@@ -1,4 +1,4 @@
-/* test_crash: kills a process at each crash point of libtx/shared/util/crash.h during transfers, and restarts
+/* test_crash: kills a process at each crash point of libtx/shared/util/crash_point.h during transfers, and restarts
  * it. Four properties must then hold: both branches commit or neither, the client's result matches what
  * happened, nothing stays prepared, and a repeated lookup gives the same answer.
  *
@@ -8,7 +8,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "libtx/shared/util/crash.h"
+#include "libtx/shared/util/crash_point.h"
 #include "tests/e2e/banks_kit.h"
 
 static bool mariadb; /* bank_b is MariaDB, and its agent is the one to crash */

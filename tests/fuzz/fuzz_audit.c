@@ -9,7 +9,6 @@
 
 #include "coordinator/auth/audit.h"
 #include "libtx/shared/util/log.h"
-#include "libtx/shared/util/log_format.h"
 #include "tests/fuzz/targets.h"
 
 enum { VALUES = 4 };

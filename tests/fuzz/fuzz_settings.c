@@ -11,7 +11,7 @@
 #include <libpq-fe.h>
 
 #include "libtx/shared/daemon/http_guard.h"
-#include "libtx/shared/util/secret.h"
+#include "libtx/shared/util/conninfo.h"
 #include "participant/mariadb/driver.h"
 #include "tests/fuzz/targets.h"
 

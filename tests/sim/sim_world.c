@@ -7,7 +7,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "libtx/shared/util/crash.h"
+#include "libtx/shared/util/crash_point.h"
 #include "libtx/shared/util/err.h"
 #include "libtx/shared/util/log.h"
 #include "tests/sim/sim_deadlock.h"

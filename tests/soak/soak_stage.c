@@ -9,7 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "libtx/shared/util/crash.h"
+#include "libtx/shared/util/crash_point.h"
 #include "tests/lib/world_impl.h"
 #include "tests/soak/soak.h"
 #include "tests/soak/soak_bank.h"

@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "libtx/shared/util/secret.h"
+#include "libtx/shared/util/conninfo.h"
 
 static void test_passwords(void **state)
 {

@@ -7,7 +7,7 @@
 #include <string.h>
 #include <strings.h>
 
-#include "libtx/shared/util/secret.h"
+#include "libtx/shared/util/conninfo.h"
 #include "libtx/shared/util/textfile.h"
 
 #define TOKEN_REMEDY "make one with: (umask 077; openssl rand -hex 32 > FILE)"

@@ -2,18 +2,299 @@
 #include "libtx/shared/util/conf.h"
 
 #include <assert.h>
+#include <ctype.h>
 #include <errno.h>
+#include <limits.h>
+#include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
 #include "libtx/shared/util/conf_line.h"
-#include "libtx/shared/util/conf_print.h"
-#include "libtx/shared/util/conf_value.h"
-#include "libtx/shared/util/secret.h"
+#include "libtx/shared/util/conninfo.h"
 #include "libtx/shared/util/textfile.h"
 #include "libtx/shared/util/utf8.h"
+
+/* Converts the text of one setting and stores it in the program's variable. */
+
+struct conf_unit {
+    const char *name;
+    unsigned long factor;
+};
+
+/* Each list ends with NULL and begins with the smallest unit. */
+static const struct conf_unit no_units[] = {{"", 1}, {NULL, 0}};
+static const struct conf_unit duration_units[] = {{"ms", 1},      {"s", 1000},     {"min", 60000},
+                                                  {"h", 3600000}, {"d", 86400000}, {NULL, 0}};
+static const struct conf_unit size_units[] = {
+    {"", 1}, {"k", 1UL << 10}, {"M", 1UL << 20}, {"G", 1UL << 30}, {NULL, 0}};
+
+/* The units, maximum and error texts of a numeric setting type. */
+struct conf_number {
+    const struct conf_unit *units;
+    unsigned long most;
+    const char *what, *examples;
+};
+
+static const struct conf_number conf_numbers[] = {
+    [CONF_UINT] = {no_units, UINT_MAX, "a number", "write digits only"},
+    [CONF_DURATION] = {duration_units, UINT_MAX, "a duration", "write 250ms, 30s, 5min, 24h or 2d"},
+    [CONF_SIZE] = {size_units, SIZE_MAX, "a size", "write bytes, or 64k, 16M, 1G"},
+};
+
+/* Sets the variable to the value that means "not set": NULL, 0 or false. Frees nothing. */
+static void conf_value_clear(const struct conf_key *k)
+{
+    switch (k->type) {
+    case CONF_STRING:
+        *(char **)k->target = NULL;
+        break;
+    case CONF_UINT:
+    case CONF_DURATION:
+        *(unsigned *)k->target = 0;
+        break;
+    case CONF_SIZE:
+        *(size_t *)k->target = 0;
+        break;
+    case CONF_BOOL:
+        *(bool *)k->target = false;
+        break;
+    case CONF_EACH:
+        break;
+    }
+}
+
+/* Parses digits and a unit. Returns false if the text is malformed. A number that is too large becomes
+ * ULONG_MAX. */
+static bool parse_number(const char *text, const struct conf_unit *units, unsigned long *v)
+{
+    unsigned long n = 0;
+    bool over = false;
+
+    if (!isdigit((unsigned char)*text))
+        return false;
+    for (; isdigit((unsigned char)*text); text++) {
+        over |= __builtin_mul_overflow(n, 10UL, &n);
+        over |= __builtin_add_overflow(n, (unsigned long)(*text - '0'), &n);
+    }
+    while (units->name != NULL && strcmp(units->name, text) != 0)
+        units++;
+    if (units->name == NULL)
+        return false;
+    over |= __builtin_mul_overflow(n, units->factor, v);
+    if (over)
+        *v = ULONG_MAX;
+    return true;
+}
+
+/* Formats `v` in the largest unit that divides it evenly. */
+static void format_number(unsigned long v, const struct conf_unit *units, char out[32])
+{
+    const struct conf_unit *best = units;
+
+    for (const struct conf_unit *u = units; u->name != NULL && v != 0; u++) {
+        if (v % u->factor == 0)
+            best = u;
+    }
+    snprintf(out, 32, "%lu%s", v / best->factor, best->name);
+}
+
+static unsigned long largest_value(const struct conf_key *k)
+{
+    unsigned long most = conf_numbers[k->type].most;
+
+    return k->max != 0 && k->max < most ? k->max : most;
+}
+
+static void format_range(const struct conf_key *k, char out[CONF_RANGE_SIZE])
+{
+    char from[32], to[32];
+
+    format_number(k->min, conf_numbers[k->type].units, from);
+    format_number(largest_value(k), conf_numbers[k->type].units, to);
+    snprintf(out, CONF_RANGE_SIZE, "%s to %s", from, to);
+}
+
+/* Writes the values that the key accepts, such as "5ms to 5s". Returns false for a string setting, which has no
+ * range. */
+static bool conf_value_range(const struct conf_key *k, char out[CONF_RANGE_SIZE])
+{
+    if (k->type == CONF_STRING || k->type == CONF_EACH)
+        return false;
+    if (k->type == CONF_BOOL)
+        snprintf(out, CONF_RANGE_SIZE, "true or false");
+    else
+        format_range(k, out);
+    return true;
+}
+
+static int read_number(const struct conf_key *k, const char *text, unsigned long *v, struct tx_error *e)
+{
+    const struct conf_number *type = &conf_numbers[k->type];
+    char range[CONF_RANGE_SIZE];
+
+    if (!parse_number(text, type->units, v))
+        return err_set(e, TX_EINVAL, "\"%.60s\" is not %s; %s", text, type->what, type->examples);
+    if (*v >= k->min && *v <= largest_value(k))
+        return 0;
+    format_range(k, range);
+    return err_set(e, TX_EINVAL, "\"%.60s\" is out of range; it may be %s", text, range);
+}
+
+static int read_bool(const char *text, bool *v, struct tx_error *e)
+{
+    static const char *const yes[] = {"true", "on", "yes"}, *const no[] = {"false", "off", "no"};
+
+    for (size_t i = 0; i < sizeof yes / sizeof *yes; i++) {
+        if (strcmp(text, yes[i]) == 0 || strcmp(text, no[i]) == 0) {
+            *v = strcmp(text, yes[i]) == 0;
+            return 0;
+        }
+    }
+    return err_set(e, TX_EINVAL, "\"%.60s\" is neither on nor off; write true, false, on, off, yes or no",
+                   text);
+}
+
+static int set_string(char **target, const char *text, struct tx_error *e)
+{
+    char *copy = strdup(text);
+
+    if (copy == NULL)
+        return err_set(e, TX_ENOMEM, "out of memory");
+    free(*target);
+    *target = copy;
+    return 0;
+}
+
+int conf_value_set(const struct conf_key *k, const char *rest, const char *text, struct tx_error *e)
+{
+    unsigned long v = 0;
+    int rc;
+
+    switch (k->type) {
+    case CONF_STRING:
+        return set_string(k->target, text, e);
+    case CONF_BOOL:
+        return read_bool(text, k->target, e);
+    case CONF_EACH:
+        return k->each(k->target, rest, text, e);
+    case CONF_UINT:
+    case CONF_DURATION:
+    case CONF_SIZE:
+        break;
+    }
+    rc = read_number(k, text, &v, e);
+    if (rc == 0 && k->type == CONF_SIZE)
+        *(size_t *)k->target = v;
+    else if (rc == 0)
+        *(unsigned *)k->target = (unsigned)v;
+    return rc;
+}
+
+/* Describes a program's table of settings on standard output. */
+
+enum { FLAG_SIZE = 128 };
+
+#define UNITS_SENTENCE "Write times as 250ms, 30s, 5min, 24h or 2d, and sizes as 64k, 16M or 1G."
+
+static const char *argument_of(const struct conf_key *k)
+{
+    static const char *const by_type[] = {
+        [CONF_STRING] = "TEXT", [CONF_UINT] = "N",      [CONF_DURATION] = "TIME",
+        [CONF_SIZE] = "SIZE",   [CONF_BOOL] = "on|off", [CONF_EACH] = "VALUE",
+    };
+
+    return k->argument != NULL ? k->argument : by_type[k->type];
+}
+
+/* Writes the flag as in --help, and returns its length. */
+static int format_flag(const struct conf_key *k, char *out, size_t size)
+{
+    if (k->type == CONF_EACH)
+        return snprintf(out, size, "--%sNAME=%s", k->name, argument_of(k));
+    return snprintf(out, size, "--%s %s", k->name, argument_of(k));
+}
+
+static void print_flag(int width, const char *flag, const char *help, const char *initial)
+{
+    printf("  %-*s  %s", width, flag, help);
+    if (initial != NULL && initial[0] != '\0')
+        printf(" [%s]", initial);
+    printf("\n");
+}
+
+static int widest_flag(const struct conf_key *keys)
+{
+    char flag[FLAG_SIZE];
+    int width = (int)strlen("--sample-config");
+
+    for (const struct conf_key *k = keys; k->name != NULL; k++) {
+        int n = format_flag(k, flag, sizeof flag);
+
+        width = n > width ? n : width;
+    }
+    return width;
+}
+
+/* Prints the text of --help. The arguments are those of conf_load(). */
+static void conf_print_help(const struct conf_key *keys, const char *program, const char *summary,
+                     const char *default_file)
+{
+    char flag[FLAG_SIZE];
+    int width = widest_flag(keys);
+
+    printf("Usage: %s [--FLAG VALUE]...\n\n%s\n\n", program, summary);
+    printf("A file takes the same names, one \"name = value\" per line. A flag overrides the file.\n");
+    printf(UNITS_SENTENCE " Defaults are in [brackets].\n\n");
+    for (const struct conf_key *k = keys; k->name != NULL; k++) {
+        (void)format_flag(k, flag, sizeof flag);
+        print_flag(width, flag, k->help, k->initial);
+    }
+    print_flag(width, "--config FILE", "read settings from this file", default_file);
+    print_flag(width, "--sample-config", "print a file with all settings, defaults and ranges, and exit", NULL);
+    print_flag(width, "--help", "print this and exit", NULL);
+    print_flag(width, "--version", "print the version and exit", NULL);
+}
+
+/* Prints the help as a sentence, and the default below it. */
+static void print_meaning(const struct conf_key *k)
+{
+    const char *derived = strstr(k->help, " [");
+    int length = derived != NULL ? (int)(derived - k->help) : (int)strlen(k->help);
+
+    printf("\n# %c%.*s.\n", toupper((unsigned char)k->help[0]), length - 1, k->help + 1);
+    if (derived != NULL)
+        printf("# Default: %.*s\n", (int)strcspn(derived + 2, "]"), derived + 2);
+    else if (k->initial == NULL)
+        printf("# Default: not set\n");
+}
+
+static void print_setting(const struct conf_key *k)
+{
+    char range[CONF_RANGE_SIZE];
+
+    print_meaning(k);
+    if (conf_value_range(k, range))
+        printf("# Range: %s\n", range);
+    printf("#%s%s = %s\n", k->name, k->type == CONF_EACH ? "NAME" : "",
+           k->initial != NULL ? k->initial : argument_of(k));
+}
+
+/* Prints a configuration file in which every setting is commented out, with its meaning, default and range. The
+ * installed sample files and the manual's tables are generated from this text. */
+static void conf_print_sample(const struct conf_key *keys, const char *program, const char *default_file)
+{
+    printf("# All settings of %s, as printed by \"%s --sample-config\".\n", program, program);
+    if (default_file != NULL)
+        printf("# The program reads %s when it starts.\n", default_file);
+    printf("# To change a setting, remove the # before its name. Each shows its default or a PLACEHOLDER.\n");
+    printf("# " UNITS_SENTENCE "\n");
+    for (const struct conf_key *k = keys; k->name != NULL; k++)
+        print_setting(k);
+}
+
+/* @MAIN PART */
 
 /* One setting from a flag or a line of the file, with its row in the table. */
 struct conf_entry {

@@ -1,7 +1,7 @@
 /* conf: a program's table of settings. It is filled from a file ("key = value", # comments) and from flags
  * (--key value, --key=value). Both use the same names; a flag overrides the file. */
-#ifndef ASSENT_CONF_H
-#define ASSENT_CONF_H
+#ifndef ASSENT_UTIL_CONF_H
+#define ASSENT_UTIL_CONF_H
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -50,5 +50,16 @@ int conf_read_option(const struct conf_key *keys, const char *command, int argc,
 
 /* Frees the values of CONF_STRING keys. */
 void conf_release(const struct conf_key *keys);
+
+/* Converts the text of one setting and stores it in the program's variable. */
+
+/* Converts `text` and stores it in the key's variable, freeing an old string. `rest` is the part after the dot
+ * of a CONF_EACH key, otherwise NULL. Returns TX_EINVAL with a message that describes valid values but does not
+ * name the key, TX_ENOMEM, or the result of `each`. */
+int conf_value_set(const struct conf_key *k, const char *rest, const char *text, struct tx_error *e);
+
+enum { CONF_RANGE_SIZE = 72 };
+
+/* Describes a program's table of settings on standard output. */
 
 #endif

@@ -6,7 +6,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "libtx/shared/util/pairs.h"
+#include "libtx/shared/util/conninfo.h"
 #include "libtx/shared/util/textfile.h"
 
 /* Detects U+00A0, which is common in text that was copied from a web page. */

@@ -4,8 +4,8 @@
  * single or double quotes, which do not belong to it. Everything inside them is literal. In a "resource." line,
  * a # is text if it continues a setting, as in "password = #abcd" and "password=ab\ #cd".
  */
-#ifndef ASSENT_CONF_LINE_H
-#define ASSENT_CONF_LINE_H
+#ifndef ASSENT_UTIL_CONF_LINE_H
+#define ASSENT_UTIL_CONF_LINE_H
 
 #include "libtx/shared/util/err.h"
 

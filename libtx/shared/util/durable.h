@@ -1,7 +1,7 @@
 /* durable: makes the creation, renaming or removal of a file survive a power failure. fsync() on the file
  * itself does not cover its name. Each function returns 0, or -1 with errno set. */
-#ifndef ASSENT_DURABLE_H
-#define ASSENT_DURABLE_H
+#ifndef ASSENT_UTIL_DURABLE_H
+#define ASSENT_UTIL_DURABLE_H
 
 #include <sys/types.h>
 

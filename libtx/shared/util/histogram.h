@@ -1,6 +1,6 @@
 /* histogram: counts durations in fixed buckets. A zeroed struct is an empty histogram. Not thread-safe. */
-#ifndef ASSENT_HISTOGRAM_H
-#define ASSENT_HISTOGRAM_H
+#ifndef ASSENT_UTIL_HISTOGRAM_H
+#define ASSENT_UTIL_HISTOGRAM_H
 
 #include <stdint.h>
 

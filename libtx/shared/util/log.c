@@ -1,12 +1,197 @@
 /* log: see log.h. */
 #include "libtx/shared/util/log.h"
 
+#include <assert.h>
 #include <stdarg.h>
+#include <stdbool.h>
+#include <stdint.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
+#include <sys/types.h>
 #include <time.h>
 
-#include "libtx/shared/util/log_format.h"
+#include "libtx/shared/util/utf8.h"
+
+/* Formats the pairs of a log line. */
+
+/* Appending to the line */
+
+static const char ellipsis[] = "…\""; /* marks a value that did not fit */
+
+struct line {
+    char *out;
+    size_t len, room; /* `room` excludes the space for the ellipsis */
+    bool quoted;      /* between quotation marks */
+    bool full;        /* something did not fit, so nothing more is added */
+};
+
+static void put_raw(struct line *l, const char *p, size_t n)
+{
+    l->full = l->full || n > l->room - l->len;
+    if (l->full)
+        return;
+    memcpy(l->out + l->len, p, n);
+    l->len += n;
+}
+
+static void put_quotation_mark(struct line *l)
+{
+    put_raw(l, "\"", 1);
+    l->quoted = l->quoted != !l->full;
+}
+
+/* Writes text inside a quoted value, with quotation marks and backslashes made harmless. */
+static void put_escaped(struct line *l, const char *text)
+{
+    for (size_t n; *text != '\0'; text += n) {
+        n = utf8_length(text);
+        if (*text == '"')
+            put_raw(l, "'", 1);
+        else if (*text == '\\')
+            put_raw(l, "\\\\", 2);
+        else
+            put_raw(l, text, n);
+    }
+}
+
+/* Writes an argument. If it follows a `=` (is_value), adds quotation marks when it needs them. */
+static void put_argument(struct line *l, const char *text, bool is_value)
+{
+    bool quotes = !l->quoted && is_value && strpbrk(text, " \"\\") != NULL;
+
+    if (quotes)
+        put_quotation_mark(l);
+    if (l->quoted)
+        put_escaped(l, text);
+    else
+        put_raw(l, text, strlen(text));
+    if (quotes)
+        put_quotation_mark(l);
+}
+
+static void end_line(struct line *l)
+{
+    if (l->full) {
+        memcpy(l->out + l->len, ellipsis, sizeof ellipsis);
+        l->len += sizeof ellipsis - 1 - !l->quoted;
+    }
+    l->out[l->len] = '\0';
+}
+
+/* Parsing printf conversions */
+
+enum length { LENGTH_INT, LENGTH_LONG, LENGTH_LONG_LONG, LENGTH_SIZE };
+
+struct conversion {
+    int width, precision; /* `precision` is -1 if the format gives none */
+    enum length length;
+    char type;
+};
+
+/* Parses the conversion that follows a `%`, and returns the rest of the format. */
+static const char *read_conversion(const char *p, struct conversion *c, va_list *args)
+{
+    char *end;
+
+    *c = (struct conversion){.width = (int)strtol(p, &end, 10), .precision = -1};
+    p = end;
+    if (p[0] == '.' && p[1] == '*') {
+        c->precision = va_arg(*args, int);
+        p += 2;
+    } else if (p[0] == '.') {
+        c->precision = (int)strtol(p + 1, &end, 10);
+        p = end;
+    }
+    for (; *p == 'l'; p++)
+        c->length++;
+    if (*p == 'z') {
+        c->length = LENGTH_SIZE;
+        p++;
+    }
+    c->type = *p;
+    return p + 1;
+}
+
+static long long take_signed(enum length length, va_list *args)
+{
+    switch (length) {
+    case LENGTH_LONG:
+        return va_arg(*args, long);
+    case LENGTH_LONG_LONG:
+        return va_arg(*args, long long);
+    case LENGTH_SIZE:
+        return va_arg(*args, ssize_t);
+    default:
+        return va_arg(*args, int);
+    }
+}
+
+static unsigned long long take_unsigned(enum length length, va_list *args)
+{
+    switch (length) {
+    case LENGTH_LONG:
+        return va_arg(*args, unsigned long);
+    case LENGTH_LONG_LONG:
+        return va_arg(*args, unsigned long long);
+    case LENGTH_SIZE:
+        return va_arg(*args, size_t);
+    default:
+        return va_arg(*args, unsigned);
+    }
+}
+
+static void take_text(char out[LOG_TEXT_SIZE], int precision, va_list *args)
+{
+    const char *text = va_arg(*args, const char *);
+
+    utf8_format(out, LOG_TEXT_SIZE, "%.*s", precision, text != NULL ? text : "");
+    utf8_make_line(out);
+}
+
+static void put_conversion(struct line *l, const struct conversion *c, bool is_value, va_list *args)
+{
+    char text[LOG_TEXT_SIZE] = "%";
+
+    if (c->type == 's')
+        take_text(text, c->precision, args);
+    else if (c->type == 'd')
+        snprintf(text, sizeof text, "%0*lld", c->width, take_signed(c->length, args));
+    else if (c->type == 'u')
+        snprintf(text, sizeof text, "%0*llu", c->width, take_unsigned(c->length, args));
+    else if (c->type == 'x')
+        snprintf(text, sizeof text, "%0*llx", c->width, take_unsigned(c->length, args));
+    else
+        assert(c->type == '%');
+    put_argument(l, text, is_value);
+}
+
+void log_vformat(char *out, size_t size, const char *format, va_list args)
+{
+    struct line l = {.out = out, .room = size - sizeof ellipsis};
+    struct conversion c;
+    va_list rest;
+
+    *out = '\0';
+    va_copy(rest, args); /* a va_list parameter cannot be passed on by address */
+    for (const char *p = format; *p != '\0';) {
+        bool is_value = p > format && p[-1] == '=';
+
+        if (*p == '%') {
+            p = read_conversion(p + 1, &c, &rest);
+            put_conversion(&l, &c, is_value, &rest);
+        } else if (*p == '"') {
+            put_quotation_mark(&l);
+            p++;
+        } else {
+            put_raw(&l, p++, 1);
+        }
+    }
+    va_end(rest);
+    end_line(&l);
+}
+
+/* @MAIN PART */
 
 enum {
     LINES_PER_SECOND = 5,

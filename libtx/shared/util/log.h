@@ -1,10 +1,12 @@
 /* log: writes one line of key=value pairs for each event. A daemon writes to standard error; a program that
  * embeds a participant gets the lines itself. Before log_init() or log_divert() nothing is written, so the
  * library alone is silent. */
-#ifndef ASSENT_LOG_H
-#define ASSENT_LOG_H
+#ifndef ASSENT_UTIL_LOG_H
+#define ASSENT_UTIL_LOG_H
 
+#include <stdarg.h>
 #include <stdbool.h>
+#include <stddef.h>
 #include <stdint.h>
 
 /* LOG_AUDIT is not a verbosity level: audit lines are always written. */
@@ -33,5 +35,23 @@ struct log_limiter {
 /* Returns whether another line may be written in this second. If not, counts it in left_out. The caller logs
  * that number and resets it. */
 bool log_limiter_allows(struct log_limiter *s, uint64_t now_ms);
+
+/* Formats the pairs of a log line. Only log.c uses it. Pure. */
+
+enum { LOG_TEXT_SIZE = 4096 /* longer string arguments are truncated; includes the NUL */ };
+
+/* Like vsnprintf(), but a string argument cannot end its value early, and cannot begin another pair or line:
+ *
+ * - error=\"%s\": quotation marks in the text become `'`, and backslashes are doubled.
+ * - file=%s: the same; if the text contains blanks, it also gets quotation marks.
+ * - In any other place, the text must consist of complete pairs.
+ *
+ * The result is valid UTF-8 without control characters. If it does not fit into `out`, it ends with an
+ * ellipsis.
+ *
+ * Supports %s %d %u %x %%, the lengths l, ll and z, a zero-padded width, and a precision for strings. NULL
+ * prints as an empty string. `size` must be at least 8. */
+void log_vformat(char *out, size_t size, const char *format, va_list args)
+    __attribute__((format(printf, 3, 0)));
 
 #endif

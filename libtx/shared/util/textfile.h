@@ -1,6 +1,6 @@
 /* textfile: reads hand-written files line by line, whichever editor saved them. */
-#ifndef ASSENT_TEXTFILE_H
-#define ASSENT_TEXTFILE_H
+#ifndef ASSENT_UTIL_TEXTFILE_H
+#define ASSENT_UTIL_TEXTFILE_H
 
 #include <stdio.h>
 

@@ -1,7 +1,7 @@
 /* thread: starts the library's own threads. They run inside an application's process, whose signals are meant
  * for the application's threads. */
-#ifndef ASSENT_THREAD_H
-#define ASSENT_THREAD_H
+#ifndef ASSENT_UTIL_THREAD_H
+#define ASSENT_UTIL_THREAD_H
 
 #include <pthread.h>
 

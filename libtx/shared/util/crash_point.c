@@ -1,5 +1,5 @@
-/* crash: see crash.h. It compiles to nothing in a release build. */
-#include "libtx/shared/util/crash.h"
+/* crash_point: see crash_point.h. It compiles to nothing in a release build. */
+#include "libtx/shared/util/crash_point.h"
 
 #ifdef ASSENT_CRASH_POINTS
 

@@ -1,11 +1,11 @@
-/* crash: named points of the protocol at which a test can kill or stop a process.
+/* crash_point: named points of the protocol at which a test can kill or stop a process.
  *
  * A release build does not contain them. In a build with -DASSENT_CRASH_POINTS, the environment variable
  * ASSENT_CRASH has the form "name[:n]=kill|stop". It sends SIGKILL or SIGSTOP to the process when that point is
  * passed for the n-th time (default: the first). The list below is complete; tests/e2e goes through all of it.
  */
-#ifndef ASSENT_CRASH_H
-#define ASSENT_CRASH_H
+#ifndef ASSENT_UTIL_CRASH_POINT_H
+#define ASSENT_UTIL_CRASH_POINT_H
 
 /* X(symbol, "process.point"), in the order in which a commit passes them. */
 #define CRASH_POINT_LIST(X)                             \
