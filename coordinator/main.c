@@ -25,9 +25,8 @@
 #include "coordinator/raft/replog.h"
 #include "coordinator/server.h"
 #include "coordinator/settings.h"
-#include "libtx/shared/daemon/connections.h"
-#include "libtx/shared/daemon/harden.h"
-#include "libtx/shared/daemon/notify.h"
+#include "libtx/shared/daemon/conn_limit.h"
+#include "libtx/shared/daemon/process.h"
 #include "libtx/shared/util/durable.h"
 #include "libtx/shared/util/log.h"
 

@@ -5,10 +5,9 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "libtx/shared/daemon/connections.h"
-#include "libtx/shared/daemon/harden.h"
+#include "libtx/shared/daemon/conn_limit.h"
+#include "libtx/shared/daemon/process.h"
 #include "libtx/shared/daemon/http.h"
-#include "libtx/shared/daemon/notify.h"
 #include "libtx/shared/net/address.h"
 #include "libtx/shared/util/conf.h"
 #include "libtx/shared/util/log.h"

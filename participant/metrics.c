@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <time.h>
 
-#include "libtx/shared/daemon/scrape.h"
+#include "libtx/shared/daemon/prometheus.h"
 
 /* Returns why the agent is not ready, or NULL if it is. A resource that is down does not count, since the agent
  * still serves the others. */

@@ -13,7 +13,7 @@
 #include "coordinator/leader/suspects.h"
 #include "coordinator/leader/view_agents.h"
 #include "coordinator/wal/snapshot.h"
-#include "libtx/shared/daemon/scrape.h"
+#include "libtx/shared/daemon/prometheus.h"
 
 /* Measures the data directory once a second. */
 

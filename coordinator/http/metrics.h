@@ -9,7 +9,7 @@
 #include "coordinator/leader/leader.h"
 #include "coordinator/raft/replog.h"
 #include "libtx/shared/daemon/http.h"
-#include "libtx/shared/daemon/scrape.h"
+#include "libtx/shared/daemon/prometheus.h"
 #include "libtx/shared/util/histogram.h"
 
 /* Measures the data directory once a second. It uses libuv's threads, because a file system may

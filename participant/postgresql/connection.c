@@ -6,7 +6,7 @@
 #include <string.h>
 #include <sys/ioctl.h>
 
-#include "libtx/shared/daemon/silence.h"
+#include "libtx/shared/daemon/tcp_idle.h"
 #include "libtx/shared/db/postgresql.h"
 #include "libtx/shared/util/memory.h"
 #include "participant/postgresql/driver.h"

@@ -10,7 +10,7 @@
 
 #include <libpq-fe.h>
 
-#include "libtx/shared/daemon/http_guard.h"
+#include "libtx/shared/daemon/http.h"
 #include "libtx/shared/util/conninfo.h"
 #include "participant/mariadb/driver.h"
 #include "tests/fuzz/targets.h"

@@ -19,8 +19,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "libtx/shared/daemon/harden.h"
-#include "libtx/shared/daemon/notify.h"
+#include "libtx/shared/daemon/process.h"
 
 /* Hardening. It cannot be undone, so it runs in a child process. */
 

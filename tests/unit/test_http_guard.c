@@ -9,7 +9,7 @@
 
 #include <cmocka.h>
 
-#include "libtx/shared/daemon/http_guard.h"
+#include "libtx/shared/daemon/http.h"
 
 #define TOKEN "0123456789abcdef+/=="
 

@@ -4,13 +4,15 @@
  * the routes run on the daemon's loop, one at a time and with a pause in between. So neither a slow reader nor
  * a flood of requests holds up a commit. Call all functions on the loop.
  */
-#ifndef ASSENT_HTTP_H
-#define ASSENT_HTTP_H
+#ifndef ASSENT_DAEMON_HTTP_H
+#define ASSENT_DAEMON_HTTP_H
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <uv.h>
 
+#include "libtx/shared/net/address.h"
 #include "libtx/shared/util/conf.h"
 #include "libtx/shared/util/err.h"
 
@@ -73,5 +75,26 @@ void http_answer_text(const struct http_request *request, unsigned status, const
 int http_socket(const struct http *h);
 /* Ends all connections, and frees `h` in a later turn of the loop. Accepts NULL. */
 void http_close(struct http *h);
+
+/* Where the HTTP endpoint listens, and who may use it. A guard never changes after it is loaded, so
+ * any thread may read it. */
+
+enum { HTTP_TOKEN_MIN = 16, HTTP_TOKEN_LIMIT = 1024 };
+
+struct http_guard {
+    union socket_address address;
+    const char *hosts;
+    bool has_token;
+    uint8_t token_hash[32];
+};
+
+/* Checks the settings and reads the token. Borrows `hosts`. Errors as for http_open(). */
+int http_guard_load(struct http_guard *g, const struct http_settings *settings, struct tx_error *e);
+/* Returns whether a Host header names this endpoint. A web site can point its own name at our address (DNS
+ * rebinding), but it cannot make a browser send an IP address or `localhost` for that name. The port is
+ * ignored, because tunnels change it. */
+bool http_guard_knows_host(const struct http_guard *g, const char *header);
+/* Checks a request's token in constant time. `token` is NULL if the request has none. */
+bool http_guard_admits(const struct http_guard *g, const char *token);
 
 #endif

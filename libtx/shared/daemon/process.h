@@ -1,10 +1,10 @@
-/* harden: a daemon gives up all rights that it does not need, so that an attacker who takes it over gets as
+/* process: a daemon gives up all rights that it does not need, so that an attacker who takes it over gets as
  * little as possible.
  *
  * Only the main() functions of the daemons may call this, because it affects the whole process.
  */
-#ifndef ASSENT_HARDEN_H
-#define ASSENT_HARDEN_H
+#ifndef ASSENT_DAEMON_PROCESS_H
+#define ASSENT_DAEMON_PROCESS_H
 
 #include <stdbool.h>
 
@@ -24,5 +24,13 @@ void harden_warn(const char *program);
 /* Returns whether one of the addresses, separated by commas, has a port below 1024. `addresses` may be NULL:
  * none. */
 bool harden_has_low_port(const char *addresses);
+
+/* Reports the daemon's state to a service manager, with the protocol of sd_notify(3): a datagram with
+ * lines "NAME=value" to the socket that NOTIFY_SOCKET names.
+ */
+
+/* Example: notify("READY=1\nSTATUS=leads"). Does nothing if NOTIFY_SOCKET is not set, or if nobody listens
+ * there. */
+void notify(const char *format, ...) __attribute__((format(printf, 1, 2)));
 
 #endif

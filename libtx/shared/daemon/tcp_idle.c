@@ -1,5 +1,5 @@
-/* silence: see silence.h. */
-#include "libtx/shared/daemon/silence.h"
+/* tcp_idle: see tcp_idle.h. */
+#include "libtx/shared/daemon/tcp_idle.h"
 
 #include <linux/tcp.h>
 #include <netinet/in.h>

@@ -1,11 +1,11 @@
-/* connections: limits the number of connections that a daemon accepts, so that it keeps enough descriptors for
+/* conn_limit: limits the number of connections that a daemon accepts, so that it keeps enough descriptors for
  * its own files.
  *
  * nanomsg accepts every connection and has no limit. So this file replaces accept4() in the whole process. Only
  * txcoordd and txagentd link it.
  */
-#ifndef ASSENT_CONNECTIONS_H
-#define ASSENT_CONNECTIONS_H
+#ifndef ASSENT_DAEMON_CONN_LIMIT_H
+#define ASSENT_DAEMON_CONN_LIMIT_H
 
 #include <uv.h>
 

@@ -1,4 +1,4 @@
-/* connections: see connections.h.
+/* conn_limit: see conn_limit.h.
  *
  * nanomsg does not report when it closes a connection. So at the limit, this file recounts the open ones. It
  * closes an excess connection before nanomsg sees it. ECONNABORTED means to nanomsg (and, by accept(2), to
@@ -7,7 +7,7 @@
  * A refused caller reconnects by itself. To have room by then, this file ends connections that are silent. It
  * uses shutdown(), which nanomsg handles like any other disconnect. A legitimate caller that loses its
  * connection in this way reconnects too. */
-#include "libtx/shared/daemon/connections.h"
+#include "libtx/shared/daemon/conn_limit.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -23,7 +23,7 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-#include "libtx/shared/daemon/silence.h"
+#include "libtx/shared/daemon/tcp_idle.h"
 #include "libtx/shared/util/log.h"
 
 enum {

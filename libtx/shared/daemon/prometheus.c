@@ -1,5 +1,5 @@
-/* scrape: see scrape.h. */
-#include "libtx/shared/daemon/scrape.h"
+/* prometheus: see prometheus.h. */
+#include "libtx/shared/daemon/prometheus.h"
 
 #include <inttypes.h>
 #include <math.h>

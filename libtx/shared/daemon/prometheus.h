@@ -1,6 +1,6 @@
-/* scrape: writes the answer to /metrics, in Prometheus's text format 0.0.4. */
-#ifndef ASSENT_SCRAPE_H
-#define ASSENT_SCRAPE_H
+/* prometheus: writes the answer to /metrics, in Prometheus's text format 0.0.4. */
+#ifndef ASSENT_DAEMON_PROMETHEUS_H
+#define ASSENT_DAEMON_PROMETHEUS_H
 
 #include "libtx/shared/daemon/http.h"
 #include "libtx/shared/util/buf.h"
