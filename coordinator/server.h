@@ -2,7 +2,7 @@
  * the leader.
  *
  * It reads requests in batches, determines whose key each came with and whether that key may send it
- * (access.h), and passes it on: WIRE_ADMIN to admin, everything else to leader. It sends their answers. It
+ * (authorize.h), and passes it on: WIRE_ADMIN to admin, everything else to leader. It sends their answers. It
  * calls leader_tick() at regular intervals, and leader_flush() in each loop turn, so that everything that
  * gathered in the turn becomes one log entry. */
 #ifndef ASSENT_SERVER_H

@@ -6,8 +6,8 @@
 #include <unistd.h>
 
 #include "libtx/shared/daemon/conn_limit.h"
-#include "libtx/shared/daemon/process.h"
 #include "libtx/shared/daemon/http.h"
+#include "libtx/shared/daemon/process.h"
 #include "libtx/shared/net/address.h"
 #include "libtx/shared/util/conf.h"
 #include "libtx/shared/util/log.h"

@@ -19,8 +19,8 @@
 
 #include <stdint.h>
 
-#include "coordinator/auth/authorize.h"
 #include "coordinator/auth/audit.h"
+#include "coordinator/auth/authorize.h"
 #include "coordinator/group/group.h"
 #include "coordinator/leader/leader.h"
 #include "coordinator/raft/replog.h"

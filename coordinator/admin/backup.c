@@ -195,7 +195,7 @@ static int run_point(struct admin_task *t, enum point_step step, struct tx_error
     return TX_OK;
 }
 
-/* point_create: {name, without, max_pause_ms} -> see point.h; also backup: {number, size, data}. */
+/* point_create: {name, without, max_pause_ms} -> see restore_point.h; also backup: {number, size, data}. */
 int admin_point_create(struct admin_task *t, struct tx_error *e)
 {
     return run_point(t, POINT_CHECK, e);
@@ -219,7 +219,7 @@ int admin_point_ledger(struct admin_task *t, struct tx_error *e)
         ADMIN_POINT_BACKUPS);
 }
 
-/* snapshot_open: {name, without, max_pause_ms} -> see point.h. */
+/* snapshot_open: {name, without, max_pause_ms} -> see restore_point.h. */
 int admin_snapshot_open(struct admin_task *t, struct tx_error *e)
 {
     return run_point(t, POINT_RESERVE, e);

@@ -1,4 +1,4 @@
-/* request: creates tasks, reads their questions, audits them and sends their answers. See admin_task.h. */
+/* request: creates tasks, reads their questions, audits them and sends their answers. See request.h. */
 #include "coordinator/admin/request.h"
 
 #include <stdio.h>
@@ -275,7 +275,7 @@ const char *admin_group_warning(const struct group *g)
     return NULL;
 }
 
-/* Lists of limited size in an answer to an operator. See admin_task.h. */
+/* Lists of limited size in an answer to an operator. See request.h. */
 
 void admin_add_text(cJSON *object, const char *name, const char *text)
 {
@@ -332,7 +332,7 @@ int admin_list_end(struct admin_list *list, cJSON *answer, const char *name, str
     return failed ? err_set(e, TX_ENOMEM, "no memory for the answer") : TX_OK;
 }
 
-/* Passes an operator's question to an agent. See admin_task.h. */
+/* Passes an operator's question to an agent. See request.h. */
 
 static struct admin_awaited *awaited_new(struct admin_task *t, const struct admin_inquiry *q)
 {

@@ -4,8 +4,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "coordinator/admin/request.h"
 #include "coordinator/admin/advice.h"
+#include "coordinator/admin/request.h"
 #include "coordinator/leader/deadlock.h"
 #include "coordinator/leader/open_branches.h"
 #include "coordinator/leader/view_agents.h"
@@ -416,7 +416,7 @@ int admin_deadlocks(struct admin_task *t, struct tx_error *e)
     return admin_list_end(&list, t->answer, "deadlocks", e);
 }
 
-/* show: {id, brief} -> transaction, with advice (admin_advise.c). Unless `brief` is true, each branch also has
+/* show: {id, brief} -> transaction, with advice (transactions.c). Unless `brief` is true, each branch also has
  * "inspection" (its agent's answer) or "unanswered". */
 
 static void take_transaction(void *arg, const struct leader_transaction *t)

@@ -14,7 +14,8 @@
 #include "libtx/shared/util/log.h"
 #include "libtx/shared/util/utf8.h"
 
-/* The programs that the coordinator recently refused, for an operator who wonders why one of them does not work. */
+/* The programs that the coordinator recently refused, for an operator who wonders why one of them does not
+ * work. */
 
 static struct lockout *place_of(struct lockouts *l, const uint8_t key[KEY_SIZE])
 {
@@ -31,7 +32,7 @@ static struct lockout *place_of(struct lockouts *l, const uint8_t key[KEY_SIZE])
 
 /* Records that a program was refused. `name` and `why` may be NULL. */
 static void lockouts_note(struct lockouts *l, uint64_t now, const uint8_t key[KEY_SIZE], const char *name,
-                   const char *why)
+                          const char *why)
 {
     struct lockout *o = place_of(l, key);
 

@@ -74,7 +74,7 @@ struct ledger *keys_ahead(const struct ledger *now, const struct replog *log)
     return a.keys;
 }
 
-/* See relayed_keys.h. Format of a list: version (u64), number of keys (u16), then each key and
+/* See authenticate.h. Format of a list: version (u64), number of keys (u16), then each key and
  * its name. */
 
 struct listing {
@@ -383,7 +383,7 @@ void gate_drop_revoked(struct gate *g, void (*drop)(const uint8_t key[KEY_SIZE])
     ledger_each_key(l, drop_revoked, &drop);
 }
 
-/* See file_operators.h. Format of a list: number of lines (u16), then that many lines of a keys
+/* See authenticate.h. Format of a list: number of lines (u16), then that many lines of a keys
  * file. */
 
 enum { LINE_LIMIT = 1023 /* in bytes */ };

@@ -1,5 +1,5 @@
-/* authenticate: this node's own key, and the check of every key that connects to it. The ledger's keys decide; the
- * node's keys file counts only for keys that the ledger does not know.
+/* authenticate: this node's own key, and the check of every key that connects to it. The ledger's keys decide;
+ * the node's keys file counts only for keys that the ledger does not know.
  *
  * The node's channels call it for every handshake. It audits the programs that it refuses. After each change of
  * the ledger's keys it closes the connections of other nodes whose key was revoked. Connections of revoked
@@ -26,7 +26,7 @@
  * else, too. Two rules limit the list: it never brings back a key that the receiver knows as revoked, and it
  * counts only as long as the receiver trusts the sender without any list.
  *
- * group.c sends and receives the lists, and gate.c uses them. */
+ * group.c sends and receives the lists, and authenticate.c uses them. */
 
 struct relayed_key {
     uint8_t key[KEY_SIZE];

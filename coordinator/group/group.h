@@ -8,8 +8,8 @@
 
 #include "coordinator/auth/authenticate.h"
 #include "coordinator/leader/leader.h"
-#include "coordinator/raft/transport.h"
 #include "coordinator/raft/replog.h"
+#include "coordinator/raft/transport.h"
 
 struct group;
 

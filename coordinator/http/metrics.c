@@ -57,7 +57,8 @@ static void on_disk_timer(uv_timer_t *timer)
 }
 
 /* `w` and `data_dir` must exist until the loop has ended, and `replog` until disk_watch_stop(). */
-static void disk_watch_start(struct disk_watch *w, uv_loop_t *loop, const char *data_dir, const struct replog *replog)
+static void disk_watch_start(struct disk_watch *w, uv_loop_t *loop, const char *data_dir,
+                             const struct replog *replog)
 {
     *w = (struct disk_watch){.data_dir = data_dir, .replog = replog};
     uv_timer_init(loop, &w->timer);

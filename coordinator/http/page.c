@@ -121,7 +121,7 @@ static bool observer_has_room(const struct observer *o, const struct observer_an
 /* Answers the request, now or later, with admin's JSON; a refusal has "ok": false. If `asks_agents` is set, the
  * question counts against OBSERVER_INQUIRY_LIMIT, and gets status 429 beyond that. */
 static void observer_ask(struct observer *o, const struct http_request *request, const char *question,
-                  bool asks_agents, uint64_t wall_ms)
+                         bool asks_agents, uint64_t wall_ms)
 {
     struct observer_answer *a = observer_place(o, question);
 

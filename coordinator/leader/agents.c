@@ -6,14 +6,14 @@
 #include <string.h>
 
 #include "coordinator/auth/authorize.h"
-#include "coordinator/leader/resources.h"
 #include "coordinator/leader/leader_internal.h"
+#include "coordinator/leader/open_branches.h"
+#include "coordinator/leader/resources.h"
 #include "coordinator/leader/tasks.h"
 #include "coordinator/leader/trust.h"
-#include "coordinator/leader/open_branches.h"
 #include "libtx/shared/util/crash_point.h"
 
-/* See name_clash.h.
+/* See agents.h.
  *
  * A restarted agent must get its name back at once, so a new process (instance) takes over the name. If an
  * earlier instance sends a PULL after that, there was no restart: both are running. They would take the name
@@ -234,7 +234,7 @@ static void denials_reply(struct leader *ld, const struct caller *caller, const 
 
 /* Records the offered resources that the agent may not serve, and sends it an error that names them. */
 static void denials_take(struct leader *ld, const struct caller *caller, const struct reply_to *from,
-                  const struct wire_pull *m)
+                         const struct wire_pull *m)
 {
     const char *denied = NULL;
 

@@ -8,7 +8,7 @@
 #include "coordinator/leader/backlog.h"
 #include "coordinator/leader/transactions.h"
 
-/* Keeps flights from proposing COMMIT or a staged record during a hold (hold.h). */
+/* Keeps flights from proposing COMMIT or a staged record during a hold (commit_pause.h). */
 
 bool pauses_covers(const struct commit_pause *p, const char *resource)
 {

@@ -1,6 +1,6 @@
-/* commit_pause: the leader briefly holds back COMMIT decisions and staged records, so that the caller (the holder) can
- * mark the same moment in several databases, with snapshots or restore points. Votes, aborts and the finishing
- * of decided branches go on. docs/consistency.md explains why that is correct.
+/* commit_pause: the leader briefly holds back COMMIT decisions and staged records, so that the caller (the
+ * holder) can mark the same moment in several databases, with snapshots or restore points. Votes, aborts and
+ * the finishing of decided branches go on. docs/consistency.md explains why that is correct.
  *
  *   hold_begin() ─▶ HOLD_READY ─▶ the holder marks every database ─▶ hold_release() ─▶ HOLD_CONFIRMED
  *
@@ -78,7 +78,7 @@ void client_holds_request(struct leader *ld, const struct caller *caller, const 
 /* Frees the clients' holds. Call it after holds_clear(). */
 void client_holds_clear(struct leader *ld);
 
-/* Keeps flights from proposing COMMIT or a staged record during a hold (hold.h). A delayed flight stays
+/* Keeps flights from proposing COMMIT or a staged record during a hold (commit_pause.h). A delayed flight stays
  * in its state, as if the log were slow.
  */
 

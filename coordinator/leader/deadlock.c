@@ -6,8 +6,8 @@
 #include <string.h>
 
 #include "coordinator/leader/balance.h"
-#include "coordinator/leader/resources.h"
 #include "coordinator/leader/pending.h"
+#include "coordinator/leader/resources.h"
 #include "coordinator/ledger/ledger_locks.h"
 #include "libtx/shared/util/json.h"
 #include "libtx/shared/util/utf8.h"

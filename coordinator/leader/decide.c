@@ -4,12 +4,12 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "coordinator/leader/parallel_commit.h"
+#include "coordinator/leader/quota.h"
 #include "coordinator/leader/resources.h"
-#include "coordinator/leader/transactions.h"
 #include "coordinator/leader/restore_xid.h"
 #include "coordinator/leader/sessions.h"
-#include "coordinator/leader/quota.h"
-#include "coordinator/leader/parallel_commit.h"
+#include "coordinator/leader/transactions.h"
 #include "libtx/shared/db/postgresql.h"
 #include "libtx/shared/util/crash_point.h"
 

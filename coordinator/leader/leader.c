@@ -4,12 +4,9 @@
 #include <stdlib.h>
 
 #include "coordinator/leader/agents.h"
-#include "coordinator/leader/resources.h"
 #include "coordinator/leader/commit_pause.h"
-#include "coordinator/leader/decide.h"
 #include "coordinator/leader/deadlock.h"
-#include "coordinator/leader/transactions.h"
-#include "coordinator/leader/restore_xid.h"
+#include "coordinator/leader/decide.h"
 #include "coordinator/leader/leader_internal.h"
 #include "coordinator/leader/lineage.h"
 #include "coordinator/leader/locate.h"
@@ -17,7 +14,10 @@
 #include "coordinator/leader/pending.h"
 #include "coordinator/leader/recovery.h"
 #include "coordinator/leader/reports.h"
+#include "coordinator/leader/resources.h"
+#include "coordinator/leader/restore_xid.h"
 #include "coordinator/leader/sessions.h"
+#include "coordinator/leader/transactions.h"
 #include "coordinator/leader/trust.h"
 
 enum {

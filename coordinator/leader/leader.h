@@ -64,7 +64,7 @@ struct leader_ops {
     /* Proposes one log entry and takes ownership of it. The caller must report the end of the proposal with
      * leader_proposed(ticket); if the entry was committed, only after leader_apply(). */
     void (*propose)(void *ctx, uint8_t *entry, size_t len, uint64_t ticket);
-    /* The leader has chosen the victim of a deadlock (victims.h). May be NULL. */
+    /* The leader has chosen the victim of a deadlock (deadlock.h). May be NULL. */
     void (*deadlock)(void *ctx, const struct deadlock *k);
 };
 
@@ -315,7 +315,7 @@ struct leader_revocation {
     size_t n_live_nodes;
 };
 /* Revokes a key for good. Sessions that were opened with it expire, and its agents are disconnected.
- * TX_EREFUSED: the key is revoked already, or the group still needs it (key_guard.h). TX_EBUSY: another
+ * TX_EREFUSED: the key is revoked already, or the group still needs it (operator_keys.h). TX_EBUSY: another
  * change of the keys is under way, or KEY_LIMIT is reached. */
 int leader_revoke_key(struct leader *ld, uint64_t now, uint64_t wall,
                       const struct leader_revocation *revocation, leader_done_cb done, void *arg,

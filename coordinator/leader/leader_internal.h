@@ -53,7 +53,7 @@ enum work_for {
     FOR_NAMED, /* only the agent whose name is in `who` */
 };
 
-/* The list that the work is in; see queues.h. */
+/* The list that the work is in; see tasks.h. */
 enum work_place { WORK_URGENT, WORK_FIRST, WORK_AGAIN, WORK_UNDER_WAY, WORK_PLACES };
 
 struct work_lists {
@@ -107,7 +107,7 @@ struct flight {
     uint64_t ticket;     /* identifies the log entry with the flight's last proposal */
     struct lease *lease; /* NULL if its session has ended */
     struct owner *owner; /* the client whose share of max_transactions the flight uses */
-    /* One bit for each branch that counts in its resource's share, see shares.h. */
+    /* One bit for each branch that counts in its resource's share, see quota.h. */
     uint64_t counted;
     /* Its last commit that waits for a check of a server (lineage.h), numbered by leader.lineage; 0: none. */
     uint64_t unchecked;
@@ -197,7 +197,7 @@ struct binding {
 
 enum { NAME_CLASH_LIMIT = 4 };
 
-/* The processes that have used one agent name; see name_clash.h. */
+/* The processes that have used one agent name; see agents.h. */
 struct name_clash {
     /* Processes (known_agent.instance) that used the name before, the newest first; 0: none. */
     uint64_t earlier[NAME_CLASH_LIMIT];
@@ -248,7 +248,7 @@ struct served_resource {
     unsigned changes;                 /* grows when the resource's agents change; invalidates `identity` */
     uint64_t waits_asked_ms;          /* when the deadlock detector last asked for the lock waits */
     struct served_identity *identity; /* which database this is; NULL until a client asks */
-    /* The database's xid after a restore (horizons.h); NULL until the leader asks. */
+    /* The database's xid after a restore (restore_xid.h); NULL until the leader asks. */
     struct xid_horizon *horizon;
     struct lineage *lineage; /* NULL until the server is checked */
     UT_hash_handle hh;
@@ -282,7 +282,7 @@ struct group_member {
     unsigned reads;
 };
 
-/* The state of holds on commits; see hold.h, pauses.h and client_holds.h. */
+/* The state of holds on commits; see commit_pause.h, commit_pause.h and commit_pause.h. */
 struct leader_holds {
     struct commit_holder *holders;
     struct client_hold *of_clients;
@@ -296,7 +296,7 @@ struct leader_holds {
     uint64_t hurry_until_ms; /* before this time, clients must report finished branches at once */
 };
 
-/* Unanswered requests about named locks; see lock_calls.h. */
+/* Unanswered requests about named locks; see locks.h. */
 struct leader_locks {
     /* `logged` requests wait for the log, `watches` wait for a lock to change. Both are oldest first. */
     struct lock_call *logged, *watches;
@@ -412,7 +412,7 @@ struct leader {
     } out;
 };
 
-/* leader_base.c: for all parts of the leader */
+/* leader_internal.c: for all parts of the leader */
 
 /* Returns whether the transaction belongs to this group. If not, counts it in `foreign_messages`. */
 bool leader_check_group(struct leader *ld, const struct txid *id);

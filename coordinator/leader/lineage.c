@@ -17,9 +17,9 @@
 #include <string.h>
 
 #include "coordinator/leader/balance.h"
-#include "coordinator/leader/resources.h"
-#include "coordinator/leader/pending.h"
 #include "coordinator/leader/leader_internal.h"
+#include "coordinator/leader/pending.h"
+#include "coordinator/leader/resources.h"
 #include "libtx/shared/util/json.h"
 
 enum {

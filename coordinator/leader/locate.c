@@ -3,9 +3,9 @@
 
 #include <string.h>
 
+#include "coordinator/leader/agents.h"
 #include "coordinator/leader/balance.h"
 #include "coordinator/leader/resources.h"
-#include "coordinator/leader/agents.h"
 
 static bool has_address(const struct binding *const *listeners, size_t n, const char *address)
 {

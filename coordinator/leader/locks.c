@@ -7,8 +7,8 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "coordinator/leader/transactions.h"
 #include "coordinator/leader/leader_internal.h"
+#include "coordinator/leader/transactions.h"
 #include "coordinator/ledger/ledger_locks.h"
 
 struct lock_call {

@@ -1,4 +1,4 @@
-/* open_branches: the open remote branches that agents have reported (wire_unprepared.h).
+/* open_branches: the open remote branches that agents have reported (wire_list.h).
  *
  * An agent repeats its list every second while it is not empty, so an entry can be that much out of date. A new
  * leader gets the lists when the agents connect. */

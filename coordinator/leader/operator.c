@@ -3,16 +3,16 @@
 
 #include <string.h>
 
-#include "coordinator/leader/resources.h"
-#include "coordinator/leader/transactions.h"
 #include "coordinator/leader/lineage.h"
 #include "coordinator/leader/locks.h"
+#include "coordinator/leader/open_branches.h"
+#include "coordinator/leader/parallel_commit.h"
 #include "coordinator/leader/pending.h"
 #include "coordinator/leader/recovery.h"
+#include "coordinator/leader/resources.h"
 #include "coordinator/leader/sessions.h"
-#include "coordinator/leader/parallel_commit.h"
 #include "coordinator/leader/suspects.h"
-#include "coordinator/leader/open_branches.h"
+#include "coordinator/leader/transactions.h"
 
 static int refuse_as_follower(const struct leader *ld, struct tx_error *e)
 {

@@ -3,9 +3,9 @@
 
 #include <string.h>
 
+#include "coordinator/leader/leader_internal.h"
 #include "coordinator/leader/operator.h"
 #include "coordinator/leader/pending.h"
-#include "coordinator/leader/leader_internal.h"
 #include "coordinator/leader/trust.h"
 
 /* Decides whether a key may be revoked. */

@@ -1,6 +1,6 @@
-/* operator_keys: decides whether a key may be revoked. The nodes must keep the keys that they need to connect to
- * each other, and an operator must keep access. A key that nobody uses does not make up for one that is in use.
- * Pure: it looks only at the ledger and at the request. */
+/* operator_keys: decides whether a key may be revoked. The nodes must keep the keys that they need to connect
+ * to each other, and an operator must keep access. A key that nobody uses does not make up for one that is in
+ * use. Pure: it looks only at the ledger and at the request. */
 #ifndef ASSENT_LEADER_OPERATOR_KEYS_H
 #define ASSENT_LEADER_OPERATOR_KEYS_H
 

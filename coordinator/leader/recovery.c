@@ -5,15 +5,15 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "coordinator/leader/resources.h"
-#include "coordinator/leader/transactions.h"
-#include "coordinator/leader/restore_xid.h"
-#include "coordinator/leader/lineage.h"
-#include "coordinator/leader/txn_name.h"
-#include "coordinator/leader/tasks.h"
 #include "coordinator/leader/leader_internal.h"
-#include "coordinator/leader/quota.h"
+#include "coordinator/leader/lineage.h"
 #include "coordinator/leader/parallel_commit.h"
+#include "coordinator/leader/quota.h"
+#include "coordinator/leader/resources.h"
+#include "coordinator/leader/restore_xid.h"
+#include "coordinator/leader/tasks.h"
+#include "coordinator/leader/transactions.h"
+#include "coordinator/leader/txn_name.h"
 
 enum {
     DISCOVERED_MS = 30000, /* a discovered branch is forgotten when no scan has seen it for this long */

@@ -5,13 +5,13 @@
 #include <string.h>
 
 #include "coordinator/auth/authorize.h"
-#include "coordinator/leader/transactions.h"
 #include "coordinator/leader/lineage.h"
-#include "coordinator/leader/pending.h"
-#include "coordinator/leader/tasks.h"
-#include "coordinator/leader/recovery.h"
-#include "coordinator/leader/quota.h"
 #include "coordinator/leader/parallel_commit.h"
+#include "coordinator/leader/pending.h"
+#include "coordinator/leader/quota.h"
+#include "coordinator/leader/recovery.h"
+#include "coordinator/leader/tasks.h"
+#include "coordinator/leader/transactions.h"
 
 static void explain_refusal(struct flight *f, const char *holder, const struct known_agent *voter,
                             const struct wire_report *r)

@@ -11,7 +11,8 @@
 #include "coordinator/leader/pending.h"
 #include "coordinator/leader/task_lists.h"
 
-/* Sends agents the definition (kind and settings) of their resources from the registry, the ledger's table of resources. */
+/* Sends agents the definition (kind and settings) of their resources from the registry, the ledger's table of
+ * resources. */
 
 /* A definition is identified by its hash. This value stands for "no definition". */
 enum { DEFINITION_NONE = 1 };

@@ -1,5 +1,5 @@
-/* resources: which agents serve which resource. A binding links one agent to one resource. A resource's bindings
- * are in the order in which its agents connected. */
+/* resources: which agents serve which resource. A binding links one agent to one resource. A resource's
+ * bindings are in the order in which its agents connected. */
 #ifndef ASSENT_LEADER_RESOURCES_H
 #define ASSENT_LEADER_RESOURCES_H
 

@@ -5,8 +5,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "coordinator/leader/resources.h"
 #include "coordinator/leader/pending.h"
+#include "coordinator/leader/resources.h"
 #include "libtx/shared/db/postgresql.h"
 
 enum {

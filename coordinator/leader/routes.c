@@ -4,8 +4,8 @@
 #include <string.h>
 
 #include "coordinator/leader/balance.h"
-#include "coordinator/leader/resources.h"
 #include "coordinator/leader/rendezvous.h"
+#include "coordinator/leader/resources.h"
 
 enum {
     /* A new leader keeps a branch's commit or rollback this long for a holder that has not connected yet. */

@@ -5,11 +5,11 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "coordinator/leader/deadlock.h"
+#include "coordinator/leader/leader_internal.h"
+#include "coordinator/leader/quota.h"
 #include "coordinator/leader/transactions.h"
 #include "coordinator/leader/txn_name.h"
-#include "coordinator/leader/leader_internal.h"
-#include "coordinator/leader/deadlock.h"
-#include "coordinator/leader/quota.h"
 #include "libtx/shared/util/crash_point.h"
 
 enum {

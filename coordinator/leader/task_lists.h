@@ -1,4 +1,4 @@
-/* task_lists: the lists of one agent's or one resource's work, and their counts. See queues.h. */
+/* task_lists: the lists of one agent's or one resource's work, and their counts. See tasks.h. */
 #ifndef ASSENT_LEADER_TASK_LISTS_H
 #define ASSENT_LEADER_TASK_LISTS_H
 

@@ -7,18 +7,19 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "coordinator/leader/restore_xid.h"
-#include "coordinator/leader/lineage.h"
-#include "coordinator/leader/txn_name.h"
 #include "coordinator/leader/commit_pause.h"
-#include "coordinator/leader/tasks.h"
-#include "coordinator/leader/quota.h"
+#include "coordinator/leader/lineage.h"
 #include "coordinator/leader/parallel_commit.h"
+#include "coordinator/leader/quota.h"
+#include "coordinator/leader/restore_xid.h"
+#include "coordinator/leader/tasks.h"
+#include "coordinator/leader/txn_name.h"
 #include "coordinator/ledger/ledger_locks.h"
 #include "libtx/shared/util/buf.h"
 #include "libtx/shared/util/crash_point.h"
 
-/* The memory of one transaction in flight: its branches, agents' work on them, and the callers that wait for an answer. */
+/* The memory of one transaction in flight: its branches, agents' work on them, and the callers that wait for an
+ * answer. */
 
 enum {
     /* The most requests that may wait for one transaction. A further one replaces the oldest. */

@@ -3,8 +3,8 @@
 
 #include <string.h>
 
-#include "coordinator/leader/resources.h"
 #include "coordinator/leader/pending.h"
+#include "coordinator/leader/resources.h"
 #include "coordinator/leader/trust.h"
 
 bool transient_is_new(const struct leader *ld, uint64_t now)

@@ -5,8 +5,8 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "coordinator/leader/resources.h"
 #include "coordinator/leader/lineage.h"
+#include "coordinator/leader/resources.h"
 #include "coordinator/leader/suspects.h"
 
 static void say(struct view *v, const char *format, ...) __attribute__((format(printf, 2, 3)));

@@ -2,10 +2,10 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "coordinator/leader/balance.h"
-#include "coordinator/leader/resources.h"
 #include "coordinator/leader/agents.h"
+#include "coordinator/leader/balance.h"
 #include "coordinator/leader/lineage.h"
+#include "coordinator/leader/resources.h"
 
 static void count_unfinished(struct leader *ld)
 {

@@ -2,12 +2,12 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "coordinator/leader/transactions.h"
-#include "coordinator/leader/txn_name.h"
 #include "coordinator/leader/deadlock.h"
+#include "coordinator/leader/open_branches.h"
 #include "coordinator/leader/recovery.h"
 #include "coordinator/leader/suspects.h"
-#include "coordinator/leader/open_branches.h"
+#include "coordinator/leader/transactions.h"
+#include "coordinator/leader/txn_name.h"
 #include "coordinator/leader/view_next.h"
 
 /* Branches */

@@ -1,5 +1,5 @@
 /* wait_graph: one round of deadlock detection, with the lock waits of all databases. It joins the agents'
- * answers (rm_waits.h) and the clients' reports into a graph.
+ * answers (report.h) and the clients' reports into a graph.
  *
  * The nodes are the database sessions that wait. An edge leads to a lock's holder if that one waits too. If the
  * holder is a branch, edges also lead to its transaction's other waiting sessions. No database sees these

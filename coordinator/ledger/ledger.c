@@ -1,5 +1,5 @@
 /* ledger: see ledger.h. This file applies the records. ledger_decide.c makes decisions, ledger_keys.c handles
- * keys, ledger_table.c has the tables, ledger_read.c answers questions, and ledger_snapshot.c writes and
+ * keys, ledger_table.c has the tables, ledger_table.c answers questions, and ledger_snapshot.c writes and
  * reads the whole state.
  *
  * The life of a session:

@@ -21,9 +21,9 @@
 #include <stdint.h>
 
 #include "coordinator/ledger/record.h"
+#include "libtx/shared/protocol/protocol.h"
 #include "libtx/shared/protocol/ranges.h"
 #include "libtx/shared/protocol/txid.h"
-#include "libtx/shared/protocol/protocol.h"
 #include "libtx/shared/util/buf.h"
 #include "libtx/shared/util/err.h"
 

@@ -15,7 +15,7 @@
 #include "coordinator/ledger/ledger_table.h"
 #include "libtx/libtx.h"
 
-/* See lock_table.h. This file stores locks, lockers and claims. */
+/* See ledger_locks.h. This file stores locks, lockers and claims. */
 
 struct named_lock *lock_table_find(const struct lock_table *t, const char *name)
 {
@@ -192,7 +192,7 @@ void lock_table_clear(struct lock_table *t)
     }
 }
 
-/* Grants, queues, upgrades and deadlocks. See lock_table.h. */
+/* Grants, queues, upgrades and deadlocks. See ledger_locks.h. */
 
 /* Grants */
 
@@ -386,7 +386,8 @@ static int serve_request(struct lock_table *t, struct locker *k, const struct lo
 }
 
 /* Applies a LOCK_ACQUIRE, LOCK_TRY, LOCK_REQUIRE or LOCK_WITHDRAW request. Returns 0 or TX_ENOMEM. */
-static int lock_rules_request(struct lock_table *t, uint64_t session, uint64_t sequence, const struct lock_request *r)
+static int lock_rules_request(struct lock_table *t, uint64_t session, uint64_t sequence,
+                              const struct lock_request *r)
 {
     struct locker *k = locker_find(t, session, sequence);
 

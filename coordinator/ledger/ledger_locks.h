@@ -1,5 +1,5 @@
-/* ledger_locks: who owns each named lock and who waits for it. Like the rest of the ledger, it uses no clock and
- * no I/O. It knows nothing of decisions; ledger_locks.c says when a locker ends.
+/* ledger_locks: who owns each named lock and who waits for it. Like the rest of the ledger, it uses no clock
+ * and no I/O. It knows nothing of decisions; ledger_locks.c says when a locker ends.
  *
  * A locker is a transaction or a tx_lock handle. Both have a sequence number of their session. A locker numbers
  * its requests and sends one at a time, so the number of the last one identifies duplicates and late ones.
@@ -71,7 +71,7 @@ struct lock_table {
     uint64_t searches; /* counts searches for deadlocks; differs between nodes */
 };
 
-/* lock_table.c: storage. The functions that add return NULL if memory runs out, and then change nothing. */
+/* ledger_locks.c: storage. The functions that add return NULL if memory runs out, and then change nothing. */
 
 struct named_lock *lock_table_find(const struct lock_table *t, const char *name);
 struct lock_session *lock_table_session(const struct lock_table *t, uint64_t id);
@@ -84,7 +84,7 @@ struct lock_claim *locker_last_claim(const struct locker *k);
 struct lock_claim *lock_claim_add(struct lock_table *t, const char *name, const struct lock_claim *from);
 void lock_table_clear(struct lock_table *t);
 
-/* lock_rules.c */
+/* ledger_locks.c */
 
 /* Returns whether `owner` is blocked while `waiter`, of the same session, waits. A handle belongs to the thread
  * that acquired it. Two transactions are independent, because they may move between the threads of a pool. */
@@ -92,7 +92,7 @@ bool locker_is_stalled_by(const struct locker *owner, const struct locker *waite
 /* Removes the locker, and grants its locks to the next waiters. */
 void lock_rules_release(struct lock_table *t, struct locker *k);
 
-/* lock_snapshot.c */
+/* ledger_snapshot.c */
 
 void lock_snapshot_put(const struct lock_table *t, struct buf *b);
 /* Fills an empty table. After TX_ECORRUPT or TX_ENOMEM the caller must clear it. */

@@ -15,12 +15,12 @@
 #include <string.h>
 
 #include "coordinator/ledger/ledger.h"
-#include "coordinator/ledger/ledger_table.h"
 #include "coordinator/ledger/ledger_locks.h"
+#include "coordinator/ledger/ledger_table.h"
 #include "libtx/libtx.h"
 
 /* The locks' part of a snapshot: the next token, the lockers, and the claims. Both tables have
- * their count in front. Claims are grouped by lock, owners first, and keep their order. See lock_table.h. */
+ * their count in front. Claims are grouped by lock, owners first, and keep their order. See ledger_locks.h. */
 
 static void put_locker(struct buf *b, const struct locker *k)
 {

@@ -5,8 +5,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "coordinator/raft/step.h"
 #include "coordinator/raft/replog_internal.h"
+#include "coordinator/raft/step.h"
 #include "libtx/shared/util/log.h"
 
 enum {
@@ -158,7 +158,7 @@ void replog_ship_stop(struct replog *r)
         drop_ship(r, &r->ships.items[0]);
 }
 
-/* Receives the pieces of a snapshot that the leader sends (replog_ship.h), one snapshot at a time. */
+/* Receives the pieces of a snapshot that the leader sends (install_snapshot.h), one snapshot at a time. */
 
 enum { FILE_LIMIT = 1 << 30 };
 

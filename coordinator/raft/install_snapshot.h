@@ -1,5 +1,5 @@
-/* install_snapshot: sends a snapshot from the leader to a follower that is too far behind to catch up from the log.
- * Internal to replog.
+/* install_snapshot: sends a snapshot from the leader to a follower that is too far behind to catch up from the
+ * log. Internal to replog.
  *
  * The file is larger than a message may be, so it is sent in pieces. A few pieces are in flight at a time. The
  * follower acknowledges how much it has; lost pieces are sent again.
@@ -46,7 +46,7 @@ void replog_ship_read(void *ctx, uint64_t index, uint8_t *data, size_t len);
 /* Stops all transfers, at the end of a term or when the log closes. */
 void replog_ship_stop(struct replog *r);
 
-/* Receives the pieces of a snapshot that the leader sends (replog_ship.h), one snapshot at a
+/* Receives the pieces of a snapshot that the leader sends (install_snapshot.h), one snapshot at a
  * time. When the file is complete, libraft gets it as one RAFT_INSTALL_SNAPSHOT message. Internal to replog. */
 
 /* Stores a piece, and acknowledges how much of the file has arrived. */

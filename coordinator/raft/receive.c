@@ -3,9 +3,9 @@
 
 #include <inttypes.h>
 
-#include "coordinator/raft/replog.h"
 #include "coordinator/raft/install_snapshot.h"
 #include "coordinator/raft/membership.h"
+#include "coordinator/raft/replog.h"
 #include "coordinator/raft/step.h"
 #include "libtx/shared/util/log.h"
 

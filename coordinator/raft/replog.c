@@ -1,4 +1,4 @@
-/* replog: see replog.h. This file opens and closes the log and takes proposals; replog_core.c runs it in
+/* replog: see replog.h. This file opens and closes the log and takes proposals; step.c runs it in
  * between. */
 #include "coordinator/raft/replog.h"
 
@@ -8,9 +8,9 @@
 #include <string.h>
 #include <sys/random.h>
 
-#include "coordinator/raft/receive.h"
 #include "coordinator/raft/install_snapshot.h"
 #include "coordinator/raft/membership.h"
+#include "coordinator/raft/receive.h"
 #include "coordinator/raft/step.h"
 #include "libtx/shared/util/log.h"
 

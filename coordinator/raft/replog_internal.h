@@ -1,12 +1,12 @@
-/* replog_internal: the state of the replicated log, and the small functions on it that all its parts use. Internal
- * to replog. */
+/* replog_internal: the state of the replicated log, and the small functions on it that all its parts use.
+ * Internal to replog. */
 #ifndef ASSENT_RAFT_REPLOG_INTERNAL_H
 #define ASSENT_RAFT_REPLOG_INTERNAL_H
 
 #include <raft.h>
 
-#include "coordinator/raft/log_cache.h"
 #include "coordinator/raft/install_snapshot.h"
+#include "coordinator/raft/log_cache.h"
 #include "coordinator/wal/snapshot.h"
 #include "coordinator/wal/wal.h"
 
@@ -47,7 +47,7 @@ struct replog_arrival {
     struct snapshot snapshot; /* decoded from the complete file */
 };
 
-/* The stages of a membership change. replog_change.h shows their order. */
+/* The stages of a membership change. membership.h shows their order. */
 enum replog_change_stage {
     REPLOG_CHANGE_NONE,
     REPLOG_CHANGE_JOINING,

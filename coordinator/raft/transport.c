@@ -1,4 +1,4 @@
-/* transport: see peer.h.
+/* transport: see transport.h.
  *
  * A message begins with 'R', version, kind, newest version (u8 each), the sender's number (u64) and the
  * sender's address. The rest depends on its kind:

@@ -1,5 +1,5 @@
-/* transport: the connections between the coordinators of a group. They carry one-way messages, which may be lost,
- * duplicated or reordered.
+/* transport: the connections between the coordinators of a group. They carry one-way messages, which may be
+ * lost, duplicated or reordered.
  *
  * There is one channel that listens, and one to each other node, which is opened for the first message to it. A
  * message is a request of that channel which is never answered; only the handshake sends replies. Nothing

@@ -7,8 +7,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "coordinator/txadmin/request.h"
 #include "coordinator/txadmin/output.h"
+#include "coordinator/txadmin/request.h"
 #include "coordinator/txadmin/txadmin.h"
 #include "libtx/client/servers.h"
 #include "libtx/shared/net/server_list.h"

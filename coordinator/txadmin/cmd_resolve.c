@@ -86,7 +86,7 @@ static void batch_progress(const char *what, size_t n, size_t total)
         last = now;
 }
 
-/* See batch.h. The coordinator's advice (coordinator/admin/advice.h) says what to do with each
+/* See cmd_resolve.h. The coordinator's advice (coordinator/admin/advice.h) says what to do with each
  * transaction. txadmin asks for the advice again right before it acts, since somebody else may have changed
  * something meanwhile.
  */

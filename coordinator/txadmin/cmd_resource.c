@@ -3,8 +3,8 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "coordinator/txadmin/request.h"
 #include "coordinator/txadmin/output.h"
+#include "coordinator/txadmin/request.h"
 #include "coordinator/txadmin/txadmin.h"
 #include "libtx/shared/protocol/protocol.h"
 #include "libtx/shared/util/json.h"

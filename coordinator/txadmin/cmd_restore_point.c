@@ -10,8 +10,8 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "coordinator/txadmin/save.h"
 #include "coordinator/txadmin/output.h"
+#include "coordinator/txadmin/save.h"
 #include "libtx/client/servers.h"
 #include "libtx/libtx.h"
 #include "libtx/shared/protocol/protocol.h"

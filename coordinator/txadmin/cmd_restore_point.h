@@ -1,5 +1,5 @@
-/* cmd_restore_point: a directory of restore points. Each has its ledger in TARGET.ledger, and its description in
- * TARGET.json. The description is written last, so every point that has one is complete. The functions print
+/* cmd_restore_point: a directory of restore points. Each has its ledger in TARGET.ledger, and its description
+ * in TARGET.json. The description is written last, so every point that has one is complete. The functions print
  * their own errors. */
 #ifndef ASSENT_TXADMIN_CMD_RESTORE_POINT_H
 #define ASSENT_TXADMIN_CMD_RESTORE_POINT_H

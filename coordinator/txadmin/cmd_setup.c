@@ -6,8 +6,8 @@
 
 #include "coordinator/txadmin/output.h"
 #include "coordinator/txadmin/setup.h"
-#include "libtx/shared/util/json.h"
 #include "libtx/shared/util/conninfo.h"
+#include "libtx/shared/util/json.h"
 #include "libtx/shared/util/textfile.h"
 
 /* Reads the databases and applications from the options or the terminal, and checks them. See setup.h. */

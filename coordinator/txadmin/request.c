@@ -1,5 +1,5 @@
-/* request: sends one question to the coordinator group, and turns the result into output and an exit status. See
- * txadmin.h.
+/* request: sends one question to the coordinator group, and turns the result into output and an exit status.
+ * See txadmin.h.
  */
 #include "coordinator/txadmin/request.h"
 

@@ -54,12 +54,12 @@ struct setup {
     unsigned start_timeout_ms;
 };
 
-/* plan.c: the databases and applications to set up */
+/* cmd_setup.c: the databases and applications to set up */
 
 /* Fills in the databases and applications from the options, and asks on a terminal for what is missing. */
 int setup_read_plan(struct setup *s, struct tx_error *e);
 
-/* connection.c: connection settings */
+/* setup_conninfo.c: connection settings */
 
 /* Returns the keyword's last value in `out`, or `otherwise` if that is missing or empty. */
 const char *setup_find_pair(const char *pairs, const char *keyword, const char *otherwise,
@@ -81,7 +81,7 @@ void setup_forget_servers(void);
 /* Removes those with the administrator's credentials, which an agent that setup starts would inherit. */
 void setup_forget_logins(void);
 
-/* client_postgresql.c, client_mariadb.c. They change the environment, so no other thread may run yet. */
+/* setup_postgresql.c, setup_mariadb.c. They change the environment, so no other thread may run yet. */
 
 /* Fill in the database's settings, resolved settings and password from the operator's text. */
 int setup_read_postgresql(const struct setup *s, struct setup_database *d, const char *text,
@@ -91,7 +91,7 @@ int setup_read_mariadb(struct setup_database *d, const char *text, struct tx_err
 int setup_run_psql(const struct setup *s, const struct setup_database *d, FILE *script, struct tx_error *e);
 int setup_run_mariadb(const struct setup *s, const struct setup_database *d, FILE *script, struct tx_error *e);
 
-/* files.c: the node's directory. `name` is a file in it. */
+/* setup_node.c: the node's directory. `name` is a file in it. */
 
 /* Checks that a value fits into a settings file. `what` names it in the message. */
 int setup_check_text(const char *what, const char *text, struct tx_error *e);
@@ -113,7 +113,7 @@ int setup_read_resources(struct setup *s, struct tx_error *e);
 int setup_write_setting(const struct setup *s, const char *name, const char *key, const char *value,
                         struct tx_error *e);
 
-/* node.c: keys, passwords and settings */
+/* setup_node.c: keys, passwords and settings */
 
 /* Finds the directory and the users. Refuses a node that setup did not create. */
 int setup_open_node(struct setup *s, struct tx_error *e);
@@ -123,12 +123,12 @@ int setup_load_password(const struct setup *s, const struct setup_database *d, c
 int setup_create_keys(const struct setup *s, struct tx_error *e);
 int setup_configure(const struct setup *s, struct tx_error *e);
 
-/* sql.c */
+/* setup_sql.c */
 
 /* Runs the database's setup SQL with its own client program, or prints the SQL. */
 int setup_prepare_database(const struct setup *s, const struct setup_database *d, struct tx_error *e);
 
-/* programs.c */
+/* setup_programs.c */
 
 /* Finds a file of this installation. Both directories are relative to that of txadmin: one for an installed
  * txadmin, one for the build tree. */

@@ -1,7 +1,7 @@
 /* txadmin: the operator's command line. This header declares the types and functions that its files share.
  *
  * txadmin.c reads the arguments and runs a verb from its table. A verb (verb_*.c) asks the coordinator
- * (caller.c) and prints the answer (table.c, text.c). */
+ * (request.c) and prints the answer (output.c, output.c). */
 #ifndef ASSENT_TXADMIN_TXADMIN_H
 #define ASSENT_TXADMIN_TXADMIN_H
 
@@ -50,7 +50,7 @@ struct arguments {
     unsigned timeout_ms;
     bool timeout_given; /* false: timeout_ms is the default */
     bool json;
-    char *identity, *keys; /* NULL: the defaults in security.h */
+    char *identity, *keys; /* NULL: the defaults in net/keys.h */
     bool insecure;
     /* Options of individual verbs. */
     bool all, in_doubt, yes, force, wait;
@@ -112,7 +112,7 @@ enum exit_status nodes_wait(const struct arguments *a);
  * the number of those that have not received it, and prints their names. */
 void key_await_delivery(const struct arguments *a, cJSON *answer);
 
-/* credentials.c */
+/* request.c */
 
 struct security;
 struct security_options;
@@ -127,7 +127,7 @@ int credentials_open(const struct arguments *a, const struct security **out, str
 /* Wipes and frees the keys. Call it at the end of the program. */
 void credentials_close(void);
 
-/* caller.c */
+/* request.c */
 
 /* Like caller_ask(), but also returns EXIT_DONE for an answer with "ok": false, and cleans no texts. */
 enum exit_status caller_exchange(const struct arguments *a, cJSON *question, cJSON **answer);
@@ -154,7 +154,7 @@ enum exit_status caller_act(const struct arguments *a, cJSON *question, const ch
 /* Prints an answer as caller_act() does, for a verb that must read it first. Frees the answer. */
 enum exit_status caller_print_act(const struct arguments *a, cJSON *answer, const char *done);
 
-/* text.c */
+/* output.c */
 
 /* Prints "txadmin: …" as one line on standard error. */
 void complain(const char *format, ...) __attribute__((format(printf, 1, 2)));

@@ -1,4 +1,4 @@
-/* wal: see wal.h. This file opens the log, appends to it, and closes it. wal_snapshot.c has the snapshots. */
+/* wal: see wal.h. This file opens the log, appends to it, and closes it. wal.c has the snapshots. */
 #include "coordinator/wal/wal.h"
 
 #include <assert.h>
@@ -11,7 +11,7 @@
 #include "libtx/shared/util/crash_point.h"
 
 /* The log's snapshots. It stores one beside the log, replaces the log by one from the leader,
- * and reads the newest one. wal.h declares these functions, and wal_internal.h says what may run at the same
+ * and reads the newest one. wal.h declares these functions, and wal.h says what may run at the same
  * time. */
 
 /* Storing a snapshot beside the log */
@@ -517,7 +517,7 @@ static int enqueue(struct wal *w, const struct wal_entry *entries, size_t n, str
 }
 
 /* Drops the entries that were appended from `index` on. If they are in flight or on disk, the next frame
- * replaces them: see wal_recover.h. */
+ * replaces them: see recover.h. */
 static void replace_from(struct wal *w, uint64_t index)
 {
     if (index >= w->next_index) {

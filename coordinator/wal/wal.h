@@ -20,9 +20,9 @@
 #include <stdint.h>
 #include <uv.h>
 
-#include "coordinator/wal/snapshot.h"
 #include "coordinator/wal/format.h"
 #include "coordinator/wal/meta.h"
+#include "coordinator/wal/snapshot.h"
 #include "coordinator/wal/store.h"
 #include "libtx/shared/util/err.h"
 
@@ -118,7 +118,7 @@ void wal_get_counters(const struct wal *w, struct wal_counters *out);
  * last callback. */
 void wal_close(struct wal *w, void (*closed)(void *arg), void *arg);
 
-/* The state that wal.c and wal_snapshot.c share.
+/* The state that wal.c and wal.c share.
  *
  * Five kinds of jobs run in the thread pool, at most one of each kind at a time: writing entries, preallocating
  * the next segment, storing a snapshot and removing what it makes obsolete, installing the leader's snapshot,

@@ -27,7 +27,7 @@ enum resource_kind { RESOURCE_UNKNOWN, RESOURCE_POSTGRESQL, RESOURCE_MARIADB, RE
 
 struct agent_list;
 
-/* Only directory.c may use the fields. */
+/* Only agent_directory.c may use the fields. */
 struct directory {
     struct calls *calls;
     pthread_mutex_t mutex; /* is taken before the mutex of `calls` */

@@ -238,7 +238,7 @@ void *client_memory(struct tx_client *client, const void *driver, size_t size)
 
 /* Returns the outcome for the application, given the one that the coordinators `reported`. Only "pending" is
  * replaced, and only if the transaction is `over` in this client. The client then knows the outcome before they
- * do (`kept`, from resends.h), or knows that none will be logged. Before that it may be asking for an abort,
+ * do (`kept`, from session.h), or knows that none will be logged. Before that it may be asking for an abort,
  * but others can still decide differently. */
 static enum tx_outcome client_outcome(bool over, enum verdict kept, uint8_t reported)
 {

@@ -8,10 +8,10 @@
 #include <stdbool.h>
 #include <sys/types.h>
 
-#include "libtx/client/rpc.h"
 #include "libtx/client/agent_directory.h"
-#include "libtx/client/session.h"
 #include "libtx/client/commit_delay.h"
+#include "libtx/client/rpc.h"
+#include "libtx/client/session.h"
 #include "libtx/shared/net/keys.h"
 #include "libtx/shared/util/err.h"
 

@@ -104,7 +104,7 @@ static int lock_exchange(struct tx_client *client, const struct wire_lock *lock,
 }
 
 /* The request must not overtake what the client has given up. Otherwise the ledger would count those locks for
- * the waiting thread, and see a cycle. Ended transactions count only if a handle waits (lock_table.h). */
+ * the waiting thread, and see a cycle. Ended transactions count only if a handle waits (ledger_locks.h). */
 static int lock_ask_in_order(struct tx_client *client, const struct wire_lock *m, uint64_t *token,
                              struct tx_error *e)
 {

@@ -30,7 +30,7 @@ struct roster_branch {
     uint64_t stamp; /* see struct wire_stamp; 0: unknown */
 };
 
-/* A transaction's entry. It starts zeroed, and only roster.c uses the fields. */
+/* A transaction's entry. It starts zeroed, and only open_txns.c uses the fields. */
 struct roster_entry {
     struct roster *roster; /* NULL while the transaction is not in a roster */
     struct roster_entry *prev, *next;

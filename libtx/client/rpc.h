@@ -11,13 +11,13 @@
  * polls, the client keeps connections to all coordinators ready. A restarted coordinator does not know the old
  * connection any more: whatever was sent on it is resent as soon as there is a new one.
  *
- * Decisions that many threads ask for at the same time go in batches (wire_many.h): while one batch is in
+ * Decisions that many threads ask for at the same time go in batches (wire_batch.h): while one batch is in
  * flight, new requests gather for the next one. On a busy machine they also wait for threads that are
- * about to ask (siblings.h). A lone request is never delayed. Decisions about remote branches take longer. So
- * they have batches of their own, and gather only on a busy machine.
+ * about to ask (commit_delay.h). A lone request is never delayed. Decisions about remote branches take longer.
+ * So they have batches of their own, and gather only on a busy machine.
  *
- * A large statement or reply travels in parts (wire_part.h). A connection carries one part at a time, and large
- * calls take turns. So a small call waits for one part at most.
+ * A large statement or reply travels in parts (wire_chunk.h). A connection carries one part at a time, and
+ * large calls take turns. So a small call waits for one part at most.
  *
  * There is no I/O thread. A thread that waits for an answer polls the sockets if no other thread does. It
  * passes the other threads their answers, and hands over the polling when its own answer is there
@@ -33,8 +33,8 @@
 #include <stdint.h>
 #include <sys/queue.h>
 
-#include "libtx/client/servers.h"
 #include "libtx/client/commit_delay.h"
+#include "libtx/client/servers.h"
 #include "libtx/shared/net/channel.h"
 #include "libtx/shared/net/keys.h"
 #include "libtx/shared/protocol/wire.h"
@@ -82,7 +82,7 @@ struct call {
     bool sent;                 /* the request was sent at least once, so a peer may have acted on it */
     bool sent_before;          /* an earlier attempt was sent too, so another peer may have acted on it */
     unsigned unanswered;       /* copies that were sent, minus those that a peer turned away without acting */
-    unsigned generation;       /* the connection's generation (contact.h) when the request was sent */
+    unsigned generation;       /* the connection's generation (server_list.h) when the request was sent */
     unsigned first_generation; /* the same for the first attempt */
     unsigned redirects;        /* redirects followed at once since the last pause */
     unsigned pause_ms;         /* how long to wait for an answer before the next resend */
@@ -90,7 +90,7 @@ struct call {
     unsigned held_ms;          /* extra time for the answer, if the leader delays it on purpose */
     uint64_t started_ms, deadline_ms, again_ms;
     uint64_t look_ms;        /* when to check next whether the connection still exists */
-    uint64_t delay_until_ms; /* the call may wait for other threads (siblings.h) until then; 0: no wait */
+    uint64_t delay_until_ms; /* the call may wait for other threads (commit_delay.h) until then; 0: no wait */
     struct buf request;
     /* The next step of a large transfer (PART_RUN, PART_PUT or PART_GET); PART_NONE: the request is sent
      * whole. */
@@ -110,10 +110,11 @@ int calls_new(struct calls **out, const char *coordinators, const struct securit
 /* No call may be open. `cs` may be NULL. */
 void calls_free(struct calls *cs);
 
-/* Sets when decisions wait to share a message (siblings.h); default: never. Call it before the first commit. */
+/* Sets when decisions wait to share a message (commit_delay.h); default: never. Call it before the first
+ * commit. */
 void calls_set_commit_delay(struct calls *cs, enum commit_delay delay);
 /* Announces that the thread of `w` will probably ask for a decision soon, so that it and other threads may wait
- * for each other and share a message (siblings.h). `w` may be NULL. */
+ * for each other and share a message (commit_delay.h). `w` may be NULL. */
 void calls_expect_decision(struct calls *cs, struct waiter *w);
 /* Undoes calls_expect_decision(), if it was called, and sends the requests that waited only for `w`. */
 void calls_expect_no_decision(struct calls *cs, struct waiter *w);

@@ -1,4 +1,4 @@
-/* rpc_admin: an operator's question as a call (call.h). It finds the leader like any other call, but is
+/* rpc_admin: an operator's question as a call (rpc.h). It finds the leader like any other call, but is
  * repeated less readily, because the group may act on each copy: only after a refusal, a broken connection or
  * CALL_ADMIN_MS of silence.
  *

@@ -1,10 +1,10 @@
 /* rpc_internal: what the files of `call` share. Each file uses only those listed after it, and peers/:
  *
- *     call.c          starts, steps and ends one call
- *     call_wait.c     sleeps, and polls for all threads
- *     call_answer.c   takes answers, and follows redirects
- *     call_send.c     queues, gathers, sends and resends
- *     call_parts.c    splits a large statement, and joins a large reply
+ *     rpc.c          starts, steps and ends one call
+ *     rpc_receive.c     sleeps, and polls for all threads
+ *     rpc_receive.c   takes answers, and follows redirects
+ *     rpc_send.c     queues, gathers, sends and resends
+ *     rpc_send.c    splits a large statement, and joins a large reply
  *
  * The caller must hold the mutex, unless no other thread knows the call yet.
  */
@@ -31,7 +31,7 @@ enum {
     RECEIVE_LIMIT = 256,        /* messages taken from one socket before the others get their turn */
 };
 
-/* Defined in call_answer.c */
+/* Defined in rpc_receive.c */
 
 /* Takes the messages that have arrived from this peer, and wakes the threads that they concern. */
 void calls_receive(struct calls *cs, struct peer *p, uint64_t now);
@@ -40,7 +40,7 @@ void calls_look(struct calls *cs, struct peer *p, uint64_t now);
 /* Makes the call CALL_DONE, and wakes its thread. */
 void call_finish(struct call *c, uint64_t now);
 
-/* Defined in call_send.c */
+/* Defined in rpc_send.c */
 
 /* Rewrites the request in the version that `p` speaks; see wire_rewrite(). If copies in a newer version have
  * left, the call gets a new number. Otherwise their late refusals would look like answers to this request. */
@@ -56,10 +56,11 @@ void call_again(struct call *c, uint64_t now);
 /* A connection to this peer has opened. Sends the call if it waited for a connection. If the call was sent on
  * the previous connection, and will get no answer there, resends it. */
 void call_opened(struct call *c, struct peer *p, uint64_t now);
-/* Sends the peer's next batches, unless they must wait for previous ones or for other threads (siblings.h). */
+/* Sends the peer's next batches, unless they must wait for previous ones or for other threads (commit_delay.h).
+ */
 void peer_offer_batches(struct calls *cs, struct peer *p, uint64_t now);
 
-/* Defined in call_parts.c */
+/* Defined in rpc_send.c */
 
 /* Decides whether the request, which is `m` encoded, is sent in parts. */
 void call_begin_parts(struct call *c, const struct wire_message *m);

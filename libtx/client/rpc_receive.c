@@ -1,4 +1,4 @@
-/* rpc_receive: passes answers, and changes of a connection, to the calls that they concern; see call_inside.h.
+/* rpc_receive: passes answers, and changes of a connection, to the calls that they concern; see rpc_internal.h.
  */
 #include <assert.h>
 #include <errno.h>
@@ -317,7 +317,7 @@ void calls_receive(struct calls *cs, struct peer *p, uint64_t now)
         calls_each(cs, p, now, call_mismatched);
 }
 
-/* Lets threads sleep until their calls are over. One of them polls for all (see call.h). */
+/* Lets threads sleep until their calls are over. One of them polls for all (see rpc.h). */
 
 /* The descriptors of one poll(): the waiter's own, the caller's, and all channels if this thread polls for all.
  */

@@ -1,11 +1,11 @@
-/* rpc_send: assigns a call to a peer, sends it when a slot is free, and resends it; see call_inside.h. */
+/* rpc_send: assigns a call to a peer, sends it when a slot is free, and resends it; see rpc_internal.h. */
 #include <stdlib.h>
 #include <string.h>
 
 #include "libtx/client/rpc_internal.h"
 #include "libtx/shared/protocol/wire_batch.h"
 
-/* The client's side of wire_part.h: which message a call sends next, and what an answer changes.
+/* The client's side of wire_chunk.h: which message a call sends next, and what an answer changes.
  * All parts of a call carry the same request number, so only key and offset identify an answer. */
 
 void call_begin_parts(struct call *c, const struct wire_message *m)

@@ -7,8 +7,8 @@
 #include <pthread.h>
 #include <sys/queue.h>
 
-#include "libtx/client/servers.h"
 #include "libtx/client/commit_delay.h"
+#include "libtx/client/servers.h"
 #include "libtx/shared/net/server_list.h"
 
 enum { CALL_BUCKETS = 256, ROUSED_MOST = 64 };
@@ -72,7 +72,7 @@ struct waiter {
     bool woken; /* one of this waiter's calls has changed */
     bool asleep;
     bool roused;              /* the thread has been notified since it went to sleep */
-    struct sibling sibling;   /* lets other threads wait for this one's decision request (siblings.h) */
+    struct sibling sibling;   /* lets other threads wait for this one's decision request (commit_delay.h) */
     TAILQ_ENTRY(waiter) link; /* in calls.idle, or in calls.asleep unless this thread is polling */
 };
 
@@ -116,7 +116,7 @@ void waiter_interrupt_sleep(struct waiter *w);
 void waiter_look_again(struct calls *cs);
 void waiters_free(struct waiters *idle);
 
-/* peer.c: the caller must hold the mutex, unless no other thread knows `cs` yet */
+/* servers.c: the caller must hold the mutex, unless no other thread knows `cs` yet */
 
 /* Returns the number for the next message; never 0. */
 uint32_t calls_number(struct calls *cs);

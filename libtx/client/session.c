@@ -9,7 +9,8 @@
 
 #include "libtx/shared/util/thread.h"
 
-/* Verdicts that the client must still deliver to the group, although the transaction is over for its application. */
+/* Verdicts that the client must still deliver to the group, although the transaction is over for its
+ * application. */
 
 enum { RESENDS_MOMENT_MS = 20 };
 

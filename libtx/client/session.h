@@ -4,7 +4,7 @@
  * Acknowledgements (acks) are the sequence numbers that the client will never ask about again
  * ("acknowledged"), and those whose direct branches it has finished itself ("resolved"). Every request carries
  * them, until a request that carried them is answered. If no request comes along, a background thread (the
- * keeper) sends them in a heartbeat. The keeper also resends unanswered verdicts (resends.h).
+ * keeper) sends them in a heartbeat. The keeper also resends unanswered verdicts (session.h).
  */
 #ifndef ASSENT_LIBTX_CLIENT_SESSION_H
 #define ASSENT_LIBTX_CLIENT_SESSION_H
@@ -13,8 +13,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "libtx/client/rpc.h"
 #include "libtx/client/open_txns.h"
+#include "libtx/client/rpc.h"
 #include "libtx/shared/protocol/ranges.h"
 #include "libtx/shared/protocol/txid.h"
 #include "libtx/shared/protocol/wire.h"
@@ -41,7 +41,7 @@ enum {
 struct resend;
 TAILQ_HEAD(resend_list, resend);
 
-/* Only resends.c may use the fields. */
+/* Only session.c may use the fields. */
 struct resends {
     struct calls *calls;
     pthread_mutex_t mutex;

@@ -1,4 +1,4 @@
-/* waiter: the clock, the mutex, and how one thread wakes another; see peers_inside.h. */
+/* waiter: the clock, the mutex, and how one thread wakes another; see servers_internal.h. */
 #include <assert.h>
 #include <errno.h>
 #include <stdlib.h>

@@ -1,7 +1,7 @@
 /* driver: the driver for direct branches on the application's libmariadb connections (libtx_mariadb.h).
- * mariadb_enlist.c enlists a connection; mariadb_sql.c has the statements.
+ * driver.c enlists a connection; driver.c has the statements.
  *
- * One operation is one statement on the connection. A branch writes its receipt (xa_xid.h) last. Everybody can
+ * One operation is one statement on the connection. A branch writes its receipt (mariadb.h) last. Everybody can
  * see the receipt if and only if the branch is committed.
  *
  * - After a failed statement the server would still prepare the branch, because it has undone only that
@@ -11,7 +11,7 @@
  *   can do nothing while it exists.
  * - An error does not prove that XA COMMIT did nothing: somebody may have killed the query just after the
  *   commit. So libtx rolls the branch back or looks for its receipt.
- * - Before a branch votes, its session must show that it is still in the branch; see mariadb_ended.c.
+ * - Before a branch votes, its session must show that it is still in the branch; see driver.c.
  */
 #include "libtx/mariadb/driver.h"
 
@@ -136,7 +136,7 @@ static void mariadb_sql_operation(const struct mariadb_link *l, enum branch_op o
 }
 
 /* Handles a branch that its session has left before txn_commit() or txn_rollback(); see
- * mariadb_inside.h.
+ * driver.h.
  *
  * Inside a branch the server refuses COMMIT, ROLLBACK and every statement that commits implicitly. But XA with
  * the branch's name, mysql_reset_connection(), mysql_change_user() and a new connection under the old handle do

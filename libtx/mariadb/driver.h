@@ -1,5 +1,5 @@
-/* driver: what the files of the MariaDB driver share: mariadb_enlist.c (enlisting), mariadb.c (the
- * driver), mariadb_sql.c (statements) and mariadb_ended.c (branches that somebody else has ended).
+/* driver: what the files of the MariaDB driver share: driver.c (enlisting), driver.c (the
+ * driver), driver.c (statements) and driver.c (branches that somebody else has ended).
  */
 #ifndef ASSENT_LIBTX_MARIADB_DRIVER_H
 #define ASSENT_LIBTX_MARIADB_DRIVER_H
@@ -27,7 +27,7 @@ struct mariadb_link {
     bool rolled_back; /* OP_COMMIT failed and has rolled the branch back */
     bool counted;     /* OP_ASK has found that the branch wrote, and that no statement failed */
     bool held;        /* a statement has shown that the session is in the branch */
-    bool asking;      /* the query in flight asks how the branch ended; see mariadb_ended.c */
+    bool asking;      /* the query in flight asks how the branch ended; see driver.c */
     struct mariadb_query query;
     struct mariadb_reply failure; /* OP_COMMIT: why the branch was rolled back */
     struct mariadb_reply last;    /* the error of the application's last call before txn_commit(), if any */
@@ -40,11 +40,11 @@ struct mariadb_link {
     struct mariadb_status *status;        /* the look-up of a lost commit's outcome (OP_STATUS), or NULL */
 };
 
-/* Defined in mariadb.c */
+/* Defined in driver.c */
 
 extern const struct branch_driver mariadb_driver;
 
-/* mariadb_sql.c: each function writes one statement. */
+/* driver.c: each function writes one statement. */
 
 /* The columns that mariadb_sql_begin() returns after the two for mariadb_read_counts(). */
 enum begun_column {
@@ -64,13 +64,13 @@ void mariadb_sql_ask(const struct mariadb_link *l, char sql[MARIADB_SQL_SIZE]);
 
 struct mariadb_counts mariadb_read_counts(const struct mariadb_reply *r);
 
-/* Defined in mariadb_cancel.c */
+/* Defined in driver.c */
 
 /* Returns an unconnected handle with the address, account and options of `from`, or NULL if memory runs out.
  * The cancelling thread needs this copy, because mysql_change_user() and a reconnect free the originals. */
 MYSQL *mariadb_copy_login(MYSQL *from, bool has_tls);
 
-/* Defined in mariadb_ended.c */
+/* Defined in driver.c */
 
 /* Returns TX_EINVAL if the connection is closed or busy, reconnects automatically, or leads to a server that is
  * too old. */

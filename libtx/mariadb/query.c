@@ -1,4 +1,4 @@
-/* query: see mariadb_query.h. MariaDB Connector/C, "mysql_send_query", "mysql_read_query_result". */
+/* query: see query.h. MariaDB Connector/C, "mysql_send_query", "mysql_read_query_result". */
 #include "libtx/mariadb/query.h"
 
 #include <stddef.h>
@@ -107,7 +107,7 @@ void mariadb_break(MYSQL *conn)
         (void)shutdown(fd, SHUT_RDWR);
 }
 
-/* See mariadb_reply.h. Codes: MariaDB manual, "MariaDB Error Code Reference". */
+/* See query.h. Codes: MariaDB manual, "MariaDB Error Code Reference". */
 
 bool mariadb_is_lost(unsigned error)
 {

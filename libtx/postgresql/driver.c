@@ -1,7 +1,7 @@
-/* driver: the driver for direct branches on the application's libpq connections (libtx_pg.h). pg_enlist.c enlists a
- * connection; pg_hold.c checks whether it still holds its branch.
+/* driver: the driver for direct branches on the application's libpq connections (libtx_pg.h). driver.c enlists
+ * a connection; txn_state.c checks whether it still holds its branch.
  *
- * One operation is one string of SQL on the connection; see pg_sql.c.
+ * One operation is one string of SQL on the connection; see driver.c.
  */
 #include "libtx/postgresql/driver.h"
 
@@ -12,7 +12,7 @@
 #include "libtx/shared/util/err.h"
 
 /* The SQL for each operation on a direct branch, and the meaning of its columns. One operation is one
- * string of SQL. The string with PREPARE TRANSACTION also fetches the branch's proof (pg_proof.h), which is
+ * string of SQL. The string with PREPARE TRANSACTION also fetches the branch's proof (postgresql.h), which is
  * valid only if the PREPARE succeeds.
  *
  * With a synchronous standby, a branch counts as prepared or committed only when the standby has it too. So
@@ -142,7 +142,7 @@ static void pg_learn_prepare(struct txn_branch *b, const struct pg_response *r, 
 }
 
 /* Stores what the reply to OP_ASK or OP_PREPARE contains: the proof, whether the branch has written, and facts
- * about the server (pg_system.h). */
+ * about the server (txn_state.h). */
 static void pg_learn(struct txn_branch *b, const struct pg_response *r)
 {
     struct pg_link *l = b->link;

@@ -1,5 +1,5 @@
-/* driver: what the files of the PostgreSQL driver share: pg_enlist.c (enlisting), pg_hold.c (does the
- * connection still hold the branch?), pg_sql.c (statements) and pg.c (the driver).
+/* driver: what the files of the PostgreSQL driver share: driver.c (enlisting), txn_state.c (does the
+ * connection still hold the branch?), driver.c (statements) and driver.c (the driver).
  */
 #ifndef ASSENT_LIBTX_POSTGRESQL_DRIVER_H
 #define ASSENT_LIBTX_POSTGRESQL_DRIVER_H
@@ -28,7 +28,7 @@ struct pg_link {
     bool confirming;       /* OP_COMMIT: committed, but the synchronous standby may not have it yet */
     bool may_miss_standby; /* COMMIT PREPARED would not wait long enough for the standby, or nobody would see
                      the warning that the server stopped waiting */
-    char incarnation[PG_COLUMN_SIZE]; /* the server's incarnation when it issued the xid, see pg_proof.h */
+    char incarnation[PG_COLUMN_SIZE]; /* the server's incarnation when it issued the xid, see postgresql.h */
     struct pg_status *status;         /* the look-up of a lost commit's outcome (OP_STATUS), or NULL */
 };
 
@@ -42,12 +42,12 @@ PGconn *pg_branch_conn(const struct txn_branch *b);
 /* Sets the branch's cause to `why` and returns false. */
 bool pg_refuse(struct txn_branch *b, const char *why);
 
-/* Defined in pg_sql.c */
+/* Defined in driver.c */
 
 /* Writes the SQL of an operation. Not for OP_LOOK and OP_STATUS. */
 void pg_sql(const struct txn_branch *b, enum branch_op op, char out[PG_SQL_SIZE]);
 
-/* Defined in pg_hold.c */
+/* Defined in txn_state.c */
 
 /* Returns true if the connection is certainly in the branch's transaction, or was until it broke. */
 bool pg_holds(struct txn_branch *b);

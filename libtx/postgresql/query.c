@@ -1,4 +1,4 @@
-/* query: see pg_query.h. PostgreSQL 15 manual, libpq, "Asynchronous Command Processing". */
+/* query: see query.h. PostgreSQL 15 manual, libpq, "Asynchronous Command Processing". */
 #include "libtx/postgresql/query.h"
 
 #include <pthread.h>
@@ -9,7 +9,7 @@
 
 #include "libtx/shared/util/err.h"
 
-/* See pg_reply.h. SQLSTATEs: PostgreSQL 15 manual, Appendix A. */
+/* See query.h. SQLSTATEs: PostgreSQL 15 manual, Appendix A. */
 
 void pg_first_line(char *out, size_t size, const char *text)
 {

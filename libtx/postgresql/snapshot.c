@@ -1,8 +1,8 @@
 /* snapshot: a libpq connection in a tx_snapshot. In REPEATABLE READ, the first query takes the snapshot, not
  * BEGIN. */
+#include "libtx/txn/snapshot.h"
 #include "libtx/postgresql/driver.h"
 #include "libtx/shared/db/postgresql_snapshot.h"
-#include "libtx/txn/snapshot.h"
 
 static const char *const pg_snapshot_sql[] = {
     [SNAPSHOT_IDENTIFY] = ("SELECT pg_catalog.pg_is_in_recovery(), " PG_PROOF_SYSTEM ", " PG_DATABASE_NUMBER

@@ -1,5 +1,5 @@
 /* status: finds out what became of a COMMIT whose answer was lost. It asks on its own connection, and
- * repeats this until it has an answer. pg_xact.h explains which answers it can trust.
+ * repeats this until it has an answer. postgresql.h explains which answers it can trust.
  */
 #ifndef ASSENT_LIBTX_POSTGRESQL_STATUS_H
 #define ASSENT_LIBTX_POSTGRESQL_STATUS_H

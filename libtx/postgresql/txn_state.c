@@ -1,6 +1,6 @@
 /* txn_state: checks before a transaction ends whether each connection still holds its branch. The application,
  * its driver or its pool may have sent COMMIT or ROLLBACK on it. Somebody else may then be in a transaction on
- * the same connection, and libtx must neither prepare nor end that one. See pg_track.h.
+ * the same connection, and libtx must neither prepare nor end that one. See txn_state.h.
  */
 #include "libtx/postgresql/txn_state.h"
 
@@ -238,7 +238,8 @@ void pg_take_marker(struct txn_branch *b, const struct pg_response *r)
     pg_report_fate(b, fate);
 }
 
-/* What libtx knows about one of the application's libpq connections: the transaction in which it is enlisted, what has happened to that transaction (pg_track.h), and the server (pg_system.h). */
+/* What libtx knows about one of the application's libpq connections: the transaction in which it is enlisted,
+ * what has happened to that transaction (txn_state.h), and the server (txn_state.h). */
 
 static void watch_result(struct pg_watch *w, const PGresult *res)
 {

@@ -4,7 +4,7 @@
  *
  * COMMIT and PREPARE TRANSACTION end the transaction, even if they fail. ROLLBACK is ambiguous: its tag is the
  * same whether it ends the transaction or returns to a savepoint. If there may be a savepoint, libtx must ask
- * the server for the transaction's marker (PG_MARKER in pg_inside.h).
+ * the server for the transaction's marker (PG_MARKER in driver.h).
  *
  * See the PostgreSQL 15 manual, "Frontend/Backend Protocol", "CommandComplete".
  */
@@ -79,7 +79,7 @@ struct pg_system {
     uint64_t until_ms;               /* when this data expires */
     char system[PG_SYSTEM_SIZE];     /* the server's system identifier; "": unknown */
     char identity[PG_IDENTITY_SIZE]; /* identifies the database (identity.h); "": unknown */
-    char backend[PG_BACKEND_SIZE]; /* identifies the backend (pg_backend.h); "": unknown, or behind a pooler */
+    char backend[PG_BACKEND_SIZE]; /* identifies the backend (postgresql.h); "": unknown, or behind a pooler */
     bool standby;                  /* the server has synchronous standbys; only valid if `system` is known */
     uint32_t timeline; /* constant for the life of a backend on a primary; 0: unknown, or behind a pooler */
 };
@@ -94,7 +94,7 @@ struct pg_system_answer {
 void pg_system_learn(struct pg_system *s, const struct pg_system_answer *a, int pid, uint64_t now_ms);
 
 /* What libtx knows about one of the application's libpq connections: the transaction in which it is
- * enlisted, what has happened to that transaction (pg_track.h), and the server (pg_system.h). A watch lives as
+ * enlisted, what has happened to that transaction (txn_state.h), and the server (txn_state.h). A watch lives as
  * long as its connection.
  *
  * libpq calls an event procedure for each result that it returns, and when the connection is closed or reset

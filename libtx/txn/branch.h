@@ -2,7 +2,7 @@
  * (PostgreSQL, MariaDB, remote) implements.
  *
  * A driver performs one operation on a branch at a time, without blocking, and returns an answer. The table in
- * txn_branch.c maps operation and answer to the branch's next state. It is pure.
+ * branch.c maps operation and answer to the branch's next state. It is pure.
  */
 #ifndef ASSENT_LIBTX_TXN_BRANCH_H
 #define ASSENT_LIBTX_TXN_BRANCH_H

@@ -43,7 +43,7 @@ struct finish {
     enum verdict verdict;     /* the logged or presumed decision; NONE: unknown */
     enum verdict proposed;    /* the verdict of the last request */
     enum heuristic heuristic; /* the worst heuristic outcome that the coordinator has reported */
-    struct tx_error ended;    /* worst heuristic outcome that a driver found (txn_branch.h); code 0: none */
+    struct tx_error ended;    /* worst heuristic outcome that a driver found (branch.h); code 0: none */
     bool probed;              /* PHASE_SINGLE: the branch was already asked for the outcome of its commit */
     bool asked;               /* a coordinator may have taken a request to decide or to stage */
     bool completed;           /* the coordinator has reported that all branches are finished */

@@ -1,4 +1,4 @@
-/* commit_decide: asks the coordinator for the decision, and does phase two of a commit. See finish.h. */
+/* commit_decide: asks the coordinator for the decision, and does phase two of a commit. See commit.h. */
 #include <stdio.h>
 
 #include "libtx/shared/util/crash_point.h"

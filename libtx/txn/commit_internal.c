@@ -1,5 +1,5 @@
-/* commit_internal: what all phases use: the change of phase and its time limit, the branches, and the result. See
- * finish.h. */
+/* commit_internal: what all phases use: the change of phase and its time limit, the branches, and the result.
+ * See commit.h. */
 #include "libtx/txn/commit_internal.h"
 
 #include <stdio.h>

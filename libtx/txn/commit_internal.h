@@ -1,14 +1,14 @@
-/* commit_internal: declarations that the finish*.c files share. finish.c (the state machine, rollback) calls the
- * phases: finish_look.c (branches that the application has ended itself), finish_vote.c (phase one),
- * finish_stage.c (parallel commit) and finish_decide.c (the decision and phase two). All of them use
- * finish_base.c.
+/* commit_internal: declarations that the finish*.c files share. commit.c (the state machine, rollback) calls
+ * the phases: commit_prepare.c (branches that the application has ended itself), commit_prepare.c (phase one),
+ * parallel_commit.c (parallel commit) and commit_decide.c (the decision and phase two). All of them use
+ * commit_internal.c.
  */
 #ifndef ASSENT_LIBTX_TXN_COMMIT_INTERNAL_H
 #define ASSENT_LIBTX_TXN_COMMIT_INTERNAL_H
 
 #include "libtx/txn/commit.h"
 
-/* Defined in finish_base.c */
+/* Defined in commit_internal.c */
 
 /* Sets the next phase and its deadline. Every change of phase goes through here. The caller returns to
  * finish_step(), which begins the phase. */
@@ -32,21 +32,21 @@ void finish_fail_branch(struct finish *f, const struct txn_branch *b);
 /* Copies the branch's cause to f->ended if it is the first TX_EHEURISTIC, or else the first TX_EHAZARD. */
 void finish_note_ended(struct finish *f, const struct txn_branch *b);
 
-/* Defined in finish_look.c */
+/* Defined in commit_prepare.c */
 
 /* Chooses the first phase. That is PHASE_LOOK if a connection may no longer hold its branch. */
 void finish_begin(struct finish *f);
 void finish_enter_look(struct finish *f);
 bool finish_step_look(struct finish *f);
 
-/* Defined in finish_vote.c */
+/* Defined in commit_prepare.c */
 
 void finish_enter_vote(struct finish *f);
 bool finish_step_vote(struct finish *f);
 void finish_enter_single(struct finish *f);
 bool finish_step_single(struct finish *f);
 
-/* Defined in finish_stage.c */
+/* Defined in parallel_commit.c */
 
 /* Returns whether the transaction can use parallel commit. */
 bool finish_can_stage(struct finish *f);
@@ -57,7 +57,7 @@ bool finish_step_confirm(struct finish *f);
 void finish_enter_unstage(struct finish *f);
 bool finish_step_unstage(struct finish *f);
 
-/* Defined in finish_decide.c */
+/* Defined in commit_decide.c */
 
 /* Builds a WIRE_DECIDE message with all branches that the verdict concerns, but without acknowledgements
  * (session.h). The message borrows `refs`, an array of BRANCH_LIMIT. */
@@ -72,7 +72,7 @@ int finish_answer(struct finish *f, char *reason, struct tx_error *e);
 /* Ends the call that finish_ask() began. `rc` is the call's result. */
 void finish_asked(struct finish *f, int rc);
 /* Resends this verdict in the background until a coordinator answers it, because the application gets its
- * result now (resends.h). */
+ * result now (session.h). */
 void finish_keep_resending(struct finish *f, enum verdict verdict);
 void finish_enter_explain(struct finish *f);
 bool finish_step_explain(struct finish *f);

@@ -1,6 +1,6 @@
 /* commit_prepare: checks that each connection still holds its branch, before anything is prepared, committed or
  * rolled back. An application, its driver or its connection pool may have ended a branch by itself. See
- * finish.h.
+ * commit.h.
  */
 #include <stdio.h>
 
@@ -44,7 +44,7 @@ bool finish_step_look(struct finish *f)
 }
 
 /* Phase one. It finds out which branches wrote, collects their votes, and commits a single writer
- * in one phase. See finish.h.
+ * in one phase. See commit.h.
  */
 
 /* PHASE_VOTE */

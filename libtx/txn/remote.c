@@ -1,5 +1,5 @@
 /* remote: branches on connections that an agent holds. This file has txn_export() of libtx.h and the driver for
- * finish.c; remote_exec.c executes statements.
+ * commit.c; remote_exec.c executes statements.
  *
  * The coordinator asks the agents to prepare and finish these branches. The client itself does only two things:
  * it rolls back, and it commits in one phase if no other branch matters. Every request names its branch, and
@@ -320,7 +320,7 @@ static const struct branch_driver remote_driver = {
 };
 
 /* Rolls back remote branches right after a failed statement, and establishes whether that
- * statement has committed its own branch. See remote_inside.h.
+ * statement has committed its own branch. See remote.h.
  *
  * The agent refuses statements that visibly end a transaction. In PostgreSQL there are no others: a procedure
  * cannot commit inside a transaction block. A service's statement cannot end its branch either. But in MariaDB

@@ -1,5 +1,5 @@
 /* remote: what remote.c (a branch at an agent, and its end), remote_exec.c (its statements),
- * remote_abort.c (its rollback after a failed statement) and remote_watch.c (its agent's signs of life) share.
+ * remote.c (its rollback after a failed statement) and remote_watch.c (its agent's signs of life) share.
  */
 #ifndef ASSENT_LIBTX_TXN_REMOTE_H
 #define ASSENT_LIBTX_TXN_REMOTE_H

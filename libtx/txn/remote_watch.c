@@ -1,4 +1,4 @@
-/* remote_watch: distinguishes an agent that is gone from one whose answer is merely slow. See remote_inside.h.
+/* remote_watch: distinguishes an agent that is gone from one whose answer is merely slow. See remote.h.
  *
  * The watch counts its own checks, not the time. A client that was stopped for a minute has therefore made one
  * check, and does not blame the agent.

@@ -91,7 +91,7 @@ static void part_abandon(struct snapshot_part *p, unsigned timeout_ms)
 /* Runs the operation on all parts at once, and returns the first error with its resource's name. Breaks any
  * connection that takes longer than `timeout_ms`. */
 static int snapshot_parts_run(struct snapshot_part *parts, size_t n, enum snapshot_op op, unsigned timeout_ms,
-                       struct tx_error *e)
+                              struct tx_error *e)
 {
     uint64_t deadline_ms = call_now_ms() + timeout_ms;
     struct pollfd fds[BRANCH_LIMIT];

@@ -177,7 +177,7 @@ void txn_free(txn *t)
     free(t);
 }
 
-/* A transaction's locks. finish.c releases them. */
+/* A transaction's locks. commit.c releases them. */
 
 static int txn_may_lock(const struct txn *t, struct tx_error *e)
 {

@@ -1,4 +1,4 @@
-/* txn: the state of a transaction and its list of branches. libtx.h has the public functions, and finish.h the
+/* txn: the state of a transaction and its list of branches. libtx.h has the public functions, and commit.h the
  * state machine for commit and rollback. */
 #ifndef ASSENT_LIBTX_TXN_TXN_H
 #define ASSENT_LIBTX_TXN_TXN_H
@@ -31,7 +31,7 @@ int txn_add_branch(struct txn *t, enum branch_kind kind, const char *resource,
                    const struct branch_driver *driver, void *link, struct txn_branch **out, struct tx_error *e);
 /* Removes the branch that was added last. The caller owns its link again. */
 void txn_drop_branch(struct txn *t, struct txn_branch *b);
-/* Makes the branch known to deadlock detection (roster.h); a second call does nothing. Do not call
+/* Makes the branch known to deadlock detection (open_txns.h); a second call does nothing. Do not call
  * txn_drop_branch() afterwards. `backend` and `stamp`: see struct roster_branch. */
 void txn_list_branch(struct txn_branch *b, uint64_t backend, uint64_t stamp);
 /* Returns NULL if the resource has no branch. */

@@ -22,7 +22,7 @@ enum {
     AGENT_KEEP_MS = 600000,     /* how long an ended branch is remembered, to recognise late duplicates */
 };
 
-/* open branches; see wire_unprepared.h */
+/* open branches; see wire_list.h */
 
 /* Young branches are left out, so that ordinary transactions cause no report. */
 static bool agent_lists_branch(const struct agent_branch *branch, uint64_t now)

@@ -4,7 +4,7 @@
  * Its parts:
  *   pull        the connection to the coordinator that leads
  *   outbox      reports that wait for the coordinator
- *   branches    the table of branches; branch.h has their state machine
+ *   branches    the table of branches; branch_fsm.h has their state machine
  *   statements  applications: their statements and requests
  *   clients     which applications may use the agent; named: which statements they may execute
  *   scan        looks for prepared branches in the resources, and tracks the progress of recovery
@@ -12,7 +12,7 @@
  *   verdicts    remembers the coordinators' decisions
  *   drain       decides when a stopping agent may exit
  *   resource    opens, redefines and closes a resource; rm is the interface to its database
- * agent.c and agent_branch.c connect them: work comes in, becomes events of branches, and these lead to
+ * agent.c and branch.c connect them: work comes in, becomes events of branches, and these lead to
  * actions. There is one loop and one thread, and nothing blocks.
  */
 #ifndef ASSENT_AGENT_H
@@ -27,15 +27,15 @@
 #include "libtx/shared/protocol/wire.h"
 #include "libtx/shared/util/err.h"
 #include "libtx/shared/util/log.h"
-#include "participant/agent/branch_table.h"
-#include "participant/agent/auth.h"
-#include "participant/agent/drain.h"
 #include "participant/agent/allowlist.h"
-#include "participant/agent/outbox.h"
+#include "participant/agent/auth.h"
+#include "participant/agent/branch_table.h"
 #include "participant/agent/coordinator_client.h"
-#include "participant/agent/resource.h"
-#include "participant/agent/exec.h"
 #include "participant/agent/decision_cache.h"
+#include "participant/agent/drain.h"
+#include "participant/agent/exec.h"
+#include "participant/agent/outbox.h"
+#include "participant/agent/resource.h"
 #include "participant/rm/rm.h"
 
 struct agent_options {
@@ -79,7 +79,7 @@ struct agent {
     bool closing;  /* agent_stop() was called; implies `stopping` */
     struct drain drain;
     unsigned ticks;
-    struct agent_inquiry *inquiries;                      /* the unanswered questions; see inquire.h */
+    struct agent_inquiry *inquiries;                      /* the unanswered questions; see inspect.h */
     struct wire_resource resource_states[RESOURCE_LIMIT]; /* the resources that the newest PULL names */
     struct wire_report reports[REPORT_LIMIT];             /* the reports that the newest PULL carries */
     struct buf unprepared;                                /* the open branches that the agent reported last */

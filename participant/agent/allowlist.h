@@ -1,5 +1,5 @@
-/* allowlist: the statements that applications may execute, if the agent is restricted to some. They are in a file,
- * one on each line:
+/* allowlist: the statements that applications may execute, if the agent is restricted to some. They are in a
+ * file, one on each line:
  *
  *     # name = SQL
  *     debit = UPDATE accounts SET balance = balance - $2 WHERE id = $1

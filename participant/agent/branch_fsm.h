@@ -1,5 +1,5 @@
 /* branch_fsm: the state machine of one branch at its agent. It begins with the first statement, or with the
- * coordinator's first request. It is pure: events go in, actions come out, and agent_branch.c carries them
+ * coordinator's first request. It is pure: events go in, actions come out, and branch.c carries them
  * out.
  *
  *                 statement          prepare                 commit
@@ -12,8 +12,8 @@
  *
  * A statement can arrive twice, with a restart of the agent in between. The duplicate then begins an ACTIVE
  * branch with the name of one that is already prepared or committed. The agent must never report the
- * duplicate's outcome as that of the original: in branch.c, see the rows of DROPPING_DUPLICATE, and those for
- * the answers to DO_ABANDON.
+ * duplicate's outcome as that of the original: in branch_fsm.c, see the rows of DROPPING_DUPLICATE, and those
+ * for the answers to DO_ABANDON.
  *
  * If a transaction is staged, the coordinator may ask the agent to settle a branch (SETTLING). The agent then
  * also ends the database session that may still prepare it, so that "not found" is final. Such a branch is
@@ -23,8 +23,8 @@
  * again.
  *
  * The coordinator's requests may come twice, late, or after a restart that made the agent forget everything.
- * The table in branch.c has a row for each such case. If a look, commit or rollback has an unknown result, the
- * branch stays in its state, and the agent retries. */
+ * The table in branch_fsm.c has a row for each such case. If a look, commit or rollback has an unknown result,
+ * the branch stays in its state, and the agent retries. */
 #ifndef ASSENT_PARTICIPANT_AGENT_BRANCH_FSM_H
 #define ASSENT_PARTICIPANT_AGENT_BRANCH_FSM_H
 

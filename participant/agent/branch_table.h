@@ -1,5 +1,5 @@
-/* branch_table: the table of branches that the agent knows, by transaction and branch number. Whoever changes the
- * state of a branch must call branches_moved().
+/* branch_table: the table of branches that the agent knows, by transaction and branch number. Whoever changes
+ * the state of a branch must call branches_moved().
  *
  * The table is bounded. It remembers branches that have ended, to recognise duplicate requests, and removes
  * them first when it is full. A resource may have only as many open (not ended) branches as remain free for
@@ -17,8 +17,8 @@
 #include <uthash.h>
 
 #include "libtx/shared/net/channel.h"
-#include "libtx/shared/protocol/txid.h"
 #include "libtx/shared/protocol/protocol.h"
+#include "libtx/shared/protocol/txid.h"
 #include "participant/agent/branch_fsm.h"
 #include "participant/rm/rm.h"
 

@@ -1,5 +1,5 @@
 /* chunks: holds large statements while their parts arrive, and large replies while clients fetch their parts
- * (wire_part.h). Pure: no I/O and no clock.
+ * (wire_chunk.h). Pure: no I/O and no clock.
  *
  * Messages are kept apart from branches: a first statement has no branch yet, and a branch that only read may
  * be forgotten before its rows have arrived. Nothing waits for room. If the depot is full, a message is sent in

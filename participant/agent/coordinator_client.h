@@ -1,6 +1,6 @@
-/* coordinator_client: the agent's connection to the coordinator that leads. It finds the leader, also after a failover, and
- * keeps one PULL request open there. agent.c fills in the PULLs and handles the WORK messages that answer them.
- * One PULL may get any number of answers.
+/* coordinator_client: the agent's connection to the coordinator that leads. It finds the leader, also after a
+ * failover, and keeps one PULL request open there. agent.c fills in the PULLs and handles the WORK messages
+ * that answer them. One PULL may get any number of answers.
  *
  * The agent has a connection to every coordinator. To find the leader it asks all of them a question that only
  * a leader answers and followers refuse (WIRE_LOCATE). It does so when the leader says that it no longer leads,
@@ -8,7 +8,7 @@
  * silent, the agent leaves it only after another coordinator has answered as leader, or after a longer time.
  *
  * Every WORK names the group's coordinators and their keys, so the agent also learns of those that were added
- * later (trusted.h). All connections are kept ready, so that a failover needs no handshake.
+ * later (server_list.h). All connections are kept ready, so that a failover needs no handshake.
  */
 #ifndef ASSENT_PARTICIPANT_AGENT_COORDINATOR_CLIENT_H
 #define ASSENT_PARTICIPANT_AGENT_COORDINATOR_CLIENT_H

@@ -1,4 +1,4 @@
-/* exec: see statements.h. This file sends replies, checks the owners of branches, and handles WIRE_EXEC.
+/* exec: see exec.h. This file sends replies, checks the owners of branches, and handles WIRE_EXEC.
  */
 #include "participant/agent/exec.h"
 
@@ -150,7 +150,8 @@ static void statements_send_cut(struct statements *s, const struct reply_to *to,
     buf_release(&cells);
 }
 
-/* Sends the rows. A large reply goes into the depot (depot.h), and the client is asked to fetch it in parts. */
+/* Sends the rows. A large reply goes into the depot (chunks.h), and the client is asked to fetch it in parts.
+ */
 static void statements_send_rows(struct statements *s, const struct agent_branch *branch,
                                  const struct wire_message *m)
 {
@@ -528,7 +529,7 @@ bool statements_complete(const struct agent_branch *branch, const char *proof)
 }
 
 /* Handles WIRE_FINISH, by which an application asks for a proof, a commit in one phase, a
- * rollback, or the outcome of a branch. See statements.h. */
+ * rollback, or the outcome of a branch. See exec.h. */
 
 /* The limit on FINISH_STATUS requests under way. A resource gets another only while it has fewer than there are
  * free slots, so it cannot block the other resources. */

@@ -2,12 +2,12 @@
  * and ends branches as their applications ask (WIRE_FINISH).
  *
  * The statements of a branch are numbered. If a number comes again, the agent does not execute the statement
- * again, but repeats its reply. Large statements and replies travel in parts (wire_part.h).
+ * again, but repeats its reply. Large statements and replies travel in parts (wire_chunk.h).
  *
- * Any client whose key is known may begin a branch. Nobody else may continue or end that branch. named.h says
- * which statements may be executed. The agent writes an audit line for everything that it refuses for these
- * reasons. Until the coordinator has sent the clients' keys, the agent reads nothing from the channel, so that
- * callers wait instead of being refused.
+ * Any client whose key is known may begin a branch. Nobody else may continue or end that branch. allowlist.h
+ * says which statements may be executed. The agent writes an audit line for everything that it refuses for
+ * these reasons. Until the coordinator has sent the clients' keys, the agent reads nothing from the channel, so
+ * that callers wait instead of being refused.
  */
 #ifndef ASSENT_PARTICIPANT_AGENT_EXEC_H
 #define ASSENT_PARTICIPANT_AGENT_EXEC_H

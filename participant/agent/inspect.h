@@ -6,7 +6,7 @@
  *   {"diagnose": "<resource>"}   the resource's problems
  *   {"waits": "<resource>"}      who waits for whose locks
  *   {"test": "<resource>"}, {"identify": "<resource>"}, {"moment": "<resource>"}   see struct rm_ops
- *   {"point": "<step>", "resource": "…", "target": "…"}          see point_step.h
+ *   {"point": "<step>", "resource": "…", "target": "…"}          see db/restore_point.h
  * If something fails, the answer is {"error": "…"}. */
 #ifndef ASSENT_PARTICIPANT_AGENT_INSPECT_H
 #define ASSENT_PARTICIPANT_AGENT_INSPECT_H

@@ -13,12 +13,12 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "libtx/shared/protocol/wire.h"
 #include "libtx/shared/protocol/protocol.h"
+#include "libtx/shared/protocol/wire.h"
 #include "libtx/shared/util/err.h"
 #include "participant/agent/branch_table.h"
-#include "participant/agent/stats.h"
 #include "participant/agent/recovery.h"
+#include "participant/agent/stats.h"
 #include "participant/rm/rm.h"
 
 struct agent;

@@ -1,5 +1,5 @@
 /* server: accepts applications' connections, reads their requests, and passes each one to its
- * handler. See statements.h. */
+ * handler. See exec.h. */
 #include <stdlib.h>
 #include <string.h>
 

@@ -1,4 +1,4 @@
-/* check: tests a MariaDB resource for the operator; see rm_mariadb_impl.h.
+/* check: tests a MariaDB resource for the operator; see driver.h.
  *
  * It goes through everything that a branch needs, on one of the pool's connections, whose session the pool has
  * already checked: whether the server forces its log to the disk, whether a receipt can be written, and whether

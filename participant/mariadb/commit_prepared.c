@@ -1,5 +1,5 @@
 /* commit_prepared: looks for a prepared branch in MariaDB, commits it or rolls it back; see
- * rm_mariadb_impl.h.
+ * driver.h.
  *
  *   its connection is parked here ─▶ XA COMMIT or XA ROLLBACK on it
  *   otherwise ─▶ evidence ─▶ its session is still connected: not now; if it is the agent's own, end it

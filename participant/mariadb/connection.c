@@ -1,5 +1,5 @@
 /* connection: one MariaDB connection on the loop: connecting, giving back, parking, closing; see
- * rm_mariadb_impl.h.
+ * driver.h.
  *
  * A prepared branch keeps its connection, which is parked. If the connection breaks, the branch stays prepared.
  * A new work waits while all unreserved connections are parked. Finishing a branch never waits for a work: a

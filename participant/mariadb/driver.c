@@ -1,5 +1,5 @@
 /* driver: MariaDB as a resource manager: the table of operations, opening and closing; see
- * rm_mariadb_impl.h. */
+ * driver.h. */
 #include "participant/mariadb/driver.h"
 
 #include <stdio.h>

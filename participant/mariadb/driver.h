@@ -1,4 +1,4 @@
-/* driver: MariaDB (10.6 or later) as a resource manager. rm_mariadb_impl.h has what its files share. */
+/* driver: MariaDB (10.6 or later) as a resource manager. driver.h has what its files share. */
 #ifndef ASSENT_PARTICIPANT_MARIADB_DRIVER_H
 #define ASSENT_PARTICIPANT_MARIADB_DRIVER_H
 
@@ -15,27 +15,27 @@ extern const struct rm_ops rm_mariadb_ops;
 
 /* What the files of the MariaDB resource manager share.
  *
- *   rm_mariadb.c            the table of operations, opening and closing
- *   rm_mariadb_settings.c   the operator's settings
- *   rm_mariadb_conn.c       one connection on the loop: connect, park, clean, close
- *   rm_mariadb_io.c         requests and answers; the calls of the client library
- *   rm_mariadb_bind.c       a prepared statement's parameters and columns
- *   rm_mariadb_result.c     helpers that read results
- *   rm_mariadb_question.c   questions that take one round trip
- *   rm_mariadb_session.c    what the agent asks the server before it uses a connection
- *   rm_mariadb_work.c       a branch's work: its statements
- *   rm_mariadb_vote.c       the end of that work: prepare, one-phase commit, rollback
- *   rm_mariadb_flood.c      rows that are too large, or too many at once
- *   rm_mariadb_finish.c     a prepared branch: look, commit, rollback
- *   rm_mariadb_status.c     the outcome of a commit in one phase
- *   rm_mariadb_evidence.c   what the server knows of a branch
- *   rm_mariadb_list.c       the prepared branches
- *   rm_mariadb_committed.c  a transaction's committed branches
- *   rm_mariadb_receipt.c    receipts: one for a commit in one phase; deleting old ones
- *   rm_mariadb_inspect.c    answers for the operator
- *   rm_mariadb_test.c       a test for the operator
- *   rm_mariadb_identity.c   which server it is
- *   rm_mariadb_lineage.c    whether it has the commits that were finished in the resource
+ *   driver.c            the table of operations, opening and closing
+ *   settings.c   the operator's settings
+ *   connection.c       one connection on the loop: connect, park, clean, close
+ *   query.c         requests and answers; the calls of the client library
+ *   query.c       a prepared statement's parameters and columns
+ *   connection.c     helpers that read results
+ *   connection.c   questions that take one round trip
+ *   connection.c    what the agent asks the server before it uses a connection
+ *   exec.c       a branch's work: its statements
+ *   exec.c       the end of that work: prepare, one-phase commit, rollback
+ *   query.c      rows that are too large, or too many at once
+ *   commit_prepared.c     a prepared branch: look, commit, rollback
+ *   receipts.c     the outcome of a commit in one phase
+ *   receipts.c   what the server knows of a branch
+ *   inspect.c       the prepared branches
+ *   receipts.c  a transaction's committed branches
+ *   receipts.c    receipts: one for a commit in one phase; deleting old ones
+ *   inspect.c    answers for the operator
+ *   check.c       a test for the operator
+ *   inspect.c   which server it is
+ *   lineage.c    whether it has the commits that were finished in the resource
  *
  * All these files follow some rules:
  *
@@ -43,12 +43,12 @@ extern const struct rm_ops rm_mariadb_ops;
  *     that session is connected, no other one can finish the branch. If another session's XA COMMIT races with
  *     the disconnect, the server can answer OK and commit nothing. So the agent waits until the first session
  *     is gone, pauses, and then trusts only the receipt.
- *   - A branch writes its receipt (xa_xid.h) last of all. Everybody sees the receipt if and only if the
+ *   - A branch writes its receipt (mariadb.h) last of all. Everybody sees the receipt if and only if the
  *     branch is committed. At READ UNCOMMITTED it is visible earlier, and names the session that wrote it.
  *   - XAER_NOTA never means success.
  *   - After a failed statement the server would still accept XA PREPARE, so the driver itself votes no.
  *
- * A job waits in the pool (rm_pool.h) for a connection. Then its start() sends a request. replied() gets the
+ * A job waits in the pool (pool.h) for a connection. Then its start() sends a request. replied() gets the
  * results, and either sends again or gives the connection back. dropped() is called if the connection breaks,
  * or if there is none. MariaDB manual: "XA Transactions", "Using the Non-blocking Library". */
 
@@ -101,9 +101,9 @@ static inline struct maria_rm *maria_rm_of(struct rm *rm)
     return (struct maria_rm *)rm;
 }
 
-/* a connection: rm_mariadb_conn.c */
+/* a connection: connection.c */
 
-/* The call of the client library that is under way; see rm_mariadb_io.c. */
+/* The call of the client library that is under way; see query.c. */
 enum maria_op {
     MARIA_NOTHING,
     MARIA_CONNECT,
@@ -131,7 +131,7 @@ struct maria_request {
     unsigned sets; /* result sets that the statement has returned so far */
 };
 
-/* The memory of a prepared statement; see rm_mariadb_bind.c. */
+/* The memory of a prepared statement; see query.c. */
 struct maria_bind {
     MYSQL_BIND *binds;
     unsigned long *lengths;
@@ -190,7 +190,7 @@ bool rm_mariadb_conn_unpark(struct maria_rm *rm, const char *gid, struct maria_j
 /* Asks the server, on another connection, to stop the present statement. */
 void rm_mariadb_conn_cancel(struct maria_conn *c);
 
-/* sending: rm_mariadb_io.c. If sending fails the connection breaks later, never from inside these functions. */
+/* sending: query.c. If sending fails the connection breaks later, never from inside these functions. */
 
 /* Sends up to MARIA_RESULTS statements. They run one after the other, up to the first that fails, or all of
  * them if `tolerant` is set. */
@@ -216,7 +216,7 @@ void rm_mariadb_bind_columns(struct maria_bind *b, unsigned n);
 const char *const *rm_mariadb_bind_row(struct maria_bind *b, MYSQL_STMT *stmt);
 void rm_mariadb_bind_release(struct maria_bind *b);
 
-/* the session: rm_mariadb_session.c */
+/* the session: connection.c */
 
 /* Checks the settings and privileges of a new session. Ends with rm_conn_ready() or rm_conn_lost(). */
 void rm_mariadb_session_begin(struct maria_conn *c);
@@ -230,7 +230,7 @@ void rm_mariadb_session_begin(struct maria_conn *c);
     " ('Com_xa_end', 'Handler_delete', 'Handler_update', 'Handler_write')"
 bool rm_mariadb_counters(const struct maria_reply *reply, unsigned i, struct maria_counters *n);
 
-/* questions that take one round trip: rm_mariadb_question.c */
+/* questions that take one round trip: connection.c */
 
 struct maria_question {
     unsigned n_sql;
@@ -243,7 +243,7 @@ struct maria_question {
 /* Sends the question ahead of waiting jobs. `question` must be static. */
 void rm_mariadb_ask(struct rm *rm, const struct maria_question *question, rm_text_cb done, void *arg);
 
-/* small helpers: rm_mariadb_result.c */
+/* small helpers: connection.c */
 
 /* Writes "code: message". `r` may be NULL. */
 void rm_mariadb_error_text(const struct maria_result *r, char *out, size_t size);
@@ -265,7 +265,7 @@ bool rm_mariadb_listed(const struct maria_reply *reply, unsigned i, const char *
 void rm_mariadb_xid(const char *gid, char xid[XA_XID_SQL_SIZE]);
 void rm_mariadb_key(const char *gid, char key[XA_KEY_SQL_SIZE]);
 
-/* evidence: rm_mariadb_evidence.c */
+/* evidence: receipts.c */
 
 /* What the server knows of a branch. */
 struct maria_evidence {
@@ -296,7 +296,7 @@ void rm_mariadb_evidence_sql(struct maria_evidence_sql *q, const char *key);
 bool rm_mariadb_evidence(const struct maria_conn *c, const struct maria_reply *reply, unsigned last,
                          const char *gid, struct maria_evidence *v);
 
-/* large rows: rm_mariadb_flood.c */
+/* large rows: query.c */
 
 /* Limits what the library reads into memory. Must be called before it connects. */
 void rm_mariadb_flood_limit(MYSQL *my);

@@ -1,4 +1,4 @@
-/* exec: executes a branch's statements; see rm_mariadb_work.h. */
+/* exec: executes a branch's statements; see exec.h. */
 #include "participant/mariadb/exec.h"
 
 #include <assert.h>
@@ -10,7 +10,7 @@
 #include "libtx/shared/db/mariadb_statement.h"
 
 /* Ends a branch's work: prepares it, commits it in one phase, or rolls it back; see
- * rm_mariadb_work.h. */
+ * exec.h. */
 
 /* Ends the work, and gives its connection back. */
 static void rm_mariadb_work_over(struct maria_work *w)

@@ -1,5 +1,5 @@
 /* exec: a branch's work on its MariaDB connection, from the first statement to the vote; see
- * rm_mariadb_impl.h.
+ * driver.h.
  *
  *   exec … exec ─┬─▶ prepare:  count writes ─▶ none: XA END, XA COMMIT ONE PHASE (read-only)
  *    (XA START)  │                          └▶ receipt, XA END, XA PREPARE; the connection is parked
@@ -38,6 +38,6 @@ struct maria_work {
     char failure[TEXT_LIMIT + 1]; /* the error of the statement or proof that set `failed` */
 };
 
-/* Defined in rm_mariadb_vote.c */
+/* Defined in exec.c */
 
 #endif

@@ -1,5 +1,5 @@
 /* inspect: answers the operator's questions about MariaDB: one prepared branch with its locks and
- * the sessions that wait for them, and what is right and wrong with the resource; see rm_mariadb_impl.h.
+ * the sessions that wait for them, and what is right and wrong with the resource; see driver.h.
  *
  * The server doesn't show which InnoDB transaction belongs to which xid. It only shows to which session a
  * transaction is attached, or 0 if that session is gone (the branch is detached). So for such a branch, the
@@ -15,8 +15,8 @@
 #include "libtx/shared/util/json.h"
 #include "libtx/shared/util/memory.h"
 #include "libtx/shared/util/utf8.h"
-#include "participant/mariadb/innodb_cache.h"
 #include "participant/mariadb/driver.h"
+#include "participant/mariadb/innodb_cache.h"
 #include "participant/mariadb/restore_point.h"
 #include "participant/rm/report.h"
 
@@ -662,7 +662,7 @@ void rm_mariadb_diagnose(struct rm *rm, const char *prefix, rm_json_cb done, voi
 }
 
 /* Says which server a resource is, for applications that enlist their own connections; see
- * rm_mariadb_impl.h. */
+ * driver.h. */
 
 static bool maria_identify_answer(const struct maria_conn *c, const struct maria_reply *reply, rm_text_cb done,
                                   void *arg)

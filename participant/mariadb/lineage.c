@@ -1,5 +1,5 @@
 /* lineage: whether the server has the commits that were finished in the resource; see
- * rm_mariadb_impl.h.
+ * driver.h.
  *
  * A position is "SERVER_ID TIME GID": a server, and the receipt of a committed branch. A replica has another
  * server_id than its primary. A missing receipt counts as present if the server has deleted receipts of that

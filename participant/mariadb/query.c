@@ -1,4 +1,4 @@
-/* query: sends requests on a MariaDB connection, and reads the answers; see rm_mariadb_impl.h. Only
+/* query: sends requests on a MariaDB connection, and reads the answers; see driver.h. Only
  * this file calls those functions of the client library that wait.
  *
  * Each has a _start and a _cont form, which return the events to wait for. A request is a chain of such calls:

@@ -1,5 +1,5 @@
 /* receipts: writes the receipt of a commit in one phase, and deletes old receipts in small batches;
- * see rm_mariadb_impl.h.
+ * see driver.h.
  *
  * The row with the empty key holds a cutoff time: all newer receipts still exist. The cutoff advances before a
  * batch is deleted. So if a receipt is missing, the agent knows whether it may have been deleted or was never
@@ -303,7 +303,7 @@ bool rm_mariadb_evidence(const struct maria_conn *c, const struct maria_reply *r
 }
 
 /* Establishes the outcome of a commit in one phase whose answer was lost; see
- * rm_mariadb_impl.h.
+ * driver.h.
  *
  * The receipt shows the outcome. If the server had to prepare the branch first, it may have crashed, or the
  * connection may have broken, before XA COMMIT. The application asks for the outcome only after it has asked
@@ -341,7 +341,7 @@ static void maria_status_dropped(struct rm_job *job, int code, const char *text)
     maria_status_end(s, RM_UNKNOWN, text);
 }
 
-/* Reads the receipt, and then the time up to which old receipts were deleted (rm_mariadb_receipt.c). The order
+/* Reads the receipt, and then the time up to which old receipts were deleted (receipts.c). The order
  * matters, because that time is advanced before each deletion. */
 static void maria_status_ask(struct maria_status *s)
 {

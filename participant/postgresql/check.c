@@ -1,4 +1,4 @@
-/* check: tests a PostgreSQL resource for the operator; see rm_pg.h.
+/* check: tests a PostgreSQL resource for the operator; see driver.h.
  *
  * It opens a new connection with the resource's settings, and goes through everything that a branch needs:
  * rights, slots, the history of timelines, and an empty transaction that is prepared and rolled back. It runs

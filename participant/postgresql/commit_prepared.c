@@ -1,4 +1,4 @@
-/* commit_prepared: what the server's answers mean for a prepared branch; see rm_pg_finish.h. */
+/* commit_prepared: what the server's answers mean for a prepared branch; see commit_prepared.h. */
 #include "participant/postgresql/commit_prepared.h"
 
 #include <stdio.h>

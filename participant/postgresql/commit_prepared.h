@@ -1,5 +1,5 @@
 /* commit_prepared: looks for a prepared branch in PostgreSQL, commits it, rolls it back, or establishes how it
- * ended; see rm_pg.h.
+ * ended; see driver.h.
  *
  * COMMIT PREPARED and ROLLBACK PREPARED work on any connection to the database. Only the branch's owner and
  * superusers may execute them. An agent that is a member of the owner's role must SET ROLE to it first;
@@ -7,8 +7,8 @@
  *
  * If the server doesn't find the branch (42704), it may have been committed, rolled back, never prepared, or
  * not be prepared yet. Then pg_xact_status() shows what became of its xid, provided that the xid still means
- * the same transaction (rm_pg_lineage.c). A commit found that way counts only once the standby has it too. The
- * same holds if the server stopped waiting for the standby (rm_pg_standby.c). If a failover undoes a rollback,
+ * the same transaction (timeline.c). A commit found that way counts only once the standby has it too. The
+ * same holds if the server stopped waiting for the standby (standby.c). If a failover undoes a rollback,
  * the rollback is repeated.
  *
  * If a right is missing or the server refuses for another reason, the answer is RM_FAILED, with what to do. If
@@ -52,7 +52,7 @@ struct pg_finish {
     char xid[PG_XID_SIZE], epoch[PG_EPOCH_SIZE]; /* PG_FINISH_ONE_PHASE: the contents of `proof` */
 };
 
-/* Defined in rm_pg_command.c */
+/* Defined in commit_prepared.c */
 
 /* Asks the server which role has prepared the branch. */
 void rm_pg_command_ask_owner(struct pg_finish *f);

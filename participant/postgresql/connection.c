@@ -1,4 +1,4 @@
-/* connection: requests and their results on one PostgreSQL connection; see rm_pg.h. */
+/* connection: requests and their results on one PostgreSQL connection; see driver.h. */
 #include <assert.h>
 #include <inttypes.h>
 #include <stdio.h>

@@ -1,31 +1,31 @@
 /* driver: PostgreSQL (13 or later) as a resource manager. This header declares what these files share:
  *
- *   rm_pg.c            the table of operations, opening and closing
- *   rm_pg_session.c    a new connection: where to connect, and what to ask the server first
- *   rm_pg_growth.c     how many connections to open for prepared branches
- *   rm_pg_conn.c       one connection on the loop: send, results, clean, cancel
- *   rm_pg_pipeline.c   several commands in one round trip
- *   rm_pg_cache.c      statements that stay prepared on a connection
- *   rm_pg_result.c     helpers that read results
- *   rm_pg_question.c   questions that take one round trip
- *   rm_pg_flood.c      rows that are too large
- *   rm_pg_pooler.c     whether a pooler shares sessions between its clients
- *   rm_pg_work.c       a branch's work: its statements
- *   rm_pg_vote.c       the end of that work: prepare, one-phase commit, rollback
- *   rm_pg_statement.c  statements that a branch may not execute
- *   rm_pg_finish.c     a prepared branch: look, commit, rollback, proof
- *   rm_pg_command.c    COMMIT PREPARED and ROLLBACK PREPARED, in batches and with the right role
- *   rm_pg_settle.c     a staged branch: look, and end the session that may still prepare it
- *   rm_pg_standby.c    whether the synchronous standby has what the server has done
- *   rm_pg_lineage.c    whether a vote's xid means the same on the present server
- *   rm_pg_position.c   whether the server has the commits that were finished in the resource
- *   rm_pg_list.c       the prepared branches
- *   rm_pg_inspect.c    answers for the operator
- *   rm_pg_test.c       a test for the operator, on a connection of its own
- *   rm_pg_identity.c   which database it is
- *   rm_pg_blocking.c   a connection for a thread that waits for its answers
+ *   driver.c            the table of operations, opening and closing
+ *   connection.c    a new connection: where to connect, and what to ask the server first
+ *   pool_size.c     how many connections to open for prepared branches
+ *   connection.c       one connection on the loop: send, results, clean, cancel
+ *   pipeline.c   several commands in one round trip
+ *   pipeline.c      statements that stay prepared on a connection
+ *   connection.c     helpers that read results
+ *   connection.c   questions that take one round trip
+ *   connection.c      rows that are too large
+ *   pooler.c     whether a pooler shares sessions between its clients
+ *   exec.c       a branch's work: its statements
+ *   exec.c       the end of that work: prepare, one-phase commit, rollback
+ *   exec.c  statements that a branch may not execute
+ *   commit_prepared.c     a prepared branch: look, commit, rollback, proof
+ *   commit_prepared.c    COMMIT PREPARED and ROLLBACK PREPARED, in batches and with the right role
+ *   parallel_commit.c     a staged branch: look, and end the session that may still prepare it
+ *   standby.c    whether the synchronous standby has what the server has done
+ *   timeline.c    whether a vote's xid means the same on the present server
+ *   lineage.c   whether the server has the commits that were finished in the resource
+ *   inspect.c       the prepared branches
+ *   inspect.c    answers for the operator
+ *   check.c       a test for the operator, on a connection of its own
+ *   inspect.c   which database it is
+ *   pooler.c   a connection for a thread that waits for its answers
  *
- * A job waits in the pool (rm_pool.h) for a connection. Then its start() sends a request. replied() gets the
+ * A job waits in the pool (pool.h) for a connection. Then its start() sends a request. replied() gets the
  * results, and either sends again or gives the connection back. dropped() is called if the connection breaks,
  * or if there is none. PostgreSQL 15 manual: libpq, "Asynchronous Command Processing", "Pipeline Mode". */
 #ifndef ASSENT_PARTICIPANT_POSTGRESQL_DRIVER_H
@@ -147,7 +147,7 @@ enum pg_pooler {
 };
 
 /* Counts, per minute, how often a client named a backend that did not match the server's session with that pid
- * (rm_pg_settle.c). */
+ * (parallel_commit.c). */
 struct pg_wrong_names {
     uint64_t minute_ms; /* start of the current one-minute window */
     unsigned n;
@@ -175,7 +175,7 @@ struct pg_wrong_names {
         "owner") " FROM pg_catalog.pg_prepared_xacts WHERE gid OPERATOR(pg_catalog.=) "
 
 /* The part of the gid that follows the group's prefix, for the empty branch that the agent prepares to wait for
- * the standby (rm_pg_standby.c). It is a printf format that takes TXID_TRIAL. */
+ * the standby (standby.c). It is a printf format that takes TXID_TRIAL. */
 #define PG_WAIT_NAME "2-%" PRIu64 "-"
 
 /* SQL that resets a session but keeps its prepared statements. PG_RESET_KEEPING_STATEMENTS is DISCARD ALL
@@ -247,7 +247,7 @@ static inline struct pg_rm *pg_rm_of(struct rm *rm)
     return (struct pg_rm *)rm;
 }
 
-/* a connection: rm_pg_conn.c */
+/* a connection: connection.c */
 
 struct pg_conn {
     struct rm_conn base; /* must be first, because it is cast to this struct */
@@ -263,7 +263,7 @@ struct pg_conn {
     struct pg_pipeline pipeline;
     struct pg_cache cache;
     struct pg_reply reply;
-    /* Bytes received on the connection, from which rm_pg_flood.c measures rows: the total when the statement
+    /* Bytes received on the connection, from which connection.c measures rows: the total when the statement
      * began, at its last result, and now (`waited`, kept only for a Unix socket). */
     uint64_t statement_at, result_at, waited;
     size_t blocks;                   /* memory_large_blocks() before input was read, plus 1; 0: not measured */
@@ -302,7 +302,7 @@ bool rm_pg_conn_take_reset(struct pg_conn *c, const struct pg_reply *reply);
 /* Asks the server to cancel the running statement. A thread sends the request, because PQcancel() blocks. */
 void rm_pg_conn_cancel(struct pg_conn *c);
 
-/* pipelines: rm_pg_pipeline.c */
+/* pipelines: pipeline.c */
 
 /* Sends up to PG_RESULTS statements in one round trip. Each is a transaction of its own, since a sync follows
  * it. */
@@ -311,7 +311,7 @@ void rm_pg_send_batch(struct pg_conn *c, const char *const *sql, unsigned n);
  * rows come one at a time. */
 void rm_pg_send_work(struct pg_conn *c, const struct pg_request *r);
 
-/* large rows: rm_pg_flood.c */
+/* large rows: connection.c */
 
 /* Call this before reading input. Returns true if the incoming row no longer fits into a message. */
 bool rm_pg_flood_row_too_large(struct pg_conn *c);
@@ -324,12 +324,12 @@ void rm_pg_flood_reset(struct pg_conn *c);
  * after its branch. */
 void rm_pg_flood_note_statement(struct pg_conn *c, const struct rm_statement *s);
 
-/* a new connection: rm_pg_session.c */
+/* a new connection: connection.c */
 
 /* Implements rm_pool_ops.connect(). */
 void rm_pg_session_connect(struct rm_conn *conn);
 
-/* poolers: rm_pg_pooler.c */
+/* poolers: pooler.c */
 
 #define PG_POOLER_TEXT \
     "a pooler between agent and server assigns sessions per transaction, and the agent needs its own"
@@ -350,7 +350,7 @@ bool rm_pg_pooler_allows(struct pg_conn *c, const char *pid);
  * if it has begun to share sessions. */
 void rm_pg_pooler_tick(struct rm_pool *pool);
 
-/* a thread's own connection: rm_pg_blocking.c */
+/* a thread's own connection: pooler.c */
 
 struct pg_blocking {
     PGconn *pg; /* the caller must PQfinish() it */
@@ -369,7 +369,7 @@ void rm_pg_blocking_why(const struct pg_blocking *b, const PGresult *r, char *ou
 /* Copies libpq's message `said` to `out` without newlines. Both may be the same buffer. */
 void rm_pg_one_line(const char *said, char *out, size_t size);
 
-/* questions that take one round trip: rm_pg_question.c */
+/* questions that take one round trip: connection.c */
 
 struct pg_question {
     const char *sql;
@@ -380,7 +380,7 @@ struct pg_question {
 /* Sends the question ahead of waiting jobs. `question` must be static, and must not change the session. */
 void rm_pg_ask(struct rm *rm, const struct pg_question *question, rm_text_cb done, void *arg);
 
-/* small helpers: rm_pg_result.c */
+/* small helpers: connection.c */
 
 /* Returns the i-th result, or NULL if there is none. */
 const PGresult *rm_pg_result(const struct pg_reply *reply, int i);
@@ -417,7 +417,7 @@ bool rm_pg_proof_parse_one_phase(const char *proof, char xid[PG_XID_SIZE], char 
 void rm_pg_proof_of_prepared(const struct pg_conn *c, const char *xid32, const char *snapshot_end,
                              char out[PROOF_LIMIT + 1]);
 
-/* the synchronous standby: rm_pg_standby.c */
+/* the synchronous standby: standby.c */
 
 /* libpq calls this for each notice on a connection. */
 void rm_pg_standby_notice(void *conn, const PGresult *r);
@@ -435,7 +435,7 @@ enum pg_standby {
 void rm_pg_standby_ask(struct pg_conn *c);
 enum pg_standby rm_pg_standby_replied(struct pg_conn *c, const struct pg_reply *reply, enum pg_level level);
 
-/* failover: rm_pg_lineage.c */
+/* failover: timeline.c */
 
 /* Returns why the vote's xid does not mean the same transaction on this server, or NULL if nothing says so.
  * Sets *ask if the timeline has changed; then rm_pg_lineage_question() must decide. */
@@ -452,7 +452,7 @@ const char *rm_pg_lineage_answer(const struct pg_conn *c, const struct pg_proof 
  * manual, "Timelines"). Returns false if it does not descend from `timeline`. */
 bool rm_pg_history_fork(const char *history, uint32_t timeline, uint64_t *lsn);
 
-/* statements: rm_pg_statement.c */
+/* statements: exec.c */
 
 enum pg_statement {
     PG_STATEMENT_PLAIN,

@@ -1,4 +1,4 @@
-/* exec: executes a branch's statements; see rm_pg_work.h. */
+/* exec: executes a branch's statements; see exec.h. */
 #include "participant/postgresql/exec.h"
 
 #include <assert.h>

@@ -1,4 +1,4 @@
-/* exec: a branch's work on its PostgreSQL connection, from the first statement to the vote; see rm_pg.h.
+/* exec: a branch's work on its PostgreSQL connection, from the first statement to the vote; see driver.h.
  *
  *   exec … exec ─┬─▶ prepare:   writes or locks?  ─▶ neither: COMMIT (read-only)
  *                │                               └─▶ ask for the proof, and PREPARE TRANSACTION
@@ -49,6 +49,6 @@ static inline const PGresult *rm_pg_vote_result(const struct pg_reply *reply, in
     return rm_pg_result(reply, reply->n - 1 - from_last);
 }
 
-/* Defined in rm_pg_vote.c */
+/* Defined in exec.c */
 
 #endif

@@ -1,5 +1,5 @@
 /* inspect: answers the operator's questions about PostgreSQL: one prepared branch with its locks and the
- * sessions that wait for them, and what is right and wrong with the resource; see rm_pg.h.
+ * sessions that wait for them, and what is right and wrong with the resource; see driver.h.
  *
  * The server itself writes the JSON for a branch. The locks of a prepared transaction have no pid, so the query
  * finds them through its transactionid lock. (The '-1/xid' in the manual is true only after a restart of the
@@ -395,7 +395,7 @@ void rm_pg_list(struct rm *rm, const char *prefix, const char *after, unsigned l
 }
 
 /* Reports a database's identity, its current xid, and its use of max_prepared_transactions; see
- * rm_pg.h. */
+ * driver.h. */
 
 static bool pg_identify_answer(const struct pg_conn *c, const struct pg_reply *reply, rm_text_cb done,
                                void *arg)

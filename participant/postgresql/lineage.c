@@ -1,4 +1,4 @@
-/* lineage: whether the server has the commits that were finished in the resource; see rm_pg.h.
+/* lineage: whether the server has the commits that were finished in the resource; see driver.h.
  *
  * A position is "SYSTEM TIMELINE PROOF": a server, and the vote's proof of a committed branch. It does not use
  * the end of the server's log, because a synchronous standby may lack that without lacking a commit. */

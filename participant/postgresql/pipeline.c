@@ -1,4 +1,4 @@
-/* pipeline: sends several commands in one round trip; see rm_pg.h. PostgreSQL 15 manual, libpq, "Pipeline
+/* pipeline: sends several commands in one round trip; see driver.h. PostgreSQL 15 manual, libpq, "Pipeline
  * Mode". Each pipeline_put…() returns false if libpq has refused a command. */
 #include "participant/postgresql/pipeline.h"
 

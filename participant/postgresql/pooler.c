@@ -1,5 +1,5 @@
 /* pooler: finds out whether a connection pooler stands between the agent and PostgreSQL, and whether it
- * gives each client a session of its own; see rm_pg.h.
+ * gives each client a session of its own; see driver.h.
  *
  * The agent relies on its session: SET ROLE, which lets it finish an application's branch, must hold for its
  * next statement, and for nobody else's. A pooler that gives out sessions for one transaction breaks both, so

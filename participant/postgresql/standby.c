@@ -1,4 +1,4 @@
-/* standby: finds out whether the synchronous standby has what the server has done; see rm_pg.h.
+/* standby: finds out whether the synchronous standby has what the server has done; see driver.h.
  *
  * Normally PREPARE and COMMIT PREPARED answer only when the standby has them, too. But on a cancel, on a
  * timeout or at a restart the server stops waiting early. Then it answers with success and a warning, or not at

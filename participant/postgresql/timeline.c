@@ -1,10 +1,10 @@
 /* timeline: whether the xid of a vote still means the same transaction on the PostgreSQL server that
- * answers now; see rm_pg.h. The agent asks this when a branch that it must finish is missing.
+ * answers now; see driver.h. The agent asks this when a branch that it must finish is missing.
  *
  *   same system identifier, same timeline   yes
  *   other system identifier                 no: it is another database
  *   other timeline                          The present timeline's history shows where it forked from the
- *                                           vote's. Yes if the vote's LSN is not after the fork (pg_proof.h).
+ *                                           vote's. Yes if the vote's LSN is not after the fork (postgresql.h).
  *                                           No if it is after the fork or unknown, or if there is no fork.
  *
  * Votes from old versions name no server. The agent assumes that they come from this one. */

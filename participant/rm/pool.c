@@ -1,4 +1,4 @@
-/* pool: see rm_pool.h. Queued jobs start in pool_turn(), which runs on a timer of 0 ms, and so never from
+/* pool: see pool.h. Queued jobs start in pool_turn(), which runs on a timer of 0 ms, and so never from
  * inside a call. */
 #include "participant/rm/pool.h"
 
@@ -510,7 +510,7 @@ void rm_pool_close(struct rm_pool *p, void (*closed)(void *arg), void *arg)
 }
 
 /* Looks up a server's host name in the loop's threads, because the client libraries would block;
- * see rm_pool.h. All connections of a pool share one look-up, so a name that hangs holds only one thread. */
+ * see pool.h. All connections of a pool share one look-up, so a name that hangs holds only one thread. */
 
 struct rm_name_query {
     uv_getaddrinfo_t request; /* must be first, because it is cast to this struct */

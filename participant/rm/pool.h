@@ -127,7 +127,7 @@ struct rm_pool {
     void *closed_arg;
 };
 
-/* the pool: rm_pool.c */
+/* the pool: pool.c */
 
 /* Starts connecting. Returns TX_EINVAL if options->connections is out of range; the pool then needs no closing.
  */
@@ -163,7 +163,7 @@ bool rm_conn_claim_memory(struct rm_conn *c, size_t used_bytes, bool is_large);
 #define RM_MEMORY_TEXT "the agent has too little memory for these rows; ask for fewer at a time"
 #define RM_LARGE_ROW_TEXT "a row is too large for one message; ask for it in parts"
 
-/* a connection's socket: rm_socket.c */
+/* a connection's socket: pool.c */
 
 /* Watches the client library's current socket, which can change after each step of connecting. The handle's
  * `data` is the connection. Returns false on failure. */
@@ -172,7 +172,7 @@ bool rm_socket_watch(struct rm_conn *c, int fd, int events, uv_poll_cb ready);
  * same number, and the loop would not notice that. */
 void rm_socket_pause(struct rm_conn *c);
 
-/* host names: rm_resolve.c */
+/* host names: pool.c */
 
 struct rm_addresses {
     const char *host;

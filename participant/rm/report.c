@@ -104,7 +104,11 @@ void rm_report_no_connection(cJSON *answer, const char *why, const struct rm_rem
     rm_report_check(answer, "connection", why, remedies->remedy);
 }
 
-/* Builds the answer of rm_ops.waits(), which says who waits for whose locks: *   {"server": "…",                                 the same for all resources that share sessions "stamps": [{"backend": n, "stamp": n}, …],     optional; backend 0 stands for all sessions "branches": [{"backend": n, "gid": "…", "stamp": n}, …],   the agent's own sessions that have a branch "waits": [{"backend": n, "statement": n, "query": "…", "holders": "…"}, …]} * `backend` is the server's number for a session. */
+/* Builds the answer of rm_ops.waits(), which says who waits for whose locks: *   {"server": "…", the same for
+ * all resources that share sessions "stamps": [{"backend": n, "stamp": n}, …],     optional; backend 0 stands
+ * for all sessions "branches": [{"backend": n, "gid": "…", "stamp": n}, …],   the agent's own sessions that
+ * have a branch "waits": [{"backend": n, "statement": n, "query": "…", "holders": "…"}, …]} * `backend` is the
+ * server's number for a session. */
 
 /* An answer that exceeds a message is lost. JSON needs up to six bytes for a character, so only the first waits
  * get their statement's text. */

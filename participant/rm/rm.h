@@ -241,7 +241,7 @@ struct rm_ops {
     /* Checks whether the server has the commits that were finished in this resource. It writes nothing. NULL:
      * this kind cannot find out. */
     void (*lineage)(struct rm *rm, const struct rm_lineage *question, rm_lineage_cb done, void *arg);
-    /* Says which sessions wait for whose locks; see rm_waits.h. NULL: this kind cannot find out. */
+    /* Says which sessions wait for whose locks; see report.h. NULL: this kind cannot find out. */
     void (*waits)(struct rm *rm, rm_json_cb done, void *arg);
     /* Answers "USED LIMIT": how many transactions the whole server has prepared, and how many it allows. NULL:
      * this kind has no such limit. */

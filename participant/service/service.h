@@ -12,8 +12,8 @@
 #include <sys/queue.h>
 
 #include "libtx/libtx_participant.h"
-#include "libtx/shared/protocol/txid.h"
 #include "libtx/shared/protocol/protocol.h"
+#include "libtx/shared/protocol/txid.h"
 #include "participant/rm/rm.h"
 
 enum { SERVICE_TEXT = 1024 /* size in bytes of a callback's result or error text */ };

@@ -2,8 +2,8 @@
 #ifndef ASSENT_PARTICIPANT_SERVICE_SERVICE_INTERNAL_H
 #define ASSENT_PARTICIPANT_SERVICE_SERVICE_INTERNAL_H
 
-#include "participant/service/service.h"
 #include "participant/service/seen.h"
+#include "participant/service/service.h"
 
 struct service_work {
     LIST_ENTRY(service_work) link;

@@ -1,6 +1,6 @@
-/* test_crash: kills a process at each crash point of libtx/shared/util/crash_point.h during transfers, and restarts
- * it. Four properties must then hold: both branches commit or neither, the client's result matches what
- * happened, nothing stays prepared, and a repeated lookup gives the same answer.
+/* test_crash: kills a process at each crash point of libtx/shared/util/crash_point.h during transfers, and
+ * restarts it. Four properties must then hold: both branches commit or neither, the client's result matches
+ * what happened, nothing stays prepared, and a repeated lookup gives the same answer.
  *
  * The table has one row for each point. A point without a row fails its test. */
 #include <cjson/cJSON.h>

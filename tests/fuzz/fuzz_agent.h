@@ -5,8 +5,8 @@
 #ifndef ASSENT_TESTS_FUZZ_AGENT_H
 #define ASSENT_TESTS_FUZZ_AGENT_H
 
-#include "libtx/shared/protocol/txid.h"
 #include "libtx/shared/protocol/protocol.h"
+#include "libtx/shared/protocol/txid.h"
 #include "participant/rm/rm.h"
 #include "tests/fuzz/fuzz.h"
 

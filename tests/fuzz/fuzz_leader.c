@@ -1,5 +1,5 @@
 /*
- * fuzz_leader: fuzzes how a leader decodes, authorizes and serves requests (wire.h, access.h, leader.h).
+ * fuzz_leader: fuzzes how a leader decodes, authorizes and serves requests (wire.h, authorize.h, leader.h).
  * Clients and agents may send anything in any order.
  *
  * Input: steps: messages (see fuzz_wire.h), time, committed or lost entries, and failovers.

@@ -1,5 +1,5 @@
 /*
- * fuzz_named: fuzzes the file of statements that an agent may be restricted to (named.h).
+ * fuzz_named: fuzzes the file of statements that an agent may be restricted to (allowlist.h).
  *
  * Input: the file's content.
  * Checks: each statement has a name, its SQL occurs verbatim in the file, and no other statement is allowed.

@@ -11,8 +11,8 @@
 
 #include "coordinator/wal/data_dir.h"
 #include "coordinator/wal/segments.h"
-#include "libtx/shared/db/postgresql.h"
 #include "libtx/shared/db/mariadb.h"
+#include "libtx/shared/db/postgresql.h"
 #include "libtx/shared/protocol/txid.h"
 #include "participant/postgresql/driver.h"
 #include "tests/fuzz/fuzz_names.h"

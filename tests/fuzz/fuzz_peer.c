@@ -1,5 +1,5 @@
 /*
- * fuzz_peer: fuzzes the messages between coordinators (peer.h), in clear text within this process.
+ * fuzz_peer: fuzzes the messages between coordinators (transport.h), in clear text within this process.
  *
  * Input: length-prefixed messages. The target corrects the leading 'R' and the version.
  * Checks: an accepted sender is another node with an id and addresses. A valid message still gets through

@@ -1,5 +1,5 @@
 /*
- * fuzz_replog: fuzzes the Raft messages between coordinators (replog_message.h).
+ * fuzz_replog: fuzzes the Raft messages between coordinators (message.h).
  *
  * Input: 1 and a message, whose version is corrected; or 0 and a configuration.
  * Checks: a decoded message survives a round trip. libraft accepts every configuration that we accept.

@@ -1,5 +1,5 @@
 /*
- * fuzz_secure: fuzzes handshakes and encrypted messages (secure.h). The input controls the network.
+ * fuzz_secure: fuzzes handshakes and encrypted messages (handshake.h). The input controls the network.
  *
  * Two callers are trusted, a third is not, and a fourth presents the first one's public key without its secret.
  * One server is trusted, a second is not, and a third presents the first one's key. Every message that they

@@ -2,7 +2,7 @@
  * fuzz_settings: fuzzes the settings of MariaDB and PostgreSQL resources, and of HTTP.
  *
  * Input: a text.
- * Checks: accepted settings are complete, and an error gives a reason. secret.h detects every password that a
+ * Checks: accepted settings are complete, and an error gives a reason. conninfo.h detects every password that a
  * driver would use.
  */
 #include <stdlib.h>

@@ -6,8 +6,8 @@
 
 #include "coordinator/leader/commit_fsm.h"
 #include "coordinator/ledger/ledger_table.h"
-#include "coordinator/wal/wal.h"
 #include "coordinator/wal/recover.h"
+#include "coordinator/wal/wal.h"
 #include "participant/agent/branch_table.h"
 #include "tests/sim/sim_check.h"
 #include "tests/sim/sim_cover.h"

@@ -1,6 +1,6 @@
 /*
- * secure_kit: runs both ends of secure.h in one process, with the test carrying the messages. Only one file of
- * a program may include it.
+ * secure_kit: runs both ends of handshake.h in one process, with the test carrying the messages. Only one file
+ * of a program may include it.
  */
 #ifndef ASSENT_TESTS_SECURE_KIT_H
 #define ASSENT_TESTS_SECURE_KIT_H

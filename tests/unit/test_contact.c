@@ -1,4 +1,5 @@
-/* test_contact: the list of coordinators, and when a program reconnects to one or forgets it (contact.h). */
+/* test_contact: the list of coordinators, and when a program reconnects to one or forgets it (server_list.h).
+ */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdint.h>

@@ -1,4 +1,4 @@
-/* test_context: formatting and parsing of contexts, and invalid texts (context.h). */
+/* test_context: formatting and parsing of contexts, and invalid texts (txid.h). */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -1,5 +1,5 @@
-/* test_harden: the state of a process after harden(), and notifications to the service manager (harden.h,
- * notify.h). */
+/* test_harden: the state of a process after harden(), and notifications to the service manager (process.h,
+ * process.h). */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -1,4 +1,4 @@
-/* test_keys: key pairs and their files, keys files, roles and grants; security.h's settings. */
+/* test_keys: key pairs and their files, keys files, roles and grants; net/keys.h's settings. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdbool.h>

@@ -1,5 +1,5 @@
-/* test_pg_track: what a connection's results say about the transaction that was enlisted: pg_track.c, without a
- * server. What servers really answer is in tests/e2e/test_taken.c.
+/* test_pg_track: what a connection's results say about the transaction that was enlisted: txn_state.c, without
+ * a server. What servers really answer is in tests/e2e/test_taken.c.
  */
 #include <setjmp.h>
 #include <stdarg.h>

@@ -18,8 +18,8 @@
 #include <uv.h>
 
 #include "libtx/shared/util/log.h"
-#include "participant/agent/outbox.h"
 #include "participant/agent/coordinator_client.h"
+#include "participant/agent/outbox.h"
 #include "tests/lib/slow.h"
 #include "tests/lib/stopped_clock.h"
 #include "tests/unit/countdown.h"

@@ -1,4 +1,4 @@
-/* Unit tests of queues.c: how much work agents are given, and in which order. */
+/* Unit tests of tasks.c: how much work agents are given, and in which order. */
 #include "tests/unit/leader_kit.h"
 
 #include "libtx/shared/protocol/protocol.h"

@@ -5,9 +5,9 @@
 #include "tests/unit/rm_inspect_kit.h"
 
 /*
- * The columns of `facts` follow enum fact in rm_pg_inspect.c: version, user, superuser, slots, prepared, may
- * read statistics, may end sessions, owners that the agent is no member of, superusers, old branches, orphans,
- * database, is a member, may read the history, logs enough for restore points, may create them.
+ * The columns of `facts` follow enum fact in postgresql/inspect.c: version, user, superuser, slots, prepared,
+ * may read statistics, may end sessions, owners that the agent is no member of, superusers, old branches,
+ * orphans, database, is a member, may read the history, logs enough for restore points, may create them.
  */
 struct situation {
     const char *facts;

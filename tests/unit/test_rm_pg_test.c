@@ -3,8 +3,8 @@
 #include "tests/unit/rm_inspect_kit.h"
 
 /*
- * The columns of the first answer follow enum test_fact in rm_pg_test.c: user, superuser, member of some role,
- * owners and superusers whose branches it can't finish, slots, taken, history, standby, database, may end
+ * The columns of the first answer follow enum test_fact in postgresql/check.c: user, superuser, member of some
+ * role, owners and superusers whose branches it can't finish, slots, taken, history, standby, database, may end
  * sessions, its own session, has no history.
  */
 struct situation {

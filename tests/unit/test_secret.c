@@ -1,4 +1,4 @@
-/* test_secret: detecting passwords in settings (secret.h). Every form that libpq accepts must be detected. */
+/* test_secret: detecting passwords in settings (conninfo.h). Every form that libpq accepts must be detected. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -1,4 +1,4 @@
-/* test_secure: runs both ends of secure.h in one process, with the test carrying the messages. */
+/* test_secure: runs both ends of handshake.h in one process, with the test carrying the messages. */
 #include "tests/unit/secure_kit.h"
 
 #include "libtx/shared/net/handshake_internal.h"

@@ -1,4 +1,4 @@
-/* test_secure_limits: the limits on sessions and handshakes in secure.h. */
+/* test_secure_limits: the limits on sessions and handshakes in handshake.h. */
 #include "tests/unit/countdown.h"
 #include "tests/unit/secure_kit.h"
 

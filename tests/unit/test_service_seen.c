@@ -1,4 +1,4 @@
-/* test_service_seen: what the service remembers of a program's lists of prepared branches (service_seen.h). */
+/* test_service_seen: what the service remembers of a program's lists of prepared branches (seen.h). */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

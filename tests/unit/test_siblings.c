@@ -7,8 +7,8 @@
 
 #include <cmocka.h>
 
-#include "libtx/client/rpc.h"
 #include "libtx/client/client.h"
+#include "libtx/client/rpc.h"
 #include "tests/lib/stopped_clock.h"
 #include "tests/unit/coordinator_kit.h"
 #include "tests/unit/countdown.h"

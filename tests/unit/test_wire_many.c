@@ -1,4 +1,4 @@
-/* test_wire_many: batches of several messages (wire_many.h), valid and malformed. */
+/* test_wire_many: batches of several messages (wire_batch.h), valid and malformed. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -1,4 +1,4 @@
-/* test_xa_xid: how a branch's XID is spelled (xa_xid.h), and which XIDs are rejected as foreign. */
+/* test_xa_xid: how a branch's XID is spelled (mariadb.h), and which XIDs are rejected as foreign. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

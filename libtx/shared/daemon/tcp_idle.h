@@ -1,4 +1,4 @@
-/* tcp_idle: how long a connection has received nothing. This is separate from connections.c because it needs the
+/* tcp_idle: how long a connection has received nothing. This is separate from conn_limit.c because it needs the
  * kernel's own header, the only one with the complete tcp_info, and that header conflicts with libuv's.
  */
 #ifndef ASSENT_DAEMON_TCP_IDLE_H

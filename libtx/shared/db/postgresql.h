@@ -135,11 +135,11 @@ enum pg_xact {
 };
 
 /* `status` is the function's result: "" if that is null, and NULL if the query failed. `sqlstate` may be NULL.
- * Never returns PG_XACT_AMBIGUOUS: the caller must make sure that the xid is still its own (pg_proof.h). */
+ * Never returns PG_XACT_AMBIGUOUS: the caller must make sure that the xid is still its own (postgresql.h). */
 enum pg_xact pg_xact_read(const char *sqlstate, const char *status);
 
 /* Returns the outcome of a one-phase commit, given the status that a primary reports for its xid. `then` and
- * `now` are the server's incarnations (pg_proof.h) before the commit and at present; "" means unknown.
+ * `now` are the server's incarnations (postgresql.h) before the commit and at present; "" means unknown.
  *
  * After a crash or a failover, the server can issue an xid again if it had not reached the disk. So "committed"
  * counts only within the same incarnation. An xid that the server has never issued has left nothing there, and

@@ -1,6 +1,7 @@
-/* postgresql_snapshot: SQL that finds the tables which a transaction's snapshot no longer shows as they were. PostgreSQL
- * reads rows by the snapshot, but finds names, files and partitions in the present catalog. So a table that was
- * rewritten or replaced since looks empty, without any error (PostgreSQL 15 manual, 13.6 "Caveats").
+/* postgresql_snapshot: SQL that finds the tables which a transaction's snapshot no longer shows as they were.
+ * PostgreSQL reads rows by the snapshot, but finds names, files and partitions in the present catalog. So a
+ * table that was rewritten or replaced since looks empty, without any error (PostgreSQL 15 manual, 13.6
+ * "Caveats").
  *
  * ◆ The query compares the two views: it reads the catalog's tables by the snapshot, and the functions that it
  * calls answer for the present. It locks no table of the user and needs no privilege on one. Locks that kept

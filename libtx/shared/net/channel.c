@@ -5,8 +5,8 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "libtx/shared/net/listener.h"
 #include "libtx/shared/net/handshake_internal.h"
+#include "libtx/shared/net/listener.h"
 #include "libtx/shared/net/stream.h"
 
 enum {

@@ -8,9 +8,9 @@
  *
  * Nothing blocks: a function does its work now or returns TX_EBUSY. Wait with poll() on channel_fd().
  *
- * With a struct channel_security, every message is encrypted and authenticated (secure.h), and the server knows
- * the caller's key. The functions below do the handshake by themselves. The caller's end is ready when the
- * handshake is over.
+ * With a struct channel_security, every message is encrypted and authenticated (handshake.h), and the server
+ * knows the caller's key. The functions below do the handshake by themselves. The caller's end is ready when
+ * the handshake is over.
  */
 #ifndef ASSENT_NET_CHANNEL_H
 #define ASSENT_NET_CHANNEL_H
@@ -19,8 +19,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "libtx/shared/net/keys.h"
 #include "libtx/shared/net/handshake.h"
+#include "libtx/shared/net/keys.h"
 #include "libtx/shared/util/err.h"
 
 /* The program's own identity, and whom it trusts. Must exist until its channels are closed. */
@@ -50,7 +50,7 @@ struct channel {
  */
 struct reply_to {
     uint64_t session; /* the encrypted session that carried the request; 0: no encryption */
-    uint32_t part;    /* the request's number in a batch (wire_many.h); 0: it came alone */
+    uint32_t part;    /* the request's number in a batch (wire_batch.h); 0: it came alone */
     uint8_t version;  /* protocol version of the answer (wire_version.h); 0: the newest */
     uint8_t len;
     uint8_t header[63];

@@ -1,4 +1,5 @@
-/* handshake: authenticated and encrypted messages. Pure: no I/O and no clock; channel.c transports the messages.
+/* handshake: authenticated and encrypted messages. Pure: no I/O and no clock; channel.c transports the
+ * messages.
  *
  * The handshake follows SIGMA-I (Krawczyk, "SIGMA: the 'SIGn-and-MAc' approach to authenticated
  * Diffie-Hellman", CRYPTO 2003). It uses libsodium's documented constructions: crypto_kx (X25519, BLAKE2b),

@@ -1,5 +1,5 @@
-/* handshake_internal: what secure_caller.c and secure_server.c share: the messages, keys and signatures of the
- * handshake, and the DATA messages. See secure.h.
+/* handshake_internal: what handshake.c and handshake_server.c share: the messages, keys and signatures of the
+ * handshake, and the DATA messages. See handshake.h.
  */
 #ifndef ASSENT_NET_HANDSHAKE_INTERNAL_H
 #define ASSENT_NET_HANDSHAKE_INTERNAL_H

@@ -1,4 +1,4 @@
-/* handshake_server: the server's end of all connections: handshakes under way, and sessions. See secure.h.
+/* handshake_server: the server's end of all connections: handshakes under way, and sessions. See handshake.h.
  *
  * A caller that has not proved its identity costs little: one slot in a ring of fixed size, which later callers
  * reuse, and the work that the limits on handshakes allow. */

@@ -16,9 +16,9 @@
 #include <stdint.h>
 
 #include "libtx/shared/protocol/lock_request.h"
+#include "libtx/shared/protocol/protocol.h"
 #include "libtx/shared/protocol/txid.h"
 #include "libtx/shared/protocol/wire_version.h"
-#include "libtx/shared/protocol/protocol.h"
 #include "libtx/shared/util/buf.h"
 #include "libtx/shared/util/err.h"
 
@@ -53,7 +53,7 @@ enum wire_type {
     WIRE_IDENTIFY,
     WIRE_IDENTITY,
     /* application -> agent: like WIRE_EXEC, from a program that accepts values with zero bytes, and a reply in
-     * parts (wire_part.h). For WIRE_EXEC the agent sends only the part before the first zero byte. An agent
+     * parts (wire_chunk.h). For WIRE_EXEC the agent sends only the part before the first zero byte. An agent
      * that does not know this type answers with an error, and has done nothing. */
     WIRE_EXEC_BINARY,
     /* application -> coordinator, and the answer; since version 8 */
@@ -101,7 +101,7 @@ struct wire_nodes {
     const uint8_t *keys; /* n_keys times KEY_SIZE bytes */
 };
 
-/* A list of encoded entries; see wire_open.h and wire_unprepared.h. */
+/* A list of encoded entries; see wire_list.h and wire_list.h. */
 struct wire_list {
     const uint8_t *data;
     size_t len;
@@ -497,7 +497,7 @@ struct wire_scratch {
 };
 
 /* Appends the message to `out`, in the newest version. Returns TX_ENOMEM, or TX_ETOOBIG if it exceeds a limit
- * of words.h. */
+ * of protocol.h. */
 int wire_encode(const struct wire_message *m, struct buf *out);
 /* Like wire_encode(), in any version that this program supports (wire_version.h). 0 means the newest.
  * TX_EPROTO: the message would lose its meaning in that version. */

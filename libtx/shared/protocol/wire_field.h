@@ -12,7 +12,7 @@ enum { JSON_LIMIT = MESSAGE_LIMIT / 2 /* bytes of an operator's question or answ
 struct wire_writer {
     struct buf *to;
     uint8_t version; /* protocol version of the message */
-    bool too_big;    /* a limit of words.h is exceeded */
+    bool too_big;    /* a limit of protocol.h is exceeded */
     bool too_new;    /* the version lacks a field that must not be left out */
 };
 

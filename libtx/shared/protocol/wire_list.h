@@ -6,8 +6,8 @@
 #ifndef ASSENT_PROTOCOL_WIRE_LIST_H
 #define ASSENT_PROTOCOL_WIRE_LIST_H
 
-#include "libtx/shared/protocol/txid.h"
 #include "libtx/shared/protocol/protocol.h"
+#include "libtx/shared/protocol/txid.h"
 #include "libtx/shared/util/buf.h"
 
 enum { OPEN_LIMIT = 1024 /* branches in one report; the oldest transactions come first */ };

@@ -1,4 +1,4 @@
-/* conf: see conf.h. conf_value.c converts the individual values. */
+/* conf: see conf.h. conf.c converts the individual values. */
 #include "libtx/shared/util/conf.h"
 
 #include <assert.h>
@@ -239,7 +239,7 @@ static int widest_flag(const struct conf_key *keys)
 
 /* Prints the text of --help. The arguments are those of conf_load(). */
 static void conf_print_help(const struct conf_key *keys, const char *program, const char *summary,
-                     const char *default_file)
+                            const char *default_file)
 {
     char flag[FLAG_SIZE];
     int width = widest_flag(keys);

@@ -36,7 +36,7 @@ struct conf_key {
  * with a NULL name.
  *
  * Returns 0, or TX_EINVAL with a message that names the file and line, or the flag, and says how to fix it. A
- * value that contains a password is refused as a flag, and in a file that other users may read (secret.h). */
+ * value that contains a password is refused as a flag, and in a file that other users may read (conninfo.h). */
 int conf_load(const struct conf_key *keys, const char *program, const char *summary, const char *default_file,
               int argc, char **argv, struct tx_error *e);
 

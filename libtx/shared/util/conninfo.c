@@ -51,7 +51,8 @@ bool pair_read(const char **text, char keyword[PAIR_KEYWORD_SIZE], char value[PA
     return pair_keyword(text, keyword) && pair_value(text, value);
 }
 
-/* Keeps passwords out of places where others can see them: flags, the group's registry of resources, and files that other users may read. */
+/* Keeps passwords out of places where others can see them: flags, the group's registry of resources, and files
+ * that other users may read. */
 
 static int hex_digit(char c)
 {

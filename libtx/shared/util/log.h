@@ -21,7 +21,7 @@ void log_divert(void (*sink)(void *arg, const char *line), void *arg);
  * switched off. */
 int log_level_parse(const char *name);
 /* Writes a line with time, level and event, and then the pairs, as in log_line(LOG_INFO, "role", "state=leader
- * term=%llu", term). A string argument cannot forge a pair or a line; log_format.h explains this, and lists the
+ * term=%llu", term). A string argument cannot forge a pair or a line; log.h explains this, and lists the
  * valid conversions. */
 void log_line(enum log_level level, const char *event, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
