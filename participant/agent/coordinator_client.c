@@ -14,62 +14,62 @@ static uint64_t pull_now(const struct pull *p)
     return uv_now(p->options.loop);
 }
 
-static void line_poll_freed(uv_handle_t *handle)
+static void conn_poll_freed(uv_handle_t *handle)
 {
     free(handle);
 }
 
-static void line_hang_up(struct pull_line *l)
+static void conn_hang_up(struct coordinator_conn *conn)
 {
-    if (l->poll != NULL)
-        uv_close((uv_handle_t *)l->poll, line_poll_freed);
-    l->poll = NULL;
-    channel_close(&l->channel);
+    if (conn->poll != NULL)
+        uv_close((uv_handle_t *)conn->poll, conn_poll_freed);
+    conn->poll = NULL;
+    channel_close(&conn->channel);
 }
 
-static int line_dial(struct pull_line *l, struct tx_error *e)
+static int conn_dial(struct coordinator_conn *conn, struct tx_error *e)
 {
     int rc =
-        channel_dial(&l->channel, l->contact.address, MESSAGE_LIMIT, trusted_channel(&l->pull->trusted), e);
+        channel_dial(&conn->channel, conn->contact.address, MESSAGE_LIMIT, trusted_channel(&conn->pull->trusted), e);
 
     if (rc != TX_OK)
         return rc;
-    contact_dialled(&l->contact, channel_get_state(&l->channel), pull_now(l->pull));
-    l->poll = malloc(sizeof *l->poll);
-    if (l->poll == NULL || uv_poll_init(l->pull->options.loop, l->poll, channel_fd(&l->channel)) != 0) {
-        free(l->poll);
-        l->poll = NULL;
-        channel_close(&l->channel);
-        return err_set(e, TX_ENOMEM, "no memory for a connection to %s", l->contact.address);
+    contact_dialled(&conn->contact, channel_get_state(&conn->channel), pull_now(conn->pull));
+    conn->poll = malloc(sizeof *conn->poll);
+    if (conn->poll == NULL || uv_poll_init(conn->pull->options.loop, conn->poll, channel_fd(&conn->channel)) != 0) {
+        free(conn->poll);
+        conn->poll = NULL;
+        channel_close(&conn->channel);
+        return err_set(e, TX_ENOMEM, "no memory for a connection to %s", conn->contact.address);
     }
-    l->poll->data = l;
-    uv_poll_start(l->poll, UV_READABLE, l->pull->on_readable);
+    conn->poll->data = conn;
+    uv_poll_start(conn->poll, UV_READABLE, conn->pull->on_readable);
     return TX_OK;
 }
 
 /* Replaces the connection, so late answers on the old one are lost. If that fails, pull_sweep() retries. */
-static void line_redial(struct pull_line *l)
+static void conn_redial(struct coordinator_conn *conn)
 {
-    line_hang_up(l);
-    (void)line_dial(l, NULL);
+    conn_hang_up(conn);
+    (void)conn_dial(conn, NULL);
 }
 
 static int pull_add(struct pull *p, const char *address, bool is_configured, struct tx_error *e)
 {
-    struct pull_line *l = calloc(1, sizeof *l);
+    struct coordinator_conn *conn = calloc(1, sizeof *conn);
     int rc;
 
-    if (l == NULL)
+    if (conn == NULL)
         return err_set(e, TX_ENOMEM, "out of memory");
-    l->pull = p;
-    rc = contact_init(&l->contact, address, p->options.security, e);
-    l->contact.is_configured = is_configured;
+    conn->pull = p;
+    rc = contact_init(&conn->contact, address, p->options.security, e);
+    conn->contact.is_configured = is_configured;
     if (rc == TX_OK)
-        rc = line_dial(l, e);
+        rc = conn_dial(conn, e);
     if (rc == TX_OK)
-        p->lines[p->n_lines++] = l;
+        p->conns[p->n_conns++] = conn;
     else
-        free(l);
+        free(conn);
     return rc;
 }
 
@@ -88,11 +88,11 @@ static int pull_dial(struct pull *p, struct tx_error *e)
  * contact_init() refuses the address. */
 static void pull_learn_address(struct pull *p, const char *address)
 {
-    for (size_t i = 0; i < p->n_lines; i++) {
-        if (strcmp(p->lines[i]->contact.address, address) == 0)
+    for (size_t i = 0; i < p->n_conns; i++) {
+        if (strcmp(p->conns[i]->contact.address, address) == 0)
             return;
     }
-    if (p->n_lines < COORDINATOR_LIMIT)
+    if (p->n_conns < COORDINATOR_LIMIT)
         (void)pull_add(p, address, false, NULL);
 }
 
@@ -101,12 +101,12 @@ static void pull_learn(struct pull *p, const struct wire_nodes *nodes)
 {
     bool key_dropped = trusted_learn(&p->trusted, nodes);
 
-    for (size_t i = 0; i < p->n_lines; i++) {
-        struct pull_line *l = p->lines[i];
+    for (size_t i = 0; i < p->n_conns; i++) {
+        struct coordinator_conn *conn = p->conns[i];
 
-        l->has_left = contact_has_left(&l->contact, nodes);
-        if (key_dropped && l != p->leader)
-            line_redial(l); /* the dropped key may be this coordinator's */
+        conn->has_left = contact_has_left(&conn->contact, nodes);
+        if (key_dropped && conn != p->leader)
+            conn_redial(conn); /* the dropped key may be this coordinator's */
     }
     for (size_t i = 0; i < nodes->n; i++)
         pull_learn_address(p, nodes->addresses[i]);
@@ -117,34 +117,34 @@ static void pull_sweep(struct pull *p)
 {
     size_t n = 0;
 
-    for (size_t i = 0; i < p->n_lines; i++) {
-        struct pull_line *l = p->lines[i];
+    for (size_t i = 0; i < p->n_conns; i++) {
+        struct coordinator_conn *conn = p->conns[i];
 
-        if (l->has_left && l != p->leader) {
-            line_hang_up(l);
-            free(l);
+        if (conn->has_left && conn != p->leader) {
+            conn_hang_up(conn);
+            free(conn);
             continue;
         }
-        if (l->poll == NULL)
-            line_redial(l);
-        p->lines[n++] = l;
+        if (conn->poll == NULL)
+            conn_redial(conn);
+        p->conns[n++] = conn;
     }
-    p->n_lines = n;
+    p->n_conns = n;
 }
 
 /* Closes the connections but keeps their memory, because the caller may be handling a message from one. */
 static void pull_hang_up(struct pull *p)
 {
-    for (size_t i = 0; i < p->n_lines; i++)
-        line_hang_up(p->lines[i]);
+    for (size_t i = 0; i < p->n_conns; i++)
+        conn_hang_up(p->conns[i]);
     p->leader = NULL;
 }
 
-static void pull_free_lines(struct pull *p)
+static void pull_free_conns(struct pull *p)
 {
-    for (size_t i = 0; i < p->n_lines; i++)
-        free(p->lines[i]);
-    p->n_lines = 0;
+    for (size_t i = 0; i < p->n_conns; i++)
+        free(p->conns[i]);
+    p->n_conns = 0;
 }
 
 /* Reconnects to the coordinators that have been silent, or have named an unreachable leader, for too long. */
@@ -152,15 +152,15 @@ static void pull_redial_silent(struct pull *p)
 {
     uint64_t now = pull_now(p);
 
-    for (size_t i = 0; i < p->n_lines; i++) {
-        struct pull_line *l = p->lines[i];
+    for (size_t i = 0; i < p->n_conns; i++) {
+        struct coordinator_conn *conn = p->conns[i];
         /* If a follower keeps naming a leader that the agent cannot reach, its answers don't count. The address
          * may be a load balancer's, which may choose the leader for a new connection. */
-        uint64_t heard_ms = l->contact.is_configured && l->names_leader ? p->heard_ms : l->heard_ms;
+        uint64_t heard_ms = conn->contact.is_configured && conn->names_leader ? p->heard_ms : conn->heard_ms;
 
-        if (contact_redial_due(&l->contact, channel_get_state(&l->channel), heard_ms, COORDINATOR_REDIAL_MS,
+        if (contact_redial_due(&conn->contact, channel_get_state(&conn->channel), heard_ms, COORDINATOR_REDIAL_MS,
                                now))
-            line_redial(l);
+            conn_redial(conn);
     }
 }
 
@@ -200,18 +200,18 @@ static void pull_refused(struct pull *p, const char *why)
 
 /* Sends a message to one coordinator. Returns TX_EBUSY if the channel is not connected or busy, or an error of
  * wire_encode(). */
-static int pull_send_message(struct pull *p, struct pull_line *l, const struct wire_message *m)
+static int pull_send_message(struct pull *p, struct coordinator_conn *conn, const struct wire_message *m)
 {
     int rc;
 
     buf_reset(&p->out);
-    if (l->poll == NULL)
+    if (conn->poll == NULL)
         return TX_EBUSY;
-    rc = wire_encode_in(l->contact.version, m, &p->out);
+    rc = wire_encode_in(conn->contact.version, m, &p->out);
     if (rc != TX_OK)
         return rc;
     p->request = (p->request + 1) & PULL_REQUEST_MASK;
-    return channel_send(&l->channel, p->request, p->out.data, p->out.len);
+    return channel_send(&conn->channel, p->request, p->out.data, p->out.len);
 }
 
 static void pull_send(struct pull *p)
@@ -237,19 +237,19 @@ static void pull_send(struct pull *p)
     p->options.sent(p->options.arg, &m.pull);
 }
 
-static void pull_ask(struct pull *p, struct pull_line *l)
+static void pull_ask(struct pull *p, struct coordinator_conn *conn)
 {
     struct wire_message m = {.type = WIRE_LOCATE};
 
     m.locate.resource = p->options.probe;
-    (void)pull_send_message(p, l, &m);
+    (void)pull_send_message(p, conn, &m);
 }
 
 static void pull_ask_others(struct pull *p)
 {
-    for (size_t i = 0; i < p->n_lines; i++) {
-        if (p->lines[i] != p->leader)
-            pull_ask(p, p->lines[i]);
+    for (size_t i = 0; i < p->n_conns; i++) {
+        if (p->conns[i] != p->leader)
+            pull_ask(p, p->conns[i]);
     }
 }
 
@@ -295,14 +295,14 @@ static void pull_log_none(struct pull *p)
 
     if (p->none_logged || now - p->heard_ms < PULL_NONE_MS)
         return;
-    for (size_t i = 0; i < p->n_lines; i++) {
-        struct pull_line *l = p->lines[i];
-        const char *why = *channel_why(&l->channel) != '\0'       ? channel_why(&l->channel)
-                          : !channel_ready(&l->channel)           ? "the connection is lost"
-                          : now - l->heard_ms >= PULL_NONE_MS / 2 ? "no answer"
-                                                                  : l->said;
+    for (size_t i = 0; i < p->n_conns; i++) {
+        struct coordinator_conn *conn = p->conns[i];
+        const char *why = *channel_why(&conn->channel) != '\0'       ? channel_why(&conn->channel)
+                          : !channel_ready(&conn->channel)           ? "the connection is lost"
+                          : now - conn->heard_ms >= PULL_NONE_MS / 2 ? "no answer"
+                                                                  : conn->said;
 
-        n += (size_t)snprintf(list + n, sizeof list - n, "%s%s (%.*s)", i > 0 ? ", " : "", l->contact.address,
+        n += (size_t)snprintf(list + n, sizeof list - n, "%s%s (%.*s)", i > 0 ? ", " : "", conn->contact.address,
                               PULL_WHY, why);
     }
     log_line(LOG_WARN, "coordinator", "state=none error=\"%s\"", list);
@@ -334,24 +334,24 @@ static void pull_begin_search(struct pull *p)
 /* Stops following the current leader, and reconnects to that coordinator. */
 static void pull_give_up(struct pull *p, const char *why)
 {
-    struct pull_line *l = p->leader;
+    struct coordinator_conn *conn = p->leader;
 
     if (!p->lost_logged)
-        log_line(LOG_WARN, "coordinator", "state=lost address=%s error=\"%s\"", l->contact.address, why);
+        log_line(LOG_WARN, "coordinator", "state=lost address=%s error=\"%s\"", conn->contact.address, why);
     p->lost_logged = true;
     snprintf(p->reason, sizeof p->reason, "%s", why);
     p->leader = NULL;
-    line_redial(l);
+    conn_redial(conn);
 }
 
-static void pull_follow(struct pull *p, struct pull_line *l)
+static void pull_follow(struct pull *p, struct coordinator_conn *conn)
 {
-    p->leader = l;
+    p->leader = conn;
     p->lost_logged = p->none_logged = false;
     p->heard_ms = p->ready_ms = p->worked_ms = pull_now(p);
     p->sent_ms = p->asked_ms = 0;
     p->due = true;
-    log_line(LOG_INFO, "coordinator", "state=connected address=%s", l->contact.address);
+    log_line(LOG_INFO, "coordinator", "state=connected address=%s", conn->contact.address);
     p->options.met(p->options.arg);
 }
 
@@ -360,40 +360,40 @@ static bool pull_leader_is_slow(const struct pull *p)
     return p->asked_ms > p->heard_ms && pull_now(p) - p->asked_ms >= PULL_SLOW_LEADER_MS;
 }
 
-/* Handles coordinator `l`'s claim to lead. The agent ignores the claim while its present leader still answers,
+/* Handles coordinator `conn`'s claim to lead. The agent ignores the claim while its present leader still answers,
  * because a deposed leader may not have noticed the election yet. */
-static void pull_leads(struct pull *p, struct pull_line *l)
+static void pull_leads(struct pull *p, struct coordinator_conn *conn)
 {
-    if (l == p->leader || (p->leader != NULL && !pull_leader_is_slow(p)))
+    if (conn == p->leader || (p->leader != NULL && !pull_leader_is_slow(p)))
         return;
     if (p->leader != NULL)
         pull_give_up(p, "no answer, and another coordinator leads");
-    pull_follow(p, l);
+    pull_follow(p, conn);
 }
 
 /* receiving */
 
-static void pull_not_leader(struct pull *p, struct pull_line *l, const struct wire_error *error)
+static void pull_not_leader(struct pull *p, struct coordinator_conn *conn, const struct wire_error *error)
 {
-    snprintf(l->said, sizeof l->said, "%s", error->leader != NULL ? "does not lead" : "knows of no leader");
-    l->names_leader = error->leader != NULL;
-    if (l->names_leader)
+    snprintf(conn->said, sizeof conn->said, "%s", error->leader != NULL ? "does not lead" : "knows of no leader");
+    conn->names_leader = error->leader != NULL;
+    if (conn->names_leader)
         pull_learn_address(p, error->leader);
-    if (l != p->leader)
+    if (conn != p->leader)
         return;
     pull_give_up(p, error->text);
     pull_begin_search(p);
 }
 
-static void pull_error(struct pull *p, struct pull_line *l, const struct wire_error *error, uint32_t request)
+static void pull_error(struct pull *p, struct coordinator_conn *conn, const struct wire_error *error, uint32_t request)
 {
     if (error->code == TX_ENOTFOUND || error->code == TX_EUNREACHABLE) {
-        pull_leads(p, l); /* only a leader answers WIRE_LOCATE with these errors */
+        pull_leads(p, conn); /* only a leader answers WIRE_LOCATE with these errors */
     } else if (error->code == TX_ENOTLEADER) {
-        pull_not_leader(p, l, error);
-    } else if (l == p->leader) {
+        pull_not_leader(p, conn, error);
+    } else if (conn == p->leader) {
         if (strcmp(p->reason, error->text) != 0)
-            log_line(LOG_WARN, "coordinator", "state=refuses address=%s error=\"%s\"", l->contact.address,
+            log_line(LOG_WARN, "coordinator", "state=refuses address=%s error=\"%s\"", conn->contact.address,
                      error->text);
         snprintf(p->reason, sizeof p->reason, "%s", error->text);
         p->refused_until_ms = pull_now(p) + PULL_RENEW_OLD_MS + PULL_SILENCE_MS;
@@ -404,49 +404,49 @@ static void pull_error(struct pull *p, struct pull_line *l, const struct wire_er
 
 /* Whether the message says that the request's protocol version is too new for the coordinator. If so, the agent
  * asks again soon, in a version that the coordinator speaks. */
-static bool line_is_older(struct pull_line *l, const struct channel_message *in)
+static bool conn_is_older(struct coordinator_conn *conn, const struct channel_message *in)
 {
-    uint8_t version = wire_wants_older(l->contact.version, in->data, in->len);
+    uint8_t version = wire_wants_older(conn->contact.version, in->data, in->len);
 
     if (version == 0)
         return false;
     if (version < wire_supported_versions().oldest) {
-        snprintf(l->said, sizeof l->said, "its protocol version %d is too old: upgrade it first", version);
+        snprintf(conn->said, sizeof conn->said, "its protocol version %d is too old: upgrade it first", version);
     } else {
-        l->contact.version = version;
-        l->last_too_new = l->pull->request;
+        conn->contact.version = version;
+        conn->last_too_new = conn->pull->request;
     }
-    pull_wake(l->pull);
+    pull_wake(conn->pull);
     return true;
 }
 
 /* Whether this request left before the agent learned the coordinator's version. Request numbers wrap. */
-static bool line_was_too_new(const struct pull_line *l, uint32_t request)
+static bool conn_was_too_new(const struct coordinator_conn *conn, uint32_t request)
 {
-    return l->contact.version != 0 && ((l->last_too_new - request) & PULL_REQUEST_MASK) < PULL_REQUEST_WINDOW;
+    return conn->contact.version != 0 && ((conn->last_too_new - request) & PULL_REQUEST_MASK) < PULL_REQUEST_WINDOW;
 }
 
-static void pull_message(struct pull_line *l, const struct channel_message *in)
+static void pull_message(struct coordinator_conn *conn, const struct channel_message *in)
 {
-    struct pull *p = l->pull;
+    struct pull *p = conn->pull;
     struct wire_message m;
     struct tx_error e;
 
-    if (line_is_older(l, in)) {
-        l->heard_ms = pull_now(p);
+    if (conn_is_older(conn, in)) {
+        conn->heard_ms = pull_now(p);
         return;
     }
     if (wire_decode(&m, in->data, in->len, p->scratch, &e) != TX_OK) {
-        log_line(LOG_WARN, "refused", "from=%s error=\"%s\"", l->contact.address, e.msg);
+        log_line(LOG_WARN, "refused", "from=%s error=\"%s\"", conn->contact.address, e.msg);
         return;
     }
-    l->heard_ms = pull_now(p);
-    if (l == p->leader)
-        p->heard_ms = l->heard_ms;
+    conn->heard_ms = pull_now(p);
+    if (conn == p->leader)
+        p->heard_ms = conn->heard_ms;
     if (m.type == WIRE_ERROR) {
-        if (m.error.code != TX_EPROTO || !line_was_too_new(l, in->id))
-            pull_error(p, l, &m.error, in->id);
-    } else if (m.type == WIRE_WORK && l == p->leader) {
+        if (m.error.code != TX_EPROTO || !conn_was_too_new(conn, in->id))
+            pull_error(p, conn, &m.error, in->id);
+    } else if (m.type == WIRE_WORK && conn == p->leader) {
         p->trusted.group = p->trusted.group == 0 ? m.work.group : p->trusted.group;
         p->is_foreign = m.work.group != p->trusted.group;
         pull_learn(p, &m.work.nodes);
@@ -454,49 +454,49 @@ static void pull_message(struct pull_line *l, const struct channel_message *in)
             p->worked_ms = pull_now(p);
         p->options.work(p->options.arg, &m.work);
     } else if (m.type == WIRE_LOCATED) {
-        pull_leads(p, l);
+        pull_leads(p, conn);
     }
 }
 
 /* Logs once that the agent and this coordinator don't trust each other, until a handshake succeeds. */
-static void line_log_refusal(struct pull_line *l, bool refused)
+static void conn_log_refusal(struct coordinator_conn *conn, bool refused)
 {
-    if (refused && !l->refusal_logged)
-        log_line(LOG_WARN, "coordinator", "state=refused address=%s error=\"%s\"", l->contact.address,
-                 channel_why(&l->channel));
-    l->refusal_logged = refused;
+    if (refused && !conn->refusal_logged)
+        log_line(LOG_WARN, "coordinator", "state=refused address=%s error=\"%s\"", conn->contact.address,
+                 channel_why(&conn->channel));
+    conn->refusal_logged = refused;
 }
 
 /* Checks whether the connection has just opened, and if so uses it at once. The leader gets a PULL, since it
  * may have forgotten the last one. If there is no leader, the agent asks this coordinator whether it leads. */
-static void line_check_opened(struct pull_line *l)
+static void conn_check_opened(struct coordinator_conn *conn)
 {
-    struct channel_state state = channel_get_state(&l->channel);
-    bool opened = contact_observe(&l->contact, state);
+    struct channel_state state = channel_get_state(&conn->channel);
+    bool opened = contact_observe(&conn->contact, state);
 
     if (state.open || state.refused)
-        line_log_refusal(l, !state.open);
+        conn_log_refusal(conn, !state.open);
     if (!opened)
         return;
-    if (l == l->pull->leader)
-        pull_wake(l->pull);
-    else if (l->pull->leader == NULL)
-        pull_ask(l->pull, l);
+    if (conn == conn->pull->leader)
+        pull_wake(conn->pull);
+    else if (conn->pull->leader == NULL)
+        pull_ask(conn->pull, conn);
 }
 
-static void line_readable(uv_poll_t *handle, int status, int events)
+static void conn_readable(uv_poll_t *handle, int status, int events)
 {
-    struct pull_line *l = handle->data;
+    struct coordinator_conn *conn = handle->data;
     struct channel_message in;
 
     (void)status;
     (void)events;
-    while (l->poll == handle && channel_receive(&l->channel, &in) == 1) {
-        pull_message(l, &in);
+    while (conn->poll == handle && channel_receive(&conn->channel, &in) == 1) {
+        pull_message(conn, &in);
         channel_release(&in);
     }
-    if (l->poll == handle)
-        line_check_opened(l);
+    if (conn->poll == handle)
+        conn_check_opened(conn);
 }
 
 /* keeping the connection to the leader */
@@ -511,7 +511,7 @@ static const char *pull_lost(struct pull *p, uint64_t now)
         p->ready_ms = now;
     else if (now - p->ready_ms >= PULL_TICK_MS)
         return "the connection is lost";
-    if (now - p->heard_ms >= (p->n_lines > 1 ? PULL_SILENCE_MS : PULL_ALONE_MS))
+    if (now - p->heard_ms >= (p->n_conns > 1 ? PULL_SILENCE_MS : PULL_ALONE_MS))
         return "no answer";
     return NULL;
 }
@@ -529,9 +529,9 @@ static void pull_tick(uv_timer_t *timer)
     const char *why;
 
     pull_sweep(p);
-    for (size_t i = 0; i < p->n_lines; i++) {
-        channel_keep(&p->lines[i]->channel);
-        line_check_opened(p->lines[i]);
+    for (size_t i = 0; i < p->n_conns; i++) {
+        channel_keep(&p->conns[i]->channel);
+        conn_check_opened(p->conns[i]);
     }
     if (p->leader == NULL)
         return;
@@ -562,7 +562,7 @@ int pull_open(struct pull *p, const struct pull_options *options, struct tx_erro
     p->options = *options;
     buf_init(&p->out);
     trusted_init(&p->trusted, options->security);
-    p->on_readable = line_readable;
+    p->on_readable = conn_readable;
     rc = pull_dial(p, e);
     if (rc == TX_OK)
         p->scratch = malloc(sizeof *p->scratch);
@@ -570,7 +570,7 @@ int pull_open(struct pull *p, const struct pull_options *options, struct tx_erro
         rc = err_set(e, TX_ENOMEM, "no memory for messages");
     if (rc != TX_OK) {
         pull_hang_up(p);
-        pull_free_lines(p);
+        pull_free_conns(p);
         return err_wrap(e, rc, "coordinators");
     }
     uv_timer_init(options->loop, &p->tick);
@@ -596,7 +596,7 @@ void pull_close(struct pull *p)
 
 void pull_release(struct pull *p)
 {
-    pull_free_lines(p);
+    pull_free_conns(p);
     buf_release(&p->out);
     free(p->scratch);
 }

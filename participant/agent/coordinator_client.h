@@ -42,7 +42,7 @@ struct pull_options {
 struct pull;
 
 /* The connection to one coordinator. */
-struct pull_line {
+struct coordinator_conn {
     struct pull *pull;
     struct contact contact;
     struct channel channel;
@@ -57,10 +57,10 @@ struct pull_line {
 
 struct pull {
     struct pull_options options;
-    struct pull_line *lines[COORDINATOR_LIMIT]; /* owned */
-    size_t n_lines;
-    struct pull_line *leader; /* NULL while the agent searches for the leader */
-    uv_poll_cb on_readable;   /* poll callback of all connections; handle->data is the pull_line */
+    struct coordinator_conn *conns[COORDINATOR_LIMIT]; /* owned */
+    size_t n_conns;
+    struct coordinator_conn *leader; /* NULL while the agent searches for the leader */
+    uv_poll_cb on_readable;   /* poll callback of all connections; handle->data is the coordinator_conn */
     uv_timer_t tick, search;
     uv_prepare_t turn;
     bool due;                      /* a PULL must be sent as soon as possible */

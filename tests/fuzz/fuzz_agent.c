@@ -230,7 +230,7 @@ static void allow(const struct wire_work *w)
 
 static bool leads(size_t coordinator)
 {
-    const struct pull_line *leader = world.agent->pull.leader;
+    const struct coordinator_conn *leader = world.agent->pull.leader;
 
     return leader != NULL && strcmp(leader->contact.address, coordinators[coordinator]) == 0;
 }

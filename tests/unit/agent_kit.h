@@ -43,7 +43,7 @@ static inline void note_line(void *arg, const char *line)
 
 static inline void agent_kit_open(const struct rm_ops *ops)
 {
-    static struct pull_line leader;
+    static struct coordinator_conn leader;
 
     memset(&agent, 0, sizeof agent);
     agent.group = GROUP;

@@ -23,7 +23,7 @@ static struct {
     uv_timer_cb tick;
     uv_loop_t loop;
     struct agent agent;
-    struct pull_line leader;
+    struct coordinator_conn leader;
     rm_answer_cb done;
     void *arg;
     rm_list_cb listed;

@@ -198,7 +198,7 @@ static void work(void *arg, const struct wire_work *m)
     (void)arg;
     x.n_definitions += m->n_definitions;
     if (x.names_others)
-        assert_int_equal(x.pull.n_lines, 1);
+        assert_int_equal(x.pull.n_conns, 1);
     x.was_unserved = x.was_unserved || !pull_is_served(&x.pull);
     outbox_received(&x.outbox, m->received);
     if (x.outbox.n == 0)
@@ -260,7 +260,7 @@ static struct slow *go_far(const char *address, char out[160])
  */
 static void tick_once_connected(void)
 {
-    while (!x.over && !channel_connected(&x.pull.lines[0]->channel))
+    while (!x.over && !channel_connected(&x.pull.conns[0]->channel))
         uv_run(&x.loop, UV_RUN_ONCE);
     stopped_clock_move(100);
 }

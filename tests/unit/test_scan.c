@@ -21,7 +21,7 @@ enum { GROUP = 7, LONG_MS = 60000 };
 static struct {
     struct agent agent;
     uv_loop_t loop;
-    struct pull_line leader;
+    struct coordinator_conn leader;
     rm_list_cb page;
     void *page_arg;
     struct agent_branch *branch;
