@@ -209,10 +209,10 @@ $(B)/fuzz: $(B)/tests/fuzz/libfuzzer.o $(FUZZ) $(B)/tests/product.a
 # It defines the functions of libuv and channel.c itself, and wraps the following ones.
 SIM_WRAP := open openat close read write pread pwrite fsync fdatasync ftruncate flock fstat fstatat renameat unlinkat \
             fdopendir readdir closedir poll eventfd clock_gettime getrandom pthread_create pthread_join pthread_cond_wait \
-            pthread_cond_timedwait pthread_cond_broadcast ledger_apply commit_step commit_vote commit_report \
-            commit_report_direct branch_on branch_next wal_set_vote call_result call_start wal_recover \
-            crash_point ledger_branch_status ledger_outcome staged_vote staged_settle finish_enter finish_apply_answer \
-            finish_step_confirm branches_had_at_mark pauses_delay backlog_find cycles_find lock_round_join \
+            pthread_cond_timedwait pthread_cond_broadcast ledger_apply commit_fsm_step commit_fsm_vote commit_fsm_report \
+            commit_fsm_report_direct branch_on branch_next wal_set_vote call_result call_start wal_recover \
+            crash_point ledger_branch_status ledger_outcome staged_vote staged_settle commit_enter commit_apply_answer \
+            commit_step_confirm branches_had_at_mark pauses_delay backlog_find cycles_find lock_round_join \
             lineage_note_forgotten statements_exec branches_outdate_marks routes_next
 comma := ,
 $(B)/tests/sim/sim: $(call obj,$(wildcard tests/sim/*.c)) $(B)/tests/all.a

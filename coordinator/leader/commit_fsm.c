@@ -158,7 +158,7 @@ static const struct transition {
     {COMMIT_ENDING, COMMIT_ENDED, ALWAYS, COMMIT_OVER, COMMIT_DO_DROP, "the end is logged"},
 };
 
-static bool in_state(const struct commit *c, enum commit_branch_state s)
+static bool in_state(const struct commit_fsm *c, enum commit_branch_state s)
 {
     for (size_t i = 0; i < c->n; i++)
         if (c->branches[i].state == s)
@@ -166,7 +166,7 @@ static bool in_state(const struct commit *c, enum commit_branch_state s)
     return false;
 }
 
-static bool guard_holds(const struct commit *c, enum guard guard)
+static bool guard_holds(const struct commit_fsm *c, enum guard guard)
 {
     switch (guard) {
     case VOTES_MISSING:
@@ -183,7 +183,7 @@ static bool guard_holds(const struct commit *c, enum guard guard)
     return true;
 }
 
-static const struct transition *find_transition(const struct commit *c, enum commit_event event)
+static const struct transition *find_transition(const struct commit_fsm *c, enum commit_event event)
 {
     for (size_t i = 0; i < sizeof transitions / sizeof *transitions; i++)
         if (transitions[i].state == c->state && transitions[i].event == event &&
@@ -192,7 +192,7 @@ static const struct transition *find_transition(const struct commit *c, enum com
     return NULL;
 }
 
-void commit_init(struct commit *c, enum verdict verdict, bool agents_finish, struct commit_branch *branches,
+void commit_fsm_init(struct commit_fsm *c, enum verdict verdict, bool agents_finish, struct commit_branch *branches,
                  size_t n)
 {
     memset(c, 0, sizeof *c);
@@ -212,7 +212,7 @@ void commit_branch_init(struct commit_branch *b, const struct branch_ref *ref, e
     b->proof = ref->proof;
 }
 
-unsigned commit_step(struct commit *c, enum commit_event event)
+unsigned commit_fsm_step(struct commit_fsm *c, enum commit_event event)
 {
     const struct transition *t = find_transition(c, event);
 
@@ -226,7 +226,7 @@ unsigned commit_step(struct commit *c, enum commit_event event)
     return t->actions;
 }
 
-bool commit_get_row(size_t i, struct commit_row *out)
+bool commit_fsm_get_row(size_t i, struct commit_row *out)
 {
     if (i >= sizeof transitions / sizeof *transitions)
         return false;
@@ -237,7 +237,7 @@ bool commit_get_row(size_t i, struct commit_row *out)
     return true;
 }
 
-struct commit_branch *commit_find(const struct commit *c, uint16_t number, const char *resource)
+struct commit_branch *commit_fsm_find(const struct commit_fsm *c, uint16_t number, const char *resource)
 {
     for (size_t i = 0; i < c->n; i++)
         if (c->branches[i].number == number && strcmp(c->branches[i].resource, resource) == 0)
@@ -245,42 +245,42 @@ struct commit_branch *commit_find(const struct commit *c, uint16_t number, const
     return NULL;
 }
 
-bool commit_staged(const struct commit *c)
+bool commit_fsm_staged(const struct commit_fsm *c)
 {
     return c->state == COMMIT_STAGED || c->state == COMMIT_INSPECTING;
 }
 
-unsigned commit_vote(struct commit *c, struct commit_branch *b, enum commit_branch_state vote,
+unsigned commit_fsm_vote(struct commit_fsm *c, struct commit_branch *b, enum commit_branch_state vote,
                      const char *proof)
 {
     assert(vote == BRANCH_VOTED_YES || vote == BRANCH_VOTED_READ_ONLY || vote == BRANCH_VOTED_NO);
     if (c->state == COMMIT_RESOLVING && c->verdict == VERDICT_ABORT && vote != BRANCH_VOTED_YES)
-        return commit_report(c, b); /* the branch has ended, so it counts as finished */
-    if (c->state == COMMIT_PREPARING || commit_staged(c)) {
+        return commit_fsm_report(c, b); /* the branch has ended, so it counts as finished */
+    if (c->state == COMMIT_PREPARING || commit_fsm_staged(c)) {
         if (b->state != BRANCH_VOTING)
             return 0; /* a duplicate; the first vote counts */
         b->state = (uint8_t)vote;
         b->proof = proof;
     }
-    return commit_step(c, vote == BRANCH_VOTED_NO ? COMMIT_REFUSED : COMMIT_VOTED);
+    return commit_fsm_step(c, vote == BRANCH_VOTED_NO ? COMMIT_REFUSED : COMMIT_VOTED);
 }
 
-unsigned commit_report(struct commit *c, struct commit_branch *b)
+unsigned commit_fsm_report(struct commit_fsm *c, struct commit_branch *b)
 {
     if (b->state == BRANCH_FINISHING)
         b->state = BRANCH_DONE;
-    return commit_step(c, COMMIT_REPORTED);
+    return commit_fsm_step(c, COMMIT_REPORTED);
 }
 
-unsigned commit_report_direct(struct commit *c)
+unsigned commit_fsm_report_direct(struct commit_fsm *c)
 {
     for (size_t i = 0; i < c->n; i++)
         if (c->branches[i].kind == BRANCH_DIRECT && c->branches[i].state == BRANCH_FINISHING)
             c->branches[i].state = BRANCH_DONE;
-    return commit_step(c, COMMIT_REPORTED);
+    return commit_fsm_step(c, COMMIT_REPORTED);
 }
 
-bool commit_completed(const struct commit *c)
+bool commit_fsm_completed(const struct commit_fsm *c)
 {
     if (c->state != COMMIT_RESOLVING)
         return c->state == COMMIT_ENDING || c->state == COMMIT_OVER;
@@ -291,7 +291,7 @@ bool commit_completed(const struct commit *c)
     return true;
 }
 
-size_t commit_decided_branches(const struct commit *c, struct branch_ref *out)
+size_t commit_fsm_decided_branches(const struct commit_fsm *c, struct branch_ref *out)
 {
     size_t n = 0;
 
@@ -305,7 +305,7 @@ size_t commit_decided_branches(const struct commit *c, struct branch_ref *out)
     return n;
 }
 
-const char *commit_state_name(enum commit_state s)
+const char *commit_fsm_state_name(enum commit_state s)
 {
     static const char *const names[] = {"new",      "preparing", "staging", "staged", "inspecting",
                                         "deciding", "resolving", "ending",  "over"};

@@ -79,7 +79,7 @@ struct commit_branch {
     const char *proof; /* may be NULL */
 };
 
-struct commit {
+struct commit_fsm {
     enum commit_state state;
     /* First the requested verdict, then the proposed one, and finally the logged one. May be VERDICT_STAGED. */
     enum verdict verdict;
@@ -92,46 +92,46 @@ struct commit {
 };
 
 /* Initializes the state machine. The caller must have filled in branches[0..n). */
-void commit_init(struct commit *c, enum verdict verdict, bool agents_finish, struct commit_branch *branches,
+void commit_fsm_init(struct commit_fsm *c, enum verdict verdict, bool agents_finish, struct commit_branch *branches,
                  size_t n);
 void commit_branch_init(struct commit_branch *b, const struct branch_ref *ref, enum commit_branch_state state);
 
 /* Makes one step and returns its actions. A pair of state and event that the table does not list is a bug and
  * ends the program. Votes and reports from outside must go through the functions below, which ignore late and
  * duplicate ones. */
-unsigned commit_step(struct commit *c, enum commit_event event);
-/* One row of the transition table, for tests. A step copies its row's `reason` to struct commit's `why`. */
+unsigned commit_fsm_step(struct commit_fsm *c, enum commit_event event);
+/* One row of the transition table, for tests. A step copies its row's `reason` to struct commit_fsm's `why`. */
 struct commit_row {
     enum commit_state state, next;
     enum commit_event event;
     const char *reason;
 };
 /* Writes row `i` of the table, or returns false if there are fewer rows. */
-bool commit_get_row(size_t i, struct commit_row *out);
+bool commit_fsm_get_row(size_t i, struct commit_row *out);
 
 /* Returns the branch with this number in this resource, or NULL. */
-struct commit_branch *commit_find(const struct commit *c, uint16_t number, const char *resource);
+struct commit_branch *commit_fsm_find(const struct commit_fsm *c, uint16_t number, const char *resource);
 /* Returns whether the transaction is staged and no verdict is proposed yet. */
-bool commit_staged(const struct commit *c);
+bool commit_fsm_staged(const struct commit_fsm *c);
 
 /* Takes a branch's vote: BRANCH_VOTED_YES (with its proof, which may be NULL), BRANCH_VOTED_READ_ONLY or
  * BRANCH_VOTED_NO. Returns the actions. If ABORT is logged already, a "no" also means that the branch is
  * finished. */
-unsigned commit_vote(struct commit *c, struct commit_branch *b, enum commit_branch_state vote,
+unsigned commit_fsm_vote(struct commit_fsm *c, struct commit_branch *b, enum commit_branch_state vote,
                      const char *proof);
 /* The branch is finished. Returns the actions. */
-unsigned commit_report(struct commit *c, struct commit_branch *b);
+unsigned commit_fsm_report(struct commit_fsm *c, struct commit_branch *b);
 /* The client has finished all direct branches. Returns the actions. */
-unsigned commit_report_direct(struct commit *c);
+unsigned commit_fsm_report_direct(struct commit_fsm *c);
 
 /* Returns whether a request with WAIT_COMPLETED can be answered: the decision is logged, and agents have
  * finished all branches that they must finish. */
-bool commit_completed(const struct commit *c);
+bool commit_fsm_completed(const struct commit_fsm *c);
 
 /* Writes the branches for the decision's record to `out`, which has room for c->n, and returns how many there
  * are. Branches that voted read-only or no have ended, and are left out. */
-size_t commit_decided_branches(const struct commit *c, struct branch_ref *out);
+size_t commit_fsm_decided_branches(const struct commit_fsm *c, struct branch_ref *out);
 
-const char *commit_state_name(enum commit_state s);
+const char *commit_fsm_state_name(enum commit_state s);
 
 #endif

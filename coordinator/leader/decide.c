@@ -137,7 +137,7 @@ static void join_staged(struct leader *ld, struct flight *f, const struct reply_
     struct tx_error e;
 
     if (m->verdict == VERDICT_STAGED) {
-        if (commit_staged(&f->commit))
+        if (commit_fsm_staged(&f->commit))
             flights_answer(ld, &f->id, f, from);
         else
             flight_wait(f, from, wait_of(m));
@@ -155,19 +155,19 @@ static void decide_join(struct leader *ld, struct flight *f, const struct reply_
 {
     bool decided = f->commit.state == COMMIT_RESOLVING || f->commit.state == COMMIT_ENDING;
 
-    if (f->commit.state == COMMIT_STAGING || commit_staged(&f->commit)) {
+    if (f->commit.state == COMMIT_STAGING || commit_fsm_staged(&f->commit)) {
         join_staged(ld, f, from, m);
         return;
     }
     for (size_t i = 0; i < m->n_branches; i++) {
-        struct commit_branch *b = commit_find(&f->commit, m->branches[i].number, m->branches[i].resource);
+        struct commit_branch *b = commit_fsm_find(&f->commit, m->branches[i].number, m->branches[i].resource);
 
         if (b != NULL)
             flights_learn_holder(ld, f, b, m->branches[i].agent);
     }
     if (m->agents_finish && !f->commit.agents_finish)
         flights_agents_finish(ld, f);
-    if (decided && (wait_of(m) == WAIT_DECIDED || commit_completed(&f->commit)))
+    if (decided && (wait_of(m) == WAIT_DECIDED || commit_fsm_completed(&f->commit)))
         flights_answer(ld, &f->id, f, from);
     else
         flight_wait(f, from, wait_of(m));

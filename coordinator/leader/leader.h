@@ -1,7 +1,7 @@
 /* leader: the leader's work. It receives requests from applications and agents, appends records to the log,
  * and sends answers and work.
  *
- * The leader owns the ledger, and one struct commit for each transaction in flight, whose steps it turns into
+ * The leader owns the ledger, and one struct commit_fsm for each transaction in flight, whose steps it turns into
  * messages and log records. All records that it proposes in one turn of the event loop go into one log entry
  * (leader_flush()). The server passes it decoded requests and sends its answers; the replicated log calls it
  * with committed entries.

@@ -92,7 +92,7 @@ struct flight_key {
 struct flight {
     /* The table's key is the session and the sequence number, which are adjacent in memory. */
     struct txid id;
-    struct commit commit;
+    struct commit_fsm commit;
     /* The agents' work, one item for each branch; NULL as long as agents have nothing to do. */
     struct branch_work *works;
     enum origin origin;

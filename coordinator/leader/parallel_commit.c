@@ -40,7 +40,7 @@ void staged_applied(struct leader *ld, struct flight *f, const struct record *r)
 {
     bool refused = r->decide.verdict == VERDICT_ABORT && f->commit.verdict == VERDICT_ABORT;
 
-    if (commit_staged(&f->commit) || (f->commit.state == COMMIT_DECIDING && !refused))
+    if (commit_fsm_staged(&f->commit) || (f->commit.state == COMMIT_DECIDING && !refused))
         return;
     if (f->commit.state == COMMIT_STAGING)
         crash_point(CRASH_COORD_STAGED);
@@ -57,7 +57,7 @@ static int staged_check_branches(const struct flight *f, const struct wire_decid
     for (size_t i = 0; i < m->n_branches; i++) {
         const struct branch_ref *b = &m->branches[i];
 
-        if (b->kind != BRANCH_DIRECT || commit_find(&f->commit, b->number, b->resource) == NULL)
+        if (b->kind != BRANCH_DIRECT || commit_fsm_find(&f->commit, b->number, b->resource) == NULL)
             return err_set(e, TX_EINVAL, "branch %u on %s was not staged", (unsigned)b->number, b->resource);
         for (size_t k = 0; k < i; k++) {
             if (m->branches[k].number == b->number)
@@ -101,7 +101,7 @@ void staged_vote(struct leader *ld, struct flight *f, struct commit_branch *b, c
         flights_reason(f, "branch %u on %s is not prepared, and can no longer be prepared: %s",
                        (unsigned)b->number, b->resource, r->text != NULL ? r->text : "no reason given");
     flights_do(ld, f,
-               commit_vote(&f->commit, b, refused ? BRANCH_VOTED_NO : BRANCH_VOTED_YES,
+               commit_fsm_vote(&f->commit, b, refused ? BRANCH_VOTED_NO : BRANCH_VOTED_YES,
                            flight_keep_proof(f, b, r->proof)));
 }
 

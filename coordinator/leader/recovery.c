@@ -330,7 +330,7 @@ void recovery_take_report(struct leader *ld, const struct known_agent *a, const 
 {
     enum ledger_status status = ledger_branch_status(ld->ledger, &r->id);
     struct flight *flight = flights_find(ld, r->id.session, r->id.sequence);
-    struct commit_branch *b = flight == NULL ? NULL : commit_find(&flight->commit, r->branch, r->resource);
+    struct commit_branch *b = flight == NULL ? NULL : commit_fsm_find(&flight->commit, r->branch, r->resource);
     struct discovered_branch *discovered = status == STATUS_FOREIGN ? NULL : recovery_note_branch(ld, r);
 
     if (discovered == NULL)
@@ -342,7 +342,7 @@ void recovery_take_report(struct leader *ld, const struct known_agent *a, const 
         if (flight == NULL)
             abort_old(ld, discovered);
     } else if (status == STATUS_STAGED) {
-        if (b != NULL && commit_staged(&flight->commit))
+        if (b != NULL && commit_fsm_staged(&flight->commit))
             staged_vote(ld, flight, b, r);
     } else if (flight != NULL && flight->commit.state == COMMIT_RESOLVING && b != NULL &&
                b->state == BRANCH_FINISHING) {

@@ -28,11 +28,11 @@ static void take_vote(struct leader *ld, const struct known_agent *a, const stru
                       enum commit_branch_state vote)
 {
     struct flight *f = flights_find(ld, r->id.session, r->id.sequence);
-    struct commit_branch *b = f == NULL ? NULL : commit_find(&f->commit, r->branch, r->resource);
+    struct commit_branch *b = f == NULL ? NULL : commit_fsm_find(&f->commit, r->branch, r->resource);
 
     if (b == NULL || !txid_equal(&f->id, &r->id))
         return;
-    if (commit_staged(&f->commit)) {
+    if (commit_fsm_staged(&f->commit)) {
         if (vote != BRANCH_VOTED_READ_ONLY)
             staged_vote(ld, f, b, r);
         return;
@@ -46,7 +46,7 @@ static void take_vote(struct leader *ld, const struct known_agent *a, const stru
     }
     if (vote == BRANCH_VOTED_YES)
         flights_learn_holder(ld, f, b, a->address);
-    flights_do(ld, f, commit_vote(&f->commit, b, vote, flight_keep_proof(f, b, r->proof)));
+    flights_do(ld, f, commit_fsm_vote(&f->commit, b, vote, flight_keep_proof(f, b, r->proof)));
 }
 
 /* Returns whether the leader asked for a rollback only because the ledger had forgotten the transaction. That
@@ -84,7 +84,7 @@ static struct flight *flight_in(const struct leader *ld, const struct wire_repor
 
     if (f == NULL || f->commit.state != state || !txid_equal(&f->id, &r->id))
         return NULL;
-    *b = commit_find(&f->commit, r->branch, r->resource);
+    *b = commit_fsm_find(&f->commit, r->branch, r->resource);
     return *b != NULL && (*b)->state == branch ? f : NULL;
 }
 
@@ -152,7 +152,7 @@ static void take_finished(struct leader *ld, const struct known_agent *a, const 
         flights_note_heuristic(ld, f, b, kind, "decided by the operator");
     else {
         flight_cancel(f, b);
-        flights_do(ld, f, commit_report(&f->commit, b));
+        flights_do(ld, f, commit_fsm_report(&f->commit, b));
     }
 }
 

@@ -247,7 +247,7 @@ struct flight *flights_add(struct leader *ld, const struct flight_start *start)
     f->id = start->id;
     f->origin = start->origin;
     f->started_ms = f->since_ms = ld->now;
-    commit_init(&f->commit, start->verdict, start->agents_finish, NULL, 0);
+    commit_fsm_init(&f->commit, start->verdict, start->agents_finish, NULL, 0);
     flight_set_branches(f, start->branches, start->n);
     HASH_ADD(hh, ld->flights, id.session, sizeof(struct flight_key), f);
     schedule(ld, f);
@@ -327,7 +327,7 @@ void flights_answer(struct leader *ld, const struct txid *id, const struct fligh
     struct wire_message m = {.type = WIRE_DECIDED};
 
     m.decided.verdict = (uint8_t)flights_final_verdict(decision, f);
-    m.decided.completed = f == NULL || commit_completed(&f->commit);
+    m.decided.completed = f == NULL || commit_fsm_completed(&f->commit);
     m.decided.report_at_once = ld->now < ld->holds.hurry_until_ms;
     if (decision != NULL) {
         m.decided.heuristic = (uint8_t)decision->heuristic;
@@ -342,7 +342,7 @@ void flights_answer(struct leader *ld, const struct txid *id, const struct fligh
 /* Answers callers that wait for the decision. If the transaction is completed, answers all others, too. */
 static void answer_waiters(struct leader *ld, struct flight *f)
 {
-    bool completed = commit_completed(&f->commit);
+    bool completed = commit_fsm_completed(&f->commit);
     size_t left = 0;
 
     for (size_t i = 0; i < f->n_waiters; i++) {
@@ -468,7 +468,7 @@ static void flights_propose(struct leader *ld, struct flight *f)
 {
     char text[TEXT_LIMIT + 1];
     struct branch_ref branches[BRANCH_LIMIT];
-    size_t n = commit_decided_branches(&f->commit, branches);
+    size_t n = commit_fsm_decided_branches(&f->commit, branches);
     struct record r = {.type = RECORD_DECIDE, .session = f->id.session, .sequence = f->id.sequence};
 
     if (f->commit.verdict == VERDICT_ABORT)
@@ -556,7 +556,7 @@ void flights_do(struct leader *ld, struct flight *f, unsigned actions)
         answer_waiters(ld, f);
     if (actions & COMMIT_DO_HAND_OUT)
         flights_hand_out(ld, f);
-    if ((actions & COMMIT_DO_COMPLETE) && commit_completed(&f->commit))
+    if ((actions & COMMIT_DO_COMPLETE) && commit_fsm_completed(&f->commit))
         answer_waiters(ld, f);
     if (actions & COMMIT_DO_END)
         queue_end(ld, f);
@@ -566,7 +566,7 @@ void flights_do(struct leader *ld, struct flight *f, unsigned actions)
 
 void flights_step(struct leader *ld, struct flight *f, enum commit_event event)
 {
-    flights_do(ld, f, commit_step(&f->commit, event));
+    flights_do(ld, f, commit_fsm_step(&f->commit, event));
 }
 
 /* Replaces the flight's verdict and branches by the logged ones, because another proposal may have won. The
@@ -577,7 +577,7 @@ static void flights_load_decision(struct leader *ld, struct flight *f, const str
 
     for (size_t i = 0; i < decision->n_branches; i++) {
         const struct decision_branch *from = &decision->branches[i];
-        const struct commit_branch *known = commit_find(&f->commit, from->number, from->resource);
+        const struct commit_branch *known = commit_fsm_find(&f->commit, from->number, from->resource);
 
         branches[i] = (struct branch_ref){.number = from->number,
                                           .kind = from->kind,
@@ -668,10 +668,10 @@ void flights_heuristic(struct leader *ld, const struct record *r)
             flights_adopt(ld, decision);
         return;
     }
-    b = commit_find(&f->commit, r->heuristic.branch, r->heuristic.resource);
+    b = commit_fsm_find(&f->commit, r->heuristic.branch, r->heuristic.resource);
     if (b != NULL && b->state == BRANCH_FINISHING) {
         flight_cancel(f, b);
-        flights_do(ld, f, commit_report(&f->commit, b));
+        flights_do(ld, f, commit_fsm_report(&f->commit, b));
     }
 }
 
@@ -709,7 +709,7 @@ static void flights_client_finished(struct leader *ld, struct flight *f)
             lineage_note_commit(ld, f, b, NULL);
         flight_cancel(f, b);
     }
-    flights_do(ld, f, commit_report_direct(&f->commit));
+    flights_do(ld, f, commit_fsm_report_direct(&f->commit));
 }
 
 /* Looks up each number of a short range. For a long one, walks the session's flights instead. */
@@ -746,7 +746,7 @@ static void flights_check_timers(struct leader *ld, struct flight *f)
 {
     if (f->commit.state == COMMIT_RESOLVING) {
         flights_hand_out(ld, f);
-    } else if (commit_staged(&f->commit)) {
+    } else if (commit_fsm_staged(&f->commit)) {
         staged_tick(ld, f);
     } else if (f->commit.state == COMMIT_PREPARING) {
         if (ld->now - f->since_ms < ld->options.vote_timeout_ms) {

@@ -24,7 +24,7 @@ bool flights_full(const struct leader *ld);
 struct flight *flights_add(struct leader *ld, const struct flight_start *start);
 /* Sets the reason for the abort that will be proposed, unless the flight has a reason already. */
 void flights_reason(struct flight *f, const char *format, ...) __attribute__((format(printf, 2, 3)));
-/* Carries out the actions that a commit_step() returned. */
+/* Carries out the actions that a commit_fsm_step() returned. */
 void flights_do(struct leader *ld, struct flight *f, unsigned actions);
 /* Passes the event to the state machine, and carries out its actions. */
 void flights_step(struct leader *ld, struct flight *f, enum commit_event event);

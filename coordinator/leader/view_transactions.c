@@ -69,7 +69,7 @@ static struct leader_branch *branch_add(struct view *v, uint16_t number, uint8_t
 
 static void add_flight_branches(struct view *v)
 {
-    const struct commit *c = &v->flight->commit;
+    const struct commit_fsm *c = &v->flight->commit;
 
     for (size_t i = 0; i < c->n; i++) {
         const struct commit_branch *from = &c->branches[i];
@@ -107,7 +107,7 @@ static struct leader_branch *branch_find(struct view *v, uint64_t number, const 
 static bool is_finished(const struct view *v, uint16_t number, const char *resource)
 {
     const struct commit_branch *b =
-        v->flight == NULL ? NULL : commit_find(&v->flight->commit, number, resource);
+        v->flight == NULL ? NULL : commit_fsm_find(&v->flight->commit, number, resource);
 
     return b != NULL && b->state == BRANCH_DONE;
 }
@@ -227,7 +227,7 @@ static void set_decided(struct view *v)
 /* Only the leader has a flight; other nodes know no more than "staged". */
 static void set_staged(struct view *v)
 {
-    v->t.state = v->flight != NULL ? commit_state_name(v->flight->commit.state) : "staged";
+    v->t.state = v->flight != NULL ? commit_fsm_state_name(v->flight->commit.state) : "staged";
     v->t.origin = v->decision->origin;
     v->t.age_ms = v->wall > v->decision->at_ms ? v->wall - v->decision->at_ms : 0;
 }
@@ -236,7 +236,7 @@ static void set_undecided(struct view *v)
 {
     v->t.origin = v->flight != NULL ? v->flight->origin : ORIGIN_RECOVERY;
     if (v->flight != NULL) {
-        v->t.state = commit_state_name(v->flight->commit.state);
+        v->t.state = commit_fsm_state_name(v->flight->commit.state);
         v->t.age_ms = v->now - v->flight->started_ms;
         v->t.reason = v->flight->reason;
     } else if (v->status == STATUS_ABORT) {

@@ -308,10 +308,10 @@ bool call_step(struct call *c)
     calls_lock(c->calls);
     if (c->state != CALL_DONE && now >= c->deadline_ms) {
         call_give_up(c, now);
-        call_finish(c, now);
+        call_complete(c, now);
     } else if (c->state != CALL_DONE && call_denied(c, now)) {
         call_deny(c);
-        call_finish(c, now);
+        call_complete(c, now);
     }
     if (c->state != CALL_DONE && (now >= c->again_ms || call_cut_off(c, now)))
         call_again(c, now);

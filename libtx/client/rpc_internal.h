@@ -38,7 +38,7 @@ void calls_receive(struct calls *cs, struct peer *p, uint64_t now);
 /* Checks whether the peer has a new connection, and sends the calls that waited for one. */
 void calls_look(struct calls *cs, struct peer *p, uint64_t now);
 /* Makes the call CALL_DONE, and wakes its thread. */
-void call_finish(struct call *c, uint64_t now);
+void call_complete(struct call *c, uint64_t now);
 
 /* Defined in rpc_send.c */
 

@@ -40,7 +40,7 @@ void calls_look(struct calls *cs, struct peer *p, uint64_t now)
 
 /* Handling replies */
 
-void call_finish(struct call *c, uint64_t now)
+void call_complete(struct call *c, uint64_t now)
 {
     LIST_REMOVE(c, pending);
     call_drop_parts(c);
@@ -153,7 +153,7 @@ static void call_answer(struct call *c, struct peer *from, struct channel_messag
     c->reply = *reply;
     call_learn(c->calls, &c->reply);
     m->data = NULL;
-    call_finish(c, now);
+    call_complete(c, now);
 }
 
 static struct call *calls_find(struct calls *cs, uint32_t id)
@@ -187,7 +187,7 @@ static void call_send_older(struct call *c, struct peer *p, uint8_t version, uin
         return;
     }
     if (call_rewrite(c, p, version, &c->error) != TX_OK) {
-        call_finish(c, now);
+        call_complete(c, now);
         return;
     }
     p->contact.version = version;
@@ -202,7 +202,7 @@ static void call_take_garbled(struct call *c, struct peer *p, const char *why, u
     if (c->want != WIRE_ADMIN_REPLY)
         return;
     err_set(&c->error, TX_EPROTO, "%s sent an invalid answer: %s", p->contact.address, why);
-    call_finish(c, now);
+    call_complete(c, now);
 }
 
 /* Takes an answer to the call with this number. The message is released, or given to the call if it still
@@ -253,7 +253,7 @@ static void call_take_fetched(struct call *c, struct peer *p, uint64_t now)
         err_set(&c->error, TX_EIO, "%s sent rows that cannot be read", p->contact.address);
     c->message = (struct channel_message){.data = c->fetched, .len = c->part.key.total, .chunk = c->fetched};
     c->fetched = NULL;
-    call_finish(c, now);
+    call_complete(c, now);
 }
 
 /* Takes the answer to one step of a large message, and sends the next step. */
@@ -268,7 +268,7 @@ static void calls_take_part(struct calls *cs, struct peer *p, uint32_t id, const
     calls_each(cs, p, now, call_opened);
     if (!call_apply_part(c, part)) {
         err_set(&c->error, TX_ENOMEM, "out of memory for the rows of a statement");
-        call_finish(c, now);
+        call_complete(c, now);
     } else if (c->part.kind == PART_GET && c->part.offset == c->part.key.total) {
         call_take_fetched(c, p, now);
     } else {

@@ -39,7 +39,7 @@ static void enter(struct bench_client *c, enum bench_step step)
 /* The client that is transferring in this thread. libtx's phase callback has no argument for it. */
 static _Thread_local struct bench_client *transferring;
 
-static void observe(enum finish_phase phase)
+static void observe(enum commit_phase phase)
 {
     static const enum bench_step steps[] = {
         [PHASE_VOTE] = BENCH_PREPARE,     [PHASE_STAGE] = BENCH_PREPARE, [PHASE_CONFIRM] = BENCH_DECIDE,
@@ -63,7 +63,7 @@ static bool open_own(struct bench_client *c)
 
 bool bench_client_open(struct bench_client *c, const struct bench_setup *setup, unsigned id)
 {
-    finish_observe(observe);
+    commit_observe(observe);
     memset(c, 0, sizeof *c);
     c->setup = setup;
     c->id = id;

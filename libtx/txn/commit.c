@@ -13,7 +13,7 @@ enum {
 
 /* Another database session, usually an agent's, is working on the prepared branch. Tries again soon, and leaves
  * the branch to the agents after BUSY_MS. */
-static void finish_busy(struct txn_branch *b, enum branch_op op)
+static void commit_busy(struct txn_branch *b, enum branch_op op)
 {
     uint64_t now = call_now_ms();
 
@@ -28,34 +28,34 @@ static void finish_busy(struct txn_branch *b, enum branch_op op)
 }
 
 /* An operation is over: sets the branch's new state, and starts what must follow at once. */
-static void finish_end_operation(struct finish *f, struct txn_branch *b)
+static void commit_end_operation(struct commit *c, struct txn_branch *b)
 {
     enum branch_op op = b->op;
 
     b->op = OP_NONE;
     b->state = branch_next(op, b->answer);
-    finish_note_ended(f, b);
+    commit_note_ended(c, b);
     if (b->answer == ANSWER_BUSY)
-        finish_busy(b, op);
+        commit_busy(b, op);
     /* Commit a read-only branch now, as part of its vote, because the server can still refuse the COMMIT with a
      * serialization failure (40001). */
     if (op == OP_ASK && b->answer == ANSWER_READ_ONLY)
-        finish_start(f, b, OP_COMMIT_READ_ONLY);
+        commit_start(c, b, OP_COMMIT_READ_ONLY);
     if ((op == OP_ASK || op == OP_PREPARE) && (b->answer == ANSWER_YES || b->answer == ANSWER_READ_ONLY))
-        client_note_write(f->txn->client, b->resource, b->wrote);
-    if (op == OP_PREPARE && b->state == BRANCH_PREPARED && f->n_prepared++ == 0)
+        client_note_write(c->txn->client, b->resource, b->wrote);
+    if (op == OP_PREPARE && b->state == BRANCH_PREPARED && c->n_prepared++ == 0)
         crash_point(CRASH_CLIENT_ONE_PREPARED);
-    if (op == OP_COMMIT_PREPARED && b->state == BRANCH_COMMITTED && f->n_committed++ == 0)
+    if (op == OP_COMMIT_PREPARED && b->state == BRANCH_COMMITTED && c->n_committed++ == 0)
         crash_point(CRASH_CLIENT_ONE_COMMITTED);
 }
 
 /* Ends the operation at its deadline, and reports a timeout instead of the driver's error, which would only
  * blame the closed connection. A COMMIT in doubt keeps the driver's text, because that says what to do. */
-static void finish_abandon(struct finish *f, struct txn_branch *b)
+static void commit_abandon(struct commit *c, struct txn_branch *b)
 {
-    bool votes = f->phase == PHASE_VOTE || f->phase == PHASE_STAGE;
+    bool votes = c->phase == PHASE_VOTE || c->phase == PHASE_STAGE;
     const char *setting = votes ? "transaction_timeout_ms" : "commit_timeout_ms";
-    uint32_t ms = finish_timeout_ms(f, f->phase);
+    uint32_t ms = commit_phase_timeout_ms(c, c->phase);
     enum branch_op op = b->op;
 
     b->driver->abandon(b);
@@ -64,36 +64,36 @@ static void finish_abandon(struct finish *f, struct txn_branch *b)
                 branch_op_name(op), ms, setting);
     else if (b->answer == ANSWER_LOST && op == OP_COMMIT)
         err_wrap(&b->cause, b->cause.code, "no answer within %u ms, see %s", ms, setting);
-    finish_end_operation(f, b);
+    commit_end_operation(c, b);
 }
 
-static void finish_run_branch(struct finish *f, struct txn_branch *b, uint64_t now)
+static void commit_run_branch(struct commit *c, struct txn_branch *b, uint64_t now)
 {
     if (b->again_ms != 0 && now >= b->again_ms) {
         b->again_ms = 0;
-        finish_start(f, b, b->again_op);
+        commit_start(c, b, b->again_op);
     }
     while (b->op != OP_NONE && b->driver->step(b))
-        finish_end_operation(f, b);
-    if (now < f->deadline_ms)
+        commit_end_operation(c, b);
+    if (now < c->deadline_ms)
         return;
     if (b->again_ms != 0)
         b->state = BRANCH_LEFT;
     b->again_ms = 0;
     while (b->op != OP_NONE)
-        finish_abandon(f, b);
+        commit_abandon(c, b);
 }
 
 /* Returns true while an operation of any branch is in progress. */
-static bool finish_run_branches(struct finish *f)
+static bool commit_run_branches(struct commit *c)
 {
     uint64_t now = call_now_ms();
     bool running = false;
 
-    for (size_t i = 0; i < f->txn->n_branches; i++) {
-        struct txn_branch *b = finish_branch(f, i);
+    for (size_t i = 0; i < c->txn->n_branches; i++) {
+        struct txn_branch *b = commit_get_branch(c, i);
 
-        finish_run_branch(f, b, now);
+        commit_run_branch(c, b, now);
         running |= b->op != OP_NONE || b->again_ms != 0;
     }
     return running;
@@ -101,33 +101,33 @@ static bool finish_run_branches(struct finish *f)
 
 /* PHASE_ROLLBACK and PHASE_HAND_OVER */
 
-static void finish_enter_rollback(struct finish *f)
+static void commit_enter_rollback(struct commit *c)
 {
-    for (size_t i = 0; i < f->txn->n_branches; i++) {
-        struct txn_branch *b = finish_branch(f, i);
+    for (size_t i = 0; i < c->txn->n_branches; i++) {
+        struct txn_branch *b = commit_get_branch(c, i);
 
         if (b->state == BRANCH_PREPARED)
-            finish_start(f, b, OP_ROLLBACK_PREPARED);
+            commit_start(c, b, OP_ROLLBACK_PREPARED);
         else if (b->state == BRANCH_ACTIVE || b->state == BRANCH_WRITER || b->state == BRANCH_REFUSED)
-            finish_start(f, b, OP_ROLLBACK);
+            commit_start(c, b, OP_ROLLBACK);
     }
 }
 
-static size_t finish_pending_rollbacks(const struct finish *f)
+static size_t commit_pending_rollbacks(const struct commit *c)
 {
     size_t n = 0;
 
-    for (size_t i = 0; i < f->txn->n_branches; i++)
-        n += finish_branch(f, i)->rollback_pending;
+    for (size_t i = 0; i < c->txn->n_branches; i++)
+        n += commit_get_branch(c, i)->rollback_pending;
     return n;
 }
 
 /* Returns whether a server has refused to roll back a branch that had voted yes. The usual reason is that the
  * server does not find the branch: an agent was faster, or somebody has committed it by hand. */
-static bool finish_refused(const struct finish *f)
+static bool commit_refused(const struct commit *c)
 {
-    for (size_t i = 0; i < f->txn->n_branches; i++) {
-        if (finish_branch(f, i)->state == BRANCH_LEFT && finish_branch(f, i)->answer == ANSWER_NO)
+    for (size_t i = 0; i < c->txn->n_branches; i++) {
+        if (commit_get_branch(c, i)->state == BRANCH_LEFT && commit_get_branch(c, i)->answer == ANSWER_NO)
             return true;
     }
     return false;
@@ -135,31 +135,31 @@ static bool finish_refused(const struct finish *f)
 
 /* After the rollback, decides whether to ask the coordinator to log an ABORT. That is needed if a branch could
  * not be rolled back, or if an earlier request may have left a "staged" record in the log. */
-static bool finish_step_rollback(struct finish *f)
+static bool commit_step_rollback(struct commit *c)
 {
-    size_t lost = finish_count(f, BRANCH_DIRECT, BRANCH_LEFT) + finish_count(f, BRANCH_DIRECT, BRANCH_UNKNOWN) +
-                  finish_pending_rollbacks(f);
-    bool asks = (lost > 0 || f->asked) && f->verdict != VERDICT_ABORT;
+    size_t lost = commit_count(c, BRANCH_DIRECT, BRANCH_LEFT) + commit_count(c, BRANCH_DIRECT, BRANCH_UNKNOWN) +
+                  commit_pending_rollbacks(c);
+    bool asks = (lost > 0 || c->asked) && c->verdict != VERDICT_ABORT;
 
-    finish_enter(f, asks || finish_refused(f) ? PHASE_HAND_OVER : PHASE_OVER);
+    commit_enter(c, asks || commit_refused(c) ? PHASE_HAND_OVER : PHASE_OVER);
     return true;
 }
 
 /* Asks the coordinator to abort, so that agents finish the remaining branches. A server that has refused a
  * rollback is up, so its agent can soon report the outcome, and the client waits for that. */
-static void finish_enter_hand_over(struct finish *f)
+static void commit_enter_hand_over(struct commit *c)
 {
-    enum wire_wait wait = finish_refused(f) ? WAIT_COMPLETED : WAIT_DECIDED;
+    enum wire_wait wait = commit_refused(c) ? WAIT_COMPLETED : WAIT_DECIDED;
 
-    if (finish_ask(f, VERDICT_ABORT, wait, true, f->deadline_ms, NULL) != TX_OK)
-        finish_enter(f, PHASE_OVER);
+    if (commit_ask(c, VERDICT_ABORT, wait, true, c->deadline_ms, NULL) != TX_OK)
+        commit_enter(c, PHASE_OVER);
 }
 
 /* Returns whether any branch is certain never to commit. */
-static bool finish_rolled_back(const struct finish *f)
+static bool commit_rolled_back(const struct commit *c)
 {
-    for (size_t i = 0; i < f->txn->n_branches; i++) {
-        const struct txn_branch *b = finish_branch(f, i);
+    for (size_t i = 0; i < c->txn->n_branches; i++) {
+        const struct txn_branch *b = commit_get_branch(c, i);
 
         if (!b->rollback_pending && (b->state == BRANCH_ROLLED_BACK || b->state == BRANCH_REFUSED))
             return true;
@@ -170,135 +170,135 @@ static bool finish_rolled_back(const struct finish *f)
 /* ◆ A restored group does not presume ABORT for a session from before the restore; an operator decides. The
  * operator may commit if all branches are still prepared. So the outcome is in doubt unless one is rolled
  * back. */
-static void finish_not_handed_over(struct finish *f, const struct tx_error *e)
+static void commit_not_handed_over(struct commit *c, const struct tx_error *e)
 {
-    if (f->code == TX_EROLLBACK && !finish_rolled_back(f))
-        f->code = err_set(&f->error, TX_EINDOUBT,
-                          "no branch of %s could be rolled back, so an operator decides it: %s", f->txn->text,
+    if (c->code == TX_EROLLBACK && !commit_rolled_back(c))
+        c->code = err_set(&c->error, TX_EINDOUBT,
+                          "no branch of %s could be rolled back, so an operator decides it: %s", c->txn->text,
                           e->msg);
 }
 
 /* Waits for the answer to the ABORT request. The outcome is an abort, whether a coordinator answered or not.
  * Either nobody ever asked for a commit, or the ABORT is logged, or the transaction was staged and one branch
  * will never be prepared. The one exception: an operator may have forced a commit in the meantime. */
-static bool finish_step_hand_over(struct finish *f)
+static bool commit_step_hand_over(struct commit *c)
 {
     char reason[TEXT_LIMIT + 1];
     struct tx_error e;
     int rc;
 
-    if (!call_step(&f->call))
+    if (!call_step(&c->call))
         return false;
-    rc = finish_answer(f, reason, &e);
+    rc = commit_answer(c, reason, &e);
     if (call_is_unanswered(rc))
-        finish_keep_resending(f, VERDICT_ABORT);
+        commit_keep_resending(c, VERDICT_ABORT);
     if (rc == TX_ESESSION)
-        finish_not_handed_over(f, &e);
-    if (rc == TX_OK && f->verdict == VERDICT_COMMIT)
-        f->code = err_set(&f->error, TX_EHEURISTIC,
-                          "%s was committed by force while it was rolled back here; see txadmin", f->txn->text);
-    finish_enter(f, PHASE_OVER);
+        commit_not_handed_over(c, &e);
+    if (rc == TX_OK && c->verdict == VERDICT_COMMIT)
+        c->code = err_set(&c->error, TX_EHEURISTIC,
+                          "%s was committed by force while it was rolled back here; see txadmin", c->txn->text);
+    commit_enter(c, PHASE_OVER);
     return true;
 }
 
 /* the state machine */
 
-static void finish_enter_over(struct finish *f)
+static void commit_enter_over(struct commit *c)
 {
-    bool commit = f->verdict == VERDICT_COMMIT;
+    bool commit = c->verdict == VERDICT_COMMIT;
 
-    if (f->code != TX_OK && f->code != TX_EROLLBACK && f->code != TX_ETIMEOUT)
+    if (c->code != TX_OK && c->code != TX_EROLLBACK && c->code != TX_ETIMEOUT)
         return;
-    if (f->heuristic == HEURISTIC_HAZARD)
-        f->code =
-            err_set(&f->error, TX_EHAZARD,
+    if (c->heuristic == HEURISTIC_HAZARD)
+        c->code =
+            err_set(&c->error, TX_EHAZARD,
                     "decided: %s; a branch may have been finished against the decision, see txadmin show %s",
-                    commit ? "commit" : "rollback", f->txn->text);
-    else if (f->heuristic == (commit ? HEURISTIC_ROLLBACK : HEURISTIC_COMMIT))
-        f->code = err_set(&f->error, TX_EHEURISTIC,
+                    commit ? "commit" : "rollback", c->txn->text);
+    else if (c->heuristic == (commit ? HEURISTIC_ROLLBACK : HEURISTIC_COMMIT))
+        c->code = err_set(&c->error, TX_EHEURISTIC,
                           "decided: %s; a branch was finished against the decision, see txadmin show %s",
-                          commit ? "commit" : "rollback", f->txn->text);
-    else if (f->ended.code != TX_OK)
-        f->code = err_set(&f->error, f->ended.code, "rolled back, but %snot all of it: %s",
-                          f->ended.code == TX_EHAZARD ? "perhaps " : "", f->ended.msg);
+                          commit ? "commit" : "rollback", c->txn->text);
+    else if (c->ended.code != TX_OK)
+        c->code = err_set(&c->error, c->ended.code, "rolled back, but %snot all of it: %s",
+                          c->ended.code == TX_EHAZARD ? "perhaps " : "", c->ended.msg);
 }
 
 /* `enter` begins a phase. `step` runs when no branch has an operation in progress; it returns false if the
  * phase still waits for an answer. */
 static const struct {
-    void (*enter)(struct finish *f);
-    bool (*step)(struct finish *f);
+    void (*enter)(struct commit *c);
+    bool (*step)(struct commit *c);
 } phases[] = {
-    [PHASE_LOOK] = {finish_enter_look, finish_step_look},
-    [PHASE_VOTE] = {finish_enter_vote, finish_step_vote},
-    [PHASE_STAGE] = {finish_enter_stage, finish_step_stage},
-    [PHASE_CONFIRM] = {finish_enter_confirm, finish_step_confirm},
-    [PHASE_UNSTAGE] = {finish_enter_unstage, finish_step_unstage},
-    [PHASE_SINGLE] = {finish_enter_single, finish_step_single},
-    [PHASE_DECIDE] = {finish_enter_decide, finish_step_decide},
-    [PHASE_CARRY_OUT] = {finish_enter_carry_out, finish_step_carry_out},
-    [PHASE_AWAIT] = {finish_enter_await, finish_step_await},
-    [PHASE_ROLLBACK] = {finish_enter_rollback, finish_step_rollback},
-    [PHASE_HAND_OVER] = {finish_enter_hand_over, finish_step_hand_over},
-    [PHASE_EXPLAIN] = {finish_enter_explain, finish_step_explain},
-    [PHASE_OVER] = {finish_enter_over, NULL},
+    [PHASE_LOOK] = {commit_enter_look, commit_step_look},
+    [PHASE_VOTE] = {commit_enter_vote, commit_step_vote},
+    [PHASE_STAGE] = {commit_enter_stage, commit_step_stage},
+    [PHASE_CONFIRM] = {commit_enter_confirm, commit_step_confirm},
+    [PHASE_UNSTAGE] = {commit_enter_unstage, commit_step_unstage},
+    [PHASE_SINGLE] = {commit_enter_single, commit_step_single},
+    [PHASE_DECIDE] = {commit_enter_decide, commit_step_decide},
+    [PHASE_CARRY_OUT] = {commit_enter_carry_out, commit_step_carry_out},
+    [PHASE_AWAIT] = {commit_enter_await, commit_step_await},
+    [PHASE_ROLLBACK] = {commit_enter_rollback, commit_step_rollback},
+    [PHASE_HAND_OVER] = {commit_enter_hand_over, commit_step_hand_over},
+    [PHASE_EXPLAIN] = {commit_enter_explain, commit_step_explain},
+    [PHASE_OVER] = {commit_enter_over, NULL},
 };
 
-/* Begins the phase that finish_enter() has chosen. That phase may choose the next one at once. */
-static void finish_begin_phase(struct finish *f)
+/* Begins the phase that commit_enter() has chosen. That phase may choose the next one at once. */
+static void commit_begin_phase(struct commit *c)
 {
-    while (f->is_entering) {
-        f->is_entering = false;
-        phases[f->phase].enter(f);
+    while (c->is_entering) {
+        c->is_entering = false;
+        phases[c->phase].enter(c);
     }
 }
 
-bool finish_step(struct finish *f)
+bool commit_step(struct commit *c)
 {
     for (;;) {
-        finish_begin_phase(f);
-        if (f->calling)
-            (void)call_step(&f->call); /* resends what is due, also while branches are busy */
-        if (finish_run_branches(f))
+        commit_begin_phase(c);
+        if (c->calling)
+            (void)call_step(&c->call); /* resends what is due, also while branches are busy */
+        if (commit_run_branches(c))
             return false;
-        if (f->phase == PHASE_OVER)
+        if (c->phase == PHASE_OVER)
             return true;
-        if (!phases[f->phase].step(f))
+        if (!phases[c->phase].step(c))
             return false;
     }
 }
 
-static void finish_init(struct finish *f, struct txn *t)
+static void commit_reset(struct commit *c, struct txn *t)
 {
-    memset(f, 0, sizeof *f);
-    f->txn = t;
+    memset(c, 0, sizeof *c);
+    c->txn = t;
     if (txn_is_damaged(t))
-        f->ended = t->failure;
+        c->ended = t->failure;
 }
 
-void finish_commit(struct finish *f, struct txn *t, enum txn_return when)
+void commit_init(struct commit *c, struct txn *t, enum txn_return when)
 {
-    finish_init(f, t);
-    f->when = when;
-    f->commits = true;
-    finish_begin(f);
+    commit_reset(c, t);
+    c->when = when;
+    c->commits = true;
+    commit_begin(c);
 }
 
-void finish_rollback(struct finish *f, struct txn *t)
+void commit_init_rollback(struct commit *c, struct txn *t)
 {
-    finish_init(f, t);
-    finish_begin(f);
+    commit_reset(c, t);
+    commit_begin(c);
 }
 
-size_t finish_wants(struct finish *f, struct pollfd *fds, uint64_t *until_ms, bool *calling)
+size_t commit_wants(struct commit *c, struct pollfd *fds, uint64_t *until_ms, bool *calling)
 {
     size_t n = 0;
     uint64_t due;
 
-    *until_ms = f->deadline_ms;
-    *calling = f->calling;
-    for (size_t i = 0; i < f->txn->n_branches; i++) {
-        struct txn_branch *b = finish_branch(f, i);
+    *until_ms = c->deadline_ms;
+    *calling = c->calling;
+    for (size_t i = 0; i < c->txn->n_branches; i++) {
+        struct txn_branch *b = commit_get_branch(c, i);
 
         if (b->again_ms != 0 && b->again_ms < *until_ms)
             *until_ms = b->again_ms;
@@ -307,7 +307,7 @@ size_t finish_wants(struct finish *f, struct pollfd *fds, uint64_t *until_ms, bo
         *calling |= b->kind == BRANCH_REMOTE;
         n += b->driver->wants(b, &fds[n], until_ms);
     }
-    due = f->calling ? call_due_ms(&f->call) : f->again_ms;
+    due = c->calling ? call_due_ms(&c->call) : c->again_ms;
     if (due != 0 && due < *until_ms)
         *until_ms = due;
     return n;
@@ -315,65 +315,65 @@ size_t finish_wants(struct finish *f, struct pollfd *fds, uint64_t *until_ms, bo
 
 /* Disconnects prepared branches that only their own database session can finish, so agents can take over.
  */
-static void finish_leave(struct finish *f)
+static void commit_leave(struct commit *c)
 {
-    for (size_t i = 0; i < f->txn->n_branches; i++) {
-        struct txn_branch *b = finish_branch(f, i);
+    for (size_t i = 0; i < c->txn->n_branches; i++) {
+        struct txn_branch *b = commit_get_branch(c, i);
 
         if (b->state == BRANCH_PREPARED && b->driver->leave != NULL)
             b->driver->leave(b);
     }
 }
 
-static void finish_let_go(struct finish *f)
+static void commit_let_go(struct commit *c)
 {
-    for (size_t i = 0; i < f->txn->n_branches; i++) {
-        if (finish_branch(f, i)->driver->let_go != NULL)
-            finish_branch(f, i)->driver->let_go(finish_branch(f, i));
+    for (size_t i = 0; i < c->txn->n_branches; i++) {
+        if (commit_get_branch(c, i)->driver->let_go != NULL)
+            commit_get_branch(c, i)->driver->let_go(commit_get_branch(c, i));
     }
 }
 
 /* Reports to the leader at once that the direct branches are finished, because a snapshot may hold up all
  * commits until then. */
-static void finish_report_resolved(struct finish *f)
+static void commit_report_resolved(struct commit *c)
 {
-    const struct wire_message m = {.type = WIRE_RESOLVED, .outcome = {f->txn->id}};
+    const struct wire_message m = {.type = WIRE_RESOLVED, .outcome = {c->txn->id}};
 
-    if (call_start(&f->call, f->txn->client->calls, NULL, &m, NULL, WIRE_ERROR, f->deadline_ms, NULL) == TX_OK)
-        call_end(&f->call);
+    if (call_start(&c->call, c->txn->client->calls, NULL, &m, NULL, WIRE_ERROR, c->deadline_ms, NULL) == TX_OK)
+        call_end(&c->call);
 }
 
 /* Releases the transaction's named locks. Acknowledging the transaction would release them too, but later, and
  * a change of leaders can lose an acknowledgement. */
-static void finish_unlock(struct finish *f, bool resolved)
+static void commit_unlock(struct commit *c, bool resolved)
 {
     const struct wire_message m = {.type = WIRE_LOCK,
-                                   .lock = {f->txn->id, {.op = resolved ? LOCK_FINISHED : LOCK_RELEASE}}};
+                                   .lock = {c->txn->id, {.op = resolved ? LOCK_FINISHED : LOCK_RELEASE}}};
 
-    if (f->txn->lock_requests > 0)
-        resends_add(&f->txn->client->session.resends, &m);
+    if (c->txn->lock_requests > 0)
+        resends_add(&c->txn->client->session.resends, &m);
 }
 
 /* Acknowledges the transaction if the caller knows its outcome. A one-phase commit is acknowledged even if its
  * outcome is unknown: the ledger has no record of it, and must not presume an abort. Also reports the
  * transaction as resolved if the coordinator knows it and this client has finished all its direct branches. */
-void finish_release(struct finish *f)
+void commit_release(struct commit *c)
 {
-    bool prepared = f->asked && f->n_prepared > 0;
-    size_t open = finish_count(f, BRANCH_DIRECT, BRANCH_LEFT) + finish_count(f, BRANCH_DIRECT, BRANCH_UNKNOWN) +
-                  finish_count(f, BRANCH_DIRECT, BRANCH_PREPARED);
+    bool prepared = c->asked && c->n_prepared > 0;
+    size_t open = commit_count(c, BRANCH_DIRECT, BRANCH_LEFT) + commit_count(c, BRANCH_DIRECT, BRANCH_UNKNOWN) +
+                  commit_count(c, BRANCH_DIRECT, BRANCH_PREPARED);
 
-    finish_leave(f);
-    finish_let_go(f);
-    if (f->calling)
-        finish_asked(f, TX_ETIMEOUT);
-    if (f->report_at_once && prepared && open == 0)
-        finish_report_resolved(f);
-    f->txn->unlogged = !f->asked && f->code != TX_EROLLBACK;
-    if (f->code == TX_EINDOUBT && f->asked) {
-        session_doubt(&f->txn->client->session, f->txn->id.session);
+    commit_leave(c);
+    commit_let_go(c);
+    if (c->calling)
+        commit_asked(c, TX_ETIMEOUT);
+    if (c->report_at_once && prepared && open == 0)
+        commit_report_resolved(c);
+    c->txn->unlogged = !c->asked && c->code != TX_EROLLBACK;
+    if (c->code == TX_EINDOUBT && c->asked) {
+        session_doubt(&c->txn->client->session, c->txn->id.session);
         return;
     }
-    finish_unlock(f, prepared && open == 0);
-    session_over(&f->txn->client->session, &f->txn->id, prepared && open == 0);
+    commit_unlock(c, prepared && open == 0);
+    session_over(&c->txn->client->session, &c->txn->id, prepared && open == 0);
 }

@@ -1,6 +1,6 @@
 /* commit: how a transaction ends. One state machine does both commit and rollback.
  *
- * It never blocks: finish_step() does what it can do now, and finish_wants() says what to poll for.
+ * It never blocks: commit_step() does what it can do now, and commit_wants() says what to poll for.
  * txn_commit() is a loop around the two.
  */
 #ifndef ASSENT_LIBTX_TXN_COMMIT_H
@@ -10,7 +10,7 @@
 
 /* The phases, in the order in which a commit passes them. A phase (except the first) begins only when
  * everything that the previous phase started has ended. Each phase has one deadline. */
-enum finish_phase {
+enum commit_phase {
     PHASE_LOOK,  /* check that each connection still holds its branch */
     PHASE_VOTE,  /* direct branches report whether they wrote, and prepare; those that only read commit */
     PHASE_STAGE, /* parallel commit: branches prepare while the coordinator logs "staged" */
@@ -29,11 +29,11 @@ enum finish_phase {
 
 /* Sets a function that is called at each change of phase, in the thread that ends the transaction. Benchmarks
  * use it to measure the phases. Set it before the first transaction. NULL: none (the default). */
-void finish_observe(void (*observer)(enum finish_phase phase));
+void commit_observe(void (*observer)(enum commit_phase phase));
 
-struct finish {
+struct commit {
     struct txn *txn;
-    enum finish_phase phase;
+    enum commit_phase phase;
     bool is_entering; /* `phase` is chosen, and has not begun yet */
     enum txn_return when;
     bool commits; /* true for a commit, false for a rollback */
@@ -56,19 +56,19 @@ struct finish {
     struct session_acks acks;
 };
 
-/* Prepares `f` to commit, or to roll back; call finish_step() next. The caller must have set t->waiter. */
-void finish_commit(struct finish *f, struct txn *t, enum txn_return when);
-void finish_rollback(struct finish *f, struct txn *t);
+/* Prepares `c` to commit, or to roll back; call commit_step() next. The caller must have set t->waiter. */
+void commit_init(struct commit *c, struct txn *t, enum txn_return when);
+void commit_init_rollback(struct commit *c, struct txn *t);
 
-/* Does what can be done without waiting. Returns true when the transaction is over: then f->code and f->error
- * are set, the connections are free, and the caller must call finish_release(). */
-bool finish_step(struct finish *f);
+/* Does what can be done without waiting. Returns true when the transaction is over: then c->code and c->error
+ * are set, the connections are free, and the caller must call commit_release(). */
+bool commit_step(struct commit *c);
 
-/* Says what to poll for before the next finish_step(): fills in `fds` (at most BRANCH_LIMIT, returns their
+/* Says what to poll for before the next commit_step(): fills in `fds` (at most BRANCH_LIMIT, returns their
  * number) and *until_ms. Sets *calling if the transaction also waits for a coordinator or an agent. */
-size_t finish_wants(struct finish *f, struct pollfd *fds, uint64_t *until_ms, bool *calling);
+size_t commit_wants(struct commit *c, struct pollfd *fds, uint64_t *until_ms, bool *calling);
 
 /* Lets go of the connections, ends any open call, and acknowledges the transaction unless it is in doubt. */
-void finish_release(struct finish *f);
+void commit_release(struct commit *c);
 
 #endif

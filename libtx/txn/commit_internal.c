@@ -13,20 +13,20 @@ enum {
 
 /* phases */
 
-uint32_t finish_confirm_ms(const struct finish *f)
+uint32_t commit_confirm_ms(const struct commit *c)
 {
-    uint32_t ms = f->txn->client->commit_timeout_ms;
+    uint32_t ms = c->txn->client->commit_timeout_ms;
 
     return ms < CONFIRM_MS ? ms : CONFIRM_MS;
 }
 
-uint32_t finish_timeout_ms(const struct finish *f, enum finish_phase phase)
+uint32_t commit_phase_timeout_ms(const struct commit *c, enum commit_phase phase)
 {
-    const struct tx_client *client = f->txn->client;
+    const struct tx_client *client = c->txn->client;
 
     switch (phase) {
     case PHASE_CONFIRM:
-        return finish_confirm_ms(f);
+        return commit_confirm_ms(c);
     case PHASE_VOTE:
     case PHASE_STAGE:
         return client->transaction_timeout_ms;
@@ -42,84 +42,84 @@ uint32_t finish_timeout_ms(const struct finish *f, enum finish_phase phase)
     }
 }
 
-static void (*finish_observer)(enum finish_phase phase);
+static void (*commit_observer)(enum commit_phase phase);
 
-void finish_observe(void (*observer)(enum finish_phase phase))
+void commit_observe(void (*observer)(enum commit_phase phase))
 {
-    finish_observer = observer;
+    commit_observer = observer;
 }
 
-void finish_enter(struct finish *f, enum finish_phase phase)
+void commit_enter(struct commit *c, enum commit_phase phase)
 {
-    if (finish_observer != NULL)
-        finish_observer(phase);
+    if (commit_observer != NULL)
+        commit_observer(phase);
     if (phase != PHASE_DECIDE)
-        calls_expect_no_decision(f->txn->client->calls, f->txn->waiter);
-    f->phase = phase;
-    f->deadline_ms = call_now_ms() + finish_timeout_ms(f, phase);
-    f->is_entering = true;
+        calls_expect_no_decision(c->txn->client->calls, c->txn->waiter);
+    c->phase = phase;
+    c->deadline_ms = call_now_ms() + commit_phase_timeout_ms(c, phase);
+    c->is_entering = true;
 }
 
 /* branches */
 
-struct txn_branch *finish_branch(const struct finish *f, size_t i)
+struct txn_branch *commit_get_branch(const struct commit *c, size_t i)
 {
-    return f->txn->branches[i];
+    return c->txn->branches[i];
 }
 
-size_t finish_count(const struct finish *f, enum branch_kind kind, enum branch_state state)
+size_t commit_count(const struct commit *c, enum branch_kind kind, enum branch_state state)
 {
     size_t n = 0;
 
-    for (size_t i = 0; i < f->txn->n_branches; i++) {
-        const struct txn_branch *b = finish_branch(f, i);
+    for (size_t i = 0; i < c->txn->n_branches; i++) {
+        const struct txn_branch *b = commit_get_branch(c, i);
 
         n += b->kind == kind && b->state == state;
     }
     return n;
 }
 
-size_t finish_remote(const struct finish *f)
+size_t commit_remote(const struct commit *c)
 {
-    return finish_count(f, BRANCH_REMOTE, BRANCH_ACTIVE);
+    return commit_count(c, BRANCH_REMOTE, BRANCH_ACTIVE);
 }
 
-bool finish_writes(const struct finish *f, struct txn_branch *b)
+bool commit_writes(const struct commit *c, struct txn_branch *b)
 {
     if (b->kind != BRANCH_DIRECT)
         return false;
-    return b->driver->writes != NULL ? b->driver->writes(b) : client_expects_write(f->txn->client, b->resource);
+    return b->driver->writes != NULL ? b->driver->writes(b) : client_expects_write(c->txn->client, b->resource);
 }
 
-void finish_start(struct finish *f, struct txn_branch *b, enum branch_op op)
+void commit_start(struct commit *c, struct txn_branch *b, enum branch_op op)
 {
     b->op = op;
-    b->driver->start(b, op, f->deadline_ms);
+    b->driver->start(b, op, c->deadline_ms);
 }
 
 /* the result */
 
-void finish_fail(struct finish *f, int code, const char *why)
+void commit_fail(struct commit *c, int code, const char *why)
 {
-    if (f->code != TX_OK)
+    if (c->code != TX_OK)
         return;
-    f->code = code;
-    err_set(&f->error, code, "%s", why);
+    c->code = code;
+    err_set(&c->error, code, "%s", why);
 }
 
-void finish_note_ended(struct finish *f, const struct txn_branch *b)
+void commit_note_ended(struct commit *c, const struct txn_branch *b)
 {
     int code = b->cause.code;
 
-    if ((code == TX_EHEURISTIC && f->ended.code != code) || (code == TX_EHAZARD && f->ended.code == TX_OK))
-        f->ended = b->cause;
+    if ((code == TX_EHEURISTIC && c->ended.code != code) || (code == TX_EHAZARD && c->ended.code == TX_OK))
+        c->ended = b->cause;
 }
 
-void finish_fail_branch(struct finish *f, const struct txn_branch *b)
+void commit_fail_branch(struct commit *c, const struct txn_branch *b)
 {
     char why[sizeof b->cause.msg + 32];
 
-    finish_note_ended(f, b);
+    commit_note_ended(c, b);
     snprintf(why, sizeof why, "rolled back: %s", b->cause.msg);
-    finish_fail(f, TX_EROLLBACK, why);
+    commit_fail(c, TX_EROLLBACK, why);
 }

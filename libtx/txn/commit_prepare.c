@@ -8,38 +8,38 @@
 #include "libtx/txn/commit_internal.h"
 #include "libtx/txn/identify.h"
 
-static bool finish_holds(struct txn_branch *b)
+static bool commit_holds(struct txn_branch *b)
 {
     return b->driver->holds == NULL || b->driver->holds(b);
 }
 
-static void finish_after_look(struct finish *f)
+static void commit_after_look(struct commit *c)
 {
-    finish_enter(f, f->commits ? PHASE_VOTE : PHASE_ROLLBACK);
+    commit_enter(c, c->commits ? PHASE_VOTE : PHASE_ROLLBACK);
 }
 
-void finish_begin(struct finish *f)
+void commit_begin(struct commit *c)
 {
-    for (size_t i = 0; i < f->txn->n_branches; i++) {
-        if (!finish_holds(finish_branch(f, i))) {
-            finish_enter(f, PHASE_LOOK);
+    for (size_t i = 0; i < c->txn->n_branches; i++) {
+        if (!commit_holds(commit_get_branch(c, i))) {
+            commit_enter(c, PHASE_LOOK);
             return;
         }
     }
-    finish_after_look(f);
+    commit_after_look(c);
 }
 
-void finish_enter_look(struct finish *f)
+void commit_enter_look(struct commit *c)
 {
-    for (size_t i = 0; i < f->txn->n_branches; i++) {
-        if (!finish_holds(finish_branch(f, i)))
-            finish_start(f, finish_branch(f, i), OP_LOOK);
+    for (size_t i = 0; i < c->txn->n_branches; i++) {
+        if (!commit_holds(commit_get_branch(c, i)))
+            commit_start(c, commit_get_branch(c, i), OP_LOOK);
     }
 }
 
-bool finish_step_look(struct finish *f)
+bool commit_step_look(struct commit *c)
 {
-    finish_after_look(f);
+    commit_after_look(c);
     return true;
 }
 
@@ -51,68 +51,68 @@ bool finish_step_look(struct finish *f)
 
 /* Checks everything that can be checked without a message. If a branch cannot take part, the transaction is
  * rolled back. */
-static bool finish_ready(struct finish *f)
+static bool commit_ready(struct commit *c)
 {
-    struct txn *t = f->txn;
+    struct txn *t = c->txn;
     uint64_t age_ms = call_now_ms() - t->begun_ms, timeout_ms = t->client->transaction_timeout_ms;
 
     if (age_ms > timeout_ms)
-        f->code = err_set(&f->error, TX_EROLLBACK,
+        c->code = err_set(&c->error, TX_EROLLBACK,
                           "rolled back: the transaction is %llu ms old, transaction_timeout_ms is %u",
                           (unsigned long long)age_ms, (unsigned)timeout_ms);
     if (t->failure.code != TX_OK)
-        f->code = err_set(&f->error, TX_EROLLBACK, "rolled back: %s", t->failure.msg);
+        c->code = err_set(&c->error, TX_EROLLBACK, "rolled back: %s", t->failure.msg);
     if (roster_victim(&t->listed) != NULL)
-        finish_fail(f, TX_EROLLBACK, roster_victim(&t->listed));
+        commit_fail(c, TX_EROLLBACK, roster_victim(&t->listed));
     for (size_t i = 0; i < t->n_branches; i++) {
         struct txn_branch *b = t->branches[i];
 
         if (b->state == BRANCH_ACTIVE && b->driver->ready(b))
             continue;
-        finish_fail_branch(f, b);
+        commit_fail_branch(c, b);
     }
-    return f->code == TX_OK;
+    return c->code == TX_OK;
 }
 
 /* Starts the vote of each direct branch. Known or expected writers skip OP_ASK and prepare at once, which saves
  * a round trip. A branch that may be the only writer is still asked, because it could commit in one phase. */
-static void finish_begin_vote(struct finish *f)
+static void commit_begin_vote(struct commit *c)
 {
-    struct txn *t = f->txn;
+    struct txn *t = c->txn;
     size_t writers = 0;
     bool predict;
 
     for (size_t i = 0; i < t->n_branches; i++)
-        writers += finish_writes(f, t->branches[i]);
-    predict = writers > 1 || t->logged || finish_remote(f) > 0;
-    if (writers > 1 && finish_remote(f) == 0 && t->lock_requests == 0) /* batching would delay lock release */
+        writers += commit_writes(c, t->branches[i]);
+    predict = writers > 1 || t->logged || commit_remote(c) > 0;
+    if (writers > 1 && commit_remote(c) == 0 && t->lock_requests == 0) /* batching would delay lock release */
         calls_expect_decision(t->client->calls, t->waiter);
     for (size_t i = 0; i < t->n_branches; i++) {
         struct txn_branch *b = t->branches[i];
 
         if (b->kind == BRANCH_DIRECT)
-            finish_start(f, b, predict && finish_writes(f, b) ? OP_PREPARE : OP_ASK);
+            commit_start(c, b, predict && commit_writes(c, b) ? OP_PREPARE : OP_ASK);
     }
 }
 
-void finish_enter_vote(struct finish *f)
+void commit_enter_vote(struct commit *c)
 {
-    if (!finish_ready(f)) {
-        finish_enter(f, PHASE_ROLLBACK);
+    if (!commit_ready(c)) {
+        commit_enter(c, PHASE_ROLLBACK);
         return;
     }
     crash_point(CRASH_CLIENT_BEFORE_PREPARE);
-    if (finish_can_stage(f))
-        finish_enter(f, PHASE_STAGE);
+    if (commit_can_stage(c))
+        commit_enter(c, PHASE_STAGE);
     else
-        finish_begin_vote(f);
+        commit_begin_vote(c);
 }
 
 /* Returns the first branch that voted no or whose vote was lost; NULL: all voted yes. */
-static struct txn_branch *finish_failed_vote(const struct finish *f)
+static struct txn_branch *commit_failed_vote(const struct commit *c)
 {
-    for (size_t i = 0; i < f->txn->n_branches; i++) {
-        struct txn_branch *b = finish_branch(f, i);
+    for (size_t i = 0; i < c->txn->n_branches; i++) {
+        struct txn_branch *b = commit_get_branch(c, i);
 
         if (b->state == BRANCH_REFUSED || b->state == BRANCH_UNKNOWN || b->state == BRANCH_ROLLED_BACK)
             return b;
@@ -121,38 +121,38 @@ static struct txn_branch *finish_failed_vote(const struct finish *f)
 }
 
 /* Returns a branch whose connection leads to a different database than its resource's agent serves, or NULL. */
-static struct txn_branch *finish_find_wrong_database(const struct finish *f)
+static struct txn_branch *commit_find_wrong_database(const struct commit *c)
 {
-    for (size_t i = 0; i < f->txn->n_branches; i++) {
-        if (finish_branch(f, i)->state == BRANCH_PREPARED && identify_branch_mismatch(finish_branch(f, i)))
-            return finish_branch(f, i);
+    for (size_t i = 0; i < c->txn->n_branches; i++) {
+        if (commit_get_branch(c, i)->state == BRANCH_PREPARED && identify_branch_mismatch(commit_get_branch(c, i)))
+            return commit_get_branch(c, i);
     }
     return NULL;
 }
 
-bool finish_step_vote(struct finish *f)
+bool commit_step_vote(struct commit *c)
 {
-    size_t writers = finish_count(f, BRANCH_DIRECT, BRANCH_WRITER);
-    size_t prepared = finish_count(f, BRANCH_DIRECT, BRANCH_PREPARED), remote = finish_remote(f);
-    struct txn_branch *no = finish_failed_vote(f);
+    size_t writers = commit_count(c, BRANCH_DIRECT, BRANCH_WRITER);
+    size_t prepared = commit_count(c, BRANCH_DIRECT, BRANCH_PREPARED), remote = commit_remote(c);
+    struct txn_branch *no = commit_failed_vote(c);
 
     if (no == NULL && writers == 0)
-        no = finish_find_wrong_database(f);
+        no = commit_find_wrong_database(c);
     if (no != NULL) {
-        finish_fail_branch(f, no);
-        finish_enter(f, PHASE_ROLLBACK);
-    } else if (writers + prepared + remote == 0 && f->txn->lock_requests == 0) {
-        finish_enter(f, PHASE_OVER); /* nobody wrote, and every branch has committed */
-    } else if (writers + remote == 1 && prepared == 0 && !f->txn->logged) {
-        finish_enter(f, PHASE_SINGLE);
+        commit_fail_branch(c, no);
+        commit_enter(c, PHASE_ROLLBACK);
+    } else if (writers + prepared + remote == 0 && c->txn->lock_requests == 0) {
+        commit_enter(c, PHASE_OVER); /* nobody wrote, and every branch has committed */
+    } else if (writers + remote == 1 && prepared == 0 && !c->txn->logged) {
+        commit_enter(c, PHASE_SINGLE);
     } else if (writers == 0) {
-        finish_enter(f, PHASE_DECIDE);
-    } else if (finish_can_stage(f)) {
-        finish_enter(f, PHASE_STAGE);
+        commit_enter(c, PHASE_DECIDE);
+    } else if (commit_can_stage(c)) {
+        commit_enter(c, PHASE_STAGE);
     } else {
-        for (size_t i = 0; i < f->txn->n_branches; i++) {
-            if (finish_branch(f, i)->state == BRANCH_WRITER)
-                finish_start(f, finish_branch(f, i), OP_PREPARE);
+        for (size_t i = 0; i < c->txn->n_branches; i++) {
+            if (commit_get_branch(c, i)->state == BRANCH_WRITER)
+                commit_start(c, commit_get_branch(c, i), OP_PREPARE);
         }
     }
     return true;
@@ -160,37 +160,37 @@ bool finish_step_vote(struct finish *f)
 
 /* PHASE_SINGLE */
 
-static struct txn_branch *finish_single(const struct finish *f)
+static struct txn_branch *commit_single(const struct commit *c)
 {
     size_t i = 0;
 
-    while (finish_branch(f, i)->state == BRANCH_READ_ONLY)
+    while (commit_get_branch(c, i)->state == BRANCH_READ_ONLY)
         i++;
-    return finish_branch(f, i);
+    return commit_get_branch(c, i);
 }
 
-void finish_enter_single(struct finish *f)
+void commit_enter_single(struct commit *c)
 {
-    finish_start(f, finish_single(f), OP_COMMIT);
+    commit_start(c, commit_single(c), OP_COMMIT);
     crash_point(CRASH_CLIENT_ONE_PHASE_SENT);
 }
 
-bool finish_step_single(struct finish *f)
+bool commit_step_single(struct commit *c)
 {
-    struct txn_branch *b = finish_single(f);
+    struct txn_branch *b = commit_single(c);
 
     if (b->state == BRANCH_COMMITTED) {
-        f->verdict = VERDICT_COMMIT;
-        finish_enter(f, PHASE_OVER);
+        c->verdict = VERDICT_COMMIT;
+        commit_enter(c, PHASE_OVER);
     } else if (b->state == BRANCH_REFUSED) {
-        finish_fail_branch(f, b);
-        finish_enter(f, PHASE_ROLLBACK);
-    } else if (!f->probed && call_now_ms() < f->deadline_ms) {
-        f->probed = true;
-        finish_start(f, b, OP_STATUS);
+        commit_fail_branch(c, b);
+        commit_enter(c, PHASE_ROLLBACK);
+    } else if (!c->probed && call_now_ms() < c->deadline_ms) {
+        c->probed = true;
+        commit_start(c, b, OP_STATUS);
     } else {
-        finish_fail(f, TX_EINDOUBT, b->cause.msg);
-        finish_enter(f, PHASE_OVER);
+        commit_fail(c, TX_EINDOUBT, b->cause.msg);
+        commit_enter(c, PHASE_OVER);
     }
     return true;
 }

@@ -15,17 +15,17 @@
 
 /* Parallel commit needs branches that are certain to be prepared, and that agents can settle. A branch that
  * turned out to have only read would look missing to recovery. */
-bool finish_can_stage(struct finish *f)
+bool commit_can_stage(struct commit *c)
 {
-    struct txn *t = f->txn;
-    bool can = t->client->parallel && f->when == TXN_DECISION_LOGGED && t->n_branches > 1;
+    struct txn *t = c->txn;
+    bool can = t->client->parallel && c->when == TXN_DECISION_LOGGED && t->n_branches > 1;
 
     for (size_t i = 0; can && i < t->n_branches; i++) {
         struct txn_branch *b = t->branches[i];
 
         b->session = b->kind == BRANCH_DIRECT && b->driver->session != NULL ? b->driver->session(b) : "";
         can = *b->session != '\0' &&
-              (b->state == BRANCH_WRITER || (b->state == BRANCH_ACTIVE && finish_writes(f, b))) &&
+              (b->state == BRANCH_WRITER || (b->state == BRANCH_ACTIVE && commit_writes(c, b))) &&
               !identify_branch_mismatch(b);
     }
     return can;
@@ -33,123 +33,123 @@ bool finish_can_stage(struct finish *f)
 
 /* PHASE_STAGE */
 
-void finish_enter_stage(struct finish *f)
+void commit_enter_stage(struct commit *c)
 {
-    if (finish_ask(f, VERDICT_STAGED, WAIT_DECIDED, true, f->deadline_ms, NULL) == TX_OK)
+    if (commit_ask(c, VERDICT_STAGED, WAIT_DECIDED, true, c->deadline_ms, NULL) == TX_OK)
         crash_point(CRASH_CLIENT_STAGE_SENT);
-    for (size_t i = 0; i < f->txn->n_branches; i++)
-        finish_start(f, finish_branch(f, i), OP_PREPARE);
+    for (size_t i = 0; i < c->txn->n_branches; i++)
+        commit_start(c, commit_get_branch(c, i), OP_PREPARE);
 }
 
-static struct txn_branch *finish_find(const struct finish *f, enum branch_state state)
+static struct txn_branch *finish_find(const struct commit *c, enum branch_state state)
 {
-    for (size_t i = 0; i < f->txn->n_branches; i++) {
-        if (finish_branch(f, i)->state == state)
-            return finish_branch(f, i);
+    for (size_t i = 0; i < c->txn->n_branches; i++) {
+        if (commit_get_branch(c, i)->state == state)
+            return commit_get_branch(c, i);
     }
     return NULL;
 }
 
 /* Takes the coordinator's answer to the staging request if it has arrived, and otherwise stops waiting for
  * it. */
-static void finish_stop_staging(struct finish *f)
+static void finish_stop_staging(struct commit *c)
 {
     char reason[TEXT_LIMIT + 1];
     struct tx_error e;
 
-    if (!f->calling)
+    if (!c->calling)
         return;
-    if (call_step(&f->call))
-        (void)finish_answer(f, reason, &e);
+    if (call_step(&c->call))
+        (void)commit_answer(c, reason, &e);
     else
-        finish_asked(f, TX_ETIMEOUT);
+        commit_asked(c, TX_ETIMEOUT);
 }
 
-bool finish_step_stage(struct finish *f)
+bool commit_step_stage(struct commit *c)
 {
-    struct txn_branch *refused = finish_find(f, BRANCH_REFUSED), *lost = finish_find(f, BRANCH_UNKNOWN);
+    struct txn_branch *refused = finish_find(c, BRANCH_REFUSED), *lost = finish_find(c, BRANCH_UNKNOWN);
 
     if (refused == NULL && lost == NULL) {
-        finish_enter(f, PHASE_CONFIRM);
+        commit_enter(c, PHASE_CONFIRM);
         return true;
     }
-    finish_stop_staging(f);
-    if (refused == NULL && f->asked && f->verdict != VERDICT_ABORT) {
-        finish_enter(f, PHASE_UNSTAGE);
+    finish_stop_staging(c);
+    if (refused == NULL && c->asked && c->verdict != VERDICT_ABORT) {
+        commit_enter(c, PHASE_UNSTAGE);
         return true;
     }
-    finish_fail_branch(f, refused != NULL ? refused : lost);
-    finish_enter(f, PHASE_ROLLBACK);
+    commit_fail_branch(c, refused != NULL ? refused : lost);
+    commit_enter(c, PHASE_ROLLBACK);
     return true;
 }
 
 /* PHASE_CONFIRM */
 
 /* If the staging request could not be sent, falls back to asking for an ordinary decision. */
-void finish_enter_confirm(struct finish *f)
+void commit_enter_confirm(struct commit *c)
 {
-    if (!f->calling)
-        finish_enter(f, PHASE_DECIDE);
+    if (!c->calling)
+        commit_enter(c, PHASE_DECIDE);
 }
 
 /* The transaction is committed. Sends COMMIT to the coordinators in the background, so that agents commit the
  * branches. If this client dies first, recovery finds the outcome by itself. */
-static void finish_report_commit(struct finish *f)
+static void finish_report_commit(struct commit *c)
 {
     crash_point(CRASH_CLIENT_STAGED);
-    finish_keep_resending(f, VERDICT_COMMIT);
+    commit_keep_resending(c, VERDICT_COMMIT);
     crash_point(CRASH_CLIENT_PARALLEL_TOLD);
-    f->verdict = VERDICT_COMMIT;
+    c->verdict = VERDICT_COMMIT;
 }
 
 /* Waits for the "staged" record to be logged. Without a useful answer, falls back to asking for an ordinary
  * decision. */
-bool finish_step_confirm(struct finish *f)
+bool commit_step_confirm(struct commit *c)
 {
     char reason[TEXT_LIMIT + 1];
     struct tx_error e;
     int rc = TX_ETIMEOUT;
 
-    if (call_step(&f->call))
-        rc = finish_answer(f, reason, &e);
-    else if (call_now_ms() < f->deadline_ms)
+    if (call_step(&c->call))
+        rc = commit_answer(c, reason, &e);
+    else if (call_now_ms() < c->deadline_ms)
         return false;
     else
-        finish_asked(f, rc);
-    if (rc == TX_OK && f->verdict == VERDICT_STAGED)
-        finish_report_commit(f);
+        commit_asked(c, rc);
+    if (rc == TX_OK && c->verdict == VERDICT_STAGED)
+        finish_report_commit(c);
     if (rc == TX_OK || rc == TX_ESESSION)
-        finish_apply_answer(f, rc, reason, &e);
+        commit_apply_answer(c, rc, reason, &e);
     else
-        finish_enter(f, PHASE_DECIDE);
+        commit_enter(c, PHASE_DECIDE);
     return true;
 }
 
 /* PHASE_UNSTAGE */
 
-void finish_enter_unstage(struct finish *f)
+void commit_enter_unstage(struct commit *c)
 {
     struct tx_error e;
-    int rc = finish_ask(f, VERDICT_ABORT, WAIT_DECIDED, true, f->deadline_ms, &e);
+    int rc = commit_ask(c, VERDICT_ABORT, WAIT_DECIDED, true, c->deadline_ms, &e);
 
     if (rc != TX_OK)
-        finish_apply_answer(f, rc, NULL, &e);
+        commit_apply_answer(c, rc, NULL, &e);
 }
 
-bool finish_step_unstage(struct finish *f)
+bool commit_step_unstage(struct commit *c)
 {
     char reason[TEXT_LIMIT + 1];
     struct tx_error e;
     int rc;
 
-    if (!call_step(&f->call))
+    if (!call_step(&c->call))
         return false;
-    rc = finish_answer(f, reason, &e);
-    if (call_is_unanswered(rc) && f->asked)
-        finish_keep_resending(f, VERDICT_ABORT);
+    rc = commit_answer(c, reason, &e);
+    if (call_is_unanswered(rc) && c->asked)
+        commit_keep_resending(c, VERDICT_ABORT);
     /* The branch's own error is clearer than the reason in the coordinator's log. */
-    if (rc == TX_OK && f->verdict == VERDICT_ABORT)
-        finish_fail_branch(f, finish_find(f, BRANCH_UNKNOWN));
-    finish_apply_answer(f, rc, reason, &e);
+    if (rc == TX_OK && c->verdict == VERDICT_ABORT)
+        commit_fail_branch(c, finish_find(c, BRANCH_UNKNOWN));
+    commit_apply_answer(c, rc, reason, &e);
     return true;
 }

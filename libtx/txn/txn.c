@@ -79,14 +79,14 @@ int txn_set_name(txn *t, const char *name)
 
 /* Ending a transaction */
 
-/* Sleeps until finish_step() has something to do. Polls the connections to coordinators and agents only while
+/* Sleeps until commit_step() has something to do. Polls the connections to coordinators and agents only while
  * the transaction waits for an answer from them. */
-static void txn_wait(struct txn *t, struct finish *f)
+static void txn_wait(struct txn *t, struct commit *c)
 {
     struct pollfd fds[BRANCH_LIMIT];
-    uint64_t until_ms = f->deadline_ms;
+    uint64_t until_ms = c->deadline_ms;
     bool calling;
-    size_t n = finish_wants(f, fds, &until_ms, &calling);
+    size_t n = commit_wants(c, fds, &until_ms, &calling);
 
     if (calling)
         calls_wait(t->client->calls, t->waiter, fds, n, until_ms);
@@ -94,23 +94,23 @@ static void txn_wait(struct txn *t, struct finish *f)
         (void)poll(fds, (nfds_t)n, calls_poll_ms(until_ms));
 }
 
-static int txn_run(struct txn *t, struct finish *f, struct tx_error *error)
+static int txn_run(struct txn *t, struct commit *c, struct tx_error *error)
 {
-    while (!finish_step(f))
-        txn_wait(t, f);
+    while (!commit_step(c))
+        txn_wait(t, c);
     roster_remove(&t->listed);
-    finish_release(f);
+    commit_release(c);
     calls_waiter_give(t->client->calls, t->waiter);
     t->waiter = NULL;
     labels_set(&t->client->session.labels, &t->label, &t->id, "");
     t->over = true;
-    if (f->code != TX_OK && error != NULL)
-        *error = f->error;
-    return f->code;
+    if (c->code != TX_OK && error != NULL)
+        *error = c->error;
+    return c->code;
 }
 
 /* Allocates everything that a commit or rollback needs, before anything irrevocable happens. */
-static int txn_allocate_finish(struct txn *t, struct finish **f, struct tx_error *error)
+static int txn_allocate_commit(struct txn *t, struct commit **f, struct tx_error *error)
 {
     if (client_check_process(t->client, error) != TX_OK)
         return TX_EINVAL;
@@ -130,33 +130,33 @@ static int txn_allocate_finish(struct txn *t, struct finish **f, struct tx_error
 int txn_commit(txn *t, enum txn_return when, struct tx_error *error)
 {
     uint64_t began_us = tally_now_us();
-    struct finish *f;
+    struct commit *c;
     int rc;
 
     if (when != TXN_COMPLETED && when != TXN_DECISION_LOGGED)
         return err_set(error, TX_EINVAL, "when: neither TXN_COMPLETED nor TXN_DECISION_LOGGED");
-    rc = txn_allocate_finish(t, &f, error);
+    rc = txn_allocate_commit(t, &c, error);
     if (rc != TX_OK)
         return rc;
     identify_resources(t);
-    finish_commit(f, t, when);
-    rc = txn_run(t, f, error);
+    commit_init(c, t, when);
+    rc = txn_run(t, c, error);
     txn_count_commit(t->client, rc, tally_now_us() - began_us);
-    free(f);
+    free(c);
     return rc == TX_EROLLBACK && roster_victim(&t->listed) != NULL ? txn_check(t, error) : rc;
 }
 
 int txn_rollback(txn *t, struct tx_error *error)
 {
-    struct finish *f;
-    int rc = txn_allocate_finish(t, &f, error);
+    struct commit *c;
+    int rc = txn_allocate_commit(t, &c, error);
 
     if (rc != TX_OK)
         return rc;
-    finish_rollback(f, t);
-    rc = txn_run(t, f, error);
+    commit_init_rollback(c, t);
+    rc = txn_run(t, c, error);
     txn_count(t->client, &t->client->stats.rolled_back);
-    free(f);
+    free(c);
     return rc;
 }
 

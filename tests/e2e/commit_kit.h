@@ -7,7 +7,7 @@
 
 #include "tests/lib/kit.h"
 
-struct commit {
+struct commit_fsm {
     pthread_t thread;
     txn *t;
     int rc;
@@ -17,7 +17,7 @@ struct commit {
 
 static inline void *run_commit(void *arg)
 {
-    struct commit *c = arg;
+    struct commit_fsm *c = arg;
     uint64_t start = world_now_ms();
 
     c->rc = txn_commit(c->t, TXN_COMPLETED, &c->e);
@@ -25,13 +25,13 @@ static inline void *run_commit(void *arg)
     return NULL;
 }
 
-static inline void start_commit(struct commit *c, txn *t)
+static inline void start_commit(struct commit_fsm *c, txn *t)
 {
     c->t = t;
     assert_int_equal(pthread_create(&c->thread, NULL, run_commit, c), 0);
 }
 
-static inline int end_commit(struct commit *c)
+static inline int end_commit(struct commit_fsm *c)
 {
     pthread_join(c->thread, NULL);
     txn_free(c->t);

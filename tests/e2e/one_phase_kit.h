@@ -60,7 +60,7 @@ static inline void restart_server(void)
     world_server_start(kit.bank[0]);
 }
 
-static inline void assert_reported(const struct commit *c, int want)
+static inline void assert_reported(const struct commit_fsm *c, int want)
 {
     if (c->rc != want)
         fail_msg("told %s (%s), not %s", tx_strerror(c->rc), c->e.msg, tx_strerror(want));

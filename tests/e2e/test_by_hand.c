@@ -105,7 +105,7 @@ static void test_committed_by_hand(void **state)
 static bool was_confirmed;
 
 /* Stops the clock during the hand-over, so that only an answer can end it. */
-static void note_phase(enum finish_phase phase)
+static void note_phase(enum commit_phase phase)
 {
     if (phase == PHASE_HAND_OVER) {
         stopped_clock_begin(KIT_SETTLE_MS);
@@ -122,7 +122,7 @@ static void test_rolled_back_by_hand(void **state)
     txn *t = kit_begin(client);
 
     (void)state;
-    finish_observe(note_phase);
+    commit_observe(note_phase);
     assert_int_equal(commit_against("ROLLBACK", t), TX_EROLLBACK);
     assert_true(was_confirmed);
     txn_free(t);

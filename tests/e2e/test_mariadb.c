@@ -313,7 +313,7 @@ static void arm_agent(const char *env)
  * outcome from the receipt. Returns the result of txn_commit(). */
 static int one_phase_dies(const char *env, bool with_server, const char *receipt)
 {
-    struct commit c;
+    struct commit_fsm c;
     char sql[96];
     txn *t;
 
@@ -378,7 +378,7 @@ static void test_rollback_is_not_durable(void **state)
 /* The agent dies after the decision, and its successor commits the prepared branch. */
 static void test_prepared_branch_of_a_dead_agent(void **state)
 {
-    struct commit c;
+    struct commit_fsm c;
 
     (void)state;
     arm_agent("ASSENT_CRASH=agent.before_commit=kill");

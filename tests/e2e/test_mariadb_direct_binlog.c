@@ -103,7 +103,7 @@ static void *run_block(void *arg)
 
 /* Returns when the branch is prepared and its XA COMMIT waits for a backup lock. Closing the returned
  * connection releases the lock. */
-static MYSQL *start_held_commit(struct commit *c)
+static MYSQL *start_held_commit(struct commit_fsm *c)
 {
     MYSQL *backup = connect_root();
     pthread_t thread;
@@ -124,7 +124,7 @@ static MYSQL *start_held_commit(struct commit *c)
 /* No decision was logged, so the agent rolls the branch back, and txn_commit() reports that. */
 static void test_dies_between_prepare_and_commit(void **state)
 {
-    struct commit c;
+    struct commit_fsm c;
     MYSQL *backup = start_held_commit(&c);
 
     (void)state;
@@ -138,7 +138,7 @@ static void test_dies_between_prepare_and_commit(void **state)
 /* The answer to XA COMMIT is lost, but the receipt proves the commit. */
 static void test_dies_before_the_answer(void **state)
 {
-    struct commit c;
+    struct commit_fsm c;
 
     (void)state;
     wait_for_replica("AFTER_COMMIT");
@@ -163,7 +163,7 @@ static void test_killed_between_prepare_and_commit(void **state)
 
     (void)state;
     for (int i = 0; i < 2; i++) {
-        struct commit c;
+        struct commit_fsm c;
         MYSQL *backup = start_held_commit(&c);
 
         world_sql(kit.bank[1], kills[i], mysql_thread_id(my));

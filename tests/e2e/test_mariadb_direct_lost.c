@@ -25,7 +25,7 @@ static bool is_blocked(void *arg)
 }
 
 /* Starts the commit and waits until it blocks in the server. Returns the blocking connection. */
-static MYSQL *start_blocked_commit(struct commit *c, txn *t)
+static MYSQL *start_blocked_commit(struct commit_fsm *c, txn *t)
 {
     MYSQL *blocker = block_commits();
     unsigned long thread = mysql_thread_id(my);
@@ -38,7 +38,7 @@ static MYSQL *start_blocked_commit(struct commit *c, txn *t)
 
 static void test_killed_while_preparing(void **state)
 {
-    struct commit c;
+    struct commit_fsm c;
     MYSQL *blocker = start_blocked_commit(&c, begin_both("killed"));
     int rc;
 
@@ -54,7 +54,7 @@ static void test_killed_while_preparing(void **state)
 
 static void test_query_killed_while_preparing(void **state)
 {
-    struct commit c;
+    struct commit_fsm c;
     MYSQL *blocker = start_blocked_commit(&c, begin_both("killed"));
     int rc;
 
@@ -70,7 +70,7 @@ static void test_query_killed_while_preparing(void **state)
 /* libtx learns the outcome from the receipt. */
 static void test_killed_in_one_phase(void **state)
 {
-    struct commit c;
+    struct commit_fsm c;
     MYSQL *blocker = start_blocked_commit(&c, begin_single());
     int rc;
 
@@ -85,7 +85,7 @@ static void test_killed_in_one_phase(void **state)
 /* A missing receipt proves nothing if receipts of that age may already have been deleted. */
 static void test_killed_while_receipts_go(void **state)
 {
-    struct commit c;
+    struct commit_fsm c;
     MYSQL *blocker;
     int rc;
 
@@ -102,7 +102,7 @@ static void test_killed_while_receipts_go(void **state)
 
 static void test_query_killed_in_one_phase(void **state)
 {
-    struct commit c;
+    struct commit_fsm c;
     MYSQL *blocker = start_blocked_commit(&c, begin_single());
     int rc;
 
@@ -116,7 +116,7 @@ static void test_query_killed_in_one_phase(void **state)
 
 static void test_server_dies_in_one_phase(void **state)
 {
-    struct commit c;
+    struct commit_fsm c;
     MYSQL *blocker = start_blocked_commit(&c, begin_single());
     int rc;
 
@@ -131,7 +131,7 @@ static void test_server_dies_in_one_phase(void **state)
 
 static void test_server_dies_while_preparing(void **state)
 {
-    struct commit c;
+    struct commit_fsm c;
     MYSQL *blocker = start_blocked_commit(&c, begin_both("dies"));
 
     (void)state;
@@ -145,7 +145,7 @@ static void test_server_dies_while_preparing(void **state)
 /* XA PREPARE hangs. At the transaction's deadline, libtx gives up and ends the MariaDB session. */
 static void test_preparing_takes_too_long(void **state)
 {
-    struct commit c;
+    struct commit_fsm c;
     MYSQL *blocker = start_blocked_commit(&c, begin_both("hangs"));
     int rc;
 
@@ -191,7 +191,7 @@ static void test_one_phase_takes_too_long(void **state)
                                         .transaction_timeout_ms = 4000,
                                         .commit_timeout_ms = 1000};
     struct tx_error e;
-    struct commit c;
+    struct commit_fsm c;
     MYSQL *blocker;
     int rc;
 

@@ -46,7 +46,7 @@ static void await_stop(struct world_process *p)
 
 /* The agent dies */
 
-static void crash_agent(struct commit *c, const char *env, const char *receipt, bool crash_server)
+static void crash_agent(struct commit_fsm *c, const char *env, const char *receipt, bool crash_server)
 {
     arm_agent(env);
     start_commit(c, begin(receipt));
@@ -59,7 +59,7 @@ static void crash_agent(struct commit *c, const char *env, const char *receipt, 
 
 static void test_agent_dies_before_commit(void **state)
 {
-    struct commit c;
+    struct commit_fsm c;
 
     (void)state;
     crash_agent(&c, "ASSENT_CRASH=agent.before_commit=kill", "before", false);
@@ -69,7 +69,7 @@ static void test_agent_dies_before_commit(void **state)
 
 static void test_agent_dies_when_committed(void **state)
 {
-    struct commit c;
+    struct commit_fsm c;
 
     (void)state;
     crash_agent(&c, "ASSENT_CRASH=agent.committed=kill", "after", false);
@@ -81,7 +81,7 @@ static void test_agent_dies_when_committed(void **state)
 static void test_agent_dies_before_it_is_asked(void **state)
 {
     txn *t = begin("unasked");
-    struct commit c;
+    struct commit_fsm c;
 
     (void)state;
     world_process_signal(kit.agent[0], SIGSTOP);
@@ -97,7 +97,7 @@ static void test_agent_dies_before_it_is_asked(void **state)
 
 static void test_agent_never_comes_back(void **state)
 {
-    struct commit c;
+    struct commit_fsm c;
     txn *t;
 
     (void)state;
@@ -112,7 +112,7 @@ static void test_agent_never_comes_back(void **state)
 
 static void test_agent_dies_in_a_branch_that_read(void **state)
 {
-    struct commit c;
+    struct commit_fsm c;
     struct tx_error e;
     txn *t;
 
@@ -131,7 +131,7 @@ static void test_agent_dies_in_a_branch_that_read(void **state)
 
 static void test_both_die_before_commit(void **state)
 {
-    struct commit c;
+    struct commit_fsm c;
 
     (void)state;
     crash_agent(&c, "ASSENT_CRASH=agent.before_commit=kill", "both before", true);
@@ -142,7 +142,7 @@ static void test_both_die_before_commit(void **state)
 
 static void test_both_die_when_committed(void **state)
 {
-    struct commit c;
+    struct commit_fsm c;
 
     (void)state;
     crash_agent(&c, "ASSENT_CRASH=agent.committed=kill", "both after", true);
@@ -153,7 +153,7 @@ static void test_both_die_when_committed(void **state)
 
 /* Crashes the server while the agent is stopped before COMMIT. Returns whether another transaction got the same
  * xid. */
-static bool crash_and_reuse(struct commit *c, bool kill_agent)
+static bool crash_and_reuse(struct commit_fsm *c, bool kill_agent)
 {
     char xid[BACKEND_SIZE];
     bool reused;
@@ -181,7 +181,7 @@ static bool crash_and_reuse(struct commit *c, bool kill_agent)
 /* The xid is not reused if its WAL happened to reach the disk, so this tries a few times. */
 static void check_reuse(bool kill_agent)
 {
-    struct commit c;
+    struct commit_fsm c;
 
     for (int i = 0; i < 4; i++) {
         if (crash_and_reuse(&c, kill_agent)) {
@@ -243,7 +243,7 @@ static void assert_agent_serves(void)
 
 static void rolls_back_while_proving(bool terminate)
 {
-    struct commit c;
+    struct commit_fsm c;
     pid_t backend;
     txn *t;
 
@@ -277,7 +277,7 @@ static void test_connection_lost_while_proving(void **state)
 {
     txn *t = begin("lost");
     pid_t backend = stop_backend(t);
-    struct commit c;
+    struct commit_fsm c;
 
     (void)state;
     start_commit(&c, t);
@@ -294,7 +294,7 @@ static void test_connection_lost_while_proving(void **state)
 
 static void test_times_out_while_proving(void **state)
 {
-    struct commit c;
+    struct commit_fsm c;
     pid_t backend;
     txn *t;
 

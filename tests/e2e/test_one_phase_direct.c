@@ -48,7 +48,7 @@ static bool is_broken(void *arg)
 
 /* Starts the commit, and returns when the cable has broken at these bytes. It stays broken until cable_mend().
  */
-static void break_commit(struct commit *c, txn *t, const void *bytes, size_t n)
+static void break_commit(struct commit_fsm *c, txn *t, const void *bytes, size_t n)
 {
     cable_break_at(cable, bytes, n);
     start_commit(c, t);
@@ -59,7 +59,7 @@ static void break_commit(struct commit *c, txn *t, const void *bytes, size_t n)
 static void test_answer_is_lost(void **state)
 {
     PGconn *conn = connect_by_cable();
-    struct commit c;
+    struct commit_fsm c;
 
     (void)state;
     break_commit(&c, begin(conn, "answer"), answer, sizeof answer);
@@ -73,7 +73,7 @@ static void test_answer_is_lost(void **state)
 static void test_request_is_lost(void **state)
 {
     PGconn *conn = connect_by_cable();
-    struct commit c;
+    struct commit_fsm c;
 
     (void)state;
     break_commit(&c, begin(conn, "request"), request, sizeof request);
@@ -114,7 +114,7 @@ static void crash_in_place(void)
 
 /* Loses the COMMIT and crashes the server. Returns whether another transaction then committed with the same
  * xid. */
-static bool lose_and_reuse(struct commit *c, void (*crash)(void))
+static bool lose_and_reuse(struct commit_fsm *c, void (*crash)(void))
 {
     PGconn *conn = connect_by_cable();
     txn *t = begin(conn, "reused");
@@ -139,7 +139,7 @@ static bool lose_and_reuse(struct commit *c, void (*crash)(void))
 /* The xid is not reused if its WAL happened to reach the disk, so this tries a few times. */
 static void check_reuse(void (*crash)(void))
 {
-    struct commit c;
+    struct commit_fsm c;
     bool reused = false;
 
     for (int i = 0; i < 4 && !reused; i++)

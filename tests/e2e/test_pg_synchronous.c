@@ -122,7 +122,7 @@ static int tear_down(void **state)
 }
 
 /* A commit in a thread of its own. */
-struct commit {
+struct commit_fsm {
     pthread_t thread;
     txn *t;
     int rc;
@@ -131,18 +131,18 @@ struct commit {
 
 static void *run_commit(void *arg)
 {
-    struct commit *c = arg;
+    struct commit_fsm *c = arg;
 
     c->rc = txn_commit(c->t, TXN_COMPLETED, &c->e);
     return NULL;
 }
 
-static void start_thread(struct commit *c)
+static void start_thread(struct commit_fsm *c)
 {
     assert_int_equal(pthread_create(&c->thread, NULL, run_commit, c), 0);
 }
 
-static void write_directly(struct commit *c, const char *receipt, bool alone)
+static void write_directly(struct commit_fsm *c, const char *receipt, bool alone)
 {
     c->t = kit_begin(client);
     if (!alone) {
@@ -153,13 +153,13 @@ static void write_directly(struct commit *c, const char *receipt, bool alone)
     kit_move(conn[1], receipt, 5);
 }
 
-static void start_commit(struct commit *c, const char *receipt, bool alone)
+static void start_commit(struct commit_fsm *c, const char *receipt, bool alone)
 {
     write_directly(c, receipt, alone);
     start_thread(c);
 }
 
-static void end_commit(struct commit *c, int want, const char *says)
+static void end_commit(struct commit_fsm *c, int want, const char *says)
 {
     pthread_join(c->thread, NULL);
     if (c->rc != want || (says != NULL && strstr(c->e.msg, says) == NULL))
@@ -185,7 +185,7 @@ static void await_wait(const char *query)
 /* A failover could lose a branch that the standby lacks, so this PREPARE does not count as a yes vote. */
 static void test_prepare_that_stops_waiting_is_no_vote(void **state)
 {
-    struct commit c;
+    struct commit_fsm c;
 
     (void)state;
     hold_up();
@@ -207,7 +207,7 @@ static bool is_prepared(void *server)
  * the standby has it. */
 static void test_commit_that_stops_waiting_is_left_to_agents(void **state)
 {
-    struct commit c;
+    struct commit_fsm c;
 
     (void)state;
     world_process_kill(kit.agent[1]);
@@ -227,7 +227,7 @@ static void test_commit_that_stops_waiting_is_left_to_agents(void **state)
 
 static void test_one_phase_waits_until_the_standby_has_it(void **state)
 {
-    struct commit c;
+    struct commit_fsm c;
 
     (void)state;
     hold_up();
@@ -243,7 +243,7 @@ static void test_one_phase_waits_until_the_standby_has_it(void **state)
 
 static void test_a_standby_that_never_answers_leaves_it_in_doubt(void **state)
 {
-    struct commit c;
+    struct commit_fsm c;
 
     (void)state;
     hold_up();
@@ -256,7 +256,7 @@ static void test_a_standby_that_never_answers_leaves_it_in_doubt(void **state)
 /* A session may turn off waiting for the standby, but its distributed transactions still wait. */
 static void waits_in_spite_of(const char *setting)
 {
-    struct commit c;
+    struct commit_fsm c;
 
     kit_exec(conn[1], setting);
     hold_up();
@@ -286,7 +286,7 @@ static void count_notice(void *arg, const PGresult *res)
 /* The application has its own notice receiver, which must keep getting the server's notices. */
 static void test_a_receiver_of_the_application(void **state)
 {
-    struct commit c;
+    struct commit_fsm c;
     int notices = 0;
 
     (void)state;
@@ -305,7 +305,7 @@ static void test_a_receiver_of_the_application(void **state)
 #define APPLY "SET LOCAL synchronous_commit = remote_apply"
 #define TRIAL " PREPARED ''assent-%-18446744073709551615-"
 
-static struct commit commit;
+static struct commit_fsm commit;
 
 /* Selects the sessions that wait in a statement like %s. The age excludes a wait that is about to end. */
 #define WAITERS                                                                   \
@@ -601,7 +601,7 @@ static void *run_last_statement_and_commit(void *arg)
 {
     static const struct txn_statement last = {.resource = "bank_b",
                                               .text = "INSERT INTO receipts VALUES ('last')"};
-    struct commit *c = arg;
+    struct commit_fsm *c = arg;
 
     c->rc = txn_exec_all(c->t, &last, 1, 1, &c->e);
     return c->rc == TX_OK ? run_commit(c) : NULL;

@@ -379,7 +379,7 @@ end:
     :: d_step { ask_abort && (flight == NONE || flight == VOTES) &&
                 (ledger_status(log) == OPEN || ledger_status(log) == STAGED) ->
             flight = DECIDING; propose_abort = true }
-    /* commit_vote() and COMMIT_OVERDUE: a vote that does not arrive in time counts as a no. */
+    /* commit_fsm_vote() and COMMIT_OVERDUE: a vote that does not arrive in time counts as a no. */
     :: d_step { MAY_COMMIT && flight == VOTES && ALL(VOTED_YES) -> flight = DECIDING; propose_commit = true }
 #ifdef BREAK_SILENCE_IS_YES
     :: d_step { flight == VOTES && !SOME(VOTED_NO) -> flight = DECIDING; propose_commit = true }
@@ -635,7 +635,7 @@ active proctype Client()
 {
 end:
     do
-    /* finish_step_vote() */
+    /* commit_step_vote() */
 #if defined(BREAK_ASK_EARLY)
     :: d_step { client == VOTING && SOME(DIRECT_YES) -> client = ASKING; ask_commit = true }
 #elif defined(BREAK_LOST_IS_YES)
@@ -665,14 +665,14 @@ end:
     :: d_step { client == VOTING && SOME(DIRECT_LOST) -> client = ASKING; ask_abort = true }
 #endif
 #endif
-    /* finish_step_decide() */
+    /* commit_step_decide() */
     :: d_step { client == ASKING && ANSWERED(COMMIT) -> client = CARRYING_OUT; tell(COMMIT) }
     :: d_step { client == ASKING && ANSWERED(ABORT) -> client = ROLLING_BACK; tell(ABORT) }
 #ifdef BREAK_ANSWER_BEFORE_LOG
     :: d_step { client == ASKING && propose_commit -> client = CARRYING_OUT; tell(COMMIT) }
 #endif
 #ifdef RESTORED
-    /* finish_was_taken(): the restored group does not know the session, so it has accepted no request. */
+    /* commit_was_taken(): the restored group does not know the session, so it has accepted no request. */
 #ifdef BREAK_REFUSED_IS_ABORT
     :: d_step { client == ASKING && restored -> client = ROLLING_BACK; tell(ABORT) }
 #else
@@ -682,14 +682,14 @@ end:
 #ifdef BREAK_CLIENT_GIVES_UP
     :: d_step { client == ASKING -> client = ROLLING_BACK; tell(ABORT) }
 #endif
-    /* The library goes on asking (finish_undecided()), until it has an answer or it is too late for one. */
+    /* The library goes on asking (commit_undecided()), until it has an answer or it is too late for one. */
     :: d_step { client == ASKING && !calm -> client_over(IN_DOUBT) }
     :: d_step { (client == ASKING || client == IN_DOUBT) && ANSWERED(FORGOTTEN) -> client_over(TOO_LATE) }
-    /* finish_release(); branches may be left to agents (DECISION_LOGGED, or the connection is gone) */
+    /* commit_release(); branches may be left to agents (DECISION_LOGGED, or the connection is gone) */
     :: d_step { client == CARRYING_OUT -> acknowledge(ALL(DIRECT_DONE)) }
     :: d_step { client == ROLLING_BACK ->
             acknowledge(!SOME(DIRECT_UNDONE) && !SOME(DIRECT_LOST) && !SOME(DIRECT_GONE)) }
-    /* ROLLBACK PREPARED found nothing (finish_refused()), so the client asks the leader to record ABORT. */
+    /* ROLLBACK PREPARED found nothing (commit_refused()), so the client asks the leader to record ABORT. */
     :: d_step { client == ROLLING_BACK && SOME(DIRECT_GONE) && !ask_abort -> ask_abort = true }
     :: d_step { client == OVER && !tell_close -> tell_close = true }
     /* The client asks again: on any node, after any failover, or as another process after a crash. */

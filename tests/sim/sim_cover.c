@@ -36,19 +36,19 @@ static const struct cover_never never[] = {
     {"resolving", "ended", NULL, "the end was proposed by a leader that lost the lead and had it back", true},
 };
 
-unsigned __real_commit_step(struct commit *c, enum commit_event event);
-unsigned __wrap_commit_step(struct commit *c, enum commit_event event);
-unsigned __real_commit_report(struct commit *c, struct commit_branch *b);
-unsigned __wrap_commit_report(struct commit *c, struct commit_branch *b);
-unsigned __real_commit_report_direct(struct commit *c);
-unsigned __wrap_commit_report_direct(struct commit *c);
+unsigned __real_commit_fsm_step(struct commit_fsm *c, enum commit_event event);
+unsigned __wrap_commit_fsm_step(struct commit_fsm *c, enum commit_event event);
+unsigned __real_commit_fsm_report(struct commit_fsm *c, struct commit_branch *b);
+unsigned __wrap_commit_fsm_report(struct commit_fsm *c, struct commit_branch *b);
+unsigned __real_commit_fsm_report_direct(struct commit_fsm *c);
+unsigned __wrap_commit_fsm_report_direct(struct commit_fsm *c);
 
 /* commit.c may treat a vote as a report, so the states and the reason identify the row in that case. */
-void cover_commit(enum commit_state before, enum commit_event event, const struct commit *c)
+void cover_commit(enum commit_state before, enum commit_event event, const struct commit_fsm *c)
 {
     struct commit_row row;
 
-    for (size_t i = 0; commit_get_row(i, &row); i++) {
+    for (size_t i = 0; commit_fsm_get_row(i, &row); i++) {
         bool votes = (event == COMMIT_VOTED || event == COMMIT_REFUSED) && row.event == COMMIT_REPORTED;
 
         if (row.state == before && row.next == c->state && row.reason == c->why &&
@@ -57,28 +57,28 @@ void cover_commit(enum commit_state before, enum commit_event event, const struc
     }
 }
 
-unsigned __wrap_commit_step(struct commit *c, enum commit_event event)
+unsigned __wrap_commit_fsm_step(struct commit_fsm *c, enum commit_event event)
 {
     enum commit_state before = c->state;
-    unsigned actions = __real_commit_step(c, event);
+    unsigned actions = __real_commit_fsm_step(c, event);
 
     cover_commit(before, event, c);
     return actions;
 }
 
-unsigned __wrap_commit_report(struct commit *c, struct commit_branch *b)
+unsigned __wrap_commit_fsm_report(struct commit_fsm *c, struct commit_branch *b)
 {
     enum commit_state before = c->state;
-    unsigned actions = __real_commit_report(c, b);
+    unsigned actions = __real_commit_fsm_report(c, b);
 
     cover_commit(before, COMMIT_REPORTED, c);
     return actions;
 }
 
-unsigned __wrap_commit_report_direct(struct commit *c)
+unsigned __wrap_commit_fsm_report_direct(struct commit_fsm *c)
 {
     enum commit_state before = c->state;
-    unsigned actions = __real_commit_report_direct(c);
+    unsigned actions = __real_commit_fsm_report_direct(c);
 
     cover_commit(before, COMMIT_REPORTED, c);
     return actions;
@@ -91,8 +91,8 @@ unsigned cover_print(FILE *out, const struct tally *t, bool all)
     struct commit_row row;
     size_t n = 0;
 
-    for (; commit_get_row(n, &row); n++)
-        rows[n] = (struct cover_row){commit_state_name(row.state), event_names[row.event], row.reason,
+    for (; commit_fsm_get_row(n, &row); n++)
+        rows[n] = (struct cover_row){commit_fsm_state_name(row.state), event_names[row.event], row.reason,
                                      t->commit_rows[n] != 0};
     return cover_judge(out, &table, rows, n, all);
 }

@@ -6,6 +6,6 @@
 #include "tests/sim/sim.h"
 
 /* Records the transition that `c` has just made. */
-void cover_commit(enum commit_state before, enum commit_event event, const struct commit *c);
+void cover_commit(enum commit_state before, enum commit_event event, const struct commit_fsm *c);
 
 #endif

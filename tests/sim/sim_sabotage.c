@@ -15,9 +15,9 @@
 
 int __real_ledger_apply(struct ledger *l, uint64_t index, const struct record *r, struct ledger_result *result);
 int __wrap_ledger_apply(struct ledger *l, uint64_t index, const struct record *r, struct ledger_result *result);
-unsigned __real_commit_vote(struct commit *c, struct commit_branch *b, enum commit_branch_state vote,
+unsigned __real_commit_fsm_vote(struct commit_fsm *c, struct commit_branch *b, enum commit_branch_state vote,
                             const char *proof);
-unsigned __wrap_commit_vote(struct commit *c, struct commit_branch *b, enum commit_branch_state vote,
+unsigned __wrap_commit_fsm_vote(struct commit_fsm *c, struct commit_branch *b, enum commit_branch_state vote,
                             const char *proof);
 int __real_wal_set_vote(struct wal *w, uint64_t term, uint64_t vote, struct tx_error *e);
 int __wrap_wal_set_vote(struct wal *w, uint64_t term, uint64_t vote, struct tx_error *e);
@@ -170,10 +170,10 @@ int __wrap_ledger_apply(struct ledger *l, uint64_t index, const struct record *r
 
 /* the leader */
 
-unsigned __wrap_commit_vote(struct commit *c, struct commit_branch *b, enum commit_branch_state vote,
+unsigned __wrap_commit_fsm_vote(struct commit_fsm *c, struct commit_branch *b, enum commit_branch_state vote,
                             const char *proof)
 {
-    enum sabotage guilty = commit_staged(c) ? SABOTAGE_SOME_PREPARED : SABOTAGE_SILENCE_IS_YES;
+    enum sabotage guilty = commit_fsm_staged(c) ? SABOTAGE_SOME_PREPARED : SABOTAGE_SILENCE_IS_YES;
     enum commit_state before = c->state;
     unsigned actions;
 
@@ -181,7 +181,7 @@ unsigned __wrap_commit_vote(struct commit *c, struct commit_branch *b, enum comm
         if (&c->branches[i] != b && c->branches[i].state == BRANCH_VOTING)
             c->branches[i].state = BRANCH_VOTED_YES;
     }
-    actions = __real_commit_vote(c, b, vote, proof);
+    actions = __real_commit_fsm_vote(c, b, vote, proof);
     cover_commit(before, vote == BRANCH_VOTED_NO ? COMMIT_REFUSED : COMMIT_VOTED, c);
     return actions;
 }

@@ -20,12 +20,12 @@ int __wrap_call_start(struct call *c, struct calls *cs, struct waiter *w, const 
 int __real_call_result(struct call *c, const struct wire_message **reply, struct tx_error *e);
 int __wrap_call_result(struct call *c, const struct wire_message **reply, struct tx_error *e);
 
-void __real_finish_enter(struct finish *f, enum finish_phase phase);
-void __wrap_finish_enter(struct finish *f, enum finish_phase phase);
-void __real_finish_apply_answer(struct finish *f, int rc, const char *reason, const struct tx_error *e);
-void __wrap_finish_apply_answer(struct finish *f, int rc, const char *reason, const struct tx_error *e);
-bool __real_finish_step_confirm(struct finish *f);
-bool __wrap_finish_step_confirm(struct finish *f);
+void __real_commit_enter(struct commit *f, enum commit_phase phase);
+void __wrap_commit_enter(struct commit *f, enum commit_phase phase);
+void __real_commit_apply_answer(struct commit *f, int rc, const char *reason, const struct tx_error *e);
+void __wrap_commit_apply_answer(struct commit *f, int rc, const char *reason, const struct tx_error *e);
+bool __real_commit_step_confirm(struct commit *f);
+bool __wrap_commit_step_confirm(struct commit *f);
 
 int __wrap_call_result(struct call *c, const struct wire_message **reply, struct tx_error *e)
 {
@@ -37,7 +37,7 @@ int __wrap_call_result(struct call *c, const struct wire_message **reply, struct
 }
 
 /* Adds the proofs of all branches to the request, even of those whose vote is unknown. */
-static void add_proofs(const struct finish *f, const struct wire_message *m, struct branch_ref *refs)
+static void add_proofs(const struct commit *f, const struct wire_message *m, struct branch_ref *refs)
 {
     memcpy(refs, m->decide.branches, m->decide.n_branches * sizeof *refs);
     for (size_t i = 0; i < m->decide.n_branches; i++) {
@@ -76,7 +76,7 @@ int __wrap_call_start(struct call *c, struct calls *cs, struct waiter *w, const 
         return TX_ENOMEM;
     }
     if (sim_options.sabotage == SABOTAGE_EARLY_PROOF && w != NULL && m->type == WIRE_DECIDE) {
-        add_proofs((const struct finish *)(void *)((char *)c - offsetof(struct finish, call)), m, refs);
+        add_proofs((const struct commit *)(void *)((char *)c - offsetof(struct commit, call)), m, refs);
         other.decide.branches = refs;
     }
     return __real_call_start(c, cs, w, &other, agent, want, deadline_ms, e);
@@ -84,30 +84,30 @@ int __wrap_call_start(struct call *c, struct calls *cs, struct waiter *w, const 
 
 /* parallel commit */
 
-void __wrap_finish_enter(struct finish *f, enum finish_phase phase)
+void __wrap_commit_enter(struct commit *f, enum commit_phase phase)
 {
     if (sim_options.sabotage == SABOTAGE_LOST_IS_NO && phase == PHASE_UNSTAGE) {
-        finish_fail(f, TX_EROLLBACK, "sabotage: a vote is lost");
+        commit_fail(f, TX_EROLLBACK, "sabotage: a vote is lost");
         phase = PHASE_ROLLBACK;
     }
-    __real_finish_enter(f, phase);
+    __real_commit_enter(f, phase);
 }
 
 /* PHASE_TWO_EARLY makes the client commit the branches itself, because agents would wait for the decision. */
-void __wrap_finish_apply_answer(struct finish *f, int rc, const char *reason, const struct tx_error *e)
+void __wrap_commit_apply_answer(struct commit *f, int rc, const char *reason, const struct tx_error *e)
 {
     if (sim_options.sabotage == SABOTAGE_PHASE_TWO_EARLY && f->phase == PHASE_CONFIRM)
         f->when = TXN_COMPLETED;
-    __real_finish_apply_answer(f, rc, reason, e);
+    __real_commit_apply_answer(f, rc, reason, e);
 }
 
-bool __wrap_finish_step_confirm(struct finish *f)
+bool __wrap_commit_step_confirm(struct commit *f)
 {
     if (sim_options.sabotage != SABOTAGE_TELL_UNSTAGED)
-        return __real_finish_step_confirm(f);
-    finish_asked(f, TX_ETIMEOUT);
-    finish_keep_resending(f, VERDICT_COMMIT);
+        return __real_commit_step_confirm(f);
+    commit_asked(f, TX_ETIMEOUT);
+    commit_keep_resending(f, VERDICT_COMMIT);
     f->verdict = VERDICT_COMMIT;
-    __real_finish_apply_answer(f, TX_OK, NULL, NULL);
+    __real_commit_apply_answer(f, TX_OK, NULL, NULL);
     return true;
 }

@@ -112,7 +112,7 @@ static const struct row rows[] = {
 
 enum { N_ROWS = sizeof rows / sizeof *rows };
 
-static void set_up(struct commit *c, struct commit_branch branches[2], enum commit_state state, enum mix mix)
+static void set_up(struct commit_fsm *c, struct commit_branch branches[2], enum commit_state state, enum mix mix)
 {
     static const uint8_t states[][2] = {
         [ANY] = {BRANCH_VOTED_YES, BRANCH_VOTED_YES},
@@ -128,7 +128,7 @@ static void set_up(struct commit *c, struct commit_branch branches[2], enum comm
 
         commit_branch_init(&branches[i], &ref, (enum commit_branch_state)states[mix][i]);
     }
-    commit_init(c, VERDICT_COMMIT, false, branches, 2);
+    commit_fsm_init(c, VERDICT_COMMIT, false, branches, 2);
     c->state = state;
 }
 
@@ -137,10 +137,10 @@ static void test_every_row(void **state)
     (void)state;
     for (size_t i = 0; i < N_ROWS; i++) {
         struct commit_branch branches[2];
-        struct commit c;
+        struct commit_fsm c;
 
         set_up(&c, branches, rows[i].state, rows[i].mix);
-        assert_int_equal(commit_step(&c, rows[i].event), rows[i].actions);
+        assert_int_equal(commit_fsm_step(&c, rows[i].event), rows[i].actions);
         assert_int_equal(c.state, rows[i].next);
         assert_true(strlen(c.why) > 0);
     }
@@ -163,13 +163,13 @@ static bool step_dies(enum commit_state state, enum commit_event event)
     if (child == 0) {
         const struct rlimit no_core = {0, 0};
         struct commit_branch branches[2];
-        struct commit c;
+        struct commit_fsm c;
 
         (void)setrlimit(RLIMIT_CORE, &no_core);
         (void)signal(SIGABRT, SIG_DFL);
         (void)close(STDERR_FILENO);
         set_up(&c, branches, state, ANY);
-        (void)commit_step(&c, event);
+        (void)commit_fsm_step(&c, event);
         _exit(0);
     }
     assert_int_equal(waitpid(child, &status, 0), child);
@@ -192,18 +192,18 @@ static void test_doubt_means_abort(void **state)
 {
     static const enum commit_event events[] = {COMMIT_CHOSEN, COMMIT_REFUSED, COMMIT_OVERDUE};
     struct commit_branch branches[2];
-    struct commit c;
+    struct commit_fsm c;
 
     (void)state;
     for (size_t i = 0; i < 3; i++) {
         set_up(&c, branches, COMMIT_PREPARING, MISSING);
-        (void)commit_step(&c, events[i]);
+        (void)commit_fsm_step(&c, events[i]);
         assert_int_equal(c.verdict, VERDICT_ABORT);
     }
     set_up(&c, branches, COMMIT_PREPARING, MISSING);
-    assert_int_equal(commit_vote(&c, &branches[1], BRANCH_VOTED_YES, "p"), COMMIT_DO_PROPOSE);
+    assert_int_equal(commit_fsm_vote(&c, &branches[1], BRANCH_VOTED_YES, "p"), COMMIT_DO_PROPOSE);
     assert_int_equal(c.verdict, VERDICT_COMMIT);
-    (void)commit_step(&c, COMMIT_CHOSEN);
+    (void)commit_fsm_step(&c, COMMIT_CHOSEN);
     assert_int_equal(c.verdict, VERDICT_COMMIT);
 }
 
@@ -213,32 +213,32 @@ static void test_how_staged_ones_are_decided(void **state)
 {
     static const enum commit_state states[] = {COMMIT_STAGING, COMMIT_STAGED, COMMIT_INSPECTING};
     struct commit_branch branches[2];
-    struct commit c;
+    struct commit_fsm c;
 
     (void)state;
     for (size_t i = 0; i < 3; i++) {
         for (int asked = 0; asked < 2; asked++) {
             set_up(&c, branches, states[i], MISSING);
             c.verdict = VERDICT_STAGED;
-            (void)commit_step(&c, asked ? COMMIT_ASKED : COMMIT_CHOSEN);
+            (void)commit_fsm_step(&c, asked ? COMMIT_ASKED : COMMIT_CHOSEN);
             assert_int_equal(c.verdict, asked ? VERDICT_COMMIT : VERDICT_ABORT);
         }
-        assert_int_equal(commit_completed(&c), false);
+        assert_int_equal(commit_fsm_completed(&c), false);
     }
     for (size_t i = 1; i < 3; i++) {
         set_up(&c, branches, states[i], MISSING);
         c.verdict = VERDICT_STAGED;
-        assert_true(commit_staged(&c));
-        assert_int_equal(commit_vote(&c, &branches[0], BRANCH_VOTED_YES, "p"), 0); /* a duplicate vote */
-        assert_int_equal(commit_vote(&c, &branches[0], BRANCH_VOTED_NO, NULL), 0);
+        assert_true(commit_fsm_staged(&c));
+        assert_int_equal(commit_fsm_vote(&c, &branches[0], BRANCH_VOTED_YES, "p"), 0); /* a duplicate vote */
+        assert_int_equal(commit_fsm_vote(&c, &branches[0], BRANCH_VOTED_NO, NULL), 0);
         assert_int_equal(c.state, states[i]);
-        assert_int_equal(commit_vote(&c, &branches[1], BRANCH_VOTED_YES, "q"), COMMIT_DO_PROPOSE);
+        assert_int_equal(commit_fsm_vote(&c, &branches[1], BRANCH_VOTED_YES, "q"), COMMIT_DO_PROPOSE);
         assert_string_equal(branches[1].proof, "q");
         assert_int_equal(c.verdict, VERDICT_COMMIT);
-        assert_false(commit_staged(&c));
+        assert_false(commit_fsm_staged(&c));
         set_up(&c, branches, states[i], MISSING);
         c.verdict = VERDICT_STAGED;
-        assert_int_equal(commit_vote(&c, &branches[1], BRANCH_VOTED_NO, NULL), COMMIT_DO_PROPOSE);
+        assert_int_equal(commit_fsm_vote(&c, &branches[1], BRANCH_VOTED_NO, NULL), COMMIT_DO_PROPOSE);
         assert_int_equal(c.verdict, VERDICT_ABORT);
     }
 }
@@ -247,62 +247,62 @@ static void test_votes(void **state)
 {
     struct commit_branch branches[2];
     struct branch_ref out[2];
-    struct commit c;
+    struct commit_fsm c;
 
     (void)state;
     set_up(&c, branches, COMMIT_PREPARING, MISSING);
-    assert_int_equal(commit_vote(&c, &branches[0], BRANCH_VOTED_NO, NULL), 0); /* the earlier yes counts */
+    assert_int_equal(commit_fsm_vote(&c, &branches[0], BRANCH_VOTED_NO, NULL), 0); /* the earlier yes counts */
     assert_int_equal(branches[0].state, BRANCH_VOTED_YES);
-    assert_int_equal(commit_vote(&c, &branches[1], BRANCH_VOTED_READ_ONLY, NULL), COMMIT_DO_PROPOSE);
-    assert_int_equal(commit_decided_branches(&c, out), 1);
+    assert_int_equal(commit_fsm_vote(&c, &branches[1], BRANCH_VOTED_READ_ONLY, NULL), COMMIT_DO_PROPOSE);
+    assert_int_equal(commit_fsm_decided_branches(&c, out), 1);
     assert_int_equal(out[0].number, 1);
     assert_null(out[0].proof);
-    assert_int_equal(commit_vote(&c, &branches[1], BRANCH_VOTED_NO, NULL), 0); /* too late to count */
+    assert_int_equal(commit_fsm_vote(&c, &branches[1], BRANCH_VOTED_NO, NULL), 0); /* too late to count */
     assert_int_equal(c.verdict, VERDICT_COMMIT);
 
     set_up(&c, branches, COMMIT_RESOLVING, LEFT);
     c.verdict = VERDICT_ABORT;
-    assert_int_equal(commit_vote(&c, &branches[1], BRANCH_VOTED_YES, "p"), 0); /* still needs a rollback */
-    assert_int_equal(commit_vote(&c, &branches[1], BRANCH_VOTED_NO, NULL), COMMIT_DO_COMPLETE | COMMIT_DO_END);
+    assert_int_equal(commit_fsm_vote(&c, &branches[1], BRANCH_VOTED_YES, "p"), 0); /* still needs a rollback */
+    assert_int_equal(commit_fsm_vote(&c, &branches[1], BRANCH_VOTED_NO, NULL), COMMIT_DO_COMPLETE | COMMIT_DO_END);
 
     set_up(&c, branches, COMMIT_RESOLVING, LEFT); /* after COMMIT, a no vote is ignored */
-    assert_int_equal(commit_vote(&c, &branches[1], BRANCH_VOTED_NO, NULL), 0);
+    assert_int_equal(commit_fsm_vote(&c, &branches[1], BRANCH_VOTED_NO, NULL), 0);
     assert_int_equal(branches[1].state, BRANCH_FINISHING);
 }
 
 static void test_completion(void **state)
 {
     struct commit_branch branches[2];
-    struct commit c;
+    struct commit_fsm c;
 
     (void)state;
     set_up(&c, branches, COMMIT_RESOLVING, LEFT);
-    assert_false(commit_completed(&c));
+    assert_false(commit_fsm_completed(&c));
     branches[1].kind = BRANCH_DIRECT; /* the client finishes this branch */
-    assert_true(commit_completed(&c));
+    assert_true(commit_fsm_completed(&c));
     c.agents_finish = true;
-    assert_false(commit_completed(&c));
-    assert_int_equal(commit_report_direct(&c), COMMIT_DO_COMPLETE | COMMIT_DO_END);
-    assert_true(commit_completed(&c));
+    assert_false(commit_fsm_completed(&c));
+    assert_int_equal(commit_fsm_report_direct(&c), COMMIT_DO_COMPLETE | COMMIT_DO_END);
+    assert_true(commit_fsm_completed(&c));
     set_up(&c, branches, COMMIT_DECIDING, ANY);
-    assert_false(commit_completed(&c));
-    assert_int_equal(commit_report(&c, &branches[0]), 0); /* ignored before the decision */
+    assert_false(commit_fsm_completed(&c));
+    assert_int_equal(commit_fsm_report(&c, &branches[0]), 0); /* ignored before the decision */
     assert_int_equal(branches[0].state, BRANCH_VOTED_YES);
-    assert_ptr_equal(commit_find(&c, 2, "b"), &branches[1]);
-    assert_null(commit_find(&c, 2, "a"));
+    assert_ptr_equal(commit_fsm_find(&c, 2, "b"), &branches[1]);
+    assert_null(commit_fsm_find(&c, 2, "a"));
 }
 
 /* A duplicate report changes nothing, and the client's report does not cover branches that agents finish. */
 static void test_reported_twice(void **state)
 {
     struct commit_branch branches[2];
-    struct commit c;
+    struct commit_fsm c;
 
     (void)state;
     set_up(&c, branches, COMMIT_RESOLVING, LEFT);
     branches[0].kind = BRANCH_DIRECT;
-    assert_int_equal(commit_report_direct(&c), COMMIT_DO_COMPLETE);
-    assert_int_equal(commit_report(&c, &branches[0]), COMMIT_DO_COMPLETE);
+    assert_int_equal(commit_fsm_report_direct(&c), COMMIT_DO_COMPLETE);
+    assert_int_equal(commit_fsm_report(&c, &branches[0]), COMMIT_DO_COMPLETE);
     assert_int_equal(branches[0].state, BRANCH_DONE);
     assert_int_equal(branches[1].state, BRANCH_FINISHING);
 }

@@ -25,7 +25,7 @@ static void assert_named(enum verdict verdict, enum branch_kind kind, bool rollb
     struct txn_branch branches[STATES];
     struct branch_ref refs[BRANCH_LIMIT];
     struct txn t = {.id = {1, 2, 3, 4}, .n_branches = STATES};
-    struct finish f = {.txn = &t};
+    struct commit f = {.txn = &t};
     struct wire_message m;
     char named[512] = "";
 
@@ -38,7 +38,7 @@ static void assert_named(enum verdict verdict, enum branch_kind kind, bool rollb
                                           .session = "pid=1"};
         t.branches[i] = &branches[i];
     }
-    finish_request(&f, verdict, WAIT_COMPLETED, true, refs, &m);
+    commit_request(&f, verdict, WAIT_COMPLETED, true, refs, &m);
     assert_int_equal(m.type, WIRE_DECIDE);
     assert_int_equal(m.decide.id.sequence, 3);
     assert_int_equal(m.decide.verdict, verdict);

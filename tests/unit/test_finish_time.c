@@ -83,7 +83,7 @@ static bool writes(struct txn_branch *b)
 static const struct branch_driver driver = {
     .writes = writes, .ready = ready, .start = start, .step = step, .wants = wants, .abandon = abandon};
 
-static void entered(enum finish_phase phase)
+static void entered(enum commit_phase phase)
 {
     note("%u: phase %d\n", (unsigned)(x.now - BEGAN_MS), (int)phase);
     if (phase == PHASE_HAND_OVER || phase == PHASE_AWAIT || phase == PHASE_DECIDE)
@@ -91,7 +91,7 @@ static void entered(enum finish_phase phase)
 }
 
 struct situation {
-    enum finish_phase phase;
+    enum commit_phase phase;
     const char *resource;
     enum branch_state state;
     size_t branches; /* 1, or 2 identical branches */
@@ -105,7 +105,7 @@ static void play(const struct situation *s)
     struct txn_branch branch = {.kind = BRANCH_DIRECT, .state = s->state, .driver = &driver}, other;
     struct txn t = {
         .client = &client, .begun_ms = BEGAN_MS, .n_branches = s->branches, .branches = {&branch, &other}};
-    static struct finish f;
+    static struct commit f;
     struct pollfd fds[BRANCH_LIMIT];
     bool calling;
 
@@ -115,12 +115,12 @@ static void play(const struct situation *s)
     client.commit_timeout_ms = 8000;
     snprintf(branch.resource, sizeof branch.resource, "%s", s->resource);
     other = branch;
-    f = (struct finish){.txn = &t, .verdict = VERDICT_ABORT};
-    finish_observe(entered);
+    f = (struct commit){.txn = &t, .verdict = VERDICT_ABORT};
+    commit_observe(entered);
     if (setjmp(x.end) == 0) {
-        finish_enter(&f, s->phase);
-        while (!finish_step(&f))
-            finish_wants(&f, fds, &x.now, &calling);
+        commit_enter(&f, s->phase);
+        while (!commit_step(&f))
+            commit_wants(&f, fds, &x.now, &calling);
     }
     note("state %d: %s", (int)branch.state, branch.cause.msg);
     assert_string_equal(x.log, s->expected);
@@ -186,13 +186,13 @@ static void test_patience_with_staging(void **state)
 {
     static struct tx_client client;
     struct txn t = {.client = &client};
-    const struct finish f = {.txn = &t};
+    const struct commit f = {.txn = &t};
 
     (void)state;
     client.commit_timeout_ms = 8000;
-    assert_int_equal(finish_confirm_ms(&f), 250);
+    assert_int_equal(commit_confirm_ms(&f), 250);
     client.commit_timeout_ms = 100;
-    assert_int_equal(finish_confirm_ms(&f), 100);
+    assert_int_equal(commit_confirm_ms(&f), 100);
 }
 
 /* Only the answers of agents and coordinators come through the client's own connections. */
@@ -200,16 +200,16 @@ static void test_who_waits_for_connections(void **state)
 {
     struct txn_branch branch = {.kind = BRANCH_REMOTE, .op = OP_PREPARE, .driver = &driver};
     struct txn t = {.n_branches = 1, .branches = {&branch}};
-    struct finish f = {.txn = &t, .deadline_ms = BEGAN_MS};
+    struct commit f = {.txn = &t, .deadline_ms = BEGAN_MS};
     struct pollfd fds[BRANCH_LIMIT];
     uint64_t until_ms;
     bool calling;
 
     (void)state;
-    (void)finish_wants(&f, fds, &until_ms, &calling);
+    (void)commit_wants(&f, fds, &until_ms, &calling);
     assert_true(calling);
     branch.kind = BRANCH_DIRECT;
-    (void)finish_wants(&f, fds, &until_ms, &calling);
+    (void)commit_wants(&f, fds, &until_ms, &calling);
     assert_false(calling);
 }
 
