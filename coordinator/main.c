@@ -174,7 +174,7 @@ static void on_role(void *ctx, enum replog_role role, uint64_t term, uint64_t le
     (void)ctx;
     node_metrics_note_leader(&node.metrics, term, leader_id);
     learn_group();
-    gate_settle(&node.gate, leading, leader_id != 0);
+    gate_end_grace(&node.gate, leading, leader_id != 0);
     if (!leading && leader_id == 0)
         gate_look_ahead(&node.gate, node.replog);
     leader_set_role(node.leader, uv_now(&node.loop), server_wall_ms(), leading, leader_id);
@@ -387,7 +387,7 @@ static int leader_open(struct tx_error *e)
     node.gate.ledger = leader_ledger(node.leader);
     gate_look_ahead(&node.gate, node.replog);
     if (replog_group(node.replog) != 0)
-        gate_settle(&node.gate, false, false);
+        gate_end_grace(&node.gate, false, false);
     if (rc == TX_OK)
         gate_drop_revoked(&node.gate, drop_key);
     return rc;

@@ -74,7 +74,7 @@ run-tests:
 POSTGRESQL ?= 13 16 17 18
 TESTS ?= commit one_phase_direct rm_pg managed statement_cache
 TESTS_all := deadlock standby point_in_time one_phase parallel taken names commit statements exec_all resource refusals crash outages recovery \
-             roles tls pg_branches pg_facts pg_holds pg_synchronous managed bench by_hand rm_pg_settle rm_pg one_phase_direct \
+             roles tls pg_branches pg_facts pg_holds pg_synchronous managed bench by_hand rm_pg_resolve_staged rm_pg one_phase_direct \
              statement_cache
 test-postgresql: build-test ; @$(MAKE) --no-print-directory V=test run-postgresql
 run-postgresql:
@@ -130,7 +130,7 @@ run-coverage: $(UNITS) $(B)/tests/sim/sim
 
 # Mutation testing (tests/mutants/README.md): make mutants N=60 SEED=1 FILES='coordinator/wal/wal.c' AGAIN=1
 MUTANT_TESTS := $(filter-out %/test_sim %/test_fuzz_corpus,$(UNITS)) $(B)/tests/sim/sim \
-                $(patsubst %,$(B)/tests/e2e/test_%,commit names rm_pg rm_pg_settle resource pooler look_up large rm_mariadb rm_mariadb_recovery)
+                $(patsubst %,$(B)/tests/e2e/test_%,commit names rm_pg rm_pg_resolve_staged resource pooler look_up large rm_mariadb rm_mariadb_recovery)
 mutants: build-mutants ; @$(MAKE) --no-print-directory V=test run-mutants
 build-mutants: deps ; @$(MAKE) --no-print-directory -j$(JOBS) V=test prepare-mutants
 prepare-mutants: $(PROGRAMS) $(MUTANT_TESTS) $(B)/tests/mutants/mistakes $(B)/tests/mutants/first.o
@@ -211,7 +211,7 @@ SIM_WRAP := open openat close read write pread pwrite fsync fdatasync ftruncate 
             fdopendir readdir closedir poll eventfd clock_gettime getrandom pthread_create pthread_join pthread_cond_wait \
             pthread_cond_timedwait pthread_cond_broadcast ledger_apply commit_fsm_step commit_fsm_vote commit_fsm_report \
             commit_fsm_report_direct branch_on branch_next wal_set_vote call_result call_start wal_recover \
-            crash_point ledger_branch_status ledger_outcome staged_vote staged_settle commit_enter commit_apply_answer \
+            crash_point ledger_branch_status ledger_outcome staged_vote staged_resolve_branches commit_enter commit_apply_answer \
             commit_step_confirm branches_had_at_mark pauses_delay backlog_find cycles_find lock_round_join \
             lineage_note_forgotten statements_exec branches_outdate_marks routes_next
 comma := ,

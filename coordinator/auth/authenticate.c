@@ -295,7 +295,7 @@ bool gate_take_keys(struct gate *g, const uint8_t by[KEY_SIZE], const void *list
     return relayed_keys_read(&g->relayed, by, list, len);
 }
 
-void gate_settle(struct gate *g, bool leading, bool knows_leader)
+void gate_end_grace(struct gate *g, bool leading, bool knows_leader)
 {
     g->settled_ms = leading ? 0 : knows_leader ? uv_now(g->loop) + SETTLE_MS : UINT64_MAX;
 }

@@ -60,7 +60,7 @@ struct gate {
     struct ledger *ahead;
     uint64_t ahead_last; /* last log entry that `ahead` contains */
     uint64_t version;    /* version of the ledger's keys when gate_drop_revoked() last checked them */
-    /* Until this uv_now(), an unknown key gets no answer; see gate_settle(). */
+    /* Until this uv_now(), an unknown key gets no answer; see gate_end_grace(). */
     uint64_t settled_ms;
 };
 
@@ -84,7 +84,7 @@ const struct keyring *gate_file(const struct gate *g);
 /* Sets when the gate starts to give unknown keys a reason for the refusal. A node that has just started, or has
  * no leader, may not have received the newest keys yet. Until it has, it stays silent instead of wrongly
  * reporting a key as unknown. */
-void gate_settle(struct gate *g, bool leading, bool knows_leader);
+void gate_end_grace(struct gate *g, bool leading, bool knows_leader);
 
 /* Whether this node trusts the key as a coordinator's, judging by its own ledger, log and keys file. A list
  * that another node has sent does not count here. */

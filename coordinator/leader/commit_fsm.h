@@ -52,7 +52,7 @@ enum { COMMIT_STATES = COMMIT_OVER + 1, COMMIT_EVENTS = COMMIT_ENDED + 1 };
 /* What the caller must do after a step, in this order. */
 enum commit_action {
     COMMIT_DO_PREPARE = 1,   /* ask the remote branches for their votes */
-    COMMIT_DO_SETTLE = 2,    /* have agents check which branches are prepared */
+    COMMIT_DO_RESOLVE_STAGED = 2,    /* have agents check which branches are prepared */
     COMMIT_DO_PROPOSE = 4,   /* propose the verdict */
     COMMIT_DO_ANSWER = 8,    /* answer requests that wait for the decision */
     COMMIT_DO_HAND_OUT = 16, /* have agents finish branches */

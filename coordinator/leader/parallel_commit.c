@@ -7,7 +7,7 @@
 /* The staged record */
 
 /* Copies the staged record's branches into the flight, without their proofs. In a staged record a proof only
- * names the database session for staged_settle(). */
+ * names the database session for staged_resolve_branches(). */
 static void staged_load_record(struct leader *ld, struct flight *f, const struct decision *decision)
 {
     struct branch_ref branches[BRANCH_LIMIT];
@@ -108,13 +108,13 @@ void staged_vote(struct leader *ld, struct flight *f, struct commit_branch *b, c
 /* Inspection */
 
 /* An agent's silence does not count as a vote. The leader asks again until it gets an answer. */
-void staged_settle(struct leader *ld, struct flight *f)
+void staged_resolve_branches(struct leader *ld, struct flight *f)
 {
     for (size_t i = 0; i < f->commit.n; i++) {
         struct commit_branch *b = &f->commit.branches[i];
 
         if (b->state == BRANCH_VOTING)
-            flights_queue(ld, f, b, WORK_SETTLE);
+            flights_queue(ld, f, b, WORK_RESOLVE_STAGED);
     }
     crash_point(CRASH_COORD_INSPECTING);
 }
@@ -124,7 +124,7 @@ void staged_tick(struct leader *ld, struct flight *f)
     const struct session *s = ledger_session(ld->ledger, f->id.session);
 
     if (f->commit.state == COMMIT_INSPECTING)
-        staged_settle(ld, f);
+        staged_resolve_branches(ld, f);
     else if (s != NULL && ld->now - f->since_ms > s->transaction_timeout_ms)
         flights_step(ld, f, COMMIT_CLIENT_SILENT);
 }

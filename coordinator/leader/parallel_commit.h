@@ -27,7 +27,7 @@ void staged_resolve(struct leader *ld, struct flight *f, enum verdict verdict);
 void staged_vote(struct leader *ld, struct flight *f, struct commit_branch *b, const struct wire_report *r);
 
 /* Asks agents to settle the branches that are not yet known to be prepared. Never frees the flight. */
-void staged_settle(struct leader *ld, struct flight *f);
+void staged_resolve_branches(struct leader *ld, struct flight *f);
 /* Starts the inspection after the transaction's timeout, and repeats unanswered questions. Call it
  * regularly. */
 void staged_tick(struct leader *ld, struct flight *f);

@@ -393,7 +393,7 @@ void flights_queue(struct leader *ld, struct flight *f, struct commit_branch *b,
     if (kind == WORK_PREPARE)
         w->for_whom = FOR_HOLDER;
     else /* votes on a staged branch come from one agent, whose server is also the one that is checked */
-        w->for_whom = kind == WORK_SETTLE ? FOR_FIRST_OR_ANY : FOR_HOLDER_OR_ANY;
+        w->for_whom = kind == WORK_RESOLVE_STAGED ? FOR_FIRST_OR_ANY : FOR_HOLDER_OR_ANY;
     w->id = &f->id;
     w->is_held = b->kind == BRANCH_REMOTE;
     w->resource = b->resource;
@@ -548,8 +548,8 @@ void flights_do(struct leader *ld, struct flight *f, unsigned actions)
     shares_update(ld, f);
     if (actions & COMMIT_DO_PREPARE)
         ask_votes(ld, f);
-    if (actions & COMMIT_DO_SETTLE)
-        staged_settle(ld, f);
+    if (actions & COMMIT_DO_RESOLVE_STAGED)
+        staged_resolve_branches(ld, f);
     if ((actions & COMMIT_DO_PROPOSE) && !pauses_delay(ld, f))
         flights_propose(ld, f);
     if (actions & COMMIT_DO_ANSWER)

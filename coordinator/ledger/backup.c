@@ -124,7 +124,7 @@ static int lose_later_sessions(struct ledger *l, uint64_t at_ms, bool rewound)
             return TX_ENOMEM;
         if (s->s.state == SESSION_OPEN)
             ledger_end_session(l, s, SESSION_EXPIRED, at_ms);
-        ledger_settle_session(l, s);
+        ledger_collect_session(l, s);
     }
     if (!ranges_add(&l->lost, l->next_session, first - 1))
         return TX_ENOMEM;

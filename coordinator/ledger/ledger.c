@@ -73,7 +73,7 @@ static void session_settle(struct ledger *l, struct session_entry *s)
 
 /* Removes the decision and its session if they are no longer needed. Call it after every change that may permit
  * that; both can be gone afterwards. */
-static void decision_settle(struct ledger *l, struct decision_entry *e)
+static void decision_collect(struct ledger *l, struct decision_entry *e)
 {
     struct session_entry *s = e->session;
 
@@ -119,7 +119,7 @@ static int apply_end_session(struct ledger *l, const struct record *r)
     if (s == NULL || s->s.state != SESSION_OPEN)
         return 0;
     ledger_end_session(l, s, r->type == RECORD_CLOSE_SESSION ? SESSION_CLOSED : SESSION_EXPIRED, r->at_ms);
-    ledger_settle_session(l, s);
+    ledger_collect_session(l, s);
     return 0;
 }
 
@@ -131,7 +131,7 @@ static int apply_drop_session(struct ledger *l, const struct record *r)
     if (s == NULL || s->s.state == SESSION_OPEN)
         return 0;
     s->s.retention_over = true;
-    ledger_settle_session(l, s);
+    ledger_collect_session(l, s);
     return 0;
 }
 
@@ -192,7 +192,7 @@ static int apply_end(struct ledger *l, const struct record *r)
     if (e == NULL || e->d.verdict == VERDICT_STAGED)
         return 0;
     e->d.ended = true;
-    decision_settle(l, e);
+    decision_collect(l, e);
     return 0;
 }
 
@@ -306,7 +306,7 @@ static int apply_forget(struct ledger *l, const struct record *r)
     }
     e->d.ended = e->d.ended || all_heuristic(&e->d);
     ledger_clear_heuristic(l, e);
-    decision_settle(l, e);
+    decision_collect(l, e);
     return 0;
 }
 
@@ -396,7 +396,7 @@ static int apply_revoke_key(struct ledger *l, uint64_t index, const struct recor
         if (s->s.state != SESSION_OPEN || memcmp(s->s.owner, r->key.key, KEY_SIZE) != 0)
             continue;
         ledger_end_session(l, s, SESSION_EXPIRED, r->at_ms);
-        ledger_settle_session(l, s);
+        ledger_collect_session(l, s);
         result->n_expired++;
     }
     return ledger_revoke_key(l, index, r);
@@ -486,6 +486,6 @@ int ledger_apply(struct ledger *l, uint64_t index, const struct record *r, struc
     l->locks.now_ms = r->at_ms;
     rc = ledger_dispatch(l, index, r, result);
     if (rc == 0 && l->locks.lockers != NULL)
-        ledger_settle_locks(l, r);
+        ledger_collect_locks(l, r);
     return rc;
 }

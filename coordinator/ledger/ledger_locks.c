@@ -479,7 +479,7 @@ const char *ledger_lost_lock(const struct ledger *l, uint64_t session, uint64_t 
     return k != NULL && k->state == LOCK_BROKEN ? k->broken : NULL;
 }
 
-static void settle_locker(struct ledger *l, struct locker *k)
+static void collect_locker(struct ledger *l, struct locker *k)
 {
     if (k != NULL && locker_is_over(l, k))
         lock_rules_release(&l->locks, k);
@@ -487,24 +487,24 @@ static void settle_locker(struct ledger *l, struct locker *k)
         k->thread = 0;
 }
 
-static void settle_lockers_of(struct ledger *l, uint64_t session)
+static void collect_lockers_of(struct ledger *l, uint64_t session)
 {
     const struct lock_session *s = lock_table_session(&l->locks, session);
     struct locker *first = s != NULL ? s->lockers : NULL, *k, *next;
 
     DL_FOREACH_SAFE(first, k, next)
     {
-        settle_locker(l, k);
+        collect_locker(l, k);
     }
 }
 
-static void settle_all_lockers(struct ledger *l)
+static void collect_all_lockers(struct ledger *l)
 {
     struct locker *k, *next;
 
     HASH_ITER(hh, l->locks.lockers, k, next)
     {
-        settle_locker(l, k);
+        collect_locker(l, k);
     }
 }
 
@@ -513,12 +513,12 @@ static void settle_acknowledged(struct ledger *l, const struct record *r)
     const struct range *first = r->acknowledge.ranges;
 
     if (r->acknowledge.n_ranges == 1 && first->from == first->to)
-        settle_locker(l, locker_find(&l->locks, r->session, first->from));
+        collect_locker(l, locker_find(&l->locks, r->session, first->from));
     else
-        settle_lockers_of(l, r->session);
+        collect_lockers_of(l, r->session);
 }
 
-void ledger_settle_locks(struct ledger *l, const struct record *r)
+void ledger_collect_locks(struct ledger *l, const struct record *r)
 {
     switch (r->type) {
     case RECORD_ACKNOWLEDGE:
@@ -527,19 +527,19 @@ void ledger_settle_locks(struct ledger *l, const struct record *r)
     case RECORD_CLOSE_SESSION:
     case RECORD_EXPIRE_SESSION:
         l->locks.wakeups++;
-        settle_lockers_of(l, r->session);
+        collect_lockers_of(l, r->session);
         break;
     case RECORD_REVOKE_KEY:
     case RECORD_RESTORE:
         l->locks.wakeups++;
-        settle_all_lockers(l);
+        collect_all_lockers(l);
         break;
     default:
-        settle_locker(l, locker_find(&l->locks, r->session, r->sequence));
+        collect_locker(l, locker_find(&l->locks, r->session, r->sequence));
     }
 }
 
-bool ledger_locks_settled(const struct ledger *l)
+bool ledger_locks_collected(const struct ledger *l)
 {
     for (const struct locker *k = l->locks.lockers; k != NULL; k = k->hh.next)
         if (locker_is_over(l, k))

@@ -485,7 +485,7 @@ static bool settled(const struct ledger *l)
         if (ledger_session_may_go(s) || (s->s.state == SESSION_OPEN && owner_revoked(l, &s->s)))
             return false;
     }
-    return ledger_locks_settled(l);
+    return ledger_locks_collected(l);
 }
 
 static int get_positions(struct ledger *l, struct cur *c)

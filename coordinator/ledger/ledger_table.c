@@ -456,7 +456,7 @@ bool ledger_decision_may_go(const struct decision_entry *e)
            (e->d.verdict == VERDICT_ABORT && s->state != SESSION_OPEN);
 }
 
-void ledger_settle_session(struct ledger *l, struct session_entry *s)
+void ledger_collect_session(struct ledger *l, struct session_entry *s)
 {
     struct decision_entry *e, *next;
 

@@ -153,9 +153,9 @@ int ledger_apply_break(struct ledger *l, uint64_t index, const struct record *r,
 /* Returns the name of a lock that an operator took from the transaction; NULL: there is none. */
 const char *ledger_lost_lock(const struct ledger *l, uint64_t session, uint64_t sequence);
 /* Releases the locks of transactions and handles that the record has ended. Call it after every record. */
-void ledger_settle_locks(struct ledger *l, const struct record *r);
+void ledger_collect_locks(struct ledger *l, const struct record *r);
 /* Returns false if a transaction or handle has ended and is still in the lock table. */
-bool ledger_locks_settled(const struct ledger *l);
+bool ledger_locks_collected(const struct ledger *l);
 
 /* Applies RECORD_DECIDE. */
 int ledger_decide(struct ledger *l, uint64_t index, const struct record *r, struct ledger_result *result);
@@ -171,7 +171,7 @@ bool ledger_decision_may_go(const struct decision_entry *e);
 bool ledger_session_may_go(const struct session_entry *s);
 /* Removes those of the session's records that are no longer needed, and then possibly the session. Call it
  * after a change of the session's state. */
-void ledger_settle_session(struct ledger *l, struct session_entry *s);
+void ledger_collect_session(struct ledger *l, struct session_entry *s);
 
 /* Lets agents use the proofs after a restore to a restore point. After TX_ENOMEM, only free the ledger. */
 int ledger_complete_proofs(struct ledger *l);

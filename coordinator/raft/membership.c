@@ -215,7 +215,7 @@ static void probe_remaining(struct replog *r)
     r->change.stage = REPLOG_CHANGE_PROBING;
     r->change.heard_ms = uv_now(r->loop);
     r->change.index = raft_last_index(&r->raft) + 1;
-    /* This fails only if this node stops leading, which replog_change_settle() notices. */
+    /* This fails only if this node stops leading, which replog_change_advance() notices. */
     (void)replog_core_submit(r, RAFT_BARRIER, data, PROBE_BYTES);
 }
 
@@ -369,7 +369,7 @@ static void settle_moves(struct replog *r)
     }
 }
 
-void replog_change_settle(struct replog *r)
+void replog_change_advance(struct replog *r)
 {
     if (r->fatal)
         return;
@@ -550,7 +550,7 @@ void replog_transfer(struct replog *r, uint64_t id, replog_change_cb done, void 
         return;
     }
     r->change.stage = REPLOG_CHANGE_SYNCING;
-    replog_core_settle(r);
+    replog_advance(r);
 }
 
 bool replog_change_refuses(const struct replog *r)

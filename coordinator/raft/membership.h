@@ -29,7 +29,7 @@
 #include "coordinator/raft/replog.h"
 
 /* Advances the current change as far as possible. Call it after each step of libraft. */
-void replog_change_settle(struct replog *r);
+void replog_change_advance(struct replog *r);
 /* Notes that a message from node `from` has arrived, with the address that it advertises. */
 void replog_change_heard(struct replog *r, uint64_t from, const char *address);
 /* Notes that node `from` has the data of another log. If that node is being added, the addition fails. */

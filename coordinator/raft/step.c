@@ -383,7 +383,7 @@ static void handle_update(struct replog *r, const struct raft_update *u)
         handle_state(r, u);
 }
 
-void replog_core_settle(struct replog *r)
+void replog_advance(struct replog *r)
 {
     if (r->fatal)
         return;
@@ -394,7 +394,7 @@ void replog_core_settle(struct replog *r)
     if (r->settling)
         return;
     r->settling = true;
-    replog_change_settle(r);
+    replog_change_advance(r);
     r->settling = false;
 }
 
@@ -470,7 +470,7 @@ int replog_core_step(struct replog *r, struct raft_event *event)
     rv = step_libraft(r, event, &update);
     if (rv == 0) {
         handle_update(r, &update);
-        replog_core_settle(r);
+        replog_advance(r);
     } else if (!is_refusal(event, rv)) {
         replog_die_raft(r, rv, "raft");
     }

@@ -22,7 +22,7 @@
 int replog_core_step(struct replog *r, struct raft_event *event);
 
 /* After an event, reports a new role or new members, sets the timer, and continues a membership change. */
-void replog_core_settle(struct replog *r);
+void replog_advance(struct replog *r);
 
 /* Appends one of replog's own entries: a barrier or a configuration. Takes ownership of `data`, which must come
  * from malloc(). Returns what replog_core_step() returns. */

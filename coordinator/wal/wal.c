@@ -349,7 +349,7 @@ static void write_work(uv_work_t *req)
 }
 
 /* Updates the log's state after a write. */
-static void settle_write(struct wal *w)
+static void complete_write(struct wal *w)
 {
     struct write_job *job = &w->write;
 
@@ -375,7 +375,7 @@ static void write_done(uv_work_t *req, int status)
     if (w->write.rc != 0) {
         wal_fail(w, &w->write.error);
     } else {
-        settle_write(w);
+        complete_write(w);
         /* Start the next write first, so that the disk works while the entries are applied. */
         start_write(w);
         if (!w->failed)
@@ -567,7 +567,7 @@ int wal_bootstrap(struct wal *w, const struct wal_entry *entry, struct tx_error 
         w->failed = true;
         return err_set(e, w->write.rc, "%s", w->write.error.msg);
     }
-    settle_write(w);
+    complete_write(w);
     return 0;
 }
 

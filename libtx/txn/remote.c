@@ -205,7 +205,7 @@ static void remote_commit(struct txn_branch *b)
 
 /* Sets the branch's answer from the finished call. A commit request that was never sent counts as refused, not
  * as lost. */
-static void remote_settle(struct txn_branch *b)
+static void remote_take_answer(struct txn_branch *b)
 {
     struct remote_link *l = b->link;
     const struct wire_message *reply;
@@ -278,7 +278,7 @@ static bool remote_step(struct txn_branch *b)
     if (l->again_ms != 0 && call_now_ms() >= l->again_ms)
         remote_send(b, FINISH_STATUS);
     if (l->calling && call_step(&l->call))
-        remote_settle(b);
+        remote_take_answer(b);
     else if (l->calling && b->op != OP_ROLLBACK && remote_watch_step(b, &e))
         remote_give_up(b, &e);
     return !l->calling && l->again_ms == 0;

@@ -130,7 +130,7 @@ static void agent_take_item(struct agent *a, const struct wire_work_item *item)
     static const enum branch_event work_events[] = {[WORK_PREPARE] = ON_WORK_PREPARE,
                                                     [WORK_COMMIT] = ON_WORK_COMMIT,
                                                     [WORK_ROLLBACK] = ON_WORK_ROLLBACK,
-                                                    [WORK_SETTLE] = ON_WORK_SETTLE};
+                                                    [WORK_RESOLVE_STAGED] = ON_WORK_RESOLVE_STAGED};
     struct agent_branch *branch;
 
     if (item->kind == WORK_INQUIRE) {
@@ -159,7 +159,7 @@ static void agent_take_item(struct agent *a, const struct wire_work_item *item)
         agent_event(branch, ON_INCOMPLETE);
         return;
     }
-    if (item->kind == WORK_SETTLE)
+    if (item->kind == WORK_RESOLVE_STAGED)
         agent_note_backend(branch, item->proof);
     else if (branch->proof == NULL && item->kind != WORK_PREPARE)
         branches_set_text(&branch->proof, item->proof);

@@ -84,14 +84,14 @@ static void agent_do_by_gid(struct agent_branch *branch, unsigned actions)
     const struct rm_ops *ops = branch->resource->ops;
     char gid[GID_SIZE];
     struct rm_finish f = {gid, branch->proof, branch->by_application, branch->statements != NULL};
-    struct rm_look l = {gid, branch->work, (actions & DO_SETTLE) != 0 ? branch->backend : NULL};
+    struct rm_look l = {gid, branch->work, (actions & DO_RESOLVE_STAGED) != 0 ? branch->backend : NULL};
 
     gid_format(&branch->key.id, (unsigned)branch->key.number, gid);
     branch->called_us = histogram_now_us();
     if ((actions & DO_PREPARE) != 0) {
         crash_point(CRASH_AGENT_BEFORE_PREPARE);
         ops->prepare(branch->work, gid, agent_answered, branch);
-    } else if ((actions & (DO_LOOK | DO_SETTLE)) != 0) {
+    } else if ((actions & (DO_LOOK | DO_RESOLVE_STAGED)) != 0) {
         ops->look(branch->resource->rm, &l, agent_answered, branch);
     } else if ((actions & DO_COMMIT) != 0) {
         crash_point(CRASH_AGENT_BEFORE_COMMIT);
@@ -104,7 +104,7 @@ static void agent_do_by_gid(struct agent_branch *branch, unsigned actions)
 
 static void agent_do(struct agent_branch *branch, unsigned actions)
 {
-    if ((actions & (DO_PREPARE | DO_LOOK | DO_SETTLE | DO_COMMIT | DO_ROLLBACK)) != 0)
+    if ((actions & (DO_PREPARE | DO_LOOK | DO_RESOLVE_STAGED | DO_COMMIT | DO_ROLLBACK)) != 0)
         agent_do_by_gid(branch, actions);
     if ((actions & DO_ONE_PHASE) != 0) {
         crash_point(CRASH_AGENT_BEFORE_COMMIT);
@@ -185,7 +185,7 @@ const struct branch_rule *agent_event(struct agent_branch *branch, enum branch_e
     if (rule == NULL) {
         assert(branch_event_is_foreign(event));
         /* Log only the coordinator's requests; an application gets an error reply. */
-        if (event <= ON_WORK_SETTLE)
+        if (event <= ON_WORK_RESOLVE_STAGED)
             agent_log(branch, LOG_WARN, "refused", branch_event_name(event));
         return NULL;
     }

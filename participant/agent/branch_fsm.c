@@ -13,7 +13,7 @@
 #define ONE_PHASE_COMMIT DO_ONE_PHASE
 #define ABANDON DO_ABANDON
 #define LOOK DO_LOOK
-#define SETTLE DO_SETTLE
+#define SETTLE DO_RESOLVE_STAGED
 #define COMMIT DO_COMMIT
 #define ROLLBACK DO_ROLLBACK
 #define REPORT DO_REPORT
@@ -28,7 +28,7 @@ static const struct branch_rule agent_branch_rules[] = {
     ROW(NONE, WORK_PREPARE, LOOKING, LOOK, "it may have been prepared before a restart"),
     ROW(NONE, WORK_COMMIT, COMMITTING, COMMIT, "a direct branch, or prepared before a restart"),
     ROW(NONE, WORK_ROLLBACK, ROLLING_BACK, ROLLBACK, "a direct branch, or prepared before a restart"),
-    ROW(NONE, WORK_SETTLE, SETTLING, SETTLE, "staged: is it prepared, or can it still become so?"),
+    ROW(NONE, WORK_RESOLVE_STAGED, SETTLING, SETTLE, "staged: is it prepared, or can it still become so?"),
     ROW(NONE, FINISH_ROLLBACK, ROLLED_BACK, ANSWER, "there is nothing to roll back"),
 
     ROW(ACTIVE, STATEMENT, ACTIVE, EXEC, "the next statement"),
@@ -99,13 +99,13 @@ static const struct branch_rule agent_branch_rules[] = {
     ROW(SETTLING, ANSWERED_NOT_FOUND, REFUSED, REPORT, "it can no longer be prepared: votes no"),
     ROW(SETTLING, UNKNOWN, UNSETTLED, 0, "no vote; the coordinator asks again if it needs one"),
     ROW(SETTLING, FAILED, UNSETTLED, STUCK, "its session cannot be ended: no vote, and reports why"),
-    ROW(SETTLING, WORK_SETTLE, SETTLING, 0, "a duplicate; its vote is under way"),
+    ROW(SETTLING, WORK_RESOLVE_STAGED, SETTLING, 0, "a duplicate; its vote is under way"),
     ROW(SETTLING, WORK_ROLLBACK, ROLLBACK_PENDING, 0, "aborted without this vote"),
     ROW(SETTLING, WORK_COMMIT, COMMIT_PENDING, 0, "committed without this vote"),
     ROW(SETTLING, FOUND, SETTLING, 0, "its vote is under way"),
 
     ROW(PREPARED, WORK_PREPARE, PREPARED, REPORT, "a duplicate: votes again"),
-    ROW(PREPARED, WORK_SETTLE, PREPARED, REPORT, "found prepared, or a duplicate: votes yes"),
+    ROW(PREPARED, WORK_RESOLVE_STAGED, PREPARED, REPORT, "found prepared, or a duplicate: votes yes"),
     ROW(PREPARED, WORK_COMMIT, COMMITTING, COMMIT, "phase two"),
     ROW(PREPARED, WORK_ROLLBACK, ROLLING_BACK, ROLLBACK, "phase two"),
     ROW(PREPARED, FINISH_ROLLBACK, ROLLING_BACK, ROLLBACK,
@@ -123,7 +123,7 @@ static const struct branch_rule agent_branch_rules[] = {
     ROW(ROLLBACK_PENDING, UNKNOWN, ROLLING_BACK, ROLLBACK, "may be prepared; a scan catches a late prepare"),
     ROW(ROLLBACK_PENDING, RETRY, ROLLING_BACK, ROLLBACK, "may be prepared; a scan catches a late prepare"),
     ROW(ROLLBACK_PENDING, FAILED, ROLLING_BACK, ROLLBACK, "may be prepared; a scan catches a late prepare"),
-    ROW(ROLLBACK_PENDING, WORK_SETTLE, ROLLBACK_PENDING, 0, "a late duplicate; it is aborted"),
+    ROW(ROLLBACK_PENDING, WORK_RESOLVE_STAGED, ROLLBACK_PENDING, 0, "a late duplicate; it is aborted"),
     ROW(ROLLBACK_PENDING, WORK_PREPARE, ROLLBACK_PENDING, 0, "a late duplicate; it is aborted"),
     ROW(ROLLBACK_PENDING, WORK_ROLLBACK, ROLLBACK_PENDING, 0, "a duplicate"),
     ROW(ROLLBACK_PENDING, FINISH_ROLLBACK, ROLLBACK_PENDING, 0, "answered when the branch ends"),
@@ -136,7 +136,7 @@ static const struct branch_rule agent_branch_rules[] = {
     ROW(COMMIT_PENDING, UNKNOWN, COMMITTING, COMMIT, "the commit will show whether it is prepared"),
     ROW(COMMIT_PENDING, RETRY, COMMITTING, COMMIT, "the commit will show whether it is prepared"),
     ROW(COMMIT_PENDING, FAILED, COMMITTING, COMMIT, "the commit will show whether it is prepared"),
-    ROW(COMMIT_PENDING, WORK_SETTLE, COMMIT_PENDING, 0, "a late duplicate"),
+    ROW(COMMIT_PENDING, WORK_RESOLVE_STAGED, COMMIT_PENDING, 0, "a late duplicate"),
     ROW(COMMIT_PENDING, WORK_PREPARE, COMMIT_PENDING, 0, "a late duplicate"),
     ROW(COMMIT_PENDING, WORK_COMMIT, COMMIT_PENDING, 0, "a duplicate"),
     ROW(COMMIT_PENDING, FOUND, COMMIT_PENDING, 0, "about to be committed"),
@@ -149,7 +149,7 @@ static const struct branch_rule agent_branch_rules[] = {
     ROW(COMMITTING, RETRY, COMMITTING, COMMIT, "tries again"),
     ROW(COMMITTING, WORK_COMMIT, COMMITTING, 0, "a duplicate; it is under way"),
     ROW(COMMITTING, WORK_PREPARE, COMMITTING, 0, "a late duplicate"),
-    ROW(COMMITTING, WORK_SETTLE, COMMITTING, 0, "a late duplicate"),
+    ROW(COMMITTING, WORK_RESOLVE_STAGED, COMMITTING, 0, "a late duplicate"),
     ROW(COMMITTING, FOUND, COMMITTING, 0, "it is under way"),
 
     ROW(ROLLING_BACK, DONE, ROLLED_BACK, REPORT | ANSWER, "rolled back"),
@@ -161,7 +161,7 @@ static const struct branch_rule agent_branch_rules[] = {
     ROW(ROLLING_BACK, RETRY, ROLLING_BACK, ROLLBACK, "tries again"),
     ROW(ROLLING_BACK, WORK_ROLLBACK, ROLLING_BACK, 0, "a duplicate; it is under way"),
     ROW(ROLLING_BACK, WORK_PREPARE, ROLLING_BACK, 0, "a late duplicate"),
-    ROW(ROLLING_BACK, WORK_SETTLE, ROLLING_BACK, 0, "a late duplicate"),
+    ROW(ROLLING_BACK, WORK_RESOLVE_STAGED, ROLLING_BACK, 0, "a late duplicate"),
     ROW(ROLLING_BACK, FINISH_ROLLBACK, ROLLING_BACK, 0, "answered when the branch ends"),
     ROW(ROLLING_BACK, FOUND, ROLLING_BACK, 0, "it is under way"),
 
@@ -171,20 +171,20 @@ static const struct branch_rule agent_branch_rules[] = {
     ROW(READ_ONLY, FINISH_ROLLBACK, READ_ONLY, ANSWER, "it wrote nothing"),
 
     ROW(REFUSED, WORK_PREPARE, REFUSED, REPORT, "a duplicate: votes again"),
-    ROW(REFUSED, WORK_SETTLE, SETTLING, SETTLE, "checks again, since the vote may be outdated"),
+    ROW(REFUSED, WORK_RESOLVE_STAGED, SETTLING, SETTLE, "checks again, since the vote may be outdated"),
     ROW(REFUSED, FINISH_ROLLBACK, REFUSED, ANSWER, "rolled back already"),
     ROW(REFUSED, WORK_ROLLBACK, ROLLING_BACK, ROLLBACK, "it may have turned up prepared since"),
     ROW(REFUSED, WORK_COMMIT, COMMITTING, COMMIT, "a vote before a restart was counted; the proof shows it"),
     ROW(REFUSED, FOUND, PREPARED, ASK, "it turned up prepared after all"),
 
-    ROW(UNSETTLED, WORK_SETTLE, SETTLING, SETTLE, "asked again: still staged"),
+    ROW(UNSETTLED, WORK_RESOLVE_STAGED, SETTLING, SETTLE, "asked again: still staged"),
     ROW(UNSETTLED, WORK_ROLLBACK, ROLLING_BACK, ROLLBACK, "aborted without this vote"),
     ROW(UNSETTLED, WORK_COMMIT, COMMITTING, COMMIT, "committed without this vote"),
     ROW(UNSETTLED, FOUND, UNSETTLED, ASK, "reports it, but votes only after settling"),
 
     ROW(COMMITTED, WORK_COMMIT, COMMITTED, REPORT, "a duplicate: reported again"),
     ROW(COMMITTED, WORK_PREPARE, COMMITTED, 0, "a late duplicate"),
-    ROW(COMMITTED, WORK_SETTLE, COMMITTED, 0, "a late duplicate"),
+    ROW(COMMITTED, WORK_RESOLVE_STAGED, COMMITTED, 0, "a late duplicate"),
     ROW(COMMITTED, FINISH_ONE_PHASE, COMMITTED, ANSWER, "a duplicate: reported again"),
     ROW(COMMITTED, FOUND, PREPARED, ASK, "the resource went back in time: asks for the decision"),
 
@@ -192,7 +192,7 @@ static const struct branch_rule agent_branch_rules[] = {
     ROW(ROLLED_BACK, WORK_COMMIT, COMMITTING, COMMIT,
         "a vote before a restart was counted; the proof shows it"),
     ROW(ROLLED_BACK, WORK_PREPARE, ROLLED_BACK, REPORT_NO, "its work is gone: votes no"),
-    ROW(ROLLED_BACK, WORK_SETTLE, SETTLING, SETTLE, "nothing was there; its session may still prepare it"),
+    ROW(ROLLED_BACK, WORK_RESOLVE_STAGED, SETTLING, SETTLE, "nothing was there; its session may still prepare it"),
     ROW(ROLLED_BACK, STATEMENT, ROLLED_BACK, ANSWER, "too late"),
     ROW(ROLLED_BACK, FINISH_ROLLBACK, ROLLED_BACK, ANSWER, "a duplicate: reported again"),
     ROW(ROLLED_BACK, FINISH_ONE_PHASE, ROLLED_BACK, ANSWER, "too late"),

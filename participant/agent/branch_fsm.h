@@ -68,7 +68,7 @@ enum agent_branch_state {
     X(WORK_PREPARE, W)                                                                 \
     X(WORK_COMMIT, W)                                                                  \
     X(WORK_ROLLBACK, W)                                                                \
-    X(WORK_SETTLE, W) /* asks for the final vote of a staged transaction's branch */   \
+    X(WORK_RESOLVE_STAGED, W) /* asks for the final vote of a staged transaction's branch */   \
     X(STATEMENT, A)                                                                    \
     X(FINISH_ROLLBACK, A)                                                              \
     X(FINISH_ONE_PHASE, A)                                                             \
@@ -102,7 +102,7 @@ enum branch_action {
     DO_ONE_PHASE = 1 << 2, /* commit in one phase, on the branch's own connection */
     DO_ABANDON = 1 << 3,   /* roll the branch's own connection back */
     DO_LOOK = 1 << 4,      /* ask the resource whether the gid is prepared */
-    DO_SETTLE = 1 << 5,    /* like DO_LOOK, but also end the session that may still prepare it */
+    DO_RESOLVE_STAGED = 1 << 5,    /* like DO_LOOK, but also end the session that may still prepare it */
     DO_COMMIT = 1 << 6,    /* commit the gid, on any connection */
     DO_ROLLBACK = 1 << 7,  /* roll the gid back, on any connection */
 

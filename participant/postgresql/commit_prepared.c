@@ -642,7 +642,7 @@ void rm_pg_look(struct rm *rm, const struct rm_look *l, rm_answer_cb done, void 
     struct pg_finish *f;
 
     if (l->backend != NULL) {
-        rm_pg_settle(rm, l, done, arg);
+        rm_pg_resolve_staged(rm, l, done, arg);
         return;
     }
     f = finish_new(pg_rm_of(rm), PG_FINISH_LOOK, l->gid, done, arg);

@@ -487,7 +487,7 @@ const char *rm_pg_work_backend(const struct rm_work *work);
 void rm_pg_look(struct rm *rm, const struct rm_look *l, rm_answer_cb done, void *arg);
 /* Implements rm_pg_look() for a branch of a staged transaction: it also ends a session that could still prepare
  * the branch. */
-void rm_pg_settle(struct rm *rm, const struct rm_look *l, rm_answer_cb done, void *arg);
+void rm_pg_resolve_staged(struct rm *rm, const struct rm_look *l, rm_answer_cb done, void *arg);
 void rm_pg_commit(struct rm *rm, const struct rm_finish *f, rm_answer_cb done, void *arg);
 void rm_pg_rollback(struct rm *rm, const struct rm_finish *f, rm_answer_cb done, void *arg);
 void rm_pg_status(struct rm *rm, const char *proof, rm_answer_cb done, void *arg);

@@ -69,7 +69,7 @@ enum settle_column {
  * named. If the server doesn't track what sessions do ("disabled"), this is unknown. */
 #define SETTLE_IS_IDLE "(state IS NOT NULL AND state OPERATOR(pg_catalog.=) 'idle')"
 
-struct pg_settle {
+struct pg_resolve_staged {
     struct pg_job job; /* must be first, because it is cast to this struct */
     struct pg_rm *rm;
     struct pg_conn *conn; /* NULL until the pool starts the job */
@@ -84,12 +84,12 @@ struct pg_settle {
     char gid[GID_SIZE], proof[PROOF_LIMIT + 1], text[TEXT_LIMIT + 1];
 };
 
-static struct pg_settle *settle_of(struct pg_job *job)
+static struct pg_resolve_staged *settle_of(struct pg_job *job)
 {
-    return (struct pg_settle *)job;
+    return (struct pg_resolve_staged *)job;
 }
 
-static void settle_end(struct pg_settle *s, enum rm_outcome outcome, const char *text)
+static void settle_end(struct pg_resolve_staged *s, enum rm_outcome outcome, const char *text)
 {
     struct rm_answer a = {outcome, text, s->proof[0] == '\0' ? NULL : s->proof};
 
@@ -101,7 +101,7 @@ static void settle_end(struct pg_settle *s, enum rm_outcome outcome, const char 
 
 static void settle_dropped(struct rm_job *job, int code, const char *text)
 {
-    struct pg_settle *s = (struct pg_settle *)job;
+    struct pg_resolve_staged *s = (struct pg_resolve_staged *)job;
 
     (void)code;
     s->conn = NULL;
@@ -119,7 +119,7 @@ static void settle_count_wrong(struct pg_rm *rm)
     rm->wrong_names.n++;
 }
 
-static bool settle_is_paused(const struct pg_settle *s)
+static bool settle_is_paused(const struct pg_resolve_staged *s)
 {
     struct pg_wrong_names *w = &s->rm->wrong_names;
 
@@ -136,7 +136,7 @@ static bool settle_is_paused(const struct pg_settle *s)
 
 /* Sending requests */
 
-static void settle_format_role(const struct pg_settle *s, char *out, size_t size)
+static void settle_format_role(const struct pg_resolve_staged *s, char *out, size_t size)
 {
     char *quoted = PQescapeIdentifier(s->conn->pg, s->role, strlen(s->role));
 
@@ -148,7 +148,7 @@ static void settle_format_role(const struct pg_settle *s, char *out, size_t size
 
 /* Writes the query for the session that has this pid now, if any. SETTLE_MATCHES is null if the agent may not
  * see that session's start time. */
-static void settle_format_facts(const struct pg_settle *s, char *out, size_t size)
+static void settle_format_facts(const struct pg_resolve_staged *s, char *out, size_t size)
 {
     snprintf(out, size,
              "SELECT " PG_BACKEND_START " OPERATOR(pg_catalog.=) %" PRId64 ", " SETTLE_IS_CLIENT
@@ -160,7 +160,7 @@ static void settle_format_facts(const struct pg_settle *s, char *out, size_t siz
 
 /* Writes the SQL that ends the session. It spares the session if the branch is prepared by then, because the
  * vote is then certain. */
-static void settle_format_end(const struct pg_settle *s, char *out, size_t size)
+static void settle_format_end(const struct pg_resolve_staged *s, char *out, size_t size)
 {
     snprintf(out, size,
              "SELECT pg_catalog.pg_terminate_backend(pid) FROM pg_catalog.pg_stat_get_activity(%" PRId32
@@ -172,7 +172,7 @@ static void settle_format_end(const struct pg_settle *s, char *out, size_t size)
 
 /* Asks for the session's state, and then whether the branch is prepared. Each statement is its own transaction,
  * and sees the newest state. Only later rounds end the session, after round 0 saw it in a transaction. */
-static void settle_send(struct pg_settle *s)
+static void settle_send(struct pg_resolve_staged *s)
 {
     char set[2 * PG_USER_SIZE + 16], facts[1536], end[1536], prepared[sizeof PG_PREPARED_ROW + GID_SIZE + 8];
     const char *batch[PG_RESULTS];
@@ -201,7 +201,7 @@ static void settle_send(struct pg_settle *s)
 
 static void settle_start(struct pg_job *job, struct pg_conn *c)
 {
-    struct pg_settle *s = settle_of(job);
+    struct pg_resolve_staged *s = settle_of(job);
 
     s->conn = c;
     if (settle_is_paused(s))
@@ -214,7 +214,7 @@ static void settle_start(struct pg_job *job, struct pg_conn *c)
 
 /* Handles a missing privilege: retries in the session's own role, or reports which privilege the agent
  * needs. */
-static void settle_denied(struct pg_settle *s, const PGresult *facts)
+static void settle_denied(struct pg_resolve_staged *s, const PGresult *facts)
 {
     const char *role = rm_pg_value(facts, SETTLE_ROLE), *super = rm_pg_value(facts, SETTLE_SUPERUSER);
     const char *may = rm_pg_value(facts, SETTLE_MAY_BECOME);
@@ -239,7 +239,7 @@ static void settle_denied(struct pg_settle *s, const PGresult *facts)
 }
 
 /* Handles a session that is still in a transaction: signals it to end, or gives up after the last round. */
-static void settle_again(struct pg_settle *s)
+static void settle_again(struct pg_resolve_staged *s)
 {
     if (++s->round < SETTLE_ROUNDS) {
         settle_send(s);
@@ -252,13 +252,13 @@ static void settle_again(struct pg_settle *s)
     settle_end(s, RM_UNKNOWN, s->text);
 }
 
-static void settle_error(struct pg_settle *s, const PGresult *r)
+static void settle_error(struct pg_resolve_staged *s, const PGresult *r)
 {
     rm_pg_error_text(r, s->text, sizeof s->text);
     settle_end(s, RM_UNKNOWN, s->text);
 }
 
-static void settle_spared(struct pg_settle *s)
+static void settle_spared(struct pg_resolve_staged *s)
 {
     snprintf(
         s->text, sizeof s->text,
@@ -276,7 +276,7 @@ static bool settle_is(const PGresult *facts, enum settle_column column, const ch
 }
 
 /* Reports that the application's session has ended: its pid is unused, or belongs to another session. */
-static void settle_gone(struct pg_settle *s, const PGresult *facts)
+static void settle_gone(struct pg_resolve_staged *s, const PGresult *facts)
 {
     if (PQntuples(facts) > 0)
         settle_count_wrong(s->rm);
@@ -285,7 +285,7 @@ static void settle_gone(struct pg_settle *s, const PGresult *facts)
 
 /* Decides the next step for an unprepared branch. `end` is the result of pg_terminate_backend(), or NULL in the
  * first round. */
-static void settle_not_prepared(struct pg_settle *s, const PGresult *facts, const PGresult *end)
+static void settle_not_prepared(struct pg_resolve_staged *s, const PGresult *facts, const PGresult *end)
 {
     if (PQresultStatus(facts) != PGRES_TUPLES_OK)
         settle_error(s, facts);
@@ -304,13 +304,13 @@ static void settle_not_prepared(struct pg_settle *s, const PGresult *facts, cons
 }
 
 /* Whether SET ROLE and RESET ROLE succeeded, or were not needed. If not, the connection is not used again. */
-static bool settle_roles_were_set(const struct pg_settle *s, const struct pg_reply *reply)
+static bool settle_roles_were_set(const struct pg_resolve_staged *s, const struct pg_reply *reply)
 {
     return s->role[0] == '\0' ||
            (rm_pg_is_tag(reply->results[0], "SET") && rm_pg_is_tag(reply->results[reply->n - 1], "RESET"));
 }
 
-static void settle_standby_known(struct pg_settle *s, enum pg_standby standby)
+static void settle_standby_known(struct pg_resolve_staged *s, enum pg_standby standby)
 {
     if (standby == PG_STANDBY_HAS)
         settle_end(s, RM_DONE, NULL);
@@ -320,7 +320,7 @@ static void settle_standby_known(struct pg_settle *s, enum pg_standby standby)
 
 static void settle_replied(struct pg_job *job, struct pg_conn *c, const struct pg_reply *reply)
 {
-    struct pg_settle *s = settle_of(job);
+    struct pg_resolve_staged *s = settle_of(job);
     int prepared = (int)s->facts + (s->named ? 1 : 0);
     bool complete = reply->n == prepared + (s->role[0] == '\0' ? 1 : 2);
 
@@ -347,9 +347,9 @@ static void settle_replied(struct pg_job *job, struct pg_conn *c, const struct p
 
 /* Aborts the agent if memory runs out. That is safe: it has not voted yet, so the coordinator will ask
  * again. */
-void rm_pg_settle(struct rm *rm, const struct rm_look *l, rm_answer_cb done, void *arg)
+void rm_pg_resolve_staged(struct rm *rm, const struct rm_look *l, rm_answer_cb done, void *arg)
 {
-    struct pg_settle *s = memory_require(1, sizeof *s, "a PostgreSQL query");
+    struct pg_resolve_staged *s = memory_require(1, sizeof *s, "a PostgreSQL query");
 
     s->rm = pg_rm_of(rm);
     s->named = pg_backend_parse(l->backend, &s->backend);

@@ -496,7 +496,7 @@ static void looked(struct service_job *job)
         job_report(job, service_lists(job, job->branch) ? RM_DONE : RM_NOT_FOUND, NULL, NULL);
 }
 
-static void looked_to_settle(struct service_job *job)
+static void looked_to_resolve_staged(struct service_job *job)
 {
     if (job->answer == TX_OK && !service_lists(job, job->branch))
         job_report(job, RM_FAILED, "not prepared, and a service cannot rule out that it will be", NULL);
@@ -507,7 +507,7 @@ static void looked_to_settle(struct service_job *job)
 static void service_rm_look(struct rm *rm, const struct rm_look *l, rm_answer_cb done, void *arg)
 {
     job_ask((struct service_rm *)rm, SERVICE_LIST, l->gid, done, arg,
-            l->backend == NULL ? looked : looked_to_settle);
+            l->backend == NULL ? looked : looked_to_resolve_staged);
 }
 
 static void rm_commit(struct rm *rm, const struct rm_finish *f, rm_answer_cb done, void *arg)

@@ -44,7 +44,7 @@ bool written[2 * N];
 #define BREAKABLE(t) (verdict[t] == NONE)
 #endif
 
-/* ledger_settle_locks() */
+/* ledger_collect_locks() */
 inline settle(t) {
     if
     :: OVER(t) -> known[t] = false; queued[t] = false; broken[t] = false; owner = (owner == t -> NOBODY : owner)

@@ -190,8 +190,8 @@ bool __wrap_resends_await(struct resends *all, bool only_undos, uint64_t until_m
 
 const char *__real_ledger_lost_lock(const struct ledger *l, uint64_t session, uint64_t sequence);
 const char *__wrap_ledger_lost_lock(const struct ledger *l, uint64_t session, uint64_t sequence);
-void __real_ledger_settle_locks(struct ledger *l, const struct record *r);
-void __wrap_ledger_settle_locks(struct ledger *l, const struct record *r);
+void __real_ledger_collect_locks(struct ledger *l, const struct record *r);
+void __wrap_ledger_collect_locks(struct ledger *l, const struct record *r);
 int __real_ledger_apply_lock(struct ledger *l, uint64_t index, const struct record *r,
                              struct ledger_result *result);
 int __wrap_ledger_apply_lock(struct ledger *l, uint64_t index, const struct record *r,
@@ -203,13 +203,13 @@ const char *__wrap_ledger_lost_lock(const struct ledger *l, uint64_t session, ui
                                                            : __real_ledger_lost_lock(l, session, sequence);
 }
 
-void __wrap_ledger_settle_locks(struct ledger *l, const struct record *r)
+void __wrap_ledger_collect_locks(struct ledger *l, const struct record *r)
 {
     struct locker *k = locker_find(&l->locks, r->session, r->sequence);
 
     if (sim_options.sabotage == SABOTAGE_LOCK_RELEASED_EARLY && r->type == RECORD_DECIDE && k != NULL)
         lock_rules_release(&l->locks, k);
-    __real_ledger_settle_locks(l, r);
+    __real_ledger_collect_locks(l, r);
 }
 
 /*

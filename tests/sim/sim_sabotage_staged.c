@@ -14,8 +14,8 @@ void __real_staged_vote(struct leader *d, struct flight *f, struct commit_branch
                         const struct wire_report *r);
 void __wrap_staged_vote(struct leader *d, struct flight *f, struct commit_branch *b,
                         const struct wire_report *r);
-void __real_staged_settle(struct leader *d, struct flight *f);
-void __wrap_staged_settle(struct leader *d, struct flight *f);
+void __real_staged_resolve_branches(struct leader *d, struct flight *f);
+void __wrap_staged_resolve_branches(struct leader *d, struct flight *f);
 
 /* With STAGED_IS_PRESUMED, answers as if a staged transaction had no record. */
 static enum ledger_status presume(const struct ledger *l, const struct txid *id, enum ledger_status status)
@@ -49,8 +49,8 @@ void __wrap_staged_vote(struct leader *d, struct flight *f, struct commit_branch
     __real_staged_vote(d, f, b, &other);
 }
 
-void __wrap_staged_settle(struct leader *d, struct flight *f)
+void __wrap_staged_resolve_branches(struct leader *d, struct flight *f)
 {
     if (sim_options.sabotage != SABOTAGE_NO_RECOVERY)
-        __real_staged_settle(d, f);
+        __real_staged_resolve_branches(d, f);
 }

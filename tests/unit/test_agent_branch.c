@@ -335,7 +335,7 @@ static void assert_situation(const struct situation *s)
     }
 #define SETTLE(session)                    \
     {                                      \
-        DIRECT, WORK_SETTLE, NULL, session \
+        DIRECT, WORK_RESOLVE_STAGED, NULL, session \
     }
 #define PREPARE                        \
     {                                  \

@@ -222,12 +222,12 @@ static void votes_yes_for_what_is_prepared(void **state)
 
     (void)state;
     answers(prepared, prepared);
-    send_work(WORK_SETTLE, BACKEND);
+    send_work(WORK_RESOLVE_STAGED, BACKEND);
     t = report(0);
     assert_int_equal(t.kind, REPORT_PREPARED);
     assert_string_equal(t.proof, "xid=5");
     assert_string_equal(rm.backend, BACKEND);
-    send_work(WORK_SETTLE, BACKEND); /* the vote was lost */
+    send_work(WORK_RESOLVE_STAGED, BACKEND); /* the vote was lost */
     assert_int_equal(report(1).kind, REPORT_PREPARED);
     assert_int_equal(rm.n_looks, 1);
     send_work(WORK_COMMIT, NULL);
@@ -243,7 +243,7 @@ static void votes_no_when_the_session_is_gone(void **state)
 
     (void)state;
     answers(gone, gone);
-    send_work(WORK_SETTLE, BACKEND);
+    send_work(WORK_RESOLVE_STAGED, BACKEND);
     t = report(0);
     assert_int_equal(t.kind, REPORT_REFUSED);
     assert_string_equal(t.text, "it is gone");
@@ -259,13 +259,13 @@ static void turn_for(uint64_t ms)
         uv_run(&x.loop, UV_RUN_ONCE);
 }
 
-/* Resends WORK_SETTLE until the agent has looked for the branch at least `looks` times. */
+/* Resends WORK_RESOLVE_STAGED until the agent has looked for the branch at least `looks` times. */
 static void ask_until(unsigned looks)
 {
     uint64_t end = uv_hrtime() / 1000000 + WAIT_MS;
 
     while (rm.n_looks < looks && uv_hrtime() / 1000000 < end) {
-        send_work(WORK_SETTLE, BACKEND);
+        send_work(WORK_RESOLVE_STAGED, BACKEND);
         turn_for(RESEND_MS);
     }
     assert_true(rm.n_looks >= looks);
@@ -338,7 +338,7 @@ static void a_session_that_is_not_named(void **state)
     (void)state;
     answers(forbidden, forbidden);
     snprintf(rm.backend, sizeof rm.backend, "untouched");
-    send_work(WORK_SETTLE, NULL);
+    send_work(WORK_RESOLVE_STAGED, NULL);
     assert_int_equal(report(0).kind, REPORT_STUCK);
     assert_string_equal(rm.backend, "");
 }
@@ -347,9 +347,9 @@ static void a_no_is_looked_for_anew(void **state)
 {
     (void)state;
     answers(gone, prepared);
-    send_work(WORK_SETTLE, BACKEND);
+    send_work(WORK_RESOLVE_STAGED, BACKEND);
     assert_int_equal(report(0).kind, REPORT_REFUSED);
-    send_work(WORK_SETTLE, BACKEND);
+    send_work(WORK_RESOLVE_STAGED, BACKEND);
     assert_int_equal(report(1).kind, REPORT_PREPARED);
     assert_int_equal(rm.n_looks, 2);
 }

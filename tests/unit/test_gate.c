@@ -60,7 +60,7 @@ static int open_gate(void **state)
     assert_int_equal(gate_open(&gate, &options, NULL), TX_OK);
     gate.security.insecure = false;
     gate.ledger = ledger;
-    gate_settle(&gate, false, false);
+    gate_end_grace(&gate, false, false);
     *state = &gate;
     return 0;
 }

@@ -201,7 +201,7 @@ static void agent_hears(struct play *p)
 
         if (w->kind == WORK_PREPARE)
             vote(p, w->branch);
-        else if (w->kind == WORK_SETTLE)
+        else if (w->kind == WORK_RESOLVE_STAGED)
             settle(p, w->branch);
         else if (w->kind == WORK_COMMIT)
             finish(p, w->branch, COMMITTED, REPORT_COMMITTED);

@@ -20,7 +20,7 @@ static int request(void (*change)(struct replog *, uint64_t, replog_change_cb, v
 static int result_after(uint64_t ms)
 {
     jump(ms);
-    replog_core_settle(node());
+    replog_advance(node());
     return net.change_rc;
 }
 

@@ -309,7 +309,7 @@ enum work_kind {
     WORK_ROLLBACK,
     /* Settles a branch of a staged transaction. If it is prepared, the agent votes PREPARED. Otherwise it ends
      * the database session named in `proof`, checks again, and votes PREPARED or REFUSED. */
-    WORK_SETTLE,
+    WORK_RESOLVE_STAGED,
     WORK_INQUIRE,
 };
 
