@@ -24,7 +24,7 @@
  *
  * In NEW and PREPARING there is no verdict yet, and any failure leads to ABORT. STAGED and INSPECTING have no
  * verdict either, but the client may already know that it is COMMIT. So ABORT needs the client, an operator, or
- * proof that a branch is not prepared. From DECIDING on, the log determines the verdict. */
+ * evidence that a branch is not prepared. From DECIDING on, the log determines the verdict. */
 #include "coordinator/leader/commit_fsm.h"
 
 #include <assert.h>
@@ -209,7 +209,7 @@ void commit_branch_init(struct commit_branch *b, const struct branch_ref *ref, e
     b->kind = ref->kind;
     b->state = (uint8_t)state;
     b->resource = ref->resource;
-    b->proof = ref->proof;
+    b->evidence = ref->evidence;
 }
 
 unsigned commit_fsm_step(struct commit_fsm *c, enum commit_event event)
@@ -251,7 +251,7 @@ bool commit_fsm_staged(const struct commit_fsm *c)
 }
 
 unsigned commit_fsm_vote(struct commit_fsm *c, struct commit_branch *b, enum commit_branch_state vote,
-                     const char *proof)
+                     const char *evidence)
 {
     assert(vote == BRANCH_VOTED_YES || vote == BRANCH_VOTED_READ_ONLY || vote == BRANCH_VOTED_NO);
     if (c->state == COMMIT_RESOLVING && c->verdict == VERDICT_ABORT && vote != BRANCH_VOTED_YES)
@@ -260,7 +260,7 @@ unsigned commit_fsm_vote(struct commit_fsm *c, struct commit_branch *b, enum com
         if (b->state != BRANCH_VOTING)
             return 0; /* a duplicate; the first vote counts */
         b->state = (uint8_t)vote;
-        b->proof = proof;
+        b->evidence = evidence;
     }
     return commit_fsm_step(c, vote == BRANCH_VOTED_NO ? COMMIT_REFUSED : COMMIT_VOTED);
 }
@@ -300,7 +300,7 @@ size_t commit_fsm_decided_branches(const struct commit_fsm *c, struct branch_ref
 
         if (b->state != BRANCH_VOTED_READ_ONLY && b->state != BRANCH_VOTED_NO)
             out[n++] = (struct branch_ref){
-                .number = b->number, .kind = b->kind, .resource = b->resource, .proof = b->proof};
+                .number = b->number, .kind = b->kind, .resource = b->resource, .evidence = b->evidence};
     }
     return n;
 }

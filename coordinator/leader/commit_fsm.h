@@ -76,7 +76,7 @@ struct commit_branch {
     uint8_t kind;  /* enum branch_kind */
     uint8_t state; /* enum commit_branch_state */
     const char *resource;
-    const char *proof; /* may be NULL */
+    const char *evidence; /* may be NULL */
 };
 
 struct commit_fsm {
@@ -114,11 +114,11 @@ struct commit_branch *commit_fsm_find(const struct commit_fsm *c, uint16_t numbe
 /* Returns whether the transaction is staged and no verdict is proposed yet. */
 bool commit_fsm_staged(const struct commit_fsm *c);
 
-/* Takes a branch's vote: BRANCH_VOTED_YES (with its proof, which may be NULL), BRANCH_VOTED_READ_ONLY or
+/* Takes a branch's vote: BRANCH_VOTED_YES (with its evidence, which may be NULL), BRANCH_VOTED_READ_ONLY or
  * BRANCH_VOTED_NO. Returns the actions. If ABORT is logged already, a "no" also means that the branch is
  * finished. */
 unsigned commit_fsm_vote(struct commit_fsm *c, struct commit_branch *b, enum commit_branch_state vote,
-                     const char *proof);
+                     const char *evidence);
 /* The branch is finished. Returns the actions. */
 unsigned commit_fsm_report(struct commit_fsm *c, struct commit_branch *b);
 /* The client has finished all direct branches. Returns the actions. */

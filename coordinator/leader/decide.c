@@ -186,7 +186,7 @@ static const char *why_not_stageable(const struct wire_decide *m)
     for (size_t i = 0; i < m->n_branches; i++) {
         if (m->branches[i].kind != BRANCH_DIRECT)
             return "a remote branch cannot be staged";
-        if (!pg_backend_parse(m->branches[i].proof, &session))
+        if (!pg_backend_parse(m->branches[i].evidence, &session))
             return "a staged branch must name its database session";
         for (size_t k = 0; k < i; k++)
             if (strcmp(m->branches[i].resource, m->branches[k].resource) == 0)
@@ -241,12 +241,12 @@ static void decide_check_resources(struct leader *ld, struct flight *f, const st
     }
 }
 
-/* Turns the requested verdict into ABORT. Drops the proofs of a staging request, because they only name
+/* Turns the requested verdict into ABORT. Drops the evidence of a staging request, because they only name
  * database sessions and prove no outcome. */
 static void decide_refuse(struct flight *f)
 {
     for (size_t i = 0; f->commit.verdict == VERDICT_STAGED && i < f->commit.n; i++)
-        f->commit.branches[i].proof = NULL;
+        f->commit.branches[i].evidence = NULL;
     f->commit.verdict = VERDICT_ABORT;
     f->origin = ORIGIN_COORDINATOR;
 }

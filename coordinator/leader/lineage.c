@@ -33,7 +33,7 @@ enum {
 /* A branch that is known to be committed. */
 struct witness {
     char gid[GID_SIZE]; /* "": none */
-    char proof[PROOF_LIMIT + 1];
+    char evidence[EVIDENCE_LIMIT + 1];
 };
 
 struct lineage {
@@ -345,7 +345,7 @@ static void check_ask(struct lineage *g)
     cJSON_AddStringToObject(question, "lineage", g->served->name);
     cJSON_AddStringToObject(question, "position", position_of(g).text);
     cJSON_AddStringToObject(question, "gid", g->asked.gid);
-    cJSON_AddStringToObject(question, "proof", g->asked.proof);
+    cJSON_AddStringToObject(question, "proof", g->asked.evidence);
     check_inquire(g, question, check_answered);
 }
 
@@ -410,13 +410,13 @@ void lineage_note_commit(struct leader *ld, struct flight *f, const struct commi
 {
     struct lineage *g = lineage_get(ld, bindings_get_resource(ld, b->resource));
     struct binding *binding = by != NULL ? bindings_find(by, b->resource) : NULL;
-    const char *proof;
+    const char *evidence;
 
     if (g == NULL || *position_of(g).problem != '\0')
         return;
-    proof = ledger_branch_proof(ld->ledger, &f->id, b->number, b->resource);
+    evidence = ledger_branch_evidence(ld->ledger, &f->id, b->number, b->resource);
     gid_format(&f->id, b->number, g->newest.gid);
-    snprintf(g->newest.proof, sizeof g->newest.proof, "%s", proof != NULL ? proof : "");
+    snprintf(g->newest.evidence, sizeof g->newest.evidence, "%s", evidence != NULL ? evidence : "");
     g->is_used = g->problem[0] != '\0';
     if (by == NULL || (!g->is_used && is_vouched_for(g, binding)))
         return;

@@ -111,7 +111,7 @@ static struct wire_locked answer_of_call(const struct leader *ld, const struct l
     return (struct wire_locked){.state = LOCK_DEADLOCK, .text = "unconfirmed"};
 }
 
-/* A client takes an answer as proof that its request has renewed the session. So it gets TX_EUNKNOWN while the
+/* A client takes an answer as evidence that its request has renewed the session. So it gets TX_EUNKNOWN while the
  * session's expiry is proposed and not yet logged. */
 static void answer_lock_call(struct leader *ld, const struct lock_call *c)
 {

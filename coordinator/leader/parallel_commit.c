@@ -6,7 +6,7 @@
 
 /* The staged record */
 
-/* Copies the staged record's branches into the flight, without their proofs. In a staged record a proof only
+/* Copies the staged record's branches into the flight, without their evidence. In a staged record evidence only
  * names the database session for staged_resolve_branches(). */
 static void staged_load_record(struct leader *ld, struct flight *f, const struct decision *decision)
 {
@@ -102,7 +102,7 @@ void staged_vote(struct leader *ld, struct flight *f, struct commit_branch *b, c
                        (unsigned)b->number, b->resource, r->text != NULL ? r->text : "no reason given");
     flights_do(ld, f,
                commit_fsm_vote(&f->commit, b, refused ? BRANCH_VOTED_NO : BRANCH_VOTED_YES,
-                           flight_keep_proof(f, b, r->proof)));
+                           flight_keep_evidence(f, b, r->evidence)));
 }
 
 /* Inspection */

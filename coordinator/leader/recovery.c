@@ -170,21 +170,21 @@ static struct wire_work_item discovered_item(const struct leader *ld, const stru
                                    .branch = (uint16_t)discovered->key.branch,
                                    .branch_kind = BRANCH_DIRECT,
                                    .resource = discovered->key.resource,
-                                   .proof = *discovered->proof != '\0' ? discovered->proof : NULL};
+                                   .evidence = *discovered->evidence != '\0' ? discovered->evidence : NULL};
 }
 
-/* Copies the proof, because somebody else may finish the branch, and the record may be gone when the work is
- * sent. The proof then shows the agent that the branch was finished. */
+/* Copies the evidence, because somebody else may finish the branch, and the record may be gone when the work is
+ * sent. The evidence then shows the agent that the branch was finished. */
 static void recovery_hand_out(struct leader *ld, struct discovered_branch *discovered, enum work_kind kind,
                               enum work_for for_whom)
 {
-    const char *proof = ledger_branch_proof(ld->ledger, &discovered->key.id, (uint16_t)discovered->key.branch,
+    const char *evidence = ledger_branch_evidence(ld->ledger, &discovered->key.id, (uint16_t)discovered->key.branch,
                                             discovered->key.resource);
 
     if (!queues_due(ld, &discovered->work))
         return;
     discovered->kind = (uint8_t)kind;
-    snprintf(discovered->proof, sizeof discovered->proof, "%s", proof != NULL ? proof : "");
+    snprintf(discovered->evidence, sizeof discovered->evidence, "%s", evidence != NULL ? evidence : "");
     discovered->work.resource = discovered->key.resource;
     discovered->work.id = &discovered->key.id;
     discovered->work.for_whom = (uint8_t)for_whom;

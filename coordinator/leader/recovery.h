@@ -28,8 +28,8 @@ struct discovered_branch {
     uint64_t check;      /* the check of its server that holds it back; 0: none */
     bool is_doubted;     /* its server had a problem */
     enum verdict choice; /* an operator's verdict, which is not logged */
-    /* A copy of the branch's proof, because the ledger's record may be gone when the work is sent. */
-    char proof[PROOF_LIMIT + 1];
+    /* A copy of the branch's evidence, because the ledger's record may be gone when the work is sent. */
+    char evidence[EVIDENCE_LIMIT + 1];
     struct work work; /* used if no flight handles the branch */
     UT_hash_handle hh;
 };

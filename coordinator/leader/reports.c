@@ -46,7 +46,7 @@ static void take_vote(struct leader *ld, const struct known_agent *a, const stru
     }
     if (vote == BRANCH_VOTED_YES)
         flights_learn_holder(ld, f, b, a->address);
-    flights_do(ld, f, commit_fsm_vote(&f->commit, b, vote, flight_keep_proof(f, b, r->proof)));
+    flights_do(ld, f, commit_fsm_vote(&f->commit, b, vote, flight_keep_evidence(f, b, r->evidence)));
 }
 
 /* Returns whether the leader asked for a rollback only because the ledger had forgotten the transaction. That

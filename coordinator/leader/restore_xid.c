@@ -18,7 +18,7 @@ enum {
 struct xid_horizon {
     uint64_t asked_ms;
     bool known;
-    struct pg_proof proof;
+    struct pg_xid_info evidence;
 };
 
 struct later_txns {
@@ -33,7 +33,7 @@ static void horizon_answered(void *arg, const char *json)
     struct xid_horizon *m = arg;
     cJSON *answer = json != NULL ? cJSON_Parse(json) : NULL;
 
-    m->known = pg_proof_parse(cJSON_GetStringValue(cJSON_GetObjectItem(answer, "moment")), &m->proof);
+    m->known = pg_xid_info_parse(cJSON_GetStringValue(cJSON_GetObjectItem(answer, "moment")), &m->evidence);
     cJSON_Delete(answer);
 }
 
@@ -94,14 +94,14 @@ bool horizons_has_aborted(const struct leader *ld, const struct txid *id)
 enum began horizons_compare(struct leader *ld, const struct wire_report *r)
 {
     struct xid_horizon *m = bindings_get_resource(ld, r->resource)->horizon;
-    struct pg_proof branch;
+    struct pg_xid_info branch;
 
-    if (!pg_proof_parse(r->proof, &branch))
+    if (!pg_xid_info_parse(r->evidence, &branch))
         return BEGAN_UNKNOWN;
     if (m == NULL || !m->known)
         return BEGAN_EARLIER;
-    m->known = branch.timeline == m->proof.timeline;
-    return pg_proof_is_later(&branch, &m->proof) ? BEGAN_LATER : BEGAN_EARLIER;
+    m->known = branch.timeline == m->evidence.timeline;
+    return pg_xid_info_is_later(&branch, &m->evidence) ? BEGAN_LATER : BEGAN_EARLIER;
 }
 
 void horizons_clear(struct leader *ld)

@@ -47,14 +47,14 @@ static void free_branch_works(struct branch_work *works, size_t n)
         queues_cancel(&works[i].work);
         free(works[i].problem);
         free((void *)(uintptr_t)works[i].work.who);
-        free(works[i].proof);
+        free(works[i].evidence);
     }
     free(works);
 }
 
-static const char *best_proof(const struct branch_ref *ref)
+static const char *best_evidence(const struct branch_ref *ref)
 {
-    return ref->early_vote != NULL ? ref->early_vote : ref->proof;
+    return ref->early_vote != NULL ? ref->early_vote : ref->evidence;
 }
 
 /* The client reports the votes of direct branches, and the early votes of remote ones. */
@@ -71,7 +71,7 @@ static struct commit_branch *copy_branches(const struct branch_ref *branches, si
     char *at;
 
     for (size_t i = 0; i < n; i++)
-        size += packed_text_size(branches[i].resource) + packed_text_size(best_proof(&branches[i]));
+        size += packed_text_size(branches[i].resource) + packed_text_size(best_evidence(&branches[i]));
     if (size == 0)
         return NULL;
     copies = leader_alloc(1, size);
@@ -80,7 +80,7 @@ static struct commit_branch *copy_branches(const struct branch_ref *branches, si
         struct branch_ref ref = branches[i];
 
         ref.resource = pack_text(&at, ref.resource);
-        ref.proof = pack_text(&at, best_proof(&ref));
+        ref.evidence = pack_text(&at, best_evidence(&ref));
         commit_branch_init(&copies[i], &ref, reported_vote(&ref));
     }
     return copies;
@@ -136,16 +136,16 @@ void flight_cancel(struct flight *f, const struct commit_branch *b)
         queues_cancel(&flight_get_work(f, b)->work);
 }
 
-const char *flight_keep_proof(struct flight *f, const struct commit_branch *b, const char *proof)
+const char *flight_keep_evidence(struct flight *f, const struct commit_branch *b, const char *evidence)
 {
     struct branch_work *branch_work;
 
-    if (proof == NULL)
+    if (evidence == NULL)
         return NULL;
     branch_work = flight_get_work(f, b);
-    if (branch_work->proof == NULL)
-        flight_set_text(&branch_work->proof, proof);
-    return branch_work->proof;
+    if (branch_work->evidence == NULL)
+        flight_set_text(&branch_work->evidence, evidence);
+    return branch_work->evidence;
 }
 
 /* Waiting callers */
@@ -356,7 +356,7 @@ static void answer_waiters(struct leader *ld, struct flight *f)
 
 /* Work */
 
-/* WORK_PREPARE carries the proof that the client sent. All other work gets the proof from the transaction's
+/* WORK_PREPARE carries the evidence that the client sent. All other work gets the evidence from the transaction's
  * record. That record stays until every branch is finished. An operator's FORGET can end it earlier only if all
  * branches are heuristic, and flights_heuristic() has finished those. */
 static struct wire_work_item branch_work_item(const struct leader *ld, const struct work *w)
@@ -372,10 +372,10 @@ static struct wire_work_item branch_work_item(const struct leader *ld, const str
                                    .branch = b->number,
                                    .branch_kind = b->kind,
                                    .resource = b->resource,
-                                   .proof =
+                                   .evidence =
                                        branch_work->kind == WORK_PREPARE
-                                           ? b->proof
-                                           : ledger_branch_proof(ld->ledger, &f->id, b->number, b->resource)};
+                                           ? b->evidence
+                                           : ledger_branch_evidence(ld->ledger, &f->id, b->number, b->resource)};
 }
 
 void flights_queue(struct leader *ld, struct flight *f, struct commit_branch *b, enum work_kind kind)
@@ -570,7 +570,7 @@ void flights_step(struct leader *ld, struct flight *f, enum commit_event event)
 }
 
 /* Replaces the flight's verdict and branches by the logged ones, because another proposal may have won. The
- * proofs are not copied; they stay in the record. */
+ * evidence are not copied; they stay in the record. */
 static void flights_load_decision(struct leader *ld, struct flight *f, const struct decision *decision)
 {
     struct branch_ref branches[BRANCH_LIMIT];

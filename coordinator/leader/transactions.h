@@ -85,7 +85,7 @@ struct branch_work {
     struct work work;
     struct flight *flight;
     char *problem; /* the last error that an agent reported; may be NULL */
-    char *proof;   /* from the branch's vote; may be NULL */
+    char *evidence;   /* from the branch's vote; may be NULL */
     uint8_t kind;  /* enum work_kind */
     /* A heuristic outcome was proposed for this branch. It is not proposed again until the work is resent. */
     bool noted;
@@ -108,9 +108,9 @@ const struct branch_work *flight_find_work(const struct flight *f, const struct 
 /* Cancels the work on the branch. An agent that has received it may still do it. */
 void flight_cancel(struct flight *f, const struct commit_branch *b);
 
-/* Copies the proof that came with the branch's vote, and returns the copy. If there were several votes, the
- * first proof stays. Valid until the branches are replaced. */
-const char *flight_keep_proof(struct flight *f, const struct commit_branch *b, const char *proof);
+/* Copies the evidence that came with the branch's vote, and returns the copy. If there were several votes, the
+ * first evidence stays. Valid until the branches are replaced. */
+const char *flight_keep_evidence(struct flight *f, const struct commit_branch *b, const char *evidence);
 
 /* Frees *to and replaces it by a copy of the text, or by NULL. */
 void flight_set_text(char **to, const char *text);

@@ -12,44 +12,44 @@
 #include "coordinator/ledger/ledger_table.h"
 #include "libtx/shared/db/postgresql.h"
 
-/* Completes the proofs of a ledger whose databases were restored to its restore point.
+/* Completes the evidence of a ledger whose databases were restored to its restore point.
  *
- * Such a restore begins a new timeline in PostgreSQL. An agent then trusts a proof only if its LSN is before
- * the fork, and the proof of a branch that recovery discovered has none. But a branch with a COMMIT in this
- * ledger was prepared before the point (docs/consistency.md). So its proof gets the lowest LSN. The agent still
+ * Such a restore begins a new timeline in PostgreSQL. An agent then trusts evidence only if its LSN is before
+ * the fork, and the evidence of a branch that recovery discovered has none. But a branch with a COMMIT in this
+ * ledger was prepared before the point (docs/consistency.md). So its evidence gets the lowest LSN. The agent still
  * checks the server, the timeline's ancestry and the xid's status.
  */
 
-/* If the branch's proof lacks an LSN, builds one with the lowest LSN in `text`, and returns true. */
-static bool complete_proof(struct decision_branch *b, char text[PROOF_LIMIT + 1])
+/* If the branch's evidence lacks an LSN, builds one with the lowest LSN in `text`, and returns true. */
+static bool complete_evidence(struct decision_branch *b, char text[EVIDENCE_LIMIT + 1])
 {
-    struct pg_proof proof;
+    struct pg_xid_info evidence;
 
-    if (!pg_proof_parse(b->proof, &proof) || proof.timeline == 0 || proof.lsn != 0)
+    if (!pg_xid_info_parse(b->evidence, &evidence) || evidence.timeline == 0 || evidence.lsn != 0)
         return false;
-    proof.lsn = 1;
-    pg_proof_format(&proof, text);
-    b->proof = text;
+    evidence.lsn = 1;
+    pg_xid_info_format(&evidence, text);
+    b->evidence = text;
     return true;
 }
 
 static int complete_decision(struct ledger *l, struct decision_entry *e)
 {
     struct decision_branch branches[BRANCH_LIMIT];
-    char proofs[BRANCH_LIMIT][PROOF_LIMIT + 1];
+    char evidence_texts[BRANCH_LIMIT][EVIDENCE_LIMIT + 1];
     struct decision d = e->d;
     bool has_changed = false;
 
     for (size_t i = 0; i < d.n_branches; i++) {
         branches[i] = d.branches[i];
-        has_changed = complete_proof(&branches[i], proofs[i]) || has_changed;
+        has_changed = complete_evidence(&branches[i], evidence_texts[i]) || has_changed;
     }
     d.branches = branches;
     return has_changed && ledger_replace_decision(l, e, &d) == NULL ? TX_ENOMEM : 0;
 }
 
 /* Completing a decision moves it to the end of the table, so the loop visits it again. That changes nothing. */
-int ledger_complete_proofs(struct ledger *l)
+int ledger_complete_evidence(struct ledger *l)
 {
     struct decision_entry *e, *next;
 
@@ -162,7 +162,7 @@ int ledger_adopt(struct ledger *l, const void *data, size_t len, uint64_t at_ms)
     if (rc == 0)
         rc = lose_later_sessions(fresh, at_ms, ledger_snapshot_is_rewound(data));
     if (rc == 0 && ledger_snapshot_is_rewound(data))
-        rc = ledger_complete_proofs(fresh);
+        rc = ledger_complete_evidence(fresh);
     if (rc == 0)
         rc = adopt_nodes(fresh, l);
     if (rc == 0) {

@@ -49,7 +49,7 @@ struct decision_branch {
     uint16_t number;
     uint8_t kind;                                  /* enum branch_kind */
     uint8_t heuristic;                             /* enum heuristic */
-    const char *resource, *proof, *heuristic_text; /* proof and heuristic_text may be NULL */
+    const char *resource, *evidence, *heuristic_text; /* evidence and heuristic_text may be NULL */
 };
 
 /* A transaction's record in the ledger. Pointers to it are valid until the next ledger_apply(). */
@@ -143,8 +143,8 @@ enum ledger_status {
 /* Returns what must happen to a prepared branch that a scan has discovered (docs/architecture.md,
  * "Recovery"). */
 enum ledger_status ledger_branch_status(const struct ledger *l, const struct txid *id);
-/* Returns the proof of this branch in the transaction's record, or NULL. */
-const char *ledger_branch_proof(const struct ledger *l, const struct txid *id, uint16_t branch,
+/* Returns the evidence of this branch in the transaction's record, or NULL. */
+const char *ledger_branch_evidence(const struct ledger *l, const struct txid *id, uint16_t branch,
                                 const char *resource);
 /* Returns the outcome for a look-up. It never reports a forgotten outcome as an abort. */
 enum ledger_status ledger_outcome(const struct ledger *l, const struct txid *id);

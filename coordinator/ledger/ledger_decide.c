@@ -26,7 +26,7 @@ static struct decision decision_of(uint64_t index, const struct record *r,
         const struct branch_ref *from = &r->decide.branches[i];
 
         branches[i] = (struct decision_branch){
-            .number = from->number, .kind = from->kind, .resource = from->resource, .proof = from->proof};
+            .number = from->number, .kind = from->kind, .resource = from->resource, .evidence = from->evidence};
     }
     return d;
 }
@@ -60,7 +60,7 @@ static bool decides_staged(const struct record *r)
     return r->decide.verdict == VERDICT_COMMIT;
 }
 
-/* Replaces a staged record by the decision, which has its own branches and proofs. */
+/* Replaces a staged record by the decision, which has its own branches and evidence. */
 static int decide_staged(struct ledger *l, uint64_t index, const struct record *r, struct decision_entry *e,
                          struct ledger_result *result)
 {
@@ -90,7 +90,7 @@ static bool decide_makes_record(const struct ledger *l, const struct record *r)
 }
 
 /* ◆ A transaction that has lost a lock is aborted instead of committed or staged, whoever asks. The reason is
- * appended to the proposal's text. A staged record's proofs prove no outcome, so they are dropped. */
+ * appended to the proposal's text. A staged record's evidence prove no outcome, so they are dropped. */
 static int decide_without_lock(struct ledger *l, uint64_t index, const struct record *r, const char *lock)
 {
     struct decision_branch branches[BRANCH_LIMIT];
@@ -98,7 +98,7 @@ static int decide_without_lock(struct ledger *l, uint64_t index, const struct re
     char reason[TEXT_LIMIT + 1];
 
     for (size_t i = 0; d.verdict == VERDICT_STAGED && i < d.n_branches; i++)
-        branches[i].proof = NULL;
+        branches[i].evidence = NULL;
     snprintf(reason, sizeof reason, "%s%san operator has broken its lock \"%s\"",
              d.reason != NULL ? d.reason : "", d.reason != NULL ? "\n" : "", lock);
     d.verdict = VERDICT_ABORT;

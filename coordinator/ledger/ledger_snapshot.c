@@ -179,7 +179,7 @@ static void put_branch(struct buf *b, const struct decision_branch *branch)
     buf_put_u8(b, branch->kind);
     buf_put_u8(b, branch->heuristic);
     buf_put_str(b, branch->resource);
-    buf_put_str(b, branch->proof);
+    buf_put_str(b, branch->evidence);
     buf_put_str(b, branch->heuristic_text);
 }
 
@@ -337,7 +337,7 @@ static bool get_branch(struct cur *c, struct decision_branch *branch)
     branch->kind = cur_u8(c);
     branch->heuristic = cur_u8(c);
     branch->resource = cur_str_required(c, NAME_LIMIT);
-    branch->proof = cur_str(c, PROOF_LIMIT);
+    branch->evidence = cur_str(c, EVIDENCE_LIMIT);
     branch->heuristic_text = cur_str(c, TEXT_LIMIT);
     return !c->bad && branch->kind <= BRANCH_REMOTE && branch->heuristic <= HEURISTIC_HAZARD &&
            (branch->heuristic != HEURISTIC_NONE || branch->heuristic_text == NULL);

@@ -90,14 +90,14 @@ const struct decision *ledger_decision(const struct ledger *l, uint64_t session,
     return e == NULL ? NULL : &e->d;
 }
 
-const char *ledger_branch_proof(const struct ledger *l, const struct txid *id, uint16_t branch,
+const char *ledger_branch_evidence(const struct ledger *l, const struct txid *id, uint16_t branch,
                                 const char *resource)
 {
     const struct decision *decision = ledger_decision(l, id->session, id->sequence);
 
     for (size_t i = 0; decision != NULL && i < decision->n_branches; i++)
         if (decision->branches[i].number == branch && strcmp(decision->branches[i].resource, resource) == 0)
-            return decision->branches[i].proof;
+            return decision->branches[i].evidence;
     return NULL;
 }
 
@@ -331,7 +331,7 @@ static size_t decision_size(const struct decision *d)
         sizeof(struct decision_entry) + d->n_branches * sizeof *d->branches + packed_text_size(d->reason);
 
     for (size_t i = 0; i < d->n_branches; i++)
-        size += packed_text_size(d->branches[i].resource) + packed_text_size(d->branches[i].proof) +
+        size += packed_text_size(d->branches[i].resource) + packed_text_size(d->branches[i].evidence) +
                 packed_text_size(d->branches[i].heuristic_text);
     return size;
 }
@@ -355,7 +355,7 @@ static struct decision_entry *decision_new(const struct decision *d)
 
         *to = *from;
         to->resource = pack_text(&at, from->resource);
-        to->proof = pack_text(&at, from->proof);
+        to->evidence = pack_text(&at, from->evidence);
         to->heuristic_text = pack_text(&at, from->heuristic_text);
         e->d.heuristic = worse(e->d.heuristic, to->heuristic);
     }

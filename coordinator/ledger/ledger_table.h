@@ -173,7 +173,7 @@ bool ledger_session_may_go(const struct session_entry *s);
  * after a change of the session's state. */
 void ledger_collect_session(struct ledger *l, struct session_entry *s);
 
-/* Lets agents use the proofs after a restore to a restore point. After TX_ENOMEM, only free the ledger. */
-int ledger_complete_proofs(struct ledger *l);
+/* Lets agents use the evidence after a restore to a restore point. After TX_ENOMEM, only free the ledger. */
+int ledger_complete_evidence(struct ledger *l);
 
 #endif

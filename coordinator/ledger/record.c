@@ -47,7 +47,7 @@ static bool branches_valid(const struct branch_ref *branches, size_t n)
         return false;
     for (size_t i = 0; i < n; i++) {
         if (branches[i].kind > BRANCH_REMOTE || !name_valid(branches[i].resource) ||
-            !text_valid(branches[i].proof, PROOF_LIMIT))
+            !text_valid(branches[i].evidence, EVIDENCE_LIMIT))
             return false;
     }
     return true;
@@ -154,7 +154,7 @@ static void put_decide(struct buf *b, const struct record *r)
         buf_put_u16(b, r->decide.branches[i].number);
         buf_put_u8(b, r->decide.branches[i].kind);
         buf_put_str(b, r->decide.branches[i].resource);
-        buf_put_str(b, r->decide.branches[i].proof);
+        buf_put_str(b, r->decide.branches[i].evidence);
     }
 }
 
@@ -359,7 +359,7 @@ static void get_decide(struct record_reader *reader, struct record *r)
         reader->branches[i].number = cur_u16(c);
         reader->branches[i].kind = cur_u8(c);
         reader->branches[i].resource = cur_str_required(c, NAME_LIMIT);
-        reader->branches[i].proof = cur_str(c, PROOF_LIMIT);
+        reader->branches[i].evidence = cur_str(c, EVIDENCE_LIMIT);
     }
     r->decide.n_branches = n;
     r->decide.branches = reader->branches;

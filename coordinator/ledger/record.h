@@ -75,7 +75,7 @@ struct record {
         } open_session;
         struct {
             /* enum verdict: COMMIT, ABORT or STAGED. Only a client can stage, and only direct branches. Their
-             * `proof` then names the database session that works in the branch, so that an agent can end it. */
+             * `evidence` then names the database session that works in the branch, so that an agent can end it. */
             uint8_t verdict;
             uint8_t origin;        /* enum origin */
             uint8_t agents_finish; /* agents finish direct branches too */

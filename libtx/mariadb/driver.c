@@ -317,7 +317,7 @@ static void mariadb_voted(struct txn_branch *b, bool wrote)
     const struct mariadb_link *l = b->link;
 
     b->wrote = wrote;
-    snprintf(b->proof, sizeof b->proof, "thread=%lu", l->origin.thread);
+    snprintf(b->evidence, sizeof b->evidence, "thread=%lu", l->origin.thread);
 }
 
 /* Handles the reply to OP_ASK, which has the session's counters. Turns it into an error if a statement had

@@ -12,7 +12,7 @@
 #include "libtx/shared/util/err.h"
 
 /* The SQL for each operation on a direct branch, and the meaning of its columns. One operation is one
- * string of SQL. The string with PREPARE TRANSACTION also fetches the branch's proof (postgresql.h), which is
+ * string of SQL. The string with PREPARE TRANSACTION also fetches the branch's evidence (postgresql.h), which is
  * valid only if the PREPARE succeeds.
  *
  * With a synchronous standby, a branch counts as prepared or committed only when the standby has it too. So
@@ -27,9 +27,9 @@
     "CASE WHEN " PG_HIDES_WARNINGS " THEN pg_catalog.set_config('client_min_messages', 'warning', true) END"
 #define PG_WAIT "pg_catalog.set_config('synchronous_commit', 'on', true)"
 
-/* The number of columns in the SELECT before PREPARE: the xid so far and those of the proof, and those that are
+/* The number of columns in the SELECT before PREPARE: the xid so far and those of the evidence, and those that are
  * added if the server may have a synchronous standby. */
-enum { PROOF_COLUMNS = 5, CAREFUL_COLUMNS = 3 };
+enum { EVIDENCE_COLUMNS = 5, CAREFUL_COLUMNS = 3 };
 
 /* Returns the cached facts about the connection's server, after clearing them if they have expired. */
 static struct pg_system *pg_branch_system(const struct txn_branch *b)
@@ -49,12 +49,12 @@ static bool pg_may_have_standby(const struct pg_system *system)
 static const char *pg_missing_columns(const struct pg_system *system)
 {
     if (*system->system == '\0')
-        return ", " PG_PROOF_TIMELINE ", " PG_PROOF_SYSTEM ", " PG_BACKEND_COLUMN ", " PG_DATABASE_NUMBER
+        return ", " PG_XID_INFO_TIMELINE ", " PG_XID_INFO_SYSTEM ", " PG_BACKEND_COLUMN ", " PG_DATABASE_NUMBER
                ", pg_catalog.current_database()";
-    return system->timeline == 0 ? ", " PG_PROOF_TIMELINE : "";
+    return system->timeline == 0 ? ", " PG_XID_INFO_TIMELINE : "";
 }
 
-/* Writes the SQL that fetches the proof and prepares the branch. The query assigns an xid if there is none, as
+/* Writes the SQL that fetches the evidence and prepares the branch. The query assigns an xid if there is none, as
  * PREPARE would anyway. Its first column is null if the branch has not written. SHOW returns the level with
  * which COMMIT PREPARED would run. */
 static void pg_prepare_sql(const struct txn_branch *b, const char *gid, char out[PG_SQL_SIZE])
@@ -63,7 +63,7 @@ static void pg_prepare_sql(const struct txn_branch *b, const char *gid, char out
     bool careful = pg_may_have_standby(system);
     bool wrote = ((const struct pg_link *)b->link)->watch->track.wrote;
 
-    snprintf(out, PG_SQL_SIZE, "SELECT %s, " PG_PROOF_COLUMNS "%s%s; PREPARE TRANSACTION '%s'%s",
+    snprintf(out, PG_SQL_SIZE, "SELECT %s, " PG_XID_INFO_COLUMNS "%s%s; PREPARE TRANSACTION '%s'%s",
              wrote ? "1" : "pg_catalog.pg_current_xact_id_if_assigned()",
              careful ? ", " PG_HIDES_WARNINGS ", " PG_WAIT ", " PG_ENABLE_WARNINGS : "",
              pg_missing_columns(system), gid, careful ? "; SHOW synchronous_commit" : "");
@@ -120,19 +120,19 @@ static bool pg_session_waits(const struct pg_response *r, enum pg_level level)
 {
     bool suffices = strcmp(r->shown, "remote_apply") == 0 || strcmp(r->shown, pg_level_setting(level)) == 0;
 
-    return suffices && !r->hides_warnings && *r->column[PROOF_COLUMNS] != 't';
+    return suffices && !r->hides_warnings && *r->column[EVIDENCE_COLUMNS] != 't';
 }
 
-static void pg_learn_prepare(struct txn_branch *b, const struct pg_response *r, struct pg_proof *p)
+static void pg_learn_prepare(struct txn_branch *b, const struct pg_response *r, struct pg_xid_info *p)
 {
     struct pg_link *l = b->link;
     struct pg_system *system = &l->watch->system;
     bool careful = pg_may_have_standby(system);
-    const char(*unknown)[PG_COLUMN_SIZE] = &r->column[PROOF_COLUMNS + (careful ? CAREFUL_COLUMNS : 0)];
+    const char(*unknown)[PG_COLUMN_SIZE] = &r->column[EVIDENCE_COLUMNS + (careful ? CAREFUL_COLUMNS : 0)];
 
     snprintf(p->xid, sizeof p->xid, "%.20s", r->column[1]);
     l->level = pg_level_parse(r->column[3], r->column[4]);
-    pg_proof_set_position(p, r->column[2], l->level);
+    pg_xid_info_set_position(p, r->column[2], l->level);
     p->timeline = system->timeline != 0 ? system->timeline : pg_timeline_parse(*unknown);
     if (*system->system == '\0')
         pg_learn_system(l->watch, p->timeline, unknown);
@@ -141,12 +141,12 @@ static void pg_learn_prepare(struct txn_branch *b, const struct pg_response *r, 
     l->may_miss_standby = l->level != PG_LEVEL_UNSTATED && !pg_session_waits(r, l->level);
 }
 
-/* Stores what the reply to OP_ASK or OP_PREPARE contains: the proof, whether the branch has written, and facts
+/* Stores what the reply to OP_ASK or OP_PREPARE contains: the evidence, whether the branch has written, and facts
  * about the server (txn_state.h). */
 static void pg_learn(struct txn_branch *b, const struct pg_response *r)
 {
     struct pg_link *l = b->link;
-    struct pg_proof p = {.timeline = 0};
+    struct pg_xid_info p = {.timeline = 0};
 
     if (!r->rows || (b->op != OP_ASK && b->op != OP_PREPARE))
         return;
@@ -158,12 +158,12 @@ static void pg_learn(struct txn_branch *b, const struct pg_response *r)
     } else {
         pg_learn_prepare(b, r, &p);
     }
-    pg_proof_format(&p, b->proof);
+    pg_xid_info_format(&p, b->evidence);
 }
 
 /* @MAIN PART */
 
-#define PROOF_PREFIX "xid="
+#define EVIDENCE_PREFIX "xid="
 
 PGconn *pg_branch_conn(const struct txn_branch *b)
 {
@@ -242,7 +242,7 @@ static void pg_start(struct txn_branch *b, enum branch_op op, uint64_t deadline_
         return;
     l->confirming = false;
     if (op == OP_STATUS) {
-        l->over = pg_status_start(&l->status, pg_branch_conn(b), b->proof + strlen(PROOF_PREFIX),
+        l->over = pg_status_start(&l->status, pg_branch_conn(b), b->evidence + strlen(EVIDENCE_PREFIX),
                                   l->incarnation, l->level) != TX_OK;
         b->answer = ANSWER_LOST;
         return;
@@ -266,7 +266,7 @@ static void pg_explain_answer(struct txn_branch *b, const struct pg_response *r)
         err_set(&b->cause, TX_EINDOUBT,
                 "%s: connection lost during COMMIT; run SELECT pg_xact_status('%s') there to find out "
                 "whether it committed",
-                b->resource, b->proof + strlen(PROOF_PREFIX));
+                b->resource, b->evidence + strlen(EVIDENCE_PREFIX));
     else if (b->answer != ANSWER_YES && b->answer != ANSWER_READ_ONLY)
         pg_explain(&b->cause, b->resource, b->op, r);
 }
@@ -301,7 +301,7 @@ static bool pg_step_status(struct txn_branch *b)
         err_set(&b->cause, TX_EINDOUBT,
                 "%s: connection lost during COMMIT, and the server crashed or was replaced since, so its xid "
                 "%s proves nothing; compare the data to find out whether it committed",
-                b->resource, b->proof + strlen(PROOF_PREFIX));
+                b->resource, b->evidence + strlen(EVIDENCE_PREFIX));
     pg_status_free(l->status);
     l->status = NULL;
     return true;

@@ -5,7 +5,7 @@
 #include "libtx/shared/db/postgresql_snapshot.h"
 
 static const char *const pg_snapshot_sql[] = {
-    [SNAPSHOT_IDENTIFY] = ("SELECT pg_catalog.pg_is_in_recovery(), " PG_PROOF_SYSTEM ", " PG_DATABASE_NUMBER
+    [SNAPSHOT_IDENTIFY] = ("SELECT pg_catalog.pg_is_in_recovery(), " PG_XID_INFO_SYSTEM ", " PG_DATABASE_NUMBER
                            ", pg_catalog.current_database()"),
     [SNAPSHOT_BEGIN] = "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY",
     [SNAPSHOT_TAKE] = "SELECT pg_catalog.pg_is_in_recovery()",

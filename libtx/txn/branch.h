@@ -35,7 +35,7 @@ enum branch_state {
 enum branch_op {
     OP_NONE,
     OP_LOOK,             /* checks that the connection still holds the branch */
-    OP_ASK,              /* asks whether the branch has written, and fetches its proof (struct branch_ref) */
+    OP_ASK,              /* asks whether the branch has written, and fetches its evidence (struct branch_ref) */
     OP_COMMIT_READ_ONLY, /* commits a branch that has written nothing */
     OP_PREPARE,
     OP_COMMIT, /* commits in one phase */
@@ -109,7 +109,7 @@ struct txn_branch {
      * txn_commit() or txn_rollback() did, and some of its work is committed. TX_EHAZARD: the same may have
      * happened. txn_commit() and txn_rollback() return these codes whenever a driver reports them. */
     struct tx_error cause;
-    char proof[PROOF_LIMIT + 1];
+    char evidence[EVIDENCE_LIMIT + 1];
     /* The vote that came with a remote branch's last statement (struct wire_rows), or NULL. The driver owns it.
      */
     const char *early_vote;

@@ -20,11 +20,11 @@ static bool commit_was_prepared(const struct txn_branch *b)
                                         b->state == BRANCH_COMMITTED || b->state == BRANCH_LEFT);
 }
 
-/* Returns the branch's proof, or NULL if it has none or its vote was lost. A branch whose vote was lost may
+/* Returns the branch's evidence, or NULL if it has none or its vote was lost. A branch whose vote was lost may
  * never have been prepared, so after a crash its xid may belong to another transaction. */
-static const char *commit_proof(const struct txn_branch *b)
+static const char *commit_evidence(const struct txn_branch *b)
 {
-    return b->state == BRANCH_UNKNOWN || *b->proof == '\0' ? NULL : b->proof;
+    return b->state == BRANCH_UNKNOWN || *b->evidence == '\0' ? NULL : b->evidence;
 }
 
 /* Lists the branches for a request to the coordinator. A request to stage lists all branches, which are about
@@ -43,7 +43,7 @@ static size_t commit_refs(const struct commit *c, enum verdict verdict, struct b
             (b->kind == BRANCH_DIRECT || verdict == VERDICT_ABORT))
             continue;
         refs[n++] = (struct branch_ref){
-            b->number, b->kind, b->resource, stage ? b->session : commit_proof(b), b->agent, b->early_vote};
+            b->number, b->kind, b->resource, stage ? b->session : commit_evidence(b), b->agent, b->early_vote};
     }
     return n;
 }

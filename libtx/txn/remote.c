@@ -5,9 +5,9 @@
  * it rolls back, and it commits in one phase if no other branch matters. Every request names its branch, and
  * every statement has a number, so the agent recognizes duplicates.
  *
- * OP_COMMIT sends FINISH_PROOF, then FINISH_ONE_PHASE. If the first gets no answer, nothing is committed. If
+ * OP_COMMIT sends FINISH_EVIDENCE, then FINISH_ONE_PHASE. If the first gets no answer, nothing is committed. If
  * the second gets no answer, for example because the agent died just after the COMMIT, OP_STATUS asks for the
- * outcome with the proof. Any agent of a database can answer that.
+ * outcome with the evidence. Any agent of a database can answer that.
  */
 #include "libtx/txn/remote.h"
 
@@ -70,16 +70,16 @@ int remote_branch(struct txn *t, const char *resource, struct txn_branch **out, 
     return rc;
 }
 
-/* Writes the branch's provisional proof: the number of its statements, and the agent's mark. The agent may have
- * restarted since, and a late duplicate of a statement may have begun the branch again. From this proof the
+/* Writes the branch's provisional evidence: the number of its statements, and the agent's mark. The agent may have
+ * restarted since, and a late duplicate of a statement may have begun the branch again. From this evidence the
  * agent sees that statements are missing, or that it holds another branch than the one that answered. */
-static void remote_put_proof(struct txn_branch *b)
+static void remote_put_evidence(struct txn_branch *b)
 {
     const struct remote_link *l = b->link;
-    int n = snprintf(b->proof, sizeof b->proof, PROOF_STATEMENTS "%u", (unsigned)l->statements);
+    int n = snprintf(b->evidence, sizeof b->evidence, EVIDENCE_STATEMENTS "%u", (unsigned)l->statements);
 
     if (l->mark != 0)
-        snprintf(b->proof + n, sizeof b->proof - (size_t)n, PROOF_MARK "%llu", (unsigned long long)l->mark);
+        snprintf(b->evidence + n, sizeof b->evidence - (size_t)n, EVIDENCE_MARK "%llu", (unsigned long long)l->mark);
 }
 
 uint32_t remote_count(struct txn_branch *b)
@@ -87,7 +87,7 @@ uint32_t remote_count(struct txn_branch *b)
     struct remote_link *l = b->link;
 
     l->statements++;
-    remote_put_proof(b);
+    remote_put_evidence(b);
     return l->statements;
 }
 
@@ -96,7 +96,7 @@ void remote_marked(struct txn_branch *b, uint64_t mark)
     struct remote_link *l = b->link;
 
     l->mark = l->mark == 0 ? mark : l->mark;
-    remote_put_proof(b);
+    remote_put_evidence(b);
 }
 
 int txn_export(txn *t, const char *resource, char context[TXN_CONTEXT_SIZE], struct tx_error *error)
@@ -144,7 +144,7 @@ static void remote_send(struct txn_branch *b, enum wire_finish_op op)
                                     .id = b->txn->id,
                                     .branch = b->number,
                                     .resource = b->resource,
-                                    .proof = *b->proof != '\0' ? b->proof : NULL};
+                                    .evidence = *b->evidence != '\0' ? b->evidence : NULL};
     l->again_ms = 0;
     remote_watch_begin(l);
     b->rollback_pending = op == FINISH_ROLLBACK && (l->prepares || (l->exported && l->agent == NULL));
@@ -168,16 +168,16 @@ static void remote_start(struct txn_branch *b, enum branch_op op, uint64_t deadl
     l->is_unknowable = false;
     l->denied_ms = 0;
     b->answer = op == OP_COMMIT ? ANSWER_NO : ANSWER_LOST;
-    remote_send(b, op == OP_COMMIT ? FINISH_PROOF : op == OP_STATUS ? FINISH_STATUS : FINISH_ROLLBACK);
+    remote_send(b, op == OP_COMMIT ? FINISH_EVIDENCE : op == OP_STATUS ? FINISH_STATUS : FINISH_ROLLBACK);
 }
 
 /* Returns what a missing answer means. If the client had not yet asked for the COMMIT, or the branch has
- * written nothing (it has no proof), nothing is committed. */
+ * written nothing (it has no evidence), nothing is committed. */
 static enum branch_answer remote_lost(const struct txn_branch *b)
 {
     const struct remote_link *l = b->link;
 
-    return b->op == OP_COMMIT && (l->proving || *b->proof == '\0') ? ANSWER_NO : ANSWER_LOST;
+    return b->op == OP_COMMIT && (l->proving || *b->evidence == '\0') ? ANSWER_NO : ANSWER_LOST;
 }
 
 static void remote_finished(struct txn_branch *b, const struct wire_finished *w)
@@ -185,14 +185,14 @@ static void remote_finished(struct txn_branch *b, const struct wire_finished *w)
     struct remote_link *l = b->link;
 
     if (l->proving && w->code == TX_OK)
-        snprintf(b->proof, sizeof b->proof, "%s", w->proof != NULL ? w->proof : "");
-    l->is_unknowable = b->op == OP_STATUS && w->code == TX_EINDOUBT && w->proof == NULL;
+        snprintf(b->evidence, sizeof b->evidence, "%s", w->evidence != NULL ? w->evidence : "");
+    l->is_unknowable = b->op == OP_STATUS && w->code == TX_EINDOUBT && w->evidence == NULL;
     b->rollback_pending = b->rollback_pending && w->code != TX_OK;
     b->answer = w->code == TX_OK ? ANSWER_YES : w->code == TX_EROLLBACK ? ANSWER_NO : remote_lost(b);
     remote_explain(b, w->code, w->text != NULL ? w->text : tx_strerror(w->code));
 }
 
-/* The proof has arrived, so the client can ask for the commit. If that request cannot be sent, nothing is
+/* The evidence has arrived, so the client can ask for the commit. If that request cannot be sent, nothing is
  * committed. */
 static void remote_commit(struct txn_branch *b)
 {
@@ -232,7 +232,7 @@ static void remote_take_answer(struct txn_branch *b)
 
 /* Makes another agent of the resource the one to ask for the outcome. Returns false if none is usable.
  *
- * ◆ PostgreSQL knows whether the branch can still commit, and the proof shows whether the same server answers.
+ * ◆ PostgreSQL knows whether the branch can still commit, and the evidence shows whether the same server answers.
  * A MariaDB replica that lags, or another instance of a service, would report a rollback of a branch that has
  * committed or may yet commit. */
 static bool remote_change_agent(struct txn_branch *b)
@@ -339,16 +339,16 @@ bool remote_can_end_branch(const struct txn_branch *b, const char *statement)
     return kind == RESOURCE_MARIADB || kind == RESOURCE_UNKNOWN;
 }
 
-/* Returns whether the agent's proof covers the suspect statement. On a new connection another process may
+/* Returns whether the agent's evidence covers the suspect statement. On a new connection another process may
  * answer, which has executed the statement a second time. Such a process is younger than the statement. */
-static bool abort_is_intact(const struct txn_branch *b, const char *proof)
+static bool abort_is_intact(const struct txn_branch *b, const char *evidence)
 {
     const struct remote_link *l = b->link;
 
-    if (proof == NULL || strncmp(proof, PROOF_INTACT, sizeof PROOF_INTACT - 1) != 0)
+    if (evidence == NULL || strncmp(evidence, EVIDENCE_INTACT, sizeof EVIDENCE_INTACT - 1) != 0)
         return false;
     return l->generation == calls_generation(b->txn->client->calls, l->agent) ||
-           strtoull(proof + sizeof PROOF_INTACT - 1, NULL, 10) > call_now_ms() - l->sent_ms;
+           strtoull(evidence + sizeof EVIDENCE_INTACT - 1, NULL, 10) > call_now_ms() - l->sent_ms;
 }
 
 /* An older coordinator does not report a resource's kind, but the identity of its database shows it: only
@@ -379,7 +379,7 @@ static void abort_judge(struct txn_branch *b, const struct wire_finished *w)
 
     if (w->code == TX_EHEURISTIC || w->code == TX_EHAZARD)
         err_set(&e, w->code, "%s: %s", b->resource, w->text != NULL ? w->text : tx_strerror(w->code));
-    else if (l->is_suspect && !abort_is_intact(b, w->proof) && !abort_is_postgresql(b))
+    else if (l->is_suspect && !abort_is_intact(b, w->evidence) && !abort_is_postgresql(b))
         err_set(&e, TX_EHAZARD,
                 "%s: the statement may have ended the transaction by itself; its agent has not confirmed the "
                 "rollback. Check the data before you run the transaction again",
@@ -393,7 +393,7 @@ static void abort_branch(struct txn_branch *b)
 {
     static const struct wire_finished silence = {.code = TX_ETIMEOUT};
     const struct wire_message m = {.type = WIRE_FINISH,
-                                   .finish = {FINISH_ROLLBACK, b->txn->id, b->number, b->resource, b->proof}};
+                                   .finish = {FINISH_ROLLBACK, b->txn->id, b->number, b->resource, b->evidence}};
     struct remote_link *l = b->link;
     const struct wire_message *reply;
     struct call call;

@@ -23,7 +23,7 @@ struct remote_link {
     uint64_t mark;       /* the agent's mark from its first answer (struct wire_rows); 0: none yet */
     bool last;           /* the branch has had its last statement */
     bool prepares; /* the agent may prepare the branch with its last statement, before the coordinator asks */
-    char early_vote[PROOF_LIMIT + 1]; /* the memory behind txn_branch.early_vote */
+    char early_vote[EVIDENCE_LIMIT + 1]; /* the memory behind txn_branch.early_vote */
     bool exported;
     struct remote_watch watch;
     bool is_lost; /* the watch has given up on the agent */

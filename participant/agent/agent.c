@@ -155,14 +155,14 @@ static void agent_take_item(struct agent *a, const struct wire_work_item *item)
         branch->asked = false;
         return;
     }
-    if (item->kind == WORK_PREPARE && !statements_complete(branch, item->proof)) {
+    if (item->kind == WORK_PREPARE && !statements_complete(branch, item->evidence)) {
         agent_event(branch, ON_INCOMPLETE);
         return;
     }
     if (item->kind == WORK_RESOLVE_STAGED)
-        agent_note_backend(branch, item->proof);
-    else if (branch->proof == NULL && item->kind != WORK_PREPARE)
-        branches_set_text(&branch->proof, item->proof);
+        agent_note_backend(branch, item->evidence);
+    else if (branch->evidence == NULL && item->kind != WORK_PREPARE)
+        branches_set_text(&branch->evidence, item->evidence);
     agent_event(branch, work_events[item->kind]);
 }
 

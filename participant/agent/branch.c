@@ -27,7 +27,7 @@ static void agent_report_branch(struct agent_branch *branch, int kind, const cha
                                  .branch = (uint16_t)branch->key.number,
                                  .resource = branch->resource->name,
                                  .age_ms = kind == REPORT_FOUND ? branch->age_ms : 0,
-                                 .proof = branch->proof,
+                                 .evidence = branch->evidence,
                                  .text = text};
 
     if (kind == 0 || !branch->asked)
@@ -83,7 +83,7 @@ static void agent_do_by_gid(struct agent_branch *branch, unsigned actions)
 {
     const struct rm_ops *ops = branch->resource->ops;
     char gid[GID_SIZE];
-    struct rm_finish f = {gid, branch->proof, branch->by_application, branch->statements != NULL};
+    struct rm_finish f = {gid, branch->evidence, branch->by_application, branch->statements != NULL};
     struct rm_look l = {gid, branch->work, (actions & DO_RESOLVE_STAGED) != 0 ? branch->backend : NULL};
 
     gid_format(&branch->key.id, (unsigned)branch->key.number, gid);
@@ -277,8 +277,8 @@ static void agent_answered(void *arg, const struct rm_answer *answer)
     meters_note_answer(&branch->agent->meters, &branch->resource->meters, branch, answer->outcome);
     agent_pace_retries(branch->share, answer->outcome);
     agent_crash_points(branch, answer->outcome);
-    if (answer->proof != NULL)
-        branches_set_text(&branch->proof, answer->proof);
+    if (answer->evidence != NULL)
+        branches_set_text(&branch->evidence, answer->evidence);
     agent_note_text(branch, answer);
     agent_event(branch, agent_failure_lasts(branch, answer) ? ON_FAILED : answer_events[answer->outcome]);
 }

@@ -37,7 +37,7 @@
     X(ABANDONING)         /* the branch's connection is rolling back */                           \
     X(DROPPING_DUPLICATE) /* already prepared; a duplicate request's work is being rolled back */ \
     X(ONE_PHASE)          /* a commit in one phase is under way */                                \
-    X(ONE_PHASE_UNKNOWN)  /* a one-phase commit has an unknown result; the proof will show it */  \
+    X(ONE_PHASE_UNKNOWN)  /* a one-phase commit has an unknown result; the evidence will show it */  \
     X(PREPARING)          /* the resource is preparing the branch */                              \
     X(LOOKING)            /* the agent asks the resource whether the branch is prepared */        \
     X(SETTLING)           /* like LOOKING, but also ends the session that may prepare it */       \

@@ -181,7 +181,7 @@ void branches_remove(struct branches *t, struct agent_branch *branch)
     if (branch->statements != NULL)
         replies_drop(&t->replies, &branch->statements->reply);
     free(branch->statements);
-    free(branch->proof);
+    free(branch->evidence);
     free(branch->text);
     free(branch->backend);
     free(branch->stuck);

@@ -77,10 +77,10 @@ struct branch_statements {
     bool finish_asked;       /* a client waits for the branch to end; `finish` and `finish_origin` are valid */
     uint8_t finish;          /* enum wire_finish_op */
     struct reply_to finish_origin;
-    /* `proving`: a FINISH_PROOF request waits for the resource. `proved`: the request has succeeded, and
-     * agent_branch.proof holds the result. */
+    /* `proving`: a FINISH_EVIDENCE request waits for the resource. `proved`: the request has succeeded, and
+     * agent_branch.evidence holds the result. */
     bool proving, proved;
-    struct reply_to proof_origin;
+    struct reply_to evidence_origin;
 };
 
 /* One resource's share of the table of branches, and of the agent's retries and memory. */
@@ -129,7 +129,7 @@ struct agent_branch {
     uint64_t ended_ms;
     uint64_t retry_ms; /* when RETRY is due; 0: never */
     unsigned backoff_ms;
-    char *proof, *text; /* owned; may be NULL. `text` says why the branch ended as it did */
+    char *evidence, *text; /* owned; may be NULL. `text` says why the branch ended as it did */
     char *label;        /* owned; the transaction's business name, for the log; may be NULL */
     char *backend;      /* owned; the database session to end when settling (struct rm_look), or NULL */
     char *stuck;        /* owned; the last reported reason for being stuck, to avoid repeating it */

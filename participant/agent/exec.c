@@ -511,24 +511,24 @@ bool statements_may_prepare(const struct agent_branch *branch, const char *owner
     return strcmp(b->owner, owner) == 0;
 }
 
-bool statements_complete(const struct agent_branch *branch, const char *proof)
+bool statements_complete(const struct agent_branch *branch, const char *evidence)
 {
-    static const char statements[] = PROOF_STATEMENTS, mark[] = PROOF_MARK;
+    static const char statements[] = EVIDENCE_STATEMENTS, mark[] = EVIDENCE_MARK;
     char *rest;
 
     if (branch->state != AT_ACTIVE || branch->statements == NULL)
         return true;
     if (branch->statements->executing || branch->statements->proving || branch->statements->last)
         return false;
-    if (proof == NULL || strncmp(proof, statements, sizeof statements - 1) != 0)
+    if (evidence == NULL || strncmp(evidence, statements, sizeof statements - 1) != 0)
         return true;
-    if (strtoul(proof + sizeof statements - 1, &rest, 10) != branch->statements->number)
+    if (strtoul(evidence + sizeof statements - 1, &rest, 10) != branch->statements->number)
         return false;
     return strncmp(rest, mark, sizeof mark - 1) != 0 ||
            branches_had_at_mark(&branch->agent->branches, branch, strtoull(rest + sizeof mark - 1, NULL, 10));
 }
 
-/* Handles WIRE_FINISH, by which an application asks for a proof, a commit in one phase, a
+/* Handles WIRE_FINISH, by which an application asks for evidence, a commit in one phase, a
  * rollback, or the outcome of a branch. See exec.h. */
 
 /* The limit on FINISH_STATUS requests under way. A resource gets another only while it has fewer than there are
@@ -536,9 +536,9 @@ bool statements_complete(const struct agent_branch *branch, const char *proof)
 enum { ASKING_LIMIT = 1024 };
 
 static void statements_finished(struct statements *s, const struct reply_to *to, int code, const char *text,
-                                const char *proof)
+                                const char *evidence)
 {
-    struct wire_message m = {.type = WIRE_FINISHED, .finished = {code, text, proof}};
+    struct wire_message m = {.type = WIRE_FINISHED, .finished = {code, text, evidence}};
 
     statements_send(s, to, &m);
 }
@@ -565,15 +565,15 @@ static int statements_rollback_result(const struct agent_branch *branch)
     return (b->number == 0 || b->unsure) && !branch->asked ? TX_EINDOUBT : TX_OK;
 }
 
-/* Returns the proof for the answer to WIRE_FINISH; `intact` is memory for it. See PROOF_INTACT. */
-static const char *statements_answer_proof(const struct agent_branch *branch, char intact[PROOF_LIMIT + 1])
+/* Returns the evidence for the answer to WIRE_FINISH; `intact` is memory for it. See EVIDENCE_INTACT. */
+static const char *statements_answer_evidence(const struct agent_branch *branch, char intact[EVIDENCE_LIMIT + 1])
 {
     const struct branch_statements *b = branch->statements;
 
     if (b->finish != FINISH_ROLLBACK || b->finish_origin.version < 9 || b->number == 0 || b->executing ||
         b->damage != TX_OK || branch_result(branch->state) != TX_EROLLBACK)
-        return branch->proof;
-    snprintf(intact, PROOF_LIMIT + 1, PROOF_INTACT "%llu",
+        return branch->evidence;
+    snprintf(intact, EVIDENCE_LIMIT + 1, EVIDENCE_INTACT "%llu",
              (unsigned long long)(agent_now(branch->agent) - branch->agent->statements.opened_ms));
     return intact;
 }
@@ -581,7 +581,7 @@ static const char *statements_answer_proof(const struct agent_branch *branch, ch
 void statements_answer(struct agent_branch *branch)
 {
     struct branch_statements *b = branch->statements;
-    char intact[PROOF_LIMIT + 1];
+    char intact[EVIDENCE_LIMIT + 1];
     const char *text;
     int code;
 
@@ -594,17 +594,17 @@ void statements_answer(struct agent_branch *branch)
     b->finish_asked = false;
     statements_finished(&branch->agent->statements, &b->finish_origin, code,
                         text != NULL || code == TX_OK ? text : tx_strerror(code),
-                        statements_answer_proof(branch, intact));
+                        statements_answer_evidence(branch, intact));
 }
 
 struct status_asked {
     struct statements *statements;
     struct resource *resource;
     struct reply_to origin;
-    char proof[PROOF_LIMIT + 1];
+    char evidence[EVIDENCE_LIMIT + 1];
 };
 
-/* Sends the outcome to the application. After RM_HAZARD it omits the proof, so the application stops asking. */
+/* Sends the outcome to the application. After RM_HAZARD it omits the evidence, so the application stops asking. */
 static void statements_status_known(void *arg, const struct rm_answer *a)
 {
     static const int codes[] = {[RM_DONE] = TX_OK, [RM_REFUSED] = TX_EROLLBACK};
@@ -615,7 +615,7 @@ static void statements_status_known(void *arg, const struct rm_answer *a)
     q->statements->asking--;
     q->resource->asked--;
     statements_finished(q->statements, &q->origin, code, a->text != NULL ? a->text : tx_strerror(code),
-                        a->outcome == RM_HAZARD ? NULL : q->proof);
+                        a->outcome == RM_HAZARD ? NULL : q->evidence);
     free(q);
 }
 
@@ -624,11 +624,11 @@ static void statements_status(struct statements *s, const struct wire_finish *f,
     struct resource *r = agent_resource(s->agent, f->resource);
     struct status_asked *q;
 
-    if (r == NULL || f->proof == NULL) {
+    if (r == NULL || f->evidence == NULL) {
         statements_finished(s, from, TX_EINDOUBT,
                             r == NULL ? "this agent does not serve the resource"
                                       : "without a proof the outcome cannot be established",
-                            f->proof);
+                            f->evidence);
         return;
     }
     q = r->asked < ASKING_LIMIT - s->asking ? calloc(1, sizeof *q) : NULL;
@@ -641,8 +641,8 @@ static void statements_status(struct statements *s, const struct wire_finish *f,
     q->statements = s;
     q->resource = r;
     q->origin = *from;
-    snprintf(q->proof, sizeof q->proof, "%s", f->proof);
-    r->ops->status(r->rm, f->proof, statements_status_known, q);
+    snprintf(q->evidence, sizeof q->evidence, "%s", f->evidence);
+    r->ops->status(r->rm, f->evidence, statements_status_known, q);
 }
 
 static void statements_proved(void *arg, const struct rm_answer *a)
@@ -654,12 +654,12 @@ static void statements_proved(void *arg, const struct rm_answer *a)
     b->proving = false;
     b->proved = code == TX_OK;
     if (b->proved)
-        branches_set_text(&branch->proof, a->proof);
-    statements_finished(&branch->agent->statements, &b->proof_origin, code,
-                        a->text != NULL || code == TX_OK ? a->text : tx_strerror(code), a->proof);
+        branches_set_text(&branch->evidence, a->evidence);
+    statements_finished(&branch->agent->statements, &b->evidence_origin, code,
+                        a->text != NULL || code == TX_OK ? a->text : tx_strerror(code), a->evidence);
 }
 
-static void statements_no_proof(struct statements *s, const struct agent_branch *branch,
+static void statements_no_evidence(struct statements *s, const struct agent_branch *branch,
                                 const struct reply_to *from)
 {
     statements_finished(s, from, TX_EROLLBACK,
@@ -670,7 +670,7 @@ static void statements_no_proof(struct statements *s, const struct agent_branch 
                         NULL);
 }
 
-/* Gets the proof that will show the outcome of a commit in one phase. Meanwhile the connection is busy, as with
+/* Gets the evidence that will show the outcome of a commit in one phase. Meanwhile the connection is busy, as with
  * a statement. */
 static void statements_prove(struct statements *s, const struct wire_finish *f, const struct reply_to *from)
 {
@@ -678,36 +678,36 @@ static void statements_prove(struct statements *s, const struct wire_finish *f, 
     struct branch_statements *b = branch != NULL ? branch->statements : NULL;
 
     if (b == NULL || branch_result(branch->state) == TX_EROLLBACK) {
-        statements_no_proof(s, branch, from);
+        statements_no_evidence(s, branch, from);
     } else if (b->proved) {
-        statements_finished(s, from, TX_OK, NULL, branch->proof);
+        statements_finished(s, from, TX_OK, NULL, branch->evidence);
     } else if (branch->state != AT_ACTIVE) {
         statements_error(s, from, TX_EREFUSED, "the coordinator ends this branch");
     } else if (b->proving) {
-        b->proof_origin = *from;
-    } else if (!statements_complete(branch, f->proof)) {
+        b->evidence_origin = *from;
+    } else if (!statements_complete(branch, f->evidence)) {
         agent_event(branch, ON_INCOMPLETE);
-        statements_no_proof(s, branch, from);
+        statements_no_evidence(s, branch, from);
     } else {
         b->proving = true;
-        b->proof_origin = *from;
+        b->evidence_origin = *from;
         branch->touched_ms = agent_now(s->agent);
         branch->resource->ops->prove(branch->work, statements_proved, branch);
     }
 }
 
-/* Whether `proof` came from this branch. After a restart of the agent, late duplicates can begin another branch
+/* Whether `evidence` came from this branch. After a restart of the agent, late duplicates can begin another branch
  * of the same name. A request for the original must neither commit that branch nor get its outcome. */
-static bool statements_gave_proof(const struct agent_branch *branch, const char *proof)
+static bool statements_gave_evidence(const struct agent_branch *branch, const char *evidence)
 {
     if (branch == NULL || branch->statements == NULL || !branch->statements->proved)
         return false;
-    if (proof == NULL || branch->proof == NULL)
-        return proof == branch->proof;
-    return strcmp(proof, branch->proof) == 0;
+    if (evidence == NULL || branch->evidence == NULL)
+        return evidence == branch->evidence;
+    return strcmp(evidence, branch->evidence) == 0;
 }
 
-/* Answers a request for a one-phase commit of a branch that the agent no longer has. Only the proof can show
+/* Answers a request for a one-phase commit of a branch that the agent no longer has. Only the evidence can show
  * whether the branch was committed earlier. */
 static void statements_gone(struct statements *s, const struct wire_finish *f, const struct reply_to *from)
 {
@@ -715,7 +715,7 @@ static void statements_gone(struct statements *s, const struct wire_finish *f, c
 
     if (branch != NULL && branch->state == AT_ACTIVE)
         agent_event(branch, ON_INCOMPLETE);
-    statements_finished(s, from, TX_EINDOUBT, "the agent was restarted during the commit", f->proof);
+    statements_finished(s, from, TX_EINDOUBT, "the agent was restarted during the commit", f->evidence);
 }
 
 /* Returns the branch that must be finished. If the agent doesn't know it, it is added to the table, so that a
@@ -781,9 +781,9 @@ void statements_finish(struct statements *s, const struct wire_finish *f, const 
         statements_error(s, from, rc, e.msg);
     else if (f->op == FINISH_STATUS)
         statements_status(s, f, from);
-    else if (f->op == FINISH_PROOF)
+    else if (f->op == FINISH_EVIDENCE)
         statements_prove(s, f, from);
-    else if (f->op == FINISH_ONE_PHASE && !statements_gave_proof(branch, f->proof))
+    else if (f->op == FINISH_ONE_PHASE && !statements_gave_evidence(branch, f->evidence))
         statements_gone(s, f, from);
     else
         statements_end(s, f, from);

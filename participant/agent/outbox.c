@@ -63,7 +63,7 @@ static const char *outbox_copy(char **to, const char *s)
 
 bool outbox_put(struct outbox *r, const struct wire_report *report)
 {
-    size_t strings = outbox_size(report->resource) + outbox_size(report->proof) + outbox_size(report->text);
+    size_t strings = outbox_size(report->resource) + outbox_size(report->evidence) + outbox_size(report->text);
     struct queued_report *h;
     char *at;
 
@@ -77,7 +77,7 @@ bool outbox_put(struct outbox *r, const struct wire_report *report)
     h->serial = ++r->last;
     h->report = *report;
     h->report.resource = outbox_copy(&at, report->resource);
-    h->report.proof = outbox_copy(&at, report->proof);
+    h->report.evidence = outbox_copy(&at, report->evidence);
     h->report.text = outbox_copy(&at, report->text);
     DL_APPEND(r->list, h);
     r->n++;

@@ -78,7 +78,7 @@ static void scan_report(struct resource *r, const struct txid *id, uint16_t numb
                                  .branch = number,
                                  .resource = r->name,
                                  .age_ms = f->age_ms,
-                                 .proof = f->proof};
+                                 .evidence = f->evidence};
 
     agent_report(r->agent, &report);
 }
@@ -121,8 +121,8 @@ static void scan_discover(struct resource *r, const struct rm_found *f)
         return;
     if (branch->state == AT_ACTIVE && branch->statements != NULL && branch->statements->last)
         return; /* the branch's last statement has just prepared it, or still waits for a standby */
-    if (branch->proof == NULL)
-        branches_set_text(&branch->proof, f->proof);
+    if (branch->evidence == NULL)
+        branches_set_text(&branch->evidence, f->evidence);
     if (branch_on(branch->state, ON_FOUND) == NULL)
         return; /* in this state there is nothing to ask the coordinator */
     branch->asked = true;
@@ -131,7 +131,7 @@ static void scan_discover(struct resource *r, const struct rm_found *f)
 }
 
 /* Forgets branches that are prepared according to the table, but were on no page: another agent or an operator
- * has finished them. If the coordinator still asks for one, the agent uses its name and proof, as after a
+ * has finished them. If the coordinator still asks for one, the agent uses its name and evidence, as after a
  * restart. */
 static void scan_forget(struct resource *r)
 {

@@ -126,7 +126,7 @@ static bool find_failure(const struct maria_reply *reply, const enum test_statem
 }
 
 /* Checks that applications cannot backdate a receipt with SET timestamp. A backdated receipt is deleted too
- * early, and with it the proof of a commit. */
+ * early, and with it the evidence of a commit. */
 static void check_clock(struct maria_test *t, const struct maria_reply *reply)
 {
     if (rm_mariadb_is_true(reply, MARIA_TEST_IN_CLOCK, 0))

@@ -2,9 +2,9 @@
  * driver.h.
  *
  *   its connection is parked here ─▶ XA COMMIT or XA ROLLBACK on it
- *   otherwise ─▶ evidence ─▶ its session is still connected: not now; if it is the agent's own, end it
+ *   otherwise ─▶ traces ─▶ its session is still connected: not now; if it is the agent's own, end it
  *                        ├─▶ already committed, or nothing there: that is the answer
- *                        └─▶ a pause, XA COMMIT or XA ROLLBACK ─▶ evidence again; only that counts
+ *                        └─▶ a pause, XA COMMIT or XA ROLLBACK ─▶ traces again; only that counts
  *
  * The server can answer XA COMMIT with OK without committing the branch. This happens when the session that
  * prepared the branch ends at the same moment. XA RECOVER then does not list the branch until the server
@@ -48,7 +48,7 @@ struct maria_finish {
     rm_answer_cb done;
     void *arg;
     char gid[GID_SIZE], xid[XA_XID_SQL_SIZE], key[XA_KEY_SQL_SIZE];
-    char proof[PROOF_LIMIT + 1], text[TEXT_LIMIT + 1];
+    char evidence[EVIDENCE_LIMIT + 1], text[TEXT_LIMIT + 1];
 };
 
 static struct maria_finish *maria_finish_of(struct maria_job *job)
@@ -60,7 +60,7 @@ static struct maria_finish *maria_finish_of(struct maria_job *job)
  * because the branch's statements ran in it. */
 static void maria_finish_end(struct maria_finish *f, enum rm_outcome outcome, const char *text)
 {
-    struct rm_answer a = {outcome, text, f->proof[0] == '\0' ? NULL : f->proof};
+    struct rm_answer a = {outcome, text, f->evidence[0] == '\0' ? NULL : f->evidence};
 
     if (f->conn != NULL)
         rm_mariadb_conn_release(f->conn, f->phase != MARIA_FINISH_PARKED);
@@ -95,13 +95,13 @@ static void maria_finish_send_command(struct maria_finish *f, enum maria_finish_
 
 /* Queries the branch's receipt. XA RECOVER lists every prepared branch and can be slow, so it is added only if
  * the receipt alone gave no answer. */
-static void maria_finish_send_evidence(struct maria_finish *f, enum maria_finish_phase phase)
+static void maria_finish_send_traces(struct maria_finish *f, enum maria_finish_phase phase)
 {
     unsigned skip = phase == MARIA_FINISH_RECOVER ? 0 : 1;
-    struct maria_evidence_sql q;
+    struct maria_traces_sql q;
 
     f->phase = phase;
-    rm_mariadb_evidence_sql(&q, f->key);
+    rm_mariadb_traces_sql(&q, f->key);
     rm_mariadb_send(f->conn, q.sql + skip, MARIA_EVIDENCE - skip, false);
 }
 
@@ -121,7 +121,7 @@ static void maria_finish_send_kill(struct maria_finish *f, uint64_t thread)
  * have the same id. */
 static void maria_finish_send_look(struct maria_finish *f)
 {
-    struct maria_evidence_sql q;
+    struct maria_traces_sql q;
     const char *batch[1 + MARIA_EVIDENCE];
     char sql[160];
 
@@ -131,7 +131,7 @@ static void maria_finish_send_look(struct maria_finish *f)
              "SELECT ID FROM information_schema.PROCESSLIST WHERE ID = %" PRIu64
              " AND USER = SUBSTRING_INDEX(USER(), '@', 1)",
              f->thread);
-    rm_mariadb_evidence_sql(&q, f->key);
+    rm_mariadb_traces_sql(&q, f->key);
     batch[0] = sql;
     memcpy(batch + 1, q.sql, sizeof q.sql);
     rm_mariadb_send(f->conn, batch, 1 + MARIA_EVIDENCE, false);
@@ -150,7 +150,7 @@ static void maria_finish_start(struct maria_job *job, struct maria_conn *c)
         maria_finish_send_look(f);
         return;
     default:
-        maria_finish_send_evidence(f, MARIA_FINISH_BEFORE);
+        maria_finish_send_traces(f, MARIA_FINISH_BEFORE);
     }
 }
 
@@ -205,9 +205,9 @@ static void maria_finish_is_connected(struct maria_finish *f, uint64_t thread)
 
 static void maria_finish_seen(struct maria_finish *f, const struct maria_reply *reply)
 {
-    struct maria_evidence v;
+    struct maria_traces v;
 
-    if (!rm_mariadb_evidence(f->conn, reply, MARIA_EVIDENCE - 2, NULL, &v)) {
+    if (!rm_mariadb_traces(f->conn, reply, MARIA_EVIDENCE - 2, NULL, &v)) {
         maria_finish_not_read(f, reply);
         return;
     }
@@ -221,7 +221,7 @@ static void maria_finish_seen(struct maria_finish *f, const struct maria_reply *
     } else if (v.written) {
         maria_finish_send_command(f, MARIA_FINISH_COMMAND, MARIA_PAUSE_SQL);
     } else {
-        maria_finish_send_evidence(f, MARIA_FINISH_RECOVER);
+        maria_finish_send_traces(f, MARIA_FINISH_RECOVER);
     }
 }
 
@@ -238,27 +238,27 @@ static void maria_finish_tried(struct maria_finish *f, const struct maria_reply 
     f->error = failed == NULL ? 0 : failed->error;
     if (failed != NULL)
         rm_mariadb_error_text(failed, f->text, sizeof f->text);
-    maria_finish_send_evidence(f, MARIA_FINISH_AFTER);
+    maria_finish_send_traces(f, MARIA_FINISH_AFTER);
 }
 
 /* Ends the job if the receipt shows a commit, or confirms the rollback. Otherwise reads the receipt again,
  * together with XA RECOVER. */
 static void maria_finish_checked(struct maria_finish *f, const struct maria_reply *reply)
 {
-    struct maria_evidence v;
+    struct maria_traces v;
 
-    if (!rm_mariadb_evidence(f->conn, reply, MARIA_EVIDENCE - 2, NULL, &v))
+    if (!rm_mariadb_traces(f->conn, reply, MARIA_EVIDENCE - 2, NULL, &v))
         maria_finish_end(f, RM_UNKNOWN, "its receipt cannot be read");
     else if (v.committed)
         maria_finish_is_committed(f);
     else if (!f->commit && f->receipt && !v.written && f->error == 0)
         maria_finish_end(f, RM_DONE, NULL);
     else
-        maria_finish_send_evidence(f, MARIA_FINISH_RECOVER);
+        maria_finish_send_traces(f, MARIA_FINISH_RECOVER);
 }
 
 /* Chooses the next step for a branch that XA RECOVER still lists as prepared. */
-static void maria_finish_is_listed(struct maria_finish *f, const struct maria_evidence *v)
+static void maria_finish_is_listed(struct maria_finish *f, const struct maria_traces *v)
 {
     if (!v->written && f->commit)
         maria_finish_end(
@@ -274,9 +274,9 @@ static void maria_finish_is_listed(struct maria_finish *f, const struct maria_ev
 
 static void maria_finish_verified(struct maria_finish *f, const struct maria_reply *reply)
 {
-    struct maria_evidence v;
+    struct maria_traces v;
 
-    if (!rm_mariadb_evidence(f->conn, reply, MARIA_EVIDENCE - 1, f->gid, &v))
+    if (!rm_mariadb_traces(f->conn, reply, MARIA_EVIDENCE - 1, f->gid, &v))
         maria_finish_end(f, RM_UNKNOWN, "its receipt cannot be read");
     else if (v.committed)
         maria_finish_is_committed(f);
@@ -296,13 +296,13 @@ static void maria_finish_verified(struct maria_finish *f, const struct maria_rep
 
 static void maria_finish_looked(struct maria_finish *f, const struct maria_reply *reply)
 {
-    struct maria_evidence v;
+    struct maria_traces v;
 
-    if (!rm_mariadb_evidence(f->conn, reply, MARIA_EVIDENCE, f->gid, &v)) {
+    if (!rm_mariadb_traces(f->conn, reply, MARIA_EVIDENCE, f->gid, &v)) {
         maria_finish_end(f, RM_UNKNOWN, "cannot be looked up");
     } else if (v.listed) {
         if (v.thread != 0)
-            snprintf(f->proof, sizeof f->proof, "thread=%" PRIu64, v.thread);
+            snprintf(f->evidence, sizeof f->evidence, "thread=%" PRIu64, v.thread);
         maria_finish_end(f, RM_DONE, NULL);
     } else if (f->settles) {
         maria_finish_end(f, RM_FAILED, "not prepared, and sessions of applications cannot be ended in MariaDB");
@@ -373,8 +373,8 @@ static void maria_finish_submit(struct maria_rm *rm, const struct rm_finish *wha
 
     f->commit = commit;
     f->job.base.first = what->awaited;
-    if (what->proof != NULL)
-        snprintf(f->proof, sizeof f->proof, "%s", what->proof);
+    if (what->evidence != NULL)
+        snprintf(f->evidence, sizeof f->evidence, "%s", what->evidence);
     if (rm_mariadb_conn_unpark(rm, f->gid, &f->job))
         return;
     f->phase = MARIA_FINISH_BEFORE;

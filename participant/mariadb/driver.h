@@ -57,7 +57,7 @@ enum {
     MARIA_WAIT_TIMEOUT_MS = 10000, /* how long a branch waits for a connection */
     MARIA_PRUNE_MS = 60000,        /* time between two searches for old receipts */
     MARIA_PRUNE_BATCH = 500,
-    MARIA_EVIDENCE = 5, /* number of statements in rm_mariadb_evidence_sql() */
+    MARIA_EVIDENCE = 5, /* number of statements in rm_mariadb_traces_sql() */
     MARIA_EVIDENCE_SIZE = 512,
     MARIA_VERSION_MIN = 100600,
 };
@@ -265,10 +265,10 @@ bool rm_mariadb_listed(const struct maria_reply *reply, unsigned i, const char *
 void rm_mariadb_xid(const char *gid, char xid[XA_XID_SQL_SIZE]);
 void rm_mariadb_key(const char *gid, char key[XA_KEY_SQL_SIZE]);
 
-/* evidence: receipts.c */
+/* traces: receipts.c */
 
 /* What the server knows of a branch. */
-struct maria_evidence {
+struct maria_traces {
     bool listed;     /* XA RECOVER lists the branch */
     bool written;    /* the branch's receipt row exists, committed or not */
     bool committed;  /* the branch's receipt row is committed */
@@ -282,19 +282,19 @@ struct maria_evidence {
  * 20,000 branches was lost; without it, 8 of 40,000 were. */
 #define MARIA_PAUSE_SQL "DO SLEEP(0.02)"
 
-struct maria_evidence_sql {
+struct maria_traces_sql {
     char receipt[MARIA_EVIDENCE_SIZE], committed[MARIA_EVIDENCE_SIZE];
     const char *sql[MARIA_EVIDENCE];
 };
 
-/* Builds the statements that fill a struct maria_evidence. Their order guarantees that a branch that is not
+/* Builds the statements that fill a struct maria_traces. Their order guarantees that a branch that is not
  * listed and has no receipt does not exist. The caller may skip the first one, XA RECOVER, which is slow if
  * many branches are prepared; then `listed` is unknown. `key` is the receipt's key from xa_xid_key(). */
-void rm_mariadb_evidence_sql(struct maria_evidence_sql *q, const char *key);
-/* Reads the results of the statements from rm_mariadb_evidence_sql(); `last` is the index of the final one.
+void rm_mariadb_traces_sql(struct maria_traces_sql *q, const char *key);
+/* Reads the results of the statements from rm_mariadb_traces_sql(); `last` is the index of the final one.
  * Pass NULL as `gid` if XA RECOVER was left out. Returns false if a statement has failed. */
-bool rm_mariadb_evidence(const struct maria_conn *c, const struct maria_reply *reply, unsigned last,
-                         const char *gid, struct maria_evidence *v);
+bool rm_mariadb_traces(const struct maria_conn *c, const struct maria_reply *reply, unsigned last,
+                         const char *gid, struct maria_traces *v);
 
 /* large rows: query.c */
 
@@ -324,7 +324,7 @@ uint64_t rm_mariadb_work_thread(const struct rm_work *work, uint64_t *server_sin
 void rm_mariadb_look(struct rm *rm, const struct rm_look *l, rm_answer_cb done, void *arg);
 void rm_mariadb_commit(struct rm *rm, const struct rm_finish *f, rm_answer_cb done, void *arg);
 void rm_mariadb_rollback(struct rm *rm, const struct rm_finish *f, rm_answer_cb done, void *arg);
-void rm_mariadb_status(struct rm *rm, const char *proof, rm_answer_cb done, void *arg);
+void rm_mariadb_status(struct rm *rm, const char *evidence, rm_answer_cb done, void *arg);
 
 void rm_mariadb_list(struct rm *rm, const char *prefix, const char *after, unsigned limit, rm_list_cb done,
                      void *arg);
@@ -338,9 +338,9 @@ enum {
  * restart of the agent, a duplicate request can begin another branch of the same name. The suffix keeps their
  * receipts apart. */
 void rm_mariadb_receipt_one_phase(char key[MARIA_RECEIPT_SIZE], char *sql, size_t size);
-/* Reads the key (as SQL) and the time of the receipt that this proof names. If it names none, the key is the
+/* Reads the key (as SQL) and the time of the receipt that this evidence names. If it names none, the key is the
  * SQL value NULL, which matches no receipt, and the time is 0. */
-void rm_mariadb_receipt_parse(const char *proof, char key[PROOF_LIMIT], uint64_t *at);
+void rm_mariadb_receipt_parse(const char *evidence, char key[EVIDENCE_LIMIT], uint64_t *at);
 /* Writes the xid (as SQL) of the branch that wrote the receipt with this key; "": the key is not from a commit
  * in one phase. */
 void rm_mariadb_receipt_xid(const char *key, char xid[XA_XID_SQL_SIZE]);

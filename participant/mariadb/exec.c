@@ -117,7 +117,7 @@ static void maria_work_refused(struct maria_work *w, const struct maria_reply *r
     w->conn->base.broken = w->conn->base.broken || !ended || !sure;
     rm_mariadb_work_over(w);
     rm_caller_answer(&w->caller, sure ? RM_REFUSED : RM_UNKNOWN, w->text,
-                     sure ? NULL : rm_caller_proof(&w->caller));
+                     sure ? NULL : rm_caller_evidence(&w->caller));
 }
 
 static void maria_work_abandoned(struct maria_work *w, const struct maria_reply *reply)
@@ -176,11 +176,11 @@ static void maria_work_prepared(struct maria_work *w, const struct maria_reply *
         maria_work_refuse(w, rm_mariadb_failure(reply), NULL);
         return;
     }
-    snprintf(w->caller.proof, sizeof w->caller.proof, "thread=%" PRIu64, c->thread);
+    snprintf(w->caller.evidence, sizeof w->caller.evidence, "thread=%" PRIu64, c->thread);
     w->conn = NULL;
     rm_mariadb_conn_park(c, w->gid);
     rm_mariadb_work_over(w);
-    rm_caller_answer(&w->caller, RM_DONE, NULL, w->caller.proof);
+    rm_caller_answer(&w->caller, RM_DONE, NULL, w->caller.evidence);
 }
 
 static void maria_work_read_committed(struct maria_work *w, const struct maria_reply *reply)
@@ -224,14 +224,14 @@ static void maria_work_not_proved(struct maria_work *w, const struct maria_resul
     snprintf(w->text, sizeof w->text, "%s", w->failure);
     w->failed = true;
     w->phase = RM_WORK_READY;
-    rm_caller_answer_proof(&w->caller, RM_REFUSED, w->text);
+    rm_caller_answer_evidence(&w->caller, RM_REFUSED, w->text);
 }
 
 static bool maria_work_abandons(struct maria_work *w)
 {
     if (!w->caller.abandoned)
         return false;
-    rm_caller_answer_proof(&w->caller, RM_REFUSED, "the branch was rolled back meanwhile");
+    rm_caller_answer_evidence(&w->caller, RM_REFUSED, "the branch was rolled back meanwhile");
     rm_mariadb_work_rollback(w, RM_WORK_ABANDONING);
     return true;
 }
@@ -252,8 +252,8 @@ static void maria_work_prove_counted(struct maria_work *w, const struct maria_re
     }
     w->phase = RM_WORK_READY;
     w->prepares = false;
-    w->caller.proof[0] = '\0';
-    rm_caller_answer_proof(&w->caller, RM_DONE, NULL);
+    w->caller.evidence[0] = '\0';
+    rm_caller_answer_evidence(&w->caller, RM_DONE, NULL);
 }
 
 static void maria_work_receipt_written(struct maria_work *w, const struct maria_reply *reply)
@@ -268,9 +268,9 @@ static void maria_work_receipt_written(struct maria_work *w, const struct maria_
     }
     w->phase = RM_WORK_READY;
     w->prepares = strcmp(forced, "1") != 0;
-    snprintf(w->caller.proof, sizeof w->caller.proof, "receipt=%.*s at=%.10s", (int)strlen(w->key) - 3,
+    snprintf(w->caller.evidence, sizeof w->caller.evidence, "receipt=%.*s at=%.10s", (int)strlen(w->key) - 3,
              w->key + 2, at);
-    rm_caller_answer_proof(&w->caller, RM_DONE, NULL);
+    rm_caller_answer_evidence(&w->caller, RM_DONE, NULL);
 }
 
 void rm_mariadb_work_one_phase(struct rm_work *work, rm_answer_cb done, void *arg)
@@ -296,7 +296,7 @@ static void maria_work_one_committed(struct maria_work *w, const struct maria_re
         return;
     }
     rm_mariadb_work_over(w);
-    rm_caller_answer(&w->caller, RM_DONE, NULL, rm_caller_proof(&w->caller));
+    rm_caller_answer(&w->caller, RM_DONE, NULL, rm_caller_evidence(&w->caller));
 }
 
 /* Rolling back abandoned work */
@@ -581,8 +581,8 @@ static void maria_work_dropped(struct rm_job *job, int code, const char *text)
      * whether it did, but that answer is lost. */
     if (phase == RM_WORK_REFUSING)
         rm_caller_answer(&w->caller,
-                         w->sent && (w->caller.proof[0] != '\0' || !w->caller.proved) ? RM_UNKNOWN : RM_REFUSED,
-                         text, rm_caller_proof(&w->caller));
+                         w->sent && (w->caller.evidence[0] != '\0' || !w->caller.proved) ? RM_UNKNOWN : RM_REFUSED,
+                         text, rm_caller_evidence(&w->caller));
     else
         rm_caller_answer_dropped(&w->caller, phase, code, text);
 }

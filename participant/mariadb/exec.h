@@ -35,7 +35,7 @@ struct maria_work {
     char gid[GID_SIZE], xid[XA_XID_SQL_SIZE], key[MARIA_RECEIPT_SIZE];
     char text[TEXT_LIMIT + 1];
     struct maria_result result;   /* the result of the application's most recent statement */
-    char failure[TEXT_LIMIT + 1]; /* the error of the statement or proof that set `failed` */
+    char failure[TEXT_LIMIT + 1]; /* the error of the statement or evidence that set `failed` */
 };
 
 /* Defined in exec.c */

@@ -32,7 +32,7 @@
 enum { LIST_OLD_MS = 3600000, LIST_SPARE = 1000 };
 
 struct list_entry {
-    char gid[GID_SIZE], proof[PROOF_LIMIT + 1];
+    char gid[GID_SIZE], evidence[EVIDENCE_LIMIT + 1];
     uint64_t age_ms;
     /* `written`: the branch's receipt exists. `listed`: a second XA RECOVER still shows the branch. */
     bool written, listed;
@@ -69,7 +69,7 @@ static void maria_list_fill(const struct maria_list *l, struct rm_found *found, 
         maria_list_count(list, entry->age_ms);
         if (list->n < (int)l->limit)
             found[list->n++] =
-                (struct rm_found){entry->gid, entry->age_ms, entry->written ? entry->proof : NULL};
+                (struct rm_found){entry->gid, entry->age_ms, entry->written ? entry->evidence : NULL};
     }
     list->total += (uint32_t)(l->n - l->looked);
     list->in_doubt += (uint32_t)(l->n - l->looked);
@@ -183,7 +183,7 @@ static void maria_list_take_receipts(struct maria_list *l, MYSQL_RES *rows)
             continue;
         entry->written = true;
         entry->age_ms = *row[2] == '-' ? 0 : strtoull(row[2], NULL, 10);
-        snprintf(entry->proof, sizeof entry->proof, "thread=%.20s", row[1]);
+        snprintf(entry->evidence, sizeof entry->evidence, "thread=%.20s", row[1]);
     }
 }
 
@@ -256,7 +256,7 @@ struct maria_inspect {
     rm_json_cb done;
     void *arg;
     cJSON *answer;
-    bool evidence_known;
+    bool traces_known;
     char name[GID_SIZE]; /* the gid to inspect, or the group's gid prefix for diagnose() */
 };
 
@@ -303,11 +303,11 @@ static void branch_start(struct maria_job *job, struct maria_conn *c)
     struct maria_inspect *i = (struct maria_inspect *)job;
     const char *sql[MARIA_EVIDENCE + 2];
     char key[XA_KEY_SQL_SIZE], since[256];
-    struct maria_evidence_sql q;
+    struct maria_traces_sql q;
 
     i->conn = c;
     rm_mariadb_key(i->name, key);
-    rm_mariadb_evidence_sql(&q, key);
+    rm_mariadb_traces_sql(&q, key);
     memcpy(sql, q.sql, sizeof q.sql);
     snprintf(
         since, sizeof since,
@@ -346,15 +346,15 @@ static void branch_ask_waiting(struct maria_inspect *i, uint64_t thread)
 static void branch_known(struct maria_inspect *i, const struct maria_reply *reply)
 {
     const char *at = rm_mariadb_value(reply, MARIA_EVIDENCE + 1, 0);
-    struct maria_evidence v;
+    struct maria_traces v;
     char error[TEXT_LIMIT + 1];
 
-    if (!rm_mariadb_evidence(i->conn, reply, MARIA_EVIDENCE - 1, i->name, &v)) {
+    if (!rm_mariadb_traces(i->conn, reply, MARIA_EVIDENCE - 1, i->name, &v)) {
         rm_mariadb_error_text(rm_mariadb_failure(reply), error, sizeof error);
         inspect_end(i, error);
         return;
     }
-    i->evidence_known = true;
+    i->traces_known = true;
     cJSON_AddBoolToObject(i->answer, "prepared", v.listed);
     cJSON_AddBoolToObject(i->answer, "committed", v.committed);
     if (v.listed && at != NULL)
@@ -410,7 +410,7 @@ static void branch_replied(struct maria_job *job, struct maria_conn *c, const st
     struct maria_inspect *i = (struct maria_inspect *)job;
 
     (void)c;
-    if (i->evidence_known)
+    if (i->traces_known)
         branch_waiting_known(i, reply);
     else
         branch_known(i, reply);

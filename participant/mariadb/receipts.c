@@ -30,14 +30,14 @@ void rm_mariadb_receipt_one_phase(char key[MARIA_RECEIPT_SIZE], char *sql, size_
     snprintf(sql, size, XA_RECEIPT_INSERT " RETURNING UNIX_TIMESTAMP(at), " MARIADB_FORCES_ONE_PHASE, key);
 }
 
-/* For an invalid proof the key is the SQL value NULL, which matches no row. An empty key would match the row
+/* For an invalid evidence the key is the SQL value NULL, which matches no row. An empty key would match the row
  * that records up to when receipts were deleted. */
-void rm_mariadb_receipt_parse(const char *proof, char key[PROOF_LIMIT], uint64_t *at)
+void rm_mariadb_receipt_parse(const char *evidence, char key[EVIDENCE_LIMIT], uint64_t *at)
 {
     char hex[97];
 
-    if (sscanf(proof, "receipt=%96[0-9a-f] at=%20" SCNu64, hex, at) == 2 && strlen(hex) % 2 == 0) {
-        snprintf(key, PROOF_LIMIT, "X'%s'", hex);
+    if (sscanf(evidence, "receipt=%96[0-9a-f] at=%20" SCNu64, hex, at) == 2 && strlen(hex) % 2 == 0) {
+        snprintf(key, EVIDENCE_LIMIT, "X'%s'", hex);
         return;
     }
     strcpy(key, "NULL");
@@ -260,7 +260,7 @@ enum { AT_RECOVER, AT_UNCOMMITTED, AT_RECEIPT, AT_READ_COMMITTED, AT_COMMITTED }
 /* The server's start time is computed from its uptime, and can be off by this many seconds. */
 enum { EVIDENCE_UPTIME_SLACK = 2 };
 
-void rm_mariadb_evidence_sql(struct maria_evidence_sql *q, const char *key)
+void rm_mariadb_traces_sql(struct maria_traces_sql *q, const char *key)
 {
     snprintf(q->receipt, sizeof q->receipt,
              "SELECT r.thread, UNIX_TIMESTAMP(r.at), p.USER FROM assent.receipt r"
@@ -276,8 +276,8 @@ void rm_mariadb_evidence_sql(struct maria_evidence_sql *q, const char *key)
 
 /* Reads which session wrote the receipt, and whether it is still connected. A receipt from before the server's
  * restart has no live session, even if its thread id is in use again. */
-static void evidence_session(const struct maria_conn *c, const struct maria_reply *reply, unsigned i,
-                             struct maria_evidence *v)
+static void traces_session(const struct maria_conn *c, const struct maria_reply *reply, unsigned i,
+                             struct maria_traces *v)
 {
     const char *thread = rm_mariadb_value(reply, i, 0), *at = rm_mariadb_value(reply, i, 1);
     const char *user = rm_mariadb_value(reply, i, 2);
@@ -290,14 +290,14 @@ static void evidence_session(const struct maria_conn *c, const struct maria_repl
     v->own = v->connected && strcmp(user, c->rm->user) == 0;
 }
 
-bool rm_mariadb_evidence(const struct maria_conn *c, const struct maria_reply *reply, unsigned last,
-                         const char *gid, struct maria_evidence *v)
+bool rm_mariadb_traces(const struct maria_conn *c, const struct maria_reply *reply, unsigned last,
+                         const char *gid, struct maria_traces *v)
 {
     memset(v, 0, sizeof *v);
     if (reply->n <= last || rm_mariadb_failure(reply) != NULL)
         return false;
     v->listed = gid != NULL && rm_mariadb_listed(reply, last - (AT_COMMITTED - AT_RECOVER), gid);
-    evidence_session(c, reply, last - (AT_COMMITTED - AT_RECEIPT), v);
+    traces_session(c, reply, last - (AT_COMMITTED - AT_RECEIPT), v);
     v->committed = rm_mariadb_value(reply, last, 0) != NULL;
     return true;
 }
@@ -318,13 +318,13 @@ struct maria_status {
     uint64_t written_at;     /* when the receipt was written, in the server's unix time */
     rm_answer_cb done;
     void *arg;
-    char key[PROOF_LIMIT], xid[XA_XID_SQL_SIZE];
-    char proof[PROOF_LIMIT + 1];
+    char key[EVIDENCE_LIMIT], xid[XA_XID_SQL_SIZE];
+    char evidence[EVIDENCE_LIMIT + 1];
 };
 
 static void maria_status_end(struct maria_status *s, enum rm_outcome outcome, const char *text)
 {
-    struct rm_answer a = {outcome, text, s->proof};
+    struct rm_answer a = {outcome, text, s->evidence};
 
     if (s->conn != NULL)
         rm_mariadb_conn_release(s->conn, true);
@@ -345,11 +345,11 @@ static void maria_status_dropped(struct rm_job *job, int code, const char *text)
  * matters, because that time is advanced before each deletion. */
 static void maria_status_ask(struct maria_status *s)
 {
-    struct maria_evidence_sql q;
+    struct maria_traces_sql q;
     const char *batch[MARIA_EVIDENCE];
 
     s->committing = false;
-    rm_mariadb_evidence_sql(&q, s->key);
+    rm_mariadb_traces_sql(&q, s->key);
     memcpy(batch, q.sql + 1, sizeof q.sql - sizeof *q.sql);
     batch[MARIA_EVIDENCE - 1] = "SELECT UNIX_TIMESTAMP(at) FROM assent.receipt WHERE gid = ''";
     rm_mariadb_send(s->conn, batch, MARIA_EVIDENCE, false);
@@ -379,9 +379,9 @@ static void maria_status_commit(struct maria_status *s)
 static void maria_status_known(struct maria_status *s, const struct maria_reply *reply)
 {
     const char *cutoff = rm_mariadb_value(reply, MARIA_EVIDENCE - 1, 0);
-    struct maria_evidence v;
+    struct maria_traces v;
 
-    if (!rm_mariadb_evidence(s->conn, reply, MARIA_EVIDENCE - 2, NULL, &v))
+    if (!rm_mariadb_traces(s->conn, reply, MARIA_EVIDENCE - 2, NULL, &v))
         maria_status_end(s, RM_UNKNOWN, "its receipt cannot be read");
     else if (v.committed)
         maria_status_end(s, RM_DONE, NULL);
@@ -406,7 +406,7 @@ static void maria_status_replied(struct maria_job *job, struct maria_conn *c, co
         maria_status_known(s, reply);
 }
 
-void rm_mariadb_status(struct rm *rm, const char *proof, rm_answer_cb done, void *arg)
+void rm_mariadb_status(struct rm *rm, const char *evidence, rm_answer_cb done, void *arg)
 {
     struct maria_status *s = memory_require(1, sizeof *s, "a question");
 
@@ -415,8 +415,8 @@ void rm_mariadb_status(struct rm *rm, const char *proof, rm_answer_cb done, void
     s->job.start = maria_status_start;
     s->job.replied = maria_status_replied;
     s->job.base.dropped = maria_status_dropped;
-    snprintf(s->proof, sizeof s->proof, "%s", proof);
-    rm_mariadb_receipt_parse(proof, s->key, &s->written_at);
+    snprintf(s->evidence, sizeof s->evidence, "%s", evidence);
+    rm_mariadb_receipt_parse(evidence, s->key, &s->written_at);
     rm_mariadb_receipt_xid(s->key, s->xid);
     rm_pool_submit(&maria_rm_of(rm)->pool, &s->job.base);
 }

@@ -25,7 +25,7 @@ enum {
 /* Gives the connection back, answers, and frees `f`. */
 static void rm_pg_finish_end(struct pg_finish *f, enum rm_outcome outcome, const char *text)
 {
-    struct rm_answer a = {outcome, text, f->proof[0] == '\0' ? NULL : f->proof};
+    struct rm_answer a = {outcome, text, f->evidence[0] == '\0' ? NULL : f->evidence};
 
     if (f->conn != NULL)
         rm_pg_conn_release(f->conn, true);
@@ -34,11 +34,11 @@ static void rm_pg_finish_end(struct pg_finish *f, enum rm_outcome outcome, const
     free(f);
 }
 
-/* If the branch has no proof yet, makes one from its PG_PREPARED_ROW. */
-static void rm_pg_finish_take_proof(struct pg_finish *f, const PGresult *r)
+/* If the branch has no evidence yet, makes one from its PG_PREPARED_ROW. */
+static void rm_pg_finish_take_evidence(struct pg_finish *f, const PGresult *r)
 {
-    if (f->proof[0] == '\0')
-        rm_pg_proof_of_prepared(f->conn, rm_pg_value(r, 1), rm_pg_value(r, 2), f->proof);
+    if (f->evidence[0] == '\0')
+        rm_pg_evidence_of_prepared(f->conn, rm_pg_value(r, 1), rm_pg_value(r, 2), f->evidence);
 }
 
 /* Sending requests */
@@ -197,7 +197,7 @@ static void rm_pg_command_take_owner(struct pg_finish *f, const struct pg_reply 
         return;
     }
     if (owner != NULL) {
-        rm_pg_finish_take_proof(f, r);
+        rm_pg_finish_take_evidence(f, r);
         if (!f->rm->superuser && strcmp(owner, f->rm->user) != 0)
             snprintf(f->owner, sizeof f->owner, "%s", owner);
     }
@@ -266,14 +266,14 @@ static void finish_dropped(struct rm_job *job, int code, const char *text)
 
 /* Sending requests */
 
-static void finish_ask_proof(struct pg_finish *f)
+static void finish_ask_evidence(struct pg_finish *f)
 {
     const char *xid = f->vote.xid;
     struct rm_statement s = {
         "SELECT pg_catalog.pg_xact_status($1::pg_catalog.xid8), pg_catalog.pg_current_wal_insert_lsn()", 1,
         &xid, false, NULL};
 
-    if (rm_pg_command_reset_role(f, finish_ask_proof))
+    if (rm_pg_command_reset_role(f, finish_ask_evidence))
         return;
     f->phase = PG_FINISH_XID_STATUS;
     rm_pg_send_statement(f->conn, &s);
@@ -348,7 +348,7 @@ static void finish_send_first(struct pg_job *job, struct pg_conn *c)
 /* Handling replies */
 
 /* Ends the job for a branch that is not prepared, when nothing proves what became of it. */
-static void finish_without_proof(struct pg_finish *f, const char *why)
+static void finish_without_evidence(struct pg_finish *f, const char *why)
 {
     if (f->commit)
         rm_pg_finish_end(f, RM_HAZARD, why);
@@ -362,14 +362,14 @@ static void finish_not_there(struct pg_finish *f)
     bool ask = false;
     const char *why = "not prepared, and without an xid its outcome is unknown";
 
-    if (pg_proof_parse(f->proof, &f->vote))
+    if (pg_xid_info_parse(f->evidence, &f->vote))
         why = rm_pg_lineage(f->conn, &f->vote, &ask, f->text);
     if (why != NULL)
-        finish_without_proof(f, why);
+        finish_without_evidence(f, why);
     else if (ask)
         finish_ask_history(f);
     else
-        finish_ask_proof(f);
+        finish_ask_evidence(f);
 }
 
 static void finish_take_history(struct pg_finish *f, const PGresult *r)
@@ -380,9 +380,9 @@ static void finish_take_history(struct pg_finish *f, const PGresult *r)
     if (again)
         rm_pg_finish_end(f, RM_UNKNOWN, why);
     else if (why != NULL)
-        finish_without_proof(f, why);
+        finish_without_evidence(f, why);
     else
-        finish_ask_proof(f);
+        finish_ask_evidence(f);
 }
 
 static bool finish_is_done(const struct pg_finish *f, const PGresult *r)
@@ -461,7 +461,7 @@ static bool finish_log_was_cut(const struct pg_finish *f, const PGresult *r)
 static void finish_proved(struct pg_finish *f, const PGresult *r)
 {
     if (finish_log_was_cut(f, r)) {
-        finish_without_proof(f, "not prepared, and the server was restored to a state from before the vote");
+        finish_without_evidence(f, "not prepared, and the server was restored to a state from before the vote");
         return;
     }
     switch (finish_read_status(r)) {
@@ -491,7 +491,7 @@ static void finish_proved(struct pg_finish *f, const PGresult *r)
         return;
     case PG_XACT_FORGOTTEN:
     case PG_XACT_UNISSUED:
-        finish_without_proof(f, "not prepared, and the server no longer knows its xid");
+        finish_without_evidence(f, "not prepared, and the server no longer knows its xid");
         return;
     default:
         rm_pg_error_text(r, f->text, sizeof f->text);
@@ -535,7 +535,7 @@ static void finish_looked(struct pg_finish *f, const struct pg_reply *reply)
     if (alive == NULL || PQresultStatus(prepared) != PGRES_TUPLES_OK) {
         rm_pg_finish_end(f, RM_UNKNOWN, "cannot be looked up");
     } else if (PQntuples(prepared) > 0) {
-        rm_pg_finish_take_proof(f, prepared);
+        rm_pg_finish_take_evidence(f, prepared);
         finish_ask_standby(f);
     } else if (strcmp(alive, "0") != 0) {
         rm_pg_finish_end(f, RM_UNKNOWN, "the backend that prepares it is still running");
@@ -608,22 +608,22 @@ static struct pg_finish *finish_new(struct pg_rm *rm, enum pg_finish_phase phase
 }
 
 /* Queues a commit or rollback. Reading pg_prepared_xacts is slow if many branches are prepared, so the agent
- * guesses the owner instead; error 42501 reveals a wrong guess. Only a commit without a proof reads that view
+ * guesses the owner instead; error 42501 reveals a wrong guess. Only a commit without evidence reads that view
  * first, to get the branch's xid. */
 static void finish_submit(struct pg_rm *rm, const struct rm_finish *what, bool commit, rm_answer_cb done,
                           void *arg)
 {
-    struct pg_proof vote;
-    bool look_up = commit && what->by_application && !pg_proof_parse(what->proof, &vote);
+    struct pg_xid_info vote;
+    bool look_up = commit && what->by_application && !pg_xid_info_parse(what->evidence, &vote);
     struct pg_finish *f = finish_new(rm, look_up ? PG_FINISH_OWNER : PG_FINISH_COMMAND, what->gid, done, arg);
 
     f->commit = commit;
     if (commit)
-        f->level = pg_proof_level(what->proof);
+        f->level = pg_xid_info_level(what->evidence);
     f->job.base.first = what->awaited;
     f->by_application = what->by_application;
-    if (what->proof != NULL)
-        snprintf(f->proof, sizeof f->proof, "%s", what->proof);
+    if (what->evidence != NULL)
+        snprintf(f->evidence, sizeof f->evidence, "%s", what->evidence);
     rm_pool_submit(&rm->pool, &f->job.base);
 }
 
@@ -648,19 +648,19 @@ void rm_pg_look(struct rm *rm, const struct rm_look *l, rm_answer_cb done, void 
     f = finish_new(pg_rm_of(rm), PG_FINISH_LOOK, l->gid, done, arg);
     if (l->work != NULL) {
         snprintf(f->backend, sizeof f->backend, "%s", rm_pg_work_backend(l->work));
-        /* A proof from pg_prepared_xacts would lack the level. */
-        snprintf(f->proof, sizeof f->proof, "%s", rm_pg_work_vote(l->work));
+        /* Evidence from pg_prepared_xacts would lack the level. */
+        snprintf(f->evidence, sizeof f->evidence, "%s", rm_pg_work_vote(l->work));
     }
     rm_pool_submit(&pg_rm_of(rm)->pool, &f->job.base);
 }
 
-void rm_pg_status(struct rm *rm, const char *proof, rm_answer_cb done, void *arg)
+void rm_pg_status(struct rm *rm, const char *evidence, rm_answer_cb done, void *arg)
 {
     struct pg_finish *f = finish_new(pg_rm_of(rm), PG_FINISH_ONE_PHASE, "", done, arg);
 
-    snprintf(f->proof, sizeof f->proof, "%s", proof);
-    f->level = rm_pg_proof_level_one_phase(proof);
-    if (!rm_pg_proof_parse_one_phase(proof, f->xid, f->epoch))
+    snprintf(f->evidence, sizeof f->evidence, "%s", evidence);
+    f->level = rm_pg_evidence_level_one_phase(evidence);
+    if (!rm_pg_evidence_parse_one_phase(evidence, f->xid, f->epoch))
         strcpy(f->xid, "0"); /* no transaction has this xid, so its status is unknown */
     rm_pool_submit(&pg_rm_of(rm)->pool, &f->job.base);
 }

@@ -44,12 +44,12 @@ struct pg_finish {
     void (*resume)(struct pg_finish *f); /* the step to run after PG_FINISH_RESET */
     rm_answer_cb done;
     void *arg;
-    char gid[GID_SIZE], proof[PROOF_LIMIT + 1], text[TEXT_LIMIT + 1];
+    char gid[GID_SIZE], evidence[EVIDENCE_LIMIT + 1], text[TEXT_LIMIT + 1];
     char owner[PG_USER_SIZE];        /* the role for SET ROLE; "": the agent's own */
     bool by_superuser;               /* the owner may be a superuser */
     char backend[PG_CONDITION_SIZE]; /* PG_FINISH_LOOK: the backend that may still be preparing the branch */
-    struct pg_proof vote;            /* PG_FINISH_HISTORY, PG_FINISH_XID_STATUS: the contents of `proof` */
-    char xid[PG_XID_SIZE], epoch[PG_EPOCH_SIZE]; /* PG_FINISH_ONE_PHASE: the contents of `proof` */
+    struct pg_xid_info vote;            /* PG_FINISH_HISTORY, PG_FINISH_XID_STATUS: the contents of `evidence` */
+    char xid[PG_XID_SIZE], epoch[PG_EPOCH_SIZE]; /* PG_FINISH_ONE_PHASE: the contents of `evidence` */
 };
 
 /* Defined in commit_prepared.c */

@@ -68,9 +68,9 @@ bool rm_pg_is_true(const PGresult *r, int column)
     return strcmp(rm_pg_text(r, column), "t") == 0 || strcmp(rm_pg_text(r, column), "on") == 0;
 }
 
-static struct pg_proof proof_here(const struct pg_conn *c)
+static struct pg_xid_info evidence_here(const struct pg_conn *c)
 {
-    struct pg_proof p = {.timeline = c->timeline};
+    struct pg_xid_info p = {.timeline = c->timeline};
 
     snprintf(p.system, sizeof p.system, "%s", c->system);
     return p;
@@ -81,46 +81,46 @@ enum pg_level rm_pg_level_of_vote(const PGresult *r)
     return pg_level_parse(rm_pg_text(r, 2), rm_pg_text(r, 3));
 }
 
-void rm_pg_proof_of_vote(const struct pg_conn *c, const PGresult *r, char out[PROOF_LIMIT + 1])
+void rm_pg_evidence_of_vote(const struct pg_conn *c, const PGresult *r, char out[EVIDENCE_LIMIT + 1])
 {
-    struct pg_proof p = proof_here(c);
+    struct pg_xid_info p = evidence_here(c);
     const char *xid = rm_pg_value(r, 0);
 
     snprintf(p.xid, sizeof p.xid, "%s", xid == NULL ? "" : xid);
-    pg_proof_set_position(&p, rm_pg_value(r, 1), rm_pg_level_of_vote(r));
-    pg_proof_format(&p, out);
+    pg_xid_info_set_position(&p, rm_pg_value(r, 1), rm_pg_level_of_vote(r));
+    pg_xid_info_format(&p, out);
 }
 
-void rm_pg_proof_format_one_phase(const char *xid, const char *epoch, enum pg_level level,
-                                  char out[PROOF_LIMIT + 1])
+void rm_pg_evidence_format_one_phase(const char *xid, const char *epoch, enum pg_level level,
+                                  char out[EVIDENCE_LIMIT + 1])
 {
     out[0] = '\0';
     if (xid != NULL)
-        snprintf(out, PROOF_LIMIT + 1, "xid=%.20s", xid);
+        snprintf(out, EVIDENCE_LIMIT + 1, "xid=%.20s", xid);
     if (xid != NULL && epoch != NULL)
         snprintf(out + strlen(out), PG_EPOCH_SIZE + 8, "%s epoch=%.*s", level == PG_LEVEL_APPLY ? " " : "",
                  PG_EPOCH_SIZE - 1, epoch);
 }
 
-enum pg_level rm_pg_proof_level_one_phase(const char *proof)
+enum pg_level rm_pg_evidence_level_one_phase(const char *evidence)
 {
-    return strstr(proof, "  epoch=") != NULL ? PG_LEVEL_APPLY : PG_LEVEL_FLUSH;
+    return strstr(evidence, "  epoch=") != NULL ? PG_LEVEL_APPLY : PG_LEVEL_FLUSH;
 }
 
-bool rm_pg_proof_parse_one_phase(const char *proof, char xid[PG_XID_SIZE], char epoch[PG_EPOCH_SIZE])
+bool rm_pg_evidence_parse_one_phase(const char *evidence, char xid[PG_XID_SIZE], char epoch[PG_EPOCH_SIZE])
 {
     int end = 0;
 
     epoch[0] = '\0';
-    if (sscanf(proof, "xid=%20[0-9]%n epoch=%39[0-9./A-F]%n", xid, &end, epoch, &end) < 1)
+    if (sscanf(evidence, "xid=%20[0-9]%n epoch=%39[0-9./A-F]%n", xid, &end, epoch, &end) < 1)
         return false;
-    return proof[end] == '\0';
+    return evidence[end] == '\0';
 }
 
-void rm_pg_proof_of_prepared(const struct pg_conn *c, const char *xid32, const char *snapshot_end,
-                             char out[PROOF_LIMIT + 1])
+void rm_pg_evidence_of_prepared(const struct pg_conn *c, const char *xid32, const char *snapshot_end,
+                             char out[EVIDENCE_LIMIT + 1])
 {
-    struct pg_proof p = proof_here(c);
+    struct pg_xid_info p = evidence_here(c);
     uint64_t end, xid;
 
     out[0] = '\0';
@@ -131,7 +131,7 @@ void rm_pg_proof_of_prepared(const struct pg_conn *c, const char *xid32, const c
      * greater, because xmax only follows the newest finished transaction. */
     xid = end + (uint64_t)(int64_t)(int32_t)((uint32_t)strtoul(xid32, NULL, 10) - (uint32_t)end);
     snprintf(p.xid, sizeof p.xid, "%" PRIu64, xid);
-    pg_proof_format(&p, out);
+    pg_xid_info_format(&p, out);
 }
 
 /* Notices rows that are too large, or too many at once.
@@ -581,8 +581,8 @@ static void session_connected(struct pg_conn *c)
     c->job = &c->own;
     rm_pg_send(c,
                PG_OWN_NAMES "SELECT pid, backend_start AT TIME ZONE 'UTC' || '+00', current_user,"
-                            " current_setting('is_superuser') = 'on', pg_is_in_recovery()," PG_PROOF_SYSTEM ","
-                            " CASE WHEN NOT pg_is_in_recovery() THEN " PG_PROOF_TIMELINE
+                            " current_setting('is_superuser') = 'on', pg_is_in_recovery()," PG_XID_INFO_SYSTEM ","
+                            " CASE WHEN NOT pg_is_in_recovery() THEN " PG_XID_INFO_TIMELINE
                             " END, " PG_READS_HISTORY ", " PG_SKIPS_STANDBY ", " PG_BACKEND_START
                             " FROM pg_stat_activity WHERE pid = pg_backend_pid()");
 }

@@ -13,7 +13,7 @@
  *   exec.c       a branch's work: its statements
  *   exec.c       the end of that work: prepare, one-phase commit, rollback
  *   exec.c  statements that a branch may not execute
- *   commit_prepared.c     a prepared branch: look, commit, rollback, proof
+ *   commit_prepared.c     a prepared branch: look, commit, rollback, evidence
  *   commit_prepared.c    COMMIT PREPARED and ROLLBACK PREPARED, in batches and with the right role
  *   parallel_commit.c     a staged branch: look, and end the session that may still prepare it
  *   standby.c    whether the synchronous standby has what the server has done
@@ -206,7 +206,7 @@ struct pg_request {
     bool begin;
     const struct rm_statement *statement; /* the application's statement; may be NULL */
     /* The gid under which to prepare the branch, or NULL. If it is set, the request also selects
-     * PG_PROOF_COLUMNS, sends PREPARE TRANSACTION, and resets the session. */
+     * PG_XID_INFO_COLUMNS, sends PREPARE TRANSACTION, and resets the session. */
     const char *prepare;
     bool describe; /* adds a result after the statement's, with the SQL types of its parameters */
 };
@@ -397,25 +397,25 @@ const char *rm_pg_value(const PGresult *r, int column);
 const char *rm_pg_text(const PGresult *r, int column);
 /* Whether the value is a true boolean, or a setting that is on. */
 bool rm_pg_is_true(const PGresult *r, int column);
-/* Returns the level in a row of PG_PROOF_COLUMNS. */
+/* Returns the level in a row of PG_XID_INFO_COLUMNS. */
 enum pg_level rm_pg_level_of_vote(const PGresult *r);
-/* Makes the proof for a vote from a row of PG_PROOF_COLUMNS. */
-void rm_pg_proof_of_vote(const struct pg_conn *c, const PGresult *r, char out[PROOF_LIMIT + 1]);
-/* Makes the proof for a commit in one phase, "xid=<n> epoch=<when>". The epoch (pg_incarnation()) reveals a
+/* Makes the evidence for a vote from a row of PG_XID_INFO_COLUMNS. */
+void rm_pg_evidence_of_vote(const struct pg_conn *c, const PGresult *r, char out[EVIDENCE_LIMIT + 1]);
+/* Makes the evidence for a commit in one phase, "xid=<n> epoch=<when>". The epoch (pg_incarnation()) reveals a
  * crash, after which the xid may be reused; a prepared branch's xid is on disk and needs none. A NULL `epoch`
- * is left out. If `xid` is NULL, the proof is empty. A second blank before "epoch" stands for PG_LEVEL_APPLY,
+ * is left out. If `xid` is NULL, the evidence is empty. A second blank before "epoch" stands for PG_LEVEL_APPLY,
  * because older agents skip blanks but reject a further field. */
-void rm_pg_proof_format_one_phase(const char *xid, const char *epoch, enum pg_level level,
-                                  char out[PROOF_LIMIT + 1]);
-/* Returns the level in a proof from rm_pg_proof_format_one_phase(). */
-enum pg_level rm_pg_proof_level_one_phase(const char *proof);
-/* Parses a proof from rm_pg_proof_format_one_phase(). `epoch` is empty if the proof has none. Returns false for
+void rm_pg_evidence_format_one_phase(const char *xid, const char *epoch, enum pg_level level,
+                                  char out[EVIDENCE_LIMIT + 1]);
+/* Returns the level in evidence from rm_pg_evidence_format_one_phase(). */
+enum pg_level rm_pg_evidence_level_one_phase(const char *evidence);
+/* Parses evidence from rm_pg_evidence_format_one_phase(). `epoch` is empty if the evidence has none. Returns false for
  * any other text. */
-bool rm_pg_proof_parse_one_phase(const char *proof, char xid[PG_XID_SIZE], char epoch[PG_EPOCH_SIZE]);
-/* Makes the proof for a row like PG_PREPARED_ROW. `snapshot_end` widens the xid to 64 bits. The proof has no
+bool rm_pg_evidence_parse_one_phase(const char *evidence, char xid[PG_XID_SIZE], char epoch[PG_EPOCH_SIZE]);
+/* Makes the evidence for a row like PG_PREPARED_ROW. `snapshot_end` widens the xid to 64 bits. The evidence has no
  * LSN, because pg_prepared_xacts does not show one. */
-void rm_pg_proof_of_prepared(const struct pg_conn *c, const char *xid32, const char *snapshot_end,
-                             char out[PROOF_LIMIT + 1]);
+void rm_pg_evidence_of_prepared(const struct pg_conn *c, const char *xid32, const char *snapshot_end,
+                             char out[EVIDENCE_LIMIT + 1]);
 
 /* the synchronous standby: standby.c */
 
@@ -439,14 +439,14 @@ enum pg_standby rm_pg_standby_replied(struct pg_conn *c, const struct pg_reply *
 
 /* Returns why the vote's xid does not mean the same transaction on this server, or NULL if nothing says so.
  * Sets *ask if the timeline has changed; then rm_pg_lineage_question() must decide. */
-const char *rm_pg_lineage(const struct pg_conn *c, const struct pg_proof *vote, bool *ask,
+const char *rm_pg_lineage(const struct pg_conn *c, const struct pg_xid_info *vote, bool *ask,
                           char text[TEXT_LIMIT + 1]);
 /* The SQL that asks for the history of the timeline that the server is on. */
 void rm_pg_lineage_question(const struct pg_conn *c, char sql[96]);
 /* Evaluates the reply to rm_pg_lineage_question(). Returns NULL if the vote's xid still means the same
  * transaction on this server. Otherwise it returns `text`, which says why it does not or why that is unknown.
  * Sets *again if the server could not answer now. */
-const char *rm_pg_lineage_answer(const struct pg_conn *c, const struct pg_proof *vote, const PGresult *r,
+const char *rm_pg_lineage_answer(const struct pg_conn *c, const struct pg_xid_info *vote, const PGresult *r,
                                  bool *again, char text[TEXT_LIMIT + 1]);
 /* Finds the LSN at which a later timeline forked from `timeline`, given the later one's history (PostgreSQL 15
  * manual, "Timelines"). Returns false if it does not descend from `timeline`. */
@@ -479,7 +479,7 @@ void rm_pg_work_prove(struct rm_work *work, rm_answer_cb done, void *arg);
 void rm_pg_work_one_phase(struct rm_work *work, rm_answer_cb done, void *arg);
 void rm_pg_work_abandon(struct rm_work *work, rm_answer_cb done, void *arg);
 void rm_pg_work_end(struct rm_work *work);
-/* Returns the proof of the work's successful PREPARE, or "". */
+/* Returns the evidence of the work's successful PREPARE, or "". */
 const char *rm_pg_work_vote(const struct rm_work *work);
 /* Returns the SQL condition that selects the work's backend in pg_stat_activity, or "" if it never had one. */
 const char *rm_pg_work_backend(const struct rm_work *work);
@@ -490,7 +490,7 @@ void rm_pg_look(struct rm *rm, const struct rm_look *l, rm_answer_cb done, void 
 void rm_pg_resolve_staged(struct rm *rm, const struct rm_look *l, rm_answer_cb done, void *arg);
 void rm_pg_commit(struct rm *rm, const struct rm_finish *f, rm_answer_cb done, void *arg);
 void rm_pg_rollback(struct rm *rm, const struct rm_finish *f, rm_answer_cb done, void *arg);
-void rm_pg_status(struct rm *rm, const char *proof, rm_answer_cb done, void *arg);
+void rm_pg_status(struct rm *rm, const char *evidence, rm_answer_cb done, void *arg);
 
 void rm_pg_list(struct rm *rm, const char *prefix, const char *after, unsigned limit, rm_list_cb done,
                 void *arg);

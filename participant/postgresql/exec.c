@@ -54,12 +54,12 @@ static void work_refuse(struct pg_work *w, const PGresult *r, const char *text)
 
 /* Reports a successful PREPARE or COMMIT. If the server stopped waiting for its synchronous standby, the result
  * is RM_UNKNOWN, and look() or status() must confirm it. */
-static void work_done(struct pg_work *w, const char *proof)
+static void work_done(struct pg_work *w, const char *evidence)
 {
     bool gave_up = rm_pg_standby_gave_up(w->conn);
 
     rm_pg_work_over(w);
-    rm_caller_answer(&w->caller, gave_up ? RM_UNKNOWN : RM_DONE, gave_up ? PG_STANDBY_LACKS_TEXT : NULL, proof);
+    rm_caller_answer(&w->caller, gave_up ? RM_UNKNOWN : RM_DONE, gave_up ? PG_STANDBY_LACKS_TEXT : NULL, evidence);
 }
 
 /* Preparing */
@@ -81,13 +81,13 @@ static const char *work_refusal(const PGresult *r, char text[TEXT_LIMIT + 1])
     return text;
 }
 
-/* Sets c->gave_up if the PREPARE with this proof has skipped a new standby. It may be called twice.
+/* Sets c->gave_up if the PREPARE with this evidence has skipped a new standby. It may be called twice.
  *
- * PG_SYNCHRONOUS is a third of the proof's cost, so a connection omits it while the server has no standby. If
+ * PG_SYNCHRONOUS is a third of the evidence's cost, so a connection omits it while the server has no standby. If
  * there is one now, this PREPARE may not have waited for it. */
-static void rm_pg_work_note_standby(struct pg_conn *c, const PGresult *proof)
+static void rm_pg_work_note_standby(struct pg_conn *c, const PGresult *evidence)
 {
-    bool has_standby = rm_pg_level_of_vote(proof) != PG_LEVEL_UNSTATED;
+    bool has_standby = rm_pg_level_of_vote(evidence) != PG_LEVEL_UNSTATED;
 
     c->gave_up = c->gave_up || (has_standby && c->had_no_standby);
     c->had_no_standby = !has_standby;
@@ -97,18 +97,18 @@ static void rm_pg_work_note_standby(struct pg_conn *c, const PGresult *proof)
  * succeeds, but with the tag ROLLBACK. */
 static void work_prepared(struct pg_work *w, const struct pg_reply *reply)
 {
-    const PGresult *r = rm_pg_vote_result(reply, VOTE_PREPARE), *proof = rm_pg_vote_result(reply, VOTE_PROOF);
+    const PGresult *r = rm_pg_vote_result(reply, VOTE_PREPARE), *evidence = rm_pg_vote_result(reply, VOTE_EVIDENCE);
     char text[TEXT_LIMIT + 1];
 
     w->prepared = false;
     w->clean = rm_pg_is_session_reset(rm_pg_vote_result(reply, VOTE_RESET));
     if (!rm_pg_is_tag(r, "PREPARE TRANSACTION")) {
-        work_refuse(w, PQresultStatus(r) == PGRES_PIPELINE_ABORTED ? proof : r, work_refusal(r, text));
+        work_refuse(w, PQresultStatus(r) == PGRES_PIPELINE_ABORTED ? evidence : r, work_refusal(r, text));
         return;
     }
-    rm_pg_work_note_standby(w->conn, proof);
-    rm_pg_proof_of_vote(w->conn, proof, w->caller.proof);
-    work_done(w, w->caller.proof);
+    rm_pg_work_note_standby(w->conn, evidence);
+    rm_pg_evidence_of_vote(w->conn, evidence, w->caller.evidence);
+    work_done(w, w->caller.evidence);
 }
 
 static void work_send_prepare(struct pg_work *w)
@@ -186,25 +186,25 @@ void rm_pg_work_prove(struct rm_work *work, rm_answer_cb done, void *arg)
     rm_pg_send(w->conn, sql);
 }
 
-static void work_proof_known(struct pg_work *w, const PGresult *r)
+static void work_evidence_known(struct pg_work *w, const PGresult *r)
 {
     if (w->caller.abandoned) {
-        rm_caller_answer_proof(&w->caller, RM_REFUSED, "the branch was rolled back meanwhile");
+        rm_caller_answer_evidence(&w->caller, RM_REFUSED, "the branch was rolled back meanwhile");
         rm_pg_work_rollback(w, RM_WORK_ABANDONING);
         return;
     }
     w->phase = RM_WORK_READY;
     if (PQresultStatus(r) == PGRES_TUPLES_OK) {
-        rm_pg_proof_format_one_phase(rm_pg_value(r, 0), rm_pg_value(r, 1),
-                                     pg_level_parse(rm_pg_text(r, 2), rm_pg_text(r, 3)), w->caller.proof);
-        rm_caller_answer_proof(&w->caller, RM_DONE, NULL);
+        rm_pg_evidence_format_one_phase(rm_pg_value(r, 0), rm_pg_value(r, 1),
+                                     pg_level_parse(rm_pg_text(r, 2), rm_pg_text(r, 3)), w->caller.evidence);
+        rm_caller_answer_evidence(&w->caller, RM_DONE, NULL);
         return;
     }
     if (rm_pg_is_sqlstate(r, "25P02"))
         snprintf(w->text, sizeof w->text, "a statement in this branch had failed");
     else
         rm_pg_error_text(r, w->text, sizeof w->text);
-    rm_caller_answer_proof(&w->caller, RM_REFUSED, w->text);
+    rm_caller_answer_evidence(&w->caller, RM_REFUSED, w->text);
 }
 
 void rm_pg_work_one_phase(struct rm_work *work, rm_answer_cb done, void *arg)
@@ -224,7 +224,7 @@ static void work_one_committed(struct pg_work *w, const PGresult *r)
         work_refuse(w, r, rm_pg_is_tag(r, "ROLLBACK") ? "the transaction had failed" : NULL);
         return;
     }
-    work_done(w, rm_caller_proof(&w->caller));
+    work_done(w, rm_caller_evidence(&w->caller));
 }
 
 void rm_pg_work_abandon(struct rm_work *work, rm_answer_cb done, void *arg)
@@ -281,7 +281,7 @@ static void rm_pg_vote_replied(struct pg_work *w, const struct pg_reply *reply)
         work_read_committed(w, last);
         return;
     case RM_WORK_PROVING:
-        work_proof_known(w, last);
+        work_evidence_known(w, last);
         return;
     case RM_WORK_COMMITTING:
         work_one_committed(w, last);
@@ -500,20 +500,20 @@ static uint64_t work_affected(const PGresult *r)
     return 0;
 }
 
-/* Returns the branch's proof if its last statement has prepared it, otherwise NULL. A branch that the
+/* Returns the branch's evidence if its last statement has prepared it, otherwise NULL. A branch that the
  * synchronous standby may lack does not count as prepared. */
 static const char *work_early_vote(struct pg_work *w, const struct pg_reply *reply)
 {
-    const PGresult *proof;
+    const PGresult *evidence;
 
     if (!w->prepared)
         return NULL;
-    proof = rm_pg_vote_result(reply, VOTE_PROOF);
-    rm_pg_work_note_standby(w->conn, proof);
+    evidence = rm_pg_vote_result(reply, VOTE_EVIDENCE);
+    rm_pg_work_note_standby(w->conn, evidence);
     if (w->conn->gave_up)
         return NULL;
-    rm_pg_proof_of_vote(w->conn, proof, w->caller.proof);
-    return rm_caller_proof(&w->caller);
+    rm_pg_evidence_of_vote(w->conn, evidence, w->caller.evidence);
+    return rm_caller_evidence(&w->caller);
 }
 
 static void work_rows_result(struct pg_work *w, const PGresult *r, const char *early_vote, bool lost)
@@ -738,10 +738,10 @@ void rm_pg_work_end(struct rm_work *work)
 const char *rm_pg_work_vote(const struct rm_work *work)
 {
     const struct pg_work *w = (const struct pg_work *)work;
-    struct pg_proof p;
+    struct pg_xid_info p;
 
-    /* A proof for a commit in one phase has no position. */
-    return pg_proof_parse(w->caller.proof, &p) && p.lsn != 0 ? w->caller.proof : "";
+    /* Evidence for a commit in one phase has no position. */
+    return pg_xid_info_parse(w->caller.evidence, &p) && p.lsn != 0 ? w->caller.evidence : "";
 }
 
 const char *rm_pg_work_backend(const struct rm_work *work)

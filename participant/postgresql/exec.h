@@ -1,7 +1,7 @@
 /* exec: a branch's work on its PostgreSQL connection, from the first statement to the vote; see driver.h.
  *
  *   exec … exec ─┬─▶ prepare:   writes or locks?  ─▶ neither: COMMIT (read-only)
- *                │                               └─▶ ask for the proof, and PREPARE TRANSACTION
+ *                │                               └─▶ ask for the evidence, and PREPARE TRANSACTION
  *                ├─▶ prove:     ask for xid and epoch ─▶ one phase: COMMIT
  *                └─▶ abandon:   ROLLBACK
  *
@@ -11,7 +11,7 @@
  * A branch that only reads is not prepared, because PREPARE TRANSACTION refuses transactions that have read
  * certain objects, such as a foreign table.
  *
- * The agent gets the proof before it sends COMMIT, or in one round trip with PREPARE TRANSACTION. So it can
+ * The agent gets the evidence before it sends COMMIT, or in one round trip with PREPARE TRANSACTION. So it can
  * establish the outcome even if the answer is lost. If the connection breaks before PREPARE or COMMIT was sent,
  * the work is certainly rolled back; later the outcome is unknown (PostgreSQL 15 manual, "PREPARE
  * TRANSACTION"). */
@@ -42,7 +42,7 @@ struct pg_work {
 };
 
 /* The positions of the results of a request that prepares the branch, counted from the end. */
-enum { VOTE_RESET, VOTE_PREPARE, VOTE_PROOF, VOTE_RESULTS };
+enum { VOTE_RESET, VOTE_PREPARE, VOTE_EVIDENCE, VOTE_RESULTS };
 
 static inline const PGresult *rm_pg_vote_result(const struct pg_reply *reply, int from_last)
 {

@@ -355,8 +355,8 @@ static void list_replied(struct pg_job *job, struct pg_conn *c, const struct pg_
     bool good = PQresultStatus(r) == PGRES_TUPLES_OK;
     int n = good ? PQntuples(r) : 0;
     struct rm_found *found = calloc((size_t)n + 1, sizeof *found);
-    char(*proofs)[PROOF_LIMIT + 1] = calloc((size_t)n + 1, sizeof *proofs);
-    struct rm_list list = {.found = found, .n = good && found != NULL && proofs != NULL ? n : -1};
+    char(*evidence_texts)[EVIDENCE_LIMIT + 1] = calloc((size_t)n + 1, sizeof *evidence_texts);
+    struct rm_list list = {.found = found, .n = good && found != NULL && evidence_texts != NULL ? n : -1};
 
     if (n > 0) {
         list.total = (uint32_t)strtoul(PQgetvalue(r, 0, 4), NULL, 10);
@@ -364,15 +364,15 @@ static void list_replied(struct pg_job *job, struct pg_conn *c, const struct pg_
         list.oldest_ms = strtoull(PQgetvalue(r, 0, 6), NULL, 10);
     }
     for (int i = 0; i < list.n; i++) {
-        rm_pg_proof_of_prepared(c, PQgetvalue(r, i, 2), PQgetvalue(r, i, 3), proofs[i]);
+        rm_pg_evidence_of_prepared(c, PQgetvalue(r, i, 2), PQgetvalue(r, i, 3), evidence_texts[i]);
         found[i].gid = PQgetvalue(r, i, 0);
         found[i].age_ms = strtoull(PQgetvalue(r, i, 1), NULL, 10);
-        found[i].proof = proofs[i];
+        found[i].evidence = evidence_texts[i];
     }
     rm_pg_conn_release(c, true);
     l->done(l->arg, &list);
     free(found);
-    free(proofs);
+    free(evidence_texts);
     free(l);
 }
 
@@ -448,7 +448,7 @@ static bool pg_moment_answer(const struct pg_conn *c, const struct pg_reply *rep
 
     if (rm_pg_value(r, 0) == NULL)
         return false;
-    rm_pg_proof_of_vote(c, r, text);
+    rm_pg_evidence_of_vote(c, r, text);
     done(arg, text, NULL);
     return true;
 }
@@ -456,7 +456,7 @@ static bool pg_moment_answer(const struct pg_conn *c, const struct pg_reply *rep
 /* The query uses up one xid, and changes nothing else on the server. */
 void rm_pg_moment(struct rm *rm, rm_text_cb done, void *arg)
 {
-    static const struct pg_question question = {"SELECT " PG_PROOF_COLUMNS, pg_moment_answer};
+    static const struct pg_question question = {"SELECT " PG_XID_INFO_COLUMNS, pg_moment_answer};
 
     rm_pg_ask(rm, &question, done, arg);
 }

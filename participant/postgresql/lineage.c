@@ -18,15 +18,15 @@ struct pg_position {
     void *arg;
     char system[PG_SYSTEM_SIZE]; /* "": there is no old position */
     uint32_t timeline;
-    struct pg_proof old, witness; /* the xid is "" if there is none */
+    struct pg_xid_info old, witness; /* the xid is "" if there is none */
 };
 
-static bool is_of_other_timeline(const struct pg_conn *c, const struct pg_proof *p)
+static bool is_of_other_timeline(const struct pg_conn *c, const struct pg_xid_info *p)
 {
     return p->timeline != 0 && p->timeline != c->timeline;
 }
 
-static void position_status_sql(const struct pg_proof *p, char sql[96])
+static void position_status_sql(const struct pg_xid_info *p, char sql[96])
 {
     if (p->xid[0] == '\0')
         snprintf(sql, 96, "SELECT NULL");
@@ -83,7 +83,7 @@ static bool has_log(const struct pg_conn *c, const struct pg_reply *reply, uint3
 }
 
 /* The status is null if there is no xid, or if it is so old that the server has deleted its status. */
-static bool has_commit(const struct pg_conn *c, const struct pg_reply *reply, const struct pg_proof *p,
+static bool has_commit(const struct pg_conn *c, const struct pg_reply *reply, const struct pg_xid_info *p,
                        enum position_result which)
 {
     const char *status = rm_pg_value(rm_pg_result(reply, (int)which), 0);
@@ -98,7 +98,7 @@ static void position_judge(const struct pg_position *p, const struct pg_conn *c,
                            struct rm_lineage_answer *a)
 {
     bool has_old = p->system[0] != '\0';
-    char proof[PROOF_LIMIT + 1];
+    char evidence[EVIDENCE_LIMIT + 1];
 
     if (has_old && strcmp(p->system, c->system) != 0)
         snprintf(a->lacks, sizeof a->lacks, "its system identifier is %s, and branches were committed on %s",
@@ -112,8 +112,8 @@ static void position_judge(const struct pg_position *p, const struct pg_conn *c,
                  p->timeline);
     a->is_successor = has_old && (p->timeline != c->timeline || strcmp(p->system, c->system) != 0);
     a->lacks_witness = !has_commit(c, reply, &p->witness, RESULT_WITNESS);
-    pg_proof_format(a->lacks_witness || p->witness.xid[0] == '\0' ? &p->old : &p->witness, proof);
-    snprintf(a->position, sizeof a->position, "%s %" PRIu32 " %s", c->system, c->timeline, proof);
+    pg_xid_info_format(a->lacks_witness || p->witness.xid[0] == '\0' ? &p->old : &p->witness, evidence);
+    snprintf(a->position, sizeof a->position, "%s %" PRIu32 " %s", c->system, c->timeline, evidence);
 }
 
 static void position_replied(struct pg_job *job, struct pg_conn *c, const struct pg_reply *reply)
@@ -147,17 +147,17 @@ static void position_dropped(struct rm_job *job, int code, const char *text)
 void rm_pg_position(struct rm *rm, const struct rm_lineage *question, rm_lineage_cb done, void *arg)
 {
     struct pg_position *p = memory_require(1, sizeof *p, "an inquiry");
-    int proof_at = 0;
+    int evidence_at = 0;
 
     p->job = (struct pg_job){.base = {.first = true, .dropped = position_dropped},
                              .start = position_start,
                              .replied = position_replied};
     p->done = done;
     p->arg = arg;
-    if (sscanf(question->position, "%23s %9" SCNu32 " %n", p->system, &p->timeline, &proof_at) != 2 ||
-        !pg_proof_parse(question->position + proof_at, &p->old))
-        p->old = (struct pg_proof){0};
-    if (!pg_proof_parse(question->proof, &p->witness))
-        p->witness = (struct pg_proof){0};
+    if (sscanf(question->position, "%23s %9" SCNu32 " %n", p->system, &p->timeline, &evidence_at) != 2 ||
+        !pg_xid_info_parse(question->position + evidence_at, &p->old))
+        p->old = (struct pg_xid_info){0};
+    if (!pg_xid_info_parse(question->evidence, &p->witness))
+        p->witness = (struct pg_xid_info){0};
     rm_pool_submit(&pg_rm_of(rm)->pool, &p->job.base);
 }

@@ -81,7 +81,7 @@ struct pg_resolve_staged {
     char role[PG_USER_SIZE]; /* the session's role, for SET ROLE; "": the agent's own */
     rm_answer_cb done;
     void *arg;
-    char gid[GID_SIZE], proof[PROOF_LIMIT + 1], text[TEXT_LIMIT + 1];
+    char gid[GID_SIZE], evidence[EVIDENCE_LIMIT + 1], text[TEXT_LIMIT + 1];
 };
 
 static struct pg_resolve_staged *settle_of(struct pg_job *job)
@@ -91,7 +91,7 @@ static struct pg_resolve_staged *settle_of(struct pg_job *job)
 
 static void settle_end(struct pg_resolve_staged *s, enum rm_outcome outcome, const char *text)
 {
-    struct rm_answer a = {outcome, text, s->proof[0] == '\0' ? NULL : s->proof};
+    struct rm_answer a = {outcome, text, s->evidence[0] == '\0' ? NULL : s->evidence};
 
     if (s->conn != NULL)
         rm_pg_conn_release(s->conn, true);
@@ -334,8 +334,8 @@ static void settle_replied(struct pg_job *job, struct pg_conn *c, const struct p
     } else if (PQresultStatus(reply->results[prepared]) != PGRES_TUPLES_OK) {
         settle_error(s, reply->results[prepared]);
     } else if (PQntuples(reply->results[prepared]) > 0) {
-        rm_pg_proof_of_prepared(c, rm_pg_value(reply->results[prepared], 1),
-                                rm_pg_value(reply->results[prepared], 2), s->proof);
+        rm_pg_evidence_of_prepared(c, rm_pg_value(reply->results[prepared], 1),
+                                rm_pg_value(reply->results[prepared], 2), s->evidence);
         s->prepared = true;
         rm_pg_standby_ask(c);
     } else if (!s->named) {

@@ -174,12 +174,12 @@ static bool pipeline_put_reset(struct pg_conn *c)
  * costs a packet each way. */
 static bool pipeline_put_prepare(struct pg_conn *c, const char *gid)
 {
-    const char *proof =
-        c->had_no_standby ? "SELECT " PG_PROOF_COLUMNS : "SELECT " PG_PROOF_COLUMNS ", " PG_SYNCHRONOUS;
+    const char *evidence =
+        c->had_no_standby ? "SELECT " PG_XID_INFO_COLUMNS : "SELECT " PG_XID_INFO_COLUMNS ", " PG_SYNCHRONOUS;
     char sql[GID_SIZE + 32];
 
     snprintf(sql, sizeof sql, "PREPARE TRANSACTION '%s'", gid);
-    return pipeline_put_frequent(c, proof) && pipeline_put(c, sql) && pipeline_put_reset(c);
+    return pipeline_put_frequent(c, evidence) && pipeline_put(c, sql) && pipeline_put_reset(c);
 }
 
 void rm_pg_send_work(struct pg_conn *c, const struct pg_request *r)

@@ -18,7 +18,7 @@
 #define LSN "%" PRIX32 "/%" PRIX32
 #define LSN_PARTS(lsn) (uint32_t)((lsn) >> 32), (uint32_t)(lsn)
 
-const char *rm_pg_lineage(const struct pg_conn *c, const struct pg_proof *vote, bool *ask,
+const char *rm_pg_lineage(const struct pg_conn *c, const struct pg_xid_info *vote, bool *ask,
                           char text[TEXT_LIMIT + 1])
 {
     *ask = false;
@@ -61,7 +61,7 @@ bool rm_pg_history_fork(const char *history, uint32_t timeline, uint64_t *lsn)
     return false;
 }
 
-static const char *lineage_of_fork(const struct pg_conn *c, const struct pg_proof *vote, uint64_t fork,
+static const char *lineage_of_fork(const struct pg_conn *c, const struct pg_xid_info *vote, uint64_t fork,
                                    char text[TEXT_LIMIT + 1])
 {
     if (vote->lsn != 0 && vote->lsn <= fork)
@@ -79,7 +79,7 @@ static const char *lineage_of_fork(const struct pg_conn *c, const struct pg_proo
     return text;
 }
 
-const char *rm_pg_lineage_answer(const struct pg_conn *c, const struct pg_proof *vote, const PGresult *r,
+const char *rm_pg_lineage_answer(const struct pg_conn *c, const struct pg_xid_info *vote, const PGresult *r,
                                  bool *again, char text[TEXT_LIMIT + 1])
 {
     const char *history = rm_pg_value(r, 0);

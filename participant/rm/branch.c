@@ -118,14 +118,14 @@ void rm_caller_end_statement(struct rm_caller *c, int code, const char *text)
         rm_caller_answer(c, is_heuristic ? RM_HEURISTIC_COMMIT : RM_DONE, is_heuristic ? text : NULL, NULL);
 }
 
-const char *rm_caller_proof(const struct rm_caller *c)
+const char *rm_caller_evidence(const struct rm_caller *c)
 {
-    return c->proof[0] == '\0' ? NULL : c->proof;
+    return c->evidence[0] == '\0' ? NULL : c->evidence;
 }
 
-void rm_caller_answer_proof(struct rm_caller *c, enum rm_outcome outcome, const char *text)
+void rm_caller_answer_evidence(struct rm_caller *c, enum rm_outcome outcome, const char *text)
 {
-    struct rm_answer a = {outcome, text, outcome == RM_DONE ? rm_caller_proof(c) : NULL};
+    struct rm_answer a = {outcome, text, outcome == RM_DONE ? rm_caller_evidence(c) : NULL};
     rm_answer_cb done = c->proved_done;
 
     c->proved = outcome == RM_DONE;
@@ -136,16 +136,16 @@ void rm_caller_answer_proof(struct rm_caller *c, enum rm_outcome outcome, const 
 
 static void caller_end_proving(struct rm_caller *c, const char *text)
 {
-    rm_caller_answer_proof(c, RM_REFUSED, text);
+    rm_caller_answer_evidence(c, RM_REFUSED, text);
     if (c->abandoned)
         rm_caller_answer(c, RM_DONE, NULL, NULL);
     else
         c->lost(c->lost_arg, text);
 }
 
-void rm_caller_answer(struct rm_caller *c, enum rm_outcome outcome, const char *text, const char *proof)
+void rm_caller_answer(struct rm_caller *c, enum rm_outcome outcome, const char *text, const char *evidence)
 {
-    struct rm_answer a = {outcome, text, proof};
+    struct rm_answer a = {outcome, text, evidence};
     rm_answer_cb done = c->done;
 
     c->done = NULL;
@@ -171,8 +171,8 @@ void rm_caller_answer_dropped(struct rm_caller *c, enum rm_work_phase phase, int
     case RM_WORK_PREPARING:
         rm_caller_answer(c, RM_UNKNOWN, text, NULL);
         return;
-    case RM_WORK_COMMITTING: /* without a proof the work wrote nothing, so its outcome doesn't matter */
-        rm_caller_answer(c, rm_caller_proof(c) != NULL ? RM_UNKNOWN : RM_REFUSED, text, rm_caller_proof(c));
+    case RM_WORK_COMMITTING: /* without evidence the work wrote nothing, so its outcome doesn't matter */
+        rm_caller_answer(c, rm_caller_evidence(c) != NULL ? RM_UNKNOWN : RM_REFUSED, text, rm_caller_evidence(c));
         return;
     case RM_WORK_ABANDONING: /* if the branch is prepared after all, the next scan discovers it */
         rm_caller_answer(c, RM_DONE, NULL, NULL);

@@ -1,5 +1,5 @@
 /* branch: the part of a struct rm_work that all database drivers share. It stores the agent's callbacks, and
- * collects the rows and the proof to pass to them.
+ * collects the rows and the evidence to pass to them.
  *
  * Each call is answered once. An answer that says that the work is over may free the work, and this struct with
  * it. */
@@ -34,8 +34,8 @@ struct rm_caller {
     rm_answer_cb done, proved_done;
     void *lost_arg, *rows_arg, *arg, *proved_arg;
     bool abandoned; /* abandon() was called; the rollback follows the request under way */
-    bool proved;    /* `proof` is valid for a commit in one phase */
-    char proof[PROOF_LIMIT + 1];
+    bool proved;    /* `evidence` is valid for a commit in one phase */
+    char evidence[EVIDENCE_LIMIT + 1];
     struct rm_statement statement; /* the copy that rm_caller_keep_statement() made */
     void *statement_memory;
     struct buf cells; /* the names of the columns, then the values of each row */
@@ -70,12 +70,12 @@ void rm_caller_end_statement(struct rm_caller *c, int code, const char *text);
 
 /* Helpers for rm_ops.prove() */
 
-/* Returns the proof, or NULL if the work has written nothing. */
-const char *rm_caller_proof(const struct rm_caller *c);
-void rm_caller_answer_proof(struct rm_caller *c, enum rm_outcome outcome, const char *text);
+/* Returns the evidence, or NULL if the work has written nothing. */
+const char *rm_caller_evidence(const struct rm_caller *c);
+void rm_caller_answer_evidence(struct rm_caller *c, enum rm_outcome outcome, const char *text);
 
 /* Helpers for rm_ops.prepare(), one_phase() and abandon() */
 
-void rm_caller_answer(struct rm_caller *c, enum rm_outcome outcome, const char *text, const char *proof);
+void rm_caller_answer(struct rm_caller *c, enum rm_outcome outcome, const char *text, const char *evidence);
 
 #endif

@@ -43,7 +43,7 @@ enum rm_outcome {
 struct rm_answer {
     enum rm_outcome outcome;
     const char *text;  /* a human-readable reason; may be NULL */
-    const char *proof; /* evidence from which the branch's outcome can be established later; may be NULL */
+    const char *evidence; /* evidence from which the branch's outcome can be established later; may be NULL */
 };
 typedef void (*rm_answer_cb)(void *arg, const struct rm_answer *a);
 
@@ -81,7 +81,7 @@ typedef void (*rm_rows_cb)(void *arg, const struct wire_rows *rows, bool lost);
 struct rm_found {
     const char *gid;
     uint64_t age_ms;
-    const char *proof; /* evidence from which the branch's outcome can be established later; may be NULL */
+    const char *evidence; /* evidence from which the branch's outcome can be established later; may be NULL */
 };
 /* One page of the list of prepared branches. `total`, `in_doubt` and `oldest_ms` cover this page and all later
  * ones. */
@@ -102,7 +102,7 @@ typedef void (*rm_text_cb)(void *arg, const char *text, const char *error);
 /* A prepared branch that must be committed or rolled back. */
 struct rm_finish {
     const char *gid;
-    const char *proof; /* from the branch's vote; may be NULL */
+    const char *evidence; /* from the branch's vote; may be NULL */
     /* The application prepared the branch on its own connection, so another role may own it. */
     bool by_application;
     bool awaited; /* an application is waiting, so the branch goes ahead of those from recovery */
@@ -121,8 +121,8 @@ struct rm_look {
 /* The question of rm_ops.lineage(). Everything is borrowed for the call, and may be "". */
 struct rm_lineage {
     const char *position; /* from an earlier answer, by any agent */
-    /* The witness: a branch that was committed recently, and the proof from its vote. */
-    const char *gid, *proof;
+    /* The witness: a branch that was committed recently, and the evidence from its vote. */
+    const char *gid, *evidence;
 };
 
 struct rm_lineage_answer {
@@ -176,11 +176,11 @@ struct rm_ops {
      * transaction; TX_ENOMEM. After these errors `done` is not called, and nothing has changed. */
     int (*exec)(struct rm_work *work, const struct rm_statement *s, rm_rows_cb done, void *arg,
                 struct tx_error *e);
-    /* Prepares the work. `gid` is the one given to begin(), borrowed for the call. RM_DONE with proof,
+    /* Prepares the work. `gid` is the one given to begin(), borrowed for the call. RM_DONE with evidence,
      * RM_READ_ONLY, RM_REFUSED, or RM_UNKNOWN: then look() with this work finds out. */
     void (*prepare)(struct rm_work *work, const char *gid, rm_answer_cb done, void *arg);
-    /* Gets the proof from which status() can establish the outcome of one_phase(), and must be called before
-     * one_phase(). RM_DONE: comes with the proof (NULL: the work wrote nothing). RM_REFUSED: the work can only
+    /* Gets the evidence from which status() can establish the outcome of one_phase(), and must be called before
+     * one_phase(). RM_DONE: comes with the evidence (NULL: the work wrote nothing). RM_REFUSED: the work can only
      * be abandoned; if the connection broke, `lost` is called next. */
     void (*prove)(struct rm_work *work, rm_answer_cb done, void *arg);
     /* Commits the work in one phase. prove() must have answered RM_DONE, with no statement since. RM_DONE,
@@ -198,7 +198,7 @@ struct rm_ops {
      * when look() no longer needs it. */
     void (*end)(struct rm_work *work);
 
-    /* Finds out whether a branch is prepared: RM_DONE with proof, RM_NOT_FOUND, RM_UNKNOWN. If the branch must
+    /* Finds out whether a branch is prepared: RM_DONE with evidence, RM_NOT_FOUND, RM_UNKNOWN. If the branch must
      * be settled and isn't prepared, look() ends the session that `backend` names, and answers RM_NOT_FOUND
      * only when the session is gone: until then it could still prepare the branch. RM_FAILED: the session
      * can't be ended, or this kind can't settle branches. */
@@ -207,10 +207,10 @@ struct rm_ops {
     void (*commit)(struct rm *rm, const struct rm_finish *f, rm_answer_cb done, void *arg);
     /* Rolls a prepared branch back. RM_DONE, RM_NOT_FOUND, RM_HEURISTIC_COMMIT, RM_UNKNOWN, RM_FAILED. */
     void (*rollback)(struct rm *rm, const struct rm_finish *f, rm_answer_cb done, void *arg);
-    /* Establishes how a work ended, from the proof that prove() gave in this process or another. RM_DONE,
-     * RM_REFUSED, RM_UNKNOWN (not over yet, or the resource can't be reached), RM_HAZARD (the proof no longer
+    /* Establishes how a work ended, from the evidence that prove() gave in this process or another. RM_DONE,
+     * RM_REFUSED, RM_UNKNOWN (not over yet, or the resource can't be reached), RM_HAZARD (the evidence no longer
      * shows anything). */
-    void (*status)(struct rm *rm, const char *proof, rm_answer_cb done, void *arg);
+    void (*status)(struct rm *rm, const char *evidence, rm_answer_cb done, void *arg);
 
     /* Lists up to `limit` prepared branches, in the order of their gids: those whose gid begins with `prefix`
      * and comes after `after` ("": from the first). */
@@ -218,7 +218,7 @@ struct rm_ops {
                  void *arg);
 
     /* Lists the branches of this transaction that the resource itself can prove to be committed, even if their
-     * votes are lost. NULL: this kind keeps no such proof. */
+     * votes are lost. NULL: this kind keeps no such evidence. */
     void (*committed)(struct rm *rm, const struct txid *id, rm_list_cb done, void *arg);
 
     /* For the operator. inspect() shows one branch, its locks, and the sessions that wait for them. diagnose()
@@ -234,9 +234,9 @@ struct rm_ops {
     /* Says which database this is, in the form that libtx uses for a connection to the same database
      * (libtx/shared/db/identity.h). NULL: applications have no connections to this kind. */
     void (*identify)(struct rm *rm, rm_text_cb done, void *arg);
-    /* Returns a proof that marks the present moment, comparable with the branches' proofs from list(). Every
-     * branch that has written something before this call has an earlier proof, and every branch that begins
-     * after the answer has a later one (pg_proof_is_later()). NULL: the proofs of this kind have no order. */
+    /* Returns evidence that marks the present moment, comparable with the branches' evidence from list(). Every
+     * branch that has written something before this call has an earlier evidence, and every branch that begins
+     * after the answer has a later one (pg_xid_info_is_later()). NULL: the evidence of this kind have no order. */
     void (*moment)(struct rm *rm, rm_text_cb done, void *arg);
     /* Checks whether the server has the commits that were finished in this resource. It writes nothing. NULL:
      * this kind cannot find out. */

@@ -117,7 +117,7 @@ void service_rm_test(struct rm *rm, const char *gid, rm_json_cb done, void *arg)
 
 enum { SERVICE_AGAIN_MS = 1000 /* the pause before a failed callback is retried */ };
 
-#define SERVICE_PROOF_PREFIX "branch="
+#define SERVICE_EVIDENCE_PREFIX "branch="
 
 /* Queueing and retrying jobs */
 
@@ -129,9 +129,9 @@ static void job_ask(struct service_rm *rm, enum service_op op, const char *branc
 }
 
 static void job_report(const struct service_job *job, enum rm_outcome outcome, const char *text,
-                       const char *proof)
+                       const char *evidence)
 {
-    const struct rm_answer a = {.outcome = outcome, .text = text, .proof = proof};
+    const struct rm_answer a = {.outcome = outcome, .text = text, .evidence = evidence};
 
     job->answer_cb(job->arg, &a);
 }
@@ -391,10 +391,10 @@ static void work_prepare(struct rm_work *w, const char *gid, rm_answer_cb done, 
 
 static void proved(struct service_job *job)
 {
-    char proof[PROOF_LIMIT + 1];
+    char evidence[EVIDENCE_LIMIT + 1];
 
-    snprintf(proof, sizeof proof, SERVICE_PROOF_PREFIX "%s", job->branch);
-    job_report(job, RM_DONE, NULL, proof);
+    snprintf(evidence, sizeof evidence, SERVICE_EVIDENCE_PREFIX "%s", job->branch);
+    job_report(job, RM_DONE, NULL, evidence);
 }
 
 static void work_prove(struct rm_work *handle, rm_answer_cb done, void *arg)
@@ -550,22 +550,22 @@ static void status_listed(struct service_job *job)
         job_ask(job->rm, SERVICE_COMMIT, job->branch, job->answer_cb, job->arg, service_status_done);
 }
 
-static void status_without_proof(struct service_job *job)
+static void status_without_evidence(struct service_job *job)
 {
     job_report(job, RM_HAZARD, "the proof names no branch of this service", NULL);
 }
 
-static void rm_status(struct rm *handle, const char *proof, rm_answer_cb done, void *arg)
+static void rm_status(struct rm *handle, const char *evidence, rm_answer_cb done, void *arg)
 {
     struct service_rm *rm = (struct service_rm *)handle;
-    size_t n = strlen(SERVICE_PROOF_PREFIX);
+    size_t n = strlen(SERVICE_EVIDENCE_PREFIX);
     struct txid id;
     unsigned number;
 
-    if (strncmp(proof, SERVICE_PROOF_PREFIX, n) == 0 && gid_parse(proof + n, &id, &number))
-        job_ask(rm, SERVICE_LIST, proof + n, done, arg, status_listed);
+    if (strncmp(evidence, SERVICE_EVIDENCE_PREFIX, n) == 0 && gid_parse(evidence + n, &id, &number))
+        job_ask(rm, SERVICE_LIST, evidence + n, done, arg, status_listed);
     else
-        job_ask(rm, SERVICE_NOTHING, "", done, arg, status_without_proof);
+        job_ask(rm, SERVICE_NOTHING, "", done, arg, status_without_evidence);
 }
 
 const struct rm_ops service_ops = {

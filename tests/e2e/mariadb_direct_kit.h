@@ -130,7 +130,7 @@ static inline void assert_nothing_happened(const char *receipt)
     assert_int_equal(kit_receipts(&kit, receipt), 0);
 }
 
-static inline long long proofs(void)
+static inline long long evidence_texts(void)
 {
     return world_sql_number(kit.bank[1], "SELECT COUNT(*) FROM assent.receipt");
 }

@@ -26,7 +26,7 @@ static uint64_t last_sequence;
 static struct {
     bool came, rows_came, up, reported, lost, rows_lost;
     enum rm_outcome outcome;
-    char text[256], proof[PROOF_LIMIT + 1], error[256], gids[4096];
+    char text[256], evidence[EVIDENCE_LIMIT + 1], error[256], gids[4096];
     int code, n;
     uint32_t total, in_doubt;
     uint64_t affected, oldest_ms;
@@ -63,7 +63,7 @@ static inline void answered(void *arg, const struct rm_answer *a)
     seen.came = true;
     seen.outcome = a->outcome;
     snprintf(seen.text, sizeof seen.text, "%s", a->text == NULL ? "" : a->text);
-    snprintf(seen.proof, sizeof seen.proof, "%s", a->proof == NULL ? "" : a->proof);
+    snprintf(seen.evidence, sizeof seen.evidence, "%s", a->evidence == NULL ? "" : a->evidence);
 }
 
 static inline void executed(void *arg, const struct wire_rows *rows, bool lost)
@@ -91,7 +91,7 @@ static inline void listed(void *arg, const struct rm_list *list)
     seen.gids[0] = '\0';
     for (int i = 0; i < list->n; i++)
         snprintf(seen.gids + strlen(seen.gids), sizeof seen.gids - strlen(seen.gids), "%s %s ",
-                 list->found[i].gid, list->found[i].proof == NULL ? "-" : list->found[i].proof);
+                 list->found[i].gid, list->found[i].evidence == NULL ? "-" : list->found[i].evidence);
 }
 
 static inline void status(void *arg, bool up, const char *error)
@@ -221,10 +221,10 @@ static inline enum rm_outcome look(const char *gid)
     return answer();
 }
 
-static inline enum rm_outcome status_of(const char *proof)
+static inline enum rm_outcome status_of(const char *evidence)
 {
     seen.came = false;
-    ops->status(rm, proof, answered, NULL);
+    ops->status(rm, evidence, answered, NULL);
     return answer();
 }
 

@@ -66,7 +66,7 @@ static void assert_committed(txn *t)
         fail_msg("txn_commit: %s", e.msg);
 }
 
-static long long proofs(void)
+static long long evidence_texts(void)
 {
     return world_sql_number(kit.bank[1], "SELECT COUNT(*) FROM assent.receipt");
 }
@@ -153,14 +153,14 @@ static void test_refused_vote(void **state)
 
 static void test_read_only(void **state)
 {
-    long long before = proofs();
+    long long before = evidence_texts();
     txn *t = kit_begin(client);
 
     (void)state;
     exec(t, "bank_a", "INSERT INTO receipts VALUES ('writer')");
     exec(t, "bank_b", "SELECT * FROM accounts LOCK IN SHARE MODE");
     assert_committed(t);
-    assert_int_equal(proofs(), before);
+    assert_int_equal(evidence_texts(), before);
     world_sql(kit.bank[0], "DELETE FROM receipts");
     kit_assert_sound(&kit);
 }
@@ -291,13 +291,13 @@ static void test_branch_that_a_procedure_commits(void **state)
 
 static void test_one_phase(void **state)
 {
-    long long before = proofs();
+    long long before = evidence_texts();
     txn *t = kit_begin(client);
 
     (void)state;
     exec(t, "bank_b", "INSERT INTO receipts VALUES ('alone')");
     assert_committed(t);
-    assert_int_equal(proofs(), before + 1);
+    assert_int_equal(evidence_texts(), before + 1);
     assert_int_equal(kit_receipts(&kit, "alone"), 1);
     world_sql(kit.bank[1], "DELETE FROM receipts");
 }
@@ -505,13 +505,13 @@ static void test_doctor(void **state)
 static void test_resource_test(void **state)
 {
     const char *const *test = WORLD_ARGS("resource", "test", "bank_b");
-    long long before = proofs();
+    long long before = evidence_texts();
 
     (void)state;
     kit_assert_admin(&kit, test, 0, "done with an empty branch");
     kit_assert_admin(&kit, test, 0, "can be written");
     assert_int_equal(world_prepared_count(kit.bank[1]), 0);
-    assert_int_equal(proofs(), before);
+    assert_int_equal(evidence_texts(), before);
     world_sql(kit.bank[1], "REVOKE INSERT ON assent.receipt FROM assent_agent@'127.0.0.1'");
     kit_assert_admin(&kit, test, 3, "run sql/setup-mariadb.sql");
     world_sql(kit.bank[1], "GRANT INSERT ON assent.receipt TO assent_agent@'127.0.0.1'");

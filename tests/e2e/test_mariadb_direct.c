@@ -8,7 +8,7 @@
 
 static void test_commit(void **state)
 {
-    long long before = proofs();
+    long long before = evidence_texts();
 
     (void)state;
     for (int i = 0; i < 3; i++) { /* later rounds skip the read-only check */
@@ -19,7 +19,7 @@ static void test_commit(void **state)
         assert_int_equal(kit_receipts(&kit, receipt), 2);
         assert_usable();
     }
-    assert_int_equal(proofs(), before + 3);
+    assert_int_equal(evidence_texts(), before + 3);
     kit_assert_usable(pg);
     kit_assert_sound(&kit);
 }
@@ -72,7 +72,7 @@ static void test_autocommit_off(void **state)
 
 static void test_read_only(void **state)
 {
-    long long before = proofs();
+    long long before = evidence_texts();
     struct tx_error e;
 
     (void)state;
@@ -86,7 +86,7 @@ static void test_read_only(void **state)
         assert_committed(t);
         assert_usable();
     }
-    assert_int_equal(proofs(), before);
+    assert_int_equal(evidence_texts(), before);
     kit_assert_sound(&kit);
 }
 
@@ -111,12 +111,12 @@ static void test_read_only_against_expectation(void **state)
 
 static void test_one_phase(void **state)
 {
-    long long before = proofs();
+    long long before = evidence_texts();
 
     (void)state;
     assert_committed(begin_single());
     assert_usable();
-    assert_int_equal(proofs(), before + 1);
+    assert_int_equal(evidence_texts(), before + 1);
     assert_int_equal(kit_receipts(&kit, "alone"), 1);
 }
 

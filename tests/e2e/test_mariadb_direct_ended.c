@@ -67,7 +67,7 @@ static void end_and_work(void (*end)(void), size_t i, bool commits)
 /* Like txn_commit(), txn_rollback() must report work that was committed after the session ended. */
 static void test_session_ended(void **state)
 {
-    long long before = proofs();
+    long long before = evidence_texts();
 
     (void)state;
     for (size_t i = 0; i < sizeof works / sizeof *works; i++) {
@@ -77,7 +77,7 @@ static void test_session_ended(void **state)
         else
             end_and_work(reconnect, i, true);
     }
-    assert_int_equal(proofs(), before); /* no receipt went into another transaction */
+    assert_int_equal(evidence_texts(), before); /* no receipt went into another transaction */
 }
 
 /* With a single branch, no coordinator is involved. */
@@ -116,7 +116,7 @@ static int end_by_hand(const char *end, struct tx_error *e)
 
 static void test_ended_by_hand(void **state)
 {
-    long long before = proofs();
+    long long before = evidence_texts();
     struct tx_error e;
 
     (void)state;
@@ -131,7 +131,7 @@ static void test_ended_by_hand(void **state)
     assert_usable();
     assert_int_equal(kit_receipts(&kit, "by hand"), 1);
     world_sql(kit.bank[1], "DELETE FROM receipts WHERE name = 'by hand'");
-    assert_int_equal(proofs(), before);
+    assert_int_equal(evidence_texts(), before);
     kit_assert_sound(&kit);
 }
 

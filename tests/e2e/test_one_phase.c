@@ -220,7 +220,7 @@ static void test_commit_is_refused(void **state)
     assert_int_equal(kit_receipts(&kit, "refused"), 0);
 }
 
-/* Stops the branch's backend, so that FINISH_PROOF hangs until SIGCONT. Returns the backend's pid. */
+/* Stops the branch's backend, so that FINISH_EVIDENCE hangs until SIGCONT. Returns the backend's pid. */
 static pid_t stop_backend(txn *t)
 {
     char pid[BACKEND_SIZE];

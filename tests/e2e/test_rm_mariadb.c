@@ -222,7 +222,7 @@ static void test_prepare_and_commit(void **state)
 
     (void)state;
     assert_int_equal(prepare(w, gid), RM_DONE);
-    assert_non_null(strstr(seen.proof, "thread="));
+    assert_non_null(strstr(seen.evidence, "thread="));
     ops->end(w);
     assert_int_equal(world_prepared_count(bank), 1);
     assert_int_equal(finish(gid, true), RM_DONE);
@@ -467,27 +467,27 @@ static void test_gid_that_is_taken(void **state)
 
 static void test_one_phase(void **state)
 {
-    char gid[GID_SIZE], proof[PROOF_LIMIT + 1];
+    char gid[GID_SIZE], evidence[EVIDENCE_LIMIT + 1];
     struct rm_work *w = begin(gid, "UPDATE accounts SET balance = balance + 1 WHERE id = 1");
 
     (void)state;
     assert_int_equal(prove(w), RM_DONE);
-    strcpy(proof, seen.proof);
-    assert_int_equal(status_of(proof), RM_UNKNOWN); /* not over yet */
+    strcpy(evidence, seen.evidence);
+    assert_int_equal(status_of(evidence), RM_UNKNOWN); /* not over yet */
     assert_int_equal(one_phase(w), RM_DONE);
     ops->end(w);
-    assert_int_equal(status_of(proof), RM_DONE);
+    assert_int_equal(status_of(evidence), RM_DONE);
     assert_int_equal(balance(1), 101);
 
     w = begin(gid, "UPDATE accounts SET balance = balance + 1 WHERE id = 1");
     assert_int_equal(prove(w), RM_DONE);
-    strcpy(proof, seen.proof);
+    strcpy(evidence, seen.evidence);
     abandon(w);
-    assert_int_equal(status_of(proof), RM_REFUSED);
+    assert_int_equal(status_of(evidence), RM_REFUSED);
 
     w = begin(gid, "SELECT 1");
     assert_int_equal(prove(w), RM_DONE);
-    assert_string_equal(seen.proof, "");
+    assert_string_equal(seen.evidence, "");
     assert_int_equal(one_phase(w), RM_DONE);
     ops->end(w);
     assert_int_equal(status_of("nonsense"), RM_HAZARD);
@@ -497,20 +497,20 @@ static void test_one_phase(void **state)
 /* A branch that is begun again under the same gid gets a different proof. */
 static void test_one_phase_proofs_differ(void **state)
 {
-    char gid[GID_SIZE], proof[PROOF_LIMIT + 1];
+    char gid[GID_SIZE], evidence[EVIDENCE_LIMIT + 1];
     struct rm_work *w = begin(gid, "UPDATE accounts SET balance = balance + 1 WHERE id = 1");
 
     (void)state;
     assert_int_equal(prove(w), RM_DONE);
-    strcpy(proof, seen.proof);
+    strcpy(evidence, seen.evidence);
     abandon(w);
     w = ops->begin(rm, gid, work_lost, NULL);
     assert_int_equal(exec(w, "UPDATE accounts SET balance = balance + 1 WHERE id = 1"), TX_OK);
     assert_int_equal(prove(w), RM_DONE);
-    assert_string_not_equal(proof, seen.proof);
+    assert_string_not_equal(evidence, seen.evidence);
     assert_int_equal(one_phase(w), RM_DONE);
     ops->end(w);
-    assert_int_equal(status_of(proof), RM_REFUSED);
+    assert_int_equal(status_of(evidence), RM_REFUSED);
     world_accounts(bank, 10, 100);
 }
 
@@ -518,7 +518,7 @@ static void test_one_phase_proofs_differ(void **state)
  * early. */
 static void test_clock_of_the_application(void **state)
 {
-    char gid[GID_SIZE], proof[PROOF_LIMIT + 1];
+    char gid[GID_SIZE], evidence[EVIDENCE_LIMIT + 1];
     struct rm_work *w = begin(gid, "UPDATE accounts SET balance = balance + 1 WHERE id = 1");
 
     (void)state;
@@ -529,8 +529,8 @@ static void test_clock_of_the_application(void **state)
     w = begin(gid, "UPDATE accounts SET balance = balance + 1 WHERE id = 1");
     assert_int_equal(exec(w, "SET timestamp = 1000000000, time_zone = '-05:00'"), TX_OK);
     assert_int_equal(prove(w), RM_DONE);
-    strcpy(proof, seen.proof);
-    assert_true(labs(atol(strstr(proof, " at=") + 4) - (long)time(NULL)) < 600);
+    strcpy(evidence, seen.evidence);
+    assert_true(labs(atol(strstr(evidence, " at=") + 4) - (long)time(NULL)) < 600);
     assert_int_equal(one_phase(w), RM_DONE);
     ops->end(w);
     assert_int_equal(world_sql_number(bank, "SELECT COUNT(*) FROM assent.receipt"

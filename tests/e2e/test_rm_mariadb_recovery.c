@@ -434,7 +434,7 @@ static void test_inspect(void **state)
  * query then commits the branch, because its caller has already requested the commit. */
 static void test_one_phase_left_prepared(void **state)
 {
-    char gid[GID_SIZE], key[XA_KEY_SQL_SIZE], sql[256], proof[PROOF_LIMIT + 1];
+    char gid[GID_SIZE], key[XA_KEY_SQL_SIZE], sql[256], evidence[EVIDENCE_LIMIT + 1];
     MYSQL *my = session_new("app");
     struct txid id;
     unsigned branch;
@@ -451,11 +451,11 @@ static void test_one_phase_left_prepared(void **state)
     session_exec(my, sql);
     session_try(my, "END", gid);
     assert_int_equal(session_try(my, "PREPARE", gid), 0);
-    snprintf(proof, sizeof proof, "receipt=%s0123456789abcdef at=%lld", key + 2, (long long)time(NULL));
-    assert_int_equal(status_of(proof), RM_UNKNOWN);
+    snprintf(evidence, sizeof evidence, "receipt=%s0123456789abcdef at=%lld", key + 2, (long long)time(NULL));
+    assert_int_equal(status_of(evidence), RM_UNKNOWN);
     assert_int_equal(balance(1), 100);
     mysql_close(my);
-    for (int i = 0; i < RETRIES && status_of(proof) == RM_UNKNOWN; i++)
+    for (int i = 0; i < RETRIES && status_of(evidence) == RM_UNKNOWN; i++)
         world_sleep_ms(20);
     assert_int_equal(seen.outcome, RM_DONE);
     assert_int_equal(balance(1), 101);
@@ -476,13 +476,13 @@ static bool old_receipts_are_gone(void *arg)
 /* A deleted receipt leads to a hazard, not to a wrong answer. Uncommitted receipts do not block the cleanup. */
 static void test_old_receipts_go(void **state)
 {
-    char gid[GID_SIZE], committed[PROOF_LIMIT + 1], undone[PROOF_LIMIT + 1];
+    char gid[GID_SIZE], committed[EVIDENCE_LIMIT + 1], undone[EVIDENCE_LIMIT + 1];
     struct rm_work *w = begin(gid, "UPDATE accounts SET balance = balance + 1 WHERE id = 1");
     MYSQL *my = session_new("root");
 
     (void)state;
     assert_int_equal(prove(w), RM_DONE);
-    strcpy(committed, seen.proof);
+    strcpy(committed, seen.evidence);
     assert_int_equal(one_phase(w), RM_DONE);
     ops->end(w);
     close_rm();

@@ -24,7 +24,7 @@ static struct {
     bool told, rows_came, came, lost, closed;
     int code;
     enum rm_outcome outcome;
-    char proof[PROOF_LIMIT + 1];
+    char evidence[EVIDENCE_LIMIT + 1];
 } seen;
 
 enum pg_statement rm_pg_statement(const char *sql)
@@ -62,8 +62,8 @@ static void answered(void *arg, const struct rm_answer *a)
 {
     (void)arg;
     seen.outcome = a->outcome;
-    if (a->proof != NULL)
-        snprintf(seen.proof, sizeof seen.proof, "%s", a->proof);
+    if (a->evidence != NULL)
+        snprintf(seen.evidence, sizeof seen.evidence, "%s", a->evidence);
     seen.came = true;
 }
 
@@ -384,7 +384,7 @@ static void test_a_branch_votes_by_what_it_holds(void **state)
 
 static void proved(void *arg, const struct rm_answer *a)
 {
-    *(bool *)arg = a->proof != NULL;
+    *(bool *)arg = a->evidence != NULL;
     answered(NULL, a);
 }
 
@@ -456,7 +456,7 @@ static void assert_done(void)
 
 static void test_nothing_is_done_that_the_standby_lacks(void **state)
 {
-    const struct rm_finish finish = {.gid = GID, .proof = seen.proof};
+    const struct rm_finish finish = {.gid = GID, .evidence = seen.evidence};
     const struct rm_look look = {GID, NULL, NULL}, settle = {GID, NULL, ""};
     struct rm_work *w;
 
@@ -502,7 +502,7 @@ static void test_one_phase_waits_for_the_standby(void **state)
 {
     struct rm_statement s = {"INSERT INTO receipts VALUES ('waits alone')", 0, NULL, false, NULL};
     struct rm_work *w = rm_pg_work_begin(rm, GID, work_lost, NULL);
-    char proof[PROOF_LIMIT + 1];
+    char evidence[EVIDENCE_LIMIT + 1];
 
     (void)state;
     set_standby("nobody");
@@ -511,14 +511,14 @@ static void test_one_phase_waits_for_the_standby(void **state)
     turn_until(&seen.rows_came);
     rm_pg_work_prove(w, answered, NULL);
     assert_done();
-    memcpy(proof, seen.proof, sizeof proof);
+    memcpy(evidence, seen.evidence, sizeof evidence);
     rm_pg_work_one_phase(w, answered, NULL);
     assert_waits(WORLD_ARGS("COMMIT"), RM_UNKNOWN);
     rm_pg_work_end(w);
-    rm_pg_status(rm, proof, answered, NULL);
+    rm_pg_status(rm, evidence, answered, NULL);
     assert_waits(WORLD_ARGS("ROLLBACK PREPARED"), RM_UNKNOWN);
     set_standby("");
-    rm_pg_status(rm, proof, answered, NULL);
+    rm_pg_status(rm, evidence, answered, NULL);
     assert_done();
 }
 
@@ -544,9 +544,9 @@ static void test_the_list_leaves_out_what_only_waits(void **state)
     world_sql(bank, "ROLLBACK PREPARED '" GROUP "1-18446744073709551615-0000000000000001-1'");
 }
 
-static void commit_for_application(const char *proof)
+static void commit_for_application(const char *evidence)
 {
-    const struct rm_finish f = {.gid = GID, .proof = proof, .by_application = true};
+    const struct rm_finish f = {.gid = GID, .evidence = evidence, .by_application = true};
 
     seen.came = false;
     rm_find("postgresql")->commit(rm, &f, answered, NULL);
@@ -566,7 +566,7 @@ static void test_questions_need_only_the_agents_rights(void **state)
     world_sql(bank, "BEGIN; SET LOCAL ROLE other; PREPARE TRANSACTION 'later'");
     world_sql(bank, "BEGIN; SET LOCAL ROLE app; PREPARE TRANSACTION '" GID "'");
     commit_for_application(NULL);
-    commit_for_application(seen.proof);           /* a duplicate: asks what became of the xid */
+    commit_for_application(seen.evidence);           /* a duplicate: asks what became of the xid */
     world_sql(bank, "ROLLBACK PREPARED 'later'"); /* it kept the agent from assuming a sole owner */
     world_sql(bank, "BEGIN; SET LOCAL ROLE other; PREPARE TRANSACTION '" GID "'");
     commit_for_application("xid=7"); /* asks for the owner */

@@ -28,7 +28,7 @@ static struct agent_of agent, member, stranger, guessed_at;
 static struct {
     bool came;
     enum rm_outcome outcome;
-    char text[TEXT_LIMIT + 1], proof[PROOF_LIMIT + 1];
+    char text[TEXT_LIMIT + 1], evidence[EVIDENCE_LIMIT + 1];
 } seen;
 
 static void turn_until(const bool *flag)
@@ -62,7 +62,7 @@ static void answered(void *arg, const struct rm_answer *a)
     (void)arg;
     seen.outcome = a->outcome;
     snprintf(seen.text, sizeof seen.text, "%s", a->text == NULL ? "" : a->text);
-    snprintf(seen.proof, sizeof seen.proof, "%s", a->proof == NULL ? "" : a->proof);
+    snprintf(seen.evidence, sizeof seen.evidence, "%s", a->evidence == NULL ? "" : a->evidence);
     seen.came = true;
 }
 
@@ -179,13 +179,13 @@ static bool is_prepared(const char *gid)
 static void test_what_is_prepared_ends_nobody(void **state)
 {
     struct session s = session_of("app");
-    struct pg_proof proof;
+    struct pg_xid_info evidence;
 
     (void)state;
     prepare(&s, "prepared");
     exec(s.pg, "BEGIN");
     assert_int_equal(settle("prepared", s.text), RM_DONE);
-    assert_true(pg_proof_parse(seen.proof, &proof));
+    assert_true(pg_xid_info_parse(seen.evidence, &evidence));
     assert_true(is_alive(&s));
     exec(s.pg, "ROLLBACK");
     /* A prepared branch is settled even if no session is named. */

@@ -30,7 +30,7 @@ static const char *const resources[] = {"a", "b"};
 struct question {
     uint8_t op; /* enum wire_finish_op; 0: a statement */
     struct fuzz_branch *branch;
-    char proof[PROOF_LIMIT + 1];
+    char evidence[EVIDENCE_LIMIT + 1];
 };
 
 static struct {
@@ -133,11 +133,11 @@ static void check_finished(const struct question *q, const struct wire_finished 
 {
     struct fuzz_branch *b = q->branch;
     enum truth truth =
-        q->op == FINISH_STATUS || q->op == FINISH_ONE_PHASE ? fuzz_rm_proved(q->proof) : TRUTH_NONE;
+        q->op == FINISH_STATUS || q->op == FINISH_ONE_PHASE ? fuzz_rm_proved(q->evidence) : TRUTH_NONE;
 
-    if (q->op == FINISH_PROOF && f->code == TX_OK) {
+    if (q->op == FINISH_EVIDENCE && f->code == TX_OK) {
         b->proved = true;
-        snprintf(b->proof, sizeof b->proof, "%s", f->proof != NULL ? f->proof : "");
+        snprintf(b->evidence, sizeof b->evidence, "%s", f->evidence != NULL ? f->evidence : "");
     }
     if (b->by_hand)
         return;
@@ -145,7 +145,7 @@ static void check_finished(const struct question *q, const struct wire_finished 
         fuzz_check(truth == TRUTH_COMMITTED);
     if (q->op == FINISH_ONE_PHASE && f->code == TX_OK)
         fuzz_check(b->truth == TRUTH_COMMITTED);
-    if (q->op != FINISH_PROOF && f->code == TX_EROLLBACK)
+    if (q->op != FINISH_EVIDENCE && f->code == TX_EROLLBACK)
         fuzz_check(truth != TRUTH_COMMITTED && (q->op == FINISH_STATUS || b->truth != TRUTH_COMMITTED));
     if (q->op == FINISH_ROLLBACK && f->code == TX_OK)
         fuzz_check(b->truth != TRUTH_COMMITTED && b->truth != TRUTH_PREPARED);
@@ -284,10 +284,10 @@ static void near_finish(struct wire_finish *f, uint8_t flags, struct question *q
     q->op = f->op;
     q->branch = fuzz_branch_of(&f->id, f->branch);
     if (q->branch != NULL && (flags & 0x80) == 0 && (f->op == FINISH_ONE_PHASE || f->op == FINISH_STATUS))
-        f->proof = *q->branch->proof != '\0' ? q->branch->proof : NULL;
-    snprintf(q->proof, sizeof q->proof, "%s", f->proof != NULL ? f->proof : "");
+        f->evidence = *q->branch->evidence != '\0' ? q->branch->evidence : NULL;
+    snprintf(q->evidence, sizeof q->evidence, "%s", f->evidence != NULL ? f->evidence : "");
     if (q->branch != NULL && q->op == FINISH_ONE_PHASE && q->branch->proved &&
-        strcmp(q->proof, q->branch->proof) == 0)
+        strcmp(q->evidence, q->branch->evidence) == 0)
         q->branch->one_phase_asked = true;
 }
 
@@ -492,7 +492,7 @@ static void put_work(struct buf *to, uint8_t kind, uint64_t sequence)
                                         .branch = 1,
                                         .branch_kind = BRANCH_REMOTE,
                                         .resource = "a",
-                                        .proof = kind == WORK_COMMIT ? "x1" : NULL,
+                                        .evidence = kind == WORK_COMMIT ? "x1" : NULL,
                                         .text = kind == WORK_INQUIRE ? "{\"diagnose\":\"a\"}" : NULL,
                                         .owner = kind == WORK_PREPARE ? "shop" : NULL};
     const struct wire_message m = {
@@ -540,10 +540,10 @@ static void put_exec(struct buf *to, uint8_t flags, uint64_t sequence, uint32_t 
     put_exec_marked(to, flags, sequence, number, 0);
 }
 
-static void put_finish(struct buf *to, uint8_t flags, uint8_t op, uint64_t sequence, const char *proof)
+static void put_finish(struct buf *to, uint8_t flags, uint8_t op, uint64_t sequence, const char *evidence)
 {
     const struct wire_message m = {
-        WIRE_FINISH, .finish = {op, {FUZZ_AGENT_GROUP, 1, sequence, FUZZ_AGENT_NONCE}, 1, "a", proof}};
+        WIRE_FINISH, .finish = {op, {FUZZ_AGENT_GROUP, 1, sequence, FUZZ_AGENT_NONCE}, 1, "a", evidence}};
 
     put_message(to, 2, flags, &m);
     put_answer(to, 0, 0);
@@ -570,7 +570,7 @@ static void seed_one_phase(struct buf *b)
     put_begin(b);
     put_exec(b, 0, 1, 1);
     put_exec(b, 0, 1, 2);
-    put_finish(b, 0, FINISH_PROOF, 1, "statements=2");
+    put_finish(b, 0, FINISH_EVIDENCE, 1, "statements=2");
     put_finish(b, 0, FINISH_ONE_PHASE, 1, "x2");
     put_finish(b, 0, FINISH_STATUS, 1, "x2");
     put_exec(b, 0, 2, 1);
@@ -591,12 +591,12 @@ static void seed_refusals(struct buf *b)
     put_work(b, WORK_ROLLBACK, 1);
     put_answer(b, 0, 0);
     put_exec(b, 0, 2, 1);
-    put_finish(b, 0, FINISH_PROOF, 2, "statements=1");
+    put_finish(b, 0, FINISH_EVIDENCE, 2, "statements=1");
     put_finish(b, 0x80, FINISH_ONE_PHASE, 2, "x9");
     put_exec(b, 0, 3, 1);
     put_exec(b, 2, 3, 2);
     put_finish(b, 2, FINISH_ROLLBACK, 3, NULL);
-    put_finish(b, 0, FINISH_PROOF, 3, "statements=2");
+    put_finish(b, 0, FINISH_EVIDENCE, 3, "statements=2");
 }
 
 /* A seed with lost votes, discovered branches and a change of leader. */

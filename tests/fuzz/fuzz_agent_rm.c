@@ -34,7 +34,7 @@ struct pending {
     struct fuzz_branch *branch;
     void (*done)(void); /* a callback of rm.h, whose type depends on `op` */
     void *arg;
-    char prefix[GID_SIZE], after[GID_SIZE], proof[PROOF_LIMIT + 1];
+    char prefix[GID_SIZE], after[GID_SIZE], evidence[EVIDENCE_LIMIT + 1];
     unsigned limit;
 };
 
@@ -77,16 +77,16 @@ static struct fuzz_branch *branch_named(const struct rm *rm, const char *gid)
     return b;
 }
 
-static unsigned proof_number(const char *proof)
+static unsigned proof_number(const char *evidence)
 {
     unsigned number = 0;
 
-    return proof != NULL && sscanf(proof, "x%u", &number) == 1 && number < PROOFS ? number : 0;
+    return evidence != NULL && sscanf(evidence, "x%u", &number) == 1 && number < PROOFS ? number : 0;
 }
 
-enum truth fuzz_rm_proved(const char *proof)
+enum truth fuzz_rm_proved(const char *evidence)
 {
-    return at.proved[proof_number(proof)];
+    return at.proved[proof_number(evidence)];
 }
 
 /* starting operations */
@@ -165,7 +165,7 @@ static void on_prove(struct rm_work *w, rm_answer_cb done, void *arg)
 
 static void on_one_phase(struct rm_work *w, rm_answer_cb done, void *arg)
 {
-    fuzz_check(w->branch->one_phase_asked && proof_number(w->branch->proof) == w->number);
+    fuzz_check(w->branch->one_phase_asked && proof_number(w->branch->evidence) == w->number);
     begin_work(ONE_PHASE, w, (void (*)(void))done, arg);
 }
 
@@ -208,9 +208,9 @@ static void on_rollback(struct rm *rm, const struct rm_finish *f, rm_answer_cb d
     fuzz_check(p->branch->rollback_delivered);
 }
 
-static void on_status(struct rm *rm, const char *proof, rm_answer_cb done, void *arg)
+static void on_status(struct rm *rm, const char *evidence, rm_answer_cb done, void *arg)
 {
-    snprintf(begin(STATUS, rm, NULL, (void (*)(void))done, arg)->proof, PROOF_LIMIT + 1, "%s", proof);
+    snprintf(begin(STATUS, rm, NULL, (void (*)(void))done, arg)->evidence, EVIDENCE_LIMIT + 1, "%s", evidence);
 }
 
 static void on_list(struct rm *rm, const char *prefix, const char *after, unsigned limit, rm_list_cb done,
@@ -241,13 +241,13 @@ static void on_diagnose(struct rm *rm, const char *prefix, rm_json_cb done, void
 
 /* completing operations */
 
-static void give(const struct pending *p, enum rm_outcome outcome, unsigned proof)
+static void give(const struct pending *p, enum rm_outcome outcome, unsigned evidence)
 {
-    char text[PROOF_LIMIT + 1];
+    char text[EVIDENCE_LIMIT + 1];
     const struct rm_answer a = {
-        .outcome = outcome, .text = outcome == RM_DONE ? NULL : "as it is", .proof = proof != 0 ? text : NULL};
+        .outcome = outcome, .text = outcome == RM_DONE ? NULL : "as it is", .evidence = evidence != 0 ? text : NULL};
 
-    snprintf(text, sizeof text, "x%u", proof);
+    snprintf(text, sizeof text, "x%u", evidence);
     ((rm_answer_cb)p->done)(p->arg, &a);
 }
 
@@ -375,7 +375,7 @@ static void end_rollback(const struct pending *p, uint8_t how)
 
 static void end_status(const struct pending *p, uint8_t how)
 {
-    enum truth truth = fuzz_rm_proved(p->proof);
+    enum truth truth = fuzz_rm_proved(p->evidence);
 
     if (how % 4 == 3)
         give(p, RM_UNKNOWN, 0);

@@ -88,8 +88,8 @@ static void well(const struct wire_message *in, struct wire_message *out)
         out->decided = (struct wire_decided){.verdict = in->decide.verdict, .completed = 1};
     else if (out->type == WIRE_LOCATED)
         out->located.address = agent;
-    else if (out->type == WIRE_FINISHED && in->finish.op == FINISH_PROOF)
-        out->finished.proof = "x7";
+    else if (out->type == WIRE_FINISHED && in->finish.op == FINISH_EVIDENCE)
+        out->finished.evidence = "x7";
 }
 
 static void decided(const struct txid *id, struct wire_decided *d)
@@ -126,8 +126,8 @@ static void finished(const struct wire_finish *in, struct wire_finished *f)
 
     if (k == NULL)
         return;
-    if (in->op == FINISH_PROOF)
-        k->one_phase_writes = f->code == TX_OK && f->proof != NULL && *f->proof != '\0';
+    if (in->op == FINISH_EVIDENCE)
+        k->one_phase_writes = f->code == TX_OK && f->evidence != NULL && *f->evidence != '\0';
     if (in->op != FINISH_ONE_PHASE && in->op != FINISH_STATUS)
         return;
     if (f->code == TX_OK || f->code == TX_EROLLBACK)

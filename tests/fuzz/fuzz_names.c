@@ -47,14 +47,14 @@ static void try_context(const char *text)
 
 static void try_proofs(const char *text)
 {
-    char again[PROOF_LIMIT + 1], xid[PG_XID_SIZE], epoch[PG_EPOCH_SIZE];
-    struct pg_proof p;
+    char again[EVIDENCE_LIMIT + 1], xid[PG_XID_SIZE], epoch[PG_EPOCH_SIZE];
+    struct pg_xid_info p;
 
-    if (pg_proof_parse(text, &p)) {
-        pg_proof_format(&p, again);
+    if (pg_xid_info_parse(text, &p)) {
+        pg_xid_info_format(&p, again);
         fuzz_check(strcmp(again, text) == 0);
     }
-    if (rm_pg_proof_parse_one_phase(text, xid, epoch))
+    if (rm_pg_evidence_parse_one_phase(text, xid, epoch))
         fuzz_check(strlen(xid) < PG_XID_SIZE && strlen(epoch) < PG_EPOCH_SIZE && *xid != '\0');
     if (pg_lsn_parse(text) != 0)
         fuzz_check(strlen(text) <= 17 && strspn(text, "0123456789ABCDEF/") == strlen(text));

@@ -7,7 +7,7 @@
 
 void fuzz_names_receipt(const char *text)
 {
-    char key[PROOF_LIMIT];
+    char key[EVIDENCE_LIMIT];
     uint64_t at;
     size_t n;
 

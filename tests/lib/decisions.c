@@ -73,11 +73,11 @@ static int ask(struct worker *w, struct slot *s, struct tx_error *e)
         {.number = 1,
          .kind = BRANCH_DIRECT,
          .resource = "bank_a",
-         .proof = "xid=1234567 sys=7580123456789012345 tli=1 lsn=1/16B3748"},
+         .evidence = "xid=1234567 sys=7580123456789012345 tli=1 lsn=1/16B3748"},
         {.number = 2,
          .kind = BRANCH_DIRECT,
          .resource = "bank_b",
-         .proof = "xid=1234568 sys=7580123456789054321 tli=1 lsn=2/2AF4C80"}};
+         .evidence = "xid=1234568 sys=7580123456789054321 tli=1 lsn=2/2AF4C80"}};
     struct app_session *session = &w->client->session;
     struct wire_message m = {.type = WIRE_DECIDE};
     int rc = session_begin(session, &s->id, e);

@@ -30,7 +30,7 @@ struct preparing {
     void (*gid)(const void *arg, unsigned number, char out[GID_SIZE]);
     const void *arg;
     int row;
-    char (*proofs)[PROOF_LIMIT + 1]; /* receives each branch's proof, by number; may be NULL */
+    char (*evidence_texts)[EVIDENCE_LIMIT + 1]; /* receives each branch's proof, by number; may be NULL */
 };
 
 struct call_batch {
@@ -65,8 +65,8 @@ static void prepare_take(struct preparing *p, PGconn *conn, struct call_batch ba
 
         if (status != PGRES_COMMAND_OK && status != PGRES_TUPLES_OK)
             world_fail(p->world, "prepare: %s", PQresultErrorMessage(r));
-        if (status == PGRES_TUPLES_OK && p->proofs != NULL)
-            snprintf(p->proofs[number], sizeof p->proofs[number], "xid=%s", PQgetvalue(r, 0, 0));
+        if (status == PGRES_TUPLES_OK && p->evidence_texts != NULL)
+            snprintf(p->evidence_texts[number], sizeof p->evidence_texts[number], "xid=%s", PQgetvalue(r, 0, 0));
         number += status == PGRES_TUPLES_OK;
         PQclear(r);
     }
@@ -201,13 +201,13 @@ struct decided {
     struct txid first;
     const char *resource;
     unsigned n;
-    char (*proofs)[PROOF_LIMIT + 1];
+    char (*evidence_texts)[EVIDENCE_LIMIT + 1];
 };
 
 static void send_decide(struct line *l, const struct decided *d, unsigned number)
 {
     struct branch_ref branch = {
-        .number = 1, .kind = BRANCH_DIRECT, .resource = d->resource, .proof = d->proofs[number]};
+        .number = 1, .kind = BRANCH_DIRECT, .resource = d->resource, .evidence = d->evidence_texts[number]};
     struct wire_message m = {.type = WIRE_DECIDE};
 
     m.decide = (struct wire_decide){.id = d->first,
@@ -271,7 +271,7 @@ static void prepare_session(struct line *l, struct world_server *s, const struct
                           .gid = branch_gid,
                           .arg = &d->first,
                           .row = row,
-                          .proofs = d->proofs};
+                          .evidence_texts = d->evidence_texts};
 
     prepare_all(&p, s);
 }
@@ -282,8 +282,8 @@ void doubts_make(struct world *w, struct world_server *s, const struct doubts *d
                    undecided = {.resource = world_server_name(s), .n = d->aborts};
     struct line l;
 
-    decided.proofs = calloc(d->commits + 1, sizeof *decided.proofs);
-    assert(decided.proofs != NULL);
+    decided.evidence_texts = calloc(d->commits + 1, sizeof *decided.evidence_texts);
+    assert(decided.evidence_texts != NULL);
     new_table(s);
     line_open(&l, w);
     undecided.first = open_session(&l, 0xa000 + world_now_ms(), DOUBTS_SESSION_MS);
@@ -292,7 +292,7 @@ void doubts_make(struct world *w, struct world_server *s, const struct doubts *d
     prepare_session(&l, s, &decided, 1);
     decide_all(&l, &decided);
     line_close(&l);
-    free(decided.proofs);
+    free(decided.evidence_texts);
     world_sleep_ms(DOUBTS_SESSION_MS + 500);
 }
 

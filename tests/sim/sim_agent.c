@@ -43,7 +43,7 @@ struct listing {
     void *arg;
     struct rm_list list;
     struct rm_found found[LIST_MOST];
-    char proofs[LIST_MOST][24], gids[LIST_MOST][GID_SIZE];
+    char evidence_texts[LIST_MOST][24], gids[LIST_MOST][GID_SIZE];
 };
 
 /* A pending request for the lock waits. */
@@ -70,11 +70,11 @@ static void answered(struct server_request *r)
 {
     struct rm_answer a = {.outcome = r->outcome,
                           .text = r->outcome == RM_UNKNOWN ? "connection lost" : r->text,
-                          .proof = r->answer[0] != '\0' ? r->answer : NULL};
+                          .evidence = r->answer[0] != '\0' ? r->answer : NULL};
 
     if (sim_options.sabotage == SABOTAGE_EARLY_PROOF && r->op == SERVER_PREPARE && r->outcome == RM_UNKNOWN) {
         snprintf(r->answer, sizeof r->answer, "x%llu", (unsigned long long)r->xid);
-        a.proof = r->answer;
+        a.evidence = r->answer;
     }
 
     ((rm_answer_cb)r->callback)(r->arg, &a);
@@ -270,7 +270,7 @@ static void sim_end(struct rm_work *w)
 static void ask_gid(struct rm *rm, enum server_op op, struct work_item *work, const struct rm_finish *f,
                     rm_answer_cb done, void *arg)
 {
-    struct server_request *r = server_ask(rm->server, op, work, f->gid, f->proof);
+    struct server_request *r = server_ask(rm->server, op, work, f->gid, f->evidence);
 
     fleet_note_request(op, f->gid);
     r->done = answered;
@@ -281,7 +281,7 @@ static void ask_gid(struct rm *rm, enum server_op op, struct work_item *work, co
 
 static void sim_look(struct rm *rm, const struct rm_look *l, rm_answer_cb done, void *arg)
 {
-    const struct rm_finish f = {.gid = l->gid, .proof = l->backend};
+    const struct rm_finish f = {.gid = l->gid, .evidence = l->backend};
 
     ask_gid(rm, l->backend == NULL ? SERVER_LOOK : SERVER_SETTLE, l->work != NULL ? l->work->work : NULL, &f,
             done, arg);
@@ -298,9 +298,9 @@ static void sim_rollback(struct rm *rm, const struct rm_finish *f, rm_answer_cb 
     ask_gid(rm, SERVER_ROLLBACK, NULL, f, done, arg);
 }
 
-static void sim_status(struct rm *rm, const char *proof, rm_answer_cb done, void *arg)
+static void sim_status(struct rm *rm, const char *evidence, rm_answer_cb done, void *arg)
 {
-    const struct rm_finish f = {.gid = "", .proof = proof};
+    const struct rm_finish f = {.gid = "", .evidence = evidence};
 
     ask_gid(rm, SERVER_STATUS, NULL, &f, done, arg);
 }
@@ -333,9 +333,9 @@ static void list_make(struct server_request *r)
     list_figures(l, &l->list);
     for (w = server_next(l->rm->server, l->prefix, l->after); w != NULL && (unsigned)n < limit;
          w = server_next(l->rm->server, l->prefix, w->gid)) {
-        snprintf(l->proofs[n], sizeof l->proofs[0], "x%llu", (unsigned long long)w->xid);
+        snprintf(l->evidence_texts[n], sizeof l->evidence_texts[0], "x%llu", (unsigned long long)w->xid);
         snprintf(l->gids[n], sizeof l->gids[0], "%s", w->gid);
-        l->found[n] = (struct rm_found){l->gids[n], (sim_now_us - w->prepared_us) / 1000, l->proofs[n]};
+        l->found[n] = (struct rm_found){l->gids[n], (sim_now_us - w->prepared_us) / 1000, l->evidence_texts[n]};
         server_note_listed(w);
         n++;
     }

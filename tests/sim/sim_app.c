@@ -95,7 +95,7 @@ static void direct_start(struct txn_branch *b, enum branch_op op, uint64_t deadl
     d->over = op == OP_LOOK;
     if (d->over)
         return;
-    d->request = server_ask(d->work->server, ops[op], d->work, d->work->gid, b->proof);
+    d->request = server_ask(d->work->server, ops[op], d->work, d->work->gid, b->evidence);
     d->request->done = direct_answered;
     d->request->arg = d;
     server_send(d->request);
@@ -108,14 +108,14 @@ static enum branch_answer direct_answer(struct txn_branch *b, const struct serve
 
     /* The xid may have arrived before the connection was lost. */
     if (r->outcome == RM_UNKNOWN && b->op == OP_PREPARE && d->work->wrote && sim_chance(7000))
-        snprintf(b->proof, sizeof b->proof, "x%llu", (unsigned long long)r->xid);
+        snprintf(b->evidence, sizeof b->evidence, "x%llu", (unsigned long long)r->xid);
     if (r->outcome == RM_UNKNOWN)
         return ANSWER_LOST;
     d->connection->known = d->connection->known || b->op == OP_PREPARE;
     if (reads && r->outcome == RM_DONE)
         b->wrote = r->answer[0] != '\0';
     if (reads && b->wrote)
-        snprintf(b->proof, sizeof b->proof, "%s", r->answer);
+        snprintf(b->evidence, sizeof b->evidence, "%s", r->answer);
     switch (r->outcome) {
     case RM_READ_ONLY:
         return ANSWER_YES;

@@ -288,11 +288,11 @@ static void check_decide(const struct record *r, const struct ledger_result *res
 }
 
 /*
- * Returns whether `proof` came from a vote. A client's value for a remote branch that has not voted is no xid.
+ * Returns whether `evidence` came from a vote. A client's value for a remote branch that has not voted is no xid.
  */
-static bool is_xid(const char *proof)
+static bool is_xid(const char *evidence)
 {
-    return proof != NULL && *proof == 'x';
+    return evidence != NULL && *evidence == 'x';
 }
 
 /*
@@ -305,7 +305,7 @@ static void note_named(const struct record *r, const struct ledger_result *resul
     if (t->stands != VERDICT_NONE || !result->first || result->verdict != VERDICT_ABORT)
         return;
     for (size_t i = 0; i < r->decide.n_branches; i++)
-        t->branches[r->decide.branches[i].number].named = is_xid(r->decide.branches[i].proof);
+        t->branches[r->decide.branches[i].number].named = is_xid(r->decide.branches[i].evidence);
 }
 
 bool check_pick_decided(uint64_t *session, uint64_t *sequence, enum verdict *stands)

@@ -36,7 +36,7 @@ int __wrap_call_result(struct call *c, const struct wire_message **reply, struct
     return rc;
 }
 
-/* Adds the proofs of all branches to the request, even of those whose vote is unknown. */
+/* Adds the evidence of all branches to the request, even of those whose vote is unknown. */
 static void add_proofs(const struct commit *f, const struct wire_message *m, struct branch_ref *refs)
 {
     memcpy(refs, m->decide.branches, m->decide.n_branches * sizeof *refs);
@@ -44,8 +44,8 @@ static void add_proofs(const struct commit *f, const struct wire_message *m, str
         for (size_t k = 0; k < f->txn->n_branches; k++) {
             const struct txn_branch *b = f->txn->branches[k];
 
-            if (b->number == refs[i].number && *b->proof != '\0')
-                refs[i].proof = b->proof;
+            if (b->number == refs[i].number && *b->evidence != '\0')
+                refs[i].evidence = b->evidence;
         }
     }
 }

@@ -109,11 +109,11 @@ static struct work_item *find_prepared(unsigned server, const char *gid)
     return NULL;
 }
 
-static struct work_item *find_xid(unsigned server, const char *proof)
+static struct work_item *find_xid(unsigned server, const char *evidence)
 {
     unsigned long long xid;
 
-    if (sscanf(proof, "x%llu", &xid) != 1 || xid == 0)
+    if (sscanf(evidence, "x%llu", &xid) != 1 || xid == 0)
         return NULL;
     for (struct work_item *w = servers[server].works; w != NULL; w = w->next) {
         if (w->xid == xid)
@@ -259,7 +259,7 @@ static bool is_forbidden(struct server_request *r)
  */
 static void do_settle(struct server_request *r)
 {
-    struct backend *b = find_backend(r->server, r->proof);
+    struct backend *b = find_backend(r->server, r->evidence);
     bool lives = b != NULL && b->epoch == servers[r->server].epoch;
 
     if (is_forbidden(r))
@@ -285,7 +285,7 @@ static void do_commit(struct server_request *r)
     }
     if (sim_options.sabotage == SABOTAGE_NOT_FOUND_IS_SUCCESS)
         return;
-    w = find_xid(r->server, r->proof);
+    w = find_xid(r->server, r->evidence);
     if (w == NULL || w->state == WORK_ACTIVE)
         r->outcome = w == NULL ? RM_HAZARD : RM_UNKNOWN;
     else
@@ -303,7 +303,7 @@ static void do_rollback(struct server_request *r)
         move(w, WORK_ROLLED_BACK, "ROLLBACK PREPARED");
         return;
     }
-    w = sim_options.sabotage == SABOTAGE_NOT_FOUND_IS_ROLLED_BACK ? NULL : find_xid(r->server, r->proof);
+    w = sim_options.sabotage == SABOTAGE_NOT_FOUND_IS_ROLLED_BACK ? NULL : find_xid(r->server, r->evidence);
     r->outcome = w != NULL && w->state == WORK_COMMITTED ? RM_HEURISTIC_COMMIT : RM_NOT_FOUND;
 }
 
@@ -313,10 +313,10 @@ static void do_rollback(struct server_request *r)
  */
 static void do_status(struct server_request *r)
 {
-    struct work_item *w = find_xid(r->server, r->proof);
+    struct work_item *w = find_xid(r->server, r->evidence);
     unsigned long long epoch = 0;
 
-    if (w != NULL && w->state == WORK_COMMITTED && sscanf(r->proof, "%*s e%llu", &epoch) == 1 &&
+    if (w != NULL && w->state == WORK_COMMITTED && sscanf(r->evidence, "%*s e%llu", &epoch) == 1 &&
         epoch != servers[r->server].epoch)
         w = NULL;
     r->outcome = w == NULL                      ? RM_HAZARD
@@ -453,7 +453,7 @@ void server_resume(struct server_request *r, bool locked)
 }
 
 struct server_request *server_ask(unsigned server, enum server_op op, struct work_item *work, const char *gid,
-                                  const char *proof)
+                                  const char *evidence)
 {
     struct server_request *r = calloc(1, sizeof *r);
 
@@ -466,7 +466,7 @@ struct server_request *server_ask(unsigned server, enum server_op op, struct wor
     r->from = sim_self();
     r->incarnation = r->from->incarnation;
     snprintf(r->gid, sizeof r->gid, "%s", gid != NULL ? gid : "");
-    snprintf(r->proof, sizeof r->proof, "%s", proof != NULL ? proof : "");
+    snprintf(r->evidence, sizeof r->evidence, "%s", evidence != NULL ? evidence : "");
     return r;
 }
 

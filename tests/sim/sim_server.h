@@ -67,13 +67,13 @@ struct server_request {
     unsigned server;
     uint64_t epoch;
     struct work_item *work;        /* may be NULL for operations by gid */
-    char gid[GID_SIZE], proof[64]; /* for SERVER_SETTLE, `proof` holds the session's identity */
+    char gid[GID_SIZE], evidence[64]; /* for SERVER_SETTLE, `evidence` holds the session's identity */
     uint64_t xid;                  /* the transaction's xid when the request was made */
     struct proc *from;
     unsigned incarnation;
     bool cancelled, answer_lost;
     enum rm_outcome outcome;
-    char answer[64]; /* the proof, or empty */
+    char answer[64]; /* the evidence, or empty */
     const char *text;
     void (*at_server)(struct server_request *r); /* builds the answer to SERVER_LIST or SERVER_WAITS */
     void (*done)(struct server_request *r);
@@ -91,7 +91,7 @@ struct work_item *server_begin(unsigned server, struct backend *backend, const s
  * Creates a request for server_send(). done() is called once: in the sender's loop, or directly if it has none.
  */
 struct server_request *server_ask(unsigned server, enum server_op op, struct work_item *work, const char *gid,
-                                  const char *proof);
+                                  const char *evidence);
 void server_send(struct server_request *r);
 /* Continues a statement that has waited for a row. Without the lock it ends with RM_FAILED. */
 void server_resume(struct server_request *r, bool locked);

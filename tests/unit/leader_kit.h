@@ -256,7 +256,7 @@ static inline struct txid kit_id(const struct kit *k, uint64_t sequence)
 }
 
 static const struct branch_ref kit_direct[] = {
-    {.number = 1, .kind = BRANCH_DIRECT, .resource = "bank_a", .proof = "pa"},
+    {.number = 1, .kind = BRANCH_DIRECT, .resource = "bank_a", .evidence = "pa"},
     {.number = 2, .kind = BRANCH_DIRECT, .resource = "bank_b"}};
 static const struct branch_ref kit_remote[] = {{.number = 1, .kind = BRANCH_REMOTE, .resource = "bank_a"},
                                                {.number = 2, .kind = BRANCH_REMOTE, .resource = "bank_b"}};
@@ -347,7 +347,7 @@ static inline uint32_t kit_report(struct kit *k, uint64_t sequence, uint16_t bra
                             .id = kit_id(k, sequence),
                             .branch = branch,
                             .resource = branch == 1 ? "bank_a" : "bank_b",
-                            .proof = kind == REPORT_PREPARED ? "proof" : NULL,
+                            .evidence = kind == REPORT_PREPARED ? "proof" : NULL,
                             .text = kind == REPORT_REFUSED || kind == REPORT_STUCK ? "disk full" : NULL};
 
     return kit_pull(k, &r, 1);

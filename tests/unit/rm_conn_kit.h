@@ -275,16 +275,16 @@ static inline void kit_pool_long_error(const struct kit_pool *p)
 
 static inline void kit_pool_longest_proof(const struct kit_pool *p)
 {
-    char proof[PROOF_LIMIT + 1];
+    char evidence[EVIDENCE_LIMIT + 1];
     struct kit k;
 
-    snprintf(proof, sizeof proof, "%0*d", PROOF_LIMIT, 1);
+    snprintf(evidence, sizeof evidence, "%0*d", EVIDENCE_LIMIT, 1);
     kit_begin(&k, p->kind, 4, NULL);
     for (int i = 0; i < 2; i++) {
         kit_script(&k, "lost");
-        kit_ask(&k, &(struct kit_question){.asked = i == 0 ? COMMIT : STATUS, .proof = proof});
+        kit_ask(&k, &(struct kit_question){.asked = i == 0 ? COMMIT : STATUS, .evidence = evidence});
         kit_settle(&k);
-        kit_assert_has(k.log, proof);
+        kit_assert_has(k.log, evidence);
     }
     kit_end(&k);
 }

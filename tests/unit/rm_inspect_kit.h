@@ -45,7 +45,7 @@ static inline void kit_listed(void *arg, const struct rm_list *l)
             (unsigned)l->oldest_ms);
     for (int i = 0; i < l->n; i++)
         kit_log(arg, "%s %u %s\n", l->found[i].gid, (unsigned)l->found[i].age_ms,
-                l->found[i].proof == NULL ? "-" : l->found[i].proof);
+                l->found[i].evidence == NULL ? "-" : l->found[i].evidence);
 }
 
 /* Logs the result of a resource test and marks the test as finished. */

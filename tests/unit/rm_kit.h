@@ -203,7 +203,7 @@ static inline void kit_set_answers(struct kit *k, const char *const *answers)
     k->log[0] = k->sql[0] = '\0';
 }
 
-/* Logs the driver's answer: the outcome, the proof, and whether there is a reason. */
+/* Logs the driver's answer: the outcome, the evidence, and whether there is a reason. */
 static inline void kit_answered(void *arg, const struct rm_answer *a)
 {
     static const char *const names[] = {"DONE",      "READ_ONLY",        "REFUSED",
@@ -211,7 +211,7 @@ static inline void kit_answered(void *arg, const struct rm_answer *a)
                                         "HAZARD",    "UNKNOWN",          "FAILED"};
 
     kit_keep_text(arg, a->text);
-    kit_log(arg, "%s%s%s%s\n", names[a->outcome], a->proof == NULL ? "" : " ", a->proof == NULL ? "" : a->proof,
+    kit_log(arg, "%s%s%s%s\n", names[a->outcome], a->evidence == NULL ? "" : " ", a->evidence == NULL ? "" : a->evidence,
             kit_why(a->text));
 }
 
@@ -259,7 +259,7 @@ enum kit_asked { COMMIT, ROLLBACK, COMMIT_APPLICATIONS, LOOK, SETTLE, STATUS };
 
 struct kit_question {
     enum kit_asked asked;
-    const char *proof; /* SETTLE: the session */
+    const char *evidence; /* SETTLE: the session */
     const char *answers[20];
     const char *expected; /* the beginning of each statement that is sent, and the outcome */
 };
@@ -267,18 +267,18 @@ struct kit_question {
 static inline void kit_ask(struct kit *k, const struct kit_question *q)
 {
     const struct rm_finish finish = {
-        .gid = k->kind->gid, .proof = q->proof, .by_application = q->asked == COMMIT_APPLICATIONS};
+        .gid = k->kind->gid, .evidence = q->evidence, .by_application = q->asked == COMMIT_APPLICATIONS};
     const struct rm_look look = {.gid = k->kind->gid,
                                  .backend = q->asked != SETTLE ? NULL
-                                            : q->proof == NULL ? ""
-                                                               : q->proof};
+                                            : q->evidence == NULL ? ""
+                                                               : q->evidence};
 
     if (q->asked == COMMIT || q->asked == COMMIT_APPLICATIONS)
         kit_ops->commit(k->rm, &finish, kit_answered, k);
     else if (q->asked == ROLLBACK)
         kit_ops->rollback(k->rm, &finish, kit_answered, k);
     else if (q->asked == STATUS)
-        kit_ops->status(k->rm, q->proof, kit_answered, k);
+        kit_ops->status(k->rm, q->evidence, kit_answered, k);
     else
         kit_ops->look(k->rm, &look, kit_answered, k);
 }

@@ -6,11 +6,11 @@
 
 /* The branches when they are staged, and when they are prepared. */
 static const struct branch_ref working[] = {
-    {.number = 1, .kind = BRANCH_DIRECT, .resource = "bank_a", .proof = "pid=1 start=2"},
-    {.number = 2, .kind = BRANCH_DIRECT, .resource = "bank_b", .proof = "pid=3 start=4"}};
+    {.number = 1, .kind = BRANCH_DIRECT, .resource = "bank_a", .evidence = "pid=1 start=2"},
+    {.number = 2, .kind = BRANCH_DIRECT, .resource = "bank_b", .evidence = "pid=3 start=4"}};
 static const struct branch_ref prepared[] = {
-    {.number = 1, .kind = BRANCH_DIRECT, .resource = "bank_a", .proof = "xid=5"},
-    {.number = 2, .kind = BRANCH_DIRECT, .resource = "bank_b", .proof = "xid=6"}};
+    {.number = 1, .kind = BRANCH_DIRECT, .resource = "bank_a", .evidence = "xid=5"},
+    {.number = 2, .kind = BRANCH_DIRECT, .resource = "bank_b", .evidence = "xid=6"}};
 
 static inline uint32_t ask(struct kit *k, enum verdict verdict, const struct branch_ref *branches, size_t n)
 {

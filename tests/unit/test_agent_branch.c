@@ -124,14 +124,14 @@ static void look(struct rm *rm, const struct rm_look *l, rm_answer_cb done, void
 static void commit(struct rm *rm, const struct rm_finish *f, rm_answer_cb done, void *arg)
 {
     (void)rm;
-    note("commit %s%s\n", or_dash(f->proof), f->by_application ? ", the application's" : "");
+    note("commit %s%s\n", or_dash(f->evidence), f->by_application ? ", the application's" : "");
     await(done, arg);
 }
 
 static void rollback(struct rm *rm, const struct rm_finish *f, rm_answer_cb done, void *arg)
 {
     (void)rm;
-    note("rollback %s%s\n", or_dash(f->proof), f->by_application ? ", the application's" : "");
+    note("rollback %s%s\n", or_dash(f->evidence), f->by_application ? ", the application's" : "");
     await(done, arg);
 }
 
@@ -162,7 +162,7 @@ static const struct rm_ops ops = {.kind = "test",
 struct step {
     enum { OVER, ACTIVE, WORK, DIRECT, ANSWER, PASS, DOUBT, FOUND } what;
     int value; /* WORK: enum work_kind; ANSWER: enum rm_outcome; PASS, DOUBT: ms */
-    const char *text, *proof;
+    const char *text, *evidence;
 };
 
 struct situation {
@@ -181,7 +181,7 @@ static void report_all(void)
     size_t n = outbox_fill(&x.agent.outbox, 1, out);
 
     for (size_t i = 0; i < n; i++)
-        note("%s, %s, %s, for %u ms\n", reports[out[i].kind], or_dash(out[i].text), or_dash(out[i].proof),
+        note("%s, %s, %s, for %u ms\n", reports[out[i].kind], or_dash(out[i].text), or_dash(out[i].evidence),
              (unsigned)out[i].age_ms);
     outbox_received(&x.agent.outbox, 1);
 }
@@ -205,7 +205,7 @@ static void work(const struct step *s)
                                         .branch = 1,
                                         .branch_kind = s->what == DIRECT ? BRANCH_DIRECT : BRANCH_REMOTE,
                                         .resource = "bank",
-                                        .proof = s->proof};
+                                        .evidence = s->evidence};
 
     x.agent.pull.options.work(x.agent.pull.options.arg,
                               &(struct wire_work){.group = GROUP, .n_items = 1, .items = &item});
@@ -217,7 +217,7 @@ static void answer(const struct step *s)
 
     assert_non_null(done);
     x.done = NULL;
-    done(x.arg, &(struct rm_answer){(enum rm_outcome)s->value, s->text, s->proof});
+    done(x.arg, &(struct rm_answer){(enum rm_outcome)s->value, s->text, s->evidence});
 }
 
 /* Advances the clock, and logs each action of the agent with the elapsed time. */
@@ -325,9 +325,9 @@ static void assert_situation(const struct situation *s)
     assert_int_equal(uv_loop_close(&x.loop), 0);
 }
 
-#define COMMIT(proof)                  \
+#define COMMIT(evidence)                  \
     {                                  \
-        WORK, WORK_COMMIT, NULL, proof \
+        WORK, WORK_COMMIT, NULL, evidence \
     }
 #define ROLLBACK                        \
     {                                   \
@@ -349,9 +349,9 @@ static void assert_situation(const struct situation *s)
     {                        \
         FOUND, 0, NULL, NULL \
     }
-#define ANSWERS(outcome, text, proof)     \
+#define ANSWERS(outcome, text, evidence)     \
     {                                     \
-        ANSWER, RM_##outcome, text, proof \
+        ANSWER, RM_##outcome, text, evidence \
     }
 #define PASSES(ms)           \
     {                        \

@@ -19,7 +19,7 @@ static const struct txid id = {KIT_GROUP, KIT_SESSION, 2, 1};
 
 struct reported {
     uint8_t kind;
-    char text[TEXT_LIMIT + 1], proof[PROOF_LIMIT + 1];
+    char text[TEXT_LIMIT + 1], evidence[EVIDENCE_LIMIT + 1];
 };
 
 static struct fixture {
@@ -43,7 +43,7 @@ struct rm {
     bool up;
     struct rm_answer answers[ANSWERS]; /* look() returns these in order, then repeats the last */
     unsigned n_looks;
-    char backend[64], committed_by[64]; /* `committed_by` is the proof passed to the commit */
+    char backend[64], committed_by[64]; /* `committed_by` is the evidence passed to the commit */
     bool by_application;
     rm_answer_cb done;
     rm_list_cb listed;
@@ -117,7 +117,7 @@ static void fake_look(struct rm *r, const struct rm_look *l, rm_answer_cb done, 
 
 static void fake_commit(struct rm *r, const struct rm_finish *f, rm_answer_cb done, void *arg)
 {
-    snprintf(r->committed_by, sizeof r->committed_by, "%s", f->proof == NULL ? "nothing" : f->proof);
+    snprintf(r->committed_by, sizeof r->committed_by, "%s", f->evidence == NULL ? "nothing" : f->evidence);
     r->by_application = f->by_application;
     fake_answer((struct rm_answer){RM_DONE, NULL, NULL}, done, arg);
 }
@@ -155,7 +155,7 @@ static void note_reports(const struct wire_pull *pull)
 
         t->kind = r->kind;
         snprintf(t->text, sizeof t->text, "%s", r->text == NULL ? "" : r->text);
-        snprintf(t->proof, sizeof t->proof, "%s", r->proof == NULL ? "" : r->proof);
+        snprintf(t->evidence, sizeof t->evidence, "%s", r->evidence == NULL ? "" : r->evidence);
     }
 }
 
@@ -176,11 +176,11 @@ static int coordinate(struct kit *k, const struct wire_message *in, struct wire_
     return 1;
 }
 
-static void send_work(uint8_t kind, const char *proof)
+static void send_work(uint8_t kind, const char *evidence)
 {
     pthread_mutex_lock(&x.kit->mutex);
     x.item = (struct wire_work_item){
-        .kind = kind, .id = id, .branch = 1, .branch_kind = BRANCH_DIRECT, .resource = "bank", .proof = proof};
+        .kind = kind, .id = id, .branch = 1, .branch_kind = BRANCH_DIRECT, .resource = "bank", .evidence = evidence};
     x.due = true;
     pthread_mutex_unlock(&x.kit->mutex);
     pull_wake(&x.agent.pull); /* the kit answers each PULL only once */
@@ -225,7 +225,7 @@ static void votes_yes_for_what_is_prepared(void **state)
     send_work(WORK_RESOLVE_STAGED, BACKEND);
     t = report(0);
     assert_int_equal(t.kind, REPORT_PREPARED);
-    assert_string_equal(t.proof, "xid=5");
+    assert_string_equal(t.evidence, "xid=5");
     assert_string_equal(rm.backend, BACKEND);
     send_work(WORK_RESOLVE_STAGED, BACKEND); /* the vote was lost */
     assert_int_equal(report(1).kind, REPORT_PREPARED);
@@ -236,7 +236,7 @@ static void votes_yes_for_what_is_prepared(void **state)
     assert_true(rm.by_application);
 }
 
-/* The agent must not use the name of the database session as the branch's proof. */
+/* The agent must not use the name of the database session as the branch's evidence. */
 static void votes_no_when_the_session_is_gone(void **state)
 {
     struct reported t;
@@ -247,7 +247,7 @@ static void votes_no_when_the_session_is_gone(void **state)
     t = report(0);
     assert_int_equal(t.kind, REPORT_REFUSED);
     assert_string_equal(t.text, "it is gone");
-    assert_string_equal(t.proof, "");
+    assert_string_equal(t.evidence, "");
     send_work(WORK_COMMIT, NULL); /* the coordinator counted another agent's vote */
     assert_int_equal(report(1).kind, REPORT_COMMITTED);
     assert_string_equal(rm.committed_by, "nothing");

@@ -86,27 +86,27 @@ static void test_a_duplicate_is_not_the_branch_that_answered(void **state)
 {
     struct branches *t = &agent.branches;
     struct agent_branch *h = add(0);
-    char proof[64];
+    char evidence[64];
 
     (void)state;
     h->state = AT_ACTIVE;
     h->statements = calloc(1, sizeof *h->statements);
     assert_non_null(h->statements);
     h->statements->number = 1;
-    snprintf(proof, sizeof proof, "statements=1 mark=%llu", (unsigned long long)branches_mark(t));
-    assert_true(statements_complete(h, proof));
+    snprintf(evidence, sizeof evidence, "statements=1 mark=%llu", (unsigned long long)branches_mark(t));
+    assert_true(statements_complete(h, evidence));
     assert_true(statements_complete(h, "statements=1"));
     assert_false(statements_complete(h, "statements=2"));
     assert_false(statements_complete(h, "statements=1 mark=12345"));
     add(1);
-    assert_true(statements_complete(h, proof));
+    assert_true(statements_complete(h, evidence));
     branches_remove(t, h);
     h = add(0);
     h->state = AT_ACTIVE;
     h->statements = calloc(1, sizeof *h->statements);
     assert_non_null(h->statements);
     h->statements->number = 1;
-    assert_false(statements_complete(h, proof));
+    assert_false(statements_complete(h, evidence));
 }
 
 /* Capacity */

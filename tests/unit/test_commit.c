@@ -233,7 +233,7 @@ static void test_how_staged_ones_are_decided(void **state)
         assert_int_equal(commit_fsm_vote(&c, &branches[0], BRANCH_VOTED_NO, NULL), 0);
         assert_int_equal(c.state, states[i]);
         assert_int_equal(commit_fsm_vote(&c, &branches[1], BRANCH_VOTED_YES, "q"), COMMIT_DO_PROPOSE);
-        assert_string_equal(branches[1].proof, "q");
+        assert_string_equal(branches[1].evidence, "q");
         assert_int_equal(c.verdict, VERDICT_COMMIT);
         assert_false(commit_fsm_staged(&c));
         set_up(&c, branches, states[i], MISSING);
@@ -256,7 +256,7 @@ static void test_votes(void **state)
     assert_int_equal(commit_fsm_vote(&c, &branches[1], BRANCH_VOTED_READ_ONLY, NULL), COMMIT_DO_PROPOSE);
     assert_int_equal(commit_fsm_decided_branches(&c, out), 1);
     assert_int_equal(out[0].number, 1);
-    assert_null(out[0].proof);
+    assert_null(out[0].evidence);
     assert_int_equal(commit_fsm_vote(&c, &branches[1], BRANCH_VOTED_NO, NULL), 0); /* too late to count */
     assert_int_equal(c.verdict, VERDICT_COMMIT);
 

@@ -17,11 +17,11 @@ static const struct scene {
     const char *statement;
     const char *kind, *identity; /* from the coordinator; an older one reports no kind */
     int rollback_code;
-    const char *proof; /* an older agent sends none */
+    const char *evidence; /* an older agent sends none */
     int result;
 } scenes[] = {
-    {"CALL p()", "mariadb", NULL, TX_OK, PROOF_INTACT "1", TX_EROLLBACK},
-    {"CALL p()", "mariadb", NULL, TX_EINDOUBT, PROOF_INTACT "1", TX_EROLLBACK}, /* perhaps prepared */
+    {"CALL p()", "mariadb", NULL, TX_OK, EVIDENCE_INTACT "1", TX_EROLLBACK},
+    {"CALL p()", "mariadb", NULL, TX_EINDOUBT, EVIDENCE_INTACT "1", TX_EROLLBACK}, /* perhaps prepared */
     {"CALL p()", "mariadb", NULL, TX_EINDOUBT, NULL, TX_EHAZARD},               /* forgotten */
     {"CALL p()", "mariadb", NULL, TX_OK, NULL, TX_EHAZARD},
     {"CALL p()", "mariadb", NULL, TX_EHEURISTIC, NULL, TX_EHEURISTIC},
@@ -47,7 +47,7 @@ static int answer(struct kit *k, const struct wire_message *in, struct wire_mess
     else if (in->type == WIRE_EXEC_BINARY)
         *out = (struct wire_message){WIRE_ROWS, .rows = {.code = TX_EROLLBACK, .text = "lost", .mark = 5}};
     else if (in->type == WIRE_FINISH)
-        *out = (struct wire_message){WIRE_FINISHED, .finished = {scene->rollback_code, "text", scene->proof}};
+        *out = (struct wire_message){WIRE_FINISHED, .finished = {scene->rollback_code, "text", scene->evidence}};
     else
         return kit_answer_well(in, out);
     return 1;

@@ -1,4 +1,4 @@
-/* Tests which branches, and which proofs, a client lists in its request for a decision. */
+/* Tests which branches, and which evidence, a client lists in its request for a decision. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -18,7 +18,7 @@ static const char *const states[] = {"active",    "writer",    "prepared",    "u
 enum { STATES = sizeof states / sizeof *states };
 
 /* Builds a request from one branch in each state. `expected` has the states that the request must list, each
- * with its proof or session. */
+ * with its evidence or session. */
 static void assert_named(enum verdict verdict, enum branch_kind kind, bool rollback_pending,
                          const char *expected)
 {
@@ -34,7 +34,7 @@ static void assert_named(enum verdict verdict, enum branch_kind kind, bool rollb
                                           .kind = (uint8_t)kind,
                                           .state = (enum branch_state)i,
                                           .rollback_pending = rollback_pending,
-                                          .proof = "xid=7",
+                                          .evidence = "xid=7",
                                           .session = "pid=1"};
         t.branches[i] = &branches[i];
     }
@@ -46,7 +46,7 @@ static void assert_named(enum verdict verdict, enum branch_kind kind, bool rollb
     assert_true(m.decide.agents_finish);
     for (size_t i = 0; i < m.decide.n_branches; i++)
         snprintf(named + strlen(named), sizeof named - strlen(named), "%s %s, ", states[refs[i].number],
-                 refs[i].proof == NULL ? "-" : refs[i].proof);
+                 refs[i].evidence == NULL ? "-" : refs[i].evidence);
     assert_string_equal(named, expected);
 }
 

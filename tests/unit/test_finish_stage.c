@@ -113,7 +113,7 @@ static bool row_step(struct txn_branch *b)
 
     b->answer = ANSWER_YES;
     b->wrote = true;
-    snprintf(b->proof, sizeof b->proof, "xid=%u", b->number);
+    snprintf(b->evidence, sizeof b->evidence, "xid=%u", b->number);
     if (r == NULL || b->op != OP_PREPARE)
         return true;
     if (r->order == STAGED_FIRST && !stage_answered)
@@ -182,19 +182,19 @@ static int say(char what, struct wire_message *out)
 }
 
 /* A request that can lead to a commit must list all branches: STAGED with their sessions, COMMIT with their
- * proofs. */
+ * evidence. */
 static void check_request(const struct wire_decide *m)
 {
-    char proof[16];
+    char evidence[16];
 
     assert_true(m->wait == WAIT_DECIDED && m->agents_finish);
     if (m->verdict == VERDICT_ABORT)
         return;
     assert_int_equal(m->n_branches, BRANCHES);
     for (size_t i = 0; i < BRANCHES; i++) {
-        snprintf(proof, sizeof proof, "xid=%zu", i + 1);
+        snprintf(evidence, sizeof evidence, "xid=%zu", i + 1);
         assert_int_equal(m->branches[i].number, i + 1);
-        assert_string_equal(m->branches[i].proof, m->verdict == VERDICT_STAGED ? links[i].session : proof);
+        assert_string_equal(m->branches[i].evidence, m->verdict == VERDICT_STAGED ? links[i].session : evidence);
     }
 }
 

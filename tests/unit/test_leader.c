@@ -21,7 +21,7 @@ static void test_direct_commit(void **state)
     decision = ledger_decision(leader_ledger(k->d), k->session, 1);
     assert_non_null(decision);
     assert_int_equal(decision->n_branches, 2);
-    assert_string_equal(decision->branches[0].proof, "pa");
+    assert_string_equal(decision->branches[0].evidence, "pa");
     beat = kit_beat(k, WIRE_HEARTBEAT, &one, &one);
     kit_expect_silence(k, beat);
     kit_pass(k, 200);
@@ -85,7 +85,7 @@ static void test_direct_by_agent_after_grace(void **state)
     kit_pass(k, 100);
     pull = kit_pull(k, NULL, 0);
     kit_pass(k, 1100);
-    assert_string_equal(kit_work(k, pull, WORK_COMMIT, 1)->proof, "pa");
+    assert_string_equal(kit_work(k, pull, WORK_COMMIT, 1)->evidence, "pa");
     kit_expect_work(k, pull, WORK_COMMIT, 2);
     (void)kit_report(k, 1, 1, REPORT_COMMITTED);
     (void)kit_report(k, 1, 2, REPORT_COMMITTED);
@@ -146,7 +146,7 @@ static void test_remote_commit(void **state)
     kit_turn(k);
     assert_int_equal(kit_expect_decided(k, decided, VERDICT_COMMIT).completed, 0);
     kit_expect_silence(k, completed);
-    assert_string_equal(kit_work(k, pull, WORK_COMMIT, 1)->proof, "proof");
+    assert_string_equal(kit_work(k, pull, WORK_COMMIT, 1)->evidence, "proof");
     kit_expect_work(k, pull, WORK_COMMIT, 2);
     (void)kit_report(k, 1, 1, REPORT_COMMITTED);
     (void)kit_report(k, 1, 1, REPORT_COMMITTED); /* a duplicate report */
@@ -169,8 +169,8 @@ static void test_early_votes_are_not_asked_for(void **state)
     kit_turn(k);
     assert_int_equal(kit_expect_decided(k, ask, VERDICT_COMMIT).completed, 0);
     assert_null(kit_work(k, pull, WORK_PREPARE, 1));
-    assert_string_equal(kit_work(k, pull, WORK_COMMIT, 1)->proof, "xid=7");
-    assert_string_equal(kit_work(k, pull, WORK_COMMIT, 2)->proof, "xid=8");
+    assert_string_equal(kit_work(k, pull, WORK_COMMIT, 1)->evidence, "xid=7");
+    assert_string_equal(kit_work(k, pull, WORK_COMMIT, 2)->evidence, "xid=8");
     kit_free(k);
 }
 
@@ -185,11 +185,11 @@ static void test_an_early_vote_counts_only_for_its_branch(void **state)
     kit_turn(k);
     kit_expect_silence(k, ask);
     assert_null(kit_work(k, pull, WORK_PREPARE, 1));
-    assert_string_equal(kit_work(k, pull, WORK_PREPARE, 2)->proof, "statements=1");
+    assert_string_equal(kit_work(k, pull, WORK_PREPARE, 2)->evidence, "statements=1");
     pull = kit_report(k, 1, 2, REPORT_REFUSED);
     kit_turn(k);
     (void)kit_expect_decided(k, ask, VERDICT_ABORT);
-    assert_string_equal(kit_work(k, pull, WORK_ROLLBACK, 1)->proof, "xid=7");
+    assert_string_equal(kit_work(k, pull, WORK_ROLLBACK, 1)->evidence, "xid=7");
     kit_free(k);
 }
 

@@ -77,7 +77,7 @@ static void test_found_after_the_end(void **state)
     assert_true(ledger_decision(leader_ledger(k->d), k->session, 1)->ended);
     pull = kit_found(k, 1, 1, 10);
     kit_turn(k);
-    assert_string_equal(kit_work(k, pull, WORK_COMMIT, 1)->proof, "pa");
+    assert_string_equal(kit_work(k, pull, WORK_COMMIT, 1)->evidence, "pa");
     (void)kit_beat(k, WIRE_HEARTBEAT, &one, NULL);
     kit_pass(k, 2000);
     pull = kit_found(k, 1, 2, 10);

@@ -104,8 +104,8 @@ static void client_hears(struct play *p)
 }
 
 static const struct branch_ref staged[] = {
-    {.number = 1, .kind = BRANCH_DIRECT, .resource = "bank_a", .proof = "pid=1 start=2"},
-    {.number = 2, .kind = BRANCH_DIRECT, .resource = "bank_b", .proof = "pid=3 start=4"}};
+    {.number = 1, .kind = BRANCH_DIRECT, .resource = "bank_a", .evidence = "pid=1 start=2"},
+    {.number = 2, .kind = BRANCH_DIRECT, .resource = "bank_b", .evidence = "pid=3 start=4"}};
 
 /* Phase 2 waits for the decision. */
 static void staged_client_acts(struct play *p)

@@ -20,7 +20,7 @@ static void test_all_are_found(void **state)
     kit_turn(k);
     expect_record(k, VERDICT_COMMIT, ORIGIN_INSPECTION);
     assert_true(record_of(k)->agents_finish);
-    assert_null(record_of(k)->branches[0].proof); /* the database session is not kept as a proof */
+    assert_null(record_of(k)->branches[0].evidence); /* the database session is not kept as evidence */
     kit_expect_work(k, pull, WORK_COMMIT, 1);
     kit_expect_work(k, pull, WORK_COMMIT, 2);
     finish(k, REPORT_COMMITTED);
@@ -51,8 +51,8 @@ static void test_all_are_prepared(void **state)
     uint32_t pull = doubted(k);
 
     (void)state;
-    assert_string_equal(kit_work(k, pull, WORK_RESOLVE_STAGED, 1)->proof, "pid=1 start=2");
-    assert_string_equal(kit_work(k, pull, WORK_RESOLVE_STAGED, 2)->proof, "pid=3 start=4");
+    assert_string_equal(kit_work(k, pull, WORK_RESOLVE_STAGED, 1)->evidence, "pid=1 start=2");
+    assert_string_equal(kit_work(k, pull, WORK_RESOLVE_STAGED, 2)->evidence, "pid=3 start=4");
     assert_int_equal(kit_work(k, pull, WORK_RESOLVE_STAGED, 2)->branch_kind, BRANCH_DIRECT);
     (void)kit_report(k, 1, 1, REPORT_PREPARED);
     kit_turn(k);
@@ -60,7 +60,7 @@ static void test_all_are_prepared(void **state)
     pull = kit_report(k, 1, 2, REPORT_PREPARED);
     kit_turn(k);
     expect_record(k, VERDICT_COMMIT, ORIGIN_INSPECTION);
-    assert_string_equal(kit_work(k, pull, WORK_COMMIT, 1)->proof, "proof");
+    assert_string_equal(kit_work(k, pull, WORK_COMMIT, 1)->evidence, "proof");
     finish(k, REPORT_COMMITTED);
     kit_free(k);
 }
@@ -130,7 +130,7 @@ static void test_no_answer(void **state)
         pull = kit_pull(k, NULL, 0);
         kit_pass(k, 500);
     }
-    assert_string_equal(kit_work(k, pull, WORK_RESOLVE_STAGED, 1)->proof, "pid=1 start=2");
+    assert_string_equal(kit_work(k, pull, WORK_RESOLVE_STAGED, 1)->evidence, "pid=1 start=2");
     assert_null(kit_work(k, pull, WORK_RESOLVE_STAGED, 2));
     (void)kit_report(k, 1, 1, REPORT_PREPARED);
     kit_turn(k);
@@ -171,7 +171,7 @@ static void test_the_client_is_only_late(void **state)
     kit_turn(k);
     kit_expect_decided(k, asked, VERDICT_COMMIT);
     expect_record(k, VERDICT_COMMIT, ORIGIN_CLIENT);
-    assert_string_equal(record_of(k)->branches[1].proof, "xid=6");
+    assert_string_equal(record_of(k)->branches[1].evidence, "xid=6");
     (void)kit_report(k, 1, 2, REPORT_REFUSED); /* too late to count */
     finish(k, REPORT_COMMITTED);
     kit_free(k);
@@ -213,7 +213,7 @@ static void test_a_new_leader_inspects(void **state)
     pull = kit_pull_as(k, "agent-a", 1, true, NULL, 0);
     kit_turn(k);
     kit_expect_work(k, pull, WORK_RESOLVE_STAGED, 1);
-    assert_string_equal(kit_work(k, pull, WORK_RESOLVE_STAGED, 2)->proof, "pid=3 start=4");
+    assert_string_equal(kit_work(k, pull, WORK_RESOLVE_STAGED, 2)->evidence, "pid=3 start=4");
     (void)kit_report(k, 1, 1, REPORT_PREPARED);
     (void)kit_report(k, 1, 2, REPORT_PREPARED);
     kit_turn(k);
@@ -275,8 +275,8 @@ static void test_resolve(void **state)
         assert_int_equal(o.stands, verdicts[i]);
         expect_record(k, verdicts[i], ORIGIN_OPERATOR);
         assert_int_equal(record_of(k)->n_branches, 2);
-        assert_string_equal(record_of(k)->branches[0].proof, "proof");
-        assert_null(record_of(k)->branches[1].proof);               /* a database session is no proof */
+        assert_string_equal(record_of(k)->branches[0].evidence, "proof");
+        assert_null(record_of(k)->branches[1].evidence);               /* a database session is no evidence */
         assert_int_equal(resolve(k, verdicts[i], &o), TX_EREFUSED); /* already decided */
         kit_free(k);
     }

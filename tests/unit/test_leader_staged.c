@@ -23,8 +23,8 @@ static void test_the_way_of_one(void **state)
     kit_turn(k);
     kit_expect_decided(k, asked, VERDICT_COMMIT);
     expect_record(k, VERDICT_COMMIT, ORIGIN_CLIENT);
-    assert_string_equal(kit_work(k, pull, WORK_COMMIT, 1)->proof, "xid=5");
-    assert_string_equal(kit_work(k, pull, WORK_COMMIT, 2)->proof, "xid=6");
+    assert_string_equal(kit_work(k, pull, WORK_COMMIT, 1)->evidence, "xid=5");
+    assert_string_equal(kit_work(k, pull, WORK_COMMIT, 2)->evidence, "xid=6");
     finish(k, REPORT_COMMITTED);
     assert_null(record_of(k));
     leader_count(k->d, &n);
@@ -58,7 +58,7 @@ static void test_staged_twice(void **state)
     kit_free(k);
 }
 
-/* The client asks for COMMIT before STAGED is answered. The record must get the proofs, not the staged session
+/* The client asks for COMMIT before STAGED is answered. The record must get the evidence, not the staged session
  * names. */
 static void test_commit_while_staging(void **state)
 {
@@ -74,7 +74,7 @@ static void test_commit_while_staging(void **state)
         kit_expect_decided(k, asked, VERDICT_COMMIT);
         kit_expect_decided(k, staging, VERDICT_COMMIT);
         expect_record(k, VERDICT_COMMIT, ORIGIN_CLIENT);
-        assert_string_equal(record_of(k)->branches[0].proof, "xid=5");
+        assert_string_equal(record_of(k)->branches[0].evidence, "xid=5");
         kit_free(k);
     }
 }
@@ -106,7 +106,7 @@ static void test_what_could_never_be_settled_is_not_staged(void **state)
 {
     static const struct branch_ref nobody[] = {
         {.number = 1, .kind = BRANCH_DIRECT, .resource = "bank_a"},
-        {.number = 2, .kind = BRANCH_DIRECT, .resource = "bank_b", .proof = "x"}};
+        {.number = 2, .kind = BRANCH_DIRECT, .resource = "bank_b", .evidence = "x"}};
     struct kit *k = kit_new(NULL);
     uint32_t asked = ask(k, VERDICT_STAGED, nobody, 2);
 
@@ -149,8 +149,8 @@ static void test_refused_requests(void **state)
 static void test_no_such_resource(void **state)
 {
     static const struct branch_ref unknown[] = {
-        {.number = 1, .kind = BRANCH_DIRECT, .resource = "bank_a", .proof = "pid=1 start=2"},
-        {.number = 2, .kind = BRANCH_DIRECT, .resource = "bnak", .proof = "pid=3 start=4"}};
+        {.number = 1, .kind = BRANCH_DIRECT, .resource = "bank_a", .evidence = "pid=1 start=2"},
+        {.number = 2, .kind = BRANCH_DIRECT, .resource = "bnak", .evidence = "pid=3 start=4"}};
     struct kit *k = kit_new(NULL);
     uint32_t asked = ask(k, VERDICT_STAGED, unknown, 2);
 
@@ -159,7 +159,7 @@ static void test_no_such_resource(void **state)
     assert_non_null(strstr(kit_expect_decided(k, asked, VERDICT_ABORT).reason, "no resource bnak"));
     expect_record(k, VERDICT_ABORT, ORIGIN_COORDINATOR);
     assert_int_equal(record_of(k)->n_branches, 1);
-    assert_null(record_of(k)->branches[0].proof);
+    assert_null(record_of(k)->branches[0].evidence);
     kit_free(k);
 }
 

@@ -226,8 +226,8 @@ static void test_decision_content(void **state)
     assert_int_equal(d->branches[1].number, 2);
     assert_int_equal(d->branches[1].kind, BRANCH_REMOTE);
     assert_string_equal(d->branches[0].resource, "bank_a");
-    assert_string_equal(d->branches[0].proof, "proof");
-    assert_null(d->branches[1].proof);
+    assert_string_equal(d->branches[0].evidence, "proof");
+    assert_null(d->branches[1].evidence);
     kit_decide(&k, 1, 2, VERDICT_ABORT, ORIGIN_RECOVERY, 0);
     assert_string_equal(ledger_decision(k.l, 1, 2)->reason, "no vote");
     assert_int_equal(ledger_decision(k.l, 1, 2)->origin, ORIGIN_RECOVERY);
@@ -280,7 +280,7 @@ static void test_heuristic_texts(void **state)
     assert_int_equal(d->n_branches, 3);
     assert_int_equal(d->branches[0].heuristic, HEURISTIC_COMMIT);
     assert_string_equal(d->branches[0].heuristic_text, "by hand");
-    assert_string_equal(d->branches[0].proof, "proof");
+    assert_string_equal(d->branches[0].evidence, "proof");
     assert_int_equal(d->branches[1].heuristic, HEURISTIC_NONE);
     assert_int_equal(d->branches[2].number, 9);
     assert_int_equal(d->branches[2].heuristic, HEURISTIC_HAZARD);

@@ -46,7 +46,7 @@ static bool add_decision(void *text, const struct decision *d)
         d->acknowledged, d->at_ms, d->index, or_dash(d->reason), (int)d->heuristic);
     for (const struct decision_branch *b = d->branches; b < d->branches + d->n_branches; b++)
         add(text, "  branch %u kind=%d heuristic=%d resource=%s proof=%s text=%s\n", b->number, b->kind,
-            b->heuristic, b->resource, or_dash(b->proof), or_dash(b->heuristic_text));
+            b->heuristic, b->resource, or_dash(b->evidence), or_dash(b->heuristic_text));
     return true;
 }
 

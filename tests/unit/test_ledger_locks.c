@@ -140,7 +140,7 @@ static void test_a_broken_lock_aborts_whoever_asks(void **state)
         assert_int_equal(k.result.verdict, VERDICT_ABORT);
         assert_string_equal(ledger_decision(k.l, s, 1)->reason, "an operator has broken its lock \"a\"");
     }
-    assert_null(ledger_decision(k.l, 2, 1)->branches[0].proof);
+    assert_null(ledger_decision(k.l, 2, 1)->branches[0].evidence);
 }
 
 /* Breaking the first reader grants the second one's upgrade, with a token that the operator has not seen. */

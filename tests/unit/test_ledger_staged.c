@@ -57,11 +57,11 @@ static void test_content(void **state)
     assert_int_equal(d->origin, ORIGIN_CLIENT);
     assert_int_equal(d->n_branches, 2);
     assert_string_equal(d->branches[1].resource, "bank_b");
-    assert_string_equal(d->branches[1].proof, "pid=3 start=4");
+    assert_string_equal(d->branches[1].evidence, "pid=3 start=4");
     kit_release(&k);
 }
 
-/* The decision replaces the staged record's branches, their proofs, and who finishes them. */
+/* The decision replaces the staged record's branches, their evidence, and who finishes them. */
 static void test_the_decision_replaces_all(void **state)
 {
     static const struct branch_ref branch = {2, BRANCH_DIRECT, "bank_b", "xid=9", NULL, NULL};
@@ -84,7 +84,7 @@ static void test_the_decision_replaces_all(void **state)
     assert_int_equal(d->at_ms, 77);
     assert_int_equal(d->n_branches, 1);
     assert_int_equal(d->branches[0].number, 2);
-    assert_string_equal(d->branches[0].proof, "xid=9");
+    assert_string_equal(d->branches[0].evidence, "xid=9");
     assert_int_equal(kit_counts(&k).decisions, 1);
     kit_release(&k);
 }

@@ -5,9 +5,9 @@
 
 enum { AGENTS_MS = 10000 /* the time that agents get to report all branches of a transaction */ };
 
-/* The proofs of two branches. Both banks were at xid 1000 at the restore. NULL: no branch; "": no proof. */
+/* The evidence of two branches. Both banks were at xid 1000 at the restore. NULL: no branch; "": no evidence. */
 static const struct row {
-    const char *name, *proofs[2];
+    const char *name, *evidence_texts[2];
     uint64_t for_ms; /* how long the agent keeps reporting them */
     bool aborted;
 } rows[] = {
@@ -62,7 +62,7 @@ static struct kit *restored(const char *json)
 }
 
 /* Reports the branches of transaction 1 repeatedly for `for_ms`, as scans do. Returns the last PULL. */
-static uint32_t find(struct kit *k, const char *const proofs[2], uint64_t for_ms)
+static uint32_t find(struct kit *k, const char *const evidence_texts[2], uint64_t for_ms)
 {
     uint64_t end = k->now + for_ms;
     struct wire_report r[2];
@@ -70,12 +70,12 @@ static uint32_t find(struct kit *k, const char *const proofs[2], uint64_t for_ms
     uint32_t pull;
 
     for (uint16_t i = 0; i < 2; i++) {
-        if (proofs[i] != NULL)
+        if (evidence_texts[i] != NULL)
             r[n++] = (struct wire_report){.kind = REPORT_FOUND,
                                           .id = kit_id(k, 1),
                                           .branch = (uint16_t)(i + 1),
                                           .resource = i == 0 ? "bank_a" : "bank_b",
-                                          .proof = *proofs[i] != '\0' ? proofs[i] : NULL};
+                                          .evidence = *evidence_texts[i] != '\0' ? evidence_texts[i] : NULL};
     }
     for (; k->now < end; kit_pass(k, 500))
         (void)kit_pull(k, r, n);
@@ -89,10 +89,10 @@ static void test_rows(void **state)
 {
     const struct row *r = *state;
     struct kit *k = restored("{\"moment\":\"xid=1000 sys=7 tli=1 lsn=0/1\"}");
-    uint32_t pull = find(k, r->proofs, r->for_ms);
+    uint32_t pull = find(k, r->evidence_texts, r->for_ms);
 
     for (uint16_t i = 0; i < 2; i++) {
-        if (r->proofs[i] != NULL)
+        if (r->evidence_texts[i] != NULL)
             assert_int_equal(kit_work(k, pull, WORK_ROLLBACK, (uint16_t)(i + 1)) != NULL, r->aborted);
     }
     assert_null(kit_work(k, pull, WORK_COMMIT, 1));
@@ -143,7 +143,7 @@ static void test_abort_is_sent_after_it_is_logged(void **state)
     static const char *const later[2] = {"xid=1001 sys=7 tli=1", NULL};
     struct kit *k = restored("{\"moment\":\"xid=1000 sys=7 tli=1\"}");
     struct wire_report r = {
-        .kind = REPORT_FOUND, .id = kit_id(k, 1), .branch = 1, .resource = "bank_a", .proof = later[0]};
+        .kind = REPORT_FOUND, .id = kit_id(k, 1), .branch = 1, .resource = "bank_a", .evidence = later[0]};
 
     (void)state;
     (void)find(k, later, AGENTS_MS - 500);

@@ -1,5 +1,5 @@
 /*
- * test_pg_proof: formatting and parsing a PostgreSQL vote's proof and a backend's identity, and reading
+ * test_pg_proof: formatting and parsing a PostgreSQL vote's evidence and a backend's identity, and reading
  * timeline histories. Needs no server.
  */
 #include <setjmp.h>
@@ -15,7 +15,7 @@
 #include "libtx/shared/db/postgresql.h"
 #include "participant/postgresql/driver.h"
 
-static void same(const struct pg_proof *a, const struct pg_proof *b)
+static void same(const struct pg_xid_info *a, const struct pg_xid_info *b)
 {
     assert_string_equal(a->xid, b->xid);
     assert_string_equal(a->system, b->system);
@@ -27,7 +27,7 @@ static void same(const struct pg_proof *a, const struct pg_proof *b)
 static void comes_back_as_it_was(void **state)
 {
     static const struct {
-        struct pg_proof proof;
+        struct pg_xid_info evidence;
         const char *text;
     } cases[] = {
         {{.xid = "747"}, "xid=747"},
@@ -41,32 +41,32 @@ static void comes_back_as_it_was(void **state)
           .lsn = UINT64_MAX},
          "xid=18446744073709551615 sys=-9223372036854775808 tli=4294967295 lsn=FFFFFFFF/FFFFFFFF"},
     };
-    char text[PROOF_LIMIT + 1];
-    struct pg_proof p;
+    char text[EVIDENCE_LIMIT + 1];
+    struct pg_xid_info p;
 
     (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
-        pg_proof_format(&cases[i].proof, text);
+        pg_xid_info_format(&cases[i].evidence, text);
         assert_string_equal(text, cases[i].text);
-        assert_true(pg_proof_parse(text, &p));
-        same(&p, &cases[i].proof);
+        assert_true(pg_xid_info_parse(text, &p));
+        same(&p, &cases[i].evidence);
     }
 }
 
 /* An LSN means nothing without its timeline. */
 static void leaves_out_what_is_no_use_alone(void **state)
 {
-    const struct pg_proof none = {.system = "1", .timeline = 1, .lsn = 1},
+    const struct pg_xid_info none = {.system = "1", .timeline = 1, .lsn = 1},
                           no_system = {.xid = "5", .timeline = 1},
                           no_timeline = {.xid = "5", .system = "1", .lsn = 1};
-    char text[PROOF_LIMIT + 1];
+    char text[EVIDENCE_LIMIT + 1];
 
     (void)state;
-    pg_proof_format(&none, text);
+    pg_xid_info_format(&none, text);
     assert_string_equal(text, "");
-    pg_proof_format(&no_system, text);
+    pg_xid_info_format(&no_system, text);
     assert_string_equal(text, "xid=5");
-    pg_proof_format(&no_timeline, text);
+    pg_xid_info_format(&no_timeline, text);
     assert_string_equal(text, "xid=5");
 }
 
@@ -95,12 +95,12 @@ static void refuses_other_texts(void **state)
         "xid=5 tli=1 sys=1",
         " xid=5",
     };
-    struct pg_proof p;
+    struct pg_xid_info p;
 
     (void)state;
-    assert_false(pg_proof_parse(NULL, &p));
+    assert_false(pg_xid_info_parse(NULL, &p));
     for (size_t i = 0; i < sizeof texts / sizeof *texts; i++) {
-        if (pg_proof_parse(texts[i], &p))
+        if (pg_xid_info_parse(texts[i], &p))
             fail_msg("taken for a proof: \"%s\"", texts[i]);
     }
 }
@@ -203,7 +203,7 @@ static void finds_the_fork(void **state)
 
 static const char *lineage(const char *system, uint32_t timeline, bool *ask, char text[TEXT_LIMIT + 1])
 {
-    const struct pg_proof vote = {.xid = "5", .system = "77", .timeline = 2, .lsn = 1};
+    const struct pg_xid_info vote = {.xid = "5", .system = "77", .timeline = 2, .lsn = 1};
     struct pg_conn c = {.timeline = timeline};
 
     snprintf(c.system, sizeof c.system, "%s", system);
@@ -212,7 +212,7 @@ static const char *lineage(const char *system, uint32_t timeline, bool *ask, cha
 
 static void knows_the_same_server_from_another(void **state)
 {
-    const struct pg_proof old = {.xid = "5"};
+    const struct pg_xid_info old = {.xid = "5"};
     const struct pg_conn c = {.system = "77", .timeline = 9};
     char text[TEXT_LIMIT + 1];
     bool ask;
@@ -227,26 +227,26 @@ static void knows_the_same_server_from_another(void **state)
     assert_non_null(lineage("78", 2, &ask, text));
     assert_false(ask);
     assert_non_null(strstr(text, "77 at the vote, 78 now"));
-    assert_null(rm_pg_lineage(&c, &old, &ask, text)); /* a proof that names no server */
+    assert_null(rm_pg_lineage(&c, &old, &ask, text)); /* evidence that names no server */
     assert_false(ask);
 }
 
 static void one_phase_proof_holds_an_incarnation(void **state)
 {
     static const char incarnation[] = "1763675418.123456/FFFFFFFF";
-    char text[PROOF_LIMIT + 1], xid[PG_XID_SIZE], epoch[PG_EPOCH_SIZE];
+    char text[EVIDENCE_LIMIT + 1], xid[PG_XID_SIZE], epoch[PG_EPOCH_SIZE];
 
     (void)state;
-    rm_pg_proof_format_one_phase("18446744073709551615", incarnation, PG_LEVEL_APPLY, text);
-    assert_int_equal(rm_pg_proof_level_one_phase(text), PG_LEVEL_APPLY);
-    assert_true(rm_pg_proof_parse_one_phase(text, xid, epoch));
+    rm_pg_evidence_format_one_phase("18446744073709551615", incarnation, PG_LEVEL_APPLY, text);
+    assert_int_equal(rm_pg_evidence_level_one_phase(text), PG_LEVEL_APPLY);
+    assert_true(rm_pg_evidence_parse_one_phase(text, xid, epoch));
     assert_string_equal(xid, "18446744073709551615");
     assert_string_equal(epoch, incarnation);
-    assert_true(rm_pg_proof_parse_one_phase("xid=5 epoch=1763675418.123456", xid, epoch));
+    assert_true(rm_pg_evidence_parse_one_phase("xid=5 epoch=1763675418.123456", xid, epoch));
     assert_string_equal(epoch, "1763675418.123456");
-    assert_true(rm_pg_proof_parse_one_phase("xid=5", xid, epoch));
+    assert_true(rm_pg_evidence_parse_one_phase("xid=5", xid, epoch));
     assert_string_equal(epoch, "");
-    assert_false(rm_pg_proof_parse_one_phase("xid=5 epoch=x", xid, epoch));
+    assert_false(rm_pg_evidence_parse_one_phase("xid=5 epoch=x", xid, epoch));
 }
 
 static void knows_a_server_for_a_while(void **state)

@@ -33,9 +33,9 @@ static struct {
     struct rm stuck, other;
 } x;
 
-static void take_status(struct rm *rm, const char *proof, rm_answer_cb done, void *arg)
+static void take_status(struct rm *rm, const char *evidence, rm_answer_cb done, void *arg)
 {
-    (void)proof;
+    (void)evidence;
     rm->questions[rm->asked].status = done;
     rm->questions[rm->asked++].arg = arg;
 }
@@ -94,7 +94,7 @@ static void ask_as_application(const char *resource)
                                   .id = {.group = GROUP, .session = 1},
                                   .branch = 1,
                                   .resource = resource,
-                                  .proof = "xid=5"};
+                                  .evidence = "xid=5"};
     const struct reply_to from = {0};
 
     statements_finish(&x.agent.statements, &f, &from);

@@ -106,7 +106,7 @@ static void assert_same_decide(const struct record *a, const struct record *b)
         assert_int_equal(a->decide.branches[i].number, b->decide.branches[i].number);
         assert_int_equal(a->decide.branches[i].kind, b->decide.branches[i].kind);
         assert_same_text(a->decide.branches[i].resource, b->decide.branches[i].resource);
-        assert_same_text(a->decide.branches[i].proof, b->decide.branches[i].proof);
+        assert_same_text(a->decide.branches[i].evidence, b->decide.branches[i].evidence);
     }
 }
 

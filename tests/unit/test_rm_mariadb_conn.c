@@ -325,7 +325,7 @@ static void test_missing_results(void **state)
 {
     struct maria_reply reply = {.n = 1};
     struct maria_counters counters;
-    struct maria_evidence evidence;
+    struct maria_traces evidence;
     char text[32];
 
     (void)state;
@@ -333,7 +333,7 @@ static void test_missing_results(void **state)
     assert_null(rm_mariadb_value(&reply, 1, 0));
     assert_false(rm_mariadb_listed(&reply, 1, kit_mariadb.gid));
     assert_false(rm_mariadb_counters(&reply, 1, &counters));
-    assert_false(rm_mariadb_evidence(NULL, &reply, 1, NULL, &evidence));
+    assert_false(rm_mariadb_traces(NULL, &reply, 1, NULL, &evidence));
     rm_mariadb_error_text(rm_mariadb_failure(&reply), text, sizeof text);
     assert_string_equal(text, "unexpected answer");
 }

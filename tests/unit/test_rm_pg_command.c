@@ -25,7 +25,7 @@ static void submit(const char *gids)
 {
     for (; *gids != '\0'; gids++) {
         const struct rm_finish f = {.gid = (char[]){*gids, '\0'},
-                                    .proof = "xid=7 sys=71 tli=1 lsn=0/100",
+                                    .evidence = "xid=7 sys=71 tli=1 lsn=0/100",
                                     .by_application = *gids >= 'A' && *gids <= 'Z',
                                     .awaited = *gids <= '9'};
 
@@ -138,7 +138,7 @@ static void test_facts_about_the_agents_role(void **state)
     kit_end(&k);
     begin("(1|2024|agent|f|f|71|000000010000000000000001|t|f)"); /* may read the history */
     kit_script(&k, "!42704", "!58P01");
-    kit_ask(&k, &(struct kit_question){.asked = COMMIT, .proof = "xid=7 sys=71 tli=2 lsn=0/100"});
+    kit_ask(&k, &(struct kit_question){.asked = COMMIT, .evidence = "xid=7 sys=71 tli=2 lsn=0/100"});
     kit_settle(&k);
     kit_assert_has(k.sql, "SELECT assent.timeline_history()\n");
     kit_end(&k);
@@ -146,7 +146,7 @@ static void test_facts_about_the_agents_role(void **state)
 
 static void test_the_history_is_read_in_the_agents_role(void **state)
 {
-    const struct rm_finish gone = {.gid = "B", .proof = "xid=7 sys=71 tli=2 lsn=0/100", .by_application = true};
+    const struct rm_finish gone = {.gid = "B", .evidence = "xid=7 sys=71 tli=2 lsn=0/100", .by_application = true};
 
     (void)state;
     begin("(1|2024|agent|f|f|71|000000010000000000000001|t|f)");
@@ -204,10 +204,10 @@ static void test_the_standby_is_waited_for(void **state)
 
 static void commit_at(const char *gid, const char *lsn)
 {
-    char proof[PROOF_LIMIT + 1];
+    char evidence[EVIDENCE_LIMIT + 1];
 
-    snprintf(proof, sizeof proof, "xid=7 sys=71 tli=1%s", lsn);
-    kit_ops->commit(k.rm, &(struct rm_finish){.gid = gid, .proof = proof}, kit_answered, &k);
+    snprintf(evidence, sizeof evidence, "xid=7 sys=71 tli=1%s", lsn);
+    kit_ops->commit(k.rm, &(struct rm_finish){.gid = gid, .evidence = evidence}, kit_answered, &k);
 }
 
 #define AT(level, commits) \

@@ -158,7 +158,7 @@ static void commit_many(struct kit *k, bool by_application)
         snprintf(gid, sizeof gid, "%u", i);
         kit_ops->commit(k->rm,
                         &(struct rm_finish){.gid = gid,
-                                            .proof = by_application ? "xid=7" : NULL,
+                                            .evidence = by_application ? "xid=7" : NULL,
                                             .by_application = by_application},
                         one_answered, &outcomes[i]);
     }

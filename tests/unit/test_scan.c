@@ -130,7 +130,7 @@ static void an_old_page_is_not_trusted(void **state)
         end_branch(ends[i]);
         page_comes();
         assert_int_equal(x.branch->state, ends[i]);
-        assert_null(x.branch->proof);
+        assert_null(x.branch->evidence);
         assert_int_equal(reported(), 0);
     }
 }
@@ -144,7 +144,7 @@ static void what_turns_up_is_asked_about(void **state)
     ask_for_page();
     page_comes();
     assert_int_equal(x.branch->state, AT_PREPARED);
-    assert_string_equal(x.branch->proof, "x42");
+    assert_string_equal(x.branch->evidence, "x42");
     assert_int_equal(reported(), 1);
 }
 

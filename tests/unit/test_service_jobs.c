@@ -496,14 +496,14 @@ static void answers_mean(void **state)
     }
 }
 
-/* If a proof names no branch, the program is not asked to commit anything. */
+/* If evidence names no branch, the program is not asked to commit anything. */
 static void a_strange_proof_commits_nothing(void **state)
 {
-    static const char *const proofs[] = {"", "statements=3", "branch=", "branch=strange", "pg 17"};
+    static const char *const evidence_texts[] = {"", "statements=3", "branch=", "branch=strange", "pg 17"};
 
     (void)state;
-    for (size_t i = 0; i < sizeof proofs / sizeof *proofs; i++) {
-        service_ops.status(rm, proofs[i], on_reported, NULL);
+    for (size_t i = 0; i < sizeof evidence_texts / sizeof *evidence_texts; i++) {
+        service_ops.status(rm, evidence_texts[i], on_reported, NULL);
         run_all();
         assert_int_equal(reported.outcome, RM_HAZARD);
     }

@@ -39,8 +39,8 @@ static void speak_for(struct kit *k, uint8_t key, const char *name)
 /* Requests a commit in these resources, for agents to finish. Returns TX_OK or the error code. */
 static int commit_in(struct kit *k, uint64_t sequence, const char *a, const char *b)
 {
-    const struct branch_ref branches[] = {{.number = 1, .kind = BRANCH_DIRECT, .resource = a, .proof = "p"},
-                                          {.number = 2, .kind = BRANCH_DIRECT, .resource = b, .proof = "p"}};
+    const struct branch_ref branches[] = {{.number = 1, .kind = BRANCH_DIRECT, .resource = a, .evidence = "p"},
+                                          {.number = 2, .kind = BRANCH_DIRECT, .resource = b, .evidence = "p"}};
     struct wire_message m = {.type = WIRE_DECIDE}, answer;
     uint32_t number;
 

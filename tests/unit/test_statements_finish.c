@@ -1,4 +1,4 @@
-/* Tests of how an agent ends a branch for its application: proof, commit in one phase, rollback and status. */
+/* Tests of how an agent ends a branch for its application: evidence, commit in one phase, rollback and status. */
 #include "tests/unit/agent_kit.h"
 
 #define GONE "the branch is not known here: rolled back after its timeout, or the agent was restarted"
@@ -31,10 +31,10 @@ WORK_OP(prove)
 WORK_OP(one_phase)
 WORK_OP(abandon)
 
-static void status(struct rm *rm, const char *proof, rm_answer_cb done, void *arg)
+static void status(struct rm *rm, const char *evidence, rm_answer_cb done, void *arg)
 {
     (void)rm;
-    assert_string_equal(proof, "x1");
+    assert_string_equal(evidence, "x1");
     await("status", done, arg);
 }
 
@@ -89,26 +89,26 @@ static void note_reply(void)
              : m.finished.code == TX_EROLLBACK  ? "rollback"
              : m.finished.code == TX_EHEURISTIC ? "heuristic"
                                                 : "doubt",
-             m.finished.text ? m.finished.text : "", m.finished.proof ? m.finished.proof : "");
+             m.finished.text ? m.finished.text : "", m.finished.evidence ? m.finished.evidence : "");
     buf_reset(&s->out);
 }
 
-static void ask_at(const char *resource, uint16_t number, uint8_t op, const char *proof)
+static void ask_at(const char *resource, uint16_t number, uint8_t op, const char *evidence)
 {
-    statements_finish(s, &(struct wire_finish){op, id, number, resource, proof}, &origin);
+    statements_finish(s, &(struct wire_finish){op, id, number, resource, evidence}, &origin);
     note_reply();
 }
 
-static void ask(uint8_t op, const char *proof)
+static void ask(uint8_t op, const char *evidence)
 {
-    ask_at("bank", 1, op, proof);
+    ask_at("bank", 1, op, evidence);
 }
 
-static void answer(enum rm_outcome outcome, const char *text, const char *proof)
+static void answer(enum rm_outcome outcome, const char *text, const char *evidence)
 {
     assert_true(n_waiting > 0);
     n_waiting--;
-    waiting[n_waiting].done(waiting[n_waiting].arg, &(struct rm_answer){outcome, text, proof});
+    waiting[n_waiting].done(waiting[n_waiting].arg, &(struct rm_answer){outcome, text, evidence});
     note_reply();
 }
 
@@ -155,12 +155,12 @@ static void test_a_mark_of_an_earlier_process_joins_no_branch(void **state)
 static void test_duplicates_prove_and_commit_once(void **state)
 {
     (void)state;
-    ask(FINISH_PROOF, "statements=1");
+    ask(FINISH_EVIDENCE, "statements=1");
     assert_int_equal(branch->touched_ms, now_ms);
     origin.version = WIRE_VERSION;
-    ask(FINISH_PROOF, "statements=1");
+    ask(FINISH_EVIDENCE, "statements=1");
     answer(RM_DONE, NULL, "x1");
-    ask(FINISH_PROOF, "statements=1");
+    ask(FINISH_EVIDENCE, "statements=1");
     assert_happened("prove ok(|x1) ok(|x1) ");
     origin.version = WIRE_OLDEST;
     ask(FINISH_ONE_PHASE, "x1");
@@ -175,7 +175,7 @@ static void test_duplicates_prove_and_commit_once(void **state)
 static void test_a_branch_that_only_read_has_no_proof(void **state)
 {
     (void)state;
-    ask(FINISH_PROOF, NULL);
+    ask(FINISH_EVIDENCE, NULL);
     answer(RM_DONE, NULL, NULL);
     ask(FINISH_ONE_PHASE, NULL);
     answer(RM_REFUSED, "conflict", NULL);
@@ -186,7 +186,7 @@ static void test_a_failed_proof_allows_no_commit(void **state)
 {
     (void)state;
     for (int i = 0; i < 2; i++) {
-        ask(FINISH_PROOF, NULL);
+        ask(FINISH_EVIDENCE, NULL);
         answer(RM_REFUSED, "aborted", NULL);
         assert_happened("prove rollback(aborted|) ");
     }
@@ -197,7 +197,7 @@ static void test_a_failed_proof_allows_no_commit(void **state)
 static void test_another_branchs_proof_commits_nothing(void **state)
 {
     (void)state;
-    ask(FINISH_PROOF, NULL);
+    ask(FINISH_EVIDENCE, NULL);
     answer(RM_DONE, NULL, "x2");
     ask(FINISH_ONE_PHASE, "x1");
     assert_happened("prove ok(|x2) abandon doubt(the agent was restarted during the commit|x1) ");
@@ -208,11 +208,11 @@ static void test_another_branchs_proof_commits_nothing(void **state)
 static void test_a_missing_statement_rolls_back(void **state)
 {
     (void)state;
-    ask(FINISH_PROOF, "statements=2");
+    ask(FINISH_EVIDENCE, "statements=2");
     answer(RM_DONE, NULL, NULL);
-    ask(FINISH_PROOF, "statements=1");
+    ask(FINISH_EVIDENCE, "statements=1");
     assert_happened("abandon rollback(" INCOMPLETE "|) rollback(" INCOMPLETE "|) ");
-    ask_at("bank", 2, FINISH_PROOF, NULL);
+    ask_at("bank", 2, FINISH_EVIDENCE, NULL);
     assert_happened("rollback(" GONE "|) ");
 }
 
@@ -242,7 +242,7 @@ static void test_only_the_owner_ends_a_branch_and_only_before_its_vote(void **st
     s->who = "app";
     branch->state = AT_PREPARED;
     branch->asked = true;
-    ask(FINISH_PROOF, NULL);
+    ask(FINISH_EVIDENCE, NULL);
     ask(FINISH_ROLLBACK, NULL);
     assert_happened("error(the coordinator ends this branch) error(the coordinator ends this branch) ");
     assert_false(branch->statements->finish_asked);
@@ -278,7 +278,7 @@ static void test_a_rollback_reports_a_statement_that_ended_the_branch(void **sta
 static void test_a_repeated_commit_is_no_heuristic_outcome(void **state)
 {
     (void)state;
-    ask(FINISH_PROOF, NULL);
+    ask(FINISH_EVIDENCE, NULL);
     answer(RM_DONE, NULL, "x1");
     agent_event(branch, ON_TIMEOUT);
     ask(FINISH_ONE_PHASE, "x1");
@@ -325,7 +325,7 @@ static void test_the_application_learns_why_a_branch_was_abandoned(void **state)
     agent_abandon(bank, "removed");
     agent_work_lost(branch, "too late");
     answer(RM_DONE, NULL, NULL);
-    ask(FINISH_PROOF, NULL);
+    ask(FINISH_EVIDENCE, NULL);
     assert_happened("abandon rollback(removed|) ");
 }
 
@@ -333,7 +333,7 @@ static void test_the_application_learns_why_a_branch_was_lost(void **state)
 {
     (void)state;
     agent_work_lost(branch, "no connection");
-    ask(FINISH_PROOF, NULL);
+    ask(FINISH_EVIDENCE, NULL);
     assert_happened("rollback(no connection|) ");
 }
 

@@ -93,7 +93,7 @@ static struct wire_message samples[] = {
     {WIRE_WORK, .work = {.keys_version = 7}},
     {WIRE_WORK, .work = {.group = 1}},
     {WIRE_ROWS, .rows = {TX_ESTATEMENT, "42601: syntax error", 0, 0, 0, NULL, 0}},
-    {WIRE_FINISH, .finish = {FINISH_PROOF, SAMPLE_ID, 3, "bank_a", "statements=2"}},
+    {WIRE_FINISH, .finish = {FINISH_EVIDENCE, SAMPLE_ID, 3, "bank_a", "statements=2"}},
     {WIRE_FINISH, .finish = {FINISH_ONE_PHASE, SAMPLE_ID, 3, "bank_a", NULL}},
     {WIRE_FINISHED, .finished = {TX_OK, NULL, NULL}},
     {WIRE_FINISHED, .finished = {TX_OK, NULL, "xid=5 epoch=1700000000.123456"}},
@@ -182,7 +182,7 @@ static void same_decide(const struct wire_decide *a, const struct wire_decide *b
         assert_int_equal(a->branches[i].number, b->branches[i].number);
         assert_int_equal(a->branches[i].kind, b->branches[i].kind);
         same_text(a->branches[i].resource, b->branches[i].resource);
-        same_text(a->branches[i].proof, b->branches[i].proof);
+        same_text(a->branches[i].evidence, b->branches[i].evidence);
         same_text(a->branches[i].agent, b->branches[i].agent);
         same_text(a->branches[i].early_vote, b->branches[i].early_vote);
     }
@@ -212,7 +212,7 @@ static void same_report(const struct wire_report *a, const struct wire_report *b
     assert_int_equal(a->branch, b->branch);
     same_text(a->resource, b->resource);
     assert_int_equal(a->age_ms, b->age_ms);
-    same_text(a->proof, b->proof);
+    same_text(a->evidence, b->evidence);
     same_text(a->text, b->text);
 }
 
@@ -243,7 +243,7 @@ static void same_work(const struct wire_work *a, const struct wire_work *b)
         assert_int_equal(a->items[i].branch, b->items[i].branch);
         assert_int_equal(a->items[i].branch_kind, b->items[i].branch_kind);
         same_text(a->items[i].resource, b->items[i].resource);
-        same_text(a->items[i].proof, b->items[i].proof);
+        same_text(a->items[i].evidence, b->items[i].evidence);
         same_text(a->items[i].text, b->items[i].text);
         same_text(a->items[i].label, b->items[i].label);
     }
@@ -385,7 +385,7 @@ static void same_finish(const struct wire_finish *a, const struct wire_finish *b
     assert_true(txid_equal(&a->id, &b->id));
     assert_int_equal(a->branch, b->branch);
     same_text(a->resource, b->resource);
-    same_text(a->proof, b->proof);
+    same_text(a->evidence, b->evidence);
 }
 
 static void same_message(const struct wire_message *a, const struct wire_message *b)
@@ -425,7 +425,7 @@ static void same_message(const struct wire_message *a, const struct wire_message
     case WIRE_FINISHED:
         assert_int_equal(a->finished.code, b->finished.code);
         same_text(a->finished.text, b->finished.text);
-        same_text(a->finished.proof, b->finished.proof);
+        same_text(a->finished.evidence, b->finished.evidence);
         break;
     case WIRE_ERROR:
         assert_int_equal(a->error.code, b->error.code);
@@ -595,7 +595,7 @@ static void enumerated_fields_are_checked(void **state)
         {WIRE_EXEC, .exec = {.id = id, .branch = 1, .number = 0, .resource = "a", .statement = "x"}},
         {WIRE_ROWS, .rows = {.code = TX_ELOCKLOST - 1}},
         {WIRE_FINISH, .finish = {.op = 0, .branch = 1, .resource = "a"}},
-        {WIRE_FINISH, .finish = {.op = FINISH_PROOF + 1, .branch = 1, .resource = "a"}},
+        {WIRE_FINISH, .finish = {.op = FINISH_EVIDENCE + 1, .branch = 1, .resource = "a"}},
         {WIRE_FINISH, .finish = {.op = FINISH_STATUS, .branch = 0, .resource = "a"}},
         {WIRE_FINISHED, .finished = {.code = 1}},
         {WIRE_ERROR, .error = {.code = TX_OK, .text = "fine"}},
@@ -665,7 +665,7 @@ static void each_side_says_its_version(void **state)
     assert_int_equal(wire_wants_older(0, answer, 4), 0);
 }
 
-/* An older leader must get the proof with which it asks the agent for the vote. */
+/* An older leader must get the evidence with which it asks the agent for the vote. */
 static void test_version_7_has_no_early_vote(void **state)
 {
     static const struct branch_ref voted = {1, BRANCH_REMOTE, "a", "statements=1", NULL, "xid=7"};
@@ -678,7 +678,7 @@ static void test_version_7_has_no_early_vote(void **state)
     assert_int_equal(wire_encode_in(7, &m, &out), TX_OK);
     assert_int_equal(wire_decode(&m, out.data, out.len, &scratch, NULL), TX_OK);
     assert_null(m.decide.branches[0].early_vote);
-    assert_string_equal(m.decide.branches[0].proof, "statements=1");
+    assert_string_equal(m.decide.branches[0].evidence, "statements=1");
     buf_release(&out);
 }
 

@@ -129,7 +129,7 @@ static void encoder_keeps_the_lengths(void **state)
     struct wire_message locate = {WIRE_LOCATE, .locate = {s + ROWS_LIMIT - NAME_LIMIT - 1}};
     struct wire_message located = {WIRE_LOCATED, .located = {s + ROWS_LIMIT - ADDRESS_LIMIT - 1, NULL, NULL}};
     struct wire_message finish = {WIRE_FINISH,
-                                  .finish = {FINISH_STATUS, id, 1, "a", s + ROWS_LIMIT - PROOF_LIMIT - 1}};
+                                  .finish = {FINISH_STATUS, id, 1, "a", s + ROWS_LIMIT - EVIDENCE_LIMIT - 1}};
     struct buf b;
 
     (void)state;
@@ -141,7 +141,7 @@ static void encoder_keeps_the_lengths(void **state)
     /* one less is accepted by both sides */
     admin.admin.json++;
     located.located.address++;
-    finish.finish.proof++;
+    finish.finish.evidence++;
     exec.exec.statement += 200;
     b = encoded(&admin);
     assert_int_equal(decode_exact(b.data, b.len, NULL), 0);

@@ -13,7 +13,7 @@
 #define SINCE_CRASH                                                         \
     "extract(epoch FROM pg_catalog.pg_stat_get_bgwriter_stat_reset_time())" \
     " OPERATOR(pg_catalog.||) '/' OPERATOR(pg_catalog.||)"                  \
-    " pg_catalog.substr(" PG_PROOF_TIMELINE ", 1, 8)"
+    " pg_catalog.substr(" PG_XID_INFO_TIMELINE ", 1, 8)"
 /* Up to PostgreSQL 14, a separate process keeps the statistics, and a query must wait until this process has
  * written them to a file. So there the incarnation is the postmaster's start time, and the position up to which
  * the last recovery has replayed the log. That position is higher after each recovery. (As a numeric, a float
@@ -31,24 +31,24 @@ const char *pg_incarnation(int version)
     return version >= PG_KEEPS_STATISTICS ? SINCE_CRASH : SINCE_START;
 }
 
-void pg_proof_format(const struct pg_proof *p, char out[PROOF_LIMIT + 1])
+void pg_xid_info_format(const struct pg_xid_info *p, char out[EVIDENCE_LIMIT + 1])
 {
     int n;
 
     out[0] = '\0';
     if (p->xid[0] == '\0')
         return;
-    n = snprintf(out, PROOF_LIMIT + 1, "xid=%.20s", p->xid);
+    n = snprintf(out, EVIDENCE_LIMIT + 1, "xid=%.20s", p->xid);
     if (p->system[0] == '\0' || p->timeline == 0)
         return;
-    n += snprintf(out + n, (size_t)(PROOF_LIMIT + 1 - n), " sys=%.20s tli=%" PRIu32, p->system, p->timeline);
+    n += snprintf(out + n, (size_t)(EVIDENCE_LIMIT + 1 - n), " sys=%.20s tli=%" PRIu32, p->system, p->timeline);
     if (p->lsn != 0)
-        snprintf(out + n, (size_t)(PROOF_LIMIT + 1 - n), " lsn=%" PRIX32 "/%" PRIX32, (uint32_t)(p->lsn >> 32),
+        snprintf(out + n, (size_t)(EVIDENCE_LIMIT + 1 - n), " lsn=%" PRIX32 "/%" PRIX32, (uint32_t)(p->lsn >> 32),
                  (uint32_t)p->lsn);
 }
 
 /* Parses a number after "key=", and moves *text to its end. Returns false if there is something else. */
-static bool proof_field(const char **text, const char *key, const char *digits, char *out, size_t max)
+static bool evidence_field(const char **text, const char *key, const char *digits, char *out, size_t max)
 {
     size_t k = strlen(key), n;
 
@@ -63,25 +63,25 @@ static bool proof_field(const char **text, const char *key, const char *digits, 
     return true;
 }
 
-bool pg_proof_parse(const char *text, struct pg_proof *p)
+bool pg_xid_info_parse(const char *text, struct pg_xid_info *p)
 {
     static const char decimal[] = "0123456789";
-    char timeline[16], lsn[24], again[PROOF_LIMIT + 1];
+    char timeline[16], lsn[24], again[EVIDENCE_LIMIT + 1];
     const char *whole = text;
 
     memset(p, 0, sizeof *p);
-    if (text == NULL || !proof_field(&text, "xid=", decimal, p->xid, 20))
+    if (text == NULL || !evidence_field(&text, "xid=", decimal, p->xid, 20))
         return false;
     if (*text == '\0')
         return true;
-    if (!proof_field(&text, " sys=", "-0123456789", p->system, 20) ||
-        !proof_field(&text, " tli=", decimal, timeline, 10))
+    if (!evidence_field(&text, " sys=", "-0123456789", p->system, 20) ||
+        !evidence_field(&text, " tli=", decimal, timeline, 10))
         return false;
     p->timeline = (uint32_t)strtoul(timeline, NULL, 10);
-    if (*text != '\0' && proof_field(&text, " lsn=", "0123456789ABCDEF/", lsn, 17))
+    if (*text != '\0' && evidence_field(&text, " lsn=", "0123456789ABCDEF/", lsn, 17))
         p->lsn = pg_lsn_parse(lsn);
     /* Formats the result again and compares it. This rejects numbers that are too large or missing. */
-    pg_proof_format(p, again);
+    pg_xid_info_format(p, again);
     return strcmp(again, whole) == 0;
 }
 
@@ -99,24 +99,24 @@ const char *pg_level_setting(enum pg_level level)
 
 enum { LEVEL_BITS = 3 };
 
-void pg_proof_set_position(struct pg_proof *p, const char *lsn, enum pg_level level)
+void pg_xid_info_set_position(struct pg_xid_info *p, const char *lsn, enum pg_level level)
 {
     p->lsn = pg_lsn_parse(lsn);
     if (p->lsn != 0)
         p->lsn = (p->lsn & ~(uint64_t)LEVEL_BITS) | level;
 }
 
-enum pg_level pg_proof_level(const char *text)
+enum pg_level pg_xid_info_level(const char *text)
 {
-    struct pg_proof p;
+    struct pg_xid_info p;
 
-    if (!pg_proof_parse(text, &p) || p.lsn <= LEVEL_BITS || (p.lsn & LEVEL_BITS) > PG_LEVEL_FLUSH)
+    if (!pg_xid_info_parse(text, &p) || p.lsn <= LEVEL_BITS || (p.lsn & LEVEL_BITS) > PG_LEVEL_FLUSH)
         return PG_LEVEL_APPLY;
     return (enum pg_level)(p.lsn & LEVEL_BITS);
 }
 
 /* The xids of transactions that run at the same time differ by less than 2^31. */
-bool pg_proof_is_later(const struct pg_proof *a, const struct pg_proof *b)
+bool pg_xid_info_is_later(const struct pg_xid_info *a, const struct pg_xid_info *b)
 {
     uint64_t distance = strtoull(a->xid, NULL, 10) - strtoull(b->xid, NULL, 10);
 
@@ -129,7 +129,7 @@ uint64_t pg_lsn_parse(const char *text)
     static const char hex[] = "0123456789ABCDEF";
     char high[9], low[9];
 
-    if (text == NULL || !proof_field(&text, "", hex, high, 8) || !proof_field(&text, "/", hex, low, 8) ||
+    if (text == NULL || !evidence_field(&text, "", hex, high, 8) || !evidence_field(&text, "/", hex, low, 8) ||
         *text != '\0')
         return 0;
     return (uint64_t)strtoul(high, NULL, 16) << 32 | strtoul(low, NULL, 16);

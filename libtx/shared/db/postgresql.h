@@ -1,10 +1,10 @@
 /* postgresql: a text that comes with the vote of a PostgreSQL branch. If COMMIT PREPARED later returns "not
- * found", the proof helps to find out what became of the branch. It names the transaction, its server, and a
+ * found", the evidence helps to find out what became of the branch. It names the transaction, its server, and a
  * position in the server's log.
  *
  * pg_xact_status(xid) returns the outcome of a transaction, but only as long as the xid still belongs to it.
  * After a failover to a standby that lacked the end of the log, or on another server under the same name, the
- * xid may belong to another transaction. So the proof contains the server's system identifier, its timeline,
+ * xid may belong to another transaction. So the evidence contains the server's system identifier, its timeline,
  * and a position in its log. The branch was prepared after this position.
  *
  * A later timeline inherits the log up to the point where it forked:
@@ -16,8 +16,7 @@
  * of the branch. (One case remains undetected: deferred triggers write to other tables during PREPARE, and the
  * fork lies between the position and these writes.)
  *
- * The proof also says how long the branch's commit must wait for the synchronous standby. Older agents reject a
- * proof with a further field, and would report a hazard. So the level is added to the position, whose two
+ * The evidence also says how long the branch's commit must wait for the synchronous standby. Older agents reject evidence with a further field, and would report a hazard. So the level is added to the position, whose two
  * lowest bits are otherwise zero. The sum still lies before the end of PREPARE's record.
  *
  * Pure.
@@ -33,9 +32,9 @@
 enum { PG_XID_SIZE = 24, PG_SYSTEM_SIZE = 24 };
 
 /* What a branch's commit must wait for. PREPARE and ROLLBACK PREPARED never wait for more than the flush,
- * whatever synchronous_commit says. The numbers are stored in proofs. */
+ * whatever synchronous_commit says. The numbers are stored in evidence. */
 enum pg_level {
-    PG_LEVEL_UNSTATED, /* the server had no synchronous standby, or an older program made the proof */
+    PG_LEVEL_UNSTATED, /* the server had no synchronous standby, or an older program made the evidence */
     PG_LEVEL_APPLY,    /* the standby shows the commit: remote_apply */
     PG_LEVEL_FLUSH,    /* the standby has it on disk: on */
 };
@@ -53,10 +52,10 @@ const char *pg_level_setting(enum pg_level level);
 /* Columns to select together with PREPARE TRANSACTION: the xid (assigned now if necessary), the end of the log,
  * and PG_LEVEL_COLUMNS. PREPARE writes its record after this position. The query writes nothing else to the
  * log, because consumers of logical decoding would receive it. Every role may call these functions. */
-#define PG_PROOF_COLUMNS \
+#define PG_XID_INFO_COLUMNS \
     "pg_catalog.pg_current_xact_id(), pg_catalog.pg_current_wal_insert_lsn(), " PG_LEVEL_COLUMNS
 
-/* Columns to select with PG_PROOF_COLUMNS. They make the session wait for the synchronous standby until its
+/* Columns to select with PG_XID_INFO_COLUMNS. They make the session wait for the synchronous standby until its
  * transaction ends, so PREPARE waits too. They also make the server send its warning if it stops waiting
  * early. */
 #define PG_SYNCHRONOUS                                          \
@@ -84,8 +83,8 @@ const char *pg_level_setting(enum pg_level level);
     "table' END))"
 /* SQL for the name of the current WAL file, which begins with the timeline, and for the system identifier. The
  * first fails during recovery. */
-#define PG_PROOF_TIMELINE "pg_catalog.pg_walfile_name(pg_catalog.pg_current_wal_insert_lsn())"
-#define PG_PROOF_SYSTEM "(pg_catalog.pg_control_system()).system_identifier"
+#define PG_XID_INFO_TIMELINE "pg_catalog.pg_walfile_name(pg_catalog.pg_current_wal_insert_lsn())"
+#define PG_XID_INFO_SYSTEM "(pg_catalog.pg_control_system()).system_identifier"
 
 /* Returns an SQL expression, for this PQserverVersion(), that yields the server's incarnation: a text that
  * changes with every failover and every crash, even if the postmaster restarts everything by itself. A
@@ -94,7 +93,7 @@ const char *pg_level_setting(enum pg_level level);
 const char *pg_incarnation(int version);
 enum { PG_INCARNATION_SIZE = 40 };
 
-struct pg_proof {
+struct pg_xid_info {
     char xid[PG_XID_SIZE]; /* decimal, 64 bits; "": none */
     /* The system identifier in decimal; if it is "", `timeline` and `lsn` are unknown too. */
     char system[PG_SYSTEM_SIZE];
@@ -103,19 +102,19 @@ struct pg_proof {
 };
 
 /* Writes "xid=… sys=… tli=… lsn=…" without the unknown fields; "" without an xid. */
-void pg_proof_format(const struct pg_proof *p, char out[PROOF_LIMIT + 1]);
+void pg_xid_info_format(const struct pg_xid_info *p, char out[EVIDENCE_LIMIT + 1]);
 /* Returns false if `text` is NULL or has another format. */
-bool pg_proof_parse(const char *text, struct pg_proof *p);
+bool pg_xid_info_parse(const char *text, struct pg_xid_info *p);
 
-/* Sets the proof's position, from its column in PG_PROOF_COLUMNS, and its level. */
-void pg_proof_set_position(struct pg_proof *p, const char *lsn, enum pg_level level);
-/* Returns the level in a proof's text, which may be NULL. A proof without a position does not come from the
+/* Sets the evidence's position, from its column in PG_XID_INFO_COLUMNS, and its level. */
+void pg_xid_info_set_position(struct pg_xid_info *p, const char *lsn, enum pg_level level);
+/* Returns the level in evidence's text, which may be NULL. Evidence without a position does not come from the
  * branch's session. That may have asked for any level, so the result is PG_LEVEL_APPLY. */
-enum pg_level pg_proof_level(const char *text);
+enum pg_level pg_xid_info_level(const char *text);
 
 /* Returns true if the transaction of `a` got its xid after that of `b`, in the same server's log. Returns false
  * if it was earlier, or if that is unknown. */
-bool pg_proof_is_later(const struct pg_proof *a, const struct pg_proof *b);
+bool pg_xid_info_is_later(const struct pg_xid_info *a, const struct pg_xid_info *b);
 
 /* Converts "0/16B3748" to a number; 0 if it is no log position. `text` may be NULL. */
 uint64_t pg_lsn_parse(const char *text);

@@ -11,7 +11,7 @@ enum {
     ADDRESS_LIMIT = 127,       /* bytes of a nanomsg address */
     TEXT_LIMIT = 255,          /* bytes of a reason or an error in a message or record */
     SETTINGS_LIMIT = 1023,     /* bytes of a resource's settings in the registry */
-    PROOF_LIMIT = 127,         /* bytes of a resource manager's proof */
+    EVIDENCE_LIMIT = 127,         /* bytes of a resource manager's evidence */
     IDENTITY_LIMIT = 255,      /* bytes that identify a database */
     KEY_SIZE = 32,             /* bytes of a public key */
     KEY_LIMIT = 4096,          /* keys of a group, including revoked ones */
@@ -69,7 +69,7 @@ struct branch_ref {
     const char *resource;
     /* Lets the resource manager establish the outcome of a missing branch. For STAGED it names the branch's
      * database session. It is opaque to all other code, and may be NULL. */
-    const char *proof;
+    const char *evidence;
     /* In a request about a remote branch, the address of the agent that holds its connection. May be NULL. */
     const char *agent;
     /* In a request about a remote branch, the early vote from its agent (struct wire_rows). May be NULL. */

@@ -320,7 +320,7 @@ static void encode_report(struct wire_writer *w, const struct wire_report *p)
     buf_put_u16(w->to, p->branch);
     wire_put_str(w, p->resource, NAME_LIMIT);
     buf_put_u64(w->to, p->age_ms);
-    wire_put_optional(w, p->proof, PROOF_LIMIT);
+    wire_put_optional(w, p->evidence, EVIDENCE_LIMIT);
     if (p->kind == REPORT_ANSWER)
         wire_put_json(w, p->text);
     else
@@ -336,7 +336,7 @@ static void decode_report(struct wire_reader *r, struct wire_report *p)
         wire_reject_field(r, "branch");
     p->resource = wire_get_name(r, "resource");
     p->age_ms = wire_get_u64(r, "age");
-    p->proof = wire_get_optional(r, "proof", PROOF_LIMIT);
+    p->evidence = wire_get_optional(r, "proof", EVIDENCE_LIMIT);
     p->text = wire_get_optional(r, "text", p->kind == REPORT_ANSWER ? JSON_LIMIT : TEXT_LIMIT);
 }
 
@@ -398,7 +398,7 @@ static void encode_item(struct wire_writer *w, const struct wire_work_item *p)
     buf_put_u16(w->to, p->branch);
     buf_put_u8(w->to, p->branch_kind);
     wire_put_str(w, p->resource, NAME_LIMIT);
-    wire_put_optional(w, p->proof, PROOF_LIMIT);
+    wire_put_optional(w, p->evidence, EVIDENCE_LIMIT);
     if (p->kind == WORK_INQUIRE)
         wire_put_json(w, p->text);
     else
@@ -415,7 +415,7 @@ static void decode_item(struct wire_reader *r, struct wire_work_item *p)
         wire_reject_field(r, "branch");
     p->branch_kind = wire_get_enum(r, "branch kind", BRANCH_DIRECT, BRANCH_REMOTE);
     p->resource = wire_get_name(r, "resource");
-    p->proof = wire_get_optional(r, "proof", PROOF_LIMIT);
+    p->evidence = wire_get_optional(r, "proof", EVIDENCE_LIMIT);
     p->text = p->owner = NULL;
     if (p->kind == WORK_PREPARE)
         p->owner = wire_get_optional(r, "owner", NAME_LIMIT);
@@ -582,32 +582,32 @@ static void encode_finish(struct wire_writer *w, const struct wire_message *m)
     wire_put_txid(w, &m->finish.id);
     buf_put_u16(w->to, m->finish.branch);
     wire_put_str(w, m->finish.resource, NAME_LIMIT);
-    wire_put_optional(w, m->finish.proof, PROOF_LIMIT);
+    wire_put_optional(w, m->finish.evidence, EVIDENCE_LIMIT);
 }
 
 static void decode_finish(struct wire_reader *r, struct wire_message *m)
 {
-    m->finish.op = wire_get_enum(r, "finish", FINISH_ROLLBACK, FINISH_PROOF);
+    m->finish.op = wire_get_enum(r, "finish", FINISH_ROLLBACK, FINISH_EVIDENCE);
     m->finish.id = wire_get_txid(r);
     m->finish.branch = wire_get_u16(r, "branch");
     if (m->finish.branch == 0)
         wire_reject_field(r, "branch");
     m->finish.resource = wire_get_name(r, "resource");
-    m->finish.proof = wire_get_optional(r, "proof", PROOF_LIMIT);
+    m->finish.evidence = wire_get_optional(r, "proof", EVIDENCE_LIMIT);
 }
 
 static void encode_finished(struct wire_writer *w, const struct wire_message *m)
 {
     buf_put_u32(w->to, (uint32_t)m->finished.code);
     wire_put_text(w, m->finished.text);
-    wire_put_optional(w, m->finished.proof, PROOF_LIMIT);
+    wire_put_optional(w, m->finished.evidence, EVIDENCE_LIMIT);
 }
 
 static void decode_finished(struct wire_reader *r, struct wire_message *m)
 {
     m->finished.code = wire_get_code(r);
     m->finished.text = wire_get_text(r, m->finished.code);
-    m->finished.proof = wire_get_optional(r, "proof", PROOF_LIMIT);
+    m->finished.evidence = wire_get_optional(r, "proof", EVIDENCE_LIMIT);
 }
 
 /* the answer to any failed request, and answers that consist only of their type */

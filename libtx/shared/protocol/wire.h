@@ -140,7 +140,7 @@ struct wire_decide {
     uint8_t agents_finish; /* 1: the client leaves the direct branches to the agents, who start at once */
     size_t n_branches;
     /* Direct branches are prepared already. A remote branch still has to vote, unless it has an `early_vote`.
-     * Its `proof` has the format of a FINISH_PROOF request. */
+     * Its `evidence` has the format of a FINISH_EVIDENCE request. */
     const struct branch_ref *branches;
     struct wire_acks acks;
     const char *label; /* the name from txn_set_name(); may be NULL */
@@ -234,7 +234,7 @@ struct wire_locked {
 /* Messages between agent and coordinator */
 
 enum report_kind {
-    REPORT_PREPARED = 1, /* votes yes; the report carries the branch's proof */
+    REPORT_PREPARED = 1, /* votes yes; the report carries the branch's evidence */
     REPORT_READ_ONLY,    /* votes read-only: the agent has committed and forgotten the branch */
     REPORT_REFUSED,      /* votes no: the branch is rolled back; text says why */
     REPORT_COMMITTED,    /* answers a request to commit: the branch is certainly committed */
@@ -253,7 +253,7 @@ struct wire_report {
     uint16_t branch;
     const char *resource;
     uint64_t age_ms;
-    const char *proof; /* may be NULL */
+    const char *evidence; /* may be NULL */
     const char *text;  /* may be NULL */
 };
 
@@ -308,7 +308,7 @@ enum work_kind {
     WORK_COMMIT,
     WORK_ROLLBACK,
     /* Settles a branch of a staged transaction. If it is prepared, the agent votes PREPARED. Otherwise it ends
-     * the database session named in `proof`, checks again, and votes PREPARED or REFUSED. */
+     * the database session named in `evidence`, checks again, and votes PREPARED or REFUSED. */
     WORK_RESOLVE_STAGED,
     WORK_INQUIRE,
 };
@@ -319,7 +319,7 @@ struct wire_work_item {
     uint16_t branch;
     uint8_t branch_kind; /* enum branch_kind */
     const char *resource;
-    const char *proof; /* from the vote; may be NULL */
+    const char *evidence; /* from the vote; may be NULL */
     const char *text;  /* WORK_INQUIRE: the question as JSON; else NULL */
     const char *owner; /* WORK_PREPARE: name of the client's key; NULL: insecure, any client */
     const char *label; /* the name from txn_set_name(); may be NULL */
@@ -399,7 +399,7 @@ struct wire_rows {
     size_t cells_len;
     /* The agent's current mark: it counts the branches that the agent has begun, from a random start. */
     uint64_t mark;
-    /* The branch's proof if this statement has also prepared the branch, otherwise NULL. It is a yes vote,
+    /* The branch's evidence if this statement has also prepared the branch, otherwise NULL. It is a yes vote,
      * which the client passes on to the leader. Since version 8. */
     const char *early_vote;
     /* The agent does not begin the branch, because it is stopping or its resource is down. It will never
@@ -410,18 +410,18 @@ struct wire_rows {
 enum wire_finish_op {
     FINISH_ROLLBACK = 1,
     FINISH_ONE_PHASE, /* commits the transaction's only branch; no decision is logged */
-    FINISH_STATUS,    /* asks for the outcome of a one-phase commit whose answer was lost, with the proof */
-    /* Precedes FINISH_ONE_PHASE: fetches the proof for looking up the outcome if the commit's answer is
+    FINISH_STATUS,    /* asks for the outcome of a one-phase commit whose answer was lost, with the evidence */
+    /* Precedes FINISH_ONE_PHASE: fetches the evidence for looking up the outcome if the commit's answer is
      * lost. */
-    FINISH_PROOF,
+    FINISH_EVIDENCE,
 };
 
-/* The keywords in the proof of a FINISH_PROOF request; see wire_finish.proof. */
-#define PROOF_STATEMENTS "statements="
-#define PROOF_MARK " mark="
-/* Begins the proof in an answer to FINISH_ROLLBACK: no statement that this process executed has ended the
+/* The keywords in the evidence of a FINISH_EVIDENCE request; see wire_finish.evidence. */
+#define EVIDENCE_STATEMENTS "statements="
+#define EVIDENCE_MARK " mark="
+/* Begins the evidence in an answer to FINISH_ROLLBACK: no statement that this process executed has ended the
  * branch. The process's age in milliseconds follows. Since version 9. */
-#define PROOF_INTACT "intact="
+#define EVIDENCE_INTACT "intact="
 
 /* WIRE_FINISH goes to the agent that executed the statements; FINISH_STATUS may go to any agent of the
  * resource. */
@@ -430,20 +430,20 @@ struct wire_finish {
     struct txid id;
     uint16_t branch;
     const char *resource;
-    /* FINISH_PROOF: "statements=<n> mark=<m>": the number of the branch's statements, and the mark that came
-     * with its first answer (struct wire_rows). FINISH_ONE_PHASE, FINISH_STATUS: the proof that FINISH_PROOF
+    /* FINISH_EVIDENCE: "statements=<n> mark=<m>": the number of the branch's statements, and the mark that came
+     * with its first answer (struct wire_rows). FINISH_ONE_PHASE, FINISH_STATUS: the evidence that FINISH_EVIDENCE
      * returned; NULL: the branch has written nothing. FINISH_ONE_PHASE does not commit a branch that has
-     * returned another proof. */
-    const char *proof;
+     * returned other evidence. */
+    const char *evidence;
 };
 
 struct wire_finished {
-    /* TX_OK means done. TX_EROLLBACK means that the branch is rolled back or, for FINISH_PROOF, can only be
-     * rolled back. TX_EINDOUBT means that the outcome is unknown; if this answer has a proof, a later
+    /* TX_OK means done. TX_EROLLBACK means that the branch is rolled back or, for FINISH_EVIDENCE, can only be
+     * rolled back. TX_EINDOUBT means that the outcome is unknown; if this answer has evidence, a later
      * FINISH_STATUS may establish it. TX_EHEURISTIC and TX_EHAZARD answer only FINISH_ROLLBACK: the branch
      * is or may be committed. */
     int32_t code;
-    const char *text, *proof;
+    const char *text, *evidence;
 };
 
 struct wire_error {

@@ -76,10 +76,10 @@ void wire_put_acks(struct wire_writer *w, const struct wire_acks *acks)
 
 enum { EARLY_VOTE_VERSION = 8 };
 
-void wire_put_early_vote(struct wire_writer *w, const char *proof)
+void wire_put_early_vote(struct wire_writer *w, const char *evidence)
 {
     if (w->version >= EARLY_VOTE_VERSION)
-        wire_put_optional(w, proof, PROOF_LIMIT);
+        wire_put_optional(w, evidence, EVIDENCE_LIMIT);
 }
 
 void wire_put_branches(struct wire_writer *w, const struct branch_ref *branches, size_t n)
@@ -89,7 +89,7 @@ void wire_put_branches(struct wire_writer *w, const struct branch_ref *branches,
         buf_put_u16(w->to, branches[i].number);
         buf_put_u8(w->to, branches[i].kind);
         wire_put_str(w, branches[i].resource, NAME_LIMIT);
-        wire_put_optional(w, branches[i].proof, PROOF_LIMIT);
+        wire_put_optional(w, branches[i].evidence, EVIDENCE_LIMIT);
         wire_put_optional(w, branches[i].agent, ADDRESS_LIMIT);
         if (branches[i].kind == BRANCH_REMOTE)
             wire_put_early_vote(w, branches[i].early_vote);
@@ -272,7 +272,7 @@ void wire_get_acks(struct wire_reader *r, struct wire_acks *acks)
 
 const char *wire_get_early_vote(struct wire_reader *r)
 {
-    return r->version >= EARLY_VOTE_VERSION ? wire_get_optional(r, "early vote", PROOF_LIMIT) : NULL;
+    return r->version >= EARLY_VOTE_VERSION ? wire_get_optional(r, "early vote", EVIDENCE_LIMIT) : NULL;
 }
 
 const struct branch_ref *wire_get_branches(struct wire_reader *r, size_t *n)
@@ -286,7 +286,7 @@ const struct branch_ref *wire_get_branches(struct wire_reader *r, size_t *n)
             wire_reject_field(r, "branch");
         branches[i].kind = wire_get_enum(r, "branch kind", BRANCH_DIRECT, BRANCH_REMOTE);
         branches[i].resource = wire_get_name(r, "resource");
-        branches[i].proof = wire_get_optional(r, "proof", PROOF_LIMIT);
+        branches[i].evidence = wire_get_optional(r, "proof", EVIDENCE_LIMIT);
         branches[i].agent = wire_get_optional(r, "agent", ADDRESS_LIMIT);
         branches[i].early_vote = branches[i].kind == BRANCH_REMOTE ? wire_get_early_vote(r) : NULL;
     }

@@ -38,7 +38,7 @@ size_t wire_put_count(struct wire_writer *w, size_t n, size_t limit);
 void wire_put_txid(struct wire_writer *w, const struct txid *id);
 void wire_put_acks(struct wire_writer *w, const struct wire_acks *acks);
 void wire_put_branches(struct wire_writer *w, const struct branch_ref *branches, size_t n);
-void wire_put_early_vote(struct wire_writer *w, const char *proof);
+void wire_put_early_vote(struct wire_writer *w, const char *evidence);
 void wire_put_nodes(struct wire_writer *w, const struct wire_nodes *nodes);
 /* `key` may be NULL. */
 void wire_put_key(struct wire_writer *w, const uint8_t *key);
