@@ -212,8 +212,8 @@ SIM_WRAP := open openat close read write pread pwrite fsync fdatasync ftruncate 
             pthread_cond_timedwait pthread_cond_broadcast ledger_apply commit_fsm_step commit_fsm_vote commit_fsm_report \
             commit_fsm_report_direct branch_on branch_next wal_set_vote call_result call_start wal_recover \
             crash_point ledger_branch_status ledger_outcome staged_vote staged_resolve_branches commit_enter commit_apply_answer \
-            commit_step_confirm branches_had_at_mark pauses_delay backlog_find cycles_find lock_round_join \
-            lineage_note_forgotten statements_exec branches_outdate_marks routes_next
+            commit_step_confirm branches_had_at_epoch pauses_delay backlog_find cycles_find lock_round_join \
+            lineage_note_forgotten statements_exec branches_outdate_epochs routes_next
 comma := ,
 $(B)/tests/sim/sim: $(call obj,$(wildcard tests/sim/*.c)) $(B)/tests/all.a
 	$(say) LINK $@

@@ -68,7 +68,7 @@ static void member_fail(struct point_member *m, int code, const char *why)
         point_fail(p, TX_EREFUSED,
                    "not every resource can take part, so nothing was held. Fix that, or leave them out with "
                    "--without NAME,...");
-    else if (p->step == POINT_MARK || p->step == POINT_EXPORT)
+    else if (p->step == POINT_CREATE || p->step == POINT_EXPORT)
         point_fail(p, code, "the attempt has failed, and commits go on. Check the resource and try again");
     else
         point_fail(p, code, "the snapshot could not be reached in every database");
@@ -80,7 +80,7 @@ static void member_late(struct point_member *m)
 
     if (!leader_is_active(m->point->leader))
         point_fail(m->point, TX_ENOTLEADER, "the leader has changed, and nothing is held");
-    else if (step == POINT_MARK || step == POINT_EXPORT)
+    else if (step == POINT_CREATE || step == POINT_EXPORT)
         member_fail(m, TX_ETIMEOUT, "the database or its agent did not answer within --max-pause");
     else
         member_fail(m, TX_ETIMEOUT,
@@ -238,7 +238,7 @@ static void point_end(struct point *p)
     struct buf file;
 
     buf_init(&file);
-    if (p->error.code == TX_OK && p->step == POINT_MARK)
+    if (p->error.code == TX_OK && p->step == POINT_CREATE)
         point_make_backup(p, &file);
     if (p->error.code == TX_OK)
         point_add_results(p);
@@ -257,7 +257,7 @@ static void point_held(struct point *p)
         p->index = p->leader->holds.applied_index;
         ledger_snapshot(leader_ledger(p->leader), &p->ledger);
     }
-    point_ask_all(p, p->step == POINT_CHECK ? POINT_MARK : POINT_EXPORT);
+    point_ask_all(p, p->step == POINT_CHECK ? POINT_CREATE : POINT_EXPORT);
 }
 
 static void point_on_hold(void *arg, enum hold_event event, const struct tx_error *e)

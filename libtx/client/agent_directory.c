@@ -12,7 +12,7 @@ enum {
     IDLE_WAIT_MS = 100,  /* how long a branch then waits for a new list, if there are agents to choose from */
     DECLINED_MS = 1000,  /* how long an agent is skipped after it has declined a branch */
     NEW_KEY_MS = 5000,   /* after this time the leader knows the new key of a restarted agent */
-    MARK_FRESH_MS = 500, /* how long an agent's mark is used; an older one may predate an unnoticed restart */
+    EPOCH_FRESH_MS = 500, /* how long an agent's mark is used; an older one may predate an unnoticed restart */
 };
 
 /* The connection on which the client has learned something about an agent. */
@@ -26,7 +26,7 @@ struct listed_agent {
     unsigned weight;
     unsigned branches; /* this client's open branches of the resource */
     uint64_t skipped_until_ms;
-    uint64_t mark, marked_ms; /* the last wire_rows.mark, and when it came */
+    uint64_t epoch, epoch_ms; /* the last wire_rows.epoch, and when it came */
     struct source marked, facts[AGENT_FACTS];
 };
 
@@ -398,23 +398,23 @@ uint64_t directory_mark(struct directory *d, const char *resource, const struct 
 {
     const struct listed_agent *a = directory_lock_agent(d, resource, connection);
     bool is_fresh =
-        a != NULL && call_now_ms() - a->marked_ms < MARK_FRESH_MS && source_is_current(d, &a->marked);
-    uint64_t mark = is_fresh ? a->mark : 0;
+        a != NULL && call_now_ms() - a->epoch_ms < EPOCH_FRESH_MS && source_is_current(d, &a->marked);
+    uint64_t epoch = is_fresh ? a->epoch : 0;
 
     pthread_mutex_unlock(&d->mutex);
-    return mark;
+    return epoch;
 }
 
 void directory_note_mark(struct directory *d, const char *resource, struct peer *connection,
-                         unsigned generation, uint64_t mark)
+                         unsigned generation, uint64_t epoch)
 {
     struct listed_agent *a = directory_lock_agent(d, resource, connection);
     uint64_t now = call_now_ms();
 
     if (a != NULL && now >= a->skipped_until_ms) {
         a->marked = (struct source){connection, generation};
-        a->marked_ms = now;
-        a->mark = mark;
+        a->epoch_ms = now;
+        a->epoch = epoch;
     }
     pthread_mutex_unlock(&d->mutex);
 }

@@ -68,7 +68,7 @@ enum resource_kind directory_kind(struct directory *d, const char *resource);
  * since then would refuse the statement, and the client may not have noticed the restart yet. */
 uint64_t directory_mark(struct directory *d, const char *resource, const struct peer *connection);
 void directory_note_mark(struct directory *d, const char *resource, struct peer *connection,
-                         unsigned generation, uint64_t mark);
+                         unsigned generation, uint64_t epoch);
 /* Returns whether the fact was noted about the agent. A new connection may lead to another process, so an old
  * note does not count there. */
 bool directory_has_fact(struct directory *d, const char *resource, enum agent_fact fact,

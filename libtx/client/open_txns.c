@@ -287,7 +287,7 @@ static void roster_cancel(struct roster_entry *t, const struct roster_branch *b,
     t->is_cancelling = false;
 }
 
-static void roster_mark(struct roster_entry *t, const struct wire_victim *v)
+static void roster_set_victim(struct roster_entry *t, const struct wire_victim *v)
 {
     if (t->is_ending || t->is_cancelling || t->choice == v->choice)
         return;
@@ -315,7 +315,7 @@ void roster_apply_answer(struct roster *r, uint64_t session, const struct wire_d
     while (wire_victim_next(&victims, &v)) {
         for (struct roster_entry *t = r->entries; t != NULL; t = t->next) {
             if (roster_reported_sequence(t, session) == v.sequence)
-                roster_mark(t, &v);
+                roster_set_victim(t, &v);
         }
     }
     pthread_mutex_unlock(&r->mutex);

@@ -70,7 +70,7 @@ int remote_branch(struct txn *t, const char *resource, struct txn_branch **out, 
     return rc;
 }
 
-/* Writes the branch's provisional evidence: the number of its statements, and the agent's mark. The agent may have
+/* Writes the branch's provisional evidence: the number of its statements, and the agent's epoch. The agent may have
  * restarted since, and a late duplicate of a statement may have begun the branch again. From this evidence the
  * agent sees that statements are missing, or that it holds another branch than the one that answered. */
 static void remote_put_evidence(struct txn_branch *b)
@@ -78,8 +78,8 @@ static void remote_put_evidence(struct txn_branch *b)
     const struct remote_link *l = b->link;
     int n = snprintf(b->evidence, sizeof b->evidence, EVIDENCE_STATEMENTS "%u", (unsigned)l->statements);
 
-    if (l->mark != 0)
-        snprintf(b->evidence + n, sizeof b->evidence - (size_t)n, EVIDENCE_MARK "%llu", (unsigned long long)l->mark);
+    if (l->epoch != 0)
+        snprintf(b->evidence + n, sizeof b->evidence - (size_t)n, EVIDENCE_EPOCH "%llu", (unsigned long long)l->epoch);
 }
 
 uint32_t remote_count(struct txn_branch *b)
@@ -91,11 +91,11 @@ uint32_t remote_count(struct txn_branch *b)
     return l->statements;
 }
 
-void remote_marked(struct txn_branch *b, uint64_t mark)
+void remote_note_epoch(struct txn_branch *b, uint64_t epoch)
 {
     struct remote_link *l = b->link;
 
-    l->mark = l->mark == 0 ? mark : l->mark;
+    l->epoch = l->epoch == 0 ? epoch : l->epoch;
     remote_put_evidence(b);
 }
 

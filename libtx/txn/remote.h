@@ -20,7 +20,7 @@ struct remote_watch {
 struct remote_link {
     struct peer *agent;  /* the branch's connection to its agent; NULL: no statement sent yet */
     uint32_t statements; /* counts the branch's statements and txn_export() calls */
-    uint64_t mark;       /* the agent's mark from its first answer (struct wire_rows); 0: none yet */
+    uint64_t epoch;       /* the agent's epoch from its first answer (struct wire_rows); 0: none yet */
     bool last;           /* the branch has had its last statement */
     bool prepares; /* the agent may prepare the branch with its last statement, before the coordinator asks */
     char early_vote[EVIDENCE_LIMIT + 1]; /* the memory behind txn_branch.early_vote */
@@ -45,9 +45,9 @@ struct remote_link {
 int remote_branch(struct txn *t, const char *resource, struct txn_branch **out, struct tx_error *e);
 /* Counts one more request in the branch, and returns its number. */
 uint32_t remote_count(struct txn_branch *b);
-/* Records the agent's mark (struct wire_rows) from an answer. Only the first mark is kept: after the agent
+/* Records the agent's epoch (struct wire_rows) from an answer. Only the first epoch is kept: after the agent
  * restarts, later answers may come from a new branch that a duplicate request has begun. */
-void remote_marked(struct txn_branch *b, uint64_t mark);
+void remote_note_epoch(struct txn_branch *b, uint64_t epoch);
 /* Returns the branch's link, or NULL for a direct branch. */
 struct remote_link *remote_link_of(const struct txn_branch *b);
 /* Returns whether this statement could end the branch, as far as the client knows. */

@@ -6,7 +6,7 @@
  *       └──────────────┘ a branch's first statement, if it has not left this process, or the agent has declined
  * it
  *
- * If the agent should prepare the branch together with a statement, the statement carries a mark of that agent.
+ * If the agent should prepare the branch together with a statement, the statement carries an epoch of that agent.
  * Suppose the agent restarts and the answer is lost. The new process then refuses the statement, because the
  * old one may have executed it and prepared the branch. A second execution could return something other than
  * what will be committed.
@@ -113,19 +113,19 @@ static void exec_encode(struct execution *x)
 
 /* sending and waiting */
 
-/* Sets the request's mark, which lets the agent prepare the branch together with its last statement. The mark
+/* Sets the request's mark, which lets the agent prepare the branch together with its last statement. The epoch
  * stays 0 unless the transaction needs two phases anyway. */
-static void exec_mark(struct execution *x)
+static void exec_epoch(struct execution *x)
 {
     struct txn_branch *b = x->branch;
     struct remote_link *l = b->link;
-    uint64_t mark = 0;
+    uint64_t epoch = 0;
 
     if (x->last && (b->txn->n_branches > 1 || b->txn->logged))
-        mark = x->request.exec.number > 1 ? l->mark
+        epoch = x->request.exec.number > 1 ? l->epoch
                                           : directory_mark(&b->txn->client->directory, b->resource, l->agent);
-    x->request.exec.mark = mark;
-    l->prepares = mark != 0;
+    x->request.exec.epoch = epoch;
+    l->prepares = epoch != 0;
     b->txn->logged = b->txn->logged || l->prepares; /* a prepared branch cannot commit in one phase */
 }
 
@@ -193,7 +193,7 @@ static void exec_place(struct execution *x)
     /* Notice a connection that is already lost. A statement that was sent on it would count as executed. */
     if (x->can_end)
         calls_wait(b->txn->client->calls, x->waiter, NULL, 0, 0);
-    exec_mark(x);
+    exec_epoch(x);
     exec_send(x);
 }
 
@@ -271,11 +271,11 @@ static void exec_answered(struct execution *x)
     const struct wire_rows *rows = &x->reply->rows;
     struct txn_branch *b = x->branch;
 
-    x->is_refused = rows->mark == 0;
-    if (rows->mark != 0) {
-        remote_marked(b, rows->mark);
+    x->is_refused = rows->epoch == 0;
+    if (rows->epoch != 0) {
+        remote_note_epoch(b, rows->epoch);
         directory_note_mark(&b->txn->client->directory, b->resource, exec_link(x)->agent, x->call.generation,
-                            rows->mark);
+                            rows->epoch);
     }
     if (rows->code != TX_OK)
         x->rc = err_set(&x->error, rows->code, "%s: %s", b->resource,
@@ -342,7 +342,7 @@ static bool exec_step(struct execution *x)
                                    &x->denied_ms, x->deadline_ms)) {
         exec_send(x);
     } else if (x->first && !x->call.sent && !exec_link(x)->is_suspect &&
-               (!x->has_left || x->request.exec.mark == 0) && (x->rc == TX_EUNREACHABLE || x->rc == TX_EDENIED))
+               (!x->has_left || x->request.exec.epoch == 0) && (x->rc == TX_EUNREACHABLE || x->rc == TX_EDENIED))
         exec_place_elsewhere(x);
     return x->rc != TX_OK;
 }
@@ -391,7 +391,7 @@ static void exec_run(struct calls *calls, struct waiter *w, struct execution *x,
 
 /* Returns whether the statement's result shows what it did to the branch. An error does so only if it comes
  * from the process that got the statement first. TX_EROLLBACK can mean that the agent has lost its connection
- * to the database, or that it refuses a duplicate while the statement still runs. A refusal has no mark. */
+ * to the database, or that it refuses a duplicate while the statement still runs. A refusal has no epoch. */
 static bool exec_is_explained(const struct execution *x)
 {
     const struct remote_link *l = exec_link(x);

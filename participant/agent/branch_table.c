@@ -58,33 +58,33 @@ void replies_keep(struct replies *all, struct reply_share *share, struct kept_re
 
 enum { BRANCHES_LIMIT = 32768 };
 
-void branches_init(struct branches *t, uint64_t mark)
+void branches_init(struct branches *t, uint64_t epoch)
 {
     memset(t, 0, sizeof *t);
-    t->first = t->entered = t->forgotten = mark / 2 + 1; /* halved, so that counting up cannot overflow */
+    t->first = t->entered = t->forgotten = epoch / 2 + 1; /* halved, so that counting up cannot overflow */
 }
 
-uint64_t branches_mark(const struct branches *t)
+uint64_t branches_epoch(const struct branches *t)
 {
     return t->entered;
 }
 
-bool branches_issued_mark(const struct branches *t, uint64_t mark)
+bool branches_issued_epoch(const struct branches *t, uint64_t epoch)
 {
-    return t->first <= mark && mark <= t->entered;
+    return t->first <= epoch && epoch <= t->entered;
 }
 
-bool branches_had_at_mark(const struct branches *t, const struct agent_branch *branch, uint64_t mark)
+bool branches_had_at_epoch(const struct branches *t, const struct agent_branch *branch, uint64_t epoch)
 {
-    return branch->entry <= mark && branches_issued_mark(t, mark);
+    return branch->entry <= epoch && branches_issued_epoch(t, epoch);
 }
 
-bool branches_complete_since(const struct branches *t, uint64_t mark)
+bool branches_complete_since(const struct branches *t, uint64_t epoch)
 {
-    return t->forgotten <= mark && mark <= t->entered;
+    return t->forgotten <= epoch && epoch <= t->entered;
 }
 
-void branches_outdate_marks(struct branches *t)
+void branches_outdate_epochs(struct branches *t)
 {
     t->forgotten = ++t->entered;
 }

@@ -109,7 +109,7 @@ struct branch_key {
 struct agent_branch {
     UT_hash_handle hh;
     struct branch_key key;
-    uint64_t entry;   /* serial number of the entry; see branches_mark() */
+    uint64_t entry;   /* serial number of the entry; see branches_epoch() */
     uint64_t age_ms;  /* how long the branch had been prepared when the newest scan saw it */
     uint64_t seen_ms; /* when the branch's state last changed, or a scan last saw it prepared */
     struct agent *agent;
@@ -146,22 +146,22 @@ struct branches {
     uint64_t entered, forgotten; /* numbers of the newest entry, and of the newest one that was removed */
 };
 
-/* Numbers the table's entries from a start that is derived from `mark`. `mark` must be random, so that marks
+/* Numbers the table's entries from a start that is derived from `epoch`. `epoch` must be random, so that marks
  * from before a restart are out of range. */
-void branches_init(struct branches *t, uint64_t mark);
+void branches_init(struct branches *t, uint64_t epoch);
 /* The number of the newest entry, never 0. The agent sends it to applications as its mark. */
-uint64_t branches_mark(const struct branches *t);
-/* Whether the mark comes from this process, and not from before a restart of the agent. */
-bool branches_issued_mark(const struct branches *t, uint64_t mark);
-/* Whether this process gave out the mark while `branch` was in the table. If not, the mark may belong to an
+uint64_t branches_epoch(const struct branches *t);
+/* Whether the epoch comes from this process, and not from before a restart of the agent. */
+bool branches_issued_epoch(const struct branches *t, uint64_t epoch);
+/* Whether this process gave out the epoch while `branch` was in the table. If not, the epoch may belong to an
  * earlier branch of the same name. */
-bool branches_had_at_mark(const struct branches *t, const struct agent_branch *branch, uint64_t mark);
-/* Whether this process gave out the mark, and still has every branch that was added since. If so, a branch that
- * is missing from the table has not begun since the mark. */
-bool branches_complete_since(const struct branches *t, uint64_t mark);
+bool branches_had_at_epoch(const struct branches *t, const struct agent_branch *branch, uint64_t epoch);
+/* Whether this process gave out the epoch, and still has every branch that was added since. If so, a branch that
+ * is missing from the table has not begun since the epoch. */
+bool branches_complete_since(const struct branches *t, uint64_t epoch);
 /* Acts as if a branch had been added and removed, so branches_complete_since() is false for all marks so far.
  */
-void branches_outdate_marks(struct branches *t);
+void branches_outdate_epochs(struct branches *t);
 /* Frees all branches. The caller must have ended the `work` of each. */
 void branches_release(struct branches *t);
 struct agent_branch *branches_find(const struct branches *t, const struct txid *id, uint16_t number);

@@ -19,8 +19,8 @@ void drain_received(struct agent *a, uint64_t pull_number)
     if (d->first_pull == 0 || pull_number < d->first_pull)
         return;
     d->is_acknowledged = true;
-    if (d->mark == 0)
-        d->mark = branches_mark(&a->branches);
+    if (d->epoch == 0)
+        d->epoch = branches_epoch(&a->branches);
 }
 
 /* Whether a leader serves the agent, or one may be elected soon. */
@@ -40,7 +40,7 @@ static bool drain_awaits_branch(const struct agent *a, const struct agent_branch
         return false; /* it has failed here, and any agent can retry it */
     if (branch->state == AT_PREPARED)
         return is_held && branch->resource->up && drain_expects_leader(a);
-    return is_held || (a->drain.mark != 0 && branches_had_at_mark(&a->branches, branch, a->drain.mark));
+    return is_held || (a->drain.epoch != 0 && branches_had_at_epoch(&a->branches, branch, a->drain.epoch));
 }
 
 /* Counts the branches to wait for. Another agent may finish a prepared one, and only a scan shows that. */

@@ -161,7 +161,7 @@ static void statements_send_rows(struct statements *s, const struct agent_branch
     if (!statements_encode(s, &b->origin, m))
         return;
     offer.key = (struct part_key){branch->key.id, (uint16_t)branch->key.number, b->number, (uint32_t)s->out.len,
-                                  m->rows.mark};
+                                  m->rows.epoch};
     if (s->out.len > PART_BYTES && depot_offer(&s->depot, b->owner, &offer.key, &s->out, agent_now(s->agent)))
         statements_send_part(s, &b->origin, &offer);
     else
@@ -175,7 +175,7 @@ static void statements_executed(void *arg, const struct wire_rows *rows, bool lo
     struct statements *s = &branch->agent->statements;
     struct wire_message m = {.type = WIRE_ROWS, .rows = *rows};
 
-    m.rows.mark = branches_mark(&branch->agent->branches);
+    m.rows.epoch = branches_epoch(&branch->agent->branches);
     crash_point(CRASH_AGENT_EXEC_DONE);
     b->executing = false;
     branch->share->statement_bytes -= b->size_bytes;
@@ -220,9 +220,9 @@ bool statements_is_repeated(const struct agent_branch *branch, uint32_t number)
 /* ◆ Before its restart, the agent may have executed this first statement and prepared the branch. A commit
  * would then apply that earlier work, and not what this process executes, or has executed for a late duplicate.
  */
-static int statements_check_mark(const struct agent *a, const struct wire_exec *x, struct tx_error *e)
+static int statements_check_epoch(const struct agent *a, const struct wire_exec *x, struct tx_error *e)
 {
-    if (x->number != 1 || x->mark == 0 || branches_issued_mark(&a->branches, x->mark))
+    if (x->number != 1 || x->epoch == 0 || branches_issued_epoch(&a->branches, x->epoch))
         return TX_OK;
     return err_set(e, TX_EROLLBACK,
                    "the agent was restarted meanwhile, and may have executed the statement before");
@@ -235,7 +235,7 @@ static int statements_check(const struct agent_branch *branch, const struct wire
 
     if (strcmp(branch->resource->name, x->resource) != 0)
         return err_set(e, TX_EINVAL, "the branch belongs to resource %s", branch->resource->name);
-    if (b != NULL && statements_check_mark(branch->resource->agent, x, e) != TX_OK)
+    if (b != NULL && statements_check_epoch(branch->resource->agent, x, e) != TX_OK)
         return TX_EROLLBACK;
     if (b == NULL || branch->state != AT_ACTIVE)
         return TX_OK; /* the branch's state machine decides */
@@ -279,14 +279,14 @@ static void statements_count(struct branch_statements *b, const struct wire_exec
     b->timeout_ms = b->timeout_ms > TIMEOUT_MAX_MS ? TIMEOUT_MAX_MS : b->timeout_ms;
 }
 
-/* Whether the branch must be prepared right after this statement. The client asks for that by sending a mark.
- * The agent ignores the request if the mark shows that late duplicates may have begun the branch anew. */
+/* Whether the branch must be prepared right after this statement. The client asks for that by sending an epoch.
+ * The agent ignores the request if the epoch shows that late duplicates may have begun the branch anew. */
 static bool statements_is_last(const struct agent_branch *branch, const struct wire_exec *x)
 {
-    if (x->mark == 0)
+    if (x->epoch == 0)
         return false;
-    return x->number == 1 ? branches_complete_since(&branch->agent->branches, x->mark)
-                          : branches_had_at_mark(&branch->agent->branches, branch, x->mark);
+    return x->number == 1 ? branches_complete_since(&branch->agent->branches, x->epoch)
+                          : branches_had_at_epoch(&branch->agent->branches, branch, x->epoch);
 }
 
 /* Refuses a large statement if memory is short. Drivers copy statements, and a stuck database piles them up. */
@@ -339,7 +339,7 @@ static int statements_check_first(const struct resource *r, const struct wire_ex
         return err_set(e, TX_EROLLBACK,
                        "the branch is not known here: rolled back after its timeout, or the agent was "
                        "restarted");
-    if (statements_check_mark(r->agent, x, e) != TX_OK)
+    if (statements_check_epoch(r->agent, x, e) != TX_OK)
         return TX_EROLLBACK;
     gid_format(&x->id, x->branch, gid);
     return r->ops->admit == NULL ? TX_OK : r->ops->admit(r->rm, gid, e);
@@ -420,7 +420,7 @@ static bool statements_should_decline(const struct statements *s, const struct w
     return r != NULL && (a->stopping || (statements_is_down(r) && !x->insists)) &&
            statements_admit(s, &x->id, NULL) == TX_OK &&
            branches_find(&a->branches, &x->id, x->branch) == NULL &&
-           (x->mark == 0 || branches_issued_mark(&a->branches, x->mark));
+           (x->epoch == 0 || branches_issued_epoch(&a->branches, x->epoch));
 }
 
 /* ◆ A late copy of the statement may arrive when the resource is up again. If its mark were still good, it
@@ -435,7 +435,7 @@ static void statements_decline(struct statements *s, const struct reply_to *to)
                                                         : "its agent cannot reach it; see txadmin doctor",
                                             .is_declined = true}};
 
-    branches_outdate_marks(&s->agent->branches);
+    branches_outdate_epochs(&s->agent->branches);
     statements_send(s, to, &m);
 }
 
@@ -513,7 +513,7 @@ bool statements_may_prepare(const struct agent_branch *branch, const char *owner
 
 bool statements_complete(const struct agent_branch *branch, const char *evidence)
 {
-    static const char statements[] = EVIDENCE_STATEMENTS, mark[] = EVIDENCE_MARK;
+    static const char statements[] = EVIDENCE_STATEMENTS, epoch[] = EVIDENCE_EPOCH;
     char *rest;
 
     if (branch->state != AT_ACTIVE || branch->statements == NULL)
@@ -524,8 +524,8 @@ bool statements_complete(const struct agent_branch *branch, const char *evidence
         return true;
     if (strtoul(evidence + sizeof statements - 1, &rest, 10) != branch->statements->number)
         return false;
-    return strncmp(rest, mark, sizeof mark - 1) != 0 ||
-           branches_had_at_mark(&branch->agent->branches, branch, strtoull(rest + sizeof mark - 1, NULL, 10));
+    return strncmp(rest, epoch, sizeof epoch - 1) != 0 ||
+           branches_had_at_epoch(&branch->agent->branches, branch, strtoull(rest + sizeof epoch - 1, NULL, 10));
 }
 
 /* Handles WIRE_FINISH, by which an application asks for evidence, a commit in one phase, a

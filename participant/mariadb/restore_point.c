@@ -127,7 +127,7 @@ void rm_mariadb_point(struct rm *rm, enum point_step step, const char *target, r
     static const struct maria_question mark = {.n_sql = 2, .sql = POSITION_SQL, .answer = mark_answer};
 
     (void)target;
-    if (step != POINT_CHECK && step != POINT_MARK) {
+    if (step != POINT_CHECK && step != POINT_CREATE) {
         done(arg, NULL,
              "MariaDB cannot pass a snapshot to another program; use a restore point, or tx_snapshot_open()");
         return;

@@ -61,7 +61,7 @@ static void pg_point_send(struct pg_job *job, struct pg_conn *c)
     snprintf(point_sql, sizeof point_sql, RESTORE_POINT_SQL, p->target);
     job->base.deadline_ms = rm_pool_now(&c->rm->pool) + POINT_LEASE_MS;
     (void)rm_pg_standby_gave_up(c);
-    rm_pg_send(c, p->step == POINT_MARK ? point_sql : step_sql[p->step]);
+    rm_pg_send(c, p->step == POINT_CREATE ? point_sql : step_sql[p->step]);
 }
 
 static void pg_point_answer(const struct pg_point *p, const struct pg_conn *c, const char *value)

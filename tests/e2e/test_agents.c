@@ -274,7 +274,7 @@ static struct wire_rows send_by_hand(const struct wire_message *m, struct peer *
         call_sync(&call, client->calls, m, connection, WIRE_ROWS, call_now_ms() + KIT_SETTLE_MS, &reply, NULL),
         TX_OK);
     rows = (struct wire_rows){.code = reply->rows.code,
-                              .mark = reply->rows.mark,
+                              .epoch = reply->rows.epoch,
                               .early_vote = reply->rows.early_vote != NULL ? "yes" : NULL,
                               .is_declined = reply->rows.is_declined};
     call_end(&call);
@@ -289,7 +289,7 @@ static void an_agent_without_its_database_declines_and_prepares_no_late_copy(voi
                              .exec = {.id = t->id,
                                       .branch = 1,
                                       .number = 1,
-                                      .mark = remote_link_of(held->branches[0])->mark,
+                                      .epoch = remote_link_of(held->branches[0])->epoch,
                                       .resource = "bank_a",
                                       .statement = "UPDATE accounts SET balance = balance + 1"}};
     struct wire_rows late;

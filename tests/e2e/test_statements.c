@@ -327,12 +327,12 @@ static void work_after_a_restart(tx_client *client, tx_client *other, bool last)
     world_process_kill(agents[ANY]);
     world_process_start_ready(agents[ANY], NULL);
     /* A client has the agent's mark only if it has heard from the agent very recently. */
-    for (int i = 0; last && i < 100 && statement.exec.mark == 0; i++) {
+    for (int i = 0; last && i < 100 && statement.exec.epoch == 0; i++) {
         assert_int_equal(exec_alone(other, ANY, "UPDATE accounts SET balance = balance WHERE id = $1", &e),
                          TX_OK);
-        statement.exec.mark = directory_mark(&other->directory, "any", agent_of_any(other));
+        statement.exec.epoch = directory_mark(&other->directory, "any", agent_of_any(other));
     }
-    assert_int_equal(statement.exec.mark != 0, last);
+    assert_int_equal(statement.exec.epoch != 0, last);
     if (ask_as(other, txn_id(t), &statement, WIRE_ROWS, &e) != TX_OK)
         fail_msg("%s", e.msg);
     assert_true(!last || world_wait(SETTLE_MS, something_is_prepared, NULL));

@@ -302,14 +302,14 @@ static void undo(struct fuzz_branch *b, unsigned speaker)
 
 static void near_exec(struct wire_exec *x, uint8_t flags)
 {
-    uint64_t *mark;
+    uint64_t *epoch;
 
     x->id = near_id(x->id, flags);
     x->branch = near_branch(x->branch);
-    mark = &world.marks[x->id.sequence - 1][x->branch - 1];
-    if (x->mark != 0 && (flags & 0x20) == 0) {
-        *mark = *mark != 0 ? *mark : branches_mark(&world.agent->branches);
-        x->mark = *mark;
+    epoch = &world.marks[x->id.sequence - 1][x->branch - 1];
+    if (x->epoch != 0 && (flags & 0x20) == 0) {
+        *epoch = *epoch != 0 ? *epoch : branches_epoch(&world.agent->branches);
+        x->epoch = *epoch;
     }
     x->number = x->number % STATEMENTS;
     x->resource = resources[strcmp(x->resource, "b") == 0];
@@ -521,13 +521,13 @@ static void put_begin(struct buf *to)
     put_bytes(to, 4, 0, 1);
 }
 
-static void put_exec_marked(struct buf *to, uint8_t flags, uint64_t sequence, uint32_t number, uint64_t mark)
+static void put_exec_marked(struct buf *to, uint8_t flags, uint64_t sequence, uint32_t number, uint64_t epoch)
 {
     const struct wire_message m = {WIRE_EXEC, .exec = {.id = {FUZZ_AGENT_GROUP, 1, sequence, FUZZ_AGENT_NONCE},
                                                        .branch = 1,
                                                        .number = number,
                                                        .timeout_ms = 5000,
-                                                       .mark = mark,
+                                                       .epoch = epoch,
                                                        .resource = "a",
                                                        .statement = "UPDATE"}};
 

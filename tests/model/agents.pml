@@ -53,7 +53,7 @@ inline commit(work) {
 #define MAY_DECLINE (entry[agent_of[R]] == 0 && MAY_BEGIN)
 #endif
 
-/* statements_check_mark() */
+/* statements_check_epoch() */
 #ifdef BREAK_OLD_MARK_REPEATED
 #define MAY_REPEAT true
 #else

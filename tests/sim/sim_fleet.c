@@ -219,7 +219,7 @@ void __wrap_statements_exec(struct statements *s, const struct wire_exec *x, con
 {
     if (x->number == 1)
         note_first_statement(x);
-    if (x->number == 1 && x->mark != 0 && !fleet_has_outage(sim_self()) && strikes(4000))
+    if (x->number == 1 && x->epoch != 0 && !fleet_has_outage(sim_self()) && strikes(4000))
         fleet_begin_outage(sim_self(), 1000 + sim_random(100000));
     __real_statements_exec(s, x, from);
 }

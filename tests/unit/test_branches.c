@@ -48,17 +48,17 @@ static void test_remembers_until_one_that_is_younger_goes(void **state)
 {
     struct branches *t = &agent.branches;
     struct agent_branch *old = add(0), *young;
-    uint64_t mark = branches_mark(t), later;
+    uint64_t epoch = branches_epoch(t), later;
 
     (void)state;
-    assert_int_not_equal(mark, 0);
-    assert_true(branches_complete_since(t, mark));
+    assert_int_not_equal(epoch, 0);
+    assert_true(branches_complete_since(t, epoch));
     young = add(1);
-    later = branches_mark(t);
+    later = branches_epoch(t);
     branches_remove(t, old); /* added before the mark, so its duplicates carry an older one */
-    assert_true(branches_complete_since(t, mark));
+    assert_true(branches_complete_since(t, epoch));
     branches_remove(t, young);
-    assert_false(branches_complete_since(t, mark));
+    assert_false(branches_complete_since(t, epoch));
     assert_true(branches_complete_since(t, later));
 }
 
@@ -72,10 +72,10 @@ static void test_knows_no_other_agents_marks(void **state)
         struct branches other;
 
         branches_init(&other, begins[i]);
-        assert_int_not_equal(branches_mark(&other), 0);
-        assert_int_equal(branches_complete_since(t, branches_mark(&other)),
+        assert_int_not_equal(branches_epoch(&other), 0);
+        assert_int_equal(branches_complete_since(t, branches_epoch(&other)),
                          i == 4); /* case 4 has the same mark */
-        assert_false(branches_complete_since(t, branches_mark(&other) + 1));
+        assert_false(branches_complete_since(t, branches_epoch(&other) + 1));
     }
     assert_false(branches_complete_since(t, 0));
 }
@@ -93,7 +93,7 @@ static void test_a_duplicate_is_not_the_branch_that_answered(void **state)
     h->statements = calloc(1, sizeof *h->statements);
     assert_non_null(h->statements);
     h->statements->number = 1;
-    snprintf(evidence, sizeof evidence, "statements=1 mark=%llu", (unsigned long long)branches_mark(t));
+    snprintf(evidence, sizeof evidence, "statements=1 mark=%llu", (unsigned long long)branches_epoch(t));
     assert_true(statements_complete(h, evidence));
     assert_true(statements_complete(h, "statements=1"));
     assert_false(statements_complete(h, "statements=2"));

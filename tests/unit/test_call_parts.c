@@ -286,14 +286,14 @@ static void an_abandoned_call_frees_its_memory_and_place(void **state)
 
 static void a_reply_is_kept_for_its_owner_while_it_asks(void **state)
 {
-    struct wire_part get = {.kind = PART_GET, .key = {.total = LARGE, .mark = MARK}}, other = get;
+    struct wire_part get = {.kind = PART_GET, .key = {.total = LARGE, .epoch = MARK}}, other = get;
     struct buf rows = {0};
 
     (void)state;
     buf_put_bytes(&rows, text, LARGE);
     assert_false(rows.failed);
     assert_true(depot_offer(&agent.depot, "shop", &get.key, &rows, 0));
-    other.key.mark++;
+    other.key.epoch++;
     assert_false(depot_get(&agent.depot, "shop", &other, 0));
     assert_false(depot_get(&agent.depot, "other", &get, 0));
     depot_drop(&agent.depot, "other", &get.key);
@@ -305,9 +305,9 @@ static void a_reply_is_kept_for_its_owner_while_it_asks(void **state)
 }
 
 /* Also checks that no shorter or longer message is accepted. */
-static bool decodes(uint8_t version, enum part_kind kind, uint32_t total, uint32_t offset, uint64_t mark)
+static bool decodes(uint8_t version, enum part_kind kind, uint32_t total, uint32_t offset, uint64_t epoch)
 {
-    struct wire_part p = {kind, {.total = total, .mark = mark}, offset, (const uint8_t *)text};
+    struct wire_part p = {kind, {.total = total, .epoch = epoch}, offset, (const uint8_t *)text};
     struct buf out = {0};
     bool ok;
 

@@ -22,7 +22,7 @@ static int answer(struct kit *k, const struct wire_message *in, struct wire_mess
     else if (in->type == WIRE_EXEC)
         *out = (struct wire_message){
             .type = WIRE_ROWS,
-            .rows = {.n_rows = 1, .n_columns = 1, .cells = cells.data, .cells_len = cells.len, .mark = 5}};
+            .rows = {.n_rows = 1, .n_columns = 1, .cells = cells.data, .cells_len = cells.len, .epoch = 5}};
     else if (in->type == WIRE_FINISH)
         *out = (struct wire_message){.type = WIRE_FINISHED};
     else

@@ -45,7 +45,7 @@ static int answer(struct kit *k, const struct wire_message *in, struct wire_mess
     else if (in->type == WIRE_IDENTIFY)
         *out = (struct wire_message){WIRE_IDENTITY, .identity = {scene->identity}};
     else if (in->type == WIRE_EXEC_BINARY)
-        *out = (struct wire_message){WIRE_ROWS, .rows = {.code = TX_EROLLBACK, .text = "lost", .mark = 5}};
+        *out = (struct wire_message){WIRE_ROWS, .rows = {.code = TX_EROLLBACK, .text = "lost", .epoch = 5}};
     else if (in->type == WIRE_FINISH)
         *out = (struct wire_message){WIRE_FINISHED, .finished = {scene->rollback_code, "text", scene->evidence}};
     else
@@ -86,7 +86,7 @@ static int refuse_as_unknown(struct kit *k, const struct wire_message *in, struc
     if (in->type == WIRE_FINISH)
         *out = (struct wire_message){WIRE_FINISHED, .finished = {.code = TX_OK}};
     else if (strcmp(in->exec.statement, "SELECT 1") == 0)
-        *out = (struct wire_message){WIRE_ROWS, .rows = {.code = TX_ESTATEMENT, .text = "no", .mark = 5}};
+        *out = (struct wire_message){WIRE_ROWS, .rows = {.code = TX_ESTATEMENT, .text = "no", .epoch = 5}};
     else
         has_refused = kit_error(out, TX_EPROTO, NULL);
     return 1;

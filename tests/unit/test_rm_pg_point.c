@@ -54,7 +54,7 @@ static void test_an_uncertain_mark_is_a_failure(void **state)
     (void)state;
     kit_begin(&k, &kit_pg, 4, NULL);
     for (size_t i = 0; i < sizeof answers / sizeof *answers; i++) {
-        step(POINT_MARK, answers[i]);
+        step(POINT_CREATE, answers[i]);
         kit_assert_has(k.sql, "pg_create_restore_point('t-1')");
         kit_assert_has(k.log, "\n-");
     }

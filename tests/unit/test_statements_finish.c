@@ -147,7 +147,7 @@ static void test_a_mark_of_an_earlier_process_joins_no_branch(void **state)
     struct tx_error e;
 
     (void)state;
-    x.mark = branches_mark(&agent.branches) + 1000;
+    x.epoch = branches_epoch(&agent.branches) + 1000;
     assert_int_equal(statements_join(s, &x, &e), TX_EROLLBACK);
     assert_non_null(strstr(e.msg, "the agent was restarted meanwhile"));
 }

@@ -78,7 +78,7 @@ static int send_first(const struct resource *r, uint64_t sequence, size_t bytes,
                                 .number = 1,
                                 .resource = r->name,
                                 .statement = text_of_size(bytes),
-                                .mark = is_last ? branches_mark(&agent.branches) : 0};
+                                .epoch = is_last ? branches_epoch(&agent.branches) : 0};
     struct wire_message m;
 
     buf_reset(&s->out);

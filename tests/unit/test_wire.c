@@ -269,7 +269,7 @@ static void same_exec(const struct wire_exec *a, const struct wire_exec *b)
     assert_int_equal(a->branch, b->branch);
     assert_int_equal(a->number, b->number);
     assert_int_equal(a->timeout_ms, b->timeout_ms);
-    assert_int_equal(a->mark, b->mark);
+    assert_int_equal(a->epoch, b->epoch);
     same_text(a->resource, b->resource);
     same_text(a->statement, b->statement);
     same_text(a->label, b->label);

@@ -510,7 +510,7 @@ static void encode_exec(struct wire_writer *w, const struct wire_message *m)
     buf_put_u16(w->to, x->branch);
     buf_put_u32(w->to, x->number);
     buf_put_u32(w->to, x->timeout_ms);
-    buf_put_u64(w->to, x->mark);
+    buf_put_u64(w->to, x->epoch);
     wire_put_str(w, x->resource, NAME_LIMIT);
     wire_put_str(w, x->statement, ROWS_LIMIT);
     buf_put_u16(w->to, x->n_values);
@@ -533,7 +533,7 @@ static void decode_exec(struct wire_reader *r, struct wire_message *m)
     if (x->number == 0)
         wire_reject_field(r, "number");
     x->timeout_ms = wire_get_u32(r, "timeout");
-    x->mark = wire_get_u64(r, "mark");
+    x->epoch = wire_get_u64(r, "mark");
     x->resource = wire_get_name(r, "resource");
     x->statement = wire_get_str(r, "statement", ROWS_LIMIT);
     x->n_values = wire_get_u16(r, "values");
@@ -554,7 +554,7 @@ static void encode_rows(struct wire_writer *w, const struct wire_message *m)
     buf_put_u32(w->to, x->n_rows);
     buf_put_u16(w->to, x->n_columns);
     wire_put_block(w, x->cells, x->cells_len);
-    buf_put_u64(w->to, x->mark);
+    buf_put_u64(w->to, x->epoch);
     wire_put_early_vote(w, x->early_vote);
     if (w->version >= 9)
         buf_put_u8(w->to, x->is_declined);
@@ -570,7 +570,7 @@ static void decode_rows(struct wire_reader *r, struct wire_message *m)
     x->n_rows = wire_get_u32(r, "rows");
     x->n_columns = wire_get_u16(r, "columns");
     x->cells = wire_get_cells(r, "cells", x->n_columns, (uint64_t)x->n_rows * x->n_columns, &x->cells_len);
-    x->mark = wire_get_u64(r, "mark");
+    x->epoch = wire_get_u64(r, "mark");
     x->early_vote = wire_get_early_vote(r);
     if (r->version >= 9)
         x->is_declined = wire_get_enum(r, "declined", 0, 1);

@@ -371,11 +371,11 @@ struct wire_exec {
     uint32_t number;
     /* The transaction's timeout. The agent rolls the branch back if it gets no request for this long. */
     uint32_t timeout_ms;
-    /* If `mark` is not 0, this is the branch's last statement, and the agent prepares the branch together with
-     * it, unless the statement may be a late duplicate. Statement 1 carries the agent's newest mark (struct
-     * wire_rows). The agent checks that it has forgotten no branch since it gave out this mark, and refuses the
-     * mark of an earlier process. Later statements carry the mark from the branch's first answer. */
-    uint64_t mark;
+    /* If `epoch` is not 0, this is the branch's last statement, and the agent prepares the branch together with
+     * it, unless the statement may be a late duplicate. Statement 1 carries the agent's newest epoch (struct
+     * wire_rows). The agent checks that it has forgotten no branch since it gave out this epoch, and refuses the
+     * mark of an earlier process. Later statements carry the epoch from the branch's first answer. */
+    uint64_t epoch;
     const char *resource, *statement;
     uint16_t n_values;
     const uint8_t *values; /* n_values strings as buf_put_str() writes them; NULL for an SQL null */
@@ -397,8 +397,8 @@ struct wire_rows {
     uint16_t n_columns;
     const uint8_t *cells; /* n_columns names, then n_rows * n_columns values, as buf_put_value() writes them */
     size_t cells_len;
-    /* The agent's current mark: it counts the branches that the agent has begun, from a random start. */
-    uint64_t mark;
+    /* The agent's current epoch: it counts the branches that the agent has begun, from a random start. */
+    uint64_t epoch;
     /* The branch's evidence if this statement has also prepared the branch, otherwise NULL. It is a yes vote,
      * which the client passes on to the leader. Since version 8. */
     const char *early_vote;
@@ -418,7 +418,7 @@ enum wire_finish_op {
 
 /* The keywords in the evidence of a FINISH_EVIDENCE request; see wire_finish.evidence. */
 #define EVIDENCE_STATEMENTS "statements="
-#define EVIDENCE_MARK " mark="
+#define EVIDENCE_EPOCH " mark="
 /* Begins the evidence in an answer to FINISH_ROLLBACK: no statement that this process executed has ended the
  * branch. The process's age in milliseconds follows. Since version 9. */
 #define EVIDENCE_INTACT "intact="
@@ -430,7 +430,7 @@ struct wire_finish {
     struct txid id;
     uint16_t branch;
     const char *resource;
-    /* FINISH_EVIDENCE: "statements=<n> mark=<m>": the number of the branch's statements, and the mark that came
+    /* FINISH_EVIDENCE: "statements=<n> mark=<m>": the number of the branch's statements, and the epoch that came
      * with its first answer (struct wire_rows). FINISH_ONE_PHASE, FINISH_STATUS: the evidence that FINISH_EVIDENCE
      * returned; NULL: the branch has written nothing. FINISH_ONE_PHASE does not commit a branch that has
      * returned other evidence. */

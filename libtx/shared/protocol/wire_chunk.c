@@ -8,7 +8,7 @@ enum { PART_TYPE = 254, PART_HEADER = 4 };
 bool part_key_equal(const struct part_key *a, const struct part_key *b)
 {
     return txid_equal(&a->id, &b->id) && a->branch == b->branch && a->number == b->number &&
-           a->total == b->total && a->mark == b->mark;
+           a->total == b->total && a->epoch == b->epoch;
 }
 
 uint32_t part_len(const struct wire_part *p)
@@ -31,7 +31,7 @@ int part_encode(uint8_t version, const struct wire_part *p, struct buf *out)
     buf_put_u16(out, p->key.branch);
     buf_put_u32(out, p->key.number);
     buf_put_u32(out, p->key.total);
-    buf_put_u64(out, p->key.mark);
+    buf_put_u64(out, p->key.epoch);
     buf_put_u32(out, p->offset);
     if (part_len(p) > 0)
         buf_put_bytes(out, p->bytes, part_len(p));
@@ -45,7 +45,7 @@ static bool part_is_valid(const struct wire_part *p)
     bool of_reply = p->kind == PART_OFFER || p->kind == PART_GET || p->kind == PART_DATA;
 
     return p->key.total > PART_BYTES && p->key.total <= ROWS_LIMIT && p->offset <= p->key.total &&
-           (p->kind == PART_DROP || of_reply == (p->key.mark != 0));
+           (p->kind == PART_DROP || of_reply == (p->key.epoch != 0));
 }
 
 bool part_decode(struct wire_part *p, const void *data, size_t len)
@@ -61,7 +61,7 @@ bool part_decode(struct wire_part *p, const void *data, size_t len)
     p->key.branch = cur_u16(&r.from);
     p->key.number = cur_u32(&r.from);
     p->key.total = cur_u32(&r.from);
-    p->key.mark = cur_u64(&r.from);
+    p->key.epoch = cur_u64(&r.from);
     p->offset = cur_u32(&r.from);
     p->bytes = cur_bytes(&r.from, part_len(p));
     return cur_done(&r.from) && part_is_valid(p);

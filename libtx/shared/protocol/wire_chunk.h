@@ -49,7 +49,7 @@ struct part_key {
     uint32_t total;  /* bytes of the message: more than PART_BYTES, at most ROWS_LIMIT */
     /* 0 for a statement. For a reply, the agent's mark (struct wire_rows). A restarted agent may execute a
      * first statement again, and the parts of the two replies must not mix. */
-    uint64_t mark;
+    uint64_t epoch;
 };
 
 struct wire_part {
