@@ -145,7 +145,7 @@ static void server_dispatch(struct server *s, const struct caller *caller, const
     case WIRE_OUTCOME:
     case WIRE_LOCATE:
     case WIRE_IDENTIFY:
-    case WIRE_HOLD:
+    case WIRE_PAUSE:
     case WIRE_LOCK:
     case WIRE_RESOLVED:
     case WIRE_PULL:

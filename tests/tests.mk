@@ -74,7 +74,7 @@ run-tests:
 POSTGRESQL ?= 13 16 17 18
 TESTS ?= commit one_phase_direct rm_pg managed statement_cache
 TESTS_all := deadlock standby point_in_time one_phase parallel taken names commit statements exec_all resource refusals crash outages recovery \
-             roles tls pg_branches pg_facts pg_holds pg_synchronous managed bench by_hand rm_pg_resolve_staged rm_pg one_phase_direct \
+             roles tls pg_branches pg_facts pg_is_in_branch pg_synchronous managed bench by_hand rm_pg_resolve_staged rm_pg one_phase_direct \
              statement_cache
 test-postgresql: build-test ; @$(MAKE) --no-print-directory V=test run-postgresql
 run-postgresql:

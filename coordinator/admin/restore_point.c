@@ -54,7 +54,7 @@ static void point_fail(struct point *p, int code, const char *why)
     if (p->error.code == TX_OK)
         err_set(&p->error, code, "%s", why);
     if (p->hold != 0)
-        hold_cancel(p->leader, p->hold);
+        commit_pause_cancel(p->leader, p->hold);
     p->hold = 0;
 }
 
@@ -251,7 +251,7 @@ static void point_end(struct point *p)
 
 /* Holding commits back */
 
-static void point_held(struct point *p)
+static void point_paused(struct point *p)
 {
     if (p->step == POINT_CHECK) {
         p->index = p->leader->holds.applied_index;
@@ -260,15 +260,15 @@ static void point_held(struct point *p)
     point_ask_all(p, p->step == POINT_CHECK ? POINT_CREATE : POINT_EXPORT);
 }
 
-static void point_on_hold(void *arg, enum hold_event event, const struct tx_error *e)
+static void point_on_pause(void *arg, enum commit_pause_event event, const struct tx_error *e)
 {
     struct point *p = arg;
 
-    if (event == HOLD_READY)
-        point_held(p);
+    if (event == PAUSE_READY)
+        point_paused(p);
     else
         p->hold = 0;
-    if (event == HOLD_FAILED) {
+    if (event == PAUSE_FAILED) {
         for (size_t i = 0; i < p->n; i++) {
             if (p->members[i].is_asked && e->code == TX_ETIMEOUT)
                 member_late(&p->members[i]);
@@ -279,20 +279,20 @@ static void point_on_hold(void *arg, enum hold_event event, const struct tx_erro
     point_advance(p);
 }
 
-static void point_hold(struct point *p)
+static void point_pause(struct point *p)
 {
     const char *resources[POINT_RESOURCE_LIMIT];
-    const struct hold_request request = {.strength = p->step == POINT_CHECK ? HOLD_APPLIED : HOLD_FINISHED,
+    const struct commit_pause_request request = {.strength = p->step == POINT_CHECK ? PAUSE_APPLIED : PAUSE_FINISHED,
                                          .limit_ms = p->limit_ms,
                                          .n_resources = p->step == POINT_CHECK ? 0 : p->n,
                                          .resources = resources,
-                                         .on_event = point_on_hold,
+                                         .on_event = point_on_pause,
                                          .arg = p};
 
     for (size_t i = 0; i < p->n; i++)
         resources[i] = p->members[i].resource;
     p->begun_ms = p->leader->now;
-    if (hold_begin(p->leader, p->begun_ms, &request, &p->hold, &p->error) != TX_OK)
+    if (commit_pause_begin(p->leader, p->begun_ms, &request, &p->hold, &p->error) != TX_OK)
         point_end(p);
 }
 
@@ -305,9 +305,9 @@ static void point_advance(struct point *p)
     }
     if (p->hold != 0) {
         p->pause_ms = p->leader->now - p->begun_ms;
-        hold_release(p->leader, p->hold);
+        commit_pause_release(p->leader, p->hold);
     } else if (p->error.code == TX_OK && (p->step == POINT_CHECK || p->step == POINT_RESERVE)) {
-        point_hold(p);
+        point_pause(p);
     } else {
         point_end(p);
     }
@@ -384,7 +384,7 @@ void point_begin(struct point **list, struct leader *d, uint64_t now, const stru
     p->leader = d;
     p->request = *request;
     p->step = request->step;
-    p->limit_ms = limit_ms == 0 ? HOLD_DEFAULT_MS : limit_ms < HOLD_MOST_MS ? (unsigned)limit_ms : HOLD_MOST_MS;
+    p->limit_ms = limit_ms == 0 ? PAUSE_DEFAULT_MS : limit_ms < PAUSE_MOST_MS ? (unsigned)limit_ms : PAUSE_MOST_MS;
     snprintf(p->target, sizeof p->target, "%s", request->target);
     buf_init(&p->ledger);
     DL_APPEND(*list, p);

@@ -17,7 +17,7 @@ static const struct access_rule {
     [WIRE_OUTCOME] = {ROLE_CLIENT, "ask for an outcome"},
     [WIRE_LOCATE] = {ROLE_CLIENT | ROLE_AGENT, "look for an agent"},
     [WIRE_IDENTIFY] = {ROLE_CLIENT, "ask which database a resource is"},
-    [WIRE_HOLD] = {ROLE_CLIENT, "open a snapshot"},
+    [WIRE_PAUSE] = {ROLE_CLIENT, "open a snapshot"},
     [WIRE_LOCK] = {ROLE_CLIENT, "use a lock"},
     [WIRE_RESOLVED] = {ROLE_CLIENT, "report finished branches"},
     [WIRE_PULL] = {ROLE_AGENT, "pull work"},

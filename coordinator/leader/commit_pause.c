@@ -94,37 +94,37 @@ void pauses_review(struct leader *ld)
 
 enum {
     /* Clients report finished branches at once for this long after a snapshot, since another may follow. */
-    HOLD_HURRY_MS = 1000,
+    PAUSE_HURRY_MS = 1000,
     /* When a pause has lasted this long, agents take over the branches that clients have not reported as
      * finished. */
-    HOLD_GRACE_MS = 100,
+    PAUSE_GRACE_MS = 100,
 };
 
-/* Commits pause from HOLDER_APPLYING to HOLDER_MARKING. */
-enum holder_state {
+/* Commits pause from ATTEMPT_APPLYING to ATTEMPT_MARKING. */
+enum attempt_state {
     /* Waits until all previously decided transactions have finished. Commits continue meanwhile, because a slow
      * client or an unavailable database can prolong the wait. */
-    HOLDER_ANNOUNCED,
-    HOLDER_QUEUED,     /* waits for the next pause */
-    HOLDER_APPLYING,   /* waits for a log entry that follows all earlier proposals */
-    HOLDER_FINISHING,  /* waits until the decisions before the pause are carried out */
-    HOLDER_MARKING,    /* the holder marks the databases, until it calls hold_release() */
-    HOLDER_CONFIRMING, /* waits for a log entry that was proposed after the release */
-    HOLDER_GONE,       /* freed by the next holds_flush() */
+    ATTEMPT_ANNOUNCED,
+    ATTEMPT_QUEUED,     /* waits for the next pause */
+    ATTEMPT_APPLYING,   /* waits for a log entry that follows all earlier proposals */
+    ATTEMPT_FINISHING,  /* waits until the decisions before the pause are carried out */
+    ATTEMPT_MARKING,    /* the holder marks the databases, until it calls commit_pause_release() */
+    ATTEMPT_CONFIRMING, /* waits for a log entry that was proposed after the release */
+    ATTEMPT_GONE,       /* freed by the next commit_pause_flush() */
 };
 
-enum holder_entry { HOLDER_ENTRY_OPEN, HOLDER_ENTRY_COMMITTED, HOLDER_ENTRY_LOST };
+enum attempt_entry { ATTEMPT_ENTRY_OPEN, ATTEMPT_ENTRY_COMMITTED, ATTEMPT_ENTRY_LOST };
 
-struct commit_holder {
+struct pause_attempt {
     uint64_t id;
-    enum holder_state state;
-    struct hold_request request; /* the request's list of resources is kept in `pause` */
+    enum attempt_state state;
+    struct commit_pause_request request; /* the request's list of resources is kept in `pause` */
     uint64_t asked_ms;
     uint64_t ticket; /* identifies the log entry that the hold waits for */
-    enum holder_entry entry;
+    enum attempt_entry entry;
     struct commit_pause pause;
     struct backlog backlog;
-    struct commit_holder *prev, *next;
+    struct pause_attempt *prev, *next;
 };
 
 /* Returns whether a test has disabled holds, to prove that its checks fail without them. */
@@ -137,12 +137,12 @@ static bool is_left_out(void)
 #endif
 }
 
-static bool is_pausing(const struct commit_holder *h)
+static bool is_pausing(const struct pause_attempt *h)
 {
-    return h->state >= HOLDER_APPLYING && h->state <= HOLDER_MARKING;
+    return h->state >= ATTEMPT_APPLYING && h->state <= ATTEMPT_MARKING;
 }
 
-static void end_pause(struct leader *ld, struct commit_holder *h)
+static void end_pause(struct leader *ld, struct pause_attempt *h)
 {
     pauses_end(ld, &h->pause);
     pauses_review(ld);
@@ -150,7 +150,7 @@ static void end_pause(struct leader *ld, struct commit_holder *h)
         ld->holds.rest_until_ms = ld->now + (ld->now - ld->holds.paused_ms);
 }
 
-static void holder_enter(struct leader *ld, struct commit_holder *h, enum holder_state state)
+static void attempt_enter(struct leader *ld, struct pause_attempt *h, enum attempt_state state)
 {
     bool was_pausing = is_pausing(h);
 
@@ -161,23 +161,23 @@ static void holder_enter(struct leader *ld, struct commit_holder *h, enum holder
         else
             pauses_begin(ld, &h->pause);
     }
-    h->pause.staged_may_commit = state == HOLDER_FINISHING && h->request.strength == HOLD_FINISHED;
+    h->pause.staged_may_commit = state == ATTEMPT_FINISHING && h->request.strength == PAUSE_FINISHED;
     if (h->pause.staged_may_commit)
         pauses_review(ld);
-    if (state == HOLDER_APPLYING || state == HOLDER_CONFIRMING) {
+    if (state == ATTEMPT_APPLYING || state == ATTEMPT_CONFIRMING) {
         h->ticket = leader_barrier(ld);
-        h->entry = HOLDER_ENTRY_OPEN;
+        h->entry = ATTEMPT_ENTRY_OPEN;
     }
 }
 
-static void holder_notify(struct leader *ld, struct commit_holder *h, enum hold_event event,
+static void attempt_notify(struct leader *ld, struct pause_attempt *h, enum commit_pause_event event,
                           const struct tx_error *e)
 {
-    holder_enter(ld, h, event == HOLD_READY ? HOLDER_MARKING : HOLDER_GONE);
+    attempt_enter(ld, h, event == PAUSE_READY ? ATTEMPT_MARKING : ATTEMPT_GONE);
     h->request.on_event(h->request.arg, event, e);
 }
 
-static void holder_free(struct leader *ld, struct commit_holder *h)
+static void attempt_free(struct leader *ld, struct pause_attempt *h)
 {
     DL_DELETE(ld->holds.holders, h);
     ld->holds.n_holders--;
@@ -187,16 +187,16 @@ static void holder_free(struct leader *ld, struct commit_holder *h)
 
 /* Holders' calls */
 
-static struct commit_holder *holder_new(struct leader *ld, const struct hold_request *request)
+static struct pause_attempt *attempt_new(struct leader *ld, const struct commit_pause_request *request)
 {
-    struct commit_holder *h = leader_alloc(1, sizeof *h);
+    struct pause_attempt *h = leader_alloc(1, sizeof *h);
 
     h->id = ++ld->holds.last_id;
     h->asked_ms = ld->now;
     h->request = *request;
     h->request.resources = NULL;
     if (request->limit_ms == 0)
-        h->request.limit_ms = HOLD_DEFAULT_MS;
+        h->request.limit_ms = PAUSE_DEFAULT_MS;
     DL_APPEND(ld->holds.holders, h);
     ld->holds.n_holders++;
     h->pause.n_resources = request->n_resources;
@@ -206,25 +206,25 @@ static struct commit_holder *holder_new(struct leader *ld, const struct hold_req
     return h;
 }
 
-int hold_begin(struct leader *ld, uint64_t now, const struct hold_request *request, uint64_t *id,
+int commit_pause_begin(struct leader *ld, uint64_t now, const struct commit_pause_request *request, uint64_t *id,
                struct tx_error *e)
 {
     ld->now = now;
     if (!ld->leading)
         return err_set(e, TX_ENOTLEADER, "this coordinator does not lead its group");
-    if (request->limit_ms > HOLD_MOST_MS)
-        return err_set(e, TX_EINVAL, "commits can be held for %d ms at most, not for %u ms", HOLD_MOST_MS,
+    if (request->limit_ms > PAUSE_MOST_MS)
+        return err_set(e, TX_EINVAL, "commits can be held for %d ms at most, not for %u ms", PAUSE_MOST_MS,
                        request->limit_ms);
-    if (ld->holds.n_holders >= HOLD_LIMIT)
+    if (ld->holds.n_holders >= PAUSE_LIMIT)
         return err_set(e, TX_EBUSY, "%d snapshots and restore points are being made, and that is the limit",
-                       HOLD_LIMIT);
-    *id = holder_new(ld, request)->id;
+                       PAUSE_LIMIT);
+    *id = attempt_new(ld, request)->id;
     return TX_OK;
 }
 
-static struct commit_holder *holder_find(const struct leader *ld, uint64_t id)
+static struct pause_attempt *attempt_find(const struct leader *ld, uint64_t id)
 {
-    struct commit_holder *h = ld->holds.holders;
+    struct pause_attempt *h = ld->holds.holders;
 
     while (h != NULL && h->id != id)
         h = h->next;
@@ -233,29 +233,29 @@ static struct commit_holder *holder_find(const struct leader *ld, uint64_t id)
 
 /* ◆ This node may have been deposed without knowing it. If an entry that it proposes now is committed while it
  * still leads, no other leader has committed anything during the hold. */
-void hold_release(struct leader *ld, uint64_t id)
+void commit_pause_release(struct leader *ld, uint64_t id)
 {
-    struct commit_holder *h = holder_find(ld, id);
+    struct pause_attempt *h = attempt_find(ld, id);
 
-    if (h != NULL && h->state == HOLDER_MARKING)
-        holder_enter(ld, h, HOLDER_CONFIRMING);
+    if (h != NULL && h->state == ATTEMPT_MARKING)
+        attempt_enter(ld, h, ATTEMPT_CONFIRMING);
 }
 
-void hold_cancel(struct leader *ld, uint64_t id)
+void commit_pause_cancel(struct leader *ld, uint64_t id)
 {
-    struct commit_holder *h = holder_find(ld, id);
+    struct pause_attempt *h = attempt_find(ld, id);
 
     if (h != NULL)
-        holder_enter(ld, h, HOLDER_GONE);
+        attempt_enter(ld, h, ATTEMPT_GONE);
 }
 
 /* Steps */
 
-static int explain_timeout(const struct commit_holder *h, unsigned ms, struct tx_error *e)
+static int explain_timeout(const struct pause_attempt *h, unsigned ms, struct tx_error *e)
 {
     char id[TXID_TEXT_SIZE];
 
-    if (h->state == HOLDER_MARKING)
+    if (h->state == ATTEMPT_MARKING)
         return err_set(e, TX_ETIMEOUT, "the databases took longer than the %u ms for which commits are held",
                        ms);
     if (*h->backlog.resource == '\0')
@@ -265,48 +265,48 @@ static int explain_timeout(const struct commit_holder *h, unsigned ms, struct tx
                    h->backlog.resource, ms, id);
 }
 
-static int holder_check(const struct leader *ld, const struct commit_holder *h, struct tx_error *e)
+static int attempt_check(const struct leader *ld, const struct pause_attempt *h, struct tx_error *e)
 {
-    if (h->entry == HOLDER_ENTRY_LOST)
+    if (h->entry == ATTEMPT_ENTRY_LOST)
         return err_set(e, TX_ENOTLEADER, "this coordinator may have lost the lead while it held commits");
     if (h->pause.overruled)
         return err_set(e, TX_EREFUSED,
                        "an operator committed a transaction while commits were held; try again");
-    if (h->state == HOLDER_ANNOUNCED && ld->now - h->asked_ms >= HOLD_BACKLOG_MS)
-        return explain_timeout(h, HOLD_BACKLOG_MS, e);
+    if (h->state == ATTEMPT_ANNOUNCED && ld->now - h->asked_ms >= PAUSE_BACKLOG_MS)
+        return explain_timeout(h, PAUSE_BACKLOG_MS, e);
     if (is_pausing(h) && ld->now - ld->holds.paused_ms >= h->request.limit_ms)
         return explain_timeout(h, h->request.limit_ms, e);
     return TX_OK;
 }
 
-static bool has_backlog(struct leader *ld, struct commit_holder *h, uint64_t until_ms)
+static bool has_backlog(struct leader *ld, struct pause_attempt *h, uint64_t until_ms)
 {
     struct flight *f;
 
-    if (h->request.strength == HOLD_APPLIED || is_left_out())
+    if (h->request.strength == PAUSE_APPLIED || is_left_out())
         return false;
     f = backlog_find(ld, &h->pause, until_ms, &h->backlog);
-    if (f != NULL && is_pausing(h) && ld->now - ld->holds.paused_ms >= HOLD_GRACE_MS)
+    if (f != NULL && is_pausing(h) && ld->now - ld->holds.paused_ms >= PAUSE_GRACE_MS)
         flights_agents_finish(ld, f);
     return f != NULL;
 }
 
-static void holder_step(struct leader *ld, struct commit_holder *h)
+static void attempt_step(struct leader *ld, struct pause_attempt *h)
 {
     struct tx_error e;
 
-    if (h->request.strength == HOLD_FINISHED)
-        ld->holds.hurry_until_ms = ld->now + HOLD_HURRY_MS;
-    if (h->state != HOLDER_GONE && holder_check(ld, h, &e) != TX_OK)
-        holder_notify(ld, h, HOLD_FAILED, &e);
-    if (h->state == HOLDER_ANNOUNCED && !has_backlog(ld, h, h->asked_ms))
-        holder_enter(ld, h, HOLDER_QUEUED);
-    if (h->state == HOLDER_APPLYING && h->entry == HOLDER_ENTRY_COMMITTED)
-        holder_enter(ld, h, HOLDER_FINISHING);
-    if (h->state == HOLDER_FINISHING && !has_backlog(ld, h, UINT64_MAX))
-        holder_notify(ld, h, HOLD_READY, NULL);
-    if (h->state == HOLDER_CONFIRMING && h->entry == HOLDER_ENTRY_COMMITTED)
-        holder_notify(ld, h, HOLD_CONFIRMED, NULL);
+    if (h->request.strength == PAUSE_FINISHED)
+        ld->holds.hurry_until_ms = ld->now + PAUSE_HURRY_MS;
+    if (h->state != ATTEMPT_GONE && attempt_check(ld, h, &e) != TX_OK)
+        attempt_notify(ld, h, PAUSE_FAILED, &e);
+    if (h->state == ATTEMPT_ANNOUNCED && !has_backlog(ld, h, h->asked_ms))
+        attempt_enter(ld, h, ATTEMPT_QUEUED);
+    if (h->state == ATTEMPT_APPLYING && h->entry == ATTEMPT_ENTRY_COMMITTED)
+        attempt_enter(ld, h, ATTEMPT_FINISHING);
+    if (h->state == ATTEMPT_FINISHING && !has_backlog(ld, h, UINT64_MAX))
+        attempt_notify(ld, h, PAUSE_READY, NULL);
+    if (h->state == ATTEMPT_CONFIRMING && h->entry == ATTEMPT_ENTRY_COMMITTED)
+        attempt_notify(ld, h, PAUSE_CONFIRMED, NULL);
 }
 
 /* Starts one pause for the queued holds. Later holds cannot join it, or overlapping holds could keep commits
@@ -315,59 +315,59 @@ static void begin_pause(struct leader *ld)
 {
     ld->holds.paused_ms = ld->now;
     ld->holds.has_delayed = false;
-    for (struct commit_holder *h = ld->holds.holders; h != NULL; h = h->next)
-        if (h->state == HOLDER_QUEUED)
-            holder_enter(ld, h, HOLDER_APPLYING);
+    for (struct pause_attempt *h = ld->holds.holders; h != NULL; h = h->next)
+        if (h->state == ATTEMPT_QUEUED)
+            attempt_enter(ld, h, ATTEMPT_APPLYING);
 }
 
-void holds_flush(struct leader *ld)
+void commit_pause_flush(struct leader *ld)
 {
-    struct commit_holder *h, *next;
+    struct pause_attempt *h, *next;
 
     for (h = ld->holds.holders; h != NULL; h = next) {
-        holder_step(ld, h);
+        attempt_step(ld, h);
         next = h->next;
-        if (h->state == HOLDER_GONE)
-            holder_free(ld, h);
+        if (h->state == ATTEMPT_GONE)
+            attempt_free(ld, h);
     }
     if (ld->holds.pauses == NULL && ld->now >= ld->holds.rest_until_ms)
         begin_pause(ld);
 }
 
-void holds_proposed(struct leader *ld, uint64_t ticket, bool committed)
+void commit_pause_proposed(struct leader *ld, uint64_t ticket, bool committed)
 {
-    for (struct commit_holder *h = ld->holds.holders; h != NULL; h = h->next)
+    for (struct pause_attempt *h = ld->holds.holders; h != NULL; h = h->next)
         if (h->ticket == ticket)
-            h->entry = committed ? HOLDER_ENTRY_COMMITTED : HOLDER_ENTRY_LOST;
+            h->entry = committed ? ATTEMPT_ENTRY_COMMITTED : ATTEMPT_ENTRY_LOST;
 }
 
-void holds_clear(struct leader *ld, bool notify)
+void commit_pause_clear(struct leader *ld, bool notify)
 {
-    struct commit_holder *h, *next;
+    struct pause_attempt *h, *next;
     struct tx_error e;
 
     err_set(&e, TX_ENOTLEADER, "this coordinator has lost the lead");
     DL_FOREACH_SAFE(ld->holds.holders, h, next)
     {
-        if (notify && h->state != HOLDER_GONE)
-            holder_notify(ld, h, HOLD_FAILED, &e);
-        holder_enter(ld, h, HOLDER_GONE);
-        holder_free(ld, h);
+        if (notify && h->state != ATTEMPT_GONE)
+            attempt_notify(ld, h, PAUSE_FAILED, &e);
+        attempt_enter(ld, h, ATTEMPT_GONE);
+        attempt_free(ld, h);
     }
 }
 
-/* Serves WIRE_HOLD, which tx_snapshot_open() sends to pause commits. */
+/* Serves WIRE_PAUSE, which tx_snapshot_open() sends to pause commits. */
 
 enum {
-    CLIENT_HOLD_LIMIT = HOLD_LIMIT / 2, /* limit for clients; the other half is kept for operators */
+    CLIENT_PAUSE_LIMIT = PAUSE_LIMIT / 2, /* limit for clients; the other half is kept for operators */
     /* Ended holds stay until there are this many, so that a late duplicate does not pause commits again. */
-    CLIENT_HOLD_MEMORY = 1024,
+    CLIENT_PAUSE_MEMORY = 1024,
 };
 
-struct client_hold {
+struct client_pause {
     uint64_t token;
     struct leader *leader;
-    uint64_t id; /* from hold_begin(); 0 once the hold has ended with `result` */
+    uint64_t id; /* from commit_pause_begin(); 0 once the hold has ended with `result` */
     /* ◆ The last log index when the hold became ready; 0: not yet. A duplicate request can begin a second hold
      * under the same token at another leader. The second has another index, so it cannot confirm the first. */
     uint64_t index;
@@ -377,24 +377,24 @@ struct client_hold {
     UT_hash_handle hh;
 };
 
-static void reply_held(struct leader *ld, const struct reply_to *to, int code, const char *text, uint64_t index)
+static void reply_paused(struct leader *ld, const struct reply_to *to, int code, const char *text, uint64_t index)
 {
-    const struct wire_message m = {.type = WIRE_HELD, .held = {code, code != TX_OK ? text : NULL, index}};
+    const struct wire_message m = {.type = WIRE_PAUSED, .held = {code, code != TX_OK ? text : NULL, index}};
 
     leader_reply(ld, to, &m);
 }
 
-static void reply_state(const struct client_hold *c, const struct reply_to *to)
+static void reply_state(const struct client_pause *c, const struct reply_to *to)
 {
-    reply_held(c->leader, to, c->result.code, c->result.msg, c->index);
+    reply_paused(c->leader, to, c->result.code, c->result.msg, c->index);
 }
 
-static void on_hold_event(void *arg, enum hold_event event, const struct tx_error *e)
+static void on_pause_event(void *arg, enum commit_pause_event event, const struct tx_error *e)
 {
-    struct client_hold *c = arg;
+    struct client_pause *c = arg;
     bool is_awaited = c->index == 0 || c->is_released;
 
-    if (event == HOLD_READY) {
+    if (event == PAUSE_READY) {
         c->index = c->leader->holds.applied_index;
     } else {
         c->id = 0;
@@ -406,7 +406,7 @@ static void on_hold_event(void *arg, enum hold_event event, const struct tx_erro
         reply_state(c, &c->to);
 }
 
-static void client_hold_free(struct leader *ld, struct client_hold *c)
+static void client_pause_free(struct leader *ld, struct client_pause *c)
 {
     HASH_DEL(ld->holds.of_clients, c);
     free(c);
@@ -414,80 +414,80 @@ static void client_hold_free(struct leader *ld, struct client_hold *c)
 
 static void forget_oldest_ended(struct leader *ld)
 {
-    struct client_hold *c = ld->holds.of_clients;
+    struct client_pause *c = ld->holds.of_clients;
 
     while (c != NULL && c->id != 0)
         c = c->hh.next;
     if (c != NULL)
-        client_hold_free(ld, c);
+        client_pause_free(ld, c);
 }
 
 /* A misspelled resource name must fail: the hold would not cover that database. */
-static int check_hold(const struct leader *ld, const struct wire_hold *m, struct tx_error *e)
+static int check_hold(const struct leader *ld, const struct wire_pause *m, struct tx_error *e)
 {
     for (size_t i = 0; i < m->n_resources; i++)
         if (ledger_get_resource(ld->ledger, m->resources[i]) == NULL)
             return err_set(e, TX_ENOTFOUND, "no resource %s: correct the name, or start its agent",
                            m->resources[i]);
-    if (ld->holds.n_of_clients >= CLIENT_HOLD_LIMIT)
+    if (ld->holds.n_of_clients >= CLIENT_PAUSE_LIMIT)
         return err_set(e, TX_EBUSY, "applications are opening %d snapshots, and that is the limit",
-                       CLIENT_HOLD_LIMIT);
+                       CLIENT_PAUSE_LIMIT);
     return TX_OK;
 }
 
-static void client_hold_begin(struct leader *ld, const struct reply_to *from, const struct wire_hold *m)
+static void client_pause_begin(struct leader *ld, const struct reply_to *from, const struct wire_pause *m)
 {
-    struct client_hold *c = leader_alloc(1, sizeof *c);
-    const struct hold_request request = {.strength = HOLD_FINISHED,
+    struct client_pause *c = leader_alloc(1, sizeof *c);
+    const struct commit_pause_request request = {.strength = PAUSE_FINISHED,
                                          .n_resources = m->n_resources,
                                          .resources = m->resources,
-                                         .on_event = on_hold_event,
+                                         .on_event = on_pause_event,
                                          .arg = c};
     struct tx_error e;
 
-    *c = (struct client_hold){.token = m->token, .leader = ld, .to = *from};
-    if (check_hold(ld, m, &e) != TX_OK || hold_begin(ld, ld->now, &request, &c->id, &e) != TX_OK) {
+    *c = (struct client_pause){.token = m->token, .leader = ld, .to = *from};
+    if (check_hold(ld, m, &e) != TX_OK || commit_pause_begin(ld, ld->now, &request, &c->id, &e) != TX_OK) {
         leader_reply_error(ld, from, e.code, "%s", e.msg);
         free(c);
         return;
     }
     ld->holds.n_of_clients++;
     HASH_ADD(hh, ld->holds.of_clients, token, sizeof c->token, c);
-    if (HASH_COUNT(ld->holds.of_clients) > CLIENT_HOLD_MEMORY)
+    if (HASH_COUNT(ld->holds.of_clients) > CLIENT_PAUSE_MEMORY)
         forget_oldest_ended(ld);
 }
 
 /* Cancels the hold of a client that has given up or has used another leader's hold. `c` may be NULL. */
-static void client_hold_cancel(struct leader *ld, struct client_hold *c, const struct reply_to *from)
+static void client_pause_cancel(struct leader *ld, struct client_pause *c, const struct reply_to *from)
 {
     struct tx_error e;
 
     err_set(&e, TX_ENOTLEADER, "the leader changed while commits were held");
     if (c != NULL && c->id != 0) {
-        hold_cancel(ld, c->id);
-        on_hold_event(c, HOLD_FAILED, &e);
+        commit_pause_cancel(ld, c->id);
+        on_pause_event(c, PAUSE_FAILED, &e);
     }
-    reply_held(ld, from, e.code, e.msg, 0);
+    reply_paused(ld, from, e.code, e.msg, 0);
 }
 
-static void client_hold_release(struct leader *ld, struct client_hold *c, const struct reply_to *from,
+static void client_pause_release(struct leader *ld, struct client_pause *c, const struct reply_to *from,
                                 uint64_t index)
 {
     if (c == NULL || index == 0 || index != c->index) {
-        client_hold_cancel(ld, c, from);
+        client_pause_cancel(ld, c, from);
     } else if (c->id == 0) {
         reply_state(c, from);
     } else {
         c->to = *from;
         c->is_released = true;
-        hold_release(ld, c->id);
+        commit_pause_release(ld, c->id);
     }
 }
 
-void client_holds_request(struct leader *ld, const struct caller *caller, const struct reply_to *from,
-                          const struct wire_hold *m)
+void client_pauses_request(struct leader *ld, const struct caller *caller, const struct reply_to *from,
+                          const struct wire_pause *m)
 {
-    struct client_hold *c;
+    struct client_pause *c;
 
     HASH_FIND(hh, ld->holds.of_clients, &m->token, sizeof m->token, c);
     if (caller->key != NULL && !grant_has(ld->options.snapshot_clients, caller->name))
@@ -496,22 +496,22 @@ void client_holds_request(struct leader *ld, const struct caller *caller, const 
                            "snapshot_clients on every coordinator",
                            caller->name);
     else if (m->n_resources == 0)
-        client_hold_release(ld, c, from, m->index);
+        client_pause_release(ld, c, from, m->index);
     else if (c == NULL)
-        client_hold_begin(ld, from, m);
+        client_pause_begin(ld, from, m);
     else if (c->id != 0 && c->index == 0)
         c->to = *from;
     else
         reply_state(c, from);
 }
 
-void client_holds_clear(struct leader *ld)
+void client_pauses_clear(struct leader *ld)
 {
-    struct client_hold *c, *next;
+    struct client_pause *c, *next;
 
     HASH_ITER(hh, ld->holds.of_clients, c, next)
     {
-        client_hold_free(ld, c);
+        client_pause_free(ld, c);
     }
     ld->holds.n_of_clients = 0;
 }

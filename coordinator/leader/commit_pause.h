@@ -2,10 +2,10 @@
  * holder) can mark the same moment in several databases, with snapshots or restore points. Votes, aborts and
  * the finishing of decided branches go on. docs/consistency.md explains why that is correct.
  *
- *   hold_begin() ─▶ HOLD_READY ─▶ the holder marks every database ─▶ hold_release() ─▶ HOLD_CONFIRMED
+ *   commit_pause_begin() ─▶ PAUSE_READY ─▶ the holder marks every database ─▶ commit_pause_release() ─▶ PAUSE_CONFIRMED
  *
- * HOLD_FAILED can come in place of either event, or between them. The marks are known to be consistent only
- * after HOLD_CONFIRMED.
+ * PAUSE_FAILED can come in place of either event, or between them. The marks are known to be consistent only
+ * after PAUSE_CONFIRMED.
  *
  * Holds that can begin at the same time share one pause. Others wait for the next. After a pause that has
  * delayed a commit, the next one waits for at least as long as that pause lasted.
@@ -17,66 +17,66 @@
 #include "coordinator/leader/leader_internal.h"
 
 enum {
-    HOLD_LIMIT = 256, /* holds at a time, including those that wait */
-    HOLD_DEFAULT_MS = 1000,
-    HOLD_MOST_MS = 5000,
-    /* How long a HOLD_FINISHED hold waits for transactions decided earlier to finish. Commits go on
+    PAUSE_LIMIT = 256, /* holds at a time, including those that wait */
+    PAUSE_DEFAULT_MS = 1000,
+    PAUSE_MOST_MS = 5000,
+    /* How long a PAUSE_FINISHED hold waits for transactions decided earlier to finish. Commits go on
      * meanwhile. */
-    HOLD_BACKLOG_MS = 3000,
+    PAUSE_BACKLOG_MS = 3000,
 };
 
-/* The guarantee that lasts from HOLD_READY until the release. */
-enum hold_strength {
-    HOLD_APPLIED,  /* every COMMIT is applied to this node's ledger */
-    HOLD_FINISHED, /* every COMMIT is applied and carried out, and no transaction is staged */
+/* The guarantee that lasts from PAUSE_READY until the release. */
+enum commit_pause_strength {
+    PAUSE_APPLIED,  /* every COMMIT is applied to this node's ledger */
+    PAUSE_FINISHED, /* every COMMIT is applied and carried out, and no transaction is staged */
 };
 
-enum hold_event {
+enum commit_pause_event {
     /* ◆ A backup for this moment must copy the ledger inside this callback. Later, the ledger may have dropped
      * the COMMIT of a branch that was still prepared at its database's mark. */
-    HOLD_READY,
-    HOLD_CONFIRMED, /* no node has logged a COMMIT that the hold covers between HOLD_READY and the release */
+    PAUSE_READY,
+    PAUSE_CONFIRMED, /* no node has logged a COMMIT that the hold covers between PAUSE_READY and the release */
     /* TX_ETIMEOUT: a time limit has passed. TX_ENOTLEADER: this node has lost the lead, or cannot prove that it
      * has it. TX_EREFUSED: an operator has committed a transaction. */
-    HOLD_FAILED,
+    PAUSE_FAILED,
 };
 
-struct hold_request {
-    enum hold_strength strength;
-    unsigned limit_ms; /* the longest pause; 0: HOLD_DEFAULT_MS */
+struct commit_pause_request {
+    enum commit_pause_strength strength;
+    unsigned limit_ms; /* the longest pause; 0: PAUSE_DEFAULT_MS */
     /* The hold covers transactions with a branch in one of these resources, or all transactions if the list is
      * empty. The names are copied. */
     size_t n_resources;
     const char *const *resources;
-    /* Reports the hold's progress. It is never called from inside hold_begin(), hold_release() or
-     * hold_cancel(), and may call them. After HOLD_CONFIRMED or HOLD_FAILED the hold is gone. `e` is NULL
-     * except for HOLD_FAILED. leader_free() does not call it. */
-    void (*on_event)(void *arg, enum hold_event event, const struct tx_error *e);
+    /* Reports the hold's progress. It is never called from inside commit_pause_begin(), commit_pause_release() or
+     * commit_pause_cancel(), and may call them. After PAUSE_CONFIRMED or PAUSE_FAILED the hold is gone. `e` is NULL
+     * except for PAUSE_FAILED. leader_free() does not call it. */
+    void (*on_event)(void *arg, enum commit_pause_event event, const struct tx_error *e);
     void *arg;
 };
 
-/* Requests a hold and sets *id, which is never 0. Returns TX_ENOTLEADER, TX_EBUSY if there are HOLD_LIMIT holds
- * already, or TX_EINVAL if limit_ms exceeds HOLD_MOST_MS. */
-int hold_begin(struct leader *ld, uint64_t now, const struct hold_request *request, uint64_t *id,
+/* Requests a hold and sets *id, which is never 0. Returns TX_ENOTLEADER, TX_EBUSY if there are PAUSE_LIMIT holds
+ * already, or TX_EINVAL if limit_ms exceeds PAUSE_MOST_MS. */
+int commit_pause_begin(struct leader *ld, uint64_t now, const struct commit_pause_request *request, uint64_t *id,
                struct tx_error *e);
 /* Lets commits go on at once, and begins the confirmation. Does nothing unless the hold is ready. */
-void hold_release(struct leader *ld, uint64_t id);
+void commit_pause_release(struct leader *ld, uint64_t id);
 /* Ends the hold in any state, without a further event. Does nothing if it is gone. */
-void hold_cancel(struct leader *ld, uint64_t id);
+void commit_pause_cancel(struct leader *ld, uint64_t id);
 
 /* For leader.c */
 
 /* Advances all holds, and calls their holders. Must run before the gathered entry is proposed. */
-void holds_flush(struct leader *ld);
-void holds_proposed(struct leader *ld, uint64_t ticket, bool committed);
-void holds_clear(struct leader *ld, bool notify);
+void commit_pause_flush(struct leader *ld);
+void commit_pause_proposed(struct leader *ld, uint64_t ticket, bool committed);
+void commit_pause_clear(struct leader *ld, bool notify);
 
-/* Serves WIRE_HOLD, which tx_snapshot_open() sends to pause commits. */
+/* Serves WIRE_PAUSE, which tx_snapshot_open() sends to pause commits. */
 
-void client_holds_request(struct leader *ld, const struct caller *caller, const struct reply_to *from,
-                          const struct wire_hold *m);
-/* Frees the clients' holds. Call it after holds_clear(). */
-void client_holds_clear(struct leader *ld);
+void client_pauses_request(struct leader *ld, const struct caller *caller, const struct reply_to *from,
+                          const struct wire_pause *m);
+/* Frees the clients' holds. Call it after commit_pause_clear(). */
+void client_pauses_clear(struct leader *ld);
 
 /* Keeps flights from proposing COMMIT or a staged record during a hold (commit_pause.h). A delayed flight stays
  * in its state, as if the log were slow.

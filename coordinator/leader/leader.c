@@ -76,8 +76,8 @@ int leader_new(struct leader **out, uint64_t group, const struct leader_options 
 static void leader_clear(struct leader *ld, bool notify)
 {
     flights_clear(ld, notify);
-    holds_clear(ld, notify);
-    client_holds_clear(ld);
+    commit_pause_clear(ld, notify);
+    client_pauses_clear(ld);
     lock_calls_clear(ld, notify);
     sessions_clear(ld, notify);
     recovery_clear(ld);
@@ -190,8 +190,8 @@ void leader_request(struct leader *ld, uint64_t now, uint64_t wall, const struct
     case WIRE_IDENTIFY:
         identities_ask(ld, from, m->locate.resource);
         break;
-    case WIRE_HOLD:
-        client_holds_request(ld, caller, from, &m->hold);
+    case WIRE_PAUSE:
+        client_pauses_request(ld, caller, from, &m->hold);
         break;
     case WIRE_LOCK:
         take_lock(ld, from, &m->lock);
@@ -235,7 +235,7 @@ void leader_flush(struct leader *ld, uint64_t now)
     ld->now = now;
     if (!ld->leading)
         return;
-    holds_flush(ld);
+    commit_pause_flush(ld);
     lock_calls_flush(ld);
     if (ld->batch.lazy_since != 0 && (ld->batch.n_records > 0 || now + 1 - ld->batch.lazy_since >= LAZY_MS)) {
         ld->batch.lazy_since = 0;
@@ -429,7 +429,7 @@ void leader_proposed(struct leader *ld, uint64_t now, uint64_t ticket, bool comm
         bindings_lost(ld, ticket);
     }
     trust_proposed(ld, ticket, committed);
-    holds_proposed(ld, ticket, committed);
+    commit_pause_proposed(ld, ticket, committed);
     lock_calls_proposed(ld, ticket, committed);
     pending_proposed(ld, ticket, committed);
     lookups_proposed(ld, ticket, committed, decide_answer_outcome);

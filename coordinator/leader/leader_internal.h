@@ -49,7 +49,7 @@ enum work_for {
     /* These three do not count against the limit of work under way. */
     FOR_FIRST, /* only the resource's first agent */
     /* The agent at the address in `who`, which holds the branch. If it is gone, the resource's first agent. */
-    FOR_HOLDER,
+    FOR_OWNING_AGENT,
     FOR_NAMED, /* only the agent whose name is in `who` */
 };
 
@@ -283,9 +283,9 @@ struct group_member {
 };
 
 /* The state of holds on commits; see commit_pause.h, commit_pause.h and commit_pause.h. */
-struct leader_holds {
-    struct commit_holder *holders;
-    struct client_hold *of_clients;
+struct leader_pauses {
+    struct pause_attempt *holders;
+    struct client_pause *of_clients;
     size_t n_holders, n_of_clients; /* n_of_clients does not count holds that have ended */
     uint64_t last_id, applied_index;
     struct commit_pause *pauses;
@@ -399,7 +399,7 @@ struct leader {
         struct lock_round *current, *previous; /* `current` waits for answers; both may be NULL */
         struct deadlock *history;
     } deadlocks;
-    struct leader_holds holds;
+    struct leader_pauses holds;
     struct leader_locks locks;
 
     /* Storage for the lists in the message that is being built. */

@@ -9,9 +9,9 @@
 
 enum {
     /* A new leader keeps a branch's commit or rollback this long for a holder that has not connected yet. */
-    HOLDER_APPEAR_MS = 1000,
+    ATTEMPT_APPEAR_MS = 1000,
     /* After this much silence from the holder, another agent votes. That usually aborts the transaction. */
-    HOLDER_SILENCE_MS = 3000,
+    ATTEMPT_SILENCE_MS = 3000,
     PREFERRED_TRIES = 3, /* after this many attempts without a report, the agents take turns */
 };
 
@@ -79,7 +79,7 @@ static struct binding *choose_any(const struct leader *ld, const struct served_r
 
 static bool is_new_leader(const struct leader *ld)
 {
-    return ld->now - ld->leading_since < HOLDER_APPEAR_MS;
+    return ld->now - ld->leading_since < ATTEMPT_APPEAR_MS;
 }
 
 static struct binding *choose_finisher(const struct leader *ld, const struct served_resource *s,
@@ -106,7 +106,7 @@ static struct binding *choose_voter(const struct leader *ld, const struct served
     holder = find_holder(ld, s, w->who);
     if (holder == NULL)
         return ld->now - ld->leading_since < APPEAR_MS ? NULL : bindings_first_of(ld, s);
-    if (balance_silence_ms(ld, holder->agent) > HOLDER_SILENCE_MS ||
+    if (balance_silence_ms(ld, holder->agent) > ATTEMPT_SILENCE_MS ||
         (!holder->up && w->tries >= PREFERRED_TRIES))
         return bindings_first_of(ld, s);
     return holder;
@@ -135,7 +135,7 @@ struct binding *routes_preferred(const struct leader *ld, const struct served_re
         return bindings_first_of(ld, s);
     case FOR_CHECKED:
         return find_checked(s, w->check);
-    case FOR_HOLDER:
+    case FOR_OWNING_AGENT:
         return choose_voter(ld, s, w);
     case FOR_NAMED:
         return find_named(s, w->who);

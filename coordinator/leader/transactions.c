@@ -391,7 +391,7 @@ void flights_queue(struct leader *ld, struct flight *f, struct commit_branch *b,
     branch_work->kind = (uint8_t)kind;
     w->urgent = f->n_waiters > 0;
     if (kind == WORK_PREPARE)
-        w->for_whom = FOR_HOLDER;
+        w->for_whom = FOR_OWNING_AGENT;
     else /* votes on a staged branch come from one agent, whose server is also the one that is checked */
         w->for_whom = kind == WORK_RESOLVE_STAGED ? FOR_FIRST_OR_ANY : FOR_HOLDER_OR_ANY;
     w->id = &f->id;

@@ -137,7 +137,7 @@ static bool call_frees(const struct wire_message *m)
     case WIRE_FINISH:
     case WIRE_LOCK:
         return true;
-    case WIRE_HOLD:
+    case WIRE_PAUSE:
         return m->hold.n_resources == 0;
     case WIRE_EXEC:
     case WIRE_EXEC_BINARY:

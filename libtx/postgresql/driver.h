@@ -50,7 +50,7 @@ void pg_sql(const struct txn_branch *b, enum branch_op op, char out[PG_SQL_SIZE]
 /* Defined in txn_state.c */
 
 /* Returns true if the connection is certainly in the branch's transaction, or was until it broke. */
-bool pg_holds(struct txn_branch *b);
+bool pg_is_in_branch(struct txn_branch *b);
 /* Begins OP_LOOK. Returns true if the answer is known already, so that nothing was sent. */
 bool pg_look(struct txn_branch *b);
 /* Takes the server's answer to OP_LOOK. */

@@ -143,7 +143,7 @@ static enum pg_fate pg_branch_fate(const struct txn_branch *b)
     return lost ? w->track.fate : pg_track_fate(&w->track, PQtransactionStatus(w->conn));
 }
 
-bool pg_holds(struct txn_branch *b)
+bool pg_is_in_branch(struct txn_branch *b)
 {
     const PGconn *conn = pg_branch_conn(b);
 

@@ -8,14 +8,14 @@
 #include "libtx/shared/db/identity.h"
 #include "libtx/txn/identify.h"
 
-/* Asks the leader to pause commits while a snapshot is taken (WIRE_HOLD). */
+/* Asks the leader to pause commits while a snapshot is taken (WIRE_PAUSE). */
 
-static int hold_ask(struct snapshot_hold *h, const char *const *resources, size_t n, struct tx_error *e)
+static int hold_ask(struct snapshot_pause *h, const char *const *resources, size_t n, struct tx_error *e)
 {
-    const struct wire_message m = {.type = WIRE_HOLD, .hold = {h->token, h->index, n, resources}}, *reply;
+    const struct wire_message m = {.type = WIRE_PAUSE, .hold = {h->token, h->index, n, resources}}, *reply;
     uint64_t deadline_ms = call_now_ms() + h->client->commit_timeout_ms;
     struct call call;
-    int rc = call_sync(&call, h->client->calls, &m, NULL, WIRE_HELD, deadline_ms, &reply, e);
+    int rc = call_sync(&call, h->client->calls, &m, NULL, WIRE_PAUSED, deadline_ms, &reply, e);
 
     if (rc == TX_EPROTO)
         err_wrap(e, rc, "the coordinator may be too old for snapshots, upgrade it");
@@ -29,21 +29,21 @@ static int hold_ask(struct snapshot_hold *h, const char *const *resources, size_
 
 /* Cancels the hold without waiting for an answer. If the message is lost, the hold ends at the leader's time
  * limit. */
-static void hold_give_up(const struct snapshot_hold *h)
+static void hold_give_up(const struct snapshot_pause *h)
 {
-    const struct wire_message m = {.type = WIRE_HOLD, .hold = {.token = h->token}};
+    const struct wire_message m = {.type = WIRE_PAUSE, .hold = {.token = h->token}};
     struct call call;
 
-    if (call_start(&call, h->client->calls, NULL, &m, NULL, WIRE_HELD, UINT64_MAX, NULL) == TX_OK)
+    if (call_start(&call, h->client->calls, NULL, &m, NULL, WIRE_PAUSED, UINT64_MAX, NULL) == TX_OK)
         call_end(&call);
 }
 
-int snapshot_hold_begin(struct snapshot_hold *h, struct tx_client *client, const char *const *resources,
+int snapshot_pause_begin(struct snapshot_pause *h, struct tx_client *client, const char *const *resources,
                         size_t n, struct tx_error *e)
 {
     int rc;
 
-    *h = (struct snapshot_hold){.client = client};
+    *h = (struct snapshot_pause){.client = client};
     if (getrandom(&h->token, sizeof h->token, 0) != sizeof h->token)
         return err_set(e, TX_EIO, "no random numbers from the system");
     rc = hold_ask(h, resources, n, e);
@@ -52,7 +52,7 @@ int snapshot_hold_begin(struct snapshot_hold *h, struct tx_client *client, const
     return rc;
 }
 
-int snapshot_hold_end(struct snapshot_hold *h, struct tx_error *e)
+int snapshot_pause_end(struct snapshot_pause *h, struct tx_error *e)
 {
     return hold_ask(h, NULL, 0, e);
 }
@@ -208,16 +208,16 @@ static int run_everywhere(tx_snapshot *s, enum snapshot_op op, struct tx_error *
 static int take_while_held(tx_snapshot *s, struct tx_error *e)
 {
     const char *resources[BRANCH_LIMIT] = {NULL};
-    struct snapshot_hold hold;
+    struct snapshot_pause hold;
     int rc, held;
 
     for (size_t i = 0; i < s->n; i++)
         resources[i] = s->parts[i].resource;
-    rc = snapshot_hold_begin(&hold, s->client, resources, s->n, e);
+    rc = snapshot_pause_begin(&hold, s->client, resources, s->n, e);
     if (rc != TX_OK)
         return rc;
     rc = run_everywhere(s, SNAPSHOT_TAKE, e);
-    held = snapshot_hold_end(&hold, rc == TX_OK ? e : NULL);
+    held = snapshot_pause_end(&hold, rc == TX_OK ? e : NULL);
     return rc == TX_OK ? held : rc;
 }
 

@@ -1,4 +1,4 @@
-/* snapshot: asks the leader to pause commits while a snapshot is taken (WIRE_HOLD). */
+/* snapshot: asks the leader to pause commits while a snapshot is taken (WIRE_PAUSE). */
 #ifndef ASSENT_LIBTX_TXN_SNAPSHOT_H
 #define ASSENT_LIBTX_TXN_SNAPSHOT_H
 
@@ -6,17 +6,17 @@
 
 #include "libtx/client/client.h"
 
-struct snapshot_hold {
+struct snapshot_pause {
     struct tx_client *client;
     uint64_t token, index;
 };
 
 /* Returns when all commits in these resources are finished, and new ones wait. If it succeeds, the caller must
- * call snapshot_hold_end() soon. */
-int snapshot_hold_begin(struct snapshot_hold *h, struct tx_client *client, const char *const *resources,
+ * call snapshot_pause_end() soon. */
+int snapshot_pause_begin(struct snapshot_pause *h, struct tx_client *client, const char *const *resources,
                         size_t n, struct tx_error *e);
 /* Lets commits resume. ◆ Only TX_OK means that they were paused the whole time. */
-int snapshot_hold_end(struct snapshot_hold *h, struct tx_error *e);
+int snapshot_pause_end(struct snapshot_pause *h, struct tx_error *e);
 
 /* One connection of a tx_snapshot, and what its kind of database must provide. */
 

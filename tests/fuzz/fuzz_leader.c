@@ -28,7 +28,7 @@ struct entry {
 struct world {
     struct leader *d;
     uint64_t now, index;
-    uint64_t held_index; /* from the last WIRE_HELD */
+    uint64_t held_index; /* from the last WIRE_PAUSED */
     size_t n_entries;
     struct entry entries[ENTRIES];
     uint32_t asked;
@@ -74,7 +74,7 @@ static void on_reply(void *ctx, const struct reply_to *to, const struct wire_mes
     fuzz_check(wire_decode(&again, b.data, b.len, &reply_scratch, NULL) == TX_OK);
     memcpy(&number, to->header, sizeof number);
     fuzz_check(number < w->asked);
-    if (m->type == WIRE_HELD)
+    if (m->type == WIRE_PAUSED)
         w->held_index = m->held.index;
     if (m->type == WIRE_DECIDED)
         note_verdict(w, &w->about[number], m->decided.verdict);
@@ -171,7 +171,7 @@ static void bring_near(const struct world *w, struct wire_message *m)
     case WIRE_DECIDE:
         m->decide.id = near_id(w, m->decide.id);
         break;
-    case WIRE_HOLD:
+    case WIRE_PAUSE:
         m->hold.index = m->hold.index != 0 ? w->held_index : 0;
         break;
     case WIRE_RESOLVED:
@@ -222,7 +222,7 @@ static bool is_request(const struct wire_message *m)
 {
     return m->type == WIRE_OPEN_SESSION || m->type == WIRE_DECIDE || m->type == WIRE_HEARTBEAT ||
            m->type == WIRE_CLOSE_SESSION || m->type == WIRE_OUTCOME || m->type == WIRE_LOCATE ||
-           m->type == WIRE_PULL || m->type == WIRE_LOCK || m->type == WIRE_HOLD || m->type == WIRE_RESOLVED;
+           m->type == WIRE_PULL || m->type == WIRE_LOCK || m->type == WIRE_PAUSE || m->type == WIRE_RESOLVED;
 }
 
 /* Only the key that opened a session, or another key with the same name, may use the session. */
@@ -497,7 +497,7 @@ static void put_hold(struct buf *to, uint64_t token, bool begins)
 {
     static const char *const resources[] = {"b"};
 
-    put_request(to, SHOP, &(struct wire_message){WIRE_HOLD, .hold = {token, !begins, begins, resources}});
+    put_request(to, SHOP, &(struct wire_message){WIRE_PAUSE, .hold = {token, !begins, begins, resources}});
 }
 
 /* The first hold delays a commit. The second waits for that commit's branches, and loses its leader. */

@@ -114,17 +114,17 @@ static void read_some_servers(tx_client *client)
     unsigned first = (unsigned)sim_random(SIM_SERVERS), n = 2 + (unsigned)sim_random(SIM_SERVERS - 1);
     struct sim_cut c = {.begun = sim_tally->steps};
     const char *resources[SIM_SERVERS];
-    struct snapshot_hold hold;
+    struct snapshot_pause hold;
 
     for (unsigned i = 0; i < SIM_SERVERS; i++)
         resources[i] = server_name((first + i) % SIM_SERVERS);
-    if (snapshot_hold_begin(&hold, client, resources, n, NULL) != TX_OK)
+    if (snapshot_pause_begin(&hold, client, resources, n, NULL) != TX_OK)
         return;
     for (unsigned i = 0; i < n; i++) {
         fiber_sleep(draw_mark_us());
         mark_server(&c, (first + i) % SIM_SERVERS);
     }
-    if (snapshot_hold_end(&hold, NULL) == TX_OK || sim_options.sabotage == SABOTAGE_HOLD_UNCONFIRMED)
+    if (snapshot_pause_end(&hold, NULL) == TX_OK || sim_options.sabotage == SABOTAGE_HOLD_UNCONFIRMED)
         check_cut(&c);
     else
         sim_count(FAULT_hold_broken);
@@ -167,31 +167,31 @@ static void mark_next_server(void *arg)
     }
     if (sim_options.sabotage == SABOTAGE_LATE_BACKUP)
         ledger_snapshot(leader_ledger(d), &c->backup);
-    hold_release(d, c->hold);
+    commit_pause_release(d, c->hold);
 }
 
-static void on_point_event(void *arg, enum hold_event event, const struct tx_error *e)
+static void on_point_event(void *arg, enum commit_pause_event event, const struct tx_error *e)
 {
     struct sim_cut *c = arg;
 
-    sim_log(sim_self()->name, "restore point: %s", e != NULL ? e->msg : event == HOLD_READY ? "held" : "made");
-    if (event == HOLD_READY && sim_options.sabotage != SABOTAGE_LATE_BACKUP)
+    sim_log(sim_self()->name, "restore point: %s", e != NULL ? e->msg : event == PAUSE_READY ? "held" : "made");
+    if (event == PAUSE_READY && sim_options.sabotage != SABOTAGE_LATE_BACKUP)
         ledger_snapshot(node_ledger(sim_self()), &c->backup);
-    if (event == HOLD_READY)
+    if (event == PAUSE_READY)
         loop_post(sim_self(), sim_random(1000), mark_next_server, c);
-    if (event == HOLD_CONFIRMED)
+    if (event == PAUSE_CONFIRMED)
         restore_and_check(c, node_ledger(sim_self()));
 }
 
 static void begin_point(void *arg)
 {
     struct sim_cut *c = calloc(1, sizeof *c);
-    const struct hold_request request = {.strength = HOLD_APPLIED, .on_event = on_point_event, .arg = c};
+    const struct commit_pause_request request = {.strength = PAUSE_APPLIED, .on_event = on_point_event, .arg = c};
 
     assert(c != NULL);
     c->begun = sim_tally->steps;
     buf_init(&c->backup);
-    if (hold_begin(node_leader(arg), node_now_ms(arg), &request, &c->hold, NULL) != TX_OK)
+    if (commit_pause_begin(node_leader(arg), node_now_ms(arg), &request, &c->hold, NULL) != TX_OK)
         free(c);
 }
 

@@ -59,9 +59,9 @@ static int tear_down(void **state)
 
 static void ask(unsigned i)
 {
-    const struct wire_message m = {.type = WIRE_HOLD, .hold.token = i + 1};
+    const struct wire_message m = {.type = WIRE_PAUSE, .hold.token = i + 1};
 
-    assert_int_equal(call_start(&x.calls[i], x.client, x.waiter, &m, NULL, WIRE_HELD, x.deadline_ms, NULL),
+    assert_int_equal(call_start(&x.calls[i], x.client, x.waiter, &m, NULL, WIRE_PAUSED, x.deadline_ms, NULL),
                      TX_OK);
 }
 
@@ -129,7 +129,7 @@ static void test_a_second_refusal_is_ignored(void **state)
     refuse(&first);
     older = await_copy(x.older, 0, WIRE_OLDEST);
     refuse(&second);
-    answer(x.older, &older, &(struct wire_message){.type = WIRE_HELD});
+    answer(x.older, &older, &(struct wire_message){.type = WIRE_PAUSED});
     assert_int_equal(await_result(0), TX_OK);
 }
 
@@ -147,7 +147,7 @@ static void test_a_refusal_after_the_resend_is_ignored(void **state)
     refuse(&first);
     older = await_copy(x.older, 1, WIRE_OLDEST);
     refuse(&second);
-    answer(x.older, &older, &(struct wire_message){.type = WIRE_HELD});
+    answer(x.older, &older, &(struct wire_message){.type = WIRE_PAUSED});
     assert_int_equal(await_result(1), TX_OK);
 }
 
@@ -180,7 +180,7 @@ static void test_a_refusal_from_elsewhere_keeps_the_answer(void **state)
     refuse(&older);
     while (x.client->peers[0]->contact.version == 0 && call_now_ms() < x.deadline_ms)
         calls_wait(x.client, x.waiter, NULL, 0, call_now_ms() + 1);
-    answer(x.newer, &newer, &(struct wire_message){.type = WIRE_HELD});
+    answer(x.newer, &newer, &(struct wire_message){.type = WIRE_PAUSED});
     assert_int_equal(await_result(0), TX_OK);
 }
 

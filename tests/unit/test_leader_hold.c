@@ -10,23 +10,23 @@ struct watched_hold {
     struct tx_error error;
 };
 
-static void on_event(void *arg, enum hold_event event, const struct tx_error *e)
+static void on_event(void *arg, enum commit_pause_event event, const struct tx_error *e)
 {
     struct watched_hold *w = arg;
 
-    assert_true(w->event == NO_EVENT || w->event == HOLD_READY);
+    assert_true(w->event == NO_EVENT || w->event == PAUSE_READY);
     w->event = (int)event;
     if (e != NULL)
         w->error = *e;
 }
 
 /* A NULL `resource` holds all resources. */
-static void hold(struct kit *k, struct watched_hold *w, enum hold_strength strength, const char *resource)
+static void hold(struct kit *k, struct watched_hold *w, enum commit_pause_strength strength, const char *resource)
 {
-    const struct hold_request request = {strength, 0, resource != NULL, &resource, on_event, w};
+    const struct commit_pause_request request = {strength, 0, resource != NULL, &resource, on_event, w};
 
     *w = (struct watched_hold){.event = NO_EVENT};
-    assert_int_equal(hold_begin(k->d, k->now, &request, &w->id, NULL), TX_OK);
+    assert_int_equal(commit_pause_begin(k->d, k->now, &request, &w->id, NULL), TX_OK);
 }
 
 static void expect_event(struct kit *k, const struct watched_hold *w, int event)
@@ -39,8 +39,8 @@ static struct kit *held(struct watched_hold *w)
 {
     struct kit *k = kit_new(NULL);
 
-    hold(k, w, HOLD_APPLIED, NULL);
-    expect_event(k, w, HOLD_READY);
+    hold(k, w, PAUSE_APPLIED, NULL);
+    expect_event(k, w, PAUSE_READY);
     return k;
 }
 
@@ -66,8 +66,8 @@ static void test_commits_and_stages_wait_but_aborts_do_not(void **state)
     kit_expect_silence(k, staging);
     kit_expect_silence(k, asked);
     kit_expect_decided(k, aborted, VERDICT_ABORT);
-    hold_release(k->d, w.id);
-    expect_event(k, &w, HOLD_CONFIRMED);
+    commit_pause_release(k->d, w.id);
+    expect_event(k, &w, PAUSE_CONFIRMED);
     kit_expect_decided(k, staging, VERDICT_STAGED);
     assert_false(kit_expect_decided(k, asked, VERDICT_COMMIT).report_at_once);
     kit_free(k);
@@ -80,11 +80,11 @@ static void test_earlier_proposals_are_applied_first(void **state)
 
     (void)state;
     (void)ask_commit(k, 1);
-    hold(k, &w, HOLD_APPLIED, NULL);
+    hold(k, &w, PAUSE_APPLIED, NULL);
     kit_flush(k);
     kit_flush(k);
     assert_int_equal(w.event, NO_EVENT);
-    expect_event(k, &w, HOLD_READY);
+    expect_event(k, &w, PAUSE_READY);
     expect_record(k, VERDICT_COMMIT, ORIGIN_CLIENT);
     kit_free(k);
 }
@@ -98,8 +98,8 @@ static void test_the_fence_hits_a_kept_commit(void **state)
     (void)ask_commit(k, 1);
     (void)kit_beat(k, WIRE_CLOSE_SESSION, NULL, NULL);
     kit_turn(k);
-    hold_cancel(k->d, w.id);
-    expect_event(k, &w, HOLD_READY);
+    commit_pause_cancel(k->d, w.id);
+    expect_event(k, &w, PAUSE_READY);
     assert_null(record_of(k));
     kit_free(k);
 }
@@ -111,16 +111,16 @@ static void test_a_deposed_leader_confirms_nothing(void **state)
         struct watched_hold w;
         struct kit *k = held(&w);
 
-        hold_release(k->d, w.id);
+        commit_pause_release(k->d, w.id);
         kit_flush(k);
         kit_flush(k);
-        assert_int_equal(w.event, HOLD_READY);
+        assert_int_equal(w.event, PAUSE_READY);
         if (knows)
             leader_set_role(k->d, k->now, KIT_WALL, false, 2);
         else
             leader_proposed(k->d, k->now, k->entries[0].ticket, false);
         kit_drop_entries(k);
-        expect_event(k, &w, HOLD_FAILED);
+        expect_event(k, &w, PAUSE_FAILED);
         assert_int_equal(w.error.code, TX_ENOTLEADER);
         kit_free(k);
     }
@@ -133,18 +133,18 @@ static void test_commits_get_half_of_the_time(void **state)
     uint32_t asked = ask_commit(k, 1);
 
     (void)state;
-    hold(k, &second, HOLD_APPLIED, NULL);
-    hold(k, &third, HOLD_APPLIED, NULL);
-    kit_pass(k, HOLD_DEFAULT_MS);
+    hold(k, &second, PAUSE_APPLIED, NULL);
+    hold(k, &third, PAUSE_APPLIED, NULL);
+    kit_pass(k, PAUSE_DEFAULT_MS);
     assert_int_equal(first.error.code, TX_ETIMEOUT);
     kit_expect_decided(k, asked, VERDICT_COMMIT);
-    kit_pass(k, HOLD_DEFAULT_MS - 50);
+    kit_pass(k, PAUSE_DEFAULT_MS - 50);
     expect_event(k, &second, NO_EVENT);
     kit_pass(k, 50);
-    expect_event(k, &third, HOLD_READY);
+    expect_event(k, &third, PAUSE_READY);
     asked = ask_commit(k, 2);
-    hold_release(k->d, second.id);
-    expect_event(k, &second, HOLD_CONFIRMED);
+    commit_pause_release(k->d, second.id);
+    expect_event(k, &second, PAUSE_CONFIRMED);
     kit_expect_silence(k, asked);
     kit_free(k);
 }
@@ -158,7 +158,7 @@ static void test_an_operators_commit_ends_the_hold(void **state)
     (void)state;
     (void)kit_found(k, 1, 1, 10);
     assert_int_equal(leader_resolve(k->d, k->now, KIT_WALL, &id, VERDICT_COMMIT, kit_on_done, k, NULL), TX_OK);
-    hold_release(k->d, w.id);
+    commit_pause_release(k->d, w.id);
     kit_flush(k);
     assert_int_equal(w.error.code, TX_EREFUSED);
     kit_free(k);
@@ -172,7 +172,7 @@ static struct kit *waiting_for_the_second(struct watched_hold *w)
 
     (void)ask_commit(k, 1);
     kit_turn(k);
-    hold(k, w, HOLD_FINISHED, "bank_b");
+    hold(k, w, PAUSE_FINISHED, "bank_b");
     kit_pass(k, 150);
     asked = ask_commit(k, 2);
     kit_turn(k);
@@ -189,7 +189,7 @@ static void test_lazy_reports_pause_no_commits(void **state)
 
     (void)state;
     report_resolved(k, 2);
-    expect_event(k, &w, HOLD_READY);
+    expect_event(k, &w, PAUSE_READY);
     kit_free(k);
 }
 
@@ -203,7 +203,7 @@ static void test_agents_take_over_from_a_silent_client(void **state)
     kit_pass(k, 100);
     kit_expect_work(k, pull, WORK_COMMIT, 2);
     (void)kit_report(k, 2, 2, REPORT_COMMITTED);
-    expect_event(k, &w, HOLD_READY);
+    expect_event(k, &w, PAUSE_READY);
     kit_free(k);
 }
 
@@ -216,13 +216,13 @@ static void test_a_stuck_branch_concerns_only_its_resource(void **state)
     (void)state;
     (void)ask_commit(k, 1);
     kit_turn(k);
-    hold(k, &stuck, HOLD_FINISHED, "bank_b");
-    hold(k, &other, HOLD_FINISHED, "bank_c");
-    expect_event(k, &other, HOLD_READY);
+    hold(k, &stuck, PAUSE_FINISHED, "bank_b");
+    hold(k, &other, PAUSE_FINISHED, "bank_c");
+    expect_event(k, &other, PAUSE_READY);
     asked = ask_commit(k, 2);
     kit_turn(k);
     kit_expect_decided(k, asked, VERDICT_COMMIT);
-    kit_pass(k, HOLD_BACKLOG_MS);
+    kit_pass(k, PAUSE_BACKLOG_MS);
     assert_non_null(strstr(stuck.error.msg, "resource bank_b did not finish"));
     kit_free(k);
 }
@@ -235,17 +235,17 @@ static void test_only_a_snapshot_lets_staged_ones_commit(void **state)
 
     (void)state;
     (void)stage(k);
-    hold(k, &point, HOLD_APPLIED, NULL);
-    hold(k, &snapshot, HOLD_FINISHED, NULL);
-    expect_event(k, &point, HOLD_READY);
+    hold(k, &point, PAUSE_APPLIED, NULL);
+    hold(k, &snapshot, PAUSE_FINISHED, NULL);
+    expect_event(k, &point, PAUSE_READY);
     asked = commit(k);
     kit_turn(k);
     kit_expect_silence(k, asked);
-    hold_release(k->d, point.id);
+    commit_pause_release(k->d, point.id);
     expect_event(k, &snapshot, NO_EVENT);
     kit_expect_decided(k, asked, VERDICT_COMMIT);
     finish(k, REPORT_COMMITTED);
-    expect_event(k, &snapshot, HOLD_READY);
+    expect_event(k, &snapshot, PAUSE_READY);
     kit_free(k);
 }
 
@@ -255,7 +255,7 @@ static void test_only_a_snapshot_lets_staged_ones_commit(void **state)
 static uint32_t ask_hold(struct kit *k, uint64_t token, uint64_t index, const char *resource)
 {
     uint32_t asked =
-        kit_ask(k, &(struct wire_message){WIRE_HOLD, .hold = {token, index, resource != NULL, &resource}});
+        kit_ask(k, &(struct wire_message){WIRE_PAUSE, .hold = {token, index, resource != NULL, &resource}});
 
     kit_turn(k);
     return asked;
@@ -266,7 +266,7 @@ static uint64_t expect_held(struct kit *k, uint32_t asked, int code)
     struct wire_message m = {0};
 
     assert_true(kit_answer(k, asked, &m));
-    assert_int_equal(m.type, WIRE_HELD);
+    assert_int_equal(m.type, WIRE_PAUSED);
     assert_int_equal(m.held.code, code);
     return m.held.index;
 }
@@ -294,7 +294,7 @@ static void test_a_broken_hold_is_not_confirmed(void **state)
     uint64_t index = expect_held(k, ask_hold(k, 7, 0, "bank_a"), TX_OK);
 
     (void)state;
-    kit_pass(k, HOLD_DEFAULT_MS);
+    kit_pass(k, PAUSE_DEFAULT_MS);
     expect_held(k, ask_hold(k, 7, index, NULL), TX_ETIMEOUT);
     kit_fail_over(k);
     expect_held(k, ask_hold(k, 7, index, NULL), TX_ENOTLEADER);
@@ -314,12 +314,12 @@ static void test_refusals(void **state)
         strstr(kit_expect_error(k, ask_hold(k, 1, 0, "bank_a"), TX_EDENIED).text, "snapshot_clients"));
     kit_as(k, 2, "reports");
     kit_expect_error(k, ask_hold(k, 1, 0, "bank_x"), TX_ENOTFOUND);
-    for (uint64_t token = 1; token <= HOLD_LIMIT / 2; token++)
+    for (uint64_t token = 1; token <= PAUSE_LIMIT / 2; token++)
         (void)ask_hold(k, token, 0, "bank_a");
-    kit_expect_error(k, ask_hold(k, HOLD_LIMIT, 0, "bank_a"), TX_EBUSY);
-    hold(k, &w, HOLD_APPLIED, NULL);
+    kit_expect_error(k, ask_hold(k, PAUSE_LIMIT, 0, "bank_a"), TX_EBUSY);
+    hold(k, &w, PAUSE_APPLIED, NULL);
     assert_int_equal(
-        hold_begin(k->d, k->now, &(struct hold_request){.limit_ms = HOLD_MOST_MS + 1}, &w.id, NULL), TX_EINVAL);
+        commit_pause_begin(k->d, k->now, &(struct commit_pause_request){.limit_ms = PAUSE_MOST_MS + 1}, &w.id, NULL), TX_EINVAL);
     kit_free(k);
 }
 

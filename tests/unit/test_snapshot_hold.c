@@ -19,7 +19,7 @@ static atomic_bool has_hold, was_cancelled;
 static int lead(struct kit *k, const struct wire_message *in, struct wire_message *out)
 {
     (void)k;
-    if (in->type != WIRE_HOLD)
+    if (in->type != WIRE_PAUSE)
         return kit_answer_well(in, out);
     if (in->hold.n_resources > 0)
         has_hold = true;
@@ -32,7 +32,7 @@ static int lead(struct kit *k, const struct wire_message *in, struct wire_messag
 static int follow(struct kit *k, const struct wire_message *in, struct wire_message *out)
 {
     (void)k;
-    return in->type == WIRE_HOLD ? kit_error(out, TX_EPROTO, NULL)
+    return in->type == WIRE_PAUSE ? kit_error(out, TX_EPROTO, NULL)
                                  : kit_error(out, TX_ENOTLEADER, leader->address);
 }
 
@@ -40,7 +40,7 @@ static void test_an_old_follower_refuses_the_resend(void **state)
 {
     static const char *const bank = "bank";
     struct kit *follower;
-    struct snapshot_hold hold;
+    struct snapshot_pause hold;
     struct tx_client *client;
     struct tx_error e;
     char list[2 * sizeof leader->address];
@@ -51,7 +51,7 @@ static void test_an_old_follower_refuses_the_resend(void **state)
     follower = kit_start(follow);
     snprintf(list, sizeof list, "%s,%s", leader->address, follower->address);
     assert_int_equal(tx_client_open(&client, &o, &e), TX_OK);
-    assert_int_equal(snapshot_hold_begin(&hold, client, &bank, 1, &e), TX_EPROTO);
+    assert_int_equal(snapshot_pause_begin(&hold, client, &bank, 1, &e), TX_EPROTO);
     for (int ms = 0; !was_cancelled && ms < countdown_patience(PATIENCE_MS); ms++)
         usleep(1000);
     assert_true(has_hold && was_cancelled);

@@ -77,8 +77,8 @@ static struct wire_message samples[] = {
     {WIRE_IDENTITY, .identity = {NULL}},
     {WIRE_EXEC_BINARY,
      .exec = {SAMPLE_ID, 3, 4, 60000, 7, "bank_a", "SELECT $1, $2, $3", 3, NULL, 0, "order 1"}},
-    {WIRE_HOLD, .hold = {77, 88, 2, (const char *const[]){"bank_a", "bank_b"}}},
-    {WIRE_HELD, .held = {TX_ETIMEOUT, "too late", 88}},
+    {WIRE_PAUSE, .hold = {77, 88, 2, (const char *const[]){"bank_a", "bank_b"}}},
+    {WIRE_PAUSED, .held = {TX_ETIMEOUT, "too late", 88}},
     {WIRE_LOCK, .lock = {{1, 2, 3, 4}, {LOCK_REQUIRE, 1, 5, 6, 7, "stock/7"}}},
     {WIRE_LOCKED, .locked = {LOCK_BROKEN, 9, "stock/7"}},
     {WIRE_RESOLVED, .outcome = {SAMPLE_ID}},
@@ -326,7 +326,7 @@ static void same_lookup_or_admin(const struct wire_message *a, const struct wire
 static void same_hold_or_lock(const struct wire_message *a, const struct wire_message *b)
 {
     switch (a->type) {
-    case WIRE_HOLD:
+    case WIRE_PAUSE:
         assert_int_equal(a->hold.token, b->hold.token);
         assert_int_equal(a->hold.index, b->hold.index);
         assert_int_equal(a->hold.n_resources, b->hold.n_resources);
@@ -343,7 +343,7 @@ static void same_hold_or_lock(const struct wire_message *a, const struct wire_me
         assert_int_equal(a->locked.token, b->locked.token);
         assert_string_equal(a->locked.text, b->locked.text);
         break;
-    case WIRE_HELD:
+    case WIRE_PAUSED:
         assert_int_equal(a->held.code, b->held.code);
         same_text(a->held.text, b->held.text);
         assert_int_equal(a->held.index, b->held.index);

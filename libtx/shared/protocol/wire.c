@@ -208,7 +208,7 @@ static void decode_identity(struct wire_reader *r, struct wire_message *m)
     m->identity.identity = wire_get_optional(r, "identity", IDENTITY_LIMIT);
 }
 
-static void encode_hold(struct wire_writer *w, const struct wire_message *m)
+static void encode_pause(struct wire_writer *w, const struct wire_message *m)
 {
     size_t n;
 
@@ -219,7 +219,7 @@ static void encode_hold(struct wire_writer *w, const struct wire_message *m)
         wire_put_str(w, m->hold.resources[i], NAME_LIMIT);
 }
 
-static void decode_hold(struct wire_reader *r, struct wire_message *m)
+static void decode_pause(struct wire_reader *r, struct wire_message *m)
 {
     m->hold.token = wire_get_u64(r, "token");
     m->hold.index = wire_get_u64(r, "index");
@@ -229,14 +229,14 @@ static void decode_hold(struct wire_reader *r, struct wire_message *m)
         r->scratch->held[i] = wire_get_name(r, "resource");
 }
 
-static void encode_held(struct wire_writer *w, const struct wire_message *m)
+static void encode_paused(struct wire_writer *w, const struct wire_message *m)
 {
     buf_put_u32(w->to, (uint32_t)m->held.code);
     wire_put_text(w, m->held.text);
     buf_put_u64(w->to, m->held.index);
 }
 
-static void decode_held(struct wire_reader *r, struct wire_message *m)
+static void decode_paused(struct wire_reader *r, struct wire_message *m)
 {
     m->held.code = wire_get_code(r);
     m->held.text = wire_get_text(r, m->held.code);
@@ -674,8 +674,8 @@ static const struct wire_codec wire_codecs[] = {
     [WIRE_IDENTIFY] = {"identify", MESSAGE_LIMIT, encode_locate, decode_locate},
     [WIRE_IDENTITY] = {"identity", MESSAGE_LIMIT, encode_identity, decode_identity},
     [WIRE_EXEC_BINARY] = {"exec_binary", ROWS_LIMIT, encode_exec, decode_exec},
-    [WIRE_HOLD] = {"hold", MESSAGE_LIMIT, encode_hold, decode_hold},
-    [WIRE_HELD] = {"held", MESSAGE_LIMIT, encode_held, decode_held},
+    [WIRE_PAUSE] = {"hold", MESSAGE_LIMIT, encode_pause, decode_pause},
+    [WIRE_PAUSED] = {"held", MESSAGE_LIMIT, encode_paused, decode_paused},
     [WIRE_RESOLVED] = {"resolved", MESSAGE_LIMIT, encode_outcome, decode_outcome},
     [WIRE_LOCK] = {"lock", MESSAGE_LIMIT, encode_lock, decode_lock},
     [WIRE_LOCKED] = {"locked", MESSAGE_LIMIT, encode_locked, decode_locked},

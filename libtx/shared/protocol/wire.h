@@ -57,8 +57,8 @@ enum wire_type {
      * that does not know this type answers with an error, and has done nothing. */
     WIRE_EXEC_BINARY,
     /* application -> coordinator, and the answer; since version 8 */
-    WIRE_HOLD,
-    WIRE_HELD,
+    WIRE_PAUSE,
+    WIRE_PAUSED,
     /* application -> coordinator: the client has finished the transaction's direct branches. The leader does
      * not answer, because the client's next acknowledgements repeat this. */
     WIRE_RESOLVED,
@@ -203,14 +203,14 @@ struct wire_identity {
 };
 
 /* Asks the leader to hold back commits in the listed resources. A request without resources ends the hold. */
-struct wire_hold {
+struct wire_pause {
     uint64_t token;     /* random; the same when the hold begins and when it ends */
-    uint64_t index;     /* to end a hold: wire_held.index from when it began, or 0 to abandon it */
+    uint64_t index;     /* to end a hold: wire_paused.index from when it began, or 0 to abandon it */
     size_t n_resources; /* at most BRANCH_LIMIT */
     const char *const *resources;
 };
 
-struct wire_held {
+struct wire_paused {
     /* TX_OK means that commits are held or, when the hold ends, that they were held throughout. Any other code
      * means that this hold has failed for good, and `text` says why. */
     int32_t code;
@@ -474,8 +474,8 @@ struct wire_message {
         struct wire_finished finished;
         struct wire_error error;
         struct wire_identity identity;
-        struct wire_hold hold;
-        struct wire_held held;
+        struct wire_pause hold;
+        struct wire_paused held;
         struct wire_lock lock;
         struct wire_locked locked;
     };
