@@ -285,9 +285,9 @@ static void agent_free(struct leader *ld, struct known_agent *a)
     free(a);
 }
 
-/* Anybody who knows a transaction's id can send an agent statements under it. So each WORK_PREPARE names the
+/* Anybody who knows a transaction's id can send an agent statements under it. So each TASK_PREPARE names the
  * transaction's client, and the agent prepares only what that client has sent. */
-static void add_owners(const struct leader *ld, struct wire_work_item *items, size_t n)
+static void add_owners(const struct leader *ld, struct wire_task *items, size_t n)
 {
     struct caller owner;
 
@@ -295,18 +295,18 @@ static void add_owners(const struct leader *ld, struct wire_work_item *items, si
         const struct session *s = ledger_session(ld->ledger, items[i].id.session);
 
         items[i].owner = NULL;
-        if (items[i].kind == WORK_PREPARE && s != NULL && ledger_session_owned(s) &&
+        if (items[i].kind == TASK_PREPARE && s != NULL && ledger_session_owned(s) &&
             access_caller(ld->ledger, ld->options.bootstrap, s->owner, &owner))
             items[i].owner = owner.name;
     }
 }
 
-static void pass_crash_points(const struct wire_work_item *items, size_t n)
+static void pass_crash_points(const struct wire_task *items, size_t n)
 {
     for (size_t i = 0; i < n; i++) {
-        if (items[i].kind == WORK_PREPARE)
+        if (items[i].kind == TASK_PREPARE)
             crash_point(CRASH_COORD_PREPARE_SENT);
-        else if (items[i].kind == WORK_COMMIT)
+        else if (items[i].kind == TASK_COMMIT)
             crash_point(CRASH_COORD_COMMIT_WORK_SENT);
     }
 }
@@ -360,20 +360,20 @@ static void send_work(struct leader *ld, struct known_agent *a)
     size_t n = REPORT_LIMIT;
 
     for (int i = 0; i < WORK_MESSAGES && n == REPORT_LIMIT && a->parked; i++) {
-        n = queues_take(ld, a, ld->out.items);
+        n = tasks_take(ld, a, ld->out.items);
         if (n > 0 || !a->introduced || definitions_due(a) || keys_due(ld, a))
             answer_pull(ld, a, n);
     }
-    ld->work_dirty = ld->work_dirty || n == REPORT_LIMIT;
+    ld->tasks_dirty = ld->tasks_dirty || n == REPORT_LIMIT;
 }
 
 void agents_flush(struct leader *ld)
 {
     struct known_agent *a, *next;
 
-    if (!ld->work_dirty)
+    if (!ld->tasks_dirty)
         return;
-    ld->work_dirty = false;
+    ld->tasks_dirty = false;
     HASH_ITER(hh, ld->agents, a, next)
     {
         if (a->parked)
@@ -383,7 +383,7 @@ void agents_flush(struct leader *ld)
 
 void agents_keys_changed(struct leader *ld)
 {
-    ld->work_dirty = true;
+    ld->tasks_dirty = true;
 }
 
 /* The leader dropped the resources that these agents' keys did not permit, so the agents must list them
@@ -392,7 +392,7 @@ void agents_granted(struct leader *ld, const char *key_name)
 {
     struct known_agent *a, *next;
 
-    ld->work_dirty = true;
+    ld->tasks_dirty = true;
     HASH_ITER(hh, ld->agents, a, next)
     {
         if (strcmp(a->key_name, key_name) == 0)
@@ -404,7 +404,7 @@ void agents_revoked(struct leader *ld, const uint8_t key[KEY_SIZE])
 {
     struct known_agent *a, *next;
 
-    ld->work_dirty = true;
+    ld->tasks_dirty = true;
     HASH_ITER(hh, ld->agents, a, next)
     {
         if (!a->has_key || !key_equal(a->key, key))
@@ -429,11 +429,11 @@ void agents_tick(struct leader *ld)
 {
     struct known_agent *a, *next;
 
-    ld->work_dirty = true; /* an agent may be gone, and its work goes to the next one */
+    ld->tasks_dirty = true; /* an agent may be gone, and its work goes to the next one */
     HASH_ITER(hh, ld->agents, a, next)
     {
         if (a->parked && ld->now >= a->due_ms)
-            answer_pull(ld, a, queues_take(ld, a, ld->out.items));
+            answer_pull(ld, a, tasks_take(ld, a, ld->out.items));
     }
 }
 
@@ -570,9 +570,9 @@ void agents_wait(struct leader *ld, struct known_agent *a, const struct reply_to
     else if (!a->parked || m->availability.renew_ms == 0) /* frequent PULLs must not postpone the keepalive */
         a->due_ms = ld->now + KEEPALIVE_MS;
     a->parked = true;
-    ld->work_dirty = true;
+    ld->tasks_dirty = true;
     if (m->n_reports >= REPORT_LIMIT / 8)
-        answer_pull(ld, a, queues_take(ld, a, ld->out.items));
+        answer_pull(ld, a, tasks_take(ld, a, ld->out.items));
 }
 
 /* End of this node's leadership */

@@ -327,7 +327,7 @@ struct leader_inquiry {
     const char *agent;   /* the agent to ask; NULL: the one that gets the resource's work first */
     unsigned timeout_ms; /* 0 selects the default of 3 seconds */
 };
-/* Sends a question to an agent of the resource (WORK_INQUIRE). `answer` is called once, later, with the agent's
+/* Sends a question to an agent of the resource (TASK_INSPECT). `answer` is called once, later, with the agent's
  * JSON, or with NULL if it did not answer in time. If this function returns an error, `answer` is not called.
  * TX_ENOTFOUND: no live agent serves the resource. Also TX_EBUSY, TX_ENOTLEADER. */
 int leader_inquire(struct leader *ld, uint64_t now, const struct leader_inquiry *q, leader_answer_cb answer,

@@ -38,7 +38,7 @@ enum {
 };
 
 /* Which agent gets the work; see routes.h. For a resource's "first agent", see bindings_first(). */
-enum work_for {
+enum task_for {
     /* These three prefer one agent. If it makes no progress, the others get a turn. */
     FOR_HOLDER_OR_ANY,   /* the agent at the address in `who`, if any; else one that is chosen by hash */
     FOR_REPORTER_OR_ANY, /* the agent whose name is in `who`, if no other is in a better state; else by hash */
@@ -54,17 +54,17 @@ enum work_for {
 };
 
 /* The list that the work is in; see tasks.h. */
-enum work_place { WORK_URGENT, WORK_FIRST, WORK_AGAIN, WORK_UNDER_WAY, WORK_PLACES };
+enum task_place { TASK_URGENT, TASK_FIRST, TASK_AGAIN, TASK_UNDER_WAY, TASK_PLACES };
 
 struct work_lists {
-    struct work *work[WORK_PLACES];
+    struct task *task[TASK_PLACES];
     size_t n_under_way, n_silent;
 };
 
 /* One piece of work for an agent. It waits in a queue and is sent; if no report comes, its owner
  * (a flight, a discovered branch or an inquiry) queues it again. The owner also owns the strings. */
-struct work {
-    struct work *prev, *next; /* links in lists->work[place] */
+struct task {
+    struct task *prev, *next; /* links in lists->task[place] */
     struct work_lists *lists; /* NULL if the work is neither queued nor under way */
     const char *resource;
     const struct txid *id; /* its transaction; NULL for an inquiry */
@@ -72,12 +72,12 @@ struct work {
     const char *who;       /* an agent's address or name, depending on `for_whom`; may be NULL */
     /* Makes the message item when the work is sent. The item borrows from the work's owner and from the
      * ledger. */
-    struct wire_work_item (*item)(const struct leader *ld, const struct work *w);
+    struct wire_task (*item)(const struct leader *ld, const struct task *w);
     uint64_t sent_ms, sent_to; /* when the work was last sent, and to which known_agent.instance */
     uint32_t sent_for;         /* low 32 bits of known_agent.number when the work was last sent */
     unsigned tries;            /* how often the work was sent */
-    uint8_t for_whom;          /* enum work_for */
-    enum work_place place;
+    uint8_t for_whom;          /* enum task_for */
+    enum task_place place;
     bool urgent;  /* a caller waits for the result */
     bool is_held; /* it is for a remote branch, which some agent may hold */
     bool stuck;   /* the agent has reported that it cannot finish the work now */
@@ -94,7 +94,7 @@ struct flight {
     struct txid id;
     struct commit_fsm commit;
     /* The agents' work, one item for each branch; NULL as long as agents have nothing to do. */
-    struct branch_work *works;
+    struct branch_task *tasks;
     enum origin origin;
     /* Set if a vote, or the lack of one, made the leader propose ABORT. */
     enum decision_cause cause;
@@ -184,7 +184,7 @@ struct binding {
     uint32_t found, resolved, rate; /* progress of the running recovery, see struct wire_resource */
     char error[TEXT_LIMIT + 1];
     uint64_t instance;      /* the agent's process that listed the resource */
-    struct work_lists work; /* the work that is assigned to this agent */
+    struct work_lists task; /* the work that is assigned to this agent */
     struct {
         bool is_known;
         unsigned state, weight;
@@ -237,7 +237,7 @@ struct served_resource {
     bool adding; /* a RECORD_ADD_RESOURCE is under way */
     uint64_t ticket;
     struct binding *bindings;
-    struct work_lists work; /* urgent work, and work that no agent can take now */
+    struct work_lists task; /* urgent work, and work that no agent can take now */
     struct {
         unsigned changes;
         bool is_new_leader;
@@ -333,7 +333,7 @@ struct leader {
     struct lease *leases;
     struct known_agent *agents;
     struct served_resource *served;
-    bool work_dirty; /* there is new work, or a new PULL that waits for it */
+    bool tasks_dirty; /* there is new work, or a new PULL that waits for it */
 
     /* Each struct below belongs to the file or folder that it is named after. */
     struct {
@@ -405,7 +405,7 @@ struct leader {
     /* Storage for the lists in the message that is being built. */
     struct {
         const char *nodes[NODE_LIMIT];
-        struct wire_work_item items[REPORT_LIMIT];
+        struct wire_task items[REPORT_LIMIT];
         struct wire_definition definitions[RESOURCE_LIMIT];
         struct wire_client_key clients[KEY_LIMIT];
         struct buf victims, abandoned;

@@ -114,7 +114,7 @@ void staged_resolve_branches(struct leader *ld, struct flight *f)
         struct commit_branch *b = &f->commit.branches[i];
 
         if (b->state == BRANCH_VOTING)
-            flights_queue(ld, f, b, WORK_RESOLVE_STAGED);
+            flights_queue(ld, f, b, TASK_RESOLVE_STAGED);
     }
     crash_point(CRASH_COORD_INSPECTING);
 }

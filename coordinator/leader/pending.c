@@ -20,7 +20,7 @@ struct pending_inquiry {
     char *question;
     leader_answer_cb answer;
     void *arg;
-    struct work work;
+    struct task task;
     struct pending_inquiry *prev, *next;
 };
 
@@ -80,12 +80,12 @@ void pending_proposed(struct leader *ld, uint64_t ticket, bool committed)
 
 /* Questions to agents */
 
-static struct wire_work_item inquiry_item(const struct leader *ld, const struct work *w)
+static struct wire_task inquiry_item(const struct leader *ld, const struct task *w)
 {
     const struct pending_inquiry *i =
-        (const struct pending_inquiry *)((const char *)w - offsetof(struct pending_inquiry, work));
+        (const struct pending_inquiry *)((const char *)w - offsetof(struct pending_inquiry, task));
 
-    return (struct wire_work_item){.kind = WORK_INQUIRE,
+    return (struct wire_task){.kind = TASK_INSPECT,
                                    .id = {.group = ld->group, .sequence = i->number},
                                    .resource = i->resource,
                                    .text = i->question};
@@ -93,11 +93,11 @@ static struct wire_work_item inquiry_item(const struct leader *ld, const struct 
 
 static void queue_inquiry(struct leader *ld, struct pending_inquiry *i)
 {
-    i->work.for_whom = i->agent[0] != '\0' ? FOR_NAMED : FOR_FIRST;
-    i->work.who = i->agent;
-    i->work.resource = i->resource;
-    i->work.item = inquiry_item;
-    queues_add(ld, &i->work);
+    i->task.for_whom = i->agent[0] != '\0' ? FOR_NAMED : FOR_FIRST;
+    i->task.who = i->agent;
+    i->task.resource = i->resource;
+    i->task.item = inquiry_item;
+    tasks_add(ld, &i->task);
 }
 
 void pending_add_inquiry(struct leader *ld, const struct leader_inquiry *q, leader_answer_cb answer, void *arg)
@@ -119,7 +119,7 @@ void pending_add_inquiry(struct leader *ld, const struct leader_inquiry *q, lead
 
 static void inquiry_end(struct leader *ld, struct pending_inquiry *i, bool notify, const char *json)
 {
-    queues_cancel(&i->work);
+    tasks_cancel(&i->task);
     DL_DELETE(ld->pending.inquiries, i);
     if (notify)
         i->answer(i->arg, json);
@@ -154,7 +154,7 @@ void pending_tick(struct leader *ld)
     {
         if (ld->now - i->since_ms >= i->timeout_ms)
             inquiry_end(ld, i, true, NULL);
-        else if (queues_due(ld, &i->work))
+        else if (tasks_due(ld, &i->task))
             queue_inquiry(ld, i);
     }
 }

@@ -119,7 +119,7 @@ static void discovered_set_check(struct leader *ld, struct discovered_branch *di
 static void discovered_free(struct leader *ld, struct discovered_branch *discovered)
 {
     discovered_set_check(ld, discovered, 0);
-    queues_cancel(&discovered->work);
+    tasks_cancel(&discovered->task);
     bindings_get_resource(ld, discovered->key.resource)->n_discovered--;
     discovered_txn_leave(ld, discovered);
     DL_DELETE2(ld->recovery.by_age, discovered, heard_prev, heard_next);
@@ -158,13 +158,13 @@ size_t recovery_collect_branches(const struct leader *ld, const struct txid *id,
     return n;
 }
 
-static struct wire_work_item discovered_item(const struct leader *ld, const struct work *w)
+static struct wire_task discovered_item(const struct leader *ld, const struct task *w)
 {
     const struct discovered_branch *discovered =
-        (const struct discovered_branch *)((const char *)w - offsetof(struct discovered_branch, work));
+        (const struct discovered_branch *)((const char *)w - offsetof(struct discovered_branch, task));
 
     (void)ld;
-    return (struct wire_work_item){.kind = discovered->kind,
+    return (struct wire_task){.kind = discovered->kind,
                                    .id = discovered->key.id,
                                    .label = discovered->parent->label,
                                    .branch = (uint16_t)discovered->key.branch,
@@ -175,28 +175,28 @@ static struct wire_work_item discovered_item(const struct leader *ld, const stru
 
 /* Copies the evidence, because somebody else may finish the branch, and the record may be gone when the work is
  * sent. The evidence then shows the agent that the branch was finished. */
-static void recovery_hand_out(struct leader *ld, struct discovered_branch *discovered, enum work_kind kind,
-                              enum work_for for_whom)
+static void recovery_hand_out(struct leader *ld, struct discovered_branch *discovered, enum task_kind kind,
+                              enum task_for for_whom)
 {
     const char *evidence = ledger_branch_evidence(ld->ledger, &discovered->key.id, (uint16_t)discovered->key.branch,
                                             discovered->key.resource);
 
-    if (!queues_due(ld, &discovered->work))
+    if (!tasks_due(ld, &discovered->task))
         return;
     discovered->kind = (uint8_t)kind;
     snprintf(discovered->evidence, sizeof discovered->evidence, "%s", evidence != NULL ? evidence : "");
-    discovered->work.resource = discovered->key.resource;
-    discovered->work.id = &discovered->key.id;
-    discovered->work.for_whom = (uint8_t)for_whom;
-    discovered->work.who = discovered->reporter;
-    discovered->work.item = discovered_item;
-    queues_add(ld, &discovered->work);
+    discovered->task.resource = discovered->key.resource;
+    discovered->task.id = &discovered->key.id;
+    discovered->task.for_whom = (uint8_t)for_whom;
+    discovered->task.who = discovered->reporter;
+    discovered->task.item = discovered_item;
+    tasks_add(ld, &discovered->task);
 }
 
 /* The operator chose for the server that has the branch. Other agents may reach the right server. */
 static void hand_out_choice(struct leader *ld, struct discovered_branch *discovered)
 {
-    recovery_hand_out(ld, discovered, discovered->choice == VERDICT_COMMIT ? WORK_COMMIT : WORK_ROLLBACK,
+    recovery_hand_out(ld, discovered, discovered->choice == VERDICT_COMMIT ? TASK_COMMIT : TASK_ROLLBACK,
                       FOR_NAMED);
 }
 
@@ -278,9 +278,9 @@ static void take_forgotten(struct leader *ld, struct discovered_branch *discover
     if (discovered->choice != VERDICT_NONE)
         hand_out_choice(ld, discovered);
     else if (check == 0)
-        recovery_hand_out(ld, discovered, WORK_ROLLBACK, FOR_REPORTER_OR_ANY);
+        recovery_hand_out(ld, discovered, TASK_ROLLBACK, FOR_REPORTER_OR_ANY);
     else
-        queues_cancel(&discovered->work);
+        tasks_cancel(&discovered->task);
 }
 
 bool recovery_needs_choice(const struct leader *ld, const struct discovered_branch *discovered)
@@ -319,9 +319,9 @@ static void release_held(struct leader *ld)
         } else if (b->is_doubted) {
             discovered_free(ld, b);
         } else if (lineage_has_passed(ld, b->key.resource, b->check)) {
-            b->work.check = b->check;
+            b->task.check = b->check;
             discovered_set_check(ld, b, 0);
-            recovery_hand_out(ld, b, WORK_ROLLBACK, FOR_CHECKED);
+            recovery_hand_out(ld, b, TASK_ROLLBACK, FOR_CHECKED);
         }
     }
 }
@@ -352,7 +352,7 @@ void recovery_take_report(struct leader *ld, const struct known_agent *a, const 
     } else {
         if (status == STATUS_COMMIT)
             lineage_note_prepared_again(ld, r);
-        recovery_hand_out(ld, discovered, status == STATUS_COMMIT ? WORK_COMMIT : WORK_ROLLBACK,
+        recovery_hand_out(ld, discovered, status == STATUS_COMMIT ? TASK_COMMIT : TASK_ROLLBACK,
                           FOR_REPORTER_OR_ANY);
     }
 }

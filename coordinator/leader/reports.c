@@ -163,14 +163,14 @@ static void take_stuck(struct leader *ld, const struct wire_report *r)
     struct discovered_branch *seen = recovery_find_branch(ld, &r->id, r->branch, r->resource);
 
     if (f != NULL)
-        queues_stuck(&flight_get_work(f, b)->work);
+        tasks_stuck(&flight_get_task(f, b)->task);
     else
         f = flight_in(ld, r, COMMIT_INSPECTING, BRANCH_VOTING, &b);
     if (f != NULL)
         flights_problem(f, b, r->text);
     if (seen == NULL)
         return;
-    queues_stuck(&seen->work);
+    tasks_stuck(&seen->task);
     flight_set_text(&seen->problem, r->text);
 }
 

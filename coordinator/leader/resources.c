@@ -54,7 +54,7 @@ void definitions_update(struct leader *ld, struct binding *binding)
 
     binding->kind_matches = binding->kind[0] != '\0' && (r == NULL || strcmp(r->kind, binding->kind) == 0);
     binding->define = current != definition_for(ld, binding).hash;
-    ld->work_dirty = ld->work_dirty || binding->define;
+    ld->tasks_dirty = ld->tasks_dirty || binding->define;
 }
 
 bool definitions_due(const struct known_agent *a)
@@ -163,7 +163,7 @@ static void binding_free(struct binding *binding)
     binding->served->changes++;
     DL_DELETE(binding->agent->bindings, binding);
     DL_DELETE2(binding->served->bindings, binding, sibling_prev, sibling_next);
-    work_lists_merge(&binding->served->work, &binding->work);
+    task_lists_merge(&binding->served->task, &binding->task);
     free(binding);
 }
 
@@ -314,7 +314,7 @@ void bindings_resource_removed(struct leader *ld, const char *name)
         binding->agent->introduced = false;
         definitions_update(ld, binding);
     }
-    ld->work_dirty = true;
+    ld->tasks_dirty = true;
 }
 
 void bindings_resource_changed(struct leader *ld, const char *name)

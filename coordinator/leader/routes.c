@@ -49,7 +49,7 @@ static struct binding *find_checked(const struct served_resource *s, uint64_t ch
 
 /* Chooses among the agents in the best state. */
 static struct binding *choose_by_hash(const struct leader *ld, const struct served_resource *s,
-                                      const struct work *w)
+                                      const struct task *task)
 {
     struct binding *best = NULL;
     enum agent_state best_state = AGENT_GONE;
@@ -60,7 +60,7 @@ static struct binding *choose_by_hash(const struct leader *ld, const struct serv
         if (state == AGENT_GONE || state > best_state)
             continue;
         if (best == NULL || state < best_state ||
-            rendezvous_prefers(w->id, &(struct contender){b->agent->name, balance_weight(b->agent)},
+            rendezvous_prefers(task->id, &(struct contender){b->agent->name, balance_weight(b->agent)},
                                &(struct contender){best->agent->name, balance_weight(best->agent)})) {
             best = b;
             best_state = state;
@@ -70,11 +70,11 @@ static struct binding *choose_by_hash(const struct leader *ld, const struct serv
 }
 
 static struct binding *choose_any(const struct leader *ld, const struct served_resource *s,
-                                  const struct work *w)
+                                  const struct task *task)
 {
     struct binding *oldest = bindings_oldest(ld, s);
 
-    return oldest == NULL || bindings_is_service(oldest) ? oldest : choose_by_hash(ld, s, w);
+    return oldest == NULL || bindings_is_service(oldest) ? oldest : choose_by_hash(ld, s, task);
 }
 
 static bool is_new_leader(const struct leader *ld)
@@ -83,97 +83,97 @@ static bool is_new_leader(const struct leader *ld)
 }
 
 static struct binding *choose_finisher(const struct leader *ld, const struct served_resource *s,
-                                       const struct work *w)
+                                       const struct task *task)
 {
     struct binding *holder;
 
-    if (w->who == NULL)
-        return choose_any(ld, s, w);
-    holder = find_holder(ld, s, w->who);
+    if (task->who == NULL)
+        return choose_any(ld, s, task);
+    holder = find_holder(ld, s, task->who);
     if (holder != NULL && balance_is_responsive(ld, holder))
         return holder;
-    return holder == NULL && is_new_leader(ld) ? NULL : choose_any(ld, s, w);
+    return holder == NULL && is_new_leader(ld) ? NULL : choose_any(ld, s, task);
 }
 
 /* Only the holder can prepare a branch. Another agent can still find out whether it is prepared. */
 static struct binding *choose_voter(const struct leader *ld, const struct served_resource *s,
-                                    const struct work *w)
+                                    const struct task *task)
 {
     struct binding *holder;
 
-    if (w->who == NULL)
+    if (task->who == NULL)
         return bindings_oldest(ld, s);
-    holder = find_holder(ld, s, w->who);
+    holder = find_holder(ld, s, task->who);
     if (holder == NULL)
         return ld->now - ld->leading_since < APPEAR_MS ? NULL : bindings_first_of(ld, s);
     if (balance_silence_ms(ld, holder->agent) > ATTEMPT_SILENCE_MS ||
-        (!holder->up && w->tries >= PREFERRED_TRIES))
+        (!holder->up && task->tries >= PREFERRED_TRIES))
         return bindings_first_of(ld, s);
     return holder;
 }
 
 /* Agents may reach different servers. One that does not see the branch would report its rollback as done. */
 static struct binding *choose_reporter(const struct leader *ld, const struct served_resource *s,
-                                       const struct work *w)
+                                       const struct task *task)
 {
-    struct binding *reporter = find_named(s, w->who), *any = choose_any(ld, s, w);
+    struct binding *reporter = find_named(s, task->who), *any = choose_any(ld, s, task);
 
     if (reporter == NULL || any == NULL || bindings_is_service(any))
         return any;
     return balance_state(ld, reporter) == balance_state(ld, any) ? reporter : any;
 }
 
-struct binding *routes_preferred(const struct leader *ld, const struct served_resource *s, const struct work *w)
+struct binding *routes_preferred(const struct leader *ld, const struct served_resource *s, const struct task *task)
 {
-    switch ((enum work_for)w->for_whom) {
+    switch ((enum task_for)task->for_whom) {
     case FOR_HOLDER_OR_ANY:
-        return choose_finisher(ld, s, w);
+        return choose_finisher(ld, s, task);
     case FOR_REPORTER_OR_ANY:
-        return choose_reporter(ld, s, w);
+        return choose_reporter(ld, s, task);
     case FOR_FIRST_OR_ANY:
     case FOR_FIRST:
         return bindings_first_of(ld, s);
     case FOR_CHECKED:
-        return find_checked(s, w->check);
+        return find_checked(s, task->check);
     case FOR_OWNING_AGENT:
-        return choose_voter(ld, s, w);
+        return choose_voter(ld, s, task);
     case FOR_NAMED:
-        return find_named(s, w->who);
+        return find_named(s, task->who);
     }
     return NULL;
 }
 
-bool routes_is_doubtful(const struct work *w, const struct known_agent *a)
+bool routes_is_doubtful(const struct task *task, const struct known_agent *a)
 {
-    return w->sent_to == a->instance && w->sent_for == (uint32_t)a->number;
+    return task->sent_to == a->instance && task->sent_for == (uint32_t)a->number;
 }
 
-static struct binding *find_recipient(const struct served_resource *s, const struct work *w)
+static struct binding *find_recipient(const struct served_resource *s, const struct task *task)
 {
     struct binding *b = s->bindings;
 
-    while (b != NULL && b->agent->instance != w->sent_to)
+    while (b != NULL && b->agent->instance != task->sent_to)
         b = b->sibling_next;
     return b;
 }
 
-static bool goes_round(const struct leader *ld, const struct work *w, const struct binding *preferred)
+static bool goes_round(const struct leader *ld, const struct task *task, const struct binding *preferred)
 {
-    if (w->tries == 0 || w->for_whom > FOR_FIRST_OR_ANY)
+    if (task->tries == 0 || task->for_whom > FOR_FIRST_OR_ANY)
         return false;
-    if (w->is_held && w->who == NULL) /* in MariaDB only the holder can finish it, so each agent must try */
+    if (task->is_held && task->who == NULL) /* in MariaDB only the holder can finish it, so each agent must try */
         return true;
-    return w->stuck || w->tries >= PREFERRED_TRIES || !balance_is_responsive(ld, preferred) ||
-           routes_is_doubtful(w, preferred->agent);
+    return task->stuck || task->tries >= PREFERRED_TRIES || !balance_is_responsive(ld, preferred) ||
+           routes_is_doubtful(task, preferred->agent);
 }
 
-struct binding *routes_next(const struct leader *ld, const struct served_resource *s, const struct work *w)
+struct binding *routes_next(const struct leader *ld, const struct served_resource *s, const struct task *task)
 {
-    struct binding *preferred = routes_preferred(ld, s, w), *last, *b;
+    struct binding *preferred = routes_preferred(ld, s, task), *last, *b;
 
-    if (preferred == NULL || !goes_round(ld, w, preferred))
+    if (preferred == NULL || !goes_round(ld, task, preferred))
         return preferred;
-    last = find_recipient(s, w);
+    last = find_recipient(s, task);
     if (last == NULL || (!balance_is_responsive(ld, last) && balance_is_responsive(ld, preferred)))
         return preferred;
     b = last;
@@ -183,13 +183,13 @@ struct binding *routes_next(const struct leader *ld, const struct served_resourc
     return balance_is_responsive(ld, b) ? b : preferred;
 }
 
-bool routes_is_stranded(const struct leader *ld, const struct served_resource *s, const struct work *w)
+bool routes_is_stranded(const struct leader *ld, const struct served_resource *s, const struct task *task)
 {
-    const struct binding *b = find_recipient(s, w);
+    const struct binding *b = find_recipient(s, task);
 
     if (b == NULL || balance_is_responsive(ld, b))
         return false;
-    b = routes_next(ld, s, w);
+    b = routes_next(ld, s, task);
     return b != NULL && balance_is_responsive(ld, b);
 }
 

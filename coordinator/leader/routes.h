@@ -6,13 +6,13 @@
 
 /* Returns the agent that the work is meant for, or NULL if it must wait for one. */
 struct binding *routes_preferred(const struct leader *ld, const struct served_resource *s,
-                                 const struct work *w);
+                                 const struct task *task);
 /* Returns the agent for the next attempt: the preferred one, or each in turn if there is no progress. */
-struct binding *routes_next(const struct leader *ld, const struct served_resource *s, const struct work *w);
+struct binding *routes_next(const struct leader *ld, const struct served_resource *s, const struct task *task);
 /* Returns whether this agent got the work last and has sent no PULL since then. It may have died. */
-bool routes_is_doubtful(const struct work *w, const struct known_agent *a);
+bool routes_is_doubtful(const struct task *task, const struct known_agent *a);
 /* Returns whether the work went to an agent that is now silent or down, and a responsive one would get it. */
-bool routes_is_stranded(const struct leader *ld, const struct served_resource *s, const struct work *w);
+bool routes_is_stranded(const struct leader *ld, const struct served_resource *s, const struct task *task);
 /* Returns whether the resource's agents have changed since the last call in a way that may move work. */
 bool routes_refresh(const struct leader *ld, struct served_resource *s);
 

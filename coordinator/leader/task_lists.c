@@ -6,35 +6,35 @@ enum {
     SILENT_TRIES = 10,
 };
 
-void work_lists_put(struct work_lists *lists, struct work *w, enum work_place place)
+void task_lists_put(struct work_lists *lists, struct task *task, enum task_place place)
 {
-    work_lists_remove(w);
-    w->lists = lists;
-    w->place = place;
-    w->silent = place == WORK_AGAIN && !w->stuck && w->tries < SILENT_TRIES;
-    DL_APPEND(lists->work[place], w);
-    lists->n_under_way += place == WORK_UNDER_WAY;
-    lists->n_silent += w->silent;
+    task_lists_remove(task);
+    task->lists = lists;
+    task->place = place;
+    task->silent = place == TASK_AGAIN && !task->stuck && task->tries < SILENT_TRIES;
+    DL_APPEND(lists->task[place], task);
+    lists->n_under_way += place == TASK_UNDER_WAY;
+    lists->n_silent += task->silent;
 }
 
-void work_lists_remove(struct work *w)
+void task_lists_remove(struct task *task)
 {
-    struct work_lists *lists = w->lists;
+    struct work_lists *lists = task->lists;
 
     if (lists == NULL)
         return;
-    DL_DELETE(lists->work[w->place], w);
-    lists->n_under_way -= w->place == WORK_UNDER_WAY;
-    lists->n_silent -= w->silent;
-    w->lists = NULL;
+    DL_DELETE(lists->task[task->place], task);
+    lists->n_under_way -= task->place == TASK_UNDER_WAY;
+    lists->n_silent -= task->silent;
+    task->lists = NULL;
 }
 
-void work_lists_merge(struct work_lists *to, struct work_lists *from)
+void task_lists_merge(struct work_lists *to, struct work_lists *from)
 {
-    for (enum work_place place = WORK_URGENT; place < WORK_UNDER_WAY; place++) {
-        while (from->work[place] != NULL)
-            work_lists_put(to, from->work[place], place);
+    for (enum task_place place = TASK_URGENT; place < TASK_UNDER_WAY; place++) {
+        while (from->task[place] != NULL)
+            task_lists_put(to, from->task[place], place);
     }
-    while (from->work[WORK_UNDER_WAY] != NULL)
-        work_lists_remove(from->work[WORK_UNDER_WAY]);
+    while (from->task[TASK_UNDER_WAY] != NULL)
+        task_lists_remove(from->task[TASK_UNDER_WAY]);
 }

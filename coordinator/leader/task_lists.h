@@ -5,10 +5,10 @@
 #include "coordinator/leader/leader_internal.h"
 
 /* Appends the work, and takes it out of the list that it was in. */
-void work_lists_put(struct work_lists *lists, struct work *w, enum work_place place);
+void task_lists_put(struct work_lists *lists, struct task *task, enum task_place place);
 /* Does nothing if the work is in no list. */
-void work_lists_remove(struct work *w);
+void task_lists_remove(struct task *task);
 /* Moves the queued work of `from` to `to`, and stops counting its work under way. */
-void work_lists_merge(struct work_lists *to, struct work_lists *from);
+void task_lists_merge(struct work_lists *to, struct work_lists *from);
 
 #endif

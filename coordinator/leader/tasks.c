@@ -10,66 +10,66 @@ enum {
      * a second, so this is a fraction of a second's work. Retries get at most half of the limit. */
     UNDER_WAY_LIMIT = 512,
     /* Sent work stops counting as under way after this time, unless its owner has queued it again. */
-    SENT_WORK_EXPIRY_MS = 3 * RESEND_MS,
+    SENT_TASK_EXPIRY_MS = 3 * RESEND_MS,
     /* After this time, stuck work is resent even to the agent that is retrying it by itself. */
     STUCK_MS = 30000,
 };
 
-static enum work_place place_for(const struct work *w)
+static enum task_place place_for(const struct task *task)
 {
-    if (w->urgent || w->for_whom >= FOR_FIRST)
-        return WORK_URGENT;
-    return w->tries == 0 ? WORK_FIRST : WORK_AGAIN;
+    if (task->urgent || task->for_whom >= FOR_FIRST)
+        return TASK_URGENT;
+    return task->tries == 0 ? TASK_FIRST : TASK_AGAIN;
 }
 
-void queues_cancel(struct work *w)
+void tasks_cancel(struct task *task)
 {
-    work_lists_remove(w);
+    task_lists_remove(task);
 }
 
-static bool is_queued(const struct work *w)
+static bool is_queued(const struct task *task)
 {
-    return w->lists != NULL && w->place != WORK_UNDER_WAY;
+    return task->lists != NULL && task->place != TASK_UNDER_WAY;
 }
 
 /* Returns whether the work is stuck, and the agent that keeps trying it is the one that it is meant for. */
-static bool is_retried(const struct leader *ld, const struct served_resource *s, const struct work *w)
+static bool is_retried(const struct leader *ld, const struct served_resource *s, const struct task *task)
 {
-    const struct binding *binding = w->stuck ? routes_preferred(ld, s, w) : NULL;
+    const struct binding *binding = task->stuck ? routes_preferred(ld, s, task) : NULL;
 
-    return binding != NULL && binding->agent->instance == w->sent_to;
+    return binding != NULL && binding->agent->instance == task->sent_to;
 }
 
-bool queues_due(const struct leader *ld, const struct work *w)
+bool tasks_due(const struct leader *ld, const struct task *task)
 {
-    uint64_t silence = ld->now - w->sent_ms;
+    uint64_t silence = ld->now - task->sent_ms;
     const struct served_resource *s;
 
-    if (is_queued(w))
+    if (is_queued(task))
         return false;
-    if (w->tries == 0 || silence >= STUCK_MS)
+    if (task->tries == 0 || silence >= STUCK_MS)
         return true;
-    s = bindings_find_resource(ld, w->resource);
-    return silence >= RESEND_MS ? !is_retried(ld, s, w) : routes_is_stranded(ld, s, w);
+    s = bindings_find_resource(ld, task->resource);
+    return silence >= RESEND_MS ? !is_retried(ld, s, task) : routes_is_stranded(ld, s, task);
 }
 
-static void assign(const struct leader *ld, struct served_resource *s, struct work *w, enum work_place place)
+static void assign(const struct leader *ld, struct served_resource *s, struct task *task, enum task_place place)
 {
-    struct binding *binding = place != WORK_URGENT ? routes_next(ld, s, w) : NULL;
-    struct work_lists *lists = binding != NULL ? &binding->work : &s->work;
+    struct binding *binding = place != TASK_URGENT ? routes_next(ld, s, task) : NULL;
+    struct work_lists *lists = binding != NULL ? &binding->task : &s->task;
 
-    if (w->lists != lists || w->place != place)
-        work_lists_put(lists, w, place);
+    if (task->lists != lists || task->place != place)
+        task_lists_put(lists, task, place);
 }
 
 static void reassign(const struct leader *ld, struct served_resource *s, struct work_lists *lists)
 {
-    struct work *w, *next;
+    struct task *task, *next;
 
-    for (enum work_place place = WORK_FIRST; place <= WORK_AGAIN; place++) {
-        DL_FOREACH_SAFE(lists->work[place], w, next)
+    for (enum task_place place = TASK_FIRST; place <= TASK_AGAIN; place++) {
+        DL_FOREACH_SAFE(lists->task[place], task, next)
         {
-            assign(ld, s, w, place);
+            assign(ld, s, task, place);
         }
     }
 }
@@ -80,59 +80,59 @@ static void follow_agents(const struct leader *ld, struct served_resource *s)
     if (!routes_refresh(ld, s))
         return;
     for (struct binding *binding = s->bindings; binding != NULL; binding = binding->sibling_next)
-        reassign(ld, s, &binding->work);
-    reassign(ld, s, &s->work);
+        reassign(ld, s, &binding->task);
+    reassign(ld, s, &s->task);
 }
 
-void queues_add(struct leader *ld, struct work *w)
+void tasks_add(struct leader *ld, struct task *task)
 {
     struct served_resource *s;
 
-    if (is_queued(w))
+    if (is_queued(task))
         return;
-    s = bindings_get_resource(ld, w->resource);
+    s = bindings_get_resource(ld, task->resource);
     follow_agents(ld, s);
-    assign(ld, s, w, place_for(w));
-    ld->work_dirty = true;
+    assign(ld, s, task, place_for(task));
+    ld->tasks_dirty = true;
 }
 
-void queues_stuck(struct work *w)
+void tasks_stuck(struct task *task)
 {
-    w->stuck = true;
-    if (!is_queued(w))
-        queues_cancel(w);
+    task->stuck = true;
+    if (!is_queued(task))
+        tasks_cancel(task);
 }
 
-static bool may_take(const struct leader *ld, const struct work *w, const struct binding *binding)
+static bool may_take(const struct leader *ld, const struct task *task, const struct binding *binding)
 {
-    if (w->tries > 0 && w->for_whom < FOR_FIRST && routes_is_doubtful(w, binding->agent))
+    if (task->tries > 0 && task->for_whom < FOR_FIRST && routes_is_doubtful(task, binding->agent))
         return false;
-    if (w->place != WORK_URGENT && w->for_whom != FOR_CHECKED)
+    if (task->place != TASK_URGENT && task->for_whom != FOR_CHECKED)
         return true;
-    return routes_next(ld, binding->served, w) == binding;
+    return routes_next(ld, binding->served, task) == binding;
 }
 
-static size_t queues_take_from(struct leader *ld, struct binding *binding, enum work_place place,
-                               struct wire_work_item *items, size_t room)
+static size_t tasks_take_from(struct leader *ld, struct binding *binding, enum task_place place,
+                               struct wire_task *items, size_t room)
 {
-    struct work_lists *lists = place == WORK_URGENT ? &binding->served->work : &binding->work;
-    struct work *w, *next;
+    struct work_lists *lists = place == TASK_URGENT ? &binding->served->task : &binding->task;
+    struct task *task, *next;
     size_t n = 0;
 
-    DL_FOREACH_SAFE(lists->work[place], w, next)
+    DL_FOREACH_SAFE(lists->task[place], task, next)
     {
         if (n == room)
             break;
-        if (!may_take(ld, w, binding))
+        if (!may_take(ld, task, binding))
             continue;
-        items[n++] = w->item(ld, w);
-        queues_cancel(w);
-        w->tries++;
-        w->sent_ms = ld->now;
-        w->sent_to = binding->agent->instance;
-        w->sent_for = (uint32_t)binding->agent->number;
-        if (place != WORK_URGENT && !w->stuck)
-            work_lists_put(lists, w, WORK_UNDER_WAY);
+        items[n++] = task->item(ld, task);
+        tasks_cancel(task);
+        task->tries++;
+        task->sent_ms = ld->now;
+        task->sent_to = binding->agent->instance;
+        task->sent_for = (uint32_t)binding->agent->number;
+        if (place != TASK_URGENT && !task->stuck)
+            task_lists_put(lists, task, TASK_UNDER_WAY);
     }
     return n;
 }
@@ -141,14 +141,14 @@ static size_t queues_take_from(struct leader *ld, struct binding *binding, enum 
  *
  * If an agent does not report on work, it may not have received it, so the owner queues it again after
  * RESEND_MS. But the agent may also be slow, and must not get more and more. So the work counts as under way
- * until SENT_WORK_EXPIRY_MS.
+ * until SENT_TASK_EXPIRY_MS.
  */
-static void expire_sent_work(const struct leader *ld, struct work_lists *lists)
+static void expire_sent_tasks(const struct leader *ld, struct work_lists *lists)
 {
-    struct work *oldest;
+    struct task *oldest;
 
-    while ((oldest = lists->work[WORK_UNDER_WAY]) != NULL && ld->now - oldest->sent_ms >= SENT_WORK_EXPIRY_MS)
-        queues_cancel(oldest);
+    while ((oldest = lists->task[TASK_UNDER_WAY]) != NULL && ld->now - oldest->sent_ms >= SENT_TASK_EXPIRY_MS)
+        tasks_cancel(oldest);
 }
 
 static size_t places_left(size_t taken, size_t limit)
@@ -156,28 +156,28 @@ static size_t places_left(size_t taken, size_t limit)
     return taken < limit ? limit - taken : 0;
 }
 
-static size_t take_assigned(struct leader *ld, struct binding *binding, struct wire_work_item *items,
+static size_t take_assigned(struct leader *ld, struct binding *binding, struct wire_task *items,
                             size_t room)
 {
-    struct work_lists *lists = &binding->work;
+    struct work_lists *lists = &binding->task;
     size_t first, again, n;
 
     follow_agents(ld, binding->served);
-    expire_sent_work(ld, lists);
+    expire_sent_tasks(ld, lists);
     first = places_left(lists->n_under_way + lists->n_silent, UNDER_WAY_LIMIT);
-    n = queues_take_from(ld, binding, WORK_FIRST, items, first < room ? first : room);
+    n = tasks_take_from(ld, binding, TASK_FIRST, items, first < room ? first : room);
     again = places_left(lists->n_under_way, UNDER_WAY_LIMIT / 2);
-    return n + queues_take_from(ld, binding, WORK_AGAIN, items + n, again < room - n ? again : room - n);
+    return n + tasks_take_from(ld, binding, TASK_AGAIN, items + n, again < room - n ? again : room - n);
 }
 
-size_t queues_take(struct leader *ld, const struct known_agent *a, struct wire_work_item items[REPORT_LIMIT])
+size_t tasks_take(struct leader *ld, const struct known_agent *a, struct wire_task items[REPORT_LIMIT])
 {
     struct binding *binding;
     size_t n = 0;
 
     DL_FOREACH(a->bindings, binding)
     {
-        n += queues_take_from(ld, binding, WORK_URGENT, items + n, REPORT_LIMIT - n);
+        n += tasks_take_from(ld, binding, TASK_URGENT, items + n, REPORT_LIMIT - n);
     }
     DL_FOREACH(a->bindings, binding)
     {

@@ -13,18 +13,18 @@
 
 #include "coordinator/leader/leader_internal.h"
 
-/* Queues w unless it is queued already. The caller fills it in, and must keep it until queues_cancel(). */
-void queues_add(struct leader *ld, struct work *w);
+/* Queues w unless it is queued already. The caller fills it in, and must keep it until tasks_cancel(). */
+void tasks_add(struct leader *ld, struct task *task);
 /* Takes the work out of the queue, or stops counting it as under way. */
-void queues_cancel(struct work *w);
+void tasks_cancel(struct task *task);
 /* Returns whether the work can be queued: it is not queued, and it was never sent, its report is overdue, or
  * its agent has failed and another can take over. */
-bool queues_due(const struct leader *ld, const struct work *w);
+bool tasks_due(const struct leader *ld, const struct task *task);
 /* The agent has reported that it cannot finish the work now, and keeps trying by itself. The work stops
  * counting as under way. It is resent after a while, or once it is meant for another agent. */
-void queues_stuck(struct work *w);
+void tasks_stuck(struct task *task);
 
 /* Takes the agent's next work out of the queues, at most REPORT_LIMIT items, and returns how many there are. */
-size_t queues_take(struct leader *ld, const struct known_agent *a, struct wire_work_item items[REPORT_LIMIT]);
+size_t tasks_take(struct leader *ld, const struct known_agent *a, struct wire_task items[REPORT_LIMIT]);
 
 #endif

@@ -41,15 +41,15 @@ void flight_set_text(char **to, const char *text)
 
 /* Branches */
 
-static void free_branch_works(struct branch_work *works, size_t n)
+static void free_branch_works(struct branch_task *tasks, size_t n)
 {
-    for (size_t i = 0; works != NULL && i < n; i++) {
-        queues_cancel(&works[i].work);
-        free(works[i].problem);
-        free((void *)(uintptr_t)works[i].work.who);
-        free(works[i].evidence);
+    for (size_t i = 0; tasks != NULL && i < n; i++) {
+        tasks_cancel(&tasks[i].task);
+        free(tasks[i].problem);
+        free((void *)(uintptr_t)tasks[i].task.who);
+        free(tasks[i].evidence);
     }
-    free(works);
+    free(tasks);
 }
 
 static const char *best_evidence(const struct branch_ref *ref)
@@ -89,12 +89,12 @@ static struct commit_branch *copy_branches(const struct branch_ref *branches, si
 void flight_set_branches(struct flight *f, const struct branch_ref *branches, size_t n)
 {
     struct commit_branch *copies = copy_branches(branches, n);
-    struct branch_work *old_works = f->works;
+    struct branch_task *old_works = f->tasks;
     size_t n_old = f->commit.n;
 
     shares_forget(f);
     free(f->commit.branches);
-    f->works = NULL;
+    f->tasks = NULL;
     f->commit.branches = copies;
     f->commit.n = n;
     for (size_t i = 0; i < n; i++)
@@ -104,48 +104,48 @@ void flight_set_branches(struct flight *f, const struct branch_ref *branches, si
 
 const char *flight_get_holder(const struct flight *f, const struct commit_branch *b)
 {
-    return f->works != NULL ? flight_find_work(f, b)->work.who : NULL;
+    return f->tasks != NULL ? flight_find_task(f, b)->task.who : NULL;
 }
 
 bool flight_set_holder(struct flight *f, const struct commit_branch *b, const char *address)
 {
     if (b->kind != BRANCH_REMOTE || address == NULL || *address == '\0' || flight_get_holder(f, b) != NULL)
         return false;
-    flight_get_work(f, b)->work.who = flight_copy_text(address);
+    flight_get_task(f, b)->task.who = flight_copy_text(address);
     return true;
 }
 
-struct branch_work *flight_get_work(struct flight *f, const struct commit_branch *b)
+struct branch_task *flight_get_task(struct flight *f, const struct commit_branch *b)
 {
-    if (f->works == NULL) {
-        f->works = leader_alloc(f->commit.n, sizeof *f->works);
+    if (f->tasks == NULL) {
+        f->tasks = leader_alloc(f->commit.n, sizeof *f->tasks);
         for (size_t i = 0; i < f->commit.n; i++)
-            f->works[i].flight = f;
+            f->tasks[i].flight = f;
     }
-    return &f->works[b - f->commit.branches];
+    return &f->tasks[b - f->commit.branches];
 }
 
-const struct branch_work *flight_find_work(const struct flight *f, const struct commit_branch *b)
+const struct branch_task *flight_find_task(const struct flight *f, const struct commit_branch *b)
 {
-    return f->works != NULL ? &f->works[b - f->commit.branches] : NULL;
+    return f->tasks != NULL ? &f->tasks[b - f->commit.branches] : NULL;
 }
 
 void flight_cancel(struct flight *f, const struct commit_branch *b)
 {
-    if (f->works != NULL)
-        queues_cancel(&flight_get_work(f, b)->work);
+    if (f->tasks != NULL)
+        tasks_cancel(&flight_get_task(f, b)->task);
 }
 
 const char *flight_keep_evidence(struct flight *f, const struct commit_branch *b, const char *evidence)
 {
-    struct branch_work *branch_work;
+    struct branch_task *branch_task;
 
     if (evidence == NULL)
         return NULL;
-    branch_work = flight_get_work(f, b);
-    if (branch_work->evidence == NULL)
-        flight_set_text(&branch_work->evidence, evidence);
-    return branch_work->evidence;
+    branch_task = flight_get_task(f, b);
+    if (branch_task->evidence == NULL)
+        flight_set_text(&branch_task->evidence, evidence);
+    return branch_task->evidence;
 }
 
 /* Waiting callers */
@@ -180,7 +180,7 @@ static void flight_keep_waiters(struct flight *f, size_t n)
 /* Frees everything that the flight owns, but not the flight. */
 static void flight_release(struct flight *f)
 {
-    free_branch_works(f->works, f->commit.n);
+    free_branch_works(f->tasks, f->commit.n);
     free(f->commit.branches);
     free(f->waiters);
     free(f->reason);
@@ -356,49 +356,49 @@ static void answer_waiters(struct leader *ld, struct flight *f)
 
 /* Work */
 
-/* WORK_PREPARE carries the evidence that the client sent. All other work gets the evidence from the transaction's
+/* TASK_PREPARE carries the evidence that the client sent. All other work gets the evidence from the transaction's
  * record. That record stays until every branch is finished. An operator's FORGET can end it earlier only if all
  * branches are heuristic, and flights_heuristic() has finished those. */
-static struct wire_work_item branch_work_item(const struct leader *ld, const struct work *w)
+static struct wire_task branch_task_item(const struct leader *ld, const struct task *w)
 {
-    const struct branch_work *branch_work =
-        (const struct branch_work *)((const char *)w - offsetof(struct branch_work, work));
-    const struct flight *f = branch_work->flight;
-    const struct commit_branch *b = &f->commit.branches[branch_work - f->works];
+    const struct branch_task *branch_task =
+        (const struct branch_task *)((const char *)w - offsetof(struct branch_task, task));
+    const struct flight *f = branch_task->flight;
+    const struct commit_branch *b = &f->commit.branches[branch_task - f->tasks];
 
-    return (struct wire_work_item){.kind = branch_work->kind,
+    return (struct wire_task){.kind = branch_task->kind,
                                    .id = f->id,
                                    .label = f->label,
                                    .branch = b->number,
                                    .branch_kind = b->kind,
                                    .resource = b->resource,
                                    .evidence =
-                                       branch_work->kind == WORK_PREPARE
+                                       branch_task->kind == TASK_PREPARE
                                            ? b->evidence
                                            : ledger_branch_evidence(ld->ledger, &f->id, b->number, b->resource)};
 }
 
-void flights_queue(struct leader *ld, struct flight *f, struct commit_branch *b, enum work_kind kind)
+void flights_queue(struct leader *ld, struct flight *f, struct commit_branch *b, enum task_kind kind)
 {
-    struct branch_work *branch_work = flight_get_work(f, b);
-    struct work *w = &branch_work->work;
+    struct branch_task *branch_task = flight_get_task(f, b);
+    struct task *task = &branch_task->task;
 
-    if (!queues_due(ld, w))
+    if (!tasks_due(ld, task))
         return;
-    branch_work->noted = false;
-    if (branch_work->kind != (uint8_t)kind)
-        w->stuck = false;
-    branch_work->kind = (uint8_t)kind;
-    w->urgent = f->n_waiters > 0;
-    if (kind == WORK_PREPARE)
-        w->for_whom = FOR_OWNING_AGENT;
+    branch_task->noted = false;
+    if (branch_task->kind != (uint8_t)kind)
+        task->stuck = false;
+    branch_task->kind = (uint8_t)kind;
+    task->urgent = f->n_waiters > 0;
+    if (kind == TASK_PREPARE)
+        task->for_whom = FOR_OWNING_AGENT;
     else /* votes on a staged branch come from one agent, whose server is also the one that is checked */
-        w->for_whom = kind == WORK_RESOLVE_STAGED ? FOR_FIRST_OR_ANY : FOR_HOLDER_OR_ANY;
-    w->id = &f->id;
-    w->is_held = b->kind == BRANCH_REMOTE;
-    w->resource = b->resource;
-    w->item = branch_work_item;
-    queues_add(ld, w);
+        task->for_whom = kind == TASK_RESOLVE_STAGED ? FOR_FIRST_OR_ANY : FOR_HOLDER_OR_ANY;
+    task->id = &f->id;
+    task->is_held = b->kind == BRANCH_REMOTE;
+    task->resource = b->resource;
+    task->item = branch_task_item;
+    tasks_add(ld, task);
 }
 
 /* Returns whether agents may finish the branch. A direct branch is left to its client for a while, which is
@@ -411,7 +411,7 @@ static bool for_agents(const struct leader *ld, const struct flight *f, const st
 
 static void flights_hand_out(struct leader *ld, struct flight *f)
 {
-    enum work_kind kind = f->commit.verdict == VERDICT_COMMIT ? WORK_COMMIT : WORK_ROLLBACK;
+    enum task_kind kind = f->commit.verdict == VERDICT_COMMIT ? TASK_COMMIT : TASK_ROLLBACK;
 
     for (size_t i = 0; i < f->commit.n; i++) {
         struct commit_branch *b = &f->commit.branches[i];
@@ -425,7 +425,7 @@ static void ask_votes(struct leader *ld, struct flight *f)
 {
     for (size_t i = 0; i < f->commit.n; i++)
         if (f->commit.branches[i].state == BRANCH_VOTING)
-            flights_queue(ld, f, &f->commit.branches[i], WORK_PREPARE);
+            flights_queue(ld, f, &f->commit.branches[i], TASK_PREPARE);
 }
 
 void flights_agents_finish(struct leader *ld, struct flight *f)
@@ -438,7 +438,7 @@ void flights_agents_finish(struct leader *ld, struct flight *f)
 void flights_seen(struct leader *ld, struct flight *f, struct commit_branch *b)
 {
     if (f->commit.state == COMMIT_RESOLVING && b->state == BRANCH_FINISHING && for_agents(ld, f, b))
-        flights_queue(ld, f, b, f->commit.verdict == VERDICT_COMMIT ? WORK_COMMIT : WORK_ROLLBACK);
+        flights_queue(ld, f, b, f->commit.verdict == VERDICT_COMMIT ? TASK_COMMIT : TASK_ROLLBACK);
 }
 
 void flights_learn_holder(struct leader *ld, struct flight *f, struct commit_branch *b, const char *address)
@@ -446,7 +446,7 @@ void flights_learn_holder(struct leader *ld, struct flight *f, struct commit_bra
     if (!flight_set_holder(f, b, address) || b->state != BRANCH_FINISHING)
         return;
     flight_cancel(f, b);
-    flight_get_work(f, b)->work.tries = 0;
+    flight_get_task(f, b)->task.tries = 0;
     flights_seen(ld, f, b);
 }
 
@@ -518,17 +518,17 @@ void flights_flush(struct leader *ld)
 void flights_note_heuristic(struct leader *ld, struct flight *f, struct commit_branch *b, enum heuristic kind,
                             const char *text)
 {
-    struct branch_work *branch_work = flight_get_work(f, b);
+    struct branch_task *branch_task = flight_get_task(f, b);
     struct record r = {.type = RECORD_HEURISTIC, .session = f->id.session, .sequence = f->id.sequence};
 
-    if (branch_work->noted || b->state != BRANCH_FINISHING)
+    if (branch_task->noted || b->state != BRANCH_FINISHING)
         return;
     if (!shares_keep_heuristic(ld, b->resource)) {
         flights_problem(
             f, b, "too many heuristic outcomes are kept already: forget some of them with txadmin forget");
         return;
     }
-    branch_work->noted = true;
+    branch_task->noted = true;
     r.heuristic.branch = b->number;
     r.heuristic.kind = (uint8_t)kind;
     r.heuristic.resource = b->resource;
@@ -538,7 +538,7 @@ void flights_note_heuristic(struct leader *ld, struct flight *f, struct commit_b
 
 void flights_problem(struct flight *f, const struct commit_branch *b, const char *text)
 {
-    flight_set_text(&flight_get_work(f, b)->problem, text);
+    flight_set_text(&flight_get_task(f, b)->problem, text);
 }
 
 /* Steps */

@@ -38,7 +38,7 @@ void flights_answer(struct leader *ld, const struct txid *id, const struct fligh
                     const struct reply_to *to);
 
 /* Queues this work on the branch for an agent, unless that happened recently. Frees nothing. */
-void flights_queue(struct leader *ld, struct flight *f, struct commit_branch *b, enum work_kind kind);
+void flights_queue(struct leader *ld, struct flight *f, struct commit_branch *b, enum task_kind kind);
 /* A scan has seen the branch prepared: queues its commit or rollback, unless that happened recently. */
 void flights_seen(struct leader *ld, struct flight *f, struct commit_branch *b);
 /* Notes which agent holds a remote branch, unless that is known, and sends it the decision if there is one.
@@ -80,13 +80,13 @@ struct flight_waiter {
 };
 
 /* What the leader keeps for a branch of a flight, beside struct commit_branch. */
-struct branch_work {
-    /* `work.who` (owned here) is the address of the agent that holds the branch's connection. */
-    struct work work;
+struct branch_task {
+    /* `task.who` (owned here) is the address of the agent that holds the branch's connection. */
+    struct task task;
     struct flight *flight;
     char *problem; /* the last error that an agent reported; may be NULL */
     char *evidence;   /* from the branch's vote; may be NULL */
-    uint8_t kind;  /* enum work_kind */
+    uint8_t kind;  /* enum task_kind */
     /* A heuristic outcome was proposed for this branch. It is not proposed again until the work is resent. */
     bool noted;
 };
@@ -101,10 +101,10 @@ const char *flight_get_holder(const struct flight *f, const struct commit_branch
  */
 bool flight_set_holder(struct flight *f, const struct commit_branch *b, const char *address);
 
-/* Return the agents' work on the branch. If there is none, flight_get_work() creates it and flight_find_work()
+/* Return the agents' work on the branch. If there is none, flight_get_task() creates it and flight_find_task()
  * returns NULL. Valid until the branches are replaced. */
-struct branch_work *flight_get_work(struct flight *f, const struct commit_branch *b);
-const struct branch_work *flight_find_work(const struct flight *f, const struct commit_branch *b);
+struct branch_task *flight_get_task(struct flight *f, const struct commit_branch *b);
+const struct branch_task *flight_find_task(const struct flight *f, const struct commit_branch *b);
 /* Cancels the work on the branch. An agent that has received it may still do it. */
 void flight_cancel(struct flight *f, const struct commit_branch *b);
 

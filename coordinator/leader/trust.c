@@ -68,7 +68,7 @@ void trust_clear(struct leader *ld)
 void trust_restored(struct leader *ld)
 {
     ld->trust.is_due = true;
-    ld->work_dirty = true;
+    ld->tasks_dirty = true;
 }
 
 static bool has_pending_key_change(const struct leader *ld)

@@ -78,8 +78,8 @@ static void add_flight_branches(struct view *v)
         b->state = view_branch_state(v, from, b->heuristic);
         if (b->heuristic != HEURISTIC_NONE)
             b->problem = recorded_branch(v, from->number)->heuristic_text;
-        else if (flight_find_work(v->flight, from) != NULL)
-            b->problem = flight_find_work(v->flight, from)->problem;
+        else if (flight_find_task(v->flight, from) != NULL)
+            b->problem = flight_find_task(v->flight, from)->problem;
     }
 }
 

@@ -60,7 +60,7 @@ static void agent_fill_open(struct agent *a, struct wire_pull *pull)
 }
 
 /* The list may be out of date, so it only shortens the timeout of a branch that is still active. Unlike
- * WORK_ROLLBACK, it never touches a branch that has since been prepared, or committed in one phase. */
+ * TASK_ROLLBACK, it never touches a branch that has since been prepared, or committed in one phase. */
 static void agent_take_abandoned(struct agent *a, const struct wire_list *list)
 {
     static const char why[] =
@@ -86,7 +86,7 @@ static void agent_take_abandoned(struct agent *a, const struct wire_list *list)
 
 /* Finds the branch that a work item names, or adds it. NULL: not possible now; the coordinator will send the
  * item again. */
-static struct agent_branch *agent_branch_for(struct agent *a, const struct wire_work_item *item)
+static struct agent_branch *agent_branch_for(struct agent *a, const struct wire_task *item)
 {
     struct resource *r = agent_resource(a, item->resource);
     struct agent_branch *branch;
@@ -115,25 +115,25 @@ static void agent_note_backend(struct agent_branch *branch, const char *backend)
 }
 
 /* Remembers a decision, unless the coordinator has only repeated it. */
-static void agent_note_verdict(struct agent_branch *branch, enum work_kind kind)
+static void agent_note_verdict(struct agent_branch *branch, enum task_kind kind)
 {
-    enum verdict verdict = kind == WORK_COMMIT ? VERDICT_COMMIT : VERDICT_ABORT;
+    enum verdict verdict = kind == TASK_COMMIT ? VERDICT_COMMIT : VERDICT_ABORT;
 
-    if ((kind != WORK_COMMIT && kind != WORK_ROLLBACK) || branch->verdict == verdict)
+    if ((kind != TASK_COMMIT && kind != TASK_ROLLBACK) || branch->verdict == verdict)
         return;
     branch->verdict = verdict;
     verdicts_note(&branch->agent->verdicts, &branch->key.id, verdict);
 }
 
-static void agent_take_item(struct agent *a, const struct wire_work_item *item)
+static void agent_take_item(struct agent *a, const struct wire_task *item)
 {
-    static const enum branch_event work_events[] = {[WORK_PREPARE] = ON_WORK_PREPARE,
-                                                    [WORK_COMMIT] = ON_WORK_COMMIT,
-                                                    [WORK_ROLLBACK] = ON_WORK_ROLLBACK,
-                                                    [WORK_RESOLVE_STAGED] = ON_WORK_RESOLVE_STAGED};
+    static const enum branch_event work_events[] = {[TASK_PREPARE] = ON_TASK_PREPARE,
+                                                    [TASK_COMMIT] = ON_TASK_COMMIT,
+                                                    [TASK_ROLLBACK] = ON_TASK_ROLLBACK,
+                                                    [TASK_RESOLVE_STAGED] = ON_TASK_RESOLVE_STAGED};
     struct agent_branch *branch;
 
-    if (item->kind == WORK_INQUIRE) {
+    if (item->kind == TASK_INSPECT) {
         inquire(a, item);
         return;
     }
@@ -143,10 +143,10 @@ static void agent_take_item(struct agent *a, const struct wire_work_item *item)
     branch->asked = true;
     if (item->label != NULL)
         branches_set_text(&branch->label, item->label);
-    agent_note_verdict(branch, (enum work_kind)item->kind);
+    agent_note_verdict(branch, (enum task_kind)item->kind);
     branch->by_application =
         branch->by_application || (branch->state == AT_NONE && item->branch_kind == BRANCH_DIRECT);
-    if (item->kind == WORK_PREPARE && !statements_may_prepare(branch, item->owner)) {
+    if (item->kind == TASK_PREPARE && !statements_may_prepare(branch, item->owner)) {
         branches_set_text(&branch->text, "the branch was begun by a client that does not own the transaction");
         agent_log(branch, LOG_WARN, "audit", branch->text);
         agent_event(branch, ON_INCOMPLETE);
@@ -155,13 +155,13 @@ static void agent_take_item(struct agent *a, const struct wire_work_item *item)
         branch->asked = false;
         return;
     }
-    if (item->kind == WORK_PREPARE && !statements_complete(branch, item->evidence)) {
+    if (item->kind == TASK_PREPARE && !statements_complete(branch, item->evidence)) {
         agent_event(branch, ON_INCOMPLETE);
         return;
     }
-    if (item->kind == WORK_RESOLVE_STAGED)
+    if (item->kind == TASK_RESOLVE_STAGED)
         agent_note_backend(branch, item->evidence);
-    else if (branch->evidence == NULL && item->kind != WORK_PREPARE)
+    else if (branch->evidence == NULL && item->kind != TASK_PREPARE)
         branches_set_text(&branch->evidence, item->evidence);
     agent_event(branch, work_events[item->kind]);
 }

@@ -127,7 +127,7 @@ static void agent_do(struct agent_branch *branch, unsigned actions)
         statements_answer(branch);
 }
 
-/* Whether a branch in this state still needs its struct rm_work. */
+/* Whether a branch in this state still needs its struct rm_branch. */
 static bool agent_needs_work(enum agent_branch_state s)
 {
     return s == AT_ACTIVE || s == AT_ABANDONING || s == AT_DROPPING_DUPLICATE || s == AT_ONE_PHASE ||
@@ -173,7 +173,7 @@ static void agent_repeat_stuck(struct agent_branch *branch, enum branch_event ev
 
     if (scanned)
         agent_report_branch(branch, REPORT_FOUND, NULL);
-    if (scanned || event == ON_WORK_COMMIT || event == ON_WORK_ROLLBACK)
+    if (scanned || event == ON_TASK_COMMIT || event == ON_TASK_ROLLBACK)
         agent_report_branch(branch, REPORT_STUCK, branch->stuck);
 }
 
@@ -185,7 +185,7 @@ const struct branch_rule *agent_event(struct agent_branch *branch, enum branch_e
     if (rule == NULL) {
         assert(branch_event_is_foreign(event));
         /* Log only the coordinator's requests; an application gets an error reply. */
-        if (event <= ON_WORK_RESOLVE_STAGED)
+        if (event <= ON_TASK_RESOLVE_STAGED)
             agent_log(branch, LOG_WARN, "refused", branch_event_name(event));
         return NULL;
     }

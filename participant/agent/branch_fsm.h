@@ -65,10 +65,10 @@ enum agent_branch_state {
 /* The events, as X(name, source). The source is W for work from the coordinator, A for the application, I for
  * internal. */
 #define BRANCH_EVENT_LIST(X)                                                           \
-    X(WORK_PREPARE, W)                                                                 \
-    X(WORK_COMMIT, W)                                                                  \
-    X(WORK_ROLLBACK, W)                                                                \
-    X(WORK_RESOLVE_STAGED, W) /* asks for the final vote of a staged transaction's branch */   \
+    X(TASK_PREPARE, W)                                                                 \
+    X(TASK_COMMIT, W)                                                                  \
+    X(TASK_ROLLBACK, W)                                                                \
+    X(TASK_RESOLVE_STAGED, W) /* asks for the final vote of a staged transaction's branch */   \
     X(STATEMENT, A)                                                                    \
     X(FINISH_ROLLBACK, A)                                                              \
     X(FINISH_ONE_PHASE, A)                                                             \

@@ -193,7 +193,7 @@ static void statements_executed(void *arg, const struct wire_rows *rows, bool lo
     if (lost)
         agent_work_lost(branch, rows->text);
     else if (b->last && rows->code == TX_OK && branch->state == AT_ACTIVE)
-        agent_event(branch, ON_WORK_PREPARE);
+        agent_event(branch, ON_TASK_PREPARE);
 }
 
 void statements_repeat(struct statements *s, struct agent_branch *branch, const struct reply_to *from)
@@ -262,7 +262,7 @@ static int statements_values(struct statements *s, const struct wire_exec *x)
 }
 
 /* Returns the branch's work, which begins here if there is none. NULL: out of memory. */
-static struct rm_work *statements_work(struct agent_branch *branch)
+static struct rm_branch *statements_work(struct agent_branch *branch)
 {
     char gid[GID_SIZE];
 

@@ -483,7 +483,7 @@ static const struct inquiry_kind *question_find(const cJSON *question)
     return NULL;
 }
 
-static void inquire_question(struct agent *a, const struct wire_work_item *item, const cJSON *question)
+static void inquire_question(struct agent *a, const struct wire_task *item, const cJSON *question)
 {
     const struct inquiry_kind *q = question_find(question);
     const char *name = q == NULL ? NULL : cJSON_GetStringValue(cJSON_GetObjectItem(question, q->resource));
@@ -497,7 +497,7 @@ static void inquire_question(struct agent *a, const struct wire_work_item *item,
         q->answer(a, &item->id, r, question);
 }
 
-void inquire(struct agent *a, const struct wire_work_item *item)
+void inquire(struct agent *a, const struct wire_task *item)
 {
     cJSON *question;
 

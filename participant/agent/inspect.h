@@ -1,4 +1,4 @@
-/* inspect: passes the operator's questions (WORK_INQUIRE) on to the resource. The answer is a report. The
+/* inspect: passes the operator's questions (TASK_INSPECT) on to the resource. The answer is a report. The
  * questions are
  *   {"inspect": "<transaction>", "branch": n, "resource": "…"}   one branch, its locks, and who waits for it
  *   {"trace": "<transaction>", "resource": "…"}                  see trace_transaction()
@@ -19,7 +19,7 @@
 struct agent;
 struct resource;
 
-void inquire(struct agent *a, const struct wire_work_item *item);
+void inquire(struct agent *a, const struct wire_task *item);
 /* Answers the questions that wait for a scan. Call it when a scan ends, or when the resource goes down. */
 void inquire_scanned(struct resource *r, bool complete);
 

@@ -397,6 +397,6 @@ void rm_mariadb_look(struct rm *rm, const struct rm_look *l, rm_answer_cb done, 
 
     f->settles = l->backend != NULL;
     if (l->work != NULL)
-        f->thread = rm_mariadb_work_thread(l->work, &f->since);
+        f->thread = rm_mariadb_branch_thread(l->work, &f->since);
     rm_pool_submit(&maria_rm_of(rm)->pool, &f->job.base);
 }

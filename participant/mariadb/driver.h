@@ -309,17 +309,17 @@ bool rm_mariadb_flood_fills_memory(struct maria_conn *c, size_t bytes);
 
 /* The operations of struct rm_ops */
 
-struct rm_work *rm_mariadb_work_begin(struct rm *rm, const char *gid, void (*lost)(void *arg, const char *why),
+struct rm_branch *rm_mariadb_branch_begin(struct rm *rm, const char *gid, void (*lost)(void *arg, const char *why),
                                       void *arg);
-int rm_mariadb_work_exec(struct rm_work *work, const struct rm_statement *s, rm_rows_cb done, void *arg,
+int rm_mariadb_branch_exec(struct rm_branch *work, const struct rm_statement *s, rm_rows_cb done, void *arg,
                          struct tx_error *e);
-void rm_mariadb_work_prepare(struct rm_work *work, const char *gid, rm_answer_cb done, void *arg);
-void rm_mariadb_work_prove(struct rm_work *work, rm_answer_cb done, void *arg);
-void rm_mariadb_work_one_phase(struct rm_work *work, rm_answer_cb done, void *arg);
-void rm_mariadb_work_abandon(struct rm_work *work, rm_answer_cb done, void *arg);
-void rm_mariadb_work_end(struct rm_work *work);
+void rm_mariadb_branch_prepare(struct rm_branch *work, const char *gid, rm_answer_cb done, void *arg);
+void rm_mariadb_branch_prove(struct rm_branch *work, rm_answer_cb done, void *arg);
+void rm_mariadb_branch_one_phase(struct rm_branch *work, rm_answer_cb done, void *arg);
+void rm_mariadb_branch_abandon(struct rm_branch *work, rm_answer_cb done, void *arg);
+void rm_mariadb_branch_end(struct rm_branch *work);
 /* Returns the id of the work's session, or 0 if it never had one. Also stores the server's start time. */
-uint64_t rm_mariadb_work_thread(const struct rm_work *work, uint64_t *server_since);
+uint64_t rm_mariadb_branch_thread(const struct rm_branch *work, uint64_t *server_since);
 
 void rm_mariadb_look(struct rm *rm, const struct rm_look *l, rm_answer_cb done, void *arg);
 void rm_mariadb_commit(struct rm *rm, const struct rm_finish *f, rm_answer_cb done, void *arg);

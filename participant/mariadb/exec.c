@@ -13,11 +13,11 @@
  * exec.h. */
 
 /* Ends the work, and gives its connection back. */
-static void rm_mariadb_work_over(struct maria_work *w)
+static void rm_mariadb_branch_over(struct maria_branch *w)
 {
     struct maria_conn *c = w->conn;
 
-    w->phase = RM_WORK_OVER;
+    w->phase = RM_BRANCH_OVER;
     w->conn = NULL;
     if (c != NULL)
         rm_mariadb_conn_release(c, false);
@@ -26,7 +26,7 @@ static void rm_mariadb_work_over(struct maria_work *w)
 /* Sending XA commands */
 
 /* Sends XA END and the command that ends the branch. */
-static void maria_work_send_end(struct maria_work *w, enum rm_work_phase phase, bool commit)
+static void maria_branch_send_end(struct maria_branch *w, enum rm_branch_phase phase, bool commit)
 {
     char end[XA_XID_SQL_SIZE + 16], sql[XA_XID_SQL_SIZE + 32];
     const char *const batch[] = {end, sql};
@@ -37,24 +37,24 @@ static void maria_work_send_end(struct maria_work *w, enum rm_work_phase phase, 
     rm_mariadb_send(w->conn, batch, 2, !commit);
 }
 
-/* Sends the rollback, with a time limit. `phase`: RM_WORK_REFUSING or RM_WORK_ABANDONING.
+/* Sends the rollback, with a time limit. `phase`: RM_BRANCH_REFUSING or RM_BRANCH_ABANDONING.
  *
  * XA END fails if it was sent before, or if the server has rolled the branch back. The answer to XA ROLLBACK
  * shows what happened. */
-static void rm_mariadb_work_rollback(struct maria_work *w, enum rm_work_phase phase)
+static void rm_mariadb_branch_rollback(struct maria_branch *w, enum rm_branch_phase phase)
 {
     w->job.base.deadline_ms = rm_pool_now(&w->rm->pool) + RM_ABANDON_TIMEOUT_MS;
-    maria_work_send_end(w, phase, false);
+    maria_branch_send_end(w, phase, false);
 }
 
-static void maria_work_commit(struct maria_work *w, enum rm_work_phase phase)
+static void maria_branch_commit(struct maria_branch *w, enum rm_branch_phase phase)
 {
     w->sent = true;
-    maria_work_send_end(w, phase, true);
+    maria_branch_send_end(w, phase, true);
 }
 
 /* Builds the SQL that inserts the receipt of a branch that will be prepared. */
-static void maria_work_receipt(const struct maria_work *w, char sql[XA_RECEIPT_SQL_SIZE])
+static void maria_branch_receipt(const struct maria_branch *w, char sql[XA_RECEIPT_SQL_SIZE])
 {
     struct txid id;
     unsigned branch;
@@ -66,21 +66,21 @@ static void maria_work_receipt(const struct maria_work *w, char sql[XA_RECEIPT_S
 
 /* Does a one-phase commit as XA PREPARE and XA COMMIT in one request. It also writes the receipt that every
  * prepared branch has, because the branch stays prepared if the connection breaks before XA COMMIT. */
-static void maria_work_commit_prepared(struct maria_work *w)
+static void maria_branch_commit_prepared(struct maria_branch *w)
 {
     char receipt[XA_RECEIPT_SQL_SIZE], sql[XA_RECEIPT_SQL_SIZE + 3 * XA_XID_SQL_SIZE + 64];
     const char *const batch[] = {sql};
 
-    maria_work_receipt(w, receipt);
+    maria_branch_receipt(w, receipt);
     snprintf(sql, sizeof sql, "BEGIN NOT ATOMIC %s; XA END %s; XA PREPARE %s; XA COMMIT %s; END", receipt,
              w->xid, w->xid, w->xid);
     w->sent = true;
-    w->phase = RM_WORK_COMMITTING;
+    w->phase = RM_BRANCH_COMMITTING;
     rm_mariadb_send(w->conn, batch, 1, false);
 }
 
 /* Enters `phase`, and asks for the session's counters. */
-static void rm_mariadb_work_count(struct maria_work *w, enum rm_work_phase phase)
+static void rm_mariadb_branch_count(struct maria_branch *w, enum rm_branch_phase phase)
 {
     const char *const sql[] = {MARIA_COUNTERS_SQL};
 
@@ -88,18 +88,18 @@ static void rm_mariadb_work_count(struct maria_work *w, enum rm_work_phase phase
     rm_mariadb_send(w->conn, sql, 1, false);
 }
 
-/* Notes why the prepare or commit fails, and sends XA ROLLBACK. maria_work_refused() then answers. */
-static void maria_work_refuse(struct maria_work *w, const struct maria_result *r, const char *text)
+/* Notes why the prepare or commit fails, and sends XA ROLLBACK. maria_branch_refused() then answers. */
+static void maria_branch_refuse(struct maria_branch *w, const struct maria_result *r, const char *text)
 {
     if (text == NULL)
         rm_mariadb_error_text(r, w->text, sizeof w->text);
     else
         snprintf(w->text, sizeof w->text, "%s", text);
-    rm_mariadb_work_rollback(w, RM_WORK_REFUSING);
+    rm_mariadb_branch_rollback(w, RM_BRANCH_REFUSING);
 }
 
 /* Whether the reply to XA ROLLBACK shows that the branch is rolled back, by this command or earlier. */
-static bool maria_work_is_rolled_back(const struct maria_reply *reply)
+static bool maria_branch_is_rolled_back(const struct maria_reply *reply)
 {
     unsigned error = reply->n == 2 ? reply->results[1].error : 1;
 
@@ -109,219 +109,219 @@ static bool maria_work_is_rolled_back(const struct maria_reply *reply)
 /* Reports a failed prepare or commit once XA ROLLBACK has answered. Even if that failed, the server rolls an
  * unprepared branch back when the session ends. But if XA PREPARE was sent, an error leaves the outcome
  * unknown: even XAER_NOTA can mean that the branch is prepared and detached from this session. */
-static void maria_work_refused(struct maria_work *w, const struct maria_reply *reply)
+static void maria_branch_refused(struct maria_branch *w, const struct maria_reply *reply)
 {
-    bool ended = maria_work_is_rolled_back(reply),
+    bool ended = maria_branch_is_rolled_back(reply),
          sure = !w->sent || (ended && reply->results[1].error != MARIADB_NOTA);
 
     w->conn->base.broken = w->conn->base.broken || !ended || !sure;
-    rm_mariadb_work_over(w);
+    rm_mariadb_branch_over(w);
     rm_caller_answer(&w->caller, sure ? RM_REFUSED : RM_UNKNOWN, w->text,
                      sure ? NULL : rm_caller_evidence(&w->caller));
 }
 
-static void maria_work_abandoned(struct maria_work *w, const struct maria_reply *reply)
+static void maria_branch_abandoned(struct maria_branch *w, const struct maria_reply *reply)
 {
-    w->conn->base.broken = w->conn->base.broken || !maria_work_is_rolled_back(reply);
-    rm_mariadb_work_over(w);
+    w->conn->base.broken = w->conn->base.broken || !maria_branch_is_rolled_back(reply);
+    rm_mariadb_branch_over(w);
     rm_caller_answer(&w->caller, RM_DONE, NULL, NULL);
 }
 
 /* Preparing */
 
-void rm_mariadb_work_prepare(struct rm_work *work, const char *gid, rm_answer_cb done, void *arg)
+void rm_mariadb_branch_prepare(struct rm_branch *work, const char *gid, rm_answer_cb done, void *arg)
 {
-    struct maria_work *w = (struct maria_work *)work;
+    struct maria_branch *w = (struct maria_branch *)work;
 
-    assert(w->phase == RM_WORK_READY && strcmp(gid, w->gid) == 0);
+    assert(w->phase == RM_BRANCH_READY && strcmp(gid, w->gid) == 0);
     w->caller.done = done;
     w->caller.arg = arg;
     if (w->failed)
-        maria_work_refuse(w, NULL, w->failure);
+        maria_branch_refuse(w, NULL, w->failure);
     else
-        rm_mariadb_work_count(w, RM_WORK_ASKING);
+        rm_mariadb_branch_count(w, RM_BRANCH_ASKING);
 }
 
-static void maria_work_send_prepare(struct maria_work *w)
+static void maria_branch_send_prepare(struct maria_branch *w)
 {
     char receipt[XA_RECEIPT_SQL_SIZE], end[XA_XID_SQL_SIZE + 16], prepare[XA_XID_SQL_SIZE + 16];
     const char *const sql[] = {receipt, end, prepare};
 
-    maria_work_receipt(w, receipt);
+    maria_branch_receipt(w, receipt);
     snprintf(end, sizeof end, "XA END %s", w->xid);
     snprintf(prepare, sizeof prepare, "XA PREPARE %s", w->xid);
-    w->phase = RM_WORK_PREPARING;
+    w->phase = RM_BRANCH_PREPARING;
     w->sent = true;
     rm_mariadb_send(w->conn, sql, 3, false);
 }
 
-static void maria_work_counted(struct maria_work *w, const struct maria_reply *reply)
+static void maria_branch_counted(struct maria_branch *w, const struct maria_reply *reply)
 {
     struct maria_counters now;
 
     if (!rm_mariadb_counters(reply, 0, &now))
-        maria_work_refuse(w, rm_mariadb_failure(reply), NULL);
+        maria_branch_refuse(w, rm_mariadb_failure(reply), NULL);
     else if (now.writes == w->conn->before.writes)
-        maria_work_commit(w, RM_WORK_COMMITTING_READS);
+        maria_branch_commit(w, RM_BRANCH_COMMITTING_READS);
     else
-        maria_work_send_prepare(w);
+        maria_branch_send_prepare(w);
 }
 
-static void maria_work_prepared(struct maria_work *w, const struct maria_reply *reply)
+static void maria_branch_prepared(struct maria_branch *w, const struct maria_reply *reply)
 {
     struct maria_conn *c = w->conn;
 
     if (!rm_mariadb_all_done(reply, 3)) {
         w->sent = reply->n == 3;
-        maria_work_refuse(w, rm_mariadb_failure(reply), NULL);
+        maria_branch_refuse(w, rm_mariadb_failure(reply), NULL);
         return;
     }
     snprintf(w->caller.evidence, sizeof w->caller.evidence, "thread=%" PRIu64, c->thread);
     w->conn = NULL;
     rm_mariadb_conn_park(c, w->gid);
-    rm_mariadb_work_over(w);
+    rm_mariadb_branch_over(w);
     rm_caller_answer(&w->caller, RM_DONE, NULL, w->caller.evidence);
 }
 
-static void maria_work_read_committed(struct maria_work *w, const struct maria_reply *reply)
+static void maria_branch_read_committed(struct maria_branch *w, const struct maria_reply *reply)
 {
     w->sent = false; /* the branch wrote nothing, so its outcome doesn't matter */
     if (!rm_mariadb_all_done(reply, 2)) {
-        maria_work_refuse(w, rm_mariadb_failure(reply), NULL);
+        maria_branch_refuse(w, rm_mariadb_failure(reply), NULL);
         return;
     }
-    rm_mariadb_work_over(w);
+    rm_mariadb_branch_over(w);
     rm_caller_answer(&w->caller, RM_READ_ONLY, NULL, NULL);
 }
 
 /* Committing in one phase */
 
-void rm_mariadb_work_prove(struct rm_work *work, rm_answer_cb done, void *arg)
+void rm_mariadb_branch_prove(struct rm_branch *work, rm_answer_cb done, void *arg)
 {
-    struct maria_work *w = (struct maria_work *)work;
+    struct maria_branch *w = (struct maria_branch *)work;
 
-    assert(w->phase == RM_WORK_READY);
+    assert(w->phase == RM_BRANCH_READY);
     w->caller.proved_done = done;
     w->caller.proved_arg = arg;
-    rm_mariadb_work_count(w, RM_WORK_COUNTING);
+    rm_mariadb_branch_count(w, RM_BRANCH_COUNTING);
 }
 
-static void maria_work_send_receipt(struct maria_work *w)
+static void maria_branch_send_receipt(struct maria_branch *w)
 {
     char sql[sizeof w->key + MARIA_RECEIPT_SQL_SIZE];
     const char *const batch[] = {sql};
 
     rm_mariadb_receipt_one_phase(w->key, sql, sizeof sql);
-    w->phase = RM_WORK_PROVING;
+    w->phase = RM_BRANCH_PROVING;
     rm_mariadb_send(w->conn, batch, 1, false);
 }
 
 /* Reports that prove() has failed. After that the work can only be abandoned. */
-static void maria_work_not_proved(struct maria_work *w, const struct maria_result *r)
+static void maria_branch_not_proved(struct maria_branch *w, const struct maria_result *r)
 {
     if (!w->failed)
         rm_mariadb_error_text(r, w->failure, sizeof w->failure);
     snprintf(w->text, sizeof w->text, "%s", w->failure);
     w->failed = true;
-    w->phase = RM_WORK_READY;
+    w->phase = RM_BRANCH_READY;
     rm_caller_answer_evidence(&w->caller, RM_REFUSED, w->text);
 }
 
-static bool maria_work_abandons(struct maria_work *w)
+static bool maria_branch_abandons(struct maria_branch *w)
 {
     if (!w->caller.abandoned)
         return false;
     rm_caller_answer_evidence(&w->caller, RM_REFUSED, "the branch was rolled back meanwhile");
-    rm_mariadb_work_rollback(w, RM_WORK_ABANDONING);
+    rm_mariadb_branch_rollback(w, RM_BRANCH_ABANDONING);
     return true;
 }
 
-static void maria_work_prove_counted(struct maria_work *w, const struct maria_reply *reply)
+static void maria_branch_prove_counted(struct maria_branch *w, const struct maria_reply *reply)
 {
     struct maria_counters now;
 
-    if (maria_work_abandons(w))
+    if (maria_branch_abandons(w))
         return;
     if (w->failed || !rm_mariadb_counters(reply, 0, &now)) {
-        maria_work_not_proved(w, rm_mariadb_failure(reply));
+        maria_branch_not_proved(w, rm_mariadb_failure(reply));
         return;
     }
     if (now.writes != w->conn->before.writes) {
-        maria_work_send_receipt(w);
+        maria_branch_send_receipt(w);
         return;
     }
-    w->phase = RM_WORK_READY;
+    w->phase = RM_BRANCH_READY;
     w->prepares = false;
     w->caller.evidence[0] = '\0';
     rm_caller_answer_evidence(&w->caller, RM_DONE, NULL);
 }
 
-static void maria_work_receipt_written(struct maria_work *w, const struct maria_reply *reply)
+static void maria_branch_receipt_written(struct maria_branch *w, const struct maria_reply *reply)
 {
     const char *at = rm_mariadb_value(reply, 0, 0), *forced = rm_mariadb_value(reply, 0, 1);
 
-    if (maria_work_abandons(w))
+    if (maria_branch_abandons(w))
         return;
     if (at == NULL || forced == NULL) {
-        maria_work_not_proved(w, rm_mariadb_failure(reply));
+        maria_branch_not_proved(w, rm_mariadb_failure(reply));
         return;
     }
-    w->phase = RM_WORK_READY;
+    w->phase = RM_BRANCH_READY;
     w->prepares = strcmp(forced, "1") != 0;
     snprintf(w->caller.evidence, sizeof w->caller.evidence, "receipt=%.*s at=%.10s", (int)strlen(w->key) - 3,
              w->key + 2, at);
     rm_caller_answer_evidence(&w->caller, RM_DONE, NULL);
 }
 
-void rm_mariadb_work_one_phase(struct rm_work *work, rm_answer_cb done, void *arg)
+void rm_mariadb_branch_one_phase(struct rm_branch *work, rm_answer_cb done, void *arg)
 {
-    struct maria_work *w = (struct maria_work *)work;
+    struct maria_branch *w = (struct maria_branch *)work;
 
-    assert(w->phase == RM_WORK_READY && w->caller.proved);
+    assert(w->phase == RM_BRANCH_READY && w->caller.proved);
     w->caller.done = done;
     w->caller.arg = arg;
     if (w->prepares)
-        maria_work_commit_prepared(w);
+        maria_branch_commit_prepared(w);
     else
-        maria_work_commit(w, RM_WORK_COMMITTING);
+        maria_branch_commit(w, RM_BRANCH_COMMITTING);
 }
 
-static void maria_work_one_committed(struct maria_work *w, const struct maria_reply *reply)
+static void maria_branch_one_committed(struct maria_branch *w, const struct maria_reply *reply)
 {
     unsigned statements = w->prepares ? 1 : 2;
 
     if (!rm_mariadb_all_done(reply, statements)) {
         w->sent = reply->n == statements;
-        maria_work_refuse(w, rm_mariadb_failure(reply), NULL);
+        maria_branch_refuse(w, rm_mariadb_failure(reply), NULL);
         return;
     }
-    rm_mariadb_work_over(w);
+    rm_mariadb_branch_over(w);
     rm_caller_answer(&w->caller, RM_DONE, NULL, rm_caller_evidence(&w->caller));
 }
 
 /* Rolling back abandoned work */
 
-void rm_mariadb_work_abandon(struct rm_work *work, rm_answer_cb done, void *arg)
+void rm_mariadb_branch_abandon(struct rm_branch *work, rm_answer_cb done, void *arg)
 {
-    struct maria_work *w = (struct maria_work *)work;
+    struct maria_branch *w = (struct maria_branch *)work;
 
     w->caller.done = done;
     w->caller.arg = arg;
     w->caller.abandoned = true;
     switch (w->phase) {
-    case RM_WORK_READY:
-        rm_mariadb_work_rollback(w, RM_WORK_ABANDONING);
+    case RM_BRANCH_READY:
+        rm_mariadb_branch_rollback(w, RM_BRANCH_ABANDONING);
         return;
-    case RM_WORK_WAITING:
+    case RM_BRANCH_WAITING:
         rm_pool_withdraw(&w->rm->pool, &w->job.base);
         return;
-    case RM_WORK_EXECUTING:
+    case RM_BRANCH_EXECUTING:
         w->job.base.deadline_ms = rm_pool_now(&w->rm->pool) + RM_ABANDON_TIMEOUT_MS;
         rm_mariadb_conn_cancel(w->conn);
         return;
-    case RM_WORK_CHECKING: /* a short query is in flight, so there is no need to cancel it */
-    case RM_WORK_COUNTING:
-    case RM_WORK_PROVING:
+    case RM_BRANCH_CHECKING: /* a short query is in flight, so there is no need to cancel it */
+    case RM_BRANCH_COUNTING:
+    case RM_BRANCH_PROVING:
         w->job.base.deadline_ms = rm_pool_now(&w->rm->pool) + RM_ABANDON_TIMEOUT_MS;
         return;
     default:
@@ -329,19 +329,19 @@ void rm_mariadb_work_abandon(struct rm_work *work, rm_answer_cb done, void *arg)
     }
 }
 
-/* Takes the reply in any phase except RM_WORK_EXECUTING and RM_WORK_CHECKING. */
-static void rm_mariadb_vote_replied(struct maria_work *w, const struct maria_reply *reply)
+/* Takes the reply in any phase except RM_BRANCH_EXECUTING and RM_BRANCH_CHECKING. */
+static void rm_mariadb_vote_replied(struct maria_branch *w, const struct maria_reply *reply)
 {
-    static void (*const replied[])(struct maria_work *, const struct maria_reply *) = {
-        [RM_WORK_ASKING] = maria_work_counted,
-        [RM_WORK_PREPARING] = maria_work_prepared,
-        [RM_WORK_COMMITTING_READS] = maria_work_read_committed,
-        [RM_WORK_COUNTING] = maria_work_prove_counted,
-        [RM_WORK_PROVING] = maria_work_receipt_written,
-        [RM_WORK_COMMITTING] = maria_work_one_committed,
-        [RM_WORK_REFUSING] = maria_work_refused,
-        [RM_WORK_ABANDONING] = maria_work_abandoned,
-        [RM_WORK_OVER] = NULL,
+    static void (*const replied[])(struct maria_branch *, const struct maria_reply *) = {
+        [RM_BRANCH_ASKING] = maria_branch_counted,
+        [RM_BRANCH_PREPARING] = maria_branch_prepared,
+        [RM_BRANCH_COMMITTING_READS] = maria_branch_read_committed,
+        [RM_BRANCH_COUNTING] = maria_branch_prove_counted,
+        [RM_BRANCH_PROVING] = maria_branch_receipt_written,
+        [RM_BRANCH_COMMITTING] = maria_branch_one_committed,
+        [RM_BRANCH_REFUSING] = maria_branch_refused,
+        [RM_BRANCH_ABANDONING] = maria_branch_abandoned,
+        [RM_BRANCH_OVER] = NULL,
     };
 
     assert(replied[w->phase] != NULL);
@@ -350,16 +350,16 @@ static void rm_mariadb_vote_replied(struct maria_work *w, const struct maria_rep
 
 /* @MAIN PART */
 
-static struct maria_work *maria_work_of(struct maria_job *job)
+static struct maria_branch *maria_branch_of(struct maria_job *job)
 {
-    return (struct maria_work *)job;
+    return (struct maria_branch *)job;
 }
 
 /* Executing statements */
 
-static void maria_work_columns(struct maria_job *job, const MYSQL_FIELD *fields, unsigned n)
+static void maria_branch_columns(struct maria_job *job, const MYSQL_FIELD *fields, unsigned n)
 {
-    struct rm_caller *caller = &maria_work_of(job)->caller;
+    struct rm_caller *caller = &maria_branch_of(job)->caller;
 
     caller->n_columns = (uint16_t)n;
     for (unsigned i = 0; i < n; i++)
@@ -368,10 +368,10 @@ static void maria_work_columns(struct maria_job *job, const MYSQL_FIELD *fields,
 
 /* Collects one result row. Once the rows no longer fit into a message or into memory, the rest are dropped, and
  * the server is asked to stop. */
-static void maria_work_row(struct maria_job *job, const char *const *values, const unsigned long *lengths,
+static void maria_branch_row(struct maria_job *job, const char *const *values, const unsigned long *lengths,
                            unsigned n)
 {
-    struct maria_work *w = maria_work_of(job);
+    struct maria_branch *w = maria_branch_of(job);
     struct rm_caller *caller = &w->caller;
     size_t room = caller->cells.cap;
 
@@ -386,66 +386,66 @@ static void maria_work_row(struct maria_job *job, const char *const *values, con
         rm_mariadb_conn_cancel(w->conn);
 }
 
-static void maria_work_fail(struct maria_work *w, int code, const char *text)
+static void maria_branch_fail(struct maria_branch *w, int code, const char *text)
 {
     w->failed = true;
     snprintf(w->failure, sizeof w->failure, "a statement in this branch had failed: %.200s", text);
     rm_caller_answer_error(&w->caller, code, text, false);
 }
 
-static void maria_work_rows_result(struct maria_work *w, const struct maria_result *r)
+static void maria_branch_rows_result(struct maria_branch *w, const struct maria_result *r)
 {
     char text[TEXT_LIMIT + 1];
 
     if (w->caller.refused != NULL) {
-        maria_work_fail(w, TX_ETOOBIG, w->caller.refused);
+        maria_branch_fail(w, TX_ETOOBIG, w->caller.refused);
     } else if (r->error != 0) {
         rm_mariadb_error_text(r, text, sizeof text);
-        maria_work_fail(w, TX_ESTATEMENT, text);
+        maria_branch_fail(w, TX_ESTATEMENT, text);
     } else {
         rm_caller_answer_rows(&w->caller, r->affected, NULL, false);
     }
 }
 
-static void maria_work_gone(struct maria_work *w, int code, const char *why)
+static void maria_branch_gone(struct maria_branch *w, int code, const char *why)
 {
-    rm_mariadb_work_over(w);
+    rm_mariadb_branch_over(w);
     rm_caller_end_statement(&w->caller, code, why);
 }
 
 /* Handles a failed XA START. Usually the xid is taken, because the branch was prepared before a restart. */
-static void maria_work_not_begun(struct maria_work *w, const struct maria_result *r)
+static void maria_branch_not_begun(struct maria_branch *w, const struct maria_result *r)
 {
     rm_mariadb_error_text(r, w->text, sizeof w->text);
-    maria_work_gone(w, TX_EROLLBACK, w->text);
+    maria_branch_gone(w, TX_EROLLBACK, w->text);
 }
 
 /* Reports the result of a statement that has left the branch open, or rolls back if the work was abandoned
  * meanwhile. */
-static void maria_work_statement_over(struct maria_work *w)
+static void maria_branch_statement_over(struct maria_branch *w)
 {
     if (w->caller.abandoned) {
         rm_caller_answer_error(&w->caller, TX_EROLLBACK, "the branch was rolled back while the statement ran",
                                false);
-        rm_mariadb_work_rollback(w, RM_WORK_ABANDONING);
+        rm_mariadb_branch_rollback(w, RM_BRANCH_ABANDONING);
         return;
     }
-    w->phase = RM_WORK_READY;
-    maria_work_rows_result(w, &w->result);
+    w->phase = RM_BRANCH_READY;
+    maria_branch_rows_result(w, &w->result);
 }
 
 /* Asks whether the statement has ended the branch, if that is possible; otherwise reports its result. */
-static void maria_work_check_branch(struct maria_work *w)
+static void maria_branch_check_branch(struct maria_branch *w)
 {
     if (mariadb_statement_executes_others(w->caller.statement.text) ||
         (w->result.error == 0 && !rm_mariadb_io_in_transaction(w->conn)))
-        rm_mariadb_work_count(w, RM_WORK_CHECKING);
+        rm_mariadb_branch_count(w, RM_BRANCH_CHECKING);
     else
-        maria_work_statement_over(w);
+        maria_branch_statement_over(w);
 }
 
 /* Returns the number of the statement's first parameter that has an offset from UTC, or 0. */
-static int maria_work_zoned(const struct maria_work *w)
+static int maria_branch_zoned(const struct maria_branch *w)
 {
     for (int i = 0; i < w->caller.statement.n_values; i++) {
         if (rm_value_type(&w->caller.statement, i) == TXN_ZONED_TIME)
@@ -454,7 +454,7 @@ static int maria_work_zoned(const struct maria_work *w)
     return 0;
 }
 
-static void maria_work_executed(struct maria_work *w, const struct maria_reply *reply)
+static void maria_branch_executed(struct maria_branch *w, const struct maria_reply *reply)
 {
     const struct maria_result *last = &reply->results[reply->n - 1];
     bool begun = w->thread != 0;
@@ -462,22 +462,22 @@ static void maria_work_executed(struct maria_work *w, const struct maria_reply *
     w->thread = w->conn->thread;
     w->since = w->conn->server_since;
     if (!begun && reply->n == 1) {
-        maria_work_not_begun(w, last);
+        maria_branch_not_begun(w, last);
         return;
     }
     w->result = *last;
-    w->asks_warnings = last->error == 0 && maria_work_zoned(w) != 0;
+    w->asks_warnings = last->error == 0 && maria_branch_zoned(w) != 0;
     if (w->asks_warnings) { /* the library does not report warnings that follow a prepared statement's rows */
-        w->phase = RM_WORK_CHECKING;
+        w->phase = RM_BRANCH_CHECKING;
         rm_mariadb_send(w->conn, (const char *const[]){"SELECT @@warning_count LIMIT 1"}, 1, false);
     } else {
-        maria_work_check_branch(w);
+        maria_branch_check_branch(w);
     }
 }
 
 /* A string column keeps an offset. If the server reads the value as a time, it drops the offset with a warning.
  * In a procedure or compound statement, a later statement can clear that warning. */
-static void maria_work_warned(struct maria_work *w, const struct maria_reply *reply)
+static void maria_branch_warned(struct maria_branch *w, const struct maria_reply *reply)
 {
     const struct maria_result *failed = rm_mariadb_failure(reply);
 
@@ -490,9 +490,9 @@ static void maria_work_warned(struct maria_work *w, const struct maria_reply *re
         snprintf(w->result.text, sizeof w->result.text,
                  "parameter %d may have lost its offset from UTC: MariaDB's times have none, and the "
                  "statement raised a warning or can hide one. Convert it, and pass it without an offset",
-                 maria_work_zoned(w));
+                 maria_branch_zoned(w));
     }
-    maria_work_check_branch(w);
+    maria_branch_check_branch(w);
 }
 
 /* The message for a branch that the server has rolled back while a procedure hid the error. */
@@ -500,42 +500,42 @@ static void maria_work_warned(struct maria_work *w, const struct maria_reply *re
     "the server has rolled the branch back within the statement: it was the victim of a deadlock, or waited " \
     "too long for a lock; retry the transaction"
 
-static void maria_work_checked(struct maria_work *w, const struct maria_reply *reply)
+static void maria_branch_checked(struct maria_branch *w, const struct maria_reply *reply)
 {
     const struct maria_result *failed = rm_mariadb_failure(reply);
     struct maria_counters now;
 
     if (failed != NULL &&
         failed->error == MARIADB_INTERRUPTED) { /* a late KILL QUERY hit this check, so repeat it */
-        rm_mariadb_work_count(w, RM_WORK_CHECKING);
+        rm_mariadb_branch_count(w, RM_BRANCH_CHECKING);
     } else if (!rm_mariadb_counters(reply, 0, &now) || now.xa_ends != w->conn->before.xa_ends) {
         w->conn->base.broken = true; /* later statements would not belong to this branch */
-        maria_work_gone(w, TX_EHEURISTIC, RM_ENDED_TEXT);
+        maria_branch_gone(w, TX_EHEURISTIC, RM_ENDED_TEXT);
     } else if (w->result.error == 0 && !rm_mariadb_io_in_transaction(w->conn)) {
         w->conn->base.broken = true;
-        maria_work_gone(w, TX_EROLLBACK, WORK_VICTIM_TEXT);
+        maria_branch_gone(w, TX_EROLLBACK, WORK_VICTIM_TEXT);
     } else {
-        maria_work_statement_over(w);
+        maria_branch_statement_over(w);
     }
 }
 
-static void maria_work_start(struct maria_job *job, struct maria_conn *c)
+static void maria_branch_start(struct maria_job *job, struct maria_conn *c)
 {
-    struct maria_work *w = maria_work_of(job);
+    struct maria_branch *w = maria_branch_of(job);
     char sql[XA_XID_SQL_SIZE + 16];
 
     w->conn = c;
-    w->phase = RM_WORK_EXECUTING;
+    w->phase = RM_BRANCH_EXECUTING;
     snprintf(sql, sizeof sql, "XA START %s", w->xid);
     rm_mariadb_send_statement(c, sql, &w->caller.statement);
 }
 
-int rm_mariadb_work_exec(struct rm_work *work, const struct rm_statement *s, rm_rows_cb done, void *arg,
+int rm_mariadb_branch_exec(struct rm_branch *work, const struct rm_statement *s, rm_rows_cb done, void *arg,
                          struct tx_error *e)
 {
-    struct maria_work *w = (struct maria_work *)work;
+    struct maria_branch *w = (struct maria_branch *)work;
 
-    assert(w->phase == RM_WORK_NEW || w->phase == RM_WORK_READY);
+    assert(w->phase == RM_BRANCH_NEW || w->phase == RM_BRANCH_READY);
     if (mariadb_statement_ends_transaction(s->text))
         return err_set(
             e, TX_EREFUSED,
@@ -546,12 +546,12 @@ int rm_mariadb_work_exec(struct rm_work *work, const struct rm_statement *s, rm_
     if (rm_caller_keep_statement(&w->caller, s, e) != TX_OK)
         return TX_ENOMEM;
     rm_caller_expect_rows(&w->caller, done, arg);
-    if (w->phase == RM_WORK_NEW) {
-        w->phase = RM_WORK_WAITING;
+    if (w->phase == RM_BRANCH_NEW) {
+        w->phase = RM_BRANCH_WAITING;
         rm_pool_submit(&w->rm->pool, &w->job.base);
         return TX_OK;
     }
-    w->phase = RM_WORK_EXECUTING;
+    w->phase = RM_BRANCH_EXECUTING;
     rm_mariadb_send_statement(w->conn, NULL, &w->caller.statement);
     return TX_OK;
 }
@@ -559,27 +559,27 @@ int rm_mariadb_work_exec(struct rm_work *work, const struct rm_statement *s, rm_
 /* Callbacks for the connection pool */
 
 /* Whether a statement is under way that may have ended the branch, and the agent has not checked that yet. */
-static bool maria_work_is_unchecked(const struct maria_work *w, enum rm_work_phase phase)
+static bool maria_branch_is_unchecked(const struct maria_branch *w, enum rm_branch_phase phase)
 {
-    return phase == RM_WORK_CHECKING ||
-           (phase == RM_WORK_EXECUTING && mariadb_statement_executes_others(w->caller.statement.text));
+    return phase == RM_BRANCH_CHECKING ||
+           (phase == RM_BRANCH_EXECUTING && mariadb_statement_executes_others(w->caller.statement.text));
 }
 
-static void maria_work_dropped(struct rm_job *job, int code, const char *text)
+static void maria_branch_dropped(struct rm_job *job, int code, const char *text)
 {
-    struct maria_work *w = (struct maria_work *)job;
-    enum rm_work_phase phase = w->phase;
+    struct maria_branch *w = (struct maria_branch *)job;
+    enum rm_branch_phase phase = w->phase;
 
     w->conn = NULL;
-    w->phase = RM_WORK_OVER;
-    if (maria_work_is_unchecked(w, phase)) {
+    w->phase = RM_BRANCH_OVER;
+    if (maria_branch_is_unchecked(w, phase)) {
         snprintf(w->text, sizeof w->text, RM_UNCHECKED_TEXT ": %.100s", text);
         rm_caller_end_statement(&w->caller, TX_EHAZARD, w->text);
         return;
     }
     /* XA PREPARE or XA COMMIT can take effect despite an error. The answer to XA ROLLBACK would have shown
      * whether it did, but that answer is lost. */
-    if (phase == RM_WORK_REFUSING)
+    if (phase == RM_BRANCH_REFUSING)
         rm_caller_answer(&w->caller,
                          w->sent && (w->caller.evidence[0] != '\0' || !w->caller.proved) ? RM_UNKNOWN : RM_REFUSED,
                          text, rm_caller_evidence(&w->caller));
@@ -587,56 +587,56 @@ static void maria_work_dropped(struct rm_job *job, int code, const char *text)
         rm_caller_answer_dropped(&w->caller, phase, code, text);
 }
 
-static void maria_work_replied(struct maria_job *job, struct maria_conn *c, const struct maria_reply *reply)
+static void maria_branch_replied(struct maria_job *job, struct maria_conn *c, const struct maria_reply *reply)
 {
-    struct maria_work *w = maria_work_of(job);
+    struct maria_branch *w = maria_branch_of(job);
 
     (void)c;
-    if (w->phase == RM_WORK_EXECUTING)
-        maria_work_executed(w, reply);
-    else if (w->phase == RM_WORK_CHECKING && w->asks_warnings)
-        maria_work_warned(w, reply);
-    else if (w->phase == RM_WORK_CHECKING)
-        maria_work_checked(w, reply);
+    if (w->phase == RM_BRANCH_EXECUTING)
+        maria_branch_executed(w, reply);
+    else if (w->phase == RM_BRANCH_CHECKING && w->asks_warnings)
+        maria_branch_warned(w, reply);
+    else if (w->phase == RM_BRANCH_CHECKING)
+        maria_branch_checked(w, reply);
     else
         rm_mariadb_vote_replied(w, reply);
 }
 
-struct rm_work *rm_mariadb_work_begin(struct rm *rm, const char *gid, void (*lost)(void *arg, const char *why),
+struct rm_branch *rm_mariadb_branch_begin(struct rm *rm, const char *gid, void (*lost)(void *arg, const char *why),
                                       void *arg)
 {
-    struct maria_work *w = calloc(1, sizeof *w);
+    struct maria_branch *w = calloc(1, sizeof *w);
 
     if (w == NULL)
         return NULL;
     w->job.base.is_long_running = true;
     w->job.base.gid = w->gid;
-    w->job.start = maria_work_start;
-    w->job.replied = maria_work_replied;
-    w->job.base.dropped = maria_work_dropped;
-    w->job.columns = maria_work_columns;
-    w->job.row = maria_work_row;
+    w->job.start = maria_branch_start;
+    w->job.replied = maria_branch_replied;
+    w->job.base.dropped = maria_branch_dropped;
+    w->job.columns = maria_branch_columns;
+    w->job.row = maria_branch_row;
     w->rm = maria_rm_of(rm);
     w->caller.lost = lost;
     w->caller.lost_arg = arg;
     snprintf(w->gid, sizeof w->gid, "%s", gid);
     rm_mariadb_xid(gid, w->xid);
     rm_mariadb_key(gid, w->key);
-    return (struct rm_work *)w;
+    return (struct rm_branch *)w;
 }
 
-void rm_mariadb_work_end(struct rm_work *work)
+void rm_mariadb_branch_end(struct rm_branch *work)
 {
-    struct maria_work *w = (struct maria_work *)work;
+    struct maria_branch *w = (struct maria_branch *)work;
 
-    assert(w->phase == RM_WORK_OVER || w->phase == RM_WORK_NEW);
+    assert(w->phase == RM_BRANCH_OVER || w->phase == RM_BRANCH_NEW);
     rm_caller_release(&w->caller);
     free(w);
 }
 
-uint64_t rm_mariadb_work_thread(const struct rm_work *work, uint64_t *server_since)
+uint64_t rm_mariadb_branch_thread(const struct rm_branch *work, uint64_t *server_since)
 {
-    const struct maria_work *w = (const struct maria_work *)work;
+    const struct maria_branch *w = (const struct maria_branch *)work;
 
     *server_since = w->since;
     return w->thread;

@@ -19,15 +19,15 @@
 #include "participant/mariadb/driver.h"
 #include "participant/rm/branch.h"
 
-struct maria_work {
+struct maria_branch {
     struct maria_job job; /* must be first, because it is cast to this struct */
     struct maria_rm *rm;
     struct maria_conn *conn; /* NULL while the work has no connection */
-    enum rm_work_phase phase;
+    enum rm_branch_phase phase;
     bool failed;        /* a statement has failed */
     bool sent;          /* XA PREPARE or XA COMMIT may have taken effect */
     bool prepares;      /* a one-phase commit must prepare first, or a crash could undo it */
-    bool asks_warnings; /* RM_WORK_CHECKING: the query in flight counts the statement's warnings */
+    bool asks_warnings; /* RM_BRANCH_CHECKING: the query in flight counts the statement's warnings */
     struct rm_caller caller;
     /* The session's id and the server's start time. They are kept after the connection is gone, so that look()
      * can ask whether the session still exists. */

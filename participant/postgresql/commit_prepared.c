@@ -647,9 +647,9 @@ void rm_pg_look(struct rm *rm, const struct rm_look *l, rm_answer_cb done, void 
     }
     f = finish_new(pg_rm_of(rm), PG_FINISH_LOOK, l->gid, done, arg);
     if (l->work != NULL) {
-        snprintf(f->backend, sizeof f->backend, "%s", rm_pg_work_backend(l->work));
+        snprintf(f->backend, sizeof f->backend, "%s", rm_pg_branch_backend(l->work));
         /* Evidence from pg_prepared_xacts would lack the level. */
-        snprintf(f->evidence, sizeof f->evidence, "%s", rm_pg_work_vote(l->work));
+        snprintf(f->evidence, sizeof f->evidence, "%s", rm_pg_branch_vote(l->work));
     }
     rm_pool_submit(&pg_rm_of(rm)->pool, &f->job.base);
 }

@@ -470,19 +470,19 @@ bool rm_pg_tag_ends(enum pg_statement statement, const char *tag);
 
 /* The operations of struct rm_ops */
 
-struct rm_work *rm_pg_work_begin(struct rm *rm, const char *gid, void (*lost)(void *arg, const char *why),
+struct rm_branch *rm_pg_branch_begin(struct rm *rm, const char *gid, void (*lost)(void *arg, const char *why),
                                  void *arg);
-int rm_pg_work_exec(struct rm_work *work, const struct rm_statement *s, rm_rows_cb done, void *arg,
+int rm_pg_branch_exec(struct rm_branch *work, const struct rm_statement *s, rm_rows_cb done, void *arg,
                     struct tx_error *e);
-void rm_pg_work_prepare(struct rm_work *work, const char *gid, rm_answer_cb done, void *arg);
-void rm_pg_work_prove(struct rm_work *work, rm_answer_cb done, void *arg);
-void rm_pg_work_one_phase(struct rm_work *work, rm_answer_cb done, void *arg);
-void rm_pg_work_abandon(struct rm_work *work, rm_answer_cb done, void *arg);
-void rm_pg_work_end(struct rm_work *work);
+void rm_pg_branch_prepare(struct rm_branch *work, const char *gid, rm_answer_cb done, void *arg);
+void rm_pg_branch_prove(struct rm_branch *work, rm_answer_cb done, void *arg);
+void rm_pg_branch_one_phase(struct rm_branch *work, rm_answer_cb done, void *arg);
+void rm_pg_branch_abandon(struct rm_branch *work, rm_answer_cb done, void *arg);
+void rm_pg_branch_end(struct rm_branch *work);
 /* Returns the evidence of the work's successful PREPARE, or "". */
-const char *rm_pg_work_vote(const struct rm_work *work);
+const char *rm_pg_branch_vote(const struct rm_branch *work);
 /* Returns the SQL condition that selects the work's backend in pg_stat_activity, or "" if it never had one. */
-const char *rm_pg_work_backend(const struct rm_work *work);
+const char *rm_pg_branch_backend(const struct rm_branch *work);
 
 void rm_pg_look(struct rm *rm, const struct rm_look *l, rm_answer_cb done, void *arg);
 /* Implements rm_pg_look() for a branch of a staged transaction: it also ends a session that could still prepare

@@ -21,14 +21,14 @@
 #include "participant/postgresql/driver.h"
 #include "participant/rm/branch.h"
 
-struct pg_work {
+struct pg_branch {
     struct pg_job job; /* must be first, because it is cast to this struct */
     struct pg_rm *rm;
     struct pg_conn *conn; /* NULL while the work has no connection */
-    enum rm_work_phase phase;
+    enum rm_branch_phase phase;
     bool votes;     /* the present statement is the last, and PREPARE TRANSACTION was sent with it */
     bool prepared;  /* the last statement has prepared the branch, and prepare() has not been called yet */
-    bool undoes;    /* RM_WORK_ABANDONING: ROLLBACK PREPARED is sent */
+    bool undoes;    /* RM_BRANCH_ABANDONING: ROLLBACK PREPARED is sent */
     bool describes; /* the present statement has offsets to check, so caller.statement keeps a copy of it */
     bool clean;     /* the session has been reset already */
     bool writes;    /* the present statement writes, judging by its text */

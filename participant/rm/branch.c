@@ -153,28 +153,28 @@ void rm_caller_answer(struct rm_caller *c, enum rm_outcome outcome, const char *
         done(c->arg, &a);
 }
 
-void rm_caller_answer_dropped(struct rm_caller *c, enum rm_work_phase phase, int code, const char *text)
+void rm_caller_answer_dropped(struct rm_caller *c, enum rm_branch_phase phase, int code, const char *text)
 {
     switch (phase) {
-    case RM_WORK_READY:
+    case RM_BRANCH_READY:
         c->lost(c->lost_arg, text);
         return;
-    case RM_WORK_WAITING:
-    case RM_WORK_EXECUTING:
-    case RM_WORK_CHECKING:
+    case RM_BRANCH_WAITING:
+    case RM_BRANCH_EXECUTING:
+    case RM_BRANCH_CHECKING:
         rm_caller_end_statement(c, code, text);
         return;
-    case RM_WORK_COUNTING:
-    case RM_WORK_PROVING:
+    case RM_BRANCH_COUNTING:
+    case RM_BRANCH_PROVING:
         caller_end_proving(c, text);
         return;
-    case RM_WORK_PREPARING:
+    case RM_BRANCH_PREPARING:
         rm_caller_answer(c, RM_UNKNOWN, text, NULL);
         return;
-    case RM_WORK_COMMITTING: /* without evidence the work wrote nothing, so its outcome doesn't matter */
+    case RM_BRANCH_COMMITTING: /* without evidence the work wrote nothing, so its outcome doesn't matter */
         rm_caller_answer(c, rm_caller_evidence(c) != NULL ? RM_UNKNOWN : RM_REFUSED, text, rm_caller_evidence(c));
         return;
-    case RM_WORK_ABANDONING: /* if the branch is prepared after all, the next scan discovers it */
+    case RM_BRANCH_ABANDONING: /* if the branch is prepared after all, the next scan discovers it */
         rm_caller_answer(c, RM_DONE, NULL, NULL);
         return;
     default: /* no write was prepared or committed, so the server rolls everything back */

@@ -1,4 +1,4 @@
-/* branch: the part of a struct rm_work that all database drivers share. It stores the agent's callbacks, and
+/* branch: the part of a struct rm_branch that all database drivers share. It stores the agent's callbacks, and
  * collects the rows and the evidence to pass to them.
  *
  * Each call is answered once. An answer that says that the work is over may free the work, and this struct with
@@ -9,21 +9,21 @@
 #include "libtx/shared/util/buf.h"
 #include "participant/rm/rm.h"
 
-enum rm_work_phase {
-    RM_WORK_NEW,
-    RM_WORK_WAITING, /* the first statement waits for a connection */
-    RM_WORK_READY,   /* between statements */
-    RM_WORK_EXECUTING,
-    RM_WORK_CHECKING,  /* exec(): asks for warnings, or whether a procedure has ended the branch (MariaDB) */
-    RM_WORK_ASKING,    /* prepare(): asks whether the branch is read-only */
-    RM_WORK_PREPARING, /* prepare(): the command is sent */
-    RM_WORK_COMMITTING_READS, /* prepare(): commits a read-only branch instead */
-    RM_WORK_COUNTING,         /* prove(): asks whether the branch has written (MariaDB) */
-    RM_WORK_PROVING,          /* prove(): fetches the xid, or writes the receipt */
-    RM_WORK_COMMITTING,       /* one_phase(): the command is sent */
-    RM_WORK_REFUSING,         /* prepare() or one_phase() has failed; waits for the rollback */
-    RM_WORK_ABANDONING,       /* abandon(): the rollback is sent */
-    RM_WORK_OVER,             /* the work has given up its connection */
+enum rm_branch_phase {
+    RM_BRANCH_NEW,
+    RM_BRANCH_WAITING, /* the first statement waits for a connection */
+    RM_BRANCH_READY,   /* between statements */
+    RM_BRANCH_EXECUTING,
+    RM_BRANCH_CHECKING,  /* exec(): asks for warnings, or whether a procedure has ended the branch (MariaDB) */
+    RM_BRANCH_ASKING,    /* prepare(): asks whether the branch is read-only */
+    RM_BRANCH_PREPARING, /* prepare(): the command is sent */
+    RM_BRANCH_COMMITTING_READS, /* prepare(): commits a read-only branch instead */
+    RM_BRANCH_COUNTING,         /* prove(): asks whether the branch has written (MariaDB) */
+    RM_BRANCH_PROVING,          /* prove(): fetches the xid, or writes the receipt */
+    RM_BRANCH_COMMITTING,       /* one_phase(): the command is sent */
+    RM_BRANCH_REFUSING,         /* prepare() or one_phase() has failed; waits for the rollback */
+    RM_BRANCH_ABANDONING,       /* abandon(): the rollback is sent */
+    RM_BRANCH_OVER,             /* the work has given up its connection */
 };
 
 /* A zeroed struct is ready for use. */
@@ -47,7 +47,7 @@ struct rm_caller {
 void rm_caller_release(struct rm_caller *c);
 /* Call this if the work has lost its connection in `phase`, or cannot get one. It answers the calls under way,
  * or calls `lost`. `code` and `text` are those of rm_job.dropped(). */
-void rm_caller_answer_dropped(struct rm_caller *c, enum rm_work_phase phase, int code, const char *text);
+void rm_caller_answer_dropped(struct rm_caller *c, enum rm_branch_phase phase, int code, const char *text);
 
 /* Helpers for rm_ops.exec() */
 

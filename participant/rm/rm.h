@@ -24,7 +24,7 @@ enum { RM_YOUNG_MS = 1000 };
 struct rm;
 /* A "work" is a branch that is not prepared yet, together with its connection. It lasts from the first
  * statement until the branch is prepared, committed or rolled back. */
-struct rm_work;
+struct rm_branch;
 
 enum rm_outcome {
     RM_DONE,      /* success; from look() it means "prepared", and from status() "committed" */
@@ -111,7 +111,7 @@ struct rm_finish {
 /* The branch that look() asks about. Everything is borrowed for the call. */
 struct rm_look {
     const char *gid;
-    struct rm_work *work; /* the work whose prepare() ended with RM_UNKNOWN, or NULL */
+    struct rm_branch *work; /* the work whose prepare() ended with RM_UNKNOWN, or NULL */
     /* Not NULL if look() must also settle the branch, which is a direct branch of a staged transaction. It
      * identifies the database session in which the application runs the branch, as the application reported it;
      * "" if the session is unknown. */
@@ -169,23 +169,23 @@ struct rm_ops {
     /* Creates the work of the branch that will be prepared as `gid` (borrowed for the call). NULL: out of
      * memory. The work has no connection yet; the first exec() waits for one. If the connection breaks while
      * it is idle, the work is rolled back and over, and `lost` is called with `arg`. */
-    struct rm_work *(*begin)(struct rm *rm, const char *gid, void (*lost)(void *arg, const char *why),
+    struct rm_branch *(*begin)(struct rm *rm, const char *gid, void (*lost)(void *arg, const char *why),
                              void *arg);
     /* Executes one statement, borrowed for the call. The caller must wait for its result before the next one.
      * Values are sent as parameters, never as part of the text. TX_EREFUSED: the statement would end the
      * transaction; TX_ENOMEM. After these errors `done` is not called, and nothing has changed. */
-    int (*exec)(struct rm_work *work, const struct rm_statement *s, rm_rows_cb done, void *arg,
+    int (*exec)(struct rm_branch *work, const struct rm_statement *s, rm_rows_cb done, void *arg,
                 struct tx_error *e);
     /* Prepares the work. `gid` is the one given to begin(), borrowed for the call. RM_DONE with evidence,
      * RM_READ_ONLY, RM_REFUSED, or RM_UNKNOWN: then look() with this work finds out. */
-    void (*prepare)(struct rm_work *work, const char *gid, rm_answer_cb done, void *arg);
+    void (*prepare)(struct rm_branch *work, const char *gid, rm_answer_cb done, void *arg);
     /* Gets the evidence from which status() can establish the outcome of one_phase(), and must be called before
      * one_phase(). RM_DONE: comes with the evidence (NULL: the work wrote nothing). RM_REFUSED: the work can only
      * be abandoned; if the connection broke, `lost` is called next. */
-    void (*prove)(struct rm_work *work, rm_answer_cb done, void *arg);
+    void (*prove)(struct rm_branch *work, rm_answer_cb done, void *arg);
     /* Commits the work in one phase. prove() must have answered RM_DONE, with no statement since. RM_DONE,
      * RM_REFUSED, or RM_UNKNOWN: then status() finds out. */
-    void (*one_phase)(struct rm_work *work, rm_answer_cb done, void *arg);
+    void (*one_phase)(struct rm_branch *work, rm_answer_cb done, void *arg);
     /* Rolls the work back, whatever it is doing. An exec() or prove() under way is answered first.
      *   RM_DONE: rolled back. Also the answer if the driver cannot find out, because if the branch is
      *   prepared after all, the next scan sees it.
@@ -193,10 +193,10 @@ struct rm_ops {
      *   its last statement has prepared it.
      *   RM_HEURISTIC_COMMIT: the work was a duplicate, and the branch itself is committed. Or the statement
      *   under way has ended the transaction, so the work may be committed. */
-    void (*abandon)(struct rm_work *work, rm_answer_cb done, void *arg);
+    void (*abandon)(struct rm_branch *work, rm_answer_cb done, void *arg);
     /* Frees a work that is prepared, committed, rolled back or lost. If its outcome is unknown, free it only
      * when look() no longer needs it. */
-    void (*end)(struct rm_work *work);
+    void (*end)(struct rm_branch *work);
 
     /* Finds out whether a branch is prepared: RM_DONE with evidence, RM_NOT_FOUND, RM_UNKNOWN. If the branch must
      * be settled and isn't prepared, look() ends the session that `backend` names, and answers RM_NOT_FOUND

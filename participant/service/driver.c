@@ -194,7 +194,7 @@ static void rm_closed(uv_handle_t *handle)
 }
 
 /* Whether the program is already preparing, committing or rolling back this work. */
-static bool work_is_ending(const struct service_work *w)
+static bool work_is_ending(const struct service_branch *w)
 {
     const struct service_job *job = service_find(w->rm->service, w->branch);
 
@@ -208,7 +208,7 @@ static void works_roll_back(struct service_rm *rm)
 {
     const struct tx_participant_callbacks *cb = &rm->service->callbacks;
     struct service_job *list = service_job_new(rm, SERVICE_LIST, GID_PREFIX, NULL);
-    struct service_work *w;
+    struct service_branch *w;
 
     if (list != NULL && service_call(rm->service, list) == TX_OK) {
         LIST_FOREACH(w, &rm->works, link)
@@ -252,7 +252,7 @@ static void jobs_end(struct service_jobs *jobs)
 static void rm_close(struct rm *handle, void (*closed)(void *arg), void *arg)
 {
     struct service_rm *rm = (struct service_rm *)handle;
-    struct service_work *w;
+    struct service_branch *w;
 
     rm->closed = closed;
     rm->closed_arg = arg;
@@ -281,11 +281,11 @@ static int rm_admit(struct rm *handle, const char *gid, struct tx_error *e)
     return TX_OK;
 }
 
-static struct rm_work *work_begin(struct rm *handle, const char *gid, void (*lost)(void *arg, const char *why),
+static struct rm_branch *work_begin(struct rm *handle, const char *gid, void (*lost)(void *arg, const char *why),
                                   void *arg)
 {
     struct service_rm *rm = (struct service_rm *)handle;
-    struct service_work *w = calloc(1, sizeof *w);
+    struct service_branch *w = calloc(1, sizeof *w);
 
     (void)lost; /* there is no connection that could break */
     (void)arg;
@@ -294,12 +294,12 @@ static struct rm_work *work_begin(struct rm *handle, const char *gid, void (*los
     w->rm = rm;
     snprintf(w->branch, sizeof w->branch, "%s", gid);
     LIST_INSERT_HEAD(&rm->works, w, link);
-    return (struct rm_work *)w;
+    return (struct rm_branch *)w;
 }
 
-static void work_end(struct rm_work *handle)
+static void work_end(struct rm_branch *handle)
 {
-    struct service_work *w = (struct service_work *)handle;
+    struct service_branch *w = (struct service_branch *)handle;
 
     if (w->rm != NULL)
         LIST_REMOVE(w, link);
@@ -307,9 +307,9 @@ static void work_end(struct rm_work *handle)
 }
 
 /* Returns NULL if the branch has no work here. */
-static struct service_work *find_work(const struct service_rm *rm, const char *branch)
+static struct service_branch *find_work(const struct service_rm *rm, const char *branch)
 {
-    struct service_work *w;
+    struct service_branch *w;
 
     LIST_FOREACH(w, &rm->works, link)
     {
@@ -354,10 +354,10 @@ static bool exec_copy(struct service_job *job, const struct rm_statement *s)
     return true;
 }
 
-static int work_exec(struct rm_work *handle, const struct rm_statement *s, rm_rows_cb done, void *arg,
+static int work_exec(struct rm_branch *handle, const struct rm_statement *s, rm_rows_cb done, void *arg,
                      struct tx_error *e)
 {
-    struct service_work *w = (struct service_work *)handle;
+    struct service_branch *w = (struct service_branch *)handle;
     struct service_job *job;
 
     if (w->rm->service->callbacks.exec == NULL)
@@ -384,9 +384,9 @@ static void prepare_done(struct service_job *job)
         job_report(job, RM_REFUSED, service_text(job), NULL);
 }
 
-static void work_prepare(struct rm_work *w, const char *gid, rm_answer_cb done, void *arg)
+static void work_prepare(struct rm_branch *w, const char *gid, rm_answer_cb done, void *arg)
 {
-    job_ask(((struct service_work *)w)->rm, SERVICE_PREPARE, gid, done, arg, prepare_done);
+    job_ask(((struct service_branch *)w)->rm, SERVICE_PREPARE, gid, done, arg, prepare_done);
 }
 
 static void proved(struct service_job *job)
@@ -397,9 +397,9 @@ static void proved(struct service_job *job)
     job_report(job, RM_DONE, NULL, evidence);
 }
 
-static void work_prove(struct rm_work *handle, rm_answer_cb done, void *arg)
+static void work_prove(struct rm_branch *handle, rm_answer_cb done, void *arg)
 {
-    struct service_work *w = (struct service_work *)handle;
+    struct service_branch *w = (struct service_branch *)handle;
 
     job_ask(w->rm, SERVICE_NOTHING, w->branch, done, arg, proved);
 }
@@ -433,7 +433,7 @@ static void one_phase_committed(struct service_job *job)
  * dies before the commit, a scan discovers the branch, and it is rolled back because no decision was logged. */
 static void one_phase_prepared(struct service_job *job)
 {
-    struct service_work *w = find_work(job->rm, job->branch);
+    struct service_branch *w = find_work(job->rm, job->branch);
 
     if (job->answer == TX_OK) {
         if (w != NULL)
@@ -446,9 +446,9 @@ static void one_phase_prepared(struct service_job *job)
     }
 }
 
-static void work_one_phase(struct rm_work *handle, rm_answer_cb done, void *arg)
+static void work_one_phase(struct rm_branch *handle, rm_answer_cb done, void *arg)
 {
-    struct service_work *w = (struct service_work *)handle;
+    struct service_branch *w = (struct service_branch *)handle;
 
     job_ask(w->rm, SERVICE_PREPARE, w->branch, done, arg, one_phase_prepared);
 }
@@ -479,9 +479,9 @@ static void abandon_listed(struct service_job *job)
         job_ask(job->rm, SERVICE_ROLLBACK, job->branch, job->answer_cb, job->arg, abandoned);
 }
 
-static void work_abandon(struct rm_work *handle, rm_answer_cb done, void *arg)
+static void work_abandon(struct rm_branch *handle, rm_answer_cb done, void *arg)
 {
-    struct service_work *w = (struct service_work *)handle;
+    struct service_branch *w = (struct service_branch *)handle;
 
     job_ask(w->rm, SERVICE_LIST, w->branch, done, arg, abandon_listed);
 }

@@ -5,14 +5,14 @@
 #include "participant/service/seen.h"
 #include "participant/service/service.h"
 
-struct service_work {
-    LIST_ENTRY(service_work) link;
+struct service_branch {
+    LIST_ENTRY(service_branch) link;
     struct service_rm *rm;
     char branch[GID_SIZE];
     bool prepared; /* a one-phase commit has prepared the branch, but not committed it yet */
 };
 
-LIST_HEAD(works, service_work);
+LIST_HEAD(works, service_branch);
 
 struct service_rm {
     struct rm_options options;

@@ -146,7 +146,7 @@ static inline void new_gid(char gid[GID_SIZE])
     gid_format(&id, 1, gid);
 }
 
-static inline int exec_values(struct rm_work *w, const char *sql, int n, const char *const *values)
+static inline int exec_values(struct rm_branch *w, const char *sql, int n, const char *const *values)
 {
     struct rm_statement s = {sql, n, values, false, NULL};
     struct tx_error e;
@@ -162,15 +162,15 @@ static inline int exec_values(struct rm_work *w, const char *sql, int n, const c
     return seen.code;
 }
 
-static inline int exec(struct rm_work *w, const char *sql)
+static inline int exec(struct rm_branch *w, const char *sql)
 {
     return exec_values(w, sql, 0, NULL);
 }
 
 /* Begins a branch under a new gid, and executes `sql` in it. */
-static inline struct rm_work *begin(char gid[GID_SIZE], const char *sql)
+static inline struct rm_branch *begin(char gid[GID_SIZE], const char *sql)
 {
-    struct rm_work *w;
+    struct rm_branch *w;
 
     new_gid(gid);
     w = ops->begin(rm, gid, work_lost, NULL);
@@ -185,7 +185,7 @@ static inline enum rm_outcome answer(void)
     return seen.outcome;
 }
 
-static inline enum rm_outcome prepare(struct rm_work *w, const char *gid)
+static inline enum rm_outcome prepare(struct rm_branch *w, const char *gid)
 {
     seen.came = false;
     ops->prepare(w, gid, answered, NULL);
@@ -236,7 +236,7 @@ static inline int list(const char *prefix, const char *after, unsigned limit)
     return seen.n;
 }
 
-static inline void abandon(struct rm_work *w)
+static inline void abandon(struct rm_branch *w)
 {
     seen.came = false;
     ops->abandon(w, answered, NULL);
@@ -334,14 +334,14 @@ static inline int tear_down(void **state)
     return 0;
 }
 
-static inline enum rm_outcome prove(struct rm_work *w)
+static inline enum rm_outcome prove(struct rm_branch *w)
 {
     seen.came = false;
     ops->prove(w, answered, NULL);
     return answer();
 }
 
-static inline enum rm_outcome one_phase(struct rm_work *w)
+static inline enum rm_outcome one_phase(struct rm_branch *w)
 {
     seen.came = false;
     ops->one_phase(w, answered, NULL);

@@ -63,7 +63,7 @@ static void act_as_agent(uint8_t kind, const char *text, const char *answer)
     const struct wire_message *m = ask_spoiled(&agent, &pull, 100);
 
     for (size_t i = 0; answer != NULL && m != NULL && m->type == WIRE_WORK && i < m->work.n_items; i++) {
-        if (m->work.items[i].kind != WORK_INQUIRE)
+        if (m->work.items[i].kind != TASK_INSPECT)
             continue;
         report = (struct wire_report){
             .kind = REPORT_ANSWER, .id = m->work.items[i].id, .resource = "bank", .text = answer};

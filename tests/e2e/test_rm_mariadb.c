@@ -27,7 +27,7 @@ static void assert_cells(const char *const *expected, int n)
 static void test_rows_are_text(void **state)
 {
     char gid[GID_SIZE];
-    struct rm_work *w = begin(gid, "SELECT 1 AS one, NULL AS none, 'zwölf €' AS t, 1.50 AS d, 0.1e0 AS f, "
+    struct rm_branch *w = begin(gid, "SELECT 1 AS one, NULL AS none, 'zwölf €' AS t, 1.50 AS d, 0.1e0 AS f, "
                                    "TIMESTAMP'2026-01-02 03:04:05.6' AS at");
 
     (void)state;
@@ -47,7 +47,7 @@ static void test_values_are_parameters(void **state)
     const char *const values[] = {
         "zwölf €", NULL, "1.50", "0.1", "2026-01-02 03:04:05.6", "'; DROP TABLE accounts"};
     char gid[GID_SIZE], *big = malloc(100001);
-    struct rm_work *w = begin(gid, "SELECT 1");
+    struct rm_branch *w = begin(gid, "SELECT 1");
     const char *const one[] = {big};
 
     (void)state;
@@ -84,7 +84,7 @@ static void test_values_are_parameters(void **state)
 static void test_procedures(void **state)
 {
     char gid[GID_SIZE];
-    struct rm_work *w;
+    struct rm_branch *w;
 
     (void)state;
     world_sql(bank, "CREATE OR REPLACE PROCEDURE p(x int) BEGIN NOT ATOMIC SELECT x AS a; SELECT 2 AS b; "
@@ -114,7 +114,7 @@ static void test_statements_that_end_it(void **state)
     static const char *const failed[] = {"CREATE TABLE t (i int)", "LOCK TABLES accounts READ",
                                          "TRUNCATE accounts", "CALL commits()"};
     char gid[GID_SIZE];
-    struct rm_work *w = begin(gid, "SELECT 1");
+    struct rm_branch *w = begin(gid, "SELECT 1");
 
     (void)state;
     world_sql(bank, "CREATE OR REPLACE PROCEDURE commits() COMMIT");
@@ -158,7 +158,7 @@ static void test_statement_that_ends_it_by_another(void **state)
     (void)state;
     for (size_t i = 0; i < sizeof more / sizeof *more; i++) {
         char gid[GID_SIZE];
-        struct rm_work *w = begin(gid, "UPDATE accounts SET balance = balance + 1 WHERE id = 1");
+        struct rm_branch *w = begin(gid, "UPDATE accounts SET balance = balance + 1 WHERE id = 1");
 
         make_ending(gid, more[i]);
         assert_int_equal(exec(w, "CALL ends()"), TX_EHEURISTIC);
@@ -174,7 +174,7 @@ static void test_abandon_finds_it_ended(void **state)
 {
     struct rm_statement s = {"CALL ends()", 0, NULL, false, NULL};
     char gid[GID_SIZE];
-    struct rm_work *w = begin(gid, "UPDATE accounts SET balance = balance + 1 WHERE id = 1");
+    struct rm_branch *w = begin(gid, "UPDATE accounts SET balance = balance + 1 WHERE id = 1");
     struct tx_error e;
 
     (void)state;
@@ -197,7 +197,7 @@ static void test_abandon_finds_it_ended(void **state)
 static void test_sessions_are_clean(void **state)
 {
     char gid[GID_SIZE];
-    struct rm_work *w = begin(gid, "SET @secret = 1, sql_mode = 'ANSI', NAMES latin1, autocommit = 0");
+    struct rm_branch *w = begin(gid, "SET @secret = 1, sql_mode = 'ANSI', NAMES latin1, autocommit = 0");
 
     (void)state;
     if (exec(w, "CREATE TEMPORARY TABLE scratch (i int)") != TX_OK)
@@ -218,7 +218,7 @@ static void test_sessions_are_clean(void **state)
 static void test_prepare_and_commit(void **state)
 {
     char gid[GID_SIZE];
-    struct rm_work *w = begin(gid, "UPDATE accounts SET balance = balance + 1 WHERE id = 1");
+    struct rm_branch *w = begin(gid, "UPDATE accounts SET balance = balance + 1 WHERE id = 1");
 
     (void)state;
     assert_int_equal(prepare(w, gid), RM_DONE);
@@ -235,7 +235,7 @@ static void test_prepare_and_commit(void **state)
 static void test_prepare_and_roll_back(void **state)
 {
     char gid[GID_SIZE];
-    struct rm_work *w = begin(gid, "UPDATE accounts SET balance = balance + 1 WHERE id = 1");
+    struct rm_branch *w = begin(gid, "UPDATE accounts SET balance = balance + 1 WHERE id = 1");
 
     (void)state;
     assert_int_equal(prepare(w, gid), RM_DONE);
@@ -255,7 +255,7 @@ static void test_read_only(void **state)
                                         "SELECT * FROM information_schema.tables"};
     long long receipts = world_sql_number(bank, "SELECT COUNT(*) FROM assent.receipt");
     char gid[GID_SIZE];
-    struct rm_work *w;
+    struct rm_branch *w;
 
     (void)state;
     for (size_t i = 0; i < sizeof reads / sizeof *reads; i++) {
@@ -286,7 +286,7 @@ static void test_every_write_counts(void **state)
         "INSERT INTO parted VALUES (1), (200)",
         "UPDATE parted SET id = 150 WHERE id = 50"};
     char gid[GID_SIZE];
-    struct rm_work *w;
+    struct rm_branch *w;
 
     (void)state;
     world_sql(bank,
@@ -313,7 +313,7 @@ static void test_failed_statement_poisons(void **state)
 {
     char gid[GID_SIZE];
     MYSQL *my = session_new("app");
-    struct rm_work *w = begin(gid, "UPDATE accounts SET balance = balance + 1 WHERE id = 1");
+    struct rm_branch *w = begin(gid, "UPDATE accounts SET balance = balance + 1 WHERE id = 1");
 
     (void)state;
     assert_int_equal(exec(w, "INSERT INTO accounts VALUES (1, 1)"), TX_ESTATEMENT);
@@ -338,8 +338,8 @@ static void test_failed_statement_poisons(void **state)
 static void test_lock_wait_poisons(void **state)
 {
     char gid[GID_SIZE], other[GID_SIZE];
-    struct rm_work *holder = begin(other, "UPDATE accounts SET balance = 1 WHERE id = 1");
-    struct rm_work *w = begin(gid, "SET innodb_lock_wait_timeout = 0");
+    struct rm_branch *holder = begin(other, "UPDATE accounts SET balance = 1 WHERE id = 1");
+    struct rm_branch *w = begin(gid, "SET innodb_lock_wait_timeout = 0");
 
     (void)state;
     assert_int_equal(exec(w, "UPDATE accounts SET balance = 2 WHERE id = 1"), TX_ESTATEMENT);
@@ -366,7 +366,7 @@ static void on_reported_rows(void *arg, const struct wire_rows *rows, bool lost)
     snprintf(t->text, sizeof t->text, "%s", rows->text == NULL ? "" : rows->text);
 }
 
-static void exec_at_once(struct rm_work *w, const char *sql, struct reported *t)
+static void exec_at_once(struct rm_branch *w, const char *sql, struct reported *t)
 {
     struct rm_statement s = {sql, 0, NULL, false, NULL};
     struct tx_error e;
@@ -378,7 +378,7 @@ static void exec_at_once(struct rm_work *w, const char *sql, struct reported *t)
 static void test_deadlock(void **state)
 {
     char gids[2][GID_SIZE];
-    struct rm_work *w[2] = {begin(gids[0], "UPDATE accounts SET balance = 1 WHERE id = 1"),
+    struct rm_branch *w[2] = {begin(gids[0], "UPDATE accounts SET balance = 1 WHERE id = 1"),
                             begin(gids[1], "UPDATE accounts SET balance = 1 WHERE id = 2")};
     struct reported reported[2] = {{.came = false}};
     int loser;
@@ -402,7 +402,7 @@ static void test_deadlock(void **state)
 static void test_deadlock_in_a_procedure(void **state)
 {
     char gids[2][GID_SIZE];
-    struct rm_work *w[2] = {begin(gids[0], "UPDATE accounts SET balance = 1 WHERE id = 1"),
+    struct rm_branch *w[2] = {begin(gids[0], "UPDATE accounts SET balance = 1 WHERE id = 1"),
                             begin(gids[1], "UPDATE accounts SET balance = 1 WHERE id = 2")};
     struct reported reported[2] = {{.came = false}};
     int loser;
@@ -427,7 +427,7 @@ static void test_deadlock_in_a_procedure(void **state)
 static void test_abandon_stops_a_statement(void **state)
 {
     char gid[GID_SIZE];
-    struct rm_work *w = begin(gid, "UPDATE accounts SET balance = 1 WHERE id = 1");
+    struct rm_branch *w = begin(gid, "UPDATE accounts SET balance = 1 WHERE id = 1");
     struct rm_statement s = {"SELECT SLEEP(1000)", 0, NULL, false, NULL};
     struct tx_error e;
 
@@ -442,7 +442,7 @@ static void test_abandon_stops_a_statement(void **state)
 
 static void test_gid_that_is_taken(void **state)
 {
-    struct rm_work *w, *second;
+    struct rm_branch *w, *second;
     char gid[GID_SIZE];
 
     (void)state;
@@ -468,7 +468,7 @@ static void test_gid_that_is_taken(void **state)
 static void test_one_phase(void **state)
 {
     char gid[GID_SIZE], evidence[EVIDENCE_LIMIT + 1];
-    struct rm_work *w = begin(gid, "UPDATE accounts SET balance = balance + 1 WHERE id = 1");
+    struct rm_branch *w = begin(gid, "UPDATE accounts SET balance = balance + 1 WHERE id = 1");
 
     (void)state;
     assert_int_equal(prove(w), RM_DONE);
@@ -498,7 +498,7 @@ static void test_one_phase(void **state)
 static void test_one_phase_proofs_differ(void **state)
 {
     char gid[GID_SIZE], evidence[EVIDENCE_LIMIT + 1];
-    struct rm_work *w = begin(gid, "UPDATE accounts SET balance = balance + 1 WHERE id = 1");
+    struct rm_branch *w = begin(gid, "UPDATE accounts SET balance = balance + 1 WHERE id = 1");
 
     (void)state;
     assert_int_equal(prove(w), RM_DONE);
@@ -519,7 +519,7 @@ static void test_one_phase_proofs_differ(void **state)
 static void test_clock_of_the_application(void **state)
 {
     char gid[GID_SIZE], evidence[EVIDENCE_LIMIT + 1];
-    struct rm_work *w = begin(gid, "UPDATE accounts SET balance = balance + 1 WHERE id = 1");
+    struct rm_branch *w = begin(gid, "UPDATE accounts SET balance = balance + 1 WHERE id = 1");
 
     (void)state;
     assert_int_equal(exec(w, "SET timestamp = 1000000000, time_zone = '-05:00'"), TX_OK);
@@ -543,7 +543,7 @@ static void test_clock_of_the_application(void **state)
 static void test_an_error_behind_rows_is_reported(void **state)
 {
     char gid[GID_SIZE];
-    struct rm_work *w = begin(gid, "SELECT 1");
+    struct rm_branch *w = begin(gid, "SELECT 1");
     int rc = exec_values(w, "SELECT (SELECT b.seq FROM seq_1_to_9 b WHERE b.seq < a.seq), ? FROM seq_1_to_9 a",
                          1, (const char *[]){"x"});
 

@@ -113,7 +113,7 @@ static void test_without_a_receipt(void **state)
 static void test_crash_of_the_server(void **state)
 {
     char gid[GID_SIZE];
-    struct rm_work *w = begin(gid, "UPDATE accounts SET balance = balance + 1 WHERE id = 1");
+    struct rm_branch *w = begin(gid, "UPDATE accounts SET balance = balance + 1 WHERE id = 1");
 
     (void)state;
     assert_int_equal(prepare(w, gid), RM_DONE);
@@ -128,7 +128,7 @@ static void test_crash_of_the_server(void **state)
 static void test_work_is_lost_with_the_server(void **state)
 {
     char gid[GID_SIZE];
-    struct rm_work *w = begin(gid, "UPDATE accounts SET balance = balance + 1 WHERE id = 1");
+    struct rm_branch *w = begin(gid, "UPDATE accounts SET balance = balance + 1 WHERE id = 1");
 
     (void)state;
     seen.lost = seen.reported = false;
@@ -142,7 +142,7 @@ static void test_work_is_lost_with_the_server(void **state)
     assert_int_equal(balance(1), 100);
 }
 
-static enum rm_outcome look_for_work(const char *gid, struct rm_work *w)
+static enum rm_outcome look_for_work(const char *gid, struct rm_branch *w)
 {
     seen.came = false;
     ops->look(rm, &(struct rm_look){.gid = gid, .work = w}, answered, NULL);
@@ -169,7 +169,7 @@ static void test_number_of_a_lost_session(void **state)
     enum { BEHIND_THE_SERVERS_OWN = 100 };
     MYSQL *my;
     char gid[GID_SIZE];
-    struct rm_work *w;
+    struct rm_branch *w;
     unsigned long number;
 
     (void)state;
@@ -331,7 +331,7 @@ static void test_closed_meanwhile(void **state)
     static const char *const sql = "UPDATE accounts SET balance = balance + 1 WHERE id = %d";
     struct rm_statement slow = {"SELECT SLEEP(20)", 0, NULL, false, NULL};
     char parked[GID_SIZE], executing[GID_SIZE], preparing[GID_SIZE], foreign[GID_SIZE], text[128];
-    struct rm_work *w[3];
+    struct rm_branch *w[3];
     struct tx_error e;
     MYSQL *my = session_new("app");
 
@@ -477,7 +477,7 @@ static bool old_receipts_are_gone(void *arg)
 static void test_old_receipts_go(void **state)
 {
     char gid[GID_SIZE], committed[EVIDENCE_LIMIT + 1], undone[EVIDENCE_LIMIT + 1];
-    struct rm_work *w = begin(gid, "UPDATE accounts SET balance = balance + 1 WHERE id = 1");
+    struct rm_branch *w = begin(gid, "UPDATE accounts SET balance = balance + 1 WHERE id = 1");
     MYSQL *my = session_new("root");
 
     (void)state;
@@ -517,7 +517,7 @@ static void test_old_receipts_go(void **state)
 static void test_pool_is_exhausted(void **state)
 {
     char gids[CONNECTIONS - 2][GID_SIZE], gid[GID_SIZE];
-    struct rm_work *w;
+    struct rm_branch *w;
 
     (void)state;
     for (int i = 0; i < CONNECTIONS - 2; i++) {

@@ -80,18 +80,18 @@ static void work_lost(void *arg, const char *why)
     seen.lost = true;
 }
 
-static struct rm_work *begin(const char *sql)
+static struct rm_branch *begin(const char *sql)
 {
     struct rm_statement first = {"INSERT INTO receipts VALUES ('first')", 0, NULL, false, NULL},
                         s = {sql, 0, NULL, false, NULL};
-    struct rm_work *w = rm_pg_work_begin(rm, GID, work_lost, NULL);
+    struct rm_branch *w = rm_pg_branch_begin(rm, GID, work_lost, NULL);
 
     seen.rows_came = false;
-    assert_int_equal(rm_pg_work_exec(w, &first, executed, NULL, NULL), TX_OK);
+    assert_int_equal(rm_pg_branch_exec(w, &first, executed, NULL, NULL), TX_OK);
     turn_until(&seen.rows_came);
     assert_int_equal(seen.code, TX_OK);
     seen.rows_came = false;
-    assert_int_equal(rm_pg_work_exec(w, &s, executed, NULL, NULL), TX_OK);
+    assert_int_equal(rm_pg_branch_exec(w, &s, executed, NULL, NULL), TX_OK);
     return w;
 }
 
@@ -102,12 +102,12 @@ static void test_an_end_is_never_a_success(void **state)
 
     (void)state;
     for (size_t i = 0; i < sizeof sql / sizeof *sql; i++) {
-        struct rm_work *w = begin(sql[i]);
+        struct rm_branch *w = begin(sql[i]);
 
         turn_until(&seen.rows_came);
         if (seen.code != TX_EHEURISTIC || !seen.lost)
             fail_msg("%s: %d", sql[i], seen.code);
-        rm_pg_work_end(w);
+        rm_pg_branch_end(w);
     }
     world_sql(bank, "ROLLBACK PREPARED 'foo'");
 }
@@ -117,36 +117,36 @@ static void test_an_end_meets_a_rollback(void **state)
 {
     static const char count[] = "SELECT count(*) FROM receipts";
     int64_t before = world_sql_number(bank, count);
-    struct rm_work *w = begin("COMMIT");
+    struct rm_branch *w = begin("COMMIT");
 
     (void)state;
     for (uint64_t end = world_now_ms() + TURNS_MS; world_sql_number(bank, count) == before; world_sleep_ms(5))
         assert_true(world_now_ms() < end);
     seen.came = false;
-    rm_pg_work_abandon(w, answered, NULL);
+    rm_pg_branch_abandon(w, answered, NULL);
     turn_until(&seen.came);
     assert_int_equal(seen.outcome, RM_HEURISTIC_COMMIT);
     assert_true(seen.rows_came);
     assert_int_equal(seen.code, TX_EHEURISTIC);
-    rm_pg_work_end(w);
+    rm_pg_branch_end(w);
 }
 
 static void test_savepoints_go_on(void **state)
 {
     struct rm_statement back = {"ROLLBACK TO s", 0, NULL, false, NULL};
-    struct rm_work *w = begin("SAVEPOINT s");
+    struct rm_branch *w = begin("SAVEPOINT s");
 
     (void)state;
     turn_until(&seen.rows_came);
     assert_int_equal(seen.code, TX_OK);
     seen.rows_came = seen.came = false;
-    assert_int_equal(rm_pg_work_exec(w, &back, executed, NULL, NULL), TX_OK);
+    assert_int_equal(rm_pg_branch_exec(w, &back, executed, NULL, NULL), TX_OK);
     turn_until(&seen.rows_came);
     assert_int_equal(seen.code, TX_OK);
-    rm_pg_work_abandon(w, answered, NULL);
+    rm_pg_branch_abandon(w, answered, NULL);
     turn_until(&seen.came);
     assert_int_equal(seen.outcome, RM_DONE);
-    rm_pg_work_end(w);
+    rm_pg_branch_end(w);
 }
 
 /* Whether the pool keeps a connection on which a branch has sent a statement of this size. */
@@ -154,7 +154,7 @@ static bool is_kept_after(int text_bytes, size_t value_bytes)
 {
     static char text[2 << 20], value[2 << 20];
     const struct rm_statement s = {text, 2, (const char *[]){value, NULL}, false, NULL};
-    struct rm_work *w = rm_pg_work_begin(rm, GID, work_lost, NULL);
+    struct rm_branch *w = rm_pg_branch_begin(rm, GID, work_lost, NULL);
     bool is_kept = false;
     uint64_t pid;
 
@@ -162,13 +162,13 @@ static bool is_kept_after(int text_bytes, size_t value_bytes)
     memset(value, 'x', value_bytes);
     value[value_bytes] = '\0';
     seen.rows_came = seen.came = false;
-    assert_int_equal(rm_pg_work_exec(w, &s, executed, NULL, NULL), TX_OK);
+    assert_int_equal(rm_pg_branch_exec(w, &s, executed, NULL, NULL), TX_OK);
     turn_until(&seen.rows_came);
     assert_int_equal(seen.code, TX_OK);
-    pid = ((struct pg_work *)w)->conn->pid;
-    rm_pg_work_abandon(w, answered, NULL);
+    pid = ((struct pg_branch *)w)->conn->pid;
+    rm_pg_branch_abandon(w, answered, NULL);
     turn_until(&seen.came);
-    rm_pg_work_end(w);
+    rm_pg_branch_end(w);
     for (struct rm_conn *c = pg_rm_of(rm)->pool.conns; c != NULL; c = c->next)
         is_kept = is_kept || (!c->broken && ((struct pg_conn *)c)->pid == pid);
     return is_kept;
@@ -190,26 +190,26 @@ static void executed_last(void *arg, const struct wire_rows *rows, bool lost)
 {
     executed(NULL, rows, lost);
     if (rows->code == TX_OK)
-        rm_pg_work_prepare(arg, GID, answered, NULL);
+        rm_pg_branch_prepare(arg, GID, answered, NULL);
 }
 
-static struct rm_work *begin_last(const char *sql)
+static struct rm_branch *begin_last(const char *sql)
 {
     struct rm_statement s = {sql, 0, NULL, true, NULL};
-    struct rm_work *w = rm_pg_work_begin(rm, GID, work_lost, NULL);
+    struct rm_branch *w = rm_pg_branch_begin(rm, GID, work_lost, NULL);
 
     seen.rows_came = seen.came = seen.lost = false;
-    assert_int_equal(rm_pg_work_exec(w, &s, executed_last, w, NULL), TX_OK);
+    assert_int_equal(rm_pg_branch_exec(w, &s, executed_last, w, NULL), TX_OK);
     return w;
 }
 
 static enum rm_outcome vote_after(const char *sql)
 {
-    struct rm_work *w = begin_last(sql);
+    struct rm_branch *w = begin_last(sql);
 
     turn_until(&seen.came);
     assert_true(seen.rows_came);
-    rm_pg_work_end(w);
+    rm_pg_branch_end(w);
     return seen.outcome;
 }
 
@@ -267,7 +267,7 @@ static void test_last_that_cannot_be_prepared(void **state)
 
 static void test_last_that_fails(void **state)
 {
-    struct rm_work *w;
+    struct rm_branch *w;
 
     (void)state;
     write_one();
@@ -275,17 +275,17 @@ static void test_last_that_fails(void **state)
     turn_until(&seen.rows_came);
     assert_int_equal(seen.code, TX_ESTATEMENT);
     if (!seen.lost) {
-        rm_pg_work_abandon(w, answered, NULL);
+        rm_pg_branch_abandon(w, answered, NULL);
         turn_until(&seen.came);
         assert_int_equal(seen.outcome, RM_DONE);
     }
-    rm_pg_work_end(w);
+    rm_pg_branch_end(w);
     assert_int_equal(prepared(), 0);
 }
 
-static struct rm_work *begin_last_and_wait(const char *sql)
+static struct rm_branch *begin_last_and_wait(const char *sql)
 {
-    struct rm_work *w = begin_last(sql);
+    struct rm_branch *w = begin_last(sql);
 
     for (uint64_t end = world_now_ms() + 100; world_now_ms() < end;)
         uv_run(&loop, UV_RUN_NOWAIT);
@@ -293,13 +293,13 @@ static struct rm_work *begin_last_and_wait(const char *sql)
     return w;
 }
 
-static void abandon_and_end(struct rm_work *w)
+static void abandon_and_end(struct rm_branch *w)
 {
-    rm_pg_work_abandon(w, answered, NULL);
+    rm_pg_branch_abandon(w, answered, NULL);
     turn_until(&seen.came);
     assert_int_equal(seen.outcome, RM_DONE);
     assert_int_not_equal(seen.code, TX_OK);
-    rm_pg_work_end(w);
+    rm_pg_branch_end(w);
     assert_int_equal(prepared(), 0);
 }
 
@@ -314,7 +314,7 @@ static void test_last_that_is_abandoned(void **state)
 /* It is unknown whether the branch was prepared. If it was, a scan will discover it. */
 static void test_last_that_is_abandoned_and_lost(void **state)
 {
-    struct rm_work *w;
+    struct rm_branch *w;
 
     (void)state;
     write_one();
@@ -331,16 +331,16 @@ static void test_last_that_is_abandoned_and_lost(void **state)
 static enum rm_outcome vote(const char *before, const char *sql, bool last)
 {
     struct rm_statement first = {before, 0, NULL, false, NULL}, s = {sql, 0, NULL, last, NULL};
-    struct rm_work *w = rm_pg_work_begin(rm, GID, work_lost, NULL);
+    struct rm_branch *w = rm_pg_branch_begin(rm, GID, work_lost, NULL);
 
     seen.rows_came = seen.came = seen.lost = false;
-    assert_int_equal(rm_pg_work_exec(w, &first, executed, NULL, NULL), TX_OK);
+    assert_int_equal(rm_pg_branch_exec(w, &first, executed, NULL, NULL), TX_OK);
     turn_until(&seen.rows_came);
     assert_int_equal(seen.code, TX_OK);
     seen.rows_came = false;
-    assert_int_equal(rm_pg_work_exec(w, &s, executed_last, w, NULL), TX_OK);
+    assert_int_equal(rm_pg_branch_exec(w, &s, executed_last, w, NULL), TX_OK);
     turn_until(&seen.came);
-    rm_pg_work_end(w);
+    rm_pg_branch_end(w);
     if (seen.outcome == RM_DONE)
         world_sql(bank, "ROLLBACK PREPARED '" GID "'");
     assert_int_equal(prepared(), 0);
@@ -392,21 +392,21 @@ static void proved(void *arg, const struct rm_answer *a)
 static void test_a_write_to_a_foreign_table_commits_alone(void **state)
 {
     struct rm_statement s = {"INSERT INTO far VALUES ('alone')", 0, NULL, false, NULL};
-    struct rm_work *w = rm_pg_work_begin(rm, GID, work_lost, NULL);
+    struct rm_branch *w = rm_pg_branch_begin(rm, GID, work_lost, NULL);
     bool has_proof = false;
 
     (void)state;
     seen.rows_came = seen.came = false;
-    assert_int_equal(rm_pg_work_exec(w, &s, executed, NULL, NULL), TX_OK);
+    assert_int_equal(rm_pg_branch_exec(w, &s, executed, NULL, NULL), TX_OK);
     turn_until(&seen.rows_came);
-    rm_pg_work_prove(w, proved, &has_proof);
+    rm_pg_branch_prove(w, proved, &has_proof);
     turn_until(&seen.came);
     assert_true(has_proof);
     seen.came = false;
-    rm_pg_work_one_phase(w, answered, NULL);
+    rm_pg_branch_one_phase(w, answered, NULL);
     turn_until(&seen.came);
     assert_int_equal(seen.outcome, RM_DONE);
-    rm_pg_work_end(w);
+    rm_pg_branch_end(w);
     assert_int_equal(world_sql_number(bank, "SELECT count(*) FROM receipts WHERE name = 'alone'"), 1);
 }
 
@@ -458,13 +458,13 @@ static void test_nothing_is_done_that_the_standby_lacks(void **state)
 {
     const struct rm_finish finish = {.gid = GID, .evidence = seen.evidence};
     const struct rm_look look = {GID, NULL, NULL}, settle = {GID, NULL, ""};
-    struct rm_work *w;
+    struct rm_branch *w;
 
     (void)state;
     set_standby("nobody");
     w = begin_last("INSERT INTO receipts VALUES ('waits')");
     assert_waits(WORLD_ARGS("PREPARE"), RM_UNKNOWN);
-    rm_pg_work_end(w);
+    rm_pg_branch_end(w);
     rm_pg_look(rm, &look, answered, NULL);
     assert_waits(WORLD_ARGS("ROLLBACK PREPARED"), RM_UNKNOWN);
     rm_pg_look(rm, &settle, answered, NULL);
@@ -501,20 +501,20 @@ static void test_the_standby_is_asked_where_no_slot_is_free(void **state)
 static void test_one_phase_waits_for_the_standby(void **state)
 {
     struct rm_statement s = {"INSERT INTO receipts VALUES ('waits alone')", 0, NULL, false, NULL};
-    struct rm_work *w = rm_pg_work_begin(rm, GID, work_lost, NULL);
+    struct rm_branch *w = rm_pg_branch_begin(rm, GID, work_lost, NULL);
     char evidence[EVIDENCE_LIMIT + 1];
 
     (void)state;
     set_standby("nobody");
     seen.rows_came = seen.came = false;
-    assert_int_equal(rm_pg_work_exec(w, &s, executed, NULL, NULL), TX_OK);
+    assert_int_equal(rm_pg_branch_exec(w, &s, executed, NULL, NULL), TX_OK);
     turn_until(&seen.rows_came);
-    rm_pg_work_prove(w, answered, NULL);
+    rm_pg_branch_prove(w, answered, NULL);
     assert_done();
     memcpy(evidence, seen.evidence, sizeof evidence);
-    rm_pg_work_one_phase(w, answered, NULL);
+    rm_pg_branch_one_phase(w, answered, NULL);
     assert_waits(WORLD_ARGS("COMMIT"), RM_UNKNOWN);
-    rm_pg_work_end(w);
+    rm_pg_branch_end(w);
     rm_pg_status(rm, evidence, answered, NULL);
     assert_waits(WORLD_ARGS("ROLLBACK PREPARED"), RM_UNKNOWN);
     set_standby("");

@@ -69,7 +69,7 @@ static void check_json(const struct question *q, const char *text)
 static void note_work(const struct wire_work *w)
 {
     for (size_t i = 0; i < w->n_items; i++) {
-        if (w->items[i].kind != WORK_INQUIRE)
+        if (w->items[i].kind != TASK_INSPECT)
             continue;
         fuzz_check(w->items[i].text != NULL);
         world.inquiries[world.n_inquiries++ % INQUIRIES] = w->items[i].id;

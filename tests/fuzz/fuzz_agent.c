@@ -185,12 +185,12 @@ static uint16_t near_branch(uint16_t branch)
     return (uint16_t)(1 + (branch + FUZZ_AGENT_BRANCHES - 1) % FUZZ_AGENT_BRANCHES);
 }
 
-static void near_item(struct wire_work_item *item, uint8_t flags)
+static void near_item(struct wire_task *item, uint8_t flags)
 {
     item->id = near_id(item->id, flags);
     item->branch = near_branch(item->branch);
     item->resource = resources[strcmp(item->resource, "b") == 0];
-    if (item->kind == WORK_PREPARE) {
+    if (item->kind == TASK_PREPARE) {
         uint8_t *owner = &world.owners[item->id.sequence - 1]; /* a transaction's owner never changes */
 
         if (*owner == 0)
@@ -214,14 +214,14 @@ static void near_work(struct wire_work *w, uint8_t flags)
 static void allow(const struct wire_work *w)
 {
     for (size_t i = 0; i < w->n_items; i++) {
-        const struct wire_work_item *item = &w->items[i];
+        const struct wire_task *item = &w->items[i];
         struct fuzz_branch *b = fuzz_branch_of(&item->id, item->branch);
 
         if (b == NULL)
             continue;
-        b->commit_delivered |= item->kind == WORK_COMMIT;
-        b->rollback_delivered |= item->kind == WORK_ROLLBACK;
-        for (size_t k = 0; item->kind == WORK_PREPARE && k < sizeof owners / sizeof *owners; k++) {
+        b->commit_delivered |= item->kind == TASK_COMMIT;
+        b->rollback_delivered |= item->kind == TASK_ROLLBACK;
+        for (size_t k = 0; item->kind == TASK_PREPARE && k < sizeof owners / sizeof *owners; k++) {
             if (item->owner == owners[k])
                 b->prepare_delivered |= owner_bits[k];
         }
@@ -487,14 +487,14 @@ static void put_answer(struct buf *to, uint8_t which, uint8_t how)
 
 static void put_work(struct buf *to, uint8_t kind, uint64_t sequence)
 {
-    const struct wire_work_item item = {.kind = kind,
+    const struct wire_task item = {.kind = kind,
                                         .id = {FUZZ_AGENT_GROUP, 1, sequence, FUZZ_AGENT_NONCE},
                                         .branch = 1,
                                         .branch_kind = BRANCH_REMOTE,
                                         .resource = "a",
-                                        .evidence = kind == WORK_COMMIT ? "x1" : NULL,
-                                        .text = kind == WORK_INQUIRE ? "{\"diagnose\":\"a\"}" : NULL,
-                                        .owner = kind == WORK_PREPARE ? "shop" : NULL};
+                                        .evidence = kind == TASK_COMMIT ? "x1" : NULL,
+                                        .text = kind == TASK_INSPECT ? "{\"diagnose\":\"a\"}" : NULL,
+                                        .owner = kind == TASK_PREPARE ? "shop" : NULL};
     const struct wire_message m = {
         WIRE_WORK, .work = {.group = FUZZ_AGENT_GROUP, .received = 1, .n_items = 1, .items = &item}};
 
@@ -553,14 +553,14 @@ static void seed_commit(struct buf *b)
 {
     put_begin(b);
     put_exec(b, 0, 1, 1);
-    put_work(b, WORK_PREPARE, 1);
+    put_work(b, TASK_PREPARE, 1);
     put_answer(b, 0, 0);
-    put_work(b, WORK_COMMIT, 1);
+    put_work(b, TASK_COMMIT, 1);
     put_answer(b, 0, 0);
-    put_work(b, WORK_INQUIRE, 2);
+    put_work(b, TASK_INSPECT, 2);
     put_answer(b, 0, 0);
     put_exec(b, 0, 2, 1);
-    put_work(b, WORK_ROLLBACK, 2);
+    put_work(b, TASK_ROLLBACK, 2);
     put_answer(b, 0, 0);
     put_bytes(b, 6, 200, 0);
 }
@@ -586,9 +586,9 @@ static void seed_refusals(struct buf *b)
 {
     put_begin(b);
     put_exec(b, 0, 1, 1);
-    put_work(b, WORK_PREPARE, 1);
+    put_work(b, TASK_PREPARE, 1);
     put_answer(b, 0, 0);
-    put_work(b, WORK_ROLLBACK, 1);
+    put_work(b, TASK_ROLLBACK, 1);
     put_answer(b, 0, 0);
     put_exec(b, 0, 2, 1);
     put_finish(b, 0, FINISH_EVIDENCE, 2, "statements=1");
@@ -606,7 +606,7 @@ static void seed_doubt(struct buf *b)
 
     put_begin(b);
     put_exec(b, 0, 1, 1);
-    put_work(b, WORK_PREPARE, 1);
+    put_work(b, TASK_PREPARE, 1);
     put_answer(b, 0, 3);
     put_answer(b, 0, 0);
     put_bytes(b, 7, 14, 2);
@@ -615,10 +615,10 @@ static void seed_doubt(struct buf *b)
     put_message(b, 0, 0, &error);
     put_bytes(b, 7, 3, 1);
     put_bytes(b, 6, 200, 0);
-    put_work(b, WORK_COMMIT, 2);
+    put_work(b, TASK_COMMIT, 2);
     put_answer(b, 0, 5);
     put_bytes(b, 6, 200, 0);
-    put_work(b, WORK_ROLLBACK, 1);
+    put_work(b, TASK_ROLLBACK, 1);
     put_answer(b, 0, 0);
 }
 
@@ -631,20 +631,20 @@ static void seed_last(struct buf *b)
     put_begin(b);
     put_exec_marked(b, 0, 1, 1, 1);
     put_answer(b, 0, 0);
-    put_work(b, WORK_PREPARE, 1);
+    put_work(b, TASK_PREPARE, 1);
     put_exec_marked(b, 0, 1, 1, 1);
-    put_work(b, WORK_COMMIT, 1);
+    put_work(b, TASK_COMMIT, 1);
     put_answer(b, 0, 0);
     put_bytes(b, 6, 255, 0);
     put_exec_marked(b, 0, 1, 1, 1);
     put_exec_marked(b, 2, 2, 1, 1);
-    put_work(b, WORK_PREPARE, 2);
+    put_work(b, TASK_PREPARE, 2);
     put_answer(b, 0, 0);
     put_answer(b, 0, 0);
     put_exec(b, 0, 3, 1);
     put_exec_marked(b, 0, 3, 2, 1);
     put_answer(b, 0, 0);
-    put_work(b, WORK_ROLLBACK, 3);
+    put_work(b, TASK_ROLLBACK, 3);
     put_answer(b, 0, 0);
 }
 

@@ -18,7 +18,7 @@ struct rm {
     bool closing;
 };
 
-struct rm_work {
+struct rm_branch {
     struct rm *rm;
     struct fuzz_branch *branch;
     void (*lost)(void *arg, const char *why);
@@ -30,7 +30,7 @@ struct rm_work {
 struct pending {
     enum op op;
     struct rm *rm;
-    struct rm_work *work;
+    struct rm_branch *work;
     struct fuzz_branch *branch;
     void (*done)(void); /* a callback of rm.h, whose type depends on `op` */
     void *arg;
@@ -40,7 +40,7 @@ struct pending {
 
 static struct {
     struct rm *rms[RMS];
-    struct rm_work *works[WORKS];
+    struct rm_branch *works[WORKS];
     struct pending pending[PENDING];
     size_t n;
     struct fuzz_branch branches[FUZZ_AGENT_SEQUENCES][FUZZ_AGENT_BRANCHES];
@@ -91,7 +91,7 @@ enum truth fuzz_rm_proved(const char *evidence)
 
 /* starting operations */
 
-static struct pending *begin(enum op op, struct rm *rm, struct rm_work *work, void (*done)(void), void *arg)
+static struct pending *begin(enum op op, struct rm *rm, struct rm_branch *work, void (*done)(void), void *arg)
 {
     struct pending *p = &at.pending[at.n++];
 
@@ -101,7 +101,7 @@ static struct pending *begin(enum op op, struct rm *rm, struct rm_work *work, vo
     return p;
 }
 
-static bool is_at_work(const struct rm_work *w)
+static bool is_at_work(const struct rm_branch *w)
 {
     for (size_t i = 0; i < at.n; i++) {
         if (at.pending[i].work == w)
@@ -111,21 +111,21 @@ static bool is_at_work(const struct rm_work *w)
 }
 
 /* A branch runs one operation at a time. Only abandon() may overlap another. */
-static void begin_work(enum op op, struct rm_work *work, void (*done)(void), void *arg)
+static void begin_work(enum op op, struct rm_branch *work, void (*done)(void), void *arg)
 {
     fuzz_check(op == ABANDON || !is_at_work(work));
     fuzz_check(!work->over);
     begin(op, work->rm, work, done, arg);
 }
 
-static struct rm_work *on_begin(struct rm *rm, const char *gid, void (*lost)(void *arg, const char *why),
+static struct rm_branch *on_begin(struct rm *rm, const char *gid, void (*lost)(void *arg, const char *why),
                                 void *arg)
 {
-    struct rm_work *w = calloc(1, sizeof *w);
+    struct rm_branch *w = calloc(1, sizeof *w);
     size_t i = 0;
 
     fuzz_check(w != NULL && !rm->closing);
-    *w = (struct rm_work){.rm = rm, .branch = branch_named(rm, gid), .lost = lost, .arg = arg};
+    *w = (struct rm_branch){.rm = rm, .branch = branch_named(rm, gid), .lost = lost, .arg = arg};
     w->branch->owner = fuzz_agent_speaker;
     w->branch->last = false;
     while (at.works[i] != NULL) {
@@ -136,7 +136,7 @@ static struct rm_work *on_begin(struct rm *rm, const char *gid, void (*lost)(voi
     return w;
 }
 
-static int on_exec(struct rm_work *w, const struct rm_statement *s, rm_rows_cb done, void *arg,
+static int on_exec(struct rm_branch *w, const struct rm_statement *s, rm_rows_cb done, void *arg,
                    struct tx_error *e)
 {
     fuzz_check(w->branch->owner == fuzz_agent_speaker);
@@ -151,30 +151,30 @@ static int on_exec(struct rm_work *w, const struct rm_statement *s, rm_rows_cb d
     return TX_OK;
 }
 
-static void on_prepare(struct rm_work *w, const char *gid, rm_answer_cb done, void *arg)
+static void on_prepare(struct rm_branch *w, const char *gid, rm_answer_cb done, void *arg)
 {
     fuzz_check(branch_named(w->rm, gid) == w->branch);
     fuzz_check((w->branch->prepare_delivered & (w->branch->owner | BY_ANYBODY)) != 0 || w->branch->last);
     begin_work(PREPARE, w, (void (*)(void))done, arg);
 }
 
-static void on_prove(struct rm_work *w, rm_answer_cb done, void *arg)
+static void on_prove(struct rm_branch *w, rm_answer_cb done, void *arg)
 {
     begin_work(PROVE, w, (void (*)(void))done, arg);
 }
 
-static void on_one_phase(struct rm_work *w, rm_answer_cb done, void *arg)
+static void on_one_phase(struct rm_branch *w, rm_answer_cb done, void *arg)
 {
     fuzz_check(w->branch->one_phase_asked && proof_number(w->branch->evidence) == w->number);
     begin_work(ONE_PHASE, w, (void (*)(void))done, arg);
 }
 
-static void on_abandon(struct rm_work *w, rm_answer_cb done, void *arg)
+static void on_abandon(struct rm_branch *w, rm_answer_cb done, void *arg)
 {
     begin_work(ABANDON, w, (void (*)(void))done, arg);
 }
 
-static void on_end(struct rm_work *w)
+static void on_end(struct rm_branch *w)
 {
     fuzz_check(!is_at_work(w));
     for (size_t i = 0; i < WORKS; i++) {
@@ -256,7 +256,7 @@ static void move(struct fuzz_branch *b, enum truth to)
     b->truth = to;
 }
 
-static void lose(struct rm_work *w, enum truth to)
+static void lose(struct rm_branch *w, enum truth to)
 {
     w->over = true;
     if (w->number != 0)
@@ -518,7 +518,7 @@ void fuzz_rm_answer_all(void)
 
 void fuzz_rm_break(uint8_t which)
 {
-    struct rm_work *w = at.works[which % WORKS];
+    struct rm_branch *w = at.works[which % WORKS];
 
     if (w == NULL || w->over)
         return;

@@ -573,7 +573,7 @@ end:
             reported[i] = true; FORGET(i) }
 #ifdef PARALLEL
     /*
-     * WORK_RESOLVE_STAGED. The agent first terminates the backend if it has not prepared, even if the order arrives
+     * TASK_RESOLVE_STAGED. The agent first terminates the backend if it has not prepared, even if the order arrives
      * after the decision. Then it looks for the branch. Scans report prepared branches in the same way.
      */
     :: d_step { LOOKS && db[i] == PREPARED && !is_there[i] -> is_there[i] = true }

@@ -18,7 +18,7 @@ struct rm {
     bool is_closed;
 };
 
-struct rm_work {
+struct rm_branch {
     struct rm *rm;
     struct work_item *work;
     struct server_request *pending;
@@ -28,7 +28,7 @@ struct rm_work {
     bool votes_early;     /* PREPARE follows the pending statement, and the rows wait for its result */
     rm_answer_cb on_vote; /* the callback of a prepare() whose result came with the rows */
     void *vote_arg;
-    struct rm_work *next;
+    struct rm_branch *next;
 };
 
 enum { LIST_MOST = 64, POOL_PIDS = 10000 };
@@ -62,7 +62,7 @@ struct lineage_request {
 };
 
 static struct rm *open_rms[SIM_AGENTS];
-static struct rm_work *works; /* the branches of all agents, including dead agents */
+static struct rm_branch *works; /* the branches of all agents, including dead agents */
 
 /* answers */
 
@@ -81,9 +81,9 @@ static void answered(struct server_request *r)
 }
 
 /* Returns the work that waited for this request, or NULL if it was abandoned. */
-static struct rm_work *take_pending(const struct server_request *r)
+static struct rm_branch *take_pending(const struct server_request *r)
 {
-    struct rm_work *w = works;
+    struct rm_branch *w = works;
 
     while (w != NULL && w->pending != r)
         w = w->next;
@@ -100,7 +100,7 @@ static void work_answered(struct server_request *r)
 
 static void answer_rows(struct server_request *r, bool lost, const char *early_vote)
 {
-    struct rm_work *w = take_pending(r);
+    struct rm_branch *w = take_pending(r);
     struct wire_rows rows = {.code = TX_OK, .affected = 1, .early_vote = early_vote};
 
     if (w != NULL)
@@ -126,7 +126,7 @@ static void rows_answered(struct server_request *r)
 /* Answers a last statement and then its prepare(), as the PostgreSQL driver does after one round trip. */
 static void early_vote_answered(struct server_request *r)
 {
-    struct rm_work *w;
+    struct rm_branch *w;
     bool is_yes = r->outcome == RM_DONE || sim_options.sabotage == SABOTAGE_ROWS_ARE_YES;
 
     if (r->outcome == RM_UNKNOWN && sim_chance(5000)) {
@@ -143,7 +143,7 @@ static void early_vote_answered(struct server_request *r)
     answered(r);
 }
 
-static void send_pending(struct rm_work *w, enum server_op op, const char *text,
+static void send_pending(struct rm_branch *w, enum server_op op, const char *text,
                          void (*done)(struct server_request *r), void *callback, void *arg)
 {
     struct server_request *r = server_ask(w->rm->server, op, w->work, text, NULL);
@@ -171,7 +171,7 @@ static unsigned free_pid(const struct rm *rm)
 {
     unsigned first = (rm->incarnation * SIM_AGENTS + rm->proc->number) * POOL_PIDS, pid = first;
 
-    for (const struct rm_work *w = works; w != NULL;) {
+    for (const struct rm_branch *w = works; w != NULL;) {
         bool is_taken = w->rm == rm && w->work->pid == pid && (!w->ended || w->work->state == WORK_ACTIVE);
 
         pid += is_taken;
@@ -181,10 +181,10 @@ static unsigned free_pid(const struct rm *rm)
     return pid;
 }
 
-static struct rm_work *sim_begin(struct rm *rm, const char *gid, void (*lost)(void *arg, const char *why),
+static struct rm_branch *sim_begin(struct rm *rm, const char *gid, void (*lost)(void *arg, const char *why),
                                  void *arg)
 {
-    struct rm_work *w = calloc(1, sizeof *w);
+    struct rm_branch *w = calloc(1, sizeof *w);
     struct txid id;
     unsigned number;
 
@@ -200,12 +200,12 @@ static struct rm_work *sim_begin(struct rm *rm, const char *gid, void (*lost)(vo
     return w;
 }
 
-static void ask_work(struct rm_work *w, enum server_op op, const char *gid, rm_answer_cb done, void *arg)
+static void ask_work(struct rm_branch *w, enum server_op op, const char *gid, rm_answer_cb done, void *arg)
 {
     send_pending(w, op, gid, work_answered, (void *)done, arg);
 }
 
-static int sim_exec(struct rm_work *w, const struct rm_statement *s, rm_rows_cb done, void *arg,
+static int sim_exec(struct rm_branch *w, const struct rm_statement *s, rm_rows_cb done, void *arg,
                     struct tx_error *e)
 {
     (void)e;
@@ -215,7 +215,7 @@ static int sim_exec(struct rm_work *w, const struct rm_statement *s, rm_rows_cb 
     return TX_OK;
 }
 
-static void sim_prepare(struct rm_work *w, const char *gid, rm_answer_cb done, void *arg)
+static void sim_prepare(struct rm_branch *w, const char *gid, rm_answer_cb done, void *arg)
 {
     w->on_vote = done;
     w->vote_arg = arg;
@@ -223,12 +223,12 @@ static void sim_prepare(struct rm_work *w, const char *gid, rm_answer_cb done, v
         ask_work(w, SERVER_PREPARE, gid, done, arg);
 }
 
-static void sim_prove(struct rm_work *w, rm_answer_cb done, void *arg)
+static void sim_prove(struct rm_branch *w, rm_answer_cb done, void *arg)
 {
     ask_work(w, SERVER_PROVE, NULL, done, arg);
 }
 
-static void sim_one_phase(struct rm_work *w, rm_answer_cb done, void *arg)
+static void sim_one_phase(struct rm_branch *w, rm_answer_cb done, void *arg)
 {
     ask_work(w, SERVER_ONE_PHASE, NULL, done, arg);
 }
@@ -245,7 +245,7 @@ static void answer_pending(void *arg)
 }
 
 /* A pending request is cancelled and answered first. */
-static void sim_abandon(struct rm_work *w, rm_answer_cb done, void *arg)
+static void sim_abandon(struct rm_branch *w, rm_answer_cb done, void *arg)
 {
     struct server_request *r = server_ask(w->rm->server, SERVER_ABANDON, w->work, NULL, NULL);
 
@@ -260,7 +260,7 @@ static void sim_abandon(struct rm_work *w, rm_answer_cb done, void *arg)
     server_send(r);
 }
 
-static void sim_end(struct rm_work *w)
+static void sim_end(struct rm_branch *w)
 {
     w->ended = true;
 }
@@ -399,7 +399,7 @@ static void waits_answered(struct server_request *r)
     struct waits_request *q = r->arg;
     cJSON *answer = r->outcome == RM_DONE ? q->answer : NULL;
 
-    for (const struct rm_work *w = works; w != NULL && answer != NULL; w = w->next) {
+    for (const struct rm_branch *w = works; w != NULL && answer != NULL; w = w->next) {
         if (w->rm == q->rm && !w->ended && !w->over && sim_options.sabotage != SABOTAGE_BRANCHES_UNNAMED)
             rm_waits_add_branch(answer, w->work->pid, 0, w->work->gid);
     }
@@ -458,7 +458,7 @@ static void report_status(void *arg)
 
 static void report_lost(void *arg)
 {
-    struct rm_work *w = arg;
+    struct rm_branch *w = arg;
 
     if (!w->ended && !w->over && w->pending == NULL)
         w->lost(w->arg, "the server has gone");
@@ -472,7 +472,7 @@ void agent_server_changed(unsigned server)
 
         if (rm == NULL || rm->server != server || !rm->proc->up || rm->proc->incarnation != rm->incarnation)
             continue;
-        for (struct rm_work *w = works; w != NULL && !server_up(server); w = w->next) {
+        for (struct rm_branch *w = works; w != NULL && !server_up(server); w = w->next) {
             if (w->rm == rm && !w->ended && !w->over && w->pending == NULL &&
                 w->work->state == WORK_ROLLED_BACK)
                 loop_post(rm->proc, 0, report_lost, w);
@@ -488,7 +488,7 @@ void agent_outage_changed(const struct proc *agent)
 
     if (rm == NULL || !agent->up || agent->incarnation != rm->incarnation)
         return;
-    for (struct rm_work *w = works; w != NULL && fleet_has_outage(agent); w = w->next) {
+    for (struct rm_branch *w = works; w != NULL && fleet_has_outage(agent); w = w->next) {
         if (w->rm == rm && !w->ended && !w->over && w->pending == NULL && w->work->state == WORK_ACTIVE &&
             sim_chance(5000))
             loop_post(rm->proc, 0, report_lost, w);

@@ -344,9 +344,9 @@ void check_record(const struct record *r, const struct ledger_result *result)
 void check_orders(const char *node, const struct wire_work *work)
 {
     for (size_t i = 0; i < work->n_items; i++) {
-        const struct wire_work_item *item = &work->items[i];
+        const struct wire_task *item = &work->items[i];
         const struct truth *t =
-            item->kind == WORK_COMMIT ? truth_of(item->id.session, item->id.sequence) : NULL;
+            item->kind == TASK_COMMIT ? truth_of(item->id.session, item->id.sequence) : NULL;
 
         if (t == NULL || t->meddled)
             continue;

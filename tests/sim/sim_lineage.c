@@ -24,15 +24,15 @@ uint64_t __wrap_lineage_note_forgotten(struct leader *ld, const struct wire_repo
 }
 
 struct binding *__real_routes_next(const struct leader *ld, const struct served_resource *s,
-                                   const struct work *w);
+                                   const struct task *w);
 struct binding *__wrap_routes_next(const struct leader *ld, const struct served_resource *s,
-                                   const struct work *w);
+                                   const struct task *w);
 
 /* The sabotage sends a rollback to the agent that reported the branch, whichever agent has passed the check. */
 struct binding *__wrap_routes_next(const struct leader *ld, const struct served_resource *s,
-                                   const struct work *w)
+                                   const struct task *w)
 {
-    struct work unchecked;
+    struct task unchecked;
 
     if (sim_options.sabotage != SABOTAGE_AGENT_UNCHECKED || w->for_whom != FOR_CHECKED)
         return __real_routes_next(ld, s, w);

@@ -22,7 +22,7 @@ static inline const char *answer_nothing(const char *sql)
 /* Two of four connections are reserved for prepared branches. Other work waits until a connection is free. */
 static inline void kit_pool_taken(const struct kit_pool *p)
 {
-    struct rm_work *w[4];
+    struct rm_branch *w[4];
     struct kit k;
 
     kit_begin(&k, p->kind, 4, NULL);
@@ -56,7 +56,7 @@ static inline void kit_pool_taken(const struct kit_pool *p)
 static inline void kit_pool_many(const struct kit_pool *p)
 {
     enum { HELD = 2, MANY = HELD + 4096 };
-    static struct rm_work *w[MANY + 1];
+    static struct rm_branch *w[MANY + 1];
     struct kit k;
 
     kit_begin(&k, p->kind, 4, NULL);
@@ -81,7 +81,7 @@ static inline void kit_pool_many(const struct kit_pool *p)
 /* A broken connection fails only its own work, and the pool opens a new one. */
 static inline void kit_pool_breaks(const struct kit_pool *p)
 {
-    struct rm_work *idle, *busy;
+    struct rm_branch *idle, *busy;
     struct kit k;
 
     kit_begin(&k, p->kind, 4, NULL);
@@ -211,7 +211,7 @@ static inline void kit_assert_login(const struct kit_kind *kind, struct db_mock_
 static inline void kit_pool_long_statement(const struct kit_pool *p)
 {
     static char sql[60000];
-    struct rm_work *w;
+    struct rm_branch *w;
     struct kit k;
 
     snprintf(sql, sizeof sql, "SELECT %059000d", 1);
@@ -245,7 +245,7 @@ static inline void kit_assert_longest_reason(struct kit *k)
 static inline void kit_pool_long_error(const struct kit_pool *p)
 {
     char message[TEXT_LIMIT + 50];
-    struct rm_work *w;
+    struct rm_branch *w;
     struct kit k;
 
     snprintf(message, sizeof message, "%0*d", TEXT_LIMIT + 40, 1);

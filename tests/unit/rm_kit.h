@@ -283,12 +283,12 @@ static inline void kit_ask(struct kit *k, const struct kit_question *q)
         kit_ops->look(k->rm, &look, kit_answered, k);
 }
 
-static inline struct rm_work *kit_work(struct kit *k)
+static inline struct rm_branch *kit_work(struct kit *k)
 {
     return kit_ops->begin(k->rm, k->kind->gid, kit_lost, k);
 }
 
-static inline int kit_exec(struct kit *k, struct rm_work *w, const char *sql, bool last)
+static inline int kit_exec(struct kit *k, struct rm_branch *w, const char *sql, bool last)
 {
     return kit_ops->exec(w, &(struct rm_statement){sql, 0, NULL, last, NULL}, kit_rows, k, &k->e);
 }

@@ -34,7 +34,7 @@ struct kit_situation {
 };
 
 static struct kit k;
-static struct rm_work *work;
+static struct rm_branch *work;
 static void (*kit_before_steps)(void); /* may be NULL */
 
 static inline void last_rows(void *arg, const struct wire_rows *rows, bool lost)

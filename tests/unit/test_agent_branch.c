@@ -94,21 +94,21 @@ static void close_bank(struct rm *rm, void (*closed)(void *arg), void *arg)
     closed(arg);
 }
 
-static void prepare(struct rm_work *work, const char *gid, rm_answer_cb done, void *arg)
+static void prepare(struct rm_branch *work, const char *gid, rm_answer_cb done, void *arg)
 {
     (void)work;
     note("prepare %s\n", gid + strlen(gid) - 2);
     await(done, arg);
 }
 
-static void abandon(struct rm_work *work, rm_answer_cb done, void *arg)
+static void abandon(struct rm_branch *work, rm_answer_cb done, void *arg)
 {
     (void)work;
     note("abandon\n");
     await(done, arg);
 }
 
-static void end(struct rm_work *work)
+static void end(struct rm_branch *work)
 {
     (void)work;
     note("end\n");
@@ -161,7 +161,7 @@ static const struct rm_ops ops = {.kind = "test",
 
 struct step {
     enum { OVER, ACTIVE, WORK, DIRECT, ANSWER, PASS, DOUBT, FOUND } what;
-    int value; /* WORK: enum work_kind; ANSWER: enum rm_outcome; PASS, DOUBT: ms */
+    int value; /* WORK: enum task_kind; ANSWER: enum rm_outcome; PASS, DOUBT: ms */
     const char *text, *evidence;
 };
 
@@ -195,12 +195,12 @@ static void begin_branch(void)
     h->agent = &x.agent;
     h->resource = &x.agent.resources[0];
     h->state = AT_ACTIVE;
-    h->work = (struct rm_work *)&x;
+    h->work = (struct rm_branch *)&x;
 }
 
 static void work(const struct step *s)
 {
-    const struct wire_work_item item = {.kind = (uint8_t)s->value,
+    const struct wire_task item = {.kind = (uint8_t)s->value,
                                         .id = id,
                                         .branch = 1,
                                         .branch_kind = s->what == DIRECT ? BRANCH_DIRECT : BRANCH_REMOTE,
@@ -327,19 +327,19 @@ static void assert_situation(const struct situation *s)
 
 #define COMMIT(evidence)                  \
     {                                  \
-        WORK, WORK_COMMIT, NULL, evidence \
+        WORK, TASK_COMMIT, NULL, evidence \
     }
 #define ROLLBACK                        \
     {                                   \
-        WORK, WORK_ROLLBACK, NULL, NULL \
+        WORK, TASK_ROLLBACK, NULL, NULL \
     }
 #define SETTLE(session)                    \
     {                                      \
-        DIRECT, WORK_RESOLVE_STAGED, NULL, session \
+        DIRECT, TASK_RESOLVE_STAGED, NULL, session \
     }
 #define PREPARE                        \
     {                                  \
-        WORK, WORK_PREPARE, NULL, NULL \
+        WORK, TASK_PREPARE, NULL, NULL \
     }
 #define BEGUN                 \
     {                         \
@@ -364,7 +364,7 @@ static const struct situation situations[] = {
      "commit xid=7\n"
      "COMMITTED, -, xid=7, for 0 ms\n"
      "COMMITTED, -, xid=7, for 0 ms\n"},
-    {{{DIRECT, WORK_COMMIT, NULL, "xid=7"}, ANSWERS(HEURISTIC_ROLLBACK, "by hand", "xid=9"), COMMIT(NULL)},
+    {{{DIRECT, TASK_COMMIT, NULL, "xid=7"}, ANSWERS(HEURISTIC_ROLLBACK, "by hand", "xid=9"), COMMIT(NULL)},
      "commit xid=7, the application's\n"
      "HEURISTIC_ROLLBACK, by hand, xid=9, for 0 ms\n"
      "HEURISTIC_ROLLBACK, by hand, xid=9, for 0 ms\n"},

@@ -31,7 +31,7 @@ static struct fixture {
     uint64_t version;
     unsigned keys_sent; /* one bit for each client whose key is sent */
     size_t n_items;
-    struct wire_work_item item;
+    struct wire_task item;
     /* This mutex guards `audit`. */
     pthread_mutex_t mutex;
     char audit[1024];
@@ -315,8 +315,8 @@ static void a_branch_that_no_client_began(void **state)
     struct tx_error e;
 
     (void)state;
-    x.item = (struct wire_work_item){
-        .kind = WORK_ROLLBACK, .id = branch, .branch = 1, .branch_kind = BRANCH_DIRECT, .resource = "stock"};
+    x.item = (struct wire_task){
+        .kind = TASK_ROLLBACK, .id = branch, .branch = 1, .branch_kind = BRANCH_DIRECT, .resource = "stock"};
     x.n_items = 1;
     send_client_keys(1U << SHOP | 1U << BANK);
     assert_int_equal(exec_as(SHOP, 1, 5000, &e), TX_EROLLBACK);

@@ -29,7 +29,7 @@ static struct fixture {
     bool stopped;
     /* The coordinator's state. Guarded by the kit's mutex. */
     bool due; /* `item` has yet to be sent */
-    struct wire_work_item item;
+    struct wire_task item;
     struct reported reports[REPORTS];
     size_t n_reports, n_reported; /* reports stored, and reports received */
     uint64_t heard;               /* number of the last PULL that carried reports */
@@ -179,7 +179,7 @@ static int coordinate(struct kit *k, const struct wire_message *in, struct wire_
 static void send_work(uint8_t kind, const char *evidence)
 {
     pthread_mutex_lock(&x.kit->mutex);
-    x.item = (struct wire_work_item){
+    x.item = (struct wire_task){
         .kind = kind, .id = id, .branch = 1, .branch_kind = BRANCH_DIRECT, .resource = "bank", .evidence = evidence};
     x.due = true;
     pthread_mutex_unlock(&x.kit->mutex);
@@ -222,15 +222,15 @@ static void votes_yes_for_what_is_prepared(void **state)
 
     (void)state;
     answers(prepared, prepared);
-    send_work(WORK_RESOLVE_STAGED, BACKEND);
+    send_work(TASK_RESOLVE_STAGED, BACKEND);
     t = report(0);
     assert_int_equal(t.kind, REPORT_PREPARED);
     assert_string_equal(t.evidence, "xid=5");
     assert_string_equal(rm.backend, BACKEND);
-    send_work(WORK_RESOLVE_STAGED, BACKEND); /* the vote was lost */
+    send_work(TASK_RESOLVE_STAGED, BACKEND); /* the vote was lost */
     assert_int_equal(report(1).kind, REPORT_PREPARED);
     assert_int_equal(rm.n_looks, 1);
-    send_work(WORK_COMMIT, NULL);
+    send_work(TASK_COMMIT, NULL);
     assert_int_equal(report(2).kind, REPORT_COMMITTED);
     assert_string_equal(rm.committed_by, "xid=5");
     assert_true(rm.by_application);
@@ -243,12 +243,12 @@ static void votes_no_when_the_session_is_gone(void **state)
 
     (void)state;
     answers(gone, gone);
-    send_work(WORK_RESOLVE_STAGED, BACKEND);
+    send_work(TASK_RESOLVE_STAGED, BACKEND);
     t = report(0);
     assert_int_equal(t.kind, REPORT_REFUSED);
     assert_string_equal(t.text, "it is gone");
     assert_string_equal(t.evidence, "");
-    send_work(WORK_COMMIT, NULL); /* the coordinator counted another agent's vote */
+    send_work(TASK_COMMIT, NULL); /* the coordinator counted another agent's vote */
     assert_int_equal(report(1).kind, REPORT_COMMITTED);
     assert_string_equal(rm.committed_by, "nothing");
 }
@@ -259,13 +259,13 @@ static void turn_for(uint64_t ms)
         uv_run(&x.loop, UV_RUN_ONCE);
 }
 
-/* Resends WORK_RESOLVE_STAGED until the agent has looked for the branch at least `looks` times. */
+/* Resends TASK_RESOLVE_STAGED until the agent has looked for the branch at least `looks` times. */
 static void ask_until(unsigned looks)
 {
     uint64_t end = uv_hrtime() / 1000000 + WAIT_MS;
 
     while (rm.n_looks < looks && uv_hrtime() / 1000000 < end) {
-        send_work(WORK_RESOLVE_STAGED, BACKEND);
+        send_work(TASK_RESOLVE_STAGED, BACKEND);
         turn_for(RESEND_MS);
     }
     assert_true(rm.n_looks >= looks);
@@ -327,7 +327,7 @@ static void what_could_not_be_settled_is_finished(void **state)
     answers(alive, alive);
     ask_until(1);
     turn_for(QUIET_MS);
-    send_work(WORK_COMMIT, "xid=7"); /* decided by other agents' votes, or by the client */
+    send_work(TASK_COMMIT, "xid=7"); /* decided by other agents' votes, or by the client */
     assert_int_equal(report(0).kind, REPORT_COMMITTED);
     assert_string_equal(rm.committed_by, "xid=7");
 }
@@ -338,7 +338,7 @@ static void a_session_that_is_not_named(void **state)
     (void)state;
     answers(forbidden, forbidden);
     snprintf(rm.backend, sizeof rm.backend, "untouched");
-    send_work(WORK_RESOLVE_STAGED, NULL);
+    send_work(TASK_RESOLVE_STAGED, NULL);
     assert_int_equal(report(0).kind, REPORT_STUCK);
     assert_string_equal(rm.backend, "");
 }
@@ -347,9 +347,9 @@ static void a_no_is_looked_for_anew(void **state)
 {
     (void)state;
     answers(gone, prepared);
-    send_work(WORK_RESOLVE_STAGED, BACKEND);
+    send_work(TASK_RESOLVE_STAGED, BACKEND);
     assert_int_equal(report(0).kind, REPORT_REFUSED);
-    send_work(WORK_RESOLVE_STAGED, BACKEND);
+    send_work(TASK_RESOLVE_STAGED, BACKEND);
     assert_int_equal(report(1).kind, REPORT_PREPARED);
     assert_int_equal(rm.n_looks, 2);
 }

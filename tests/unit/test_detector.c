@@ -79,7 +79,7 @@ static void answer_questions(void)
     size_t n = 0;
 
     for (bool has_work = kit_answer(s.k, s.pull, &m); has_work && n < m.work.n_items && n < 2; n++) {
-        const struct wire_work_item *item = &m.work.items[n];
+        const struct wire_task *item = &m.work.items[n];
         int bank = strcmp(item->resource, "bank_b") == 0;
 
         snprintf(json[n], sizeof json[n], "{\"server\":\"%d\",%s\"waits\":[%s]}", bank,

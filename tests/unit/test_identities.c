@@ -29,7 +29,7 @@ static void expect_identity(struct kit *k, uint32_t number, const char *identity
 /* Checks that `pull` was answered with an inquiry, and replies with `json`. Returns the agent's next PULL. */
 static uint32_t agent_replies(struct kit *k, uint32_t pull, const char *json)
 {
-    const struct wire_work_item *w = kit_work(k, pull, WORK_INQUIRE, 0);
+    const struct wire_task *w = kit_work(k, pull, TASK_INSPECT, 0);
     struct wire_report r = {.kind = REPORT_ANSWER, .resource = "bank_a", .text = json};
 
     assert_non_null(w);

@@ -85,8 +85,8 @@ static void test_direct_by_agent_after_grace(void **state)
     kit_pass(k, 100);
     pull = kit_pull(k, NULL, 0);
     kit_pass(k, 1100);
-    assert_string_equal(kit_work(k, pull, WORK_COMMIT, 1)->evidence, "pa");
-    kit_expect_work(k, pull, WORK_COMMIT, 2);
+    assert_string_equal(kit_work(k, pull, TASK_COMMIT, 1)->evidence, "pa");
+    kit_expect_work(k, pull, TASK_COMMIT, 2);
     (void)kit_report(k, 1, 1, REPORT_COMMITTED);
     (void)kit_report(k, 1, 2, REPORT_COMMITTED);
     kit_pass(k, 200);
@@ -115,8 +115,8 @@ static void test_agents_finish(void **state)
     (void)state;
     kit_turn(k);
     kit_expect_silence(k, ask);
-    kit_expect_work(k, pull, WORK_ROLLBACK, 1);
-    kit_expect_work(k, pull, WORK_ROLLBACK, 2);
+    kit_expect_work(k, pull, TASK_ROLLBACK, 1);
+    kit_expect_work(k, pull, TASK_ROLLBACK, 2);
     (void)kit_report(k, 1, 1, REPORT_ROLLED_BACK);
     kit_expect_silence(k, ask);
     again = kit_decide(k, 1, VERDICT_ABORT, WAIT_DECIDED, kit_direct);
@@ -137,8 +137,8 @@ static void test_remote_commit(void **state)
 
     (void)state;
     kit_turn(k);
-    kit_expect_work(k, pull, WORK_PREPARE, 1);
-    kit_expect_work(k, pull, WORK_PREPARE, 2);
+    kit_expect_work(k, pull, TASK_PREPARE, 1);
+    kit_expect_work(k, pull, TASK_PREPARE, 2);
     (void)kit_report(k, 1, 1, REPORT_PREPARED);
     kit_turn(k);
     kit_expect_silence(k, decided);
@@ -146,8 +146,8 @@ static void test_remote_commit(void **state)
     kit_turn(k);
     assert_int_equal(kit_expect_decided(k, decided, VERDICT_COMMIT).completed, 0);
     kit_expect_silence(k, completed);
-    assert_string_equal(kit_work(k, pull, WORK_COMMIT, 1)->evidence, "proof");
-    kit_expect_work(k, pull, WORK_COMMIT, 2);
+    assert_string_equal(kit_work(k, pull, TASK_COMMIT, 1)->evidence, "proof");
+    kit_expect_work(k, pull, TASK_COMMIT, 2);
     (void)kit_report(k, 1, 1, REPORT_COMMITTED);
     (void)kit_report(k, 1, 1, REPORT_COMMITTED); /* a duplicate report */
     kit_expect_silence(k, completed);
@@ -168,9 +168,9 @@ static void test_early_votes_are_not_asked_for(void **state)
     (void)state;
     kit_turn(k);
     assert_int_equal(kit_expect_decided(k, ask, VERDICT_COMMIT).completed, 0);
-    assert_null(kit_work(k, pull, WORK_PREPARE, 1));
-    assert_string_equal(kit_work(k, pull, WORK_COMMIT, 1)->evidence, "xid=7");
-    assert_string_equal(kit_work(k, pull, WORK_COMMIT, 2)->evidence, "xid=8");
+    assert_null(kit_work(k, pull, TASK_PREPARE, 1));
+    assert_string_equal(kit_work(k, pull, TASK_COMMIT, 1)->evidence, "xid=7");
+    assert_string_equal(kit_work(k, pull, TASK_COMMIT, 2)->evidence, "xid=8");
     kit_free(k);
 }
 
@@ -184,12 +184,12 @@ static void test_an_early_vote_counts_only_for_its_branch(void **state)
     (void)state;
     kit_turn(k);
     kit_expect_silence(k, ask);
-    assert_null(kit_work(k, pull, WORK_PREPARE, 1));
-    assert_string_equal(kit_work(k, pull, WORK_PREPARE, 2)->evidence, "statements=1");
+    assert_null(kit_work(k, pull, TASK_PREPARE, 1));
+    assert_string_equal(kit_work(k, pull, TASK_PREPARE, 2)->evidence, "statements=1");
     pull = kit_report(k, 1, 2, REPORT_REFUSED);
     kit_turn(k);
     (void)kit_expect_decided(k, ask, VERDICT_ABORT);
-    assert_string_equal(kit_work(k, pull, WORK_ROLLBACK, 1)->evidence, "xid=7");
+    assert_string_equal(kit_work(k, pull, TASK_ROLLBACK, 1)->evidence, "xid=7");
     kit_free(k);
 }
 
@@ -204,11 +204,11 @@ static void test_vote_no(void **state)
     kit_turn(k);
     assert_string_equal(kit_expect_decided(k, ask, VERDICT_ABORT).reason,
                         "branch 2 on bank_b voted no: disk full");
-    assert_null(kit_work(k, pull, WORK_ROLLBACK, 2)); /* branch 2 has already rolled back */
+    assert_null(kit_work(k, pull, TASK_ROLLBACK, 2)); /* branch 2 has already rolled back */
     kit_pass(k, 1100);
     pull = kit_pull(k, NULL, 0);
     kit_pass(k, 1100);
-    kit_expect_work(k, pull, WORK_ROLLBACK, 1);
+    kit_expect_work(k, pull, TASK_ROLLBACK, 1);
     (void)kit_report(k, 1, 1, REPORT_PREPARED); /* a late vote */
     (void)kit_report(k, 1, 1, REPORT_ROLLED_BACK);
     kit_pass(k, 200);
@@ -256,12 +256,12 @@ static void test_mixed_commit(void **state)
 
     (void)state;
     kit_turn(k);
-    assert_null(kit_work(k, pull, WORK_PREPARE, 1));
-    kit_expect_work(k, pull, WORK_PREPARE, 2);
+    assert_null(kit_work(k, pull, TASK_PREPARE, 1));
+    kit_expect_work(k, pull, TASK_PREPARE, 2);
     pull = kit_report(k, 1, 2, REPORT_PREPARED);
     kit_turn(k);
-    kit_expect_work(k, pull, WORK_COMMIT, 2);
-    assert_null(kit_work(k, pull, WORK_COMMIT, 1));
+    kit_expect_work(k, pull, TASK_COMMIT, 2);
+    assert_null(kit_work(k, pull, TASK_COMMIT, 1));
     (void)kit_report(k, 1, 2, REPORT_COMMITTED);
     assert_int_equal(kit_expect_decided(k, ask, VERDICT_COMMIT).completed, 1); /* the client commits branch 1 */
     (void)kit_beat(k, WIRE_HEARTBEAT, NULL, &one);
@@ -280,20 +280,20 @@ static void test_work_again(void **state)
     (void)state;
     (void)kit_decide(k, 1, VERDICT_COMMIT, WAIT_DECIDED, kit_remote);
     kit_turn(k);
-    kit_expect_work(k, pull, WORK_PREPARE, 1);
+    kit_expect_work(k, pull, TASK_PREPARE, 1);
     pull = kit_pull(k, NULL, 0);
     kit_pass(k, 500);
     kit_expect_silence(k, pull);
     kit_pass(k, 550);
-    kit_expect_work(k, pull, WORK_PREPARE, 1);
+    kit_expect_work(k, pull, TASK_PREPARE, 1);
     (void)kit_report(k, 1, 1, REPORT_PREPARED);
     pull = kit_report(k, 1, 2, REPORT_PREPARED);
     kit_turn(k);
-    kit_expect_work(k, pull, WORK_COMMIT, 1);
+    kit_expect_work(k, pull, TASK_COMMIT, 1);
     kit_pass(k, 1300); /* the agent hangs */
     pull = kit_pull_as(k, "agent-b", 2, true, NULL, 0);
     kit_turn(k);
-    kit_expect_work(k, pull, WORK_COMMIT, 1);
+    kit_expect_work(k, pull, TASK_COMMIT, 1);
     kit_free(k);
 }
 
@@ -309,7 +309,7 @@ static void test_a_pull_stays_open(void **state)
         (void)kit_decide(k, sequence, VERDICT_COMMIT, WAIT_DECIDED, kit_remote);
         kit_turn(k);
         assert_int_equal(kit_answers(k, pull), sequence);
-        assert_int_equal(kit_work(k, pull, WORK_PREPARE, 1)->id.sequence, sequence);
+        assert_int_equal(kit_work(k, pull, TASK_PREPARE, 1)->id.sequence, sequence);
     }
     kit_pass(k, 3600);
     n = kit_answers(k, pull);
@@ -317,7 +317,7 @@ static void test_a_pull_stays_open(void **state)
     assert_int_equal(kit_answers(k, pull), n);
     pull = kit_pull(k, NULL, 0);
     kit_turn(k);
-    kit_expect_work(k, pull, WORK_PREPARE, 1);
+    kit_expect_work(k, pull, TASK_PREPARE, 1);
     kit_free(k);
 }
 
@@ -332,14 +332,14 @@ static void test_prepare_goes_to_the_first_agent(void **state)
     second = kit_pull_as(k, "agent-b", 2, false, NULL, 0);
     (void)kit_decide(k, 1, VERDICT_COMMIT, WAIT_DECIDED, kit_remote);
     kit_pass(k, 1200);
-    assert_null(kit_work(k, second, WORK_PREPARE, 1));
+    assert_null(kit_work(k, second, TASK_PREPARE, 1));
     first = kit_pull(k, NULL, 0);
     kit_turn(k);
-    kit_expect_work(k, first, WORK_PREPARE, 1);
+    kit_expect_work(k, first, TASK_PREPARE, 1);
     kit_pass(k, 1300); /* the work is lost and due for a resend */
     second = kit_pull_as(k, "agent-b", 2, false, NULL, 0);
     kit_pass(k, 1050);
-    assert_null(kit_work(k, second, WORK_PREPARE, 1));
+    assert_null(kit_work(k, second, TASK_PREPARE, 1));
     kit_free(k);
 }
 
@@ -537,7 +537,7 @@ static void test_a_heuristic_outcome_that_is_logged_slowly(void **state)
         leader_tick(k->d, k->now, KIT_WALL + k->now);
         kit_flush(k);
     }
-    kit_expect_work(k, pull, WORK_COMMIT, 2);
+    kit_expect_work(k, pull, TASK_COMMIT, 2);
     kit_turn(k);
     (void)kit_beat(k, WIRE_HEARTBEAT, &one, NULL);
     kit_pass(k, 300);
@@ -546,7 +546,7 @@ static void test_a_heuristic_outcome_that_is_logged_slowly(void **state)
     assert_null(ledger_decision(leader_ledger(k->d), k->session, 1));
     pull = kit_pull(k, NULL, 0);
     kit_pass(k, 3000);
-    assert_null(kit_work(k, pull, WORK_COMMIT, 2));
+    assert_null(kit_work(k, pull, TASK_COMMIT, 2));
     kit_free(k);
 }
 

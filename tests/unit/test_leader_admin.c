@@ -11,14 +11,14 @@ static void test_found_pending_then_old(void **state)
 
     (void)state;
     kit_pass(k, 100);
-    assert_null(kit_work(k, pull, WORK_ROLLBACK, 1));
+    assert_null(kit_work(k, pull, TASK_ROLLBACK, 1));
     kit_expect_outcome(k, 1, TX_OUTCOME_PENDING);
     (void)kit_found(k, 1, 2, 1000);
     pull = kit_found(k, 1, 1, 60001);
     kit_turn(k);
     assert_int_equal(ledger_decision(leader_ledger(k->d), k->session, 1)->origin, ORIGIN_RECOVERY);
-    kit_expect_work(k, pull, WORK_ROLLBACK, 1);
-    kit_expect_work(k, pull, WORK_ROLLBACK, 2); /* the record lists every discovered branch */
+    kit_expect_work(k, pull, TASK_ROLLBACK, 1);
+    kit_expect_work(k, pull, TASK_ROLLBACK, 2); /* the record lists every discovered branch */
     ask = kit_decide(k, 1, VERDICT_COMMIT, WAIT_DECIDED, kit_direct);
     kit_expect_decided(k, ask, VERDICT_ABORT);
     (void)kit_report(k, 1, 1, REPORT_ROLLED_BACK);
@@ -40,7 +40,7 @@ static void test_found_while_deciding(void **state)
     kit_expect_decided(k, ask, VERDICT_COMMIT);
     pull = kit_found(k, 1, 1, 90000);
     kit_pass(k, 100);
-    assert_null(kit_work(k, pull, WORK_COMMIT, 1)); /* still in the client's grace period */
+    assert_null(kit_work(k, pull, TASK_COMMIT, 1)); /* still in the client's grace period */
     kit_free(k);
 }
 
@@ -54,7 +54,7 @@ static void test_found_of_expired_session(void **state)
     kit_pass(k, 31000);
     pull = kit_found(k, 7, 1, 10);
     kit_turn(k);
-    kit_expect_work(k, pull, WORK_ROLLBACK, 1);
+    kit_expect_work(k, pull, TASK_ROLLBACK, 1);
     assert_null(ledger_decision(leader_ledger(k->d), k->session, 7)); /* a presumed abort has no record */
     (void)kit_report(k, 7, 1, REPORT_ROLLED_BACK);
     leader_count(k->d, &n);
@@ -77,12 +77,12 @@ static void test_found_after_the_end(void **state)
     assert_true(ledger_decision(leader_ledger(k->d), k->session, 1)->ended);
     pull = kit_found(k, 1, 1, 10);
     kit_turn(k);
-    assert_string_equal(kit_work(k, pull, WORK_COMMIT, 1)->evidence, "pa");
+    assert_string_equal(kit_work(k, pull, TASK_COMMIT, 1)->evidence, "pa");
     (void)kit_beat(k, WIRE_HEARTBEAT, &one, NULL);
     kit_pass(k, 2000);
     pull = kit_found(k, 1, 2, 10);
     kit_turn(k);
-    kit_expect_work(k, pull, WORK_ROLLBACK, 2);
+    kit_expect_work(k, pull, TASK_ROLLBACK, 2);
     kit_free(k);
 }
 
@@ -95,7 +95,7 @@ static void test_found_foreign(void **state)
     k->nonce++;
     pull = kit_found(k, 1, 1, 90000);
     kit_pass(k, 100);
-    assert_null(kit_work(k, pull, WORK_ROLLBACK, 1));
+    assert_null(kit_work(k, pull, TASK_ROLLBACK, 1));
     kit_free(k);
 }
 
@@ -226,7 +226,7 @@ static void test_resolve_and_forget(void **state)
     assert_int_equal(o.rc, TX_OK);
     assert_int_equal(o.stands, VERDICT_COMMIT);
     kit_expect_decided(k, ask, VERDICT_COMMIT);
-    kit_expect_work(k, pull, WORK_COMMIT, 1);
+    kit_expect_work(k, pull, TASK_COMMIT, 1);
     assert_int_equal(resolve(k, 1, VERDICT_ABORT, &o), TX_EREFUSED);
     assert_int_equal(forget(k, 1, &o), TX_EREFUSED);
     (void)kit_report(k, 1, 1, REPORT_COMMITTED);
@@ -350,14 +350,14 @@ static void test_inquire(void **state)
     struct kit *k = kit_new(NULL);
     struct outcome o = {0};
     struct wire_report r = {.kind = REPORT_ANSWER, .branch = 0, .resource = "bank_a", .text = "{\"a\":1}"};
-    const struct wire_work_item *w;
+    const struct wire_task *w;
     uint32_t pull = kit_pull(k, NULL, 0);
 
     (void)state;
     assert_int_equal(inquire(k, "agent-b", "{}", &o), TX_ENOTFOUND);
     assert_int_equal(inquire(k, NULL, "{\"q\":1}", &o), 0);
     kit_turn(k);
-    w = kit_work(k, pull, WORK_INQUIRE, 0);
+    w = kit_work(k, pull, TASK_INSPECT, 0);
     assert_non_null(w);
     assert_string_equal(w->text, "{\"q\":1}");
     r.id = w->id;

@@ -197,13 +197,13 @@ static void agent_hears(struct play *p)
     p->introduce = m.work.introduce != 0;
     p->n_reports = 0;
     for (size_t i = 0; i < m.work.n_items; i++) {
-        const struct wire_work_item *w = &m.work.items[i];
+        const struct wire_task *w = &m.work.items[i];
 
-        if (w->kind == WORK_PREPARE)
+        if (w->kind == TASK_PREPARE)
             vote(p, w->branch);
-        else if (w->kind == WORK_RESOLVE_STAGED)
+        else if (w->kind == TASK_RESOLVE_STAGED)
             settle(p, w->branch);
-        else if (w->kind == WORK_COMMIT)
+        else if (w->kind == TASK_COMMIT)
             finish(p, w->branch, COMMITTED, REPORT_COMMITTED);
         else
             finish(p, w->branch, ROLLED_BACK, REPORT_ROLLED_BACK);
@@ -347,10 +347,10 @@ static void test_the_holder_prepares(void **state)
     b = pull_of(k, "agent-b", "tcp://127.0.0.1:7501", true);
     ask = kit_decide(k, 1, VERDICT_COMMIT, WAIT_DECIDED, held_by_a);
     kit_pass(k, 500);
-    assert_null(kit_work(k, b, WORK_PREPARE, 1));
+    assert_null(kit_work(k, b, TASK_PREPARE, 1));
     a = pull_of(k, "agent-a", "tcp://127.0.0.1:7500", true);
-    kit_expect_work(k, a, WORK_PREPARE, 1);
-    kit_expect_work(k, a, WORK_PREPARE, 2);
+    kit_expect_work(k, a, TASK_PREPARE, 1);
+    kit_expect_work(k, a, TASK_PREPARE, 2);
     (void)kit_report(k, 1, 1, REPORT_PREPARED);
     (void)kit_report(k, 1, 2, REPORT_PREPARED);
     kit_turn(k);
@@ -371,7 +371,7 @@ static void test_the_holder_is_gone(void **state)
     (void)kit_decide(k, 1, VERDICT_COMMIT, WAIT_DECIDED, held_by_a);
     kit_pass(k, 5000);
     b = pull_of(k, "agent-b", "tcp://127.0.0.1:7501", false);
-    kit_expect_work(k, b, WORK_PREPARE, 1);
+    kit_expect_work(k, b, TASK_PREPARE, 1);
     kit_free(k);
 }
 

@@ -201,7 +201,7 @@ static void test_agents_take_over_from_a_silent_client(void **state)
 
     (void)state;
     kit_pass(k, 100);
-    kit_expect_work(k, pull, WORK_COMMIT, 2);
+    kit_expect_work(k, pull, TASK_COMMIT, 2);
     (void)kit_report(k, 2, 2, REPORT_COMMITTED);
     expect_event(k, &w, PAUSE_READY);
     kit_free(k);

@@ -538,8 +538,8 @@ static void test_revoked_client_has_decided(void **state)
     pull = kit_pull(k, NULL, 0);
     kit_turn(k);
     kit_set_key(k, SHOP, NULL, 0);
-    kit_expect_work(k, pull, WORK_COMMIT, 1);
-    kit_expect_work(k, pull, WORK_COMMIT, 2);
+    kit_expect_work(k, pull, TASK_COMMIT, 1);
+    kit_expect_work(k, pull, TASK_COMMIT, 2);
     kit_free(k);
 }
 

@@ -29,7 +29,7 @@ static void reconnect(struct kit *k)
 }
 
 /* Returns the newest work of this kind for bank_b, after a pause that lets the leader send it. */
-static const struct wire_work_item *next_work(struct kit *k, enum work_kind kind, uint16_t branch)
+static const struct wire_task *next_work(struct kit *k, enum task_kind kind, uint16_t branch)
 {
     uint32_t pull = kit_pull(k, NULL, 0);
 
@@ -40,7 +40,7 @@ static const struct wire_work_item *next_work(struct kit *k, enum work_kind kind
 /* Answers the open question, which must contain `part`. */
 static void answer(struct kit *k, const char *part, const char *json)
 {
-    const struct wire_work_item *item = next_work(k, WORK_INQUIRE, 0);
+    const struct wire_task *item = next_work(k, TASK_INSPECT, 0);
     struct wire_report r = {.kind = REPORT_ANSWER, .resource = "bank_b", .text = json};
 
     assert_non_null(item);
@@ -94,7 +94,7 @@ static int tear_down(void **state)
 
 static void test_an_idle_server_is_not_checked(void **state)
 {
-    assert_null(next_work(*state, WORK_INQUIRE, 0));
+    assert_null(next_work(*state, TASK_INSPECT, 0));
 }
 
 static void test_a_forgotten_branch_waits_for_a_check(void **state)
@@ -102,9 +102,9 @@ static void test_a_forgotten_branch_waits_for_a_check(void **state)
     struct kit *k = *state;
 
     (void)kit_found(k, 1, 2, OLD_MS);
-    assert_null(next_work(k, WORK_ROLLBACK, 2));
+    assert_null(next_work(k, TASK_ROLLBACK, 2));
     answer(k, "first", FIRST);
-    assert_non_null(next_work(k, WORK_ROLLBACK, 2));
+    assert_non_null(next_work(k, TASK_ROLLBACK, 2));
 }
 
 static void test_a_branch_of_the_wrong_server_is_never_rolled_back(void **state)
@@ -114,10 +114,10 @@ static void test_a_branch_of_the_wrong_server_is_never_rolled_back(void **state)
     (void)kit_found(k, 1, 2, OLD_MS);
     answer(k, "first", BEHIND);
     assert_string_equal(lineage_problem(k->d, "bank_b"), "it is behind");
-    assert_null(next_work(k, WORK_ROLLBACK, 2));
+    assert_null(next_work(k, TASK_ROLLBACK, 2));
     answer(k, "first", FIRST);
     assert_null(lineage_problem(k->d, "bank_b"));
-    assert_null(next_work(k, WORK_ROLLBACK, 2));
+    assert_null(next_work(k, TASK_ROLLBACK, 2));
 }
 
 /* An agent with an address gets the work before one without. The two may reach different servers. */
@@ -140,7 +140,7 @@ static void test_the_agent_that_would_roll_back_is_asked(void **state)
     m.pull.number = ++k->pulled;
     pull = kit_ask(k, &m);
     kit_pass(k, 200);
-    kit_expect_work(k, pull, WORK_INQUIRE, 0);
+    kit_expect_work(k, pull, TASK_INSPECT, 0);
 }
 
 /* A copy issues the missing commit's xid again. Then it would answer like the right server. */
@@ -151,7 +151,7 @@ static void test_a_copy_is_not_checked_again(void **state)
     (void)kit_found(k, 1, 2, OLD_MS);
     answer(k, "first", COPY);
     assert_string_equal(position(k).problem, "it is a copy");
-    assert_null(next_work(k, WORK_INQUIRE, 0));
+    assert_null(next_work(k, TASK_INSPECT, 0));
 }
 
 static void ignore_result(void *arg, int rc, enum verdict verdict)
@@ -217,7 +217,7 @@ static void test_a_successor_with_a_forgotten_branch_needs_an_operator(void **st
     kit_fail_over(k);
     kit_agent(k); /* an agent that cannot check its server */
     (void)kit_found(k, 1, 2, OLD_MS);
-    assert_null(next_work(k, WORK_ROLLBACK, 2));
+    assert_null(next_work(k, TASK_ROLLBACK, 2));
 }
 
 static void test_a_missing_witness_counts_only_after_a_reconnect(void **state)

@@ -69,15 +69,15 @@ static void test_seen_while_the_operator_commits(void **state)
     pull = kit_found(k, 1, 1, 20000);
     kit_pass(k, 2000);
     assert_true(is_left(k));
-    assert_null(kit_work(k, pull, WORK_ROLLBACK, 1));
+    assert_null(kit_work(k, pull, TASK_ROLLBACK, 1));
     assert_int_equal(resolve(k, VERDICT_COMMIT, &stands), 0);
     pull = kit_found(k, 1, 1, 20000);
     kit_flush(k);
-    assert_null(kit_work(k, pull, WORK_ROLLBACK, 1));
+    assert_null(kit_work(k, pull, TASK_ROLLBACK, 1));
     kit_turn(k);
     assert_int_equal(stands, VERDICT_COMMIT);
-    assert_null(kit_work(k, pull, WORK_ROLLBACK, 1));
-    kit_expect_work(k, pull, WORK_COMMIT, 1);
+    assert_null(kit_work(k, pull, TASK_ROLLBACK, 1));
+    kit_expect_work(k, pull, TASK_COMMIT, 1);
     assert_false(is_left(k));
     kit_free(k);
 }

@@ -15,7 +15,7 @@ static struct {
     struct wire_availability availability;
     const char *address; /* NULL: it does not listen */
     bool is_silent, is_down, checks_lineage;
-    size_t n_work[WORK_INQUIRE + 1]; /* items that it got, by kind */
+    size_t n_work[TASK_INSPECT + 1]; /* items that it got, by kind */
     struct txid inquiry;             /* the last one that it got */
 } agents[AGENTS];
 
@@ -24,10 +24,10 @@ static const char *kind;
 static int sender[1 << 16];   /* the agent that sent each request */
 static int got_it[SEQUENCES]; /* the agent that last got work for each transaction */
 
-static void note_work(int agent, const struct wire_work_item *item)
+static void note_work(int agent, const struct wire_task *item)
 {
     agents[agent].n_work[item->kind]++;
-    if (item->kind == WORK_INQUIRE)
+    if (item->kind == TASK_INSPECT)
         agents[agent].inquiry = item->id;
     else
         got_it[item->id.sequence] = agent;
@@ -106,7 +106,7 @@ static void forget_work(void)
         got_it[i] = NOBODY;
 }
 
-static size_t work_of_all(enum work_kind what)
+static size_t work_of_all(enum task_kind what)
 {
     return agents[A].n_work[what] + agents[B].n_work[what] + agents[C].n_work[what];
 }
@@ -250,7 +250,7 @@ static void test_weight_0_takes_no_statements_but_recovers(void **state)
     pull_all();
     assert_non_null(strstr(kit_expect_error(k, ask_locate(), TX_ENOTFOUND).text, "raise the weight"));
     commit_direct(30);
-    assert_int_equal(work_of_all(WORK_COMMIT), 30);
+    assert_int_equal(work_of_all(TASK_COMMIT), 30);
 }
 
 static void test_a_stalled_leader_blames_no_agent(void **state)
@@ -275,10 +275,10 @@ static void test_an_inquiry_moves_on(void **state)
     (void)state;
     assert_int_equal(leader_inquire(k->d, k->now, &q, ignore_answer, NULL, NULL), 0);
     turn();
-    assert_int_equal(agents[A].n_work[WORK_INQUIRE], 1);
+    assert_int_equal(agents[A].n_work[TASK_INSPECT], 1);
     agents[A].is_down = true;
     pass(2 * RENEW_MS);
-    assert_int_equal(agents[B].n_work[WORK_INQUIRE], 1);
+    assert_int_equal(agents[B].n_work[TASK_INSPECT], 1);
 }
 
 /* Held branches */
@@ -347,7 +347,7 @@ static void test_an_unknown_holder_gets_its_turn(void **state)
     pull_all();
     pass(3000);
     for (int agent = A; agent < AGENTS; agent++)
-        assert_int_not_equal(agents[agent].n_work[WORK_COMMIT], 0);
+        assert_int_not_equal(agents[agent].n_work[TASK_COMMIT], 0);
 }
 
 /* The leader does not know which process of a service holds a branch, so it must not spread the work. */
@@ -364,8 +364,8 @@ static void test_a_service_keeps_its_oldest_process(void **state)
     agents[A].is_silent = false;
     for (uint64_t i = 1; i <= 20; i++)
         report(A, i, REPORT_PREPARED);
-    assert_int_equal(agents[A].n_work[WORK_PREPARE], 20);
-    assert_int_equal(agents[A].n_work[WORK_COMMIT], 20);
+    assert_int_equal(agents[A].n_work[TASK_PREPARE], 20);
+    assert_int_equal(agents[A].n_work[TASK_COMMIT], 20);
 }
 
 /* Work that any agent can do */
@@ -377,9 +377,9 @@ static void test_work_goes_by_weight(void **state)
     agents[C].availability.weight = 3;
     pull_all();
     commit_direct(900);
-    assert_in_range(agents[A].n_work[WORK_COMMIT], 120, 180);
-    assert_in_range(agents[B].n_work[WORK_COMMIT], 260, 340);
-    assert_in_range(agents[C].n_work[WORK_COMMIT], 400, 500);
+    assert_in_range(agents[A].n_work[TASK_COMMIT], 120, 180);
+    assert_in_range(agents[B].n_work[TASK_COMMIT], 260, 340);
+    assert_in_range(agents[C].n_work[TASK_COMMIT], 400, 500);
 }
 
 static void test_only_the_share_of_a_lost_agent_moves(void **state)
@@ -428,8 +428,8 @@ static void test_a_frozen_agent_holds_up_no_other(void **state)
 
 static void answer_check(int agent)
 {
-    assert_int_not_equal(agents[agent].n_work[WORK_INQUIRE], 0);
-    assert_int_equal(agents[agent].n_work[WORK_INQUIRE], work_of_all(WORK_INQUIRE));
+    assert_int_not_equal(agents[agent].n_work[TASK_INSPECT], 0);
+    assert_int_equal(agents[agent].n_work[TASK_INSPECT], work_of_all(TASK_INSPECT));
     forget_work();
     pull(agent, &(struct wire_report){
                     .kind = REPORT_ANSWER, .id = agents[agent].inquiry, .resource = "bank", .text = POSITION});
@@ -485,14 +485,14 @@ static void test_only_the_checked_agent_rolls_back_a_forgotten_branch(void **sta
         answer_check(A);
         assert_int_equal(got_it[1], A);
         pass(SILENT_MS);
-        assert_int_equal(work_of_all(WORK_ROLLBACK), 1);
+        assert_int_equal(work_of_all(TASK_ROLLBACK), 1);
     }
     agents[A].is_silent = true;
     forget_work();
     pass(SILENT_MS);
     report(B, 1, REPORT_FOUND);
     pass(RENEW_MS);
-    assert_int_equal(work_of_all(WORK_ROLLBACK), 0);
+    assert_int_equal(work_of_all(TASK_ROLLBACK), 0);
     answer_check(B);
     assert_int_equal(got_it[1], B);
 }
@@ -502,7 +502,7 @@ static void test_an_agent_that_is_down_causes_no_checks(void **state)
     (void)state;
     agents[B].is_down = true;
     pass(3000);
-    assert_int_equal(work_of_all(WORK_INQUIRE), 0);
+    assert_int_equal(work_of_all(TASK_INSPECT), 0);
 }
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)

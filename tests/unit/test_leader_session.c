@@ -175,10 +175,10 @@ static void test_expiry_hands_over(void **state)
             kit_pass(k, 950);
         if (session_of(k, k->session)->state != SESSION_OPEN)
             break;
-        assert_null(kit_work(k, pull, WORK_COMMIT, 1));
+        assert_null(kit_work(k, pull, TASK_COMMIT, 1));
         kit_pass(k, 100);
     }
-    kit_expect_work(k, pull, WORK_COMMIT, 1);
+    kit_expect_work(k, pull, TASK_COMMIT, 1);
     kit_free(k);
 }
 

@@ -21,8 +21,8 @@ static void test_all_are_found(void **state)
     expect_record(k, VERDICT_COMMIT, ORIGIN_INSPECTION);
     assert_true(record_of(k)->agents_finish);
     assert_null(record_of(k)->branches[0].evidence); /* the database session is not kept as evidence */
-    kit_expect_work(k, pull, WORK_COMMIT, 1);
-    kit_expect_work(k, pull, WORK_COMMIT, 2);
+    kit_expect_work(k, pull, TASK_COMMIT, 1);
+    kit_expect_work(k, pull, TASK_COMMIT, 2);
     finish(k, REPORT_COMMITTED);
     leader_count(k->d, &n);
     assert_int_equal(n.recovered, 1);
@@ -51,16 +51,16 @@ static void test_all_are_prepared(void **state)
     uint32_t pull = doubted(k);
 
     (void)state;
-    assert_string_equal(kit_work(k, pull, WORK_RESOLVE_STAGED, 1)->evidence, "pid=1 start=2");
-    assert_string_equal(kit_work(k, pull, WORK_RESOLVE_STAGED, 2)->evidence, "pid=3 start=4");
-    assert_int_equal(kit_work(k, pull, WORK_RESOLVE_STAGED, 2)->branch_kind, BRANCH_DIRECT);
+    assert_string_equal(kit_work(k, pull, TASK_RESOLVE_STAGED, 1)->evidence, "pid=1 start=2");
+    assert_string_equal(kit_work(k, pull, TASK_RESOLVE_STAGED, 2)->evidence, "pid=3 start=4");
+    assert_int_equal(kit_work(k, pull, TASK_RESOLVE_STAGED, 2)->branch_kind, BRANCH_DIRECT);
     (void)kit_report(k, 1, 1, REPORT_PREPARED);
     kit_turn(k);
     expect_record(k, VERDICT_STAGED, ORIGIN_CLIENT);
     pull = kit_report(k, 1, 2, REPORT_PREPARED);
     kit_turn(k);
     expect_record(k, VERDICT_COMMIT, ORIGIN_INSPECTION);
-    assert_string_equal(kit_work(k, pull, WORK_COMMIT, 1)->evidence, "proof");
+    assert_string_equal(kit_work(k, pull, TASK_COMMIT, 1)->evidence, "proof");
     finish(k, REPORT_COMMITTED);
     kit_free(k);
 }
@@ -80,7 +80,7 @@ static void test_one_never_will_be(void **state)
     assert_string_equal(record_of(k)->reason,
                         "branch 2 on bank_b is not prepared, and can no longer be prepared: disk full");
     assert_int_equal(record_of(k)->n_branches, 1);
-    kit_expect_work(k, pull, WORK_ROLLBACK, 1);
+    kit_expect_work(k, pull, TASK_ROLLBACK, 1);
     (void)kit_report(k, 1, 1, REPORT_ROLLED_BACK);
     kit_pass(k, 300);
     assert_null(record_of(k));
@@ -126,12 +126,12 @@ static void test_no_answer(void **state)
         kit_pass(k, 500);
     }
     expect_record(k, VERDICT_STAGED, ORIGIN_CLIENT);
-    for (int i = 0; i < 4 && kit_work(k, pull, WORK_RESOLVE_STAGED, 1) == NULL; i++) {
+    for (int i = 0; i < 4 && kit_work(k, pull, TASK_RESOLVE_STAGED, 1) == NULL; i++) {
         pull = kit_pull(k, NULL, 0);
         kit_pass(k, 500);
     }
-    assert_string_equal(kit_work(k, pull, WORK_RESOLVE_STAGED, 1)->evidence, "pid=1 start=2");
-    assert_null(kit_work(k, pull, WORK_RESOLVE_STAGED, 2));
+    assert_string_equal(kit_work(k, pull, TASK_RESOLVE_STAGED, 1)->evidence, "pid=1 start=2");
+    assert_null(kit_work(k, pull, TASK_RESOLVE_STAGED, 2));
     (void)kit_report(k, 1, 1, REPORT_PREPARED);
     kit_turn(k);
     expect_record(k, VERDICT_COMMIT, ORIGIN_INSPECTION);
@@ -147,11 +147,11 @@ static void test_staged_for_too_long(void **state)
 
     (void)state;
     for (int i = 0; i < 118; i++)
-        assert_null(kit_work(k, live(k, 500), WORK_RESOLVE_STAGED, 1));
-    for (int i = 0; i < 6 && kit_work(k, pull, WORK_RESOLVE_STAGED, 1) == NULL; i++)
+        assert_null(kit_work(k, live(k, 500), TASK_RESOLVE_STAGED, 1));
+    for (int i = 0; i < 6 && kit_work(k, pull, TASK_RESOLVE_STAGED, 1) == NULL; i++)
         pull = live(k, 500);
-    kit_expect_work(k, pull, WORK_RESOLVE_STAGED, 1);
-    kit_expect_work(k, pull, WORK_RESOLVE_STAGED, 2);
+    kit_expect_work(k, pull, TASK_RESOLVE_STAGED, 1);
+    kit_expect_work(k, pull, TASK_RESOLVE_STAGED, 2);
     kit_free(k);
 }
 
@@ -212,8 +212,8 @@ static void test_a_new_leader_inspects(void **state)
     kit_fail_over(k);
     pull = kit_pull_as(k, "agent-a", 1, true, NULL, 0);
     kit_turn(k);
-    kit_expect_work(k, pull, WORK_RESOLVE_STAGED, 1);
-    assert_string_equal(kit_work(k, pull, WORK_RESOLVE_STAGED, 2)->evidence, "pid=3 start=4");
+    kit_expect_work(k, pull, TASK_RESOLVE_STAGED, 1);
+    assert_string_equal(kit_work(k, pull, TASK_RESOLVE_STAGED, 2)->evidence, "pid=3 start=4");
     (void)kit_report(k, 1, 1, REPORT_PREPARED);
     (void)kit_report(k, 1, 2, REPORT_PREPARED);
     kit_turn(k);
@@ -294,11 +294,11 @@ static void test_a_restored_group(void **state)
     kit_begin_anew(k);
     pull = kit_pull_as(k, "agent-a", 1, true, NULL, 0);
     kit_pass(k, 100);
-    assert_null(kit_work(k, pull, WORK_RESOLVE_STAGED, 1));
+    assert_null(kit_work(k, pull, TASK_RESOLVE_STAGED, 1));
     pull = kit_found(k, 1, 1, 90000);
     kit_pass(k, 100);
-    assert_null(kit_work(k, pull, WORK_RESOLVE_STAGED, 1));
-    assert_null(kit_work(k, pull, WORK_ROLLBACK, 1));
+    assert_null(kit_work(k, pull, TASK_RESOLVE_STAGED, 1));
+    assert_null(kit_work(k, pull, TASK_ROLLBACK, 1));
     (void)kit_report(k, 1, 2, REPORT_REFUSED);
     kit_expect_error(k, commit(k), TX_ESESSION);
     kit_turn(k);

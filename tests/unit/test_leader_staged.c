@@ -19,12 +19,12 @@ static void test_the_way_of_one(void **state)
     asked = commit(k);
     pull = kit_pull(k, NULL, 0);
     kit_flush(k);
-    assert_null(kit_work(k, pull, WORK_COMMIT, 1)); /* phase two waits until COMMIT is logged */
+    assert_null(kit_work(k, pull, TASK_COMMIT, 1)); /* phase two waits until COMMIT is logged */
     kit_turn(k);
     kit_expect_decided(k, asked, VERDICT_COMMIT);
     expect_record(k, VERDICT_COMMIT, ORIGIN_CLIENT);
-    assert_string_equal(kit_work(k, pull, WORK_COMMIT, 1)->evidence, "xid=5");
-    assert_string_equal(kit_work(k, pull, WORK_COMMIT, 2)->evidence, "xid=6");
+    assert_string_equal(kit_work(k, pull, TASK_COMMIT, 1)->evidence, "xid=5");
+    assert_string_equal(kit_work(k, pull, TASK_COMMIT, 2)->evidence, "xid=6");
     finish(k, REPORT_COMMITTED);
     assert_null(record_of(k));
     leader_count(k->d, &n);

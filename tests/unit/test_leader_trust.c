@@ -221,11 +221,11 @@ static void test_name_of_another_gets_no_work(void **state)
     kit_as(k, AGENT_TOO, "thief");
     theirs = kit_pull_as(k, "agent-a", 2, false, NULL, 0);
     kit_pass(k, 2000);
-    assert_null(kit_work(k, theirs, WORK_ROLLBACK, 1));
+    assert_null(kit_work(k, theirs, TASK_ROLLBACK, 1));
     kit_as(k, AGENT, "bank");
     ours = kit_pull_as(k, "agent-b", 3, true, NULL, 0);
     kit_pass(k, 2000);
-    kit_expect_work(k, ours, WORK_ROLLBACK, 1);
+    kit_expect_work(k, ours, TASK_ROLLBACK, 1);
     kit_free(k);
 }
 
@@ -264,10 +264,10 @@ static void on_answer(void *arg, const char *json)
     snprintf(answered, sizeof answered, "%s", json != NULL ? json : "none");
 }
 
-static const struct wire_work_item *inquiry_in(struct kit *k, uint32_t pull)
+static const struct wire_task *inquiry_in(struct kit *k, uint32_t pull)
 {
     kit_turn(k);
-    return kit_work(k, pull, WORK_INQUIRE, 0);
+    return kit_work(k, pull, TASK_INSPECT, 0);
 }
 
 static void answer_as(struct kit *k, const char *agent, uint64_t instance, uint64_t number,
@@ -394,7 +394,7 @@ static void test_found_of_others(void **state)
     report_as_c(k, 1, REPORT_HEURISTIC_COMMIT, 0);
     pull = kit_pull(k, NULL, 0);
     kit_pass(k, 2000);
-    kit_expect_work(k, pull, WORK_ROLLBACK, 1);
+    kit_expect_work(k, pull, TASK_ROLLBACK, 1);
     assert_int_equal(ledger_decision(leader_ledger(k->d), k->session, 1)->heuristic, HEURISTIC_NONE);
     kit_free(k);
 }
@@ -474,7 +474,7 @@ static void test_found_branches_have_a_bound(void **state)
         report_as_c(k, sequence, REPORT_FOUND, 10);
     pull = kit_found(k, 51, 1, 10);
     kit_turn(k);
-    kit_expect_work(k, pull, WORK_ROLLBACK, 1);
+    kit_expect_work(k, pull, TASK_ROLLBACK, 1);
     kit_free(k);
 }
 

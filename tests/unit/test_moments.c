@@ -33,7 +33,7 @@ static void answer_moment(struct kit *k, uint32_t pull, const char *bank, const 
         struct wire_report r = {
             .kind = REPORT_ANSWER, .id = m.work.items[i].id, .resource = bank, .text = json};
 
-        if (m.work.items[i].kind != WORK_INQUIRE || strcmp(m.work.items[i].resource, bank) != 0)
+        if (m.work.items[i].kind != TASK_INSPECT || strcmp(m.work.items[i].resource, bank) != 0)
             continue;
         assert_non_null(strstr(m.work.items[i].text, "\"moment\""));
         (void)kit_pull(k, &r, 1);
@@ -93,9 +93,9 @@ static void test_rows(void **state)
 
     for (uint16_t i = 0; i < 2; i++) {
         if (r->evidence_texts[i] != NULL)
-            assert_int_equal(kit_work(k, pull, WORK_ROLLBACK, (uint16_t)(i + 1)) != NULL, r->aborted);
+            assert_int_equal(kit_work(k, pull, TASK_ROLLBACK, (uint16_t)(i + 1)) != NULL, r->aborted);
     }
-    assert_null(kit_work(k, pull, WORK_COMMIT, 1));
+    assert_null(kit_work(k, pull, TASK_COMMIT, 1));
     kit_expect_outcome(k, 1, r->aborted ? TX_OUTCOME_ABORTED : TX_OUTCOME_FORGOTTEN);
     kit_free(k);
 }
@@ -109,11 +109,11 @@ static void test_another_branch_turns_up(void **state)
     struct kit *k = restored("{\"moment\":\"xid=1000 sys=7 tli=1\"}");
 
     (void)state;
-    kit_expect_work(k, find(k, first, AGENTS_MS), WORK_ROLLBACK, 1);
+    kit_expect_work(k, find(k, first, AGENTS_MS), TASK_ROLLBACK, 1);
     (void)kit_report(k, 1, 1, REPORT_ROLLED_BACK);
     kit_pass(k, 500);
     assert_null(ledger_decision(leader_ledger(k->d), k->session, 1));
-    kit_expect_work(k, find(k, second, 0), WORK_ROLLBACK, 2);
+    kit_expect_work(k, find(k, second, 0), TASK_ROLLBACK, 2);
     kit_free(k);
 }
 
@@ -132,7 +132,7 @@ static void test_no_room(void **state)
     (void)kit_decide(k, 1, VERDICT_COMMIT, WAIT_DECIDED, kit_remote);
     k->session = lost;
     k->nonce = KIT_NONCE;
-    assert_null(kit_work(k, find(k, later, 500), WORK_ROLLBACK, 1));
+    assert_null(kit_work(k, find(k, later, 500), TASK_ROLLBACK, 1));
     kit_expect_outcome(k, 1, TX_OUTCOME_FORGOTTEN);
     kit_free(k);
 }
@@ -163,7 +163,7 @@ static void test_an_older_agent(void **state)
     static const char *const later[2] = {"xid=1001 sys=7 tli=1", NULL};
 
     (void)state;
-    assert_null(kit_work(k, find(k, later, AGENTS_MS), WORK_ROLLBACK, 1));
+    assert_null(kit_work(k, find(k, later, AGENTS_MS), TASK_ROLLBACK, 1));
     kit_free(k);
 }
 

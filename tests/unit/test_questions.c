@@ -103,7 +103,7 @@ static void ask_as_application(const char *resource)
 static void ask_as_operator(const char *resource, uint64_t number)
 {
     char question[64];
-    const struct wire_work_item item = {.kind = WORK_INQUIRE,
+    const struct wire_task item = {.kind = TASK_INSPECT,
                                         .id = {.group = GROUP, .sequence = number},
                                         .resource = resource,
                                         .text = question};

@@ -47,9 +47,9 @@ static void take(struct kit *k, uint32_t pull, struct given *g)
                          0);
         assert_int_equal(m.type, WIRE_WORK);
         for (size_t j = 0; j < m.work.n_items; j++, g->n++) {
-            const struct wire_work_item *item = &m.work.items[j];
+            const struct wire_task *item = &m.work.items[j];
 
-            if (item->kind == WORK_COMMIT)
+            if (item->kind == TASK_COMMIT)
                 g->commits[item->branch][g->n_commits[item->branch]++] = item->id.sequence;
         }
     }
@@ -180,8 +180,8 @@ static void test_what_an_application_waits_for_goes_first(void **state)
     (void)state;
     (void)kit_decide(k, MANY + 1, VERDICT_COMMIT, WAIT_COMPLETED, kit_remote);
     kit_turn(k);
-    kit_expect_work(k, pull, WORK_PREPARE, 1);
-    kit_expect_work(k, pull, WORK_PREPARE, 2);
+    kit_expect_work(k, pull, TASK_PREPARE, 1);
+    kit_expect_work(k, pull, TASK_PREPARE, 2);
     (void)kit_report(k, MANY + 1, 1, REPORT_PREPARED);
     pull = kit_report(k, MANY + 1, 2, REPORT_PREPARED);
     kit_turn(k);

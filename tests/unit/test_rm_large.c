@@ -106,7 +106,7 @@ struct large_case {
 
 static void play(const struct kit_kind *kind, const struct large_case *c)
 {
-    struct rm_work *w;
+    struct rm_branch *w;
 
     kit_begin(&k, kind, 4, NULL);
     k.answer = answer_rows;
@@ -156,9 +156,9 @@ static void test_many_rows(void **state)
     play(&kit_mariadb, &(struct large_case){end - 1600, MEMORY_MOST + 1, "too little memory", true, false});
 }
 
-static struct rm_work *read_large_row(const char *report, const char *expected)
+static struct rm_branch *read_large_row(const char *report, const char *expected)
 {
-    struct rm_work *w = kit_work(&k);
+    struct rm_branch *w = kit_work(&k);
 
     assert_non_null(w);
     *k.log = *k.text = '\0';
@@ -170,7 +170,7 @@ static struct rm_work *read_large_row(const char *report, const char *expected)
 
 static void use_share(const struct kit_kind *kind)
 {
-    struct rm_work *works[3];
+    struct rm_branch *works[3];
 
     kit_begin(&k, kind, 6, NULL);
     k.answer = answer_rows;

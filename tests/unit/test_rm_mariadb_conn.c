@@ -83,7 +83,7 @@ static void test_pool(void **state)
 /* A branch waits at most ten seconds for a connection. */
 static void test_waiting_ends(void **state)
 {
-    struct rm_work *w[3];
+    struct rm_branch *w[3];
     struct kit k;
 
     (void)state;
@@ -171,7 +171,7 @@ static void test_missing_rights_name_their_remedy(void **state)
 /* The reset fails in three ways: the settings name no database, USE fails, or USE gets no answer. */
 static void test_a_session_that_is_not_clean_is_closed(void **state)
 {
-    struct rm_work *w;
+    struct rm_branch *w;
     struct kit k;
 
     (void)state;

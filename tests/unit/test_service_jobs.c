@@ -291,7 +291,7 @@ static void a_statement_s_result_is_bounded(void **state)
 {
     struct rm_statement s = {.text = "take"};
     struct tx_error e;
-    struct rm_work *w = service_ops.begin(rm, BRANCH, NULL, NULL);
+    struct rm_branch *w = service_ops.begin(rm, BRANCH, NULL, NULL);
 
     (void)state;
     assert_int_equal(service_ops.exec(w, &s, on_rows, NULL, &e), TX_OK);
@@ -348,7 +348,7 @@ static void lists_come_in_pages(void **state)
 
 static void a_rollback_goes_on_until_it_is_done(void **state)
 {
-    struct rm_work *w = service_ops.begin(rm, BRANCH, NULL, NULL);
+    struct rm_branch *w = service_ops.begin(rm, BRANCH, NULL, NULL);
 
     (void)state;
     answers[n_answers++] = TX_EIO;
@@ -371,7 +371,7 @@ static void a_rollback_goes_on_until_it_is_done(void **state)
 /* A duplicate request's work has the prepared branch's name, so the program cannot tell them apart. */
 static void a_duplicate_does_not_end_a_prepared_branch(void **state)
 {
-    struct rm_work *w = service_ops.begin(rm, BRANCH, NULL, NULL);
+    struct rm_branch *w = service_ops.begin(rm, BRANCH, NULL, NULL);
 
     (void)state;
     n_listed = 1;
@@ -387,7 +387,7 @@ static void a_duplicate_does_not_end_a_prepared_branch(void **state)
 /* The program refuses to roll back a committed branch, and the rollback is not retried. */
 static void a_duplicate_of_a_committed_branch_ends(void **state)
 {
-    struct rm_work *w = service_ops.begin(rm, BRANCH, NULL, NULL);
+    struct rm_branch *w = service_ops.begin(rm, BRANCH, NULL, NULL);
 
     (void)state;
     answers[n_answers++] = TX_EHEURISTIC;
@@ -455,7 +455,7 @@ static void nothing_is_taken_before_the_first_list(void **state)
 /* The coordinator doesn't know of a one-phase commit, so nobody else would finish it. */
 static void a_commit_in_one_phase_goes_on_until_it_is_done(void **state)
 {
-    struct rm_work *w = service_ops.begin(rm, BRANCH, NULL, NULL);
+    struct rm_branch *w = service_ops.begin(rm, BRANCH, NULL, NULL);
 
     (void)state;
     answers[n_answers++] = TX_EIO;
@@ -512,7 +512,7 @@ static void a_strange_proof_commits_nothing(void **state)
 
 static void a_proof_shows_the_outcome(void **state)
 {
-    struct rm_work *w;
+    struct rm_branch *w;
 
     (void)state;
     answers[n_answers++] = TX_ENOTFOUND;
@@ -539,8 +539,8 @@ static void a_proof_shows_the_outcome(void **state)
 /* Only active branches are rolled back, because any other may already have a commit decision. */
 static void closing_rolls_back_what_is_at_work(void **state)
 {
-    struct rm_work *idle = service_ops.begin(rm, OTHER, NULL, NULL);
-    struct rm_work *busy = service_ops.begin(rm, BRANCH, NULL, NULL);
+    struct rm_branch *idle = service_ops.begin(rm, OTHER, NULL, NULL);
+    struct rm_branch *busy = service_ops.begin(rm, BRANCH, NULL, NULL);
 
     (void)state;
     answers[n_answers++] = TX_PARTICIPANT_LATER; /* for the commit callback */
@@ -560,7 +560,7 @@ static void closing_rolls_back_what_is_at_work(void **state)
 /* A duplicate request may have begun work under the name of a prepared branch. */
 static void closing_spares_what_is_prepared(void **state)
 {
-    struct rm_work *duplicate = service_ops.begin(rm, BRANCH, NULL, NULL);
+    struct rm_branch *duplicate = service_ops.begin(rm, BRANCH, NULL, NULL);
 
     (void)state;
     n_listed = 1;
@@ -572,7 +572,7 @@ static void closing_spares_what_is_prepared(void **state)
 /* A one-phase commit has prepared the branch but not yet committed it. The branch stays in doubt. */
 static void closing_between_the_phases(void **state)
 {
-    struct rm_work *w = service_ops.begin(rm, BRANCH, NULL, NULL);
+    struct rm_branch *w = service_ops.begin(rm, BRANCH, NULL, NULL);
 
     (void)state;
     service_ops.one_phase(w, on_reported, NULL);

@@ -22,7 +22,7 @@ static void await(const char *what, rm_answer_cb done, void *arg)
 }
 
 #define WORK_OP(name)                                                    \
-    static void name(struct rm_work *work, rm_answer_cb done, void *arg) \
+    static void name(struct rm_branch *work, rm_answer_cb done, void *arg) \
     {                                                                    \
         assert_ptr_equal(work, &agent);                                  \
         await(#name, done, arg);                                         \
@@ -45,7 +45,7 @@ static void commit(struct rm *rm, const struct rm_finish *f, rm_answer_cb done, 
     await("commit", done, arg);
 }
 
-static struct rm_work *begin(struct rm *rm, const char *gid, void (*lost)(void *, const char *), void *arg)
+static struct rm_branch *begin(struct rm *rm, const char *gid, void (*lost)(void *, const char *), void *arg)
 {
     (void)gid;
     (void)lost;
@@ -55,7 +55,7 @@ static struct rm_work *begin(struct rm *rm, const char *gid, void (*lost)(void *
 
 static rm_rows_cb executed;
 
-static int exec(struct rm_work *work, const struct rm_statement *statement, rm_rows_cb done, void *arg,
+static int exec(struct rm_branch *work, const struct rm_statement *statement, rm_rows_cb done, void *arg,
                 struct tx_error *e)
 {
     (void)work;
@@ -66,7 +66,7 @@ static int exec(struct rm_work *work, const struct rm_statement *statement, rm_r
     return TX_OK;
 }
 
-static void end(struct rm_work *work)
+static void end(struct rm_branch *work)
 {
     (void)work;
 }
@@ -340,7 +340,7 @@ static void test_the_application_learns_why_a_branch_was_lost(void **state)
 static void fail_to_commit(int times)
 {
     branch->state = AT_PREPARED;
-    agent_event(branch, ON_WORK_COMMIT);
+    agent_event(branch, ON_TASK_COMMIT);
     answer(RM_FAILED, "full", NULL);
     assert_happened("commit [stuck state=COMMITTING text=\"full\"] ");
     for (int i = 1; i < times; i++) {
@@ -385,7 +385,7 @@ static void test_a_flood_of_log_lines_is_counted(void **state)
     *transcript = '\0';
     now_ms += 1000;
     branch->state = AT_PREPARED;
-    agent_event(branch, ON_WORK_COMMIT);
+    agent_event(branch, ON_TASK_COMMIT);
     answer(RM_HAZARD, "b", NULL);
     agent_log(branch, LOG_WARN, "stuck", "c");
     assert_happened("commit [heuristic state=HAZARD left_out=1 text=\"b\"] [stuck state=HAZARD text=\"c\"] ");

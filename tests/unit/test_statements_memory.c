@@ -17,7 +17,7 @@ struct mallinfo2 mallinfo2(void)
     return (struct mallinfo2){.hblkhd = in_use};
 }
 
-static struct rm_work *begin(struct rm *rm, const char *gid, void (*lost)(void *, const char *), void *arg)
+static struct rm_branch *begin(struct rm *rm, const char *gid, void (*lost)(void *, const char *), void *arg)
 {
     (void)gid;
     (void)lost;
@@ -25,7 +25,7 @@ static struct rm_work *begin(struct rm *rm, const char *gid, void (*lost)(void *
     return (void *)rm;
 }
 
-static int exec(struct rm_work *work, const struct rm_statement *statement, rm_rows_cb done, void *arg,
+static int exec(struct rm_branch *work, const struct rm_statement *statement, rm_rows_cb done, void *arg,
                 struct tx_error *e)
 {
     (void)work;
@@ -36,7 +36,7 @@ static int exec(struct rm_work *work, const struct rm_statement *statement, rm_r
     return TX_OK;
 }
 
-static void prepare(struct rm_work *work, const char *gid, rm_answer_cb done, void *arg)
+static void prepare(struct rm_branch *work, const char *gid, rm_answer_cb done, void *arg)
 {
     (void)work;
     (void)gid;
@@ -44,7 +44,7 @@ static void prepare(struct rm_work *work, const char *gid, rm_answer_cb done, vo
     (void)arg;
 }
 
-static void end(struct rm_work *work)
+static void end(struct rm_branch *work)
 {
     (void)work;
 }
@@ -148,7 +148,7 @@ static void test_a_branch_frees_its_reply_when_it_is_prepared(void **state)
     struct agent_branch *branch = read_rows(bank, 1, MEDIUM, false);
 
     (void)state;
-    agent_event(branch, ON_WORK_PREPARE);
+    agent_event(branch, ON_TASK_PREPARE);
     assert_null(branch->statements->reply.data);
 }
 

@@ -80,7 +80,7 @@ static void encoder_keeps_the_counts(void **state)
     static const struct branch_ref branches[BRANCH_LIMIT + 1];
     static const struct wire_resource resources[RESOURCE_LIMIT + 1];
     static const struct wire_report reports[REPORT_LIMIT + 1];
-    static const struct wire_work_item items[REPORT_LIMIT + 1];
+    static const struct wire_task items[REPORT_LIMIT + 1];
     static const struct wire_definition definitions[RESOURCE_LIMIT + 1];
     static char long_settings[SETTINGS_LIMIT + 2];
     static const struct wire_definition too_long = {"a", 1, "postgresql", long_settings};

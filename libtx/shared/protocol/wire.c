@@ -391,7 +391,7 @@ static void decode_pull(struct wire_reader *r, struct wire_message *m)
     }
 }
 
-static void encode_item(struct wire_writer *w, const struct wire_work_item *p)
+static void encode_item(struct wire_writer *w, const struct wire_task *p)
 {
     buf_put_u8(w->to, p->kind);
     wire_put_txid(w, &p->id);
@@ -399,29 +399,29 @@ static void encode_item(struct wire_writer *w, const struct wire_work_item *p)
     buf_put_u8(w->to, p->branch_kind);
     wire_put_str(w, p->resource, NAME_LIMIT);
     wire_put_optional(w, p->evidence, EVIDENCE_LIMIT);
-    if (p->kind == WORK_INQUIRE)
+    if (p->kind == TASK_INSPECT)
         wire_put_json(w, p->text);
     else
-        wire_put_optional(w, p->kind == WORK_PREPARE ? p->owner : NULL, NAME_LIMIT);
+        wire_put_optional(w, p->kind == TASK_PREPARE ? p->owner : NULL, NAME_LIMIT);
     wire_put_label(w, p->label);
 }
 
-static void decode_item(struct wire_reader *r, struct wire_work_item *p)
+static void decode_item(struct wire_reader *r, struct wire_task *p)
 {
-    p->kind = wire_get_enum(r, "work", WORK_PREPARE, WORK_INQUIRE);
+    p->kind = wire_get_enum(r, "work", TASK_PREPARE, TASK_INSPECT);
     p->id = wire_get_txid(r);
     p->branch = wire_get_u16(r, "branch");
-    if (p->branch == 0 && p->kind != WORK_INQUIRE)
+    if (p->branch == 0 && p->kind != TASK_INSPECT)
         wire_reject_field(r, "branch");
     p->branch_kind = wire_get_enum(r, "branch kind", BRANCH_DIRECT, BRANCH_REMOTE);
     p->resource = wire_get_name(r, "resource");
     p->evidence = wire_get_optional(r, "proof", EVIDENCE_LIMIT);
     p->text = p->owner = NULL;
-    if (p->kind == WORK_PREPARE)
+    if (p->kind == TASK_PREPARE)
         p->owner = wire_get_optional(r, "owner", NAME_LIMIT);
     else
         p->text = wire_get_optional(r, "text", JSON_LIMIT);
-    if ((p->text != NULL) != (p->kind == WORK_INQUIRE) || (p->owner != NULL && !wire_name_valid(p->owner)))
+    if ((p->text != NULL) != (p->kind == TASK_INSPECT) || (p->owner != NULL && !wire_name_valid(p->owner)))
         wire_reject_field(r, "text");
     p->label = wire_get_label(r);
 }

@@ -244,7 +244,7 @@ enum report_kind {
     REPORT_HEURISTIC_ROLLBACK,
     REPORT_HAZARD, /* the branch to commit is missing, and its outcome cannot be established */
     REPORT_STUCK,  /* the agent cannot finish the branch and keeps trying; text says why */
-    REPORT_ANSWER, /* answers WORK_INQUIRE: its number in id.sequence, JSON in text (up to MESSAGE_LIMIT / 2) */
+    REPORT_ANSWER, /* answers TASK_INSPECT: its number in id.sequence, JSON in text (up to MESSAGE_LIMIT / 2) */
 };
 
 struct wire_report {
@@ -303,25 +303,25 @@ struct wire_pull {
     struct wire_availability availability;
 };
 
-enum work_kind {
-    WORK_PREPARE = 1,
-    WORK_COMMIT,
-    WORK_ROLLBACK,
+enum task_kind {
+    TASK_PREPARE = 1,
+    TASK_COMMIT,
+    TASK_ROLLBACK,
     /* Settles a branch of a staged transaction. If it is prepared, the agent votes PREPARED. Otherwise it ends
      * the database session named in `evidence`, checks again, and votes PREPARED or REFUSED. */
-    WORK_RESOLVE_STAGED,
-    WORK_INQUIRE,
+    TASK_RESOLVE_STAGED,
+    TASK_INSPECT,
 };
 
-struct wire_work_item {
-    uint8_t kind;   /* enum work_kind */
-    struct txid id; /* WORK_INQUIRE: id.sequence is the number of the inquiry */
+struct wire_task {
+    uint8_t kind;   /* enum task_kind */
+    struct txid id; /* TASK_INSPECT: id.sequence is the number of the inquiry */
     uint16_t branch;
     uint8_t branch_kind; /* enum branch_kind */
     const char *resource;
     const char *evidence; /* from the vote; may be NULL */
-    const char *text;  /* WORK_INQUIRE: the question as JSON; else NULL */
-    const char *owner; /* WORK_PREPARE: name of the client's key; NULL: insecure, any client */
+    const char *text;  /* TASK_INSPECT: the question as JSON; else NULL */
+    const char *owner; /* TASK_PREPARE: name of the client's key; NULL: insecure, any client */
     const char *label; /* the name from txn_set_name(); may be NULL */
 };
 
@@ -346,7 +346,7 @@ struct wire_work {
     uint8_t introduce; /* 1: the leader does not know this agent; send the resources */
     size_t n_items;
     /* The leader resends each item until it gets a report, so expect duplicates. */
-    const struct wire_work_item *items;
+    const struct wire_task *items;
     size_t n_definitions; /* at most RESOURCE_LIMIT */
     const struct wire_definition *definitions;
     struct wire_nodes nodes;
@@ -487,7 +487,7 @@ struct wire_scratch {
     struct range acknowledged[RANGE_LIMIT], resolved[RANGE_LIMIT];
     struct wire_resource resources[RESOURCE_LIMIT];
     struct wire_report reports[REPORT_LIMIT];
-    struct wire_work_item items[REPORT_LIMIT];
+    struct wire_task items[REPORT_LIMIT];
     struct wire_definition definitions[RESOURCE_LIMIT];
     struct wire_located_agent agents[LOCATED_LIMIT];
     const char *nodes[NODE_LIMIT];
