@@ -91,7 +91,7 @@ unsigned calls_generation(struct calls *cs, struct peer *p)
     unsigned generation;
 
     calls_lock(cs);
-    calls_look(cs, p, call_now_ms());
+    calls_poll(cs, p, call_now_ms());
     generation = p->contact.generation;
     calls_unlock(cs);
     return generation;
@@ -104,7 +104,7 @@ bool calls_speaks_older(struct calls *cs, struct peer *p, uint8_t version)
     calls_lock(cs);
     is_older = p->contact.version != 0 && p->contact.version < version;
     if (is_older) { /* the connection may be a new one by now */
-        calls_look(cs, p, call_now_ms());
+        calls_poll(cs, p, call_now_ms());
         is_older = p->contact.version != 0;
     }
     calls_unlock(cs);
@@ -296,7 +296,7 @@ static bool call_cut_off(struct call *c, uint64_t now)
 {
     if (c->state != CALL_UNDER_WAY || c->agent != NULL || now < c->look_ms)
         return false;
-    c->look_ms = now + CALL_LOOK_MS;
+    c->look_ms = now + CALL_POLL_MS;
     return !channel_ready(&c->at->channel);
 }
 

@@ -37,7 +37,7 @@ static void call_probe(struct call *c, const char *probe)
 }
 
 /* Waits until the call is over, and sends `probe` every PROBE_MS. That needs no timer, because a call that is
- * under way wakes this loop every CALL_LOOK_MS. */
+ * under way wakes this loop every CALL_POLL_MS. */
 static void call_await_answer(struct call *c, const char *probe)
 {
     uint64_t probed_ms = call_now_ms();

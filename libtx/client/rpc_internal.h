@@ -20,7 +20,7 @@ enum {
     CALL_LARGE = 1 << 18,       /* a request of this many bytes counts as large */
     CALL_LARGE_PAUSE_MS = 4000, /* the wait before resending a large request, which is rarely lost */
     CALL_ADMIN_MS = 5000,       /* resend time of txadmin's questions; the leader may wait 3 s for agents */
-    CALL_LOOK_MS = 50,          /* how often a waiting call checks its connection */
+    CALL_POLL_MS = 50,          /* how often a waiting call checks its connection */
     CALL_SHORT_MS = 5,          /* the first pause after "no leader" or "busy" */
     CALL_ELECTION_MS = 40,      /* the longest pause after "no leader" or "busy" */
     CALL_UNREACHABLE_MS = 25,   /* no peer is connected: try again after this time */
@@ -36,7 +36,7 @@ enum {
 /* Takes the messages that have arrived from this peer, and wakes the threads that they concern. */
 void calls_receive(struct calls *cs, struct peer *p, uint64_t now);
 /* Checks whether the peer has a new connection, and sends the calls that waited for one. */
-void calls_look(struct calls *cs, struct peer *p, uint64_t now);
+void calls_poll(struct calls *cs, struct peer *p, uint64_t now);
 /* Makes the call CALL_DONE, and wakes its thread. */
 void call_complete(struct call *c, uint64_t now);
 

@@ -32,9 +32,9 @@ static void calls_each(struct calls *cs, struct peer *p, uint64_t now,
     }
 }
 
-void calls_look(struct calls *cs, struct peer *p, uint64_t now)
+void calls_poll(struct calls *cs, struct peer *p, uint64_t now)
 {
-    if (peer_look(cs, p, now))
+    if (peer_poll(cs, p, now))
         calls_each(cs, p, now, call_opened);
 }
 
@@ -312,7 +312,7 @@ void calls_receive(struct calls *cs, struct peer *p, uint64_t now)
     }
     if (answered)
         peer_offer_batches(cs, p, now);
-    calls_look(cs, p, now);
+    calls_poll(cs, p, now);
     if (!p->contact.seen.open && trusted_channel(&cs->trusted) == NULL)
         calls_each(cs, p, now, call_mismatched);
 }
@@ -363,7 +363,7 @@ static int calls_keep(struct calls *cs, uint64_t now, int ms)
         int its;
 
         channel_keep(&p->channel);
-        calls_look(cs, p, now);
+        calls_poll(cs, p, now);
         its = peer_keep_ms(p, now);
         ms = its < ms ? its : ms;
     }

@@ -222,7 +222,7 @@ static void call_sent(struct call *c, struct peer *p, uint32_t id, uint64_t now)
     c->sent = p->was_asked = true;
     c->generation = p->contact.generation;
     c->again_ms = now + c->pause_ms + c->held_ms;
-    c->look_ms = now + CALL_LOOK_MS;
+    c->look_ms = now + CALL_POLL_MS;
 }
 
 static bool batch_is_in_flight(const struct call_batch *b, uint64_t now)

@@ -107,7 +107,7 @@ int peer_add(struct calls *cs, const char *address, enum peer_kind kind, struct 
     TAILQ_INIT(&p->slow.gathered);
     cs->n_coordinators += coordinator;
     cs->peers[cs->n_peers++] = p;
-    waiter_look_again(cs);
+    waiter_poll_again(cs);
     *out = p;
     return TX_OK;
 }
@@ -143,7 +143,7 @@ static void peer_trust_key(struct calls *cs, struct peer *p, const uint8_t key[K
     p->redial = !key_equal(p->key, nobody);
     p->refused_ms = 0;
     memcpy(p->key, key, KEY_SIZE);
-    waiter_look_again(cs);
+    waiter_poll_again(cs);
 }
 
 int calls_agent(struct calls *cs, const char *address, const uint8_t *key, struct peer **out,
@@ -186,7 +186,7 @@ int peer_keep_ms(const struct peer *p, uint64_t now)
     return now - p->contact.progress_ms < PEER_FRESH_MS ? PEER_KEEP_FRESH_MS : PEER_KEEP_MS;
 }
 
-bool peer_look(struct calls *cs, struct peer *p, uint64_t now)
+bool peer_poll(struct calls *cs, struct peer *p, uint64_t now)
 {
     struct channel_state state = channel_get_state(&p->channel);
     bool opened = contact_observe(&p->contact, state);
@@ -286,7 +286,7 @@ void peer_unheard(struct calls *cs, struct peer *p, uint64_t now)
     if (p->kind == PEER_FORGOTTEN || !contact_redial_due(&p->contact, state, p->unheard_ms, timeout_ms, now))
         return;
     p->redial = true;
-    waiter_look_again(cs);
+    waiter_poll_again(cs);
 }
 
 void peer_seek_leader(struct calls *cs, struct peer *p, uint64_t now)
@@ -295,7 +295,7 @@ void peer_seek_leader(struct calls *cs, struct peer *p, uint64_t now)
         !contact_redial_due(&p->contact, channel_get_state(&p->channel), 0, COORDINATOR_REDIAL_MS, now))
         return;
     p->redial = true;
-    waiter_look_again(cs);
+    waiter_poll_again(cs);
 }
 
 /* If dialling fails, `redial` stays set, so the next poll tries again. */
@@ -332,7 +332,7 @@ static void calls_learn_keys(struct calls *cs, const struct wire_nodes *nodes)
     for (size_t i = 0; i < cs->n_peers; i++)
         cs->peers[i]->redial =
             cs->peers[i]->redial || (cs->peers[i]->kind != PEER_AGENT && cs->peers[i] != cs->leader);
-    waiter_look_again(cs);
+    waiter_poll_again(cs);
 }
 
 void calls_learn(struct calls *cs, struct wire_nodes *nodes)

@@ -113,7 +113,7 @@ void waiter_wake(struct waiter *w);
 /* Interrupts the sleep of `w`, without making calls_wait() return. */
 void waiter_interrupt_sleep(struct waiter *w);
 /* Makes the polling thread start again, because there is a new descriptor. */
-void waiter_look_again(struct calls *cs);
+void waiter_poll_again(struct calls *cs);
 void waiters_free(struct waiters *idle);
 
 /* servers.c: the caller must hold the mutex, unless no other thread knows `cs` yet */
@@ -131,7 +131,7 @@ int peer_find_or_add(struct calls *cs, const char *address, enum peer_kind kind,
 /* Returns how long poll() may sleep until the next step of the peer's handshake. */
 int peer_keep_ms(const struct peer *p, uint64_t now);
 /* Records the state of the peer's connection. Returns true if a new connection has just opened. */
-bool peer_look(struct calls *cs, struct peer *p, uint64_t now);
+bool peer_poll(struct calls *cs, struct peer *p, uint64_t now);
 /* Returns true if waiting longer would not help: the peer rejects this program's key, or is not trusted. */
 bool peer_denies(const struct calls *cs, const struct peer *p, uint64_t now);
 /* Records an answer that did not help a call. `why` is a short string literal; `text` may be NULL. */

@@ -102,7 +102,7 @@ void calls_waiter_give(struct calls *cs, struct waiter *w)
     calls_unlock(cs);
 }
 
-void waiter_look_again(struct calls *cs)
+void waiter_poll_again(struct calls *cs)
 {
     if (cs->poller != NULL)
         waiter_interrupt_sleep(cs->poller);

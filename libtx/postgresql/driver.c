@@ -185,7 +185,7 @@ static const char *pg_advice(const char *sqlstate)
     return remedy != NULL ? remedy : "";
 }
 
-/* Checks that the connection is alive and that no statement has failed. PHASE_LOOK has already made sure that
+/* Checks that the connection is alive and that no statement has failed. PHASE_CHECK has already made sure that
  * it still holds the branch. */
 static bool pg_ready(struct txn_branch *b)
 {
@@ -232,13 +232,13 @@ static void pg_start(struct txn_branch *b, enum branch_op op, uint64_t deadline_
 
     (void)deadline_ms; /* the caller abandons an operation that takes too long */
     l->over = op == OP_ROLLBACK && pg_nothing_to_roll_back(b);
-    if (op == OP_LOOK)
+    if (op == OP_CHECK)
         l->over = pg_look(b);
     if (op == OP_COMMIT_PREPARED && l->may_miss_standby) {
         l->over = true;
         b->answer = ANSWER_LOST; /* leaves the commit to an agent, which does wait for the standby */
     }
-    if (l->over || op == OP_LOOK)
+    if (l->over || op == OP_CHECK)
         return;
     l->confirming = false;
     if (op == OP_STATUS) {
@@ -276,7 +276,7 @@ static void pg_take_reply(struct txn_branch *b)
     const struct pg_link *l = b->link;
     const struct pg_response *r = &l->query.reply;
 
-    if (b->op == OP_LOOK) {
+    if (b->op == OP_CHECK) {
         pg_take_marker(b, r);
         return;
     }

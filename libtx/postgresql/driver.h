@@ -44,16 +44,16 @@ bool pg_refuse(struct txn_branch *b, const char *why);
 
 /* Defined in driver.c */
 
-/* Writes the SQL of an operation. Not for OP_LOOK and OP_STATUS. */
+/* Writes the SQL of an operation. Not for OP_CHECK and OP_STATUS. */
 void pg_sql(const struct txn_branch *b, enum branch_op op, char out[PG_SQL_SIZE]);
 
 /* Defined in txn_state.c */
 
 /* Returns true if the connection is certainly in the branch's transaction, or was until it broke. */
 bool pg_is_in_branch(struct txn_branch *b);
-/* Begins OP_LOOK. Returns true if the answer is known already, so that nothing was sent. */
+/* Begins OP_CHECK. Returns true if the answer is known already, so that nothing was sent. */
 bool pg_look(struct txn_branch *b);
-/* Takes the server's answer to OP_LOOK. */
+/* Takes the server's answer to OP_CHECK. */
 void pg_take_marker(struct txn_branch *b, const struct pg_response *r);
 
 /* Returns TX_EINVAL if the connection cannot take a statement now, or its server is too old. */

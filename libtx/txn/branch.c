@@ -14,8 +14,8 @@ static const struct {
     enum branch_answer answer;
     enum branch_state next;
 } branch_transitions[] = {
-    {OP_LOOK, ANSWER_YES, BRANCH_ACTIVE},
-    {OP_LOOK, ANSWER_NO, BRANCH_REFUSED}, /* ended by somebody else, or unable to commit */
+    {OP_CHECK, ANSWER_YES, BRANCH_ACTIVE},
+    {OP_CHECK, ANSWER_NO, BRANCH_REFUSED}, /* ended by somebody else, or unable to commit */
 
     {OP_ASK, ANSWER_YES, BRANCH_WRITER},
     {OP_ASK, ANSWER_READ_ONLY, BRANCH_ACTIVE}, /* OP_COMMIT_READ_ONLY follows at once */

@@ -34,7 +34,7 @@ enum branch_state {
 
 enum branch_op {
     OP_NONE,
-    OP_LOOK,             /* checks that the connection still holds the branch */
+    OP_CHECK,             /* checks that the connection still holds the branch */
     OP_ASK,              /* asks whether the branch has written, and fetches its evidence (struct branch_ref) */
     OP_COMMIT_READ_ONLY, /* commits a branch that has written nothing */
     OP_PREPARE,
@@ -83,7 +83,7 @@ struct branch_driver {
      * has no connection. */
     const char *(*identity)(struct txn_branch *b);
     /* Returns true if the connection certainly still holds the branch. Does not ask the server. If false,
-     * OP_LOOK must come first. NULL: ready() does this check instead. */
+     * OP_CHECK must come first. NULL: ready() does this check instead. */
     bool (*holds)(struct txn_branch *b);
     /* Returns true if the branch has certainly written, according to the answers on its connection. If false,
      * OP_ASK finds out. NULL: libtx assumes that the branch did the same as the last one on this resource; the

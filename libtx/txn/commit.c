@@ -229,7 +229,7 @@ static const struct {
     void (*enter)(struct commit *c);
     bool (*step)(struct commit *c);
 } phases[] = {
-    [PHASE_LOOK] = {commit_enter_look, commit_step_look},
+    [PHASE_CHECK] = {commit_enter_check, commit_step_check},
     [PHASE_VOTE] = {commit_enter_vote, commit_step_vote},
     [PHASE_STAGE] = {commit_enter_stage, commit_step_stage},
     [PHASE_CONFIRM] = {commit_enter_confirm, commit_step_confirm},

@@ -34,10 +34,10 @@ void commit_note_ended(struct commit *c, const struct txn_branch *b);
 
 /* Defined in commit_prepare.c */
 
-/* Chooses the first phase. That is PHASE_LOOK if a connection may no longer hold its branch. */
+/* Chooses the first phase. That is PHASE_CHECK if a connection may no longer hold its branch. */
 void commit_begin(struct commit *c);
-void commit_enter_look(struct commit *c);
-bool commit_step_look(struct commit *c);
+void commit_enter_check(struct commit *c);
+bool commit_step_check(struct commit *c);
 
 /* Defined in commit_prepare.c */
 

@@ -22,22 +22,22 @@ void commit_begin(struct commit *c)
 {
     for (size_t i = 0; i < c->txn->n_branches; i++) {
         if (!commit_holds(commit_get_branch(c, i))) {
-            commit_enter(c, PHASE_LOOK);
+            commit_enter(c, PHASE_CHECK);
             return;
         }
     }
     commit_after_look(c);
 }
 
-void commit_enter_look(struct commit *c)
+void commit_enter_check(struct commit *c)
 {
     for (size_t i = 0; i < c->txn->n_branches; i++) {
         if (!commit_holds(commit_get_branch(c, i)))
-            commit_start(c, commit_get_branch(c, i), OP_LOOK);
+            commit_start(c, commit_get_branch(c, i), OP_CHECK);
     }
 }
 
-bool commit_step_look(struct commit *c)
+bool commit_step_check(struct commit *c)
 {
     commit_after_look(c);
     return true;

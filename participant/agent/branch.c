@@ -91,7 +91,7 @@ static void agent_do_by_gid(struct agent_branch *branch, unsigned actions)
     if ((actions & DO_PREPARE) != 0) {
         crash_point(CRASH_AGENT_BEFORE_PREPARE);
         ops->prepare(branch->work, gid, agent_answered, branch);
-    } else if ((actions & (DO_LOOK | DO_RESOLVE_STAGED)) != 0) {
+    } else if ((actions & (DO_FIND_PREPARED | DO_RESOLVE_STAGED)) != 0) {
         ops->look(branch->resource->rm, &l, agent_answered, branch);
     } else if ((actions & DO_COMMIT) != 0) {
         crash_point(CRASH_AGENT_BEFORE_COMMIT);
@@ -104,7 +104,7 @@ static void agent_do_by_gid(struct agent_branch *branch, unsigned actions)
 
 static void agent_do(struct agent_branch *branch, unsigned actions)
 {
-    if ((actions & (DO_PREPARE | DO_LOOK | DO_RESOLVE_STAGED | DO_COMMIT | DO_ROLLBACK)) != 0)
+    if ((actions & (DO_PREPARE | DO_FIND_PREPARED | DO_RESOLVE_STAGED | DO_COMMIT | DO_ROLLBACK)) != 0)
         agent_do_by_gid(branch, actions);
     if ((actions & DO_ONE_PHASE) != 0) {
         crash_point(CRASH_AGENT_BEFORE_COMMIT);

@@ -101,8 +101,8 @@ enum branch_action {
     DO_PREPARE = 1 << 1,   /* prepare, on the branch's own connection */
     DO_ONE_PHASE = 1 << 2, /* commit in one phase, on the branch's own connection */
     DO_ABANDON = 1 << 3,   /* roll the branch's own connection back */
-    DO_LOOK = 1 << 4,      /* ask the resource whether the gid is prepared */
-    DO_RESOLVE_STAGED = 1 << 5,    /* like DO_LOOK, but also end the session that may still prepare it */
+    DO_FIND_PREPARED = 1 << 4,      /* ask the resource whether the gid is prepared */
+    DO_RESOLVE_STAGED = 1 << 5,    /* like DO_FIND_PREPARED, but also end the session that may still prepare it */
     DO_COMMIT = 1 << 6,    /* commit the gid, on any connection */
     DO_ROLLBACK = 1 << 7,  /* roll the gid back, on any connection */
 

@@ -391,7 +391,7 @@ void rm_mariadb_rollback(struct rm *rm, const struct rm_finish *what, rm_answer_
     maria_finish_submit(maria_rm_of(rm), what, false, done, arg);
 }
 
-void rm_mariadb_look(struct rm *rm, const struct rm_look *l, rm_answer_cb done, void *arg)
+void rm_mariadb_find_prepared(struct rm *rm, const struct rm_look *l, rm_answer_cb done, void *arg)
 {
     struct maria_finish *f = maria_finish_new(MARIA_FINISH_LOOK, l->gid, done, arg);
 

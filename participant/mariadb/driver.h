@@ -321,7 +321,7 @@ void rm_mariadb_branch_end(struct rm_branch *work);
 /* Returns the id of the work's session, or 0 if it never had one. Also stores the server's start time. */
 uint64_t rm_mariadb_branch_thread(const struct rm_branch *work, uint64_t *server_since);
 
-void rm_mariadb_look(struct rm *rm, const struct rm_look *l, rm_answer_cb done, void *arg);
+void rm_mariadb_find_prepared(struct rm *rm, const struct rm_look *l, rm_answer_cb done, void *arg);
 void rm_mariadb_commit(struct rm *rm, const struct rm_finish *f, rm_answer_cb done, void *arg);
 void rm_mariadb_rollback(struct rm *rm, const struct rm_finish *f, rm_answer_cb done, void *arg);
 void rm_mariadb_status(struct rm *rm, const char *evidence, rm_answer_cb done, void *arg);

@@ -637,7 +637,7 @@ void rm_pg_rollback(struct rm *rm, const struct rm_finish *what, rm_answer_cb do
     finish_submit(pg_rm_of(rm), what, false, done, arg);
 }
 
-void rm_pg_look(struct rm *rm, const struct rm_look *l, rm_answer_cb done, void *arg)
+void rm_pg_find_prepared(struct rm *rm, const struct rm_look *l, rm_answer_cb done, void *arg)
 {
     struct pg_finish *f;
 

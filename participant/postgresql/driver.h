@@ -484,8 +484,8 @@ const char *rm_pg_branch_vote(const struct rm_branch *work);
 /* Returns the SQL condition that selects the work's backend in pg_stat_activity, or "" if it never had one. */
 const char *rm_pg_branch_backend(const struct rm_branch *work);
 
-void rm_pg_look(struct rm *rm, const struct rm_look *l, rm_answer_cb done, void *arg);
-/* Implements rm_pg_look() for a branch of a staged transaction: it also ends a session that could still prepare
+void rm_pg_find_prepared(struct rm *rm, const struct rm_look *l, rm_answer_cb done, void *arg);
+/* Implements rm_pg_find_prepared() for a branch of a staged transaction: it also ends a session that could still prepare
  * the branch. */
 void rm_pg_resolve_staged(struct rm *rm, const struct rm_look *l, rm_answer_cb done, void *arg);
 void rm_pg_commit(struct rm *rm, const struct rm_finish *f, rm_answer_cb done, void *arg);

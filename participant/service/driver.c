@@ -504,7 +504,7 @@ static void looked_to_resolve_staged(struct service_job *job)
         looked(job);
 }
 
-static void service_rm_look(struct rm *rm, const struct rm_look *l, rm_answer_cb done, void *arg)
+static void service_rm_find_prepared(struct rm *rm, const struct rm_look *l, rm_answer_cb done, void *arg)
 {
     job_ask((struct service_rm *)rm, SERVICE_LIST, l->gid, done, arg,
             l->backend == NULL ? looked : looked_to_resolve_staged);
@@ -581,7 +581,7 @@ const struct rm_ops service_ops = {
     .one_phase = work_one_phase,
     .abandon = work_abandon,
     .end = work_end,
-    .look = service_rm_look,
+    .look = service_rm_find_prepared,
     .commit = rm_commit,
     .rollback = rm_rollback,
     .status = rm_status,

@@ -465,9 +465,9 @@ static void test_nothing_is_done_that_the_standby_lacks(void **state)
     w = begin_last("INSERT INTO receipts VALUES ('waits')");
     assert_waits(WORLD_ARGS("PREPARE"), RM_UNKNOWN);
     rm_pg_branch_end(w);
-    rm_pg_look(rm, &look, answered, NULL);
+    rm_pg_find_prepared(rm, &look, answered, NULL);
     assert_waits(WORLD_ARGS("ROLLBACK PREPARED"), RM_UNKNOWN);
-    rm_pg_look(rm, &settle, answered, NULL);
+    rm_pg_find_prepared(rm, &settle, answered, NULL);
     assert_waits(WORLD_ARGS("ROLLBACK PREPARED"), RM_UNKNOWN);
     rm_pg_commit(rm, &finish, answered, NULL); /* this proof has no level, so the check waits for replay */
     assert_waits(WORLD_ARGS("COMMIT PREPARED ''" GID, "COMMIT PREPARED ''" GROUP "2-"), RM_UNKNOWN);
@@ -488,9 +488,9 @@ static void test_the_standby_is_asked_where_no_slot_is_free(void **state)
     for (int i = 1; i < SLOTS; i++)
         world_sql(bank, "BEGIN; PREPARE TRANSACTION 'full %d'", i);
     set_standby("nobody");
-    rm_pg_look(rm, &look, answered, NULL);
+    rm_pg_find_prepared(rm, &look, answered, NULL);
     assert_waits(WORLD_ARGS("SELECT pg_catalog.lo_unlink"), RM_UNKNOWN);
-    rm_pg_look(rm, &look, answered, NULL);
+    rm_pg_find_prepared(rm, &look, answered, NULL);
     set_standby("");
     assert_done();
     for (int i = 1; i < SLOTS; i++)

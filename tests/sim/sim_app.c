@@ -92,7 +92,7 @@ static void direct_start(struct txn_branch *b, enum branch_op op, uint64_t deadl
     (void)deadline_ms;
     if (d->request != NULL)
         d->request->arg = NULL; /* ignore a late answer to a statement that timed out */
-    d->over = op == OP_LOOK;
+    d->over = op == OP_CHECK;
     if (d->over)
         return;
     d->request = server_ask(d->work->server, ops[op], d->work, d->work->gid, b->evidence);
@@ -136,7 +136,7 @@ static bool direct_step(struct txn_branch *b)
 
     if (!d->over)
         return false;
-    if (b->op == OP_LOOK) {
+    if (b->op == OP_CHECK) {
         b->answer = d->ended == TX_OK ? ANSWER_YES : ANSWER_NO;
         if (d->ended != TX_OK)
             err_set(&b->cause, d->ended, "%s: ended by the application", b->resource);

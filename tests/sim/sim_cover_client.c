@@ -14,7 +14,7 @@ enum {
 };
 
 /* The possible answers to each operation. Each pair is a row of the table. */
-static const unsigned answers[OPS] = {[OP_LOOK] = YES | NO,
+static const unsigned answers[OPS] = {[OP_CHECK] = YES | NO,
                                       [OP_ASK] = YES | READ_ONLY | NO | LOST,
                                       [OP_COMMIT_READ_ONLY] = YES | NO | LOST,
                                       [OP_PREPARE] = YES | NO | LOST,

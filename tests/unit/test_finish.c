@@ -215,7 +215,7 @@ static enum branch_answer draw_answer(enum branch_op op)
 {
     unsigned n = draw(12);
 
-    if (op == OP_LOOK)
+    if (op == OP_CHECK)
         return n < 4 ? ANSWER_YES : ANSWER_NO;
     if (op == OP_ASK && n < 4)
         return ANSWER_READ_ONLY;
@@ -251,9 +251,9 @@ static void draw_play(const struct txid *id)
         s->busy = draw(8) == 0 ? draw(3) : 0;
         s->delay = draw(2);
         s->doubtful = i < play.n_direct && draw(12) == 0;
-        for (int op = OP_LOOK; op < OPS; op++)
+        for (int op = OP_CHECK; op < OPS; op++)
             s->answers[op] = draw_answer((enum branch_op)op);
-        if (s->doubtful && s->answers[OP_LOOK] == ANSWER_NO)
+        if (s->doubtful && s->answers[OP_CHECK] == ANSWER_NO)
             s->ended = ends[draw(3)];
     }
 }
@@ -319,7 +319,7 @@ static bool check_looks(const struct txn *t, int rc)
     for (size_t i = 0; i < t->n_branches; i++) {
         const struct script *s = &play.branches[i];
 
-        if (s->doubtful && s->answers[OP_LOOK] == ANSWER_NO && want != TX_EHEURISTIC &&
+        if (s->doubtful && s->answers[OP_CHECK] == ANSWER_NO && want != TX_EHEURISTIC &&
             (want != TX_EHAZARD || s->ended == TX_EHEURISTIC))
             want = s->ended != TX_OK ? s->ended : TX_EROLLBACK;
     }
