@@ -32,23 +32,23 @@ struct open_txn *open_txns_find(const struct leader *ld, const struct txid *id)
     return t;
 }
 
-static struct open_txn *open_txn_add(struct leader *ld, struct lease *lease, const struct txid *id)
+static struct open_txn *open_txn_add(struct leader *ld, struct client_session *client_session, const struct txid *id)
 {
     struct open_txn *t = leader_alloc(1, sizeof *t);
 
     t->id = *id;
-    t->lease = lease;
+    t->client_session = client_session;
     ld->deadlocks.n_open_branches += wire_open_weight(0);
     t->heard_ms = ld->now;
     HASH_ADD(hh, ld->deadlocks.open, id, sizeof t->id, t);
-    DL_APPEND(lease->open, t);
+    DL_APPEND(client_session->open, t);
     return t;
 }
 
-static void open_txn_free(struct leader *ld, struct lease *lease, struct open_txn *t)
+static void open_txn_free(struct leader *ld, struct client_session *client_session, struct open_txn *t)
 {
     ld->deadlocks.n_open_branches -= wire_open_weight(t->n_branches);
-    DL_DELETE(lease->open, t);
+    DL_DELETE(client_session->open, t);
     HASH_DEL(ld->deadlocks.open, t);
     free(t->branches);
     free(t);
@@ -69,21 +69,21 @@ static void open_txn_set_branches(struct leader *ld, struct open_txn *t, const s
 }
 
 /* A client may report the transactions of its present session, and those of its own ended ones. */
-static bool may_report(const struct leader *ld, const struct lease *lease, const struct txid *id)
+static bool may_report(const struct leader *ld, const struct client_session *client_session, const struct txid *id)
 {
-    const struct session *own = ledger_session(ld->ledger, lease->id),
+    const struct session *own = ledger_session(ld->ledger, client_session->id),
                          *s = ledger_session(ld->ledger, id->session);
 
-    if (id->session == lease->id)
-        return id->nonce == lease->nonce;
+    if (id->session == client_session->id)
+        return id->nonce == client_session->nonce;
     if (s == NULL) /* the ledger has dropped the session */
-        return id->session < lease->id;
+        return id->session < client_session->id;
     return s->state != SESSION_OPEN && s->nonce == id->nonce && own != NULL && key_equal(s->owner, own->owner);
 }
 
 /* Adds or updates a reported transaction. Keeps the highest age, because a delayed report makes it look
  * younger. */
-static void open_txn_take(struct leader *ld, struct lease *lease, const struct wire_detail *d)
+static void open_txn_take(struct leader *ld, struct client_session *client_session, const struct wire_detail *d)
 {
     const struct txid id = {ld->group, d->session, d->sequence, d->nonce};
     const struct wire_open *o = &d->open;
@@ -91,10 +91,10 @@ static void open_txn_take(struct leader *ld, struct lease *lease, const struct w
     size_t others = ld->deadlocks.n_open_branches - (t != NULL ? wire_open_weight(t->n_branches) : 0);
 
     if (others + wire_open_weight(o->n_branches) > OPEN_BRANCH_LIMIT ||
-        !(t != NULL ? t->lease == lease : may_report(ld, lease, &id)))
+        !(t != NULL ? t->client_session == client_session : may_report(ld, client_session, &id)))
         return;
     if (t == NULL)
-        t = open_txn_add(ld, lease, &id);
+        t = open_txn_add(ld, client_session, &id);
     t->age_ms += ld->now - t->heard_ms;
     if (o->age_ms > t->age_ms)
         t->age_ms = o->age_ms < UINT32_MAX ? o->age_ms : UINT32_MAX;
@@ -109,57 +109,57 @@ static void open_txn_take(struct leader *ld, struct lease *lease, const struct w
     open_txn_set_branches(ld, t, o);
 }
 
-static void open_txns_take(struct leader *ld, struct lease *lease, const struct wire_heartbeat *m)
+static void open_txns_take(struct leader *ld, struct client_session *client_session, const struct wire_heartbeat *m)
 {
-    struct wire_detail d = {.session = lease->id, .nonce = lease->nonce};
+    struct wire_detail d = {.session = client_session->id, .nonce = client_session->nonce};
     struct cur entries;
     size_t n = 0;
 
     cur_init(&entries, m->open.data, m->open.len);
     while (wire_open_next(&entries, &d.open) && (n += wire_open_weight(d.open.n_branches)) <= OPEN_LIMIT) {
         d.sequence = d.open.sequence;
-        open_txn_take(ld, lease, &d);
+        open_txn_take(ld, client_session, &d);
     }
     n = 0;
     cur_init(&entries, m->details.data, m->details.len);
     while (wire_detail_next(&entries, &d) && (n += wire_open_weight(d.open.n_branches)) <= OPEN_LIMIT)
-        open_txn_take(ld, lease, &d);
+        open_txn_take(ld, client_session, &d);
 }
 
-void open_txns_report(struct leader *ld, struct lease *lease, const struct wire_heartbeat *m)
+void open_txns_report(struct leader *ld, struct client_session *client_session, const struct wire_heartbeat *m)
 {
     struct open_txn *t, *next;
 
     if (ld->options.deadlock_timeout_ms != 0)
-        open_txns_take(ld, lease, m);
-    DL_FOREACH_SAFE(lease->open, t, next)
+        open_txns_take(ld, client_session, m);
+    DL_FOREACH_SAFE(client_session->open, t, next)
     {
         if (t->is_listed)
             t->is_listed = false;
         else
-            open_txn_free(ld, lease, t);
+            open_txn_free(ld, client_session, t);
     }
 }
 
 /* Returns the transaction that the client names by this sequence number, or NULL. */
-static struct open_txn *open_txn_reported_as(const struct leader *ld, const struct lease *lease,
+static struct open_txn *open_txn_reported_as(const struct leader *ld, const struct client_session *client_session,
                                              uint64_t sequence)
 {
-    struct open_txn *t = open_txns_find(ld, &(struct txid){ld->group, lease->id, sequence, lease->nonce});
+    struct open_txn *t = open_txns_find(ld, &(struct txid){ld->group, client_session->id, sequence, client_session->nonce});
 
-    for (struct open_txn *other = lease->open; t == NULL && other != NULL; other = other->next)
+    for (struct open_txn *other = client_session->open; t == NULL && other != NULL; other = other->next)
         t = other->reported_sequence == sequence ? other : NULL;
     return t;
 }
 
-void open_txns_stamp(struct leader *ld, const struct lease *lease, const struct wire_list *list)
+void open_txns_stamp(struct leader *ld, const struct client_session *client_session, const struct wire_list *list)
 {
     struct wire_stamp s;
     struct cur entries;
 
     cur_init(&entries, list->data, list->len);
     for (size_t n = 0; n < OPEN_LIMIT && wire_stamp_next(&entries, &s); n++) {
-        struct open_txn *t = open_txn_reported_as(ld, lease, s.sequence);
+        struct open_txn *t = open_txn_reported_as(ld, client_session, s.sequence);
 
         for (size_t i = 0; t != NULL && i < t->n_branches; i++) {
             if (t->branches[i].number == s.branch)
@@ -177,12 +177,12 @@ uint32_t open_txns_pace_ms(const struct leader *ld)
     return ms < PACE_LEAST_MS ? PACE_LEAST_MS : ms > PACE_MOST_MS ? PACE_MOST_MS : (uint32_t)ms;
 }
 
-struct wire_detection open_txns_answer(struct leader *ld, const struct lease *lease)
+struct wire_detection open_txns_answer(struct leader *ld, const struct client_session *client_session)
 {
     struct buf *list = &ld->out.victims;
 
     buf_reset(list);
-    for (const struct open_txn *t = lease != NULL ? lease->open : NULL; t != NULL; t = t->next) {
+    for (const struct open_txn *t = client_session != NULL ? client_session->open : NULL; t != NULL; t = t->next) {
         if (t->choices > 0)
             wire_victim_put(list, &t->victim);
     }
@@ -223,7 +223,7 @@ static void deadlock_add_wait(const struct leader *ld, struct deadlock *k, const
     utf8_format(to->query, sizeof to->query, "%s", w->query);
     if (w->txn == NULL)
         return;
-    s = ledger_session(ld->ledger, w->txn->lease->id);
+    s = ledger_session(ld->ledger, w->txn->client_session->id);
     txid_format(&w->txn->id, to->transaction);
     snprintf(to->application, sizeof to->application, "%s", s != NULL ? s->name : "");
     memcpy(to->name, w->txn->name, sizeof to->name);

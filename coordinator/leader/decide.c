@@ -274,7 +274,7 @@ static void decide_start(struct leader *ld, const struct reply_to *from, const s
 
 void decide_request(struct leader *ld, const struct reply_to *from, const struct wire_decide *m)
 {
-    struct lease *lease = sessions_touch(ld, m->id.session, m->id.nonce);
+    struct client_session *client_session = sessions_touch(ld, m->id.session, m->id.nonce);
     struct flight *f;
     struct tx_error e;
 
@@ -283,8 +283,8 @@ void decide_request(struct leader *ld, const struct reply_to *from, const struct
         leader_reply_error(ld, from, TX_ENOTLEADER, "this coordinator belongs to another group");
         return;
     }
-    if (lease != NULL)
-        (void)sessions_take_acks(ld, lease, &m->acks);
+    if (client_session != NULL)
+        (void)sessions_take_acks(ld, client_session, &m->acks);
     f = flights_find(ld, m->id.session, m->id.sequence);
     if (f != NULL && txid_equal(&f->id, &m->id))
         decide_join(ld, f, from, m);
@@ -296,7 +296,7 @@ void decide_request(struct leader *ld, const struct reply_to *from, const struct
         leader_reply_error(ld, from, TX_EBUSY,
                            "%zu transactions are under way, and that is the limit (max_transactions)",
                            ld->options.max_transactions);
-    else if (shares_check(ld, lease != NULL ? lease->owner : NULL, m->branches, m->n_branches, &e) != TX_OK)
+    else if (shares_check(ld, client_session != NULL ? client_session->owner : NULL, m->branches, m->n_branches, &e) != TX_OK)
         leader_reply_error(ld, from, e.code, "%s", e.msg);
     else
         decide_start(ld, from, m);

@@ -139,22 +139,22 @@ static void take_pull(struct leader *ld, const struct caller *caller, const stru
 
 static void take_resolved(struct leader *ld, const struct txid *id)
 {
-    struct lease *lease = sessions_touch(ld, id->session, id->nonce);
+    struct client_session *client_session = sessions_touch(ld, id->session, id->nonce);
 
-    if (lease != NULL)
-        flights_resolved(ld, lease, &(struct range){id->sequence, id->sequence});
+    if (client_session != NULL)
+        flights_resolved(ld, client_session, &(struct range){id->sequence, id->sequence});
 }
 
 static void take_lock(struct leader *ld, const struct reply_to *from, const struct wire_lock *m)
 {
-    struct lease *lease = sessions_touch(ld, m->id.session, m->id.nonce);
+    struct client_session *client_session = sessions_touch(ld, m->id.session, m->id.nonce);
 
     if (!leader_check_group(ld, &m->id))
         leader_reply_error(ld, from, TX_ENOTLEADER, "this coordinator belongs to another group");
-    else if (lease == NULL)
+    else if (client_session == NULL)
         sessions_not_open(ld, from, m->id.session);
     else
-        lock_calls_request(ld, lease, from, m);
+        lock_calls_request(ld, client_session, from, m);
 }
 
 void leader_request(struct leader *ld, uint64_t now, uint64_t wall, const struct caller *caller,

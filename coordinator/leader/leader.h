@@ -96,7 +96,7 @@ int leader_apply(struct leader *ld, uint64_t now, uint64_t index, const void *da
 void leader_proposed(struct leader *ld, uint64_t now, uint64_t ticket, bool committed);
 void leader_snapshot(const struct leader *ld, struct buf *out);
 int leader_restore(struct leader *ld, const void *data, size_t len, struct tx_error *e);
-/* Sets whether this node leads now. A new leader gives every session a fresh lease and continues every
+/* Sets whether this node leads now. A new leader gives every session a fresh session and continues every
  * unfinished decision. leader_id: 0 if unknown. */
 void leader_set_role(struct leader *ld, uint64_t now, uint64_t wall, bool leading, uint64_t leader_id);
 /* Sets the group's members. The leader removes the addresses of other nodes from the ledger. */

@@ -58,12 +58,12 @@ bool leader_agent_is_alive(const struct leader *ld, const struct known_agent *a)
     return ld->now - a->heard_ms <= ld->options.agent_timeout_ms;
 }
 
-struct lease *leader_find_lease(const struct leader *ld, uint64_t session)
+struct client_session *leader_find_session(const struct leader *ld, uint64_t session)
 {
-    struct lease *lease;
+    struct client_session *client_session;
 
-    HASH_FIND(hh, ld->leases, &session, sizeof session, lease);
-    return lease;
+    HASH_FIND(hh, ld->client_sessions, &session, sizeof session, client_session);
+    return client_session;
 }
 
 void *leader_alloc(size_t n, size_t size)

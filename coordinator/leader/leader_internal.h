@@ -105,7 +105,7 @@ struct flight {
     uint64_t since_ms;
     uint64_t due_ms;     /* when to check the flight's timers again */
     uint64_t ticket;     /* identifies the log entry with the flight's last proposal */
-    struct lease *lease; /* NULL if its session has ended */
+    struct client_session *client_session; /* NULL if its session has ended */
     struct owner *owner; /* the client whose share of max_transactions the flight uses */
     /* One bit for each branch that counts in its resource's share, see quota.h. */
     uint64_t counted;
@@ -124,7 +124,7 @@ struct flight {
 };
 
 /* An open session, which expires unless its client renews it within the timeout. */
-struct lease {
+struct client_session {
     uint64_t id, nonce;
     uint64_t heard_ms;
     uint32_t timeout_ms;
@@ -137,7 +137,7 @@ struct lease {
     struct open_txn *open; /* transactions that the client has reported for deadlock detection */
     /* Transaction numbers that the client has acknowledged and that are not proposed for the log yet. */
     struct ranges acks;
-    bool has_acks; /* the lease is in leader.sessions.with_acks */
+    bool has_acks; /* the session is in leader.sessions.with_acks */
     bool expiring, closing, heartbeat_waits, heartbeat_sent;
     uint64_t ticket; /* identifies the log entry that expires or closes the session */
     /* Identifies the log entry with the heartbeat's acknowledgements. Valid only if heartbeat_sent is set. */
@@ -146,8 +146,8 @@ struct lease {
     /* The last request whose answer listed the coordinators; listed.len is 0 if there was none. */
     struct reply_to listed;
     bool listed_at_opening; /* the request in `listed` opened the session */
-    struct lease *ack_prev, *ack_next;
-    struct lease *beat_prev, *beat_next; /* links in leader.sessions.heartbeats */
+    struct client_session *ack_prev, *ack_next;
+    struct client_session *beat_prev, *beat_next; /* links in leader.sessions.heartbeats */
     UT_hash_handle hh;
 };
 
@@ -330,7 +330,7 @@ struct leader {
     } batch;
 
     struct flight *flights, *due, *due_seldom, *ends;
-    struct lease *leases;
+    struct client_session *client_sessions;
     struct known_agent *agents;
     struct served_resource *served;
     bool tasks_dirty; /* there is new work, or a new PULL that waits for it */
@@ -365,8 +365,8 @@ struct leader {
     } name_clash;
     struct {
         struct opening *openings;
-        struct lease *with_acks;  /* sessions whose acknowledgements are not proposed yet */
-        struct lease *heartbeats; /* sessions whose heartbeat waits for the log */
+        struct client_session *with_acks;  /* sessions whose acknowledgements are not proposed yet */
+        struct client_session *heartbeats; /* sessions whose heartbeat waits for the log */
         uint64_t retention_checked_ms;
         /* The coordinators or their keys have changed, and sessions have not been sent the new list yet. */
         bool nodes_changed;
@@ -420,7 +420,7 @@ bool leader_check_group(struct leader *ld, const struct txid *id);
 /* Returns whether the agent was heard from recently, and so counts as alive. */
 bool leader_agent_is_alive(const struct leader *ld, const struct known_agent *a);
 /* Returns NULL if the session is not open. */
-struct lease *leader_find_lease(const struct leader *ld, uint64_t session);
+struct client_session *leader_find_session(const struct leader *ld, uint64_t session);
 /* Returns zeroed memory, never NULL. */
 void *leader_alloc(size_t n, size_t size);
 /* Adds a record to the entry that is being gathered, and returns that entry's ticket. Sets r->at_ms. */

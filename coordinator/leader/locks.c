@@ -116,11 +116,11 @@ static struct wire_locked answer_of_call(const struct leader *ld, const struct l
 static void answer_lock_call(struct leader *ld, const struct lock_call *c)
 {
     const struct wire_message m = {.type = WIRE_LOCKED, .locked = answer_of_call(ld, c)};
-    const struct lease *lease = leader_find_lease(ld, c->session);
+    const struct client_session *client_session = leader_find_session(ld, c->session);
 
-    if (lease == NULL)
+    if (client_session == NULL)
         leader_reply_error(ld, &c->to, TX_ESESSION, "session %" PRIu64 " has ended", c->session);
-    else if (lease->expiring)
+    else if (client_session->expiring)
         leader_reply_unknown(ld, &c->to);
     else
         leader_reply(ld, &c->to, &m);
@@ -316,13 +316,13 @@ static void log_lock_request(struct leader *ld, struct lock_call *c, const struc
     }
 }
 
-static void log_lock_release(struct leader *ld, struct lease *lease, struct lock_call *c)
+static void log_lock_release(struct leader *ld, struct client_session *client_session, struct lock_call *c)
 {
     const struct range number = {c->sequence, c->sequence};
     struct record r = {.type = RECORD_ACKNOWLEDGE, .session = c->session, .acknowledge = {1, &number}};
 
     if (c->op == LOCK_FINISHED)
-        flights_resolved(ld, lease, &number);
+        flights_resolved(ld, client_session, &number);
     c->ticket = leader_log(ld, &r);
     keep_lock_call(ld, &ld->locks.logged, c);
 }
@@ -347,7 +347,7 @@ int lock_calls_may_break(const struct leader *ld, const char *name, uint64_t tok
                    id);
 }
 
-void lock_calls_request(struct leader *ld, struct lease *lease, const struct reply_to *from,
+void lock_calls_request(struct leader *ld, struct client_session *client_session, const struct reply_to *from,
                         const struct wire_lock *m)
 {
     struct lock_call c = {.to = *from,
@@ -363,7 +363,7 @@ void lock_calls_request(struct leader *ld, struct lease *lease, const struct rep
     else if (c.op <= LOCK_WITHDRAW)
         log_lock_request(ld, &c, m);
     else if (c.op >= LOCK_RELEASE)
-        log_lock_release(ld, lease, &c);
+        log_lock_release(ld, client_session, &c);
     else if (keeps_watching(ld, &c))
         keep_lock_call(ld, &ld->locks.watches, &c);
     else if (c.op == LOCK_AWAIT_GRANT && is_suspect(ld, &c))

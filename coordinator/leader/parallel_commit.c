@@ -30,7 +30,7 @@ void staged_resume(struct leader *ld, struct flight *f)
     staged_load_record(ld, f, ledger_decision(ld->ledger, f->id.session, f->id.sequence));
     flight_set_text(&f->reason, NULL); /* drop the reason of an abort that the ledger refused */
     flights_step(ld, f, COMMIT_STAGE_LOGGED);
-    if (f->lease == NULL)
+    if (f->client_session == NULL)
         flights_step(ld, f, COMMIT_CLIENT_SILENT);
 }
 

@@ -186,7 +186,7 @@ void shares_join(struct leader *ld, struct flight *f)
     else if (s == NULL || !ledger_session_owned(s))
         f->owner = &ld->owners.nobody;
     else
-        f->owner = f->lease != NULL ? f->lease->owner : owners_get(ld, s->owner);
+        f->owner = f->client_session != NULL ? f->client_session->owner : owners_get(ld, s->owner);
     f->owner->flights++;
 }
 

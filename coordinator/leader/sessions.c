@@ -35,20 +35,20 @@ static void owner_leave(struct leader *ld, struct owner *o)
     owners_free_if_unused(ld, o);
 }
 
-static void lease_add(struct leader *ld, const struct session *s)
+static void client_session_add(struct leader *ld, const struct session *s)
 {
-    struct lease *lease = leader_alloc(1, sizeof *lease);
+    struct client_session *client_session = leader_alloc(1, sizeof *client_session);
 
-    lease->id = s->id;
-    lease->nonce = s->nonce;
-    lease->timeout_ms = s->session_timeout_ms;
-    lease->heard_ms = ld->now;
+    client_session->id = s->id;
+    client_session->nonce = s->nonce;
+    client_session->timeout_ms = s->session_timeout_ms;
+    client_session->heard_ms = ld->now;
     if (ledger_session_owned(s)) {
-        lease->owner = owners_get(ld, s->owner);
-        lease->owner->n++;
+        client_session->owner = owners_get(ld, s->owner);
+        client_session->owner->n++;
     }
-    ranges_init(&lease->acks);
-    HASH_ADD(hh, ld->leases, id, sizeof lease->id, lease);
+    ranges_init(&client_session->acks);
+    HASH_ADD(hh, ld->client_sessions, id, sizeof client_session->id, client_session);
 }
 
 /* Acknowledgements */
@@ -61,49 +61,49 @@ static bool covered(const struct ranges *set, const struct range *r)
     return false;
 }
 
-static void unqueue_acks(struct leader *ld, struct lease *lease)
+static void unqueue_acks(struct leader *ld, struct client_session *client_session)
 {
-    if (lease->has_acks)
-        DL_DELETE2(ld->sessions.with_acks, lease, ack_prev, ack_next);
-    lease->has_acks = false;
+    if (client_session->has_acks)
+        DL_DELETE2(ld->sessions.with_acks, client_session, ack_prev, ack_next);
+    client_session->has_acks = false;
 }
 
-static void log_acks(struct leader *ld, struct lease *lease)
+static void log_acks(struct leader *ld, struct client_session *client_session)
 {
-    struct record r = {.type = RECORD_ACKNOWLEDGE, .session = lease->id};
+    struct record r = {.type = RECORD_ACKNOWLEDGE, .session = client_session->id};
     uint64_t ticket;
 
-    r.acknowledge.n_ranges = lease->acks.n;
-    r.acknowledge.ranges = lease->acks.items;
+    r.acknowledge.n_ranges = client_session->acks.n;
+    r.acknowledge.ranges = client_session->acks.items;
     ticket = leader_log(ld, &r);
-    if (lease->heartbeat_waits && !lease->heartbeat_sent) {
-        lease->heartbeat_sent = true;
-        lease->heartbeat_ticket = ticket;
+    if (client_session->heartbeat_waits && !client_session->heartbeat_sent) {
+        client_session->heartbeat_sent = true;
+        client_session->heartbeat_ticket = ticket;
     }
-    lease->acks.n = 0;
-    unqueue_acks(ld, lease);
+    client_session->acks.n = 0;
+    unqueue_acks(ld, client_session);
 }
 
-bool sessions_take_acks(struct leader *ld, struct lease *lease, const struct wire_acks *acks)
+bool sessions_take_acks(struct leader *ld, struct client_session *client_session, const struct wire_acks *acks)
 {
-    const struct session *s = ledger_session(ld->ledger, lease->id);
+    const struct session *s = ledger_session(ld->ledger, client_session->id);
 
     for (size_t i = 0; i < acks->n_resolved; i++)
-        flights_resolved(ld, lease, &acks->resolved[i]);
+        flights_resolved(ld, client_session, &acks->resolved[i]);
     for (size_t i = 0; i < acks->n_acknowledged; i++) {
         const struct range *r = &acks->acknowledged[i];
 
         if (r->from > r->to || (s != NULL && covered(s->acknowledged, r)))
             continue;
-        if (lease->acks.n >= RANGE_LIMIT)
-            log_acks(ld, lease);
-        if (ranges_add(&lease->acks, r->from, r->to) && !lease->has_acks) {
-            lease->has_acks = true;
-            DL_APPEND2(ld->sessions.with_acks, lease, ack_prev, ack_next);
+        if (client_session->acks.n >= RANGE_LIMIT)
+            log_acks(ld, client_session);
+        if (ranges_add(&client_session->acks, r->from, r->to) && !client_session->has_acks) {
+            client_session->has_acks = true;
+            DL_APPEND2(ld->sessions.with_acks, client_session, ack_prev, ack_next);
             leader_propose_soon(ld);
         }
     }
-    return lease->has_acks;
+    return client_session->has_acks;
 }
 
 void sessions_flush(struct leader *ld)
@@ -114,14 +114,14 @@ void sessions_flush(struct leader *ld)
 
 /* Requests */
 
-struct lease *sessions_touch(struct leader *ld, uint64_t session, uint64_t nonce)
+struct client_session *sessions_touch(struct leader *ld, uint64_t session, uint64_t nonce)
 {
-    struct lease *lease = leader_find_lease(ld, session);
+    struct client_session *client_session = leader_find_session(ld, session);
 
-    if (lease == NULL || lease->nonce != nonce)
+    if (client_session == NULL || client_session->nonce != nonce)
         return NULL;
-    lease->heard_ms = ld->now;
-    return lease;
+    client_session->heard_ms = ld->now;
+    return client_session;
 }
 
 static struct wire_message opened_message(struct leader *ld, uint64_t session)
@@ -130,35 +130,35 @@ static struct wire_message opened_message(struct leader *ld, uint64_t session)
                                  .session = {ld->group, session, nodes_list(ld), open_txns_answer(ld, NULL)}};
 }
 
-static struct wire_message alive_message(struct leader *ld, const struct lease *lease)
+static struct wire_message alive_message(struct leader *ld, const struct client_session *client_session)
 {
     return (struct wire_message){.type = WIRE_HEARTBEAT_OK,
-                                 .heartbeat_ok = {nodes_list(ld), open_txns_answer(ld, lease)}};
+                                 .heartbeat_ok = {nodes_list(ld), open_txns_answer(ld, client_session)}};
 }
 
 /* Records that the answer to the request `to` carries the list of coordinators. */
-static void note_listed(const struct leader *ld, struct lease *lease, const struct reply_to *to, bool opening)
+static void note_listed(const struct leader *ld, struct client_session *client_session, const struct reply_to *to, bool opening)
 {
-    lease->node_keys_sent = ld->trust.node_keys_version;
-    lease->listed = *to;
-    lease->listed_at_opening = opening;
+    client_session->node_keys_sent = ld->trust.node_keys_version;
+    client_session->listed = *to;
+    client_session->listed_at_opening = opening;
 }
 
 static void reply_session(struct leader *ld, const struct reply_to *to, uint64_t session)
 {
     struct wire_message m = opened_message(ld, session);
-    struct lease *lease = leader_find_lease(ld, session);
+    struct client_session *client_session = leader_find_session(ld, session);
 
-    if (lease != NULL)
-        note_listed(ld, lease, to, true);
+    if (client_session != NULL)
+        note_listed(ld, client_session, to, true);
     leader_reply(ld, to, &m);
 }
 
-static void reply_heartbeat(struct leader *ld, const struct reply_to *to, struct lease *lease)
+static void reply_heartbeat(struct leader *ld, const struct reply_to *to, struct client_session *client_session)
 {
-    struct wire_message ok = alive_message(ld, lease);
+    struct wire_message ok = alive_message(ld, client_session);
 
-    note_listed(ld, lease, to, false);
+    note_listed(ld, client_session, to, false);
     leader_reply(ld, to, &ok);
 }
 
@@ -167,27 +167,27 @@ static void reply_heartbeat(struct leader *ld, const struct reply_to *to, struct
  * after its next request. */
 void sessions_list_nodes(struct leader *ld)
 {
-    struct lease *lease, *next;
+    struct client_session *client_session, *next;
 
     ld->sessions.nodes_changed = false;
-    HASH_ITER(hh, ld->leases, lease, next)
+    HASH_ITER(hh, ld->client_sessions, client_session, next)
     {
         struct wire_message m =
-            lease->listed_at_opening ? opened_message(ld, lease->id) : alive_message(ld, lease);
+            client_session->listed_at_opening ? opened_message(ld, client_session->id) : alive_message(ld, client_session);
 
-        if (lease->listed.len > 0)
-            leader_reply(ld, &lease->listed, &m);
+        if (client_session->listed.len > 0)
+            leader_reply(ld, &client_session->listed, &m);
     }
 }
 
-static struct lease *lease_of_nonce(struct leader *ld, uint64_t nonce)
+static struct client_session *client_session_of_nonce(struct leader *ld, uint64_t nonce)
 {
-    struct lease *lease, *next;
+    struct client_session *client_session, *next;
 
-    HASH_ITER(hh, ld->leases, lease, next)
+    HASH_ITER(hh, ld->client_sessions, client_session, next)
     {
-        if (lease->nonce == nonce)
-            return lease;
+        if (client_session->nonce == nonce)
+            return client_session;
     }
     return NULL;
 }
@@ -226,7 +226,7 @@ static bool refuse_at_limit(struct leader *ld, const struct caller *caller, cons
 {
     const struct owner *o = caller->key != NULL ? owners_find(ld, caller->key) : NULL;
 
-    if (HASH_COUNT(ld->leases) + HASH_COUNT(ld->sessions.openings) >= ld->options.max_sessions) {
+    if (HASH_COUNT(ld->client_sessions) + HASH_COUNT(ld->sessions.openings) >= ld->options.max_sessions) {
         leader_reply_error(ld, from, TX_EBUSY, "%zu sessions are open, and that is the limit (max_sessions)",
                            ld->options.max_sessions);
         return true;
@@ -241,10 +241,10 @@ static bool refuse_at_limit(struct leader *ld, const struct caller *caller, cons
 }
 
 /* Returns whether the nonce belongs to another client's session, which is open or being opened. */
-static bool is_nonce_taken(const struct leader *ld, const struct caller *caller, const struct lease *lease,
+static bool is_nonce_taken(const struct leader *ld, const struct caller *caller, const struct client_session *client_session,
                            const struct opening *o)
 {
-    const struct session *s = lease == NULL ? NULL : ledger_session(ld->ledger, lease->id);
+    const struct session *s = client_session == NULL ? NULL : ledger_session(ld->ledger, client_session->id);
 
     if (caller->key == NULL)
         return false;
@@ -259,15 +259,15 @@ static void reply_nonce_taken(struct leader *ld, const struct reply_to *to)
 void sessions_open(struct leader *ld, const struct caller *caller, const struct reply_to *from,
                    const struct wire_open_session *m)
 {
-    struct lease *lease = lease_of_nonce(ld, m->nonce);
+    struct client_session *client_session = client_session_of_nonce(ld, m->nonce);
     struct opening *o;
 
     HASH_FIND(hh, ld->sessions.openings, &m->nonce, sizeof m->nonce, o);
-    if (is_nonce_taken(ld, caller, lease, o)) {
+    if (is_nonce_taken(ld, caller, client_session, o)) {
         reply_nonce_taken(ld, from);
-    } else if (lease != NULL) {
-        lease->heard_ms = ld->now;
-        reply_session(ld, from, lease->id);
+    } else if (client_session != NULL) {
+        client_session->heard_ms = ld->now;
+        reply_session(ld, from, client_session->id);
     } else if (o != NULL) {
         o->to = *from; /* a duplicate of a pending request: answer only the newest */
     } else if (m->session_timeout_ms == 0 || m->transaction_timeout_ms == 0) {
@@ -286,58 +286,58 @@ void sessions_not_open(struct leader *ld, const struct reply_to *to, uint64_t se
                        (unsigned long long)session);
 }
 
-static void stop_heartbeat(struct leader *ld, struct lease *lease)
+static void stop_heartbeat(struct leader *ld, struct client_session *client_session)
 {
-    if (lease->heartbeat_waits)
-        DL_DELETE2(ld->sessions.heartbeats, lease, beat_prev, beat_next);
-    lease->heartbeat_waits = lease->heartbeat_sent = false;
+    if (client_session->heartbeat_waits)
+        DL_DELETE2(ld->sessions.heartbeats, client_session, beat_prev, beat_next);
+    client_session->heartbeat_waits = client_session->heartbeat_sent = false;
 }
 
 /* The answer waits until the acknowledgements are in the log, because the client forgets them when it gets
  * the answer. */
 void sessions_heartbeat(struct leader *ld, const struct reply_to *from, const struct wire_heartbeat *m)
 {
-    struct lease *lease = sessions_touch(ld, m->session, m->nonce);
+    struct client_session *client_session = sessions_touch(ld, m->session, m->nonce);
 
-    if (lease == NULL) {
+    if (client_session == NULL) {
         sessions_not_open(ld, from, m->session);
         return;
     }
-    naming_heard(lease, m);
-    open_txns_report(ld, lease, m);
-    open_txns_stamp(ld, lease, &m->stamps);
-    if (!sessions_take_acks(ld, lease, &m->acks)) {
-        reply_heartbeat(ld, from, lease);
+    naming_heard(client_session, m);
+    open_txns_report(ld, client_session, m);
+    open_txns_stamp(ld, client_session, &m->stamps);
+    if (!sessions_take_acks(ld, client_session, &m->acks)) {
+        reply_heartbeat(ld, from, client_session);
         return;
     }
-    if (!lease->heartbeat_waits)
-        DL_APPEND2(ld->sessions.heartbeats, lease, beat_prev, beat_next);
-    lease->heartbeat_waits = true;
-    lease->heartbeat_sent = false;
-    lease->heartbeat = *from;
+    if (!client_session->heartbeat_waits)
+        DL_APPEND2(ld->sessions.heartbeats, client_session, beat_prev, beat_next);
+    client_session->heartbeat_waits = true;
+    client_session->heartbeat_sent = false;
+    client_session->heartbeat = *from;
 }
 
 void sessions_close(struct leader *ld, const struct reply_to *from, const struct wire_heartbeat *m)
 {
     const struct session *s = ledger_session(ld->ledger, m->session);
-    struct lease *lease = sessions_touch(ld, m->session, m->nonce);
+    struct client_session *client_session = sessions_touch(ld, m->session, m->nonce);
     struct wire_message closed = {.type = WIRE_CLOSED};
     struct record r = {.type = RECORD_CLOSE_SESSION, .session = m->session};
 
-    if (lease == NULL) {
+    if (client_session == NULL) {
         if (s != NULL && s->state == SESSION_OPEN)
             sessions_not_open(ld, from, m->session); /* the session belongs to somebody else */
         else
             leader_reply(ld, from, &closed);
         return;
     }
-    if (sessions_take_acks(ld, lease, &m->acks))
-        log_acks(ld, lease);
-    lease->closer = *from;
-    if (lease->closing)
+    if (sessions_take_acks(ld, client_session, &m->acks))
+        log_acks(ld, client_session);
+    client_session->closer = *from;
+    if (client_session->closing)
         return;
-    lease->closing = true;
-    lease->ticket = leader_log(ld, &r);
+    client_session->closing = true;
+    client_session->ticket = leader_log(ld, &r);
 }
 
 /* Applied records, and proposals that ended */
@@ -345,7 +345,7 @@ void sessions_close(struct leader *ld, const struct reply_to *from, const struct
 static bool begin_one(void *arg, const struct session *s)
 {
     if (s->state == SESSION_OPEN)
-        lease_add(arg, s);
+        client_session_add(arg, s);
     return true;
 }
 
@@ -360,8 +360,8 @@ void sessions_opened(struct leader *ld, const struct record *r, uint64_t session
     const struct session *s = ledger_session(ld->ledger, session);
     struct opening *o;
 
-    if (s != NULL && leader_find_lease(ld, session) == NULL)
-        lease_add(ld, s);
+    if (s != NULL && leader_find_session(ld, session) == NULL)
+        client_session_add(ld, s);
     HASH_FIND(hh, ld->sessions.openings, &r->open_session.nonce, sizeof r->open_session.nonce, o);
     if (o == NULL)
         return;
@@ -376,81 +376,81 @@ void sessions_opened(struct leader *ld, const struct record *r, uint64_t session
     opening_free(ld, o);
 }
 
-static void lease_free(struct leader *ld, struct lease *lease)
+static void client_session_free(struct leader *ld, struct client_session *client_session)
 {
-    unqueue_acks(ld, lease);
-    stop_heartbeat(ld, lease);
-    open_txns_report(ld, lease, &(struct wire_heartbeat){0});
-    ranges_release(&lease->acks);
-    owner_leave(ld, lease->owner);
-    HASH_DEL(ld->leases, lease);
-    free(lease->labels);
-    free(lease);
+    unqueue_acks(ld, client_session);
+    stop_heartbeat(ld, client_session);
+    open_txns_report(ld, client_session, &(struct wire_heartbeat){0});
+    ranges_release(&client_session->acks);
+    owner_leave(ld, client_session->owner);
+    HASH_DEL(ld->client_sessions, client_session);
+    free(client_session->labels);
+    free(client_session);
 }
 
 bool sessions_ending(const struct leader *ld, uint64_t session)
 {
-    const struct lease *lease = leader_find_lease(ld, session);
+    const struct client_session *client_session = leader_find_session(ld, session);
 
-    return lease != NULL && (lease->expiring || lease->closing);
+    return client_session != NULL && (client_session->expiring || client_session->closing);
 }
 
 void sessions_ended(struct leader *ld, uint64_t session)
 {
-    struct lease *lease = leader_find_lease(ld, session);
+    struct client_session *client_session = leader_find_session(ld, session);
     struct wire_message closed = {.type = WIRE_CLOSED};
 
-    if (lease == NULL)
+    if (client_session == NULL)
         return;
-    flights_session_over(ld, lease);
-    if (lease->closing)
-        leader_reply(ld, &lease->closer, &closed);
-    if (lease->heartbeat_waits)
-        sessions_not_open(ld, &lease->heartbeat, session);
-    lease_free(ld, lease);
+    flights_session_over(ld, client_session);
+    if (client_session->closing)
+        leader_reply(ld, &client_session->closer, &closed);
+    if (client_session->heartbeat_waits)
+        sessions_not_open(ld, &client_session->heartbeat, session);
+    client_session_free(ld, client_session);
 }
 
 void sessions_revoked(struct leader *ld)
 {
-    struct lease *lease, *next;
+    struct client_session *client_session, *next;
 
-    HASH_ITER(hh, ld->leases, lease, next)
+    HASH_ITER(hh, ld->client_sessions, client_session, next)
     {
-        const struct session *s = ledger_session(ld->ledger, lease->id);
+        const struct session *s = ledger_session(ld->ledger, client_session->id);
 
         if (s == NULL || s->state != SESSION_OPEN)
-            sessions_ended(ld, lease->id);
+            sessions_ended(ld, client_session->id);
     }
 }
 
 void sessions_proposed(struct leader *ld, uint64_t ticket)
 {
-    struct lease *lease, *next;
+    struct client_session *client_session, *next;
 
-    DL_FOREACH_SAFE2(ld->sessions.heartbeats, lease, next, beat_next)
+    DL_FOREACH_SAFE2(ld->sessions.heartbeats, client_session, next, beat_next)
     {
-        if (!lease->heartbeat_sent || lease->heartbeat_ticket != ticket)
+        if (!client_session->heartbeat_sent || client_session->heartbeat_ticket != ticket)
             continue;
-        reply_heartbeat(ld, &lease->heartbeat, lease);
-        stop_heartbeat(ld, lease);
+        reply_heartbeat(ld, &client_session->heartbeat, client_session);
+        stop_heartbeat(ld, client_session);
     }
 }
 
 /* The entry may be lost. The clients repeat their requests, including the acknowledgements. */
 void sessions_lost(struct leader *ld, uint64_t ticket)
 {
-    struct lease *lease, *next;
+    struct client_session *client_session, *next;
     struct opening *o, *next_opening;
 
-    HASH_ITER(hh, ld->leases, lease, next)
+    HASH_ITER(hh, ld->client_sessions, client_session, next)
     {
-        if (lease->closing && lease->ticket == ticket)
-            leader_reply_unknown(ld, &lease->closer);
-        if ((lease->closing || lease->expiring) && lease->ticket == ticket)
-            lease->closing = lease->expiring = false;
-        if (lease->heartbeat_sent && lease->heartbeat_ticket == ticket) {
-            leader_reply_unknown(ld, &lease->heartbeat);
-            stop_heartbeat(ld, lease);
+        if (client_session->closing && client_session->ticket == ticket)
+            leader_reply_unknown(ld, &client_session->closer);
+        if ((client_session->closing || client_session->expiring) && client_session->ticket == ticket)
+            client_session->closing = client_session->expiring = false;
+        if (client_session->heartbeat_sent && client_session->heartbeat_ticket == ticket) {
+            leader_reply_unknown(ld, &client_session->heartbeat);
+            stop_heartbeat(ld, client_session);
         }
     }
     HASH_ITER(hh, ld->sessions.openings, o, next_opening)
@@ -504,27 +504,27 @@ static void drop_ended_sessions(struct leader *ld)
 /* The leader's process was suspended for a while, so the clients' silence does not mean that they are gone. */
 void sessions_refresh(struct leader *ld)
 {
-    struct lease *lease, *next;
+    struct client_session *client_session, *next;
 
-    HASH_ITER(hh, ld->leases, lease, next)
+    HASH_ITER(hh, ld->client_sessions, client_session, next)
     {
-        lease->heard_ms = ld->now;
+        client_session->heard_ms = ld->now;
     }
 }
 
 void sessions_tick(struct leader *ld)
 {
-    struct lease *lease, *next;
+    struct client_session *client_session, *next;
 
-    HASH_ITER(hh, ld->leases, lease, next)
+    HASH_ITER(hh, ld->client_sessions, client_session, next)
     {
-        struct record r = {.type = RECORD_EXPIRE_SESSION, .session = lease->id};
+        struct record r = {.type = RECORD_EXPIRE_SESSION, .session = client_session->id};
 
-        if (lease->expiring || lease->closing || ld->now - lease->heard_ms <= lease->timeout_ms)
+        if (client_session->expiring || client_session->closing || ld->now - client_session->heard_ms <= client_session->timeout_ms)
             continue;
         crash_point(CRASH_COORD_BEFORE_EXPIRE);
-        lease->expiring = true;
-        lease->ticket = leader_log(ld, &r);
+        client_session->expiring = true;
+        client_session->ticket = leader_log(ld, &r);
     }
     if (ld->now - ld->sessions.retention_checked_ms >= RETENTION_CHECK_MS) {
         ld->sessions.retention_checked_ms = ld->now;
@@ -535,16 +535,16 @@ void sessions_tick(struct leader *ld)
 void sessions_clear(struct leader *ld, bool notify)
 {
 
-    struct lease *lease, *next;
+    struct client_session *client_session, *next;
     struct opening *o, *next_opening;
 
-    HASH_ITER(hh, ld->leases, lease, next)
+    HASH_ITER(hh, ld->client_sessions, client_session, next)
     {
-        if (notify && lease->closing)
-            leader_reply_deposed(ld, &lease->closer);
-        if (notify && lease->heartbeat_waits)
-            leader_reply_deposed(ld, &lease->heartbeat);
-        lease_free(ld, lease);
+        if (notify && client_session->closing)
+            leader_reply_deposed(ld, &client_session->closer);
+        if (notify && client_session->heartbeat_waits)
+            leader_reply_deposed(ld, &client_session->heartbeat);
+        client_session_free(ld, client_session);
     }
     HASH_ITER(hh, ld->sessions.openings, o, next_opening)
     {

@@ -15,25 +15,25 @@ void sessions_close(struct leader *ld, const struct reply_to *from, const struct
 /* Answers that the session is over, and why. The client then opens another one. */
 void sessions_not_open(struct leader *ld, const struct reply_to *to, uint64_t session);
 
-/* Returns the session's lease and restarts its timeout. Returns NULL if the session is not open or the nonce
+/* Returns the session's session and restarts its timeout. Returns NULL if the session is not open or the nonce
  * is wrong. */
-struct lease *sessions_touch(struct leader *ld, uint64_t session, uint64_t nonce);
+struct client_session *sessions_touch(struct leader *ld, uint64_t session, uint64_t nonce);
 /* Handles the acknowledgements in a request. Returns true if acknowledgements of this session wait for the
  * log. */
-bool sessions_take_acks(struct leader *ld, struct lease *lease, const struct wire_acks *acks);
+bool sessions_take_acks(struct leader *ld, struct client_session *client_session, const struct wire_acks *acks);
 
-/* Gives every open session of the ledger a lease. */
+/* Gives every open session of the ledger a session. */
 void sessions_begin(struct leader *ld);
 /* Answers the client after its RECORD_OPEN_SESSION was applied. `session` is 0 if the ledger refused it. */
 void sessions_opened(struct leader *ld, const struct record *r, uint64_t session);
 void sessions_ended(struct leader *ld, uint64_t session);
-/* Ends the leases of the sessions that the ledger has expired because their key was revoked. */
+/* Ends the sessions of the sessions that the ledger has expired because their key was revoked. */
 void sessions_revoked(struct leader *ld);
 /* Returns whether the session's end is proposed. Whatever is proposed from now on comes after it in the log. */
 bool sessions_ending(const struct leader *ld, uint64_t session);
 /* Sends every client the list of the group's coordinators, because these or their keys have changed. */
 void sessions_list_nodes(struct leader *ld);
-/* Restarts the timeout of every lease. */
+/* Restarts the timeout of every session. */
 void sessions_refresh(struct leader *ld);
 void sessions_tick(struct leader *ld);
 /* Adds the waiting acknowledgements to the log entry. */

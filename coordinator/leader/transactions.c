@@ -242,7 +242,7 @@ static void schedule(struct leader *ld, struct flight *f)
 struct flight *flights_add(struct leader *ld, const struct flight_start *start)
 {
     struct flight *f = leader_alloc(1, sizeof *f);
-    struct lease *lease;
+    struct client_session *client_session;
 
     f->id = start->id;
     f->origin = start->origin;
@@ -251,26 +251,26 @@ struct flight *flights_add(struct leader *ld, const struct flight_start *start)
     flight_set_branches(f, start->branches, start->n);
     HASH_ADD(hh, ld->flights, id.session, sizeof(struct flight_key), f);
     schedule(ld, f);
-    lease = leader_find_lease(ld, f->id.session);
-    f->lease = lease;
-    if (lease != NULL)
-        DL_APPEND2(lease->flights, f, sibling_prev, sibling_next);
+    client_session = leader_find_session(ld, f->id.session);
+    f->client_session = client_session;
+    if (client_session != NULL)
+        DL_APPEND2(client_session->flights, f, sibling_prev, sibling_next);
     shares_join(ld, f);
     if (start->origin != ORIGIN_CLIENT) /* a client's own request already carries the label */
         naming_keep(ld, &f->id, &f->label);
     return f;
 }
 
-static void leave_lease(struct flight *f)
+static void leave_session(struct flight *f)
 {
-    if (f->lease != NULL)
-        DL_DELETE2(f->lease->flights, f, sibling_prev, sibling_next);
-    f->lease = NULL;
+    if (f->client_session != NULL)
+        DL_DELETE2(f->client_session->flights, f, sibling_prev, sibling_next);
+    f->client_session = NULL;
 }
 
 static void flights_drop(struct leader *ld, struct flight *f)
 {
-    leave_lease(f);
+    leave_session(f);
     shares_leave(ld, f);
     pauses_forget(ld, f);
     DL_DELETE(*schedule_of(ld, f), f);
@@ -405,7 +405,7 @@ void flights_queue(struct leader *ld, struct flight *f, struct commit_branch *b,
  * faster because it has the connection. */
 static bool for_agents(const struct leader *ld, const struct flight *f, const struct commit_branch *b)
 {
-    return b->kind == BRANCH_REMOTE || f->commit.agents_finish || f->lease == NULL ||
+    return b->kind == BRANCH_REMOTE || f->commit.agents_finish || f->client_session == NULL ||
            ld->now - f->since_ms >= ld->options.grace_ms;
 }
 
@@ -680,13 +680,13 @@ void flights_heuristic(struct leader *ld, const struct record *r)
 /* The client is gone, so agents must finish its branches. A transaction without a decision will never be
  * committed: the end of the session is in the log (the fence). The fence does not abort a staged transaction,
  * but its client can no longer report whether the branches are prepared, so agents must find out. */
-void flights_session_over(struct leader *ld, struct lease *lease)
+void flights_session_over(struct leader *ld, struct client_session *client_session)
 {
     struct flight *f, *next;
 
-    DL_FOREACH_SAFE2(lease->flights, f, next, sibling_next)
+    DL_FOREACH_SAFE2(client_session->flights, f, next, sibling_next)
     {
-        leave_lease(f);
+        leave_session(f);
         if (f->commit.state == COMMIT_PREPARING)
             flights_step(ld, f, COMMIT_PRESUMED);
         else if (f->commit.state == COMMIT_STAGED)
@@ -713,19 +713,19 @@ static void flights_client_finished(struct leader *ld, struct flight *f)
 }
 
 /* Looks up each number of a short range. For a long one, walks the session's flights instead. */
-void flights_resolved(struct leader *ld, struct lease *lease, const struct range *range)
+void flights_resolved(struct leader *ld, struct client_session *client_session, const struct range *range)
 {
     struct flight *f, *next;
 
     if (range->from <= range->to && range->to - range->from < 16) {
         for (uint64_t i = 0; i <= range->to - range->from; i++) {
-            f = flights_find(ld, lease->id, range->from + i);
+            f = flights_find(ld, client_session->id, range->from + i);
             if (f != NULL)
                 flights_client_finished(ld, f);
         }
         return;
     }
-    DL_FOREACH_SAFE2(lease->flights, f, next, sibling_next)
+    DL_FOREACH_SAFE2(client_session->flights, f, next, sibling_next)
     {
         if (f->id.sequence >= range->from && f->id.sequence <= range->to)
             flights_client_finished(ld, f);

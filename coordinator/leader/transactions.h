@@ -59,9 +59,9 @@ void flights_heuristic(struct leader *ld, const struct record *r);
  * left the transaction to an operator. */
 void flights_adopt(struct leader *ld, const struct decision *decision);
 /* Hands the flights of an ended session to the agents, and aborts those that still wait for votes. */
-void flights_session_over(struct leader *ld, struct lease *lease);
+void flights_session_over(struct leader *ld, struct client_session *client_session);
 /* The client has finished the direct branches of the transactions in this range. */
-void flights_resolved(struct leader *ld, struct lease *lease, const struct range *range);
+void flights_resolved(struct leader *ld, struct client_session *client_session, const struct range *range);
 
 void flights_tick(struct leader *ld);
 /* Adds the queued end records to the log entry. */

@@ -114,16 +114,16 @@ void trust_nodes(struct leader *ld, struct wire_nodes *nodes)
 void leader_each_stale_peer(struct leader *ld, uint64_t now, uint64_t version,
                             void (*f)(void *arg, const struct leader_stale_peer *u), void *arg)
 {
-    struct lease *lease, *next;
+    struct client_session *client_session, *next;
     struct known_agent *a, *next_agent;
 
     ld->now = now;
-    HASH_ITER(hh, ld->leases, lease, next)
+    HASH_ITER(hh, ld->client_sessions, client_session, next)
     {
-        const struct session *s = ledger_session(ld->ledger, lease->id);
+        const struct session *s = ledger_session(ld->ledger, client_session->id);
 
-        if (lease->node_keys_sent < version && s != NULL)
-            f(arg, &(struct leader_stale_peer){lease->id, s->name});
+        if (client_session->node_keys_sent < version && s != NULL)
+            f(arg, &(struct leader_stale_peer){client_session->id, s->name});
     }
     HASH_ITER(hh, ld->agents, a, next_agent)
     {

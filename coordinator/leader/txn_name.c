@@ -34,24 +34,24 @@ const char *naming_reason(const struct decision *decision)
     return newline != NULL ? newline + 1 : NULL;
 }
 
-void naming_heard(struct lease *lease, const struct wire_heartbeat *m)
+void naming_heard(struct client_session *client_session, const struct wire_heartbeat *m)
 {
-    free(lease->labels);
-    lease->labels = NULL;
-    lease->n_labels = m->n_labels;
+    free(client_session->labels);
+    client_session->labels = NULL;
+    client_session->n_labels = m->n_labels;
     if (m->n_labels == 0)
         return;
-    lease->labels = leader_alloc(m->n_labels, sizeof *m->labels);
-    memcpy(lease->labels, m->labels, m->n_labels * sizeof *m->labels);
+    client_session->labels = leader_alloc(m->n_labels, sizeof *m->labels);
+    memcpy(client_session->labels, m->labels, m->n_labels * sizeof *m->labels);
 }
 
-static const char *label_in_lease(const struct leader *ld, const struct txid *id)
+static const char *label_in_session(const struct leader *ld, const struct txid *id)
 {
-    const struct lease *lease = leader_find_lease(ld, id->session);
+    const struct client_session *client_session = leader_find_session(ld, id->session);
 
-    for (size_t i = 0; lease != NULL && i < lease->n_labels; i++)
-        if (lease->labels[i].sequence == id->sequence)
-            return lease->labels[i].text;
+    for (size_t i = 0; client_session != NULL && i < client_session->n_labels; i++)
+        if (client_session->labels[i].sequence == id->sequence)
+            return client_session->labels[i].text;
     return NULL;
 }
 
@@ -65,7 +65,7 @@ static const char *label_in_memory(const struct leader *ld, const struct txid *i
     HASH_FIND(hh, ld->flights, &key, sizeof key, f);
     if (f != NULL && f->label != NULL)
         return f->label;
-    label = label_in_lease(ld, id);
+    label = label_in_session(ld, id);
     HASH_FIND(hh, ld->recovery.txns, id, sizeof *id, discovered);
     return label == NULL && discovered != NULL ? discovered->label : label;
 }

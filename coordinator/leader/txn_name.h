@@ -18,7 +18,7 @@ const char *naming_join(const char *label, const char *reason, char out[TEXT_LIM
 const char *naming_reason(const struct decision *decision);
 
 /* Replaces the session's labels by those of its newest heartbeat. */
-void naming_heard(struct lease *lease, const struct wire_heartbeat *m);
+void naming_heard(struct client_session *client_session, const struct wire_heartbeat *m);
 /* Returns the transaction's label, valid until the leader or `room` changes; NULL: it has none, or the leader
  * does not know it. */
 const char *naming_find(const struct leader *ld, const struct txid *id, char room[NAME_LIMIT + 1]);

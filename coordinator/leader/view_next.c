@@ -56,7 +56,7 @@ static void next_in_branch(struct view *v, const struct leader_branch *b)
     bool commit = v->t.verdict == VERDICT_COMMIT;
     const struct binding *binding = bindings_first(v->ld, b->resource);
     uint64_t grace = v->ld->options.grace_ms;
-    bool with_client = v->flight != NULL && v->flight->lease != NULL && b->kind == BRANCH_DIRECT &&
+    bool with_client = v->flight != NULL && v->flight->client_session != NULL && b->kind == BRANCH_DIRECT &&
                        !v->flight->commit.agents_finish && v->now - v->flight->since_ms < grace;
 
     if (with_client)

@@ -271,7 +271,7 @@ static uint64_t victim_rank(const struct leader *ld, const struct open_txn *t)
     uint64_t age_ms = t->age_ms + (ld->now - t->heard_ms);
     uint64_t youth = age_ms < UINT32_MAX ? UINT32_MAX - age_ms : 1;
     uint64_t is_victim = t->state == OPEN_VICTIM || t->choices > 0;
-    uint64_t is_fenced = t->id.session != t->lease->id;
+    uint64_t is_fenced = t->id.session != t->client_session->id;
 
     if (t->state == OPEN_ENDING || t->choices >= VICTIM_CHOICES)
         return 0;
@@ -307,9 +307,9 @@ static void edges_to_txn(struct lock_round *round, const struct lock_wait *w, co
 static void edges_to_thread(const struct leader *ld, struct lock_round *round, const struct lock_wait *w,
                             const struct locker *k)
 {
-    const struct lease *lease = k != NULL ? leader_find_lease(ld, k->session) : NULL;
+    const struct client_session *client_session = k != NULL ? leader_find_session(ld, k->session) : NULL;
 
-    for (const struct open_txn *t = lease != NULL ? lease->open : NULL; t != NULL; t = t->next) {
+    for (const struct open_txn *t = client_session != NULL ? client_session->open : NULL; t != NULL; t = t->next) {
         if (t->waits != NULL && named_waits_stalls(ld, t, k))
             edges_to_txn(round, w, t, last_resort_rank(ld, t));
     }

@@ -15,7 +15,7 @@ const struct lock_claim *__wrap_named_waits_claim(const struct leader *ld, const
 static void outdate_expired(const struct leader *ld)
 {
     for (struct open_txn *t = ld->deadlocks.open; t != NULL; t = t->hh.next) {
-        if (t->id.session != t->lease->id)
+        if (t->id.session != t->client_session->id)
             t->heard_ms = 0;
     }
 }
