@@ -17,12 +17,12 @@ enum {
 
 /* The connection on which the client has learned something about an agent. */
 struct source {
-    struct peer *connection; /* NULL: it has not learned it */
+    struct rpc_server *connection; /* NULL: it has not learned it */
     unsigned generation;     /* calls_generation() of `connection` at that time */
 };
 
 struct listed_agent {
-    struct peer *peer; /* from calls_agent(); holding it keeps all connections to the agent valid */
+    struct rpc_server *server; /* from calls_agent(); holding it keeps all connections to the agent valid */
     unsigned weight;
     unsigned branches; /* this client's open branches of the resource */
     uint64_t skipped_until_ms;
@@ -56,10 +56,10 @@ static struct agent_list *list_find(const struct directory *d, const char *resou
 }
 
 /* Returns NULL if `l` is NULL or does not name the agent. */
-static struct listed_agent *list_agent(struct agent_list *l, const struct peer *connection)
+static struct listed_agent *list_agent(struct agent_list *l, const struct rpc_server *connection)
 {
     for (size_t i = 0; l != NULL && i < l->n; i++) {
-        if (l->agents[i].peer == peer_agent(connection))
+        if (l->agents[i].server == server_agent(connection))
             return &l->agents[i];
     }
     return NULL;
@@ -68,7 +68,7 @@ static struct listed_agent *list_agent(struct agent_list *l, const struct peer *
 static void list_clear(struct directory *d, struct agent_list *l)
 {
     while (l->n > 0)
-        calls_release_agent(d->calls, l->agents[--l->n].peer);
+        calls_release_agent(d->calls, l->agents[--l->n].server);
 }
 
 static void list_free(struct directory *d, struct agent_list *l)
@@ -114,13 +114,13 @@ static int list_adopt(struct directory *d, struct agent_list *l, const struct wi
         return TX_OK;
     for (size_t i = 0; i < n_named; i++) {
         const struct listed_agent *known;
-        struct peer *peer;
+        struct rpc_server *server;
 
-        rc = calls_agent(d->calls, named[i].address, named[i].key, &peer, e);
+        rc = calls_agent(d->calls, named[i].address, named[i].key, &server, e);
         if (rc != TX_OK)
             continue;
-        known = list_agent(l, peer);
-        agents[n] = known != NULL ? *known : (struct listed_agent){.peer = peer};
+        known = list_agent(l, server);
+        agents[n] = known != NULL ? *known : (struct listed_agent){.server = server};
         agents[n].weight = named[i].weight;
         if (strcmp(named[i].address, located->address) == 0)
             fallback = n;
@@ -213,17 +213,17 @@ static struct listed_agent *list_choose(struct directory *d, struct agent_list *
     while (n > 0) { /* checking a connection takes a system call, so only the winner is checked */
         size_t i = choose_least_loaded(candidates, n, id);
 
-        if (calls_agent_is_usable(d->calls, candidates[i]->peer))
+        if (calls_agent_is_usable(d->calls, candidates[i]->server))
             return candidates[i];
         candidates[i] = candidates[--n];
     }
     return NULL;
 }
 
-static struct peer *agent_join(struct directory *d, struct listed_agent *a)
+static struct rpc_server *agent_join(struct directory *d, struct listed_agent *a)
 {
     a->branches++;
-    return calls_join(d->calls, a->peer);
+    return calls_join(d->calls, a->server);
 }
 
 /* Sets p->connection, unless the leader should be asked first. */
@@ -325,12 +325,12 @@ int directory_join(struct directory *d, struct placement *p, uint64_t deadline_m
     return rc;
 }
 
-struct peer *directory_join_other(struct directory *d, const char *resource, const struct txid *id,
-                                  const struct peer *connection)
+struct rpc_server *directory_join_other(struct directory *d, const char *resource, const struct txid *id,
+                                  const struct rpc_server *connection)
 {
     struct listed_agent *a = NULL;
     struct agent_list *l;
-    struct peer *other;
+    struct rpc_server *other;
 
     pthread_mutex_lock(&d->mutex);
     l = list_find(d, resource);
@@ -345,13 +345,13 @@ struct peer *directory_join_other(struct directory *d, const char *resource, con
 
 /* Takes the mutex, and returns the agent; NULL if it is not listed any more. */
 static struct listed_agent *directory_lock_agent(struct directory *d, const char *resource,
-                                                 const struct peer *connection)
+                                                 const struct rpc_server *connection)
 {
     pthread_mutex_lock(&d->mutex);
     return list_agent(list_find(d, resource), connection);
 }
 
-void directory_leave(struct directory *d, const char *resource, struct peer *connection)
+void directory_leave(struct directory *d, const char *resource, struct rpc_server *connection)
 {
     struct listed_agent *a;
 
@@ -366,7 +366,7 @@ void directory_leave(struct directory *d, const char *resource, struct peer *con
 
 /* notes about agents */
 
-void directory_note_declined(struct directory *d, const char *resource, const struct peer *connection)
+void directory_note_declined(struct directory *d, const char *resource, const struct rpc_server *connection)
 {
     struct listed_agent *a = directory_lock_agent(d, resource, connection);
 
@@ -394,7 +394,7 @@ static bool source_is_current(struct directory *d, const struct source *s)
     return s->connection != NULL && s->generation == calls_generation(d->calls, s->connection);
 }
 
-uint64_t directory_mark(struct directory *d, const char *resource, const struct peer *connection)
+uint64_t directory_mark(struct directory *d, const char *resource, const struct rpc_server *connection)
 {
     const struct listed_agent *a = directory_lock_agent(d, resource, connection);
     bool is_fresh =
@@ -405,7 +405,7 @@ uint64_t directory_mark(struct directory *d, const char *resource, const struct 
     return epoch;
 }
 
-void directory_note_mark(struct directory *d, const char *resource, struct peer *connection,
+void directory_note_mark(struct directory *d, const char *resource, struct rpc_server *connection,
                          unsigned generation, uint64_t epoch)
 {
     struct listed_agent *a = directory_lock_agent(d, resource, connection);
@@ -420,7 +420,7 @@ void directory_note_mark(struct directory *d, const char *resource, struct peer 
 }
 
 bool directory_has_fact(struct directory *d, const char *resource, enum agent_fact fact,
-                        const struct peer *connection)
+                        const struct rpc_server *connection)
 {
     const struct listed_agent *a = directory_lock_agent(d, resource, connection);
     bool has_fact = a != NULL && source_is_current(d, &a->facts[fact]);
@@ -430,7 +430,7 @@ bool directory_has_fact(struct directory *d, const char *resource, enum agent_fa
 }
 
 void directory_note_fact(struct directory *d, const char *resource, enum agent_fact fact,
-                         struct peer *connection, unsigned generation)
+                         struct rpc_server *connection, unsigned generation)
 {
     struct listed_agent *a = directory_lock_agent(d, resource, connection);
 
@@ -439,7 +439,7 @@ void directory_note_fact(struct directory *d, const char *resource, enum agent_f
     pthread_mutex_unlock(&d->mutex);
 }
 
-bool directory_renew_key(struct directory *d, const char *resource, struct peer *connection, uint64_t *since_ms,
+bool directory_renew_key(struct directory *d, const char *resource, struct rpc_server *connection, uint64_t *since_ms,
                          uint64_t deadline_ms)
 {
     uint64_t now = call_now_ms();

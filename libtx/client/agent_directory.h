@@ -41,7 +41,7 @@ struct placement {
     const struct txid *id; /* breaks ties between agents */
     bool is_retry;         /* an agent has declined the branch, or could not be reached */
     /* The results. */
-    struct peer *connection;
+    struct rpc_server *connection;
     bool is_last_resort; /* a retry has found no agent that seems able to take the branch */
 };
 
@@ -54,31 +54,31 @@ void directory_close(struct directory *d);
 int directory_join(struct directory *d, struct placement *p, uint64_t deadline_ms, struct tx_error *e);
 /* Like directory_join(), but never waits. Returns NULL unless an agent other than that of `connection` is
  * usable. */
-struct peer *directory_join_other(struct directory *d, const char *resource, const struct txid *id,
-                                  const struct peer *connection);
+struct rpc_server *directory_join_other(struct directory *d, const char *resource, const struct txid *id,
+                                  const struct rpc_server *connection);
 /* `connection` may be NULL. */
-void directory_leave(struct directory *d, const char *resource, struct peer *connection);
+void directory_leave(struct directory *d, const char *resource, struct rpc_server *connection);
 /* Skips the agent for a while, because it has declined a branch. */
-void directory_note_declined(struct directory *d, const char *resource, const struct peer *connection);
+void directory_note_declined(struct directory *d, const char *resource, const struct rpc_server *connection);
 
 /* Returns the kind that the leader has reported. */
 enum resource_kind directory_kind(struct directory *d, const char *resource);
 /* Returns the last mark that the agent gave out, for a branch that will be prepared together with its first
  * statement. Returns 0 if no mark came on the present connection, or none recently. An agent that was restarted
  * since then would refuse the statement, and the client may not have noticed the restart yet. */
-uint64_t directory_mark(struct directory *d, const char *resource, const struct peer *connection);
-void directory_note_mark(struct directory *d, const char *resource, struct peer *connection,
+uint64_t directory_mark(struct directory *d, const char *resource, const struct rpc_server *connection);
+void directory_note_mark(struct directory *d, const char *resource, struct rpc_server *connection,
                          unsigned generation, uint64_t epoch);
 /* Returns whether the fact was noted about the agent. A new connection may lead to another process, so an old
  * note does not count there. */
 bool directory_has_fact(struct directory *d, const char *resource, enum agent_fact fact,
-                        const struct peer *connection);
+                        const struct rpc_server *connection);
 void directory_note_fact(struct directory *d, const char *resource, enum agent_fact fact,
-                         struct peer *connection, unsigned generation);
+                         struct rpc_server *connection, unsigned generation);
 /* Call this if the agent denied a call. Returns true if the agent was restarted with another key, which the
  * leader has reported or will report soon: then repeat the same request. `since_ms` is the time of the first
  * denial; it must be 0 before that. */
-bool directory_renew_key(struct directory *d, const char *resource, struct peer *connection, uint64_t *since_ms,
+bool directory_renew_key(struct directory *d, const char *resource, struct rpc_server *connection, uint64_t *since_ms,
                          uint64_t deadline_ms);
 
 #endif

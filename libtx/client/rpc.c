@@ -24,9 +24,9 @@ int calls_new(struct calls **out, const char *coordinators, const struct securit
         calls_free(cs);
         return rc;
     }
-    cs->leader = cs->peers[0];
+    cs->leader = cs->servers[0];
     /* Spreads the clients' first look-ups over the coordinators. */
-    cs->turn = cs->peers[call_now_ms() % cs->n_peers];
+    cs->turn = cs->servers[call_now_ms() % cs->n_servers];
     *out = cs;
     return TX_OK;
 }
@@ -35,9 +35,9 @@ void calls_free(struct calls *cs)
 {
     if (cs == NULL)
         return;
-    for (size_t i = 0; i < cs->n_peers; i++) {
-        channel_close(&cs->peers[i]->channel);
-        free(cs->peers[i]);
+    for (size_t i = 0; i < cs->n_servers; i++) {
+        channel_close(&cs->servers[i]->channel);
+        free(cs->servers[i]);
     }
     waiters_free(&cs->idle);
     buf_release(&cs->many);
@@ -82,30 +82,30 @@ void calls_expect_no_decision(struct calls *cs, struct waiter *w)
         return;
     calls_lock(cs);
     (void)siblings_remove(&w->sibling);
-    peer_offer_batches(cs, cs->leader, call_now_ms());
+    server_offer_batches(cs, cs->leader, call_now_ms());
     calls_unlock(cs);
 }
 
-unsigned calls_generation(struct calls *cs, struct peer *p)
+unsigned calls_generation(struct calls *cs, struct rpc_server *server)
 {
     unsigned generation;
 
     calls_lock(cs);
-    calls_poll(cs, p, call_now_ms());
-    generation = p->contact.generation;
+    calls_poll(cs, server, call_now_ms());
+    generation = server->contact.generation;
     calls_unlock(cs);
     return generation;
 }
 
-bool calls_speaks_older(struct calls *cs, struct peer *p, uint8_t version)
+bool calls_speaks_older(struct calls *cs, struct rpc_server *server, uint8_t version)
 {
     bool is_older;
 
     calls_lock(cs);
-    is_older = p->contact.version != 0 && p->contact.version < version;
+    is_older = server->contact.version != 0 && server->contact.version < version;
     if (is_older) { /* the connection may be a new one by now */
-        calls_poll(cs, p, call_now_ms());
-        is_older = p->contact.version != 0;
+        calls_poll(cs, server, call_now_ms());
+        is_older = server->contact.version != 0;
     }
     calls_unlock(cs);
     return is_older;
@@ -168,7 +168,7 @@ static enum call_route call_choose_route(const struct wire_message *m, const str
 }
 
 int call_start(struct call *c, struct calls *cs, struct waiter *w, const struct wire_message *m,
-               struct peer *agent, enum wire_type want, uint64_t deadline_ms, struct tx_error *e)
+               struct rpc_server *agent, enum wire_type want, uint64_t deadline_ms, struct tx_error *e)
 {
     uint64_t now = call_now_ms();
     int rc;
@@ -197,17 +197,17 @@ int call_start(struct call *c, struct calls *cs, struct waiter *w, const struct 
     if (w != NULL && siblings_remove(&w->sibling))
         c->delay_until_ms = now + SIBLINGS_WAIT_MS;
     call_place(c, agent != NULL ? agent : c->route == ROUTE_ANY ? calls_turn(cs, now) : cs->leader, now);
-    peer_offer_batches(cs, cs->leader, now);
+    server_offer_batches(cs, cs->leader, now);
     calls_unlock(cs);
     return TX_OK;
 }
 
 /* Returns a coordinator that reported that there is no leader; NULL: none did. */
-static const struct peer *call_leaderless(const struct calls *cs)
+static const struct rpc_server *call_leaderless(const struct calls *cs)
 {
-    for (size_t i = 0; i < cs->n_peers; i++) {
-        if (cs->peers[i]->kind == PEER_COORDINATOR && cs->peers[i]->leaderless)
-            return cs->peers[i];
+    for (size_t i = 0; i < cs->n_servers; i++) {
+        if (cs->servers[i]->kind == SERVER_COORDINATOR && cs->servers[i]->leaderless)
+            return cs->servers[i];
     }
     return NULL;
 }
@@ -218,13 +218,13 @@ static void calls_explain_no_majority(const struct calls *cs, char *out, size_t 
 {
     size_t n_nodes = 0, n_answering = 0;
 
-    for (size_t i = 0; i < cs->n_peers; i++) {
-        struct peer *p = cs->peers[i];
+    for (size_t i = 0; i < cs->n_servers; i++) {
+        struct rpc_server *server = cs->servers[i];
 
-        if (p->kind != PEER_COORDINATOR || p->is_unlisted)
+        if (server->kind != SERVER_COORDINATOR || server->is_unlisted)
             continue;
         n_nodes++;
-        n_answering += p->silent_ms == 0 && channel_ready(&p->channel);
+        n_answering += server->silent_ms == 0 && channel_ready(&server->channel);
     }
     if (n_nodes > 1 && n_answering > 0)
         snprintf(out, size, " (no majority: %zu of %zu answered)", n_answering, n_nodes);
@@ -232,7 +232,7 @@ static void calls_explain_no_majority(const struct calls *cs, char *out, size_t 
         snprintf(out, size, " (no majority)");
 }
 
-/* Lists why the call failed at each peer. Silent peers come first, because the text may be cut off.
+/* Lists why the call failed at each server. Silent servers come first, because the text may be cut off.
  */
 static void call_list(const struct call *c, char *list, size_t size)
 {
@@ -240,12 +240,12 @@ static void call_list(const struct call *c, char *list, size_t size)
     size_t n = 0;
 
     for (int answers = 0; answers <= 1; answers++) {
-        for (size_t i = 0; i < cs->n_peers && n < size; i++) {
-            const struct peer *p = cs->peers[i];
+        for (size_t i = 0; i < cs->n_servers && n < size; i++) {
+            const struct rpc_server *server = cs->servers[i];
 
-            if ((c->agent != NULL ? p == c->agent : p->kind == PEER_COORDINATOR) && p->answers == answers)
-                n += (size_t)snprintf(list + n, size - n, "%s%s (%s)", n > 0 ? ", " : "", p->contact.address,
-                                      peer_why(p));
+            if ((c->agent != NULL ? server == c->agent : server->kind == SERVER_COORDINATOR) && server->answers == answers)
+                n += (size_t)snprintf(list + n, size - n, "%s%s (%s)", n > 0 ? ", " : "", server->contact.address,
+                                      server_why(server));
         }
     }
 }
@@ -268,7 +268,7 @@ static void call_give_up(struct call *c, uint64_t now)
             (unsigned long long)(now - c->started_ms), majority, list);
 }
 
-/* Returns true if every peer that could take the call rejects this program's key or is not trusted. A rejection
+/* Returns true if every server that could take the call rejects this program's key or is not trusted. A rejection
  * from before this call may be outdated, so the call waits for another handshake first. */
 static bool call_denied(const struct call *c, uint64_t now)
 {
@@ -276,9 +276,9 @@ static bool call_denied(const struct call *c, uint64_t now)
     bool denied = !cs->admitted || now - c->started_ms >= CALL_DENIED_MS;
 
     if (c->agent != NULL)
-        return now - c->started_ms >= CALL_DENIED_AGENT_MS && peer_denies(cs, c->agent, now);
-    for (size_t i = 0; i < cs->n_peers && denied; i++)
-        denied = cs->peers[i]->kind != PEER_COORDINATOR || peer_denies(cs, cs->peers[i], now);
+        return now - c->started_ms >= CALL_DENIED_AGENT_MS && server_denies(cs, c->agent, now);
+    for (size_t i = 0; i < cs->n_servers && denied; i++)
+        denied = cs->servers[i]->kind != SERVER_COORDINATOR || server_denies(cs, cs->servers[i], now);
     return denied;
 }
 
@@ -381,7 +381,7 @@ void call_end(struct call *c)
     c->calls = NULL;
 }
 
-int call_sync(struct call *c, struct calls *cs, const struct wire_message *m, struct peer *agent,
+int call_sync(struct call *c, struct calls *cs, const struct wire_message *m, struct rpc_server *agent,
               enum wire_type want, uint64_t deadline_ms, const struct wire_message **reply, struct tx_error *e)
 {
     struct waiter *w = calls_waiter_take(cs);

@@ -43,11 +43,11 @@
 #include "libtx/shared/util/err.h"
 
 enum call_state {
-    CALL_PAUSED,      /* has no peer, and is sent at `again_ms` */
-    CALL_UNREACHABLE, /* found no reachable peer; is sent at `again_ms`, or when a connection opens */
-    CALL_QUEUED,      /* waits, because its peer has too many unanswered calls */
-    CALL_GATHERED,    /* waits in its peer's next batch */
-    CALL_UNDER_WAY,   /* was sent to its peer */
+    CALL_PAUSED,      /* has no server, and is sent at `again_ms` */
+    CALL_UNREACHABLE, /* found no reachable server; is sent at `again_ms`, or when a connection opens */
+    CALL_QUEUED,      /* waits, because its server has too many unanswered calls */
+    CALL_GATHERED,    /* waits in its server's next batch */
+    CALL_UNDER_WAY,   /* was sent to its server */
     CALL_DONE,        /* has its reply or an error */
 };
 
@@ -74,14 +74,14 @@ struct call {
     enum slot_need slot;
     enum wire_type want; /* expected type of the answer */
     uint32_t id;
-    struct peer *agent; /* the connection to an agent; NULL: the leading coordinator */
+    struct rpc_server *agent; /* the connection to an agent; NULL: the leading coordinator */
     enum call_route route;
-    struct peer *at; /* the peer where the call is queued, gathered or under way; otherwise NULL */
+    struct rpc_server *at; /* the server where the call is queued, gathered or under way; otherwise NULL */
     /* The slot pool in which the call holds or awaits a slot; NULL if it needs none. */
     struct call_slots *slots;
-    bool sent;                 /* the request was sent at least once, so a peer may have acted on it */
-    bool sent_before;          /* an earlier attempt was sent too, so another peer may have acted on it */
-    unsigned unanswered;       /* copies that were sent, minus those that a peer turned away without acting */
+    bool sent;                 /* the request was sent at least once, so a server may have acted on it */
+    bool sent_before;          /* an earlier attempt was sent too, so another server may have acted on it */
+    unsigned unanswered;       /* copies that were sent, minus those that a server turned away without acting */
     unsigned generation;       /* the connection's generation (server_list.h) when the request was sent */
     unsigned first_generation; /* the same for the first attempt */
     unsigned redirects;        /* redirects followed at once since the last pause */
@@ -100,7 +100,7 @@ struct call {
     struct wire_message reply;
     struct tx_error error;
     LIST_ENTRY(call) pending;
-    TAILQ_ENTRY(call) queue; /* links the call into its peer's queue or next batch */
+    TAILQ_ENTRY(call) queue; /* links the call into its server's queue or next batch */
 };
 
 /* Connects to the coordinators of a list "address[,…]". `security` is borrowed; NULL: no encryption. TX_EINVAL:
@@ -119,11 +119,11 @@ void calls_expect_decision(struct calls *cs, struct waiter *w);
 /* Undoes calls_expect_decision(), if it was called, and sends the requests that waited only for `w`. */
 void calls_expect_no_decision(struct calls *cs, struct waiter *w);
 
-/* Returns the generation of the peer's connection. It changes with every new connection: another process may
+/* Returns the generation of the server's connection. It changes with every new connection: another process may
  * then answer, which does not know the earlier requests. */
-unsigned calls_generation(struct calls *cs, struct peer *p);
-/* Returns whether the peer has asked for a protocol version before `version` on its present connection. */
-bool calls_speaks_older(struct calls *cs, struct peer *p, uint8_t version);
+unsigned calls_generation(struct calls *cs, struct rpc_server *server);
+/* Returns whether the server has asked for a protocol version before `version` on its present connection. */
+bool calls_speaks_older(struct calls *cs, struct rpc_server *server, uint8_t version);
 
 /* Sends the request and returns at once; answers wake `w`. It goes to `agent`, or to the leader if that is
  * NULL. The message is encoded at once, so the caller keeps it. If this returns an error (TX_ENOMEM,
@@ -134,21 +134,21 @@ bool calls_speaks_older(struct calls *cs, struct peer *p, uint8_t version);
  * it gets, so that a connection carries at most twice OUTSTANDING_LIMIT calls. A resend needs a slot as
  * usual. */
 int call_start(struct call *c, struct calls *cs, struct waiter *w, const struct wire_message *m,
-               struct peer *agent, enum wire_type want, uint64_t deadline_ms, struct tx_error *e);
+               struct rpc_server *agent, enum wire_type want, uint64_t deadline_ms, struct tx_error *e);
 
 /* Does what is due: resends, or gives up at the deadline. Returns true when the call is over. */
 bool call_step(struct call *c);
 
-/* Returns whether the request has left this process, so that a peer may have taken it. */
+/* Returns whether the request has left this process, so that a server may have taken it. */
 bool call_has_left(const struct call *c);
 
 /* Returns when to run call_step() again at the latest; UINT64_MAX if the call is over. */
 uint64_t call_due_ms(const struct call *c);
 
-/* Returns the answer of a call that is over; *reply is valid until call_end(). Errors are those that the peer
+/* Returns the answer of a call that is over; *reply is valid until call_end(). Errors are those that the server
  * answered, and:
  * TX_EUNREACHABLE  it was never sent, so it has had no effect
- * TX_EDENIED       no peer both accepts this program's key and is trusted; c->sent says whether it may have
+ * TX_EDENIED       no server both accepts this program's key and is trusted; c->sent says whether it may have
  *                  had an effect before
  * TX_ETIMEOUT      it was sent, but no answer came
  * TX_EPROTO        the answer has the wrong type */
@@ -161,7 +161,7 @@ int call_decode_result(const struct call *c, struct wire_message *reply, struct 
 /* Ends the call in any state; later answers are dropped. It may be called twice. */
 void call_end(struct call *c);
 
-/* Returns whether this result of a call means that no peer answered. */
+/* Returns whether this result of a call means that no server answered. */
 static inline bool call_is_unanswered(int rc)
 {
     return rc == TX_ETIMEOUT || rc == TX_EUNREACHABLE;
@@ -169,7 +169,7 @@ static inline bool call_is_unanswered(int rc)
 
 /* Does call_start() and waits for the end. The caller must run call_end() if this returns 0, and may do so
  * after an error. */
-int call_sync(struct call *c, struct calls *cs, const struct wire_message *m, struct peer *agent,
+int call_sync(struct call *c, struct calls *cs, const struct wire_message *m, struct rpc_server *agent,
               enum wire_type want, uint64_t deadline_ms, const struct wire_message **reply, struct tx_error *e);
 
 /* Sleeps until a call of `w` may be over, or one of the caller's fds has events (see their revents). Returns at

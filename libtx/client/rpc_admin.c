@@ -25,14 +25,14 @@ static void await_first_choice(struct calls *cs, struct waiter *w, uint64_t dead
 static void call_probe(struct call *c, const char *probe)
 {
     const struct wire_message m = {.type = WIRE_ADMIN, .admin = {.json = probe}};
-    struct peer *p = c->at;
+    struct rpc_server *server = c->at;
     struct buf request;
 
-    if (c->again_ms < p->heard_ms + PROBE_MS + CALL_ADMIN_MS)
-        c->again_ms = p->heard_ms + PROBE_MS + CALL_ADMIN_MS;
+    if (c->again_ms < server->heard_ms + PROBE_MS + CALL_ADMIN_MS)
+        c->again_ms = server->heard_ms + PROBE_MS + CALL_ADMIN_MS;
     buf_init(&request);
-    if (wire_encode_in(p->contact.version, &m, &request) == TX_OK)
-        (void)channel_send(&p->channel, calls_number(c->calls), request.data, request.len);
+    if (wire_encode_in(server->contact.version, &m, &request) == TX_OK)
+        (void)channel_send(&server->channel, calls_number(c->calls), request.data, request.len);
     buf_release(&request);
 }
 
@@ -77,36 +77,36 @@ int call_admin(struct call *c, struct calls *cs, const char *question, const cha
 bool calls_skip_outsider(struct calls *cs, const char *why)
 {
     cs->leader->is_outside = true;
-    peer_note_answer(cs->leader, "belongs to no group", why);
-    cs->leader = peer_next(cs, cs->leader, call_now_ms());
-    for (size_t i = 0; i < cs->n_peers; i++) {
-        if (!cs->peers[i]->is_outside)
+    server_note_answer(cs->leader, "belongs to no group", why);
+    cs->leader = server_choose_next(cs, cs->leader, call_now_ms());
+    for (size_t i = 0; i < cs->n_servers; i++) {
+        if (!cs->servers[i]->is_outside)
             return true;
     }
     return false;
 }
 
-static const char *last_attempt(struct peer *p)
+static const char *last_attempt(struct rpc_server *server)
 {
-    if (*channel_why(&p->channel) != '\0')
-        return channel_why(&p->channel);
-    if (p->answers)
-        return p->said;
-    if (!channel_ready(&p->channel))
+    if (*channel_why(&server->channel) != '\0')
+        return channel_why(&server->channel);
+    if (server->answers)
+        return server->said;
+    if (!channel_ready(&server->channel))
         return "cannot be reached";
-    return p->was_asked ? "no answer" : "not asked";
+    return server->was_asked ? "no answer" : "not asked";
 }
 
 void calls_list_attempts(struct calls *cs, struct call_attempts *out)
 {
     memset(out, 0, sizeof *out);
-    for (size_t i = 0; i < cs->n_peers; i++) {
-        struct peer *p = cs->peers[i];
+    for (size_t i = 0; i < cs->n_servers; i++) {
+        struct rpc_server *server = cs->servers[i];
         size_t at = strlen(out->text);
 
-        out->has_reached = out->has_reached || p->was_asked || *channel_why(&p->channel) != '\0';
-        out->is_leaderless = out->is_leaderless || p->leaderless;
-        snprintf(out->text + at, sizeof out->text - at, "%s%s: %s", i > 0 ? "; " : "", p->contact.address,
-                 last_attempt(p));
+        out->has_reached = out->has_reached || server->was_asked || *channel_why(&server->channel) != '\0';
+        out->is_leaderless = out->is_leaderless || server->leaderless;
+        snprintf(out->text + at, sizeof out->text - at, "%s%s: %s", i > 0 ? "; " : "", server->contact.address,
+                 last_attempt(server));
     }
 }

@@ -10,32 +10,32 @@
 
 /* connections */
 
-/* The peer requires encryption, so it ignored this request. */
-static void call_mismatched(struct call *c, struct peer *p, uint64_t now)
+/* The server requires encryption, so it ignored this request. */
+static void call_mismatched(struct call *c, struct rpc_server *server, uint64_t now)
 {
-    if (c->at != p || c->state != CALL_UNDER_WAY)
+    if (c->at != server || c->state != CALL_UNDER_WAY)
         return;
     c->sent = c->sent_before;
     c->again_ms = now + CALL_UNREACHABLE_MS;
     waiter_wake(c->waiter);
 }
 
-/* Runs f for every open call, because a change of the peer may concern any of them. */
-static void calls_each(struct calls *cs, struct peer *p, uint64_t now,
-                       void (*f)(struct call *c, struct peer *p, uint64_t now))
+/* Runs f for every open call, because a change of the server may concern any of them. */
+static void calls_each(struct calls *cs, struct rpc_server *server, uint64_t now,
+                       void (*f)(struct call *c, struct rpc_server *server, uint64_t now))
 {
     struct call *c;
 
     for (size_t i = 0; i < CALL_BUCKETS; i++) {
         LIST_FOREACH(c, &cs->pending[i], pending)
-        f(c, p, now);
+        f(c, server, now);
     }
 }
 
-void calls_poll(struct calls *cs, struct peer *p, uint64_t now)
+void calls_poll(struct calls *cs, struct rpc_server *server, uint64_t now)
 {
-    if (peer_poll(cs, p, now))
-        calls_each(cs, p, now, call_opened);
+    if (server_poll(cs, server, now))
+        calls_each(cs, server, now, call_opened);
 }
 
 /* Handling replies */
@@ -58,46 +58,46 @@ static void call_pause(struct call *c, uint64_t now)
     waiter_wake(c->waiter);
 }
 
-/* Returns true if the peer is connected and has not been silent recently. */
-static bool call_may_ask(struct peer *p, uint64_t now)
+/* Returns true if the server is connected and has not been silent recently. */
+static bool call_may_ask(struct rpc_server *server, uint64_t now)
 {
-    return channel_ready(&p->channel) && !peer_was_silent(p, now);
+    return channel_ready(&server->channel) && !server_was_silent(server, now);
 }
 
 /* Handles a follower's answer: goes to the leader that it names. If it names none and the presumed leader is
  * not available, the next one to ask is the coordinator after this follower. The one after the presumed leader
  * could be this same follower again. */
-static void call_redirect(struct call *c, struct peer *from, const struct wire_error *err, uint64_t now)
+static void call_redirect(struct call *c, struct rpc_server *from, const struct wire_error *err, uint64_t now)
 {
     struct calls *cs = c->calls;
-    struct peer *p = NULL;
+    struct rpc_server *server = NULL;
     struct tx_error e;
 
     from->leaderless = err->leader == NULL;
-    peer_note_answer(from, from->leaderless ? "knows of no leader" : "does not lead", err->text);
-    if (err->leader != NULL && peer_find_or_add(cs, err->leader, PEER_COORDINATOR, &p, &e) != TX_OK)
-        peer_note_answer(from, "names a leader at an unusable address", e.msg);
-    if (p == NULL) {
+    server_note_answer(from, from->leaderless ? "knows of no leader" : "does not lead", err->text);
+    if (err->leader != NULL && server_find_or_add(cs, err->leader, SERVER_COORDINATOR, &server, &e) != TX_OK)
+        server_note_answer(from, "names a leader at an unusable address", e.msg);
+    if (server == NULL) {
         if (cs->leader == from || !call_may_ask(cs->leader, now))
-            cs->leader = peer_next(cs, from, now);
+            cs->leader = server_choose_next(cs, from, now);
         call_pause(c, now);
         return;
     }
-    if (!call_may_ask(p, now)) {
-        if (p->heard_ms == 0)
-            peer_seek_leader(cs, from, now);
-        cs->leader = peer_next(cs, from, now); /* the named leader seems to be down; expect an election */
+    if (!call_may_ask(server, now)) {
+        if (server->heard_ms == 0)
+            server_seek_leader(cs, from, now);
+        cs->leader = server_choose_next(cs, from, now); /* the named leader seems to be down; expect an election */
         call_pause(c, now);
         return;
     }
-    p->silent_ms = 0;
-    cs->leader = p;
-    if (p == from || ++c->redirects > REDIRECT_LIMIT) {
+    server->silent_ms = 0;
+    cs->leader = server;
+    if (server == from || ++c->redirects > REDIRECT_LIMIT) {
         call_pause(c, now);
         return;
     }
     call_leave(c, now);
-    call_place(c, p, now);
+    call_place(c, server, now);
     waiter_wake(c->waiter);
 }
 
@@ -121,20 +121,20 @@ static void call_learn(struct calls *cs, struct wire_message *reply)
 }
 
 /* Handles an answer. If the answer ends the call, the call owns the message afterwards. */
-static void call_answer(struct call *c, struct peer *from, struct channel_message *m,
+static void call_answer(struct call *c, struct rpc_server *from, struct channel_message *m,
                         const struct wire_message *reply, uint64_t now)
 {
     const struct wire_error *err = &reply->error;
 
     if (reply->type == WIRE_ERROR && (err->code == TX_ENOTLEADER || error_is_temporary(c, err->code))) {
         if (from != c->at)
-            return; /* a late answer: the call was sent to another peer since */
+            return; /* a late answer: the call was sent to another server since */
         c->unanswered -= c->unanswered > 0 && (err->code == TX_ENOTLEADER || err->code == TX_EBUSY);
         if (err->code == TX_ENOTLEADER && c->agent == NULL) {
             call_redirect(c, from, err, now);
             return;
         }
-        peer_note_answer(from, tx_strerror(err->code), err->text);
+        server_note_answer(from, tx_strerror(err->code), err->text);
         call_pause(c, now);
         return;
     }
@@ -144,7 +144,7 @@ static void call_answer(struct call *c, struct peer *from, struct channel_messag
         err_set(&c->error, TX_EPROTO, "%s answered a request with \"%s\"; is it another version?",
                 from->contact.address, wire_type_name(reply->type));
     /* A follower too refuses a request that it cannot read. */
-    if (c->agent == NULL && c->route != ROUTE_ANY && from->kind == PEER_COORDINATOR &&
+    if (c->agent == NULL && c->route != ROUTE_ANY && from->kind == SERVER_COORDINATOR &&
         c->error.code != TX_EPROTO) {
         c->calls->leader = from;
         from->leaderless = false;
@@ -170,44 +170,44 @@ static struct call *calls_find(struct calls *cs, uint32_t id)
 
 /* No call waits for this message: it is late or a duplicate. But the leader also repeats an answer when the
  * list of coordinators has changed, so the client adopts that list. */
-static void calls_take_unasked(struct calls *cs, const struct peer *p, const struct channel_message *m)
+static void calls_take_unasked(struct calls *cs, const struct rpc_server *server, const struct channel_message *m)
 {
     struct wire_message reply;
 
-    if (p == cs->leader && wire_decode(&reply, m->data, m->len, &cs->scratch, NULL) == TX_OK)
+    if (server == cs->leader && wire_decode(&reply, m->data, m->len, &cs->scratch, NULL) == TX_OK)
         call_learn(cs, &reply);
 }
 
-/* The peer speaks an older version and has not processed the request. Resends it in that version, unless
- * the call has moved on: it must then keep its number, for the other peer's answer. */
-static void call_send_older(struct call *c, struct peer *p, uint8_t version, uint64_t now)
+/* The server speaks an older version and has not processed the request. Resends it in that version, unless
+ * the call has moved on: it must then keep its number, for the other server's answer. */
+static void call_send_older(struct call *c, struct rpc_server *server, uint8_t version, uint64_t now)
 {
-    if (p != c->at && version >= wire_supported_versions().oldest) {
-        p->contact.version = version;
+    if (server != c->at && version >= wire_supported_versions().oldest) {
+        server->contact.version = version;
         return;
     }
-    if (call_rewrite(c, p, version, &c->error) != TX_OK) {
+    if (call_rewrite(c, server, version, &c->error) != TX_OK) {
         call_complete(c, now);
         return;
     }
-    p->contact.version = version;
-    (void)call_transmit(c, p);
+    server->contact.version = version;
+    (void)call_transmit(c, server);
 }
 
 /* An answer that cannot be decoded counts as lost, so the call is resent. An operator's question fails instead,
  * because the group may have acted on it. */
-static void call_take_garbled(struct call *c, struct peer *p, const char *why, uint64_t now)
+static void call_take_garbled(struct call *c, struct rpc_server *server, const char *why, uint64_t now)
 {
-    p->garbled = true;
+    server->garbled = true;
     if (c->want != WIRE_ADMIN_REPLY)
         return;
-    err_set(&c->error, TX_EPROTO, "%s sent an invalid answer: %s", p->contact.address, why);
+    err_set(&c->error, TX_EPROTO, "%s sent an invalid answer: %s", server->contact.address, why);
     call_complete(c, now);
 }
 
 /* Takes an answer to the call with this number. The message is released, or given to the call if it still
  * exists. */
-static void calls_take(struct calls *cs, struct peer *p, struct channel_message *m, uint32_t id, uint64_t now)
+static void calls_take(struct calls *cs, struct rpc_server *server, struct channel_message *m, uint32_t id, uint64_t now)
 {
     struct call *c = calls_find(cs, id);
     struct wire_message reply;
@@ -217,19 +217,19 @@ static void calls_take(struct calls *cs, struct peer *p, struct channel_message 
     if (c != NULL)
         older = wire_wants_older(wire_version_of(c->request.data, c->request.len), m->data, m->len);
     if (c == NULL)
-        calls_take_unasked(cs, p, m);
+        calls_take_unasked(cs, server, m);
     else if (older != 0)
-        call_send_older(c, p, older, now);
+        call_send_older(c, server, older, now);
     else if (wire_decode(&reply, m->data, m->len, &cs->scratch, &e) != TX_OK)
-        call_take_garbled(c, p, e.msg, now);
+        call_take_garbled(c, server, e.msg, now);
     else
-        call_answer(c, p, m, &reply, now);
+        call_answer(c, server, m, &reply, now);
     if (m->data != NULL)
         channel_release(m);
 }
 
 /* Takes a message with answers to several calls, and releases it. */
-static void calls_take_many(struct calls *cs, struct peer *p, struct channel_message *m, uint64_t now)
+static void calls_take_many(struct calls *cs, struct rpc_server *server, struct channel_message *m, uint64_t now)
 {
     struct channel_message one;
     struct many_part part;
@@ -239,42 +239,42 @@ static void calls_take_many(struct calls *cs, struct peer *p, struct channel_mes
     many_open(&many, m->data, m->len);
     while ((rc = many_next(&many, &part)) == 1) {
         if (channel_part(m, part.data, part.len, &one))
-            calls_take(cs, p, &one, part.number, now);
+            calls_take(cs, server, &one, part.number, now);
     }
-    p->garbled = p->garbled || rc != 0;
+    server->garbled = server->garbled || rc != 0;
     channel_release(m);
 }
 
 /* Decodes a reply whose last part has arrived, and ends the call. */
-static void call_take_fetched(struct call *c, struct peer *p, uint64_t now)
+static void call_take_fetched(struct call *c, struct rpc_server *server, uint64_t now)
 {
     if (wire_decode(&c->reply, c->fetched, c->part.key.total, &c->calls->scratch, NULL) != TX_OK ||
         c->reply.type != c->want)
-        err_set(&c->error, TX_EIO, "%s sent rows that cannot be read", p->contact.address);
+        err_set(&c->error, TX_EIO, "%s sent rows that cannot be read", server->contact.address);
     c->message = (struct channel_message){.data = c->fetched, .len = c->part.key.total, .chunk = c->fetched};
     c->fetched = NULL;
     call_complete(c, now);
 }
 
 /* Takes the answer to one step of a large message, and sends the next step. */
-static void calls_take_part(struct calls *cs, struct peer *p, uint32_t id, const struct wire_part *part,
+static void calls_take_part(struct calls *cs, struct rpc_server *server, uint32_t id, const struct wire_part *part,
                             uint64_t now)
 {
     struct call *c = calls_find(cs, id);
 
-    if (c == NULL || c->agent != p || !call_awaits_part(c, part))
+    if (c == NULL || c->agent != server || !call_awaits_part(c, part))
         return;
     /* Send waiting calls first, so that a large message does not delay them until its last part. */
-    calls_each(cs, p, now, call_opened);
+    calls_each(cs, server, now, call_opened);
     if (!call_apply_part(c, part)) {
         err_set(&c->error, TX_ENOMEM, "out of memory for the rows of a statement");
         call_complete(c, now);
     } else if (c->part.kind == PART_GET && c->part.offset == c->part.key.total) {
-        call_take_fetched(c, p, now);
+        call_take_fetched(c, server, now);
     } else {
         call_leave(c, now);
         c->pause_ms = call_first_pause_ms(c);
-        call_place(c, p, now);
+        call_place(c, server, now);
         waiter_wake(c->waiter); /* the call's next deadline has changed */
     }
 }
@@ -289,32 +289,32 @@ static bool batch_take_answer(struct call_batch *b, uint32_t id)
     return true;
 }
 
-void calls_receive(struct calls *cs, struct peer *p, uint64_t now)
+void calls_receive(struct calls *cs, struct rpc_server *server, uint64_t now)
 {
     struct channel_message m;
     struct wire_part part;
     bool answered = false;
 
-    for (int i = 0; i < RECEIVE_LIMIT && channel_receive(&p->channel, &m) == 1; i++) {
-        p->silent_ms = p->unheard_ms = 0;
-        p->probes = 0;
-        p->heard_ms = now;
-        answered = batch_take_answer(&p->quick, m.id) || batch_take_answer(&p->slow, m.id) || answered;
+    for (int i = 0; i < RECEIVE_LIMIT && channel_receive(&server->channel, &m) == 1; i++) {
+        server->silent_ms = server->unheard_ms = 0;
+        server->probes = 0;
+        server->heard_ms = now;
+        answered = batch_take_answer(&server->quick, m.id) || batch_take_answer(&server->slow, m.id) || answered;
         if (part_decode(&part, m.data, m.len)) {
-            calls_take_part(cs, p, m.id, &part, now);
+            calls_take_part(cs, server, m.id, &part, now);
             channel_release(&m);
             break; /* the next part may be there already, and other threads need the mutex */
         }
         if (many_is(m.data, m.len))
-            calls_take_many(cs, p, &m, now);
+            calls_take_many(cs, server, &m, now);
         else
-            calls_take(cs, p, &m, m.id, now);
+            calls_take(cs, server, &m, m.id, now);
     }
     if (answered)
-        peer_offer_batches(cs, p, now);
-    calls_poll(cs, p, now);
-    if (!p->contact.seen.open && trusted_channel(&cs->trusted) == NULL)
-        calls_each(cs, p, now, call_mismatched);
+        server_offer_batches(cs, server, now);
+    calls_poll(cs, server, now);
+    if (!server->contact.seen.open && trusted_channel(&cs->trusted) == NULL)
+        calls_each(cs, server, now, call_mismatched);
 }
 
 /* Lets threads sleep until their calls are over. One of them polls for all (see rpc.h). */
@@ -322,16 +322,16 @@ void calls_receive(struct calls *cs, struct peer *p, uint64_t now)
 /* The descriptors of one poll(): the waiter's own, the caller's, and all channels if this thread polls for all.
  */
 struct poll_set {
-    struct pollfd fds[1 + BRANCH_LIMIT + PEER_LIMIT];
-    struct peer *peers[PEER_LIMIT];
+    struct pollfd fds[1 + BRANCH_LIMIT + SERVER_LIMIT];
+    struct rpc_server *servers[SERVER_LIMIT];
     size_t n_own, n;
 };
 
 static void watch_channels(struct poll_set *watch, const struct calls *cs)
 {
-    for (size_t i = 0; i < cs->n_peers; i++) {
-        watch->peers[i] = cs->peers[i];
-        watch->fds[watch->n++] = (struct pollfd){cs->peers[i]->fd, POLLIN, 0};
+    for (size_t i = 0; i < cs->n_servers; i++) {
+        watch->servers[i] = cs->servers[i];
+        watch->fds[watch->n++] = (struct pollfd){cs->servers[i]->fd, POLLIN, 0};
     }
 }
 
@@ -341,7 +341,7 @@ static void watch_receive(struct poll_set *watch, struct calls *cs)
 
     for (size_t i = watch->n_own; i < watch->n; i++) {
         if (watch->fds[i].revents != 0)
-            calls_receive(cs, watch->peers[i - watch->n_own], now);
+            calls_receive(cs, watch->servers[i - watch->n_own], now);
     }
 }
 
@@ -354,17 +354,17 @@ int calls_poll_ms(uint64_t until_ms)
     return until_ms - now > 3600000 ? 3600000 : (int)(until_ms - now);
 }
 
-/* Continues the handshakes of all peers. Returns how long poll() may sleep until the next step, at most `ms`.
+/* Continues the handshakes of all servers. Returns how long poll() may sleep until the next step, at most `ms`.
  * No thread may be polling. */
 static int calls_keep(struct calls *cs, uint64_t now, int ms)
 {
-    for (size_t i = 0; i < cs->n_peers; i++) {
-        struct peer *p = cs->peers[i];
+    for (size_t i = 0; i < cs->n_servers; i++) {
+        struct rpc_server *server = cs->servers[i];
         int its;
 
-        channel_keep(&p->channel);
-        calls_poll(cs, p, now);
-        its = peer_keep_ms(p, now);
+        channel_keep(&server->channel);
+        calls_poll(cs, server, now);
+        its = server_keep_ms(server, now);
         ms = its < ms ? its : ms;
     }
     return ms;

@@ -1,4 +1,4 @@
-/* rpc_send: assigns a call to a peer, sends it when a slot is free, and resends it; see rpc_internal.h. */
+/* rpc_send: assigns a call to a server, sends it when a slot is free, and resends it; see rpc_internal.h. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -23,7 +23,7 @@ bool call_carries_part(const struct call *c)
     return c->part.kind == PART_PUT || c->part.kind == PART_GET;
 }
 
-static int call_send_part(const struct call *c, struct peer *p, const struct wire_part *part)
+static int call_send_part(const struct call *c, struct rpc_server *server, const struct wire_part *part)
 {
     struct buf out;
     int rc;
@@ -31,21 +31,21 @@ static int call_send_part(const struct call *c, struct peer *p, const struct wir
     buf_init(&out);
     rc = part_encode(wire_version_of(c->request.data, c->request.len), part, &out);
     if (rc == TX_OK)
-        rc = channel_send(&p->channel, c->id, out.data, out.len);
+        rc = channel_send(&server->channel, c->id, out.data, out.len);
     buf_release(&out);
     return rc;
 }
 
-int call_transmit(const struct call *c, struct peer *p)
+int call_transmit(const struct call *c, struct rpc_server *server)
 {
     struct wire_part part = c->part;
 
     /* A request that was rewritten in an older version may no longer match key.total; then it is sent whole. */
     if (part.kind == PART_NONE || (part.kind != PART_GET && part.key.total != c->request.len))
-        return channel_send(&p->channel, c->id, c->request.data, c->request.len);
+        return channel_send(&server->channel, c->id, c->request.data, c->request.len);
     if (part.kind == PART_PUT)
         part.bytes = c->request.data + part.offset;
-    return call_send_part(c, p, &part);
+    return call_send_part(c, server, &part);
 }
 
 void call_drop_parts(const struct call *c)
@@ -115,10 +115,10 @@ static void call_renumber(struct call *c)
     } while (c->id % CALL_BUCKETS != bucket);
 }
 
-int call_rewrite(struct call *c, const struct peer *p, uint8_t version, struct tx_error *e)
+int call_rewrite(struct call *c, const struct rpc_server *server, uint8_t version, struct tx_error *e)
 {
     uint8_t before = wire_version_of(c->request.data, c->request.len);
-    int rc = wire_rewrite(&c->request, version, p->contact.address, &c->calls->scratch, e);
+    int rc = wire_rewrite(&c->request, version, server->contact.address, &c->calls->scratch, e);
 
     if (c->sent && wire_version_of(c->request.data, c->request.len) != before)
         call_renumber(c);
@@ -129,11 +129,11 @@ int call_rewrite(struct call *c, const struct peer *p, uint8_t version, struct t
 
 /* Returns the slot pool that limits this call, or NULL if it needs no slot. Parts of a large message always
  * need one. Waiting for that slot cannot deadlock, because an agent answers a part at once. */
-static struct call_slots *call_slots_for(const struct call *c, struct peer *p)
+static struct call_slots *call_slots_for(const struct call *c, struct rpc_server *server)
 {
     if (call_carries_part(c))
-        return &p->parts;
-    return c->slot == SLOT_NEEDED ? &p->requests : NULL;
+        return &server->parts;
+    return c->slot == SLOT_NEEDED ? &server->requests : NULL;
 }
 
 static bool call_is_batched(const struct call *c)
@@ -141,23 +141,23 @@ static bool call_is_batched(const struct call *c)
     return c->route == ROUTE_QUICK_BATCH || c->route == ROUTE_SLOW_BATCH;
 }
 
-/* Returns the peer's batch for a call that is batched. */
-static struct call_batch *call_batch_for(const struct call *c, struct peer *p)
+/* Returns the server's batch for a call that is batched. */
+static struct call_batch *call_batch_for(const struct call *c, struct rpc_server *server)
 {
-    return c->route == ROUTE_SLOW_BATCH ? &p->slow : &p->quick;
+    return c->route == ROUTE_SLOW_BATCH ? &server->slow : &server->quick;
 }
 
-/* Assigns the call to a peer. `state` is CALL_QUEUED, CALL_GATHERED or CALL_UNDER_WAY. */
-static void call_attach(struct call *c, struct peer *p, enum call_state state)
+/* Assigns the call to a server. `state` is CALL_QUEUED, CALL_GATHERED or CALL_UNDER_WAY. */
+static void call_attach(struct call *c, struct rpc_server *server, enum call_state state)
 {
-    struct call_slots *slots = call_slots_for(c, p);
+    struct call_slots *slots = call_slots_for(c, server);
 
-    c->at = p;
+    c->at = server;
     c->state = state;
     c->slots = slots;
-    p->n_calls++;
+    server->n_calls++;
     if (state == CALL_GATHERED)
-        TAILQ_INSERT_TAIL(&call_batch_for(c, p)->gathered, c, queue);
+        TAILQ_INSERT_TAIL(&call_batch_for(c, server)->gathered, c, queue);
     else if (slots != NULL && state == CALL_QUEUED)
         TAILQ_INSERT_TAIL(&slots->queue, c, queue);
     else if (slots != NULL)
@@ -165,17 +165,17 @@ static void call_attach(struct call *c, struct peer *p, enum call_state state)
 }
 
 /* Undoes call_attach(). */
-static void call_detach(struct call *c, struct peer *p)
+static void call_detach(struct call *c, struct rpc_server *server)
 {
     struct call_slots *slots = c->slots;
 
     if (c->state == CALL_GATHERED)
-        TAILQ_REMOVE(&call_batch_for(c, p)->gathered, c, queue);
+        TAILQ_REMOVE(&call_batch_for(c, server)->gathered, c, queue);
     else if (slots != NULL && c->state == CALL_QUEUED)
         TAILQ_REMOVE(&slots->queue, c, queue);
     else if (slots != NULL)
         slots->vacant++;
-    p->n_calls--;
+    server->n_calls--;
     c->at = NULL;
     c->state = CALL_PAUSED;
     c->delay_until_ms = 0;
@@ -190,37 +190,37 @@ static void call_require_slot(struct call *c)
 
 void call_leave(struct call *c, uint64_t now)
 {
-    struct peer *p = c->at;
+    struct rpc_server *server = c->at;
     struct call_slots *slots = c->slots;
 
-    if (p == NULL)
+    if (server == NULL)
         return;
-    call_detach(c, p);
+    call_detach(c, server);
     while (slots != NULL && slots->vacant > 0 && (c = TAILQ_FIRST(&slots->queue)) != NULL) {
-        call_detach(c, p);
-        call_place(c, p, now);
+        call_detach(c, server);
+        call_place(c, server, now);
         waiter_wake(c->waiter); /* the call's next deadline has changed */
     }
 }
 
 /* Sending requests */
 
-/* Records that the call was just sent to `p`, in the message `id`. */
-static void call_sent(struct call *c, struct peer *p, uint32_t id, uint64_t now)
+/* Records that the call was just sent to `server`, in the message `id`. */
+static void call_sent(struct call *c, struct rpc_server *server, uint32_t id, uint64_t now)
 {
-    struct call_batch *b = call_batch_for(c, p);
+    struct call_batch *b = call_batch_for(c, server);
 
     if (call_is_batched(c)) {
         b->in_flight = id;
         b->sent_ms = now;
     }
-    call_attach(c, p, CALL_UNDER_WAY);
+    call_attach(c, server, CALL_UNDER_WAY);
     if (!c->sent)
-        c->first_generation = p->contact.generation;
+        c->first_generation = server->contact.generation;
     c->unanswered++;
     c->sent_before = c->sent;
-    c->sent = p->was_asked = true;
-    c->generation = p->contact.generation;
+    c->sent = server->was_asked = true;
+    c->generation = server->contact.generation;
     c->again_ms = now + c->pause_ms + c->held_ms;
     c->look_ms = now + CALL_POLL_MS;
 }
@@ -246,54 +246,54 @@ static bool call_should_gather(const struct call *c, const struct call_batch *b,
 
 /* Adds the call to the next batch, or returns false if it must be sent now. Each call watches its own time
  * limit, because the others may end early. */
-static bool call_gather(struct call *c, struct peer *p, uint64_t now)
+static bool call_gather(struct call *c, struct rpc_server *server, uint64_t now)
 {
-    const struct call_batch *b = call_batch_for(c, p);
+    const struct call_batch *b = call_batch_for(c, server);
 
     if (!call_is_batched(c) || c->request.len > MANY_BYTES_LIMIT / 4 || !call_should_gather(c, b, now))
         return false;
-    call_attach(c, p, CALL_GATHERED);
+    call_attach(c, server, CALL_GATHERED);
     c->again_ms = now < c->delay_until_ms ? c->delay_until_ms : b->sent_ms + CALL_GATHER_MS;
     return true;
 }
 
-/* Sends the call to this peer, or queues it there. Returns false if the peer is not connected. */
-static bool call_send_to(struct call *c, struct peer *p, uint64_t now)
+/* Sends the call to this server, or queues it there. Returns false if the server is not connected. */
+static bool call_send_to(struct call *c, struct rpc_server *server, uint64_t now)
 {
-    const struct call_slots *slots = call_slots_for(c, p);
-    int rc = call_rewrite(c, p, p->contact.version, NULL);
+    const struct call_slots *slots = call_slots_for(c, server);
+    int rc = call_rewrite(c, server, server->contact.version, NULL);
 
-    /* A request that is too new for the peer's last known version goes as it is. The peer may have been
+    /* A request that is too new for the server's last known version goes as it is. The server may have been
      * upgraded since; otherwise its refusal ends the call. */
     if (rc != TX_OK && rc != TX_EPROTO)
         return false;
     if (slots != NULL && slots->vacant == 0) {
-        call_attach(c, p, CALL_QUEUED);
+        call_attach(c, server, CALL_QUEUED);
         c->again_ms = c->deadline_ms;
         return true;
     }
-    if (call_gather(c, p, now))
+    if (call_gather(c, server, now))
         return true;
-    if (p->redial || call_transmit(c, p) != TX_OK) {
-        p->why = channel_get_state(&p->channel).moving ? "is still receiving what was sent before"
+    if (server->redial || call_transmit(c, server) != TX_OK) {
+        server->why = channel_get_state(&server->channel).moving ? "is still receiving what was sent before"
                                                        : "cannot be reached";
-        p->answers = false;
-        peer_unheard(c->calls, p, now);
+        server->answers = false;
+        server_unheard(c->calls, server, now);
         return false;
     }
-    call_sent(c, p, c->id, now);
+    call_sent(c, server, c->id, now);
     return true;
 }
 
-void call_place(struct call *c, struct peer *p, uint64_t now)
+void call_place(struct call *c, struct rpc_server *server, uint64_t now)
 {
     size_t n = c->agent != NULL ? 1 : c->calls->n_coordinators;
 
     for (size_t i = 0; i < n; i++) {
-        if (call_send_to(c, p, now))
+        if (call_send_to(c, server, now))
             return;
         if (c->agent == NULL)
-            p = peer_after(c->calls, p);
+            server = server_after(c->calls, server);
     }
     c->state = CALL_UNREACHABLE;
     c->again_ms = now + CALL_UNREACHABLE_MS;
@@ -321,16 +321,16 @@ static size_t encode_batch(struct calls *cs, const struct call_batch *b)
     return n;
 }
 
-static struct call *take_gathered(struct peer *p, struct call_batch *b)
+static struct call *take_gathered(struct rpc_server *server, struct call_batch *b)
 {
     struct call *c = TAILQ_FIRST(&b->gathered);
 
-    call_detach(c, p);
+    call_detach(c, server);
     return c;
 }
 
-/* Sends each call by itself, to any peer that is reachable. */
-static void send_apart(struct peer *p, struct call_batch *b, uint64_t now)
+/* Sends each call by itself, to any server that is reachable. */
+static void send_apart(struct rpc_server *server, struct call_batch *b, uint64_t now)
 {
     size_t n = 0;
     struct call *c;
@@ -338,26 +338,26 @@ static void send_apart(struct peer *p, struct call_batch *b, uint64_t now)
     TAILQ_FOREACH(c, &b->gathered, queue)
     n++;
     while (n-- > 0) {
-        c = take_gathered(p, b);
-        call_place(c, p, now);
+        c = take_gathered(server, b);
+        call_place(c, server, now);
         waiter_wake(c->waiter); /* the call's next deadline has changed */
     }
 }
 
-static void peer_send_gathered(struct calls *cs, struct peer *p, struct call_batch *b, uint64_t now)
+static void server_send_gathered(struct calls *cs, struct rpc_server *server, struct call_batch *b, uint64_t now)
 {
     uint32_t id = calls_number(cs);
     size_t n;
 
     b->in_flight = 0;
     n = encode_batch(cs, b);
-    if (n < 2 || cs->many.failed || p->redial ||
-        channel_send(&p->channel, id, cs->many.data, cs->many.len) != TX_OK) {
-        send_apart(p, b, now);
+    if (n < 2 || cs->many.failed || server->redial ||
+        channel_send(&server->channel, id, cs->many.data, cs->many.len) != TX_OK) {
+        send_apart(server, b, now);
         return;
     }
     while (n-- > 0)
-        call_sent(take_gathered(p, b), p, id, now);
+        call_sent(take_gathered(server, b), server, id, now);
 }
 
 /* Returns whether the batch should wait for other threads' requests. Each of its calls must allow the delay. */
@@ -379,26 +379,26 @@ static bool batch_may_leave(const struct call_batch *b, uint64_t now)
     return !TAILQ_EMPTY(&b->gathered) && !batch_is_in_flight(b, now);
 }
 
-void peer_offer_batches(struct calls *cs, struct peer *p, uint64_t now)
+void server_offer_batches(struct calls *cs, struct rpc_server *server, uint64_t now)
 {
-    if (batch_may_leave(&p->quick, now) && !batch_awaits_siblings(cs, &p->quick, now))
-        peer_send_gathered(cs, p, &p->quick, now);
-    if (batch_may_leave(&p->slow, now))
-        peer_send_gathered(cs, p, &p->slow, now);
+    if (batch_may_leave(&server->quick, now) && !batch_awaits_siblings(cs, &server->quick, now))
+        server_send_gathered(cs, server, &server->quick, now);
+    if (batch_may_leave(&server->slow, now))
+        server_send_gathered(cs, server, &server->slow, now);
 }
 
 /* resending */
 
-void call_opened(struct call *c, struct peer *p, uint64_t now)
+void call_opened(struct call *c, struct rpc_server *server, uint64_t now)
 {
-    if (c->state == CALL_UNREACHABLE && (c->agent == p || (c->agent == NULL && p->kind == PEER_COORDINATOR))) {
+    if (c->state == CALL_UNREACHABLE && (c->agent == server || (c->agent == NULL && server->kind == SERVER_COORDINATOR))) {
         call_require_slot(c);
-        call_place(c, p, now);
-    } else if (c->at == p && c->state == CALL_UNDER_WAY && c->generation != p->contact.generation) {
-        (void)call_transmit(c, p);
+        call_place(c, server, now);
+    } else if (c->at == server && c->state == CALL_UNDER_WAY && c->generation != server->contact.generation) {
+        (void)call_transmit(c, server);
         c->unanswered++;
         c->sent_before = true;
-        c->generation = p->contact.generation;
+        c->generation = server->contact.generation;
         c->again_ms = now + c->pause_ms;
     } else {
         return;
@@ -430,31 +430,31 @@ static bool call_moves(const struct call *c)
 
 static void call_note_silence(struct call *c, uint64_t now)
 {
-    struct peer *p = c->at;
+    struct rpc_server *server = c->at;
     /* The leader answers other requests, so this decision waits for an agent. Avoiding the leader would delay
      * all other threads. */
-    bool awaits_agent = c->route == ROUTE_SLOW_BATCH && now - p->heard_ms < c->pause_ms;
+    bool awaits_agent = c->route == ROUTE_SLOW_BATCH && now - server->heard_ms < c->pause_ms;
 
     if (c->pause_ms < CALL_LAST_PAUSE_MS)
         c->pause_ms *= 2;
     if (awaits_agent)
         return;
-    p->why = p->garbled                   ? "its answer cannot be read; is it another version?"
-             : channel_ready(&p->channel) ? "no answer"
+    server->why = server->garbled                   ? "its answer cannot be read; is it another version?"
+             : channel_ready(&server->channel) ? "no answer"
                                           : "the connection was lost";
-    p->answers = false;
-    peer_unheard(c->calls, p, now);
-    if (p->silent_ms == 0)
-        p->silent_ms = now;
+    server->answers = false;
+    server_unheard(c->calls, server, now);
+    if (server->silent_ms == 0)
+        server->silent_ms = now;
 }
 
 /* Trying the next coordinator helps even if that is a follower, because it can name the leader. */
 void call_again(struct call *c, uint64_t now)
 {
-    struct peer *last = c->at;
+    struct rpc_server *last = c->at;
 
     if (c->state == CALL_GATHERED) { /* the call has waited long enough for its batch */
-        peer_send_gathered(c->calls, last, call_batch_for(c, last), now);
+        server_send_gathered(c->calls, last, call_batch_for(c, last), now);
         return;
     }
     if (call_moves(c)) {
@@ -469,5 +469,5 @@ void call_again(struct call *c, uint64_t now)
     if (c->agent != NULL)
         call_place(c, c->agent, now);
     else
-        call_place(c, last != NULL ? peer_next(c->calls, last, now) : c->calls->leader, now);
+        call_place(c, last != NULL ? server_choose_next(c->calls, last, now) : c->calls->leader, now);
 }

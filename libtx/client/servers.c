@@ -16,18 +16,18 @@
  */
 
 enum {
-    PEER_AVOID_MS = 750, /* how long the client avoids a coordinator that did not answer */
+    SERVER_AVOID_MS = 750, /* how long the client avoids a coordinator that did not answer */
     /* An agent may stay silent longer than a coordinator before the client reconnects, because statements take
      * time. */
-    PEER_REDIAL_AGENT_MS = 5000,
-    PEER_KEEP_MS = 100,     /* how often the client checks a connection that is not ready */
-    PEER_KEEP_FRESH_MS = 2, /* the shorter interval for checking a connection during its first PEER_FRESH_MS */
-    PEER_FRESH_MS = 100,
+    SERVER_REDIAL_AGENT_MS = 5000,
+    SERVER_KEEP_MS = 100,     /* how often the client checks a connection that is not ready */
+    SERVER_KEEP_FRESH_MS = 2, /* the shorter interval for checking a connection during its first SERVER_FRESH_MS */
+    SERVER_FRESH_MS = 100,
     /* How long handshakes must be refused before calls fail. A coordinator that has just started may not yet
      * know a key that the group knows, and an agent may be about to learn the client's key. */
-    PEER_REFUSED_MS = 2500,
-    PEER_REFUSED_AGENT_MS = 1200, /* long enough for a second handshake */
-    PEER_KEEP_NEVER_MS = 3600000,
+    SERVER_REFUSED_MS = 2500,
+    SERVER_REFUSED_AGENT_MS = 1200, /* long enough for a second handshake */
+    SERVER_KEEP_NEVER_MS = 3600000,
 };
 
 uint32_t calls_number(struct calls *cs)
@@ -36,117 +36,117 @@ uint32_t calls_number(struct calls *cs)
     return cs->last_id;
 }
 
-/* adding peers */
+/* adding servers */
 
-static struct peer *peer_find(struct calls *cs, const char *address, enum peer_kind kind)
+static struct rpc_server *server_find(struct calls *cs, const char *address, enum server_kind kind)
 {
-    for (size_t i = 0; i < cs->n_peers; i++) {
-        if (cs->peers[i]->kind == kind && cs->peers[i]->agent == NULL &&
-            strcmp(cs->peers[i]->contact.address, address) == 0)
-            return cs->peers[i];
+    for (size_t i = 0; i < cs->n_servers; i++) {
+        if (cs->servers[i]->kind == kind && cs->servers[i]->agent == NULL &&
+            strcmp(cs->servers[i]->contact.address, address) == 0)
+            return cs->servers[i];
     }
     return NULL;
 }
 
 static bool agent_accept(void *ctx, const uint8_t key[KEY_SIZE])
 {
-    struct peer *p = ctx;
+    struct rpc_server *server = ctx;
 
-    p->has_other_key = !key_equal(p->key, key);
-    return !p->has_other_key;
+    server->has_other_key = !key_equal(server->key, key);
+    return !server->has_other_key;
 }
 
-static const struct channel_security *peer_security(struct calls *cs, struct peer *p)
+static const struct channel_security *server_security(struct calls *cs, struct rpc_server *server)
 {
     const struct channel_security *security = trusted_channel(&cs->trusted);
 
-    if (security == NULL || p->kind != PEER_AGENT)
+    if (security == NULL || server->kind != SERVER_AGENT)
         return security;
-    p->security = (struct channel_security){.self = security->self, .accept = agent_accept, .ctx = p};
-    return &p->security;
+    server->security = (struct channel_security){.self = security->self, .accept = agent_accept, .ctx = server};
+    return &server->security;
 }
 
-static int peer_dial(struct calls *cs, struct peer *p, struct tx_error *e)
+static int server_dial(struct calls *cs, struct rpc_server *server, struct tx_error *e)
 {
-    size_t limit = p->kind == PEER_AGENT ? ROWS_LIMIT : MESSAGE_LIMIT;
-    int rc = channel_dial(&p->channel, p->contact.address, limit, peer_security(cs, p), e);
+    size_t limit = server->kind == SERVER_AGENT ? ROWS_LIMIT : MESSAGE_LIMIT;
+    int rc = channel_dial(&server->channel, server->contact.address, limit, server_security(cs, server), e);
 
-    p->fd = rc == TX_OK ? channel_fd(&p->channel) : -1;
-    contact_dialled(&p->contact, rc == TX_OK ? channel_get_state(&p->channel) : (struct channel_state){0},
+    server->fd = rc == TX_OK ? channel_fd(&server->channel) : -1;
+    contact_dialled(&server->contact, rc == TX_OK ? channel_get_state(&server->channel) : (struct channel_state){0},
                     call_now_ms());
-    p->has_other_key = false;
+    server->has_other_key = false;
     return rc;
 }
 
-int peer_add(struct calls *cs, const char *address, enum peer_kind kind, struct peer **out, struct tx_error *e)
+int server_add(struct calls *cs, const char *address, enum server_kind kind, struct rpc_server **out, struct tx_error *e)
 {
-    bool coordinator = kind == PEER_COORDINATOR;
-    struct peer *p;
+    bool coordinator = kind == SERVER_COORDINATOR;
+    struct rpc_server *server;
     int rc;
 
-    if (cs->n_peers == PEER_LIMIT || (coordinator && cs->n_coordinators == COORDINATOR_LIMIT))
+    if (cs->n_servers == SERVER_LIMIT || (coordinator && cs->n_coordinators == COORDINATOR_LIMIT))
         return err_set(e, TX_EBUSY, "cannot connect to %s: the client has reached its limit of connections",
                        address);
-    p = calloc(1, sizeof *p);
-    if (p == NULL)
+    server = calloc(1, sizeof *server);
+    if (server == NULL)
         return err_set(e, TX_ENOMEM, "out of memory");
-    p->kind = kind;
-    rc = contact_init(&p->contact, address, cs->security, e);
+    server->kind = kind;
+    rc = contact_init(&server->contact, address, cs->security, e);
     if (rc == TX_OK)
-        rc = peer_dial(cs, p, e);
+        rc = server_dial(cs, server, e);
     if (rc != TX_OK) {
-        free(p);
+        free(server);
         return rc;
     }
-    p->why = "not asked yet";
-    p->requests.vacant = OUTSTANDING_LIMIT;
-    p->parts.vacant = 1;
-    TAILQ_INIT(&p->requests.queue);
-    TAILQ_INIT(&p->parts.queue);
-    TAILQ_INIT(&p->quick.gathered);
-    TAILQ_INIT(&p->slow.gathered);
+    server->why = "not asked yet";
+    server->requests.vacant = OUTSTANDING_LIMIT;
+    server->parts.vacant = 1;
+    TAILQ_INIT(&server->requests.queue);
+    TAILQ_INIT(&server->parts.queue);
+    TAILQ_INIT(&server->quick.gathered);
+    TAILQ_INIT(&server->slow.gathered);
     cs->n_coordinators += coordinator;
-    cs->peers[cs->n_peers++] = p;
+    cs->servers[cs->n_servers++] = server;
     waiter_poll_again(cs);
-    *out = p;
+    *out = server;
     return TX_OK;
 }
 
-int peer_find_or_add(struct calls *cs, const char *address, enum peer_kind kind, struct peer **out,
+int server_find_or_add(struct calls *cs, const char *address, enum server_kind kind, struct rpc_server **out,
                      struct tx_error *e)
 {
-    *out = peer_find(cs, address, kind);
-    return *out != NULL ? TX_OK : peer_add(cs, address, kind, out, e);
+    *out = server_find(cs, address, kind);
+    return *out != NULL ? TX_OK : server_add(cs, address, kind, out, e);
 }
 
 int calls_dial(struct calls *cs, const char *coordinators, struct tx_error *e)
 {
     struct address_list list;
-    struct peer *p;
+    struct rpc_server *server;
     int rc = address_list_parse(&list, coordinators, e);
 
     for (size_t i = 0; rc == TX_OK && i < list.n; i++) {
-        rc = peer_add(cs, list.items[i], PEER_COORDINATOR, &p, e);
+        rc = server_add(cs, list.items[i], SERVER_COORDINATOR, &server, e);
         if (rc == TX_OK)
-            p->contact.is_configured = true;
+            server->contact.is_configured = true;
     }
     return rc;
 }
 
 /* Makes `key` the only key trusted for this agent. Reconnects if it replaces an earlier key. */
-static void peer_trust_key(struct calls *cs, struct peer *p, const uint8_t key[KEY_SIZE])
+static void server_trust_key(struct calls *cs, struct rpc_server *server, const uint8_t key[KEY_SIZE])
 {
     static const uint8_t nobody[KEY_SIZE];
 
-    if (key_equal(p->key, key))
+    if (key_equal(server->key, key))
         return;
-    p->redial = !key_equal(p->key, nobody);
-    p->refused_ms = 0;
-    memcpy(p->key, key, KEY_SIZE);
+    server->redial = !key_equal(server->key, nobody);
+    server->refused_ms = 0;
+    memcpy(server->key, key, KEY_SIZE);
     waiter_poll_again(cs);
 }
 
-int calls_agent(struct calls *cs, const char *address, const uint8_t *key, struct peer **out,
+int calls_agent(struct calls *cs, const char *address, const uint8_t *key, struct rpc_server **out,
                 struct tx_error *e)
 {
     bool secure = trusted_channel(&cs->trusted) != NULL;
@@ -156,10 +156,10 @@ int calls_agent(struct calls *cs, const char *address, const uint8_t *key, struc
         return err_set(e, TX_EDENIED,
                        "the agent at %s is insecure and cannot prove who it is: give it an identity", address);
     calls_lock(cs);
-    rc = peer_find_or_add(cs, address, PEER_AGENT, out, e);
-    for (size_t i = 0; rc == TX_OK && secure && i < cs->n_peers; i++) {
-        if (peer_agent(cs->peers[i]) == *out)
-            peer_trust_key(cs, cs->peers[i], key);
+    rc = server_find_or_add(cs, address, SERVER_AGENT, out, e);
+    for (size_t i = 0; rc == TX_OK && secure && i < cs->n_servers; i++) {
+        if (server_agent(cs->servers[i]) == *out)
+            server_trust_key(cs, cs->servers[i], key);
     }
     if (rc == TX_OK)
         (*out)->holders++;
@@ -167,54 +167,54 @@ int calls_agent(struct calls *cs, const char *address, const uint8_t *key, struc
     return rc;
 }
 
-const struct peer *peer_agent(const struct peer *connection)
+const struct rpc_server *server_agent(const struct rpc_server *connection)
 {
     return connection->agent != NULL ? connection->agent : connection;
 }
 
-const char *peer_address(const struct peer *p)
+const char *server_address(const struct rpc_server *server)
 {
-    return p->contact.address;
+    return server->contact.address;
 }
 
 /* the state of a connection */
 
-int peer_keep_ms(const struct peer *p, uint64_t now)
+int server_keep_ms(const struct rpc_server *server, uint64_t now)
 {
-    if (channel_get_state(&p->channel).open)
-        return PEER_KEEP_NEVER_MS;
-    return now - p->contact.progress_ms < PEER_FRESH_MS ? PEER_KEEP_FRESH_MS : PEER_KEEP_MS;
+    if (channel_get_state(&server->channel).open)
+        return SERVER_KEEP_NEVER_MS;
+    return now - server->contact.progress_ms < SERVER_FRESH_MS ? SERVER_KEEP_FRESH_MS : SERVER_KEEP_MS;
 }
 
-bool peer_poll(struct calls *cs, struct peer *p, uint64_t now)
+bool server_poll(struct calls *cs, struct rpc_server *server, uint64_t now)
 {
-    struct channel_state state = channel_get_state(&p->channel);
-    bool opened = contact_observe(&p->contact, state);
+    struct channel_state state = channel_get_state(&server->channel);
+    bool opened = contact_observe(&server->contact, state);
 
     if (state.open)
-        p->refused_ms = 0;
-    else if (state.refused && p->refused_ms == 0)
-        p->refused_ms = now;
+        server->refused_ms = 0;
+    else if (state.refused && server->refused_ms == 0)
+        server->refused_ms = now;
     if (state.refused)
-        p->unheard_ms = 0; /* the peer is there, so reconnecting would not help */
-    cs->admitted = cs->admitted || (opened && p->kind == PEER_COORDINATOR);
+        server->unheard_ms = 0; /* the server is there, so reconnecting would not help */
+    cs->admitted = cs->admitted || (opened && server->kind == SERVER_COORDINATOR);
     return opened;
 }
 
-bool peer_denies(const struct calls *cs, const struct peer *p, uint64_t now)
+bool server_denies(const struct calls *cs, const struct rpc_server *server, uint64_t now)
 {
-    struct channel_state state = channel_get_state(&p->channel);
+    struct channel_state state = channel_get_state(&server->channel);
     unsigned patience_ms = 0;
 
-    if (p->kind == PEER_AGENT && !p->has_other_key)
-        patience_ms = PEER_REFUSED_AGENT_MS;
-    else if (p->kind != PEER_AGENT && cs->admitted)
-        patience_ms = PEER_REFUSED_MS;
-    return !p->redial && state.refused && !state.open && p->refused_ms != 0 &&
-           now >= p->refused_ms + patience_ms;
+    if (server->kind == SERVER_AGENT && !server->has_other_key)
+        patience_ms = SERVER_REFUSED_AGENT_MS;
+    else if (server->kind != SERVER_AGENT && cs->admitted)
+        patience_ms = SERVER_REFUSED_MS;
+    return !server->redial && state.refused && !state.open && server->refused_ms != 0 &&
+           now >= server->refused_ms + patience_ms;
 }
 
-bool calls_has_other_key(struct calls *cs, const struct peer *agent)
+bool calls_has_other_key(struct calls *cs, const struct rpc_server *agent)
 {
     bool has_other_key;
 
@@ -224,51 +224,51 @@ bool calls_has_other_key(struct calls *cs, const struct peer *agent)
     return has_other_key;
 }
 
-void peer_note_answer(struct peer *p, const char *why, const char *text)
+void server_note_answer(struct rpc_server *server, const char *why, const char *text)
 {
-    p->why = why;
-    p->answers = true;
-    snprintf(p->said, sizeof p->said, "%s", text != NULL ? text : why);
+    server->why = why;
+    server->answers = true;
+    snprintf(server->said, sizeof server->said, "%s", text != NULL ? text : why);
 }
 
-const char *peer_why(const struct peer *p)
+const char *server_why(const struct rpc_server *server)
 {
-    const char *why = channel_why(&p->channel);
+    const char *why = channel_why(&server->channel);
 
-    return channel_get_state(&p->channel).open || *why == '\0' ? p->why : why;
+    return channel_get_state(&server->channel).open || *why == '\0' ? server->why : why;
 }
 
 /* choosing a coordinator */
 
-bool peer_was_silent(const struct peer *p, uint64_t now)
+bool server_was_silent(const struct rpc_server *server, uint64_t now)
 {
-    return p->silent_ms != 0 && now < p->silent_ms + PEER_AVOID_MS;
+    return server->silent_ms != 0 && now < server->silent_ms + SERVER_AVOID_MS;
 }
 
-struct peer *peer_after(struct calls *cs, const struct peer *p)
+struct rpc_server *server_after(struct calls *cs, const struct rpc_server *server)
 {
     size_t i = 0;
 
-    while (i < cs->n_peers && cs->peers[i] != p)
+    while (i < cs->n_servers && cs->servers[i] != server)
         i++;
     do
-        i = i + 1 < cs->n_peers ? i + 1 : 0;
-    while (cs->peers[i]->kind != PEER_COORDINATOR);
-    return cs->peers[i];
+        i = i + 1 < cs->n_servers ? i + 1 : 0;
+    while (cs->servers[i]->kind != SERVER_COORDINATOR);
+    return cs->servers[i];
 }
 
-struct peer *peer_next(struct calls *cs, const struct peer *p, uint64_t now)
+struct rpc_server *server_choose_next(struct calls *cs, const struct rpc_server *server, uint64_t now)
 {
-    struct peer *first = peer_after(cs, p), *at = first;
+    struct rpc_server *first = server_after(cs, server), *at = first;
 
-    for (size_t i = 0; i < cs->n_coordinators && peer_was_silent(at, now); i++)
-        at = peer_after(cs, at);
-    return peer_was_silent(at, now) ? first : at;
+    for (size_t i = 0; i < cs->n_coordinators && server_was_silent(at, now); i++)
+        at = server_after(cs, at);
+    return server_was_silent(at, now) ? first : at;
 }
 
-struct peer *calls_turn(struct calls *cs, uint64_t now)
+struct rpc_server *calls_turn(struct calls *cs, uint64_t now)
 {
-    cs->turn = peer_next(cs, cs->turn, now);
+    cs->turn = server_choose_next(cs, cs->turn, now);
     return cs->turn;
 }
 
@@ -276,48 +276,48 @@ struct peer *calls_turn(struct calls *cs, uint64_t now)
 
 /* Reconnecting loses no request: those sent on the old connection are resent and answered on the new one, and
  * an agent continues the statement that it is executing. */
-void peer_unheard(struct calls *cs, struct peer *p, uint64_t now)
+void server_unheard(struct calls *cs, struct rpc_server *server, uint64_t now)
 {
-    unsigned timeout_ms = p->kind == PEER_AGENT ? PEER_REDIAL_AGENT_MS : COORDINATOR_REDIAL_MS;
-    struct channel_state state = channel_get_state(&p->channel);
+    unsigned timeout_ms = server->kind == SERVER_AGENT ? SERVER_REDIAL_AGENT_MS : COORDINATOR_REDIAL_MS;
+    struct channel_state state = channel_get_state(&server->channel);
 
-    if (p->unheard_ms == 0)
-        p->unheard_ms = now;
-    if (p->kind == PEER_FORGOTTEN || !contact_redial_due(&p->contact, state, p->unheard_ms, timeout_ms, now))
+    if (server->unheard_ms == 0)
+        server->unheard_ms = now;
+    if (server->kind == SERVER_FORGOTTEN || !contact_redial_due(&server->contact, state, server->unheard_ms, timeout_ms, now))
         return;
-    p->redial = true;
+    server->redial = true;
     waiter_poll_again(cs);
 }
 
-void peer_seek_leader(struct calls *cs, struct peer *p, uint64_t now)
+void server_seek_leader(struct calls *cs, struct rpc_server *server, uint64_t now)
 {
-    if (!p->contact.is_configured ||
-        !contact_redial_due(&p->contact, channel_get_state(&p->channel), 0, COORDINATOR_REDIAL_MS, now))
+    if (!server->contact.is_configured ||
+        !contact_redial_due(&server->contact, channel_get_state(&server->channel), 0, COORDINATOR_REDIAL_MS, now))
         return;
-    p->redial = true;
+    server->redial = true;
     waiter_poll_again(cs);
 }
 
 /* If dialling fails, `redial` stays set, so the next poll tries again. */
 void calls_redial(struct calls *cs)
 {
-    for (size_t i = 0; i < cs->n_peers; i++) {
-        struct peer *p = cs->peers[i];
+    for (size_t i = 0; i < cs->n_servers; i++) {
+        struct rpc_server *server = cs->servers[i];
 
-        if (!p->redial)
+        if (!server->redial)
             continue;
-        channel_close(&p->channel);
-        p->redial = peer_dial(cs, p, NULL) != TX_OK;
-        p->unheard_ms = 0;
+        channel_close(&server->channel);
+        server->redial = server_dial(cs, server, NULL) != TX_OK;
+        server->unheard_ms = 0;
     }
 }
 
 /* the list of coordinators */
 
-static bool peer_is_listed(const struct peer *p, const struct wire_nodes *nodes)
+static bool server_is_listed(const struct rpc_server *server, const struct wire_nodes *nodes)
 {
     for (size_t i = 0; i < nodes->n; i++) {
-        if (strcmp(nodes->addresses[i], p->contact.address) == 0)
+        if (strcmp(nodes->addresses[i], server->contact.address) == 0)
             return true;
     }
     return false;
@@ -329,52 +329,52 @@ static void calls_learn_keys(struct calls *cs, const struct wire_nodes *nodes)
 {
     if (!trusted_learn(&cs->trusted, nodes))
         return;
-    for (size_t i = 0; i < cs->n_peers; i++)
-        cs->peers[i]->redial =
-            cs->peers[i]->redial || (cs->peers[i]->kind != PEER_AGENT && cs->peers[i] != cs->leader);
+    for (size_t i = 0; i < cs->n_servers; i++)
+        cs->servers[i]->redial =
+            cs->servers[i]->redial || (cs->servers[i]->kind != SERVER_AGENT && cs->servers[i] != cs->leader);
     waiter_poll_again(cs);
 }
 
 void calls_learn(struct calls *cs, struct wire_nodes *nodes)
 {
-    struct peer *p;
+    struct rpc_server *server;
 
     calls_learn_keys(cs, nodes);
-    for (size_t i = 0; i < cs->n_peers; i++) {
-        p = cs->peers[i];
-        if (p->kind == PEER_COORDINATOR && nodes->n > 0)
-            p->is_unlisted = !peer_is_listed(p, nodes);
-        if (p->kind != PEER_COORDINATOR || p == cs->leader || !contact_has_left(&p->contact, nodes))
+    for (size_t i = 0; i < cs->n_servers; i++) {
+        server = cs->servers[i];
+        if (server->kind == SERVER_COORDINATOR && nodes->n > 0)
+            server->is_unlisted = !server_is_listed(server, nodes);
+        if (server->kind != SERVER_COORDINATOR || server == cs->leader || !contact_has_left(&server->contact, nodes))
             continue;
-        p->kind = PEER_FORGOTTEN;
+        server->kind = SERVER_FORGOTTEN;
         cs->n_coordinators--;
         cs->n_forgotten++;
     }
     for (size_t i = 0; i < nodes->n; i++)
-        (void)peer_find_or_add(cs, nodes->addresses[i], PEER_COORDINATOR, &p, NULL);
+        (void)server_find_or_add(cs, nodes->addresses[i], SERVER_COORDINATOR, &server, NULL);
     nodes->n = nodes->n_keys = 0;
 }
 
-static bool peer_is_unwanted(const struct peer *p)
+static bool server_is_unwanted(const struct rpc_server *server)
 {
-    if (p->kind == PEER_AGENT)
-        return peer_agent(p)->holders == 0;
-    return p->kind == PEER_FORGOTTEN && p->n_calls == 0;
+    if (server->kind == SERVER_AGENT)
+        return server_agent(server)->holders == 0;
+    return server->kind == SERVER_FORGOTTEN && server->n_calls == 0;
 }
 
 /* Goes backwards, because an agent's further connections point to its first one. */
 void calls_sweep(struct calls *cs)
 {
-    struct peer *p;
+    struct rpc_server *server;
 
-    for (size_t i = cs->n_peers; i-- > 0 && (cs->n_forgotten > 0 || cs->has_unheld_agents);) {
-        p = cs->peers[i];
-        if (!peer_is_unwanted(p))
+    for (size_t i = cs->n_servers; i-- > 0 && (cs->n_forgotten > 0 || cs->has_unheld_agents);) {
+        server = cs->servers[i];
+        if (!server_is_unwanted(server))
             continue;
-        cs->n_forgotten -= p->kind == PEER_FORGOTTEN;
-        channel_close(&p->channel);
-        free(p);
-        memmove(&cs->peers[i], &cs->peers[i + 1], (--cs->n_peers - i) * sizeof p);
+        cs->n_forgotten -= server->kind == SERVER_FORGOTTEN;
+        channel_close(&server->channel);
+        free(server);
+        memmove(&cs->servers[i], &cs->servers[i + 1], (--cs->n_servers - i) * sizeof server);
     }
     cs->has_unheld_agents = false;
 }
@@ -394,64 +394,64 @@ enum {
 };
 
 /* Returns the connection with the fewest branches; *n is the number of connections. */
-static struct peer *least_used(const struct calls *cs, struct peer *agent, size_t *n)
+static struct rpc_server *least_used(const struct calls *cs, struct rpc_server *agent, size_t *n)
 {
-    struct peer *least = agent;
+    struct rpc_server *least = agent;
 
     *n = 0;
-    for (size_t i = 0; i < cs->n_peers; i++) {
-        if (peer_agent(cs->peers[i]) != agent)
+    for (size_t i = 0; i < cs->n_servers; i++) {
+        if (server_agent(cs->servers[i]) != agent)
             continue;
         ++*n;
-        if (cs->peers[i]->branches < least->branches)
-            least = cs->peers[i];
+        if (cs->servers[i]->branches < least->branches)
+            least = cs->servers[i];
     }
     return least;
 }
 
 /* Opens a further connection to the agent. Returns NULL if it cannot; the branches then share the existing
  * ones. */
-static struct peer *open_another(struct calls *cs, struct peer *agent)
+static struct rpc_server *open_another(struct calls *cs, struct rpc_server *agent)
 {
-    struct peer *p;
+    struct rpc_server *server;
 
-    if (cs->n_peers >= PEER_LIMIT / 2 || peer_add(cs, agent->contact.address, PEER_AGENT, &p, NULL) != TX_OK)
+    if (cs->n_servers >= SERVER_LIMIT / 2 || server_add(cs, agent->contact.address, SERVER_AGENT, &server, NULL) != TX_OK)
         return NULL;
-    p->agent = agent;
-    memcpy(p->key, agent->key, sizeof p->key);
-    return p;
+    server->agent = agent;
+    memcpy(server->key, agent->key, sizeof server->key);
+    return server;
 }
 
-struct peer *calls_join(struct calls *cs, struct peer *agent)
+struct rpc_server *calls_join(struct calls *cs, struct rpc_server *agent)
 {
-    struct peer *p, *another = NULL;
+    struct rpc_server *server, *another = NULL;
     size_t n;
 
     calls_lock(cs);
-    p = least_used(cs, agent, &n);
-    if (p->branches >= OUTSTANDING_LIMIT && n < CONNECTIONS_LIMIT)
+    server = least_used(cs, agent, &n);
+    if (server->branches >= OUTSTANDING_LIMIT && n < CONNECTIONS_LIMIT)
         another = open_another(cs, agent);
-    p = another != NULL ? another : p;
-    p->branches++;
+    server = another != NULL ? another : server;
+    server->branches++;
     agent->holders++;
     calls_unlock(cs);
-    return p;
+    return server;
 }
 
-static void agent_release(struct calls *cs, struct peer *agent)
+static void agent_release(struct calls *cs, struct rpc_server *agent)
 {
     if (--agent->holders == 0)
         cs->has_unheld_agents = true;
 }
 
-void calls_release_agent(struct calls *cs, struct peer *agent)
+void calls_release_agent(struct calls *cs, struct rpc_server *agent)
 {
     calls_lock(cs);
     agent_release(cs, agent);
     calls_unlock(cs);
 }
 
-void calls_leave(struct calls *cs, struct peer *connection)
+void calls_leave(struct calls *cs, struct rpc_server *connection)
 {
     if (connection == NULL)
         return;
@@ -463,22 +463,22 @@ void calls_leave(struct calls *cs, struct peer *connection)
 
 /* The probe is a request for coordinators. Agents of every release refuse it at once, and do not log that. No
  * call has its number, so the answer only counts as a message from the agent. */
-static void agent_probe(struct calls *cs, struct peer *p, uint64_t now)
+static void agent_probe(struct calls *cs, struct rpc_server *server, uint64_t now)
 {
     static const struct wire_message probe = {.type = WIRE_LOCATE, .locate = {"probe"}};
     struct buf out;
 
-    if (now < p->probed_ms + PEER_PROBE_MS || now < p->heard_ms + PEER_PROBE_MS / 2)
+    if (now < server->probed_ms + SERVER_PROBE_MS || now < server->heard_ms + SERVER_PROBE_MS / 2)
         return;
-    p->probed_ms = now;
-    p->probes++;
+    server->probed_ms = now;
+    server->probes++;
     buf_init(&out);
-    if (!p->redial && wire_encode_in(p->contact.version, &probe, &out) == TX_OK)
-        (void)channel_send(&p->channel, calls_number(cs), out.data, out.len);
+    if (!server->redial && wire_encode_in(server->contact.version, &probe, &out) == TX_OK)
+        (void)channel_send(&server->channel, calls_number(cs), out.data, out.len);
     buf_release(&out);
 }
 
-struct agent_signs calls_probe_agent(struct calls *cs, struct peer *connection)
+struct agent_signs calls_probe_agent(struct calls *cs, struct rpc_server *connection)
 {
     struct channel_state state;
     struct agent_signs signs;
@@ -496,7 +496,7 @@ struct agent_signs calls_probe_agent(struct calls *cs, struct peer *connection)
 }
 
 /* A skipped agent gets no calls. So this function probes it, and reconnects if it stays silent. */
-bool calls_agent_is_usable(struct calls *cs, struct peer *agent)
+bool calls_agent_is_usable(struct calls *cs, struct rpc_server *agent)
 {
     uint64_t now = call_now_ms();
     bool is_usable;
@@ -504,7 +504,7 @@ bool calls_agent_is_usable(struct calls *cs, struct peer *agent)
     calls_lock(cs);
     if (agent->probes > 1) {
         agent_probe(cs, agent, now);
-        peer_unheard(cs, agent, now);
+        server_unheard(cs, agent, now);
         is_usable = false;
     } else {
         is_usable = (!agent->redial && channel_ready(&agent->channel)) ||

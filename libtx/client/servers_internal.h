@@ -13,10 +13,10 @@
 
 enum { CALL_BUCKETS = 256, ROUSED_MOST = 64 };
 
-enum peer_kind {
-    PEER_COORDINATOR,
-    PEER_AGENT,
-    PEER_FORGOTTEN, /* the leader no longer lists this coordinator; it is freed when no call uses it */
+enum server_kind {
+    SERVER_COORDINATOR,
+    SERVER_AGENT,
+    SERVER_FORGOTTEN, /* the leader no longer lists this coordinator; it is freed when no call uses it */
 };
 
 TAILQ_HEAD(call_list, call);
@@ -34,22 +34,22 @@ struct call_batch {
     uint64_t sent_ms;   /* when the last batch was sent; the next one waits at most CALL_GATHER_MS for it */
 };
 
-struct peer {
+struct rpc_server {
     struct contact contact;
     struct channel channel;
     int fd;
-    enum peer_kind kind;
+    enum server_kind kind;
     unsigned n_calls;          /* calls that are queued, gathered or under way here */
-    const char *why;           /* why the last call to this peer failed; a string literal */
-    bool answers;              /* `why` describes an answer from the peer, not its silence */
+    const char *why;           /* why the last call to this server failed; a string literal */
+    bool answers;              /* `why` describes an answer from the server, not its silence */
     char said[TEXT_LIMIT + 1]; /* the full text of the answer that `why` describes */
-    bool was_asked;            /* a call has been sent to the peer */
+    bool was_asked;            /* a call has been sent to the server */
     bool is_outside;           /* the coordinator has answered that it belongs to no group */
     bool is_unlisted;          /* the leader does not list this address; it may be a load balancer's */
     bool garbled;              /* has sent an answer that cannot be decoded */
-    bool leaderless;           /* the peer last answered that it knows of no leader */
-    uint64_t heard_ms;         /* when the peer's last message arrived */
-    uint64_t silent_ms;        /* when a request first timed out; 0: the peer has answered since */
+    bool leaderless;           /* the server last answered that it knows of no leader */
+    uint64_t heard_ms;         /* when the server's last message arrived */
+    uint64_t silent_ms;        /* when a request first timed out; 0: the server has answered since */
     uint64_t unheard_ms;       /* like silent_ms, but failed sends count too and redirects do not reset it */
     bool redial;               /* the client must reconnect before the next poll */
     uint64_t refused_ms;       /* since when either side has been refusing handshakes; 0: no refusal */
@@ -57,7 +57,7 @@ struct peer {
     uint8_t key[KEY_SIZE];
     bool has_other_key;
     struct channel_security security;
-    struct peer *agent; /* the first connection to the same agent; NULL if this is the first */
+    struct rpc_server *agent; /* the first connection to the same agent; NULL if this is the first */
     unsigned branches;  /* number of branches that use this connection */
     unsigned holders;   /* first connection only: calls_agent() results not yet released, plus all branches */
     unsigned probes;    /* probes since the agent's last message */
@@ -80,11 +80,11 @@ TAILQ_HEAD(waiters, waiter);
 
 struct calls {
     pthread_mutex_t mutex;
-    struct peer *peers[PEER_LIMIT];
-    size_t n_peers, n_coordinators, n_forgotten;
+    struct rpc_server *servers[SERVER_LIMIT];
+    size_t n_servers, n_coordinators, n_forgotten;
     bool has_unheld_agents;          /* calls_sweep() may find agents to free */
-    struct peer *leader;             /* the coordinator to ask first */
-    struct peer *turn;               /* the coordinator that got the last ROUTE_ANY call */
+    struct rpc_server *leader;             /* the coordinator to ask first */
+    struct rpc_server *turn;               /* the coordinator that got the last ROUTE_ANY call */
     const struct security *security; /* NULL: no encryption */
     struct trusted_keys trusted;
     bool admitted; /* a coordinator has accepted this program's key before */
@@ -120,38 +120,38 @@ void waiters_free(struct waiters *idle);
 
 /* Returns the number for the next message; never 0. */
 uint32_t calls_number(struct calls *cs);
-/* Opens a connection to the address, even if there already is one. Errors are those of peer_find_or_add(). */
-int peer_add(struct calls *cs, const char *address, enum peer_kind kind, struct peer **out, struct tx_error *e);
+/* Opens a connection to the address, even if there already is one. Errors are those of server_find_or_add(). */
+int server_add(struct calls *cs, const char *address, enum server_kind kind, struct rpc_server **out, struct tx_error *e);
 /* Connects to the coordinators of a list "address[,…]". They are never forgotten. */
 int calls_dial(struct calls *cs, const char *coordinators, struct tx_error *e);
-/* Returns the peer at this address, and connects to it the first time. TX_EINVAL, TX_EBUSY, TX_ENOMEM, TX_EIO.
+/* Returns the server at this address, and connects to it the first time. TX_EINVAL, TX_EBUSY, TX_ENOMEM, TX_EIO.
  */
-int peer_find_or_add(struct calls *cs, const char *address, enum peer_kind kind, struct peer **out,
+int server_find_or_add(struct calls *cs, const char *address, enum server_kind kind, struct rpc_server **out,
                      struct tx_error *e);
-/* Returns how long poll() may sleep until the next step of the peer's handshake. */
-int peer_keep_ms(const struct peer *p, uint64_t now);
-/* Records the state of the peer's connection. Returns true if a new connection has just opened. */
-bool peer_poll(struct calls *cs, struct peer *p, uint64_t now);
-/* Returns true if waiting longer would not help: the peer rejects this program's key, or is not trusted. */
-bool peer_denies(const struct calls *cs, const struct peer *p, uint64_t now);
+/* Returns how long poll() may sleep until the next step of the server's handshake. */
+int server_keep_ms(const struct rpc_server *server, uint64_t now);
+/* Records the state of the server's connection. Returns true if a new connection has just opened. */
+bool server_poll(struct calls *cs, struct rpc_server *server, uint64_t now);
+/* Returns true if waiting longer would not help: the server rejects this program's key, or is not trusted. */
+bool server_denies(const struct calls *cs, const struct rpc_server *server, uint64_t now);
 /* Records an answer that did not help a call. `why` is a short string literal; `text` may be NULL. */
-void peer_note_answer(struct peer *p, const char *why, const char *text);
-/* Returns why calls to the peer fail, for an error message. Valid until the next call on its channel. */
-const char *peer_why(const struct peer *p);
-/* Returns true if the peer did not answer recently, so that another one is the better choice. */
-bool peer_was_silent(const struct peer *p, uint64_t now);
+void server_note_answer(struct rpc_server *server, const char *why, const char *text);
+/* Returns why calls to the server fail, for an error message. Valid until the next call on its channel. */
+const char *server_why(const struct rpc_server *server);
+/* Returns true if the server did not answer recently, so that another one is the better choice. */
+bool server_was_silent(const struct rpc_server *server, uint64_t now);
 /* Returns the next coordinator in the list, which is circular. */
-struct peer *peer_after(struct calls *cs, const struct peer *p);
+struct rpc_server *server_after(struct calls *cs, const struct rpc_server *server);
 /* Returns the next coordinator that has not been silent recently; if all have, simply the next one. */
-struct peer *peer_next(struct calls *cs, const struct peer *p, uint64_t now);
+struct rpc_server *server_choose_next(struct calls *cs, const struct rpc_server *server, uint64_t now);
 /* Returns the coordinator to ask a question that any of them may answer. Each gets its turn. */
-struct peer *calls_turn(struct calls *cs, uint64_t now);
-/* Call this if the peer is unreachable or gave no answer in time. If that lasts, the client reconnects. */
-void peer_unheard(struct calls *cs, struct peer *p, uint64_t now);
-/* Call this if the follower `p` names a leader that has never answered at its own address. If `p` is a
+struct rpc_server *calls_turn(struct calls *cs, uint64_t now);
+/* Call this if the server is unreachable or gave no answer in time. If that lasts, the client reconnects. */
+void server_unheard(struct calls *cs, struct rpc_server *server, uint64_t now);
+/* Call this if the follower `server` names a leader that has never answered at its own address. If `server` is a
  * configured address, the client reconnects from time to time: a load balancer may then choose the leader. */
-void peer_seek_leader(struct calls *cs, struct peer *p, uint64_t now);
-/* Reconnects to the peers whose `redial` is set. No thread may be polling. */
+void server_seek_leader(struct calls *cs, struct rpc_server *server, uint64_t now);
+/* Reconnects to the servers whose `redial` is set. No thread may be polling. */
 void calls_redial(struct calls *cs);
 /* Adopts the leader's list of the group's coordinators. A coordinator that is neither listed nor configured is
  * forgotten. Empties `nodes`, because its content is only valid until the next message. */

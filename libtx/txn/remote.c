@@ -239,7 +239,7 @@ static bool remote_change_agent(struct txn_branch *b)
 {
     struct remote_link *l = b->link;
     struct directory *d = &b->txn->client->directory;
-    struct peer *other = NULL;
+    struct rpc_server *other = NULL;
 
     if (directory_kind(d, b->resource) == RESOURCE_POSTGRESQL)
         other = directory_join_other(d, b->resource, &b->txn->id, l->agent);
@@ -248,7 +248,7 @@ static bool remote_change_agent(struct txn_branch *b)
     call_end(&l->call);
     directory_leave(d, b->resource, l->agent);
     l->agent = other;
-    b->agent = peer_address(other);
+    b->agent = server_address(other);
     return true;
 }
 

@@ -18,7 +18,7 @@ struct remote_watch {
 };
 
 struct remote_link {
-    struct peer *agent;  /* the branch's connection to its agent; NULL: no statement sent yet */
+    struct rpc_server *agent;  /* the branch's connection to its agent; NULL: no statement sent yet */
     uint32_t statements; /* counts the branch's statements and txn_export() calls */
     uint64_t epoch;       /* the agent's epoch from its first answer (struct wire_rows); 0: none yet */
     bool last;           /* the branch has had its last statement */

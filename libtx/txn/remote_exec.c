@@ -187,7 +187,7 @@ static void exec_place(struct execution *x)
         l->agent = p.connection;
         x->request.exec.insists = p.is_last_resort;
     }
-    b->agent = peer_address(l->agent);
+    b->agent = server_address(l->agent);
     x->look_ms = x->first ? call_now_ms() + EXEC_LOCATE_MS : UINT64_MAX;
     x->can_end = remote_can_end_branch(b, x->statement->text);
     /* Notice a connection that is already lost. A statement that was sent on it would count as executed. */

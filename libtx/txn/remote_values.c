@@ -105,7 +105,7 @@ static enum harm untyped_harm(const struct txn_value *v)
 }
 
 /* MariaDB accepts values only for a statement with a question mark. A named statement hides its text. */
-static bool untyped_may_reach_mariadb(struct tx_client *client, struct peer *agent,
+static bool untyped_may_reach_mariadb(struct tx_client *client, struct rpc_server *agent,
                                       const struct txn_typed_statement *s, uint64_t deadline_ms)
 {
     const struct wire_message m = {.type = WIRE_IDENTIFY, .locate = {s->resource}};
@@ -127,7 +127,7 @@ static bool untyped_may_reach_mariadb(struct tx_client *client, struct peer *age
     return !is_pg;
 }
 
-int remote_check_untyped(struct tx_client *client, struct peer *agent, const struct txn_typed_statement *s,
+int remote_check_untyped(struct tx_client *client, struct rpc_server *agent, const struct txn_typed_statement *s,
                          uint64_t deadline_ms, struct tx_error *e)
 {
     enum harm worst = HARM_NOWHERE;

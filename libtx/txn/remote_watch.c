@@ -10,7 +10,7 @@ enum { SILENT_CHECKS = 12 }; /* an agent counts as lost after this many checks w
 
 void remote_watch_begin(struct remote_link *l)
 {
-    l->watch = (struct remote_watch){.due_ms = call_now_ms() + PEER_PROBE_MS};
+    l->watch = (struct remote_watch){.due_ms = call_now_ms() + SERVER_PROBE_MS};
 }
 
 bool remote_watch_step(struct txn_branch *b, struct tx_error *e)
@@ -23,15 +23,15 @@ bool remote_watch_step(struct txn_branch *b, struct tx_error *e)
     if (now < w->due_ms)
         return false;
     signs = calls_probe_agent(b->txn->client->calls, l->agent);
-    w->due_ms = now + PEER_PROBE_MS;
+    w->due_ms = now + SERVER_PROBE_MS;
     w->silent_checks = signs.is_busy || signs.heard_ms != w->heard_ms ? 0 : w->silent_checks + 1;
     w->heard_ms = signs.heard_ms;
     if (w->silent_checks < SILENT_CHECKS)
         return false;
     err_set(
         e, TX_EUNREACHABLE, "its agent at %s %s for %d s: %s. Run the transaction again, and check the agent",
-        peer_address(l->agent), signs.is_connected ? "has been silent" : "has been disconnected",
-        SILENT_CHECKS * PEER_PROBE_MS / 1000,
+        server_address(l->agent), signs.is_connected ? "has been silent" : "has been disconnected",
+        SILENT_CHECKS * SERVER_PROBE_MS / 1000,
         signs.is_connected ? "it is frozen, or the network is down" : "it has stopped, or the network is down");
     return true;
 }

@@ -196,14 +196,14 @@ static void assert_lost(int rc, int code, const struct tx_error *e, const char *
 
 static bool has_forgotten_an_agent(void *arg)
 {
-    size_t n_peers;
+    size_t n_servers;
 
     assert_true(commit_who(client, WHO) >= 0);
     calls_lock(client->calls);
-    n_peers = client->calls->n_peers;
+    n_servers = client->calls->n_servers;
     calls_unlock(client->calls);
     (void)arg;
-    return n_peers == 1 + AGENTS - 1;
+    return n_servers == 1 + AGENTS - 1;
 }
 
 static void a_killed_agent_fails_only_its_own_transactions(void **state)
@@ -264,7 +264,7 @@ static void another_agent_reports_the_outcome_of_a_lost_commit(void **state)
 }
 
 /* Sends the statement to the agent of `connection`. Returns the answer without the parts that it borrows. */
-static struct wire_rows send_by_hand(const struct wire_message *m, struct peer *connection)
+static struct wire_rows send_by_hand(const struct wire_message *m, struct rpc_server *connection)
 {
     const struct wire_message *reply;
     struct wire_rows rows;
@@ -284,7 +284,7 @@ static struct wire_rows send_by_hand(const struct wire_message *m, struct peer *
 static void an_agent_without_its_database_declines_and_prepares_no_late_copy(void **state)
 {
     txn *held = begin_at(2), *t = kit_begin(client);
-    struct peer *agent = remote_link_of(held->branches[0])->agent;
+    struct rpc_server *agent = remote_link_of(held->branches[0])->agent;
     struct wire_message m = {.type = WIRE_EXEC_BINARY,
                              .exec = {.id = t->id,
                                       .branch = 1,

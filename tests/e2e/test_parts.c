@@ -102,7 +102,7 @@ static void test_rows_of_last_statements(void **state)
 /* A fetch has its own connection, which no other thread polls, so a test can pause between two parts. */
 struct fetch {
     struct calls *calls;
-    struct peer *agent;
+    struct rpc_server *agent;
     struct waiter *waiter;
     struct wire_message request;
     struct call call;

@@ -241,7 +241,7 @@ static void a_bad_file_ends_the_agent(void **state)
 
 /* who may execute statements */
 
-static struct peer *agent_of_any(tx_client *other)
+static struct rpc_server *agent_of_any(tx_client *other)
 {
     struct placement p = {.resource = "any", .id = &(struct txid){0}};
 

@@ -43,7 +43,7 @@ static inline void stepped_receive(struct calls *cs, struct waiter *w)
 
 /* Connects first, because without a handshake only a timer makes a call notice its new connection. */
 static inline void stepped_start(struct call *c, struct calls *cs, const struct wire_message *m,
-                                 struct peer *agent, enum wire_type want)
+                                 struct rpc_server *agent, enum wire_type want)
 {
     struct waiter *w = calls_waiter_take(cs);
 

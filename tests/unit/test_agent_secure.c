@@ -24,7 +24,7 @@ static struct fixture {
     struct channel_security security;
     struct security clients[CLIENTS];
     struct calls *calls[CLIENTS];
-    struct peer *peers[CLIENTS];
+    struct rpc_server *peers[CLIENTS];
     struct kit *kit;
     tx_participant *participant;
     /* What the coordinator sends to the agent. Guarded by the kit's mutex. */

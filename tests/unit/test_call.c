@@ -277,7 +277,7 @@ static void lets_a_large_message_take_its_time(void **state)
     const struct wire_message *reply;
     struct cut_off c = {.slow = true};
     char *text = malloc(LARGE + 1);
-    struct peer *agent;
+    struct rpc_server *agent;
     struct calls *cs;
     struct call call;
     struct tx_error e;
@@ -308,7 +308,7 @@ static void follows_to_the_leader(void **state)
     (void)state;
     follower->arg = leader->address;
     cs = start_stepped(&call, follower->address);
-    while (!stepped_turn(&call) && (cs->n_peers < 2 || !channel_connected(&cs->peers[1]->channel)))
+    while (!stepped_turn(&call) && (cs->n_servers < 2 || !channel_connected(&cs->servers[1]->channel)))
         ;
     stopped_clock_move(200);
     assert_int_equal(stepped_finish(&call, NULL), TX_OK);

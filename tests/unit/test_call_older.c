@@ -176,9 +176,9 @@ static void test_a_refusal_from_elsewhere_keeps_the_answer(void **state)
     older = await_copy(x.older, 0, WIRE_VERSION);
     do {
         newer = await_copy(x.newer, 0, WIRE_VERSION);
-    } while (x.calls[0].at != x.client->peers[1]);
+    } while (x.calls[0].at != x.client->servers[1]);
     refuse(&older);
-    while (x.client->peers[0]->contact.version == 0 && call_now_ms() < x.deadline_ms)
+    while (x.client->servers[0]->contact.version == 0 && call_now_ms() < x.deadline_ms)
         calls_wait(x.client, x.waiter, NULL, 0, call_now_ms() + 1);
     answer(x.newer, &newer, &(struct wire_message){.type = WIRE_PAUSED});
     assert_int_equal(await_result(0), TX_OK);

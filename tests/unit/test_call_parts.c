@@ -32,7 +32,7 @@ static struct {
 
 static struct {
     struct calls *calls;
-    struct peer *peer;
+    struct rpc_server *server;
     struct waiter *waiter;
     struct call call[CALLS];
     uint64_t deadline_ms;
@@ -139,7 +139,7 @@ static void start(int i, size_t size)
         .exec = {.branch = (uint16_t)(i + 1), .number = 1, .resource = "r", .statement = text + LARGE - size}};
 
     assert_int_equal(
-        call_start(&client.call[i], client.calls, client.waiter, &m, client.peer, WIRE_ROWS, UINT64_MAX, NULL),
+        call_start(&client.call[i], client.calls, client.waiter, &m, client.server, WIRE_ROWS, UINT64_MAX, NULL),
         TX_OK);
     while (!call_has_left(&client.call[i]))
         turn();
@@ -173,7 +173,7 @@ static int set_up(void **state)
     snprintf(agent.address, sizeof agent.address, "ipc://%s/socket", agent.dir);
     assert_int_equal(channel_listen(&agent.channel, agent.address, ROWS_LIMIT, NULL, NULL), TX_OK);
     assert_int_equal(calls_new(&client.calls, agent.address, NULL, NULL), TX_OK);
-    assert_int_equal(calls_agent(client.calls, agent.address, NULL, &client.peer, NULL), TX_OK);
+    assert_int_equal(calls_agent(client.calls, agent.address, NULL, &client.server, NULL), TX_OK);
     client.waiter = calls_waiter_take(client.calls);
     assert_non_null(client.waiter);
     client.deadline_ms = call_now_ms() + (uint64_t)countdown_patience(PATIENCE_MS);

@@ -62,7 +62,7 @@ static void keeps_a_removed_node_while_a_call_waits_for_it(void **state)
     assert_int_equal(call_start(&call, cs, w, &beat, NULL, WIRE_HEARTBEAT_OK, deadline_ms, &e), TX_OK);
     assert_answered(cs, deadline_ms);
     assert_int_equal(call.state, CALL_UNDER_WAY);
-    assert_string_equal(peer_address(call.at), removed->address);
+    assert_string_equal(server_address(call.at), removed->address);
     while (!call_step(&call))
         calls_wait(cs, w, NULL, 0, call_due_ms(&call));
     assert_int_equal(call_result(&call, &reply, &e), TX_OK);

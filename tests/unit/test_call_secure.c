@@ -72,7 +72,7 @@ static struct kit *start(int party)
     return kit_start_secure(&parties[party].security, answer);
 }
 
-static struct wire_message request_for(const struct peer *agent)
+static struct wire_message request_for(const struct rpc_server *agent)
 {
     struct wire_message m = {.type = WIRE_OUTCOME}, x = {.type = WIRE_EXEC};
 
@@ -82,7 +82,7 @@ static struct wire_message request_for(const struct peer *agent)
     return agent != NULL ? x : m;
 }
 
-static int ask(struct calls *cs, struct peer *agent, struct tx_error *e)
+static int ask(struct calls *cs, struct rpc_server *agent, struct tx_error *e)
 {
     struct wire_message m = request_for(agent);
     const struct wire_message *reply;
@@ -95,10 +95,10 @@ static int ask(struct calls *cs, struct peer *agent, struct tx_error *e)
 }
 
 /* Starts a request under the stopped clock, and runs it until the client has seen a handshake fail. */
-static void ask_until_refused(struct call *call, struct calls *cs, struct peer *agent)
+static void ask_until_refused(struct call *call, struct calls *cs, struct rpc_server *agent)
 {
     struct wire_message m = request_for(agent);
-    const struct peer *p = agent != NULL ? agent : cs->leader;
+    const struct rpc_server *p = agent != NULL ? agent : cs->leader;
 
     stepped_start(call, cs, &m, agent, agent != NULL ? WIRE_ROWS : WIRE_OUTCOME_IS);
     while (!stepped_turn(call) && p->refused_ms == 0)
@@ -314,7 +314,7 @@ static void an_agent_is_trusted_by_its_key(void **state)
 {
     struct kit *k = start(AGENT), *coordinator = start(FIRST);
     struct call call;
-    struct peer *agent, *again;
+    struct rpc_server *agent, *again;
     struct calls *cs;
     struct tx_error e;
 

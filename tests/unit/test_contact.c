@@ -113,13 +113,13 @@ static void an_outdated_clock_reading_causes_no_redial(void **state)
 static void an_outdated_clock_reading_ends_no_waiting_period(void **state)
 {
     static const struct calls cs = {.admitted = true};
-    const struct peer p = {.channel.mismatch = true, .refused_ms = 1001, .silent_ms = 1001};
+    const struct rpc_server p = {.channel.mismatch = true, .refused_ms = 1001, .silent_ms = 1001};
 
     (void)state;
-    assert_false(peer_denies(&cs, &p, 1000));
-    assert_true(peer_denies(&cs, &p, 60000));
-    assert_true(peer_was_silent(&p, 1000));
-    assert_false(peer_was_silent(&p, 60000));
+    assert_false(server_denies(&cs, &p, 1000));
+    assert_true(server_denies(&cs, &p, 60000));
+    assert_true(server_was_silent(&p, 1000));
+    assert_false(server_was_silent(&p, 60000));
 }
 
 static void only_an_unlisted_and_unconfigured_coordinator_is_forgotten(void **state)
