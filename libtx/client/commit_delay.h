@@ -14,11 +14,11 @@
 #include <sys/queue.h>
 
 enum {
-    SIBLINGS_WAIT_MS = 10,      /* the longest time that a request waits for siblings */
-    SIBLINGS_ENOUGH = 16,       /* a batch of this many requests waits for no more */
-    SIBLINGS_STUCK_MS = 20,     /* nobody waits for a sibling that has been preparing for this long */
-    SIBLINGS_SAMPLE_MS = 250,   /* the shortest time between two samples of the machine's load */
-    SIBLINGS_BUSY_PERCENT = 80, /* the processors count as busy from this load on */
+    COMMIT_DELAY_WAIT_MS = 10,      /* the longest time that a request waits for siblings */
+    COMMIT_DELAY_ENOUGH = 16,       /* a batch of this many requests waits for no more */
+    COMMIT_DELAY_STUCK_MS = 20,     /* nobody waits for a sibling that has been preparing for this long */
+    COMMIT_DELAY_SAMPLE_MS = 250,   /* the shortest time between two samples of the machine's load */
+    COMMIT_DELAY_BUSY_PERCENT = 80, /* the processors count as busy from this load on */
 };
 
 enum commit_delay {
@@ -27,11 +27,11 @@ enum commit_delay {
     COMMIT_DELAY_ON,
 };
 
-/* A transaction's entry in struct siblings. All zero means that it is not preparing. */
-struct sibling {
+/* A transaction's entry in struct committers. All zero means that it is not preparing. */
+struct committer {
     bool is_preparing;
     uint64_t since_ms;
-    LIST_ENTRY(sibling) link;
+    LIST_ENTRY(committer) link;
 };
 
 /* The time of all processors since the machine started, in clock ticks. */
@@ -40,27 +40,27 @@ struct processor_ticks {
 };
 
 /* A client's transactions that are preparing. All zero is an empty set with COMMIT_DELAY_OFF. */
-struct siblings {
+struct committers {
     enum commit_delay delay;
-    LIST_HEAD(, sibling) preparing; /* the newest comes first */
+    LIST_HEAD(, committer) preparing; /* the newest comes first */
     struct processor_ticks sample;
-    uint64_t sampled_ms; /* when siblings_claim_sample() last returned true */
+    uint64_t sampled_ms; /* when commit_delay_claim_sample() last returned true */
     bool is_busy;        /* the processors were busy between the last two samples */
 };
 
 /* Adds a transaction that begins to prepare. Returns whether another one is preparing too. */
-bool siblings_add(struct siblings *s, struct sibling *one, uint64_t now_ms);
-/* Returns true if the caller must now pass a new sample of the machine's load to siblings_take_sample(). */
-bool siblings_claim_sample(struct siblings *s, uint64_t now_ms);
-void siblings_take_sample(struct siblings *s, struct processor_ticks ticks);
+bool commit_delay_add(struct committers *s, struct committer *one, uint64_t now_ms);
+/* Returns true if the caller must now pass a new sample of the machine's load to commit_delay_take_sample(). */
+bool commit_delay_claim_sample(struct committers *s, uint64_t now_ms);
+void commit_delay_take_sample(struct committers *s, struct processor_ticks ticks);
 /* Returns false if the transaction was not in the set. */
-bool siblings_remove(struct sibling *one);
+bool commit_delay_remove(struct committer *one);
 /* Returns whether the setting and the machine's load let a request wait for others. */
-bool siblings_allow_delay(const struct siblings *s);
+bool commit_delay_allow_delay(const struct committers *s);
 /* Returns whether a sibling is about to ask for its decision, and waiting for it pays. */
-bool siblings_are_worth_waiting(const struct siblings *s, uint64_t now_ms);
+bool commit_delay_are_worth_waiting(const struct committers *s, uint64_t now_ms);
 
 /* Reads /proc/stat. Returns zeros if that fails, so the processors count as idle. */
-struct processor_ticks siblings_read_ticks(void);
+struct processor_ticks commit_delay_read_ticks(void);
 
 #endif

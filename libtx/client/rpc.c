@@ -47,16 +47,16 @@ void calls_free(struct calls *cs)
 
 void calls_set_commit_delay(struct calls *cs, enum commit_delay delay)
 {
-    cs->siblings.delay = delay;
+    cs->committers.delay = delay;
 }
 
 /* Reads /proc/stat without the mutex, because reading it takes long on a machine with many processors. */
 static void calls_sample_load(struct calls *cs)
 {
-    struct processor_ticks ticks = siblings_read_ticks();
+    struct processor_ticks ticks = commit_delay_read_ticks();
 
     calls_lock(cs);
-    siblings_take_sample(&cs->siblings, ticks);
+    commit_delay_take_sample(&cs->committers, ticks);
     calls_unlock(cs);
 }
 
@@ -65,12 +65,12 @@ void calls_expect_decision(struct calls *cs, struct waiter *w)
     bool has_company, needs_sample;
     uint64_t now;
 
-    if (w == NULL || cs->siblings.delay == COMMIT_DELAY_OFF)
+    if (w == NULL || cs->committers.delay == COMMIT_DELAY_OFF)
         return;
     calls_lock(cs);
     now = call_now_ms();
-    has_company = siblings_add(&cs->siblings, &w->sibling, now) || cs->leader->slow.in_flight != 0;
-    needs_sample = has_company && siblings_claim_sample(&cs->siblings, now);
+    has_company = commit_delay_add(&cs->committers, &w->committer, now) || cs->leader->slow.in_flight != 0;
+    needs_sample = has_company && commit_delay_claim_sample(&cs->committers, now);
     calls_unlock(cs);
     if (needs_sample)
         calls_sample_load(cs);
@@ -78,10 +78,10 @@ void calls_expect_decision(struct calls *cs, struct waiter *w)
 
 void calls_expect_no_decision(struct calls *cs, struct waiter *w)
 {
-    if (w == NULL || !w->sibling.is_preparing) /* only the waiter's own thread changes this flag */
+    if (w == NULL || !w->committer.is_preparing) /* only the waiter's own thread changes this flag */
         return;
     calls_lock(cs);
-    (void)siblings_remove(&w->sibling);
+    (void)commit_delay_remove(&w->committer);
     server_offer_batches(cs, cs->leader, call_now_ms());
     calls_unlock(cs);
 }
@@ -164,7 +164,7 @@ static enum call_route call_choose_route(const struct wire_message *m, const str
         return ROUTE_ALONE;
     if (!decision_awaits_agents(&m->decide))
         return ROUTE_QUICK_BATCH;
-    return w->sibling.is_preparing ? ROUTE_SLOW_BATCH : ROUTE_ALONE;
+    return w->committer.is_preparing ? ROUTE_SLOW_BATCH : ROUTE_ALONE;
 }
 
 int call_start(struct call *c, struct calls *cs, struct waiter *w, const struct wire_message *m,
@@ -194,8 +194,8 @@ int call_start(struct call *c, struct calls *cs, struct waiter *w, const struct 
     calls_lock(cs);
     c->id = calls_number(cs);
     LIST_INSERT_HEAD(&cs->pending[c->id % CALL_BUCKETS], c, pending);
-    if (w != NULL && siblings_remove(&w->sibling))
-        c->delay_until_ms = now + SIBLINGS_WAIT_MS;
+    if (w != NULL && commit_delay_remove(&w->committer))
+        c->delay_until_ms = now + COMMIT_DELAY_WAIT_MS;
     call_place(c, agent != NULL ? agent : c->route == ROUTE_ANY ? calls_turn(cs, now) : cs->leader, now);
     server_offer_batches(cs, cs->leader, now);
     calls_unlock(cs);

@@ -235,13 +235,13 @@ static bool batch_is_in_flight(const struct call_batch *b, uint64_t now)
  * locks. */
 static bool call_should_gather(const struct call *c, const struct call_batch *b, uint64_t now)
 {
-    const struct siblings *s = &c->calls->siblings;
+    const struct committers *s = &c->calls->committers;
     bool may_wait = now < c->delay_until_ms;
 
     if (c->route == ROUTE_SLOW_BATCH)
-        return may_wait && siblings_allow_delay(s) && batch_is_in_flight(b, now);
+        return may_wait && commit_delay_allow_delay(s) && batch_is_in_flight(b, now);
     return batch_is_in_flight(b, now) ||
-           (may_wait && (!TAILQ_EMPTY(&b->gathered) || siblings_are_worth_waiting(s, now)));
+           (may_wait && (!TAILQ_EMPTY(&b->gathered) || commit_delay_are_worth_waiting(s, now)));
 }
 
 /* Adds the call to the next batch, or returns false if it must be sent now. Each call watches its own time
@@ -361,17 +361,17 @@ static void server_send_gathered(struct calls *cs, struct rpc_server *server, st
 }
 
 /* Returns whether the batch should wait for other threads' requests. Each of its calls must allow the delay. */
-static bool batch_awaits_siblings(struct calls *cs, const struct call_batch *b, uint64_t now)
+static bool batch_awaits_committers(struct calls *cs, const struct call_batch *b, uint64_t now)
 {
     const struct call *c;
     unsigned n = 0;
 
     TAILQ_FOREACH(c, &b->gathered, queue)
     {
-        if (now >= c->delay_until_ms || ++n == SIBLINGS_ENOUGH)
+        if (now >= c->delay_until_ms || ++n == COMMIT_DELAY_ENOUGH)
             return false;
     }
-    return siblings_are_worth_waiting(&cs->siblings, now);
+    return commit_delay_are_worth_waiting(&cs->committers, now);
 }
 
 static bool batch_may_leave(const struct call_batch *b, uint64_t now)
@@ -381,7 +381,7 @@ static bool batch_may_leave(const struct call_batch *b, uint64_t now)
 
 void server_offer_batches(struct calls *cs, struct rpc_server *server, uint64_t now)
 {
-    if (batch_may_leave(&server->quick, now) && !batch_awaits_siblings(cs, &server->quick, now))
+    if (batch_may_leave(&server->quick, now) && !batch_awaits_committers(cs, &server->quick, now))
         server_send_gathered(cs, server, &server->quick, now);
     if (batch_may_leave(&server->slow, now))
         server_send_gathered(cs, server, &server->slow, now);

@@ -72,7 +72,7 @@ struct waiter {
     bool woken; /* one of this waiter's calls has changed */
     bool asleep;
     bool roused;              /* the thread has been notified since it went to sleep */
-    struct sibling sibling;   /* lets other threads wait for this one's decision request (commit_delay.h) */
+    struct committer committer;   /* lets other threads wait for this one's decision request (commit_delay.h) */
     TAILQ_ENTRY(waiter) link; /* in calls.idle, or in calls.asleep unless this thread is polling */
 };
 
@@ -90,7 +90,7 @@ struct calls {
     bool admitted; /* a coordinator has accepted this program's key before */
     struct waiter *poller;
     struct waiters asleep, idle;
-    struct siblings siblings;
+    struct committers committers;
     int roused[ROUSED_MOST]; /* eventfds of sleeping threads; calls_unlock() writes to them */
     size_t n_roused;
     uint32_t last_id;

@@ -97,7 +97,7 @@ void calls_waiter_give(struct calls *cs, struct waiter *w)
         return;
     calls_lock(cs);
     w->woken = false;
-    (void)siblings_remove(&w->sibling);
+    (void)commit_delay_remove(&w->committer);
     TAILQ_INSERT_HEAD(&cs->idle, w, link);
     calls_unlock(cs);
 }

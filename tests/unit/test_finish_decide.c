@@ -82,7 +82,7 @@ static unsigned sibling_ops; /* a bit for each operation that began while its tr
 static void start(struct txn_branch *b, enum branch_op op, uint64_t deadline_ms)
 {
     (void)deadline_ms;
-    if (b->txn->waiter->sibling.is_preparing)
+    if (b->txn->waiter->committer.is_preparing)
         sibling_ops |= 1U << op;
 }
 

@@ -13,7 +13,7 @@
 #include "tests/unit/coordinator_kit.h"
 #include "tests/unit/countdown.h"
 
-enum { THREADS = SIBLINGS_ENOUGH + 1, PATIENCE_MS = 20000 };
+enum { THREADS = COMMIT_DELAY_ENOUGH + 1, PATIENCE_MS = 20000 };
 
 static struct {
     struct kit *coordinator;
@@ -105,7 +105,7 @@ static void test_a_full_batch_leaves(void **state)
 {
     (void)state;
     begin(COMMIT_DELAY_ON, THREADS);
-    for (unsigned i = 1; i < SIBLINGS_ENOUGH; i++)
+    for (unsigned i = 1; i < COMMIT_DELAY_ENOUGH; i++)
         assert_false(ask(i));
     assert_true(ask(0));
     end();
@@ -116,8 +116,8 @@ static void test_the_wait_is_limited(void **state)
     (void)state;
     begin(COMMIT_DELAY_ON, 3);
     assert_false(ask(0));
-    assert_int_equal(call_due_ms(&x.calls[0]), call_now_ms() + SIBLINGS_WAIT_MS);
-    stopped_clock_move(SIBLINGS_WAIT_MS - 1);
+    assert_int_equal(call_due_ms(&x.calls[0]), call_now_ms() + COMMIT_DELAY_WAIT_MS);
+    stopped_clock_move(COMMIT_DELAY_WAIT_MS - 1);
     assert_false(ask(1));
     stopped_clock_move(1);
     assert_false(call_step(&x.calls[0]));
@@ -127,7 +127,7 @@ static void test_the_wait_is_limited(void **state)
 
 static void expect_to_leave_at_the_limit(unsigned i)
 {
-    stopped_clock_move(SIBLINGS_WAIT_MS);
+    stopped_clock_move(COMMIT_DELAY_WAIT_MS);
     assert_int_equal(call_due_ms(&x.calls[i]), call_now_ms());
     assert_false(call_step(&x.calls[i]));
     assert_true(call_has_left(&x.calls[i]));
@@ -161,7 +161,7 @@ static void test_nobody_waits_for_a_stuck_or_ended_sibling(void **state)
 {
     (void)state;
     begin(COMMIT_DELAY_ON, 2);
-    stopped_clock_move(SIBLINGS_STUCK_MS);
+    stopped_clock_move(COMMIT_DELAY_STUCK_MS);
     assert_true(ask(0));
     end();
     begin(COMMIT_DELAY_ON, 2);
@@ -252,23 +252,23 @@ static void test_auto_follows_the_load(void **state)
         {250, 80, 20, true},   {249, 79, 21, true}, /* too soon for another sample */
         {1, 0, 0, false},      {250, 0, 0, false},
     };
-    struct siblings s = {.delay = COMMIT_DELAY_AUTO};
-    struct sibling one = {.is_preparing = false}, other = one;
+    struct committers s = {.delay = COMMIT_DELAY_AUTO};
+    struct committer one = {.is_preparing = false}, other = one;
     struct processor_ticks ticks = {0, 0};
     uint64_t now = 1000;
 
     (void)state;
-    assert_false(siblings_add(&s, &other, now));
+    assert_false(commit_delay_add(&s, &other, now));
     for (size_t i = 0; i < sizeof steps / sizeof *steps; i++) {
         now += steps[i].ms;
         ticks.busy += steps[i].busy;
         ticks.idle += steps[i].idle;
-        assert_true(siblings_add(&s, &one, now));
-        if (siblings_claim_sample(&s, now))
-            siblings_take_sample(&s, ticks);
-        assert_int_equal(siblings_are_worth_waiting(&s, now), steps[i].waits);
+        assert_true(commit_delay_add(&s, &one, now));
+        if (commit_delay_claim_sample(&s, now))
+            commit_delay_take_sample(&s, ticks);
+        assert_int_equal(commit_delay_are_worth_waiting(&s, now), steps[i].waits);
     }
-    assert_true(siblings_read_ticks().busy > 0);
+    assert_true(commit_delay_read_ticks().busy > 0);
 }
 
 static void test_the_setting(void **state)
