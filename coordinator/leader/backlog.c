@@ -6,14 +6,14 @@
 #include "coordinator/leader/transactions.h"
 
 static const char *awaited_resource(const struct leader *ld, const struct commit_pause *p,
-                                    const struct flight *f)
+                                    const struct leader_txn *t)
 {
-    bool committed = f->commit.state == COMMIT_RESOLVING && f->commit.verdict == VERDICT_COMMIT;
+    bool committed = t->commit.state == COMMIT_RESOLVING && t->commit.verdict == VERDICT_COMMIT;
     bool staged =
-        f->commit.state < COMMIT_RESOLVING && ledger_branch_status(ld->ledger, &f->id) == STATUS_STAGED;
+        t->commit.state < COMMIT_RESOLVING && ledger_branch_status(ld->ledger, &t->id) == STATUS_STAGED;
 
-    for (size_t i = 0; i < f->commit.n; i++) {
-        const struct commit_branch *b = &f->commit.branches[i];
+    for (size_t i = 0; i < t->commit.n; i++) {
+        const struct commit_branch *b = &t->commit.branches[i];
 
         if ((staged || (committed && b->state == BRANCH_FINISHING)) && pauses_covers(p, b->resource))
             return b->resource;
@@ -21,31 +21,31 @@ static const char *awaited_resource(const struct leader *ld, const struct commit
     return NULL;
 }
 
-static bool note_awaited(const struct leader *ld, const struct commit_pause *p, const struct flight *f,
+static bool note_awaited(const struct leader *ld, const struct commit_pause *p, const struct leader_txn *t,
                          uint64_t until_ms, struct backlog *last)
 {
-    const char *resource = f->since_ms <= until_ms ? awaited_resource(ld, p, f) : NULL;
+    const char *resource = t->since_ms <= until_ms ? awaited_resource(ld, p, t) : NULL;
 
     if (resource == NULL)
         return false;
-    last->id = f->id;
+    last->id = t->id;
     snprintf(last->resource, sizeof last->resource, "%s", resource);
     return true;
 }
 
 /* Searches `due` before `due_seldom`, which an outage of another resource may have made very long. */
-struct flight *backlog_find(const struct leader *ld, const struct commit_pause *p, uint64_t until_ms,
+struct leader_txn *backlog_find(const struct leader *ld, const struct commit_pause *p, uint64_t until_ms,
                             struct backlog *last)
 {
-    struct flight *const lists[] = {ld->due, ld->due_seldom};
-    struct flight *f = flights_find(ld, last->id.session, last->id.sequence);
+    struct leader_txn *const lists[] = {ld->due, ld->due_seldom};
+    struct leader_txn *t = transactions_find(ld, last->id.session, last->id.sequence);
 
-    if (f != NULL && note_awaited(ld, p, f, until_ms, last))
-        return f;
+    if (t != NULL && note_awaited(ld, p, t, until_ms, last))
+        return t;
     for (size_t i = 0; i < 2; i++)
-        for (f = lists[i]; f != NULL; f = f->next)
-            if (note_awaited(ld, p, f, until_ms, last))
-                return f;
+        for (t = lists[i]; t != NULL; t = t->next)
+            if (note_awaited(ld, p, t, until_ms, last))
+                return t;
     *last->resource = '\0';
     return NULL;
 }

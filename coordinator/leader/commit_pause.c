@@ -8,7 +8,7 @@
 #include "coordinator/leader/backlog.h"
 #include "coordinator/leader/transactions.h"
 
-/* Keeps flights from proposing COMMIT or a staged record during a hold (commit_pause.h). */
+/* Keeps transactions from proposing COMMIT or a staged record during a hold (commit_pause.h). */
 
 bool pauses_covers(const struct commit_pause *p, const char *resource)
 {
@@ -29,29 +29,29 @@ static void pauses_end(struct leader *ld, struct commit_pause *p)
     DL_DELETE(ld->holds.pauses, p);
 }
 
-static bool pause_stops(const struct leader *ld, const struct commit_pause *p, const struct flight *f)
+static bool pause_stops(const struct leader *ld, const struct commit_pause *p, const struct leader_txn *t)
 {
-    if (p->staged_may_commit && ledger_branch_status(ld->ledger, &f->id) == STATUS_STAGED)
+    if (p->staged_may_commit && ledger_branch_status(ld->ledger, &t->id) == STATUS_STAGED)
         return false;
-    for (size_t i = 0; i < f->commit.n; i++)
-        if (pauses_covers(p, f->commit.branches[i].resource))
+    for (size_t i = 0; i < t->commit.n; i++)
+        if (pauses_covers(p, t->commit.branches[i].resource))
             return true;
     return false;
 }
 
-static bool is_stopped(const struct leader *ld, const struct flight *f)
+static bool is_stopped(const struct leader *ld, const struct leader_txn *t)
 {
     for (const struct commit_pause *p = ld->holds.pauses; p != NULL; p = p->next)
-        if (pause_stops(ld, p, f))
+        if (pause_stops(ld, p, t))
             return true;
     return false;
 }
 
-void pauses_forget(struct leader *ld, struct flight *f)
+void pauses_forget(struct leader *ld, struct leader_txn *t)
 {
-    if (f->delayed_prev != NULL)
-        DL_DELETE2(ld->holds.delayed, f, delayed_prev, delayed_next);
-    f->delayed_prev = NULL;
+    if (t->delayed_prev != NULL)
+        DL_DELETE2(ld->holds.delayed, t, delayed_prev, delayed_next);
+    t->delayed_prev = NULL;
 }
 
 /* ◆ Marks all pauses as overruled. An operator's COMMIT names only the branches that scans have seen, so it may
@@ -62,31 +62,31 @@ static void overrule_all(struct leader *ld)
         p->overruled = true;
 }
 
-bool pauses_delay(struct leader *ld, struct flight *f)
+bool pauses_delay(struct leader *ld, struct leader_txn *t)
 {
-    pauses_forget(ld, f);
-    if (f->commit.verdict == VERDICT_ABORT)
+    pauses_forget(ld, t);
+    if (t->commit.verdict == VERDICT_ABORT)
         return false;
-    if (f->origin == ORIGIN_OPERATOR)
+    if (t->origin == ORIGIN_OPERATOR)
         overrule_all(ld);
-    if (f->origin == ORIGIN_OPERATOR || !is_stopped(ld, f))
+    if (t->origin == ORIGIN_OPERATOR || !is_stopped(ld, t))
         return false;
-    f->ticket = 0;
+    t->ticket = 0;
     ld->holds.has_delayed = true;
-    DL_APPEND2(ld->holds.delayed, f, delayed_prev, delayed_next);
+    DL_APPEND2(ld->holds.delayed, t, delayed_prev, delayed_next);
     return true;
 }
 
 void pauses_review(struct leader *ld)
 {
-    struct flight *f, *next;
+    struct leader_txn *t, *next;
 
-    DL_FOREACH_SAFE2(ld->holds.delayed, f, next, delayed_next)
+    DL_FOREACH_SAFE2(ld->holds.delayed, t, next, delayed_next)
     {
-        if (f->commit.state != COMMIT_STAGING && f->commit.state != COMMIT_DECIDING)
-            pauses_forget(ld, f); /* an earlier proposal has reached the log meanwhile */
-        else if (!is_stopped(ld, f))
-            flights_do(ld, f, COMMIT_DO_PROPOSE);
+        if (t->commit.state != COMMIT_STAGING && t->commit.state != COMMIT_DECIDING)
+            pauses_forget(ld, t); /* an earlier proposal has reached the log meanwhile */
+        else if (!is_stopped(ld, t))
+            transactions_do(ld, t, COMMIT_DO_PROPOSE);
     }
 }
 
@@ -281,14 +281,14 @@ static int attempt_check(const struct leader *ld, const struct pause_attempt *h,
 
 static bool has_backlog(struct leader *ld, struct pause_attempt *h, uint64_t until_ms)
 {
-    struct flight *f;
+    struct leader_txn *t;
 
     if (h->request.strength == PAUSE_APPLIED || is_left_out())
         return false;
-    f = backlog_find(ld, &h->pause, until_ms, &h->backlog);
-    if (f != NULL && is_pausing(h) && ld->now - ld->holds.paused_ms >= PAUSE_GRACE_MS)
-        flights_agents_finish(ld, f);
-    return f != NULL;
+    t = backlog_find(ld, &h->pause, until_ms, &h->backlog);
+    if (t != NULL && is_pausing(h) && ld->now - ld->holds.paused_ms >= PAUSE_GRACE_MS)
+        transactions_agents_finish(ld, t);
+    return t != NULL;
 }
 
 static void attempt_step(struct leader *ld, struct pause_attempt *h)

@@ -78,7 +78,7 @@ void client_pauses_request(struct leader *ld, const struct caller *caller, const
 /* Frees the clients' holds. Call it after commit_pause_clear(). */
 void client_pauses_clear(struct leader *ld);
 
-/* Keeps flights from proposing COMMIT or a staged record during a hold (commit_pause.h). A delayed flight stays
+/* Keeps transactions from proposing COMMIT or a staged record during a hold (commit_pause.h). A delayed transaction stays
  * in its state, as if the log were slow.
  */
 
@@ -92,12 +92,12 @@ struct commit_pause {
 };
 
 bool pauses_covers(const struct commit_pause *p, const char *resource);
-/* Proposes the verdicts of the delayed flights that no pause covers any more. */
+/* Proposes the verdicts of the delayed transactions that no pause covers any more. */
 void pauses_review(struct leader *ld);
 
-/* Call it before proposing the flight's verdict. Returns true if a pause delays it until pauses_review(). */
-bool pauses_delay(struct leader *ld, struct flight *f);
-/* Removes the flight from those that a pause delays. Call it before freeing the flight. */
-void pauses_forget(struct leader *ld, struct flight *f);
+/* Call it before proposing the transaction's verdict. Returns true if a pause delays it until pauses_review(). */
+bool pauses_delay(struct leader *ld, struct leader_txn *t);
+/* Removes the transaction from those that a pause delays. Call it before freeing the transaction. */
+void pauses_forget(struct leader *ld, struct leader_txn *t);
 
 #endif

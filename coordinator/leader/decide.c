@@ -100,7 +100,7 @@ static bool answer_from_ledger(struct leader *ld, const struct reply_to *from, c
     switch (ledger_outcome(ld->ledger, id)) {
     case STATUS_COMMIT:
     case STATUS_ABORT:
-        flights_answer(ld, id, NULL, from);
+        transactions_answer(ld, id, NULL, from);
         return true;
     case STATUS_LOST:
     case STATUS_FORGOTTEN:
@@ -131,49 +131,49 @@ static uint8_t wait_of(const struct wire_decide *m)
 }
 
 /* Handles another request, possibly a duplicate, for a transaction that is staged or being staged. */
-static void join_staged(struct leader *ld, struct flight *f, const struct reply_to *from,
+static void join_staged(struct leader *ld, struct leader_txn *t, const struct reply_to *from,
                         const struct wire_decide *m)
 {
     struct tx_error e;
 
     if (m->verdict == VERDICT_STAGED) {
-        if (commit_fsm_staged(&f->commit))
-            flights_answer(ld, &f->id, f, from);
+        if (commit_fsm_staged(&t->commit))
+            transactions_answer(ld, &t->id, t, from);
         else
-            flight_wait(f, from, wait_of(m));
-        flights_step(ld, f, COMMIT_STAGE);
-    } else if (staged_decide(ld, f, m, &e) == TX_OK) {
-        flight_wait(f, from, wait_of(m));
+            leader_txn_wait(t, from, wait_of(m));
+        transactions_step(ld, t, COMMIT_STAGE);
+    } else if (staged_decide(ld, t, m, &e) == TX_OK) {
+        leader_txn_wait(t, from, wait_of(m));
     } else {
         leader_reply_error(ld, from, e.code, "%s", e.msg);
     }
 }
 
 /* Handles another request, possibly a duplicate, for a transaction that is being decided or finished. */
-static void decide_join(struct leader *ld, struct flight *f, const struct reply_to *from,
+static void decide_join(struct leader *ld, struct leader_txn *t, const struct reply_to *from,
                         const struct wire_decide *m)
 {
-    bool decided = f->commit.state == COMMIT_RESOLVING || f->commit.state == COMMIT_ENDING;
+    bool decided = t->commit.state == COMMIT_RESOLVING || t->commit.state == COMMIT_ENDING;
 
-    if (f->commit.state == COMMIT_STAGING || commit_fsm_staged(&f->commit)) {
-        join_staged(ld, f, from, m);
+    if (t->commit.state == COMMIT_STAGING || commit_fsm_staged(&t->commit)) {
+        join_staged(ld, t, from, m);
         return;
     }
     for (size_t i = 0; i < m->n_branches; i++) {
-        struct commit_branch *b = commit_fsm_find(&f->commit, m->branches[i].number, m->branches[i].resource);
+        struct commit_branch *b = commit_fsm_find(&t->commit, m->branches[i].number, m->branches[i].resource);
 
         if (b != NULL)
-            flights_learn_holder(ld, f, b, m->branches[i].agent);
+            transactions_learn_holder(ld, t, b, m->branches[i].agent);
     }
-    if (m->agents_finish && !f->commit.agents_finish)
-        flights_agents_finish(ld, f);
-    if (decided && (wait_of(m) == WAIT_DECIDED || commit_fsm_completed(&f->commit)))
-        flights_answer(ld, &f->id, f, from);
+    if (m->agents_finish && !t->commit.agents_finish)
+        transactions_agents_finish(ld, t);
+    if (decided && (wait_of(m) == WAIT_DECIDED || commit_fsm_completed(&t->commit)))
+        transactions_answer(ld, &t->id, t, from);
     else
-        flight_wait(f, from, wait_of(m));
+        leader_txn_wait(t, from, wait_of(m));
     if (m->verdict == VERDICT_ABORT)
-        flights_reason(f, "rolled back by the application");
-    flights_step(ld, f, event_of(m));
+        transactions_reason(t, "rolled back by the application");
+    transactions_step(ld, t, event_of(m));
 }
 
 /* Returns why the branches cannot be staged, or NULL. Agents prepare a remote branch only when COMMIT is
@@ -220,62 +220,62 @@ static bool never_settles(const char *kind)
     return strcmp(kind, "mariadb") == 0 || strcmp(kind, KIND_SERVICE) == 0;
 }
 
-/* Sets f->reason if a branch's resource is unknown, lacks a needed agent, or cannot be staged. */
-static void decide_check_resources(struct leader *ld, struct flight *f, const struct wire_decide *m)
+/* Sets t->reason if a branch's resource is unknown, lacks a needed agent, or cannot be staged. */
+static void decide_check_resources(struct leader *ld, struct leader_txn *t, const struct wire_decide *m)
 {
-    for (size_t i = 0; i < m->n_branches && f->reason == NULL; i++) {
+    for (size_t i = 0; i < m->n_branches && t->reason == NULL; i++) {
         const char *resource = m->branches[i].resource;
         const struct ledger_resource *known = ledger_get_resource(ld->ledger, resource);
 
         if (known == NULL)
-            flights_reason(f,
+            transactions_reason(t,
                            "no resource %s: txadmin resource add %s KIND SETTINGS, or start its agent, or "
                            "correct the name",
                            resource, resource);
         else if (m->branches[i].kind == BRANCH_REMOTE && agents_known(ld) &&
                  bindings_first(ld, resource) == NULL)
-            flights_reason(f, "no running agent serves resource %s", resource);
+            transactions_reason(t, "no running agent serves resource %s", resource);
         else if (m->verdict == VERDICT_STAGED && never_settles(known->kind))
-            flights_reason(f, "resource %s is of kind %s, and takes no part in parallel commit", resource,
+            transactions_reason(t, "resource %s is of kind %s, and takes no part in parallel commit", resource,
                            known->kind);
     }
 }
 
 /* Turns the requested verdict into ABORT. Drops the evidence of a staging request, because they only name
  * database sessions and prove no outcome. */
-static void decide_refuse(struct flight *f)
+static void decide_refuse(struct leader_txn *t)
 {
-    for (size_t i = 0; f->commit.verdict == VERDICT_STAGED && i < f->commit.n; i++)
-        f->commit.branches[i].evidence = NULL;
-    f->commit.verdict = VERDICT_ABORT;
-    f->origin = ORIGIN_COORDINATOR;
+    for (size_t i = 0; t->commit.verdict == VERDICT_STAGED && i < t->commit.n; i++)
+        t->commit.branches[i].evidence = NULL;
+    t->commit.verdict = VERDICT_ABORT;
+    t->origin = ORIGIN_COORDINATOR;
 }
 
 static void decide_start(struct leader *ld, const struct reply_to *from, const struct wire_decide *m)
 {
-    const struct flight_start with = {.id = m->id,
+    const struct leader_txn_start with = {.id = m->id,
                                       .verdict = (enum verdict)m->verdict,
                                       .origin = ORIGIN_CLIENT,
                                       .agents_finish = m->agents_finish != 0,
                                       .n = m->n_branches,
                                       .branches = m->branches};
-    struct flight *f = flights_add(ld, &with);
+    struct leader_txn *t = transactions_add(ld, &with);
 
-    flight_set_text(&f->label, m->label);
-    flight_wait(f, from, wait_of(m));
+    leader_txn_set_text(&t->label, m->label);
+    leader_txn_wait(t, from, wait_of(m));
     if (m->verdict == VERDICT_ABORT)
-        flights_reason(f, "rolled back by the application");
+        transactions_reason(t, "rolled back by the application");
     else
-        decide_check_resources(ld, f, m);
-    if (m->verdict != VERDICT_ABORT && f->reason != NULL)
-        decide_refuse(f);
-    flights_step(ld, f, f->reason == NULL ? event_of(m) : COMMIT_CHOSEN);
+        decide_check_resources(ld, t, m);
+    if (m->verdict != VERDICT_ABORT && t->reason != NULL)
+        decide_refuse(t);
+    transactions_step(ld, t, t->reason == NULL ? event_of(m) : COMMIT_CHOSEN);
 }
 
 void decide_request(struct leader *ld, const struct reply_to *from, const struct wire_decide *m)
 {
     struct client_session *client_session = sessions_touch(ld, m->id.session, m->id.nonce);
-    struct flight *f;
+    struct leader_txn *t;
     struct tx_error e;
 
     crash_point(CRASH_COORD_COMMIT_RECEIVED);
@@ -285,14 +285,14 @@ void decide_request(struct leader *ld, const struct reply_to *from, const struct
     }
     if (client_session != NULL)
         (void)sessions_take_acks(ld, client_session, &m->acks);
-    f = flights_find(ld, m->id.session, m->id.sequence);
-    if (f != NULL && txid_equal(&f->id, &m->id))
-        decide_join(ld, f, from, m);
+    t = transactions_find(ld, m->id.session, m->id.sequence);
+    if (t != NULL && txid_equal(&t->id, &m->id))
+        decide_join(ld, t, from, m);
     else if (answer_from_ledger(ld, from, &m->id))
         return;
     else if (why_malformed(m) != NULL)
         leader_reply_error(ld, from, TX_EINVAL, "%s", why_malformed(m));
-    else if (flights_full(ld))
+    else if (transactions_full(ld))
         leader_reply_error(ld, from, TX_EBUSY,
                            "%zu transactions are under way, and that is the limit (max_transactions)",
                            ld->options.max_transactions);

@@ -75,7 +75,7 @@ int leader_new(struct leader **out, uint64_t group, const struct leader_options 
 /* Clears everything but the ledger. */
 static void leader_clear(struct leader *ld, bool notify)
 {
-    flights_clear(ld, notify);
+    transactions_clear(ld, notify);
     commit_pause_clear(ld, notify);
     client_pauses_clear(ld);
     lock_calls_clear(ld, notify);
@@ -142,7 +142,7 @@ static void take_resolved(struct leader *ld, const struct txid *id)
     struct client_session *client_session = sessions_touch(ld, id->session, id->nonce);
 
     if (client_session != NULL)
-        flights_resolved(ld, client_session, &(struct range){id->sequence, id->sequence});
+        transactions_resolved(ld, client_session, &(struct range){id->sequence, id->sequence});
 }
 
 static void take_lock(struct leader *ld, const struct reply_to *from, const struct wire_lock *m)
@@ -220,7 +220,7 @@ void leader_tick(struct leader *ld, uint64_t now, uint64_t wall)
     ld->loop.awake_ms += now - ld->loop.ticked_ms < LATE_TICK_MS ? now - ld->loop.ticked_ms : LATE_TICK_MS;
     ld->loop.ticked_ms = now;
     sessions_tick(ld);
-    flights_tick(ld);
+    transactions_tick(ld);
     recovery_tick(ld);
     horizons_tick(ld);
     lineage_tick(ld);
@@ -240,7 +240,7 @@ void leader_flush(struct leader *ld, uint64_t now)
     if (ld->batch.lazy_since != 0 && (ld->batch.n_records > 0 || now + 1 - ld->batch.lazy_since >= LAZY_MS)) {
         ld->batch.lazy_since = 0;
         sessions_flush(ld);
-        flights_flush(ld);
+        transactions_flush(ld);
     }
     if (ld->batch.n_records > 0)
         leader_propose(ld);
@@ -284,7 +284,7 @@ static void count_applied_record(struct leader *ld, const struct record *r, cons
 
 static enum decision_cause cause_of_decision(const struct leader *ld, const struct record *r)
 {
-    const struct flight *f;
+    const struct leader_txn *t;
 
     switch (r->decide.origin) {
     case ORIGIN_CLIENT:
@@ -292,8 +292,8 @@ static enum decision_cause cause_of_decision(const struct leader *ld, const stru
     case ORIGIN_OPERATOR:
         return CAUSE_OPERATOR;
     case ORIGIN_COORDINATOR:
-        f = flights_find(ld, r->session, r->sequence);
-        return f != NULL && f->cause > CAUSE_REFUSED ? f->cause : CAUSE_REFUSED;
+        t = transactions_find(ld, r->session, r->sequence);
+        return t != NULL && t->cause > CAUSE_REFUSED ? t->cause : CAUSE_REFUSED;
     default:
         return CAUSE_RECOVERY;
     }
@@ -319,7 +319,7 @@ static bool adopt_one(void *arg, const struct decision *decision)
     struct leader *ld = arg;
 
     if (!decision->ended)
-        flights_adopt(ld, decision);
+        transactions_adopt(ld, decision);
     return true;
 }
 
@@ -335,14 +335,14 @@ static void follow_up(struct leader *ld, const struct record *r, const struct le
         sessions_ended(ld, r->session);
         break;
     case RECORD_DECIDE:
-        flights_decided(ld, r, result);
+        transactions_decided(ld, r, result);
         break;
     case RECORD_END:
         recovery_forget_ended(ld, r);
-        flights_ended(ld, r);
+        transactions_ended(ld, r);
         break;
     case RECORD_HEURISTIC:
-        flights_heuristic(ld, r);
+        transactions_heuristic(ld, r);
         break;
     case RECORD_ADD_RESOURCE:
         bindings_resource_added(ld, r->resource.name);
@@ -385,7 +385,7 @@ static void follow_up(struct leader *ld, const struct record *r, const struct le
         trust_restored(ld);
         /* Resume the backup's decisions after its last piece: the ledger was still empty when this node took
          * the lead. */
-        if (r->restore.at + r->restore.len == r->restore.total && ld->flights == NULL)
+        if (r->restore.at + r->restore.len == r->restore.total && ld->txns == NULL)
             ledger_each_decision(ld->ledger, adopt_one, ld);
         break;
     }
@@ -424,7 +424,7 @@ void leader_proposed(struct leader *ld, uint64_t now, uint64_t ticket, bool comm
     if (committed) {
         sessions_proposed(ld, ticket);
     } else {
-        flights_lost(ld, ticket);
+        transactions_lost(ld, ticket);
         sessions_lost(ld, ticket);
         bindings_lost(ld, ticket);
     }
@@ -483,6 +483,6 @@ uint64_t leader_node_id(const struct leader *ld)
 void leader_count(const struct leader *ld, struct leader_counters *out)
 {
     *out = ld->counters;
-    out->in_flight = HASH_COUNT(ld->flights);
+    out->in_flight = HASH_COUNT(ld->txns);
     out->agents = HASH_COUNT(ld->agents);
 }

@@ -62,7 +62,7 @@ struct work_lists {
 };
 
 /* One piece of work for an agent. It waits in a queue and is sent; if no report comes, its owner
- * (a flight, a discovered branch or an inquiry) queues it again. The owner also owns the strings. */
+ * (a transaction, a discovered branch or an inquiry) queues it again. The owner also owns the strings. */
 struct task {
     struct task *prev, *next; /* links in lists->task[place] */
     struct work_lists *lists; /* NULL if the work is neither queued nor under way */
@@ -84,12 +84,12 @@ struct task {
     bool silent;  /* the work is queued again because no report came */
 };
 
-struct flight_key {
+struct leader_txn_key {
     uint64_t session, sequence;
 };
 
 /* A transaction that is being decided or finished. */
-struct flight {
+struct leader_txn {
     /* The table's key is the session and the sequence number, which are adjacent in memory. */
     struct txid id;
     struct commit_fsm commit;
@@ -100,26 +100,26 @@ struct flight {
     enum decision_cause cause;
     char *reason;        /* why an abort is proposed; may be NULL */
     char *label;         /* the transaction's business name; may be NULL */
-    uint64_t started_ms; /* when the flight was created, on the monotonic clock */
-    /* When the flight was created, or when this leader applied its decision or staged record. */
+    uint64_t started_ms; /* when the transaction was created, on the monotonic clock */
+    /* When the transaction was created, or when this leader applied its decision or staged record. */
     uint64_t since_ms;
-    uint64_t due_ms;     /* when to check the flight's timers again */
-    uint64_t ticket;     /* identifies the log entry with the flight's last proposal */
+    uint64_t due_ms;     /* when to check the transaction's timers again */
+    uint64_t ticket;     /* identifies the log entry with the transaction's last proposal */
     struct client_session *client_session; /* NULL if its session has ended */
-    struct owner *owner; /* the client whose share of max_transactions the flight uses */
+    struct owner *owner; /* the client whose share of max_transactions the transaction uses */
     /* One bit for each branch that counts in its resource's share, see quota.h. */
     uint64_t counted;
     /* Its last commit that waits for a check of a server (lineage.h), numbered by leader.lineage; 0: none. */
     uint64_t unchecked;
-    bool ending_queued; /* the flight waits in leader.ends for its end record */
-    bool seldom;        /* the flight is in leader.due_seldom instead of leader.due */
+    bool ending_queued; /* the transaction waits in leader.ends for its end record */
+    bool seldom;        /* the transaction is in leader.due_seldom instead of leader.due */
     size_t n_waiters;
-    struct flight_waiter *waiters;              /* callers that await an answer; at most WAITER_LIMIT */
-    struct flight *prev, *next;                 /* links in leader.due or leader.due_seldom */
-    struct flight *end_prev, *end_next;         /* links in leader.ends */
-    struct flight *sibling_prev, *sibling_next; /* links in lease.flights */
-    /* Links in leader.holds.delayed; delayed_prev is NULL unless a pause delays the flight. */
-    struct flight *delayed_prev, *delayed_next;
+    struct leader_txn_waiter *waiters;              /* callers that await an answer; at most WAITER_LIMIT */
+    struct leader_txn *prev, *next;                 /* links in leader.due or leader.due_seldom */
+    struct leader_txn *end_prev, *end_next;         /* links in leader.ends */
+    struct leader_txn *sibling_prev, *sibling_next; /* links in lease.txns */
+    /* Links in leader.holds.delayed; delayed_prev is NULL unless a pause delays the transaction. */
+    struct leader_txn *delayed_prev, *delayed_next;
     UT_hash_handle hh;
 };
 
@@ -131,7 +131,7 @@ struct client_session {
     /* ledger_keys_version() when the client was last sent the coordinators' keys; 0: not yet. */
     uint64_t node_keys_sent;
     struct owner *owner; /* the session's client; NULL if it has no key */
-    struct flight *flights;
+    struct leader_txn *txns;
     struct wire_label *labels; /* transactions' business names from the last heartbeat; owned */
     size_t n_labels;
     struct open_txn *open; /* transactions that the client has reported for deadlock detection */
@@ -151,11 +151,11 @@ struct client_session {
     UT_hash_handle hh;
 };
 
-/* A client, identified by the name of its keys, with the counts of its sessions and flights. */
+/* A client, identified by the name of its keys, with the counts of its sessions and transactions. */
 struct owner {
     char name[NAME_LIMIT + 1];
     size_t n;       /* sessions that are open or being opened */
-    size_t flights; /* transactions under way, including those of ended sessions */
+    size_t txns; /* transactions under way, including those of ended sessions */
     struct share *shares;
     UT_hash_handle hh;
 };
@@ -244,7 +244,7 @@ struct served_resource {
     } routed;                         /* as routes_refresh() last saw them */
     size_t unfinished;                /* unfinished branches; recounted whenever resources are listed */
     size_t n_discovered;              /* branches that scans have discovered in the resource */
-    size_t flights;                   /* flights with an unfinished branch in the resource */
+    size_t txns;                   /* transactions with an unfinished branch in the resource */
     unsigned changes;                 /* grows when the resource's agents change; invalidates `identity` */
     uint64_t waits_asked_ms;          /* when the deadlock detector last asked for the lock waits */
     struct served_identity *identity; /* which database this is; NULL until a client asks */
@@ -268,7 +268,7 @@ struct pending_proposal {
     uint64_t ticket;
     bool changes_keys;
     bool resolve; /* `done` gets the verdict that the ledger has for `key`; `verdict` is unused */
-    struct flight_key key;
+    struct leader_txn_key key;
     enum verdict verdict;
     leader_done_cb done;
     void *arg;
@@ -289,7 +289,7 @@ struct leader_pauses {
     size_t n_holders, n_of_clients; /* n_of_clients does not count holds that have ended */
     uint64_t last_id, applied_index;
     struct commit_pause *pauses;
-    struct flight *delayed;
+    struct leader_txn *delayed;
     uint64_t paused_ms;      /* when the leader began to hold commits back for the present holds */
     bool has_delayed;        /* the present pauses have delayed a commit */
     uint64_t rest_until_ms;  /* no pause begins before this */
@@ -329,7 +329,7 @@ struct leader {
         uint64_t lazy_since;
     } batch;
 
-    struct flight *flights, *due, *due_seldom, *ends;
+    struct leader_txn *txns, *due, *due_seldom, *ends;
     struct client_session *client_sessions;
     struct known_agent *agents;
     struct served_resource *served;
@@ -343,7 +343,7 @@ struct leader {
     } loop; /* leader.c */
     struct {
         struct owner *by_name;
-        /* Stand-in owners: `recovery` for flights that recovery began, `nobody` for clients without a key. */
+        /* Stand-in owners: `recovery` for transactions that recovery began, `nobody` for clients without a key. */
         struct owner recovery, nobody;
     } owners;
     struct {

@@ -405,7 +405,7 @@ static bool is_vouched_for(const struct lineage *g, const struct binding *bindin
 
 /* ◆ Only an agent can commit a branch on another server than the one that prepared it. That server must be in
  * the log before the record goes. Otherwise the first server could come back, and pass the check. */
-void lineage_note_commit(struct leader *ld, struct flight *f, const struct commit_branch *b,
+void lineage_note_commit(struct leader *ld, struct leader_txn *t, const struct commit_branch *b,
                          const struct known_agent *by)
 {
     struct lineage *g = lineage_get(ld, bindings_get_resource(ld, b->resource));
@@ -414,27 +414,27 @@ void lineage_note_commit(struct leader *ld, struct flight *f, const struct commi
 
     if (g == NULL || *position_of(g).problem != '\0')
         return;
-    evidence = ledger_branch_evidence(ld->ledger, &f->id, b->number, b->resource);
-    gid_format(&f->id, b->number, g->newest.gid);
+    evidence = ledger_branch_evidence(ld->ledger, &t->id, b->number, b->resource);
+    gid_format(&t->id, b->number, g->newest.gid);
     snprintf(g->newest.evidence, sizeof g->newest.evidence, "%s", evidence != NULL ? evidence : "");
     g->is_used = g->problem[0] != '\0';
     if (by == NULL || (!g->is_used && is_vouched_for(g, binding)))
         return;
-    f->unchecked = ++ld->lineage.n_unchecked;
+    t->unchecked = ++ld->lineage.n_unchecked;
     g->for_ends = g->begun + 1;
     if (binding != NULL && binding->check.needed == 0)
-        binding->check.oldest = f->unchecked;
+        binding->check.oldest = t->unchecked;
     if (binding != NULL)
         binding->check.needed = g->for_ends;
     check_begin_if_due(g);
 }
 
-const char *lineage_delaying_end(const struct leader *ld, const struct flight *f)
+const char *lineage_delaying_end(const struct leader *ld, const struct leader_txn *t)
 {
-    for (size_t i = 0; f->unchecked != 0 && i < f->commit.n; i++) {
-        const struct lineage *g = lineage_find(ld, f->commit.branches[i].resource);
+    for (size_t i = 0; t->unchecked != 0 && i < t->commit.n; i++) {
+        const struct lineage *g = lineage_find(ld, t->commit.branches[i].resource);
 
-        if (g != NULL && g->for_ends != 0 && f->unchecked >= g->first_waiting)
+        if (g != NULL && g->for_ends != 0 && t->unchecked >= g->first_waiting)
             return g->served->name;
     }
     return NULL;

@@ -13,13 +13,13 @@
 
 #include "coordinator/leader/leader_internal.h"
 
-/* Notes that a branch of the flight is committed, according to the agent `by`, or to its client if that is
+/* Notes that a branch of the transaction is committed, according to the agent `by`, or to its client if that is
  * NULL. */
-void lineage_note_commit(struct leader *ld, struct flight *f, const struct commit_branch *b,
+void lineage_note_commit(struct leader *ld, struct leader_txn *t, const struct commit_branch *b,
                          const struct known_agent *by);
-/* Returns a resource whose check the flight's end record must wait for, or NULL. The leader is made to flush
+/* Returns a resource whose check the transaction's end record must wait for, or NULL. The leader is made to flush
  * when the wait is over. */
-const char *lineage_delaying_end(const struct leader *ld, const struct flight *f);
+const char *lineage_delaying_end(const struct leader *ld, const struct leader_txn *t);
 
 /* Notes a prepared branch that counts as committed, and still has its record. */
 void lineage_note_prepared_again(struct leader *ld, const struct wire_report *r);

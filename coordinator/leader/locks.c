@@ -310,7 +310,7 @@ static void log_lock_request(struct leader *ld, struct lock_call *c, const struc
     } else if (admit_lock_call(ld, c, r.lock.name, &e) != TX_OK) {
         leader_reply(ld, &c->to, &(struct wire_message){.type = WIRE_LOCKED, .locked = {LOCK_FULL, 0, e.msg}});
     } else {
-        flights_flush(ld); /* finished transactions release their locks first */
+        transactions_flush(ld); /* finished transactions release their locks first */
         c->ticket = leader_log(ld, &r);
         keep_lock_call(ld, &ld->locks.logged, c);
     }
@@ -322,7 +322,7 @@ static void log_lock_release(struct leader *ld, struct client_session *client_se
     struct record r = {.type = RECORD_ACKNOWLEDGE, .session = c->session, .acknowledge = {1, &number}};
 
     if (c->op == LOCK_FINISHED)
-        flights_resolved(ld, client_session, &number);
+        transactions_resolved(ld, client_session, &number);
     c->ticket = leader_log(ld, &r);
     keep_lock_call(ld, &ld->locks.logged, c);
 }

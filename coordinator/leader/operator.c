@@ -70,11 +70,11 @@ int leader_inquire(struct leader *ld, uint64_t now, const struct leader_inquiry 
  * branches. Before that the client is still committing it, and may already have reported success. */
 static int may_resolve_staged(const struct leader *ld, const struct txid *id, struct tx_error *e)
 {
-    const struct flight *f = flights_find(ld, id->session, id->sequence);
+    const struct leader_txn *t = transactions_find(ld, id->session, id->sequence);
 
-    if (f == NULL || f->commit.state == COMMIT_DECIDING)
+    if (t == NULL || t->commit.state == COMMIT_DECIDING)
         return err_set(e, TX_EREFUSED, "it is staged, and its decision is being logged");
-    if (f->commit.state == COMMIT_STAGED)
+    if (t->commit.state == COMMIT_STAGED)
         return err_set(e, TX_EREFUSED,
                        "its client is committing it; when its session is over, or at its timeout, agents find "
                        "out which branches are prepared, and that decides it");
@@ -107,7 +107,7 @@ static int may_resolve(const struct leader *ld, const struct txid *id, enum verd
     if (decision != NULL && status != STATUS_LOST)
         return err_set(e, TX_EREFUSED, "it is decided already: %s, by the %s", verdict_name(decision->verdict),
                        origin_name(decision->origin));
-    if (flights_find(ld, id->session, id->sequence) != NULL)
+    if (transactions_find(ld, id->session, id->sequence) != NULL)
         return err_set(e, TX_EREFUSED, "its client has asked for the commit, and it is being decided");
     if (sessions_ending(ld, id->session))
         return err_set(e, TX_EREFUSED, "its session is ending, which will abort it");
@@ -122,7 +122,7 @@ static int may_resolve(const struct leader *ld, const struct txid *id, enum verd
                        (unsigned)open->number, open->resource);
     if (n_discovered == 0 && (open == NULL || status != STATUS_OPEN))
         return err_set(e, TX_ENOTFOUND, "no agent sees a prepared branch of it");
-    return flights_full(ld) ? err_set(e, TX_EBUSY, "too many transactions are under way (max_transactions)")
+    return transactions_full(ld) ? err_set(e, TX_EBUSY, "too many transactions are under way (max_transactions)")
                             : 0;
 }
 
@@ -130,9 +130,9 @@ int leader_resolve(struct leader *ld, uint64_t now, uint64_t wall, const struct 
                    leader_done_cb done, void *arg, struct tx_error *e)
 {
     struct branch_ref branches[BRANCH_LIMIT];
-    struct flight_start start = {
+    struct leader_txn_start start = {
         .id = *id, .verdict = verdict, .origin = ORIGIN_OPERATOR, .agents_finish = true, .branches = branches};
-    struct flight *f;
+    struct leader_txn *t;
     struct pending_proposal *a;
     int rc = operator_admit(ld, now, wall, e);
 
@@ -147,18 +147,18 @@ int leader_resolve(struct leader *ld, uint64_t now, uint64_t wall, const struct 
     if (rc != 0)
         return rc;
     if (ledger_branch_status(ld->ledger, id) == STATUS_STAGED) {
-        f = flights_find(ld, id->session, id->sequence);
-        staged_resolve(ld, f, verdict);
+        t = transactions_find(ld, id->session, id->sequence);
+        staged_resolve(ld, t, verdict);
     } else {
         bool safe = verdict == VERDICT_ABORT && ledger_branch_status(ld->ledger, id) == STATUS_OPEN;
 
-        f = flights_add(ld, &start);
-        flights_reason(f, "%s", safe ? REASON_SAFE_ABORT : "decided by the operator");
-        flights_step(ld, f, COMMIT_CHOSEN);
+        t = transactions_add(ld, &start);
+        transactions_reason(t, "%s", safe ? REASON_SAFE_ABORT : "decided by the operator");
+        transactions_step(ld, t, COMMIT_CHOSEN);
     }
-    a = pending_add_proposal(ld, f->ticket, done, arg);
+    a = pending_add_proposal(ld, t->ticket, done, arg);
     a->resolve = true;
-    a->key = (struct flight_key){f->id.session, f->id.sequence};
+    a->key = (struct leader_txn_key){t->id.session, t->id.sequence};
     return 0;
 }
 
@@ -169,7 +169,7 @@ int leader_resolve(struct leader *ld, uint64_t now, uint64_t wall, const struct 
 static bool is_leftover(const struct leader *ld, const struct txid *id, const struct decision *decision)
 {
     return decision->verdict == VERDICT_STAGED && ledger_branch_status(ld->ledger, id) == STATUS_LOST &&
-           flights_find(ld, id->session, id->sequence) == NULL && recovery_branches_of(ld, id) == NULL;
+           transactions_find(ld, id->session, id->sequence) == NULL && recovery_branches_of(ld, id) == NULL;
 }
 
 /* Removes the record by logging an abort and its end: in an ended session, the record of an abort is dropped as
@@ -253,12 +253,12 @@ static bool search_unfinished(void *arg, const struct decision *decision)
     return s->seen == NULL;
 }
 
-static const struct flight *undecided_flight_in(const struct leader *ld, const char *resource)
+static const struct leader_txn *undecided_txn_in(const struct leader *ld, const char *resource)
 {
-    for (const struct flight *f = ld->flights; f != NULL; f = f->hh.next)
-        for (size_t i = 0; i < f->commit.n; i++)
-            if (f->commit.state < COMMIT_RESOLVING && strcmp(f->commit.branches[i].resource, resource) == 0)
-                return f;
+    for (const struct leader_txn *t = ld->txns; t != NULL; t = t->hh.next)
+        for (size_t i = 0; i < t->commit.n; i++)
+            if (t->commit.state < COMMIT_RESOLVING && strcmp(t->commit.branches[i].resource, resource) == 0)
+                return t;
     return NULL;
 }
 
@@ -301,14 +301,14 @@ static const struct discovered_branch *discovered_in(const struct leader *ld, co
 static const struct txid *unfinished_in(const struct leader *ld, const char *resource)
 {
     struct unfinished_search search = {.ledger = ld->ledger, .resource = resource};
-    const struct flight *flight = undecided_flight_in(ld, resource);
+    const struct leader_txn *leader_txn = undecided_txn_in(ld, resource);
     const struct discovered_branch *branch = discovered_in(ld, resource);
 
     ledger_each_decision(ld->ledger, search_unfinished, &search);
     if (search.seen != NULL)
         return &search.seen->id;
-    if (flight != NULL)
-        return &flight->id;
+    if (leader_txn != NULL)
+        return &leader_txn->id;
     return branch != NULL ? &branch->key.id : NULL;
 }
 

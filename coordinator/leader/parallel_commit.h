@@ -1,11 +1,11 @@
-/* parallel_commit: the flights of staged transactions (docs/architecture.md, "Parallel commit"), and how they
+/* parallel_commit: the transactions of staged transactions (docs/architecture.md, "Parallel commit"), and how they
  * get a verdict if their client says nothing.
  *
  * A staged transaction is committed as soon as all its branches are prepared. Until then it may still be
  * aborted. Its client is the first to know, and reports it. If the session ends, or the transaction's timeout
  * is over, agents settle the branches: after that, each branch is prepared or never will be.
  *
- * Any function here may free the flight, unless its comment says otherwise.
+ * Any function here may free the transaction, unless its comment says otherwise.
  */
 #ifndef ASSENT_LEADER_PARALLEL_COMMIT_H
 #define ASSENT_LEADER_PARALLEL_COMMIT_H
@@ -13,23 +13,23 @@
 #include "coordinator/leader/leader_internal.h"
 
 /* Handles an applied DECIDE record after which the transaction is staged, and still has no decision. */
-void staged_applied(struct leader *ld, struct flight *f, const struct record *r);
-/* Loads the flight from the staged record in the ledger. If its session is over, agents must check its branches
+void staged_applied(struct leader *ld, struct leader_txn *t, const struct record *r);
+/* Loads the transaction from the staged record in the ledger. If its session is over, agents must check its branches
  * at once. */
-void staged_resume(struct leader *ld, struct flight *f);
+void staged_resume(struct leader *ld, struct leader_txn *t);
 
 /* Handles the client's COMMIT or ABORT, whose branches replace the staged ones. TX_EINVAL: one of them was not
  * staged or is named twice; nothing has changed. */
-int staged_decide(struct leader *ld, struct flight *f, const struct wire_decide *m, struct tx_error *e);
+int staged_decide(struct leader *ld, struct leader_txn *t, const struct wire_decide *m, struct tx_error *e);
 /* Proposes an operator's verdict. */
-void staged_resolve(struct leader *ld, struct flight *f, enum verdict verdict);
+void staged_resolve(struct leader *ld, struct leader_txn *t, enum verdict verdict);
 /* An agent reports that the branch is prepared (PREPARED, FOUND), or that it never will be (REFUSED). */
-void staged_vote(struct leader *ld, struct flight *f, struct commit_branch *b, const struct wire_report *r);
+void staged_vote(struct leader *ld, struct leader_txn *t, struct commit_branch *b, const struct wire_report *r);
 
-/* Asks agents to settle the branches that are not yet known to be prepared. Never frees the flight. */
-void staged_resolve_branches(struct leader *ld, struct flight *f);
+/* Asks agents to settle the branches that are not yet known to be prepared. Never frees the transaction. */
+void staged_resolve_branches(struct leader *ld, struct leader_txn *t);
 /* Starts the inspection after the transaction's timeout, and repeats unanswered questions. Call it
  * regularly. */
-void staged_tick(struct leader *ld, struct flight *f);
+void staged_tick(struct leader *ld, struct leader_txn *t);
 
 #endif

@@ -7,7 +7,7 @@
 
 #include "coordinator/leader/resources.h"
 
-/* Counts the sessions and flights of each client. */
+/* Counts the sessions and transactions of each client. */
 
 /* Writes the key's name to `name`, or the key itself as text if this node does not know it. */
 static void name_key(const struct leader *ld, const uint8_t key[KEY_SIZE], char name[NAME_LIMIT + 1])
@@ -54,7 +54,7 @@ struct owner *owners_get(struct leader *ld, const uint8_t key[KEY_SIZE])
 
 void owners_free_if_unused(struct leader *ld, struct owner *o)
 {
-    if (o->n > 0 || o->flights > 0 || o == &ld->owners.recovery || o == &ld->owners.nobody)
+    if (o->n > 0 || o->txns > 0 || o == &ld->owners.recovery || o == &ld->owners.nobody)
         return;
     HASH_DEL(ld->owners.by_name, o);
     free(o);
@@ -63,16 +63,16 @@ void owners_free_if_unused(struct leader *ld, struct owner *o)
 /* @MAIN PART */
 
 enum {
-    RESOURCE_PART = 3, /* a resource is full when its flights reach this multiple of the free slots */
+    RESOURCE_PART = 3, /* a resource is full when its transactions reach this multiple of the free slots */
     /* A client that has used up its share may still take 1/SMALL_PART of the free slots in each resource. */
     SMALL_PART = 16,
 };
 
-/* Counts a client's flights in one resource. */
+/* Counts a client's transactions in one resource. */
 struct share {
     const char *name; /* the resource's name */
     struct served_resource *served;
-    size_t n; /* the client's flights with an unfinished branch in the resource; never 0 */
+    size_t n; /* the client's transactions with an unfinished branch in the resource; never 0 */
     UT_hash_handle hh;
 };
 
@@ -104,109 +104,109 @@ static struct share *share_get(struct leader *ld, struct owner *o, const char *r
 
 static void share_release(struct owner *o, struct share *s)
 {
-    s->served->flights--;
+    s->served->txns--;
     if (--s->n > 0)
         return;
     HASH_DEL(o->shares, s);
     free(s);
 }
 
-/* Counting a flight in the shares */
+/* Counting a transaction in the shares */
 
 static bool shares_is_unfinished(const struct commit_branch *b)
 {
     return b->state != BRANCH_DONE && b->state != BRANCH_VOTED_READ_ONLY && b->state != BRANCH_VOTED_NO;
 }
 
-/* Returns whether the flight is counted in this resource. It counts once, however many branches it has
+/* Returns whether the transaction is counted in this resource. It counts once, however many branches it has
  * there. */
-static bool is_counted(const struct flight *f, const char *resource)
+static bool is_counted(const struct leader_txn *t, const char *resource)
 {
-    for (size_t i = 0; i < f->commit.n; i++)
-        if ((f->counted & (1ULL << i)) != 0 && strcmp(f->commit.branches[i].resource, resource) == 0)
+    for (size_t i = 0; i < t->commit.n; i++)
+        if ((t->counted & (1ULL << i)) != 0 && strcmp(t->commit.branches[i].resource, resource) == 0)
             return true;
     return false;
 }
 
-static void shares_count_branch(struct leader *ld, struct flight *f, size_t i)
+static void shares_count_branch(struct leader *ld, struct leader_txn *t, size_t i)
 {
-    const struct commit_branch *b = &f->commit.branches[i];
+    const struct commit_branch *b = &t->commit.branches[i];
     struct share *s =
-        shares_is_unfinished(b) && !is_counted(f, b->resource) ? share_get(ld, f->owner, b->resource) : NULL;
+        shares_is_unfinished(b) && !is_counted(t, b->resource) ? share_get(ld, t->owner, b->resource) : NULL;
 
     if (s == NULL)
         return;
-    f->counted |= 1ULL << i;
+    t->counted |= 1ULL << i;
     s->n++;
-    s->served->flights++;
+    s->served->txns++;
 }
 
-static void shares_uncount_branch(struct flight *f, size_t i)
+static void shares_uncount_branch(struct leader_txn *t, size_t i)
 {
-    f->counted &= ~(1ULL << i);
-    share_release(f->owner, share_find(f->owner, f->commit.branches[i].resource));
+    t->counted &= ~(1ULL << i);
+    share_release(t->owner, share_find(t->owner, t->commit.branches[i].resource));
 }
 
-void shares_forget(struct flight *f)
+void shares_forget(struct leader_txn *t)
 {
-    for (size_t i = 0; f->counted != 0; i++)
-        if ((f->counted & (1ULL << i)) != 0)
-            shares_uncount_branch(f, i);
+    for (size_t i = 0; t->counted != 0; i++)
+        if ((t->counted & (1ULL << i)) != 0)
+            shares_uncount_branch(t, i);
 }
 
-/* After a counted branch has finished, counts another unfinished branch of the flight in that resource, if
+/* After a counted branch has finished, counts another unfinished branch of the transaction in that resource, if
  * there is one. */
-static void count_another(struct leader *ld, struct flight *f, const char *resource)
+static void count_another(struct leader *ld, struct leader_txn *t, const char *resource)
 {
-    for (size_t i = 0; i < f->commit.n; i++)
-        if (strcmp(f->commit.branches[i].resource, resource) == 0)
-            shares_count_branch(ld, f, i);
+    for (size_t i = 0; i < t->commit.n; i++)
+        if (strcmp(t->commit.branches[i].resource, resource) == 0)
+            shares_count_branch(ld, t, i);
 }
 
-void shares_update(struct leader *ld, struct flight *f)
+void shares_update(struct leader *ld, struct leader_txn *t)
 {
-    bool begins = f->counted == 0;
+    bool begins = t->counted == 0;
 
-    for (size_t i = 0; i < f->commit.n; i++) {
+    for (size_t i = 0; i < t->commit.n; i++) {
         if (begins) {
-            shares_count_branch(ld, f, i);
-        } else if ((f->counted & (1ULL << i)) != 0 && !shares_is_unfinished(&f->commit.branches[i])) {
-            shares_uncount_branch(f, i);
-            count_another(ld, f, f->commit.branches[i].resource);
+            shares_count_branch(ld, t, i);
+        } else if ((t->counted & (1ULL << i)) != 0 && !shares_is_unfinished(&t->commit.branches[i])) {
+            shares_uncount_branch(t, i);
+            count_another(ld, t, t->commit.branches[i].resource);
         }
     }
 }
 
-void shares_join(struct leader *ld, struct flight *f)
+void shares_join(struct leader *ld, struct leader_txn *t)
 {
-    const struct session *s = ledger_session(ld->ledger, f->id.session);
+    const struct session *s = ledger_session(ld->ledger, t->id.session);
 
-    if (f->origin == ORIGIN_RECOVERY)
-        f->owner = &ld->owners.recovery;
+    if (t->origin == ORIGIN_RECOVERY)
+        t->owner = &ld->owners.recovery;
     else if (s == NULL || !ledger_session_owned(s))
-        f->owner = &ld->owners.nobody;
+        t->owner = &ld->owners.nobody;
     else
-        f->owner = f->client_session != NULL ? f->client_session->owner : owners_get(ld, s->owner);
-    f->owner->flights++;
+        t->owner = t->client_session != NULL ? t->client_session->owner : owners_get(ld, s->owner);
+    t->owner->txns++;
 }
 
-void shares_leave(struct leader *ld, struct flight *f)
+void shares_leave(struct leader *ld, struct leader_txn *t)
 {
-    shares_forget(f);
-    f->owner->flights--;
-    owners_free_if_unused(ld, f->owner);
+    shares_forget(t);
+    t->owner->txns--;
+    owners_free_if_unused(ld, t->owner);
 }
 
 /* Admission */
 
 static size_t shares_free_slots(const struct leader *ld)
 {
-    size_t all = HASH_COUNT(ld->flights);
+    size_t all = HASH_COUNT(ld->txns);
 
     return all < ld->options.max_transactions ? ld->options.max_transactions - all : 0;
 }
 
-/* Returns how many flights the client has in the resource. Clients without a key have no shares of their
+/* Returns how many transactions the client has in the resource. Clients without a key have no shares of their
  * own. */
 static size_t share_size(const struct leader *ld, const struct owner *o, const char *resource)
 {
@@ -215,13 +215,13 @@ static size_t share_size(const struct leader *ld, const struct owner *o, const c
     return s != NULL ? s->n : 0;
 }
 
-/* Checks whether the resource has room for another flight of this client. The client's own flights count
+/* Checks whether the resource has room for another transaction of this client. The client's own transactions count
  * RESOURCE_PART times, so a busy client is refused before a new one is. A client that is alone may have half of
  * all slots. */
 static int shares_check_resource(struct leader *ld, const struct owner *o, const char *resource,
                                  struct tx_error *e)
 {
-    size_t all = bindings_get_resource(ld, resource)->flights;
+    size_t all = bindings_get_resource(ld, resource)->txns;
 
     if (all + (RESOURCE_PART - 1) * share_size(ld, o, resource) < RESOURCE_PART * shares_free_slots(ld))
         return TX_OK;
@@ -249,11 +249,11 @@ int shares_check(struct leader *ld, const struct owner *o, const struct branch_r
 
     if (o == NULL)
         o = &ld->owners.nobody;
-    if (o != &ld->owners.nobody && o->flights >= shares_free_slots(ld) && !fits_small_share(ld, o, branches, n))
+    if (o != &ld->owners.nobody && o->txns >= shares_free_slots(ld) && !fits_small_share(ld, o, branches, n))
         return err_set(e, TX_EBUSY,
                        "%zu transactions of client %s are under way, and the remaining slots are reserved for "
                        "other clients",
-                       o->flights, o->name);
+                       o->txns, o->name);
     for (size_t i = 0; i < n && rc == TX_OK; i++)
         if (ledger_get_resource(ld->ledger, branches[i].resource) != NULL)
             rc = shares_check_resource(ld, o, branches[i].resource, e);

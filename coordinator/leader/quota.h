@@ -1,8 +1,8 @@
-/* quota: divides the max_transactions slots for flights among clients and resources.
+/* quota: divides the max_transactions slots for transactions among clients and resources.
  *
  * A client may use as many slots as remain free for the others, so half of them at most. If it reaches that
  * limit because one resource does not finish its branches, it still gets a small share in every other resource.
- * The flights with an unfinished branch in any one resource must leave a quarter of the slots to other flights.
+ * The transactions with an unfinished branch in any one resource must leave a quarter of the slots to other transactions.
  *
  * The aborts that recovery proposes count as one extra client. They start from agents' reports, so they must
  * not use up the share of the transaction's own client.
@@ -12,27 +12,27 @@
 
 #include "coordinator/leader/leader_internal.h"
 
-void shares_join(struct leader *ld, struct flight *f);
-void shares_leave(struct leader *ld, struct flight *f);
-/* Updates the counts after a step of the flight's commit: finished branches no longer count. */
-void shares_update(struct leader *ld, struct flight *f);
-/* Removes all branches of the flight from the counts. Call it before they are replaced. */
-void shares_forget(struct flight *f);
+void shares_join(struct leader *ld, struct leader_txn *t);
+void shares_leave(struct leader *ld, struct leader_txn *t);
+/* Updates the counts after a step of the transaction's commit: finished branches no longer count. */
+void shares_update(struct leader *ld, struct leader_txn *t);
+/* Removes all branches of the transaction from the counts. Call it before they are replaced. */
+void shares_forget(struct leader_txn *t);
 
-/* Checks whether this client may begin another flight with these branches. `o` is NULL for a client without a
+/* Checks whether this client may begin another transaction with these branches. `o` is NULL for a client without a
  * key, which has no share of its own. TX_EBUSY: the message names the limit. */
 int shares_check(struct leader *ld, const struct owner *o, const struct branch_ref *branches, size_t n,
                  struct tx_error *e);
 /* Returns whether another heuristic outcome in this resource can be kept for an operator. */
 bool shares_keep_heuristic(const struct leader *ld, const char *resource);
 
-/* Counts the sessions and flights of each client. All keys of one name are one client. */
+/* Counts the sessions and transactions of each client. All keys of one name are one client. */
 
-/* Returns the client that this key belongs to; NULL if it has no sessions or flights. */
+/* Returns the client that this key belongs to; NULL if it has no sessions or transactions. */
 struct owner *owners_find(const struct leader *ld, const uint8_t key[KEY_SIZE]);
 /* Returns the client that this key belongs to, and creates it if it is new. */
 struct owner *owners_get(struct leader *ld, const uint8_t key[KEY_SIZE]);
-/* Frees the client if it has no sessions or flights left. */
+/* Frees the client if it has no sessions or transactions left. */
 void owners_free_if_unused(struct leader *ld, struct owner *o);
 
 #endif

@@ -139,11 +139,11 @@ bool recovery_forget_branch(struct leader *ld, const struct txid *id, uint16_t b
 
 void recovery_forget_ended(struct leader *ld, const struct record *r)
 {
-    const struct flight *flight = flights_ending(ld, r);
+    const struct leader_txn *leader_txn = transactions_ending(ld, r);
 
-    for (size_t i = 0; flight != NULL && i < flight->commit.n; i++)
-        (void)recovery_forget_branch(ld, &flight->id, flight->commit.branches[i].number,
-                                     flight->commit.branches[i].resource);
+    for (size_t i = 0; leader_txn != NULL && i < leader_txn->commit.n; i++)
+        (void)recovery_forget_branch(ld, &leader_txn->id, leader_txn->commit.branches[i].number,
+                                     leader_txn->commit.branches[i].resource);
 }
 
 size_t recovery_collect_branches(const struct leader *ld, const struct txid *id, struct branch_ref *out)
@@ -203,19 +203,19 @@ static void hand_out_choice(struct leader *ld, struct discovered_branch *discove
 static void propose_abort(struct leader *ld, const struct txid *id, enum origin origin, const char *reason)
 {
     struct branch_ref branches[BRANCH_LIMIT];
-    const struct flight_start start = {.id = *id,
+    const struct leader_txn_start start = {.id = *id,
                                        .verdict = VERDICT_ABORT,
                                        .origin = origin,
                                        .agents_finish = true,
                                        .n = recovery_collect_branches(ld, id, branches),
                                        .branches = branches};
-    struct flight *flight;
+    struct leader_txn *leader_txn;
 
     if (shares_check(ld, &ld->owners.recovery, start.branches, start.n, NULL) != TX_OK)
         return;
-    flight = flights_add(ld, &start);
-    flights_reason(flight, "%s", reason);
-    flights_step(ld, flight, COMMIT_CHOSEN);
+    leader_txn = transactions_add(ld, &start);
+    transactions_reason(leader_txn, "%s", reason);
+    transactions_step(ld, leader_txn, COMMIT_CHOSEN);
 }
 
 /* Proposes ABORT if the client has not requested the commit within the transaction's timeout. If the client
@@ -260,7 +260,7 @@ static bool began_later(const struct leader *ld, const struct discovered_branch 
 static void abort_later(struct leader *ld, struct discovered_branch *discovered, const struct wire_report *r)
 {
     discovered->began = (uint8_t)horizons_compare(ld, r);
-    if (flights_find(ld, r->id.session, r->id.sequence) != NULL || !began_later(ld, discovered) ||
+    if (transactions_find(ld, r->id.session, r->id.sequence) != NULL || !began_later(ld, discovered) ||
         readers_check(ld, RECORD_GRANTS, NULL) != TX_OK)
         return;
     propose_abort(ld, &r->id, ORIGIN_INSPECTION,
@@ -329,8 +329,8 @@ static void release_held(struct leader *ld)
 void recovery_take_report(struct leader *ld, const struct known_agent *a, const struct wire_report *r)
 {
     enum ledger_status status = ledger_branch_status(ld->ledger, &r->id);
-    struct flight *flight = flights_find(ld, r->id.session, r->id.sequence);
-    struct commit_branch *b = flight == NULL ? NULL : commit_fsm_find(&flight->commit, r->branch, r->resource);
+    struct leader_txn *leader_txn = transactions_find(ld, r->id.session, r->id.sequence);
+    struct commit_branch *b = leader_txn == NULL ? NULL : commit_fsm_find(&leader_txn->commit, r->branch, r->resource);
     struct discovered_branch *discovered = status == STATUS_FOREIGN ? NULL : recovery_note_branch(ld, r);
 
     if (discovered == NULL)
@@ -339,14 +339,14 @@ void recovery_take_report(struct leader *ld, const struct known_agent *a, const 
     if (status == STATUS_LOST) {
         abort_later(ld, discovered, r);
     } else if (status == STATUS_OPEN) {
-        if (flight == NULL)
+        if (leader_txn == NULL)
             abort_old(ld, discovered);
     } else if (status == STATUS_STAGED) {
-        if (b != NULL && commit_fsm_staged(&flight->commit))
-            staged_vote(ld, flight, b, r);
-    } else if (flight != NULL && flight->commit.state == COMMIT_RESOLVING && b != NULL &&
+        if (b != NULL && commit_fsm_staged(&leader_txn->commit))
+            staged_vote(ld, leader_txn, b, r);
+    } else if (leader_txn != NULL && leader_txn->commit.state == COMMIT_RESOLVING && b != NULL &&
                b->state == BRANCH_FINISHING) {
-        flights_seen(ld, flight, b);
+        transactions_seen(ld, leader_txn, b);
     } else if (r->id.sequence != TXID_TRIAL && ledger_outcome(ld->ledger, &r->id) == STATUS_FORGOTTEN) {
         take_forgotten(ld, discovered, r);
     } else {

@@ -30,7 +30,7 @@ struct discovered_branch {
     enum verdict choice; /* an operator's verdict, which is not logged */
     /* A copy of the branch's evidence, because the ledger's record may be gone when the work is sent. */
     char evidence[EVIDENCE_LIMIT + 1];
-    struct task task; /* used if no flight handles the branch */
+    struct task task; /* used if no transaction handles the branch */
     UT_hash_handle hh;
 };
 
@@ -42,7 +42,7 @@ struct discovered_branch *recovery_find_branch(const struct leader *ld, const st
                                                const char *resource);
 /* Forgets a finished branch. Returns whether a scan had seen it. */
 bool recovery_forget_branch(struct leader *ld, const struct txid *id, uint16_t branch, const char *resource);
-/* Forgets all branches of the transaction that this RECORD_END ends. Call it before flights_ended(). */
+/* Forgets all branches of the transaction that this RECORD_END ends. Call it before transactions_ended(). */
 void recovery_forget_ended(struct leader *ld, const struct record *r);
 /* Returns all branches of the transaction, linked by `next`; may be NULL. */
 struct discovered_branch *recovery_branches_of(const struct leader *ld, const struct txid *id);

@@ -13,40 +13,40 @@
 #include "coordinator/leader/tasks.h"
 #include "coordinator/leader/transactions.h"
 
-static void explain_refusal(struct flight *f, const char *holder, const struct known_agent *voter,
+static void explain_refusal(struct leader_txn *t, const char *holder, const struct known_agent *voter,
                             const struct wire_report *r)
 {
     if (holder != NULL && strcmp(holder, voter->address) != 0)
-        flights_reason(f, "branch %u on %s was not prepared, and its agent at %s did not vote",
+        transactions_reason(t, "branch %u on %s was not prepared, and its agent at %s did not vote",
                        (unsigned)r->branch, r->resource, holder);
     else
-        flights_reason(f, "branch %u on %s voted no: %s", (unsigned)r->branch, r->resource,
+        transactions_reason(t, "branch %u on %s voted no: %s", (unsigned)r->branch, r->resource,
                        r->text != NULL ? r->text : "no reason given");
 }
 
 static void take_vote(struct leader *ld, const struct known_agent *a, const struct wire_report *r,
                       enum commit_branch_state vote)
 {
-    struct flight *f = flights_find(ld, r->id.session, r->id.sequence);
-    struct commit_branch *b = f == NULL ? NULL : commit_fsm_find(&f->commit, r->branch, r->resource);
+    struct leader_txn *t = transactions_find(ld, r->id.session, r->id.sequence);
+    struct commit_branch *b = t == NULL ? NULL : commit_fsm_find(&t->commit, r->branch, r->resource);
 
-    if (b == NULL || !txid_equal(&f->id, &r->id))
+    if (b == NULL || !txid_equal(&t->id, &r->id))
         return;
-    if (commit_fsm_staged(&f->commit)) {
+    if (commit_fsm_staged(&t->commit)) {
         if (vote != BRANCH_VOTED_READ_ONLY)
-            staged_vote(ld, f, b, r);
+            staged_vote(ld, t, b, r);
         return;
     }
     if (b->kind != BRANCH_REMOTE)
         return;
-    if (vote == BRANCH_VOTED_NO && f->commit.state == COMMIT_PREPARING) {
-        explain_refusal(f, flight_get_holder(f, b), a, r);
-        f->origin = ORIGIN_COORDINATOR;
-        f->cause = CAUSE_VOTE_NO;
+    if (vote == BRANCH_VOTED_NO && t->commit.state == COMMIT_PREPARING) {
+        explain_refusal(t, leader_txn_get_holder(t, b), a, r);
+        t->origin = ORIGIN_COORDINATOR;
+        t->cause = CAUSE_VOTE_NO;
     }
     if (vote == BRANCH_VOTED_YES)
-        flights_learn_holder(ld, f, b, a->address);
-    flights_do(ld, f, commit_fsm_vote(&f->commit, b, vote, flight_keep_evidence(f, b, r->evidence)));
+        transactions_learn_holder(ld, t, b, a->address);
+    transactions_do(ld, t, commit_fsm_vote(&t->commit, b, vote, leader_txn_keep_evidence(t, b, r->evidence)));
 }
 
 /* Returns whether the leader asked for a rollback only because the ledger had forgotten the transaction. That
@@ -57,7 +57,7 @@ static bool was_forgotten(const struct leader *ld, const struct wire_report *r, 
     return kind == HEURISTIC_COMMIT && ledger_outcome(ld->ledger, &r->id) == STATUS_FORGOTTEN;
 }
 
-/* Logs the heuristic outcome of a branch that no flight handles. Skips a transaction that is still undecided,
+/* Logs the heuristic outcome of a branch that no transaction handles. Skips a transaction that is still undecided,
  * since its branch cannot contradict a decision. The number of these records is limited, because an agent could
  * name transactions of ended sessions without end. */
 static void log_heuristic(struct leader *ld, const struct wire_report *r, enum heuristic kind)
@@ -75,33 +75,33 @@ static void log_heuristic(struct leader *ld, const struct wire_report *r, enum h
     (void)leader_log(ld, &record);
 }
 
-/* Returns the flight that the report is about, and sets *b to the branch. Returns NULL unless they exist and
+/* Returns the transaction that the report is about, and sets *b to the branch. Returns NULL unless they exist and
  * are in the states `state` and `branch`. */
-static struct flight *flight_in(const struct leader *ld, const struct wire_report *r, enum commit_state state,
+static struct leader_txn *leader_txn_in(const struct leader *ld, const struct wire_report *r, enum commit_state state,
                                 enum commit_branch_state branch, struct commit_branch **b)
 {
-    struct flight *f = flights_find(ld, r->id.session, r->id.sequence);
+    struct leader_txn *t = transactions_find(ld, r->id.session, r->id.sequence);
 
-    if (f == NULL || f->commit.state != state || !txid_equal(&f->id, &r->id))
+    if (t == NULL || t->commit.state != state || !txid_equal(&t->id, &r->id))
         return NULL;
-    *b = commit_fsm_find(&f->commit, r->branch, r->resource);
-    return *b != NULL && (*b)->state == branch ? f : NULL;
+    *b = commit_fsm_find(&t->commit, r->branch, r->resource);
+    return *b != NULL && (*b)->state == branch ? t : NULL;
 }
 
-static struct flight *finishing_flight(const struct leader *ld, const struct wire_report *r,
+static struct leader_txn *finishing_txn(const struct leader *ld, const struct wire_report *r,
                                        struct commit_branch **b)
 {
-    return flight_in(ld, r, COMMIT_RESOLVING, BRANCH_FINISHING, b);
+    return leader_txn_in(ld, r, COMMIT_RESOLVING, BRANCH_FINISHING, b);
 }
 
 static void take_heuristic(struct leader *ld, const struct wire_report *r, enum heuristic kind)
 {
     struct commit_branch *b;
-    struct flight *f = finishing_flight(ld, r, &b);
+    struct leader_txn *t = finishing_txn(ld, r, &b);
 
-    if (f != NULL)
-        flights_note_heuristic(ld, f, b, kind, r->text);
-    else if (flights_find(ld, r->id.session, r->id.sequence) == NULL)
+    if (t != NULL)
+        transactions_note_heuristic(ld, t, b, kind, r->text);
+    else if (transactions_find(ld, r->id.session, r->id.sequence) == NULL)
         log_heuristic(ld, r, kind);
     (void)recovery_forget_branch(ld, &r->id, r->branch, r->resource);
 }
@@ -138,40 +138,40 @@ static void take_finished(struct leader *ld, const struct known_agent *a, const 
 {
     enum heuristic kind = as == VERDICT_COMMIT ? HEURISTIC_COMMIT : HEURISTIC_ROLLBACK;
     struct commit_branch *b;
-    struct flight *f = finishing_flight(ld, r, &b);
+    struct leader_txn *t = finishing_txn(ld, r, &b);
 
-    if (recovery_forget_branch(ld, &r->id, r->branch, r->resource) && f == NULL)
+    if (recovery_forget_branch(ld, &r->id, r->branch, r->resource) && t == NULL)
         ld->counters.recovered++;
-    if (f != NULL && as == VERDICT_COMMIT)
-        lineage_note_commit(ld, f, b, a);
-    if (f == NULL)
+    if (t != NULL && as == VERDICT_COMMIT)
+        lineage_note_commit(ld, t, b, a);
+    if (t == NULL)
         end_hazard(ld, r, kind);
-    else if (f->commit.verdict != as)
-        flights_note_heuristic(ld, f, b, kind, "finished against the decision");
-    else if (f->origin == ORIGIN_OPERATOR)
-        flights_note_heuristic(ld, f, b, kind, "decided by the operator");
+    else if (t->commit.verdict != as)
+        transactions_note_heuristic(ld, t, b, kind, "finished against the decision");
+    else if (t->origin == ORIGIN_OPERATOR)
+        transactions_note_heuristic(ld, t, b, kind, "decided by the operator");
     else {
-        flight_cancel(f, b);
-        flights_do(ld, f, commit_fsm_report(&f->commit, b));
+        leader_txn_cancel(t, b);
+        transactions_do(ld, t, commit_fsm_report(&t->commit, b));
     }
 }
 
 static void take_stuck(struct leader *ld, const struct wire_report *r)
 {
     struct commit_branch *b;
-    struct flight *f = finishing_flight(ld, r, &b);
+    struct leader_txn *t = finishing_txn(ld, r, &b);
     struct discovered_branch *seen = recovery_find_branch(ld, &r->id, r->branch, r->resource);
 
-    if (f != NULL)
-        tasks_stuck(&flight_get_task(f, b)->task);
+    if (t != NULL)
+        tasks_stuck(&leader_txn_get_task(t, b)->task);
     else
-        f = flight_in(ld, r, COMMIT_INSPECTING, BRANCH_VOTING, &b);
-    if (f != NULL)
-        flights_problem(f, b, r->text);
+        t = leader_txn_in(ld, r, COMMIT_INSPECTING, BRANCH_VOTING, &b);
+    if (t != NULL)
+        transactions_problem(t, b, r->text);
     if (seen == NULL)
         return;
     tasks_stuck(&seen->task);
-    flight_set_text(&seen->problem, r->text);
+    leader_txn_set_text(&seen->problem, r->text);
 }
 
 static void reports_dispatch(struct leader *ld, const struct known_agent *a, const struct wire_report *r)

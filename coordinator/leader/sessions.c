@@ -89,7 +89,7 @@ bool sessions_take_acks(struct leader *ld, struct client_session *client_session
     const struct session *s = ledger_session(ld->ledger, client_session->id);
 
     for (size_t i = 0; i < acks->n_resolved; i++)
-        flights_resolved(ld, client_session, &acks->resolved[i]);
+        transactions_resolved(ld, client_session, &acks->resolved[i]);
     for (size_t i = 0; i < acks->n_acknowledged; i++) {
         const struct range *r = &acks->acknowledged[i];
 
@@ -402,7 +402,7 @@ void sessions_ended(struct leader *ld, uint64_t session)
 
     if (client_session == NULL)
         return;
-    flights_session_over(ld, client_session);
+    transactions_session_over(ld, client_session);
     if (client_session->closing)
         leader_reply(ld, &client_session->closer, &closed);
     if (client_session->heartbeat_waits)

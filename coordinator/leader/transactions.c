@@ -26,17 +26,17 @@ enum {
     WAITER_LIMIT = 4,
 };
 
-static char *flight_copy_text(const char *text)
+static char *leader_txn_copy_text(const char *text)
 {
     char *copy = leader_alloc(1, strlen(text) + 1);
 
     return strcpy(copy, text);
 }
 
-void flight_set_text(char **to, const char *text)
+void leader_txn_set_text(char **to, const char *text)
 {
     free(*to);
-    *to = text != NULL ? flight_copy_text(text) : NULL;
+    *to = text != NULL ? leader_txn_copy_text(text) : NULL;
 }
 
 /* Branches */
@@ -86,126 +86,126 @@ static struct commit_branch *copy_branches(const struct branch_ref *branches, si
     return copies;
 }
 
-void flight_set_branches(struct flight *f, const struct branch_ref *branches, size_t n)
+void leader_txn_set_branches(struct leader_txn *t, const struct branch_ref *branches, size_t n)
 {
     struct commit_branch *copies = copy_branches(branches, n);
-    struct branch_task *old_works = f->tasks;
-    size_t n_old = f->commit.n;
+    struct branch_task *old_works = t->tasks;
+    size_t n_old = t->commit.n;
 
-    shares_forget(f);
-    free(f->commit.branches);
-    f->tasks = NULL;
-    f->commit.branches = copies;
-    f->commit.n = n;
+    shares_forget(t);
+    free(t->commit.branches);
+    t->tasks = NULL;
+    t->commit.branches = copies;
+    t->commit.n = n;
     for (size_t i = 0; i < n; i++)
-        (void)flight_set_holder(f, &copies[i], branches[i].agent);
+        (void)leader_txn_set_holder(t, &copies[i], branches[i].agent);
     free_branch_works(old_works, n_old); /* last, because `branches` may borrow their holders */
 }
 
-const char *flight_get_holder(const struct flight *f, const struct commit_branch *b)
+const char *leader_txn_get_holder(const struct leader_txn *t, const struct commit_branch *b)
 {
-    return f->tasks != NULL ? flight_find_task(f, b)->task.who : NULL;
+    return t->tasks != NULL ? leader_txn_find_task(t, b)->task.who : NULL;
 }
 
-bool flight_set_holder(struct flight *f, const struct commit_branch *b, const char *address)
+bool leader_txn_set_holder(struct leader_txn *t, const struct commit_branch *b, const char *address)
 {
-    if (b->kind != BRANCH_REMOTE || address == NULL || *address == '\0' || flight_get_holder(f, b) != NULL)
+    if (b->kind != BRANCH_REMOTE || address == NULL || *address == '\0' || leader_txn_get_holder(t, b) != NULL)
         return false;
-    flight_get_task(f, b)->task.who = flight_copy_text(address);
+    leader_txn_get_task(t, b)->task.who = leader_txn_copy_text(address);
     return true;
 }
 
-struct branch_task *flight_get_task(struct flight *f, const struct commit_branch *b)
+struct branch_task *leader_txn_get_task(struct leader_txn *t, const struct commit_branch *b)
 {
-    if (f->tasks == NULL) {
-        f->tasks = leader_alloc(f->commit.n, sizeof *f->tasks);
-        for (size_t i = 0; i < f->commit.n; i++)
-            f->tasks[i].flight = f;
+    if (t->tasks == NULL) {
+        t->tasks = leader_alloc(t->commit.n, sizeof *t->tasks);
+        for (size_t i = 0; i < t->commit.n; i++)
+            t->tasks[i].leader_txn = t;
     }
-    return &f->tasks[b - f->commit.branches];
+    return &t->tasks[b - t->commit.branches];
 }
 
-const struct branch_task *flight_find_task(const struct flight *f, const struct commit_branch *b)
+const struct branch_task *leader_txn_find_task(const struct leader_txn *t, const struct commit_branch *b)
 {
-    return f->tasks != NULL ? &f->tasks[b - f->commit.branches] : NULL;
+    return t->tasks != NULL ? &t->tasks[b - t->commit.branches] : NULL;
 }
 
-void flight_cancel(struct flight *f, const struct commit_branch *b)
+void leader_txn_cancel(struct leader_txn *t, const struct commit_branch *b)
 {
-    if (f->tasks != NULL)
-        tasks_cancel(&flight_get_task(f, b)->task);
+    if (t->tasks != NULL)
+        tasks_cancel(&leader_txn_get_task(t, b)->task);
 }
 
-const char *flight_keep_evidence(struct flight *f, const struct commit_branch *b, const char *evidence)
+const char *leader_txn_keep_evidence(struct leader_txn *t, const struct commit_branch *b, const char *evidence)
 {
     struct branch_task *branch_task;
 
     if (evidence == NULL)
         return NULL;
-    branch_task = flight_get_task(f, b);
+    branch_task = leader_txn_get_task(t, b);
     if (branch_task->evidence == NULL)
-        flight_set_text(&branch_task->evidence, evidence);
+        leader_txn_set_text(&branch_task->evidence, evidence);
     return branch_task->evidence;
 }
 
 /* Waiting callers */
 
-void flight_wait(struct flight *f, const struct reply_to *to, uint8_t wait)
+void leader_txn_wait(struct leader_txn *t, const struct reply_to *to, uint8_t wait)
 {
-    struct flight_waiter *grown;
+    struct leader_txn_waiter *grown;
 
-    if (f->n_waiters == WAITER_LIMIT) {
-        memmove(&f->waiters[0], &f->waiters[1], (WAITER_LIMIT - 1) * sizeof f->waiters[0]);
-        f->n_waiters--;
+    if (t->n_waiters == WAITER_LIMIT) {
+        memmove(&t->waiters[0], &t->waiters[1], (WAITER_LIMIT - 1) * sizeof t->waiters[0]);
+        t->n_waiters--;
     } else {
-        grown = leader_alloc(f->n_waiters + 1, sizeof *grown);
-        if (f->n_waiters > 0)
-            memcpy(grown, f->waiters, f->n_waiters * sizeof *grown);
-        free(f->waiters);
-        f->waiters = grown;
+        grown = leader_alloc(t->n_waiters + 1, sizeof *grown);
+        if (t->n_waiters > 0)
+            memcpy(grown, t->waiters, t->n_waiters * sizeof *grown);
+        free(t->waiters);
+        t->waiters = grown;
     }
-    f->waiters[f->n_waiters++] = (struct flight_waiter){.to = *to, .wait = wait};
+    t->waiters[t->n_waiters++] = (struct leader_txn_waiter){.to = *to, .wait = wait};
 }
 
 /* Keeps the first n waiting callers and removes the others. */
-static void flight_keep_waiters(struct flight *f, size_t n)
+static void leader_txn_keep_waiters(struct leader_txn *t, size_t n)
 {
-    f->n_waiters = n;
+    t->n_waiters = n;
     if (n > 0)
         return;
-    free(f->waiters);
-    f->waiters = NULL;
+    free(t->waiters);
+    t->waiters = NULL;
 }
 
-/* Frees everything that the flight owns, but not the flight. */
-static void flight_release(struct flight *f)
+/* Frees everything that the transaction owns, but not the transaction. */
+static void leader_txn_release(struct leader_txn *t)
 {
-    free_branch_works(f->tasks, f->commit.n);
-    free(f->commit.branches);
-    free(f->waiters);
-    free(f->reason);
-    free(f->label);
+    free_branch_works(t->tasks, t->commit.n);
+    free(t->commit.branches);
+    free(t->waiters);
+    free(t->reason);
+    free(t->label);
 }
 
 /* @MAIN PART */
 
-/* The table of flights */
+/* The table of transactions */
 
-struct flight *flights_find(const struct leader *ld, uint64_t session, uint64_t sequence)
+struct leader_txn *transactions_find(const struct leader *ld, uint64_t session, uint64_t sequence)
 {
-    struct flight_key key = {.session = session, .sequence = sequence};
-    struct flight *f;
+    struct leader_txn_key key = {.session = session, .sequence = sequence};
+    struct leader_txn *t;
 
-    HASH_FIND(hh, ld->flights, &key, sizeof key, f);
-    return f;
+    HASH_FIND(hh, ld->txns, &key, sizeof key, t);
+    return t;
 }
 
-bool flights_full(const struct leader *ld)
+bool transactions_full(const struct leader *ld)
 {
-    return HASH_COUNT(ld->flights) >= ld->options.max_transactions;
+    return HASH_COUNT(ld->txns) >= ld->options.max_transactions;
 }
 
-/* Returns the shortest of a flight's timeouts. */
+/* Returns the shortest of a transaction's timeouts. */
 static uint64_t shortest_timer_ms(const struct leader *ld)
 {
     uint64_t ms = RESEND_MS;
@@ -218,89 +218,89 @@ static uint64_t shortest_timer_ms(const struct leader *ld)
 }
 
 /* Returns whether all branches are left to agents, and no caller waits for the transaction. Then its only timer
- * is the one for resending work. After a long outage nearly all flights are in this state, and there may be a
+ * is the one for resending work. After a long outage nearly all transactions are in this state, and there may be a
  * hundred thousand, so the leader checks them less often. */
-static bool is_left_to_agents(const struct leader *ld, const struct flight *f)
+static bool is_left_to_agents(const struct leader *ld, const struct leader_txn *t)
 {
-    return f->commit.state == COMMIT_RESOLVING && f->n_waiters == 0 &&
-           ld->now - f->since_ms >= ld->options.grace_ms;
+    return t->commit.state == COMMIT_RESOLVING && t->n_waiters == 0 &&
+           ld->now - t->since_ms >= ld->options.grace_ms;
 }
 
-static struct flight **schedule_of(struct leader *ld, const struct flight *f)
+static struct leader_txn **schedule_of(struct leader *ld, const struct leader_txn *t)
 {
-    return f->seldom ? &ld->due_seldom : &ld->due;
+    return t->seldom ? &ld->due_seldom : &ld->due;
 }
 
-/* All flights in a list get the same delay, so appending keeps the list sorted. */
-static void schedule(struct leader *ld, struct flight *f)
+/* All transactions in a list get the same delay, so appending keeps the list sorted. */
+static void schedule(struct leader *ld, struct leader_txn *t)
 {
-    f->seldom = is_left_to_agents(ld, f);
-    f->due_ms = ld->now + (f->seldom ? RESEND_MS : shortest_timer_ms(ld) / 4);
-    DL_APPEND(*schedule_of(ld, f), f);
+    t->seldom = is_left_to_agents(ld, t);
+    t->due_ms = ld->now + (t->seldom ? RESEND_MS : shortest_timer_ms(ld) / 4);
+    DL_APPEND(*schedule_of(ld, t), t);
 }
 
-struct flight *flights_add(struct leader *ld, const struct flight_start *start)
+struct leader_txn *transactions_add(struct leader *ld, const struct leader_txn_start *start)
 {
-    struct flight *f = leader_alloc(1, sizeof *f);
+    struct leader_txn *t = leader_alloc(1, sizeof *t);
     struct client_session *client_session;
 
-    f->id = start->id;
-    f->origin = start->origin;
-    f->started_ms = f->since_ms = ld->now;
-    commit_fsm_init(&f->commit, start->verdict, start->agents_finish, NULL, 0);
-    flight_set_branches(f, start->branches, start->n);
-    HASH_ADD(hh, ld->flights, id.session, sizeof(struct flight_key), f);
-    schedule(ld, f);
-    client_session = leader_find_session(ld, f->id.session);
-    f->client_session = client_session;
+    t->id = start->id;
+    t->origin = start->origin;
+    t->started_ms = t->since_ms = ld->now;
+    commit_fsm_init(&t->commit, start->verdict, start->agents_finish, NULL, 0);
+    leader_txn_set_branches(t, start->branches, start->n);
+    HASH_ADD(hh, ld->txns, id.session, sizeof(struct leader_txn_key), t);
+    schedule(ld, t);
+    client_session = leader_find_session(ld, t->id.session);
+    t->client_session = client_session;
     if (client_session != NULL)
-        DL_APPEND2(client_session->flights, f, sibling_prev, sibling_next);
-    shares_join(ld, f);
+        DL_APPEND2(client_session->txns, t, sibling_prev, sibling_next);
+    shares_join(ld, t);
     if (start->origin != ORIGIN_CLIENT) /* a client's own request already carries the label */
-        naming_keep(ld, &f->id, &f->label);
-    return f;
+        naming_keep(ld, &t->id, &t->label);
+    return t;
 }
 
-static void leave_session(struct flight *f)
+static void leave_session(struct leader_txn *t)
 {
-    if (f->client_session != NULL)
-        DL_DELETE2(f->client_session->flights, f, sibling_prev, sibling_next);
-    f->client_session = NULL;
+    if (t->client_session != NULL)
+        DL_DELETE2(t->client_session->txns, t, sibling_prev, sibling_next);
+    t->client_session = NULL;
 }
 
-static void flights_drop(struct leader *ld, struct flight *f)
+static void transactions_drop(struct leader *ld, struct leader_txn *t)
 {
-    leave_session(f);
-    shares_leave(ld, f);
-    pauses_forget(ld, f);
-    DL_DELETE(*schedule_of(ld, f), f);
-    if (f->ending_queued)
-        DL_DELETE2(ld->ends, f, end_prev, end_next);
-    HASH_DEL(ld->flights, f);
-    flight_release(f);
-    free(f);
+    leave_session(t);
+    shares_leave(ld, t);
+    pauses_forget(ld, t);
+    DL_DELETE(*schedule_of(ld, t), t);
+    if (t->ending_queued)
+        DL_DELETE2(ld->ends, t, end_prev, end_next);
+    HASH_DEL(ld->txns, t);
+    leader_txn_release(t);
+    free(t);
 }
 
-void flights_reason(struct flight *f, const char *format, ...)
+void transactions_reason(struct leader_txn *t, const char *format, ...)
 {
     char text[TEXT_LIMIT + 1];
     va_list args;
 
-    if (f->reason != NULL)
+    if (t->reason != NULL)
         return;
     va_start(args, format);
     vsnprintf(text, sizeof text, format, args);
     va_end(args);
-    flight_set_text(&f->reason, text);
+    leader_txn_set_text(&t->reason, text);
 }
 
 /* Answers */
 
-void flights_ask_again(struct leader *ld, struct flight *f)
+void transactions_ask_again(struct leader *ld, struct leader_txn *t)
 {
-    for (size_t i = 0; i < f->n_waiters; i++)
-        leader_reply_unknown(ld, &f->waiters[i].to);
-    flight_keep_waiters(f, 0);
+    for (size_t i = 0; i < t->n_waiters; i++)
+        leader_reply_unknown(ld, &t->waiters[i].to);
+    leader_txn_keep_waiters(t, 0);
 }
 
 static const char *over_reason(const struct leader *ld, uint64_t session)
@@ -311,23 +311,23 @@ static const char *over_reason(const struct leader *ld, uint64_t session)
     return s != NULL && s->state == SESSION_EXPIRED ? "session expired" : "session closed";
 }
 
-/* Returns the verdict of the record or the flight; if neither has one, the presumed ABORT. f may be NULL. */
-static enum verdict flights_final_verdict(const struct decision *decision, const struct flight *f)
+/* Returns the verdict of the record or the transaction; if neither has one, the presumed ABORT. f may be NULL. */
+static enum verdict transactions_final_verdict(const struct decision *decision, const struct leader_txn *t)
 {
     if (decision != NULL)
         return decision->verdict;
-    if (f != NULL && (f->commit.state == COMMIT_RESOLVING || f->commit.state == COMMIT_ENDING))
-        return f->commit.verdict; /* an operator's FORGET has just deleted the record */
+    if (t != NULL && (t->commit.state == COMMIT_RESOLVING || t->commit.state == COMMIT_ENDING))
+        return t->commit.verdict; /* an operator's FORGET has just deleted the record */
     return VERDICT_ABORT;
 }
 
-void flights_answer(struct leader *ld, const struct txid *id, const struct flight *f, const struct reply_to *to)
+void transactions_answer(struct leader *ld, const struct txid *id, const struct leader_txn *t, const struct reply_to *to)
 {
     const struct decision *decision = ledger_decision(ld->ledger, id->session, id->sequence);
     struct wire_message m = {.type = WIRE_DECIDED};
 
-    m.decided.verdict = (uint8_t)flights_final_verdict(decision, f);
-    m.decided.completed = f == NULL || commit_fsm_completed(&f->commit);
+    m.decided.verdict = (uint8_t)transactions_final_verdict(decision, t);
+    m.decided.completed = t == NULL || commit_fsm_completed(&t->commit);
     m.decided.report_at_once = ld->now < ld->holds.hurry_until_ms;
     if (decision != NULL) {
         m.decided.heuristic = (uint8_t)decision->heuristic;
@@ -340,47 +340,47 @@ void flights_answer(struct leader *ld, const struct txid *id, const struct fligh
 }
 
 /* Answers callers that wait for the decision. If the transaction is completed, answers all others, too. */
-static void answer_waiters(struct leader *ld, struct flight *f)
+static void answer_waiters(struct leader *ld, struct leader_txn *t)
 {
-    bool completed = commit_fsm_completed(&f->commit);
+    bool completed = commit_fsm_completed(&t->commit);
     size_t left = 0;
 
-    for (size_t i = 0; i < f->n_waiters; i++) {
-        if (completed || f->waiters[i].wait == WAIT_DECIDED)
-            flights_answer(ld, &f->id, f, &f->waiters[i].to);
+    for (size_t i = 0; i < t->n_waiters; i++) {
+        if (completed || t->waiters[i].wait == WAIT_DECIDED)
+            transactions_answer(ld, &t->id, t, &t->waiters[i].to);
         else
-            f->waiters[left++] = f->waiters[i];
+            t->waiters[left++] = t->waiters[i];
     }
-    flight_keep_waiters(f, left);
+    leader_txn_keep_waiters(t, left);
 }
 
 /* Work */
 
 /* TASK_PREPARE carries the evidence that the client sent. All other work gets the evidence from the transaction's
  * record. That record stays until every branch is finished. An operator's FORGET can end it earlier only if all
- * branches are heuristic, and flights_heuristic() has finished those. */
+ * branches are heuristic, and transactions_heuristic() has finished those. */
 static struct wire_task branch_task_item(const struct leader *ld, const struct task *w)
 {
     const struct branch_task *branch_task =
         (const struct branch_task *)((const char *)w - offsetof(struct branch_task, task));
-    const struct flight *f = branch_task->flight;
-    const struct commit_branch *b = &f->commit.branches[branch_task - f->tasks];
+    const struct leader_txn *t = branch_task->leader_txn;
+    const struct commit_branch *b = &t->commit.branches[branch_task - t->tasks];
 
     return (struct wire_task){.kind = branch_task->kind,
-                                   .id = f->id,
-                                   .label = f->label,
+                                   .id = t->id,
+                                   .label = t->label,
                                    .branch = b->number,
                                    .branch_kind = b->kind,
                                    .resource = b->resource,
                                    .evidence =
                                        branch_task->kind == TASK_PREPARE
                                            ? b->evidence
-                                           : ledger_branch_evidence(ld->ledger, &f->id, b->number, b->resource)};
+                                           : ledger_branch_evidence(ld->ledger, &t->id, b->number, b->resource)};
 }
 
-void flights_queue(struct leader *ld, struct flight *f, struct commit_branch *b, enum task_kind kind)
+void transactions_queue(struct leader *ld, struct leader_txn *t, struct commit_branch *b, enum task_kind kind)
 {
-    struct branch_task *branch_task = flight_get_task(f, b);
+    struct branch_task *branch_task = leader_txn_get_task(t, b);
     struct task *task = &branch_task->task;
 
     if (!tasks_due(ld, task))
@@ -389,12 +389,12 @@ void flights_queue(struct leader *ld, struct flight *f, struct commit_branch *b,
     if (branch_task->kind != (uint8_t)kind)
         task->stuck = false;
     branch_task->kind = (uint8_t)kind;
-    task->urgent = f->n_waiters > 0;
+    task->urgent = t->n_waiters > 0;
     if (kind == TASK_PREPARE)
         task->for_whom = FOR_OWNING_AGENT;
     else /* votes on a staged branch come from one agent, whose server is also the one that is checked */
         task->for_whom = kind == TASK_RESOLVE_STAGED ? FOR_FIRST_OR_ANY : FOR_HOLDER_OR_ANY;
-    task->id = &f->id;
+    task->id = &t->id;
     task->is_held = b->kind == BRANCH_REMOTE;
     task->resource = b->resource;
     task->item = branch_task_item;
@@ -403,51 +403,51 @@ void flights_queue(struct leader *ld, struct flight *f, struct commit_branch *b,
 
 /* Returns whether agents may finish the branch. A direct branch is left to its client for a while, which is
  * faster because it has the connection. */
-static bool for_agents(const struct leader *ld, const struct flight *f, const struct commit_branch *b)
+static bool for_agents(const struct leader *ld, const struct leader_txn *t, const struct commit_branch *b)
 {
-    return b->kind == BRANCH_REMOTE || f->commit.agents_finish || f->client_session == NULL ||
-           ld->now - f->since_ms >= ld->options.grace_ms;
+    return b->kind == BRANCH_REMOTE || t->commit.agents_finish || t->client_session == NULL ||
+           ld->now - t->since_ms >= ld->options.grace_ms;
 }
 
-static void flights_hand_out(struct leader *ld, struct flight *f)
+static void transactions_hand_out(struct leader *ld, struct leader_txn *t)
 {
-    enum task_kind kind = f->commit.verdict == VERDICT_COMMIT ? TASK_COMMIT : TASK_ROLLBACK;
+    enum task_kind kind = t->commit.verdict == VERDICT_COMMIT ? TASK_COMMIT : TASK_ROLLBACK;
 
-    for (size_t i = 0; i < f->commit.n; i++) {
-        struct commit_branch *b = &f->commit.branches[i];
+    for (size_t i = 0; i < t->commit.n; i++) {
+        struct commit_branch *b = &t->commit.branches[i];
 
-        if (b->state == BRANCH_FINISHING && for_agents(ld, f, b))
-            flights_queue(ld, f, b, kind);
+        if (b->state == BRANCH_FINISHING && for_agents(ld, t, b))
+            transactions_queue(ld, t, b, kind);
     }
 }
 
-static void ask_votes(struct leader *ld, struct flight *f)
+static void ask_votes(struct leader *ld, struct leader_txn *t)
 {
-    for (size_t i = 0; i < f->commit.n; i++)
-        if (f->commit.branches[i].state == BRANCH_VOTING)
-            flights_queue(ld, f, &f->commit.branches[i], TASK_PREPARE);
+    for (size_t i = 0; i < t->commit.n; i++)
+        if (t->commit.branches[i].state == BRANCH_VOTING)
+            transactions_queue(ld, t, &t->commit.branches[i], TASK_PREPARE);
 }
 
-void flights_agents_finish(struct leader *ld, struct flight *f)
+void transactions_agents_finish(struct leader *ld, struct leader_txn *t)
 {
-    f->commit.agents_finish = true;
-    if (f->commit.state == COMMIT_RESOLVING)
-        flights_hand_out(ld, f);
+    t->commit.agents_finish = true;
+    if (t->commit.state == COMMIT_RESOLVING)
+        transactions_hand_out(ld, t);
 }
 
-void flights_seen(struct leader *ld, struct flight *f, struct commit_branch *b)
+void transactions_seen(struct leader *ld, struct leader_txn *t, struct commit_branch *b)
 {
-    if (f->commit.state == COMMIT_RESOLVING && b->state == BRANCH_FINISHING && for_agents(ld, f, b))
-        flights_queue(ld, f, b, f->commit.verdict == VERDICT_COMMIT ? TASK_COMMIT : TASK_ROLLBACK);
+    if (t->commit.state == COMMIT_RESOLVING && b->state == BRANCH_FINISHING && for_agents(ld, t, b))
+        transactions_queue(ld, t, b, t->commit.verdict == VERDICT_COMMIT ? TASK_COMMIT : TASK_ROLLBACK);
 }
 
-void flights_learn_holder(struct leader *ld, struct flight *f, struct commit_branch *b, const char *address)
+void transactions_learn_holder(struct leader *ld, struct leader_txn *t, struct commit_branch *b, const char *address)
 {
-    if (!flight_set_holder(f, b, address) || b->state != BRANCH_FINISHING)
+    if (!leader_txn_set_holder(t, b, address) || b->state != BRANCH_FINISHING)
         return;
-    flight_cancel(f, b);
-    flight_get_task(f, b)->task.tries = 0;
-    flights_seen(ld, f, b);
+    leader_txn_cancel(t, b);
+    leader_txn_get_task(t, b)->task.tries = 0;
+    transactions_seen(ld, t, b);
 }
 
 /* Proposals */
@@ -464,68 +464,68 @@ static size_t leave_unknown_out(const struct leader *ld, struct branch_ref *bran
     return left;
 }
 
-static void flights_propose(struct leader *ld, struct flight *f)
+static void transactions_propose(struct leader *ld, struct leader_txn *t)
 {
     char text[TEXT_LIMIT + 1];
     struct branch_ref branches[BRANCH_LIMIT];
-    size_t n = commit_fsm_decided_branches(&f->commit, branches);
-    struct record r = {.type = RECORD_DECIDE, .session = f->id.session, .sequence = f->id.sequence};
+    size_t n = commit_fsm_decided_branches(&t->commit, branches);
+    struct record r = {.type = RECORD_DECIDE, .session = t->id.session, .sequence = t->id.sequence};
 
-    if (f->commit.verdict == VERDICT_ABORT)
+    if (t->commit.verdict == VERDICT_ABORT)
         n = leave_unknown_out(ld, branches, n);
-    else if (f->commit.verdict == VERDICT_COMMIT)
+    else if (t->commit.verdict == VERDICT_COMMIT)
         crash_point(CRASH_COORD_ALL_VOTED);
-    r.decide.verdict = (uint8_t)f->commit.verdict;
-    r.decide.origin = (uint8_t)f->origin;
-    r.decide.agents_finish = f->commit.agents_finish;
-    r.decide.reason = naming_join(f->label, f->commit.verdict == VERDICT_ABORT ? f->reason : NULL, text);
+    r.decide.verdict = (uint8_t)t->commit.verdict;
+    r.decide.origin = (uint8_t)t->origin;
+    r.decide.agents_finish = t->commit.agents_finish;
+    r.decide.reason = naming_join(t->label, t->commit.verdict == VERDICT_ABORT ? t->reason : NULL, text);
     r.decide.n_branches = n;
     r.decide.branches = branches;
-    f->ticket = leader_log(ld, &r);
+    t->ticket = leader_log(ld, &r);
 }
 
-static void queue_end(struct leader *ld, struct flight *f)
+static void queue_end(struct leader *ld, struct leader_txn *t)
 {
-    if (f->ending_queued)
+    if (t->ending_queued)
         return;
-    f->ending_queued = true;
-    DL_APPEND2(ld->ends, f, end_prev, end_next);
+    t->ending_queued = true;
+    DL_APPEND2(ld->ends, t, end_prev, end_next);
     leader_propose_soon(ld);
-    if (locker_find(ledger_locks(ld->ledger), f->id.session, f->id.sequence) != NULL)
+    if (locker_find(ledger_locks(ld->ledger), t->id.session, t->id.sequence) != NULL)
         (void)leader_barrier(ld); /* the end record releases locks, so propose it at once */
 }
 
-void flights_flush(struct leader *ld)
+void transactions_flush(struct leader *ld)
 {
-    struct flight *f, *next;
+    struct leader_txn *t, *next;
 
-    DL_FOREACH_SAFE2(ld->ends, f, next, end_next)
+    DL_FOREACH_SAFE2(ld->ends, t, next, end_next)
     {
-        struct record r = {.type = RECORD_END, .session = f->id.session, .sequence = f->id.sequence};
+        struct record r = {.type = RECORD_END, .session = t->id.session, .sequence = t->id.sequence};
 
-        if (lineage_delaying_end(ld, f) != NULL)
+        if (lineage_delaying_end(ld, t) != NULL)
             continue;
         crash_point(CRASH_COORD_BEFORE_END);
-        f->ticket = leader_log(ld, &r);
-        f->ending_queued = false;
-        DL_DELETE2(ld->ends, f, end_prev, end_next);
+        t->ticket = leader_log(ld, &r);
+        t->ending_queued = false;
+        DL_DELETE2(ld->ends, t, end_prev, end_next);
     }
 }
 
 /* If too many heuristic outcomes are kept already, the transaction stays unfinished and counts in its
  * client's share until an operator has deleted some. Otherwise a client could fill the ledger by having
  * branches committed that it never prepared: each of them leaves a heuristic outcome. */
-void flights_note_heuristic(struct leader *ld, struct flight *f, struct commit_branch *b, enum heuristic kind,
+void transactions_note_heuristic(struct leader *ld, struct leader_txn *t, struct commit_branch *b, enum heuristic kind,
                             const char *text)
 {
-    struct branch_task *branch_task = flight_get_task(f, b);
-    struct record r = {.type = RECORD_HEURISTIC, .session = f->id.session, .sequence = f->id.sequence};
+    struct branch_task *branch_task = leader_txn_get_task(t, b);
+    struct record r = {.type = RECORD_HEURISTIC, .session = t->id.session, .sequence = t->id.sequence};
 
     if (branch_task->noted || b->state != BRANCH_FINISHING)
         return;
     if (!shares_keep_heuristic(ld, b->resource)) {
-        flights_problem(
-            f, b, "too many heuristic outcomes are kept already: forget some of them with txadmin forget");
+        transactions_problem(
+            t, b, "too many heuristic outcomes are kept already: forget some of them with txadmin forget");
         return;
     }
     branch_task->noted = true;
@@ -536,142 +536,142 @@ void flights_note_heuristic(struct leader *ld, struct flight *f, struct commit_b
     (void)leader_log(ld, &r);
 }
 
-void flights_problem(struct flight *f, const struct commit_branch *b, const char *text)
+void transactions_problem(struct leader_txn *t, const struct commit_branch *b, const char *text)
 {
-    flight_set_text(&flight_get_task(f, b)->problem, text);
+    leader_txn_set_text(&leader_txn_get_task(t, b)->problem, text);
 }
 
 /* Steps */
 
-void flights_do(struct leader *ld, struct flight *f, unsigned actions)
+void transactions_do(struct leader *ld, struct leader_txn *t, unsigned actions)
 {
-    shares_update(ld, f);
+    shares_update(ld, t);
     if (actions & COMMIT_DO_PREPARE)
-        ask_votes(ld, f);
+        ask_votes(ld, t);
     if (actions & COMMIT_DO_RESOLVE_STAGED)
-        staged_resolve_branches(ld, f);
-    if ((actions & COMMIT_DO_PROPOSE) && !pauses_delay(ld, f))
-        flights_propose(ld, f);
+        staged_resolve_branches(ld, t);
+    if ((actions & COMMIT_DO_PROPOSE) && !pauses_delay(ld, t))
+        transactions_propose(ld, t);
     if (actions & COMMIT_DO_ANSWER)
-        answer_waiters(ld, f);
+        answer_waiters(ld, t);
     if (actions & COMMIT_DO_HAND_OUT)
-        flights_hand_out(ld, f);
-    if ((actions & COMMIT_DO_COMPLETE) && commit_fsm_completed(&f->commit))
-        answer_waiters(ld, f);
+        transactions_hand_out(ld, t);
+    if ((actions & COMMIT_DO_COMPLETE) && commit_fsm_completed(&t->commit))
+        answer_waiters(ld, t);
     if (actions & COMMIT_DO_END)
-        queue_end(ld, f);
+        queue_end(ld, t);
     if (actions & COMMIT_DO_DROP)
-        flights_drop(ld, f);
+        transactions_drop(ld, t);
 }
 
-void flights_step(struct leader *ld, struct flight *f, enum commit_event event)
+void transactions_step(struct leader *ld, struct leader_txn *t, enum commit_event event)
 {
-    flights_do(ld, f, commit_fsm_step(&f->commit, event));
+    transactions_do(ld, t, commit_fsm_step(&t->commit, event));
 }
 
-/* Replaces the flight's verdict and branches by the logged ones, because another proposal may have won. The
+/* Replaces the transaction's verdict and branches by the logged ones, because another proposal may have won. The
  * evidence are not copied; they stay in the record. */
-static void flights_load_decision(struct leader *ld, struct flight *f, const struct decision *decision)
+static void transactions_load_decision(struct leader *ld, struct leader_txn *t, const struct decision *decision)
 {
     struct branch_ref branches[BRANCH_LIMIT];
 
     for (size_t i = 0; i < decision->n_branches; i++) {
         const struct decision_branch *from = &decision->branches[i];
-        const struct commit_branch *known = commit_fsm_find(&f->commit, from->number, from->resource);
+        const struct commit_branch *known = commit_fsm_find(&t->commit, from->number, from->resource);
 
         branches[i] = (struct branch_ref){.number = from->number,
                                           .kind = from->kind,
                                           .resource = from->resource,
-                                          .agent = known != NULL ? flight_get_holder(f, known) : NULL};
+                                          .agent = known != NULL ? leader_txn_get_holder(t, known) : NULL};
     }
-    flight_set_branches(f, branches, decision->n_branches);
+    leader_txn_set_branches(t, branches, decision->n_branches);
     for (size_t i = 0; i < decision->n_branches; i++)
-        f->commit.branches[i].state =
+        t->commit.branches[i].state =
             decision->branches[i].heuristic == HEURISTIC_NONE ? BRANCH_FINISHING : BRANCH_DONE;
-    f->commit.verdict = decision->verdict;
-    f->commit.agents_finish = f->commit.agents_finish || decision->agents_finish;
-    f->origin = decision->origin;
-    f->since_ms = ld->now;
+    t->commit.verdict = decision->verdict;
+    t->commit.agents_finish = t->commit.agents_finish || decision->agents_finish;
+    t->origin = decision->origin;
+    t->since_ms = ld->now;
 }
 
-void flights_adopt(struct leader *ld, const struct decision *decision)
+void transactions_adopt(struct leader *ld, const struct decision *decision)
 {
-    struct flight_start start = {
+    struct leader_txn_start start = {
         .id = decision->id, .origin = decision->origin, .agents_finish = decision->agents_finish};
-    struct flight *f;
+    struct leader_txn *t;
 
     if (ledger_branch_status(ld->ledger, &decision->id) == STATUS_LOST)
         return;
-    f = flights_add(ld, &start);
-    naming_keep(ld, &f->id, &f->label);
+    t = transactions_add(ld, &start);
+    naming_keep(ld, &t->id, &t->label);
     if (decision->verdict == VERDICT_STAGED) {
-        staged_resume(ld, f);
+        staged_resume(ld, t);
         return;
     }
-    flights_load_decision(ld, f, decision);
-    flights_step(ld, f, COMMIT_DECISION_LOGGED);
+    transactions_load_decision(ld, t, decision);
+    transactions_step(ld, t, COMMIT_DECISION_LOGGED);
 }
 
-void flights_decided(struct leader *ld, const struct record *r, const struct ledger_result *result)
+void transactions_decided(struct leader *ld, const struct record *r, const struct ledger_result *result)
 {
     const struct decision *decision = ledger_decision(ld->ledger, r->session, r->sequence);
-    struct flight *f = flights_find(ld, r->session, r->sequence);
+    struct leader_txn *t = transactions_find(ld, r->session, r->sequence);
 
     crash_point(CRASH_COORD_APPLIED);
-    if (f == NULL) {
+    if (t == NULL) {
         if (decision != NULL && !decision->ended)
-            flights_adopt(ld, decision);
+            transactions_adopt(ld, decision);
         return;
     }
-    if (f->commit.state >= COMMIT_RESOLVING)
+    if (t->commit.state >= COMMIT_RESOLVING)
         return;
     if (result->verdict == VERDICT_STAGED) {
-        staged_applied(ld, f, r);
+        staged_applied(ld, t, r);
         return;
     }
     if (result->verdict == VERDICT_NONE)
-        flight_keep_waiters(f, 0); /* the client has acknowledged the transaction, so nobody waits */
+        leader_txn_keep_waiters(t, 0); /* the client has acknowledged the transaction, so nobody waits */
     if (result->verdict == VERDICT_NONE || decision == NULL) {
-        flights_step(ld, f, COMMIT_PRESUMED);
+        transactions_step(ld, t, COMMIT_PRESUMED);
         return;
     }
-    horizons_decided(ld, &f->id, decision);
-    flights_load_decision(ld, f, decision);
-    flights_step(ld, f, COMMIT_DECISION_LOGGED);
+    horizons_decided(ld, &t->id, decision);
+    transactions_load_decision(ld, t, decision);
+    transactions_step(ld, t, COMMIT_DECISION_LOGGED);
 }
 
-struct flight *flights_ending(const struct leader *ld, const struct record *r)
+struct leader_txn *transactions_ending(const struct leader *ld, const struct record *r)
 {
-    struct flight *f = flights_find(ld, r->session, r->sequence);
+    struct leader_txn *t = transactions_find(ld, r->session, r->sequence);
 
-    return f != NULL && (f->commit.state == COMMIT_RESOLVING || f->commit.state == COMMIT_ENDING) ? f : NULL;
+    return t != NULL && (t->commit.state == COMMIT_RESOLVING || t->commit.state == COMMIT_ENDING) ? t : NULL;
 }
 
-void flights_ended(struct leader *ld, const struct record *r)
+void transactions_ended(struct leader *ld, const struct record *r)
 {
-    struct flight *f = flights_ending(ld, r);
+    struct leader_txn *t = transactions_ending(ld, r);
 
-    if (f != NULL)
-        flights_step(ld, f, COMMIT_ENDED);
+    if (t != NULL)
+        transactions_step(ld, t, COMMIT_ENDED);
 }
 
 /* The branch is finished once its heuristic outcome is in the log. That holds even if another leader proposed
  * the record, or if the work was resent meanwhile. */
-void flights_heuristic(struct leader *ld, const struct record *r)
+void transactions_heuristic(struct leader *ld, const struct record *r)
 {
     const struct decision *decision = ledger_decision(ld->ledger, r->session, r->sequence);
-    struct flight *f = flights_find(ld, r->session, r->sequence);
+    struct leader_txn *t = transactions_find(ld, r->session, r->sequence);
     struct commit_branch *b;
 
-    if (f == NULL) {
+    if (t == NULL) {
         if (decision != NULL && !decision->ended)
-            flights_adopt(ld, decision);
+            transactions_adopt(ld, decision);
         return;
     }
-    b = commit_fsm_find(&f->commit, r->heuristic.branch, r->heuristic.resource);
+    b = commit_fsm_find(&t->commit, r->heuristic.branch, r->heuristic.resource);
     if (b != NULL && b->state == BRANCH_FINISHING) {
-        flight_cancel(f, b);
-        flights_do(ld, f, commit_fsm_report(&f->commit, b));
+        leader_txn_cancel(t, b);
+        transactions_do(ld, t, commit_fsm_report(&t->commit, b));
     }
 }
 
@@ -680,137 +680,137 @@ void flights_heuristic(struct leader *ld, const struct record *r)
 /* The client is gone, so agents must finish its branches. A transaction without a decision will never be
  * committed: the end of the session is in the log (the fence). The fence does not abort a staged transaction,
  * but its client can no longer report whether the branches are prepared, so agents must find out. */
-void flights_session_over(struct leader *ld, struct client_session *client_session)
+void transactions_session_over(struct leader *ld, struct client_session *client_session)
 {
-    struct flight *f, *next;
+    struct leader_txn *t, *next;
 
-    DL_FOREACH_SAFE2(client_session->flights, f, next, sibling_next)
+    DL_FOREACH_SAFE2(client_session->txns, t, next, sibling_next)
     {
-        leave_session(f);
-        if (f->commit.state == COMMIT_PREPARING)
-            flights_step(ld, f, COMMIT_PRESUMED);
-        else if (f->commit.state == COMMIT_STAGED)
-            flights_step(ld, f, COMMIT_CLIENT_SILENT);
-        else if (f->commit.state == COMMIT_RESOLVING)
-            flights_hand_out(ld, f);
+        leave_session(t);
+        if (t->commit.state == COMMIT_PREPARING)
+            transactions_step(ld, t, COMMIT_PRESUMED);
+        else if (t->commit.state == COMMIT_STAGED)
+            transactions_step(ld, t, COMMIT_CLIENT_SILENT);
+        else if (t->commit.state == COMMIT_RESOLVING)
+            transactions_hand_out(ld, t);
     }
 }
 
-static void flights_client_finished(struct leader *ld, struct flight *f)
+static void transactions_client_finished(struct leader *ld, struct leader_txn *t)
 {
-    if (f->commit.state != COMMIT_RESOLVING || f->origin == ORIGIN_OPERATOR)
+    if (t->commit.state != COMMIT_RESOLVING || t->origin == ORIGIN_OPERATOR)
         return;
-    for (size_t i = 0; i < f->commit.n; i++) {
-        struct commit_branch *b = &f->commit.branches[i];
+    for (size_t i = 0; i < t->commit.n; i++) {
+        struct commit_branch *b = &t->commit.branches[i];
 
         if (b->kind != BRANCH_DIRECT)
             continue;
-        if (f->commit.verdict == VERDICT_COMMIT && b->state == BRANCH_FINISHING)
-            lineage_note_commit(ld, f, b, NULL);
-        flight_cancel(f, b);
+        if (t->commit.verdict == VERDICT_COMMIT && b->state == BRANCH_FINISHING)
+            lineage_note_commit(ld, t, b, NULL);
+        leader_txn_cancel(t, b);
     }
-    flights_do(ld, f, commit_fsm_report_direct(&f->commit));
+    transactions_do(ld, t, commit_fsm_report_direct(&t->commit));
 }
 
-/* Looks up each number of a short range. For a long one, walks the session's flights instead. */
-void flights_resolved(struct leader *ld, struct client_session *client_session, const struct range *range)
+/* Looks up each number of a short range. For a long one, walks the session's transactions instead. */
+void transactions_resolved(struct leader *ld, struct client_session *client_session, const struct range *range)
 {
-    struct flight *f, *next;
+    struct leader_txn *t, *next;
 
     if (range->from <= range->to && range->to - range->from < 16) {
         for (uint64_t i = 0; i <= range->to - range->from; i++) {
-            f = flights_find(ld, client_session->id, range->from + i);
-            if (f != NULL)
-                flights_client_finished(ld, f);
+            t = transactions_find(ld, client_session->id, range->from + i);
+            if (t != NULL)
+                transactions_client_finished(ld, t);
         }
         return;
     }
-    DL_FOREACH_SAFE2(client_session->flights, f, next, sibling_next)
+    DL_FOREACH_SAFE2(client_session->txns, t, next, sibling_next)
     {
-        if (f->id.sequence >= range->from && f->id.sequence <= range->to)
-            flights_client_finished(ld, f);
+        if (t->id.sequence >= range->from && t->id.sequence <= range->to)
+            transactions_client_finished(ld, t);
     }
 }
 
 /* Time */
 
-static const char *resource_without_vote(const struct flight *f)
+static const char *resource_without_vote(const struct leader_txn *t)
 {
-    for (size_t i = 0; i < f->commit.n; i++)
-        if (f->commit.branches[i].state == BRANCH_VOTING)
-            return f->commit.branches[i].resource;
+    for (size_t i = 0; i < t->commit.n; i++)
+        if (t->commit.branches[i].state == BRANCH_VOTING)
+            return t->commit.branches[i].resource;
     return "";
 }
 
-static void flights_check_timers(struct leader *ld, struct flight *f)
+static void transactions_check_timers(struct leader *ld, struct leader_txn *t)
 {
-    if (f->commit.state == COMMIT_RESOLVING) {
-        flights_hand_out(ld, f);
-    } else if (commit_fsm_staged(&f->commit)) {
-        staged_tick(ld, f);
-    } else if (f->commit.state == COMMIT_PREPARING) {
-        if (ld->now - f->since_ms < ld->options.vote_timeout_ms) {
-            ask_votes(ld, f);
+    if (t->commit.state == COMMIT_RESOLVING) {
+        transactions_hand_out(ld, t);
+    } else if (commit_fsm_staged(&t->commit)) {
+        staged_tick(ld, t);
+    } else if (t->commit.state == COMMIT_PREPARING) {
+        if (ld->now - t->since_ms < ld->options.vote_timeout_ms) {
+            ask_votes(ld, t);
             return;
         }
-        flights_reason(f, "resource %s did not vote within %u ms", resource_without_vote(f),
+        transactions_reason(t, "resource %s did not vote within %u ms", resource_without_vote(t),
                        ld->options.vote_timeout_ms);
-        f->origin = ORIGIN_COORDINATOR;
-        f->cause = CAUSE_VOTE_TIMEOUT;
-        flights_step(ld, f, COMMIT_OVERDUE);
+        t->origin = ORIGIN_COORDINATOR;
+        t->cause = CAUSE_VOTE_TIMEOUT;
+        transactions_step(ld, t, COMMIT_OVERDUE);
     }
 }
 
-static void flights_check_due(struct leader *ld, struct flight **list)
+static void transactions_check_due(struct leader *ld, struct leader_txn **list)
 {
     while (*list != NULL && (*list)->due_ms <= ld->now) {
-        struct flight *f = *list;
+        struct leader_txn *t = *list;
 
-        DL_DELETE(*list, f);
-        schedule(ld, f);
-        flights_check_timers(ld, f);
+        DL_DELETE(*list, t);
+        schedule(ld, t);
+        transactions_check_timers(ld, t);
     }
 }
 
-void flights_tick(struct leader *ld)
+void transactions_tick(struct leader *ld)
 {
-    flights_check_due(ld, &ld->due);
-    flights_check_due(ld, &ld->due_seldom);
+    transactions_check_due(ld, &ld->due);
+    transactions_check_due(ld, &ld->due_seldom);
 }
 
 /* The proposal may be lost, so the callers must ask again. A staged transaction continues without them. */
-static void flights_proposal_lost(struct leader *ld, struct flight *f)
+static void transactions_proposal_lost(struct leader *ld, struct leader_txn *t)
 {
-    flights_ask_again(ld, f);
-    if (ledger_branch_status(ld->ledger, &f->id) == STATUS_STAGED)
-        staged_resume(ld, f);
+    transactions_ask_again(ld, t);
+    if (ledger_branch_status(ld->ledger, &t->id) == STATUS_STAGED)
+        staged_resume(ld, t);
     else
-        flights_step(ld, f, COMMIT_LOST);
+        transactions_step(ld, t, COMMIT_LOST);
 }
 
-void flights_lost(struct leader *ld, uint64_t ticket)
+void transactions_lost(struct leader *ld, uint64_t ticket)
 {
-    struct flight *f, *next;
+    struct leader_txn *t, *next;
 
-    HASH_ITER(hh, ld->flights, f, next)
+    HASH_ITER(hh, ld->txns, t, next)
     {
-        if (f->ticket != ticket)
+        if (t->ticket != ticket)
             continue;
-        if (f->commit.state == COMMIT_STAGING || f->commit.state == COMMIT_DECIDING)
-            flights_proposal_lost(ld, f);
-        else if (f->commit.state == COMMIT_ENDING && !f->ending_queued)
-            flights_step(ld, f, COMMIT_LOST);
+        if (t->commit.state == COMMIT_STAGING || t->commit.state == COMMIT_DECIDING)
+            transactions_proposal_lost(ld, t);
+        else if (t->commit.state == COMMIT_ENDING && !t->ending_queued)
+            transactions_step(ld, t, COMMIT_LOST);
     }
 }
 
-void flights_clear(struct leader *ld, bool notify)
+void transactions_clear(struct leader *ld, bool notify)
 {
-    struct flight *f, *next;
+    struct leader_txn *t, *next;
 
-    HASH_ITER(hh, ld->flights, f, next)
+    HASH_ITER(hh, ld->txns, t, next)
     {
-        for (size_t i = 0; notify && i < f->n_waiters; i++)
-            leader_reply_deposed(ld, &f->waiters[i].to);
-        flights_drop(ld, f);
+        for (size_t i = 0; notify && i < t->n_waiters; i++)
+            leader_reply_deposed(ld, &t->waiters[i].to);
+        transactions_drop(ld, t);
     }
 }

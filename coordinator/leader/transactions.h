@@ -1,14 +1,14 @@
 /* transactions: the transactions that this leader is deciding or finishing. It carries out the steps of struct
  * commit: asks for votes, proposes decisions, answers clients, hands out work, logs the end.
  *
- * Any function that takes a flight may free it, unless its comment says otherwise.
+ * Any function that takes a transaction may free it, unless its comment says otherwise.
  */
 #ifndef ASSENT_LEADER_TRANSACTIONS_H
 #define ASSENT_LEADER_TRANSACTIONS_H
 
 #include "coordinator/leader/leader_internal.h"
 
-struct flight_start {
+struct leader_txn_start {
     struct txid id;
     enum verdict verdict;
     enum origin origin;
@@ -17,73 +17,73 @@ struct flight_start {
     const struct branch_ref *branches;
 };
 
-struct flight *flights_find(const struct leader *ld, uint64_t session, uint64_t sequence);
-bool flights_full(const struct leader *ld);
-/* Adds a flight in state COMMIT_NEW. No flight with this number may exist. The caller must follow up with
- * flights_do(). */
-struct flight *flights_add(struct leader *ld, const struct flight_start *start);
-/* Sets the reason for the abort that will be proposed, unless the flight has a reason already. */
-void flights_reason(struct flight *f, const char *format, ...) __attribute__((format(printf, 2, 3)));
+struct leader_txn *transactions_find(const struct leader *ld, uint64_t session, uint64_t sequence);
+bool transactions_full(const struct leader *ld);
+/* Adds a transaction in state COMMIT_NEW. No transaction with this number may exist. The caller must follow up with
+ * transactions_do(). */
+struct leader_txn *transactions_add(struct leader *ld, const struct leader_txn_start *start);
+/* Sets the reason for the abort that will be proposed, unless the transaction has a reason already. */
+void transactions_reason(struct leader_txn *t, const char *format, ...) __attribute__((format(printf, 2, 3)));
 /* Carries out the actions that a commit_fsm_step() returned. */
-void flights_do(struct leader *ld, struct flight *f, unsigned actions);
+void transactions_do(struct leader *ld, struct leader_txn *t, unsigned actions);
 /* Passes the event to the state machine, and carries out its actions. */
-void flights_step(struct leader *ld, struct flight *f, enum commit_event event);
+void transactions_step(struct leader *ld, struct leader_txn *t, enum commit_event event);
 
 /* Asks the waiting callers to repeat their requests. Frees nothing. */
-void flights_ask_again(struct leader *ld, struct flight *f);
+void transactions_ask_again(struct leader *ld, struct leader_txn *t);
 /* From now on, agents finish the direct branches, too. Frees nothing. */
-void flights_agents_finish(struct leader *ld, struct flight *f);
+void transactions_agents_finish(struct leader *ld, struct leader_txn *t);
 /* Answers with the final verdict. f may be NULL. */
-void flights_answer(struct leader *ld, const struct txid *id, const struct flight *f,
+void transactions_answer(struct leader *ld, const struct txid *id, const struct leader_txn *t,
                     const struct reply_to *to);
 
 /* Queues this work on the branch for an agent, unless that happened recently. Frees nothing. */
-void flights_queue(struct leader *ld, struct flight *f, struct commit_branch *b, enum task_kind kind);
+void transactions_queue(struct leader *ld, struct leader_txn *t, struct commit_branch *b, enum task_kind kind);
 /* A scan has seen the branch prepared: queues its commit or rollback, unless that happened recently. */
-void flights_seen(struct leader *ld, struct flight *f, struct commit_branch *b);
+void transactions_seen(struct leader *ld, struct leader_txn *t, struct commit_branch *b);
 /* Notes which agent holds a remote branch, unless that is known, and sends it the decision if there is one.
  * The log does not name holders, so a new leader learns them this way. Frees nothing. */
-void flights_learn_holder(struct leader *ld, struct flight *f, struct commit_branch *b, const char *address);
+void transactions_learn_holder(struct leader *ld, struct leader_txn *t, struct commit_branch *b, const char *address);
 /* Logs a heuristic outcome. The branch counts as finished once that is in the log. Frees nothing. */
-void flights_note_heuristic(struct leader *ld, struct flight *f, struct commit_branch *b, enum heuristic kind,
+void transactions_note_heuristic(struct leader *ld, struct leader_txn *t, struct commit_branch *b, enum heuristic kind,
                             const char *text);
-void flights_problem(struct flight *f, const struct commit_branch *b, const char *text);
+void transactions_problem(struct leader_txn *t, const struct commit_branch *b, const char *text);
 
 /* The next four functions handle a record that the leader has just applied. */
-void flights_decided(struct leader *ld, const struct record *r, const struct ledger_result *result);
-/* Returns the flight that this RECORD_END ends, if its branches were being finished; otherwise NULL. */
-struct flight *flights_ending(const struct leader *ld, const struct record *r);
-void flights_ended(struct leader *ld, const struct record *r);
-void flights_heuristic(struct leader *ld, const struct record *r);
-/* Creates a flight for a decision that has none and is not ended, and resumes it. Does nothing if a restore has
+void transactions_decided(struct leader *ld, const struct record *r, const struct ledger_result *result);
+/* Returns the transaction that this RECORD_END ends, if its branches were being finished; otherwise NULL. */
+struct leader_txn *transactions_ending(const struct leader *ld, const struct record *r);
+void transactions_ended(struct leader *ld, const struct record *r);
+void transactions_heuristic(struct leader *ld, const struct record *r);
+/* Creates a transaction for a decision that has none and is not ended, and resumes it. Does nothing if a restore has
  * left the transaction to an operator. */
-void flights_adopt(struct leader *ld, const struct decision *decision);
-/* Hands the flights of an ended session to the agents, and aborts those that still wait for votes. */
-void flights_session_over(struct leader *ld, struct client_session *client_session);
+void transactions_adopt(struct leader *ld, const struct decision *decision);
+/* Hands the transactions of an ended session to the agents, and aborts those that still wait for votes. */
+void transactions_session_over(struct leader *ld, struct client_session *client_session);
 /* The client has finished the direct branches of the transactions in this range. */
-void flights_resolved(struct leader *ld, struct client_session *client_session, const struct range *range);
+void transactions_resolved(struct leader *ld, struct client_session *client_session, const struct range *range);
 
-void flights_tick(struct leader *ld);
+void transactions_tick(struct leader *ld);
 /* Adds the queued end records to the log entry. */
-void flights_flush(struct leader *ld);
-void flights_lost(struct leader *ld, uint64_t ticket);
-/* Frees all flights. If `notify` is set, answers the waiting callers that this node does not lead. */
-void flights_clear(struct leader *ld, bool notify);
+void transactions_flush(struct leader *ld);
+void transactions_lost(struct leader *ld, uint64_t ticket);
+/* Frees all transactions. If `notify` is set, answers the waiting callers that this node does not lead. */
+void transactions_clear(struct leader *ld, bool notify);
 
 /* The memory of one transaction in flight: its branches, agents' work on them, and the callers that
- * wait for an answer. There may be a hundred thousand flights, so parts that a transaction with only direct
+ * wait for an answer. There may be a hundred thousand transactions, so parts that a transaction with only direct
  * branches does not need are allocated on demand. */
 
-struct flight_waiter {
+struct leader_txn_waiter {
     struct reply_to to;
     uint8_t wait; /* enum wire_wait */
 };
 
-/* What the leader keeps for a branch of a flight, beside struct commit_branch. */
+/* What the leader keeps for a branch of a transaction, beside struct commit_branch. */
 struct branch_task {
     /* `task.who` (owned here) is the address of the agent that holds the branch's connection. */
     struct task task;
-    struct flight *flight;
+    struct leader_txn *leader_txn;
     char *problem; /* the last error that an agent reported; may be NULL */
     char *evidence;   /* from the branch's vote; may be NULL */
     uint8_t kind;  /* enum task_kind */
@@ -91,31 +91,31 @@ struct branch_task {
     bool noted;
 };
 
-/* Replaces the flight's branches by copies of `branches`. Direct branches and those with an early vote start as
+/* Replaces the transaction's branches by copies of `branches`. Direct branches and those with an early vote start as
  * BRANCH_VOTED_YES, the others as BRANCH_VOTING. */
-void flight_set_branches(struct flight *f, const struct branch_ref *branches, size_t n);
+void leader_txn_set_branches(struct leader_txn *t, const struct branch_ref *branches, size_t n);
 
 /* Returns the address of the agent that holds a remote branch, or NULL if it is unknown. */
-const char *flight_get_holder(const struct flight *f, const struct commit_branch *b);
+const char *leader_txn_get_holder(const struct leader_txn *t, const struct commit_branch *b);
 /* Copies the address, which may be NULL or empty. Returns whether the holder is known now and was not before.
  */
-bool flight_set_holder(struct flight *f, const struct commit_branch *b, const char *address);
+bool leader_txn_set_holder(struct leader_txn *t, const struct commit_branch *b, const char *address);
 
-/* Return the agents' work on the branch. If there is none, flight_get_task() creates it and flight_find_task()
+/* Return the agents' work on the branch. If there is none, leader_txn_get_task() creates it and leader_txn_find_task()
  * returns NULL. Valid until the branches are replaced. */
-struct branch_task *flight_get_task(struct flight *f, const struct commit_branch *b);
-const struct branch_task *flight_find_task(const struct flight *f, const struct commit_branch *b);
+struct branch_task *leader_txn_get_task(struct leader_txn *t, const struct commit_branch *b);
+const struct branch_task *leader_txn_find_task(const struct leader_txn *t, const struct commit_branch *b);
 /* Cancels the work on the branch. An agent that has received it may still do it. */
-void flight_cancel(struct flight *f, const struct commit_branch *b);
+void leader_txn_cancel(struct leader_txn *t, const struct commit_branch *b);
 
 /* Copies the evidence that came with the branch's vote, and returns the copy. If there were several votes, the
  * first evidence stays. Valid until the branches are replaced. */
-const char *flight_keep_evidence(struct flight *f, const struct commit_branch *b, const char *evidence);
+const char *leader_txn_keep_evidence(struct leader_txn *t, const struct commit_branch *b, const char *evidence);
 
 /* Frees *to and replaces it by a copy of the text, or by NULL. */
-void flight_set_text(char **to, const char *text);
+void leader_txn_set_text(char **to, const char *text);
 
 /* Adds a caller that must be answered later. If there are WAITER_LIMIT already, the oldest is dropped. */
-void flight_wait(struct flight *f, const struct reply_to *to, uint8_t wait);
+void leader_txn_wait(struct leader_txn *t, const struct reply_to *to, uint8_t wait);
 
 #endif

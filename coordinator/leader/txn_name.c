@@ -57,14 +57,14 @@ static const char *label_in_session(const struct leader *ld, const struct txid *
 
 static const char *label_in_memory(const struct leader *ld, const struct txid *id)
 {
-    const struct flight_key key = {id->session, id->sequence};
-    const struct flight *f;
+    const struct leader_txn_key key = {id->session, id->sequence};
+    const struct leader_txn *t;
     const struct discovered_txn *discovered;
     const char *label;
 
-    HASH_FIND(hh, ld->flights, &key, sizeof key, f);
-    if (f != NULL && f->label != NULL)
-        return f->label;
+    HASH_FIND(hh, ld->txns, &key, sizeof key, t);
+    if (t != NULL && t->label != NULL)
+        return t->label;
     label = label_in_session(ld, id);
     HASH_FIND(hh, ld->recovery.txns, id, sizeof *id, discovered);
     return label == NULL && discovered != NULL ? discovered->label : label;

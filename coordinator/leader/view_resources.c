@@ -10,16 +10,16 @@
 static void count_unfinished(struct leader *ld)
 {
     struct served_resource *s, *next;
-    struct flight *f, *next_flight;
+    struct leader_txn *t, *next_txn;
 
     HASH_ITER(hh, ld->served, s, next)
     {
         s->unfinished = 0;
     }
-    HASH_ITER(hh, ld->flights, f, next_flight)
+    HASH_ITER(hh, ld->txns, t, next_txn)
     {
-        for (size_t i = 0; i < f->commit.n; i++) {
-            const struct commit_branch *b = &f->commit.branches[i];
+        for (size_t i = 0; i < t->commit.n; i++) {
+            const struct commit_branch *b = &t->commit.branches[i];
 
             if (b->state != BRANCH_VOTING && b->state != BRANCH_FINISHING)
                 continue;

@@ -252,7 +252,7 @@ inline make_record(v)
 #define forget_looks() skip
 #endif
 
-/* ledger_decide() and flights_decided() */
+/* ledger_decide() and transactions_decided() */
 inline ledger_decide(v)
 {
     if
@@ -284,7 +284,7 @@ inline ledger_decide(v)
     settle()
 }
 
-/* flights_session_over(): a transaction that still waits for votes is presumed aborted. */
+/* transactions_session_over(): a transaction that still waits for votes is presumed aborted. */
 inline session_over()
 {
     flight = (flight == VOTES -> NONE : flight);
@@ -400,7 +400,7 @@ end:
 #endif
             flight = DECIDING; BY_SCAN; propose_abort = true }
 #endif
-    /* flights_adopt() */
+    /* transactions_adopt() */
 #ifndef BREAK_NO_ADOPTION
     :: d_step { flight == NONE && (log_record == COMMIT || log_record == ABORT) && !log_ended -> flight = RESOLVING }
 #endif

@@ -5,12 +5,12 @@
 __typeof__(pauses_delay) __real_pauses_delay, __wrap_pauses_delay;
 __typeof__(backlog_find) __real_backlog_find, __wrap_backlog_find;
 
-bool __wrap_pauses_delay(struct leader *d, struct flight *f)
+bool __wrap_pauses_delay(struct leader *d, struct leader_txn *f)
 {
     return sim_options.sabotage != SABOTAGE_NO_HOLD && __real_pauses_delay(d, f);
 }
 
-struct flight *__wrap_backlog_find(const struct leader *d, const struct commit_pause *p, uint64_t until_ms,
+struct leader_txn *__wrap_backlog_find(const struct leader *d, const struct commit_pause *p, uint64_t until_ms,
                                    struct backlog *last)
 {
     return sim_options.sabotage != SABOTAGE_HOLD_UNFINISHED ? __real_backlog_find(d, p, until_ms, last) : NULL;
