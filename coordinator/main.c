@@ -195,11 +195,11 @@ static void on_entry_proposed(void *arg, enum replog_result result, uint64_t ind
     leader_proposed(node.leader, uv_now(&node.loop), (uintptr_t)arg, result == REPLOG_COMMITTED);
 }
 
-static void on_propose(void *ctx, uint8_t *entry, size_t len, uint64_t ticket)
+static void on_propose(void *ctx, uint8_t *entry, size_t len, uint64_t proposal_id)
 {
     (void)ctx;
-    node_metrics_note_proposal(&node.metrics, ticket);
-    replog_propose(node.replog, entry, len, on_entry_proposed, (void *)(uintptr_t)ticket);
+    node_metrics_note_proposal(&node.metrics, proposal_id);
+    replog_propose(node.replog, entry, len, on_entry_proposed, (void *)(uintptr_t)proposal_id);
 }
 
 static void on_reply(void *ctx, const struct reply_to *to, const struct wire_message *m)

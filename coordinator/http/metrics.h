@@ -51,16 +51,16 @@ struct node_metrics {
     struct disk_watch disk;
     uint64_t elections, elected_term;
     struct histogram log_append;
-    uint64_t newest_ticket, proposed_us[METRICS_PROPOSAL_LIMIT];
+    uint64_t newest_proposal_id, proposed_us[METRICS_PROPOSAL_LIMIT];
 };
 
 void node_metrics_start(struct node_metrics *m, struct http *http, const struct node_metrics_options *options);
 void node_metrics_stop(struct node_metrics *m);
 
-/* These record events of the log, and also work without node_metrics_start(). A ticket is the leader's
+/* These record events of the log, and also work without node_metrics_start(). A proposal id is the leader's
  * consecutive number for a proposal. */
-void node_metrics_note_proposal(struct node_metrics *m, uint64_t ticket);
-void node_metrics_note_commit(struct node_metrics *m, uint64_t ticket);
+void node_metrics_note_proposal(struct node_metrics *m, uint64_t proposal_id);
+void node_metrics_note_commit(struct node_metrics *m, uint64_t proposal_id);
 void node_metrics_note_leader(struct node_metrics *m, uint64_t term, uint64_t leader_id);
 
 /* The state, weight and share of each agent for each resource, in the leader's /metrics. */

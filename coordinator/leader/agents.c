@@ -279,7 +279,7 @@ enum {
 
 static void agent_free(struct leader *ld, struct known_agent *a)
 {
-    unprepared_forget(ld, a);
+    open_branches_forget(ld, a);
     bindings_leave(a);
     HASH_DEL(ld->agents, a);
     free(a);
@@ -345,7 +345,7 @@ static void answer_pull(struct leader *ld, struct known_agent *a, size_t n)
                                 .n_definitions = definitions_take(ld, a),
                                 .definitions = ld->out.definitions,
                                 .nodes = nodes_list(ld),
-                                .abandoned = unprepared_abandoned(ld, a)};
+                                .abandoned = open_branches_abandoned(ld, a)};
     a->node_keys_sent = ld->trust.node_keys_version;
     add_clients(ld, a, &m.work);
     a->parked = ld->now - a->heard_ms < PULL_OPEN_MS;
@@ -554,7 +554,7 @@ struct known_agent *agents_heard(struct leader *ld, const struct caller *caller,
     snprintf(a->address, sizeof a->address, "%s", m->address != NULL ? m->address : "");
     denials_take(ld, caller, from, m);
     bindings_take(ld, a, caller, m);
-    unprepared_take(ld, a, m);
+    open_branches_take(ld, a, m);
     return a;
 }
 

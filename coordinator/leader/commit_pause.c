@@ -71,7 +71,7 @@ bool pauses_delay(struct leader *ld, struct leader_txn *t)
         overrule_all(ld);
     if (t->origin == ORIGIN_OPERATOR || !is_stopped(ld, t))
         return false;
-    t->ticket = 0;
+    t->proposal_id = 0;
     ld->holds.has_delayed = true;
     DL_APPEND2(ld->holds.delayed, t, delayed_prev, delayed_next);
     return true;
@@ -120,7 +120,7 @@ struct pause_attempt {
     enum attempt_state state;
     struct commit_pause_request request; /* the request's list of resources is kept in `pause` */
     uint64_t asked_ms;
-    uint64_t ticket; /* identifies the log entry that the hold waits for */
+    uint64_t proposal_id; /* identifies the log entry that the hold waits for */
     enum attempt_entry entry;
     struct commit_pause pause;
     struct backlog backlog;
@@ -165,7 +165,7 @@ static void attempt_enter(struct leader *ld, struct pause_attempt *h, enum attem
     if (h->pause.staged_may_commit)
         pauses_review(ld);
     if (state == ATTEMPT_APPLYING || state == ATTEMPT_CONFIRMING) {
-        h->ticket = leader_barrier(ld);
+        h->proposal_id = leader_barrier(ld);
         h->entry = ATTEMPT_ENTRY_OPEN;
     }
 }
@@ -334,10 +334,10 @@ void commit_pause_flush(struct leader *ld)
         begin_pause(ld);
 }
 
-void commit_pause_proposed(struct leader *ld, uint64_t ticket, bool committed)
+void commit_pause_proposed(struct leader *ld, uint64_t proposal_id, bool committed)
 {
     for (struct pause_attempt *h = ld->holds.holders; h != NULL; h = h->next)
-        if (h->ticket == ticket)
+        if (h->proposal_id == proposal_id)
             h->entry = committed ? ATTEMPT_ENTRY_COMMITTED : ATTEMPT_ENTRY_LOST;
 }
 

@@ -68,7 +68,7 @@ void commit_pause_cancel(struct leader *ld, uint64_t id);
 
 /* Advances all holds, and calls their holders. Must run before the gathered entry is proposed. */
 void commit_pause_flush(struct leader *ld);
-void commit_pause_proposed(struct leader *ld, uint64_t ticket, bool committed);
+void commit_pause_proposed(struct leader *ld, uint64_t proposal_id, bool committed);
 void commit_pause_clear(struct leader *ld, bool notify);
 
 /* Serves WIRE_PAUSE, which tx_snapshot_open() sends to pause commits. */

@@ -19,9 +19,9 @@ enum {
     LOOKUP_LIMIT = 1024, /* limit of look-ups that wait for the log */
 };
 
-/* A look-up of an outcome. It is answered when the entry `ticket` is committed. */
+/* A look-up of an outcome. It is answered when the entry `proposal_id` is committed. */
 struct lookup {
-    uint64_t ticket;
+    uint64_t proposal_id;
     struct txid id;
     struct reply_to to;
     struct lookup *prev, *next;
@@ -39,7 +39,7 @@ static void lookups_add(struct leader *ld, const struct reply_to *from, const st
     l = leader_alloc(1, sizeof *l);
     l->to = *from;
     l->id = *id;
-    l->ticket = leader_barrier(ld);
+    l->proposal_id = leader_barrier(ld);
     DL_APPEND(ld->lookups.waiting, l);
     ld->lookups.n++;
 }
@@ -51,13 +51,13 @@ static void lookup_free(struct leader *ld, struct lookup *l)
     free(l);
 }
 
-void lookups_proposed(struct leader *ld, uint64_t ticket, bool committed, lookups_answer_cb answer)
+void lookups_proposed(struct leader *ld, uint64_t proposal_id, bool committed, lookups_answer_cb answer)
 {
     struct lookup *l, *next;
 
     DL_FOREACH_SAFE(ld->lookups.waiting, l, next)
     {
-        if (l->ticket != ticket)
+        if (l->proposal_id != proposal_id)
             continue;
         if (committed)
             answer(ld, &l->to, &l->id);
@@ -296,7 +296,7 @@ void decide_request(struct leader *ld, const struct reply_to *from, const struct
         leader_reply_error(ld, from, TX_EBUSY,
                            "%zu transactions are under way, and that is the limit (max_transactions)",
                            ld->options.max_transactions);
-    else if (shares_check(ld, client_session != NULL ? client_session->owner : NULL, m->branches, m->n_branches, &e) != TX_OK)
+    else if (quota_check(ld, client_session != NULL ? client_session->owner : NULL, m->branches, m->n_branches, &e) != TX_OK)
         leader_reply_error(ld, from, e.code, "%s", e.msg);
     else
         decide_start(ld, from, m);
@@ -312,7 +312,7 @@ void decide_answer_outcome(struct leader *ld, const struct reply_to *to, const s
     struct wire_message answer = {.type = WIRE_OUTCOME_IS};
     enum ledger_status status = ledger_outcome(ld->ledger, id);
 
-    if (status == STATUS_FORGOTTEN && horizons_has_aborted(ld, id))
+    if (status == STATUS_FORGOTTEN && restore_xid_has_aborted(ld, id))
         status = STATUS_ABORT;
     if (!leader_check_group(ld, id) || status == STATUS_FOREIGN) {
         leader_reply_error(ld, to, TX_ENOTFOUND, "no such transaction was ever begun in this group");

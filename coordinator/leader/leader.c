@@ -66,7 +66,7 @@ int leader_new(struct leader **out, uint64_t group, const struct leader_options 
     ld->options = *options;
     set_defaults(&ld->options);
     ld->ops = *ops;
-    ld->batch.ticket = 1;
+    ld->batch.proposal_id = 1;
     buf_init(&ld->batch.entry);
     *out = ld;
     return 0;
@@ -81,7 +81,7 @@ static void leader_clear(struct leader *ld, bool notify)
     lock_calls_clear(ld, notify);
     sessions_clear(ld, notify);
     recovery_clear(ld);
-    horizons_clear(ld);
+    restore_xid_clear(ld);
     pending_clear(ld, notify);
     detector_clear(ld);
     lookups_clear(ld, notify);
@@ -222,7 +222,7 @@ void leader_tick(struct leader *ld, uint64_t now, uint64_t wall)
     sessions_tick(ld);
     transactions_tick(ld);
     recovery_tick(ld);
-    horizons_tick(ld);
+    restore_xid_tick(ld);
     lineage_tick(ld);
     pending_tick(ld);
     detector_tick(ld);
@@ -416,23 +416,23 @@ int leader_apply(struct leader *ld, uint64_t now, uint64_t index, const void *da
     return rc;
 }
 
-void leader_proposed(struct leader *ld, uint64_t now, uint64_t ticket, bool committed)
+void leader_proposed(struct leader *ld, uint64_t now, uint64_t proposal_id, bool committed)
 {
     ld->now = now;
     if (!ld->leading)
         return;
     if (committed) {
-        sessions_proposed(ld, ticket);
+        sessions_proposed(ld, proposal_id);
     } else {
-        transactions_lost(ld, ticket);
-        sessions_lost(ld, ticket);
-        bindings_lost(ld, ticket);
+        transactions_lost(ld, proposal_id);
+        sessions_lost(ld, proposal_id);
+        bindings_lost(ld, proposal_id);
     }
-    trust_proposed(ld, ticket, committed);
-    commit_pause_proposed(ld, ticket, committed);
-    lock_calls_proposed(ld, ticket, committed);
-    pending_proposed(ld, ticket, committed);
-    lookups_proposed(ld, ticket, committed, decide_answer_outcome);
+    trust_proposed(ld, proposal_id, committed);
+    commit_pause_proposed(ld, proposal_id, committed);
+    lock_calls_proposed(ld, proposal_id, committed);
+    pending_proposed(ld, proposal_id, committed);
+    lookups_proposed(ld, proposal_id, committed, decide_answer_outcome);
 }
 
 void leader_snapshot(const struct leader *ld, struct buf *out)

@@ -62,8 +62,8 @@ struct leader_ops {
      * request. */
     void (*reply)(void *ctx, const struct reply_to *to, const struct wire_message *m);
     /* Proposes one log entry and takes ownership of it. The caller must report the end of the proposal with
-     * leader_proposed(ticket); if the entry was committed, only after leader_apply(). */
-    void (*propose)(void *ctx, uint8_t *entry, size_t len, uint64_t ticket);
+     * leader_proposed(proposal id); if the entry was committed, only after leader_apply(). */
+    void (*propose)(void *ctx, uint8_t *entry, size_t len, uint64_t proposal_id);
     /* The leader has chosen the victim of a deadlock (deadlock.h). May be NULL. */
     void (*deadlock)(void *ctx, const struct deadlock *k);
 };
@@ -91,9 +91,9 @@ void leader_flush(struct leader *ld, uint64_t now);
  * stop. */
 int leader_apply(struct leader *ld, uint64_t now, uint64_t index, const void *data, size_t len,
                  struct tx_error *e);
-/* Reports the result of the proposal `ticket`. If `committed`, its entry was applied just before. Otherwise the
+/* Reports the result of the proposal `proposal_id`. If `committed`, its entry was applied just before. Otherwise the
  * log refused it, or its outcome is unknown. */
-void leader_proposed(struct leader *ld, uint64_t now, uint64_t ticket, bool committed);
+void leader_proposed(struct leader *ld, uint64_t now, uint64_t proposal_id, bool committed);
 void leader_snapshot(const struct leader *ld, struct buf *out);
 int leader_restore(struct leader *ld, const void *data, size_t len, struct tx_error *e);
 /* Sets whether this node leads now. A new leader gives every session a fresh session and continues every

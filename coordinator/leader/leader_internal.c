@@ -20,7 +20,7 @@ void leader_set_node_version(struct leader *ld, uint64_t id, unsigned version)
     }
 }
 
-int readers_check(const struct leader *ld, unsigned version, struct tx_error *e)
+int leader_check_record_version(const struct leader *ld, unsigned version, struct tx_error *e)
 {
     if ((version <= RECORD_LOCKS && ledger_uses_locks(ld->ledger)) ||
         (version <= RECORD_POSITIONS && ledger_has_positions(ld->ledger)))
@@ -85,19 +85,19 @@ void leader_propose(struct leader *ld)
         memory_exhausted("an entry of the log");
     data = buf_detach(&ld->batch.entry, &len);
     ld->batch.n_records = 0;
-    ld->ops.propose(ld->ops.ctx, data, len, ld->batch.ticket++);
+    ld->ops.propose(ld->ops.ctx, data, len, ld->batch.proposal_id++);
 }
 
 uint64_t leader_log(struct leader *ld, struct record *r)
 {
-    assert(record_version(r) <= RECORD_COMMON || readers_check(ld, record_version(r), NULL) == TX_OK);
+    assert(record_version(r) <= RECORD_COMMON || leader_check_record_version(ld, record_version(r), NULL) == TX_OK);
     r->at_ms = leader_wall(ld);
     if (ld->batch.n_records > 0 && ld->batch.entry.len > ENTRY_LIMIT)
         leader_propose(ld);
     if (ld->batch.n_records++ == 0)
         record_begin(&ld->batch.entry);
     record_append(&ld->batch.entry, r);
-    return ld->batch.ticket;
+    return ld->batch.proposal_id;
 }
 
 void leader_keep_together(struct leader *ld)
@@ -110,7 +110,7 @@ uint64_t leader_barrier(struct leader *ld)
 {
     if (ld->batch.n_records++ == 0)
         record_begin(&ld->batch.entry);
-    return ld->batch.ticket;
+    return ld->batch.proposal_id;
 }
 
 void leader_propose_soon(struct leader *ld)

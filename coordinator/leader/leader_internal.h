@@ -5,7 +5,7 @@
  *
  *   _tick       handles timeouts, about every 100 ms
  *   _flush      runs at the end of each turn of the event loop
- *   _proposed   the proposal of a log entry has ended; its `ticket` is the number from leader_log()
+ *   _proposed   the proposal of a log entry has ended; its `proposal_id` is the number from leader_log()
  *   _lost       likewise, but the entry may not have reached the log
  *   _clear      frees the part's state; with `notify`, waiting callers get an error
  *
@@ -104,9 +104,9 @@ struct leader_txn {
     /* When the transaction was created, or when this leader applied its decision or staged record. */
     uint64_t since_ms;
     uint64_t due_ms;     /* when to check the transaction's timers again */
-    uint64_t ticket;     /* identifies the log entry with the transaction's last proposal */
+    uint64_t proposal_id;     /* identifies the log entry with the transaction's last proposal */
     struct client_session *client_session; /* NULL if its session has ended */
-    struct owner *owner; /* the client whose share of max_transactions the transaction uses */
+    struct quota_client *owner; /* the client whose share of max_transactions the transaction uses */
     /* One bit for each branch that counts in its resource's share, see quota.h. */
     uint64_t counted;
     /* Its last commit that waits for a check of a server (lineage.h), numbered by leader.lineage; 0: none. */
@@ -130,7 +130,7 @@ struct client_session {
     uint32_t timeout_ms;
     /* ledger_keys_version() when the client was last sent the coordinators' keys; 0: not yet. */
     uint64_t node_keys_sent;
-    struct owner *owner; /* the session's client; NULL if it has no key */
+    struct quota_client *owner; /* the session's client; NULL if it has no key */
     struct leader_txn *txns;
     struct wire_label *labels; /* transactions' business names from the last heartbeat; owned */
     size_t n_labels;
@@ -139,9 +139,9 @@ struct client_session {
     struct ranges acks;
     bool has_acks; /* the session is in leader.sessions.with_acks */
     bool expiring, closing, heartbeat_waits, heartbeat_sent;
-    uint64_t ticket; /* identifies the log entry that expires or closes the session */
+    uint64_t proposal_id; /* identifies the log entry that expires or closes the session */
     /* Identifies the log entry with the heartbeat's acknowledgements. Valid only if heartbeat_sent is set. */
-    uint64_t heartbeat_ticket;
+    uint64_t heartbeat_proposal_id;
     struct reply_to closer, heartbeat;
     /* The last request whose answer listed the coordinators; listed.len is 0 if there was none. */
     struct reply_to listed;
@@ -152,11 +152,11 @@ struct client_session {
 };
 
 /* A client, identified by the name of its keys, with the counts of its sessions and transactions. */
-struct owner {
+struct quota_client {
     char name[NAME_LIMIT + 1];
     size_t n;       /* sessions that are open or being opened */
     size_t txns; /* transactions under way, including those of ended sessions */
-    struct share *shares;
+    struct quota *shares;
     UT_hash_handle hh;
 };
 
@@ -235,7 +235,7 @@ struct known_agent {
 struct served_resource {
     char name[NAME_LIMIT + 1];
     bool adding; /* a RECORD_ADD_RESOURCE is under way */
-    uint64_t ticket;
+    uint64_t proposal_id;
     struct binding *bindings;
     struct work_lists task; /* urgent work, and work that no agent can take now */
     struct {
@@ -249,7 +249,7 @@ struct served_resource {
     uint64_t waits_asked_ms;          /* when the deadlock detector last asked for the lock waits */
     struct served_identity *identity; /* which database this is; NULL until a client asks */
     /* The database's xid after a restore (restore_xid.h); NULL until the leader asks. */
-    struct xid_horizon *horizon;
+    struct restore_xid *restore_xid;
     struct lineage *lineage; /* NULL until the server is checked */
     UT_hash_handle hh;
 };
@@ -265,7 +265,7 @@ struct discovered_txn {
 
 /* An operator's change that waits for the log. */
 struct pending_proposal {
-    uint64_t ticket;
+    uint64_t proposal_id;
     bool changes_keys;
     bool resolve; /* `done` gets the verdict that the ledger has for `key`; `verdict` is unused */
     struct leader_txn_key key;
@@ -324,7 +324,7 @@ struct leader {
     struct {
         struct buf entry; /* the log entry that is being gathered */
         size_t n_records;
-        uint64_t ticket; /* the ticket that `entry` will get */
+        uint64_t proposal_id; /* the proposal id that `entry` will get */
         /* When end records or acknowledgements began to wait for a log entry; 0 if none wait. */
         uint64_t lazy_since;
     } batch;
@@ -342,9 +342,9 @@ struct leader {
         struct record_reader reader;
     } loop; /* leader.c */
     struct {
-        struct owner *by_name;
+        struct quota_client *by_name;
         /* Stand-in owners: `recovery` for transactions that recovery began, `nobody` for clients without a key. */
-        struct owner recovery, nobody;
+        struct quota_client recovery, nobody;
     } owners;
     struct {
         /* The prepared branches that scans have discovered. by_age orders them by their latest report. */
@@ -376,7 +376,7 @@ struct leader {
         size_t n_node_keys;
         uint64_t node_keys_version;         /* ledger_keys_version() when node_keys was filled; 0: never */
         bool is_due;                        /* the ledger may lack keys from this node's keys file */
-        uint64_t first_ticket, last_ticket; /* the proposed entries that add the file's keys; 0: none */
+        uint64_t first_proposal_id, last_proposal_id; /* the proposed entries that add the file's keys; 0: none */
     } trust;
     struct {
         struct pending_proposal *proposals;
@@ -392,7 +392,7 @@ struct leader {
     } lineage;
     struct {
         struct later_txns *later; /* transactions aborted because they began after the restore; may be NULL */
-    } horizons;
+    } restore_xids;
     struct {
         struct open_txn *open;
         size_t n_open_branches;
@@ -423,12 +423,12 @@ bool leader_agent_is_alive(const struct leader *ld, const struct known_agent *a)
 struct client_session *leader_find_session(const struct leader *ld, uint64_t session);
 /* Returns zeroed memory, never NULL. */
 void *leader_alloc(size_t n, size_t size);
-/* Adds a record to the entry that is being gathered, and returns that entry's ticket. Sets r->at_ms. */
+/* Adds a record to the entry that is being gathered, and returns that entry's proposal id. Sets r->at_ms. */
 uint64_t leader_log(struct leader *ld, struct record *r);
 /* Ensures that the next records, up to ENTRY_LIMIT / 2 bytes, go into one entry and so are applied together. */
 void leader_keep_together(struct leader *ld);
 /* Makes the leader propose a log entry in this turn of the event loop, even an empty one. Returns its
- * ticket. */
+ * proposal id. */
 uint64_t leader_barrier(struct leader *ld);
 /* Proposes the gathered entry now. */
 void leader_propose(struct leader *ld);
@@ -467,8 +467,8 @@ struct wire_nodes nodes_list(struct leader *ld);
  */
 
 /* Checks whether every member can read records of this version. Call it before proposing a record that is newer
- * than RECORD_COMMON: readers_check(ld, record_version(&r), e). TX_EREFUSED: the message names the node that
+ * than RECORD_COMMON: leader_check_record_version(ld, record_version(&r), e). TX_EREFUSED: the message names the node that
  * must be upgraded or started. */
-int readers_check(const struct leader *ld, unsigned version, struct tx_error *e);
+int leader_check_record_version(const struct leader *ld, unsigned version, struct tx_error *e);
 
 #endif

@@ -99,7 +99,7 @@ static struct lineage *lineage_get(struct leader *ld, struct served_resource *s)
     if (ledger_get_resource(ld->ledger, s->name) == NULL || is_left_unchecked(ld, s) ||
         (checking_binding(ld, s) == NULL && *ledger_get_position(ld->ledger, s->name).text == '\0'))
         return NULL;
-    if (s->lineage == NULL && readers_check(ld, RECORD_POSITIONS, NULL) == TX_OK) {
+    if (s->lineage == NULL && leader_check_record_version(ld, RECORD_POSITIONS, NULL) == TX_OK) {
         s->lineage = leader_alloc(1, sizeof *s->lineage);
         s->lineage->leader = ld;
         s->lineage->served = s;
@@ -242,7 +242,7 @@ static uint64_t log_position(struct leader *ld, const char *resource, const char
 
 static void check_log(struct lineage *g, const char *text, const char *problem)
 {
-    if (readers_check(g->leader, RECORD_POSITIONS, NULL) != TX_OK) {
+    if (leader_check_record_version(g->leader, RECORD_POSITIONS, NULL) != TX_OK) {
         check_pass(g); /* a node went back to an older version before the first position */
         return;
     }
@@ -487,7 +487,7 @@ void lineage_keep_problem(struct leader *ld, const char *resource)
     const struct lineage *g = lineage_find(ld, resource);
 
     if (g != NULL && g->problem[0] != '\0' && *position_of(g).problem == '\0' &&
-        readers_check(ld, RECORD_POSITIONS, NULL) == TX_OK)
+        leader_check_record_version(ld, RECORD_POSITIONS, NULL) == TX_OK)
         (void)log_position(ld, resource, position_of(g).text, g->problem);
 }
 

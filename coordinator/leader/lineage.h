@@ -34,7 +34,7 @@ bool lineage_has_passed(const struct leader *ld, const char *resource, uint64_t 
 const char *lineage_problem(const struct leader *ld, const char *resource);
 /* Proposes that the present problem stays until an operator accepts a server. */
 void lineage_keep_problem(struct leader *ld, const char *resource);
-/* Proposes to start afresh with the present server. Returns the entry's ticket. */
+/* Proposes to start afresh with the present server. Returns the entry's proposal id. */
 uint64_t lineage_accept(struct leader *ld, const char *resource);
 /* Forgets what this leader has learned, because the resource was removed or its server accepted. */
 void lineage_reset(struct leader *ld, const char *resource);

@@ -15,7 +15,7 @@ struct lock_call {
     struct reply_to to;
     uint64_t session, sequence, number;
     enum lock_op op;
-    uint64_t ticket; /* for a logged request: the log entry that it waits for */
+    uint64_t proposal_id; /* for a logged request: the log entry that it waits for */
     uint64_t due_ms; /* for a watch: when to answer even if the lock has not changed */
     char name[LOCK_NAME_LIMIT + 1];
     bool will_claim; /* a logged request will add a claim, which counts against the limits */
@@ -142,14 +142,14 @@ static void drop_lock_call(struct leader *ld, struct lock_call **list, struct lo
     free(c);
 }
 
-void lock_calls_proposed(struct leader *ld, uint64_t ticket, bool committed)
+void lock_calls_proposed(struct leader *ld, uint64_t proposal_id, bool committed)
 {
     struct lock_call *c, *next;
 
     lock_calls_flush(ld); /* answer the lock's new owner before the one that released it */
     DL_FOREACH_SAFE(ld->locks.logged, c, next)
     {
-        if (c->ticket != ticket)
+        if (c->proposal_id != proposal_id)
             continue;
         if (committed)
             answer_lock_call(ld, c);
@@ -291,9 +291,9 @@ static int admit_lock_call(const struct leader *ld, struct lock_call *c, const c
 
 /* Checks that all nodes can read lock records. They may not have reported their versions to a new leader yet,
  * so at first a failure is TX_EUNKNOWN, and the client asks again. */
-static int check_lock_readers(const struct leader *ld, struct tx_error *e)
+static int check_lock_record_version(const struct leader *ld, struct tx_error *e)
 {
-    int rc = readers_check(ld, RECORD_LOCKS, e);
+    int rc = leader_check_record_version(ld, RECORD_LOCKS, e);
 
     if (rc != TX_OK && ld->now - ld->leading_since < APPEAR_MS)
         rc = e->code = TX_EUNKNOWN;
@@ -305,13 +305,13 @@ static void log_lock_request(struct leader *ld, struct lock_call *c, const struc
     struct record r = {.type = RECORD_LOCK, .session = c->session, .sequence = c->sequence, .lock = m->request};
     struct tx_error e;
 
-    if (lock_name_check(r.lock.name, &e) != TX_OK || check_lock_readers(ld, &e) != TX_OK) {
+    if (lock_name_check(r.lock.name, &e) != TX_OK || check_lock_record_version(ld, &e) != TX_OK) {
         leader_reply_error(ld, &c->to, e.code, "%s", e.msg);
     } else if (admit_lock_call(ld, c, r.lock.name, &e) != TX_OK) {
         leader_reply(ld, &c->to, &(struct wire_message){.type = WIRE_LOCKED, .locked = {LOCK_FULL, 0, e.msg}});
     } else {
         transactions_flush(ld); /* finished transactions release their locks first */
-        c->ticket = leader_log(ld, &r);
+        c->proposal_id = leader_log(ld, &r);
         keep_lock_call(ld, &ld->locks.logged, c);
     }
 }
@@ -323,7 +323,7 @@ static void log_lock_release(struct leader *ld, struct client_session *client_se
 
     if (c->op == LOCK_FINISHED)
         transactions_resolved(ld, client_session, &number);
-    c->ticket = leader_log(ld, &r);
+    c->proposal_id = leader_log(ld, &r);
     keep_lock_call(ld, &ld->locks.logged, c);
 }
 

@@ -8,7 +8,7 @@
 /* `client_session` belongs to the request's session. */
 void lock_calls_request(struct leader *ld, struct client_session *client_session, const struct reply_to *from,
                         const struct wire_lock *m);
-void lock_calls_proposed(struct leader *ld, uint64_t ticket, bool committed);
+void lock_calls_proposed(struct leader *ld, uint64_t proposal_id, bool committed);
 /* Answers the LOCK_AWAIT_* requests whose state has changed or whose time is over. */
 void lock_calls_flush(struct leader *ld);
 void lock_calls_clear(struct leader *ld, bool notify);

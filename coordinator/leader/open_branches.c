@@ -52,7 +52,7 @@ static void unprepared_add(struct leader *ld, struct known_agent *a, const struc
     ld->unprepared.n_branches++;
 }
 
-void unprepared_forget(struct leader *ld, struct known_agent *a)
+void open_branches_forget(struct leader *ld, struct known_agent *a)
 {
     while (a->unprepared != NULL) {
         struct unprepared_branch *b = a->unprepared;
@@ -77,14 +77,14 @@ static bool is_bound(const struct known_agent *a, const char *resource)
     return binding != NULL;
 }
 
-void unprepared_take(struct leader *ld, struct known_agent *a, const struct wire_pull *m)
+void open_branches_take(struct leader *ld, struct known_agent *a, const struct wire_pull *m)
 {
     struct wire_unprepared u;
     struct cur entries;
 
     if (m->n_resources == 0)
         return;
-    unprepared_forget(ld, a);
+    open_branches_forget(ld, a);
     a->listing = (enum wire_listing)m->listing;
     if (m->unprepared.len == 0)
         return;
@@ -108,7 +108,7 @@ static bool is_abandoned(const struct leader *ld, const struct txid *id)
     return status == STATUS_ABORT || status == STATUS_COMMIT || status == STATUS_LOST;
 }
 
-struct wire_list unprepared_abandoned(struct leader *ld, struct known_agent *a)
+struct wire_list open_branches_abandoned(struct leader *ld, struct known_agent *a)
 {
     struct buf *list = &ld->out.abandoned;
 

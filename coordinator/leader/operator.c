@@ -156,7 +156,7 @@ int leader_resolve(struct leader *ld, uint64_t now, uint64_t wall, const struct 
         transactions_reason(t, "%s", safe ? REASON_SAFE_ABORT : "decided by the operator");
         transactions_step(ld, t, COMMIT_CHOSEN);
     }
-    a = pending_add_proposal(ld, t->ticket, done, arg);
+    a = pending_add_proposal(ld, t->proposal_id, done, arg);
     a->resolve = true;
     a->key = (struct leader_txn_key){t->id.session, t->id.sequence};
     return 0;

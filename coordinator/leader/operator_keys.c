@@ -189,7 +189,7 @@ static int may_grant_key(const struct leader *ld, const struct record *r, const 
     char grant[KEY_GRANT_LIMIT + 1];
     int rc = grant_join(ledger_get_key(ld->ledger, entry->key)->grant, entry->grant, grant, e);
 
-    return rc == TX_OK ? readers_check(ld, record_version(r), e) : rc;
+    return rc == TX_OK ? leader_check_record_version(ld, record_version(r), e) : rc;
 }
 
 static void log_key_change(struct leader *ld, struct record *r, const uint8_t key[KEY_SIZE],

@@ -37,12 +37,12 @@ bool pending_is_full(const struct leader *ld)
 
 /* Proposals */
 
-struct pending_proposal *pending_add_proposal(struct leader *ld, uint64_t ticket, leader_done_cb done,
+struct pending_proposal *pending_add_proposal(struct leader *ld, uint64_t proposal_id, leader_done_cb done,
                                               void *arg)
 {
     struct pending_proposal *a = leader_alloc(1, sizeof *a);
 
-    a->ticket = ticket;
+    a->proposal_id = proposal_id;
     a->done = done;
     a->arg = arg;
     DL_APPEND(ld->pending.proposals, a);
@@ -60,13 +60,13 @@ static enum verdict pending_verdict(const struct leader *ld, const struct pendin
     return decision != NULL ? decision->verdict : VERDICT_ABORT;
 }
 
-void pending_proposed(struct leader *ld, uint64_t ticket, bool committed)
+void pending_proposed(struct leader *ld, uint64_t proposal_id, bool committed)
 {
     struct pending_proposal *a, *next, *ended = NULL;
 
     DL_FOREACH_SAFE(ld->pending.proposals, a, next)
     {
-        if (a->ticket == ticket) {
+        if (a->proposal_id == proposal_id) {
             DL_DELETE(ld->pending.proposals, a);
             DL_APPEND(ended, a);
         }

@@ -7,11 +7,11 @@
 
 /* Returns whether PENDING_LIMIT is reached. */
 bool pending_is_full(const struct leader *ld);
-/* Calls `done` when the entry `ticket` is applied or lost. The caller may set the verdict for `done` in the
+/* Calls `done` when the entry `proposal_id` is applied or lost. The caller may set the verdict for `done` in the
  * returned struct. */
-struct pending_proposal *pending_add_proposal(struct leader *ld, uint64_t ticket, leader_done_cb done,
+struct pending_proposal *pending_add_proposal(struct leader *ld, uint64_t proposal_id, leader_done_cb done,
                                               void *arg);
-void pending_proposed(struct leader *ld, uint64_t ticket, bool committed);
+void pending_proposed(struct leader *ld, uint64_t proposal_id, bool committed);
 
 /* Sends the question to the agent that it names, or else to the resource's first agent (bindings_first()). */
 void pending_add_inquiry(struct leader *ld, const struct leader_inquiry *q, leader_answer_cb answer, void *arg);

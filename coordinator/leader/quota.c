@@ -21,29 +21,29 @@ static void name_key(const struct leader *ld, const uint8_t key[KEY_SIZE], char 
     snprintf(name, NAME_LIMIT + 1, "%s", known != NULL ? known->name : entry != NULL ? entry->name : text);
 }
 
-static struct owner *owners_find_by_name(const struct leader *ld, const char *name)
+static struct quota_client *quota_client_find_by_name(const struct leader *ld, const char *name)
 {
-    struct owner *o;
+    struct quota_client *o;
 
     HASH_FIND_STR(ld->owners.by_name, name, o);
     return o;
 }
 
-struct owner *owners_find(const struct leader *ld, const uint8_t key[KEY_SIZE])
+struct quota_client *quota_client_find(const struct leader *ld, const uint8_t key[KEY_SIZE])
 {
     char name[NAME_LIMIT + 1];
 
     name_key(ld, key, name);
-    return owners_find_by_name(ld, name);
+    return quota_client_find_by_name(ld, name);
 }
 
-struct owner *owners_get(struct leader *ld, const uint8_t key[KEY_SIZE])
+struct quota_client *quota_client_get(struct leader *ld, const uint8_t key[KEY_SIZE])
 {
     char name[NAME_LIMIT + 1];
-    struct owner *o;
+    struct quota_client *o;
 
     name_key(ld, key, name);
-    o = owners_find_by_name(ld, name);
+    o = quota_client_find_by_name(ld, name);
     if (o != NULL)
         return o;
     o = leader_alloc(1, sizeof *o);
@@ -52,7 +52,7 @@ struct owner *owners_get(struct leader *ld, const uint8_t key[KEY_SIZE])
     return o;
 }
 
-void owners_free_if_unused(struct leader *ld, struct owner *o)
+void quota_client_free_if_unused(struct leader *ld, struct quota_client *o)
 {
     if (o->n > 0 || o->txns > 0 || o == &ld->owners.recovery || o == &ld->owners.nobody)
         return;
@@ -69,7 +69,7 @@ enum {
 };
 
 /* Counts a client's transactions in one resource. */
-struct share {
+struct quota {
     const char *name; /* the resource's name */
     struct served_resource *served;
     size_t n; /* the client's transactions with an unfinished branch in the resource; never 0 */
@@ -80,18 +80,18 @@ _Static_assert(BRANCH_LIMIT <= 64, "flight.counted has a bit for each branch");
 
 /* A client's share of one resource */
 
-static struct share *share_find(const struct owner *o, const char *resource)
+static struct quota *quota_find(const struct quota_client *o, const char *resource)
 {
-    struct share *s;
+    struct quota *s;
 
     HASH_FIND_STR(o->shares, resource, s);
     return s;
 }
 
 /* Returns NULL if the group does not know the resource. Then there is nothing to finish there. */
-static struct share *share_get(struct leader *ld, struct owner *o, const char *resource)
+static struct quota *quota_get(struct leader *ld, struct quota_client *o, const char *resource)
 {
-    struct share *s = share_find(o, resource);
+    struct quota *s = quota_find(o, resource);
 
     if (s != NULL || ledger_get_resource(ld->ledger, resource) == NULL)
         return s;
@@ -102,7 +102,7 @@ static struct share *share_get(struct leader *ld, struct owner *o, const char *r
     return s;
 }
 
-static void share_release(struct owner *o, struct share *s)
+static void quota_release(struct quota_client *o, struct quota *s)
 {
     s->served->txns--;
     if (--s->n > 0)
@@ -113,7 +113,7 @@ static void share_release(struct owner *o, struct share *s)
 
 /* Counting a transaction in the shares */
 
-static bool shares_is_unfinished(const struct commit_branch *b)
+static bool quota_is_unfinished(const struct commit_branch *b)
 {
     return b->state != BRANCH_DONE && b->state != BRANCH_VOTED_READ_ONLY && b->state != BRANCH_VOTED_NO;
 }
@@ -128,11 +128,11 @@ static bool is_counted(const struct leader_txn *t, const char *resource)
     return false;
 }
 
-static void shares_count_branch(struct leader *ld, struct leader_txn *t, size_t i)
+static void quota_count_branch(struct leader *ld, struct leader_txn *t, size_t i)
 {
     const struct commit_branch *b = &t->commit.branches[i];
-    struct share *s =
-        shares_is_unfinished(b) && !is_counted(t, b->resource) ? share_get(ld, t->owner, b->resource) : NULL;
+    struct quota *s =
+        quota_is_unfinished(b) && !is_counted(t, b->resource) ? quota_get(ld, t->owner, b->resource) : NULL;
 
     if (s == NULL)
         return;
@@ -141,17 +141,17 @@ static void shares_count_branch(struct leader *ld, struct leader_txn *t, size_t 
     s->served->txns++;
 }
 
-static void shares_uncount_branch(struct leader_txn *t, size_t i)
+static void quota_uncount_branch(struct leader_txn *t, size_t i)
 {
     t->counted &= ~(1ULL << i);
-    share_release(t->owner, share_find(t->owner, t->commit.branches[i].resource));
+    quota_release(t->owner, quota_find(t->owner, t->commit.branches[i].resource));
 }
 
-void shares_forget(struct leader_txn *t)
+void quota_forget(struct leader_txn *t)
 {
     for (size_t i = 0; t->counted != 0; i++)
         if ((t->counted & (1ULL << i)) != 0)
-            shares_uncount_branch(t, i);
+            quota_uncount_branch(t, i);
 }
 
 /* After a counted branch has finished, counts another unfinished branch of the transaction in that resource, if
@@ -160,24 +160,24 @@ static void count_another(struct leader *ld, struct leader_txn *t, const char *r
 {
     for (size_t i = 0; i < t->commit.n; i++)
         if (strcmp(t->commit.branches[i].resource, resource) == 0)
-            shares_count_branch(ld, t, i);
+            quota_count_branch(ld, t, i);
 }
 
-void shares_update(struct leader *ld, struct leader_txn *t)
+void quota_update(struct leader *ld, struct leader_txn *t)
 {
     bool begins = t->counted == 0;
 
     for (size_t i = 0; i < t->commit.n; i++) {
         if (begins) {
-            shares_count_branch(ld, t, i);
-        } else if ((t->counted & (1ULL << i)) != 0 && !shares_is_unfinished(&t->commit.branches[i])) {
-            shares_uncount_branch(t, i);
+            quota_count_branch(ld, t, i);
+        } else if ((t->counted & (1ULL << i)) != 0 && !quota_is_unfinished(&t->commit.branches[i])) {
+            quota_uncount_branch(t, i);
             count_another(ld, t, t->commit.branches[i].resource);
         }
     }
 }
 
-void shares_join(struct leader *ld, struct leader_txn *t)
+void quota_join(struct leader *ld, struct leader_txn *t)
 {
     const struct session *s = ledger_session(ld->ledger, t->id.session);
 
@@ -186,20 +186,20 @@ void shares_join(struct leader *ld, struct leader_txn *t)
     else if (s == NULL || !ledger_session_owned(s))
         t->owner = &ld->owners.nobody;
     else
-        t->owner = t->client_session != NULL ? t->client_session->owner : owners_get(ld, s->owner);
+        t->owner = t->client_session != NULL ? t->client_session->owner : quota_client_get(ld, s->owner);
     t->owner->txns++;
 }
 
-void shares_leave(struct leader *ld, struct leader_txn *t)
+void quota_leave(struct leader *ld, struct leader_txn *t)
 {
-    shares_forget(t);
+    quota_forget(t);
     t->owner->txns--;
-    owners_free_if_unused(ld, t->owner);
+    quota_client_free_if_unused(ld, t->owner);
 }
 
 /* Admission */
 
-static size_t shares_free_slots(const struct leader *ld)
+static size_t quota_free_slots(const struct leader *ld)
 {
     size_t all = HASH_COUNT(ld->txns);
 
@@ -208,9 +208,9 @@ static size_t shares_free_slots(const struct leader *ld)
 
 /* Returns how many transactions the client has in the resource. Clients without a key have no shares of their
  * own. */
-static size_t share_size(const struct leader *ld, const struct owner *o, const char *resource)
+static size_t quota_size(const struct leader *ld, const struct quota_client *o, const char *resource)
 {
-    const struct share *s = o != &ld->owners.nobody ? share_find(o, resource) : NULL;
+    const struct quota *s = o != &ld->owners.nobody ? quota_find(o, resource) : NULL;
 
     return s != NULL ? s->n : 0;
 }
@@ -218,12 +218,12 @@ static size_t share_size(const struct leader *ld, const struct owner *o, const c
 /* Checks whether the resource has room for another transaction of this client. The client's own transactions count
  * RESOURCE_PART times, so a busy client is refused before a new one is. A client that is alone may have half of
  * all slots. */
-static int shares_check_resource(struct leader *ld, const struct owner *o, const char *resource,
+static int quota_check_resource(struct leader *ld, const struct quota_client *o, const char *resource,
                                  struct tx_error *e)
 {
     size_t all = bindings_get_resource(ld, resource)->txns;
 
-    if (all + (RESOURCE_PART - 1) * share_size(ld, o, resource) < RESOURCE_PART * shares_free_slots(ld))
+    if (all + (RESOURCE_PART - 1) * quota_size(ld, o, resource) < RESOURCE_PART * quota_free_slots(ld))
         return TX_OK;
     return err_set(
         e, TX_EBUSY,
@@ -232,35 +232,35 @@ static int shares_check_resource(struct leader *ld, const struct owner *o, const
         all, resource);
 }
 
-static bool fits_small_share(const struct leader *ld, const struct owner *o, const struct branch_ref *branches,
+static bool fits_small_quota(const struct leader *ld, const struct quota_client *o, const struct branch_ref *branches,
                              size_t n)
 {
     for (size_t i = 0; i < n; i++)
         if (ledger_get_resource(ld->ledger, branches[i].resource) == NULL ||
-            SMALL_PART * share_size(ld, o, branches[i].resource) >= shares_free_slots(ld))
+            SMALL_PART * quota_size(ld, o, branches[i].resource) >= quota_free_slots(ld))
             return false;
     return n > 0;
 }
 
-int shares_check(struct leader *ld, const struct owner *o, const struct branch_ref *branches, size_t n,
+int quota_check(struct leader *ld, const struct quota_client *o, const struct branch_ref *branches, size_t n,
                  struct tx_error *e)
 {
     int rc = TX_OK;
 
     if (o == NULL)
         o = &ld->owners.nobody;
-    if (o != &ld->owners.nobody && o->txns >= shares_free_slots(ld) && !fits_small_share(ld, o, branches, n))
+    if (o != &ld->owners.nobody && o->txns >= quota_free_slots(ld) && !fits_small_quota(ld, o, branches, n))
         return err_set(e, TX_EBUSY,
                        "%zu transactions of client %s are under way, and the remaining slots are reserved for "
                        "other clients",
                        o->txns, o->name);
     for (size_t i = 0; i < n && rc == TX_OK; i++)
         if (ledger_get_resource(ld->ledger, branches[i].resource) != NULL)
-            rc = shares_check_resource(ld, o, branches[i].resource, e);
+            rc = quota_check_resource(ld, o, branches[i].resource, e);
     return rc;
 }
 
-bool shares_keep_heuristic(const struct leader *ld, const char *resource)
+bool quota_keep_heuristic(const struct leader *ld, const char *resource)
 {
     struct ledger_counts c;
 

@@ -12,27 +12,27 @@
 
 #include "coordinator/leader/leader_internal.h"
 
-void shares_join(struct leader *ld, struct leader_txn *t);
-void shares_leave(struct leader *ld, struct leader_txn *t);
+void quota_join(struct leader *ld, struct leader_txn *t);
+void quota_leave(struct leader *ld, struct leader_txn *t);
 /* Updates the counts after a step of the transaction's commit: finished branches no longer count. */
-void shares_update(struct leader *ld, struct leader_txn *t);
+void quota_update(struct leader *ld, struct leader_txn *t);
 /* Removes all branches of the transaction from the counts. Call it before they are replaced. */
-void shares_forget(struct leader_txn *t);
+void quota_forget(struct leader_txn *t);
 
 /* Checks whether this client may begin another transaction with these branches. `o` is NULL for a client without a
  * key, which has no share of its own. TX_EBUSY: the message names the limit. */
-int shares_check(struct leader *ld, const struct owner *o, const struct branch_ref *branches, size_t n,
+int quota_check(struct leader *ld, const struct quota_client *o, const struct branch_ref *branches, size_t n,
                  struct tx_error *e);
 /* Returns whether another heuristic outcome in this resource can be kept for an operator. */
-bool shares_keep_heuristic(const struct leader *ld, const char *resource);
+bool quota_keep_heuristic(const struct leader *ld, const char *resource);
 
 /* Counts the sessions and transactions of each client. All keys of one name are one client. */
 
 /* Returns the client that this key belongs to; NULL if it has no sessions or transactions. */
-struct owner *owners_find(const struct leader *ld, const uint8_t key[KEY_SIZE]);
+struct quota_client *quota_client_find(const struct leader *ld, const uint8_t key[KEY_SIZE]);
 /* Returns the client that this key belongs to, and creates it if it is new. */
-struct owner *owners_get(struct leader *ld, const uint8_t key[KEY_SIZE]);
+struct quota_client *quota_client_get(struct leader *ld, const uint8_t key[KEY_SIZE]);
 /* Frees the client if it has no sessions or transactions left. */
-void owners_free_if_unused(struct leader *ld, struct owner *o);
+void quota_client_free_if_unused(struct leader *ld, struct quota_client *o);
 
 #endif

@@ -103,7 +103,7 @@ static struct discovered_branch *recovery_note_branch(struct leader *ld, const s
         DL_DELETE2(ld->recovery.by_age, discovered, heard_prev, heard_next);
     }
     DL_APPEND2(ld->recovery.by_age, discovered, heard_prev, heard_next);
-    naming_keep(ld, &r->id, &discovered->parent->label);
+    txn_name_keep(ld, &r->id, &discovered->parent->label);
     discovered->age_ms = r->age_ms;
     discovered->heard_ms = ld->now;
     return discovered;
@@ -211,7 +211,7 @@ static void propose_abort(struct leader *ld, const struct txid *id, enum origin 
                                        .branches = branches};
     struct leader_txn *leader_txn;
 
-    if (shares_check(ld, &ld->owners.recovery, start.branches, start.n, NULL) != TX_OK)
+    if (quota_check(ld, &ld->owners.recovery, start.branches, start.n, NULL) != TX_OK)
         return;
     leader_txn = transactions_add(ld, &start);
     transactions_reason(leader_txn, "%s", reason);
@@ -243,7 +243,7 @@ static bool began_later(const struct leader *ld, const struct discovered_branch 
 {
     bool later = false;
 
-    if (horizons_has_aborted(ld, &discovered->key.id))
+    if (restore_xid_has_aborted(ld, &discovered->key.id))
         return discovered->began != BEGAN_EARLIER;
     for (const struct discovered_branch *b = discovered->parent->branches; b != NULL; b = b->next) {
         if (b->began == BEGAN_EARLIER)
@@ -259,9 +259,9 @@ static bool began_later(const struct leader *ld, const struct discovered_branch 
  * must be new enough. */
 static void abort_later(struct leader *ld, struct discovered_branch *discovered, const struct wire_report *r)
 {
-    discovered->began = (uint8_t)horizons_compare(ld, r);
+    discovered->began = (uint8_t)restore_xid_compare(ld, r);
     if (transactions_find(ld, r->id.session, r->id.sequence) != NULL || !began_later(ld, discovered) ||
-        readers_check(ld, RECORD_GRANTS, NULL) != TX_OK)
+        leader_check_record_version(ld, RECORD_GRANTS, NULL) != TX_OK)
         return;
     propose_abort(ld, &r->id, ORIGIN_INSPECTION,
                   "its session is from before the restore, and it began after that");

@@ -65,7 +65,7 @@ static void log_heuristic(struct leader *ld, const struct wire_report *r, enum h
     enum ledger_status status = ledger_branch_status(ld->ledger, &r->id);
     struct record record = {.type = RECORD_HEURISTIC, .session = r->id.session, .sequence = r->id.sequence};
 
-    if (!shares_keep_heuristic(ld, r->resource) || status == STATUS_FOREIGN || status == STATUS_OPEN ||
+    if (!quota_keep_heuristic(ld, r->resource) || status == STATUS_FOREIGN || status == STATUS_OPEN ||
         status == STATUS_LOST || was_forgotten(ld, r, kind))
         return;
     record.heuristic.branch = r->branch;

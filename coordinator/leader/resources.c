@@ -239,7 +239,7 @@ static void bindings_register_resource(struct leader *ld, const struct wire_reso
     record.resource.name = r->name;
     record.resource.kind = r->kind;
     s->adding = true;
-    s->ticket = leader_log(ld, &record);
+    s->proposal_id = leader_log(ld, &record);
 }
 
 static void binding_take(struct leader *ld, struct binding *binding, const struct wire_resource *r)
@@ -330,13 +330,13 @@ void bindings_resource_changed(struct leader *ld, const char *name)
     }
 }
 
-void bindings_lost(struct leader *ld, uint64_t ticket)
+void bindings_lost(struct leader *ld, uint64_t proposal_id)
 {
     struct served_resource *s, *next;
 
     HASH_ITER(hh, ld->served, s, next)
     {
-        if (s->ticket == ticket)
+        if (s->proposal_id == proposal_id)
             s->adding = false;
     }
 }
@@ -349,7 +349,7 @@ void bindings_clear(struct leader *ld)
     {
         HASH_DEL(ld->served, s);
         free(s->identity);
-        free(s->horizon);
+        free(s->restore_xid);
         free(s->lineage);
         free(s);
     }

@@ -42,8 +42,8 @@ void bindings_resource_added(struct leader *ld, const char *name);
 void bindings_resource_changed(struct leader *ld, const char *name);
 /* Asks the resource's agents to send their lists of resources again. */
 void bindings_resource_removed(struct leader *ld, const char *name);
-/* The entry `ticket` was lost. Allows the resources in it to be proposed again. */
-void bindings_lost(struct leader *ld, uint64_t ticket);
+/* The entry `proposal_id` was lost. Allows the resources in it to be proposed again. */
+void bindings_lost(struct leader *ld, uint64_t proposal_id);
 void bindings_clear(struct leader *ld);
 
 /* Sends agents the definition (kind and settings) of their resources from the registry, the

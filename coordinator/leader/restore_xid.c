@@ -10,12 +10,12 @@
 #include "libtx/shared/db/postgresql.h"
 
 enum {
-    HORIZON_AGAIN_MS = 5000, /* pause after a question that got no answer */
+    RESTORE_XID_AGAIN_MS = 5000, /* pause after a question that got no answer */
     LATER_LIMIT = 1024,      /* limit of remembered aborts; the oldest are overwritten */
 };
 
 /* A resource's current xid at some time after the restore. */
-struct xid_horizon {
+struct restore_xid {
     uint64_t asked_ms;
     bool known;
     struct pg_xid_info evidence;
@@ -28,34 +28,34 @@ struct later_txns {
 
 /* Takes the agent's answer, whose field "moment" has the current xid. The field is missing if the agent is of
  * an older release, or if this kind of resource does not number its transactions. */
-static void horizon_answered(void *arg, const char *json)
+static void restore_xid_answered(void *arg, const char *json)
 {
-    struct xid_horizon *m = arg;
+    struct restore_xid *m = arg;
     cJSON *answer = json != NULL ? cJSON_Parse(json) : NULL;
 
     m->known = pg_xid_info_parse(cJSON_GetStringValue(cJSON_GetObjectItem(answer, "moment")), &m->evidence);
     cJSON_Delete(answer);
 }
 
-static void horizon_ask(struct leader *ld, struct served_resource *s)
+static void restore_xid_ask(struct leader *ld, struct served_resource *s)
 {
     char question[NAME_LIMIT + 32];
     const struct leader_inquiry q = {
-        .resource = s->name, .question = question, .timeout_ms = HORIZON_AGAIN_MS / 2};
+        .resource = s->name, .question = question, .timeout_ms = RESTORE_XID_AGAIN_MS / 2};
 
-    if (s->horizon == NULL)
-        s->horizon = leader_alloc(1, sizeof *s->horizon);
-    s->horizon->asked_ms = ld->now;
+    if (s->restore_xid == NULL)
+        s->restore_xid = leader_alloc(1, sizeof *s->restore_xid);
+    s->restore_xid->asked_ms = ld->now;
     snprintf(question, sizeof question, "{\"moment\":\"%s\"}", s->name);
-    pending_add_inquiry(ld, &q, horizon_answered, s->horizon);
+    pending_add_inquiry(ld, &q, restore_xid_answered, s->restore_xid);
 }
 
-static bool horizon_due(const struct leader *ld, const struct served_resource *s)
+static bool restore_xid_due(const struct leader *ld, const struct served_resource *s)
 {
-    return s->horizon == NULL || (!s->horizon->known && ld->now - s->horizon->asked_ms >= HORIZON_AGAIN_MS);
+    return s->restore_xid == NULL || (!s->restore_xid->known && ld->now - s->restore_xid->asked_ms >= RESTORE_XID_AGAIN_MS);
 }
 
-void horizons_tick(struct leader *ld)
+void restore_xid_tick(struct leader *ld)
 {
     struct served_resource *s, *next;
 
@@ -63,37 +63,37 @@ void horizons_tick(struct leader *ld)
         return;
     HASH_ITER(hh, ld->served, s, next)
     {
-        if (horizon_due(ld, s) && bindings_first(ld, s->name) != NULL && !pending_is_full(ld))
-            horizon_ask(ld, s);
+        if (restore_xid_due(ld, s) && bindings_first(ld, s->name) != NULL && !pending_is_full(ld))
+            restore_xid_ask(ld, s);
     }
 }
 
 /* ◆ Only a logged decision counts, not a proposed one. Until it is in the log, an operator may still decide
  * otherwise at another leader. */
-void horizons_decided(struct leader *ld, const struct txid *id, const struct decision *decision)
+void restore_xid_decided(struct leader *ld, const struct txid *id, const struct decision *decision)
 {
     if (decision->verdict != VERDICT_ABORT || decision->origin != ORIGIN_INSPECTION ||
         !ledger_session_lost(ld->ledger, id->session))
         return;
-    if (ld->horizons.later == NULL)
-        ld->horizons.later = leader_alloc(1, sizeof *ld->horizons.later);
-    if (!horizons_has_aborted(ld, id))
-        ld->horizons.later->ids[ld->horizons.later->n++ % LATER_LIMIT] = *id;
+    if (ld->restore_xids.later == NULL)
+        ld->restore_xids.later = leader_alloc(1, sizeof *ld->restore_xids.later);
+    if (!restore_xid_has_aborted(ld, id))
+        ld->restore_xids.later->ids[ld->restore_xids.later->n++ % LATER_LIMIT] = *id;
 }
 
-bool horizons_has_aborted(const struct leader *ld, const struct txid *id)
+bool restore_xid_has_aborted(const struct leader *ld, const struct txid *id)
 {
-    for (size_t i = 0; ld->horizons.later != NULL && i < ld->horizons.later->n && i < LATER_LIMIT; i++) {
-        if (txid_equal(&ld->horizons.later->ids[i], id))
+    for (size_t i = 0; ld->restore_xids.later != NULL && i < ld->restore_xids.later->n && i < LATER_LIMIT; i++) {
+        if (txid_equal(&ld->restore_xids.later->ids[i], id))
             return true;
     }
     return false;
 }
 
 /* After a database failover the xids continue on another timeline, so the leader asks for a new horizon. */
-enum began horizons_compare(struct leader *ld, const struct wire_report *r)
+enum began restore_xid_compare(struct leader *ld, const struct wire_report *r)
 {
-    struct xid_horizon *m = bindings_get_resource(ld, r->resource)->horizon;
+    struct restore_xid *m = bindings_get_resource(ld, r->resource)->restore_xid;
     struct pg_xid_info branch;
 
     if (!pg_xid_info_parse(r->evidence, &branch))
@@ -104,8 +104,8 @@ enum began horizons_compare(struct leader *ld, const struct wire_report *r)
     return pg_xid_info_is_later(&branch, &m->evidence) ? BEGAN_LATER : BEGAN_EARLIER;
 }
 
-void horizons_clear(struct leader *ld)
+void restore_xid_clear(struct leader *ld)
 {
-    free(ld->horizons.later);
-    ld->horizons.later = NULL;
+    free(ld->restore_xids.later);
+    ld->restore_xids.later = NULL;
 }

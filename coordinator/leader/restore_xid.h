@@ -21,14 +21,14 @@ enum began {
     BEGAN_LATER,
 };
 
-void horizons_tick(struct leader *ld);
+void restore_xid_tick(struct leader *ld);
 /* Returns whether the reported branch began to write before or after its resource's horizon. */
-enum began horizons_compare(struct leader *ld, const struct wire_report *r);
+enum began restore_xid_compare(struct leader *ld, const struct wire_report *r);
 /* Call it for each logged decision. It remembers transactions that were aborted because they began after the
  * restore: a scan may still discover another branch of theirs, whose own start is unknown. */
-void horizons_decided(struct leader *ld, const struct txid *id, const struct decision *decision);
+void restore_xid_decided(struct leader *ld, const struct txid *id, const struct decision *decision);
 /* Returns whether the transaction was recently aborted because it began after the restore. */
-bool horizons_has_aborted(const struct leader *ld, const struct txid *id);
-void horizons_clear(struct leader *ld);
+bool restore_xid_has_aborted(const struct leader *ld, const struct txid *id);
+void restore_xid_clear(struct leader *ld);
 
 #endif

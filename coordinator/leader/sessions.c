@@ -19,20 +19,20 @@ enum {
 
 /* A session that is proposed for the log and not open yet. */
 struct opening {
-    uint64_t nonce, ticket;
+    uint64_t nonce, proposal_id;
     uint8_t key[KEY_SIZE]; /* zeros: opened without a key */
-    struct owner *owner;
+    struct quota_client *owner;
     struct reply_to to;
     UT_hash_handle hh;
 };
 
 /* Removes one session from the client's count. `o` may be NULL. */
-static void owner_leave(struct leader *ld, struct owner *o)
+static void owner_leave(struct leader *ld, struct quota_client *o)
 {
     if (o == NULL)
         return;
     o->n--;
-    owners_free_if_unused(ld, o);
+    quota_client_free_if_unused(ld, o);
 }
 
 static void client_session_add(struct leader *ld, const struct session *s)
@@ -44,7 +44,7 @@ static void client_session_add(struct leader *ld, const struct session *s)
     client_session->timeout_ms = s->session_timeout_ms;
     client_session->heard_ms = ld->now;
     if (ledger_session_owned(s)) {
-        client_session->owner = owners_get(ld, s->owner);
+        client_session->owner = quota_client_get(ld, s->owner);
         client_session->owner->n++;
     }
     ranges_init(&client_session->acks);
@@ -71,14 +71,14 @@ static void unqueue_acks(struct leader *ld, struct client_session *client_sessio
 static void log_acks(struct leader *ld, struct client_session *client_session)
 {
     struct record r = {.type = RECORD_ACKNOWLEDGE, .session = client_session->id};
-    uint64_t ticket;
+    uint64_t proposal_id;
 
     r.acknowledge.n_ranges = client_session->acks.n;
     r.acknowledge.ranges = client_session->acks.items;
-    ticket = leader_log(ld, &r);
+    proposal_id = leader_log(ld, &r);
     if (client_session->heartbeat_waits && !client_session->heartbeat_sent) {
         client_session->heartbeat_sent = true;
-        client_session->heartbeat_ticket = ticket;
+        client_session->heartbeat_proposal_id = proposal_id;
     }
     client_session->acks.n = 0;
     unqueue_acks(ld, client_session);
@@ -205,12 +205,12 @@ static void propose_open(struct leader *ld, const struct caller *caller, const s
     if (caller->key != NULL) {
         memcpy(r.open_session.owner, caller->key, KEY_SIZE);
         memcpy(o->key, caller->key, KEY_SIZE);
-        o->owner = owners_get(ld, caller->key);
+        o->owner = quota_client_get(ld, caller->key);
         o->owner->n++;
     }
     o->nonce = m->nonce;
     o->to = *from;
-    o->ticket = leader_log(ld, &r);
+    o->proposal_id = leader_log(ld, &r);
     HASH_ADD(hh, ld->sessions.openings, nonce, sizeof o->nonce, o);
 }
 
@@ -224,7 +224,7 @@ static void opening_free(struct leader *ld, struct opening *o)
 /* If a limit forbids another session, answers TX_EBUSY and returns true. */
 static bool refuse_at_limit(struct leader *ld, const struct caller *caller, const struct reply_to *from)
 {
-    const struct owner *o = caller->key != NULL ? owners_find(ld, caller->key) : NULL;
+    const struct quota_client *o = caller->key != NULL ? quota_client_find(ld, caller->key) : NULL;
 
     if (HASH_COUNT(ld->client_sessions) + HASH_COUNT(ld->sessions.openings) >= ld->options.max_sessions) {
         leader_reply_error(ld, from, TX_EBUSY, "%zu sessions are open, and that is the limit (max_sessions)",
@@ -303,7 +303,7 @@ void sessions_heartbeat(struct leader *ld, const struct reply_to *from, const st
         sessions_not_open(ld, from, m->session);
         return;
     }
-    naming_heard(client_session, m);
+    txn_name_heard(client_session, m);
     open_txns_report(ld, client_session, m);
     open_txns_stamp(ld, client_session, &m->stamps);
     if (!sessions_take_acks(ld, client_session, &m->acks)) {
@@ -337,7 +337,7 @@ void sessions_close(struct leader *ld, const struct reply_to *from, const struct
     if (client_session->closing)
         return;
     client_session->closing = true;
-    client_session->ticket = leader_log(ld, &r);
+    client_session->proposal_id = leader_log(ld, &r);
 }
 
 /* Applied records, and proposals that ended */
@@ -423,13 +423,13 @@ void sessions_revoked(struct leader *ld)
     }
 }
 
-void sessions_proposed(struct leader *ld, uint64_t ticket)
+void sessions_proposed(struct leader *ld, uint64_t proposal_id)
 {
     struct client_session *client_session, *next;
 
     DL_FOREACH_SAFE2(ld->sessions.heartbeats, client_session, next, beat_next)
     {
-        if (!client_session->heartbeat_sent || client_session->heartbeat_ticket != ticket)
+        if (!client_session->heartbeat_sent || client_session->heartbeat_proposal_id != proposal_id)
             continue;
         reply_heartbeat(ld, &client_session->heartbeat, client_session);
         stop_heartbeat(ld, client_session);
@@ -437,25 +437,25 @@ void sessions_proposed(struct leader *ld, uint64_t ticket)
 }
 
 /* The entry may be lost. The clients repeat their requests, including the acknowledgements. */
-void sessions_lost(struct leader *ld, uint64_t ticket)
+void sessions_lost(struct leader *ld, uint64_t proposal_id)
 {
     struct client_session *client_session, *next;
     struct opening *o, *next_opening;
 
     HASH_ITER(hh, ld->client_sessions, client_session, next)
     {
-        if (client_session->closing && client_session->ticket == ticket)
+        if (client_session->closing && client_session->proposal_id == proposal_id)
             leader_reply_unknown(ld, &client_session->closer);
-        if ((client_session->closing || client_session->expiring) && client_session->ticket == ticket)
+        if ((client_session->closing || client_session->expiring) && client_session->proposal_id == proposal_id)
             client_session->closing = client_session->expiring = false;
-        if (client_session->heartbeat_sent && client_session->heartbeat_ticket == ticket) {
+        if (client_session->heartbeat_sent && client_session->heartbeat_proposal_id == proposal_id) {
             leader_reply_unknown(ld, &client_session->heartbeat);
             stop_heartbeat(ld, client_session);
         }
     }
     HASH_ITER(hh, ld->sessions.openings, o, next_opening)
     {
-        if (o->ticket != ticket)
+        if (o->proposal_id != proposal_id)
             continue;
         leader_reply_unknown(ld, &o->to);
         opening_free(ld, o);
@@ -524,7 +524,7 @@ void sessions_tick(struct leader *ld)
             continue;
         crash_point(CRASH_COORD_BEFORE_EXPIRE);
         client_session->expiring = true;
-        client_session->ticket = leader_log(ld, &r);
+        client_session->proposal_id = leader_log(ld, &r);
     }
     if (ld->now - ld->sessions.retention_checked_ms >= RETENTION_CHECK_MS) {
         ld->sessions.retention_checked_ms = ld->now;

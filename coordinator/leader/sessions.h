@@ -38,8 +38,8 @@ void sessions_refresh(struct leader *ld);
 void sessions_tick(struct leader *ld);
 /* Adds the waiting acknowledgements to the log entry. */
 void sessions_flush(struct leader *ld);
-void sessions_proposed(struct leader *ld, uint64_t ticket);
-void sessions_lost(struct leader *ld, uint64_t ticket);
+void sessions_proposed(struct leader *ld, uint64_t proposal_id);
+void sessions_lost(struct leader *ld, uint64_t proposal_id);
 void sessions_clear(struct leader *ld, bool notify);
 
 #endif

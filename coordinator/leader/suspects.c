@@ -18,7 +18,7 @@ static bool branches_followed(const struct decision *decision)
 
 enum suspicion suspects_judge(const struct decision *decision)
 {
-    const char *reason = naming_reason(decision);
+    const char *reason = txn_name_reason(decision);
 
     if (decision->heuristic == HEURISTIC_NONE)
         return SUSPICION_NONE;

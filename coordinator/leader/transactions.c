@@ -92,7 +92,7 @@ void leader_txn_set_branches(struct leader_txn *t, const struct branch_ref *bran
     struct branch_task *old_works = t->tasks;
     size_t n_old = t->commit.n;
 
-    shares_forget(t);
+    quota_forget(t);
     free(t->commit.branches);
     t->tasks = NULL;
     t->commit.branches = copies;
@@ -255,9 +255,9 @@ struct leader_txn *transactions_add(struct leader *ld, const struct leader_txn_s
     t->client_session = client_session;
     if (client_session != NULL)
         DL_APPEND2(client_session->txns, t, sibling_prev, sibling_next);
-    shares_join(ld, t);
+    quota_join(ld, t);
     if (start->origin != ORIGIN_CLIENT) /* a client's own request already carries the label */
-        naming_keep(ld, &t->id, &t->label);
+        txn_name_keep(ld, &t->id, &t->label);
     return t;
 }
 
@@ -271,7 +271,7 @@ static void leave_session(struct leader_txn *t)
 static void transactions_drop(struct leader *ld, struct leader_txn *t)
 {
     leave_session(t);
-    shares_leave(ld, t);
+    quota_leave(ld, t);
     pauses_forget(ld, t);
     DL_DELETE(*schedule_of(ld, t), t);
     if (t->ending_queued)
@@ -331,7 +331,7 @@ void transactions_answer(struct leader *ld, const struct txid *id, const struct 
     m.decided.report_at_once = ld->now < ld->holds.hurry_until_ms;
     if (decision != NULL) {
         m.decided.heuristic = (uint8_t)decision->heuristic;
-        m.decided.reason = naming_reason(decision);
+        m.decided.reason = txn_name_reason(decision);
     } else if (m.decided.verdict == VERDICT_ABORT) {
         m.decided.reason = over_reason(ld, id->session);
     }
@@ -478,10 +478,10 @@ static void transactions_propose(struct leader *ld, struct leader_txn *t)
     r.decide.verdict = (uint8_t)t->commit.verdict;
     r.decide.origin = (uint8_t)t->origin;
     r.decide.agents_finish = t->commit.agents_finish;
-    r.decide.reason = naming_join(t->label, t->commit.verdict == VERDICT_ABORT ? t->reason : NULL, text);
+    r.decide.reason = txn_name_join(t->label, t->commit.verdict == VERDICT_ABORT ? t->reason : NULL, text);
     r.decide.n_branches = n;
     r.decide.branches = branches;
-    t->ticket = leader_log(ld, &r);
+    t->proposal_id = leader_log(ld, &r);
 }
 
 static void queue_end(struct leader *ld, struct leader_txn *t)
@@ -506,7 +506,7 @@ void transactions_flush(struct leader *ld)
         if (lineage_delaying_end(ld, t) != NULL)
             continue;
         crash_point(CRASH_COORD_BEFORE_END);
-        t->ticket = leader_log(ld, &r);
+        t->proposal_id = leader_log(ld, &r);
         t->ending_queued = false;
         DL_DELETE2(ld->ends, t, end_prev, end_next);
     }
@@ -523,7 +523,7 @@ void transactions_note_heuristic(struct leader *ld, struct leader_txn *t, struct
 
     if (branch_task->noted || b->state != BRANCH_FINISHING)
         return;
-    if (!shares_keep_heuristic(ld, b->resource)) {
+    if (!quota_keep_heuristic(ld, b->resource)) {
         transactions_problem(
             t, b, "too many heuristic outcomes are kept already: forget some of them with txadmin forget");
         return;
@@ -545,7 +545,7 @@ void transactions_problem(struct leader_txn *t, const struct commit_branch *b, c
 
 void transactions_do(struct leader *ld, struct leader_txn *t, unsigned actions)
 {
-    shares_update(ld, t);
+    quota_update(ld, t);
     if (actions & COMMIT_DO_PREPARE)
         ask_votes(ld, t);
     if (actions & COMMIT_DO_RESOLVE_STAGED)
@@ -603,7 +603,7 @@ void transactions_adopt(struct leader *ld, const struct decision *decision)
     if (ledger_branch_status(ld->ledger, &decision->id) == STATUS_LOST)
         return;
     t = transactions_add(ld, &start);
-    naming_keep(ld, &t->id, &t->label);
+    txn_name_keep(ld, &t->id, &t->label);
     if (decision->verdict == VERDICT_STAGED) {
         staged_resume(ld, t);
         return;
@@ -635,7 +635,7 @@ void transactions_decided(struct leader *ld, const struct record *r, const struc
         transactions_step(ld, t, COMMIT_PRESUMED);
         return;
     }
-    horizons_decided(ld, &t->id, decision);
+    restore_xid_decided(ld, &t->id, decision);
     transactions_load_decision(ld, t, decision);
     transactions_step(ld, t, COMMIT_DECISION_LOGGED);
 }
@@ -788,13 +788,13 @@ static void transactions_proposal_lost(struct leader *ld, struct leader_txn *t)
         transactions_step(ld, t, COMMIT_LOST);
 }
 
-void transactions_lost(struct leader *ld, uint64_t ticket)
+void transactions_lost(struct leader *ld, uint64_t proposal_id)
 {
     struct leader_txn *t, *next;
 
     HASH_ITER(hh, ld->txns, t, next)
     {
-        if (t->ticket != ticket)
+        if (t->proposal_id != proposal_id)
             continue;
         if (t->commit.state == COMMIT_STAGING || t->commit.state == COMMIT_DECIDING)
             transactions_proposal_lost(ld, t);

@@ -66,7 +66,7 @@ void transactions_resolved(struct leader *ld, struct client_session *client_sess
 void transactions_tick(struct leader *ld);
 /* Adds the queued end records to the log entry. */
 void transactions_flush(struct leader *ld);
-void transactions_lost(struct leader *ld, uint64_t ticket);
+void transactions_lost(struct leader *ld, uint64_t proposal_id);
 /* Frees all transactions. If `notify` is set, answers the waiting callers that this node does not lead. */
 void transactions_clear(struct leader *ld, bool notify);
 

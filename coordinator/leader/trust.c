@@ -16,9 +16,9 @@ static bool trust_propose_key(struct leader *ld, const struct key_entry *entry)
         !ledger_key_fits(ld->ledger, entry->name, entry->roles, entry->grant))
         return false;
     memcpy(r.key.key, entry->key, KEY_SIZE);
-    ld->trust.last_ticket = leader_log(ld, &r);
-    if (ld->trust.first_ticket == 0)
-        ld->trust.first_ticket = ld->trust.last_ticket;
+    ld->trust.last_proposal_id = leader_log(ld, &r);
+    if (ld->trust.first_proposal_id == 0)
+        ld->trust.first_proposal_id = ld->trust.last_proposal_id;
     return true;
 }
 
@@ -45,24 +45,24 @@ bool leader_add_operator(struct leader *ld, uint64_t now, const struct key_entry
 
 void trust_tick(struct leader *ld)
 {
-    if (ld->trust.is_due && ld->trust.last_ticket == 0)
+    if (ld->trust.is_due && ld->trust.last_proposal_id == 0)
         trust_begin(ld);
 }
 
-void trust_proposed(struct leader *ld, uint64_t ticket, bool committed)
+void trust_proposed(struct leader *ld, uint64_t proposal_id, bool committed)
 {
-    if (ld->trust.last_ticket == 0 || ticket < ld->trust.first_ticket || ticket > ld->trust.last_ticket)
+    if (ld->trust.last_proposal_id == 0 || proposal_id < ld->trust.first_proposal_id || proposal_id > ld->trust.last_proposal_id)
         return;
     if (!committed)
         ld->trust.is_due = true;
-    if (ticket == ld->trust.last_ticket)
-        ld->trust.first_ticket = ld->trust.last_ticket = 0;
+    if (proposal_id == ld->trust.last_proposal_id)
+        ld->trust.first_proposal_id = ld->trust.last_proposal_id = 0;
 }
 
 void trust_clear(struct leader *ld)
 {
     ld->trust.is_due = false;
-    ld->trust.first_ticket = ld->trust.last_ticket = 0;
+    ld->trust.first_proposal_id = ld->trust.last_proposal_id = 0;
 }
 
 void trust_restored(struct leader *ld)
@@ -85,7 +85,7 @@ static bool has_pending_key_change(const struct leader *ld)
 
 bool trust_busy(const struct leader *ld)
 {
-    return ld->trust.last_ticket != 0 || has_pending_key_change(ld);
+    return ld->trust.last_proposal_id != 0 || has_pending_key_change(ld);
 }
 
 /* Keys that clients and agents are sent */

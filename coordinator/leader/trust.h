@@ -8,7 +8,7 @@
 /* Proposes the new keys of this node's keys file. Call it when this node becomes the leader. */
 void trust_begin(struct leader *ld);
 void trust_tick(struct leader *ld);
-void trust_proposed(struct leader *ld, uint64_t ticket, bool committed);
+void trust_proposed(struct leader *ld, uint64_t proposal_id, bool committed);
 void trust_clear(struct leader *ld);
 /* Call it after RECORD_RESTORE has replaced all keys. The leader then adds those of its keys file again. */
 void trust_restored(struct leader *ld);

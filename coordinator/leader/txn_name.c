@@ -15,7 +15,7 @@ static bool has_label(const struct decision *decision)
     return decision->reason != NULL && strncmp(decision->reason, LABEL_PREFIX, strlen(LABEL_PREFIX)) == 0;
 }
 
-const char *naming_join(const char *label, const char *reason, char out[TEXT_LIMIT + 1])
+const char *txn_name_join(const char *label, const char *reason, char out[TEXT_LIMIT + 1])
 {
     if (label == NULL)
         return reason;
@@ -24,7 +24,7 @@ const char *naming_join(const char *label, const char *reason, char out[TEXT_LIM
     return out;
 }
 
-const char *naming_reason(const struct decision *decision)
+const char *txn_name_reason(const struct decision *decision)
 {
     const char *newline;
 
@@ -34,7 +34,7 @@ const char *naming_reason(const struct decision *decision)
     return newline != NULL ? newline + 1 : NULL;
 }
 
-void naming_heard(struct client_session *client_session, const struct wire_heartbeat *m)
+void txn_name_heard(struct client_session *client_session, const struct wire_heartbeat *m)
 {
     free(client_session->labels);
     client_session->labels = NULL;
@@ -70,7 +70,7 @@ static const char *label_in_memory(const struct leader *ld, const struct txid *i
     return label == NULL && discovered != NULL ? discovered->label : label;
 }
 
-const char *naming_find(const struct leader *ld, const struct txid *id, char room[NAME_LIMIT + 1])
+const char *txn_name_find(const struct leader *ld, const struct txid *id, char room[NAME_LIMIT + 1])
 {
     const struct decision *decision = ledger_decision(ld->ledger, id->session, id->sequence);
     const char *label;
@@ -83,10 +83,10 @@ const char *naming_find(const struct leader *ld, const struct txid *id, char roo
     return room;
 }
 
-void naming_keep(const struct leader *ld, const struct txid *id, char **label)
+void txn_name_keep(const struct leader *ld, const struct txid *id, char **label)
 {
     char room[NAME_LIMIT + 1];
-    const char *text = *label == NULL ? naming_find(ld, id, room) : NULL;
+    const char *text = *label == NULL ? txn_name_find(ld, id, room) : NULL;
 
     if (text != NULL)
         *label = strcpy(leader_alloc(1, strlen(text) + 1), text);

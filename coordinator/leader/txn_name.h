@@ -13,16 +13,16 @@
 
 /* Returns the text for a decision's record: `reason` itself if there is no label, otherwise `out`, which may
  * cut the reason short. Label and reason may be NULL. */
-const char *naming_join(const char *label, const char *reason, char out[TEXT_LIMIT + 1]);
+const char *txn_name_join(const char *label, const char *reason, char out[TEXT_LIMIT + 1]);
 /* Returns the reason in a decision's text; NULL: it has none. */
-const char *naming_reason(const struct decision *decision);
+const char *txn_name_reason(const struct decision *decision);
 
 /* Replaces the session's labels by those of its newest heartbeat. */
-void naming_heard(struct client_session *client_session, const struct wire_heartbeat *m);
+void txn_name_heard(struct client_session *client_session, const struct wire_heartbeat *m);
 /* Returns the transaction's label, valid until the leader or `room` changes; NULL: it has none, or the leader
  * does not know it. */
-const char *naming_find(const struct leader *ld, const struct txid *id, char room[NAME_LIMIT + 1]);
+const char *txn_name_find(const struct leader *ld, const struct txid *id, char room[NAME_LIMIT + 1]);
 /* If *label is NULL and the label is known, stores a copy there, which the caller frees. */
-void naming_keep(const struct leader *ld, const struct txid *id, char **label);
+void txn_name_keep(const struct leader *ld, const struct txid *id, char **label);
 
 #endif

@@ -214,7 +214,7 @@ static void set_decided(struct view *v)
     v->t.origin = decision->origin;
     v->t.heuristic = decision->heuristic;
     v->t.suspect = suspects_judge(decision) != SUSPICION_NONE;
-    v->t.reason = naming_reason(decision);
+    v->t.reason = txn_name_reason(decision);
     v->t.age_ms = v->wall > decision->at_ms ? v->wall - decision->at_ms : 0;
     if (decision->heuristic != HEURISTIC_NONE)
         v->t.state = "heuristic";
@@ -333,7 +333,7 @@ static bool view_make(struct view *v, const struct txid *id)
         set_decided(v);
     else
         set_undecided(v);
-    v->t.label = naming_find(v->ld, id, v->label);
+    v->t.label = txn_name_find(v->ld, id, v->label);
     v->t.left_to_operator = v->status == STATUS_LOST && v->leader_txn == NULL;
     set_forgotten(v);
     view_next(v);

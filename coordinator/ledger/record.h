@@ -19,7 +19,7 @@
  * point. Version 7 added LOCK and BREAK_LOCK. Version 8 added POSITION.
  *
  * A node stops at an entry that is too new for it. So an entry has the lowest version that knows all its
- * records, and the leader proposes a record that is newer than RECORD_COMMON only after readers_check(). If an
+ * records, and the leader proposes a record that is newer than RECORD_COMMON only after leader_check_record_version(). If an
  * older node would read or apply something differently, make it a new type of record, never a new field of an
  * old one. */
 enum {

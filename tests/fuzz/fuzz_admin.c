@@ -35,7 +35,7 @@ static struct {
     struct {
         uint8_t *data;
         size_t len;
-        uint64_t ticket;
+        uint64_t proposal_id;
     } entries[ENTRIES];
     size_t n_entries;
     struct question questions[STEPS];
@@ -100,25 +100,25 @@ static void on_reply(void *ctx, const struct reply_to *to, const struct wire_mes
 
 /* the log */
 
-static void on_propose(void *ctx, uint8_t *entry, size_t len, uint64_t ticket)
+static void on_propose(void *ctx, uint8_t *entry, size_t len, uint64_t proposal_id)
 {
     (void)ctx;
     fuzz_check(world.n_entries < ENTRIES);
     world.entries[world.n_entries].data = entry;
     world.entries[world.n_entries].len = len;
-    world.entries[world.n_entries++].ticket = ticket;
+    world.entries[world.n_entries++].proposal_id = proposal_id;
 }
 
 static void end_entry(bool committed)
 {
     uint8_t *data = world.entries[0].data;
     size_t len = world.entries[0].len;
-    uint64_t ticket = world.entries[0].ticket;
+    uint64_t proposal_id = world.entries[0].proposal_id;
 
     memmove(&world.entries[0], &world.entries[1], --world.n_entries * sizeof world.entries[0]);
     if (committed)
         fuzz_check(leader_apply(world.d, world.now, ++world.index, data, len, NULL) == 0);
-    leader_proposed(world.d, world.now, ticket, committed);
+    leader_proposed(world.d, world.now, proposal_id, committed);
     free(data);
 }
 

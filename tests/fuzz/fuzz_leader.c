@@ -22,7 +22,7 @@ enum { WALL = 1700000000 };
 struct entry {
     uint8_t *data;
     size_t len;
-    uint64_t ticket;
+    uint64_t proposal_id;
 };
 
 struct world {
@@ -87,12 +87,12 @@ static void on_reply(void *ctx, const struct reply_to *to, const struct wire_mes
 
 /* The log */
 
-static void on_propose(void *ctx, uint8_t *entry, size_t len, uint64_t ticket)
+static void on_propose(void *ctx, uint8_t *entry, size_t len, uint64_t proposal_id)
 {
     struct world *w = ctx;
 
     fuzz_check(w->n_entries < ENTRIES);
-    w->entries[w->n_entries++] = (struct entry){entry, len, ticket};
+    w->entries[w->n_entries++] = (struct entry){entry, len, proposal_id};
 }
 
 static void end_entry(struct world *w, bool committed)
@@ -102,7 +102,7 @@ static void end_entry(struct world *w, bool committed)
     memmove(&w->entries[0], &w->entries[1], --w->n_entries * sizeof e);
     if (committed)
         fuzz_check(leader_apply(w->d, w->now, ++w->index, e.data, e.len, NULL) == 0);
-    leader_proposed(w->d, w->now, e.ticket, committed);
+    leader_proposed(w->d, w->now, e.proposal_id, committed);
     free(e.data);
 }
 

@@ -145,11 +145,11 @@ static void on_proposed(void *arg, enum replog_result result, uint64_t index)
     leader_proposed(n->leader, uv_now(&n->loop), (uintptr_t)arg, result == REPLOG_COMMITTED);
 }
 
-static void on_propose(void *ctx, uint8_t *entry, size_t len, uint64_t ticket)
+static void on_propose(void *ctx, uint8_t *entry, size_t len, uint64_t proposal_id)
 {
     struct node *n = ctx;
 
-    replog_propose(n->replog, entry, len, on_proposed, (void *)(uintptr_t)ticket);
+    replog_propose(n->replog, entry, len, on_proposed, (void *)(uintptr_t)proposal_id);
 }
 
 static void on_reply(void *ctx, const struct reply_to *to, const struct wire_message *m)

@@ -29,7 +29,7 @@ struct kit_reply {
 struct kit_entry {
     uint8_t *data;
     size_t len;
-    uint64_t ticket;
+    uint64_t proposal_id;
 };
 
 struct kit {
@@ -60,12 +60,12 @@ static inline void kit_on_reply(void *ctx, const struct reply_to *to, const stru
     assert_int_equal(wire_encode(m, &r->bytes), 0);
 }
 
-static inline void kit_on_propose(void *ctx, uint8_t *entry, size_t len, uint64_t ticket)
+static inline void kit_on_propose(void *ctx, uint8_t *entry, size_t len, uint64_t proposal_id)
 {
     struct kit *k = ctx;
 
     assert_true(k->n_entries < KIT_ENTRIES);
-    k->entries[k->n_entries++] = (struct kit_entry){.data = entry, .len = len, .ticket = ticket};
+    k->entries[k->n_entries++] = (struct kit_entry){.data = entry, .len = len, .proposal_id = proposal_id};
 }
 
 static inline void kit_new_leader(struct kit *k)
@@ -98,7 +98,7 @@ static inline void kit_apply(struct kit *k)
 
         memmove(&k->entries[0], &k->entries[1], --k->n_entries * sizeof e);
         assert_int_equal(leader_apply(k->d, k->now, ++k->index, e.data, e.len, &error), 0);
-        leader_proposed(k->d, k->now, e.ticket, true);
+        leader_proposed(k->d, k->now, e.proposal_id, true);
         free(e.data);
     }
 }

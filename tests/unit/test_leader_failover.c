@@ -442,7 +442,7 @@ static void test_lost_proposal(void **state)
     kit_flush(k);
     e = k->entries[0];
     k->n_entries = 0;
-    leader_proposed(k->d, k->now, e.ticket, false);
+    leader_proposed(k->d, k->now, e.proposal_id, false);
     kit_expect_error(k, ask, TX_EUNKNOWN);
     kit_expect_error(k, open, TX_EUNKNOWN);
     ask = kit_decide(k, 1, VERDICT_ABORT, WAIT_DECIDED, kit_direct);
@@ -469,7 +469,7 @@ static void test_refused_proposal(void **state)
         if (i > 0)
             break;
         kit_expect_silence(k, ask);
-        leader_proposed(k->d, k->now, k->entries[0].ticket, false);
+        leader_proposed(k->d, k->now, k->entries[0].proposal_id, false);
         kit_expect_error(k, ask, TX_EUNKNOWN);
         kit_drop_entries(k);
     }
@@ -478,7 +478,7 @@ static void test_refused_proposal(void **state)
     (void)kit_beat(k, WIRE_HEARTBEAT, NULL, &one);
     k->now += 150;
     kit_flush(k);
-    leader_proposed(k->d, k->now, k->entries[0].ticket, false); /* the END record needs a retry too */
+    leader_proposed(k->d, k->now, k->entries[0].proposal_id, false); /* the END record needs a retry too */
     kit_drop_entries(k);
     beat = kit_beat(k, WIRE_HEARTBEAT, &one, NULL);
     kit_pass(k, 200);
@@ -510,7 +510,7 @@ static void test_refused_for_a_while(void **state)
         kit_flush(k);
         proposed += k->n_entries;
         for (size_t n = 0; n < k->n_entries; n++)
-            leader_proposed(k->d, k->now, k->entries[n].ticket, false);
+            leader_proposed(k->d, k->now, k->entries[n].proposal_id, false);
         kit_drop_entries(k);
     }
     assert_in_range(proposed, 2, MS / 50);

@@ -118,7 +118,7 @@ static void test_a_deposed_leader_confirms_nothing(void **state)
         if (knows)
             leader_set_role(k->d, k->now, KIT_WALL, false, 2);
         else
-            leader_proposed(k->d, k->now, k->entries[0].ticket, false);
+            leader_proposed(k->d, k->now, k->entries[0].proposal_id, false);
         kit_drop_entries(k);
         expect_event(k, &w, PAUSE_FAILED);
         assert_int_equal(w.error.code, TX_ENOTLEADER);

@@ -233,7 +233,7 @@ static void test_lost_and_not_leading(void **state)
     (void)state;
     assert_int_equal(kit_propose_key(k, SHOP, "shop", ROLE_CLIENT, &e), 0);
     kit_flush(k);
-    leader_proposed(k->d, k->now, k->entries[0].ticket, false);
+    leader_proposed(k->d, k->now, k->entries[0].proposal_id, false);
     assert_int_equal(k->done_rc, TX_EUNKNOWN);
     assert_int_equal(kit_propose_key(k, SHOP, "shop", ROLE_CLIENT, &e), 0);
     leader_set_role(k->d, k->now, KIT_WALL + k->now, false, 2);
@@ -303,7 +303,7 @@ static void test_own_file_is_lost(void **state)
     (void)state;
     kit_flush(k);
     assert_int_equal(k->n_entries, 1);
-    leader_proposed(k->d, k->now, k->entries[0].ticket, false);
+    leader_proposed(k->d, k->now, k->entries[0].proposal_id, false);
     kit_drop_entries(k);
     kit_flush(k);
     assert_int_equal(k->n_entries, 0); /* the retry comes after a pause */
@@ -471,7 +471,7 @@ static void test_lost_opening_is_not_counted(void **state)
     kit_as(k, SHOP, "shop");
     (void)kit_open(k, 71);
     kit_flush(k);
-    leader_proposed(k->d, k->now, k->entries[0].ticket, false);
+    leader_proposed(k->d, k->now, k->entries[0].proposal_id, false);
     kit_drop_entries(k);
     (void)kit_session(k, 72);
     kit_free(k);

@@ -196,7 +196,7 @@ static void test_its_own_abort_comes_too_late(void **state)
     kit_flush(k);
     stage_entry = k->entries[0];
     k->n_entries = 0;
-    leader_proposed(k->d, k->now, stage_entry.ticket, false);
+    leader_proposed(k->d, k->now, stage_entry.proposal_id, false);
     (void)kit_found(k, 1, 1, 90000);
     kit_flush(k);
     assert_int_equal(k->n_entries, 1);
@@ -206,7 +206,7 @@ static void test_its_own_abort_comes_too_late(void **state)
     assert_int_equal(leader_apply(k->d, k->now, ++k->index, stage_entry.data, stage_entry.len, NULL), 0);
     expect_record(k, VERDICT_STAGED, ORIGIN_CLIENT);
     assert_int_equal(leader_apply(k->d, k->now, ++k->index, abort_entry.data, abort_entry.len, NULL), 0);
-    leader_proposed(k->d, k->now, abort_entry.ticket, true);
+    leader_proposed(k->d, k->now, abort_entry.proposal_id, true);
     expect_record(k, VERDICT_STAGED, ORIGIN_CLIENT);
     kit_expect_error(k, asked, TX_EUNKNOWN); /* the client must retry */
     free(stage_entry.data);
@@ -242,7 +242,7 @@ static void test_a_lost_decision(void **state)
         kit_flush(k);
         e = k->entries[0];
         k->n_entries = 0;
-        leader_proposed(k->d, k->now, e.ticket, false);
+        leader_proposed(k->d, k->now, e.proposal_id, false);
         kit_expect_error(k, asked, TX_EUNKNOWN);
         if (late) { /* the proposal was logged after all */
             assert_int_equal(leader_apply(k->d, k->now, ++k->index, e.data, e.len, NULL), 0);
@@ -267,7 +267,7 @@ static void test_a_lost_stage(void **state)
 
     (void)state;
     kit_flush(k);
-    leader_proposed(k->d, k->now, k->entries[0].ticket, false);
+    leader_proposed(k->d, k->now, k->entries[0].proposal_id, false);
     kit_expect_error(k, asked, TX_EUNKNOWN);
     kit_drop_entries(k);
     asked = stage(k);
