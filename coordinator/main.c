@@ -48,7 +48,7 @@ static struct this_node {
     uv_timer_t stop_timer;   /* limits how long a stopping leader still runs */
     bool stopping, closing, ready;
     struct audit *audit;
-    struct gate gate;
+    struct authenticator authenticator;
     struct server *server;
     struct http *http; /* NULL without http_listen */
     struct node_metrics metrics;
@@ -85,8 +85,8 @@ static void drop_key(const uint8_t key[KEY_SIZE])
 static void on_check_keys(uv_prepare_t *prepare)
 {
     (void)prepare;
-    gate_caught_up(&node.gate, node.replog);
-    gate_drop_revoked(&node.gate, drop_key);
+    authenticator_caught_up(&node.authenticator, node.replog);
+    authenticator_drop_revoked(&node.authenticator, drop_key);
 }
 
 static int on_apply(void *ctx, uint64_t index, const void *data, size_t len, struct tx_error *e)
@@ -174,9 +174,9 @@ static void on_role(void *ctx, enum replog_role role, uint64_t term, uint64_t le
     (void)ctx;
     node_metrics_note_leader(&node.metrics, term, leader_id);
     learn_group();
-    gate_end_grace(&node.gate, leading, leader_id != 0);
+    authenticator_end_grace(&node.authenticator, leading, leader_id != 0);
     if (!leading && leader_id == 0)
-        gate_look_ahead(&node.gate, node.replog);
+        authenticator_look_ahead(&node.authenticator, node.replog);
     leader_set_role(node.leader, uv_now(&node.loop), server_wall_ms(), leading, leader_id);
     notify_role(leading, leader_id);
     if (node.restore != NULL && leading)
@@ -291,7 +291,7 @@ static void node_release(void)
     admin_free(node.admin);
     page_free(node.page);
     audit_close(node.audit);
-    gate_release(&node.gate);
+    authenticator_release(&node.authenticator);
     restore_free(node.restore);
     buf_release(&node.snapshot);
     uv_loop_close(&node.loop);
@@ -374,7 +374,7 @@ static int leader_open(struct tx_error *e)
         .max_agents = settings->max_agents,
         .max_sessions_per_key = settings->max_sessions_per_key,
         .snapshot_clients = settings->snapshot_clients,
-        .bootstrap = gate_file(&node.gate),
+        .bootstrap = authenticator_file(&node.authenticator),
         .node_id = settings->node_id,
         .address = settings->client_address,
     };
@@ -384,12 +384,12 @@ static int leader_open(struct tx_error *e)
     if (rc == TX_OK && node.has_snapshot)
         rc = leader_restore(node.leader, node.snapshot.data, node.snapshot.len, e);
     buf_release(&node.snapshot);
-    node.gate.ledger = leader_ledger(node.leader);
-    gate_look_ahead(&node.gate, node.replog);
+    node.authenticator.ledger = leader_ledger(node.leader);
+    authenticator_look_ahead(&node.authenticator, node.replog);
     if (replog_group(node.replog) != 0)
-        gate_end_grace(&node.gate, false, false);
+        authenticator_end_grace(&node.authenticator, false, false);
     if (rc == TX_OK)
-        gate_drop_revoked(&node.gate, drop_key);
+        authenticator_drop_revoked(&node.authenticator, drop_key);
     return rc;
 }
 
@@ -451,16 +451,16 @@ static int node_open_group(struct tx_error *e)
                                     .peer_listen = settings->peer_listen,
                                     .peer_address = settings->peer_address,
                                     .clients = settings->client_address,
-                                    .security = gate_nodes(&node.gate),
-                                    .gate = &node.gate};
+                                    .security = authenticator_nodes(&node.authenticator),
+                                    .authenticator = &node.authenticator};
     int rc = group_open(&node.group, &node.loop, &options, e);
 
     return rc == TX_OK ? rc : err_wrap(e, rc, "peer_listen");
 }
 
-static int gate_start(struct tx_error *e)
+static int authenticator_start(struct tx_error *e)
 {
-    const struct gate_options options = {
+    const struct authenticator_options options = {
         .security = {.identity = settings->identity,
                      .keys = settings->keys,
                      .insecure = settings->insecure,
@@ -471,16 +471,16 @@ static int gate_start(struct tx_error *e)
         .audit = node.audit,
         .loop = &node.loop,
     };
-    int rc = gate_open(&node.gate, &options, e);
+    int rc = authenticator_open(&node.authenticator, &options, e);
 
     if (rc == TX_OK)
-        rc = security_check_address(&node.gate.security, "listen", settings->listen, e);
+        rc = security_check_address(&node.authenticator.security, "listen", settings->listen, e);
     if (rc == TX_OK)
-        rc = security_check_address(&node.gate.security, "advertise", settings->client_address, e);
+        rc = security_check_address(&node.authenticator.security, "advertise", settings->client_address, e);
     if (rc == TX_OK)
-        rc = security_check_address(&node.gate.security, "peer_listen", settings->peer_listen, e);
+        rc = security_check_address(&node.authenticator.security, "peer_listen", settings->peer_listen, e);
     if (rc == TX_OK)
-        rc = security_check_address(&node.gate.security, "peer_advertise", settings->peer_address, e);
+        rc = security_check_address(&node.authenticator.security, "peer_advertise", settings->peer_address, e);
     if (rc == TX_OK && settings->insecure)
         log_line(
             LOG_WARN, "insecure",
@@ -493,8 +493,8 @@ static int gate_start(struct tx_error *e)
 static int server_open(struct tx_error *e)
 {
     const struct server_options options = {.address = settings->listen,
-                                           .security = gate_everybody(&node.gate),
-                                           .file = gate_file(&node.gate),
+                                           .security = authenticator_everybody(&node.authenticator),
+                                           .file = authenticator_file(&node.authenticator),
                                            .audit = node.audit};
     int rc = server_new(&node.server, &node.loop, &options, e);
 
@@ -534,7 +534,7 @@ static int node_start(struct tx_error *e)
     int rc = audit_open(&node.audit, settings->audit_log, e);
 
     if (rc == TX_OK)
-        rc = gate_start(e);
+        rc = authenticator_start(e);
     if (rc == TX_OK)
         rc = server_open(e);
     if (rc != TX_OK)

@@ -184,11 +184,11 @@ static void server_request(struct server *s, const struct channel_message *in, c
     struct caller caller = {.key = in->key};
     struct tx_error e;
 
-    if (in->key != NULL && !access_caller(l, s->options.file, in->key, &caller)) {
-        caller.name = access_name(l, in->key);
+    if (in->key != NULL && !authorize_caller(l, s->options.file, in->key, &caller)) {
+        caller.name = authorize_name(l, in->key);
         server_deny(s, &caller, from, m, "this key is not known, or was revoked");
     } else if (m->type != WIRE_ADMIN &&
-               access_check(l, &caller, m, &e) != TX_OK) /* admin audits its own verbs */
+               authorize_request(l, &caller, m, &e) != TX_OK) /* admin audits its own verbs */
         server_deny(s, &caller, from, m, e.msg);
     else
         server_dispatch(s, &caller, from, m);

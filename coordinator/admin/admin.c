@@ -207,7 +207,7 @@ static void task_run(struct admin_task *t)
 static void task_begin(struct admin_task *t, const struct caller *caller)
 {
     struct admin *a = t->admin;
-    int rc = access_check_verb(caller, t->verb->act, t->verb->roles, &t->error);
+    int rc = authorize_command(caller, t->verb->act, t->verb->roles, &t->error);
 
     if (rc != TX_OK) {
         admin_audit_write(t, AUDIT_DENIED);

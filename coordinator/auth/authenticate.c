@@ -166,12 +166,12 @@ enum {
 };
 
 /* Looks up the key in the applied ledger, as the server does for each request. */
-static bool gate_find_caller(const struct gate *g, const uint8_t key[KEY_SIZE], struct caller *out)
+static bool authenticator_find_caller(const struct authenticator *g, const uint8_t key[KEY_SIZE], struct caller *out)
 {
     const struct key_entry *entry;
 
     if (g->ledger != NULL)
-        return access_caller(g->ledger, &g->security.ring, key, out);
+        return authorize_caller(g->ledger, &g->security.ring, key, out);
     entry = keyring_find(&g->security.ring, key);
     if (entry != NULL)
         *out = (struct caller){entry->key, entry->name, entry->roles, entry->grant};
@@ -182,12 +182,12 @@ static bool accept_everybody(void *ctx, const uint8_t key[KEY_SIZE])
 {
     struct caller caller;
 
-    return gate_find_caller(ctx, key, &caller);
+    return authenticator_find_caller(ctx, key, &caller);
 }
 
 /* Returns the ledger in which to look up a node's key: `ahead` if it is set, otherwise the applied one. A
  * revocation in the applied ledger is final, whatever `ahead` says. */
-static const struct ledger *keys_of_nodes(const struct gate *g, const uint8_t key[KEY_SIZE])
+static const struct ledger *keys_of_nodes(const struct authenticator *g, const uint8_t key[KEY_SIZE])
 {
     const struct ledger *applied = g->ledger;
     const struct ledger_key *k = ledger_get_key(applied, key);
@@ -195,14 +195,14 @@ static const struct ledger *keys_of_nodes(const struct gate *g, const uint8_t ke
     return g->ahead == NULL || (k != NULL && k->revoked) ? applied : g->ahead;
 }
 
-static bool find_node(const struct gate *g, const uint8_t key[KEY_SIZE], struct caller *out)
+static bool find_node(const struct authenticator *g, const uint8_t key[KEY_SIZE], struct caller *out)
 {
     if (g->ledger == NULL)
-        return gate_find_caller(g, key, out);
-    return access_caller(keys_of_nodes(g, key), &g->security.ring, key, out);
+        return authenticator_find_caller(g, key, out);
+    return authorize_caller(keys_of_nodes(g, key), &g->security.ring, key, out);
 }
 
-bool gate_is_coordinator(const struct gate *g, const uint8_t key[KEY_SIZE])
+bool authenticator_is_coordinator(const struct authenticator *g, const uint8_t key[KEY_SIZE])
 {
     struct caller caller;
 
@@ -211,16 +211,16 @@ bool gate_is_coordinator(const struct gate *g, const uint8_t key[KEY_SIZE])
 
 /* Returns the key's name from the list of keys that another node has sent, or NULL. The list counts only while
  * this node trusts its sender without any list. */
-static const char *relayed_name(const struct gate *g, const uint8_t key[KEY_SIZE])
+static const char *relayed_name(const struct authenticator *g, const uint8_t key[KEY_SIZE])
 {
     if (g->ledger == NULL || ledger_get_key(keys_of_nodes(g, key), key) != NULL ||
-        !gate_is_coordinator(g, g->relayed.by))
+        !authenticator_is_coordinator(g, g->relayed.by))
         return NULL;
     return relayed_keys_name(&g->relayed, key);
 }
 
 /* Returns the name of a trusted coordinator's key, NULL for any other key. */
-static const char *node_name(const struct gate *g, const uint8_t key[KEY_SIZE])
+static const char *node_name(const struct authenticator *g, const uint8_t key[KEY_SIZE])
 {
     struct caller caller;
 
@@ -234,7 +234,7 @@ static bool accept_nodes(void *ctx, const uint8_t key[KEY_SIZE])
     return node_name(ctx, key) != NULL;
 }
 
-bool gate_one_node(const struct gate *g, const uint8_t a[KEY_SIZE], const uint8_t b[KEY_SIZE])
+bool authenticator_one_node(const struct authenticator *g, const uint8_t a[KEY_SIZE], const uint8_t b[KEY_SIZE])
 {
     const char *name_a = node_name(g, a), *name_b = node_name(g, b);
 
@@ -246,15 +246,15 @@ bool gate_one_node(const struct gate *g, const uint8_t a[KEY_SIZE], const uint8_
  * applied yet. That revocation may never be committed, so the key is treated as unknown here. */
 static bool on_refused(void *ctx, const uint8_t key[KEY_SIZE])
 {
-    struct gate *g = ctx;
+    struct authenticator *g = ctx;
     struct caller caller = {.name = NULL};
     struct audit_entry entry = {.key = key, .act = "handshake", .outcome = AUDIT_DENIED, .locked_out = true};
-    bool has_other_role = gate_find_caller(g, key, &caller) && (caller.roles & ROLE_COORDINATOR) == 0;
+    bool has_other_role = authenticator_find_caller(g, key, &caller) && (caller.roles & ROLE_COORDINATOR) == 0;
 
     if (!has_other_role && uv_now(g->loop) < g->settled_ms)
         return false;
     if (!has_other_role && g->ledger != NULL)
-        caller.name = access_name(g->ledger, key);
+        caller.name = authorize_name(g->ledger, key);
     entry.error =
         has_other_role ? "this port accepts only coordinators' keys" : "this key is not known, or was revoked";
     entry.name = caller.name;
@@ -276,7 +276,7 @@ static bool find_oldest(void *arg, const struct ledger_key *k)
  * coordinator that has lost its data directory begins a new one. */
 static struct secure_group on_group(void *ctx)
 {
-    const struct gate *g = ctx;
+    const struct authenticator *g = ctx;
     uint64_t oldest = UINT64_MAX;
 
     if (g->ledger == NULL)
@@ -286,23 +286,23 @@ static struct secure_group on_group(void *ctx)
                                  oldest / 1000 + YOUNG_S > (uint64_t)time(NULL) && oldest != UINT64_MAX};
 }
 
-bool gate_take_keys(struct gate *g, const uint8_t by[KEY_SIZE], const void *list, size_t len)
+bool authenticator_take_keys(struct authenticator *g, const uint8_t by[KEY_SIZE], const void *list, size_t len)
 {
-    if (!gate_is_coordinator(g, by))
+    if (!authenticator_is_coordinator(g, by))
         return true;
-    if (!gate_is_coordinator(g, g->relayed.by))
+    if (!authenticator_is_coordinator(g, g->relayed.by))
         g->relayed = (struct relayed_keys){.n = 0};
     return relayed_keys_read(&g->relayed, by, list, len);
 }
 
-void gate_end_grace(struct gate *g, bool leading, bool knows_leader)
+void authenticator_end_grace(struct authenticator *g, bool leading, bool knows_leader)
 {
     g->settled_ms = leading ? 0 : knows_leader ? uv_now(g->loop) + SETTLE_MS : UINT64_MAX;
 }
 
-int gate_open(struct gate *g, const struct gate_options *options, struct tx_error *e)
+int authenticator_open(struct authenticator *g, const struct authenticator_options *options, struct tx_error *e)
 {
-    *g = (struct gate){.audit = options->audit, .loop = options->loop};
+    *g = (struct authenticator){.audit = options->audit, .loop = options->loop};
     g->everybody = (struct channel_security){.self = &g->security.self,
                                              .accept = accept_everybody,
                                              .refused = on_refused,
@@ -315,29 +315,29 @@ int gate_open(struct gate *g, const struct gate_options *options, struct tx_erro
     return security_open(&g->security, &options->security, e);
 }
 
-void gate_release(struct gate *g)
+void authenticator_release(struct authenticator *g)
 {
     ledger_free(g->ahead);
     g->ahead = NULL;
     security_release(&g->security);
 }
 
-const struct channel_security *gate_everybody(const struct gate *g)
+const struct channel_security *authenticator_everybody(const struct authenticator *g)
 {
     return g->security.insecure ? NULL : &g->everybody;
 }
 
-const struct channel_security *gate_nodes(const struct gate *g)
+const struct channel_security *authenticator_nodes(const struct authenticator *g)
 {
     return g->security.insecure ? NULL : &g->nodes;
 }
 
-const struct keyring *gate_file(const struct gate *g)
+const struct keyring *authenticator_file(const struct authenticator *g)
 {
     return g->security.insecure ? NULL : &g->security.ring;
 }
 
-void gate_look_ahead(struct gate *g, const struct replog *log)
+void authenticator_look_ahead(struct authenticator *g, const struct replog *log)
 {
     struct replog_status status;
 
@@ -351,7 +351,7 @@ void gate_look_ahead(struct gate *g, const struct replog *log)
 
 /* A new leader may have shortened the log, so that it never reaches `ahead_last`. So it is also enough that the
  * whole log is applied. */
-void gate_caught_up(struct gate *g, const struct replog *log)
+void authenticator_caught_up(struct authenticator *g, const struct replog *log)
 {
     struct replog_status status;
 
@@ -373,7 +373,7 @@ static bool drop_revoked(void *arg, const struct ledger_key *k)
     return true;
 }
 
-void gate_drop_revoked(struct gate *g, void (*drop)(const uint8_t key[KEY_SIZE]))
+void authenticator_drop_revoked(struct authenticator *g, void (*drop)(const uint8_t key[KEY_SIZE]))
 {
     const struct ledger *l = g->ledger;
 

@@ -48,7 +48,7 @@ bool relayed_keys_read(struct relayed_keys *t, const uint8_t by[KEY_SIZE], const
 /* The name of the key. NULL: the list does not have it. */
 const char *relayed_keys_name(const struct relayed_keys *t, const uint8_t key[KEY_SIZE]);
 
-struct gate {
+struct authenticator {
     struct security security;
     struct channel_security everybody; /* for the clients' socket: accepts every known key */
     struct channel_security nodes;     /* for the nodes' socket: accepts only coordinators */
@@ -59,12 +59,12 @@ struct gate {
     /* The keys as they will be once the whole log is applied. If set, they decide which nodes to trust. */
     struct ledger *ahead;
     uint64_t ahead_last; /* last log entry that `ahead` contains */
-    uint64_t version;    /* version of the ledger's keys when gate_drop_revoked() last checked them */
-    /* Until this uv_now(), an unknown key gets no answer; see gate_end_grace(). */
+    uint64_t version;    /* version of the ledger's keys when authenticator_drop_revoked() last checked them */
+    /* Until this uv_now(), an unknown key gets no answer; see authenticator_end_grace(). */
     uint64_t settled_ms;
 };
 
-struct gate_options {
+struct authenticator_options {
     struct security_options security;
     struct secure_limits limits;
     struct audit *audit; /* borrowed, as is the loop */
@@ -72,42 +72,41 @@ struct gate_options {
 };
 
 /* Reads this node's key and keys file. Errors are those of security_open(). `g` must not move until
- * gate_release(). */
-int gate_open(struct gate *g, const struct gate_options *options, struct tx_error *e);
-void gate_release(struct gate *g);
+ * authenticator_release(). */
+int authenticator_open(struct authenticator *g, const struct authenticator_options *options, struct tx_error *e);
+void authenticator_release(struct authenticator *g);
 
 /* These return NULL if the node runs with `insecure`. */
-const struct channel_security *gate_everybody(const struct gate *g);
-const struct channel_security *gate_nodes(const struct gate *g);
-const struct keyring *gate_file(const struct gate *g);
+const struct channel_security *authenticator_everybody(const struct authenticator *g);
+const struct channel_security *authenticator_nodes(const struct authenticator *g);
+const struct keyring *authenticator_file(const struct authenticator *g);
 
-/* Sets when the gate starts to give unknown keys a reason for the refusal. A node that has just started, or has
+/* Sets when the authenticator starts to give unknown keys a reason for the refusal. A node that has just started, or has
  * no leader, may not have received the newest keys yet. Until it has, it stays silent instead of wrongly
  * reporting a key as unknown. */
-void gate_end_grace(struct gate *g, bool leading, bool knows_leader);
+void authenticator_end_grace(struct authenticator *g, bool leading, bool knows_leader);
 
 /* Whether this node trusts the key as a coordinator's, judging by its own ledger, log and keys file. A list
  * that another node has sent does not count here. */
-bool gate_is_coordinator(const struct gate *g, const uint8_t key[KEY_SIZE]);
+bool authenticator_is_coordinator(const struct authenticator *g, const uint8_t key[KEY_SIZE]);
 
 /* Stores the list of coordinators' keys that the node with key `by` has sent. Ignores it if this node trusts
  * `by` only through such a list: otherwise a revoked key could leave other keys trusted. Returns false if the
  * list is malformed. */
-bool gate_take_keys(struct gate *g, const uint8_t by[KEY_SIZE], const void *list, size_t len);
+bool authenticator_take_keys(struct authenticator *g, const uint8_t by[KEY_SIZE], const void *list, size_t len);
 
 /* Whether both are trusted coordinators' keys with the same name. Then they are the old and the new key of one
  * node. */
-bool gate_one_node(const struct gate *g, const uint8_t a[KEY_SIZE], const uint8_t b[KEY_SIZE]);
+bool authenticator_one_node(const struct authenticator *g, const uint8_t a[KEY_SIZE], const uint8_t b[KEY_SIZE]);
 
-/* Call this while there is no leader. From then on the gate also trusts coordinators' keys from log entries
+/* Call this while there is no leader. From then on the authenticator also trusts coordinators' keys from log entries
  * that are not applied yet, so that a leader can be elected. */
-void gate_look_ahead(struct gate *g, const struct replog *log);
-/* Call this after log entries were applied. Once all entries that gate_look_ahead() has read are applied, the
- * gate goes back to using the applied ledger. */
-void gate_caught_up(struct gate *g, const struct replog *log);
+void authenticator_look_ahead(struct authenticator *g, const struct replog *log);
+/* Call this after log entries were applied. Once all entries that authenticator_look_ahead() has read are applied, the authenticator goes back to using the applied ledger. */
+void authenticator_caught_up(struct authenticator *g, const struct replog *log);
 
 /* If the ledger's keys have changed since the last call, calls `drop` for each revoked key. */
-void gate_drop_revoked(struct gate *g, void (*drop)(const uint8_t key[KEY_SIZE]));
+void authenticator_drop_revoked(struct authenticator *g, void (*drop)(const uint8_t key[KEY_SIZE]));
 
 /* The group's keys as they will be when all entries of this node's log are applied.
  *

@@ -6,10 +6,10 @@
 
 /* The roles that may send each request; one of them is enough. A request that is not in this table is refused
  * for everybody. */
-static const struct access_rule {
+static const struct authorize_rule {
     unsigned roles;
     const char *act;
-} access_rules[] = {
+} authorize_rules[] = {
     [WIRE_OPEN_SESSION] = {ROLE_CLIENT, "open a session"},
     [WIRE_DECIDE] = {ROLE_CLIENT, "commit"},
     [WIRE_HEARTBEAT] = {ROLE_CLIENT, "keep a session open"},
@@ -24,7 +24,7 @@ static const struct access_rule {
     [WIRE_ADMIN] = {ROLE_OPERATOR | ROLE_OBSERVER, "use txadmin"},
 };
 
-bool access_caller(const struct ledger *l, const struct keyring *file, const uint8_t key[KEY_SIZE],
+bool authorize_caller(const struct ledger *l, const struct keyring *file, const uint8_t key[KEY_SIZE],
                    struct caller *out)
 {
     const struct ledger_key *known = ledger_get_key(l, key);
@@ -39,7 +39,7 @@ bool access_caller(const struct ledger *l, const struct keyring *file, const uin
     return true;
 }
 
-const char *access_name(const struct ledger *l, const uint8_t key[KEY_SIZE])
+const char *authorize_name(const struct ledger *l, const uint8_t key[KEY_SIZE])
 {
     const struct ledger_key *known = ledger_get_key(l, key);
 
@@ -68,7 +68,7 @@ static void describe_roles(unsigned roles, char *out, size_t size)
     }
 }
 
-int access_check_verb(const struct caller *c, const char *act, unsigned roles, struct tx_error *e)
+int authorize_command(const struct caller *c, const char *act, unsigned roles, struct tx_error *e)
 {
     char has[ROLES_TEXT_SIZE], needed[128];
 
@@ -79,7 +79,7 @@ int access_check_verb(const struct caller *c, const char *act, unsigned roles, s
     return err_set(e, TX_EDENIED, "%s \"%s\" may not %s; %s key is needed", has, c->name, act, needed);
 }
 
-bool access_owns(const struct ledger *l, const struct caller *c, const struct session *s)
+bool authorize_owns(const struct ledger *l, const struct caller *c, const struct session *s)
 {
     const struct ledger_key *owner;
 
@@ -96,7 +96,7 @@ static int check_session(const struct ledger *l, const struct caller *c, uint64_
 {
     const struct session *s = ledger_session(l, session);
 
-    if (s == NULL || access_owns(l, c, s))
+    if (s == NULL || authorize_owns(l, c, s))
         return TX_OK;
     return err_set(e, TX_EDENIED,
                    "client \"%s\" may not %s: session %llu belongs to another client; use the key that "
@@ -104,24 +104,24 @@ static int check_session(const struct ledger *l, const struct caller *c, uint64_
                    c->name, act, (unsigned long long)session);
 }
 
-bool access_serves(const struct caller *c, const char *resource)
+bool authorize_serves(const struct caller *c, const char *resource)
 {
     return c->key == NULL || grant_has(c->grant, resource);
 }
 
-int access_check(const struct ledger *l, const struct caller *c, const struct wire_message *m,
+int authorize_request(const struct ledger *l, const struct caller *c, const struct wire_message *m,
                  struct tx_error *e)
 {
-    static const struct access_rule none = {0, NULL};
-    const struct access_rule *rule =
-        (size_t)m->type < sizeof access_rules / sizeof *access_rules ? &access_rules[m->type] : &none;
+    static const struct authorize_rule none = {0, NULL};
+    const struct authorize_rule *rule =
+        (size_t)m->type < sizeof authorize_rules / sizeof *authorize_rules ? &authorize_rules[m->type] : &none;
     int rc;
 
     if (c->key == NULL)
         return TX_OK;
     if (rule->act == NULL)
         return err_set(e, TX_EDENIED, "a coordinator does not accept %s messages", wire_type_name(m->type));
-    rc = access_check_verb(c, rule->act, rule->roles, e);
+    rc = authorize_command(c, rule->act, rule->roles, e);
     if (rc != TX_OK)
         return rc;
     switch (m->type) {

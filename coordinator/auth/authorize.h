@@ -24,26 +24,26 @@ struct caller {
 
 /* Finds the name, roles and resources of a key. The ledger decides; the node's own keys file counts only for
  * keys that the ledger does not know. Returns false if the key is revoked or unknown. */
-bool access_caller(const struct ledger *l, const struct keyring *file, const uint8_t key[KEY_SIZE],
+bool authorize_caller(const struct ledger *l, const struct keyring *file, const uint8_t key[KEY_SIZE],
                    struct caller *out);
 
 /* Returns the key's name, even if the key is revoked. Returns NULL if the ledger does not know the key. */
-const char *access_name(const struct ledger *l, const uint8_t key[KEY_SIZE]);
+const char *authorize_name(const struct ledger *l, const uint8_t key[KEY_SIZE]);
 
 /* Checks whether the caller may send this request. If not, returns TX_EDENIED with a message that names the
- * role that is needed. Afterwards, check the verb of a WIRE_ADMIN with access_check_verb(), and each resource
- * of a WIRE_PULL with access_serves(). */
-int access_check(const struct ledger *l, const struct caller *c, const struct wire_message *m,
+ * role that is needed. Afterwards, check the verb of a WIRE_ADMIN with authorize_command(), and each resource
+ * of a WIRE_PULL with authorize_serves(). */
+int authorize_request(const struct ledger *l, const struct caller *c, const struct wire_message *m,
                  struct tx_error *e);
 /* Returns TX_EDENIED unless the caller has one of `roles`. `act` describes the request in the error message, as
  * in "add a node". */
-int access_check_verb(const struct caller *c, const char *act, unsigned roles, struct tx_error *e);
+int authorize_command(const struct caller *c, const char *act, unsigned roles, struct tx_error *e);
 
 /* Whether the caller may serve this resource and report on its branches. */
-bool access_serves(const struct caller *c, const char *resource);
+bool authorize_serves(const struct caller *c, const char *resource);
 
 /* Whether the session belongs to the caller: it was opened with the caller's key, with another key of the same
  * name, or without authentication. */
-bool access_owns(const struct ledger *l, const struct caller *c, const struct session *s);
+bool authorize_owns(const struct ledger *l, const struct caller *c, const struct session *s);
 
 #endif

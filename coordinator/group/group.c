@@ -114,10 +114,10 @@ static bool on_noted(void *ctx, uint64_t from, const uint8_t *key, const void *d
         return false;
     note = cur_u8(&c);
     if (note == NOTE_LEDGER)
-        return gate_take_keys(g->options.gate, key, c.p, (size_t)(c.end - c.p));
+        return authenticator_take_keys(g->options.authenticator, key, c.p, (size_t)(c.end - c.p));
     if (note != NOTE_FILE)
         return false;
-    return !gate_is_coordinator(g->options.gate, key) ||
+    return !authenticator_is_coordinator(g->options.authenticator, key) ||
            file_operators_read(c.p, (size_t)(c.end - c.p), add_operator, &(struct operators){g, from});
 }
 
@@ -125,7 +125,7 @@ static bool on_one_node(void *ctx, const uint8_t a[KEY_SIZE], const uint8_t b[KE
 {
     const struct group *g = ctx;
 
-    return gate_one_node(g->options.gate, a, b);
+    return authenticator_one_node(g->options.authenticator, a, b);
 }
 
 static void on_impersonated(void *ctx, uint64_t id, const uint8_t key[KEY_SIZE])
@@ -199,7 +199,7 @@ static void group_send_keys(struct group *g)
     if (g->options.security == NULL)
         return;
     note_begin(g, &out, NOTE_FILE);
-    if (!leader_is_active(g->leader) && file_operators_write(gate_file(g->options.gate), l, &out) > 0)
+    if (!leader_is_active(g->leader) && file_operators_write(authenticator_file(g->options.authenticator), l, &out) > 0)
         note_end(g, &out);
     else
         buf_release(&out);

@@ -204,7 +204,7 @@ static void denials_lift(struct leader *ld, const char *agent, const char *resou
 static bool denials_check(struct leader *ld, const struct caller *caller, const char *agent,
                           const char *resource)
 {
-    if (access_serves(caller, resource)) {
+    if (authorize_serves(caller, resource)) {
         denials_lift(ld, agent, resource);
         return false;
     }
@@ -296,7 +296,7 @@ static void add_owners(const struct leader *ld, struct wire_task *items, size_t 
 
         items[i].owner = NULL;
         if (items[i].kind == TASK_PREPARE && s != NULL && ledger_session_owned(s) &&
-            access_caller(ld->ledger, ld->options.bootstrap, s->owner, &owner))
+            authorize_caller(ld->ledger, ld->options.bootstrap, s->owner, &owner))
             items[i].owner = owner.name;
     }
 }

@@ -77,7 +77,7 @@ void leader_set_group(struct leader *ld, uint64_t group);
 
 /* For the server and the replicated log */
 
-/* Handles any request except WIRE_ADMIN. The caller must have checked the permission (access_check()). A node
+/* Handles any request except WIRE_ADMIN. The caller must have checked the permission (authorize_request()). A node
  * that does not lead answers WIRE_ERROR TX_ENOTLEADER with the leader's address; it answers WIRE_OUTCOME
  * itself if the log that it has applied contains the decision, because that never changes. */
 void leader_request(struct leader *ld, uint64_t now, uint64_t wall, const struct caller *caller,

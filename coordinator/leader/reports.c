@@ -219,7 +219,7 @@ void reports_take(struct leader *ld, const struct known_agent *a, const struct c
                   const struct wire_pull *m)
 {
     for (size_t i = 0; i < m->n_reports; i++) {
-        if (access_serves(caller, m->reports[i].resource))
+        if (authorize_serves(caller, m->reports[i].resource))
             reports_dispatch(ld, a, &m->reports[i]);
     }
 }

@@ -216,7 +216,7 @@ bool bindings_check_kinds(struct leader *ld, const struct caller *caller, const 
         const struct ledger_resource *known = ledger_get_resource(ld->ledger, m->resources[i].name);
 
         if (m->resources[i].by_registry || known == NULL || known->declared ||
-            !access_serves(caller, known->name))
+            !authorize_serves(caller, known->name))
             continue;
         if (strcmp(known->kind, m->resources[i].kind) != 0) {
             leader_reply_error(ld, from, TX_EREFUSED,
@@ -277,7 +277,7 @@ void bindings_take(struct leader *ld, struct known_agent *a, const struct caller
     for (size_t i = 0; i < m->n_resources; i++) {
         const struct wire_resource *r = &m->resources[i];
 
-        if (!access_serves(caller, r->name))
+        if (!authorize_serves(caller, r->name))
             continue;
         if (r->by_registry == 0)
             bindings_register_resource(ld, r);

@@ -248,7 +248,7 @@ static bool is_nonce_taken(const struct leader *ld, const struct caller *caller,
 
     if (caller->key == NULL)
         return false;
-    return s != NULL ? !access_owns(ld->ledger, caller, s) : o != NULL && !key_equal(o->key, caller->key);
+    return s != NULL ? !authorize_owns(ld->ledger, caller, s) : o != NULL && !key_equal(o->key, caller->key);
 }
 
 static void reply_nonce_taken(struct leader *ld, const struct reply_to *to)

@@ -203,7 +203,7 @@ static void step_question(struct cur *c)
     m.json = json;
     memcpy(from.header, &number, sizeof number);
     world.questions[number] = (struct question){.who = who, .reads = is_reading(json)};
-    if (who != NOBODY && !access_caller(leader_ledger(world.d), &no_file, key[who], &caller))
+    if (who != NOBODY && !authorize_caller(leader_ledger(world.d), &no_file, key[who], &caller))
         world.questions[number].answers = 1; /* the server ignores a revoked key */
     else
         admin_request(world.admin, world.now, WALL + world.now, &caller, &from, &m);

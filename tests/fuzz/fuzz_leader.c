@@ -246,9 +246,9 @@ static void serve(struct world *w, uint8_t who, const struct wire_message *m)
 
     w->about[number] = about(m);
     memcpy(from.header, &number, sizeof number);
-    if (who % CALLERS != 0 && !access_caller(leader_ledger(w->d), &no_file, key, &caller))
+    if (who % CALLERS != 0 && !authorize_caller(leader_ledger(w->d), &no_file, key, &caller))
         return;
-    if (access_check(leader_ledger(w->d), &caller, m, NULL) != TX_OK)
+    if (authorize_request(leader_ledger(w->d), &caller, m, NULL) != TX_OK)
         return;
     check_permitted(w, &caller, session_of(m));
     leader_request(w->d, w->now, wall(w), &caller, &from, m);

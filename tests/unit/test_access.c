@@ -49,7 +49,7 @@ static struct caller caller(uint8_t number)
     const uint8_t key[KEY_SIZE] = {number};
     struct caller c;
 
-    assert_true(access_caller(k.l, &file, key, &c));
+    assert_true(authorize_caller(k.l, &file, key, &c));
     return c;
 }
 
@@ -57,7 +57,7 @@ static int check(uint8_t who, const struct wire_message *m)
 {
     const struct caller c = caller(who);
     struct tx_error e = {0};
-    int rc = access_check(k.l, &c, m, &e);
+    int rc = authorize_request(k.l, &c, m, &e);
 
     assert_int_equal(e.code, rc);
     return rc;
@@ -77,12 +77,12 @@ static void test_callers(void **state)
     c = caller(IN_FILE);
     assert_string_equal(c.name, "filed");
     assert_int_equal(c.roles, ROLE_CLIENT);
-    assert_false(access_caller(k.l, &file, stranger, &c));
-    assert_false(access_caller(k.l, &file, gone, &c)); /* the file cannot undo a revocation */
-    assert_false(access_caller(k.l, &file, nobody, &c));
-    assert_false(access_caller(k.l, NULL, stranger, &c));
-    assert_string_equal(access_name(k.l, gone), "gone"); /* the audit log still needs the name */
-    assert_null(access_name(k.l, nobody));
+    assert_false(authorize_caller(k.l, &file, stranger, &c));
+    assert_false(authorize_caller(k.l, &file, gone, &c)); /* the file cannot undo a revocation */
+    assert_false(authorize_caller(k.l, &file, nobody, &c));
+    assert_false(authorize_caller(k.l, NULL, stranger, &c));
+    assert_string_equal(authorize_name(k.l, gone), "gone"); /* the audit log still needs the name */
+    assert_null(authorize_name(k.l, nobody));
 }
 
 /* Tries every type of message with every combination of roles. */
@@ -100,11 +100,11 @@ static void test_roles(void **state)
         for (c.roles = 1; c.roles <= ROLES_ALL; c.roles++) {
             int want = (c.roles & senders[i].to_coordinator) != 0 ? TX_OK : TX_EDENIED;
 
-            if (access_check(k.l, &c, m, NULL) != want)
+            if (authorize_request(k.l, &c, m, NULL) != want)
                 fail_msg("%s is %s for roles %u", wire_type_name(m->type), want == TX_OK ? "denied" : "allowed",
                          c.roles);
         }
-        assert_int_equal(access_check(k.l, &insecure, m, NULL), TX_OK);
+        assert_int_equal(authorize_request(k.l, &insecure, m, NULL), TX_OK);
     }
     assert_int_equal(check(BOTH, &unknown), TX_EDENIED);
 }
@@ -161,7 +161,7 @@ static void test_sessions_of_a_revoked_key(void **state)
     kit_key(&k, SHOP, "shop", 0, NULL);
     assert_int_equal(check(SHOP_TOO, &m), TX_OK);
     assert_int_equal(check(WEB, &m), TX_EDENIED);
-    assert_false(access_caller(k.l, &file, key, &c));
+    assert_false(authorize_caller(k.l, &file, key, &c));
 }
 
 static void test_grants(void **state)
@@ -180,9 +180,9 @@ static void test_grants(void **state)
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         const struct caller c = caller(cases[i].who);
 
-        assert_int_equal(access_serves(&c, cases[i].resource), cases[i].serves);
+        assert_int_equal(authorize_serves(&c, cases[i].resource), cases[i].serves);
     }
-    assert_true(access_serves(&insecure, "bank_c"));
+    assert_true(authorize_serves(&insecure, "bank_c"));
 }
 
 static void test_verbs(void **state)
@@ -192,14 +192,14 @@ static void test_verbs(void **state)
     struct tx_error e;
 
     (void)state;
-    assert_int_equal(access_check_verb(&ops, "resolve", ROLE_OPERATOR, &e), TX_OK);
-    assert_int_equal(access_check_verb(&insecure, "resolve", ROLE_OPERATOR, &e), TX_OK);
-    assert_int_equal(access_check_verb(&eye, "show", ROLE_OPERATOR | ROLE_OBSERVER, &e), TX_OK);
-    assert_int_equal(access_check_verb(&eye, "resolve", ROLE_OPERATOR, &e), TX_EDENIED);
+    assert_int_equal(authorize_command(&ops, "resolve", ROLE_OPERATOR, &e), TX_OK);
+    assert_int_equal(authorize_command(&insecure, "resolve", ROLE_OPERATOR, &e), TX_OK);
+    assert_int_equal(authorize_command(&eye, "show", ROLE_OPERATOR | ROLE_OBSERVER, &e), TX_OK);
+    assert_int_equal(authorize_command(&eye, "resolve", ROLE_OPERATOR, &e), TX_EDENIED);
     assert_string_equal(e.msg, "observer \"eye\" may not resolve; an operator's key is needed");
-    assert_int_equal(access_check_verb(&shop, "resolve", ROLE_OPERATOR, &e), TX_EDENIED);
+    assert_int_equal(authorize_command(&shop, "resolve", ROLE_OPERATOR, &e), TX_EDENIED);
     assert_string_equal(e.msg, "client \"shop\" may not resolve; an operator's key is needed");
-    assert_int_equal(access_check_verb(&both, "show", ROLE_OPERATOR | ROLE_OBSERVER, &e), TX_EDENIED);
+    assert_int_equal(authorize_command(&both, "show", ROLE_OPERATOR | ROLE_OBSERVER, &e), TX_EDENIED);
     assert_string_equal(e.msg,
                         "client,agent \"service\" may not show; an operator's or an observer's key is needed");
 }
@@ -213,11 +213,11 @@ static void test_messages(void **state)
     struct tx_error e;
 
     (void)state;
-    assert_int_equal(access_check(k.l, &web, &decide, &e), TX_EDENIED);
+    assert_int_equal(authorize_request(k.l, &web, &decide, &e), TX_EDENIED);
     assert_non_null(strstr(e.msg, "client \"web\" may not commit: session 1 belongs to another client"));
-    assert_int_equal(access_check(k.l, &ops, &decide, &e), TX_EDENIED);
+    assert_int_equal(authorize_request(k.l, &ops, &decide, &e), TX_EDENIED);
     assert_string_equal(e.msg, "operator \"ops\" may not commit; a client's key is needed");
-    assert_int_equal(access_check(k.l, &web, &pull, &e), TX_EDENIED);
+    assert_int_equal(authorize_request(k.l, &web, &pull, &e), TX_EDENIED);
     assert_string_equal(e.msg, "client \"web\" may not pull work; an agent's key is needed");
 }
 

@@ -48,8 +48,8 @@ static void apply(struct ledger *l, struct record r)
 
 static int open_gate(void **state)
 {
-    static struct gate gate;
-    const struct gate_options options = {.security = {.insecure = true}, .loop = uv_default_loop()};
+    static struct authenticator authenticator;
+    const struct authenticator_options options = {.security = {.insecure = true}, .loop = uv_default_loop()};
 
     ledger = ledger_new(GROUP);
     assert_non_null(ledger);
@@ -57,26 +57,26 @@ static int open_gate(void **state)
     apply(ledger, key_record(RECORD_ADD_KEY, SECOND, ROLE_COORDINATOR));
     buf_init(&entry);
     record_begin(&entry);
-    assert_int_equal(gate_open(&gate, &options, NULL), TX_OK);
-    gate.security.insecure = false;
-    gate.ledger = ledger;
-    gate_end_grace(&gate, false, false);
-    *state = &gate;
+    assert_int_equal(authenticator_open(&authenticator, &options, NULL), TX_OK);
+    authenticator.security.insecure = false;
+    authenticator.ledger = ledger;
+    authenticator_end_grace(&authenticator, false, false);
+    *state = &authenticator;
     return 0;
 }
 
 static int close_gate(void **state)
 {
-    gate_release(*state);
+    authenticator_release(*state);
     buf_release(&entry);
     ledger_free(ledger);
     return 0;
 }
 
-static void log_has(struct gate *g, struct record r)
+static void log_has(struct authenticator *g, struct record r)
 {
     record_append(&entry, &r);
-    gate_look_ahead(g, NULL);
+    authenticator_look_ahead(g, NULL);
 }
 
 static bool accepts(const struct channel_security *s, uint8_t number)
@@ -91,34 +91,34 @@ static bool accepts(const struct channel_security *s, uint8_t number)
 static void test_clients_wait_until_their_key_is_applied(void **state)
 {
     const uint8_t client[KEY_SIZE] = {CLIENT};
-    struct gate *g = *state;
+    struct authenticator *g = *state;
 
     log_has(g, key_record(RECORD_ADD_KEY, CLIENT, ROLE_CLIENT));
     log_has(g, key_record(RECORD_ADD_KEY, ADDED, ROLE_COORDINATOR));
-    assert_true(accepts(gate_nodes(g), ADDED));
-    assert_false(accepts(gate_nodes(g), CLIENT));
-    assert_false(accepts(gate_everybody(g), CLIENT));
+    assert_true(accepts(authenticator_nodes(g), ADDED));
+    assert_false(accepts(authenticator_nodes(g), CLIENT));
+    assert_false(accepts(authenticator_everybody(g), CLIENT));
     assert_false(g->everybody.refused(g, client)); /* the key may still become known */
     apply(ledger, key_record(RECORD_ADD_KEY, CLIENT, ROLE_CLIENT));
-    assert_true(accepts(gate_everybody(g), CLIENT));
+    assert_true(accepts(authenticator_everybody(g), CLIENT));
 }
 
 /* The ledger overrides unapplied entries, because a new leader may have replaced them. */
 static void test_an_applied_revocation_stands(void **state)
 {
-    struct gate *g = *state;
+    struct authenticator *g = *state;
 
     log_has(g, key_record(RECORD_ADD_KEY, ADDED, ROLE_COORDINATOR));
-    assert_true(accepts(gate_nodes(g), SECOND));
+    assert_true(accepts(authenticator_nodes(g), SECOND));
     apply(ledger, key_record(RECORD_REVOKE_KEY, SECOND, 0));
     apply(ledger, key_record(RECORD_REVOKE_KEY, ADDED, 0));
-    assert_false(accepts(gate_nodes(g), SECOND));
-    assert_false(accepts(gate_nodes(g), ADDED));
-    assert_true(accepts(gate_nodes(g), FIRST));
+    assert_false(accepts(authenticator_nodes(g), SECOND));
+    assert_false(accepts(authenticator_nodes(g), ADDED));
+    assert_true(accepts(authenticator_nodes(g), FIRST));
 }
 
 /* Passes the gate a list of two coordinator keys, as if node `by` had sent it. */
-static void take_list(struct gate *g, uint8_t by, uint64_t version, uint8_t one, uint8_t other)
+static void take_list(struct authenticator *g, uint8_t by, uint64_t version, uint8_t one, uint8_t other)
 {
     const uint8_t sender[KEY_SIZE] = {by}, numbers[2] = {one, other};
     struct buf list;
@@ -132,53 +132,53 @@ static void take_list(struct gate *g, uint8_t by, uint64_t version, uint8_t one,
         buf_put_bytes(&list, r.key.key, KEY_SIZE);
         buf_put_str(&list, r.key.name);
     }
-    assert_true(gate_take_keys(g, sender, list.data, list.len));
+    assert_true(authenticator_take_keys(g, sender, list.data, list.len));
     buf_release(&list);
 }
 
 static void test_a_list_counts_as_long_as_its_sender(void **state)
 {
-    struct gate *g = *state;
+    struct authenticator *g = *state;
 
     take_list(g, FIRST, UINT64_MAX, STRANGER, FIRST);
-    assert_true(accepts(gate_nodes(g), STRANGER));
+    assert_true(accepts(authenticator_nodes(g), STRANGER));
     take_list(g, SECOND, 100, SECOND, ADDED);
-    assert_false(accepts(gate_nodes(g), ADDED)); /* the second list has a lower version */
+    assert_false(accepts(authenticator_nodes(g), ADDED)); /* the second list has a lower version */
     apply(ledger, key_record(RECORD_REVOKE_KEY, FIRST, 0));
-    assert_false(accepts(gate_nodes(g), STRANGER));
+    assert_false(accepts(authenticator_nodes(g), STRANGER));
     take_list(g, SECOND, 100, SECOND, ADDED);
-    assert_true(accepts(gate_nodes(g), ADDED));
-    assert_false(accepts(gate_nodes(g), STRANGER));
-    assert_false(accepts(gate_everybody(g), ADDED));
+    assert_true(accepts(authenticator_nodes(g), ADDED));
+    assert_false(accepts(authenticator_nodes(g), STRANGER));
+    assert_false(accepts(authenticator_everybody(g), ADDED));
 }
 
 /* A node that is known only from a list cannot vouch for others. Otherwise keys that a node introduced could
  * outlive its revocation. */
 static void test_a_node_from_a_list_sends_none(void **state)
 {
-    struct gate *g = *state;
+    struct authenticator *g = *state;
 
     take_list(g, FIRST, 100, FIRST, ADDED);
-    assert_true(accepts(gate_nodes(g), ADDED));
+    assert_true(accepts(authenticator_nodes(g), ADDED));
     take_list(g, ADDED, 101, ADDED, STRANGER);
-    assert_false(accepts(gate_nodes(g), STRANGER));
-    assert_true(accepts(gate_nodes(g), ADDED));
+    assert_false(accepts(authenticator_nodes(g), STRANGER));
+    assert_true(accepts(authenticator_nodes(g), ADDED));
 }
 
 /* This holds for keys from the ledger and for keys from another node's list. */
 static void test_a_node_is_known_by_the_name_of_its_keys(void **state)
 {
     const uint8_t first[KEY_SIZE] = {FIRST}, second[KEY_SIZE] = {SECOND}, renewed[KEY_SIZE] = {RENEWED};
-    struct gate *g = *state;
+    struct authenticator *g = *state;
 
-    assert_false(gate_one_node(g, first, renewed));
+    assert_false(authenticator_one_node(g, first, renewed));
     take_list(g, SECOND, 100, FIRST, RENEWED);
-    assert_true(gate_one_node(g, first, renewed));
-    assert_false(gate_one_node(g, first, second));
+    assert_true(authenticator_one_node(g, first, renewed));
+    assert_false(authenticator_one_node(g, first, second));
     apply(ledger, key_record(RECORD_ADD_KEY, RENEWED, ROLE_COORDINATOR));
-    assert_true(gate_one_node(g, first, renewed));
+    assert_true(authenticator_one_node(g, first, renewed));
     apply(ledger, key_record(RECORD_REVOKE_KEY, RENEWED, 0));
-    assert_false(gate_one_node(g, first, renewed));
+    assert_false(authenticator_one_node(g, first, renewed));
 }
 
 int main(void)
