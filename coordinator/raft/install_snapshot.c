@@ -12,7 +12,7 @@
 enum {
     WINDOW = 4 * REPLOG_MESSAGE_CHUNK, /* bytes in flight to a node */
     TICK_MS = 50,
-    SHIP_RESEND_MS = 200, /* resend after this time without an acknowledgement */
+    SNAPSHOT_RESEND_MS = 200, /* resend after this time without an acknowledgement */
     GIVE_UP_MS = 10000,   /* abandon a stalled transfer; libraft restarts it when the node is back */
 };
 
@@ -31,7 +31,7 @@ static void release_snapshot_image(struct replog_snapshot_image *c)
     free(c);
 }
 
-static void drop_ship(struct replog *r, struct replog_ship *s)
+static void drop_sender(struct replog *r, struct snapshot_sender *s)
 {
     release_snapshot_image(s->image);
     *s = r->ships.items[--r->ships.n];
@@ -39,7 +39,7 @@ static void drop_ship(struct replog *r, struct replog_ship *s)
         uv_timer_stop(&r->ships.timer);
 }
 
-static struct replog_ship *find_ship(struct replog *r, uint64_t to)
+static struct snapshot_sender *find_sender(struct replog *r, uint64_t to)
 {
     for (size_t i = 0; i < r->ships.n; i++) {
         if (r->ships.items[i].to == to)
@@ -49,7 +49,7 @@ static struct replog_ship *find_ship(struct replog *r, uint64_t to)
 }
 
 /* Sends pieces until `window` bytes are unacknowledged. */
-static void send_pieces(struct replog *r, struct replog_ship *s, size_t window)
+static void send_pieces(struct replog *r, struct snapshot_sender *s, size_t window)
 {
     struct replog_message m = {.type = REPLOG_MESSAGE_PIECE, .to = s->to};
     const struct replog_snapshot_image *c = s->image;
@@ -69,57 +69,57 @@ static void send_pieces(struct replog *r, struct replog_ship *s, size_t window)
     s->sent_ms = uv_now(r->loop);
 }
 
-static void on_ship_tick(uv_timer_t *timer)
+static void on_sender_tick(uv_timer_t *timer)
 {
     struct replog *r = timer->data;
     uint64_t now = uv_now(r->loop);
-    struct replog_ship *s;
+    struct snapshot_sender *s;
 
     for (size_t i = r->ships.n; i-- > 0;) {
         s = &r->ships.items[i];
         if (now - s->progress_ms > GIVE_UP_MS) {
             log_line(LOG_WARN, "snapshot_stalled", "node=%" PRIu64, s->to);
-            drop_ship(r, s);
+            drop_sender(r, s);
         } else if (s->image == NULL) {
             wal_read_snapshot(r->wal);
-        } else if (now - s->sent_ms >= SHIP_RESEND_MS) {
+        } else if (now - s->sent_ms >= SNAPSHOT_RESEND_MS) {
             s->next = s->acked;
             send_pieces(r, s, REPLOG_MESSAGE_CHUNK);
         }
     }
 }
 
-void replog_ship_send(struct replog *r, uint64_t to, const char *address)
+void install_snapshot_send(struct replog *r, uint64_t to, const char *address)
 {
-    struct replog_ship *s;
+    struct snapshot_sender *s;
 
     if (r->ships.term != raft_current_term(&r->raft))
-        replog_ship_stop(r);
-    if (find_ship(r, to) != NULL || r->ships.n == REPLOG_MESSAGE_NODES || r->closing)
+        install_snapshot_stop(r);
+    if (find_sender(r, to) != NULL || r->ships.n == REPLOG_MESSAGE_NODES || r->closing)
         return;
     r->ships.term = raft_current_term(&r->raft);
     s = &r->ships.items[r->ships.n++];
-    *s = (struct replog_ship){.to = to, .progress_ms = uv_now(r->loop)};
+    *s = (struct snapshot_sender){.to = to, .progress_ms = uv_now(r->loop)};
     snprintf(s->address, sizeof s->address, "%s", address);
-    /* The wal refuses this read if it is already reading a snapshot. Then on_ship_tick() asks again. */
+    /* The wal refuses this read if it is already reading a snapshot. Then on_sender_tick() asks again. */
     wal_read_snapshot(r->wal);
     if (r->ships.n == 1)
-        uv_timer_start(&r->ships.timer, on_ship_tick, TICK_MS, TICK_MS);
+        uv_timer_start(&r->ships.timer, on_sender_tick, TICK_MS, TICK_MS);
 }
 
-void replog_ship_read(void *ctx, uint64_t index, uint8_t *data, size_t len)
+void install_snapshot_read(void *ctx, uint64_t index, uint8_t *data, size_t len)
 {
     struct replog_snapshot_image *c = data == NULL ? NULL : calloc(1, sizeof *c);
     struct replog *r = ctx;
 
-    /* The file could not be read, or memory has run out. on_ship_tick() tries again. */
+    /* The file could not be read, or memory has run out. on_sender_tick() tries again. */
     if (c == NULL) {
         free(data);
         return;
     }
     *c = (struct replog_snapshot_image){.refs = 1, .index = index, .data = data, .len = len};
     for (size_t i = 0; i < r->ships.n; i++) {
-        struct replog_ship *s = &r->ships.items[i];
+        struct snapshot_sender *s = &r->ships.items[i];
 
         if (s->image != NULL)
             continue;
@@ -131,9 +131,9 @@ void replog_ship_read(void *ctx, uint64_t index, uint8_t *data, size_t len)
     release_snapshot_image(c);
 }
 
-void replog_ship_acked(struct replog *r, const struct replog_message *m)
+void install_snapshot_acked(struct replog *r, const struct replog_message *m)
 {
-    struct replog_ship *s = find_ship(r, m->from);
+    struct snapshot_sender *s = find_sender(r, m->from);
 
     if (s == NULL || s->image == NULL || m->ack.term != r->ships.term || m->ack.index != s->image->index)
         return;
@@ -143,7 +143,7 @@ void replog_ship_acked(struct replog *r, const struct replog_message *m)
         if (s->next < s->acked)
             s->next = s->acked;
         if (s->acked == s->image->len)
-            drop_ship(r, s);
+            drop_sender(r, s);
         else
             send_pieces(r, s, WINDOW);
     } else if (m->ack.received == 0 && s->acked > 0) {
@@ -152,24 +152,24 @@ void replog_ship_acked(struct replog *r, const struct replog_message *m)
     }
 }
 
-void replog_ship_stop(struct replog *r)
+void install_snapshot_stop(struct replog *r)
 {
     while (r->ships.n > 0)
-        drop_ship(r, &r->ships.items[0]);
+        drop_sender(r, &r->ships.items[0]);
 }
 
 /* Receives the pieces of a snapshot that the leader sends (install_snapshot.h), one snapshot at a time. */
 
 enum { FILE_LIMIT = 1 << 30 };
 
-void replog_arrival_forget(struct replog *r)
+void snapshot_receiver_forget(struct replog *r)
 {
     buf_release(&r->arrival.file);
     snapshot_release(&r->arrival.snapshot);
     r->arrival.from = 0;
 }
 
-static void arrival_acknowledge(struct replog *r, const struct replog_message *m, uint64_t received)
+static void receiver_acknowledge(struct replog *r, const struct replog_message *m, uint64_t received)
 {
     struct replog_message a = {.type = REPLOG_MESSAGE_PIECE_ACK, .to = m->from};
 
@@ -177,13 +177,13 @@ static void arrival_acknowledge(struct replog *r, const struct replog_message *m
     replog_send(r, &a, m->address);
 }
 
-static bool same_arrival(const struct replog_arrival *a, const struct replog_message *m)
+static bool same_snapshot(const struct snapshot_receiver *a, const struct replog_message *m)
 {
     return a->from == m->from && a->index == m->piece.index && a->total == m->piece.total;
 }
 
 /* Passes the complete snapshot to libraft, as if it had come in one message. */
-static void arrival_deliver(struct replog *r, const struct replog_message *m)
+static void receiver_deliver(struct replog *r, const struct replog_message *m)
 {
     struct snapshot *s = &r->arrival.snapshot;
     struct raft_message message = {
@@ -212,18 +212,18 @@ static bool is_usable(const struct replog *r, const struct replog_message *m)
            replog_message_check_config(s->config.data, s->config.len);
 }
 
-static void arrival_complete(struct replog *r, const struct replog_message *m)
+static void receiver_complete(struct replog *r, const struct replog_message *m)
 {
-    struct replog_arrival *a = &r->arrival;
+    struct snapshot_receiver *a = &r->arrival;
     int rc = snapshot_decode(a->file.data, a->file.len, r->identity.group, &a->snapshot);
 
     if (rc != 0 || !is_usable(r, m))
         log_line(LOG_WARN, "snapshot_unusable", "node=%" PRIu64 " index=%" PRIu64 " damaged=%d", m->from,
                  m->piece.index, rc != 0);
     else
-        arrival_deliver(r, m);
+        receiver_deliver(r, m);
     if (!r->installing)
-        replog_arrival_forget(r);
+        snapshot_receiver_forget(r);
 }
 
 static void report_too_large(struct replog *r, const struct replog_message *m)
@@ -237,9 +237,9 @@ static void report_too_large(struct replog *r, const struct replog_message *m)
 
 /* Starts to receive a snapshot, with the first piece of its file. It replaces an unfinished one if that is from
  * the same node, or from a node with an older term. Returns false if the piece cannot start one. */
-static bool arrival_begin(struct replog *r, const struct replog_message *m)
+static bool receiver_begin(struct replog *r, const struct replog_message *m)
 {
-    struct replog_arrival *a = &r->arrival;
+    struct snapshot_receiver *a = &r->arrival;
 
     if (m->piece.total > FILE_LIMIT)
         report_too_large(r, m);
@@ -247,7 +247,7 @@ static bool arrival_begin(struct replog *r, const struct replog_message *m)
         return false;
     if (a->from != 0 && a->from != m->from && a->term >= m->piece.term)
         return false;
-    replog_arrival_forget(r);
+    snapshot_receiver_forget(r);
     a->from = m->from;
     a->term = m->piece.term;
     a->index = m->piece.index;
@@ -255,31 +255,31 @@ static bool arrival_begin(struct replog *r, const struct replog_message *m)
     return true;
 }
 
-void replog_arrival_take(struct replog *r, const struct replog_message *m)
+void snapshot_receiver_take(struct replog *r, const struct replog_message *m)
 {
     const struct replog_piece *p = &m->piece;
-    struct replog_arrival *a = &r->arrival;
+    struct snapshot_receiver *a = &r->arrival;
 
     if (p->term < raft_current_term(&r->raft) || r->installing || r->leading_term != 0)
         return;
     if (p->index <= r->applied) {
-        arrival_acknowledge(r, m, p->total); /* this node is past the snapshot, so end the transfer */
+        receiver_acknowledge(r, m, p->total); /* this node is past the snapshot, so end the transfer */
         return;
     }
-    if (!same_arrival(a, m) && !arrival_begin(r, m)) {
-        arrival_acknowledge(r, m, 0);
+    if (!same_snapshot(a, m) && !receiver_begin(r, m)) {
+        receiver_acknowledge(r, m, 0);
         return;
     }
     if (p->offset == a->file.len)
         buf_put_bytes(&a->file, p->data, p->len);
     if (a->file.failed) {
         log_line(LOG_WARN, "snapshot_memory", "bytes=%" PRIu64, p->total);
-        replog_arrival_forget(r);
+        snapshot_receiver_forget(r);
         return;
     }
-    arrival_acknowledge(r, m, a->file.len);
+    receiver_acknowledge(r, m, a->file.len);
     if (a->file.len == p->total)
-        arrival_complete(r, m);
+        receiver_complete(r, m);
 }
 
 /* Hands snapshots to the wal: this node's own, and those from the leader. */

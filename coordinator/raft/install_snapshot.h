@@ -21,7 +21,7 @@ struct replog;
 struct replog;
 struct replog_snapshot_image; /* a snapshot's file in memory, shared by all transfers that send it */
 
-struct replog_ship {
+struct snapshot_sender {
     uint64_t to;
     char address[REPLOG_MESSAGE_ADDRESS + 1];
     struct replog_snapshot_image *image; /* NULL: the file is still being read */
@@ -31,28 +31,28 @@ struct replog_ship {
 };
 
 struct replog_ships {
-    struct replog_ship items[REPLOG_MESSAGE_NODES];
+    struct snapshot_sender items[REPLOG_MESSAGE_NODES];
     size_t n;
     uint64_t term;
     uv_timer_t timer;
 };
 
 /* Starts sending the newest snapshot to node `to`, unless a transfer to it is running. */
-void replog_ship_send(struct replog *r, uint64_t to, const char *address);
-void replog_ship_acked(struct replog *r, const struct replog_message *m);
+void install_snapshot_send(struct replog *r, uint64_t to, const char *address);
+void install_snapshot_acked(struct replog *r, const struct replog_message *m);
 /* The wal calls this when it has read the snapshot file. Takes ownership of `data`, which is NULL if the file
  * is gone. */
-void replog_ship_read(void *ctx, uint64_t index, uint8_t *data, size_t len);
+void install_snapshot_read(void *ctx, uint64_t index, uint8_t *data, size_t len);
 /* Stops all transfers, at the end of a term or when the log closes. */
-void replog_ship_stop(struct replog *r);
+void install_snapshot_stop(struct replog *r);
 
 /* Receives the pieces of a snapshot that the leader sends (install_snapshot.h), one snapshot at a
  * time. When the file is complete, libraft gets it as one RAFT_INSTALL_SNAPSHOT message. Internal to replog. */
 
 /* Stores a piece, and acknowledges how much of the file has arrived. */
-void replog_arrival_take(struct replog *r, const struct replog_message *m);
+void snapshot_receiver_take(struct replog *r, const struct replog_message *m);
 /* Discards the snapshot that is being received. */
-void replog_arrival_forget(struct replog *r);
+void snapshot_receiver_forget(struct replog *r);
 
 /* Hands snapshots to the wal: this node's own, and those from the leader. Internal to replog.
  */

@@ -23,12 +23,12 @@ enum {
 
 static void end_change(struct replog *r, int rc, const char *why)
 {
-    replog_change_cb done = r->change.done;
+    replog_membership_cb done = r->change.done;
     void *arg = r->change.arg;
 
     log_line(rc == TX_OK ? LOG_INFO : LOG_WARN, "group_change", "node=%" PRIu64 " code=%d why=\"%s\"",
              r->change.id, rc, why == NULL ? "" : why);
-    r->change.stage = REPLOG_CHANGE_NONE;
+    r->change.stage = MEMBERSHIP_NONE;
     r->change.done = NULL;
     if (done != NULL)
         done(arg, rc, why);
@@ -66,11 +66,11 @@ static int make_configuration(struct replog *r, uint64_t id, int role, struct ra
     return rv;
 }
 
-/* Appends the new configuration to the log. replog_change_committed() continues when it is committed. Returns a
+/* Appends the new configuration to the log. replog_membership_committed() continues when it is committed. Returns a
  * raft error code. */
-static int propose_configuration(struct replog *r, int role, enum replog_change_stage stage)
+static int propose_configuration(struct replog *r, int role, enum replog_membership_stage stage)
 {
-    uint64_t id = stage == REPLOG_CHANGE_REMOVING ? r->change.leaving : r->change.id;
+    uint64_t id = stage == MEMBERSHIP_REMOVING ? r->change.leaving : r->change.id;
     struct raft_configuration c;
     struct raft_buffer b;
     int rv = make_configuration(r, id, role, &c);
@@ -85,7 +85,7 @@ static int propose_configuration(struct replog *r, int role, enum replog_change_
     return replog_core_submit(r, RAFT_CHANGE, b.base, b.len);
 }
 
-static void propose_or_finish(struct replog *r, int role, enum replog_change_stage stage)
+static void propose_or_finish(struct replog *r, int role, enum replog_membership_stage stage)
 {
     int rv = propose_configuration(r, role, stage);
 
@@ -97,7 +97,7 @@ static void catch_up(struct replog *r)
 {
     struct raft_event event = {.type = RAFT_CATCH_UP, .catch_up = {.server_id = r->change.id}};
 
-    r->change.stage = REPLOG_CHANGE_CATCHING_UP;
+    r->change.stage = MEMBERSHIP_CATCHING_UP;
     r->change.heard_ms = uv_now(r->loop);
     raft_set_max_catch_up_round_duration(&r->raft, ROUND_MS);
     replog_core_step(r, &event);
@@ -120,34 +120,34 @@ static void withdraw(struct replog *r, int rc, const char *why)
 {
     r->change.rc = rc;
     r->change.why = why;
-    propose_or_finish(r, NOT_A_MEMBER, REPLOG_CHANGE_WITHDRAWING);
+    propose_or_finish(r, NOT_A_MEMBER, MEMBERSHIP_WITHDRAWING);
 }
 
-void replog_change_committed(struct replog *r, uint64_t index)
+void replog_membership_committed(struct replog *r, uint64_t index)
 {
-    if (r->change.stage == REPLOG_CHANGE_NONE || r->change.index != index ||
+    if (r->change.stage == MEMBERSHIP_NONE || r->change.index != index ||
         r->change.term != raft_current_term(&r->raft))
         return;
     switch (r->change.stage) {
-    case REPLOG_CHANGE_JOINING:
+    case MEMBERSHIP_JOINING:
         if (r->leading_term == r->change.term)
             catch_up(r);
         break;
-    case REPLOG_CHANGE_CLEARING:
-        propose_or_finish(r, RAFT_SPARE, REPLOG_CHANGE_JOINING);
+    case MEMBERSHIP_CLEARING:
+        propose_or_finish(r, RAFT_SPARE, MEMBERSHIP_JOINING);
         break;
-    case REPLOG_CHANGE_PROMOTING:
-    case REPLOG_CHANGE_MOVING:
+    case MEMBERSHIP_PROMOTING:
+    case MEMBERSHIP_MOVING:
         end_change(r, TX_OK, NULL);
         break;
-    case REPLOG_CHANGE_REMOVING:
+    case MEMBERSHIP_REMOVING:
         notify_removed(r);
         if (r->change.id == r->change.leaving)
             end_change(r, TX_OK, NULL);
         else
-            propose_or_finish(r, RAFT_VOTER, REPLOG_CHANGE_PROMOTING);
+            propose_or_finish(r, RAFT_VOTER, MEMBERSHIP_PROMOTING);
         break;
-    case REPLOG_CHANGE_WITHDRAWING:
+    case MEMBERSHIP_WITHDRAWING:
         end_change(r, r->change.rc, r->change.why);
         break;
     default:
@@ -170,10 +170,10 @@ static void note_advertised(struct replog *r, uint64_t id, const char *address)
     snprintf(p->address, sizeof p->address, "%s", address);
 }
 
-void replog_change_heard(struct replog *r, uint64_t from, const char *address)
+void replog_membership_heard(struct replog *r, uint64_t from, const char *address)
 {
     note_advertised(r, from, address);
-    if (r->change.stage == REPLOG_CHANGE_CATCHING_UP && from == r->change.id)
+    if (r->change.stage == MEMBERSHIP_CATCHING_UP && from == r->change.id)
         r->change.heard_ms = uv_now(r->loop);
 }
 
@@ -183,9 +183,9 @@ static void stop_catching_up(struct replog *r)
     raft_set_max_catch_up_round_duration(&r->raft, 0);
 }
 
-void replog_change_foreign(struct replog *r, uint64_t from)
+void replog_membership_foreign(struct replog *r, uint64_t from)
 {
-    if (r->change.stage != REPLOG_CHANGE_CATCHING_UP || from != r->change.id)
+    if (r->change.stage != MEMBERSHIP_CATCHING_UP || from != r->change.id)
         return;
     r->change.has_foreign_log = true;
     stop_catching_up(r);
@@ -193,9 +193,9 @@ void replog_change_foreign(struct replog *r, uint64_t from)
 
 /* libraft cannot use any message from a node that has lost its data, until it forgets what that node had
  * acknowledged. Only a removal makes it forget, so the node is removed and added again. */
-void replog_change_emptied(struct replog *r, uint64_t from)
+void replog_membership_emptied(struct replog *r, uint64_t from)
 {
-    if (r->change.stage != REPLOG_CHANGE_CATCHING_UP || from != r->change.id || r->change.emptied)
+    if (r->change.stage != MEMBERSHIP_CATCHING_UP || from != r->change.id || r->change.emptied)
         return;
     r->change.emptied = true;
     log_line(LOG_WARN, "newcomer_emptied",
@@ -212,10 +212,10 @@ static void probe_remaining(struct replog *r)
         end_change(r, TX_ENOMEM, "out of memory");
         return;
     }
-    r->change.stage = REPLOG_CHANGE_PROBING;
+    r->change.stage = MEMBERSHIP_PROBING;
     r->change.heard_ms = uv_now(r->loop);
     r->change.index = raft_last_index(&r->raft) + 1;
-    /* This fails only if this node stops leading, which replog_change_advance() notices. */
+    /* This fails only if this node stops leading, which replog_membership_advance() notices. */
     (void)replog_core_submit(r, RAFT_BARRIER, data, PROBE_BYTES);
 }
 
@@ -246,7 +246,7 @@ static void settle_probing(struct replog *r)
         "no majority of the remaining nodes answers; nothing was changed: bring one back first";
 
     if (remaining_have_quorum(r))
-        propose_or_finish(r, NOT_A_MEMBER, REPLOG_CHANGE_REMOVING);
+        propose_or_finish(r, NOT_A_MEMBER, MEMBERSHIP_REMOVING);
     else if (uv_now(r->loop) - r->change.heard_ms <= CHANGE_ANSWER_MS)
         return;
     else if (r->change.id == r->change.leaving)
@@ -263,7 +263,7 @@ static void begin_again_or_withdraw(struct replog *r)
                  "empty its data directory, start it, and add it again");
     } else if (r->change.emptied) {
         r->change.emptied = false;
-        propose_or_finish(r, NOT_A_MEMBER, REPLOG_CHANGE_CLEARING);
+        propose_or_finish(r, NOT_A_MEMBER, MEMBERSHIP_CLEARING);
     } else {
         withdraw(r, TX_ETIMEOUT,
                  "the new node did not catch up; it is not a member. Check that it runs, and read its log");
@@ -280,7 +280,7 @@ static void settle_catch_up(struct replog *r)
     if (status == RAFT_CATCH_UP_FINISHED && r->change.leaving != 0)
         probe_remaining(r);
     else if (status == RAFT_CATCH_UP_FINISHED)
-        propose_or_finish(r, RAFT_VOTER, REPLOG_CHANGE_PROMOTING);
+        propose_or_finish(r, RAFT_VOTER, MEMBERSHIP_PROMOTING);
     else if (status == RAFT_CATCH_UP_ABORTED)
         begin_again_or_withdraw(r);
     if (status == RAFT_CATCH_UP_FINISHED || status == RAFT_CATCH_UP_ABORTED)
@@ -301,7 +301,7 @@ static void settle_syncing(struct replog *r)
     if (r->leading_term != r->change.term) {
         end_change(r, TX_EUNKNOWN, "this node does not lead any more");
     } else if (raft_match_index(&r->raft, r->change.id, &match) == 0 && match == raft_last_index(&r->raft)) {
-        r->change.stage = REPLOG_CHANGE_TRANSFERRING;
+        r->change.stage = MEMBERSHIP_TRANSFERRING;
         replog_core_step(r, &event);
     } else if (uv_now(r->loop) - r->change.heard_ms > 2 * (uint64_t)r->election_ms) {
         end_change(r, TX_ETIMEOUT, "the other node is too far behind; this node still leads");
@@ -332,7 +332,7 @@ static void settle_transfer(struct replog *r)
 
 static bool may_change(const struct replog *r)
 {
-    return r->change.stage == REPLOG_CHANGE_NONE && r->raft.configuration_uncommitted_index == 0 &&
+    return r->change.stage == MEMBERSHIP_NONE && r->raft.configuration_uncommitted_index == 0 &&
            raft_transferee(&r->raft) == 0;
 }
 
@@ -347,10 +347,10 @@ static void update_address(struct replog *r, struct replog_address *p)
         p->moved = false;
         return;
     }
-    r->change = (struct replog_change){.id = p->id, .term = raft_current_term(&r->raft)};
+    r->change = (struct replog_membership){.id = p->id, .term = raft_current_term(&r->raft)};
     snprintf(r->change.address, sizeof r->change.address, "%s", p->address);
     p->written_ms = uv_now(r->loop);
-    rv = propose_configuration(r, server->role, REPLOG_CHANGE_MOVING);
+    rv = propose_configuration(r, server->role, MEMBERSHIP_MOVING);
     if (rv == 0)
         return;
     p->moved = false;
@@ -369,40 +369,40 @@ static void settle_moves(struct replog *r)
     }
 }
 
-void replog_change_advance(struct replog *r)
+void replog_membership_advance(struct replog *r)
 {
     if (r->fatal)
         return;
-    if (r->change.stage == REPLOG_CHANGE_NONE && r->role == REPLOG_LEADER && !r->closing)
+    if (r->change.stage == MEMBERSHIP_NONE && r->role == REPLOG_LEADER && !r->closing)
         settle_moves(r);
-    if (r->change.stage == REPLOG_CHANGE_NONE)
+    if (r->change.stage == MEMBERSHIP_NONE)
         return;
-    if (r->change.stage == REPLOG_CHANGE_SYNCING)
+    if (r->change.stage == MEMBERSHIP_SYNCING)
         settle_syncing(r);
-    else if (r->change.stage == REPLOG_CHANGE_TRANSFERRING)
+    else if (r->change.stage == MEMBERSHIP_TRANSFERRING)
         settle_transfer(r);
-    else if (r->leading_term != r->change.term && r->change.stage == REPLOG_CHANGE_PROBING &&
+    else if (r->leading_term != r->change.term && r->change.stage == MEMBERSHIP_PROBING &&
              r->change.id == r->change.leaving)
         end_change(r, TX_ENOTLEADER, "this node does not lead any more; nothing was changed");
     else if (r->leading_term != r->change.term)
         end_change(r, TX_EUNKNOWN,
                    "this node does not lead any more; check the members with txadmin node list");
-    else if (r->change.stage == REPLOG_CHANGE_PROBING)
+    else if (r->change.stage == MEMBERSHIP_PROBING)
         settle_probing(r);
-    else if (r->change.stage == REPLOG_CHANGE_CATCHING_UP)
+    else if (r->change.stage == MEMBERSHIP_CATCHING_UP)
         settle_catch_up(r);
 }
 
-void replog_change_abandon(struct replog *r)
+void replog_membership_abandon(struct replog *r)
 {
-    if (r->change.stage != REPLOG_CHANGE_NONE)
+    if (r->change.stage != MEMBERSHIP_NONE)
         end_change(r, TX_EUNKNOWN, "this node is being stopped");
 }
 
 /* Requests */
 
 /* Starts a change. Returns 0 if it may go on; otherwise it has called `done` with the error. */
-static int start_change(struct replog *r, uint64_t id, replog_change_cb done, void *arg)
+static int start_change(struct replog *r, uint64_t id, replog_membership_cb done, void *arg)
 {
     if (r->fatal || r->closing || r->role != REPLOG_LEADER) {
         done(arg, TX_ENOTLEADER, "this node does not lead its group");
@@ -412,7 +412,7 @@ static int start_change(struct replog *r, uint64_t id, replog_change_cb done, vo
         done(arg, TX_EBUSY, "another change of the group is under way");
         return TX_EBUSY;
     }
-    r->change = (struct replog_change){
+    r->change = (struct replog_membership){
         .id = id, .term = raft_current_term(&r->raft), .done = done, .arg = arg, .heard_ms = uv_now(r->loop)};
     return 0;
 }
@@ -457,7 +457,7 @@ static void set_leaving(struct replog *r, const struct raft_server *server)
         snprintf(r->change.leaving_address, sizeof r->change.leaving_address, "%s", server->address);
 }
 
-void replog_add(struct replog *r, const struct replog_newcomer *n, replog_change_cb done, void *arg)
+void replog_add(struct replog *r, const struct replog_newcomer *n, replog_membership_cb done, void *arg)
 {
     const char *why;
 
@@ -471,9 +471,9 @@ void replog_add(struct replog *r, const struct replog_newcomer *n, replog_change
     snprintf(r->change.address, sizeof r->change.address, "%s", n->address);
     set_leaving(r, replog_find_server(r, n->replaces));
     if (replog_find_server(r, n->id) != NULL)
-        propose_or_finish(r, NOT_A_MEMBER, REPLOG_CHANGE_CLEARING);
+        propose_or_finish(r, NOT_A_MEMBER, MEMBERSHIP_CLEARING);
     else
-        propose_or_finish(r, RAFT_SPARE, REPLOG_CHANGE_JOINING);
+        propose_or_finish(r, RAFT_SPARE, MEMBERSHIP_JOINING);
 }
 
 /* Returns why the member cannot be removed, or NULL if it can.
@@ -493,7 +493,7 @@ static const char *why_not_remove(const struct replog *r, const struct raft_serv
     return NULL;
 }
 
-void replog_remove(struct replog *r, uint64_t id, replog_change_cb done, void *arg)
+void replog_remove(struct replog *r, uint64_t id, replog_membership_cb done, void *arg)
 {
     const struct raft_server *server;
     const char *why;
@@ -510,7 +510,7 @@ void replog_remove(struct replog *r, uint64_t id, replog_change_cb done, void *a
     if (server->role == RAFT_VOTER)
         probe_remaining(r);
     else
-        propose_or_finish(r, NOT_A_MEMBER, REPLOG_CHANGE_REMOVING);
+        propose_or_finish(r, NOT_A_MEMBER, MEMBERSHIP_REMOVING);
 }
 
 /* Returns the voter with the longest log; libraft would choose any. */
@@ -532,7 +532,7 @@ static uint64_t best_follower(struct replog *r)
     return id;
 }
 
-void replog_transfer(struct replog *r, uint64_t id, replog_change_cb done, void *arg)
+void replog_transfer(struct replog *r, uint64_t id, replog_membership_cb done, void *arg)
 {
     const struct raft_server *server;
 
@@ -549,11 +549,11 @@ void replog_transfer(struct replog *r, uint64_t id, replog_change_cb done, void 
         end_change(r, TX_EREFUSED, "not another voting member of the group");
         return;
     }
-    r->change.stage = REPLOG_CHANGE_SYNCING;
+    r->change.stage = MEMBERSHIP_SYNCING;
     replog_advance(r);
 }
 
-bool replog_change_refuses(const struct replog *r)
+bool replog_membership_refuses(const struct replog *r)
 {
-    return r->change.stage == REPLOG_CHANGE_SYNCING || r->change.stage == REPLOG_CHANGE_TRANSFERRING;
+    return r->change.stage == MEMBERSHIP_SYNCING || r->change.stage == MEMBERSHIP_TRANSFERRING;
 }

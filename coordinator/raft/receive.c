@@ -85,13 +85,13 @@ static void report_foreign_log(const struct replog *r, const struct replog_messa
 /* Handles a message that belongs to another log: reports it, and notifies the sender. */
 static void replog_admit_foreign(struct replog *r, const struct replog_message *m)
 {
-    struct replog_message answer = {.type = REPLOG_MESSAGE_STRANGER, .to = m->from};
+    struct replog_message answer = {.type = REPLOG_MESSAGE_UNKNOWN_KEY, .to = m->from};
 
     r->other_log_messages++;
     if (replog_may_warn(r, m->from))
         report_foreign_log(r, m);
-    replog_change_foreign(r, m->from);
-    if (m->type != REPLOG_MESSAGE_STRANGER)
+    replog_membership_foreign(r, m->from);
+    if (m->type != REPLOG_MESSAGE_UNKNOWN_KEY)
         replog_send(r, &answer, m->address);
 }
 
@@ -299,10 +299,10 @@ static void dispatch(struct replog *r, struct replog_message *m)
         r->removed = false;
     switch (m->type) {
     case REPLOG_MESSAGE_PIECE:
-        replog_arrival_take(r, m);
+        snapshot_receiver_take(r, m);
         break;
     case REPLOG_MESSAGE_PIECE_ACK:
-        replog_ship_acked(r, m);
+        install_snapshot_acked(r, m);
         break;
     case REPLOG_MESSAGE_REMOVED:
         receive_removed(r, m);
@@ -325,11 +325,11 @@ static bool receive_decoded(struct replog *r, struct replog_message *m)
                      m->address, m->to);
         return false;
     }
-    if (m->type != REPLOG_MESSAGE_STRANGER && is_possible(r, m) && replog_admit(r, m)) {
-        replog_change_heard(r, m->from, m->address);
+    if (m->type != REPLOG_MESSAGE_UNKNOWN_KEY && is_possible(r, m) && replog_admit(r, m)) {
+        replog_membership_heard(r, m->from, m->address);
         dispatch(r, m);
     } else if (is_from_emptied(r, m)) {
-        replog_change_emptied(r, m->from);
+        replog_membership_emptied(r, m->from);
     }
     return true;
 }

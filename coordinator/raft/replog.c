@@ -61,7 +61,7 @@ static void submit_gathered(struct replog *r)
     }
     event.submit.entries = r->batch;
     event.submit.n = (unsigned)n;
-    if (r->role == REPLOG_LEADER && !replog_change_refuses(r) && replog_core_step(r, &event) == 0)
+    if (r->role == REPLOG_LEADER && !replog_membership_refuses(r) && replog_core_step(r, &event) == 0)
         return;
     if (r->fatal)
         return;
@@ -233,7 +233,7 @@ static int open_wal(struct replog *r, const struct replog_options *options, stru
         .persisted = replog_disk_persisted,
         .snapshotted = replog_disk_snapshotted,
         .installed = replog_disk_installed,
-        .read = replog_ship_read,
+        .read = install_snapshot_read,
         .failed = replog_disk_failed,
     };
     struct wal_state state;
@@ -298,7 +298,7 @@ static void replog_free(struct replog *r)
     free(r->batch);
     free(r->wal_batch);
     snapshot_release(&r->recovered);
-    replog_arrival_forget(r);
+    snapshot_receiver_forget(r);
     raft_configuration_close(&r->installing_metadata.configuration);
     raft_close(&r->raft, NULL);
     free(r);
@@ -363,7 +363,7 @@ void replog_get_status(const struct replog *r, struct replog_status *out)
     wal_get_counters(r->wal, &c);
     *out = (struct replog_status){.role = r->role,
                                   .removed = r->removed,
-                                  .is_transferring = replog_change_refuses(r),
+                                  .is_transferring = replog_membership_refuses(r),
                                   .term = raft_current_term(&r->raft),
                                   .leader_id = r->leader_id,
                                   .node_id = r->raft.id,
@@ -405,7 +405,7 @@ static void on_wal_closed(void *arg)
     void *closed_arg = r->closed_arg;
 
     if (!r->fatal) {
-        replog_change_abandon(r);
+        replog_membership_abandon(r);
         replog_give_up(r);
         for (size_t i = 0; i < r->gathered.n; i++)
             refuse_proposal(&r->gathered.items[i]);
@@ -432,7 +432,7 @@ void replog_close(struct replog *r, void (*closed)(void *arg), void *arg)
     r->closed = closed;
     r->closed_arg = arg;
     r->handles = 3;
-    replog_ship_stop(r);
+    install_snapshot_stop(r);
     uv_close((uv_handle_t *)&r->timer, on_handle_closed);
     uv_close((uv_handle_t *)&r->turn, on_handle_closed);
     uv_close((uv_handle_t *)&r->ships.timer, on_handle_closed);

@@ -72,7 +72,7 @@ struct replog_callbacks {
 };
 
 /* Receives the result of a membership change. */
-typedef void (*replog_change_cb)(void *arg, int rc, const char *why);
+typedef void (*replog_membership_cb)(void *arg, int rc, const char *why);
 
 struct replog_options {
     const char *data_dir; /* must exist; this process locks it until replog_close() */
@@ -145,14 +145,14 @@ struct replog_newcomer {
  * becomes a voter. It starts over if an interrupted addition has left it as a non-voter, or if it loses its
  * data while catching up. Once it has caught up, the voter `replaces` is removed as by replog_remove(); that
  * must not be the leader. If this removal is refused, the new node is removed again. */
-void replog_add(struct replog *r, const struct replog_newcomer *n, replog_change_cb done, void *arg);
+void replog_add(struct replog *r, const struct replog_newcomer *n, replog_membership_cb done, void *arg);
 /* Removes a node. TX_EREFUSED, and nothing has changed, if no majority of the remaining nodes has answered
  * since the request. The removed node is notified and stays a follower that never starts an election. The
  * leader may remove itself if more than one node remains (otherwise TX_EREFUSED), and then stops leading. */
-void replog_remove(struct replog *r, uint64_t id, replog_change_cb done, void *arg);
+void replog_remove(struct replog *r, uint64_t id, replog_membership_cb done, void *arg);
 /* Hands the leadership over to node `id`, or with 0 to the follower that is most up to date. Refuses new
  * proposals until the transfer has ended or failed. */
-void replog_transfer(struct replog *r, uint64_t id, replog_change_cb done, void *arg);
+void replog_transfer(struct replog *r, uint64_t id, replog_membership_cb done, void *arg);
 
 void replog_get_status(const struct replog *r, struct replog_status *out);
 /* Calls `f` for each entry on this node that is not applied yet, in order. Such an entry may or may not become

@@ -41,29 +41,29 @@ struct replog_claim {
 };
 
 /* The snapshot that a follower is receiving. */
-struct replog_arrival {
+struct snapshot_receiver {
     uint64_t from, term, index, total; /* `from` is 0 if no snapshot is being received */
     struct buf file;
     struct snapshot snapshot; /* decoded from the complete file */
 };
 
 /* The stages of a membership change. membership.h shows their order. */
-enum replog_change_stage {
-    REPLOG_CHANGE_NONE,
-    REPLOG_CHANGE_JOINING,
-    REPLOG_CHANGE_CATCHING_UP,
-    REPLOG_CHANGE_PROMOTING,
-    REPLOG_CHANGE_WITHDRAWING,
-    REPLOG_CHANGE_CLEARING,
-    REPLOG_CHANGE_PROBING,
-    REPLOG_CHANGE_REMOVING,
-    REPLOG_CHANGE_MOVING,
-    REPLOG_CHANGE_SYNCING,
-    REPLOG_CHANGE_TRANSFERRING,
+enum replog_membership_stage {
+    MEMBERSHIP_NONE,
+    MEMBERSHIP_JOINING,
+    MEMBERSHIP_CATCHING_UP,
+    MEMBERSHIP_PROMOTING,
+    MEMBERSHIP_WITHDRAWING,
+    MEMBERSHIP_CLEARING,
+    MEMBERSHIP_PROBING,
+    MEMBERSHIP_REMOVING,
+    MEMBERSHIP_MOVING,
+    MEMBERSHIP_SYNCING,
+    MEMBERSHIP_TRANSFERRING,
 };
 
-struct replog_change {
-    enum replog_change_stage stage;
+struct replog_membership {
+    enum replog_membership_stage stage;
     uint64_t id; /* the node that the change is about */
     char address[REPLOG_MESSAGE_ADDRESS + 1];
     uint64_t leaving; /* the node to remove: `id` itself, or the node that it replaces; 0: none */
@@ -75,7 +75,7 @@ struct replog_change {
     bool emptied;         /* the joining node has lost data that it had acknowledged */
     int rc;               /* in the stage WITHDRAWING, the result to report once the node is removed */
     const char *why;
-    replog_change_cb done;
+    replog_membership_cb done;
     void *arg;
 };
 
@@ -112,13 +112,13 @@ struct replog {
 
     struct snapshot recovered;     /* the snapshot loaded at start; libraft gets its metadata in RAFT_START */
     uint64_t snapshot_keep;        /* first log entry to keep when the snapshot in progress is stored */
-    struct replog_arrival arrival; /* a snapshot that is being received; complete while `installing` */
+    struct snapshot_receiver arrival; /* a snapshot that is being received; complete while `installing` */
     struct raft_snapshot_metadata installing_metadata;
 
     struct replog_sent sent[REPLOG_MESSAGE_NODES];
     struct replog_address addresses[REPLOG_MESSAGE_NODES]; /* indexed by node id modulo the size */
     struct replog_ships ships;
-    struct replog_change change;
+    struct replog_membership change;
     uint64_t warned_ms[REPLOG_MESSAGE_NODES]; /* when a refused message was last logged, per sender */
     uint64_t other_log_messages;
     struct replog_claim claim; /* set if another node counts this empty node as a voter */

@@ -182,7 +182,7 @@ static void begin_leading(struct replog *r, const struct raft_update *u)
 static void end_leading(struct replog *r)
 {
     r->leading_term = r->noop_index = 0;
-    replog_ship_stop(r);
+    install_snapshot_stop(r);
     replog_give_up(r);
 }
 
@@ -217,13 +217,13 @@ static void apply_config(struct replog *r, uint64_t index, const struct replog_e
     }
     event.configuration.index = index;
     /* If this node leads and the new configuration does not contain it, it stops leading in this step.
-     * `settling` keeps the lost leadership from failing the membership change, which replog_change_committed()
+     * `settling` keeps the lost leadership from failing the membership change, which replog_membership_committed()
      * must first report as done. */
     r->settling = true;
     replog_core_step(r, &event);
     r->settling = false;
     if (!r->fatal)
-        replog_change_committed(r, index);
+        replog_membership_committed(r, index);
 }
 
 static void apply_one(struct replog *r, uint64_t index)
@@ -337,7 +337,7 @@ static void send_messages(struct replog *r, const struct raft_message *messages,
             .type = (int)messages[i].type, .to = messages[i].server_id, .raft = messages[i]};
 
         if (m.type == RAFT_INSTALL_SNAPSHOT) {
-            replog_ship_send(r, m.to, messages[i].server_address);
+            install_snapshot_send(r, m.to, messages[i].server_address);
         } else if (m.type == RAFT_APPEND_ENTRIES) {
             replog_send_entries(r, &m, messages[i].server_address);
         } else {
@@ -394,7 +394,7 @@ void replog_advance(struct replog *r)
     if (r->settling)
         return;
     r->settling = true;
-    replog_change_advance(r);
+    replog_membership_advance(r);
     r->settling = false;
 }
 
@@ -659,7 +659,7 @@ void replog_disk_installed(void *ctx, uint64_t index)
         replog_die(r, &e);
         return;
     }
-    replog_arrival_forget(r);
+    snapshot_receiver_forget(r);
     r->installing = false;
     r->commit = r->applied = r->snapshot_index = index;
     r->bytes_since_snapshot = 0;

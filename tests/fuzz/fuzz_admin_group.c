@@ -13,7 +13,7 @@ static const struct group_node nodes[] = {
 
 static struct {
     bool begun, outside;
-    replog_change_cb done;
+    replog_membership_cb done;
     void *arg;
 } at;
 
@@ -28,7 +28,7 @@ bool fuzz_group_change(uint8_t how)
 {
     static const int codes[] = {TX_OK, TX_EREFUSED, TX_EBUSY, TX_ENOTLEADER, TX_ETIMEOUT, TX_EUNKNOWN};
     int rc = codes[how % 6];
-    replog_change_cb done = at.done;
+    replog_membership_cb done = at.done;
 
     if (done == NULL)
         return false;
@@ -42,7 +42,7 @@ void fuzz_group_end(void)
     at.begun = false;
 }
 
-static void change(replog_change_cb done, void *arg)
+static void change(replog_membership_cb done, void *arg)
 {
     if (at.done != NULL) {
         done(arg, TX_EBUSY, "another change is under way");
@@ -80,7 +80,7 @@ WRAP(int, replog_bootstrap, struct replog *r, struct tx_error *e)
     return at.outside ? TX_OK : err_set(e, TX_EREFUSED, "it has a group");
 }
 
-WRAP(void, replog_add, struct replog *r, const struct replog_newcomer *n, replog_change_cb done, void *arg)
+WRAP(void, replog_add, struct replog *r, const struct replog_newcomer *n, replog_membership_cb done, void *arg)
 {
     if (!at.begun) {
         __real_replog_add(r, n, done, arg);
@@ -90,7 +90,7 @@ WRAP(void, replog_add, struct replog *r, const struct replog_newcomer *n, replog
     change(done, arg);
 }
 
-WRAP(void, replog_remove, struct replog *r, uint64_t id, replog_change_cb done, void *arg)
+WRAP(void, replog_remove, struct replog *r, uint64_t id, replog_membership_cb done, void *arg)
 {
     if (at.begun)
         change(done, arg);
@@ -98,7 +98,7 @@ WRAP(void, replog_remove, struct replog *r, uint64_t id, replog_change_cb done, 
         __real_replog_remove(r, id, done, arg);
 }
 
-WRAP(void, replog_transfer, struct replog *r, uint64_t id, replog_change_cb done, void *arg)
+WRAP(void, replog_transfer, struct replog *r, uint64_t id, replog_membership_cb done, void *arg)
 {
     if (at.begun)
         change(done, arg);

@@ -115,7 +115,7 @@ static void lose_promotion(struct net *net, uint64_t from, uint64_t to, const vo
 {
     (void)data;
     (void)len;
-    if (from == 1 && to == 2 && net->nodes[1].r->change.stage == REPLOG_CHANGE_PROMOTING)
+    if (from == 1 && to == 2 && net->nodes[1].r->change.stage == MEMBERSHIP_PROMOTING)
         net->nodes[2].deaf = true;
 }
 

@@ -10,7 +10,7 @@ static int add(uint64_t id, const char *address, uint64_t replaces)
     return net.change_rc;
 }
 
-static int request(void (*change)(struct replog *, uint64_t, replog_change_cb, void *), uint64_t id)
+static int request(void (*change)(struct replog *, uint64_t, replog_membership_cb, void *), uint64_t id)
 {
     net.change_rc = UNDER_WAY;
     change(node(), id, net_changed, &net);
@@ -90,7 +90,7 @@ static void begin_catching_up(uint64_t replaces)
     add(4, net.nodes[4].address, replaces);
     jump(500);
     store_all(2);
-    assert_int_equal(node()->change.stage, REPLOG_CHANGE_CATCHING_UP);
+    assert_int_equal(node()->change.stage, MEMBERSHIP_CATCHING_UP);
 }
 
 /* Node 2 keeps answering, until the change has ended. */
@@ -131,7 +131,7 @@ static void newcomer_with_another_log_is_refused_at_once(void **state)
 
     (void)state;
     begin_catching_up(0);
-    m = make(4, REPLOG_MESSAGE_STRANGER);
+    m = make(4, REPLOG_MESSAGE_UNKNOWN_KEY);
     m.log++;
     say(&m);
     assert_refused(result_soon(), "data of another group");
@@ -169,7 +169,7 @@ static void replacement_asks_after_catching_up(void **state)
     (void)state;
     begin_catching_up(3);
     store_all(4);
-    assert_int_equal(node()->change.stage, REPLOG_CHANGE_PROBING);
+    assert_int_equal(node()->change.stage, MEMBERSHIP_PROBING);
     result_after(2001);
     assert_refused(result_soon(), "no majority");
     assert_null(replog_find_server(node(), 4));

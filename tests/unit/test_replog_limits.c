@@ -18,21 +18,21 @@ static void complains_once_a_minute_about_each_sender(void **state)
 
     (void)state;
     begin();
-    m = make(2, REPLOG_MESSAGE_STRANGER);
+    m = make(2, REPLOG_MESSAGE_UNKNOWN_KEY);
     assert_true(say(&m));
     m.log++;
     assert_true(complains(&m, "restored from a backup"));
     jump(59999);
     assert_false(complains(&m, "event="));
-    assert_int_equal(said[2][REPLOG_MESSAGE_STRANGER].n, 0);
+    assert_int_equal(said[2][REPLOG_MESSAGE_UNKNOWN_KEY].n, 0);
     jump(1);
     m.group++;
     m.type = REPLOG_MESSAGE_REMOVED;
     m.removed_index = 9;
     assert_true(complains(&m, "different groups"));
-    assert_int_equal(said[2][REPLOG_MESSAGE_STRANGER].n, 1);
+    assert_int_equal(said[2][REPLOG_MESSAGE_UNKNOWN_KEY].n, 1);
     assert_int_equal(status().other_log_messages, 3);
-    m = make(3, REPLOG_MESSAGE_STRANGER);
+    m = make(3, REPLOG_MESSAGE_UNKNOWN_KEY);
     m.to = 2;
     assert_true(complains(&m, "message_misdirected"));
     m.from = 0;

@@ -9,8 +9,8 @@ enum { CHUNK = REPLOG_MESSAGE_CHUNK, INDEX = 7, TERM = 2, LENGTH = 9 * CHUNK + 5
 
 static void ship(uint64_t to, uint64_t index, size_t len)
 {
-    replog_ship_send(node(), to, net.nodes[to].address);
-    replog_ship_read(node(), index, calloc(1, len), len);
+    install_snapshot_send(node(), to, net.nodes[to].address);
+    install_snapshot_read(node(), index, calloc(1, len), len);
 }
 
 static void confirm(uint64_t from, uint64_t term, uint64_t index, uint64_t received)
@@ -151,11 +151,11 @@ static void file_is_read_at_once_and_again(void **state)
 {
     (void)state;
     lead();
-    replog_ship_send(node(), 2, net.nodes[2].address); /* there is no file yet */
+    install_snapshot_send(node(), 2, net.nodes[2].address); /* there is no file yet */
     commit(40);
     net_run(&net, 60);
     assert_int_equal(said[2][REPLOG_MESSAGE_PIECE].m.piece.index, 43);
-    replog_ship_send(node(), 3, net.nodes[3].address);
+    install_snapshot_send(node(), 3, net.nodes[3].address);
     wait_for_disk();
     assert_int_equal(said[3][REPLOG_MESSAGE_PIECE].m.piece.index, 43);
     net_close(&net);
