@@ -188,7 +188,7 @@ static void server_request(struct server *s, const struct channel_message *in, c
         caller.name = authorize_name(l, in->key);
         server_deny(s, &caller, from, m, "this key is not known, or was revoked");
     } else if (m->type != WIRE_ADMIN &&
-               authorize_request(l, &caller, m, &e) != TX_OK) /* admin audits its own verbs */
+               authorize_request(l, &caller, m, &e) != TX_OK) /* admin audits its own commands */
         server_deny(s, &caller, from, m, e.msg);
     else
         server_dispatch(s, &caller, from, m);

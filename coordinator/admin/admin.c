@@ -1,4 +1,4 @@
-/* admin: see admin.h. This file receives questions and finds their verb; the verbs are in admin_*.c. */
+/* admin: see admin.h. This file receives questions and finds their command; the commands are in admin_*.c. */
 #include "coordinator/admin/admin.h"
 
 #include <inttypes.h>
@@ -15,7 +15,7 @@ enum { ADMIN_TASK_LIMIT = 64 /* questions in progress at once */ };
 enum { READING = ROLE_OPERATOR | ROLE_OBSERVER, ACTING = ROLE_OPERATOR };
 enum { CHANGING = WAIT_LOG | WAIT_OUTCOME };
 
-const struct admin_verb admin_verbs[] = {
+const struct admin_command admin_commands[] = {
     {"status", admin_status, false, READING, "see the status", NULL, 0},
     {"transactions", admin_transactions, true, READING, "list transactions", NULL, WAIT_AGENTS},
     {"show", admin_show, true, READING, "see a transaction", NULL, WAIT_AGENTS | WAIT_SCANS},
@@ -50,7 +50,7 @@ const struct admin_verb admin_verbs[] = {
     {"key_untold", admin_key_stale_peers, true, READING, "ask who has received a key", NULL, 0},
     {"key_revoke", admin_key_revoke, true, ACTING, "revoke a key", "key", CHANGING | WAIT_NODES},
 };
-const size_t admin_verb_count = sizeof admin_verbs / sizeof *admin_verbs;
+const size_t admin_command_count = sizeof admin_commands / sizeof *admin_commands;
 
 int admin_new(struct admin **out, const struct admin_options *options, struct tx_error *e)
 {
@@ -82,18 +82,18 @@ void admin_free(struct admin *a)
 static int run_unknown(struct admin_task *t, struct tx_error *e)
 {
     (void)t;
-    return err_set(e, TX_EINVAL, "the request has no " TEXT_UNKNOWN_VERB);
+    return err_set(e, TX_EINVAL, "the request has no " TEXT_UNKNOWN_COMMAND);
 }
 
-/* Never returns NULL: for an unknown name it returns a verb that answers with an error. */
-static const struct admin_verb *admin_verb_find(const cJSON *question)
+/* Never returns NULL: for an unknown name it returns a command that answers with an error. */
+static const struct admin_command *admin_command_find(const cJSON *question)
 {
-    static const struct admin_verb unknown = {"unknown", run_unknown, false, READING, "ask anything", NULL, 0};
+    static const struct admin_command unknown = {"unknown", run_unknown, false, READING, "ask anything", NULL, 0};
     const char *name = json_string(question, "verb");
 
-    for (size_t i = 0; name != NULL && i < admin_verb_count; i++) {
-        if (strcmp(admin_verbs[i].name, name) == 0)
-            return &admin_verbs[i];
+    for (size_t i = 0; name != NULL && i < admin_command_count; i++) {
+        if (strcmp(admin_commands[i].name, name) == 0)
+            return &admin_commands[i];
     }
     return &unknown;
 }
@@ -158,10 +158,10 @@ static bool needs_report(const struct admin_task *t)
     return status == STATUS_OPEN || status == STATUS_LOST;
 }
 
-/* Whether the verb, which has returned `rc`, ran during one of the states that it waits for. */
+/* Whether the command, which has returned `rc`, ran during one of the states that it waits for. */
 static bool ran_too_early(const struct admin_task *t, int rc)
 {
-    unsigned waits = t->verb->waits;
+    unsigned waits = t->command->waits;
 
     if ((waits & WAIT_LEADER) != 0 && is_electing(t))
         return true;
@@ -174,16 +174,16 @@ static bool ran_too_early(const struct admin_task *t, int rc)
     return rc == TX_EREFUSED && (waits & WAIT_NODES) != 0 && has_unheard_node(t);
 }
 
-/* Running a verb */
+/* Running a command */
 
-static int run_verb(struct admin_task *t)
+static int run_command(struct admin_task *t)
 {
     struct replog_status log;
 
     replog_get_status(t->with->replog, &log);
-    if (log.is_transferring && (t->verb->waits & WAIT_LOG) != 0)
+    if (log.is_transferring && (t->command->waits & WAIT_LOG) != 0)
         return err_set(&t->error, TX_EBUSY, "the leadership is being transferred");
-    return t->verb->run(t, &t->error);
+    return t->command->run(t, &t->error);
 }
 
 static void task_run(struct admin_task *t)
@@ -191,7 +191,7 @@ static void task_run(struct admin_task *t)
     int rc;
 
     t->was_leader = leader_is_active(t->with->leader);
-    rc = run_verb(t);
+    rc = run_command(t);
     if (rc != TX_OK)
         t->error.code = rc;
     t->is_early = t->is_early || ran_too_early(t, rc);
@@ -207,13 +207,13 @@ static void task_run(struct admin_task *t)
 static void task_begin(struct admin_task *t, const struct caller *caller)
 {
     struct admin *a = t->admin;
-    int rc = authorize_command(caller, t->verb->act, t->verb->roles, &t->error);
+    int rc = authorize_command(caller, t->command->act, t->command->roles, &t->error);
 
     if (rc != TX_OK) {
         admin_audit_write(t, AUDIT_DENIED);
         admin_reply_error(a, &t->from, rc, t->error.msg, NULL);
         admin_task_free(t);
-    } else if (t->verb->by_leader && !leader_is_active(a->with.leader)) {
+    } else if (t->command->by_leader && !leader_is_active(a->with.leader)) {
         reply_not_leader(a, &t->from);
         admin_task_free(t);
     } else {
@@ -231,10 +231,10 @@ static void note_asker(struct admin_asker *asker, const struct caller *caller)
     snprintf(asker->name, sizeof asker->name, "%s", caller->name);
 }
 
-/* Notes for the audit what the verb acts on: a name, or a node's number. */
+/* Notes for the audit what the command acts on: a name, or a node's number. */
 static void note_subject(struct admin_task *t)
 {
-    const cJSON *subject = t->verb->subject != NULL ? json_member(t->question, t->verb->subject) : NULL;
+    const cJSON *subject = t->command->subject != NULL ? json_member(t->question, t->command->subject) : NULL;
     const char *name = cJSON_GetStringValue(subject);
     char number[32];
 
@@ -263,7 +263,7 @@ void admin_request(struct admin *a, uint64_t now, uint64_t wall, const struct ca
     }
     question = json_parse(m->json);
     t->question = question;
-    t->verb = admin_verb_find(question);
+    t->command = admin_command_find(question);
     t->now = now;
     t->wall = wall;
     note_asker(&t->asker, caller);

@@ -2,17 +2,17 @@
  * WIRE_ADMIN_REPLY.
  *
  * A question is {"verb": "…", …}. An answer is {"ok": true, …} or {"ok": false, "code": …, "error": "…"}, where
- * code is an enum tx_err. The table in admin.c lists the verbs; a comment at each verb's code lists its
+ * code is an enum tx_err. The table in admin.c lists the commands; a comment at each command's code lists its
  * JSON fields, as "verb: {question} -> answer".
  *
- * The verbs read the state of the leader, the ledger and the log, and pass the operator's changes to the
- * leader. Some verbs (show, doctor) also ask agents, so their answers come later.
+ * The commands read the state of the leader, the ledger and the log, and pass the operator's changes to the
+ * leader. Some commands (show, doctor) also ask agents, so their answers come later.
  *
- * Each verb needs a role: an observer may only read, an operator may also change things. A caller without the
+ * Each command needs a role: an observer may only read, an operator may also change things. A caller without the
  * role gets WIRE_ERROR TX_EDENIED. This module writes the audit lines for denials and changes, so its caller
  * need not.
  *
- * If only the leader can answer a verb, the other nodes refuse it with WIRE_ERROR TX_ENOTLEADER and the
+ * If only the leader can answer a command, the other nodes refuse it with WIRE_ERROR TX_ENOTLEADER and the
  * leader's address. */
 #ifndef ASSENT_ADMIN_H
 #define ASSENT_ADMIN_H
@@ -34,10 +34,10 @@ struct admin_options {
     struct leader *leader;
     struct replog *replog;
     struct group *group;
-    const char *listen, *data_dir; /* shown by the verb status */
+    const char *listen, *data_dir; /* shown by the command status */
     uint64_t started;              /* when the node started, in monotonic milliseconds */
     struct audit *audit;
-    const char *keys; /* this node's keys file, for the verb doctor; NULL: the node runs with `insecure` */
+    const char *keys; /* this node's keys file, for the command doctor; NULL: the node runs with `insecure` */
     /* Returns when this node last refused a connection because too many were open, or 0 if it never has. The
      * pointer may be NULL. */
     uint64_t (*refused_ms)(void);

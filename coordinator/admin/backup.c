@@ -1,5 +1,5 @@
-/* backup: the verb backup, which sends the ledger as a file, in pieces. The node keeps one backup until
- * the next one begins. The verbs for restore points and snapshots are here too. */
+/* backup: the command backup, which sends the ledger as a file, in pieces. The node keeps one backup until
+ * the next one begins. The commands for restore points and snapshots are here too. */
 #include <inttypes.h>
 #include <sodium.h>
 #include <stdio.h>

@@ -1,4 +1,4 @@
-/* doctor: the verb doctor, which reports what is wrong and what to do about it. The coordinator checks
+/* doctor: the command doctor, which reports what is wrong and what to do about it. The coordinator checks
  * its own state; each resource's agent checks the resource and its settings.
  *
  * doctor: {paged} -> subjects: [{subject, findings: [{level: "ok" | "warning" | "error", check, text,

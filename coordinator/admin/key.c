@@ -1,4 +1,4 @@
-/* key: the verbs that list, add and revoke keys. The coordinator has only the public half of a key. */
+/* key: the commands that list, add and revoke keys. The coordinator has only the public half of a key. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -64,7 +64,7 @@ int admin_keys(struct admin_task *t, struct tx_error *e)
 }
 
 /* key_add: {name, roles, key, resources} -> the same, with all resources that the key now has. For a
- * coordinator's key also "keys_version", which the verb key_untold takes. */
+ * coordinator's key also "keys_version", which the command key_untold takes. */
 
 static int add_answer_text(struct admin_task *t, const char *name, const char *value, struct tx_error *e)
 {

@@ -1,4 +1,4 @@
-/* node: the verbs that manage the group's nodes: nodes, node_init, node_add, node_remove, node_transfer.
+/* node: the commands that manage the group's nodes: nodes, node_init, node_add, node_remove, node_transfer.
  * A change that would leave a group without a working majority is refused, and the refusal says what to do
  * instead. */
 #include <inttypes.h>
@@ -97,22 +97,22 @@ static void on_changed(void *arg, int rc, const char *why)
     admin_task_unref(t);
 }
 
-static void change_describe(struct admin_task *t, const char *verb, uint64_t id)
+static void change_describe(struct admin_task *t, const char *command, uint64_t id)
 {
-    cJSON_AddStringToObject(t->answer, "verb", verb);
+    cJSON_AddStringToObject(t->answer, "verb", command);
     json_add_number(t->answer, "node", id);
 }
 
-static void change_is_in_effect(struct admin_task *t, const char *verb, uint64_t id)
+static void change_is_in_effect(struct admin_task *t, const char *command, uint64_t id)
 {
-    change_describe(t, verb, id);
+    change_describe(t, command, id);
     t->is_in_effect = true;
 }
 
 /* Notes the change in the answer, and delays the answer until on_changed() releases the task. */
-static void change_begin(struct admin_task *t, const char *verb, uint64_t id)
+static void change_begin(struct admin_task *t, const char *command, uint64_t id)
 {
-    change_describe(t, verb, id);
+    change_describe(t, command, id);
     admin_task_ref(t);
 }
 

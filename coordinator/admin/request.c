@@ -37,9 +37,9 @@ static bool may_ask_again(const struct admin_task *t)
     bool is_deposed = t->was_leader && !leader_is_active(t->with->leader);
 
     if (code == TX_EUNKNOWN)
-        return (t->verb->waits & WAIT_OUTCOME) != 0 && !t->is_final;
+        return (t->command->waits & WAIT_OUTCOME) != 0 && !t->is_final;
     return t->is_early || code == TX_ENOTLEADER || (code == TX_EBUSY && !t->is_final) ||
-           (is_deposed && (t->verb->waits & WAIT_AGENTS) != 0);
+           (is_deposed && (t->command->waits & WAIT_AGENTS) != 0);
 }
 
 int admin_await_agent(const struct admin_task *t, const char *resource, struct tx_error *e)
@@ -131,7 +131,7 @@ void admin_task_ref(struct admin_task *t)
 
 bool admin_task_is_act(const struct admin_task *t)
 {
-    return (t->verb->roles & ROLE_OBSERVER) == 0;
+    return (t->command->roles & ROLE_OBSERVER) == 0;
 }
 
 static enum audit_outcome outcome_of(int code)
@@ -174,7 +174,7 @@ void admin_audit_write(const struct admin_task *t, enum audit_outcome outcome)
 {
     struct audit_entry entry = {.name = t->asker.known ? t->asker.name : NULL,
                                 .key = t->asker.known ? t->asker.key : NULL,
-                                .act = t->verb->name,
+                                .act = t->command->name,
                                 .outcome = outcome,
                                 .error = t->error.code != TX_OK ? t->error.msg : NULL};
     const cJSON *note;
@@ -215,10 +215,10 @@ int admin_task_id(const struct admin_task *t, struct txid *id, struct tx_error *
 
 /* Changes */
 
-int admin_act_describe(struct admin_task *t, const char *verb, const char *name, const char *value,
+int admin_act_describe(struct admin_task *t, const char *command, const char *name, const char *value,
                        struct tx_error *e)
 {
-    return cJSON_AddStringToObject(t->answer, "verb", verb) != NULL &&
+    return cJSON_AddStringToObject(t->answer, "verb", command) != NULL &&
                    cJSON_AddStringToObject(t->answer, name, value) != NULL
                ? TX_OK
                : err_set(e, TX_ENOMEM, "no memory for the answer");

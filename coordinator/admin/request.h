@@ -1,7 +1,7 @@
-/* request: one operator's question while it is being answered. Only admin.c and the files of its verbs
+/* request: one operator's question while it is being answered. Only admin.c and the files of its commands
  * (admin_*.c) use it.
  *
- * A verb adds its results to the answer. If it must wait for the log or for agents, it keeps a reference to the
+ * A command adds its results to the answer. If it must wait for the log or for agents, it keeps a reference to the
  * task and releases it when the last result has arrived. The last release sends the answer.
  *
  * Two fields of an answer are for txadmin, which repeats questions. "ask_again": the answer reflects a state
@@ -35,19 +35,19 @@ struct admin_awaited {
 /* Returns TX_OK, or an error that becomes the answer. */
 typedef int (*admin_run)(struct admin_task *t, struct tx_error *e);
 
-/* The passing states that make txadmin ask a verb again. All verbs also wait for TX_EBUSY and TX_ENOTLEADER. */
+/* The passing states that make txadmin ask a command again. All commands also wait for TX_EBUSY and TX_ENOTLEADER. */
 enum admin_wait {
     WAIT_LEADER = 1 << 0, /* any node answers, but the answer is poorer during an election */
     WAIT_AGENTS = 1 << 1, /* the answer is incomplete until the agents have connected to a new leader */
     WAIT_SCANS = 1 << 2,  /* a new leader may not have heard of the transaction's branches yet */
     WAIT_NODES = 1 << 3,  /* a new leader may refuse because it has not heard from a node yet */
-    WAIT_LOG = 1 << 4,    /* the verb writes to the log, which refuses that during a transfer of leadership */
-    /* The leader lost the lead before it knew the change's outcome. Only for verbs that find out from the
+    WAIT_LOG = 1 << 4,    /* the command writes to the log, which refuses that during a transfer of leadership */
+    /* The leader lost the lead before it knew the change's outcome. Only for commands that find out from the
      * group's state whether the change was made. */
     WAIT_OUTCOME = 1 << 5,
 };
 
-struct admin_verb {
+struct admin_command {
     const char *name;
     admin_run run;
     bool by_leader;      /* only the leader can answer */
@@ -57,8 +57,8 @@ struct admin_verb {
     unsigned waits;      /* enum admin_wait */
 };
 
-extern const struct admin_verb admin_verbs[];
-extern const size_t admin_verb_count;
+extern const struct admin_command admin_commands[];
+extern const size_t admin_command_count;
 
 /* The identity of the caller. It is a copy, because the key may be revoked before the answer is sent. */
 struct admin_asker {
@@ -70,8 +70,8 @@ struct admin_asker {
 
 struct admin_task {
     struct admin *admin;
-    const struct admin_options *with; /* the node's leader, log and other parts that the verbs work on */
-    const struct admin_verb *verb;
+    const struct admin_options *with; /* the node's leader, log and other parts that the commands work on */
+    const struct admin_command *command;
     struct admin_asker asker;
     cJSON *audit_pairs; /* key=value pairs for this task's audit lines */
     bool quiet;         /* audit only failures: the task continues an audited action, such as a backup */
@@ -82,7 +82,7 @@ struct admin_task {
     bool was_leader;    /* this node led when the question arrived */
     struct reply_to from;
     uint64_t now, wall;
-    const cJSON *question; /* valid only while the verb runs, then NULL */
+    const cJSON *question; /* valid only while the command runs, then NULL */
     cJSON *answer;         /* the JSON object to send; it starts as {"ok": true} */
     struct tx_error error; /* if the code is not TX_OK, the answer is this error */
     unsigned refs;
@@ -116,7 +116,7 @@ struct admin {
 struct admin_task *admin_task_new(struct admin *a, const struct reply_to *from);
 /* Frees the task without an answer. */
 void admin_task_free(struct admin_task *t);
-/* Whether the verb changes something, and must be audited. That applies to every verb that observers may not
+/* Whether the command changes something, and must be audited. That applies to every command that observers may not
  * use. */
 bool admin_task_is_act(const struct admin_task *t);
 /* Returns TX_EBUSY if the resource's agent may still be on its way to this new leader. NULL stands for any
@@ -129,7 +129,7 @@ void admin_task_ref(struct admin_task *t);
 /* Drops one reference. Dropping the last one sends the answer and frees the task. */
 void admin_task_unref(struct admin_task *t);
 
-/* Reads a string of the question, borrowed while the verb runs. Returns TX_EINVAL if it is missing or not a
+/* Reads a string of the question, borrowed while the command runs. Returns TX_EINVAL if it is missing or not a
  * string. */
 int admin_task_string(const struct admin_task *t, const char *name, const char **out, struct tx_error *e);
 /* Reads a non-negative number of the question. Returns UINT64_MAX if it is too large, and `missing` if there is
@@ -174,7 +174,7 @@ struct admin_inquiry {
  * live as long as the task. Always frees `question`. May return TX_ENOMEM. */
 int admin_inquire(struct admin_task *t, const struct admin_inquiry *q, struct tx_error *e);
 
-/* The verbs. The file that defines a verb documents its question and its answer. */
+/* The commands. The file that defines a command documents its question and its answer. */
 
 int admin_status(struct admin_task *t, struct tx_error *e);
 const char *admin_session_state(enum session_state s);
@@ -209,7 +209,7 @@ int admin_forget(struct admin_task *t, struct tx_error *e);
 int admin_locks(struct admin_task *t, struct tx_error *e);
 int admin_unlock(struct admin_task *t, struct tx_error *e);
 /* Adds "verb" and the change's subject, such as "id": `value`, to the answer. May return TX_ENOMEM. */
-int admin_act_describe(struct admin_task *t, const char *verb, const char *name, const char *value,
+int admin_act_describe(struct admin_task *t, const char *command, const char *name, const char *value,
                        struct tx_error *e);
 /* Call this after submitting a change to the leader, with the result in `rc`. If that is TX_OK, keeps a
  * reference to the task until admin_act_end(). Returns `rc`. */
@@ -220,7 +220,7 @@ void admin_act_end(struct admin_task *t, int rc);
 void admin_act_done(void *task, int rc, enum verdict decision);
 /* Adds name=value to the task's audit lines. Never pass a secret. */
 void admin_audit_add(struct admin_task *t, const char *name, const char *value);
-/* Writes an audit line with the task's caller, verb and outcome. */
+/* Writes an audit line with the task's caller, command and outcome. */
 void admin_audit_write(const struct admin_task *t, enum audit_outcome outcome);
 
 int admin_resources(struct admin_task *t, struct tx_error *e);

@@ -1,4 +1,4 @@
-/* resolve: the verbs with which an operator overrules an application: resolve and forget, locks and
+/* resolve: the commands with which an operator overrules an application: resolve and forget, locks and
  * unlock. */
 #include <inttypes.h>
 #include <stdio.h>

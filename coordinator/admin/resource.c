@@ -1,4 +1,4 @@
-/* resource: the verbs that list, add, alter, remove and test resources. */
+/* resource: the commands that list, add, alter, remove and test resources. */
 #include <ctype.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -182,7 +182,7 @@ static void warn_local(struct admin_task *t, const char *name)
     cJSON_AddStringToObject(t->answer, "note", text);
 }
 
-static int declare(struct admin_task *t, const char *verb, struct leader_declaration *d, struct tx_error *e)
+static int declare(struct admin_task *t, const char *command, struct leader_declaration *d, struct tx_error *e)
 {
     int rc = admin_task_string(t, "name", &d->name, e);
 
@@ -190,7 +190,7 @@ static int declare(struct admin_task *t, const char *verb, struct leader_declara
     if (rc == TX_OK)
         rc = check_name(d->name, "name for a resource", e);
     if (rc == TX_OK)
-        rc = admin_act_describe(t, verb, "resource", d->name, e);
+        rc = admin_act_describe(t, command, "resource", d->name, e);
     if (rc != TX_OK)
         return rc;
     rc = check_settings(d->settings, e);
@@ -297,16 +297,16 @@ int admin_alter_resource(struct admin_task *t, struct tx_error *e)
 
 /* remove_resource, accept_resource: {name} -> resource */
 
-static int name_resource(struct admin_task *t, const char *verb, const char **name, struct tx_error *e)
+static int name_resource(struct admin_task *t, const char *command, const char **name, struct tx_error *e)
 {
     int rc = admin_task_string(t, "name", name, e);
 
     if (rc == TX_OK)
         rc = check_name(*name, "name for a resource", e);
     if (rc == TX_OK)
-        rc = admin_act_describe(t, verb, "resource", *name, e);
+        rc = admin_act_describe(t, command, "resource", *name, e);
     if (rc == TX_OK)
-        rc = admin_await_agent(t, *name, e); /* both verbs depend on what the agent reports */
+        rc = admin_await_agent(t, *name, e); /* both commands depend on what the agent reports */
     return rc;
 }
 

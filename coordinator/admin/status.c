@@ -1,4 +1,4 @@
-/* status: the verbs status and sessions, which need no agent. */
+/* status: the commands status and sessions, which need no agent. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>

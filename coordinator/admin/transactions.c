@@ -1,4 +1,4 @@
-/* transactions: the verbs transactions, deadlocks and show. */
+/* transactions: the commands transactions, deadlocks and show. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -12,7 +12,7 @@
 
 /* Advises an operator on a transaction that only an operator can decide. It asks the agents
  * of every resource what they know about the transaction (participant/agent/inspect.h); advice.h draws the
- * conclusion. The verb look is also here.
+ * conclusion. The command look is also here.
  */
 
 enum { WITNESS_LIMIT = 200 /* most resources to ask; stays below the leader's PENDING_LIMIT */ };

@@ -57,7 +57,7 @@ enum audit_outcome {
 struct audit_entry {
     const char *name;   /* the caller's name; NULL if it is unknown, or the node runs with `insecure` */
     const uint8_t *key; /* the caller's public key; NULL if there is none */
-    const char *act;    /* a verb, a message type, or "handshake" */
+    const char *act;    /* a command, a message type, or "handshake" */
     const char *what;   /* the subject, such as a transaction id; may be NULL */
     struct audit_pair {
         const char *name, *value; /* value NULL: this pair is left out */

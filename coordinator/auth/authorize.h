@@ -31,7 +31,7 @@ bool authorize_caller(const struct ledger *l, const struct keyring *file, const 
 const char *authorize_name(const struct ledger *l, const uint8_t key[KEY_SIZE]);
 
 /* Checks whether the caller may send this request. If not, returns TX_EDENIED with a message that names the
- * role that is needed. Afterwards, check the verb of a WIRE_ADMIN with authorize_command(), and each resource
+ * role that is needed. Afterwards, check the command of a WIRE_ADMIN with authorize_command(), and each resource
  * of a WIRE_PULL with authorize_serves(). */
 int authorize_request(const struct ledger *l, const struct caller *c, const struct wire_message *m,
                  struct tx_error *e);

@@ -30,7 +30,7 @@ void page_stop(struct page *p);
 /* Call it after the loop has ended and the leader is freed. Accepts NULL. */
 void page_free(struct page *p);
 
-/* Answers the status page's HTTP requests. It runs txadmin's verbs with the read-only role observer.
+/* Answers the status page's HTTP requests. It runs txadmin's commands with the read-only role observer.
  *
  * In an outage many people open the page, while node and databases are at their busiest. So viewers share each
  * answer for a while, and only a few questions wait for agents at once. The observer has its own struct admin,

@@ -23,10 +23,10 @@ static void print_made(const struct arguments *a, uint64_t index, const char *wa
     (void)caller_print_answer(o);
 }
 
-enum exit_status verb_backup(const struct arguments *a)
+enum exit_status cmd_backup(const struct arguments *a)
 {
     struct ledger_fetch fetch = {
-        .arguments = a, .verb = "backup", .deadline_ms = call_now_ms() + a->timeout_ms};
+        .arguments = a, .command = "backup", .deadline_ms = call_now_ms() + a->timeout_ms};
     enum exit_status status = EXIT_REFUSED;
 
     do {

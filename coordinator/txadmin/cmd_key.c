@@ -1,4 +1,4 @@
-/* cmd_key: the verbs keygen and key, which manage the keys and their roles. See txadmin.h. */
+/* cmd_key: the commands keygen and key, which manage the keys and their roles. See txadmin.h. */
 #include <inttypes.h>
 #include <poll.h>
 #include <sodium.h>
@@ -138,7 +138,7 @@ static int make_line(const char *const field[4], char out[KEY_LINE_SIZE], struct
 }
 
 /* Creates the key file only after it has checked all arguments. */
-enum exit_status verb_keygen(const struct arguments *a)
+enum exit_status cmd_keygen(const struct arguments *a)
 {
     struct identity identity;
     struct tx_error e;
@@ -342,7 +342,7 @@ static enum exit_status key_revoke(const struct arguments *a)
     return status;
 }
 
-enum exit_status verb_key(const struct arguments *a)
+enum exit_status cmd_key(const struct arguments *a)
 {
     static const struct act acts[] = {
         {"list", "", 1, 1, key_list},

@@ -22,7 +22,7 @@
 #include "libtx/shared/util/json.h"
 #include "libtx/shared/util/thread.h"
 
-/* The verbs locks and unlock. */
+/* The commands locks and unlock. */
 
 static void add_claim_row(struct table *table, const cJSON *claim)
 {
@@ -42,9 +42,9 @@ static void add_claim_row(struct table *table, const cJSON *claim)
 static const struct list claims = {"locks", "LOCK|MODE|STATE|>FOR|>TOKEN|>SESSION|APPLICATION|TRANSACTION",
                                    add_claim_row, "No lock is held."};
 
-static cJSON *named_lock_question(const struct arguments *a, const char *verb)
+static cJSON *named_lock_question(const struct arguments *a, const char *command)
 {
-    cJSON *question = caller_question(verb);
+    cJSON *question = caller_question(command);
 
     if (a->n_operands > 0)
         cJSON_AddStringToObject(question, "name", a->operands[0]);
@@ -61,7 +61,7 @@ bool lock_operand_valid(const struct arguments *a)
     return false;
 }
 
-enum exit_status verb_locks(const struct arguments *a)
+enum exit_status cmd_locks(const struct arguments *a)
 {
     return lock_operand_valid(a) ? list_print(a, named_lock_question(a, "locks"), &claims) : EXIT_USAGE;
 }
@@ -100,7 +100,7 @@ static enum exit_status break_owners(const struct arguments *a, uint64_t token)
     return caller_act(a, question, "The lock is broken.");
 }
 
-enum exit_status verb_unlock(const struct arguments *a)
+enum exit_status cmd_unlock(const struct arguments *a)
 {
     enum exit_status status = !lock_operand_valid(a) ? EXIT_USAGE : a->yes ? EXIT_DONE : confirm_possible();
     cJSON *question = named_lock_question(a, "locks"), *answer = NULL;
@@ -359,7 +359,7 @@ static int open_lock_client(struct locked_run *r)
     return tx_client_open(&r->client, &options, &r->error);
 }
 
-enum exit_status verb_lock(const struct arguments *a)
+enum exit_status cmd_lock(const struct arguments *a)
 {
     struct locked_run r = {.a = a};
     int status;

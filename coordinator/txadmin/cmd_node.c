@@ -1,4 +1,4 @@
-/* cmd_node: the verb node, which manages the coordinators of the group. See txadmin.h. */
+/* cmd_node: the command node, which manages the coordinators of the group. See txadmin.h. */
 #include <errno.h>
 #include <inttypes.h>
 #include <poll.h>
@@ -175,7 +175,7 @@ static bool parse_id(const char *text, uint64_t *id)
 
 /* Sends a change of the group's nodes. `address` is that of a new node, and `replaced` the node whose place it
  * takes; either may be NULL. */
-static enum exit_status request_node_change(const struct arguments *a, const char *verb, const char *node,
+static enum exit_status request_node_change(const struct arguments *a, const char *command, const char *node,
                                             const char *address, const char *replaced)
 {
     struct arguments with_timeout = *a;
@@ -187,7 +187,7 @@ static enum exit_status request_node_change(const struct arguments *a, const cha
         return EXIT_USAGE;
     if (!with_timeout.timeout_given)
         with_timeout.timeout_ms = CHANGE_MS;
-    question = caller_question(verb);
+    question = caller_question(command);
     json_add_number(question, "node", id);
     if (address != NULL)
         cJSON_AddStringToObject(question, "address", address);
@@ -308,7 +308,7 @@ static enum exit_status run_node_replace(const struct arguments *a)
     return status;
 }
 
-enum exit_status verb_node(const struct arguments *a)
+enum exit_status cmd_node(const struct arguments *a)
 {
     static const struct act acts[] = {
         {"list", "", 1, 1, run_node_list},

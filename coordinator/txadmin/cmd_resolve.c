@@ -1,4 +1,4 @@
-/* cmd_resolve: the verbs resolve and forget. They show the transaction, ask for a confirmation, and act. See
+/* cmd_resolve: the commands resolve and forget. They show the transaction, ask for a confirmation, and act. See
  * txadmin.h. */
 #include "coordinator/txadmin/cmd_resolve.h"
 
@@ -16,7 +16,7 @@
 
 enum { PROGRESS_S = 10 };
 
-/* Returns a copy of `a` without --json and --limit. The verb uses it for its individual requests, because it
+/* Returns a copy of `a` without --json and --limit. The command uses it for its individual requests, because it
  * must print only one JSON document, at the end. */
 static struct arguments batch_arguments(const struct arguments *a)
 {
@@ -27,7 +27,7 @@ static struct arguments batch_arguments(const struct arguments *a)
     return quiet;
 }
 
-/* Call this at the end of a verb. With --json it prints a failure in the format of a coordinator's answer.
+/* Call this at the end of a command. With --json it prints a failure in the format of a coordinator's answer.
  * Returns `status`. */
 static enum exit_status batch_end(const struct arguments *a, enum exit_status status)
 {
@@ -536,9 +536,9 @@ static enum exit_status forget_all(const struct arguments *a)
 /* @MAIN PART */
 
 /* Makes a question about the transaction that the operator has named. */
-static cJSON *transaction_question(const char *verb, const struct arguments *a)
+static cJSON *transaction_question(const char *command, const struct arguments *a)
 {
-    cJSON *question = caller_question(verb);
+    cJSON *question = caller_question(command);
 
     cJSON_AddStringToObject(question, "id", a->operands[0]);
     return question;
@@ -639,7 +639,7 @@ static bool names_subject(const struct arguments *a, const char *usage)
     return false;
 }
 
-enum exit_status verb_resolve(const struct arguments *a)
+enum exit_status cmd_resolve(const struct arguments *a)
 {
     const char *verdict = a->n_operands == 2 ? a->operands[1] : NULL;
 
@@ -653,7 +653,7 @@ enum exit_status verb_resolve(const struct arguments *a)
     return EXIT_USAGE;
 }
 
-enum exit_status verb_forget(const struct arguments *a)
+enum exit_status cmd_forget(const struct arguments *a)
 {
     enum exit_status status = EXIT_DONE;
     cJSON *answer;

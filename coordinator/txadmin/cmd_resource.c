@@ -1,4 +1,4 @@
-/* cmd_resource: the verbs resources and resource. See txadmin.h. */
+/* cmd_resource: the commands resources and resource. See txadmin.h. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
@@ -102,7 +102,7 @@ static void print_agents(const cJSON *answer)
     table_print(&table);
 }
 
-enum exit_status verb_resources(const struct arguments *a)
+enum exit_status cmd_resources(const struct arguments *a)
 {
     static const struct list list = {
         "resources",
@@ -127,9 +127,9 @@ enum exit_status verb_resources(const struct arguments *a)
 /* Actions that change a resource's definition */
 
 /* Makes a question about the resource that the operator has named. */
-static cJSON *resource_question(const char *verb, const struct arguments *a)
+static cJSON *resource_question(const char *command, const struct arguments *a)
 {
-    cJSON *question = caller_question(verb);
+    cJSON *question = caller_question(command);
 
     cJSON_AddStringToObject(question, "name", a->operands[1]);
     return question;
@@ -245,10 +245,10 @@ static enum exit_status run_resource_test(const struct arguments *a)
     return failed == 0 ? EXIT_DONE : EXIT_FINDINGS;
 }
 
-enum exit_status verb_resource(const struct arguments *a)
+enum exit_status cmd_resource(const struct arguments *a)
 {
     static const struct act acts[] = {
-        {"list", "", 1, 1, verb_resources},
+        {"list", "", 1, 1, cmd_resources},
         {"add", " NAME KIND [\"SETTINGS\"]", 3, 4, run_resource_add},
         {"alter", " NAME \"SETTINGS\"", 3, 3, run_resource_alter},
         {"remove", " NAME", 2, 2, run_resource_remove},

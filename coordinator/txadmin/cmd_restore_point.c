@@ -78,7 +78,7 @@ static enum exit_status catalog_add(struct ledger_fetch *fetch, const char *dir,
         complain("the coordinator's answer is malformed");
         return EXIT_REFUSED;
     }
-    fetch->verb = "point_ledger";
+    fetch->command = "point_ledger";
     fetch->answer = cJSON_DetachItemFromObject(point, "backup");
     status = save_file(catalog_path(dir, point, "ledger", ledger), save_ledger, fetch);
     cJSON_Delete(fetch->answer);
@@ -169,7 +169,7 @@ static bool catalog_read(const char *dir, cJSON *points)
     return is_whole;
 }
 
-/* Functions that the verbs restore-point and snapshot share. */
+/* Functions that the commands restore-point and snapshot share. */
 
 enum { POINTS_TIMEOUT_MS = 30000 /* covers the checks, waiting for another attempt, and the commit pause */ };
 
@@ -203,9 +203,9 @@ unsigned points_timeout_ms(const struct arguments *a)
     return a->timeout_given ? a->timeout_ms : POINTS_TIMEOUT_MS;
 }
 
-enum exit_status points_ask(const struct arguments *a, const char *verb, const char *name, cJSON **answer)
+enum exit_status points_ask(const struct arguments *a, const char *command, const char *name, cJSON **answer)
 {
-    cJSON *question = caller_question(verb);
+    cJSON *question = caller_question(command);
     struct arguments with_timeout = *a;
     enum exit_status status;
 
@@ -367,7 +367,7 @@ static enum exit_status point_show(const struct arguments *a, const char *dir)
     return points_fail(a, EXIT_REFUSED);
 }
 
-enum exit_status verb_restore_point(const struct arguments *a)
+enum exit_status cmd_restore_point(const struct arguments *a)
 {
     const char *word = a->operands[0];
     bool lists = strcmp(word, "list") == 0, shows = strcmp(word, "show") == 0;

@@ -16,13 +16,13 @@ enum { CATALOG_DIR_SIZE = PATH_MAX - 128 };
  * is writable. */
 bool catalog_open(const struct arguments *a, bool for_writing, char dir[CATALOG_DIR_SIZE]);
 
-/* Functions that the verbs restore-point and snapshot share. */
+/* Functions that the commands restore-point and snapshot share. */
 
 /* Returns --timeout, or its default for restore points and snapshots. */
 unsigned points_timeout_ms(const struct arguments *a);
 /* Like caller_ask(), but adds --without and --max-pause to the question. Copies the list "without" into the
  * answer. */
-enum exit_status points_ask(const struct arguments *a, const char *verb, const char *name, cJSON **answer);
+enum exit_status points_ask(const struct arguments *a, const char *command, const char *name, cJSON **answer);
 /* With --json, prints the last message of complain() as JSON. Returns `status`. */
 enum exit_status points_fail(const struct arguments *a, enum exit_status status);
 

@@ -1,4 +1,4 @@
-/* cmd_setup: the steps of the verb setup, in their order. See setup/setup.h. */
+/* cmd_setup: the steps of the command setup, in their order. See setup/setup.h. */
 #include <poll.h>
 #include <sodium.h>
 #include <string.h>
@@ -344,7 +344,7 @@ static enum exit_status start_agent_and_examine(const struct setup *s, const str
     explain_failed_logins(s, answer);
     cJSON_Delete(answer);
     fputc('\n', s->progress);
-    status = verb_doctor(a);
+    status = cmd_doctor(a);
     if (!a->json && (status == EXIT_DONE || status == EXIT_FINDINGS))
         print_next_steps(s, a);
     if (status == EXIT_FINDINGS)
@@ -372,7 +372,7 @@ static enum exit_status bring_up_node(struct setup *s, const struct arguments *a
     return start_agent_and_examine(s, &node);
 }
 
-enum exit_status verb_setup(const struct arguments *a)
+enum exit_status cmd_setup(const struct arguments *a)
 {
     struct setup s = {.options = &a->setup,
                       .progress = a->json || a->setup.print_sql ? stderr : stdout,

@@ -140,12 +140,12 @@ struct open_snapshot {
     unsigned failures;
 };
 
-static bool snapshot_send(const struct open_snapshot *s, const char *verb)
+static bool snapshot_send(const struct open_snapshot *s, const char *command)
 {
     cJSON *question = cJSON_Duplicate(s->answer, true), *answer = NULL;
     enum exit_status status;
 
-    cJSON_AddStringToObject(question, "verb", verb);
+    cJSON_AddStringToObject(question, "verb", command);
     status = caller_ask(&s->arguments, question, &answer);
     cJSON_Delete(answer);
     return status == EXIT_DONE;
@@ -298,7 +298,7 @@ static void snapshot_take_signals(sigset_t *signals)
     alarm(RENEW_S);
 }
 
-enum exit_status verb_snapshot(const struct arguments *a)
+enum exit_status cmd_snapshot(const struct arguments *a)
 {
     struct open_snapshot s = {.arguments = *a};
     enum exit_status status;

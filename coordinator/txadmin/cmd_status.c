@@ -77,7 +77,7 @@ static void print_resources(const cJSON *resources, const cJSON *ledger)
         printf("Heuristic     %s to review: see txadmin transactions\n", count_text(suspects, "outcome"));
 }
 
-enum exit_status verb_status(const struct arguments *a)
+enum exit_status cmd_status(const struct arguments *a)
 {
     cJSON *s;
     enum exit_status status;
@@ -117,7 +117,7 @@ static void add_session_row(struct table *table, const cJSON *s)
     table_add_number(table, number_of(s, "decisions"));
 }
 
-enum exit_status verb_sessions(const struct arguments *a)
+enum exit_status cmd_sessions(const struct arguments *a)
 {
     static const struct list list = {"sessions",
                                      ">SESSION|APPLICATION|STATE|>AGE|>SILENT|>TIMEOUT|>ENDED|>DECISIONS",
@@ -253,7 +253,7 @@ static enum exit_status add_further_pages(const struct arguments *a, cJSON *answ
     return EXIT_DONE;
 }
 
-enum exit_status verb_doctor(const struct arguments *a)
+enum exit_status cmd_doctor(const struct arguments *a)
 {
     cJSON *answer;
     const cJSON *subject;

@@ -1,4 +1,4 @@
-/* cmd_transactions: the verbs transactions and deadlocks; see txadmin.h. */
+/* cmd_transactions: the commands transactions and deadlocks; see txadmin.h. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
@@ -248,7 +248,7 @@ void show_print(const cJSON *transaction)
         print_advice(json_member(transaction, "advice"));
 }
 
-enum exit_status verb_show(const struct arguments *a)
+enum exit_status cmd_show(const struct arguments *a)
 {
     cJSON *question = caller_question("show"), *answer;
     enum exit_status status;
@@ -315,7 +315,7 @@ static void add_transaction_row(struct table *table, const cJSON *t)
     table_add(table, or_dash(json_text(t, "name")));
 }
 
-enum exit_status verb_transactions(const struct arguments *a)
+enum exit_status cmd_transactions(const struct arguments *a)
 {
     bool filtered = a->in_doubt || a->older_ms > 0 || a->resource != NULL;
     struct list list = {"transactions", "ID|STATE|>AGE|APPLICATION|BRANCHES|NAME", add_transaction_row,
@@ -356,7 +356,7 @@ static void add_deadlock_rows(struct table *table, const cJSON *deadlock)
     }
 }
 
-enum exit_status verb_deadlocks(const struct arguments *a)
+enum exit_status cmd_deadlocks(const struct arguments *a)
 {
     static const struct list list = {
         "deadlocks", ">NUMBER|>AGO|TRANSACTION|VICTIM|APPLICATION|NAME|WAITED IN|>BACKEND|STATEMENT",

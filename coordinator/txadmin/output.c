@@ -240,7 +240,7 @@ enum exit_status confirm(const char *question)
     return confirm_word(question, "yes");
 }
 
-/* Fetches and prints a list page by page, for the verbs that print a table. */
+/* Fetches and prints a list page by page, for the commands that print a table. */
 
 /* Fetches one page: the items that follow `after` (NULL: from the beginning), at most `room` (0: no limit). */
 static enum exit_status fetch_page(const struct arguments *a, const cJSON *question, const char *after,

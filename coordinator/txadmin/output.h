@@ -28,7 +28,7 @@ bool table_empty(const struct table *t);
 /* Prints the table to standard output, unless it has no rows, and frees it. */
 void table_print(struct table *t);
 
-/* Fetches and prints a list page by page, for the verbs that print a table. */
+/* Fetches and prints a list page by page, for the commands that print a table. */
 
 struct list {
     const char *name;    /* name of the JSON array in the answer */

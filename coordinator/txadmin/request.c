@@ -283,7 +283,7 @@ static void complain_of_answer(const cJSON *answer)
     {
         complain("%s: %s", json_text(p, "resource"), json_text(p, "problem"));
     }
-    if (strstr(json_text(answer, "error"), TEXT_UNKNOWN_VERB) != NULL)
+    if (strstr(json_text(answer, "error"), TEXT_UNKNOWN_COMMAND) != NULL)
         complain("the coordinator is too old for this command; upgrade it");
     else
         complain("%s", json_text(answer, "error"));
@@ -323,7 +323,7 @@ enum exit_status caller_print_answer(cJSON *answer)
     if (text != NULL)
         utf8_repair(text);
     puts(text != NULL ? text : "{}");
-    /* The verb doctor must return the same exit status with and without --json. */
+    /* The command doctor must return the same exit status with and without --json. */
     if (status == EXIT_DONE && number_of(answer, "errors") > 0)
         status = EXIT_FINDINGS;
     cJSON_free(text);
@@ -358,26 +358,26 @@ enum exit_status caller_act(const struct arguments *a, cJSON *question, const ch
     return status == EXIT_DONE ? caller_print_act(a, answer, done) : status;
 }
 
-cJSON *caller_question(const char *verb)
+cJSON *caller_question(const char *command)
 {
     cJSON *question = cJSON_CreateObject();
 
-    cJSON_AddStringToObject(question, "verb", verb);
+    cJSON_AddStringToObject(question, "verb", command);
     return question;
 }
 
-/* Runs a verb that has several actions. */
+/* Runs a command that has several actions. */
 
-enum exit_status act_run(const struct arguments *a, const char *verb, const struct act *acts)
+enum exit_status act_run(const struct arguments *a, const char *command, const struct act *acts)
 {
     for (const struct act *act = acts; act->name != NULL; act++) {
         if (strcmp(act->name, a->operands[0]) != 0)
             continue;
         if (a->n_operands >= act->min && a->n_operands <= act->max)
             return act->run(a);
-        complain("usage: txadmin [OPTION...] %s %s%s", verb, act->name, act->operands);
+        complain("usage: txadmin [OPTION...] %s %s%s", command, act->name, act->operands);
         return EXIT_USAGE;
     }
-    complain("unknown action \"%s %s\"; see txadmin help %s", verb, a->operands[0], verb);
+    complain("unknown action \"%s %s\"; see txadmin help %s", command, a->operands[0], command);
     return EXIT_USAGE;
 }

@@ -1,4 +1,4 @@
-/* request: runs a verb that has several actions. The first operand selects one, as in "node remove". */
+/* request: runs a command that has several actions. The first operand selects one, as in "node remove". */
 #ifndef ASSENT_TXADMIN_REQUEST_H
 #define ASSENT_TXADMIN_REQUEST_H
 
@@ -13,6 +13,6 @@ struct act {
 
 /* Runs the action that a->operands[0] names. The table ends with a NULL name. Returns EXIT_USAGE if the action
  * is unknown, or if the number of operands is wrong. */
-enum exit_status act_run(const struct arguments *a, const char *verb, const struct act *acts);
+enum exit_status act_run(const struct arguments *a, const char *command, const struct act *acts);
 
 #endif

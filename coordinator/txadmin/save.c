@@ -39,7 +39,7 @@ static size_t write_hex(FILE *f, const char *text)
 
 static enum exit_status piece_fetch(struct ledger_fetch *fetch, uint64_t at)
 {
-    cJSON *question = caller_question(fetch->verb);
+    cJSON *question = caller_question(fetch->command);
     enum exit_status status;
 
     json_add_number(question, "at", at);

@@ -1,4 +1,4 @@
-/* txadmin: the operator's command line. This file reads the arguments and runs a verb from its table. See
+/* txadmin: the operator's command line. This file reads the arguments and runs a command from its table. See
  * txadmin.h. */
 #include "coordinator/txadmin/txadmin.h"
 
@@ -12,39 +12,39 @@
 #include "libtx/shared/protocol/txid.h"
 #include "libtx/shared/util/conf.h"
 
-struct verb {
+struct command {
     const char *name, *operands; /* printed in the usage text */
     int min_operands, max_operands;
-    const char *options; /* names of the options that this verb takes besides the general ones, each followed by
+    const char *options; /* names of the options that this command takes besides the general ones, each followed by
                             a blank */
     const char *summary;
     enum exit_status (*run)(const struct arguments *a);
     const char *help;
 };
 
-static const struct verb verbs[] = {
+static const struct command commands[] = {
     {"setup", "", 0, 0, "database applications admin print-sql directory listen agent-listen ",
-     "set up a single node on this machine", verb_setup,
+     "set up a single node on this machine", cmd_setup,
      "Prepares your databases, creates keys and settings in /etc/assent, starts a coordinator and an agent,\n"
      "and runs doctor. On a terminal it asks for what is missing. Run it again to add a database.\n"
      "\n"
      "sudo txadmin setup --applications app --database 'bank_a postgresql host=localhost dbname=bank'"},
-    {"status", "", 0, 0, "", "show the state of the coordinator, its log and recovery", verb_status,
+    {"status", "", 0, 0, "", "show the state of the coordinator, its log and recovery", cmd_status,
      "Each node reports its own state. Only the leader counts resources and branches in doubt."},
     {"transactions", "", 0, 0, "in-doubt older resource all limit ", "list unfinished transactions",
-     verb_transactions,
+     cmd_transactions,
      "Lists transactions that are preparing, staged, in doubt, or decided but unfinished, and heuristic\n"
      "outcomes. --all adds finished transactions that their application has not acknowledged yet.\n"
      "Transactions that are still open appear when they are older than deadlock_timeout."},
-    {"show", "ID", 1, 1, "", "show a transaction's branches, locks, waiters and next step", verb_show,
+    {"show", "ID", 1, 1, "", "show a transaction's branches, locks, waiters and next step", cmd_show,
      "Asks the agents which locks each branch holds and which sessions wait for them."},
-    {"deadlocks", "", 0, 0, "limit ", "list the latest deadlocks across databases", verb_deadlocks,
+    {"deadlocks", "", 0, 0, "limit ", "list the latest deadlocks across databases", cmd_deadlocks,
      "The first row of a deadlock is its victim. Each row waits for the next, and the last for the first.\n"
      "Only operators see the statements. A new leader starts with an empty list."},
     {"resources", "", 0, 0, "limit ", "list databases and services, and the agents that serve them",
-     verb_resources, "IN DOUBT counts the branches that are prepared there and not finished."},
+     cmd_resources, "IN DOUBT counts the branches that are prepared there and not finished."},
     {"resource", "list|add|alter|remove|accept|test ...", 1, 4, "limit yes ", "define and test resources",
-     verb_resource,
+     cmd_resource,
      "resource list                         same as txadmin resources\n"
      "resource add NAME KIND [\"SETTINGS\"]   define a resource; agents with --serve NAME open it\n"
      "resource alter NAME \"SETTINGS\"        change its settings; agents reopen it\n"
@@ -54,10 +54,10 @@ static const struct verb verbs[] = {
      "\n"
      "SETTINGS is one argument, such as \"host=db1 dbname=bank user=assent_agent\"; see txagentd(8).\n"
      "It must not contain a password: name a file on the agent's machine with passfile=FILE."},
-    {"sessions", "", 0, 0, "limit ", "list the sessions of applications", verb_sessions,
+    {"sessions", "", 0, 0, "limit ", "list the sessions of applications", cmd_sessions,
      "SILENT is the time since the application's last message. When it reaches the session's timeout,\n"
      "the session expires and its undecided transactions are rolled back."},
-    {"resolve", "ID [commit|abort]", 0, 2, "all yes ", "decide a transaction in doubt by hand", verb_resolve,
+    {"resolve", "ID [commit|abort]", 0, 2, "all yes ", "decide a transaction in doubt by hand", cmd_resolve,
      "resolve ID commit|abort   decide it yourself\n"
      "resolve ID                follow the advice of txadmin show\n"
      "resolve --all             follow the advice for every transaction that is left to an operator;\n"
@@ -67,31 +67,31 @@ static const struct verb verbs[] = {
      "Use it if an application will not come back in time, or after a restore. It asks before it acts.\n"
      "It refuses a transaction that is already decided, or that its application is committing.\n"
      "Abort also ends open remote branches. Commit splits the transaction if a branch was never prepared."},
-    {"forget", "ID", 0, 1, "all yes ", "drop a heuristic outcome after you have repaired the data", verb_forget,
+    {"forget", "ID", 0, 1, "all yes ", "drop a heuristic outcome after you have repaired the data", cmd_forget,
      "forget ID      drop one outcome\n"
      "forget --all   drop all outcomes in which every branch has followed the decision\n"
      "\n"
      "A heuristic outcome stays on the list until you forget it. The command asks before it acts."},
     {"lock", "NAME -- COMMAND...", 1, 1, "shared wait nonblock conflict-exit-code lease ",
-     "run a command under a lock", verb_lock,
+     "run a command under a lock", cmd_lock,
      "Waits for the lock, runs COMMAND with the fencing token in ASSENT_LOCK_TOKEN, and exits with its\n"
      "status. Passes signals on. If the lock is lost, it ends COMMAND and exits with 6.\n"
      "It needs a key with the role client."},
-    {"locks", "[NAME]", 0, 1, "limit ", "list the owners and waiters of locks", verb_locks,
+    {"locks", "[NAME]", 0, 1, "limit ", "list the owners and waiters of locks", cmd_locks,
      "Waiters are listed in the order in which they get the lock. An owner is \"finishing\" if it is a\n"
      "decided transaction with unfinished branches."},
-    {"unlock", "NAME", 1, 1, "yes ", "break a lock", verb_unlock,
+    {"unlock", "NAME", 1, 1, "yes ", "break a lock", cmd_unlock,
      "Takes the lock from its owners, whose transactions are then rolled back at their commit.\n"
      "A transaction that is already decided keeps the lock until its branches are finished.\n"
      "The command asks before it acts."},
-    {"doctor", "", 0, 0, "", "find problems and say how to fix them", verb_doctor,
+    {"doctor", "", 0, 0, "", "find problems and say how to fix them", cmd_doctor,
      "Checks the coordinators and, through the agents, the settings of each resource.\n"
      "The exit status is 3 if there are errors, and 0 if there are only warnings."},
-    {"backup", "FILE", 1, 1, "", "save the group's state to a file", verb_backup,
+    {"backup", "FILE", 1, 1, "", "save the group's state to a file", cmd_backup,
      "If all nodes lose their data, txcoordd --restore FILE rebuilds the group. Decisions made after\n"
      "the backup are missing then, so read the manual's backup.md before you restore."},
     {"restore-point", "NAME|list|show NAME", 1, 2, "dir without max-pause ",
-     "mark a moment to which all databases can be restored", verb_restore_point,
+     "mark a moment to which all databases can be restored", cmd_restore_point,
      "restore-point NAME        pause commits briefly, mark every database's log, and save the ledger\n"
      "restore-point list        list the points in --dir; needs no coordinator\n"
      "restore-point show NAME   show what a restore needs, for a target or the newest point of a name\n"
@@ -99,17 +99,17 @@ static const struct verb verbs[] = {
      "You can use a name again: each point gets its own target, which is NAME with a random suffix.\n"
      "The manual's restore-points.md describes the restore."},
     {"snapshot", "[-- COMMAND...]", 0, 0, "without max-pause ",
-     "read or dump all PostgreSQL databases as of one moment", verb_snapshot,
+     "read or dump all PostgreSQL databases as of one moment", cmd_snapshot,
      "Prints a snapshot for each database, and keeps them open until you press Ctrl-C. Or it runs COMMAND\n"
      "for each database, with PGHOST, PGPORT, PGDATABASE, ASSENT_RESOURCE and ASSENT_SNAPSHOT set.\n"
      "It replaces {resource} and {snapshot} in COMMAND, and adds the snapshot's option to pg_dump:\n"
      "\n"
      "  txadmin snapshot -- pg_dump -U backup -Fc -f {resource}.dump"},
-    {"keygen", "FILE", 1, 1, "name role resources ", "create a key pair", verb_keygen,
+    {"keygen", "FILE", 1, 1, "name role resources ", "create a key pair", cmd_keygen,
      "Writes the secret key to FILE with mode 0600, and never overwrites a file. Prints the public key.\n"
      "With --name and --role it prints a whole line for a keys file. An agent's key also needs\n"
      "--resources. This command needs no coordinator."},
-    {"key", "list|add|revoke|show ...", 1, 5, "limit yes force ", "manage keys and their roles", verb_key,
+    {"key", "list|add|revoke|show ...", 1, 5, "limit yes force ", "manage keys and their roles", cmd_key,
      "key list                            list the group's keys\n"
      "key add NAME ROLE KEY [RESOURCES]   accept a key, or give an agent's key more RESOURCES\n"
      "key revoke NAME|KEY                 permanently revoke one key, or all keys of a name; asks first\n"
@@ -119,7 +119,7 @@ static const struct verb verbs[] = {
      "serve, or *. Separate several with commas. Revoking a client's key rolls back its undecided\n"
      "transactions. To replace a coordinator's key, add the new key under the same name, restart the\n"
      "node with it, and then revoke the old key."},
-    {"node", "list|init|add|...", 1, 4, "wait ", "manage the nodes of the group", verb_node,
+    {"node", "list|init|add|...", 1, 4, "wait ", "manage the nodes of the group", cmd_node,
      "node list [--wait]             list the nodes, the leader, and how far the others lag\n"
      "node init                      start a new group on the waiting node that --coordinators names\n"
      "node add ID PEER_ADDRESS       add a node that runs with an empty data directory\n"
@@ -131,12 +131,12 @@ static const struct verb verbs[] = {
      "Run 1, 3 or 5 nodes: a group of 2 or 4 survives no more failures than one of 1 or 3."},
 };
 
-enum { VERB_COUNT = sizeof verbs / sizeof *verbs };
+enum { COMMAND_COUNT = sizeof commands / sizeof *commands };
 
 static struct arguments parsed = {.lock = {.wait_ms = LOCK_OPTION_UNSET, .conflict_status = LOCK_OPTION_UNSET}};
 static bool wants_help, wants_version;
 
-/* The first GENERAL_OPTIONS rows apply to every verb. */
+/* The first GENERAL_OPTIONS rows apply to every command. */
 static const struct conf_key options[] = {
     {"coordinators", CONF_STRING, &parsed.coordinators, NULL, "LIST",
      "addresses of coordinators, separated by commas", 0, 0, NULL},
@@ -217,10 +217,10 @@ static bool contains_word(const char *list, const char *name)
 }
 
 /* Two options are named --wait: `lock` takes the one with a duration, and `node` the one without a value. */
-static bool verb_takes(const struct verb *v, const struct conf_key *k)
+static bool command_takes(const struct command *v, const struct conf_key *k)
 {
     return contains_word(v->options, k->name) &&
-           (strcmp(k->name, "wait") != 0 || (k->type == CONF_DURATION) == (v->run == verb_lock));
+           (strcmp(k->name, "wait") != 0 || (k->type == CONF_DURATION) == (v->run == cmd_lock));
 }
 
 static void print_option(const struct conf_key *k)
@@ -243,12 +243,12 @@ static void print_help(void)
 {
     printf("txadmin: inspect and manage an Assent coordinator group and its transactions\n\n"
            "usage: txadmin [OPTION...] VERB [ARGUMENT...]\n\n");
-    for (int i = 0; i < VERB_COUNT; i++) {
+    for (int i = 0; i < COMMAND_COUNT; i++) {
         char left[64];
 
-        snprintf(left, sizeof left, "%s %s", verbs[i].name, verbs[i].operands);
+        snprintf(left, sizeof left, "%s %s", commands[i].name, commands[i].operands);
         printf(strlen(left) < 25 ? "  %-25s%s\n" : "  %s\n                           %s\n", left,
-               verbs[i].summary);
+               commands[i].summary);
     }
     printf("  %-25s%s\n", "help VERB", "explain a verb");
     print_general_options();
@@ -256,14 +256,14 @@ static void print_help(void)
            "missing options. The default coordinator is tcp://127.0.0.1:7401. See txadmin(8).\n");
 }
 
-static void print_verb_help(const struct verb *v)
+static void print_command_help(const struct command *v)
 {
     printf("usage: txadmin [OPTION...] %s%s%s\n\n%c%s.\n\n%s\n", v->name, *v->operands != '\0' ? " " : "",
            v->operands, toupper((unsigned char)*v->summary), v->summary + 1, v->help);
     if (*v->options != '\0')
         printf("\nOptions:\n");
     for (int i = GENERAL_OPTIONS; i < OPTION_COUNT; i++) {
-        if (verb_takes(v, &options[i]))
+        if (command_takes(v, &options[i]))
             print_option(&options[i]);
     }
     print_general_options();
@@ -271,23 +271,23 @@ static void print_verb_help(const struct verb *v)
 
 /* Arguments */
 
-static const struct verb *verb_find(const char *name)
+static const struct command *command_find(const char *name)
 {
-    for (int i = 0; i < VERB_COUNT; i++) {
-        if (strcmp(verbs[i].name, name) == 0)
-            return &verbs[i];
+    for (int i = 0; i < COMMAND_COUNT; i++) {
+        if (strcmp(commands[i].name, name) == 0)
+            return &commands[i];
     }
     return NULL;
 }
 
-/* Accepts the general options and those of the verb. `v` is NULL until the verb has been read. */
-static int option_read(int argc, char **argv, int *at, const struct verb *v, struct tx_error *e)
+/* Accepts the general options and those of the command. `v` is NULL until the command has been read. */
+static int option_read(int argc, char **argv, int *at, const struct command *v, struct tx_error *e)
 {
     struct conf_key accepted[OPTION_COUNT + 1] = {0};
     char command[64];
 
     for (int i = 0, n = 0; i < OPTION_COUNT; i++) {
-        if (i < GENERAL_OPTIONS || (v != NULL && verb_takes(v, &options[i])))
+        if (i < GENERAL_OPTIONS || (v != NULL && command_takes(v, &options[i])))
             accepted[n++] = options[i];
     }
     snprintf(command, sizeof command, "txadmin%s%s", v != NULL ? " " : "", v != NULL ? v->name : "");
@@ -302,21 +302,21 @@ static bool is_option(const char *word)
     return word[0] == '-' && word[1] != '\0' && !key_parse(word, key);
 }
 
-/* The first word that is not an option is the verb. General options may appear before or after it. */
-static int arguments_read(int argc, char **argv, const struct verb **verb, struct tx_error *e)
+/* The first word that is not an option is the command. General options may appear before or after it. */
+static int arguments_read(int argc, char **argv, const struct command **command, struct tx_error *e)
 {
     int rc = TX_OK;
 
     for (int i = 1; i < argc && rc == TX_OK && parsed.command == NULL; i++) {
-        if (strcmp(argv[i], "--") == 0 && *verb != NULL && strstr((*verb)->operands, "-- COMMAND") != NULL) {
+        if (strcmp(argv[i], "--") == 0 && *command != NULL && strstr((*command)->operands, "-- COMMAND") != NULL) {
             parsed.command = argv + i + 1;
         } else if (is_option(argv[i])) {
-            rc = option_read(argc, argv, &i, *verb, e);
-        } else if (*verb == NULL && strcmp(argv[i], "help") == 0) {
+            rc = option_read(argc, argv, &i, *command, e);
+        } else if (*command == NULL && strcmp(argv[i], "help") == 0) {
             wants_help = true;
-        } else if (*verb == NULL) {
-            *verb = verb_find(argv[i]);
-            if (*verb == NULL)
+        } else if (*command == NULL) {
+            *command = command_find(argv[i]);
+            if (*command == NULL)
                 rc = err_set(e, TX_EINVAL, "unknown verb \"%s\"; txadmin --help lists them", argv[i]);
         } else if (parsed.n_operands < OPERAND_LIMIT) {
             parsed.operands[parsed.n_operands++] = argv[i];
@@ -339,7 +339,7 @@ static int arguments_complete(struct tx_error *e)
                           e);
 }
 
-static enum exit_status verb_run(const struct verb *v)
+static enum exit_status command_run(const struct command *v)
 {
     struct txid id;
 
@@ -357,21 +357,21 @@ static enum exit_status verb_run(const struct verb *v)
 
 int main(int argc, char **argv)
 {
-    const struct verb *verb = NULL;
+    const struct command *command = NULL;
     enum exit_status status = EXIT_DONE;
     struct tx_error e;
 
-    if (arguments_read(argc, argv, &verb, &e) != TX_OK || arguments_complete(&e) != TX_OK) {
+    if (arguments_read(argc, argv, &command, &e) != TX_OK || arguments_complete(&e) != TX_OK) {
         complain("%s", e.msg);
         status = EXIT_USAGE;
     } else if (wants_version) {
         printf("txadmin %s\n", TX_VERSION);
-    } else if (wants_help && verb != NULL) {
-        print_verb_help(verb);
+    } else if (wants_help && command != NULL) {
+        print_command_help(command);
     } else if (wants_help) {
         print_help();
     } else {
-        status = verb_run(verb);
+        status = command_run(command);
     }
     credentials_close();
     conf_release(options);

@@ -1,6 +1,6 @@
 /* txadmin: the operator's command line. This header declares the types and functions that its files share.
  *
- * txadmin.c reads the arguments and runs a verb from its table. A verb (verb_*.c) asks the coordinator
+ * txadmin.c reads the arguments and runs a command from its table. A command (verb_*.c) asks the coordinator
  * (request.c) and prints the answer (output.c, output.c). */
 #ifndef ASSENT_TXADMIN_TXADMIN_H
 #define ASSENT_TXADMIN_TXADMIN_H
@@ -24,7 +24,7 @@ enum exit_status {
     EXIT_LOCK_LOST = 6, /* the command of `txadmin lock` has lost its lock, or may have */
 };
 
-enum { OPERAND_LIMIT = 6 /* one more than any verb takes, to detect too many */ };
+enum { OPERAND_LIMIT = 6 /* one more than any command takes, to detect too many */ };
 
 /* The most databases in one run of setup. This many names always fit into an agent key's list of resources. */
 enum { SETUP_DATABASE_LIMIT = 8 };
@@ -45,14 +45,14 @@ struct lock_options {
 };
 
 struct arguments {
-    /* Options that every verb accepts. */
+    /* Options that every command accepts. */
     char *coordinators;
     unsigned timeout_ms;
     bool timeout_given; /* false: timeout_ms is the default */
     bool json;
     char *identity, *keys; /* NULL: the defaults in net/keys.h */
     bool insecure;
-    /* Options of individual verbs. */
+    /* Options of individual commands. */
     bool all, in_doubt, yes, force, wait;
     unsigned older_ms, limit;
     char *resource, *resources, *name, *role;
@@ -61,34 +61,34 @@ struct arguments {
     char *dir, *without;
     unsigned max_pause_ms;
     char *const *command; /* the words after "--"; NULL: there is no "--" */
-    /* The words after the verb that are not options. */
+    /* The words after the command that are not options. */
     int n_operands;
     const char *operands[OPERAND_LIMIT];
 };
 
 /* verb_*.c: each function asks the coordinator, prints the answer, and returns the program's exit status */
 
-enum exit_status verb_status(const struct arguments *a);
-enum exit_status verb_transactions(const struct arguments *a);
-enum exit_status verb_deadlocks(const struct arguments *a);
-enum exit_status verb_show(const struct arguments *a);
-enum exit_status verb_resources(const struct arguments *a);
-enum exit_status verb_resource(const struct arguments *a);
-enum exit_status verb_sessions(const struct arguments *a);
-enum exit_status verb_resolve(const struct arguments *a);
-enum exit_status verb_forget(const struct arguments *a);
-enum exit_status verb_doctor(const struct arguments *a);
-enum exit_status verb_backup(const struct arguments *a);
-enum exit_status verb_restore_point(const struct arguments *a);
-enum exit_status verb_snapshot(const struct arguments *a);
-enum exit_status verb_node(const struct arguments *a);
-enum exit_status verb_keygen(const struct arguments *a);
-enum exit_status verb_key(const struct arguments *a);
-enum exit_status verb_setup(const struct arguments *a);
-enum exit_status verb_locks(const struct arguments *a);
-enum exit_status verb_unlock(const struct arguments *a);
+enum exit_status cmd_status(const struct arguments *a);
+enum exit_status cmd_transactions(const struct arguments *a);
+enum exit_status cmd_deadlocks(const struct arguments *a);
+enum exit_status cmd_show(const struct arguments *a);
+enum exit_status cmd_resources(const struct arguments *a);
+enum exit_status cmd_resource(const struct arguments *a);
+enum exit_status cmd_sessions(const struct arguments *a);
+enum exit_status cmd_resolve(const struct arguments *a);
+enum exit_status cmd_forget(const struct arguments *a);
+enum exit_status cmd_doctor(const struct arguments *a);
+enum exit_status cmd_backup(const struct arguments *a);
+enum exit_status cmd_restore_point(const struct arguments *a);
+enum exit_status cmd_snapshot(const struct arguments *a);
+enum exit_status cmd_node(const struct arguments *a);
+enum exit_status cmd_keygen(const struct arguments *a);
+enum exit_status cmd_key(const struct arguments *a);
+enum exit_status cmd_setup(const struct arguments *a);
+enum exit_status cmd_locks(const struct arguments *a);
+enum exit_status cmd_unlock(const struct arguments *a);
 /* Returns the exit status of the command that it ran, which may be any number. */
-enum exit_status verb_lock(const struct arguments *a);
+enum exit_status cmd_lock(const struct arguments *a);
 /* Prints an error and returns false if the first operand is not a valid lock name. */
 bool lock_operand_valid(const struct arguments *a);
 
@@ -96,7 +96,7 @@ struct tx_error;
 /* Adds the value of one --database to a struct setup_options; the callback of a CONF_EACH option. */
 int setup_collect_database(void *options, const char *rest, const char *value, struct tx_error *e);
 
-/* Prints a transaction as the verb show does. Also used before an operator decides a transaction. */
+/* Prints a transaction as the command show does. Also used before an operator decides a transaction. */
 void show_print(const cJSON *transaction);
 /* Returns whether the transaction has a heuristic outcome, and the coordinator knows that its databases agree.
  */
@@ -137,7 +137,7 @@ enum exit_status caller_check(const struct arguments *a, cJSON **answer);
  * caller frees *answer; unless --json was given, its texts are safe to print on a terminal. After any other
  * status the error is already printed, with --json as an answer with "ok": false. */
 enum exit_status caller_ask(const struct arguments *a, cJSON *question, cJSON **answer);
-/* Like caller_ask(), but prints the answer unchanged, for a verb that runs with --json. */
+/* Like caller_ask(), but prints the answer unchanged, for a command that runs with --json. */
 enum exit_status caller_print(const struct arguments *a, cJSON *question);
 /* Prints an answer as JSON and frees it. Returns the exit status that follows from the answer. */
 enum exit_status caller_print_answer(cJSON *answer);
@@ -146,12 +146,12 @@ void caller_print_failure(int code);
 /* Prints the error, with --json also as an answer. Returns `status`. */
 enum exit_status caller_report_error(const struct arguments *a, enum exit_status status,
                                      const struct tx_error *e);
-/* Returns a new JSON question, {"verb": verb}. */
-cJSON *caller_question(const char *verb);
-/* For a verb that changes something: sends the question, then prints `done` and the coordinator's note. With
+/* Returns a new JSON question, {"verb": command}. */
+cJSON *caller_question(const char *command);
+/* For a command that changes something: sends the question, then prints `done` and the coordinator's note. With
  * --json it prints the answer instead. */
 enum exit_status caller_act(const struct arguments *a, cJSON *question, const char *done);
-/* Prints an answer as caller_act() does, for a verb that must read it first. Frees the answer. */
+/* Prints an answer as caller_act() does, for a command that must read it first. Frees the answer. */
 enum exit_status caller_print_act(const struct arguments *a, cJSON *answer, const char *done);
 
 /* output.c */

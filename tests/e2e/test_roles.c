@@ -99,9 +99,9 @@ static void test_requests_to_an_agent(void **state)
 
 /* Every admin verb. Only operators may use one that acts. */
 static const struct {
-    const char *verb;
+    const char *command;
     bool acts;
-} verbs[] = {
+} commands[] = {
     {"status", false},        {"transactions", false},  {"show", false},           {"resources", false},
     {"sessions", false},      {"doctor", false},        {"nodes", false},          {"keys", false},
     {"add_resource", true},   {"alter_resource", true}, {"remove_resource", true}, {"accept_resource", true},
@@ -113,34 +113,34 @@ static const struct {
     {"snapshot_close", true},
 };
 
-enum { VERBS = sizeof verbs / sizeof *verbs };
+enum { VERBS = sizeof commands / sizeof *commands };
 
 /* Sends the verb with dummy arguments that match nothing. Returns true if it is denied. */
-static bool deny_verb(const char *verb)
+static bool deny_verb(const char *command)
 {
     char json[128];
     const struct wire_message request = {.type = WIRE_ADMIN, .admin = {.json = json}};
     const struct wire_message *m;
 
-    snprintf(json, sizeof json, "{\"verb\": \"%s\", \"id\": \"x\", \"name\": \"x\", \"key\": \"x\"}", verb);
+    snprintf(json, sizeof json, "{\"verb\": \"%s\", \"id\": \"x\", \"name\": \"x\", \"key\": \"x\"}", command);
     m = line_ask(&line, &request, LINE_MS);
     if (m == NULL)
-        fail_msg("no answer to %s", verb);
+        fail_msg("no answer to %s", command);
     return is_denied(m);
 }
 
 static void test_every_verb_has_a_row(void **state)
 {
     (void)state;
-    for (size_t i = 0; i < admin_verb_count; i++) {
+    for (size_t i = 0; i < admin_command_count; i++) {
         size_t row = 0;
 
-        while (row < VERBS && strcmp(verbs[row].verb, admin_verbs[i].name) != 0)
+        while (row < VERBS && strcmp(commands[row].command, admin_commands[i].name) != 0)
             row++;
         if (row == VERBS)
-            fail_msg("add a row for the verb %s", admin_verbs[i].name);
+            fail_msg("add a row for the verb %s", admin_commands[i].name);
     }
-    assert_int_equal(admin_verb_count, VERBS);
+    assert_int_equal(admin_command_count, VERBS);
 }
 
 static void test_verbs(void **state)
@@ -149,10 +149,10 @@ static void test_verbs(void **state)
     for (size_t c = 0; c < CALLERS; c++) {
         assert_true(line_open(&line, callers[c].who));
         for (size_t i = 0; i < VERBS; i++) {
-            bool may = callers[c].role == ROLE_OPERATOR || (callers[c].role == ROLE_OBSERVER && !verbs[i].acts);
+            bool may = callers[c].role == ROLE_OPERATOR || (callers[c].role == ROLE_OBSERVER && !commands[i].acts);
 
-            if (deny_verb(verbs[i].verb) == may)
-                fail_msg("%s: %s is %s", callers[c].who, verbs[i].verb, may ? "denied" : "not denied");
+            if (deny_verb(commands[i].command) == may)
+                fail_msg("%s: %s is %s", callers[c].who, commands[i].command, may ? "denied" : "not denied");
         }
         line_close(&line);
     }
@@ -167,16 +167,16 @@ static void test_denials_are_audited(void **state)
     (void)state;
     assert_true(line_open(&line, "observer"));
     for (size_t i = 0; i < VERBS; i++) {
-        if (verbs[i].acts && denials++ % (AUDIT_REPEATS - 2) == 0)
+        if (commands[i].acts && denials++ % (AUDIT_REPEATS - 2) == 0)
             world_sleep_ms(2500); /* let the rate limit on earlier denials expire */
         snprintf(words, sizeof words,
                  "name=observer key=%.8s act=%s |outcome=denied error=", key_of("observer", text),
-                 verbs[i].verb);
+                 commands[i].command);
         before = audited(words);
 
-        (void)deny_verb(verbs[i].verb);
-        if (audited(words) != before + verbs[i].acts)
-            fail_msg("%s: %u lines in the audit, before it %u", verbs[i].verb, audited(words), before);
+        (void)deny_verb(commands[i].command);
+        if (audited(words) != before + commands[i].acts)
+            fail_msg("%s: %u lines in the audit, before it %u", commands[i].command, audited(words), before);
     }
     line_close(&line);
     /* A client may use no admin verb at all. */

@@ -162,20 +162,20 @@ static void pull(size_t n_reports, const struct wire_report *reports)
 
 static bool is_reading(const char *json)
 {
-    static const char *const verbs[] = {"status",   "transactions", "show",  "resources",
+    static const char *const commands[] = {"status",   "transactions", "show",  "resources",
                                         "sessions", "doctor",       "nodes", "keys"};
     static const char *const acts[] = {"add_resource",  "alter_resource", "remove_resource", "accept_resource",
                                        "test_resource", "resolve",        "forget",          "backup",
                                        "node_init",     "node_add",       "node_remove",     "node_transfer",
                                        "key_add",       "key_revoke",     "unlock"};
     cJSON *o = cJSON_Parse(json);
-    const char *verb = cJSON_GetStringValue(member(o, "verb"));
-    bool reading = verb == NULL, act = false;
+    const char *command = cJSON_GetStringValue(member(o, "verb"));
+    bool reading = command == NULL, act = false;
 
-    for (size_t i = 0; verb != NULL && i < sizeof verbs / sizeof *verbs; i++)
-        reading = reading || strcmp(verbs[i], verb) == 0;
-    for (size_t i = 0; verb != NULL && i < sizeof acts / sizeof *acts; i++)
-        act = act || strcmp(acts[i], verb) == 0;
+    for (size_t i = 0; command != NULL && i < sizeof commands / sizeof *commands; i++)
+        reading = reading || strcmp(commands[i], command) == 0;
+    for (size_t i = 0; command != NULL && i < sizeof acts / sizeof *acts; i++)
+        act = act || strcmp(acts[i], command) == 0;
     cJSON_Delete(o);
     return reading || !act;
 }

@@ -16,24 +16,24 @@
 
 static char nodes[] = "tcp://127.0.0.1:7401,tcp://127.0.0.1:7402";
 
-static const struct verb {
+static const struct command {
     enum exit_status (*run)(const struct arguments *a);
     int n;
     const char *operands[OPERAND_LIMIT];
-} verbs[] = {
-    {verb_status, 0, {NULL}},
-    {verb_transactions, 0, {NULL}},
-    {verb_show, 1, {"0000000000000007-2-1-0000000000000005"}},
-    {verb_resources, 0, {NULL}},
-    {verb_resource, 2, {"test", "a"}},
-    {verb_resource, 4, {"add", "a", "postgresql", "host=h"}},
-    {verb_sessions, 0, {NULL}},
-    {verb_resolve, 2, {"0000000000000007-2-1-0000000000000005", "commit"}},
-    {verb_forget, 1, {"0000000000000007-2-1-0000000000000005"}},
-    {verb_doctor, 0, {NULL}},
-    {verb_node, 1, {"list"}},
-    {verb_node, 2, {"remove", "3"}},
-    {verb_key, 1, {"list"}},
+} commands[] = {
+    {cmd_status, 0, {NULL}},
+    {cmd_transactions, 0, {NULL}},
+    {cmd_show, 1, {"0000000000000007-2-1-0000000000000005"}},
+    {cmd_resources, 0, {NULL}},
+    {cmd_resource, 2, {"test", "a"}},
+    {cmd_resource, 4, {"add", "a", "postgresql", "host=h"}},
+    {cmd_sessions, 0, {NULL}},
+    {cmd_resolve, 2, {"0000000000000007-2-1-0000000000000005", "commit"}},
+    {cmd_forget, 1, {"0000000000000007-2-1-0000000000000005"}},
+    {cmd_doctor, 0, {NULL}},
+    {cmd_node, 1, {"list"}},
+    {cmd_node, 2, {"remove", "3"}},
+    {cmd_key, 1, {"list"}},
 };
 
 static struct cur input;
@@ -83,14 +83,14 @@ static void on_sleeps(void *ctx, uint64_t ms)
     fuzz_net_pass(ms);
 }
 
-static enum exit_status run_silently(const struct verb *verb, const struct arguments *a)
+static enum exit_status run_silently(const struct command *command, const struct arguments *a)
 {
     FILE *out = stdout, *err = stderr, *nothing = fopen("/dev/null", "w");
     enum exit_status status;
 
     fuzz_check(nothing != NULL);
     stdout = stderr = nothing;
-    status = verb->run(a);
+    status = command->run(a);
     stdout = out;
     stderr = err;
     fclose(nothing);
@@ -100,23 +100,23 @@ static enum exit_status run_silently(const struct verb *verb, const struct argum
 void fuzz_txadmin_run(const uint8_t *data, size_t len)
 {
     static const struct fuzz_net_ops net = {.sent = on_sent, .sleeps = on_sleeps};
-    const struct verb *verb;
+    const struct command *command;
     struct arguments a = {
         .coordinators = nodes, .timeout_ms = 3000, .insecure = true, .yes = true, .limit = 100};
     enum exit_status status;
     uint8_t flags;
 
     cur_init(&input, data, len);
-    verb = &verbs[cur_u8(&input) % (sizeof verbs / sizeof *verbs)];
+    command = &commands[cur_u8(&input) % (sizeof commands / sizeof *commands)];
     flags = cur_u8(&input);
     a.json = (flags & 1) != 0;
     a.all = (flags & 2) != 0;
     a.in_doubt = (flags & 4) != 0;
     a.force = (flags & 8) != 0;
-    a.n_operands = verb->n;
-    memcpy(a.operands, verb->operands, sizeof a.operands);
+    a.n_operands = command->n;
+    memcpy(a.operands, command->operands, sizeof a.operands);
     fuzz_net_begin(&net);
-    status = run_silently(verb, &a);
+    status = run_silently(command, &a);
     fuzz_check(status >= EXIT_DONE && status <= EXIT_DENIED);
     credentials_close();
     fuzz_net_end();

@@ -93,7 +93,7 @@ static int answer_by_mood(struct kit *k, const struct wire_message *in, struct w
 }
 
 static const struct caller_case {
-    const char *name, *verb;
+    const char *name, *command;
     unsigned timeout_ms;
     enum node_mood moods[2];
     enum exit_status status;
@@ -152,7 +152,7 @@ static void run_case(void **state)
         pthread_mutex_unlock(&nodes[i].kit->mutex);
     }
     snprintf(list, sizeof list, "%s,%s", nodes[0].kit->address, nodes[1].kit->address);
-    status = caller_ask(&a, caller_question(c->verb), &answer);
+    status = caller_ask(&a, caller_question(c->command), &answer);
     cJSON_Delete(answer);
     credentials_close();
     kit_stop(nodes[0].kit);

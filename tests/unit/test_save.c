@@ -36,7 +36,7 @@ static int answer_piece(struct kit *k, const struct wire_message *in, struct wir
 }
 
 /* Runs the verb, and returns the ledger that it has saved, or "" if it has failed. */
-static const char *save_with(enum exit_status (*verb)(const struct arguments *), unsigned dropped,
+static const char *save_with(enum exit_status (*command)(const struct arguments *), unsigned dropped,
                              unsigned timeout_ms)
 {
     static char saved[8];
@@ -48,7 +48,7 @@ static const char *save_with(enum exit_status (*verb)(const struct arguments *),
                           .insecure = true,
                           .dir = dir,
                           .n_operands = 1,
-                          .operands = {verb == verb_backup ? ledger : "p"}};
+                          .operands = {command == cmd_backup ? ledger : "p"}};
     enum exit_status status;
     FILE *f;
 
@@ -57,7 +57,7 @@ static const char *save_with(enum exit_status (*verb)(const struct arguments *),
     snprintf(description, sizeof description, "%s/p.json", dir);
     n_begun = 0;
     n_dropped = dropped;
-    status = verb(&a);
+    status = command(&a);
     credentials_close();
     kit_stop(k);
     memset(saved, 0, sizeof saved);
@@ -76,19 +76,19 @@ static const char *save_with(enum exit_status (*verb)(const struct arguments *),
 static void a_backup_starts_again(void **state)
 {
     (void)state;
-    assert_string_equal(save_with(verb_backup, 1, 60000), "2!");
+    assert_string_equal(save_with(cmd_backup, 1, 60000), "2!");
 }
 
 static void a_restore_point_starts_again(void **state)
 {
     (void)state;
-    assert_string_equal(save_with(verb_restore_point, 1, 60000), "2!");
+    assert_string_equal(save_with(cmd_restore_point, 1, 60000), "2!");
 }
 
 static void the_timeout_ends_the_attempts(void **state)
 {
     (void)state;
-    assert_string_equal(save_with(verb_backup, UINT32_MAX, 1500), "");
+    assert_string_equal(save_with(cmd_backup, UINT32_MAX, 1500), "");
 }
 
 int main(void)

@@ -40,7 +40,7 @@ enum {
  * them. So the texts must not change. */
 #define TEXT_NOT_CONNECTED "not connected yet"
 #define TEXT_UNKNOWN_QUESTION "the agent does not understand the question"
-#define TEXT_UNKNOWN_VERB "verb that this coordinator knows" /* the end of a longer text */
+#define TEXT_UNKNOWN_COMMAND "verb that this coordinator knows" /* the end of a longer text */
 
 /* VERDICT_STAGED is not a decision yet. It is used in parallel commit, where a transaction is committed as soon
  * as it is staged and all its branches are prepared (docs/architecture.md, "Parallel commit"). */
