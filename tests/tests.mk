@@ -210,7 +210,7 @@ $(B)/fuzz: $(B)/tests/fuzz/libfuzzer.o $(FUZZ) $(B)/tests/product.a
 SIM_WRAP := open openat close read write pread pwrite fsync fdatasync ftruncate flock fstat fstatat renameat unlinkat \
             fdopendir readdir closedir poll eventfd clock_gettime getrandom pthread_create pthread_join pthread_cond_wait \
             pthread_cond_timedwait pthread_cond_broadcast ledger_apply commit_fsm_step commit_fsm_vote commit_fsm_report \
-            commit_fsm_report_direct branch_on branch_next wal_set_vote call_result call_start wal_recover \
+            commit_fsm_report_direct branch_on branch_next wal_set_vote rpc_result rpc_start wal_recover \
             crash_point ledger_branch_status ledger_outcome staged_vote staged_resolve_branches commit_enter commit_apply_answer \
             commit_step_confirm branches_had_at_epoch pauses_delay backlog_find cycles_find lock_round_join \
             lineage_note_forgotten statements_exec branches_outdate_epochs routes_next

@@ -73,9 +73,9 @@ static uint64_t count_stale_peers(const struct arguments *a, uint64_t version, b
         complain("the key is added, but some programs have not received it yet: %s. They will not trust a node "
                  "that restarts with it until they are restarted themselves",
                  stale_peers != NULL ? names : "the coordinator did not name them");
-    else if (stale_peers != NULL && n > 0 && call_now_ms() - *printed_ms >= PROGRESS_MS) {
+    else if (stale_peers != NULL && n > 0 && rpc_now_ms() - *printed_ms >= PROGRESS_MS) {
         complain("waiting until all programs have received the key; missing: %s", names);
-        *printed_ms = call_now_ms();
+        *printed_ms = rpc_now_ms();
     }
     cJSON_Delete(stale_peers);
     return n;
@@ -83,13 +83,13 @@ static uint64_t count_stale_peers(const struct arguments *a, uint64_t version, b
 
 void key_await_delivery(const struct arguments *a, cJSON *answer)
 {
-    uint64_t version = number_of(answer, "keys_version"), now = call_now_ms(), printed_ms = now, n = 1;
+    uint64_t version = number_of(answer, "keys_version"), now = rpc_now_ms(), printed_ms = now, n = 1;
     uint64_t end = now + (a->timeout_given ? a->timeout_ms : KEY_WAIT_MS);
 
     if (version == 0)
         return;
     while (n > 0 && now < end) {
-        now = call_now_ms();
+        now = rpc_now_ms();
         n = count_stale_peers(a, version, now >= end, &printed_ms);
         if (n > 0 && now < end)
             poll(NULL, 0, KEY_POLL_MS);

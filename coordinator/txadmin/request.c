@@ -90,7 +90,7 @@ enum {
 
 struct asking {
     const struct arguments *arguments;
-    struct calls *calls;
+    struct rpcs *rpcs;
     const char *question, *probe;
     uint64_t deadline_ms;
     bool may_have_acted; /* the outcome of an earlier copy of the question is unknown */
@@ -139,32 +139,32 @@ static bool is_unknown(const cJSON *answer)
 
 /* Returns false if the answer reflects a state that passes by itself, and there is time to ask again. A change
  * that is refused as already made is a success if an earlier copy of this question may have made it. */
-static bool accept_answer(struct asking *q, const struct call *call)
+static bool accept_answer(struct asking *q, const struct rpc *rpc)
 {
-    q->may_have_acted = q->may_have_acted || is_unknown(q->answer) || call->unanswered > 1;
+    q->may_have_acted = q->may_have_acted || is_unknown(q->answer) || rpc->unanswered > 1;
     if (take_flag(q->answer, "in_effect") && q->may_have_acted)
         turn_into_success(q->answer);
     q->is_passing = take_flag(q->answer, "ask_again");
-    return !q->is_passing || call_now_ms() + ASK_LAST_MS >= q->deadline_ms;
+    return !q->is_passing || rpc_now_ms() + ASK_LAST_MS >= q->deadline_ms;
 }
 
 /* Sets q->answer or q->error. Returns false to ask again. If the node was in no group, another may be. */
-static bool ask_once(struct asking *q, struct call *call)
+static bool ask_once(struct asking *q, struct rpc *rpc)
 {
     const struct wire_message *reply;
     const char *outside;
-    int rc = call_admin(call, q->calls, q->question, q->probe, q->deadline_ms, &reply, &q->error);
+    int rc = rpc_admin(rpc, q->rpcs, q->question, q->probe, q->deadline_ms, &reply, &q->error);
 
     q->answer = rc == TX_OK ? json_parse(reply->admin.json) : NULL;
     if (rc == TX_OK && q->answer == NULL)
         err_set(&q->error, TX_EPROTO, "the coordinator sent an invalid answer");
     outside = rc == TX_EREFUSED ? q->error.msg : json_text(q->answer, "outside");
-    if (*outside != '\0' && calls_skip_outsider(q->calls, outside))
+    if (*outside != '\0' && rpcs_skip_outsider(q->rpcs, outside))
         return false;
-    return q->answer == NULL || accept_answer(q, call);
+    return q->answer == NULL || accept_answer(q, rpc);
 }
 
-static void complain_of_silence(const struct arguments *a, const struct call_attempts *attempts)
+static void complain_of_silence(const struct arguments *a, const struct rpc_attempts *attempts)
 {
     if (attempts->has_reached)
         complain("no leader answered within %s%s: %s", age_text(a->timeout_ms),
@@ -174,13 +174,13 @@ static void complain_of_silence(const struct arguments *a, const struct call_att
                  age_text(a->timeout_ms));
 }
 
-static enum exit_status complain_of_call(struct asking *q, const struct call *call)
+static enum exit_status complain_of_call(struct asking *q, const struct rpc *rpc)
 {
     int code = q->error.code;
-    bool all_refused = code == TX_EREFUSED || (code == TX_EDENIED && call->reply.type != WIRE_ERROR);
-    struct call_attempts attempts;
+    bool all_refused = code == TX_EREFUSED || (code == TX_EDENIED && rpc->reply.type != WIRE_ERROR);
+    struct rpc_attempts attempts;
 
-    calls_list_attempts(q->calls, &attempts);
+    rpcs_list_attempts(q->rpcs, &attempts);
     if (code == TX_ETIMEOUT || code == TX_EUNREACHABLE) {
         complain_of_silence(q->arguments, &attempts);
         q->error.code = TX_EUNREACHABLE;
@@ -201,10 +201,10 @@ static void move_answer(cJSON **to, cJSON **from)
 static enum exit_status ask_group(struct asking *q)
 {
     enum exit_status status;
-    struct call call;
+    struct rpc rpc;
 
-    while (!ask_once(q, &call)) {
-        call_end(&call);
+    while (!ask_once(q, &rpc)) {
+        rpc_end(&rpc);
         if (is_unknown(q->answer))
             move_answer(&q->unsure, &q->answer);
         cJSON_Delete(q->answer);
@@ -213,8 +213,8 @@ static enum exit_status ask_group(struct asking *q)
     if (q->unsure != NULL && (q->answer == NULL || q->is_passing))
         move_answer(&q->answer, &q->unsure);
     cJSON_Delete(q->unsure);
-    status = q->answer != NULL ? EXIT_DONE : complain_of_call(q, &call);
-    call_end(&call);
+    status = q->answer != NULL ? EXIT_DONE : complain_of_call(q, &rpc);
+    rpc_end(&rpc);
     return status;
 }
 
@@ -224,13 +224,13 @@ static enum exit_status connect_and_ask(struct asking *q)
     enum exit_status status;
 
     if (credentials_open(q->arguments, &security, &q->error) != TX_OK ||
-        calls_new(&q->calls, q->arguments->coordinators, security, &q->error) != TX_OK) {
+        rpcs_new(&q->rpcs, q->arguments->coordinators, security, &q->error) != TX_OK) {
         complain("%s", q->error.msg);
         q->error.code = TX_EINVAL;
         return EXIT_USAGE;
     }
     status = ask_group(q);
-    calls_free(q->calls);
+    rpcs_free(q->rpcs);
     return status;
 }
 
@@ -259,7 +259,7 @@ enum exit_status caller_exchange(const struct arguments *a, cJSON *question, cJS
     struct asking q = {.arguments = a,
                        .question = text,
                        .probe = may_take_long(question) ? "{\"verb\":\"nodes\"}" : NULL,
-                       .deadline_ms = call_now_ms() + a->timeout_ms,
+                       .deadline_ms = rpc_now_ms() + a->timeout_ms,
                        .error.code = TX_ENOMEM};
     enum exit_status status = EXIT_REFUSED;
 

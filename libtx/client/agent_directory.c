@@ -18,11 +18,11 @@ enum {
 /* The connection on which the client has learned something about an agent. */
 struct source {
     struct rpc_server *connection; /* NULL: it has not learned it */
-    unsigned generation;     /* calls_generation() of `connection` at that time */
+    unsigned generation;     /* rpcs_generation() of `connection` at that time */
 };
 
 struct listed_agent {
-    struct rpc_server *server; /* from calls_agent(); holding it keeps all connections to the agent valid */
+    struct rpc_server *server; /* from rpcs_agent(); holding it keeps all connections to the agent valid */
     unsigned weight;
     unsigned branches; /* this client's open branches of the resource */
     uint64_t skipped_until_ms;
@@ -41,7 +41,7 @@ struct agent_list {
     uint64_t asked_ms;  /* when it last asked */
     uint64_t used_ms;
     bool is_refreshing;
-    struct call refresh; /* has no waiter */
+    struct rpc refresh; /* has no waiter */
 };
 
 /* The lists. The caller must hold the mutex. */
@@ -68,13 +68,13 @@ static struct listed_agent *list_agent(struct agent_list *l, const struct rpc_se
 static void list_clear(struct directory *d, struct agent_list *l)
 {
     while (l->n > 0)
-        calls_release_agent(d->calls, l->agents[--l->n].server);
+        rpcs_release_agent(d->rpcs, l->agents[--l->n].server);
 }
 
 static void list_free(struct directory *d, struct agent_list *l)
 {
     DL_DELETE(d->lists, l);
-    call_end(&l->refresh);
+    rpc_end(&l->refresh);
     list_clear(d, l);
     free(l);
 }
@@ -94,13 +94,13 @@ static struct agent_list *list_find_or_add(struct directory *d, const char *reso
     if (l == NULL)
         return NULL;
     strcpy(l->resource, resource);
-    l->used_ms = call_now_ms();
+    l->used_ms = rpc_now_ms();
     DL_PREPEND(d->lists, l);
     return l;
 }
 
 /* Replaces the list with the answer to a request from `asked_ms`, but keeps the notes about agents that stay.
- * Fails, and changes nothing, if calls_agent() refuses every agent. */
+ * Fails, and changes nothing, if rpcs_agent() refuses every agent. */
 static int list_adopt(struct directory *d, struct agent_list *l, const struct wire_located *located,
                       uint64_t asked_ms, struct tx_error *e)
 {
@@ -116,7 +116,7 @@ static int list_adopt(struct directory *d, struct agent_list *l, const struct wi
         const struct listed_agent *known;
         struct rpc_server *server;
 
-        rc = calls_agent(d->calls, named[i].address, named[i].key, &server, e);
+        rc = rpcs_agent(d->rpcs, named[i].address, named[i].key, &server, e);
         if (rc != TX_OK)
             continue;
         known = list_agent(l, server);
@@ -146,10 +146,10 @@ static void list_refresh(struct directory *d, struct agent_list *l, uint64_t now
 {
     struct wire_message m;
 
-    if (l->is_refreshing && call_step(&l->refresh)) {
-        if (call_decode_result(&l->refresh, &m, &d->scratch) == TX_OK)
+    if (l->is_refreshing && rpc_step(&l->refresh)) {
+        if (rpc_decode_result(&l->refresh, &m, &d->scratch) == TX_OK)
             (void)list_adopt(d, l, &m.located, l->refresh.started_ms, NULL);
-        call_end(&l->refresh);
+        rpc_end(&l->refresh);
         l->is_refreshing = false;
     }
     if (l->is_refreshing || now < l->asked_ms + REFRESH_MS)
@@ -157,7 +157,7 @@ static void list_refresh(struct directory *d, struct agent_list *l, uint64_t now
     m = (struct wire_message){.type = WIRE_LOCATE, .locate = {l->resource}};
     l->asked_ms = now;
     l->is_refreshing =
-        call_start(&l->refresh, d->calls, NULL, &m, NULL, WIRE_LOCATED, now + REFRESH_LIMIT_MS, NULL) == TX_OK;
+        rpc_start(&l->refresh, d->rpcs, NULL, &m, NULL, WIRE_LOCATED, now + REFRESH_LIMIT_MS, NULL) == TX_OK;
 }
 
 /* Choosing an agent. The caller must hold the mutex. */
@@ -203,7 +203,7 @@ static struct listed_agent *list_choose(struct directory *d, struct agent_list *
                                         const struct listed_agent *except)
 {
     struct listed_agent *candidates[LOCATED_LIMIT];
-    uint64_t now = call_now_ms();
+    uint64_t now = rpc_now_ms();
     size_t n = 0;
 
     for (size_t i = 0; i < l->n; i++) {
@@ -213,7 +213,7 @@ static struct listed_agent *list_choose(struct directory *d, struct agent_list *
     while (n > 0) { /* checking a connection takes a system call, so only the winner is checked */
         size_t i = choose_least_loaded(candidates, n, id);
 
-        if (calls_agent_is_usable(d->calls, candidates[i]->server))
+        if (rpcs_agent_is_usable(d->rpcs, candidates[i]->server))
             return candidates[i];
         candidates[i] = candidates[--n];
     }
@@ -223,7 +223,7 @@ static struct listed_agent *list_choose(struct directory *d, struct agent_list *
 static struct rpc_server *agent_join(struct directory *d, struct listed_agent *a)
 {
     a->branches++;
-    return calls_join(d->calls, a->server);
+    return rpcs_join(d->rpcs, a->server);
 }
 
 /* Sets p->connection, unless the leader should be asked first. */
@@ -242,9 +242,9 @@ static void list_place(struct directory *d, struct agent_list *l, struct placeme
 
 /* opening, and placing branches */
 
-void directory_open(struct directory *d, struct calls *calls)
+void directory_open(struct directory *d, struct rpcs *rpcs)
 {
-    d->calls = calls;
+    d->rpcs = rpcs;
     d->lists = NULL;
     pthread_mutex_init(&d->mutex, NULL);
 }
@@ -264,13 +264,13 @@ static int directory_ask(struct directory *d, const char *resource, struct place
     const struct wire_message *reply;
     struct wire_message answer;
     struct agent_list *l;
-    struct call call;
-    int rc = call_sync(&call, d->calls, &m, NULL, WIRE_LOCATED, deadline_ms, &reply, e);
+    struct rpc rpc;
+    int rc = rpc_sync(&rpc, d->rpcs, &m, NULL, WIRE_LOCATED, deadline_ms, &reply, e);
 
     pthread_mutex_lock(&d->mutex);
     l = rc == TX_OK ? list_find_or_add(d, resource) : list_find(d, resource);
-    if (rc == TX_OK && l != NULL && call_decode_result(&call, &answer, &d->scratch) == TX_OK)
-        rc = list_adopt(d, l, &answer.located, call.started_ms, e);
+    if (rc == TX_OK && l != NULL && rpc_decode_result(&rpc, &answer, &d->scratch) == TX_OK)
+        rc = list_adopt(d, l, &answer.located, rpc.started_ms, e);
     else if (rc == TX_OK)
         rc = err_set(e, TX_ENOMEM, "out of memory");
     else if (rc == TX_ENOTFOUND && l != NULL && p != NULL)
@@ -278,7 +278,7 @@ static int directory_ask(struct directory *d, const char *resource, struct place
     if (rc == TX_OK && p != NULL)
         list_place(d, l, p, true);
     pthread_mutex_unlock(&d->mutex);
-    call_end(&call);
+    rpc_end(&rpc);
     return rc;
 }
 
@@ -287,7 +287,7 @@ static int directory_ask(struct directory *d, const char *resource, struct place
 static struct agent_list *directory_use(struct directory *d, const char *resource, uint64_t deadline_ms)
 {
     struct agent_list *l = list_find(d, resource);
-    uint64_t now = call_now_ms();
+    uint64_t now = rpc_now_ms();
 
     if (l != NULL && l->n > 1 && now >= l->used_ms + IDLE_MS) {
         pthread_mutex_unlock(&d->mutex);
@@ -295,7 +295,7 @@ static struct agent_list *directory_use(struct directory *d, const char *resourc
                             now + IDLE_WAIT_MS < deadline_ms ? now + IDLE_WAIT_MS : deadline_ms, NULL);
         pthread_mutex_lock(&d->mutex);
         l = list_find(d, resource);
-        now = call_now_ms();
+        now = rpc_now_ms();
     }
     if (l == NULL || l->n == 0)
         return NULL;
@@ -335,7 +335,7 @@ struct rpc_server *directory_join_other(struct directory *d, const char *resourc
     pthread_mutex_lock(&d->mutex);
     l = list_find(d, resource);
     if (l != NULL) {
-        list_refresh(d, l, call_now_ms());
+        list_refresh(d, l, rpc_now_ms());
         a = list_choose(d, l, id, list_agent(l, connection));
     }
     other = a != NULL ? agent_join(d, a) : NULL;
@@ -361,7 +361,7 @@ void directory_leave(struct directory *d, const char *resource, struct rpc_serve
     if (a != NULL && a->branches > 0) /* the count begins anew if the agent was unlisted for a while */
         a->branches--;
     pthread_mutex_unlock(&d->mutex);
-    calls_leave(d->calls, connection);
+    rpcs_leave(d->rpcs, connection);
 }
 
 /* notes about agents */
@@ -371,7 +371,7 @@ void directory_note_declined(struct directory *d, const char *resource, const st
     struct listed_agent *a = directory_lock_agent(d, resource, connection);
 
     if (a != NULL) {
-        a->skipped_until_ms = call_now_ms() + DECLINED_MS;
+        a->skipped_until_ms = rpc_now_ms() + DECLINED_MS;
         a->marked.connection = NULL; /* the agent's successor would refuse the mark */
     }
     pthread_mutex_unlock(&d->mutex);
@@ -391,14 +391,14 @@ enum resource_kind directory_kind(struct directory *d, const char *resource)
 
 static bool source_is_current(struct directory *d, const struct source *s)
 {
-    return s->connection != NULL && s->generation == calls_generation(d->calls, s->connection);
+    return s->connection != NULL && s->generation == rpcs_generation(d->rpcs, s->connection);
 }
 
 uint64_t directory_mark(struct directory *d, const char *resource, const struct rpc_server *connection)
 {
     const struct listed_agent *a = directory_lock_agent(d, resource, connection);
     bool is_fresh =
-        a != NULL && call_now_ms() - a->epoch_ms < EPOCH_FRESH_MS && source_is_current(d, &a->marked);
+        a != NULL && rpc_now_ms() - a->epoch_ms < EPOCH_FRESH_MS && source_is_current(d, &a->marked);
     uint64_t epoch = is_fresh ? a->epoch : 0;
 
     pthread_mutex_unlock(&d->mutex);
@@ -409,7 +409,7 @@ void directory_note_mark(struct directory *d, const char *resource, struct rpc_s
                          unsigned generation, uint64_t epoch)
 {
     struct listed_agent *a = directory_lock_agent(d, resource, connection);
-    uint64_t now = call_now_ms();
+    uint64_t now = rpc_now_ms();
 
     if (a != NULL && now >= a->skipped_until_ms) {
         a->marked = (struct source){connection, generation};
@@ -442,13 +442,13 @@ void directory_note_fact(struct directory *d, const char *resource, enum agent_f
 bool directory_renew_key(struct directory *d, const char *resource, struct rpc_server *connection, uint64_t *since_ms,
                          uint64_t deadline_ms)
 {
-    uint64_t now = call_now_ms();
+    uint64_t now = rpc_now_ms();
     bool is_listed;
 
     *since_ms = *since_ms == 0 ? now : *since_ms;
     if (deadline_ms > *since_ms + NEW_KEY_MS)
         deadline_ms = *since_ms + NEW_KEY_MS;
-    if (now >= deadline_ms || !calls_has_other_key(d->calls, connection) ||
+    if (now >= deadline_ms || !rpcs_has_other_key(d->rpcs, connection) ||
         directory_ask(d, resource, NULL, deadline_ms, NULL) != TX_OK)
         return false;
     is_listed = directory_lock_agent(d, resource, connection) != NULL;

@@ -29,8 +29,8 @@ struct agent_list;
 
 /* Only agent_directory.c may use the fields. */
 struct directory {
-    struct calls *calls;
-    pthread_mutex_t mutex; /* is taken before the mutex of `calls` */
+    struct rpcs *rpcs;
+    pthread_mutex_t mutex; /* is taken before the mutex of `rpcs` */
     struct agent_list *lists;
     struct wire_scratch scratch;
 };
@@ -45,12 +45,12 @@ struct placement {
     bool is_last_resort; /* a retry has found no agent that seems able to take the branch */
 };
 
-void directory_open(struct directory *d, struct calls *calls);
+void directory_open(struct directory *d, struct rpcs *rpcs);
 void directory_close(struct directory *d);
 
 /* Chooses the agent for a new branch. On success the caller must pass the connection to directory_leave() when
  * the branch is over. Waits for the leader if the resource is unknown, or if a retry finds no usable agent.
- * TX_ENOTFOUND: the resource has no agent. Other errors are those of call_result() and calls_agent(). */
+ * TX_ENOTFOUND: the resource has no agent. Other errors are those of rpc_result() and rpcs_agent(). */
 int directory_join(struct directory *d, struct placement *p, uint64_t deadline_ms, struct tx_error *e);
 /* Like directory_join(), but never waits. Returns NULL unless an agent other than that of `connection` is
  * usable. */

@@ -140,12 +140,12 @@ static int client_configure(struct tx_client *c, const struct tx_client_options 
     if (rc == TX_OK)
         rc = settings_security(&settings, &c->security, e);
     if (rc == TX_OK)
-        rc = calls_new(&c->calls, settings_coordinators(o->coordinators), &c->security, e);
+        rc = rpcs_new(&c->rpcs, settings_coordinators(o->coordinators), &c->security, e);
     if (rc != TX_OK)
         return rc;
-    calls_set_commit_delay(c->calls, delay);
-    directory_open(&c->directory, c->calls);
-    s->calls = c->calls;
+    rpcs_set_commit_delay(c->rpcs, delay);
+    directory_open(&c->directory, c->rpcs);
+    s->rpcs = c->rpcs;
     return TX_OK;
 }
 
@@ -157,9 +157,9 @@ static void client_free(struct tx_client *c)
         c->memories = m->next;
         free(m);
     }
-    if (c->calls != NULL)
+    if (c->rpcs != NULL)
         directory_close(&c->directory);
-    calls_free(c->calls);
+    rpcs_free(c->rpcs);
     security_release(&c->security);
     pthread_mutex_destroy(&c->mutex);
     free(c);
@@ -252,10 +252,10 @@ static enum tx_outcome client_outcome(bool over, enum verdict kept, uint8_t repo
 int tx_client_outcome(tx_client *client, const char *id, enum tx_outcome *outcome, struct tx_error *error)
 {
     struct wire_message m = {.type = WIRE_OUTCOME};
-    uint64_t deadline = call_now_ms() + client->commit_timeout_ms;
+    uint64_t deadline = rpc_now_ms() + client->commit_timeout_ms;
     const struct wire_message *reply;
     enum verdict kept;
-    struct call call;
+    struct rpc rpc;
     bool over;
     int rc = client_check_process(client, error);
 
@@ -267,12 +267,12 @@ int tx_client_outcome(tx_client *client, const char *id, enum tx_outcome *outcom
                        id != NULL ? id : "");
     over = session_is_over(&client->session, &m.outcome.id);
     kept = resends_verdict(&client->session.resends, &m.outcome.id);
-    rc = call_sync(&call, client->calls, &m, NULL, WIRE_OUTCOME_IS, deadline, &reply, error);
+    rc = rpc_sync(&rpc, client->rpcs, &m, NULL, WIRE_OUTCOME_IS, deadline, &reply, error);
     if (rc == TX_OK)
         *outcome = client_outcome(over, kept, reply->outcome_is.outcome);
     else
         err_wrap(error, rc, "outcome of %s", id);
-    call_end(&call);
+    rpc_end(&rpc);
     return rc;
 }
 

@@ -28,8 +28,8 @@ struct driver_memory;
 struct tx_client {
     pid_t process; /* the process that opened the client */
     struct security security;
-    struct calls *calls;
-    struct directory directory; /* open if `calls` is set */
+    struct rpcs *rpcs;
+    struct directory directory; /* open if `rpcs` is set */
     struct app_session session;
     uint32_t transaction_timeout_ms, commit_timeout_ms;
     bool knows_deadlock;   /* the program was built for TX_INTERFACE 2, so it knows TX_EDEADLOCK */

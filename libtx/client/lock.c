@@ -13,7 +13,7 @@ int lock_ask_init(struct lock_request *r, const char *name, enum tx_lock_mode mo
 {
     *r = (struct lock_request){.op = wait_ms == 0 ? LOCK_TRY : LOCK_ACQUIRE,
                                .is_shared = mode == TX_LOCK_SHARED,
-                               .thread = roster_thread(),
+                               .thread = open_txns_thread(),
                                .name = name};
     if (mode != TX_LOCK_EXCLUSIVE && mode != TX_LOCK_SHARED)
         return err_set(e, TX_EINVAL, "mode: neither TX_LOCK_EXCLUSIVE nor TX_LOCK_SHARED");
@@ -22,7 +22,7 @@ int lock_ask_init(struct lock_request *r, const char *name, enum tx_lock_mode mo
 
 uint64_t lock_ask_until(int wait_ms)
 {
-    return wait_ms < 0 ? UINT64_MAX : call_now_ms() + (uint64_t)wait_ms;
+    return wait_ms < 0 ? UINT64_MAX : rpc_now_ms() + (uint64_t)wait_ms;
 }
 
 static int still_locked(struct tx_error *e)
@@ -56,40 +56,40 @@ static int judge_lock_state(const struct wire_locked *answer, struct tx_error *e
 }
 
 /* Waits for the call's answer, or until `listed` is a deadlock's victim. `listed` may be NULL. */
-static int lock_await_answer(struct call *call, struct waiter *w, const struct roster_entry *listed,
+static int lock_await_answer(struct rpc *rpc, struct waiter *w, const struct open_txn_entry *listed,
                              const struct wire_message **reply, struct tx_error *e)
 {
-    bool is_watched = listed != NULL && roster_is_watched(listed);
+    bool is_watched = listed != NULL && open_txns_is_watched(listed);
 
-    while (!call_step(call)) {
-        uint64_t due_ms = call_due_ms(call),
-                 check_ms = is_watched ? call_now_ms() + VICTIM_CHECK_MS : UINT64_MAX;
+    while (!rpc_step(rpc)) {
+        uint64_t due_ms = rpc_due_ms(rpc),
+                 check_ms = is_watched ? rpc_now_ms() + VICTIM_CHECK_MS : UINT64_MAX;
 
-        if (is_watched && roster_victim(listed) != NULL)
-            return err_set(e, TX_EDEADLOCK, "%s", roster_victim(listed));
-        calls_wait(call->calls, w, NULL, 0, MIN(due_ms, check_ms));
+        if (is_watched && open_txns_victim(listed) != NULL)
+            return err_set(e, TX_EDEADLOCK, "%s", open_txns_victim(listed));
+        rpcs_wait(rpc->rpcs, w, NULL, 0, MIN(due_ms, check_ms));
     }
-    return call_result(call, reply, e);
+    return rpc_result(rpc, reply, e);
 }
 
 /* Sends the request `lock` with the operation `op`, and waits for the answer. `listed` and `token` may be NULL.
  */
 static int lock_exchange(struct tx_client *client, const struct wire_lock *lock, enum lock_op op,
-                         uint64_t deadline_ms, const struct roster_entry *listed, uint64_t *token,
+                         uint64_t deadline_ms, const struct open_txn_entry *listed, uint64_t *token,
                          struct tx_error *e)
 {
     struct wire_message m = {.type = WIRE_LOCK, .lock = *lock};
-    struct waiter *w = calls_waiter_take(client->calls);
+    struct waiter *w = rpcs_waiter_take(client->rpcs);
     const struct wire_message *reply = NULL;
-    struct call call = {.calls = NULL};
+    struct rpc rpc = {.rpcs = NULL};
     int rc;
 
     if (w == NULL)
         return err_set(e, TX_ENOMEM, "out of memory or file descriptors");
     m.lock.request.op = (uint8_t)op;
-    rc = call_start(&call, client->calls, w, &m, NULL, WIRE_LOCKED, deadline_ms, e);
+    rc = rpc_start(&rpc, client->rpcs, w, &m, NULL, WIRE_LOCKED, deadline_ms, e);
     if (rc == TX_OK)
-        rc = lock_await_answer(&call, w, listed, &reply, e);
+        rc = lock_await_answer(&rpc, w, listed, &reply, e);
     if (rc == TX_OK && token != NULL)
         *token = reply->locked.token;
     if (rc == TX_OK && op != LOCK_WITHDRAW && op != LOCK_RELEASE)
@@ -98,8 +98,8 @@ static int lock_exchange(struct tx_client *client, const struct wire_lock *lock,
         rc = err_wrap(e, TX_EREFUSED, "a coordinator runs an older version: upgrade it first");
     else if (rc == TX_ESESSION)
         session_lost(&client->session, lock->id.session);
-    call_end(&call);
-    calls_waiter_give(client->calls, w);
+    rpc_end(&rpc);
+    rpcs_waiter_give(client->rpcs, w);
     return rc;
 }
 
@@ -108,7 +108,7 @@ static int lock_exchange(struct tx_client *client, const struct wire_lock *lock,
 static int lock_ask_in_order(struct tx_client *client, const struct wire_lock *m, uint64_t *token,
                              struct tx_error *e)
 {
-    uint64_t deadline_ms = call_now_ms() + client->commit_timeout_ms;
+    uint64_t deadline_ms = rpc_now_ms() + client->commit_timeout_ms;
 
     if (!resends_await(&client->session.resends, m->request.handle != m->id.sequence, deadline_ms))
         return err_set(e, TX_ETIMEOUT, "no leader has answered this client's earlier requests within %u ms",
@@ -116,32 +116,32 @@ static int lock_ask_in_order(struct tx_client *client, const struct wire_lock *m
     return lock_exchange(client, m, (enum lock_op)m->request.op, deadline_ms, NULL, token, e);
 }
 
-static int lock_ask_once(struct tx_client *client, const struct wire_lock *m, const struct roster_entry *listed,
+static int lock_ask_once(struct tx_client *client, const struct wire_lock *m, const struct open_txn_entry *listed,
                          uint64_t until_ms, uint64_t *token, struct tx_error *e)
 {
     int rc = lock_ask_in_order(client, m, token, e);
 
-    while (rc == TX_ELOCKED && m->request.op == LOCK_ACQUIRE && call_now_ms() < until_ms) {
-        uint64_t silent_ms = call_now_ms() + 2 * LOCK_WATCH_MS + client->commit_timeout_ms;
+    while (rc == TX_ELOCKED && m->request.op == LOCK_ACQUIRE && rpc_now_ms() < until_ms) {
+        uint64_t silent_ms = rpc_now_ms() + 2 * LOCK_WATCH_MS + client->commit_timeout_ms;
 
         rc = lock_exchange(client, m, LOCK_AWAIT_GRANT, MIN(until_ms, silent_ms), listed, token, e);
-        if (call_is_unanswered(rc) && until_ms < silent_ms)
+        if (rpc_is_unanswered(rc) && until_ms < silent_ms)
             return still_locked(e);
     }
     return rc;
 }
 
-int lock_ask_take(struct tx_client *client, struct wire_lock *m, struct roster_entry *listed, uint64_t until_ms,
+int lock_ask_take(struct tx_client *client, struct wire_lock *m, struct open_txn_entry *listed, uint64_t until_ms,
                   uint64_t *token, struct tx_error *e)
 {
     int rc;
 
     do {
-        roster_begin_wait(listed, ++m->request.number);
+        open_txns_begin_wait(listed, ++m->request.number);
         rc = lock_ask_once(client, m, listed, until_ms, token, e);
-        roster_end_wait(listed);
+        open_txns_end_wait(listed);
     } while (rc == ASK_AGAIN);
-    return roster_victim(listed) != NULL ? err_set(e, TX_EDEADLOCK, "%s", roster_victim(listed)) : rc;
+    return open_txns_victim(listed) != NULL ? err_set(e, TX_EDEADLOCK, "%s", open_txns_victim(listed)) : rc;
 }
 
 /* Each answer proves that the session stays open for session_timeout_ms from when the request was sent. The
@@ -150,19 +150,19 @@ int lock_ask_take(struct tx_client *client, struct wire_lock *m, struct roster_e
 int lock_ask_watch(struct tx_client *client, const struct wire_lock *m, uint64_t until_ms, struct tx_error *e)
 {
     uint32_t patience_ms = client->session.session_timeout_ms / 2;
-    uint64_t confirmed_ms = call_now_ms();
+    uint64_t confirmed_ms = rpc_now_ms();
 
     for (;;) {
-        uint64_t asked_ms = call_now_ms();
+        uint64_t asked_ms = rpc_now_ms();
         int rc = lock_exchange(client, m, LOCK_CHECK,
                                MAX(confirmed_ms + patience_ms, asked_ms + patience_ms / 4), NULL, NULL, e);
 
-        if (rc != TX_OK || call_now_ms() >= until_ms)
+        if (rc != TX_OK || rpc_now_ms() >= until_ms)
             return rc;
         confirmed_ms = asked_ms;
         rc =
             lock_exchange(client, m, LOCK_AWAIT_LOSS, MIN(until_ms, asked_ms + patience_ms / 4), NULL, NULL, e);
-        if (rc != TX_OK && !call_is_unanswered(rc))
+        if (rc != TX_OK && !rpc_is_unanswered(rc))
             return rc;
     }
 }
@@ -171,10 +171,10 @@ int lock_ask_undo(struct tx_client *client, const struct wire_lock *m, enum lock
                   struct tx_error *e)
 {
     struct wire_message undo = {.type = WIRE_LOCK, .lock = *m};
-    int rc = lock_exchange(client, m, op, call_now_ms() + patience_ms, NULL, NULL, e);
+    int rc = lock_exchange(client, m, op, rpc_now_ms() + patience_ms, NULL, NULL, e);
 
     undo.lock.request.op = (uint8_t)op;
-    if (call_is_unanswered(rc) || rc == TX_ENOMEM)
+    if (rpc_is_unanswered(rc) || rc == TX_ENOMEM)
         resends_add(&client->session.resends, &undo);
     return rc == TX_ESESSION ? TX_OK : rc;
 }

@@ -25,7 +25,7 @@ uint64_t lock_ask_until(int wait_ms);
  * other owners ends at until_ms, or when `listed` becomes a deadlock's victim. Errors are those of
  * libtx_lock.h, and TX_ESESSION. After an error the request may still be granted, so the caller must undo it.
  */
-int lock_ask_take(struct tx_client *client, struct wire_lock *m, struct roster_entry *listed, uint64_t until_ms,
+int lock_ask_take(struct tx_client *client, struct wire_lock *m, struct open_txn_entry *listed, uint64_t until_ms,
                   uint64_t *token, struct tx_error *e);
 /* Waits up to until_ms for the loss of the lock. Errors are those of tx_lock_watch(), and TX_ESESSION.
  */

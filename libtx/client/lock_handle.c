@@ -16,8 +16,8 @@ static int handle_end(const struct tx_lock *lock, uint32_t patience_ms, struct t
 static int handle_take(struct tx_lock *lock, uint64_t until_ms, struct tx_error *e)
 {
     struct wire_lock *m = &lock->granted;
-    struct roster *roster = &lock->client->session.roster;
-    struct roster_entry listed = {.roster = NULL};
+    struct open_txns *open_txns = &lock->client->session.open_txns;
+    struct open_txn_entry listed = {.open_txns = NULL};
     int rc = session_begin(&lock->client->session, &m->id, e);
 
     if (rc != TX_OK)
@@ -25,11 +25,11 @@ static int handle_take(struct tx_lock *lock, uint64_t until_ms, struct tx_error 
     m->request.number = 0;
     m->request.handle = m->id.sequence;
     m->request.name = lock->name;
-    if (roster_has_lockers(
-            roster)) /* otherwise nobody can depend on this thread, so the wait needs no reports */
-        roster_add(roster, &listed, &m->id, call_now_ms());
+    if (open_txns_has_lockers(
+            open_txns)) /* otherwise nobody can depend on this thread, so the wait needs no reports */
+        open_txns_add(open_txns, &listed, &m->id, rpc_now_ms());
     rc = lock_ask_take(lock->client, m, &listed, until_ms, &lock->token, e);
-    roster_remove(&listed);
+    open_txns_remove(&listed);
     if (rc != TX_OK)
         (void)handle_end(lock, LOCK_UNDO_MS, NULL);
     return rc;
@@ -40,7 +40,7 @@ static int handle_take_anew(struct tx_lock *lock, uint64_t until_ms, struct tx_e
 {
     int rc = handle_take(lock, until_ms, e);
 
-    for (bool is_first = true; rc == TX_ESESSION && (is_first || call_now_ms() < until_ms); is_first = false)
+    for (bool is_first = true; rc == TX_ESESSION && (is_first || rpc_now_ms() < until_ms); is_first = false)
         rc = handle_take(lock, until_ms, e);
     return lock_ask_result(rc, lock->name, e);
 }
@@ -65,7 +65,7 @@ int tx_lock_acquire(tx_client *client, const char *name, enum tx_lock_mode mode,
         free(lock);
         return rc;
     }
-    roster_count_handles(&client->session.roster, 1);
+    open_txns_count_handles(&client->session.open_txns, 1);
     *out = lock;
     return TX_OK;
 }
@@ -91,7 +91,7 @@ int tx_lock_release(tx_lock *lock, struct tx_error *error)
     if (lock == NULL || rc != TX_OK)
         return rc;
     rc = lock_ask_result(handle_end(lock, lock->client->session.connect_timeout_ms, error), lock->name, error);
-    roster_count_handles(&lock->client->session.roster, -1);
+    open_txns_count_handles(&lock->client->session.open_txns, -1);
     free(lock);
     return rc;
 }

@@ -8,23 +8,23 @@
 #include "libtx/shared/util/thread.h"
 #include "libtx/shared/util/utf8.h"
 
-enum { ROSTER_LEAST_MS = 50 /* the shortest time between two reports, even if the leader asks for less */ };
+enum { OPEN_TXNS_LEAST_MS = 50 /* the shortest time between two reports, even if the leader asks for less */ };
 
-void roster_init(struct roster *r)
+void open_txns_init(struct open_txns *r)
 {
     pthread_mutex_init(&r->mutex, NULL);
 }
 
-void roster_release(struct roster *r)
+void open_txns_release(struct open_txns *r)
 {
     pthread_mutex_destroy(&r->mutex);
 }
 
 /* transactions */
 
-void roster_add(struct roster *r, struct roster_entry *t, const struct txid *id, uint64_t now)
+void open_txns_add(struct open_txns *r, struct open_txn_entry *t, const struct txid *id, uint64_t now)
 {
-    t->roster = r;
+    t->open_txns = r;
     t->id = *id;
     t->begun_ms = now;
     pthread_mutex_lock(&r->mutex);
@@ -33,26 +33,26 @@ void roster_add(struct roster *r, struct roster_entry *t, const struct txid *id,
     pthread_mutex_unlock(&r->mutex);
 }
 
-void roster_add_branch(struct roster_entry *t, struct roster_branch *b)
+void open_txns_add_branch(struct open_txn_entry *t, struct open_txns_branch *b)
 {
-    if (t->roster == NULL)
+    if (t->open_txns == NULL)
         return;
-    pthread_mutex_lock(&t->roster->mutex);
+    pthread_mutex_lock(&t->open_txns->mutex);
     b->next = t->branches;
     t->branches = b;
-    pthread_mutex_unlock(&t->roster->mutex);
+    pthread_mutex_unlock(&t->open_txns->mutex);
 }
 
-void roster_set_name(struct roster_entry *t, const char *name)
+void open_txns_set_name(struct open_txn_entry *t, const char *name)
 {
-    if (t->roster == NULL)
+    if (t->open_txns == NULL)
         return;
-    pthread_mutex_lock(&t->roster->mutex);
+    pthread_mutex_lock(&t->open_txns->mutex);
     snprintf(t->name, sizeof t->name, "%s", name);
-    pthread_mutex_unlock(&t->roster->mutex);
+    pthread_mutex_unlock(&t->open_txns->mutex);
 }
 
-uint64_t roster_thread(void)
+uint64_t open_txns_thread(void)
 {
     static atomic_uint_fast64_t last;
     static _Thread_local uint64_t own;
@@ -62,124 +62,124 @@ uint64_t roster_thread(void)
     return own;
 }
 
-static void roster_set_wait(struct roster_entry *t, uint64_t thread, uint64_t lock_request)
+static void open_txns_set_wait(struct open_txn_entry *t, uint64_t thread, uint64_t lock_request)
 {
-    pthread_mutex_lock(&t->roster->mutex);
+    pthread_mutex_lock(&t->open_txns->mutex);
     t->thread = thread;
     t->lock_request = lock_request;
     t->has_asked_for_lock |= lock_request != 0;
-    pthread_mutex_unlock(&t->roster->mutex);
+    pthread_mutex_unlock(&t->open_txns->mutex);
 }
 
 /* The thread of a statement matters only if it may own a handle. */
-void roster_begin_wait(struct roster_entry *t, uint64_t lock_request)
+void open_txns_begin_wait(struct open_txn_entry *t, uint64_t lock_request)
 {
-    if (t->roster != NULL && (lock_request != 0 || t->roster->n_handles > 0))
-        roster_set_wait(t, roster_thread(), lock_request);
+    if (t->open_txns != NULL && (lock_request != 0 || t->open_txns->n_handles > 0))
+        open_txns_set_wait(t, open_txns_thread(), lock_request);
 }
 
-void roster_end_wait(struct roster_entry *t)
+void open_txns_end_wait(struct open_txn_entry *t)
 {
-    if (t->roster != NULL && t->thread != 0)
-        roster_set_wait(t, 0, 0);
+    if (t->open_txns != NULL && t->thread != 0)
+        open_txns_set_wait(t, 0, 0);
 }
 
-void roster_count_handles(struct roster *r, int change)
+void open_txns_count_handles(struct open_txns *r, int change)
 {
     r->n_handles += (unsigned)change;
 }
 
-bool roster_has_lockers(struct roster *r)
+bool open_txns_has_lockers(struct open_txns *r)
 {
     bool has_lockers = r->n_handles > 0;
 
     pthread_mutex_lock(&r->mutex);
-    for (const struct roster_entry *t = r->entries; t != NULL && !has_lockers; t = t->next)
+    for (const struct open_txn_entry *t = r->entries; t != NULL && !has_lockers; t = t->next)
         has_lockers = t->has_asked_for_lock;
     pthread_mutex_unlock(&r->mutex);
     return has_lockers;
 }
 
-const char *roster_victim(const struct roster_entry *t)
+const char *open_txns_victim(const struct open_txn_entry *t)
 {
     return t->is_victim ? t->reason : NULL;
 }
 
-bool roster_is_watched(const struct roster_entry *t)
+bool open_txns_is_watched(const struct open_txn_entry *t)
 {
-    return t->roster != NULL && t->roster->timeout_ms != 0;
+    return t->open_txns != NULL && t->open_txns->timeout_ms != 0;
 }
 
-static void roster_join_canceller(struct roster_entry *t)
+static void open_txns_join_canceller(struct open_txn_entry *t)
 {
     if (t->cancelled != NULL)
         pthread_join(t->canceller, NULL);
     t->cancelled = NULL;
 }
 
-void roster_begin_end(struct roster_entry *t)
+void open_txns_begin_end(struct open_txn_entry *t)
 {
-    if (t->roster == NULL || t->is_ending)
+    if (t->open_txns == NULL || t->is_ending)
         return;
-    pthread_mutex_lock(&t->roster->mutex);
+    pthread_mutex_lock(&t->open_txns->mutex);
     t->is_ending = true;
-    pthread_mutex_unlock(&t->roster->mutex);
-    roster_join_canceller(t);
+    pthread_mutex_unlock(&t->open_txns->mutex);
+    open_txns_join_canceller(t);
 }
 
-void roster_remove(struct roster_entry *t)
+void open_txns_remove(struct open_txn_entry *t)
 {
-    struct roster *r = t->roster;
+    struct open_txns *r = t->open_txns;
 
     if (r == NULL)
         return;
-    roster_begin_end(t);
+    open_txns_begin_end(t);
     pthread_mutex_lock(&r->mutex);
     DL_DELETE(r->entries, t);
     pthread_mutex_unlock(&r->mutex);
-    t->roster = NULL;
+    t->open_txns = NULL;
 }
 
 /* reports */
 
-static bool roster_may_wait(const struct roster_entry *t)
+static bool open_txns_may_wait(const struct open_txn_entry *t)
 {
     return t->branches != NULL || t->lock_request != 0;
 }
 
 /* Returns when the oldest entry is due to be reported. An old one that cannot be waiting is checked again soon,
  * because that may change at any moment. */
-static uint64_t roster_first_due_ms(const struct roster *r, uint64_t now)
+static uint64_t open_txns_first_due_ms(const struct open_txns *r, uint64_t now)
 {
     uint64_t due = now + r->timeout_ms;
 
-    for (const struct roster_entry *t = r->entries; t != NULL; t = t->next) {
+    for (const struct open_txn_entry *t = r->entries; t != NULL; t = t->next) {
         uint64_t old_ms = t->begun_ms + r->timeout_ms;
 
-        if (old_ms > now || roster_may_wait(t))
+        if (old_ms > now || open_txns_may_wait(t))
             return old_ms < due ? old_ms : due;
         due = now + r->pace_ms;
     }
     return due;
 }
 
-uint64_t roster_due_ms(struct roster *r, uint64_t now)
+uint64_t open_txns_due_ms(struct open_txns *r, uint64_t now)
 {
     uint64_t due = UINT64_MAX;
 
     pthread_mutex_lock(&r->mutex);
     if (r->timeout_ms != 0)
-        due = r->reported_ms != 0 ? r->reported_ms + r->pace_ms : roster_first_due_ms(r, now);
+        due = r->reported_ms != 0 ? r->reported_ms + r->pace_ms : open_txns_first_due_ms(r, now);
     pthread_mutex_unlock(&r->mutex);
     return due;
 }
 
-static uint64_t roster_reported_sequence(const struct roster_entry *t, uint64_t session)
+static uint64_t open_txns_reported_sequence(const struct open_txn_entry *t, uint64_t session)
 {
     return t->id.session == session ? t->id.sequence : t->alias;
 }
 
-static void roster_describe(const struct roster_entry *t, uint64_t session, uint64_t now, struct wire_detail *d)
+static void open_txns_describe(const struct open_txn_entry *t, uint64_t session, uint64_t now, struct wire_detail *d)
 {
     struct wire_open *o = &d->open;
 
@@ -188,31 +188,31 @@ static void roster_describe(const struct roster_entry *t, uint64_t session, uint
     d->sequence = t->id.sequence;
     d->thread = t->thread;
     d->lock_request = t->lock_request;
-    o->sequence = roster_reported_sequence(t, session);
+    o->sequence = open_txns_reported_sequence(t, session);
     o->age_ms = now - t->begun_ms;
     o->name = t->name;
     o->state = t->is_ending ? OPEN_ENDING : t->is_victim ? OPEN_VICTIM : OPEN_WORKING;
     o->n_branches = 0;
-    for (const struct roster_branch *b = t->branches; b != NULL; b = b->next)
+    for (const struct open_txns_branch *b = t->branches; b != NULL; b = b->next)
         o->branches[o->n_branches++] = b->wire;
 }
 
-static bool roster_is_reported(const struct roster *r, const struct roster_entry *t, uint64_t now)
+static bool open_txns_is_reported(const struct open_txns *r, const struct open_txn_entry *t, uint64_t now)
 {
-    return roster_may_wait(t) && t->begun_ms + r->timeout_ms <= now;
+    return open_txns_may_wait(t) && t->begun_ms + r->timeout_ms <= now;
 }
 
-static struct wire_list roster_list(struct roster *r, uint64_t session, uint64_t now, bool is_details,
+static struct wire_list open_txns_list(struct open_txns *r, uint64_t session, uint64_t now, bool is_details,
                                     struct buf *memory)
 {
     struct wire_detail d;
     size_t n = 0;
 
     pthread_mutex_lock(&r->mutex);
-    for (const struct roster_entry *t = r->entries; t != NULL && r->timeout_ms != 0; t = t->next) {
-        if (!roster_is_reported(r, t, now))
+    for (const struct open_txn_entry *t = r->entries; t != NULL && r->timeout_ms != 0; t = t->next) {
+        if (!open_txns_is_reported(r, t, now))
             continue;
-        roster_describe(t, session, now, &d);
+        open_txns_describe(t, session, now, &d);
         n += wire_open_weight(d.open.n_branches);
         if (n > OPEN_LIMIT)
             break;
@@ -227,34 +227,34 @@ static struct wire_list roster_list(struct roster *r, uint64_t session, uint64_t
     return (struct wire_list){memory->data, memory->failed ? 0 : memory->len};
 }
 
-struct wire_list roster_report(struct roster *r, uint64_t session, uint64_t now, struct buf *memory)
+struct wire_list open_txns_fill_report(struct open_txns *r, uint64_t session, uint64_t now, struct buf *memory)
 {
-    return roster_list(r, session, now, false, memory);
+    return open_txns_list(r, session, now, false, memory);
 }
 
-struct wire_list roster_report_details(struct roster *r, uint64_t session, uint64_t now, struct buf *memory)
+struct wire_list open_txns_report_details(struct open_txns *r, uint64_t session, uint64_t now, struct buf *memory)
 {
-    return roster_list(r, session, now, true, memory);
+    return open_txns_list(r, session, now, true, memory);
 }
 
-void roster_forget_report(struct roster *r)
+void open_txns_forget_report(struct open_txns *r)
 {
     pthread_mutex_lock(&r->mutex);
     r->reported_ms = 0;
     pthread_mutex_unlock(&r->mutex);
 }
 
-struct wire_list roster_stamps(struct roster *r, uint64_t session, uint64_t now, struct buf *memory)
+struct wire_list open_txns_stamps(struct open_txns *r, uint64_t session, uint64_t now, struct buf *memory)
 {
     size_t n = 0;
 
     pthread_mutex_lock(&r->mutex);
-    for (const struct roster_entry *t = r->entries; t != NULL && r->timeout_ms != 0; t = t->next) {
-        if (!roster_is_reported(r, t, now))
+    for (const struct open_txn_entry *t = r->entries; t != NULL && r->timeout_ms != 0; t = t->next) {
+        if (!open_txns_is_reported(r, t, now))
             continue;
-        for (const struct roster_branch *b = t->branches; b != NULL; b = b->next) {
+        for (const struct open_txns_branch *b = t->branches; b != NULL; b = b->next) {
             if (b->stamp != 0 && n++ < OPEN_LIMIT)
-                wire_stamp_put(memory, &(struct wire_stamp){roster_reported_sequence(t, session), b->stamp,
+                wire_stamp_put(memory, &(struct wire_stamp){open_txns_reported_sequence(t, session), b->stamp,
                                                             b->wire.number});
         }
     }
@@ -264,9 +264,9 @@ struct wire_list roster_stamps(struct roster *r, uint64_t session, uint64_t now,
 
 /* victims */
 
-static void *roster_run_cancel(void *arg)
+static void *open_txns_run_cancel(void *arg)
 {
-    struct roster_entry *t = arg;
+    struct open_txn_entry *t = arg;
 
     t->cancelled->cancel(t->cancelled->link, t->statement);
     t->is_cancelling = false;
@@ -275,19 +275,19 @@ static void *roster_run_cancel(void *arg)
 
 /* Starts a thread that cancels the victim's statement. If that fails, the deadlock remains, and the leader
  * chooses a victim again. */
-static void roster_cancel(struct roster_entry *t, const struct roster_branch *b, uint64_t statement)
+static void open_txns_cancel(struct open_txn_entry *t, const struct open_txns_branch *b, uint64_t statement)
 {
-    roster_join_canceller(t);
+    open_txns_join_canceller(t);
     t->cancelled = b;
     t->statement = statement;
     t->is_cancelling = true;
-    if (thread_start(&t->canceller, roster_run_cancel, t) == 0)
+    if (thread_start(&t->canceller, open_txns_run_cancel, t) == 0)
         return;
     t->cancelled = NULL;
     t->is_cancelling = false;
 }
 
-static void roster_set_victim(struct roster_entry *t, const struct wire_victim *v)
+static void open_txns_set_victim(struct open_txn_entry *t, const struct wire_victim *v)
 {
     if (t->is_ending || t->is_cancelling || t->choice == v->choice)
         return;
@@ -297,25 +297,25 @@ static void roster_set_victim(struct roster_entry *t, const struct wire_victim *
     if (!t->is_victim)
         snprintf(t->reason, sizeof t->reason, "%s", v->reason);
     t->is_victim = true;
-    for (const struct roster_branch *b = t->branches; b != NULL; b = b->next) {
+    for (const struct open_txns_branch *b = t->branches; b != NULL; b = b->next) {
         if (b->wire.number == v->branch && b->cancel != NULL)
-            roster_cancel(t, b, v->statement);
+            open_txns_cancel(t, b, v->statement);
     }
 }
 
-void roster_apply_answer(struct roster *r, uint64_t session, const struct wire_detection *d)
+void open_txns_apply_answer(struct open_txns *r, uint64_t session, const struct wire_detection *d)
 {
     struct wire_victim v;
     struct cur victims;
 
     pthread_mutex_lock(&r->mutex);
     r->timeout_ms = d->timeout_ms;
-    r->pace_ms = d->pace_ms > ROSTER_LEAST_MS ? d->pace_ms : ROSTER_LEAST_MS;
+    r->pace_ms = d->pace_ms > OPEN_TXNS_LEAST_MS ? d->pace_ms : OPEN_TXNS_LEAST_MS;
     cur_init(&victims, d->victims.data, d->victims.len);
     while (wire_victim_next(&victims, &v)) {
-        for (struct roster_entry *t = r->entries; t != NULL; t = t->next) {
-            if (roster_reported_sequence(t, session) == v.sequence)
-                roster_set_victim(t, &v);
+        for (struct open_txn_entry *t = r->entries; t != NULL; t = t->next) {
+            if (open_txns_reported_sequence(t, session) == v.sequence)
+                open_txns_set_victim(t, &v);
         }
     }
     pthread_mutex_unlock(&r->mutex);

@@ -6,9 +6,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-int calls_new(struct calls **out, const char *coordinators, const struct security *security, struct tx_error *e)
+int rpcs_new(struct rpcs **out, const char *coordinators, const struct security *security, struct tx_error *e)
 {
-    struct calls *cs = calloc(1, sizeof *cs);
+    struct rpcs *cs = calloc(1, sizeof *cs);
     int rc;
 
     if (cs == NULL)
@@ -19,19 +19,19 @@ int calls_new(struct calls **out, const char *coordinators, const struct securit
     buf_init(&cs->many);
     cs->security = security;
     trusted_init(&cs->trusted, security);
-    rc = calls_dial(cs, coordinators, e);
+    rc = rpcs_dial(cs, coordinators, e);
     if (rc != TX_OK) {
-        calls_free(cs);
+        rpcs_free(cs);
         return rc;
     }
     cs->leader = cs->servers[0];
     /* Spreads the clients' first look-ups over the coordinators. */
-    cs->turn = cs->servers[call_now_ms() % cs->n_servers];
+    cs->turn = cs->servers[rpc_now_ms() % cs->n_servers];
     *out = cs;
     return TX_OK;
 }
 
-void calls_free(struct calls *cs)
+void rpcs_free(struct rpcs *cs)
 {
     if (cs == NULL)
         return;
@@ -45,75 +45,75 @@ void calls_free(struct calls *cs)
     free(cs);
 }
 
-void calls_set_commit_delay(struct calls *cs, enum commit_delay delay)
+void rpcs_set_commit_delay(struct rpcs *cs, enum commit_delay delay)
 {
     cs->committers.delay = delay;
 }
 
 /* Reads /proc/stat without the mutex, because reading it takes long on a machine with many processors. */
-static void calls_sample_load(struct calls *cs)
+static void rpcs_sample_load(struct rpcs *cs)
 {
     struct processor_ticks ticks = commit_delay_read_ticks();
 
-    calls_lock(cs);
+    rpcs_lock(cs);
     commit_delay_take_sample(&cs->committers, ticks);
-    calls_unlock(cs);
+    rpcs_unlock(cs);
 }
 
-void calls_expect_decision(struct calls *cs, struct waiter *w)
+void rpcs_expect_decision(struct rpcs *cs, struct waiter *w)
 {
     bool has_company, needs_sample;
     uint64_t now;
 
     if (w == NULL || cs->committers.delay == COMMIT_DELAY_OFF)
         return;
-    calls_lock(cs);
-    now = call_now_ms();
+    rpcs_lock(cs);
+    now = rpc_now_ms();
     has_company = commit_delay_add(&cs->committers, &w->committer, now) || cs->leader->slow.in_flight != 0;
     needs_sample = has_company && commit_delay_claim_sample(&cs->committers, now);
-    calls_unlock(cs);
+    rpcs_unlock(cs);
     if (needs_sample)
-        calls_sample_load(cs);
+        rpcs_sample_load(cs);
 }
 
-void calls_expect_no_decision(struct calls *cs, struct waiter *w)
+void rpcs_expect_no_decision(struct rpcs *cs, struct waiter *w)
 {
     if (w == NULL || !w->committer.is_preparing) /* only the waiter's own thread changes this flag */
         return;
-    calls_lock(cs);
+    rpcs_lock(cs);
     (void)commit_delay_remove(&w->committer);
-    server_offer_batches(cs, cs->leader, call_now_ms());
-    calls_unlock(cs);
+    server_offer_batches(cs, cs->leader, rpc_now_ms());
+    rpcs_unlock(cs);
 }
 
-unsigned calls_generation(struct calls *cs, struct rpc_server *server)
+unsigned rpcs_generation(struct rpcs *cs, struct rpc_server *server)
 {
     unsigned generation;
 
-    calls_lock(cs);
-    calls_poll(cs, server, call_now_ms());
+    rpcs_lock(cs);
+    rpcs_poll(cs, server, rpc_now_ms());
     generation = server->contact.generation;
-    calls_unlock(cs);
+    rpcs_unlock(cs);
     return generation;
 }
 
-bool calls_speaks_older(struct calls *cs, struct rpc_server *server, uint8_t version)
+bool rpcs_speaks_older(struct rpcs *cs, struct rpc_server *server, uint8_t version)
 {
     bool is_older;
 
-    calls_lock(cs);
+    rpcs_lock(cs);
     is_older = server->contact.version != 0 && server->contact.version < version;
     if (is_older) { /* the connection may be a new one by now */
-        calls_poll(cs, server, call_now_ms());
+        rpcs_poll(cs, server, rpc_now_ms());
         is_older = server->contact.version != 0;
     }
-    calls_unlock(cs);
+    rpcs_unlock(cs);
     return is_older;
 }
 
 /* Starting, advancing and ending a call */
 
-static int call_encode(struct call *c, const struct wire_message *m, size_t limit, struct tx_error *e)
+static int rpc_encode(struct rpc *c, const struct wire_message *m, size_t limit, struct tx_error *e)
 {
     int rc = wire_encode(m, &c->request);
 
@@ -128,7 +128,7 @@ static int call_encode(struct call *c, const struct wire_message *m, size_t limi
 /* Returns whether the request may free something that other calls wait for, such as a database connection. Such
  * a request must not queue behind them for a slot. A branch's first statement can queue safely, because the
  * branch holds no database connection yet. */
-static bool call_frees(const struct wire_message *m)
+static bool rpc_frees(const struct wire_message *m)
 {
     switch (m->type) {
     case WIRE_DECIDE:
@@ -156,7 +156,7 @@ static bool decision_awaits_agents(const struct wire_decide *d)
     return d->wait != WAIT_DECIDED;
 }
 
-static enum call_route call_choose_route(const struct wire_message *m, const struct waiter *w)
+static enum rpc_route rpc_choose_route(const struct wire_message *m, const struct waiter *w)
 {
     if (m->type == WIRE_OUTCOME)
         return ROUTE_ANY;
@@ -167,43 +167,43 @@ static enum call_route call_choose_route(const struct wire_message *m, const str
     return w->committer.is_preparing ? ROUTE_SLOW_BATCH : ROUTE_ALONE;
 }
 
-int call_start(struct call *c, struct calls *cs, struct waiter *w, const struct wire_message *m,
+int rpc_start(struct rpc *c, struct rpcs *cs, struct waiter *w, const struct wire_message *m,
                struct rpc_server *agent, enum wire_type want, uint64_t deadline_ms, struct tx_error *e)
 {
-    uint64_t now = call_now_ms();
+    uint64_t now = rpc_now_ms();
     int rc;
 
     memset(c, 0, sizeof *c);
-    rc = call_encode(c, m, agent != NULL ? ROWS_LIMIT : MESSAGE_LIMIT, e);
+    rc = rpc_encode(c, m, agent != NULL ? ROWS_LIMIT : MESSAGE_LIMIT, e);
     if (rc != TX_OK)
         return rc;
-    c->calls = cs;
+    c->rpcs = cs;
     c->waiter = w;
     c->want = want;
     c->agent = agent;
-    c->route = agent != NULL ? ROUTE_ALONE : call_choose_route(m, w);
-    c->slot = w == NULL ? SLOT_ON_RESEND : call_frees(m) ? SLOT_NONE : SLOT_NEEDED;
+    c->route = agent != NULL ? ROUTE_ALONE : rpc_choose_route(m, w);
+    c->slot = w == NULL ? SLOT_ON_RESEND : rpc_frees(m) ? SLOT_NONE : SLOT_NEEDED;
     c->started_ms = now;
     c->deadline_ms = deadline_ms;
-    call_begin_parts(c, m);
-    c->pause_ms = call_first_pause_ms(c);
+    rpc_begin_parts(c, m);
+    c->pause_ms = rpc_first_pause_ms(c);
     if (m->type == WIRE_LOCK &&
         (m->lock.request.op == LOCK_AWAIT_GRANT || m->lock.request.op == LOCK_AWAIT_LOSS))
         c->held_ms = LOCK_WATCH_MS;
-    c->election_ms = CALL_SHORT_MS;
-    calls_lock(cs);
-    c->id = calls_number(cs);
-    LIST_INSERT_HEAD(&cs->pending[c->id % CALL_BUCKETS], c, pending);
+    c->election_ms = RPC_SHORT_MS;
+    rpcs_lock(cs);
+    c->id = rpcs_number(cs);
+    LIST_INSERT_HEAD(&cs->pending[c->id % RPC_BUCKETS], c, pending);
     if (w != NULL && commit_delay_remove(&w->committer))
         c->delay_until_ms = now + COMMIT_DELAY_WAIT_MS;
-    call_place(c, agent != NULL ? agent : c->route == ROUTE_ANY ? calls_turn(cs, now) : cs->leader, now);
+    rpc_place(c, agent != NULL ? agent : c->route == ROUTE_ANY ? rpcs_turn(cs, now) : cs->leader, now);
     server_offer_batches(cs, cs->leader, now);
-    calls_unlock(cs);
+    rpcs_unlock(cs);
     return TX_OK;
 }
 
 /* Returns a coordinator that reported that there is no leader; NULL: none did. */
-static const struct rpc_server *call_leaderless(const struct calls *cs)
+static const struct rpc_server *rpc_leaderless(const struct rpcs *cs)
 {
     for (size_t i = 0; i < cs->n_servers; i++) {
         if (cs->servers[i]->kind == SERVER_COORDINATOR && cs->servers[i]->leaderless)
@@ -214,7 +214,7 @@ static const struct rpc_server *call_leaderless(const struct calls *cs)
 
 /* Omits the numbers if they are not the group's: the client knows a single address, or reaches the nodes only
  * through a load balancer. */
-static void calls_explain_no_majority(const struct calls *cs, char *out, size_t size)
+static void rpcs_explain_no_majority(const struct rpcs *cs, char *out, size_t size)
 {
     size_t n_nodes = 0, n_answering = 0;
 
@@ -234,9 +234,9 @@ static void calls_explain_no_majority(const struct calls *cs, char *out, size_t 
 
 /* Lists why the call failed at each server. Silent servers come first, because the text may be cut off.
  */
-static void call_list(const struct call *c, char *list, size_t size)
+static void rpc_list(const struct rpc *c, char *list, size_t size)
 {
-    const struct calls *cs = c->calls;
+    const struct rpcs *cs = c->rpcs;
     size_t n = 0;
 
     for (int answers = 0; answers <= 1; answers++) {
@@ -252,15 +252,15 @@ static void call_list(const struct call *c, char *list, size_t size)
 
 /* Sets the error of a call that has reached its deadline, for example "no coordinator answered within 5000 ms:
  * tcp://a:1 (cannot be reached), tcp://b:1 (no answer)". */
-static void call_give_up(struct call *c, uint64_t now)
+static void rpc_give_up(struct rpc *c, uint64_t now)
 {
-    const struct calls *cs = c->calls;
-    bool leaderless = c->agent == NULL && call_leaderless(cs) != NULL;
+    const struct rpcs *cs = c->rpcs;
+    bool leaderless = c->agent == NULL && rpc_leaderless(cs) != NULL;
     char list[sizeof c->error.msg] = "", majority[80] = "";
 
-    call_list(c, list, sizeof list);
+    rpc_list(c, list, sizeof list);
     if (leaderless)
-        calls_explain_no_majority(cs, majority, sizeof majority);
+        rpcs_explain_no_majority(cs, majority, sizeof majority);
     err_set(&c->error, c->sent ? TX_ETIMEOUT : TX_EUNREACHABLE, "no %s within %llu ms%s: %s",
             c->agent != NULL ? "agent answered"
             : leaderless     ? "leader answered"
@@ -270,81 +270,81 @@ static void call_give_up(struct call *c, uint64_t now)
 
 /* Returns true if every server that could take the call rejects this program's key or is not trusted. A rejection
  * from before this call may be outdated, so the call waits for another handshake first. */
-static bool call_denied(const struct call *c, uint64_t now)
+static bool rpc_denied(const struct rpc *c, uint64_t now)
 {
-    const struct calls *cs = c->calls;
-    bool denied = !cs->admitted || now - c->started_ms >= CALL_DENIED_MS;
+    const struct rpcs *cs = c->rpcs;
+    bool denied = !cs->admitted || now - c->started_ms >= RPC_DENIED_MS;
 
     if (c->agent != NULL)
-        return now - c->started_ms >= CALL_DENIED_AGENT_MS && server_denies(cs, c->agent, now);
+        return now - c->started_ms >= RPC_DENIED_AGENT_MS && server_denies(cs, c->agent, now);
     for (size_t i = 0; i < cs->n_servers && denied; i++)
         denied = cs->servers[i]->kind != SERVER_COORDINATOR || server_denies(cs, cs->servers[i], now);
     return denied;
 }
 
-static void call_deny(struct call *c)
+static void rpc_deny(struct rpc *c)
 {
     char list[sizeof c->error.msg] = "";
 
-    call_list(c, list, sizeof list);
+    rpc_list(c, list, sizeof list);
     err_set(&c->error, TX_EDENIED, "the handshake failed with %s: %s",
             c->agent != NULL ? "the agent" : "every coordinator", list);
 }
 
 /* Returns true if the call waits for a coordinator whose connection has broken, so that no answer can come. */
-static bool call_cut_off(struct call *c, uint64_t now)
+static bool rpc_cut_off(struct rpc *c, uint64_t now)
 {
-    if (c->state != CALL_UNDER_WAY || c->agent != NULL || now < c->look_ms)
+    if (c->state != RPC_UNDER_WAY || c->agent != NULL || now < c->look_ms)
         return false;
-    c->look_ms = now + CALL_POLL_MS;
+    c->look_ms = now + RPC_POLL_MS;
     return !channel_ready(&c->at->channel);
 }
 
-bool call_step(struct call *c)
+bool rpc_step(struct rpc *c)
 {
-    uint64_t now = call_now_ms();
+    uint64_t now = rpc_now_ms();
     bool over;
 
-    calls_lock(c->calls);
-    if (c->state != CALL_DONE && now >= c->deadline_ms) {
-        call_give_up(c, now);
-        call_complete(c, now);
-    } else if (c->state != CALL_DONE && call_denied(c, now)) {
-        call_deny(c);
-        call_complete(c, now);
+    rpcs_lock(c->rpcs);
+    if (c->state != RPC_DONE && now >= c->deadline_ms) {
+        rpc_give_up(c, now);
+        rpc_complete(c, now);
+    } else if (c->state != RPC_DONE && rpc_denied(c, now)) {
+        rpc_deny(c);
+        rpc_complete(c, now);
     }
-    if (c->state != CALL_DONE && (now >= c->again_ms || call_cut_off(c, now)))
-        call_again(c, now);
-    over = c->state == CALL_DONE;
-    calls_unlock(c->calls);
+    if (c->state != RPC_DONE && (now >= c->again_ms || rpc_cut_off(c, now)))
+        rpc_again(c, now);
+    over = c->state == RPC_DONE;
+    rpcs_unlock(c->rpcs);
     return over;
 }
 
-bool call_has_left(const struct call *c)
+bool rpc_has_left(const struct rpc *c)
 {
     bool sent;
 
-    calls_lock(c->calls);
+    rpcs_lock(c->rpcs);
     sent = c->sent;
-    calls_unlock(c->calls);
+    rpcs_unlock(c->rpcs);
     return sent;
 }
 
-uint64_t call_due_ms(const struct call *c)
+uint64_t rpc_due_ms(const struct rpc *c)
 {
     uint64_t due;
 
-    calls_lock(c->calls);
-    due = c->state == CALL_DONE ? UINT64_MAX : c->again_ms < c->deadline_ms ? c->again_ms : c->deadline_ms;
-    if (c->state == CALL_UNDER_WAY && c->agent == NULL && c->look_ms < due)
+    rpcs_lock(c->rpcs);
+    due = c->state == RPC_DONE ? UINT64_MAX : c->again_ms < c->deadline_ms ? c->again_ms : c->deadline_ms;
+    if (c->state == RPC_UNDER_WAY && c->agent == NULL && c->look_ms < due)
         due = c->look_ms;
-    calls_unlock(c->calls);
+    rpcs_unlock(c->rpcs);
     return due;
 }
 
-int call_result(struct call *c, const struct wire_message **reply, struct tx_error *e)
+int rpc_result(struct rpc *c, const struct wire_message **reply, struct tx_error *e)
 {
-    assert(c->state == CALL_DONE);
+    assert(c->state == RPC_DONE);
     if (c->error.code != TX_OK) {
         if (e != NULL)
             *e = c->error;
@@ -354,48 +354,48 @@ int call_result(struct call *c, const struct wire_message **reply, struct tx_err
     return TX_OK;
 }
 
-int call_decode_result(const struct call *c, struct wire_message *reply, struct wire_scratch *scratch)
+int rpc_decode_result(const struct rpc *c, struct wire_message *reply, struct wire_scratch *scratch)
 {
-    assert(c->state == CALL_DONE);
+    assert(c->state == RPC_DONE);
     return c->error.code != TX_OK ? c->error.code
                                   : wire_decode(reply, c->message.data, c->message.len, scratch, NULL);
 }
 
-void call_end(struct call *c)
+void rpc_end(struct rpc *c)
 {
-    struct calls *cs = c->calls;
+    struct rpcs *cs = c->rpcs;
 
     if (cs == NULL)
         return;
-    calls_lock(cs);
-    if (c->state != CALL_DONE) {
+    rpcs_lock(cs);
+    if (c->state != RPC_DONE) {
         LIST_REMOVE(c, pending);
-        call_drop_parts(c);
-        call_leave(c, call_now_ms());
+        rpc_drop_parts(c);
+        rpc_leave(c, rpc_now_ms());
     }
-    calls_unlock(cs);
+    rpcs_unlock(cs);
     if (c->message.data != NULL)
         channel_release(&c->message);
     buf_release(&c->request);
     free(c->fetched);
-    c->calls = NULL;
+    c->rpcs = NULL;
 }
 
-int call_sync(struct call *c, struct calls *cs, const struct wire_message *m, struct rpc_server *agent,
+int rpc_sync(struct rpc *c, struct rpcs *cs, const struct wire_message *m, struct rpc_server *agent,
               enum wire_type want, uint64_t deadline_ms, const struct wire_message **reply, struct tx_error *e)
 {
-    struct waiter *w = calls_waiter_take(cs);
+    struct waiter *w = rpcs_waiter_take(cs);
     int rc;
 
-    c->calls = NULL;
+    c->rpcs = NULL;
     if (w == NULL)
         return err_set(e, TX_ENOMEM, "out of memory or file descriptors");
-    rc = call_start(c, cs, w, m, agent, want, deadline_ms, e);
+    rc = rpc_start(c, cs, w, m, agent, want, deadline_ms, e);
     if (rc == TX_OK) {
-        while (!call_step(c))
-            calls_wait(cs, w, NULL, 0, call_due_ms(c));
-        rc = call_result(c, reply, e);
+        while (!rpc_step(c))
+            rpcs_wait(cs, w, NULL, 0, rpc_due_ms(c));
+        rc = rpc_result(c, reply, e);
     }
-    calls_waiter_give(cs, w);
+    rpcs_waiter_give(cs, w);
     return rc;
 }

@@ -42,16 +42,16 @@
 #include "libtx/shared/util/buf.h"
 #include "libtx/shared/util/err.h"
 
-enum call_state {
-    CALL_PAUSED,      /* has no server, and is sent at `again_ms` */
-    CALL_UNREACHABLE, /* found no reachable server; is sent at `again_ms`, or when a connection opens */
-    CALL_QUEUED,      /* waits, because its server has too many unanswered calls */
-    CALL_GATHERED,    /* waits in its server's next batch */
-    CALL_UNDER_WAY,   /* was sent to its server */
-    CALL_DONE,        /* has its reply or an error */
+enum rpc_state {
+    RPC_PAUSED,      /* has no server, and is sent at `again_ms` */
+    RPC_UNREACHABLE, /* found no reachable server; is sent at `again_ms`, or when a connection opens */
+    RPC_QUEUED,      /* waits, because its server has too many unanswered calls */
+    RPC_GATHERED,    /* waits in its server's next batch */
+    RPC_UNDER_WAY,   /* was sent to its server */
+    RPC_DONE,        /* has its reply or an error */
 };
 
-enum call_route {
+enum rpc_route {
     ROUTE_ALONE,       /* goes to its agent or to the leader, in a message of its own */
     ROUTE_QUICK_BATCH, /* a decision that the leader answers after one log write; may share a message */
     ROUTE_SLOW_BATCH,  /* a decision that also waits for agents; batched separately from quick ones */
@@ -67,18 +67,18 @@ enum slot_need {
 
 /* One request and its answer. The caller provides the storage, and may read `sent`, `sent_before`, `unanswered`
  * and the generations once the call is over. */
-struct call {
-    struct calls *calls;   /* NULL before call_start() and after call_end() */
+struct rpc {
+    struct rpcs *rpcs;   /* NULL before rpc_start() and after rpc_end() */
     struct waiter *waiter; /* NULL if no thread waits for the call */
-    enum call_state state;
+    enum rpc_state state;
     enum slot_need slot;
     enum wire_type want; /* expected type of the answer */
     uint32_t id;
     struct rpc_server *agent; /* the connection to an agent; NULL: the leading coordinator */
-    enum call_route route;
+    enum rpc_route route;
     struct rpc_server *at; /* the server where the call is queued, gathered or under way; otherwise NULL */
     /* The slot pool in which the call holds or awaits a slot; NULL if it needs none. */
-    struct call_slots *slots;
+    struct rpc_slots *slots;
     bool sent;                 /* the request was sent at least once, so a server may have acted on it */
     bool sent_before;          /* an earlier attempt was sent too, so another server may have acted on it */
     unsigned unanswered;       /* copies that were sent, minus those that a server turned away without acting */
@@ -99,84 +99,84 @@ struct call {
     struct channel_message message; /* owns what `reply` borrows */
     struct wire_message reply;
     struct tx_error error;
-    LIST_ENTRY(call) pending;
-    TAILQ_ENTRY(call) queue; /* links the call into its server's queue or next batch */
+    LIST_ENTRY(rpc) pending;
+    TAILQ_ENTRY(rpc) queue; /* links the call into its server's queue or next batch */
 };
 
 /* Connects to the coordinators of a list "address[,…]". `security` is borrowed; NULL: no encryption. TX_EINVAL:
  * not an address; TX_EREFUSED: insecure, but the address is on another machine; TX_ENOMEM; TX_EIO. */
-int calls_new(struct calls **out, const char *coordinators, const struct security *security,
+int rpcs_new(struct rpcs **out, const char *coordinators, const struct security *security,
               struct tx_error *e);
 /* No call may be open. `cs` may be NULL. */
-void calls_free(struct calls *cs);
+void rpcs_free(struct rpcs *cs);
 
 /* Sets when decisions wait to share a message (commit_delay.h); default: never. Call it before the first
  * commit. */
-void calls_set_commit_delay(struct calls *cs, enum commit_delay delay);
+void rpcs_set_commit_delay(struct rpcs *cs, enum commit_delay delay);
 /* Announces that the thread of `w` will probably ask for a decision soon, so that it and other threads may wait
  * for each other and share a message (commit_delay.h). `w` may be NULL. */
-void calls_expect_decision(struct calls *cs, struct waiter *w);
-/* Undoes calls_expect_decision(), if it was called, and sends the requests that waited only for `w`. */
-void calls_expect_no_decision(struct calls *cs, struct waiter *w);
+void rpcs_expect_decision(struct rpcs *cs, struct waiter *w);
+/* Undoes rpcs_expect_decision(), if it was called, and sends the requests that waited only for `w`. */
+void rpcs_expect_no_decision(struct rpcs *cs, struct waiter *w);
 
 /* Returns the generation of the server's connection. It changes with every new connection: another process may
  * then answer, which does not know the earlier requests. */
-unsigned calls_generation(struct calls *cs, struct rpc_server *server);
+unsigned rpcs_generation(struct rpcs *cs, struct rpc_server *server);
 /* Returns whether the server has asked for a protocol version before `version` on its present connection. */
-bool calls_speaks_older(struct calls *cs, struct rpc_server *server, uint8_t version);
+bool rpcs_speaks_older(struct rpcs *cs, struct rpc_server *server, uint8_t version);
 
 /* Sends the request and returns at once; answers wake `w`. It goes to `agent`, or to the leader if that is
  * NULL. The message is encoded at once, so the caller keeps it. If this returns an error (TX_ENOMEM,
- * TX_ETOOBIG), nothing has started. Otherwise the caller must call call_end().
+ * TX_ETOOBIG), nothing has started. Otherwise the caller must call rpc_end().
  *
  * If `w` is NULL, no thread waits for the answer, and any thread that polls takes it. The call is sent at once,
  * because it needs no slot and joins no batch. The caller must send at most one such call for each answer that
  * it gets, so that a connection carries at most twice OUTSTANDING_LIMIT calls. A resend needs a slot as
  * usual. */
-int call_start(struct call *c, struct calls *cs, struct waiter *w, const struct wire_message *m,
+int rpc_start(struct rpc *c, struct rpcs *cs, struct waiter *w, const struct wire_message *m,
                struct rpc_server *agent, enum wire_type want, uint64_t deadline_ms, struct tx_error *e);
 
 /* Does what is due: resends, or gives up at the deadline. Returns true when the call is over. */
-bool call_step(struct call *c);
+bool rpc_step(struct rpc *c);
 
 /* Returns whether the request has left this process, so that a server may have taken it. */
-bool call_has_left(const struct call *c);
+bool rpc_has_left(const struct rpc *c);
 
-/* Returns when to run call_step() again at the latest; UINT64_MAX if the call is over. */
-uint64_t call_due_ms(const struct call *c);
+/* Returns when to run rpc_step() again at the latest; UINT64_MAX if the call is over. */
+uint64_t rpc_due_ms(const struct rpc *c);
 
-/* Returns the answer of a call that is over; *reply is valid until call_end(). Errors are those that the server
+/* Returns the answer of a call that is over; *reply is valid until rpc_end(). Errors are those that the server
  * answered, and:
  * TX_EUNREACHABLE  it was never sent, so it has had no effect
  * TX_EDENIED       no server both accepts this program's key and is trusted; c->sent says whether it may have
  *                  had an effect before
  * TX_ETIMEOUT      it was sent, but no answer came
  * TX_EPROTO        the answer has the wrong type */
-int call_result(struct call *c, const struct wire_message **reply, struct tx_error *e);
+int rpc_result(struct rpc *c, const struct wire_message **reply, struct tx_error *e);
 
-/* Like call_result(), for an answer that has lists. Those of call_result() are overwritten by the client's next
+/* Like rpc_result(), for an answer that has lists. Those of rpc_result() are overwritten by the client's next
  * message; these are in `scratch`. */
-int call_decode_result(const struct call *c, struct wire_message *reply, struct wire_scratch *scratch);
+int rpc_decode_result(const struct rpc *c, struct wire_message *reply, struct wire_scratch *scratch);
 
 /* Ends the call in any state; later answers are dropped. It may be called twice. */
-void call_end(struct call *c);
+void rpc_end(struct rpc *c);
 
 /* Returns whether this result of a call means that no server answered. */
-static inline bool call_is_unanswered(int rc)
+static inline bool rpc_is_unanswered(int rc)
 {
     return rc == TX_ETIMEOUT || rc == TX_EUNREACHABLE;
 }
 
-/* Does call_start() and waits for the end. The caller must run call_end() if this returns 0, and may do so
+/* Does rpc_start() and waits for the end. The caller must run rpc_end() if this returns 0, and may do so
  * after an error. */
-int call_sync(struct call *c, struct calls *cs, const struct wire_message *m, struct rpc_server *agent,
+int rpc_sync(struct rpc *c, struct rpcs *cs, const struct wire_message *m, struct rpc_server *agent,
               enum wire_type want, uint64_t deadline_ms, const struct wire_message **reply, struct tx_error *e);
 
 /* Sleeps until a call of `w` may be over, or one of the caller's fds has events (see their revents). Returns at
  * until_ms at the latest. */
-void calls_wait(struct calls *cs, struct waiter *w, struct pollfd *fds, size_t n, uint64_t until_ms);
+void rpcs_wait(struct rpcs *cs, struct waiter *w, struct pollfd *fds, size_t n, uint64_t until_ms);
 
 /* Returns the time left before until_ms, as a timeout for poll(): never negative, never infinite. */
-int calls_poll_ms(uint64_t until_ms);
+int rpcs_poll_ms(uint64_t until_ms);
 
 #endif

@@ -13,72 +13,72 @@ enum {
 
 /* Waits briefly for the connection to the coordinator that the operator listed first. Every node answers
  * questions such as `status` itself, so the fastest handshake must not decide which node gets them. */
-static void await_first_choice(struct calls *cs, struct waiter *w, uint64_t deadline_ms)
+static void await_first_choice(struct rpcs *cs, struct waiter *w, uint64_t deadline_ms)
 {
-    uint64_t now = call_now_ms(), until_ms = now + HEAD_START_MS;
+    uint64_t now = rpc_now_ms(), until_ms = now + HEAD_START_MS;
 
-    for (; now < until_ms && now < deadline_ms && !channel_ready(&cs->leader->channel); now = call_now_ms())
-        calls_wait(cs, w, NULL, 0, now + 1);
+    for (; now < until_ms && now < deadline_ms && !channel_ready(&cs->leader->channel); now = rpc_now_ms())
+        rpcs_wait(cs, w, NULL, 0, now + 1);
 }
 
 /* Postpones the resend if the coordinator is alive, and sends a probe, whose answer only updates `heard_ms`. */
-static void call_probe(struct call *c, const char *probe)
+static void rpc_probe(struct rpc *c, const char *probe)
 {
     const struct wire_message m = {.type = WIRE_ADMIN, .admin = {.json = probe}};
     struct rpc_server *server = c->at;
     struct buf request;
 
-    if (c->again_ms < server->heard_ms + PROBE_MS + CALL_ADMIN_MS)
-        c->again_ms = server->heard_ms + PROBE_MS + CALL_ADMIN_MS;
+    if (c->again_ms < server->heard_ms + PROBE_MS + RPC_ADMIN_MS)
+        c->again_ms = server->heard_ms + PROBE_MS + RPC_ADMIN_MS;
     buf_init(&request);
     if (wire_encode_in(server->contact.version, &m, &request) == TX_OK)
-        (void)channel_send(&server->channel, calls_number(c->calls), request.data, request.len);
+        (void)channel_send(&server->channel, rpcs_number(c->rpcs), request.data, request.len);
     buf_release(&request);
 }
 
 /* Waits until the call is over, and sends `probe` every PROBE_MS. That needs no timer, because a call that is
- * under way wakes this loop every CALL_POLL_MS. */
-static void call_await_answer(struct call *c, const char *probe)
+ * under way wakes this loop every RPC_POLL_MS. */
+static void rpc_await_answer(struct rpc *c, const char *probe)
 {
-    uint64_t probed_ms = call_now_ms();
+    uint64_t probed_ms = rpc_now_ms();
 
-    while (!call_step(c)) {
-        if (probe != NULL && c->state == CALL_UNDER_WAY && call_now_ms() >= probed_ms + PROBE_MS) {
-            call_probe(c, probe);
-            probed_ms = call_now_ms();
+    while (!rpc_step(c)) {
+        if (probe != NULL && c->state == RPC_UNDER_WAY && rpc_now_ms() >= probed_ms + PROBE_MS) {
+            rpc_probe(c, probe);
+            probed_ms = rpc_now_ms();
         }
-        calls_wait(c->calls, c->waiter, NULL, 0, call_due_ms(c));
+        rpcs_wait(c->rpcs, c->waiter, NULL, 0, rpc_due_ms(c));
     }
 }
 
-int call_admin(struct call *c, struct calls *cs, const char *question, const char *probe, uint64_t deadline_ms,
+int rpc_admin(struct rpc *c, struct rpcs *cs, const char *question, const char *probe, uint64_t deadline_ms,
                const struct wire_message **reply, struct tx_error *e)
 {
     const struct wire_message m = {.type = WIRE_ADMIN, .admin = {.json = question}};
-    struct waiter *w = calls_waiter_take(cs);
+    struct waiter *w = rpcs_waiter_take(cs);
     int rc;
 
     memset(c, 0, sizeof *c);
     if (w == NULL)
         return err_set(e, TX_ENOMEM, "out of memory or file descriptors");
     await_first_choice(cs, w, deadline_ms);
-    if (call_now_ms() < deadline_ms)
-        rc = call_start(c, cs, w, &m, NULL, WIRE_ADMIN_REPLY, deadline_ms, e);
+    if (rpc_now_ms() < deadline_ms)
+        rc = rpc_start(c, cs, w, &m, NULL, WIRE_ADMIN_REPLY, deadline_ms, e);
     else
         rc = err_set(e, TX_EUNREACHABLE, "no coordinator was connected in time");
     if (rc == TX_OK) {
-        call_await_answer(c, probe);
-        rc = call_result(c, reply, e);
+        rpc_await_answer(c, probe);
+        rc = rpc_result(c, reply, e);
     }
-    calls_waiter_give(cs, w);
+    rpcs_waiter_give(cs, w);
     return rc;
 }
 
-bool calls_skip_outsider(struct calls *cs, const char *why)
+bool rpcs_skip_outsider(struct rpcs *cs, const char *why)
 {
     cs->leader->is_outside = true;
     server_note_answer(cs->leader, "belongs to no group", why);
-    cs->leader = server_choose_next(cs, cs->leader, call_now_ms());
+    cs->leader = server_choose_next(cs, cs->leader, rpc_now_ms());
     for (size_t i = 0; i < cs->n_servers; i++) {
         if (!cs->servers[i]->is_outside)
             return true;
@@ -97,7 +97,7 @@ static const char *last_attempt(struct rpc_server *server)
     return server->was_asked ? "no answer" : "not asked";
 }
 
-void calls_list_attempts(struct calls *cs, struct call_attempts *out)
+void rpcs_list_attempts(struct rpcs *cs, struct rpc_attempts *out)
 {
     memset(out, 0, sizeof *out);
     for (size_t i = 0; i < cs->n_servers; i++) {

@@ -1,4 +1,4 @@
-/* rpc_internal: what the files of `call` share. Each file uses only those listed after it, and servers/:
+/* rpc_internal: what the files of `rpc` share. Each file uses only those listed after it, and servers/:
  *
  *     rpc.c          starts, steps and ends one call
  *     rpc_receive.c     sleeps, and polls for all threads
@@ -15,18 +15,18 @@
 #include "libtx/client/servers_internal.h"
 
 enum {
-    CALL_FIRST_PAUSE_MS = 250, /* the wait before the first resend; later waits double, up to a limit */
-    CALL_LAST_PAUSE_MS = 1000,
-    CALL_LARGE = 1 << 18,       /* a request of this many bytes counts as large */
-    CALL_LARGE_PAUSE_MS = 4000, /* the wait before resending a large request, which is rarely lost */
-    CALL_ADMIN_MS = 5000,       /* resend time of txadmin's questions; the leader may wait 3 s for agents */
-    CALL_POLL_MS = 50,          /* how often a waiting call checks its connection */
-    CALL_SHORT_MS = 5,          /* the first pause after "no leader" or "busy" */
-    CALL_ELECTION_MS = 40,      /* the longest pause after "no leader" or "busy" */
-    CALL_UNREACHABLE_MS = 25,   /* no server is connected: try again after this time */
-    CALL_DENIED_MS = 1200,      /* how long a call retries refused handshakes, if the key was accepted before */
-    CALL_DENIED_AGENT_MS = 50,  /* a call to an agent fails with TX_EDENIED no sooner than this */
-    CALL_GATHER_MS = 20,        /* the longest wait for the answer to the previous batch */
+    RPC_FIRST_PAUSE_MS = 250, /* the wait before the first resend; later waits double, up to a limit */
+    RPC_LAST_PAUSE_MS = 1000,
+    RPC_LARGE = 1 << 18,       /* a request of this many bytes counts as large */
+    RPC_LARGE_PAUSE_MS = 4000, /* the wait before resending a large request, which is rarely lost */
+    RPC_ADMIN_MS = 5000,       /* resend time of txadmin's questions; the leader may wait 3 s for agents */
+    RPC_POLL_MS = 50,          /* how often a waiting call checks its connection */
+    RPC_SHORT_MS = 5,          /* the first pause after "no leader" or "busy" */
+    RPC_ELECTION_MS = 40,      /* the longest pause after "no leader" or "busy" */
+    RPC_UNREACHABLE_MS = 25,   /* no server is connected: try again after this time */
+    RPC_DENIED_MS = 1200,      /* how long a call retries refused handshakes, if the key was accepted before */
+    RPC_DENIED_AGENT_MS = 50,  /* a call to an agent fails with TX_EDENIED no sooner than this */
+    RPC_GATHER_MS = 20,        /* the longest wait for the answer to the previous batch */
     REDIRECT_LIMIT = 4,         /* redirects followed at once; after more, the call waits for the election */
     RECEIVE_LIMIT = 256,        /* messages taken from one socket before the others get their turn */
 };
@@ -34,45 +34,45 @@ enum {
 /* Defined in rpc_receive.c */
 
 /* Takes the messages that have arrived from this server, and wakes the threads that they concern. */
-void calls_receive(struct calls *cs, struct rpc_server *server, uint64_t now);
+void rpcs_receive(struct rpcs *cs, struct rpc_server *server, uint64_t now);
 /* Checks whether the server has a new connection, and sends the calls that waited for one. */
-void calls_poll(struct calls *cs, struct rpc_server *server, uint64_t now);
-/* Makes the call CALL_DONE, and wakes its thread. */
-void call_complete(struct call *c, uint64_t now);
+void rpcs_poll(struct rpcs *cs, struct rpc_server *server, uint64_t now);
+/* Makes the call RPC_DONE, and wakes its thread. */
+void rpc_complete(struct rpc *c, uint64_t now);
 
 /* Defined in rpc_send.c */
 
 /* Rewrites the request in the version that `server` speaks; see wire_rewrite(). If copies in a newer version have
  * left, the call gets a new number. Otherwise their late refusals would look like answers to this request. */
-int call_rewrite(struct call *c, const struct rpc_server *server, uint8_t version, struct tx_error *e);
+int rpc_rewrite(struct rpc *c, const struct rpc_server *server, uint8_t version, struct tx_error *e);
 /* Returns how long to wait for an answer before the first resend. */
-unsigned call_first_pause_ms(const struct call *c);
+unsigned rpc_first_pause_ms(const struct rpc *c);
 /* Sends an unassigned call to `server`. If `server` is a coordinator and not connected, tries the others in turn. */
-void call_place(struct call *c, struct rpc_server *server, uint64_t now);
+void rpc_place(struct rpc *c, struct rpc_server *server, uint64_t now);
 /* Takes the call from its server, if it has one, and sends the calls that waited for its slot. */
-void call_leave(struct call *c, uint64_t now);
+void rpc_leave(struct rpc *c, uint64_t now);
 /* No useful answer came in time: resends the request, to the next coordinator unless it is for an agent. */
-void call_again(struct call *c, uint64_t now);
+void rpc_again(struct rpc *c, uint64_t now);
 /* A connection to this server has opened. Sends the call if it waited for a connection. If the call was sent on
  * the previous connection, and will get no answer there, resends it. */
-void call_opened(struct call *c, struct rpc_server *server, uint64_t now);
+void rpc_opened(struct rpc *c, struct rpc_server *server, uint64_t now);
 /* Sends the server's next batches, unless they must wait for previous ones or for other threads (commit_delay.h).
  */
-void server_offer_batches(struct calls *cs, struct rpc_server *server, uint64_t now);
+void server_offer_batches(struct rpcs *cs, struct rpc_server *server, uint64_t now);
 
 /* Defined in rpc_send.c */
 
 /* Decides whether the request, which is `m` encoded, is sent in parts. */
-void call_begin_parts(struct call *c, const struct wire_message *m);
+void rpc_begin_parts(struct rpc *c, const struct wire_message *m);
 /* Returns whether the call's next message, or the answer to it, is a part with content. */
-bool call_carries_part(const struct call *c);
+bool rpc_carries_part(const struct rpc *c);
 /* Sends the request, or the present step of its parts. Errors are those of channel_send(), and TX_ENOMEM. */
-int call_transmit(const struct call *c, struct rpc_server *server);
+int rpc_transmit(const struct rpc *c, struct rpc_server *server);
 /* Returns whether the answer advances the transfer. A late or duplicate answer does not. */
-bool call_awaits_part(const struct call *c, const struct wire_part *answer);
-/* Advances the transfer by an answer that call_awaits_part() has accepted. False: out of memory. */
-bool call_apply_part(struct call *c, const struct wire_part *answer);
+bool rpc_awaits_part(const struct rpc *c, const struct wire_part *answer);
+/* Advances the transfer by an answer that rpc_awaits_part() has accepted. False: out of memory. */
+bool rpc_apply_part(struct rpc *c, const struct wire_part *answer);
 /* Asks the agent to free this call's parts. If the message is lost, the agent frees them after a while. */
-void call_drop_parts(const struct call *c);
+void rpc_drop_parts(const struct rpc *c);
 
 #endif

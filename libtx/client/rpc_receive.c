@@ -11,55 +11,55 @@
 /* connections */
 
 /* The server requires encryption, so it ignored this request. */
-static void call_mismatched(struct call *c, struct rpc_server *server, uint64_t now)
+static void rpc_mismatched(struct rpc *c, struct rpc_server *server, uint64_t now)
 {
-    if (c->at != server || c->state != CALL_UNDER_WAY)
+    if (c->at != server || c->state != RPC_UNDER_WAY)
         return;
     c->sent = c->sent_before;
-    c->again_ms = now + CALL_UNREACHABLE_MS;
+    c->again_ms = now + RPC_UNREACHABLE_MS;
     waiter_wake(c->waiter);
 }
 
 /* Runs f for every open call, because a change of the server may concern any of them. */
-static void calls_each(struct calls *cs, struct rpc_server *server, uint64_t now,
-                       void (*f)(struct call *c, struct rpc_server *server, uint64_t now))
+static void rpcs_each(struct rpcs *cs, struct rpc_server *server, uint64_t now,
+                       void (*f)(struct rpc *c, struct rpc_server *server, uint64_t now))
 {
-    struct call *c;
+    struct rpc *c;
 
-    for (size_t i = 0; i < CALL_BUCKETS; i++) {
+    for (size_t i = 0; i < RPC_BUCKETS; i++) {
         LIST_FOREACH(c, &cs->pending[i], pending)
         f(c, server, now);
     }
 }
 
-void calls_poll(struct calls *cs, struct rpc_server *server, uint64_t now)
+void rpcs_poll(struct rpcs *cs, struct rpc_server *server, uint64_t now)
 {
     if (server_poll(cs, server, now))
-        calls_each(cs, server, now, call_opened);
+        rpcs_each(cs, server, now, rpc_opened);
 }
 
 /* Handling replies */
 
-void call_complete(struct call *c, uint64_t now)
+void rpc_complete(struct rpc *c, uint64_t now)
 {
     LIST_REMOVE(c, pending);
-    call_drop_parts(c);
-    call_leave(c, now);
-    c->state = CALL_DONE;
+    rpc_drop_parts(c);
+    rpc_leave(c, now);
+    c->state = RPC_DONE;
     waiter_wake(c->waiter);
 }
 
 /* Postpones the call, with a growing pause. It then goes to whichever coordinator is presumed to lead. */
-static void call_pause(struct call *c, uint64_t now)
+static void rpc_pause(struct rpc *c, uint64_t now)
 {
-    call_leave(c, now);
+    rpc_leave(c, now);
     c->again_ms = now + c->election_ms;
-    c->election_ms = c->election_ms * 2 < CALL_ELECTION_MS ? c->election_ms * 2 : CALL_ELECTION_MS;
+    c->election_ms = c->election_ms * 2 < RPC_ELECTION_MS ? c->election_ms * 2 : RPC_ELECTION_MS;
     waiter_wake(c->waiter);
 }
 
 /* Returns true if the server is connected and has not been silent recently. */
-static bool call_may_ask(struct rpc_server *server, uint64_t now)
+static bool rpc_may_ask(struct rpc_server *server, uint64_t now)
 {
     return channel_ready(&server->channel) && !server_was_silent(server, now);
 }
@@ -67,9 +67,9 @@ static bool call_may_ask(struct rpc_server *server, uint64_t now)
 /* Handles a follower's answer: goes to the leader that it names. If it names none and the presumed leader is
  * not available, the next one to ask is the coordinator after this follower. The one after the presumed leader
  * could be this same follower again. */
-static void call_redirect(struct call *c, struct rpc_server *from, const struct wire_error *err, uint64_t now)
+static void rpc_redirect(struct rpc *c, struct rpc_server *from, const struct wire_error *err, uint64_t now)
 {
-    struct calls *cs = c->calls;
+    struct rpcs *cs = c->rpcs;
     struct rpc_server *server = NULL;
     struct tx_error e;
 
@@ -78,50 +78,50 @@ static void call_redirect(struct call *c, struct rpc_server *from, const struct 
     if (err->leader != NULL && server_find_or_add(cs, err->leader, SERVER_COORDINATOR, &server, &e) != TX_OK)
         server_note_answer(from, "names a leader at an unusable address", e.msg);
     if (server == NULL) {
-        if (cs->leader == from || !call_may_ask(cs->leader, now))
+        if (cs->leader == from || !rpc_may_ask(cs->leader, now))
             cs->leader = server_choose_next(cs, from, now);
-        call_pause(c, now);
+        rpc_pause(c, now);
         return;
     }
-    if (!call_may_ask(server, now)) {
+    if (!rpc_may_ask(server, now)) {
         if (server->heard_ms == 0)
             server_seek_leader(cs, from, now);
         cs->leader = server_choose_next(cs, from, now); /* the named leader seems to be down; expect an election */
-        call_pause(c, now);
+        rpc_pause(c, now);
         return;
     }
     server->silent_ms = 0;
     cs->leader = server;
     if (server == from || ++c->redirects > REDIRECT_LIMIT) {
-        call_pause(c, now);
+        rpc_pause(c, now);
         return;
     }
-    call_leave(c, now);
-    call_place(c, server, now);
+    rpc_leave(c, now);
+    rpc_place(c, server, now);
     waiter_wake(c->waiter);
 }
 
 /* Returns whether an error only means "not now", so that the same request may succeed later. TX_EBUSY for a new
  * session is not temporary: the limit of sessions stays reached as long as the other programs run. */
-static bool error_is_temporary(const struct call *c, int code)
+static bool error_is_temporary(const struct rpc *c, int code)
 {
     return (code == TX_EBUSY && c->want != WIRE_SESSION) || code == TX_ETIMEOUT || code == TX_EUNREACHABLE ||
            code == TX_EUNKNOWN;
 }
 
 /* Adopts the list of coordinators, if the answer has one. */
-static void call_learn(struct calls *cs, struct wire_message *reply)
+static void rpc_learn(struct rpcs *cs, struct wire_message *reply)
 {
     if (reply->type == WIRE_SESSION)
         cs->trusted.group = reply->session.group;
     if (reply->type == WIRE_SESSION)
-        calls_learn(cs, &reply->session.nodes);
+        rpcs_learn(cs, &reply->session.nodes);
     else if (reply->type == WIRE_HEARTBEAT_OK)
-        calls_learn(cs, &reply->heartbeat_ok.nodes);
+        rpcs_learn(cs, &reply->heartbeat_ok.nodes);
 }
 
 /* Handles an answer. If the answer ends the call, the call owns the message afterwards. */
-static void call_answer(struct call *c, struct rpc_server *from, struct channel_message *m,
+static void rpc_answer(struct rpc *c, struct rpc_server *from, struct channel_message *m,
                         const struct wire_message *reply, uint64_t now)
 {
     const struct wire_error *err = &reply->error;
@@ -131,11 +131,11 @@ static void call_answer(struct call *c, struct rpc_server *from, struct channel_
             return; /* a late answer: the call was sent to another server since */
         c->unanswered -= c->unanswered > 0 && (err->code == TX_ENOTLEADER || err->code == TX_EBUSY);
         if (err->code == TX_ENOTLEADER && c->agent == NULL) {
-            call_redirect(c, from, err, now);
+            rpc_redirect(c, from, err, now);
             return;
         }
         server_note_answer(from, tx_strerror(err->code), err->text);
-        call_pause(c, now);
+        rpc_pause(c, now);
         return;
     }
     if (reply->type == WIRE_ERROR)
@@ -146,21 +146,21 @@ static void call_answer(struct call *c, struct rpc_server *from, struct channel_
     /* A follower too refuses a request that it cannot read. */
     if (c->agent == NULL && c->route != ROUTE_ANY && from->kind == SERVER_COORDINATOR &&
         c->error.code != TX_EPROTO) {
-        c->calls->leader = from;
+        c->rpcs->leader = from;
         from->leaderless = false;
     }
     c->message = *m;
     c->reply = *reply;
-    call_learn(c->calls, &c->reply);
+    rpc_learn(c->rpcs, &c->reply);
     m->data = NULL;
-    call_complete(c, now);
+    rpc_complete(c, now);
 }
 
-static struct call *calls_find(struct calls *cs, uint32_t id)
+static struct rpc *rpcs_find(struct rpcs *cs, uint32_t id)
 {
-    struct call *c;
+    struct rpc *c;
 
-    LIST_FOREACH(c, &cs->pending[id % CALL_BUCKETS], pending)
+    LIST_FOREACH(c, &cs->pending[id % RPC_BUCKETS], pending)
     {
         if (c->id == id)
             return c;
@@ -170,46 +170,46 @@ static struct call *calls_find(struct calls *cs, uint32_t id)
 
 /* No call waits for this message: it is late or a duplicate. But the leader also repeats an answer when the
  * list of coordinators has changed, so the client adopts that list. */
-static void calls_take_unasked(struct calls *cs, const struct rpc_server *server, const struct channel_message *m)
+static void rpcs_take_unasked(struct rpcs *cs, const struct rpc_server *server, const struct channel_message *m)
 {
     struct wire_message reply;
 
     if (server == cs->leader && wire_decode(&reply, m->data, m->len, &cs->scratch, NULL) == TX_OK)
-        call_learn(cs, &reply);
+        rpc_learn(cs, &reply);
 }
 
 /* The server speaks an older version and has not processed the request. Resends it in that version, unless
  * the call has moved on: it must then keep its number, for the other server's answer. */
-static void call_send_older(struct call *c, struct rpc_server *server, uint8_t version, uint64_t now)
+static void rpc_send_older(struct rpc *c, struct rpc_server *server, uint8_t version, uint64_t now)
 {
     if (server != c->at && version >= wire_supported_versions().oldest) {
         server->contact.version = version;
         return;
     }
-    if (call_rewrite(c, server, version, &c->error) != TX_OK) {
-        call_complete(c, now);
+    if (rpc_rewrite(c, server, version, &c->error) != TX_OK) {
+        rpc_complete(c, now);
         return;
     }
     server->contact.version = version;
-    (void)call_transmit(c, server);
+    (void)rpc_transmit(c, server);
 }
 
 /* An answer that cannot be decoded counts as lost, so the call is resent. An operator's question fails instead,
  * because the group may have acted on it. */
-static void call_take_garbled(struct call *c, struct rpc_server *server, const char *why, uint64_t now)
+static void rpc_take_garbled(struct rpc *c, struct rpc_server *server, const char *why, uint64_t now)
 {
     server->garbled = true;
     if (c->want != WIRE_ADMIN_REPLY)
         return;
     err_set(&c->error, TX_EPROTO, "%s sent an invalid answer: %s", server->contact.address, why);
-    call_complete(c, now);
+    rpc_complete(c, now);
 }
 
 /* Takes an answer to the call with this number. The message is released, or given to the call if it still
  * exists. */
-static void calls_take(struct calls *cs, struct rpc_server *server, struct channel_message *m, uint32_t id, uint64_t now)
+static void rpcs_take(struct rpcs *cs, struct rpc_server *server, struct channel_message *m, uint32_t id, uint64_t now)
 {
-    struct call *c = calls_find(cs, id);
+    struct rpc *c = rpcs_find(cs, id);
     struct wire_message reply;
     struct tx_error e;
     uint8_t older = 0;
@@ -217,19 +217,19 @@ static void calls_take(struct calls *cs, struct rpc_server *server, struct chann
     if (c != NULL)
         older = wire_wants_older(wire_version_of(c->request.data, c->request.len), m->data, m->len);
     if (c == NULL)
-        calls_take_unasked(cs, server, m);
+        rpcs_take_unasked(cs, server, m);
     else if (older != 0)
-        call_send_older(c, server, older, now);
+        rpc_send_older(c, server, older, now);
     else if (wire_decode(&reply, m->data, m->len, &cs->scratch, &e) != TX_OK)
-        call_take_garbled(c, server, e.msg, now);
+        rpc_take_garbled(c, server, e.msg, now);
     else
-        call_answer(c, server, m, &reply, now);
+        rpc_answer(c, server, m, &reply, now);
     if (m->data != NULL)
         channel_release(m);
 }
 
 /* Takes a message with answers to several calls, and releases it. */
-static void calls_take_many(struct calls *cs, struct rpc_server *server, struct channel_message *m, uint64_t now)
+static void rpcs_take_many(struct rpcs *cs, struct rpc_server *server, struct channel_message *m, uint64_t now)
 {
     struct channel_message one;
     struct many_part part;
@@ -239,49 +239,49 @@ static void calls_take_many(struct calls *cs, struct rpc_server *server, struct 
     many_open(&many, m->data, m->len);
     while ((rc = many_next(&many, &part)) == 1) {
         if (channel_part(m, part.data, part.len, &one))
-            calls_take(cs, server, &one, part.number, now);
+            rpcs_take(cs, server, &one, part.number, now);
     }
     server->garbled = server->garbled || rc != 0;
     channel_release(m);
 }
 
 /* Decodes a reply whose last part has arrived, and ends the call. */
-static void call_take_fetched(struct call *c, struct rpc_server *server, uint64_t now)
+static void rpc_take_fetched(struct rpc *c, struct rpc_server *server, uint64_t now)
 {
-    if (wire_decode(&c->reply, c->fetched, c->part.key.total, &c->calls->scratch, NULL) != TX_OK ||
+    if (wire_decode(&c->reply, c->fetched, c->part.key.total, &c->rpcs->scratch, NULL) != TX_OK ||
         c->reply.type != c->want)
         err_set(&c->error, TX_EIO, "%s sent rows that cannot be read", server->contact.address);
     c->message = (struct channel_message){.data = c->fetched, .len = c->part.key.total, .chunk = c->fetched};
     c->fetched = NULL;
-    call_complete(c, now);
+    rpc_complete(c, now);
 }
 
 /* Takes the answer to one step of a large message, and sends the next step. */
-static void calls_take_part(struct calls *cs, struct rpc_server *server, uint32_t id, const struct wire_part *part,
+static void rpcs_take_part(struct rpcs *cs, struct rpc_server *server, uint32_t id, const struct wire_part *part,
                             uint64_t now)
 {
-    struct call *c = calls_find(cs, id);
+    struct rpc *c = rpcs_find(cs, id);
 
-    if (c == NULL || c->agent != server || !call_awaits_part(c, part))
+    if (c == NULL || c->agent != server || !rpc_awaits_part(c, part))
         return;
     /* Send waiting calls first, so that a large message does not delay them until its last part. */
-    calls_each(cs, server, now, call_opened);
-    if (!call_apply_part(c, part)) {
+    rpcs_each(cs, server, now, rpc_opened);
+    if (!rpc_apply_part(c, part)) {
         err_set(&c->error, TX_ENOMEM, "out of memory for the rows of a statement");
-        call_complete(c, now);
+        rpc_complete(c, now);
     } else if (c->part.kind == PART_GET && c->part.offset == c->part.key.total) {
-        call_take_fetched(c, server, now);
+        rpc_take_fetched(c, server, now);
     } else {
-        call_leave(c, now);
-        c->pause_ms = call_first_pause_ms(c);
-        call_place(c, server, now);
+        rpc_leave(c, now);
+        c->pause_ms = rpc_first_pause_ms(c);
+        rpc_place(c, server, now);
         waiter_wake(c->waiter); /* the call's next deadline has changed */
     }
 }
 
 /* Notes an answer to the batch in flight, so that the next batch can be sent. Returns false if `id` is not that
  * batch's number. */
-static bool batch_take_answer(struct call_batch *b, uint32_t id)
+static bool batch_take_answer(struct rpc_batch *b, uint32_t id)
 {
     if (b->in_flight != id)
         return false;
@@ -289,7 +289,7 @@ static bool batch_take_answer(struct call_batch *b, uint32_t id)
     return true;
 }
 
-void calls_receive(struct calls *cs, struct rpc_server *server, uint64_t now)
+void rpcs_receive(struct rpcs *cs, struct rpc_server *server, uint64_t now)
 {
     struct channel_message m;
     struct wire_part part;
@@ -301,20 +301,20 @@ void calls_receive(struct calls *cs, struct rpc_server *server, uint64_t now)
         server->heard_ms = now;
         answered = batch_take_answer(&server->quick, m.id) || batch_take_answer(&server->slow, m.id) || answered;
         if (part_decode(&part, m.data, m.len)) {
-            calls_take_part(cs, server, m.id, &part, now);
+            rpcs_take_part(cs, server, m.id, &part, now);
             channel_release(&m);
             break; /* the next part may be there already, and other threads need the mutex */
         }
         if (many_is(m.data, m.len))
-            calls_take_many(cs, server, &m, now);
+            rpcs_take_many(cs, server, &m, now);
         else
-            calls_take(cs, server, &m, m.id, now);
+            rpcs_take(cs, server, &m, m.id, now);
     }
     if (answered)
         server_offer_batches(cs, server, now);
-    calls_poll(cs, server, now);
+    rpcs_poll(cs, server, now);
     if (!server->contact.seen.open && trusted_channel(&cs->trusted) == NULL)
-        calls_each(cs, server, now, call_mismatched);
+        rpcs_each(cs, server, now, rpc_mismatched);
 }
 
 /* Lets threads sleep until their calls are over. One of them polls for all (see rpc.h). */
@@ -327,7 +327,7 @@ struct poll_set {
     size_t n_own, n;
 };
 
-static void watch_channels(struct poll_set *watch, const struct calls *cs)
+static void watch_channels(struct poll_set *watch, const struct rpcs *cs)
 {
     for (size_t i = 0; i < cs->n_servers; i++) {
         watch->servers[i] = cs->servers[i];
@@ -335,19 +335,19 @@ static void watch_channels(struct poll_set *watch, const struct calls *cs)
     }
 }
 
-static void watch_receive(struct poll_set *watch, struct calls *cs)
+static void watch_receive(struct poll_set *watch, struct rpcs *cs)
 {
-    uint64_t now = call_now_ms();
+    uint64_t now = rpc_now_ms();
 
     for (size_t i = watch->n_own; i < watch->n; i++) {
         if (watch->fds[i].revents != 0)
-            calls_receive(cs, watch->servers[i - watch->n_own], now);
+            rpcs_receive(cs, watch->servers[i - watch->n_own], now);
     }
 }
 
-int calls_poll_ms(uint64_t until_ms)
+int rpcs_poll_ms(uint64_t until_ms)
 {
-    uint64_t now = call_now_ms();
+    uint64_t now = rpc_now_ms();
 
     if (until_ms <= now)
         return 0;
@@ -356,14 +356,14 @@ int calls_poll_ms(uint64_t until_ms)
 
 /* Continues the handshakes of all servers. Returns how long poll() may sleep until the next step, at most `ms`.
  * No thread may be polling. */
-static int calls_keep(struct calls *cs, uint64_t now, int ms)
+static int rpcs_keep(struct rpcs *cs, uint64_t now, int ms)
 {
     for (size_t i = 0; i < cs->n_servers; i++) {
         struct rpc_server *server = cs->servers[i];
         int its;
 
         channel_keep(&server->channel);
-        calls_poll(cs, server, now);
+        rpcs_poll(cs, server, now);
         its = server_keep_ms(server, now);
         ms = its < ms ? its : ms;
     }
@@ -372,16 +372,16 @@ static int calls_keep(struct calls *cs, uint64_t now, int ms)
 
 /* Does one poll(). The caller holds the mutex; it is released during the poll. This thread polls the channels
  * too if no other thread does. Returns false when the time is over. */
-static bool wait_once(struct calls *cs, struct waiter *w, struct poll_set *watch, uint64_t until_ms)
+static bool wait_once(struct rpcs *cs, struct waiter *w, struct poll_set *watch, uint64_t until_ms)
 {
     bool polls = cs->poller == NULL;
-    int ready, left_ms = calls_poll_ms(until_ms), ms = left_ms, keep_ms;
+    int ready, left_ms = rpcs_poll_ms(until_ms), ms = left_ms, keep_ms;
     uint64_t count;
 
     watch->n = watch->n_own;
     if (polls) {
-        calls_redial(cs);
-        keep_ms = calls_keep(cs, call_now_ms(), left_ms);
+        rpcs_redial(cs);
+        keep_ms = rpcs_keep(cs, rpc_now_ms(), left_ms);
         ms = w->woken ? 0 : keep_ms;
         cs->poller = w;
         watch_channels(watch, cs);
@@ -389,12 +389,12 @@ static bool wait_once(struct calls *cs, struct waiter *w, struct poll_set *watch
         TAILQ_INSERT_TAIL(&cs->asleep, w, link);
     }
     w->asleep = true;
-    w->roused = false;
-    calls_unlock(cs);
+    w->to_wake = false;
+    rpcs_unlock(cs);
     ready = poll(watch->fds, (nfds_t)watch->n, ms);
     if (ready > 0 && watch->fds[0].revents != 0 && read(w->fd, &count, sizeof count) < 0)
         assert(errno == EAGAIN);
-    calls_lock(cs);
+    rpcs_lock(cs);
     w->asleep = false;
     if (!polls) {
         TAILQ_REMOVE(&cs->asleep, w, link);
@@ -403,7 +403,7 @@ static bool wait_once(struct calls *cs, struct waiter *w, struct poll_set *watch
     cs->poller = NULL;
     if (ready > 0)
         watch_receive(watch, cs);
-    calls_sweep(cs);
+    rpcs_sweep(cs);
     return ready != 0 || ms < left_ms;
 }
 
@@ -416,7 +416,7 @@ static bool fds_ready(const struct poll_set *watch)
     return false;
 }
 
-void calls_wait(struct calls *cs, struct waiter *w, struct pollfd *fds, size_t n, uint64_t until_ms)
+void rpcs_wait(struct rpcs *cs, struct waiter *w, struct pollfd *fds, size_t n, uint64_t until_ms)
 {
     struct poll_set watch;
     bool timeout = false;
@@ -426,13 +426,13 @@ void calls_wait(struct calls *cs, struct waiter *w, struct pollfd *fds, size_t n
     if (n > 0)
         memcpy(&watch.fds[1], fds, n * sizeof *fds);
     watch.n_own = 1 + n;
-    calls_lock(cs);
+    rpcs_lock(cs);
     while (!w->woken && !timeout && (watch.n_own == 1 || !fds_ready(&watch)))
         timeout = !wait_once(cs, w, &watch, until_ms);
     w->woken = false;
     if (cs->poller == NULL && !TAILQ_EMPTY(&cs->asleep))
         waiter_interrupt_sleep(TAILQ_FIRST(&cs->asleep)); /* another thread takes over the polling */
-    calls_unlock(cs);
+    rpcs_unlock(cs);
     if (n > 0)
         memcpy(fds, &watch.fds[1], n * sizeof *fds);
 }

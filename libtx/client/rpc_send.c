@@ -8,7 +8,7 @@
 /* The client's side of wire_chunk.h: which message a call sends next, and what an answer changes.
  * All parts of a call carry the same request number, so only key and offset identify an answer. */
 
-void call_begin_parts(struct call *c, const struct wire_message *m)
+void rpc_begin_parts(struct rpc *c, const struct wire_message *m)
 {
     const struct wire_exec *x = &m->exec;
 
@@ -18,12 +18,12 @@ void call_begin_parts(struct call *c, const struct wire_message *m)
     c->part.key = (struct part_key){x->id, x->branch, x->number, (uint32_t)c->request.len, 0};
 }
 
-bool call_carries_part(const struct call *c)
+bool rpc_carries_part(const struct rpc *c)
 {
     return c->part.kind == PART_PUT || c->part.kind == PART_GET;
 }
 
-static int call_send_part(const struct call *c, struct rpc_server *server, const struct wire_part *part)
+static int rpc_send_part(const struct rpc *c, struct rpc_server *server, const struct wire_part *part)
 {
     struct buf out;
     int rc;
@@ -36,7 +36,7 @@ static int call_send_part(const struct call *c, struct rpc_server *server, const
     return rc;
 }
 
-int call_transmit(const struct call *c, struct rpc_server *server)
+int rpc_transmit(const struct rpc *c, struct rpc_server *server)
 {
     struct wire_part part = c->part;
 
@@ -45,15 +45,15 @@ int call_transmit(const struct call *c, struct rpc_server *server)
         return channel_send(&server->channel, c->id, c->request.data, c->request.len);
     if (part.kind == PART_PUT)
         part.bytes = c->request.data + part.offset;
-    return call_send_part(c, server, &part);
+    return rpc_send_part(c, server, &part);
 }
 
-void call_drop_parts(const struct call *c)
+void rpc_drop_parts(const struct rpc *c)
 {
     const struct wire_part drop = {.kind = PART_DROP, .key = c->part.key};
 
-    if (call_carries_part(c))
-        (void)call_send_part(c, c->agent, &drop);
+    if (rpc_carries_part(c))
+        (void)rpc_send_part(c, c->agent, &drop);
 }
 
 /* Returns the step that follows a PART_HAVE. */
@@ -64,7 +64,7 @@ static struct wire_part part_after(const struct wire_part *have)
 }
 
 /* Returns false for a duplicate answer. Acting on one would send every later part twice. */
-bool call_awaits_part(const struct call *c, const struct wire_part *answer)
+bool rpc_awaits_part(const struct rpc *c, const struct wire_part *answer)
 {
     bool same = part_key_equal(&c->part.key, &answer->key);
 
@@ -83,7 +83,7 @@ bool call_awaits_part(const struct call *c, const struct wire_part *answer)
     }
 }
 
-bool call_apply_part(struct call *c, const struct wire_part *answer)
+bool rpc_apply_part(struct rpc *c, const struct wire_part *answer)
 {
     switch (answer->kind) {
     case PART_HAVE:
@@ -106,22 +106,22 @@ bool call_apply_part(struct call *c, const struct wire_part *answer)
 /* @MAIN PART */
 
 /* The new number is in the same bucket, because a caller may be walking through the open calls. */
-static void call_renumber(struct call *c)
+static void rpc_renumber(struct rpc *c)
 {
-    uint32_t bucket = c->id % CALL_BUCKETS;
+    uint32_t bucket = c->id % RPC_BUCKETS;
 
     do {
-        c->id = calls_number(c->calls);
-    } while (c->id % CALL_BUCKETS != bucket);
+        c->id = rpcs_number(c->rpcs);
+    } while (c->id % RPC_BUCKETS != bucket);
 }
 
-int call_rewrite(struct call *c, const struct rpc_server *server, uint8_t version, struct tx_error *e)
+int rpc_rewrite(struct rpc *c, const struct rpc_server *server, uint8_t version, struct tx_error *e)
 {
     uint8_t before = wire_version_of(c->request.data, c->request.len);
-    int rc = wire_rewrite(&c->request, version, server->contact.address, &c->calls->scratch, e);
+    int rc = wire_rewrite(&c->request, version, server->contact.address, &c->rpcs->scratch, e);
 
     if (c->sent && wire_version_of(c->request.data, c->request.len) != before)
-        call_renumber(c);
+        rpc_renumber(c);
     return rc;
 }
 
@@ -129,76 +129,76 @@ int call_rewrite(struct call *c, const struct rpc_server *server, uint8_t versio
 
 /* Returns the slot pool that limits this call, or NULL if it needs no slot. Parts of a large message always
  * need one. Waiting for that slot cannot deadlock, because an agent answers a part at once. */
-static struct call_slots *call_slots_for(const struct call *c, struct rpc_server *server)
+static struct rpc_slots *rpc_slots_for(const struct rpc *c, struct rpc_server *server)
 {
-    if (call_carries_part(c))
+    if (rpc_carries_part(c))
         return &server->parts;
     return c->slot == SLOT_NEEDED ? &server->requests : NULL;
 }
 
-static bool call_is_batched(const struct call *c)
+static bool rpc_is_batched(const struct rpc *c)
 {
     return c->route == ROUTE_QUICK_BATCH || c->route == ROUTE_SLOW_BATCH;
 }
 
 /* Returns the server's batch for a call that is batched. */
-static struct call_batch *call_batch_for(const struct call *c, struct rpc_server *server)
+static struct rpc_batch *rpc_batch_for(const struct rpc *c, struct rpc_server *server)
 {
     return c->route == ROUTE_SLOW_BATCH ? &server->slow : &server->quick;
 }
 
-/* Assigns the call to a server. `state` is CALL_QUEUED, CALL_GATHERED or CALL_UNDER_WAY. */
-static void call_attach(struct call *c, struct rpc_server *server, enum call_state state)
+/* Assigns the call to a server. `state` is RPC_QUEUED, RPC_GATHERED or RPC_UNDER_WAY. */
+static void rpc_attach(struct rpc *c, struct rpc_server *server, enum rpc_state state)
 {
-    struct call_slots *slots = call_slots_for(c, server);
+    struct rpc_slots *slots = rpc_slots_for(c, server);
 
     c->at = server;
     c->state = state;
     c->slots = slots;
-    server->n_calls++;
-    if (state == CALL_GATHERED)
-        TAILQ_INSERT_TAIL(&call_batch_for(c, server)->gathered, c, queue);
-    else if (slots != NULL && state == CALL_QUEUED)
+    server->n_rpcs++;
+    if (state == RPC_GATHERED)
+        TAILQ_INSERT_TAIL(&rpc_batch_for(c, server)->gathered, c, queue);
+    else if (slots != NULL && state == RPC_QUEUED)
         TAILQ_INSERT_TAIL(&slots->queue, c, queue);
     else if (slots != NULL)
         slots->vacant--;
 }
 
-/* Undoes call_attach(). */
-static void call_detach(struct call *c, struct rpc_server *server)
+/* Undoes rpc_attach(). */
+static void rpc_detach(struct rpc *c, struct rpc_server *server)
 {
-    struct call_slots *slots = c->slots;
+    struct rpc_slots *slots = c->slots;
 
-    if (c->state == CALL_GATHERED)
-        TAILQ_REMOVE(&call_batch_for(c, server)->gathered, c, queue);
-    else if (slots != NULL && c->state == CALL_QUEUED)
+    if (c->state == RPC_GATHERED)
+        TAILQ_REMOVE(&rpc_batch_for(c, server)->gathered, c, queue);
+    else if (slots != NULL && c->state == RPC_QUEUED)
         TAILQ_REMOVE(&slots->queue, c, queue);
     else if (slots != NULL)
         slots->vacant++;
-    server->n_calls--;
+    server->n_rpcs--;
     c->at = NULL;
-    c->state = CALL_PAUSED;
+    c->state = RPC_PAUSED;
     c->delay_until_ms = 0;
 }
 
 /* Makes a call without a waiter take a slot from now on. Only its first attempt skips the queue. */
-static void call_require_slot(struct call *c)
+static void rpc_require_slot(struct rpc *c)
 {
     if (c->slot == SLOT_ON_RESEND)
         c->slot = SLOT_NEEDED;
 }
 
-void call_leave(struct call *c, uint64_t now)
+void rpc_leave(struct rpc *c, uint64_t now)
 {
     struct rpc_server *server = c->at;
-    struct call_slots *slots = c->slots;
+    struct rpc_slots *slots = c->slots;
 
     if (server == NULL)
         return;
-    call_detach(c, server);
+    rpc_detach(c, server);
     while (slots != NULL && slots->vacant > 0 && (c = TAILQ_FIRST(&slots->queue)) != NULL) {
-        call_detach(c, server);
-        call_place(c, server, now);
+        rpc_detach(c, server);
+        rpc_place(c, server, now);
         waiter_wake(c->waiter); /* the call's next deadline has changed */
     }
 }
@@ -206,15 +206,15 @@ void call_leave(struct call *c, uint64_t now)
 /* Sending requests */
 
 /* Records that the call was just sent to `server`, in the message `id`. */
-static void call_sent(struct call *c, struct rpc_server *server, uint32_t id, uint64_t now)
+static void rpc_sent(struct rpc *c, struct rpc_server *server, uint32_t id, uint64_t now)
 {
-    struct call_batch *b = call_batch_for(c, server);
+    struct rpc_batch *b = rpc_batch_for(c, server);
 
-    if (call_is_batched(c)) {
+    if (rpc_is_batched(c)) {
         b->in_flight = id;
         b->sent_ms = now;
     }
-    call_attach(c, server, CALL_UNDER_WAY);
+    rpc_attach(c, server, RPC_UNDER_WAY);
     if (!c->sent)
         c->first_generation = server->contact.generation;
     c->unanswered++;
@@ -222,20 +222,20 @@ static void call_sent(struct call *c, struct rpc_server *server, uint32_t id, ui
     c->sent = server->was_asked = true;
     c->generation = server->contact.generation;
     c->again_ms = now + c->pause_ms + c->held_ms;
-    c->look_ms = now + CALL_POLL_MS;
+    c->look_ms = now + RPC_POLL_MS;
 }
 
-static bool batch_is_in_flight(const struct call_batch *b, uint64_t now)
+static bool batch_is_in_flight(const struct rpc_batch *b, uint64_t now)
 {
-    return b->in_flight != 0 && now < b->sent_ms + CALL_GATHER_MS;
+    return b->in_flight != 0 && now < b->sent_ms + RPC_GATHER_MS;
 }
 
 /* Returns whether the call should wait for the next batch. A slow decision waits only for the batch in flight,
  * never for other threads: one that still executes a statement may be waiting for this transaction's row
  * locks. */
-static bool call_should_gather(const struct call *c, const struct call_batch *b, uint64_t now)
+static bool rpc_should_gather(const struct rpc *c, const struct rpc_batch *b, uint64_t now)
 {
-    const struct committers *s = &c->calls->committers;
+    const struct committers *s = &c->rpcs->committers;
     bool may_wait = now < c->delay_until_ms;
 
     if (c->route == ROUTE_SLOW_BATCH)
@@ -246,57 +246,57 @@ static bool call_should_gather(const struct call *c, const struct call_batch *b,
 
 /* Adds the call to the next batch, or returns false if it must be sent now. Each call watches its own time
  * limit, because the others may end early. */
-static bool call_gather(struct call *c, struct rpc_server *server, uint64_t now)
+static bool rpc_gather(struct rpc *c, struct rpc_server *server, uint64_t now)
 {
-    const struct call_batch *b = call_batch_for(c, server);
+    const struct rpc_batch *b = rpc_batch_for(c, server);
 
-    if (!call_is_batched(c) || c->request.len > MANY_BYTES_LIMIT / 4 || !call_should_gather(c, b, now))
+    if (!rpc_is_batched(c) || c->request.len > MANY_BYTES_LIMIT / 4 || !rpc_should_gather(c, b, now))
         return false;
-    call_attach(c, server, CALL_GATHERED);
-    c->again_ms = now < c->delay_until_ms ? c->delay_until_ms : b->sent_ms + CALL_GATHER_MS;
+    rpc_attach(c, server, RPC_GATHERED);
+    c->again_ms = now < c->delay_until_ms ? c->delay_until_ms : b->sent_ms + RPC_GATHER_MS;
     return true;
 }
 
 /* Sends the call to this server, or queues it there. Returns false if the server is not connected. */
-static bool call_send_to(struct call *c, struct rpc_server *server, uint64_t now)
+static bool rpc_send_to(struct rpc *c, struct rpc_server *server, uint64_t now)
 {
-    const struct call_slots *slots = call_slots_for(c, server);
-    int rc = call_rewrite(c, server, server->contact.version, NULL);
+    const struct rpc_slots *slots = rpc_slots_for(c, server);
+    int rc = rpc_rewrite(c, server, server->contact.version, NULL);
 
     /* A request that is too new for the server's last known version goes as it is. The server may have been
      * upgraded since; otherwise its refusal ends the call. */
     if (rc != TX_OK && rc != TX_EPROTO)
         return false;
     if (slots != NULL && slots->vacant == 0) {
-        call_attach(c, server, CALL_QUEUED);
+        rpc_attach(c, server, RPC_QUEUED);
         c->again_ms = c->deadline_ms;
         return true;
     }
-    if (call_gather(c, server, now))
+    if (rpc_gather(c, server, now))
         return true;
-    if (server->redial || call_transmit(c, server) != TX_OK) {
+    if (server->redial || rpc_transmit(c, server) != TX_OK) {
         server->why = channel_get_state(&server->channel).moving ? "is still receiving what was sent before"
                                                        : "cannot be reached";
         server->answers = false;
-        server_unheard(c->calls, server, now);
+        server_unheard(c->rpcs, server, now);
         return false;
     }
-    call_sent(c, server, c->id, now);
+    rpc_sent(c, server, c->id, now);
     return true;
 }
 
-void call_place(struct call *c, struct rpc_server *server, uint64_t now)
+void rpc_place(struct rpc *c, struct rpc_server *server, uint64_t now)
 {
-    size_t n = c->agent != NULL ? 1 : c->calls->n_coordinators;
+    size_t n = c->agent != NULL ? 1 : c->rpcs->n_coordinators;
 
     for (size_t i = 0; i < n; i++) {
-        if (call_send_to(c, server, now))
+        if (rpc_send_to(c, server, now))
             return;
         if (c->agent == NULL)
-            server = server_after(c->calls, server);
+            server = server_after(c->rpcs, server);
     }
-    c->state = CALL_UNREACHABLE;
-    c->again_ms = now + CALL_UNREACHABLE_MS;
+    c->state = RPC_UNREACHABLE;
+    c->again_ms = now + RPC_UNREACHABLE_MS;
 }
 
 /* Batches work like the log's group commit, one step earlier. The first request goes at once, and
@@ -304,10 +304,10 @@ void call_place(struct call *c, struct rpc_server *server, uint64_t now)
  * and at the coordinator. */
 
 /* Puts as many calls as fit into cs->many, and returns their number. */
-static size_t encode_batch(struct calls *cs, const struct call_batch *b)
+static size_t encode_batch(struct rpcs *cs, const struct rpc_batch *b)
 {
     size_t n = 0;
-    struct call *c;
+    struct rpc *c;
 
     buf_reset(&cs->many);
     many_begin(&cs->many);
@@ -321,32 +321,32 @@ static size_t encode_batch(struct calls *cs, const struct call_batch *b)
     return n;
 }
 
-static struct call *take_gathered(struct rpc_server *server, struct call_batch *b)
+static struct rpc *take_gathered(struct rpc_server *server, struct rpc_batch *b)
 {
-    struct call *c = TAILQ_FIRST(&b->gathered);
+    struct rpc *c = TAILQ_FIRST(&b->gathered);
 
-    call_detach(c, server);
+    rpc_detach(c, server);
     return c;
 }
 
 /* Sends each call by itself, to any server that is reachable. */
-static void send_apart(struct rpc_server *server, struct call_batch *b, uint64_t now)
+static void send_apart(struct rpc_server *server, struct rpc_batch *b, uint64_t now)
 {
     size_t n = 0;
-    struct call *c;
+    struct rpc *c;
 
     TAILQ_FOREACH(c, &b->gathered, queue)
     n++;
     while (n-- > 0) {
         c = take_gathered(server, b);
-        call_place(c, server, now);
+        rpc_place(c, server, now);
         waiter_wake(c->waiter); /* the call's next deadline has changed */
     }
 }
 
-static void server_send_gathered(struct calls *cs, struct rpc_server *server, struct call_batch *b, uint64_t now)
+static void server_send_gathered(struct rpcs *cs, struct rpc_server *server, struct rpc_batch *b, uint64_t now)
 {
-    uint32_t id = calls_number(cs);
+    uint32_t id = rpcs_number(cs);
     size_t n;
 
     b->in_flight = 0;
@@ -357,13 +357,13 @@ static void server_send_gathered(struct calls *cs, struct rpc_server *server, st
         return;
     }
     while (n-- > 0)
-        call_sent(take_gathered(server, b), server, id, now);
+        rpc_sent(take_gathered(server, b), server, id, now);
 }
 
 /* Returns whether the batch should wait for other threads' requests. Each of its calls must allow the delay. */
-static bool batch_awaits_committers(struct calls *cs, const struct call_batch *b, uint64_t now)
+static bool batch_awaits_committers(struct rpcs *cs, const struct rpc_batch *b, uint64_t now)
 {
-    const struct call *c;
+    const struct rpc *c;
     unsigned n = 0;
 
     TAILQ_FOREACH(c, &b->gathered, queue)
@@ -374,12 +374,12 @@ static bool batch_awaits_committers(struct calls *cs, const struct call_batch *b
     return commit_delay_are_worth_waiting(&cs->committers, now);
 }
 
-static bool batch_may_leave(const struct call_batch *b, uint64_t now)
+static bool batch_may_leave(const struct rpc_batch *b, uint64_t now)
 {
     return !TAILQ_EMPTY(&b->gathered) && !batch_is_in_flight(b, now);
 }
 
-void server_offer_batches(struct calls *cs, struct rpc_server *server, uint64_t now)
+void server_offer_batches(struct rpcs *cs, struct rpc_server *server, uint64_t now)
 {
     if (batch_may_leave(&server->quick, now) && !batch_awaits_committers(cs, &server->quick, now))
         server_send_gathered(cs, server, &server->quick, now);
@@ -389,13 +389,13 @@ void server_offer_batches(struct calls *cs, struct rpc_server *server, uint64_t 
 
 /* resending */
 
-void call_opened(struct call *c, struct rpc_server *server, uint64_t now)
+void rpc_opened(struct rpc *c, struct rpc_server *server, uint64_t now)
 {
-    if (c->state == CALL_UNREACHABLE && (c->agent == server || (c->agent == NULL && server->kind == SERVER_COORDINATOR))) {
-        call_require_slot(c);
-        call_place(c, server, now);
-    } else if (c->at == server && c->state == CALL_UNDER_WAY && c->generation != server->contact.generation) {
-        (void)call_transmit(c, server);
+    if (c->state == RPC_UNREACHABLE && (c->agent == server || (c->agent == NULL && server->kind == SERVER_COORDINATOR))) {
+        rpc_require_slot(c);
+        rpc_place(c, server, now);
+    } else if (c->at == server && c->state == RPC_UNDER_WAY && c->generation != server->contact.generation) {
+        (void)rpc_transmit(c, server);
         c->unanswered++;
         c->sent_before = true;
         c->generation = server->contact.generation;
@@ -406,36 +406,36 @@ void call_opened(struct call *c, struct rpc_server *server, uint64_t now)
     waiter_wake(c->waiter); /* the call's next deadline has changed */
 }
 
-static bool call_is_large(const struct call *c)
+static bool rpc_is_large(const struct rpc *c)
 {
-    return c->part.kind == PART_PUT || (c->part.kind == PART_NONE && c->request.len >= CALL_LARGE);
+    return c->part.kind == PART_PUT || (c->part.kind == PART_NONE && c->request.len >= RPC_LARGE);
 }
 
-unsigned call_first_pause_ms(const struct call *c)
+unsigned rpc_first_pause_ms(const struct rpc *c)
 {
     if (c->want == WIRE_ADMIN_REPLY)
-        return CALL_ADMIN_MS;
-    if (call_is_large(c))
-        return CALL_LARGE_PAUSE_MS;
-    return c->part.kind == PART_GET ? CALL_LAST_PAUSE_MS : CALL_FIRST_PAUSE_MS;
+        return RPC_ADMIN_MS;
+    if (rpc_is_large(c))
+        return RPC_LARGE_PAUSE_MS;
+    return c->part.kind == PART_GET ? RPC_LAST_PAUSE_MS : RPC_FIRST_PAUSE_MS;
 }
 
 /* Returns true while a large message is still crossing the connection to the call's agent. It may be the
  * request, its answer, or a message ahead of them. */
-static bool call_moves(const struct call *c)
+static bool rpc_moves(const struct rpc *c)
 {
-    return c->agent != NULL && c->state == CALL_UNDER_WAY && c->generation == c->at->contact.generation &&
+    return c->agent != NULL && c->state == RPC_UNDER_WAY && c->generation == c->at->contact.generation &&
            channel_get_state(&c->at->channel).moving;
 }
 
-static void call_note_silence(struct call *c, uint64_t now)
+static void rpc_note_silence(struct rpc *c, uint64_t now)
 {
     struct rpc_server *server = c->at;
     /* The leader answers other requests, so this decision waits for an agent. Avoiding the leader would delay
      * all other threads. */
     bool awaits_agent = c->route == ROUTE_SLOW_BATCH && now - server->heard_ms < c->pause_ms;
 
-    if (c->pause_ms < CALL_LAST_PAUSE_MS)
+    if (c->pause_ms < RPC_LAST_PAUSE_MS)
         c->pause_ms *= 2;
     if (awaits_agent)
         return;
@@ -443,31 +443,31 @@ static void call_note_silence(struct call *c, uint64_t now)
              : channel_ready(&server->channel) ? "no answer"
                                           : "the connection was lost";
     server->answers = false;
-    server_unheard(c->calls, server, now);
+    server_unheard(c->rpcs, server, now);
     if (server->silent_ms == 0)
         server->silent_ms = now;
 }
 
 /* Trying the next coordinator helps even if that is a follower, because it can name the leader. */
-void call_again(struct call *c, uint64_t now)
+void rpc_again(struct rpc *c, uint64_t now)
 {
     struct rpc_server *last = c->at;
 
-    if (c->state == CALL_GATHERED) { /* the call has waited long enough for its batch */
-        server_send_gathered(c->calls, last, call_batch_for(c, last), now);
+    if (c->state == RPC_GATHERED) { /* the call has waited long enough for its batch */
+        server_send_gathered(c->rpcs, last, rpc_batch_for(c, last), now);
         return;
     }
-    if (call_moves(c)) {
+    if (rpc_moves(c)) {
         c->again_ms = now + c->pause_ms;
         return;
     }
-    if (c->state == CALL_UNDER_WAY)
-        call_note_silence(c, now);
+    if (c->state == RPC_UNDER_WAY)
+        rpc_note_silence(c, now);
     c->redirects = 0;
-    call_leave(c, now);
-    call_require_slot(c);
+    rpc_leave(c, now);
+    rpc_require_slot(c);
     if (c->agent != NULL)
-        call_place(c, c->agent, now);
+        rpc_place(c, c->agent, now);
     else
-        call_place(c, last != NULL ? server_choose_next(c->calls, last, now) : c->calls->leader, now);
+        rpc_place(c, last != NULL ? server_choose_next(c->rpcs, last, now) : c->rpcs->leader, now);
 }

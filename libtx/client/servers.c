@@ -30,7 +30,7 @@ enum {
     SERVER_KEEP_NEVER_MS = 3600000,
 };
 
-uint32_t calls_number(struct calls *cs)
+uint32_t rpcs_number(struct rpcs *cs)
 {
     cs->last_id = cs->last_id % 0x7fffffff + 1;
     return cs->last_id;
@@ -38,7 +38,7 @@ uint32_t calls_number(struct calls *cs)
 
 /* adding servers */
 
-static struct rpc_server *server_find(struct calls *cs, const char *address, enum server_kind kind)
+static struct rpc_server *server_find(struct rpcs *cs, const char *address, enum server_kind kind)
 {
     for (size_t i = 0; i < cs->n_servers; i++) {
         if (cs->servers[i]->kind == kind && cs->servers[i]->agent == NULL &&
@@ -56,7 +56,7 @@ static bool agent_accept(void *ctx, const uint8_t key[KEY_SIZE])
     return !server->has_other_key;
 }
 
-static const struct channel_security *server_security(struct calls *cs, struct rpc_server *server)
+static const struct channel_security *server_security(struct rpcs *cs, struct rpc_server *server)
 {
     const struct channel_security *security = trusted_channel(&cs->trusted);
 
@@ -66,19 +66,19 @@ static const struct channel_security *server_security(struct calls *cs, struct r
     return &server->security;
 }
 
-static int server_dial(struct calls *cs, struct rpc_server *server, struct tx_error *e)
+static int server_dial(struct rpcs *cs, struct rpc_server *server, struct tx_error *e)
 {
     size_t limit = server->kind == SERVER_AGENT ? ROWS_LIMIT : MESSAGE_LIMIT;
     int rc = channel_dial(&server->channel, server->contact.address, limit, server_security(cs, server), e);
 
     server->fd = rc == TX_OK ? channel_fd(&server->channel) : -1;
     contact_dialled(&server->contact, rc == TX_OK ? channel_get_state(&server->channel) : (struct channel_state){0},
-                    call_now_ms());
+                    rpc_now_ms());
     server->has_other_key = false;
     return rc;
 }
 
-int server_add(struct calls *cs, const char *address, enum server_kind kind, struct rpc_server **out, struct tx_error *e)
+int server_add(struct rpcs *cs, const char *address, enum server_kind kind, struct rpc_server **out, struct tx_error *e)
 {
     bool coordinator = kind == SERVER_COORDINATOR;
     struct rpc_server *server;
@@ -112,14 +112,14 @@ int server_add(struct calls *cs, const char *address, enum server_kind kind, str
     return TX_OK;
 }
 
-int server_find_or_add(struct calls *cs, const char *address, enum server_kind kind, struct rpc_server **out,
+int server_find_or_add(struct rpcs *cs, const char *address, enum server_kind kind, struct rpc_server **out,
                      struct tx_error *e)
 {
     *out = server_find(cs, address, kind);
     return *out != NULL ? TX_OK : server_add(cs, address, kind, out, e);
 }
 
-int calls_dial(struct calls *cs, const char *coordinators, struct tx_error *e)
+int rpcs_dial(struct rpcs *cs, const char *coordinators, struct tx_error *e)
 {
     struct address_list list;
     struct rpc_server *server;
@@ -134,7 +134,7 @@ int calls_dial(struct calls *cs, const char *coordinators, struct tx_error *e)
 }
 
 /* Makes `key` the only key trusted for this agent. Reconnects if it replaces an earlier key. */
-static void server_trust_key(struct calls *cs, struct rpc_server *server, const uint8_t key[KEY_SIZE])
+static void server_trust_key(struct rpcs *cs, struct rpc_server *server, const uint8_t key[KEY_SIZE])
 {
     static const uint8_t nobody[KEY_SIZE];
 
@@ -146,7 +146,7 @@ static void server_trust_key(struct calls *cs, struct rpc_server *server, const 
     waiter_poll_again(cs);
 }
 
-int calls_agent(struct calls *cs, const char *address, const uint8_t *key, struct rpc_server **out,
+int rpcs_agent(struct rpcs *cs, const char *address, const uint8_t *key, struct rpc_server **out,
                 struct tx_error *e)
 {
     bool secure = trusted_channel(&cs->trusted) != NULL;
@@ -155,7 +155,7 @@ int calls_agent(struct calls *cs, const char *address, const uint8_t *key, struc
     if (secure && key == NULL)
         return err_set(e, TX_EDENIED,
                        "the agent at %s is insecure and cannot prove who it is: give it an identity", address);
-    calls_lock(cs);
+    rpcs_lock(cs);
     rc = server_find_or_add(cs, address, SERVER_AGENT, out, e);
     for (size_t i = 0; rc == TX_OK && secure && i < cs->n_servers; i++) {
         if (server_agent(cs->servers[i]) == *out)
@@ -163,7 +163,7 @@ int calls_agent(struct calls *cs, const char *address, const uint8_t *key, struc
     }
     if (rc == TX_OK)
         (*out)->holders++;
-    calls_unlock(cs);
+    rpcs_unlock(cs);
     return rc;
 }
 
@@ -186,7 +186,7 @@ int server_keep_ms(const struct rpc_server *server, uint64_t now)
     return now - server->contact.progress_ms < SERVER_FRESH_MS ? SERVER_KEEP_FRESH_MS : SERVER_KEEP_MS;
 }
 
-bool server_poll(struct calls *cs, struct rpc_server *server, uint64_t now)
+bool server_poll(struct rpcs *cs, struct rpc_server *server, uint64_t now)
 {
     struct channel_state state = channel_get_state(&server->channel);
     bool opened = contact_observe(&server->contact, state);
@@ -201,7 +201,7 @@ bool server_poll(struct calls *cs, struct rpc_server *server, uint64_t now)
     return opened;
 }
 
-bool server_denies(const struct calls *cs, const struct rpc_server *server, uint64_t now)
+bool server_denies(const struct rpcs *cs, const struct rpc_server *server, uint64_t now)
 {
     struct channel_state state = channel_get_state(&server->channel);
     unsigned patience_ms = 0;
@@ -214,13 +214,13 @@ bool server_denies(const struct calls *cs, const struct rpc_server *server, uint
            now >= server->refused_ms + patience_ms;
 }
 
-bool calls_has_other_key(struct calls *cs, const struct rpc_server *agent)
+bool rpcs_has_other_key(struct rpcs *cs, const struct rpc_server *agent)
 {
     bool has_other_key;
 
-    calls_lock(cs);
+    rpcs_lock(cs);
     has_other_key = agent->has_other_key && !agent->redial;
-    calls_unlock(cs);
+    rpcs_unlock(cs);
     return has_other_key;
 }
 
@@ -245,7 +245,7 @@ bool server_was_silent(const struct rpc_server *server, uint64_t now)
     return server->silent_ms != 0 && now < server->silent_ms + SERVER_AVOID_MS;
 }
 
-struct rpc_server *server_after(struct calls *cs, const struct rpc_server *server)
+struct rpc_server *server_after(struct rpcs *cs, const struct rpc_server *server)
 {
     size_t i = 0;
 
@@ -257,7 +257,7 @@ struct rpc_server *server_after(struct calls *cs, const struct rpc_server *serve
     return cs->servers[i];
 }
 
-struct rpc_server *server_choose_next(struct calls *cs, const struct rpc_server *server, uint64_t now)
+struct rpc_server *server_choose_next(struct rpcs *cs, const struct rpc_server *server, uint64_t now)
 {
     struct rpc_server *first = server_after(cs, server), *at = first;
 
@@ -266,7 +266,7 @@ struct rpc_server *server_choose_next(struct calls *cs, const struct rpc_server 
     return server_was_silent(at, now) ? first : at;
 }
 
-struct rpc_server *calls_turn(struct calls *cs, uint64_t now)
+struct rpc_server *rpcs_turn(struct rpcs *cs, uint64_t now)
 {
     cs->turn = server_choose_next(cs, cs->turn, now);
     return cs->turn;
@@ -276,7 +276,7 @@ struct rpc_server *calls_turn(struct calls *cs, uint64_t now)
 
 /* Reconnecting loses no request: those sent on the old connection are resent and answered on the new one, and
  * an agent continues the statement that it is executing. */
-void server_unheard(struct calls *cs, struct rpc_server *server, uint64_t now)
+void server_unheard(struct rpcs *cs, struct rpc_server *server, uint64_t now)
 {
     unsigned timeout_ms = server->kind == SERVER_AGENT ? SERVER_REDIAL_AGENT_MS : COORDINATOR_REDIAL_MS;
     struct channel_state state = channel_get_state(&server->channel);
@@ -289,7 +289,7 @@ void server_unheard(struct calls *cs, struct rpc_server *server, uint64_t now)
     waiter_poll_again(cs);
 }
 
-void server_seek_leader(struct calls *cs, struct rpc_server *server, uint64_t now)
+void server_seek_leader(struct rpcs *cs, struct rpc_server *server, uint64_t now)
 {
     if (!server->contact.is_configured ||
         !contact_redial_due(&server->contact, channel_get_state(&server->channel), 0, COORDINATOR_REDIAL_MS, now))
@@ -299,7 +299,7 @@ void server_seek_leader(struct calls *cs, struct rpc_server *server, uint64_t no
 }
 
 /* If dialling fails, `redial` stays set, so the next poll tries again. */
-void calls_redial(struct calls *cs)
+void rpcs_redial(struct rpcs *cs)
 {
     for (size_t i = 0; i < cs->n_servers; i++) {
         struct rpc_server *server = cs->servers[i];
@@ -325,7 +325,7 @@ static bool server_is_listed(const struct rpc_server *server, const struct wire_
 
 /* If the leader has dropped a key, its owner may still be connected. So the client reconnects to all
  * coordinators but the leader, which makes each prove its key again. */
-static void calls_learn_keys(struct calls *cs, const struct wire_nodes *nodes)
+static void rpcs_learn_keys(struct rpcs *cs, const struct wire_nodes *nodes)
 {
     if (!trusted_learn(&cs->trusted, nodes))
         return;
@@ -335,11 +335,11 @@ static void calls_learn_keys(struct calls *cs, const struct wire_nodes *nodes)
     waiter_poll_again(cs);
 }
 
-void calls_learn(struct calls *cs, struct wire_nodes *nodes)
+void rpcs_learn(struct rpcs *cs, struct wire_nodes *nodes)
 {
     struct rpc_server *server;
 
-    calls_learn_keys(cs, nodes);
+    rpcs_learn_keys(cs, nodes);
     for (size_t i = 0; i < cs->n_servers; i++) {
         server = cs->servers[i];
         if (server->kind == SERVER_COORDINATOR && nodes->n > 0)
@@ -359,11 +359,11 @@ static bool server_is_unwanted(const struct rpc_server *server)
 {
     if (server->kind == SERVER_AGENT)
         return server_agent(server)->holders == 0;
-    return server->kind == SERVER_FORGOTTEN && server->n_calls == 0;
+    return server->kind == SERVER_FORGOTTEN && server->n_rpcs == 0;
 }
 
 /* Goes backwards, because an agent's further connections point to its first one. */
-void calls_sweep(struct calls *cs)
+void rpcs_sweep(struct rpcs *cs)
 {
     struct rpc_server *server;
 
@@ -394,7 +394,7 @@ enum {
 };
 
 /* Returns the connection with the fewest branches; *n is the number of connections. */
-static struct rpc_server *least_used(const struct calls *cs, struct rpc_server *agent, size_t *n)
+static struct rpc_server *least_used(const struct rpcs *cs, struct rpc_server *agent, size_t *n)
 {
     struct rpc_server *least = agent;
 
@@ -411,7 +411,7 @@ static struct rpc_server *least_used(const struct calls *cs, struct rpc_server *
 
 /* Opens a further connection to the agent. Returns NULL if it cannot; the branches then share the existing
  * ones. */
-static struct rpc_server *open_another(struct calls *cs, struct rpc_server *agent)
+static struct rpc_server *open_another(struct rpcs *cs, struct rpc_server *agent)
 {
     struct rpc_server *server;
 
@@ -422,48 +422,48 @@ static struct rpc_server *open_another(struct calls *cs, struct rpc_server *agen
     return server;
 }
 
-struct rpc_server *calls_join(struct calls *cs, struct rpc_server *agent)
+struct rpc_server *rpcs_join(struct rpcs *cs, struct rpc_server *agent)
 {
     struct rpc_server *server, *another = NULL;
     size_t n;
 
-    calls_lock(cs);
+    rpcs_lock(cs);
     server = least_used(cs, agent, &n);
     if (server->branches >= OUTSTANDING_LIMIT && n < CONNECTIONS_LIMIT)
         another = open_another(cs, agent);
     server = another != NULL ? another : server;
     server->branches++;
     agent->holders++;
-    calls_unlock(cs);
+    rpcs_unlock(cs);
     return server;
 }
 
-static void agent_release(struct calls *cs, struct rpc_server *agent)
+static void agent_release(struct rpcs *cs, struct rpc_server *agent)
 {
     if (--agent->holders == 0)
         cs->has_unheld_agents = true;
 }
 
-void calls_release_agent(struct calls *cs, struct rpc_server *agent)
+void rpcs_release_agent(struct rpcs *cs, struct rpc_server *agent)
 {
-    calls_lock(cs);
+    rpcs_lock(cs);
     agent_release(cs, agent);
-    calls_unlock(cs);
+    rpcs_unlock(cs);
 }
 
-void calls_leave(struct calls *cs, struct rpc_server *connection)
+void rpcs_leave(struct rpcs *cs, struct rpc_server *connection)
 {
     if (connection == NULL)
         return;
-    calls_lock(cs);
+    rpcs_lock(cs);
     connection->branches--;
     agent_release(cs, connection->agent != NULL ? connection->agent : connection);
-    calls_unlock(cs);
+    rpcs_unlock(cs);
 }
 
 /* The probe is a request for coordinators. Agents of every release refuse it at once, and do not log that. No
  * call has its number, so the answer only counts as a message from the agent. */
-static void agent_probe(struct calls *cs, struct rpc_server *server, uint64_t now)
+static void agent_probe(struct rpcs *cs, struct rpc_server *server, uint64_t now)
 {
     static const struct wire_message probe = {.type = WIRE_LOCATE, .locate = {"probe"}};
     struct buf out;
@@ -474,34 +474,34 @@ static void agent_probe(struct calls *cs, struct rpc_server *server, uint64_t no
     server->probes++;
     buf_init(&out);
     if (!server->redial && wire_encode_in(server->contact.version, &probe, &out) == TX_OK)
-        (void)channel_send(&server->channel, calls_number(cs), out.data, out.len);
+        (void)channel_send(&server->channel, rpcs_number(cs), out.data, out.len);
     buf_release(&out);
 }
 
-struct agent_signs calls_probe_agent(struct calls *cs, struct rpc_server *connection)
+struct agent_signs rpcs_probe_agent(struct rpcs *cs, struct rpc_server *connection)
 {
     struct channel_state state;
     struct agent_signs signs;
 
-    calls_lock(cs);
+    rpcs_lock(cs);
     state = channel_get_state(&connection->channel);
     signs = (struct agent_signs){.heard_ms = connection->heard_ms,
                                  .is_busy =
                                      state.moving || (state.refused && channel_connected(&connection->channel)),
                                  .is_connected = channel_connected(&connection->channel)};
     if (!signs.is_busy)
-        agent_probe(cs, connection, call_now_ms());
-    calls_unlock(cs);
+        agent_probe(cs, connection, rpc_now_ms());
+    rpcs_unlock(cs);
     return signs;
 }
 
 /* A skipped agent gets no calls. So this function probes it, and reconnects if it stays silent. */
-bool calls_agent_is_usable(struct calls *cs, struct rpc_server *agent)
+bool rpcs_agent_is_usable(struct rpcs *cs, struct rpc_server *agent)
 {
-    uint64_t now = call_now_ms();
+    uint64_t now = rpc_now_ms();
     bool is_usable;
 
-    calls_lock(cs);
+    rpcs_lock(cs);
     if (agent->probes > 1) {
         agent_probe(cs, agent, now);
         server_unheard(cs, agent, now);
@@ -510,6 +510,6 @@ bool calls_agent_is_usable(struct calls *cs, struct rpc_server *agent)
         is_usable = (!agent->redial && channel_ready(&agent->channel)) ||
                     (!agent->was_asked && now < agent->contact.progress_ms + CONNECTING_MS);
     }
-    calls_unlock(cs);
+    rpcs_unlock(cs);
     return is_usable;
 }

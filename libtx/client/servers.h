@@ -14,23 +14,23 @@ enum {
     SERVER_PROBE_MS = 250, /* the shortest time between two probes of an agent */
 };
 
-struct calls;
+struct rpcs;
 struct rpc_server;
 struct waiter;
 
 /* Monotonic clock in milliseconds. */
-uint64_t call_now_ms(void);
+uint64_t rpc_now_ms(void);
 
 /* Returns the agent at this address, and connects to it the first time. It lives until the caller passes it
- * to calls_release_agent(), or frees `cs`. Only an agent that proves `key` is trusted. If the key differs from
+ * to rpcs_release_agent(), or frees `cs`. Only an agent that proves `key` is trusted. If the key differs from
  * an earlier call, the agent was replaced, and the client reconnects. TX_EINVAL, TX_EBUSY (SERVER_LIMIT);
  * TX_EDENIED: the agent has no key, but this client requires encryption. */
-int calls_agent(struct calls *cs, const char *address, const uint8_t *key, struct rpc_server **out,
+int rpcs_agent(struct rpcs *cs, const char *address, const uint8_t *key, struct rpc_server **out,
                 struct tx_error *e);
 /* The connections to an agent are closed when nobody holds it, and no branch uses them. */
-void calls_release_agent(struct calls *cs, struct rpc_server *agent);
+void rpcs_release_agent(struct rpcs *cs, struct rpc_server *agent);
 /* Returns false if the connection to the agent is broken, or the agent has not answered a probe. */
-bool calls_agent_is_usable(struct calls *cs, struct rpc_server *agent);
+bool rpcs_agent_is_usable(struct rpcs *cs, struct rpc_server *agent);
 
 /* What a connection shows about its agent. */
 struct agent_signs {
@@ -40,21 +40,21 @@ struct agent_signs {
 };
 
 /* Asks the agent for a sign of life, unless there was one just now. Any thread that polls takes the answer. */
-struct agent_signs calls_probe_agent(struct calls *cs, struct rpc_server *connection);
+struct agent_signs rpcs_probe_agent(struct rpcs *cs, struct rpc_server *connection);
 const char *server_address(const struct rpc_server *server);
 /* Assigns a new branch a connection to this agent. The branch sends all its requests on it, so that they arrive
  * in order. The client opens enough connections for one open request of every branch. When the branch is over,
- * the caller must call calls_leave(), which also accepts NULL. */
-struct rpc_server *calls_join(struct calls *cs, struct rpc_server *agent);
-void calls_leave(struct calls *cs, struct rpc_server *connection);
-/* Returns the agent for which calls_join() returned this connection. */
+ * the caller must call rpcs_leave(), which also accepts NULL. */
+struct rpc_server *rpcs_join(struct rpcs *cs, struct rpc_server *agent);
+void rpcs_leave(struct rpcs *cs, struct rpc_server *connection);
+/* Returns the agent for which rpcs_join() returned this connection. */
 const struct rpc_server *server_agent(const struct rpc_server *connection);
-/* Returns true if the agent has proved a different key from the one last passed to calls_agent(). */
-bool calls_has_other_key(struct calls *cs, const struct rpc_server *agent);
+/* Returns true if the agent has proved a different key from the one last passed to rpcs_agent(). */
+bool rpcs_has_other_key(struct rpcs *cs, const struct rpc_server *agent);
 
 /* Takes a waiter from the pool. A thread needs one to sleep until its calls are answered. NULL: out of
  * descriptors or memory. */
-struct waiter *calls_waiter_take(struct calls *cs);
-void calls_waiter_give(struct calls *cs, struct waiter *w);
+struct waiter *rpcs_waiter_take(struct rpcs *cs);
+void rpcs_waiter_give(struct rpcs *cs, struct waiter *w);
 
 #endif

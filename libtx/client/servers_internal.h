@@ -11,7 +11,7 @@
 #include "libtx/client/servers.h"
 #include "libtx/shared/net/server_list.h"
 
-enum { CALL_BUCKETS = 256, ROUSED_MOST = 64 };
+enum { RPC_BUCKETS = 256, WAKE_LIMIT = 64 };
 
 enum server_kind {
     SERVER_COORDINATOR,
@@ -19,19 +19,19 @@ enum server_kind {
     SERVER_FORGOTTEN, /* the leader no longer lists this coordinator; it is freed when no call uses it */
 };
 
-TAILQ_HEAD(call_list, call);
+TAILQ_HEAD(rpc_list, rpc);
 
 /* Limits the calls of one kind that are under way on a connection. */
-struct call_slots {
+struct rpc_slots {
     unsigned vacant;
-    struct call_list queue;
+    struct rpc_list queue;
 };
 
 /* Requests for decisions that share a message. While one message is in flight, the next batch gathers. */
-struct call_batch {
-    struct call_list gathered;
+struct rpc_batch {
+    struct rpc_list gathered;
     uint32_t in_flight; /* number of the batch that awaits its first answer; 0: none */
-    uint64_t sent_ms;   /* when the last batch was sent; the next one waits at most CALL_GATHER_MS for it */
+    uint64_t sent_ms;   /* when the last batch was sent; the next one waits at most RPC_GATHER_MS for it */
 };
 
 struct rpc_server {
@@ -39,7 +39,7 @@ struct rpc_server {
     struct channel channel;
     int fd;
     enum server_kind kind;
-    unsigned n_calls;          /* calls that are queued, gathered or under way here */
+    unsigned n_rpcs;          /* calls that are queued, gathered or under way here */
     const char *why;           /* why the last call to this server failed; a string literal */
     bool answers;              /* `why` describes an answer from the server, not its silence */
     char said[TEXT_LIMIT + 1]; /* the full text of the answer that `why` describes */
@@ -59,30 +59,30 @@ struct rpc_server {
     struct channel_security security;
     struct rpc_server *agent; /* the first connection to the same agent; NULL if this is the first */
     unsigned branches;  /* number of branches that use this connection */
-    unsigned holders;   /* first connection only: calls_agent() results not yet released, plus all branches */
+    unsigned holders;   /* first connection only: rpcs_agent() results not yet released, plus all branches */
     unsigned probes;    /* probes since the agent's last message */
     uint64_t probed_ms; /* when the last probe was due */
-    struct call_slots requests, parts;
-    struct call_batch quick, slow; /* for ROUTE_QUICK_BATCH and ROUTE_SLOW_BATCH */
+    struct rpc_slots requests, parts;
+    struct rpc_batch quick, slow; /* for ROUTE_QUICK_BATCH and ROUTE_SLOW_BATCH */
 };
 
 struct waiter {
-    struct calls *calls;
+    struct rpcs *rpcs;
     int fd;     /* eventfd: other threads write to it to end this thread's poll() */
     bool woken; /* one of this waiter's calls has changed */
     bool asleep;
-    bool roused;              /* the thread has been notified since it went to sleep */
+    bool to_wake;              /* the thread has been notified since it went to sleep */
     struct committer committer;   /* lets other threads wait for this one's decision request (commit_delay.h) */
     TAILQ_ENTRY(waiter) link; /* in calls.idle, or in calls.asleep unless this thread is polling */
 };
 
 TAILQ_HEAD(waiters, waiter);
 
-struct calls {
+struct rpcs {
     pthread_mutex_t mutex;
     struct rpc_server *servers[SERVER_LIMIT];
     size_t n_servers, n_coordinators, n_forgotten;
-    bool has_unheld_agents;          /* calls_sweep() may find agents to free */
+    bool has_unheld_agents;          /* rpcs_sweep() may find agents to free */
     struct rpc_server *leader;             /* the coordinator to ask first */
     struct rpc_server *turn;               /* the coordinator that got the last ROUTE_ANY call */
     const struct security *security; /* NULL: no encryption */
@@ -91,49 +91,49 @@ struct calls {
     struct waiter *poller;
     struct waiters asleep, idle;
     struct committers committers;
-    int roused[ROUSED_MOST]; /* eventfds of sleeping threads; calls_unlock() writes to them */
-    size_t n_roused;
+    int to_wake[WAKE_LIMIT]; /* eventfds of sleeping threads; rpcs_unlock() writes to them */
+    size_t n_to_wake;
     uint32_t last_id;
-    LIST_HEAD(, call) pending[CALL_BUCKETS];
+    LIST_HEAD(, rpc) pending[RPC_BUCKETS];
     struct wire_scratch scratch;
     struct buf many; /* the batch that is being encoded */
 };
 
 /* Defined in waiter.c */
 
-void calls_lock(struct calls *cs);
+void rpcs_lock(struct rpcs *cs);
 /* Unlocks, and then notifies the threads that waiter_wake() has marked. An earlier notification would only make
  * them wait for the mutex. */
-void calls_unlock(struct calls *cs);
+void rpcs_unlock(struct rpcs *cs);
 
 /* waiter.c: the caller must hold the mutex */
 
-/* Makes calls_wait() return, because something has changed for `w`. NULL is allowed. */
+/* Makes rpcs_wait() return, because something has changed for `w`. NULL is allowed. */
 void waiter_wake(struct waiter *w);
-/* Interrupts the sleep of `w`, without making calls_wait() return. */
+/* Interrupts the sleep of `w`, without making rpcs_wait() return. */
 void waiter_interrupt_sleep(struct waiter *w);
 /* Makes the polling thread start again, because there is a new descriptor. */
-void waiter_poll_again(struct calls *cs);
+void waiter_poll_again(struct rpcs *cs);
 void waiters_free(struct waiters *idle);
 
 /* servers.c: the caller must hold the mutex, unless no other thread knows `cs` yet */
 
 /* Returns the number for the next message; never 0. */
-uint32_t calls_number(struct calls *cs);
+uint32_t rpcs_number(struct rpcs *cs);
 /* Opens a connection to the address, even if there already is one. Errors are those of server_find_or_add(). */
-int server_add(struct calls *cs, const char *address, enum server_kind kind, struct rpc_server **out, struct tx_error *e);
+int server_add(struct rpcs *cs, const char *address, enum server_kind kind, struct rpc_server **out, struct tx_error *e);
 /* Connects to the coordinators of a list "address[,…]". They are never forgotten. */
-int calls_dial(struct calls *cs, const char *coordinators, struct tx_error *e);
+int rpcs_dial(struct rpcs *cs, const char *coordinators, struct tx_error *e);
 /* Returns the server at this address, and connects to it the first time. TX_EINVAL, TX_EBUSY, TX_ENOMEM, TX_EIO.
  */
-int server_find_or_add(struct calls *cs, const char *address, enum server_kind kind, struct rpc_server **out,
+int server_find_or_add(struct rpcs *cs, const char *address, enum server_kind kind, struct rpc_server **out,
                      struct tx_error *e);
 /* Returns how long poll() may sleep until the next step of the server's handshake. */
 int server_keep_ms(const struct rpc_server *server, uint64_t now);
 /* Records the state of the server's connection. Returns true if a new connection has just opened. */
-bool server_poll(struct calls *cs, struct rpc_server *server, uint64_t now);
+bool server_poll(struct rpcs *cs, struct rpc_server *server, uint64_t now);
 /* Returns true if waiting longer would not help: the server rejects this program's key, or is not trusted. */
-bool server_denies(const struct calls *cs, const struct rpc_server *server, uint64_t now);
+bool server_denies(const struct rpcs *cs, const struct rpc_server *server, uint64_t now);
 /* Records an answer that did not help a call. `why` is a short string literal; `text` may be NULL. */
 void server_note_answer(struct rpc_server *server, const char *why, const char *text);
 /* Returns why calls to the server fail, for an error message. Valid until the next call on its channel. */
@@ -141,22 +141,22 @@ const char *server_why(const struct rpc_server *server);
 /* Returns true if the server did not answer recently, so that another one is the better choice. */
 bool server_was_silent(const struct rpc_server *server, uint64_t now);
 /* Returns the next coordinator in the list, which is circular. */
-struct rpc_server *server_after(struct calls *cs, const struct rpc_server *server);
+struct rpc_server *server_after(struct rpcs *cs, const struct rpc_server *server);
 /* Returns the next coordinator that has not been silent recently; if all have, simply the next one. */
-struct rpc_server *server_choose_next(struct calls *cs, const struct rpc_server *server, uint64_t now);
+struct rpc_server *server_choose_next(struct rpcs *cs, const struct rpc_server *server, uint64_t now);
 /* Returns the coordinator to ask a question that any of them may answer. Each gets its turn. */
-struct rpc_server *calls_turn(struct calls *cs, uint64_t now);
+struct rpc_server *rpcs_turn(struct rpcs *cs, uint64_t now);
 /* Call this if the server is unreachable or gave no answer in time. If that lasts, the client reconnects. */
-void server_unheard(struct calls *cs, struct rpc_server *server, uint64_t now);
+void server_unheard(struct rpcs *cs, struct rpc_server *server, uint64_t now);
 /* Call this if the follower `server` names a leader that has never answered at its own address. If `server` is a
  * configured address, the client reconnects from time to time: a load balancer may then choose the leader. */
-void server_seek_leader(struct calls *cs, struct rpc_server *server, uint64_t now);
+void server_seek_leader(struct rpcs *cs, struct rpc_server *server, uint64_t now);
 /* Reconnects to the servers whose `redial` is set. No thread may be polling. */
-void calls_redial(struct calls *cs);
+void rpcs_redial(struct rpcs *cs);
 /* Adopts the leader's list of the group's coordinators. A coordinator that is neither listed nor configured is
  * forgotten. Empties `nodes`, because its content is only valid until the next message. */
-void calls_learn(struct calls *cs, struct wire_nodes *nodes);
+void rpcs_learn(struct rpcs *cs, struct wire_nodes *nodes);
 /* Frees the forgotten coordinators, and the agents that nobody holds. No thread may be polling. */
-void calls_sweep(struct calls *cs);
+void rpcs_sweep(struct rpcs *cs);
 
 #endif

@@ -23,12 +23,12 @@ struct resend {
     uint64_t number; /* counts the requests, from 1 */
     uint64_t since_ms;
     size_t bytes;
-    struct call call;
+    struct rpc rpc;
 };
 
-static void resends_open(struct resends *all, struct calls *calls)
+static void resends_open(struct resends *all, struct rpcs *rpcs)
 {
-    *all = (struct resends){.calls = calls};
+    *all = (struct resends){.rpcs = rpcs};
     TAILQ_INIT(&all->requests);
     pthread_mutex_init(&all->mutex, NULL);
 }
@@ -39,7 +39,7 @@ static void resend_remove(struct resends *all, struct resend *r)
     TAILQ_REMOVE(&all->requests, r, link);
     all->n--;
     all->bytes -= r->bytes;
-    call_end(&r->call);
+    rpc_end(&r->rpc);
     free(r);
 }
 
@@ -53,7 +53,7 @@ static void resends_close(struct resends *all)
 
 static bool resend_is_answered(const struct resend *r)
 {
-    return call_due_ms(&r->call) == UINT64_MAX;
+    return rpc_due_ms(&r->rpc) == UINT64_MAX;
 }
 
 /* Removes the oldest requests as long as they are answered or the limits are exceeded. */
@@ -71,7 +71,7 @@ void resends_add(struct resends *all, const struct wire_message *m)
     struct resend *r = calloc(1, sizeof *r);
     enum wire_type want = m->type == WIRE_LOCK ? WIRE_LOCKED : WIRE_DECIDED;
 
-    if (r == NULL || call_start(&r->call, all->calls, NULL, m, NULL, want, UINT64_MAX - 1, NULL) != TX_OK) {
+    if (r == NULL || rpc_start(&r->rpc, all->rpcs, NULL, m, NULL, want, UINT64_MAX - 1, NULL) != TX_OK) {
         free(r);
         return;
     }
@@ -80,8 +80,8 @@ void resends_add(struct resends *all, const struct wire_message *m)
         r->verdict = (enum verdict)m->decide.verdict;
     }
     r->is_undo = m->type == WIRE_LOCK && m->lock.request.number != 0;
-    r->since_ms = call_now_ms();
-    r->bytes = r->call.request.len;
+    r->since_ms = rpc_now_ms();
+    r->bytes = r->rpc.request.len;
     pthread_mutex_lock(&all->mutex);
     TAILQ_INSERT_TAIL(&all->requests, r, link);
     r->number = ++all->n_added;
@@ -122,14 +122,14 @@ static uint64_t resends_due_ms(struct resends *all)
 
 static void resends_listen(struct resends *all, int ms)
 {
-    uint64_t until_ms = call_now_ms() + (uint64_t)ms;
-    struct waiter *w = calls_waiter_take(all->calls);
+    uint64_t until_ms = rpc_now_ms() + (uint64_t)ms;
+    struct waiter *w = rpcs_waiter_take(all->rpcs);
 
     if (w != NULL)
-        calls_wait(all->calls, w, NULL, 0, until_ms);
+        rpcs_wait(all->rpcs, w, NULL, 0, until_ms);
     else
         (void)poll(NULL, 0, ms);
-    calls_waiter_give(all->calls, w);
+    rpcs_waiter_give(all->rpcs, w);
 }
 
 /* Resends what is due, and drops the requests that are over. Returns true if none is left. */
@@ -141,10 +141,10 @@ static bool resends_step(struct resends *all)
     pthread_mutex_lock(&all->mutex);
     for (r = TAILQ_FIRST(&all->requests); r != NULL; r = next) {
         next = TAILQ_NEXT(r, link);
-        if (call_step(&r->call))
+        if (rpc_step(&r->rpc))
             resend_remove(all, r);
     }
-    all->asked_ms = call_now_ms();
+    all->asked_ms = rpc_now_ms();
     none = TAILQ_EMPTY(&all->requests);
     pthread_mutex_unlock(&all->mutex);
     return none;
@@ -181,7 +181,7 @@ bool resends_await(struct resends *all, bool only_undos, uint64_t until_ms)
     uint64_t last = UINT64_MAX;
 
     for (int ms = 1; (last = resends_newest(all, only_undos, last)) != 0; ms += ms < RESENDS_MOMENT_MS) {
-        if (call_now_ms() >= until_ms)
+        if (rpc_now_ms() >= until_ms)
             return false;
         resends_listen(all, ms);
         (void)resends_step(all);
@@ -191,7 +191,7 @@ bool resends_await(struct resends *all, bool only_undos, uint64_t until_ms)
 
 void resends_settle(struct resends *all, uint64_t until_ms)
 {
-    while (!resends_step(all) && call_now_ms() < until_ms)
+    while (!resends_step(all) && rpc_now_ms() < until_ms)
         resends_listen(all, RESENDS_MOMENT_MS);
 }
 
@@ -213,9 +213,9 @@ static int session_ask(struct app_session *s, uint32_t timeout_ms, uint64_t *non
                        struct tx_error *e)
 {
     struct wire_message m = {.type = WIRE_OPEN_SESSION};
-    uint64_t now = call_now_ms();
+    uint64_t now = rpc_now_ms();
     const struct wire_message *reply;
-    struct call call;
+    struct rpc rpc;
     int rc;
 
     if (getrandom(nonce, sizeof *nonce, 0) != sizeof *nonce)
@@ -224,14 +224,14 @@ static int session_ask(struct app_session *s, uint32_t timeout_ms, uint64_t *non
                                                 .session_timeout_ms = s->session_timeout_ms,
                                                 .transaction_timeout_ms = s->transaction_timeout_ms,
                                                 .name = s->name};
-    rc = call_sync(&call, s->calls, &m, NULL, WIRE_SESSION, now + timeout_ms, &reply, e);
+    rc = rpc_sync(&rpc, s->rpcs, &m, NULL, WIRE_SESSION, now + timeout_ms, &reply, e);
     if (rc == TX_OK) {
         *out = reply->session;
-        roster_apply_answer(&s->roster, out->session, &out->detection);
+        open_txns_apply_answer(&s->open_txns, out->session, &out->detection);
     } else {
         err_wrap(e, rc, "open a session");
     }
-    call_end(&call);
+    rpc_end(&rpc);
     return rc;
 }
 
@@ -243,7 +243,7 @@ static void session_adopt(struct app_session *s, const struct wire_session *w, u
     s->id = w->session;
     s->nonce = nonce;
     s->sequence = 0;
-    s->beat_ms = call_now_ms();
+    s->beat_ms = rpc_now_ms();
     s->acks_ms = 0;
     s->lost = false;
     s->doubt = false;
@@ -329,7 +329,7 @@ void session_lost(struct app_session *s, uint64_t session)
     pthread_mutex_lock(&s->mutex);
     if (session == s->id) {
         s->lost = true;
-        roster_forget_report(&s->roster);
+        open_txns_forget_report(&s->open_txns);
     }
     pthread_mutex_unlock(&s->mutex);
 }
@@ -341,7 +341,7 @@ void session_lost(struct app_session *s, uint64_t session)
 static void session_has_acks(struct app_session *s)
 {
     if (s->acks_ms == 0)
-        s->acks_ms = call_now_ms();
+        s->acks_ms = rpc_now_ms();
     session_wake(s);
 }
 
@@ -431,29 +431,29 @@ static int session_send(struct app_session *s, uint64_t session, uint64_t nonce,
     const struct wire_message *reply;
     struct wire_label labels[LABEL_LIMIT];
     struct session_acks acks;
-    struct call call;
+    struct rpc rpc;
     struct buf report, stamps, details;
-    uint64_t now = call_now_ms();
+    uint64_t now = rpc_now_ms();
     int rc;
 
     buf_init(&report);
     buf_init(&details);
     buf_init(&stamps);
-    m.heartbeat.open = roster_report(&s->roster, session, now, &report);
-    m.heartbeat.stamps = roster_stamps(&s->roster, session, now, &stamps);
-    m.heartbeat.details = roster_report_details(&s->roster, session, now, &details);
+    m.heartbeat.open = open_txns_fill_report(&s->open_txns, session, now, &report);
+    m.heartbeat.stamps = open_txns_stamps(&s->open_txns, session, now, &stamps);
+    m.heartbeat.details = open_txns_report_details(&s->open_txns, session, now, &details);
     m.heartbeat.session = session;
     m.heartbeat.nonce = nonce;
     m.heartbeat.labels = labels;
     m.heartbeat.n_labels = labels_copy(&s->labels, session, labels);
     session_acks_take(s, session, &acks, &m.heartbeat.acks);
-    rc = call_sync(&call, s->calls, &m, NULL, want, deadline_ms, &reply, NULL);
+    rc = rpc_sync(&rpc, s->rpcs, &m, NULL, want, deadline_ms, &reply, NULL);
     if (rc == TX_OK && type == WIRE_HEARTBEAT)
-        roster_apply_answer(&s->roster, session, &reply->heartbeat_ok.detection);
+        open_txns_apply_answer(&s->open_txns, session, &reply->heartbeat_ok.detection);
     buf_release(&report);
     buf_release(&details);
     buf_release(&stamps);
-    call_end(&call);
+    rpc_end(&rpc);
     if (rc == TX_OK)
         session_acks_delivered(s, &acks);
     else
@@ -468,7 +468,7 @@ static int session_send(struct app_session *s, uint64_t session, uint64_t nonce,
 /* Returns when the next heartbeat is due. Without a session, only a report of open transactions needs one. */
 static uint64_t session_beat_due(struct app_session *s, uint64_t now)
 {
-    uint64_t report = roster_due_ms(&s->roster, now);
+    uint64_t report = open_txns_due_ms(&s->open_txns, now);
     uint32_t period = s->session_timeout_ms / KEEPALIVES;
     uint64_t due = s->beat_ms + (period < HEARTBEAT_MOST_MS ? period : HEARTBEAT_MOST_MS);
 
@@ -514,14 +514,14 @@ static void session_beat(struct app_session *s, uint64_t now)
     rc = session_send(s, id, nonce, WIRE_HEARTBEAT, now + HEARTBEAT_MS);
     pthread_mutex_lock(&s->mutex);
     if (rc != TX_OK)
-        s->retry_ms = call_now_ms() + HEARTBEAT_RETRY_MS;
+        s->retry_ms = rpc_now_ms() + HEARTBEAT_RETRY_MS;
 }
 
 /* Opens a session in which to report the transactions of the lost one. The caller holds the mutex. */
 static void session_reopen(struct app_session *s)
 {
     if (s->opening || session_renew(s, true, NULL) != TX_OK)
-        s->retry_ms = call_now_ms() + HEARTBEAT_MS;
+        s->retry_ms = rpc_now_ms() + HEARTBEAT_MS;
 }
 
 static void *session_keep(void *arg)
@@ -531,7 +531,7 @@ static void *session_keep(void *arg)
 
     pthread_mutex_lock(&s->mutex);
     while (!s->closing) {
-        now = call_now_ms();
+        now = rpc_now_ms();
         due = session_due(s, now);
         if (now < due) {
             session_sleep(s, now, due);
@@ -544,7 +544,7 @@ static void *session_keep(void *arg)
                 session_beat(s, now);
         }
         pthread_mutex_unlock(&s->mutex);
-        if (call_now_ms() >= resends_due_ms(&s->resends))
+        if (rpc_now_ms() >= resends_due_ms(&s->resends))
             resends_ask(&s->resends);
         pthread_mutex_lock(&s->mutex);
     }
@@ -565,8 +565,8 @@ static void session_init(struct app_session *s)
     ranges_init(&s->resolved);
     ranges_init(&s->over);
     labels_init(&s->labels);
-    resends_open(&s->resends, s->calls);
-    roster_init(&s->roster);
+    resends_open(&s->resends, s->rpcs);
+    open_txns_init(&s->open_txns);
     s->lost = true;
 }
 
@@ -574,7 +574,7 @@ static void session_release(struct app_session *s)
 {
     labels_release(&s->labels);
     resends_close(&s->resends);
-    roster_release(&s->roster);
+    open_txns_release(&s->open_txns);
     ranges_release(&s->acknowledged);
     ranges_release(&s->resolved);
     ranges_release(&s->over);
@@ -618,7 +618,7 @@ void session_abandon(struct app_session *s)
     id = s->id;
     nonce = s->nonce;
     pthread_mutex_unlock(&s->mutex);
-    (void)session_send(s, id, nonce, WIRE_CLOSE_SESSION, call_now_ms() + CLOSE_MS);
+    (void)session_send(s, id, nonce, WIRE_CLOSE_SESSION, rpc_now_ms() + CLOSE_MS);
     session_lost(s, id);
 }
 
@@ -633,7 +633,7 @@ void session_close(struct app_session *s)
     pthread_mutex_unlock(&s->mutex);
     rc = pthread_join(s->keeper, NULL);
     assert(rc == 0);
-    deadline = call_now_ms() + CLOSE_MS;
+    deadline = rpc_now_ms() + CLOSE_MS;
     session_send_last(s, deadline);
     resends_settle(&s->resends, deadline);
     session_release(s);

@@ -43,7 +43,7 @@ TAILQ_HEAD(resend_list, resend);
 
 /* Only session.c may use the fields. */
 struct resends {
-    struct calls *calls;
+    struct rpcs *rpcs;
     pthread_mutex_t mutex;
     struct resend_list requests; /* oldest first */
     size_t n, bytes;
@@ -75,9 +75,9 @@ struct session_acks {
 /* Only session.c may use the fields, except the settings, which must be set before session_open() and stay the
  * same. */
 struct app_session {
-    struct calls *calls;
+    struct rpcs *rpcs;
     struct resends resends;
-    struct roster roster;
+    struct open_txns open_txns;
     struct labels labels;
     char name[NAME_LIMIT + 1];
     uint32_t connect_timeout_ms, session_timeout_ms, transaction_timeout_ms;

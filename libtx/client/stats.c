@@ -4,12 +4,12 @@
 #include <string.h>
 #include <time.h>
 
-static const uint64_t tally_bounds_us[TX_BUCKETS] = {
+static const uint64_t stats_bounds_us[TX_BUCKETS] = {
     100,    250,    500,    1000,    2500,    5000,    10000,    25000,    50000,
     100000, 250000, 500000, 1000000, 2500000, 5000000, 10000000, 30000000, UINT64_MAX,
 };
 
-uint64_t tally_now_us(void)
+uint64_t stats_now_us(void)
 {
     struct timespec t;
 
@@ -17,7 +17,7 @@ uint64_t tally_now_us(void)
     return (uint64_t)t.tv_sec * 1000000 + (uint64_t)t.tv_nsec / 1000;
 }
 
-static uint64_t *tally_of(struct tx_stats *counts, int code)
+static uint64_t *stats_of(struct tx_stats *counts, int code)
 {
     switch (code) {
     case TX_OK:
@@ -35,20 +35,20 @@ static uint64_t *tally_of(struct tx_stats *counts, int code)
     }
 }
 
-void tally_commit(struct tx_stats *counts, int code, uint64_t took_us)
+void stats_commit(struct tx_stats *counts, int code, uint64_t took_us)
 {
-    ++*tally_of(counts, code);
+    ++*stats_of(counts, code);
     counts->commit_us += took_us;
     for (size_t i = 0; i < TX_BUCKETS; i++)
-        counts->latency[i].commits += took_us <= tally_bounds_us[i];
+        counts->latency[i].commits += took_us <= stats_bounds_us[i];
 }
 
-void tally_copy(const struct tx_stats *counts, struct tx_stats *out, size_t size)
+void stats_copy(const struct tx_stats *counts, struct tx_stats *out, size_t size)
 {
     struct tx_stats whole = *counts;
 
     for (size_t i = 0; i < TX_BUCKETS; i++)
-        whole.latency[i].up_to_us = tally_bounds_us[i];
+        whole.latency[i].up_to_us = stats_bounds_us[i];
     memset(out, 0, size);
     memcpy(out, &whole, size < sizeof whole ? size : sizeof whole);
 }

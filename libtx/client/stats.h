@@ -5,10 +5,10 @@
 #include "libtx/libtx.h"
 
 /* A monotonic clock. */
-uint64_t tally_now_us(void);
+uint64_t stats_now_us(void);
 /* Counts a commit that returned `code`. `counts` begins as all zero. */
-void tally_commit(struct tx_stats *counts, int code, uint64_t took_us);
+void stats_commit(struct tx_stats *counts, int code, uint64_t took_us);
 /* Writes exactly `size` bytes, even if the caller was compiled with a shorter or a longer struct. */
-void tally_copy(const struct tx_stats *counts, struct tx_stats *out, size_t size);
+void stats_copy(const struct tx_stats *counts, struct tx_stats *out, size_t size);
 
 #endif

@@ -9,7 +9,7 @@
 
 #include "libtx/client/servers_internal.h"
 
-uint64_t call_now_ms(void)
+uint64_t rpc_now_ms(void)
 {
     struct timespec t;
 
@@ -19,12 +19,12 @@ uint64_t call_now_ms(void)
 
 /* the mutex */
 
-void calls_lock(struct calls *cs)
+void rpcs_lock(struct rpcs *cs)
 {
     pthread_mutex_lock(&cs->mutex);
 }
 
-static void rouse(int fd)
+static void wake(int fd)
 {
     uint64_t one = 1;
 
@@ -32,16 +32,16 @@ static void rouse(int fd)
         assert(errno == EAGAIN); /* the counter is full, so the descriptor is readable anyway */
 }
 
-void calls_unlock(struct calls *cs)
+void rpcs_unlock(struct rpcs *cs)
 {
-    int fds[ROUSED_MOST];
-    size_t n = cs->n_roused;
+    int fds[WAKE_LIMIT];
+    size_t n = cs->n_to_wake;
 
-    memcpy(fds, cs->roused, n * sizeof *fds);
-    cs->n_roused = 0;
+    memcpy(fds, cs->to_wake, n * sizeof *fds);
+    cs->n_to_wake = 0;
     pthread_mutex_unlock(&cs->mutex);
     for (size_t i = 0; i < n; i++)
-        rouse(fds[i]);
+        wake(fds[i]);
 }
 
 /* waiters */
@@ -49,15 +49,15 @@ void calls_unlock(struct calls *cs)
 /* The thread may wake up by itself before this notification arrives. That costs one needless wake-up. */
 void waiter_interrupt_sleep(struct waiter *w)
 {
-    struct calls *cs = w->calls;
+    struct rpcs *cs = w->rpcs;
 
-    if (!w->asleep || w->roused)
+    if (!w->asleep || w->to_wake)
         return;
-    w->roused = true;
-    if (cs->n_roused < ROUSED_MOST)
-        cs->roused[cs->n_roused++] = w->fd;
+    w->to_wake = true;
+    if (cs->n_to_wake < WAKE_LIMIT)
+        cs->to_wake[cs->n_to_wake++] = w->fd;
     else
-        rouse(w->fd);
+        wake(w->fd);
 }
 
 void waiter_wake(struct waiter *w)
@@ -68,21 +68,21 @@ void waiter_wake(struct waiter *w)
     waiter_interrupt_sleep(w);
 }
 
-struct waiter *calls_waiter_take(struct calls *cs)
+struct waiter *rpcs_waiter_take(struct rpcs *cs)
 {
     struct waiter *w;
 
-    calls_lock(cs);
+    rpcs_lock(cs);
     w = TAILQ_FIRST(&cs->idle);
     if (w != NULL)
         TAILQ_REMOVE(&cs->idle, w, link);
-    calls_unlock(cs);
+    rpcs_unlock(cs);
     if (w != NULL)
         return w;
     w = calloc(1, sizeof *w);
     if (w == NULL)
         return NULL;
-    w->calls = cs;
+    w->rpcs = cs;
     w->fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
     if (w->fd < 0) {
         free(w);
@@ -91,18 +91,18 @@ struct waiter *calls_waiter_take(struct calls *cs)
     return w;
 }
 
-void calls_waiter_give(struct calls *cs, struct waiter *w)
+void rpcs_waiter_give(struct rpcs *cs, struct waiter *w)
 {
     if (w == NULL)
         return;
-    calls_lock(cs);
+    rpcs_lock(cs);
     w->woken = false;
     (void)commit_delay_remove(&w->committer);
     TAILQ_INSERT_HEAD(&cs->idle, w, link);
-    calls_unlock(cs);
+    rpcs_unlock(cs);
 }
 
-void waiter_poll_again(struct calls *cs)
+void waiter_poll_again(struct rpcs *cs)
 {
     if (cs->poller != NULL)
         waiter_interrupt_sleep(cs->poller);

@@ -36,7 +36,7 @@ static struct pg_system *pg_branch_system(const struct txn_branch *b)
 {
     struct pg_system *system = &((const struct pg_link *)b->link)->watch->system;
 
-    pg_system_age(system, call_now_ms());
+    pg_system_age(system, rpc_now_ms());
     return system;
 }
 
@@ -111,7 +111,7 @@ static void pg_learn_system(struct pg_watch *w, uint32_t timeline, const char (*
                                        .database_name = column[4],
                                        .timeline = timeline};
 
-    pg_system_learn(&w->system, &a, PQbackendPID(w->conn), call_now_ms());
+    pg_system_learn(&w->system, &a, PQbackendPID(w->conn), rpc_now_ms());
 }
 
 /* Returns whether COMMIT PREPARED on this connection is known to wait long enough, and to report if it stops.

@@ -324,7 +324,7 @@ static bool open_eager(tx_client **out)
 {
     if (!open_one(out, &secured))
         return false;
-    calls_set_commit_delay((*out)->calls, COMMIT_DELAY_OFF);
+    rpcs_set_commit_delay((*out)->rpcs, COMMIT_DELAY_OFF);
     return true;
 }
 

@@ -132,16 +132,16 @@ void txn_list_branch(struct txn_branch *b, uint64_t backend, uint64_t stamp)
 {
     if (b->listed.wire.number != 0)
         return;
-    b->listed = (struct roster_branch){.wire = {b->resource, backend, b->number},
+    b->listed = (struct open_txns_branch){.wire = {b->resource, backend, b->number},
                                        .cancel = b->driver->cancel,
                                        .link = b->link,
                                        .stamp = stamp};
-    roster_add_branch(&b->txn->listed, &b->listed);
+    open_txns_add_branch(&b->txn->listed, &b->listed);
 }
 
 int txn_check(const txn *t, struct tx_error *error)
 {
-    const char *reason = roster_victim(&t->listed);
+    const char *reason = open_txns_victim(&t->listed);
 
     if (client_check_process(t->client, error) != TX_OK)
         return TX_EINVAL;

@@ -91,7 +91,7 @@ struct branch_driver {
     bool (*writes)(struct txn_branch *b);
     /* Called when the transaction is over; from then on other threads may use the connection. May be NULL. */
     void (*let_go)(struct txn_branch *b);
-    /* Cancels the statement of a deadlock's victim; see struct roster_branch. */
+    /* Cancels the statement of a deadlock's victim; see struct open_txns_branch. */
     void (*cancel)(void *link, uint64_t statement);
 };
 
@@ -119,7 +119,7 @@ struct txn_branch {
     enum branch_op again_op; /* the operation to repeat after ANSWER_BUSY */
     uint64_t again_ms;       /* when to repeat again_op; 0: nothing to repeat */
     uint64_t busy_ms;        /* time of the first ANSWER_BUSY; 0: not busy */
-    struct roster_branch listed;
+    struct open_txns_branch listed;
     const struct branch_driver *driver;
     void *link; /* the driver's data */
 };

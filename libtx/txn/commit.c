@@ -15,7 +15,7 @@ enum {
  * the branch to the agents after BUSY_MS. */
 static void commit_busy(struct txn_branch *b, enum branch_op op)
 {
-    uint64_t now = call_now_ms();
+    uint64_t now = rpc_now_ms();
 
     if (b->busy_ms == 0)
         b->busy_ms = now;
@@ -87,7 +87,7 @@ static void commit_run_branch(struct commit *c, struct txn_branch *b, uint64_t n
 /* Returns true while an operation of any branch is in progress. */
 static bool commit_run_branches(struct commit *c)
 {
-    uint64_t now = call_now_ms();
+    uint64_t now = rpc_now_ms();
     bool running = false;
 
     for (size_t i = 0; i < c->txn->n_branches; i++) {
@@ -187,10 +187,10 @@ static bool commit_step_hand_over(struct commit *c)
     struct tx_error e;
     int rc;
 
-    if (!call_step(&c->call))
+    if (!rpc_step(&c->rpc))
         return false;
     rc = commit_answer(c, reason, &e);
-    if (call_is_unanswered(rc))
+    if (rpc_is_unanswered(rc))
         commit_keep_resending(c, VERDICT_ABORT);
     if (rc == TX_ESESSION)
         commit_not_handed_over(c, &e);
@@ -258,7 +258,7 @@ bool commit_step(struct commit *c)
     for (;;) {
         commit_begin_phase(c);
         if (c->calling)
-            (void)call_step(&c->call); /* resends what is due, also while branches are busy */
+            (void)rpc_step(&c->rpc); /* resends what is due, also while branches are busy */
         if (commit_run_branches(c))
             return false;
         if (c->phase == PHASE_OVER)
@@ -307,7 +307,7 @@ size_t commit_wants(struct commit *c, struct pollfd *fds, uint64_t *until_ms, bo
         *calling |= b->kind == BRANCH_REMOTE;
         n += b->driver->wants(b, &fds[n], until_ms);
     }
-    due = c->calling ? call_due_ms(&c->call) : c->again_ms;
+    due = c->calling ? rpc_due_ms(&c->rpc) : c->again_ms;
     if (due != 0 && due < *until_ms)
         *until_ms = due;
     return n;
@@ -339,8 +339,8 @@ static void commit_report_resolved(struct commit *c)
 {
     const struct wire_message m = {.type = WIRE_RESOLVED, .outcome = {c->txn->id}};
 
-    if (call_start(&c->call, c->txn->client->calls, NULL, &m, NULL, WIRE_ERROR, c->deadline_ms, NULL) == TX_OK)
-        call_end(&c->call);
+    if (rpc_start(&c->rpc, c->txn->client->rpcs, NULL, &m, NULL, WIRE_ERROR, c->deadline_ms, NULL) == TX_OK)
+        rpc_end(&c->rpc);
 }
 
 /* Releases the transaction's named locks. Acknowledging the transaction would release them too, but later, and

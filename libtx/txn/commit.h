@@ -48,11 +48,11 @@ struct commit {
     bool asked;               /* a coordinator may have taken a request to decide or to stage */
     bool completed;           /* the coordinator has reported that all branches are finished */
     bool report_at_once;      /* the leader wants WIRE_RESOLVED as soon as the direct branches are finished */
-    bool calling;             /* `call` has started, and needs call_end() */
-    enum wire_wait wait;      /* when the coordinator must answer the request in `call` */
+    bool calling;             /* `rpc` has started, and needs rpc_end() */
+    enum wire_wait wait;      /* when the coordinator must answer the request in `rpc` */
     uint64_t again_ms;        /* PHASE_AWAIT: when to ask again; 0: never */
     size_t n_prepared, n_committed;
-    struct call call;
+    struct rpc rpc;
     struct session_acks acks;
 };
 

@@ -73,7 +73,7 @@ int commit_ask(struct commit *c, enum verdict verdict, enum wire_wait wait, bool
     c->proposed = verdict;
     c->wait = wait;
     session_acks_take(s, c->txn->id.session, &c->acks, &m.decide.acks);
-    rc = call_start(&c->call, s->calls, c->txn->waiter, &m, NULL, WIRE_DECIDED, deadline_ms, e);
+    rc = rpc_start(&c->rpc, s->rpcs, c->txn->waiter, &m, NULL, WIRE_DECIDED, deadline_ms, e);
     c->calling = rc == TX_OK;
     if (rc != TX_OK)
         session_acks_missed(s, &c->acks);
@@ -85,14 +85,14 @@ int commit_ask(struct commit *c, enum verdict verdict, enum wire_wait wait, bool
  * attempt. */
 static bool commit_was_taken(const struct commit *c, int rc)
 {
-    return rc == TX_ESESSION ? c->call.sent_before : c->call.sent;
+    return rc == TX_ESESSION ? c->rpc.sent_before : c->rpc.sent;
 }
 
 void commit_asked(struct commit *c, int rc)
 {
     struct app_session *s = &c->txn->client->session;
 
-    call_end(&c->call);
+    rpc_end(&c->rpc);
     c->asked |= commit_was_taken(c, rc);
     c->calling = false;
     if (rc == TX_OK)
@@ -106,7 +106,7 @@ void commit_asked(struct commit *c, int rc)
 int commit_answer(struct commit *c, char *reason, struct tx_error *e)
 {
     const struct wire_message *reply;
-    int rc = call_result(&c->call, &reply, e);
+    int rc = rpc_result(&c->rpc, &reply, e);
 
     if (rc == TX_OK && reply->decided.verdict == VERDICT_STAGED && c->proposed != VERDICT_STAGED)
         rc = err_set(e, TX_EPROTO, "the coordinator answered \"staged\" to a decision");
@@ -146,10 +146,10 @@ void commit_enter_decide(struct commit *c)
     int rc;
 
     crash_point(CRASH_CLIENT_ALL_PREPARED);
-    if (wait == WAIT_COMPLETED && deadline_ms > call_now_ms() + 2 * DECIDED_MS)
+    if (wait == WAIT_COMPLETED && deadline_ms > rpc_now_ms() + 2 * DECIDED_MS)
         deadline_ms -= DECIDED_MS;
     if (!direct && c->txn->lock_requests == 0) /* batching would delay lock release */
-        calls_expect_decision(c->txn->client->calls, c->txn->waiter);
+        rpcs_expect_decision(c->txn->client->rpcs, c->txn->waiter);
     rc = commit_ask(c, VERDICT_COMMIT, wait, logged, deadline_ms, &e);
     if (rc == TX_OK)
         crash_point(CRASH_CLIENT_COMMIT_SENT);
@@ -178,7 +178,7 @@ static void commit_undecided(struct commit *c, int rc, const struct tx_error *e)
         commit_enter(c, PHASE_ROLLBACK);
     } else if (rc == TX_ESESSION) {
         commit_session_gone(c, e);
-    } else if (rc != TX_ETIMEOUT || c->wait != WAIT_COMPLETED || call_now_ms() >= c->deadline_ms ||
+    } else if (rc != TX_ETIMEOUT || c->wait != WAIT_COMPLETED || rpc_now_ms() >= c->deadline_ms ||
                commit_ask(c, VERDICT_COMMIT, WAIT_DECIDED, false, c->deadline_ms, NULL) != TX_OK) {
         if (c->proposed == VERDICT_COMMIT)
             commit_keep_resending(c, VERDICT_COMMIT);
@@ -197,7 +197,7 @@ void commit_enter_explain(struct commit *c)
 {
     struct wire_message m = {.type = WIRE_OUTCOME, .outcome = {c->txn->id}};
 
-    c->calling = call_start(&c->call, c->txn->client->calls, c->txn->waiter, &m, NULL, WIRE_OUTCOME_IS,
+    c->calling = rpc_start(&c->rpc, c->txn->client->rpcs, c->txn->waiter, &m, NULL, WIRE_OUTCOME_IS,
                             c->deadline_ms, NULL) == TX_OK;
 }
 
@@ -223,12 +223,12 @@ bool commit_step_explain(struct commit *c)
 {
     const struct wire_message *reply;
 
-    if (c->calling && !call_step(&c->call))
+    if (c->calling && !rpc_step(&c->rpc))
         return false;
-    if (c->calling && call_result(&c->call, &reply, NULL) == TX_OK)
+    if (c->calling && rpc_result(&c->rpc, &reply, NULL) == TX_OK)
         commit_blame_agents(c);
     if (c->calling)
-        call_end(&c->call);
+        rpc_end(&c->rpc);
     c->calling = false;
     commit_enter(c, PHASE_OVER);
     return true;
@@ -255,7 +255,7 @@ bool commit_step_decide(struct commit *c)
     struct tx_error e;
     int rc;
 
-    if (!call_step(&c->call))
+    if (!rpc_step(&c->rpc))
         return false;
     rc = commit_answer(c, reason, &e);
     if (rc == TX_OK && c->verdict == VERDICT_COMMIT)
@@ -347,19 +347,19 @@ static void commit_answered(struct commit *c)
 
     if (rc == TX_OK && c->completed)
         commit_enter(c, PHASE_OVER);
-    else if (call_now_ms() < c->deadline_ms && (rc == TX_OK || call_is_unanswered(rc)))
-        c->again_ms = call_now_ms() + AWAIT_PAUSE_MS;
+    else if (rpc_now_ms() < c->deadline_ms && (rc == TX_OK || rpc_is_unanswered(rc)))
+        c->again_ms = rpc_now_ms() + AWAIT_PAUSE_MS;
     else
         commit_unfinished(c, rc);
 }
 
 bool commit_step_await(struct commit *c)
 {
-    if (c->calling && call_step(&c->call))
+    if (c->calling && rpc_step(&c->rpc))
         commit_answered(c);
     else if (!c->calling && c->again_ms == 0)
         commit_unfinished(c, TX_ETIMEOUT); /* the request could not even be sent */
-    else if (!c->calling && call_now_ms() >= c->again_ms)
+    else if (!c->calling && rpc_now_ms() >= c->again_ms)
         commit_enter_await(c);
     else
         return false;

@@ -54,9 +54,9 @@ void commit_enter(struct commit *c, enum commit_phase phase)
     if (commit_observer != NULL)
         commit_observer(phase);
     if (phase != PHASE_DECIDE)
-        calls_expect_no_decision(c->txn->client->calls, c->txn->waiter);
+        rpcs_expect_no_decision(c->txn->client->rpcs, c->txn->waiter);
     c->phase = phase;
-    c->deadline_ms = call_now_ms() + commit_phase_timeout_ms(c, phase);
+    c->deadline_ms = rpc_now_ms() + commit_phase_timeout_ms(c, phase);
     c->is_entering = true;
 }
 

@@ -54,7 +54,7 @@ bool commit_step_check(struct commit *c)
 static bool commit_ready(struct commit *c)
 {
     struct txn *t = c->txn;
-    uint64_t age_ms = call_now_ms() - t->begun_ms, timeout_ms = t->client->transaction_timeout_ms;
+    uint64_t age_ms = rpc_now_ms() - t->begun_ms, timeout_ms = t->client->transaction_timeout_ms;
 
     if (age_ms > timeout_ms)
         c->code = err_set(&c->error, TX_EROLLBACK,
@@ -62,8 +62,8 @@ static bool commit_ready(struct commit *c)
                           (unsigned long long)age_ms, (unsigned)timeout_ms);
     if (t->failure.code != TX_OK)
         c->code = err_set(&c->error, TX_EROLLBACK, "rolled back: %s", t->failure.msg);
-    if (roster_victim(&t->listed) != NULL)
-        commit_fail(c, TX_EROLLBACK, roster_victim(&t->listed));
+    if (open_txns_victim(&t->listed) != NULL)
+        commit_fail(c, TX_EROLLBACK, open_txns_victim(&t->listed));
     for (size_t i = 0; i < t->n_branches; i++) {
         struct txn_branch *b = t->branches[i];
 
@@ -86,7 +86,7 @@ static void commit_begin_vote(struct commit *c)
         writers += commit_writes(c, t->branches[i]);
     predict = writers > 1 || t->logged || commit_remote(c) > 0;
     if (writers > 1 && commit_remote(c) == 0 && t->lock_requests == 0) /* batching would delay lock release */
-        calls_expect_decision(t->client->calls, t->waiter);
+        rpcs_expect_decision(t->client->rpcs, t->waiter);
     for (size_t i = 0; i < t->n_branches; i++) {
         struct txn_branch *b = t->branches[i];
 
@@ -185,7 +185,7 @@ bool commit_step_single(struct commit *c)
     } else if (b->state == BRANCH_REFUSED) {
         commit_fail_branch(c, b);
         commit_enter(c, PHASE_ROLLBACK);
-    } else if (!c->probed && call_now_ms() < c->deadline_ms) {
+    } else if (!c->probed && rpc_now_ms() < c->deadline_ms) {
         c->probed = true;
         commit_start(c, b, OP_STATUS);
     } else {

@@ -59,7 +59,7 @@ static void finish_stop_staging(struct commit *c)
 
     if (!c->calling)
         return;
-    if (call_step(&c->call))
+    if (rpc_step(&c->rpc))
         (void)commit_answer(c, reason, &e);
     else
         commit_asked(c, TX_ETIMEOUT);
@@ -110,9 +110,9 @@ bool commit_step_confirm(struct commit *c)
     struct tx_error e;
     int rc = TX_ETIMEOUT;
 
-    if (call_step(&c->call))
+    if (rpc_step(&c->rpc))
         rc = commit_answer(c, reason, &e);
-    else if (call_now_ms() < c->deadline_ms)
+    else if (rpc_now_ms() < c->deadline_ms)
         return false;
     else
         commit_asked(c, rc);
@@ -142,10 +142,10 @@ bool commit_step_unstage(struct commit *c)
     struct tx_error e;
     int rc;
 
-    if (!call_step(&c->call))
+    if (!rpc_step(&c->rpc))
         return false;
     rc = commit_answer(c, reason, &e);
-    if (call_is_unanswered(rc) && c->asked)
+    if (rpc_is_unanswered(rc) && c->asked)
         commit_keep_resending(c, VERDICT_ABORT);
     /* The branch's own error is clearer than the reason in the coordinator's log. */
     if (rc == TX_OK && c->verdict == VERDICT_ABORT)

@@ -48,7 +48,7 @@ int remote_branch(struct txn *t, const char *resource, struct txn_branch **out, 
         return rc;
     if (t->over)
         return err_set(e, TX_EINVAL, "the transaction is over already");
-    if (roster_victim(&t->listed) != NULL && (rc = txn_check(t, e)) != TX_OK)
+    if (open_txns_victim(&t->listed) != NULL && (rc = txn_check(t, e)) != TX_OK)
         return rc;
     if ((rc = txn_check_failure(t, e)) != TX_OK)
         return rc;
@@ -137,7 +137,7 @@ static bool remote_ready(struct txn_branch *b)
 static void remote_send(struct txn_branch *b, enum wire_finish_op op)
 {
     struct remote_link *l = b->link;
-    struct calls *calls = b->txn->client->calls;
+    struct rpcs *rpcs = b->txn->client->rpcs;
     struct wire_message m = {.type = WIRE_FINISH};
 
     m.finish = (struct wire_finish){.op = (uint8_t)op,
@@ -148,14 +148,14 @@ static void remote_send(struct txn_branch *b, enum wire_finish_op op)
     l->again_ms = 0;
     remote_watch_begin(l);
     b->rollback_pending = op == FINISH_ROLLBACK && (l->prepares || (l->exported && l->agent == NULL));
-    l->calling = l->agent != NULL && call_start(&l->call, calls, b->txn->waiter, &m, l->agent, WIRE_FINISHED,
+    l->calling = l->agent != NULL && rpc_start(&l->rpc, rpcs, b->txn->waiter, &m, l->agent, WIRE_FINISHED,
                                                 l->deadline_ms, &b->cause) == TX_OK;
 }
 
 /* Returns when the client stops waiting for a rollback that it requests now. */
 static uint64_t remote_rollback_deadline_ms(const struct remote_link *l)
 {
-    return call_now_ms() + (l->is_lost ? REMOTE_ROLLBACK_LOST_MS : REMOTE_ROLLBACK_MS);
+    return rpc_now_ms() + (l->is_lost ? REMOTE_ROLLBACK_LOST_MS : REMOTE_ROLLBACK_MS);
 }
 
 static void remote_start(struct txn_branch *b, enum branch_op op, uint64_t deadline_ms)
@@ -210,24 +210,24 @@ static void remote_take_answer(struct txn_branch *b)
     struct remote_link *l = b->link;
     const struct wire_message *reply;
     struct tx_error e;
-    int rc = call_result(&l->call, &reply, &e);
+    int rc = rpc_result(&l->rpc, &reply, &e);
 
     if (rc == TX_OK)
         remote_finished(b, &reply->finished);
     else
-        b->answer = b->op == OP_COMMIT && !l->call.sent ? ANSWER_NO : remote_lost(b);
+        b->answer = b->op == OP_COMMIT && !l->rpc.sent ? ANSWER_NO : remote_lost(b);
     if (rc != TX_OK)
         remote_explain(b, rc, e.msg);
     if (b->op == OP_STATUS && rc == TX_EDENIED)
         l->is_unknowable = !directory_renew_key(&b->txn->client->directory, b->resource, l->agent,
                                                 &l->denied_ms, l->deadline_ms);
-    call_end(&l->call);
+    rpc_end(&l->rpc);
     l->calling = false;
     if (l->proving && b->answer == ANSWER_YES)
         remote_commit(b);
     else if (b->op == OP_STATUS && b->answer == ANSWER_LOST && !l->is_unknowable &&
-             call_now_ms() < l->deadline_ms)
-        l->again_ms = call_now_ms() + REMOTE_STATUS_MS;
+             rpc_now_ms() < l->deadline_ms)
+        l->again_ms = rpc_now_ms() + REMOTE_STATUS_MS;
 }
 
 /* Makes another agent of the resource the one to ask for the outcome. Returns false if none is usable.
@@ -245,7 +245,7 @@ static bool remote_change_agent(struct txn_branch *b)
         other = directory_join_other(d, b->resource, &b->txn->id, l->agent);
     if (other == NULL)
         return false;
-    call_end(&l->call);
+    rpc_end(&l->rpc);
     directory_leave(d, b->resource, l->agent);
     l->agent = other;
     b->agent = server_address(other);
@@ -257,17 +257,17 @@ static bool remote_change_agent(struct txn_branch *b)
 static void remote_give_up(struct txn_branch *b, const struct tx_error *e)
 {
     struct remote_link *l = b->link;
-    bool is_in_doubt = remote_lost(b) == ANSWER_LOST && (b->op == OP_STATUS || call_has_left(&l->call));
+    bool is_in_doubt = remote_lost(b) == ANSWER_LOST && (b->op == OP_STATUS || rpc_has_left(&l->rpc));
 
     if (is_in_doubt && !remote_change_agent(b))
         return;
-    call_end(&l->call);
+    rpc_end(&l->rpc);
     l->calling = false;
     l->is_lost = !is_in_doubt;
-    b->answer = b->op == OP_COMMIT && !l->call.sent ? ANSWER_NO : remote_lost(b);
+    b->answer = b->op == OP_COMMIT && !l->rpc.sent ? ANSWER_NO : remote_lost(b);
     remote_explain(b, e->code, b->answer == ANSWER_LOST ? "its agent was lost during the commit" : e->msg);
     if (b->op == OP_STATUS)
-        l->again_ms = call_now_ms();
+        l->again_ms = rpc_now_ms();
 }
 
 static bool remote_step(struct txn_branch *b)
@@ -275,9 +275,9 @@ static bool remote_step(struct txn_branch *b)
     struct remote_link *l = b->link;
     struct tx_error e;
 
-    if (l->again_ms != 0 && call_now_ms() >= l->again_ms)
+    if (l->again_ms != 0 && rpc_now_ms() >= l->again_ms)
         remote_send(b, FINISH_STATUS);
-    if (l->calling && call_step(&l->call))
+    if (l->calling && rpc_step(&l->rpc))
         remote_take_answer(b);
     else if (l->calling && b->op != OP_ROLLBACK && remote_watch_step(b, &e))
         remote_give_up(b, &e);
@@ -287,7 +287,7 @@ static bool remote_step(struct txn_branch *b)
 static size_t remote_wants(struct txn_branch *b, struct pollfd *fd, uint64_t *until_ms)
 {
     const struct remote_link *l = b->link;
-    uint64_t due = l->calling ? call_due_ms(&l->call) : l->again_ms;
+    uint64_t due = l->calling ? rpc_due_ms(&l->rpc) : l->again_ms;
 
     (void)fd;
     if (l->calling && b->op != OP_ROLLBACK && l->watch.due_ms < due)
@@ -304,7 +304,7 @@ static void remote_abandon(struct txn_branch *b)
     if (l->calling) {
         b->answer = remote_lost(b);
         remote_explain(b, TX_ETIMEOUT, "no answer from its agent");
-        call_end(&l->call);
+        rpc_end(&l->rpc);
     }
     l->calling = false;
     l->again_ms = 0;
@@ -347,8 +347,8 @@ static bool abort_is_intact(const struct txn_branch *b, const char *evidence)
 
     if (evidence == NULL || strncmp(evidence, EVIDENCE_INTACT, sizeof EVIDENCE_INTACT - 1) != 0)
         return false;
-    return l->generation == calls_generation(b->txn->client->calls, l->agent) ||
-           strtoull(evidence + sizeof EVIDENCE_INTACT - 1, NULL, 10) > call_now_ms() - l->sent_ms;
+    return l->generation == rpcs_generation(b->txn->client->rpcs, l->agent) ||
+           strtoull(evidence + sizeof EVIDENCE_INTACT - 1, NULL, 10) > rpc_now_ms() - l->sent_ms;
 }
 
 /* An older coordinator does not report a resource's kind, but the identity of its database shows it: only
@@ -359,16 +359,16 @@ static bool abort_is_postgresql(const struct txn_branch *b)
     struct tx_client *client = b->txn->client;
     const struct wire_message *reply;
     const char *identity = NULL;
-    struct call call;
+    struct rpc rpc;
     bool is_postgresql;
 
     if (directory_kind(&client->directory, b->resource) != RESOURCE_UNKNOWN)
         return false;
-    if (call_sync(&call, client->calls, &m, NULL, WIRE_IDENTITY, call_now_ms() + REMOTE_ROLLBACK_MS, &reply,
+    if (rpc_sync(&rpc, client->rpcs, &m, NULL, WIRE_IDENTITY, rpc_now_ms() + REMOTE_ROLLBACK_MS, &reply,
                   NULL) == TX_OK)
         identity = reply->identity.identity;
     is_postgresql = identity != NULL && identity[strcspn(identity, "/ ")] == '/';
-    call_end(&call);
+    rpc_end(&rpc);
     return is_postgresql;
 }
 
@@ -396,14 +396,14 @@ static void abort_branch(struct txn_branch *b)
                                    .finish = {FINISH_ROLLBACK, b->txn->id, b->number, b->resource, b->evidence}};
     struct remote_link *l = b->link;
     const struct wire_message *reply;
-    struct call call;
-    int rc = call_sync(&call, b->txn->client->calls, &m, l->agent, WIRE_FINISHED,
+    struct rpc rpc;
+    int rc = rpc_sync(&rpc, b->txn->client->rpcs, &m, l->agent, WIRE_FINISHED,
                        remote_rollback_deadline_ms(l), &reply, NULL);
 
     b->early_vote = NULL;
     abort_judge(b, rc == TX_OK ? &reply->finished : &silence);
     l->is_suspect = false;
-    call_end(&call);
+    rpc_end(&rpc);
 }
 
 void remote_abort(struct txn *t)
@@ -411,7 +411,7 @@ void remote_abort(struct txn *t)
     for (size_t i = 0; i < t->n_branches; i++) {
         const struct remote_link *l = remote_link_of(t->branches[i]);
 
-        if (l != NULL && l->agent != NULL && (l->is_suspect || roster_victim(&t->listed) != NULL))
+        if (l != NULL && l->agent != NULL && (l->is_suspect || open_txns_victim(&t->listed) != NULL))
             abort_branch(t->branches[i]);
     }
 }

@@ -29,9 +29,9 @@ struct remote_link {
     bool is_lost; /* the watch has given up on the agent */
     /* The newest statement may have committed the branch, and no answer has shown that it did not. */
     bool is_suspect;
-    unsigned generation; /* calls_generation() of the connection on which that statement was first sent */
+    unsigned generation; /* rpcs_generation() of the connection on which that statement was first sent */
     uint64_t sent_ms;    /* it was not sent before this time */
-    struct call call;    /* the request of the operation in progress */
+    struct rpc rpc;    /* the request of the operation in progress */
     bool calling;
     bool proving;                   /* OP_COMMIT: the client has not yet asked for the commit itself */
     bool is_unknowable;             /* OP_STATUS: nobody will ever know the outcome */

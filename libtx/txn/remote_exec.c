@@ -35,7 +35,7 @@ struct execution {
     bool is_retry;   /* see struct placement */
     bool has_left;   /* an earlier call has sent the statement to the present agent */
     bool is_refused; /* the agent has answered this request without executing it */
-    bool is_unread;  /* `call` was sent only once, to an agent that could not read it */
+    bool is_unread;  /* `rpc` was sent only once, to an agent that could not read it */
     bool can_end;    /* the statement could end its own branch */
     bool old;        /* the agent is too old for WIRE_EXEC_BINARY */
     /* If the request is still unsent at `look_ms`, the client looks for another agent. */
@@ -45,7 +45,7 @@ struct execution {
     struct waiter *waiter;
     struct wire_message request;
     struct buf cells;
-    struct call call;
+    struct rpc rpc;
     const struct wire_message *reply; /* NULL: no answer yet */
     int rc;
     struct tx_error error; /* set if rc is not 0 */
@@ -144,11 +144,11 @@ static void exec_note_sent(struct execution *x)
 {
     struct remote_link *l = exec_link(x);
 
-    if (!x->can_end || !x->call.sent || x->is_unread || l->is_suspect)
+    if (!x->can_end || !x->rpc.sent || x->is_unread || l->is_suspect)
         return;
     l->is_suspect = true;
-    l->generation = x->call.first_generation;
-    l->sent_ms = x->call.started_ms;
+    l->generation = x->rpc.first_generation;
+    l->sent_ms = x->rpc.started_ms;
 }
 
 static void exec_send(struct execution *x)
@@ -159,16 +159,16 @@ static void exec_send(struct execution *x)
 
     /* If the types must stay, the agent gets the request anyway, because it may have been upgraded. */
     if (x->request.exec.types != NULL &&
-        calls_speaks_older(b->txn->client->calls, exec_link(x)->agent, WIRE_TYPES_VERSION))
+        rpcs_speaks_older(b->txn->client->rpcs, exec_link(x)->agent, WIRE_TYPES_VERSION))
         (void)exec_drop_types(x, NULL);
     x->request.type = old ? WIRE_EXEC : WIRE_EXEC_BINARY;
     exec_note_sent(x);
-    x->has_left = x->has_left || (x->call.sent && !x->is_unread);
+    x->has_left = x->has_left || (x->rpc.sent && !x->is_unread);
     if (x->has_left)
         x->look_ms = UINT64_MAX;
     x->is_unread = false;
     remote_watch_begin(exec_link(x));
-    x->rc = call_start(&x->call, x->branch->txn->client->calls, x->waiter, &x->request, exec_link(x)->agent,
+    x->rc = rpc_start(&x->rpc, x->branch->txn->client->rpcs, x->waiter, &x->request, exec_link(x)->agent,
                        WIRE_ROWS, x->deadline_ms, &x->error);
 }
 
@@ -188,11 +188,11 @@ static void exec_place(struct execution *x)
         x->request.exec.insists = p.is_last_resort;
     }
     b->agent = server_address(l->agent);
-    x->look_ms = x->first ? call_now_ms() + EXEC_LOCATE_MS : UINT64_MAX;
+    x->look_ms = x->first ? rpc_now_ms() + EXEC_LOCATE_MS : UINT64_MAX;
     x->can_end = remote_can_end_branch(b, x->statement->text);
     /* Notice a connection that is already lost. A statement that was sent on it would count as executed. */
     if (x->can_end)
-        calls_wait(b->txn->client->calls, x->waiter, NULL, 0, 0);
+        rpcs_wait(b->txn->client->rpcs, x->waiter, NULL, 0, 0);
     exec_epoch(x);
     exec_send(x);
 }
@@ -207,7 +207,7 @@ static void exec_withdraw(struct execution *x)
     l->agent = NULL;
     l->prepares = l->is_suspect = false;
     b->agent = NULL;
-    x->call.sent = x->has_left = x->old = false;
+    x->rpc.sent = x->has_left = x->old = false;
     x->is_retry = true;
 }
 
@@ -215,7 +215,7 @@ static void exec_withdraw(struct execution *x)
  * retries only once, in case the agent was restarted with another key. */
 static void exec_place_elsewhere(struct execution *x)
 {
-    bool again = call_now_ms() < x->deadline_ms && !(x->rc == TX_EDENIED && x->denied);
+    bool again = rpc_now_ms() < x->deadline_ms && !(x->rc == TX_EDENIED && x->denied);
 
     exec_withdraw(x);
     x->denied = x->rc == TX_EDENIED;
@@ -235,21 +235,21 @@ static void exec_declined(struct execution *x)
     struct txn_branch *b = x->branch;
     struct remote_link *l = b->link;
     const char *why = x->reply->rows.text;
-    bool was_resent = x->has_left || x->call.sent_before, has_insisted = x->request.exec.insists;
+    bool was_resent = x->has_left || x->rpc.sent_before, has_insisted = x->request.exec.insists;
 
     err_set(&x->error, TX_EUNREACHABLE, "%s at %s: %s", b->resource, b->agent, why != NULL ? why : "declined");
     x->reply = NULL;
-    call_end(&x->call);
+    rpc_end(&x->rpc);
     exec_note_sent(x);
     directory_note_declined(&b->txn->client->directory, b->resource, l->agent);
-    if (!x->first || (l->is_suspect && was_resent && l->generation != x->call.generation)) {
+    if (!x->first || (l->is_suspect && was_resent && l->generation != x->rpc.generation)) {
         x->rc = TX_EUNREACHABLE;
     } else if (was_resent && !has_insisted) {
         x->request.exec.insists = true;
         exec_send(x);
     } else {
         exec_withdraw(x);
-        x->again_ms = call_now_ms() + (has_insisted ? EXEC_DECLINED_MS : 0);
+        x->again_ms = rpc_now_ms() + (has_insisted ? EXEC_DECLINED_MS : 0);
         x->rc = x->again_ms < x->deadline_ms ? TX_OK : TX_EUNREACHABLE;
     }
 }
@@ -259,9 +259,9 @@ static void exec_watch(struct execution *x)
 {
     struct tx_error e;
 
-    if (!remote_watch_step(x->branch, &e) || (x->look_ms != UINT64_MAX && !call_has_left(&x->call)))
+    if (!remote_watch_step(x->branch, &e) || (x->look_ms != UINT64_MAX && !rpc_has_left(&x->rpc)))
         return;
-    call_end(&x->call);
+    rpc_end(&x->rpc);
     exec_link(x)->is_lost = true;
     x->rc = err_set(&x->error, e.code, "%s: %s", x->branch->resource, e.msg);
 }
@@ -274,7 +274,7 @@ static void exec_answered(struct execution *x)
     x->is_refused = rows->epoch == 0;
     if (rows->epoch != 0) {
         remote_note_epoch(b, rows->epoch);
-        directory_note_mark(&b->txn->client->directory, b->resource, exec_link(x)->agent, x->call.generation,
+        directory_note_mark(&b->txn->client->directory, b->resource, exec_link(x)->agent, x->rpc.generation,
                             rows->epoch);
     }
     if (rows->code != TX_OK)
@@ -291,7 +291,7 @@ static void exec_send_plain(struct execution *x)
     struct txn_branch *b = x->branch;
 
     directory_note_fact(&b->txn->client->directory, b->resource, AGENT_IS_OLD, exec_link(x)->agent,
-                        x->call.generation);
+                        x->rpc.generation);
     x->old = true;
     exec_send(x);
 }
@@ -303,22 +303,22 @@ static bool exec_step(struct execution *x)
 
     if (x->rc != TX_OK || x->reply != NULL)
         return true;
-    if (roster_victim(&x->branch->txn->listed) != NULL) {
+    if (open_txns_victim(&x->branch->txn->listed) != NULL) {
         x->rc = txn_check(x->branch->txn, &x->error);
         return true;
     }
     if (x->again_ms != 0) {
-        if (call_now_ms() >= x->again_ms)
+        if (rpc_now_ms() >= x->again_ms)
             exec_place(x);
         return x->rc != TX_OK;
     }
-    late = call_now_ms() >= x->look_ms && !call_has_left(&x->call);
-    if (!late && !call_step(&x->call)) {
+    late = rpc_now_ms() >= x->look_ms && !rpc_has_left(&x->rpc);
+    if (!late && !rpc_step(&x->rpc)) {
         exec_watch(x);
         return x->rc != TX_OK;
     }
     x->rc = late ? err_set(&x->error, TX_EUNREACHABLE, "%s: its agent cannot be reached", x->branch->resource)
-                 : call_result(&x->call, &x->reply, &x->error);
+                 : rpc_result(&x->rpc, &x->reply, &x->error);
     if (x->rc == TX_OK && x->reply->rows.is_declined) {
         exec_declined(x);
         return x->rc != TX_OK;
@@ -327,9 +327,9 @@ static bool exec_step(struct execution *x)
         exec_answered(x);
         return true;
     }
-    call_end(&x->call);
-    x->is_unread = x->rc == TX_EPROTO && !x->call.sent_before;
-    if (late && x->call.sent) { /* the request was sent after all, so it must stay with this agent */
+    rpc_end(&x->rpc);
+    x->is_unread = x->rc == TX_EPROTO && !x->rpc.sent_before;
+    if (late && x->rpc.sent) { /* the request was sent after all, so it must stay with this agent */
         exec_send(x);
     } else if (x->rc == TX_EPROTO && x->request.exec.types != NULL) {
         x->rc = exec_drop_types(x, &x->error);
@@ -341,7 +341,7 @@ static bool exec_step(struct execution *x)
                directory_renew_key(&x->branch->txn->client->directory, x->branch->resource, exec_link(x)->agent,
                                    &x->denied_ms, x->deadline_ms)) {
         exec_send(x);
-    } else if (x->first && !x->call.sent && !exec_link(x)->is_suspect &&
+    } else if (x->first && !x->rpc.sent && !exec_link(x)->is_suspect &&
                (!x->has_left || x->request.exec.epoch == 0) && (x->rc == TX_EUNREACHABLE || x->rc == TX_EDENIED))
         exec_place_elsewhere(x);
     return x->rc != TX_OK;
@@ -349,19 +349,19 @@ static bool exec_step(struct execution *x)
 
 static uint64_t exec_due_ms(const struct execution *x)
 {
-    uint64_t due, check_ms = call_now_ms() + EXEC_CHECK_MS;
+    uint64_t due, check_ms = rpc_now_ms() + EXEC_CHECK_MS;
 
     if (x->again_ms != 0)
         return x->again_ms;
-    due = call_due_ms(&x->call);
+    due = rpc_due_ms(&x->rpc);
     if (exec_link(x)->watch.due_ms < due)
         due = exec_link(x)->watch.due_ms;
-    if (roster_is_watched(&x->branch->txn->listed) && check_ms < due)
+    if (open_txns_is_watched(&x->branch->txn->listed) && check_ms < due)
         due = check_ms;
-    return x->look_ms < due && !call_has_left(&x->call) ? x->look_ms : due;
+    return x->look_ms < due && !rpc_has_left(&x->rpc) ? x->look_ms : due;
 }
 
-static void exec_run(struct calls *calls, struct waiter *w, struct execution *x, size_t n)
+static void exec_run(struct rpcs *rpcs, struct waiter *w, struct execution *x, size_t n)
 {
     size_t under_way;
 
@@ -383,7 +383,7 @@ static void exec_run(struct calls *calls, struct waiter *w, struct execution *x,
             until_ms = due < until_ms ? due : until_ms;
         }
         if (under_way > 0)
-            calls_wait(calls, w, NULL, 0, until_ms);
+            rpcs_wait(rpcs, w, NULL, 0, until_ms);
     } while (under_way > 0);
 }
 
@@ -400,10 +400,10 @@ static bool exec_is_explained(const struct execution *x)
         return true;
     if (x->rc == TX_ESTATEMENT && l->statements > 1) /* a new process executes only a first statement */
         return true;
-    if (l->is_lost || l->generation != calls_generation(x->branch->txn->client->calls, l->agent))
+    if (l->is_lost || l->generation != rpcs_generation(x->branch->txn->client->rpcs, l->agent))
         return false;
     if (x->rc == TX_EROLLBACK)
-        return x->is_refused && !x->call.sent_before;
+        return x->is_refused && !x->rpc.sent_before;
     return x->rc != TX_ETIMEOUT && x->rc != TX_EDEADLOCK;
 }
 
@@ -411,7 +411,7 @@ static void exec_end(struct execution *x)
 {
     struct remote_link *l = exec_link(x);
 
-    call_end(&x->call);
+    rpc_end(&x->rpc);
     buf_release(&x->cells);
     exec_note_sent(x);
     l->is_suspect = l->is_suspect && !exec_is_explained(x);
@@ -426,7 +426,7 @@ static int exec_result(struct execution *x, size_t n, struct tx_error *e)
         txn_rows **rows = x[i].statement->rows;
 
         if (x[i].rc == TX_OK && rows != NULL) {
-            *rows = rows_take(&x[i].reply->rows, &x[i].call.message);
+            *rows = rows_take(&x[i].reply->rows, &x[i].rpc.message);
             if (*rows == NULL)
                 x[i].rc = err_set(&x[i].error, TX_ENOMEM, "out of memory for the rows of a statement");
         }
@@ -450,8 +450,8 @@ static int exec_result(struct execution *x, size_t n, struct tx_error *e)
 
 static int exec_all(struct txn *t, struct execution *x, size_t n, bool last, struct tx_error *error)
 {
-    uint64_t deadline_ms = call_now_ms() + t->client->transaction_timeout_ms;
-    struct waiter *w = calls_waiter_take(t->client->calls);
+    uint64_t deadline_ms = rpc_now_ms() + t->client->transaction_timeout_ms;
+    struct waiter *w = rpcs_waiter_take(t->client->rpcs);
     int rc = w == NULL ? err_set(error, TX_ENOMEM, "out of memory or file descriptors")
                        : exec_enlist(t, x, n, error);
 
@@ -463,14 +463,14 @@ static int exec_all(struct txn *t, struct execution *x, size_t n, bool last, str
             txn_list_branch(x[i].branch, 0, 0);
             exec_encode(&x[i]);
         }
-        roster_begin_wait(&t->listed, 0);
-        exec_run(t->client->calls, w, x, n);
-        roster_end_wait(&t->listed);
+        open_txns_begin_wait(&t->listed, 0);
+        exec_run(t->client->rpcs, w, x, n);
+        open_txns_end_wait(&t->listed);
         rc = exec_result(x, n, error);
         for (size_t i = 0; i < n; i++)
             exec_end(&x[i]);
     }
-    calls_waiter_give(t->client->calls, w);
+    rpcs_waiter_give(t->client->rpcs, w);
     return rc;
 }
 

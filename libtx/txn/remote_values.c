@@ -110,7 +110,7 @@ static bool untyped_may_reach_mariadb(struct tx_client *client, struct rpc_serve
 {
     const struct wire_message m = {.type = WIRE_IDENTIFY, .locate = {s->resource}};
     const struct wire_message *reply;
-    struct call call;
+    struct rpc rpc;
     unsigned generation;
     bool is_pg;
 
@@ -118,10 +118,10 @@ static bool untyped_may_reach_mariadb(struct tx_client *client, struct rpc_serve
         return false;
     if (directory_has_fact(&client->directory, s->resource, AGENT_SERVES_PG, agent))
         return false;
-    generation = calls_generation(client->calls, agent);
-    is_pg = call_sync(&call, client->calls, &m, NULL, WIRE_IDENTITY, deadline_ms, &reply, NULL) == TX_OK &&
+    generation = rpcs_generation(client->rpcs, agent);
+    is_pg = rpc_sync(&rpc, client->rpcs, &m, NULL, WIRE_IDENTITY, deadline_ms, &reply, NULL) == TX_OK &&
             reply->identity.identity != NULL && identity_is_pg(reply->identity.identity);
-    call_end(&call);
+    rpc_end(&rpc);
     if (is_pg)
         directory_note_fact(&client->directory, s->resource, AGENT_SERVES_PG, agent, generation);
     return !is_pg;

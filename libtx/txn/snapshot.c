@@ -13,9 +13,9 @@
 static int hold_ask(struct snapshot_pause *h, const char *const *resources, size_t n, struct tx_error *e)
 {
     const struct wire_message m = {.type = WIRE_PAUSE, .hold = {h->token, h->index, n, resources}}, *reply;
-    uint64_t deadline_ms = call_now_ms() + h->client->commit_timeout_ms;
-    struct call call;
-    int rc = call_sync(&call, h->client->calls, &m, NULL, WIRE_PAUSED, deadline_ms, &reply, e);
+    uint64_t deadline_ms = rpc_now_ms() + h->client->commit_timeout_ms;
+    struct rpc rpc;
+    int rc = rpc_sync(&rpc, h->client->rpcs, &m, NULL, WIRE_PAUSED, deadline_ms, &reply, e);
 
     if (rc == TX_EPROTO)
         err_wrap(e, rc, "the coordinator may be too old for snapshots, upgrade it");
@@ -23,7 +23,7 @@ static int hold_ask(struct snapshot_pause *h, const char *const *resources, size
         rc = err_set(e, reply->held.code, "%s", reply->held.text);
     else if (rc == TX_OK)
         h->index = reply->held.index;
-    call_end(&call);
+    rpc_end(&rpc);
     return rc;
 }
 
@@ -32,10 +32,10 @@ static int hold_ask(struct snapshot_pause *h, const char *const *resources, size
 static void hold_give_up(const struct snapshot_pause *h)
 {
     const struct wire_message m = {.type = WIRE_PAUSE, .hold = {.token = h->token}};
-    struct call call;
+    struct rpc rpc;
 
-    if (call_start(&call, h->client->calls, NULL, &m, NULL, WIRE_PAUSED, UINT64_MAX, NULL) == TX_OK)
-        call_end(&call);
+    if (rpc_start(&rpc, h->client->rpcs, NULL, &m, NULL, WIRE_PAUSED, UINT64_MAX, NULL) == TX_OK)
+        rpc_end(&rpc);
 }
 
 int snapshot_pause_begin(struct snapshot_pause *h, struct tx_client *client, const char *const *resources,
@@ -93,15 +93,15 @@ static void part_abandon(struct snapshot_part *p, unsigned timeout_ms)
 static int snapshot_parts_run(struct snapshot_part *parts, size_t n, enum snapshot_op op, unsigned timeout_ms,
                               struct tx_error *e)
 {
-    uint64_t deadline_ms = call_now_ms() + timeout_ms;
+    uint64_t deadline_ms = rpc_now_ms() + timeout_ms;
     struct pollfd fds[BRANCH_LIMIT];
     size_t running;
     int rc = TX_OK;
 
     for (size_t i = 0; i < n; i++)
         part_start(&parts[i], op);
-    while ((running = parts_step(parts, n, op, fds)) > 0 && call_now_ms() < deadline_ms)
-        (void)poll(fds, running, calls_poll_ms(deadline_ms));
+    while ((running = parts_step(parts, n, op, fds)) > 0 && rpc_now_ms() < deadline_ms)
+        (void)poll(fds, running, rpcs_poll_ms(deadline_ms));
     for (struct snapshot_part *p = parts; p < parts + n; p++) {
         if (p->is_running)
             part_abandon(p, timeout_ms);

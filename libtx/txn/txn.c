@@ -22,7 +22,7 @@ static void txn_count(struct tx_client *client, uint64_t *counter)
 static void txn_count_commit(struct tx_client *client, int code, uint64_t took_us)
 {
     pthread_mutex_lock(&client->mutex);
-    tally_commit(&client->stats, code, took_us);
+    stats_commit(&client->stats, code, took_us);
     pthread_mutex_unlock(&client->mutex);
 }
 
@@ -31,7 +31,7 @@ int tx_client_stats(tx_client *client, struct tx_stats *stats, size_t size)
     if (client == NULL || stats == NULL || client_check_process(client, NULL) != TX_OK)
         return TX_EINVAL;
     pthread_mutex_lock(&client->mutex);
-    tally_copy(&client->stats, stats, size);
+    stats_copy(&client->stats, stats, size);
     pthread_mutex_unlock(&client->mutex);
     return TX_OK;
 }
@@ -54,9 +54,9 @@ int txn_begin(tx_client *client, txn **out, struct tx_error *error)
         return rc;
     }
     t->client = client;
-    t->begun_ms = call_now_ms();
+    t->begun_ms = rpc_now_ms();
     txid_format(&t->id, t->text);
-    roster_add(&client->session.roster, &t->listed, &t->id, t->begun_ms);
+    open_txns_add(&client->session.open_txns, &t->listed, &t->id, t->begun_ms);
     txn_count(client, &client->stats.begun);
     *out = t;
     return TX_OK;
@@ -73,7 +73,7 @@ int txn_set_name(txn *t, const char *name)
     if (t == NULL || client_check_process(t->client, NULL) != TX_OK || t->over)
         return TX_EINVAL;
     labels_set(&t->client->session.labels, &t->label, &t->id, name != NULL ? name : "");
-    roster_set_name(&t->listed, t->label.text);
+    open_txns_set_name(&t->listed, t->label.text);
     return name != NULL && strlen(name) > NAME_LIMIT ? TX_ETOOBIG : TX_OK;
 }
 
@@ -89,18 +89,18 @@ static void txn_wait(struct txn *t, struct commit *c)
     size_t n = commit_wants(c, fds, &until_ms, &calling);
 
     if (calling)
-        calls_wait(t->client->calls, t->waiter, fds, n, until_ms);
+        rpcs_wait(t->client->rpcs, t->waiter, fds, n, until_ms);
     else
-        (void)poll(fds, (nfds_t)n, calls_poll_ms(until_ms));
+        (void)poll(fds, (nfds_t)n, rpcs_poll_ms(until_ms));
 }
 
 static int txn_run(struct txn *t, struct commit *c, struct tx_error *error)
 {
     while (!commit_step(c))
         txn_wait(t, c);
-    roster_remove(&t->listed);
+    open_txns_remove(&t->listed);
     commit_release(c);
-    calls_waiter_give(t->client->calls, t->waiter);
+    rpcs_waiter_give(t->client->rpcs, t->waiter);
     t->waiter = NULL;
     labels_set(&t->client->session.labels, &t->label, &t->id, "");
     t->over = true;
@@ -116,20 +116,20 @@ static int txn_allocate_commit(struct txn *t, struct commit **f, struct tx_error
         return TX_EINVAL;
     if (t->over)
         return err_set(error, TX_EINVAL, "the transaction is over already");
-    t->waiter = calls_waiter_take(t->client->calls);
+    t->waiter = rpcs_waiter_take(t->client->rpcs);
     *f = t->waiter != NULL ? malloc(sizeof **f) : NULL;
     if (*f != NULL) {
-        roster_begin_end(&t->listed);
+        open_txns_begin_end(&t->listed);
         return TX_OK;
     }
-    calls_waiter_give(t->client->calls, t->waiter);
+    rpcs_waiter_give(t->client->rpcs, t->waiter);
     t->waiter = NULL;
     return err_set(error, TX_ENOMEM, "out of memory or file descriptors; the transaction is still open");
 }
 
 int txn_commit(txn *t, enum txn_return when, struct tx_error *error)
 {
-    uint64_t began_us = tally_now_us();
+    uint64_t began_us = stats_now_us();
     struct commit *c;
     int rc;
 
@@ -141,9 +141,9 @@ int txn_commit(txn *t, enum txn_return when, struct tx_error *error)
     identify_resources(t);
     commit_init(c, t, when);
     rc = txn_run(t, c, error);
-    txn_count_commit(t->client, rc, tally_now_us() - began_us);
+    txn_count_commit(t->client, rc, stats_now_us() - began_us);
     free(c);
-    return rc == TX_EROLLBACK && roster_victim(&t->listed) != NULL ? txn_check(t, error) : rc;
+    return rc == TX_EROLLBACK && open_txns_victim(&t->listed) != NULL ? txn_check(t, error) : rc;
 }
 
 int txn_rollback(txn *t, struct tx_error *error)
@@ -166,7 +166,7 @@ void txn_free(txn *t)
         return;
     if (!t->over)
         (void)txn_rollback(t, NULL);
-    roster_remove(&t->listed);
+    open_txns_remove(&t->listed);
     /* Ending the transaction normally removes its label. If the rollback ran out of memory, the label is still
      * there. */
     labels_set(&t->client->session.labels, &t->label, &t->id, "");
@@ -187,8 +187,8 @@ static int txn_may_lock(const struct txn *t, struct tx_error *e)
         return err_set(e, TX_EINVAL, "the transaction is over already");
     if (t->failure.code != TX_OK)
         return txn_check_failure(t, e);
-    if (roster_victim(&t->listed) != NULL)
-        return err_set(e, TX_EDEADLOCK, "%s", roster_victim(&t->listed));
+    if (open_txns_victim(&t->listed) != NULL)
+        return err_set(e, TX_EDEADLOCK, "%s", open_txns_victim(&t->listed));
     return TX_OK;
 }
 
@@ -203,7 +203,7 @@ static int txn_take_lock(struct txn *t, const struct lock_request *r, int wait_m
     rc = lock_ask_take(t->client, &m, &t->listed,
                        MIN(until_ms, t->begun_ms + t->client->transaction_timeout_ms), NULL, e);
     t->lock_requests = m.request.number;
-    if ((rc == TX_ELOCKED || roster_victim(&t->listed) != NULL) && r->op == LOCK_ACQUIRE)
+    if ((rc == TX_ELOCKED || open_txns_victim(&t->listed) != NULL) && r->op == LOCK_ACQUIRE)
         (void)lock_ask_undo(t->client, &m, LOCK_WITHDRAW, LOCK_UNDO_MS, NULL);
     return lock_ask_result(rc, r->name, e);
 }

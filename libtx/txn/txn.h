@@ -17,7 +17,7 @@ struct txn {
     bool over;
     uint64_t begun_ms;
     struct waiter *waiter; /* lets the thread sleep; set only during commit or rollback */
-    struct roster_entry listed;
+    struct open_txn_entry listed;
     uint64_t lock_requests;  /* number of lock requests that the transaction has sent */
     struct tx_error failure; /* the error that forbids the commit, from txn_fail(); code 0: none */
     size_t n_branches;
@@ -32,7 +32,7 @@ int txn_add_branch(struct txn *t, enum branch_kind kind, const char *resource,
 /* Removes the branch that was added last. The caller owns its link again. */
 void txn_drop_branch(struct txn *t, struct txn_branch *b);
 /* Makes the branch known to deadlock detection (open_txns.h); a second call does nothing. Do not call
- * txn_drop_branch() afterwards. `backend` and `stamp`: see struct roster_branch. */
+ * txn_drop_branch() afterwards. `backend` and `stamp`: see struct open_txns_branch. */
 void txn_list_branch(struct txn_branch *b, uint64_t backend, uint64_t stamp);
 /* Returns NULL if the resource has no branch. */
 struct txn_branch *txn_find_branch(const struct txn *t, const char *resource);

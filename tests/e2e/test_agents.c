@@ -199,9 +199,9 @@ static bool has_forgotten_an_agent(void *arg)
     size_t n_servers;
 
     assert_true(commit_who(client, WHO) >= 0);
-    calls_lock(client->calls);
-    n_servers = client->calls->n_servers;
-    calls_unlock(client->calls);
+    rpcs_lock(client->rpcs);
+    n_servers = client->rpcs->n_servers;
+    rpcs_unlock(client->rpcs);
     (void)arg;
     return n_servers == 1 + AGENTS - 1;
 }
@@ -268,16 +268,16 @@ static struct wire_rows send_by_hand(const struct wire_message *m, struct rpc_se
 {
     const struct wire_message *reply;
     struct wire_rows rows;
-    struct call call;
+    struct rpc rpc;
 
     assert_int_equal(
-        call_sync(&call, client->calls, m, connection, WIRE_ROWS, call_now_ms() + KIT_SETTLE_MS, &reply, NULL),
+        rpc_sync(&rpc, client->rpcs, m, connection, WIRE_ROWS, rpc_now_ms() + KIT_SETTLE_MS, &reply, NULL),
         TX_OK);
     rows = (struct wire_rows){.code = reply->rows.code,
                               .epoch = reply->rows.epoch,
                               .early_vote = reply->rows.early_vote != NULL ? "yes" : NULL,
                               .is_declined = reply->rows.is_declined};
-    call_end(&call);
+    rpc_end(&rpc);
     return rows;
 }
 

@@ -259,15 +259,15 @@ static void end_session(const struct player *p)
 {
     struct wire_message m = {.type = WIRE_CLOSE_SESSION};
     const struct wire_message *reply;
-    struct call call;
+    struct rpc rpc;
     struct txid id;
 
     assert_true(txid_parse(p->id, &id));
     m.heartbeat = (struct wire_heartbeat){.session = id.session, .nonce = id.nonce};
     assert_int_equal(
-        call_sync(&call, p->client->calls, &m, NULL, WIRE_CLOSED, call_now_ms() + WAIT_MS, &reply, NULL),
+        rpc_sync(&rpc, p->client->rpcs, &m, NULL, WIRE_CLOSED, rpc_now_ms() + WAIT_MS, &reply, NULL),
         TX_OK);
-    call_end(&call);
+    rpc_end(&rpc);
 }
 
 /* The older transaction is the victim, because it cannot commit anyway. Its branches are direct: agents would

@@ -217,7 +217,7 @@ static void test_binary_values(void **state)
 /* A program that predates binary values gets the bytes before the first zero byte. */
 static void test_binary_value_for_an_old_program(void **state)
 {
-    uint64_t until_ms = call_now_ms() + KIT_SETTLE_MS;
+    uint64_t until_ms = rpc_now_ms() + KIT_SETTLE_MS;
     struct wire_message m = {.type = WIRE_EXEC,
                              .exec = {.branch = 1,
                                       .number = 1,
@@ -228,21 +228,21 @@ static void test_binary_value_for_an_old_program(void **state)
     txn *t = kit_begin(client);
     struct placement p = {.resource = "bank_b", .id = &m.exec.id};
     struct tx_error e;
-    struct call call;
+    struct rpc rpc;
     struct cur c;
     size_t n;
 
     (void)state;
     assert_true(txid_parse(txn_id(t), &m.exec.id));
     assert_int_equal(directory_join(&client->directory, &p, until_ms, &e), TX_OK);
-    if (call_sync(&call, client->calls, &m, p.connection, WIRE_ROWS, until_ms, &reply, &e) != TX_OK)
+    if (rpc_sync(&rpc, client->rpcs, &m, p.connection, WIRE_ROWS, until_ms, &reply, &e) != TX_OK)
         fail_msg("%s", e.msg);
     cur_init(&c, reply->rows.cells, reply->rows.cells_len);
     assert_string_equal(cur_value(&c, ROWS_LIMIT, &n), "n");
     assert_string_equal(cur_value(&c, ROWS_LIMIT, &n), "a");
     assert_int_equal(n, 1);
     assert_true(cur_done(&c));
-    call_end(&call);
+    rpc_end(&rpc);
     txn_free(t);
 }
 

@@ -25,7 +25,7 @@ struct branch {
     long amount;
 };
 
-struct call {
+struct rpc {
     const char *what;
     char branch[TX_BRANCH_SIZE];
     long amount;
@@ -58,7 +58,7 @@ static struct branch *find(const char *name, bool make)
     return NULL;
 }
 
-static int do_exec(const struct call *c, char text[64])
+static int do_exec(const struct rpc *c, char text[64])
 {
     struct branch *b = find(c->branch, true);
 
@@ -71,7 +71,7 @@ static int do_exec(const struct call *c, char text[64])
     return TX_OK;
 }
 
-static int do_prepare(const struct call *c, char text[64])
+static int do_prepare(const struct rpc *c, char text[64])
 {
     struct branch *b = find(c->branch, false);
 
@@ -82,7 +82,7 @@ static int do_prepare(const struct call *c, char text[64])
     return prepare_answer;
 }
 
-static int do_commit(const struct call *c, char text[64])
+static int do_commit(const struct rpc *c, char text[64])
 {
     struct branch *b = find(c->branch, false);
 
@@ -102,7 +102,7 @@ static int do_commit(const struct call *c, char text[64])
     return TX_OK;
 }
 
-static int do_rollback(const struct call *c)
+static int do_rollback(const struct rpc *c)
 {
     struct branch *b = find(c->branch, false);
 
@@ -116,7 +116,7 @@ static int do_rollback(const struct call *c)
 
 static void *work(void *arg)
 {
-    struct call *c = arg;
+    struct rpc *c = arg;
     char text[64] = "";
     int rc;
 
@@ -134,7 +134,7 @@ static void *work(void *arg)
 
 static int later(const char *what, const char *branch, long amount)
 {
-    struct call *c = calloc(1, sizeof *c);
+    struct rpc *c = calloc(1, sizeof *c);
 
     c->what = what;
     c->amount = amount;
@@ -187,7 +187,7 @@ static int on_commit(void *arg, const char *branch)
 /* Answers at once, because tx_participant_close() also rolls back, and does not wait for late answers. */
 static int on_rollback(void *arg, const char *branch)
 {
-    struct call c = {.what = "rollback"};
+    struct rpc c = {.what = "rollback"};
     int rc;
 
     (void)arg;

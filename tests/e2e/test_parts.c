@@ -101,11 +101,11 @@ static void test_rows_of_last_statements(void **state)
 
 /* A fetch has its own connection, which no other thread polls, so a test can pause between two parts. */
 struct fetch {
-    struct calls *calls;
+    struct rpcs *calls;
     struct rpc_server *agent;
     struct waiter *waiter;
     struct wire_message request;
-    struct call call;
+    struct rpc call;
     txn *t;
 };
 
@@ -114,17 +114,17 @@ static void fetch_connect(struct fetch *f, uint64_t deadline_ms)
     const struct wire_message locate = {.type = WIRE_LOCATE, .locate = {"bank_a"}};
     const struct wire_message *m;
 
-    assert_int_equal(calls_new(&f->calls, world_coordinators(kit.world), &client->security, NULL), TX_OK);
-    assert_int_equal(call_sync(&f->call, f->calls, &locate, NULL, WIRE_LOCATED, deadline_ms, &m, NULL), TX_OK);
-    assert_int_equal(calls_agent(f->calls, m->located.address, m->located.key, &f->agent, NULL), TX_OK);
-    call_end(&f->call);
-    f->waiter = calls_waiter_take(f->calls);
+    assert_int_equal(rpcs_new(&f->calls, world_coordinators(kit.world), &client->security, NULL), TX_OK);
+    assert_int_equal(rpc_sync(&f->call, f->calls, &locate, NULL, WIRE_LOCATED, deadline_ms, &m, NULL), TX_OK);
+    assert_int_equal(rpcs_agent(f->calls, m->located.address, m->located.key, &f->agent, NULL), TX_OK);
+    rpc_end(&f->call);
+    f->waiter = rpcs_waiter_take(f->calls);
 }
 
 /* Returns when the first part of 16 MB has arrived. */
 static void fetch_begin(struct fetch *f)
 {
-    uint64_t deadline_ms = call_now_ms() + KIT_SETTLE_MS;
+    uint64_t deadline_ms = rpc_now_ms() + KIT_SETTLE_MS;
 
     fetch_connect(f, deadline_ms);
     f->t = kit_begin(client);
@@ -136,10 +136,10 @@ static void fetch_begin(struct fetch *f)
                                                 .statement = "SELECT repeat('x', 16000000)"}};
     assert_true(txid_parse(txn_id(f->t), &f->request.exec.id));
     assert_int_equal(
-        call_start(&f->call, f->calls, f->waiter, &f->request, f->agent, WIRE_ROWS, deadline_ms, NULL), TX_OK);
+        rpc_start(&f->call, f->calls, f->waiter, &f->request, f->agent, WIRE_ROWS, deadline_ms, NULL), TX_OK);
     while (f->call.part.offset == 0) {
-        assert_false(call_step(&f->call));
-        calls_wait(f->calls, f->waiter, NULL, 0, call_due_ms(&f->call));
+        assert_false(rpc_step(&f->call));
+        rpcs_wait(f->calls, f->waiter, NULL, 0, rpc_due_ms(&f->call));
     }
 }
 
@@ -147,14 +147,14 @@ static void fetch_end(struct fetch *f, int code)
 {
     const struct wire_message *m;
 
-    while (!call_step(&f->call))
-        calls_wait(f->calls, f->waiter, NULL, 0, call_due_ms(&f->call));
-    assert_int_equal(call_result(&f->call, &m, NULL), TX_OK);
+    while (!rpc_step(&f->call))
+        rpcs_wait(f->calls, f->waiter, NULL, 0, rpc_due_ms(&f->call));
+    assert_int_equal(rpc_result(&f->call, &m, NULL), TX_OK);
     assert_int_equal(m->rows.code, code);
     assert_int_equal(m->rows.n_rows, code == TX_OK);
-    call_end(&f->call);
-    calls_waiter_give(f->calls, f->waiter);
-    calls_free(f->calls);
+    rpc_end(&f->call);
+    rpcs_waiter_give(f->calls, f->waiter);
+    rpcs_free(f->calls);
     txn_free(f->t);
 }
 
@@ -162,17 +162,17 @@ static void fetch_end(struct fetch *f, int code)
 static void test_a_small_request_waits_for_one_part(void **state)
 {
     const struct wire_message *m;
-    struct call small;
+    struct rpc small;
     struct fetch f;
 
     (void)state;
     fetch_begin(&f);
     f.request.exec.branch = 2;
     f.request.exec.resource = "nowhere";
-    assert_int_equal(call_sync(&small, f.calls, &f.request, f.agent, WIRE_ROWS, f.call.deadline_ms, &m, NULL),
+    assert_int_equal(rpc_sync(&small, f.calls, &f.request, f.agent, WIRE_ROWS, f.call.deadline_ms, &m, NULL),
                      TX_OK);
     assert_int_equal(m->rows.code, TX_ENOTFOUND);
-    call_end(&small);
+    rpc_end(&small);
     /* The second part was already requested. The third may be read together with the answer. */
     assert_in_range(f.call.part.offset / PART_BYTES, 1, 3);
     fetch_end(&f, TX_OK);

@@ -245,7 +245,7 @@ static struct rpc_server *agent_of_any(tx_client *other)
 {
     struct placement p = {.resource = "any", .id = &(struct txid){0}};
 
-    assert_int_equal(directory_join(&other->directory, &p, call_now_ms() + SETTLE_MS, NULL), TX_OK);
+    assert_int_equal(directory_join(&other->directory, &p, rpc_now_ms() + SETTLE_MS, NULL), TX_OK);
     return p.connection;
 }
 
@@ -256,16 +256,16 @@ static int ask_as(tx_client *other, const char *id, const struct wire_message *w
     struct wire_message m = *what;
     struct txid txid;
     const struct wire_message *reply;
-    struct call call;
+    struct rpc rpc;
     int rc;
 
     assert_true(txid_parse(id, &txid));
     m.exec.id = m.type == WIRE_EXEC ? txid : m.exec.id;
     m.finish.id = m.type == WIRE_FINISH ? txid : m.finish.id;
-    rc = call_sync(&call, other->calls, &m, agent_of_any(other), want, call_now_ms() + SETTLE_MS, &reply, e);
+    rc = rpc_sync(&rpc, other->rpcs, &m, agent_of_any(other), want, rpc_now_ms() + SETTLE_MS, &reply, e);
     if (rc == TX_OK && want == WIRE_ROWS)
         rc = reply->rows.code;
-    call_end(&call);
+    rpc_end(&rpc);
     return rc;
 }
 

@@ -13,7 +13,7 @@
 enum { THREADS = 16, DEADLINE_MS = 60000, PULL_MS = 500 };
 
 struct slot {
-    struct call call;
+    struct rpc rpc;
     struct session_acks acks;
     struct txid id;
     double started;
@@ -91,7 +91,7 @@ static int ask(struct worker *w, struct slot *s, struct tx_error *e)
     m.decide.branches = branches;
     session_acks_take(session, s->id.session, &s->acks, &m.decide.acks);
     s->started = now();
-    rc = call_start(&s->call, w->client->calls, w->waiter, &m, NULL, WIRE_DECIDED, call_now_ms() + DEADLINE_MS,
+    rc = rpc_start(&s->rpc, w->client->rpcs, w->waiter, &m, NULL, WIRE_DECIDED, rpc_now_ms() + DEADLINE_MS,
                     e);
     s->open = rc == TX_OK;
     if (!s->open)
@@ -106,12 +106,12 @@ static int take_answer(struct worker *w, struct slot *s, struct tx_error *e)
     const struct decisions_options *o = w->run->options;
     const struct wire_message *reply;
     double seconds = now() - s->started;
-    int rc = call_result(&s->call, &reply, e);
+    int rc = rpc_result(&s->rpc, &reply, e);
 
     if (rc == TX_OK && reply->decided.verdict != VERDICT_COMMIT)
         rc = err_set(e, TX_EROLLBACK, "decided to roll back: %s",
                      reply->decided.reason != NULL ? reply->decided.reason : "");
-    call_end(&s->call);
+    rpc_end(&s->rpc);
     s->open = false;
     if (rc != TX_OK) {
         session_acks_missed(session, &s->acks);
@@ -138,15 +138,15 @@ static unsigned look_at_slots(struct worker *w, uint64_t *due_ms)
     for (unsigned i = 0; i < w->n; i++) {
         struct slot *s = &w->slots[i];
 
-        if (s->open && call_step(&s->call) && take_answer(w, s, &e) != TX_OK)
+        if (s->open && rpc_step(&s->rpc) && take_answer(w, s, &e) != TX_OK)
             fail(w->run, &e);
         if (!s->open && take_one(w->run) && ask(w, s, &e) != TX_OK)
             fail(w->run, &e);
         if (!s->open)
             continue;
         open++;
-        if (call_due_ms(&s->call) < *due_ms)
-            *due_ms = call_due_ms(&s->call);
+        if (rpc_due_ms(&s->rpc) < *due_ms)
+            *due_ms = rpc_due_ms(&s->rpc);
     }
     return open;
 }
@@ -157,7 +157,7 @@ static void *work(void *arg)
     uint64_t due_ms;
 
     while (look_at_slots(w, &due_ms) > 0)
-        calls_wait(w->client->calls, w->waiter, NULL, 0, due_ms);
+        rpcs_wait(w->client->rpcs, w->waiter, NULL, 0, due_ms);
     return NULL;
 }
 
@@ -171,9 +171,9 @@ static int open_worker(struct worker *w, struct run *r, unsigned outstanding, st
         return rc;
     w->run = r;
     w->n = outstanding;
-    w->waiter = calls_waiter_take(w->client->calls);
+    w->waiter = rpcs_waiter_take(w->client->rpcs);
     if (w->waiter == NULL || pthread_create(&w->thread, NULL, work, w) != 0) {
-        calls_waiter_give(w->client->calls, w->waiter);
+        rpcs_waiter_give(w->client->rpcs, w->waiter);
         tx_client_close(w->client);
         return err_set(e, TX_ENOMEM, "no thread");
     }
@@ -193,16 +193,16 @@ int decisions_report(const struct world *w, const struct wire_resource resources
     const struct client_settings settings = {.identity = world_identity(w, "agent", identity)};
     const struct wire_message *reply;
     struct security security = {0};
-    struct calls *calls = NULL;
-    struct call call = {0};
+    struct rpcs *rpcs = NULL;
+    struct rpc rpc = {0};
     int rc = settings_security(&settings, &security, e);
 
     if (rc == TX_OK)
-        rc = calls_new(&calls, world_coordinators(w), &security, e);
+        rc = rpcs_new(&rpcs, world_coordinators(w), &security, e);
     if (rc == TX_OK)
-        rc = call_sync(&call, calls, &m, NULL, WIRE_WORK, call_now_ms() + PULL_MS, &reply, e);
-    call_end(&call);
-    calls_free(calls);
+        rc = rpc_sync(&rpc, rpcs, &m, NULL, WIRE_WORK, rpc_now_ms() + PULL_MS, &reply, e);
+    rpc_end(&rpc);
+    rpcs_free(rpcs);
     security_release(&security);
     return rc == TX_ETIMEOUT ? TX_OK : rc;
 }
@@ -231,7 +231,7 @@ int decisions_run(const struct decisions_options *options, uint64_t *done, struc
         fail(&run, e);
     for (unsigned i = 0; i < n; i++) {
         pthread_join(workers[i].thread, NULL);
-        calls_waiter_give(workers[i].client->calls, workers[i].waiter);
+        rpcs_waiter_give(workers[i].client->rpcs, workers[i].waiter);
         tx_client_close(workers[i].client);
     }
     free(workers);

@@ -33,14 +33,14 @@ struct preparing {
     char (*evidence_texts)[EVIDENCE_LIMIT + 1]; /* receives each branch's proof, by number; may be NULL */
 };
 
-struct call_batch {
+struct rpc_batch {
     unsigned first, n; /* range of transaction numbers in flight */
 };
 
-static struct call_batch prepare_send(struct preparing *p, PGconn *conn)
+static struct rpc_batch prepare_send(struct preparing *p, PGconn *conn)
 {
     char sql[BATCH * STATEMENT_SIZE], gid[GID_SIZE];
-    struct call_batch batch = {.first = p->next};
+    struct rpc_batch batch = {.first = p->next};
     size_t n = 0;
 
     for (; batch.n < BATCH && p->next < p->end; batch.n++) {
@@ -55,7 +55,7 @@ static struct call_batch prepare_send(struct preparing *p, PGconn *conn)
     return batch;
 }
 
-static void prepare_take(struct preparing *p, PGconn *conn, struct call_batch batch)
+static void prepare_take(struct preparing *p, PGconn *conn, struct rpc_batch batch)
 {
     unsigned number = batch.first;
     PGresult *r;
@@ -75,7 +75,7 @@ static void prepare_take(struct preparing *p, PGconn *conn, struct call_batch ba
 /* Prepares the branches in rounds of one batch per connection. */
 static void prepare_all(struct preparing *p, struct world_server *s)
 {
-    struct call_batch batches[CONNECTIONS];
+    struct rpc_batch batches[CONNECTIONS];
 
     for (int i = 0; i < CONNECTIONS; i++) {
         p->conns[i] = world_server_connect(s, "app");

@@ -1,7 +1,7 @@
 # The benchmark of named locks against etcd's, and the simulator's checks of locks. Included by the Makefile.
 
 SIM_WRAP += ledger_lost_lock ledger_collect_locks ledger_apply_lock lock_ask_init lock_ask_undo resends_await \
-            roster_begin_wait named_waits_claim
+            open_txns_begin_wait named_waits_claim
 
 $(B)/tests/locks/bench_locks: $(call obj,$(wildcard tests/locks/*.c)) $(B)/tests/all.a
 	$(say) LINK $@

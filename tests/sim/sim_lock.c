@@ -36,7 +36,7 @@ static bool uses_locks(void)
 }
 
 __typeof__(lock_ask_init) __real_lock_ask_init, __wrap_lock_ask_init;
-__typeof__(roster_begin_wait) __real_roster_begin_wait, __wrap_roster_begin_wait;
+__typeof__(open_txns_begin_wait) __real_open_txns_begin_wait, __wrap_open_txns_begin_wait;
 __typeof__(lock_ask_undo) __real_lock_ask_undo, __wrap_lock_ask_undo;
 
 /* The result of the last undo. No other fiber runs between it and the end of the failed request. */
@@ -61,9 +61,9 @@ int __wrap_lock_ask_init(struct lock_request *r, const char *name, enum tx_lock_
     return rc;
 }
 
-void __wrap_roster_begin_wait(struct roster_entry *t, uint64_t lock_request)
+void __wrap_open_txns_begin_wait(struct open_txn_entry *t, uint64_t lock_request)
 {
-    __real_roster_begin_wait(t, lock_request);
+    __real_open_txns_begin_wait(t, lock_request);
     deadlock_note_waiter(&t->id);
     if (t->thread != 0)
         t->thread = fiber_current()->number;

@@ -13,12 +13,12 @@
 #include "tests/sim/sim_app.h"
 #include "tests/sim/sim_deadlock.h"
 
-int __real_call_start(struct call *c, struct calls *cs, struct waiter *w, const struct wire_message *m,
+int __real_rpc_start(struct rpc *c, struct rpcs *cs, struct waiter *w, const struct wire_message *m,
                       struct rpc_server *agent, enum wire_type want, uint64_t deadline_ms, struct tx_error *e);
-int __wrap_call_start(struct call *c, struct calls *cs, struct waiter *w, const struct wire_message *m,
+int __wrap_rpc_start(struct rpc *c, struct rpcs *cs, struct waiter *w, const struct wire_message *m,
                       struct rpc_server *agent, enum wire_type want, uint64_t deadline_ms, struct tx_error *e);
-int __real_call_result(struct call *c, const struct wire_message **reply, struct tx_error *e);
-int __wrap_call_result(struct call *c, const struct wire_message **reply, struct tx_error *e);
+int __real_rpc_result(struct rpc *c, const struct wire_message **reply, struct tx_error *e);
+int __wrap_rpc_result(struct rpc *c, const struct wire_message **reply, struct tx_error *e);
 
 void __real_commit_enter(struct commit *f, enum commit_phase phase);
 void __wrap_commit_enter(struct commit *f, enum commit_phase phase);
@@ -27,9 +27,9 @@ void __wrap_commit_apply_answer(struct commit *f, int rc, const char *reason, co
 bool __real_commit_step_confirm(struct commit *f);
 bool __wrap_commit_step_confirm(struct commit *f);
 
-int __wrap_call_result(struct call *c, const struct wire_message **reply, struct tx_error *e)
+int __wrap_rpc_result(struct rpc *c, const struct wire_message **reply, struct tx_error *e)
 {
-    int rc = __real_call_result(c, reply, e);
+    int rc = __real_rpc_result(c, reply, e);
 
     if (sim_options.sabotage == SABOTAGE_CLIENT_GIVES_UP && rc == TX_ETIMEOUT && c->want == WIRE_DECIDED)
         c->sent = false;
@@ -61,7 +61,7 @@ static bool final_lost(const struct waiter *w, const struct wire_message *m)
     return true;
 }
 
-int __wrap_call_start(struct call *c, struct calls *cs, struct waiter *w, const struct wire_message *m,
+int __wrap_rpc_start(struct rpc *c, struct rpcs *cs, struct waiter *w, const struct wire_message *m,
                       struct rpc_server *agent, enum wire_type want, uint64_t deadline_ms, struct tx_error *e)
 {
     struct branch_ref refs[BRANCH_LIMIT];
@@ -76,10 +76,10 @@ int __wrap_call_start(struct call *c, struct calls *cs, struct waiter *w, const 
         return TX_ENOMEM;
     }
     if (sim_options.sabotage == SABOTAGE_EARLY_PROOF && w != NULL && m->type == WIRE_DECIDE) {
-        add_proofs((const struct commit *)(void *)((char *)c - offsetof(struct commit, call)), m, refs);
+        add_proofs((const struct commit *)(void *)((char *)c - offsetof(struct commit, rpc)), m, refs);
         other.decide.branches = refs;
     }
-    return __real_call_start(c, cs, w, &other, agent, want, deadline_ms, e);
+    return __real_rpc_start(c, cs, w, &other, agent, want, deadline_ms, e);
 }
 
 /* parallel commit */

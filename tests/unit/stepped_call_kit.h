@@ -35,43 +35,43 @@ static inline void stepped_stop_clock(void)
     stopped_clock_begin(stepped_patience_ms());
 }
 
-static inline void stepped_receive(struct calls *cs, struct waiter *w)
+static inline void stepped_receive(struct rpcs *cs, struct waiter *w)
 {
     usleep(200);
-    calls_wait(cs, w, NULL, 0, call_now_ms());
+    rpcs_wait(cs, w, NULL, 0, rpc_now_ms());
 }
 
 /* Connects first, because without a handshake only a timer makes a call notice its new connection. */
-static inline void stepped_start(struct call *c, struct calls *cs, const struct wire_message *m,
+static inline void stepped_start(struct rpc *c, struct rpcs *cs, const struct wire_message *m,
                                  struct rpc_server *agent, enum wire_type want)
 {
-    struct waiter *w = calls_waiter_take(cs);
+    struct waiter *w = rpcs_waiter_take(cs);
 
     assert_non_null(w);
     while (stopped_clock_stands() && !channel_connected(&cs->leader->channel))
         stepped_receive(cs, w);
-    assert_int_equal(call_start(c, cs, w, m, agent, want, call_now_ms() + STEPPED_PATIENCE_MS, NULL), TX_OK);
+    assert_int_equal(rpc_start(c, cs, w, m, agent, want, rpc_now_ms() + STEPPED_PATIENCE_MS, NULL), TX_OK);
 }
 
 /* Takes what has arrived, and steps the call. Returns true when the call is over. */
-static inline bool stepped_turn(struct call *c)
+static inline bool stepped_turn(struct rpc *c)
 {
-    stepped_receive(c->calls, c->waiter);
-    return call_step(c);
+    stepped_receive(c->rpcs, c->waiter);
+    return rpc_step(c);
 }
 
 /* Runs the call to its end without moving the clock, and returns its result. */
-static inline int stepped_finish(struct call *c, struct tx_error *e)
+static inline int stepped_finish(struct rpc *c, struct tx_error *e)
 {
     const struct wire_message *reply;
-    struct calls *cs = c->calls;
+    struct rpcs *cs = c->rpcs;
     int rc;
 
     while (!stepped_turn(c))
         ;
-    rc = call_result(c, &reply, e);
-    call_end(c);
-    calls_waiter_give(cs, c->waiter);
+    rc = rpc_result(c, &reply, e);
+    rpc_end(c);
+    rpcs_waiter_give(cs, c->waiter);
     return rc;
 }
 

@@ -23,7 +23,7 @@ static struct fixture {
     struct identity coordinator, agent;
     struct channel_security security;
     struct security clients[CLIENTS];
-    struct calls *calls[CLIENTS];
+    struct rpcs *rpcs[CLIENTS];
     struct rpc_server *peers[CLIENTS];
     struct kit *kit;
     tx_participant *participant;
@@ -191,8 +191,8 @@ static int set_up(void **state)
     x.kit = kit_start_secure(&x.security, coordinate);
     for (int i = 0; i < CLIENTS; i++) {
         identity_generate(&x.clients[i].self);
-        assert_int_equal(calls_new(&x.calls[i], nowhere, &x.clients[i], &e), TX_OK);
-        assert_int_equal(calls_agent(x.calls[i], x.listen, x.agent.public_key, &x.peers[i], &e), TX_OK);
+        assert_int_equal(rpcs_new(&x.rpcs[i], nowhere, &x.clients[i], &e), TX_OK);
+        assert_int_equal(rpcs_agent(x.rpcs[i], x.listen, x.agent.public_key, &x.peers[i], &e), TX_OK);
     }
     begin_agent();
     return 0;
@@ -205,7 +205,7 @@ static int tear_down(void **state)
     (void)state;
     tx_participant_close(x.participant);
     for (int i = 0; i < CLIENTS; i++)
-        calls_free(x.calls[i]);
+        rpcs_free(x.rpcs[i]);
     kit_stop(x.kit);
     (void)unlink(x.identity);
     (void)unlink(x.keys);
@@ -224,15 +224,15 @@ static int ask(int client, const struct wire_message *m, enum wire_type want, un
                struct tx_error *e)
 {
     const struct wire_message *reply;
-    struct call call;
+    struct rpc rpc;
     int rc =
-        call_sync(&call, x.calls[client], m, x.peers[client], want, call_now_ms() + patience_ms, &reply, e);
+        rpc_sync(&rpc, x.rpcs[client], m, x.peers[client], want, rpc_now_ms() + patience_ms, &reply, e);
 
     if (rc == TX_OK && want == WIRE_ROWS && reply->rows.code != TX_OK)
         rc = err_set(e, reply->rows.code, "%s", reply->rows.text);
     else if (rc == TX_OK && want == WIRE_FINISHED && reply->finished.code != TX_OK)
         rc = err_set(e, reply->finished.code, "%s", reply->finished.text);
-    call_end(&call);
+    rpc_end(&rpc);
     return rc;
 }
 

@@ -50,26 +50,26 @@ static int ask(const char *coordinators, unsigned patience_ms, struct tx_error *
 {
     struct wire_message m = question(2);
     const struct wire_message *reply = NULL;
-    struct calls *cs;
-    struct call call;
+    struct rpcs *cs;
+    struct rpc rpc;
     int rc;
 
-    assert_int_equal(calls_new(&cs, coordinators, NULL, e), TX_OK);
-    rc = call_sync(&call, cs, &m, NULL, WIRE_OUTCOME_IS, call_now_ms() + patience_ms, &reply, e);
+    assert_int_equal(rpcs_new(&cs, coordinators, NULL, e), TX_OK);
+    rc = rpc_sync(&rpc, cs, &m, NULL, WIRE_OUTCOME_IS, rpc_now_ms() + patience_ms, &reply, e);
     if (rc == TX_OK)
         assert_int_equal(reply->outcome_is.outcome, 2);
-    call_end(&call);
-    calls_free(cs);
+    rpc_end(&rpc);
+    rpcs_free(cs);
     return rc;
 }
 
-static int ask_one(struct calls *cs, const struct wire_message *m, enum wire_type want, struct tx_error *e)
+static int ask_one(struct rpcs *cs, const struct wire_message *m, enum wire_type want, struct tx_error *e)
 {
     const struct wire_message *reply;
-    struct call call;
-    int rc = call_sync(&call, cs, m, NULL, want, call_now_ms() + 3000, &reply, e);
+    struct rpc rpc;
+    int rc = rpc_sync(&rpc, cs, m, NULL, want, rpc_now_ms() + 3000, &reply, e);
 
-    call_end(&call);
+    rpc_end(&rpc);
     return rc;
 }
 
@@ -125,32 +125,32 @@ static int elected_in_its_place(struct kit *k, const struct wire_message *in, st
 }
 
 /* Stops the clock, and starts a request from a new client. */
-static struct calls *start_stepped(struct call *call, const char *coordinators)
+static struct rpcs *start_stepped(struct rpc *rpc, const char *coordinators)
 {
     struct wire_message m = question(2);
-    struct calls *cs;
+    struct rpcs *cs;
 
     stepped_stop_clock();
-    assert_int_equal(calls_new(&cs, coordinators, NULL, NULL), TX_OK);
-    stepped_start(call, cs, &m, NULL, WIRE_OUTCOME_IS);
+    assert_int_equal(rpcs_new(&cs, coordinators, NULL, NULL), TX_OK);
+    stepped_start(rpc, cs, &m, NULL, WIRE_OUTCOME_IS);
     return cs;
 }
 
 static void asks_again_when_an_answer_is_lost(void **state)
 {
     struct kit *k = kit_start(echo_second);
-    struct call call;
-    struct calls *cs = start_stepped(&call, k->address);
+    struct rpc rpc;
+    struct rpcs *cs = start_stepped(&rpc, k->address);
 
     (void)state;
-    assert_true(call.sent);
+    assert_true(rpc.sent);
     stopped_clock_move(240);
-    assert_false(stepped_turn(&call));
-    assert_false(call.sent_before);
+    assert_false(stepped_turn(&rpc));
+    assert_false(rpc.sent_before);
     stopped_clock_move(1000);
-    assert_int_equal(stepped_finish(&call, NULL), TX_OK);
+    assert_int_equal(stepped_finish(&rpc, NULL), TX_OK);
     assert_int_equal(k->asked[WIRE_OUTCOME], 2);
-    calls_free(cs);
+    rpcs_free(cs);
     kit_stop(k);
 }
 
@@ -278,8 +278,8 @@ static void lets_a_large_message_take_its_time(void **state)
     struct cut_off c = {.slow = true};
     char *text = malloc(LARGE + 1);
     struct rpc_server *agent;
-    struct calls *cs;
-    struct call call;
+    struct rpcs *cs;
+    struct rpc rpc;
     struct tx_error e;
 
     (void)state;
@@ -288,12 +288,12 @@ static void lets_a_large_message_take_its_time(void **state)
     m.exec.resource = "r";
     m.exec.statement = text;
     cut_off_start(&c);
-    assert_int_equal(calls_new(&cs, nowhere, NULL, &e), TX_OK);
-    assert_int_equal(calls_agent(cs, c.address, NULL, &agent, &e), TX_OK);
-    assert_int_equal(call_sync(&call, cs, &m, agent, WIRE_ROWS, call_now_ms() + 6500, &reply, &e), TX_ETIMEOUT);
+    assert_int_equal(rpcs_new(&cs, nowhere, NULL, &e), TX_OK);
+    assert_int_equal(rpcs_agent(cs, c.address, NULL, &agent, &e), TX_OK);
+    assert_int_equal(rpc_sync(&rpc, cs, &m, agent, WIRE_ROWS, rpc_now_ms() + 6500, &reply, &e), TX_ETIMEOUT);
     assert_int_equal(c.connections, 1);
-    call_end(&call);
-    calls_free(cs);
+    rpc_end(&rpc);
+    rpcs_free(cs);
     cut_off_stop(&c);
     free(text);
 }
@@ -302,18 +302,18 @@ static void lets_a_large_message_take_its_time(void **state)
 static void follows_to_the_leader(void **state)
 {
     struct kit *leader = kit_start(echo), *follower = kit_start(follow);
-    struct calls *cs;
-    struct call call;
+    struct rpcs *cs;
+    struct rpc rpc;
 
     (void)state;
     follower->arg = leader->address;
-    cs = start_stepped(&call, follower->address);
-    while (!stepped_turn(&call) && (cs->n_servers < 2 || !channel_connected(&cs->servers[1]->channel)))
+    cs = start_stepped(&rpc, follower->address);
+    while (!stepped_turn(&rpc) && (cs->n_servers < 2 || !channel_connected(&cs->servers[1]->channel)))
         ;
     stopped_clock_move(200);
-    assert_int_equal(stepped_finish(&call, NULL), TX_OK);
+    assert_int_equal(stepped_finish(&rpc, NULL), TX_OK);
     assert_int_equal(leader->asked[WIRE_OUTCOME], 1);
-    calls_free(cs);
+    rpcs_free(cs);
     kit_stop(follower);
     kit_stop(leader);
 }
@@ -352,7 +352,7 @@ static void asks_all_when_the_leader_is_gone(void **state)
     struct wire_message beat = {.type = WIRE_HEARTBEAT, .heartbeat.session = KIT_SESSION};
     struct kit *old = kit_start(NULL), *k[4];
     char list[800];
-    struct calls *cs;
+    struct rpcs *cs;
     struct tx_error e;
 
     (void)state;
@@ -360,7 +360,7 @@ static void asks_all_when_the_leader_is_gone(void **state)
         k[i] = kit_start(i < 3 ? follow : NULL);
     snprintf(list, sizeof list, "%s,%s,%s,%s,%s,%s", old->address, k[0]->address, nowhere, k[1]->address,
              k[2]->address, k[3]->address);
-    assert_int_equal(calls_new(&cs, list, NULL, &e), TX_OK);
+    assert_int_equal(rpcs_new(&cs, list, NULL, &e), TX_OK);
     assert_int_equal(ask_one(cs, &beat, WIRE_HEARTBEAT_OK, &e), TX_OK);
     kit_stop(old);
     assert_int_equal(ask_one(cs, &beat, WIRE_HEARTBEAT_OK, &e), TX_OK);
@@ -369,24 +369,24 @@ static void asks_all_when_the_leader_is_gone(void **state)
     k[3]->answer = follow;
     k[3]->arg = k[0]->arg = (void *)nowhere;
     assert_int_equal(ask_one(cs, &beat, WIRE_HEARTBEAT_OK, &e), TX_OK);
-    calls_free(cs);
+    rpcs_free(cs);
     for (int i = 0; i < 4; i++)
         kit_stop(k[i]);
 }
 
 static void *many_asks(void *arg)
 {
-    struct calls *cs = arg;
+    struct rpcs *cs = arg;
 
     for (uint64_t i = 1; i <= CALLS; i++) {
         struct wire_message m = question(i);
         const struct wire_message *reply;
-        struct call call;
+        struct rpc rpc;
 
-        if (call_sync(&call, cs, &m, NULL, WIRE_OUTCOME_IS, call_now_ms() + 10000, &reply, NULL) != TX_OK ||
+        if (rpc_sync(&rpc, cs, &m, NULL, WIRE_OUTCOME_IS, rpc_now_ms() + 10000, &reply, NULL) != TX_OK ||
             reply->outcome_is.outcome != i % 4)
             abort();
-        call_end(&call);
+        rpc_end(&rpc);
     }
     return NULL;
 }
@@ -396,17 +396,17 @@ static void spreads_questions_for_outcomes(void **state)
 {
     struct kit *k[3] = {kit_start(echo), kit_start(echo), kit_start(follow)};
     char list[512];
-    struct calls *cs;
+    struct rpcs *cs;
     struct tx_error e;
 
     (void)state;
     k[2]->arg = k[0]->address;
     snprintf(list, sizeof list, "%s,%s,%s", k[0]->address, k[1]->address, k[2]->address);
-    assert_int_equal(calls_new(&cs, list, NULL, &e), TX_OK);
+    assert_int_equal(rpcs_new(&cs, list, NULL, &e), TX_OK);
     many_asks(cs);
     for (int i = 0; i < 3; i++)
         assert_in_range(k[i]->asked[WIRE_OUTCOME], CALLS / 6, CALLS);
-    calls_free(cs);
+    rpcs_free(cs);
     for (int i = 0; i < 3; i++)
         kit_stop(k[i]);
 }
@@ -468,13 +468,13 @@ static void knows_passing_errors_from_final_ones(void **state)
 
 static void refuses_bad_addresses(void **state)
 {
-    struct calls *cs;
+    struct rpcs *cs;
     struct tx_error e;
 
     (void)state;
-    assert_int_equal(calls_new(&cs, "", NULL, &e), TX_EINVAL);
-    assert_int_equal(calls_new(&cs, " , ", NULL, &e), TX_EINVAL);
-    assert_int_equal(calls_new(&cs, "localhost:7401", NULL, &e), TX_EINVAL);
+    assert_int_equal(rpcs_new(&cs, "", NULL, &e), TX_EINVAL);
+    assert_int_equal(rpcs_new(&cs, " , ", NULL, &e), TX_EINVAL);
+    assert_int_equal(rpcs_new(&cs, "localhost:7401", NULL, &e), TX_EINVAL);
 }
 
 /* Loses every 97th answer and duplicates every fourth. */
@@ -490,54 +490,54 @@ static void gives_every_thread_its_own_answer(void **state)
 {
     struct kit *k = kit_start(unreliable);
     pthread_t threads[THREADS];
-    struct calls *cs;
+    struct rpcs *cs;
     struct tx_error e;
 
     (void)state;
-    assert_int_equal(calls_new(&cs, k->address, NULL, &e), TX_OK);
+    assert_int_equal(rpcs_new(&cs, k->address, NULL, &e), TX_OK);
     for (int i = 0; i < THREADS; i++)
         pthread_create(&threads[i], NULL, many_asks, cs);
     for (int i = 0; i < THREADS; i++)
         pthread_join(threads[i], NULL);
-    calls_free(cs);
+    rpcs_free(cs);
     kit_stop(k);
 }
 
 /* Calls beyond a connection's limit wait their turn, and all are answered. */
 static void keeps_within_the_limit(void **state)
 {
-    static struct call calls[MANY];
+    static struct rpc rpcs[MANY];
     struct kit *k = kit_start(mute);
     struct waiter *w;
-    struct calls *cs;
+    struct rpcs *cs;
     struct tx_error e;
     size_t done = 0;
 
     (void)state;
-    assert_int_equal(calls_new(&cs, k->address, NULL, &e), TX_OK);
-    w = calls_waiter_take(cs);
+    assert_int_equal(rpcs_new(&cs, k->address, NULL, &e), TX_OK);
+    w = rpcs_waiter_take(cs);
     for (uint64_t i = 0; i < MANY; i++) {
         struct wire_message m = question(i + 1);
 
-        assert_int_equal(call_start(&calls[i], cs, w, &m, NULL, WIRE_OUTCOME_IS, call_now_ms() + 10000, &e), 0);
+        assert_int_equal(rpc_start(&rpcs[i], cs, w, &m, NULL, WIRE_OUTCOME_IS, rpc_now_ms() + 10000, &e), 0);
         if (i == 0)
-            calls_wait(cs, w, NULL, 0, call_now_ms() + 100); /* lets the connection come up */
+            rpcs_wait(cs, w, NULL, 0, rpc_now_ms() + 100); /* lets the connection come up */
     }
-    calls_wait(cs, w, NULL, 0, call_now_ms() + 100);
+    rpcs_wait(cs, w, NULL, 0, rpc_now_ms() + 100);
     pthread_mutex_lock(&k->mutex);
     assert_in_range(k->asked[WIRE_OUTCOME], 1, OUTSTANDING_LIMIT);
     k->answer = echo;
     pthread_mutex_unlock(&k->mutex);
     while (done < MANY) {
-        calls_wait(cs, w, NULL, 0, call_now_ms() + 50);
+        rpcs_wait(cs, w, NULL, 0, rpc_now_ms() + 50);
         done = 0;
         for (size_t i = 0; i < MANY; i++)
-            done += call_step(&calls[i]);
+            done += rpc_step(&rpcs[i]);
     }
     for (size_t i = 0; i < MANY; i++)
-        call_end(&calls[i]);
-    calls_waiter_give(cs, w);
-    calls_free(cs);
+        rpc_end(&rpcs[i]);
+    rpcs_waiter_give(cs, w);
+    rpcs_free(cs);
     kit_stop(k);
 }
 
@@ -564,11 +564,11 @@ static void await_asked(struct kit *k, unsigned n)
 }
 
 /* Waits until the connection is up and the call has been sent. */
-static void await_sent(struct call *c, struct calls *cs, struct waiter *w)
+static void await_sent(struct rpc *c, struct rpcs *cs, struct waiter *w)
 {
     for (int i = 0; i < countdown_patience(PATIENCE_MS) / 10 && !c->sent; i++) {
-        calls_wait(cs, w, NULL, 0, call_now_ms() + 10);
-        assert_false(call_step(c));
+        rpcs_wait(cs, w, NULL, 0, rpc_now_ms() + 10);
+        assert_false(rpc_step(c));
     }
     assert_true(c->sent);
 }
@@ -577,39 +577,39 @@ static void await_sent(struct call *c, struct calls *cs, struct waiter *w)
  * slot. */
 static void a_call_without_a_waiter_needs_no_slot(void **state)
 {
-    static struct call calls[OUTSTANDING_LIMIT], unawaited;
+    static struct rpc rpcs[OUTSTANDING_LIMIT], unawaited;
     struct kit *k = kit_start(mute);
     struct wire_message m = question(7);
     struct tx_error e;
     struct waiter *w;
-    struct calls *cs;
+    struct rpcs *cs;
 
     (void)state;
-    assert_int_equal(calls_new(&cs, k->address, NULL, &e), TX_OK);
-    w = calls_waiter_take(cs);
+    assert_int_equal(rpcs_new(&cs, k->address, NULL, &e), TX_OK);
+    w = rpcs_waiter_take(cs);
     for (unsigned i = 0; i < OUTSTANDING_LIMIT; i++) {
-        assert_int_equal(call_start(&calls[i], cs, w, &m, NULL, WIRE_OUTCOME_IS, call_now_ms() + 10000, &e), 0);
+        assert_int_equal(rpc_start(&rpcs[i], cs, w, &m, NULL, WIRE_OUTCOME_IS, rpc_now_ms() + 10000, &e), 0);
         if (i == 0)
-            await_sent(&calls[0], cs, w);
+            await_sent(&rpcs[0], cs, w);
     }
     await_asked(k, OUTSTANDING_LIMIT);
     pthread_mutex_lock(&k->mutex);
     k->answer = echo;
     pthread_mutex_unlock(&k->mutex);
-    assert_int_equal(call_start(&unawaited, cs, NULL, &m, NULL, WIRE_OUTCOME_IS,
-                                call_now_ms() + (uint64_t)countdown_patience(PATIENCE_MS), &e),
+    assert_int_equal(rpc_start(&unawaited, cs, NULL, &m, NULL, WIRE_OUTCOME_IS,
+                                rpc_now_ms() + (uint64_t)countdown_patience(PATIENCE_MS), &e),
                      0);
     await_asked(k, OUTSTANDING_LIMIT + 1);
-    while (!call_step(&unawaited))
-        calls_wait(cs, w, NULL, 0, call_now_ms() + 5);
+    while (!rpc_step(&unawaited))
+        rpcs_wait(cs, w, NULL, 0, rpc_now_ms() + 5);
     assert_int_equal(unawaited.error.code, TX_OK);
-    call_end(&unawaited);
+    rpc_end(&unawaited);
     for (size_t i = 0; i < OUTSTANDING_LIMIT; i++)
-        call_end(&calls[i]);
+        rpc_end(&rpcs[i]);
     assert_int_equal(ask_one(cs, &m, WIRE_OUTCOME_IS, &e), TX_OK);
     await_asked(k, OUTSTANDING_LIMIT + 2);
-    calls_waiter_give(cs, w);
-    calls_free(cs);
+    rpcs_waiter_give(cs, w);
+    rpcs_free(cs);
     kit_stop(k);
 }
 
@@ -621,28 +621,28 @@ static int answer_beats(struct kit *k, const struct wire_message *in, struct wir
 /* A heartbeat is sent at once, even when unanswered calls fill all slots and others are queued. */
 static void what_frees_others_waits_for_no_place(void **state)
 {
-    static struct call calls[OUTSTANDING_LIMIT + 1];
+    static struct rpc rpcs[OUTSTANDING_LIMIT + 1];
     struct wire_message m = question(7), beat = {.type = WIRE_HEARTBEAT, .heartbeat.session = KIT_SESSION};
     struct kit *k = kit_start(answer_beats);
     struct tx_error e;
     struct waiter *w;
-    struct calls *cs;
+    struct rpcs *cs;
 
     (void)state;
-    assert_int_equal(calls_new(&cs, k->address, NULL, &e), TX_OK);
-    w = calls_waiter_take(cs);
+    assert_int_equal(rpcs_new(&cs, k->address, NULL, &e), TX_OK);
+    w = rpcs_waiter_take(cs);
     for (unsigned i = 0; i <= OUTSTANDING_LIMIT; i++) {
-        assert_int_equal(call_start(&calls[i], cs, w, &m, NULL, WIRE_OUTCOME_IS, call_now_ms() + 10000, &e), 0);
+        assert_int_equal(rpc_start(&rpcs[i], cs, w, &m, NULL, WIRE_OUTCOME_IS, rpc_now_ms() + 10000, &e), 0);
         if (i == 0)
-            await_sent(&calls[0], cs, w);
+            await_sent(&rpcs[0], cs, w);
     }
-    assert_int_equal(calls[OUTSTANDING_LIMIT].state, CALL_QUEUED);
+    assert_int_equal(rpcs[OUTSTANDING_LIMIT].state, RPC_QUEUED);
     assert_int_equal(ask_one(cs, &beat, WIRE_HEARTBEAT_OK, &e), TX_OK);
-    assert_int_equal(calls[OUTSTANDING_LIMIT].state, CALL_QUEUED);
+    assert_int_equal(rpcs[OUTSTANDING_LIMIT].state, RPC_QUEUED);
     for (size_t i = 0; i <= OUTSTANDING_LIMIT; i++)
-        call_end(&calls[i]);
-    calls_waiter_give(cs, w);
-    calls_free(cs);
+        rpc_end(&rpcs[i]);
+    rpcs_waiter_give(cs, w);
+    rpcs_free(cs);
     kit_stop(k);
 }
 
@@ -652,26 +652,26 @@ static void a_call_without_a_waiter_is_sent_on_connect(void **state)
 {
     struct kit *k = kit_start(echo);
     struct wire_message m = question(7);
-    static struct call unawaited;
+    static struct rpc unawaited;
     struct tx_error e;
     struct waiter *w;
-    struct calls *cs;
+    struct rpcs *cs;
 
     (void)state;
     kit_silence(k);
-    assert_int_equal(calls_new(&cs, k->address, NULL, &e), TX_OK);
-    w = calls_waiter_take(cs);
-    assert_int_equal(call_start(&unawaited, cs, NULL, &m, NULL, WIRE_OUTCOME_IS, call_now_ms() + 10000, &e), 0);
-    calls_wait(cs, w, NULL, 0, call_now_ms() + 50);
-    assert_false(call_step(&unawaited));
+    assert_int_equal(rpcs_new(&cs, k->address, NULL, &e), TX_OK);
+    w = rpcs_waiter_take(cs);
+    assert_int_equal(rpc_start(&unawaited, cs, NULL, &m, NULL, WIRE_OUTCOME_IS, rpc_now_ms() + 10000, &e), 0);
+    rpcs_wait(cs, w, NULL, 0, rpc_now_ms() + 50);
+    assert_false(rpc_step(&unawaited));
     kit_listen(k);
-    while (!call_step(&unawaited))
-        calls_wait(cs, w, NULL, 0, call_now_ms() + 5);
+    while (!rpc_step(&unawaited))
+        rpcs_wait(cs, w, NULL, 0, rpc_now_ms() + 5);
     assert_int_equal(unawaited.error.code, TX_OK);
     assert_int_equal(k->asked[WIRE_OUTCOME], 1);
-    call_end(&unawaited);
-    calls_waiter_give(cs, w);
-    calls_free(cs);
+    rpc_end(&unawaited);
+    rpcs_waiter_give(cs, w);
+    rpcs_free(cs);
     kit_stop(k);
 }
 
@@ -681,11 +681,11 @@ static void forgets_who_is_gone(void **state)
 {
     struct wire_message beat = {.type = WIRE_HEARTBEAT, .heartbeat.session = KIT_SESSION}, m = question(2);
     struct kit *first = kit_start(lead_many), *second = kit_start(echo);
-    struct calls *cs;
+    struct rpcs *cs;
     struct tx_error e;
 
     (void)state;
-    assert_int_equal(calls_new(&cs, first->address, NULL, &e), TX_OK);
+    assert_int_equal(rpcs_new(&cs, first->address, NULL, &e), TX_OK);
     for (int i = 0; i < 3 * COORDINATOR_LIMIT; i++)
         assert_int_equal(ask_one(cs, &beat, WIRE_HEARTBEAT_OK, &e), TX_OK);
     pthread_mutex_lock(&first->mutex);
@@ -700,7 +700,7 @@ static void forgets_who_is_gone(void **state)
     first->answer = echo;
     kit_stop(second);
     assert_int_equal(ask_one(cs, &m, WIRE_OUTCOME_IS, &e), TX_OK);
-    calls_free(cs);
+    rpcs_free(cs);
     kit_stop(first);
 }
 

@@ -31,38 +31,38 @@ static struct wire_message decision(uint64_t sequence)
 }
 
 /* Starts n requests. Waits until the first has reached the coordinator before it starts the others. */
-static void start_decisions(struct call *calls, size_t n, struct kit *k, struct calls *cs, struct waiter *w)
+static void start_decisions(struct rpc *rpcs, size_t n, struct kit *k, struct rpcs *cs, struct waiter *w)
 {
-    uint64_t until = call_now_ms() + 5000;
+    uint64_t until = rpc_now_ms() + 5000;
     struct tx_error e;
 
     for (uint64_t i = 0; i < n; i++) {
         struct wire_message m = decision(i);
 
-        assert_int_equal(call_start(&calls[i], cs, w, &m, NULL, WIRE_DECIDED, call_now_ms() + 10000, &e), 0);
-        while (i == 0 && k->messages == 0 && call_now_ms() < until) {
-            calls_wait(cs, w, NULL, 0, call_now_ms() + 5); /* lets the connection come up */
-            (void)call_step(&calls[0]);
+        assert_int_equal(rpc_start(&rpcs[i], cs, w, &m, NULL, WIRE_DECIDED, rpc_now_ms() + 10000, &e), 0);
+        while (i == 0 && k->messages == 0 && rpc_now_ms() < until) {
+            rpcs_wait(cs, w, NULL, 0, rpc_now_ms() + 5); /* lets the connection come up */
+            (void)rpc_step(&rpcs[0]);
         }
     }
 }
 
 /* Waits for all calls, and checks that each got the answer to its own request. */
-static void end_decisions(struct call *calls, size_t n, struct calls *cs, struct waiter *w)
+static void end_decisions(struct rpc *rpcs, size_t n, struct rpcs *cs, struct waiter *w)
 {
     const struct wire_message *reply;
     size_t done = 0;
 
     while (done < n) {
-        calls_wait(cs, w, NULL, 0, call_now_ms() + 20);
+        rpcs_wait(cs, w, NULL, 0, rpc_now_ms() + 20);
         done = 0;
         for (size_t i = 0; i < n; i++)
-            done += call_step(&calls[i]);
+            done += rpc_step(&rpcs[i]);
     }
     for (size_t i = 0; i < n; i++) {
-        assert_int_equal(call_result(&calls[i], &reply, NULL), TX_OK);
+        assert_int_equal(rpc_result(&rpcs[i], &reply, NULL), TX_OK);
         assert_int_equal(reply->decided.verdict, i % 2 == 0 ? VERDICT_COMMIT : VERDICT_ABORT);
-        call_end(&calls[i]);
+        rpc_end(&rpcs[i]);
     }
 }
 
@@ -71,25 +71,25 @@ enum { TOGETHER = 40 };
 /* While the first request is in flight, the others accumulate and then go in one message. */
 static void decisions_go_together(void **state)
 {
-    static struct call calls[TOGETHER];
+    static struct rpc rpcs[TOGETHER];
     struct kit *k = kit_start(mute);
     struct waiter *w;
-    struct calls *cs;
+    struct rpcs *cs;
     struct tx_error e;
 
     (void)state;
-    assert_int_equal(calls_new(&cs, k->address, NULL, &e), TX_OK);
-    w = calls_waiter_take(cs);
-    start_decisions(calls, TOGETHER, k, cs, w);
+    assert_int_equal(rpcs_new(&cs, k->address, NULL, &e), TX_OK);
+    w = rpcs_waiter_take(cs);
+    start_decisions(rpcs, TOGETHER, k, cs, w);
     pthread_mutex_lock(&k->mutex);
     assert_in_range(k->messages, 1, 3); /* only the first request, possibly resent */
     k->answer = NULL;
     pthread_mutex_unlock(&k->mutex);
-    end_decisions(calls, TOGETHER, cs, w);
+    end_decisions(rpcs, TOGETHER, cs, w);
     assert_in_range(k->asked[WIRE_DECIDE], TOGETHER, TOGETHER + 4);
     assert_in_range(k->messages, 2, 6);
-    calls_waiter_give(cs, w);
-    calls_free(cs);
+    rpcs_waiter_give(cs, w);
+    rpcs_free(cs);
     kit_stop(k);
 }
 
@@ -101,45 +101,45 @@ static int loses_the_first(struct kit *k, const struct wire_message *in, struct 
 /* An unanswered request delays the others for a few milliseconds only, not until it is resent. */
 static void a_lost_decision_holds_up_no_other(void **state)
 {
-    static struct call calls[4];
+    static struct rpc rpcs[4];
     struct kit *k = kit_start(loses_the_first);
     const struct wire_message *reply;
     struct waiter *w;
-    struct calls *cs;
+    struct rpcs *cs;
     struct tx_error e;
 
     (void)state;
-    assert_int_equal(calls_new(&cs, k->address, NULL, &e), TX_OK);
-    w = calls_waiter_take(cs);
-    start_decisions(calls, 4, k, cs, w);
-    while (!call_step(&calls[3]))
-        calls_wait(cs, w, NULL, 0, call_due_ms(&calls[3]));
-    assert_int_equal(call_result(&calls[3], &reply, &e), TX_OK); /* although nobody has resent the first */
-    end_decisions(calls, 4, cs, w);
-    calls_waiter_give(cs, w);
-    calls_free(cs);
+    assert_int_equal(rpcs_new(&cs, k->address, NULL, &e), TX_OK);
+    w = rpcs_waiter_take(cs);
+    start_decisions(rpcs, 4, k, cs, w);
+    while (!rpc_step(&rpcs[3]))
+        rpcs_wait(cs, w, NULL, 0, rpc_due_ms(&rpcs[3]));
+    assert_int_equal(rpc_result(&rpcs[3], &reply, &e), TX_OK); /* although nobody has resent the first */
+    end_decisions(rpcs, 4, cs, w);
+    rpcs_waiter_give(cs, w);
+    rpcs_free(cs);
     kit_stop(k);
 }
 
 /* A call that is ended while it waits for its batch is never sent. */
 static void gathered_calls_can_be_ended(void **state)
 {
-    static struct call calls[4];
+    static struct rpc rpcs[4];
     struct kit *k = kit_start(mute);
     struct waiter *w;
-    struct calls *cs;
+    struct rpcs *cs;
     struct tx_error e;
 
     (void)state;
-    assert_int_equal(calls_new(&cs, k->address, NULL, &e), TX_OK);
-    w = calls_waiter_take(cs);
-    start_decisions(calls, 4, k, cs, w);
+    assert_int_equal(rpcs_new(&cs, k->address, NULL, &e), TX_OK);
+    w = rpcs_waiter_take(cs);
+    start_decisions(rpcs, 4, k, cs, w);
     for (int i = 3; i >= 0; i--)
-        call_end(&calls[i]);
-    calls_wait(cs, w, NULL, 0, call_now_ms() + 50);
+        rpc_end(&rpcs[i]);
+    rpcs_wait(cs, w, NULL, 0, rpc_now_ms() + 50);
     assert_in_range(k->asked[WIRE_DECIDE], 1, 2);
-    calls_waiter_give(cs, w);
-    calls_free(cs);
+    rpcs_waiter_give(cs, w);
+    rpcs_free(cs);
     kit_stop(k);
 }
 

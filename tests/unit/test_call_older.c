@@ -15,9 +15,9 @@ enum { PATIENCE_MS = 20000 };
 
 static struct {
     struct kit *older, *newer; /* stalled; the client knows the newer one only in some tests */
-    struct calls *client;
+    struct rpcs *client;
     struct waiter *waiter;
-    struct call calls[2];
+    struct rpc rpcs[2];
     uint64_t deadline_ms;
 } x;
 
@@ -27,10 +27,10 @@ static void open_client(bool knows_both)
 
     snprintf(list, sizeof list, "%s%s%s", x.older->address, knows_both ? "," : "",
              knows_both ? x.newer->address : "");
-    assert_int_equal(calls_new(&x.client, list, NULL, NULL), TX_OK);
-    x.waiter = calls_waiter_take(x.client);
+    assert_int_equal(rpcs_new(&x.client, list, NULL, NULL), TX_OK);
+    x.waiter = rpcs_waiter_take(x.client);
     assert_non_null(x.waiter);
-    x.deadline_ms = call_now_ms() + (uint64_t)countdown_patience(PATIENCE_MS);
+    x.deadline_ms = rpc_now_ms() + (uint64_t)countdown_patience(PATIENCE_MS);
 }
 
 static int set_up(void **state)
@@ -47,11 +47,11 @@ static int set_up(void **state)
 static int tear_down(void **state)
 {
     (void)state;
-    call_end(&x.calls[0]);
-    call_end(&x.calls[1]);
+    rpc_end(&x.rpcs[0]);
+    rpc_end(&x.rpcs[1]);
     if (x.client != NULL)
-        calls_waiter_give(x.client, x.waiter);
-    calls_free(x.client);
+        rpcs_waiter_give(x.client, x.waiter);
+    rpcs_free(x.client);
     kit_stop(x.older);
     kit_stop(x.newer);
     return 0;
@@ -61,7 +61,7 @@ static void ask(unsigned i)
 {
     const struct wire_message m = {.type = WIRE_PAUSE, .hold.token = i + 1};
 
-    assert_int_equal(call_start(&x.calls[i], x.client, x.waiter, &m, NULL, WIRE_PAUSED, x.deadline_ms, NULL),
+    assert_int_equal(rpc_start(&x.rpcs[i], x.client, x.waiter, &m, NULL, WIRE_PAUSED, x.deadline_ms, NULL),
                      TX_OK);
 }
 
@@ -80,8 +80,8 @@ static struct reply_to await_copy(struct kit *k, unsigned i, uint8_t version)
     struct channel_message m;
 
     for (bool found = false; !found;) {
-        assert_false(call_step(&x.calls[i]));
-        calls_wait(x.client, x.waiter, NULL, 0, call_now_ms() + 1);
+        assert_false(rpc_step(&x.rpcs[i]));
+        rpcs_wait(x.client, x.waiter, NULL, 0, rpc_now_ms() + 1);
         if (channel_receive(&k->channel, &m) == 1) {
             found = is_copy(&m, i, version);
             channel_release(&m);
@@ -111,10 +111,10 @@ static int await_result(unsigned i)
 {
     const struct wire_message *reply;
 
-    while (x.calls[i].state != CALL_DONE && call_now_ms() < x.deadline_ms)
-        calls_wait(x.client, x.waiter, NULL, 0, x.deadline_ms);
-    assert_true(call_step(&x.calls[i]));
-    return call_result(&x.calls[i], &reply, NULL);
+    while (x.rpcs[i].state != RPC_DONE && rpc_now_ms() < x.deadline_ms)
+        rpcs_wait(x.client, x.waiter, NULL, 0, x.deadline_ms);
+    assert_true(rpc_step(&x.rpcs[i]));
+    return rpc_result(&x.rpcs[i], &reply, NULL);
 }
 
 static void test_a_second_refusal_is_ignored(void **state)
@@ -176,10 +176,10 @@ static void test_a_refusal_from_elsewhere_keeps_the_answer(void **state)
     older = await_copy(x.older, 0, WIRE_VERSION);
     do {
         newer = await_copy(x.newer, 0, WIRE_VERSION);
-    } while (x.calls[0].at != x.client->servers[1]);
+    } while (x.rpcs[0].at != x.client->servers[1]);
     refuse(&older);
-    while (x.client->servers[0]->contact.version == 0 && call_now_ms() < x.deadline_ms)
-        calls_wait(x.client, x.waiter, NULL, 0, call_now_ms() + 1);
+    while (x.client->servers[0]->contact.version == 0 && rpc_now_ms() < x.deadline_ms)
+        rpcs_wait(x.client, x.waiter, NULL, 0, rpc_now_ms() + 1);
     answer(x.newer, &newer, &(struct wire_message){.type = WIRE_PAUSED});
     assert_int_equal(await_result(0), TX_OK);
 }

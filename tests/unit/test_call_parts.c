@@ -31,21 +31,21 @@ static struct {
 } agent;
 
 static struct {
-    struct calls *calls;
+    struct rpcs *rpcs;
     struct rpc_server *server;
     struct waiter *waiter;
-    struct call call[CALLS];
+    struct rpc rpc[CALLS];
     uint64_t deadline_ms;
 } client;
 
 /* Lets the client take answers. It resends nothing, because that would depend on time. */
 static void turn(void)
 {
-    assert_true(call_now_ms() < client.deadline_ms);
-    calls_wait(client.calls, client.waiter, NULL, 0, call_now_ms() + 1);
+    assert_true(rpc_now_ms() < client.deadline_ms);
+    rpcs_wait(client.rpcs, client.waiter, NULL, 0, rpc_now_ms() + 1);
     for (int i = 0; i < CALLS; i++) {
-        if (client.call[i].state == CALL_UNREACHABLE)
-            (void)call_step(&client.call[i]);
+        if (client.rpc[i].state == RPC_UNREACHABLE)
+            (void)rpc_step(&client.rpc[i]);
     }
 }
 
@@ -139,9 +139,9 @@ static void start(int i, size_t size)
         .exec = {.branch = (uint16_t)(i + 1), .number = 1, .resource = "r", .statement = text + LARGE - size}};
 
     assert_int_equal(
-        call_start(&client.call[i], client.calls, client.waiter, &m, client.server, WIRE_ROWS, UINT64_MAX, NULL),
+        rpc_start(&client.rpc[i], client.rpcs, client.waiter, &m, client.server, WIRE_ROWS, UINT64_MAX, NULL),
         TX_OK);
-    while (!call_has_left(&client.call[i]))
+    while (!rpc_has_left(&client.rpc[i]))
         turn();
 }
 
@@ -149,17 +149,17 @@ static void assert_echoed(int i, size_t size)
 {
     const struct wire_message *m;
 
-    while (client.call[i].state != CALL_DONE)
+    while (client.rpc[i].state != RPC_DONE)
         turn();
-    assert_int_equal(call_result(&client.call[i], &m, NULL), TX_OK);
+    assert_int_equal(rpc_result(&client.rpc[i], &m, NULL), TX_OK);
     assert_int_equal(m->rows.cells_len, size + 10);
     assert_int_equal(memcmp(m->rows.cells + 9, text + LARGE - size, size), 0);
 }
 
 static void resend(int i)
 {
-    client.call[i].again_ms = 0;
-    assert_false(call_step(&client.call[i]));
+    client.rpc[i].again_ms = 0;
+    assert_false(rpc_step(&client.rpc[i]));
 }
 
 static int set_up(void **state)
@@ -172,11 +172,11 @@ static int set_up(void **state)
     assert_non_null(mkdtemp(agent.dir));
     snprintf(agent.address, sizeof agent.address, "ipc://%s/socket", agent.dir);
     assert_int_equal(channel_listen(&agent.channel, agent.address, ROWS_LIMIT, NULL, NULL), TX_OK);
-    assert_int_equal(calls_new(&client.calls, agent.address, NULL, NULL), TX_OK);
-    assert_int_equal(calls_agent(client.calls, agent.address, NULL, &client.server, NULL), TX_OK);
-    client.waiter = calls_waiter_take(client.calls);
+    assert_int_equal(rpcs_new(&client.rpcs, agent.address, NULL, NULL), TX_OK);
+    assert_int_equal(rpcs_agent(client.rpcs, agent.address, NULL, &client.server, NULL), TX_OK);
+    client.waiter = rpcs_waiter_take(client.rpcs);
     assert_non_null(client.waiter);
-    client.deadline_ms = call_now_ms() + (uint64_t)countdown_patience(PATIENCE_MS);
+    client.deadline_ms = rpc_now_ms() + (uint64_t)countdown_patience(PATIENCE_MS);
     return 0;
 }
 
@@ -184,9 +184,9 @@ static int tear_down(void **state)
 {
     (void)state;
     for (int i = 0; i < CALLS; i++)
-        call_end(&client.call[i]);
-    calls_waiter_give(client.calls, client.waiter);
-    calls_free(client.calls);
+        rpc_end(&client.rpc[i]);
+    rpcs_waiter_give(client.rpcs, client.waiter);
+    rpcs_free(client.rpcs);
     channel_close(&agent.channel);
     depot_expire(&agent.depot, UINT64_MAX);
     unlink(agent.address + strlen("ipc://"));
@@ -217,7 +217,7 @@ static void large_calls_take_turns(void **state)
     start(0, LARGE);
     start(1, LARGE - 1);
     expect("aR bR");
-    while (client.call[1].state != CALL_QUEUED)
+    while (client.rpc[1].state != RPC_QUEUED)
         turn();
     expect("aP bP aP bP aP bP aR bR aG bG aG bG aG aD bG bD");
     assert_echoed(0, LARGE);
@@ -277,7 +277,7 @@ static void an_abandoned_call_frees_its_memory_and_place(void **state)
     (void)state;
     start(0, LARGE);
     expect("aR aP");
-    call_end(&client.call[0]);
+    rpc_end(&client.rpc[0]);
     expect("aD");
     assert_int_equal(agent.depot.bytes, 0);
     start(1, LARGE);

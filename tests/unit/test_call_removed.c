@@ -32,43 +32,43 @@ static int follow_then_lead_alone(struct kit *k, const struct wire_message *in, 
     return kit_answer_well(in, out);
 }
 
-static void assert_answered(struct calls *cs, uint64_t deadline_ms)
+static void assert_answered(struct rpcs *cs, uint64_t deadline_ms)
 {
     const struct wire_message *reply;
-    struct call call;
+    struct rpc rpc;
 
-    assert_int_equal(call_sync(&call, cs, &beat, NULL, WIRE_HEARTBEAT_OK, deadline_ms, &reply, NULL), TX_OK);
-    call_end(&call);
+    assert_int_equal(rpc_sync(&rpc, cs, &beat, NULL, WIRE_HEARTBEAT_OK, deadline_ms, &reply, NULL), TX_OK);
+    rpc_end(&rpc);
 }
 
 /* A heartbeat occupies no slot at its coordinator, but still holds a pointer to it. */
 static void keeps_a_removed_node_while_a_call_waits_for_it(void **state)
 {
-    uint64_t deadline_ms = call_now_ms() + (uint64_t)countdown_patience(PATIENCE_MS);
+    uint64_t deadline_ms = rpc_now_ms() + (uint64_t)countdown_patience(PATIENCE_MS);
     struct kit *first = kit_start(follow_then_lead_alone), *removed = kit_start(lead_until_removed);
     const struct wire_message *reply;
     struct waiter *w;
-    struct calls *cs;
-    struct call call;
+    struct rpcs *cs;
+    struct rpc rpc;
     struct tx_error e;
 
     (void)state;
     first->arg = removed->address;
-    assert_int_equal(calls_new(&cs, first->address, NULL, &e), TX_OK);
+    assert_int_equal(rpcs_new(&cs, first->address, NULL, &e), TX_OK);
     assert_answered(cs, deadline_ms);
     is_removed = true;
-    w = calls_waiter_take(cs);
+    w = rpcs_waiter_take(cs);
     assert_non_null(w);
-    assert_int_equal(call_start(&call, cs, w, &beat, NULL, WIRE_HEARTBEAT_OK, deadline_ms, &e), TX_OK);
+    assert_int_equal(rpc_start(&rpc, cs, w, &beat, NULL, WIRE_HEARTBEAT_OK, deadline_ms, &e), TX_OK);
     assert_answered(cs, deadline_ms);
-    assert_int_equal(call.state, CALL_UNDER_WAY);
-    assert_string_equal(server_address(call.at), removed->address);
-    while (!call_step(&call))
-        calls_wait(cs, w, NULL, 0, call_due_ms(&call));
-    assert_int_equal(call_result(&call, &reply, &e), TX_OK);
-    call_end(&call);
-    calls_waiter_give(cs, w);
-    calls_free(cs);
+    assert_int_equal(rpc.state, RPC_UNDER_WAY);
+    assert_string_equal(server_address(rpc.at), removed->address);
+    while (!rpc_step(&rpc))
+        rpcs_wait(cs, w, NULL, 0, rpc_due_ms(&rpc));
+    assert_int_equal(rpc_result(&rpc, &reply, &e), TX_OK);
+    rpc_end(&rpc);
+    rpcs_waiter_give(cs, w);
+    rpcs_free(cs);
     kit_stop(removed);
     kit_stop(first);
 }

@@ -82,38 +82,38 @@ static struct wire_message request_for(const struct rpc_server *agent)
     return agent != NULL ? x : m;
 }
 
-static int ask(struct calls *cs, struct rpc_server *agent, struct tx_error *e)
+static int ask(struct rpcs *cs, struct rpc_server *agent, struct tx_error *e)
 {
     struct wire_message m = request_for(agent);
     const struct wire_message *reply;
-    struct call call;
-    int rc = call_sync(&call, cs, &m, agent, agent != NULL ? WIRE_ROWS : WIRE_OUTCOME_IS,
-                       call_now_ms() + (uint64_t)countdown_patience(STEPPED_PATIENCE_MS), &reply, e);
+    struct rpc rpc;
+    int rc = rpc_sync(&rpc, cs, &m, agent, agent != NULL ? WIRE_ROWS : WIRE_OUTCOME_IS,
+                       rpc_now_ms() + (uint64_t)countdown_patience(STEPPED_PATIENCE_MS), &reply, e);
 
-    call_end(&call);
+    rpc_end(&rpc);
     return rc;
 }
 
 /* Starts a request under the stopped clock, and runs it until the client has seen a handshake fail. */
-static void ask_until_refused(struct call *call, struct calls *cs, struct rpc_server *agent)
+static void ask_until_refused(struct rpc *rpc, struct rpcs *cs, struct rpc_server *agent)
 {
     struct wire_message m = request_for(agent);
     const struct rpc_server *p = agent != NULL ? agent : cs->leader;
 
-    stepped_start(call, cs, &m, agent, agent != NULL ? WIRE_ROWS : WIRE_OUTCOME_IS);
-    while (!stepped_turn(call) && p->refused_ms == 0)
+    stepped_start(rpc, cs, &m, agent, agent != NULL ? WIRE_ROWS : WIRE_OUTCOME_IS);
+    while (!stepped_turn(rpc) && p->refused_ms == 0)
         ;
 }
 
 /* Sends one request from a new client. */
 static int ask_once(const char *coordinators, struct tx_error *e)
 {
-    struct calls *cs;
+    struct rpcs *cs;
     int rc;
 
-    assert_int_equal(calls_new(&cs, coordinators, &client, e), TX_OK);
+    assert_int_equal(rpcs_new(&cs, coordinators, &client, e), TX_OK);
     rc = ask(cs, NULL, e);
-    calls_free(cs);
+    rpcs_free(cs);
     return rc;
 }
 
@@ -142,17 +142,17 @@ static void the_first_call_goes_as_soon_as_the_line_is_there(void **state)
 /* Checks that a new client reports the refusal without waiting for any timer. */
 static void denied(const char *address, const struct security *as, const char *why)
 {
-    struct calls *cs;
-    struct call call;
+    struct rpcs *cs;
+    struct rpc rpc;
     struct tx_error e;
 
     stepped_stop_clock();
-    assert_int_equal(calls_new(&cs, address, as, &e), TX_OK);
-    ask_until_refused(&call, cs, NULL);
-    assert_int_equal(stepped_finish(&call, &e), TX_EDENIED);
+    assert_int_equal(rpcs_new(&cs, address, as, &e), TX_OK);
+    ask_until_refused(&rpc, cs, NULL);
+    assert_int_equal(stepped_finish(&rpc, &e), TX_EDENIED);
     if (strstr(e.msg, why) == NULL)
         fail_msg("\"%s\"", e.msg);
-    calls_free(cs);
+    rpcs_free(cs);
 }
 
 static void says_at_once_why_nobody_helps(void **state)
@@ -199,18 +199,18 @@ static void one_who_serves_is_enough(void **state)
 static void a_restarted_coordinator_costs_next_to_nothing(void **state)
 {
     struct kit *k = start(FIRST);
-    struct calls *cs;
+    struct rpcs *cs;
     struct tx_error e;
 
     (void)state;
     stepped_stop_clock();
-    assert_int_equal(calls_new(&cs, k->address, &client, &e), TX_OK);
+    assert_int_equal(rpcs_new(&cs, k->address, &client, &e), TX_OK);
     assert_int_equal(ask(cs, NULL, &e), TX_OK);
     for (int i = 0; i < 5; i++) {
         restart_with_key(k, FIRST);
         assert_int_equal(ask(cs, NULL, &e), TX_OK);
     }
-    calls_free(cs);
+    rpcs_free(cs);
     kit_stop(k);
 }
 
@@ -219,28 +219,28 @@ static void a_restarted_coordinator_costs_next_to_nothing(void **state)
 static void a_caller_accepted_before_doubts_a_refusal(void **state)
 {
     struct kit *k = start(FIRST);
-    struct calls *cs;
-    struct call call;
+    struct rpcs *cs;
+    struct rpc rpc;
     struct tx_error e;
 
     (void)state;
     stepped_stop_clock();
-    assert_int_equal(calls_new(&cs, k->address, &client, &e), TX_OK);
+    assert_int_equal(rpcs_new(&cs, k->address, &client, &e), TX_OK);
     assert_int_equal(ask(cs, NULL, &e), TX_OK);
     atomic_store(&parties[FIRST].refuses, true);
     restart_with_key(k, FIRST);
-    ask_until_refused(&call, cs, NULL);
+    ask_until_refused(&rpc, cs, NULL);
     stopped_clock_move(2000);
-    assert_false(call_step(&call));
+    assert_false(rpc_step(&rpc));
     stopped_clock_move(1800);
-    assert_int_equal(stepped_finish(&call, &e), TX_EDENIED);
-    ask_until_refused(&call, cs, NULL); /* the next call gives up sooner */
+    assert_int_equal(stepped_finish(&rpc, &e), TX_EDENIED);
+    ask_until_refused(&rpc, cs, NULL); /* the next call gives up sooner */
     stopped_clock_move(1500);
-    assert_int_equal(stepped_finish(&call, &e), TX_EDENIED);
+    assert_int_equal(stepped_finish(&rpc, &e), TX_EDENIED);
     atomic_store(&parties[FIRST].refuses, false);
     stopped_clock_move(1000);
     assert_int_equal(ask(cs, NULL, &e), TX_OK);
-    calls_free(cs);
+    rpcs_free(cs);
     kit_stop(k);
 }
 
@@ -263,16 +263,16 @@ static int leave_beats(struct kit *k, const struct wire_message *in, struct wire
     return in->type == WIRE_HEARTBEAT ? kit_error(out, TX_ENOTLEADER, NULL) : answer(k, in, out);
 }
 
-static void beat(struct calls *cs)
+static void beat(struct rpcs *cs)
 {
     struct wire_message m = {.type = WIRE_HEARTBEAT, .heartbeat.session = KIT_SESSION};
     const struct wire_message *reply;
-    struct call call;
+    struct rpc rpc;
     struct tx_error e;
 
-    assert_int_equal(call_sync(&call, cs, &m, NULL, WIRE_HEARTBEAT_OK, call_now_ms() + 5000, &reply, &e),
+    assert_int_equal(rpc_sync(&rpc, cs, &m, NULL, WIRE_HEARTBEAT_OK, rpc_now_ms() + 5000, &reply, &e),
                      TX_OK);
-    call_end(&call);
+    rpc_end(&rpc);
 }
 
 /* FIRST sends its own key and FOREIGN's. SECOND is in the client's keys file, but has been revoked. */
@@ -282,7 +282,7 @@ static void trusts_the_keys_that_the_group_sends(void **state)
                *second = kit_start_secure(&parties[SECOND].security, leave_beats), *foreign = start(FOREIGN);
     uint8_t keys[2 * KEY_SIZE];
     char list[512];
-    struct calls *cs;
+    struct rpcs *cs;
     struct tx_error e;
 
     (void)state;
@@ -290,7 +290,7 @@ static void trusts_the_keys_that_the_group_sends(void **state)
     memcpy(keys + KEY_SIZE, parties[FOREIGN].self.public_key, KEY_SIZE);
     relayed = keys;
     snprintf(list, sizeof list, "%s,%s,%s", k->address, second->address, foreign->address);
-    assert_int_equal(calls_new(&cs, list, &client, &e), TX_OK);
+    assert_int_equal(rpcs_new(&cs, list, &client, &e), TX_OK);
     for (int i = 0; i < 6; i++)
         assert_int_equal(ask(cs, NULL, &e), TX_OK);
     assert_int_equal(foreign->asked[WIRE_OUTCOME], 0);
@@ -303,7 +303,7 @@ static void trusts_the_keys_that_the_group_sends(void **state)
     }
     assert_int_equal(second->asked[WIRE_OUTCOME], 0);
     assert_int_not_equal(foreign->asked[WIRE_OUTCOME], 0);
-    calls_free(cs);
+    rpcs_free(cs);
     kit_stop(k);
     kit_stop(second);
     kit_stop(foreign);
@@ -313,26 +313,26 @@ static void trusts_the_keys_that_the_group_sends(void **state)
 static void an_agent_is_trusted_by_its_key(void **state)
 {
     struct kit *k = start(AGENT), *coordinator = start(FIRST);
-    struct call call;
+    struct rpc rpc;
     struct rpc_server *agent, *again;
-    struct calls *cs;
+    struct rpcs *cs;
     struct tx_error e;
 
     (void)state;
     stepped_stop_clock();
-    assert_int_equal(calls_new(&cs, coordinator->address, &client, &e), TX_OK);
+    assert_int_equal(rpcs_new(&cs, coordinator->address, &client, &e), TX_OK);
     assert_int_equal(ask(cs, NULL, &e), TX_OK);
-    assert_int_equal(calls_agent(cs, k->address, NULL, &agent, &e), TX_EDENIED);
-    assert_int_equal(calls_agent(cs, k->address, parties[AGENT].self.public_key, &agent, &e), TX_OK);
+    assert_int_equal(rpcs_agent(cs, k->address, NULL, &agent, &e), TX_EDENIED);
+    assert_int_equal(rpcs_agent(cs, k->address, parties[AGENT].self.public_key, &agent, &e), TX_OK);
     assert_int_equal(ask(cs, agent, &e), TX_OK);
     restart_with_key(k, AGENT_LATER);
-    ask_until_refused(&call, cs, agent);
+    ask_until_refused(&rpc, cs, agent);
     stopped_clock_move(500); /* too short for a second handshake */
-    assert_int_equal(stepped_finish(&call, &e), TX_EDENIED);
-    assert_int_equal(calls_agent(cs, k->address, parties[AGENT_LATER].self.public_key, &again, &e), TX_OK);
+    assert_int_equal(stepped_finish(&rpc, &e), TX_EDENIED);
+    assert_int_equal(rpcs_agent(cs, k->address, parties[AGENT_LATER].self.public_key, &again, &e), TX_OK);
     assert_ptr_equal(again, agent);
     assert_int_equal(ask(cs, agent, &e), TX_OK);
-    calls_free(cs);
+    rpcs_free(cs);
     kit_stop(coordinator);
     kit_stop(k);
 }

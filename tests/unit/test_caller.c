@@ -108,7 +108,7 @@ static const struct caller_case {
     {"no early repeat", "forget", 2500, {FOLLOWS, HANGS}, EXIT_SILENCE, false, "socket: no answer"},
     {"no repeat while probes are answered",
      "node_add",
-     3 * CALL_ADMIN_MS,
+     3 * RPC_ADMIN_MS,
      {FOLLOWS, WORKS_LONG},
      EXIT_SILENCE,
      false,

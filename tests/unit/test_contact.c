@@ -112,7 +112,7 @@ static void an_outdated_clock_reading_causes_no_redial(void **state)
 
 static void an_outdated_clock_reading_ends_no_waiting_period(void **state)
 {
-    static const struct calls cs = {.admitted = true};
+    static const struct rpcs cs = {.admitted = true};
     const struct rpc_server p = {.channel.mismatch = true, .refused_ms = 1001, .silent_ms = 1001};
 
     (void)state;

@@ -11,9 +11,9 @@ enum { TXNS = 3, STEP_MS = 50, LONG_MS = 4000 };
 
 static struct scene {
     struct kit *k;
-    struct roster roster;
-    struct roster_entry txn[TXNS];
-    struct roster_branch branch[TXNS][2];
+    struct open_txns open_txns;
+    struct open_txn_entry txn[TXNS];
+    struct open_txns_branch branch[TXNS][2];
     atomic_int cancels[TXNS][2];
     const char *waits[2]; /* each bank's lock waits; # stands for the statement's number */
     const char *more;     /* further members of each answer, each with a comma after it; may be NULL */
@@ -35,14 +35,14 @@ static void begin(int i, uint64_t backend)
     struct txid id = kit_id(s.k, ++s.sequence);
 
     memset(&s.txn[i], 0, sizeof s.txn[i]);
-    roster_add(&s.roster, &s.txn[i], &id, s.k->now);
+    open_txns_add(&s.open_txns, &s.txn[i], &id, s.k->now);
     for (int bank = 0; bank < 2; bank++) {
-        s.branch[i][bank] = (struct roster_branch){{kit_resources[bank].name, backend, (uint16_t)(bank + 1)},
+        s.branch[i][bank] = (struct open_txns_branch){{kit_resources[bank].name, backend, (uint16_t)(bank + 1)},
                                                    cancel_slowly,
                                                    &s.cancels[i][bank],
                                                    NULL,
                                                    0};
-        roster_add_branch(&s.txn[i], &s.branch[i][bank]);
+        open_txns_add_branch(&s.txn[i], &s.branch[i][bank]);
     }
 }
 
@@ -53,20 +53,20 @@ static void send_list(struct wire_list open)
     struct buf memory = {0}, details = {0};
     bool is_answered;
 
-    m.heartbeat.stamps = roster_stamps(&s.roster, s.k->session, s.k->now, &memory);
-    m.heartbeat.details = roster_report_details(&s.roster, s.k->session, s.k->now, &details);
+    m.heartbeat.stamps = open_txns_stamps(&s.open_txns, s.k->session, s.k->now, &memory);
+    m.heartbeat.details = open_txns_report_details(&s.open_txns, s.k->session, s.k->now, &details);
     is_answered = kit_answer(s.k, kit_ask(s.k, &m), &m);
     buf_release(&details);
     buf_release(&memory);
     assert_true(is_answered);
-    roster_apply_answer(&s.roster, s.k->session, &m.heartbeat_ok.detection);
+    open_txns_apply_answer(&s.open_txns, s.k->session, &m.heartbeat_ok.detection);
 }
 
 static void report(void)
 {
     struct buf memory = {0};
 
-    send_list(roster_report(&s.roster, s.k->session, s.k->now, &memory));
+    send_list(open_txns_fill_report(&s.open_txns, s.k->session, s.k->now, &memory));
     buf_release(&memory);
     s.reports++;
 }
@@ -99,7 +99,7 @@ static void pass(uint64_t ms)
     for (uint64_t i = 0; i < ms; i += STEP_MS) {
         kit_pass(s.k, STEP_MS);
         answer_questions();
-        if (!s.is_silent && roster_due_ms(&s.roster, s.k->now) <= s.k->now)
+        if (!s.is_silent && open_txns_due_ms(&s.open_txns, s.k->now) <= s.k->now)
             report();
     }
 }
@@ -110,14 +110,14 @@ static unsigned victims(void)
     unsigned bits = 0;
 
     for (int i = 0; i < TXNS; i++)
-        bits |= roster_victim(&s.txn[i]) != NULL ? 1U << i : 0;
+        bits |= open_txns_victim(&s.txn[i]) != NULL ? 1U << i : 0;
     return bits;
 }
 
 static void end_all(void)
 {
     for (int i = 0; i < TXNS; i++)
-        roster_remove(&s.txn[i]);
+        open_txns_remove(&s.txn[i]);
 }
 
 /* The first two transactions wait for each other. */
@@ -125,7 +125,7 @@ static int set_up(void **state)
 {
     (void)state;
     memset(&s, 0, sizeof s);
-    roster_init(&s.roster);
+    open_txns_init(&s.open_txns);
     s.k = kit_new(&(struct leader_options){.deadlock_timeout_ms = 1000});
     s.waits[0] = WAIT(2, "1");
     s.waits[1] = WAIT(1, "2");
@@ -141,7 +141,7 @@ static int tear_down(void **state)
 {
     (void)state;
     end_all();
-    roster_release(&s.roster);
+    open_txns_release(&s.open_txns);
     if (s.k != NULL)
         kit_free(s.k);
     return 0;
@@ -158,8 +158,8 @@ static void the_youngest_is_cancelled_within_two_seconds_and_before_its_end(void
     (void)state;
     expect_victims(800, 0);
     expect_victims(1000, 2);
-    assert_non_null(strstr(roster_victim(&s.txn[1]), "across bank_a, bank_b with 000000000000abcd-1-1-"));
-    roster_begin_end(&s.txn[1]);
+    assert_non_null(strstr(open_txns_victim(&s.txn[1]), "across bank_a, bank_b with 000000000000abcd-1-1-"));
+    open_txns_begin_end(&s.txn[1]);
     assert_int_equal(s.cancels[1][0], 1);
     pass(LONG_MS);
     assert_int_equal(s.cancels[1][0] + s.cancels[1][1], 1);
@@ -169,7 +169,7 @@ static void young_transactions_cause_no_message(void **state)
 {
     (void)state;
     for (int i = 0; i < 30; i++) {
-        roster_remove(&s.txn[i % TXNS]);
+        open_txns_remove(&s.txn[i % TXNS]);
         begin(i % TXNS, 1);
         pass(300);
     }
@@ -202,7 +202,7 @@ static void slow_databases_are_asked_less_often(void **state)
 static void a_committing_transaction_is_spared(void **state)
 {
     (void)state;
-    roster_begin_end(&s.txn[1]);
+    open_txns_begin_end(&s.txn[1]);
     expect_victims(LONG_MS, 1);
 }
 
@@ -216,7 +216,7 @@ static void a_commit_that_overtakes_the_choice_wins(void **state)
     pass(500);
     leader_count(s.k->d, &n);
     assert_int_equal(n.deadlocks, 1);
-    roster_begin_end(&s.txn[1]);
+    open_txns_begin_end(&s.txn[1]);
     report();
     assert_int_equal(victims(), 0);
     kit_expect_outcome(s.k, 2, TX_OUTCOME_PENDING);
@@ -259,7 +259,7 @@ static void a_transaction_that_only_queues_is_spared(void **state)
 static void a_session_that_two_claim_makes_no_victim(void **state)
 {
     (void)state;
-    roster_remove(&s.txn[2]);
+    open_txns_remove(&s.txn[2]);
     begin(2, 2);
     expect_victims(LONG_MS, 0);
 }
@@ -302,7 +302,7 @@ static void a_leader_can_switch_detection_off(void **state)
 static void damaged_reports_and_answers_make_no_victim(void **state)
 {
     struct buf memory = {0};
-    size_t len = roster_report(&s.roster, s.k->session, s.k->now + LONG_MS, &memory).len;
+    size_t len = open_txns_fill_report(&s.open_txns, s.k->session, s.k->now + LONG_MS, &memory).len;
 
     (void)state;
     s.waits[0] = "1,null,{\"backend\":2,\"holders\":7}," WAIT(3, "  -1 x assent-");
@@ -369,7 +369,7 @@ static void wait_for_named_lock(void)
     s.waits[0] = "";
     ask_for_lock(0, 1, LOCK_ACQUIRE, "x");
     ask_for_lock(1, 1, LOCK_ACQUIRE, "x");
-    roster_begin_wait(&s.txn[1], 1);
+    open_txns_begin_wait(&s.txn[1], 1);
 }
 
 static void a_named_lock_closes_a_cycle_and_nothing_is_cancelled(void **state)
@@ -377,8 +377,8 @@ static void a_named_lock_closes_a_cycle_and_nothing_is_cancelled(void **state)
     (void)state;
     wait_for_named_lock();
     expect_victims(1800, 2);
-    assert_non_null(strstr(roster_victim(&s.txn[1]), "across lock \"x\", bank_b with "));
-    roster_begin_end(&s.txn[1]);
+    assert_non_null(strstr(open_txns_victim(&s.txn[1]), "across lock \"x\", bank_b with "));
+    open_txns_begin_end(&s.txn[1]);
     assert_int_equal(s.cancels[1][0] + s.cancels[1][1], 0);
 }
 
@@ -386,7 +386,7 @@ static void a_queued_request_that_was_given_up_makes_no_victim(void **state)
 {
     (void)state;
     wait_for_named_lock();
-    roster_end_wait(&s.txn[1]);
+    open_txns_end_wait(&s.txn[1]);
     expect_victims(LONG_MS, 0);
 }
 
@@ -403,7 +403,7 @@ static void a_choice_that_comes_after_the_wait_for_a_named_lock_is_ignored(void 
         leader_count(s.k->d, &n);
     }
     assert_int_equal(n.deadlocks, 1);
-    roster_end_wait(&s.txn[1]);
+    open_txns_end_wait(&s.txn[1]);
     report();
     assert_int_equal(victims(), 0);
 }

@@ -104,7 +104,7 @@ static size_t wants(struct txn_branch *b, struct pollfd *fd, uint64_t *until_ms)
 {
     (void)b;
     (void)fd;
-    *until_ms = call_now_ms() + 1;
+    *until_ms = rpc_now_ms() + 1;
     return 0;
 }
 
@@ -296,7 +296,7 @@ static void test_a_transaction_is_a_sibling_while_it_prepares(void **state)
     struct tx_error e;
 
     (void)state;
-    calls_set_commit_delay(client->calls, COMMIT_DELAY_ON);
+    rpcs_set_commit_delay(client->rpcs, COMMIT_DELAY_ON);
     client_note_write(client, "a", true);
     client_note_write(client, "b", true);
     client_note_write(client, "untold", true);
@@ -312,7 +312,7 @@ static void test_a_transaction_is_a_sibling_while_it_prepares(void **state)
 static void test_only_a_commit_of_remote_branches_goes_in_a_slow_batch(void **state)
 {
     struct tx_client *client = open_client(LONG_MS);
-    const struct call_batch *slow = &client->calls->leader->slow;
+    const struct rpc_batch *slow = &client->rpcs->leader->slow;
     struct tx_error e;
 
     (void)state;

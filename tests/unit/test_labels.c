@@ -103,10 +103,10 @@ static void counters_fit_shorter_and_longer_structs(void **state)
     (void)state;
     for (uint64_t i = 0; i < 6; i++)
         for (uint64_t k = 0; k <= i; k++)
-            tally_commit(&counts, codes[i], 100 + i);
-    tally_copy(&counts, out, offsetof(struct tx_stats, unfinished));
+            stats_commit(&counts, codes[i], 100 + i);
+    stats_copy(&counts, out, offsetof(struct tx_stats, unfinished));
     assert_true(out->committed == 1 && out->unfinished == 99);
-    tally_copy(&counts, out, sizeof out);
+    stats_copy(&counts, out, sizeof out);
     assert_int_equal(out[1].begun, 0);
     assert_true(out->unfinished == 2 && out->aborted == 3 && out->in_doubt == 4 && out->heuristic == 5 &&
                 out->hazard == 6);

@@ -178,7 +178,7 @@ static void test_agents_refused(void **state)
 /* The operator */
 
 struct outcome {
-    int calls, rc;
+    int rpcs, rc;
     enum verdict stands;
     char json[64];
 };
@@ -187,7 +187,7 @@ static void on_done(void *arg, int rc, enum verdict stands)
 {
     struct outcome *o = arg;
 
-    o->calls++;
+    o->rpcs++;
     o->rc = rc;
     o->stands = stands;
 }
@@ -219,10 +219,10 @@ static void test_resolve_and_forget(void **state)
     assert_int_equal(resolve(k, 1, VERDICT_COMMIT, &o), TX_ENOTFOUND);
     pull = kit_found(k, 1, 1, 20000);
     assert_int_equal(resolve(k, 1, VERDICT_COMMIT, &o), 0);
-    assert_int_equal(o.calls, 0);
+    assert_int_equal(o.rpcs, 0);
     ask = kit_decide(k, 1, VERDICT_ABORT, WAIT_DECIDED, kit_direct); /* the client comes back too late */
     kit_turn(k);
-    assert_int_equal(o.calls, 1);
+    assert_int_equal(o.rpcs, 1);
     assert_int_equal(o.rc, TX_OK);
     assert_int_equal(o.stands, VERDICT_COMMIT);
     kit_expect_decided(k, ask, VERDICT_COMMIT);
@@ -235,7 +235,7 @@ static void test_resolve_and_forget(void **state)
     assert_int_equal(ledger_decision(leader_ledger(k->d), k->session, 1)->heuristic, HEURISTIC_COMMIT);
     assert_int_equal(forget(k, 1, &o), 0);
     kit_turn(k);
-    assert_int_equal(o.calls, 2);
+    assert_int_equal(o.rpcs, 2);
     assert_null(ledger_decision(leader_ledger(k->d), k->session, 1));
     assert_int_equal(forget(k, 1, &o), TX_ENOTFOUND);
     kit_free(k);
@@ -255,7 +255,7 @@ static void test_resolve_refused(void **state)
     assert_int_equal(resolve(k, 2, VERDICT_COMMIT, &o), TX_EREFUSED); /* aborted, as its session has ended */
     leader_set_role(k->d, k->now, KIT_WALL + k->now, false, 0);
     assert_int_equal(resolve(k, 2, VERDICT_COMMIT, &o), TX_ENOTLEADER);
-    assert_int_equal(o.calls, 0);
+    assert_int_equal(o.rpcs, 0);
     kit_free(k);
 }
 
@@ -276,7 +276,7 @@ static void test_resolve_too_late(void **state)
     kit_turn(k);
     assert_int_equal(ledger_session(leader_ledger(k->d), k->session)->state, SESSION_EXPIRED);
     assert_int_equal(resolve(k, 1, VERDICT_COMMIT, &o), TX_EREFUSED);
-    assert_int_equal(o.calls, 0);
+    assert_int_equal(o.rpcs, 0);
     kit_free(k);
 }
 
@@ -291,7 +291,7 @@ static void test_resolve_unknown(void **state)
     assert_int_equal(resolve(k, 1, VERDICT_COMMIT, &o), 0);
     kit_flush(k);
     leader_set_role(k->d, k->now, KIT_WALL + k->now, false, 0);
-    assert_int_equal(o.calls, 1);
+    assert_int_equal(o.rpcs, 1);
     assert_int_equal(o.rc, TX_EUNKNOWN);
     kit_free(k);
 }
@@ -320,7 +320,7 @@ static void test_remove_resource(void **state)
     kit_pass(k, 200);
     assert_int_equal(remove_resource(k, "bank_a", &o), 0);
     kit_turn(k);
-    assert_int_equal(o.calls, 1);
+    assert_int_equal(o.rpcs, 1);
     assert_null(ledger_get_resource(leader_ledger(k->d), "bank_a"));
     pull = kit_pull(k, NULL, 0); /* the agent returns and must list its resources again */
     kit_turn(k);
@@ -334,7 +334,7 @@ static void on_answer(void *arg, const char *json)
 {
     struct outcome *o = arg;
 
-    o->calls++;
+    o->rpcs++;
     snprintf(o->json, sizeof o->json, "%s", json != NULL ? json : "none");
 }
 
@@ -363,11 +363,11 @@ static void test_inquire(void **state)
     r.id = w->id;
     (void)kit_pull(k, &r, 1);
     (void)kit_pull(k, &r, 1);
-    assert_int_equal(o.calls, 1);
+    assert_int_equal(o.rpcs, 1);
     assert_string_equal(o.json, "{\"a\":1}");
     assert_int_equal(inquire(k, NULL, "{}", &o), 0);
     kit_pass(k, 3100);
-    assert_int_equal(o.calls, 2);
+    assert_int_equal(o.rpcs, 2);
     assert_string_equal(o.json, "none");
     kit_free(k);
 }

@@ -238,7 +238,7 @@ static void test_a_new_leader_hears_a_no(void **state)
 /* The operator's commands and views */
 
 struct outcome {
-    int calls, rc;
+    int rpcs, rc;
     enum verdict stands;
 };
 
@@ -246,7 +246,7 @@ static void on_done(void *arg, int rc, enum verdict stands)
 {
     struct outcome *o = arg;
 
-    *o = (struct outcome){o->calls + 1, rc, stands};
+    *o = (struct outcome){o->rpcs + 1, rc, stands};
 }
 
 static int resolve(struct kit *k, enum verdict verdict, struct outcome *o)
@@ -271,7 +271,7 @@ static void test_resolve(void **state)
         assert_int_equal(resolve(k, verdicts[i], &o), TX_OK);
         assert_int_equal(resolve(k, verdicts[i], &o), TX_EREFUSED); /* being decided */
         kit_turn(k);
-        assert_int_equal(o.calls, 1);
+        assert_int_equal(o.rpcs, 1);
         assert_int_equal(o.stands, verdicts[i]);
         expect_record(k, verdicts[i], ORIGIN_OPERATOR);
         assert_int_equal(record_of(k)->n_branches, 2);

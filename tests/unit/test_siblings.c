@@ -17,9 +17,9 @@ enum { THREADS = COMMIT_DELAY_ENOUGH + 1, PATIENCE_MS = 20000 };
 
 static struct {
     struct kit *coordinator;
-    struct calls *client;
+    struct rpcs *client;
     struct waiter *waiters[THREADS];
-    struct call calls[THREADS];
+    struct rpc rpcs[THREADS];
 } x;
 
 /* Asks for the decision of thread i, and returns whether the request has left. */
@@ -33,9 +33,9 @@ static bool ask_about(unsigned i, enum branch_kind kind)
     m.decide.n_branches = 1;
     m.decide.branches = &branch;
     assert_int_equal(
-        call_start(&x.calls[i], x.client, x.waiters[i], &m, NULL, WIRE_DECIDED, call_now_ms() + 60000, NULL),
+        rpc_start(&x.rpcs[i], x.client, x.waiters[i], &m, NULL, WIRE_DECIDED, rpc_now_ms() + 60000, NULL),
         TX_OK);
-    return call_has_left(&x.calls[i]);
+    return rpc_has_left(&x.rpcs[i]);
 }
 
 static bool ask(unsigned i)
@@ -45,7 +45,7 @@ static bool ask(unsigned i)
 
 static bool ask_remote(unsigned i)
 {
-    calls_expect_decision(x.client, x.waiters[i]);
+    rpcs_expect_decision(x.client, x.waiters[i]);
     return ask_about(i, BRANCH_REMOTE);
 }
 
@@ -53,10 +53,10 @@ static void await_answer(unsigned i)
 {
     const struct wire_message *reply;
 
-    while (!call_step(&x.calls[i]))
-        calls_wait(x.client, x.waiters[i], NULL, 0, call_due_ms(&x.calls[i]));
-    assert_int_equal(call_result(&x.calls[i], &reply, NULL), TX_OK);
-    call_end(&x.calls[i]);
+    while (!rpc_step(&x.rpcs[i]))
+        rpcs_wait(x.client, x.waiters[i], NULL, 0, rpc_due_ms(&x.rpcs[i]));
+    assert_int_equal(rpc_result(&x.rpcs[i], &reply, NULL), TX_OK);
+    rpc_end(&x.rpcs[i]);
 }
 
 /* Connects, stops the clock, and lets the first threads begin to prepare. */
@@ -64,17 +64,17 @@ static void begin(enum commit_delay delay, unsigned preparing)
 {
     stopped_clock_end(NULL);
     x.coordinator = kit_start(NULL);
-    assert_int_equal(calls_new(&x.client, x.coordinator->address, NULL, NULL), TX_OK);
-    calls_set_commit_delay(x.client, delay);
+    assert_int_equal(rpcs_new(&x.client, x.coordinator->address, NULL, NULL), TX_OK);
+    rpcs_set_commit_delay(x.client, delay);
     for (unsigned i = 0; i < THREADS; i++) {
-        x.waiters[i] = calls_waiter_take(x.client);
+        x.waiters[i] = rpcs_waiter_take(x.client);
         assert_non_null(x.waiters[i]);
     }
     (void)ask(0);
     await_answer(0);
     stopped_clock_begin(countdown_patience(PATIENCE_MS));
     for (unsigned i = 0; i < preparing; i++)
-        calls_expect_decision(x.client, x.waiters[i]);
+        rpcs_expect_decision(x.client, x.waiters[i]);
 }
 
 /* Checks that every request gets its answer. */
@@ -82,11 +82,11 @@ static void end(void)
 {
     stopped_clock_end(NULL);
     for (unsigned i = 0; i < THREADS; i++) {
-        if (x.calls[i].calls != NULL)
+        if (x.rpcs[i].rpcs != NULL)
             await_answer(i);
-        calls_waiter_give(x.client, x.waiters[i]);
+        rpcs_waiter_give(x.client, x.waiters[i]);
     }
-    calls_free(x.client);
+    rpcs_free(x.client);
     kit_stop(x.coordinator);
 }
 
@@ -97,7 +97,7 @@ static void test_the_last_sibling_sends_for_all(void **state)
     assert_false(ask(1));
     assert_false(ask(2));
     assert_true(ask(0));
-    assert_true(call_has_left(&x.calls[1]) && call_has_left(&x.calls[2]));
+    assert_true(rpc_has_left(&x.rpcs[1]) && rpc_has_left(&x.rpcs[2]));
     end();
 }
 
@@ -116,21 +116,21 @@ static void test_the_wait_is_limited(void **state)
     (void)state;
     begin(COMMIT_DELAY_ON, 3);
     assert_false(ask(0));
-    assert_int_equal(call_due_ms(&x.calls[0]), call_now_ms() + COMMIT_DELAY_WAIT_MS);
+    assert_int_equal(rpc_due_ms(&x.rpcs[0]), rpc_now_ms() + COMMIT_DELAY_WAIT_MS);
     stopped_clock_move(COMMIT_DELAY_WAIT_MS - 1);
     assert_false(ask(1));
     stopped_clock_move(1);
-    assert_false(call_step(&x.calls[0]));
-    assert_true(call_has_left(&x.calls[0]) && call_has_left(&x.calls[1]));
+    assert_false(rpc_step(&x.rpcs[0]));
+    assert_true(rpc_has_left(&x.rpcs[0]) && rpc_has_left(&x.rpcs[1]));
     end();
 }
 
 static void expect_to_leave_at_the_limit(unsigned i)
 {
     stopped_clock_move(COMMIT_DELAY_WAIT_MS);
-    assert_int_equal(call_due_ms(&x.calls[i]), call_now_ms());
-    assert_false(call_step(&x.calls[i]));
-    assert_true(call_has_left(&x.calls[i]));
+    assert_int_equal(rpc_due_ms(&x.rpcs[i]), rpc_now_ms());
+    assert_false(rpc_step(&x.rpcs[i]));
+    assert_true(rpc_has_left(&x.rpcs[i]));
 }
 
 static void test_the_limit_holds_if_the_first_call_ends(void **state)
@@ -139,7 +139,7 @@ static void test_the_limit_holds_if_the_first_call_ends(void **state)
     begin(COMMIT_DELAY_ON, 3);
     assert_false(ask(0));
     assert_false(ask(1));
-    call_end(&x.calls[0]);
+    rpc_end(&x.rpcs[0]);
     expect_to_leave_at_the_limit(1);
     end();
 }
@@ -165,7 +165,7 @@ static void test_nobody_waits_for_a_stuck_or_ended_sibling(void **state)
     assert_true(ask(0));
     end();
     begin(COMMIT_DELAY_ON, 2);
-    calls_waiter_give(x.client, x.waiters[1]);
+    rpcs_waiter_give(x.client, x.waiters[1]);
     x.waiters[1] = NULL;
     assert_true(ask(0));
     end();
@@ -187,10 +187,10 @@ static void test_the_last_sibling_to_abort_releases_the_batch(void **state)
     (void)state;
     begin(COMMIT_DELAY_ON, 3);
     assert_false(ask(0));
-    calls_expect_no_decision(x.client, x.waiters[1]);
-    assert_false(call_has_left(&x.calls[0]));
-    calls_expect_no_decision(x.client, x.waiters[2]);
-    assert_true(call_has_left(&x.calls[0]));
+    rpcs_expect_no_decision(x.client, x.waiters[1]);
+    assert_false(rpc_has_left(&x.rpcs[0]));
+    rpcs_expect_no_decision(x.client, x.waiters[2]);
+    assert_true(rpc_has_left(&x.rpcs[0]));
     end();
 }
 
@@ -202,7 +202,7 @@ static void test_remote_commits_gather_behind_the_previous_one(void **state)
     assert_false(ask_remote(1));
     assert_false(ask_remote(2));
     await_answer(0);
-    assert_true(call_has_left(&x.calls[1]) && call_has_left(&x.calls[2]));
+    assert_true(rpc_has_left(&x.rpcs[1]) && rpc_has_left(&x.rpcs[2]));
     end();
 }
 
