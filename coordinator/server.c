@@ -30,7 +30,7 @@ struct server {
     int open_handles; /* libuv handles that are not closed yet */
     struct buf out;   /* buffer that every reply reuses */
     struct buf many;  /* the answers collected so far for one batch of requests */
-    struct reply_to many_to;
+    struct reply_to wire_batch_to;
     struct wire_scratch scratch;
     uint64_t malformed, reported_at; /* malformed messages since the last log line, and when that was written */
     uint64_t busy_at;                /* when the last log line about an exceeded limit was written */
@@ -52,10 +52,10 @@ static bool same_message(const struct reply_to *a, const struct reply_to *b)
 }
 
 /* Sends the collected answers. If there is no room, they are dropped, and the client repeats its requests. */
-static void server_send_many(struct server *s)
+static void server_send_batch(struct server *s)
 {
     if (s->many.len > 0 && !s->many.failed)
-        (void)channel_reply(&s->channel, &s->many_to, s->many.data, s->many.len);
+        (void)channel_reply(&s->channel, &s->wire_batch_to, s->many.data, s->many.len);
     buf_reset(&s->many);
 }
 
@@ -63,12 +63,12 @@ static void server_send_many(struct server *s)
  * sent together at the end of the loop turn, or before an answer for another batch. */
 static void server_add_part(struct server *s, const struct reply_to *to)
 {
-    if (s->many.len > 0 && (!same_message(to, &s->many_to) || s->many.len + s->out.len > MANY_BYTES_LIMIT))
-        server_send_many(s);
+    if (s->many.len > 0 && (!same_message(to, &s->wire_batch_to) || s->many.len + s->out.len > WIRE_BATCH_BYTES_LIMIT))
+        server_send_batch(s);
     if (s->many.len == 0)
-        many_begin(&s->many);
-    s->many_to = *to;
-    many_add(&s->many, to->part, s->out.data, s->out.len);
+        wire_batch_begin(&s->many);
+    s->wire_batch_to = *to;
+    wire_batch_add(&s->many, to->part, s->out.data, s->out.len);
 }
 
 static void server_report_limit(struct server *s, const char *text)
@@ -213,12 +213,12 @@ static void server_message(struct server *s, const struct channel_message *in, s
 static size_t server_parts(struct server *s, const struct channel_message *in)
 {
     struct reply_to from = in->origin;
-    struct many_part part;
+    struct wire_batch_item part;
     struct many many;
     int rc;
 
-    many_open(&many, in->data, in->len);
-    while ((rc = many_next(&many, &part)) == 1) {
+    wire_batch_open(&many, in->data, in->len);
+    while ((rc = wire_batch_next(&many, &part)) == 1) {
         from.part = part.number;
         server_message(s, in, &from, part.data, part.len);
     }
@@ -235,7 +235,7 @@ static void on_server_readable(uv_poll_t *poll, int status, int events)
     (void)status;
     (void)events;
     for (size_t n = 0; n < SERVER_BATCH && channel_receive(&s->channel, &in) == 1; n++) {
-        if (many_is(in.data, in.len))
+        if (wire_batch_is(in.data, in.len))
             n += server_parts(s, &in);
         else
             server_message(s, &in, &in.origin, in.data, in.len);
@@ -275,7 +275,7 @@ static void on_server_tick(uv_timer_t *timer)
 static void server_flush(struct server *s)
 {
     leader_flush(s->leader, uv_now(s->loop));
-    server_send_many(s);
+    server_send_batch(s);
 }
 
 /* One loop turn runs timers, prepare, poll (incoming messages, and results of the log's threads) and check, in

@@ -185,7 +185,7 @@ int rpc_start(struct rpc *c, struct rpcs *cs, struct waiter *w, const struct wir
     c->slot = w == NULL ? SLOT_ON_RESEND : rpc_frees(m) ? SLOT_NONE : SLOT_NEEDED;
     c->started_ms = now;
     c->deadline_ms = deadline_ms;
-    rpc_begin_parts(c, m);
+    rpc_begin_chunks(c, m);
     c->pause_ms = rpc_first_pause_ms(c);
     if (m->type == WIRE_LOCK &&
         (m->lock.request.op == LOCK_AWAIT_GRANT || m->lock.request.op == LOCK_AWAIT_LOSS))
@@ -370,7 +370,7 @@ void rpc_end(struct rpc *c)
     rpcs_lock(cs);
     if (c->state != RPC_DONE) {
         LIST_REMOVE(c, pending);
-        rpc_drop_parts(c);
+        rpc_drop_chunks(c);
         rpc_leave(c, rpc_now_ms());
     }
     rpcs_unlock(cs);

@@ -16,7 +16,7 @@
  * about to ask (commit_delay.h). A lone request is never delayed. Decisions about remote branches take longer.
  * So they have batches of their own, and gather only on a busy machine.
  *
- * A large statement or reply travels in parts (wire_chunk.h). A connection carries one part at a time, and
+ * A large statement or reply travels in chunks (wire_chunk.h). A connection carries one part at a time, and
  * large calls take turns. So a small call waits for one part at most.
  *
  * There is no I/O thread. A thread that waits for an answer polls the sockets if no other thread does. It
@@ -92,10 +92,10 @@ struct rpc {
     uint64_t look_ms;        /* when to check next whether the connection still exists */
     uint64_t delay_until_ms; /* the call may wait for other threads (commit_delay.h) until then; 0: no wait */
     struct buf request;
-    /* The next step of a large transfer (PART_RUN, PART_PUT or PART_GET); PART_NONE: the request is sent
+    /* The next step of a large transfer (CHUNK_RUN, CHUNK_PUT or CHUNK_GET); CHUNK_NONE: the request is sent
      * whole. */
-    struct wire_part part;
-    uint8_t *fetched;               /* PART_GET: the reply, filled up to part.offset */
+    struct wire_chunk chunk;
+    uint8_t *fetched;               /* CHUNK_GET: the reply, filled up to part.offset */
     struct channel_message message; /* owns what `reply` borrows */
     struct wire_message reply;
     struct tx_error error;

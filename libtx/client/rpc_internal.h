@@ -62,17 +62,17 @@ void server_offer_batches(struct rpcs *cs, struct rpc_server *server, uint64_t n
 
 /* Defined in rpc_send.c */
 
-/* Decides whether the request, which is `m` encoded, is sent in parts. */
-void rpc_begin_parts(struct rpc *c, const struct wire_message *m);
+/* Decides whether the request, which is `m` encoded, is sent in chunks. */
+void rpc_begin_chunks(struct rpc *c, const struct wire_message *m);
 /* Returns whether the call's next message, or the answer to it, is a part with content. */
-bool rpc_carries_part(const struct rpc *c);
+bool rpc_carries_chunk(const struct rpc *c);
 /* Sends the request, or the present step of its parts. Errors are those of channel_send(), and TX_ENOMEM. */
 int rpc_transmit(const struct rpc *c, struct rpc_server *server);
 /* Returns whether the answer advances the transfer. A late or duplicate answer does not. */
-bool rpc_awaits_part(const struct rpc *c, const struct wire_part *answer);
-/* Advances the transfer by an answer that rpc_awaits_part() has accepted. False: out of memory. */
-bool rpc_apply_part(struct rpc *c, const struct wire_part *answer);
+bool rpc_awaits_chunk(const struct rpc *c, const struct wire_chunk *answer);
+/* Advances the transfer by an answer that rpc_awaits_chunk() has accepted. False: out of memory. */
+bool rpc_apply_chunk(struct rpc *c, const struct wire_chunk *answer);
 /* Asks the agent to free this call's parts. If the message is lost, the agent frees them after a while. */
-void rpc_drop_parts(const struct rpc *c);
+void rpc_drop_chunks(const struct rpc *c);
 
 #endif

@@ -43,7 +43,7 @@ void rpcs_poll(struct rpcs *cs, struct rpc_server *server, uint64_t now)
 void rpc_complete(struct rpc *c, uint64_t now)
 {
     LIST_REMOVE(c, pending);
-    rpc_drop_parts(c);
+    rpc_drop_chunks(c);
     rpc_leave(c, now);
     c->state = RPC_DONE;
     waiter_wake(c->waiter);
@@ -229,17 +229,17 @@ static void rpcs_take(struct rpcs *cs, struct rpc_server *server, struct channel
 }
 
 /* Takes a message with answers to several calls, and releases it. */
-static void rpcs_take_many(struct rpcs *cs, struct rpc_server *server, struct channel_message *m, uint64_t now)
+static void rpcs_take_batch(struct rpcs *cs, struct rpc_server *server, struct channel_message *m, uint64_t now)
 {
     struct channel_message one;
-    struct many_part part;
+    struct wire_batch_item chunk;
     struct many many;
     int rc;
 
-    many_open(&many, m->data, m->len);
-    while ((rc = many_next(&many, &part)) == 1) {
-        if (channel_part(m, part.data, part.len, &one))
-            rpcs_take(cs, server, &one, part.number, now);
+    wire_batch_open(&many, m->data, m->len);
+    while ((rc = wire_batch_next(&many, &chunk)) == 1) {
+        if (channel_part(m, chunk.data, chunk.len, &one))
+            rpcs_take(cs, server, &one, chunk.number, now);
     }
     server->garbled = server->garbled || rc != 0;
     channel_release(m);
@@ -248,28 +248,28 @@ static void rpcs_take_many(struct rpcs *cs, struct rpc_server *server, struct ch
 /* Decodes a reply whose last part has arrived, and ends the call. */
 static void rpc_take_fetched(struct rpc *c, struct rpc_server *server, uint64_t now)
 {
-    if (wire_decode(&c->reply, c->fetched, c->part.key.total, &c->rpcs->scratch, NULL) != TX_OK ||
+    if (wire_decode(&c->reply, c->fetched, c->chunk.key.total, &c->rpcs->scratch, NULL) != TX_OK ||
         c->reply.type != c->want)
         err_set(&c->error, TX_EIO, "%s sent rows that cannot be read", server->contact.address);
-    c->message = (struct channel_message){.data = c->fetched, .len = c->part.key.total, .chunk = c->fetched};
+    c->message = (struct channel_message){.data = c->fetched, .len = c->chunk.key.total, .chunk = c->fetched};
     c->fetched = NULL;
     rpc_complete(c, now);
 }
 
 /* Takes the answer to one step of a large message, and sends the next step. */
-static void rpcs_take_part(struct rpcs *cs, struct rpc_server *server, uint32_t id, const struct wire_part *part,
+static void rpcs_take_chunk(struct rpcs *cs, struct rpc_server *server, uint32_t id, const struct wire_chunk *chunk,
                             uint64_t now)
 {
     struct rpc *c = rpcs_find(cs, id);
 
-    if (c == NULL || c->agent != server || !rpc_awaits_part(c, part))
+    if (c == NULL || c->agent != server || !rpc_awaits_chunk(c, chunk))
         return;
     /* Send waiting calls first, so that a large message does not delay them until its last part. */
     rpcs_each(cs, server, now, rpc_opened);
-    if (!rpc_apply_part(c, part)) {
+    if (!rpc_apply_chunk(c, chunk)) {
         err_set(&c->error, TX_ENOMEM, "out of memory for the rows of a statement");
         rpc_complete(c, now);
-    } else if (c->part.kind == PART_GET && c->part.offset == c->part.key.total) {
+    } else if (c->chunk.kind == CHUNK_GET && c->chunk.offset == c->chunk.key.total) {
         rpc_take_fetched(c, server, now);
     } else {
         rpc_leave(c, now);
@@ -292,7 +292,7 @@ static bool batch_take_answer(struct rpc_batch *b, uint32_t id)
 void rpcs_receive(struct rpcs *cs, struct rpc_server *server, uint64_t now)
 {
     struct channel_message m;
-    struct wire_part part;
+    struct wire_chunk chunk;
     bool answered = false;
 
     for (int i = 0; i < RECEIVE_LIMIT && channel_receive(&server->channel, &m) == 1; i++) {
@@ -300,13 +300,13 @@ void rpcs_receive(struct rpcs *cs, struct rpc_server *server, uint64_t now)
         server->probes = 0;
         server->heard_ms = now;
         answered = batch_take_answer(&server->quick, m.id) || batch_take_answer(&server->slow, m.id) || answered;
-        if (part_decode(&part, m.data, m.len)) {
-            rpcs_take_part(cs, server, m.id, &part, now);
+        if (chunk_decode(&chunk, m.data, m.len)) {
+            rpcs_take_chunk(cs, server, m.id, &chunk, now);
             channel_release(&m);
             break; /* the next part may be there already, and other threads need the mutex */
         }
-        if (many_is(m.data, m.len))
-            rpcs_take_many(cs, server, &m, now);
+        if (wire_batch_is(m.data, m.len))
+            rpcs_take_batch(cs, server, &m, now);
         else
             rpcs_take(cs, server, &m, m.id, now);
     }

@@ -8,28 +8,28 @@
 /* The client's side of wire_chunk.h: which message a call sends next, and what an answer changes.
  * All parts of a call carry the same request number, so only key and offset identify an answer. */
 
-void rpc_begin_parts(struct rpc *c, const struct wire_message *m)
+void rpc_begin_chunks(struct rpc *c, const struct wire_message *m)
 {
     const struct wire_exec *x = &m->exec;
 
-    if (m->type != WIRE_EXEC_BINARY || c->request.len <= PART_BYTES)
+    if (m->type != WIRE_EXEC_BINARY || c->request.len <= CHUNK_BYTES)
         return;
-    c->part.kind = PART_RUN;
-    c->part.key = (struct part_key){x->id, x->branch, x->number, (uint32_t)c->request.len, 0};
+    c->chunk.kind = CHUNK_RUN;
+    c->chunk.key = (struct chunk_key){x->id, x->branch, x->number, (uint32_t)c->request.len, 0};
 }
 
-bool rpc_carries_part(const struct rpc *c)
+bool rpc_carries_chunk(const struct rpc *c)
 {
-    return c->part.kind == PART_PUT || c->part.kind == PART_GET;
+    return c->chunk.kind == CHUNK_PUT || c->chunk.kind == CHUNK_GET;
 }
 
-static int rpc_send_part(const struct rpc *c, struct rpc_server *server, const struct wire_part *part)
+static int rpc_send_chunk(const struct rpc *c, struct rpc_server *server, const struct wire_chunk *chunk)
 {
     struct buf out;
     int rc;
 
     buf_init(&out);
-    rc = part_encode(wire_version_of(c->request.data, c->request.len), part, &out);
+    rc = chunk_encode(wire_version_of(c->request.data, c->request.len), chunk, &out);
     if (rc == TX_OK)
         rc = channel_send(&server->channel, c->id, out.data, out.len);
     buf_release(&out);
@@ -38,67 +38,67 @@ static int rpc_send_part(const struct rpc *c, struct rpc_server *server, const s
 
 int rpc_transmit(const struct rpc *c, struct rpc_server *server)
 {
-    struct wire_part part = c->part;
+    struct wire_chunk chunk = c->chunk;
 
     /* A request that was rewritten in an older version may no longer match key.total; then it is sent whole. */
-    if (part.kind == PART_NONE || (part.kind != PART_GET && part.key.total != c->request.len))
+    if (chunk.kind == CHUNK_NONE || (chunk.kind != CHUNK_GET && chunk.key.total != c->request.len))
         return channel_send(&server->channel, c->id, c->request.data, c->request.len);
-    if (part.kind == PART_PUT)
-        part.bytes = c->request.data + part.offset;
-    return rpc_send_part(c, server, &part);
+    if (chunk.kind == CHUNK_PUT)
+        chunk.bytes = c->request.data + chunk.offset;
+    return rpc_send_chunk(c, server, &chunk);
 }
 
-void rpc_drop_parts(const struct rpc *c)
+void rpc_drop_chunks(const struct rpc *c)
 {
-    const struct wire_part drop = {.kind = PART_DROP, .key = c->part.key};
+    const struct wire_chunk drop = {.kind = CHUNK_DROP, .key = c->chunk.key};
 
-    if (rpc_carries_part(c))
-        (void)rpc_send_part(c, c->agent, &drop);
+    if (rpc_carries_chunk(c))
+        (void)rpc_send_chunk(c, c->agent, &drop);
 }
 
-/* Returns the step that follows a PART_HAVE. */
-static struct wire_part part_after(const struct wire_part *have)
+/* Returns the step that follows a CHUNK_HAVE. */
+static struct wire_chunk part_after(const struct wire_chunk *have)
 {
-    return (struct wire_part){
-        .kind = have->offset < have->key.total ? PART_PUT : PART_RUN, .key = have->key, .offset = have->offset};
+    return (struct wire_chunk){
+        .kind = have->offset < have->key.total ? CHUNK_PUT : CHUNK_RUN, .key = have->key, .offset = have->offset};
 }
 
 /* Returns false for a duplicate answer. Acting on one would send every later part twice. */
-bool rpc_awaits_part(const struct rpc *c, const struct wire_part *answer)
+bool rpc_awaits_chunk(const struct rpc *c, const struct wire_chunk *answer)
 {
-    bool same = part_key_equal(&c->part.key, &answer->key);
+    bool same = chunk_key_equal(&c->chunk.key, &answer->key);
 
     switch (answer->kind) {
-    case PART_HAVE:
-        return same && (c->part.kind == PART_PUT ? answer->offset != c->part.offset
+    case CHUNK_HAVE:
+        return same && (c->chunk.kind == CHUNK_PUT ? answer->offset != c->chunk.offset
                                                  : answer->offset < answer->key.total);
-    case PART_FULL:
-        return same && c->part.kind == PART_PUT;
-    case PART_OFFER:
-        return c->want == WIRE_ROWS && c->part.kind != PART_GET;
-    case PART_DATA:
-        return same && answer->offset == c->part.offset;
+    case CHUNK_FULL:
+        return same && c->chunk.kind == CHUNK_PUT;
+    case CHUNK_OFFER:
+        return c->want == WIRE_ROWS && c->chunk.kind != CHUNK_GET;
+    case CHUNK_DATA:
+        return same && answer->offset == c->chunk.offset;
     default:
         return false;
     }
 }
 
-bool rpc_apply_part(struct rpc *c, const struct wire_part *answer)
+bool rpc_apply_chunk(struct rpc *c, const struct wire_chunk *answer)
 {
     switch (answer->kind) {
-    case PART_HAVE:
-        c->part = part_after(answer);
+    case CHUNK_HAVE:
+        c->chunk = part_after(answer);
         return true;
-    case PART_OFFER:
-        c->part = (struct wire_part){.kind = PART_GET, .key = answer->key};
+    case CHUNK_OFFER:
+        c->chunk = (struct wire_chunk){.kind = CHUNK_GET, .key = answer->key};
         c->fetched = malloc(answer->key.total);
         return c->fetched != NULL;
-    case PART_DATA:
-        memcpy(c->fetched + answer->offset, answer->bytes, part_len(answer));
-        c->part.offset += part_len(answer);
+    case CHUNK_DATA:
+        memcpy(c->fetched + answer->offset, answer->bytes, chunk_len(answer));
+        c->chunk.offset += chunk_len(answer);
         return true;
     default:
-        c->part = (struct wire_part){.kind = PART_NONE};
+        c->chunk = (struct wire_chunk){.kind = CHUNK_NONE};
         return true;
     }
 }
@@ -131,8 +131,8 @@ int rpc_rewrite(struct rpc *c, const struct rpc_server *server, uint8_t version,
  * need one. Waiting for that slot cannot deadlock, because an agent answers a part at once. */
 static struct rpc_slots *rpc_slots_for(const struct rpc *c, struct rpc_server *server)
 {
-    if (rpc_carries_part(c))
-        return &server->parts;
+    if (rpc_carries_chunk(c))
+        return &server->chunks;
     return c->slot == SLOT_NEEDED ? &server->requests : NULL;
 }
 
@@ -250,7 +250,7 @@ static bool rpc_gather(struct rpc *c, struct rpc_server *server, uint64_t now)
 {
     const struct rpc_batch *b = rpc_batch_for(c, server);
 
-    if (!rpc_is_batched(c) || c->request.len > MANY_BYTES_LIMIT / 4 || !rpc_should_gather(c, b, now))
+    if (!rpc_is_batched(c) || c->request.len > WIRE_BATCH_BYTES_LIMIT / 4 || !rpc_should_gather(c, b, now))
         return false;
     rpc_attach(c, server, RPC_GATHERED);
     c->again_ms = now < c->delay_until_ms ? c->delay_until_ms : b->sent_ms + RPC_GATHER_MS;
@@ -310,12 +310,12 @@ static size_t encode_batch(struct rpcs *cs, const struct rpc_batch *b)
     struct rpc *c;
 
     buf_reset(&cs->many);
-    many_begin(&cs->many);
+    wire_batch_begin(&cs->many);
     TAILQ_FOREACH(c, &b->gathered, queue)
     {
-        if (n == MANY_LIMIT || cs->many.len + c->request.len > MANY_BYTES_LIMIT)
+        if (n == WIRE_BATCH_LIMIT || cs->many.len + c->request.len > WIRE_BATCH_BYTES_LIMIT)
             break;
-        many_add(&cs->many, c->id, c->request.data, c->request.len);
+        wire_batch_add(&cs->many, c->id, c->request.data, c->request.len);
         n++;
     }
     return n;
@@ -408,7 +408,7 @@ void rpc_opened(struct rpc *c, struct rpc_server *server, uint64_t now)
 
 static bool rpc_is_large(const struct rpc *c)
 {
-    return c->part.kind == PART_PUT || (c->part.kind == PART_NONE && c->request.len >= RPC_LARGE);
+    return c->chunk.kind == CHUNK_PUT || (c->chunk.kind == CHUNK_NONE && c->request.len >= RPC_LARGE);
 }
 
 unsigned rpc_first_pause_ms(const struct rpc *c)
@@ -417,7 +417,7 @@ unsigned rpc_first_pause_ms(const struct rpc *c)
         return RPC_ADMIN_MS;
     if (rpc_is_large(c))
         return RPC_LARGE_PAUSE_MS;
-    return c->part.kind == PART_GET ? RPC_LAST_PAUSE_MS : RPC_FIRST_PAUSE_MS;
+    return c->chunk.kind == CHUNK_GET ? RPC_LAST_PAUSE_MS : RPC_FIRST_PAUSE_MS;
 }
 
 /* Returns true while a large message is still crossing the connection to the call's agent. It may be the

@@ -100,9 +100,9 @@ int server_add(struct rpcs *cs, const char *address, enum server_kind kind, stru
     }
     server->why = "not asked yet";
     server->requests.vacant = OUTSTANDING_LIMIT;
-    server->parts.vacant = 1;
+    server->chunks.vacant = 1;
     TAILQ_INIT(&server->requests.queue);
-    TAILQ_INIT(&server->parts.queue);
+    TAILQ_INIT(&server->chunks.queue);
     TAILQ_INIT(&server->quick.gathered);
     TAILQ_INIT(&server->slow.gathered);
     cs->n_coordinators += coordinator;

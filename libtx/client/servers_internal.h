@@ -62,7 +62,7 @@ struct rpc_server {
     unsigned holders;   /* first connection only: rpcs_agent() results not yet released, plus all branches */
     unsigned probes;    /* probes since the agent's last message */
     uint64_t probed_ms; /* when the last probe was due */
-    struct rpc_slots requests, parts;
+    struct rpc_slots requests, chunks;
     struct rpc_batch quick, slow; /* for ROUTE_QUICK_BATCH and ROUTE_SLOW_BATCH */
 };
 

@@ -56,18 +56,18 @@ static void statements_expire(uv_timer_t *timer)
     struct statements *s = timer->data;
 
     memory_note_large();
-    depot_expire(&s->depot, agent_now(s->agent));
-    if (s->depot.bytes == 0)
+    chunk_store_expire(&s->chunk_store, agent_now(s->agent));
+    if (s->chunk_store.bytes == 0)
         uv_timer_stop(timer);
 }
 
-void statements_send_part(struct statements *s, const struct reply_to *to, const struct wire_part *part)
+void statements_send_chunk(struct statements *s, const struct reply_to *to, const struct wire_chunk *chunk)
 {
     if (!uv_is_active((uv_handle_t *)&s->expiry))
         uv_timer_start(&s->expiry, statements_expire, EXPIRY_MS, EXPIRY_MS);
     memory_note_large();
     buf_reset(&s->out);
-    if (part_encode(to->version, part, &s->out) == TX_OK)
+    if (chunk_encode(to->version, chunk, &s->out) == TX_OK)
         channel_reply(&s->channel, to, s->out.data, s->out.len);
 }
 
@@ -150,20 +150,20 @@ static void statements_send_cut(struct statements *s, const struct reply_to *to,
     buf_release(&cells);
 }
 
-/* Sends the rows. A large reply goes into the depot (chunks.h), and the client is asked to fetch it in parts.
+/* Sends the rows. A large reply goes into the chunk store (chunks.h), and the client is asked to fetch it in chunks.
  */
 static void statements_send_rows(struct statements *s, const struct agent_branch *branch,
                                  const struct wire_message *m)
 {
     const struct branch_statements *b = branch->statements;
-    struct wire_part offer = {.kind = PART_OFFER};
+    struct wire_chunk offer = {.kind = CHUNK_OFFER};
 
     if (!statements_encode(s, &b->origin, m))
         return;
-    offer.key = (struct part_key){branch->key.id, (uint16_t)branch->key.number, b->number, (uint32_t)s->out.len,
+    offer.key = (struct chunk_key){branch->key.id, (uint16_t)branch->key.number, b->number, (uint32_t)s->out.len,
                                   m->rows.epoch};
-    if (s->out.len > PART_BYTES && depot_offer(&s->depot, b->owner, &offer.key, &s->out, agent_now(s->agent)))
-        statements_send_part(s, &b->origin, &offer);
+    if (s->out.len > CHUNK_BYTES && chunk_store_offer(&s->chunk_store, b->owner, &offer.key, &s->out, agent_now(s->agent)))
+        statements_send_chunk(s, &b->origin, &offer);
     else
         channel_reply(&s->channel, &b->origin, s->out.data, s->out.len);
 }

@@ -2,7 +2,7 @@
  * and ends branches as their applications ask (WIRE_FINISH).
  *
  * The statements of a branch are numbered. If a number comes again, the agent does not execute the statement
- * again, but repeats its reply. Large statements and replies travel in parts (wire_chunk.h).
+ * again, but repeats its reply. Large statements and replies travel in chunks (wire_chunk.h).
  *
  * Any client whose key is known may begin a branch. Nobody else may continue or end that branch. allowlist.h
  * says which statements may be executed. The agent writes an audit line for everything that it refuses for
@@ -28,15 +28,15 @@ struct statements {
     struct channel channel;
     struct channel_security security;
     uv_poll_t poll;
-    struct depot depot;
-    uv_timer_t expiry; /* runs while the depot holds messages, to drop idle ones */
+    struct chunk_store chunk_store;
+    uv_timer_t expiry; /* runs while the chunk store holds messages, to drop idle ones */
     bool listening;
     uint64_t opened_ms; /* when statements_open() was called */
     /* The key and the name of the client whose message is being handled. NULL: the message came in clear text,
      * or the request comes from this program itself. */
     const uint8_t *key;
     const char *who;
-    bool binary; /* the client accepts values that contain zero bytes, and a reply in parts */
+    bool binary; /* the client accepts values that contain zero bytes, and a reply in chunks */
     struct log_limiter denials, malformed;
     struct buf out;
     struct wire_scratch *scratch;
@@ -82,7 +82,7 @@ int statements_check_owner(const struct statements *s, const struct agent_branch
 /* Writes an audit line about a refusal. */
 void statements_denied(struct statements *s, const char *act, const char *resource, const char *why);
 
-void statements_send_part(struct statements *s, const struct reply_to *to, const struct wire_part *part);
+void statements_send_chunk(struct statements *s, const struct reply_to *to, const struct wire_chunk *chunk);
 void statements_rows_error(struct statements *s, const struct reply_to *to, int code, const char *text);
 /* Answers a duplicate of the newest statement, without executing it again. */
 void statements_repeat(struct statements *s, struct agent_branch *branch, const struct reply_to *from);

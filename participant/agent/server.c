@@ -56,11 +56,11 @@ static void statements_message(struct statements *s, const struct channel_messag
 
 /* Executes a statement whose parts have all arrived, or repeats its reply. Returns false if parts are missing.
  */
-static bool statements_run(struct statements *s, const char *owner, const struct part_key *key,
+static bool statements_run(struct statements *s, const char *owner, const struct chunk_key *key,
                            const struct reply_to *from)
 {
     struct channel_message whole = {
-        .data = depot_take(&s->depot, owner, key), .len = key->total, .origin = *from};
+        .data = chunk_store_take(&s->chunk_store, owner, key), .len = key->total, .origin = *from};
     struct agent_branch *branch;
 
     if (whole.data != NULL) {
@@ -77,22 +77,22 @@ static bool statements_run(struct statements *s, const char *owner, const struct
     return true;
 }
 
-static void statements_part(struct statements *s, struct wire_part *p, const struct reply_to *from)
+static void statements_chunk(struct statements *s, struct wire_chunk *p, const struct reply_to *from)
 {
     const char *owner = s->who != NULL ? s->who : "";
     uint64_t now = agent_now(s->agent);
 
-    if (p->kind == PART_PUT || (p->kind == PART_RUN && !statements_run(s, owner, &p->key, from))) {
-        *p = depot_put(&s->depot, owner, p, now);
-        statements_send_part(s, from, p);
-    } else if (p->kind == PART_GET && depot_get(&s->depot, owner, p, now)) {
-        statements_send_part(s, from, p);
-    } else if (p->kind == PART_GET) {
+    if (p->kind == CHUNK_PUT || (p->kind == CHUNK_RUN && !statements_run(s, owner, &p->key, from))) {
+        *p = chunk_store_put(&s->chunk_store, owner, p, now);
+        statements_send_chunk(s, from, p);
+    } else if (p->kind == CHUNK_GET && chunk_store_get(&s->chunk_store, owner, p, now)) {
+        statements_send_chunk(s, from, p);
+    } else if (p->kind == CHUNK_GET) {
         statements_rows_error(s, from, TX_EREFUSED,
                               "the statement was executed, but the agent no longer has its rows: it was "
                               "restarted, or the connection was down for too long; roll back");
-    } else if (p->kind == PART_DROP) {
-        depot_drop(&s->depot, owner, &p->key);
+    } else if (p->kind == CHUNK_DROP) {
+        chunk_store_drop(&s->chunk_store, owner, &p->key);
     }
 }
 
@@ -102,7 +102,7 @@ static void statements_readable(uv_poll_t *handle, int status, int events)
 {
     struct statements *s = handle->data;
     struct channel_message in;
-    struct wire_part part;
+    struct wire_chunk chunk;
     bool is_part = false;
 
     (void)status;
@@ -112,9 +112,9 @@ static void statements_readable(uv_poll_t *handle, int status, int events)
         s->who = in.key != NULL ? clients_name(&s->agent->clients, in.key) : NULL;
         if (in.key == NULL || s->who != NULL) {
             in.origin.version = wire_answer_version(in.data, in.len);
-            is_part = part_decode(&part, in.data, in.len);
+            is_part = chunk_decode(&chunk, in.data, in.len);
             if (is_part)
-                statements_part(s, &part, &in.origin);
+                statements_chunk(s, &chunk, &in.origin);
             else
                 statements_message(s, &in);
         }
@@ -189,7 +189,7 @@ void statements_close(struct statements *s)
 void statements_release(struct statements *s)
 {
     buf_release(&s->out);
-    depot_expire(&s->depot, UINT64_MAX);
+    chunk_store_expire(&s->chunk_store, UINT64_MAX);
     free(s->scratch);
     free(s->values);
 }

@@ -6,7 +6,7 @@
 #include "libtx/client/client.h"
 #include "tests/lib/kit.h"
 
-enum { LARGE = 8 * PART_BYTES, THREADS = 4 };
+enum { LARGE = 8 * CHUNK_BYTES, THREADS = 4 };
 
 static struct kit kit;
 static tx_client *client;
@@ -35,7 +35,7 @@ static void test_sizes_around_one_part(void **state)
     txn *t = kit_begin(client);
 
     (void)state;
-    for (size_t size = PART_BYTES - 110; size < PART_BYTES - 40; size++)
+    for (size_t size = CHUNK_BYTES - 110; size < CHUNK_BYTES - 40; size++)
         assert_true(echoes(t, size));
     kit_commit(t, TXN_COMPLETED);
 }
@@ -137,7 +137,7 @@ static void fetch_begin(struct fetch *f)
     assert_true(txid_parse(txn_id(f->t), &f->request.exec.id));
     assert_int_equal(
         rpc_start(&f->call, f->calls, f->waiter, &f->request, f->agent, WIRE_ROWS, deadline_ms, NULL), TX_OK);
-    while (f->call.part.offset == 0) {
+    while (f->call.chunk.offset == 0) {
         assert_false(rpc_step(&f->call));
         rpcs_wait(f->calls, f->waiter, NULL, 0, rpc_due_ms(&f->call));
     }
@@ -174,7 +174,7 @@ static void test_a_small_request_waits_for_one_part(void **state)
     assert_int_equal(m->rows.code, TX_ENOTFOUND);
     rpc_end(&small);
     /* The second part was already requested. The third may be read together with the answer. */
-    assert_in_range(f.call.part.offset / PART_BYTES, 1, 3);
+    assert_in_range(f.call.chunk.offset / CHUNK_BYTES, 1, 3);
     fetch_end(&f, TX_OK);
 }
 

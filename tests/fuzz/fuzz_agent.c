@@ -154,11 +154,11 @@ static void check_finished(const struct question *q, const struct wire_finished 
 static void on_replied(void *ctx, const struct reply_to *to, const void *data, size_t len)
 {
     struct wire_message m;
-    struct wire_part part;
+    struct wire_chunk chunk;
     uint32_t number;
 
     (void)ctx;
-    if (part_decode(&part, data, len))
+    if (chunk_decode(&chunk, data, len))
         return;
     fuzz_check(wire_decode(&m, data, len, &sent_scratch, NULL) == TX_OK);
     fuzz_check(m.type == WIRE_ROWS || m.type == WIRE_FINISHED || m.type == WIRE_ERROR);

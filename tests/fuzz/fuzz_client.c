@@ -224,11 +224,11 @@ static bool on_sent(void *ctx, unsigned line, uint32_t id, const void *data, siz
 {
     uint8_t how = cur_u8(&world.input);
     struct wire_message in;
-    struct wire_part part;
+    struct wire_chunk part;
     struct buf out;
 
     (void)ctx;
-    if (part_decode(&part, data, len))
+    if (chunk_decode(&part, data, len))
         return true; /* drop requests for further parts of the rows */
     buf_init(&out);
     fuzz_check(wire_decode(&in, data, len, &scratch, NULL) == TX_OK);

@@ -66,15 +66,15 @@ static void goes_round(const struct wire_message *m)
 static void read_many(const uint8_t *message, size_t len)
 {
     const uint8_t *end = message + len, *last = message;
-    struct many_part part;
+    struct wire_batch_item chunk;
     struct many many;
 
-    many_open(&many, message, len);
-    while (many_next(&many, &part) == 1) {
-        const uint8_t *at = part.data;
+    wire_batch_open(&many, message, len);
+    while (wire_batch_next(&many, &chunk) == 1) {
+        const uint8_t *at = chunk.data;
 
-        fuzz_check(part.number != 0 && at > last && part.len <= (size_t)(end - at));
-        last = at + part.len - 1;
+        fuzz_check(chunk.number != 0 && at > last && chunk.len <= (size_t)(end - at));
+        last = at + chunk.len - 1;
     }
 }
 
@@ -93,7 +93,7 @@ void fuzz_wire_run(const uint8_t *data, size_t len)
     cur_init(&c, message, n);
     exact = fuzz_bytes(&c, &n);
     free(message);
-    if (many_is(exact, n))
+    if (wire_batch_is(exact, n))
         read_many(exact, n);
     if (wire_decode(&m, exact, n, &scratch, &e) == TX_OK) {
         goes_round(&m);

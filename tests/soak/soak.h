@@ -39,7 +39,7 @@ struct soak_options {
 
 /* Parts: the processes that a fault can hit */
 
-enum part_kind {
+enum chunk_kind {
     PART_NODE,
     PART_AGENT,
     PART_SERVER,
@@ -55,7 +55,7 @@ enum part_state {
 };
 
 struct part {
-    enum part_kind kind;
+    enum chunk_kind kind;
     unsigned number;               /* of the node, agent, bank or client */
     struct world_process *process; /* owned by the world; NULL: not started yet */
     struct world_server *server;   /* only for PART_SERVER */
@@ -110,7 +110,7 @@ void soak_wrong(struct soak *s, unsigned slot, size_t number, const char *what);
 
 void stage_open(struct soak *s);
 /* The n-th part of this kind. */
-struct part *stage_part(struct soak *s, enum part_kind kind, unsigned n);
+struct part *stage_part(struct soak *s, enum chunk_kind kind, unsigned n);
 const char *part_name(const struct part *p, char out[64]);
 void stage_start_clients(struct soak *s);
 /* Notices processes that have ended, and restarts or resumes those that are due. Call it often. */

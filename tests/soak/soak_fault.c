@@ -29,7 +29,7 @@ static unsigned nodes_up(struct soak *s)
     return n;
 }
 
-static unsigned count(struct soak *s, enum part_kind kind)
+static unsigned count(struct soak *s, enum chunk_kind kind)
 {
     unsigned n = 0;
 
@@ -44,7 +44,7 @@ static bool node_may_go(struct soak *s)
 }
 
 /* Returns a random running part of this kind, or NULL if none may be taken down. */
-static struct part *pick(struct soak *s, enum part_kind kind)
+static struct part *pick(struct soak *s, enum chunk_kind kind)
 {
     if (kind == PART_NODE && !node_may_go(s))
         return NULL;

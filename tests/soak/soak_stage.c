@@ -90,7 +90,7 @@ void soak_violation(struct soak *s, const char *format, ...)
 
 /* The world */
 
-static struct part *add_part(struct soak *s, enum part_kind kind, unsigned number, struct world_process *p)
+static struct part *add_part(struct soak *s, enum chunk_kind kind, unsigned number, struct world_process *p)
 {
     struct part *part = &s->parts[s->n_parts++];
 
@@ -99,7 +99,7 @@ static struct part *add_part(struct soak *s, enum part_kind kind, unsigned numbe
     return part;
 }
 
-struct part *stage_part(struct soak *s, enum part_kind kind, unsigned n)
+struct part *stage_part(struct soak *s, enum chunk_kind kind, unsigned n)
 {
     for (size_t i = 0; i < s->n_parts; i++) {
         if (s->parts[i].kind == kind && n-- == 0)

@@ -72,7 +72,7 @@ static inline void kit_note_acks(struct kit *k, const struct wire_acks *n)
 }
 
 /* Answers one request. `part` is the whole message, or one request of a batch. */
-static inline void kit_serve_one(struct kit *k, struct channel_message *m, const struct many_part *part)
+static inline void kit_serve_one(struct kit *k, struct channel_message *m, const struct wire_batch_item *part)
 {
     struct wire_message in, out;
     struct buf b, many;
@@ -93,8 +93,8 @@ static inline void kit_serve_one(struct kit *k, struct channel_message *m, const
     buf_init(&many);
     if (times > 0 && wire_encode(&out, &b) != TX_OK)
         abort();
-    many_begin(&many);
-    many_add(&many, part->number, b.data, b.len);
+    wire_batch_begin(&many);
+    wire_batch_add(&many, part->number, b.data, b.len);
     while (times-- > 0)
         (void)channel_reply(&k->channel, &m->origin, part->number == 0 ? b.data : many.data,
                             part->number == 0 ? b.len : many.len);
@@ -104,16 +104,16 @@ static inline void kit_serve_one(struct kit *k, struct channel_message *m, const
 
 static inline void kit_serve(struct kit *k, struct channel_message *m)
 {
-    struct many_part part = {0, m->data, m->len};
+    struct wire_batch_item part = {0, m->data, m->len};
     struct many many;
 
     k->messages++;
-    if (!many_is(m->data, m->len)) {
+    if (!wire_batch_is(m->data, m->len)) {
         kit_serve_one(k, m, &part);
         return;
     }
-    many_open(&many, m->data, m->len);
-    while (many_next(&many, &part) == 1)
+    wire_batch_open(&many, m->data, m->len);
+    while (wire_batch_next(&many, &part) == 1)
         kit_serve_one(k, m, &part);
 }
 

@@ -15,7 +15,7 @@
 #include "participant/agent/chunks.h"
 #include "tests/unit/countdown.h"
 
-enum { CALLS = 3, LARGE = 3 * PART_BYTES - 1000, SMALL = 10, MARK = 5, PATIENCE_MS = 30000 };
+enum { CALLS = 3, LARGE = 3 * CHUNK_BYTES - 1000, SMALL = 10, MARK = 5, PATIENCE_MS = 30000 };
 
 static char text[LARGE + 1];
 
@@ -23,7 +23,7 @@ static char text[LARGE + 1];
 static struct {
     char dir[64], address[100];
     struct channel channel;
-    struct depot depot;
+    struct chunk_store chunk_store;
     struct wire_scratch scratch;
     int copies;     /* how often each answer is sent */
     char seen[256]; /* for each request, its call (a, b, c) and Whole, Run, Put, Get or Drop */
@@ -60,11 +60,11 @@ static void reply(const struct reply_to *to, struct buf *out)
     buf_release(out);
 }
 
-static void reply_part(const struct reply_to *to, struct wire_part part)
+static void reply_part(const struct reply_to *to, struct wire_chunk chunk)
 {
     struct buf out = {0};
 
-    assert_int_equal(part_encode(WIRE_VERSION, &part, &out), TX_OK);
+    assert_int_equal(chunk_encode(WIRE_VERSION, &chunk, &out), TX_OK);
     reply(to, &out);
 }
 
@@ -72,7 +72,7 @@ static void execute(const struct reply_to *to, const void *data, size_t len)
 {
     struct wire_message in, m = {.type = WIRE_ROWS};
     struct buf cells = {0}, out = {0};
-    struct part_key key;
+    struct chunk_key key;
 
     assert_int_equal(wire_decode(&in, data, len, &agent.scratch, NULL), TX_OK);
     buf_put_str(&cells, "");
@@ -81,43 +81,43 @@ static void execute(const struct reply_to *to, const void *data, size_t len)
     assert_false(cells.failed);
     assert_int_equal(wire_encode(&m, &out), TX_OK);
     buf_release(&cells);
-    key = (struct part_key){in.exec.id, in.exec.branch, in.exec.number, (uint32_t)out.len, MARK};
-    if (out.len > PART_BYTES && depot_offer(&agent.depot, "", &key, &out, 0))
-        reply_part(to, (struct wire_part){.kind = PART_OFFER, .key = key});
+    key = (struct chunk_key){in.exec.id, in.exec.branch, in.exec.number, (uint32_t)out.len, MARK};
+    if (out.len > CHUNK_BYTES && chunk_store_offer(&agent.chunk_store, "", &key, &out, 0))
+        reply_part(to, (struct wire_chunk){.kind = CHUNK_OFFER, .key = key});
     else
         reply(to, &out);
 }
 
-static void serve_part(const struct reply_to *to, struct wire_part *p)
+static void serve_part(const struct reply_to *to, struct wire_chunk *p)
 {
-    uint8_t *whole = p->kind == PART_RUN ? depot_take(&agent.depot, "", &p->key) : NULL;
+    uint8_t *whole = p->kind == CHUNK_RUN ? chunk_store_take(&agent.chunk_store, "", &p->key) : NULL;
 
     if (whole != NULL)
         execute(to, whole, p->key.total);
-    else if (p->kind == PART_DROP)
-        depot_drop(&agent.depot, "", &p->key);
-    else if (p->kind != PART_GET)
-        reply_part(to, depot_put(&agent.depot, "", p, 0));
-    else if (depot_get(&agent.depot, "", p, 0))
+    else if (p->kind == CHUNK_DROP)
+        chunk_store_drop(&agent.chunk_store, "", &p->key);
+    else if (p->kind != CHUNK_GET)
+        reply_part(to, chunk_store_put(&agent.chunk_store, "", p, 0));
+    else if (chunk_store_get(&agent.chunk_store, "", p, 0))
         reply_part(to, *p);
     free(whole);
 }
 
 static void serve_one(void)
 {
-    struct wire_part part = {.kind = PART_NONE};
+    struct wire_chunk chunk = {.kind = CHUNK_NONE};
     size_t n = strlen(agent.seen);
     struct channel_message m;
     bool is_part;
 
     while (channel_receive(&agent.channel, &m) != 1)
         turn();
-    is_part = part_decode(&part, m.data, m.len);
+    is_part = chunk_decode(&chunk, m.data, m.len);
     snprintf(agent.seen + n, sizeof agent.seen - n, "%s%c%c", n > 0 ? " " : "", 'a' + (int)m.id - 1,
-             "WRPGD"[part.kind]);
+             "WRPGD"[chunk.kind]);
     agent.largest = m.len > agent.largest ? m.len : agent.largest;
     if (is_part)
-        serve_part(&m.origin, &part);
+        serve_part(&m.origin, &chunk);
     else
         execute(&m.origin, m.data, m.len);
     channel_release(&m);
@@ -188,7 +188,7 @@ static int tear_down(void **state)
     rpcs_waiter_give(client.rpcs, client.waiter);
     rpcs_free(client.rpcs);
     channel_close(&agent.channel);
-    depot_expire(&agent.depot, UINT64_MAX);
+    chunk_store_expire(&agent.chunk_store, UINT64_MAX);
     unlink(agent.address + strlen("ipc://"));
     return rmdir(agent.dir);
 }
@@ -207,8 +207,8 @@ static void small_calls_pass_between_parts(void **state)
     assert_echoed(2, SMALL);
     expect("aG aG aD");
     assert_echoed(0, LARGE);
-    assert_in_range(agent.largest, PART_BYTES, PART_BYTES + 64);
-    assert_int_equal(agent.depot.bytes, 0);
+    assert_in_range(agent.largest, CHUNK_BYTES, CHUNK_BYTES + 64);
+    assert_int_equal(agent.chunk_store.bytes, 0);
 }
 
 static void large_calls_take_turns(void **state)
@@ -258,7 +258,7 @@ static void a_forgotten_statement_is_sent_again(void **state)
     (void)state;
     start(0, LARGE);
     expect("aR aP");
-    depot_expire(&agent.depot, DEPOT_IDLE_MS);
+    chunk_store_expire(&agent.chunk_store, CHUNK_STORE_IDLE_MS);
     expect("aP aP aP aP aR aG aG aG aD");
     assert_echoed(0, LARGE);
 }
@@ -266,7 +266,7 @@ static void a_forgotten_statement_is_sent_again(void **state)
 static void a_full_depot_gets_the_whole_statement(void **state)
 {
     (void)state;
-    agent.depot.bytes = DEPOT_BYTES - PART_BYTES;
+    agent.chunk_store.bytes = CHUNK_STORE_BYTES - CHUNK_BYTES;
     start(0, LARGE);
     expect("aR aP aW");
     assert_echoed(0, LARGE);
@@ -279,44 +279,44 @@ static void an_abandoned_call_frees_its_memory_and_place(void **state)
     expect("aR aP");
     rpc_end(&client.rpc[0]);
     expect("aD");
-    assert_int_equal(agent.depot.bytes, 0);
+    assert_int_equal(agent.chunk_store.bytes, 0);
     start(1, LARGE);
     expect("bR bP");
 }
 
 static void a_reply_is_kept_for_its_owner_while_it_asks(void **state)
 {
-    struct wire_part get = {.kind = PART_GET, .key = {.total = LARGE, .epoch = MARK}}, other = get;
+    struct wire_chunk get = {.kind = CHUNK_GET, .key = {.total = LARGE, .epoch = MARK}}, other = get;
     struct buf rows = {0};
 
     (void)state;
     buf_put_bytes(&rows, text, LARGE);
     assert_false(rows.failed);
-    assert_true(depot_offer(&agent.depot, "shop", &get.key, &rows, 0));
+    assert_true(chunk_store_offer(&agent.chunk_store, "shop", &get.key, &rows, 0));
     other.key.epoch++;
-    assert_false(depot_get(&agent.depot, "shop", &other, 0));
-    assert_false(depot_get(&agent.depot, "other", &get, 0));
-    depot_drop(&agent.depot, "other", &get.key);
-    assert_true(depot_get(&agent.depot, "shop", &get, 1));
-    depot_expire(&agent.depot, DEPOT_IDLE_MS);
-    assert_true(agent.depot.bytes >= LARGE);
-    depot_expire(&agent.depot, DEPOT_IDLE_MS + 1);
-    assert_int_equal(agent.depot.bytes, 0);
+    assert_false(chunk_store_get(&agent.chunk_store, "shop", &other, 0));
+    assert_false(chunk_store_get(&agent.chunk_store, "other", &get, 0));
+    chunk_store_drop(&agent.chunk_store, "other", &get.key);
+    assert_true(chunk_store_get(&agent.chunk_store, "shop", &get, 1));
+    chunk_store_expire(&agent.chunk_store, CHUNK_STORE_IDLE_MS);
+    assert_true(agent.chunk_store.bytes >= LARGE);
+    chunk_store_expire(&agent.chunk_store, CHUNK_STORE_IDLE_MS + 1);
+    assert_int_equal(agent.chunk_store.bytes, 0);
 }
 
 /* Also checks that no shorter or longer message is accepted. */
-static bool decodes(uint8_t version, enum part_kind kind, uint32_t total, uint32_t offset, uint64_t epoch)
+static bool decodes(uint8_t version, enum chunk_kind kind, uint32_t total, uint32_t offset, uint64_t epoch)
 {
-    struct wire_part p = {kind, {.total = total, .epoch = epoch}, offset, (const uint8_t *)text};
+    struct wire_chunk p = {kind, {.total = total, .epoch = epoch}, offset, (const uint8_t *)text};
     struct buf out = {0};
     bool ok;
 
-    assert_int_equal(part_encode(version, &p, &out), TX_OK);
-    ok = part_decode(&p, out.data, out.len);
+    assert_int_equal(chunk_encode(version, &p, &out), TX_OK);
+    ok = chunk_decode(&p, out.data, out.len);
     for (size_t len = 0; len < out.len; len++)
-        assert_false(part_decode(&p, out.data, len));
+        assert_false(chunk_decode(&p, out.data, len));
     buf_put_u8(&out, 0);
-    assert_false(part_decode(&p, out.data, out.len));
+    assert_false(chunk_decode(&p, out.data, out.len));
     buf_release(&out);
     return ok;
 }
@@ -324,16 +324,16 @@ static bool decodes(uint8_t version, enum part_kind kind, uint32_t total, uint32
 static void malformed_parts_are_refused(void **state)
 {
     (void)state;
-    assert_true(decodes(WIRE_VERSION, PART_PUT, ROWS_LIMIT, ROWS_LIMIT - 1, 0));
-    assert_true(decodes(WIRE_VERSION, PART_GET, PART_BYTES + 1, 0, MARK));
-    assert_false(decodes(WIRE_VERSION + 1, PART_RUN, LARGE, 0, 0));
-    assert_false(decodes(WIRE_VERSION, PART_NONE, LARGE, 0, 0));
-    assert_false(decodes(WIRE_VERSION, PART_DATA + 1, LARGE, 0, 0));
-    assert_false(decodes(WIRE_VERSION, PART_RUN, PART_BYTES, 0, 0));
-    assert_false(decodes(WIRE_VERSION, PART_RUN, ROWS_LIMIT + 1, 0, 0));
-    assert_false(decodes(WIRE_VERSION, PART_RUN, LARGE, 0, MARK));
-    assert_false(decodes(WIRE_VERSION, PART_GET, LARGE, 0, 0));
-    assert_false(decodes(WIRE_VERSION, PART_GET, LARGE, LARGE + 1, MARK));
+    assert_true(decodes(WIRE_VERSION, CHUNK_PUT, ROWS_LIMIT, ROWS_LIMIT - 1, 0));
+    assert_true(decodes(WIRE_VERSION, CHUNK_GET, CHUNK_BYTES + 1, 0, MARK));
+    assert_false(decodes(WIRE_VERSION + 1, CHUNK_RUN, LARGE, 0, 0));
+    assert_false(decodes(WIRE_VERSION, CHUNK_NONE, LARGE, 0, 0));
+    assert_false(decodes(WIRE_VERSION, CHUNK_DATA + 1, LARGE, 0, 0));
+    assert_false(decodes(WIRE_VERSION, CHUNK_RUN, CHUNK_BYTES, 0, 0));
+    assert_false(decodes(WIRE_VERSION, CHUNK_RUN, ROWS_LIMIT + 1, 0, 0));
+    assert_false(decodes(WIRE_VERSION, CHUNK_RUN, LARGE, 0, MARK));
+    assert_false(decodes(WIRE_VERSION, CHUNK_GET, LARGE, 0, 0));
+    assert_false(decodes(WIRE_VERSION, CHUNK_GET, LARGE, LARGE + 1, MARK));
 }
 
 int main(void)

@@ -15,37 +15,37 @@
 static void parts_come_back(void **state)
 {
     static const char *const texts[] = {"first", "", "the third"};
-    struct many_part part;
+    struct wire_batch_item part;
     struct many many;
     struct buf b;
 
     (void)state;
     buf_init(&b);
-    many_begin(&b);
+    wire_batch_begin(&b);
     for (uint32_t i = 0; i < 3; i++)
-        many_add(&b, 100 + i, texts[i], strlen(texts[i]));
+        wire_batch_add(&b, 100 + i, texts[i], strlen(texts[i]));
     assert_false(b.failed);
-    assert_true(many_is(b.data, b.len));
-    many_open(&many, b.data, b.len);
+    assert_true(wire_batch_is(b.data, b.len));
+    wire_batch_open(&many, b.data, b.len);
     for (uint32_t i = 0; i < 3; i++) {
-        assert_int_equal(many_next(&many, &part), 1);
+        assert_int_equal(wire_batch_next(&many, &part), 1);
         assert_int_equal(part.number, 100 + i);
         assert_int_equal(part.len, strlen(texts[i]));
         assert_memory_equal(part.data, texts[i], part.len);
     }
-    assert_int_equal(many_next(&many, &part), 0);
+    assert_int_equal(wire_batch_next(&many, &part), 0);
     buf_release(&b);
 }
 
-/* Reads all parts, and returns the last result of many_next(). */
+/* Reads all parts, and returns the last result of wire_batch_next(). */
 static int last_of(const void *data, size_t len)
 {
-    struct many_part part;
+    struct wire_batch_item part;
     struct many many;
     int rc;
 
-    many_open(&many, data, len);
-    while ((rc = many_next(&many, &part)) == 1)
+    wire_batch_open(&many, data, len);
+    while ((rc = wire_batch_next(&many, &part)) == 1)
         ;
     return rc;
 }
@@ -56,12 +56,12 @@ static void what_is_cut_is_malformed(void **state)
 
     (void)state;
     buf_init(&b);
-    many_begin(&b);
-    many_add(&b, 1, "one", 3);
+    wire_batch_begin(&b);
+    wire_batch_add(&b, 1, "one", 3);
     for (size_t len = 5; len < b.len; len++)
         assert_int_equal(last_of(b.data, len), TX_EPROTO);
     assert_int_equal(last_of(b.data, 4), 0); /* an empty batch */
-    many_add(&b, 0, "none", 4);
+    wire_batch_add(&b, 0, "none", 4);
     assert_int_equal(last_of(b.data, b.len), TX_EPROTO);
     buf_release(&b);
 }
@@ -72,11 +72,11 @@ static void a_message_has_so_many_parts(void **state)
 
     (void)state;
     buf_init(&b);
-    many_begin(&b);
-    for (uint32_t i = 0; i < MANY_LIMIT; i++)
-        many_add(&b, i + 1, "x", 1);
+    wire_batch_begin(&b);
+    for (uint32_t i = 0; i < WIRE_BATCH_LIMIT; i++)
+        wire_batch_add(&b, i + 1, "x", 1);
     assert_int_equal(last_of(b.data, b.len), 0);
-    many_add(&b, MANY_LIMIT + 1, "x", 1);
+    wire_batch_add(&b, WIRE_BATCH_LIMIT + 1, "x", 1);
     assert_int_equal(last_of(b.data, b.len), TX_EPROTO);
     buf_release(&b);
 }
@@ -92,16 +92,16 @@ static void it_is_like_no_other(void **state)
     (void)state;
     buf_init(&b);
     assert_int_equal(wire_encode(&closed, &b), TX_OK);
-    assert_false(many_is(b.data, b.len));
-    assert_false(many_is(b.data, 3));
+    assert_false(wire_batch_is(b.data, b.len));
+    assert_false(wire_batch_is(b.data, 3));
     buf_reset(&b);
-    many_begin(&b);
-    many_add(&b, 1, "one", 3);
+    wire_batch_begin(&b);
+    wire_batch_add(&b, 1, "one", 3);
     assert_int_equal(wire_decode(&m, b.data, b.len, &scratch, NULL), TX_EPROTO);
     for (size_t i = 0; i < 4; i++) { /* wrong magic, version or type, or an unknown flag */
-        assert_true(many_is(b.data, b.len));
+        assert_true(wire_batch_is(b.data, b.len));
         b.data[i]++;
-        assert_false(many_is(b.data, b.len));
+        assert_false(wire_batch_is(b.data, b.len));
         b.data[i]--;
     }
     buf_release(&b);

@@ -15,16 +15,16 @@
 #include "libtx/shared/util/buf.h"
 
 enum {
-    MANY_LIMIT = 64,            /* maximum number of parts in a batch */
-    MANY_BYTES_LIMIT = 1 << 17, /* a batch of this size is full; a large message is sent alone */
+    WIRE_BATCH_LIMIT = 64,            /* maximum number of parts in a batch */
+    WIRE_BATCH_BYTES_LIMIT = 1 << 17, /* a batch of this size is full; a large message is sent alone */
 };
 
-/* many_begin() starts a batch in an empty buffer; many_add() appends a part. */
-void many_begin(struct buf *out);
-void many_add(struct buf *out, uint32_t number, const void *message, size_t len);
+/* wire_batch_begin() starts a batch in an empty buffer; wire_batch_add() appends a part. */
+void wire_batch_begin(struct buf *out);
+void wire_batch_add(struct buf *out, uint32_t number, const void *message, size_t len);
 
 /* Returns whether the message has the header of a batch. It may still be malformed. */
-bool many_is(const void *data, size_t len);
+bool wire_batch_is(const void *data, size_t len);
 
 struct many {
     struct cur cur;
@@ -32,15 +32,15 @@ struct many {
 };
 
 /* One part of a batch. `data` points into the batch. */
-struct many_part {
+struct wire_batch_item {
     uint32_t number; /* never 0 */
     const void *data;
     size_t len;
 };
 
-/* To read a batch, call many_open() once and then many_next() in a loop. many_next() returns 1 for each part, 0
+/* To read a batch, call wire_batch_open() once and then wire_batch_next() in a loop. wire_batch_next() returns 1 for each part, 0
  * at the end, or TX_EPROTO. */
-void many_open(struct many *m, const void *data, size_t len);
-int many_next(struct many *m, struct many_part *out);
+void wire_batch_open(struct many *m, const void *data, size_t len);
+int wire_batch_next(struct many *m, struct wire_batch_item *out);
 
 #endif
