@@ -13,7 +13,7 @@ static const char *agent_why_unready(const struct agent *a)
 {
     if (a->stopping)
         return "This agent is stopping.\n";
-    if (a->group == 0 || !pull_is_served(&a->pull))
+    if (a->group == 0 || !coordinator_client_is_served(&a->pull))
         return "No leader serves this agent. See event=coordinator in its log.\n";
     return NULL;
 }
@@ -64,7 +64,7 @@ static bool scrape_served_resource(struct scrape *s, const struct resource *r,
     const struct scrape_cell row[] = {
         {"assent_agent_resource_up", r->up, "1 if this agent reaches the resource."},
         {"assent_agent_open_branches", (double)r->share.n, "Branches that this agent is working on."},
-        {"assent_phase_two_retries_total", (double)r->meters.retries,
+        {"assent_phase_two_retries_total", (double)r->stats.retries,
          "Commits and rollbacks of prepared branches that failed and must be repeated."},
         {"assent_prepared_free_slots", r->up ? slots->limit - slots->used : NAN,
          "Transactions that the PostgreSQL server can still prepare."},
@@ -95,8 +95,8 @@ static void scrape_last_errors(struct scrape *s, const struct agent *a)
                   "Unix time of the resource's last error of this kind. The agent's log has the text.");
     for (const struct resource *r = a->resources; r < a->resources + a->n_resources; r++) {
         for (int kind = 0; kind < FAULT_KINDS; kind++) {
-            if (r->meters.failed_s[kind] != 0)
-                scrape_sample(s, (double)r->meters.failed_s[kind], "resource=\"%s\",kind=\"%s\"", r->name,
+            if (r->stats.failed_s[kind] != 0)
+                scrape_sample(s, (double)r->stats.failed_s[kind], "resource=\"%s\",kind=\"%s\"", r->name,
                               kinds[kind]);
         }
     }
@@ -110,9 +110,9 @@ static void agent_serve_metrics(void *arg, const struct http_request *request)
 
     scrape_begin(&s, "txagentd", m->started_s);
     scrape_number(&s, "assent_agent_ready", agent_why_unready(a) == NULL, "1 if a leader serves this agent.");
-    scrape_step(&s, "prepare", &a->meters.prepare);
-    scrape_step(&s, "phase_two", &a->meters.phase_two);
-    scrape_number(&s, "assent_agent_rollbacks_total", a->meters.rollbacks,
+    scrape_step(&s, "prepare", &a->stats.prepare);
+    scrape_step(&s, "phase_two", &a->stats.phase_two);
+    scrape_number(&s, "assent_agent_rollbacks_total", a->stats.rollbacks,
                   "Prepared branches that this agent has rolled back.");
     scrape_served_resources(&s, m);
     scrape_last_errors(&s, a);

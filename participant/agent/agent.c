@@ -122,7 +122,7 @@ static void agent_note_verdict(struct agent_branch *branch, enum task_kind kind)
     if ((kind != TASK_COMMIT && kind != TASK_ROLLBACK) || branch->verdict == verdict)
         return;
     branch->verdict = verdict;
-    verdicts_note(&branch->agent->verdicts, &branch->key.id, verdict);
+    decision_cache_note(&branch->agent->verdicts, &branch->key.id, verdict);
 }
 
 static void agent_take_item(struct agent *a, const struct wire_task *item)
@@ -245,7 +245,7 @@ static void agent_work(void *arg, const struct wire_work *work)
     for (size_t i = 0; i < a->n_resources; i++)
         scan_turn(&a->resources[i]);
     if (agent_has_more(a, work))
-        pull_wake(&a->pull);
+        coordinator_client_wake(&a->pull);
 }
 
 static void agent_met(void *arg)
@@ -291,7 +291,7 @@ static void agent_fill(void *arg, struct wire_pull *pull)
      * early. The coordinator answers the first PULL of an unknown agent at once, and that answer names the
      * group. */
     pull->n_resources =
-        a->must_report_resources && a->group != 0 && pull_connected(&a->pull) ? agent_fill_resources(a) : 0;
+        a->must_report_resources && a->group != 0 && coordinator_client_connected(&a->pull) ? agent_fill_resources(a) : 0;
     pull->resources = a->resource_states;
     if (pull->n_resources > 0)
         agent_fill_open(a, pull);
@@ -369,7 +369,7 @@ static void agent_tick(uv_timer_t *timer)
 
 static int agent_open_pull(struct agent *a, struct tx_error *e)
 {
-    const struct pull_options options = {.loop = a->loop,
+    const struct coordinator_client_options options = {.loop = a->loop,
                                          .coordinators = a->options.coordinators,
                                          .security = a->options.security,
                                          .probe = a->options.resources[0].name,
@@ -380,7 +380,7 @@ static int agent_open_pull(struct agent *a, struct tx_error *e)
                                          .met = agent_met,
                                          .arg = a};
 
-    return pull_open(&a->pull, &options, e);
+    return coordinator_client_open(&a->pull, &options, e);
 }
 
 /* Without encryption the agent may only use addresses on this machine, and it logs a warning. */
@@ -430,7 +430,7 @@ void agent_drain(struct agent *a)
 {
     a->stopping = true;
     a->drain.began_ms = agent_now(a);
-    pull_wake(&a->pull);
+    coordinator_client_wake(&a->pull);
 }
 
 void agent_stop(struct agent *a, void (*stopped)(void *arg), void *arg)
@@ -439,7 +439,7 @@ void agent_stop(struct agent *a, void (*stopped)(void *arg), void *arg)
     a->stopped = stopped;
     a->stopped_arg = arg;
     uv_timer_stop(&a->tick);
-    pull_close(&a->pull);
+    coordinator_client_close(&a->pull);
     statements_close(&a->statements);
     a->n_open++; /* an extra count, so that the callback `stopped` cannot run during the loop below */
     for (size_t i = 0; i < a->n_resources; i++)
@@ -457,10 +457,10 @@ void agent_release(struct agent *a)
             branch->resource->ops->end(branch->work);
     }
     branches_release(&a->branches);
-    verdicts_release(&a->verdicts);
+    decision_cache_release(&a->verdicts);
     outbox_release(&a->outbox);
     buf_release(&a->unprepared);
-    pull_release(&a->pull);
+    coordinator_client_release(&a->pull);
     statements_release(&a->statements);
     clients_release(&a->clients);
 }

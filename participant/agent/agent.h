@@ -43,7 +43,7 @@ struct agent_options {
     const char *listen;              /* address for statements; NULL: the agent only does recovery */
     const char *advertise;           /* the address that applications connect to; see address_advertised() */
     const struct security *security; /* borrowed; NULL: clear text */
-    const struct named *named;       /* borrowed; the only statements that may run; NULL: any may */
+    const struct allowlist *named;       /* borrowed; the only statements that may run; NULL: any may */
     unsigned connections, statement_cache, scan_interval_ms;
     unsigned weight; /* the agent's share of new work, at most WEIGHT_LIMIT; 0 means 1 */
     bool is_spare;   /* the agent reports weight 0, whatever `weight` says */
@@ -66,12 +66,12 @@ struct agent {
     size_t n_resources;
     size_t n_open; /* resource managers that are open or still closing */
     struct branches branches;
-    struct verdicts verdicts;
+    struct decision_cache verdicts;
     struct outbox outbox;
-    struct pull pull;
+    struct coordinator_client pull;
     struct statements statements;
     struct clients clients;
-    struct agent_meters meters;
+    struct agent_stats stats;
     uv_timer_t tick;
     struct log_limiter lines; /* limits log lines about branches */
     bool must_report_resources;

@@ -38,13 +38,13 @@ struct agent_branch *agent_add_branch(struct resource *r, const struct txid *id,
 void agent_report_resources(struct agent *a)
 {
     a->must_report_resources = true;
-    pull_wake(&a->pull);
+    coordinator_client_wake(&a->pull);
 }
 
 void agent_report(struct agent *a, const struct wire_report *report)
 {
     if (outbox_put(&a->outbox, report))
-        pull_wake(&a->pull);
+        coordinator_client_wake(&a->pull);
 }
 
 static void agent_tick_closed(uv_handle_t *handle)

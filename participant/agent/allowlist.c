@@ -9,7 +9,7 @@
 #include "libtx/shared/protocol/wire.h"
 #include "libtx/shared/util/textfile.h"
 
-static const struct named_statement *named_find(const struct named *t, const char *name)
+static const struct named_statement *allowlist_find(const struct allowlist *t, const char *name)
 {
     for (size_t i = 0; i < t->n; i++) {
         if (strcmp(t->list[i].name, name) == 0)
@@ -18,12 +18,12 @@ static const struct named_statement *named_find(const struct named *t, const cha
     return NULL;
 }
 
-static int named_add(struct named *t, const char *name, const char *sql, struct tx_error *e)
+static int allowlist_add(struct allowlist *t, const char *name, const char *sql, struct tx_error *e)
 {
     struct named_statement *more;
 
-    if (t->n == NAMED_LIMIT)
-        return err_set(e, TX_EBUSY, "more than %d statements", NAMED_LIMIT);
+    if (t->n == ALLOWLIST_LIMIT)
+        return err_set(e, TX_EBUSY, "more than %d statements", ALLOWLIST_LIMIT);
     more = realloc(t->list, (t->n + 1) * sizeof *more);
     if (more == NULL)
         return err_set(e, TX_ENOMEM, "out of memory");
@@ -38,9 +38,9 @@ static int named_add(struct named *t, const char *name, const char *sql, struct 
 }
 
 /* A # begins a comment only at the beginning of a line, because SQL uses the character, too. */
-static int named_line(void *arg, char *line, unsigned number, struct tx_error *e)
+static int allowlist_line(void *arg, char *line, unsigned number, struct tx_error *e)
 {
-    struct named *t = arg;
+    struct allowlist *t = arg;
     char *name = textfile_trim(line), *sql = strchr(name, '=');
 
     (void)number;
@@ -58,48 +58,48 @@ static int named_line(void *arg, char *line, unsigned number, struct tx_error *e
             name, NAME_LIMIT);
     if (*sql == '\0')
         return err_set(e, TX_EINVAL, "%s has no SQL after the =", name);
-    if (named_find(t, name) != NULL)
+    if (allowlist_find(t, name) != NULL)
         return err_set(e, TX_EINVAL, "%s is defined twice; choose another name", name);
-    return named_add(t, name, sql, e);
+    return allowlist_add(t, name, sql, e);
 }
 
-static int named_read(struct named *t, FILE *f, const char *path, struct tx_error *e)
+static int allowlist_read(struct allowlist *t, FILE *f, const char *path, struct tx_error *e)
 {
-    int rc = textfile_each_line(f, path, named_line, t, e);
+    int rc = textfile_each_line(f, path, allowlist_line, t, e);
 
     if (rc == TX_OK && t->n == 0)
         rc = err_set(e, TX_EINVAL, "%s: has no statement; to allow no statements, write none", path);
     return rc;
 }
 
-int named_load(struct named *t, const char *setting, struct tx_error *e)
+int allowlist_load(struct allowlist *t, const char *setting, struct tx_error *e)
 {
     FILE *f;
     int rc;
 
-    *t = (struct named){.restricted = strcmp(setting, "any") != 0};
+    *t = (struct allowlist){.restricted = strcmp(setting, "any") != 0};
     if (!t->restricted || strcmp(setting, "none") == 0)
         return TX_OK;
     f = fopen(setting, "re");
     if (f == NULL)
         return err_set(e, TX_EIO, "statements: %s: %s; write a file with lines NAME = SQL, any, or none",
                        setting, strerror(errno));
-    rc = named_read(t, f, setting, e);
+    rc = allowlist_read(t, f, setting, e);
     fclose(f);
     if (rc != TX_OK) {
         err_wrap(e, rc, "statements");
-        named_release(t);
+        allowlist_release(t);
     }
     return rc;
 }
 
-const char *named_resolve(const struct named *t, const char *statement, struct tx_error *e)
+const char *allowlist_resolve(const struct allowlist *t, const char *statement, struct tx_error *e)
 {
     const struct named_statement *s;
 
     if (t == NULL || !t->restricted)
         return statement;
-    s = named_find(t, statement + (*statement == '@'));
+    s = allowlist_find(t, statement + (*statement == '@'));
     if (s != NULL)
         return s->sql;
     if (t->n == 0)
@@ -114,10 +114,10 @@ const char *named_resolve(const struct named *t, const char *statement, struct t
     return NULL;
 }
 
-void named_release(struct named *t)
+void allowlist_release(struct allowlist *t)
 {
     for (size_t i = 0; i < t->n; i++)
         free(t->list[i].sql);
     free(t->list);
-    *t = (struct named){0};
+    *t = (struct allowlist){0};
 }

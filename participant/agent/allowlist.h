@@ -16,7 +16,7 @@
 #include "libtx/shared/protocol/protocol.h"
 #include "libtx/shared/util/err.h"
 
-enum { NAMED_LIMIT = 4096 /* most statements in a file */ };
+enum { ALLOWLIST_LIMIT = 4096 /* most statements in a file */ };
 
 struct named_statement {
     char name[NAME_LIMIT + 1];
@@ -24,7 +24,7 @@ struct named_statement {
 };
 
 /* A zeroed struct allows any statement. */
-struct named {
+struct allowlist {
     bool restricted; /* only statements in `list` may be executed; an empty list allows none */
     size_t n;
     struct named_statement *list; /* owned */
@@ -33,10 +33,10 @@ struct named {
 /* Loads the allowed statements. `setting` is "any", "none", or a file name. TX_EIO; TX_EINVAL: the message
  * names file and line, and says what to write; TX_EBUSY: too many statements; TX_ENOMEM. After an error there
  * is nothing to release. */
-int named_load(struct named *t, const char *setting, struct tx_error *e);
+int allowlist_load(struct allowlist *t, const char *setting, struct tx_error *e);
 /* Returns the SQL that must be executed for `statement`, borrowed from `t` or from `statement`. `t` NULL: any
  * statement is allowed. If the statement is not allowed, returns NULL and sets `e` to TX_EDENIED. */
-const char *named_resolve(const struct named *t, const char *statement, struct tx_error *e);
-void named_release(struct named *t);
+const char *allowlist_resolve(const struct allowlist *t, const char *statement, struct tx_error *e);
+void allowlist_release(struct allowlist *t);
 
 #endif

@@ -274,7 +274,7 @@ static void agent_answered(void *arg, const struct rm_answer *answer)
 
     if (branch->agent->closing)
         return;
-    meters_note_answer(&branch->agent->meters, &branch->resource->meters, branch, answer->outcome);
+    stats_note_answer(&branch->agent->stats, &branch->resource->stats, branch, answer->outcome);
     agent_pace_retries(branch->share, answer->outcome);
     agent_crash_points(branch, answer->outcome);
     if (answer->evidence != NULL)

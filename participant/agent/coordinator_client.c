@@ -9,7 +9,7 @@
 
 /* Opens, replaces and closes the agent's connections, one for each coordinator that it knows. */
 
-static uint64_t pull_now(const struct pull *p)
+static uint64_t coord_now(const struct coordinator_client *p)
 {
     return uv_now(p->options.loop);
 }
@@ -34,7 +34,7 @@ static int conn_dial(struct coordinator_conn *conn, struct tx_error *e)
 
     if (rc != TX_OK)
         return rc;
-    contact_dialled(&conn->contact, channel_get_state(&conn->channel), pull_now(conn->pull));
+    contact_dialled(&conn->contact, channel_get_state(&conn->channel), coord_now(conn->pull));
     conn->poll = malloc(sizeof *conn->poll);
     if (conn->poll == NULL || uv_poll_init(conn->pull->options.loop, conn->poll, channel_fd(&conn->channel)) != 0) {
         free(conn->poll);
@@ -47,14 +47,14 @@ static int conn_dial(struct coordinator_conn *conn, struct tx_error *e)
     return TX_OK;
 }
 
-/* Replaces the connection, so late answers on the old one are lost. If that fails, pull_sweep() retries. */
+/* Replaces the connection, so late answers on the old one are lost. If that fails, coord_sweep() retries. */
 static void conn_redial(struct coordinator_conn *conn)
 {
     conn_hang_up(conn);
     (void)conn_dial(conn, NULL);
 }
 
-static int pull_add(struct pull *p, const char *address, bool is_configured, struct tx_error *e)
+static int coord_add(struct coordinator_client *p, const char *address, bool is_configured, struct tx_error *e)
 {
     struct coordinator_conn *conn = calloc(1, sizeof *conn);
     int rc;
@@ -73,31 +73,31 @@ static int pull_add(struct pull *p, const char *address, bool is_configured, str
     return rc;
 }
 
-/* Connects to the configured coordinators. Errors are those of pull_open(). */
-static int pull_dial(struct pull *p, struct tx_error *e)
+/* Connects to the configured coordinators. Errors are those of coordinator_client_open(). */
+static int coord_dial(struct coordinator_client *p, struct tx_error *e)
 {
     struct address_list list;
     int rc = address_list_parse(&list, p->options.coordinators, e) == TX_OK ? TX_OK : TX_EINVAL;
 
     for (size_t i = 0; rc == TX_OK && i < list.n; i++)
-        rc = pull_add(p, list.items[i], true, e);
+        rc = coord_add(p, list.items[i], true, e);
     return rc;
 }
 
 /* Connects to an address learned from a coordinator, unless it is known already, the list is full, or
  * contact_init() refuses the address. */
-static void pull_learn_address(struct pull *p, const char *address)
+static void coord_learn_address(struct coordinator_client *p, const char *address)
 {
     for (size_t i = 0; i < p->n_conns; i++) {
         if (strcmp(p->conns[i]->contact.address, address) == 0)
             return;
     }
     if (p->n_conns < COORDINATOR_LIMIT)
-        (void)pull_add(p, address, false, NULL);
+        (void)coord_add(p, address, false, NULL);
 }
 
 /* Adopts the leader's list of coordinators and their keys. */
-static void pull_learn(struct pull *p, const struct wire_nodes *nodes)
+static void coord_learn(struct coordinator_client *p, const struct wire_nodes *nodes)
 {
     bool key_dropped = trusted_learn(&p->trusted, nodes);
 
@@ -109,11 +109,11 @@ static void pull_learn(struct pull *p, const struct wire_nodes *nodes)
             conn_redial(conn); /* the dropped key may be this coordinator's */
     }
     for (size_t i = 0; i < nodes->n; i++)
-        pull_learn_address(p, nodes->addresses[i]);
+        coord_learn_address(p, nodes->addresses[i]);
 }
 
 /* Frees the connections to coordinators that have left the group. Do not call it while handling a message. */
-static void pull_sweep(struct pull *p)
+static void coord_sweep(struct coordinator_client *p)
 {
     size_t n = 0;
 
@@ -133,14 +133,14 @@ static void pull_sweep(struct pull *p)
 }
 
 /* Closes the connections but keeps their memory, because the caller may be handling a message from one. */
-static void pull_hang_up(struct pull *p)
+static void coord_hang_up(struct coordinator_client *p)
 {
     for (size_t i = 0; i < p->n_conns; i++)
         conn_hang_up(p->conns[i]);
     p->leader = NULL;
 }
 
-static void pull_free_conns(struct pull *p)
+static void coord_free_conns(struct coordinator_client *p)
 {
     for (size_t i = 0; i < p->n_conns; i++)
         free(p->conns[i]);
@@ -148,9 +148,9 @@ static void pull_free_conns(struct pull *p)
 }
 
 /* Reconnects to the coordinators that have been silent, or have named an unreachable leader, for too long. */
-static void pull_redial_silent(struct pull *p)
+static void coord_redial_silent(struct coordinator_client *p)
 {
-    uint64_t now = pull_now(p);
+    uint64_t now = coord_now(p);
 
     for (size_t i = 0; i < p->n_conns; i++) {
         struct coordinator_conn *conn = p->conns[i];
@@ -192,15 +192,15 @@ enum {
 
 /* Handles a PULL that the leader refused as malformed. The leader would refuse the same one again, so the agent
  * retries at once only if the next one will differ. */
-static void pull_refused(struct pull *p, const char *why)
+static void coord_refused(struct coordinator_client *p, const char *why)
 {
     if (p->options.refused(p->options.arg, p->n_reports, why))
-        pull_wake(p);
+        coordinator_client_wake(p);
 }
 
 /* Sends a message to one coordinator. Returns TX_EBUSY if the channel is not connected or busy, or an error of
  * wire_encode(). */
-static int pull_send_message(struct pull *p, struct coordinator_conn *conn, const struct wire_message *m)
+static int coord_send_message(struct coordinator_client *p, struct coordinator_conn *conn, const struct wire_message *m)
 {
     int rc;
 
@@ -214,7 +214,7 @@ static int pull_send_message(struct pull *p, struct coordinator_conn *conn, cons
     return channel_send(&conn->channel, p->request, p->out.data, p->out.len);
 }
 
-static void pull_send(struct pull *p)
+static void coord_send(struct coordinator_client *p)
 {
     struct wire_message m = {.type = WIRE_PULL};
     int rc;
@@ -223,9 +223,9 @@ static void pull_send(struct pull *p)
     m.pull.availability.renew_ms = PULL_RENEW_MS;
     p->options.fill(p->options.arg, &m.pull);
     p->n_reports = m.pull.n_reports;
-    rc = pull_send_message(p, p->leader, &m);
+    rc = coord_send_message(p, p->leader, &m);
     if (rc == TX_ETOOBIG)
-        pull_refused(p, "too long for a message");
+        coord_refused(p, "too long for a message");
     if (rc != TX_OK) {
         p->due = true;
         return;
@@ -233,64 +233,64 @@ static void pull_send(struct pull *p)
     p->number++;
     p->pull_request = p->request;
     p->due = false;
-    p->sent_ms = pull_now(p);
+    p->sent_ms = coord_now(p);
     p->options.sent(p->options.arg, &m.pull);
 }
 
-static void pull_ask(struct pull *p, struct coordinator_conn *conn)
+static void coord_ask(struct coordinator_client *p, struct coordinator_conn *conn)
 {
     struct wire_message m = {.type = WIRE_LOCATE};
 
     m.locate.resource = p->options.probe;
-    (void)pull_send_message(p, conn, &m);
+    (void)coord_send_message(p, conn, &m);
 }
 
-static void pull_ask_others(struct pull *p)
+static void coord_ask_others(struct coordinator_client *p)
 {
     for (size_t i = 0; i < p->n_conns; i++) {
         if (p->conns[i] != p->leader)
-            pull_ask(p, p->conns[i]);
+            coord_ask(p, p->conns[i]);
     }
 }
 
-static void pull_turn(uv_prepare_t *handle)
+static void coord_turn(uv_prepare_t *handle)
 {
-    struct pull *p = handle->data;
+    struct coordinator_client *p = handle->data;
 
     if (p->due && p->leader != NULL)
-        pull_send(p);
+        coord_send(p);
 }
 
-void pull_wake(struct pull *p)
+void coordinator_client_wake(struct coordinator_client *p)
 {
     p->due = true;
 }
 
-bool pull_connected(const struct pull *p)
+bool coordinator_client_connected(const struct coordinator_client *p)
 {
     return p->leader != NULL;
 }
 
-bool pull_reports_availability(const struct pull *p)
+bool coord_reports_availability(const struct coordinator_client *p)
 {
     return p->leader != NULL && (p->leader->contact.version == 0 || p->leader->contact.version >= 9);
 }
 
 /* Does not require a recent WORK message: an idle leader sends an empty one from time to time, but before
  * version 9 every PULL postpones it. */
-bool pull_is_served(const struct pull *p)
+bool coordinator_client_is_served(const struct coordinator_client *p)
 {
-    return pull_connected(p) && !p->is_foreign && pull_now(p) >= p->refused_until_ms;
+    return coordinator_client_connected(p) && !p->is_foreign && coord_now(p) >= p->refused_until_ms;
 }
 
 /* looking for the leader */
 
 /* Logs once that there is no leader, after more time than an election takes. The line gives each coordinator's
  * state, so the operator can distinguish an agent that is cut off from a group without a majority. */
-static void pull_log_none(struct pull *p)
+static void coord_log_none(struct coordinator_client *p)
 {
     char list[COORDINATOR_LIMIT * (ADDRESS_LIMIT + PULL_WHY + 8)] = "";
-    uint64_t now = pull_now(p);
+    uint64_t now = coord_now(p);
     size_t n = 0;
 
     if (p->none_logged || now - p->heard_ms < PULL_NONE_MS)
@@ -309,30 +309,30 @@ static void pull_log_none(struct pull *p)
     p->none_logged = true;
 }
 
-static void pull_search(uv_timer_t *timer)
+static void coord_search(uv_timer_t *timer)
 {
-    struct pull *p = timer->data;
-    bool long_ago = pull_now(p) - p->heard_ms >= PULL_LONG_MS;
+    struct coordinator_client *p = timer->data;
+    bool long_ago = coord_now(p) - p->heard_ms >= PULL_LONG_MS;
 
     if (p->leader != NULL)
         return;
-    pull_log_none(p);
-    pull_redial_silent(p);
-    pull_ask_others(p);
-    uv_timer_start(&p->search, pull_search, long_ago ? PULL_LONG_PAUSE_MS : p->pause_ms, 0);
+    coord_log_none(p);
+    coord_redial_silent(p);
+    coord_ask_others(p);
+    uv_timer_start(&p->search, coord_search, long_ago ? PULL_LONG_PAUSE_MS : p->pause_ms, 0);
     p->pause_ms = p->pause_ms * 2 < PULL_PAUSE_MS ? p->pause_ms * 2 : PULL_PAUSE_MS;
 }
 
 /* Starts to search for the leader. Asks at once and again soon, because another coordinator may be about to
  * lead. */
-static void pull_begin_search(struct pull *p)
+static void coord_begin_search(struct coordinator_client *p)
 {
     p->pause_ms = PULL_FIRST_PAUSE_MS;
-    uv_timer_start(&p->search, pull_search, 0, 0);
+    uv_timer_start(&p->search, coord_search, 0, 0);
 }
 
 /* Stops following the current leader, and reconnects to that coordinator. */
-static void pull_give_up(struct pull *p, const char *why)
+static void coord_give_up(struct coordinator_client *p, const char *why)
 {
     struct coordinator_conn *conn = p->leader;
 
@@ -344,61 +344,61 @@ static void pull_give_up(struct pull *p, const char *why)
     conn_redial(conn);
 }
 
-static void pull_follow(struct pull *p, struct coordinator_conn *conn)
+static void coord_follow(struct coordinator_client *p, struct coordinator_conn *conn)
 {
     p->leader = conn;
     p->lost_logged = p->none_logged = false;
-    p->heard_ms = p->ready_ms = p->worked_ms = pull_now(p);
+    p->heard_ms = p->ready_ms = p->worked_ms = coord_now(p);
     p->sent_ms = p->asked_ms = 0;
     p->due = true;
     log_line(LOG_INFO, "coordinator", "state=connected address=%s", conn->contact.address);
     p->options.met(p->options.arg);
 }
 
-static bool pull_leader_is_slow(const struct pull *p)
+static bool coord_leader_is_slow(const struct coordinator_client *p)
 {
-    return p->asked_ms > p->heard_ms && pull_now(p) - p->asked_ms >= PULL_SLOW_LEADER_MS;
+    return p->asked_ms > p->heard_ms && coord_now(p) - p->asked_ms >= PULL_SLOW_LEADER_MS;
 }
 
 /* Handles coordinator `conn`'s claim to lead. The agent ignores the claim while its present leader still answers,
  * because a deposed leader may not have noticed the election yet. */
-static void pull_leads(struct pull *p, struct coordinator_conn *conn)
+static void coord_leads(struct coordinator_client *p, struct coordinator_conn *conn)
 {
-    if (conn == p->leader || (p->leader != NULL && !pull_leader_is_slow(p)))
+    if (conn == p->leader || (p->leader != NULL && !coord_leader_is_slow(p)))
         return;
     if (p->leader != NULL)
-        pull_give_up(p, "no answer, and another coordinator leads");
-    pull_follow(p, conn);
+        coord_give_up(p, "no answer, and another coordinator leads");
+    coord_follow(p, conn);
 }
 
 /* receiving */
 
-static void pull_not_leader(struct pull *p, struct coordinator_conn *conn, const struct wire_error *error)
+static void coord_not_leader(struct coordinator_client *p, struct coordinator_conn *conn, const struct wire_error *error)
 {
     snprintf(conn->said, sizeof conn->said, "%s", error->leader != NULL ? "does not lead" : "knows of no leader");
     conn->names_leader = error->leader != NULL;
     if (conn->names_leader)
-        pull_learn_address(p, error->leader);
+        coord_learn_address(p, error->leader);
     if (conn != p->leader)
         return;
-    pull_give_up(p, error->text);
-    pull_begin_search(p);
+    coord_give_up(p, error->text);
+    coord_begin_search(p);
 }
 
-static void pull_error(struct pull *p, struct coordinator_conn *conn, const struct wire_error *error, uint32_t request)
+static void coord_error(struct coordinator_client *p, struct coordinator_conn *conn, const struct wire_error *error, uint32_t request)
 {
     if (error->code == TX_ENOTFOUND || error->code == TX_EUNREACHABLE) {
-        pull_leads(p, conn); /* only a leader answers WIRE_LOCATE with these errors */
+        coord_leads(p, conn); /* only a leader answers WIRE_LOCATE with these errors */
     } else if (error->code == TX_ENOTLEADER) {
-        pull_not_leader(p, conn, error);
+        coord_not_leader(p, conn, error);
     } else if (conn == p->leader) {
         if (strcmp(p->reason, error->text) != 0)
             log_line(LOG_WARN, "coordinator", "state=refuses address=%s error=\"%s\"", conn->contact.address,
                      error->text);
         snprintf(p->reason, sizeof p->reason, "%s", error->text);
-        p->refused_until_ms = pull_now(p) + PULL_RENEW_OLD_MS + PULL_SILENCE_MS;
+        p->refused_until_ms = coord_now(p) + PULL_RENEW_OLD_MS + PULL_SILENCE_MS;
         if (error->code == TX_EPROTO && request == p->pull_request)
-            pull_refused(p, error->text);
+            coord_refused(p, error->text);
     }
 }
 
@@ -416,7 +416,7 @@ static bool conn_is_older(struct coordinator_conn *conn, const struct channel_me
         conn->contact.version = version;
         conn->last_too_new = conn->pull->request;
     }
-    pull_wake(conn->pull);
+    coordinator_client_wake(conn->pull);
     return true;
 }
 
@@ -426,35 +426,35 @@ static bool conn_was_too_new(const struct coordinator_conn *conn, uint32_t reque
     return conn->contact.version != 0 && ((conn->last_too_new - request) & PULL_REQUEST_MASK) < PULL_REQUEST_WINDOW;
 }
 
-static void pull_message(struct coordinator_conn *conn, const struct channel_message *in)
+static void coord_message(struct coordinator_conn *conn, const struct channel_message *in)
 {
-    struct pull *p = conn->pull;
+    struct coordinator_client *p = conn->pull;
     struct wire_message m;
     struct tx_error e;
 
     if (conn_is_older(conn, in)) {
-        conn->heard_ms = pull_now(p);
+        conn->heard_ms = coord_now(p);
         return;
     }
     if (wire_decode(&m, in->data, in->len, p->scratch, &e) != TX_OK) {
         log_line(LOG_WARN, "refused", "from=%s error=\"%s\"", conn->contact.address, e.msg);
         return;
     }
-    conn->heard_ms = pull_now(p);
+    conn->heard_ms = coord_now(p);
     if (conn == p->leader)
         p->heard_ms = conn->heard_ms;
     if (m.type == WIRE_ERROR) {
         if (m.error.code != TX_EPROTO || !conn_was_too_new(conn, in->id))
-            pull_error(p, conn, &m.error, in->id);
+            coord_error(p, conn, &m.error, in->id);
     } else if (m.type == WIRE_WORK && conn == p->leader) {
         p->trusted.group = p->trusted.group == 0 ? m.work.group : p->trusted.group;
         p->is_foreign = m.work.group != p->trusted.group;
-        pull_learn(p, &m.work.nodes);
+        coord_learn(p, &m.work.nodes);
         if (m.work.n_items > 0)
-            p->worked_ms = pull_now(p);
+            p->worked_ms = coord_now(p);
         p->options.work(p->options.arg, &m.work);
     } else if (m.type == WIRE_LOCATED) {
-        pull_leads(p, conn);
+        coord_leads(p, conn);
     }
 }
 
@@ -479,9 +479,9 @@ static void conn_check_opened(struct coordinator_conn *conn)
     if (!opened)
         return;
     if (conn == conn->pull->leader)
-        pull_wake(conn->pull);
+        coordinator_client_wake(conn->pull);
     else if (conn->pull->leader == NULL)
-        pull_ask(conn->pull, conn);
+        coord_ask(conn->pull, conn);
 }
 
 static void conn_readable(uv_poll_t *handle, int status, int events)
@@ -492,7 +492,7 @@ static void conn_readable(uv_poll_t *handle, int status, int events)
     (void)status;
     (void)events;
     while (conn->poll == handle && channel_receive(&conn->channel, &in) == 1) {
-        pull_message(conn, &in);
+        coord_message(conn, &in);
         channel_release(&in);
     }
     if (conn->poll == handle)
@@ -503,7 +503,7 @@ static void conn_readable(uv_poll_t *handle, int status, int events)
 
 /* Returns why the agent must leave its leader, or NULL. While a large message is on its way nothing else can
  * arrive, so that doesn't count as silence. */
-static const char *pull_lost(struct pull *p, uint64_t now)
+static const char *coord_lost(struct coordinator_client *p, uint64_t now)
 {
     if (channel_get_state(&p->leader->channel).moving)
         p->heard_ms = now;
@@ -517,44 +517,44 @@ static const char *pull_lost(struct pull *p, uint64_t now)
 }
 
 /* A leader that refuses the PULLs gains nothing from frequent ones. */
-static uint64_t pull_renew_ms(const struct pull *p)
+static uint64_t coord_renew_ms(const struct coordinator_client *p)
 {
-    return pull_reports_availability(p) && pull_is_served(p) ? PULL_RENEW_MS : PULL_RENEW_OLD_MS;
+    return coord_reports_availability(p) && coordinator_client_is_served(p) ? PULL_RENEW_MS : PULL_RENEW_OLD_MS;
 }
 
-static void pull_tick(uv_timer_t *timer)
+static void coord_tick(uv_timer_t *timer)
 {
-    struct pull *p = timer->data;
-    uint64_t now = pull_now(p), ask_ms;
+    struct coordinator_client *p = timer->data;
+    uint64_t now = coord_now(p), ask_ms;
     const char *why;
 
-    pull_sweep(p);
+    coord_sweep(p);
     for (size_t i = 0; i < p->n_conns; i++) {
         channel_keep(&p->conns[i]->channel);
         conn_check_opened(p->conns[i]);
     }
     if (p->leader == NULL)
         return;
-    why = pull_lost(p, now);
+    why = coord_lost(p, now);
     if (why != NULL) {
-        pull_give_up(p, why);
-        pull_begin_search(p);
+        coord_give_up(p, why);
+        coord_begin_search(p);
         return;
     }
     ask_ms = now - p->worked_ms < PULL_WORKING_MS ? PULL_ASK_MS : PULL_ASK_IDLE_MS;
-    if (pull_leader_is_slow(p))
-        pull_ask_others(p);
+    if (coord_leader_is_slow(p))
+        coord_ask_others(p);
     else if (now - p->heard_ms >= ask_ms && p->asked_ms <= p->heard_ms) {
         p->asked_ms = now;
-        pull_ask(p, p->leader);
+        coord_ask(p, p->leader);
     }
-    if (now + PULL_TICK_MS / 2 - p->sent_ms >= pull_renew_ms(p) || p->due)
-        pull_send(p);
+    if (now + PULL_TICK_MS / 2 - p->sent_ms >= coord_renew_ms(p) || p->due)
+        coord_send(p);
 }
 
 /* opening and closing */
 
-int pull_open(struct pull *p, const struct pull_options *options, struct tx_error *e)
+int coordinator_client_open(struct coordinator_client *p, const struct coordinator_client_options *options, struct tx_error *e)
 {
     int rc;
 
@@ -563,40 +563,40 @@ int pull_open(struct pull *p, const struct pull_options *options, struct tx_erro
     buf_init(&p->out);
     trusted_init(&p->trusted, options->security);
     p->on_readable = conn_readable;
-    rc = pull_dial(p, e);
+    rc = coord_dial(p, e);
     if (rc == TX_OK)
         p->scratch = malloc(sizeof *p->scratch);
     if (rc == TX_OK && p->scratch == NULL)
         rc = err_set(e, TX_ENOMEM, "no memory for messages");
     if (rc != TX_OK) {
-        pull_hang_up(p);
-        pull_free_conns(p);
+        coord_hang_up(p);
+        coord_free_conns(p);
         return err_wrap(e, rc, "coordinators");
     }
     uv_timer_init(options->loop, &p->tick);
     uv_timer_init(options->loop, &p->search);
     uv_prepare_init(options->loop, &p->turn);
     p->tick.data = p->search.data = p->turn.data = p;
-    p->heard_ms = pull_now(p);
-    uv_timer_start(&p->tick, pull_tick, PULL_TICK_MS, PULL_TICK_MS);
-    uv_prepare_start(&p->turn, pull_turn);
-    pull_begin_search(p);
+    p->heard_ms = coord_now(p);
+    uv_timer_start(&p->tick, coord_tick, PULL_TICK_MS, PULL_TICK_MS);
+    uv_prepare_start(&p->turn, coord_turn);
+    coord_begin_search(p);
     return TX_OK;
 }
 
-void pull_close(struct pull *p)
+void coordinator_client_close(struct coordinator_client *p)
 {
     if (p->scratch == NULL)
         return;
-    pull_hang_up(p);
+    coord_hang_up(p);
     uv_close((uv_handle_t *)&p->tick, NULL);
     uv_close((uv_handle_t *)&p->search, NULL);
     uv_close((uv_handle_t *)&p->turn, NULL);
 }
 
-void pull_release(struct pull *p)
+void coordinator_client_release(struct coordinator_client *p)
 {
-    pull_free_conns(p);
+    coord_free_conns(p);
     buf_release(&p->out);
     free(p->scratch);
 }

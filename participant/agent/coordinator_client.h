@@ -21,7 +21,7 @@
 #include "libtx/shared/protocol/wire.h"
 #include "libtx/shared/util/buf.h"
 
-struct pull_options {
+struct coordinator_client_options {
     uv_loop_t *loop;
     const char *coordinators;        /* "tcp://host:port[,…]" */
     const struct security *security; /* NULL: clear text */
@@ -39,11 +39,11 @@ struct pull_options {
     void *arg;
 };
 
-struct pull;
+struct coordinator_client;
 
 /* The connection to one coordinator. */
 struct coordinator_conn {
-    struct pull *pull;
+    struct coordinator_client *pull;
     struct contact contact;
     struct channel channel;
     bool has_left;         /* the coordinator has left the group, so the next tick frees this struct */
@@ -55,8 +55,8 @@ struct coordinator_conn {
     uint32_t last_too_new; /* the last request before `contact.version` was set */
 };
 
-struct pull {
-    struct pull_options options;
+struct coordinator_client {
+    struct coordinator_client_options options;
     struct coordinator_conn *conns[COORDINATOR_LIMIT]; /* owned */
     size_t n_conns;
     struct coordinator_conn *leader; /* NULL while the agent searches for the leader */
@@ -73,7 +73,7 @@ struct pull {
     uint64_t worked_ms;             /* when the leader last sent work */
     uint32_t request, pull_request; /* numbers of the newest request and of the newest PULL */
     size_t n_reports;               /* number of reports in the newest PULL */
-    uint64_t refused_until_ms;      /* after a refused PULL, pull_is_served() is false until this time */
+    uint64_t refused_until_ms;      /* after a refused PULL, coordinator_client_is_served() is false until this time */
     bool is_foreign;                /* the newest WORK came from another group */
     struct trusted_keys trusted;
     struct buf out;
@@ -82,19 +82,19 @@ struct pull {
 };
 
 /* Connects to the coordinators. TX_EINVAL: `coordinators` is empty, too long, or contains something that is not
- * an address; TX_ENOMEM. The strings in `options` are borrowed until pull_release(). */
-int pull_open(struct pull *p, const struct pull_options *options, struct tx_error *e);
+ * an address; TX_ENOMEM. The strings in `options` are borrowed until coordinator_client_release(). */
+int coordinator_client_open(struct coordinator_client *p, const struct coordinator_client_options *options, struct tx_error *e);
 /* Sends a PULL at the end of this turn of the loop. */
-void pull_wake(struct pull *p);
-bool pull_connected(const struct pull *p);
+void coordinator_client_wake(struct coordinator_client *p);
+bool coordinator_client_connected(const struct coordinator_client *p);
 /* Whether there is a leader, and its protocol version has struct wire_availability. */
-bool pull_reports_availability(const struct pull *p);
+bool coord_reports_availability(const struct coordinator_client *p);
 /* Whether a leader of the agent's own group answers, and has refused no recent PULL. */
-bool pull_is_served(const struct pull *p);
-/* Closes all connections and handles; the handles close on the loop. Also allowed if pull_open() has failed or
- * was never called (all zeros). Call pull_release() when the loop has ended. */
-void pull_close(struct pull *p);
-void pull_release(struct pull *p);
+bool coordinator_client_is_served(const struct coordinator_client *p);
+/* Closes all connections and handles; the handles close on the loop. Also allowed if coordinator_client_open() has failed or
+ * was never called (all zeros). Call coordinator_client_release() when the loop has ended. */
+void coordinator_client_close(struct coordinator_client *p);
+void coordinator_client_release(struct coordinator_client *p);
 
 /* Opens, replaces and closes the agent's connections, one for each coordinator that it knows. */
 

@@ -16,30 +16,30 @@ static bool entry_is_about(const struct verdict_entry *entry, const struct txid 
     return entry->session == id->session && entry->sequence == id->sequence;
 }
 
-static void verdicts_append(struct verdicts *v, const struct txid *id, enum verdict verdict, uint16_t branch)
+static void decision_cache_append(struct decision_cache *v, const struct txid *id, enum verdict verdict, uint16_t branch)
 {
     if (v->ring == NULL)
-        v->ring = calloc(VERDICTS_LIMIT, sizeof *v->ring);
+        v->ring = calloc(DECISION_CACHE_LIMIT, sizeof *v->ring);
     if (v->ring != NULL)
-        v->ring[v->n++ % VERDICTS_LIMIT] = (struct verdict_entry){id->session, id->sequence, verdict, branch};
+        v->ring[v->n++ % DECISION_CACHE_LIMIT] = (struct verdict_entry){id->session, id->sequence, verdict, branch};
 }
 
-void verdicts_note(struct verdicts *v, const struct txid *id, enum verdict verdict)
+void decision_cache_note(struct decision_cache *v, const struct txid *id, enum verdict verdict)
 {
-    verdicts_append(v, id, verdict, 0);
+    decision_cache_append(v, id, verdict, 0);
 }
 
-void verdicts_note_begun(struct verdicts *v, const struct txid *id, uint16_t branch)
+void decision_cache_note_begun(struct decision_cache *v, const struct txid *id, uint16_t branch)
 {
-    verdicts_append(v, id, VERDICT_NONE, branch);
+    decision_cache_append(v, id, VERDICT_NONE, branch);
 }
 
-enum verdict verdicts_find(const struct verdicts *v, const struct txid *id)
+enum verdict decision_cache_find(const struct decision_cache *v, const struct txid *id)
 {
-    size_t n = v->n < VERDICTS_LIMIT ? v->n : VERDICTS_LIMIT;
+    size_t n = v->n < DECISION_CACHE_LIMIT ? v->n : DECISION_CACHE_LIMIT;
 
     for (size_t i = 1; i <= n; i++) {
-        const struct verdict_entry *entry = &v->ring[(v->n - i) % VERDICTS_LIMIT];
+        const struct verdict_entry *entry = &v->ring[(v->n - i) % DECISION_CACHE_LIMIT];
 
         if (entry->verdict != VERDICT_NONE && entry_is_about(entry, id))
             return entry->verdict;
@@ -47,9 +47,9 @@ enum verdict verdicts_find(const struct verdicts *v, const struct txid *id)
     return VERDICT_NONE;
 }
 
-uint64_t verdicts_begun(const struct verdicts *v, const struct txid *id)
+uint64_t decision_cache_begun(const struct decision_cache *v, const struct txid *id)
 {
-    size_t n = v->n < VERDICTS_LIMIT ? v->n : VERDICTS_LIMIT;
+    size_t n = v->n < DECISION_CACHE_LIMIT ? v->n : DECISION_CACHE_LIMIT;
     uint64_t begun = 0;
 
     for (size_t i = 0; i < n; i++) {
@@ -62,8 +62,8 @@ uint64_t verdicts_begun(const struct verdicts *v, const struct txid *id)
     return begun;
 }
 
-void verdicts_release(struct verdicts *v)
+void decision_cache_release(struct decision_cache *v)
 {
     free(v->ring);
-    *v = (struct verdicts){0};
+    *v = (struct decision_cache){0};
 }

@@ -9,24 +9,24 @@
 #include "libtx/shared/protocol/txid.h"
 #include "libtx/shared/protocol/wire.h"
 
-enum { VERDICTS_LIMIT = 1 << 17 /* entries of 24 bytes each */ };
+enum { DECISION_CACHE_LIMIT = 1 << 17 /* entries of 24 bytes each */ };
 
 struct verdict_entry;
 
 /* The agent's memory of recent decisions and begun branches. A zeroed struct is empty. */
-struct verdicts {
-    struct verdict_entry *ring; /* a ring buffer of VERDICTS_LIMIT entries; owned */
+struct decision_cache {
+    struct verdict_entry *ring; /* a ring buffer of DECISION_CACHE_LIMIT entries; owned */
     size_t n;                   /* number of all entries that were ever noted */
 };
 
 /* Notes a decision. Without memory for the ring, nothing is noted. */
-void verdicts_note(struct verdicts *v, const struct txid *id, enum verdict verdict);
+void decision_cache_note(struct decision_cache *v, const struct txid *id, enum verdict verdict);
 /* The newest decision noted for this transaction; VERDICT_NONE: not known. */
-enum verdict verdicts_find(const struct verdicts *v, const struct txid *id);
+enum verdict decision_cache_find(const struct decision_cache *v, const struct txid *id);
 /* Notes that an application has begun this branch here. */
-void verdicts_note_begun(struct verdicts *v, const struct txid *id, uint16_t branch);
+void decision_cache_note_begun(struct decision_cache *v, const struct txid *id, uint16_t branch);
 /* Returns a bit mask of the transaction's branches that began here. Branch n is bit n - 1. */
-uint64_t verdicts_begun(const struct verdicts *v, const struct txid *id);
-void verdicts_release(struct verdicts *v);
+uint64_t decision_cache_begun(const struct decision_cache *v, const struct txid *id);
+void decision_cache_release(struct decision_cache *v);
 
 #endif

@@ -26,10 +26,10 @@ void drain_received(struct agent *a, uint64_t pull_number)
 /* Whether a leader serves the agent, or one may be elected soon. */
 static bool drain_expects_leader(const struct agent *a)
 {
-    const struct pull *p = &a->pull;
+    const struct coordinator_client *p = &a->pull;
 
     return a->group != 0 && agent_now(a) - p->heard_ms < DRAIN_LEADER_MS &&
-           (!pull_connected(p) || pull_is_served(p));
+           (!coordinator_client_connected(p) || coordinator_client_is_served(p));
 }
 
 static bool drain_awaits_branch(const struct agent *a, const struct agent_branch *branch)
@@ -83,7 +83,7 @@ static const char *drain_awaited(struct agent *a, size_t n_branches)
         d->is_finished = false;
         return "branches";
     }
-    if (expects_leader && pull_reports_availability(&a->pull) && !d->is_acknowledged)
+    if (expects_leader && coord_reports_availability(&a->pull) && !d->is_acknowledged)
         return "leader";
     if (!d->is_finished)
         d->last_report = a->outbox.last;

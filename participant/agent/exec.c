@@ -370,7 +370,7 @@ static struct agent_branch *statements_begin_branch(struct statements *s, const 
         err_set(e, TX_ENOMEM, "no memory for a branch");
         return NULL;
     }
-    verdicts_note_begun(&s->agent->verdicts, &x->id, x->branch);
+    decision_cache_note_begun(&s->agent->verdicts, &x->id, x->branch);
     return branch;
 }
 
@@ -442,7 +442,7 @@ static void statements_decline(struct statements *s, const struct reply_to *to)
 void statements_exec(struct statements *s, const struct wire_exec *x, const struct reply_to *from)
 {
     struct tx_error e = {0};
-    const char *sql = named_resolve(s->agent->options.named, x->statement, &e);
+    const char *sql = allowlist_resolve(s->agent->options.named, x->statement, &e);
     const struct branch_rule *rule;
     struct agent_branch *branch;
 

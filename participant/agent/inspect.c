@@ -26,7 +26,7 @@ struct trace {
 /* Adds the branches that applications began at this agent, however they ended. */
 static void trace_begun(struct trace *t)
 {
-    uint64_t begun = verdicts_begun(&t->resource->agent->verdicts, &t->id);
+    uint64_t begun = decision_cache_begun(&t->resource->agent->verdicts, &t->id);
     cJSON *numbers = cJSON_AddArrayToObject(t->answer, "begun");
 
     for (unsigned branch = 1; branch <= BRANCH_LIMIT; branch++) {
@@ -37,7 +37,7 @@ static void trace_begun(struct trace *t)
 
 static void trace_end(struct trace *t, const char *error)
 {
-    enum verdict verdict = verdicts_find(&t->resource->agent->verdicts, &t->id);
+    enum verdict verdict = decision_cache_find(&t->resource->agent->verdicts, &t->id);
     char *json = NULL;
 
     trace_begun(t);
@@ -117,11 +117,11 @@ struct agent_inquiry {
     char target[NAME_LIMIT + 1]; /* the name of a restore point or snapshot, echoed in the answer; "" if none */
     bool diagnose;
     bool is_about_waits;
-    const char *member; /* the JSON member under which inquire_text() reports the answer */
+    const char *member; /* the JSON member under which inspect_text() reports the answer */
     uint64_t scan;      /* the number of the scan that the inquiry waits for; 0: none */
 };
 
-static void inquire_report(struct agent *a, const struct txid *id, const char *resource, const char *json)
+static void inspect_report(struct agent *a, const struct txid *id, const char *resource, const char *json)
 {
     struct wire_report report = {.kind = REPORT_ANSWER, .id = *id, .resource = resource, .text = json};
 
@@ -129,7 +129,7 @@ static void inquire_report(struct agent *a, const struct txid *id, const char *r
 }
 
 /* Answers with the resource's JSON and name, or with the error. Frees `o`, which may be NULL. */
-static void inquire_reply(struct agent *a, const struct txid *id, const char *resource, cJSON *o,
+static void inspect_reply(struct agent *a, const struct txid *id, const char *resource, cJSON *o,
                           const char *error)
 {
     char *json;
@@ -142,14 +142,14 @@ static void inquire_reply(struct agent *a, const struct txid *id, const char *re
     json = cJSON_PrintUnformatted(o);
     cJSON_Delete(o);
     if (json != NULL && strlen(json) <= MESSAGE_LIMIT / 2)
-        inquire_report(a, id, resource, json);
+        inspect_report(a, id, resource, json);
     else
-        inquire_report(a, id, resource, "{\"error\":\"the answer is too long for a message\"}");
+        inspect_report(a, id, resource, "{\"error\":\"the answer is too long for a message\"}");
     free(json);
 }
 
 /* Adds a warning if the scan saw prepared transactions with this group's prefix, but no valid branch name. */
-static void inquire_add_invalid_gids(struct agent *a, const char *name, cJSON *o)
+static void inspect_add_invalid_gids(struct agent *a, const char *name, cJSON *o)
 {
     const struct resource *r = agent_resource(a, name);
     char text[sizeof r->scan.invalid.text + 96], remedy[192];
@@ -167,7 +167,7 @@ static void inquire_add_invalid_gids(struct agent *a, const char *name, cJSON *o
     rm_report_finding(o, "warning", "strange names", text, remedy);
 }
 
-static void inquire_done(void *arg, const char *json, const char *error)
+static void inspect_done(void *arg, const char *json, const char *error)
 {
     struct agent_inquiry *q = arg;
     cJSON *o = json == NULL ? NULL : json_parse(json);
@@ -176,8 +176,8 @@ static void inquire_done(void *arg, const char *json, const char *error)
     if (q->target[0] != '\0')
         cJSON_AddStringToObject(o, "target", q->target);
     if (q->diagnose)
-        inquire_add_invalid_gids(q->agent, q->resource, o);
-    inquire_reply(q->agent, &q->id, q->resource, o, o == NULL ? error : NULL);
+        inspect_add_invalid_gids(q->agent, q->resource, o);
+    inspect_reply(q->agent, &q->id, q->resource, o, o == NULL ? error : NULL);
     free(q);
 }
 
@@ -214,7 +214,7 @@ static struct agent_inquiry *inquiry_new(struct agent *a, const struct txid *id,
     struct agent_inquiry *q = inquiry_has_room(a, r) ? calloc(1, sizeof *q) : NULL;
 
     if (q == NULL) {
-        inquire_reply(a, id, r->name, NULL, "the agent is busy; ask again");
+        inspect_reply(a, id, r->name, NULL, "the agent is busy; ask again");
         return NULL;
     }
     q->agent = a;
@@ -224,7 +224,7 @@ static struct agent_inquiry *inquiry_new(struct agent *a, const struct txid *id,
     return q;
 }
 
-static void inquire_branch(struct agent *a, const struct txid *id, struct resource *r, const cJSON *question)
+static void inspect_branch(struct agent *a, const struct txid *id, struct resource *r, const cJSON *question)
 {
     const char *text = cJSON_GetStringValue(cJSON_GetObjectItem(question, "inspect"));
     const cJSON *number = cJSON_GetObjectItem(question, "branch");
@@ -234,35 +234,35 @@ static void inquire_branch(struct agent *a, const struct txid *id, struct resour
 
     if (!txid_parse(text, &branch) || !cJSON_IsNumber(number) || number->valueint < 1 ||
         number->valueint > UINT16_MAX) {
-        inquire_reply(a, id, r->name, NULL, "not a transaction and branch number");
+        inspect_reply(a, id, r->name, NULL, "not a transaction and branch number");
         return;
     }
     q = inquiry_new(a, id, r);
     if (q == NULL)
         return;
     gid_format(&branch, (unsigned)number->valueint, gid);
-    r->ops->inspect(r->rm, gid, inquire_done, q);
+    r->ops->inspect(r->rm, gid, inspect_done, q);
 }
 
-static void inquire_trace(struct agent *a, const struct txid *id, struct resource *r, const cJSON *question)
+static void inspect_trace(struct agent *a, const struct txid *id, struct resource *r, const cJSON *question)
 {
     struct txid transaction;
     struct agent_inquiry *q;
 
     if (!txid_parse(cJSON_GetStringValue(cJSON_GetObjectItem(question, "trace")), &transaction))
-        inquire_reply(a, id, r->name, NULL, "not a transaction");
+        inspect_reply(a, id, r->name, NULL, "not a transaction");
     else if ((q = inquiry_new(a, id, r)) != NULL)
-        trace_transaction(r, &transaction, inquire_done, q);
+        trace_transaction(r, &transaction, inspect_done, q);
 }
 
 /* Requests a scan and answers when it ends. The scan's reports reach the coordinator before the answer. */
-static void inquire_scan(struct agent *a, const struct txid *id, struct resource *r, const cJSON *question)
+static void inspect_scan(struct agent *a, const struct txid *id, struct resource *r, const cJSON *question)
 {
     struct agent_inquiry *q;
 
     (void)question;
     if (!r->up) {
-        inquire_reply(a, id, r->name, NULL, r->error);
+        inspect_reply(a, id, r->name, NULL, r->error);
         return;
     }
     q = inquiry_new(a, id, r);
@@ -272,18 +272,18 @@ static void inquire_scan(struct agent *a, const struct txid *id, struct resource
     scan_request(r, true);
 }
 
-void inquire_scanned(struct resource *r, bool complete)
+void inspect_scanned(struct resource *r, bool complete)
 {
     struct agent_inquiry *q, *next;
 
     DL_FOREACH_SAFE(r->agent->inquiries, q, next)
     {
         if (q->scan != 0 && (q->scan <= r->scan.begun || !r->up) && strcmp(q->resource, r->name) == 0)
-            inquire_done(q, complete ? "{}" : NULL, "its prepared transactions cannot be listed now");
+            inspect_done(q, complete ? "{}" : NULL, "its prepared transactions cannot be listed now");
     }
 }
 
-static void inquire_resource(struct agent *a, const struct txid *id, struct resource *r, const cJSON *question)
+static void inspect_resource(struct agent *a, const struct txid *id, struct resource *r, const cJSON *question)
 {
     char prefix[GID_SIZE];
     struct agent_inquiry *q = inquiry_new(a, id, r);
@@ -293,20 +293,20 @@ static void inquire_resource(struct agent *a, const struct txid *id, struct reso
         return;
     q->diagnose = true;
     gid_format_prefix(a->group, prefix);
-    r->ops->diagnose(r->rm, prefix, inquire_done, q);
+    r->ops->diagnose(r->rm, prefix, inspect_done, q);
 }
 
 /* Answers the operator's test of a resource that is not open, with one failed check: its definition. */
-static void inquire_unopened(struct agent *a, const struct txid *id, const struct resource *r)
+static void inspect_unopened(struct agent *a, const struct txid *id, const struct resource *r)
 {
     cJSON *o = cJSON_CreateObject();
 
     rm_report_check(o, "definition", r->problem,
                     "txadmin resource add, or alter; for another kind remove it and add it again");
-    inquire_reply(a, id, r->name, o, NULL);
+    inspect_reply(a, id, r->name, o, NULL);
 }
 
-static void inquire_test(struct agent *a, const struct txid *id, struct resource *r, const cJSON *question)
+static void inspect_test(struct agent *a, const struct txid *id, struct resource *r, const cJSON *question)
 {
     struct txid trial = {.group = a->group, .session = 1, .sequence = TXID_TRIAL};
     char gid[GID_SIZE];
@@ -314,14 +314,14 @@ static void inquire_test(struct agent *a, const struct txid *id, struct resource
 
     (void)question;
     if (r->rm == NULL) {
-        inquire_unopened(a, id, r);
+        inspect_unopened(a, id, r);
     } else if (r->ops->test == NULL) {
-        inquire_reply(a, id, r->name, NULL, "this kind has no test");
+        inspect_reply(a, id, r->name, NULL, "this kind has no test");
     } else if (getrandom(&trial.nonce, sizeof trial.nonce, 0) != (ssize_t)sizeof trial.nonce) {
-        inquire_reply(a, id, r->name, NULL, "no random number for a branch's name");
+        inspect_reply(a, id, r->name, NULL, "no random number for a branch's name");
     } else if ((q = inquiry_new(a, id, r)) != NULL) {
         gid_format(&trial, 1, gid);
-        r->ops->test(r->rm, gid, inquire_done, q);
+        r->ops->test(r->rm, gid, inspect_done, q);
     }
 }
 
@@ -333,34 +333,34 @@ static void text_done(void *arg, const char *text, const char *error)
     DL_DELETE(q->agent->inquiries, q);
     if (text != NULL)
         cJSON_AddStringToObject(o, q->member, text);
-    inquire_reply(q->agent, &q->id, q->resource, o, error);
+    inspect_reply(q->agent, &q->id, q->resource, o, error);
     free(q);
 }
 
 /* Calls the operation `ask` and reports its text as the JSON `member`. `ask` is NULL if the driver lacks it. */
-static void inquire_text(struct agent *a, const struct txid *id, struct resource *r, const char *member,
+static void inspect_text(struct agent *a, const struct txid *id, struct resource *r, const char *member,
                          void (*ask)(struct rm *rm, rm_text_cb done, void *arg))
 {
     struct agent_inquiry *q;
 
     if (ask == NULL) {
-        inquire_reply(a, id, r->name, NULL, "this kind of resource does not support the question");
+        inspect_reply(a, id, r->name, NULL, "this kind of resource does not support the question");
     } else if ((q = inquiry_new(a, id, r)) != NULL) {
         q->member = member;
         ask(r->rm, text_done, q);
     }
 }
 
-static void inquire_identity(struct agent *a, const struct txid *id, struct resource *r, const cJSON *question)
+static void inspect_identity(struct agent *a, const struct txid *id, struct resource *r, const cJSON *question)
 {
     (void)question;
-    inquire_text(a, id, r, "identity", r->ops->identify);
+    inspect_text(a, id, r, "identity", r->ops->identify);
 }
 
-static void inquire_moment(struct agent *a, const struct txid *id, struct resource *r, const cJSON *question)
+static void inspect_moment(struct agent *a, const struct txid *id, struct resource *r, const cJSON *question)
 {
     (void)question;
-    inquire_text(a, id, r, "moment", r->ops->moment);
+    inspect_text(a, id, r, "moment", r->ops->moment);
 }
 
 static void lineage_done(void *arg, const struct rm_lineage_answer *answer, const char *error)
@@ -372,22 +372,22 @@ static void lineage_done(void *arg, const struct rm_lineage_answer *answer, cons
         cJSON_AddBoolToObject(o, "successor", answer->is_successor) != NULL &&
         cJSON_AddBoolToObject(o, "lacks_witness", answer->lacks_witness) != NULL)
         cJSON_AddStringToObject(o, "position", answer->position);
-    rm_report_send(o, error, inquire_done, arg);
+    rm_report_send(o, error, inspect_done, arg);
 }
 
-static void inquire_lineage(struct agent *a, const struct txid *id, struct resource *r, const cJSON *question)
+static void inspect_lineage(struct agent *a, const struct txid *id, struct resource *r, const cJSON *question)
 {
     const struct rm_lineage l = {json_text(question, "position"), json_text(question, "gid"),
                                  json_text(question, "proof")};
     struct agent_inquiry *q;
 
     if (r->ops->lineage == NULL)
-        inquire_reply(a, id, r->name, NULL, "this kind of resource cannot check its server");
+        inspect_reply(a, id, r->name, NULL, "this kind of resource cannot check its server");
     else if ((q = inquiry_new(a, id, r)) != NULL)
         r->ops->lineage(r->rm, &l, lineage_done, q);
 }
 
-static void inquire_point(struct agent *a, const struct txid *id, struct resource *r, const cJSON *question)
+static void inspect_point(struct agent *a, const struct txid *id, struct resource *r, const cJSON *question)
 {
     const char *name = cJSON_GetStringValue(cJSON_GetObjectItem(question, "point"));
     const char *target = cJSON_GetStringValue(cJSON_GetObjectItem(question, "target"));
@@ -397,12 +397,12 @@ static void inquire_point(struct agent *a, const struct txid *id, struct resourc
     while (step < POINT_STEP_COUNT && strcmp(point_step_name(step), name) != 0)
         step++;
     if (step == POINT_STEP_COUNT || target == NULL || !wire_name_valid(target)) {
-        inquire_reply(a, id, r->name, NULL, "not a step and a target");
+        inspect_reply(a, id, r->name, NULL, "not a step and a target");
     } else if (r->ops->point == NULL) {
-        inquire_reply(a, id, r->name, NULL, "a service has no restore points or snapshots");
+        inspect_reply(a, id, r->name, NULL, "a service has no restore points or snapshots");
     } else if ((q = inquiry_new(a, id, r)) != NULL) {
         snprintf(q->target, sizeof q->target, "%s", target);
-        r->ops->point(r->rm, step, target, inquire_done, q);
+        r->ops->point(r->rm, step, target, inspect_done, q);
     }
 }
 
@@ -435,18 +435,18 @@ static void waits_done(void *arg, const char *json, const char *error)
         r->waits_failures = 0;
     else
         waits_note_failure(r, error);
-    inquire_done(q, json, error);
+    inspect_done(q, json, error);
 }
 
 /* Reads the lock waits, one request at a time. Otherwise these requests would occupy all connections to a slow
  * database. */
-static void inquire_waits(struct agent *a, const struct txid *id, struct resource *r, const cJSON *question)
+static void inspect_waits(struct agent *a, const struct txid *id, struct resource *r, const cJSON *question)
 {
     struct agent_inquiry *q;
 
     (void)question;
     if (r->ops->waits == NULL || inquiry_reads_waits(a, r) || agent_now(a) < r->waits_retry_ms) {
-        inquire_reply(a, id, r->name, NULL, "its lock waits cannot be read now");
+        inspect_reply(a, id, r->name, NULL, "its lock waits cannot be read now");
     } else if ((q = inquiry_new(a, id, r)) != NULL) {
         q->is_about_waits = true;
         r->ops->waits(r->rm, waits_done, q);
@@ -462,16 +462,16 @@ struct inquiry_kind {
 };
 
 static const struct inquiry_kind questions[] = {
-    {"inspect", "resource", false, inquire_branch},
-    {"trace", "resource", false, inquire_trace},
-    {"scan", "scan", false, inquire_scan},
-    {"diagnose", "diagnose", false, inquire_resource},
-    {"identify", "identify", false, inquire_identity},
-    {"moment", "moment", false, inquire_moment},
-    {"lineage", "lineage", false, inquire_lineage},
-    {"point", "resource", false, inquire_point},
-    {"waits", "waits", false, inquire_waits},
-    {"test", "test", true, inquire_test},
+    {"inspect", "resource", false, inspect_branch},
+    {"trace", "resource", false, inspect_trace},
+    {"scan", "scan", false, inspect_scan},
+    {"diagnose", "diagnose", false, inspect_resource},
+    {"identify", "identify", false, inspect_identity},
+    {"moment", "moment", false, inspect_moment},
+    {"lineage", "lineage", false, inspect_lineage},
+    {"point", "resource", false, inspect_point},
+    {"waits", "waits", false, inspect_waits},
+    {"test", "test", true, inspect_test},
 };
 
 static const struct inquiry_kind *question_find(const cJSON *question)
@@ -483,16 +483,16 @@ static const struct inquiry_kind *question_find(const cJSON *question)
     return NULL;
 }
 
-static void inquire_question(struct agent *a, const struct wire_task *item, const cJSON *question)
+static void inspect_question(struct agent *a, const struct wire_task *item, const cJSON *question)
 {
     const struct inquiry_kind *q = question_find(question);
     const char *name = q == NULL ? NULL : cJSON_GetStringValue(cJSON_GetObjectItem(question, q->resource));
     struct resource *r = name == NULL ? NULL : agent_resource_named(a, name);
 
     if (q == NULL)
-        inquire_reply(a, &item->id, item->resource, NULL, TEXT_UNKNOWN_QUESTION);
+        inspect_reply(a, &item->id, item->resource, NULL, TEXT_UNKNOWN_QUESTION);
     else if (r == NULL || (!q->unopened && r->rm == NULL))
-        inquire_reply(a, &item->id, item->resource, NULL, "the agent does not serve this resource");
+        inspect_reply(a, &item->id, item->resource, NULL, "the agent does not serve this resource");
     else
         q->answer(a, &item->id, r, question);
 }
@@ -504,6 +504,6 @@ void inquire(struct agent *a, const struct wire_task *item)
     if (inquiry_known(a, &item->id))
         return;
     question = cJSON_Parse(item->text);
-    inquire_question(a, item, question);
+    inspect_question(a, item, question);
     cJSON_Delete(question);
 }

@@ -21,7 +21,7 @@ struct resource;
 
 void inquire(struct agent *a, const struct wire_task *item);
 /* Answers the questions that wait for a scan. Call it when a scan ends, or when the resource goes down. */
-void inquire_scanned(struct resource *r, bool complete);
+void inspect_scanned(struct resource *r, bool complete);
 
 /* Reports what a resource and this agent know about one transaction. This is the only evidence if the group
  * has lost the decision:

@@ -151,7 +151,7 @@ static void scan_end(struct resource *r, bool complete)
     s->running = false;
     s->waiting = false;
     s->next_ms = agent_now(r->agent) + (complete ? r->agent->options.scan_interval_ms : SCAN_RETRY_MS);
-    inquire_scanned(r, complete);
+    inspect_scanned(r, complete);
     if (!complete) {
         s->all = true;
         return;
@@ -199,7 +199,7 @@ void scan_turn(struct resource *r)
         }
         return;
     }
-    if (!r->up || !pull_connected(&r->agent->pull) || (!s->due && agent_now(r->agent) < s->next_ms))
+    if (!r->up || !coordinator_client_connected(&r->agent->pull) || (!s->due && agent_now(r->agent) < s->next_ms))
         return;
     s->due = false;
     s->fresh = true;

@@ -38,8 +38,8 @@ static void resource_status(void *arg, bool up, const char *error)
         scan_request(r, true);
         agent_retry_now(r);
     } else {
-        inquire_scanned(r, false);
-        meters_note_fault(&r->meters, FAULT_OF_CONNECTION);
+        inspect_scanned(r, false);
+        stats_note_fault(&r->stats, FAULT_OF_CONNECTION);
     }
 }
 
@@ -107,7 +107,7 @@ void resource_close(struct resource *r)
         return;
     r->rm = NULL;
     r->up = false;
-    inquire_scanned(r, false);
+    inspect_scanned(r, false);
     resource_end(r->ops, rm, r->instance);
 }
 
@@ -121,7 +121,7 @@ static void resource_problem(struct resource *r, const char *problem)
     snprintf(r->problem, sizeof r->problem, "%s", problem);
     if (*problem == '\0')
         return;
-    meters_note_fault(&r->meters, FAULT_OF_DEFINITION);
+    stats_note_fault(&r->stats, FAULT_OF_DEFINITION);
     resource_log(r, LOG_WARN, r->rm == NULL ? "closed" : "open", problem);
 }
 

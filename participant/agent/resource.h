@@ -52,7 +52,7 @@ struct resource {
     uint64_t waits_retry_ms;      /* after failures, the earliest time to read the lock waits again */
     struct resource_scan scan;
     struct recovery recovery;
-    struct resource_meters meters;
+    struct resource_stats stats;
 };
 
 /* Opens the resource, or waits until the registry defines it. TX_EINVAL: wrong settings, the message says what

@@ -14,7 +14,7 @@ static bool statements_accept(void *ctx, const uint8_t key[KEY_SIZE])
     return clients_name(&s->agent->clients, key) != NULL;
 }
 
-static bool statements_stranger(void *ctx, const uint8_t key[KEY_SIZE])
+static bool statements_unknown_key(void *ctx, const uint8_t key[KEY_SIZE])
 {
     struct statements *s = ctx;
 
@@ -143,7 +143,7 @@ static const struct channel_security *statements_security(struct statements *s)
     if (own == NULL || own->insecure)
         return NULL;
     s->security = (struct channel_security){
-        .self = &own->self, .accept = statements_accept, .refused = statements_stranger, .ctx = s};
+        .self = &own->self, .accept = statements_accept, .refused = statements_unknown_key, .ctx = s};
     return &s->security;
 }
 

@@ -3,12 +3,12 @@
 
 #include <time.h>
 
-void meters_note_fault(struct resource_meters *r, enum resource_fault kind)
+void stats_note_fault(struct resource_stats *r, enum resource_fault kind)
 {
     r->failed_s[kind] = time(NULL);
 }
 
-void meters_note_answer(struct agent_meters *a, struct resource_meters *r, const struct agent_branch *branch,
+void stats_note_answer(struct agent_stats *a, struct resource_stats *r, const struct agent_branch *branch,
                         enum rm_outcome outcome)
 {
     /* Do not time the prepare of a branch whose last statement may have prepared it already. */
@@ -18,7 +18,7 @@ void meters_note_answer(struct agent_meters *a, struct resource_meters *r, const
         return;
     if (outcome == RM_UNKNOWN || outcome == RM_FAILED) {
         r->retries++;
-        meters_note_fault(r, FAULT_OF_PHASE_TWO);
+        stats_note_fault(r, FAULT_OF_PHASE_TWO);
     } else if (outcome == RM_DONE && branch->state == AT_COMMITTING) {
         histogram_add(&a->phase_two, histogram_now_us() - branch->called_us);
     } else if (outcome == RM_DONE) {

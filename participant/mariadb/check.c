@@ -12,19 +12,19 @@
 #include "participant/mariadb/driver.h"
 #include "participant/rm/report.h"
 
-enum test_statement {
-    MARIA_TEST_IN_SERVER,
-    MARIA_TEST_IN_START,
-    MARIA_TEST_IN_RECEIPT,
-    MARIA_TEST_IN_END,
-    MARIA_TEST_IN_PREPARE,
-    MARIA_TEST_IN_ROLLBACK,
-    MARIA_TEST_IN_PAST, /* changes the session's clock, as an application may */
-    MARIA_TEST_IN_CLOCK,
-    TEST_STATEMENTS
+enum check_statement {
+    MARIA_CHECK_IN_SERVER,
+    MARIA_CHECK_IN_START,
+    MARIA_CHECK_IN_RECEIPT,
+    MARIA_CHECK_IN_END,
+    MARIA_CHECK_IN_PREPARE,
+    MARIA_CHECK_IN_ROLLBACK,
+    MARIA_CHECK_IN_PAST, /* changes the session's clock, as an application may */
+    MARIA_CHECK_IN_CLOCK,
+    CHECK_STATEMENTS
 };
 
-struct maria_test {
+struct maria_check {
     struct maria_job job; /* must be first, because it is cast to this struct */
     rm_json_cb done;
     void *arg;
@@ -32,7 +32,7 @@ struct maria_test {
     char gid[GID_SIZE];
 };
 
-static void test_end(struct maria_test *t)
+static void check_end(struct maria_check *t)
 {
     rm_report_send(t->answer, "out of memory", t->done, t->arg);
     free(t);
@@ -52,31 +52,31 @@ static const struct rm_remedy mariadb_connect_remedies[] = {
     {"", "start the server, or correct the settings (txadmin resource alter)"},
 };
 
-static void test_dropped(struct rm_job *job, int code, const char *text)
+static void check_dropped(struct rm_job *job, int code, const char *text)
 {
-    struct maria_test *t = (struct maria_test *)job;
+    struct maria_check *t = (struct maria_check *)job;
 
     (void)code;
     rm_report_no_connection(t->answer, text, mariadb_connect_remedies);
-    test_end(t);
+    check_end(t);
 }
 
 /* Sends every statement, even if earlier ones fail, so that nothing is left open. */
-static void test_start(struct maria_job *job, struct maria_conn *c)
+static void check_start(struct maria_job *job, struct maria_conn *c)
 {
-    struct maria_test *t = (struct maria_test *)job;
+    struct maria_check *t = (struct maria_check *)job;
     char insert[XA_RECEIPT_SQL_SIZE], receipt[XA_RECEIPT_SQL_SIZE + sizeof XA_WHILE_IN_BRANCH + 32];
-    char xa[TEST_STATEMENTS][XA_XID_SQL_SIZE + 16], xid[XA_XID_SQL_SIZE];
-    static const char *const verbs[TEST_STATEMENTS] = {[MARIA_TEST_IN_START] = "START",
-                                                       [MARIA_TEST_IN_END] = "END",
-                                                       [MARIA_TEST_IN_PREPARE] = "PREPARE",
-                                                       [MARIA_TEST_IN_ROLLBACK] = "ROLLBACK"};
-    const char *sql[TEST_STATEMENTS] = {[MARIA_TEST_IN_SERVER] =
+    char xa[CHECK_STATEMENTS][XA_XID_SQL_SIZE + 16], xid[XA_XID_SQL_SIZE];
+    static const char *const verbs[CHECK_STATEMENTS] = {[MARIA_CHECK_IN_START] = "START",
+                                                       [MARIA_CHECK_IN_END] = "END",
+                                                       [MARIA_CHECK_IN_PREPARE] = "PREPARE",
+                                                       [MARIA_CHECK_IN_ROLLBACK] = "ROLLBACK"};
+    const char *sql[CHECK_STATEMENTS] = {[MARIA_CHECK_IN_SERVER] =
                                             "SELECT VERSION(), DATABASE(), CURRENT_USER(), " MARIADB_FORCES_LOG
                                             " AND " MARIADB_FORCES_BINLOG,
-                                        [MARIA_TEST_IN_RECEIPT] = receipt,
-                                        [MARIA_TEST_IN_PAST] = "SET timestamp = 1",
-                                        [MARIA_TEST_IN_CLOCK] = "SELECT SYSDATE() <> NOW()"};
+                                        [MARIA_CHECK_IN_RECEIPT] = receipt,
+                                        [MARIA_CHECK_IN_PAST] = "SET timestamp = 1",
+                                        [MARIA_CHECK_IN_CLOCK] = "SELECT SYSDATE() <> NOW()"};
     struct txid id;
     unsigned branch;
 
@@ -85,24 +85,24 @@ static void test_start(struct maria_job *job, struct maria_conn *c)
     xa_xid_receipt(&id, branch, insert);
     snprintf(receipt, sizeof receipt, "BEGIN NOT ATOMIC " XA_WHILE_IN_BRANCH "%s; END", insert);
     rm_mariadb_xid(t->gid, xid);
-    for (int i = 0; i < TEST_STATEMENTS; i++) {
+    for (int i = 0; i < CHECK_STATEMENTS; i++) {
         if (verbs[i] == NULL)
             continue;
         snprintf(xa[i], sizeof xa[i], "XA %s %s", verbs[i], xid);
         sql[i] = xa[i];
     }
-    rm_mariadb_send(c, sql, TEST_STATEMENTS, true);
+    rm_mariadb_send(c, sql, CHECK_STATEMENTS, true);
 }
 
-static void check_server(struct maria_test *t, const struct maria_reply *reply)
+static void check_server(struct maria_check *t, const struct maria_reply *reply)
 {
     char text[256];
 
     snprintf(text, sizeof text, "MariaDB %.60s, database %.60s, as %.100s",
-             rm_mariadb_text(reply, MARIA_TEST_IN_SERVER, 0), rm_mariadb_text(reply, MARIA_TEST_IN_SERVER, 1),
-             rm_mariadb_text(reply, MARIA_TEST_IN_SERVER, 2));
+             rm_mariadb_text(reply, MARIA_CHECK_IN_SERVER, 0), rm_mariadb_text(reply, MARIA_CHECK_IN_SERVER, 1),
+             rm_mariadb_text(reply, MARIA_CHECK_IN_SERVER, 2));
     rm_report_check(t->answer, "connection", text, NULL);
-    if (rm_mariadb_is_true(reply, MARIA_TEST_IN_SERVER, 3))
+    if (rm_mariadb_is_true(reply, MARIA_CHECK_IN_SERVER, 3))
         rm_report_check(t->answer, "forced log", "prepared branches are forced to the disk", NULL);
     else
         rm_report_check(t->answer, "forced log", "prepared branches can be lost in a crash",
@@ -111,7 +111,7 @@ static void check_server(struct maria_test *t, const struct maria_reply *reply)
 }
 
 /* Finds the first statement in `of` that failed, and writes why to `text`. False: none has failed. */
-static bool find_failure(const struct maria_reply *reply, const enum test_statement *of, size_t n,
+static bool find_failure(const struct maria_reply *reply, const enum check_statement *of, size_t n,
                          char text[TEXT_LIMIT + 1])
 {
     for (size_t i = 0; i < n; i++) {
@@ -127,20 +127,20 @@ static bool find_failure(const struct maria_reply *reply, const enum test_statem
 
 /* Checks that applications cannot backdate a receipt with SET timestamp. A backdated receipt is deleted too
  * early, and with it the evidence of a commit. */
-static void check_clock(struct maria_test *t, const struct maria_reply *reply)
+static void check_clock(struct maria_check *t, const struct maria_reply *reply)
 {
-    if (rm_mariadb_is_true(reply, MARIA_TEST_IN_CLOCK, 0))
+    if (rm_mariadb_is_true(reply, MARIA_CHECK_IN_CLOCK, 0))
         rm_report_check(t->answer, "receipts", "can be written", NULL);
     else
         rm_report_check(t->answer, "receipts", "an application can falsify their age with SET timestamp",
                         "take sysdate-is-now out of the server's options, and restart it");
 }
 
-static void check_branch(struct maria_test *t, const struct maria_reply *reply)
+static void check_branch(struct maria_check *t, const struct maria_reply *reply)
 {
-    static const enum test_statement receipt[] = {MARIA_TEST_IN_RECEIPT},
-                                     branch[] = {MARIA_TEST_IN_START, MARIA_TEST_IN_END, MARIA_TEST_IN_PREPARE,
-                                                 MARIA_TEST_IN_ROLLBACK};
+    static const enum check_statement receipt[] = {MARIA_CHECK_IN_RECEIPT},
+                                     branch[] = {MARIA_CHECK_IN_START, MARIA_CHECK_IN_END, MARIA_CHECK_IN_PREPARE,
+                                                 MARIA_CHECK_IN_ROLLBACK};
     char text[TEXT_LIMIT + 1];
 
     if (find_failure(reply, receipt, 1, text))
@@ -155,27 +155,27 @@ static void check_branch(struct maria_test *t, const struct maria_reply *reply)
         rm_report_check(t->answer, "prepare and roll back", "done with an empty branch", NULL);
 }
 
-static void test_replied(struct maria_job *job, struct maria_conn *c, const struct maria_reply *reply)
+static void check_replied(struct maria_job *job, struct maria_conn *c, const struct maria_reply *reply)
 {
-    struct maria_test *t = (struct maria_test *)job;
+    struct maria_check *t = (struct maria_check *)job;
 
     check_server(t, reply);
     check_branch(t, reply);
     rm_mariadb_conn_release(c, false); /* the session needs a reset, because its counters show writes */
-    test_end(t);
+    check_end(t);
 }
 
-void rm_mariadb_test(struct rm *rm, const char *gid, rm_json_cb done, void *arg)
+void rm_mariadb_check_setup(struct rm *rm, const char *gid, rm_json_cb done, void *arg)
 {
-    struct maria_test *t = memory_require(1, sizeof *t, "a test");
+    struct maria_check *t = memory_require(1, sizeof *t, "a test");
 
     t->done = done;
     t->arg = arg;
     t->answer = cJSON_CreateObject();
     snprintf(t->gid, sizeof t->gid, "%s", gid);
     t->job.base.first = true;
-    t->job.start = test_start;
-    t->job.replied = test_replied;
-    t->job.base.dropped = test_dropped;
+    t->job.start = check_start;
+    t->job.replied = check_replied;
+    t->job.base.dropped = check_dropped;
     rm_pool_submit(&maria_rm_of(rm)->pool, &t->job.base);
 }

@@ -288,7 +288,7 @@ static void maria_conn_options(MYSQL *my, const struct maria_settings *s)
     mysql_options(my, MYSQL_SET_CHARSET_NAME, "utf8mb4");
     mysql_options(my, MYSQL_OPT_RECONNECT, &no);
     mysql_options(my, MYSQL_OPT_LOCAL_INFILE, &(unsigned){0});
-    rm_mariadb_flood_limit(my);
+    rm_mariadb_result_limit_limit(my);
     mysql_options4(my, MYSQL_OPT_CONNECT_ATTR_ADD, "program_name", "txagentd");
     if (s->unix_socket != NULL)
         mysql_options(my, MYSQL_OPT_PROTOCOL, &(unsigned){MYSQL_PROTOCOL_SOCKET});
@@ -386,7 +386,7 @@ static void maria_conn_clean(struct maria_conn *c)
 void rm_mariadb_conn_release(struct maria_conn *c, bool clean)
 {
     assert(c->base.state == RM_CONN_WORKING && !c->in_flight);
-    c->base.broken = c->base.broken || c->cancelled || rm_mariadb_flood_has_large_buffer(c) ||
+    c->base.broken = c->base.broken || c->cancelled || rm_mariadb_result_limit_has_large_buffer(c) ||
                      (!clean && c->rm->settings.dbname == NULL);
     if (clean || c->base.broken)
         rm_conn_enter(&c->base, RM_CONN_IDLE);

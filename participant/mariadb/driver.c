@@ -81,9 +81,9 @@ const struct rm_ops rm_mariadb_ops = {
     .committed = rm_mariadb_committed,
     .inspect = rm_mariadb_inspect,
     .diagnose = rm_mariadb_diagnose,
-    .test = rm_mariadb_test,
+    .test = rm_mariadb_check_setup,
     .identify = rm_mariadb_identify,
     .lineage = rm_mariadb_lineage,
     .waits = rm_mariadb_waits,
-    .point = rm_mariadb_point,
+    .point = rm_mariadb_restore_point,
 };

@@ -299,13 +299,13 @@ bool rm_mariadb_traces(const struct maria_conn *c, const struct maria_reply *rep
 /* large rows: query.c */
 
 /* Limits what the library reads into memory. Must be called before it connects. */
-void rm_mariadb_flood_limit(MYSQL *my);
-/* Whether the connection broke because a row exceeded the size set by rm_mariadb_flood_limit(). */
-bool rm_mariadb_flood_row_too_large(const struct maria_conn *c);
+void rm_mariadb_result_limit_limit(MYSQL *my);
+/* Whether the connection broke because a row exceeded the size set by rm_mariadb_result_limit_limit(). */
+bool rm_mariadb_result_limit_row_too_large(const struct maria_conn *c);
 /* Whether the client library's buffer has grown for a large row. Only closing the connection frees it. */
-bool rm_mariadb_flood_has_large_buffer(const struct maria_conn *c);
+bool rm_mariadb_result_limit_has_large_buffer(const struct maria_conn *c);
 /* Whether the agent is too short of memory to go on reading a result of this size. */
-bool rm_mariadb_flood_fills_memory(struct maria_conn *c, size_t bytes);
+bool rm_mariadb_result_limit_fills_memory(struct maria_conn *c, size_t bytes);
 
 /* The operations of struct rm_ops */
 
@@ -351,7 +351,7 @@ void rm_mariadb_prune(struct rm_pool *pool);
 void rm_mariadb_inspect(struct rm *rm, const char *gid, rm_json_cb done, void *arg);
 void rm_mariadb_diagnose(struct rm *rm, const char *prefix, rm_json_cb done, void *arg);
 void rm_mariadb_waits(struct rm *rm, rm_json_cb done, void *arg);
-void rm_mariadb_test(struct rm *rm, const char *gid, rm_json_cb done, void *arg);
+void rm_mariadb_check_setup(struct rm *rm, const char *gid, rm_json_cb done, void *arg);
 
 void rm_mariadb_lineage(struct rm *rm, const struct rm_lineage *question, rm_lineage_cb done, void *arg);
 void rm_mariadb_identify(struct rm *rm, rm_text_cb done, void *arg);

@@ -380,7 +380,7 @@ static void maria_branch_row(struct maria_job *job, const char *const *values, c
     for (unsigned i = 0; i < n; i++)
         buf_put_value(&caller->cells, values[i], lengths[i]);
     rm_caller_count_row(caller);
-    if (caller->cells.cap > room && rm_mariadb_flood_fills_memory(w->conn, caller->cells.cap))
+    if (caller->cells.cap > room && rm_mariadb_result_limit_fills_memory(w->conn, caller->cells.cap))
         rm_caller_refuse_rows(caller, RM_MEMORY_TEXT);
     if (caller->refused != NULL)
         rm_mariadb_conn_cancel(w->conn);

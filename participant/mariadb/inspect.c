@@ -621,7 +621,7 @@ static void resource_replied(struct maria_job *job, struct maria_conn *c, const 
     i->conn = NULL;
     rm_mariadb_conn_release(c, true);
     if (has_binlog) {
-        rm_mariadb_point(i->rm, POINT_CHECK, "", diagnose_binlog, i);
+        rm_mariadb_restore_point(i->rm, POINT_CHECK, "", diagnose_binlog, i);
         return;
     }
     rm_report_finding(i->answer, "ok", "restore points", "not possible, because the binary log is off", NULL);

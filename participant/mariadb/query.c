@@ -176,22 +176,22 @@ enum {
     NET_FULL = 1, /* the value of NET.error if the buffer can't grow; 2: the connection has failed */
 };
 
-void rm_mariadb_flood_limit(MYSQL *my)
+void rm_mariadb_result_limit_limit(MYSQL *my)
 {
     mysql_options(my, MYSQL_OPT_MAX_ALLOWED_PACKET, &(size_t){MARIA_ROW_MAX_BYTES});
 }
 
-bool rm_mariadb_flood_row_too_large(const struct maria_conn *c)
+bool rm_mariadb_result_limit_row_too_large(const struct maria_conn *c)
 {
     return c->my->net.error == NET_FULL;
 }
 
-bool rm_mariadb_flood_has_large_buffer(const struct maria_conn *c)
+bool rm_mariadb_result_limit_has_large_buffer(const struct maria_conn *c)
 {
     return c->my->net.max_packet > MARIA_ROW_LARGE;
 }
 
-bool rm_mariadb_flood_fills_memory(struct maria_conn *c, size_t bytes)
+bool rm_mariadb_result_limit_fills_memory(struct maria_conn *c, size_t bytes)
 {
     if (bytes <= MARIA_ROW_LARGE)
         return false;
@@ -287,7 +287,7 @@ static void io_error(struct maria_conn *c, unsigned error, const char *text)
 
     r->error = error;
     snprintf(r->text, sizeof r->text, "%s", text);
-    c->base.broken = c->base.broken || mariadb_ends_session(error) || rm_mariadb_flood_row_too_large(c);
+    c->base.broken = c->base.broken || mariadb_ends_session(error) || rm_mariadb_result_limit_row_too_large(c);
 }
 
 static void io_query_error(struct maria_conn *c)
@@ -576,7 +576,7 @@ static void io_broken(struct maria_conn *c)
 {
     char text[TEXT_LIMIT + 1];
 
-    if (rm_mariadb_flood_row_too_large(c)) {
+    if (rm_mariadb_result_limit_row_too_large(c)) {
         rm_conn_close(&c->base, TX_ETOOBIG, RM_LARGE_ROW_TEXT);
         return;
     }
@@ -610,7 +610,7 @@ static void io_advance(struct maria_conn *c, int status)
         }
         status = io_start(c, next);
     }
-    if (io_fetches(c) && rm_mariadb_flood_fills_memory(c, c->my->net.max_packet))
+    if (io_fetches(c) && rm_mariadb_result_limit_fills_memory(c, c->my->net.max_packet))
         rm_conn_close(&c->base, TX_ETOOBIG, RM_MEMORY_TEXT);
     else if (!io_watch(c, status))
         rm_conn_lost(&c->base, "cannot watch its socket");

@@ -13,9 +13,9 @@
 #include "participant/postgresql/driver.h"
 #include "participant/rm/report.h"
 
-enum { PG_TEST_MS = 6000, TEST_TEXT = 512 };
+enum { PG_CHECK_MS = 6000, CHECK_TEXT = 512 };
 
-struct pg_test {
+struct pg_check {
     uv_work_t work;
     struct pg_rm *rm;
     char *settings;
@@ -65,10 +65,10 @@ static const struct rm_remedy pg_connect_remedies[] = {
     {"", "start the server, or correct the settings (txadmin resource alter)"},
 };
 
-static bool test_connect(struct pg_test *t)
+static bool check_connect(struct pg_check *t)
 {
     const PGconn *pg;
-    char text[TEST_TEXT];
+    char text[CHECK_TEXT];
 
     if (rm_pg_blocking_connect(&t->conn, t->settings, "txagentd test")) {
         pg = t->conn.pg;
@@ -84,23 +84,23 @@ static bool test_connect(struct pg_test *t)
 
 /* Checking privileges, max_prepared_transactions and the timeline history */
 
-enum test_fact {
-    TEST_USER,
-    TEST_SUPERUSER,
-    TEST_MEMBER,     /* the agent is a member of some role that may be an application's */
-    TEST_OWNERS,     /* ordinary roles whose prepared branches the agent cannot finish */
-    TEST_SUPERUSERS, /* possible superusers whose prepared branches the agent cannot finish */
-    TEST_SLOTS,
-    TEST_TAKEN,
-    TEST_HISTORY, /* the agent may call assent.timeline_history() */
-    TEST_STANDBY,
-    TEST_DATABASE,
-    TEST_MAY_END,
-    TEST_PID,
-    TEST_NO_HISTORY, /* the setup script could not create assent.timeline_history() */
+enum check_fact {
+    CHECK_USER,
+    CHECK_SUPERUSER,
+    CHECK_MEMBER,     /* the agent is a member of some role that may be an application's */
+    CHECK_OWNERS,     /* ordinary roles whose prepared branches the agent cannot finish */
+    CHECK_SUPERUSERS, /* possible superusers whose prepared branches the agent cannot finish */
+    CHECK_SLOTS,
+    CHECK_TAKEN,
+    CHECK_HISTORY, /* the agent may call assent.timeline_history() */
+    CHECK_STANDBY,
+    CHECK_DATABASE,
+    CHECK_MAY_END,
+    CHECK_PID,
+    CHECK_NO_HISTORY, /* the setup script could not create assent.timeline_history() */
 };
 
-static PGresult *test_facts(struct pg_test *t)
+static PGresult *check_facts(struct pg_check *t)
 {
     char sql[6144];
 
@@ -117,36 +117,36 @@ static PGresult *test_facts(struct pg_test *t)
     return rm_pg_blocking_exec(&t->conn, sql);
 }
 
-static void check_superusers(struct pg_test *t, const PGresult *r)
+static void check_superusers(struct pg_check *t, const PGresult *r)
 {
-    char text[TEST_TEXT];
+    char text[CHECK_TEXT];
 
-    if (*rm_pg_text(r, TEST_SUPERUSERS) == '\0' || rm_pg_is_true(r, TEST_SUPERUSER))
+    if (*rm_pg_text(r, CHECK_SUPERUSERS) == '\0' || rm_pg_is_true(r, CHECK_SUPERUSER))
         return;
     snprintf(text, sizeof text, "branches of %.100s, a superuser, cannot be finished by %.100s",
-             rm_pg_text(r, TEST_SUPERUSERS), rm_pg_text(r, TEST_USER));
+             rm_pg_text(r, CHECK_SUPERUSERS), rm_pg_text(r, CHECK_USER));
     rm_report_check(t->answer, "branches of superusers", text, PG_SUPERUSERS_REMEDY);
 }
 
-static void check_role(struct pg_test *t, const PGresult *r)
+static void check_role(struct pg_check *t, const PGresult *r)
 {
-    char text[TEST_TEXT], remedy[TEST_TEXT];
+    char text[CHECK_TEXT], remedy[CHECK_TEXT];
 
-    if (rm_pg_is_true(r, TEST_SUPERUSER)) {
+    if (rm_pg_is_true(r, CHECK_SUPERUSER)) {
         rm_report_check(t->answer, "role", "a superuser; it needs fewer rights", NULL);
-    } else if (*rm_pg_text(r, TEST_OWNERS) != '\0') {
+    } else if (*rm_pg_text(r, CHECK_OWNERS) != '\0') {
         snprintf(text, sizeof text, "branches of %.100s cannot be finished by %.100s",
-                 rm_pg_text(r, TEST_OWNERS), rm_pg_text(r, TEST_USER));
-        snprintf(remedy, sizeof remedy, PG_GRANT_REMEDY, rm_pg_text(r, TEST_OWNERS), rm_pg_text(r, TEST_USER));
+                 rm_pg_text(r, CHECK_OWNERS), rm_pg_text(r, CHECK_USER));
+        snprintf(remedy, sizeof remedy, PG_GRANT_REMEDY, rm_pg_text(r, CHECK_OWNERS), rm_pg_text(r, CHECK_USER));
         rm_report_check(t->answer, "role", text, remedy);
-    } else if (!rm_pg_is_true(r, TEST_MEMBER)) {
+    } else if (!rm_pg_is_true(r, CHECK_MEMBER)) {
         snprintf(text, sizeof text,
                  "%.100s is a member of no application's role, so branches that applications leave "
                  "prepared stay in doubt",
-                 rm_pg_text(r, TEST_USER));
+                 rm_pg_text(r, CHECK_USER));
         snprintf(remedy, sizeof remedy,
                  "GRANT the applications' roles TO %.100s, as sql/setup-postgresql.sql does",
-                 rm_pg_text(r, TEST_USER));
+                 rm_pg_text(r, CHECK_USER));
         rm_report_check(t->answer, "role", text, remedy);
     } else {
         rm_report_check(t->answer, "role", "may finish what applications prepare", NULL);
@@ -155,25 +155,25 @@ static void check_role(struct pg_test *t, const PGresult *r)
 
 /* Checks that the agent may end sessions. Only staged transactions need that, but any application may use them.
  */
-static void check_ends(struct pg_test *t, const PGresult *r)
+static void check_ends(struct pg_check *t, const PGresult *r)
 {
-    char remedy[TEST_TEXT];
+    char remedy[CHECK_TEXT];
 
-    snprintf(remedy, sizeof remedy, PG_MAY_END_REMEDY, rm_pg_text(r, TEST_USER));
-    if (rm_pg_is_true(r, TEST_SUPERUSER) || rm_pg_is_true(r, TEST_MAY_END))
+    snprintf(remedy, sizeof remedy, PG_MAY_END_REMEDY, rm_pg_text(r, CHECK_USER));
+    if (rm_pg_is_true(r, CHECK_SUPERUSER) || rm_pg_is_true(r, CHECK_MAY_END))
         rm_report_check(t->answer, "can end backends", "the agent can end the sessions of staged transactions",
                         NULL);
-    else if (rm_pg_is_true(r, TEST_MEMBER))
+    else if (rm_pg_is_true(r, CHECK_MEMBER))
         rm_report_check(t->answer, "can end backends", PG_MAY_END_SOME_TEXT, NULL);
     else
         rm_report_check(t->answer, "can end backends", PG_MAY_END_TEXT, remedy);
 }
 
-static void check_slots(struct pg_test *t, const PGresult *r)
+static void check_slots(struct pg_check *t, const PGresult *r)
 {
-    long slots = strtol(rm_pg_text(r, TEST_SLOTS), NULL, 10),
-         taken = strtol(rm_pg_text(r, TEST_TAKEN), NULL, 10);
-    char text[TEST_TEXT], remedy[TEST_TEXT];
+    long slots = strtol(rm_pg_text(r, CHECK_SLOTS), NULL, 10),
+         taken = strtol(rm_pg_text(r, CHECK_TAKEN), NULL, 10);
+    char text[CHECK_TEXT], remedy[CHECK_TEXT];
 
     if (slots == 0) {
         rm_report_check(t->answer, "max_prepared_transactions", "is 0: nothing can be prepared",
@@ -188,10 +188,10 @@ static void check_slots(struct pg_test *t, const PGresult *r)
 
 /* Checks that the agent can read the timeline history. A missing history file (58P01) is fine, because the
  * first timeline has none. */
-static void try_history(struct pg_test *t, const char *remedy)
+static void try_history(struct pg_check *t, const char *remedy)
 {
     PGresult *r = rm_pg_blocking_exec(&t->conn, "SELECT assent.timeline_history()");
-    char text[TEST_TEXT];
+    char text[CHECK_TEXT];
 
     if (rm_pg_value(r, 0) != NULL || rm_pg_is_sqlstate(r, "58P01")) {
         rm_report_check(t->answer, "timeline history", "can be read", NULL);
@@ -202,27 +202,27 @@ static void try_history(struct pg_test *t, const char *remedy)
     PQclear(r);
 }
 
-static void check_history(struct pg_test *t, const PGresult *r)
+static void check_history(struct pg_check *t, const PGresult *r)
 {
-    char remedy[TEST_TEXT];
+    char remedy[CHECK_TEXT];
 
-    snprintf(remedy, sizeof remedy, PG_HISTORY_REMEDY, rm_pg_text(r, TEST_DATABASE));
-    if (rm_pg_is_true(r, TEST_SUPERUSER))
+    snprintf(remedy, sizeof remedy, PG_HISTORY_REMEDY, rm_pg_text(r, CHECK_DATABASE));
+    if (rm_pg_is_true(r, CHECK_SUPERUSER))
         rm_report_check(t->answer, "timeline history", "can be read", NULL);
-    else if (rm_pg_is_true(r, TEST_HISTORY))
+    else if (rm_pg_is_true(r, CHECK_HISTORY))
         try_history(t, remedy);
     else
         rm_report_check(t->answer, "timeline history", PG_NO_HISTORY_TEXT,
-                        rm_pg_is_true(r, TEST_NO_HISTORY) ? NULL : remedy);
+                        rm_pg_is_true(r, CHECK_NO_HISTORY) ? NULL : remedy);
 }
 
 /* Probes the pooler, if there is one. Returns false if it shares sessions, so that the agent cannot work. */
-static bool check_pooler(struct pg_test *t, const PGresult *r)
+static bool check_pooler(struct pg_check *t, const PGresult *r)
 {
-    char text[TEST_TEXT];
+    char text[CHECK_TEXT];
     enum pg_pooler pooler;
 
-    if (!rm_pg_pooler_is_between(t->conn.pg, rm_pg_text(r, TEST_PID)))
+    if (!rm_pg_pooler_is_between(t->conn.pg, rm_pg_text(r, CHECK_PID)))
         return true;
     pooler = rm_pg_pooler_probe(t->settings, false, text, sizeof text);
     rm_report_check(t->answer, "pooler", pooler == PG_POOLER_SHARES ? PG_POOLER_TEXT : text,
@@ -243,9 +243,9 @@ static const char *prepare_remedy(const PGresult *r)
     return "see the server's log";
 }
 
-static void check_rollback(struct pg_test *t)
+static void check_rollback(struct pg_check *t)
 {
-    char sql[GID_SIZE + 32], text[TEST_TEXT];
+    char sql[GID_SIZE + 32], text[CHECK_TEXT];
     PGresult *r;
 
     snprintf(sql, sizeof sql, "ROLLBACK PREPARED '%s'", t->gid);
@@ -261,9 +261,9 @@ static void check_rollback(struct pg_test *t)
     PQclear(r);
 }
 
-static void check_prepare(struct pg_test *t)
+static void check_prepare(struct pg_check *t)
 {
-    char sql[GID_SIZE + 32], text[TEST_TEXT];
+    char sql[GID_SIZE + 32], text[CHECK_TEXT];
     PGresult *r;
 
     PQclear(rm_pg_blocking_exec(&t->conn, "BEGIN"));
@@ -278,18 +278,18 @@ static void check_prepare(struct pg_test *t)
     PQclear(r);
 }
 
-static void test_all(struct pg_test *t)
+static void check_all(struct pg_check *t)
 {
     PGresult *r;
-    char text[TEST_TEXT];
+    char text[CHECK_TEXT];
 
-    if (!test_connect(t))
+    if (!check_connect(t))
         return;
-    r = test_facts(t);
-    if (rm_pg_value(r, TEST_USER) == NULL) {
+    r = check_facts(t);
+    if (rm_pg_value(r, CHECK_USER) == NULL) {
         rm_pg_blocking_why(&t->conn, r, text, sizeof text);
         rm_report_check(t->answer, "catalogs", text, "PostgreSQL 13 or later is needed; see the server's log");
-    } else if (rm_pg_is_true(r, TEST_STANDBY)) {
+    } else if (rm_pg_is_true(r, CHECK_STANDBY)) {
         rm_report_check(t->answer, "primary", PG_STANDBY_TEXT, PG_STANDBY_REMEDY);
     } else if (check_pooler(t, r)) {
         check_role(t, r);
@@ -304,19 +304,19 @@ static void test_all(struct pg_test *t)
 
 /* Running the test in a worker thread */
 
-static void test_run(uv_work_t *work)
+static void check_run(uv_work_t *work)
 {
-    struct pg_test *t = work->data;
+    struct pg_check *t = work->data;
 
     t->answer = cJSON_CreateObject();
-    t->conn = rm_pg_blocking_new(PG_TEST_MS);
-    test_all(t);
+    t->conn = rm_pg_blocking_new(PG_CHECK_MS);
+    check_all(t);
     PQfinish(t->conn.pg);
 }
 
-static void test_ran(uv_work_t *work, int status)
+static void check_ran(uv_work_t *work, int status)
 {
-    struct pg_test *t = work->data;
+    struct pg_check *t = work->data;
 
     (void)status;
     t->rm->pool.open_handles--;
@@ -325,9 +325,9 @@ static void test_ran(uv_work_t *work, int status)
     free(t);
 }
 
-void rm_pg_test(struct rm *rm, const char *gid, rm_json_cb done, void *arg)
+void rm_pg_check_setup(struct rm *rm, const char *gid, rm_json_cb done, void *arg)
 {
-    struct pg_test *t = calloc(1, sizeof *t);
+    struct pg_check *t = calloc(1, sizeof *t);
 
     if (t == NULL || (t->settings = strdup(pg_rm_of(rm)->settings)) == NULL)
         memory_exhausted("a test");
@@ -337,6 +337,6 @@ void rm_pg_test(struct rm *rm, const char *gid, rm_json_cb done, void *arg)
     t->work.data = t;
     snprintf(t->gid, sizeof t->gid, "%s", gid);
     pg_rm_of(rm)->pool.open_handles++;
-    if (uv_queue_work(pg_rm_of(rm)->pool.options.loop, &t->work, test_run, test_ran) != 0)
+    if (uv_queue_work(pg_rm_of(rm)->pool.options.loop, &t->work, check_run, check_ran) != 0)
         abort();
 }

@@ -286,7 +286,7 @@ static void finish_ask_history(struct pg_finish *f)
     if (rm_pg_command_reset_role(f, finish_ask_history))
         return;
     f->phase = PG_FINISH_HISTORY;
-    rm_pg_lineage_question(f->conn, question);
+    rm_pg_timeline_question(f->conn, question);
     rm_pg_send(f->conn, question);
 }
 
@@ -375,7 +375,7 @@ static void finish_not_there(struct pg_finish *f)
 static void finish_take_history(struct pg_finish *f, const PGresult *r)
 {
     bool again = false;
-    const char *why = rm_pg_lineage_answer(f->conn, &f->vote, r, &again, f->text);
+    const char *why = rm_pg_timeline_answer(f->conn, &f->vote, r, &again, f->text);
 
     if (again)
         rm_pg_finish_end(f, RM_UNKNOWN, why);

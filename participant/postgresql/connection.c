@@ -167,7 +167,7 @@ static bool brings_rows(const struct pg_conn *c)
     return c->in_flight && c->job->row != NULL;
 }
 
-bool rm_pg_flood_row_too_large(struct pg_conn *c)
+bool rm_pg_result_limit_row_too_large(struct pg_conn *c)
 {
     uint64_t bytes = brings_rows(c) ? received(c) - c->result_at : 0;
 
@@ -179,7 +179,7 @@ bool rm_pg_flood_row_too_large(struct pg_conn *c)
     return bytes > PG_ROW_MAX_BYTES;
 }
 
-bool rm_pg_flood_fills_memory(struct pg_conn *c)
+bool rm_pg_result_limit_fills_memory(struct pg_conn *c)
 {
     size_t now = c->blocks != 0 && brings_rows(c) ? memory_large_blocks() : 0;
     bool is_large =
@@ -188,14 +188,14 @@ bool rm_pg_flood_fills_memory(struct pg_conn *c)
     return now > c->blocks + PG_GROWTH_MAX_BYTES || !rm_conn_claim_memory(&c->base, now, is_large);
 }
 
-void rm_pg_flood_reset(struct pg_conn *c)
+void rm_pg_result_limit_reset(struct pg_conn *c)
 {
     c->blocks = 0; /* a complete result must not count towards the next row */
     if (c->job->row != NULL)
         c->result_at = received(c);
 }
 
-void rm_pg_flood_note_statement(struct pg_conn *c, const struct rm_statement *s)
+void rm_pg_result_limit_note_statement(struct pg_conn *c, const struct rm_statement *s)
 {
     size_t bytes = strlen(s->text);
 
@@ -215,7 +215,7 @@ void rm_pg_conn_ready(struct pg_conn *c)
 {
     uint64_t now = rm_pool_now(&c->rm->pool);
 
-    pg_growth_connected(&c->rm->growth, now, now - c->base.since_ms);
+    pg_pool_size_connected(&c->rm->growth, now, now - c->base.since_ms);
     rm_conn_ready(&c->base);
 }
 
@@ -333,7 +333,7 @@ static bool conn_take_all(struct pg_conn *c)
         if (!conn_take(c))
             return false;
     } while (!PQisBusy(c->pg));
-    rm_pg_flood_reset(c);
+    rm_pg_result_limit_reset(c);
     return true;
 }
 
@@ -341,7 +341,7 @@ static void conn_read(struct pg_conn *c)
 {
     PGnotify *notify;
 
-    if (rm_pg_flood_row_too_large(c)) {
+    if (rm_pg_result_limit_row_too_large(c)) {
         rm_conn_close(&c->base, TX_ETOOBIG, RM_LARGE_ROW_TEXT);
         return;
     }
@@ -361,7 +361,7 @@ static void conn_read(struct pg_conn *c)
     }
     if (!conn_take_all(c))
         return;
-    if (rm_pg_flood_fills_memory(c))
+    if (rm_pg_result_limit_fills_memory(c))
         rm_conn_close(&c->base, TX_ETOOBIG, RM_MEMORY_TEXT);
 }
 

@@ -18,11 +18,11 @@ static uint64_t rm_pg_waited_ms(const struct rm_pool *p, const struct rm_job *fi
 
 static unsigned rm_pg_wanted(struct rm_pool *p, unsigned works)
 {
-    struct pg_growth *growth = &((struct pg_rm *)p)->growth;
+    struct pg_pool_size *growth = &((struct pg_rm *)p)->growth;
     unsigned have = p->n_conns - p->n_opening - p->n_held;
-    unsigned to_work = pg_growth_wanted_to_work(growth, have, works, rm_pg_waited_ms(p, p->queue.waiting));
+    unsigned to_work = pg_pool_size_wanted_to_work(growth, have, works, rm_pg_waited_ms(p, p->queue.waiting));
 
-    return to_work + pg_growth_wanted(growth, rm_pool_now(p), have, p->queue.n_finishing,
+    return to_work + pg_pool_size_wanted(growth, rm_pool_now(p), have, p->queue.n_finishing,
                                       rm_pg_waited_ms(p, p->queue.finishing));
 }
 
@@ -124,11 +124,11 @@ const struct rm_ops rm_pg_ops = {
     .list = rm_pg_list,
     .inspect = rm_pg_inspect,
     .diagnose = rm_pg_diagnose,
-    .test = rm_pg_test,
+    .test = rm_pg_check_setup,
     .identify = rm_pg_identify,
     .waits = rm_pg_waits,
     .moment = rm_pg_moment,
     .lineage = rm_pg_position,
     .slots = rm_pg_slots,
-    .point = rm_pg_point,
+    .point = rm_pg_restore_point,
 };

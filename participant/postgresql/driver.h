@@ -224,7 +224,7 @@ struct pg_job {
 struct pg_rm {
     struct rm_pool pool; /* must be first, because it is cast to this struct */
     char *settings;      /* libpq's connection string; owned */
-    struct pg_growth growth;
+    struct pg_pool_size growth;
     struct pg_wrong_names wrong_names;
     char prefix[GID_SIZE]; /* the prefix of this group's gids, from the last list(); "": not known yet */
     /* `user`: the agent's role, according to the newest connection. `owner`: the role that the agent last took
@@ -314,15 +314,15 @@ void rm_pg_send_work(struct pg_conn *c, const struct pg_request *r);
 /* large rows: connection.c */
 
 /* Call this before reading input. Returns true if the incoming row no longer fits into a message. */
-bool rm_pg_flood_row_too_large(struct pg_conn *c);
+bool rm_pg_result_limit_row_too_large(struct pg_conn *c);
 /* Call this after reading input. Returns true if the incoming row, or all unfinished results together, take too
  * much memory. */
-bool rm_pg_flood_fills_memory(struct pg_conn *c);
+bool rm_pg_result_limit_fills_memory(struct pg_conn *c);
 /* Starts measuring the next row. Call this after taking a result, and when sending a statement. */
-void rm_pg_flood_reset(struct pg_conn *c);
+void rm_pg_result_limit_reset(struct pg_conn *c);
 /* libpq never shrinks its output buffer. So if the statement is large, this marks the connection to be closed
  * after its branch. */
-void rm_pg_flood_note_statement(struct pg_conn *c, const struct rm_statement *s);
+void rm_pg_result_limit_note_statement(struct pg_conn *c, const struct rm_statement *s);
 
 /* a new connection: connection.c */
 
@@ -438,15 +438,15 @@ enum pg_standby rm_pg_standby_replied(struct pg_conn *c, const struct pg_reply *
 /* failover: timeline.c */
 
 /* Returns why the vote's xid does not mean the same transaction on this server, or NULL if nothing says so.
- * Sets *ask if the timeline has changed; then rm_pg_lineage_question() must decide. */
+ * Sets *ask if the timeline has changed; then rm_pg_timeline_question() must decide. */
 const char *rm_pg_lineage(const struct pg_conn *c, const struct pg_xid_info *vote, bool *ask,
                           char text[TEXT_LIMIT + 1]);
 /* The SQL that asks for the history of the timeline that the server is on. */
-void rm_pg_lineage_question(const struct pg_conn *c, char sql[96]);
-/* Evaluates the reply to rm_pg_lineage_question(). Returns NULL if the vote's xid still means the same
+void rm_pg_timeline_question(const struct pg_conn *c, char sql[96]);
+/* Evaluates the reply to rm_pg_timeline_question(). Returns NULL if the vote's xid still means the same
  * transaction on this server. Otherwise it returns `text`, which says why it does not or why that is unknown.
  * Sets *again if the server could not answer now. */
-const char *rm_pg_lineage_answer(const struct pg_conn *c, const struct pg_xid_info *vote, const PGresult *r,
+const char *rm_pg_timeline_answer(const struct pg_conn *c, const struct pg_xid_info *vote, const PGresult *r,
                                  bool *again, char text[TEXT_LIMIT + 1]);
 /* Finds the LSN at which a later timeline forked from `timeline`, given the later one's history (PostgreSQL 15
  * manual, "Timelines"). Returns false if it does not descend from `timeline`. */
@@ -497,7 +497,7 @@ void rm_pg_list(struct rm *rm, const char *prefix, const char *after, unsigned l
 void rm_pg_inspect(struct rm *rm, const char *gid, rm_json_cb done, void *arg);
 void rm_pg_diagnose(struct rm *rm, const char *prefix, rm_json_cb done, void *arg);
 void rm_pg_waits(struct rm *rm, rm_json_cb done, void *arg);
-void rm_pg_test(struct rm *rm, const char *gid, rm_json_cb done, void *arg);
+void rm_pg_check_setup(struct rm *rm, const char *gid, rm_json_cb done, void *arg);
 void rm_pg_identify(struct rm *rm, rm_text_cb done, void *arg);
 void rm_pg_moment(struct rm *rm, rm_text_cb done, void *arg);
 void rm_pg_position(struct rm *rm, const struct rm_lineage *question, rm_lineage_cb done, void *arg);

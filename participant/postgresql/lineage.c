@@ -45,7 +45,7 @@ static void position_start(struct pg_job *job, struct pg_conn *c)
 
     position_status_sql(&p->old, old);
     position_status_sql(&p->witness, witness);
-    rm_pg_lineage_question(c, history);
+    rm_pg_timeline_question(c, history);
     rm_pg_send_batch(c, sql, needs_history && c->timeline > 1 ? POSITION_RESULTS : RESULT_HISTORY);
 }
 

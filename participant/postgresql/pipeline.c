@@ -145,7 +145,7 @@ static bool pipeline_put_statement(struct pg_conn *c, const struct rm_statement 
     char name[PG_CACHE_NAME_SIZE] = "";
     bool ok = s->n_values > 0 ? pipeline_put_cached(c, s, name) : pipeline_put_unnamed(c, s);
 
-    rm_pg_flood_note_statement(c, s);
+    rm_pg_result_limit_note_statement(c, s);
     c->pipeline.before_rows = c->pipeline.sent - 1;
     ok = ok && (c->pipeline.before_rows > 0 || PQsetSingleRowMode(c->pg) == 1);
     return ok && (!describe || pipeline_count(c, PQsendDescribePrepared(c->pg, name)));
@@ -186,7 +186,7 @@ void rm_pg_send_work(struct pg_conn *c, const struct pg_request *r)
 {
     bool ok = pipeline_begin(c);
 
-    rm_pg_flood_reset(c);
+    rm_pg_result_limit_reset(c);
     c->statement_at = c->result_at;
     if (ok && r->begin)
         ok = pipeline_put_frequent(c, "BEGIN");

@@ -12,7 +12,7 @@
 
 #include <stdint.h>
 
-struct pg_growth {
+struct pg_pool_size {
     uint64_t connect_ms; /* how long the newest connection took to open */
     /* Start of the measurement: when the newest connection became usable, or branches began to wait. */
     uint64_t since_ms;
@@ -22,12 +22,12 @@ struct pg_growth {
 };
 
 /* Records that a new connection is usable, and took connect_ms to open. */
-void pg_growth_connected(struct pg_growth *g, uint64_t now, uint64_t connect_ms);
+void pg_pool_size_connected(struct pg_pool_size *g, uint64_t now, uint64_t connect_ms);
 /* Returns how many connections to open now. `have` is the number of usable ones. `waiting` is the number of
  * branches that need one, and `wait_ms` the longest wait among them. */
-unsigned pg_growth_wanted(struct pg_growth *g, uint64_t now, unsigned have, unsigned waiting, uint64_t wait_ms);
+unsigned pg_pool_size_wanted(struct pg_pool_size *g, uint64_t now, unsigned have, unsigned waiting, uint64_t wait_ms);
 
-/* Like pg_growth_wanted(), but for branches that execute statements and so keep their connections longer. */
-unsigned pg_growth_wanted_to_work(const struct pg_growth *g, unsigned have, unsigned waiting, uint64_t wait_ms);
+/* Like pg_pool_size_wanted(), but for branches that execute statements and so keep their connections longer. */
+unsigned pg_pool_size_wanted_to_work(const struct pg_pool_size *g, unsigned have, unsigned waiting, uint64_t wait_ms);
 
 #endif

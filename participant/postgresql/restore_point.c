@@ -152,7 +152,7 @@ static struct pg_point *pg_point_submit(struct pg_rm *rm, const char *target, bo
     return p;
 }
 
-void rm_pg_point(struct rm *rm, enum point_step step, const char *target, rm_json_cb done, void *arg)
+void rm_pg_restore_point(struct rm *rm, enum point_step step, const char *target, rm_json_cb done, void *arg)
 {
     struct pg_conn *c = snapshot_find(pg_rm_of(rm), target);
 

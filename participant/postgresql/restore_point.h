@@ -10,6 +10,6 @@
 #define PG_POINTS_TEXT "the agent's role may not call pg_create_restore_point()"
 #define PG_POINTS_REMEDY "run sql/setup-postgresql.sql in this database as a superuser"
 
-void rm_pg_point(struct rm *rm, enum point_step step, const char *target, rm_json_cb done, void *arg);
+void rm_pg_restore_point(struct rm *rm, enum point_step step, const char *target, rm_json_cb done, void *arg);
 
 #endif

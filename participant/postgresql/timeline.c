@@ -38,7 +38,7 @@ const char *rm_pg_lineage(const struct pg_conn *c, const struct pg_xid_info *vot
 /* Reading the history file needs rights that an agent's role should not have. So sql/setup-postgresql.sql
  * creates a function that reads only this file. Without the rights and without the function, the server
  * refuses. */
-void rm_pg_lineage_question(const struct pg_conn *c, char sql[96])
+void rm_pg_timeline_question(const struct pg_conn *c, char sql[96])
 {
     if (c->rm->reads_history && !c->rm->superuser)
         snprintf(sql, 96, "SELECT assent.timeline_history()");
@@ -61,7 +61,7 @@ bool rm_pg_history_fork(const char *history, uint32_t timeline, uint64_t *lsn)
     return false;
 }
 
-static const char *lineage_of_fork(const struct pg_conn *c, const struct pg_xid_info *vote, uint64_t fork,
+static const char *timeline_of_fork(const struct pg_conn *c, const struct pg_xid_info *vote, uint64_t fork,
                                    char text[TEXT_LIMIT + 1])
 {
     if (vote->lsn != 0 && vote->lsn <= fork)
@@ -79,7 +79,7 @@ static const char *lineage_of_fork(const struct pg_conn *c, const struct pg_xid_
     return text;
 }
 
-const char *rm_pg_lineage_answer(const struct pg_conn *c, const struct pg_xid_info *vote, const PGresult *r,
+const char *rm_pg_timeline_answer(const struct pg_conn *c, const struct pg_xid_info *vote, const PGresult *r,
                                  bool *again, char text[TEXT_LIMIT + 1])
 {
     const char *history = rm_pg_value(r, 0);
@@ -87,7 +87,7 @@ const char *rm_pg_lineage_answer(const struct pg_conn *c, const struct pg_xid_in
 
     *again = false;
     if (history != NULL && rm_pg_history_fork(history, vote->timeline, &fork))
-        return lineage_of_fork(c, vote, fork, text);
+        return timeline_of_fork(c, vote, fork, text);
     if (history != NULL || rm_pg_is_sqlstate(r, "58P01"))
         snprintf(text, TEXT_LIMIT + 1,
                  "not prepared: it was on timeline %" PRIu32 ", and the server that answers now is on %" PRIu32

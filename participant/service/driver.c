@@ -105,7 +105,7 @@ static void tested(struct service_job *job)
     service_answer_json(job, o);
 }
 
-void service_rm_test(struct rm *rm, const char *gid, rm_json_cb done, void *arg)
+void service_rm_check_setup(struct rm *rm, const char *gid, rm_json_cb done, void *arg)
 {
     char group[GID_SIZE];
 
@@ -588,5 +588,5 @@ const struct rm_ops service_ops = {
     .list = service_rm_list,
     .inspect = service_rm_inspect,
     .diagnose = service_rm_diagnose,
-    .test = service_rm_test,
+    .test = service_rm_check_setup,
 };

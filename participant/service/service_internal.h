@@ -42,6 +42,6 @@ void service_rm_list(struct rm *rm, const char *prefix, const char *after, unsig
                      void *arg);
 void service_rm_inspect(struct rm *rm, const char *gid, rm_json_cb done, void *arg);
 void service_rm_diagnose(struct rm *rm, const char *prefix, rm_json_cb done, void *arg);
-void service_rm_test(struct rm *rm, const char *gid, rm_json_cb done, void *arg);
+void service_rm_check_setup(struct rm *rm, const char *gid, rm_json_cb done, void *arg);
 
 #endif

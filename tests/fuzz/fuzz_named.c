@@ -33,19 +33,19 @@ void fuzz_named_run(const uint8_t *data, size_t len)
 {
     const char *path = fuzz_file(data, len);
     struct tx_error e = {0};
-    struct named t;
+    struct allowlist t;
 
-    if (named_load(&t, path, &e) != TX_OK) {
+    if (allowlist_load(&t, path, &e) != TX_OK) {
         fuzz_check((e.code == TX_EINVAL || e.code == TX_EBUSY) && strstr(e.msg, path) != NULL);
         return;
     }
     fuzz_check(t.restricted && t.n > 0);
     for (size_t i = 0; i < t.n; i++) {
         fuzz_check(wire_name_valid(t.list[i].name) && stands_in(data, len, t.list[i].sql));
-        fuzz_check(named_resolve(&t, t.list[i].name, NULL) == t.list[i].sql);
+        fuzz_check(allowlist_resolve(&t, t.list[i].name, NULL) == t.list[i].sql);
     }
-    fuzz_check(named_resolve(&t, "@", NULL) == NULL && named_resolve(&t, "DROP TABLE x", NULL) == NULL);
-    named_release(&t);
+    fuzz_check(allowlist_resolve(&t, "@", NULL) == NULL && allowlist_resolve(&t, "DROP TABLE x", NULL) == NULL);
+    allowlist_release(&t);
 }
 
 void fuzz_named_seed(struct fuzz_sink *to)

@@ -64,7 +64,7 @@ static inline int agent_kit_close(void **state)
 {
     (void)state;
     statements_release(&agent.statements);
-    verdicts_release(&agent.verdicts);
+    decision_cache_release(&agent.verdicts);
     branches_release(&agent.branches);
     outbox_release(&agent.outbox);
     return 0;

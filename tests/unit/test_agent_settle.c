@@ -183,7 +183,7 @@ static void send_work(uint8_t kind, const char *evidence)
         .kind = kind, .id = id, .branch = 1, .branch_kind = BRANCH_DIRECT, .resource = "bank", .evidence = evidence};
     x.due = true;
     pthread_mutex_unlock(&x.kit->mutex);
-    pull_wake(&x.agent.pull); /* the kit answers each PULL only once */
+    coordinator_client_wake(&x.agent.pull); /* the kit answers each PULL only once */
 }
 
 /* Waits for report number n, counted from 0, and returns it. */

@@ -29,20 +29,20 @@ static unsigned few_processors(unsigned connections)
 /* Simulates a queue that never empties, and returns the final number of connections. */
 static unsigned grow(server_rate rate, uint64_t connect_ms, uint64_t for_ms)
 {
-    struct pg_growth g = {0};
+    struct pg_pool_size g = {0};
     unsigned have = 1, opening = 0;
     uint64_t now = 1000, end = now + for_ms, opened = 0;
 
-    pg_growth_connected(&g, now, connect_ms);
+    pg_pool_size_connected(&g, now, connect_ms);
     for (; now < end; now += TURN_MS) {
         g.finished += rate(have) * TURN_MS / 1000;
         if (opening > 0 && now >= opened + connect_ms) {
             have += opening;
             opening = 0;
-            pg_growth_connected(&g, now, connect_ms);
+            pg_pool_size_connected(&g, now, connect_ms);
         }
         if (opening == 0 && have < MOST) {
-            opening = pg_growth_wanted(&g, now, have, 500, 200);
+            opening = pg_pool_size_wanted(&g, now, have, 500, 200);
             opened = now;
         }
     }
@@ -72,29 +72,29 @@ static void test_one_by_one_where_they_start_slowly(void **state)
 
 static void test_none_without_need(void **state)
 {
-    struct pg_growth g = {0};
+    struct pg_pool_size g = {0};
 
     (void)state;
-    pg_growth_connected(&g, 1000, 5);
-    assert_int_equal(pg_growth_wanted(&g, 2000, 1, 0, 0), 0);
-    assert_int_equal(pg_growth_wanted(&g, 2000, 1, 2, 0), 2);
-    assert_int_equal(pg_growth_wanted(&g, 2000, 1, 100, 0), 3);
+    pg_pool_size_connected(&g, 1000, 5);
+    assert_int_equal(pg_pool_size_wanted(&g, 2000, 1, 0, 0), 0);
+    assert_int_equal(pg_pool_size_wanted(&g, 2000, 1, 2, 0), 2);
+    assert_int_equal(pg_pool_size_wanted(&g, 2000, 1, 100, 0), 3);
     g.finished = 1000;
-    assert_int_equal(pg_growth_wanted(&g, 2900, 4, 100, 4), 0); /* the wait is short */
-    assert_int_equal(pg_growth_wanted(&g, 2900, 4, 100, 6), 1);
+    assert_int_equal(pg_pool_size_wanted(&g, 2900, 4, 100, 4), 0); /* the wait is short */
+    assert_int_equal(pg_pool_size_wanted(&g, 2900, 4, 100, 6), 1);
 }
 
 /* An application's branch takes the next connection that recovery frees. */
 static void test_work_beside_a_recovery(void **state)
 {
-    const struct pg_growth g = {.connect_ms = 100};
+    const struct pg_pool_size g = {.connect_ms = 100};
 
     (void)state;
-    assert_int_equal(pg_growth_wanted_to_work(&g, 4, 3, 20), 0);
-    assert_int_equal(pg_growth_wanted_to_work(&g, 4, 3, 120), 1);
-    assert_int_equal(pg_growth_wanted_to_work(&g, 4, 30, 0), 26);
-    assert_int_equal(pg_growth_wanted_to_work(&g, 0, 1, 0), 1);
-    assert_int_equal(pg_growth_wanted_to_work(&g, 0, 0, 0), 0);
+    assert_int_equal(pg_pool_size_wanted_to_work(&g, 4, 3, 20), 0);
+    assert_int_equal(pg_pool_size_wanted_to_work(&g, 4, 3, 120), 1);
+    assert_int_equal(pg_pool_size_wanted_to_work(&g, 4, 30, 0), 26);
+    assert_int_equal(pg_pool_size_wanted_to_work(&g, 0, 1, 0), 1);
+    assert_int_equal(pg_pool_size_wanted_to_work(&g, 0, 0, 0), 0);
 }
 
 /* Each threshold, from both sides. */
@@ -111,18 +111,18 @@ static void test_thresholds(void **state)
         {10, 10000, 0, 1, 800, 4, 11, 1},  {10, 9999, 0, 1, 800, 4, 11, 0},   /* too early for another try */
         {10, 2000, 1000, 1, 0, 4, 11, 1},  {10, 2000, 1001, 1, 0, 4, 11, 0},  /* after a pause */
     };
-    const struct pg_growth quick = {.connect_ms = 10};
+    const struct pg_pool_size quick = {.connect_ms = 10};
 
     (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
-        struct pg_growth g = {cases[i].connect_ms, 50000 - cases[i].measured_ms, 50000 - cases[i].paused_ms,
+        struct pg_pool_size g = {cases[i].connect_ms, 50000 - cases[i].measured_ms, 50000 - cases[i].paused_ms,
                               cases[i].finished, cases[i].rate};
 
-        assert_int_equal(pg_growth_wanted(&g, 50000, cases[i].have, 9, cases[i].wait_ms), cases[i].wanted);
+        assert_int_equal(pg_pool_size_wanted(&g, 50000, cases[i].have, 9, cases[i].wait_ms), cases[i].wanted);
     }
-    assert_int_equal(pg_growth_wanted_to_work(&quick, 2, 2, 11), 1);
-    assert_int_equal(pg_growth_wanted_to_work(&quick, 2, 2, 10), 0);
-    assert_int_equal(pg_growth_wanted_to_work(&quick, 2, 0, 11), 0);
+    assert_int_equal(pg_pool_size_wanted_to_work(&quick, 2, 2, 11), 1);
+    assert_int_equal(pg_pool_size_wanted_to_work(&quick, 2, 2, 10), 0);
+    assert_int_equal(pg_pool_size_wanted_to_work(&quick, 2, 0, 11), 0);
 }
 
 int main(void)

@@ -32,7 +32,7 @@ struct fixture {
     uv_timer_t limit;
     struct channel server;
     struct wire_scratch scratch;
-    struct pull pull;
+    struct coordinator_client pull;
     struct outbox outbox;
     struct wire_report reports[REPORT_LIMIT];
     /* the coordinator */
@@ -188,7 +188,7 @@ static bool refused(void *arg, size_t n, const char *why)
 static void stop(void)
 {
     x.over = true;
-    pull_close(&x.pull);
+    coordinator_client_close(&x.pull);
     uv_close((uv_handle_t *)&x.listening, NULL);
     uv_close((uv_handle_t *)&x.limit, NULL);
 }
@@ -199,12 +199,12 @@ static void work(void *arg, const struct wire_work *m)
     x.n_definitions += m->n_definitions;
     if (x.names_others)
         assert_int_equal(x.pull.n_conns, 1);
-    x.was_unserved = x.was_unserved || !pull_is_served(&x.pull);
+    x.was_unserved = x.was_unserved || !coordinator_client_is_served(&x.pull);
     outbox_received(&x.outbox, m->received);
     if (x.outbox.n == 0)
         stop();
     else
-        pull_wake(&x.pull);
+        coordinator_client_wake(&x.pull);
 }
 
 static void on_limit(uv_timer_t *timer)
@@ -269,7 +269,7 @@ static void run(unsigned limit_ms)
 {
     struct slow *line = NULL;
     char far[160];
-    struct pull_options options = {.loop = &x.loop,
+    struct coordinator_client_options options = {.loop = &x.loop,
                                    .probe = "bank",
                                    .security = x.secure || x.agent.insecure ? &x.agent : NULL,
                                    .fill = fill,
@@ -294,12 +294,12 @@ static void run(unsigned limit_ms)
     if (x.distant)
         line = go_far(address, far);
     options.coordinators = x.distant ? far : address;
-    assert_int_equal(pull_open(&x.pull, &options, &e), TX_OK);
+    assert_int_equal(coordinator_client_open(&x.pull, &options, &e), TX_OK);
     if (stopped_clock_stands())
         tick_once_connected();
     uv_run(&x.loop, UV_RUN_DEFAULT);
     channel_close(&x.server);
-    pull_release(&x.pull);
+    coordinator_client_release(&x.pull);
     if (line != NULL) {
         slow_free(line);
         close(x.nobody);

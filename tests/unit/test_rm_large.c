@@ -25,9 +25,9 @@ static const char *answer_rows(const char *sql)
 /* Whether the row counts as too large after libpq's socket has received `bytes` since the last result. */
 static bool is_too_large(struct pg_conn *c, uint64_t bytes)
 {
-    rm_pg_flood_reset(c);
+    rm_pg_result_limit_reset(c);
     c->waited += bytes;
-    return rm_pg_flood_row_too_large(c);
+    return rm_pg_result_limit_row_too_large(c);
 }
 
 static bool fills(struct pg_conn *c, uint64_t bytes, size_t before, size_t after)
@@ -35,7 +35,7 @@ static bool fills(struct pg_conn *c, uint64_t bytes, size_t before, size_t after
     in_use = before;
     is_too_large(c, bytes);
     in_use = after;
-    return rm_pg_flood_fills_memory(c);
+    return rm_pg_result_limit_fills_memory(c);
 }
 
 static void ignore_row(struct pg_job *job, const PGresult *row)
@@ -60,8 +60,8 @@ static void test_postgresqls_limits(void **state)
     assert_true(fills(&c, 4096, MEMORY_MOST, MEMORY_MOST + 1));
     assert_false(fills(&c, 4096, 0, (24 << 20) + 1));
     assert_true(fills(&c, 4096, 0, (24 << 20) + 2));
-    rm_pg_flood_reset(&c);
-    assert_false(rm_pg_flood_fills_memory(&c));
+    rm_pg_result_limit_reset(&c);
+    assert_false(rm_pg_result_limit_fills_memory(&c));
     job.row = NULL; /* the agent's own queries have no limit */
     assert_false(is_too_large(&c, ROWS_LIMIT + MIB + 1));
 }
