@@ -63,7 +63,8 @@ static void server_send_batch(struct server *s)
  * sent together at the end of the loop turn, or before an answer for another batch. */
 static void server_add_part(struct server *s, const struct reply_to *to)
 {
-    if (s->many.len > 0 && (!same_message(to, &s->wire_batch_to) || s->many.len + s->out.len > WIRE_BATCH_BYTES_LIMIT))
+    if (s->many.len > 0 &&
+        (!same_message(to, &s->wire_batch_to) || s->many.len + s->out.len > WIRE_BATCH_BYTES_LIMIT))
         server_send_batch(s);
     if (s->many.len == 0)
         wire_batch_begin(&s->many);

@@ -88,7 +88,8 @@ static int run_unknown(struct admin_task *t, struct tx_error *e)
 /* Never returns NULL: for an unknown name it returns a command that answers with an error. */
 static const struct admin_command *admin_command_find(const cJSON *question)
 {
-    static const struct admin_command unknown = {"unknown", run_unknown, false, READING, "ask anything", NULL, 0};
+    static const struct admin_command unknown = {"unknown",      run_unknown, false, READING,
+                                                 "ask anything", NULL,        0};
     const char *name = json_string(question, "verb");
 
     for (size_t i = 0; name != NULL && i < admin_command_count; i++) {

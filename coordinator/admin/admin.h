@@ -8,9 +8,9 @@
  * The commands read the state of the leader, the ledger and the log, and pass the operator's changes to the
  * leader. Some commands (show, doctor) also ask agents, so their answers come later.
  *
- * Each command needs a role: an observer may only read, an operator may also change things. A caller without the
- * role gets WIRE_ERROR TX_EDENIED. This module writes the audit lines for denials and changes, so its caller
- * need not.
+ * Each command needs a role: an observer may only read, an operator may also change things. A caller without
+ * the role gets WIRE_ERROR TX_EDENIED. This module writes the audit lines for denials and changes, so its
+ * caller need not.
  *
  * If only the leader can answer a command, the other nodes refuse it with WIRE_ERROR TX_ENOTLEADER and the
  * leader's address. */

@@ -1,8 +1,8 @@
 /* request: one operator's question while it is being answered. Only admin.c and the files of its commands
  * (admin_*.c) use it.
  *
- * A command adds its results to the answer. If it must wait for the log or for agents, it keeps a reference to the
- * task and releases it when the last result has arrived. The last release sends the answer.
+ * A command adds its results to the answer. If it must wait for the log or for agents, it keeps a reference to
+ * the task and releases it when the last result has arrived. The last release sends the answer.
  *
  * Two fields of an answer are for txadmin, which repeats questions. "ask_again": the answer reflects a state
  * that passes by itself, and repeating the question is safe. "in_effect": a change is refused only because it
@@ -35,13 +35,14 @@ struct admin_awaited {
 /* Returns TX_OK, or an error that becomes the answer. */
 typedef int (*admin_run)(struct admin_task *t, struct tx_error *e);
 
-/* The passing states that make txadmin ask a command again. All commands also wait for TX_EBUSY and TX_ENOTLEADER. */
+/* The passing states that make txadmin ask a command again. All commands also wait for TX_EBUSY and
+ * TX_ENOTLEADER. */
 enum admin_wait {
     WAIT_LEADER = 1 << 0, /* any node answers, but the answer is poorer during an election */
     WAIT_AGENTS = 1 << 1, /* the answer is incomplete until the agents have connected to a new leader */
     WAIT_SCANS = 1 << 2,  /* a new leader may not have heard of the transaction's branches yet */
     WAIT_NODES = 1 << 3,  /* a new leader may refuse because it has not heard from a node yet */
-    WAIT_LOG = 1 << 4,    /* the command writes to the log, which refuses that during a transfer of leadership */
+    WAIT_LOG = 1 << 4, /* the command writes to the log, which refuses that during a transfer of leadership */
     /* The leader lost the lead before it knew the change's outcome. Only for commands that find out from the
      * group's state whether the change was made. */
     WAIT_OUTCOME = 1 << 5,
@@ -116,8 +117,8 @@ struct admin {
 struct admin_task *admin_task_new(struct admin *a, const struct reply_to *from);
 /* Frees the task without an answer. */
 void admin_task_free(struct admin_task *t);
-/* Whether the command changes something, and must be audited. That applies to every command that observers may not
- * use. */
+/* Whether the command changes something, and must be audited. That applies to every command that observers may
+ * not use. */
 bool admin_task_is_act(const struct admin_task *t);
 /* Returns TX_EBUSY if the resource's agent may still be on its way to this new leader. NULL stands for any
  * resource. */

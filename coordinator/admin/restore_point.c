@@ -282,12 +282,13 @@ static void point_on_pause(void *arg, enum commit_pause_event event, const struc
 static void point_pause(struct point *p)
 {
     const char *resources[POINT_RESOURCE_LIMIT];
-    const struct commit_pause_request request = {.strength = p->step == POINT_CHECK ? PAUSE_APPLIED : PAUSE_FINISHED,
-                                         .limit_ms = p->limit_ms,
-                                         .n_resources = p->step == POINT_CHECK ? 0 : p->n,
-                                         .resources = resources,
-                                         .on_event = point_on_pause,
-                                         .arg = p};
+    const struct commit_pause_request request = {.strength =
+                                                     p->step == POINT_CHECK ? PAUSE_APPLIED : PAUSE_FINISHED,
+                                                 .limit_ms = p->limit_ms,
+                                                 .n_resources = p->step == POINT_CHECK ? 0 : p->n,
+                                                 .resources = resources,
+                                                 .on_event = point_on_pause,
+                                                 .arg = p};
 
     for (size_t i = 0; i < p->n; i++)
         resources[i] = p->members[i].resource;
@@ -384,7 +385,9 @@ void point_begin(struct point **list, struct leader *d, uint64_t now, const stru
     p->leader = d;
     p->request = *request;
     p->step = request->step;
-    p->limit_ms = limit_ms == 0 ? PAUSE_DEFAULT_MS : limit_ms < PAUSE_MOST_MS ? (unsigned)limit_ms : PAUSE_MOST_MS;
+    p->limit_ms = limit_ms == 0              ? PAUSE_DEFAULT_MS
+                  : limit_ms < PAUSE_MOST_MS ? (unsigned)limit_ms
+                                             : PAUSE_MOST_MS;
     snprintf(p->target, sizeof p->target, "%s", request->target);
     buf_init(&p->ledger);
     DL_APPEND(*list, p);

@@ -166,7 +166,8 @@ enum {
 };
 
 /* Looks up the key in the applied ledger, as the server does for each request. */
-static bool authenticator_find_caller(const struct authenticator *g, const uint8_t key[KEY_SIZE], struct caller *out)
+static bool authenticator_find_caller(const struct authenticator *g, const uint8_t key[KEY_SIZE],
+                                      struct caller *out)
 {
     const struct key_entry *entry;
 

@@ -73,7 +73,8 @@ struct authenticator_options {
 
 /* Reads this node's key and keys file. Errors are those of security_open(). `g` must not move until
  * authenticator_release(). */
-int authenticator_open(struct authenticator *g, const struct authenticator_options *options, struct tx_error *e);
+int authenticator_open(struct authenticator *g, const struct authenticator_options *options,
+                       struct tx_error *e);
 void authenticator_release(struct authenticator *g);
 
 /* These return NULL if the node runs with `insecure`. */
@@ -81,9 +82,9 @@ const struct channel_security *authenticator_everybody(const struct authenticato
 const struct channel_security *authenticator_nodes(const struct authenticator *g);
 const struct keyring *authenticator_file(const struct authenticator *g);
 
-/* Sets when the authenticator starts to give unknown keys a reason for the refusal. A node that has just started, or has
- * no leader, may not have received the newest keys yet. Until it has, it stays silent instead of wrongly
- * reporting a key as unknown. */
+/* Sets when the authenticator starts to give unknown keys a reason for the refusal. A node that has just
+ * started, or has no leader, may not have received the newest keys yet. Until it has, it stays silent instead
+ * of wrongly reporting a key as unknown. */
 void authenticator_end_grace(struct authenticator *g, bool leading, bool knows_leader);
 
 /* Whether this node trusts the key as a coordinator's, judging by its own ledger, log and keys file. A list
@@ -97,12 +98,14 @@ bool authenticator_take_keys(struct authenticator *g, const uint8_t by[KEY_SIZE]
 
 /* Whether both are trusted coordinators' keys with the same name. Then they are the old and the new key of one
  * node. */
-bool authenticator_one_node(const struct authenticator *g, const uint8_t a[KEY_SIZE], const uint8_t b[KEY_SIZE]);
+bool authenticator_one_node(const struct authenticator *g, const uint8_t a[KEY_SIZE],
+                            const uint8_t b[KEY_SIZE]);
 
-/* Call this while there is no leader. From then on the authenticator also trusts coordinators' keys from log entries
- * that are not applied yet, so that a leader can be elected. */
+/* Call this while there is no leader. From then on the authenticator also trusts coordinators' keys from log
+ * entries that are not applied yet, so that a leader can be elected. */
 void authenticator_look_ahead(struct authenticator *g, const struct replog *log);
-/* Call this after log entries were applied. Once all entries that authenticator_look_ahead() has read are applied, the authenticator goes back to using the applied ledger. */
+/* Call this after log entries were applied. Once all entries that authenticator_look_ahead() has read are
+ * applied, the authenticator goes back to using the applied ledger. */
 void authenticator_caught_up(struct authenticator *g, const struct replog *log);
 
 /* If the ledger's keys have changed since the last call, calls `drop` for each revoked key. */

@@ -25,7 +25,7 @@ static const struct authorize_rule {
 };
 
 bool authorize_caller(const struct ledger *l, const struct keyring *file, const uint8_t key[KEY_SIZE],
-                   struct caller *out)
+                      struct caller *out)
 {
     const struct ledger_key *known = ledger_get_key(l, key);
     const struct key_entry *entry = known == NULL && file != NULL ? keyring_find(file, key) : NULL;
@@ -110,7 +110,7 @@ bool authorize_serves(const struct caller *c, const char *resource)
 }
 
 int authorize_request(const struct ledger *l, const struct caller *c, const struct wire_message *m,
-                 struct tx_error *e)
+                      struct tx_error *e)
 {
     static const struct authorize_rule none = {0, NULL};
     const struct authorize_rule *rule =

@@ -25,16 +25,16 @@ struct caller {
 /* Finds the name, roles and resources of a key. The ledger decides; the node's own keys file counts only for
  * keys that the ledger does not know. Returns false if the key is revoked or unknown. */
 bool authorize_caller(const struct ledger *l, const struct keyring *file, const uint8_t key[KEY_SIZE],
-                   struct caller *out);
+                      struct caller *out);
 
 /* Returns the key's name, even if the key is revoked. Returns NULL if the ledger does not know the key. */
 const char *authorize_name(const struct ledger *l, const uint8_t key[KEY_SIZE]);
 
 /* Checks whether the caller may send this request. If not, returns TX_EDENIED with a message that names the
- * role that is needed. Afterwards, check the command of a WIRE_ADMIN with authorize_command(), and each resource
- * of a WIRE_PULL with authorize_serves(). */
+ * role that is needed. Afterwards, check the command of a WIRE_ADMIN with authorize_command(), and each
+ * resource of a WIRE_PULL with authorize_serves(). */
 int authorize_request(const struct ledger *l, const struct caller *c, const struct wire_message *m,
-                 struct tx_error *e);
+                      struct tx_error *e);
 /* Returns TX_EDENIED unless the caller has one of `roles`. `act` describes the request in the error message, as
  * in "add a node". */
 int authorize_command(const struct caller *c, const char *act, unsigned roles, struct tx_error *e);

@@ -199,7 +199,8 @@ static void group_send_keys(struct group *g)
     if (g->options.security == NULL)
         return;
     note_begin(g, &out, NOTE_FILE);
-    if (!leader_is_active(g->leader) && file_operators_write(authenticator_file(g->options.authenticator), l, &out) > 0)
+    if (!leader_is_active(g->leader) &&
+        file_operators_write(authenticator_file(g->options.authenticator), l, &out) > 0)
         note_end(g, &out);
     else
         buf_release(&out);

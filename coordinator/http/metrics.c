@@ -125,7 +125,8 @@ void node_metrics_note_proposal(struct node_metrics *m, uint64_t proposal_id)
 void node_metrics_note_commit(struct node_metrics *m, uint64_t proposal_id)
 {
     if (m->newest_proposal_id - proposal_id < METRICS_PROPOSAL_LIMIT)
-        histogram_add(&m->log_append, histogram_now_us() - m->proposed_us[proposal_id % METRICS_PROPOSAL_LIMIT]);
+        histogram_add(&m->log_append,
+                      histogram_now_us() - m->proposed_us[proposal_id % METRICS_PROPOSAL_LIMIT]);
 }
 
 void node_metrics_note_leader(struct node_metrics *m, uint64_t term, uint64_t leader_id)

@@ -35,7 +35,7 @@ static bool note_awaited(const struct leader *ld, const struct commit_pause *p, 
 
 /* Searches `due` before `due_seldom`, which an outage of another resource may have made very long. */
 struct leader_txn *backlog_find(const struct leader *ld, const struct commit_pause *p, uint64_t until_ms,
-                            struct backlog *last)
+                                struct backlog *last)
 {
     struct leader_txn *const lists[] = {ld->due, ld->due_seldom};
     struct leader_txn *t = transactions_find(ld, last->id.session, last->id.sequence);

@@ -93,7 +93,8 @@ static const struct transition {
     {COMMIT_STAGED, COMMIT_VOTED, VOTES_IN, COMMIT_DECIDING, COMMIT_DO_PROPOSE, "staged, and all are prepared"},
     {COMMIT_STAGED, COMMIT_REFUSED, ALWAYS, COMMIT_DECIDING, COMMIT_DO_PROPOSE,
      "a branch can never be prepared"},
-    {COMMIT_STAGED, COMMIT_CLIENT_SILENT, ALWAYS, COMMIT_INSPECTING, COMMIT_DO_RESOLVE_STAGED, "its client is silent"},
+    {COMMIT_STAGED, COMMIT_CLIENT_SILENT, ALWAYS, COMMIT_INSPECTING, COMMIT_DO_RESOLVE_STAGED,
+     "its client is silent"},
     {COMMIT_STAGED, COMMIT_DECISION_LOGGED, BRANCHES_LEFT, COMMIT_RESOLVING,
      COMMIT_DO_ANSWER | COMMIT_DO_HAND_OUT, "an earlier proposal was logged after all"},
     {COMMIT_STAGED, COMMIT_DECISION_LOGGED, BRANCHES_DONE, COMMIT_ENDING, COMMIT_DO_ANSWER | COMMIT_DO_END,
@@ -192,8 +193,8 @@ static const struct transition *find_transition(const struct commit_fsm *c, enum
     return NULL;
 }
 
-void commit_fsm_init(struct commit_fsm *c, enum verdict verdict, bool agents_finish, struct commit_branch *branches,
-                 size_t n)
+void commit_fsm_init(struct commit_fsm *c, enum verdict verdict, bool agents_finish,
+                     struct commit_branch *branches, size_t n)
 {
     memset(c, 0, sizeof *c);
     c->verdict = verdict;
@@ -251,7 +252,7 @@ bool commit_fsm_staged(const struct commit_fsm *c)
 }
 
 unsigned commit_fsm_vote(struct commit_fsm *c, struct commit_branch *b, enum commit_branch_state vote,
-                     const char *evidence)
+                         const char *evidence)
 {
     assert(vote == BRANCH_VOTED_YES || vote == BRANCH_VOTED_READ_ONLY || vote == BRANCH_VOTED_NO);
     if (c->state == COMMIT_RESOLVING && c->verdict == VERDICT_ABORT && vote != BRANCH_VOTED_YES)

@@ -51,14 +51,14 @@ enum { COMMIT_STATES = COMMIT_OVER + 1, COMMIT_EVENTS = COMMIT_ENDED + 1 };
 
 /* What the caller must do after a step, in this order. */
 enum commit_action {
-    COMMIT_DO_PREPARE = 1,   /* ask the remote branches for their votes */
-    COMMIT_DO_RESOLVE_STAGED = 2,    /* have agents check which branches are prepared */
-    COMMIT_DO_PROPOSE = 4,   /* propose the verdict */
-    COMMIT_DO_ANSWER = 8,    /* answer requests that wait for the decision */
-    COMMIT_DO_HAND_OUT = 16, /* have agents finish branches */
-    COMMIT_DO_COMPLETE = 32, /* answer requests that wait for completion, if it is reached */
-    COMMIT_DO_END = 64,      /* log the end record with a later entry */
-    COMMIT_DO_DROP = 128,    /* forget the transaction */
+    COMMIT_DO_PREPARE = 1,        /* ask the remote branches for their votes */
+    COMMIT_DO_RESOLVE_STAGED = 2, /* have agents check which branches are prepared */
+    COMMIT_DO_PROPOSE = 4,        /* propose the verdict */
+    COMMIT_DO_ANSWER = 8,         /* answer requests that wait for the decision */
+    COMMIT_DO_HAND_OUT = 16,      /* have agents finish branches */
+    COMMIT_DO_COMPLETE = 32,      /* answer requests that wait for completion, if it is reached */
+    COMMIT_DO_END = 64,           /* log the end record with a later entry */
+    COMMIT_DO_DROP = 128,         /* forget the transaction */
 };
 
 enum commit_branch_state {
@@ -92,8 +92,8 @@ struct commit_fsm {
 };
 
 /* Initializes the state machine. The caller must have filled in branches[0..n). */
-void commit_fsm_init(struct commit_fsm *c, enum verdict verdict, bool agents_finish, struct commit_branch *branches,
-                 size_t n);
+void commit_fsm_init(struct commit_fsm *c, enum verdict verdict, bool agents_finish,
+                     struct commit_branch *branches, size_t n);
 void commit_branch_init(struct commit_branch *b, const struct branch_ref *ref, enum commit_branch_state state);
 
 /* Makes one step and returns its actions. A pair of state and event that the table does not list is a bug and
@@ -118,7 +118,7 @@ bool commit_fsm_staged(const struct commit_fsm *c);
  * BRANCH_VOTED_NO. Returns the actions. If ABORT is logged already, a "no" also means that the branch is
  * finished. */
 unsigned commit_fsm_vote(struct commit_fsm *c, struct commit_branch *b, enum commit_branch_state vote,
-                     const char *evidence);
+                         const char *evidence);
 /* The branch is finished. Returns the actions. */
 unsigned commit_fsm_report(struct commit_fsm *c, struct commit_branch *b);
 /* The client has finished all direct branches. Returns the actions. */

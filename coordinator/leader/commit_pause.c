@@ -171,7 +171,7 @@ static void attempt_enter(struct leader *ld, struct pause_attempt *h, enum attem
 }
 
 static void attempt_notify(struct leader *ld, struct pause_attempt *h, enum commit_pause_event event,
-                          const struct tx_error *e)
+                           const struct tx_error *e)
 {
     attempt_enter(ld, h, event == PAUSE_READY ? ATTEMPT_MARKING : ATTEMPT_GONE);
     h->request.on_event(h->request.arg, event, e);
@@ -206,8 +206,8 @@ static struct pause_attempt *attempt_new(struct leader *ld, const struct commit_
     return h;
 }
 
-int commit_pause_begin(struct leader *ld, uint64_t now, const struct commit_pause_request *request, uint64_t *id,
-               struct tx_error *e)
+int commit_pause_begin(struct leader *ld, uint64_t now, const struct commit_pause_request *request,
+                       uint64_t *id, struct tx_error *e)
 {
     ld->now = now;
     if (!ld->leading)
@@ -377,7 +377,8 @@ struct client_pause {
     UT_hash_handle hh;
 };
 
-static void reply_paused(struct leader *ld, const struct reply_to *to, int code, const char *text, uint64_t index)
+static void reply_paused(struct leader *ld, const struct reply_to *to, int code, const char *text,
+                         uint64_t index)
 {
     const struct wire_message m = {.type = WIRE_PAUSED, .held = {code, code != TX_OK ? text : NULL, index}};
 
@@ -439,10 +440,10 @@ static void client_pause_begin(struct leader *ld, const struct reply_to *from, c
 {
     struct client_pause *c = leader_alloc(1, sizeof *c);
     const struct commit_pause_request request = {.strength = PAUSE_FINISHED,
-                                         .n_resources = m->n_resources,
-                                         .resources = m->resources,
-                                         .on_event = on_pause_event,
-                                         .arg = c};
+                                                 .n_resources = m->n_resources,
+                                                 .resources = m->resources,
+                                                 .on_event = on_pause_event,
+                                                 .arg = c};
     struct tx_error e;
 
     *c = (struct client_pause){.token = m->token, .leader = ld, .to = *from};
@@ -471,7 +472,7 @@ static void client_pause_cancel(struct leader *ld, struct client_pause *c, const
 }
 
 static void client_pause_release(struct leader *ld, struct client_pause *c, const struct reply_to *from,
-                                uint64_t index)
+                                 uint64_t index)
 {
     if (c == NULL || index == 0 || index != c->index) {
         client_pause_cancel(ld, c, from);
@@ -485,7 +486,7 @@ static void client_pause_release(struct leader *ld, struct client_pause *c, cons
 }
 
 void client_pauses_request(struct leader *ld, const struct caller *caller, const struct reply_to *from,
-                          const struct wire_pause *m)
+                           const struct wire_pause *m)
 {
     struct client_pause *c;
 

@@ -2,7 +2,8 @@
  * holder) can mark the same moment in several databases, with snapshots or restore points. Votes, aborts and
  * the finishing of decided branches go on. docs/consistency.md explains why that is correct.
  *
- *   commit_pause_begin() ─▶ PAUSE_READY ─▶ the holder marks every database ─▶ commit_pause_release() ─▶ PAUSE_CONFIRMED
+ *   commit_pause_begin() ─▶ PAUSE_READY ─▶ the holder marks every database ─▶ commit_pause_release() ─▶
+ * PAUSE_CONFIRMED
  *
  * PAUSE_FAILED can come in place of either event, or between them. The marks are known to be consistent only
  * after PAUSE_CONFIRMED.
@@ -48,17 +49,17 @@ struct commit_pause_request {
      * empty. The names are copied. */
     size_t n_resources;
     const char *const *resources;
-    /* Reports the hold's progress. It is never called from inside commit_pause_begin(), commit_pause_release() or
-     * commit_pause_cancel(), and may call them. After PAUSE_CONFIRMED or PAUSE_FAILED the hold is gone. `e` is NULL
-     * except for PAUSE_FAILED. leader_free() does not call it. */
+    /* Reports the hold's progress. It is never called from inside commit_pause_begin(), commit_pause_release()
+     * or commit_pause_cancel(), and may call them. After PAUSE_CONFIRMED or PAUSE_FAILED the hold is gone. `e`
+     * is NULL except for PAUSE_FAILED. leader_free() does not call it. */
     void (*on_event)(void *arg, enum commit_pause_event event, const struct tx_error *e);
     void *arg;
 };
 
-/* Requests a hold and sets *id, which is never 0. Returns TX_ENOTLEADER, TX_EBUSY if there are PAUSE_LIMIT holds
- * already, or TX_EINVAL if limit_ms exceeds PAUSE_MOST_MS. */
-int commit_pause_begin(struct leader *ld, uint64_t now, const struct commit_pause_request *request, uint64_t *id,
-               struct tx_error *e);
+/* Requests a hold and sets *id, which is never 0. Returns TX_ENOTLEADER, TX_EBUSY if there are PAUSE_LIMIT
+ * holds already, or TX_EINVAL if limit_ms exceeds PAUSE_MOST_MS. */
+int commit_pause_begin(struct leader *ld, uint64_t now, const struct commit_pause_request *request,
+                       uint64_t *id, struct tx_error *e);
 /* Lets commits go on at once, and begins the confirmation. Does nothing unless the hold is ready. */
 void commit_pause_release(struct leader *ld, uint64_t id);
 /* Ends the hold in any state, without a further event. Does nothing if it is gone. */
@@ -74,12 +75,12 @@ void commit_pause_clear(struct leader *ld, bool notify);
 /* Serves WIRE_PAUSE, which tx_snapshot_open() sends to pause commits. */
 
 void client_pauses_request(struct leader *ld, const struct caller *caller, const struct reply_to *from,
-                          const struct wire_pause *m);
+                           const struct wire_pause *m);
 /* Frees the clients' holds. Call it after commit_pause_clear(). */
 void client_pauses_clear(struct leader *ld);
 
-/* Keeps transactions from proposing COMMIT or a staged record during a hold (commit_pause.h). A delayed transaction stays
- * in its state, as if the log were slow.
+/* Keeps transactions from proposing COMMIT or a staged record during a hold (commit_pause.h). A delayed
+ * transaction stays in its state, as if the log were slow.
  */
 
 /* A pause of the commits in some resources. The caller owns the struct. */
@@ -95,7 +96,8 @@ bool pauses_covers(const struct commit_pause *p, const char *resource);
 /* Proposes the verdicts of the delayed transactions that no pause covers any more. */
 void pauses_review(struct leader *ld);
 
-/* Call it before proposing the transaction's verdict. Returns true if a pause delays it until pauses_review(). */
+/* Call it before proposing the transaction's verdict. Returns true if a pause delays it until pauses_review().
+ */
 bool pauses_delay(struct leader *ld, struct leader_txn *t);
 /* Removes the transaction from those that a pause delays. Call it before freeing the transaction. */
 void pauses_forget(struct leader *ld, struct leader_txn *t);

@@ -32,7 +32,8 @@ struct open_txn *open_txns_find(const struct leader *ld, const struct txid *id)
     return t;
 }
 
-static struct open_txn *open_txn_add(struct leader *ld, struct client_session *client_session, const struct txid *id)
+static struct open_txn *open_txn_add(struct leader *ld, struct client_session *client_session,
+                                     const struct txid *id)
 {
     struct open_txn *t = leader_alloc(1, sizeof *t);
 
@@ -69,7 +70,8 @@ static void open_txn_set_branches(struct leader *ld, struct open_txn *t, const s
 }
 
 /* A client may report the transactions of its present session, and those of its own ended ones. */
-static bool may_report(const struct leader *ld, const struct client_session *client_session, const struct txid *id)
+static bool may_report(const struct leader *ld, const struct client_session *client_session,
+                       const struct txid *id)
 {
     const struct session *own = ledger_session(ld->ledger, client_session->id),
                          *s = ledger_session(ld->ledger, id->session);
@@ -109,7 +111,8 @@ static void open_txn_take(struct leader *ld, struct client_session *client_sessi
     open_txn_set_branches(ld, t, o);
 }
 
-static void open_txns_take(struct leader *ld, struct client_session *client_session, const struct wire_heartbeat *m)
+static void open_txns_take(struct leader *ld, struct client_session *client_session,
+                           const struct wire_heartbeat *m)
 {
     struct wire_detail d = {.session = client_session->id, .nonce = client_session->nonce};
     struct cur entries;
@@ -142,17 +145,19 @@ void open_txns_report(struct leader *ld, struct client_session *client_session, 
 }
 
 /* Returns the transaction that the client names by this sequence number, or NULL. */
-static struct open_txn *open_txn_reported_as(const struct leader *ld, const struct client_session *client_session,
-                                             uint64_t sequence)
+static struct open_txn *open_txn_reported_as(const struct leader *ld,
+                                             const struct client_session *client_session, uint64_t sequence)
 {
-    struct open_txn *t = open_txns_find(ld, &(struct txid){ld->group, client_session->id, sequence, client_session->nonce});
+    struct open_txn *t =
+        open_txns_find(ld, &(struct txid){ld->group, client_session->id, sequence, client_session->nonce});
 
     for (struct open_txn *other = client_session->open; t == NULL && other != NULL; other = other->next)
         t = other->reported_sequence == sequence ? other : NULL;
     return t;
 }
 
-void open_txns_stamp(struct leader *ld, const struct client_session *client_session, const struct wire_list *list)
+void open_txns_stamp(struct leader *ld, const struct client_session *client_session,
+                     const struct wire_list *list)
 {
     struct wire_stamp s;
     struct cur entries;
@@ -182,7 +187,8 @@ struct wire_detection open_txns_answer(struct leader *ld, const struct client_se
     struct buf *list = &ld->out.victims;
 
     buf_reset(list);
-    for (const struct open_txn *t = client_session != NULL ? client_session->open : NULL; t != NULL; t = t->next) {
+    for (const struct open_txn *t = client_session != NULL ? client_session->open : NULL; t != NULL;
+         t = t->next) {
         if (t->choices > 0)
             wire_victim_put(list, &t->victim);
     }

@@ -229,15 +229,15 @@ static void decide_check_resources(struct leader *ld, struct leader_txn *t, cons
 
         if (known == NULL)
             transactions_reason(t,
-                           "no resource %s: txadmin resource add %s KIND SETTINGS, or start its agent, or "
-                           "correct the name",
-                           resource, resource);
+                                "no resource %s: txadmin resource add %s KIND SETTINGS, or start its agent, or "
+                                "correct the name",
+                                resource, resource);
         else if (m->branches[i].kind == BRANCH_REMOTE && agents_known(ld) &&
                  bindings_first(ld, resource) == NULL)
             transactions_reason(t, "no running agent serves resource %s", resource);
         else if (m->verdict == VERDICT_STAGED && never_settles(known->kind))
             transactions_reason(t, "resource %s is of kind %s, and takes no part in parallel commit", resource,
-                           known->kind);
+                                known->kind);
     }
 }
 
@@ -254,11 +254,11 @@ static void decide_refuse(struct leader_txn *t)
 static void decide_start(struct leader *ld, const struct reply_to *from, const struct wire_decide *m)
 {
     const struct leader_txn_start with = {.id = m->id,
-                                      .verdict = (enum verdict)m->verdict,
-                                      .origin = ORIGIN_CLIENT,
-                                      .agents_finish = m->agents_finish != 0,
-                                      .n = m->n_branches,
-                                      .branches = m->branches};
+                                          .verdict = (enum verdict)m->verdict,
+                                          .origin = ORIGIN_CLIENT,
+                                          .agents_finish = m->agents_finish != 0,
+                                          .n = m->n_branches,
+                                          .branches = m->branches};
     struct leader_txn *t = transactions_add(ld, &with);
 
     leader_txn_set_text(&t->label, m->label);
@@ -296,7 +296,8 @@ void decide_request(struct leader *ld, const struct reply_to *from, const struct
         leader_reply_error(ld, from, TX_EBUSY,
                            "%zu transactions are under way, and that is the limit (max_transactions)",
                            ld->options.max_transactions);
-    else if (quota_check(ld, client_session != NULL ? client_session->owner : NULL, m->branches, m->n_branches, &e) != TX_OK)
+    else if (quota_check(ld, client_session != NULL ? client_session->owner : NULL, m->branches, m->n_branches,
+                         &e) != TX_OK)
         leader_reply_error(ld, from, e.code, "%s", e.msg);
     else
         decide_start(ld, from, m);

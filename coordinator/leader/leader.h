@@ -1,10 +1,10 @@
 /* leader: the leader's work. It receives requests from applications and agents, appends records to the log,
  * and sends answers and work.
  *
- * The leader owns the ledger, and one struct commit_fsm for each transaction in flight, whose steps it turns into
- * messages and log records. All records that it proposes in one turn of the event loop go into one log entry
- * (leader_flush()). The server passes it decoded requests and sends its answers; the replicated log calls it
- * with committed entries.
+ * The leader owns the ledger, and one struct commit_fsm for each transaction in flight, whose steps it turns
+ * into messages and log records. All records that it proposes in one turn of the event loop go into one log
+ * entry (leader_flush()). The server passes it decoded requests and sends its answers; the replicated log calls
+ * it with committed entries.
  *
  * Every node has a struct leader, but on a follower it only applies entries and answers look-ups. Apart from
  * the ledger, everything here is lost when this node stops leading. Clients and agents resend their requests to
@@ -77,8 +77,8 @@ void leader_set_group(struct leader *ld, uint64_t group);
 
 /* For the server and the replicated log */
 
-/* Handles any request except WIRE_ADMIN. The caller must have checked the permission (authorize_request()). A node
- * that does not lead answers WIRE_ERROR TX_ENOTLEADER with the leader's address; it answers WIRE_OUTCOME
+/* Handles any request except WIRE_ADMIN. The caller must have checked the permission (authorize_request()). A
+ * node that does not lead answers WIRE_ERROR TX_ENOTLEADER with the leader's address; it answers WIRE_OUTCOME
  * itself if the log that it has applied contains the decision, because that never changes. */
 void leader_request(struct leader *ld, uint64_t now, uint64_t wall, const struct caller *caller,
                     const struct reply_to *from, const struct wire_message *m);
@@ -91,8 +91,8 @@ void leader_flush(struct leader *ld, uint64_t now);
  * stop. */
 int leader_apply(struct leader *ld, uint64_t now, uint64_t index, const void *data, size_t len,
                  struct tx_error *e);
-/* Reports the result of the proposal `proposal_id`. If `committed`, its entry was applied just before. Otherwise the
- * log refused it, or its outcome is unknown. */
+/* Reports the result of the proposal `proposal_id`. If `committed`, its entry was applied just before.
+ * Otherwise the log refused it, or its outcome is unknown. */
 void leader_proposed(struct leader *ld, uint64_t now, uint64_t proposal_id, bool committed);
 void leader_snapshot(const struct leader *ld, struct buf *out);
 int leader_restore(struct leader *ld, const void *data, size_t len, struct tx_error *e);

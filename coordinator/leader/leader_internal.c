@@ -90,7 +90,8 @@ void leader_propose(struct leader *ld)
 
 uint64_t leader_log(struct leader *ld, struct record *r)
 {
-    assert(record_version(r) <= RECORD_COMMON || leader_check_record_version(ld, record_version(r), NULL) == TX_OK);
+    assert(record_version(r) <= RECORD_COMMON ||
+           leader_check_record_version(ld, record_version(r), NULL) == TX_OK);
     r->at_ms = leader_wall(ld);
     if (ld->batch.n_records > 0 && ld->batch.entry.len > ENTRY_LIMIT)
         leader_propose(ld);

@@ -103,10 +103,10 @@ struct leader_txn {
     uint64_t started_ms; /* when the transaction was created, on the monotonic clock */
     /* When the transaction was created, or when this leader applied its decision or staged record. */
     uint64_t since_ms;
-    uint64_t due_ms;     /* when to check the transaction's timers again */
-    uint64_t proposal_id;     /* identifies the log entry with the transaction's last proposal */
+    uint64_t due_ms;                       /* when to check the transaction's timers again */
+    uint64_t proposal_id;                  /* identifies the log entry with the transaction's last proposal */
     struct client_session *client_session; /* NULL if its session has ended */
-    struct quota_client *owner; /* the client whose share of max_transactions the transaction uses */
+    struct quota_client *owner;            /* the client whose share of max_transactions the transaction uses */
     /* One bit for each branch that counts in its resource's share, see quota.h. */
     uint64_t counted;
     /* Its last commit that waits for a check of a server (lineage.h), numbered by leader.lineage; 0: none. */
@@ -154,7 +154,7 @@ struct client_session {
 /* A client, identified by the name of its keys, with the counts of its sessions and transactions. */
 struct quota_client {
     char name[NAME_LIMIT + 1];
-    size_t n;       /* sessions that are open or being opened */
+    size_t n;    /* sessions that are open or being opened */
     size_t txns; /* transactions under way, including those of ended sessions */
     struct quota *shares;
     UT_hash_handle hh;
@@ -244,7 +244,7 @@ struct served_resource {
     } routed;                         /* as routes_refresh() last saw them */
     size_t unfinished;                /* unfinished branches; recounted whenever resources are listed */
     size_t n_discovered;              /* branches that scans have discovered in the resource */
-    size_t txns;                   /* transactions with an unfinished branch in the resource */
+    size_t txns;                      /* transactions with an unfinished branch in the resource */
     unsigned changes;                 /* grows when the resource's agents change; invalidates `identity` */
     uint64_t waits_asked_ms;          /* when the deadlock detector last asked for the lock waits */
     struct served_identity *identity; /* which database this is; NULL until a client asks */
@@ -343,7 +343,8 @@ struct leader {
     } loop; /* leader.c */
     struct {
         struct quota_client *by_name;
-        /* Stand-in owners: `recovery` for transactions that recovery began, `nobody` for clients without a key. */
+        /* Stand-in owners: `recovery` for transactions that recovery began, `nobody` for clients without a key.
+         */
         struct quota_client recovery, nobody;
     } owners;
     struct {
@@ -374,9 +375,10 @@ struct leader {
     struct {
         uint8_t node_keys[NODE_KEY_LIMIT * KEY_SIZE];
         size_t n_node_keys;
-        uint64_t node_keys_version;         /* ledger_keys_version() when node_keys was filled; 0: never */
-        bool is_due;                        /* the ledger may lack keys from this node's keys file */
-        uint64_t first_proposal_id, last_proposal_id; /* the proposed entries that add the file's keys; 0: none */
+        uint64_t node_keys_version; /* ledger_keys_version() when node_keys was filled; 0: never */
+        bool is_due;                /* the ledger may lack keys from this node's keys file */
+        uint64_t first_proposal_id,
+            last_proposal_id; /* the proposed entries that add the file's keys; 0: none */
     } trust;
     struct {
         struct pending_proposal *proposals;
@@ -467,8 +469,8 @@ struct wire_nodes nodes_list(struct leader *ld);
  */
 
 /* Checks whether every member can read records of this version. Call it before proposing a record that is newer
- * than RECORD_COMMON: leader_check_record_version(ld, record_version(&r), e). TX_EREFUSED: the message names the node that
- * must be upgraded or started. */
+ * than RECORD_COMMON: leader_check_record_version(ld, record_version(&r), e). TX_EREFUSED: the message names
+ * the node that must be upgraded or started. */
 int leader_check_record_version(const struct leader *ld, unsigned version, struct tx_error *e);
 
 #endif

@@ -17,8 +17,8 @@
  * NULL. */
 void lineage_note_commit(struct leader *ld, struct leader_txn *t, const struct commit_branch *b,
                          const struct known_agent *by);
-/* Returns a resource whose check the transaction's end record must wait for, or NULL. The leader is made to flush
- * when the wait is over. */
+/* Returns a resource whose check the transaction's end record must wait for, or NULL. The leader is made to
+ * flush when the wait is over. */
 const char *lineage_delaying_end(const struct leader *ld, const struct leader_txn *t);
 
 /* Notes a prepared branch that counts as committed, and still has its record. */

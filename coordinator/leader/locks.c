@@ -16,7 +16,7 @@ struct lock_call {
     uint64_t session, sequence, number;
     enum lock_op op;
     uint64_t proposal_id; /* for a logged request: the log entry that it waits for */
-    uint64_t due_ms; /* for a watch: when to answer even if the lock has not changed */
+    uint64_t due_ms;      /* for a watch: when to answer even if the lock has not changed */
     char name[LOCK_NAME_LIMIT + 1];
     bool will_claim; /* a logged request will add a claim, which counts against the limits */
     bool is_reached; /* for a watch: the last search for a cycle has passed it */
@@ -111,8 +111,8 @@ static struct wire_locked answer_of_call(const struct leader *ld, const struct l
     return (struct wire_locked){.state = LOCK_DEADLOCK, .text = "unconfirmed"};
 }
 
-/* A client takes an answer as evidence that its request has renewed the session. So it gets TX_EUNKNOWN while the
- * session's expiry is proposed and not yet logged. */
+/* A client takes an answer as evidence that its request has renewed the session. So it gets TX_EUNKNOWN while
+ * the session's expiry is proposed and not yet logged. */
 static void answer_lock_call(struct leader *ld, const struct lock_call *c)
 {
     const struct wire_message m = {.type = WIRE_LOCKED, .locked = answer_of_call(ld, c)};

@@ -122,8 +122,9 @@ static int may_resolve(const struct leader *ld, const struct txid *id, enum verd
                        (unsigned)open->number, open->resource);
     if (n_discovered == 0 && (open == NULL || status != STATUS_OPEN))
         return err_set(e, TX_ENOTFOUND, "no agent sees a prepared branch of it");
-    return transactions_full(ld) ? err_set(e, TX_EBUSY, "too many transactions are under way (max_transactions)")
-                            : 0;
+    return transactions_full(ld)
+               ? err_set(e, TX_EBUSY, "too many transactions are under way (max_transactions)")
+               : 0;
 }
 
 int leader_resolve(struct leader *ld, uint64_t now, uint64_t wall, const struct txid *id, enum verdict verdict,

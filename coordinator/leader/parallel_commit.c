@@ -6,8 +6,8 @@
 
 /* The staged record */
 
-/* Copies the staged record's branches into the transaction, without their evidence. In a staged record evidence only
- * names the database session for staged_resolve_branches(). */
+/* Copies the staged record's branches into the transaction, without their evidence. In a staged record evidence
+ * only names the database session for staged_resolve_branches(). */
 static void staged_load_record(struct leader *ld, struct leader_txn *t, const struct decision *decision)
 {
     struct branch_ref branches[BRANCH_LIMIT];
@@ -34,8 +34,8 @@ void staged_resume(struct leader *ld, struct leader_txn *t)
         transactions_step(ld, t, COMMIT_CLIENT_SILENT);
 }
 
-/* A transaction that has proposed a verdict keeps waiting for it. But the ledger refuses an abort that this leader
- * proposed before it knew of the staged record. Then the transaction returns to the staged state. */
+/* A transaction that has proposed a verdict keeps waiting for it. But the ledger refuses an abort that this
+ * leader proposed before it knew of the staged record. Then the transaction returns to the staged state. */
 void staged_applied(struct leader *ld, struct leader_txn *t, const struct record *r)
 {
     bool refused = r->decide.verdict == VERDICT_ABORT && t->commit.verdict == VERDICT_ABORT;
@@ -99,10 +99,10 @@ void staged_vote(struct leader *ld, struct leader_txn *t, struct commit_branch *
     t->commit.agents_finish = true;
     if (refused)
         transactions_reason(t, "branch %u on %s is not prepared, and can no longer be prepared: %s",
-                       (unsigned)b->number, b->resource, r->text != NULL ? r->text : "no reason given");
+                            (unsigned)b->number, b->resource, r->text != NULL ? r->text : "no reason given");
     transactions_do(ld, t,
-               commit_fsm_vote(&t->commit, b, refused ? BRANCH_VOTED_NO : BRANCH_VOTED_YES,
-                           leader_txn_keep_evidence(t, b, r->evidence)));
+                    commit_fsm_vote(&t->commit, b, refused ? BRANCH_VOTED_NO : BRANCH_VOTED_YES,
+                                    leader_txn_keep_evidence(t, b, r->evidence)));
 }
 
 /* Inspection */

@@ -1,5 +1,5 @@
-/* parallel_commit: the transactions of staged transactions (docs/architecture.md, "Parallel commit"), and how they
- * get a verdict if their client says nothing.
+/* parallel_commit: the transactions of staged transactions (docs/architecture.md, "Parallel commit"), and how
+ * they get a verdict if their client says nothing.
  *
  * A staged transaction is committed as soon as all its branches are prepared. Until then it may still be
  * aborted. Its client is the first to know, and reports it. If the session ends, or the transaction's timeout
@@ -14,8 +14,8 @@
 
 /* Handles an applied DECIDE record after which the transaction is staged, and still has no decision. */
 void staged_applied(struct leader *ld, struct leader_txn *t, const struct record *r);
-/* Loads the transaction from the staged record in the ledger. If its session is over, agents must check its branches
- * at once. */
+/* Loads the transaction from the staged record in the ledger. If its session is over, agents must check its
+ * branches at once. */
 void staged_resume(struct leader *ld, struct leader_txn *t);
 
 /* Handles the client's COMMIT or ABORT, whose branches replace the staged ones. TX_EINVAL: one of them was not

@@ -86,9 +86,9 @@ static struct wire_task inquiry_item(const struct leader *ld, const struct task 
         (const struct pending_inquiry *)((const char *)w - offsetof(struct pending_inquiry, task));
 
     return (struct wire_task){.kind = TASK_INSPECT,
-                                   .id = {.group = ld->group, .sequence = i->number},
-                                   .resource = i->resource,
-                                   .text = i->question};
+                              .id = {.group = ld->group, .sequence = i->number},
+                              .resource = i->resource,
+                              .text = i->question};
 }
 
 static void queue_inquiry(struct leader *ld, struct pending_inquiry *i)

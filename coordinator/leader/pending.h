@@ -7,8 +7,8 @@
 
 /* Returns whether PENDING_LIMIT is reached. */
 bool pending_is_full(const struct leader *ld);
-/* Calls `done` when the entry `proposal_id` is applied or lost. The caller may set the verdict for `done` in the
- * returned struct. */
+/* Calls `done` when the entry `proposal_id` is applied or lost. The caller may set the verdict for `done` in
+ * the returned struct. */
 struct pending_proposal *pending_add_proposal(struct leader *ld, uint64_t proposal_id, leader_done_cb done,
                                               void *arg);
 void pending_proposed(struct leader *ld, uint64_t proposal_id, bool committed);

@@ -215,11 +215,11 @@ static size_t quota_size(const struct leader *ld, const struct quota_client *o, 
     return s != NULL ? s->n : 0;
 }
 
-/* Checks whether the resource has room for another transaction of this client. The client's own transactions count
- * RESOURCE_PART times, so a busy client is refused before a new one is. A client that is alone may have half of
- * all slots. */
+/* Checks whether the resource has room for another transaction of this client. The client's own transactions
+ * count RESOURCE_PART times, so a busy client is refused before a new one is. A client that is alone may have
+ * half of all slots. */
 static int quota_check_resource(struct leader *ld, const struct quota_client *o, const char *resource,
-                                 struct tx_error *e)
+                                struct tx_error *e)
 {
     size_t all = bindings_get_resource(ld, resource)->txns;
 
@@ -232,8 +232,8 @@ static int quota_check_resource(struct leader *ld, const struct quota_client *o,
         all, resource);
 }
 
-static bool fits_small_quota(const struct leader *ld, const struct quota_client *o, const struct branch_ref *branches,
-                             size_t n)
+static bool fits_small_quota(const struct leader *ld, const struct quota_client *o,
+                             const struct branch_ref *branches, size_t n)
 {
     for (size_t i = 0; i < n; i++)
         if (ledger_get_resource(ld->ledger, branches[i].resource) == NULL ||
@@ -243,7 +243,7 @@ static bool fits_small_quota(const struct leader *ld, const struct quota_client 
 }
 
 int quota_check(struct leader *ld, const struct quota_client *o, const struct branch_ref *branches, size_t n,
-                 struct tx_error *e)
+                struct tx_error *e)
 {
     int rc = TX_OK;
 

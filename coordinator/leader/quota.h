@@ -2,7 +2,8 @@
  *
  * A client may use as many slots as remain free for the others, so half of them at most. If it reaches that
  * limit because one resource does not finish its branches, it still gets a small share in every other resource.
- * The transactions with an unfinished branch in any one resource must leave a quarter of the slots to other transactions.
+ * The transactions with an unfinished branch in any one resource must leave a quarter of the slots to other
+ * transactions.
  *
  * The aborts that recovery proposes count as one extra client. They start from agents' reports, so they must
  * not use up the share of the transaction's own client.
@@ -19,10 +20,10 @@ void quota_update(struct leader *ld, struct leader_txn *t);
 /* Removes all branches of the transaction from the counts. Call it before they are replaced. */
 void quota_forget(struct leader_txn *t);
 
-/* Checks whether this client may begin another transaction with these branches. `o` is NULL for a client without a
- * key, which has no share of its own. TX_EBUSY: the message names the limit. */
+/* Checks whether this client may begin another transaction with these branches. `o` is NULL for a client
+ * without a key, which has no share of its own. TX_EBUSY: the message names the limit. */
 int quota_check(struct leader *ld, const struct quota_client *o, const struct branch_ref *branches, size_t n,
-                 struct tx_error *e);
+                struct tx_error *e);
 /* Returns whether another heuristic outcome in this resource can be kept for an operator. */
 bool quota_keep_heuristic(const struct leader *ld, const char *resource);
 

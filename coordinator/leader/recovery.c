@@ -165,12 +165,12 @@ static struct wire_task discovered_item(const struct leader *ld, const struct ta
 
     (void)ld;
     return (struct wire_task){.kind = discovered->kind,
-                                   .id = discovered->key.id,
-                                   .label = discovered->parent->label,
-                                   .branch = (uint16_t)discovered->key.branch,
-                                   .branch_kind = BRANCH_DIRECT,
-                                   .resource = discovered->key.resource,
-                                   .evidence = *discovered->evidence != '\0' ? discovered->evidence : NULL};
+                              .id = discovered->key.id,
+                              .label = discovered->parent->label,
+                              .branch = (uint16_t)discovered->key.branch,
+                              .branch_kind = BRANCH_DIRECT,
+                              .resource = discovered->key.resource,
+                              .evidence = *discovered->evidence != '\0' ? discovered->evidence : NULL};
 }
 
 /* Copies the evidence, because somebody else may finish the branch, and the record may be gone when the work is
@@ -178,8 +178,8 @@ static struct wire_task discovered_item(const struct leader *ld, const struct ta
 static void recovery_hand_out(struct leader *ld, struct discovered_branch *discovered, enum task_kind kind,
                               enum task_for for_whom)
 {
-    const char *evidence = ledger_branch_evidence(ld->ledger, &discovered->key.id, (uint16_t)discovered->key.branch,
-                                            discovered->key.resource);
+    const char *evidence = ledger_branch_evidence(ld->ledger, &discovered->key.id,
+                                                  (uint16_t)discovered->key.branch, discovered->key.resource);
 
     if (!tasks_due(ld, &discovered->task))
         return;
@@ -204,11 +204,11 @@ static void propose_abort(struct leader *ld, const struct txid *id, enum origin 
 {
     struct branch_ref branches[BRANCH_LIMIT];
     const struct leader_txn_start start = {.id = *id,
-                                       .verdict = VERDICT_ABORT,
-                                       .origin = origin,
-                                       .agents_finish = true,
-                                       .n = recovery_collect_branches(ld, id, branches),
-                                       .branches = branches};
+                                           .verdict = VERDICT_ABORT,
+                                           .origin = origin,
+                                           .agents_finish = true,
+                                           .n = recovery_collect_branches(ld, id, branches),
+                                           .branches = branches};
     struct leader_txn *leader_txn;
 
     if (quota_check(ld, &ld->owners.recovery, start.branches, start.n, NULL) != TX_OK)
@@ -330,7 +330,8 @@ void recovery_take_report(struct leader *ld, const struct known_agent *a, const 
 {
     enum ledger_status status = ledger_branch_status(ld->ledger, &r->id);
     struct leader_txn *leader_txn = transactions_find(ld, r->id.session, r->id.sequence);
-    struct commit_branch *b = leader_txn == NULL ? NULL : commit_fsm_find(&leader_txn->commit, r->branch, r->resource);
+    struct commit_branch *b =
+        leader_txn == NULL ? NULL : commit_fsm_find(&leader_txn->commit, r->branch, r->resource);
     struct discovered_branch *discovered = status == STATUS_FOREIGN ? NULL : recovery_note_branch(ld, r);
 
     if (discovered == NULL)

@@ -18,10 +18,10 @@ static void explain_refusal(struct leader_txn *t, const char *holder, const stru
 {
     if (holder != NULL && strcmp(holder, voter->address) != 0)
         transactions_reason(t, "branch %u on %s was not prepared, and its agent at %s did not vote",
-                       (unsigned)r->branch, r->resource, holder);
+                            (unsigned)r->branch, r->resource, holder);
     else
         transactions_reason(t, "branch %u on %s voted no: %s", (unsigned)r->branch, r->resource,
-                       r->text != NULL ? r->text : "no reason given");
+                            r->text != NULL ? r->text : "no reason given");
 }
 
 static void take_vote(struct leader *ld, const struct known_agent *a, const struct wire_report *r,
@@ -57,9 +57,9 @@ static bool was_forgotten(const struct leader *ld, const struct wire_report *r, 
     return kind == HEURISTIC_COMMIT && ledger_outcome(ld->ledger, &r->id) == STATUS_FORGOTTEN;
 }
 
-/* Logs the heuristic outcome of a branch that no transaction handles. Skips a transaction that is still undecided,
- * since its branch cannot contradict a decision. The number of these records is limited, because an agent could
- * name transactions of ended sessions without end. */
+/* Logs the heuristic outcome of a branch that no transaction handles. Skips a transaction that is still
+ * undecided, since its branch cannot contradict a decision. The number of these records is limited, because an
+ * agent could name transactions of ended sessions without end. */
 static void log_heuristic(struct leader *ld, const struct wire_report *r, enum heuristic kind)
 {
     enum ledger_status status = ledger_branch_status(ld->ledger, &r->id);
@@ -75,10 +75,11 @@ static void log_heuristic(struct leader *ld, const struct wire_report *r, enum h
     (void)leader_log(ld, &record);
 }
 
-/* Returns the transaction that the report is about, and sets *b to the branch. Returns NULL unless they exist and
- * are in the states `state` and `branch`. */
-static struct leader_txn *leader_txn_in(const struct leader *ld, const struct wire_report *r, enum commit_state state,
-                                enum commit_branch_state branch, struct commit_branch **b)
+/* Returns the transaction that the report is about, and sets *b to the branch. Returns NULL unless they exist
+ * and are in the states `state` and `branch`. */
+static struct leader_txn *leader_txn_in(const struct leader *ld, const struct wire_report *r,
+                                        enum commit_state state, enum commit_branch_state branch,
+                                        struct commit_branch **b)
 {
     struct leader_txn *t = transactions_find(ld, r->id.session, r->id.sequence);
 
@@ -89,7 +90,7 @@ static struct leader_txn *leader_txn_in(const struct leader *ld, const struct wi
 }
 
 static struct leader_txn *finishing_txn(const struct leader *ld, const struct wire_report *r,
-                                       struct commit_branch **b)
+                                        struct commit_branch **b)
 {
     return leader_txn_in(ld, r, COMMIT_RESOLVING, BRANCH_FINISHING, b);
 }

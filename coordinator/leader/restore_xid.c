@@ -11,7 +11,7 @@
 
 enum {
     RESTORE_XID_AGAIN_MS = 5000, /* pause after a question that got no answer */
-    LATER_LIMIT = 1024,      /* limit of remembered aborts; the oldest are overwritten */
+    LATER_LIMIT = 1024,          /* limit of remembered aborts; the oldest are overwritten */
 };
 
 /* A resource's current xid at some time after the restore. */
@@ -52,7 +52,8 @@ static void restore_xid_ask(struct leader *ld, struct served_resource *s)
 
 static bool restore_xid_due(const struct leader *ld, const struct served_resource *s)
 {
-    return s->restore_xid == NULL || (!s->restore_xid->known && ld->now - s->restore_xid->asked_ms >= RESTORE_XID_AGAIN_MS);
+    return s->restore_xid == NULL ||
+           (!s->restore_xid->known && ld->now - s->restore_xid->asked_ms >= RESTORE_XID_AGAIN_MS);
 }
 
 void restore_xid_tick(struct leader *ld)
@@ -83,7 +84,8 @@ void restore_xid_decided(struct leader *ld, const struct txid *id, const struct 
 
 bool restore_xid_has_aborted(const struct leader *ld, const struct txid *id)
 {
-    for (size_t i = 0; ld->restore_xids.later != NULL && i < ld->restore_xids.later->n && i < LATER_LIMIT; i++) {
+    for (size_t i = 0; ld->restore_xids.later != NULL && i < ld->restore_xids.later->n && i < LATER_LIMIT;
+         i++) {
         if (txid_equal(&ld->restore_xids.later->ids[i], id))
             return true;
     }

@@ -123,7 +123,8 @@ static struct binding *choose_reporter(const struct leader *ld, const struct ser
     return balance_state(ld, reporter) == balance_state(ld, any) ? reporter : any;
 }
 
-struct binding *routes_preferred(const struct leader *ld, const struct served_resource *s, const struct task *task)
+struct binding *routes_preferred(const struct leader *ld, const struct served_resource *s,
+                                 const struct task *task)
 {
     switch ((enum task_for)task->for_whom) {
     case FOR_HOLDER_OR_ANY:
@@ -161,7 +162,8 @@ static bool goes_round(const struct leader *ld, const struct task *task, const s
 {
     if (task->tries == 0 || task->for_whom > FOR_FIRST_OR_ANY)
         return false;
-    if (task->is_held && task->who == NULL) /* in MariaDB only the holder can finish it, so each agent must try */
+    if (task->is_held &&
+        task->who == NULL) /* in MariaDB only the holder can finish it, so each agent must try */
         return true;
     return task->stuck || task->tries >= PREFERRED_TRIES || !balance_is_responsive(ld, preferred) ||
            routes_is_doubtful(task, preferred->agent);

@@ -137,7 +137,8 @@ static struct wire_message alive_message(struct leader *ld, const struct client_
 }
 
 /* Records that the answer to the request `to` carries the list of coordinators. */
-static void note_listed(const struct leader *ld, struct client_session *client_session, const struct reply_to *to, bool opening)
+static void note_listed(const struct leader *ld, struct client_session *client_session,
+                        const struct reply_to *to, bool opening)
 {
     client_session->node_keys_sent = ld->trust.node_keys_version;
     client_session->listed = *to;
@@ -172,8 +173,8 @@ void sessions_list_nodes(struct leader *ld)
     ld->sessions.nodes_changed = false;
     HASH_ITER(hh, ld->client_sessions, client_session, next)
     {
-        struct wire_message m =
-            client_session->listed_at_opening ? opened_message(ld, client_session->id) : alive_message(ld, client_session);
+        struct wire_message m = client_session->listed_at_opening ? opened_message(ld, client_session->id)
+                                                                  : alive_message(ld, client_session);
 
         if (client_session->listed.len > 0)
             leader_reply(ld, &client_session->listed, &m);
@@ -241,8 +242,8 @@ static bool refuse_at_limit(struct leader *ld, const struct caller *caller, cons
 }
 
 /* Returns whether the nonce belongs to another client's session, which is open or being opened. */
-static bool is_nonce_taken(const struct leader *ld, const struct caller *caller, const struct client_session *client_session,
-                           const struct opening *o)
+static bool is_nonce_taken(const struct leader *ld, const struct caller *caller,
+                           const struct client_session *client_session, const struct opening *o)
 {
     const struct session *s = client_session == NULL ? NULL : ledger_session(ld->ledger, client_session->id);
 
@@ -520,7 +521,8 @@ void sessions_tick(struct leader *ld)
     {
         struct record r = {.type = RECORD_EXPIRE_SESSION, .session = client_session->id};
 
-        if (client_session->expiring || client_session->closing || ld->now - client_session->heard_ms <= client_session->timeout_ms)
+        if (client_session->expiring || client_session->closing ||
+            ld->now - client_session->heard_ms <= client_session->timeout_ms)
             continue;
         crash_point(CRASH_COORD_BEFORE_EXPIRE);
         client_session->expiring = true;

@@ -113,7 +113,7 @@ static bool may_take(const struct leader *ld, const struct task *task, const str
 }
 
 static size_t tasks_take_from(struct leader *ld, struct binding *binding, enum task_place place,
-                               struct wire_task *items, size_t room)
+                              struct wire_task *items, size_t room)
 {
     struct work_lists *lists = place == TASK_URGENT ? &binding->served->task : &binding->task;
     struct task *task, *next;
@@ -156,8 +156,7 @@ static size_t places_left(size_t taken, size_t limit)
     return taken < limit ? limit - taken : 0;
 }
 
-static size_t take_assigned(struct leader *ld, struct binding *binding, struct wire_task *items,
-                            size_t room)
+static size_t take_assigned(struct leader *ld, struct binding *binding, struct wire_task *items, size_t room)
 {
     struct work_lists *lists = &binding->task;
     size_t first, again, n;

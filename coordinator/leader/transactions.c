@@ -218,8 +218,8 @@ static uint64_t shortest_timer_ms(const struct leader *ld)
 }
 
 /* Returns whether all branches are left to agents, and no caller waits for the transaction. Then its only timer
- * is the one for resending work. After a long outage nearly all transactions are in this state, and there may be a
- * hundred thousand, so the leader checks them less often. */
+ * is the one for resending work. After a long outage nearly all transactions are in this state, and there may
+ * be a hundred thousand, so the leader checks them less often. */
 static bool is_left_to_agents(const struct leader *ld, const struct leader_txn *t)
 {
     return t->commit.state == COMMIT_RESOLVING && t->n_waiters == 0 &&
@@ -311,7 +311,8 @@ static const char *over_reason(const struct leader *ld, uint64_t session)
     return s != NULL && s->state == SESSION_EXPIRED ? "session expired" : "session closed";
 }
 
-/* Returns the verdict of the record or the transaction; if neither has one, the presumed ABORT. f may be NULL. */
+/* Returns the verdict of the record or the transaction; if neither has one, the presumed ABORT. f may be NULL.
+ */
 static enum verdict transactions_final_verdict(const struct decision *decision, const struct leader_txn *t)
 {
     if (decision != NULL)
@@ -321,7 +322,8 @@ static enum verdict transactions_final_verdict(const struct decision *decision, 
     return VERDICT_ABORT;
 }
 
-void transactions_answer(struct leader *ld, const struct txid *id, const struct leader_txn *t, const struct reply_to *to)
+void transactions_answer(struct leader *ld, const struct txid *id, const struct leader_txn *t,
+                         const struct reply_to *to)
 {
     const struct decision *decision = ledger_decision(ld->ledger, id->session, id->sequence);
     struct wire_message m = {.type = WIRE_DECIDED};
@@ -356,9 +358,9 @@ static void answer_waiters(struct leader *ld, struct leader_txn *t)
 
 /* Work */
 
-/* TASK_PREPARE carries the evidence that the client sent. All other work gets the evidence from the transaction's
- * record. That record stays until every branch is finished. An operator's FORGET can end it earlier only if all
- * branches are heuristic, and transactions_heuristic() has finished those. */
+/* TASK_PREPARE carries the evidence that the client sent. All other work gets the evidence from the
+ * transaction's record. That record stays until every branch is finished. An operator's FORGET can end it
+ * earlier only if all branches are heuristic, and transactions_heuristic() has finished those. */
 static struct wire_task branch_task_item(const struct leader *ld, const struct task *w)
 {
     const struct branch_task *branch_task =
@@ -367,15 +369,15 @@ static struct wire_task branch_task_item(const struct leader *ld, const struct t
     const struct commit_branch *b = &t->commit.branches[branch_task - t->tasks];
 
     return (struct wire_task){.kind = branch_task->kind,
-                                   .id = t->id,
-                                   .label = t->label,
-                                   .branch = b->number,
-                                   .branch_kind = b->kind,
-                                   .resource = b->resource,
-                                   .evidence =
-                                       branch_task->kind == TASK_PREPARE
-                                           ? b->evidence
-                                           : ledger_branch_evidence(ld->ledger, &t->id, b->number, b->resource)};
+                              .id = t->id,
+                              .label = t->label,
+                              .branch = b->number,
+                              .branch_kind = b->kind,
+                              .resource = b->resource,
+                              .evidence =
+                                  branch_task->kind == TASK_PREPARE
+                                      ? b->evidence
+                                      : ledger_branch_evidence(ld->ledger, &t->id, b->number, b->resource)};
 }
 
 void transactions_queue(struct leader *ld, struct leader_txn *t, struct commit_branch *b, enum task_kind kind)
@@ -441,7 +443,8 @@ void transactions_seen(struct leader *ld, struct leader_txn *t, struct commit_br
         transactions_queue(ld, t, b, t->commit.verdict == VERDICT_COMMIT ? TASK_COMMIT : TASK_ROLLBACK);
 }
 
-void transactions_learn_holder(struct leader *ld, struct leader_txn *t, struct commit_branch *b, const char *address)
+void transactions_learn_holder(struct leader *ld, struct leader_txn *t, struct commit_branch *b,
+                               const char *address)
 {
     if (!leader_txn_set_holder(t, b, address) || b->state != BRANCH_FINISHING)
         return;
@@ -515,8 +518,8 @@ void transactions_flush(struct leader *ld)
 /* If too many heuristic outcomes are kept already, the transaction stays unfinished and counts in its
  * client's share until an operator has deleted some. Otherwise a client could fill the ledger by having
  * branches committed that it never prepared: each of them leaves a heuristic outcome. */
-void transactions_note_heuristic(struct leader *ld, struct leader_txn *t, struct commit_branch *b, enum heuristic kind,
-                            const char *text)
+void transactions_note_heuristic(struct leader *ld, struct leader_txn *t, struct commit_branch *b,
+                                 enum heuristic kind, const char *text)
 {
     struct branch_task *branch_task = leader_txn_get_task(t, b);
     struct record r = {.type = RECORD_HEURISTIC, .session = t->id.session, .sequence = t->id.sequence};
@@ -569,8 +572,8 @@ void transactions_step(struct leader *ld, struct leader_txn *t, enum commit_even
     transactions_do(ld, t, commit_fsm_step(&t->commit, event));
 }
 
-/* Replaces the transaction's verdict and branches by the logged ones, because another proposal may have won. The
- * evidence are not copied; they stay in the record. */
+/* Replaces the transaction's verdict and branches by the logged ones, because another proposal may have won.
+ * The evidence are not copied; they stay in the record. */
 static void transactions_load_decision(struct leader *ld, struct leader_txn *t, const struct decision *decision)
 {
     struct branch_ref branches[BRANCH_LIMIT];
@@ -754,7 +757,7 @@ static void transactions_check_timers(struct leader *ld, struct leader_txn *t)
             return;
         }
         transactions_reason(t, "resource %s did not vote within %u ms", resource_without_vote(t),
-                       ld->options.vote_timeout_ms);
+                            ld->options.vote_timeout_ms);
         t->origin = ORIGIN_COORDINATOR;
         t->cause = CAUSE_VOTE_TIMEOUT;
         transactions_step(ld, t, COMMIT_OVERDUE);

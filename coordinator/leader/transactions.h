@@ -19,8 +19,8 @@ struct leader_txn_start {
 
 struct leader_txn *transactions_find(const struct leader *ld, uint64_t session, uint64_t sequence);
 bool transactions_full(const struct leader *ld);
-/* Adds a transaction in state COMMIT_NEW. No transaction with this number may exist. The caller must follow up with
- * transactions_do(). */
+/* Adds a transaction in state COMMIT_NEW. No transaction with this number may exist. The caller must follow up
+ * with transactions_do(). */
 struct leader_txn *transactions_add(struct leader *ld, const struct leader_txn_start *start);
 /* Sets the reason for the abort that will be proposed, unless the transaction has a reason already. */
 void transactions_reason(struct leader_txn *t, const char *format, ...) __attribute__((format(printf, 2, 3)));
@@ -35,7 +35,7 @@ void transactions_ask_again(struct leader *ld, struct leader_txn *t);
 void transactions_agents_finish(struct leader *ld, struct leader_txn *t);
 /* Answers with the final verdict. f may be NULL. */
 void transactions_answer(struct leader *ld, const struct txid *id, const struct leader_txn *t,
-                    const struct reply_to *to);
+                         const struct reply_to *to);
 
 /* Queues this work on the branch for an agent, unless that happened recently. Frees nothing. */
 void transactions_queue(struct leader *ld, struct leader_txn *t, struct commit_branch *b, enum task_kind kind);
@@ -43,10 +43,11 @@ void transactions_queue(struct leader *ld, struct leader_txn *t, struct commit_b
 void transactions_seen(struct leader *ld, struct leader_txn *t, struct commit_branch *b);
 /* Notes which agent holds a remote branch, unless that is known, and sends it the decision if there is one.
  * The log does not name holders, so a new leader learns them this way. Frees nothing. */
-void transactions_learn_holder(struct leader *ld, struct leader_txn *t, struct commit_branch *b, const char *address);
+void transactions_learn_holder(struct leader *ld, struct leader_txn *t, struct commit_branch *b,
+                               const char *address);
 /* Logs a heuristic outcome. The branch counts as finished once that is in the log. Frees nothing. */
-void transactions_note_heuristic(struct leader *ld, struct leader_txn *t, struct commit_branch *b, enum heuristic kind,
-                            const char *text);
+void transactions_note_heuristic(struct leader *ld, struct leader_txn *t, struct commit_branch *b,
+                                 enum heuristic kind, const char *text);
 void transactions_problem(struct leader_txn *t, const struct commit_branch *b, const char *text);
 
 /* The next four functions handle a record that the leader has just applied. */
@@ -55,8 +56,8 @@ void transactions_decided(struct leader *ld, const struct record *r, const struc
 struct leader_txn *transactions_ending(const struct leader *ld, const struct record *r);
 void transactions_ended(struct leader *ld, const struct record *r);
 void transactions_heuristic(struct leader *ld, const struct record *r);
-/* Creates a transaction for a decision that has none and is not ended, and resumes it. Does nothing if a restore has
- * left the transaction to an operator. */
+/* Creates a transaction for a decision that has none and is not ended, and resumes it. Does nothing if a
+ * restore has left the transaction to an operator. */
 void transactions_adopt(struct leader *ld, const struct decision *decision);
 /* Hands the transactions of an ended session to the agents, and aborts those that still wait for votes. */
 void transactions_session_over(struct leader *ld, struct client_session *client_session);
@@ -71,8 +72,8 @@ void transactions_lost(struct leader *ld, uint64_t proposal_id);
 void transactions_clear(struct leader *ld, bool notify);
 
 /* The memory of one transaction in flight: its branches, agents' work on them, and the callers that
- * wait for an answer. There may be a hundred thousand transactions, so parts that a transaction with only direct
- * branches does not need are allocated on demand. */
+ * wait for an answer. There may be a hundred thousand transactions, so parts that a transaction with only
+ * direct branches does not need are allocated on demand. */
 
 struct leader_txn_waiter {
     struct reply_to to;
@@ -84,15 +85,15 @@ struct branch_task {
     /* `task.who` (owned here) is the address of the agent that holds the branch's connection. */
     struct task task;
     struct leader_txn *leader_txn;
-    char *problem; /* the last error that an agent reported; may be NULL */
-    char *evidence;   /* from the branch's vote; may be NULL */
-    uint8_t kind;  /* enum task_kind */
+    char *problem;  /* the last error that an agent reported; may be NULL */
+    char *evidence; /* from the branch's vote; may be NULL */
+    uint8_t kind;   /* enum task_kind */
     /* A heuristic outcome was proposed for this branch. It is not proposed again until the work is resent. */
     bool noted;
 };
 
-/* Replaces the transaction's branches by copies of `branches`. Direct branches and those with an early vote start as
- * BRANCH_VOTED_YES, the others as BRANCH_VOTING. */
+/* Replaces the transaction's branches by copies of `branches`. Direct branches and those with an early vote
+ * start as BRANCH_VOTED_YES, the others as BRANCH_VOTING. */
 void leader_txn_set_branches(struct leader_txn *t, const struct branch_ref *branches, size_t n);
 
 /* Returns the address of the agent that holds a remote branch, or NULL if it is unknown. */
@@ -101,8 +102,8 @@ const char *leader_txn_get_holder(const struct leader_txn *t, const struct commi
  */
 bool leader_txn_set_holder(struct leader_txn *t, const struct commit_branch *b, const char *address);
 
-/* Return the agents' work on the branch. If there is none, leader_txn_get_task() creates it and leader_txn_find_task()
- * returns NULL. Valid until the branches are replaced. */
+/* Return the agents' work on the branch. If there is none, leader_txn_get_task() creates it and
+ * leader_txn_find_task() returns NULL. Valid until the branches are replaced. */
 struct branch_task *leader_txn_get_task(struct leader_txn *t, const struct commit_branch *b);
 const struct branch_task *leader_txn_find_task(const struct leader_txn *t, const struct commit_branch *b);
 /* Cancels the work on the branch. An agent that has received it may still do it. */

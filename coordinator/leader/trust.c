@@ -51,7 +51,8 @@ void trust_tick(struct leader *ld)
 
 void trust_proposed(struct leader *ld, uint64_t proposal_id, bool committed)
 {
-    if (ld->trust.last_proposal_id == 0 || proposal_id < ld->trust.first_proposal_id || proposal_id > ld->trust.last_proposal_id)
+    if (ld->trust.last_proposal_id == 0 || proposal_id < ld->trust.first_proposal_id ||
+        proposal_id > ld->trust.last_proposal_id)
         return;
     if (!committed)
         ld->trust.is_due = true;

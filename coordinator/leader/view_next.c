@@ -56,8 +56,9 @@ static void next_in_branch(struct view *v, const struct leader_branch *b)
     bool commit = v->t.verdict == VERDICT_COMMIT;
     const struct binding *binding = bindings_first(v->ld, b->resource);
     uint64_t grace = v->ld->options.grace_ms;
-    bool with_client = v->leader_txn != NULL && v->leader_txn->client_session != NULL && b->kind == BRANCH_DIRECT &&
-                       !v->leader_txn->commit.agents_finish && v->now - v->leader_txn->since_ms < grace;
+    bool with_client = v->leader_txn != NULL && v->leader_txn->client_session != NULL &&
+                       b->kind == BRANCH_DIRECT && !v->leader_txn->commit.agents_finish &&
+                       v->now - v->leader_txn->since_ms < grace;
 
     if (with_client)
         say(v, "the client (session %llu) %s %s's branch; in %llu s its agent takes over",

@@ -324,7 +324,8 @@ static bool view_make(struct view *v, const struct txid *id)
     add_unprepared_branches(v);
     if (is_unasked)
         add_client_branches(v, is_open ? "open" : "unknown");
-    v->t.is_incomplete = is_unasked || (v->status == STATUS_LOST && v->leader_txn == NULL && v->decision == NULL);
+    v->t.is_incomplete =
+        is_unasked || (v->status == STATUS_LOST && v->leader_txn == NULL && v->decision == NULL);
     if (v->t.n_branches > 0)
         qsort(v->branches, v->t.n_branches, sizeof *v->branches, compare_branch);
     if (v->decision != NULL && v->decision->verdict == VERDICT_STAGED)

@@ -309,7 +309,8 @@ static void edges_to_thread(const struct leader *ld, struct lock_round *round, c
 {
     const struct client_session *client_session = k != NULL ? leader_find_session(ld, k->session) : NULL;
 
-    for (const struct open_txn *t = client_session != NULL ? client_session->open : NULL; t != NULL; t = t->next) {
+    for (const struct open_txn *t = client_session != NULL ? client_session->open : NULL; t != NULL;
+         t = t->next) {
         if (t->waits != NULL && named_waits_stalls(ld, t, k))
             edges_to_txn(round, w, t, last_resort_rank(ld, t));
     }

@@ -47,8 +47,8 @@ struct session {
 
 struct decision_branch {
     uint16_t number;
-    uint8_t kind;                                  /* enum branch_kind */
-    uint8_t heuristic;                             /* enum heuristic */
+    uint8_t kind;                                     /* enum branch_kind */
+    uint8_t heuristic;                                /* enum heuristic */
     const char *resource, *evidence, *heuristic_text; /* evidence and heuristic_text may be NULL */
 };
 
@@ -145,7 +145,7 @@ enum ledger_status {
 enum ledger_status ledger_branch_status(const struct ledger *l, const struct txid *id);
 /* Returns the evidence of this branch in the transaction's record, or NULL. */
 const char *ledger_branch_evidence(const struct ledger *l, const struct txid *id, uint16_t branch,
-                                const char *resource);
+                                   const char *resource);
 /* Returns the outcome for a look-up. It never reports a forgotten outcome as an abort. */
 enum ledger_status ledger_outcome(const struct ledger *l, const struct txid *id);
 

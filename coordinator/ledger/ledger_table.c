@@ -91,7 +91,7 @@ const struct decision *ledger_decision(const struct ledger *l, uint64_t session,
 }
 
 const char *ledger_branch_evidence(const struct ledger *l, const struct txid *id, uint16_t branch,
-                                const char *resource)
+                                   const char *resource)
 {
     const struct decision *decision = ledger_decision(l, id->session, id->sequence);
 

@@ -19,9 +19,9 @@
  * point. Version 7 added LOCK and BREAK_LOCK. Version 8 added POSITION.
  *
  * A node stops at an entry that is too new for it. So an entry has the lowest version that knows all its
- * records, and the leader proposes a record that is newer than RECORD_COMMON only after leader_check_record_version(). If an
- * older node would read or apply something differently, make it a new type of record, never a new field of an
- * old one. */
+ * records, and the leader proposes a record that is newer than RECORD_COMMON only after
+ * leader_check_record_version(). If an older node would read or apply something differently, make it a new type
+ * of record, never a new field of an old one. */
 enum {
     RECORD_OLDEST = 4,
     RECORD_COMMON = 4, /* the newest version that the previous release can read */
@@ -75,7 +75,8 @@ struct record {
         } open_session;
         struct {
             /* enum verdict: COMMIT, ABORT or STAGED. Only a client can stage, and only direct branches. Their
-             * `evidence` then names the database session that works in the branch, so that an agent can end it. */
+             * `evidence` then names the database session that works in the branch, so that an agent can end it.
+             */
             uint8_t verdict;
             uint8_t origin;        /* enum origin */
             uint8_t agents_finish; /* agents finish direct branches too */

@@ -13,7 +13,7 @@ enum {
     WINDOW = 4 * REPLOG_MESSAGE_CHUNK, /* bytes in flight to a node */
     TICK_MS = 50,
     SNAPSHOT_RESEND_MS = 200, /* resend after this time without an acknowledgement */
-    GIVE_UP_MS = 10000,   /* abandon a stalled transfer; libraft restarts it when the node is back */
+    GIVE_UP_MS = 10000,       /* abandon a stalled transfer; libraft restarts it when the node is back */
 };
 
 struct replog_snapshot_image {

@@ -66,8 +66,8 @@ static int make_configuration(struct replog *r, uint64_t id, int role, struct ra
     return rv;
 }
 
-/* Appends the new configuration to the log. replog_membership_committed() continues when it is committed. Returns a
- * raft error code. */
+/* Appends the new configuration to the log. replog_membership_committed() continues when it is committed.
+ * Returns a raft error code. */
 static int propose_configuration(struct replog *r, int role, enum replog_membership_stage stage)
 {
     uint64_t id = stage == MEMBERSHIP_REMOVING ? r->change.leaving : r->change.id;

@@ -110,8 +110,8 @@ struct replog {
     size_t max_entry;
     uint64_t appends, snapshots, installs;
 
-    struct snapshot recovered;     /* the snapshot loaded at start; libraft gets its metadata in RAFT_START */
-    uint64_t snapshot_keep;        /* first log entry to keep when the snapshot in progress is stored */
+    struct snapshot recovered; /* the snapshot loaded at start; libraft gets its metadata in RAFT_START */
+    uint64_t snapshot_keep;    /* first log entry to keep when the snapshot in progress is stored */
     struct snapshot_receiver arrival; /* a snapshot that is being received; complete while `installing` */
     struct raft_snapshot_metadata installing_metadata;
 

@@ -217,8 +217,8 @@ static void apply_config(struct replog *r, uint64_t index, const struct replog_e
     }
     event.configuration.index = index;
     /* If this node leads and the new configuration does not contain it, it stops leading in this step.
-     * `settling` keeps the lost leadership from failing the membership change, which replog_membership_committed()
-     * must first report as done. */
+     * `settling` keeps the lost leadership from failing the membership change, which
+     * replog_membership_committed() must first report as done. */
     r->settling = true;
     replog_core_step(r, &event);
     r->settling = false;

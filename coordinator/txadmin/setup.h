@@ -1,7 +1,7 @@
 /* setup: the parts of the command setup, which turns a fresh installation into a working single node.
  *
- * Every step keeps what an earlier run has made, so the operator can repeat the command after a failure, or to add
- * a database. Functions that return an int return 0, or an error code with the cause and the remedy in `e`.
+ * Every step keeps what an earlier run has made, so the operator can repeat the command after a failure, or to
+ * add a database. Functions that return an int return 0, or an error code with the cause and the remedy in `e`.
  */
 #ifndef ASSENT_TXADMIN_SETUP_H
 #define ASSENT_TXADMIN_SETUP_H

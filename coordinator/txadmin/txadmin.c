@@ -15,8 +15,8 @@
 struct command {
     const char *name, *operands; /* printed in the usage text */
     int min_operands, max_operands;
-    const char *options; /* names of the options that this command takes besides the general ones, each followed by
-                            a blank */
+    const char *options; /* names of the options that this command takes besides the general ones, each followed
+                            by a blank */
     const char *summary;
     enum exit_status (*run)(const struct arguments *a);
     const char *help;
@@ -308,7 +308,8 @@ static int arguments_read(int argc, char **argv, const struct command **command,
     int rc = TX_OK;
 
     for (int i = 1; i < argc && rc == TX_OK && parsed.command == NULL; i++) {
-        if (strcmp(argv[i], "--") == 0 && *command != NULL && strstr((*command)->operands, "-- COMMAND") != NULL) {
+        if (strcmp(argv[i], "--") == 0 && *command != NULL &&
+            strstr((*command)->operands, "-- COMMAND") != NULL) {
             parsed.command = argv + i + 1;
         } else if (is_option(argv[i])) {
             rc = option_read(argc, argv, &i, *command, e);

@@ -9,16 +9,16 @@ enum {
     REFRESH_MS = 200,        /* how often the client asks for a list that is in use */
     REFRESH_LIMIT_MS = 2000, /* how long it resends that request */
     IDLE_MS = 400,           /* a list that was unused for this long may name an agent that has since frozen */
-    IDLE_WAIT_MS = 100,  /* how long a branch then waits for a new list, if there are agents to choose from */
-    DECLINED_MS = 1000,  /* how long an agent is skipped after it has declined a branch */
-    NEW_KEY_MS = 5000,   /* after this time the leader knows the new key of a restarted agent */
+    IDLE_WAIT_MS = 100,   /* how long a branch then waits for a new list, if there are agents to choose from */
+    DECLINED_MS = 1000,   /* how long an agent is skipped after it has declined a branch */
+    NEW_KEY_MS = 5000,    /* after this time the leader knows the new key of a restarted agent */
     EPOCH_FRESH_MS = 500, /* how long an agent's mark is used; an older one may predate an unnoticed restart */
 };
 
 /* The connection on which the client has learned something about an agent. */
 struct source {
     struct rpc_server *connection; /* NULL: it has not learned it */
-    unsigned generation;     /* rpcs_generation() of `connection` at that time */
+    unsigned generation;           /* rpcs_generation() of `connection` at that time */
 };
 
 struct listed_agent {
@@ -326,7 +326,7 @@ int directory_join(struct directory *d, struct placement *p, uint64_t deadline_m
 }
 
 struct rpc_server *directory_join_other(struct directory *d, const char *resource, const struct txid *id,
-                                  const struct rpc_server *connection)
+                                        const struct rpc_server *connection)
 {
     struct listed_agent *a = NULL;
     struct agent_list *l;
@@ -439,8 +439,8 @@ void directory_note_fact(struct directory *d, const char *resource, enum agent_f
     pthread_mutex_unlock(&d->mutex);
 }
 
-bool directory_renew_key(struct directory *d, const char *resource, struct rpc_server *connection, uint64_t *since_ms,
-                         uint64_t deadline_ms)
+bool directory_renew_key(struct directory *d, const char *resource, struct rpc_server *connection,
+                         uint64_t *since_ms, uint64_t deadline_ms)
 {
     uint64_t now = rpc_now_ms();
     bool is_listed;

@@ -55,7 +55,7 @@ int directory_join(struct directory *d, struct placement *p, uint64_t deadline_m
 /* Like directory_join(), but never waits. Returns NULL unless an agent other than that of `connection` is
  * usable. */
 struct rpc_server *directory_join_other(struct directory *d, const char *resource, const struct txid *id,
-                                  const struct rpc_server *connection);
+                                        const struct rpc_server *connection);
 /* `connection` may be NULL. */
 void directory_leave(struct directory *d, const char *resource, struct rpc_server *connection);
 /* Skips the agent for a while, because it has declined a branch. */
@@ -78,7 +78,7 @@ void directory_note_fact(struct directory *d, const char *resource, enum agent_f
 /* Call this if the agent denied a call. Returns true if the agent was restarted with another key, which the
  * leader has reported or will report soon: then repeat the same request. `since_ms` is the time of the first
  * denial; it must be 0 before that. */
-bool directory_renew_key(struct directory *d, const char *resource, struct rpc_server *connection, uint64_t *since_ms,
-                         uint64_t deadline_ms);
+bool directory_renew_key(struct directory *d, const char *resource, struct rpc_server *connection,
+                         uint64_t *since_ms, uint64_t deadline_ms);
 
 #endif

@@ -62,8 +62,7 @@ static int lock_await_answer(struct rpc *rpc, struct waiter *w, const struct ope
     bool is_watched = listed != NULL && open_txns_is_watched(listed);
 
     while (!rpc_step(rpc)) {
-        uint64_t due_ms = rpc_due_ms(rpc),
-                 check_ms = is_watched ? rpc_now_ms() + VICTIM_CHECK_MS : UINT64_MAX;
+        uint64_t due_ms = rpc_due_ms(rpc), check_ms = is_watched ? rpc_now_ms() + VICTIM_CHECK_MS : UINT64_MAX;
 
         if (is_watched && open_txns_victim(listed) != NULL)
             return err_set(e, TX_EDEADLOCK, "%s", open_txns_victim(listed));
@@ -116,8 +115,9 @@ static int lock_ask_in_order(struct tx_client *client, const struct wire_lock *m
     return lock_exchange(client, m, (enum lock_op)m->request.op, deadline_ms, NULL, token, e);
 }
 
-static int lock_ask_once(struct tx_client *client, const struct wire_lock *m, const struct open_txn_entry *listed,
-                         uint64_t until_ms, uint64_t *token, struct tx_error *e)
+static int lock_ask_once(struct tx_client *client, const struct wire_lock *m,
+                         const struct open_txn_entry *listed, uint64_t until_ms, uint64_t *token,
+                         struct tx_error *e)
 {
     int rc = lock_ask_in_order(client, m, token, e);
 
@@ -131,8 +131,8 @@ static int lock_ask_once(struct tx_client *client, const struct wire_lock *m, co
     return rc;
 }
 
-int lock_ask_take(struct tx_client *client, struct wire_lock *m, struct open_txn_entry *listed, uint64_t until_ms,
-                  uint64_t *token, struct tx_error *e)
+int lock_ask_take(struct tx_client *client, struct wire_lock *m, struct open_txn_entry *listed,
+                  uint64_t until_ms, uint64_t *token, struct tx_error *e)
 {
     int rc;
 

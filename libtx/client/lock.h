@@ -25,8 +25,8 @@ uint64_t lock_ask_until(int wait_ms);
  * other owners ends at until_ms, or when `listed` becomes a deadlock's victim. Errors are those of
  * libtx_lock.h, and TX_ESESSION. After an error the request may still be granted, so the caller must undo it.
  */
-int lock_ask_take(struct tx_client *client, struct wire_lock *m, struct open_txn_entry *listed, uint64_t until_ms,
-                  uint64_t *token, struct tx_error *e);
+int lock_ask_take(struct tx_client *client, struct wire_lock *m, struct open_txn_entry *listed,
+                  uint64_t until_ms, uint64_t *token, struct tx_error *e);
 /* Waits up to until_ms for the loss of the lock. Errors are those of tx_lock_watch(), and TX_ESESSION.
  */
 int lock_ask_watch(struct tx_client *client, const struct wire_lock *m, uint64_t until_ms, struct tx_error *e);

@@ -179,7 +179,8 @@ static uint64_t open_txns_reported_sequence(const struct open_txn_entry *t, uint
     return t->id.session == session ? t->id.sequence : t->alias;
 }
 
-static void open_txns_describe(const struct open_txn_entry *t, uint64_t session, uint64_t now, struct wire_detail *d)
+static void open_txns_describe(const struct open_txn_entry *t, uint64_t session, uint64_t now,
+                               struct wire_detail *d)
 {
     struct wire_open *o = &d->open;
 
@@ -203,7 +204,7 @@ static bool open_txns_is_reported(const struct open_txns *r, const struct open_t
 }
 
 static struct wire_list open_txns_list(struct open_txns *r, uint64_t session, uint64_t now, bool is_details,
-                                    struct buf *memory)
+                                       struct buf *memory)
 {
     struct wire_detail d;
     size_t n = 0;
@@ -232,7 +233,8 @@ struct wire_list open_txns_fill_report(struct open_txns *r, uint64_t session, ui
     return open_txns_list(r, session, now, false, memory);
 }
 
-struct wire_list open_txns_report_details(struct open_txns *r, uint64_t session, uint64_t now, struct buf *memory)
+struct wire_list open_txns_report_details(struct open_txns *r, uint64_t session, uint64_t now,
+                                          struct buf *memory)
 {
     return open_txns_list(r, session, now, true, memory);
 }

@@ -54,8 +54,8 @@ struct open_txn_entry {
 struct open_txns {
     pthread_mutex_t mutex;
     struct open_txn_entry *entries; /* the oldest first */
-    atomic_uint timeout_ms;       /* the leader's deadlock_timeout; 0: detection is off */
-    atomic_uint n_handles;        /* how many tx_lock handles the application has */
+    atomic_uint timeout_ms;         /* the leader's deadlock_timeout; 0: detection is off */
+    atomic_uint n_handles;          /* how many tx_lock handles the application has */
     uint64_t n_added;
     uint32_t pace_ms;
     uint64_t reported_ms; /* when open transactions were last reported; 0: that report listed none */
@@ -64,8 +64,8 @@ struct open_txns {
 void open_txns_init(struct open_txns *r);
 void open_txns_release(struct open_txns *r);
 
-/* The transaction's own thread calls the following functions. The list of open transactions borrows the entry and its branches
- * until open_txns_remove(). */
+/* The transaction's own thread calls the following functions. The list of open transactions borrows the entry
+ * and its branches until open_txns_remove(). */
 
 void open_txns_add(struct open_txns *r, struct open_txn_entry *t, const struct txid *id, uint64_t now);
 void open_txns_add_branch(struct open_txn_entry *t, struct open_txns_branch *b);
@@ -87,7 +87,8 @@ bool open_txns_is_watched(const struct open_txn_entry *t);
 /* Marks the start of commit or rollback, after which the transaction cannot become a deadlock's victim. Waits
  * for a cancel request that is under way. */
 void open_txns_begin_end(struct open_txn_entry *t);
-/* Calls open_txns_begin_end(), and removes the transaction from the list of open transactions. A second call is harmless. */
+/* Calls open_txns_begin_end(), and removes the transaction from the list of open transactions. A second call is
+ * harmless. */
 void open_txns_remove(struct open_txn_entry *t);
 
 /* The session's background thread calls the following functions. */
@@ -97,10 +98,12 @@ void open_txns_remove(struct open_txn_entry *t);
 uint64_t open_txns_due_ms(struct open_txns *r, uint64_t now);
 /* Writes the report into `memory`, which the result borrows. It is empty if memory runs out. */
 struct wire_list open_txns_fill_report(struct open_txns *r, uint64_t session, uint64_t now, struct buf *memory);
-/* Like open_txns_fill_report(), for the stamps of the reported branches. Call it afterwards, with the same `now`. */
+/* Like open_txns_fill_report(), for the stamps of the reported branches. Call it afterwards, with the same
+ * `now`. */
 struct wire_list open_txns_stamps(struct open_txns *r, uint64_t session, uint64_t now, struct buf *memory);
 /* Like open_txns_fill_report(), for the list of details that goes with it. It needs memory of its own. */
-struct wire_list open_txns_report_details(struct open_txns *r, uint64_t session, uint64_t now, struct buf *memory);
+struct wire_list open_txns_report_details(struct open_txns *r, uint64_t session, uint64_t now,
+                                          struct buf *memory);
 /* The session has ended, and the leader has dropped its last report. Any thread may call this. */
 void open_txns_forget_report(struct open_txns *r);
 /* Applies the leader's answer to a report: adopts its settings, and marks the victims that it names. */

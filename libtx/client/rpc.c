@@ -168,7 +168,7 @@ static enum rpc_route rpc_choose_route(const struct wire_message *m, const struc
 }
 
 int rpc_start(struct rpc *c, struct rpcs *cs, struct waiter *w, const struct wire_message *m,
-               struct rpc_server *agent, enum wire_type want, uint64_t deadline_ms, struct tx_error *e)
+              struct rpc_server *agent, enum wire_type want, uint64_t deadline_ms, struct tx_error *e)
 {
     uint64_t now = rpc_now_ms();
     int rc;
@@ -243,9 +243,10 @@ static void rpc_list(const struct rpc *c, char *list, size_t size)
         for (size_t i = 0; i < cs->n_servers && n < size; i++) {
             const struct rpc_server *server = cs->servers[i];
 
-            if ((c->agent != NULL ? server == c->agent : server->kind == SERVER_COORDINATOR) && server->answers == answers)
-                n += (size_t)snprintf(list + n, size - n, "%s%s (%s)", n > 0 ? ", " : "", server->contact.address,
-                                      server_why(server));
+            if ((c->agent != NULL ? server == c->agent : server->kind == SERVER_COORDINATOR) &&
+                server->answers == answers)
+                n += (size_t)snprintf(list + n, size - n, "%s%s (%s)", n > 0 ? ", " : "",
+                                      server->contact.address, server_why(server));
         }
     }
 }
@@ -268,8 +269,8 @@ static void rpc_give_up(struct rpc *c, uint64_t now)
             (unsigned long long)(now - c->started_ms), majority, list);
 }
 
-/* Returns true if every server that could take the call rejects this program's key or is not trusted. A rejection
- * from before this call may be outdated, so the call waits for another handshake first. */
+/* Returns true if every server that could take the call rejects this program's key or is not trusted. A
+ * rejection from before this call may be outdated, so the call waits for another handshake first. */
 static bool rpc_denied(const struct rpc *c, uint64_t now)
 {
     const struct rpcs *cs = c->rpcs;
@@ -382,7 +383,7 @@ void rpc_end(struct rpc *c)
 }
 
 int rpc_sync(struct rpc *c, struct rpcs *cs, const struct wire_message *m, struct rpc_server *agent,
-              enum wire_type want, uint64_t deadline_ms, const struct wire_message **reply, struct tx_error *e)
+             enum wire_type want, uint64_t deadline_ms, const struct wire_message **reply, struct tx_error *e)
 {
     struct waiter *w = rpcs_waiter_take(cs);
     int rc;

@@ -68,7 +68,7 @@ enum slot_need {
 /* One request and its answer. The caller provides the storage, and may read `sent`, `sent_before`, `unanswered`
  * and the generations once the call is over. */
 struct rpc {
-    struct rpcs *rpcs;   /* NULL before rpc_start() and after rpc_end() */
+    struct rpcs *rpcs;     /* NULL before rpc_start() and after rpc_end() */
     struct waiter *waiter; /* NULL if no thread waits for the call */
     enum rpc_state state;
     enum slot_need slot;
@@ -105,8 +105,7 @@ struct rpc {
 
 /* Connects to the coordinators of a list "address[,…]". `security` is borrowed; NULL: no encryption. TX_EINVAL:
  * not an address; TX_EREFUSED: insecure, but the address is on another machine; TX_ENOMEM; TX_EIO. */
-int rpcs_new(struct rpcs **out, const char *coordinators, const struct security *security,
-              struct tx_error *e);
+int rpcs_new(struct rpcs **out, const char *coordinators, const struct security *security, struct tx_error *e);
 /* No call may be open. `cs` may be NULL. */
 void rpcs_free(struct rpcs *cs);
 
@@ -134,7 +133,7 @@ bool rpcs_speaks_older(struct rpcs *cs, struct rpc_server *server, uint8_t versi
  * it gets, so that a connection carries at most twice OUTSTANDING_LIMIT calls. A resend needs a slot as
  * usual. */
 int rpc_start(struct rpc *c, struct rpcs *cs, struct waiter *w, const struct wire_message *m,
-               struct rpc_server *agent, enum wire_type want, uint64_t deadline_ms, struct tx_error *e);
+              struct rpc_server *agent, enum wire_type want, uint64_t deadline_ms, struct tx_error *e);
 
 /* Does what is due: resends, or gives up at the deadline. Returns true when the call is over. */
 bool rpc_step(struct rpc *c);
@@ -170,7 +169,7 @@ static inline bool rpc_is_unanswered(int rc)
 /* Does rpc_start() and waits for the end. The caller must run rpc_end() if this returns 0, and may do so
  * after an error. */
 int rpc_sync(struct rpc *c, struct rpcs *cs, const struct wire_message *m, struct rpc_server *agent,
-              enum wire_type want, uint64_t deadline_ms, const struct wire_message **reply, struct tx_error *e);
+             enum wire_type want, uint64_t deadline_ms, const struct wire_message **reply, struct tx_error *e);
 
 /* Sleeps until a call of `w` may be over, or one of the caller's fds has events (see their revents). Returns at
  * until_ms at the latest. */

@@ -52,7 +52,7 @@ static void rpc_await_answer(struct rpc *c, const char *probe)
 }
 
 int rpc_admin(struct rpc *c, struct rpcs *cs, const char *question, const char *probe, uint64_t deadline_ms,
-               const struct wire_message **reply, struct tx_error *e)
+              const struct wire_message **reply, struct tx_error *e)
 {
     const struct wire_message m = {.type = WIRE_ADMIN, .admin = {.json = question}};
     struct waiter *w = rpcs_waiter_take(cs);

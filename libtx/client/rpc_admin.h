@@ -15,7 +15,7 @@
  * `probe` is NULL, or a harmless question. A coordinator that keeps answering the probe is alive, so the call
  * waits for it until the deadline. */
 int rpc_admin(struct rpc *c, struct rpcs *cs, const char *question, const char *probe, uint64_t deadline_ms,
-               const struct wire_message **reply, struct tx_error *e);
+              const struct wire_message **reply, struct tx_error *e);
 
 /* Records that the coordinator that answered last belongs to no group, so the next call starts at another one.
  * Returns false if no coordinator is left that may belong to a group. */

@@ -27,8 +27,8 @@ enum {
     RPC_DENIED_MS = 1200,      /* how long a call retries refused handshakes, if the key was accepted before */
     RPC_DENIED_AGENT_MS = 50,  /* a call to an agent fails with TX_EDENIED no sooner than this */
     RPC_GATHER_MS = 20,        /* the longest wait for the answer to the previous batch */
-    REDIRECT_LIMIT = 4,         /* redirects followed at once; after more, the call waits for the election */
-    RECEIVE_LIMIT = 256,        /* messages taken from one socket before the others get their turn */
+    REDIRECT_LIMIT = 4,        /* redirects followed at once; after more, the call waits for the election */
+    RECEIVE_LIMIT = 256,       /* messages taken from one socket before the others get their turn */
 };
 
 /* Defined in rpc_receive.c */
@@ -42,12 +42,14 @@ void rpc_complete(struct rpc *c, uint64_t now);
 
 /* Defined in rpc_send.c */
 
-/* Rewrites the request in the version that `server` speaks; see wire_rewrite(). If copies in a newer version have
- * left, the call gets a new number. Otherwise their late refusals would look like answers to this request. */
+/* Rewrites the request in the version that `server` speaks; see wire_rewrite(). If copies in a newer version
+ * have left, the call gets a new number. Otherwise their late refusals would look like answers to this request.
+ */
 int rpc_rewrite(struct rpc *c, const struct rpc_server *server, uint8_t version, struct tx_error *e);
 /* Returns how long to wait for an answer before the first resend. */
 unsigned rpc_first_pause_ms(const struct rpc *c);
-/* Sends an unassigned call to `server`. If `server` is a coordinator and not connected, tries the others in turn. */
+/* Sends an unassigned call to `server`. If `server` is a coordinator and not connected, tries the others in
+ * turn. */
 void rpc_place(struct rpc *c, struct rpc_server *server, uint64_t now);
 /* Takes the call from its server, if it has one, and sends the calls that waited for its slot. */
 void rpc_leave(struct rpc *c, uint64_t now);
@@ -56,7 +58,8 @@ void rpc_again(struct rpc *c, uint64_t now);
 /* A connection to this server has opened. Sends the call if it waited for a connection. If the call was sent on
  * the previous connection, and will get no answer there, resends it. */
 void rpc_opened(struct rpc *c, struct rpc_server *server, uint64_t now);
-/* Sends the server's next batches, unless they must wait for previous ones or for other threads (commit_delay.h).
+/* Sends the server's next batches, unless they must wait for previous ones or for other threads
+ * (commit_delay.h).
  */
 void server_offer_batches(struct rpcs *cs, struct rpc_server *server, uint64_t now);
 

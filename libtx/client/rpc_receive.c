@@ -22,7 +22,7 @@ static void rpc_mismatched(struct rpc *c, struct rpc_server *server, uint64_t no
 
 /* Runs f for every open call, because a change of the server may concern any of them. */
 static void rpcs_each(struct rpcs *cs, struct rpc_server *server, uint64_t now,
-                       void (*f)(struct rpc *c, struct rpc_server *server, uint64_t now))
+                      void (*f)(struct rpc *c, struct rpc_server *server, uint64_t now))
 {
     struct rpc *c;
 
@@ -86,7 +86,8 @@ static void rpc_redirect(struct rpc *c, struct rpc_server *from, const struct wi
     if (!rpc_may_ask(server, now)) {
         if (server->heard_ms == 0)
             server_seek_leader(cs, from, now);
-        cs->leader = server_choose_next(cs, from, now); /* the named leader seems to be down; expect an election */
+        cs->leader =
+            server_choose_next(cs, from, now); /* the named leader seems to be down; expect an election */
         rpc_pause(c, now);
         return;
     }
@@ -122,7 +123,7 @@ static void rpc_learn(struct rpcs *cs, struct wire_message *reply)
 
 /* Handles an answer. If the answer ends the call, the call owns the message afterwards. */
 static void rpc_answer(struct rpc *c, struct rpc_server *from, struct channel_message *m,
-                        const struct wire_message *reply, uint64_t now)
+                       const struct wire_message *reply, uint64_t now)
 {
     const struct wire_error *err = &reply->error;
 
@@ -207,7 +208,8 @@ static void rpc_take_garbled(struct rpc *c, struct rpc_server *server, const cha
 
 /* Takes an answer to the call with this number. The message is released, or given to the call if it still
  * exists. */
-static void rpcs_take(struct rpcs *cs, struct rpc_server *server, struct channel_message *m, uint32_t id, uint64_t now)
+static void rpcs_take(struct rpcs *cs, struct rpc_server *server, struct channel_message *m, uint32_t id,
+                      uint64_t now)
 {
     struct rpc *c = rpcs_find(cs, id);
     struct wire_message reply;
@@ -257,8 +259,8 @@ static void rpc_take_fetched(struct rpc *c, struct rpc_server *server, uint64_t 
 }
 
 /* Takes the answer to one step of a large message, and sends the next step. */
-static void rpcs_take_chunk(struct rpcs *cs, struct rpc_server *server, uint32_t id, const struct wire_chunk *chunk,
-                            uint64_t now)
+static void rpcs_take_chunk(struct rpcs *cs, struct rpc_server *server, uint32_t id,
+                            const struct wire_chunk *chunk, uint64_t now)
 {
     struct rpc *c = rpcs_find(cs, id);
 
@@ -299,7 +301,8 @@ void rpcs_receive(struct rpcs *cs, struct rpc_server *server, uint64_t now)
         server->silent_ms = server->unheard_ms = 0;
         server->probes = 0;
         server->heard_ms = now;
-        answered = batch_take_answer(&server->quick, m.id) || batch_take_answer(&server->slow, m.id) || answered;
+        answered =
+            batch_take_answer(&server->quick, m.id) || batch_take_answer(&server->slow, m.id) || answered;
         if (chunk_decode(&chunk, m.data, m.len)) {
             rpcs_take_chunk(cs, server, m.id, &chunk, now);
             channel_release(&m);

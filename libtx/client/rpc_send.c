@@ -59,8 +59,9 @@ void rpc_drop_chunks(const struct rpc *c)
 /* Returns the step that follows a CHUNK_HAVE. */
 static struct wire_chunk part_after(const struct wire_chunk *have)
 {
-    return (struct wire_chunk){
-        .kind = have->offset < have->key.total ? CHUNK_PUT : CHUNK_RUN, .key = have->key, .offset = have->offset};
+    return (struct wire_chunk){.kind = have->offset < have->key.total ? CHUNK_PUT : CHUNK_RUN,
+                               .key = have->key,
+                               .offset = have->offset};
 }
 
 /* Returns false for a duplicate answer. Acting on one would send every later part twice. */
@@ -71,7 +72,7 @@ bool rpc_awaits_chunk(const struct rpc *c, const struct wire_chunk *answer)
     switch (answer->kind) {
     case CHUNK_HAVE:
         return same && (c->chunk.kind == CHUNK_PUT ? answer->offset != c->chunk.offset
-                                                 : answer->offset < answer->key.total);
+                                                   : answer->offset < answer->key.total);
     case CHUNK_FULL:
         return same && c->chunk.kind == CHUNK_PUT;
     case CHUNK_OFFER:
@@ -276,7 +277,7 @@ static bool rpc_send_to(struct rpc *c, struct rpc_server *server, uint64_t now)
         return true;
     if (server->redial || rpc_transmit(c, server) != TX_OK) {
         server->why = channel_get_state(&server->channel).moving ? "is still receiving what was sent before"
-                                                       : "cannot be reached";
+                                                                 : "cannot be reached";
         server->answers = false;
         server_unheard(c->rpcs, server, now);
         return false;
@@ -391,7 +392,8 @@ void server_offer_batches(struct rpcs *cs, struct rpc_server *server, uint64_t n
 
 void rpc_opened(struct rpc *c, struct rpc_server *server, uint64_t now)
 {
-    if (c->state == RPC_UNREACHABLE && (c->agent == server || (c->agent == NULL && server->kind == SERVER_COORDINATOR))) {
+    if (c->state == RPC_UNREACHABLE &&
+        (c->agent == server || (c->agent == NULL && server->kind == SERVER_COORDINATOR))) {
         rpc_require_slot(c);
         rpc_place(c, server, now);
     } else if (c->at == server && c->state == RPC_UNDER_WAY && c->generation != server->contact.generation) {
@@ -440,8 +442,8 @@ static void rpc_note_silence(struct rpc *c, uint64_t now)
     if (awaits_agent)
         return;
     server->why = server->garbled                   ? "its answer cannot be read; is it another version?"
-             : channel_ready(&server->channel) ? "no answer"
-                                          : "the connection was lost";
+                  : channel_ready(&server->channel) ? "no answer"
+                                                    : "the connection was lost";
     server->answers = false;
     server_unheard(c->rpcs, server, now);
     if (server->silent_ms == 0)

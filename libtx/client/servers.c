@@ -20,8 +20,9 @@ enum {
     /* An agent may stay silent longer than a coordinator before the client reconnects, because statements take
      * time. */
     SERVER_REDIAL_AGENT_MS = 5000,
-    SERVER_KEEP_MS = 100,     /* how often the client checks a connection that is not ready */
-    SERVER_KEEP_FRESH_MS = 2, /* the shorter interval for checking a connection during its first SERVER_FRESH_MS */
+    SERVER_KEEP_MS = 100, /* how often the client checks a connection that is not ready */
+    SERVER_KEEP_FRESH_MS =
+        2, /* the shorter interval for checking a connection during its first SERVER_FRESH_MS */
     SERVER_FRESH_MS = 100,
     /* How long handshakes must be refused before calls fail. A coordinator that has just started may not yet
      * know a key that the group knows, and an agent may be about to learn the client's key. */
@@ -72,13 +73,15 @@ static int server_dial(struct rpcs *cs, struct rpc_server *server, struct tx_err
     int rc = channel_dial(&server->channel, server->contact.address, limit, server_security(cs, server), e);
 
     server->fd = rc == TX_OK ? channel_fd(&server->channel) : -1;
-    contact_dialled(&server->contact, rc == TX_OK ? channel_get_state(&server->channel) : (struct channel_state){0},
+    contact_dialled(&server->contact,
+                    rc == TX_OK ? channel_get_state(&server->channel) : (struct channel_state){0},
                     rpc_now_ms());
     server->has_other_key = false;
     return rc;
 }
 
-int server_add(struct rpcs *cs, const char *address, enum server_kind kind, struct rpc_server **out, struct tx_error *e)
+int server_add(struct rpcs *cs, const char *address, enum server_kind kind, struct rpc_server **out,
+               struct tx_error *e)
 {
     bool coordinator = kind == SERVER_COORDINATOR;
     struct rpc_server *server;
@@ -113,7 +116,7 @@ int server_add(struct rpcs *cs, const char *address, enum server_kind kind, stru
 }
 
 int server_find_or_add(struct rpcs *cs, const char *address, enum server_kind kind, struct rpc_server **out,
-                     struct tx_error *e)
+                       struct tx_error *e)
 {
     *out = server_find(cs, address, kind);
     return *out != NULL ? TX_OK : server_add(cs, address, kind, out, e);
@@ -147,7 +150,7 @@ static void server_trust_key(struct rpcs *cs, struct rpc_server *server, const u
 }
 
 int rpcs_agent(struct rpcs *cs, const char *address, const uint8_t *key, struct rpc_server **out,
-                struct tx_error *e)
+               struct tx_error *e)
 {
     bool secure = trusted_channel(&cs->trusted) != NULL;
     int rc;
@@ -283,7 +286,8 @@ void server_unheard(struct rpcs *cs, struct rpc_server *server, uint64_t now)
 
     if (server->unheard_ms == 0)
         server->unheard_ms = now;
-    if (server->kind == SERVER_FORGOTTEN || !contact_redial_due(&server->contact, state, server->unheard_ms, timeout_ms, now))
+    if (server->kind == SERVER_FORGOTTEN ||
+        !contact_redial_due(&server->contact, state, server->unheard_ms, timeout_ms, now))
         return;
     server->redial = true;
     waiter_poll_again(cs);
@@ -292,7 +296,8 @@ void server_unheard(struct rpcs *cs, struct rpc_server *server, uint64_t now)
 void server_seek_leader(struct rpcs *cs, struct rpc_server *server, uint64_t now)
 {
     if (!server->contact.is_configured ||
-        !contact_redial_due(&server->contact, channel_get_state(&server->channel), 0, COORDINATOR_REDIAL_MS, now))
+        !contact_redial_due(&server->contact, channel_get_state(&server->channel), 0, COORDINATOR_REDIAL_MS,
+                            now))
         return;
     server->redial = true;
     waiter_poll_again(cs);
@@ -344,7 +349,8 @@ void rpcs_learn(struct rpcs *cs, struct wire_nodes *nodes)
         server = cs->servers[i];
         if (server->kind == SERVER_COORDINATOR && nodes->n > 0)
             server->is_unlisted = !server_is_listed(server, nodes);
-        if (server->kind != SERVER_COORDINATOR || server == cs->leader || !contact_has_left(&server->contact, nodes))
+        if (server->kind != SERVER_COORDINATOR || server == cs->leader ||
+            !contact_has_left(&server->contact, nodes))
             continue;
         server->kind = SERVER_FORGOTTEN;
         cs->n_coordinators--;
@@ -415,7 +421,8 @@ static struct rpc_server *open_another(struct rpcs *cs, struct rpc_server *agent
 {
     struct rpc_server *server;
 
-    if (cs->n_servers >= SERVER_LIMIT / 2 || server_add(cs, agent->contact.address, SERVER_AGENT, &server, NULL) != TX_OK)
+    if (cs->n_servers >= SERVER_LIMIT / 2 ||
+        server_add(cs, agent->contact.address, SERVER_AGENT, &server, NULL) != TX_OK)
         return NULL;
     server->agent = agent;
     memcpy(server->key, agent->key, sizeof server->key);

@@ -26,7 +26,7 @@ uint64_t rpc_now_ms(void);
  * an earlier call, the agent was replaced, and the client reconnects. TX_EINVAL, TX_EBUSY (SERVER_LIMIT);
  * TX_EDENIED: the agent has no key, but this client requires encryption. */
 int rpcs_agent(struct rpcs *cs, const char *address, const uint8_t *key, struct rpc_server **out,
-                struct tx_error *e);
+               struct tx_error *e);
 /* The connections to an agent are closed when nobody holds it, and no branch uses them. */
 void rpcs_release_agent(struct rpcs *cs, struct rpc_server *agent);
 /* Returns false if the connection to the agent is broken, or the agent has not answered a probe. */

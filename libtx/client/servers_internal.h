@@ -39,7 +39,7 @@ struct rpc_server {
     struct channel channel;
     int fd;
     enum server_kind kind;
-    unsigned n_rpcs;          /* calls that are queued, gathered or under way here */
+    unsigned n_rpcs;           /* calls that are queued, gathered or under way here */
     const char *why;           /* why the last call to this server failed; a string literal */
     bool answers;              /* `why` describes an answer from the server, not its silence */
     char said[TEXT_LIMIT + 1]; /* the full text of the answer that `why` describes */
@@ -58,7 +58,7 @@ struct rpc_server {
     bool has_other_key;
     struct channel_security security;
     struct rpc_server *agent; /* the first connection to the same agent; NULL if this is the first */
-    unsigned branches;  /* number of branches that use this connection */
+    unsigned branches;        /* number of branches that use this connection */
     unsigned holders;   /* first connection only: rpcs_agent() results not yet released, plus all branches */
     unsigned probes;    /* probes since the agent's last message */
     uint64_t probed_ms; /* when the last probe was due */
@@ -71,9 +71,9 @@ struct waiter {
     int fd;     /* eventfd: other threads write to it to end this thread's poll() */
     bool woken; /* one of this waiter's calls has changed */
     bool asleep;
-    bool to_wake;              /* the thread has been notified since it went to sleep */
-    struct committer committer;   /* lets other threads wait for this one's decision request (commit_delay.h) */
-    TAILQ_ENTRY(waiter) link; /* in calls.idle, or in calls.asleep unless this thread is polling */
+    bool to_wake;               /* the thread has been notified since it went to sleep */
+    struct committer committer; /* lets other threads wait for this one's decision request (commit_delay.h) */
+    TAILQ_ENTRY(waiter) link;   /* in calls.idle, or in calls.asleep unless this thread is polling */
 };
 
 TAILQ_HEAD(waiters, waiter);
@@ -83,8 +83,8 @@ struct rpcs {
     struct rpc_server *servers[SERVER_LIMIT];
     size_t n_servers, n_coordinators, n_forgotten;
     bool has_unheld_agents;          /* rpcs_sweep() may find agents to free */
-    struct rpc_server *leader;             /* the coordinator to ask first */
-    struct rpc_server *turn;               /* the coordinator that got the last ROUTE_ANY call */
+    struct rpc_server *leader;       /* the coordinator to ask first */
+    struct rpc_server *turn;         /* the coordinator that got the last ROUTE_ANY call */
     const struct security *security; /* NULL: no encryption */
     struct trusted_keys trusted;
     bool admitted; /* a coordinator has accepted this program's key before */
@@ -121,13 +121,15 @@ void waiters_free(struct waiters *idle);
 /* Returns the number for the next message; never 0. */
 uint32_t rpcs_number(struct rpcs *cs);
 /* Opens a connection to the address, even if there already is one. Errors are those of server_find_or_add(). */
-int server_add(struct rpcs *cs, const char *address, enum server_kind kind, struct rpc_server **out, struct tx_error *e);
+int server_add(struct rpcs *cs, const char *address, enum server_kind kind, struct rpc_server **out,
+               struct tx_error *e);
 /* Connects to the coordinators of a list "address[,…]". They are never forgotten. */
 int rpcs_dial(struct rpcs *cs, const char *coordinators, struct tx_error *e);
-/* Returns the server at this address, and connects to it the first time. TX_EINVAL, TX_EBUSY, TX_ENOMEM, TX_EIO.
+/* Returns the server at this address, and connects to it the first time. TX_EINVAL, TX_EBUSY, TX_ENOMEM,
+ * TX_EIO.
  */
 int server_find_or_add(struct rpcs *cs, const char *address, enum server_kind kind, struct rpc_server **out,
-                     struct tx_error *e);
+                       struct tx_error *e);
 /* Returns how long poll() may sleep until the next step of the server's handshake. */
 int server_keep_ms(const struct rpc_server *server, uint64_t now);
 /* Records the state of the server's connection. Returns true if a new connection has just opened. */
@@ -148,8 +150,8 @@ struct rpc_server *server_choose_next(struct rpcs *cs, const struct rpc_server *
 struct rpc_server *rpcs_turn(struct rpcs *cs, uint64_t now);
 /* Call this if the server is unreachable or gave no answer in time. If that lasts, the client reconnects. */
 void server_unheard(struct rpcs *cs, struct rpc_server *server, uint64_t now);
-/* Call this if the follower `server` names a leader that has never answered at its own address. If `server` is a
- * configured address, the client reconnects from time to time: a load balancer may then choose the leader. */
+/* Call this if the follower `server` names a leader that has never answered at its own address. If `server` is
+ * a configured address, the client reconnects from time to time: a load balancer may then choose the leader. */
 void server_seek_leader(struct rpcs *cs, struct rpc_server *server, uint64_t now);
 /* Reconnects to the servers whose `redial` is set. No thread may be polling. */
 void rpcs_redial(struct rpcs *cs);

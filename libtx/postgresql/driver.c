@@ -12,8 +12,8 @@
 #include "libtx/shared/util/err.h"
 
 /* The SQL for each operation on a direct branch, and the meaning of its columns. One operation is one
- * string of SQL. The string with PREPARE TRANSACTION also fetches the branch's evidence (postgresql.h), which is
- * valid only if the PREPARE succeeds.
+ * string of SQL. The string with PREPARE TRANSACTION also fetches the branch's evidence (postgresql.h), which
+ * is valid only if the PREPARE succeeds.
  *
  * With a synchronous standby, a branch counts as prepared or committed only when the standby has it too. So
  * PREPARE waits for the standby whatever the session's settings say, and makes sure that libtx sees the warning
@@ -27,8 +27,8 @@
     "CASE WHEN " PG_HIDES_WARNINGS " THEN pg_catalog.set_config('client_min_messages', 'warning', true) END"
 #define PG_WAIT "pg_catalog.set_config('synchronous_commit', 'on', true)"
 
-/* The number of columns in the SELECT before PREPARE: the xid so far and those of the evidence, and those that are
- * added if the server may have a synchronous standby. */
+/* The number of columns in the SELECT before PREPARE: the xid so far and those of the evidence, and those that
+ * are added if the server may have a synchronous standby. */
 enum { EVIDENCE_COLUMNS = 5, CAREFUL_COLUMNS = 3 };
 
 /* Returns the cached facts about the connection's server, after clearing them if they have expired. */
@@ -54,8 +54,8 @@ static const char *pg_missing_columns(const struct pg_system *system)
     return system->timeline == 0 ? ", " PG_XID_INFO_TIMELINE : "";
 }
 
-/* Writes the SQL that fetches the evidence and prepares the branch. The query assigns an xid if there is none, as
- * PREPARE would anyway. Its first column is null if the branch has not written. SHOW returns the level with
+/* Writes the SQL that fetches the evidence and prepares the branch. The query assigns an xid if there is none,
+ * as PREPARE would anyway. Its first column is null if the branch has not written. SHOW returns the level with
  * which COMMIT PREPARED would run. */
 static void pg_prepare_sql(const struct txn_branch *b, const char *gid, char out[PG_SQL_SIZE])
 {
@@ -141,8 +141,8 @@ static void pg_learn_prepare(struct txn_branch *b, const struct pg_response *r, 
     l->may_miss_standby = l->level != PG_LEVEL_UNSTATED && !pg_session_waits(r, l->level);
 }
 
-/* Stores what the reply to OP_ASK or OP_PREPARE contains: the evidence, whether the branch has written, and facts
- * about the server (txn_state.h). */
+/* Stores what the reply to OP_ASK or OP_PREPARE contains: the evidence, whether the branch has written, and
+ * facts about the server (txn_state.h). */
 static void pg_learn(struct txn_branch *b, const struct pg_response *r)
 {
     struct pg_link *l = b->link;

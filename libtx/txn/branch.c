@@ -133,9 +133,9 @@ void txn_list_branch(struct txn_branch *b, uint64_t backend, uint64_t stamp)
     if (b->listed.wire.number != 0)
         return;
     b->listed = (struct open_txns_branch){.wire = {b->resource, backend, b->number},
-                                       .cancel = b->driver->cancel,
-                                       .link = b->link,
-                                       .stamp = stamp};
+                                          .cancel = b->driver->cancel,
+                                          .link = b->link,
+                                          .stamp = stamp};
     open_txns_add_branch(&b->txn->listed, &b->listed);
 }
 

@@ -34,7 +34,7 @@ enum branch_state {
 
 enum branch_op {
     OP_NONE,
-    OP_CHECK,             /* checks that the connection still holds the branch */
+    OP_CHECK,            /* checks that the connection still holds the branch */
     OP_ASK,              /* asks whether the branch has written, and fetches its evidence (struct branch_ref) */
     OP_COMMIT_READ_ONLY, /* commits a branch that has written nothing */
     OP_PREPARE,

@@ -198,7 +198,7 @@ void commit_enter_explain(struct commit *c)
     struct wire_message m = {.type = WIRE_OUTCOME, .outcome = {c->txn->id}};
 
     c->calling = rpc_start(&c->rpc, c->txn->client->rpcs, c->txn->waiter, &m, NULL, WIRE_OUTCOME_IS,
-                            c->deadline_ms, NULL) == TX_OK;
+                           c->deadline_ms, NULL) == TX_OK;
 }
 
 static void commit_blame_agents(struct commit *c)

@@ -124,7 +124,8 @@ static struct txn_branch *commit_failed_vote(const struct commit *c)
 static struct txn_branch *commit_find_wrong_database(const struct commit *c)
 {
     for (size_t i = 0; i < c->txn->n_branches; i++) {
-        if (commit_get_branch(c, i)->state == BRANCH_PREPARED && identify_branch_mismatch(commit_get_branch(c, i)))
+        if (commit_get_branch(c, i)->state == BRANCH_PREPARED &&
+            identify_branch_mismatch(commit_get_branch(c, i)))
             return commit_get_branch(c, i);
     }
     return NULL;

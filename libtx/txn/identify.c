@@ -89,8 +89,7 @@ static void identify_ask(struct tx_client *client, const char *resource)
     const struct wire_message *reply;
     const char *identity;
     struct rpc rpc;
-    int rc =
-        rpc_sync(&rpc, client->rpcs, &m, NULL, WIRE_IDENTITY, begun_ms + IDENTIFY_WAIT_MS, &reply, NULL);
+    int rc = rpc_sync(&rpc, client->rpcs, &m, NULL, WIRE_IDENTITY, begun_ms + IDENTIFY_WAIT_MS, &reply, NULL);
 
     identity = rc == TX_OK ? reply->identity.identity : NULL;
     again_ms = IDENTIFY_AGAIN_MS + IDENTIFY_PAUSE * (rpc_now_ms() - begun_ms);

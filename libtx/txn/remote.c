@@ -70,16 +70,17 @@ int remote_branch(struct txn *t, const char *resource, struct txn_branch **out, 
     return rc;
 }
 
-/* Writes the branch's provisional evidence: the number of its statements, and the agent's epoch. The agent may have
- * restarted since, and a late duplicate of a statement may have begun the branch again. From this evidence the
- * agent sees that statements are missing, or that it holds another branch than the one that answered. */
+/* Writes the branch's provisional evidence: the number of its statements, and the agent's epoch. The agent may
+ * have restarted since, and a late duplicate of a statement may have begun the branch again. From this evidence
+ * the agent sees that statements are missing, or that it holds another branch than the one that answered. */
 static void remote_put_evidence(struct txn_branch *b)
 {
     const struct remote_link *l = b->link;
     int n = snprintf(b->evidence, sizeof b->evidence, EVIDENCE_STATEMENTS "%u", (unsigned)l->statements);
 
     if (l->epoch != 0)
-        snprintf(b->evidence + n, sizeof b->evidence - (size_t)n, EVIDENCE_EPOCH "%llu", (unsigned long long)l->epoch);
+        snprintf(b->evidence + n, sizeof b->evidence - (size_t)n, EVIDENCE_EPOCH "%llu",
+                 (unsigned long long)l->epoch);
 }
 
 uint32_t remote_count(struct txn_branch *b)
@@ -149,7 +150,7 @@ static void remote_send(struct txn_branch *b, enum wire_finish_op op)
     remote_watch_begin(l);
     b->rollback_pending = op == FINISH_ROLLBACK && (l->prepares || (l->exported && l->agent == NULL));
     l->calling = l->agent != NULL && rpc_start(&l->rpc, rpcs, b->txn->waiter, &m, l->agent, WIRE_FINISHED,
-                                                l->deadline_ms, &b->cause) == TX_OK;
+                                               l->deadline_ms, &b->cause) == TX_OK;
 }
 
 /* Returns when the client stops waiting for a rollback that it requests now. */
@@ -232,9 +233,9 @@ static void remote_take_answer(struct txn_branch *b)
 
 /* Makes another agent of the resource the one to ask for the outcome. Returns false if none is usable.
  *
- * ◆ PostgreSQL knows whether the branch can still commit, and the evidence shows whether the same server answers.
- * A MariaDB replica that lags, or another instance of a service, would report a rollback of a branch that has
- * committed or may yet commit. */
+ * ◆ PostgreSQL knows whether the branch can still commit, and the evidence shows whether the same server
+ * answers. A MariaDB replica that lags, or another instance of a service, would report a rollback of a branch
+ * that has committed or may yet commit. */
 static bool remote_change_agent(struct txn_branch *b)
 {
     struct remote_link *l = b->link;
@@ -365,7 +366,7 @@ static bool abort_is_postgresql(const struct txn_branch *b)
     if (directory_kind(&client->directory, b->resource) != RESOURCE_UNKNOWN)
         return false;
     if (rpc_sync(&rpc, client->rpcs, &m, NULL, WIRE_IDENTITY, rpc_now_ms() + REMOTE_ROLLBACK_MS, &reply,
-                  NULL) == TX_OK)
+                 NULL) == TX_OK)
         identity = reply->identity.identity;
     is_postgresql = identity != NULL && identity[strcspn(identity, "/ ")] == '/';
     rpc_end(&rpc);
@@ -392,13 +393,13 @@ static void abort_judge(struct txn_branch *b, const struct wire_finished *w)
 static void abort_branch(struct txn_branch *b)
 {
     static const struct wire_finished silence = {.code = TX_ETIMEOUT};
-    const struct wire_message m = {.type = WIRE_FINISH,
-                                   .finish = {FINISH_ROLLBACK, b->txn->id, b->number, b->resource, b->evidence}};
+    const struct wire_message m = {
+        .type = WIRE_FINISH, .finish = {FINISH_ROLLBACK, b->txn->id, b->number, b->resource, b->evidence}};
     struct remote_link *l = b->link;
     const struct wire_message *reply;
     struct rpc rpc;
-    int rc = rpc_sync(&rpc, b->txn->client->rpcs, &m, l->agent, WIRE_FINISHED,
-                       remote_rollback_deadline_ms(l), &reply, NULL);
+    int rc = rpc_sync(&rpc, b->txn->client->rpcs, &m, l->agent, WIRE_FINISHED, remote_rollback_deadline_ms(l),
+                      &reply, NULL);
 
     b->early_vote = NULL;
     abort_judge(b, rc == TX_OK ? &reply->finished : &silence);

@@ -18,10 +18,10 @@ struct remote_watch {
 };
 
 struct remote_link {
-    struct rpc_server *agent;  /* the branch's connection to its agent; NULL: no statement sent yet */
-    uint32_t statements; /* counts the branch's statements and txn_export() calls */
-    uint64_t epoch;       /* the agent's epoch from its first answer (struct wire_rows); 0: none yet */
-    bool last;           /* the branch has had its last statement */
+    struct rpc_server *agent; /* the branch's connection to its agent; NULL: no statement sent yet */
+    uint32_t statements;      /* counts the branch's statements and txn_export() calls */
+    uint64_t epoch;           /* the agent's epoch from its first answer (struct wire_rows); 0: none yet */
+    bool last;                /* the branch has had its last statement */
     bool prepares; /* the agent may prepare the branch with its last statement, before the coordinator asks */
     char early_vote[EVIDENCE_LIMIT + 1]; /* the memory behind txn_branch.early_vote */
     bool exported;
@@ -31,7 +31,7 @@ struct remote_link {
     bool is_suspect;
     unsigned generation; /* rpcs_generation() of the connection on which that statement was first sent */
     uint64_t sent_ms;    /* it was not sent before this time */
-    struct rpc rpc;    /* the request of the operation in progress */
+    struct rpc rpc;      /* the request of the operation in progress */
     bool calling;
     bool proving;                   /* OP_COMMIT: the client has not yet asked for the commit itself */
     bool is_unknowable;             /* OP_STATUS: nobody will ever know the outcome */

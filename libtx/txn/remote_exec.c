@@ -6,10 +6,10 @@
  *       └──────────────┘ a branch's first statement, if it has not left this process, or the agent has declined
  * it
  *
- * If the agent should prepare the branch together with a statement, the statement carries an epoch of that agent.
- * Suppose the agent restarts and the answer is lost. The new process then refuses the statement, because the
- * old one may have executed it and prepared the branch. A second execution could return something other than
- * what will be committed.
+ * If the agent should prepare the branch together with a statement, the statement carries an epoch of that
+ * agent. Suppose the agent restarts and the answer is lost. The new process then refuses the statement, because
+ * the old one may have executed it and prepared the branch. A second execution could return something other
+ * than what will be committed.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -123,7 +123,7 @@ static void exec_epoch(struct execution *x)
 
     if (x->last && (b->txn->n_branches > 1 || b->txn->logged))
         epoch = x->request.exec.number > 1 ? l->epoch
-                                          : directory_mark(&b->txn->client->directory, b->resource, l->agent);
+                                           : directory_mark(&b->txn->client->directory, b->resource, l->agent);
     x->request.exec.epoch = epoch;
     l->prepares = epoch != 0;
     b->txn->logged = b->txn->logged || l->prepares; /* a prepared branch cannot commit in one phase */
@@ -169,7 +169,7 @@ static void exec_send(struct execution *x)
     x->is_unread = false;
     remote_watch_begin(exec_link(x));
     x->rc = rpc_start(&x->rpc, x->branch->txn->client->rpcs, x->waiter, &x->request, exec_link(x)->agent,
-                       WIRE_ROWS, x->deadline_ms, &x->error);
+                      WIRE_ROWS, x->deadline_ms, &x->error);
 }
 
 static void exec_place(struct execution *x)
@@ -342,7 +342,8 @@ static bool exec_step(struct execution *x)
                                    &x->denied_ms, x->deadline_ms)) {
         exec_send(x);
     } else if (x->first && !x->rpc.sent && !exec_link(x)->is_suspect &&
-               (!x->has_left || x->request.exec.epoch == 0) && (x->rc == TX_EUNREACHABLE || x->rc == TX_EDENIED))
+               (!x->has_left || x->request.exec.epoch == 0) &&
+               (x->rc == TX_EUNREACHABLE || x->rc == TX_EDENIED))
         exec_place_elsewhere(x);
     return x->rc != TX_OK;
 }

@@ -127,8 +127,8 @@ static bool untyped_may_reach_mariadb(struct tx_client *client, struct rpc_serve
     return !is_pg;
 }
 
-int remote_check_untyped(struct tx_client *client, struct rpc_server *agent, const struct txn_typed_statement *s,
-                         uint64_t deadline_ms, struct tx_error *e)
+int remote_check_untyped(struct tx_client *client, struct rpc_server *agent,
+                         const struct txn_typed_statement *s, uint64_t deadline_ms, struct tx_error *e)
 {
     enum harm worst = HARM_NOWHERE;
     int number = 0;

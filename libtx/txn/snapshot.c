@@ -39,7 +39,7 @@ static void hold_give_up(const struct snapshot_pause *h)
 }
 
 int snapshot_pause_begin(struct snapshot_pause *h, struct tx_client *client, const char *const *resources,
-                        size_t n, struct tx_error *e)
+                         size_t n, struct tx_error *e)
 {
     int rc;
 

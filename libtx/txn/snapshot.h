@@ -14,7 +14,7 @@ struct snapshot_pause {
 /* Returns when all commits in these resources are finished, and new ones wait. If it succeeds, the caller must
  * call snapshot_pause_end() soon. */
 int snapshot_pause_begin(struct snapshot_pause *h, struct tx_client *client, const char *const *resources,
-                        size_t n, struct tx_error *e);
+                         size_t n, struct tx_error *e);
 /* Lets commits resume. ◆ Only TX_OK means that they were paused the whole time. */
 int snapshot_pause_end(struct snapshot_pause *h, struct tx_error *e);
 

@@ -290,8 +290,9 @@ static void agent_fill(void *arg, struct wire_pull *pull)
     /* The agent sends its resources only after it knows its group, so that no application is sent here too
      * early. The coordinator answers the first PULL of an unknown agent at once, and that answer names the
      * group. */
-    pull->n_resources =
-        a->must_report_resources && a->group != 0 && coordinator_client_connected(&a->pull) ? agent_fill_resources(a) : 0;
+    pull->n_resources = a->must_report_resources && a->group != 0 && coordinator_client_connected(&a->pull)
+                            ? agent_fill_resources(a)
+                            : 0;
     pull->resources = a->resource_states;
     if (pull->n_resources > 0)
         agent_fill_open(a, pull);
@@ -370,15 +371,15 @@ static void agent_tick(uv_timer_t *timer)
 static int agent_open_pull(struct agent *a, struct tx_error *e)
 {
     const struct coordinator_client_options options = {.loop = a->loop,
-                                         .coordinators = a->options.coordinators,
-                                         .security = a->options.security,
-                                         .probe = a->options.resources[0].name,
-                                         .fill = agent_fill,
-                                         .sent = agent_sent,
-                                         .work = agent_work,
-                                         .refused = agent_refused,
-                                         .met = agent_met,
-                                         .arg = a};
+                                                       .coordinators = a->options.coordinators,
+                                                       .security = a->options.security,
+                                                       .probe = a->options.resources[0].name,
+                                                       .fill = agent_fill,
+                                                       .sent = agent_sent,
+                                                       .work = agent_work,
+                                                       .refused = agent_refused,
+                                                       .met = agent_met,
+                                                       .arg = a};
 
     return coordinator_client_open(&a->pull, &options, e);
 }

@@ -43,7 +43,7 @@ struct agent_options {
     const char *listen;              /* address for statements; NULL: the agent only does recovery */
     const char *advertise;           /* the address that applications connect to; see address_advertised() */
     const struct security *security; /* borrowed; NULL: clear text */
-    const struct allowlist *named;       /* borrowed; the only statements that may run; NULL: any may */
+    const struct allowlist *named;   /* borrowed; the only statements that may run; NULL: any may */
     unsigned connections, statement_cache, scan_interval_ms;
     unsigned weight; /* the agent's share of new work, at most WEIGHT_LIMIT; 0 means 1 */
     bool is_spare;   /* the agent reports weight 0, whatever `weight` says */

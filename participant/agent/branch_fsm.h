@@ -31,28 +31,28 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-#define BRANCH_STATE_LIST(X)                                                                      \
-    X(NONE)               /* the agent knows nothing of the branch */                             \
-    X(ACTIVE)             /* statements run on the branch's connection */                         \
-    X(ABANDONING)         /* the branch's connection is rolling back */                           \
-    X(DROPPING_DUPLICATE) /* already prepared; a duplicate request's work is being rolled back */ \
-    X(ONE_PHASE)          /* a commit in one phase is under way */                                \
-    X(ONE_PHASE_UNKNOWN)  /* a one-phase commit has an unknown result; the evidence will show it */  \
-    X(PREPARING)          /* the resource is preparing the branch */                              \
-    X(LOOKING)            /* the agent asks the resource whether the branch is prepared */        \
-    X(SETTLING)           /* like LOOKING, but also ends the session that may prepare it */       \
-    X(PREPARED)           /* voted yes, or a scan found it prepared */                            \
-    X(ROLLBACK_PENDING)   /* will be rolled back when the current operation has answered */       \
-    X(COMMIT_PENDING)     /* will be committed when the current operation has answered */         \
-    X(COMMITTING)         /* the prepared work is being committed, with retries */                \
-    X(ROLLING_BACK)       /* the prepared work is being rolled back, with retries */              \
-    X(READ_ONLY)          /* voted read-only: it was committed in phase one */                    \
-    X(REFUSED)            /* voted no: rolled back */                                             \
-    X(UNSETTLED)          /* no vote: it could not be settled; the coordinator asks again */      \
-    X(COMMITTED)                                                                                  \
-    X(ROLLED_BACK)                                                                                \
-    X(HEURISTIC_COMMIT)                                                                           \
-    X(HEURISTIC_ROLLBACK)                                                                         \
+#define BRANCH_STATE_LIST(X)                                                                        \
+    X(NONE)               /* the agent knows nothing of the branch */                               \
+    X(ACTIVE)             /* statements run on the branch's connection */                           \
+    X(ABANDONING)         /* the branch's connection is rolling back */                             \
+    X(DROPPING_DUPLICATE) /* already prepared; a duplicate request's work is being rolled back */   \
+    X(ONE_PHASE)          /* a commit in one phase is under way */                                  \
+    X(ONE_PHASE_UNKNOWN)  /* a one-phase commit has an unknown result; the evidence will show it */ \
+    X(PREPARING)          /* the resource is preparing the branch */                                \
+    X(LOOKING)            /* the agent asks the resource whether the branch is prepared */          \
+    X(SETTLING)           /* like LOOKING, but also ends the session that may prepare it */         \
+    X(PREPARED)           /* voted yes, or a scan found it prepared */                              \
+    X(ROLLBACK_PENDING)   /* will be rolled back when the current operation has answered */         \
+    X(COMMIT_PENDING)     /* will be committed when the current operation has answered */           \
+    X(COMMITTING)         /* the prepared work is being committed, with retries */                  \
+    X(ROLLING_BACK)       /* the prepared work is being rolled back, with retries */                \
+    X(READ_ONLY)          /* voted read-only: it was committed in phase one */                      \
+    X(REFUSED)            /* voted no: rolled back */                                               \
+    X(UNSETTLED)          /* no vote: it could not be settled; the coordinator asks again */        \
+    X(COMMITTED)                                                                                    \
+    X(ROLLED_BACK)                                                                                  \
+    X(HEURISTIC_COMMIT)                                                                             \
+    X(HEURISTIC_ROLLBACK)                                                                           \
     X(HAZARD)
 
 enum agent_branch_state {
@@ -64,27 +64,27 @@ enum agent_branch_state {
 
 /* The events, as X(name, source). The source is W for work from the coordinator, A for the application, I for
  * internal. */
-#define BRANCH_EVENT_LIST(X)                                                           \
-    X(TASK_PREPARE, W)                                                                 \
-    X(TASK_COMMIT, W)                                                                  \
-    X(TASK_ROLLBACK, W)                                                                \
-    X(TASK_RESOLVE_STAGED, W) /* asks for the final vote of a staged transaction's branch */   \
-    X(STATEMENT, A)                                                                    \
-    X(FINISH_ROLLBACK, A)                                                              \
-    X(FINISH_ONE_PHASE, A)                                                             \
-    X(TIMEOUT, I)    /* the application was silent for too long */                     \
-    X(INCOMPLETE, I) /* statements are missing, or another client began the branch */  \
-    X(LOST, I)       /* the connection broke outside prepare and commit */             \
-    X(RETRY, I)      /* the pause after DO_RETRY_LATER is over */                      \
-    X(FOUND, I)      /* a scan saw the branch prepared; outdated pages do not count */ \
-    X(DONE, I)       /* from here on: the resource's answers (enum rm_outcome) */      \
-    X(ANSWERED_READ_ONLY, I)                                                           \
-    X(ANSWERED_REFUSED, I)                                                             \
-    X(ANSWERED_NOT_FOUND, I)                                                           \
-    X(ANSWERED_HEURISTIC_COMMIT, I)                                                    \
-    X(ANSWERED_HEURISTIC_ROLLBACK, I)                                                  \
-    X(ANSWERED_HAZARD, I)                                                              \
-    X(UNKNOWN, I)                                                                      \
+#define BRANCH_EVENT_LIST(X)                                                                 \
+    X(TASK_PREPARE, W)                                                                       \
+    X(TASK_COMMIT, W)                                                                        \
+    X(TASK_ROLLBACK, W)                                                                      \
+    X(TASK_RESOLVE_STAGED, W) /* asks for the final vote of a staged transaction's branch */ \
+    X(STATEMENT, A)                                                                          \
+    X(FINISH_ROLLBACK, A)                                                                    \
+    X(FINISH_ONE_PHASE, A)                                                                   \
+    X(TIMEOUT, I)    /* the application was silent for too long */                           \
+    X(INCOMPLETE, I) /* statements are missing, or another client began the branch */        \
+    X(LOST, I)       /* the connection broke outside prepare and commit */                   \
+    X(RETRY, I)      /* the pause after DO_RETRY_LATER is over */                            \
+    X(FOUND, I)      /* a scan saw the branch prepared; outdated pages do not count */       \
+    X(DONE, I)       /* from here on: the resource's answers (enum rm_outcome) */            \
+    X(ANSWERED_READ_ONLY, I)                                                                 \
+    X(ANSWERED_REFUSED, I)                                                                   \
+    X(ANSWERED_NOT_FOUND, I)                                                                 \
+    X(ANSWERED_HEURISTIC_COMMIT, I)                                                          \
+    X(ANSWERED_HEURISTIC_ROLLBACK, I)                                                        \
+    X(ANSWERED_HAZARD, I)                                                                    \
+    X(UNKNOWN, I)                                                                            \
     X(FAILED, I)
 
 enum branch_event {
@@ -97,14 +97,14 @@ enum branch_event {
 /* The actions of a rule, combined with `|`. A rule has at most one of the first eight, which call the
  * resource. */
 enum branch_action {
-    DO_EXEC = 1 << 0,      /* execute the statement */
-    DO_PREPARE = 1 << 1,   /* prepare, on the branch's own connection */
-    DO_ONE_PHASE = 1 << 2, /* commit in one phase, on the branch's own connection */
-    DO_ABANDON = 1 << 3,   /* roll the branch's own connection back */
-    DO_FIND_PREPARED = 1 << 4,      /* ask the resource whether the gid is prepared */
-    DO_RESOLVE_STAGED = 1 << 5,    /* like DO_FIND_PREPARED, but also end the session that may still prepare it */
-    DO_COMMIT = 1 << 6,    /* commit the gid, on any connection */
-    DO_ROLLBACK = 1 << 7,  /* roll the gid back, on any connection */
+    DO_EXEC = 1 << 0,           /* execute the statement */
+    DO_PREPARE = 1 << 1,        /* prepare, on the branch's own connection */
+    DO_ONE_PHASE = 1 << 2,      /* commit in one phase, on the branch's own connection */
+    DO_ABANDON = 1 << 3,        /* roll the branch's own connection back */
+    DO_FIND_PREPARED = 1 << 4,  /* ask the resource whether the gid is prepared */
+    DO_RESOLVE_STAGED = 1 << 5, /* like DO_FIND_PREPARED, but also end the session that may still prepare it */
+    DO_COMMIT = 1 << 6,         /* commit the gid, on any connection */
+    DO_ROLLBACK = 1 << 7,       /* roll the gid back, on any connection */
 
     DO_REPORT = 1 << 8,        /* report the state to the coordinator: branch_report() */
     DO_REPORT_NO = 1 << 9,     /* report REFUSED to the coordinator, whatever the state */

@@ -130,9 +130,9 @@ struct agent_branch {
     uint64_t retry_ms; /* when RETRY is due; 0: never */
     unsigned backoff_ms;
     char *evidence, *text; /* owned; may be NULL. `text` says why the branch ended as it did */
-    char *label;        /* owned; the transaction's business name, for the log; may be NULL */
-    char *backend;      /* owned; the database session to end when settling (struct rm_look), or NULL */
-    char *stuck;        /* owned; the last reported reason for being stuck, to avoid repeating it */
+    char *label;           /* owned; the transaction's business name, for the log; may be NULL */
+    char *backend;         /* owned; the database session to end when settling (struct rm_look), or NULL */
+    char *stuck;           /* owned; the last reported reason for being stuck, to avoid repeating it */
     struct branch_statements *statements; /* owned; NULL: no application used the branch here */
 };
 
@@ -156,8 +156,8 @@ bool branches_issued_epoch(const struct branches *t, uint64_t epoch);
 /* Whether this process gave out the epoch while `branch` was in the table. If not, the epoch may belong to an
  * earlier branch of the same name. */
 bool branches_had_at_epoch(const struct branches *t, const struct agent_branch *branch, uint64_t epoch);
-/* Whether this process gave out the epoch, and still has every branch that was added since. If so, a branch that
- * is missing from the table has not begun since the epoch. */
+/* Whether this process gave out the epoch, and still has every branch that was added since. If so, a branch
+ * that is missing from the table has not begun since the epoch. */
 bool branches_complete_since(const struct branches *t, uint64_t epoch);
 /* Acts as if a branch had been added and removed, so branches_complete_since() is false for all marks so far.
  */

@@ -14,7 +14,8 @@ struct stored_chunks {
 };
 
 /* Returns the link that points to the item, or the NULL at the end of the list. */
-static struct stored_chunks **chunk_store_find(struct chunk_store *d, const char *owner, const struct chunk_key *key)
+static struct stored_chunks **chunk_store_find(struct chunk_store *d, const char *owner,
+                                               const struct chunk_key *key)
 {
     struct stored_chunks **link = &d->items;
 
@@ -36,7 +37,7 @@ static uint8_t *chunk_store_remove(struct chunk_store *d, struct stored_chunks *
 }
 
 bool chunk_store_offer(struct chunk_store *d, const char *owner, const struct chunk_key *key, struct buf *reply,
-                 uint64_t now_ms)
+                       uint64_t now_ms)
 {
     struct stored_chunks *item = d->bytes + reply->cap <= CHUNK_STORE_BYTES ? malloc(sizeof *item) : NULL;
 
@@ -51,8 +52,8 @@ bool chunk_store_offer(struct chunk_store *d, const char *owner, const struct ch
 }
 
 /* Reserves room for the whole statement, so that its later chunks always fit. NULL: there is no room. */
-static struct stored_chunks *chunk_store_begin(struct chunk_store *d, const char *owner, const struct chunk_key *key,
-                                      uint64_t now_ms)
+static struct stored_chunks *chunk_store_begin(struct chunk_store *d, const char *owner,
+                                               const struct chunk_key *key, uint64_t now_ms)
 {
     struct buf empty = {.data = malloc(key->total), .cap = key->total};
 
@@ -62,7 +63,8 @@ static struct stored_chunks *chunk_store_begin(struct chunk_store *d, const char
     return NULL;
 }
 
-struct wire_chunk chunk_store_put(struct chunk_store *d, const char *owner, const struct wire_chunk *p, uint64_t now_ms)
+struct wire_chunk chunk_store_put(struct chunk_store *d, const char *owner, const struct wire_chunk *p,
+                                  uint64_t now_ms)
 {
     struct stored_chunks *item = *chunk_store_find(d, owner, &p->key);
     bool begins = item == NULL && p->kind == CHUNK_PUT && p->offset == 0;

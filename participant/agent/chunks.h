@@ -2,8 +2,8 @@
  * (wire_chunk.h). Pure: no I/O and no clock.
  *
  * Messages are kept apart from branches: a first statement has no branch yet, and a branch that only read may
- * be forgotten before its rows have arrived. Nothing waits for room. If the chunk store is full, a message is sent in
- * one piece.
+ * be forgotten before its rows have arrived. Nothing waits for room. If the chunk store is full, a message is
+ * sent in one piece.
  *
  * `owner` is the client's name, "" without encryption. A client sees only its own messages.
  */
@@ -25,9 +25,11 @@ struct chunk_store {
     size_t bytes;
 };
 
-/* Stores a chunk of a statement (CHUNK_PUT), or handles a CHUNK_RUN that came before all chunks. Returns the answer
- * for the client: CHUNK_HAVE with the number of bytes stored so far, or CHUNK_FULL if there is no room. */
-struct wire_chunk chunk_store_put(struct chunk_store *d, const char *owner, const struct wire_chunk *p, uint64_t now_ms);
+/* Stores a chunk of a statement (CHUNK_PUT), or handles a CHUNK_RUN that came before all chunks. Returns the
+ * answer for the client: CHUNK_HAVE with the number of bytes stored so far, or CHUNK_FULL if there is no room.
+ */
+struct wire_chunk chunk_store_put(struct chunk_store *d, const char *owner, const struct wire_chunk *p,
+                                  uint64_t now_ms);
 /* Removes a complete statement and returns its key->total bytes, which the caller must free(). NULL: it is not
  * complete. */
 uint8_t *chunk_store_take(struct chunk_store *d, const char *owner, const struct chunk_key *key);
@@ -35,9 +37,9 @@ uint8_t *chunk_store_take(struct chunk_store *d, const char *owner, const struct
 /* Takes over a reply of key->total bytes, and empties the buffer. False: there is no room, and the buffer is
  * unchanged. */
 bool chunk_store_offer(struct chunk_store *d, const char *owner, const struct chunk_key *key, struct buf *reply,
-                 uint64_t now_ms);
-/* Turns the CHUNK_GET request in `p` into its CHUNK_DATA answer, whose bytes are valid until the chunk store changes.
- * False: there is no such reply. */
+                       uint64_t now_ms);
+/* Turns the CHUNK_GET request in `p` into its CHUNK_DATA answer, whose bytes are valid until the chunk store
+ * changes. False: there is no such reply. */
 bool chunk_store_get(struct chunk_store *d, const char *owner, struct wire_chunk *p, uint64_t now_ms);
 
 void chunk_store_drop(struct chunk_store *d, const char *owner, const struct chunk_key *key);

@@ -29,14 +29,15 @@ static void conn_hang_up(struct coordinator_conn *conn)
 
 static int conn_dial(struct coordinator_conn *conn, struct tx_error *e)
 {
-    int rc =
-        channel_dial(&conn->channel, conn->contact.address, MESSAGE_LIMIT, trusted_channel(&conn->pull->trusted), e);
+    int rc = channel_dial(&conn->channel, conn->contact.address, MESSAGE_LIMIT,
+                          trusted_channel(&conn->pull->trusted), e);
 
     if (rc != TX_OK)
         return rc;
     contact_dialled(&conn->contact, channel_get_state(&conn->channel), coord_now(conn->pull));
     conn->poll = malloc(sizeof *conn->poll);
-    if (conn->poll == NULL || uv_poll_init(conn->pull->options.loop, conn->poll, channel_fd(&conn->channel)) != 0) {
+    if (conn->poll == NULL ||
+        uv_poll_init(conn->pull->options.loop, conn->poll, channel_fd(&conn->channel)) != 0) {
         free(conn->poll);
         conn->poll = NULL;
         channel_close(&conn->channel);
@@ -158,8 +159,8 @@ static void coord_redial_silent(struct coordinator_client *p)
          * may be a load balancer's, which may choose the leader for a new connection. */
         uint64_t heard_ms = conn->contact.is_configured && conn->names_leader ? p->heard_ms : conn->heard_ms;
 
-        if (contact_redial_due(&conn->contact, channel_get_state(&conn->channel), heard_ms, COORDINATOR_REDIAL_MS,
-                               now))
+        if (contact_redial_due(&conn->contact, channel_get_state(&conn->channel), heard_ms,
+                               COORDINATOR_REDIAL_MS, now))
             conn_redial(conn);
     }
 }
@@ -200,7 +201,8 @@ static void coord_refused(struct coordinator_client *p, const char *why)
 
 /* Sends a message to one coordinator. Returns TX_EBUSY if the channel is not connected or busy, or an error of
  * wire_encode(). */
-static int coord_send_message(struct coordinator_client *p, struct coordinator_conn *conn, const struct wire_message *m)
+static int coord_send_message(struct coordinator_client *p, struct coordinator_conn *conn,
+                              const struct wire_message *m)
 {
     int rc;
 
@@ -300,10 +302,10 @@ static void coord_log_none(struct coordinator_client *p)
         const char *why = *channel_why(&conn->channel) != '\0'       ? channel_why(&conn->channel)
                           : !channel_ready(&conn->channel)           ? "the connection is lost"
                           : now - conn->heard_ms >= PULL_NONE_MS / 2 ? "no answer"
-                                                                  : conn->said;
+                                                                     : conn->said;
 
-        n += (size_t)snprintf(list + n, sizeof list - n, "%s%s (%.*s)", i > 0 ? ", " : "", conn->contact.address,
-                              PULL_WHY, why);
+        n += (size_t)snprintf(list + n, sizeof list - n, "%s%s (%.*s)", i > 0 ? ", " : "",
+                              conn->contact.address, PULL_WHY, why);
     }
     log_line(LOG_WARN, "coordinator", "state=none error=\"%s\"", list);
     p->none_logged = true;
@@ -360,8 +362,8 @@ static bool coord_leader_is_slow(const struct coordinator_client *p)
     return p->asked_ms > p->heard_ms && coord_now(p) - p->asked_ms >= PULL_SLOW_LEADER_MS;
 }
 
-/* Handles coordinator `conn`'s claim to lead. The agent ignores the claim while its present leader still answers,
- * because a deposed leader may not have noticed the election yet. */
+/* Handles coordinator `conn`'s claim to lead. The agent ignores the claim while its present leader still
+ * answers, because a deposed leader may not have noticed the election yet. */
 static void coord_leads(struct coordinator_client *p, struct coordinator_conn *conn)
 {
     if (conn == p->leader || (p->leader != NULL && !coord_leader_is_slow(p)))
@@ -373,9 +375,11 @@ static void coord_leads(struct coordinator_client *p, struct coordinator_conn *c
 
 /* receiving */
 
-static void coord_not_leader(struct coordinator_client *p, struct coordinator_conn *conn, const struct wire_error *error)
+static void coord_not_leader(struct coordinator_client *p, struct coordinator_conn *conn,
+                             const struct wire_error *error)
 {
-    snprintf(conn->said, sizeof conn->said, "%s", error->leader != NULL ? "does not lead" : "knows of no leader");
+    snprintf(conn->said, sizeof conn->said, "%s",
+             error->leader != NULL ? "does not lead" : "knows of no leader");
     conn->names_leader = error->leader != NULL;
     if (conn->names_leader)
         coord_learn_address(p, error->leader);
@@ -385,7 +389,8 @@ static void coord_not_leader(struct coordinator_client *p, struct coordinator_co
     coord_begin_search(p);
 }
 
-static void coord_error(struct coordinator_client *p, struct coordinator_conn *conn, const struct wire_error *error, uint32_t request)
+static void coord_error(struct coordinator_client *p, struct coordinator_conn *conn,
+                        const struct wire_error *error, uint32_t request)
 {
     if (error->code == TX_ENOTFOUND || error->code == TX_EUNREACHABLE) {
         coord_leads(p, conn); /* only a leader answers WIRE_LOCATE with these errors */
@@ -411,7 +416,8 @@ static bool conn_is_older(struct coordinator_conn *conn, const struct channel_me
     if (version == 0)
         return false;
     if (version < wire_supported_versions().oldest) {
-        snprintf(conn->said, sizeof conn->said, "its protocol version %d is too old: upgrade it first", version);
+        snprintf(conn->said, sizeof conn->said, "its protocol version %d is too old: upgrade it first",
+                 version);
     } else {
         conn->contact.version = version;
         conn->last_too_new = conn->pull->request;
@@ -423,7 +429,8 @@ static bool conn_is_older(struct coordinator_conn *conn, const struct channel_me
 /* Whether this request left before the agent learned the coordinator's version. Request numbers wrap. */
 static bool conn_was_too_new(const struct coordinator_conn *conn, uint32_t request)
 {
-    return conn->contact.version != 0 && ((conn->last_too_new - request) & PULL_REQUEST_MASK) < PULL_REQUEST_WINDOW;
+    return conn->contact.version != 0 &&
+           ((conn->last_too_new - request) & PULL_REQUEST_MASK) < PULL_REQUEST_WINDOW;
 }
 
 static void coord_message(struct coordinator_conn *conn, const struct channel_message *in)
@@ -554,7 +561,8 @@ static void coord_tick(uv_timer_t *timer)
 
 /* opening and closing */
 
-int coordinator_client_open(struct coordinator_client *p, const struct coordinator_client_options *options, struct tx_error *e)
+int coordinator_client_open(struct coordinator_client *p, const struct coordinator_client_options *options,
+                            struct tx_error *e)
 {
     int rc;
 

@@ -60,7 +60,7 @@ struct coordinator_client {
     struct coordinator_conn *conns[COORDINATOR_LIMIT]; /* owned */
     size_t n_conns;
     struct coordinator_conn *leader; /* NULL while the agent searches for the leader */
-    uv_poll_cb on_readable;   /* poll callback of all connections; handle->data is the coordinator_conn */
+    uv_poll_cb on_readable; /* poll callback of all connections; handle->data is the coordinator_conn */
     uv_timer_t tick, search;
     uv_prepare_t turn;
     bool due;                      /* a PULL must be sent as soon as possible */
@@ -73,8 +73,9 @@ struct coordinator_client {
     uint64_t worked_ms;             /* when the leader last sent work */
     uint32_t request, pull_request; /* numbers of the newest request and of the newest PULL */
     size_t n_reports;               /* number of reports in the newest PULL */
-    uint64_t refused_until_ms;      /* after a refused PULL, coordinator_client_is_served() is false until this time */
-    bool is_foreign;                /* the newest WORK came from another group */
+    uint64_t
+        refused_until_ms; /* after a refused PULL, coordinator_client_is_served() is false until this time */
+    bool is_foreign;      /* the newest WORK came from another group */
     struct trusted_keys trusted;
     struct buf out;
     struct wire_scratch *scratch;
@@ -83,7 +84,8 @@ struct coordinator_client {
 
 /* Connects to the coordinators. TX_EINVAL: `coordinators` is empty, too long, or contains something that is not
  * an address; TX_ENOMEM. The strings in `options` are borrowed until coordinator_client_release(). */
-int coordinator_client_open(struct coordinator_client *p, const struct coordinator_client_options *options, struct tx_error *e);
+int coordinator_client_open(struct coordinator_client *p, const struct coordinator_client_options *options,
+                            struct tx_error *e);
 /* Sends a PULL at the end of this turn of the loop. */
 void coordinator_client_wake(struct coordinator_client *p);
 bool coordinator_client_connected(const struct coordinator_client *p);
@@ -91,8 +93,8 @@ bool coordinator_client_connected(const struct coordinator_client *p);
 bool coord_reports_availability(const struct coordinator_client *p);
 /* Whether a leader of the agent's own group answers, and has refused no recent PULL. */
 bool coordinator_client_is_served(const struct coordinator_client *p);
-/* Closes all connections and handles; the handles close on the loop. Also allowed if coordinator_client_open() has failed or
- * was never called (all zeros). Call coordinator_client_release() when the loop has ended. */
+/* Closes all connections and handles; the handles close on the loop. Also allowed if coordinator_client_open()
+ * has failed or was never called (all zeros). Call coordinator_client_release() when the loop has ended. */
 void coordinator_client_close(struct coordinator_client *p);
 void coordinator_client_release(struct coordinator_client *p);
 

@@ -16,12 +16,14 @@ static bool entry_is_about(const struct verdict_entry *entry, const struct txid 
     return entry->session == id->session && entry->sequence == id->sequence;
 }
 
-static void decision_cache_append(struct decision_cache *v, const struct txid *id, enum verdict verdict, uint16_t branch)
+static void decision_cache_append(struct decision_cache *v, const struct txid *id, enum verdict verdict,
+                                  uint16_t branch)
 {
     if (v->ring == NULL)
         v->ring = calloc(DECISION_CACHE_LIMIT, sizeof *v->ring);
     if (v->ring != NULL)
-        v->ring[v->n++ % DECISION_CACHE_LIMIT] = (struct verdict_entry){id->session, id->sequence, verdict, branch};
+        v->ring[v->n++ % DECISION_CACHE_LIMIT] =
+            (struct verdict_entry){id->session, id->sequence, verdict, branch};
 }
 
 void decision_cache_note(struct decision_cache *v, const struct txid *id, enum verdict verdict)

@@ -19,7 +19,7 @@ struct drain {
     uint64_t began_ms;
     uint64_t logged_ms, scanned_ms; /* when the drain last logged its progress, and last requested scans */
     uint64_t first_pull;            /* the first PULL that said "stopping" to this leader; 0: none yet */
-    uint64_t epoch;                  /* branches_epoch() when a leader first acknowledged it; 0: none has */
+    uint64_t epoch;                 /* branches_epoch() when a leader first acknowledged it; 0: none has */
     bool is_acknowledged;           /* this leader has acknowledged it */
     bool is_finished;               /* no branch is left to wait for, and `last_report` is valid */
     uint64_t last_report;           /* the outbox's serial number of the last report to wait for */

@@ -150,7 +150,8 @@ static void statements_send_cut(struct statements *s, const struct reply_to *to,
     buf_release(&cells);
 }
 
-/* Sends the rows. A large reply goes into the chunk store (chunks.h), and the client is asked to fetch it in chunks.
+/* Sends the rows. A large reply goes into the chunk store (chunks.h), and the client is asked to fetch it in
+ * chunks.
  */
 static void statements_send_rows(struct statements *s, const struct agent_branch *branch,
                                  const struct wire_message *m)
@@ -160,9 +161,10 @@ static void statements_send_rows(struct statements *s, const struct agent_branch
 
     if (!statements_encode(s, &b->origin, m))
         return;
-    offer.key = (struct chunk_key){branch->key.id, (uint16_t)branch->key.number, b->number, (uint32_t)s->out.len,
-                                  m->rows.epoch};
-    if (s->out.len > CHUNK_BYTES && chunk_store_offer(&s->chunk_store, b->owner, &offer.key, &s->out, agent_now(s->agent)))
+    offer.key = (struct chunk_key){branch->key.id, (uint16_t)branch->key.number, b->number,
+                                   (uint32_t)s->out.len, m->rows.epoch};
+    if (s->out.len > CHUNK_BYTES &&
+        chunk_store_offer(&s->chunk_store, b->owner, &offer.key, &s->out, agent_now(s->agent)))
         statements_send_chunk(s, &b->origin, &offer);
     else
         channel_reply(&s->channel, &b->origin, s->out.data, s->out.len);
@@ -566,7 +568,8 @@ static int statements_rollback_result(const struct agent_branch *branch)
 }
 
 /* Returns the evidence for the answer to WIRE_FINISH; `intact` is memory for it. See EVIDENCE_INTACT. */
-static const char *statements_answer_evidence(const struct agent_branch *branch, char intact[EVIDENCE_LIMIT + 1])
+static const char *statements_answer_evidence(const struct agent_branch *branch,
+                                              char intact[EVIDENCE_LIMIT + 1])
 {
     const struct branch_statements *b = branch->statements;
 
@@ -604,7 +607,8 @@ struct status_asked {
     char evidence[EVIDENCE_LIMIT + 1];
 };
 
-/* Sends the outcome to the application. After RM_HAZARD it omits the evidence, so the application stops asking. */
+/* Sends the outcome to the application. After RM_HAZARD it omits the evidence, so the application stops asking.
+ */
 static void statements_status_known(void *arg, const struct rm_answer *a)
 {
     static const int codes[] = {[RM_DONE] = TX_OK, [RM_REFUSED] = TX_EROLLBACK};
@@ -660,7 +664,7 @@ static void statements_proved(void *arg, const struct rm_answer *a)
 }
 
 static void statements_no_evidence(struct statements *s, const struct agent_branch *branch,
-                                const struct reply_to *from)
+                                   const struct reply_to *from)
 {
     statements_finished(s, from, TX_EROLLBACK,
                         branch != NULL && branch->text != NULL
@@ -670,8 +674,8 @@ static void statements_no_evidence(struct statements *s, const struct agent_bran
                         NULL);
 }
 
-/* Gets the evidence that will show the outcome of a commit in one phase. Meanwhile the connection is busy, as with
- * a statement. */
+/* Gets the evidence that will show the outcome of a commit in one phase. Meanwhile the connection is busy, as
+ * with a statement. */
 static void statements_prove(struct statements *s, const struct wire_finish *f, const struct reply_to *from)
 {
     struct agent_branch *branch = branches_find(&s->agent->branches, &f->id, f->branch);
@@ -696,8 +700,8 @@ static void statements_prove(struct statements *s, const struct wire_finish *f, 
     }
 }
 
-/* Whether `evidence` came from this branch. After a restart of the agent, late duplicates can begin another branch
- * of the same name. A request for the original must neither commit that branch nor get its outcome. */
+/* Whether `evidence` came from this branch. After a restart of the agent, late duplicates can begin another
+ * branch of the same name. A request for the original must neither commit that branch nor get its outcome. */
 static bool statements_gave_evidence(const struct agent_branch *branch, const char *evidence)
 {
     if (branch == NULL || branch->statements == NULL || !branch->statements->proved)

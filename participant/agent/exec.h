@@ -63,8 +63,8 @@ bool statements_overdue(const struct agent_branch *branch, uint64_t now);
  * or has prepared it with its last statement. Always true if `owner` is NULL. */
 bool statements_may_prepare(const struct agent_branch *branch, const char *owner);
 /* Whether an active branch has had all its statements, so that it can end. False: a statement is missing or
- * under way, the last one has failed, or `evidence` belongs to another branch of the same name: after a restart of
- * the agent, a late duplicate of the first statement can begin a branch anew. `evidence` is "statements=<n>
+ * under way, the last one has failed, or `evidence` belongs to another branch of the same name: after a restart
+ * of the agent, a late duplicate of the first statement can begin a branch anew. `evidence` is "statements=<n>
  * mark=<m>" (struct wire_finish). */
 bool statements_complete(const struct agent_branch *branch, const char *evidence);
 /* Answers the application if it waits for the end of this branch (DO_ANSWER). */

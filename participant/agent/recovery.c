@@ -199,7 +199,8 @@ void scan_turn(struct resource *r)
         }
         return;
     }
-    if (!r->up || !coordinator_client_connected(&r->agent->pull) || (!s->due && agent_now(r->agent) < s->next_ms))
+    if (!r->up || !coordinator_client_connected(&r->agent->pull) ||
+        (!s->due && agent_now(r->agent) < s->next_ms))
         return;
     s->due = false;
     s->fresh = true;

@@ -9,7 +9,7 @@ void stats_note_fault(struct resource_stats *r, enum resource_fault kind)
 }
 
 void stats_note_answer(struct agent_stats *a, struct resource_stats *r, const struct agent_branch *branch,
-                        enum rm_outcome outcome)
+                       enum rm_outcome outcome)
 {
     /* Do not time the prepare of a branch whose last statement may have prepared it already. */
     if (branch->state == AT_PREPARING && (branch->statements == NULL || !branch->statements->last))

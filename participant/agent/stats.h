@@ -20,6 +20,6 @@ struct agent_stats {
 void stats_note_fault(struct resource_stats *r, enum resource_fault kind);
 /* Counts and times the resource's answer about a branch. Call it before the branch changes its state. */
 void stats_note_answer(struct agent_stats *a, struct resource_stats *r, const struct agent_branch *branch,
-                        enum rm_outcome outcome);
+                       enum rm_outcome outcome);
 
 #endif

@@ -68,15 +68,15 @@ static void check_start(struct maria_job *job, struct maria_conn *c)
     char insert[XA_RECEIPT_SQL_SIZE], receipt[XA_RECEIPT_SQL_SIZE + sizeof XA_WHILE_IN_BRANCH + 32];
     char xa[CHECK_STATEMENTS][XA_XID_SQL_SIZE + 16], xid[XA_XID_SQL_SIZE];
     static const char *const verbs[CHECK_STATEMENTS] = {[MARIA_CHECK_IN_START] = "START",
-                                                       [MARIA_CHECK_IN_END] = "END",
-                                                       [MARIA_CHECK_IN_PREPARE] = "PREPARE",
-                                                       [MARIA_CHECK_IN_ROLLBACK] = "ROLLBACK"};
+                                                        [MARIA_CHECK_IN_END] = "END",
+                                                        [MARIA_CHECK_IN_PREPARE] = "PREPARE",
+                                                        [MARIA_CHECK_IN_ROLLBACK] = "ROLLBACK"};
     const char *sql[CHECK_STATEMENTS] = {[MARIA_CHECK_IN_SERVER] =
-                                            "SELECT VERSION(), DATABASE(), CURRENT_USER(), " MARIADB_FORCES_LOG
-                                            " AND " MARIADB_FORCES_BINLOG,
-                                        [MARIA_CHECK_IN_RECEIPT] = receipt,
-                                        [MARIA_CHECK_IN_PAST] = "SET timestamp = 1",
-                                        [MARIA_CHECK_IN_CLOCK] = "SELECT SYSDATE() <> NOW()"};
+                                             "SELECT VERSION(), DATABASE(), CURRENT_USER(), " MARIADB_FORCES_LOG
+                                             " AND " MARIADB_FORCES_BINLOG,
+                                         [MARIA_CHECK_IN_RECEIPT] = receipt,
+                                         [MARIA_CHECK_IN_PAST] = "SET timestamp = 1",
+                                         [MARIA_CHECK_IN_CLOCK] = "SELECT SYSDATE() <> NOW()"};
     struct txid id;
     unsigned branch;
 
@@ -139,8 +139,8 @@ static void check_clock(struct maria_check *t, const struct maria_reply *reply)
 static void check_branch(struct maria_check *t, const struct maria_reply *reply)
 {
     static const enum check_statement receipt[] = {MARIA_CHECK_IN_RECEIPT},
-                                     branch[] = {MARIA_CHECK_IN_START, MARIA_CHECK_IN_END, MARIA_CHECK_IN_PREPARE,
-                                                 MARIA_CHECK_IN_ROLLBACK};
+                                      branch[] = {MARIA_CHECK_IN_START, MARIA_CHECK_IN_END,
+                                                  MARIA_CHECK_IN_PREPARE, MARIA_CHECK_IN_ROLLBACK};
     char text[TEXT_LIMIT + 1];
 
     if (find_failure(reply, receipt, 1, text))

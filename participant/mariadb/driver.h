@@ -294,7 +294,7 @@ void rm_mariadb_traces_sql(struct maria_traces_sql *q, const char *key);
 /* Reads the results of the statements from rm_mariadb_traces_sql(); `last` is the index of the final one.
  * Pass NULL as `gid` if XA RECOVER was left out. Returns false if a statement has failed. */
 bool rm_mariadb_traces(const struct maria_conn *c, const struct maria_reply *reply, unsigned last,
-                         const char *gid, struct maria_traces *v);
+                       const char *gid, struct maria_traces *v);
 
 /* large rows: query.c */
 
@@ -309,10 +309,10 @@ bool rm_mariadb_result_limit_fills_memory(struct maria_conn *c, size_t bytes);
 
 /* The operations of struct rm_ops */
 
-struct rm_branch *rm_mariadb_branch_begin(struct rm *rm, const char *gid, void (*lost)(void *arg, const char *why),
-                                      void *arg);
+struct rm_branch *rm_mariadb_branch_begin(struct rm *rm, const char *gid,
+                                          void (*lost)(void *arg, const char *why), void *arg);
 int rm_mariadb_branch_exec(struct rm_branch *work, const struct rm_statement *s, rm_rows_cb done, void *arg,
-                         struct tx_error *e);
+                           struct tx_error *e);
 void rm_mariadb_branch_prepare(struct rm_branch *work, const char *gid, rm_answer_cb done, void *arg);
 void rm_mariadb_branch_prove(struct rm_branch *work, rm_answer_cb done, void *arg);
 void rm_mariadb_branch_one_phase(struct rm_branch *work, rm_answer_cb done, void *arg);

@@ -369,7 +369,7 @@ static void maria_branch_columns(struct maria_job *job, const MYSQL_FIELD *field
 /* Collects one result row. Once the rows no longer fit into a message or into memory, the rest are dropped, and
  * the server is asked to stop. */
 static void maria_branch_row(struct maria_job *job, const char *const *values, const unsigned long *lengths,
-                           unsigned n)
+                             unsigned n)
 {
     struct maria_branch *w = maria_branch_of(job);
     struct rm_caller *caller = &w->caller;
@@ -531,7 +531,7 @@ static void maria_branch_start(struct maria_job *job, struct maria_conn *c)
 }
 
 int rm_mariadb_branch_exec(struct rm_branch *work, const struct rm_statement *s, rm_rows_cb done, void *arg,
-                         struct tx_error *e)
+                           struct tx_error *e)
 {
     struct maria_branch *w = (struct maria_branch *)work;
 
@@ -581,7 +581,8 @@ static void maria_branch_dropped(struct rm_job *job, int code, const char *text)
      * whether it did, but that answer is lost. */
     if (phase == RM_BRANCH_REFUSING)
         rm_caller_answer(&w->caller,
-                         w->sent && (w->caller.evidence[0] != '\0' || !w->caller.proved) ? RM_UNKNOWN : RM_REFUSED,
+                         w->sent && (w->caller.evidence[0] != '\0' || !w->caller.proved) ? RM_UNKNOWN
+                                                                                         : RM_REFUSED,
                          text, rm_caller_evidence(&w->caller));
     else
         rm_caller_answer_dropped(&w->caller, phase, code, text);
@@ -602,8 +603,8 @@ static void maria_branch_replied(struct maria_job *job, struct maria_conn *c, co
         rm_mariadb_vote_replied(w, reply);
 }
 
-struct rm_branch *rm_mariadb_branch_begin(struct rm *rm, const char *gid, void (*lost)(void *arg, const char *why),
-                                      void *arg)
+struct rm_branch *rm_mariadb_branch_begin(struct rm *rm, const char *gid,
+                                          void (*lost)(void *arg, const char *why), void *arg)
 {
     struct maria_branch *w = calloc(1, sizeof *w);
 

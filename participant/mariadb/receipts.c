@@ -277,7 +277,7 @@ void rm_mariadb_traces_sql(struct maria_traces_sql *q, const char *key)
 /* Reads which session wrote the receipt, and whether it is still connected. A receipt from before the server's
  * restart has no live session, even if its thread id is in use again. */
 static void traces_session(const struct maria_conn *c, const struct maria_reply *reply, unsigned i,
-                             struct maria_traces *v)
+                           struct maria_traces *v)
 {
     const char *thread = rm_mariadb_value(reply, i, 0), *at = rm_mariadb_value(reply, i, 1);
     const char *user = rm_mariadb_value(reply, i, 2);
@@ -291,7 +291,7 @@ static void traces_session(const struct maria_conn *c, const struct maria_reply 
 }
 
 bool rm_mariadb_traces(const struct maria_conn *c, const struct maria_reply *reply, unsigned last,
-                         const char *gid, struct maria_traces *v)
+                       const char *gid, struct maria_traces *v)
 {
     memset(v, 0, sizeof *v);
     if (reply->n <= last || rm_mariadb_failure(reply) != NULL)

@@ -121,7 +121,8 @@ static bool check_answer(const struct maria_conn *c, const struct maria_reply *r
     return true;
 }
 
-void rm_mariadb_restore_point(struct rm *rm, enum point_step step, const char *target, rm_json_cb done, void *arg)
+void rm_mariadb_restore_point(struct rm *rm, enum point_step step, const char *target, rm_json_cb done,
+                              void *arg)
 {
     static const struct maria_question check = {.n_sql = 2, .sql = POSITION_SQL, .answer = check_answer};
     static const struct maria_question mark = {.n_sql = 2, .sql = POSITION_SQL, .answer = mark_answer};

@@ -5,6 +5,7 @@
 
 #include "participant/rm/rm.h"
 
-void rm_mariadb_restore_point(struct rm *rm, enum point_step step, const char *target, rm_json_cb done, void *arg);
+void rm_mariadb_restore_point(struct rm *rm, enum point_step step, const char *target, rm_json_cb done,
+                              void *arg);
 
 #endif

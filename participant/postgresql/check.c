@@ -137,7 +137,8 @@ static void check_role(struct pg_check *t, const PGresult *r)
     } else if (*rm_pg_text(r, CHECK_OWNERS) != '\0') {
         snprintf(text, sizeof text, "branches of %.100s cannot be finished by %.100s",
                  rm_pg_text(r, CHECK_OWNERS), rm_pg_text(r, CHECK_USER));
-        snprintf(remedy, sizeof remedy, PG_GRANT_REMEDY, rm_pg_text(r, CHECK_OWNERS), rm_pg_text(r, CHECK_USER));
+        snprintf(remedy, sizeof remedy, PG_GRANT_REMEDY, rm_pg_text(r, CHECK_OWNERS),
+                 rm_pg_text(r, CHECK_USER));
         rm_report_check(t->answer, "role", text, remedy);
     } else if (!rm_pg_is_true(r, CHECK_MEMBER)) {
         snprintf(text, sizeof text,

@@ -48,7 +48,7 @@ struct pg_finish {
     char owner[PG_USER_SIZE];        /* the role for SET ROLE; "": the agent's own */
     bool by_superuser;               /* the owner may be a superuser */
     char backend[PG_CONDITION_SIZE]; /* PG_FINISH_LOOK: the backend that may still be preparing the branch */
-    struct pg_xid_info vote;            /* PG_FINISH_HISTORY, PG_FINISH_XID_STATUS: the contents of `evidence` */
+    struct pg_xid_info vote;         /* PG_FINISH_HISTORY, PG_FINISH_XID_STATUS: the contents of `evidence` */
     char xid[PG_XID_SIZE], epoch[PG_EPOCH_SIZE]; /* PG_FINISH_ONE_PHASE: the contents of `evidence` */
 };
 

@@ -92,7 +92,7 @@ void rm_pg_evidence_of_vote(const struct pg_conn *c, const PGresult *r, char out
 }
 
 void rm_pg_evidence_format_one_phase(const char *xid, const char *epoch, enum pg_level level,
-                                  char out[EVIDENCE_LIMIT + 1])
+                                     char out[EVIDENCE_LIMIT + 1])
 {
     out[0] = '\0';
     if (xid != NULL)
@@ -118,7 +118,7 @@ bool rm_pg_evidence_parse_one_phase(const char *evidence, char xid[PG_XID_SIZE],
 }
 
 void rm_pg_evidence_of_prepared(const struct pg_conn *c, const char *xid32, const char *snapshot_end,
-                             char out[EVIDENCE_LIMIT + 1])
+                                char out[EVIDENCE_LIMIT + 1])
 {
     struct pg_xid_info p = evidence_here(c);
     uint64_t end, xid;
@@ -579,12 +579,12 @@ static void session_connected(struct pg_conn *c)
     }
     c->own.replied = session_replied;
     c->job = &c->own;
-    rm_pg_send(c,
-               PG_OWN_NAMES "SELECT pid, backend_start AT TIME ZONE 'UTC' || '+00', current_user,"
-                            " current_setting('is_superuser') = 'on', pg_is_in_recovery()," PG_XID_INFO_SYSTEM ","
-                            " CASE WHEN NOT pg_is_in_recovery() THEN " PG_XID_INFO_TIMELINE
-                            " END, " PG_READS_HISTORY ", " PG_SKIPS_STANDBY ", " PG_BACKEND_START
-                            " FROM pg_stat_activity WHERE pid = pg_backend_pid()");
+    rm_pg_send(c, PG_OWN_NAMES
+               "SELECT pid, backend_start AT TIME ZONE 'UTC' || '+00', current_user,"
+               " current_setting('is_superuser') = 'on', pg_is_in_recovery()," PG_XID_INFO_SYSTEM ","
+               " CASE WHEN NOT pg_is_in_recovery() THEN " PG_XID_INFO_TIMELINE " END, " PG_READS_HISTORY
+               ", " PG_SKIPS_STANDBY ", " PG_BACKEND_START
+               " FROM pg_stat_activity WHERE pid = pg_backend_pid()");
 }
 
 /* connecting */

@@ -23,7 +23,7 @@ static unsigned rm_pg_wanted(struct rm_pool *p, unsigned works)
     unsigned to_work = pg_pool_size_wanted_to_work(growth, have, works, rm_pg_waited_ms(p, p->queue.waiting));
 
     return to_work + pg_pool_size_wanted(growth, rm_pool_now(p), have, p->queue.n_finishing,
-                                      rm_pg_waited_ms(p, p->queue.finishing));
+                                         rm_pg_waited_ms(p, p->queue.finishing));
 }
 
 static void rm_pg_destroy(struct rm_pool *p)

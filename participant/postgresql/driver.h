@@ -403,19 +403,19 @@ enum pg_level rm_pg_level_of_vote(const PGresult *r);
 void rm_pg_evidence_of_vote(const struct pg_conn *c, const PGresult *r, char out[EVIDENCE_LIMIT + 1]);
 /* Makes the evidence for a commit in one phase, "xid=<n> epoch=<when>". The epoch (pg_incarnation()) reveals a
  * crash, after which the xid may be reused; a prepared branch's xid is on disk and needs none. A NULL `epoch`
- * is left out. If `xid` is NULL, the evidence is empty. A second blank before "epoch" stands for PG_LEVEL_APPLY,
- * because older agents skip blanks but reject a further field. */
+ * is left out. If `xid` is NULL, the evidence is empty. A second blank before "epoch" stands for
+ * PG_LEVEL_APPLY, because older agents skip blanks but reject a further field. */
 void rm_pg_evidence_format_one_phase(const char *xid, const char *epoch, enum pg_level level,
-                                  char out[EVIDENCE_LIMIT + 1]);
+                                     char out[EVIDENCE_LIMIT + 1]);
 /* Returns the level in evidence from rm_pg_evidence_format_one_phase(). */
 enum pg_level rm_pg_evidence_level_one_phase(const char *evidence);
-/* Parses evidence from rm_pg_evidence_format_one_phase(). `epoch` is empty if the evidence has none. Returns false for
- * any other text. */
+/* Parses evidence from rm_pg_evidence_format_one_phase(). `epoch` is empty if the evidence has none. Returns
+ * false for any other text. */
 bool rm_pg_evidence_parse_one_phase(const char *evidence, char xid[PG_XID_SIZE], char epoch[PG_EPOCH_SIZE]);
-/* Makes the evidence for a row like PG_PREPARED_ROW. `snapshot_end` widens the xid to 64 bits. The evidence has no
- * LSN, because pg_prepared_xacts does not show one. */
+/* Makes the evidence for a row like PG_PREPARED_ROW. `snapshot_end` widens the xid to 64 bits. The evidence has
+ * no LSN, because pg_prepared_xacts does not show one. */
 void rm_pg_evidence_of_prepared(const struct pg_conn *c, const char *xid32, const char *snapshot_end,
-                             char out[EVIDENCE_LIMIT + 1]);
+                                char out[EVIDENCE_LIMIT + 1]);
 
 /* the synchronous standby: standby.c */
 
@@ -447,7 +447,7 @@ void rm_pg_timeline_question(const struct pg_conn *c, char sql[96]);
  * transaction on this server. Otherwise it returns `text`, which says why it does not or why that is unknown.
  * Sets *again if the server could not answer now. */
 const char *rm_pg_timeline_answer(const struct pg_conn *c, const struct pg_xid_info *vote, const PGresult *r,
-                                 bool *again, char text[TEXT_LIMIT + 1]);
+                                  bool *again, char text[TEXT_LIMIT + 1]);
 /* Finds the LSN at which a later timeline forked from `timeline`, given the later one's history (PostgreSQL 15
  * manual, "Timelines"). Returns false if it does not descend from `timeline`. */
 bool rm_pg_history_fork(const char *history, uint32_t timeline, uint64_t *lsn);
@@ -471,9 +471,9 @@ bool rm_pg_tag_ends(enum pg_statement statement, const char *tag);
 /* The operations of struct rm_ops */
 
 struct rm_branch *rm_pg_branch_begin(struct rm *rm, const char *gid, void (*lost)(void *arg, const char *why),
-                                 void *arg);
+                                     void *arg);
 int rm_pg_branch_exec(struct rm_branch *work, const struct rm_statement *s, rm_rows_cb done, void *arg,
-                    struct tx_error *e);
+                      struct tx_error *e);
 void rm_pg_branch_prepare(struct rm_branch *work, const char *gid, rm_answer_cb done, void *arg);
 void rm_pg_branch_prove(struct rm_branch *work, rm_answer_cb done, void *arg);
 void rm_pg_branch_one_phase(struct rm_branch *work, rm_answer_cb done, void *arg);
@@ -485,8 +485,8 @@ const char *rm_pg_branch_vote(const struct rm_branch *work);
 const char *rm_pg_branch_backend(const struct rm_branch *work);
 
 void rm_pg_find_prepared(struct rm *rm, const struct rm_look *l, rm_answer_cb done, void *arg);
-/* Implements rm_pg_find_prepared() for a branch of a staged transaction: it also ends a session that could still prepare
- * the branch. */
+/* Implements rm_pg_find_prepared() for a branch of a staged transaction: it also ends a session that could
+ * still prepare the branch. */
 void rm_pg_resolve_staged(struct rm *rm, const struct rm_look *l, rm_answer_cb done, void *arg);
 void rm_pg_commit(struct rm *rm, const struct rm_finish *f, rm_answer_cb done, void *arg);
 void rm_pg_rollback(struct rm *rm, const struct rm_finish *f, rm_answer_cb done, void *arg);

@@ -59,7 +59,8 @@ static void pg_branch_done(struct pg_branch *w, const char *evidence)
     bool gave_up = rm_pg_standby_gave_up(w->conn);
 
     rm_pg_branch_over(w);
-    rm_caller_answer(&w->caller, gave_up ? RM_UNKNOWN : RM_DONE, gave_up ? PG_STANDBY_LACKS_TEXT : NULL, evidence);
+    rm_caller_answer(&w->caller, gave_up ? RM_UNKNOWN : RM_DONE, gave_up ? PG_STANDBY_LACKS_TEXT : NULL,
+                     evidence);
 }
 
 /* Preparing */
@@ -83,8 +84,8 @@ static const char *pg_branch_refusal(const PGresult *r, char text[TEXT_LIMIT + 1
 
 /* Sets c->gave_up if the PREPARE with this evidence has skipped a new standby. It may be called twice.
  *
- * PG_SYNCHRONOUS is a third of the evidence's cost, so a connection omits it while the server has no standby. If
- * there is one now, this PREPARE may not have waited for it. */
+ * PG_SYNCHRONOUS is a third of the evidence's cost, so a connection omits it while the server has no standby.
+ * If there is one now, this PREPARE may not have waited for it. */
 static void rm_pg_branch_note_standby(struct pg_conn *c, const PGresult *evidence)
 {
     bool has_standby = rm_pg_level_of_vote(evidence) != PG_LEVEL_UNSTATED;
@@ -97,13 +98,15 @@ static void rm_pg_branch_note_standby(struct pg_conn *c, const PGresult *evidenc
  * succeeds, but with the tag ROLLBACK. */
 static void pg_branch_prepared(struct pg_branch *w, const struct pg_reply *reply)
 {
-    const PGresult *r = rm_pg_vote_result(reply, VOTE_PREPARE), *evidence = rm_pg_vote_result(reply, VOTE_EVIDENCE);
+    const PGresult *r = rm_pg_vote_result(reply, VOTE_PREPARE),
+                   *evidence = rm_pg_vote_result(reply, VOTE_EVIDENCE);
     char text[TEXT_LIMIT + 1];
 
     w->prepared = false;
     w->clean = rm_pg_is_session_reset(rm_pg_vote_result(reply, VOTE_RESET));
     if (!rm_pg_is_tag(r, "PREPARE TRANSACTION")) {
-        pg_branch_refuse(w, PQresultStatus(r) == PGRES_PIPELINE_ABORTED ? evidence : r, pg_branch_refusal(r, text));
+        pg_branch_refuse(w, PQresultStatus(r) == PGRES_PIPELINE_ABORTED ? evidence : r,
+                         pg_branch_refusal(r, text));
         return;
     }
     rm_pg_branch_note_standby(w->conn, evidence);
@@ -196,7 +199,7 @@ static void pg_branch_evidence_known(struct pg_branch *w, const PGresult *r)
     w->phase = RM_BRANCH_READY;
     if (PQresultStatus(r) == PGRES_TUPLES_OK) {
         rm_pg_evidence_format_one_phase(rm_pg_value(r, 0), rm_pg_value(r, 1),
-                                     pg_level_parse(rm_pg_text(r, 2), rm_pg_text(r, 3)), w->caller.evidence);
+                                        pg_level_parse(rm_pg_text(r, 2), rm_pg_text(r, 3)), w->caller.evidence);
         rm_caller_answer_evidence(&w->caller, RM_DONE, NULL);
         return;
     }
@@ -625,7 +628,8 @@ static void pg_branch_executed(struct pg_branch *w, const struct pg_reply *reply
         w->phase = RM_BRANCH_READY;
     else
         rm_pg_branch_over(w);
-    pg_branch_rows_result(w, r, pg_branch_early_vote(w, reply), !open); /* frees `w`, if the transaction has ended */
+    pg_branch_rows_result(w, r, pg_branch_early_vote(w, reply),
+                          !open); /* frees `w`, if the transaction has ended */
     if (!votes)
         return;
     w->votes = false;
@@ -657,7 +661,7 @@ static void pg_branch_start(struct pg_job *job, struct pg_conn *c)
 }
 
 int rm_pg_branch_exec(struct rm_branch *work, const struct rm_statement *s, rm_rows_cb done, void *arg,
-                    struct tx_error *e)
+                      struct tx_error *e)
 {
     struct pg_branch *w = (struct pg_branch *)work;
     enum pg_statement statement = rm_pg_statement(s->text);
@@ -707,7 +711,7 @@ static void pg_branch_replied(struct pg_job *job, struct pg_conn *c, const struc
 }
 
 struct rm_branch *rm_pg_branch_begin(struct rm *rm, const char *gid, void (*lost)(void *arg, const char *why),
-                                 void *arg)
+                                     void *arg)
 {
     struct pg_branch *w = calloc(1, sizeof *w);
 

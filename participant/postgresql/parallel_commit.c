@@ -335,7 +335,7 @@ static void settle_replied(struct pg_job *job, struct pg_conn *c, const struct p
         settle_error(s, reply->results[prepared]);
     } else if (PQntuples(reply->results[prepared]) > 0) {
         rm_pg_evidence_of_prepared(c, rm_pg_value(reply->results[prepared], 1),
-                                rm_pg_value(reply->results[prepared], 2), s->evidence);
+                                   rm_pg_value(reply->results[prepared], 2), s->evidence);
         s->prepared = true;
         rm_pg_standby_ask(c);
     } else if (!s->named) {

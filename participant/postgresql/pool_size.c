@@ -4,10 +4,11 @@
 #include <stdbool.h>
 
 enum {
-    POOL_SIZE_FEW = 4,        /* connections that are opened at once if connecting is fast */
-    POOL_SIZE_SLOW_MS = 50,   /* connecting is slow if it takes this long */
-    POOL_SIZE_START_PART = 3, /* beyond POOL_SIZE_FEW, at most a third of the time is spent on opening connections */
-    POOL_SIZE_SAMPLE = 256,   /* the rate is measured over this many branches */
+    POOL_SIZE_FEW = 4,      /* connections that are opened at once if connecting is fast */
+    POOL_SIZE_SLOW_MS = 50, /* connecting is slow if it takes this long */
+    POOL_SIZE_START_PART =
+        3, /* beyond POOL_SIZE_FEW, at most a third of the time is spent on opening connections */
+    POOL_SIZE_SAMPLE = 256,     /* the rate is measured over this many branches */
     POOL_SIZE_SAMPLE_MS = 1000, /* a measurement ends after this time, even with fewer branches */
     POOL_SIZE_AGAIN_MS = 10000, /* after this time another connection is tried, even if the last did not help */
 };
@@ -25,7 +26,8 @@ static bool was_worth_it(const struct pg_pool_size *g, unsigned rate, unsigned h
     return g->rate == 0 || rate >= g->rate + g->rate / (2 * have);
 }
 
-unsigned pg_pool_size_wanted(struct pg_pool_size *g, uint64_t now, unsigned have, unsigned waiting, uint64_t wait_ms)
+unsigned pg_pool_size_wanted(struct pg_pool_size *g, uint64_t now, unsigned have, unsigned waiting,
+                             uint64_t wait_ms)
 {
     unsigned few = g->connect_ms < POOL_SIZE_SLOW_MS ? POOL_SIZE_FEW : 1, rate;
     uint64_t ms;
@@ -50,7 +52,8 @@ unsigned pg_pool_size_wanted(struct pg_pool_size *g, uint64_t now, unsigned have
 
 /* `have` includes connections that are finishing branches, because they will be free before a new one is
  * ready. */
-unsigned pg_pool_size_wanted_to_work(const struct pg_pool_size *g, unsigned have, unsigned waiting, uint64_t wait_ms)
+unsigned pg_pool_size_wanted_to_work(const struct pg_pool_size *g, unsigned have, unsigned waiting,
+                                     uint64_t wait_ms)
 {
     if (waiting > have)
         return waiting - have;

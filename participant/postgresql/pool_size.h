@@ -25,9 +25,11 @@ struct pg_pool_size {
 void pg_pool_size_connected(struct pg_pool_size *g, uint64_t now, uint64_t connect_ms);
 /* Returns how many connections to open now. `have` is the number of usable ones. `waiting` is the number of
  * branches that need one, and `wait_ms` the longest wait among them. */
-unsigned pg_pool_size_wanted(struct pg_pool_size *g, uint64_t now, unsigned have, unsigned waiting, uint64_t wait_ms);
+unsigned pg_pool_size_wanted(struct pg_pool_size *g, uint64_t now, unsigned have, unsigned waiting,
+                             uint64_t wait_ms);
 
 /* Like pg_pool_size_wanted(), but for branches that execute statements and so keep their connections longer. */
-unsigned pg_pool_size_wanted_to_work(const struct pg_pool_size *g, unsigned have, unsigned waiting, uint64_t wait_ms);
+unsigned pg_pool_size_wanted_to_work(const struct pg_pool_size *g, unsigned have, unsigned waiting,
+                                     uint64_t wait_ms);
 
 #endif

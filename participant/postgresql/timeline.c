@@ -62,7 +62,7 @@ bool rm_pg_history_fork(const char *history, uint32_t timeline, uint64_t *lsn)
 }
 
 static const char *timeline_of_fork(const struct pg_conn *c, const struct pg_xid_info *vote, uint64_t fork,
-                                   char text[TEXT_LIMIT + 1])
+                                    char text[TEXT_LIMIT + 1])
 {
     if (vote->lsn != 0 && vote->lsn <= fork)
         return NULL;
@@ -80,7 +80,7 @@ static const char *timeline_of_fork(const struct pg_conn *c, const struct pg_xid
 }
 
 const char *rm_pg_timeline_answer(const struct pg_conn *c, const struct pg_xid_info *vote, const PGresult *r,
-                                 bool *again, char text[TEXT_LIMIT + 1])
+                                  bool *again, char text[TEXT_LIMIT + 1])
 {
     const char *history = rm_pg_value(r, 0);
     uint64_t fork;

@@ -172,7 +172,8 @@ void rm_caller_answer_dropped(struct rm_caller *c, enum rm_branch_phase phase, i
         rm_caller_answer(c, RM_UNKNOWN, text, NULL);
         return;
     case RM_BRANCH_COMMITTING: /* without evidence the work wrote nothing, so its outcome doesn't matter */
-        rm_caller_answer(c, rm_caller_evidence(c) != NULL ? RM_UNKNOWN : RM_REFUSED, text, rm_caller_evidence(c));
+        rm_caller_answer(c, rm_caller_evidence(c) != NULL ? RM_UNKNOWN : RM_REFUSED, text,
+                         rm_caller_evidence(c));
         return;
     case RM_BRANCH_ABANDONING: /* if the branch is prepared after all, the next scan discovers it */
         rm_caller_answer(c, RM_DONE, NULL, NULL);

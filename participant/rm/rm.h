@@ -42,7 +42,7 @@ enum rm_outcome {
 
 struct rm_answer {
     enum rm_outcome outcome;
-    const char *text;  /* a human-readable reason; may be NULL */
+    const char *text;     /* a human-readable reason; may be NULL */
     const char *evidence; /* evidence from which the branch's outcome can be established later; may be NULL */
 };
 typedef void (*rm_answer_cb)(void *arg, const struct rm_answer *a);
@@ -170,7 +170,7 @@ struct rm_ops {
      * memory. The work has no connection yet; the first exec() waits for one. If the connection breaks while
      * it is idle, the work is rolled back and over, and `lost` is called with `arg`. */
     struct rm_branch *(*begin)(struct rm *rm, const char *gid, void (*lost)(void *arg, const char *why),
-                             void *arg);
+                               void *arg);
     /* Executes one statement, borrowed for the call. The caller must wait for its result before the next one.
      * Values are sent as parameters, never as part of the text. TX_EREFUSED: the statement would end the
      * transaction; TX_ENOMEM. After these errors `done` is not called, and nothing has changed. */
@@ -180,8 +180,8 @@ struct rm_ops {
      * RM_READ_ONLY, RM_REFUSED, or RM_UNKNOWN: then look() with this work finds out. */
     void (*prepare)(struct rm_branch *work, const char *gid, rm_answer_cb done, void *arg);
     /* Gets the evidence from which status() can establish the outcome of one_phase(), and must be called before
-     * one_phase(). RM_DONE: comes with the evidence (NULL: the work wrote nothing). RM_REFUSED: the work can only
-     * be abandoned; if the connection broke, `lost` is called next. */
+     * one_phase(). RM_DONE: comes with the evidence (NULL: the work wrote nothing). RM_REFUSED: the work can
+     * only be abandoned; if the connection broke, `lost` is called next. */
     void (*prove)(struct rm_branch *work, rm_answer_cb done, void *arg);
     /* Commits the work in one phase. prove() must have answered RM_DONE, with no statement since. RM_DONE,
      * RM_REFUSED, or RM_UNKNOWN: then status() finds out. */
@@ -198,18 +198,18 @@ struct rm_ops {
      * when look() no longer needs it. */
     void (*end)(struct rm_branch *work);
 
-    /* Finds out whether a branch is prepared: RM_DONE with evidence, RM_NOT_FOUND, RM_UNKNOWN. If the branch must
-     * be settled and isn't prepared, look() ends the session that `backend` names, and answers RM_NOT_FOUND
-     * only when the session is gone: until then it could still prepare the branch. RM_FAILED: the session
-     * can't be ended, or this kind can't settle branches. */
+    /* Finds out whether a branch is prepared: RM_DONE with evidence, RM_NOT_FOUND, RM_UNKNOWN. If the branch
+     * must be settled and isn't prepared, look() ends the session that `backend` names, and answers
+     * RM_NOT_FOUND only when the session is gone: until then it could still prepare the branch. RM_FAILED: the
+     * session can't be ended, or this kind can't settle branches. */
     void (*look)(struct rm *rm, const struct rm_look *l, rm_answer_cb done, void *arg);
     /* Commits a prepared branch. RM_DONE, RM_HEURISTIC_ROLLBACK, RM_HAZARD, RM_UNKNOWN, RM_FAILED. */
     void (*commit)(struct rm *rm, const struct rm_finish *f, rm_answer_cb done, void *arg);
     /* Rolls a prepared branch back. RM_DONE, RM_NOT_FOUND, RM_HEURISTIC_COMMIT, RM_UNKNOWN, RM_FAILED. */
     void (*rollback)(struct rm *rm, const struct rm_finish *f, rm_answer_cb done, void *arg);
     /* Establishes how a work ended, from the evidence that prove() gave in this process or another. RM_DONE,
-     * RM_REFUSED, RM_UNKNOWN (not over yet, or the resource can't be reached), RM_HAZARD (the evidence no longer
-     * shows anything). */
+     * RM_REFUSED, RM_UNKNOWN (not over yet, or the resource can't be reached), RM_HAZARD (the evidence no
+     * longer shows anything). */
     void (*status)(struct rm *rm, const char *evidence, rm_answer_cb done, void *arg);
 
     /* Lists up to `limit` prepared branches, in the order of their gids: those whose gid begins with `prefix`
@@ -236,7 +236,8 @@ struct rm_ops {
     void (*identify)(struct rm *rm, rm_text_cb done, void *arg);
     /* Returns evidence that marks the present moment, comparable with the branches' evidence from list(). Every
      * branch that has written something before this call has an earlier evidence, and every branch that begins
-     * after the answer has a later one (pg_xid_info_is_later()). NULL: the evidence of this kind have no order. */
+     * after the answer has a later one (pg_xid_info_is_later()). NULL: the evidence of this kind have no order.
+     */
     void (*moment)(struct rm *rm, rm_text_cb done, void *arg);
     /* Checks whether the server has the commits that were finished in this resource. It writes nothing. NULL:
      * this kind cannot find out. */

@@ -281,8 +281,8 @@ static int rm_admit(struct rm *handle, const char *gid, struct tx_error *e)
     return TX_OK;
 }
 
-static struct rm_branch *work_begin(struct rm *handle, const char *gid, void (*lost)(void *arg, const char *why),
-                                  void *arg)
+static struct rm_branch *work_begin(struct rm *handle, const char *gid,
+                                    void (*lost)(void *arg, const char *why), void *arg)
 {
     struct service_rm *rm = (struct service_rm *)handle;
     struct service_branch *w = calloc(1, sizeof *w);

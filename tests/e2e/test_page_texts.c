@@ -131,7 +131,8 @@ static void await_served(const struct route *r)
 
 static const struct wire_message *commit(uint8_t kind, const char *resource, const char *label, unsigned ms)
 {
-    const struct branch_ref branch = {.number = 1, .kind = kind, .resource = resource, .evidence = BAD("proof")};
+    const struct branch_ref branch = {
+        .number = 1, .kind = kind, .resource = resource, .evidence = BAD("proof")};
     struct wire_message m = {.type = WIRE_DECIDE};
 
     id.sequence++;

@@ -28,7 +28,7 @@ static void test_rows_are_text(void **state)
 {
     char gid[GID_SIZE];
     struct rm_branch *w = begin(gid, "SELECT 1 AS one, NULL AS none, 'zwölf €' AS t, 1.50 AS d, 0.1e0 AS f, "
-                                   "TIMESTAMP'2026-01-02 03:04:05.6' AS at");
+                                     "TIMESTAMP'2026-01-02 03:04:05.6' AS at");
 
     (void)state;
     CELLS("one", "none", "t", "d", "f", "at", "1", NULL, "zwölf €", "1.50", "0.1", "2026-01-02 03:04:05.6");
@@ -379,7 +379,7 @@ static void test_deadlock(void **state)
 {
     char gids[2][GID_SIZE];
     struct rm_branch *w[2] = {begin(gids[0], "UPDATE accounts SET balance = 1 WHERE id = 1"),
-                            begin(gids[1], "UPDATE accounts SET balance = 1 WHERE id = 2")};
+                              begin(gids[1], "UPDATE accounts SET balance = 1 WHERE id = 2")};
     struct reported reported[2] = {{.came = false}};
     int loser;
 
@@ -403,7 +403,7 @@ static void test_deadlock_in_a_procedure(void **state)
 {
     char gids[2][GID_SIZE];
     struct rm_branch *w[2] = {begin(gids[0], "UPDATE accounts SET balance = 1 WHERE id = 1"),
-                            begin(gids[1], "UPDATE accounts SET balance = 1 WHERE id = 2")};
+                              begin(gids[1], "UPDATE accounts SET balance = 1 WHERE id = 2")};
     struct reported reported[2] = {{.came = false}};
     int loser;
 

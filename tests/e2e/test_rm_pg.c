@@ -566,7 +566,7 @@ static void test_questions_need_only_the_agents_rights(void **state)
     world_sql(bank, "BEGIN; SET LOCAL ROLE other; PREPARE TRANSACTION 'later'");
     world_sql(bank, "BEGIN; SET LOCAL ROLE app; PREPARE TRANSACTION '" GID "'");
     commit_for_application(NULL);
-    commit_for_application(seen.evidence);           /* a duplicate: asks what became of the xid */
+    commit_for_application(seen.evidence);        /* a duplicate: asks what became of the xid */
     world_sql(bank, "ROLLBACK PREPARED 'later'"); /* it kept the agent from assuming a sole owner */
     world_sql(bank, "BEGIN; SET LOCAL ROLE other; PREPARE TRANSACTION '" GID "'");
     commit_for_application("xid=7"); /* asks for the owner */

@@ -149,7 +149,8 @@ static void test_verbs(void **state)
     for (size_t c = 0; c < CALLERS; c++) {
         assert_true(line_open(&line, callers[c].who));
         for (size_t i = 0; i < VERBS; i++) {
-            bool may = callers[c].role == ROLE_OPERATOR || (callers[c].role == ROLE_OBSERVER && !commands[i].acts);
+            bool may =
+                callers[c].role == ROLE_OPERATOR || (callers[c].role == ROLE_OBSERVER && !commands[i].acts);
 
             if (deny_verb(commands[i].command) == may)
                 fail_msg("%s: %s is %s", callers[c].who, commands[i].command, may ? "denied" : "not denied");

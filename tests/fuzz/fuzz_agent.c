@@ -488,13 +488,13 @@ static void put_answer(struct buf *to, uint8_t which, uint8_t how)
 static void put_work(struct buf *to, uint8_t kind, uint64_t sequence)
 {
     const struct wire_task item = {.kind = kind,
-                                        .id = {FUZZ_AGENT_GROUP, 1, sequence, FUZZ_AGENT_NONCE},
-                                        .branch = 1,
-                                        .branch_kind = BRANCH_REMOTE,
-                                        .resource = "a",
-                                        .evidence = kind == TASK_COMMIT ? "x1" : NULL,
-                                        .text = kind == TASK_INSPECT ? "{\"diagnose\":\"a\"}" : NULL,
-                                        .owner = kind == TASK_PREPARE ? "shop" : NULL};
+                                   .id = {FUZZ_AGENT_GROUP, 1, sequence, FUZZ_AGENT_NONCE},
+                                   .branch = 1,
+                                   .branch_kind = BRANCH_REMOTE,
+                                   .resource = "a",
+                                   .evidence = kind == TASK_COMMIT ? "x1" : NULL,
+                                   .text = kind == TASK_INSPECT ? "{\"diagnose\":\"a\"}" : NULL,
+                                   .owner = kind == TASK_PREPARE ? "shop" : NULL};
     const struct wire_message m = {
         WIRE_WORK, .work = {.group = FUZZ_AGENT_GROUP, .received = 1, .n_items = 1, .items = &item}};
 

@@ -25,9 +25,10 @@ struct fuzz_branch {
     unsigned prepare_delivered;                /* BY_*: the owners named in orders to prepare */
     bool last;                                 /* the owner has sent the last statement */
     bool proved, one_phase_asked; /* the application has got a proof; has asked to commit with it */
-    char evidence[EVIDENCE_LIMIT + 1];  /* the proof that the application got; empty if the branch wrote nothing */
-    bool voted[4];                /* indexed by the kind of report */
-    unsigned owner;               /* BY_*: the client that began the branch */
+    char evidence[EVIDENCE_LIMIT +
+                  1]; /* the proof that the application got; empty if the branch wrote nothing */
+    bool voted[4];    /* indexed by the kind of report */
+    unsigned owner;   /* BY_*: the client that began the branch */
 };
 
 /* Returns NULL if the id or the number is outside the target's range. */

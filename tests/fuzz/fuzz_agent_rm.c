@@ -119,7 +119,7 @@ static void begin_work(enum op op, struct rm_branch *work, void (*done)(void), v
 }
 
 static struct rm_branch *on_begin(struct rm *rm, const char *gid, void (*lost)(void *arg, const char *why),
-                                void *arg)
+                                  void *arg)
 {
     struct rm_branch *w = calloc(1, sizeof *w);
     size_t i = 0;
@@ -244,8 +244,9 @@ static void on_diagnose(struct rm *rm, const char *prefix, rm_json_cb done, void
 static void give(const struct pending *p, enum rm_outcome outcome, unsigned evidence)
 {
     char text[EVIDENCE_LIMIT + 1];
-    const struct rm_answer a = {
-        .outcome = outcome, .text = outcome == RM_DONE ? NULL : "as it is", .evidence = evidence != 0 ? text : NULL};
+    const struct rm_answer a = {.outcome = outcome,
+                                .text = outcome == RM_DONE ? NULL : "as it is",
+                                .evidence = evidence != 0 ? text : NULL};
 
     snprintf(text, sizeof text, "x%u", evidence);
     ((rm_answer_cb)p->done)(p->arg, &a);

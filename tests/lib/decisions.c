@@ -91,8 +91,7 @@ static int ask(struct worker *w, struct slot *s, struct tx_error *e)
     m.decide.branches = branches;
     session_acks_take(session, s->id.session, &s->acks, &m.decide.acks);
     s->started = now();
-    rc = rpc_start(&s->rpc, w->client->rpcs, w->waiter, &m, NULL, WIRE_DECIDED, rpc_now_ms() + DEADLINE_MS,
-                    e);
+    rc = rpc_start(&s->rpc, w->client->rpcs, w->waiter, &m, NULL, WIRE_DECIDED, rpc_now_ms() + DEADLINE_MS, e);
     s->open = rc == TX_OK;
     if (!s->open)
         session_acks_missed(session, &s->acks);

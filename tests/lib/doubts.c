@@ -66,7 +66,8 @@ static void prepare_take(struct preparing *p, PGconn *conn, struct rpc_batch bat
         if (status != PGRES_COMMAND_OK && status != PGRES_TUPLES_OK)
             world_fail(p->world, "prepare: %s", PQresultErrorMessage(r));
         if (status == PGRES_TUPLES_OK && p->evidence_texts != NULL)
-            snprintf(p->evidence_texts[number], sizeof p->evidence_texts[number], "xid=%s", PQgetvalue(r, 0, 0));
+            snprintf(p->evidence_texts[number], sizeof p->evidence_texts[number], "xid=%s",
+                     PQgetvalue(r, 0, 0));
         number += status == PGRES_TUPLES_OK;
         PQclear(r);
     }

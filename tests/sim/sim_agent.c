@@ -182,7 +182,7 @@ static unsigned free_pid(const struct rm *rm)
 }
 
 static struct rm_branch *sim_begin(struct rm *rm, const char *gid, void (*lost)(void *arg, const char *why),
-                                 void *arg)
+                                   void *arg)
 {
     struct rm_branch *w = calloc(1, sizeof *w);
     struct txid id;

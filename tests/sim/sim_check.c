@@ -288,7 +288,8 @@ static void check_decide(const struct record *r, const struct ledger_result *res
 }
 
 /*
- * Returns whether `evidence` came from a vote. A client's value for a remote branch that has not voted is no xid.
+ * Returns whether `evidence` came from a vote. A client's value for a remote branch that has not voted is no
+ * xid.
  */
 static bool is_xid(const char *evidence)
 {

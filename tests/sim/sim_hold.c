@@ -186,7 +186,8 @@ static void on_point_event(void *arg, enum commit_pause_event event, const struc
 static void begin_point(void *arg)
 {
     struct sim_cut *c = calloc(1, sizeof *c);
-    const struct commit_pause_request request = {.strength = PAUSE_APPLIED, .on_event = on_point_event, .arg = c};
+    const struct commit_pause_request request = {
+        .strength = PAUSE_APPLIED, .on_event = on_point_event, .arg = c};
 
     assert(c != NULL);
     c->begun = sim_tally->steps;

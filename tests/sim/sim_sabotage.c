@@ -16,9 +16,9 @@
 int __real_ledger_apply(struct ledger *l, uint64_t index, const struct record *r, struct ledger_result *result);
 int __wrap_ledger_apply(struct ledger *l, uint64_t index, const struct record *r, struct ledger_result *result);
 unsigned __real_commit_fsm_vote(struct commit_fsm *c, struct commit_branch *b, enum commit_branch_state vote,
-                            const char *evidence);
+                                const char *evidence);
 unsigned __wrap_commit_fsm_vote(struct commit_fsm *c, struct commit_branch *b, enum commit_branch_state vote,
-                            const char *evidence);
+                                const char *evidence);
 int __real_wal_set_vote(struct wal *w, uint64_t term, uint64_t vote, struct tx_error *e);
 int __wrap_wal_set_vote(struct wal *w, uint64_t term, uint64_t vote, struct tx_error *e);
 int __real_wal_recover(const struct wal_dir *d, const struct wal_meta *meta, wal_recover_cb each, void *ctx,
@@ -171,7 +171,7 @@ int __wrap_ledger_apply(struct ledger *l, uint64_t index, const struct record *r
 /* the leader */
 
 unsigned __wrap_commit_fsm_vote(struct commit_fsm *c, struct commit_branch *b, enum commit_branch_state vote,
-                            const char *evidence)
+                                const char *evidence)
 {
     enum sabotage guilty = commit_fsm_staged(c) ? SABOTAGE_SOME_PREPARED : SABOTAGE_SILENCE_IS_YES;
     enum commit_state before = c->state;

@@ -11,7 +11,7 @@ bool __wrap_pauses_delay(struct leader *d, struct leader_txn *f)
 }
 
 struct leader_txn *__wrap_backlog_find(const struct leader *d, const struct commit_pause *p, uint64_t until_ms,
-                                   struct backlog *last)
+                                       struct backlog *last)
 {
     return sim_options.sabotage != SABOTAGE_HOLD_UNFINISHED ? __real_backlog_find(d, p, until_ms, last) : NULL;
 }

@@ -66,9 +66,9 @@ struct server_request {
     enum server_op op;
     unsigned server;
     uint64_t epoch;
-    struct work_item *work;        /* may be NULL for operations by gid */
+    struct work_item *work;           /* may be NULL for operations by gid */
     char gid[GID_SIZE], evidence[64]; /* for SERVER_SETTLE, `evidence` holds the session's identity */
-    uint64_t xid;                  /* the transaction's xid when the request was made */
+    uint64_t xid;                     /* the transaction's xid when the request was made */
     struct proc *from;
     unsigned incarnation;
     bool cancelled, answer_lost;

@@ -366,7 +366,7 @@ static inline uint32_t kit_found(struct kit *k, uint64_t sequence, uint16_t bran
 
 /* Returns the newest work item of this kind for the branch among the answers to `pull`, or NULL. */
 static inline const struct wire_task *kit_work(struct kit *k, uint32_t pull, enum task_kind kind,
-                                                    uint16_t branch)
+                                               uint16_t branch)
 {
     static struct wire_message m;
 

@@ -211,8 +211,8 @@ static inline void kit_answered(void *arg, const struct rm_answer *a)
                                         "HAZARD",    "UNKNOWN",          "FAILED"};
 
     kit_keep_text(arg, a->text);
-    kit_log(arg, "%s%s%s%s\n", names[a->outcome], a->evidence == NULL ? "" : " ", a->evidence == NULL ? "" : a->evidence,
-            kit_why(a->text));
+    kit_log(arg, "%s%s%s%s\n", names[a->outcome], a->evidence == NULL ? "" : " ",
+            a->evidence == NULL ? "" : a->evidence, kit_why(a->text));
 }
 
 /* Copies the column names and the values to `cells`, and checks that no bytes follow them. */
@@ -269,9 +269,9 @@ static inline void kit_ask(struct kit *k, const struct kit_question *q)
     const struct rm_finish finish = {
         .gid = k->kind->gid, .evidence = q->evidence, .by_application = q->asked == COMMIT_APPLICATIONS};
     const struct rm_look look = {.gid = k->kind->gid,
-                                 .backend = q->asked != SETTLE ? NULL
+                                 .backend = q->asked != SETTLE    ? NULL
                                             : q->evidence == NULL ? ""
-                                                               : q->evidence};
+                                                                  : q->evidence};
 
     if (q->asked == COMMIT || q->asked == COMMIT_APPLICATIONS)
         kit_ops->commit(k->rm, &finish, kit_answered, k);

@@ -201,11 +201,11 @@ static void begin_branch(void)
 static void work(const struct step *s)
 {
     const struct wire_task item = {.kind = (uint8_t)s->value,
-                                        .id = id,
-                                        .branch = 1,
-                                        .branch_kind = s->what == DIRECT ? BRANCH_DIRECT : BRANCH_REMOTE,
-                                        .resource = "bank",
-                                        .evidence = s->evidence};
+                                   .id = id,
+                                   .branch = 1,
+                                   .branch_kind = s->what == DIRECT ? BRANCH_DIRECT : BRANCH_REMOTE,
+                                   .resource = "bank",
+                                   .evidence = s->evidence};
 
     x.agent.pull.options.work(x.agent.pull.options.arg,
                               &(struct wire_work){.group = GROUP, .n_items = 1, .items = &item});
@@ -326,15 +326,15 @@ static void assert_situation(const struct situation *s)
 }
 
 #define COMMIT(evidence)                  \
-    {                                  \
+    {                                     \
         WORK, TASK_COMMIT, NULL, evidence \
     }
 #define ROLLBACK                        \
     {                                   \
         WORK, TASK_ROLLBACK, NULL, NULL \
     }
-#define SETTLE(session)                    \
-    {                                      \
+#define SETTLE(session)                            \
+    {                                              \
         DIRECT, TASK_RESOLVE_STAGED, NULL, session \
     }
 #define PREPARE                        \
@@ -350,7 +350,7 @@ static void assert_situation(const struct situation *s)
         FOUND, 0, NULL, NULL \
     }
 #define ANSWERS(outcome, text, evidence)     \
-    {                                     \
+    {                                        \
         ANSWER, RM_##outcome, text, evidence \
     }
 #define PASSES(ms)           \

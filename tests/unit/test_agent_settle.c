@@ -179,8 +179,12 @@ static int coordinate(struct kit *k, const struct wire_message *in, struct wire_
 static void send_work(uint8_t kind, const char *evidence)
 {
     pthread_mutex_lock(&x.kit->mutex);
-    x.item = (struct wire_task){
-        .kind = kind, .id = id, .branch = 1, .branch_kind = BRANCH_DIRECT, .resource = "bank", .evidence = evidence};
+    x.item = (struct wire_task){.kind = kind,
+                                .id = id,
+                                .branch = 1,
+                                .branch_kind = BRANCH_DIRECT,
+                                .resource = "bank",
+                                .evidence = evidence};
     x.due = true;
     pthread_mutex_unlock(&x.kit->mutex);
     coordinator_client_wake(&x.agent.pull); /* the kit answers each PULL only once */

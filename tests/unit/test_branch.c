@@ -285,7 +285,10 @@ static void test_names_and_origins(void **state)
 
 /* the walk through all reachable states */
 
-enum { OPERATIONS = DO_PREPARE | DO_ONE_PHASE | DO_ABANDON | DO_FIND_PREPARED | DO_RESOLVE_STAGED | DO_COMMIT | DO_ROLLBACK };
+enum {
+    OPERATIONS =
+        DO_PREPARE | DO_ONE_PHASE | DO_ABANDON | DO_FIND_PREPARED | DO_RESOLVE_STAGED | DO_COMMIT | DO_ROLLBACK
+};
 
 /* What a resource can answer to an operation (rm.h). */
 static const struct {

@@ -597,7 +597,7 @@ static void a_call_without_a_waiter_needs_no_slot(void **state)
     k->answer = echo;
     pthread_mutex_unlock(&k->mutex);
     assert_int_equal(rpc_start(&unawaited, cs, NULL, &m, NULL, WIRE_OUTCOME_IS,
-                                rpc_now_ms() + (uint64_t)countdown_patience(PATIENCE_MS), &e),
+                               rpc_now_ms() + (uint64_t)countdown_patience(PATIENCE_MS), &e),
                      0);
     await_asked(k, OUTSTANDING_LIMIT + 1);
     while (!rpc_step(&unawaited))

@@ -112,7 +112,8 @@ static const struct row rows[] = {
 
 enum { N_ROWS = sizeof rows / sizeof *rows };
 
-static void set_up(struct commit_fsm *c, struct commit_branch branches[2], enum commit_state state, enum mix mix)
+static void set_up(struct commit_fsm *c, struct commit_branch branches[2], enum commit_state state,
+                   enum mix mix)
 {
     static const uint8_t states[][2] = {
         [ANY] = {BRANCH_VOTED_YES, BRANCH_VOTED_YES},
@@ -263,7 +264,8 @@ static void test_votes(void **state)
     set_up(&c, branches, COMMIT_RESOLVING, LEFT);
     c.verdict = VERDICT_ABORT;
     assert_int_equal(commit_fsm_vote(&c, &branches[1], BRANCH_VOTED_YES, "p"), 0); /* still needs a rollback */
-    assert_int_equal(commit_fsm_vote(&c, &branches[1], BRANCH_VOTED_NO, NULL), COMMIT_DO_COMPLETE | COMMIT_DO_END);
+    assert_int_equal(commit_fsm_vote(&c, &branches[1], BRANCH_VOTED_NO, NULL),
+                     COMMIT_DO_COMPLETE | COMMIT_DO_END);
 
     set_up(&c, branches, COMMIT_RESOLVING, LEFT); /* after COMMIT, a no vote is ignored */
     assert_int_equal(commit_fsm_vote(&c, &branches[1], BRANCH_VOTED_NO, NULL), 0);

@@ -38,10 +38,10 @@ static void begin(int i, uint64_t backend)
     open_txns_add(&s.open_txns, &s.txn[i], &id, s.k->now);
     for (int bank = 0; bank < 2; bank++) {
         s.branch[i][bank] = (struct open_txns_branch){{kit_resources[bank].name, backend, (uint16_t)(bank + 1)},
-                                                   cancel_slowly,
-                                                   &s.cancels[i][bank],
-                                                   NULL,
-                                                   0};
+                                                      cancel_slowly,
+                                                      &s.cancels[i][bank],
+                                                      NULL,
+                                                      0};
         open_txns_add_branch(&s.txn[i], &s.branch[i][bank]);
     }
 }

@@ -22,7 +22,7 @@ static const struct scene {
 } scenes[] = {
     {"CALL p()", "mariadb", NULL, TX_OK, EVIDENCE_INTACT "1", TX_EROLLBACK},
     {"CALL p()", "mariadb", NULL, TX_EINDOUBT, EVIDENCE_INTACT "1", TX_EROLLBACK}, /* perhaps prepared */
-    {"CALL p()", "mariadb", NULL, TX_EINDOUBT, NULL, TX_EHAZARD},               /* forgotten */
+    {"CALL p()", "mariadb", NULL, TX_EINDOUBT, NULL, TX_EHAZARD},                  /* forgotten */
     {"CALL p()", "mariadb", NULL, TX_OK, NULL, TX_EHAZARD},
     {"CALL p()", "mariadb", NULL, TX_EHEURISTIC, NULL, TX_EHEURISTIC},
     {"@debit", "mariadb", NULL, TX_OK, NULL, TX_EHAZARD},
@@ -47,7 +47,8 @@ static int answer(struct kit *k, const struct wire_message *in, struct wire_mess
     else if (in->type == WIRE_EXEC_BINARY)
         *out = (struct wire_message){WIRE_ROWS, .rows = {.code = TX_EROLLBACK, .text = "lost", .epoch = 5}};
     else if (in->type == WIRE_FINISH)
-        *out = (struct wire_message){WIRE_FINISHED, .finished = {scene->rollback_code, "text", scene->evidence}};
+        *out =
+            (struct wire_message){WIRE_FINISHED, .finished = {scene->rollback_code, "text", scene->evidence}};
     else
         return kit_answer_well(in, out);
     return 1;

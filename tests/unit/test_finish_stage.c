@@ -194,7 +194,8 @@ static void check_request(const struct wire_decide *m)
     for (size_t i = 0; i < BRANCHES; i++) {
         snprintf(evidence, sizeof evidence, "xid=%zu", i + 1);
         assert_int_equal(m->branches[i].number, i + 1);
-        assert_string_equal(m->branches[i].evidence, m->verdict == VERDICT_STAGED ? links[i].session : evidence);
+        assert_string_equal(m->branches[i].evidence,
+                            m->verdict == VERDICT_STAGED ? links[i].session : evidence);
     }
 }
 

@@ -92,7 +92,8 @@ static void a_label_does_not_become_the_reason(void **state)
     assert_null(txn_name_reason(&(struct decision){.reason = txn_name_join("order 1", NULL, text)}));
     assert_string_equal(txn_name_reason(&(struct decision){.reason = txn_name_join("order 1", "a\nb", text)}),
                         "a\nb");
-    assert_string_equal(txn_name_reason(&(struct decision){.reason = txn_name_join(NULL, "a\nb", text)}), "a\nb");
+    assert_string_equal(txn_name_reason(&(struct decision){.reason = txn_name_join(NULL, "a\nb", text)}),
+                        "a\nb");
 }
 
 static void counters_fit_shorter_and_longer_structs(void **state)

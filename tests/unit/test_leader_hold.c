@@ -21,7 +21,8 @@ static void on_event(void *arg, enum commit_pause_event event, const struct tx_e
 }
 
 /* A NULL `resource` holds all resources. */
-static void hold(struct kit *k, struct watched_hold *w, enum commit_pause_strength strength, const char *resource)
+static void hold(struct kit *k, struct watched_hold *w, enum commit_pause_strength strength,
+                 const char *resource)
 {
     const struct commit_pause_request request = {strength, 0, resource != NULL, &resource, on_event, w};
 
@@ -318,8 +319,10 @@ static void test_refusals(void **state)
         (void)ask_hold(k, token, 0, "bank_a");
     kit_expect_error(k, ask_hold(k, PAUSE_LIMIT, 0, "bank_a"), TX_EBUSY);
     hold(k, &w, PAUSE_APPLIED, NULL);
-    assert_int_equal(
-        commit_pause_begin(k->d, k->now, &(struct commit_pause_request){.limit_ms = PAUSE_MOST_MS + 1}, &w.id, NULL), TX_EINVAL);
+    assert_int_equal(commit_pause_begin(k->d, k->now,
+                                        &(struct commit_pause_request){.limit_ms = PAUSE_MOST_MS + 1}, &w.id,
+                                        NULL),
+                     TX_EINVAL);
     kit_free(k);
 }
 

@@ -276,7 +276,7 @@ static void test_resolve(void **state)
         expect_record(k, verdicts[i], ORIGIN_OPERATOR);
         assert_int_equal(record_of(k)->n_branches, 2);
         assert_string_equal(record_of(k)->branches[0].evidence, "proof");
-        assert_null(record_of(k)->branches[1].evidence);               /* a database session is no evidence */
+        assert_null(record_of(k)->branches[1].evidence);            /* a database session is no evidence */
         assert_int_equal(resolve(k, verdicts[i], &o), TX_EREFUSED); /* already decided */
         kit_free(k);
     }

@@ -58,8 +58,8 @@ static void test_staged_twice(void **state)
     kit_free(k);
 }
 
-/* The client asks for COMMIT before STAGED is answered. The record must get the evidence, not the staged session
- * names. */
+/* The client asks for COMMIT before STAGED is answered. The record must get the evidence, not the staged
+ * session names. */
 static void test_commit_while_staging(void **state)
 {
     for (int apart = 0; apart < 2; apart++) {

@@ -5,7 +5,8 @@
 
 enum { AGENTS_MS = 10000 /* the time that agents get to report all branches of a transaction */ };
 
-/* The evidence of two branches. Both banks were at xid 1000 at the restore. NULL: no branch; "": no evidence. */
+/* The evidence of two branches. Both banks were at xid 1000 at the restore. NULL: no branch; "": no evidence.
+ */
 static const struct row {
     const char *name, *evidence_texts[2];
     uint64_t for_ms; /* how long the agent keeps reporting them */

@@ -116,7 +116,7 @@ static void test_thresholds(void **state)
     (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
         struct pg_pool_size g = {cases[i].connect_ms, 50000 - cases[i].measured_ms, 50000 - cases[i].paused_ms,
-                              cases[i].finished, cases[i].rate};
+                                 cases[i].finished, cases[i].rate};
 
         assert_int_equal(pg_pool_size_wanted(&g, 50000, cases[i].have, 9, cases[i].wait_ms), cases[i].wanted);
     }

@@ -57,8 +57,8 @@ static void comes_back_as_it_was(void **state)
 static void leaves_out_what_is_no_use_alone(void **state)
 {
     const struct pg_xid_info none = {.system = "1", .timeline = 1, .lsn = 1},
-                          no_system = {.xid = "5", .timeline = 1},
-                          no_timeline = {.xid = "5", .system = "1", .lsn = 1};
+                             no_system = {.xid = "5", .timeline = 1},
+                             no_timeline = {.xid = "5", .system = "1", .lsn = 1};
     char text[EVIDENCE_LIMIT + 1];
 
     (void)state;

@@ -270,13 +270,13 @@ static void run(unsigned limit_ms)
     struct slow *line = NULL;
     char far[160];
     struct coordinator_client_options options = {.loop = &x.loop,
-                                   .probe = "bank",
-                                   .security = x.secure || x.agent.insecure ? &x.agent : NULL,
-                                   .fill = fill,
-                                   .sent = sent,
-                                   .work = work,
-                                   .refused = refused,
-                                   .met = met};
+                                                 .probe = "bank",
+                                                 .security = x.secure || x.agent.insecure ? &x.agent : NULL,
+                                                 .fill = fill,
+                                                 .sent = sent,
+                                                 .work = work,
+                                                 .refused = refused,
+                                                 .met = met};
     char address[64];
     struct tx_error e;
     int rc = TX_EIO;

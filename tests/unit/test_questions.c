@@ -104,9 +104,9 @@ static void ask_as_operator(const char *resource, uint64_t number)
 {
     char question[64];
     const struct wire_task item = {.kind = TASK_INSPECT,
-                                        .id = {.group = GROUP, .sequence = number},
-                                        .resource = resource,
-                                        .text = question};
+                                   .id = {.group = GROUP, .sequence = number},
+                                   .resource = resource,
+                                   .text = question};
 
     snprintf(question, sizeof question, "{\"identify\":\"%s\"}", resource);
     inquire(&x.agent, &item);

@@ -146,7 +146,8 @@ static void test_facts_about_the_agents_role(void **state)
 
 static void test_the_history_is_read_in_the_agents_role(void **state)
 {
-    const struct rm_finish gone = {.gid = "B", .evidence = "xid=7 sys=71 tli=2 lsn=0/100", .by_application = true};
+    const struct rm_finish gone = {
+        .gid = "B", .evidence = "xid=7 sys=71 tli=2 lsn=0/100", .by_application = true};
 
     (void)state;
     begin("(1|2024|agent|f|f|71|000000010000000000000001|t|f)");

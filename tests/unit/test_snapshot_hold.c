@@ -33,7 +33,7 @@ static int follow(struct kit *k, const struct wire_message *in, struct wire_mess
 {
     (void)k;
     return in->type == WIRE_PAUSE ? kit_error(out, TX_EPROTO, NULL)
-                                 : kit_error(out, TX_ENOTLEADER, leader->address);
+                                  : kit_error(out, TX_ENOTLEADER, leader->address);
 }
 
 static void test_an_old_follower_refuses_the_resend(void **state)

@@ -1,4 +1,5 @@
-/* Tests of how an agent ends a branch for its application: evidence, commit in one phase, rollback and status. */
+/* Tests of how an agent ends a branch for its application: evidence, commit in one phase, rollback and status.
+ */
 #include "tests/unit/agent_kit.h"
 
 #define GONE "the branch is not known here: rolled back after its timeout, or the agent was restarted"
@@ -21,11 +22,11 @@ static void await(const char *what, rm_answer_cb done, void *arg)
     waiting[n_waiting++].arg = arg;
 }
 
-#define WORK_OP(name)                                                    \
+#define WORK_OP(name)                                                      \
     static void name(struct rm_branch *work, rm_answer_cb done, void *arg) \
-    {                                                                    \
-        assert_ptr_equal(work, &agent);                                  \
-        await(#name, done, arg);                                         \
+    {                                                                      \
+        assert_ptr_equal(work, &agent);                                    \
+        await(#name, done, arg);                                           \
     }
 WORK_OP(prove)
 WORK_OP(one_phase)

@@ -43,8 +43,8 @@ void pg_xid_info_format(const struct pg_xid_info *p, char out[EVIDENCE_LIMIT + 1
         return;
     n += snprintf(out + n, (size_t)(EVIDENCE_LIMIT + 1 - n), " sys=%.20s tli=%" PRIu32, p->system, p->timeline);
     if (p->lsn != 0)
-        snprintf(out + n, (size_t)(EVIDENCE_LIMIT + 1 - n), " lsn=%" PRIX32 "/%" PRIX32, (uint32_t)(p->lsn >> 32),
-                 (uint32_t)p->lsn);
+        snprintf(out + n, (size_t)(EVIDENCE_LIMIT + 1 - n), " lsn=%" PRIX32 "/%" PRIX32,
+                 (uint32_t)(p->lsn >> 32), (uint32_t)p->lsn);
 }
 
 /* Parses a number after "key=", and moves *text to its end. Returns false if there is something else. */

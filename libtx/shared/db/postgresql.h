@@ -16,8 +16,9 @@
  * of the branch. (One case remains undetected: deferred triggers write to other tables during PREPARE, and the
  * fork lies between the position and these writes.)
  *
- * The evidence also says how long the branch's commit must wait for the synchronous standby. Older agents reject evidence with a further field, and would report a hazard. So the level is added to the position, whose two
- * lowest bits are otherwise zero. The sum still lies before the end of PREPARE's record.
+ * The evidence also says how long the branch's commit must wait for the synchronous standby. Older agents
+ * reject evidence with a further field, and would report a hazard. So the level is added to the position, whose
+ * two lowest bits are otherwise zero. The sum still lies before the end of PREPARE's record.
  *
  * Pure.
  */

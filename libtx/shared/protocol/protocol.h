@@ -11,7 +11,7 @@ enum {
     ADDRESS_LIMIT = 127,       /* bytes of a nanomsg address */
     TEXT_LIMIT = 255,          /* bytes of a reason or an error in a message or record */
     SETTINGS_LIMIT = 1023,     /* bytes of a resource's settings in the registry */
-    EVIDENCE_LIMIT = 127,         /* bytes of a resource manager's evidence */
+    EVIDENCE_LIMIT = 127,      /* bytes of a resource manager's evidence */
     IDENTITY_LIMIT = 255,      /* bytes that identify a database */
     KEY_SIZE = 32,             /* bytes of a public key */
     KEY_LIMIT = 4096,          /* keys of a group, including revoked ones */

@@ -254,7 +254,7 @@ struct wire_report {
     const char *resource;
     uint64_t age_ms;
     const char *evidence; /* may be NULL */
-    const char *text;  /* may be NULL */
+    const char *text;     /* may be NULL */
 };
 
 /* The state of one resource as its agent sees it. The agent sends all of them in its first PULL to a leader,
@@ -320,9 +320,9 @@ struct wire_task {
     uint8_t branch_kind; /* enum branch_kind */
     const char *resource;
     const char *evidence; /* from the vote; may be NULL */
-    const char *text;  /* TASK_INSPECT: the question as JSON; else NULL */
-    const char *owner; /* TASK_PREPARE: name of the client's key; NULL: insecure, any client */
-    const char *label; /* the name from txn_set_name(); may be NULL */
+    const char *text;     /* TASK_INSPECT: the question as JSON; else NULL */
+    const char *owner;    /* TASK_PREPARE: name of the client's key; NULL: insecure, any client */
+    const char *label;    /* the name from txn_set_name(); may be NULL */
 };
 
 /* The registry's entry for a resource that the agent serves. The agent either uses this definition, or has one
@@ -373,8 +373,8 @@ struct wire_exec {
     uint32_t timeout_ms;
     /* If `epoch` is not 0, this is the branch's last statement, and the agent prepares the branch together with
      * it, unless the statement may be a late duplicate. Statement 1 carries the agent's newest epoch (struct
-     * wire_rows). The agent checks that it has forgotten no branch since it gave out this epoch, and refuses the
-     * mark of an earlier process. Later statements carry the epoch from the branch's first answer. */
+     * wire_rows). The agent checks that it has forgotten no branch since it gave out this epoch, and refuses
+     * the mark of an earlier process. Later statements carry the epoch from the branch's first answer. */
     uint64_t epoch;
     const char *resource, *statement;
     uint16_t n_values;
@@ -430,10 +430,10 @@ struct wire_finish {
     struct txid id;
     uint16_t branch;
     const char *resource;
-    /* FINISH_EVIDENCE: "statements=<n> mark=<m>": the number of the branch's statements, and the epoch that came
-     * with its first answer (struct wire_rows). FINISH_ONE_PHASE, FINISH_STATUS: the evidence that FINISH_EVIDENCE
-     * returned; NULL: the branch has written nothing. FINISH_ONE_PHASE does not commit a branch that has
-     * returned other evidence. */
+    /* FINISH_EVIDENCE: "statements=<n> mark=<m>": the number of the branch's statements, and the epoch that
+     * came with its first answer (struct wire_rows). FINISH_ONE_PHASE, FINISH_STATUS: the evidence that
+     * FINISH_EVIDENCE returned; NULL: the branch has written nothing. FINISH_ONE_PHASE does not commit a branch
+     * that has returned other evidence. */
     const char *evidence;
 };
 

@@ -24,7 +24,8 @@ bool wire_batch_is(const void *data, size_t len)
 {
     const uint8_t *p = data;
 
-    return len >= WIRE_BATCH_HEADER && p[0] == 'A' && p[1] == WIRE_BATCH_VERSION && p[2] == WIRE_BATCH_TYPE && p[3] == 0;
+    return len >= WIRE_BATCH_HEADER && p[0] == 'A' && p[1] == WIRE_BATCH_VERSION && p[2] == WIRE_BATCH_TYPE &&
+           p[3] == 0;
 }
 
 void wire_batch_open(struct many *m, const void *data, size_t len)

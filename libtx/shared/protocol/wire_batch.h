@@ -38,8 +38,8 @@ struct wire_batch_item {
     size_t len;
 };
 
-/* To read a batch, call wire_batch_open() once and then wire_batch_next() in a loop. wire_batch_next() returns 1 for each part, 0
- * at the end, or TX_EPROTO. */
+/* To read a batch, call wire_batch_open() once and then wire_batch_next() in a loop. wire_batch_next() returns
+ * 1 for each part, 0 at the end, or TX_EPROTO. */
 void wire_batch_open(struct many *m, const void *data, size_t len);
 int wire_batch_next(struct many *m, struct wire_batch_item *out);
 
