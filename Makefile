@@ -43,7 +43,7 @@ check-raft:
 	  echo "On Debian 12 it is in bookworm-backports: 'make deps' installs it and everything else."; exit 1; }
 
 deps:
-	@tests/lib/install-deps
+	@tests/tools/install-deps
 
 $(B)/%.o: %.c
 	$(say) CC $@
@@ -132,7 +132,7 @@ pc_file = sed -e 's|@PREFIX@|$(PREFIX)|; s|@VERSION@|$(VERSION)|; s|@PG_CFLAGS@|
 COMPLETIONS := $(addprefix share/bash-completion/completions/,$(notdir $(PROGRAMS)))
 install_text := install -m644 /dev/stdin
 # These keep their paths below share/assent, so that the links between them work there.
-MANUAL := README.md LICENSE $(wildcard docs/*.* docs/man/* examples/*.* examples/*/* tests/*/README.md)
+MANUAL := README.md LICENSE $(wildcard docs/*.* docs/man/* examples/*.* examples/*/* tests/*/README.md tests/*/*/README.md)
 
 install: all
 	install -d "$(ROOT)/sbin" "$(ROOT)/bin" "$(ROOT)/lib/pkgconfig" "$(ROOT)/include" \
@@ -173,9 +173,9 @@ clean:
 	rm -rf build
 
 include libtx/packaging/debian/deb.mk
-include tests/tests.mk tests/manual/manual.mk tests/monitoring/monitoring.mk tests/page/page.mk
-include tests/pause/pause.mk tests/locks/locks.mk
-include libtx/python/install.mk tests/python/python.mk
+include tests/tests.mk tests/tools/manual/manual.mk tests/e2e/admin/monitoring.mk tests/e2e/page/page.mk
+include tests/bench/pause.mk tests/bench/locks.mk
+include libtx/python/install.mk tests/e2e/python/python.mk
 
 help:
 	@echo 'make                 build what is installed'
@@ -194,17 +194,17 @@ help:
 	@echo 'make test-upgrade    this version together with each release, upgraded and set back under load'
 	@echo 'make test-paused-owner LOCK_ROUNDS=1000: a lock owner that sleeps beyond its lease, with etcd as the control'
 	@echo 'make test-python     the Python package: mypy, flake8, doctests, and tests with real servers'
-	@echo 'make test-deb        STEPS=upgrade: the packages on a clean Debian, as root; tests/deb/README.md'
+	@echo 'make test-deb        STEPS=upgrade: the packages on a clean Debian, as root; tests/e2e/packages/README.md'
 	@echo 'make test-page       the status page in Chromium, and ESLint; SCREENSHOTS=dir saves pictures'
 	@echo 'make test-monitoring the alert rules, with promtool and a real Prometheus'
 	@echo 'make asan            the tests under ASan and UBSan'
 	@echo 'make tsan            the programs that have threads, under TSan'
 	@echo 'make mallocs         MS=0 SEED=0: every allocation of every unit test fails once, or what MS ms a test allow'
 	@echo 'make coverage        the branches of the protocol that the unit tests and the simulator reach'
-	@echo "make mutants         N=60 SEED=1 FILES='coordinator/wal/wal.c': small mistakes that no test notices; tests/mutants/README.md"
+	@echo "make mutants         N=60 SEED=1 FILES='coordinator/wal/wal.c': small mistakes that no test notices; tests/tools/mutants/README.md"
 	@echo 'make memcheck        six unit programs under valgrind, and daemons and clients from their start to an orderly end'
-	@echo 'make lint            what gcc -fanalyzer, clang-tidy, cppcheck, shellcheck and mandoc find; tests/lint/README.md'
-	@echo 'make check-manual    check the manual against the programs, and run the tutorial; tests/manual/README.md'
+	@echo 'make lint            what gcc -fanalyzer, clang-tidy, cppcheck, shellcheck and mandoc find; tests/tools/lint/README.md'
+	@echo 'make check-manual    check the manual against the programs, and run the tutorial; tests/tools/manual/README.md'
 	@echo 'make manual          regenerate the sample files and the tables in docs/configuration.md'
 	@echo 'make fuzz            SECONDS=60 TARGET=t FUZZ_JOBS=2: bytes from outside, by libFuzzer; tests/fuzz/README.md'
 	@echo 'make model           the protocol model-checked with Spin; make model-full takes longer and checks more'
@@ -216,7 +216,7 @@ help:
 	@echo
 	@echo 'make bench           what atomicity costs'
 	@echo 'make bench-peers     the same beside Bitronix'
-	@echo 'make bench-plot      RESULTS=docs/bench.json: a picture of it'
+	@echo 'make bench-plot      RESULTS=tests/bench/bench.json: a picture of it'
 	@echo 'make bench-python    a transfer in Python beside the same in C'
 	@echo 'make bench-branches  a commit against the number of its branches'
 	@echo 'make bench-profile   one transaction: its steps, messages and forced writes'

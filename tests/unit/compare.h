@@ -5,8 +5,8 @@
  * the message has both expressions with their values:
  *
  *     c->state is 4, expected DECIDED, which is 7
- *     called from tests/unit/test_commit.c:88: reaches(&c, DECIDED);
- *     tests/unit/test_commit.c:31: error: Failure!
+ *     called from tests/unit/coordinator/test_commit_fsm.c:88: reaches(&c, DECIDED);
+ *     tests/unit/coordinator/test_commit_fsm.c:31: error: Failure!
  *
  * The middle line appears if the assertion is in a helper function.
  */

@@ -6,7 +6,7 @@
 
 #include "libtx/shared/util/utf8.h"
 
-/* Analyzers replace these functions by macros (tests/lint/model/err.h). */
+/* Analyzers replace these functions by macros (tests/tools/lint/model/err.h). */
 #undef err_set
 #undef err_wrap
 

@@ -1,0 +1,167 @@
+/*
+ * failover_client: the application of the failover measurement. Its threads move money continuously, and print
+ * when each transfer began, when it asked to commit and when it got the answer.
+ *
+ * It knows nothing of failovers. After a slow commit it looks the outcome up again, and a different answer
+ * counts as an error.
+ */
+#include <inttypes.h>
+#include <libpq-fe.h>
+#include <pthread.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "libtx/libtx_pg.h"
+#include "tests/bench/failover.h"
+
+enum { PAUSE_US = 2000, SLOW_US = 50000, FAILURES_MAX = 100 };
+
+static const char *const resources[2] = {"bank_a", "bank_b"};
+
+static volatile sig_atomic_t stopping;
+
+struct mover {
+    pthread_t thread;
+    unsigned number;
+    enum failover_mode mode;
+    tx_client *client;
+    const char *conninfo[2];
+    PGconn *conn[2];
+    long long key;
+};
+
+static void stop(int sig)
+{
+    (void)sig;
+    stopping = 1;
+}
+
+static uint64_t now_us(void)
+{
+    struct timespec t;
+
+    clock_gettime(CLOCK_MONOTONIC, &t);
+    return (uint64_t)t.tv_sec * 1000000 + (uint64_t)t.tv_nsec / 1000;
+}
+
+/* Updates a balance and inserts a receipt in one statement. Each thread has its own account. */
+static int work(struct mover *m, txn *t, int bank, long long key, struct tx_error *e)
+{
+    bool remote = m->mode == FAILOVER_REMOTE || (m->mode == FAILOVER_MIXED && bank == 1);
+    PGresult *r;
+    char sql[256];
+    int rc;
+
+    snprintf(sql, sizeof sql,
+             "WITH money AS (UPDATE accounts SET balance = balance + (%d) WHERE id = %u) "
+             "INSERT INTO receipts VALUES (%lld)",
+             bank == 0 ? -1 : 1, m->number + 1, key);
+    if (remote)
+        return txn_exec(t, resources[bank], sql, 0, NULL, NULL, e);
+    rc = txn_enlist_pg(t, resources[bank], m->conn[bank], e);
+    if (rc != TX_OK)
+        return rc;
+    r = PQexec(m->conn[bank], sql);
+    if (PQresultStatus(r) != PGRES_COMMAND_OK) {
+        snprintf(e->msg, sizeof e->msg, "%s", PQerrorMessage(m->conn[bank]));
+        rc = e->code = TX_ESTATEMENT;
+    }
+    PQclear(r);
+    return rc;
+}
+
+static int ask_again(struct mover *m, const char *id)
+{
+    enum tx_outcome outcome;
+    struct tx_error e;
+
+    return tx_client_outcome(m->client, id, &outcome, &e) == TX_OK ? (int)outcome : -1;
+}
+
+/* Returns false after printing the reason to stderr if the transfer fails. */
+static bool transfer(struct mover *m)
+{
+    struct attempt attempt = {.thread = m->number, .key = ++m->key, .again = -1, .begin_us = now_us()};
+    struct tx_error e = {0};
+    char id[128];
+    txn *t;
+
+    attempt.rc = txn_begin(m->client, &t, &e);
+    if (attempt.rc != TX_OK)
+        goto out;
+    snprintf(id, sizeof id, "%s", txn_id(t));
+    for (int i = 0; attempt.rc == TX_OK && i < 2; i++)
+        attempt.rc = work(m, t, i, attempt.key, &e);
+    attempt.commit_us = now_us();
+    if (attempt.rc == TX_OK)
+        attempt.rc = txn_commit(t, m->mode == FAILOVER_LOGGED ? TXN_DECISION_LOGGED : TXN_COMPLETED, &e);
+    attempt.end_us = now_us();
+    txn_free(t);
+    if (attempt.rc != TX_OK || attempt.end_us - attempt.commit_us > SLOW_US)
+        attempt.again = ask_again(m, id);
+
+out:
+    if (attempt.end_us == 0)
+        attempt.commit_us = attempt.end_us = now_us();
+    if (attempt.rc != TX_OK)
+        fprintf(stderr, "transfer %lld: %s: %s\n", attempt.key, tx_strerror(attempt.rc), e.msg);
+    world_client_report("%u %lld %d %d %" PRIu64 " %" PRIu64 " %" PRIu64, attempt.thread, attempt.key,
+                        attempt.rc, attempt.again, attempt.begin_us, attempt.commit_us, attempt.end_us);
+    return attempt.rc == TX_OK;
+}
+
+bool failover_parse(const char *line, struct attempt *out)
+{
+    return sscanf(line, "%u %lld %d %d %" SCNu64 " %" SCNu64 " %" SCNu64, &out->thread, &out->key, &out->rc,
+                  &out->again, &out->begin_us, &out->commit_us, &out->end_us) == 7 &&
+           out->thread < FAILOVER_THREADS;
+}
+
+static void *mover_run(void *arg)
+{
+    struct mover *m = arg;
+    unsigned failures = 0;
+
+    for (int i = 0; i < 2; i++)
+        m->conn[i] = PQconnectdb(m->conninfo[i]);
+    while (!stopping && failures < FAILURES_MAX) {
+        failures += !transfer(m);
+        usleep(PAUSE_US);
+    }
+    for (int i = 0; i < 2; i++)
+        PQfinish(m->conn[i]);
+    return NULL;
+}
+
+int failover_job(int argc, char **argv)
+{
+    struct tx_client_options options = {.application_name = "failover"};
+    struct mover movers[FAILOVER_THREADS];
+    struct tx_error e;
+    tx_client *client;
+
+    if (argc != 5)
+        return 2;
+    signal(SIGTERM, stop);
+    if (tx_client_open(&client, &options, &e) != TX_OK) {
+        fprintf(stderr, "tx_client_open: %s\n", e.msg);
+        return 1;
+    }
+    for (unsigned i = 0; i < FAILOVER_THREADS; i++) {
+        movers[i] = (struct mover){.number = i,
+                                   .mode = (enum failover_mode)atoi(argv[1]),
+                                   .client = client,
+                                   .conninfo = {argv[3], argv[4]},
+                                   .key = (atoll(argv[2]) * FAILOVER_THREADS + i) * 1000000000};
+        if (pthread_create(&movers[i].thread, NULL, mover_run, &movers[i]) != 0)
+            return 1;
+    }
+    for (unsigned i = 0; i < FAILOVER_THREADS; i++)
+        pthread_join(movers[i].thread, NULL);
+    tx_client_close(client);
+    return 0;
+}

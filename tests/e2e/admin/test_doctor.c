@@ -1,0 +1,206 @@
+/* test_doctor: the figures and long lists of `txadmin doctor`. The test sends the agents' reports itself. */
+#include "tests/lib/keys_kit.h"
+
+static struct line line; /* too large for the stack */
+
+static int open_coordinator(void **state)
+{
+    (void)state;
+    open_world("doctor");
+    return 0;
+}
+
+static int close_coordinator(void **state)
+{
+    (void)state;
+    return world_free(world, false) ? 0 : -1;
+}
+
+/* Introduces an agent whose databases are all unreachable. They are called r<set>_0, r<set>_1 and so on. */
+static void introduce_for(unsigned agent, unsigned set, const char *error, const struct wire_report *reports,
+                          size_t n_reports)
+{
+    struct wire_resource resources[RESOURCE_LIMIT];
+    char name[32], names[RESOURCE_LIMIT][32];
+    const struct wire_message m = {.type = WIRE_PULL,
+                                   .pull = {.instance = agent + 1,
+                                            .number = 1,
+                                            .name = name,
+                                            .n_resources = RESOURCE_LIMIT,
+                                            .resources = resources,
+                                            .n_reports = n_reports,
+                                            .reports = reports}};
+
+    snprintf(name, sizeof name, "r%u_0", agent);
+    for (int i = 0; i < RESOURCE_LIMIT; i++) {
+        snprintf(names[i], sizeof names[i], "r%u_%d", set, i);
+        resources[i] = (struct wire_resource){.name = names[i], .kind = "postgresql", .error = error};
+    }
+    assert_true(line_open(&line, "agent"));
+    assert_non_null(line_ask(&line, &m, LINE_MS));
+    assert_int_equal(line.answer.type, WIRE_WORK);
+    line_close(&line);
+}
+
+static void introduce_agent(unsigned agent, const struct wire_report *reports, size_t n_reports)
+{
+    introduce_for(agent, agent, NULL, reports, n_reports);
+}
+
+static bool are_registered(void *n)
+{
+    cJSON *answer = world_admin_json(world, WORLD_ARGS("resources"), NULL);
+    bool are_all = cJSON_GetObjectItem(answer, "total")->valueint == *(int *)n;
+
+    cJSON_Delete(answer);
+    return are_all;
+}
+
+static void test_every_resource_is_examined(void **state)
+{
+    enum { AGENTS = 16 };
+    const struct wire_message unpaged = {.type = WIRE_ADMIN, .admin = {.json = "{\"verb\": \"doctor\"}"}};
+    int n = AGENTS * RESOURCE_LIMIT, code;
+    cJSON *answer;
+
+    (void)state;
+    for (unsigned i = 0; i < AGENTS; i++)
+        introduce_agent(i, NULL, 0);
+    assert_true(world_wait(KIT_SETTLE_MS, are_registered, &n));
+    answer = world_admin_json(world, WORLD_ARGS("doctor"), &code);
+    assert_int_equal(code, FINDINGS);
+    assert_int_equal(cJSON_GetArraySize(cJSON_GetObjectItem(answer, "subjects")), 1 + n);
+    assert_int_equal(cJSON_GetObjectItem(answer, "errors")->valueint, n);
+    cJSON_Delete(answer);
+    assert_admin(WORLD_ARGS("doctor"), FINDINGS, "\nr0_0\n|\nr1_35\n|\nr1_36\n|\nr15_63\n|1024 errors");
+    /* The previous release's txadmin asks for no further pages. */
+    assert_true(line_open(&line, "operator"));
+    assert_non_null(line_ask(&line, &unpaged, LINE_MS));
+    assert_non_null(strstr(line.answer.admin.json, "only 1000 of 1024 were examined"));
+    line_close(&line);
+}
+
+/* Returns the answer, and frees the question. */
+static cJSON *ask_admin(cJSON *question)
+{
+    char *text = cJSON_PrintUnformatted(question);
+
+    assert_true(line_open(&line, "operator"));
+    assert_non_null(
+        line_ask(&line, &(struct wire_message){.type = WIRE_ADMIN, .admin = {.json = text}}, LINE_MS));
+    cJSON_free(text);
+    cJSON_Delete(question);
+    question = cJSON_Parse(line.answer.admin.json);
+    line_close(&line);
+    return question;
+}
+
+static void test_a_removal_between_pages_hides_no_resource(void **state)
+{
+    int n = 1 + 2 * RESOURCE_LIMIT;
+    cJSON *first, *second, *question = cJSON_Parse("{\"verb\": \"doctor_page\"}");
+
+    (void)state;
+    assert_admin(WORLD_ARGS("resource", "add", "idle", "postgresql", "dbname=idle"), DONE, "idle");
+    introduce_agent(0, NULL, 0);
+    introduce_agent(1, NULL, 0);
+    assert_true(world_wait(KIT_SETTLE_MS, are_registered, &n));
+    first = ask_admin(cJSON_Parse("{\"verb\": \"doctor\", \"paged\": true}"));
+    assert_admin(WORLD_ARGS("resource", "remove", "idle"), DONE, "idle");
+    cJSON_AddItemToObject(question, "after", cJSON_DetachItemFromObject(first, "next"));
+    second = ask_admin(question);
+    assert_int_equal(cJSON_GetArraySize(cJSON_GetObjectItem(first, "subjects")) +
+                         cJSON_GetArraySize(cJSON_GetObjectItem(second, "subjects")),
+                     1 + n);
+    cJSON_Delete(first);
+    cJSON_Delete(second);
+}
+
+/* Opens a session, and returns the report of an old branch of it. If the session is closed, that counts as
+ * aborted. */
+static struct wire_report old_branch(uint64_t age_ms, bool is_closed)
+{
+    struct wire_report r = {.kind = REPORT_FOUND, .branch = 1, .resource = "r0_0", .age_ms = age_ms};
+    struct wire_message m = {.type = WIRE_OPEN_SESSION, .open_session = {age_ms, 60000, 3600000, "test"}};
+
+    assert_true(line_open(&line, "client"));
+    assert_non_null(line_ask(&line, &m, LINE_MS));
+    assert_int_equal(line.answer.type, WIRE_SESSION);
+    r.id = (struct txid){line.answer.session.group, line.answer.session.session, 1, age_ms};
+    m = (struct wire_message){.type = WIRE_CLOSE_SESSION,
+                              .heartbeat = {.session = r.id.session, .nonce = r.id.nonce}};
+    if (is_closed)
+        assert_non_null(line_ask(&line, &m, LINE_MS));
+    line_close(&line);
+    return r;
+}
+
+static void test_each_finding_has_its_own_age(void **state)
+{
+    const struct wire_report reports[] = {old_branch(700000, true), old_branch(200000, false)};
+    int n = RESOURCE_LIMIT;
+
+    (void)state;
+    introduce_agent(0, reports, 2);
+    assert_true(world_wait(KIT_SETTLE_MS, are_registered, &n));
+    /* Only the hundreds are compared, because the branches keep ageing. */
+    assert_admin(WORLD_ARGS("doctor"), FINDINGS, "(oldest 7|undecided for over a minute: 1, the oldest for 2");
+}
+
+static void test_a_full_list_of_lockouts_says_so(void **state)
+{
+    char who[32], key[KEY_TEXT_SIZE];
+
+    (void)state;
+    for (int i = 0; i < 9; i++) {
+        snprintf(who, sizeof who, "unlisted_%d", i);
+        world_identity_make(world, who, key);
+        assert_false(line_open(&line, who));
+        line_close(&line);
+    }
+    assert_admin(WORLD_ARGS("doctor"), DONE, "only the last 8 refused programs are listed|audit log");
+}
+
+/* The whole list is larger than a message. */
+static void test_many_agents_of_many_resources_are_listed(void **state)
+{
+    char error[TEXT_LIMIT + 1] = "\033[2J";
+    const cJSON *resources, *r;
+    struct world_output o;
+    cJSON *answer;
+    int n = RESOURCE_LIMIT;
+
+    (void)state;
+    memset(error + strlen(error), '"', TEXT_LIMIT - strlen(error));
+    for (unsigned i = 0; i < 33; i++)
+        introduce_for(i, 0, error, NULL, 0);
+    assert_true(world_wait(KIT_SETTLE_MS, are_registered, &n));
+    answer = world_admin_json(world, WORLD_ARGS("resources"), NULL);
+    resources = cJSON_GetObjectItem(answer, "resources");
+    assert_int_equal(cJSON_GetArraySize(resources), RESOURCE_LIMIT);
+    cJSON_ArrayForEach(r, resources)
+    {
+        assert_int_equal(cJSON_GetArraySize(cJSON_GetObjectItem(r, "served_by")), 32);
+    }
+    cJSON_Delete(answer);
+    o = world_admin(world, WORLD_ARGS("resources"));
+    assert_non_null(strstr(o.text, "WEIGHT"));
+    assert_null(strchr(o.text, '\033'));
+    world_output_release(&o);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(test_every_resource_is_examined, open_coordinator, close_coordinator),
+        cmocka_unit_test_setup_teardown(test_a_removal_between_pages_hides_no_resource, open_coordinator,
+                                        close_coordinator),
+        cmocka_unit_test_setup_teardown(test_many_agents_of_many_resources_are_listed, open_coordinator,
+                                        close_coordinator),
+        cmocka_unit_test_setup_teardown(test_each_finding_has_its_own_age, open_coordinator, close_coordinator),
+        cmocka_unit_test_setup_teardown(test_a_full_list_of_lockouts_says_so, open_coordinator,
+                                        close_coordinator),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,94 @@
+/* test_prometheus: a real Prometheus watches a group with the configuration and the rules that are installed.
+ * Run it from the root of the source. */
+#include <limits.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "tests/lib/kit.h"
+#include "tests/lib/monitored.h"
+
+/* Leaves out the disk, which may really be full on this machine. */
+#define FIRING "/api/v1/query?query=ALERTS{alertstate='firing',alertname!='AssentDiskNearlyFull'}"
+#define NOTHING "\"result\":[]"
+
+static struct monitored_group group;
+static struct monitored prometheus;
+
+static const char *script_path(const char *relative)
+{
+    static char path[PATH_MAX];
+
+    assert_non_null(realpath(relative, path));
+    return path;
+}
+
+static int start_prometheus(void **state)
+{
+    char nodes[WORLD_LINE_SIZE];
+
+    (void)state;
+    monitored_group_open(&group,
+                         &(struct world_options){.name = "prometheus", .no_fsync = true, .fail = kit_fail});
+    monitored_init(&prometheus, group.world);
+    snprintf(nodes, sizeof nodes, "%s, %s, %s", group.node[1].listen, group.node[2].listen,
+             group.node[3].listen);
+    prometheus.process =
+        world_process_new(group.world, "prometheus",
+                          WORLD_ARGS(script_path("tests/e2e/admin/run-prometheus"), world_dir(group.world),
+                                     prometheus.listen, nodes, group.agent.listen));
+    world_process_start(prometheus.process, NULL);
+    monitored_await(&prometheus, "/api/v1/query?query=sum(up)", ",\"4\"]");
+    return 0;
+}
+
+static void test_a_database_dies_and_returns(void **state)
+{
+    (void)state;
+    monitored_await(&prometheus, FIRING, NOTHING);
+    world_server_kill(group.bank);
+    monitored_await(&prometheus, FIRING, "\"AssentResourceDown\"");
+    monitored_await(&prometheus, "/api/v1/alerts", "The agent cannot reach bank_a");
+    world_server_start(group.bank);
+    monitored_await(&prometheus, FIRING, NOTHING);
+}
+
+static void test_promtool_and_the_manual_agree_with_the_daemons(void **state)
+{
+    char *of_leader = strdup(monitored_get(monitored_leader(&group), "/metrics"));
+    struct world_output o =
+        world_run(group.world, WORLD_ARGS(script_path("tests/e2e/admin/check-metrics"), of_leader,
+                                          monitored_get(&group.agent, "/metrics")));
+
+    (void)state;
+    free(of_leader);
+    if (o.code != 0)
+        fail_msg("%s%s", o.text, o.error);
+    world_output_release(&o);
+}
+
+static void test_the_daemons_die_one_by_one(void **state)
+{
+    (void)state;
+    world_process_kill(group.agent.process);
+    monitored_await(&prometheus, FIRING, "\"AssentScrapeFails\"");
+    world_process_kill(monitored_leader(&group)->process);
+    monitored_await(&prometheus, FIRING, "\"AssentNodeDown\"");
+    monitored_await(&prometheus, FIRING, "\"AssentAgentMissing\"");
+    world_process_kill(monitored_leader(&group)->process);
+    monitored_await(&prometheus, FIRING, "\"AssentNoLeader\"");
+}
+
+int main(int argc, char **argv)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_a_database_dies_and_returns),
+        cmocka_unit_test(test_promtool_and_the_manual_agree_with_the_daemons),
+        cmocka_unit_test(test_the_daemons_die_one_by_one),
+    };
+    bool failed;
+
+    kit_main(argc, argv);
+    failed = cmocka_run_group_tests(tests, start_prometheus, NULL) != 0;
+    return world_free(group.world, failed) && !failed ? 0 : 1;
+}

@@ -1,0 +1,426 @@
+/* test_setup: txadmin setup leaves a node that commits, on servers that ask for passwords. tests/e2e/packages
+ * runs it under systemd. The tests build on each other, as repeated runs of setup do. */
+#include <fcntl.h>
+#include <signal.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "tests/lib/kit.h"
+
+static struct kit kit; /* only its world and banks are used */
+static unsigned ports[2];
+
+/* Every command starts in the world's directory. The node's name needs quoting in settings and shell. */
+static const char prelude[] =
+    "node=\"$PWD/it's #1\"; PATH=${1%/*}:$PATH; listen=tcp://127.0.0.1:$2; agent=tcp://127.0.0.1:$3;"
+    "a=$4; b=$5; A=\"host=127.0.0.1 port=$4 dbname=bank\"; B=\"host=127.0.0.1 port=$5 dbname=bank\";"
+    "setup() { grep -qs ^listen \"$node/txagentd.conf\" || set -- --listen $listen --agent-listen $agent "
+    "\"$@\";"
+    "txadmin setup --timeout 50s --directory \"$node\" \"$@\"; };"
+    "add() { setup --applications app --database \"$@\"; };"
+    "socket() { mariadb --no-defaults -N -h 127.0.0.1 -P $b -u root -e 'SELECT CONCAT(@@datadir, @@socket)'; };"
+    "export HOME=$PWD ASSENT_COORDINATORS=ipc://$PWD/nobody; exec 2>&1; eval \"$6\"";
+
+static struct world_output run_in_shell(const char *command)
+{
+    const unsigned numbers[] = {ports[0], ports[1], world_server_port(kit.bank[0]),
+                                world_server_port(kit.bank[1])};
+    char program[WORLD_PATH_SIZE], text[4][8];
+
+    for (size_t i = 0; i < 4; i++)
+        snprintf(text[i], sizeof text[i], "%u", numbers[i]);
+    return world_run(kit.world, WORLD_ARGS("/bin/bash", "-ec", prelude, "bash",
+                                           world_program(kit.world, "txadmin", program), text[0], text[1],
+                                           text[2], text[3], command));
+}
+
+static void assert_command(const char *command, int code, const char *part)
+{
+    struct world_output o = run_in_shell(command);
+
+    if (o.code != code || strstr(o.text, part) == NULL) {
+        fputs(o.text, stderr);
+        fail_msg("%s: expected %d and \"%s\", got %d", command, code, part, o.code);
+    }
+    world_output_release(&o);
+}
+
+/* Returns "keyword=FILE" for one of the world's certificates or keys. */
+static const char *tls_setting(const char *keyword, const char *type, char out[2 * WORLD_PATH_SIZE])
+{
+    char path[WORLD_PATH_SIZE];
+
+    snprintf(out, 2 * WORLD_PATH_SIZE, "%s=%s", keyword, world_tls_file(kit.world, "server", type, path));
+    return out;
+}
+
+static int open_servers(void **state)
+{
+    char certificate[2 * WORLD_PATH_SIZE], key[2 * WORLD_PATH_SIZE], plugins[2 * WORLD_PATH_SIZE];
+
+    (void)state;
+    kit.world = world_new(&(struct world_options){.name = "setup", .no_fsync = true, .fail = kit_fail});
+    world_tls_authority(kit.world, "right");
+    world_tls_authority(kit.world, "wrong");
+    world_tls_certificate(kit.world, "right", "server", "localhost");
+    world_tls_give_to_servers(kit.world, "server");
+    snprintf(plugins, sizeof plugins, "plugin-dir=%s", world_dir(kit.world));
+    kit.bank[0] =
+        world_server_new(kit.world, "bank_a",
+                         &(struct world_server_options){
+                             .settings = WORLD_ARGS("ssl=on", tls_setting("ssl_cert_file", "crt", certificate),
+                                                    tls_setting("ssl_key_file", "key", key))});
+    kit.bank[1] =
+        world_server_new(kit.world, "bank_b",
+                         &(struct world_server_options){
+                             .mariadb = true,
+                             .settings = WORLD_ARGS(plugins, tls_setting("ssl-cert", "crt", certificate),
+                                                    tls_setting("ssl-key", "key", key))});
+    for (size_t i = 0; i < 2; i++) {
+        ports[i] = world_port(kit.world);
+        world_accounts(kit.bank[i], 1, 1000);
+    }
+    world_sql(kit.bank[0], "DROP OWNED BY assent_agent; DROP ROLE assent_agent; DROP SCHEMA assent CASCADE");
+    world_sql(kit.bank[1], "DROP USER assent_agent@'127.0.0.1'");
+    world_sql(kit.bank[1], "REVOKE ALL ON assent.receipt FROM app@'127.0.0.1'");
+    world_sql(kit.bank[1], "DROP DATABASE assent");
+    world_server_let_in(kit.bank[0], "host all assent_agent all scram-sha-256");
+    return 0;
+}
+
+/* The daemons are not the world's processes. Each holds a lock on its pid file while it runs. */
+static bool signal_daemon(const char *name, int number)
+{
+    struct flock lock = {.l_type = F_WRLCK};
+    char path[2 * WORLD_PATH_SIZE];
+    bool runs;
+    int fd;
+
+    snprintf(path, sizeof path, "%s/it's #1/%s.pid", world_dir(kit.world), name);
+    fd = open(path, O_RDONLY);
+    if (fd < 0)
+        return false;
+    runs = fcntl(fd, F_GETLK, &lock) == 0 && lock.l_type != F_UNLCK && lock.l_pid > 0;
+    close(fd);
+    return runs && kill(lock.l_pid, number) == 0;
+}
+
+static bool daemons_have_ended(void *arg)
+{
+    (void)arg;
+    return !signal_daemon("txagentd", 0) && !signal_daemon("txcoordd", 0);
+}
+
+static int end_daemons(void **state)
+{
+    (void)state;
+    signal_daemon("txagentd", SIGKILL);
+    signal_daemon("txcoordd", SIGKILL);
+    return 0;
+}
+
+static void test_mistakes_change_nothing(void **state)
+{
+    static const char *const mistakes[][2] = {
+        {"setup", "name at least one database"},
+        {"setup --database bank_a", "NAME KIND SETTINGS"},
+        {"setup --database \"a,b postgresql $A\"", "NAME KIND SETTINGS"},
+        {"setup --database \"a oracle $A\"", "postgresql or mariadb"},
+        {"setup --database \"a postgresql $A\"", "--applications"},
+        {"setup --database \"a postgresql $A password=x\"", "leave the password out"},
+        {"add \"a postgresql postgresql://u:x@127.0.0.1:$a/bank\"", "leave the password out"},
+        {"add \"a postgresql $A service=typo\"", "service \"typo\" not found"},
+        {"printf '[s]\\nhost=localhost\\nprot=1\\n' >bad; PGSERVICEFILE=bad add \"a postgresql $A service=s\"",
+         "line 3"},
+        {"add \"a mariadb $B prot=1\"", "\"prot\" is not a keyword"},
+        {"add \"a mariadb $B unix_socket=$PWD/s\"", "either host or unix_socket"},
+        {"setup --database \"a postgresql $A user='x\"", "keyword=value"},
+        {"setup --database \"a postgresql $A options='\ninsecure=on'\"", "control characters"},
+        {"setup --database 'a postgresql host=localhost'", "need a dbname"},
+        {"setup --database \"a mariadb $B,mysql\"", "comma"},
+        {"setup --database \"a mariadb $B\"'`'", "a name with `"},
+        {"setup --database=\"a postgresql $A\"{,}", "given twice"},
+        {"setup --database={1..9}", "at most 8"},
+        {"setup --json --insecure", "\"ok\":\tfalse"},
+        {"mkdir -m 777 open; setup --directory open", "only you can write"},
+    };
+
+    (void)state;
+    for (size_t i = 0; i < sizeof mistakes / sizeof *mistakes; i++)
+        assert_command(mistakes[i][0], 2, mistakes[i][1]);
+    assert_command("rmdir \"$node\"", 0, "");
+}
+
+static void test_a_node_made_by_hand_is_refused(void **state)
+{
+    (void)state;
+    assert_command("mkdir -m 700 own; echo 'identity = x' >own/txagentd.conf; setup --directory own", 1,
+                   "configured by hand");
+    assert_command("mv own/txagentd.conf own/keys; setup --directory own", 1, "configured by hand");
+}
+
+static void test_failed_sql_configures_nothing(void **state)
+{
+    (void)state;
+    assert_command("setup --database \"a postgresql $A\" --applications nobody", 1,
+                   "role \"nobody\" does not exist");
+    assert_command("setup --database \"b mariadb $B\" --applications nobody", 1,
+                   "check --database, --applications");
+    assert_command("test ! -e \"$node/txagentd.conf\"", 0, "");
+}
+
+/* script(1) supplies the terminal. The first answers contain a mistake. */
+static void test_questions_lead_to_a_running_node(void **state)
+{
+    (void)state;
+    assert_command("export node listen agent; export -f setup;"
+                   "printf '%s\\n' bank_a oracle \"$A\" bank_a '' \"$A\" '' app |"
+                   "SHELL=/bin/bash script -qec setup /dev/null",
+                   0, "The node is running");
+    assert_command("stat -c %a \"$node\"/*.{key,pass} | uniq | xargs echo modes", 0, "modes 600\n");
+}
+
+static void test_a_second_run_adds_a_database(void **state)
+{
+    (void)state;
+    assert_command("sha256sum \"$node\"/{*.key,*.pass,keys,txcoordd.pid} >sums;"
+                   "printf 'connections = 8 # mine\\r\\n' >>\"$node/txagentd.conf\";"
+                   "setup --database \"bank_b mariadb $B\" --applications app >said || { cat said; false; };"
+                   "sha256sum -c sums; cat \"$node/txagentd.conf\"",
+                   0, "connections = 8 # mine\n");
+    assert_command(
+        "eval \"$(grep '^  export' said)\"; txadmin resource test bank_a; txadmin resource test bank_b", 0,
+        "receipts");
+    assert_int_equal(
+        world_sql_number(kit.bank[1],
+                         "SELECT COUNT(*) FROM mysql.user WHERE user = 'assent_agent' AND password = ''"),
+        0);
+}
+
+static void test_the_application_commits(void **state)
+{
+    (void)state;
+    assert_command("eval \"$(grep '^  .*ASSENT_' said)\"; ${1%/*}/examples/mariadb \"$A user=app\" 127.0.0.1 "
+                   "$5 app '' bank",
+                   0, "committed");
+    assert_int_equal(world_sql_number(kit.bank[0], "SELECT balance FROM accounts"), 990);
+    assert_int_equal(world_sql_number(kit.bank[1], "SELECT balance FROM accounts"), 1010);
+}
+
+static void test_printed_sql_works_and_quotes_names(void **state)
+{
+    (void)state;
+    world_sql(kit.bank[0], "CREATE DATABASE shop");
+    world_sql(kit.bank[0], "CREATE ROLE \"o'b\\n `x`;\"");
+    world_sql(kit.bank[1], "CREATE USER 'o''b\\\\n `x`;'@'127.0.0.1'");
+    assert_command(
+        "roles=\"app, o'b\\n \\`x\\`;\";"
+        "setup --print-sql --database \"shop postgresql $A dbname=shop\" --applications \"$roles\" >a.sql;"
+        "setup --print-sql --database \"bank_b mariadb $B\" --applications \"$roles\" >b.sql;"
+        "psql -Xq \"$A dbname=shop user=postgres\" <a.sql; mariadb --no-defaults -h 127.0.0.1 -P $5 -u root "
+        "<b.sql",
+        0, "ready");
+    assert_command("grep -c $(cut -d : -f 5 \"$node/postgresql.pass\") a.sql", 1, "0");
+    assert_command("setup --json >answer || cat answer; head -n 1 answer | grep -x {; grep subject answer; "
+                   "grep '\"errors\":.0' answer",
+                   0, "shop");
+}
+
+static void test_a_postgresql_administrator_with_a_password(void **state)
+{
+    (void)state;
+    world_sql(kit.bank[0], "CREATE ROLE boss LOGIN SUPERUSER PASSWORD 'sesame'");
+    world_server_let_in(kit.bank[0], "host all assent_agent,boss all scram-sha-256");
+    assert_command("PGPASSWORD=wrong setup --admin boss --database \"bank_a postgresql $A\" --applications app",
+                   1, "authentication failed for user \"boss\"");
+    assert_command("umask 077; echo '*:*:*:boss:sesame' >boss.pass; cp \"$node/postgresql.pass\" own.pass;"
+                   "PGPASSFILE=boss.pass setup --admin boss --applications app "
+                   "--database \"bank_a postgresql $A passfile=$PWD/own.pass\"",
+                   0, "The node is running");
+}
+
+/* The client discards what is typed before its prompt, so the password is typed again and again. */
+static void test_a_mariadb_administrator_is_asked_for_the_password(void **state)
+{
+    (void)state;
+    world_sql(kit.bank[1], "GRANT ALL ON *.* TO boss@localhost IDENTIFIED BY 'sesame', boss@'127.0.0.1' "
+                           "IDENTIFIED BY 'sesame' WITH GRANT OPTION");
+    assert_command(
+        "export node place; export -f setup;"
+        "socket=$(socket);"
+        "chmod o+x ${socket%/*};"
+        "for place in \"unix_socket=$socket dbname=bank\" \"$B\"; do "
+        "while echo sesame; do sleep 0.2; done | SHELL=/bin/bash script -qec "
+        "'setup --admin boss --applications app --database \"bank_b mariadb $place\"' /dev/null; done",
+        0, "Enter password");
+}
+
+/* Before each form, the agent loses a right that only a run of the script in its database gives back. */
+static void test_every_form_of_postgresql_settings(void **state)
+{
+    static const char *const forms[] = {
+        "postgresql://127.0.0.1:$a/b%61nk?application_name=a%20b",
+        "hostaddr=127.0.0.1 port=$a dbname=bank",
+        "host=$PWD/none,127.0.0.1 port=1,$a dbname=bank target_session_attrs=read-write",
+        "host = '127.0.0.1'\tport= $a dbname=ba\\nk application_name='\\\"it\\'s #1\\\"' options=",
+        "host=localhost hostaddr=127.0.0.1 port=$a dbname=bank sslmode=verify-full sslrootcert=tls-right.crt",
+        "service=bank",
+    };
+    char command[512];
+
+    (void)state;
+    assert_command(
+        "printf '[bank]\\nhost=127.0.0.1\\nport=%s\\ndbname=bank\\nuser=assent_agent\\n' $a >.pg_service.conf;"
+        "printf '[other]\\ndbname=gone\\n' >>.pg_service.conf; echo '\\q' >.psqlrc",
+        0, "");
+    for (size_t i = 0; i < sizeof forms / sizeof *forms; i++) {
+        world_sql(kit.bank[0], "DROP SCHEMA assent CASCADE");
+        snprintf(command, sizeof command,
+                 "PGHOST=$PWD PGHOSTADDR=invalid PGPORT=$b PGDATABASE=gone PGSERVICE=other PGPASSWORD=sesame "
+                 "PGOPTIONS='-c default_transaction_read_only=on' add \"bank_a postgresql %s\" --admin boss",
+                 forms[i]);
+        assert_command(command, 0, "The node is running");
+        assert_int_equal(world_sql_number(kit.bank[0], "SELECT count(to_regnamespace('assent'))"), 1);
+    }
+}
+
+static void test_a_service_with_its_own_login(void **state)
+{
+    (void)state;
+    world_server_let_in(kit.bank[0], "host all assent_agent,boss,served all scram-sha-256");
+    assert_command(
+        "printf '[own]\\nhost=127.0.0.1\\nport=%s\\nuser=served\\npassword=its own\\n' $a >>.pg_service.conf;"
+        "PGPASSWORD=sesame add 'bank_a postgresql service=own dbname=bank' --admin boss",
+        0, "The node is running");
+    assert_true(
+        world_sql_number(kit.bank[0], "SELECT count(*) FROM pg_stat_activity WHERE usename = 'served'") > 0);
+}
+
+static void test_a_new_role_gets_the_password_in_its_passfile(void **state)
+{
+    (void)state;
+    world_server_let_in(kit.bank[0], "host all assent_agent,boss,filed all scram-sha-256");
+    assert_command(
+        "umask 077; printf '%s\\n' '*:*:*:other:wrong' \"127.0.0.1:$a:bank:filed:a\\\\:b\" >filed.pass;"
+        "PGPASSWORD=sesame add \"bank_a postgresql $A user=filed passfile=filed.pass\" --admin boss",
+        0, "The node is running");
+}
+
+/* Of the option file, only the administrator's password may count. */
+static void test_every_form_of_mariadb_settings(void **state)
+{
+    static const char *const forms[] = {
+        "unix_socket=$(socket) dbname=bank",
+        "host=127.0.0.1 port=$b",
+        "host = localhost port='$b' dbname=bank ssl=on",
+        "host=localhost port=$b dbname=bank ssl-ca=tls-right.crt",
+    };
+    char command[512];
+
+    (void)state;
+    assert_command(
+        "printf '%s\\n' [client] host=127.0.0.1 port=$a socket=$PWD/none protocol=tcp user=shop "
+        "password=sesame "
+        "ssl-ca=$PWD/tls-wrong.crt ssl-verify-server-cert [mysql] database=gone force 'execute=DO 0' >.my.cnf",
+        0, "");
+    for (size_t i = 0; i < sizeof forms / sizeof *forms; i++) {
+        world_sql(kit.bank[1], "DROP PROCEDURE assent.binlog_status");
+        snprintf(command, sizeof command,
+                 "MYSQL_HOST=127.0.0.1 MYSQL_TCP_PORT=$a add \"bank_b mariadb %s\" --admin boss", forms[i]);
+        assert_command(command, 0, "The node is running");
+        assert_int_equal(world_sql_number(kit.bank[1], "SELECT COUNT(*) FROM information_schema.routines WHERE "
+                                                       "routine_name = 'binlog_status'"),
+                         1);
+    }
+    assert_command("rm .my.cnf; add \"bank_b mariadb host=localhost port=$b ssl-ca=tls-wrong.crt\"", 1, "TLS");
+}
+
+static void test_mariadb_validates_passwords(void **state)
+{
+    (void)state;
+    assert_command(
+        "cc -shared -fPIC -o policy.so ${1%/*}/../../tests/e2e/admin/password_policy.c; chmod 755 policy.so", 0,
+        "");
+    world_sql(kit.bank[1], "INSTALL SONAME 'policy.so'");
+    assert_command("add \"bank_b mariadb $B user=checked\"", 0, "The node is running");
+    assert_command("umask 077; echo simple >my.pass; add \"bank_b mariadb $B user=own passfile=my.pass\"", 1,
+                   "password validation rejects the agent's password");
+    assert_command("echo \"It's 1 \\\\better\" >my.pass; add \"bank_b mariadb $B user=own passfile=my.pass\"",
+                   0, "The node is running");
+    assert_command("mariadb --no-defaults -h 127.0.0.1 -P $b -u root --init-command=\"SET @agent = 'by_hand'\" "
+                   "<${1%/*}/../../sql/setup-mariadb.sql 2>&1 | grep ^ERROR",
+                   0, "This server validates passwords");
+}
+
+static void test_a_new_shell_finds_the_operators_key(void **state)
+{
+    (void)state;
+    assert_command("unset ASSENT_IDENTITY ASSENT_INSECURE; export ASSENT_COORDINATORS=$listen; "
+                   "ASSENT_KEYS=$node/keys txadmin status",
+                   0, "leader");
+    assert_command("unset ASSENT_IDENTITY ASSENT_INSECURE; txadmin --keys $PWD/keys status", 2,
+                   "--identity FILE or ASSENT_IDENTITY");
+    assert_command("unset ASSENT_IDENTITY ASSENT_INSECURE; txadmin --coordinators $listen --keys "
+                   "\"$node/keys\" lock a -- echo held",
+                   0, "held");
+}
+
+static void test_a_purged_daemon_is_explained(void **state)
+{
+    (void)state;
+    assert_command("mkdir -m 700 half; cp \"$node\"/{keys,agent.key} half;"
+                   "setup --directory half --print-sql --database \"a postgresql $A\" --applications app",
+                   1, "node1.key is missing");
+}
+
+static void test_an_existing_role_keeps_its_password(void **state)
+{
+    (void)state;
+    world_sql(kit.bank[0], "ALTER ROLE assent_agent PASSWORD 'theirs'");
+    assert_command("setup --database \"bank_a postgresql $A\" --applications app", 3,
+                   "#1/postgresql.pass, or name your own");
+    assert_command("echo '*:*:*:*:theirs' >\"$node/postgresql.pass\"; setup", 0, "The node is running");
+}
+
+static void test_a_taken_port_is_explained(void **state)
+{
+    (void)state;
+    assert_command("setup --agent-listen $listen", 1, "in use");
+    assert_command("setup --agent-listen $agent", 0, "The node is running");
+}
+
+static void test_the_printed_command_stops_the_node(void **state)
+{
+    (void)state;
+    assert_false(daemons_have_ended(NULL));
+    assert_command("eval \"$(grep '^  kill' said)\"", 0, "");
+    assert_true(world_wait(KIT_SETTLE_MS, daemons_have_ended, NULL));
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_mistakes_change_nothing),
+        cmocka_unit_test(test_a_node_made_by_hand_is_refused),
+        cmocka_unit_test(test_failed_sql_configures_nothing),
+        cmocka_unit_test(test_questions_lead_to_a_running_node),
+        cmocka_unit_test(test_a_second_run_adds_a_database),
+        cmocka_unit_test(test_the_application_commits),
+        cmocka_unit_test(test_printed_sql_works_and_quotes_names),
+        cmocka_unit_test(test_a_postgresql_administrator_with_a_password),
+        cmocka_unit_test(test_a_mariadb_administrator_is_asked_for_the_password),
+        cmocka_unit_test(test_every_form_of_postgresql_settings),
+        cmocka_unit_test(test_every_form_of_mariadb_settings),
+        cmocka_unit_test(test_mariadb_validates_passwords),
+        cmocka_unit_test(test_a_new_shell_finds_the_operators_key),
+        cmocka_unit_test(test_a_purged_daemon_is_explained),
+        cmocka_unit_test(test_an_existing_role_keeps_its_password),
+        cmocka_unit_test(test_a_service_with_its_own_login),
+        cmocka_unit_test(test_a_new_role_gets_the_password_in_its_passfile),
+        cmocka_unit_test(test_a_taken_port_is_explained),
+        cmocka_unit_test(test_the_printed_command_stops_the_node),
+    };
+
+    return kit_close(&kit, cmocka_run_group_tests(tests, open_servers, end_daemons));
+}

@@ -1,0 +1,335 @@
+/* test_one_phase: a transaction whose only writer is a remote branch commits in one phase, without a logged
+ * decision. If the agent dies, the client still learns the true outcome. If the server crashes too, the result
+ * is at worst "in doubt". */
+#include <signal.h>
+
+#include "tests/lib/one_phase_kit.h"
+
+/* Helpers */
+
+/* Runs one statement in bank_a, and copies its first value to `out` unless that is NULL. */
+static void exec(txn *t, const char *sql, char *out, size_t size)
+{
+    struct tx_error e;
+    txn_rows *rows;
+
+    if (txn_exec(t, "bank_a", sql, 0, NULL, &rows, &e) != TX_OK)
+        fail_msg("%s: %s", sql, e.msg);
+    if (out != NULL)
+        snprintf(out, size, "%s", txn_rows_value(rows, 0, 0));
+    txn_rows_free(rows);
+}
+
+/* Does not call txn_id(), because asking for the id would force a logged, two-phase commit. */
+static txn *begin(const char *receipt)
+{
+    txn *t = kit_begin(client);
+    char sql[96];
+
+    snprintf(sql, sizeof sql, "INSERT INTO receipts VALUES ('%s')", receipt);
+    exec(t, sql, NULL, 0);
+    return t;
+}
+
+static void arm_agent(const char *env)
+{
+    world_process_kill(kit.agent[0]);
+    world_process_start_ready(kit.agent[0], env);
+    kit_await_agents(&kit);
+}
+
+static void await_stop(struct world_process *p)
+{
+    for (uint64_t end = world_now_ms() + KIT_SETTLE_MS; !world_process_stopped(p); world_sleep_ms(2))
+        assert_true(world_now_ms() < end);
+}
+
+/* The agent dies */
+
+static void crash_agent(struct commit_fsm *c, const char *env, const char *receipt, bool crash_server)
+{
+    arm_agent(env);
+    start_commit(c, begin(receipt));
+    assert_int_equal(world_process_wait(kit.agent[0], KIT_SETTLE_MS), -SIGKILL);
+    if (crash_server)
+        restart_server();
+    world_process_start_ready(kit.agent[0], NULL);
+    end_commit(c);
+}
+
+static void test_agent_dies_before_commit(void **state)
+{
+    struct commit_fsm c;
+
+    (void)state;
+    crash_agent(&c, "ASSENT_CRASH=agent.before_commit=kill", "before", false);
+    assert_reported(&c, TX_EROLLBACK);
+    assert_int_equal(kit_receipts(&kit, "before"), 0);
+}
+
+static void test_agent_dies_when_committed(void **state)
+{
+    struct commit_fsm c;
+
+    (void)state;
+    crash_agent(&c, "ASSENT_CRASH=agent.committed=kill", "after", false);
+    assert_reported(&c, TX_OK);
+    assert_int_equal(kit_receipts(&kit, "after"), 1);
+}
+
+/* The agent has not sent a proof yet, so it cannot have committed. */
+static void test_agent_dies_before_it_is_asked(void **state)
+{
+    txn *t = begin("unasked");
+    struct commit_fsm c;
+
+    (void)state;
+    world_process_signal(kit.agent[0], SIGSTOP);
+    await_stop(kit.agent[0]);
+    start_commit(&c, t);
+    world_sleep_ms(100);
+    world_process_kill(kit.agent[0]);
+    world_process_start_ready(kit.agent[0], NULL);
+    end_commit(&c);
+    assert_reported(&c, TX_EROLLBACK);
+    assert_int_equal(kit_receipts(&kit, "unasked"), 0);
+}
+
+static void test_agent_never_comes_back(void **state)
+{
+    struct commit_fsm c;
+    txn *t;
+
+    (void)state;
+    tx_client_close(client);
+    client = open_client(4000, 1000);
+    t = begin("alone");
+    world_process_kill(kit.agent[0]);
+    start_commit(&c, t);
+    assert_int_equal(end_commit(&c), TX_EROLLBACK);
+    assert_int_equal(kit_receipts(&kit, "alone"), 0);
+}
+
+static void test_agent_dies_in_a_branch_that_read(void **state)
+{
+    struct commit_fsm c;
+    struct tx_error e;
+    txn *t;
+
+    (void)state;
+    arm_agent("ASSENT_CRASH=agent.before_commit=kill");
+    assert_int_equal(txn_begin(client, &t, &e), TX_OK);
+    exec(t, "SELECT count(*) FROM accounts", NULL, 0);
+    start_commit(&c, t);
+    assert_int_equal(world_process_wait(kit.agent[0], KIT_SETTLE_MS), -SIGKILL);
+    world_process_start_ready(kit.agent[0], NULL);
+    end_commit(&c);
+    assert_reported(&c, TX_EROLLBACK);
+}
+
+/* The server crashes together with the agent */
+
+static void test_both_die_before_commit(void **state)
+{
+    struct commit_fsm c;
+
+    (void)state;
+    crash_agent(&c, "ASSENT_CRASH=agent.before_commit=kill", "both before", true);
+    if (c.rc != TX_EINDOUBT)
+        assert_reported(&c, TX_EROLLBACK);
+    assert_int_equal(kit_receipts(&kit, "both before"), 0);
+}
+
+static void test_both_die_when_committed(void **state)
+{
+    struct commit_fsm c;
+
+    (void)state;
+    crash_agent(&c, "ASSENT_CRASH=agent.committed=kill", "both after", true);
+    if (c.rc != TX_OK)
+        assert_reported(&c, TX_EINDOUBT);
+    assert_int_equal(kit_receipts(&kit, "both after"), 1);
+}
+
+/* Crashes the server while the agent is stopped before COMMIT. Returns whether another transaction got the same
+ * xid. */
+static bool crash_and_reuse(struct commit_fsm *c, bool kill_agent)
+{
+    char xid[BACKEND_SIZE];
+    bool reused;
+    txn *t;
+
+    arm_agent("ASSENT_CRASH=agent.before_commit=stop");
+    t = begin("reused");
+    exec(t, "SELECT pg_current_xact_id()", xid, sizeof xid);
+    start_commit(c, t);
+    await_stop(kit.agent[0]);
+    restart_server();
+    reused = reuse_xid(xid);
+    if (kill_agent) {
+        world_process_kill(kit.agent[0]);
+        world_process_start_ready(kit.agent[0], NULL);
+    } else {
+        world_process_signal(kit.agent[0], SIGCONT);
+    }
+    end_commit(c);
+    assert_int_not_equal(c->rc, TX_OK);
+    assert_int_equal(kit_receipts(&kit, "reused"), 0);
+    return reused;
+}
+
+/* The xid is not reused if its WAL happened to reach the disk, so this tries a few times. */
+static void check_reuse(bool kill_agent)
+{
+    struct commit_fsm c;
+
+    for (int i = 0; i < 4; i++) {
+        if (crash_and_reuse(&c, kill_agent)) {
+            assert_reported(&c, TX_EINDOUBT);
+            assert_non_null(strstr(c.e.msg, "the server crashed or was replaced"));
+            return;
+        }
+    }
+    fail_msg("the server never gave an xid out again");
+}
+
+static void test_xid_is_given_out_again(void **state)
+{
+    (void)state;
+    check_reuse(false);
+}
+
+static void test_xid_is_given_out_again_and_agent_dies(void **state)
+{
+    (void)state;
+    check_reuse(true);
+}
+
+/* The server refuses, or is silent */
+
+static void test_commit_is_refused(void **state)
+{
+    txn *t = begin("refused");
+    struct tx_error e;
+
+    (void)state;
+    exec(t, "INSERT INTO checked VALUES (1), (1)", NULL, 0);
+    assert_int_equal(txn_commit(t, TXN_COMPLETED, &e), TX_EROLLBACK);
+    assert_non_null(strstr(e.msg, "23505"));
+    txn_free(t);
+    assert_int_equal(kit_receipts(&kit, "refused"), 0);
+}
+
+/* Stops the branch's backend, so that FINISH_EVIDENCE hangs until SIGCONT. Returns the backend's pid. */
+static pid_t stop_backend(txn *t)
+{
+    char pid[BACKEND_SIZE];
+
+    exec(t, "SELECT pg_backend_pid()", pid, sizeof pid);
+    assert_int_equal(kill((pid_t)atoi(pid), SIGSTOP), 0);
+    return (pid_t)atoi(pid);
+}
+
+static void assert_agent_serves(void)
+{
+    txn *t = begin("next");
+    struct tx_error e;
+
+    assert_int_equal(txn_commit(t, TXN_COMPLETED, &e), TX_OK);
+    txn_free(t);
+    assert_int_equal(kit_receipts(&kit, "next"), 1);
+    assert_true(world_process_running(kit.agent[0]));
+}
+
+static void rolls_back_while_proving(bool terminate)
+{
+    struct commit_fsm c;
+    pid_t backend;
+    txn *t;
+
+    tx_client_close(client);
+    client = open_client(4000, 500);
+    t = begin("proving");
+    backend = stop_backend(t);
+    start_commit(&c, t);
+    world_sleep_ms(1000); /* exceeds the commit timeout, so the client asks to roll back */
+    if (terminate)
+        world_sql(kit.bank[0], "SELECT pg_terminate_backend(%d)", (int)backend);
+    kill(backend, SIGCONT);
+    assert_int_equal(end_commit(&c), TX_EROLLBACK);
+    assert_int_equal(kit_receipts(&kit, "proving"), 0);
+    assert_agent_serves();
+}
+
+static void test_rolled_back_while_proving(void **state)
+{
+    (void)state;
+    rolls_back_while_proving(false);
+}
+
+static void test_connection_lost_while_rolled_back(void **state)
+{
+    (void)state;
+    rolls_back_while_proving(true);
+}
+
+static void test_connection_lost_while_proving(void **state)
+{
+    txn *t = begin("lost");
+    pid_t backend = stop_backend(t);
+    struct commit_fsm c;
+
+    (void)state;
+    start_commit(&c, t);
+    world_sleep_ms(100);
+    world_sql(kit.bank[0], "SELECT pg_terminate_backend(%d)", (int)backend);
+    kill(backend, SIGCONT);
+    end_commit(&c);
+    /* The backend may have answered, and even received COMMIT, before it exited. */
+    if (c.rc != TX_OK)
+        assert_reported(&c, TX_EROLLBACK);
+    assert_int_equal(kit_receipts(&kit, "lost"), c.rc == TX_OK);
+    assert_agent_serves();
+}
+
+static void test_times_out_while_proving(void **state)
+{
+    struct commit_fsm c;
+    pid_t backend;
+    txn *t;
+
+    (void)state;
+    tx_client_close(client);
+    client = open_client(1000, COMMIT_MS);
+    t = begin("silent");
+    backend = stop_backend(t);
+    start_commit(&c, t);
+    end_commit(&c);
+    kill(backend, SIGCONT);
+    assert_reported(&c, TX_EROLLBACK);
+    assert_int_equal(kit_receipts(&kit, "silent"), 0);
+    assert_agent_serves();
+}
+
+int main(int argc, char **argv)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(test_agent_dies_before_commit),
+        TEST(test_agent_dies_when_committed),
+        TEST(test_agent_dies_before_it_is_asked),
+        TEST(test_agent_never_comes_back),
+        TEST(test_agent_dies_in_a_branch_that_read),
+        TEST(test_both_die_before_commit),
+        TEST(test_both_die_when_committed),
+        TEST(test_xid_is_given_out_again),
+        TEST(test_xid_is_given_out_again_and_agent_dies),
+        TEST(test_commit_is_refused),
+        TEST(test_rolled_back_while_proving),
+        TEST(test_connection_lost_while_rolled_back),
+        TEST(test_connection_lost_while_proving),
+        TEST(test_times_out_while_proving),
+    };
+
+    kit_main(argc, argv);
+    return kit_close(&kit, cmocka_run_group_tests(tests, open_group, NULL));
+}

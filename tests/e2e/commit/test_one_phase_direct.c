@@ -1,0 +1,179 @@
+/* test_one_phase_direct: the application's own connection breaks during a one-phase COMMIT. The result that the
+ * application gets must be true. */
+#include <signal.h>
+
+#include "tests/lib/cable.h"
+#include "tests/lib/one_phase_kit.h"
+
+/* COMMIT and its answer in PostgreSQL's wire protocol. The terminating zero bytes are part of both. */
+static const char request[] = "COMMIT", answer[] = "C\0\0\0\x0b"
+                                                   "COMMIT";
+
+static struct cable *cable;
+
+static int open_banks(void **state)
+{
+    open_group(state);
+    cable = cable_new(world_server_port(kit.bank[0]));
+    return 0;
+}
+
+static PGconn *connect_by_cable(void)
+{
+    char conninfo[96];
+    PGconn *conn;
+
+    snprintf(conninfo, sizeof conninfo, "host=127.0.0.1 port=%u dbname=bank user=app", cable_port(cable));
+    conn = PQconnectdb(conninfo);
+    if (PQstatus(conn) != CONNECTION_OK)
+        fail_msg("%s", PQerrorMessage(conn));
+    return conn;
+}
+
+static txn *begin(PGconn *conn, const char *receipt)
+{
+    txn *t = kit_begin(client);
+    char sql[96];
+
+    snprintf(sql, sizeof sql, "INSERT INTO receipts VALUES ('%s')", receipt);
+    kit_enlist(t, "bank_a", conn);
+    kit_exec(conn, sql);
+    return t;
+}
+
+static bool is_broken(void *arg)
+{
+    return cable_is_broken(arg);
+}
+
+/* Starts the commit, and returns when the cable has broken at these bytes. It stays broken until cable_mend().
+ */
+static void break_commit(struct commit_fsm *c, txn *t, const void *bytes, size_t n)
+{
+    cable_break_at(cable, bytes, n);
+    start_commit(c, t);
+    if (!world_wait(COMMIT_MS, is_broken, cable))
+        fail_msg("the commit does not come to where it is to break");
+}
+
+static void test_answer_is_lost(void **state)
+{
+    PGconn *conn = connect_by_cable();
+    struct commit_fsm c;
+
+    (void)state;
+    break_commit(&c, begin(conn, "answer"), answer, sizeof answer);
+    cable_mend(cable);
+    end_commit(&c);
+    PQfinish(conn);
+    assert_reported(&c, TX_OK);
+    assert_int_equal(kit_receipts(&kit, "answer"), 1);
+}
+
+static void test_request_is_lost(void **state)
+{
+    PGconn *conn = connect_by_cable();
+    struct commit_fsm c;
+
+    (void)state;
+    break_commit(&c, begin(conn, "request"), request, sizeof request);
+    cable_mend(cable);
+    end_commit(&c);
+    PQfinish(conn);
+    assert_reported(&c, TX_EROLLBACK);
+    assert_int_equal(kit_receipts(&kit, "request"), 0);
+}
+
+static bool is_cut_off(void *arg)
+{
+    PGresult *r = PQexec(arg, "SELECT 1");
+    bool lost = PQresultStatus(r) != PGRES_TUPLES_OK;
+
+    PQclear(r);
+    return lost;
+}
+
+static bool answers(void *arg)
+{
+    return PQping(arg) == PQPING_OK;
+}
+
+/* Kills one backend, which makes the postmaster restart all the others. */
+static void crash_in_place(void)
+{
+    PGconn *victim = kit_connect(&kit, 0), *witness = kit_connect(&kit, 0);
+    char conninfo[WORLD_PATH_SIZE];
+
+    assert_int_equal(kill(PQbackendPID(victim), SIGKILL), 0);
+    assert_true(world_wait(KIT_SETTLE_MS, is_cut_off, witness));
+    PQfinish(victim);
+    PQfinish(witness);
+    assert_true(
+        world_wait(KIT_SETTLE_MS, answers, (void *)world_server_conninfo(kit.bank[0], "app", conninfo)));
+}
+
+/* Loses the COMMIT and crashes the server. Returns whether another transaction then committed with the same
+ * xid. */
+static bool lose_and_reuse(struct commit_fsm *c, void (*crash)(void))
+{
+    PGconn *conn = connect_by_cable();
+    txn *t = begin(conn, "reused");
+    char xid[BACKEND_SIZE];
+    bool reused;
+    PGresult *r;
+
+    r = PQexec(conn, "SELECT pg_current_xact_id()");
+    snprintf(xid, sizeof xid, "%s", PQgetvalue(r, 0, 0));
+    PQclear(r);
+    break_commit(c, t, request, sizeof request);
+    crash();
+    reused = reuse_xid(xid);
+    cable_mend(cable);
+    end_commit(c);
+    PQfinish(conn);
+    assert_int_not_equal(c->rc, TX_OK);
+    assert_int_equal(kit_receipts(&kit, "reused"), 0);
+    return reused;
+}
+
+/* The xid is not reused if its WAL happened to reach the disk, so this tries a few times. */
+static void check_reuse(void (*crash)(void))
+{
+    struct commit_fsm c;
+    bool reused = false;
+
+    for (int i = 0; i < 4 && !reused; i++)
+        reused = lose_and_reuse(&c, crash);
+    assert_true(reused);
+    assert_reported(&c, TX_EINDOUBT);
+    assert_non_null(strstr(c.e.msg, "the server crashed or was replaced"));
+}
+
+static void test_xid_is_given_out_again(void **state)
+{
+    (void)state;
+    check_reuse(restart_server);
+}
+
+static void test_xid_is_given_out_again_by_the_same_postmaster(void **state)
+{
+    (void)state;
+    check_reuse(crash_in_place);
+}
+
+int main(int argc, char **argv)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(test_answer_is_lost),
+        TEST(test_request_is_lost),
+        TEST(test_xid_is_given_out_again),
+        TEST(test_xid_is_given_out_again_by_the_same_postmaster),
+    };
+    int failed;
+
+    kit_main(argc, argv);
+    failed = cmocka_run_group_tests(tests, open_banks, NULL);
+    if (cable != NULL)
+        cable_free(cable);
+    return kit_close(&kit, failed);
+}

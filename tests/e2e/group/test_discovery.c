@@ -1,0 +1,167 @@
+/* test_discovery: applications, agents and operators find coordinators that were added while they ran, and find
+ * the remaining ones when the first configured addresses are dead. */
+#include <pthread.h>
+#include <signal.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "libtx/shared/net/keys.h"
+#include "tests/lib/kit.h"
+
+enum { NODES = 3, STRANGER_MS = 500 /* enough for the agent to start while its coordinator is stopped */ };
+
+static struct kit kit;
+
+static int open_node(void **state)
+{
+    const struct kit_options options = {.nodes = 1};
+
+    (void)state;
+    kit_open(&kit, "finding", &options);
+    kit_await_agents(&kit);
+    return 0;
+}
+
+/* The long timeouts keep the client from sending heartbeats during the test. */
+static tx_client *open_client(const char *coordinators)
+{
+    struct tx_client_options options = {.coordinators = coordinators,
+                                        .application_name = "quiet",
+                                        .session_timeout_ms = 60000,
+                                        .transaction_timeout_ms = 60000};
+    struct tx_error e;
+    tx_client *client;
+
+    if (tx_client_open(&client, &options, &e) != TX_OK)
+        fail_msg("tx_client_open: %s", e.msg);
+    return client;
+}
+
+/* Rotating an agent's key */
+
+struct work {
+    txn *txn;
+    int rc;
+    struct tx_error error;
+};
+
+static void *execute(void *arg)
+{
+    struct work *w = arg;
+
+    w->rc = txn_exec(w->txn, "bank_a", "UPDATE accounts SET balance = balance WHERE id = 1", 0, NULL, NULL,
+                     &w->error);
+    return NULL;
+}
+
+static void rotate_agent(void)
+{
+    char text[KEY_TEXT_SIZE], old[WORLD_PATH_SIZE], aside[WORLD_PATH_SIZE];
+
+    world_identity(kit.world, "agent", old);
+    world_identity(kit.world, "old_agent", aside);
+    assert_int_equal(rename(old, aside), 0);
+    world_identity_make(kit.world, "agent", text);
+    kit_assert_admin(&kit, WORLD_ARGS("key", "add", "agent", "agent", text, "*"), 0, "agent");
+    assert_int_equal(world_process_stop(kit.agent[0]), 0);
+}
+
+/* The application knows only the agent's old key. When it asks for the new one, the coordinator still has the
+ * old one too. */
+static void test_an_agent_has_a_new_key(void **state)
+{
+    tx_client *client = open_client(world_node_address(kit.world, 1));
+    struct work w = {kit_begin(client), TX_OK, {0}};
+    pthread_t thread;
+
+    (void)state;
+    execute(&w);
+    assert_int_equal(w.rc, TX_OK);
+    kit_commit(w.txn, TXN_COMPLETED);
+    rotate_agent();
+    w.txn = kit_begin(client);
+    world_process_signal(kit.node[1], SIGSTOP);
+    world_process_start(kit.agent[0], NULL);
+    assert_int_equal(pthread_create(&thread, NULL, execute, &w), 0);
+    world_sleep_ms(STRANGER_MS);
+    world_process_signal(kit.node[1], SIGCONT);
+    assert_int_equal(pthread_join(thread, NULL), 0);
+    if (w.rc != TX_OK)
+        fail_msg("txn_exec: %s", w.error.msg);
+    kit_commit(w.txn, TXN_COMPLETED);
+    tx_client_close(client);
+}
+
+/* An application that is configured with one node learns of the others from that node. */
+static void test_a_group_that_grows(void **state)
+{
+    tx_client *client = open_client(world_node_address(kit.world, 1));
+
+    (void)state;
+    for (unsigned id = 2; id <= NODES; id++) {
+        kit_new_node(&kit, id, true);
+        kit_add_node(&kit, id);
+    }
+    kit.n_nodes = NODES;
+    kit_await_group(&kit);
+    kit_await_admin(&kit, WORLD_ARGS("node", "list"), 0, world_node_address(kit.world, NODES));
+    world_process_kill(kit.node[1]);
+    kit_transfer(&kit, client);
+    tx_client_close(client);
+}
+
+/* If the first addresses are dead, txadmin tries the next. */
+static void test_dead_addresses(void **state)
+{
+    char coordinators[512];
+
+    (void)state;
+    if (!world_process_running(kit.node[1]))
+        world_process_start_ready(kit.node[1], NULL);
+    snprintf(coordinators, sizeof coordinators, "tcp://127.0.0.1:%u,tcp://127.0.0.1:%u,%s",
+             world_port(kit.world), world_port(kit.world), world_node_address(kit.world, 2));
+    kit_await_group(&kit);
+    kit_assert_admin(&kit,
+                     WORLD_ARGS("--coordinators", coordinators, "node", "list", "--wait", "--timeout", "3s"), 0,
+                     "leader");
+}
+
+static bool leads_without_node_2(void *world)
+{
+    unsigned leader = world_group_leader(world, NODES - 1);
+
+    return leader != 0 && leader != 2;
+}
+
+/* Unused coordinator keys do not count when txadmin checks whether a node's key may be revoked. A leader that
+ * revokes its own key is cut off, so the others elect a new one. */
+static void test_spare_keys(void **state)
+{
+    static const char *const names[] = {"spare_1", "spare_2"};
+    char text[KEY_TEXT_SIZE];
+
+    (void)state;
+    for (int i = 0; i < 2; i++) {
+        world_identity_make(kit.world, names[i], text);
+        kit_assert_admin(&kit, WORLD_ARGS("key", "add", names[i], "coordinator", text), 0, names[i]);
+    }
+    kit_make_leader(&kit, 2);
+    kit_assert_admin(&kit, WORLD_ARGS("key", "revoke", "node_2", "--yes"), 1, "node 2 uses this key");
+    kit_assert_admin(&kit, WORLD_ARGS("key", "revoke", "node_2", "--yes", "--force"), 0, "Revoked");
+    assert_true(world_wait(KIT_SETTLE_MS, leads_without_node_2, kit.world));
+    kit_assert_admin(&kit, WORLD_ARGS("key", "revoke", "node_3", "--yes", "--force"), 1, "no majority");
+    kit_assert_admin(&kit, WORLD_ARGS("key", "revoke", "spare_2", "--yes", "--force"), 0, "Revoked");
+}
+
+int main(int argc, char **argv)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_an_agent_has_a_new_key),
+        cmocka_unit_test(test_a_group_that_grows),
+        cmocka_unit_test(test_dead_addresses),
+        cmocka_unit_test(test_spare_keys),
+    };
+
+    kit_main(argc, argv);
+    return kit_close(&kit, cmocka_run_group_tests(tests, open_node, NULL));
+}

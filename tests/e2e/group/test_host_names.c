@@ -1,0 +1,228 @@
+/* test_host_names: coordinators, agents and applications use host names, and must not block on a silent name
+ * server. Also covers a name with two addresses, of which the first is dead.
+ *
+ * The tests measure no time. A call that returns while its DNS query is unanswered cannot have waited for it.
+ */
+#include <cjson/cJSON.h>
+#include <dirent.h>
+#include <netinet/in.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include "tests/lib/kit.h"
+#include "tests/lib/names.h"
+
+enum { NODES = 3, CLIENTS = 5, CONNECT_MS = 300 };
+
+static const char known[] = "127.0.0.2 assent.test\n";
+
+static struct kit kit;
+static const char *why_not; /* why the tests cannot run on this machine, or NULL */
+
+static int begin(void **state)
+{
+    static const struct kit_options options = {.nodes = NODES, .host = "assent.test"};
+
+    (void)state;
+    if (why_not != NULL) {
+        print_message("skipped: %s\n", why_not);
+        return 0;
+    }
+    names_set(known);
+    kit_open(&kit, "look_up", &options);
+    kit_await_agents(&kit);
+    return 0;
+}
+
+/* Returns the number of entries in the directory. */
+static unsigned count(const char *path)
+{
+    DIR *d = opendir(path);
+    unsigned n = 0;
+
+    assert_non_null(d);
+    while (readdir(d) != NULL)
+        n++;
+    closedir(d);
+    return n;
+}
+
+struct own {
+    unsigned threads, files;
+};
+
+static struct own own_now(void)
+{
+    return (struct own){count("/proc/self/task"), count("/proc/self/fd")};
+}
+
+static bool is_as_before(void *arg)
+{
+    const struct own *before = arg;
+    struct own now = own_now();
+
+    return now.threads == before->threads && now.files == before->files;
+}
+
+/* Applications */
+
+static int open_client(tx_client **client, const char *coordinators, struct tx_error *e)
+{
+    const struct tx_client_options options = {.coordinators = coordinators, .connect_timeout_ms = CONNECT_MS};
+
+    return tx_client_open(client, &options, e);
+}
+
+/* Neither opening nor closing a client waits for the name server. */
+static void test_applications(void **state)
+{
+    char both[256];
+    struct own before;
+    struct tx_error e;
+    tx_client *client;
+
+    (void)state;
+    if (why_not != NULL)
+        skip();
+    before = own_now();
+    assert_int_equal(open_client(&client, "tcp://nobody.test:7401", &e), TX_EUNREACHABLE);
+    assert_true(own_now().threads > before.threads);
+    snprintf(both, sizeof both, "%s,tcp://nobody.test:7401", world_node_address(kit.world, 1));
+    for (int i = 0; i < CLIENTS; i++) {
+        if (open_client(&client, both, &e) != TX_OK)
+            fail_msg("%s", e.msg);
+        tx_client_close(client);
+    }
+    assert_true(own_now().threads > before.threads);
+    assert_true(names_asked() > 0);
+    if (!world_wait(KIT_SETTLE_MS, is_as_before, &before))
+        fail_msg("%u threads and %u files are left, of %u and %u", own_now().threads, own_now().files,
+                 before.threads, before.files);
+}
+
+/* Agents */
+
+/* The last resource comes up while the look-ups of all others still hang. */
+static void test_resources(void **state)
+{
+    struct world_process *agent;
+    char good[128];
+
+    (void)state;
+    if (why_not != NULL)
+        skip();
+    names_set("127.0.0.2 assent.test\n127.0.0.1 bank.test\n");
+    snprintf(good, sizeof good,
+             "--resource.bank_a=postgresql host=bank.test port=%u dbname=bank user=assent_agent",
+             world_server_port(kit.bank[0]));
+    agent = world_agent_new(
+        kit.world, "agent_names", NULL, 0,
+        WORLD_ARGS("--resource.a=postgresql host=a.test", "--resource.b=postgresql host=b.test",
+                   "--resource.c=postgresql host=c.test", "--resource.d=postgresql host=d.test", good));
+    world_process_start(agent, NULL);
+    world_process_await(agent, "name=bank_a state=up", KIT_SETTLE_MS);
+    assert_false(world_process_logged(agent, "state=down"));
+    world_process_kill(agent);
+}
+
+/* Coordinators */
+
+static double leaders_term(const char *coordinators)
+{
+    cJSON *status = world_admin_json(kit.world, WORLD_ARGS("--coordinators", coordinators, "status"), NULL);
+    const cJSON *term = cJSON_GetObjectItem(cJSON_GetObjectItem(status, "log"), "term");
+    double n = cJSON_IsNumber(term) ? term->valuedouble : -1;
+
+    cJSON_Delete(status);
+    return n;
+}
+
+/* A dead node is removed while the other nodes are still resolving its name. */
+static void test_coordinators(void **state)
+{
+    char leader[64];
+    unsigned asked;
+    double term;
+
+    (void)state;
+    if (why_not != NULL)
+        skip();
+    kit_make_leader(&kit, 1);
+    snprintf(leader, sizeof leader, "tcp://127.0.0.2%s", strrchr(world_node_address(kit.world, 1), ':'));
+    term = leaders_term(leader);
+    assert_true(term > 0);
+    kit_load_begin(&kit, KIT_MIXED);
+    names_set("");
+    asked = names_asked();
+    world_process_kill(kit.node[3]);
+    while (names_asked() == asked)
+        kit_load_progress(&kit, KIT_LOAD_PROGRESS);
+    kit_assert_admin(&kit, WORLD_ARGS("--coordinators", leader, "node", "remove", "3"), 0,
+                     "no longer a member");
+    kit_load_progress(&kit, 5 * KIT_LOAD_PROGRESS);
+    assert_true(leaders_term(leader) == term);
+    names_set(known);
+    kit.n_nodes = 2;
+    kit_load_end(&kit);
+}
+
+/* Two addresses */
+
+static int listen_silently(unsigned port)
+{
+    const struct sockaddr_in a = {
+        .sin_family = AF_INET, .sin_port = htons((uint16_t)port), .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
+    int s = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+
+    assert_int_equal(setsockopt(s, SOL_SOCKET, SO_REUSEADDR, &(int){1}, sizeof(int)), 0);
+    assert_int_equal(bind(s, (const struct sockaddr *)&a, sizeof a), 0);
+    assert_int_equal(listen(s, 8), 0);
+    return s;
+}
+
+/* The resolver returns 127.0.0.1 first. That address refuses connections in round one, and is silent in round
+ * two. */
+static void test_two_addresses(void **state)
+{
+    const char *port = strrchr(world_node_address(kit.world, 1), ':') + 1;
+    char address[64];
+    tx_client *client;
+    struct tx_error e;
+    int silent = -1;
+
+    (void)state;
+    if (why_not != NULL)
+        skip();
+    names_set("127.0.0.1 two.test\n127.0.0.2 two.test assent.test\n");
+    snprintf(address, sizeof address, "tcp://two.test:%s", port);
+    for (int i = 0; i < 2; i++) {
+        const struct tx_client_options options = {.coordinators = address};
+
+        if (tx_client_open(&client, &options, &e) != TX_OK)
+            fail_msg("%s", e.msg);
+        tx_client_close(client);
+        if (silent < 0)
+            silent = listen_silently((unsigned)strtoul(port, NULL, 10));
+    }
+    close(silent);
+    kit_assert_admin(&kit, WORLD_ARGS("--coordinators", address, "status"), 0, "leader");
+}
+
+int main(int argc, char **argv)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_applications),
+        cmocka_unit_test(test_coordinators),
+        cmocka_unit_test(test_two_addresses),
+        cmocka_unit_test(test_resources),
+    };
+    int failed;
+
+    kit_main(argc, argv);
+    why_not = names_open();
+    failed = cmocka_run_group_tests(tests, begin, NULL);
+    return why_not != NULL ? failed : kit_close(&kit, failed);
+}

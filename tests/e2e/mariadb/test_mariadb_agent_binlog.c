@@ -1,0 +1,141 @@
+/* test_mariadb_agent_binlog: an agent's commits must be durable in a MariaDB server with a binary log. InnoDB
+ * then skips the flush of some commits and relies on binary log recovery, which ignores XA. */
+#include <stdio.h>
+
+#include "tests/lib/client_kit.h"
+
+#include <mariadb_rpl.h> /* needs mysql.h before it */
+
+enum { CRASHES = 6 };
+
+static int open_group(void **state)
+{
+    static const char *const settings[] = {"log-bin=binlog", "server-id=1", "sync-binlog=1", NULL};
+    struct kit_options options = {.mariadb = true, .settings = settings};
+
+    (void)state;
+    kit_open(&kit, "agent-binlog", &options);
+    return 0;
+}
+
+static void insert(txn *t, const char *bank, int number)
+{
+    struct tx_error e;
+    char sql[96];
+
+    snprintf(sql, sizeof sql, "INSERT INTO receipts VALUES ('%d')", number);
+    if (txn_exec(t, bank, sql, 0, NULL, NULL, &e) != TX_OK)
+        fail_msg("%s: %s", sql, e.msg);
+}
+
+static void crash(struct world_server *s)
+{
+    world_server_kill(s);
+    world_server_start(s);
+    kit_await_agents(&kit);
+}
+
+/* Kills the server right after each commit returns. With `both`, a second branch forces two phases. */
+static void assert_commits_outlive_crashes(bool both)
+{
+    for (int i = 0; i < CRASHES; i++) {
+        txn *t = kit_begin(client);
+
+        insert(t, "bank_b", i);
+        if (both)
+            insert(t, "bank_a", i);
+        kit_commit(t, TXN_COMPLETED);
+        crash(kit.bank[1]);
+        if (world_sql_number(kit.bank[1], "SELECT COUNT(*) FROM receipts WHERE name = '%d'", i) != 1)
+            fail_msg("commit %d was acknowledged, and is gone", i);
+    }
+}
+
+static void test_one_phase_outlives_a_crash(void **state)
+{
+    (void)state;
+    assert_commits_outlive_crashes(false);
+    assert_int_equal(world_prepared_count(kit.bank[1]), 0);
+}
+
+static void test_prepared_commit_outlives_a_crash(void **state)
+{
+    (void)state;
+    assert_commits_outlive_crashes(true);
+    kit_assert_sound(&kit);
+}
+
+/* Starts reading the binary log as a replica does. */
+static MARIADB_RPL *read_binlog(MYSQL *my)
+{
+    MARIADB_RPL *replica;
+
+    if (mysql_real_connect(my, "127.0.0.1", "root", "", NULL, world_server_port(kit.bank[1]), NULL, 0) ==
+            NULL ||
+        mysql_query(
+            my, "SET @master_binlog_checksum = @@global.binlog_checksum, @mariadb_slave_capability = 4") != 0)
+        fail_msg("connect: %s", mysql_error(my));
+    replica = mariadb_rpl_init(my);
+    mariadb_rpl_optionsv(replica, MARIADB_RPL_SERVER_ID, 77u);
+    mariadb_rpl_optionsv(replica, MARIADB_RPL_START, 4ul);
+    if (mariadb_rpl_open(replica) != 0)
+        fail_msg("binary log: %s", mysql_error(my));
+    return replica;
+}
+
+static void test_doctor_knows_the_binary_log(void **state)
+{
+    const char *const *doctor = WORLD_ARGS("doctor");
+    MYSQL *my = mysql_init(NULL);
+    MARIADB_RPL *replica;
+
+    (void)state;
+    kit_assert_admin(&kit, doctor, 0, "the binary log is on, and forced to the disk");
+    kit_assert_admin(&kit, doctor, 0, "none is connected");
+    replica = read_binlog(my);
+    kit_assert_admin(&kit, doctor, 0, "1 connected: after a crash of this server a replica can stop");
+    mariadb_rpl_close(replica);
+    mysql_close(my);
+    world_sql(kit.bank[1], "SET GLOBAL sync_binlog = 0");
+    kit_assert_admin(&kit, doctor, 3, "SET GLOBAL sync_binlog = 1");
+    world_sql(kit.bank[1], "SET GLOBAL sync_binlog = 1, GLOBAL innodb_flush_log_at_trx_commit = 3");
+    kit_assert_admin(&kit, doctor, 0, "every commit is forced to the disk");
+    kit_assert_admin(&kit, WORLD_ARGS("resource", "test", "bank_b"), 0,
+                     "prepared branches are forced to the disk");
+    world_sql(kit.bank[1], "SET GLOBAL innodb_flush_log_at_trx_commit = 1");
+}
+
+static bool old_receipt_is_gone(void *arg)
+{
+    (void)arg;
+    return world_sql_number(kit.bank[1], "SELECT COUNT(*) FROM assent.receipt WHERE gid = 'old'") == 0;
+}
+
+/* binlog_format = STATEMENT refuses some statements at READ COMMITTED. The restart makes the agent delete old
+ * receipts at once. */
+static void test_old_receipts_go_in_statement_format(void **state)
+{
+    (void)state;
+    world_sql(kit.bank[1], "SET GLOBAL binlog_format = 'STATEMENT';"
+                           "INSERT INTO assent.receipt VALUES ('old', 1, NOW() - INTERVAL 9 DAY)");
+    world_process_kill(kit.agent[1]);
+    world_process_start_ready(kit.agent[1], NULL);
+    if (!world_wait(KIT_SETTLE_MS, old_receipt_is_gone, NULL))
+        fail_msg("the old receipt stays");
+    world_sql(kit.bank[1], "SET GLOBAL binlog_format = 'MIXED'");
+}
+
+#define TEST(f) cmocka_unit_test_setup_teardown(f, set_up_client, tear_down_client)
+
+int main(int argc, char **argv)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(test_one_phase_outlives_a_crash),
+        TEST(test_prepared_commit_outlives_a_crash),
+        TEST(test_doctor_knows_the_binary_log),
+        TEST(test_old_receipts_go_in_statement_format),
+    };
+
+    kit_main(argc, argv);
+    return kit_close(&kit, cmocka_run_group_tests(tests, open_group, NULL));
+}

@@ -1,0 +1,191 @@
+/* test_mariadb_direct_binlog: direct branches in a MariaDB server with a binary log. The server dies during a
+ * commit or right after it. test_mariadb_direct_lost covers servers without a binary log. */
+#include "tests/lib/mariadb_direct_kit.h"
+
+enum { ROUNDS = 4 };
+
+static int open_binlog_group(void **state)
+{
+    static const char *const settings[] = {"log-bin=binlog", "sync-binlog=1", NULL};
+    struct kit_options options = {.mariadb = true, .settings = settings};
+
+    (void)state;
+    kit_open(&kit, "mariadb-binlog", &options);
+    return 0;
+}
+
+static void assert_nothing_prepared(void)
+{
+    assert_true(world_wait_nothing_prepared(kit.world, KIT_SETTLE_MS));
+}
+
+static void restart_bank(void)
+{
+    world_server_kill(kit.bank[1]);
+    world_server_start(kit.bank[1]);
+    mysql_close(my);
+    connect_mariadb();
+}
+
+/* A commit that txn_commit() has reported survives a crash. */
+static void test_dies_after_the_answer(void **state)
+{
+    (void)state;
+    for (int i = 0; i < ROUNDS; i++) {
+        char receipt[32];
+        txn *t = kit_begin(client);
+
+        snprintf(receipt, sizeof receipt, "one %d", i);
+        enlist(t, "bank_b", my);
+        move(my, receipt, 0);
+        assert_committed(t);
+        restart_bank();
+        assert_int_equal(kit_receipts(&kit, receipt), 1);
+        snprintf(receipt, sizeof receipt, "both %d", i);
+        assert_committed(begin_both(receipt));
+        restart_bank();
+        assert_int_equal(kit_receipts(&kit, receipt), 2);
+    }
+    assert_int_equal(world_sql_number(kit.bank[1], "SELECT COUNT(*) FROM receipts"), 2 * ROUNDS);
+    assert_nothing_prepared();
+}
+
+/* With innodb_flush_log_at_trx_commit = 3, a single branch commits in one phase. */
+static void test_flushes_at_commit(void **state)
+{
+    txn *t;
+
+    (void)state;
+    world_sql(kit.bank[1], "SET GLOBAL innodb_flush_log_at_trx_commit = 3");
+    t = begin_single();
+    assert_committed(t);
+    restart_bank();
+    assert_int_equal(kit_receipts(&kit, "alone"), 1);
+    assert_nothing_prepared();
+}
+
+struct waiting {
+    const char *state, *statement; /* prefixes of STATE and INFO in the process list */
+};
+
+static bool is_waiting(void *arg)
+{
+    const struct waiting *w = arg;
+
+    return world_sql_number(kit.bank[1],
+                            "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE STATE LIKE '%s%%'"
+                            " AND INFO LIKE '%s%%'",
+                            w->state, w->statement) > 0;
+}
+
+static void await(const char *state, const char *statement)
+{
+    struct waiting w = {state, statement};
+
+    if (!world_wait(KIT_SETTLE_MS, is_waiting, &w))
+        fail_msg("%s: nobody is \"%s\"", statement, state);
+}
+
+/* Makes commits and prepares wait at `point` for a semi-synchronous replica that does not exist. */
+static void wait_for_replica(const char *point)
+{
+    world_sql(kit.bank[1],
+              "SET GLOBAL rpl_semi_sync_master_timeout = 60000, rpl_semi_sync_master_wait_no_slave = 1,"
+              " rpl_semi_sync_master_wait_point = %s, rpl_semi_sync_master_enabled = 1",
+              point);
+}
+
+static void *run_block(void *arg)
+{
+    query(arg, "BACKUP STAGE BLOCK_COMMIT");
+    return NULL;
+}
+
+/* Returns when the branch is prepared and its XA COMMIT waits for a backup lock. Closing the returned
+ * connection releases the lock. */
+static MYSQL *start_held_commit(struct commit_fsm *c)
+{
+    MYSQL *backup = connect_root();
+    pthread_t thread;
+
+    wait_for_replica("AFTER_SYNC");
+    start_commit(c, begin_single());
+    await("Waiting for semi-sync ACK", "XA PREPARE");
+    query(backup, "BACKUP STAGE START");
+    assert_int_equal(pthread_create(&thread, NULL, run_block, backup), 0);
+    await("Waiting for backup lock", "BACKUP STAGE");
+    world_sql(kit.bank[1], "SET GLOBAL rpl_semi_sync_master_enabled = 0");
+    pthread_join(thread, NULL);
+    await("Waiting for backup lock", "XA COMMIT");
+    assert_int_equal(world_prepared_count(kit.bank[1]), 1);
+    return backup;
+}
+
+/* No decision was logged, so the agent rolls the branch back, and txn_commit() reports that. */
+static void test_dies_between_prepare_and_commit(void **state)
+{
+    struct commit_fsm c;
+    MYSQL *backup = start_held_commit(&c);
+
+    (void)state;
+    world_server_kill(kit.bank[1]);
+    world_server_start(kit.bank[1]);
+    mysql_close(backup);
+    assert_int_equal(end_commit(&c), TX_EROLLBACK);
+    assert_nothing_happened("alone");
+}
+
+/* The answer to XA COMMIT is lost, but the receipt proves the commit. */
+static void test_dies_before_the_answer(void **state)
+{
+    struct commit_fsm c;
+
+    (void)state;
+    wait_for_replica("AFTER_COMMIT");
+    start_commit(&c, begin_single());
+    await("Waiting for semi-sync ACK", "XA COMMIT");
+    world_server_kill(kit.bank[1]);
+    world_server_start(kit.bank[1]);
+    assert_int_equal(end_commit(&c), TX_OK);
+    assert_int_equal(kit_receipts(&kit, "alone"), 1);
+}
+
+/* KILL returns before its victim wakes up. If the backup ends first, the victim gets its lock and commits. */
+static bool commit_is_interrupted(void *arg)
+{
+    (void)arg;
+    return !is_waiting(&(struct waiting){"Waiting for backup lock", "XA COMMIT"});
+}
+
+static void test_killed_between_prepare_and_commit(void **state)
+{
+    static const char *const kills[] = {"KILL CONNECTION %lu", "KILL QUERY %lu"};
+
+    (void)state;
+    for (int i = 0; i < 2; i++) {
+        struct commit_fsm c;
+        MYSQL *backup = start_held_commit(&c);
+
+        world_sql(kit.bank[1], kills[i], mysql_thread_id(my));
+        assert_true(world_wait(KIT_SETTLE_MS, commit_is_interrupted, NULL));
+        mysql_close(backup);
+        assert_int_equal(end_commit(&c), TX_EROLLBACK);
+        assert_nothing_happened("alone");
+        mysql_close(my);
+        connect_mariadb();
+    }
+}
+
+int main(int argc, char **argv)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(test_dies_after_the_answer),
+        TEST(test_flushes_at_commit),
+        TEST(test_dies_between_prepare_and_commit),
+        TEST(test_dies_before_the_answer),
+        TEST(test_killed_between_prepare_and_commit),
+    };
+
+    kit_main(argc, argv);
+    return kit_close(&kit, cmocka_run_group_tests(tests, open_binlog_group, NULL));
+}

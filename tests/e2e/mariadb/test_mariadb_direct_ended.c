@@ -1,0 +1,193 @@
+/* test_mariadb_direct_ended: the application, its driver or its pool ends the branch on an enlisted MariaDB
+ * connection, and may keep working on it. libtx must report any work that this commits. ROLLBACK TO a savepoint
+ * is allowed. */
+#include "libtx/shared/db/mariadb.h"
+#include "tests/lib/mariadb_direct_kit.h"
+
+#define WORK "INSERT INTO receipts VALUES ('afterwards')"
+
+static void reset(void)
+{
+    assert_int_equal(mysql_reset_connection(my), 0);
+}
+
+static void change_user(void)
+{
+    assert_int_equal(mysql_change_user(my, "app", "", "bank"), 0);
+}
+
+static void reconnect(void)
+{
+    my_bool yes = 1, no = 0;
+
+    mysql_options(my, MYSQL_OPT_RECONNECT, &yes);
+    world_sql(kit.bank[1], "KILL CONNECTION %lu", mysql_thread_id(my));
+    while (mysql_ping(my) != 0)
+        ;
+    mysql_options(my, MYSQL_OPT_RECONNECT, &no);
+}
+
+static const struct {
+    const char *name;
+    const char *sql[3]; /* runs after the branch has ended */
+    int code;           /* the expected result of txn_commit() */
+    int committed;      /* the expected number of committed rows */
+} works[] = {
+    {"nothing", {NULL}, TX_EROLLBACK, 0},
+    {"a query", {"SELECT * FROM accounts"}, TX_EROLLBACK, 0},
+    {"a statement", {WORK}, TX_EHEURISTIC, 1},
+    {"a transaction", {"BEGIN", WORK, "COMMIT"}, TX_EHEURISTIC, 1},
+    {"an open transaction", {"BEGIN", WORK}, TX_EHAZARD, 0},
+    {"a transaction that is rolled back", {"BEGIN", WORK, "ROLLBACK"}, TX_EHAZARD, 0},
+    {"a branch of somebody else's", {"XA START 'other'", WORK}, TX_EHAZARD, 0},
+};
+
+static void end_and_work(void (*end)(void), size_t i, bool commits)
+{
+    txn *t = commits ? begin_both("before") : begin_single();
+    struct tx_error e = {0};
+    int rc;
+
+    end();
+    for (size_t k = 0; k < 3 && works[i].sql[k] != NULL; k++)
+        query(my, works[i].sql[k]);
+    rc = commits ? txn_commit(t, TXN_COMPLETED, &e) : txn_rollback(t, &e);
+    txn_free(t);
+    if (rc != (commits || works[i].code != TX_EROLLBACK ? works[i].code : TX_OK))
+        fail_msg("%s, %s: %d %s", works[i].name, commits ? "commit" : "rollback", rc, e.msg);
+    assert_true(rc == TX_OK || strstr(e.msg, "bank_b") != NULL);
+    query(my, "DO 1"); /* libtx has left the connection open */
+    mysql_close(my);
+    connect_mariadb();
+    assert_int_equal(kit_receipts(&kit, "afterwards"), works[i].committed);
+    world_sql(kit.bank[1], "DELETE FROM receipts WHERE name = 'afterwards'");
+    assert_nothing_happened(commits ? "before" : "alone");
+}
+
+/* Like txn_commit(), txn_rollback() must report work that was committed after the session ended. */
+static void test_session_ended(void **state)
+{
+    long long before = evidence_texts();
+
+    (void)state;
+    for (size_t i = 0; i < sizeof works / sizeof *works; i++) {
+        end_and_work(reset, i, true);
+        if (i % 2 == 0)
+            end_and_work(change_user, i, false);
+        else
+            end_and_work(reconnect, i, true);
+    }
+    assert_int_equal(evidence_texts(), before); /* no receipt went into another transaction */
+}
+
+/* With a single branch, no coordinator is involved. */
+static void test_single_branch_ended(void **state)
+{
+    struct tx_error e;
+    txn *t = begin_single();
+
+    (void)state;
+    reset();
+    query(my, WORK);
+    assert_int_equal(commit(t, &e), TX_EHEURISTIC);
+    world_sql(kit.bank[1], "DELETE FROM receipts WHERE name = 'afterwards'");
+    assert_nothing_happened("alone");
+}
+
+/* Runs XA END and then XA `end` (unless NULL) behind libtx's back. Returns the result of txn_commit(). */
+static int end_by_hand(const char *end, struct tx_error *e)
+{
+    txn *t = kit_begin(client);
+    char xid[XA_XID_SQL_SIZE], sql[XA_XID_SQL_SIZE + 32];
+    struct txid id;
+
+    assert_true(txid_parse(txn_id(t), &id));
+    xa_xid_format(&id, 1, xid);
+    enlist(t, "bank_b", my);
+    query(my, "INSERT INTO receipts VALUES ('by hand')");
+    snprintf(sql, sizeof sql, "XA END %s", xid);
+    query(my, sql);
+    if (end == NULL)
+        return commit(t, e);
+    snprintf(sql, sizeof sql, "XA %s %s%s", end, xid, strcmp(end, "COMMIT") == 0 ? " ONE PHASE" : "");
+    query(my, sql);
+    return commit(t, e);
+}
+
+static void test_ended_by_hand(void **state)
+{
+    long long before = evidence_texts();
+    struct tx_error e;
+
+    (void)state;
+    assert_int_equal(end_by_hand(NULL, &e), TX_EROLLBACK);
+    assert_usable();
+    assert_int_equal(end_by_hand("PREPARE", &e), TX_EROLLBACK);
+    assert_usable();
+    assert_int_equal(end_by_hand("ROLLBACK", &e), TX_EHAZARD); /* libtx cannot know what ran next */
+    assert_usable();
+    assert_nothing_happened("by hand");
+    assert_int_equal(end_by_hand("COMMIT", &e), TX_EHEURISTIC);
+    assert_usable();
+    assert_int_equal(kit_receipts(&kit, "by hand"), 1);
+    world_sql(kit.bank[1], "DELETE FROM receipts WHERE name = 'by hand'");
+    assert_int_equal(evidence_texts(), before);
+    kit_assert_sound(&kit);
+}
+
+/* The server refuses these statements inside a branch, and the branch stays usable. */
+static void test_what_the_server_refuses(void **state)
+{
+    static const char *const refused[] = {
+        "COMMIT",
+        "ROLLBACK",
+        "COMMIT RELEASE",
+        "ROLLBACK AND CHAIN",
+        "BEGIN",
+        "XA START 'other'",
+        "EXECUTE IMMEDIATE 'COMMIT'",
+        "BEGIN NOT ATOMIC ROLLBACK; END",
+        "CREATE TABLE d (id int)",
+        "TRUNCATE receipts",
+        "DROP TABLE IF EXISTS d",
+        "LOCK TABLES accounts WRITE",
+    };
+    txn *t = begin_both("refused");
+
+    (void)state;
+    for (size_t i = 0; i < sizeof refused / sizeof *refused; i++) {
+        if (mysql_query(my, refused[i]) == 0 || mysql_errno(my) != 1399)
+            fail_msg("%s: %u %s", refused[i], mysql_errno(my), mysql_error(my));
+    }
+    assert_committed(t);
+    assert_int_equal(kit_receipts(&kit, "refused"), 2);
+    kit_assert_sound(&kit);
+}
+
+static void test_savepoint(void **state)
+{
+    txn *t;
+
+    (void)state;
+    for (int i = 0; i < 2; i++) { /* commits in one phase, then in two */
+        t = i == 0 ? begin_single() : begin_both("kept");
+        query(my, "SAVEPOINT s");
+        query(my, WORK);
+        query(my, "ROLLBACK TO s");
+        assert_committed(t);
+        assert_int_equal(kit_receipts(&kit, "afterwards"), 0);
+    }
+    assert_int_equal(kit_receipts(&kit, "alone"), 1);
+    assert_int_equal(kit_receipts(&kit, "kept"), 2);
+}
+
+int main(int argc, char **argv)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(test_session_ended),           TEST(test_single_branch_ended), TEST(test_ended_by_hand),
+        TEST(test_what_the_server_refuses), TEST(test_savepoint),
+    };
+
+    kit_main(argc, argv);
+    return kit_close(&kit, cmocka_run_group_tests(tests, open_group, NULL));
+}

@@ -1,0 +1,91 @@
+"""Types, style, examples and installation."""
+
+import doctest
+import importlib
+import json
+import pkgutil
+import re
+import shutil
+
+import assent
+import psycopg
+import pytest
+from banks import BANKS, MOVED, ROOT, ask_stock, balances, python, run
+
+MODULES = [assent] + [importlib.import_module(m.name) for m in pkgutil.iter_modules(assent.__path__, "assent.")]
+DOCTESTS = [test for module in MODULES for test in doctest.DocTestFinder().find(module) if test.examples]
+BLOCKS = {f"{page}-{number}": block for page in ("README.md", "docs/python.md") for number, block
+          in enumerate(re.findall(r"^```python\n(.*?)^```", (ROOT / page).read_text(), re.M | re.S), 1)}
+
+
+def test_mypy():
+    python("-m", "mypy", PYTHONPATH="")
+
+
+def test_flake8():
+    python("-m", "flake8", "--jobs=1")
+
+
+def test_the_package_matches_the_header():
+    header = (ROOT / "libtx/libtx.h").read_text()
+    assert f'TX_VERSION "{assent.__version__}"' in header
+    assert f"TX_BUCKETS {assent._stats.TX_BUCKETS}\n" in header
+    fields = {name: re.findall(r"(\w+)[;[]", body)
+              for name, body in re.findall(r"(?s)struct (\w+) {(.*?)}", re.sub(r"(?s)/\*.*?\*/", "", header))}
+    assert fields["tx_stats"] == list(assent.Stats._fields)
+    assert fields["tx_client_options"] == [name for name, _ in assent._libtx.TxClientOptions._fields_]
+
+
+@pytest.fixture
+def names(client, a, b, orm):
+    return dict(vars(orm), assent=assent, client=client, conn_a=a, conn_b=b, ask_stock=ask_stock)
+
+
+@pytest.mark.parametrize("driver", [psycopg])
+@pytest.mark.parametrize("example", DOCTESTS, ids=lambda test: test.name)
+def test_docstring(example, names):
+    example.globs.update(names)
+    assert doctest.DocTestRunner().run(example, clear_globs=False).failed == 0
+
+
+@pytest.mark.parametrize("driver", [psycopg])
+@pytest.mark.parametrize("block", BLOCKS)
+def test_each_block_of_the_manual_moves_ten(block, names):
+    exec(BLOCKS[block], names)
+    assert balances() == MOVED
+
+
+def test_the_benchmark_runs():
+    rows = json.loads(python("tests/bench/python/bench.py", "--rounds=2", "--transfers=1", "--json"))
+    assert [row["us"] > 0 for row in rows] == [True] * 6
+
+
+@pytest.fixture
+def repository(tmp_path):
+    """Return a Git repository with the package's current files, including uncommitted changes."""
+    path = tmp_path / "repository"
+    shutil.copytree(ROOT / "libtx/python", path / "libtx/python")
+    run("cp", "--parents", "pyproject.toml", "LICENSE", "docs/python.md", path)
+    for command in ["init"], ["add", "."], ["commit", "-m", "Test"]:
+        run("git", "-c", "user.name=Test", "-c", "user.email=test@example.org", *command, cwd=path,
+            GIT_CONFIG_GLOBAL="/dev/null")
+    return path
+
+
+@pytest.mark.parametrize("source", ["wheel", "git"])
+def test_pip_install(source, repository, tmp_path):
+    def in_venv(*arguments):
+        return run(tmp_path / "venv/bin/python", *arguments, cwd=tmp_path, PYTHONPATH="")
+
+    def pip(*arguments):
+        in_venv("-m", "pip", "--isolated", *arguments, "--no-index", "--no-build-isolation", "--no-cache-dir")
+
+    python("-m", "venv", "--system-site-packages", "--without-pip", tmp_path / "venv")
+    if source == "wheel":
+        pip("wheel", repository)
+    wheel = f"assent-{assent.__version__}-py3-none-any.whl"
+    pip("install", "--ignore-installed", wheel if source == "wheel" else f"git+{repository.as_uri()}")
+    shutil.rmtree(repository)
+    assert list(tmp_path.glob("venv/lib/*/site-packages/assent/py.typed"))
+    output = in_venv(shutil.copy(ROOT / "examples/transfer.py", tmp_path), *BANKS)
+    assert output == "committed: moved 10\nbank_a: 990\nbank_b: 1010\n"

@@ -1,0 +1,293 @@
+/* test_crash: kills a process at each crash point of libtx/shared/util/crash_point.h during transfers, and
+ * restarts it. Four properties must then hold: both branches commit or neither, the client's result matches
+ * what happened, nothing stays prepared, and a repeated lookup gives the same answer.
+ *
+ * The table has one row for each point. A point without a row fails its test. */
+#include <cjson/cJSON.h>
+#include <signal.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "libtx/shared/util/crash_point.h"
+#include "tests/lib/banks_kit.h"
+
+static bool mariadb; /* bank_b is MariaDB, and its agent is the one to crash */
+
+enum load {
+    A_FEW = 12,
+    MANY = 600,   /* enough for a snapshot of the smallest size */
+    MORE = 14000, /* enough to fill a log file of the smallest size */
+};
+
+struct crash_case {
+    enum kit_mode mode;
+    int passage;      /* crash when the point is reached for the n-th time; never 0 */
+    int count;        /* transfers; 0: A_FEW */
+    const char *lost; /* if set, a client also dies at this point, so that its session expires */
+};
+
+/* A coordinator already passes the log's crash points while it starts, so those rows use a later passage. */
+static const struct crash_case cases[CRASH_POINT_COUNT] = {
+    [CRASH_CLIENT_BEFORE_PREPARE] = {KIT_DIRECT, 3},
+    [CRASH_CLIENT_ONE_PREPARED] = {KIT_DIRECT, 3},
+    [CRASH_CLIENT_ALL_PREPARED] = {KIT_DIRECT, 3},
+    [CRASH_CLIENT_COMMIT_SENT] = {KIT_DIRECT, 3},
+    [CRASH_CLIENT_DECIDED] = {KIT_DIRECT, 3},
+    [CRASH_CLIENT_ONE_COMMITTED] = {KIT_DIRECT, 3},
+    [CRASH_CLIENT_ALL_COMMITTED] = {KIT_DIRECT, 3},
+    [CRASH_CLIENT_ONE_PHASE_SENT] = {KIT_SINGLE, 3},
+    [CRASH_CLIENT_STAGE_SENT] = {KIT_PARALLEL, 3},
+    [CRASH_CLIENT_STAGED] = {KIT_PARALLEL, 3},
+    [CRASH_CLIENT_PARALLEL_TOLD] = {KIT_PARALLEL, 3},
+    [CRASH_COORD_COMMIT_RECEIVED] = {KIT_DIRECT, 3},
+    [CRASH_COORD_PREPARE_SENT] = {KIT_REMOTE, 3},
+    [CRASH_COORD_ALL_VOTED] = {KIT_REMOTE, 3},
+    [CRASH_COORD_BEFORE_WRITE] = {KIT_DIRECT, 5},
+    [CRASH_COORD_WRITTEN] = {KIT_MIXED, 5},
+    [CRASH_COORD_SYNCED] = {KIT_DIRECT, 5},
+    [CRASH_COORD_APPLIED] = {KIT_MIXED, 5},
+    [CRASH_COORD_STAGED] = {KIT_PARALLEL, 3},
+    [CRASH_COORD_INSPECTING] = {KIT_DIRECT, 1, .lost = "client.stage_sent"},
+    [CRASH_COORD_ANSWERED] = {KIT_DIRECT, 3},
+    [CRASH_COORD_COMMIT_WORK_SENT] = {KIT_REMOTE, 3},
+    [CRASH_COORD_BEFORE_END] = {KIT_MIXED, 2},
+    [CRASH_COORD_SESSION_OPENED] = {KIT_DIRECT, 1},
+    [CRASH_COORD_BEFORE_EXPIRE] = {KIT_DIRECT, 1, .lost = "client.before_prepare"},
+    [CRASH_COORD_SNAPSHOT_WRITTEN] = {KIT_CROWD, 1, .count = MANY},
+    [CRASH_COORD_SNAPSHOT_RENAMED] = {KIT_CROWD, 1, .count = MANY},
+    [CRASH_COORD_SEGMENT_RECYCLED] = {KIT_CROWD, 1, .count = MORE},
+    [CRASH_AGENT_EXEC_DONE] = {KIT_REMOTE, 3},
+    [CRASH_AGENT_BEFORE_PREPARE] = {KIT_REMOTE, 3},
+    [CRASH_AGENT_PREPARED] = {KIT_REMOTE, 3},
+    [CRASH_AGENT_VOTED] = {KIT_REMOTE, 3},
+    [CRASH_AGENT_SETTLING] = {KIT_DIRECT, 1, .lost = "client.stage_sent"},
+    [CRASH_AGENT_BEFORE_COMMIT] = {KIT_LOGGED, 3},
+    [CRASH_AGENT_COMMITTED] = {KIT_REMOTE, 3},
+    [CRASH_AGENT_REPORTED] = {KIT_LOGGED, 3},
+    [CRASH_AGENT_BEFORE_ROLLBACK] = {KIT_REFUSED, 1},
+    [CRASH_AGENT_ROLLED_BACK] = {KIT_REFUSED, 1},
+    [CRASH_AGENT_SCANNED] = {KIT_DIRECT, 2},
+};
+
+static const char *const names[CRASH_POINT_COUNT] = {
+#define CRASH_NAME(symbol, name) name,
+    CRASH_POINT_LIST(CRASH_NAME)
+#undef CRASH_NAME
+};
+
+static double status_of(const char *part, const char *name)
+{
+    cJSON *status = world_admin_json(kit.world, WORLD_ARGS("status"), NULL);
+    double value = cJSON_GetNumberValue(cJSON_GetObjectItem(cJSON_GetObjectItem(status, part), name));
+
+    cJSON_Delete(status);
+    assert_true(value >= 0); /* a missing field gives NaN */
+    return value;
+}
+
+/* kill -9 at the point */
+
+/* Kills a client at `point`, so that its session expires. It runs two transfers, because the first is never
+ * staged. The request to stage may be lost when the client dies; then another client tries. */
+static void lose_a_client(const char *point)
+{
+    bool stages = strcmp(point, "client.stage_sent") == 0;
+    double staged = status_of("counters", "staged");
+    uint64_t end = world_now_ms() + KIT_SETTLE_MS;
+    char env[96];
+
+    snprintf(env, sizeof env, "ASSENT_CRASH=%s=kill", point);
+    do {
+        assert_true(world_now_ms() < end);
+        kit_await_crash(kit_start_transfers(&kit, stages ? KIT_PARALLEL : KIT_DIRECT, 2, env), point);
+    } while (stages && status_of("counters", "staged") == staged);
+}
+
+static void crash_client(const struct crash_case *c, const char *point, const char *env,
+                         struct kit_account *account)
+{
+    struct world_process *client = kit_start_transfers(&kit, c->mode, A_FEW, env);
+
+    kit_hear(client, account, KIT_SETTLE_MS);
+    kit_await_crash(client, point);
+}
+
+/* Reads the client's output while waiting, because a full pipe would block the client. */
+static void await_crash_of_daemon(struct world_process *daemon, const char *point, struct world_process *client,
+                                  struct kit_account *account)
+{
+    uint64_t end = world_now_ms() + 4 * KIT_SETTLE_MS; /* some points need many transfers */
+
+    while (world_process_running(daemon) && world_now_ms() < end) {
+        kit_hear(client, account, 50);
+        world_sleep_ms(5);
+    }
+    if (world_process_running(daemon))
+        fail_msg("%s never came to %s", world_process_name(daemon), point);
+    kit_await_crash(daemon, point);
+}
+
+static void crash_daemon(const struct crash_case *c, const char *point, const char *env,
+                         struct kit_account *account)
+{
+    struct world_process *daemon = strncmp(point, "coord", 5) == 0 ? kit.coordinator : kit.agent[mariadb],
+                         *client;
+    bool settles = c == &cases[CRASH_AGENT_SETTLING];
+
+    if (settles) /* the other agent's "no" would abort the transaction before this agent has settled */
+        world_process_signal(kit.agent[1], SIGSTOP);
+    world_process_kill(daemon);
+    world_process_start(daemon, env);
+    client = kit_start_transfers(&kit, c->mode, c->count != 0 ? c->count : A_FEW, NULL);
+    await_crash_of_daemon(daemon, point, client, account);
+    if (settles)
+        world_process_signal(kit.agent[1], SIGCONT);
+    world_process_start_ready(daemon, NULL);
+    kit_hear(client, account, 4 * KIT_SETTLE_MS);
+    assert_int_equal(world_process_wait(client, KIT_SETTLE_MS), 0);
+}
+
+static void test_kill(void **state)
+{
+    const struct crash_case *c = *state;
+    const char *point = names[c - cases];
+    static struct kit_account account;
+    char env[96];
+
+    account.n = 0;
+    assert_int_not_equal(c->passage, 0); /* a point without a row */
+    snprintf(env, sizeof env, "ASSENT_CRASH=%s:%d=kill", point, c->passage);
+    if (c->lost != NULL)
+        lose_a_client(c->lost);
+    if (strncmp(point, "client", 6) == 0)
+        crash_client(c, point, env, &account);
+    else
+        crash_daemon(c, point, env, &account);
+    assert_true(account.n > 0);
+    kit_assert_results(&kit, &account);
+}
+
+/* A client stops at the point, and a server is killed meanwhile */
+
+static void stop_and_kill_server(const char *point, enum kit_mode mode)
+{
+    static struct kit_account account;
+    struct world_process *client;
+    char env[96];
+
+    account.n = 0;
+    snprintf(env, sizeof env, "ASSENT_CRASH=%s:2=stop", point);
+    client = kit_start_transfers(&kit, mode, 4, env);
+    for (uint64_t end = world_now_ms() + KIT_SETTLE_MS; !world_process_stopped(client); world_sleep_ms(2))
+        assert_true(world_now_ms() < end);
+    world_server_kill(kit.bank[1]);
+    world_server_start(kit.bank[1]);
+    world_process_signal(client, SIGCONT);
+    kit_hear(client, &account, 2 * KIT_SETTLE_MS);
+    assert_int_equal(world_process_wait(client, KIT_SETTLE_MS), 0);
+    assert_true(account.n >= 4);
+    kit_assert_results(&kit, &account);
+}
+
+static void test_server_dies_before_prepare(void **state)
+{
+    (void)state;
+    stop_and_kill_server("client.before_prepare", KIT_DIRECT);
+}
+
+static void test_server_dies_between_prepares(void **state)
+{
+    (void)state;
+    stop_and_kill_server("client.one_prepared", KIT_DIRECT);
+}
+
+static void test_server_dies_when_all_are_prepared(void **state)
+{
+    (void)state;
+    stop_and_kill_server("client.all_prepared", KIT_MIXED);
+}
+
+static void test_server_dies_when_decided(void **state)
+{
+    (void)state;
+    stop_and_kill_server("client.decided", KIT_DIRECT);
+}
+
+static void test_server_dies_between_commits(void **state)
+{
+    (void)state;
+    stop_and_kill_server("client.one_committed", KIT_DIRECT);
+}
+
+/* Size of the ledger and the log after all crashes */
+
+/* The ledger grows only with open transactions, and the log only with entries since the last snapshot. */
+static void test_ledger_and_disk_stay_small(void **state)
+{
+    static struct kit_account account;
+    struct world_process *client = kit_start_transfers(&kit, KIT_DIRECT, MANY, NULL);
+    double decisions, bytes;
+
+    (void)state;
+    account.n = 0;
+    decisions = status_of("ledger", "decisions");
+    kit_hear(client, &account, 2 * KIT_SETTLE_MS);
+    assert_int_equal(world_process_wait(client, KIT_SETTLE_MS), 0);
+    assert_int_equal(account.n, MANY);
+    assert_true(status_of("ledger", "decisions") <= decisions);
+    bytes = status_of("log", "bytes");
+    if (bytes > 8 << 20)
+        fail_msg("the log takes %.0f bytes", bytes);
+}
+
+/* The groups */
+
+static int open_group(void **state)
+{
+    struct kit_options options = {
+        .coordinator_flags = WORLD_ARGS("--segment_size", "2M", "--snapshot_size", "64k"), .mariadb = mariadb};
+
+    (void)state;
+    kit_open(&kit, mariadb ? "crash-mariadb" : "crash", &options);
+    return 0;
+}
+
+/* Selects the cases in which the kind of database matters. MariaDB branches are never staged. */
+static bool is_for_mariadb(const struct crash_case *c)
+{
+    bool coordinator = strncmp(names[c - cases], "coord", 5) == 0;
+
+    if (c->lost != NULL)
+        return false;
+    return (c->mode == KIT_DIRECT && !coordinator) || c->mode == KIT_SINGLE || c->mode == KIT_REMOTE ||
+           c->mode == KIT_REFUSED || c->mode == KIT_MIXED || c->mode == KIT_LOGGED;
+}
+
+int main(int argc, char **argv)
+{
+    const struct CMUnitTest others[] = {
+        cmocka_unit_test_setup(test_server_dies_before_prepare, set_up_banks),
+        cmocka_unit_test_setup(test_server_dies_between_prepares, set_up_banks),
+        cmocka_unit_test_setup(test_server_dies_when_all_are_prepared, set_up_banks),
+        cmocka_unit_test_setup(test_server_dies_when_decided, set_up_banks),
+        cmocka_unit_test_setup(test_server_dies_between_commits, set_up_banks),
+        cmocka_unit_test_setup(test_ledger_and_disk_stay_small, set_up_banks),
+    };
+    enum { OTHERS = sizeof others / sizeof *others };
+    struct CMUnitTest tests[CRASH_POINT_COUNT + OTHERS];
+    size_t n = 0;
+    int failed;
+
+    kit_main(argc, argv);
+    for (int i = 0; i < CRASH_POINT_COUNT; i++)
+        tests[i] = (struct CMUnitTest){names[i], test_kill, set_up_banks, NULL, (void *)&cases[i]};
+    memcpy(tests + CRASH_POINT_COUNT, others, sizeof others);
+    failed = kit_close(&kit, cmocka_run_group_tests(tests, open_group, NULL));
+    mariadb = true;
+    for (int i = 0; i < CRASH_POINT_COUNT; i++) {
+        if (is_for_mariadb(&cases[i]))
+            tests[n++] = (struct CMUnitTest){names[i], test_kill, set_up_banks, NULL, (void *)&cases[i]};
+    }
+    memcpy(tests + n, others, 5 * sizeof *others);
+    return kit_close(&kit, _cmocka_run_group_tests("mariadb", tests, n + 5, open_group, NULL)) | failed;
+}

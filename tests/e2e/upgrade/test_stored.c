@@ -1,0 +1,137 @@
+/*
+ * test_stored: this version opens everything that a release stored: its log, snapshot, backup and restore
+ * point, with each kind of record that the release can write.
+ */
+#include "libtx/libtx_lock.h"
+#include "tests/lib/points_kit.h"
+#include "tests/lib/versions.h"
+
+enum { TRANSFERS = 600 /* more than a snapshot's worth of log */ };
+
+static tx_client *client;
+static tx_lock *lock;
+static cJSON *point;
+static char backup[WORLD_PATH_SIZE + 16];
+
+/* The first release has no locks and no restore points, and cannot give a key more resources. */
+static bool has_version_7(void)
+{
+    return !versions_release_is("0.1.0");
+}
+
+static void add_key(const char *name)
+{
+    char key[KEY_TEXT_SIZE];
+
+    world_identity_make(kit.world, name, key);
+    kit_assert_admin(&kit, WORLD_ARGS("key", "add", name, "agent", key, "bank_a"), 0, "");
+    if (has_version_7())
+        kit_assert_admin(&kit, WORLD_ARGS("key", "add", name, "agent", key, "bank_b"), 0, "bank_a,bank_b");
+}
+
+static void assert_keys(void)
+{
+    kit_assert_admin(&kit, WORLD_ARGS("key", "list"), 0, "in_snapshot");
+    kit_assert_admin(&kit, WORLD_ARGS("key", "list"), 0, "in_log");
+    if (has_version_7())
+        kit_assert_admin(&kit, WORLD_ARGS("key", "list"), 0, "bank_a,bank_b");
+}
+
+static void assert_commits(void)
+{
+    tx_client *fresh;
+
+    kit_await_agents(&kit);
+    fresh = kit_client(&kit);
+    kit_transfer(&kit, fresh);
+    tx_client_close(fresh);
+    kit_assert_sound(&kit);
+}
+
+static void test_log_and_snapshot(void **state)
+{
+    (void)state;
+    versions_change_all(&kit, CURRENT);
+    assert_keys();
+    if (has_version_7()) {
+        kit_assert_admin(&kit, WORLD_ARGS("locks"), 0, "kept");
+        assert_int_equal(tx_lock_watch(lock, 0, NULL), TX_OK);
+        assert_int_equal(tx_lock_release(lock, NULL), TX_OK);
+    }
+    tx_client_close(client);
+    assert_commits();
+}
+
+static void test_backup(void **state)
+{
+    (void)state;
+    world_process_kill(kit.node[1]);
+    world_node_restore(kit.world, kit.node[1], 1, backup);
+    assert_keys();
+    assert_commits();
+}
+
+static void restore_point_with(enum version v)
+{
+    struct world_process *restored;
+
+    world_process_kill(kit.node[1]);
+    world_node_wipe(kit.world, 1);
+    versions_set(&kit, kit.node[1], v);
+    restored = world_process_make(
+        kit.world, "restored", (const char *const *)kit.node[1]->argv,
+        WORLD_ARGS("--restore", json_text(point, "ledger"), "--restore_point", json_text(point, "target")));
+    world_process_start_ready(restored, NULL);
+    assert_int_equal(world_process_stop(restored), 0);
+    versions_change(&kit, kit.node[1], CURRENT);
+    assert_keys();
+    assert_commits();
+}
+
+/* If the release restores the point, this version finds the record of that restore in the log. */
+static void test_restore_point(void **state)
+{
+    (void)state;
+    kit_assert_admin(&kit, WORLD_ARGS("restore-point", "show", "old"), 0, json_text(point, "target"));
+    restore_point_with(CURRENT);
+    restore_point_with(RELEASED);
+}
+
+static int store_with_the_release(void **state)
+{
+    static const char *const flags[] = {"--snapshot_size", "64k", NULL};
+    static struct kit_account account;
+
+    (void)state;
+    versions_open(&kit, "stored", &(struct kit_options){.nodes = 1, .coordinator_flags = flags});
+    setenv("HOME", world_dir(kit.world), 1);
+    assert_int_equal(tx_client_open(&client,
+                                    &(struct tx_client_options){.coordinators = world_coordinators(kit.world),
+                                                                .session_timeout_ms = 10 * KIT_SETTLE_MS},
+                                    NULL),
+                     TX_OK);
+    add_key("in_snapshot");
+    if (has_version_7())
+        assert_int_equal(tx_lock_acquire(client, "kept", TX_LOCK_EXCLUSIVE, 0, &lock, NULL), TX_OK);
+    kit_hear(kit_start_transfers(&kit, KIT_DIRECT, TRANSFERS, NULL), &account, 4 * KIT_SETTLE_MS);
+    world_process_await(kit.node[1], "event=snapshot", KIT_SETTLE_MS);
+    add_key("in_log");
+    snprintf(backup, sizeof backup, "%s/backup", world_dir(kit.world));
+    kit_assert_admin(&kit, WORLD_ARGS("backup", backup), 0, "log index");
+    if (has_version_7())
+        point = txadmin_answer(WORLD_ARGS("restore-point", "old", PATIENT));
+    return 0;
+}
+
+int main(int argc, char **argv)
+{
+    const struct CMUnitTest first[] = {cmocka_unit_test(test_log_and_snapshot), cmocka_unit_test(test_backup)};
+    const struct CMUnitTest all[] = {first[0], first[1], cmocka_unit_test(test_restore_point)};
+    int failed;
+
+    kit_main(argc, argv);
+    failed = has_version_7() ? cmocka_run_group_tests(all, store_with_the_release, NULL)
+                             : cmocka_run_group_tests(first, store_with_the_release, NULL);
+    cJSON_Delete(point);
+    return kit_close(&kit, failed);
+}

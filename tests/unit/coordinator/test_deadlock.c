@@ -1,0 +1,449 @@
+/* test_deadlock: deadlock detection by a client's roster and the leader's detector, with a scripted agent and a
+ * fake clock. Transaction i uses backend i + 1 in both banks. */
+#include <unistd.h>
+
+#include "libtx/client/open_txns.h"
+#include "tests/unit/leader_kit.h"
+
+enum { TXNS = 3, STEP_MS = 50, LONG_MS = 4000 };
+
+#define WAIT(backend, holders) "{\"backend\":" #backend ",\"statement\":#,\"holders\":\"" holders "\"}"
+
+static struct scene {
+    struct kit *k;
+    struct open_txns open_txns;
+    struct open_txn_entry txn[TXNS];
+    struct open_txns_branch branch[TXNS][2];
+    atomic_int cancels[TXNS][2];
+    const char *waits[2]; /* each bank's lock waits; # stands for the statement's number */
+    const char *more;     /* further members of each answer, each with a comma after it; may be NULL */
+    bool statements_change, is_silent;
+    unsigned reports, questions;
+    uint32_t pull;
+    uint64_t sequence, answer_ms;
+} s;
+
+static void cancel_slowly(void *link, uint64_t statement)
+{
+    (void)statement;
+    usleep(2000);
+    ++*(atomic_int *)link;
+}
+
+static void begin(int i, uint64_t backend)
+{
+    struct txid id = kit_id(s.k, ++s.sequence);
+
+    memset(&s.txn[i], 0, sizeof s.txn[i]);
+    open_txns_add(&s.open_txns, &s.txn[i], &id, s.k->now);
+    for (int bank = 0; bank < 2; bank++) {
+        s.branch[i][bank] = (struct open_txns_branch){{kit_resources[bank].name, backend, (uint16_t)(bank + 1)},
+                                                      cancel_slowly,
+                                                      &s.cancels[i][bank],
+                                                      NULL,
+                                                      0};
+        open_txns_add_branch(&s.txn[i], &s.branch[i][bank]);
+    }
+}
+
+static void send_list(struct wire_list open)
+{
+    struct wire_message m = {WIRE_HEARTBEAT,
+                             .heartbeat = {.session = s.k->session, .nonce = KIT_NONCE, .open = open}};
+    struct buf memory = {0}, details = {0};
+    bool is_answered;
+
+    m.heartbeat.stamps = open_txns_stamps(&s.open_txns, s.k->session, s.k->now, &memory);
+    m.heartbeat.details = open_txns_report_details(&s.open_txns, s.k->session, s.k->now, &details);
+    is_answered = kit_answer(s.k, kit_ask(s.k, &m), &m);
+    buf_release(&details);
+    buf_release(&memory);
+    assert_true(is_answered);
+    open_txns_apply_answer(&s.open_txns, s.k->session, &m.heartbeat_ok.detection);
+}
+
+static void report(void)
+{
+    struct buf memory = {0};
+
+    send_list(open_txns_fill_report(&s.open_txns, s.k->session, s.k->now, &memory));
+    buf_release(&memory);
+    s.reports++;
+}
+
+static void answer_questions(void)
+{
+    struct wire_report reports[2] = {{0}};
+    struct wire_message m;
+    char json[2][512];
+    size_t n = 0;
+
+    for (bool has_work = kit_answer(s.k, s.pull, &m); has_work && n < m.work.n_items && n < 2; n++) {
+        const struct wire_task *item = &m.work.items[n];
+        int bank = strcmp(item->resource, "bank_b") == 0;
+
+        snprintf(json[n], sizeof json[n], "{\"server\":\"%d\",%s\"waits\":[%s]}", bank,
+                 s.more != NULL ? s.more : "", s.waits[bank]);
+        for (char *p = json[n]; (p = strchr(p, '#')) != NULL;)
+            *p = s.statements_change && s.questions / 2 % 2 == 1 ? '8' : '7';
+        reports[n] = (struct wire_report){
+            .kind = REPORT_ANSWER, .id = item->id, .resource = item->resource, .text = json[n]};
+        s.questions++;
+    }
+    kit_pass(s.k, n > 0 ? s.answer_ms : 0);
+    s.pull = kit_pull(s.k, reports, n);
+}
+
+static void pass(uint64_t ms)
+{
+    for (uint64_t i = 0; i < ms; i += STEP_MS) {
+        kit_pass(s.k, STEP_MS);
+        answer_questions();
+        if (!s.is_silent && open_txns_due_ms(&s.open_txns, s.k->now) <= s.k->now)
+            report();
+    }
+}
+
+/* Returns a mask in which bit i is set if transaction i is a victim. */
+static unsigned victims(void)
+{
+    unsigned bits = 0;
+
+    for (int i = 0; i < TXNS; i++)
+        bits |= open_txns_victim(&s.txn[i]) != NULL ? 1U << i : 0;
+    return bits;
+}
+
+static void end_all(void)
+{
+    for (int i = 0; i < TXNS; i++)
+        open_txns_remove(&s.txn[i]);
+}
+
+/* The first two transactions wait for each other. */
+static int set_up(void **state)
+{
+    (void)state;
+    memset(&s, 0, sizeof s);
+    open_txns_init(&s.open_txns);
+    s.k = kit_new(&(struct leader_options){.deadlock_timeout_ms = 1000});
+    s.waits[0] = WAIT(2, "1");
+    s.waits[1] = WAIT(1, "2");
+    send_list((struct wire_list){NULL, 0});
+    for (int i = 0; i < TXNS; i++) {
+        begin(i, (uint64_t)i + 1);
+        pass(STEP_MS);
+    }
+    return 0;
+}
+
+static int tear_down(void **state)
+{
+    (void)state;
+    end_all();
+    open_txns_release(&s.open_txns);
+    if (s.k != NULL)
+        kit_free(s.k);
+    return 0;
+}
+
+static void expect_victims(uint64_t after_ms, unsigned bits)
+{
+    pass(after_ms);
+    assert_int_equal(victims(), bits);
+}
+
+static void the_youngest_is_cancelled_within_two_seconds_and_before_its_end(void **state)
+{
+    (void)state;
+    expect_victims(800, 0);
+    expect_victims(1000, 2);
+    assert_non_null(strstr(open_txns_victim(&s.txn[1]), "across bank_a, bank_b with 000000000000abcd-1-1-"));
+    open_txns_begin_end(&s.txn[1]);
+    assert_int_equal(s.cancels[1][0], 1);
+    pass(LONG_MS);
+    assert_int_equal(s.cancels[1][0] + s.cancels[1][1], 1);
+}
+
+static void young_transactions_cause_no_message(void **state)
+{
+    (void)state;
+    for (int i = 0; i < 30; i++) {
+        open_txns_remove(&s.txn[i % TXNS]);
+        begin(i % TXNS, 1);
+        pass(300);
+    }
+    assert_int_equal(s.reports + s.questions, 0);
+}
+
+static void messages_end_with_the_last_old_transaction(void **state)
+{
+    (void)state;
+    pass(LONG_MS);
+    end_all();
+    pass(500);
+    assert_true(s.reports > 0 && s.questions > 0);
+    s.reports = s.questions = 0;
+    pass(LONG_MS);
+    assert_int_equal(s.reports + s.questions, 0);
+}
+
+static void slow_databases_are_asked_less_often(void **state)
+{
+    (void)state;
+    s.waits[0] = "";
+    pass(LONG_MS);
+    s.questions = 0;
+    s.answer_ms = 500;
+    pass(LONG_MS); /* not counting the time for answers */
+    assert_in_range(s.questions / 2, 2, LONG_MS / (2 * s.answer_ms) + 1);
+}
+
+static void a_committing_transaction_is_spared(void **state)
+{
+    (void)state;
+    open_txns_begin_end(&s.txn[1]);
+    expect_victims(LONG_MS, 1);
+}
+
+static void a_commit_that_overtakes_the_choice_wins(void **state)
+{
+    struct leader_counters n = {0};
+
+    (void)state;
+    pass(1150);
+    s.is_silent = true;
+    pass(500);
+    leader_count(s.k->d, &n);
+    assert_int_equal(n.deadlocks, 1);
+    open_txns_begin_end(&s.txn[1]);
+    report();
+    assert_int_equal(victims(), 0);
+    kit_expect_outcome(s.k, 2, TX_OUTCOME_PENDING);
+}
+
+static void waits_of_changing_statements_are_no_deadlock(void **state)
+{
+    (void)state;
+    s.statements_change = true;
+    expect_victims(LONG_MS, 0);
+}
+
+static void a_report_from_before_the_waits_does_not_count(void **state)
+{
+    (void)state;
+    s.waits[0] = "";
+    pass(LONG_MS);
+    s.is_silent = true;
+    s.waits[0] = WAIT(2, "1");
+    pass(LONG_MS);
+    report();
+    assert_int_equal(victims(), 0);
+}
+
+static void a_cycle_in_one_database_is_left_to_it(void **state)
+{
+    (void)state;
+    s.waits[0] = WAIT(1, "2") "," WAIT(2, "1");
+    s.waits[1] = "";
+    expect_victims(LONG_MS, 0);
+}
+
+static void a_transaction_that_only_queues_is_spared(void **state)
+{
+    (void)state;
+    s.waits[0] = WAIT(2, "3") "," WAIT(3, "1");
+    expect_victims(LONG_MS, 2);
+}
+
+static void a_session_that_two_claim_makes_no_victim(void **state)
+{
+    (void)state;
+    open_txns_remove(&s.txn[2]);
+    begin(2, 2);
+    expect_victims(LONG_MS, 0);
+}
+
+static void another_is_chosen_if_cancelling_fails(void **state)
+{
+    (void)state;
+    expect_victims(LONG_MS, 2);
+    expect_victims(2 * LONG_MS, 3);
+}
+
+/* Hides the kit during the failover, because it cannot be freed if the failover fails halfway. */
+static void fail_over(void)
+{
+    struct kit *k = s.k;
+
+    s.k = NULL;
+    kit_fail_over(k);
+    s.k = k;
+    kit_agent(k);
+}
+
+static void a_new_leader_keeps_the_victim(void **state)
+{
+    (void)state;
+    expect_victims(2000, 2);
+    fail_over();
+    expect_victims(LONG_MS, 2);
+}
+
+static void a_leader_can_switch_detection_off(void **state)
+{
+    (void)state;
+    s.k->options.deadlock_timeout_ms = 0;
+    fail_over();
+    expect_victims(LONG_MS, 0);
+    assert_int_equal(s.reports + s.questions, 1);
+}
+
+static void damaged_reports_and_answers_make_no_victim(void **state)
+{
+    struct buf memory = {0};
+    size_t len = open_txns_fill_report(&s.open_txns, s.k->session, s.k->now + LONG_MS, &memory).len;
+
+    (void)state;
+    s.waits[0] = "1,null,{\"backend\":2,\"holders\":7}," WAIT(3, "  -1 x assent-");
+    for (size_t i = 0; i < len; i++) {
+        send_list((struct wire_list){memory.data, i});
+        memory.data[i] ^= 0xff;
+        send_list((struct wire_list){memory.data, len});
+        memory.data[i] ^= 0xff;
+        pass(STEP_MS);
+    }
+    buf_release(&memory);
+    assert_int_equal(victims(), 0);
+}
+
+#define STAMP(backend, stamp) "\"stamps\":[{\"backend\":" #backend ",\"stamp\":" #stamp "}],"
+
+static void another_session_with_the_same_number_makes_no_victim(void **state)
+{
+    (void)state;
+    s.branch[0][0].stamp = 5;
+    s.more = STAMP(1, 6);
+    expect_victims(LONG_MS, 0);
+    s.more = STAMP(0, 6);
+    expect_victims(LONG_MS, 0);
+    s.more = STAMP(1, 5);
+    expect_victims(1000, 2);
+}
+
+static void an_agent_without_stamps_is_trusted(void **state)
+{
+    (void)state;
+    s.branch[0][0].stamp = 5;
+    expect_victims(2000, 2);
+}
+
+/* The agent still has a connection from before the server's restart. */
+static void an_agents_former_session_makes_no_victim(void **state)
+{
+    static const char format[] = STAMP(0, 6) "\"branches\":[{\"backend\":1,\"gid\":\"%s\",\"stamp\":%d}],";
+    static char more[256];
+    char gid[GID_SIZE];
+
+    (void)state;
+    s.branch[0][0].wire.backend = s.branch[0][1].wire.backend = 0;
+    gid_format(&s.txn[0].id, 1, gid);
+    s.more = more;
+    snprintf(more, sizeof more, format, gid, 5);
+    expect_victims(LONG_MS, 0);
+    snprintf(more, sizeof more, format, gid, 6);
+    expect_victims(1000, 2);
+}
+
+static void ask_for_lock(int i, uint64_t number, enum lock_op op, const char *name)
+{
+    const struct lock_request r = {(uint8_t)op, 0, number, (uint64_t)i + 1, 0, name};
+
+    (void)kit_ask(s.k, &(struct wire_message){WIRE_LOCK, .lock = {s.txn[i].id, r}});
+    kit_turn(s.k);
+}
+
+/* The second transaction waits for the first one's named lock, instead of its row. */
+static void wait_for_named_lock(void)
+{
+    s.waits[0] = "";
+    ask_for_lock(0, 1, LOCK_ACQUIRE, "x");
+    ask_for_lock(1, 1, LOCK_ACQUIRE, "x");
+    open_txns_begin_wait(&s.txn[1], 1);
+}
+
+static void a_named_lock_closes_a_cycle_and_nothing_is_cancelled(void **state)
+{
+    (void)state;
+    wait_for_named_lock();
+    expect_victims(1800, 2);
+    assert_non_null(strstr(open_txns_victim(&s.txn[1]), "across lock \"x\", bank_b with "));
+    open_txns_begin_end(&s.txn[1]);
+    assert_int_equal(s.cancels[1][0] + s.cancels[1][1], 0);
+}
+
+static void a_queued_request_that_was_given_up_makes_no_victim(void **state)
+{
+    (void)state;
+    wait_for_named_lock();
+    open_txns_end_wait(&s.txn[1]);
+    expect_victims(LONG_MS, 0);
+}
+
+static void a_choice_that_comes_after_the_wait_for_a_named_lock_is_ignored(void **state)
+{
+    struct leader_counters n = {0};
+
+    (void)state;
+    wait_for_named_lock();
+    for (int i = 0; i < LONG_MS / STEP_MS && n.deadlocks == 0; i++) {
+        s.is_silent = true;
+        report();
+        pass(STEP_MS);
+        leader_count(s.k->d, &n);
+    }
+    assert_int_equal(n.deadlocks, 1);
+    open_txns_end_wait(&s.txn[1]);
+    report();
+    assert_int_equal(victims(), 0);
+}
+
+static void a_transaction_of_another_open_session_is_not_taken(void **state)
+{
+    (void)state;
+    s.txn[0].id.session = kit_session(s.k, 5);
+    s.txn[0].id.nonce = 5;
+    expect_victims(LONG_MS, 0);
+}
+
+#define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(the_youngest_is_cancelled_within_two_seconds_and_before_its_end),
+        TEST(young_transactions_cause_no_message),
+        TEST(messages_end_with_the_last_old_transaction),
+        TEST(slow_databases_are_asked_less_often),
+        TEST(a_committing_transaction_is_spared),
+        TEST(a_commit_that_overtakes_the_choice_wins),
+        TEST(waits_of_changing_statements_are_no_deadlock),
+        TEST(a_report_from_before_the_waits_does_not_count),
+        TEST(a_cycle_in_one_database_is_left_to_it),
+        TEST(a_transaction_that_only_queues_is_spared),
+        TEST(a_session_that_two_claim_makes_no_victim),
+        TEST(another_session_with_the_same_number_makes_no_victim),
+        TEST(an_agent_without_stamps_is_trusted),
+        TEST(an_agents_former_session_makes_no_victim),
+        TEST(a_named_lock_closes_a_cycle_and_nothing_is_cancelled),
+        TEST(a_queued_request_that_was_given_up_makes_no_victim),
+        TEST(a_choice_that_comes_after_the_wait_for_a_named_lock_is_ignored),
+        TEST(a_transaction_of_another_open_session_is_not_taken),
+        TEST(another_is_chosen_if_cancelling_fails),
+        TEST(a_new_leader_keeps_the_victim),
+        TEST(a_leader_can_switch_detection_off),
+        TEST(damaged_reports_and_answers_make_no_victim),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,174 @@
+/* test_txadmin_request: which coordinator gets txadmin's question, and how often. The coordinators are
+ * scripted. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <sys/syscall.h>
+#include <time.h>
+
+#include <cmocka.h>
+
+#include "coordinator/txadmin/txadmin.h"
+#include "libtx/client/rpc_internal.h"
+#include "tests/unit/coordinator_kit.h"
+
+/* A multicast address: TCP cannot connect to it, so no packet leaves even if the guard fails. */
+#define FAR "tcp://233.252.0.2:7401"
+
+enum node_mood {
+    LEADS,
+    FOLLOWS,
+    LEADERLESS,
+    OUTSIDE,
+    REFUSES,
+    HANGS,
+    WORKS_LONG,
+    FOLLOWS_FAR, /* names a leader on another machine */
+    STAYS_BUSY,
+    IS_BUSY_ONCE,   /* and then leads */
+    IS_UNSURE_ONCE, /* does not know the change's outcome, and then has made it */
+    HAS_MADE_IT,    /* refuses the change, because it is in effect */
+    IS_UNSURE_THEN_BUSY,
+    IS_UNSURE_THEN_LEADERLESS,
+};
+
+static struct scripted_node {
+    struct kit *kit;
+    enum node_mood mood;
+    unsigned questions; /* does not count probes */
+} nodes[2];
+
+static atomic_uint skipped_s; /* the nodes move the clock forward instead of letting time pass */
+
+int clock_gettime(clockid_t clock, struct timespec *t)
+{
+    int rc = (int)syscall(SYS_clock_gettime, clock, t);
+
+    t->tv_sec += atomic_load(&skipped_s);
+    return rc;
+}
+
+static int answer_by_mood(struct kit *k, const struct wire_message *in, struct wire_message *out)
+{
+    struct scripted_node *node = k->arg;
+    bool is_probe = strstr(in->admin.json, "\"nodes\"") != NULL;
+
+    node->questions += !is_probe;
+    out->type = WIRE_ADMIN_REPLY;
+    out->admin.json = node->mood == OUTSIDE ? "{\"ok\":true,\"outside\":\"no group\"}" : "{\"ok\":true}";
+    switch (node->mood) {
+    case FOLLOWS:
+        return kit_error(out, TX_ENOTLEADER, nodes[1].kit->address);
+    case FOLLOWS_FAR:
+        atomic_fetch_add(&skipped_s, 1);
+        return kit_error(out, TX_ENOTLEADER, FAR);
+    case STAYS_BUSY:
+    case IS_BUSY_ONCE:
+        out->admin.json = "{\"ok\":false,\"code\":-6,\"error\":\"busy\",\"ask_again\":true}";
+        node->mood = node->mood == IS_BUSY_ONCE ? LEADS : STAYS_BUSY;
+        return 1;
+    case IS_UNSURE_ONCE:
+    case IS_UNSURE_THEN_BUSY:
+    case IS_UNSURE_THEN_LEADERLESS:
+        out->admin.json = "{\"ok\":false,\"code\":-19,\"error\":\"unsure\",\"ask_again\":true}";
+        node->mood = node->mood == IS_UNSURE_ONCE        ? HAS_MADE_IT
+                     : node->mood == IS_UNSURE_THEN_BUSY ? STAYS_BUSY
+                                                         : LEADERLESS;
+        return 1;
+    case HAS_MADE_IT:
+        out->admin.json = "{\"ok\":false,\"error\":\"exists\",\"in_effect\":true}";
+        return 1;
+    case LEADERLESS:
+        atomic_fetch_add(&skipped_s, 1);
+        return kit_error(out, TX_ENOTLEADER, NULL);
+    case REFUSES:
+        return kit_error(out, TX_EREFUSED, NULL);
+    case HANGS:
+    case WORKS_LONG:
+        atomic_fetch_add(&skipped_s, 1);
+        return is_probe && node->mood == WORKS_LONG;
+    default:
+        return 1;
+    }
+}
+
+static const struct caller_case {
+    const char *name, *command;
+    unsigned timeout_ms;
+    enum node_mood moods[2];
+    enum exit_status status;
+    bool may_repeat; /* the second node may get the question more than once */
+    const char *complaint;
+} cases[] = {
+    {"a follower redirects", "forget", 20000, {FOLLOWS, LEADS}, EXIT_DONE, false, ""},
+    {"an outsider is skipped", "status", 20000, {OUTSIDE, LEADS}, EXIT_DONE, false, ""},
+    {"only outsiders answer", "status", 20000, {OUTSIDE, OUTSIDE}, EXIT_DONE, true, ""},
+    {"only outsiders refuse", "forget", 20000, {REFUSES, REFUSES}, EXIT_REFUSED, true, "wants it; ipc://"},
+    {"nobody leads", "forget", 30000, {LEADERLESS, LEADERLESS}, EXIT_SILENCE, true, "majority): ipc://"},
+    {"no early repeat", "forget", 2500, {FOLLOWS, HANGS}, EXIT_SILENCE, false, "socket: no answer"},
+    {"no repeat while probes are answered",
+     "node_add",
+     3 * RPC_ADMIN_MS,
+     {FOLLOWS, WORKS_LONG},
+     EXIT_SILENCE,
+     false,
+     "socket: no answer"},
+    {"a node that hangs is left", "node_add", 20000, {HANGS, LEADS}, EXIT_DONE, false, ""},
+    {"no clear text to another machine",
+     "forget",
+     6000,
+     {FOLLOWS_FAR, FOLLOWS_FAR},
+     EXIT_SILENCE,
+     true,
+     "\"" FAR "\" is not a loopback address"},
+    {"a passing state is waited for", "forget", 20000, {FOLLOWS, IS_BUSY_ONCE}, EXIT_DONE, true, ""},
+    {"the wait ends with the last refusal", "forget", 1500, {FOLLOWS, STAYS_BUSY}, EXIT_REFUSED, true, "busy"},
+    {"its own change is no refusal", "forget", 20000, {FOLLOWS, IS_UNSURE_ONCE}, EXIT_DONE, true, ""},
+    {"unknown outlasts busy", "forget", 3000, {FOLLOWS, IS_UNSURE_THEN_BUSY}, EXIT_REFUSED, true, "unsure"},
+    {"unknown outlasts silence",
+     "forget",
+     6000,
+     {FOLLOWS, IS_UNSURE_THEN_LEADERLESS},
+     EXIT_REFUSED,
+     true,
+     "unsure"},
+    {"a lost copy may have made the change", "node_add", 20000, {HANGS, HAS_MADE_IT}, EXIT_DONE, false, ""},
+    {"an earlier change is a refusal", "forget", 20000, {FOLLOWS, HAS_MADE_IT}, EXIT_REFUSED, false, "exists"},
+};
+
+static void run_case(void **state)
+{
+    const struct caller_case *c = *state;
+    char list[2 * sizeof nodes->kit->address];
+    const struct arguments a = {.coordinators = list, .timeout_ms = c->timeout_ms, .insecure = true};
+    enum exit_status status;
+    cJSON *answer;
+
+    for (size_t i = 0; i < 2; i++)
+        nodes[i] = (struct scripted_node){kit_start(answer_by_mood), c->moods[i], 0};
+    for (size_t i = 0; i < 2; i++) {
+        pthread_mutex_lock(&nodes[i].kit->mutex);
+        nodes[i].kit->arg = &nodes[i];
+        pthread_mutex_unlock(&nodes[i].kit->mutex);
+    }
+    snprintf(list, sizeof list, "%s,%s", nodes[0].kit->address, nodes[1].kit->address);
+    status = caller_ask(&a, caller_question(c->command), &answer);
+    cJSON_Delete(answer);
+    credentials_close();
+    kit_stop(nodes[0].kit);
+    kit_stop(nodes[1].kit);
+    assert_int_equal(status, c->status);
+    assert_non_null(strstr(complaint(), c->complaint));
+    assert_in_range(nodes[1].questions, 1, c->may_repeat ? 100 : 1);
+}
+
+int main(void)
+{
+    struct CMUnitTest tests[sizeof cases / sizeof *cases];
+
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++)
+        tests[i] = (struct CMUnitTest){
+            .name = cases[i].name, .test_func = run_case, .initial_state = (void *)&cases[i]};
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

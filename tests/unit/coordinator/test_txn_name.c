@@ -1,0 +1,132 @@
+/* test_txn_name: business names in the client, on the wire and in a decision's record; and the client's
+ * counters.
+ */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+#include "coordinator/leader/txn_name.h"
+#include "libtx/client/open_txns.h"
+#include "libtx/client/stats.h"
+
+static struct wire_scratch scratch;
+
+/* Sends a heartbeat with one label. *n is the number of labels that arrive in `scratch`. */
+static int send_label(uint8_t version, const struct wire_label *label, size_t *n)
+{
+    struct wire_message m = {WIRE_HEARTBEAT, .heartbeat = {.session = 1, .n_labels = 1, .labels = label}};
+    struct buf bytes;
+    int rc;
+
+    buf_init(&bytes);
+    rc = wire_encode_in(version, &m, &bytes);
+    if (rc == TX_OK)
+        rc = wire_decode(&m, bytes.data, bytes.len, &scratch, NULL);
+    *n = m.heartbeat.n_labels;
+    buf_release(&bytes);
+    return rc;
+}
+
+static void version_8_carries_one_line_of_text(void **state)
+{
+    size_t n;
+
+    (void)state;
+    assert_int_equal(send_label(8, &(struct wire_label){5, "Käse 1"}, &n), TX_OK);
+    assert_int_equal(n, 1);
+    assert_int_equal(scratch.labels[0].sequence, 5);
+    assert_string_equal(scratch.labels[0].text, "Käse 1");
+    assert_int_equal(send_label(7, &(struct wire_label){5, "Käse 1"}, &n), TX_OK);
+    assert_int_equal(n, 0);
+    assert_int_equal(send_label(8, &(struct wire_label){5, "two\nlines"}, &n), TX_EPROTO);
+    assert_int_equal(send_label(8, &(struct wire_label){5, "K\xe4se"}, &n), TX_EPROTO);
+}
+
+/* A name that the coordinator rejected would fail the commit. */
+static void any_bytes_make_a_valid_label(void **state)
+{
+    struct wire_label out[LABEL_LIMIT];
+    struct labels all;
+    struct label l = {0};
+    char text[80] = "";
+    size_t n;
+
+    (void)state;
+    labels_init(&all);
+    for (int byte = 1; byte < 256; byte++) {
+        for (size_t i = 0; i < sizeof text - 1; i++)
+            text[i] = (char)(i % 2 == 0 ? 0xc2 : byte);
+        labels_set(&all, &l, &(struct txid){.session = 1}, text);
+        assert_int_equal(labels_copy(&all, 1, out), 1);
+        assert_int_equal(send_label(8, out, &n), TX_OK);
+    }
+    labels_release(&all);
+}
+
+static void a_heartbeat_has_the_oldest_labels_of_its_session(void **state)
+{
+    struct wire_label out[LABEL_LIMIT];
+    struct label l[LABEL_LIMIT + 5] = {0};
+    struct labels all;
+
+    (void)state;
+    labels_init(&all);
+    for (uint64_t i = 0; i < LABEL_LIMIT + 5; i++)
+        labels_set(&all, &l[i], &(struct txid){.session = i == 0 ? 1 : 2, .sequence = i}, "first");
+    labels_set(&all, &l[1], &(struct txid){.session = 2, .sequence = 1}, "");
+    labels_set(&all, &l[2], &(struct txid){.session = 2, .sequence = 2}, "second");
+    assert_int_equal(labels_copy(&all, 2, out), LABEL_LIMIT);
+    assert_int_equal(out[0].sequence, 2);
+    assert_string_equal(out[0].text, "second");
+    labels_release(&all);
+}
+
+static void a_label_does_not_become_the_reason(void **state)
+{
+    char text[TEXT_LIMIT + 1];
+
+    (void)state;
+    assert_null(txn_name_reason(&(struct decision){.reason = txn_name_join("order 1", NULL, text)}));
+    assert_string_equal(txn_name_reason(&(struct decision){.reason = txn_name_join("order 1", "a\nb", text)}),
+                        "a\nb");
+    assert_string_equal(txn_name_reason(&(struct decision){.reason = txn_name_join(NULL, "a\nb", text)}),
+                        "a\nb");
+}
+
+static void counters_fit_shorter_and_longer_structs(void **state)
+{
+    static const int codes[] = {TX_OK, TX_ETIMEOUT, TX_EROLLBACK, TX_EINDOUBT, TX_EHEURISTIC, TX_EHAZARD};
+    struct tx_stats counts = {0}, out[2] = {{.unfinished = 99}, {.begun = 99}};
+
+    (void)state;
+    for (uint64_t i = 0; i < 6; i++)
+        for (uint64_t k = 0; k <= i; k++)
+            stats_commit(&counts, codes[i], 100 + i);
+    stats_copy(&counts, out, offsetof(struct tx_stats, unfinished));
+    assert_true(out->committed == 1 && out->unfinished == 99);
+    stats_copy(&counts, out, sizeof out);
+    assert_int_equal(out[1].begun, 0);
+    assert_true(out->unfinished == 2 && out->aborted == 3 && out->in_doubt == 4 && out->heuristic == 5 &&
+                out->hazard == 6);
+    assert_int_equal(out->commit_us, 2170);
+    assert_true(out->latency[0].up_to_us == 100 && out->latency[0].commits == 1 &&
+                out->latency[1].commits == 21);
+    assert_true(out->latency[TX_BUCKETS - 1].up_to_us == UINT64_MAX);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(version_8_carries_one_line_of_text),
+        cmocka_unit_test(any_bytes_make_a_valid_label),
+        cmocka_unit_test(a_heartbeat_has_the_oldest_labels_of_its_session),
+        cmocka_unit_test(a_label_does_not_become_the_reason),
+        cmocka_unit_test(counters_fit_shorter_and_longer_structs),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

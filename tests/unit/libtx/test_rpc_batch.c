@@ -1,0 +1,155 @@
+/* test_rpc_batch: concurrent requests for decisions are batched into one message. Uses real sockets. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdio.h>
+
+#include <cmocka.h>
+
+#include "libtx/client/rpc.h"
+#include "tests/unit/coordinator_kit.h"
+
+static int mute(struct kit *k, const struct wire_message *in, struct wire_message *out)
+{
+    (void)k;
+    (void)in;
+    (void)out;
+    return 0;
+}
+
+static struct wire_message decision(uint64_t sequence)
+{
+    static const struct branch_ref direct = {1, BRANCH_DIRECT, "a", NULL, NULL, NULL};
+    struct wire_message m = {.type = WIRE_DECIDE};
+
+    m.decide.id = (struct txid){KIT_GROUP, KIT_SESSION, sequence, 1};
+    m.decide.verdict = (uint8_t)(sequence % 2 == 0 ? VERDICT_COMMIT : VERDICT_ABORT);
+    m.decide.n_branches = 1;
+    m.decide.branches = &direct;
+    return m;
+}
+
+/* Starts n requests. Waits until the first has reached the coordinator before it starts the others. */
+static void start_decisions(struct rpc *rpcs, size_t n, struct kit *k, struct rpcs *cs, struct waiter *w)
+{
+    uint64_t until = rpc_now_ms() + 5000;
+    struct tx_error e;
+
+    for (uint64_t i = 0; i < n; i++) {
+        struct wire_message m = decision(i);
+
+        assert_int_equal(rpc_start(&rpcs[i], cs, w, &m, NULL, WIRE_DECIDED, rpc_now_ms() + 10000, &e), 0);
+        while (i == 0 && k->messages == 0 && rpc_now_ms() < until) {
+            rpcs_wait(cs, w, NULL, 0, rpc_now_ms() + 5); /* lets the connection come up */
+            (void)rpc_step(&rpcs[0]);
+        }
+    }
+}
+
+/* Waits for all calls, and checks that each got the answer to its own request. */
+static void end_decisions(struct rpc *rpcs, size_t n, struct rpcs *cs, struct waiter *w)
+{
+    const struct wire_message *reply;
+    size_t done = 0;
+
+    while (done < n) {
+        rpcs_wait(cs, w, NULL, 0, rpc_now_ms() + 20);
+        done = 0;
+        for (size_t i = 0; i < n; i++)
+            done += rpc_step(&rpcs[i]);
+    }
+    for (size_t i = 0; i < n; i++) {
+        assert_int_equal(rpc_result(&rpcs[i], &reply, NULL), TX_OK);
+        assert_int_equal(reply->decided.verdict, i % 2 == 0 ? VERDICT_COMMIT : VERDICT_ABORT);
+        rpc_end(&rpcs[i]);
+    }
+}
+
+enum { TOGETHER = 40 };
+
+/* While the first request is in flight, the others accumulate and then go in one message. */
+static void decisions_go_together(void **state)
+{
+    static struct rpc rpcs[TOGETHER];
+    struct kit *k = kit_start(mute);
+    struct waiter *w;
+    struct rpcs *cs;
+    struct tx_error e;
+
+    (void)state;
+    assert_int_equal(rpcs_new(&cs, k->address, NULL, &e), TX_OK);
+    w = rpcs_waiter_take(cs);
+    start_decisions(rpcs, TOGETHER, k, cs, w);
+    pthread_mutex_lock(&k->mutex);
+    assert_in_range(k->messages, 1, 3); /* only the first request, possibly resent */
+    k->answer = NULL;
+    pthread_mutex_unlock(&k->mutex);
+    end_decisions(rpcs, TOGETHER, cs, w);
+    assert_in_range(k->asked[WIRE_DECIDE], TOGETHER, TOGETHER + 4);
+    assert_in_range(k->messages, 2, 6);
+    rpcs_waiter_give(cs, w);
+    rpcs_free(cs);
+    kit_stop(k);
+}
+
+static int loses_the_first(struct kit *k, const struct wire_message *in, struct wire_message *out)
+{
+    return k->asked[WIRE_DECIDE] > 1 ? kit_answer_well(in, out) : 0;
+}
+
+/* An unanswered request delays the others for a few milliseconds only, not until it is resent. */
+static void a_lost_decision_holds_up_no_other(void **state)
+{
+    static struct rpc rpcs[4];
+    struct kit *k = kit_start(loses_the_first);
+    const struct wire_message *reply;
+    struct waiter *w;
+    struct rpcs *cs;
+    struct tx_error e;
+
+    (void)state;
+    assert_int_equal(rpcs_new(&cs, k->address, NULL, &e), TX_OK);
+    w = rpcs_waiter_take(cs);
+    start_decisions(rpcs, 4, k, cs, w);
+    while (!rpc_step(&rpcs[3]))
+        rpcs_wait(cs, w, NULL, 0, rpc_due_ms(&rpcs[3]));
+    assert_int_equal(rpc_result(&rpcs[3], &reply, &e), TX_OK); /* although nobody has resent the first */
+    end_decisions(rpcs, 4, cs, w);
+    rpcs_waiter_give(cs, w);
+    rpcs_free(cs);
+    kit_stop(k);
+}
+
+/* A call that is ended while it waits for its batch is never sent. */
+static void gathered_calls_can_be_ended(void **state)
+{
+    static struct rpc rpcs[4];
+    struct kit *k = kit_start(mute);
+    struct waiter *w;
+    struct rpcs *cs;
+    struct tx_error e;
+
+    (void)state;
+    assert_int_equal(rpcs_new(&cs, k->address, NULL, &e), TX_OK);
+    w = rpcs_waiter_take(cs);
+    start_decisions(rpcs, 4, k, cs, w);
+    for (int i = 3; i >= 0; i--)
+        rpc_end(&rpcs[i]);
+    rpcs_wait(cs, w, NULL, 0, rpc_now_ms() + 50);
+    assert_in_range(k->asked[WIRE_DECIDE], 1, 2);
+    rpcs_waiter_give(cs, w);
+    rpcs_free(cs);
+    kit_stop(k);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(decisions_go_together),
+        cmocka_unit_test(a_lost_decision_holds_up_no_other),
+        cmocka_unit_test(gathered_calls_can_be_ended),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

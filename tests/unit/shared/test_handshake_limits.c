@@ -1,0 +1,199 @@
+/* test_handshake_limits: the limits on sessions and handshakes in handshake.h. */
+#include "tests/unit/countdown.h"
+#include "tests/unit/secure_kit.h"
+
+/* At the limit, the server evicts idle sessions and keeps the active one. */
+static void test_sessions_are_bounded(void **state)
+{
+    struct secure_counts counts;
+    struct secure_result r;
+    struct secure_caller first;
+    struct message m;
+    struct both b;
+
+    (void)state;
+    both_limited(&b, &(struct secure_limits){.sessions = 3, .handshakes = 1000000, .per_connection = 1000000});
+    meet(&b);
+    first = b.caller;
+    for (int i = 0; i < 500; i++) {
+        meet_anew(&b);
+        m.len = secure_caller_seal(&first, REQUEST, "x", 1, m.bytes);
+        assert_int_equal(to_server(&b, &m, &r), SECURE_DATA);
+    }
+    secure_server_count(b.server, &counts);
+    assert_int_equal(sessions_of(&b), 3);
+    assert_int_equal(counts.opened, 501);
+    both_close(&b);
+}
+
+static void test_sessions_of_a_key_are_bounded(void **state)
+{
+    struct both b;
+
+    (void)state;
+    both_limited(&b, &(struct secure_limits){.per_key = 2, .handshakes = 1000000, .per_connection = 1000000});
+    for (int i = 0; i < 200; i++)
+        meet_anew(&b);
+    assert_int_equal(sessions_of(&b), 2);
+    both_close(&b);
+}
+
+/* Handshakes a second are limited for each connection and in total. */
+static void test_handshakes_are_bounded(void **state)
+{
+    struct secure_counts counts;
+    struct secure_result r;
+    struct message m;
+    struct both b;
+    int answered = 0;
+
+    (void)state;
+    both_limited(&b, &(struct secure_limits){.per_connection = 5, .handshakes = 12});
+    for (uint32_t i = 0; i < 100; i++) {
+        m.len = secure_caller_hello(&b.caller, m.bytes);
+        answered += to_server(&b, &m, &r) == SECURE_ANSWER;
+    }
+    assert_int_equal(answered, 5);
+    for (uint32_t i = 0; i < 100; i++) {
+        m.len = secure_caller_hello(&b.caller, m.bytes);
+        answered +=
+            secure_server_take(b.server, b.now_ms, 1000 + i, REQUEST, m.bytes, m.len, &r) == SECURE_ANSWER;
+    }
+    assert_int_equal(answered, 12);
+    b.now_ms += 1000;
+    meet(&b);
+    secure_server_count(b.server, &counts);
+    assert_int_equal(counts.limited, 188);
+    both_close(&b);
+}
+
+/* A few flooding connections can use up only half of the handshakes allowed. */
+static void test_a_flood_leaves_room(void **state)
+{
+    struct secure_result r;
+    struct message m;
+    struct both b;
+    int answered = 0;
+
+    (void)state;
+    both_limited(&b, &(struct secure_limits){.per_connection = 20, .handshakes = 100});
+    for (uint32_t i = 0; i < 1000; i++) {
+        m.len = secure_caller_hello(&b.caller, m.bytes);
+        answered +=
+            secure_server_take(b.server, b.now_ms, 1000 + i % 10, REQUEST, m.bytes, m.len, &r) == SECURE_ANSWER;
+    }
+    assert_int_equal(answered, 50);
+    meet(&b);
+    both_close(&b);
+}
+
+/* New handshakes overwrite unfinished ones. */
+static void test_greetings_alone_cost_no_memory(void **state)
+{
+    struct secure_result r;
+    struct message m;
+    struct both b;
+
+    (void)state;
+    both_limited(&b, &(struct secure_limits){.handshakes = 1000000, .per_connection = 1000000});
+    for (int i = 0; i < 5000; i++) {
+        m.len = secure_caller_hello(&b.caller, m.bytes);
+        assert_int_equal(to_server(&b, &m, &r), SECURE_ANSWER);
+    }
+    meet(&b);
+    both_close(&b);
+}
+
+static void test_silent_sessions_end(void **state)
+{
+    struct secure_result r;
+    struct message m;
+    struct both b;
+
+    (void)state;
+    both_open(&b);
+    meet(&b);
+    b.now_ms += 7199999;
+    ask(&b, "x", &m);
+    assert_int_equal(to_server(&b, &m, &r), SECURE_DATA);
+    b.now_ms += 7200000;
+    ask(&b, "x", &m);
+    assert_int_equal(to_server(&b, &m, &r), SECURE_ANSWER);
+    assert_int_equal(secure_kind_of(r.out, r.out_len), SECURE_KIND_RESET);
+    both_close(&b);
+}
+
+/*
+ * Without memory for another session, the caller gets no answer. Existing sessions and the next handshake still
+ * work.
+ */
+static void session_without_memory(struct both *b, size_t there, long n)
+{
+    struct secure_caller first = b->caller;
+    struct secure_result r;
+    struct handshake h;
+    struct message m;
+
+    secure_caller_init(&b->caller, &b->caller_identity, caller_accept, b);
+    shake_as_far_as_auth(b, &h);
+    countdown_set(n);
+    if (to_server(b, &h.auth, &r) != SECURE_NOTHING)
+        assert_true(countdown_seen() < n);
+    else
+        assert_int_equal(sessions_of(b), there);
+    countdown_set(0);
+    if (there > 0) {
+        m.len = secure_caller_seal(&first, REQUEST, "x", 1, m.bytes);
+        assert_int_equal(to_server(b, &m, &r), SECURE_DATA);
+    }
+    meet_anew(b);
+}
+
+/*
+ * Memory is allocated for the very first session, for a key's first session, and to grow the table at the 65th.
+ */
+static void test_no_memory_for_a_session(void **state)
+{
+    static const size_t there[] = {0, 1, 64};
+
+    (void)state;
+    for (size_t i = 0; i < sizeof there / sizeof there[0]; i++) {
+        for (long n = 1; n < 8; n++) {
+            struct both b;
+
+            both_limited(&b, &(struct secure_limits){.handshakes = 1000000, .per_connection = 1000000});
+            for (size_t k = 0; k < there[i]; k++)
+                meet_anew(&b);
+            session_without_memory(&b, there[i], n);
+            both_close(&b);
+        }
+    }
+}
+
+static void test_no_memory_for_a_server(void **state)
+{
+    struct identity self;
+
+    (void)state;
+    identity_generate(&self);
+    countdown_set(1);
+    assert_null(secure_server_new(&self, &(struct secure_limits){0}, server_accept, NULL, NULL));
+    countdown_set(0);
+    secure_server_free(NULL);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_sessions_are_bounded),
+        cmocka_unit_test(test_sessions_of_a_key_are_bounded),
+        cmocka_unit_test(test_handshakes_are_bounded),
+        cmocka_unit_test(test_a_flood_leaves_room),
+        cmocka_unit_test(test_greetings_alone_cost_no_memory),
+        cmocka_unit_test(test_silent_sessions_end),
+        cmocka_unit_test(test_no_memory_for_a_session),
+        cmocka_unit_test(test_no_memory_for_a_server),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
