@@ -15,7 +15,6 @@
 #include <string.h>
 
 #include "coordinator/ledger/ledger.h"
-#include "coordinator/ledger/ledger_locks.h"
 #include "coordinator/ledger/ledger_table.h"
 #include "libtx/libtx.h"
 

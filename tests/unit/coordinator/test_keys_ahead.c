@@ -14,7 +14,13 @@ enum { GROUP = 7, LEFT = 1, STAYS, COMES, CLIENT };
 
 static struct buf entry; /* the only unapplied log entry */
 
-/* A stub for the log. */
+/* Stubs for the log. */
+void replog_get_status(const struct replog *r, struct replog_status *out)
+{
+    (void)r;
+    *out = (struct replog_status){.last_index = 9, .applied_index = 8};
+}
+
 void replog_each_ahead(const struct replog *r,
                        void (*f)(void *arg, uint64_t index, const void *data, size_t len), void *arg)
 {
