@@ -208,7 +208,7 @@ help:
 	@echo 'make manual          regenerate the sample files and the tables in docs/configuration.md'
 	@echo 'make fuzz            SECONDS=60 TARGET=t FUZZ_JOBS=2: bytes from outside, by libFuzzer; tests/fuzz/README.md'
 	@echo 'make model           the protocol model-checked with Spin; make model-full takes longer and checks more'
-	@echo 'make proof           demo, soak, simulator and model in turn, a verdict a line; docs/proof.md'
+	@echo 'make proof           demo, soak, simulator and model in turn, a verdict a line; docs/guarantees.md'
 	@echo 'make soak            MINUTES=1 SEED=s: random faults, and whether every record agrees with the banks'
 	@echo
 	@echo 'make sim             MINUTES=2 SEED=s: a group in one process, every interleaving under a seed'

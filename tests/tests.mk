@@ -124,7 +124,7 @@ tsan: build-tsan ; @$(MAKE) --no-print-directory V=tsan run-thread-tests
 run-thread-tests:
 	@tests/tools/run-tests $(B)/log $(THREADED)
 
-# Branch coverage of the protocol's core by the unit tests and the simulator: see docs/testing.md.
+# Branch coverage of the protocol's core by the unit tests and the simulator: see docs/contributing.md.
 PURE := coordinator/leader/commit_fsm.c participant/agent/branch_fsm.c libtx/txn/branch.c \
         $(filter-out %/restore.c %/backup.c,$(wildcard coordinator/ledger/*.c)) \
         $(wildcard libtx/shared/protocol/*.c libtx/shared/net/handshake*.c libtx/shared/db/postgresql.c)
@@ -183,7 +183,7 @@ model:
 model-full:
 	@tests/tools/install-deps model && MODEL_SECONDS=3600 MODEL_MEMORY_MB=12000 tests/model/check --full
 
-# Runs the main correctness checks and prints one result per line: see docs/proof.md.
+# Runs the main correctness checks and prints one result per line: see docs/guarantees.md.
 proof: deps
 	@tests/tools/install-deps model && $(call build,test,soak/soak) build/test/tests/demo/demo build/test/tests/sim/sim
 	@tests/tools/prove

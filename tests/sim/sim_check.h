@@ -1,4 +1,4 @@
-/* sim_check: checks the guarantees (docs/proof.md) whenever a branch changes in its resource, an application
+/* sim_check: checks the guarantees (docs/guarantees.md) whenever a branch changes in its resource, an application
  * gets an answer, a record is applied, or a leader hands out work.
  */
 #ifndef ASSENT_SIM_CHECK_H

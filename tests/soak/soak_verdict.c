@@ -1,4 +1,4 @@
-/* soak_verdict: checks the guarantees (docs/proof.md) at the end of a soak run, when everything is up again. It
+/* soak_verdict: checks the guarantees (docs/guarantees.md) at the end of a soak run, when everything is up again. It
  * compares the clients' own records, the receipts in the banks and the coordinators' answers. See soak.h.
  */
 #include <cjson/cJSON.h>
