@@ -1,12 +1,8 @@
 /* filter: lets the environment variable ASSENT_TEST select tests by name; * and ? are wildcards. Nothing calls
  * this file, so a program must link it by name. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdlib.h>
 
-#include <cmocka.h>
+#include "tests/lib/assertions.h"
 
 __attribute__((constructor)) static void select_tests(void)
 {

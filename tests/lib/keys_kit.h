@@ -4,20 +4,16 @@
 #ifndef ASSENT_TESTS_KEYS_KIT_H
 #define ASSENT_TESTS_KEYS_KIT_H
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include <cjson/cJSON.h>
-#include <cmocka.h>
 
 #include "libtx/shared/net/channel.h"
 #include "libtx/shared/net/keys.h"
 #include "libtx/shared/protocol/wire.h"
+#include "tests/lib/assertions.h"
 #include "tests/lib/kit.h"
 
 /* txadmin's exit codes, from its manual page. */

@@ -4,16 +4,10 @@
 #ifndef ASSENT_KIT_H
 #define ASSENT_KIT_H
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include "libtx/libtx_mariadb.h"
 #include "libtx/libtx_pg.h"
 #include "libtx/shared/net/channel.h"
+#include "tests/lib/assertions.h"
 #include "tests/lib/stock.h"
 #include "tests/lib/world.h"
 

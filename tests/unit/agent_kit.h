@@ -3,17 +3,11 @@
 #ifndef ASSENT_AGENT_KIT_H
 #define ASSENT_AGENT_KIT_H
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include <stdio.h>
 #include <string.h>
 
 #include "participant/agent/agent.h"
+#include "tests/lib/assertions.h"
 
 enum { GROUP = 7, SCAN_INTERVAL_MS = 30000 };
 

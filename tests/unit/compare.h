@@ -13,13 +13,9 @@
 #ifndef TESTS_COMPARE_H
 #define TESTS_COMPARE_H
 
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdbool.h>
-#include <stddef.h>
-#include <stdint.h>
 
-#include <cmocka.h>
+#include "tests/lib/assertions.h"
 
 struct compare_where {
     const char *actual, *expected; /* the source text of both expressions */

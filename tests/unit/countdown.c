@@ -1,14 +1,5 @@
 /* countdown: see countdown.h. Wraps the cmocka function that runs a program's tests. */
-#include "tests/unit/countdown.h"
-
-#include <cjson/cJSON.h>
-#include <nanomsg/nn.h>
-#include <raft.h>
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdatomic.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -18,9 +9,13 @@
 #include <time.h>
 #include <unistd.h>
 
-#include <cmocka.h>
+#include <cjson/cJSON.h>
+#include <nanomsg/nn.h>
+#include <raft.h>
 
 #include "libtx/shared/util/memory.h"
+#include "tests/lib/assertions.h"
+#include "tests/unit/countdown.h"
 
 enum {
     PASSED = 0,

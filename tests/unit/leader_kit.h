@@ -5,15 +5,12 @@
 #ifndef ASSENT_LEADER_KIT_H
 #define ASSENT_LEADER_KIT_H
 
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include <cmocka.h>
-
 #include "coordinator/leader/leader.h"
+#include "tests/lib/assertions.h"
 
 enum { KIT_REPLIES = 4096, KIT_ENTRIES = 256 };
 #define KIT_GROUP 0xabcdULL

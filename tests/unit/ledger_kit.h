@@ -5,16 +5,11 @@
 #ifndef ASSENT_TESTS_LEDGER_KIT_H
 #define ASSENT_TESTS_LEDGER_KIT_H
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include <cmocka.h>
-
 #include "coordinator/ledger/ledger.h"
+#include "tests/lib/assertions.h"
 
 enum { GROUP = 0x6001 };
 

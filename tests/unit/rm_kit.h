@@ -5,18 +5,13 @@
 #ifndef ASSENT_TESTS_RM_KIT_H
 #define ASSENT_TESTS_RM_KIT_H
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
-#include <cmocka.h>
-
 #include "participant/rm/pool.h"
+#include "tests/lib/assertions.h"
 #include "tests/lib/db_mock.h"
 #include "tests/unit/rm_clock_kit.h"
 

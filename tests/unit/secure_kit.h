@@ -5,17 +5,13 @@
 #ifndef ASSENT_TESTS_SECURE_KIT_H
 #define ASSENT_TESTS_SECURE_KIT_H
 
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdbool.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-#include <sodium.h>
 #include <string.h>
 
+#include <sodium.h>
+
 #include "libtx/shared/net/handshake_internal.h"
+#include "tests/lib/assertions.h"
 
 enum { ROOM = 1024, REQUEST = 7 };
 

@@ -1,5 +1,5 @@
 /* stepped_call_kit: runs a call step by step under a stopped clock, so that the test can move the clock between
- * two steps. Include it after cmocka.h, in only one file of a program. */
+ * two steps. Include it in only one file of a program. */
 #ifndef ASSENT_TESTS_STEPPED_CALL_KIT_H
 #define ASSENT_TESTS_STEPPED_CALL_KIT_H
 
@@ -7,6 +7,7 @@
 
 #include "libtx/client/rpc.h"
 #include "libtx/client/servers_internal.h"
+#include "tests/lib/assertions.h"
 #include "tests/lib/stopped_clock.h"
 #include "tests/unit/countdown.h"
 

@@ -5,23 +5,18 @@
 #ifndef ASSENT_TESTS_WAL_KIT_H
 #define ASSENT_TESTS_WAL_KIT_H
 
-#include <setjmp.h>
-#include <stdarg.h>
+#include <dirent.h>
 #include <stdbool.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include <cmocka.h>
-
-#include <dirent.h>
 #include <uv.h>
 
 #include "coordinator/wal/wal.h"
+#include "tests/lib/assertions.h"
 
 /* Directories */
 

@@ -2,17 +2,11 @@
 #ifndef ASSENT_TESTS_WIRE_HELP_H
 #define ASSENT_TESTS_WIRE_HELP_H
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include <stdlib.h>
 #include <string.h>
 
 #include "libtx/shared/protocol/wire.h"
+#include "tests/lib/assertions.h"
 
 static inline struct buf encoded(const struct wire_message *m)
 {

@@ -1,17 +1,12 @@
 /* test_power: a group recovers from a power failure, whichever majority starts, and in any order. It is set up
  * as in the manual: a node's keys file lists the keys that existed when the node was created, and an operator
  * added those of later nodes. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdio.h>
 #include <string.h>
 
-#include <cmocka.h>
-
 #include "libtx/libtx.h"
 #include "libtx/shared/net/keys.h"
+#include "tests/lib/assertions.h"
 #include "tests/lib/kit.h"
 
 enum { NODES = 3, SPARE = 4, COME_BACK_MS = 20000, APART_MS = 1500 };

@@ -1,17 +1,13 @@
 /* test_soak: short runs of tests/soak, which injects random faults under load and checks the results. Each run
  * prints its new seed. One run falsifies a bank's data, which soak must detect. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/wait.h>
 #include <unistd.h>
+
+#include "tests/lib/assertions.h"
 
 /* Finds ../soak/soak, relative to this program's directory. */
 static void soak_path(char *out, size_t size)

@@ -1,11 +1,7 @@
 /* first: makes a cmocka program exit at its first failed assertion, which is enough to detect a mutant. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <unistd.h>
 
-#include <cmocka.h>
+#include "tests/lib/assertions.h"
 
 __attribute__((visibility("default"))) void _fail(const char *const file, const int line)
 {

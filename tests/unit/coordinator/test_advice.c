@@ -1,13 +1,9 @@
 /* test_advice: every row of the advice table, and the conditions that select a row. */
-#include "coordinator/admin/advice.h"
-
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdbool.h>
-#include <stddef.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "coordinator/admin/advice.h"
+#include "tests/lib/assertions.h"
 
 enum { FIRST = 1, SECOND = 2, THIRD = 4, SILENT = 1 << 8, LONG_AGO = 60000 };
 

@@ -1,10 +1,6 @@
 /* test_audit: the escaping of audit lines, the audit file, and the counting of repeated denials. */
 #include <fcntl.h>
-#include <setjmp.h>
 #include <signal.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -12,10 +8,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include <cmocka.h>
-
 #include "coordinator/auth/audit.h"
 #include "libtx/shared/util/log.h"
+#include "tests/lib/assertions.h"
 
 static const uint8_t key_one[KEY_SIZE] = {1};
 

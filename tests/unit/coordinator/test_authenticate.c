@@ -1,15 +1,10 @@
 /* test_authenticate: which handshakes a node accepts, given its unapplied log entries and the keys that other
  * nodes report. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <string.h>
-
-#include <cmocka.h>
 
 #include "coordinator/auth/authenticate.h"
 #include "coordinator/ledger/record.h"
+#include "tests/lib/assertions.h"
 
 enum { GROUP = 7, LAST = 9, FIRST = 1, SECOND, ADDED, CLIENT, STRANGER, RENEWED };
 

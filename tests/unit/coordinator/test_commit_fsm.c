@@ -1,17 +1,12 @@
 /* test_commit_fsm: every row of commit's table, and every pair that it does not list. */
-#include "coordinator/leader/commit_fsm.h"
-
-#include <setjmp.h>
 #include <signal.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <string.h>
 #include <sys/resource.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include <cmocka.h>
+#include "coordinator/leader/commit_fsm.h"
+#include "tests/lib/assertions.h"
 
 /* The states of a transaction's two branches, as the table's guards distinguish them. */
 enum mix {

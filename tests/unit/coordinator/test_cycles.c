@@ -1,13 +1,10 @@
 /* test_cycles: properties of the search for cycles, on random graphs, against Floyd and Warshall's distances.
  */
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdbool.h>
 #include <stdlib.h>
 
-#include <cmocka.h>
-
 #include "coordinator/leader/cycles.h"
+#include "tests/lib/assertions.h"
 
 enum { NODES = 12, GRAPHS = 2000, FAR = 1000, RING = 50000 };
 

@@ -1,13 +1,8 @@
 /* test_file_operators: which entries of its keys file a node sends, and which of them the receiver accepts. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <string.h>
 
-#include <cmocka.h>
-
 #include "coordinator/auth/authenticate.h"
+#include "tests/lib/assertions.h"
 
 enum { SHOP = 1, OPS, OPS_TOO, KNOWN };
 

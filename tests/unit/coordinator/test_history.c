@@ -1,12 +1,6 @@
 /* test_history: the figures behind the status page's plots. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include "coordinator/http/page.h"
+#include "tests/lib/assertions.h"
 
 static void assert_printed(const struct history *h, uint64_t now_ms, const char *wanted)
 {

@@ -1,14 +1,9 @@
 /* test_keys_ahead: which keys a node trusts based on its unapplied log entries and on lists from other
  * nodes. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <string.h>
 
-#include <cmocka.h>
-
 #include "coordinator/auth/authenticate.h"
+#include "tests/lib/assertions.h"
 
 enum { GROUP = 7, LEFT = 1, STAYS, COMES, CLIENT };
 

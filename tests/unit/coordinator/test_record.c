@@ -1,15 +1,10 @@
 /* test_record: encoding and decoding every type of record, and reading hostile or damaged entries. */
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdbool.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include <cmocka.h>
-
 #include "coordinator/ledger/record.h"
+#include "tests/lib/assertions.h"
 #include "tests/unit/countdown.h"
 
 static const char name63[] = "123456789012345678901234567890123456789012345678901234567890123";

@@ -1,15 +1,10 @@
 /* test_replog_message: the decoder rejects input that libraft would not accept. */
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdbool.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 #include <string.h>
 
 #include "coordinator/raft/message.h"
 #include "coordinator/raft/replog_internal.h"
+#include "tests/lib/assertions.h"
 
 struct member {
     uint64_t id;

@@ -1,13 +1,7 @@
 /* test_save: txadmin starts a backup or a restore point again if the coordinator drops the ledger between two
  * pieces, as after a change of leader. The coordinator is scripted. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include "coordinator/txadmin/txadmin.h"
+#include "tests/lib/assertions.h"
 #include "tests/unit/coordinator_kit.h"
 
 static atomic_uint n_begun, n_dropped;

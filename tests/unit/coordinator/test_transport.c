@@ -4,21 +4,18 @@
  */
 #include <arpa/inet.h>
 #include <netinet/in.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include <cmocka.h>
 #include <nanomsg/nn.h>
 #include <nanomsg/reqrep.h>
 #include <sodium.h>
 
 #include "coordinator/raft/transport.h"
 #include "libtx/shared/util/buf.h"
+#include "tests/lib/assertions.h"
 
 enum { PATIENCE_MS = 5000 };
 

@@ -1,16 +1,11 @@
 /* test_txadmin_request: which coordinator gets txadmin's question, and how often. The coordinators are
  * scripted. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <sys/syscall.h>
 #include <time.h>
 
-#include <cmocka.h>
-
 #include "coordinator/txadmin/txadmin.h"
 #include "libtx/client/rpc_internal.h"
+#include "tests/lib/assertions.h"
 #include "tests/unit/coordinator_kit.h"
 
 /* A multicast address: TCP cannot connect to it, so no packet leaves even if the guard fails. */

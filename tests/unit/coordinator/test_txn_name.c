@@ -1,17 +1,12 @@
 /* test_txn_name: business names in the client, on the wire and in a decision's record; and the client's
  * counters.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <string.h>
-
-#include <cmocka.h>
 
 #include "coordinator/leader/txn_name.h"
 #include "libtx/client/open_txns.h"
 #include "libtx/client/stats.h"
+#include "tests/lib/assertions.h"
 
 static struct wire_scratch scratch;
 

@@ -1,16 +1,11 @@
 /* test_wal_image: how much of a large segment is read when the daemon starts, and what is found in it. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 #include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
 #include "coordinator/wal/recover.h"
+#include "tests/lib/assertions.h"
 
 enum { SIZE = 1 << 30, FEW = 1 << 20, SEQUENCE = 1, SALT = 77 };
 

@@ -1,14 +1,8 @@
 /* test_commit: how transactions end for any answers from the branches and the coordinator. Runs thousands of
  * random scripts against a fake coordinator and a fake driver, and checks the invariants after each. A failure
  * prints the seed; set TEST_SEED in the environment to repeat it. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include "libtx/txn/txn.h"
+#include "tests/lib/assertions.h"
 #include "tests/unit/coordinator_kit.h"
 
 enum { SCRIPTS = 2500, STAGED_LEAST = 300, BRANCHES = 3, OPS = OP_ROLLBACK_PREPARED + 1 };

@@ -1,14 +1,8 @@
 /* Tests how a client handles the coordinator's answer to a request for a decision, or the lack of one. The
  * coordinator and the branches are scripted. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include "libtx/client/servers_internal.h"
 #include "libtx/txn/txn.h"
+#include "tests/lib/assertions.h"
 #include "tests/unit/coordinator_kit.h"
 
 enum { COMMITS = 3, SHORT_MS = 400, LONG_MS = 2200 };

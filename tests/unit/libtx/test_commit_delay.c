@@ -1,14 +1,9 @@
 /* test_commit_delay: when a request for a decision waits for those of other threads. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdlib.h>
-
-#include <cmocka.h>
 
 #include "libtx/client/client.h"
 #include "libtx/client/rpc.h"
+#include "tests/lib/assertions.h"
 #include "tests/lib/stopped_clock.h"
 #include "tests/unit/coordinator_kit.h"
 #include "tests/unit/countdown.h"

@@ -1,15 +1,9 @@
 /* Tests which branches, and which evidence, a client lists in its request for a decision. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include <stdio.h>
 #include <string.h>
 
 #include "libtx/txn/commit_internal.h"
+#include "tests/lib/assertions.h"
 
 /* In the order of enum branch_state. */
 static const char *const states[] = {"active",    "writer",    "prepared",    "unknown", "refused",

@@ -1,17 +1,11 @@
 /* Tests of the timing at the end of a transaction: when the client retries a busy branch, when it gives up on a
  * silent one, and which error it returns. They use a fake clock and no coordinator. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include <stdio.h>
 #include <string.h>
 #include <time.h>
 
 #include "libtx/txn/commit_internal.h"
+#include "tests/lib/assertions.h"
 
 enum { LOG = 4096, BEGAN_MS = 1000000 };
 

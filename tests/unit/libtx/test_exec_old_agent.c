@@ -1,13 +1,7 @@
 /* test_exec_old_agent: an old agent rejects WIRE_EXEC_BINARY. The client falls back to WIRE_EXEC, and keeps to
  * that for the rest of the connection. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include "libtx/libtx.h"
+#include "tests/lib/assertions.h"
 #include "tests/unit/coordinator_kit.h"
 
 static struct buf cells;

@@ -1,13 +1,7 @@
 /* test_exec_unanswered: a statement fails without showing whether it has ended its own branch. The table has
  * the answers of agents and coordinators of each release, and what the application must hear. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include "libtx/libtx.h"
+#include "tests/lib/assertions.h"
 #include "tests/unit/coordinator_kit.h"
 
 #define PG_IDENTITY "7001/16384 bank"

@@ -1,12 +1,6 @@
 /* test_exec_victim: a deadlock's victim stops waiting for a statement, which then commits the branch itself. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include "libtx/txn/remote.h"
+#include "tests/lib/assertions.h"
 #include "tests/unit/coordinator_kit.h"
 
 static txn *_Atomic victim;

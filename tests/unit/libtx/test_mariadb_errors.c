@@ -2,16 +2,11 @@
  * test_mariadb_errors: how MariaDB's replies change a branch's state, and their error messages. Needs no
  * server.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdio.h>
 #include <string.h>
 
-#include <cmocka.h>
-
 #include "libtx/mariadb/query.h"
+#include "tests/lib/assertions.h"
 
 static const enum branch_op ops[] = {OP_ASK,      OP_COMMIT_READ_ONLY, OP_PREPARE,          OP_COMMIT,
                                      OP_ROLLBACK, OP_COMMIT_PREPARED,  OP_ROLLBACK_PREPARED};

@@ -1,14 +1,8 @@
 /* test_parallel_commit: parallel commit in the client, with a fake coordinator and a fake driver. Each row
  * gives the votes, the coordinator's answers and their order, and the expected result, requests and branch
  * states. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include "libtx/txn/txn.h"
+#include "tests/lib/assertions.h"
 #include "tests/unit/coordinator_kit.h"
 
 enum { BRANCHES = 2, OPS = OP_ROLLBACK_PREPARED + 1, SOON_MS = 2000 };

@@ -1,16 +1,11 @@
 /*
  * test_pg_errors: how PostgreSQL's replies change a branch's state, and their error messages. Needs no server.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdio.h>
 #include <string.h>
 
-#include <cmocka.h>
-
 #include "libtx/postgresql/query.h"
+#include "tests/lib/assertions.h"
 
 static struct pg_response tag(const char *text)
 {

@@ -1,15 +1,10 @@
 /* test_pg_track: what a connection's results say about the transaction that was enlisted: txn_state.c, without
  * a server. What servers really answer is in tests/e2e/commit/test_connection_reuse.c.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <string.h>
 
-#include <cmocka.h>
-
 #include "libtx/postgresql/txn_state.h"
+#include "tests/lib/assertions.h"
 
 /* Tracks these results. Each is a command tag, or "!" and the SQLSTATE of an error. */
 static struct pg_track after(const char *const *results, bool in_block)

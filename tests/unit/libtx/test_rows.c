@@ -2,16 +2,11 @@
  * test_rows: how an application sees an agent's answer (rows.h), which may be anything that wire_decode()
  * accepts.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 #include <limits.h>
 #include <stdlib.h>
 
 #include "libtx/txn/rows.h"
+#include "tests/lib/assertions.h"
 
 static txn_rows *take(const struct wire_rows *w)
 {

@@ -5,22 +5,18 @@
 #include <netinet/in.h>
 #include <poll.h>
 #include <pthread.h>
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdatomic.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include <cmocka.h>
 #include <nanomsg/nn.h>
 #include <nanomsg/reqrep.h>
 
 #include "libtx/client/rpc.h"
+#include "tests/lib/assertions.h"
 #include "tests/unit/coordinator_kit.h"
 #include "tests/unit/stepped_call_kit.h"
 

@@ -1,13 +1,8 @@
 /* test_rpc_batch: concurrent requests for decisions are batched into one message. Uses real sockets. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdio.h>
 
-#include <cmocka.h>
-
 #include "libtx/client/rpc.h"
+#include "tests/lib/assertions.h"
 #include "tests/unit/coordinator_kit.h"
 
 static int mute(struct kit *k, const struct wire_message *in, struct wire_message *out)

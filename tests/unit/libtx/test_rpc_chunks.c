@@ -1,18 +1,13 @@
 /* test_rpc_chunks: large messages in parts, between the client's calls and the agent's depot. One thread plays
  * both ends, so the order of messages does not depend on time. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
-#include <cmocka.h>
-
 #include "libtx/client/rpc.h"
 #include "participant/agent/chunks.h"
+#include "tests/lib/assertions.h"
 #include "tests/unit/countdown.h"
 
 enum { CALLS = 3, LARGE = 3 * CHUNK_BYTES - 1000, SMALL = 10, MARK = 5, PATIENCE_MS = 30000 };

@@ -1,13 +1,7 @@
 /* test_rpc_older: a coordinator of the previous release stalls, and then refuses every copy of a request that
  * was too new for it. The test's own thread plays the coordinator. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include "libtx/client/rpc_internal.h"
+#include "tests/lib/assertions.h"
 #include "tests/unit/coordinator_kit.h"
 #include "tests/unit/countdown.h"
 

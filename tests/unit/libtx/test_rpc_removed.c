@@ -1,12 +1,6 @@
 /* test_rpc_removed: a coordinator leaves the group while a call waits for its answer. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include "libtx/client/rpc.h"
+#include "tests/lib/assertions.h"
 #include "tests/unit/coordinator_kit.h"
 #include "tests/unit/countdown.h"
 

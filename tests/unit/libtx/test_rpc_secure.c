@@ -1,14 +1,9 @@
 /* test_rpc_secure: which peers libtx trusts, what it reports when a peer refuses it, and how quickly it
  * reconnects to a restarted coordinator. Uses real sockets. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 #include <sodium.h>
 
 #include "libtx/client/rpc.h"
+#include "tests/lib/assertions.h"
 #include "tests/unit/coordinator_kit.h"
 #include "tests/unit/stepped_call_kit.h"
 

@@ -1,12 +1,6 @@
 /* test_snapshot_pause: a hold that fails does not leave commits paused at the leader. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include "libtx/txn/snapshot.h"
+#include "tests/lib/assertions.h"
 #include "tests/unit/coordinator_kit.h"
 #include "tests/unit/countdown.h"
 

@@ -1,15 +1,10 @@
 /* test_agent_auth: which client keys an agent accepts, and how it limits the logging of denials. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 #include <stdio.h>
 #include <string.h>
 
 #include "libtx/shared/util/log.h"
 #include "participant/agent/auth.h"
+#include "tests/lib/assertions.h"
 #include "tests/unit/countdown.h"
 
 enum { MANY = KEY_LIMIT };

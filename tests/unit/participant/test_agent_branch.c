@@ -1,18 +1,12 @@
 /* Tests how an agent handles one branch. After each work item from the coordinator and each answer from the
  * resource, they check the agent's next operation and its report. The agent runs without a network, on a fake
  * clock. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "participant/agent/agent.h"
+#include "tests/lib/assertions.h"
 
 enum { GROUP = 7, LOG = 4096, STEPS = 12 };
 

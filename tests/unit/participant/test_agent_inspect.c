@@ -2,19 +2,14 @@
  * test_questions: the agent queries its databases for applications and operators. A silent database must leave
  * room for queries to the others. The agent's loop does not run here.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include <stdio.h>
 #include <string.h>
+
 #include <uv.h>
 
 #include "participant/agent/agent.h"
 #include "participant/agent/inspect.h"
+#include "tests/lib/assertions.h"
 
 enum { GROUP = 7, MANY = 4096 };
 

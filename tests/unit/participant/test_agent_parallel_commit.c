@@ -1,14 +1,8 @@
 /* test_agent_parallel_commit: how an agent settles a branch of a staged transaction: which database session it
  * ends, how it votes, and what it reports while it cannot vote. A real agent runs against a fake resource
  * manager and a fake coordinator. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include "participant/agent/agent.h"
+#include "tests/lib/assertions.h"
 #include "tests/unit/coordinator_kit.h"
 
 enum { WAIT_MS = 10000, RESEND_MS = 50, QUIET_MS = 1500, ANSWERS = 4, REPORTS = 16 };

@@ -2,19 +2,14 @@
  * test_scan: how the agent handles a page of prepared branches, which may be stale when it arrives. No loop
  * runs: each test requests a page, changes something, and then delivers the page.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include <stdio.h>
 #include <string.h>
+
 #include <uv.h>
 
 #include "libtx/shared/util/log.h"
 #include "participant/agent/agent.h"
+#include "tests/lib/assertions.h"
 
 enum { GROUP = 7, LONG_MS = 60000 };
 

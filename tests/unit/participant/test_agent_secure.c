@@ -1,15 +1,10 @@
 /* test_agent_secure: who may execute statements at an agent, and who owns a branch. An embedded participant, a
  * fake coordinator and several clients talk over real sockets. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 #include <sodium.h>
 
 #include "libtx/client/rpc.h"
 #include "libtx/libtx_participant.h"
+#include "tests/lib/assertions.h"
 #include "tests/unit/coordinator_kit.h"
 
 /* shop has two keys. */

@@ -1,17 +1,12 @@
 /* test_allowlist: the named statements that an agent can be restricted to: reading the file and resolving
  * names. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
 #include "participant/agent/allowlist.h"
+#include "tests/lib/assertions.h"
 
 static char path[] = "/tmp/assent-named-XXXXXX";
 

@@ -1,16 +1,11 @@
 /* Tests of the agent's branch state machine: every row of its table, every illegal pair of state and event, and
  * a walk through all reachable states. The walk checks that operations never overlap, that every answer of the
  * resource has a row, that a decision is never reversed, and that no branch gets stuck. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 #include <string.h>
 
 #include "libtx/shared/protocol/wire.h"
 #include "participant/agent/branch_fsm.h"
+#include "tests/lib/assertions.h"
 
 /* rows */
 

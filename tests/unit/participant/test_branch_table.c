@@ -1,17 +1,12 @@
 /* Tests of the agent's table of branches: its capacity and its marks. A mark lets the agent distinguish a
  * statement from a late duplicate, and a branch from another one of the same name. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "participant/agent/agent.h"
 #include "participant/agent/branch_table.h"
+#include "tests/lib/assertions.h"
 
 enum { FAR_TOO_MANY = 100000, ROOM = 32768 };
 

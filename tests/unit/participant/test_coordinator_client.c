@@ -2,24 +2,19 @@
  * test_pull: an agent's reports arrive, even if the coordinator rejects one as malformed. The agent's real pull
  * and outbox talk to a mock coordinator over sockets, in clear text or encrypted.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include <netinet/in.h>
-#include <sodium.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
+
+#include <sodium.h>
 #include <uv.h>
 
 #include "libtx/shared/util/log.h"
 #include "participant/agent/coordinator_client.h"
 #include "participant/agent/outbox.h"
+#include "tests/lib/assertions.h"
 #include "tests/lib/slow.h"
 #include "tests/lib/stopped_clock.h"
 #include "tests/unit/countdown.h"

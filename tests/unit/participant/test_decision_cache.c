@@ -1,11 +1,6 @@
 /* test_decision_cache: an agent keeps the newest decisions that it received, and evicts the oldest. */
 #include "participant/agent/decision_cache.h"
-
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-
-#include <cmocka.h>
+#include "tests/lib/assertions.h"
 
 static struct txid transaction(uint64_t sequence)
 {

@@ -2,14 +2,8 @@
  * test_pg_growth: how many connections the agent opens, depending on how the server's throughput grows with
  * them.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include "participant/postgresql/pool_size.h"
+#include "tests/lib/assertions.h"
 
 enum { TURN_MS = 10, MOST = 32 };
 

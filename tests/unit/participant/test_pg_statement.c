@@ -1,12 +1,6 @@
 /* test_pg_statement: which statements and command tags the agent treats as ending a branch's transaction. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include "participant/postgresql/driver.h"
+#include "tests/lib/assertions.h"
 
 static void assert_all(const char *const *sql, size_t n, enum pg_statement want)
 {

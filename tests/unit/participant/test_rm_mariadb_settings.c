@@ -1,11 +1,4 @@
 /* Tests of a MariaDB resource's settings as an operator writes them. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -13,6 +6,7 @@
 #include <unistd.h>
 
 #include "participant/mariadb/driver.h"
+#include "tests/lib/assertions.h"
 
 static const char *or_dash(const char *text)
 {

@@ -1,13 +1,8 @@
 /* test_rm_pg_cache: the names of cached statements, and the cache's limits. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <string.h>
 
-#include <cmocka.h>
-
 #include "participant/postgresql/pipeline.h"
+#include "tests/lib/assertions.h"
 
 static struct pg_cache cache;
 static char name[PG_CACHE_NAME_SIZE];

@@ -2,18 +2,12 @@
  * test_service_jobs: how resource manager calls reach a program's callbacks and return (service.h). No agent
  * runs.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "participant/service/service.h"
+#include "tests/lib/assertions.h"
 
 enum { LISTED = 7 };
 

@@ -1,15 +1,9 @@
 /* test_service_open: a participant that cannot be opened, or finds no coordinator (libtx_participant.h). */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include <pthread.h>
 #include <sys/resource.h>
 
 #include "libtx/libtx_participant.h"
+#include "tests/lib/assertions.h"
 
 #define BRANCH "assent-00000000000000ab-7-9-00000000000000cd-1"
 

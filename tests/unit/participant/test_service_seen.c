@@ -1,15 +1,9 @@
 /* test_service_seen: what the service remembers of a program's lists of prepared branches (seen.h). */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include <string.h>
 
 #include "libtx/shared/protocol/txid.h"
 #include "participant/service/seen.h"
+#include "tests/lib/assertions.h"
 #include "tests/unit/countdown.h"
 
 #define BRANCH "assent-00000000000000ab-7-9-00000000000000cd-1"

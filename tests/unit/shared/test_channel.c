@@ -1,15 +1,8 @@
 /* test_channel: encrypted requests and replies over nanomsg. The handshake runs automatically, survives a
  * restart of the server, and reports why it fails. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdbool.h>
-#include <stddef.h>
-#include <stdint.h>
-
 #include <arpa/inet.h>
-#include <cmocka.h>
 #include <poll.h>
-#include <sodium.h>
+#include <stdbool.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/socket.h>
@@ -17,8 +10,11 @@
 #include <time.h>
 #include <unistd.h>
 
+#include <sodium.h>
+
 #include "libtx/shared/net/channel.h"
 #include "libtx/shared/net/stream.h"
+#include "tests/lib/assertions.h"
 #include "tests/lib/sp.h"
 
 enum { LIMIT = 1 << 20, WAIT_MS = 5000, STEP_MS = 5, AGAIN_MS = 1000 /* pause after a refusal */ };

@@ -1,11 +1,4 @@
 /* test_conf: every type of setting, from a file and from flags, and every error message (conf.h). */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -14,6 +7,7 @@
 #include <unistd.h>
 
 #include "libtx/shared/util/conf.h"
+#include "tests/lib/assertions.h"
 
 static struct {
     char *listen, *data_dir, *note;

@@ -1,15 +1,9 @@
 /* test_context: formatting and parsing of contexts, and invalid texts (txid.h). */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include <stdio.h>
 #include <string.h>
 
 #include "libtx/shared/protocol/txid.h"
+#include "tests/lib/assertions.h"
 
 static const char *const good = "assent1:00000000000000ab-7-9-00000000000000cd:3:4:60000:stock";
 

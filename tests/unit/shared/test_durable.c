@@ -1,20 +1,15 @@
 /* test_durable: new and removed names reach the disk before anything relies on them. */
 #include <errno.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include <cmocka.h>
-
 #include "coordinator/group/restore.h"
 #include "coordinator/txadmin/cmd_restore_point.h"
 #include "coordinator/txadmin/save.h"
 #include "libtx/shared/net/keys.h"
+#include "tests/lib/assertions.h"
 
 static char dir[256], path[300];
 static bool is_on_disk; /* whether `path` existed when `dir` was last synced */

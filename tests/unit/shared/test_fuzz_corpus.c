@@ -2,22 +2,17 @@
  * and on mutations of both (tests/fuzz/fuzz.h).
  *
  * A failure prints the mutation's number. ASSENT_FUZZ="target number" runs only that mutation. */
-#include <setjmp.h>
-#include <stdarg.h>
+#include <dirent.h>
+#include <signal.h>
 #include <stdbool.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-
-#include <cmocka.h>
-#include <dirent.h>
-#include <signal.h>
 #include <unistd.h>
 
 #include "tests/fuzz/fuzz.h"
 #include "tests/fuzz/mutate.h"
+#include "tests/lib/assertions.h"
 
 enum { INPUTS = 2048, LIMIT = 1 << 16 };
 

@@ -1,15 +1,12 @@
 /* test_http_guard: the settings of the HTTP endpoint, its token file and its host names. Nothing listens. */
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/mman.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include <cmocka.h>
-
 #include "libtx/shared/daemon/http.h"
+#include "tests/lib/assertions.h"
 
 #define TOKEN "0123456789abcdef+/=="
 

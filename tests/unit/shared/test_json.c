@@ -1,15 +1,11 @@
 /* test_json: integers keep all their digits, however often JSON is printed and parsed (json.h). */
 #include <inttypes.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include <cmocka.h>
-
 #include "libtx/shared/util/json.h"
+#include "tests/lib/assertions.h"
 
 /* Values around the points where a double, or cJSON's printing of it, loses digits. */
 static const uint64_t numbers[] = {0,

@@ -1,14 +1,7 @@
 /* test_keys: key pairs and their files, keys files, roles and grants; net/keys.h's settings. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdbool.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 #include <errno.h>
 #include <signal.h>
-#include <sodium.h>
+#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -16,7 +9,10 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include <sodium.h>
+
 #include "libtx/shared/net/keys.h"
+#include "tests/lib/assertions.h"
 
 static char directory[128];
 

@@ -1,15 +1,9 @@
 /* test_listener: which addresses a listener accepts, who can reach it there, and the errors for other
  * addresses. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdbool.h>
-#include <stddef.h>
-#include <stdint.h>
-
 #include <arpa/inet.h>
-#include <cmocka.h>
 #include <netdb.h>
 #include <netinet/in.h>
+#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -17,6 +11,7 @@
 #include <unistd.h>
 
 #include "libtx/shared/net/listener.h"
+#include "tests/lib/assertions.h"
 
 enum { LIMIT = 1 << 20 };
 

@@ -1,17 +1,12 @@
 /* test_log: a log line stays one well-formed line, whatever its values contain (log.h). */
 #include <inttypes.h>
 #include <limits.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
 
 #include "libtx/shared/util/log.h"
+#include "tests/lib/assertions.h"
 
 static char last[8192];
 

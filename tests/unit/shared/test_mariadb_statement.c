@@ -1,12 +1,6 @@
 /* test_mariadb_statement: which statements the agent treats as ending a branch, in any version of MariaDB. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include "libtx/shared/db/mariadb_statement.h"
+#include "tests/lib/assertions.h"
 
 static void assert_all(const char *const *sql, size_t n, bool want)
 {

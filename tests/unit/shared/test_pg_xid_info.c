@@ -2,18 +2,13 @@
  * test_pg_proof: formatting and parsing a PostgreSQL vote's evidence and a backend's identity, and reading
  * timeline histories. Needs no server.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdio.h>
 #include <string.h>
-
-#include <cmocka.h>
 
 #include "libtx/postgresql/txn_state.h"
 #include "libtx/shared/db/postgresql.h"
 #include "participant/postgresql/driver.h"
+#include "tests/lib/assertions.h"
 
 static void same(const struct pg_xid_info *a, const struct pg_xid_info *b)
 {

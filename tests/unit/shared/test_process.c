@@ -1,12 +1,5 @@
 /* test_process: the state of a process after harden(), and notifications to the service manager (process.h,
  * process.h). */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include <linux/capability.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -20,6 +13,7 @@
 #include <unistd.h>
 
 #include "libtx/shared/daemon/process.h"
+#include "tests/lib/assertions.h"
 
 /* Hardening. It cannot be undone, so it runs in a child process. */
 

@@ -1,16 +1,10 @@
 /* test_ranges: random additions and removals against a plain array of bits, and the ends of the number range
  * (ranges.h). */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include <stdio.h>
 #include <stdlib.h>
 
 #include "libtx/shared/protocol/ranges.h"
+#include "tests/lib/assertions.h"
 
 enum { NUMBERS = 128, STEPS = 20000 };
 

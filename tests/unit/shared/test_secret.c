@@ -1,12 +1,6 @@
 /* test_secret: detecting passwords in settings (conninfo.h). Every form that libpq accepts must be detected. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include "libtx/shared/util/conninfo.h"
+#include "tests/lib/assertions.h"
 
 static void test_passwords(void **state)
 {

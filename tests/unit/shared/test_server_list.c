@@ -1,15 +1,11 @@
 /* test_server_list: the list of coordinators, and when a program reconnects to one or forgets it
  * (server_list.h).
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdint.h>
 #include <string.h>
-
-#include <cmocka.h>
 
 #include "libtx/client/servers_internal.h"
 #include "libtx/shared/net/server_list.h"
+#include "tests/lib/assertions.h"
 
 static const struct channel_state closed = {.open = false}, ready = {.open = true};
 

@@ -1,11 +1,7 @@
 /* test_sim: a short run of the simulator (tests/sim), which is a program of its own. A seed always gives the
  * same run, the invariants hold for many seeds, and every rule that is broken on purpose is detected. make
  * sim-nightly runs it for longer. */
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdbool.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -13,7 +9,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include <cmocka.h>
+#include "tests/lib/assertions.h"
 
 /* The address sanitizer makes the simulator five times slower. */
 #ifdef __SANITIZE_ADDRESS__

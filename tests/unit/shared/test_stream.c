@@ -2,15 +2,9 @@
  * test_stream: a caller's connection to a server that the test plays. The stream must make its descriptor
  * readable whenever it has work to do.
  */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdbool.h>
-#include <stddef.h>
-#include <stdint.h>
-
 #include <arpa/inet.h>
-#include <cmocka.h>
 #include <poll.h>
+#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -18,6 +12,7 @@
 #include <unistd.h>
 
 #include "libtx/shared/net/stream.h"
+#include "tests/lib/assertions.h"
 #include "tests/lib/sp.h"
 #include "tests/unit/countdown.h"
 

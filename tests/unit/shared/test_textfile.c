@@ -1,10 +1,4 @@
 /* test_textfile: files as editors save them, and the lines of settings in them (textfile.h, conf_line.h). */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -12,6 +6,7 @@
 
 #include "libtx/shared/util/conf_line.h"
 #include "libtx/shared/util/textfile.h"
+#include "tests/lib/assertions.h"
 
 /* Appends "number:line;" to what `arg` points to. */
 static int note_line(void *arg, char *line, unsigned number, struct tx_error *e)

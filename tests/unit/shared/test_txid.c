@@ -1,17 +1,11 @@
 /* test_txid: the names of transactions and branches (txid.h), and the helpers in buf.h and err.h. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include <stdlib.h>
 #include <string.h>
 
 #include "libtx/shared/protocol/txid.h"
 #include "libtx/shared/util/buf.h"
 #include "libtx/shared/util/err.h"
+#include "tests/lib/assertions.h"
 
 /* txid */
 

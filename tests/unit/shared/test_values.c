@@ -1,12 +1,6 @@
 /* test_values: the text of typed parameters. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include "libtx/shared/db/values.h"
+#include "tests/lib/assertions.h"
 
 #define ZEROS_10 "0000000000"
 #define ZEROS_30 ZEROS_10 ZEROS_10 ZEROS_10

@@ -1,16 +1,10 @@
 /* test_wire_batch: batches of several messages (wire_batch.h), valid and malformed. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include <string.h>
 
 #include "libtx/shared/protocol/wire.h"
 #include "libtx/shared/protocol/wire_batch.h"
 #include "libtx/shared/util/err.h"
+#include "tests/lib/assertions.h"
 
 static void parts_come_back(void **state)
 {

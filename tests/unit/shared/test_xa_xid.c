@@ -1,15 +1,9 @@
 /* test_xa_xid: how a branch's XID is spelled (mariadb.h), and which XIDs are rejected as foreign. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include <stdio.h>
 #include <string.h>
 
 #include "libtx/shared/db/mariadb.h"
+#include "tests/lib/assertions.h"
 
 static const struct txid ids[] = {
     {1, 1, 1, 0},
