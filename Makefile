@@ -132,7 +132,12 @@ pc_file = sed -e 's|@PREFIX@|$(PREFIX)|; s|@VERSION@|$(VERSION)|; s|@PG_CFLAGS@|
 COMPLETIONS := $(addprefix share/bash-completion/completions/,$(notdir $(PROGRAMS)))
 install_text := install -m644 /dev/stdin
 # These keep their paths below share/assent, so that the links between them work there.
-MANUAL := README.md LICENSE $(wildcard docs/*.* docs/man/* examples/*.* examples/*/* tests/*/README.md tests/*/*/README.md)
+MANUAL := README.md LICENSE $(wildcard docs/*.* docs/man/* examples/*.* examples/*/* tests/*/README.md tests/*/*/README.md) \
+          tests/bench/bench.json
+# OLD:NEW for each page that an earlier release installed. Its path stays, as a link.
+MOVED_PAGES := packages.md:install.md setup.md:install.md sizing.md:operations.md resources.md:databases.md \
+               metrics.md:monitoring.md status-page.md:monitoring.md proof.md:guarantees.md testing.md:contributing.md \
+               bench.json:../tests/bench/bench.json
 
 install: all
 	install -d "$(ROOT)/sbin" "$(ROOT)/bin" "$(ROOT)/lib/pkgconfig" "$(ROOT)/include" \
@@ -147,6 +152,7 @@ install: all
 	for page in $(notdir $(wildcard docs/man/*)); do \
 	  sed 's|/usr/local/|$(PREFIX)/|' docs/man/$$page | $(install_text) "$(ROOT)/share/man/man$${page##*.}/$$page" || exit; done
 	for file in $(MANUAL); do install -D -m644 $$file "$(ROOT)/share/assent/$$file" || exit; done
+	for page in $(MOVED_PAGES); do ln -sf $${page#*:} "$(ROOT)/share/assent/docs/$${page%:*}" || exit; done
 	ln -sfnT ../assent/docs "$(ROOT)/share/doc/assent"
 	for file in $(COMPLETIONS); do install -D -m644 libtx/packaging/completion.bash "$(ROOT)/$$file" || exit; done
 	install -m644 sql/* "$(ROOT)/share/assent/sql"

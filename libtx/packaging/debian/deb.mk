@@ -1,4 +1,4 @@
-# Debian packages: see docs/packages.md. Included by the Makefile.
+# Debian packages: see docs/install.md. Included by the Makefile.
 
 deb: deps
 	@tests/tools/install-deps deb

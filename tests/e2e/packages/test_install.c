@@ -97,6 +97,14 @@ static void test_man_pages_name_installed_files(void **state)
                root));
 }
 
+static void test_pages_of_earlier_releases_stay_readable(void **state)
+{
+    (void)state;
+    free(shell("cd %s/usr/share/doc/assent && ls -L bench.json bench.svg "
+               "packages.md setup.md sizing.md resources.md metrics.md status-page.md proof.md testing.md",
+               root));
+}
+
 /* No file may be left, even if the path contains a space. */
 static void test_uninstall(void **state)
 {
@@ -266,6 +274,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_files),
         cmocka_unit_test(test_man_pages_name_installed_files),
+        cmocka_unit_test(test_pages_of_earlier_releases_stay_readable),
         cmocka_unit_test(test_uninstall),
         cmocka_unit_test(test_exported_symbols),
         cmocka_unit_test(test_archive_with_link_time_optimization),
