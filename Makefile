@@ -10,6 +10,8 @@ PREFIX   ?= /usr/local
 DESTDIR  ?=
 CC       ?= cc
 WERROR   ?= -Werror
+# Searching the built-in rules for every header would slow down each run of make.
+MAKEFLAGS += --no-builtin-rules
 
 # What is built
 
@@ -102,7 +104,8 @@ FLAGS_fuzz    := -O1 -fsanitize=fuzzer-no-link,address,undefined,float-cast-over
 FLAGS_tsan    := -O1 -fsanitize=thread -DASSENT_CRASH_POINTS
 FLAGS_cov     := -O0 --coverage -fprofile-update=atomic -DASSENT_CRASH_POINTS -DASSENT_COVERAGE
 
-CPPFLAGS += -I. -D_GNU_SOURCE $(shell pkg-config --cflags $(PACKAGES) 2>/dev/null)
+PACKAGE_CFLAGS := $(shell pkg-config --cflags $(PACKAGES) 2>/dev/null)
+CPPFLAGS += -I. -D_GNU_SOURCE $(PACKAGE_CFLAGS)
 CFLAGS   ?= -g
 ALL_CFLAGS = -std=c11 $(FLAGS_$(V)) -fPIC -fvisibility=hidden -pthread -Wall -Wextra -Wshadow -Wconversion \
              -Wmissing-prototypes -Wstrict-prototypes $(WERROR) -MMD -MP $(CPPFLAGS) $(CFLAGS)
@@ -138,6 +141,8 @@ MANUAL := README.md LICENSE $(wildcard docs/*.* docs/man/* examples/*.* examples
 MOVED_PAGES := packages.md:install.md setup.md:install.md sizing.md:operations.md resources.md:databases.md \
                metrics.md:monitoring.md status-page.md:monitoring.md proof.md:guarantees.md testing.md:contributing.md \
                bench.json:../tests/bench/bench.json
+# FOLDER:OLD. The README of tests/FOLDER is also installed in tests/OLD, where release 0.2.0 has it.
+MOVED_READMES := e2e/packages:deb tools/lint:lint tools/manual:manual tools/mutants:mutants
 
 install: all
 	install -d "$(ROOT)/sbin" "$(ROOT)/bin" "$(ROOT)/lib/pkgconfig" "$(ROOT)/include" \
@@ -153,6 +158,8 @@ install: all
 	  sed 's|/usr/local/|$(PREFIX)/|' docs/man/$$page | $(install_text) "$(ROOT)/share/man/man$${page##*.}/$$page" || exit; done
 	for file in $(MANUAL); do install -D -m644 $$file "$(ROOT)/share/assent/$$file" || exit; done
 	for page in $(MOVED_PAGES); do ln -sf $${page#*:} "$(ROOT)/share/assent/docs/$${page%:*}" || exit; done
+	for move in $(MOVED_READMES); do old="$(ROOT)/share/assent/tests/$${move#*:}"; \
+	  install -d "$$old" && ln -sf ../$${move%:*}/README.md "$$old" || exit; done
 	ln -sfnT ../assent/docs "$(ROOT)/share/doc/assent"
 	for file in $(COMPLETIONS); do install -D -m644 libtx/packaging/completion.bash "$(ROOT)/$$file" || exit; done
 	install -m644 sql/* "$(ROOT)/share/assent/sql"
@@ -170,6 +177,23 @@ uninstall:
 	  $(patsubst docs/man/%,share/man/man8/%,$(wildcard docs/man/*.8)) && rm -rf share/assent
 	@[ -n "$(DESTDIR)" ] || [ "$$(id -u)" != 0 ] || ldconfig
 
+PYTHON ?= /usr/bin/python3
+# The Python package goes where Debian's Python looks below /usr and /usr/local. Without Python, it is left out.
+python_version = $(shell $(PYTHON) -c 'import sys; print("%d.%d" % sys.version_info[:2])' 2>/dev/null)
+PYTHON_DIR ?= $(foreach v,$(if $(filter /usr,$(PREFIX)),3,$(python_version)),$(PREFIX)/lib/python$(v)/dist-packages)
+
+install: install-python
+install-python:
+	$(if $(PYTHON_DIR),install -D -m644 -t "$(DESTDIR)$(PYTHON_DIR)/assent" libtx/python/assent/*.py libtx/python/assent/py.typed)
+
+uninstall: uninstall-python
+uninstall-python:
+	$(if $(PYTHON_DIR),rm -rf "$(DESTDIR)$(PYTHON_DIR)/assent")
+
+deb: deps
+	@tests/tools/install-deps deb
+	@libtx/packaging/debian/build-packages build/deb
+
 # What systemd thinks of the units: 0 is the safest, 10 the most exposed.
 systemd-score:
 	@mkdir -p $(B) && $(foreach u,$(UNIT_FILES),$(call unit,$(u).in) > $(B)/$(notdir $(u)) && \
@@ -178,68 +202,32 @@ systemd-score:
 clean:
 	rm -rf build
 
-include libtx/packaging/debian/deb.mk
-include tests/tests.mk tests/tools/manual/manual.mk tests/e2e/admin/monitoring.mk tests/e2e/page/page.mk
-include tests/bench/pause.mk tests/bench/locks.mk
-include libtx/python/install.mk tests/e2e/python/python.mk
+include tests/tests.mk
 
-help:
-	@echo 'make                 build what is installed'
-	@echo 'make install         PREFIX=/usr/local DESTDIR='
-	@echo 'make uninstall       with the same'
-	@echo 'make deb             Debian packages, in build/deb'
-	@echo 'make deps            install what is missing (apt)'
-	@echo 'make systemd-score   how exposed the installed systemd units are'
-	@echo 'make clean'
-	@echo
-	@echo 'make demo            the main job, before your eyes'
-	@echo 'make run             servers and daemons to try'
-	@echo
-	@echo 'make test            install what is missing, pass all tests'
-	@echo "make test-postgresql POSTGRESQL='13 16 17 18' TESTS=all: the tests of what speaks with PostgreSQL, against servers from conda-forge"
-	@echo 'make test-upgrade    this version together with each release, upgraded and set back under load'
-	@echo 'make test-paused-owner LOCK_ROUNDS=1000: a lock owner that sleeps beyond its lease, with etcd as the control'
-	@echo 'make test-python     the Python package: mypy, flake8, doctests, and tests with real servers'
-	@echo 'make test-deb        STEPS=upgrade: the packages on a clean Debian, as root; tests/e2e/packages/README.md'
-	@echo 'make test-page       the status page in Chromium, and ESLint; SCREENSHOTS=dir saves pictures'
-	@echo 'make test-monitoring the alert rules, with promtool and a real Prometheus'
-	@echo 'make asan            the tests under ASan and UBSan'
-	@echo 'make tsan            the programs that have threads, under TSan'
-	@echo 'make mallocs         MS=0 SEED=0: every allocation of every unit test fails once, or what MS ms a test allow'
-	@echo 'make coverage        the branches of the protocol that the unit tests and the simulator reach'
-	@echo "make mutants         N=60 SEED=1 FILES='coordinator/wal/wal.c': small mistakes that no test notices; tests/tools/mutants/README.md"
-	@echo 'make memcheck        six unit programs under valgrind, and daemons and clients from their start to an orderly end'
-	@echo 'make lint            what gcc -fanalyzer, clang-tidy, cppcheck, shellcheck and mandoc find; tests/tools/lint/README.md'
-	@echo 'make check-manual    check the manual against the programs, and run the tutorial; tests/tools/manual/README.md'
-	@echo 'make manual          regenerate the sample files and the tables in docs/configuration.md'
-	@echo 'make fuzz            SECONDS=60 TARGET=t FUZZ_JOBS=2: bytes from outside, by libFuzzer; tests/fuzz/README.md'
-	@echo 'make model           the protocol model-checked with Spin; make model-full takes longer and checks more'
-	@echo 'make proof           demo, soak, simulator and model in turn, a verdict a line; docs/guarantees.md'
-	@echo 'make soak            MINUTES=1 SEED=s: random faults, and whether every record agrees with the banks'
-	@echo
-	@echo 'make sim             MINUTES=2 SEED=s: a group in one process, every interleaving under a seed'
-	@echo 'make sim-nightly     HOURS=8: the same for hours, after its switches'
-	@echo
-	@echo 'make bench           what atomicity costs'
-	@echo 'make bench-peers     the same beside Bitronix'
-	@echo 'make bench-plot      RESULTS=tests/bench/bench.json: a picture of it'
-	@echo 'make bench-python    a transfer in Python beside the same in C'
-	@echo 'make bench-branches  a commit against the number of its branches'
-	@echo 'make bench-profile   one transaction: its steps, messages and forced writes'
-	@echo 'make bench-security  what encryption and authentication cost'
-	@echo 'make bench-locks     named locks beside those of etcd'
-	@echo 'make bench-deadlock  what deadlock detection costs'
-	@echo 'make bench-group     coordinators alone, one and three'
-	@echo 'make bench-etcd      ROUNDS=5: the same beside the puts of etcd; two minutes a round'
-	@echo 'make bench-failover  what a failover takes'
-	@echo 'make bench-recovery  how fast branches in doubt are resolved'
-	@echo 'make bench-outage    how an agent catches up after a long outage'
-	@echo 'make bench-pause     how long restore points and snapshots pause commits'
-	@echo 'make bench-distance  round trips of a commit on each network path'
-	@echo 'make bench-scrape    what /metrics costs with 64 resources and 10,000 transactions in flight'
-	@echo 'make bench-footprint memory, disk and connections of each program'
+define HELP
+make                  build the programs and the library, in build/release
+make install          install them; PREFIX=/usr/local DESTDIR= (also: uninstall)
+make deb              build Debian packages, in build/deb
+make deps             install the missing tools and servers with apt
+make demo             kill every part in turn while money moves; check the books
+make run              start servers and daemons to try by hand
+make unit             run the tests that need no server, in about a minute
+make test             run those, the simulator and the tests with real servers
+  T=wal                 only the programs with this in their path (also: unit)
+  ASSENT_TEST='*torn*'  only the tests with this name in them
+make lint             run the static analyzers
+make manual           regenerate sample files and tables (also: check-manual)
+make bench NAME=list  list the benchmarks; another NAME runs one
+make clean            remove build/
+
+docs/contributing.md describes the longer checks:
+  test-python test-upgrade test-postgresql test-page test-monitoring test-deb
+  test-paused-owner asan tsan memcheck mallocs fuzz coverage mutants
+  sim sim-nightly soak model model-full proof systemd-score
+endef
+help: ; @:$(info $(HELP))
 
 -include $(shell find $(B) -name '*.d' 2>/dev/null)
 
-.PHONY: all check-raft deps install uninstall systemd-score clean help
+.PHONY: all check-raft deps install uninstall install-python uninstall-python deb systemd-score clean help
 .SECONDARY:

@@ -1,5 +1,5 @@
 /*
- * failover: measures how long commits stall when the leader fails. `make bench-failover`.
+ * failover: measures how long commits stall when the leader fails. `make bench NAME=failover`.
  *
  * It runs two PostgreSQL servers with an agent each, three coordinators, and a client that commits
  * continuously. In each branch mode, the leader is repeatedly killed, frozen, stopped or asked to hand over.

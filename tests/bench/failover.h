@@ -1,4 +1,4 @@
-/* failover: what the parts of the failover measurement share (`make bench-failover`). */
+/* failover: what the parts of the failover measurement share (`make bench NAME=failover`). */
 #ifndef ASSENT_FAILOVER_H
 #define ASSENT_FAILOVER_H
 

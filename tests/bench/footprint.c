@@ -1,5 +1,5 @@
 /* footprint: how much memory, disk and how many connections the programs need with default settings. `make
- * bench-footprint`. Memory is the peak resident set size of a process. */
+ * bench NAME=footprint`. Memory is the peak resident set size of a process. */
 #include <dirent.h>
 #include <stdio.h>
 
@@ -119,7 +119,7 @@ static bool footprint_slots(void)
     return world_free(w, false);
 }
 
-int footprint_bench(void)
+int main(void)
 {
     return footprint_slots() && footprint_group(1) && footprint_group(3) ? 0 : 1;
 }

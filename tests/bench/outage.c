@@ -1,5 +1,5 @@
 /*
- * outage: measures how an agent catches up after a long outage. `make bench-outage`.
+ * outage: measures how an agent catches up after a long outage. `make bench NAME=outage`.
  *
  * While the agent is stopped, applications commit across all databases and leave their branches to it
  * (TXN_DECISION_LOGGED). Then the agent restarts. The program prints how long recovery takes and what it costs

@@ -1,5 +1,5 @@
 /*
- * recovery: measures how fast an agent resolves in-doubt branches. `make bench-recovery`.
+ * recovery: measures how fast an agent resolves in-doubt branches. `make bench NAME=recovery`.
  *
  * Each round prepares the same number of transactions twice on one server. The first batch gives the floor: it
  * is finished directly with COMMIT PREPARED and ROLLBACK PREPARED, on as many connections as an agent has. An

@@ -5,10 +5,6 @@
  * checked: every transfer is in both databases or in none, as was reported to its application.
  *
  * With --run: starts the same servers and daemons, prints their addresses, and waits for Ctrl-C. `make run`.
- * With --group: prints what a decision costs coordinators alone (group.c). `make bench-group`.
- * With --distance or --footprint: prints the figures for sizing (distance.c, footprint.c).
- * With --bench: starts them and runs txbench against them with the arguments that follow (demo_bench.c). `make
- * bench`.
  */
 #include <signal.h>
 #include <stdio.h>
@@ -290,17 +286,8 @@ int main(int argc, char **argv)
     world_client_main(argc, argv, jobs);
     if (argc == 2 && strcmp(argv[1], "--run") == 0)
         return run();
-    if (argc == 2 && strcmp(argv[1], "--group") == 0)
-        return group_bench();
-    if (argc == 2 && strcmp(argv[1], "--distance") == 0)
-        return distance_bench();
-    if (argc == 2 && strcmp(argv[1], "--footprint") == 0)
-        return footprint_bench();
-    if (argc >= 2 && strcmp(argv[1], "--bench") == 0)
-        return txbench_job(argc - 2, argv + 2);
     if (argc == 1)
         return demo();
-    fprintf(stderr, "usage: demo [--run | --group | --distance | --footprint |\n"
-                    "             --bench [--on-databases N] [--on-nodes N] TXBENCH-ARGUMENTS]\n");
+    fprintf(stderr, "usage: demo [--run]\n");
     return 2;
 }

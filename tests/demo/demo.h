@@ -1,4 +1,4 @@
-/* demo: what the parts of the demonstration share. */
+/* demo: the demonstration's servers and application. Some benchmarks use the servers too. */
 #ifndef ASSENT_DEMO_H
 #define ASSENT_DEMO_H
 
@@ -43,17 +43,7 @@ const char *stage_conninfo(const struct stage *s, unsigned i, const char *user, 
  */
 int transfer_job(int argc, char **argv);
 
-/*
- * Starts the servers and daemons, runs txbench against them with these arguments, and returns its exit code.
- * The arguments may begin with --on-databases N and --on-nodes N, which size the set-up.
- */
-int txbench_job(int argc, char **argv);
-
-/* Prints what a decision costs the coordinators. Returns the exit code. */
-int group_bench(void);
 /* Prints the round trips of a commit on each network path. Returns the exit code. */
 int distance_bench(void);
-/* Prints the memory, disk and connections that the programs need. Returns the exit code. */
-int footprint_bench(void);
 
 #endif

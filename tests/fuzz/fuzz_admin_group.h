@@ -1,6 +1,6 @@
 /*
  * fuzz_admin_group: replaces replog.h and group.h for the admin target, between fuzz_group_begin() and
- * fuzz_group_end(). See FUZZ_WRAP in tests.mk.
+ * fuzz_group_end(). See fuzz.mk.
  */
 #ifndef ASSENT_TESTS_FUZZ_ADMIN_GROUP_H
 #define ASSENT_TESTS_FUZZ_ADMIN_GROUP_H

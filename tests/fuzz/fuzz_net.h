@@ -1,7 +1,7 @@
 /*
  * fuzz_net: the network, loop and clock for targets that drive a whole agent or client. Between
  * fuzz_net_begin() and fuzz_net_end(), it replaces channel.c, parts of libuv, poll(), clock_gettime() and
- * threads (FUZZ_WRAP in tests.mk). A message is a function call and the input controls time, so every run is
+ * threads (see fuzz.mk). A message is a function call and the input controls time, so every run is
  * repeatable. A "line" is a simulated connection.
  *
  * A message's key is trusted without authentication, which fuzz_secure.c covers.

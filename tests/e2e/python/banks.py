@@ -13,7 +13,7 @@ import time
 import psycopg
 from assent._libtx import libtx
 
-ROOT = pathlib.Path(__file__).parents[2]
+ROOT = pathlib.Path(__file__).parents[3]
 BUILD = pathlib.Path(os.environ["ASSENT_BUILD"])
 BANKS = BANK_A, BANK_B = os.environ["STAGE_BANK_A"], os.environ["STAGE_BANK_B"]
 UNCHANGED, MOVED = [1000, 1000], [990, 1010]

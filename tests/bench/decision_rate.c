@@ -1,6 +1,6 @@
 /*
- * group: measures the rate of decisions, and the CPU, disk and network use of a leader and a follower under
- * full load. `make bench-group`.
+ * decision_rate: measures the rate of decisions, and the CPU, disk and network use of a leader and a follower
+ * under full load. `make bench NAME=group`.
  *
  * It runs groups of one and three nodes on this machine. No database is involved: the clients only claim to
  * have prepared two branches (tests/lib/decisions.h).
@@ -13,8 +13,8 @@
 #include <time.h>
 
 #include "libtx/txbench/bench.h"
-#include "tests/demo/demo.h"
 #include "tests/lib/decisions.h"
+#include "tests/lib/world.h"
 
 enum { NODES = 3, SECONDS = 5, STEPS = 3, IN_FLIGHT = 100000 };
 
@@ -221,7 +221,7 @@ static void measure_memory(struct group *g)
     fflush(stdout);
 }
 
-int group_bench(void)
+int main(void)
 {
     struct group g;
     bool sound = true;

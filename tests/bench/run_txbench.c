@@ -1,4 +1,5 @@
-/* demo_bench: runs txbench against the demonstration's servers. See demo.h. */
+/* run_txbench [--on-databases N] [--on-nodes N] [--detection] ARGUMENT…: starts the demonstration's servers and
+ * daemons, and runs txbench against them with the other arguments. `make bench`. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -135,7 +136,7 @@ static bool has_argument(int argc, char **argv, const char *argument)
     return argc > 0;
 }
 
-int txbench_job(int argc, char **argv)
+static int run_txbench(int argc, char **argv)
 {
     char program[WORLD_PATH_SIZE], clear[WORLD_PATH_SIZE], detecting[WORLD_PATH_SIZE], connections[32], cpu[32];
     const char **args = calloc((size_t)argc + 9, sizeof *args);
@@ -173,4 +174,9 @@ int txbench_job(int argc, char **argv)
     free(status);
     world_free(s.world, code != 0);
     return code;
+}
+
+int main(int argc, char **argv)
+{
+    return run_txbench(argc - 1, argv + 1);
 }

@@ -1,0 +1,83 @@
+# The benchmarks: make bench NAME=failover BENCH_ARGS=…. Included by tests/tests.mk.
+#
+# NAME selects the target bench-NAME. `make bench NAME=list` prints the text after each target's ##.
+
+# Only the command line sets NAME, because some systems have one in the environment.
+NAME := throughput
+hash := \#
+BENCHMARKS := $(shell sed -n 's/^bench-\([a-z]*\):.*$(hash)$(hash).*/\1/p' tests/bench/bench.mk)
+list_benchmarks = awk -F ':.*$(hash)$(hash) ' '/^bench-/ && NF == 2 { printf "  %-11s %s\n", substr($$1, 7), $$2 }' tests/bench/bench.mk
+
+ifeq ($(NAME),list)
+bench: ; @$(list_benchmarks)
+else ifeq ($(filter $(NAME),$(BENCHMARKS)),)
+bench: ; @{ echo 'There is no benchmark "$(NAME)". NAME is one of:'; $(list_benchmarks); } >&2; exit 2
+else
+bench: bench-$(NAME)
+endif
+
+# The programs
+
+BENCH_PROGRAMS := $(addprefix $(B)/tests/bench/,run_txbench decision_rate footprint failover recovery outage pause \
+                    bench_locks scrape_cost)
+$(BENCH_PROGRAMS): %: %.o $(B)/libtx/txbench/bench_stats.o $(B)/tests/all.a ; $(link_harness)
+$(B)/tests/bench/run_txbench $(B)/tests/bench/footprint: $(B)/tests/demo/demo_stage.o
+$(B)/tests/bench/round_trips: $(call obj,tests/bench/distance.c $(wildcard tests/bench/delay.c)) $(B)/tests/all.a
+	$(link_harness) -Wl,--defsym=main=distance_bench
+$(B)/tests/bench/failover: $(call obj,$(wildcard tests/bench/failover_*.c))
+$(B)/tests/bench/outage: $(call obj,tests/bench/floor.c libtx/txbench/bench_cpu.c)
+$(B)/tests/bench/bench_locks: $(B)/tests/bench/etcd_lock.o
+
+# Measurements with txbench
+
+txbench = $(call released,bench/run_txbench)
+
+bench-throughput: deps ## what atomicity costs (the default)
+	@$(txbench) $(BENCH_ARGS)
+bench-peers: deps ## the same beside Bitronix, a transaction manager that Debian packages
+	@tests/tools/install-deps peers
+	@$(txbench) --modes=floor,plain,journal,direct,remote,logged,parallel,peer --clients=1,2,4,8,16,32 \
+	  --peer=tests/bench/peers/bitronix --peer_name=bitronix $(BENCH_ARGS)
+RESULTS ?= tests/bench/bench.json
+bench-plot: ## draws docs/bench.svg from RESULTS, the output of NAME=peers BENCH_ARGS=--json=true
+	@tests/tools/install-deps plot
+	@tests/bench/plot $(RESULTS) docs/bench.svg
+bench-branches: deps ## how a commit's latency grows with the number of branches
+	@$(txbench) --on-databases 16 --modes=floor,direct --clients=1 --branches=2,4,8,16 --latency=commit $(BENCH_ARGS)
+bench-profile: deps ## the steps, messages and forced writes of one transaction
+	@$(call build,release,bench/run_txbench) && for nodes in 1 3; do \
+	  tests/tools/in-temporary build/release/tests/bench/run_txbench --on-nodes $$nodes --profile=true --branches=1,2 \
+	  --modes=floor,plain,direct,logged,parallel $(BENCH_ARGS) || exit; done
+bench-security: deps ## what encryption and authentication cost
+	@$(txbench) --modes=clear,direct --base=clear $(BENCH_ARGS)
+bench-deadlock: deps ## what deadlock detection costs
+	@$(txbench) --detection --modes=clear,direct --base=clear --clients=1,8 $(BENCH_ARGS)
+
+# Measurements with programs of their own
+
+bench-python: deps ## a transfer in Python beside the same in C
+	@$(call python_run,release) bench $(BENCH_ARGS)
+bench-locks: export ASSENT_ETCD := $(CURDIR)/build/etcd/usr/bin
+bench-locks: deps ## named locks beside etcd's
+	@tests/bench/etcd --fetch && $(call released,bench/bench_locks) $(BENCH_ARGS)
+bench-group: deps ## decisions per second of one and three coordinators, without databases
+	@$(call released,bench/decision_rate)
+ROUNDS ?= 5
+bench-etcd: deps ## the same beside etcd's puts; ROUNDS=5 of two minutes each
+	@$(call build,release,bench/decision_rate) && ROUNDS=$(ROUNDS) tests/tools/in-temporary tests/bench/etcd
+bench-failover: deps ## how long commits stall when the leader fails
+	@$(call released,bench/failover) $(BENCH_ARGS)
+bench-recovery: deps ## how fast an agent resolves branches in doubt
+	@$(call released,bench/recovery) $(BENCH_ARGS)
+bench-outage: deps ## how an agent catches up after a long outage
+	@$(call released,bench/outage) $(BENCH_ARGS)
+bench-pause: deps ## how long restore points and snapshots pause commits
+	@$(call released,bench/pause) $(BENCH_ARGS)
+bench-distance: deps ## the round trips of a commit on each network path
+	@$(call released,bench/round_trips)
+bench-scrape: deps ## what /metrics costs with 64 resources and 10,000 transactions in flight
+	@$(call released,bench/scrape_cost)
+bench-footprint: deps ## the memory, disk and connections of each program
+	@$(call released,bench/footprint)
+
+.PHONY: bench $(BENCHMARKS:%=bench-%)

@@ -1,0 +1,81 @@
+# The suites with real servers that `make test` leaves out, because they need more software. Included by tests/tests.mk.
+
+# Other versions of PostgreSQL
+
+# Runs the tests that depend on PostgreSQL's version against other versions. By default they cover direct
+# branches, the agent's driver and its cache, the set-up without a superuser, and lost answers. TESTS=all runs every program
+# in which the version may matter.
+POSTGRESQL ?= 13 16 17 18
+TESTS ?= commit one_phase_direct rm_pg managed statement_cache
+TESTS_all := deadlock standby point_in_time one_phase parallel_commit connection_reuse search_path commit statements exec_all \
+             resource refusals crash outages recovery roles tls pg_branches pg_facts pg_txn_state pg_synchronous managed bench \
+             heuristic rm_pg_parallel_commit rm_pg one_phase_direct statement_cache
+VERSIONED := $(patsubst %,$(B)/tests/e2e/test_%,$(if $(filter all,$(TESTS)),$(TESTS_all),$(TESTS)))
+test-postgresql: deps
+	@$(MAKE) --no-print-directory -j$(JOBS) V=test all $(VERSIONED:$(B)/%=build/test/%)
+	@$(MAKE) --no-print-directory V=test run-postgresql
+run-postgresql:
+	@tests/tools/run-postgresql $(B)/log-postgresql '$(POSTGRESQL)' $(VERSIONED)
+
+# Upgrades
+
+# Tests this version against each release: a rolling upgrade and downgrade, and the state that each leaves
+# for the other. RELEASED is built from the repository's history.
+RELEASED := build/released
+build-upgrade: ; @tests/tools/install-deps && JOBS=$(JOBS) tests/e2e/upgrade/build-released $(RELEASED) && \
+	  $(MAKE) --no-print-directory -j$(JOBS) V=test all $(UPGRADES:$(B)/%=build/test/%)
+test-upgrade: build-upgrade ; @$(MAKE) --no-print-directory V=test run-upgrade
+run-upgrade:
+	@tests/e2e/upgrade/run $(RELEASED) $(B)/log-upgrade $(UPGRADES)
+
+# The Python package
+
+PYTHON_PROGRAMS := $(B)/tests/e2e/python/stage $(B)/tests/bench/python/twin
+$(PYTHON_PROGRAMS): %: %.o $(B)/tests/all.a ; $(link_harness)
+
+build-python: all $(PYTHON_PROGRAMS)
+python_run = tests/tools/install-deps python && $(MAKE) --no-print-directory -j$(JOBS) V=$(1) build-python >&2 && \
+             PYTHON=$(PYTHON) tests/tools/in-temporary tests/e2e/python/run build/$(1)
+test-python: deps ; @$(call python_run,test) test $(PYTEST_ARGS)
+
+# The status page and the alert rules
+
+$(B)/tests/e2e/page/scene $(B)/tests/e2e/admin/test_prometheus: %: %.o $(B)/tests/lib/filter.o $(B)/tests/all.a
+	$(say) LINK $@
+	$(Q)$(CC) $(ALL_LDFLAGS) -o $@ $^ -lcmocka $(AGENT_LIBS)
+
+NODE_MODULES := build/npm/node_modules
+$(NODE_MODULES)/.package-lock.json: tests/e2e/page/package.json tests/e2e/page/package-lock.json
+	$(Q)mkdir -p build/npm && cp $^ build/npm && cd build/npm && npm ci --ignore-scripts --no-audit --no-fund
+
+# Lints the page's JavaScript, and opens the page in a real browser. SCREENSHOTS=DIR also saves pictures there, after
+# LOAD_SECONDS of transfers for the plots.
+test-page: deps
+	@tests/tools/install-deps page && $(MAKE) --no-print-directory -j$(JOBS) V=test run-page
+run-page: export NODE_PATH := $(CURDIR)/$(NODE_MODULES)
+run-page: $(PROGRAMS) $(B)/tests/e2e/page/scene $(NODE_MODULES)/.package-lock.json
+	@$(NODE_MODULES)/.bin/eslint --max-warnings 0 --config tests/e2e/page/eslint.config.js coordinator/http tests/e2e/page
+	@tests/tools/in-temporary node tests/e2e/page/test_page.js $(B)/tests/e2e/page/scene
+
+test-monitoring: deps
+	@tests/tools/install-deps monitoring && $(call build,test,e2e/admin/test_prometheus)
+	@promtool check config --syntax-only examples/monitoring/prometheus.yml
+	@promtool check rules --lint-fatal examples/monitoring/alerts.yml
+	@promtool test rules tests/e2e/admin/alerts_test.yml
+	@tests/tools/run-tests build/test/log-monitoring build/test/tests/e2e/admin/test_prometheus
+
+# A lock's owner that sleeps beyond its lease, with etcd as the control
+
+LOCK_ROUNDS ?= 1000
+test-paused-owner: export ASSENT_ETCD := $(CURDIR)/build/etcd/usr/bin
+test-paused-owner: deps
+	@tests/bench/etcd --fetch && export LOCK_ROUNDS=$(LOCK_ROUNDS) && $(call released,e2e/test_lock_paused)
+
+# The Debian packages: see packages/README.md
+
+test-deb: deb
+	@tests/tools/install-deps test-deb
+	@tests/e2e/packages/run $(STEPS)
+
+.PHONY: test-postgresql run-postgresql build-upgrade test-upgrade run-upgrade build-python test-python test-page run-page \
+        test-monitoring test-paused-owner test-deb

@@ -1,0 +1,23 @@
+# The simulator: see README.md here. Included by tests/tests.mk.
+
+# It runs the product's objects on a simulated loop, network, disk and clock. It defines the functions of libuv and
+# channel.c itself, and replaces each other function NAME by defining __wrap_NAME. The linker redirects only calls from
+# another file, so a wrapped function of the product must not share a file with its callers.
+SIM := $(call obj,$(wildcard tests/sim/*.c))
+$(B)/tests/sim/sim: $(SIM) $(B)/tests/all.a
+	$(say) LINK $@
+	$(Q)$(CC) $(ALL_LDFLAGS) $(call wraps,$(SIM)) -o $@ $^ -lraft -lcjson $(MSG_LIBS)
+
+# make sim MINUTES=2 SEED=1
+sim: deps
+	@$(call build,test,sim/sim)
+	@build/test/tests/sim/sim --minutes $(or $(MINUTES),2) $(if $(SEED),--from $(SEED)) $(SIM_ARGS)
+
+# Runs for hours, from a seed based on the date.
+HOURS ?= 8
+sim-nightly: deps
+	@$(call build,test,sim/sim)
+	@build/test/tests/sim/sim --sabotage all
+	@build/test/tests/sim/sim --hours $(HOURS) --from $(or $(SEED),$(shell date +%Y%m%d000000)) $(SIM_ARGS)
+
+.PHONY: sim sim-nightly
