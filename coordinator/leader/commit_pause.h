@@ -1,6 +1,6 @@
 /* commit_pause: the leader briefly holds back COMMIT decisions and staged records, so that the caller (the
  * holder) can mark the same moment in several databases, with snapshots or restore points. Votes, aborts and
- * the finishing of decided branches go on. docs/consistency.md explains why that is correct.
+ * the finishing of decided branches go on. docs/architecture.md explains why that is correct.
  *
  *   commit_pause_begin() ─▶ PAUSE_READY ─▶ the holder marks every database ─▶ commit_pause_release() ─▶
  * PAUSE_CONFIRMED

@@ -16,7 +16,7 @@
  *
  * Such a restore begins a new timeline in PostgreSQL. An agent then trusts evidence only if its LSN is before
  * the fork, and the evidence of a branch that recovery discovered has none. But a branch with a COMMIT in this
- * ledger was prepared before the point (docs/consistency.md). So its evidence gets the lowest LSN. The agent
+ * ledger was prepared before the point (docs/architecture.md). So its evidence gets the lowest LSN. The agent
  * still checks the server, the timeline's ancestry and the xid's status.
  */
 
