@@ -1,4 +1,5 @@
-/* test_commit_fsm: every row of commit's table, and every pair that it does not list. */
+/* test_commit_fsm: the rules that every step of the leader's state machine must keep, and how it counts votes
+ * and reports. */
 #include <signal.h>
 #include <string.h>
 #include <sys/resource.h>
@@ -16,96 +17,6 @@ enum mix {
     LEFT,    /* a branch is being finished */
     DONE,    /* all are finished */
 };
-
-struct row {
-    enum commit_state state;
-    enum commit_event event;
-    enum mix mix;
-    enum commit_state next;
-    unsigned actions;
-};
-
-/* An independent copy of the transitions that the protocol requires. */
-static const struct row rows[] = {
-    {COMMIT_NEW, COMMIT_ASKED, MISSING, COMMIT_PREPARING, COMMIT_DO_PREPARE},
-    {COMMIT_NEW, COMMIT_ASKED, IN, COMMIT_DECIDING, COMMIT_DO_PROPOSE},
-    {COMMIT_NEW, COMMIT_STAGE, ANY, COMMIT_STAGING, COMMIT_DO_PROPOSE},
-    {COMMIT_NEW, COMMIT_CHOSEN, ANY, COMMIT_DECIDING, COMMIT_DO_PROPOSE},
-    {COMMIT_NEW, COMMIT_STAGE_LOGGED, ANY, COMMIT_STAGED, 0},
-    {COMMIT_NEW, COMMIT_DECISION_LOGGED, LEFT, COMMIT_RESOLVING, COMMIT_DO_HAND_OUT},
-    {COMMIT_NEW, COMMIT_DECISION_LOGGED, DONE, COMMIT_ENDING, COMMIT_DO_END},
-    {COMMIT_PREPARING, COMMIT_ASKED, ANY, COMMIT_PREPARING, 0},
-    {COMMIT_PREPARING, COMMIT_STAGE, ANY, COMMIT_PREPARING, 0},
-    {COMMIT_PREPARING, COMMIT_CHOSEN, ANY, COMMIT_DECIDING, COMMIT_DO_PROPOSE},
-    {COMMIT_PREPARING, COMMIT_VOTED, MISSING, COMMIT_PREPARING, 0},
-    {COMMIT_PREPARING, COMMIT_VOTED, IN, COMMIT_DECIDING, COMMIT_DO_PROPOSE},
-    {COMMIT_PREPARING, COMMIT_REFUSED, ANY, COMMIT_DECIDING, COMMIT_DO_PROPOSE},
-    {COMMIT_PREPARING, COMMIT_OVERDUE, ANY, COMMIT_DECIDING, COMMIT_DO_PROPOSE},
-    {COMMIT_PREPARING, COMMIT_STAGE_LOGGED, ANY, COMMIT_STAGED, 0},
-    {COMMIT_PREPARING, COMMIT_DECISION_LOGGED, LEFT, COMMIT_RESOLVING, COMMIT_DO_ANSWER | COMMIT_DO_HAND_OUT},
-    {COMMIT_PREPARING, COMMIT_DECISION_LOGGED, DONE, COMMIT_ENDING, COMMIT_DO_ANSWER | COMMIT_DO_END},
-    {COMMIT_PREPARING, COMMIT_PRESUMED, ANY, COMMIT_OVER, COMMIT_DO_ANSWER | COMMIT_DO_DROP},
-    {COMMIT_PREPARING, COMMIT_REPORTED, ANY, COMMIT_PREPARING, 0},
-    {COMMIT_STAGING, COMMIT_ASKED, ANY, COMMIT_DECIDING, COMMIT_DO_PROPOSE},
-    {COMMIT_STAGING, COMMIT_STAGE, ANY, COMMIT_STAGING, 0},
-    {COMMIT_STAGING, COMMIT_CHOSEN, ANY, COMMIT_DECIDING, COMMIT_DO_PROPOSE},
-    {COMMIT_STAGING, COMMIT_STAGE_LOGGED, ANY, COMMIT_STAGED, COMMIT_DO_ANSWER},
-    {COMMIT_STAGING, COMMIT_DECISION_LOGGED, LEFT, COMMIT_RESOLVING, COMMIT_DO_ANSWER | COMMIT_DO_HAND_OUT},
-    {COMMIT_STAGING, COMMIT_DECISION_LOGGED, DONE, COMMIT_ENDING, COMMIT_DO_ANSWER | COMMIT_DO_END},
-    {COMMIT_STAGING, COMMIT_PRESUMED, ANY, COMMIT_OVER, COMMIT_DO_ANSWER | COMMIT_DO_DROP},
-    {COMMIT_STAGING, COMMIT_LOST, ANY, COMMIT_OVER, COMMIT_DO_DROP},
-    {COMMIT_STAGED, COMMIT_ASKED, ANY, COMMIT_DECIDING, COMMIT_DO_PROPOSE},
-    {COMMIT_STAGED, COMMIT_STAGE, ANY, COMMIT_STAGED, 0},
-    {COMMIT_STAGED, COMMIT_CHOSEN, ANY, COMMIT_DECIDING, COMMIT_DO_PROPOSE},
-    {COMMIT_STAGED, COMMIT_VOTED, MISSING, COMMIT_STAGED, 0},
-    {COMMIT_STAGED, COMMIT_VOTED, IN, COMMIT_DECIDING, COMMIT_DO_PROPOSE},
-    {COMMIT_STAGED, COMMIT_REFUSED, ANY, COMMIT_DECIDING, COMMIT_DO_PROPOSE},
-    {COMMIT_STAGED, COMMIT_CLIENT_SILENT, ANY, COMMIT_INSPECTING, COMMIT_DO_RESOLVE_STAGED},
-    {COMMIT_STAGED, COMMIT_DECISION_LOGGED, LEFT, COMMIT_RESOLVING, COMMIT_DO_ANSWER | COMMIT_DO_HAND_OUT},
-    {COMMIT_STAGED, COMMIT_DECISION_LOGGED, DONE, COMMIT_ENDING, COMMIT_DO_ANSWER | COMMIT_DO_END},
-    {COMMIT_INSPECTING, COMMIT_ASKED, ANY, COMMIT_DECIDING, COMMIT_DO_PROPOSE},
-    {COMMIT_INSPECTING, COMMIT_STAGE, ANY, COMMIT_INSPECTING, 0},
-    {COMMIT_INSPECTING, COMMIT_CHOSEN, ANY, COMMIT_DECIDING, COMMIT_DO_PROPOSE},
-    {COMMIT_INSPECTING, COMMIT_VOTED, MISSING, COMMIT_INSPECTING, 0},
-    {COMMIT_INSPECTING, COMMIT_VOTED, IN, COMMIT_DECIDING, COMMIT_DO_PROPOSE},
-    {COMMIT_INSPECTING, COMMIT_REFUSED, ANY, COMMIT_DECIDING, COMMIT_DO_PROPOSE},
-    {COMMIT_INSPECTING, COMMIT_DECISION_LOGGED, LEFT, COMMIT_RESOLVING, COMMIT_DO_ANSWER | COMMIT_DO_HAND_OUT},
-    {COMMIT_INSPECTING, COMMIT_DECISION_LOGGED, DONE, COMMIT_ENDING, COMMIT_DO_ANSWER | COMMIT_DO_END},
-    {COMMIT_DECIDING, COMMIT_ASKED, ANY, COMMIT_DECIDING, 0},
-    {COMMIT_DECIDING, COMMIT_STAGE, ANY, COMMIT_DECIDING, 0},
-    {COMMIT_DECIDING, COMMIT_CHOSEN, ANY, COMMIT_DECIDING, 0},
-    {COMMIT_DECIDING, COMMIT_VOTED, ANY, COMMIT_DECIDING, 0},
-    {COMMIT_DECIDING, COMMIT_REFUSED, ANY, COMMIT_DECIDING, 0},
-    {COMMIT_DECIDING, COMMIT_OVERDUE, ANY, COMMIT_DECIDING, 0},
-    {COMMIT_DECIDING, COMMIT_STAGE_LOGGED, ANY, COMMIT_STAGED, 0},
-    {COMMIT_DECIDING, COMMIT_DECISION_LOGGED, LEFT, COMMIT_RESOLVING, COMMIT_DO_ANSWER | COMMIT_DO_HAND_OUT},
-    {COMMIT_DECIDING, COMMIT_DECISION_LOGGED, DONE, COMMIT_ENDING, COMMIT_DO_ANSWER | COMMIT_DO_END},
-    {COMMIT_DECIDING, COMMIT_PRESUMED, ANY, COMMIT_OVER, COMMIT_DO_ANSWER | COMMIT_DO_DROP},
-    {COMMIT_DECIDING, COMMIT_LOST, ANY, COMMIT_OVER, COMMIT_DO_DROP},
-    {COMMIT_DECIDING, COMMIT_REPORTED, ANY, COMMIT_DECIDING, 0},
-    {COMMIT_RESOLVING, COMMIT_ASKED, ANY, COMMIT_RESOLVING, 0},
-    {COMMIT_RESOLVING, COMMIT_STAGE, ANY, COMMIT_RESOLVING, 0},
-    {COMMIT_RESOLVING, COMMIT_CHOSEN, ANY, COMMIT_RESOLVING, 0},
-    {COMMIT_RESOLVING, COMMIT_VOTED, ANY, COMMIT_RESOLVING, 0},
-    {COMMIT_RESOLVING, COMMIT_REFUSED, ANY, COMMIT_RESOLVING, 0},
-    {COMMIT_RESOLVING, COMMIT_OVERDUE, ANY, COMMIT_RESOLVING, 0},
-    {COMMIT_RESOLVING, COMMIT_DECISION_LOGGED, ANY, COMMIT_RESOLVING, 0},
-    {COMMIT_RESOLVING, COMMIT_REPORTED, LEFT, COMMIT_RESOLVING, COMMIT_DO_COMPLETE},
-    {COMMIT_RESOLVING, COMMIT_REPORTED, DONE, COMMIT_ENDING, COMMIT_DO_COMPLETE | COMMIT_DO_END},
-    {COMMIT_RESOLVING, COMMIT_ENDED, ANY, COMMIT_OVER, COMMIT_DO_COMPLETE | COMMIT_DO_DROP},
-    {COMMIT_ENDING, COMMIT_ASKED, ANY, COMMIT_ENDING, 0},
-    {COMMIT_ENDING, COMMIT_STAGE, ANY, COMMIT_ENDING, 0},
-    {COMMIT_ENDING, COMMIT_CHOSEN, ANY, COMMIT_ENDING, 0},
-    {COMMIT_ENDING, COMMIT_VOTED, ANY, COMMIT_ENDING, 0},
-    {COMMIT_ENDING, COMMIT_REFUSED, ANY, COMMIT_ENDING, 0},
-    {COMMIT_ENDING, COMMIT_OVERDUE, ANY, COMMIT_ENDING, 0},
-    {COMMIT_ENDING, COMMIT_DECISION_LOGGED, ANY, COMMIT_ENDING, 0},
-    {COMMIT_ENDING, COMMIT_REPORTED, ANY, COMMIT_ENDING, 0},
-    {COMMIT_ENDING, COMMIT_LOST, ANY, COMMIT_ENDING, COMMIT_DO_END},
-    {COMMIT_ENDING, COMMIT_ENDED, ANY, COMMIT_OVER, COMMIT_DO_DROP},
-};
-
-enum { N_ROWS = sizeof rows / sizeof *rows };
 
 static void set_up(struct commit_fsm *c, struct commit_branch branches[2], enum commit_state state,
                    enum mix mix)
@@ -128,26 +39,234 @@ static void set_up(struct commit_fsm *c, struct commit_branch branches[2], enum 
     c->state = state;
 }
 
-static void test_every_row(void **state)
+static bool listed(enum commit_state state, enum commit_event event)
+{
+    struct commit_row row;
+
+    for (size_t i = 0; commit_fsm_get_row(i, &row); i++)
+        if (row.state == state && row.event == event)
+            return true;
+    return false;
+}
+
+/* Rules for every step */
+
+/* Every step that the table allows, with every mix of branches. */
+static struct step {
+    enum commit_state from, to;
+    enum commit_event event;
+    bool votes_missing, branches_left;
+    enum verdict verdict_before, verdict;
+    unsigned actions;
+    const char *why;
+} steps[COMMIT_STATES * COMMIT_EVENTS * DONE];
+static size_t n_steps;
+
+#define assert_rule(s, rule)                                                       \
+    do {                                                                           \
+        if (!(rule))                                                               \
+            fail_msg("%s to %s (%s) breaks: %s", commit_fsm_state_name((s)->from), \
+                     commit_fsm_state_name((s)->to), (s)->why, #rule);             \
+    } while (0)
+
+static bool is_staged(enum commit_state s)
+{
+    return s == COMMIT_STAGING || s == COMMIT_STAGED || s == COMMIT_INSPECTING;
+}
+
+static bool is_decided(enum commit_state s)
+{
+    return s == COMMIT_RESOLVING || s == COMMIT_ENDING;
+}
+
+static bool enters(const struct step *s, enum commit_state state)
+{
+    return s->from != state && s->to == state;
+}
+
+static bool does(const struct step *s, enum commit_action action)
+{
+    return (s->actions & action) != 0;
+}
+
+static void take_step(enum commit_state from, enum commit_event event, enum mix mix)
+{
+    struct step *s = &steps[n_steps++];
+    struct commit_branch branches[2];
+    struct commit_fsm c;
+
+    set_up(&c, branches, from, mix);
+    if (is_staged(from) || (from == COMMIT_NEW && event == COMMIT_STAGE))
+        c.verdict = VERDICT_STAGED;
+    else if (from == COMMIT_NEW && event == COMMIT_CHOSEN)
+        c.verdict = VERDICT_ABORT;
+    *s = (struct step){.from = from,
+                       .event = event,
+                       .votes_missing = mix == MISSING,
+                       .branches_left = mix == LEFT,
+                       .verdict_before = c.verdict};
+    s->actions = commit_fsm_step(&c, event);
+    s->to = c.state;
+    s->verdict = c.verdict;
+    s->why = c.why;
+}
+
+static int take_all_steps(void **state)
 {
     (void)state;
-    for (size_t i = 0; i < N_ROWS; i++) {
-        struct commit_branch branches[2];
-        struct commit_fsm c;
+    n_steps = 0;
+    for (enum commit_state s = 0; s <= COMMIT_OVER; s++)
+        for (enum commit_event e = 0; e <= COMMIT_ENDED; e++)
+            for (enum mix mix = MISSING; mix <= DONE && listed(s, e); mix++)
+                take_step(s, e, mix);
+    return 0;
+}
 
-        set_up(&c, branches, rows[i].state, rows[i].mix);
-        assert_int_equal(commit_fsm_step(&c, rows[i].event), rows[i].actions);
-        assert_int_equal(c.state, rows[i].next);
-        assert_true(strlen(c.why) > 0);
+static void test_a_decision_is_never_reversed(void **state)
+{
+    (void)state;
+    for (const struct step *s = steps; s < steps + n_steps; s++) {
+        if (s->from == COMMIT_DECIDING || is_decided(s->from))
+            assert_rule(s, s->verdict == s->verdict_before && !does(s, COMMIT_DO_PROPOSE));
+        if (is_decided(s->from))
+            assert_rule(s, s->to >= s->from);
     }
 }
 
-static bool listed(enum commit_state state, enum commit_event event)
+/* The client of a staged transaction asks for the commit only when all its branches are prepared. */
+static void test_no_commit_without_all_votes(void **state)
 {
-    for (size_t i = 0; i < N_ROWS; i++)
-        if (rows[i].state == state && rows[i].event == event)
-            return true;
-    return false;
+    (void)state;
+    for (const struct step *s = steps; s < steps + n_steps; s++) {
+        if (does(s, COMMIT_DO_PROPOSE) && s->verdict == VERDICT_COMMIT) {
+            assert_rule(s, s->event == COMMIT_ASKED || s->event == COMMIT_VOTED);
+            assert_rule(s, !s->votes_missing || (is_staged(s->from) && s->event == COMMIT_ASKED));
+        }
+    }
+}
+
+/* Its client may already know that it is committed, so a timeout must not abort it. */
+static void test_a_staged_transaction_is_aborted_only_for_a_reason(void **state)
+{
+    (void)state;
+    for (const struct step *s = steps; s < steps + n_steps; s++) {
+        if (s->from != COMMIT_STAGED && s->from != COMMIT_INSPECTING)
+            continue;
+        assert_rule(s, s->to != COMMIT_OVER && s->to >= s->from);
+        assert_rule(s,
+                    (s->verdict == VERDICT_ABORT) == (s->event == COMMIT_CHOSEN || s->event == COMMIT_REFUSED));
+    }
+}
+
+static void test_the_state_follows_the_log(void **state)
+{
+    (void)state;
+    for (const struct step *s = steps; s < steps + n_steps; s++) {
+        if (is_decided(s->from))
+            continue;
+        assert_rule(s, is_decided(s->to) == (s->event == COMMIT_DECISION_LOGGED));
+        assert_rule(s, enters(s, COMMIT_STAGED) == (s->event == COMMIT_STAGE_LOGGED));
+        assert_rule(s, (s->to == COMMIT_OVER) == (s->event == COMMIT_PRESUMED || s->event == COMMIT_LOST));
+    }
+}
+
+static void test_a_decision_is_kept_until_every_branch_is_finished(void **state)
+{
+    (void)state;
+    for (const struct step *s = steps; s < steps + n_steps; s++) {
+        if (enters(s, COMMIT_RESOLVING) || (s->from == COMMIT_RESOLVING && s->event == COMMIT_REPORTED))
+            assert_rule(s, (s->to == COMMIT_RESOLVING) == s->branches_left);
+        if (enters(s, COMMIT_ENDING))
+            assert_rule(s, !s->branches_left);
+        if (is_decided(s->from))
+            assert_rule(s, (s->to == COMMIT_OVER) == (s->event == COMMIT_ENDED));
+    }
+}
+
+/* Without the action, the transaction would wait for ever. Only a lost end record is proposed again. */
+static void test_a_step_starts_what_the_next_state_waits_for(void **state)
+{
+    (void)state;
+    for (const struct step *s = steps; s < steps + n_steps; s++) {
+        bool end_is_lost = s->from == COMMIT_ENDING && s->event == COMMIT_LOST;
+
+        assert_rule(s, does(s, COMMIT_DO_PREPARE) == enters(s, COMMIT_PREPARING));
+        assert_rule(s, does(s, COMMIT_DO_PROPOSE) == (enters(s, COMMIT_STAGING) || enters(s, COMMIT_DECIDING)));
+        assert_rule(s, does(s, COMMIT_DO_RESOLVE_STAGED) == enters(s, COMMIT_INSPECTING));
+        assert_rule(s, does(s, COMMIT_DO_HAND_OUT) == enters(s, COMMIT_RESOLVING));
+        assert_rule(s, does(s, COMMIT_DO_END) == (enters(s, COMMIT_ENDING) || end_is_lost));
+        assert_rule(s, does(s, COMMIT_DO_DROP) == enters(s, COMMIT_OVER));
+        if (enters(s, COMMIT_PREPARING))
+            assert_rule(s, s->votes_missing);
+    }
+}
+
+/* No request waits for a NEW transaction. */
+static void test_clients_are_answered_exactly_when_the_outcome_is_known(void **state)
+{
+    (void)state;
+    for (const struct step *s = steps; s < steps + n_steps; s++) {
+        bool waits = s->from != COMMIT_NEW && !is_decided(s->from);
+        bool known = s->event == COMMIT_DECISION_LOGGED || s->event == COMMIT_PRESUMED ||
+                     (s->from == COMMIT_STAGING && s->event == COMMIT_STAGE_LOGGED);
+        bool finishes = s->event == COMMIT_REPORTED || s->event == COMMIT_ENDED;
+
+        assert_rule(s, does(s, COMMIT_DO_ANSWER) == (waits && known));
+        assert_rule(s, does(s, COMMIT_DO_COMPLETE) == (s->from == COMMIT_RESOLVING && finishes));
+    }
+}
+
+/* An unlisted event ends the program, so each state must accept the events that can come at any time. */
+static void test_requests_and_late_events_are_accepted(void **state)
+{
+    (void)state;
+    for (enum commit_state s = 0; s < COMMIT_OVER; s++) {
+        assert_true(listed(s, COMMIT_ASKED) && listed(s, COMMIT_STAGE) && listed(s, COMMIT_CHOSEN));
+        assert_true(listed(s, COMMIT_DECISION_LOGGED));
+        if (s != COMMIT_NEW && s != COMMIT_STAGING)
+            assert_true(listed(s, COMMIT_VOTED) && listed(s, COMMIT_REFUSED));
+        if (s != COMMIT_NEW && !is_staged(s))
+            assert_true(listed(s, COMMIT_OVERDUE) && listed(s, COMMIT_REPORTED));
+        if (s == COMMIT_STAGING || s == COMMIT_DECIDING || s == COMMIT_ENDING)
+            assert_true(listed(s, COMMIT_LOST));
+        if (s == COMMIT_PREPARING || s == COMMIT_STAGING || s == COMMIT_DECIDING)
+            assert_true(listed(s, COMMIT_PRESUMED) && listed(s, COMMIT_STAGE_LOGGED));
+        if (is_decided(s))
+            assert_true(listed(s, COMMIT_ENDED));
+    }
+    assert_true(listed(COMMIT_NEW, COMMIT_STAGE_LOGGED));
+}
+
+static void test_every_state_is_reached_and_can_reach_the_end(void **state)
+{
+    bool reached[COMMIT_STATES] = {[COMMIT_NEW] = true}, ends[COMMIT_STATES] = {[COMMIT_OVER] = true};
+
+    (void)state;
+    for (int round = 0; round < COMMIT_STATES; round++) {
+        for (const struct step *s = steps; s < steps + n_steps; s++) {
+            reached[s->to] |= reached[s->from];
+            ends[s->from] |= ends[s->to];
+            assert_rule(s, s->to != COMMIT_NEW && s->from != COMMIT_OVER);
+        }
+    }
+    for (enum commit_state s = 0; s <= COMMIT_OVER; s++)
+        if (!reached[s] || !ends[s])
+            fail_msg("%s is never %s", commit_fsm_state_name(s), reached[s] ? "left" : "reached");
+}
+
+static void test_no_row_is_hidden_by_another(void **state)
+{
+    struct commit_row row;
+
+    (void)state;
+    for (size_t i = 0; commit_fsm_get_row(i, &row); i++) {
+        bool taken = false;
+
+        for (const struct step *s = steps; s < steps + n_steps; s++)
+            taken |= s->from == row.state && s->event == row.event && s->to == row.next && s->why == row.reason;
+        if (!taken || *row.reason == '\0')
+            fail_msg("row %zu (%s) is never taken, or has no reason", i, row.reason);
+    }
 }
 
 /* Runs the step in a child process and returns whether the child aborted. */
@@ -182,6 +301,8 @@ static void test_every_illegal_pair(void **state)
         }
     }
 }
+
+/* Votes and reports */
 
 /* Only the last yes vote makes the leader propose COMMIT. Any other event that ends the voting means ABORT. */
 static void test_doubt_means_abort(void **state)
@@ -307,7 +428,16 @@ static void test_reported_twice(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_every_row),
+        cmocka_unit_test(test_a_decision_is_never_reversed),
+        cmocka_unit_test(test_no_commit_without_all_votes),
+        cmocka_unit_test(test_a_staged_transaction_is_aborted_only_for_a_reason),
+        cmocka_unit_test(test_the_state_follows_the_log),
+        cmocka_unit_test(test_a_decision_is_kept_until_every_branch_is_finished),
+        cmocka_unit_test(test_a_step_starts_what_the_next_state_waits_for),
+        cmocka_unit_test(test_clients_are_answered_exactly_when_the_outcome_is_known),
+        cmocka_unit_test(test_requests_and_late_events_are_accepted),
+        cmocka_unit_test(test_every_state_is_reached_and_can_reach_the_end),
+        cmocka_unit_test(test_no_row_is_hidden_by_another),
         cmocka_unit_test(test_every_illegal_pair),
         cmocka_unit_test(test_doubt_means_abort),
         cmocka_unit_test(test_how_staged_ones_are_decided),
@@ -316,5 +446,5 @@ int main(void)
         cmocka_unit_test(test_reported_twice),
     };
 
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, take_all_steps, NULL);
 }

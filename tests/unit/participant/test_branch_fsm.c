@@ -1,232 +1,251 @@
-/* Tests of the agent's branch state machine: every row of its table, every illegal pair of state and event, and
- * a walk through all reachable states. The walk checks that operations never overlap, that every answer of the
- * resource has a row, that a decision is never reversed, and that no branch gets stuck. */
+/* test_branch_fsm: the rules that every row of the agent's state machine must keep, and a walk through all
+ * reachable states. The walk checks that operations never overlap, that every answer of the resource has a row,
+ * that a decision is never reversed, and that no branch gets stuck. */
 #include <string.h>
 
 #include "libtx/shared/protocol/wire.h"
 #include "participant/agent/branch_fsm.h"
 #include "tests/lib/assertions.h"
 
-/* rows */
-
-/* The expected transitions. Every other pair of state and event is illegal. */
-static const struct expected {
-    enum agent_branch_state state;
-    enum branch_event event;
-    enum agent_branch_state next;
-    unsigned actions;
-} expected[] = {
-    {AT_NONE, ON_STATEMENT, AT_ACTIVE, DO_EXEC},
-    {AT_NONE, ON_TASK_PREPARE, AT_LOOKING, DO_FIND_PREPARED},
-    {AT_NONE, ON_TASK_COMMIT, AT_COMMITTING, DO_COMMIT},
-    {AT_NONE, ON_TASK_ROLLBACK, AT_ROLLING_BACK, DO_ROLLBACK},
-    {AT_NONE, ON_TASK_RESOLVE_STAGED, AT_SETTLING, DO_RESOLVE_STAGED},
-    {AT_NONE, ON_FINISH_ROLLBACK, AT_ROLLED_BACK, DO_ANSWER},
-
-    {AT_ACTIVE, ON_STATEMENT, AT_ACTIVE, DO_EXEC},
-    {AT_ACTIVE, ON_TASK_PREPARE, AT_PREPARING, DO_PREPARE},
-    {AT_ACTIVE, ON_TASK_COMMIT, AT_COMMIT_PENDING, DO_ABANDON},
-    {AT_ACTIVE, ON_TASK_ROLLBACK, AT_ABANDONING, DO_ABANDON},
-    {AT_ACTIVE, ON_FINISH_ROLLBACK, AT_ABANDONING, DO_ABANDON},
-    {AT_ACTIVE, ON_FINISH_ONE_PHASE, AT_ONE_PHASE, DO_ONE_PHASE},
-    {AT_ACTIVE, ON_TIMEOUT, AT_ABANDONING, DO_ABANDON},
-    {AT_ACTIVE, ON_INCOMPLETE, AT_ABANDONING, DO_ABANDON | DO_REPORT_NO},
-    {AT_ACTIVE, ON_LOST, AT_ROLLED_BACK, 0},
-    {AT_ACTIVE, ON_FOUND, AT_DROPPING_DUPLICATE, DO_ABANDON},
-
-    {AT_DROPPING_DUPLICATE, ON_DONE, AT_PREPARED, DO_REPORT_FOUND},
-    {AT_DROPPING_DUPLICATE, ON_UNKNOWN, AT_PREPARED, DO_REPORT_FOUND},
-    {AT_DROPPING_DUPLICATE, ON_ANSWERED_HEURISTIC_COMMIT, AT_PREPARED, DO_REPORT_FOUND},
-    {AT_DROPPING_DUPLICATE, ON_TASK_PREPARE, AT_DROPPING_DUPLICATE, 0},
-    {AT_DROPPING_DUPLICATE, ON_TASK_COMMIT, AT_COMMIT_PENDING, 0},
-    {AT_DROPPING_DUPLICATE, ON_TASK_ROLLBACK, AT_ROLLBACK_PENDING, 0},
-    {AT_DROPPING_DUPLICATE, ON_FOUND, AT_DROPPING_DUPLICATE, 0},
-
-    {AT_ABANDONING, ON_DONE, AT_ROLLED_BACK, DO_REPORT | DO_ANSWER},
-    {AT_ABANDONING, ON_UNKNOWN, AT_PREPARED, DO_REPORT_FOUND | DO_ANSWER},
-    {AT_ABANDONING, ON_ANSWERED_HEURISTIC_COMMIT, AT_HEURISTIC_COMMIT, DO_REPORT | DO_ANSWER},
-    {AT_ABANDONING, ON_TASK_COMMIT, AT_COMMIT_PENDING, 0},
-    {AT_ABANDONING, ON_STATEMENT, AT_ABANDONING, DO_ANSWER},
-    {AT_ABANDONING, ON_TASK_PREPARE, AT_ABANDONING, DO_REPORT_NO},
-    {AT_ABANDONING, ON_TASK_ROLLBACK, AT_ABANDONING, 0},
-    {AT_ABANDONING, ON_FINISH_ROLLBACK, AT_ABANDONING, 0},
-    {AT_ABANDONING, ON_FINISH_ONE_PHASE, AT_ABANDONING, 0},
-
-    {AT_ONE_PHASE, ON_DONE, AT_COMMITTED, DO_ANSWER},
-    {AT_ONE_PHASE, ON_ANSWERED_REFUSED, AT_ROLLED_BACK, DO_ANSWER},
-    {AT_ONE_PHASE, ON_UNKNOWN, AT_ONE_PHASE_UNKNOWN, DO_ANSWER},
-    {AT_ONE_PHASE, ON_FINISH_ONE_PHASE, AT_ONE_PHASE, 0},
-    {AT_ONE_PHASE_UNKNOWN, ON_FINISH_ONE_PHASE, AT_ONE_PHASE_UNKNOWN, DO_ANSWER},
-    {AT_ONE_PHASE_UNKNOWN, ON_FOUND, AT_PREPARED, DO_REPORT_FOUND},
-
-    {AT_PREPARING, ON_DONE, AT_PREPARED, DO_REPORT},
-    {AT_PREPARING, ON_ANSWERED_READ_ONLY, AT_READ_ONLY, DO_REPORT},
-    {AT_PREPARING, ON_ANSWERED_REFUSED, AT_REFUSED, DO_REPORT},
-    {AT_PREPARING, ON_UNKNOWN, AT_LOOKING, DO_FIND_PREPARED},
-    {AT_PREPARING, ON_TASK_PREPARE, AT_PREPARING, 0},
-    {AT_PREPARING, ON_TASK_ROLLBACK, AT_ROLLBACK_PENDING, 0},
-    {AT_PREPARING, ON_FINISH_ROLLBACK, AT_ROLLBACK_PENDING, 0},
-    {AT_PREPARING, ON_INCOMPLETE, AT_PREPARING, DO_REPORT_NO},
-    {AT_PREPARING, ON_FOUND, AT_PREPARING, 0},
-
-    {AT_LOOKING, ON_DONE, AT_PREPARED, DO_REPORT},
-    {AT_LOOKING, ON_ANSWERED_NOT_FOUND, AT_REFUSED, DO_REPORT},
-    {AT_LOOKING, ON_UNKNOWN, AT_LOOKING, DO_RETRY_LATER},
-    {AT_LOOKING, ON_RETRY, AT_LOOKING, DO_FIND_PREPARED},
-    {AT_LOOKING, ON_TASK_PREPARE, AT_LOOKING, 0},
-    {AT_LOOKING, ON_TASK_ROLLBACK, AT_ROLLBACK_PENDING, 0},
-    {AT_LOOKING, ON_TASK_COMMIT, AT_COMMIT_PENDING, 0},
-    {AT_LOOKING, ON_FINISH_ROLLBACK, AT_ROLLBACK_PENDING, 0},
-    {AT_LOOKING, ON_INCOMPLETE, AT_LOOKING, DO_REPORT_NO},
-    {AT_LOOKING, ON_FOUND, AT_LOOKING, 0},
-
-    {AT_SETTLING, ON_DONE, AT_PREPARED, DO_REPORT},
-    {AT_SETTLING, ON_ANSWERED_NOT_FOUND, AT_REFUSED, DO_REPORT},
-    {AT_SETTLING, ON_UNKNOWN, AT_UNSETTLED, 0},
-    {AT_SETTLING, ON_FAILED, AT_UNSETTLED, DO_REPORT_STUCK},
-    {AT_SETTLING, ON_TASK_RESOLVE_STAGED, AT_SETTLING, 0},
-    {AT_SETTLING, ON_TASK_ROLLBACK, AT_ROLLBACK_PENDING, 0},
-    {AT_SETTLING, ON_TASK_COMMIT, AT_COMMIT_PENDING, 0},
-    {AT_SETTLING, ON_FOUND, AT_SETTLING, 0},
-
-    {AT_PREPARED, ON_TASK_PREPARE, AT_PREPARED, DO_REPORT},
-    {AT_PREPARED, ON_TASK_RESOLVE_STAGED, AT_PREPARED, DO_REPORT},
-    {AT_PREPARED, ON_TASK_COMMIT, AT_COMMITTING, DO_COMMIT},
-    {AT_PREPARED, ON_TASK_ROLLBACK, AT_ROLLING_BACK, DO_ROLLBACK},
-    {AT_PREPARED, ON_FINISH_ROLLBACK, AT_ROLLING_BACK, DO_ROLLBACK},
-    {AT_PREPARED, ON_INCOMPLETE, AT_PREPARED, DO_REPORT_NO},
-    {AT_PREPARED, ON_FOUND, AT_PREPARED, DO_REPORT_FOUND},
-
-    {AT_ROLLBACK_PENDING, ON_DONE, AT_ROLLING_BACK, DO_ROLLBACK},
-    {AT_ROLLBACK_PENDING, ON_ANSWERED_READ_ONLY, AT_ROLLED_BACK, DO_REPORT | DO_ANSWER},
-    {AT_ROLLBACK_PENDING, ON_ANSWERED_REFUSED, AT_ROLLED_BACK, DO_REPORT | DO_ANSWER},
-    {AT_ROLLBACK_PENDING, ON_ANSWERED_NOT_FOUND, AT_ROLLED_BACK, DO_REPORT | DO_ANSWER},
-    {AT_ROLLBACK_PENDING, ON_ANSWERED_HEURISTIC_COMMIT, AT_HEURISTIC_COMMIT, DO_REPORT | DO_ANSWER},
-    {AT_ROLLBACK_PENDING, ON_UNKNOWN, AT_ROLLING_BACK, DO_ROLLBACK},
-    {AT_ROLLBACK_PENDING, ON_FAILED, AT_ROLLING_BACK, DO_ROLLBACK},
-    {AT_ROLLBACK_PENDING, ON_TASK_RESOLVE_STAGED, AT_ROLLBACK_PENDING, 0},
-    {AT_ROLLBACK_PENDING, ON_RETRY, AT_ROLLING_BACK, DO_ROLLBACK},
-    {AT_ROLLBACK_PENDING, ON_TASK_PREPARE, AT_ROLLBACK_PENDING, 0},
-    {AT_ROLLBACK_PENDING, ON_TASK_ROLLBACK, AT_ROLLBACK_PENDING, 0},
-    {AT_ROLLBACK_PENDING, ON_FINISH_ROLLBACK, AT_ROLLBACK_PENDING, 0},
-    {AT_ROLLBACK_PENDING, ON_FOUND, AT_ROLLBACK_PENDING, 0},
-
-    {AT_COMMIT_PENDING, ON_DONE, AT_COMMITTING, DO_COMMIT},
-    {AT_COMMIT_PENDING, ON_ANSWERED_NOT_FOUND, AT_COMMITTING, DO_COMMIT},
-    {AT_COMMIT_PENDING, ON_ANSWERED_HEURISTIC_COMMIT, AT_COMMITTING, DO_COMMIT},
-    {AT_COMMIT_PENDING, ON_UNKNOWN, AT_COMMITTING, DO_COMMIT},
-    {AT_COMMIT_PENDING, ON_FAILED, AT_COMMITTING, DO_COMMIT},
-    {AT_COMMIT_PENDING, ON_TASK_RESOLVE_STAGED, AT_COMMIT_PENDING, 0},
-    {AT_COMMIT_PENDING, ON_RETRY, AT_COMMITTING, DO_COMMIT},
-    {AT_COMMIT_PENDING, ON_TASK_PREPARE, AT_COMMIT_PENDING, 0},
-    {AT_COMMIT_PENDING, ON_TASK_COMMIT, AT_COMMIT_PENDING, 0},
-    {AT_COMMIT_PENDING, ON_FOUND, AT_COMMIT_PENDING, 0},
-
-    {AT_COMMITTING, ON_DONE, AT_COMMITTED, DO_REPORT},
-    {AT_COMMITTING, ON_ANSWERED_HEURISTIC_ROLLBACK, AT_HEURISTIC_ROLLBACK, DO_REPORT},
-    {AT_COMMITTING, ON_ANSWERED_HAZARD, AT_HAZARD, DO_REPORT},
-    {AT_COMMITTING, ON_UNKNOWN, AT_COMMITTING, DO_RETRY_LATER},
-    {AT_COMMITTING, ON_FAILED, AT_COMMITTING, DO_RETRY_LATER | DO_REPORT_STUCK},
-    {AT_COMMITTING, ON_RETRY, AT_COMMITTING, DO_COMMIT},
-    {AT_COMMITTING, ON_TASK_COMMIT, AT_COMMITTING, 0},
-    {AT_COMMITTING, ON_TASK_PREPARE, AT_COMMITTING, 0},
-    {AT_COMMITTING, ON_TASK_RESOLVE_STAGED, AT_COMMITTING, 0},
-    {AT_COMMITTING, ON_FOUND, AT_COMMITTING, 0},
-
-    {AT_ROLLING_BACK, ON_DONE, AT_ROLLED_BACK, DO_REPORT | DO_ANSWER},
-    {AT_ROLLING_BACK, ON_ANSWERED_NOT_FOUND, AT_ROLLED_BACK, DO_REPORT | DO_ANSWER},
-    {AT_ROLLING_BACK, ON_ANSWERED_HEURISTIC_COMMIT, AT_HEURISTIC_COMMIT, DO_REPORT | DO_ANSWER},
-    {AT_ROLLING_BACK, ON_UNKNOWN, AT_ROLLING_BACK, DO_RETRY_LATER},
-    {AT_ROLLING_BACK, ON_FAILED, AT_ROLLING_BACK, DO_RETRY_LATER | DO_REPORT_STUCK},
-    {AT_ROLLING_BACK, ON_RETRY, AT_ROLLING_BACK, DO_ROLLBACK},
-    {AT_ROLLING_BACK, ON_TASK_ROLLBACK, AT_ROLLING_BACK, 0},
-    {AT_ROLLING_BACK, ON_TASK_PREPARE, AT_ROLLING_BACK, 0},
-    {AT_ROLLING_BACK, ON_TASK_RESOLVE_STAGED, AT_ROLLING_BACK, 0},
-    {AT_ROLLING_BACK, ON_FINISH_ROLLBACK, AT_ROLLING_BACK, 0},
-    {AT_ROLLING_BACK, ON_FOUND, AT_ROLLING_BACK, 0},
-
-    {AT_READ_ONLY, ON_TASK_PREPARE, AT_READ_ONLY, DO_REPORT},
-    {AT_READ_ONLY, ON_TASK_COMMIT, AT_COMMITTED, DO_REPORT},
-    {AT_READ_ONLY, ON_TASK_ROLLBACK, AT_ROLLED_BACK, DO_REPORT},
-    {AT_READ_ONLY, ON_FINISH_ROLLBACK, AT_READ_ONLY, DO_ANSWER},
-
-    {AT_REFUSED, ON_TASK_PREPARE, AT_REFUSED, DO_REPORT},
-    {AT_REFUSED, ON_TASK_RESOLVE_STAGED, AT_SETTLING, DO_RESOLVE_STAGED},
-    {AT_REFUSED, ON_FINISH_ROLLBACK, AT_REFUSED, DO_ANSWER},
-    {AT_REFUSED, ON_TASK_ROLLBACK, AT_ROLLING_BACK, DO_ROLLBACK},
-    {AT_REFUSED, ON_TASK_COMMIT, AT_COMMITTING, DO_COMMIT},
-    {AT_REFUSED, ON_FOUND, AT_PREPARED, DO_REPORT_FOUND},
-
-    {AT_UNSETTLED, ON_TASK_RESOLVE_STAGED, AT_SETTLING, DO_RESOLVE_STAGED},
-    {AT_UNSETTLED, ON_TASK_ROLLBACK, AT_ROLLING_BACK, DO_ROLLBACK},
-    {AT_UNSETTLED, ON_TASK_COMMIT, AT_COMMITTING, DO_COMMIT},
-    {AT_UNSETTLED, ON_FOUND, AT_UNSETTLED, DO_REPORT_FOUND},
-
-    {AT_COMMITTED, ON_TASK_COMMIT, AT_COMMITTED, DO_REPORT},
-    {AT_COMMITTED, ON_TASK_PREPARE, AT_COMMITTED, 0},
-    {AT_COMMITTED, ON_TASK_RESOLVE_STAGED, AT_COMMITTED, 0},
-    {AT_COMMITTED, ON_FINISH_ONE_PHASE, AT_COMMITTED, DO_ANSWER},
-    {AT_COMMITTED, ON_FOUND, AT_PREPARED, DO_REPORT_FOUND},
-
-    {AT_ROLLED_BACK, ON_TASK_ROLLBACK, AT_ROLLING_BACK, DO_ROLLBACK},
-    {AT_ROLLED_BACK, ON_TASK_COMMIT, AT_COMMITTING, DO_COMMIT},
-    {AT_ROLLED_BACK, ON_TASK_PREPARE, AT_ROLLED_BACK, DO_REPORT_NO},
-    {AT_ROLLED_BACK, ON_TASK_RESOLVE_STAGED, AT_SETTLING, DO_RESOLVE_STAGED},
-    {AT_ROLLED_BACK, ON_STATEMENT, AT_ROLLED_BACK, DO_ANSWER},
-    {AT_ROLLED_BACK, ON_FINISH_ROLLBACK, AT_ROLLED_BACK, DO_ANSWER},
-    {AT_ROLLED_BACK, ON_FINISH_ONE_PHASE, AT_ROLLED_BACK, DO_ANSWER},
-    {AT_ROLLED_BACK, ON_FOUND, AT_PREPARED, DO_REPORT_FOUND},
-
-    {AT_HEURISTIC_COMMIT, ON_TASK_COMMIT, AT_COMMITTING, DO_COMMIT},
-    {AT_HEURISTIC_COMMIT, ON_TASK_ROLLBACK, AT_HEURISTIC_COMMIT, DO_REPORT},
-    {AT_HEURISTIC_COMMIT, ON_FINISH_ROLLBACK, AT_HEURISTIC_COMMIT, DO_ANSWER},
-    {AT_HEURISTIC_COMMIT, ON_FOUND, AT_PREPARED, DO_REPORT_FOUND},
-    {AT_HEURISTIC_ROLLBACK, ON_TASK_COMMIT, AT_HEURISTIC_ROLLBACK, DO_REPORT},
-    {AT_HEURISTIC_ROLLBACK, ON_FOUND, AT_PREPARED, DO_REPORT_FOUND},
-    {AT_HAZARD, ON_TASK_COMMIT, AT_COMMITTING, DO_COMMIT},
-    {AT_HAZARD, ON_FOUND, AT_PREPARED, DO_REPORT_FOUND},
+enum {
+    OPERATIONS =
+        DO_PREPARE | DO_ONE_PHASE | DO_ABANDON | DO_FIND_PREPARED | DO_RESOLVE_STAGED | DO_COMMIT | DO_ROLLBACK
 };
 
-enum { EXPECTED = sizeof expected / sizeof *expected };
+/* rules for every row */
 
-static const struct expected *expectation(enum agent_branch_state state, enum branch_event event)
-{
-    for (size_t i = 0; i < EXPECTED; i++) {
-        if (expected[i].state == state && expected[i].event == event)
-            return &expected[i];
-    }
-    return NULL;
-}
+static const struct branch_rule *rows, *rows_end;
 
-static void test_every_pair(void **state)
-{
-    (void)state;
-    for (int s = 0; s < AT_COUNT; s++) {
-        for (int e = 0; e < ON_COUNT; e++) {
-            const struct branch_rule *rule = branch_on((enum agent_branch_state)s, (enum branch_event)e);
-            const struct expected *want = expectation((enum agent_branch_state)s, (enum branch_event)e);
+#define assert_rule(r, rule)                                                                              \
+    do {                                                                                                  \
+        if (!(rule))                                                                                      \
+            fail_msg("%s on %s breaks: %s", branch_state_name((r)->state), branch_event_name((r)->event), \
+                     #rule);                                                                              \
+    } while (0)
 
-            if ((rule == NULL) != (want == NULL))
-                fail_msg("%s on %s: %s", branch_state_name((enum agent_branch_state)s),
-                         branch_event_name((enum branch_event)e), rule == NULL ? "missing" : "must not be");
-            if (rule == NULL)
-                continue;
-            assert_int_equal(rule->next, want->next);
-            assert_int_equal(rule->actions, want->actions);
-            assert_true(rule->reason != NULL && *rule->reason != '\0');
-        }
-    }
-}
-
-static void test_no_row_twice(void **state)
+static int get_rows(void **state)
 {
     size_t n;
-    const struct branch_rule *rules = branch_rules(&n);
 
     (void)state;
-    assert_int_equal(n, EXPECTED);
-    for (size_t i = 0; i < n; i++)
-        assert_ptr_equal(branch_on(rules[i].state, rules[i].event), &rules[i]);
+    rows = branch_rules(&n);
+    rows_end = rows + n;
+    return 0;
+}
+
+static bool does(const struct branch_rule *r, unsigned actions)
+{
+    return (r->actions & actions) != 0;
+}
+
+static bool enters(const struct branch_rule *r, enum agent_branch_state state)
+{
+    return r->state != state && r->next == state;
+}
+
+static bool must_commit(enum agent_branch_state s)
+{
+    return s == AT_COMMIT_PENDING || s == AT_COMMITTING;
+}
+
+static bool must_roll_back(enum agent_branch_state s)
+{
+    return s == AT_ROLLBACK_PENDING || s == AT_ROLLING_BACK;
+}
+
+static bool asks_for_rollback(enum branch_event e)
+{
+    return e == ON_TASK_ROLLBACK || e == ON_FINISH_ROLLBACK;
+}
+
+static bool asks_for_vote(enum branch_event e)
+{
+    return e == ON_TASK_PREPARE || e == ON_TASK_RESOLVE_STAGED;
+}
+
+static bool is_answer(enum branch_event e)
+{
+    return e >= ON_DONE;
+}
+
+/* Whether the branch does nothing until the next event from outside. */
+static bool is_idle(enum agent_branch_state s)
+{
+    return s == AT_NONE || s == AT_ACTIVE || s == AT_PREPARED || branch_is_final(s);
+}
+
+static void test_each_row_is_found_and_has_a_reason(void **state)
+{
+    (void)state;
+    for (const struct branch_rule *r = rows; r < rows_end; r++)
+        assert_rule(r, branch_on(r->state, r->event) == r && *r->reason != '\0');
+}
+
+static void test_a_prepared_branch_waits_for_a_decision(void **state)
+{
+    (void)state;
+    for (const struct branch_rule *r = rows; r < rows_end; r++) {
+        if (r->state == AT_PREPARED)
+            assert_rule(r, r->next == AT_PREPARED || must_commit(r->next) || must_roll_back(r->next));
+        if (must_commit(r->next) || does(r, DO_COMMIT))
+            assert_rule(r, must_commit(r->next) && (must_commit(r->state) || r->event == ON_TASK_COMMIT));
+        if (must_roll_back(r->next) || does(r, DO_ROLLBACK))
+            assert_rule(r,
+                        must_roll_back(r->next) && (must_roll_back(r->state) || asks_for_rollback(r->event)));
+    }
+}
+
+/* The agent works on a decision until it can report an outcome. */
+static void test_a_decision_is_never_forgotten(void **state)
+{
+    (void)state;
+    for (const struct branch_rule *r = rows; r < rows_end; r++) {
+        bool reports_outcome = does(r, DO_REPORT) && r->next >= AT_COMMITTED;
+
+        if (r->event == ON_TASK_COMMIT || must_commit(r->state))
+            assert_rule(r, must_commit(r->next) || (reports_outcome && r->next != AT_ROLLED_BACK));
+        if (r->event == ON_TASK_ROLLBACK || must_roll_back(r->state))
+            assert_rule(r, must_roll_back(r->next) || r->next == AT_ABANDONING ||
+                               (reports_outcome && r->next != AT_COMMITTED));
+    }
+}
+
+/* In these states the branch may be prepared, perhaps since before a restart, and no decision has come. */
+static void test_either_decision_is_carried_out(void **state)
+{
+    static const enum agent_branch_state undecided[] = {AT_NONE,     AT_ACTIVE,   AT_DROPPING_DUPLICATE,
+                                                        AT_LOOKING,  AT_SETTLING, AT_UNSETTLED,
+                                                        AT_PREPARED, AT_REFUSED,  AT_ROLLED_BACK};
+
+    (void)state;
+    for (size_t i = 0; i < sizeof undecided / sizeof *undecided; i++) {
+        const struct branch_rule *commit = branch_on(undecided[i], ON_TASK_COMMIT),
+                                 *rollback = branch_on(undecided[i], ON_TASK_ROLLBACK);
+
+        if (commit == NULL || rollback == NULL || !must_commit(commit->next) || branch_is_final(rollback->next))
+            fail_msg("%s ignores a decision", branch_state_name(undecided[i]));
+    }
+}
+
+static void test_unknown_is_neither_success_nor_failure(void **state)
+{
+    (void)state;
+    for (const struct branch_rule *r = rows; r < rows_end; r++) {
+        if (r->event != ON_UNKNOWN && r->event != ON_FAILED)
+            continue;
+        assert_rule(r, !does(r, DO_REPORT | DO_REPORT_NO));
+        assert_rule(r, branch_result(r->next) == TX_EINDOUBT);
+        assert_rule(r, !branch_is_final(r->next) || branch_report(r->next) == 0);
+        assert_rule(r, does(r, DO_REPORT_STUCK) == (r->event == ON_FAILED && !does(r, OPERATIONS)));
+    }
+}
+
+static void test_only_the_resource_establishes_an_outcome(void **state)
+{
+    (void)state;
+    for (const struct branch_rule *r = rows; r < rows_end; r++) {
+        bool has_voted_read_only = r->state == AT_READ_ONLY, done = r->event == ON_DONE;
+        bool is_gone = r->event == ON_ANSWERED_REFUSED || r->event == ON_ANSWERED_NOT_FOUND;
+        bool rolls_back = r->state == AT_ABANDONING || r->state == AT_ROLLING_BACK;
+        bool has_no_work = r->state == AT_NONE || r->event == ON_LOST || r->event == ON_ANSWERED_READ_ONLY;
+
+        if (enters(r, AT_COMMITTED) && !has_voted_read_only)
+            assert_rule(r, done && (r->state == AT_COMMITTING || r->state == AT_ONE_PHASE));
+        if (enters(r, AT_ROLLED_BACK) && !has_voted_read_only)
+            assert_rule(r, (done && rolls_back) || is_gone || has_no_work);
+        assert_rule(r, !enters(r, AT_REFUSED) || is_gone);
+        assert_rule(r, !enters(r, AT_READ_ONLY) || r->event == ON_ANSWERED_READ_ONLY);
+        assert_rule(r, !enters(r, AT_HEURISTIC_COMMIT) || r->event == ON_ANSWERED_HEURISTIC_COMMIT);
+        assert_rule(r, enters(r, AT_HEURISTIC_ROLLBACK) == (r->event == ON_ANSWERED_HEURISTIC_ROLLBACK));
+        assert_rule(r, enters(r, AT_HAZARD) == (r->event == ON_ANSWERED_HAZARD));
+    }
+}
+
+/* A branch that turns up prepared in any other way is reported as discovered, which is no vote. */
+static void test_a_yes_vote_needs_the_resources_confirmation(void **state)
+{
+    (void)state;
+    for (const struct branch_rule *r = rows; r < rows_end; r++) {
+        bool votes = r->state == AT_PREPARING || r->state == AT_LOOKING || r->state == AT_SETTLING;
+
+        assert_rule(r, (votes && r->event == ON_DONE) == (enters(r, AT_PREPARED) && does(r, DO_REPORT)));
+        assert_rule(r, !enters(r, AT_PREPARED) || does(r, DO_REPORT) != does(r, DO_REPORT_FOUND));
+        assert_rule(r, r->event != ON_INCOMPLETE || does(r, DO_REPORT_NO));
+        if (does(r, DO_REPORT_NO) && r->event != ON_INCOMPLETE)
+            assert_rule(r, r->event == ON_TASK_PREPARE && branch_result(r->state) == TX_EROLLBACK);
+    }
+}
+
+/* Resolving ends a database session, so it needs the coordinator's request. Only it makes a no vote final. */
+static void test_a_staged_branch_is_resolved_on_request(void **state)
+{
+    (void)state;
+    for (const struct branch_rule *r = rows; r < rows_end; r++) {
+        bool may_be_unprepared = is_idle(r->state) && r->state != AT_PREPARED && r->state != AT_COMMITTED;
+
+        assert_rule(r, does(r, DO_RESOLVE_STAGED) == (r->event == ON_TASK_RESOLVE_STAGED && may_be_unprepared));
+    }
+}
+
+static void test_only_an_active_branch_uses_its_connection(void **state)
+{
+    (void)state;
+    for (const struct branch_rule *r = rows; r < rows_end; r++) {
+        bool active = r->state == AT_ACTIVE;
+
+        assert_rule(r, does(r, DO_EXEC) == (r->event == ON_STATEMENT && (active || r->state == AT_NONE)));
+        assert_rule(r, does(r, DO_EXEC) == (r->next == AT_ACTIVE));
+        assert_rule(r, does(r, DO_PREPARE) == (active && r->event == ON_TASK_PREPARE));
+        assert_rule(r, does(r, DO_ONE_PHASE) == (active && r->event == ON_FINISH_ONE_PHASE));
+        assert_rule(r, does(r, DO_ABANDON) ==
+                           (active && r->event != ON_LOST && !does(r, DO_EXEC | DO_PREPARE | DO_ONE_PHASE)));
+    }
+}
+
+static void test_nobody_waits_in_vain(void **state)
+{
+    (void)state;
+    for (const struct branch_rule *r = rows; r < rows_end; r++) {
+        bool application_waits =
+            r->state == AT_ONE_PHASE || r->state == AT_ABANDONING || must_roll_back(r->state);
+        bool from_application =
+            r->event == ON_STATEMENT || r->event == ON_FINISH_ROLLBACK || r->event == ON_FINISH_ONE_PHASE;
+        bool is_late_vote = asks_for_vote(r->event) && r->state == AT_COMMITTED;
+
+        if (!is_idle(r->next) || r->next == AT_ACTIVE)
+            continue;
+        assert_rule(r, does(r, DO_ANSWER) == (from_application || application_waits));
+        if (is_answer(r->event) && r->state != AT_ONE_PHASE && r->next != AT_UNSETTLED)
+            assert_rule(r, does(r, DO_REPORT | DO_REPORT_FOUND));
+        if (branch_event_is_foreign(r->event) && !from_application && !is_late_vote)
+            assert_rule(r, does(r, DO_REPORT | DO_REPORT_NO));
+        if (r->event == ON_FOUND)
+            assert_rule(r, does(r, DO_REPORT_FOUND));
+    }
+}
+
+static void test_any_request_may_come_twice(void **state)
+{
+    (void)state;
+    for (const struct branch_rule *r = rows; r < rows_end; r++) {
+        const struct branch_rule *again = branch_on(r->next, r->event);
+
+        if (branch_event_is_foreign(r->event) || r->event == ON_FOUND)
+            assert_rule(r, again != NULL && (again->next == r->next || branch_is_final(r->next)));
+    }
+}
+
+static void test_every_state_can_reach_an_outcome(void **state)
+{
+    bool ends[AT_COUNT] = {[AT_COMMITTED] = true, [AT_ROLLED_BACK] = true};
+
+    (void)state;
+    for (int round = 0; round < AT_COUNT; round++)
+        for (const struct branch_rule *r = rows; r < rows_end; r++)
+            ends[r->state] |= ends[r->next];
+    for (enum agent_branch_state s = 0; s < AT_COUNT; s++)
+        if (!ends[s])
+            fail_msg("%s leads to no outcome", branch_state_name(s));
 }
 
 /* lookups */
@@ -246,10 +265,8 @@ static void test_reports(void **state)
     assert_int_equal(branch_report(AT_LOOKING), 0);
     assert_int_equal(branch_report(AT_SETTLING), 0);
     assert_int_equal(branch_report(AT_UNSETTLED), 0);
-    for (size_t i = 0; i < EXPECTED; i++) {
-        if ((expected[i].actions & DO_REPORT) != 0)
-            assert_int_not_equal(branch_report(expected[i].next), 0);
-    }
+    for (const struct branch_rule *r = rows; r < rows_end; r++)
+        assert_rule(r, !does(r, DO_REPORT) || branch_report(r->next) != 0);
 }
 
 static void test_answers(void **state)
@@ -279,11 +296,6 @@ static void test_names_and_origins(void **state)
 }
 
 /* the walk through all reachable states */
-
-enum {
-    OPERATIONS =
-        DO_PREPARE | DO_ONE_PHASE | DO_ABANDON | DO_FIND_PREPARED | DO_RESOLVE_STAGED | DO_COMMIT | DO_ROLLBACK
-};
 
 /* What a resource can answer to an operation (rm.h). */
 static const struct {
@@ -367,8 +379,7 @@ static void walk(enum agent_branch_state s, int operation, bool retry, enum deci
         return;
     seen[s][operation + 1][retry][decided] = true;
     /* The branch makes progress by itself, is finished, or waits for the application or the coordinator. */
-    assert_true(operation >= 0 || retry || branch_is_final(s) || s == AT_NONE || s == AT_ACTIVE ||
-                s == AT_PREPARED);
+    assert_true(operation >= 0 || retry || is_idle(s));
     step_wire(s, operation, retry, decided);
     if (s == AT_ACTIVE) {
         step(s, operation, retry, decided, ON_TIMEOUT);
@@ -402,10 +413,23 @@ static void test_walk(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_every_pair),        cmocka_unit_test(test_no_row_twice),
-        cmocka_unit_test(test_reports),           cmocka_unit_test(test_answers),
-        cmocka_unit_test(test_names_and_origins), cmocka_unit_test(test_walk),
+        cmocka_unit_test(test_each_row_is_found_and_has_a_reason),
+        cmocka_unit_test(test_a_prepared_branch_waits_for_a_decision),
+        cmocka_unit_test(test_a_decision_is_never_forgotten),
+        cmocka_unit_test(test_either_decision_is_carried_out),
+        cmocka_unit_test(test_unknown_is_neither_success_nor_failure),
+        cmocka_unit_test(test_only_the_resource_establishes_an_outcome),
+        cmocka_unit_test(test_a_yes_vote_needs_the_resources_confirmation),
+        cmocka_unit_test(test_a_staged_branch_is_resolved_on_request),
+        cmocka_unit_test(test_only_an_active_branch_uses_its_connection),
+        cmocka_unit_test(test_nobody_waits_in_vain),
+        cmocka_unit_test(test_any_request_may_come_twice),
+        cmocka_unit_test(test_every_state_can_reach_an_outcome),
+        cmocka_unit_test(test_reports),
+        cmocka_unit_test(test_answers),
+        cmocka_unit_test(test_names_and_origins),
+        cmocka_unit_test(test_walk),
     };
 
-    return cmocka_run_group_tests_name("branch", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("branch", tests, get_rows, NULL);
 }
