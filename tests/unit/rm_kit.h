@@ -14,6 +14,7 @@
 #include "tests/lib/assertions.h"
 #include "tests/lib/db_mock.h"
 #include "tests/unit/rm_clock_kit.h"
+#include "tests/unit/rm_sql_kit.h"
 
 /* The driver and its server */
 
@@ -45,10 +46,11 @@ struct kit {
     const char *const *answers; /* to the statements after session set-up, in order; ends with NULL */
     /* If set, answers each statement instead of `answers`. */
     const char *(*answer)(const char *sql);
-    char log[KIT_LOG];         /* a line with the start of each statement, and the test's notes */
-    char sql[DB_MOCK_INPUT];   /* the logged statements in full */
-    char text[2 * TEXT_LIMIT]; /* the reason that was reported last */
-    char cells[256];           /* the last rows; a long value appears as its length */
+    const char *application_sql; /* the latest statement of the application, which the log shows whole */
+    char log[KIT_LOG];           /* a line for each statement (rm_sql_kit.h), and the test's notes */
+    char sql[DB_MOCK_INPUT];     /* the logged statements in full */
+    char text[2 * TEXT_LIMIT];   /* the reason that was reported last */
+    char cells[256];             /* the last rows; a long value appears as its length */
 };
 
 static const char *kit_pg_facts;   /* overrides the answer of kit_begin_pg(), unless NULL */
@@ -64,7 +66,7 @@ static inline const char *kit_begin_pg(unsigned connection, const char *sql)
 
     if (strstr(sql, "SET synchronous_commit TO ") == sql && !kit_pg_scripts_levels)
         return "=SET";
-    if (strstr(sql, "SELECT pid, backend_start AT ") == NULL)
+    if (strstr(sql, "pg_control_system") == NULL)
         return NULL;
     if (kit_pg_facts != NULL)
         return kit_pg_facts;
@@ -84,11 +86,11 @@ static inline const char *kit_begin_mariadb(unsigned connection, const char *sql
 {
     static const char *const answers[][2] = {
         {"SET autocommit = 1, NAMES", "=0"},
-        {"SHOW GLOBAL STATUS LIKE 'Uptime'", "(Uptime|5000)"},
-        {"SELECT gid, thread, at FROM assent.receipt WHERE FALSE", "()"},
-        {"INSERT INTO assent.receipt (gid, thread) SELECT '', 0", "=0"},
-        {"DELETE FROM assent.receipt WHERE FALSE", "=0"},
-        {"SELECT trx_id FROM information_schema.INNODB_TRX", "()"},
+        {"Uptime", "(Uptime|5000)"},
+        {"INSERT", "=0"},
+        {"DELETE", "=0"},
+        {"assent.receipt", "()"},
+        {"INNODB_TRX", "()"},
         {"XA RECOVER", "()"},
         {"USE `bank`", "=0"},
         {"SHOW SESSION STATUS", "(Com_xa_end|0)(Handler_delete|0)(Handler_update|0)(Handler_write|0)"},
@@ -102,7 +104,7 @@ static inline const char *kit_begin_mariadb(unsigned connection, const char *sql
     if (!begun && !begins[connection])
         return NULL;
     for (size_t i = 0; i < sizeof answers / sizeof *answers; i++)
-        if (strncmp(sql, answers[i][0], strlen(answers[i][0])) == 0)
+        if (strstr(sql, answers[i][0]) != NULL)
             return answers[i][1];
     snprintf(facts, sizeof facts, "(%u|%s)", connection, kit_mariadb_facts);
     return facts;
@@ -145,13 +147,18 @@ static inline const char *kit_answer(void *arg, unsigned connection, const char 
 {
     struct kit *k = arg;
     const char *begins = k->kind->begin(connection, sql), *answer;
+    char line[256];
 
     k->asked++;
     k->batch++;
     k->most = k->batch > k->most ? k->batch : k->most;
     if (begins != NULL)
         return begins;
-    kit_log(k, "%.44s%s%s\n", sql, *values == '\0' ? "" : " -- ", values);
+    if (k->application_sql != NULL && strcmp(sql, k->application_sql) == 0)
+        snprintf(line, sizeof line, "%s", sql);
+    else
+        kit_describe_statement(sql, line, sizeof line);
+    kit_log(k, "%s%s%s\n", line, *values == '\0' ? "" : " -- ", values);
     snprintf(k->sql + strlen(k->sql), sizeof k->sql - strlen(k->sql), "%s\n", sql);
     if (!kit_is_well_formed(sql))
         kit_log(k, "which is malformed\n");
@@ -256,7 +263,7 @@ struct kit_question {
     enum kit_asked asked;
     const char *evidence; /* SETTLE: the session */
     const char *answers[20];
-    const char *expected; /* the beginning of each statement that is sent, and the outcome */
+    const char *expected; /* the statements that are sent, and the outcome */
 };
 
 static inline void kit_ask(struct kit *k, const struct kit_question *q)
@@ -285,6 +292,7 @@ static inline struct rm_branch *kit_work(struct kit *k)
 
 static inline int kit_exec(struct kit *k, struct rm_branch *w, const char *sql, bool last)
 {
+    k->application_sql = sql;
     return kit_ops->exec(w, &(struct rm_statement){sql, 0, NULL, last, NULL}, kit_rows, k, &k->e);
 }
 

@@ -30,7 +30,7 @@ enum { KIT_ANSWERS = 24, KIT_STEPS = 10 };
 struct kit_situation {
     const char *steps[KIT_STEPS];
     const char *answers[KIT_ANSWERS];
-    const char *expected; /* the beginning of each statement that is sent, and what is reported */
+    const char *expected; /* the statements that are sent, and what is reported */
 };
 
 static struct kit k;
@@ -77,6 +77,7 @@ static inline void step(const char *s)
     case 'b':
     case 'e':
     case 'l':
+        k.application_sql = s + 1;
         if (kit_ops->exec(work, &statement, *s == 'l' ? last_rows : kit_rows, &k, &e) != TX_OK)
             kit_log(&k, "refused\n");
         return;

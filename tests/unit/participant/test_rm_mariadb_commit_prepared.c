@@ -19,17 +19,14 @@
 #define RECEIPT "receipt=00000000000000010000000000000002000000000000000300000000000000040001"
 #define ONE_PHASE RECEIPT "0011223344556677 at=100"
 
-/* The statements that the driver sends, shortened as in the log. */
-#define ASKS                                         \
-    "SET TRANSACTION ISOLATION LEVEL READ UNCOMMI\n" \
-    "SELECT r.thread, UNIX_TIMESTAMP(r.at), p.USE\n" \
-    "SET TRANSACTION ISOLATION LEVEL READ COMMITT\n" \
-    "SELECT 1 FROM assent.receipt WHERE gid = X'0\n"
+/* The statements that the driver sends, as the log shows them. */
+#define ASKS_FOR_RECEIPT "SET TRANSACTION ISOLATION LEVEL READ UNCOMMITTED\n<receipt and its session>\n"
+#define ASKS ASKS_FOR_RECEIPT "SET TRANSACTION ISOLATION LEVEL READ COMMITTED\n<receipts>\n"
 #define ASKS_FOR_ALL "XA RECOVER\n" ASKS
-#define COMMITS "DO SLEEP(0.02)\nXA COMMIT X'00000000000000010000000000000002\n"
-#define ROLLS_BACK "DO SLEEP(0.02)\nXA ROLLBACK X'000000000000000100000000000000\n"
-#define ASKS_FOR_MARK "SELECT UNIX_TIMESTAMP(at) FROM assent.receip\n"
-#define ASKS_FOR_SESSION "SELECT ID FROM information_schema.PROCESSLIS\n"
+#define COMMITS "DO SLEEP(0.02)\nXA COMMIT xid\n"
+#define ROLLS_BACK "DO SLEEP(0.02)\nXA ROLLBACK xid\n"
+#define ASKS_FOR_MARK "<receipts>\n"
+#define ASKS_FOR_SESSION "<session>\n"
 
 static const struct kit_question situations[] = {
     {COMMIT, "p", {KNOWS(GONE, "(1)")}, ASKS "DONE p\n"},
@@ -57,8 +54,7 @@ static const struct kit_question situations[] = {
     {COMMIT,
      NULL,
      {KNOWS(GONE, "()"), "=0", "=0", "=0", "!1142"},
-     ASKS COMMITS "SET TRANSACTION ISOLATION LEVEL READ UNCOMMI\nSELECT r.thread, UNIX_TIMESTAMP(r.at), "
-                  "p.USE\nUNKNOWN, why\n"},
+     ASKS COMMITS ASKS_FOR_RECEIPT "UNKNOWN, why\n"},
     {COMMIT, NULL, {KNOWS(OWN, "()"), "=0"}, ASKS "KILL CONNECTION 9\nUNKNOWN, why\n"},
     {COMMIT, NULL, {KNOWS(ANOTHERS, "()")}, ASKS "UNKNOWN, why\n"},
     {COMMIT, NULL, {KNOWS("()", "()"), LISTS("()", "()", "()")}, ASKS ASKS_FOR_ALL "HAZARD, why\n"},
@@ -66,16 +62,8 @@ static const struct kit_question situations[] = {
     {COMMIT, NULL, {KNOWS("()", "()"), LISTS(LISTED, ANOTHERS, "()")}, ASKS ASKS_FOR_ALL "UNKNOWN, why\n"},
     {COMMIT, NULL, {KNOWS("()", "()"), LISTS(LISTED, GONE, "(1)")}, ASKS ASKS_FOR_ALL "DONE\n"},
     {COMMIT, NULL, {KNOWS("()", "()"), "!1142"}, ASKS "XA RECOVER\nUNKNOWN, why\n"},
-    {COMMIT,
-     NULL,
-     {"=0", "!1142"},
-     "SET TRANSACTION ISOLATION LEVEL READ UNCOMMI\nSELECT r.thread, UNIX_TIMESTAMP(r.at), p.USE\nFAILED, as "
-     "the server says\n"},
-    {COMMIT,
-     NULL,
-     {"=0", "lost"},
-     "SET TRANSACTION ISOLATION LEVEL READ UNCOMMI\nSELECT r.thread, UNIX_TIMESTAMP(r.at), p.USE\nUNKNOWN, "
-     "why\n"},
+    {COMMIT, NULL, {"=0", "!1142"}, ASKS_FOR_RECEIPT "FAILED, as the server says\n"},
+    {COMMIT, NULL, {"=0", "lost"}, ASKS_FOR_RECEIPT "UNKNOWN, why\n"},
     {ROLLBACK, NULL, {KNOWS(GONE, "(1)")}, ASKS "HEURISTIC_COMMIT, why\n"},
     {ROLLBACK, NULL, {KNOWS(GONE, "()"), "=0", "=0", KNOWS("()", "()")}, ASKS ROLLS_BACK ASKS "DONE\n"},
     {ROLLBACK,
@@ -86,8 +74,7 @@ static const struct kit_question situations[] = {
     {ROLLBACK,
      NULL,
      {KNOWS("()", "()"), LISTS(LISTED, "()", "()"), "=0", "=0", KNOWS("()", "()"), LISTS("()", "()", "()")},
-     ASKS ASKS_FOR_ALL "DO SLEEP(1)\nXA ROLLBACK X'000000000000000100000000000000\n" ASKS ASKS_FOR_ALL
-                       "DONE\n"},
+     ASKS ASKS_FOR_ALL "DO SLEEP(1)\nXA ROLLBACK xid\n" ASKS ASKS_FOR_ALL "DONE\n"},
     {LOOK, NULL, {"()", LISTS(LISTED, GONE, "()")}, ASKS_FOR_SESSION ASKS_FOR_ALL "DONE thread=9\n"},
     {LOOK, NULL, {"()", LISTS("()", "()", "()")}, ASKS_FOR_SESSION ASKS_FOR_ALL "NOT_FOUND\n"},
     {LOOK, NULL, {"()", LISTS("()", GONE, "()")}, ASKS_FOR_SESSION ASKS_FOR_ALL "UNKNOWN, why\n"},
@@ -107,17 +94,8 @@ static const struct kit_question situations[] = {
     {STATUS, ONE_PHASE, {KNOWS("()", "()"), "(99)"}, ASKS ASKS_FOR_MARK "REFUSED " ONE_PHASE ", why\n"},
     {STATUS, ONE_PHASE, {KNOWS("()", "()"), "(100)"}, ASKS ASKS_FOR_MARK "HAZARD " ONE_PHASE ", why\n"},
     {STATUS, ONE_PHASE, {KNOWS("()", "()"), "()"}, ASKS ASKS_FOR_MARK "REFUSED " ONE_PHASE ", why\n"},
-    {STATUS,
-     ONE_PHASE,
-     {"=0", "!1142"},
-     "SET TRANSACTION ISOLATION LEVEL READ UNCOMMI\nSELECT r.thread, UNIX_TIMESTAMP(r.at), "
-     "p.USE\nUNKNOWN " ONE_PHASE ", why\n"},
-    {STATUS,
-     "no proof",
-     {KNOWS("()", "()"), "()"},
-     "SET TRANSACTION ISOLATION LEVEL READ UNCOMMI\nSELECT r.thread, UNIX_TIMESTAMP(r.at), p.USE\nSET "
-     "TRANSACTION ISOLATION LEVEL READ COMMITT\nSELECT 1 FROM assent.receipt WHERE gid = NUL\n" ASKS_FOR_MARK
-     "HAZARD no proof, why\n"},
+    {STATUS, ONE_PHASE, {"=0", "!1142"}, ASKS_FOR_RECEIPT "UNKNOWN " ONE_PHASE ", why\n"},
+    {STATUS, "no proof", {KNOWS("()", "()"), "()"}, ASKS ASKS_FOR_MARK "HAZARD no proof, why\n"},
 };
 
 static void test_answers(void **state)
@@ -137,8 +115,9 @@ static void test_details(void **state)
          NULL,
          {KNOWS("()", "()"), LISTS(LISTED, GONE, "()"), "=0", "lost"},
          "DO SLEEP(0.02)\nXA COMMIT"},
-        {STATUS, ONE_PHASE, {KNOWS(GONE, "(1)"), "(50)"}, "000400010011223344556677'\n"},
+        {STATUS, ONE_PHASE, {KNOWS(GONE, "(1)"), "(50)"}, "000400010011223344556677'"},
         {STATUS, ONE_PHASE, {KNOWS(GONE, "()"), "(50)", "=0", "lost"}, "00030000000000000004',X'0001',"},
+        {STATUS, "no proof", {KNOWS("()", "()"), "()"}, "= NULL"},
         {STATUS, RECEIPT " at=100", {KNOWS(GONE, "()"), "(50)"}, "still open"},
         {STATUS, "receipt=abc at=100", {KNOWS("()", "()"), "(50)"}, "have been deleted"},
     };

@@ -5,49 +5,47 @@
 /* Answers like a server on which everything works. */
 static const char *answer_all(const char *sql)
 {
-    if (strncmp(sql, "SELECT 1 FROM assent.receipt", 28) == 0)
-        return "(1)"; /* every branch is committed */
-    return strncmp(sql, "SELECT", 6) == 0 ? "(1|1|NULL)" : "=0";
+    return strncmp(sql, "SELECT", 6) == 0 ? "(1|1|NULL)" : "=0"; /* every branch has a committed receipt */
 }
 
 static const struct kit_pool pool = {&kit_mariadb, answer_all,
                                      /* the log of kit_pool_taken() */
-                                     "XA START X'000000000000000100000000000000020\n"
+                                     "XA START xid\n"
                                      "SELECT 0\n"
                                      "rows 1, changed 0\n"
-                                     "XA START X'000000000000000100000000000000020\n"
+                                     "XA START xid\n"
                                      "SELECT 0\n"
                                      "rows 1, changed 0\n"
                                      "two wait\n"
-                                     "SET TRANSACTION ISOLATION LEVEL READ UNCOMMI\n"
-                                     "SELECT r.thread, UNIX_TIMESTAMP(r.at), p.USE\n"
-                                     "SET TRANSACTION ISOLATION LEVEL READ COMMITT\n"
-                                     "SELECT 1 FROM assent.receipt WHERE gid = X'0\n"
+                                     "SET TRANSACTION ISOLATION LEVEL READ UNCOMMITTED\n"
+                                     "<receipt and its session>\n"
+                                     "SET TRANSACTION ISOLATION LEVEL READ COMMITTED\n"
+                                     "<receipts>\n"
                                      "DONE\n"
                                      "one waits no more\n"
                                      "error -11, why\n"
                                      "DONE\n"
                                      "one gives its connection back\n"
-                                     "XA END X'00000000000000010000000000000002000\n"
-                                     "XA ROLLBACK X'000000000000000100000000000000\n"
+                                     "XA END xid\n"
+                                     "XA ROLLBACK xid\n"
                                      "DONE\n"
-                                     "XA START X'000000000000000100000000000000020\n"
+                                     "XA START xid\n"
                                      "SELECT 3\n"
                                      "rows 1, changed 0\n",
                                      /* the log of kit_pool_many() */
-                                     "XA START X'000000000000000100000000000000020\n"
+                                     "XA START xid\n"
                                      "SELECT 1\n"
                                      "rows 1, changed 0\n"
-                                     "XA START X'000000000000000100000000000000020\n"
+                                     "XA START xid\n"
                                      "SELECT 1\n"
                                      "rows 1, changed 0\n"
                                      "one more\n"
                                      "error -6, why, lost\n",
                                      /* the log of kit_pool_breaks() */
-                                     "XA START X'000000000000000100000000000000020\n"
+                                     "XA START xid\n"
                                      "SELECT 1\n"
                                      "rows 1, changed 0\n"
-                                     "XA START X'000000000000000100000000000000020\n"
+                                     "XA START xid\n"
                                      "SELECT 1\n"
                                      "rows 1, changed 0\n"
                                      "SELECT 2\n"
@@ -55,16 +53,16 @@ static const struct kit_pool pool = {&kit_mariadb, answer_all,
                                      "lost, why\n"
                                      "error -11, why, lost\n"
                                      "and is back\n"
-                                     "SET TRANSACTION ISOLATION LEVEL READ UNCOMMI\n"
-                                     "SELECT r.thread, UNIX_TIMESTAMP(r.at), p.USE\n"
-                                     "SET TRANSACTION ISOLATION LEVEL READ COMMITT\n"
-                                     "SELECT 1 FROM assent.receipt WHERE gid = X'0\n"
+                                     "SET TRANSACTION ISOLATION LEVEL READ UNCOMMITTED\n"
+                                     "<receipt and its session>\n"
+                                     "SET TRANSACTION ISOLATION LEVEL READ COMMITTED\n"
+                                     "<receipts>\n"
                                      "DONE\n"
-                                     "SET TRANSACTION ISOLATION LEVEL READ COMMITT\n"
-                                     "SELECT HEX(gid), at FROM assent.receipt WHER\n"
-                                     "INSERT INTO assent.receipt (gid, thread, at)\n"
-                                     "SET TRANSACTION ISOLATION LEVEL REPEATABLE R\n"
-                                     "DELETE r FROM (SELECT NULL AS gid UNION ALL \n"};
+                                     "SET TRANSACTION ISOLATION LEVEL READ COMMITTED\n"
+                                     "<receipts>\n"
+                                     "<write receipt>\n"
+                                     "SET TRANSACTION ISOLATION LEVEL REPEATABLE READ\n"
+                                     "<delete receipts>\n"};
 
 static void test_pool(void **state)
 {
@@ -246,18 +244,20 @@ static void test_old_receipts_are_deleted_in_batches(void **state)
     kit_begin(&k, &kit_mariadb, 4, NULL);
     kit_script(&k, "=0", full, "=1", "=0", "=1");
     kit_pass(&k, 250);
-    kit_assert_has(k.sql, "INTERVAL 604800 SECOND ORDER BY at LIMIT 500\n");
+    kit_assert_has(k.sql, "INTERVAL 604800 SECOND");
+    kit_assert_has(k.sql, "LIMIT 500");
     kit_script(&k, "=0", "(AB|monday)(CD|friday)", "=1", "=0", "=2");
     kit_pass(&k, 250); /* after a full batch the next one follows soon */
     kit_assert_has(k.sql, "VALUES ('', 0, 'friday')");
-    kit_assert_has(k.sql,
-                   "READ\nDELETE r FROM (SELECT NULL AS gid UNION ALL SELECT X'AB' UNION ALL SELECT X'CD') k ");
+    kit_assert_has(k.log, "REPEATABLE READ\n<delete receipts>\n");
+    kit_assert_has(k.sql, "X'AB'");
+    kit_assert_has(k.sql, "X'CD'");
     for (int i = 0; i < 4; i++) { /* otherwise the next batch waits for a minute */
         kit_script(&k, "=0", i < 2 ? full : "()", i == 0 ? "!1142" : "lost");
         kit_pass(&k, 59750);
         assert_string_equal(k.log, "");
         kit_pass(&k, 250);
-        kit_assert_has(k.log, "SELECT HEX");
+        kit_assert_has(k.log, "<receipts>");
         assert_int_equal(*k.answers == NULL, i < 2);
     }
     kit_end(&k);

@@ -11,20 +11,19 @@
 #define NOTHING COUNTS("0", "0")
 #define WROTE COUNTS("0", "2")
 
-/* The statements that the driver sends, shortened as in the log. */
-#define UPDATES "XA START X'000000000000000100000000000000020\nUPDATE t\nrows 0, changed 3\n"
-#define BEGINS "XA START X'000000000000000100000000000000020\n"
-#define COUNTS_THEM "SHOW SESSION STATUS WHERE Variable_name IN (\n"
-#define WRITES_RECEIPT "SET STATEMENT time_zone = '+00:00' FOR INSER\n"
-#define PREPARES "XA END X'00000000000000010000000000000002000\nXA PREPARE X'0000000000000001000000000000000\n"
-#define ROLLS_BACK \
-    "XA END X'00000000000000010000000000000002000\nXA ROLLBACK X'000000000000000100000000000000\n"
-#define COMMITS "XA END X'00000000000000010000000000000002000\nXA COMMIT X'00000000000000010000000000000002\n"
-#define ENDS "XA END X'00000000000000010000000000000002000\n"
+/* The statements that the driver sends, as the log shows them. */
+#define UPDATES "XA START xid\nUPDATE t\nrows 0, changed 3\n"
+#define BEGINS "XA START xid\n"
+#define COUNTS_THEM "<counters>\n"
+#define WRITES_RECEIPT "<write receipt>\n"
+#define PREPARES "XA END xid\nXA PREPARE xid\n"
+#define ROLLS_BACK "XA END xid\nXA ROLLBACK xid\n"
+#define COMMITS "XA END xid\nXA COMMIT xid ONE PHASE\n"
+#define ENDS "XA END xid\n"
 #define KEY "00000000000000010000000000000002000000000000000300000000000000040001"
 #define RECEIPT "receipt=" KEY "abababababababab at=100"
 #define PROVES UPDATES COUNTS_THEM WRITES_RECEIPT "DONE " RECEIPT "\n"
-#define IN_A_BLOCK "BEGIN NOT ATOMIC SET STATEMENT time_zone = '\n"
+#define IN_A_BLOCK "<write receipt, prepare and commit>\n"
 #define BINDS BEGINS "SELECT ?, ?, ? -- one,NULL,\n"
 
 /* Makes the random tail of a receipt's key predictable. */
@@ -93,17 +92,14 @@ static const struct kit_situation situations[] = {
     /* finished by the session that prepared the branch */
     {{EXEC("UPDATE t"), PREPARE, FINISH},
      {"=0", "=3", WROTE, "=1", "=0", "=0", "=0"},
-     UPDATES COUNTS_THEM WRITES_RECEIPT PREPARES
-     "DONE thread=1\nXA COMMIT X'00000000000000010000000000000002\nDONE\n"},
+     UPDATES COUNTS_THEM WRITES_RECEIPT PREPARES "DONE thread=1\nXA COMMIT xid\nDONE\n"},
     {{EXEC("UPDATE t"), PREPARE, FINISH},
      {"=0", "=3", WROTE, "=1", "=0", "=0", "!1397"},
-     UPDATES COUNTS_THEM WRITES_RECEIPT PREPARES
-     "DONE thread=1\nXA COMMIT X'00000000000000010000000000000002\nUNKNOWN, as the server says\n"},
+     UPDATES COUNTS_THEM WRITES_RECEIPT PREPARES "DONE thread=1\nXA COMMIT xid\nUNKNOWN, as the server says\n"},
     {{EXEC("UPDATE t"), PREPARE, FINISH, FINISH},
      {"=0", "=3", WROTE, "=1", "=0", "=0", "!1399", "=0"},
      UPDATES COUNTS_THEM WRITES_RECEIPT PREPARES
-     "DONE thread=1\nXA COMMIT X'00000000000000010000000000000002\nFAILED, as the server says\nXA COMMIT "
-     "X'00000000000000010000000000000002\nDONE\n"},
+     "DONE thread=1\nXA COMMIT xid\nFAILED, as the server says\nXA COMMIT xid\nDONE\n"},
     /* one phase */
     {{EXEC("UPDATE t"), PROVE, ONE_PHASE},
      {"=0", "=3", NOTHING, "=0", "=0"},
@@ -125,11 +121,9 @@ static const struct kit_situation situations[] = {
      UPDATES COUNTS_THEM "REFUSED, why\n" ROLLS_BACK "DONE\n"},
     {{EXEC("UPDATE t"), ABANDON}, {"=0", "=3", "=0", "=0"}, UPDATES ROLLS_BACK "DONE\n"},
     {{EXEC("UPDATE t"), ABANDON}, {"=0", "=3", "!1398", "!1399"}, UPDATES ROLLS_BACK "DONE\n"},
-    {{EXEC("UPDATE t"), ABANDON},
-     {"=0", "=3", "lost"},
-     UPDATES "XA END X'00000000000000010000000000000002000\nDONE\n"},
+    {{EXEC("UPDATE t"), ABANDON}, {"=0", "=3", "lost"}, UPDATES "XA END xid\nDONE\n"},
     /* one phase with a receipt; if the server doesn't force that to the disk, the branch is prepared first */
-    {{EXEC("UPDATE t"), PROVE, SENT(KEY "abababababababab'"), ONE_PHASE, SENT(" ONE PHASE\n"), KEPT},
+    {{EXEC("UPDATE t"), PROVE, SENT(KEY "abababababababab'"), ONE_PHASE, KEPT},
      {"=0", "=3", WROTE, "(100|1)", "=0", "=0"},
      PROVES COMMITS "DONE " RECEIPT "\nfree\n"},
     {{EXEC("UPDATE t"), PROVE, ONE_PHASE},
@@ -194,14 +188,12 @@ static const struct kit_situation situations[] = {
      UPDATES COUNTS_THEM COMMITS "READ_ONLY\nfree\n"},
     {{EXEC("UPDATE t"), PREPARE, SENT(KEY "'"), KEPT, FINISH, KEPT},
      {"=0", "=3", WROTE, "=1", "=0", "=0", "!1614"},
-     UPDATES COUNTS_THEM WRITES_RECEIPT PREPARES
-     "DONE thread=1\ntaken\n"
-     "XA COMMIT X'00000000000000010000000000000002\nUNKNOWN, as the server says\nclosed\n"},
-    {{EXEC("UPDATE t"), PREPARE, LOOK_UP, SENT("PROCESSLIST WHERE ID = 1 ")},
+     UPDATES COUNTS_THEM WRITES_RECEIPT PREPARES "DONE thread=1\ntaken\n"
+                                                 "XA COMMIT xid\nUNKNOWN, as the server says\nclosed\n"},
+    {{EXEC("UPDATE t"), PREPARE, LOOK_UP, SENT("ID = 1")},
      {"=0", "=3", WROTE, "=1", "=0", "lost", "!1142"},
-     UPDATES COUNTS_THEM WRITES_RECEIPT PREPARES
-     "UNKNOWN, why\n"
-     "SELECT ID FROM information_schema.PROCESSLIS\nUNKNOWN, why\n"},
+     UPDATES COUNTS_THEM WRITES_RECEIPT PREPARES "UNKNOWN, why\n"
+                                                 "<session>\nUNKNOWN, why\n"},
     /* several results, and errors after rows */
     {{EXEC("SELECT 1"), CELLS},
      {"=0", "(a|NULL)&(b)&=2&=3"},
@@ -270,7 +262,7 @@ static void test_only_its_own_session_is_looked_for(void **state)
         step(LOOK_UP);
         kit_settle(&k);
         kit_mariadb_facts = usual;
-        kit_assert_has(k.sql, restarted ? "WHERE ID = 0 " : "WHERE ID = 1 ");
+        kit_assert_has(k.sql, restarted ? "ID = 0" : "ID = 1");
         kit_end(&k);
         kit_ops->end(work);
     }

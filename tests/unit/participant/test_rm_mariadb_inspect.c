@@ -20,9 +20,9 @@ static const struct situation situations[] = {
      */
     {DIAGNOSE,
      {"(10.11|bank|agent|1|1|0|0)", "(2024)", "(0|NULL)", "()"},
-     "SELECT VERSION(), DATABASE(), CURRENT_USER()\n"
-     "SELECT MIN(at) FROM assent.receipt WHERE gid\n"
-     "SELECT COUNT(*), SUBSTRING_INDEX(GROUP_CONCA\n"
+     "<server>\n"
+     "<receipts>\n"
+     "<query>\n"
      "XA RECOVER\n"
      "ok connection: MariaDB 10.11, database bank, as agent; -\n"
      "ok innodb_flush_log_at_trx_commit: every commit is forced to the disk; -\n"
@@ -36,14 +36,14 @@ static const struct situation situations[] = {
     {DIAGNOSE,
      {"(10.11|bank|agent|0|0|1|2)", "(NULL)", "(3|a,b,c)", "(1|0-1-2|bank)", "(f|4|bank2,assent|)",
       ROW("1", "3") ROW("2", "5"), "=0", "(" ID("1", "3") "|9|3600000)(" ID("2", "5") "|9|10)", "()"},
-     "SELECT VERSION(), DATABASE(), CURRENT_USER()\n"
-     "SELECT MIN(at) FROM assent.receipt WHERE gid\n"
-     "SELECT COUNT(*), SUBSTRING_INDEX(GROUP_CONCA\n"
-     "SELECT @@log_bin, @@gtid_binlog_pos, DATABAS\n"
+     "<server>\n"
+     "<receipts>\n"
+     "<query>\n"
+     "<query>\n"
      "CALL assent.binlog_status()\n"
      "XA RECOVER\n"
-     "SET TRANSACTION ISOLATION LEVEL READ UNCOMMI\n"
-     "SELECT gid, thread, CAST((UNIX_TIMESTAMP(NOW\n"
+     "SET TRANSACTION ISOLATION LEVEL READ UNCOMMITTED\n"
+     "<receipts>\n"
      "XA RECOVER\n"
      "ok connection: MariaDB 10.11, database bank, as agent; -\n"
      "error innodb_flush_log_at_trx_commit: prepared branches can be lost in a crash; SET GLOBAL "
@@ -63,10 +63,10 @@ static const struct situation situations[] = {
      "(0 s); this group does not finish them. If the \n"},
     {DIAGNOSE,
      {"(10.11|bank|agent|1|1|1|0)", "(2024)", "(0|NULL)", "(1|0-1-2|bank)", "(f|4||banks)", "!1142"},
-     "SELECT VERSION(), DATABASE(), CURRENT_USER()\n"
-     "SELECT MIN(at) FROM assent.receipt WHERE gid\n"
-     "SELECT COUNT(*), SUBSTRING_INDEX(GROUP_CONCA\n"
-     "SELECT @@log_bin, @@gtid_binlog_pos, DATABAS\n"
+     "<server>\n"
+     "<receipts>\n"
+     "<query>\n"
+     "<query>\n"
      "CALL assent.binlog_status()\n"
      "XA RECOVER\n"
      "ok connection: MariaDB 10.11, database bank, as agent; -\n"
@@ -79,27 +79,27 @@ static const struct situation situations[] = {
      "error in doubt: XA RECOVER cannot be read; see the agent's log\n"},
     {DIAGNOSE,
      {"(10.11|bank|agent|1|1|1|0)", "!1142"},
-     "SELECT VERSION(), DATABASE(), CURRENT_USER()\n"
-     "SELECT MIN(at) FROM assent.receipt WHERE gid\n"
+     "<server>\n"
+     "<receipts>\n"
      "error, as the server says\n"},
     {DIAGNOSE,
      {"lost"},
-     "SELECT VERSION(), DATABASE(), CURRENT_USER()\n"
+     "<server>\n"
      "error connection: lost; start the server, or correct its setting\n"},
     {INSPECT,
      {ROW("1", "3"), "=0", "(9|1000000|agent)", "=0", "()", "=0", "(2024-01-01T00:00:00Z)", "=0", "(1)", "=0",
       "(7|app|UPDATE t|80|X|RECORD|t)"},
      "XA RECOVER\n"
-     "SET TRANSACTION ISOLATION LEVEL READ UNCOMMI\n"
-     "SELECT r.thread, UNIX_TIMESTAMP(r.at), p.USE\n"
-     "SET TRANSACTION ISOLATION LEVEL READ COMMITT\n"
-     "SELECT 1 FROM assent.receipt WHERE gid = X'0\n"
-     "SET TRANSACTION ISOLATION LEVEL READ UNCOMMI\n"
-     "SELECT DATE_FORMAT(CONVERT_TZ(at, @@time_zon\n"
+     "SET TRANSACTION ISOLATION LEVEL READ UNCOMMITTED\n"
+     "<receipt and its session>\n"
+     "SET TRANSACTION ISOLATION LEVEL READ COMMITTED\n"
+     "<receipts>\n"
+     "SET TRANSACTION ISOLATION LEVEL READ UNCOMMITTED\n"
+     "<receipts>\n"
      "START TRANSACTION WITH CONSISTENT SNAPSHOT\n"
-     "SELECT EXISTS (SELECT 1 FROM information_sch\n"
+     "<InnoDB's transactions>\n"
      "COMMIT AND NO CHAIN NO RELEASE\n"
-     "SET STATEMENT time_zone = 'SYSTEM' FOR SELEC\n"
+     "<InnoDB's transactions>\n"
      "{\"prepared\":true,\"committed\":false,\"prepared_at\":\"2024-01-01T00:00:00Z\",\"thread\":9,"
      "\"connected\":true,\"locks\":[{\"mode\":\"X\",\"type\":\"RECORD\",\"relation\":\"t\",\"granted\":true}],"
      "\"blocked\":[{\"pid\":7,\"user\":\"app\",\"application\":\"\",\"query\":\"UPDATE "
@@ -107,12 +107,12 @@ static const struct situation situations[] = {
     {INSPECT,
      {"()", "=0", "()", "=0", "(1)", "=0", "()"},
      "XA RECOVER\n"
-     "SET TRANSACTION ISOLATION LEVEL READ UNCOMMI\n"
-     "SELECT r.thread, UNIX_TIMESTAMP(r.at), p.USE\n"
-     "SET TRANSACTION ISOLATION LEVEL READ COMMITT\n"
-     "SELECT 1 FROM assent.receipt WHERE gid = X'0\n"
-     "SET TRANSACTION ISOLATION LEVEL READ UNCOMMI\n"
-     "SELECT DATE_FORMAT(CONVERT_TZ(at, @@time_zon\n"
+     "SET TRANSACTION ISOLATION LEVEL READ UNCOMMITTED\n"
+     "<receipt and its session>\n"
+     "SET TRANSACTION ISOLATION LEVEL READ COMMITTED\n"
+     "<receipts>\n"
+     "SET TRANSACTION ISOLATION LEVEL READ UNCOMMITTED\n"
+     "<receipts>\n"
      "{\"prepared\":false,\"committed\":true,\"connected\":false,\"locks\":[],\"blocked\":[]}\n"},
     {INSPECT,
      {"!1142"},
@@ -126,31 +126,31 @@ static const struct situation situations[] = {
      {ROW("1", "5") ROW("2", "3") ROW("1", "3") ROW("1", "1"), "=0",
       "(" ID("1", "3") "|9|999)(" ID("1", "5") "|8|-5)", ROW("1", "5")},
      "XA RECOVER\n"
-     "SET TRANSACTION ISOLATION LEVEL READ UNCOMMI\n"
-     "SELECT gid, thread, CAST((UNIX_TIMESTAMP(NOW\n"
+     "SET TRANSACTION ISOLATION LEVEL READ UNCOMMITTED\n"
+     "<receipts>\n"
      "XA RECOVER\n"
      "1 of 2, 0 in doubt, the oldest for 999 ms\n"
      "assent-0000000000000001-2-3-0000000000000004-1 999 thread=9\n"},
     {LIST,
      {ROW("1", "5") ROW("1", "3"), "=0", "(" ID("1", "3") "|9|1000)", ROW("1", "5")},
      "XA RECOVER\n"
-     "SET TRANSACTION ISOLATION LEVEL READ UNCOMMI\n"
-     "SELECT gid, thread, CAST((UNIX_TIMESTAMP(NOW\n"
+     "SET TRANSACTION ISOLATION LEVEL READ UNCOMMITTED\n"
+     "<receipts>\n"
      "XA RECOVER\n"
      "1 of 2, 2 in doubt, the oldest for 3600000 ms\n"
      "assent-0000000000000001-2-3-0000000000000004-1 1000 thread=9\n"},
     {LIST,
      {ROW("1", "5"), "=0", "()", "()"},
      "XA RECOVER\n"
-     "SET TRANSACTION ISOLATION LEVEL READ UNCOMMI\n"
-     "SELECT gid, thread, CAST((UNIX_TIMESTAMP(NOW\n"
+     "SET TRANSACTION ISOLATION LEVEL READ UNCOMMITTED\n"
+     "<receipts>\n"
      "XA RECOVER\n"
      "0 of 0, 0 in doubt, the oldest for 0 ms\n"},
     {LIST,
      {ROW("1", "5"), "=0", "!1142"},
      "XA RECOVER\n"
-     "SET TRANSACTION ISOLATION LEVEL READ UNCOMMI\n"
-     "SELECT gid, thread, CAST((UNIX_TIMESTAMP(NOW\n"
+     "SET TRANSACTION ISOLATION LEVEL READ UNCOMMITTED\n"
+     "<receipts>\n"
      "-1 of 0, 0 in doubt, the oldest for 0 ms\n"},
     {LIST,
      {"()"},
@@ -166,57 +166,57 @@ static const struct situation situations[] = {
      "-1 of 0, 0 in doubt, the oldest for 0 ms\n"},
     {IDENTIFY,
      {"(host|3306|/socket|/data)"},
-     "SELECT @@hostname, @@port, @@socket, @@datad\n"
+     "<query>\n"
      "c74038f9e3fe84bee37d51dc7eae0dff host:3306\n"},
     {IDENTIFY,
      {"!1142"},
-     "SELECT @@hostname, @@port, @@socket, @@datad\n"
+     "<query>\n"
      "-, as the server says\n"},
     {IDENTIFY,
      {"lost"},
-     "SELECT @@hostname, @@port, @@socket, @@datad\n"
+     "<query>\n"
      "-, why\n"},
     {COMMITTED,
      {"=0", "(" ID("1", "3") ")(0x01)"},
-     "SET TRANSACTION ISOLATION LEVEL READ COMMITT\n"
-     "SELECT gid FROM assent.receipt WHERE gid BET\n"
+     "SET TRANSACTION ISOLATION LEVEL READ COMMITTED\n"
+     "<receipts>\n"
      "1 of 0, 0 in doubt, the oldest for 0 ms\n"
      "assent-0000000000000001-2-3-0000000000000004-1 0 -\n"},
     {COMMITTED,
      {"=0", "!1142"},
-     "SET TRANSACTION ISOLATION LEVEL READ COMMITT\n"
-     "SELECT gid FROM assent.receipt WHERE gid BET\n"
+     "SET TRANSACTION ISOLATION LEVEL READ COMMITTED\n"
+     "<receipts>\n"
      "-1 of 0, 0 in doubt, the oldest for 0 ms\n"},
     {COMMITTED,
      {"lost"},
-     "SET TRANSACTION ISOLATION LEVEL READ COMMITT\n"
+     "SET TRANSACTION ISOLATION LEVEL READ COMMITTED\n"
      "-1 of 0, 0 in doubt, the oldest for 0 ms\n"},
     /* The answers: the server's facts; XA START, the receipt, XA END, XA PREPARE, XA ROLLBACK; SET
      * timestamp, and whether SYSDATE() ignores it. */
     {TRY,
      {"(10.11|bank|agent|1)", "=0", "=1", "=0", "=0", "=0", "=0", "(1)"},
-     "SELECT VERSION(), DATABASE(), CURRENT_USER()\n"
-     "XA START X'000000000000000100000000000000020\n"
-     "BEGIN NOT ATOMIC IF NOT @@in_transaction THE\n"
-     "XA END X'00000000000000010000000000000002000\n"
-     "XA PREPARE X'0000000000000001000000000000000\n"
-     "XA ROLLBACK X'000000000000000100000000000000\n"
+     "<server>\n"
+     "XA START xid\n"
+     "<write receipt if in a branch>\n"
+     "XA END xid\n"
+     "XA PREPARE xid\n"
+     "XA ROLLBACK xid\n"
      "SET timestamp = 1\n"
-     "SELECT SYSDATE() <> NOW()\n"
+     "<query>\n"
      "ok connection: MariaDB 10.11, database bank, as agent; -\n"
      "ok forced log: prepared branches are forced to the disk; -\n"
      "ok receipts: can be written; -\n"
      "ok prepare and roll back: done with an empty branch; -\n"},
     {TRY,
      {"(10.11|bank|agent|0)", "=0", "=1", "=0", "!1399", "=0", "=0", "(0)"},
-     "SELECT VERSION(), DATABASE(), CURRENT_USER()\n"
-     "XA START X'000000000000000100000000000000020\n"
-     "BEGIN NOT ATOMIC IF NOT @@in_transaction THE\n"
-     "XA END X'00000000000000010000000000000002000\n"
-     "XA PREPARE X'0000000000000001000000000000000\n"
-     "XA ROLLBACK X'000000000000000100000000000000\n"
+     "<server>\n"
+     "XA START xid\n"
+     "<write receipt if in a branch>\n"
+     "XA END xid\n"
+     "XA PREPARE xid\n"
+     "XA ROLLBACK xid\n"
      "SET timestamp = 1\n"
-     "SELECT SYSDATE() <> NOW()\n"
+     "<query>\n"
      "ok connection: MariaDB 10.11, database bank, as agent; -\n"
      "bad forced log: prepared branches can be lost in a crash; SET GLOBAL innodb_flush_log_at_trx_commi\n"
      "bad receipts: an application can falsify their age with SET timestamp; take sysdate-is-now out of "
@@ -224,21 +224,21 @@ static const struct situation situations[] = {
      "bad prepare and roll back: 1399: as the test says; see the server's log; recovery rolls bac\n"},
     {TRY,
      {"(10.11|bank|agent|1)", "!1440", "!1142", "=0", "=0", "=0", "=0", "(1)"},
-     "SELECT VERSION(), DATABASE(), CURRENT_USER()\n"
-     "XA START X'000000000000000100000000000000020\n"
-     "BEGIN NOT ATOMIC IF NOT @@in_transaction THE\n"
-     "XA END X'00000000000000010000000000000002000\n"
-     "XA PREPARE X'0000000000000001000000000000000\n"
-     "XA ROLLBACK X'000000000000000100000000000000\n"
+     "<server>\n"
+     "XA START xid\n"
+     "<write receipt if in a branch>\n"
+     "XA END xid\n"
+     "XA PREPARE xid\n"
+     "XA ROLLBACK xid\n"
      "SET timestamp = 1\n"
-     "SELECT SYSDATE() <> NOW()\n"
+     "<query>\n"
      "ok connection: MariaDB 10.11, database bank, as agent; -\n"
      "ok forced log: prepared branches are forced to the disk; -\n"
      "bad receipts: 1142: as the test says; run sql/setup-mariadb.sql for the user t\n"
      "bad prepare and roll back: 1440: as the test says; see the server's log; recovery rolls bac\n"},
     {TRY,
      {"lost"},
-     "SELECT VERSION(), DATABASE(), CURRENT_USER()\n"
+     "<server>\n"
      "bad connection: lost; start the server, or correct the setting\n"},
 };
 
@@ -279,14 +279,14 @@ static void test_statements_name_the_branch(void **state)
 {
 #define KEY "X'0000000000000001000000000000000200000000000000030000000000000004"
     static const struct situation details[] = {
-        {LIST, {ROW("1", "3"), "=0", "()", "()"}, "WHERE gid IN (''," KEY "0001')\n"},
-        {COMMITTED, {"=0", "()"}, "BETWEEN " KEY "0000' AND " KEY "ffff'\n"},
+        {LIST, {ROW("1", "3"), "=0", "()", "()"}, KEY "0001'"},
+        {COMMITTED, {"=0", "()"}, KEY "0000' AND " KEY "ffff'"},
         {INSPECT,
          {"()", "=0", "(9|1000000|app)", "=0", "()", "=0", "()", "=0", "(1)", "=0", "()"},
-         "thread_id = 9 LIMIT"},
+         "thread_id = 9"},
         {INSPECT,
          {"()", "=0", "(9|1000000|NULL)", "=0", "()", "=0", "()", "=0", "(1)", "=0", "()"},
-         "thread_id = 0 LIMIT"},
+         "thread_id = 0"},
         {TRY, {"(10.11|bank|agent|1)", "=0", "lost"}, KEY "0001'"},
     };
     struct kit k;

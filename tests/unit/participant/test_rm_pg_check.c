@@ -15,8 +15,8 @@ struct situation {
 static const struct situation situations[] = {
     {{"(agent|off|t|NULL|NULL|100|99|t|f|bank|t|2|f)", "(1)", "=BEGIN", "=PREPARE TRANSACTION",
       "=ROLLBACK PREPARED"},
-     "SET LOCAL search_path = pg_catalog, pg_temp;\n"
-     "SELECT assent.timeline_history()\n"
+     "<query with a safe search path>\n"
+     "<history from the function>\n"
      "BEGIN\n"
      "PREPARE TRANSACTION 'g'\n"
      "ROLLBACK PREPARED 'g'\n"
@@ -27,7 +27,7 @@ static const struct situation situations[] = {
      "ok timeline history: can be read; -\n"
      "ok prepare and roll back: done with an empty transaction; -\n"},
     {{"(agent|on|t|app|boss|100|100|t|f|bank|t|2|f)", "=BEGIN", "=PREPARE TRANSACTION", "!42704"},
-     "SET LOCAL search_path = pg_catalog, pg_temp;\n"
+     "<query with a safe search path>\n"
      "BEGIN\n"
      "PREPARE TRANSACTION 'g'\n"
      "ROLLBACK PREPARED 'g'\n"
@@ -38,7 +38,7 @@ static const struct situation situations[] = {
      "ok timeline history: can be read; -\n"
      "ok prepare and roll back: done with an empty transaction; -\n"},
     {{"(agent|off|t|app|boss|0|0|f|f|bank|f|2|f)", "=BEGIN", "!55000"},
-     "SET LOCAL search_path = pg_catalog, pg_temp;\n"
+     "<query with a safe search path>\n"
      "BEGIN\n"
      "PREPARE TRANSACTION 'g'\n"
      "ok connection: bank as agent, server version 15; -\n"
@@ -51,7 +51,7 @@ static const struct situation situations[] = {
      "reported as hazards; run sql/setup-postgresql.sql in database\n"
      "bad prepare and roll back: 55000: as the test says; ALTER SYSTEM SET max_prepared_transactio\n"},
     {{"(agent|off|f|NULL|NULL|9|0|f|f|bank|f|2|t)", "=BEGIN", "=PREPARE TRANSACTION", "!57014"},
-     "SET LOCAL search_path = pg_catalog, pg_temp;\n"
+     "<query with a safe search path>\n"
      "BEGIN\n"
      "PREPARE TRANSACTION 'g'\n"
      "ROLLBACK PREPARED 'g'\n"
@@ -66,8 +66,8 @@ static const struct situation situations[] = {
      "reported as hazards; -\n"
      "bad prepare and roll back: 57014: as the test says; see the server's log; recovery rolls it \n"},
     {{"(agent|off|t|NULL|NULL|9|0|t|f|bank|t|2|f)", "!58P01", "=BEGIN", "!25006"},
-     "SET LOCAL search_path = pg_catalog, pg_temp;\n"
-     "SELECT assent.timeline_history()\n"
+     "<query with a safe search path>\n"
+     "<history from the function>\n"
      "BEGIN\n"
      "PREPARE TRANSACTION 'g'\n"
      "ok connection: bank as agent, server version 15; -\n"
@@ -77,8 +77,8 @@ static const struct situation situations[] = {
      "ok timeline history: can be read; -\n"
      "bad prepare and roll back: 25006: as the test says; name the primary in the settings: this s\n"},
     {{"(agent|off|t|NULL|NULL|9|0|t|f|bank|t|2|f)", "!42501", "=BEGIN", "!53400"},
-     "SET LOCAL search_path = pg_catalog, pg_temp;\n"
-     "SELECT assent.timeline_history()\n"
+     "<query with a safe search path>\n"
+     "<history from the function>\n"
      "BEGIN\n"
      "PREPARE TRANSACTION 'g'\n"
      "ok connection: bank as agent, server version 15; -\n"
@@ -88,12 +88,12 @@ static const struct situation situations[] = {
      "bad timeline history: 42501: as the test says; run sql/setup-postgresql.sql in database\n"
      "bad prepare and roll back: 53400: as the test says; raise max_prepared_transactions and rest\n"},
     {{"(agent|off|t|NULL|NULL|9|0|t|t|bank|t|2|f)"},
-     "SET LOCAL search_path = pg_catalog, pg_temp;\n"
+     "<query with a safe search path>\n"
      "ok connection: bank as agent, server version 15; -\n"
      "bad primary: the server is a standby, and a standby prepares no transactions; name the primary in the "
      "resource's setti\n"},
     {{"!42883"},
-     "SET LOCAL search_path = pg_catalog, pg_temp;\n"
+     "<query with a safe search path>\n"
      "ok connection: bank as agent, server version 15; -\n"
      "bad catalogs: 42883: as the test says; PostgreSQL 13 or later is needed; see th\n"},
 };

@@ -39,7 +39,7 @@ static void submit(const char *gids)
  */
 static const char *commit(const char *gids)
 {
-    static const char *const signs[] = {"+SET ROLE", "-RESET ROLE", "?SELECT", ".DONE", "!"};
+    static const char *const signs[] = {"+SET ROLE", "-RESET ROLE", "?<", ".DONE", "!"};
     static char brief[128];
     size_t n = 0;
 
@@ -140,7 +140,7 @@ static void test_facts_about_the_agents_role(void **state)
     kit_script(&k, "!42704", "!58P01");
     kit_ask(&k, &(struct kit_question){.asked = COMMIT, .evidence = "xid=7 sys=71 tli=2 lsn=0/100"});
     kit_settle(&k);
-    kit_assert_has(k.sql, "SELECT assent.timeline_history()\n");
+    kit_assert_has(k.log, "<history from the function>\n");
     kit_end(&k);
 }
 
@@ -155,8 +155,9 @@ static void test_the_history_is_read_in_the_agents_role(void **state)
     commit("A");
     kit_script(&k, "!42704", "=RESET", "!58P01", "=SET", DONE);
     kit_ops->commit(k.rm, &gone, kit_answered, &k);
-    commit("C");
-    kit_assert_has(k.sql, "RESET ROLE\nSELECT assent.timeline_history()\n");
+    submit("C");
+    kit_settle(&k);
+    kit_assert_has(k.log, "RESET ROLE\n<history from the function>\n");
     kit_end(&k);
 }
 

@@ -8,13 +8,12 @@
 #define HERE "xid=7 sys=71 tli=1 lsn=0/100"
 #define BEFORE "xid=7 sys=71 tli=2 lsn=0/100" /* prepared on another timeline than the server's present one */
 
-/* The statements that the driver sends, shortened as in the log. */
-#define ASKS_XID "SELECT pg_catalog.pg_xact_status($1::pg_cata -- 7\n"
-#define ASKS_STANDBY "SELECT pg_catalog.current_setting('synchrono\n"
-#define ASKS_OWNER \
-    "SELECT owner, transaction, pg_catalog.pg_sna\nSELECT pg_catalog.count(DISTINCT owner) FROM\n"
-#define ASKS_HISTORY "SELECT pg_catalog.pg_read_file('pg_wal/00000\n"
-#define LOOKS "SELECT pg_catalog.count(*) FROM pg_catalog.p\nSELECT owner, transaction, pg_catalog.pg_sna\n"
+/* The statements that the driver sends, as the log shows them. */
+#define ASKS_XID "<xid status> -- 7\n"
+#define ASKS_STANDBY "<standby>\n"
+#define ASKS_OWNER "<prepared branches>\n<prepared branches>\n"
+#define ASKS_HISTORY "<history from the file>\n"
+#define LOOKS "<session>\n<prepared branches>\n"
 #define COMMITS "COMMIT PREPARED 'g'\n"
 #define ROLLS_BACK "ROLLBACK PREPARED 'g'\n"
 
@@ -105,10 +104,7 @@ static const struct kit_question situations[] = {
      "xid=7 epoch=1.5/00000001",
      {"!57014"},
      ASKS_XID "UNKNOWN xid=7 epoch=1.5/00000001, as the server says\n"},
-    {STATUS,
-     "no proof",
-     {"(NULL|1.5/00000001)\n"},
-     "SELECT pg_catalog.pg_xact_status($1::pg_cata -- 0\nHAZARD no proof, why\n"},
+    {STATUS, "no proof", {"(NULL|1.5/00000001)\n"}, "<xid status> -- 0\nHAZARD no proof, why\n"},
 };
 
 static void test_answers(void **state)
@@ -281,7 +277,7 @@ static void test_details(void **state)
         {COMMIT_APPLICATIONS, NULL, {"(app|7|9|t|f)", "(1)", "=SET", "!55000", "=RESET"}, "is busy with it"},
         {COMMIT, NULL, {"=SELECT"}, "unexpected answer PGRES_COMMAND_OK"},
         {COMMIT, NULL, {"lost"}, "server closed the connection unexpectedly This"},
-        {LOOK, NULL, {"(0)", "()"}, "pg_stat_activity WHERE false\n"},
+        {LOOK, NULL, {"(0)", "()"}, "WHERE false"},
     };
 
     (void)state;

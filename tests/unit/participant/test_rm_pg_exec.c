@@ -5,12 +5,12 @@
 #define VOTE "(7|0/100||on|on|warning)"
 #define PREPARED VOTE, "=PREPARE TRANSACTION", "=DISCARD ALL"
 
-/* Recurring parts of the expected log, in which long statements are shortened. */
-#define TRIES_PREPARE "SELECT pg_catalog.pg_current_xact_id(), pg_c\nPREPARE TRANSACTION 'g'\n"
+/* Recurring parts of the expected log. */
+#define TRIES_PREPARE "<assign xid>\nPREPARE TRANSACTION 'g'\n"
 #define PREPARES TRIES_PREPARE "DISCARD ALL\n"
-#define ASKS_WHAT_IT_HOLDS "SELECT (pg_catalog.pg_current_xact_id_if_ass\n"
-#define ASKS_XID "SELECT CASE WHEN true THEN pg_catalog.pg_cur\n"
-#define ASKS_XID_IF_IT_HOLDS "SELECT CASE WHEN (pg_catalog.pg_current_xact\n"
+#define ASKS_WHAT_IT_HOLDS "<what the branch holds>\n"
+#define ASKS_XID "<assign xid>\n"
+#define ASKS_XID_IF_IT_HOLDS "<assign xid if the branch holds anything>\n"
 #define UPDATES "BEGIN\nUPDATE t\nrows 0, changed 3\n"
 #define STOPPED "CANCEL -- 1\nerror -11, why\n"
 #define READS "BEGIN\nSELECT 1\nrows 1, changed 0\n"
@@ -66,7 +66,7 @@ static const struct kit_situation situations[] = {
      UPDATES PREPARES "UNKNOWN xid=7 sys=71 tli=1 lsn=0/100, why\n"},
     {{EXEC("UPDATE t"), PREPARE},
      {"=BEGIN", "=UPDATE 3", VOTE, "lost"},
-     UPDATES "SELECT pg_catalog.pg_current_xact_id(), pg_c\nPREPARE TRANSACTION 'g'\nUNKNOWN, why\n"},
+     UPDATES "<assign xid>\nPREPARE TRANSACTION 'g'\nUNKNOWN, why\n"},
     {{EXEC("UPDATE t"), PREPARE},
      {"=BEGIN", "=UPDATE 3", VOTE, "=PREPARE TRANSACTION", "!57014", "=DISCARD ALL"},
      UPDATES PREPARES "DONE xid=7 sys=71 tli=1 lsn=0/100\nDISCARD ALL\n"},
@@ -180,18 +180,18 @@ static const struct kit_situation situations[] = {
     {{LAST("UPDATE t"), PREPARE, SAYS("had failed")},
      {"=BEGIN", "!23505", "=ROLLBACK", "=DISCARD ALL"},
      "BEGIN\nUPDATE t\nerror -16, as the server says\nROLLBACK\nREFUSED, why\nDISCARD ALL\n"},
-    {{EXEC("UPDATE t"), HOLD, PREPARE, HANG_UP, LOOK_UP,
-      SENT("WHERE pid OPERATOR(pg_catalog.=) 1 AND backend_start OPERATOR(pg_catalog.=) '2024-01-01'\n")},
+    {{EXEC("UPDATE t"), HOLD, PREPARE, HANG_UP, LOOK_UP, SENT("pid OPERATOR(pg_catalog.=) 1 "),
+      SENT("'2024-01-01'")},
      {"=BEGIN", "=UPDATE 3", PREPARED, "(0)", "()"},
-     UPDATES PREPARES "UNKNOWN, why\nSELECT pg_catalog.count(*) FROM pg_catalog.p\n"
-                      "SELECT owner, transaction, pg_catalog.pg_sna\nNOT_FOUND\n"},
+     UPDATES PREPARES "UNKNOWN, why\n<session>\n"
+                      "<prepared branches>\nNOT_FOUND\n"},
     {{EXEC("COPY t TO STDOUT"), SAYS("COPY is not possible"), KEPT},
      {"=BEGIN", "copy"},
      "BEGIN\nCOPY t TO STDOUT\nerror -11, why, lost\nclosed\n"},
     {{EXEC("UPDATE t"), ABANDON, KEPT}, {"=BEGIN", "=UPDATE 3", "=BEGIN"}, UPDATES "ROLLBACK\nDONE\nclosed\n"},
     {{EXEC("UPDATE t"), PREPARE, SAYS("57014")},
      {"=BEGIN", "=UPDATE 3", "!57014", "=ROLLBACK", "=DISCARD ALL"},
-     UPDATES "SELECT pg_catalog.pg_current_xact_id(), pg_c\nROLLBACK\n"
+     UPDATES "<assign xid>\nROLLBACK\n"
              "REFUSED, as the server says\nDISCARD ALL\n"},
     {{EXEC("UPDATE t"), PROVE, SAYS("had failed")},
      {"=BEGIN", "=UPDATE 3", "!25P02"},

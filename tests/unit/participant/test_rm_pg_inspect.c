@@ -96,7 +96,7 @@ static void test_findings(void **state)
         kit_ops->diagnose(k.rm, "assent-1-", kit_found, &k);
         kit_settle(&k);
         kit_assert_has(k.sql, "max_prepared_transactions");
-        kit_assert_has(k.sql, "(SELECT 'assent-1-'::text),");
+        kit_assert_has(k.sql, "'assent-1-'");
         assert_string_equal(strchr(k.log, '\n') + 1, situations[i].expected);
         kit_end(&k);
     }
@@ -139,33 +139,33 @@ static void test_questions(void **state)
     kit_begin(&k, &kit_pg, 4, answers);
     for (int i = 0; i < 3; i++)
         ask_all(&k);
-    assert_string_equal(k.log, "SET LOCAL search_path = pg_catalog, pg_temp;\n"
+    assert_string_equal(k.log, "<query with a safe search path>\n"
                                "{\"prepared\": true}\n"
-                               "SELECT (SELECT oid FROM pg_catalog.pg_databa\n"
+                               "<query>\n"
                                "71/5 bank\n"
-                               "SELECT pg_catalog.pg_current_xact_id(), pg_c\n"
+                               "<assign xid>\n"
                                "xid=7 sys=71 tli=1 lsn=0/100\n"
-                               "SELECT gid, age, transaction, (SELECT pg_cat -- "
+                               "<prepared branches> -- "
                                "assent-1-,assent-1-5,10,1000,assent-1-2-18446744073709551615-\n"
                                "2 of 3, 2 in doubt, the oldest for 80 ms\n"
                                "g 70 xid=8589934586 sys=71 tli=1\n"
                                "h 80 xid=8589934601 sys=71 tli=1\n"
-                               "SET LOCAL search_path = pg_catalog, pg_temp;\n"
+                               "<query with a safe search path>\n"
                                "-, as the server says\n"
-                               "SELECT (SELECT oid FROM pg_catalog.pg_databa\n"
+                               "<query>\n"
                                "-, as the server says\n"
-                               "SELECT pg_catalog.pg_current_xact_id(), pg_c\n"
+                               "<assign xid>\n"
                                "-, as the server says\n"
-                               "SELECT gid, age, transaction, (SELECT pg_cat -- "
+                               "<prepared branches> -- "
                                "assent-1-,assent-1-5,10,1000,assent-1-2-18446744073709551615-\n"
                                "-1 of 0, 0 in doubt, the oldest for 0 ms\n"
-                               "SET LOCAL search_path = pg_catalog, pg_temp;\n"
+                               "<query with a safe search path>\n"
                                "-, why\n"
-                               "SELECT (SELECT oid FROM pg_catalog.pg_databa\n"
+                               "<query>\n"
                                "-, why\n"
-                               "SELECT pg_catalog.pg_current_xact_id(), pg_c\n"
+                               "<assign xid>\n"
                                "-, why\n"
-                               "SELECT gid, age, transaction, (SELECT pg_cat -- "
+                               "<prepared branches> -- "
                                "assent-1-,assent-1-5,10,1000,assent-1-2-18446744073709551615-\n"
                                "-1 of 0, 0 in doubt, the oldest for 0 ms\n");
     kit_end(&k);

@@ -21,19 +21,22 @@ static unsigned ended; /* sessions that the agent has terminated */
 /* A session's pid is the number of its connection plus 100. The agent's second connection ends the first's. */
 static const char *play(unsigned connection, const char *sql)
 {
+    const char *set_up = kit_begin_pg(connection + 100, sql);
     static char text[128];
 
-    if (strstr(sql, "pg_terminate_backend(pid)") != NULL) {
-        snprintf(text, sizeof text, "(%u) WHERE backend_start OPERATOR(pg_catalog.=) 'noon'", connection + 99);
-        ended += strstr(sql, text) != NULL;
+    if (set_up != NULL)
+        return set_up;
+    if (kit_statement_is(sql, "terminate session")) {
+        snprintf(text, sizeof text, "(%u)", connection + 99);
+        ended += strstr(sql, text) != NULL && strstr(sql, "'noon'") != NULL;
         if (pooler.next == NULL)
             db_mock_hang_up_one(k.server, connection - 1);
         return pooler.ending;
     }
     snprintf(text, sizeof text, "(%u|noon)", connection + 100);
-    if (strstr(sql, "SELECT pid, backend_start FROM") != NULL)
+    if (kit_statement_is(sql, "session"))
         return pooler.session != NULL ? pooler.session : text;
-    return strcmp(sql, "SELECT 1") == 0 ? pooler.next : kit_begin_pg(connection + 100, sql);
+    return kit_statement_is(sql, "query") ? pooler.next : NULL;
 }
 
 static void begin(const struct played_pooler *p)

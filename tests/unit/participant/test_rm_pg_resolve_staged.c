@@ -11,10 +11,10 @@
 #define SESSION "pid=7 start=1763675418123456"
 #define PREPARED "(app|7|9|t|f)"
 
-/* The statements that the driver sends, shortened as in the log. */
-#define ASKS "SELECT (extract(epoch FROM backend_start) OP\nSELECT owner, transaction, pg_catalog.pg_sna\n"
-#define ASKS_STANDBY "SELECT pg_catalog.current_setting('synchrono\n"
-#define ENDS_IT "SELECT pg_catalog.pg_terminate_backend(pid) \n"
+/* The statements that the driver sends, as the log shows them. */
+#define ASKS "<session>\n<prepared branches>\n"
+#define ASKS_STANDBY "<standby>\n"
+#define ENDS_IT "<terminate session>\n"
 
 static const struct kit_question situations[] = {
     {SETTLE, SESSION, {"()", "()"}, ASKS "NOT_FOUND, why\n"},
@@ -36,30 +36,26 @@ static const struct kit_question situations[] = {
     {SETTLE,
      SESSION,
      {WORKS, "()", "(t)", "(NULL)", "()", "()"},
-     ASKS ENDS_IT "SELECT pg_catalog.pg_sleep(0.005)\n" ASKS "NOT_FOUND, why\n"},
+     ASKS ENDS_IT "<sleep 0.005>\n" ASKS "NOT_FOUND, why\n"},
     {SETTLE,
      SESSION,
      {WORKS, "()", "(t)", "(NULL)", WORKS, "()", "(t)", "(NULL)", WORKS, "()", "(t)", "(NULL)", WORKS, "()"},
-     ASKS ENDS_IT "SELECT pg_catalog.pg_sleep(0.005)\n" ASKS ENDS_IT
-                  "SELECT pg_catalog.pg_sleep(0.05)\n" ASKS ENDS_IT "SELECT pg_catalog.pg_sleep(0.2)\n" ASKS
+     ASKS ENDS_IT "<sleep 0.005>\n" ASKS ENDS_IT "<sleep 0.05>\n" ASKS ENDS_IT "<sleep 0.2>\n" ASKS
                   "UNKNOWN, why\n"},
     {SETTLE,
      SESSION,
      {WORKS, "()", "!42501", "(NULL)", WORKS, "()", "=SET", "(t)", "(NULL)", "()", "()", "=RESET"},
-     ASKS ENDS_IT "SELECT pg_catalog.pg_sleep(0.005)\n" ASKS "SET ROLE \"app\"\n" ENDS_IT
-                  "SELECT pg_catalog.pg_sleep(0.005)\n" ASKS "RESET ROLE\nNOT_FOUND, why\n"},
+     ASKS ENDS_IT "<sleep 0.005>\n" ASKS "SET ROLE \"app\"\n" ENDS_IT "<sleep 0.005>\n" ASKS
+                  "RESET ROLE\nNOT_FOUND, why\n"},
     {SETTLE,
      SESSION,
      {WORKS, "()", "!57014", "(NULL)", WORKS, "()"},
-     ASKS ENDS_IT "SELECT pg_catalog.pg_sleep(0.005)\n" ASKS "UNKNOWN, as the server says\n"},
+     ASKS ENDS_IT "<sleep 0.005>\n" ASKS "UNKNOWN, as the server says\n"},
     {SETTLE, SESSION, {"!57014", "()"}, ASKS "UNKNOWN, as the server says\n"},
     {SETTLE, SESSION, {WORKS, "!57014"}, ASKS "UNKNOWN, as the server says\n"},
-    {SETTLE, SESSION, {"lost"}, "SELECT (extract(epoch FROM backend_start) OP\nUNKNOWN, why\n"},
-    {SETTLE, NULL, {"()"}, "SELECT owner, transaction, pg_catalog.pg_sna\nFAILED, why\n"},
-    {SETTLE,
-     NULL,
-     {PREPARED, "(f)"},
-     "SELECT owner, transaction, pg_catalog.pg_sna\n" ASKS_STANDBY "DONE xid=7 sys=71 tli=1\n"},
+    {SETTLE, SESSION, {"lost"}, "<session>\nUNKNOWN, why\n"},
+    {SETTLE, NULL, {"()"}, "<prepared branches>\nFAILED, why\n"},
+    {SETTLE, NULL, {PREPARED, "(f)"}, "<prepared branches>\n" ASKS_STANDBY "DONE xid=7 sys=71 tli=1\n"},
 };
 
 static void test_answers(void **state)
@@ -71,7 +67,7 @@ static void test_answers(void **state)
 
 static const char *answer_another(const char *sql)
 {
-    return strncmp(sql, "SELECT owner", 12) == 0 ? "()" : "(f|t|f|app|f|t)";
+    return kit_statement_is(sql, "prepared branches") ? "()" : "(f|t|f|app|f|t)";
 }
 
 static unsigned settle_many(struct kit *k, int n)
@@ -115,9 +111,12 @@ static void test_details(void **state)
 {
     static const struct kit_question details[] = {
 
-        {SETTLE, SESSION, {"()", "()"}, "OPERATOR(pg_catalog.=) 1763675418123456, "},
-        {SETTLE, SESSION, {"()", "()"}, "WHERE gid OPERATOR(pg_catalog.=) 'g'\n"},
-        {SETTLE, SESSION, {WORKS, "()", "lost"}, "(pid) FROM pg_catalog.pg_stat_get_activity(7) WHERE"},
+        {SETTLE, SESSION, {"()", "()"}, "1763675418123456"},
+        {SETTLE, SESSION, {"()", "()"}, "'g'"},
+        {SETTLE,
+         SESSION,
+         {WORKS, "()", "lost"},
+         "pg_terminate_backend(pid) FROM pg_catalog.pg_stat_get_activity(7)"},
         {SETTLE, SESSION, {"(NULL|t|f|boss|t|f)", "()"}, "SELECT pg_terminate_backend(7)"},
         {SETTLE, SESSION, {"(NULL|t|f|app|f|f)", "()"}, "pg_read_all_stats TO \"agent\""},
         {SETTLE, SESSION, {"(t|f|f|agent|f|t)", "()"}, "the agent's own role"},
