@@ -348,10 +348,10 @@ static int log_open(struct tx_error *e)
 
 static void on_deadlock(void *ctx, const struct deadlock *k)
 {
-    static struct log_limiter lines;
+    static struct log_limiter limiter;
 
     (void)ctx;
-    if (!log_limiter_allows(&lines, uv_now(&node.loop)))
+    if (!log_limiter_allows(&limiter, uv_now(&node.loop)))
         return;
     log_line(LOG_WARN, "deadlock", "number=%" PRIu64 " victim=%s waits=%zu", k->number, k->waits[0].transaction,
              k->length);

@@ -10,9 +10,9 @@
 #include "libtx/shared/util/log.h"
 
 enum {
-    /* The most requests to read in one loop turn, counting each request inside a combined message. The loop
+    /* The most requests to read in one loop turn, counting each request inside a batch. The loop
      * then wakes at once for the rest. */
-    SERVER_BATCH = 512,
+    SERVER_TURN_LIMIT = 512,
     SERVER_TICK_MS = 50,     /* time between two calls of leader_tick() */
     SERVER_REPORT_MS = 1000, /* minimum time between log lines about malformed or refused requests */
 };
@@ -29,8 +29,8 @@ struct server {
     uv_check_t check;
     int open_handles; /* libuv handles that are not closed yet */
     struct buf out;   /* buffer that every reply reuses */
-    struct buf many;  /* the answers collected so far for one batch of requests */
-    struct reply_to wire_batch_to;
+    struct buf batch; /* the answers collected so far for one batch of requests */
+    struct reply_to batch_to;
     struct wire_scratch scratch;
     uint64_t malformed, reported_at; /* malformed messages since the last log line, and when that was written */
     uint64_t busy_at;                /* when the last log line about an exceeded limit was written */
@@ -54,22 +54,22 @@ static bool same_message(const struct reply_to *a, const struct reply_to *b)
 /* Sends the collected answers. If there is no room, they are dropped, and the client repeats its requests. */
 static void server_send_batch(struct server *s)
 {
-    if (s->many.len > 0 && !s->many.failed)
-        (void)channel_reply(&s->channel, &s->wire_batch_to, s->many.data, s->many.len);
-    buf_reset(&s->many);
+    if (s->batch.len > 0 && !s->batch.failed)
+        (void)channel_reply(&s->channel, &s->batch_to, s->batch.data, s->batch.len);
+    buf_reset(&s->batch);
 }
 
 /* Collects the answer in s->out to a request from a batch (a message with several requests). The answers are
  * sent together at the end of the loop turn, or before an answer for another batch. */
-static void server_add_part(struct server *s, const struct reply_to *to)
+static void server_add_to_batch(struct server *s, const struct reply_to *to)
 {
-    if (s->many.len > 0 &&
-        (!same_message(to, &s->wire_batch_to) || s->many.len + s->out.len > WIRE_BATCH_BYTES_LIMIT))
+    if (s->batch.len > 0 &&
+        (!same_message(to, &s->batch_to) || s->batch.len + s->out.len > WIRE_BATCH_BYTES_LIMIT))
         server_send_batch(s);
-    if (s->many.len == 0)
-        wire_batch_begin(&s->many);
-    s->wire_batch_to = *to;
-    wire_batch_add(&s->many, to->part, s->out.data, s->out.len);
+    if (s->batch.len == 0)
+        wire_batch_begin(&s->batch);
+    s->batch_to = *to;
+    wire_batch_add(&s->batch, to->part, s->out.data, s->out.len);
 }
 
 static void server_report_limit(struct server *s, const char *text)
@@ -103,7 +103,7 @@ void server_reply(void *server, const struct reply_to *to, const struct wire_mes
     if (rc != TX_OK)
         return;
     if (to->part != 0)
-        server_add_part(s, to);
+        server_add_to_batch(s, to);
     else
         (void)channel_reply(&s->channel, to, s->out.data, s->out.len);
 }
@@ -153,7 +153,7 @@ static void server_dispatch(struct server *s, const struct caller *caller, const
         leader_request(s->leader, uv_now(s->loop), server_wall_ms(), caller, from, m);
         return;
     case WIRE_ADMIN:
-        admin_request(s->admin, uv_now(s->loop), server_wall_ms(), caller, from, &m->admin);
+        admin_handle(s->admin, uv_now(s->loop), server_wall_ms(), caller, from, &m->admin);
         return;
     default:
         server_malformed(s, from, "not a request that a coordinator serves");
@@ -211,21 +211,21 @@ static void server_message(struct server *s, const struct channel_message *in, s
 }
 
 /* Handles each request of a message that carries several. Returns their number. */
-static size_t server_parts(struct server *s, const struct channel_message *in)
+static size_t server_take_batch(struct server *s, const struct channel_message *in)
 {
     struct reply_to from = in->origin;
-    struct wire_batch_item part;
-    struct many many;
+    struct wire_batch_item item;
+    struct many batch;
     int rc;
 
-    wire_batch_open(&many, in->data, in->len);
-    while ((rc = wire_batch_next(&many, &part)) == 1) {
-        from.part = part.number;
-        server_message(s, in, &from, part.data, part.len);
+    wire_batch_open(&batch, in->data, in->len);
+    while ((rc = wire_batch_next(&batch, &item)) == 1) {
+        from.part = item.number;
+        server_message(s, in, &from, item.data, item.len);
     }
     if (rc != 0)
         server_malformed(s, &in->origin, "a message with several requests is truncated");
-    return many.n;
+    return batch.n;
 }
 
 static void on_server_readable(uv_poll_t *poll, int status, int events)
@@ -235,9 +235,9 @@ static void on_server_readable(uv_poll_t *poll, int status, int events)
 
     (void)status;
     (void)events;
-    for (size_t n = 0; n < SERVER_BATCH && channel_receive(&s->channel, &in) == 1; n++) {
+    for (size_t n = 0; n < SERVER_TURN_LIMIT && channel_receive(&s->channel, &in) == 1; n++) {
         if (wire_batch_is(in.data, in.len))
-            n += server_parts(s, &in);
+            n += server_take_batch(s, &in);
         else
             server_message(s, &in, &in.origin, in.data, in.len);
         channel_release(&in);
@@ -317,7 +317,7 @@ int server_new(struct server **out, uv_loop_t *loop, const struct server_options
     s->poll.data = s->timer.data = s->prepare.data = s->check.data = s;
     s->open_handles = 4;
     buf_init(&s->out);
-    buf_init(&s->many);
+    buf_init(&s->batch);
     *out = s;
     return TX_OK;
 
@@ -353,7 +353,7 @@ static void on_server_closed(uv_handle_t *handle)
         return;
     channel_close(&s->channel);
     buf_release(&s->out);
-    buf_release(&s->many);
+    buf_release(&s->batch);
     free(s);
 }
 

@@ -1,7 +1,7 @@
 /* server: the socket on which the coordinator serves clients, agents and operators, and the timer that drives
  * the leader.
  *
- * It reads requests in batches, determines whose key each came with and whether that key may send it
+ * It reads requests, determines whose key each came with and whether that key may send it
  * (authorize.h), and passes it on: WIRE_ADMIN to admin, everything else to leader. It sends their answers. It
  * calls leader_tick() at regular intervals, and leader_flush() in each loop turn, so that everything that
  * gathered in the turn becomes one log entry. */

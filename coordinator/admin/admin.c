@@ -1,4 +1,4 @@
-/* admin: see admin.h. This file receives questions and finds their command; the commands are in admin_*.c. */
+/* admin: receives questions, and finds and runs their command. See admin.h. */
 #include "coordinator/admin/admin.h"
 
 #include <inttypes.h>
@@ -6,11 +6,11 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "coordinator/admin/request.h"
+#include "coordinator/admin/commands.h"
 #include "coordinator/admin/restore_point.h"
 #include "coordinator/leader/transient.h"
 
-enum { ADMIN_TASK_LIMIT = 64 /* questions in progress at once */ };
+enum { ADMIN_REQUEST_LIMIT = 64 /* questions in progress at once */ };
 
 enum { READING = ROLE_OPERATOR | ROLE_OBSERVER, ACTING = ROLE_OPERATOR };
 enum { CHANGING = WAIT_LOG | WAIT_OUTCOME };
@@ -20,7 +20,7 @@ const struct admin_command admin_commands[] = {
     {"transactions", admin_transactions, true, READING, "list transactions", NULL, WAIT_AGENTS},
     {"show", admin_show, true, READING, "see a transaction", NULL, WAIT_AGENTS | WAIT_SCANS},
     {"deadlocks", admin_deadlocks, true, READING, "list deadlocks", NULL, 0},
-    {"look", admin_look, true, READING, "request a scan for prepared branches", NULL, WAIT_AGENTS},
+    {"look", admin_scan, true, READING, "request a scan for prepared branches", NULL, WAIT_AGENTS},
     {"resources", admin_resources, true, READING, "list resources", NULL, WAIT_AGENTS},
     {"add_resource", admin_add_resource, true, ACTING, "add a resource", "name", WAIT_LOG},
     {"alter_resource", admin_alter_resource, true, ACTING, "alter a resource", "name", WAIT_LOG},
@@ -47,7 +47,7 @@ const struct admin_command admin_commands[] = {
     {"node_transfer", admin_node_transfer, true, ACTING, "transfer leadership", "node", CHANGING | WAIT_NODES},
     {"keys", admin_keys, true, READING, "list keys", NULL, 0},
     {"key_add", admin_key_add, true, ACTING, "add a key", "name", CHANGING | WAIT_NODES},
-    {"key_untold", admin_key_stale_peers, true, READING, "ask who has received a key", NULL, 0},
+    {"key_untold", admin_key_untold, true, READING, "ask who has received a key", NULL, 0},
     {"key_revoke", admin_key_revoke, true, ACTING, "revoke a key", "key", CHANGING | WAIT_NODES},
 };
 const size_t admin_command_count = sizeof admin_commands / sizeof *admin_commands;
@@ -68,8 +68,8 @@ void admin_free(struct admin *a)
 {
     if (a == NULL)
         return;
-    while (a->tasks != NULL)
-        admin_task_free(a->tasks);
+    while (a->requests != NULL)
+        admin_request_free(a->requests);
     buf_release(&a->backup.file);
     point_free_all(&a->points);
     for (size_t i = 0; i < ADMIN_POINT_BACKUPS; i++)
@@ -79,9 +79,9 @@ void admin_free(struct admin *a)
 
 /* Questions */
 
-static int run_unknown(struct admin_task *t, struct tx_error *e)
+static int run_unknown(struct admin_request *rq, struct tx_error *e)
 {
-    (void)t;
+    (void)rq;
     return err_set(e, TX_EINVAL, "the request has no " TEXT_UNKNOWN_COMMAND);
 }
 
@@ -124,101 +124,101 @@ static void reply_not_leader(struct admin *a, const struct reply_to *to)
 
 /* Passing states */
 
-static bool is_electing(const struct admin_task *t)
+static bool is_electing(const struct admin_request *rq)
 {
-    const struct group *g = t->with->group;
-    uint64_t leader = leader_node_id(t->with->leader);
+    const struct group *g = rq->with->group;
+    uint64_t leader = leader_node_id(rq->with->leader);
     struct replog_status log;
 
-    replog_get_status(t->with->replog, &log);
-    return !t->was_leader && !log.removed && (leader == 0 || leader == log.node_id) &&
+    replog_get_status(rq->with->replog, &log);
+    return !rq->was_leader && !log.removed && (leader == 0 || leader == log.node_id) &&
            group_voters_alive(g) > group_voters(g) / 2;
 }
 
-static bool has_unheard_node(const struct admin_task *t)
+static bool has_unheard_node(const struct admin_request *rq)
 {
     size_t n;
-    const struct group_node *nodes = group_nodes(t->with->group, &n);
+    const struct group_node *nodes = group_nodes(rq->with->group, &n);
 
     for (size_t i = 0; i < n; i++) {
-        if (nodes[i].id != leader_node_id(t->with->leader) && !nodes[i].greeted)
+        if (nodes[i].id != leader_node_id(rq->with->leader) && !nodes[i].greeted)
             return true;
     }
     return false;
 }
 
 /* Whether only an agent's report can make the question's transaction known. */
-static bool needs_report(const struct admin_task *t)
+static bool needs_report(const struct admin_request *rq)
 {
     enum ledger_status status;
     struct txid id;
 
-    if (admin_task_id(t, &id, NULL) != TX_OK)
+    if (admin_request_id(rq, &id, NULL) != TX_OK)
         return false;
-    status = ledger_branch_status(leader_ledger(t->with->leader), &id);
+    status = ledger_branch_status(leader_ledger(rq->with->leader), &id);
     return status == STATUS_OPEN || status == STATUS_LOST;
 }
 
 /* Whether the command, which has returned `rc`, ran during one of the states that it waits for. */
-static bool ran_too_early(const struct admin_task *t, int rc)
+static bool ran_too_early(const struct admin_request *rq, int rc)
 {
-    unsigned waits = t->command->waits;
+    unsigned waits = rq->command->waits;
 
-    if ((waits & WAIT_LEADER) != 0 && is_electing(t))
+    if ((waits & WAIT_LEADER) != 0 && is_electing(rq))
         return true;
-    if (!transient_is_new(t->with->leader, t->now))
+    if (!transient_is_new(rq->with->leader, rq->now))
         return false;
     if (rc == TX_OK)
-        return (waits & WAIT_AGENTS) != 0 && transient_awaits_agent(t->with->leader, t->now, t->wall, NULL);
+        return (waits & WAIT_AGENTS) != 0 && transient_awaits_agent(rq->with->leader, rq->now, rq->wall, NULL);
     if (rc == TX_ENOTFOUND)
-        return (waits & WAIT_SCANS) != 0 && needs_report(t);
-    return rc == TX_EREFUSED && (waits & WAIT_NODES) != 0 && has_unheard_node(t);
+        return (waits & WAIT_SCANS) != 0 && needs_report(rq);
+    return rc == TX_EREFUSED && (waits & WAIT_NODES) != 0 && has_unheard_node(rq);
 }
 
 /* Running a command */
 
-static int run_command(struct admin_task *t)
+static int run_command(struct admin_request *rq)
 {
     struct replog_status log;
 
-    replog_get_status(t->with->replog, &log);
-    if (log.is_transferring && (t->command->waits & WAIT_LOG) != 0)
-        return err_set(&t->error, TX_EBUSY, "the leadership is being transferred");
-    return t->command->run(t, &t->error);
+    replog_get_status(rq->with->replog, &log);
+    if (log.is_transferring && (rq->command->waits & WAIT_LOG) != 0)
+        return err_set(&rq->error, TX_EBUSY, "the leadership is being transferred");
+    return rq->command->run(rq, &rq->error);
 }
 
-static void task_run(struct admin_task *t)
+static void run_request(struct admin_request *rq)
 {
     int rc;
 
-    t->was_leader = leader_is_active(t->with->leader);
-    rc = run_command(t);
+    rq->was_leader = leader_is_active(rq->with->leader);
+    rc = run_command(rq);
     if (rc != TX_OK)
-        t->error.code = rc;
-    t->is_early = t->is_early || ran_too_early(t, rc);
+        rq->error.code = rc;
+    rq->is_early = rq->is_early || ran_too_early(rq, rc);
     /* If the change is still in progress, audit its start. A second audit line will report how it ends. */
-    t->is_begun = admin_task_is_act(t) && !t->quiet && t->refs > 1;
-    if (t->is_begun)
-        admin_audit_write(t, AUDIT_BEGUN);
-    t->question = NULL;
-    admin_task_unref(t);
+    rq->is_begun = admin_request_is_act(rq) && !rq->quiet && rq->refs > 1;
+    if (rq->is_begun)
+        admin_audit_write(rq, AUDIT_BEGUN);
+    rq->question = NULL;
+    admin_request_unref(rq);
 }
 
 /* Refuses at once if the caller lacks the role, or if only the leader can answer. */
-static void task_begin(struct admin_task *t, const struct caller *caller)
+static void begin_request(struct admin_request *rq, const struct caller *caller)
 {
-    struct admin *a = t->admin;
-    int rc = authorize_command(caller, t->command->act, t->command->roles, &t->error);
+    struct admin *a = rq->admin;
+    int rc = authorize_command(caller, rq->command->act, rq->command->roles, &rq->error);
 
     if (rc != TX_OK) {
-        admin_audit_write(t, AUDIT_DENIED);
-        admin_reply_error(a, &t->from, rc, t->error.msg, NULL);
-        admin_task_free(t);
-    } else if (t->command->by_leader && !leader_is_active(a->with.leader)) {
-        reply_not_leader(a, &t->from);
-        admin_task_free(t);
+        admin_audit_write(rq, AUDIT_DENIED);
+        admin_reply_error(a, &rq->from, rc, rq->error.msg, NULL);
+        admin_request_free(rq);
+    } else if (rq->command->by_leader && !leader_is_active(a->with.leader)) {
+        reply_not_leader(a, &rq->from);
+        admin_request_free(rq);
     } else {
-        task_run(t);
+        run_request(rq);
     }
 }
 
@@ -233,42 +233,43 @@ static void note_asker(struct admin_asker *asker, const struct caller *caller)
 }
 
 /* Notes for the audit what the command acts on: a name, or a node's number. */
-static void note_subject(struct admin_task *t)
+static void note_subject(struct admin_request *rq)
 {
-    const cJSON *subject = t->command->subject != NULL ? json_member(t->question, t->command->subject) : NULL;
+    const cJSON *subject =
+        rq->command->subject != NULL ? json_member(rq->question, rq->command->subject) : NULL;
     const char *name = cJSON_GetStringValue(subject);
     char number[32];
 
-    t->audit_pairs = cJSON_CreateObject();
+    rq->audit_pairs = cJSON_CreateObject();
     snprintf(number, sizeof number, "%" PRIu64, json_number(subject, 0));
     if (name != NULL)
-        admin_audit_add(t, "what", name);
+        admin_audit_add(rq, "what", name);
     else if (json_is_number(subject))
-        admin_audit_add(t, "what", number);
+        admin_audit_add(rq, "what", number);
 }
 
-void admin_request(struct admin *a, uint64_t now, uint64_t wall, const struct caller *caller,
-                   const struct reply_to *from, const struct wire_admin *m)
+void admin_handle(struct admin *a, uint64_t now, uint64_t wall, const struct caller *caller,
+                  const struct reply_to *from, const struct wire_admin *m)
 {
     cJSON *question = NULL;
-    struct admin_task *t;
+    struct admin_request *rq;
 
-    if (a->n_tasks >= ADMIN_TASK_LIMIT) {
+    if (a->n_requests >= ADMIN_REQUEST_LIMIT) {
         admin_reply_error(a, from, TX_EBUSY, "too many txadmin requests are in progress", NULL);
         return;
     }
-    t = admin_task_new(a, from);
-    if (t == NULL) {
+    rq = admin_request_new(a, from);
+    if (rq == NULL) {
         admin_reply_error(a, from, TX_ENOMEM, "out of memory", NULL);
         return;
     }
     question = json_parse(m->json);
-    t->question = question;
-    t->command = admin_command_find(question);
-    t->now = now;
-    t->wall = wall;
-    note_asker(&t->asker, caller);
-    note_subject(t);
-    task_begin(t, caller);
+    rq->question = question;
+    rq->command = admin_command_find(question);
+    rq->now = now;
+    rq->wall = wall;
+    note_asker(&rq->asker, caller);
+    note_subject(rq);
+    begin_request(rq, caller);
     cJSON_Delete(question);
 }

@@ -3,7 +3,7 @@
  *
  * A question is {"verb": "…", …}. An answer is {"ok": true, …} or {"ok": false, "code": …, "error": "…"}, where
  * code is an enum tx_err. The table in admin.c lists the commands; a comment at each command's code lists its
- * JSON fields, as "verb: {question} -> answer".
+ * JSON fields, as "name: {question} -> answer".
  *
  * The commands read the state of the leader, the ledger and the log, and pass the operator's changes to the
  * leader. Some commands (show, doctor) also ask agents, so their answers come later.
@@ -52,7 +52,7 @@ int admin_new(struct admin **out, const struct admin_options *options, struct tx
 void admin_free(struct admin *a);
 
 /* Answers one question, now or later. `caller` is borrowed only for this call. */
-void admin_request(struct admin *a, uint64_t now, uint64_t wall, const struct caller *caller,
-                   const struct reply_to *from, const struct wire_admin *m);
+void admin_handle(struct admin *a, uint64_t now, uint64_t wall, const struct caller *caller,
+                  const struct reply_to *from, const struct wire_admin *m);
 
 #endif

@@ -16,8 +16,8 @@
 #include "libtx/shared/protocol/protocol.h"
 
 enum {
-    ADVICE_YOUNG_MS =
-        5000, /* wait this long after a prepare, since the application may still finish the branch */
+    /* Wait this long after a prepare, since the application may still finish the branch. */
+    ADVICE_YOUNG_MS = 5000,
     ADVICE_TEXT = 768,
 };
 

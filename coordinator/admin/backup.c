@@ -1,12 +1,12 @@
-/* backup: the command backup, which sends the ledger as a file, in pieces. The node keeps one backup until
- * the next one begins. The commands for restore points and snapshots are here too. */
+/* backup: the commands that copy the ledger or fix a moment in the databases: backup, restore points and
+ * snapshots. They send the ledger as a file, in pieces. The node keeps one backup until the next one begins. */
 #include <inttypes.h>
 #include <sodium.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "coordinator/admin/request.h"
+#include "coordinator/admin/commands.h"
 #include "coordinator/admin/restore_point.h"
 #include "coordinator/leader/transient.h"
 #include "coordinator/ledger/backup.h"
@@ -27,16 +27,16 @@ static uint64_t random_48_bits(void)
 }
 
 /* Makes a backup of the state that this node has applied. */
-static int make_node_backup(struct admin_task *t, struct kept_backup *b, struct tx_error *e)
+static int make_node_backup(struct admin_request *rq, struct kept_backup *b, struct tx_error *e)
 {
     struct replog_status log;
 
-    replog_get_status(t->with->replog, &log);
+    replog_get_status(rq->with->replog, &log);
     buf_release(&b->file);
     buf_init(&b->file);
     b->number = random_48_bits(); /* random, so that backups of different nodes get different numbers */
     b->index = log.applied_index;
-    backup_make(leader_ledger(t->with->leader), b->index, &b->file);
+    backup_make(leader_ledger(rq->with->leader), b->index, &b->file);
     return b->file.failed ? err_set(e, TX_ENOMEM, "no memory for a backup") : TX_OK;
 }
 
@@ -55,10 +55,10 @@ static int add_piece(cJSON *to, const struct kept_backup *b, size_t at, size_t m
     return TX_OK;
 }
 
-static void warn_of_lag(struct admin_task *t)
+static void warn_of_lag(struct admin_request *rq)
 {
-    const struct group_node *leader = group_find(t->with->group, leader_node_id(t->with->leader));
-    uint64_t index = t->admin->backup.index;
+    const struct group_node *leader = group_find(rq->with->group, leader_node_id(rq->with->leader));
+    uint64_t index = rq->admin->backup.index;
     char text[TEXT_LIMIT + 1];
 
     if (leader == NULL || leader->last_index <= index + LAG_ENTRIES)
@@ -67,52 +67,52 @@ static void warn_of_lag(struct admin_task *t)
              "this node is behind: decisions after index %" PRIu64
              " are not in the backup, and the leader's log reaches index %" PRIu64 "; ask the leader",
              index, leader->last_index);
-    cJSON_AddStringToObject(t->answer, "warning", text);
+    cJSON_AddStringToObject(rq->answer, "warning", text);
 }
 
 /* Without a leader, this node does not know how much of its log is committed, so the backup may lack committed
  * entries. */
-static void add_warning(struct admin_task *t)
+static void add_warning(struct admin_request *rq)
 {
     struct replog_status log;
     char text[TEXT_LIMIT + 1];
 
-    if (*leader_address(t->with->leader) != '\0') {
-        warn_of_lag(t);
+    if (*leader_address(rq->with->leader) != '\0') {
+        warn_of_lag(rq);
         return;
     }
-    replog_get_status(t->with->replog, &log);
+    replog_get_status(rq->with->replog, &log);
     snprintf(text, sizeof text,
              "node %" PRIu64 " has no leader: decisions after index %" PRIu64
              " are not in the backup, and the node's log reaches index %" PRIu64 " at least",
-             log.node_id, t->admin->backup.index, log.last_index);
-    cJSON_AddStringToObject(t->answer, "warning", text);
+             log.node_id, rq->admin->backup.index, log.last_index);
+    cJSON_AddStringToObject(rq->answer, "warning", text);
 }
 
 /* backup: {at, number} -> number, index, size, data (hexadecimal), warning. `at` 0 begins a new backup; its
  * answer has the `number` that fetches the other pieces. */
-int admin_backup(struct admin_task *t, struct tx_error *e)
+int admin_backup(struct admin_request *rq, struct tx_error *e)
 {
-    struct kept_backup *b = &t->admin->backup;
-    uint64_t at = admin_task_number(t, "at", 0);
-    const char *remedy, *outside = admin_outside(t->with->replog, &remedy);
+    struct kept_backup *b = &rq->admin->backup;
+    uint64_t at = admin_request_number(rq, "at", 0);
+    const char *remedy, *outside = admin_outside(rq->with->replog, &remedy);
     int rc = TX_OK;
 
-    t->quiet = at != 0;
+    rq->quiet = at != 0;
     if (outside != NULL)
         return err_set(e, TX_EREFUSED, "%s: %s", outside, remedy);
     if (at == 0)
-        rc = make_node_backup(t, b, e);
-    else if (admin_task_number(t, "number", 0) != b->number || at >= b->file.len)
+        rc = make_node_backup(rq, b, e);
+    else if (admin_request_number(rq, "number", 0) != b->number || at >= b->file.len)
         rc =
             err_set(e, TX_EREFUSED,
                     "another backup has started on this node, or the leader has changed; run the backup again");
     if (rc == TX_OK)
-        rc = add_piece(t->answer, b, (size_t)at, BACKUP_PIECE, e);
+        rc = add_piece(rq->answer, b, (size_t)at, BACKUP_PIECE, e);
     if (rc != TX_OK)
         return rc;
-    json_add_number(t->answer, "index", b->index);
-    add_warning(t);
+    json_add_number(rq->answer, "index", b->index);
+    add_warning(rq);
     return TX_OK;
 }
 
@@ -120,98 +120,98 @@ int admin_backup(struct admin_task *t, struct tx_error *e)
 
 /* Adds the first piece of a restore point's backup to the answer, and keeps the backup if it has more
  * pieces. */
-static void add_point_backup(struct admin_task *t, struct buf *file)
+static void add_point_backup(struct admin_request *rq, struct buf *file)
 {
     const struct kept_backup b = {.file = *file, .number = random_48_bits()};
     struct kept_backup *kept;
 
-    if (add_piece(cJSON_AddObjectToObject(t->answer, "backup"), &b, 0, POINT_PIECE, &t->error) != TX_OK ||
+    if (add_piece(cJSON_AddObjectToObject(rq->answer, "backup"), &b, 0, POINT_PIECE, &rq->error) != TX_OK ||
         file->len <= POINT_PIECE)
         return;
-    kept = &t->admin->point_backups[t->admin->n_point_backups++ % ADMIN_POINT_BACKUPS];
+    kept = &rq->admin->point_backups[rq->admin->n_point_backups++ % ADMIN_POINT_BACKUPS];
     buf_release(&kept->file);
     *kept = b;
     buf_init(file);
 }
 
-static bool is_passing_failure(const struct admin_task *t, int code)
+static bool is_passing_failure(const struct admin_request *rq, int code)
 {
     /* TX_ENOTFOUND: the agent that keeps a snapshot is not connected. A finished dump waits for it even if the
      * leader is not new any more. */
-    return !leader_is_active(t->with->leader) ||
-           (code == TX_ENOTFOUND && transient_is_new(t->with->leader, t->now)) ||
-           (code != TX_EREFUSED && json_is_true(t->question, "verify"));
+    return !leader_is_active(rq->with->leader) ||
+           (code == TX_ENOTFOUND && transient_is_new(rq->with->leader, rq->now)) ||
+           (code != TX_EREFUSED && json_is_true(rq->question, "verify"));
 }
 
 static void on_point_done(void *arg, const struct tx_error *e, struct buf *backup)
 {
-    struct admin_task *t = arg;
+    struct admin_request *rq = arg;
 
-    t->error = *e;
-    t->is_early = e->code != TX_OK && is_passing_failure(t, e->code);
+    rq->error = *e;
+    rq->is_early = e->code != TX_OK && is_passing_failure(rq, e->code);
     if (e->code == TX_OK)
-        json_add_number(t->answer, "created_ms", t->wall);
+        json_add_number(rq->answer, "created_ms", rq->wall);
     if (e->code == TX_OK && backup->len > 0)
-        add_point_backup(t, backup);
-    admin_task_unref(t);
+        add_point_backup(rq, backup);
+    admin_request_unref(rq);
 }
 
 static bool await_member(void *arg, const struct ledger_resource *r)
 {
-    struct admin_task *t = arg;
+    struct admin_request *rq = arg;
 
-    return point_leaves_out(t->question, r->name) || admin_await_agent(t, r->name, &t->error) == TX_OK;
+    return point_leaves_out(rq->question, r->name) || admin_await_agent(rq, r->name, &rq->error) == TX_OK;
 }
 
 /* ◆ Starts an attempt at a restore point or snapshot under a unique name, its target. Targets are never reused:
  * a failed attempt leaves restore points behind, and PostgreSQL's recovery stops at the first one of that
  * name. */
-static int run_point(struct admin_task *t, enum point_step step, struct tx_error *e)
+static int run_point(struct admin_request *rq, enum point_step step, struct tx_error *e)
 {
     bool is_new = step == POINT_CHECK || step == POINT_RESERVE;
     char target[NAME_LIMIT + 1];
     const char *name;
-    int rc = admin_task_string(t, is_new ? "name" : "target", &name, e);
+    int rc = admin_request_string(rq, is_new ? "name" : "target", &name, e);
 
     if (rc != TX_OK)
         return rc;
     if (!wire_name_valid(name) || (is_new && strlen(name) > POINT_NAME_LIMIT))
         return err_set(e, TX_EINVAL, "the name is too long, or has characters that are not allowed");
     if (is_new) {
-        ledger_each_resource(leader_ledger(t->with->leader), await_member, t);
-        if (t->error.code != TX_OK)
-            return t->error.code;
+        ledger_each_resource(leader_ledger(rq->with->leader), await_member, rq);
+        if (rq->error.code != TX_OK)
+            return rq->error.code;
         snprintf(target, sizeof target, "%s-%012" PRIx64, name, random_48_bits());
-        admin_audit_add(t, "target", target);
+        admin_audit_add(rq, "target", target);
     }
-    admin_task_ref(t);
-    point_begin(&t->admin->points, t->with->leader, t->now,
+    admin_request_ref(rq);
+    point_begin(&rq->admin->points, rq->with->leader, rq->now,
                 &(struct point_request){.step = step,
                                         .target = is_new ? target : name,
-                                        .question = t->question,
-                                        .answer = t->answer,
+                                        .question = rq->question,
+                                        .answer = rq->answer,
                                         .done = on_point_done,
-                                        .arg = t});
+                                        .arg = rq});
     return TX_OK;
 }
 
 /* point_create: {name, without, max_pause_ms} -> see restore_point.h; also backup: {number, size, data}. */
-int admin_point_create(struct admin_task *t, struct tx_error *e)
+int admin_point_create(struct admin_request *rq, struct tx_error *e)
 {
-    return run_point(t, POINT_CHECK, e);
+    return run_point(rq, POINT_CHECK, e);
 }
 
 /* point_ledger: {number, at} -> number, size, data. */
-int admin_point_ledger(struct admin_task *t, struct tx_error *e)
+int admin_point_ledger(struct admin_request *rq, struct tx_error *e)
 {
-    uint64_t at = admin_task_number(t, "at", 0);
+    uint64_t at = admin_request_number(rq, "at", 0);
 
-    t->quiet = true;
+    rq->quiet = true;
     for (size_t i = 0; i < ADMIN_POINT_BACKUPS; i++) {
-        const struct kept_backup *b = &t->admin->point_backups[i];
+        const struct kept_backup *b = &rq->admin->point_backups[i];
 
-        if (b->number == admin_task_number(t, "number", 0) && at < b->file.len)
-            return add_piece(t->answer, b, (size_t)at, BACKUP_PIECE, e);
+        if (b->number == admin_request_number(rq, "number", 0) && at < b->file.len)
+            return add_piece(rq->answer, b, (size_t)at, BACKUP_PIECE, e);
     }
     return err_set(
         e, TX_EREFUSED,
@@ -220,20 +220,20 @@ int admin_point_ledger(struct admin_task *t, struct tx_error *e)
 }
 
 /* snapshot_open: {name, without, max_pause_ms} -> see restore_point.h. */
-int admin_snapshot_open(struct admin_task *t, struct tx_error *e)
+int admin_snapshot_open(struct admin_request *rq, struct tx_error *e)
 {
-    return run_point(t, POINT_RESERVE, e);
+    return run_point(rq, POINT_RESERVE, e);
 }
 
 /* snapshot_keep and snapshot_close: {target, resources}, as snapshot_open returned them. With
  * {verify: true}, snapshot_keep also returns "changed" for each resource whose agent can check that. */
-int admin_snapshot_keep(struct admin_task *t, struct tx_error *e)
+int admin_snapshot_keep(struct admin_request *rq, struct tx_error *e)
 {
-    t->quiet = true;
-    return run_point(t, json_is_true(t->question, "verify") ? POINT_VERIFY : POINT_KEEP, e);
+    rq->quiet = true;
+    return run_point(rq, json_is_true(rq->question, "verify") ? POINT_VERIFY : POINT_KEEP, e);
 }
 
-int admin_snapshot_close(struct admin_task *t, struct tx_error *e)
+int admin_snapshot_close(struct admin_request *rq, struct tx_error *e)
 {
-    return run_point(t, POINT_CLOSE, e);
+    return run_point(rq, POINT_CLOSE, e);
 }

@@ -16,7 +16,7 @@
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 
-#include "coordinator/admin/request.h"
+#include "coordinator/admin/commands.h"
 #include "coordinator/leader/suspects.h"
 #include "coordinator/leader/view_agents.h"
 #include "libtx/shared/util/utf8.h"
@@ -67,27 +67,27 @@ static cJSON *add_subject(cJSON *subjects, const char *name, cJSON **subject)
 
 /* The coordinator */
 
-static void check_leader(struct admin_task *t, cJSON *findings)
+static void check_leader(struct admin_request *rq, cJSON *findings)
 {
-    const char *leader = leader_address(t->with->leader);
-    const char *remedy, *outside = admin_outside(t->with->replog, &remedy);
+    const char *leader = leader_address(rq->with->leader);
+    const char *remedy, *outside = admin_outside(rq->with->replog, &remedy);
 
     if (outside != NULL)
         add_finding(findings, "error", "leader", remedy, "%s", outside);
-    else if (leader_is_active(t->with->leader))
+    else if (leader_is_active(rq->with->leader))
         add_finding(findings, "ok", "leader", NULL, "this node leads its group");
     else if (*leader != '\0')
         add_finding(findings, "ok", "leader", "ask the leader for its findings on resources",
                     "this node follows %s", leader);
     else
-        add_finding(findings, "error", "leader", group_remedy(t->with->group),
+        add_finding(findings, "error", "leader", group_remedy(rq->with->group),
                     "this group has no leader: nothing can be decided");
 }
 
-static void check_group(struct admin_task *t, cJSON *findings)
+static void check_group(struct admin_request *rq, cJSON *findings)
 {
-    const char *warning = admin_group_warning(t->with->group);
-    size_t voters = group_voters(t->with->group), up = group_voters_alive(t->with->group);
+    const char *warning = admin_group_warning(rq->with->group);
+    size_t voters = group_voters(rq->with->group), up = group_voters_alive(rq->with->group);
 
     if (warning != NULL)
         add_finding(findings, "warning", "group", "see txadmin node list", "%s", warning);
@@ -102,11 +102,11 @@ static void check_group(struct admin_task *t, cJSON *findings)
         add_finding(findings, "ok", "group", NULL, "%zu nodes, all of them up", voters);
 }
 
-static void check_other_groups(struct admin_task *t, cJSON *findings)
+static void check_other_groups(struct admin_request *rq, cJSON *findings)
 {
     struct leader_counters n;
 
-    leader_count(t->with->leader, &n);
+    leader_count(rq->with->leader, &n);
     if (n.foreign_messages > 0)
         add_finding(findings, "error", "other group",
                     "was the data directory of this coordinator lost, or is its disk not mounted? Then stop "
@@ -117,12 +117,12 @@ static void check_other_groups(struct admin_task *t, cJSON *findings)
                     n.foreign_group, n.foreign_messages);
 }
 
-static void check_ledger(struct admin_task *t, cJSON *findings)
+static void check_ledger(struct admin_request *rq, cJSON *findings)
 {
-    size_t suspects = suspects_count(leader_ledger(t->with->leader));
+    size_t suspects = suspects_count(leader_ledger(rq->with->leader));
     struct ledger_counts n;
 
-    ledger_count(leader_ledger(t->with->leader), &n);
+    ledger_count(leader_ledger(rq->with->leader), &n);
     if (n.resources == 0)
         add_finding(findings, "warning", "resources",
                     "start txagentd with a resource.NAME for each database; without an agent, "
@@ -180,13 +180,13 @@ static bool count_stale(void *arg, const struct leader_transaction *t)
     return true;
 }
 
-static void check_transactions(struct admin_task *t, cJSON *findings)
+static void check_transactions(struct admin_request *rq, cJSON *findings)
 {
     const char *remedy = "see txadmin transactions --older 1min, and txadmin show ID for what each "
                          "waits for";
     struct stale s = {0};
 
-    leader_each_transaction(t->with->leader, t->now, t->wall, NULL, count_stale, &s);
+    leader_each_transaction(rq->with->leader, rq->now, rq->wall, NULL, count_stale, &s);
     if (s.left > 0)
         add_finding(
             findings, "error", "left by a restore",
@@ -206,16 +206,16 @@ static void check_transactions(struct admin_task *t, cJSON *findings)
         add_finding(findings, "ok", "transactions", NULL, "none has been unfinished for over a minute");
 }
 
-static void check_disk(struct admin_task *t, cJSON *findings)
+static void check_disk(struct admin_request *rq, cJSON *findings)
 {
     struct replog_status log;
     struct statvfs fs;
     uint64_t available;
     bool low;
 
-    replog_get_status(t->with->replog, &log);
-    if (statvfs(t->with->data_dir, &fs) < 0) {
-        add_finding(findings, "error", "disk", "make data_dir readable", "%s: %s", t->with->data_dir,
+    replog_get_status(rq->with->replog, &log);
+    if (statvfs(rq->with->data_dir, &fs) < 0) {
+        add_finding(findings, "error", "disk", "make data_dir readable", "%s: %s", rq->with->data_dir,
                     strerror(errno));
         return;
     }
@@ -228,7 +228,7 @@ static void check_disk(struct admin_task *t, cJSON *findings)
 }
 
 struct silent {
-    struct admin_task *task;
+    struct admin_request *request;
     uint64_t n;
 };
 
@@ -239,17 +239,17 @@ static bool count_silent(void *arg, const struct session *s)
 
     if (s->state != SESSION_OPEN)
         return true;
-    silence = leader_session_silence(silent->task->with->leader, silent->task->now, s->id);
+    silence = leader_session_silence(silent->request->with->leader, silent->request->now, s->id);
     silent->n += silence > s->session_timeout_ms * 3ULL / 4;
     return true;
 }
 
-static void check_sessions(struct admin_task *t, cJSON *findings)
+static void check_sessions(struct admin_request *rq, cJSON *findings)
 {
-    struct silent s = {.task = t};
+    struct silent s = {.request = rq};
 
-    if (leader_is_active(t->with->leader))
-        ledger_each_session(leader_ledger(t->with->leader), count_silent, &s);
+    if (leader_is_active(rq->with->leader))
+        ledger_each_session(leader_ledger(rq->with->leader), count_silent, &s);
     if (s.n > 0)
         add_finding(findings, "warning", "sessions",
                     "see txadmin sessions: their applications have died, hang or are cut off",
@@ -258,12 +258,12 @@ static void check_sessions(struct admin_task *t, cJSON *findings)
         add_finding(findings, "ok", "sessions", NULL, "none is about to expire");
 }
 
-static void check_limits(struct admin_task *t, cJSON *findings)
+static void check_limits(struct admin_request *rq, cJSON *findings)
 {
-    const char *limit = leader_limit_reached(t->with->leader, t->now, LIMIT_RECENT_MS);
-    uint64_t refused_ms = t->with->refused_ms != NULL ? t->with->refused_ms() : 0;
+    const char *limit = leader_limit_reached(rq->with->leader, rq->now, LIMIT_RECENT_MS);
+    uint64_t refused_ms = rq->with->refused_ms != NULL ? rq->with->refused_ms() : 0;
 
-    if (refused_ms != 0 && t->now < refused_ms + LIMIT_RECENT_MS)
+    if (refused_ms != 0 && rq->now < refused_ms + LIMIT_RECENT_MS)
         add_finding(findings, "warning", "connections",
                     "raise max_connections, and the limit of open files (LimitNOFILE) with it",
                     "connections were refused in the last 10 minutes, because too many were open");
@@ -306,19 +306,19 @@ static bool count_active_key(void *arg, const struct ledger_key *k)
     return true;
 }
 
-static void check_keys(struct admin_task *t, cJSON *findings)
+static void check_keys(struct admin_request *rq, cJSON *findings)
 {
     struct key_counts n = {0};
-    size_t voters = group_voters(t->with->group);
+    size_t voters = group_voters(rq->with->group);
 
-    if (t->with->keys == NULL) {
+    if (rq->with->keys == NULL) {
         add_finding(
             findings, "warning", "keys", "give every program a key (txadmin keygen) and leave insecure out",
             "insecure: anybody who can connect to this machine's sockets can read and change everything");
         return;
     }
-    check_keys_file(t->with->keys, findings);
-    ledger_each_key(leader_ledger(t->with->leader), count_active_key, &n);
+    check_keys_file(rq->with->keys, findings);
+    ledger_each_key(leader_ledger(rq->with->leader), count_active_key, &n);
     if (n.operators < 2)
         add_finding(findings, "warning", "keys",
                     "make another one, keep it elsewhere, and txadmin key add NAME operator KEY",
@@ -335,21 +335,21 @@ static void check_keys(struct admin_task *t, cJSON *findings)
 }
 
 /* Reports each program whose key was refused within the last LOCKOUT_MS. */
-static void check_lockouts(struct admin_task *t, cJSON *findings)
+static void check_lockouts(struct admin_request *rq, cJSON *findings)
 {
-    const struct lockouts *lockouts = audit_lockouts(t->with->audit);
+    const struct lockouts *lockouts = audit_lockouts(rq->with->audit);
     const struct lockout *o;
     char key[KEY_TEXT_SIZE];
 
-    for (size_t i = 0; (o = lockouts_get(lockouts, t->now, i)) != NULL; i++) {
+    for (size_t i = 0; (o = lockouts_get(lockouts, rq->now, i)) != NULL; i++) {
         key_format(o->key, key);
         add_finding(findings, "warning", "locked out",
                     "check the key with txadmin key list. To admit the program, run txadmin key add. If "
                     "its key was revoked, make a new one (txadmin keygen) and restart it",
                     "%s with the key %s was refused %llu s ago: %s", *o->name != '\0' ? o->name : "a program",
-                    key, (unsigned long long)((t->now - o->seen_ms) / 1000), o->why);
+                    key, (unsigned long long)((rq->now - o->seen_ms) / 1000), o->why);
     }
-    if (lockouts_get(lockouts, t->now, LOCKOUT_LIMIT - 1) != NULL)
+    if (lockouts_get(lockouts, rq->now, LOCKOUT_LIMIT - 1) != NULL)
         add_finding(findings, "warning", "locked out", "look for others in the audit log",
                     "only the last %d refused programs are listed", LOCKOUT_LIMIT);
 }
@@ -357,7 +357,7 @@ static void check_lockouts(struct admin_task *t, cJSON *findings)
 /* The resources */
 
 struct doctor_walk {
-    struct admin_task *task;
+    struct admin_request *request;
     cJSON *subjects;
     struct tx_error *error;
     int rc;
@@ -434,10 +434,10 @@ static void check_agents_in(enum agent_state state, const struct agent_view *age
 }
 
 /* Reports lost redundancy. If no agent is healthy, check_agent() reports the outage. */
-static void check_balance(const struct admin_task *t, const char *resource, cJSON *findings)
+static void check_balance(const struct admin_request *rq, const char *resource, cJSON *findings)
 {
     struct agent_view agents[VIEW_AGENT_LIMIT];
-    size_t n = view_agents(t->with->leader, t->now, resource, agents);
+    size_t n = view_agents(rq->with->leader, rq->now, resource, agents);
     enum agent_state best = AGENT_GONE;
 
     for (size_t i = 0; i < n; i++) {
@@ -504,14 +504,14 @@ static bool examine_resource(void *arg, const struct leader_resource *r)
     findings = add_subject(w->subjects, r->name, &q.into);
     check_agent(r, findings);
     if (r->up && w->n <= DOCTOR_PAGE) /* an unpaged answer has no room for more */
-        check_balance(w->task, r->name, findings);
+        check_balance(w->request, r->name, findings);
     check_lineage(r, findings);
     check_recovery(r, findings);
     if (!r->alive || !r->up)
         return true;
     q.question = cJSON_CreateObject();
     cJSON_AddStringToObject(q.question, "diagnose", r->name);
-    w->rc = admin_inquire(w->task, &q, w->error);
+    w->rc = admin_inquire(w->request, &q, w->error);
     return w->rc == TX_OK;
 }
 
@@ -536,26 +536,26 @@ static void examine_page(struct doctor_walk *w)
 {
     struct doctor_names page = {.after = w->after};
 
-    leader_each_resource(w->task->with->leader, w->task->now, collect_page_name, &page);
+    leader_each_resource(w->request->with->leader, w->request->now, collect_page_name, &page);
     if (page.n > DOCTOR_PAGE) {
         w->last = page.names[DOCTOR_PAGE - 1];
-        cJSON_AddStringToObject(w->task->answer, "next", w->last);
+        cJSON_AddStringToObject(w->request->answer, "next", w->last);
     }
-    leader_each_resource(w->task->with->leader, w->task->now, examine_resource, w);
+    leader_each_resource(w->request->with->leader, w->request->now, examine_resource, w);
     w->last = NULL;
 }
 
 static void examine_unpaged(struct doctor_walk *w, cJSON *findings)
 {
-    leader_each_resource(w->task->with->leader, w->task->now, examine_resource, w);
+    leader_each_resource(w->request->with->leader, w->request->now, examine_resource, w);
     if (w->n > DOCTOR_UNPAGED)
         add_finding(findings, "warning", "resources", "upgrade txadmin", "only %d of %" PRIu64 " were examined",
                     DOCTOR_UNPAGED, w->n);
 }
 
-static void check_names(struct admin_task *t, cJSON *findings)
+static void check_names(struct admin_request *rq, cJSON *findings)
 {
-    const char *name = leader_clashing_name(t->with->leader, t->now);
+    const char *name = leader_clashing_name(rq->with->leader, rq->now);
 
     if (name != NULL)
         add_finding(findings, "error", "agents",
@@ -596,57 +596,57 @@ static void count_levels(const cJSON *subject, uint64_t *errors, uint64_t *warni
     }
 }
 
-static void doctor_finish(struct admin_task *t)
+static void sum_up_findings(struct admin_request *rq)
 {
     cJSON *subject;
     uint64_t errors = 0, warnings = 0;
 
-    cJSON_ArrayForEach(subject, json_member(t->answer, "subjects"))
+    cJSON_ArrayForEach(subject, json_member(rq->answer, "subjects"))
     {
         take_answer(subject);
         count_levels(subject, &errors, &warnings);
     }
-    json_add_number(t->answer, "errors", errors);
-    json_add_number(t->answer, "warnings", warnings);
+    json_add_number(rq->answer, "errors", errors);
+    json_add_number(rq->answer, "warnings", warnings);
 }
 
-int admin_doctor(struct admin_task *t, struct tx_error *e)
+int admin_doctor(struct admin_request *rq, struct tx_error *e)
 {
-    struct doctor_walk walk = {.task = t, .error = e, .after = ""};
+    struct doctor_walk walk = {.request = rq, .error = e, .after = ""};
     cJSON *findings;
 
-    t->finish = doctor_finish;
-    walk.subjects = cJSON_AddArrayToObject(t->answer, "subjects");
+    rq->before_answer = sum_up_findings;
+    walk.subjects = cJSON_AddArrayToObject(rq->answer, "subjects");
     findings = add_subject(walk.subjects, "coordinator", NULL);
-    check_leader(t, findings);
-    check_group(t, findings);
-    check_other_groups(t, findings);
-    check_ledger(t, findings);
-    check_transactions(t, findings);
-    check_sessions(t, findings);
-    check_limits(t, findings);
-    check_disk(t, findings);
-    check_keys(t, findings);
-    check_lockouts(t, findings);
+    check_leader(rq, findings);
+    check_group(rq, findings);
+    check_other_groups(rq, findings);
+    check_ledger(rq, findings);
+    check_transactions(rq, findings);
+    check_sessions(rq, findings);
+    check_limits(rq, findings);
+    check_disk(rq, findings);
+    check_keys(rq, findings);
+    check_lockouts(rq, findings);
     /* Agents report only to the leader. */
-    if (leader_is_active(t->with->leader)) {
-        check_names(t, findings);
-        if (json_is_true(t->question, "paged"))
+    if (leader_is_active(rq->with->leader)) {
+        check_names(rq, findings);
+        if (json_is_true(rq->question, "paged"))
             examine_page(&walk);
         else
             examine_unpaged(&walk, findings);
-    } else if (*leader_address(t->with->leader) != '\0') {
-        cJSON_AddStringToObject(t->answer, "follows", leader_address(t->with->leader));
+    } else if (*leader_address(rq->with->leader) != '\0') {
+        cJSON_AddStringToObject(rq->answer, "follows", leader_address(rq->with->leader));
     }
     return walk.rc;
 }
 
-int admin_doctor_page(struct admin_task *t, struct tx_error *e)
+int admin_doctor_page(struct admin_request *rq, struct tx_error *e)
 {
-    struct doctor_walk walk = {.task = t, .error = e, .after = json_text(t->question, "after")};
+    struct doctor_walk walk = {.request = rq, .error = e, .after = json_text(rq->question, "after")};
 
-    t->finish = doctor_finish;
-    walk.subjects = cJSON_AddArrayToObject(t->answer, "subjects");
+    rq->before_answer = sum_up_findings;
+    walk.subjects = cJSON_AddArrayToObject(rq->answer, "subjects");
     examine_page(&walk);
     return walk.rc;
 }

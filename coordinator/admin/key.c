@@ -3,8 +3,12 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "coordinator/admin/request.h"
+#include "coordinator/admin/commands.h"
 #include "coordinator/leader/transient.h"
+
+enum {
+    UNTOLD_NAMED = 10, /* programs that the answer to key_untold names */
+};
 
 /* keys: {limit, after} -> one page of keys, in the order in which they were added */
 
@@ -54,36 +58,36 @@ static bool add_key(void *arg, const struct ledger_key *k)
     return true;
 }
 
-int admin_keys(struct admin_task *t, struct tx_error *e)
+int admin_keys(struct admin_request *rq, struct tx_error *e)
 {
-    struct key_walk w = {.after = json_string(t->question, "after"), .wall = t->wall};
+    struct key_walk w = {.after = json_string(rq->question, "after"), .wall = rq->wall};
 
-    admin_list_init(&w.list, t);
-    ledger_each_key(leader_ledger(t->with->leader), add_key, &w);
-    return admin_list_end(&w.list, t->answer, "keys", e);
+    admin_list_init(&w.list, rq);
+    ledger_each_key(leader_ledger(rq->with->leader), add_key, &w);
+    return admin_list_end(&w.list, rq->answer, "keys", e);
 }
 
 /* key_add: {name, roles, key, resources} -> the same, with all resources that the key now has. For a
  * coordinator's key also "keys_version", which the command key_untold takes. */
 
-static int add_answer_text(struct admin_task *t, const char *name, const char *value, struct tx_error *e)
+static int add_answer_text(struct admin_request *rq, const char *name, const char *value, struct tx_error *e)
 {
-    if (cJSON_AddStringToObject(t->answer, name, value) == NULL)
+    if (cJSON_AddStringToObject(rq->answer, name, value) == NULL)
         return err_set(e, TX_ENOMEM, "no memory for the answer");
     return TX_OK;
 }
 
 /* Reads the new key from the question. Parses it as a line of a keys file, so that the same rules apply. */
-static int read_entry(const struct admin_task *t, struct key_entry *entry, struct tx_error *e)
+static int read_entry(const struct admin_request *rq, struct key_entry *entry, struct tx_error *e)
 {
-    const char *name, *roles, *key, *grant = json_text(t->question, "resources");
+    const char *name, *roles, *key, *grant = json_text(rq->question, "resources");
     char line[NAME_LIMIT + ROLES_TEXT_SIZE + KEY_TEXT_SIZE + KEY_GRANT_LIMIT + 8];
-    int rc = admin_task_string(t, "name", &name, e), n;
+    int rc = admin_request_string(rq, "name", &name, e), n;
 
     if (rc == TX_OK)
-        rc = admin_task_string(t, "roles", &roles, e);
+        rc = admin_request_string(rq, "roles", &roles, e);
     if (rc == TX_OK)
-        rc = admin_task_string(t, "key", &key, e);
+        rc = admin_request_string(rq, "key", &key, e);
     if (rc != TX_OK)
         return rc;
     if (strpbrk(name, " \t\r\n#") != NULL || strpbrk(roles, " \t\r\n#") != NULL ||
@@ -95,162 +99,160 @@ static int read_entry(const struct admin_task *t, struct key_entry *entry, struc
     return key_entry_parse(line, entry, e);
 }
 
-static void describe_added_key(struct admin_task *t, const struct ledger_key *k)
+static void describe_added_key(struct admin_request *rq, const struct ledger_key *k)
 {
-    cJSON_ReplaceItemInObjectCaseSensitive(t->answer, "resources", cJSON_CreateString(k->grant));
+    cJSON_ReplaceItemInObjectCaseSensitive(rq->answer, "resources", cJSON_CreateString(k->grant));
     if ((k->roles & ROLE_COORDINATOR) != 0)
-        json_add_number(t->answer, "keys_version", ledger_keys_version(leader_ledger(t->with->leader)));
+        json_add_number(rq->answer, "keys_version", ledger_keys_version(leader_ledger(rq->with->leader)));
 }
 
 /* Checks in the ledger that the key was added. A concurrent change of the keys may have prevented that. */
 static void on_key_added(void *arg, int rc, enum verdict decision)
 {
-    struct admin_task *t = arg;
-    const char *text = json_string(t->answer, "key");
-    const char *name = json_string(t->answer, "name");
+    struct admin_request *rq = arg;
+    const char *text = json_string(rq->answer, "key");
+    const char *name = json_string(rq->answer, "name");
     const struct ledger_key *k = NULL;
     uint8_t key[KEY_SIZE];
 
     (void)decision;
     if (key_parse(text, key))
-        k = ledger_get_key(leader_ledger(t->with->leader), key);
+        k = ledger_get_key(leader_ledger(rq->with->leader), key);
     if (rc == TX_OK && (k == NULL || k->revoked || strcmp(k->name, name) != 0))
-        err_set(&t->error, TX_EREFUSED, "somebody else changed the keys meanwhile; see txadmin key list");
+        err_set(&rq->error, TX_EREFUSED, "somebody else changed the keys meanwhile; see txadmin key list");
     else if (rc == TX_OK)
-        describe_added_key(t, k);
-    admin_act_end(t, rc);
+        describe_added_key(rq, k);
+    admin_act_end(rq, rc);
 }
 
-static void note_if_added(struct admin_task *t, const struct key_entry *entry)
+static void note_if_added(struct admin_request *rq, const struct key_entry *entry)
 {
-    const struct ledger_key *k = ledger_get_key(leader_ledger(t->with->leader), entry->key);
+    const struct ledger_key *k = ledger_get_key(leader_ledger(rq->with->leader), entry->key);
     char grant[KEY_GRANT_LIMIT + 1];
 
-    t->is_in_effect = k != NULL && !k->revoked && strcmp(k->name, entry->name) == 0 &&
-                      k->roles == entry->roles && grant_join(k->grant, entry->grant, grant, NULL) == TX_OK &&
-                      strcmp(k->grant, grant) == 0;
-    if (t->is_in_effect)
-        describe_added_key(t, k);
+    rq->is_in_effect = k != NULL && !k->revoked && strcmp(k->name, entry->name) == 0 &&
+                       k->roles == entry->roles && grant_join(k->grant, entry->grant, grant, NULL) == TX_OK &&
+                       strcmp(k->grant, grant) == 0;
+    if (rq->is_in_effect)
+        describe_added_key(rq, k);
 }
 
 /* Like admin_act_begin(). TX_EBUSY may also mean that the group has too many keys, and that stays so. */
-static int key_change_begin(struct admin_task *t, int rc)
+static int key_change_begin(struct admin_request *rq, int rc)
 {
-    t->is_final = rc == TX_EBUSY && !transient_keys_are_busy(t->with->leader);
-    return admin_act_begin(t, rc);
+    rq->is_final = rc == TX_EBUSY && !transient_keys_are_busy(rq->with->leader);
+    return admin_act_begin(rq, rc);
 }
 
-int admin_key_add(struct admin_task *t, struct tx_error *e)
+int admin_key_add(struct admin_request *rq, struct tx_error *e)
 {
     struct key_entry entry;
     char text[KEY_TEXT_SIZE], roles[ROLES_TEXT_SIZE];
-    int rc = read_entry(t, &entry, e);
+    int rc = read_entry(rq, &entry, e);
 
     if (rc != TX_OK)
         return rc;
     key_format(entry.key, text);
     roles_format(entry.roles, roles);
-    admin_audit_add(t, "public", text);
-    admin_audit_add(t, "roles", roles);
+    admin_audit_add(rq, "public", text);
+    admin_audit_add(rq, "roles", roles);
     if (*entry.grant != '\0')
-        admin_audit_add(t, "resources", entry.grant);
-    rc = admin_act_describe(t, "key_add", "name", entry.name, e);
+        admin_audit_add(rq, "resources", entry.grant);
+    rc = admin_act_describe(rq, "key_add", "name", entry.name, e);
     if (rc == TX_OK)
-        rc = add_answer_text(t, "roles", roles, e);
+        rc = add_answer_text(rq, "roles", roles, e);
     if (rc == TX_OK)
-        rc = add_answer_text(t, "key", text, e);
+        rc = add_answer_text(rq, "key", text, e);
     if (rc == TX_OK)
-        rc = add_answer_text(t, "resources", entry.grant, e);
+        rc = add_answer_text(rq, "resources", entry.grant, e);
     if (rc == TX_OK)
-        rc = leader_add_key(t->with->leader, t->now, t->wall, &entry, on_key_added, t, e);
+        rc = leader_add_key(rq->with->leader, rq->now, rq->wall, &entry, on_key_added, rq, e);
     if (rc == TX_EREFUSED)
-        note_if_added(t, &entry);
-    return key_change_begin(t, rc);
+        note_if_added(rq, &entry);
+    return key_change_begin(rq, rc);
 }
 
 /* key_untold: {version} -> untold, some. "untold" counts the sessions and agents that have not received this
  * version of the keys. "some" names the first few, as {session, name} or {agent}. */
 
-enum { STALE_PEERS_NAMED = 10 };
-
-struct stale_peers {
+struct untold {
     cJSON *some;
     uint64_t n;
 };
 
-static void add_stale_peer(void *arg, const struct leader_stale_peer *u)
+static void add_untold(void *arg, const struct leader_stale_peer *u)
 {
-    struct stale_peers *stale_peers = arg;
+    struct untold *untold = arg;
     cJSON *o;
 
-    if (stale_peers->n++ >= STALE_PEERS_NAMED)
+    if (untold->n++ >= UNTOLD_NAMED)
         return;
     o = cJSON_CreateObject();
     if (u->session != 0)
         json_add_number(o, "session", u->session);
     cJSON_AddStringToObject(o, u->session != 0 ? "name" : "agent", u->name);
-    cJSON_AddItemToArray(stale_peers->some, o);
+    cJSON_AddItemToArray(untold->some, o);
 }
 
-int admin_key_stale_peers(struct admin_task *t, struct tx_error *e)
+int admin_key_untold(struct admin_request *rq, struct tx_error *e)
 {
-    struct stale_peers stale_peers = {.some = cJSON_AddArrayToObject(t->answer, "some")};
+    struct untold untold = {.some = cJSON_AddArrayToObject(rq->answer, "some")};
 
-    if (stale_peers.some == NULL)
+    if (untold.some == NULL)
         return err_set(e, TX_ENOMEM, "no memory for the answer");
-    leader_each_stale_peer(t->with->leader, t->now, admin_task_number(t, "version", 0), add_stale_peer,
-                           &stale_peers);
-    json_add_number(t->answer, "untold", stale_peers.n);
+    leader_each_stale_peer(rq->with->leader, rq->now, admin_request_number(rq, "version", 0), add_untold,
+                           &untold);
+    json_add_number(rq->answer, "untold", untold.n);
     return TX_OK;
 }
 
 /* key_revoke: {key, name (if the key was never added), force} -> key, name */
 
-static int read_revocation(const struct admin_task *t, uint8_t key[KEY_SIZE],
+static int read_revocation(const struct admin_request *rq, uint8_t key[KEY_SIZE],
                            struct leader_revocation *revocation, struct tx_error *e)
 {
     const struct ledger_key *known;
     const char *text;
-    int rc = admin_task_string(t, "key", &text, e);
+    int rc = admin_request_string(rq, "key", &text, e);
 
     if (rc != TX_OK)
         return rc;
     if (!key_parse(text, key))
         return err_set(e, TX_EINVAL, "\"%.80s\" is not a public key", text);
-    known = ledger_get_key(leader_ledger(t->with->leader), key);
+    known = ledger_get_key(leader_ledger(rq->with->leader), key);
     revocation->key = key;
-    revocation->name = known != NULL ? known->name : json_string(t->question, "name");
-    revocation->force = json_is_true(t->question, "force");
+    revocation->name = known != NULL ? known->name : json_string(rq->question, "name");
+    revocation->force = json_is_true(rq->question, "force");
     if (revocation->name != NULL && !wire_name_valid(revocation->name))
         return err_set(e, TX_EINVAL, "\"%.80s\" is not a valid name; use 1 to %d of a-z A-Z 0-9 _ . -",
                        revocation->name, NAME_LIMIT);
     return TX_OK;
 }
 
-int admin_key_revoke(struct admin_task *t, struct tx_error *e)
+int admin_key_revoke(struct admin_request *rq, struct tx_error *e)
 {
     struct leader_live_node live_nodes[PEER_NODES];
-    struct leader_revocation revocation = {.asker = t->asker.known ? t->asker.key : NULL,
+    struct leader_revocation revocation = {.asker = rq->asker.known ? rq->asker.key : NULL,
                                            .live_nodes = live_nodes,
-                                           .n_live_nodes = group_live_nodes(t->with->group, live_nodes)};
+                                           .n_live_nodes = group_live_nodes(rq->with->group, live_nodes)};
     const struct ledger_key *known;
     uint8_t key[KEY_SIZE];
     char text[KEY_TEXT_SIZE];
-    int rc = read_revocation(t, key, &revocation, e);
+    int rc = read_revocation(rq, key, &revocation, e);
 
     if (rc != TX_OK)
         return rc;
     key_format(key, text);
     if (revocation.name != NULL)
-        admin_audit_add(t, "of", revocation.name);
+        admin_audit_add(rq, "of", revocation.name);
     if (revocation.force)
-        admin_audit_add(t, "force", "yes");
-    rc = admin_act_describe(t, "key_revoke", "key", text, e);
+        admin_audit_add(rq, "force", "yes");
+    rc = admin_act_describe(rq, "key_revoke", "key", text, e);
     if (rc == TX_OK)
-        rc = add_answer_text(t, "name", revocation.name != NULL ? revocation.name : "", e);
+        rc = add_answer_text(rq, "name", revocation.name != NULL ? revocation.name : "", e);
     if (rc == TX_OK)
-        rc = leader_revoke_key(t->with->leader, t->now, t->wall, &revocation, admin_act_done, t, e);
-    known = ledger_get_key(leader_ledger(t->with->leader), key);
-    t->is_in_effect = rc == TX_EREFUSED && known != NULL && known->revoked;
-    return key_change_begin(t, rc);
+        rc = leader_revoke_key(rq->with->leader, rq->now, rq->wall, &revocation, admin_act_done, rq, e);
+    known = ledger_get_key(leader_ledger(rq->with->leader), key);
+    rq->is_in_effect = rc == TX_EREFUSED && known != NULL && known->revoked;
+    return key_change_begin(rq, rc);
 }

@@ -5,30 +5,30 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "coordinator/admin/request.h"
+#include "coordinator/admin/commands.h"
 #include "libtx/shared/net/keys.h"
 
 enum { NODE_ID_LIMIT = 65535 };
 
 /* nodes: {} -> nodes, leader, warning */
 
-static const char *role_of(const struct admin_task *t, const struct group_node *n)
+static const char *role_of(const struct admin_request *rq, const struct group_node *n)
 {
-    if (n->id == leader_node_id(t->with->leader))
+    if (n->id == leader_node_id(rq->with->leader))
         return "leader";
     return n->voter ? "follower" : "catching up";
 }
 
-static cJSON *node_object(const struct admin_task *t, const struct group_node *n,
+static cJSON *node_object(const struct admin_request *rq, const struct group_node *n,
                           const struct replog_status *log)
 {
-    const struct ledger_node *known = ledger_get_node(leader_ledger(t->with->leader), n->id);
+    const struct ledger_node *known = ledger_get_node(leader_ledger(rq->with->leader), n->id);
     cJSON *o = cJSON_CreateObject();
 
     json_add_number(o, "node", n->id);
-    cJSON_AddStringToObject(o, "role", role_of(t, n));
-    cJSON_AddBoolToObject(o, "alive", group_alive(t->with->group, n));
-    cJSON_AddStringToObject(o, "state", group_state(t->with->group, n));
+    cJSON_AddStringToObject(o, "role", role_of(rq, n));
+    cJSON_AddBoolToObject(o, "alive", group_alive(rq->with->group, n));
+    cJSON_AddStringToObject(o, "state", group_state(rq->with->group, n));
     cJSON_AddStringToObject(o, "peer_address", n->address);
     admin_add_text(o, "address", known != NULL ? known->address : NULL);
     if (n->id == log->node_id || n->greeted) {
@@ -38,49 +38,49 @@ static cJSON *node_object(const struct admin_task *t, const struct group_node *n
             n->id != log->node_id && log->last_index > n->last_index ? log->last_index - n->last_index : 0);
     }
     if (n->id != log->node_id && n->heard_ms != 0)
-        json_add_number(o, "heard_ms", t->now - n->heard_ms);
+        json_add_number(o, "heard_ms", rq->now - n->heard_ms);
     return o;
 }
 
-void admin_add_nodes(struct admin_task *t)
+void admin_add_nodes(struct admin_request *rq)
 {
     size_t n;
-    const struct group_node *nodes = group_nodes(t->with->group, &n);
-    cJSON *list = cJSON_AddArrayToObject(t->answer, "nodes");
-    const char *remedy, *outside = admin_outside(t->with->replog, &remedy);
+    const struct group_node *nodes = group_nodes(rq->with->group, &n);
+    cJSON *list = cJSON_AddArrayToObject(rq->answer, "nodes");
+    const char *remedy, *outside = admin_outside(rq->with->replog, &remedy);
     struct replog_status log;
     char warning[TEXT_LIMIT + 1];
 
-    replog_get_status(t->with->replog, &log);
+    replog_get_status(rq->with->replog, &log);
     for (size_t i = 0; i < n; i++)
-        cJSON_AddItemToArray(list, node_object(t, &nodes[i], &log));
+        cJSON_AddItemToArray(list, node_object(rq, &nodes[i], &log));
     if (outside != NULL)
         snprintf(warning, sizeof warning, "%s: %s", outside, remedy);
-    admin_add_text(t->answer, "warning", outside != NULL ? warning : admin_group_warning(t->with->group));
+    admin_add_text(rq->answer, "warning", outside != NULL ? warning : admin_group_warning(rq->with->group));
 }
 
-int admin_nodes(struct admin_task *t, struct tx_error *e)
+int admin_nodes(struct admin_request *rq, struct tx_error *e)
 {
     (void)e;
-    admin_add_nodes(t);
+    admin_add_nodes(rq);
     return TX_OK;
 }
 
 /* node_init: {} -> node, group */
 
-int admin_node_init(struct admin_task *t, struct tx_error *e)
+int admin_node_init(struct admin_request *rq, struct tx_error *e)
 {
     struct replog_status log;
     char group[17];
-    int rc = replog_bootstrap(t->with->replog, e);
+    int rc = replog_bootstrap(rq->with->replog, e);
 
     if (rc != TX_OK)
         return rc;
-    replog_get_status(t->with->replog, &log);
-    snprintf(group, sizeof group, "%016" PRIx64, replog_group(t->with->replog));
-    json_add_number(t->answer, "node", log.node_id);
-    cJSON_AddStringToObject(t->answer, "group", group);
-    admin_audit_add(t, "group", group);
+    replog_get_status(rq->with->replog, &log);
+    snprintf(group, sizeof group, "%016" PRIx64, replog_group(rq->with->replog));
+    json_add_number(rq->answer, "node", log.node_id);
+    cJSON_AddStringToObject(rq->answer, "group", group);
+    admin_audit_add(rq, "group", group);
     return TX_OK;
 }
 
@@ -88,37 +88,37 @@ int admin_node_init(struct admin_task *t, struct tx_error *e)
 
 static void on_changed(void *arg, int rc, const char *why)
 {
-    struct admin_task *t = arg;
+    struct admin_request *rq = arg;
 
     if (rc != TX_OK)
-        err_set(&t->error, rc, "%s", why != NULL ? why : tx_strerror(rc));
-    else if (admin_group_warning(t->with->group) != NULL)
-        cJSON_AddStringToObject(t->answer, "warning", admin_group_warning(t->with->group));
-    admin_task_unref(t);
+        err_set(&rq->error, rc, "%s", why != NULL ? why : tx_strerror(rc));
+    else if (admin_group_warning(rq->with->group) != NULL)
+        cJSON_AddStringToObject(rq->answer, "warning", admin_group_warning(rq->with->group));
+    admin_request_unref(rq);
 }
 
-static void change_describe(struct admin_task *t, const char *command, uint64_t id)
+static void change_describe(struct admin_request *rq, const char *command, uint64_t id)
 {
-    cJSON_AddStringToObject(t->answer, "verb", command);
-    json_add_number(t->answer, "node", id);
+    cJSON_AddStringToObject(rq->answer, "verb", command);
+    json_add_number(rq->answer, "node", id);
 }
 
-static void change_is_in_effect(struct admin_task *t, const char *command, uint64_t id)
+static void change_is_in_effect(struct admin_request *rq, const char *command, uint64_t id)
 {
-    change_describe(t, command, id);
-    t->is_in_effect = true;
+    change_describe(rq, command, id);
+    rq->is_in_effect = true;
 }
 
-/* Notes the change in the answer, and delays the answer until on_changed() releases the task. */
-static void change_begin(struct admin_task *t, const char *command, uint64_t id)
+/* Notes the change in the answer, and delays the answer until on_changed() releases the request. */
+static void change_begin(struct admin_request *rq, const char *command, uint64_t id)
 {
-    change_describe(t, command, id);
-    admin_task_ref(t);
+    change_describe(rq, command, id);
+    admin_request_ref(rq);
 }
 
-static int get_id(const struct admin_task *t, uint64_t *id, struct tx_error *e)
+static int get_id(const struct admin_request *rq, uint64_t *id, struct tx_error *e)
 {
-    *id = admin_task_number(t, "node", 0);
+    *id = admin_request_number(rq, "node", 0);
     if (*id == 0 || *id > NODE_ID_LIMIT)
         return err_set(e, TX_EINVAL, "a node's number is 1 to %d", NODE_ID_LIMIT);
     return TX_OK;
@@ -126,9 +126,9 @@ static int get_id(const struct admin_task *t, uint64_t *id, struct tx_error *e)
 
 /* Refuses a removal unless a majority of the remaining nodes is up. replog_remove() makes a stricter check
  * later. */
-static int check_node_removal(const struct admin_task *t, uint64_t id, struct tx_error *e)
+static int check_node_removal(const struct admin_request *rq, uint64_t id, struct tx_error *e)
 {
-    const struct group *g = t->with->group;
+    const struct group *g = rq->with->group;
     const struct group_node *n = group_find(g, id);
     size_t alive = group_voters_alive(g), voters = group_voters(g);
 
@@ -136,7 +136,7 @@ static int check_node_removal(const struct admin_task *t, uint64_t id, struct tx
         return err_set(e, TX_ENOTFOUND, "node %" PRIu64 " is not a member of this group", id);
     if (n->voter && voters == 1)
         return err_set(e, TX_EREFUSED, "node %" PRIu64 " is the group's last member", id);
-    if (id == leader_node_id(t->with->leader))
+    if (id == leader_node_id(rq->with->leader))
         return err_set(e, TX_EREFUSED, "node %" PRIu64 " leads the group; first: txadmin node transfer", id);
     if (n->voter && group_alive(g, n))
         alive--;
@@ -171,9 +171,9 @@ static bool is_half_replaced(const struct group *g, const struct replog_newcomer
  * the operator gets that failure instead, since it shows the cause. */
 static void on_node_added(void *arg, int rc, const char *why)
 {
-    struct admin_task *t = arg;
-    uint64_t id = json_number(json_member(t->answer, "node"), 0);
-    const char *refusal = rc == TX_ETIMEOUT ? group_refusal(t->with->group, id) : "";
+    struct admin_request *rq = arg;
+    uint64_t id = json_number(json_member(rq->answer, "node"), 0);
+    const char *refusal = rc == TX_ETIMEOUT ? group_refusal(rq->with->group, id) : "";
     struct tx_error e;
 
     if (*refusal != '\0') {
@@ -184,15 +184,15 @@ static void on_node_added(void *arg, int rc, const char *why)
                 id, refusal);
         why = e.msg;
     }
-    on_changed(t, rc, why);
+    on_changed(rq, rc, why);
 }
 
-static int check_address(const struct admin_task *t, const char *address, struct tx_error *e)
+static int check_address(const struct admin_request *rq, const char *address, struct tx_error *e)
 {
     if (strlen(address) > ADDRESS_LIMIT || strstr(address, "://") == NULL)
         return err_set(e, TX_EINVAL,
                        "\"%s\" is not an address; give the new node's peer address, tcp://host:port", address);
-    if (t->with->keys == NULL && !security_is_local(address))
+    if (rq->with->keys == NULL && !security_is_local(address))
         return err_set(e, TX_EREFUSED,
                        "insecure works only on this machine, and \"%s\" is not a loopback address: create keys "
                        "(txadmin keygen) and turn insecure off",
@@ -200,13 +200,13 @@ static int check_address(const struct admin_task *t, const char *address, struct
     return TX_OK;
 }
 
-static int check_node_addition(const struct admin_task *t, const struct replog_newcomer *new,
+static int check_node_addition(const struct admin_request *rq, const struct replog_newcomer *new,
                                struct tx_error *e)
 {
-    const struct group *g = t->with->group;
+    const struct group *g = rq->with->group;
     const struct group_node *n = group_find(g, new->id);
     size_t count;
-    int rc = check_address(t, new->address, e);
+    int rc = check_address(rq, new->address, e);
 
     (void)group_nodes(g, &count);
     if (rc != TX_OK)
@@ -222,7 +222,7 @@ static int check_node_addition(const struct admin_task *t, const struct replog_n
         return err_set(e, TX_EREFUSED,
                        "this node has no peer_listen, so no other can reach it; set it, and restart txcoordd");
     if (new->replaces != 0)
-        return check_node_removal(t, new->replaces, e);
+        return check_node_removal(rq, new->replaces, e);
     if (n == NULL && count >= REPLOG_VOTERS)
         return err_set(e, TX_EREFUSED,
                        "a group has %d nodes at most: more make every commit slower and no safer",
@@ -230,58 +230,58 @@ static int check_node_addition(const struct admin_task *t, const struct replog_n
     return TX_OK;
 }
 
-int admin_node_add(struct admin_task *t, struct tx_error *e)
+int admin_node_add(struct admin_request *rq, struct tx_error *e)
 {
-    struct replog_newcomer new = {.replaces = admin_task_number(t, "replaces", 0)};
+    struct replog_newcomer new = {.replaces = admin_request_number(rq, "replaces", 0)};
     char replaced[24];
-    int rc = get_id(t, &new.id, e);
+    int rc = get_id(rq, &new.id, e);
 
     if (rc == TX_OK)
-        rc = admin_task_string(t, "address", &new.address, e);
+        rc = admin_request_string(rq, "address", &new.address, e);
     if (rc == TX_OK) {
-        admin_audit_add(t, "address", new.address);
+        admin_audit_add(rq, "address", new.address);
         if (new.replaces != 0) {
             snprintf(replaced, sizeof replaced, "%" PRIu64, new.replaces);
-            admin_audit_add(t, "replaces", replaced);
+            admin_audit_add(rq, "replaces", replaced);
         }
-        if (is_half_replaced(t->with->group, &new))
+        if (is_half_replaced(rq->with->group, &new))
             new.replaces = 0;
-        rc = check_node_addition(t, &new, e);
+        rc = check_node_addition(rq, &new, e);
     }
     if (rc != TX_OK)
         return rc;
-    change_begin(t, "node_add", new.id);
-    if (is_node_added(t->with->group, &new)) {
-        on_changed(t, TX_OK, NULL);
+    change_begin(rq, "node_add", new.id);
+    if (is_node_added(rq->with->group, &new)) {
+        on_changed(rq, TX_OK, NULL);
         return TX_OK;
     }
-    replog_add(t->with->replog, &new, on_node_added, t);
+    replog_add(rq->with->replog, &new, on_node_added, rq);
     return TX_OK;
 }
 
 /* node_remove: {node} -> node, warning */
 
-int admin_node_remove(struct admin_task *t, struct tx_error *e)
+int admin_node_remove(struct admin_request *rq, struct tx_error *e)
 {
     uint64_t id;
-    int rc = get_id(t, &id, e);
+    int rc = get_id(rq, &id, e);
 
     if (rc == TX_OK)
-        rc = check_node_removal(t, id, e);
+        rc = check_node_removal(rq, id, e);
     if (rc == TX_ENOTFOUND)
-        change_is_in_effect(t, "node_remove", id);
+        change_is_in_effect(rq, "node_remove", id);
     if (rc != TX_OK)
         return rc;
-    change_begin(t, "node_remove", id);
-    replog_remove(t->with->replog, id, on_changed, t);
+    change_begin(rq, "node_remove", id);
+    replog_remove(rq->with->replog, id, on_changed, rq);
     return TX_OK;
 }
 
 /* node_transfer: {node: a number, or 0 for the most up-to-date node} -> node */
 
-static int check_node_transfer(const struct admin_task *t, uint64_t id, struct tx_error *e)
+static int check_node_transfer(const struct admin_request *rq, uint64_t id, struct tx_error *e)
 {
-    const struct group *g = t->with->group;
+    const struct group *g = rq->with->group;
     const struct group_node *n = group_find(g, id);
 
     if (group_voters(g) < 2)
@@ -290,7 +290,7 @@ static int check_node_transfer(const struct admin_task *t, uint64_t id, struct t
         return TX_OK;
     if (n == NULL)
         return err_set(e, TX_ENOTFOUND, "node %" PRIu64 " is not a member of this group", id);
-    if (id == leader_node_id(t->with->leader))
+    if (id == leader_node_id(rq->with->leader))
         return err_set(e, TX_EREFUSED, "node %" PRIu64 " leads the group already", id);
     if (!n->voter || !group_alive(g, n))
         return err_set(e, TX_EREFUSED, "node %" PRIu64 " is %s", id, n->voter ? "down" : "still catching up");
@@ -300,22 +300,22 @@ static int check_node_transfer(const struct admin_task *t, uint64_t id, struct t
 /* The next leader could not tell whether this transfer took place, and would hand the leadership on. */
 static void on_transferred_to_any(void *arg, int rc, const char *why)
 {
-    struct admin_task *t = arg;
+    struct admin_request *rq = arg;
 
-    t->is_final = rc == TX_EUNKNOWN;
-    on_changed(t, rc, why);
+    rq->is_final = rc == TX_EUNKNOWN;
+    on_changed(rq, rc, why);
 }
 
-int admin_node_transfer(struct admin_task *t, struct tx_error *e)
+int admin_node_transfer(struct admin_request *rq, struct tx_error *e)
 {
-    uint64_t id = admin_task_number(t, "node", 0);
-    int rc = check_node_transfer(t, id, e);
+    uint64_t id = admin_request_number(rq, "node", 0);
+    int rc = check_node_transfer(rq, id, e);
 
-    if (rc != TX_OK && id == leader_node_id(t->with->leader))
-        change_is_in_effect(t, "node_transfer", id);
+    if (rc != TX_OK && id == leader_node_id(rq->with->leader))
+        change_is_in_effect(rq, "node_transfer", id);
     if (rc != TX_OK)
         return rc;
-    change_begin(t, "node_transfer", id);
-    replog_transfer(t->with->replog, id, id == 0 ? on_transferred_to_any : on_changed, t);
+    change_begin(rq, "node_transfer", id);
+    replog_transfer(rq->with->replog, id, id == 0 ? on_transferred_to_any : on_changed, rq);
     return TX_OK;
 }

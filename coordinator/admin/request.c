@@ -1,4 +1,4 @@
-/* request: creates tasks, reads their questions, audits them and sends their answers. See request.h. */
+/* request: see request.h. */
 #include "coordinator/admin/request.h"
 
 #include <stdio.h>
@@ -20,62 +20,62 @@ void admin_reply_error(struct admin *a, const struct reply_to *to, int code, con
 
 /* Adds "outside" to the answer if this node is not a member of a group. Such a node knows nothing useful, so
  * txadmin then asks another one. */
-static void add_outside(struct admin_task *t)
+static void add_outside(struct admin_request *rq)
 {
-    const char *remedy, *outside = admin_outside(t->with->replog, &remedy);
+    const char *remedy, *outside = admin_outside(rq->with->replog, &remedy);
     char text[TEXT_LIMIT + 1];
 
     if (outside == NULL)
         return;
     snprintf(text, sizeof text, "%s: %s", outside, remedy);
-    cJSON_AddStringToObject(t->answer, "outside", text);
+    cJSON_AddStringToObject(rq->answer, "outside", text);
 }
 
-static bool may_ask_again(const struct admin_task *t)
+static bool may_ask_again(const struct admin_request *rq)
 {
-    int code = t->error.code;
-    bool is_deposed = t->was_leader && !leader_is_active(t->with->leader);
+    int code = rq->error.code;
+    bool is_deposed = rq->was_leader && !leader_is_active(rq->with->leader);
 
     if (code == TX_EUNKNOWN)
-        return (t->command->waits & WAIT_OUTCOME) != 0 && !t->is_final;
-    return t->is_early || code == TX_ENOTLEADER || (code == TX_EBUSY && !t->is_final) ||
-           (is_deposed && (t->command->waits & WAIT_AGENTS) != 0);
+        return (rq->command->waits & WAIT_OUTCOME) != 0 && !rq->is_final;
+    return rq->is_early || code == TX_ENOTLEADER || (code == TX_EBUSY && !rq->is_final) ||
+           (is_deposed && (rq->command->waits & WAIT_AGENTS) != 0);
 }
 
-int admin_await_agent(const struct admin_task *t, const char *resource, struct tx_error *e)
+int admin_await_agent(const struct admin_request *rq, const char *resource, struct tx_error *e)
 {
-    if (!transient_awaits_agent(t->with->leader, t->now, t->wall, resource))
+    if (!transient_awaits_agent(rq->with->leader, rq->now, rq->wall, resource))
         return TX_OK;
     return err_set(e, TX_EBUSY, "the agent of %s has not connected to the new leader yet",
                    resource != NULL ? resource : "a resource");
 }
 
-static void task_answer(struct admin_task *t)
+static void send_answer(struct admin_request *rq)
 {
     struct wire_message m = {.type = WIRE_ADMIN_REPLY};
     char *text;
 
-    add_outside(t);
-    if (t->is_in_effect)
-        cJSON_AddTrueToObject(t->answer, "in_effect");
-    else if (may_ask_again(t))
-        cJSON_AddTrueToObject(t->answer, "ask_again");
-    if (t->error.code != TX_OK) {
-        cJSON_ReplaceItemInObjectCaseSensitive(t->answer, "ok", cJSON_CreateFalse());
-        cJSON_AddNumberToObject(t->answer, "code", t->error.code);
-        cJSON_AddStringToObject(t->answer, "error", t->error.msg);
+    add_outside(rq);
+    if (rq->is_in_effect)
+        cJSON_AddTrueToObject(rq->answer, "in_effect");
+    else if (may_ask_again(rq))
+        cJSON_AddTrueToObject(rq->answer, "ask_again");
+    if (rq->error.code != TX_OK) {
+        cJSON_ReplaceItemInObjectCaseSensitive(rq->answer, "ok", cJSON_CreateFalse());
+        cJSON_AddNumberToObject(rq->answer, "code", rq->error.code);
+        cJSON_AddStringToObject(rq->answer, "error", rq->error.msg);
     }
-    text = cJSON_PrintUnformatted(t->answer);
+    text = cJSON_PrintUnformatted(rq->answer);
     if (text == NULL) {
-        admin_reply_error(t->admin, &t->from, TX_ENOMEM, "no memory for the answer", NULL);
+        admin_reply_error(rq->admin, &rq->from, TX_ENOMEM, "no memory for the answer", NULL);
         return;
     }
     m.admin.json = text;
-    t->with->reply(t->with->ctx, &t->from, &m);
+    rq->with->reply(rq->with->ctx, &rq->from, &m);
     cJSON_free(text);
 }
 
-/* Tasks */
+/* Requests */
 
 static void awaited_free(struct admin_awaited *w)
 {
@@ -87,51 +87,51 @@ static void awaited_free(struct admin_awaited *w)
     }
 }
 
-struct admin_task *admin_task_new(struct admin *a, const struct reply_to *from)
+struct admin_request *admin_request_new(struct admin *a, const struct reply_to *from)
 {
-    struct admin_task *t = calloc(1, sizeof *t);
+    struct admin_request *rq = calloc(1, sizeof *rq);
 
-    if (t == NULL)
+    if (rq == NULL)
         return NULL;
-    t->answer = cJSON_CreateObject();
-    cJSON_AddTrueToObject(t->answer, "ok");
-    t->admin = a;
-    t->with = &a->with;
-    t->from = *from;
-    t->refs = 1;
-    t->next = a->tasks;
-    if (t->next != NULL)
-        t->next->prev = t;
-    a->tasks = t;
-    a->n_tasks++;
-    return t;
+    rq->answer = cJSON_CreateObject();
+    cJSON_AddTrueToObject(rq->answer, "ok");
+    rq->admin = a;
+    rq->with = &a->with;
+    rq->from = *from;
+    rq->refs = 1;
+    rq->next = a->requests;
+    if (rq->next != NULL)
+        rq->next->prev = rq;
+    a->requests = rq;
+    a->n_requests++;
+    return rq;
 }
 
-void admin_task_free(struct admin_task *t)
+void admin_request_free(struct admin_request *rq)
 {
-    struct admin *a = t->admin;
+    struct admin *a = rq->admin;
 
-    if (t->next != NULL)
-        t->next->prev = t->prev;
-    if (t->prev != NULL)
-        t->prev->next = t->next;
+    if (rq->next != NULL)
+        rq->next->prev = rq->prev;
+    if (rq->prev != NULL)
+        rq->prev->next = rq->next;
     else
-        a->tasks = t->next;
-    a->n_tasks--;
-    awaited_free(t->awaited);
-    cJSON_Delete(t->answer);
-    cJSON_Delete(t->audit_pairs);
-    free(t);
+        a->requests = rq->next;
+    a->n_requests--;
+    awaited_free(rq->awaited);
+    cJSON_Delete(rq->answer);
+    cJSON_Delete(rq->audit_pairs);
+    free(rq);
 }
 
-void admin_task_ref(struct admin_task *t)
+void admin_request_ref(struct admin_request *rq)
 {
-    t->refs++;
+    rq->refs++;
 }
 
-bool admin_task_is_act(const struct admin_task *t)
+bool admin_request_is_act(const struct admin_request *rq)
 {
-    return (t->command->roles & ROLE_OBSERVER) == 0;
+    return (rq->command->roles & ROLE_OBSERVER) == 0;
 }
 
 static enum audit_outcome outcome_of(int code)
@@ -140,73 +140,73 @@ static enum audit_outcome outcome_of(int code)
 }
 
 /* A change that must wait and has not begun leaves no audit line, because txadmin repeats it many times. */
-static bool is_audited(const struct admin_task *t)
+static bool is_audited(const struct admin_request *rq)
 {
-    if (!admin_task_is_act(t))
+    if (!admin_request_is_act(rq))
         return false;
-    return t->error.code == TX_OK ? !t->quiet : t->is_begun || t->is_in_effect || !may_ask_again(t);
+    return rq->error.code == TX_OK ? !rq->quiet : rq->is_begun || rq->is_in_effect || !may_ask_again(rq);
 }
 
-void admin_task_unref(struct admin_task *t)
+void admin_request_unref(struct admin_request *rq)
 {
-    void (*finish)(struct admin_task * t) = t->finish;
+    void (*before_answer)(struct admin_request * rq) = rq->before_answer;
 
-    if (t->refs == 1 && finish != NULL) {
-        t->finish = NULL;
-        finish(t);
+    if (rq->refs == 1 && before_answer != NULL) {
+        rq->before_answer = NULL;
+        before_answer(rq);
     }
-    if (--t->refs > 0)
+    if (--rq->refs > 0)
         return;
-    if (is_audited(t))
-        admin_audit_write(t, outcome_of(t->error.code));
-    task_answer(t);
-    admin_task_free(t);
+    if (is_audited(rq))
+        admin_audit_write(rq, outcome_of(rq->error.code));
+    send_answer(rq);
+    admin_request_free(rq);
 }
 
 /* The audit */
 
-void admin_audit_add(struct admin_task *t, const char *name, const char *value)
+void admin_audit_add(struct admin_request *rq, const char *name, const char *value)
 {
-    cJSON_AddStringToObject(t->audit_pairs, name, value);
+    cJSON_AddStringToObject(rq->audit_pairs, name, value);
 }
 
-void admin_audit_write(const struct admin_task *t, enum audit_outcome outcome)
+void admin_audit_write(const struct admin_request *rq, enum audit_outcome outcome)
 {
-    struct audit_entry entry = {.name = t->asker.known ? t->asker.name : NULL,
-                                .key = t->asker.known ? t->asker.key : NULL,
-                                .act = t->command->name,
+    struct audit_entry entry = {.name = rq->asker.known ? rq->asker.name : NULL,
+                                .key = rq->asker.known ? rq->asker.key : NULL,
+                                .act = rq->command->name,
                                 .outcome = outcome,
-                                .error = t->error.code != TX_OK ? t->error.msg : NULL};
+                                .error = rq->error.code != TX_OK ? rq->error.msg : NULL};
     const cJSON *note;
     size_t n = 0;
 
-    cJSON_ArrayForEach(note, t->audit_pairs)
+    cJSON_ArrayForEach(note, rq->audit_pairs)
     {
         if (strcmp(note->string, "what") == 0)
             entry.what = note->valuestring;
         else if (n < AUDIT_MORE)
             entry.more[n++] = (struct audit_pair){note->string, note->valuestring};
     }
-    audit_write(t->with->audit, t->now, &entry);
+    audit_write(rq->with->audit, rq->now, &entry);
 }
 
 /* The question */
 
-int admin_task_string(const struct admin_task *t, const char *name, const char **out, struct tx_error *e)
+int admin_request_string(const struct admin_request *rq, const char *name, const char **out, struct tx_error *e)
 {
-    *out = json_string(t->question, name);
+    *out = json_string(rq->question, name);
     return *out != NULL ? TX_OK : err_set(e, TX_EINVAL, "the question lacks \"%s\"", name);
 }
 
-uint64_t admin_task_number(const struct admin_task *t, const char *name, uint64_t missing)
+uint64_t admin_request_number(const struct admin_request *rq, const char *name, uint64_t missing)
 {
-    return json_number(json_member(t->question, name), missing);
+    return json_number(json_member(rq->question, name), missing);
 }
 
-int admin_task_id(const struct admin_task *t, struct txid *id, struct tx_error *e)
+int admin_request_id(const struct admin_request *rq, struct txid *id, struct tx_error *e)
 {
     const char *text;
-    int rc = admin_task_string(t, "id", &text, e);
+    int rc = admin_request_string(rq, "id", &text, e);
 
     if (rc != TX_OK)
         return rc;
@@ -215,35 +215,35 @@ int admin_task_id(const struct admin_task *t, struct txid *id, struct tx_error *
 
 /* Changes */
 
-int admin_act_describe(struct admin_task *t, const char *command, const char *name, const char *value,
+int admin_act_describe(struct admin_request *rq, const char *command, const char *name, const char *value,
                        struct tx_error *e)
 {
-    return cJSON_AddStringToObject(t->answer, "verb", command) != NULL &&
-                   cJSON_AddStringToObject(t->answer, name, value) != NULL
+    return cJSON_AddStringToObject(rq->answer, "verb", command) != NULL &&
+                   cJSON_AddStringToObject(rq->answer, name, value) != NULL
                ? TX_OK
                : err_set(e, TX_ENOMEM, "no memory for the answer");
 }
 
-int admin_act_begin(struct admin_task *t, int rc)
+int admin_act_begin(struct admin_request *rq, int rc)
 {
     if (rc == TX_OK)
-        admin_task_ref(t);
+        admin_request_ref(rq);
     return rc;
 }
 
-void admin_act_end(struct admin_task *t, int rc)
+void admin_act_end(struct admin_request *rq, int rc)
 {
-    if (rc != TX_OK && t->error.code == TX_OK)
-        err_set(&t->error, rc,
+    if (rc != TX_OK && rq->error.code == TX_OK)
+        err_set(&rq->error, rc,
                 "%s: leadership changed meanwhile; check whether the change took effect before you repeat it",
                 tx_strerror(rc));
-    admin_task_unref(t);
+    admin_request_unref(rq);
 }
 
-void admin_act_done(void *task, int rc, enum verdict decision)
+void admin_act_done(void *request, int rc, enum verdict decision)
 {
     (void)decision;
-    admin_act_end(task, rc);
+    admin_act_end(request, rc);
 }
 
 /* The group */
@@ -275,7 +275,7 @@ const char *admin_group_warning(const struct group *g)
     return NULL;
 }
 
-/* Lists of limited size in an answer to an operator. See request.h. */
+/* Lists */
 
 void admin_add_text(cJSON *object, const char *name, const char *text)
 {
@@ -285,12 +285,12 @@ void admin_add_text(cJSON *object, const char *name, const char *text)
         cJSON_AddNullToObject(object, name);
 }
 
-void admin_list_init(struct admin_list *list, const struct admin_task *t)
+void admin_list_init(struct admin_list *list, const struct admin_request *rq)
 {
     memset(list, 0, sizeof *list);
     buf_init(&list->text);
-    list->limit = admin_task_number(t, "limit", UINT64_MAX);
-    list->first = json_member(t->question, "after") == NULL;
+    list->limit = admin_request_number(rq, "limit", UINT64_MAX);
+    list->first = json_member(rq->question, "after") == NULL;
 }
 
 bool admin_list_full(const struct admin_list *list)
@@ -332,25 +332,25 @@ int admin_list_end(struct admin_list *list, cJSON *answer, const char *name, str
     return failed ? err_set(e, TX_ENOMEM, "no memory for the answer") : TX_OK;
 }
 
-/* Passes an operator's question to an agent. See request.h. */
+/* Questions to agents */
 
-static struct admin_awaited *awaited_new(struct admin_task *t, const struct admin_inquiry *q)
+static struct admin_awaited *awaited_new(struct admin_request *rq, const struct admin_inquiry *q)
 {
     struct admin_awaited *w = calloc(1, sizeof *w);
 
     if (w == NULL)
         return NULL;
-    w->task = t;
+    w->request = rq;
     w->into = q->into;
     strncpy(w->name, q->name, NAME_LIMIT);
-    w->next = t->awaited;
-    t->awaited = w;
+    w->next = rq->awaited;
+    rq->awaited = w;
     return w;
 }
 
 /* Parses the agent's answer. Returns NULL, with the reason in `problem`, if the answer is missing, malformed or
  * an error, or if all agents' answers together exceed ADMIN_LIST_BYTES. */
-static cJSON *agent_answer(struct admin_task *t, const char *json, char *problem, size_t size)
+static cJSON *agent_answer(struct admin_request *rq, const char *json, char *problem, size_t size)
 {
     cJSON *answer = NULL;
     const char *error;
@@ -359,8 +359,8 @@ static cJSON *agent_answer(struct admin_task *t, const char *json, char *problem
         snprintf(problem, size, "the agent did not answer in time");
         return NULL;
     }
-    t->inquired_bytes += strlen(json);
-    if (t->inquired_bytes > ADMIN_LIST_BYTES) {
+    rq->inquired_bytes += strlen(json);
+    if (rq->inquired_bytes > ADMIN_LIST_BYTES) {
         snprintf(problem, size, "the agent's answer is too long");
         return NULL;
     }
@@ -377,18 +377,18 @@ static void on_inquiry_answered(void *arg, const char *json)
 {
     struct admin_awaited *w = arg;
     char problem[TEXT_LIMIT + 1];
-    cJSON *answer = agent_answer(w->task, json, problem, sizeof problem);
+    cJSON *answer = agent_answer(w->request, json, problem, sizeof problem);
 
     if (answer != NULL)
         cJSON_AddItemToObject(w->into, w->name, answer);
     else
         cJSON_AddStringToObject(w->into, "unanswered", problem);
-    admin_task_unref(w->task);
+    admin_request_unref(w->request);
 }
 
-int admin_inquire(struct admin_task *t, const struct admin_inquiry *q, struct tx_error *e)
+int admin_inquire(struct admin_request *rq, const struct admin_inquiry *q, struct tx_error *e)
 {
-    struct admin_awaited *w = awaited_new(t, q);
+    struct admin_awaited *w = awaited_new(rq, q);
     char *text = cJSON_PrintUnformatted(q->question);
     struct tx_error why;
     int rc;
@@ -398,12 +398,12 @@ int admin_inquire(struct admin_task *t, const struct admin_inquiry *q, struct tx
         cJSON_free(text);
         return err_set(e, TX_ENOMEM, "no memory for an inquiry");
     }
-    rc = leader_inquire(t->with->leader, t->now,
+    rc = leader_inquire(rq->with->leader, rq->now,
                         &(struct leader_inquiry){q->resource, text, q->agent, q->timeout_ms},
                         on_inquiry_answered, w, &why);
     cJSON_free(text);
     if (rc == TX_OK)
-        admin_task_ref(t);
+        admin_request_ref(rq);
     else
         cJSON_AddStringToObject(q->into, "unanswered",
                                 rc == TX_ENOTFOUND ? "no running agent serves the resource" : why.msg);

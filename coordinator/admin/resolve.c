@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "coordinator/admin/request.h"
+#include "coordinator/admin/commands.h"
 #include "coordinator/leader/leader_internal.h"
 #include "coordinator/ledger/ledger_locks.h"
 
@@ -19,15 +19,15 @@ static void audit_label(void *arg, const struct leader_transaction *transaction)
 
 static void on_resolved(void *arg, int rc, enum verdict decision)
 {
-    struct admin_task *t = arg;
+    struct admin_request *rq = arg;
 
     if (rc == TX_OK) {
-        cJSON_AddStringToObject(t->answer, "verdict", verdict_name(decision));
-        if (strcmp(json_text(t->answer, "asked"), verdict_name(decision)) != 0)
-            err_set(&t->error, TX_EREFUSED, "it was decided meanwhile, and the decision is %s",
+        cJSON_AddStringToObject(rq->answer, "verdict", verdict_name(decision));
+        if (strcmp(json_text(rq->answer, "asked"), verdict_name(decision)) != 0)
+            err_set(&rq->error, TX_EREFUSED, "it was decided meanwhile, and the decision is %s",
                     verdict_name(decision));
     }
-    admin_act_end(t, rc);
+    admin_act_end(rq, rc);
 }
 
 static int parse_verdict(const char *text, enum verdict *out, struct tx_error *e)
@@ -42,23 +42,23 @@ static int parse_verdict(const char *text, enum verdict *out, struct tx_error *e
 }
 
 /* Proposes COMMIT after the agents have answered, unless one of them knows of a branch that is not prepared. */
-static void commit_if_prepared(struct admin_task *t)
+static void commit_if_prepared(struct admin_request *rq)
 {
-    struct leader *ld = t->with->leader;
-    unsigned branch = admin_find_unprepared(t);
+    struct leader *ld = rq->with->leader;
+    unsigned branch = admin_find_unprepared(rq);
     struct txid id;
 
-    cJSON_DeleteItemFromObjectCaseSensitive(t->answer, "witnesses");
-    if (t->error.code != TX_OK || !txid_parse(json_text(t->answer, "id"), &id))
+    cJSON_DeleteItemFromObjectCaseSensitive(rq->answer, "witnesses");
+    if (rq->error.code != TX_OK || !txid_parse(json_text(rq->answer, "id"), &id))
         return;
     if (branch != 0 && ledger_branch_status(leader_ledger(ld), &id) == STATUS_OPEN)
-        err_set(&t->error, TX_EREFUSED,
+        err_set(&rq->error, TX_EREFUSED,
                 "branch %u is not prepared, although an agent began it, so a commit would lose its work and "
                 "split the transaction; resolve it as abort",
                 branch);
     else
         (void)admin_act_begin(
-            t, leader_resolve(ld, ld->now, leader_wall(ld), &id, VERDICT_COMMIT, on_resolved, t, &t->error));
+            rq, leader_resolve(ld, ld->now, leader_wall(ld), &id, VERDICT_COMMIT, on_resolved, rq, &rq->error));
 }
 
 static void note_unasked(void *arg, const struct leader_transaction *transaction)
@@ -66,71 +66,71 @@ static void note_unasked(void *arg, const struct leader_transaction *transaction
     *(bool *)arg = transaction->is_incomplete && !transaction->left_to_operator;
 }
 
-static void note_if_resolved(struct admin_task *t, const struct txid *id, enum verdict verdict)
+static void note_if_resolved(struct admin_request *rq, const struct txid *id, enum verdict verdict)
 {
-    const struct decision *d = ledger_decision(leader_ledger(t->with->leader), id->session, id->sequence);
+    const struct decision *d = ledger_decision(leader_ledger(rq->with->leader), id->session, id->sequence);
 
-    t->is_in_effect = d != NULL && d->origin == ORIGIN_OPERATOR && d->verdict == verdict;
-    if (t->is_in_effect)
-        cJSON_AddStringToObject(t->answer, "verdict", verdict_name(verdict));
+    rq->is_in_effect = d != NULL && d->origin == ORIGIN_OPERATOR && d->verdict == verdict;
+    if (rq->is_in_effect)
+        cJSON_AddStringToObject(rq->answer, "verdict", verdict_name(verdict));
 }
 
-int admin_resolve(struct admin_task *t, struct tx_error *e)
+int admin_resolve(struct admin_request *rq, struct tx_error *e)
 {
     enum verdict verdict = VERDICT_NONE;
     const char *text = "";
     char id_text[TXID_TEXT_SIZE];
     bool is_unasked = false;
     struct txid id;
-    int rc = admin_task_id(t, &id, e);
+    int rc = admin_request_id(rq, &id, e);
 
     if (rc == TX_OK)
-        rc = admin_task_string(t, "verdict", &text, e);
+        rc = admin_request_string(rq, "verdict", &text, e);
     if (rc == TX_OK) {
-        admin_audit_add(t, "verdict", text);
+        admin_audit_add(rq, "verdict", text);
         rc = parse_verdict(text, &verdict, e);
     }
     if (rc != TX_OK)
         return rc;
     txid_format(&id, id_text);
-    rc = admin_act_describe(t, "resolve", "id", id_text, e);
-    if (rc != TX_OK || cJSON_AddStringToObject(t->answer, "asked", text) == NULL)
+    rc = admin_act_describe(rq, "resolve", "id", id_text, e);
+    if (rc != TX_OK || cJSON_AddStringToObject(rq->answer, "asked", text) == NULL)
         return err_set(e, TX_ENOMEM, "no memory for the answer");
-    (void)leader_show(t->with->leader, t->now, t->wall, &id, audit_label, t);
+    (void)leader_show(rq->with->leader, rq->now, rq->wall, &id, audit_label, rq);
     /* The agents' reports lack young branches, and those that were rolled back. So ask the agents now. After a
      * restore that would prove nothing, because a branch that is gone may have committed. */
-    (void)leader_show(t->with->leader, t->now, t->wall, &id, note_unasked, &is_unasked);
+    (void)leader_show(rq->with->leader, rq->now, rq->wall, &id, note_unasked, &is_unasked);
     if (verdict == VERDICT_COMMIT && is_unasked) {
-        rc = admin_await_agent(t, NULL, e);
+        rc = admin_await_agent(rq, NULL, e);
         if (rc != TX_OK)
             return rc;
-        t->finish = commit_if_prepared;
-        return admin_ask_witnesses(t, id_text, e);
+        rq->before_answer = commit_if_prepared;
+        return admin_ask_witnesses(rq, id_text, e);
     }
-    rc = leader_resolve(t->with->leader, t->now, t->wall, &id, verdict, on_resolved, t, e);
+    rc = leader_resolve(rq->with->leader, rq->now, rq->wall, &id, verdict, on_resolved, rq, e);
     if (rc == TX_EREFUSED)
-        note_if_resolved(t, &id, verdict);
-    return admin_act_begin(t, rc);
+        note_if_resolved(rq, &id, verdict);
+    return admin_act_begin(rq, rc);
 }
 
 /* forget: {id} -> id */
 
-int admin_forget(struct admin_task *t, struct tx_error *e)
+int admin_forget(struct admin_request *rq, struct tx_error *e)
 {
     char id_text[TXID_TEXT_SIZE];
     struct txid id;
-    int rc = admin_task_id(t, &id, e);
+    int rc = admin_request_id(rq, &id, e);
 
     if (rc != TX_OK)
         return rc;
     txid_format(&id, id_text);
-    rc = admin_act_describe(t, "forget", "id", id_text, e);
+    rc = admin_act_describe(rq, "forget", "id", id_text, e);
     if (rc != TX_OK)
         return rc;
-    (void)leader_show(t->with->leader, t->now, t->wall, &id, audit_label, t);
-    rc = leader_forget(t->with->leader, t->now, t->wall, &id, admin_act_done, t, e);
-    t->is_in_effect = rc == TX_ENOTFOUND || rc == TX_EREFUSED; /* it has no heuristic outcome */
-    return admin_act_begin(t, rc);
+    (void)leader_show(rq->with->leader, rq->now, rq->wall, &id, audit_label, rq);
+    rc = leader_forget(rq->with->leader, rq->now, rq->wall, &id, admin_act_done, rq, e);
+    rq->is_in_effect = rc == TX_ENOTFOUND || rc == TX_EREFUSED; /* it has no heuristic outcome */
+    return admin_act_begin(rq, rc);
 }
 
 /* locks: {name, limit, after} -> locks: owners and waiters, by lock. `after` is a row number. */
@@ -146,9 +146,9 @@ static void add_locker(cJSON *o, const struct ledger *l, const struct locker *k)
     admin_add_text(o, "transaction", k->is_handle ? NULL : id);
 }
 
-static cJSON *claim_json(const struct admin_task *t, const struct lock_claim *c)
+static cJSON *claim_json(const struct admin_request *rq, const struct lock_claim *c)
 {
-    const struct ledger *l = leader_ledger(t->with->leader);
+    const struct ledger *l = leader_ledger(rq->with->leader);
     bool is_decided = ledger_decision(l, c->locker->session, c->locker->sequence) != NULL;
     cJSON *o = cJSON_CreateObject();
 
@@ -156,7 +156,7 @@ static cJSON *claim_json(const struct admin_task *t, const struct lock_claim *c)
     admin_add_text(o, "mode", c->is_shared ? "shared" : "exclusive");
     admin_add_text(o, "state", c->token == 0 ? "waiting" : is_decided ? "finishing" : "held");
     json_add_number(o, "token", c->token);
-    json_add_number(o, "age_ms", t->wall > c->since_ms ? t->wall - c->since_ms : 0);
+    json_add_number(o, "age_ms", rq->wall > c->since_ms ? rq->wall - c->since_ms : 0);
     add_locker(o, l, c->locker);
     return o;
 }
@@ -166,7 +166,7 @@ struct claim_rows {
     uint64_t position, after;
 };
 
-static void add_claims(const struct admin_task *t, struct claim_rows *rows, const struct lock_claim *c)
+static void add_claims(const struct admin_request *rq, struct claim_rows *rows, const struct lock_claim *c)
 {
     char key[24];
 
@@ -174,42 +174,42 @@ static void add_claims(const struct admin_task *t, struct claim_rows *rows, cons
         if (++rows->position <= rows->after)
             continue;
         snprintf(key, sizeof key, "%" PRIu64, rows->position);
-        (void)admin_list_add(&rows->list, admin_list_full(&rows->list) ? NULL : claim_json(t, c), key);
+        (void)admin_list_add(&rows->list, admin_list_full(&rows->list) ? NULL : claim_json(rq, c), key);
     }
 }
 
-int admin_locks(struct admin_task *t, struct tx_error *e)
+int admin_locks(struct admin_request *rq, struct tx_error *e)
 {
-    const char *name = json_string(t->question, "name");
-    const char *after = json_string(t->question, "after");
-    const struct lock_table *table = ledger_locks(leader_ledger(t->with->leader));
+    const char *name = json_string(rq->question, "name");
+    const char *after = json_string(rq->question, "after");
+    const struct lock_table *table = ledger_locks(leader_ledger(rq->with->leader));
     const struct named_lock *lock = name != NULL ? lock_table_find(table, name) : table->locks;
     struct claim_rows rows = {.after = after != NULL ? strtoull(after, NULL, 10) : 0};
 
-    admin_list_init(&rows.list, t);
+    admin_list_init(&rows.list, rq);
     for (; lock != NULL; lock = name != NULL ? NULL : lock->hh.next) {
-        add_claims(t, &rows, lock->owners);
-        add_claims(t, &rows, lock->waiters);
+        add_claims(rq, &rows, lock->owners);
+        add_claims(rq, &rows, lock->waiters);
     }
-    return admin_list_end(&rows.list, t->answer, "locks", e);
+    return admin_list_end(&rows.list, rq->answer, "locks", e);
 }
 
 /* unlock: {name, token} -> name */
 
-int admin_unlock(struct admin_task *t, struct tx_error *e)
+int admin_unlock(struct admin_request *rq, struct tx_error *e)
 {
-    uint64_t token = admin_task_number(t, "token", 0);
+    uint64_t token = admin_request_number(rq, "token", 0);
     const char *name = "";
     char text[24];
-    int rc = admin_task_string(t, "name", &name, e);
+    int rc = admin_request_string(rq, "name", &name, e);
 
     if (rc == TX_OK)
-        rc = admin_act_describe(t, "unlock", "name", name, e);
+        rc = admin_act_describe(rq, "unlock", "name", name, e);
     if (rc != TX_OK)
         return rc;
     snprintf(text, sizeof text, "%" PRIu64, token);
-    admin_audit_add(t, "token", text);
-    rc = leader_break_lock(t->with->leader, t->now, t->wall, name, token, admin_act_done, t, e);
-    t->is_in_effect = rc == TX_ENOTFOUND;
-    return admin_act_begin(t, rc);
+    admin_audit_add(rq, "token", text);
+    rc = leader_break_lock(rq->with->leader, rq->now, rq->wall, name, token, admin_act_done, rq, e);
+    rq->is_in_effect = rc == TX_ENOTFOUND;
+    return admin_act_begin(rq, rc);
 }

@@ -4,17 +4,21 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "coordinator/admin/request.h"
+#include "coordinator/admin/commands.h"
 #include "coordinator/leader/leader_internal.h"
 #include "coordinator/leader/view_agents.h"
 #include "libtx/shared/util/conninfo.h"
+
+enum {
+    TEST_MS = 9000, /* timeout for an agent's answer; longer than its test takes */
+};
 
 /* resources: {limit, after} -> one page of resources */
 
 /* Collects the resources whose name follows `after`, to sort them by name: the ledger has them in the order of
  * registration. */
 struct resource_items {
-    const struct admin_task *task;
+    const struct admin_request *request;
     const char *after;
     cJSON **items; /* owned until they are added to the list */
     size_t n, cap;
@@ -33,10 +37,10 @@ static void add_definition(cJSON *o, const struct leader_resource *r, uint64_t w
         json_add_number(o, "altered_ms", wall > r->altered_ms ? wall - r->altered_ms : 0);
 }
 
-static void add_agents(cJSON *to, const struct admin_task *t, const char *resource)
+static void add_agents(cJSON *to, const struct admin_request *rq, const char *resource)
 {
     struct agent_view agents[VIEW_AGENT_LIMIT];
-    size_t n = view_agents(t->with->leader, t->now, resource, agents);
+    size_t n = view_agents(rq->with->leader, rq->now, resource, agents);
     cJSON *list = cJSON_AddArrayToObject(to, "served_by");
 
     for (size_t i = 0; list != NULL && i < n; i++) {
@@ -53,7 +57,7 @@ static void add_agents(cJSON *to, const struct admin_task *t, const char *resour
     }
 }
 
-static cJSON *resource_json(const struct admin_task *t, const struct leader_resource *r)
+static cJSON *resource_json(const struct admin_request *rq, const struct leader_resource *r)
 {
     cJSON *o = cJSON_CreateObject();
     struct admin_recovery recovery = {0};
@@ -61,7 +65,7 @@ static cJSON *resource_json(const struct admin_task *t, const struct leader_reso
     admin_sum_recovery(&recovery, r);
     admin_add_text(o, "resource", r->name);
     admin_add_text(o, "kind", r->kind);
-    add_definition(o, r, t->wall);
+    add_definition(o, r, rq->wall);
     admin_add_text(o, "agent", r->agent);
     json_add_number(o, "agents", r->agents);
     admin_add_text(o, "address", r->address);
@@ -73,7 +77,7 @@ static cJSON *resource_json(const struct admin_task *t, const struct leader_reso
     admin_add_recovery(o, &recovery);
     json_add_number(o, "heard_ms", r->heard_ms);
     json_add_number(o, "unfinished", r->unfinished);
-    add_agents(o, t, r->name);
+    add_agents(o, rq, r->name);
     return o;
 }
 
@@ -92,7 +96,7 @@ static bool collect_resource_item(void *arg, const struct leader_resource *r)
         all->items = more;
         all->cap = all->cap * 2 + 64;
     }
-    all->items[all->n++] = resource_json(all->task, r);
+    all->items[all->n++] = resource_json(all->request, r);
     return true;
 }
 
@@ -101,22 +105,22 @@ static int compare_resources(const void *a, const void *b)
     return strcmp(json_text(*(cJSON *const *)a, "resource"), json_text(*(cJSON *const *)b, "resource"));
 }
 
-int admin_resources(struct admin_task *t, struct tx_error *e)
+int admin_resources(struct admin_request *rq, struct tx_error *e)
 {
-    struct resource_items all = {.task = t, .after = json_string(t->question, "after")};
+    struct resource_items all = {.request = rq, .after = json_string(rq->question, "after")};
     struct admin_list list;
     char key[NAME_LIMIT + 1];
 
-    leader_each_resource(t->with->leader, t->now, collect_resource_item, &all);
+    leader_each_resource(rq->with->leader, rq->now, collect_resource_item, &all);
     if (all.n > 0)
         qsort(all.items, all.n, sizeof *all.items, compare_resources);
-    admin_list_init(&list, t);
+    admin_list_init(&list, rq);
     for (size_t i = 0; i < all.n; i++) {
         snprintf(key, sizeof key, "%s", json_text(all.items[i], "resource"));
         (void)admin_list_add(&list, all.items[i], key);
     }
     free(all.items);
-    if (admin_list_end(&list, t->answer, "resources", e) != TX_OK || all.failed)
+    if (admin_list_end(&list, rq->answer, "resources", e) != TX_OK || all.failed)
         return err_set(e, TX_ENOMEM, "no memory for the answer");
     return TX_OK;
 }
@@ -151,26 +155,26 @@ static int check_settings(const char *settings, struct tx_error *e)
 /* Checks in the ledger that the change took effect. Another operator's change may have come first. */
 static void on_declared(void *arg, int rc, enum verdict decision)
 {
-    struct admin_task *t = arg;
-    const char *name = json_string(t->answer, "resource");
-    const char *settings = json_string(t->answer, "settings");
-    const char *kind = json_string(t->answer, "kind"); /* NULL for alter_resource */
-    const struct ledger_resource *r = ledger_get_resource(leader_ledger(t->with->leader), name);
+    struct admin_request *rq = arg;
+    const char *name = json_string(rq->answer, "resource");
+    const char *settings = json_string(rq->answer, "settings");
+    const char *kind = json_string(rq->answer, "kind"); /* NULL for alter_resource */
+    const struct ledger_resource *r = ledger_get_resource(leader_ledger(rq->with->leader), name);
 
     (void)decision;
     if (rc == TX_OK &&
         (r == NULL || strcmp(r->settings, settings) != 0 || (kind != NULL && strcmp(r->kind, kind) != 0)))
-        err_set(&t->error, TX_EREFUSED, "somebody else changed it meanwhile; see txadmin resource list");
+        err_set(&rq->error, TX_EREFUSED, "somebody else changed it meanwhile; see txadmin resource list");
     else if (r != NULL && kind == NULL)
-        admin_add_text(t->answer, "kind", r->kind);
-    admin_act_end(t, rc);
+        admin_add_text(rq->answer, "kind", r->kind);
+    admin_act_end(rq, rc);
 }
 
 /* Warns that the change has no effect yet if an agent has the resource in its own configuration, which takes
  * precedence over the registry. */
-static void warn_local(struct admin_task *t, const char *name)
+static void warn_local(struct admin_request *rq, const char *name)
 {
-    const char *agent = leader_local_agent(t->with->leader, t->now, name);
+    const char *agent = leader_local_agent(rq->with->leader, rq->now, name);
     char text[TEXT_LIMIT + 1];
 
     if (agent == NULL)
@@ -179,27 +183,28 @@ static void warn_local(struct admin_task *t, const char *name)
              "agent %s serves it by its own configuration, which applies until the agent is started with "
              "--serve %s instead of --resource.%s",
              agent, name, name);
-    cJSON_AddStringToObject(t->answer, "note", text);
+    cJSON_AddStringToObject(rq->answer, "note", text);
 }
 
-static int declare(struct admin_task *t, const char *command, struct leader_declaration *d, struct tx_error *e)
+static int declare(struct admin_request *rq, const char *command, struct leader_declaration *d,
+                   struct tx_error *e)
 {
-    int rc = admin_task_string(t, "name", &d->name, e);
+    int rc = admin_request_string(rq, "name", &d->name, e);
 
-    d->settings = json_text(t->question, "settings");
+    d->settings = json_text(rq->question, "settings");
     if (rc == TX_OK)
         rc = check_name(d->name, "name for a resource", e);
     if (rc == TX_OK)
-        rc = admin_act_describe(t, command, "resource", d->name, e);
+        rc = admin_act_describe(rq, command, "resource", d->name, e);
     if (rc != TX_OK)
         return rc;
     rc = check_settings(d->settings, e);
     if (rc != TX_OK)
         return rc;
     if (d->kind != NULL)
-        admin_audit_add(t, "kind", d->kind);
-    admin_audit_add(t, "settings", d->settings);
-    return cJSON_AddStringToObject(t->answer, "settings", d->settings) != NULL
+        admin_audit_add(rq, "kind", d->kind);
+    admin_audit_add(rq, "settings", d->settings);
+    return cJSON_AddStringToObject(rq->answer, "settings", d->settings) != NULL
                ? TX_OK
                : err_set(e, TX_ENOMEM, "no memory for the answer");
 }
@@ -231,137 +236,135 @@ static bool add_kind(void *arg, const struct leader_resource *r)
 
 /* Warns if no running resource has this kind, which may be a typing error. The coordinator cannot refuse it,
  * because only agents know which kinds exist. */
-static void warn_kind(struct admin_task *t, const char *kind)
+static void warn_kind(struct admin_request *rq, const char *kind)
 {
     struct kind_list l = {.wanted = kind};
     char text[TEXT_LIMIT + 1];
 
-    leader_each_resource(t->with->leader, t->now, add_kind, &l);
+    leader_each_resource(rq->with->leader, rq->now, add_kind, &l);
     if (l.known || is_service(kind))
         return;
     snprintf(text, sizeof text,
              "no agent here serves anything of kind \"%s\" (kinds that are served: %s); txadmin "
              "resource list shows if an agent rejects the kind",
              kind, *l.text == '\0' ? "none" : l.text);
-    cJSON_AddStringToObject(t->answer, "note", text);
+    cJSON_AddStringToObject(rq->answer, "note", text);
 }
 
 /* add_resource: {name, kind, settings} -> resource, settings, kind, possibly a note */
 
-static bool is_declared_as(const struct admin_task *t, const struct leader_declaration *d)
+static bool is_declared_as(const struct admin_request *rq, const struct leader_declaration *d)
 {
-    const struct ledger_resource *r = ledger_get_resource(leader_ledger(t->with->leader), d->name);
+    const struct ledger_resource *r = ledger_get_resource(leader_ledger(rq->with->leader), d->name);
 
     return r != NULL && r->declared && strcmp(r->kind, d->kind) == 0 && strcmp(r->settings, d->settings) == 0;
 }
 
-int admin_add_resource(struct admin_task *t, struct tx_error *e)
+int admin_add_resource(struct admin_request *rq, struct tx_error *e)
 {
     struct leader_declaration d = {0};
-    int rc = admin_task_string(t, "kind", &d.kind, e);
+    int rc = admin_request_string(rq, "kind", &d.kind, e);
 
     if (rc == TX_OK)
         rc = check_name(d.kind, "kind of resource", e);
     if (rc == TX_OK)
-        rc = declare(t, "add_resource", &d, e);
+        rc = declare(rq, "add_resource", &d, e);
     if (rc == TX_OK && is_service(d.kind) && *d.settings != '\0')
         rc = err_set(e, TX_EINVAL, "a service serves itself, and has no settings");
     if (rc != TX_OK)
         return rc;
-    rc = leader_add_resource(t->with->leader, t->now, t->wall, &d, on_declared, t, e);
-    t->is_in_effect = rc == TX_EREFUSED && is_declared_as(t, &d);
-    if (rc == TX_OK || t->is_in_effect) {
-        admin_add_text(t->answer, "kind", d.kind);
-        warn_kind(t, d.kind);
+    rc = leader_add_resource(rq->with->leader, rq->now, rq->wall, &d, on_declared, rq, e);
+    rq->is_in_effect = rc == TX_EREFUSED && is_declared_as(rq, &d);
+    if (rc == TX_OK || rq->is_in_effect) {
+        admin_add_text(rq->answer, "kind", d.kind);
+        warn_kind(rq, d.kind);
     }
-    return admin_act_begin(t, rc);
+    return admin_act_begin(rq, rc);
 }
 
 /* alter_resource: {name, settings} -> as add_resource */
 
-int admin_alter_resource(struct admin_task *t, struct tx_error *e)
+int admin_alter_resource(struct admin_request *rq, struct tx_error *e)
 {
     struct leader_declaration d = {0};
-    int rc = declare(t, "alter_resource", &d, e);
+    int rc = declare(rq, "alter_resource", &d, e);
     const struct ledger_resource *r =
-        rc == TX_OK ? ledger_get_resource(leader_ledger(t->with->leader), d.name) : NULL;
+        rc == TX_OK ? ledger_get_resource(leader_ledger(rq->with->leader), d.name) : NULL;
 
     if (r != NULL && is_service(r->kind))
         rc = err_set(e, TX_EREFUSED, "%s is a service: it serves itself, and has no settings", d.name);
     if (rc == TX_OK)
-        rc = leader_alter_resource(t->with->leader, t->now, t->wall, &d, on_declared, t, e);
+        rc = leader_alter_resource(rq->with->leader, rq->now, rq->wall, &d, on_declared, rq, e);
     if (rc == TX_OK)
-        warn_local(t, d.name);
-    return admin_act_begin(t, rc);
+        warn_local(rq, d.name);
+    return admin_act_begin(rq, rc);
 }
 
 /* remove_resource, accept_resource: {name} -> resource */
 
-static int name_resource(struct admin_task *t, const char *command, const char **name, struct tx_error *e)
+static int name_resource(struct admin_request *rq, const char *command, const char **name, struct tx_error *e)
 {
-    int rc = admin_task_string(t, "name", name, e);
+    int rc = admin_request_string(rq, "name", name, e);
 
     if (rc == TX_OK)
         rc = check_name(*name, "name for a resource", e);
     if (rc == TX_OK)
-        rc = admin_act_describe(t, command, "resource", *name, e);
+        rc = admin_act_describe(rq, command, "resource", *name, e);
     if (rc == TX_OK)
-        rc = admin_await_agent(t, *name, e); /* both commands depend on what the agent reports */
+        rc = admin_await_agent(rq, *name, e); /* both commands depend on what the agent reports */
     return rc;
 }
 
-int admin_remove_resource(struct admin_task *t, struct tx_error *e)
+int admin_remove_resource(struct admin_request *rq, struct tx_error *e)
 {
     const char *name;
-    int rc = name_resource(t, "remove_resource", &name, e);
+    int rc = name_resource(rq, "remove_resource", &name, e);
 
     if (rc != TX_OK)
         return rc;
-    rc = leader_remove_resource(t->with->leader, t->now, t->wall, name, admin_act_done, t, e);
-    t->is_in_effect = rc == TX_ENOTFOUND;
-    return admin_act_begin(t, rc);
+    rc = leader_remove_resource(rq->with->leader, rq->now, rq->wall, name, admin_act_done, rq, e);
+    rq->is_in_effect = rc == TX_ENOTFOUND;
+    return admin_act_begin(rq, rc);
 }
 
-static void accept_if_scanned(struct admin_task *t)
+static void accept_if_scanned(struct admin_request *rq)
 {
-    struct leader *ld = t->with->leader;
-    const char *name = json_text(t->answer, "resource"), *why = json_string(t->answer, "unanswered");
+    struct leader *ld = rq->with->leader;
+    const char *name = json_text(rq->answer, "resource"), *why = json_string(rq->answer, "unanswered");
 
-    if (t->error.code == TX_OK && why != NULL)
-        err_set(&t->error, TX_EREFUSED,
+    if (rq->error.code == TX_OK && why != NULL)
+        err_set(&rq->error, TX_EREFUSED,
                 "the prepared branches in %s cannot be listed: %s; see txadmin resource test %s", name, why,
                 name);
-    cJSON_DeleteItemFromObjectCaseSensitive(t->answer, "unanswered");
-    cJSON_DeleteItemFromObjectCaseSensitive(t->answer, "scan");
-    if (t->error.code == TX_OK)
+    cJSON_DeleteItemFromObjectCaseSensitive(rq->answer, "unanswered");
+    cJSON_DeleteItemFromObjectCaseSensitive(rq->answer, "scan");
+    if (rq->error.code == TX_OK)
         (void)admin_act_begin(
-            t, leader_accept_resource(ld, ld->now, leader_wall(ld), name, admin_act_done, t, &t->error));
+            rq, leader_accept_resource(ld, ld->now, leader_wall(ld), name, admin_act_done, rq, &rq->error));
 }
 
 /* Accepting lets recovery roll back the branches that wait for an operator. A new leader, or one whose agent
  * has just restarted, may not know them yet. So the agent scans first. */
-int admin_accept_resource(struct admin_task *t, struct tx_error *e)
+int admin_accept_resource(struct admin_request *rq, struct tx_error *e)
 {
-    struct admin_inquiry q = {.name = "scan", .into = t->answer};
-    int rc = name_resource(t, "accept_resource", &q.resource, e);
+    struct admin_inquiry q = {.name = "scan", .into = rq->answer};
+    int rc = name_resource(rq, "accept_resource", &q.resource, e);
 
     if (rc != TX_OK)
         return rc;
-    t->finish = accept_if_scanned;
-    if (ledger_get_resource(leader_ledger(t->with->leader), q.resource) == NULL)
+    rq->before_answer = accept_if_scanned;
+    if (ledger_get_resource(leader_ledger(rq->with->leader), q.resource) == NULL)
         return TX_OK; /* the leader refuses it */
     q.question = cJSON_CreateObject();
     cJSON_AddStringToObject(q.question, "scan", q.resource);
-    return admin_inquire(t, &q, e);
+    return admin_inquire(rq, &q, e);
 }
 
 /* test_resource: {name} -> resource, agents: [{agent, tested: {checks: [{check, ok, text, remedy}]} |
  * unanswered}], failed: the number of failed checks and of agents without an answer */
 
-enum { TEST_MS = 9000 /* timeout for an agent's answer; longer than its test takes */ };
-
 struct test_walk {
-    struct admin_task *task;
+    struct admin_request *request;
     const char *name;
     cJSON *agents;
     struct tx_error *error;
@@ -380,15 +383,15 @@ static void test_agent(void *arg, const char *agent)
     cJSON_AddStringToObject(q.into, "agent", agent);
     q.question = cJSON_CreateObject();
     cJSON_AddStringToObject(q.question, "test", w->name);
-    w->rc = admin_inquire(w->task, &q, w->error);
+    w->rc = admin_inquire(w->request, &q, w->error);
 }
 
-static void test_finish(struct admin_task *t)
+static void count_failed_checks(struct admin_request *rq)
 {
     const cJSON *agent, *check;
     uint64_t failed = 0;
 
-    cJSON_ArrayForEach(agent, json_member(t->answer, "agents"))
+    cJSON_ArrayForEach(agent, json_member(rq->answer, "agents"))
     {
         const cJSON *tested = json_member(agent, "tested");
         const cJSON *checks = json_member(tested, "checks");
@@ -399,13 +402,13 @@ static void test_finish(struct admin_task *t)
             failed += !json_is_true(check, "ok");
         }
     }
-    json_add_number(t->answer, "failed", failed);
-    t->is_early = failed > 0 && !leader_is_active(t->with->leader);
+    json_add_number(rq->answer, "failed", failed);
+    rq->is_early = failed > 0 && !leader_is_active(rq->with->leader);
 }
 
-static int explain_missing_agent(const struct admin_task *t, const char *name, struct tx_error *e)
+static int explain_missing_agent(const struct admin_request *rq, const char *name, struct tx_error *e)
 {
-    const struct ledger_resource *r = ledger_get_resource(leader_ledger(t->with->leader), name);
+    const struct ledger_resource *r = ledger_get_resource(leader_ledger(rq->with->leader), name);
 
     if (r == NULL)
         return err_set(e, TX_ENOTFOUND,
@@ -416,22 +419,22 @@ static int explain_missing_agent(const struct admin_task *t, const char *name, s
                    leader_server_of(r->kind));
 }
 
-int admin_test_resource(struct admin_task *t, struct tx_error *e)
+int admin_test_resource(struct admin_request *rq, struct tx_error *e)
 {
-    struct test_walk w = {.task = t, .error = e};
-    int rc = admin_task_string(t, "name", &w.name, e);
+    struct test_walk w = {.request = rq, .error = e};
+    int rc = admin_request_string(rq, "name", &w.name, e);
 
     if (rc == TX_OK)
         rc = check_name(w.name, "name for a resource", e);
     if (rc == TX_OK)
-        rc = admin_await_agent(t, w.name, e);
+        rc = admin_await_agent(rq, w.name, e);
     if (rc != TX_OK)
         return rc;
-    cJSON_AddStringToObject(t->answer, "resource", w.name);
-    w.agents = cJSON_AddArrayToObject(t->answer, "agents");
-    leader_each_agent(t->with->leader, t->now, w.name, test_agent, &w);
+    cJSON_AddStringToObject(rq->answer, "resource", w.name);
+    w.agents = cJSON_AddArrayToObject(rq->answer, "agents");
+    leader_each_agent(rq->with->leader, rq->now, w.name, test_agent, &w);
     if (w.rc == TX_OK && cJSON_GetArraySize(w.agents) == 0)
-        return explain_missing_agent(t, w.name, e);
-    t->finish = test_finish;
+        return explain_missing_agent(rq, w.name, e);
+    rq->before_answer = count_failed_checks;
     return w.rc;
 }

@@ -35,7 +35,7 @@ struct point {
     enum point_step step;
     bool is_partial; /* a resource is left out */
     unsigned limit_ms;
-    uint64_t hold; /* id of the hold that pauses commits; 0 if there is none */
+    uint64_t pause_id; /* the running commit pause; 0 if there is none */
     uint64_t begun_ms, pause_ms, index;
     struct buf ledger;
     struct tx_error error;
@@ -53,9 +53,9 @@ static void point_fail(struct point *p, int code, const char *why)
 {
     if (p->error.code == TX_OK)
         err_set(&p->error, code, "%s", why);
-    if (p->hold != 0)
-        commit_pause_cancel(p->leader, p->hold);
-    p->hold = 0;
+    if (p->pause_id != 0)
+        commit_pause_cancel(p->leader, p->pause_id);
+    p->pause_id = 0;
 }
 
 static void member_fail(struct point_member *m, int code, const char *why)
@@ -120,7 +120,7 @@ static int member_ask(struct point_member *m, leader_answer_cb answered, struct 
     const struct leader_inquiry q = {.resource = m->resource,
                                      .question = question,
                                      .agent = m->agent,
-                                     .timeout_ms = p->hold != 0 ? p->limit_ms : POINT_STEP_MS};
+                                     .timeout_ms = p->pause_id != 0 ? p->limit_ms : POINT_STEP_MS};
 
     snprintf(question, sizeof question, "{\"point\":\"%s\",\"resource\":\"%s\",\"target\":\"%s\"}",
              point_step_name(p->step), m->resource, p->target);
@@ -249,7 +249,7 @@ static void point_end(struct point *p)
     point_free(p->list, p);
 }
 
-/* Holding commits back */
+/* Pausing commits */
 
 static void point_paused(struct point *p)
 {
@@ -267,13 +267,13 @@ static void point_on_pause(void *arg, enum commit_pause_event event, const struc
     if (event == PAUSE_READY)
         point_paused(p);
     else
-        p->hold = 0;
+        p->pause_id = 0;
     if (event == PAUSE_FAILED) {
         for (size_t i = 0; i < p->n; i++) {
             if (p->members[i].is_asked && e->code == TX_ETIMEOUT)
                 member_late(&p->members[i]);
         }
-        /* TX_EREFUSED: an operator's decision spoiled this hold, but it does not spoil the next one. */
+        /* TX_EREFUSED: an operator's decision spoiled this pause, but it does not spoil the next one. */
         point_fail(p, e->code == TX_EREFUSED ? TX_EBUSY : e->code, e->msg);
     }
     point_advance(p);
@@ -293,7 +293,7 @@ static void point_pause(struct point *p)
     for (size_t i = 0; i < p->n; i++)
         resources[i] = p->members[i].resource;
     p->begun_ms = p->leader->now;
-    if (commit_pause_begin(p->leader, p->begun_ms, &request, &p->hold, &p->error) != TX_OK)
+    if (commit_pause_begin(p->leader, p->begun_ms, &request, &p->pause_id, &p->error) != TX_OK)
         point_end(p);
 }
 
@@ -304,9 +304,9 @@ static void point_advance(struct point *p)
         if (p->members[i].is_asked)
             return;
     }
-    if (p->hold != 0) {
+    if (p->pause_id != 0) {
         p->pause_ms = p->leader->now - p->begun_ms;
-        commit_pause_release(p->leader, p->hold);
+        commit_pause_release(p->leader, p->pause_id);
     } else if (p->error.code == TX_OK && (p->step == POINT_CHECK || p->step == POINT_RESERVE)) {
         point_pause(p);
     } else {
@@ -376,13 +376,13 @@ static void point_gather(struct point *p, uint64_t now)
         point_fail(p, TX_EREFUSED, "no resource takes part; see txadmin resources");
 }
 
-void point_begin(struct point **list, struct leader *d, uint64_t now, const struct point_request *request)
+void point_begin(struct point **list, struct leader *ld, uint64_t now, const struct point_request *request)
 {
     uint64_t limit_ms = json_number(cJSON_GetObjectItem(request->question, "max_pause_ms"), 0);
     struct point *p = leader_alloc(1, sizeof *p);
 
     p->list = list;
-    p->leader = d;
+    p->leader = ld;
     p->request = *request;
     p->step = request->step;
     p->limit_ms = limit_ms == 0              ? PAUSE_DEFAULT_MS

@@ -32,7 +32,7 @@ struct point_request {
 };
 
 /* Starts an attempt. It stays in `list` until it calls request->done. */
-void point_begin(struct point **list, struct leader *d, uint64_t now, const struct point_request *request);
+void point_begin(struct point **list, struct leader *ld, uint64_t now, const struct point_request *request);
 /* Frees all attempts without calling them back. Free the leader first. */
 void point_free_all(struct point **list);
 /* Returns whether the question lists the resource under "without". */

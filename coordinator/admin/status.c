@@ -4,25 +4,25 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "coordinator/admin/request.h"
+#include "coordinator/admin/commands.h"
 #include "coordinator/leader/suspects.h"
 
 /* status: {} -> node, log, peers, ledger, counters, resources */
 
-static void add_node(struct admin_task *t, const struct replog_status *log)
+static void add_node(struct admin_request *rq, const struct replog_status *log)
 {
-    const struct admin_options *with = t->with;
+    const struct admin_options *with = rq->with;
     char group[17];
 
     snprintf(group, sizeof group, "%016" PRIx64, replog_group(with->replog));
-    cJSON_AddStringToObject(t->answer, "version", TX_VERSION);
-    cJSON_AddStringToObject(t->answer, "group", group);
-    json_add_number(t->answer, "node", log->node_id);
-    cJSON_AddStringToObject(t->answer, "role", leader_is_active(with->leader) ? "leader" : "follower");
-    cJSON_AddStringToObject(t->answer, "leader", leader_address(with->leader));
-    cJSON_AddStringToObject(t->answer, "listen", with->listen);
-    cJSON_AddStringToObject(t->answer, "data_dir", with->data_dir);
-    json_add_number(t->answer, "uptime_ms", t->now - with->started);
+    cJSON_AddStringToObject(rq->answer, "version", TX_VERSION);
+    cJSON_AddStringToObject(rq->answer, "group", group);
+    json_add_number(rq->answer, "node", log->node_id);
+    cJSON_AddStringToObject(rq->answer, "role", leader_is_active(with->leader) ? "leader" : "follower");
+    cJSON_AddStringToObject(rq->answer, "leader", leader_address(with->leader));
+    cJSON_AddStringToObject(rq->answer, "listen", with->listen);
+    cJSON_AddStringToObject(rq->answer, "data_dir", with->data_dir);
+    json_add_number(rq->answer, "uptime_ms", rq->now - with->started);
 }
 
 static void add_log(cJSON *answer, const struct replog_status *log)
@@ -41,10 +41,10 @@ static void add_log(cJSON *answer, const struct replog_status *log)
     json_add_number(o, "bytes", log->log_bytes);
 }
 
-static void add_traffic(struct admin_task *t)
+static void add_traffic(struct admin_request *rq)
 {
-    cJSON *o = cJSON_AddObjectToObject(t->answer, "peers");
-    struct peer_traffic n = group_traffic(t->with->group);
+    cJSON *o = cJSON_AddObjectToObject(rq->answer, "peers");
+    struct peer_traffic n = group_traffic(rq->with->group);
 
     json_add_number(o, "sent_messages", n.sent_messages);
     json_add_number(o, "received_messages", n.received_messages);
@@ -52,26 +52,26 @@ static void add_traffic(struct admin_task *t)
     json_add_number(o, "received_bytes", n.received);
 }
 
-static void add_ledger(struct admin_task *t)
+static void add_ledger(struct admin_request *rq)
 {
-    cJSON *o = cJSON_AddObjectToObject(t->answer, "ledger");
+    cJSON *o = cJSON_AddObjectToObject(rq->answer, "ledger");
     struct ledger_counts n;
 
-    ledger_count(leader_ledger(t->with->leader), &n);
+    ledger_count(leader_ledger(rq->with->leader), &n);
     json_add_number(o, "sessions", n.sessions);
     json_add_number(o, "open_sessions", n.open_sessions);
     json_add_number(o, "decisions", n.decisions);
     json_add_number(o, "resources", n.resources);
     json_add_number(o, "heuristic", n.heuristic);
-    json_add_number(o, "suspect", suspects_count(leader_ledger(t->with->leader)));
+    json_add_number(o, "suspect", suspects_count(leader_ledger(rq->with->leader)));
 }
 
-static void add_counters(struct admin_task *t)
+static void add_counters(struct admin_request *rq)
 {
-    cJSON *o = cJSON_AddObjectToObject(t->answer, "counters");
+    cJSON *o = cJSON_AddObjectToObject(rq->answer, "counters");
     struct leader_counters n;
 
-    leader_count(t->with->leader, &n);
+    leader_count(rq->with->leader, &n);
     json_add_number(o, "requests", n.requests);
     json_add_number(o, "agent_requests", n.agent_requests);
     json_add_number(o, "answers", n.answers);
@@ -138,12 +138,12 @@ void admin_add_recovery(cJSON *to, const struct admin_recovery *r)
         json_add_number(o, "left_ms", r->left_ms);
 }
 
-static void add_resources(struct admin_task *t)
+static void add_resources(struct admin_request *rq)
 {
-    cJSON *o = cJSON_AddObjectToObject(t->answer, "resources");
+    cJSON *o = cJSON_AddObjectToObject(rq->answer, "resources");
     struct resource_sum sum = {0};
 
-    leader_each_resource(t->with->leader, t->now, sum_resource, &sum);
+    leader_each_resource(rq->with->leader, rq->now, sum_resource, &sum);
     json_add_number(o, "total", sum.total);
     json_add_number(o, "up", sum.up);
     json_add_number(o, "in_doubt", sum.in_doubt);
@@ -151,19 +151,19 @@ static void add_resources(struct admin_task *t)
     admin_add_recovery(o, &sum.recovery);
 }
 
-int admin_status(struct admin_task *t, struct tx_error *e)
+int admin_status(struct admin_request *rq, struct tx_error *e)
 {
     struct replog_status log;
 
     (void)e;
-    replog_get_status(t->with->replog, &log);
-    add_node(t, &log);
-    add_log(t->answer, &log);
-    add_traffic(t);
-    add_ledger(t);
-    add_counters(t);
-    add_resources(t);
-    admin_add_nodes(t);
+    replog_get_status(rq->with->replog, &log);
+    add_node(rq, &log);
+    add_log(rq->answer, &log);
+    add_traffic(rq);
+    add_ledger(rq);
+    add_counters(rq);
+    add_resources(rq);
+    admin_add_nodes(rq);
     return TX_OK;
 }
 
@@ -177,7 +177,7 @@ const char *admin_session_state(enum session_state s)
 }
 
 struct session_walk {
-    struct admin_task *task;
+    struct admin_request *request;
     struct admin_list list;
     uint64_t after;
 };
@@ -185,7 +185,7 @@ struct session_walk {
 static bool add_session(void *arg, const struct session *s)
 {
     struct session_walk *walk = arg;
-    struct admin_task *t = walk->task;
+    struct admin_request *rq = walk->request;
     cJSON *o;
     char key[24];
 
@@ -196,24 +196,24 @@ static bool add_session(void *arg, const struct session *s)
     json_add_number(o, "session", s->id);
     cJSON_AddStringToObject(o, "state", admin_session_state(s->state));
     admin_add_text(o, "application", s->name);
-    json_add_number(o, "age_ms", t->wall > s->opened_ms ? t->wall - s->opened_ms : 0);
+    json_add_number(o, "age_ms", rq->wall > s->opened_ms ? rq->wall - s->opened_ms : 0);
     if (s->state == SESSION_OPEN)
-        json_add_number(o, "silence_ms", leader_session_silence(t->with->leader, t->now, s->id));
+        json_add_number(o, "silence_ms", leader_session_silence(rq->with->leader, rq->now, s->id));
     else
-        json_add_number(o, "ended_ms", t->wall > s->ended_ms ? t->wall - s->ended_ms : 0);
+        json_add_number(o, "ended_ms", rq->wall > s->ended_ms ? rq->wall - s->ended_ms : 0);
     json_add_number(o, "session_timeout_ms", s->session_timeout_ms);
     json_add_number(o, "transaction_timeout_ms", s->transaction_timeout_ms);
     json_add_number(o, "decisions", s->n_decisions);
     return admin_list_add(&walk->list, o, key);
 }
 
-int admin_sessions(struct admin_task *t, struct tx_error *e)
+int admin_sessions(struct admin_request *rq, struct tx_error *e)
 {
-    struct session_walk walk = {.task = t};
-    const char *after = json_string(t->question, "after");
+    struct session_walk walk = {.request = rq};
+    const char *after = json_string(rq->question, "after");
 
     walk.after = after == NULL ? 0 : strtoull(after, NULL, 10);
-    admin_list_init(&walk.list, t);
-    ledger_each_session(leader_ledger(t->with->leader), add_session, &walk);
-    return admin_list_end(&walk.list, t->answer, "sessions", e);
+    admin_list_init(&walk.list, rq);
+    ledger_each_session(leader_ledger(rq->with->leader), add_session, &walk);
+    return admin_list_end(&walk.list, rq->answer, "sessions", e);
 }

@@ -14,10 +14,16 @@
 #include "libtx/shared/util/log.h"
 #include "libtx/shared/util/utf8.h"
 
-/* The programs that the coordinator recently refused, for an operator who wonders why one of them does not
- * work. */
+enum {
+    VALUE_LIMIT_BYTES = 512, /* a longer value is cut, and ends in an ellipsis */
+    KEY_PREFIX = 8,          /* how many leading characters of a key are logged */
+    /* Counters that unknown keys may use, so that some remain for known ones. */
+    UNKNOWN_REPEATS = AUDIT_REPEATS / 2,
+};
 
-static struct lockout *place_of(struct lockouts *l, const uint8_t key[KEY_SIZE])
+/* Recently refused programs */
+
+static struct lockout *lockouts_find_slot(struct lockouts *l, const uint8_t key[KEY_SIZE])
 {
     struct lockout *oldest = &l->items[0];
 
@@ -34,7 +40,7 @@ static struct lockout *place_of(struct lockouts *l, const uint8_t key[KEY_SIZE])
 static void lockouts_note(struct lockouts *l, uint64_t now, const uint8_t key[KEY_SIZE], const char *name,
                           const char *why)
 {
-    struct lockout *o = place_of(l, key);
+    struct lockout *o = lockouts_find_slot(l, key);
 
     memcpy(o->key, key, KEY_SIZE);
     snprintf(o->name, sizeof o->name, "%s", name != NULL ? name : "");
@@ -50,15 +56,6 @@ const struct lockout *lockouts_get(const struct lockouts *l, uint64_t now, size_
     }
     return NULL;
 }
-
-/* @MAIN PART */
-
-enum {
-    VALUE_LIMIT_BYTES = 512, /* a longer value is cut, and ends in an ellipsis */
-    KEY_PREFIX = 8,          /* how many leading characters of a key are logged */
-    UNKNOWN_REPEATS =
-        AUDIT_REPEATS / 2, /* counters that unknown keys may use, so that some remain for known ones */
-};
 
 /* Formatting an audit line */
 

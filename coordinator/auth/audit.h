@@ -17,14 +17,17 @@
 #include "libtx/shared/protocol/protocol.h"
 #include "libtx/shared/util/err.h"
 
-/* The programs that the coordinator recently refused, for an operator who wonders why one of them
- * does not work. audit_write() fills the list. This module does no I/O. */
-
 enum {
-    LOCKOUT_LIMIT = 8,   /* when the list is full, a new program replaces the least recently refused one */
-    LOCKOUT_MS = 600000, /* a program is listed for this long after its last attempt */
+    LOCKOUT_LIMIT = 8,      /* when the list is full, a new program replaces the least recently refused one */
+    LOCKOUT_MS = 600000,    /* a program is listed for this long after its last attempt */
+    AUDIT_LINE = 4096,      /* bytes of a line, including its NUL */
+    AUDIT_MORE = 3,         /* limit of extra key=value pairs in an audit line */
+    AUDIT_WINDOW_MS = 1000, /* time between two lines about the same denial */
+    AUDIT_KEYS = 64,        /* counters reserved for known keys, one for each key's first denied action */
+    AUDIT_REPEATS = 16,     /* counters for all other denials; a denial without a free one counts as "others" */
 };
 
+/* A program that the coordinator recently refused, for an operator who wonders why it does not work. */
 struct lockout {
     uint8_t key[KEY_SIZE];
     char name[NAME_LIMIT + 1], why[TEXT_LIMIT + 1]; /* `name` is empty if the key is unknown */
@@ -37,14 +40,6 @@ struct lockouts {
 
 /* Returns the i-th program that was refused within LOCKOUT_MS, or NULL if there are no more. */
 const struct lockout *lockouts_get(const struct lockouts *l, uint64_t now, size_t i);
-
-enum {
-    AUDIT_LINE = 4096,      /* bytes of a line, including its NUL */
-    AUDIT_MORE = 3,         /* limit of extra key=value pairs in an audit line */
-    AUDIT_WINDOW_MS = 1000, /* time between two lines about the same denial */
-    AUDIT_KEYS = 64,        /* counters reserved for known keys, one for each key's first denied action */
-    AUDIT_REPEATS = 16,     /* counters for all other denials; a denial without a free one counts as "others" */
-};
 
 enum audit_outcome {
     AUDIT_BEGUN,   /* the action has started; a later audit line reports its result */
@@ -87,7 +82,7 @@ void audit_reopen(struct audit *a);
 void audit_write(struct audit *a, uint64_t now, const struct audit_entry *entry);
 /* Returns the programs that were recently refused. */
 const struct lockouts *audit_lockouts(const struct audit *a);
-/* Reports the counted denials. Call it about every 100 ms. */
+/* Reports the counted denials. Call it several times a second. */
 void audit_tick(struct audit *a, uint64_t now);
 
 #endif

@@ -13,40 +13,11 @@
 #include <uv.h>
 
 #include "coordinator/auth/audit.h"
+#include "coordinator/auth/key_lists.h"
 #include "coordinator/ledger/ledger.h"
 #include "coordinator/raft/replog.h"
 #include "libtx/shared/net/channel.h"
 #include "libtx/shared/net/keys.h"
-
-/* A list of the coordinators' keys, as nodes send it to each other.
- *
- * A node that was down when a coordinator's key was added does not trust that coordinator. If that coordinator
- * leads now, the node never receives the entry that adds the key. So nodes send each other the coordinators'
- * keys of their applied ledger. A node may rely on such a list, since it trusts the sender with everything
- * else, too. Two rules limit the list: it never brings back a key that the receiver knows as revoked, and it
- * counts only as long as the receiver trusts the sender without any list.
- *
- * group.c sends and receives the lists, and authenticate.c uses them. */
-
-struct relayed_key {
-    uint8_t key[KEY_SIZE];
-    char name[NAME_LIMIT + 1];
-};
-
-/* The coordinators' keys as another node has sent them. All zeros until a list arrives. */
-struct relayed_keys {
-    uint64_t version;     /* ledger_keys_version() of the sender's ledger */
-    uint8_t by[KEY_SIZE]; /* the sender's key */
-    size_t n;
-    struct relayed_key keys[NODE_KEY_LIMIT];
-};
-
-/* Appends this ledger's list, in the format of a message to another node. */
-void relayed_keys_write(const struct ledger *l, struct buf *out);
-/* Stores the list if it is newer than `t`. Returns false if it is malformed. */
-bool relayed_keys_read(struct relayed_keys *t, const uint8_t by[KEY_SIZE], const void *data, size_t len);
-/* The name of the key. NULL: the list does not have it. */
-const char *relayed_keys_name(const struct relayed_keys *t, const uint8_t key[KEY_SIZE]);
 
 struct authenticator {
     struct security security;
@@ -61,7 +32,7 @@ struct authenticator {
     uint64_t ahead_last; /* last log entry that `ahead` contains */
     uint64_t version;    /* version of the ledger's keys when authenticator_drop_revoked() last checked them */
     /* Until this uv_now(), an unknown key gets no answer; see authenticator_end_grace(). */
-    uint64_t settled_ms;
+    uint64_t grace_end_ms;
 };
 
 struct authenticator_options {
@@ -71,78 +42,58 @@ struct authenticator_options {
     uv_loop_t *loop;
 };
 
-/* Reads this node's key and keys file. Errors are those of security_open(). `g` must not move until
+/* Reads this node's key and keys file. Errors are those of security_open(). `auth` must not move until
  * authenticator_release(). */
-int authenticator_open(struct authenticator *g, const struct authenticator_options *options,
+int authenticator_open(struct authenticator *auth, const struct authenticator_options *options,
                        struct tx_error *e);
-void authenticator_release(struct authenticator *g);
+void authenticator_release(struct authenticator *auth);
 
 /* These return NULL if the node runs with `insecure`. */
-const struct channel_security *authenticator_everybody(const struct authenticator *g);
-const struct channel_security *authenticator_nodes(const struct authenticator *g);
-const struct keyring *authenticator_file(const struct authenticator *g);
+const struct channel_security *authenticator_everybody(const struct authenticator *auth);
+const struct channel_security *authenticator_nodes(const struct authenticator *auth);
+const struct keyring *authenticator_file(const struct authenticator *auth);
 
 /* Sets when the authenticator starts to give unknown keys a reason for the refusal. A node that has just
  * started, or has no leader, may not have received the newest keys yet. Until it has, it stays silent instead
  * of wrongly reporting a key as unknown. */
-void authenticator_end_grace(struct authenticator *g, bool leading, bool knows_leader);
+void authenticator_end_grace(struct authenticator *auth, bool leading, bool knows_leader);
 
 /* Whether this node trusts the key as a coordinator's, judging by its own ledger, log and keys file. A list
  * that another node has sent does not count here. */
-bool authenticator_is_coordinator(const struct authenticator *g, const uint8_t key[KEY_SIZE]);
+bool authenticator_is_coordinator(const struct authenticator *auth, const uint8_t key[KEY_SIZE]);
 
 /* Stores the list of coordinators' keys that the node with key `by` has sent. Ignores it if this node trusts
  * `by` only through such a list: otherwise a revoked key could leave other keys trusted. Returns false if the
  * list is malformed. */
-bool authenticator_take_keys(struct authenticator *g, const uint8_t by[KEY_SIZE], const void *list, size_t len);
+bool authenticator_take_keys(struct authenticator *auth, const uint8_t by[KEY_SIZE], const void *list,
+                             size_t len);
 
 /* Whether both are trusted coordinators' keys with the same name. Then they are the old and the new key of one
  * node. */
-bool authenticator_one_node(const struct authenticator *g, const uint8_t a[KEY_SIZE],
+bool authenticator_one_node(const struct authenticator *auth, const uint8_t a[KEY_SIZE],
                             const uint8_t b[KEY_SIZE]);
 
 /* Call this while there is no leader. From then on the authenticator also trusts coordinators' keys from log
  * entries that are not applied yet, so that a leader can be elected. */
-void authenticator_look_ahead(struct authenticator *g, const struct replog *log);
+void authenticator_look_ahead(struct authenticator *auth, const struct replog *log);
 /* Call this after log entries were applied. Once all entries that authenticator_look_ahead() has read are
  * applied, the authenticator goes back to using the applied ledger. */
-void authenticator_caught_up(struct authenticator *g, const struct replog *log);
+void authenticator_caught_up(struct authenticator *auth, const struct replog *log);
 
 /* If the ledger's keys have changed since the last call, calls `drop` for each revoked key. */
-void authenticator_drop_revoked(struct authenticator *g, void (*drop)(const uint8_t key[KEY_SIZE]));
+void authenticator_drop_revoked(struct authenticator *auth, void (*drop)(const uint8_t key[KEY_SIZE]));
 
-/* The group's keys as they will be when all entries of this node's log are applied.
+/* Computes the group's keys as they will be when all entries of this node's log are applied.
  *
  * Nodes trust each other by the keys in the ledger, and a node applies an entry only when a leader reports it
  * as committed. But after a stop of the whole group, no leader can be elected before the nodes trust each
  * other. So without a leader, a node also uses the entries of its log that are not applied yet.
  *
  * Such an entry may never be committed. Then, for a while, the node trusts a key that an operator was adding,
- * or refuses one that an operator was revoking. */
-
-/* Returns a ledger that contains only keys; the caller frees it. NULL: no unapplied entry changes a key, so
+ * or refuses one that an operator was revoking.
+ *
+ * Returns a ledger that contains only keys; the caller frees it. NULL: no unapplied entry changes a key, so
  * `now` is up to date. Ends the program if memory runs out. */
 struct ledger *keys_ahead(const struct ledger *now, const struct replog *log);
-
-/* The operators in a node's keys file that the ledger does not know, as a list that nodes send
- * to each other.
- *
- * Only the leader writes keys into the ledger. An operator who has lost the last operator's key adds a line
- * with a new key to one node's keys file, but cannot know which node leads. So every node sends such lines to
- * the others, and the leader adds them. This gives nobody additional rights: whoever can write to a node's keys
- * file could also make that node the leader, and become an operator that way.
- *
- * A key that the ledger knows is never sent or added, not even a revoked one.
- */
-
-/* The most operators in one message. The rest are sent once the ledger has these. */
-enum { FILE_OPERATORS = 8 };
-
-/* Appends the list to `out` and returns the number of operators in it. Writes nothing if that is 0. */
-size_t file_operators_write(const struct keyring *file, const struct ledger *l, struct buf *out);
-/* Calls f() with each operator of the list. Returns false if it is malformed; f() may have been called before
- * that. */
-bool file_operators_read(const void *data, size_t len, void (*f)(void *arg, const struct key_entry *entry),
-                         void *arg);
 
 #endif

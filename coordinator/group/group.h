@@ -21,8 +21,8 @@ struct group_options {
     const char *peer_listen, *peer_address;
     const char *clients;                     /* this node's address for clients */
     const struct channel_security *security; /* NULL: clear text */
-    struct authenticator
-        *authenticator; /* receives the keys that other nodes send; may be NULL in clear text */
+    /* Receives the keys that other nodes send. May be NULL in clear text. */
+    struct authenticator *authenticator;
 };
 
 struct group_node {

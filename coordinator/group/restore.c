@@ -18,7 +18,7 @@ enum { RESTORE_PIECE = 256 << 10 /* bytes in one log record; even the smallest s
 
 struct restore {
     struct backup backup;
-    char mark[4096];
+    char marker[4096];
     struct replog *replog;
     uint64_t wall, at; /* at: bytes of the backup proposed so far */
     bool running;
@@ -26,7 +26,7 @@ struct restore {
     void *arg;
 };
 
-static int mark_path(char *out, size_t size, const char *data_dir, struct tx_error *e)
+static int marker_path(char *out, size_t size, const char *data_dir, struct tx_error *e)
 {
     if ((size_t)snprintf(out, size, "%s/restoring", data_dir) < size)
         return TX_OK;
@@ -35,10 +35,10 @@ static int mark_path(char *out, size_t size, const char *data_dir, struct tx_err
 
 int restore_check(const char *data_dir, struct tx_error *e)
 {
-    char mark[4096];
-    int rc = mark_path(mark, sizeof mark, data_dir, e);
+    char marker[4096];
+    int rc = marker_path(marker, sizeof marker, data_dir, e);
 
-    if (rc != TX_OK || access(mark, F_OK) < 0)
+    if (rc != TX_OK || access(marker, F_OK) < 0)
         return rc;
     return err_set(e, TX_EREFUSED,
                    "data_dir %s: a restore into it was not completed; empty it, and restore again", data_dir);
@@ -65,12 +65,12 @@ static int restore_check_empty(const char *data_dir, struct tx_error *e)
                : err_set(e, TX_EREFUSED, "data_dir %s is not empty; restore into an empty directory", data_dir);
 }
 
-static int mark_make(const struct restore *r, struct tx_error *e)
+static int marker_make(const struct restore *r, struct tx_error *e)
 {
-    int fd = open(r->mark, O_CREAT | O_EXCL | O_WRONLY, 0600);
+    int fd = open(r->marker, O_CREAT | O_EXCL | O_WRONLY, 0600);
 
-    if (fd < 0 || fsync(fd) < 0 || durable_sync_name(r->mark) < 0) {
-        err_set(e, TX_EIO, "%s: %s", r->mark, strerror(errno));
+    if (fd < 0 || fsync(fd) < 0 || durable_sync_name(r->marker) < 0) {
+        err_set(e, TX_EIO, "%s: %s", r->marker, strerror(errno));
         if (fd >= 0)
             close(fd);
         return TX_EIO;
@@ -116,13 +116,13 @@ int restore_open(struct restore **out, const char *path, const char *point, bool
 
     if (r == NULL)
         return err_set(e, TX_ENOMEM, "out of memory");
-    rc = mark_path(r->mark, sizeof r->mark, data_dir, e);
+    rc = marker_path(r->marker, sizeof r->marker, data_dir, e);
     if (rc == TX_OK)
         rc = restore_check_empty(data_dir, e);
     if (rc == TX_OK)
         rc = restore_load(&r->backup, path, point, allows_partial, e);
     if (rc == TX_OK)
-        rc = mark_make(r, e);
+        rc = marker_make(r, e);
     if (rc == TX_OK)
         *out = r;
     else
@@ -135,7 +135,7 @@ uint64_t restore_group(const struct restore *r)
     return r->backup.group;
 }
 
-static void restore_finish(struct restore *r, int rc, const struct tx_error *e)
+static void restore_end(struct restore *r, int rc, const struct tx_error *e)
 {
     r->running = false;
     r->done(r->arg, rc, e);
@@ -172,17 +172,16 @@ static void restore_on_proposed(void *arg, enum replog_result result, uint64_t i
 
     (void)index;
     if (result != REPLOG_COMMITTED)
-        restore_finish(
-            r,
-            err_set(&e, TX_EIO,
-                    "restore: cannot write the backup to the log; empty data_dir, and restore again"),
-            &e);
+        restore_end(r,
+                    err_set(&e, TX_EIO,
+                            "restore: cannot write the backup to the log; empty data_dir, and restore again"),
+                    &e);
     else if (r->at < r->backup.len)
         propose_next(r);
-    else if (unlink(r->mark) < 0 || durable_sync_name(r->mark) < 0)
-        restore_finish(r, err_set(&e, TX_EIO, "%s: %s", r->mark, strerror(errno)), &e);
+    else if (unlink(r->marker) < 0 || durable_sync_name(r->marker) < 0)
+        restore_end(r, err_set(&e, TX_EIO, "%s: %s", r->marker, strerror(errno)), &e);
     else
-        restore_finish(r, TX_OK, &e);
+        restore_end(r, TX_OK, &e);
 }
 
 void restore_run(struct restore *r, struct replog *replog, uint64_t wall,

@@ -15,9 +15,11 @@
 #include "coordinator/wal/snapshot.h"
 #include "libtx/shared/daemon/prometheus.h"
 
-/* Measures the data directory once a second. */
+enum {
+    DISK_WATCH_MS = 1000,
+};
 
-enum { DISK_WATCH_MS = 1000 };
+/* Measuring the data directory */
 
 static void disk_measure(uv_work_t *work)
 {
@@ -70,49 +72,6 @@ static void disk_watch_stop(struct disk_watch *w)
 {
     uv_close((uv_handle_t *)&w->timer, NULL);
 }
-
-/* The state, weight and share of each agent for each resource, in the leader's /metrics. */
-
-#define LABELS "resource=\"%s\",agent=\"%s\""
-
-struct agent_column {
-    struct scrape *scrape;
-    struct leader *leader;
-    uint64_t now;
-    enum { COLUMN_STATE, COLUMN_WEIGHT, COLUMN_SHARE } shows;
-};
-
-static bool scrape_agents(void *arg, const struct leader_resource *r)
-{
-    const struct agent_column *c = arg;
-    struct agent_view agents[VIEW_AGENT_LIMIT];
-    size_t n = view_agents(c->leader, c->now, r->name, agents);
-
-    for (const struct agent_view *a = agents; a < agents + n; a++) {
-        if (c->shows == COLUMN_STATE)
-            scrape_sample(c->scrape, 1, LABELS ",state=\"%s\"", r->name, a->name, view_agent_state(a->state));
-        else
-            scrape_sample(c->scrape, c->shows == COLUMN_WEIGHT ? a->weight : a->share, LABELS, r->name,
-                          a->name);
-    }
-    return true;
-}
-
-static void balance_metrics_scrape(struct scrape *s, struct leader *ld, uint64_t now)
-{
-    static const char *const families[][2] = {
-        [COLUMN_STATE] = {"assent_resource_agent_state", "Always 1; a label has the agent's state."},
-        [COLUMN_WEIGHT] = {"assent_resource_agent_weight", "The agent's weight."},
-        [COLUMN_SHARE] = {"assent_resource_agent_share", "The part of new work that is meant for the agent."},
-    };
-
-    for (struct agent_column c = {s, ld, now, COLUMN_STATE}; c.shows <= COLUMN_SHARE; c.shows++) {
-        scrape_family(s, families[c.shows][0], families[c.shows][1]);
-        leader_each_listed_resource(ld, now, scrape_agents, &c);
-    }
-}
-
-/* @MAIN PART */
 
 /* Events */
 
@@ -243,11 +202,11 @@ static void scrape_causes(struct scrape *s, const uint64_t *counts, int n)
         scrape_sample(s, (double)counts[i], "cause=\"%s\"", names[i]);
 }
 
-static void scrape_decisions(struct scrape *s, const struct leader *d)
+static void scrape_decisions(struct scrape *s, const struct leader *ld)
 {
     struct leader_counters n;
 
-    leader_count(d, &n);
+    leader_count(ld, &n);
     scrape_family(s, "assent_commits_total", "COMMIT decisions that this node has logged as leader.");
     scrape_causes(s, n.led.commits, CAUSE_REFUSED);
     scrape_family(s, "assent_aborts_total", "ABORT decisions that this node has logged as leader.");
@@ -273,6 +232,8 @@ static void scrape_ledger(struct scrape *s, const struct ledger *l)
     scrape_number(s, "assent_suspect_transactions", suspects_count(l),
                   "Transactions that wait for txadmin forget, and whose databases may disagree.");
 }
+
+/* Resources */
 
 /* Prometheus requires all samples of a metric to be adjacent, so each metric makes its own pass over the
  * resources. */
@@ -319,6 +280,49 @@ static void scrape_listed_resources(struct scrape *s, const struct node_metrics_
     } while (column.has_more);
 }
 
+/* Agents */
+
+#define LABELS "resource=\"%s\",agent=\"%s\""
+
+struct agent_column {
+    struct scrape *scrape;
+    struct leader *leader;
+    uint64_t now;
+    enum { COLUMN_STATE, COLUMN_WEIGHT, COLUMN_SHARE } shows;
+};
+
+static bool scrape_agents_of(void *arg, const struct leader_resource *r)
+{
+    const struct agent_column *c = arg;
+    struct agent_view agents[VIEW_AGENT_LIMIT];
+    size_t n = view_agents(c->leader, c->now, r->name, agents);
+
+    for (const struct agent_view *a = agents; a < agents + n; a++) {
+        if (c->shows == COLUMN_STATE)
+            scrape_sample(c->scrape, 1, LABELS ",state=\"%s\"", r->name, a->name, view_agent_state(a->state));
+        else
+            scrape_sample(c->scrape, c->shows == COLUMN_WEIGHT ? a->weight : a->share, LABELS, r->name,
+                          a->name);
+    }
+    return true;
+}
+
+static void scrape_agents(struct scrape *s, struct leader *ld, uint64_t now)
+{
+    static const char *const families[][2] = {
+        [COLUMN_STATE] = {"assent_resource_agent_state", "Always 1; a label has the agent's state."},
+        [COLUMN_WEIGHT] = {"assent_resource_agent_weight", "The agent's weight."},
+        [COLUMN_SHARE] = {"assent_resource_agent_share", "The part of new work that is meant for the agent."},
+    };
+
+    for (struct agent_column c = {s, ld, now, COLUMN_STATE}; c.shows <= COLUMN_SHARE; c.shows++) {
+        scrape_family(s, families[c.shows][0], families[c.shows][1]);
+        leader_each_listed_resource(ld, now, scrape_agents_of, &c);
+    }
+}
+
+/* Serving /metrics */
+
 static void node_serve_metrics(void *arg, const struct http_request *request)
 {
     const struct node_metrics *m = arg;
@@ -336,7 +340,7 @@ static void node_serve_metrics(void *arg, const struct http_request *request)
     if (leader_is_active(m->with.leader)) {
         scrape_members(&s, m, &log);
         scrape_listed_resources(&s, &m->with);
-        balance_metrics_scrape(&s, m->with.leader, uv_now(m->with.loop));
+        scrape_agents(&s, m->with.leader, uv_now(m->with.loop));
     }
     scrape_send(&s, request);
 }

@@ -1,4 +1,4 @@
-/* metrics: /metrics and /readyz of txcoordd. A scrape reads only counters and the lists of nodes and
+/* metrics: /metrics, /readyz and /leaderz of txcoordd. A scrape reads only counters and the lists of nodes and
  * resources. It must never walk through transactions or sessions, nor touch the disk. */
 #ifndef ASSENT_HTTP_METRICS_H
 #define ASSENT_HTTP_METRICS_H
@@ -12,14 +12,17 @@
 #include "libtx/shared/daemon/prometheus.h"
 #include "libtx/shared/util/histogram.h"
 
-/* Measures the data directory once a second. It uses libuv's threads, because a file system may
- * take long to answer. */
+enum {
+    METRICS_PROPOSAL_LIMIT = 4096, /* most proposals in flight whose latency is measured */
+};
 
 struct disk_usage {
     bool knows_space, knows_snapshot;
     uint64_t free_bytes, size_bytes, snapshot_bytes;
 };
 
+/* Measures the data directory once a second. It uses libuv's threads, because a file system may take long to
+ * answer. */
 struct disk_watch {
     struct disk_usage usage; /* the newest result */
     const char *data_dir;
@@ -30,8 +33,6 @@ struct disk_watch {
     uint64_t snapshot_index;
     struct disk_usage measured;
 };
-
-enum { METRICS_PROPOSAL_LIMIT = 4096 /* most proposals in flight whose latency is measured */ };
 
 /* All pointers are borrowed while the HTTP endpoint is open. */
 struct node_metrics_options {
@@ -62,7 +63,5 @@ void node_metrics_stop(struct node_metrics *m);
 void node_metrics_note_proposal(struct node_metrics *m, uint64_t proposal_id);
 void node_metrics_note_commit(struct node_metrics *m, uint64_t proposal_id);
 void node_metrics_note_leader(struct node_metrics *m, uint64_t term, uint64_t leader_id);
-
-/* The state, weight and share of each agent for each resource, in the leader's /metrics. */
 
 #endif

@@ -1,21 +1,51 @@
 /* page: see page.h. */
 #include "coordinator/http/page.h"
 
-#include <inttypes.h>
 #include <sodium.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 
+#include "coordinator/http/history.h"
 #include "libtx/shared/util/json.h"
 #include "libtx/shared/util/utf8.h"
 
-/* Answers the status page's HTTP requests. */
+enum {
+    OBSERVER_ANSWER_LIMIT = 64, /* most answers that are cached or pending */
+    OBSERVER_INQUIRY_LIMIT = 3, /* most questions that may wait for agents at once */
+    OBSERVER_QUESTION_SIZE = 160,
+    /* A list of 100,000 transactions is expensive. So an answer is cached for CACHE_FACTOR times as long as it
+     * kept the event loop busy, within these bounds. */
+    CACHE_FACTOR = 100,
+    CACHE_MIN_MS = 1000,
+    CACHE_MAX_MS = 20000,
+};
 
-/* A list of 100,000 transactions is expensive. So an answer is cached for SHARE_FACTOR times as long as it kept
- * the event loop busy, within these bounds. */
-enum { SHARE_FACTOR = 100, SHARE_MIN_MS = 1000, SHARE_MAX_MS = 20000 };
+/* The observer, which runs txadmin's commands for the page, with the read-only role of that name.
+ *
+ * In an outage many people open the page, while node and databases are at their busiest. So viewers share each
+ * answer for a while, and only a few questions wait for agents at once. The observer has its own struct admin,
+ * so viewers do not count against the limit on operators' questions. */
+
+#define JSON_TYPE "application/json"
+
+struct observer_answer {
+    char question[OBSERVER_QUESTION_SIZE];
+    char *json;        /* the cached answer, owned; NULL until it has arrived */
+    uint64_t until_ms; /* when the cached answer expires */
+    size_t n_waiting;
+    uint64_t waiting[HTTP_CONNECTION_LIMIT]; /* ids of the HTTP requests that wait for this answer */
+};
+
+/* The caller must zero this struct before observer_open(). */
+struct observer {
+    struct admin *admin;
+    uv_loop_t *loop;
+    struct http *http; /* NULL after the endpoint has closed; late answers are then dropped */
+    size_t n_awaited;
+    struct observer_answer answers[OBSERVER_ANSWER_LIMIT];
+};
 
 static void observer_send(const struct observer *o, uint64_t request_id, const char *json)
 {
@@ -26,7 +56,7 @@ static void observer_send(const struct observer *o, uint64_t request_id, const c
     else
         http_answer(
             o->http, request_id,
-            &(struct http_response){.status = 200, .type = OBSERVER_TYPE, .body = json, .len = strlen(json)});
+            &(struct http_response){.status = 200, .type = JSON_TYPE, .body = json, .len = strlen(json)});
 }
 
 static char *observer_refusal(const struct wire_error *error)
@@ -56,8 +86,9 @@ static void observer_answered(void *ctx, const struct reply_to *to, const struct
     o->n_awaited--;
 }
 
-int observer_open(struct observer *o, uv_loop_t *loop, struct http *http, const struct admin_options *options,
-                  struct tx_error *e)
+/* Ignores the options' `reply` and `ctx`. May return TX_ENOMEM. */
+static int observer_open(struct observer *o, uv_loop_t *loop, struct http *http,
+                         const struct admin_options *options, struct tx_error *e)
 {
     struct admin_options own = *options;
 
@@ -78,7 +109,7 @@ static void observer_release(struct observer *o)
 
 /* Returns the question's cache slot. A new question replaces the answer that expires first. Returns NULL if
  * every slot has requests waiting. */
-static struct observer_answer *observer_place(struct observer *o, const char *question)
+static struct observer_answer *observer_find_slot(struct observer *o, const char *question)
 {
     struct observer_answer *spare = NULL;
 
@@ -100,15 +131,15 @@ static void observer_renew(struct observer *o, struct observer_answer *a, uint64
     static const uint8_t nobody[KEY_SIZE]; /* all zeros; a caller with a NULL key could do everything */
     static const struct caller viewer = {.key = nobody, .name = "http", .roles = ROLE_OBSERVER, .grant = ""};
     const struct reply_to place = {.part = (uint32_t)(a - o->answers)};
-    uint64_t now = uv_now(o->loop), began_ns = uv_hrtime(), share_ms;
+    uint64_t now = uv_now(o->loop), began_ns = uv_hrtime(), cache_ms;
 
     free(a->json);
     a->json = NULL;
     o->n_awaited++;
-    admin_request(o->admin, now, wall_ms, &viewer, &place, &(struct wire_admin){a->question});
-    share_ms = (uv_hrtime() - began_ns) * SHARE_FACTOR / 1000000;
-    share_ms = MIN(share_ms, SHARE_MAX_MS);
-    a->until_ms = now + MAX(share_ms, SHARE_MIN_MS);
+    admin_handle(o->admin, now, wall_ms, &viewer, &place, &(struct wire_admin){a->question});
+    cache_ms = (uv_hrtime() - began_ns) * CACHE_FACTOR / 1000000;
+    cache_ms = MIN(cache_ms, CACHE_MAX_MS);
+    a->until_ms = now + MAX(cache_ms, CACHE_MIN_MS);
 }
 
 static bool observer_has_room(const struct observer *o, const struct observer_answer *a, bool asks_agents)
@@ -123,7 +154,7 @@ static bool observer_has_room(const struct observer *o, const struct observer_an
 static void observer_ask(struct observer *o, const struct http_request *request, const char *question,
                          bool asks_agents, uint64_t wall_ms)
 {
-    struct observer_answer *a = observer_place(o, question);
+    struct observer_answer *a = observer_find_slot(o, question);
 
     if (a != NULL && a->json != NULL && uv_now(o->loop) < a->until_ms) {
         observer_send(o, request->id, a->json);
@@ -136,60 +167,7 @@ static void observer_ask(struct observer *o, const struct http_request *request,
     }
 }
 
-/* Throughput and latency of the last ten minutes. */
-
-/* Returns the 99th percentile of the durations recorded between two readings. If it lies above the last bucket,
- * returns the sum of those durations, which is the only known upper bound. */
-static uint64_t history_p99_us(const struct histogram *before, const struct histogram *after)
-{
-    uint64_t seen = 0;
-
-    for (size_t i = 0; i < HISTOGRAM_BUCKETS; i++) {
-        seen += after->counts[i] - before->counts[i];
-        if (seen * 100 >= (after->count - before->count) * 99)
-            return histogram_bounds_us[i];
-    }
-    return after->sum_us - before->sum_us;
-}
-
-void history_add(struct history *h, const struct history_reading *now)
-{
-    const struct history_reading *last = &h->last;
-    uint64_t appends = now->appends.count - last->appends.count;
-
-    if (last->is_current && now->at_ms > last->at_ms)
-        h->steps[h->n++ % HISTORY_LIMIT] = (struct history_step){
-            .at_ms = now->at_ms,
-            .span_ms = now->at_ms - last->at_ms,
-            .commits = now->commits - last->commits,
-            .aborts = now->aborts - last->aborts,
-            .mean_us = appends > 0 ? (now->appends.sum_us - last->appends.sum_us) / appends : 0,
-            .p99_us = appends > 0 ? history_p99_us(&last->appends, &now->appends) : 0,
-        };
-    h->last = *now;
-}
-
-void history_print(const struct history *h, uint64_t now_ms, struct buf *out)
-{
-    static const char head[] = "{\"ok\":true,\"steps\":[";
-    const char *comma = "";
-    char row[160];
-
-    buf_put_bytes(out, head, strlen(head));
-    for (uint64_t i = h->n > HISTORY_LIMIT ? h->n - HISTORY_LIMIT : 0; i < h->n; i++) {
-        const struct history_step *s = &h->steps[i % HISTORY_LIMIT];
-
-        if (now_ms - s->at_ms > (uint64_t)HISTORY_LIMIT * HISTORY_STEP_MS)
-            continue;
-        snprintf(row, sizeof row, "%s[%" PRIu64 ",%" PRIu64 ",%" PRIu64 ",%" PRIu64 ",%" PRIu64 ",%" PRIu64 "]",
-                 comma, now_ms - s->at_ms, s->span_ms, s->commits, s->aborts, s->mean_us, s->p99_us);
-        buf_put_bytes(out, row, strlen(row));
-        comma = ",";
-    }
-    buf_put_bytes(out, "]}", 2);
-}
-
-/* @MAIN PART */
+/* The page */
 
 #define SCRIPT_BEGIN "<script type=module>"
 #define SCRIPT_END "</script></body></html>"
@@ -288,7 +266,7 @@ static void page_serve_history(const struct page *p, const struct http_request *
     else
         http_answer(
             request->http, request->id,
-            &(struct http_response){.status = 200, .type = OBSERVER_TYPE, .body = json.data, .len = json.len});
+            &(struct http_response){.status = 200, .type = JSON_TYPE, .body = json.data, .len = json.len});
     buf_release(&json);
 }
 

@@ -1,4 +1,5 @@
-/* operator: admits operators' requests, and passes their questions to agents. See leader.h. */
+/* operator: carries out operators' requests about transactions, locks and resources, and passes their questions
+ * to agents. See leader.h. */
 #include "coordinator/leader/operator.h"
 
 #include <string.h>
@@ -13,6 +14,8 @@
 #include "coordinator/leader/sessions.h"
 #include "coordinator/leader/suspects.h"
 #include "coordinator/leader/transactions.h"
+
+/* Admitting a request */
 
 static int refuse_as_follower(const struct leader *ld, struct tx_error *e)
 {
@@ -61,8 +64,6 @@ int leader_inquire(struct leader *ld, uint64_t now, const struct leader_inquiry 
     pending_add_inquiry(ld, q, answer, arg);
     return 0;
 }
-
-/* Resolves and forgets transactions, and breaks locks. See leader.h. */
 
 /* Resolving a transaction */
 
@@ -224,8 +225,6 @@ int leader_break_lock(struct leader *ld, uint64_t now, uint64_t wall, const char
     return rc;
 }
 
-/* Adds, alters and removes resources in the ledger. See leader.h. */
-
 /* Unfinished branches of a resource */
 
 static bool has_branch_in(const struct decision *decision, const char *resource)
@@ -302,14 +301,14 @@ static const struct discovered_branch *discovered_in(const struct leader *ld, co
 static const struct txid *unfinished_in(const struct leader *ld, const char *resource)
 {
     struct unfinished_search search = {.ledger = ld->ledger, .resource = resource};
-    const struct leader_txn *leader_txn = undecided_txn_in(ld, resource);
+    const struct leader_txn *undecided = undecided_txn_in(ld, resource);
     const struct discovered_branch *branch = discovered_in(ld, resource);
 
     ledger_each_decision(ld->ledger, search_unfinished, &search);
     if (search.seen != NULL)
         return &search.seen->id;
-    if (leader_txn != NULL)
-        return &leader_txn->id;
+    if (undecided != NULL)
+        return &undecided->id;
     return branch != NULL ? &branch->key.id : NULL;
 }
 

@@ -1,6 +1,4 @@
 /* operator_keys: adds and revokes the group's keys. See leader.h. */
-#include "coordinator/leader/operator_keys.h"
-
 #include <string.h>
 
 #include "coordinator/leader/leader_internal.h"
@@ -8,7 +6,8 @@
 #include "coordinator/leader/pending.h"
 #include "coordinator/leader/trust.h"
 
-/* Decides whether a key may be revoked. */
+/* Preventing a lockout. After a revocation the nodes must still have the keys that they need to connect to each
+ * other, and an operator must keep access. A key that nobody uses does not make up for one that is in use. */
 
 struct key_count {
     unsigned role;
@@ -16,7 +15,7 @@ struct key_count {
     size_t n;
 };
 
-static bool key_guard_count_one(void *arg, const struct ledger_key *k)
+static bool count_key(void *arg, const struct ledger_key *k)
 {
     struct key_count *c = arg;
 
@@ -25,11 +24,11 @@ static bool key_guard_count_one(void *arg, const struct ledger_key *k)
 }
 
 /* Counts the active keys with this role, except `except` (NULL: all count). */
-static size_t key_guard_count(const struct leader *ld, unsigned role, const uint8_t *except)
+static size_t count_active_keys(const struct leader *ld, unsigned role, const uint8_t *except)
 {
     struct key_count c = {.role = role, .except = except};
 
-    ledger_each_key(ld->ledger, key_guard_count_one, &c);
+    ledger_each_key(ld->ledger, count_key, &c);
     return c.n;
 }
 
@@ -40,7 +39,7 @@ static int leaves_operators(const struct leader *ld, const struct leader_revocat
 {
     if (r->force || (r->asker != NULL && !key_equal(r->asker, r->key)))
         return TX_OK;
-    if (key_guard_count(ld, ROLE_OPERATOR, r->key) == 0)
+    if (count_active_keys(ld, ROLE_OPERATOR, r->key) == 0)
         return err_set(e, TX_EREFUSED,
                        "this key of %s is the last operator key: add another first, or force it, and every "
                        "node will need a new key in its keys file",
@@ -70,7 +69,7 @@ static bool is_active(const struct leader *ld, const uint8_t *key)
 
 static struct nodes_left count_nodes(const struct leader *ld, const struct leader_revocation *r)
 {
-    size_t spare = key_guard_count(ld, ROLE_COORDINATOR, r->key), down;
+    size_t spare = count_active_keys(ld, ROLE_COORDINATOR, r->key), down;
     struct nodes_left left = {0};
 
     for (size_t i = 0; i < r->n_live_nodes; i++) {
@@ -113,8 +112,10 @@ static int leaves_coordinators(const struct leader *ld, const struct leader_revo
                    name, ld->n_members, left.able);
 }
 
-int key_guard(const struct leader *ld, const struct ledger_key *key, const struct leader_revocation *revocation,
-              struct tx_error *e)
+/* Returns TX_EREFUSED if no majority of the nodes could connect without the key. Unless `force` is set, also
+ * refuses if one node would be cut off, or if no operator might be left. */
+static int check_lockout(const struct leader *ld, const struct ledger_key *key,
+                         const struct leader_revocation *revocation, struct tx_error *e)
 {
     int rc = TX_OK;
 
@@ -125,7 +126,7 @@ int key_guard(const struct leader *ld, const struct ledger_key *key, const struc
     return rc;
 }
 
-/* @MAIN PART */
+/* Adding and revoking */
 
 static int admit_key_change(struct leader *ld, uint64_t now, uint64_t wall, struct tx_error *e)
 {
@@ -164,7 +165,8 @@ static int may_add_key(const struct leader *ld, const struct key_entry *entry, s
                        "the name %s has a key with other roles or resources: choose another name, or revoke "
                        "that key first",
                        entry->name);
-    if ((entry->roles & ROLE_COORDINATOR) != 0 && key_guard_count(ld, ROLE_COORDINATOR, NULL) >= NODE_KEY_LIMIT)
+    if ((entry->roles & ROLE_COORDINATOR) != 0 &&
+        count_active_keys(ld, ROLE_COORDINATOR, NULL) >= NODE_KEY_LIMIT)
         return err_set(e, TX_EBUSY,
                        "%d keys of coordinators are in use, and that is the limit; revoke those of nodes that "
                        "are gone",
@@ -226,7 +228,7 @@ static int may_revoke_key(const struct leader *ld, const struct leader_revocatio
         return room_for_key(ld, e);
     if (known->revoked)
         return err_set(e, TX_EREFUSED, "this key of %s is revoked already", known->name);
-    return key_guard(ld, known, revocation, e);
+    return check_lockout(ld, known, revocation, e);
 }
 
 int leader_revoke_key(struct leader *ld, uint64_t now, uint64_t wall,

@@ -33,26 +33,26 @@ enum suspicion suspects_judge(const struct decision *decision)
     return reason != NULL && strcmp(reason, REASON_SAFE_ABORT) == 0 ? SUSPICION_NONE : SUSPICION_FORCED_ABORT;
 }
 
-struct suspect_tally {
+struct suspect_walk {
     size_t unseen, suspects; /* unseen: heuristic outcomes that the walk has not reached yet */
 };
 
-static bool tally_suspect(void *arg, const struct decision *decision)
+static bool count_suspect(void *arg, const struct decision *decision)
 {
-    struct suspect_tally *tally = arg;
+    struct suspect_walk *walk = arg;
 
-    tally->unseen -= decision->heuristic != HEURISTIC_NONE;
-    tally->suspects += suspects_judge(decision) != SUSPICION_NONE;
-    return tally->unseen > 0;
+    walk->unseen -= decision->heuristic != HEURISTIC_NONE;
+    walk->suspects += suspects_judge(decision) != SUSPICION_NONE;
+    return walk->unseen > 0;
 }
 
 size_t suspects_count(const struct ledger *l)
 {
     struct ledger_counts n;
-    struct suspect_tally tally = {0};
+    struct suspect_walk walk = {0};
 
     ledger_count(l, &n);
-    tally.unseen = n.heuristic;
-    ledger_each_decision(l, tally_suspect, &tally);
-    return tally.suspects;
+    walk.unseen = n.heuristic;
+    ledger_each_decision(l, count_suspect, &walk);
+    return walk.suspects;
 }

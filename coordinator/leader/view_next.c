@@ -26,7 +26,7 @@ static uint64_t seconds_left(uint64_t limit_ms, uint64_t gone_ms)
 
 static void next_vote(struct view *v)
 {
-    uint64_t left = seconds_left(v->ld->options.vote_timeout_ms, v->now - v->leader_txn->since_ms);
+    uint64_t left = seconds_left(v->ld->options.vote_timeout_ms, v->now - v->txn->since_ms);
 
     for (size_t i = 0; i < v->t.n_branches; i++) {
         const char *resource = v->branches[i].resource;
@@ -56,14 +56,13 @@ static void next_in_branch(struct view *v, const struct leader_branch *b)
     bool commit = v->t.verdict == VERDICT_COMMIT;
     const struct binding *binding = bindings_first(v->ld, b->resource);
     uint64_t grace = v->ld->options.grace_ms;
-    bool with_client = v->leader_txn != NULL && v->leader_txn->client_session != NULL &&
-                       b->kind == BRANCH_DIRECT && !v->leader_txn->commit.agents_finish &&
-                       v->now - v->leader_txn->since_ms < grace;
+    bool with_client = v->txn != NULL && v->txn->client_session != NULL && b->kind == BRANCH_DIRECT &&
+                       !v->txn->commit.agents_finish && v->now - v->txn->since_ms < grace;
 
     if (with_client)
         say(v, "the client (session %llu) %s %s's branch; in %llu s its agent takes over",
             (unsigned long long)v->t.id.session, commit ? "commits" : "rolls back", b->resource,
-            (unsigned long long)seconds_left(grace, v->now - v->leader_txn->since_ms));
+            (unsigned long long)seconds_left(grace, v->now - v->txn->since_ms));
     else if (binding == NULL)
         say(v, "waits for an agent of %s to %s its branch: start %s", b->resource,
             commit ? "commit" : "roll back", leader_server_of(kind_of(v->ld, b->resource)));
@@ -75,7 +74,7 @@ static void next_in_branch(struct view *v, const struct leader_branch *b)
 }
 
 /* Describes the first branch that is being committed or rolled back. Returns false if there is none. */
-static bool next_finish(struct view *v)
+static bool next_unfinished_branch(struct view *v)
 {
     for (size_t i = 0; i < v->t.n_branches; i++) {
         const char *state = v->branches[i].state;
@@ -124,7 +123,7 @@ static void next_staged(struct view *v)
         "commits it; in %llu s, or at the session's end, agents find out",
         (unsigned long long)v->t.id.session,
         (unsigned long long)(leader_session_silence(v->ld, v->now, v->t.id.session) / 1000),
-        (unsigned long long)seconds_left(timeout, v->now - v->leader_txn->since_ms));
+        (unsigned long long)seconds_left(timeout, v->now - v->txn->since_ms));
 }
 
 /* Describes the first branch whose state is unknown. */
@@ -172,9 +171,9 @@ static void next_of_heuristic(struct view *v)
 
 static void next_of_record(struct view *v)
 {
-    const char *unchecked = v->leader_txn != NULL ? lineage_delaying_end(v->ld, v->leader_txn) : NULL;
+    const char *unchecked = v->txn != NULL ? lineage_delaying_end(v->ld, v->txn) : NULL;
 
-    if (next_finish(v))
+    if (next_unfinished_branch(v))
         return;
     if (v->decision != NULL && v->decision->heuristic != HEURISTIC_NONE)
         next_of_heuristic(v);
@@ -204,13 +203,13 @@ static void next_forgotten(struct view *v)
 
 void view_next(struct view *v)
 {
-    enum commit_state state = v->leader_txn != NULL ? v->leader_txn->commit.state : COMMIT_NEW;
+    enum commit_state state = v->txn != NULL ? v->txn->commit.state : COMMIT_NEW;
 
     if (v->t.lacking_resource != NULL)
         next_forgotten(v);
     else if (state == COMMIT_PREPARING)
         next_vote(v);
-    else if (v->leader_txn != NULL && v->leader_txn->delayed_prev != NULL)
+    else if (v->txn != NULL && v->txn->delayed_prev != NULL)
         say(v, "the leader logs it when a snapshot or restore point stops holding commits");
     else if (state == COMMIT_STAGING)
         say(v, "a majority of the coordinators logs that it is staged");

@@ -8,7 +8,7 @@
 struct view {
     struct leader *ld;
     uint64_t now, wall;
-    const struct leader_txn *leader_txn;
+    const struct leader_txn *txn;
     const struct decision *decision;
     const struct session *session;
     enum ledger_status status;

@@ -191,9 +191,9 @@ const char *leader_clashing_name(struct leader *ld, uint64_t now)
 
 uint64_t leader_session_silence(const struct leader *ld, uint64_t now, uint64_t session)
 {
-    struct client_session *client_session = leader_find_session(ld, session);
+    struct client_session *s = leader_find_session(ld, session);
 
-    return client_session == NULL ? 0 : now - client_session->heard_ms;
+    return s == NULL ? 0 : now - s->heard_ms;
 }
 
 const char *leader_limit_reached(const struct leader *ld, uint64_t now, uint64_t within_ms)

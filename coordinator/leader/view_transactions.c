@@ -37,7 +37,7 @@ static const char *finished_name(enum verdict verdict, uint8_t heuristic)
 
 static const char *view_branch_state(const struct view *v, const struct commit_branch *b, uint8_t heuristic)
 {
-    bool commit = v->leader_txn->commit.verdict == VERDICT_COMMIT;
+    bool commit = v->txn->commit.verdict == VERDICT_COMMIT;
 
     switch ((enum commit_branch_state)b->state) {
     case BRANCH_VOTING:
@@ -55,7 +55,7 @@ static const char *view_branch_state(const struct view *v, const struct commit_b
     case BRANCH_DONE:
         break;
     }
-    return finished_name(v->leader_txn->commit.verdict, heuristic);
+    return finished_name(v->txn->commit.verdict, heuristic);
 }
 
 static struct leader_branch *branch_add(struct view *v, uint16_t number, uint8_t kind, const char *resource)
@@ -69,7 +69,7 @@ static struct leader_branch *branch_add(struct view *v, uint16_t number, uint8_t
 
 static void add_txn_branches(struct view *v)
 {
-    const struct commit_fsm *c = &v->leader_txn->commit;
+    const struct commit_fsm *c = &v->txn->commit;
 
     for (size_t i = 0; i < c->n; i++) {
         const struct commit_branch *from = &c->branches[i];
@@ -78,8 +78,8 @@ static void add_txn_branches(struct view *v)
         b->state = view_branch_state(v, from, b->heuristic);
         if (b->heuristic != HEURISTIC_NONE)
             b->problem = recorded_branch(v, from->number)->heuristic_text;
-        else if (leader_txn_find_task(v->leader_txn, from) != NULL)
-            b->problem = leader_txn_find_task(v->leader_txn, from)->problem;
+        else if (leader_txn_find_task(v->txn, from) != NULL)
+            b->problem = leader_txn_find_task(v->txn, from)->problem;
     }
 }
 
@@ -106,8 +106,7 @@ static struct leader_branch *branch_find(struct view *v, uint64_t number, const 
 
 static bool is_finished(const struct view *v, uint16_t number, const char *resource)
 {
-    const struct commit_branch *b =
-        v->leader_txn == NULL ? NULL : commit_fsm_find(&v->leader_txn->commit, number, resource);
+    const struct commit_branch *b = v->txn == NULL ? NULL : commit_fsm_find(&v->txn->commit, number, resource);
 
     return b != NULL && b->state == BRANCH_DONE;
 }
@@ -224,21 +223,21 @@ static void set_decided(struct view *v)
         v->t.state = decision->verdict == VERDICT_COMMIT ? "committing" : "aborting";
 }
 
-/* Only the leader has a transaction; other nodes know no more than "staged". */
+/* Only the leader has a struct leader_txn; other nodes know no more than "staged". */
 static void set_staged(struct view *v)
 {
-    v->t.state = v->leader_txn != NULL ? commit_fsm_state_name(v->leader_txn->commit.state) : "staged";
+    v->t.state = v->txn != NULL ? commit_fsm_state_name(v->txn->commit.state) : "staged";
     v->t.origin = v->decision->origin;
     v->t.age_ms = v->wall > v->decision->at_ms ? v->wall - v->decision->at_ms : 0;
 }
 
 static void set_undecided(struct view *v)
 {
-    v->t.origin = v->leader_txn != NULL ? v->leader_txn->origin : ORIGIN_RECOVERY;
-    if (v->leader_txn != NULL) {
-        v->t.state = commit_fsm_state_name(v->leader_txn->commit.state);
-        v->t.age_ms = v->now - v->leader_txn->started_ms;
-        v->t.reason = v->leader_txn->reason;
+    v->t.origin = v->txn != NULL ? v->txn->origin : ORIGIN_RECOVERY;
+    if (v->txn != NULL) {
+        v->t.state = commit_fsm_state_name(v->txn->commit.state);
+        v->t.age_ms = v->now - v->txn->started_ms;
+        v->t.reason = v->txn->reason;
     } else if (v->status == STATUS_ABORT) {
         v->t.state = "aborting";
         v->t.verdict = VERDICT_ABORT;
@@ -246,7 +245,7 @@ static void set_undecided(struct view *v)
     } else {
         v->t.state = "in doubt";
     }
-    for (size_t i = 0; v->leader_txn == NULL && i < v->t.n_branches; i++)
+    for (size_t i = 0; v->txn == NULL && i < v->t.n_branches; i++)
         if (v->branches[i].prepared_ms > v->t.age_ms)
             v->t.age_ms = v->branches[i].prepared_ms;
 }
@@ -302,7 +301,7 @@ static bool view_make(struct view *v, const struct txid *id)
     bool is_unasked, is_open;
 
     v->t = (struct leader_transaction){.id = *id, .branches = v->branches};
-    v->leader_txn = transactions_find(v->ld, id->session, id->sequence);
+    v->txn = transactions_find(v->ld, id->session, id->sequence);
     v->decision = ledger_decision(v->ld->ledger, id->session, id->sequence);
     v->session = ledger_session(v->ld->ledger, id->session);
     v->status = ledger_branch_status(v->ld->ledger, id);
@@ -313,19 +312,18 @@ static bool view_make(struct view *v, const struct txid *id)
         v->t.session_state = v->session->state;
         v->t.application = v->session->name;
     }
-    if (v->leader_txn != NULL)
+    if (v->txn != NULL)
         add_txn_branches(v);
     else if (v->decision != NULL)
         add_decision_branches(v);
     if (v->decision == NULL || !v->decision->ended)
         add_discovered_branches(v);
-    is_unasked = v->leader_txn == NULL && v->status == STATUS_OPEN;
+    is_unasked = v->txn == NULL && v->status == STATUS_OPEN;
     is_open = is_unasked && v->t.n_branches == 0;
     add_unprepared_branches(v);
     if (is_unasked)
         add_client_branches(v, is_open ? "open" : "unknown");
-    v->t.is_incomplete =
-        is_unasked || (v->status == STATUS_LOST && v->leader_txn == NULL && v->decision == NULL);
+    v->t.is_incomplete = is_unasked || (v->status == STATUS_LOST && v->txn == NULL && v->decision == NULL);
     if (v->t.n_branches > 0)
         qsort(v->branches, v->t.n_branches, sizeof *v->branches, compare_branch);
     if (v->decision != NULL && v->decision->verdict == VERDICT_STAGED)
@@ -335,12 +333,12 @@ static bool view_make(struct view *v, const struct txid *id)
     else
         set_undecided(v);
     v->t.label = txn_name_find(v->ld, id, v->label);
-    v->t.left_to_operator = v->status == STATUS_LOST && v->leader_txn == NULL;
+    v->t.left_to_operator = v->status == STATUS_LOST && v->txn == NULL;
     set_forgotten(v);
     view_next(v);
     if (is_open)
         set_open(v);
-    return v->leader_txn != NULL || v->decision != NULL || v->t.n_branches > 0;
+    return v->txn != NULL || v->decision != NULL || v->t.n_branches > 0;
 }
 
 bool leader_show(struct leader *ld, uint64_t now, uint64_t wall, const struct txid *id,
@@ -390,16 +388,16 @@ static int compare_txid(const void *pa, const void *pb)
 
 static void list_all(struct leader *ld, struct txid_list *l)
 {
-    struct leader_txn *f, *next;
-    struct discovered_txn *discovered, *next_txn;
+    struct leader_txn *running, *next;
+    struct discovered_txn *discovered, *next_discovered;
 
     ledger_each_decision(ld->ledger, list_decision, l);
-    HASH_ITER(hh, ld->txns, f, next)
+    HASH_ITER(hh, ld->txns, running, next)
     {
-        if (ledger_decision(ld->ledger, f->id.session, f->id.sequence) == NULL)
-            list_add(l, &f->id);
+        if (ledger_decision(ld->ledger, running->id.session, running->id.sequence) == NULL)
+            list_add(l, &running->id);
     }
-    HASH_ITER(hh, ld->recovery.txns, discovered, next_txn)
+    HASH_ITER(hh, ld->recovery.txns, discovered, next_discovered)
     {
         if (ledger_decision(ld->ledger, discovered->id.session, discovered->id.sequence) == NULL &&
             transactions_find(ld, discovered->id.session, discovered->id.sequence) == NULL)

@@ -1,6 +1,8 @@
 /* cmd_backup: saves a coordinator's ledger to a file. */
 #include <inttypes.h>
 
+#include "coordinator/txadmin/output.h"
+#include "coordinator/txadmin/request.h"
 #include "coordinator/txadmin/save.h"
 #include "libtx/client/servers.h"
 #include "libtx/shared/util/json.h"
@@ -20,7 +22,7 @@ static void print_made(const struct arguments *a, uint64_t index, const char *wa
     cJSON_AddStringToObject(o, "file", a->operands[0]);
     json_add_number(o, "index", index);
     cJSON_AddItemToObject(o, "warning", *warning != '\0' ? cJSON_CreateString(warning) : cJSON_CreateNull());
-    (void)caller_print_answer(o);
+    (void)request_print_answer(o);
 }
 
 enum exit_status cmd_backup(const struct arguments *a)

@@ -1,4 +1,4 @@
-/* cmd_key: the commands keygen and key, which manage the keys and their roles. See txadmin.h. */
+/* cmd_key: the commands keygen and key, which manage the keys and their roles. */
 #include <inttypes.h>
 #include <poll.h>
 #include <sodium.h>
@@ -6,100 +6,23 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "coordinator/txadmin/action.h"
+#include "coordinator/txadmin/list.h"
 #include "coordinator/txadmin/output.h"
 #include "coordinator/txadmin/request.h"
+#include "coordinator/txadmin/table.h"
 #include "coordinator/txadmin/txadmin.h"
 #include "libtx/client/servers.h"
 #include "libtx/shared/net/keys.h"
 #include "libtx/shared/util/json.h"
 
-/* The last step of `key add` for a coordinator's key. See txadmin.h.
- *
- * Applications and agents trust only the coordinators' keys that a coordinator has sent them. If a node
- * switches to its new key before they have received it, they refuse that node. If all nodes do so, applications
- * and agents are locked out.
- */
-
 enum {
+    KEY_LINE_SIZE = 1024,
     KEY_WAIT_MS = 15000, /* a running application receives the key within 5 s, an agent at once */
     KEY_POLL_MS = 100,   /* pause between two requests to the leader */
     PROGRESS_MS = 2000,  /* pause between two progress messages */
     NAMES_SIZE = 768,
 };
-
-/* Lists the programs that lack the key, as in "session 5 (shop), agent agent_a, …". */
-static void list_names(const cJSON *stale_peers, char out[NAMES_SIZE])
-{
-    const cJSON *u;
-    size_t at = 0, named = 0;
-
-    *out = '\0';
-    cJSON_ArrayForEach(u, json_member(stale_peers, "some"))
-    {
-        const char *comma = named++ > 0 ? ", " : "";
-
-        if (at >= NAMES_SIZE)
-            return;
-        if (cJSON_HasObjectItem(u, "agent"))
-            at += (size_t)snprintf(out + at, NAMES_SIZE - at, "%sagent %s", comma, json_text(u, "agent"));
-        else
-            at += (size_t)snprintf(out + at, NAMES_SIZE - at, "%ssession %" PRIu64 " (%s)", comma,
-                                   number_of(u, "session"), or_dash(json_text(u, "name")));
-    }
-    if (named < number_of(stale_peers, "untold") && at < NAMES_SIZE)
-        snprintf(out + at, NAMES_SIZE - at, ", …");
-}
-
-static cJSON *ask_stale_peers(const struct arguments *a, uint64_t version)
-{
-    cJSON *question = caller_question("key_untold"), *answer;
-    struct arguments quiet = *a;
-
-    quiet.json = false;
-    json_add_number(question, "version", version);
-    return caller_ask(&quiet, question, &answer) == EXIT_DONE ? answer : NULL;
-}
-
-/* Returns how many programs have not received the key. Prints their names every two seconds, and on the `last`
- * attempt. */
-static uint64_t count_stale_peers(const struct arguments *a, uint64_t version, bool last, uint64_t *printed_ms)
-{
-    cJSON *stale_peers = ask_stale_peers(a, version);
-    char names[NAMES_SIZE];
-    uint64_t n = stale_peers != NULL ? number_of(stale_peers, "untold") : 1;
-
-    list_names(stale_peers, names);
-    if (n > 0 && last)
-        complain("the key is added, but some programs have not received it yet: %s. They will not trust a node "
-                 "that restarts with it until they are restarted themselves",
-                 stale_peers != NULL ? names : "the coordinator did not name them");
-    else if (stale_peers != NULL && n > 0 && rpc_now_ms() - *printed_ms >= PROGRESS_MS) {
-        complain("waiting until all programs have received the key; missing: %s", names);
-        *printed_ms = rpc_now_ms();
-    }
-    cJSON_Delete(stale_peers);
-    return n;
-}
-
-void key_await_delivery(const struct arguments *a, cJSON *answer)
-{
-    uint64_t version = number_of(answer, "keys_version"), now = rpc_now_ms(), printed_ms = now, n = 1;
-    uint64_t end = now + (a->timeout_given ? a->timeout_ms : KEY_WAIT_MS);
-
-    if (version == 0)
-        return;
-    while (n > 0 && now < end) {
-        now = rpc_now_ms();
-        n = count_stale_peers(a, version, now >= end, &printed_ms);
-        if (n > 0 && now < end)
-            poll(NULL, 0, KEY_POLL_MS);
-    }
-    json_add_number(answer, "untold", n);
-}
-
-/* @MAIN PART */
-
-enum { KEY_LINE_SIZE = 1024 };
 
 /* Actions that need no coordinator */
 
@@ -114,7 +37,7 @@ static enum exit_status print_key(const struct arguments *a, const char *key, co
         cJSON_AddStringToObject(answer, "key", key);
         if (line != NULL)
             cJSON_AddStringToObject(answer, "line", line);
-        return caller_print_answer(answer);
+        return request_print_answer(answer);
     }
     if (line != NULL)
         printf("# for a keys file; or at run time: txadmin key add %s %s %s%s%s\n", a->name, a->role, key,
@@ -147,10 +70,10 @@ enum exit_status cmd_keygen(const struct arguments *a)
     int rc = TX_OK;
 
     if (sodium_init() < 0)
-        return caller_report_error(a, EXIT_REFUSED,
-                                   &(struct tx_error){TX_EIO, "libsodium cannot be used on this machine"});
+        return request_report_error(a, EXIT_REFUSED,
+                                    &(struct tx_error){TX_EIO, "libsodium cannot be used on this machine"});
     if (!whole && (a->name != NULL || a->role != NULL || a->resources != NULL))
-        return caller_report_error(
+        return request_report_error(
             a, EXIT_USAGE,
             &(struct tx_error){TX_EINVAL, "give --name and --role together to get a line for the keys file"});
     identity_generate(&identity);
@@ -158,10 +81,10 @@ enum exit_status cmd_keygen(const struct arguments *a)
     if (whole)
         rc = make_line((const char *const[]){a->name, a->role, key, a->resources}, line, &e);
     if (rc != TX_OK)
-        return caller_report_error(a, EXIT_USAGE, &e);
+        return request_report_error(a, EXIT_USAGE, &e);
     rc = identity_write(&identity, a->operands[0], &e);
     identity_wipe(&identity);
-    return rc == TX_OK ? print_key(a, key, whole ? line : NULL) : caller_report_error(a, EXIT_REFUSED, &e);
+    return rc == TX_OK ? print_key(a, key, whole ? line : NULL) : request_report_error(a, EXIT_REFUSED, &e);
 }
 
 static enum exit_status key_show(const struct arguments *a)
@@ -172,11 +95,11 @@ static enum exit_status key_show(const struct arguments *a)
     int rc;
 
     if (sodium_init() < 0)
-        return caller_report_error(a, EXIT_REFUSED,
-                                   &(struct tx_error){TX_EIO, "libsodium cannot be used on this machine"});
+        return request_report_error(a, EXIT_REFUSED,
+                                    &(struct tx_error){TX_EIO, "libsodium cannot be used on this machine"});
     rc = identity_load(&identity, a->operands[1], &e);
     if (rc != TX_OK)
-        return caller_report_error(a, EXIT_REFUSED, &e);
+        return request_report_error(a, EXIT_REFUSED, &e);
     key_format(identity.public_key, key);
     identity_wipe(&identity);
     return print_key(a, key, NULL);
@@ -203,10 +126,88 @@ static enum exit_status key_list(const struct arguments *a)
         "keys", "NAME|ROLES|KEY|STATE|>ADDED|>REVOKED|RESOURCES", add_key_row,
         "No key is known: the coordinators are insecure, or their keys files are empty."};
 
-    return list_print(a, caller_question("keys"), &list);
+    return list_print(a, request_question("keys"), &list);
 }
 
-/* txadmin key add */
+/* txadmin key add, which waits until all programs have received a coordinator's key.
+ *
+ * Applications and agents trust only the coordinators' keys that a coordinator has sent them. If a node
+ * switches to its new key before they have received it, they refuse that node. If all nodes do so, applications
+ * and agents are locked out.
+ */
+
+/* Lists the programs that lack the key, as in "session 5 (shop), agent agent_a, …". */
+static void list_names(const cJSON *untold, char out[NAMES_SIZE])
+{
+    const cJSON *u;
+    size_t at = 0, named = 0;
+
+    *out = '\0';
+    cJSON_ArrayForEach(u, json_member(untold, "some"))
+    {
+        const char *comma = named++ > 0 ? ", " : "";
+
+        if (at >= NAMES_SIZE)
+            return;
+        if (cJSON_HasObjectItem(u, "agent"))
+            at += (size_t)snprintf(out + at, NAMES_SIZE - at, "%sagent %s", comma, json_text(u, "agent"));
+        else
+            at += (size_t)snprintf(out + at, NAMES_SIZE - at, "%ssession %" PRIu64 " (%s)", comma,
+                                   number_of(u, "session"), or_dash(json_text(u, "name")));
+    }
+    if (named < number_of(untold, "untold") && at < NAMES_SIZE)
+        snprintf(out + at, NAMES_SIZE - at, ", …");
+}
+
+static cJSON *ask_untold(const struct arguments *a, uint64_t version)
+{
+    cJSON *question = request_question("key_untold"), *answer;
+    struct arguments quiet = *a;
+
+    quiet.json = false;
+    json_add_number(question, "version", version);
+    return request_ask(&quiet, question, &answer) == EXIT_DONE ? answer : NULL;
+}
+
+/* Returns how many programs have not received the key. Prints their names every two seconds, and on the `last`
+ * attempt. */
+static uint64_t count_untold(const struct arguments *a, uint64_t version, bool last, uint64_t *printed_ms)
+{
+    cJSON *untold = ask_untold(a, version);
+    char names[NAMES_SIZE];
+    uint64_t n = untold != NULL ? number_of(untold, "untold") : 1;
+
+    list_names(untold, names);
+    if (n > 0 && last)
+        complain("the key is added, but some programs have not received it yet: %s. They will not trust a node "
+                 "that restarts with it until they are restarted themselves",
+                 untold != NULL ? names : "the coordinator did not name them");
+    else if (untold != NULL && n > 0 && rpc_now_ms() - *printed_ms >= PROGRESS_MS) {
+        complain("waiting until all programs have received the key; missing: %s", names);
+        *printed_ms = rpc_now_ms();
+    }
+    cJSON_Delete(untold);
+    return n;
+}
+
+/* Call this with the answer to `key add` for a coordinator's key. Waits until all sessions and agents have
+ * received the key, at most for a->timeout_ms, or 15 s if no timeout was given. Adds "untold" to the answer,
+ * the number of those that have not received it, and prints their names. */
+static void key_await_delivery(const struct arguments *a, cJSON *answer)
+{
+    uint64_t version = number_of(answer, "keys_version"), now = rpc_now_ms(), printed_ms = now, n = 1;
+    uint64_t end = now + (a->timeout_given ? a->timeout_ms : KEY_WAIT_MS);
+
+    if (version == 0)
+        return;
+    while (n > 0 && now < end) {
+        now = rpc_now_ms();
+        n = count_untold(a, version, now >= end, &printed_ms);
+        if (n > 0 && now < end)
+            poll(NULL, 0, KEY_POLL_MS);
+    }
+    json_add_number(answer, "untold", n);
+}
 
 static enum exit_status key_add(const struct arguments *a)
 {
@@ -218,20 +219,20 @@ static enum exit_status key_add(const struct arguments *a)
 
     if (make_line((const char *const[]){a->operands[1], a->operands[2], a->operands[3], resources}, line, &e) !=
         TX_OK)
-        return caller_report_error(a, EXIT_USAGE, &e);
-    question = caller_question("key_add");
+        return request_report_error(a, EXIT_USAGE, &e);
+    question = request_question("key_add");
     cJSON_AddStringToObject(question, "name", a->operands[1]);
     cJSON_AddStringToObject(question, "roles", a->operands[2]);
     cJSON_AddStringToObject(question, "key", a->operands[3]);
     cJSON_AddStringToObject(question, "resources", resources != NULL ? resources : "");
-    status = caller_ask(a, question, &answer);
+    status = request_ask(a, question, &answer);
     if (status != EXIT_DONE)
         return status;
     resources = json_text(answer, "resources");
     snprintf(done, sizeof done, "%s now has the role %s%s%s.", a->operands[1], a->operands[2],
              *resources != '\0' ? ", and may serve " : "", resources);
     key_await_delivery(a, answer);
-    return caller_print_act(a, answer, done);
+    return request_print_act(a, answer, done);
 }
 
 /* txadmin key revoke */
@@ -252,14 +253,14 @@ static void keep_named(cJSON *keys, const char *named, bool is_key)
 
 static enum exit_status revoke_one(const struct arguments *a, const char *key, const char *name)
 {
-    cJSON *question = caller_question("key_revoke");
+    cJSON *question = request_question("key_revoke");
     char done[KEY_LINE_SIZE];
 
     cJSON_AddStringToObject(question, "key", key);
     if (a->force)
         cJSON_AddTrueToObject(question, "force");
     snprintf(done, sizeof done, "Revoked: %s%s%s", name, *name != '\0' ? " " : "", key);
-    return caller_act(a, question, done);
+    return request_act(a, question, done);
 }
 
 static enum exit_status revoke_all(const struct arguments *a, const cJSON *keys)
@@ -304,7 +305,7 @@ static void add_unknown_key(cJSON *keys, const char *key)
 
 static enum exit_status fetch_all(const struct arguments *a, cJSON **answer)
 {
-    cJSON *question = caller_question("keys");
+    cJSON *question = request_question("keys");
     struct arguments unlimited = *a;
     enum exit_status status;
 
@@ -331,7 +332,7 @@ static enum exit_status key_revoke(const struct arguments *a)
     if (cJSON_GetArraySize(keys) == 0 && is_key)
         add_unknown_key(keys, named);
     if (cJSON_GetArraySize(keys) == 0)
-        status = caller_report_error(
+        status = request_report_error(
             a, EXIT_REFUSED,
             &(struct tx_error){TX_ENOTFOUND, "no active key has this name; see txadmin key list"});
     else
@@ -344,7 +345,7 @@ static enum exit_status key_revoke(const struct arguments *a)
 
 enum exit_status cmd_key(const struct arguments *a)
 {
-    static const struct act acts[] = {
+    static const struct action actions[] = {
         {"list", "", 1, 1, key_list},
         {"add", " NAME ROLE[,ROLE] KEY [RESOURCES]", 4, 5, key_add},
         {"revoke", " NAME|KEY", 2, 2, key_revoke},
@@ -352,5 +353,5 @@ enum exit_status cmd_key(const struct arguments *a)
         {NULL, NULL, 0, 0, NULL},
     };
 
-    return act_run(a, "key", acts);
+    return action_run(a, "key", actions);
 }

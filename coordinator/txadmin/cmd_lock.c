@@ -1,7 +1,4 @@
-/* cmd_lock: runs a command under a lock; see txadmin.h. Here txadmin is a client with a session of its own.
- *
- * A second thread makes the calls that block, and reports with a signal. So the main thread only waits for
- * signals: SIGRTMIN from that thread, SIGCHLD, and those that it forwards to the command. */
+/* cmd_lock: the commands for named locks: locks, unlock and lock. */
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
@@ -13,8 +10,12 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "coordinator/txadmin/credentials.h"
 #include "coordinator/txadmin/descendants.h"
+#include "coordinator/txadmin/list.h"
 #include "coordinator/txadmin/output.h"
+#include "coordinator/txadmin/request.h"
+#include "coordinator/txadmin/table.h"
 #include "coordinator/txadmin/txadmin.h"
 #include "libtx/client/lock.h"
 #include "libtx/shared/net/keys.h"
@@ -22,7 +23,25 @@
 #include "libtx/shared/util/json.h"
 #include "libtx/shared/util/thread.h"
 
-/* The commands locks and unlock. */
+enum {
+    STATUS_NOT_EXECUTABLE = 126,
+    STATUS_NOT_FOUND = 127,
+    STATUS_SIGNAL = 128,
+    STOP_POLL_MS = 10,
+};
+
+/* Prints an error and returns false if the first operand is not a valid lock name. */
+static bool lock_operand_valid(const struct arguments *a)
+{
+    struct tx_error e;
+
+    if (a->n_operands == 0 || lock_name_check(a->operands[0], &e) == TX_OK)
+        return true;
+    complain("%s", e.msg);
+    return false;
+}
+
+/* txadmin locks and unlock */
 
 static void add_claim_row(struct table *table, const cJSON *claim)
 {
@@ -44,21 +63,11 @@ static const struct list claims = {"locks", "LOCK|MODE|STATE|>FOR|>TOKEN|>SESSIO
 
 static cJSON *named_lock_question(const struct arguments *a, const char *command)
 {
-    cJSON *question = caller_question(command);
+    cJSON *question = request_question(command);
 
     if (a->n_operands > 0)
         cJSON_AddStringToObject(question, "name", a->operands[0]);
     return question;
-}
-
-bool lock_operand_valid(const struct arguments *a)
-{
-    struct tx_error e;
-
-    if (a->n_operands == 0 || lock_name_check(a->operands[0], &e) == TX_OK)
-        return true;
-    complain("%s", e.msg);
-    return false;
 }
 
 enum exit_status cmd_locks(const struct arguments *a)
@@ -97,7 +106,7 @@ static enum exit_status break_owners(const struct arguments *a, uint64_t token)
         return status;
     question = named_lock_question(a, "unlock");
     json_add_number(question, "token", token);
-    return caller_act(a, question, "The lock is broken.");
+    return request_act(a, question, "The lock is broken.");
 }
 
 enum exit_status cmd_unlock(const struct arguments *a)
@@ -115,9 +124,10 @@ enum exit_status cmd_unlock(const struct arguments *a)
     return status;
 }
 
-/* @MAIN PART */
-
-enum { STATUS_NOT_EXECUTABLE = 126, STATUS_NOT_FOUND = 127, STATUS_SIGNAL = 128, STOP_POLL_MS = 10 };
+/* txadmin lock, which runs a program under a lock. Here txadmin is a client with a session of its own.
+ *
+ * A second thread makes the calls that block, and reports with a signal. So the main thread only waits for
+ * signals: SIGRTMIN from that thread, SIGCHLD, and those that it forwards to the program. */
 
 struct locked_run {
     const struct arguments *a;
@@ -127,14 +137,14 @@ struct locked_run {
     pthread_t thread;
     sigset_t awaited, inherited;
     pid_t child, target; /* kill() gets `target`: the child, its negated process group, or 0 if gone */
-    pid_t root;          /* all descendants of `root` count as part of the command */
+    pid_t root;          /* all descendants of `root` count as part of the program */
 };
 
 static int fail_run(const struct arguments *a, const struct tx_error *e)
 {
     complain("%s", e->msg);
     if (a->json)
-        caller_print_failure(e->code);
+        request_print_failure(e->code);
     if (e->code == TX_ELOCKED && a->lock.conflict_status != LOCK_OPTION_UNSET)
         return (int)a->lock.conflict_status;
     if (e->code == TX_ETIMEOUT || e->code == TX_EUNREACHABLE)
@@ -194,7 +204,7 @@ static void *watch_in_thread(void *arg)
     return NULL;
 }
 
-/* The command */
+/* The program */
 
 static bool has_terminal(void)
 {
@@ -203,7 +213,7 @@ static bool has_terminal(void)
     return fd >= 0 && close(fd) == 0;
 }
 
-static _Noreturn void exec_command(const struct locked_run *r, pid_t parent)
+static _Noreturn void exec_program(const struct locked_run *r, pid_t parent)
 {
     char token[24];
     int cause;
@@ -213,19 +223,19 @@ static _Noreturn void exec_command(const struct locked_run *r, pid_t parent)
     snprintf(token, sizeof token, "%" PRIu64, tx_lock_token(r->lock));
     pthread_sigmask(SIG_SETMASK, &r->inherited, NULL);
     if (setenv("ASSENT_LOCK_TOKEN", token, 1) == 0)
-        execvp(r->a->command[0], r->a->command);
+        execvp(r->a->program[0], r->a->program);
     cause = errno;
-    complain("cannot run %s: %s", r->a->command[0], strerror(cause));
+    complain("cannot run %s: %s", r->a->program[0], strerror(cause));
     /* With _exit(), ThreadSanitizer would report the parent's threads as leaked. */
     _Exit(cause == ENOENT ? STATUS_NOT_FOUND : STATUS_NOT_EXECUTABLE);
 }
 
-/* Starts the command in a process group of its own, except on a terminal, where a separate group would lose the
+/* Starts the program in a process group of its own, except on a terminal, where a separate group would lose the
  * keyboard and the shell's job control.
  *
- * txadmin adopts the command's orphans, so all its descendants count as part of the command. But if txadmin has
- * inherited children through exec(), only the command's own descendants count. */
-static bool start_command(struct locked_run *r)
+ * txadmin adopts the program's orphans, so all its descendants count as part of the program. But if txadmin has
+ * inherited children through exec(), only the program's own descendants count. */
+static bool start_program(struct locked_run *r)
 {
     bool is_group = !has_terminal(), has_children = waitpid(-1, NULL, WNOHANG) >= 0;
     pid_t parent = getpid();
@@ -235,13 +245,13 @@ static bool start_command(struct locked_run *r)
     if (r->child >= 0 && is_group)
         (void)setpgid(r->child, 0); /* parent and child both call this, since either may run first */
     if (r->child == 0)
-        exec_command(r, parent);
+        exec_program(r, parent);
     r->target = is_group ? -r->child : r->child;
     r->root = has_children ? r->child : parent;
     return r->child > 0;
 }
 
-/* Reaps all children that have exited. Returns the command's exit status, or -1 if it is not among them. */
+/* Reaps all children that have exited. Returns the program's exit status, or -1 if it is not among them. */
 static int reap_children(struct locked_run *r)
 {
     int status, result = -1;
@@ -256,9 +266,9 @@ static int reap_children(struct locked_run *r)
     return result;
 }
 
-/* Forwards signals until the command exits. Returns its exit status, or -1 if the lock is lost first. Signals
- * from the keyboard are not forwarded, because the terminal also sends them to the command. */
-static int await_command(struct locked_run *r)
+/* Forwards signals until the program exits. Returns its exit status, or -1 if the lock is lost first. Signals
+ * from the keyboard are not forwarded, because the terminal also sends them to the program. */
+static int await_program(struct locked_run *r)
 {
     int status;
 
@@ -271,7 +281,7 @@ static int await_command(struct locked_run *r)
     return -1;
 }
 
-/* Repeats the signal for a quarter of the session timeout, or until none of the command's processes is left.
+/* Repeats the signal for a quarter of the session timeout, or until none of the program's processes is left.
  * With signal 0 it only waits. */
 static void signal_until_gone(struct locked_run *r, int number)
 {
@@ -284,8 +294,8 @@ static void signal_until_gone(struct locked_run *r, int number)
 }
 
 /* Sends SIGTERM, and SIGKILL a quarter of the session timeout later. tx_lock_watch() reports silent
- * coordinators after half of that timeout, so the command is dead before the lock expires. */
-static void stop_command(struct locked_run *r)
+ * coordinators after half of that timeout, so the program is dead before the lock expires. */
+static void stop_program(struct locked_run *r)
 {
     (void)descendants_signal(r->root, r->target, SIGTERM);
     signal_until_gone(r, 0);
@@ -293,13 +303,13 @@ static void stop_command(struct locked_run *r)
     (void)waitpid(r->child, NULL, 0);
 }
 
-static int supervise_command(struct locked_run *r)
+static int supervise_program(struct locked_run *r)
 {
-    int status = await_command(r);
+    int status = await_program(r);
     struct tx_error e;
 
     if (status < 0) {
-        stop_command(r);
+        stop_program(r);
     } else if (tx_lock_watch(r->lock, 0, &e) != TX_OK) {
         complain("the command has ended with status %d, but may have run without its %s", status, e.msg);
         status = EXIT_LOCK_LOST;
@@ -313,11 +323,11 @@ static int supervise_command(struct locked_run *r)
 
 static int run_under_lock(struct locked_run *r)
 {
-    if (start_command(r) && thread_start(&r->thread, watch_in_thread, r) == 0)
-        return supervise_command(r);
+    if (start_program(r) && thread_start(&r->thread, watch_in_thread, r) == 0)
+        return supervise_program(r);
     complain("cannot start the command: out of memory or processes");
     if (r->child > 0)
-        stop_command(r);
+        stop_program(r);
     return STATUS_NOT_EXECUTABLE;
 }
 
@@ -364,7 +374,7 @@ enum exit_status cmd_lock(const struct arguments *a)
     struct locked_run r = {.a = a};
     int status;
 
-    if (a->command == NULL || a->command[0] == NULL) {
+    if (a->program == NULL || a->program[0] == NULL) {
         complain("usage: txadmin [OPTION...] lock NAME -- COMMAND...");
         return EXIT_USAGE;
     }

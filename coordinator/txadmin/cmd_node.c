@@ -1,4 +1,4 @@
-/* cmd_node: the command node, which manages the coordinators of the group. See txadmin.h. */
+/* cmd_node: the command node, which manages the coordinators of the group. */
 #include <errno.h>
 #include <inttypes.h>
 #include <poll.h>
@@ -7,25 +7,63 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "coordinator/txadmin/action.h"
 #include "coordinator/txadmin/output.h"
 #include "coordinator/txadmin/request.h"
+#include "coordinator/txadmin/table.h"
 #include "coordinator/txadmin/txadmin.h"
 #include "libtx/client/servers.h"
 #include "libtx/shared/net/server_list.h"
 #include "libtx/shared/util/json.h"
 
-/* The action node list --wait. It asks for the list of nodes until all of them are up and have
- * caught up. See txadmin.h.
- *
- * The coordinator still shows a node as up for some seconds after it has died. So a node counts only if it has
- * sent a message since the wait began. */
-
 enum {
+    CHANGE_MS = 120000, /* long enough for a new node to catch up */
     NODES_WAIT_MS = 120000,
     NODES_POLL_MS = 100,     /* pause between two requests for the list */
     NODES_REQUEST_MS = 2000, /* each request may take this long, even if the wait is almost over */
     NODES_TRANSIT_MS = 100,  /* messages that arrive this early in the wait may have been sent before it */
 };
+
+/* txadmin node list */
+
+static void add_node_row(struct table *table, const cJSON *n)
+{
+    bool has_index = cJSON_HasObjectItem(n, "last_index");
+
+    table_add_number(table, number_of(n, "node"));
+    table_add(table, json_text(n, "role"));
+    table_add(table, json_text(n, "state"));
+    table_add(table, or_dash(json_text(n, "address")));
+    table_add(table, or_dash(json_text(n, "peer_address")));
+    if (has_index) {
+        table_add_number(table, number_of(n, "last_index"));
+        table_add_number(table, number_of(n, "lag"));
+    } else {
+        table_add(table, "-");
+        table_add(table, "-");
+    }
+}
+
+void nodes_print(const cJSON *answer)
+{
+    struct table table;
+    const cJSON *n;
+
+    table_init(&table, ">NODE|ROLE|STATE|ADDRESS|PEER ADDRESS|>LAST INDEX|>LAG");
+    cJSON_ArrayForEach(n, json_member(answer, "nodes"))
+    {
+        add_node_row(&table, n);
+    }
+    table_print(&table);
+    if (*json_text(answer, "warning") != '\0')
+        printf("Warning: %s.\n", json_text(answer, "warning"));
+}
+
+/* txadmin node list --wait asks for the list of nodes until all of them are up and have
+ * caught up.
+ *
+ * The coordinator still shows a node as up for some seconds after it has died. So a node counts only if it has
+ * sent a message since the wait began. */
 
 static uint64_t max_index(const cJSON *answer)
 {
@@ -63,14 +101,16 @@ static bool all_caught_up(const cJSON *answer, uint64_t index, uint64_t waited_m
 static void print_node_list(const struct arguments *a, cJSON *answer)
 {
     if (a->json) {
-        (void)caller_print_answer(answer);
+        (void)request_print_answer(answer);
         return;
     }
     nodes_print(answer);
     cJSON_Delete(answer);
 }
 
-enum exit_status nodes_wait(const struct arguments *a)
+/* Runs node list --wait. Returns EXIT_REFUSED if not all nodes are up and caught up within a->timeout_ms, or
+ * within two minutes if no timeout was given. */
+static enum exit_status nodes_wait(const struct arguments *a)
 {
     struct arguments with_timeout = *a;
     unsigned timeout_ms = a->timeout_given ? a->timeout_ms : NODES_WAIT_MS;
@@ -84,7 +124,7 @@ enum exit_status nodes_wait(const struct arguments *a)
         bool is_ready;
 
         with_timeout.timeout_ms = now + NODES_REQUEST_MS < end ? (unsigned)(end - now) : NODES_REQUEST_MS;
-        status = caller_ask(&with_timeout, caller_question("nodes"), &answer);
+        status = request_ask(&with_timeout, request_question("nodes"), &answer);
         if (status != EXIT_DONE)
             return status;
         now = rpc_now_ms();
@@ -102,45 +142,6 @@ enum exit_status nodes_wait(const struct arguments *a)
     }
 }
 
-/* @MAIN PART */
-
-enum { CHANGE_MS = 120000 /* long enough for a new node to catch up */ };
-
-/* txadmin node list */
-
-static void add_node_row(struct table *table, const cJSON *n)
-{
-    bool has_index = cJSON_HasObjectItem(n, "last_index");
-
-    table_add_number(table, number_of(n, "node"));
-    table_add(table, json_text(n, "role"));
-    table_add(table, json_text(n, "state"));
-    table_add(table, or_dash(json_text(n, "address")));
-    table_add(table, or_dash(json_text(n, "peer_address")));
-    if (has_index) {
-        table_add_number(table, number_of(n, "last_index"));
-        table_add_number(table, number_of(n, "lag"));
-    } else {
-        table_add(table, "-");
-        table_add(table, "-");
-    }
-}
-
-void nodes_print(const cJSON *answer)
-{
-    struct table table;
-    const cJSON *n;
-
-    table_init(&table, ">NODE|ROLE|STATE|ADDRESS|PEER ADDRESS|>LAST INDEX|>LAG");
-    cJSON_ArrayForEach(n, json_member(answer, "nodes"))
-    {
-        add_node_row(&table, n);
-    }
-    table_print(&table);
-    if (*json_text(answer, "warning") != '\0')
-        printf("Warning: %s.\n", json_text(answer, "warning"));
-}
-
 static enum exit_status run_node_list(const struct arguments *a)
 {
     cJSON *answer;
@@ -149,8 +150,8 @@ static enum exit_status run_node_list(const struct arguments *a)
     if (a->wait)
         return nodes_wait(a);
     if (a->json)
-        return caller_print(a, caller_question("nodes"));
-    status = caller_ask(a, caller_question("nodes"), &answer);
+        return request_print(a, request_question("nodes"));
+    status = request_ask(a, request_question("nodes"), &answer);
     if (status != EXIT_DONE)
         return status;
     nodes_print(answer);
@@ -187,15 +188,15 @@ static enum exit_status request_node_change(const struct arguments *a, const cha
         return EXIT_USAGE;
     if (!with_timeout.timeout_given)
         with_timeout.timeout_ms = CHANGE_MS;
-    question = caller_question(command);
+    question = request_question(command);
     json_add_number(question, "node", id);
     if (address != NULL)
         cJSON_AddStringToObject(question, "address", address);
     if (replaced != NULL)
         json_add_number(question, "replaces", replaces);
     if (a->json)
-        return caller_print(&with_timeout, question);
-    status = caller_ask(&with_timeout, question, &answer);
+        return request_print(&with_timeout, question);
+    status = request_ask(&with_timeout, question, &answer);
     if (status != EXIT_DONE)
         return status;
     if (*json_text(answer, "warning") != '\0')
@@ -241,7 +242,7 @@ static enum exit_status check_has_no_group(const struct arguments *a, char *addr
     bool waits;
 
     one.coordinators = address;
-    status = caller_ask(&one, caller_question("nodes"), &answer);
+    status = request_ask(&one, request_question("nodes"), &answer);
     if (status != EXIT_DONE) {
         complain("to create a group, every coordinator that you name must be running and in no group yet");
         return status;
@@ -262,8 +263,8 @@ static enum exit_status create_group_at(const struct arguments *a, char *address
 
     one.coordinators = address;
     if (a->json)
-        return caller_print(&one, caller_question("node_init"));
-    status = caller_ask(&one, caller_question("node_init"), &answer);
+        return request_print(&one, request_question("node_init"));
+    status = request_ask(&one, request_question("node_init"), &answer);
     if (status != EXIT_DONE)
         return status;
     printf("Group %s is created; node %" PRIu64 " is its first member.\n", json_text(answer, "group"),
@@ -310,7 +311,7 @@ static enum exit_status run_node_replace(const struct arguments *a)
 
 enum exit_status cmd_node(const struct arguments *a)
 {
-    static const struct act acts[] = {
+    static const struct action actions[] = {
         {"list", "", 1, 1, run_node_list},
         {"init", "", 1, 1, run_node_init},
         {"add", " ID PEER_ADDRESS", 3, 3, run_node_add},
@@ -324,5 +325,5 @@ enum exit_status cmd_node(const struct arguments *a)
         complain("--wait applies only to node list");
         return EXIT_USAGE;
     }
-    return act_run(a, "node", acts);
+    return action_run(a, "node", actions);
 }

@@ -1,10 +1,13 @@
-/* cmd_resource: the commands resources and resource. See txadmin.h. */
+/* cmd_resource: the commands resources and resource. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 
+#include "coordinator/txadmin/action.h"
+#include "coordinator/txadmin/list.h"
 #include "coordinator/txadmin/output.h"
 #include "coordinator/txadmin/request.h"
+#include "coordinator/txadmin/table.h"
 #include "coordinator/txadmin/txadmin.h"
 #include "libtx/shared/protocol/protocol.h"
 #include "libtx/shared/util/json.h"
@@ -110,14 +113,14 @@ enum exit_status cmd_resources(const struct arguments *a)
         add_resource_row,
         "No resource is registered: txadmin resource add NAME KIND SETTINGS, or start an agent (txagentd) that "
         "serves one."};
-    cJSON *question = caller_question("resources"), *answer;
+    cJSON *question = request_question("resources"), *answer;
     enum exit_status status = list_fetch(a, question, list.name, &answer);
 
     cJSON_Delete(question);
     if (status != EXIT_DONE)
         return status;
     if (a->json)
-        return caller_print_answer(answer);
+        return request_print_answer(answer);
     list_print_table(answer, &list);
     print_agents(answer);
     cJSON_Delete(answer);
@@ -129,7 +132,7 @@ enum exit_status cmd_resources(const struct arguments *a)
 /* Makes a question about the resource that the operator has named. */
 static cJSON *resource_question(const char *command, const struct arguments *a)
 {
-    cJSON *question = caller_question(command);
+    cJSON *question = request_question(command);
 
     cJSON_AddStringToObject(question, "name", a->operands[1]);
     return question;
@@ -141,7 +144,7 @@ static enum exit_status request_resource_change(const struct arguments *a, cJSON
     char text[NAME_LIMIT + 160];
 
     snprintf(text, sizeof text, "Resource %s is %s.", a->operands[1], done);
-    return caller_act(a, question, text);
+    return request_act(a, question, text);
 }
 
 static enum exit_status run_resource_add(const struct arguments *a)
@@ -232,12 +235,12 @@ static enum exit_status run_resource_test(const struct arguments *a)
 
     if (!a->timeout_given)
         with_timeout.timeout_ms = WAIT_FOR_TEST_MS;
-    status = caller_ask(&with_timeout, resource_question("test_resource", a), &answer);
+    status = request_ask(&with_timeout, resource_question("test_resource", a), &answer);
     if (status != EXIT_DONE)
         return status;
     failed = number_of(answer, "failed");
     if (a->json) {
-        status = caller_print_answer(answer);
+        status = request_print_answer(answer);
         return status != EXIT_DONE || failed == 0 ? status : EXIT_FINDINGS;
     }
     print_checks(answer);
@@ -247,7 +250,7 @@ static enum exit_status run_resource_test(const struct arguments *a)
 
 enum exit_status cmd_resource(const struct arguments *a)
 {
-    static const struct act acts[] = {
+    static const struct action actions[] = {
         {"list", "", 1, 1, cmd_resources},
         {"add", " NAME KIND [\"SETTINGS\"]", 3, 4, run_resource_add},
         {"alter", " NAME \"SETTINGS\"", 3, 3, run_resource_alter},
@@ -257,5 +260,5 @@ enum exit_status cmd_resource(const struct arguments *a)
         {NULL, NULL, 0, 0, NULL},
     };
 
-    return act_run(a, "resource", acts);
+    return action_run(a, "resource", actions);
 }

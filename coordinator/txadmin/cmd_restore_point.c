@@ -1,4 +1,4 @@
-/* cmd_restore_point: creates, lists and shows restore points. See txadmin.h. */
+/* cmd_restore_point: creates, lists and shows restore points. */
 #include "coordinator/txadmin/cmd_restore_point.h"
 
 #include <ctype.h>
@@ -11,7 +11,9 @@
 #include <unistd.h>
 
 #include "coordinator/txadmin/output.h"
+#include "coordinator/txadmin/request.h"
 #include "coordinator/txadmin/save.h"
+#include "coordinator/txadmin/table.h"
 #include "libtx/client/servers.h"
 #include "libtx/libtx.h"
 #include "libtx/shared/protocol/protocol.h"
@@ -19,9 +21,14 @@
 #include "libtx/shared/util/json.h"
 #include "libtx/shared/util/utf8.h"
 
-/* A directory of restore points. */
+enum {
+    CATALOG_VERSION = 1,
+    DESCRIPTION_LIMIT = 1 << 20, /* bytes */
+    POINTS_TIMEOUT_MS = 30000,   /* covers the checks, waiting for another attempt, and the commit pause */
+};
 
-enum { CATALOG_VERSION = 1, DESCRIPTION_LIMIT = 1 << 20 /* bytes */ };
+/* The catalog: a directory of restore points. Each has its ledger in TARGET.ledger, and its description in
+ * TARGET.json. The description is written last, so every point that has one is complete. */
 
 bool catalog_open(const struct arguments *a, bool for_writing, char dir[CATALOG_DIR_SIZE])
 {
@@ -169,9 +176,7 @@ static bool catalog_read(const char *dir, cJSON *points)
     return is_whole;
 }
 
-/* Functions that the commands restore-point and snapshot share. */
-
-enum { POINTS_TIMEOUT_MS = 30000 /* covers the checks, waiting for another attempt, and the commit pause */ };
+/* What restore-point and snapshot share */
 
 /* Adds the comma-separated resource names as the array "without". Returns false if a name is invalid. */
 static bool add_without(cJSON *to, const char *names)
@@ -194,7 +199,7 @@ static bool add_without(cJSON *to, const char *names)
 enum exit_status points_fail(const struct arguments *a, enum exit_status status)
 {
     if (a->json)
-        caller_print_failure(status == EXIT_USAGE ? TX_EINVAL : TX_EIO);
+        request_print_failure(status == EXIT_USAGE ? TX_EINVAL : TX_EIO);
     return status;
 }
 
@@ -205,7 +210,7 @@ unsigned points_timeout_ms(const struct arguments *a)
 
 enum exit_status points_ask(const struct arguments *a, const char *command, const char *name, cJSON **answer)
 {
-    cJSON *question = caller_question(command);
+    cJSON *question = request_question(command);
     struct arguments with_timeout = *a;
     enum exit_status status;
 
@@ -218,13 +223,13 @@ enum exit_status points_ask(const struct arguments *a, const char *command, cons
     with_timeout.timeout_ms = points_timeout_ms(a);
     cJSON_AddStringToObject(question, "name", name);
     json_add_number(question, "max_pause_ms", a->max_pause_ms);
-    status = caller_ask(&with_timeout, question, answer);
+    status = request_ask(&with_timeout, question, answer);
     if (status == EXIT_DONE)
         (void)add_without(*answer, a->without);
     return status;
 }
 
-/* @MAIN PART */
+/* Creating and printing restore points */
 
 /* created_text() and without_text() each return a static buffer, which their next call overwrites. */
 static const char *created_text(const cJSON *point)
@@ -275,7 +280,7 @@ static enum exit_status point_print(const struct arguments *a, cJSON *point)
 
     if (a->json) {
         cJSON_AddTrueToObject(point, "ok");
-        return caller_print_answer(point);
+        return request_print_answer(point);
     }
     clean_texts(point);
     printf("Target:   %s\nCreated:  %s\nPause:    %s\nLedger:   %s\nLeft out: %s\n", json_text(point, "target"),
@@ -342,7 +347,7 @@ static enum exit_status points_list(const struct arguments *a, char *dir)
     if (!is_whole)
         cJSON_AddStringToObject(answer, "error", complaint());
     if (a->json)
-        return caller_print_answer(answer);
+        return request_print_answer(answer);
     points_print(points, dir);
     cJSON_Delete(answer);
     return is_whole ? EXIT_DONE : EXIT_REFUSED;

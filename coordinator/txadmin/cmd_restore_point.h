@@ -1,6 +1,5 @@
-/* cmd_restore_point: a directory of restore points. Each has its ledger in TARGET.ledger, and its description
- * in TARGET.json. The description is written last, so every point that has one is complete. The functions print
- * their own errors. */
+/* cmd_restore_point: what the commands restore-point and snapshot share, and the directory of restore points.
+ * The functions print their own errors. */
 #ifndef ASSENT_TXADMIN_CMD_RESTORE_POINT_H
 #define ASSENT_TXADMIN_CMD_RESTORE_POINT_H
 
@@ -16,11 +15,9 @@ enum { CATALOG_DIR_SIZE = PATH_MAX - 128 };
  * is writable. */
 bool catalog_open(const struct arguments *a, bool for_writing, char dir[CATALOG_DIR_SIZE]);
 
-/* Functions that the commands restore-point and snapshot share. */
-
 /* Returns --timeout, or its default for restore points and snapshots. */
 unsigned points_timeout_ms(const struct arguments *a);
-/* Like caller_ask(), but adds --without and --max-pause to the question. Copies the list "without" into the
+/* Like request_ask(), but adds --without and --max-pause to the question. Copies the list "without" into the
  * answer. */
 enum exit_status points_ask(const struct arguments *a, const char *command, const char *name, cJSON **answer);
 /* With --json, prints the last message of complain() as JSON. Returns `status`. */

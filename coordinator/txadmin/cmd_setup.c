@@ -1,165 +1,21 @@
-/* cmd_setup: the steps of the command setup, in their order. See setup/setup.h. */
+/* cmd_setup: the steps of the command setup, in their order. See setup.h. */
+#include <limits.h>
 #include <poll.h>
 #include <sodium.h>
+#include <stdio.h>
 #include <string.h>
-#include <unistd.h>
 
+#include "coordinator/txadmin/list.h"
 #include "coordinator/txadmin/output.h"
+#include "coordinator/txadmin/request.h"
 #include "coordinator/txadmin/setup.h"
-#include "libtx/shared/util/conninfo.h"
 #include "libtx/shared/util/json.h"
-#include "libtx/shared/util/textfile.h"
-
-/* Reads the databases and applications from the options or the terminal, and checks them. See setup.h. */
-
-static int read_settings(const struct setup *s, struct setup_database *d, const char *text, struct tx_error *e)
-{
-    int rc;
-
-    if (secret_within(text))
-        return err_set(e, TX_EINVAL, "leave the password out. Setup creates one, or uses your passfile=FILE");
-    rc = d->is_mariadb ? setup_read_mariadb(d, text, e) : setup_read_postgresql(s, d, text, e);
-    return rc == TX_OK ? setup_check_pairs("the settings", d->settings, e) : rc;
-}
-
-/* `text` is "NAME KIND SETTINGS". */
-static int parse_database(const struct setup *s, struct setup_database *d, const char *text, struct tx_error *e)
-{
-    int settings_at = 0;
-
-    if (sscanf(text, "%63s%*[ \t]%15s %n", d->name, d->kind, &settings_at) != 2 || !wire_name_valid(d->name))
-        return err_set(e, TX_EINVAL,
-                       "a database is NAME KIND SETTINGS, as in " SETUP_EXAMPLE
-                       ". NAME has up to %d letters, digits and _ . -",
-                       NAME_LIMIT);
-    d->is_mariadb = strcmp(d->kind, "mariadb") == 0;
-    if (!d->is_mariadb && strcmp(d->kind, "postgresql") != 0)
-        return err_set(e, TX_EINVAL, "%s: the kind must be postgresql or mariadb, as in " SETUP_EXAMPLE,
-                       d->name);
-    return read_settings(s, d, text + settings_at, e) == TX_OK ? TX_OK : err_wrap(e, TX_EINVAL, "%s", d->name);
-}
-
-static int add_database(struct setup *s, const char *text, struct tx_error *e)
-{
-    struct setup_database d = {0};
-    size_t used = strlen(s->resources);
-
-    if (parse_database(s, &d, text, e) != TX_OK)
-        return TX_EINVAL;
-    if (grant_has(s->resources, d.name))
-        return err_set(e, TX_EINVAL, "%s is given twice. Each database needs a name of its own", d.name);
-    snprintf(s->resources + used, sizeof s->resources - used, "%s%s", used > 0 ? "," : "", d.name);
-    s->databases[s->n_databases++] = d;
-    return TX_OK;
-}
-
-/* Asks a question on the terminal. An empty answer selects `fallback`. */
-static int ask_operator(const char *question, const char *fallback, char out[SETUP_TEXT_SIZE],
-                        struct tx_error *e)
-{
-    char line[SETUP_TEXT_SIZE];
-    const char *answer;
-
-    fprintf(stderr, *fallback != '\0' ? "%s [%s]: " : "%s%s: ", question, fallback);
-    if (fgets(line, sizeof line, stdin) == NULL || strchr(line, '\n') == NULL)
-        return err_set(e, TX_EINVAL, "the answer is missing or too long; nothing was done");
-    line[strcspn(line, "\r\n")] = '\0';
-    answer = textfile_trim(line);
-    snprintf(out, SETUP_TEXT_SIZE, "%s", *answer != '\0' ? answer : fallback);
-    return TX_OK;
-}
-
-/* Prints an error for an invalid answer but still succeeds, so that the operator can try again. */
-static int ask_for_database(struct setup *s, const char *name, struct tx_error *e)
-{
-    char kind[SETUP_TEXT_SIZE], settings[SETUP_TEXT_SIZE], text[3 * SETUP_TEXT_SIZE];
-
-    if (ask_operator("  Kind, postgresql or mariadb", "postgresql", kind, e) != TX_OK)
-        return TX_EINVAL;
-    snprintf(text, sizeof text, "host=localhost port=%d dbname=%s", strcmp(kind, "mariadb") == 0 ? 3306 : 5432,
-             name);
-    if (ask_operator("  Settings", text, settings, e) != TX_OK)
-        return TX_EINVAL;
-    snprintf(text, sizeof text, "%s %s %s", name, kind, settings);
-    if (add_database(s, text, e) != TX_OK)
-        complain("%s", e->msg);
-    return TX_OK;
-}
-
-static int ask_for_databases(struct setup *s, struct tx_error *e)
-{
-    char name[SETUP_TEXT_SIZE] = "";
-    int rc = TX_OK;
-
-    while (rc == TX_OK && s->n_databases < SETUP_DATABASE_LIMIT) {
-        rc = ask_operator("Name for a database to add, such as bank_a (Enter: no more)", "", name, e);
-        if (rc != TX_OK || *name == '\0')
-            break;
-        rc = ask_for_database(s, name, e);
-    }
-    return rc;
-}
-
-static int read_applications(struct setup *s, struct tx_error *e)
-{
-    if (s->options->applications != NULL)
-        snprintf(s->applications, sizeof s->applications, "%s", s->options->applications);
-    else if (isatty(STDIN_FILENO) && ask_operator("Database users of your applications, separated by commas",
-                                                  "", s->applications, e) != TX_OK)
-        return TX_EINVAL;
-    if (*s->applications == '\0')
-        return err_set(e, TX_EINVAL,
-                       "name the database users of your applications, as in --applications app,billing");
-    return setup_check_text("--applications", s->applications, e);
-}
-
-static int check_addresses(const struct setup_options *o, struct tx_error *e)
-{
-    const char *const addresses[] = {o->listen, o->agent_listen};
-
-    for (size_t i = 0; i < 2; i++) {
-        if (addresses[i] != NULL && setup_check_text("an address", addresses[i], e) != TX_OK)
-            return TX_EINVAL;
-    }
-    return TX_OK;
-}
-
-int setup_read_plan(struct setup *s, struct tx_error *e)
-{
-    int rc = check_addresses(s->options, e);
-
-    for (size_t i = 0; rc == TX_OK && i < s->options->n_databases; i++)
-        rc = add_database(s, s->options->databases[i], e);
-    if (rc == TX_OK && s->n_databases == 0 && isatty(STDIN_FILENO))
-        rc = ask_for_databases(s, e);
-    if (rc != TX_OK)
-        return rc;
-    if (s->n_databases > 0)
-        return read_applications(s, e);
-    if (!setup_has_file(s, "keys") || s->options->print_sql || s->options->applications != NULL)
-        return err_set(e, TX_EINVAL, "name at least one database, as in --database " SETUP_EXAMPLE);
-    return TX_OK;
-}
-
-int setup_collect_database(void *options, const char *rest, const char *value, struct tx_error *e)
-{
-    struct setup_options *o = options;
-
-    (void)rest;
-    if (o->n_databases == SETUP_DATABASE_LIMIT)
-        return err_set(e, TX_EINVAL, "one run takes at most %d databases. Run setup again for more",
-                       SETUP_DATABASE_LIMIT);
-    o->databases[o->n_databases++] = value;
-    return TX_OK;
-}
-
-/* @MAIN PART */
 
 enum { START_TIMEOUT_MS = 60000, LIST_POLL_MS = 100 };
 
 static enum exit_status setup_failed(const struct arguments *a, const struct tx_error *e)
 {
-    return caller_report_error(a, e->code == TX_EINVAL ? EXIT_USAGE : EXIT_REFUSED, e);
+    return request_report_error(a, e->code == TX_EINVAL ? EXIT_USAGE : EXIT_REFUSED, e);
 }
 
 /* Prepares the databases before it writes the settings, so a mistyped database never reaches the agent. */
@@ -186,7 +42,7 @@ typedef bool list_condition(const cJSON *answer, const char *wanted, unsigned wa
 static enum exit_status await_list(const struct arguments *a, const char *name, list_condition *is_complete,
                                    const char *wanted, cJSON **answer)
 {
-    cJSON *question = caller_question(name);
+    cJSON *question = request_question(name);
     enum exit_status status = list_fetch(a, question, name, answer);
 
     for (unsigned ms = 0; status == EXIT_DONE && !is_complete(*answer, wanted, ms) && ms < a->timeout_ms;
@@ -230,12 +86,12 @@ static enum exit_status extend_grant(const struct setup *s, const struct argumen
     if (grant_join(json_text(k, "resources"), s->resources, joined, NULL) == TX_OK &&
         strcmp(joined, json_text(k, "resources")) == 0)
         return EXIT_DONE;
-    question = caller_question("key_add");
+    question = request_question("key_add");
     cJSON_AddStringToObject(question, "name", json_text(k, "name"));
     cJSON_AddStringToObject(question, "roles", json_text(k, "roles"));
     cJSON_AddStringToObject(question, "key", json_text(k, "key"));
     cJSON_AddStringToObject(question, "resources", s->resources);
-    status = caller_ask(a, question, &answer);
+    status = request_ask(a, question, &answer);
     if (status == EXIT_DONE)
         cJSON_Delete(answer);
     return status;
@@ -299,7 +155,7 @@ static void explain_failed_logins(const struct setup *s, const cJSON *answer)
 }
 
 /* Prints a shell command, with `word` quoted for the shell. */
-static void print_command(const char *before, const char *word, const char *after)
+static void print_shell_line(const char *before, const char *word, const char *after)
 {
     printf("  %s'", before);
     for (; *word != '\0'; word++) {
@@ -315,17 +171,17 @@ static void print_next_steps(const struct setup *s, const struct arguments *a)
     char path[PATH_MAX];
 
     printf("\nThe node is running. For txadmin:\n");
-    print_command("export ASSENT_IDENTITY=", a->identity, "");
+    print_shell_line("export ASSENT_IDENTITY=", a->identity, "");
     if (!s->is_system)
-        print_command("export ASSENT_KEYS=", a->keys, "");
+        print_shell_line("export ASSENT_KEYS=", a->keys, "");
     if (strcmp(a->coordinators, TXADMIN_DEFAULT_COORDINATOR) != 0)
-        print_command("export ASSENT_COORDINATORS=", a->coordinators, "");
+        print_shell_line("export ASSENT_COORDINATORS=", a->coordinators, "");
     printf("Your application uses this key instead, which must belong to its user:\n");
-    print_command("ASSENT_IDENTITY=", setup_path(s, "app.key", path), "");
+    print_shell_line("ASSENT_IDENTITY=", setup_path(s, "app.key", path), "");
     if (s->is_system)
         return;
     printf("To stop the node:\n");
-    print_command("kill $(cat ", s->directory, "/tx*d.pid)");
+    print_shell_line("kill $(cat ", s->directory, "/tx*d.pid)");
 }
 
 static enum exit_status start_agent_and_examine(const struct setup *s, const struct arguments *a)

@@ -1,7 +1,5 @@
 /* cmd_snapshot: makes the agents export snapshots as of one moment, and keeps them open by regular renewals
- * until txadmin exits. See txadmin.h. */
-#include "coordinator/txadmin/cmd_snapshot.h"
-
+ * until txadmin exits. */
 #include <errno.h>
 #include <signal.h>
 #include <spawn.h>
@@ -13,18 +11,25 @@
 
 #include "coordinator/txadmin/cmd_restore_point.h"
 #include "coordinator/txadmin/output.h"
+#include "coordinator/txadmin/request.h"
+#include "coordinator/txadmin/table.h"
 #include "coordinator/txadmin/txadmin.h"
 #include "libtx/shared/db/postgresql_snapshot.h"
 #include "libtx/shared/protocol/protocol.h"
 #include "libtx/shared/util/buf.h"
 
-/* Starts the operator's command for one database of a snapshot. */
+enum {
+    RENEW_S = 5,
+    RENEW_ATTEMPTS = 4, /* give up after this many failed renewals in a row; a failover causes fewer */
+};
 
-/* The values that the command receives. Only validated names get a placeholder, because an argument may be a
+/* Starting the operator's program for one database. It runs directly, without a shell. */
+
+/* The values that the program receives. Only validated names get a placeholder, because an argument may be a
  * shell script, where other text could inject commands. */
 static const struct {
     const char *field, *variable, *placeholder;
-} command_values[] = {
+} program_values[] = {
     {"resource", "ASSENT_RESOURCE", "{resource}"},
     {"snapshot", "ASSENT_SNAPSHOT", "{snapshot}"},
     {"host", "PGHOST", NULL},
@@ -33,14 +38,14 @@ static const struct {
 };
 
 /* Exports the resource's values as environment variables. Returns 0 or an errno value. */
-static int command_set_environment(const cJSON *resource)
+static int program_set_environment(const cJSON *resource)
 {
-    for (size_t i = 0; i < sizeof command_values / sizeof *command_values; i++) {
-        const char *value = json_text(resource, command_values[i].field);
+    for (size_t i = 0; i < sizeof program_values / sizeof *program_values; i++) {
+        const char *value = json_text(resource, program_values[i].field);
 
-        if (command_values[i].placeholder != NULL && !wire_name_valid(value))
+        if (program_values[i].placeholder != NULL && !wire_name_valid(value))
             return EPROTO;
-        if (setenv(command_values[i].variable, value, 1) < 0)
+        if (setenv(program_values[i].variable, value, 1) < 0)
             return errno;
     }
     /* PGHOSTADDR and PGSERVICE would override PGHOST. */
@@ -52,11 +57,11 @@ static int command_set_environment(const cJSON *resource)
 /* Appends the value of the placeholder at `text`, or else one byte. Returns how many bytes it has read. */
 static size_t word_put_next(struct buf *out, const char *text, const cJSON *resource)
 {
-    for (size_t i = 0; command_values[i].placeholder != NULL; i++) {
-        const char *value = json_text(resource, command_values[i].field);
-        size_t n = strlen(command_values[i].placeholder);
+    for (size_t i = 0; program_values[i].placeholder != NULL; i++) {
+        const char *value = json_text(resource, program_values[i].field);
+        size_t n = strlen(program_values[i].placeholder);
 
-        if (strncmp(text, command_values[i].placeholder, n) == 0) {
+        if (strncmp(text, program_values[i].placeholder, n) == 0) {
             buf_put_bytes(out, value, strlen(value));
             return n;
         }
@@ -74,7 +79,7 @@ static void word_put(struct buf *out, const char *word, const cJSON *resource)
 
 /* Writes the expanded arguments, each ending in NUL, and returns their number. Adds --snapshot for pg_dump,
  * which would otherwise silently take a snapshot of its own. */
-static size_t command_expand(struct buf *out, char *const *words, const cJSON *resource)
+static size_t program_expand(struct buf *out, char *const *words, const cJSON *resource)
 {
     size_t n = 1, added = strcmp(basename(words[0]), "pg_dump") == 0;
 
@@ -86,7 +91,7 @@ static size_t command_expand(struct buf *out, char *const *words, const cJSON *r
     return n + added;
 }
 
-static int command_spawn(pid_t *pid, char *text, size_t n)
+static int program_spawn(pid_t *pid, char *text, size_t n)
 {
     char **argv = calloc(n + 1, sizeof *argv), *word = text;
     posix_spawnattr_t attributes;
@@ -109,29 +114,24 @@ static int command_spawn(pid_t *pid, char *text, size_t n)
 
 /* `resource` is an item of the snapshot's "resources". Returns the child's pid, or prints an error and returns
  * 0. */
-static pid_t command_start(char *const *words, const cJSON *resource)
+static pid_t program_start(char *const *words, const cJSON *resource)
 {
-    int rc = command_set_environment(resource);
+    int rc = program_set_environment(resource);
     struct buf text;
     pid_t pid = 0;
     size_t n;
 
     buf_init(&text);
-    n = command_expand(&text, words, resource);
+    n = program_expand(&text, words, resource);
     if (rc == 0)
-        rc = text.failed ? ENOMEM : command_spawn(&pid, (char *)text.data, n);
+        rc = text.failed ? ENOMEM : program_spawn(&pid, (char *)text.data, n);
     buf_release(&text);
     if (rc != 0)
         complain("%s: cannot run %s: %s", json_text(resource, "resource"), words[0], strerror(rc));
     return rc == 0 ? pid : 0;
 }
 
-/* @MAIN PART */
-
-enum {
-    RENEW_S = 5,
-    RENEW_ATTEMPTS = 4, /* give up after this many failed renewals in a row; a failover causes fewer */
-};
+/* Keeping the snapshots open */
 
 struct open_snapshot {
     struct arguments arguments; /* without --json, so that later failures go to standard error */
@@ -146,7 +146,7 @@ static bool snapshot_send(const struct open_snapshot *s, const char *command)
     enum exit_status status;
 
     cJSON_AddStringToObject(question, "verb", command);
-    status = caller_ask(&s->arguments, question, &answer);
+    status = request_ask(&s->arguments, question, &answer);
     cJSON_Delete(answer);
     return status == EXIT_DONE;
 }
@@ -155,7 +155,7 @@ static bool snapshot_send(const struct open_snapshot *s, const char *command)
  * An older agent or leader cannot check that, which is only a warning. */
 static bool snapshot_verify(const struct open_snapshot *s, const cJSON *resource)
 {
-    cJSON *question = caller_question("snapshot_keep"), *answer = NULL;
+    cJSON *question = request_question("snapshot_keep"), *answer = NULL;
     const char *name = json_text(resource, "resource");
     struct arguments patient = s->arguments;
     const cJSON *result;
@@ -165,7 +165,7 @@ static bool snapshot_verify(const struct open_snapshot *s, const cJSON *resource
     cJSON_AddTrueToObject(question, "verify");
     cJSON_AddItemToArray(cJSON_AddArrayToObject(question, "resources"), cJSON_Duplicate(resource, true));
     patient.timeout_ms = points_timeout_ms(&patient);
-    if (caller_ask(&patient, question, &answer) != EXIT_DONE) {
+    if (request_ask(&patient, question, &answer) != EXIT_DONE) {
         complain(
             "%s: cannot check whether a table was rewritten meanwhile, so a dump may lack rows; take a new one",
             name);
@@ -196,10 +196,10 @@ static int snapshot_wait(struct open_snapshot *s)
     return number < 0 || number == SIGALRM || number == SIGCHLD ? 0 : number;
 }
 
-/* Runs the command for one database. A failed renewal does not stop it, because a later one may succeed. */
+/* Runs the program for one database. A failed renewal does not stop it, because a later one may succeed. */
 static bool snapshot_run(struct open_snapshot *s, const cJSON *resource)
 {
-    pid_t pid = command_start(s->arguments.command, resource);
+    pid_t pid = program_start(s->arguments.program, resource);
     bool is_stopped = false;
     int status = 0;
 
@@ -213,14 +213,14 @@ static bool snapshot_run(struct open_snapshot *s, const cJSON *resource)
     }
     if (is_stopped || WIFSIGNALED(status))
         complain("%s: %s was interrupted by a signal", json_text(resource, "resource"),
-                 s->arguments.command[0]);
+                 s->arguments.program[0]);
     else if (status != 0)
-        complain("%s: %s exited with status %d", json_text(resource, "resource"), s->arguments.command[0],
+        complain("%s: %s exited with status %d", json_text(resource, "resource"), s->arguments.program[0],
                  WEXITSTATUS(status));
     return status == 0 && !is_stopped;
 }
 
-/* A changed table does not stop the later commands, because the operator may not need that table. */
+/* A changed table does not stop the later programs, because the operator may not need that table. */
 static enum exit_status snapshot_run_all(struct open_snapshot *s)
 {
     enum exit_status status = EXIT_DONE;
@@ -270,7 +270,7 @@ static void snapshot_print(const cJSON *answer)
 static enum exit_status snapshot_offer(struct open_snapshot *s, bool json)
 {
     if (json)
-        (void)caller_print_answer(cJSON_Duplicate(s->answer, true));
+        (void)request_print_answer(cJSON_Duplicate(s->answer, true));
     else
         snapshot_print(s->answer);
     fflush(stdout);
@@ -303,7 +303,7 @@ enum exit_status cmd_snapshot(const struct arguments *a)
     struct open_snapshot s = {.arguments = *a};
     enum exit_status status;
 
-    if (a->command != NULL && (a->command[0] == NULL || a->json)) {
+    if (a->program != NULL && (a->program[0] == NULL || a->json)) {
         complain(a->json ? "--json cannot be combined with a command" : "a command must follow --");
         return points_fail(a, EXIT_USAGE);
     }
@@ -312,7 +312,7 @@ enum exit_status cmd_snapshot(const struct arguments *a)
         return status;
     s.arguments.json = false;
     snapshot_take_signals(&s.signals);
-    status = a->command != NULL ? snapshot_run_all(&s) : snapshot_offer(&s, a->json);
+    status = a->program != NULL ? snapshot_run_all(&s) : snapshot_offer(&s, a->json);
     if (!snapshot_send(&s, "snapshot_close"))
         complain("the agents close the remaining snapshots within %s", age_text(POINT_LEASE_MS));
     cJSON_Delete(s.answer);

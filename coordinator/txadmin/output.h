@@ -1,52 +1,33 @@
-/* output: collects cells, then prints them in aligned columns. On a terminal, lines that are too wide are cut,
- * not wrapped. */
+/* output: prints errors, formats values, and asks the operator for confirmations. */
 #ifndef ASSENT_TXADMIN_OUTPUT_H
 #define ASSENT_TXADMIN_OUTPUT_H
 
-#include <stdbool.h>
-#include <stddef.h>
-#include <stdint.h>
-
 #include "coordinator/txadmin/txadmin.h"
 
-enum { TABLE_COLUMNS = 12 };
+/* Prints "txadmin: …" as one line on standard error. */
+void complain(const char *format, ...) __attribute__((format(printf, 1, 2)));
+/* Returns the last text of complain(). */
+const char *complaint(void);
 
-struct table {
-    size_t columns, cells, cap;
-    char **text;               /* the cells, row by row, starting with the headings */
-    bool right[TABLE_COLUMNS]; /* whether the column is aligned right */
-};
+/* Replaces characters that could control the terminal, or break a table, in all texts of an answer. */
+void clean_texts(cJSON *answer);
+/* Reads a number from an answer. Returns 0 if the member is missing or is not a number. */
+uint64_t number_of(const cJSON *o, const char *name);
 
-/* Starts a table. The headings are separated by "|"; a column whose heading starts with ">" is aligned right.
- */
-void table_init(struct table *t, const char *headings);
-/* Adds a copy of the cell. Replaces characters that could control the terminal by blanks. A row is complete
- * when it has as many cells as there are headings. */
-void table_add(struct table *t, const char *cell);
-void table_add_number(struct table *t, uint64_t v);
-bool table_empty(const struct table *t);
-/* Prints the table to standard output, unless it has no rows, and frees it. */
-void table_print(struct table *t);
+/* Formats a duration, such as "250ms", "3m12s" or "2d4h". The result stays valid for the next seven calls of
+ * this function and count_text(). */
+const char *age_text(uint64_t ms);
+/* Returns "-" for an empty text. */
+const char *or_dash(const char *text);
+/* Formats a count, such as "1 session" or "2 sessions". The result stays valid as long as that of
+ * age_text(). */
+const char *count_text(uint64_t n, const char *what);
 
-/* Fetches and prints a list page by page, for the commands that print a table. */
-
-struct list {
-    const char *name;    /* name of the JSON array in the answer */
-    const char *columns; /* headings, in the format of table_init() */
-    void (*add_row)(struct table *table, const cJSON *item);
-    const char *none; /* printed if the list is empty */
-};
-
-/* Fetches all pages, up to a->limit items. After EXIT_DONE the caller frees *answer: the first page, with the
- * items of all pages in it. */
-enum exit_status list_fetch(const struct arguments *a, const cJSON *question, const char *name, cJSON **answer);
-/* Fetches the list as list_fetch() does, and prints it as a table, or as JSON with --json. Frees the question.
- */
-enum exit_status list_print(const struct arguments *a, cJSON *question, const struct list *l);
-/* Prints the answer of list_fetch() as a table. */
-void list_print_table(const cJSON *answer, const struct list *l);
-
-/* Moves all items of the array `from` to the end of `to`. Frees them if `to` is NULL. */
-void list_move_items(cJSON *from, cJSON *to);
+/* Returns EXIT_DONE if there is a terminal to ask on. Otherwise tells the user to pass --yes. */
+enum exit_status confirm_possible(void);
+/* Asks the question on the terminal. Returns EXIT_DONE if the operator types "yes". */
+enum exit_status confirm(const char *question);
+/* Like confirm(), but the operator must type `word` instead of "yes". */
+enum exit_status confirm_word(const char *question, const char *word);
 
 #endif

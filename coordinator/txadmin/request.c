@@ -1,87 +1,15 @@
-/* request: sends one question to the coordinator group, and turns the result into output and an exit status.
- * See txadmin.h.
- */
+/* request: see request.h. */
 #include "coordinator/txadmin/request.h"
 
-#include <errno.h>
-#include <limits.h>
 #include <poll.h>
 #include <stdio.h>
 #include <string.h>
-#include <unistd.h>
 
-#include "coordinator/txadmin/txadmin.h"
+#include "coordinator/txadmin/credentials.h"
+#include "coordinator/txadmin/output.h"
 #include "libtx/client/rpc_admin.h"
-#include "libtx/shared/net/keys.h"
 #include "libtx/shared/util/json.h"
 #include "libtx/shared/util/utf8.h"
-
-/* Txadmin's own key, and the coordinators' keys that it trusts. See txadmin.h. */
-
-static struct security credentials;
-static bool is_open;
-
-int credentials_find(const struct arguments *a, const char *name, struct security_options *out,
-                     struct tx_error *e)
-{
-    static char path[PATH_MAX];
-    const char *keys, *slash;
-    int rc;
-
-    *out = (struct security_options){
-        .identity = a->identity, .keys = a->keys, .insecure = a->insecure, .purpose = "txadmin"};
-    rc = security_environment(out, e);
-    if (rc != TX_OK || out->identity != NULL || out->insecure)
-        return rc;
-    keys = out->keys != NULL ? out->keys : SECURITY_KEYS_FILE;
-    slash = strrchr(keys, '/');
-    snprintf(path, sizeof path, "%.*s%s", slash != NULL ? (int)(slash + 1 - keys) : 0, keys, name);
-    if (access(path, R_OK) == 0) {
-        out->identity = path;
-        return TX_OK;
-    }
-    if (errno == EACCES)
-        return err_set(e, TX_EINVAL,
-                       "identity: you may not read %s. Use sudo, or name your own key with --identity FILE or "
-                       "ASSENT_IDENTITY",
-                       path);
-    return err_set(
-        e, TX_EINVAL,
-        "identity: txadmin needs a key of its own. Name yours with --identity FILE or ASSENT_IDENTITY. "
-        "If you have none, txadmin setup or txadmin keygen FILE creates one. For local tests, use --insecure");
-}
-
-/* Reads the files only once, since one run may ask many questions. */
-static int credentials_load(const struct arguments *a, struct tx_error *e)
-{
-    struct security_options options;
-    int rc;
-
-    if (is_open)
-        return TX_OK;
-    rc = credentials_find(a, "ops.key", &options, e);
-    if (rc == TX_OK)
-        rc = security_open(&credentials, &options, e);
-    is_open = rc == TX_OK;
-    return rc;
-}
-
-int credentials_open(const struct arguments *a, const struct security **out, struct tx_error *e)
-{
-    int rc = credentials_load(a, e);
-
-    *out = &credentials;
-    return rc == TX_OK ? security_check_address(&credentials, "coordinators", a->coordinators, e) : rc;
-}
-
-void credentials_close(void)
-{
-    if (is_open)
-        security_release(&credentials);
-    is_open = false;
-}
-
-/* @MAIN PART */
 
 enum {
     ASK_PAUSE_MS = 200, /* the pause before a question is repeated */
@@ -174,7 +102,7 @@ static void complain_of_silence(const struct arguments *a, const struct rpc_atte
                  age_text(a->timeout_ms));
 }
 
-static enum exit_status complain_of_call(struct asking *q, const struct rpc *rpc)
+static enum exit_status complain_of_rpc(struct asking *q, const struct rpc *rpc)
 {
     int code = q->error.code;
     bool all_refused = code == TX_EREFUSED || (code == TX_EDENIED && rpc->reply.type != WIRE_ERROR);
@@ -213,7 +141,7 @@ static enum exit_status ask_group(struct asking *q)
     if (q->unsure != NULL && (q->answer == NULL || q->is_passing))
         move_answer(&q->answer, &q->unsure);
     cJSON_Delete(q->unsure);
-    status = q->answer != NULL ? EXIT_DONE : complain_of_call(q, &rpc);
+    status = q->answer != NULL ? EXIT_DONE : complain_of_rpc(q, &rpc);
     rpc_end(&rpc);
     return status;
 }
@@ -234,26 +162,26 @@ static enum exit_status connect_and_ask(struct asking *q)
     return status;
 }
 
-void caller_print_failure(int code)
+void request_print_failure(int code)
 {
     cJSON *answer = cJSON_CreateObject();
 
     cJSON_AddFalseToObject(answer, "ok");
     cJSON_AddNumberToObject(answer, "code", code);
     cJSON_AddStringToObject(answer, "error", complaint());
-    (void)caller_print_answer(answer);
+    (void)request_print_answer(answer);
 }
 
-enum exit_status caller_report_error(const struct arguments *a, enum exit_status status,
-                                     const struct tx_error *e)
+enum exit_status request_report_error(const struct arguments *a, enum exit_status status,
+                                      const struct tx_error *e)
 {
     complain("%s", e->msg);
     if (a->json)
-        caller_print_failure(e->code);
+        request_print_failure(e->code);
     return status;
 }
 
-enum exit_status caller_exchange(const struct arguments *a, cJSON *question, cJSON **answer)
+enum exit_status request_exchange(const struct arguments *a, cJSON *question, cJSON **answer)
 {
     char *text = cJSON_PrintUnformatted(question);
     struct asking q = {.arguments = a,
@@ -270,7 +198,7 @@ enum exit_status caller_exchange(const struct arguments *a, cJSON *question, cJS
     cJSON_free(text);
     cJSON_Delete(question);
     if (status != EXIT_DONE && a->json)
-        caller_print_failure(q.error.code);
+        request_print_failure(q.error.code);
     *answer = q.answer;
     return status;
 }
@@ -289,7 +217,7 @@ static void complain_of_answer(const cJSON *answer)
         complain("%s", json_text(answer, "error"));
 }
 
-enum exit_status caller_check(const struct arguments *a, cJSON **answer)
+enum exit_status request_check(const struct arguments *a, cJSON **answer)
 {
     enum exit_status status;
 
@@ -298,7 +226,7 @@ enum exit_status caller_check(const struct arguments *a, cJSON **answer)
     if (json_is_true(*answer, "ok"))
         return EXIT_DONE;
     if (a->json) {
-        status = caller_print_answer(*answer);
+        status = request_print_answer(*answer);
     } else {
         complain_of_answer(*answer);
         cJSON_Delete(*answer);
@@ -308,14 +236,14 @@ enum exit_status caller_check(const struct arguments *a, cJSON **answer)
     return status;
 }
 
-enum exit_status caller_ask(const struct arguments *a, cJSON *question, cJSON **answer)
+enum exit_status request_ask(const struct arguments *a, cJSON *question, cJSON **answer)
 {
-    enum exit_status status = caller_exchange(a, question, answer);
+    enum exit_status status = request_exchange(a, question, answer);
 
-    return status == EXIT_DONE ? caller_check(a, answer) : status;
+    return status == EXIT_DONE ? request_check(a, answer) : status;
 }
 
-enum exit_status caller_print_answer(cJSON *answer)
+enum exit_status request_print_answer(cJSON *answer)
 {
     char *text = cJSON_Print(answer);
     enum exit_status status = json_is_true(answer, "ok") ? EXIT_DONE : EXIT_REFUSED;
@@ -331,18 +259,18 @@ enum exit_status caller_print_answer(cJSON *answer)
     return status;
 }
 
-enum exit_status caller_print(const struct arguments *a, cJSON *question)
+enum exit_status request_print(const struct arguments *a, cJSON *question)
 {
     cJSON *answer;
-    enum exit_status status = caller_ask(a, question, &answer);
+    enum exit_status status = request_ask(a, question, &answer);
 
-    return status == EXIT_DONE ? caller_print_answer(answer) : status;
+    return status == EXIT_DONE ? request_print_answer(answer) : status;
 }
 
-enum exit_status caller_print_act(const struct arguments *a, cJSON *answer, const char *done)
+enum exit_status request_print_act(const struct arguments *a, cJSON *answer, const char *done)
 {
     if (a->json)
-        return caller_print_answer(answer);
+        return request_print_answer(answer);
     printf("%s\n", done);
     if (*json_text(answer, "note") != '\0')
         printf("%s\n", json_text(answer, "note"));
@@ -350,34 +278,18 @@ enum exit_status caller_print_act(const struct arguments *a, cJSON *answer, cons
     return EXIT_DONE;
 }
 
-enum exit_status caller_act(const struct arguments *a, cJSON *question, const char *done)
+enum exit_status request_act(const struct arguments *a, cJSON *question, const char *done)
 {
     cJSON *answer;
-    enum exit_status status = caller_ask(a, question, &answer);
+    enum exit_status status = request_ask(a, question, &answer);
 
-    return status == EXIT_DONE ? caller_print_act(a, answer, done) : status;
+    return status == EXIT_DONE ? request_print_act(a, answer, done) : status;
 }
 
-cJSON *caller_question(const char *command)
+cJSON *request_question(const char *command)
 {
     cJSON *question = cJSON_CreateObject();
 
     cJSON_AddStringToObject(question, "verb", command);
     return question;
-}
-
-/* Runs a command that has several actions. */
-
-enum exit_status act_run(const struct arguments *a, const char *command, const struct act *acts)
-{
-    for (const struct act *act = acts; act->name != NULL; act++) {
-        if (strcmp(act->name, a->operands[0]) != 0)
-            continue;
-        if (a->n_operands >= act->min && a->n_operands <= act->max)
-            return act->run(a);
-        complain("usage: txadmin [OPTION...] %s %s%s", command, act->name, act->operands);
-        return EXIT_USAGE;
-    }
-    complain("unknown action \"%s %s\"; see txadmin help %s", command, a->operands[0], command);
-    return EXIT_USAGE;
 }

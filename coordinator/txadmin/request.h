@@ -1,18 +1,34 @@
-/* request: runs a command that has several actions. The first operand selects one, as in "node remove". */
+/* request: sends one question to the coordinator group, and turns the result into output and an exit status. */
 #ifndef ASSENT_TXADMIN_REQUEST_H
 #define ASSENT_TXADMIN_REQUEST_H
 
 #include "coordinator/txadmin/txadmin.h"
+#include "libtx/shared/util/err.h"
 
-struct act {
-    const char *name;
-    const char *operands; /* printed after the name in the usage text */
-    int min, max;         /* number of operands, including the name of the action */
-    enum exit_status (*run)(const struct arguments *a);
-};
+/* Returns a new JSON question, {"verb": command}. */
+cJSON *request_question(const char *command);
+/* Sends a question and waits for the answer, at most for a->timeout_ms. Frees the question. After EXIT_DONE the
+ * caller frees *answer; unless --json was given, its texts are safe to print on a terminal. After any other
+ * status the error is already printed, with --json as an answer with "ok": false. */
+enum exit_status request_ask(const struct arguments *a, cJSON *question, cJSON **answer);
+/* Like request_ask(), but also returns EXIT_DONE for an answer with "ok": false, and cleans no texts. */
+enum exit_status request_exchange(const struct arguments *a, cJSON *question, cJSON **answer);
+/* Finishes what request_ask() does, after request_exchange() has returned EXIT_DONE. */
+enum exit_status request_check(const struct arguments *a, cJSON **answer);
 
-/* Runs the action that a->operands[0] names. The table ends with a NULL name. Returns EXIT_USAGE if the action
- * is unknown, or if the number of operands is wrong. */
-enum exit_status act_run(const struct arguments *a, const char *command, const struct act *acts);
+/* Like request_ask(), but prints the answer unchanged, for a command that runs with --json. */
+enum exit_status request_print(const struct arguments *a, cJSON *question);
+/* Prints an answer as JSON and frees it. Returns the exit status that follows from the answer. */
+enum exit_status request_print_answer(cJSON *answer);
+/* For --json: prints the last message of complain() as an answer with "ok": false. */
+void request_print_failure(int code);
+/* Prints the error, with --json also as an answer. Returns `status`. */
+enum exit_status request_report_error(const struct arguments *a, enum exit_status status,
+                                      const struct tx_error *e);
+/* For a command that changes something: sends the question, then prints `done` and the coordinator's note. With
+ * --json it prints the answer instead. */
+enum exit_status request_act(const struct arguments *a, cJSON *question, const char *done);
+/* Prints an answer as request_act() does, for a command that must read it first. Frees the answer. */
+enum exit_status request_print_act(const struct arguments *a, cJSON *answer, const char *done);
 
 #endif

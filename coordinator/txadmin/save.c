@@ -12,6 +12,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "coordinator/txadmin/output.h"
+#include "coordinator/txadmin/request.h"
 #include "libtx/client/servers.h"
 #include "libtx/shared/util/durable.h"
 #include "libtx/shared/util/json.h"
@@ -39,19 +41,19 @@ static size_t write_hex(FILE *f, const char *text)
 
 static enum exit_status piece_fetch(struct ledger_fetch *fetch, uint64_t at)
 {
-    cJSON *question = caller_question(fetch->command);
+    cJSON *question = request_question(fetch->command);
     enum exit_status status;
 
     json_add_number(question, "at", at);
     json_add_number(question, "number", number_of(fetch->answer, "number"));
     cJSON_Delete(fetch->answer);
-    status = caller_exchange(fetch->arguments, question, &fetch->answer);
+    status = request_exchange(fetch->arguments, question, &fetch->answer);
     if (status != EXIT_DONE)
         return status;
     fetch->is_dropped = at > 0 && cJSON_GetNumberValue(json_member(fetch->answer, "code")) == TX_EREFUSED &&
                         rpc_now_ms() + RESTART_PAUSE_MS < fetch->deadline_ms;
     if (!fetch->is_dropped)
-        return caller_check(fetch->arguments, &fetch->answer);
+        return request_check(fetch->arguments, &fetch->answer);
     cJSON_Delete(fetch->answer);
     fetch->answer = NULL;
     poll(NULL, 0, (int)randombytes_uniform(RESTART_PAUSE_MS));

@@ -54,7 +54,7 @@ struct setup {
     unsigned start_timeout_ms;
 };
 
-/* cmd_setup.c: the databases and applications to set up */
+/* setup_plan.c: the databases and applications to set up */
 
 /* Fills in the databases and applications from the options, and asks on a terminal for what is missing. */
 int setup_read_plan(struct setup *s, struct tx_error *e);
@@ -91,7 +91,7 @@ int setup_read_mariadb(struct setup_database *d, const char *text, struct tx_err
 int setup_run_psql(const struct setup *s, const struct setup_database *d, FILE *script, struct tx_error *e);
 int setup_run_mariadb(const struct setup *s, const struct setup_database *d, FILE *script, struct tx_error *e);
 
-/* setup_node.c: the node's directory. `name` is a file in it. */
+/* setup_files.c: the node's directory. `name` is a file in it. */
 
 /* Checks that a value fits into a settings file. `what` names it in the message. */
 int setup_check_text(const char *what, const char *text, struct tx_error *e);

@@ -43,14 +43,14 @@ int setup_read_mariadb(struct setup_database *d, const char *text, struct tx_err
 
 /* The client. It must not read option files: they can name another server, or change how the script runs. */
 
-struct client_command {
+struct client_options {
     const char *argv[32];
     size_t n;
     char port[8], password[SETUP_TEXT_SIZE], certificate[SETUP_TEXT_SIZE], key[SETUP_TEXT_SIZE];
 };
 
 /* Does nothing if the value is NULL or empty. */
-static void pass_option(struct client_command *c, const char *flag, const char *value)
+static void pass_option(struct client_options *c, const char *flag, const char *value)
 {
     if (value == NULL || *value == '\0')
         return;
@@ -69,7 +69,7 @@ static void take_option(const char *line, const char *prefix, char out[SETUP_TEX
 
 /* Takes the administrator's password and certificate from the option files. If that fails, the login does
  * without them. */
-static void read_option_files(struct client_command *c)
+static void read_option_files(struct client_options *c)
 {
     FILE *f = setup_capture_program((const char *const[]){"my_print_defaults", "client", "client-server",
                                                           "client-mariadb", "mysql", "mariadb-client", NULL});
@@ -101,7 +101,7 @@ static const char has_usual_port[] =
     " END IF";
 
 /* Makes the client connect as the agent does, and as securely. */
-static void pass_connection(struct client_command *c, const struct maria_settings *m)
+static void pass_connection(struct client_options *c, const struct maria_settings *m)
 {
     snprintf(c->port, sizeof c->port, "%u", m->port);
     pass_option(c, "--host", m->host);
@@ -121,7 +121,7 @@ static void pass_connection(struct client_command *c, const struct maria_setting
 
 static int run_client(const struct setup *s, const struct maria_settings *m, FILE *script, struct tx_error *e)
 {
-    struct client_command c = {.argv = {"mariadb", "--no-defaults", "-N", "--connect-timeout=30"}, .n = 4};
+    struct client_options c = {.argv = {"mariadb", "--no-defaults", "-N", "--connect-timeout=30"}, .n = 4};
     bool by_socket = m->host != NULL && setup_is_loopback(m->host) && m->port == USUAL_PORT &&
                      setup_may_use_socket(s, MARIADB_SOCKET);
     bool needs_no_password = by_socket || (m->host == NULL && s->is_system && s->options->admin == NULL);

@@ -1,174 +1,19 @@
 /* setup_node: the node's users, keys, passwords and settings. See setup.h. */
 #include <errno.h>
-#include <fcntl.h>
+#include <limits.h>
 #include <pwd.h>
 #include <sodium.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include "coordinator/txadmin/setup.h"
-#include "libtx/shared/util/conf_line.h"
 #include "libtx/shared/util/durable.h"
-#include "libtx/shared/util/textfile.h"
-#include "libtx/shared/util/utf8.h"
-
-/* Reads and writes the files in the node's directory. See setup.h. */
-
-enum { GIVEN_TEXT_LIMIT = 700 /* bytes; leaves room for what setup adds to a resource's settings */ };
-
-int setup_check_pairs(const char *what, const char *text, struct tx_error *e)
-{
-    if (strlen(text) > GIVEN_TEXT_LIMIT)
-        return err_set(e, TX_EINVAL, "%s must not be longer than %d bytes", what, GIVEN_TEXT_LIMIT);
-    for (const char *p = text; *p != '\0'; p += utf8_length(p)) {
-        if (utf8_visible_length(p) == 0)
-            return err_set(e, TX_EINVAL, "%s must be UTF-8 text without control characters", what);
-    }
-    return TX_OK;
-}
-
-int setup_check_text(const char *what, const char *text, struct tx_error *e)
-{
-    if (strchr(text, '"') != NULL)
-        return err_set(e, TX_EINVAL, "%s must not contain double quotes", what);
-    return setup_check_pairs(what, text, e);
-}
-
-void setup_quote(FILE *f, const char *text)
-{
-    fputc('\'', f);
-    for (; *text != '\0'; text++) {
-        if (*text == '\'' || *text == '\\')
-            fputc('\\', f);
-        fputc(*text, f);
-    }
-    fputc('\'', f);
-}
-
-const char *setup_path(const struct setup *s, const char *name, char out[PATH_MAX])
-{
-    snprintf(out, PATH_MAX, "%s/%s", s->directory, name);
-    return out;
-}
-
-bool setup_has_file(const struct setup *s, const char *name)
-{
-    char path[PATH_MAX];
-
-    return access(setup_path(s, name, path), F_OK) == 0;
-}
-
-int setup_write_file(const struct setup *s, const char *name, const char *text, mode_t mode,
-                     struct setup_owner owner, struct tx_error *e)
-{
-    char path[PATH_MAX], draft[PATH_MAX];
-    struct stat st;
-    int fd, rc = TX_OK;
-
-    if (stat(setup_path(s, name, path), &st) != 0)
-        st = (struct stat){.st_mode = mode, .st_uid = owner.uid, .st_gid = owner.gid};
-    setup_path(s, ".setup-XXXXXX", draft);
-    fd = mkostemp(draft, O_CLOEXEC);
-    if (fd < 0)
-        return err_set(e, TX_EIO, "cannot write in %s: %s", s->directory, strerror(errno));
-    if (dprintf(fd, "%s", text) < 0 || fchown(fd, st.st_uid, st.st_gid) != 0 ||
-        fchmod(fd, st.st_mode & 0777) != 0 || fsync(fd) != 0 || rename(draft, path) != 0) {
-        rc = err_set(e, TX_EIO, "cannot write %s: %s", path, strerror(errno));
-        unlink(draft);
-    } else if (durable_sync_name(path) != 0) {
-        rc = err_set(e, TX_EIO, "%s is written, but a crash may lose it: cannot sync its directory: %s", path,
-                     strerror(errno));
-    }
-    close(fd);
-    return rc;
-}
-
-struct setting_search {
-    const char *key;
-    char *value;     /* receives the key's value; may be NULL */
-    FILE *others;    /* receives all other lines; may be NULL */
-    char *resources; /* collects the names of all resources; may be NULL */
-};
-
-static int collect_resource(char resources[KEY_GRANT_LIMIT + 1], const char *key, struct tx_error *e)
-{
-    char before[KEY_GRANT_LIMIT + 1];
-
-    if (strncmp(key, "resource.", strlen("resource.")) != 0)
-        return TX_OK;
-    return grant_join(strcpy(before, resources), key + strlen("resource."), resources, e);
-}
-
-static int search_line(void *arg, char *line, unsigned number, struct tx_error *e)
-{
-    const struct setting_search *search = arg;
-    char *copy = strdup(line), *key = NULL, *value = NULL;
-    int rc = copy != NULL ? conf_line_split(copy, &key, &value, e) : err_set(e, TX_ENOMEM, "out of memory");
-    bool matches = rc == TX_OK && key != NULL && strcmp(key, search->key) == 0;
-
-    (void)number;
-    if (matches && search->value != NULL)
-        snprintf(search->value, SETUP_TEXT_SIZE, "%s", textfile_trim(value));
-    if (!matches && search->others != NULL)
-        fprintf(search->others, "%s\n", line);
-    if (rc == TX_OK && key != NULL && search->resources != NULL)
-        rc = collect_resource(search->resources, key, e);
-    free(copy);
-    return rc;
-}
-
-static int search_file(const struct setup *s, const char *name, struct setting_search search,
-                       struct tx_error *e)
-{
-    char path[PATH_MAX];
-    FILE *f = fopen(setup_path(s, name, path), "re");
-    int rc;
-
-    if (f == NULL)
-        return errno == ENOENT ? TX_OK : err_set(e, TX_EIO, "cannot read %s: %s", path, strerror(errno));
-    rc = textfile_each_line(f, path, search_line, &search, e);
-    fclose(f);
-    return rc;
-}
-
-int setup_read_setting(const struct setup *s, const char *name, const char *key, char out[SETUP_TEXT_SIZE],
-                       struct tx_error *e)
-{
-    return search_file(s, name, (struct setting_search){.key = key, .value = out}, e);
-}
-
-int setup_read_resources(struct setup *s, struct tx_error *e)
-{
-    return search_file(s, "txagentd.conf", (struct setting_search){.key = "", .resources = s->resources}, e);
-}
-
-int setup_write_setting(const struct setup *s, const char *name, const char *key, const char *value,
-                        struct tx_error *e)
-{
-    char *text = NULL;
-    size_t size;
-    FILE *f = open_memstream(&text, &size);
-    int rc;
-
-    if (f == NULL)
-        return err_set(e, TX_ENOMEM, "out of memory");
-    rc = search_file(s, name, (struct setting_search){.key = key, .others = f}, e);
-    /* Only a resource's pairs can contain a double quote. Each # in them is in single quotes. */
-    fprintf(f, strchr(value, '"') != NULL ? "%s = %s\n" : "%s = \"%s\"\n", key, value);
-    if (fclose(f) != 0)
-        rc = err_set(e, TX_ENOMEM, "out of memory");
-    if (rc == TX_OK)
-        rc = setup_write_file(s, name, text, 0644, SETUP_CALLER, e);
-    free(text);
-    return rc;
-}
-
-/* @MAIN PART */
 
 /* The first line of a keys file that setup has created. Purging the Debian packages looks for it too. */
-#define KEYS_MARK "# Created by txadmin setup."
+#define KEYS_FIRST_LINE "# Created by txadmin setup."
 #define ANY_SERVER "*:*:*:*:" /* matches every connection in libpq's password file */
 /* Servers that validate passwords demand several kinds of characters. The secret is what follows this. */
 #define PASSWORD_PREFIX "Az1-By2_Cx3+"
@@ -236,7 +81,7 @@ static int refuse_foreign_node(const struct setup *s, struct tx_error *e)
     char line[SETUP_TEXT_SIZE], value[SETUP_TEXT_SIZE] = "";
 
     read_first_line(s, "keys", line);
-    if (strstr(line, KEYS_MARK) != NULL)
+    if (strstr(line, KEYS_FIRST_LINE) != NULL)
         return TX_OK;
     for (size_t i = 0; i < sizeof signs / sizeof *signs; i++) {
         if (setup_read_setting(s, "txcoordd.conf", signs[i], value, e) != TX_OK ||
@@ -349,8 +194,8 @@ int setup_create_keys(const struct setup *s, struct tx_error *e)
         provide_key(s, "app.key", s->person, app, e) != TX_OK)
         return e->code;
     snprintf(text, sizeof text,
-             "%s\nnode1 coordinator %s\nagent1 agent %s %s\nops operator %s\napp client %s\n", KEYS_MARK, node,
-             agent, s->resources, ops, app);
+             "%s\nnode1 coordinator %s\nagent1 agent %s %s\nops operator %s\napp client %s\n", KEYS_FIRST_LINE,
+             node, agent, s->resources, ops, app);
     return setup_write_file(s, "keys", text, 0644, SETUP_CALLER, e);
 }
 

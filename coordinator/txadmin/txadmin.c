@@ -1,5 +1,4 @@
-/* txadmin: the operator's command line. This file reads the arguments and runs a command from its table. See
- * txadmin.h. */
+/* txadmin: the operator's command line. This file reads the arguments and runs a command from its table. */
 #include "coordinator/txadmin/txadmin.h"
 
 #include <ctype.h>
@@ -7,6 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "coordinator/txadmin/credentials.h"
+#include "coordinator/txadmin/output.h"
 #include "libtx/libtx.h"
 #include "libtx/shared/net/keys.h"
 #include "libtx/shared/protocol/txid.h"
@@ -217,10 +218,10 @@ static bool contains_word(const char *list, const char *name)
 }
 
 /* Two options are named --wait: `lock` takes the one with a duration, and `node` the one without a value. */
-static bool command_takes(const struct command *v, const struct conf_key *k)
+static bool command_takes(const struct command *command, const struct conf_key *k)
 {
-    return contains_word(v->options, k->name) &&
-           (strcmp(k->name, "wait") != 0 || (k->type == CONF_DURATION) == (v->run == cmd_lock));
+    return contains_word(command->options, k->name) &&
+           (strcmp(k->name, "wait") != 0 || (k->type == CONF_DURATION) == (command->run == cmd_lock));
 }
 
 static void print_option(const struct conf_key *k)
@@ -256,14 +257,15 @@ static void print_help(void)
            "missing options. The default coordinator is tcp://127.0.0.1:7401. See txadmin(8).\n");
 }
 
-static void print_command_help(const struct command *v)
+static void print_command_help(const struct command *command)
 {
-    printf("usage: txadmin [OPTION...] %s%s%s\n\n%c%s.\n\n%s\n", v->name, *v->operands != '\0' ? " " : "",
-           v->operands, toupper((unsigned char)*v->summary), v->summary + 1, v->help);
-    if (*v->options != '\0')
+    printf("usage: txadmin [OPTION...] %s%s%s\n\n%c%s.\n\n%s\n", command->name,
+           *command->operands != '\0' ? " " : "", command->operands, toupper((unsigned char)*command->summary),
+           command->summary + 1, command->help);
+    if (*command->options != '\0')
         printf("\nOptions:\n");
     for (int i = GENERAL_OPTIONS; i < OPTION_COUNT; i++) {
-        if (command_takes(v, &options[i]))
+        if (command_takes(command, &options[i]))
             print_option(&options[i]);
     }
     print_general_options();
@@ -280,18 +282,19 @@ static const struct command *command_find(const char *name)
     return NULL;
 }
 
-/* Accepts the general options and those of the command. `v` is NULL until the command has been read. */
-static int option_read(int argc, char **argv, int *at, const struct command *v, struct tx_error *e)
+/* Accepts the general options and those of the command. `command` is NULL until the command has been read. */
+static int option_read(int argc, char **argv, int *at, const struct command *command, struct tx_error *e)
 {
     struct conf_key accepted[OPTION_COUNT + 1] = {0};
-    char command[64];
+    char invocation[64];
 
     for (int i = 0, n = 0; i < OPTION_COUNT; i++) {
-        if (i < GENERAL_OPTIONS || (v != NULL && command_takes(v, &options[i])))
+        if (i < GENERAL_OPTIONS || (command != NULL && command_takes(command, &options[i])))
             accepted[n++] = options[i];
     }
-    snprintf(command, sizeof command, "txadmin%s%s", v != NULL ? " " : "", v != NULL ? v->name : "");
-    return conf_read_option(accepted, command, argc, argv, at, e);
+    snprintf(invocation, sizeof invocation, "txadmin%s%s", command != NULL ? " " : "",
+             command != NULL ? command->name : "");
+    return conf_read_option(accepted, invocation, argc, argv, at, e);
 }
 
 /* A public key is an operand even if it begins with "-". */
@@ -307,10 +310,10 @@ static int arguments_read(int argc, char **argv, const struct command **command,
 {
     int rc = TX_OK;
 
-    for (int i = 1; i < argc && rc == TX_OK && parsed.command == NULL; i++) {
+    for (int i = 1; i < argc && rc == TX_OK && parsed.program == NULL; i++) {
         if (strcmp(argv[i], "--") == 0 && *command != NULL &&
             strstr((*command)->operands, "-- COMMAND") != NULL) {
-            parsed.command = argv + i + 1;
+            parsed.program = argv + i + 1;
         } else if (is_option(argv[i])) {
             rc = option_read(argc, argv, &i, *command, e);
         } else if (*command == NULL && strcmp(argv[i], "help") == 0) {
@@ -340,19 +343,20 @@ static int arguments_complete(struct tx_error *e)
                           e);
 }
 
-static enum exit_status command_run(const struct command *v)
+static enum exit_status command_run(const struct command *command)
 {
     struct txid id;
 
-    if (v == NULL)
+    if (command == NULL)
         complain("a verb is missing; txadmin --help lists the verbs");
-    else if (parsed.n_operands < v->min_operands || parsed.n_operands > v->max_operands)
-        complain("usage: txadmin [OPTION...] %s%s%s", v->name, *v->operands != '\0' ? " " : "", v->operands);
-    else if (strncmp(v->operands, "ID", 2) == 0 && parsed.n_operands > 0 &&
+    else if (parsed.n_operands < command->min_operands || parsed.n_operands > command->max_operands)
+        complain("usage: txadmin [OPTION...] %s%s%s", command->name, *command->operands != '\0' ? " " : "",
+                 command->operands);
+    else if (strncmp(command->operands, "ID", 2) == 0 && parsed.n_operands > 0 &&
              !txid_parse(parsed.operands[0], &id))
         complain("\"%s\" is not a transaction's id; txadmin transactions lists them", parsed.operands[0]);
     else
-        return v->run(&parsed);
+        return command->run(&parsed);
     return EXIT_USAGE;
 }
 

@@ -206,7 +206,7 @@ static void step_question(struct cur *c)
     if (who != NOBODY && !authorize_caller(leader_ledger(world.d), &no_file, key[who], &caller))
         world.questions[number].answers = 1; /* the server ignores a revoked key */
     else
-        admin_request(world.admin, world.now, WALL + world.now, &caller, &from, &m);
+        admin_handle(world.admin, world.now, WALL + world.now, &caller, &from, &m);
     free(json);
 }
 

@@ -9,6 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "coordinator/txadmin/credentials.h"
 #include "coordinator/txadmin/txadmin.h"
 #include "tests/fuzz/fuzz_net.h"
 #include "tests/fuzz/fuzz_wire.h"

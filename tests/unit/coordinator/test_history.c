@@ -1,5 +1,5 @@
 /* test_history: the figures behind the status page's plots. */
-#include "coordinator/http/page.h"
+#include "coordinator/http/history.h"
 #include "tests/lib/assertions.h"
 
 static void assert_printed(const struct history *h, uint64_t now_ms, const char *wanted)

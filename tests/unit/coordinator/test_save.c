@@ -1,5 +1,6 @@
 /* test_save: txadmin starts a backup or a restore point again if the coordinator drops the ledger between two
  * pieces, as after a change of leader. The coordinator is scripted. */
+#include "coordinator/txadmin/credentials.h"
 #include "coordinator/txadmin/txadmin.h"
 #include "tests/lib/assertions.h"
 #include "tests/unit/coordinator_kit.h"

@@ -3,6 +3,9 @@
 #include <sys/syscall.h>
 #include <time.h>
 
+#include "coordinator/txadmin/credentials.h"
+#include "coordinator/txadmin/output.h"
+#include "coordinator/txadmin/request.h"
 #include "coordinator/txadmin/txadmin.h"
 #include "libtx/client/rpc_internal.h"
 #include "tests/lib/assertions.h"
@@ -148,7 +151,7 @@ static void run_case(void **state)
         pthread_mutex_unlock(&nodes[i].kit->mutex);
     }
     snprintf(list, sizeof list, "%s,%s", nodes[0].kit->address, nodes[1].kit->address);
-    status = caller_ask(&a, caller_question(c->command), &answer);
+    status = request_ask(&a, request_question(c->command), &answer);
     cJSON_Delete(answer);
     credentials_close();
     kit_stop(nodes[0].kit);

@@ -7,6 +7,7 @@
 
 #include "coordinator/group/restore.h"
 #include "coordinator/txadmin/cmd_restore_point.h"
+#include "coordinator/txadmin/output.h"
 #include "coordinator/txadmin/save.h"
 #include "libtx/shared/net/keys.h"
 #include "tests/lib/assertions.h"

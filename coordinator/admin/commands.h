@@ -1,0 +1,91 @@
+/* commands: the functions in admin.c's table of commands, and what they share. The file that defines a command
+ * documents its question and its answer. */
+#ifndef ASSENT_ADMIN_COMMANDS_H
+#define ASSENT_ADMIN_COMMANDS_H
+
+#include "coordinator/admin/request.h"
+
+/* status.c */
+
+int admin_status(struct admin_request *rq, struct tx_error *e);
+int admin_sessions(struct admin_request *rq, struct tx_error *e);
+const char *admin_session_state(enum session_state s);
+
+/* Progress of a running recovery, of one resource or of several. */
+struct admin_recovery {
+    uint64_t found, resolved, remaining;
+    uint64_t rate;    /* branches per second, measured recently */
+    uint64_t left_ms; /* estimate for the slowest resource; UNKNOWN_TIME_LEFT if one has made no progress */
+};
+#define UNKNOWN_TIME_LEFT UINT64_MAX
+/* Adds the figures of one resource to `sum`, which starts zeroed. */
+void admin_sum_recovery(struct admin_recovery *sum, const struct leader_resource *r);
+/* Adds the progress as the member "recovery", which is null if no recovery is running. */
+void admin_add_recovery(cJSON *to, const struct admin_recovery *r);
+
+/* transactions.c */
+
+int admin_transactions(struct admin_request *rq, struct tx_error *e);
+int admin_deadlocks(struct admin_request *rq, struct tx_error *e);
+int admin_show(struct admin_request *rq, struct tx_error *e);
+
+/* witnesses.c */
+
+int admin_scan(struct admin_request *rq, struct tx_error *e);
+/* Adds advice for the operator to a transaction that is part of the answer. Keeps a reference to the request
+ * while it asks agents. */
+int admin_advise(struct admin_request *rq, cJSON *transaction, struct tx_error *e);
+/* Asks an agent of every resource what it knows about the transaction `id`, and adds "witnesses" to the answer.
+ */
+int admin_ask_witnesses(struct admin_request *rq, const char *id, struct tx_error *e);
+/* Returns the number of a branch that one of those agents began and none sees prepared; 0 if there is none. */
+unsigned admin_find_unprepared(const struct admin_request *rq);
+
+/* resolve.c */
+
+int admin_resolve(struct admin_request *rq, struct tx_error *e);
+int admin_forget(struct admin_request *rq, struct tx_error *e);
+int admin_locks(struct admin_request *rq, struct tx_error *e);
+int admin_unlock(struct admin_request *rq, struct tx_error *e);
+
+/* resource.c */
+
+int admin_resources(struct admin_request *rq, struct tx_error *e);
+int admin_add_resource(struct admin_request *rq, struct tx_error *e);
+int admin_alter_resource(struct admin_request *rq, struct tx_error *e);
+int admin_accept_resource(struct admin_request *rq, struct tx_error *e);
+int admin_remove_resource(struct admin_request *rq, struct tx_error *e);
+int admin_test_resource(struct admin_request *rq, struct tx_error *e);
+
+/* key.c */
+
+int admin_keys(struct admin_request *rq, struct tx_error *e);
+int admin_key_add(struct admin_request *rq, struct tx_error *e);
+int admin_key_untold(struct admin_request *rq, struct tx_error *e);
+int admin_key_revoke(struct admin_request *rq, struct tx_error *e);
+
+/* doctor.c */
+
+int admin_doctor(struct admin_request *rq, struct tx_error *e);
+int admin_doctor_page(struct admin_request *rq, struct tx_error *e);
+
+/* backup.c */
+
+int admin_backup(struct admin_request *rq, struct tx_error *e);
+int admin_point_create(struct admin_request *rq, struct tx_error *e);
+int admin_point_ledger(struct admin_request *rq, struct tx_error *e);
+int admin_snapshot_open(struct admin_request *rq, struct tx_error *e);
+int admin_snapshot_keep(struct admin_request *rq, struct tx_error *e);
+int admin_snapshot_close(struct admin_request *rq, struct tx_error *e);
+
+/* node.c */
+
+int admin_nodes(struct admin_request *rq, struct tx_error *e);
+int admin_node_init(struct admin_request *rq, struct tx_error *e);
+int admin_node_add(struct admin_request *rq, struct tx_error *e);
+int admin_node_remove(struct admin_request *rq, struct tx_error *e);
+int admin_node_transfer(struct admin_request *rq, struct tx_error *e);
+/* Adds the group's members to the answer, and a warning if something is wrong with the group. */
+void admin_add_nodes(struct admin_request *rq);
+
+#endif

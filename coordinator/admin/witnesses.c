@@ -1,0 +1,232 @@
+/* witnesses: asks the agents of every resource what they know about a transaction that only an operator can
+ * decide (participant/agent/inspect.h). advice.h draws the conclusion. The command `look`, which makes the same
+ * agents scan, is also here. */
+#include <stdio.h>
+#include <string.h>
+
+#include "coordinator/admin/advice.h"
+#include "coordinator/admin/commands.h"
+#include "coordinator/leader/view_agents.h"
+
+enum { WITNESS_LIMIT = 200 /* most resources to ask; stays below the leader's PENDING_LIMIT */ };
+
+static cJSON *add_advice(cJSON *transaction, const char *action, const char *reason, const char *risk)
+{
+    cJSON *advice = cJSON_AddObjectToObject(transaction, "advice");
+
+    cJSON_AddStringToObject(advice, "action", action);
+    cJSON_AddStringToObject(advice, "reason", reason);
+    admin_add_text(advice, "risk", risk);
+    return advice;
+}
+
+/* Turning the agents' answers into advice */
+
+static uint64_t bit_of(const cJSON *number)
+{
+    uint64_t n = json_number(number, 0);
+
+    return n >= 1 && n <= BRANCH_LIMIT ? UINT64_C(1) << (n - 1) : 0;
+}
+
+static uint64_t set_of(const cJSON *numbers)
+{
+    const cJSON *number;
+    uint64_t set = 0;
+
+    cJSON_ArrayForEach(number, numbers)
+    {
+        set |= bit_of(number);
+    }
+    return set;
+}
+
+static struct advice_witness witness_of(const cJSON *item)
+{
+    const cJSON *trace = json_member(item, "trace");
+    const char *received = json_text(trace, "told");
+
+    return (struct advice_witness){.resource = json_text(item, "resource"),
+                                   .unanswered = trace == NULL ? json_text(item, "unanswered") : NULL,
+                                   .prepared = set_of(json_member(trace, "prepared")),
+                                   .committed = set_of(json_member(trace, "committed")),
+                                   .begun = set_of(json_member(trace, "begun")),
+                                   .received = strcmp(received, "commit") == 0  ? VERDICT_COMMIT
+                                               : strcmp(received, "abort") == 0 ? VERDICT_ABORT
+                                                                                : VERDICT_NONE};
+}
+
+/* Notes in `c` which branches a staged record lists, and the age of the most recently prepared branch. */
+static void read_branches(const cJSON *transaction, struct advice_case *c)
+{
+    bool staged = strcmp(json_text(transaction, "state"), "staged") == 0;
+    const cJSON *branch;
+
+    cJSON_ArrayForEach(branch, json_member(transaction, "branches"))
+    {
+        uint64_t age_ms = json_number(json_member(branch, "prepared_ms"), 0);
+
+        if (staged)
+            c->staged |= bit_of(json_member(branch, "branch"));
+        if (age_ms > 0 && (c->age_ms == 0 || age_ms < c->age_ms))
+            c->age_ms = age_ms;
+    }
+}
+
+static void conclude(struct admin_request *rq)
+{
+    cJSON *transaction = json_member(rq->answer, "transaction");
+    struct advice_witness witnesses[WITNESS_LIMIT + 1];
+    struct advice_case c = {.witnesses = witnesses};
+    struct advice advice;
+    const cJSON *item;
+
+    cJSON_ArrayForEach(item, json_member(transaction, "witnesses"))
+    {
+        witnesses[c.n++] = witness_of(item);
+    }
+    read_branches(transaction, &c);
+    advise(&c, &advice);
+    /* Only a staged transaction has a record to forget. Any other has already ended, and is listed only because
+     * the last scan is out of date. */
+    if (advice.action == ADVICE_FORGET && c.staged == 0)
+        cJSON_AddTrueToObject(add_advice(transaction, "none", "no branch of it is prepared any more", NULL),
+                              "over");
+    else
+        add_advice(transaction, advice_action_name(advice.action), advice.reason, advice.risk);
+}
+
+/* Asking the agents */
+
+/* Adds a resource to the list of those to ask. Skips one that is unregistered and has no permitted agent,
+ * because it can't have any branches. */
+static bool add_witness(cJSON *witnesses, const struct leader_resource *r)
+{
+    cJSON *item;
+    char why[TEXT_LIMIT + 1];
+
+    if (!r->listed && r->agent == NULL)
+        return true;
+    item = cJSON_CreateObject();
+    cJSON_AddStringToObject(item, "resource", r->name);
+    cJSON_AddItemToArray(witnesses, item);
+    if (cJSON_GetArraySize(witnesses) <= WITNESS_LIMIT)
+        return true;
+    /* Resources beyond the limit are not asked but may have branches, so report the first as unanswered. */
+    snprintf(why, sizeof why, "only %d resources can be asked; resolve or forget each transaction by its id",
+             WITNESS_LIMIT);
+    cJSON_AddStringToObject(item, "unanswered", why);
+    return false;
+}
+
+/* Only the agent that began a branch or got its decision remembers that. So this adds a witness for each
+ * responsive agent besides the first. */
+static void add_other_agents(const struct admin_request *rq, cJSON *witnesses, const struct leader_resource *r)
+{
+    struct agent_view agents[VIEW_AGENT_LIMIT];
+    size_t n = view_agents(rq->with->leader, rq->now, r->name, agents);
+
+    for (size_t i = 0; i < n && r->agent != NULL && cJSON_GetArraySize(witnesses) <= WITNESS_LIMIT; i++) {
+        if (agents[i].state > AGENT_STOPPING || strcmp(agents[i].name, r->agent) == 0)
+            continue;
+        (void)add_witness(witnesses, r);
+        cJSON_AddStringToObject(cJSON_GetArrayItem(witnesses, cJSON_GetArraySize(witnesses) - 1), "agent",
+                                agents[i].name);
+    }
+}
+
+struct witness_search {
+    const struct admin_request *request;
+    cJSON *witnesses;
+    bool wants_all_agents;
+};
+
+static bool add_witnesses(void *arg, const struct leader_resource *r)
+{
+    const struct witness_search *search = arg;
+
+    if (add_witness(search->witnesses, r) && search->wants_all_agents)
+        add_other_agents(search->request, search->witnesses, r);
+    return cJSON_GetArraySize(search->witnesses) <= WITNESS_LIMIT;
+}
+
+/* Asks all agents about the transaction `about`. If it is NULL, asks one agent about each resource. */
+static int ask_witnesses(struct admin_request *rq, cJSON *witnesses, const char *question, const char *about,
+                         struct tx_error *e)
+{
+    cJSON *witness;
+    int rc = TX_OK;
+
+    leader_each_resource(rq->with->leader, rq->now, add_witnesses,
+                         &(struct witness_search){rq, witnesses, about != NULL});
+    cJSON_ArrayForEach(witness, witnesses)
+    {
+        const char *resource = json_text(witness, "resource");
+        struct admin_inquiry q = {
+            .resource = resource, .agent = json_string(witness, "agent"), .name = question, .into = witness};
+
+        if (json_member(witness, "unanswered") != NULL)
+            continue;
+        q.question = cJSON_CreateObject();
+        cJSON_AddStringToObject(q.question, question, about != NULL ? about : resource);
+        cJSON_AddStringToObject(q.question, "resource", resource);
+        rc = admin_inquire(rq, &q, e);
+        if (rc != TX_OK)
+            return rc;
+    }
+    return rc;
+}
+
+/* Adds to the transaction: witnesses: [{resource, trace | unanswered}], and advice: {action, reason, risk}.
+ * The advice also has over: true if the transaction has ended since a scan saw it. */
+int admin_advise(struct admin_request *rq, cJSON *transaction, struct tx_error *e)
+{
+    bool decided = strcmp(json_text(transaction, "verdict"), verdict_name(VERDICT_NONE)) != 0;
+
+    if (!json_is_true(transaction, "left_to_operator")) {
+        add_advice(transaction, decided ? "none" : "wait", json_text(transaction, "next"), NULL);
+        return TX_OK;
+    }
+    rq->before_answer = conclude;
+    return ask_witnesses(rq, cJSON_AddArrayToObject(transaction, "witnesses"), "trace",
+                         json_text(transaction, "id"), e);
+}
+
+static void take_scans(struct admin_request *rq)
+{
+    const cJSON *r;
+
+    cJSON_ArrayForEach(r, json_member(rq->answer, "resources"))
+    {
+        if (json_member(r, "scan") != NULL)
+            leader_scan_ended(rq->with->leader, json_text(r, "resource"), rq->now);
+    }
+}
+
+int admin_ask_witnesses(struct admin_request *rq, const char *id, struct tx_error *e)
+{
+    return ask_witnesses(rq, cJSON_AddArrayToObject(rq->answer, "witnesses"), "trace", id, e);
+}
+
+unsigned admin_find_unprepared(const struct admin_request *rq)
+{
+    uint64_t begun = 0, known = 0;
+    const cJSON *item;
+
+    cJSON_ArrayForEach(item, json_member(rq->answer, "witnesses"))
+    {
+        struct advice_witness w = witness_of(item);
+
+        begun |= w.begun;
+        known |= w.prepared | w.committed;
+    }
+    return (unsigned)__builtin_ffsll((long long)(begun & ~known));
+}
+
+/* look: {} -> resources: [{resource, scan | unanswered}]. Makes the agents scan for prepared branches now. When
+ * the answer arrives, the lists of transactions contain what they found. */
+int admin_scan(struct admin_request *rq, struct tx_error *e)
+{
+    rq->before_answer = take_scans;
+    return ask_witnesses(rq, cJSON_AddArrayToObject(rq->answer, "resources"), "scan", NULL, e);
+}

@@ -1,0 +1,29 @@
+/* table: collects cells, then prints them in aligned columns. On a terminal, lines that are too wide are cut,
+ * not wrapped. */
+#ifndef ASSENT_TXADMIN_TABLE_H
+#define ASSENT_TXADMIN_TABLE_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+enum { TABLE_COLUMNS = 12 };
+
+struct table {
+    size_t columns, cells, cap;
+    char **text;               /* the cells, row by row, starting with the headings */
+    bool right[TABLE_COLUMNS]; /* whether the column is aligned right */
+};
+
+/* Starts a table. The headings are separated by "|"; a column whose heading starts with ">" is aligned right.
+ */
+void table_init(struct table *t, const char *headings);
+/* Adds a copy of the cell. Replaces characters that could control the terminal by blanks. A row is complete
+ * when it has as many cells as there are headings. */
+void table_add(struct table *t, const char *cell);
+void table_add_number(struct table *t, uint64_t v);
+bool table_empty(const struct table *t);
+/* Prints the table to standard output, unless it has no rows, and frees it. */
+void table_print(struct table *t);
+
+#endif
