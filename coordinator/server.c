@@ -138,26 +138,12 @@ static void server_malformed(struct server *s, const struct reply_to *to, const 
 static void server_dispatch(struct server *s, const struct caller *caller, const struct reply_to *from,
                             const struct wire_message *m)
 {
-    switch (m->type) {
-    case WIRE_OPEN_SESSION:
-    case WIRE_DECIDE:
-    case WIRE_HEARTBEAT:
-    case WIRE_CLOSE_SESSION:
-    case WIRE_OUTCOME:
-    case WIRE_LOCATE:
-    case WIRE_IDENTIFY:
-    case WIRE_PAUSE:
-    case WIRE_LOCK:
-    case WIRE_RESOLVED:
-    case WIRE_PULL:
-        leader_request(s->leader, uv_now(s->loop), server_wall_ms(), caller, from, m);
-        return;
-    case WIRE_ADMIN:
+    if (m->type == WIRE_ADMIN)
         admin_handle(s->admin, uv_now(s->loop), server_wall_ms(), caller, from, &m->admin);
-        return;
-    default:
+    else if (authorize_is_request(m->type))
+        leader_request(s->leader, uv_now(s->loop), server_wall_ms(), caller, from, m);
+    else
         server_malformed(s, from, "not a request that a coordinator serves");
-    }
 }
 
 static void server_deny(struct server *s, const struct caller *caller, const struct reply_to *to,

@@ -24,6 +24,11 @@ static const struct authorize_rule {
     [WIRE_ADMIN] = {ROLE_OPERATOR | ROLE_OBSERVER, "use txadmin"},
 };
 
+bool authorize_is_request(enum wire_type type)
+{
+    return (size_t)type < sizeof authorize_rules / sizeof *authorize_rules && authorize_rules[type].act != NULL;
+}
+
 bool authorize_caller(const struct ledger *l, const struct keyring *file, const uint8_t key[KEY_SIZE],
                       struct caller *out)
 {
@@ -112,15 +117,14 @@ bool authorize_serves(const struct caller *c, const char *resource)
 int authorize_request(const struct ledger *l, const struct caller *c, const struct wire_message *m,
                       struct tx_error *e)
 {
-    static const struct authorize_rule none = {0, NULL};
-    const struct authorize_rule *rule =
-        (size_t)m->type < sizeof authorize_rules / sizeof *authorize_rules ? &authorize_rules[m->type] : &none;
+    const struct authorize_rule *rule;
     int rc;
 
     if (c->key == NULL)
         return TX_OK;
-    if (rule->act == NULL)
+    if (!authorize_is_request(m->type))
         return err_set(e, TX_EDENIED, "a coordinator does not accept %s messages", wire_type_name(m->type));
+    rule = &authorize_rules[m->type];
     rc = authorize_command(c, rule->act, rule->roles, e);
     if (rc != TX_OK)
         return rc;

@@ -30,6 +30,9 @@ bool authorize_caller(const struct ledger *l, const struct keyring *file, const 
 /* Returns the key's name, even if the key is revoked. Returns NULL if the ledger does not know the key. */
 const char *authorize_name(const struct ledger *l, const uint8_t key[KEY_SIZE]);
 
+/* Whether a coordinator serves messages of this type at all. */
+bool authorize_is_request(enum wire_type type);
+
 /* Checks whether the caller may send this request. If not, returns TX_EDENIED with a message that names the
  * role that is needed. Afterwards, check the command of a WIRE_ADMIN with authorize_command(), and each
  * resource of a WIRE_PULL with authorize_serves(). */
