@@ -157,9 +157,7 @@ struct stale {
 static bool has_finishing_branch(const struct leader_transaction *t)
 {
     for (size_t i = 0; i < t->n_branches; i++) {
-        const char *state = t->branches[i].state;
-
-        if (strcmp(state, "committing") == 0 || strcmp(state, "rolling back") == 0)
+        if (view_branch_is_finishing(t->branches[i].state))
             return true;
     }
     return false;
@@ -171,8 +169,8 @@ static bool count_stale(void *arg, const struct leader_transaction *t)
     struct stale_count *count = t->verdict != VERDICT_NONE ? &s->decided : &s->in_doubt;
 
     s->left += t->lacking_resource == NULL && t->left_to_operator;
-    if (t->left_to_operator || t->age_ms < STALE_MS || strcmp(t->state, "open") == 0 ||
-        strcmp(t->state, "finished") == 0 || (strcmp(t->state, "heuristic") == 0 && !has_finishing_branch(t)))
+    if (t->left_to_operator || t->age_ms < STALE_MS || t->state == VIEW_TXN_OPEN ||
+        t->state == VIEW_TXN_FINISHED || (t->state == VIEW_TXN_HEURISTIC && !has_finishing_branch(t)))
         return true;
     count->n++;
     if (t->age_ms > count->oldest_ms)

@@ -17,7 +17,7 @@ static cJSON *branch_json(const struct leader_branch *b)
     json_add_number(o, "branch", b->number);
     cJSON_AddStringToObject(o, "kind", branch_kind_name((enum branch_kind)b->kind));
     cJSON_AddStringToObject(o, "resource", b->resource);
-    cJSON_AddStringToObject(o, "state", b->state);
+    cJSON_AddStringToObject(o, "state", view_branch_state_name(b->state));
     cJSON_AddStringToObject(o, "heuristic", heuristic_name((enum heuristic)b->heuristic));
     json_add_number(o, "prepared_ms", b->prepared_ms);
     admin_add_text(o, "problem", b->problem);
@@ -34,7 +34,7 @@ static cJSON *transaction_json(const struct leader_transaction *t)
     txid_format(&t->id, id);
     cJSON_AddStringToObject(o, "id", id);
     admin_add_text(o, "name", t->label);
-    cJSON_AddStringToObject(o, "state", t->state);
+    cJSON_AddStringToObject(o, "state", view_txn_state_name(t->state));
     cJSON_AddStringToObject(o, "verdict", verdict_name(t->verdict));
     admin_add_text(o, "origin", t->verdict == VERDICT_NONE ? NULL : origin_name(t->origin));
     cJSON_AddStringToObject(o, "heuristic", heuristic_name(t->heuristic));
@@ -78,13 +78,13 @@ struct walk {
  * down, nobody can see whether it is prepared; then every unfinished branch counts. */
 static bool is_in_doubt(const struct leader_transaction *t)
 {
-    if (strcmp(t->state, "in doubt") == 0 || strcmp(t->state, "inspecting") == 0)
+    if (t->state == VIEW_TXN_IN_DOUBT || t->state == VIEW_TXN_INSPECTING)
         return true;
     for (size_t i = 0; i < t->n_branches; i++) {
         const struct leader_branch *b = &t->branches[i];
 
-        if (b->prepared_ms > 0 || strcmp(b->state, "prepared") == 0 || strcmp(b->state, "voted yes") == 0 ||
-            strcmp(b->state, "committing") == 0 || strcmp(b->state, "rolling back") == 0)
+        if (b->prepared_ms > 0 || b->state == VIEW_BRANCH_PREPARED || b->state == VIEW_BRANCH_VOTED_YES ||
+            view_branch_is_finishing(b->state))
             return true;
     }
     return false;
@@ -104,7 +104,7 @@ static bool add_transaction(void *arg, const struct leader_transaction *t)
     struct walk *w = arg;
     char id[TXID_TEXT_SIZE];
 
-    if ((!w->all && strcmp(t->state, "finished") == 0) || (w->in_doubt && !is_in_doubt(t)) ||
+    if ((!w->all && t->state == VIEW_TXN_FINISHED) || (w->in_doubt && !is_in_doubt(t)) ||
         (w->left_to_operator && !t->left_to_operator) || t->age_ms < w->older_ms ||
         (w->resource != NULL && !has_resource(t, w->resource)))
         return true;

@@ -21,6 +21,7 @@
 #include <stdint.h>
 
 #include "coordinator/auth/authorize.h"
+#include "coordinator/leader/view_state.h"
 #include "coordinator/ledger/ledger.h"
 #include "libtx/shared/net/channel.h"
 #include "libtx/shared/protocol/wire.h"
@@ -122,10 +123,7 @@ struct leader_branch {
     uint8_t kind;      /* enum branch_kind */
     uint8_t heuristic; /* enum heuristic */
     const char *resource;
-    /* "open", "unknown" (it was open, and may be prepared or lost), "preparing", "voted yes", "read-only",
-     * "prepared" (by its client, or seen by a scan), "committing", "committed", "rolling back", "rolled back",
-     * "heuristic …" */
-    const char *state;
+    enum view_branch_state state;
     /* The last error that an agent reported for the branch; may be NULL. */
     const char *problem;
     /* How long the branch had been prepared at its agent's last scan; 0 if no scan has seen it. */
@@ -137,10 +135,7 @@ struct leader_branch {
  * scans or its client's reports. Borrowed during the callback. */
 struct leader_transaction {
     struct txid id;
-    /* "open" (its client or an agent reports it as old), "preparing", "staging", "staged", "inspecting"
-     * (staged, and agents are checking which branches are prepared), "deciding", "in doubt", "committing",
-     * "aborting", "finished", "heuristic" */
-    const char *state;
+    enum view_txn_state state;
     enum verdict verdict; /* VERDICT_NONE if undecided; never VERDICT_STAGED */
     enum origin origin;
     enum heuristic heuristic;

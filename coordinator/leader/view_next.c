@@ -3,7 +3,6 @@
 
 #include <stdarg.h>
 #include <stdio.h>
-#include <string.h>
 
 #include "coordinator/leader/lineage.h"
 #include "coordinator/leader/resources.h"
@@ -32,7 +31,7 @@ static void next_vote(struct view *v)
         const char *resource = v->branches[i].resource;
         const struct binding *binding = bindings_first(v->ld, resource);
 
-        if (strcmp(v->branches[i].state, "preparing") != 0)
+        if (v->branches[i].state != VIEW_BRANCH_PREPARING)
             continue;
         if (binding == NULL)
             say(v, "waits for an agent of %s to vote; in %llu s it is rolled back", resource,
@@ -77,9 +76,7 @@ static void next_in_branch(struct view *v, const struct leader_branch *b)
 static bool next_unfinished_branch(struct view *v)
 {
     for (size_t i = 0; i < v->t.n_branches; i++) {
-        const char *state = v->branches[i].state;
-
-        if (strcmp(state, "committing") == 0 || strcmp(state, "rolling back") == 0) {
+        if (view_branch_is_finishing(v->branches[i].state)) {
             next_in_branch(v, &v->branches[i]);
             return true;
         }
@@ -133,7 +130,7 @@ static void next_inspected(struct view *v)
         const struct leader_branch *b = &v->branches[i];
         const struct binding *binding = bindings_first(v->ld, b->resource);
 
-        if (strcmp(b->state, "preparing") != 0)
+        if (b->state != VIEW_BRANCH_PREPARING)
             continue;
         if (binding == NULL)
             say(v,

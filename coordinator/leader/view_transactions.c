@@ -28,34 +28,43 @@ static uint8_t heuristic_of(const struct view *v, uint16_t number)
     return b != NULL ? b->heuristic : HEURISTIC_NONE;
 }
 
-static const char *finished_name(enum verdict verdict, uint8_t heuristic)
+static enum view_branch_state finished_state(enum verdict verdict, uint8_t heuristic)
 {
-    if (heuristic != HEURISTIC_NONE)
-        return heuristic_name((enum heuristic)heuristic);
-    return verdict == VERDICT_COMMIT ? "committed" : "rolled back";
+    switch ((enum heuristic)heuristic) {
+    case HEURISTIC_COMMIT:
+        return VIEW_BRANCH_HEURISTIC_COMMIT;
+    case HEURISTIC_ROLLBACK:
+        return VIEW_BRANCH_HEURISTIC_ROLLBACK;
+    case HEURISTIC_HAZARD:
+        return VIEW_BRANCH_HEURISTIC_HAZARD;
+    case HEURISTIC_NONE:
+        break;
+    }
+    return verdict == VERDICT_COMMIT ? VIEW_BRANCH_COMMITTED : VIEW_BRANCH_ROLLED_BACK;
 }
 
-static const char *view_branch_state(const struct view *v, const struct commit_branch *b, uint8_t heuristic)
+static enum view_branch_state txn_branch_state(const struct view *v, const struct commit_branch *b,
+                                               uint8_t heuristic)
 {
     bool commit = v->txn->commit.verdict == VERDICT_COMMIT;
 
     switch ((enum commit_branch_state)b->state) {
     case BRANCH_VOTING:
-        return "preparing";
+        return VIEW_BRANCH_PREPARING;
     case BRANCH_VOTED_YES:
-        return b->kind == BRANCH_REMOTE ? "voted yes" : "prepared";
+        return b->kind == BRANCH_REMOTE ? VIEW_BRANCH_VOTED_YES : VIEW_BRANCH_PREPARED;
     case BRANCH_VOTED_READ_ONLY:
-        return "read-only";
+        return VIEW_BRANCH_READ_ONLY;
     case BRANCH_VOTED_NO:
-        return "rolled back";
+        return VIEW_BRANCH_ROLLED_BACK;
     case BRANCH_FINISHING:
         if (heuristic != HEURISTIC_NONE)
             break;
-        return commit ? "committing" : "rolling back";
+        return commit ? VIEW_BRANCH_COMMITTING : VIEW_BRANCH_ROLLING_BACK;
     case BRANCH_DONE:
         break;
     }
-    return finished_name(v->txn->commit.verdict, heuristic);
+    return finished_state(v->txn->commit.verdict, heuristic);
 }
 
 static struct leader_branch *branch_add(struct view *v, uint16_t number, uint8_t kind, const char *resource)
@@ -75,7 +84,7 @@ static void add_txn_branches(struct view *v)
         const struct commit_branch *from = &c->branches[i];
         struct leader_branch *b = branch_add(v, from->number, from->kind, from->resource);
 
-        b->state = view_branch_state(v, from, b->heuristic);
+        b->state = txn_branch_state(v, from, b->heuristic);
         if (b->heuristic != HEURISTIC_NONE)
             b->problem = recorded_branch(v, from->number)->heuristic_text;
         else if (leader_txn_find_task(v->txn, from) != NULL)
@@ -90,8 +99,8 @@ static void add_decision_branches(struct view *v)
         struct leader_branch *b = branch_add(v, from->number, from->kind, from->resource);
 
         b->state = v->decision->verdict == VERDICT_STAGED
-                       ? "preparing"
-                       : finished_name(v->decision->verdict, from->heuristic);
+                       ? VIEW_BRANCH_PREPARING
+                       : finished_state(v->decision->verdict, from->heuristic);
         b->problem = from->heuristic_text;
     }
 }
@@ -111,11 +120,11 @@ static bool is_finished(const struct view *v, uint16_t number, const char *resou
     return b != NULL && b->state == BRANCH_DONE;
 }
 
-static const char *discovered_state(const struct view *v)
+static enum view_branch_state discovered_state(const struct view *v)
 {
     if (v->status == STATUS_OPEN || v->status == STATUS_STAGED || v->status == STATUS_LOST)
-        return "prepared";
-    return v->status == STATUS_COMMIT ? "committing" : "rolling back";
+        return VIEW_BRANCH_PREPARED;
+    return v->status == STATUS_COMMIT ? VIEW_BRANCH_COMMITTING : VIEW_BRANCH_ROLLING_BACK;
 }
 
 /* Adds what agents' scans saw: the age of a branch that is listed already, or a branch that is not. Skips
@@ -144,7 +153,7 @@ static void add_discovered_branches(struct view *v)
 
 /* Adds a branch that only its agent or its client has reported. Returns NULL if it is listed already. */
 static struct leader_branch *add_reported_branch(struct view *v, uint16_t number, uint8_t kind,
-                                                 const char *resource, const char *state)
+                                                 const char *resource, enum view_branch_state state)
 {
     struct leader_branch *b;
 
@@ -165,7 +174,9 @@ static void add_unprepared_branches(struct view *v)
         return;
     for (const struct unprepared_branch *u = unprepared_branches_of(v->ld, &v->t.id); u != NULL; u = u->next) {
         bool is_alive = leader_agent_is_alive(v->ld, u->agent);
-        const char *state = is_aborted ? "rolling back" : is_alive ? "open" : "unknown";
+        enum view_branch_state state = is_aborted ? VIEW_BRANCH_ROLLING_BACK
+                                       : is_alive ? VIEW_BRANCH_OPEN
+                                                  : VIEW_BRANCH_UNKNOWN;
         struct leader_branch *b = is_aborted && !is_alive
                                       ? NULL
                                       : add_reported_branch(v, u->number, BRANCH_REMOTE, u->resource, state);
@@ -176,7 +187,7 @@ static void add_unprepared_branches(struct view *v)
 }
 
 /* Adds the branches that the client has reported for deadlock detection. */
-static void add_client_branches(struct view *v, const char *state)
+static void add_client_branches(struct view *v, enum view_branch_state state)
 {
     const struct open_txn *t = open_txns_find(v->ld, &v->t.id);
 
@@ -205,6 +216,23 @@ static int compare_branch(const void *pa, const void *pb)
 
 /* Transactions */
 
+static enum view_txn_state txn_state(const struct leader_txn *t)
+{
+    static const enum view_txn_state states[] = {
+        [COMMIT_NEW] = VIEW_TXN_NEW,
+        [COMMIT_PREPARING] = VIEW_TXN_PREPARING,
+        [COMMIT_STAGING] = VIEW_TXN_STAGING,
+        [COMMIT_STAGED] = VIEW_TXN_STAGED,
+        [COMMIT_INSPECTING] = VIEW_TXN_INSPECTING,
+        [COMMIT_DECIDING] = VIEW_TXN_DECIDING,
+        [COMMIT_RESOLVING] = VIEW_TXN_RESOLVING,
+        [COMMIT_ENDING] = VIEW_TXN_ENDING,
+        [COMMIT_OVER] = VIEW_TXN_OVER,
+    };
+
+    return states[t->commit.state];
+}
+
 static void set_decided(struct view *v)
 {
     const struct decision *decision = v->decision;
@@ -216,17 +244,17 @@ static void set_decided(struct view *v)
     v->t.reason = txn_name_reason(decision);
     v->t.age_ms = v->wall > decision->at_ms ? v->wall - decision->at_ms : 0;
     if (decision->heuristic != HEURISTIC_NONE)
-        v->t.state = "heuristic";
+        v->t.state = VIEW_TXN_HEURISTIC;
     else if (decision->ended && !has_holder(v))
-        v->t.state = "finished";
+        v->t.state = VIEW_TXN_FINISHED;
     else
-        v->t.state = decision->verdict == VERDICT_COMMIT ? "committing" : "aborting";
+        v->t.state = decision->verdict == VERDICT_COMMIT ? VIEW_TXN_COMMITTING : VIEW_TXN_ABORTING;
 }
 
 /* Only the leader has a struct leader_txn; other nodes know no more than "staged". */
 static void set_staged(struct view *v)
 {
-    v->t.state = v->txn != NULL ? commit_fsm_state_name(v->txn->commit.state) : "staged";
+    v->t.state = v->txn != NULL ? txn_state(v->txn) : VIEW_TXN_STAGED;
     v->t.origin = v->decision->origin;
     v->t.age_ms = v->wall > v->decision->at_ms ? v->wall - v->decision->at_ms : 0;
 }
@@ -235,15 +263,15 @@ static void set_undecided(struct view *v)
 {
     v->t.origin = v->txn != NULL ? v->txn->origin : ORIGIN_RECOVERY;
     if (v->txn != NULL) {
-        v->t.state = commit_fsm_state_name(v->txn->commit.state);
+        v->t.state = txn_state(v->txn);
         v->t.age_ms = v->now - v->txn->started_ms;
         v->t.reason = v->txn->reason;
     } else if (v->status == STATUS_ABORT) {
-        v->t.state = "aborting";
+        v->t.state = VIEW_TXN_ABORTING;
         v->t.verdict = VERDICT_ABORT;
         v->t.reason = "no decision was made before its session was over";
     } else {
-        v->t.state = "in doubt";
+        v->t.state = VIEW_TXN_IN_DOUBT;
     }
     for (size_t i = 0; v->txn == NULL && i < v->t.n_branches; i++)
         if (v->branches[i].prepared_ms > v->t.age_ms)
@@ -257,15 +285,15 @@ static void set_forgotten(struct view *v)
         struct leader_branch *b = branch_find(v, f->key.branch, f->key.resource);
 
         if (b != NULL && recovery_needs_choice(v->ld, f)) {
-            b->state = "prepared";
-            v->t.state = "in doubt";
+            b->state = VIEW_BRANCH_PREPARED;
+            v->t.state = VIEW_TXN_IN_DOUBT;
             v->t.verdict = VERDICT_NONE;
             v->t.reason = NULL;
             v->t.left_to_operator = v->t.is_incomplete = true;
             v->t.lacking_resource = f->key.resource;
         } else if (b != NULL && f->choice != VERDICT_NONE && v->t.lacking_resource == NULL) {
-            b->state = f->choice == VERDICT_COMMIT ? "committing" : "rolling back";
-            v->t.state = f->choice == VERDICT_COMMIT ? "committing" : "aborting";
+            b->state = f->choice == VERDICT_COMMIT ? VIEW_BRANCH_COMMITTING : VIEW_BRANCH_ROLLING_BACK;
+            v->t.state = f->choice == VERDICT_COMMIT ? VIEW_TXN_COMMITTING : VIEW_TXN_ABORTING;
             v->t.verdict = f->choice;
             v->t.origin = ORIGIN_OPERATOR;
             v->t.reason = NULL;
@@ -278,7 +306,7 @@ static void set_open(struct view *v)
 {
     const struct open_txn *t = open_txns_find(v->ld, &v->t.id);
 
-    v->t.state = "open";
+    v->t.state = VIEW_TXN_OPEN;
     v->t.next = "waits for its application to commit or roll back, and keeps its locks until then";
     if (t != NULL) {
         v->t.age_ms = t->age_ms + (v->now - t->heard_ms);
@@ -322,7 +350,7 @@ static bool view_make(struct view *v, const struct txid *id)
     is_open = is_unasked && v->t.n_branches == 0;
     add_unprepared_branches(v);
     if (is_unasked)
-        add_client_branches(v, is_open ? "open" : "unknown");
+        add_client_branches(v, is_open ? VIEW_BRANCH_OPEN : VIEW_BRANCH_UNKNOWN);
     v->t.is_incomplete = is_unasked || (v->status == STATUS_LOST && v->txn == NULL && v->decision == NULL);
     if (v->t.n_branches > 0)
         qsort(v->branches, v->t.n_branches, sizeof *v->branches, compare_branch);

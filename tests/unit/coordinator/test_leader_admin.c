@@ -385,9 +385,10 @@ static void on_transaction(void *arg, const struct leader_transaction *t)
     struct seen *s = arg;
 
     s->n = t->n_branches;
-    snprintf(s->state, sizeof s->state, "%s", t->state);
+    snprintf(s->state, sizeof s->state, "%s", view_txn_state_name(t->state));
     snprintf(s->next, sizeof s->next, "%s", t->next);
-    snprintf(s->branch, sizeof s->branch, "%s", t->n_branches > 0 ? t->branches[0].state : "");
+    snprintf(s->branch, sizeof s->branch, "%s",
+             t->n_branches > 0 ? view_branch_state_name(t->branches[0].state) : "");
     s->prepared_ms = t->n_branches > 0 ? t->branches[0].prepared_ms : 0;
     assert_string_equal(t->application, "app");
 }

@@ -320,10 +320,10 @@ static void on_transaction(void *arg, const struct leader_transaction *t)
     struct seen *s = arg;
 
     assert_int_equal(t->n_branches, 2);
-    snprintf(s->state, sizeof s->state, "%s", t->state);
+    snprintf(s->state, sizeof s->state, "%s", view_txn_state_name(t->state));
     snprintf(s->next, sizeof s->next, "%s", t->next);
     for (size_t i = 0; i < 2; i++)
-        snprintf(s->branches[i], sizeof s->branches[i], "%s", t->branches[i].state);
+        snprintf(s->branches[i], sizeof s->branches[i], "%s", view_branch_state_name(t->branches[i].state));
     s->verdict = t->verdict;
 }
 

@@ -357,7 +357,7 @@ static void on_shown(void *arg, const struct leader_transaction *t)
         if (strcmp(t->branches[i].resource, "bank_a") != 0)
             continue;
         s->n_branches++;
-        snprintf(s->state, sizeof s->state, "%s", t->branches[i].state);
+        snprintf(s->state, sizeof s->state, "%s", view_branch_state_name(t->branches[i].state));
         snprintf(s->problem, sizeof s->problem, "%s",
                  t->branches[i].problem != NULL ? t->branches[i].problem : "");
     }

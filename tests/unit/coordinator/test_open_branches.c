@@ -42,9 +42,9 @@ static void describe(void *arg, const struct leader_transaction *t)
 {
     char *text = arg;
 
-    text += sprintf(text, "%s%s", t->state, t->is_incomplete ? ", incomplete" : "");
+    text += sprintf(text, "%s%s", view_txn_state_name(t->state), t->is_incomplete ? ", incomplete" : "");
     for (size_t i = 0; i < t->n_branches; i++)
-        text += sprintf(text, "; %s %s", t->branches[i].resource, t->branches[i].state);
+        text += sprintf(text, "; %s %s", t->branches[i].resource, view_branch_state_name(t->branches[i].state));
 }
 
 static void expect_shown(struct kit *k, const char *expected)
