@@ -165,6 +165,7 @@ static void test_the_state_follows_the_log(void **state)
         if (is_decided(s->from))
             continue;
         assert_rule(s, is_decided(s->to) == (s->event == COMMIT_DECISION_LOGGED));
+        assert_rule(s, enters(s, COMMIT_STAGING) == (s->from == COMMIT_NEW && s->event == COMMIT_STAGE));
         assert_rule(s, enters(s, COMMIT_STAGED) == (s->event == COMMIT_STAGE_LOGGED));
         assert_rule(s, (s->to == COMMIT_OVER) == (s->event == COMMIT_PRESUMED || s->event == COMMIT_LOST));
     }

@@ -104,7 +104,8 @@ static void test_a_decision_is_never_forgotten(void **state)
 
         if (r->event == ON_TASK_COMMIT || must_commit(r->state))
             assert_rule(r, must_commit(r->next) || (reports_outcome && r->next != AT_ROLLED_BACK));
-        if (r->event == ON_TASK_ROLLBACK || must_roll_back(r->state))
+        if (r->event == ON_TASK_ROLLBACK || must_roll_back(r->state) ||
+            (r->event == ON_FINISH_ROLLBACK && branch_is_voting(r->state)))
             assert_rule(r, must_roll_back(r->next) || r->next == AT_ABANDONING ||
                                (reports_outcome && r->next != AT_COMMITTED));
     }
@@ -162,7 +163,7 @@ static void test_only_the_resource_establishes_an_outcome(void **state)
 }
 
 /* A branch that turns up prepared in any other way is reported as discovered, which is no vote. */
-static void test_a_yes_vote_needs_the_resources_confirmation(void **state)
+static void test_a_vote_is_the_resources_answer(void **state)
 {
     (void)state;
     for (const struct branch_rule *r = rows; r < rows_end; r++) {
@@ -170,6 +171,10 @@ static void test_a_yes_vote_needs_the_resources_confirmation(void **state)
 
         assert_rule(r, (votes && r->event == ON_DONE) == (enters(r, AT_PREPARED) && does(r, DO_REPORT)));
         assert_rule(r, !enters(r, AT_PREPARED) || does(r, DO_REPORT) != does(r, DO_REPORT_FOUND));
+        assert_rule(r, !does(r, DO_REPORT) || !does(r, DO_REPORT_NO | DO_REPORT_FOUND));
+        assert_rule(r, !votes || r->next != AT_ROLLED_BACK); /* a no vote is REFUSED */
+        if (r->event == ON_TASK_PREPARE && branch_report(r->state) != 0)
+            assert_rule(r, r->next == r->state); /* asking again changes no vote */
         assert_rule(r, r->event != ON_INCOMPLETE || does(r, DO_REPORT_NO));
         if (does(r, DO_REPORT_NO) && r->event != ON_INCOMPLETE)
             assert_rule(r, r->event == ON_TASK_PREPARE && branch_result(r->state) == TX_EROLLBACK);
@@ -221,6 +226,66 @@ static void test_nobody_waits_in_vain(void **state)
             assert_rule(r, does(r, DO_REPORT | DO_REPORT_NO));
         if (r->event == ON_FOUND)
             assert_rule(r, does(r, DO_REPORT_FOUND));
+    }
+}
+
+static void test_the_state_says_what_the_branch_is_doing(void **state)
+{
+    (void)state;
+    for (const struct branch_rule *r = rows; r < rows_end; r++) {
+        assert_rule(r, r->next != AT_NONE);
+        assert_rule(r, does(r, DO_COMMIT) ? r->next == AT_COMMITTING : !enters(r, AT_COMMITTING));
+        assert_rule(r, does(r, DO_ROLLBACK) ? r->next == AT_ROLLING_BACK : !enters(r, AT_ROLLING_BACK));
+        assert_rule(r, does(r, DO_RESOLVE_STAGED) == enters(r, AT_SETTLING));
+        assert_rule(r, !enters(r, AT_COMMIT_PENDING) || r->event == ON_TASK_COMMIT);
+        assert_rule(r, !enters(r, AT_ROLLBACK_PENDING) || (asks_for_rollback(r->event) && !is_idle(r->state)));
+        assert_rule(r, !enters(r, AT_ABANDONING) || does(r, DO_ABANDON));
+        assert_rule(r, !enters(r, AT_DROPPING_DUPLICATE) || r->event == ON_FOUND);
+        assert_rule(r, !enters(r, AT_UNSETTLED) || r->state == AT_SETTLING);
+        assert_rule(r, enters(r, AT_ONE_PHASE_UNKNOWN) == (r->state == AT_ONE_PHASE && r->event == ON_UNKNOWN));
+        if (r->event == ON_FOUND && branch_is_final(r->state))
+            assert_rule(r, r->next == (r->state == AT_UNSETTLED ? AT_UNSETTLED : AT_PREPARED));
+    }
+}
+
+static void test_nothing_is_reported_too_early(void **state)
+{
+    (void)state;
+    for (const struct branch_rule *r = rows; r < rows_end; r++) {
+        assert_rule(r, !does(r, DO_REPORT_STUCK) || r->event == ON_FAILED);
+        if (does(r, DO_REPORT_FOUND))
+            assert_rule(r, enters(r, AT_PREPARED) || (r->event == ON_FOUND && is_idle(r->next)));
+        if (!is_idle(r->next) || r->next == AT_ACTIVE)
+            assert_rule(r, does(r, DO_ANSWER) == (r->state == AT_ABANDONING && r->event == ON_STATEMENT));
+    }
+}
+
+static void assert_accepts(enum agent_branch_state s, enum branch_event e)
+{
+    if (branch_on(s, e) == NULL)
+        fail_msg("%s on %s can happen and has no row", branch_state_name(s), branch_event_name(e));
+}
+
+static void test_late_events_are_accepted(void **state)
+{
+    (void)state;
+    for (enum agent_branch_state s = 0; s < AT_COUNT; s++) {
+        if (must_commit(s) || must_roll_back(s) || s == AT_NONE || s == AT_PREPARED || s == AT_REFUSED ||
+            s == AT_COMMITTED || s == AT_ROLLED_BACK) {
+            assert_accepts(s, ON_TASK_PREPARE);
+            assert_accepts(s, ON_TASK_RESOLVE_STAGED);
+        }
+        if (branch_is_voting(s) || s == AT_ACTIVE) {
+            assert_accepts(s, ON_TASK_ROLLBACK);
+            assert_accepts(s, ON_FINISH_ROLLBACK);
+            assert_accepts(s, ON_INCOMPLETE);
+        }
+        if (s == AT_READ_ONLY || s == AT_ABANDONING || s == AT_HEURISTIC_COMMIT) {
+            assert_accepts(s, ON_TASK_COMMIT);
+            assert_accepts(s, ON_TASK_ROLLBACK);
+        }
+        if (s != AT_NONE && s != AT_ABANDONING && s != AT_ONE_PHASE && s != AT_READ_ONLY)
+            assert_accepts(s, ON_FOUND);
     }
 }
 
@@ -336,7 +401,7 @@ static void step(enum agent_branch_state s, int operation, bool retry, enum deci
 
     if (rule == NULL) {
         if (!branch_event_is_foreign(e))
-            fail_msg("%s on %s can happen and has no row", branch_state_name(s), branch_event_name(e));
+            assert_accepts(s, e);
         return;
     }
     if ((rule->actions & OPERATIONS) != 0) {
@@ -419,10 +484,13 @@ int main(void)
         cmocka_unit_test(test_either_decision_is_carried_out),
         cmocka_unit_test(test_unknown_is_neither_success_nor_failure),
         cmocka_unit_test(test_only_the_resource_establishes_an_outcome),
-        cmocka_unit_test(test_a_yes_vote_needs_the_resources_confirmation),
+        cmocka_unit_test(test_a_vote_is_the_resources_answer),
         cmocka_unit_test(test_a_staged_branch_is_resolved_on_request),
         cmocka_unit_test(test_only_an_active_branch_uses_its_connection),
         cmocka_unit_test(test_nobody_waits_in_vain),
+        cmocka_unit_test(test_the_state_says_what_the_branch_is_doing),
+        cmocka_unit_test(test_nothing_is_reported_too_early),
+        cmocka_unit_test(test_late_events_are_accepted),
         cmocka_unit_test(test_any_request_may_come_twice),
         cmocka_unit_test(test_every_state_can_reach_an_outcome),
         cmocka_unit_test(test_reports),
