@@ -1,4 +1,4 @@
-/* drivers: the table of all kinds of resource managers; see rm.h. */
+/* drivers: the table of all kinds of resource managers; see rm/rm.h. */
 #include "participant/rm/rm.h"
 
 #include <string.h>

@@ -22,7 +22,7 @@ enum {
     AGENT_KEEP_MS = 600000,     /* how long an ended branch is remembered, to recognise late duplicates */
 };
 
-/* open branches; see wire_list.h */
+/* Reporting open branches (wire_list.h) */
 
 /* Young branches are left out, so that ordinary transactions cause no report. */
 static bool agent_lists_branch(const struct agent_branch *branch, uint64_t now)
@@ -82,7 +82,7 @@ static void agent_take_abandoned(struct agent *a, const struct wire_list *list)
     }
 }
 
-/* work from the coordinator */
+/* Tasks from the coordinator */
 
 /* Finds the branch that a work item names, or adds it. NULL: not possible now; the coordinator will send the
  * item again. */
@@ -266,6 +266,8 @@ static bool agent_refused(void *arg, size_t n_reports, const char *why)
     return outbox_refused(&a->outbox, n_reports, why);
 }
 
+/* Filling in a PULL */
+
 static size_t agent_fill_resources(struct agent *a)
 {
     for (size_t i = 0; i < a->n_resources; i++)
@@ -318,7 +320,7 @@ static void agent_sent(void *arg, const struct wire_pull *pull)
     }
 }
 
-/* timers */
+/* Timers */
 
 static void agent_tick_branch(struct agent_branch *branch, uint64_t now)
 {
@@ -366,7 +368,7 @@ static void agent_tick(uv_timer_t *timer)
     }
 }
 
-/* opening and stopping */
+/* Opening and stopping */
 
 static int agent_open_pull(struct agent *a, struct tx_error *e)
 {

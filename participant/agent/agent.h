@@ -1,20 +1,17 @@
-/* agent: the process that works beside the databases. It executes the statements of remote branches, prepares,
- * commits and rolls back branches as the coordinator says, and looks for branches in doubt.
+/* agent: the process beside the databases. It executes the statements of remote branches, prepares, commits and
+ * rolls back branches as the coordinator says, and scans for branches in doubt.
  *
- * Its parts:
- *   pull        the connection to the coordinator that leads
- *   outbox      reports that wait for the coordinator
- *   branches    the table of branches; branch_fsm.h has their state machine
- *   statements  applications: their statements and requests
- *   clients     which applications may use the agent; named: which statements they may execute
- *   scan        looks for prepared branches in the resources, and tracks the progress of recovery
- *   inquire     answers the operator's questions; trace: what is known of one transaction
- *   verdicts    remembers the coordinators' decisions
- *   drain       decides when a stopping agent may exit
- *   resource    opens, redefines and closes a resource; rm is the interface to its database
- * agent.c and branch.c connect them: work comes in, becomes events of branches, and these lead to
- * actions. There is one loop and one thread, and nothing blocks.
- */
+ *   coordinator_client   the connection to the leader; outbox: the reports that wait for it
+ *   server               the socket for applications; exec: their requests; chunks: their large messages
+ *   auth                 which applications may use the agent; allowlist: which statements they may execute
+ *   branch_table         the branches that the agent knows; branch_fsm: their state machine
+ *   recovery             scans the resources for prepared branches
+ *   inspect              answers the operator's questions; decision_cache: remembers decisions for them
+ *   drain                decides when a stopping agent may exit
+ *   resource             opens, redefines and closes a resource; rm/rm.h is the interface to its database
+ *
+ * agent.c and branch.c connect them: tasks and requests come in and become events of branches, and these lead
+ * to actions. There is one loop and one thread, and nothing blocks. */
 #ifndef ASSENT_AGENT_H
 #define ASSENT_AGENT_H
 
@@ -36,6 +33,7 @@
 #include "participant/agent/exec.h"
 #include "participant/agent/outbox.h"
 #include "participant/agent/resource.h"
+#include "participant/agent/server.h"
 #include "participant/rm/rm.h"
 
 struct agent_options {
@@ -99,38 +97,50 @@ void agent_stop(struct agent *a, void (*stopped)(void *arg), void *arg);
 /* Frees everything. The loop must have ended. */
 void agent_release(struct agent *a);
 
-/* The functions below are for the agent's parts. */
+/* For all parts of the agent: agent_internal.c */
 
 uint64_t agent_now(const struct agent *a);
 /* Returns the resource with this name, or NULL if the agent doesn't serve it or it is not open. */
 struct resource *agent_resource(struct agent *a, const char *name);
+/* Like agent_resource(), but also returns a resource that is not open. */
+struct resource *agent_resource_named(struct agent *a, const char *name);
+
 /* Adds a branch of this resource in state NONE. Returns NULL if the table is full, or memory runs out. */
 struct agent_branch *agent_add_branch(struct resource *r, const struct txid *id, uint16_t number);
-/* Applies an event to a branch: changes its state, and carries out the rule's actions except DO_EXEC, which is
- * left to the caller. Returns NULL if the event came from the wire and isn't allowed in this state; then
- * nothing has changed. */
-const struct branch_rule *agent_event(struct agent_branch *branch, enum branch_event event);
-/* Whether one more branch of this resource may be retried in this tick. Thousands of branches may be stuck for
- * the same reason, so each tick retries only a few while retries fail. */
-bool agent_may_retry(const struct branch_share *share);
+
 /* Queues a report for the coordinator. If the queue is full, the report is dropped, and the coordinator asks
  * again. */
 void agent_report(struct agent *a, const struct wire_report *report);
-/* Like agent_resource(), but also returns a resource that is not open. */
-struct resource *agent_resource_named(struct agent *a, const char *name);
-/* Ends the pause of every branch of this resource that waits for a retry. */
-void agent_retry_now(struct resource *r);
-/* Rolls back the branches of this resource in which applications still work. */
-void agent_abandon(struct resource *r, const char *why);
-/* Whether the resource has a branch that has not ended. */
-bool agent_is_busy(const struct resource *r);
+
 /* Call this when a resource manager has finished closing. After the last one, a closing agent calls `stopped`.
  */
 void agent_closed(struct agent *a);
 /* Sends a PULL soon, with the state of all resources. */
 void agent_report_resources(struct agent *a);
+
+/* Events of branches: branch.c */
+
+/* Applies an event to a branch: changes its state, and carries out the rule's actions except DO_EXEC, which is
+ * left to the caller. Returns NULL if the event came from the wire and isn't allowed in this state; then
+ * nothing has changed. */
+const struct branch_rule *agent_event(struct agent_branch *branch, enum branch_event event);
+
+/* Whether one more branch of this resource may be retried in this tick. Thousands of branches may be stuck for
+ * the same reason, so each tick retries only a few while retries fail. */
+bool agent_may_retry(const struct branch_share *share);
+
+/* Ends the pause of every branch of this resource that waits for a retry. */
+void agent_retry_now(struct resource *r);
+
+/* Rolls back the branches of this resource in which applications still work. */
+void agent_abandon(struct resource *r, const char *why);
+
+/* Whether the resource has a branch that has not ended. */
+bool agent_is_busy(const struct resource *r);
+
 /* Writes a log line about a branch. Apart from LOG_DEBUG, only a few lines a second are written. */
 void agent_log(const struct agent_branch *branch, enum log_level level, const char *event, const char *text);
+
 /* Ends an active branch that its resource has rolled back, usually because the connection broke. `arg` is the
  * struct agent_branch. */
 void agent_work_lost(void *arg, const char *why);

@@ -8,6 +8,8 @@
 #include <string.h>
 #include <uthash.h>
 
+enum { DENIALS_KEY = 8 /* characters of the key that a line shows */ };
+
 struct client_key {
     UT_hash_handle hh;
     uint8_t key[KEY_SIZE];
@@ -88,10 +90,6 @@ void clients_release(struct clients *c)
 {
     free_table(&c->table);
 }
-
-/* Writes the agent's audit lines about clients that were refused something. */
-
-enum { DENIALS_KEY = 8 /* characters of the key that a line shows */ };
 
 void denial_log(struct log_limiter *lines, uint64_t now_ms, const struct denial *what)
 {

@@ -1,7 +1,8 @@
-/* auth: the keys of the clients that may execute statements here. They come from the coordinator that leads.
+/* auth: the keys of the clients that may execute statements here. They come from the leader. Also writes
+ * the audit lines about refusals.
  *
  * A WORK message has either all keys or none. Until the first keys have come the agent trusts no client,
- * because it cannot distinguish clients from strangers. */
+ * because it cannot distinguish their keys from unknown ones. */
 #ifndef ASSENT_PARTICIPANT_AGENT_AUTH_H
 #define ASSENT_PARTICIPANT_AGENT_AUTH_H
 
@@ -29,9 +30,7 @@ int clients_take(struct clients *c, const struct wire_work *work,
 const char *clients_name(const struct clients *c, const uint8_t key[KEY_SIZE]);
 void clients_release(struct clients *c);
 
-/* Writes the agent's audit lines about clients that were refused something. Only a few lines a second
- * are written and the others counted, so that nobody can fill the disk with them. */
-
+/* Something that the agent refused a client. */
 struct denial {
     const char *name;     /* the client's name; NULL: unknown */
     const uint8_t *key;   /* NULL: the message came in clear text */
@@ -40,6 +39,8 @@ struct denial {
     const char *why;
 };
 
+/* Writes an audit line. Only a few lines a second are written and the others counted, so that nobody can fill
+ * the disk with them. */
 void denial_log(struct log_limiter *lines, uint64_t now_ms, const struct denial *what);
 
 #endif

@@ -16,7 +16,7 @@ enum {
     AGENT_FAILING_MAX = 8, /* AGENT_RETRIES is halved at most this many times while retries fail */
 };
 
-/* actions of the rules */
+/* Actions of the rules */
 
 static void agent_answered(void *arg, const struct rm_answer *answer);
 
@@ -201,7 +201,7 @@ const struct branch_rule *agent_event(struct agent_branch *branch, enum branch_e
     return rule;
 }
 
-/* answers of the resources */
+/* Answers of the resources */
 
 static void agent_crash_points(const struct agent_branch *branch, enum rm_outcome outcome)
 {

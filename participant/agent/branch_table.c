@@ -5,7 +5,9 @@
 #include <string.h>
 #include <utlist.h>
 
-/* Limits the memory of the replies that the agent keeps, in case a statement arrives twice. */
+enum { BRANCHES_LIMIT = 32768 };
+
+/* Kept replies */
 
 static void replies_drop(struct replies *all, struct kept_reply *reply)
 {
@@ -54,9 +56,7 @@ void replies_keep(struct replies *all, struct reply_share *share, struct kept_re
         replies_drop(all, replies_find_largest(all, share)->oldest);
 }
 
-/* @MAIN PART */
-
-enum { BRANCHES_LIMIT = 32768 };
+/* Epochs */
 
 void branches_init(struct branches *t, uint64_t epoch)
 {
@@ -89,6 +89,8 @@ void branches_outdate_epochs(struct branches *t)
     t->forgotten = ++t->entered;
 }
 
+/* Finding a branch */
+
 static struct branch_key branches_key(const struct txid *id, uint16_t number)
 {
     struct branch_key key;
@@ -108,7 +110,7 @@ struct agent_branch *branches_find(const struct branches *t, const struct txid *
     return branch;
 }
 
-/* lists */
+/* The lists of open and ended branches */
 
 static void branches_link(struct branches *t, struct agent_branch *branch, enum branch_list list)
 {
@@ -169,7 +171,7 @@ void branches_resume(struct agent_branch *branch)
     branch->share->n_paused--;
 }
 
-/* adding and removing */
+/* Adding and removing */
 
 void branches_remove(struct branches *t, struct agent_branch *branch)
 {

@@ -22,7 +22,7 @@
 #include "participant/agent/branch_fsm.h"
 #include "participant/rm/rm.h"
 
-/* Limits the memory of the replies that the agent keeps, in case a statement arrives twice.
+/* The agent keeps the reply to each branch's newest statement, in case the statement arrives twice.
  *
  * A client never acknowledges the reply to its last statement, so that reply stays for minutes after its branch
  * has ended. Above REPLIES_BYTES, the resource that holds the most loses its oldest replies. So one resource

@@ -7,7 +7,29 @@
 
 #include "libtx/shared/util/log.h"
 
-/* Opens, replaces and closes the agent's connections, one for each coordinator that it knows. */
+enum {
+    PULL_TICK_MS = 50,
+    PULL_RENEW_MS = 250, /* longest pause between two PULLs; the leader soon notices that they are missing */
+    /* Replaces PULL_RENEW_MS if the leader ignores struct wire_availability; it waits for 10 s at most. */
+    PULL_RENEW_OLD_MS = 2000,
+    PULL_WORKING_MS = 5000, /* the agent counts as busy for this long after its last work */
+    PULL_ASK_MS = 200,      /* a busy agent probes a leader that is silent for this long */
+    /* An idle agent probes a leader that is silent for this long; the leader writes once a second. */
+    PULL_ASK_IDLE_MS = 1200,
+    PULL_SLOW_LEADER_MS = 100, /* if the leader takes this long to answer a probe, the agent probes all nodes */
+    PULL_SILENCE_MS = 2000,    /* the agent leaves a leader that is silent for this long */
+    PULL_ALONE_MS = 8000,      /* replaces PULL_SILENCE_MS if there is no other coordinator */
+    PULL_FIRST_PAUSE_MS = 5,   /* first pause in the search for a leader; doubles up to PULL_PAUSE_MS */
+    PULL_PAUSE_MS = 40,
+    PULL_LONG_PAUSE_MS = 500, /* the search's pause after PULL_LONG_MS without a leader */
+    PULL_LONG_MS = 3000,
+    PULL_WHY = 192,      /* limit of the text that says why one coordinator does not lead */
+    PULL_NONE_MS = 2000, /* time without a leader before the agent logs it; longer than an election */
+    PULL_REQUEST_MASK = 0x7fffffff,
+    PULL_REQUEST_WINDOW = 1 << 16, /* far more requests than the agent leaves unanswered */
+};
+
+/* The connections, one for each known coordinator */
 
 static uint64_t coord_now(const struct coordinator_client *p)
 {
@@ -165,31 +187,7 @@ static void coord_redial_silent(struct coordinator_client *p)
     }
 }
 
-/* @MAIN PART */
-
-enum {
-    PULL_TICK_MS = 50,
-    PULL_RENEW_MS = 250, /* longest pause between two PULLs; the leader soon notices that they are missing */
-    /* Replaces PULL_RENEW_MS if the leader ignores struct wire_availability; it waits for 10 s at most. */
-    PULL_RENEW_OLD_MS = 2000,
-    PULL_WORKING_MS = 5000, /* the agent counts as busy for this long after its last work */
-    PULL_ASK_MS = 200,      /* a busy agent probes a leader that is silent for this long */
-    /* An idle agent probes a leader that is silent for this long; the leader writes once a second. */
-    PULL_ASK_IDLE_MS = 1200,
-    PULL_SLOW_LEADER_MS = 100, /* if the leader takes this long to answer a probe, the agent probes all nodes */
-    PULL_SILENCE_MS = 2000,    /* the agent leaves a leader that is silent for this long */
-    PULL_ALONE_MS = 8000,      /* replaces PULL_SILENCE_MS if there is no other coordinator */
-    PULL_FIRST_PAUSE_MS = 5,   /* first pause in the search for a leader; doubles up to PULL_PAUSE_MS */
-    PULL_PAUSE_MS = 40,
-    PULL_LONG_PAUSE_MS = 500, /* the search's pause after PULL_LONG_MS without a leader */
-    PULL_LONG_MS = 3000,
-    PULL_WHY = 192,      /* limit of the text that says why one coordinator does not lead */
-    PULL_NONE_MS = 2000, /* time without a leader before the agent logs it; longer than an election */
-    PULL_REQUEST_MASK = 0x7fffffff,
-    PULL_REQUEST_WINDOW = 1 << 16, /* far more requests than the agent leaves unanswered */
-};
-
-/* sending */
+/* Sending */
 
 /* Handles a PULL that the leader refused as malformed. The leader would refuse the same one again, so the agent
  * retries at once only if the next one will differ. */
@@ -285,7 +283,7 @@ bool coordinator_client_is_served(const struct coordinator_client *p)
     return coordinator_client_connected(p) && !p->is_foreign && coord_now(p) >= p->refused_until_ms;
 }
 
-/* looking for the leader */
+/* Looking for the leader */
 
 /* Logs once that there is no leader, after more time than an election takes. The line gives each coordinator's
  * state, so the operator can distinguish an agent that is cut off from a group without a majority. */
@@ -373,7 +371,7 @@ static void coord_leads(struct coordinator_client *p, struct coordinator_conn *c
     coord_follow(p, conn);
 }
 
-/* receiving */
+/* Receiving */
 
 static void coord_not_leader(struct coordinator_client *p, struct coordinator_conn *conn,
                              const struct wire_error *error)
@@ -506,7 +504,7 @@ static void conn_readable(uv_poll_t *handle, int status, int events)
         conn_check_opened(conn);
 }
 
-/* keeping the connection to the leader */
+/* Keeping the connection to the leader */
 
 /* Returns why the agent must leave its leader, or NULL. While a large message is on its way nothing else can
  * arrive, so that doesn't count as silence. */
@@ -559,7 +557,7 @@ static void coord_tick(uv_timer_t *timer)
         coord_send(p);
 }
 
-/* opening and closing */
+/* Opening and closing */
 
 int coordinator_client_open(struct coordinator_client *p, const struct coordinator_client_options *options,
                             struct tx_error *e)

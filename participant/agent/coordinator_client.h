@@ -98,6 +98,4 @@ bool coordinator_client_is_served(const struct coordinator_client *p);
 void coordinator_client_close(struct coordinator_client *p);
 void coordinator_client_release(struct coordinator_client *p);
 
-/* Opens, replaces and closes the agent's connections, one for each coordinator that it knows. */
-
 #endif

@@ -1,5 +1,4 @@
-/* exec: see exec.h. This file sends replies, checks the owners of branches, and handles WIRE_EXEC.
- */
+/* exec: see exec.h. */
 #include "participant/agent/exec.h"
 
 #include <stdio.h>
@@ -21,9 +20,12 @@ enum {
     EXPIRY_MS = 1000,
     TIMEOUT_MIN_MS = 1000,
     TIMEOUT_MAX_MS = 86400000,
+    /* The limit on FINISH_STATUS requests under way. A resource gets another only while it has fewer than there
+     * are free slots, so it cannot block the other resources. */
+    ASKING_LIMIT = 1024,
 };
 
-/* replies */
+/* Replies */
 
 /* Encodes the reply into s->out, or an error if that fails. Returns false if there is nothing to send. */
 static bool statements_encode(struct statements *s, const struct reply_to *to, const struct wire_message *m)
@@ -85,7 +87,18 @@ void statements_rows_error(struct statements *s, const struct reply_to *to, int 
     statements_send(s, to, &m);
 }
 
-/* owners of branches */
+/* Who may use a branch */
+
+/* Checks that this agent works for the transaction's group. TX_EUNREACHABLE: it doesn't know its group yet;
+ * TX_EREFUSED: it works for another one. */
+static int statements_admit(const struct statements *s, const struct txid *id, struct tx_error *e)
+{
+    if (s->agent->group == 0)
+        return err_set(e, TX_EUNREACHABLE, "the agent has not reached a coordinator yet");
+    if (s->agent->group != id->group)
+        return err_set(e, TX_EREFUSED, "the agent works for another coordinator group");
+    return TX_OK;
+}
 
 int statements_check_owner(const struct statements *s, const struct agent_branch *branch, struct tx_error *e)
 {
@@ -111,7 +124,7 @@ void statements_denied(struct statements *s, const char *act, const char *resour
     denial_log(&s->denials, agent_now(s->agent), &what);
 }
 
-/* EXEC */
+/* WIRE_EXEC: statements */
 
 /* Keeps the reply that was just sent, in case the statement comes again. A reply up to REPLY_SMALL is never
  * evicted, because the table of branches limits their number. The same holds up to REPLY_MEDIUM while the
@@ -392,15 +405,6 @@ static struct agent_branch *statements_find(struct statements *s, const struct w
     return branch;
 }
 
-int statements_admit(const struct statements *s, const struct txid *id, struct tx_error *e)
-{
-    if (s->agent->group == 0)
-        return err_set(e, TX_EUNREACHABLE, "the agent has not reached a coordinator yet");
-    if (s->agent->group != id->group)
-        return err_set(e, TX_EREFUSED, "the agent works for another coordinator group");
-    return TX_OK;
-}
-
 /* A resource that was just opened is not down yet: a statement waits for its first connection. */
 static bool statements_is_down(const struct resource *r)
 {
@@ -530,12 +534,7 @@ bool statements_complete(const struct agent_branch *branch, const char *evidence
            branches_had_at_epoch(&branch->agent->branches, branch, strtoull(rest + sizeof epoch - 1, NULL, 10));
 }
 
-/* Handles WIRE_FINISH, by which an application asks for evidence, a commit in one phase, a
- * rollback, or the outcome of a branch. See exec.h. */
-
-/* The limit on FINISH_STATUS requests under way. A resource gets another only while it has fewer than there are
- * free slots, so it cannot block the other resources. */
-enum { ASKING_LIMIT = 1024 };
+/* WIRE_FINISH: an application asks for evidence, a commit in one phase, a rollback, or an outcome */
 
 static void statements_finished(struct statements *s, const struct reply_to *to, int code, const char *text,
                                 const char *evidence)

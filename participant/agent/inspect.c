@@ -15,93 +15,6 @@
 #include "participant/agent/agent.h"
 #include "participant/rm/report.h"
 
-struct trace {
-    struct resource *resource;
-    struct txid id;
-    cJSON *answer;
-    rm_json_cb done;
-    void *arg;
-};
-
-/* Adds the branches that applications began at this agent, however they ended. */
-static void trace_begun(struct trace *t)
-{
-    uint64_t begun = decision_cache_begun(&t->resource->agent->verdicts, &t->id);
-    cJSON *numbers = cJSON_AddArrayToObject(t->answer, "begun");
-
-    for (unsigned branch = 1; branch <= BRANCH_LIMIT; branch++) {
-        if ((begun >> (branch - 1) & 1) != 0)
-            cJSON_AddItemToArray(numbers, cJSON_CreateNumber(branch));
-    }
-}
-
-static void trace_end(struct trace *t, const char *error)
-{
-    enum verdict verdict = decision_cache_find(&t->resource->agent->verdicts, &t->id);
-    char *json = NULL;
-
-    trace_begun(t);
-    if (verdict != VERDICT_NONE)
-        cJSON_AddStringToObject(t->answer, "told", verdict_name(verdict));
-    if (error == NULL)
-        json = cJSON_PrintUnformatted(t->answer);
-    t->done(t->arg, json, error);
-    free(json);
-    cJSON_Delete(t->answer);
-    free(t);
-}
-
-/* Adds the branches in the list that belong to this transaction. False: the list could not be read. */
-static bool trace_take(struct trace *t, const char *name, const struct rm_list *list)
-{
-    cJSON *numbers = cJSON_AddArrayToObject(t->answer, name);
-    struct txid id;
-    unsigned branch;
-
-    for (int i = 0; i < list->n; i++) {
-        if (gid_parse(list->found[i].gid, &id, &branch) && txid_equal(&id, &t->id))
-            cJSON_AddItemToArray(numbers, cJSON_CreateNumber(branch));
-    }
-    return list->n >= 0;
-}
-
-static void trace_committed(void *arg, const struct rm_list *list)
-{
-    struct trace *t = arg;
-
-    trace_end(t, trace_take(t, "committed", list) ? NULL : "its receipts cannot be read now");
-}
-
-/* The agent asks for the committed branches last. So a branch that is being committed right now is in at least
- * one of the two lists. */
-static void trace_prepared(void *arg, const struct rm_list *list)
-{
-    struct trace *t = arg;
-    const struct resource *r = t->resource;
-
-    if (!trace_take(t, "prepared", list))
-        trace_end(t, "its prepared transactions cannot be listed now");
-    else if (r->rm != NULL && r->ops->committed != NULL)
-        r->ops->committed(r->rm, &t->id, trace_committed, t);
-    else
-        trace_end(t, NULL);
-}
-
-void trace_transaction(struct resource *r, const struct txid *id, rm_json_cb done, void *arg)
-{
-    struct trace *t = memory_require(1, sizeof *t, "an inquiry");
-    char text[TXID_TEXT_SIZE], prefix[GID_SIZE], after[GID_SIZE];
-
-    *t = (struct trace){.resource = r, .id = *id, .answer = cJSON_CreateObject(), .done = done, .arg = arg};
-    txid_format(id, text);
-    gid_format_prefix(id->group, prefix);
-    snprintf(after, sizeof after, GID_PREFIX "%s", text);
-    /* The transaction's gids all begin with `after`, so they come first in the list. */
-    r->ops->list(r->rm, prefix, after, BRANCH_LIMIT, trace_prepared, t);
-}
-
-/* @MAIN PART */
-
 enum {
     INQUIRIES_LIMIT = 64,
     WAITS_TRIES = 3,       /* the agent warns after this many failures in a row to read lock waits */
@@ -120,6 +33,8 @@ struct agent_inquiry {
     const char *member; /* the JSON member under which inspect_text() reports the answer */
     uint64_t scan;      /* the number of the scan that the inquiry waits for; 0: none */
 };
+
+/* Open questions and their answers */
 
 static void inspect_report(struct agent *a, const struct txid *id, const char *resource, const char *json)
 {
@@ -224,6 +139,112 @@ static struct agent_inquiry *inquiry_new(struct agent *a, const struct txid *id,
     return q;
 }
 
+/* What is known of one transaction */
+
+struct trace {
+    struct resource *resource;
+    struct txid id;
+    cJSON *answer;
+    rm_json_cb done;
+    void *arg;
+};
+
+/* Adds the branches that applications began at this agent, however they ended. */
+static void trace_begun(struct trace *t)
+{
+    uint64_t begun = decision_cache_begun(&t->resource->agent->verdicts, &t->id);
+    cJSON *numbers = cJSON_AddArrayToObject(t->answer, "begun");
+
+    for (unsigned branch = 1; branch <= BRANCH_LIMIT; branch++) {
+        if ((begun >> (branch - 1) & 1) != 0)
+            cJSON_AddItemToArray(numbers, cJSON_CreateNumber(branch));
+    }
+}
+
+static void trace_end(struct trace *t, const char *error)
+{
+    enum verdict verdict = decision_cache_find(&t->resource->agent->verdicts, &t->id);
+    char *json = NULL;
+
+    trace_begun(t);
+    if (verdict != VERDICT_NONE)
+        cJSON_AddStringToObject(t->answer, "told", verdict_name(verdict));
+    if (error == NULL)
+        json = cJSON_PrintUnformatted(t->answer);
+    t->done(t->arg, json, error);
+    free(json);
+    cJSON_Delete(t->answer);
+    free(t);
+}
+
+/* Adds the branches in the list that belong to this transaction. False: the list could not be read. */
+static bool trace_take(struct trace *t, const char *name, const struct rm_list *list)
+{
+    cJSON *numbers = cJSON_AddArrayToObject(t->answer, name);
+    struct txid id;
+    unsigned branch;
+
+    for (int i = 0; i < list->n; i++) {
+        if (gid_parse(list->found[i].gid, &id, &branch) && txid_equal(&id, &t->id))
+            cJSON_AddItemToArray(numbers, cJSON_CreateNumber(branch));
+    }
+    return list->n >= 0;
+}
+
+static void trace_committed(void *arg, const struct rm_list *list)
+{
+    struct trace *t = arg;
+
+    trace_end(t, trace_take(t, "committed", list) ? NULL : "its receipts cannot be read now");
+}
+
+/* The agent asks for the committed branches last. So a branch that is being committed right now is in at least
+ * one of the two lists. */
+static void trace_prepared(void *arg, const struct rm_list *list)
+{
+    struct trace *t = arg;
+    const struct resource *r = t->resource;
+
+    if (!trace_take(t, "prepared", list))
+        trace_end(t, "its prepared transactions cannot be listed now");
+    else if (r->rm != NULL && r->ops->committed != NULL)
+        r->ops->committed(r->rm, &t->id, trace_committed, t);
+    else
+        trace_end(t, NULL);
+}
+
+/* Reports what a resource and this agent know about one transaction. This is the only evidence if the group
+ * has lost the decision:
+ *   {"prepared": [numbers], "committed": [numbers], "begun": [numbers], "told": "commit" | "abort"}
+ * `committed` are the branches that the resource can prove to be committed, `begun` those that applications
+ * began at this agent. `told` is the decision that a coordinator sent to this agent for any branch of the
+ * transaction; it is missing if none came, or if the agent has forgotten it. The resource must be open. */
+static void trace_transaction(struct resource *r, const struct txid *id, rm_json_cb done, void *arg)
+{
+    struct trace *t = memory_require(1, sizeof *t, "an inquiry");
+    char text[TXID_TEXT_SIZE], prefix[GID_SIZE], after[GID_SIZE];
+
+    *t = (struct trace){.resource = r, .id = *id, .answer = cJSON_CreateObject(), .done = done, .arg = arg};
+    txid_format(id, text);
+    gid_format_prefix(id->group, prefix);
+    snprintf(after, sizeof after, GID_PREFIX "%s", text);
+    /* The transaction's gids all begin with `after`, so they come first in the list. */
+    r->ops->list(r->rm, prefix, after, BRANCH_LIMIT, trace_prepared, t);
+}
+
+static void inspect_trace(struct agent *a, const struct txid *id, struct resource *r, const cJSON *question)
+{
+    struct txid transaction;
+    struct agent_inquiry *q;
+
+    if (!txid_parse(cJSON_GetStringValue(cJSON_GetObjectItem(question, "trace")), &transaction))
+        inspect_reply(a, id, r->name, NULL, "not a transaction");
+    else if ((q = inquiry_new(a, id, r)) != NULL)
+        trace_transaction(r, &transaction, inspect_done, q);
+}
+
+/* Branches, scans, checks and restore points */
+
 static void inspect_branch(struct agent *a, const struct txid *id, struct resource *r, const cJSON *question)
 {
     const char *text = cJSON_GetStringValue(cJSON_GetObjectItem(question, "inspect"));
@@ -242,17 +263,6 @@ static void inspect_branch(struct agent *a, const struct txid *id, struct resour
         return;
     gid_format(&branch, (unsigned)number->valueint, gid);
     r->ops->inspect(r->rm, gid, inspect_done, q);
-}
-
-static void inspect_trace(struct agent *a, const struct txid *id, struct resource *r, const cJSON *question)
-{
-    struct txid transaction;
-    struct agent_inquiry *q;
-
-    if (!txid_parse(cJSON_GetStringValue(cJSON_GetObjectItem(question, "trace")), &transaction))
-        inspect_reply(a, id, r->name, NULL, "not a transaction");
-    else if ((q = inquiry_new(a, id, r)) != NULL)
-        trace_transaction(r, &transaction, inspect_done, q);
 }
 
 /* Requests a scan and answers when it ends. The scan's reports reach the coordinator before the answer. */
@@ -406,6 +416,8 @@ static void inspect_point(struct agent *a, const struct txid *id, struct resourc
     }
 }
 
+/* Lock waits */
+
 static bool inquiry_reads_waits(const struct agent *a, const struct resource *r)
 {
     for (const struct agent_inquiry *q = a->inquiries; q != NULL; q = q->next) {
@@ -452,6 +464,8 @@ static void inspect_waits(struct agent *a, const struct txid *id, struct resourc
         r->ops->waits(r->rm, waits_done, q);
     }
 }
+
+/* Recognising a question */
 
 /* A kind of question. The agent recognises it by the JSON member `name`. */
 struct inquiry_kind {

@@ -20,6 +20,8 @@ enum {
     RECOVERY_LOG_MS = 5000,
 };
 
+/* Scanning */
+
 static void scan_page(void *arg, const struct rm_list *list);
 
 void scan_request(struct resource *r, bool all)
@@ -28,7 +30,8 @@ void scan_request(struct resource *r, bool all)
     r->scan.all = r->scan.all || all;
 }
 
-void scan_list(struct resource *r, const char *after, unsigned limit, rm_list_cb done)
+/* Lists the prepared branches of this group whose gids come after `after`. */
+static void scan_list(struct resource *r, const char *after, unsigned limit, rm_list_cb done)
 {
     char prefix[GID_GROUP_PREFIX_LEN + 1];
 
@@ -36,7 +39,8 @@ void scan_list(struct resource *r, const char *after, unsigned limit, rm_list_cb
     r->ops->list(r->rm, prefix, after, limit, done, r);
 }
 
-bool scan_may_look(const struct resource *r, uint64_t last_ms)
+/* Whether enough time has passed since `last_ms` to list the branches again without overloading the server. */
+static bool scan_may_look(const struct resource *r, uint64_t last_ms)
 {
     uint64_t pause = SCAN_LOOK_TIMES * r->scan.look_ms;
 
@@ -59,7 +63,8 @@ static void scan_ask(struct resource *r)
     scan_list(r, r->scan.after, SCAN_PAGE, scan_page);
 }
 
-void scan_update_totals(struct resource *r, const struct rm_list *list)
+/* Updates the resource's totals from a list that starts at the first branch. */
+static void scan_update_totals(struct resource *r, const struct rm_list *list)
 {
     struct resource_scan *s = &r->scan;
     uint32_t invalid = s->invalid.n > s->invalid_seen.n ? s->invalid.n : s->invalid_seen.n;
@@ -213,7 +218,7 @@ void scan_turn(struct resource *r)
     s->began_ms = s->asked_ms;
 }
 
-/* progress of recovery */
+/* The progress of recovery */
 
 static void recovery_log(struct resource *r, const char *state, uint32_t rate, uint64_t oldest_ms)
 {

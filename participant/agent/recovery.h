@@ -1,4 +1,4 @@
-/* recovery: looks for prepared branches in a resource, and asks the coordinator about those that should have
+/* recovery: scans a resource for prepared branches, and asks the coordinator about those that should have
  * been finished by now (docs/architecture.md, "Recovery").
  *
  * A scan reads one page at a time, so that memory does not grow with the number of branches in doubt. It reads
@@ -43,12 +43,6 @@ struct resource_scan {
 
 /* Scans this resource soon. `all`: also reports branches that were prepared only a moment ago. */
 void scan_request(struct resource *r, bool all);
-/* Lists the prepared branches of this group whose gids come after `after`. */
-void scan_list(struct resource *r, const char *after, unsigned limit, rm_list_cb done);
-/* Whether enough time has passed since `last_ms` to list the branches again without overloading the server. */
-bool scan_may_look(const struct resource *r, uint64_t last_ms);
-/* Updates the resource's totals from a list that starts at the first branch. */
-void scan_update_totals(struct resource *r, const struct rm_list *list);
 /* Begins a scan if one is due, or reads the next page if the scan may go on. */
 void scan_turn(struct resource *r);
 

@@ -21,7 +21,7 @@ static void resource_log(const struct resource *r, enum log_level level, const c
     log_line(level, "resource", "name=%s state=%s error=\"%s\"", r->name, state, error);
 }
 
-/* opening and closing */
+/* Opening and closing */
 
 static void resource_status(void *arg, bool up, const char *error)
 {
@@ -111,7 +111,7 @@ void resource_close(struct resource *r)
     resource_end(r->ops, rm, r->instance);
 }
 
-/* definitions */
+/* Definitions */
 
 /* Notes what is wrong with the definition, for the coordinator, and logs it unless it is the same as before. */
 static void resource_problem(struct resource *r, const char *problem)
@@ -233,7 +233,7 @@ void resource_turn(struct resource *r)
     agent_report_resources(r->agent);
 }
 
-/* state for the coordinator */
+/* State for the coordinator */
 
 struct wire_resource resource_state(const struct resource *r)
 {

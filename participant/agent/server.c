@@ -1,9 +1,12 @@
-/* server: accepts applications' connections, reads their requests, and passes each one to its
- * handler. See exec.h. */
+/* server: see server.h. */
+#include "participant/agent/server.h"
+
 #include <stdlib.h>
 #include <string.h>
 
 #include "participant/agent/agent.h"
+
+/* Accepting connections */
 
 /* Accepts a connection only from a known client's key. Removing a client closes its connections too, so every
  * message comes from a known client. */
@@ -25,6 +28,8 @@ static bool statements_unknown_key(void *ctx, const uint8_t key[KEY_SIZE])
     s->key = NULL;
     return true;
 }
+
+/* Reading requests */
 
 static void statements_malformed(struct statements *s, const char *why)
 {
@@ -54,7 +59,8 @@ static void statements_message(struct statements *s, const struct channel_messag
     }
 }
 
-/* Executes a statement whose parts have all arrived, or repeats its reply. Returns false if parts are missing.
+/* Executes a statement whose chunks have all arrived, or repeats its reply. Returns false if chunks are
+ * missing.
  */
 static bool statements_run(struct statements *s, const char *owner, const struct chunk_key *key,
                            const struct reply_to *from)
@@ -96,7 +102,7 @@ static void statements_chunk(struct statements *s, struct wire_chunk *p, const s
     }
 }
 
-/* Reads requests, but returns to the loop after each part of a large message. Otherwise a fast client could
+/* Reads requests, but returns to the loop after each chunk of a large message. Otherwise a fast client could
  * keep the agent from serving the databases. */
 static void statements_readable(uv_poll_t *handle, int status, int events)
 {
@@ -123,6 +129,8 @@ static void statements_readable(uv_poll_t *handle, int status, int events)
         channel_release(&in);
     }
 }
+
+/* Opening and closing */
 
 void statements_begin(struct statements *s)
 {

@@ -37,7 +37,7 @@ static const struct rm_pool_ops rm_mariadb_pool_ops = {
     .destroy = rm_mariadb_destroy,
 };
 
-/* opening and closing */
+/* Opening and closing */
 
 static int rm_mariadb_open(struct rm **out, const struct rm_options *options, struct tx_error *e)
 {

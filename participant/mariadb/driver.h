@@ -1,41 +1,16 @@
-/* driver: MariaDB (10.6 or later) as a resource manager. driver.h has what its files share. */
-#ifndef ASSENT_PARTICIPANT_MARIADB_DRIVER_H
-#define ASSENT_PARTICIPANT_MARIADB_DRIVER_H
-
-#include <mysql.h>
-
-#include "libtx/shared/db/mariadb.h"
-#include "libtx/shared/protocol/txid.h"
-#include "libtx/shared/util/buf.h"
-#include "participant/mariadb/settings.h"
-#include "participant/rm/pool.h"
-#include "participant/rm/rm.h"
-
-extern const struct rm_ops rm_mariadb_ops;
-
-/* What the files of the MariaDB resource manager share.
+/* driver: MariaDB (10.6 or later) as a resource manager. This header declares what the driver's files share.
  *
- *   driver.c            the table of operations, opening and closing
- *   settings.c   the operator's settings
- *   connection.c       one connection on the loop: connect, park, clean, close
- *   query.c         requests and answers; the calls of the client library
- *   query.c       a prepared statement's parameters and columns
- *   connection.c     helpers that read results
- *   connection.c   questions that take one round trip
- *   connection.c    what the agent asks the server before it uses a connection
- *   exec.c       a branch's work: its statements
- *   exec.c       the end of that work: prepare, one-phase commit, rollback
- *   query.c      rows that are too large, or too many at once
- *   commit_prepared.c     a prepared branch: look, commit, rollback
- *   receipts.c     the outcome of a commit in one phase
- *   receipts.c   what the server knows of a branch
- *   inspect.c       the prepared branches
- *   receipts.c  a transaction's committed branches
- *   receipts.c    receipts: one for a commit in one phase; deleting old ones
- *   inspect.c    answers for the operator
- *   check.c       a test for the operator
- *   inspect.c   which server it is
- *   lineage.c    whether it has the commits that were finished in the resource
+ *   driver.c            the table of operations, opening and closing; settings.c: the operator's settings
+ *   exec.c              a running branch: its statements, then prepare, one-phase commit or rollback
+ *   commit_prepared.c   a prepared branch: find it, commit it or roll it back
+ *   receipts.c          what receipts show about a branch; deleting old ones
+ *   list.c              the prepared branches, for recovery
+ *   lineage.c           whether the server has the commits that were finished in the resource
+ *   restore_point.c     restore points
+ *   inspect.c, check.c  answers for the operator, and a test of the set-up
+ *   connection.c        one connection on the loop: connect, check, park, clean, close
+ *   query.c             requests and their answers; the calls of the client library
+ *   result.c            helpers that read results
  *
  * All these files follow some rules:
  *
@@ -51,6 +26,19 @@ extern const struct rm_ops rm_mariadb_ops;
  * A job waits in the pool (pool.h) for a connection. Then its start() sends a request. replied() gets the
  * results, and either sends again or gives the connection back. dropped() is called if the connection breaks,
  * or if there is none. MariaDB manual: "XA Transactions", "Using the Non-blocking Library". */
+#ifndef ASSENT_PARTICIPANT_MARIADB_DRIVER_H
+#define ASSENT_PARTICIPANT_MARIADB_DRIVER_H
+
+#include <mysql.h>
+
+#include "libtx/shared/db/mariadb.h"
+#include "libtx/shared/protocol/txid.h"
+#include "libtx/shared/util/buf.h"
+#include "participant/mariadb/settings.h"
+#include "participant/rm/pool.h"
+#include "participant/rm/rm.h"
+
+extern const struct rm_ops rm_mariadb_ops;
 
 enum {
     MARIA_RESULTS = 10,            /* most statements in one request */
@@ -101,7 +89,7 @@ static inline struct maria_rm *maria_rm_of(struct rm *rm)
     return (struct maria_rm *)rm;
 }
 
-/* a connection: connection.c */
+/* A connection: connection.c */
 
 /* The call of the client library that is under way; see query.c. */
 enum maria_op {
@@ -190,7 +178,7 @@ bool rm_mariadb_conn_unpark(struct maria_rm *rm, const char *gid, struct maria_j
 /* Asks the server, on another connection, to stop the present statement. */
 void rm_mariadb_conn_cancel(struct maria_conn *c);
 
-/* sending: query.c. If sending fails the connection breaks later, never from inside these functions. */
+/* Sending: query.c. If sending fails the connection breaks later, never from inside these functions. */
 
 /* Sends up to MARIA_RESULTS statements. They run one after the other, up to the first that fails, or all of
  * them if `tolerant` is set. */
@@ -207,19 +195,8 @@ bool rm_mariadb_io_in_transaction(const struct maria_conn *c);
 /* Frees what a request in flight holds, and closes the library's connection. */
 void rm_mariadb_io_release(struct maria_conn *c);
 
-/* Binds a prepared statement's parameters by their types. Strings are borrowed from `s`. TX_ESTATEMENT: the
- * server has no type that holds a value. */
-int rm_mariadb_bind_values(struct maria_bind *b, const struct rm_statement *s, struct tx_error *e);
-/* Binds a prepared statement's result columns, which are fetched as strings. */
-void rm_mariadb_bind_columns(struct maria_bind *b, unsigned n);
-/* Returns the row that was just fetched, borrowed until the next one. NULL: the statement has an error. */
-const char *const *rm_mariadb_bind_row(struct maria_bind *b, MYSQL_STMT *stmt);
-void rm_mariadb_bind_release(struct maria_bind *b);
+/* The session: connection.c */
 
-/* the session: connection.c */
-
-/* Checks the settings and privileges of a new session. Ends with rm_conn_ready() or rm_conn_lost(). */
-void rm_mariadb_session_begin(struct maria_conn *c);
 /* SQL that gives a session the agent's own settings. */
 #define MARIA_SESSION_SQL "SET autocommit = 1, NAMES utf8mb4"
 /* SQL that reads a session's counters; rm_mariadb_counters() takes the answer. Internal temporary tables have
@@ -230,7 +207,7 @@ void rm_mariadb_session_begin(struct maria_conn *c);
     " ('Com_xa_end', 'Handler_delete', 'Handler_update', 'Handler_write')"
 bool rm_mariadb_counters(const struct maria_reply *reply, unsigned i, struct maria_counters *n);
 
-/* questions that take one round trip: connection.c */
+/* Questions that take one round trip: connection.c */
 
 struct maria_question {
     unsigned n_sql;
@@ -243,7 +220,7 @@ struct maria_question {
 /* Sends the question ahead of waiting jobs. `question` must be static. */
 void rm_mariadb_ask(struct rm *rm, const struct maria_question *question, rm_text_cb done, void *arg);
 
-/* small helpers: connection.c */
+/* Results: result.c */
 
 /* Writes "code: message". `r` may be NULL. */
 void rm_mariadb_error_text(const struct maria_result *r, char *out, size_t size);
@@ -265,7 +242,7 @@ bool rm_mariadb_listed(const struct maria_reply *reply, unsigned i, const char *
 void rm_mariadb_xid(const char *gid, char xid[XA_XID_SQL_SIZE]);
 void rm_mariadb_key(const char *gid, char key[XA_KEY_SQL_SIZE]);
 
-/* traces: receipts.c */
+/* Receipts: receipts.c */
 
 /* What the server knows of a branch. */
 struct maria_traces {
@@ -296,12 +273,26 @@ void rm_mariadb_traces_sql(struct maria_traces_sql *q, const char *key);
 bool rm_mariadb_traces(const struct maria_conn *c, const struct maria_reply *reply, unsigned last,
                        const char *gid, struct maria_traces *v);
 
-/* large rows: query.c */
+enum {
+    MARIA_TOKEN_SIZE = 8,
+    MARIA_RECEIPT_SIZE = 2 * MARIA_TOKEN_SIZE + XA_KEY_SQL_SIZE,
+    MARIA_RECEIPT_SQL_SIZE = 256, /* size of the SQL that inserts a receipt, without the key */
+};
+/* For a one-phase commit, adds a random suffix to `key` and builds the SQL that writes the receipt. After a
+ * restart of the agent, a duplicate request can begin another branch of the same name. The suffix keeps their
+ * receipts apart. */
+void rm_mariadb_receipt_one_phase(char key[MARIA_RECEIPT_SIZE], char *sql, size_t size);
+/* Reads the key (as SQL) and the time of the receipt that this evidence names. If it names none, the key is the
+ * SQL value NULL, which matches no receipt, and the time is 0. */
+void rm_mariadb_receipt_parse(const char *evidence, char key[EVIDENCE_LIMIT], uint64_t *at);
+
+/* Deletes a batch of old receipts, if it is time. If there are more, the next batch follows soon. */
+void rm_mariadb_prune(struct rm_pool *pool);
+
+/* Large rows: query.c */
 
 /* Limits what the library reads into memory. Must be called before it connects. */
 void rm_mariadb_result_limit_limit(MYSQL *my);
-/* Whether the connection broke because a row exceeded the size set by rm_mariadb_result_limit_limit(). */
-bool rm_mariadb_result_limit_row_too_large(const struct maria_conn *c);
 /* Whether the client library's buffer has grown for a large row. Only closing the connection frees it. */
 bool rm_mariadb_result_limit_has_large_buffer(const struct maria_conn *c);
 /* Whether the agent is too short of memory to go on reading a result of this size. */
@@ -329,25 +320,6 @@ void rm_mariadb_status(struct rm *rm, const char *evidence, rm_answer_cb done, v
 void rm_mariadb_list(struct rm *rm, const char *prefix, const char *after, unsigned limit, rm_list_cb done,
                      void *arg);
 void rm_mariadb_committed(struct rm *rm, const struct txid *id, rm_list_cb done, void *arg);
-enum {
-    MARIA_TOKEN_SIZE = 8,
-    MARIA_RECEIPT_SIZE = 2 * MARIA_TOKEN_SIZE + XA_KEY_SQL_SIZE,
-    MARIA_RECEIPT_SQL_SIZE = 256, /* size of the SQL that inserts a receipt, without the key */
-};
-/* For a one-phase commit, adds a random suffix to `key` and builds the SQL that writes the receipt. After a
- * restart of the agent, a duplicate request can begin another branch of the same name. The suffix keeps their
- * receipts apart. */
-void rm_mariadb_receipt_one_phase(char key[MARIA_RECEIPT_SIZE], char *sql, size_t size);
-/* Reads the key (as SQL) and the time of the receipt that this evidence names. If it names none, the key is the
- * SQL value NULL, which matches no receipt, and the time is 0. */
-void rm_mariadb_receipt_parse(const char *evidence, char key[EVIDENCE_LIMIT], uint64_t *at);
-/* Writes the xid (as SQL) of the branch that wrote the receipt with this key; "": the key is not from a commit
- * in one phase. */
-void rm_mariadb_receipt_xid(const char *key, char xid[XA_XID_SQL_SIZE]);
-
-/* Deletes a batch of old receipts, if it is time. If there are more, the next batch follows soon. */
-void rm_mariadb_prune(struct rm_pool *pool);
-
 void rm_mariadb_inspect(struct rm *rm, const char *gid, rm_json_cb done, void *arg);
 void rm_mariadb_diagnose(struct rm *rm, const char *prefix, rm_json_cb done, void *arg);
 void rm_mariadb_waits(struct rm *rm, rm_json_cb done, void *arg);

@@ -20,17 +20,22 @@
 #include "libtx/shared/util/memory.h"
 #include "participant/mariadb/driver.h"
 
-/* A prepared statement's parameters and columns. */
+enum {
+    /* This many bytes hold any number or timestamp. A longer value is fetched again into a separate buffer. */
+    BIND_ROOM = 128,
+    MARIA_ROW_MAX_BYTES = ROWS_LIMIT + (1 << 20), /* bytes that the library may read for a row */
+    MARIA_ROW_LARGE = 1 << 20,
+    NET_FULL = 1, /* the value of NET.error if the buffer can't grow; 2: the connection has failed */
+};
 
-/* This many bytes hold any number or timestamp. A longer value is fetched again into a separate buffer. */
-enum { BIND_ROOM = 128 };
+/* A prepared statement's parameters and columns */
 
 static void *bind_alloc(size_t n, size_t size)
 {
     return memory_require(n + 1, size, "a statement");
 }
 
-void rm_mariadb_bind_release(struct maria_bind *b)
+static void rm_mariadb_bind_release(struct maria_bind *b)
 {
     for (unsigned i = 0; b->big != NULL && i < b->n; i++)
         free(b->big[i]);
@@ -94,7 +99,9 @@ static bool bind_float(MYSQL_BIND *bind, const char *text, char room[BIND_ROOM])
     return end != text && *end == '\0' && isfinite(number);
 }
 
-int rm_mariadb_bind_values(struct maria_bind *b, const struct rm_statement *s, struct tx_error *e)
+/* Binds a prepared statement's parameters by their types. Strings are borrowed from `s`. TX_ESTATEMENT: the
+ * server has no type that holds a value. */
+static int rm_mariadb_bind_values(struct maria_bind *b, const struct rm_statement *s, struct tx_error *e)
 {
     bind_make(b, (unsigned)s->n_values);
     if (s->types != NULL)
@@ -120,7 +127,8 @@ int rm_mariadb_bind_values(struct maria_bind *b, const struct rm_statement *s, s
     return TX_OK;
 }
 
-void rm_mariadb_bind_columns(struct maria_bind *b, unsigned n)
+/* Binds a prepared statement's result columns, which are fetched as strings. */
+static void rm_mariadb_bind_columns(struct maria_bind *b, unsigned n)
 {
     bind_make(b, n);
     b->memory = bind_alloc(n, BIND_ROOM);
@@ -145,7 +153,8 @@ static bool bind_fetch_big(struct maria_bind *b, MYSQL_STMT *stmt, unsigned i)
     return mysql_stmt_fetch_column(stmt, &one, i, 0) == 0;
 }
 
-const char *const *rm_mariadb_bind_row(struct maria_bind *b, MYSQL_STMT *stmt)
+/* Returns the row that was just fetched, borrowed until the next one. NULL: the statement has an error. */
+static const char *const *rm_mariadb_bind_row(struct maria_bind *b, MYSQL_STMT *stmt)
 {
     for (unsigned i = 0; i < b->n; i++) {
         char *room = b->memory + (size_t)i * BIND_ROOM;
@@ -163,25 +172,20 @@ const char *const *rm_mariadb_bind_row(struct maria_bind *b, MYSQL_STMT *stmt)
     return (const char *const *)b->values;
 }
 
-/* Notices rows that are too large, or too many at once.
+/* Noticing rows that are too large, or too many at once
  *
  * The client library reads a whole row into its buffer before it hands it out, and keeps that buffer until the
  * connection is closed. It doesn't let the buffer grow beyond a limit that it was given, but closes the
  * connection then. Its error code for that differs between versions, but the state of its buffer doesn't.
  */
 
-enum {
-    MARIA_ROW_MAX_BYTES = ROWS_LIMIT + (1 << 20), /* bytes that the library may read for a row */
-    MARIA_ROW_LARGE = 1 << 20,
-    NET_FULL = 1, /* the value of NET.error if the buffer can't grow; 2: the connection has failed */
-};
-
 void rm_mariadb_result_limit_limit(MYSQL *my)
 {
     mysql_options(my, MYSQL_OPT_MAX_ALLOWED_PACKET, &(size_t){MARIA_ROW_MAX_BYTES});
 }
 
-bool rm_mariadb_result_limit_row_too_large(const struct maria_conn *c)
+/* Whether the connection broke because a row exceeded the size set by rm_mariadb_result_limit_limit(). */
+static bool rm_mariadb_result_limit_row_too_large(const struct maria_conn *c)
 {
     return c->my->net.error == NET_FULL;
 }
@@ -199,9 +203,7 @@ bool rm_mariadb_result_limit_fills_memory(struct maria_conn *c, size_t bytes)
     return !rm_conn_claim_memory(&c->base, memory_large_blocks(), true);
 }
 
-/* @MAIN PART */
-
-/* the library's calls */
+/* The library's calls */
 
 static const char *io_sql(const struct maria_conn *c)
 {
@@ -674,7 +676,7 @@ void rm_mariadb_send_reset(struct maria_conn *c, const char *const *sql, unsigne
     io_send(c, sql, n);
 }
 
-/* connecting and closing */
+/* Connecting and closing */
 
 void rm_mariadb_io_connect(struct maria_conn *c, const char *host)
 {

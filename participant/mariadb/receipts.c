@@ -1,12 +1,4 @@
-/* receipts: writes the receipt of a commit in one phase, and deletes old receipts in small batches;
- * see driver.h.
- *
- * The row with the empty key holds a cutoff time: all newer receipts still exist. The cutoff advances before a
- * batch is deleted. So if a receipt is missing, the agent knows whether it may have been deleted or was never
- * committed. A deleted receipt leads to a hazard, never to a wrong answer.
- *
- * Only committed receipts are deleted, each by its key. So the locks of branches in doubt hold
- * nothing up. */
+/* receipts: what the receipts in a MariaDB server show about branches, and deleting old ones; see driver.h. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -16,6 +8,61 @@
 #include "libtx/shared/db/mariadb.h"
 #include "libtx/shared/util/memory.h"
 #include "participant/mariadb/driver.h"
+
+/* The server's start time is computed from its uptime, and can be off by this many seconds. */
+enum { EVIDENCE_UPTIME_SLACK = 2 };
+
+/* Traces: what the server knows of a branch
+ *
+ * XA RECOVER comes first: if the branch is committed or rolled back meanwhile, it leaves that list before its
+ * receipt becomes visible or disappears. READ UNCOMMITTED comes before READ COMMITTED: if neither shows the
+ * receipt, it was already gone at the first read. */
+
+enum { AT_RECOVER, AT_UNCOMMITTED, AT_RECEIPT, AT_READ_COMMITTED, AT_COMMITTED };
+
+void rm_mariadb_traces_sql(struct maria_traces_sql *q, const char *key)
+{
+    snprintf(q->receipt, sizeof q->receipt,
+             "SELECT r.thread, UNIX_TIMESTAMP(r.at), p.USER FROM assent.receipt r"
+             " LEFT JOIN information_schema.PROCESSLIST p ON p.ID = r.thread WHERE r.gid = %s",
+             key);
+    snprintf(q->committed, sizeof q->committed, "SELECT 1 FROM assent.receipt WHERE gid = %s", key);
+    q->sql[AT_RECOVER] = "XA RECOVER";
+    q->sql[AT_UNCOMMITTED] = "SET TRANSACTION ISOLATION LEVEL READ UNCOMMITTED";
+    q->sql[AT_RECEIPT] = q->receipt;
+    q->sql[AT_READ_COMMITTED] = "SET TRANSACTION ISOLATION LEVEL READ COMMITTED";
+    q->sql[AT_COMMITTED] = q->committed;
+}
+
+/* Reads which session wrote the receipt, and whether it is still connected. A receipt from before the server's
+ * restart has no live session, even if its thread id is in use again. */
+static void traces_session(const struct maria_conn *c, const struct maria_reply *reply, unsigned i,
+                           struct maria_traces *v)
+{
+    const char *thread = rm_mariadb_value(reply, i, 0), *at = rm_mariadb_value(reply, i, 1);
+    const char *user = rm_mariadb_value(reply, i, 2);
+
+    v->written = thread != NULL;
+    if (thread == NULL || at == NULL)
+        return;
+    v->thread = strtoull(thread, NULL, 10);
+    v->connected = user != NULL && strtoull(at, NULL, 10) + EVIDENCE_UPTIME_SLACK >= c->server_since;
+    v->own = v->connected && strcmp(user, c->rm->user) == 0;
+}
+
+bool rm_mariadb_traces(const struct maria_conn *c, const struct maria_reply *reply, unsigned last,
+                       const char *gid, struct maria_traces *v)
+{
+    memset(v, 0, sizeof *v);
+    if (reply->n <= last || rm_mariadb_failure(reply) != NULL)
+        return false;
+    v->listed = gid != NULL && rm_mariadb_listed(reply, last - (AT_COMMITTED - AT_RECOVER), gid);
+    traces_session(c, reply, last - (AT_COMMITTED - AT_RECEIPT), v);
+    v->committed = rm_mariadb_value(reply, last, 0) != NULL;
+    return true;
+}
+
+/* The receipt of a commit in one phase */
 
 void rm_mariadb_receipt_one_phase(char key[MARIA_RECEIPT_SIZE], char *sql, size_t size)
 {
@@ -30,7 +77,7 @@ void rm_mariadb_receipt_one_phase(char key[MARIA_RECEIPT_SIZE], char *sql, size_
     snprintf(sql, size, XA_RECEIPT_INSERT " RETURNING UNIX_TIMESTAMP(at), " MARIADB_FORCES_ONE_PHASE, key);
 }
 
-/* For an invalid evidence the key is the SQL value NULL, which matches no row. An empty key would match the row
+/* For invalid evidence the key is the SQL value NULL, which matches no row. An empty key would match the row
  * that records up to when receipts were deleted. */
 void rm_mariadb_receipt_parse(const char *evidence, char key[EVIDENCE_LIMIT], uint64_t *at)
 {
@@ -44,7 +91,9 @@ void rm_mariadb_receipt_parse(const char *evidence, char key[EVIDENCE_LIMIT], ui
     *at = 0;
 }
 
-void rm_mariadb_receipt_xid(const char *key, char xid[XA_XID_SQL_SIZE])
+/* Writes the xid (as SQL) of the branch that wrote the receipt with this key; "": the key is not from a commit
+ * in one phase. */
+static void rm_mariadb_receipt_xid(const char *key, char xid[XA_XID_SQL_SIZE])
 {
     unsigned char bytes[XA_KEY_SIZE];
     struct txid id;
@@ -60,6 +109,210 @@ void rm_mariadb_receipt_xid(const char *key, char xid[XA_XID_SQL_SIZE])
     if (xa_xid_parse_key(bytes, sizeof bytes, &id, &branch))
         xa_xid_format(&id, branch, xid);
 }
+
+/* The outcome of a commit in one phase whose answer was lost
+ *
+ * The receipt shows the outcome. If the server had to prepare the branch first, it may have crashed, or the
+ * connection may have broken, before XA COMMIT. The application asks for the outcome only after it has asked
+ * for the commit, so the agent then completes the commit.
+ */
+
+struct maria_status {
+    struct maria_job job;    /* must be first, because it is cast to this struct */
+    struct maria_conn *conn; /* NULL until the pool starts the job */
+    bool committing;         /* the request in flight is XA COMMIT */
+    bool tried;              /* this job has already sent XA COMMIT once */
+    uint64_t written_at;     /* when the receipt was written, in the server's unix time */
+    rm_answer_cb done;
+    void *arg;
+    char key[EVIDENCE_LIMIT], xid[XA_XID_SQL_SIZE];
+    char evidence[EVIDENCE_LIMIT + 1];
+};
+
+static void maria_status_end(struct maria_status *s, enum rm_outcome outcome, const char *text)
+{
+    struct rm_answer a = {outcome, text, s->evidence};
+
+    if (s->conn != NULL)
+        rm_mariadb_conn_release(s->conn, true);
+    s->done(s->arg, &a);
+    free(s);
+}
+
+static void maria_status_dropped(struct rm_job *job, int code, const char *text)
+{
+    struct maria_status *s = (struct maria_status *)job;
+
+    (void)code;
+    s->conn = NULL;
+    maria_status_end(s, RM_UNKNOWN, text);
+}
+
+/* Reads the receipt, and then the time up to which old receipts were deleted. The order
+ * matters, because that time is advanced before each deletion. */
+static void maria_status_ask(struct maria_status *s)
+{
+    struct maria_traces_sql q;
+    const char *batch[MARIA_EVIDENCE];
+
+    s->committing = false;
+    rm_mariadb_traces_sql(&q, s->key);
+    memcpy(batch, q.sql + 1, sizeof q.sql - sizeof *q.sql);
+    batch[MARIA_EVIDENCE - 1] = "SELECT UNIX_TIMESTAMP(at) FROM assent.receipt WHERE gid = ''";
+    rm_mariadb_send(s->conn, batch, MARIA_EVIDENCE, false);
+}
+
+static void maria_status_start(struct maria_job *job, struct maria_conn *c)
+{
+    struct maria_status *s = (struct maria_status *)job;
+
+    s->conn = c;
+    maria_status_ask(s);
+}
+
+/* Sends XA COMMIT for a branch whose session is gone. If the branch was never prepared, the server is rolling
+ * it back, and the command has no effect. */
+static void maria_status_commit(struct maria_status *s)
+{
+    char sql[XA_XID_SQL_SIZE + 16];
+    const char *const batch[] = {MARIA_PAUSE_SQL, sql};
+
+    s->committing = true;
+    s->tried = true;
+    snprintf(sql, sizeof sql, "XA COMMIT %s", s->xid);
+    rm_mariadb_send(s->conn, batch, 2, false);
+}
+
+static void maria_status_known(struct maria_status *s, const struct maria_reply *reply)
+{
+    const char *cutoff = rm_mariadb_value(reply, MARIA_EVIDENCE - 1, 0);
+    struct maria_traces v;
+
+    if (!rm_mariadb_traces(s->conn, reply, MARIA_EVIDENCE - 2, NULL, &v))
+        maria_status_end(s, RM_UNKNOWN, "its receipt cannot be read");
+    else if (v.committed)
+        maria_status_end(s, RM_DONE, NULL);
+    else if (v.written && !v.connected && !s->tried && s->xid[0] != '\0')
+        maria_status_commit(s);
+    else if (v.written)
+        maria_status_end(s, RM_UNKNOWN, "its transaction is still open");
+    else if (s->written_at == 0 || (cutoff != NULL && s->written_at <= strtoull(cutoff, NULL, 10)))
+        maria_status_end(s, RM_HAZARD, "receipts as old as its own have been deleted");
+    else
+        maria_status_end(s, RM_REFUSED, "the agent or its connection was lost before XA COMMIT was done");
+}
+
+static void maria_status_replied(struct maria_job *job, struct maria_conn *c, const struct maria_reply *reply)
+{
+    struct maria_status *s = (struct maria_status *)job;
+
+    (void)c;
+    if (s->committing)
+        maria_status_ask(s);
+    else
+        maria_status_known(s, reply);
+}
+
+void rm_mariadb_status(struct rm *rm, const char *evidence, rm_answer_cb done, void *arg)
+{
+    struct maria_status *s = memory_require(1, sizeof *s, "a question");
+
+    s->done = done;
+    s->arg = arg;
+    s->job.start = maria_status_start;
+    s->job.replied = maria_status_replied;
+    s->job.base.dropped = maria_status_dropped;
+    snprintf(s->evidence, sizeof s->evidence, "%s", evidence);
+    rm_mariadb_receipt_parse(evidence, s->key, &s->written_at);
+    rm_mariadb_receipt_xid(s->key, s->xid);
+    rm_pool_submit(&maria_rm_of(rm)->pool, &s->job.base);
+}
+
+/* A transaction's committed branches */
+
+struct maria_committed {
+    struct maria_job job; /* must be first, because it is cast to this struct */
+    struct maria_conn *conn;
+    struct txid id;
+    rm_list_cb done;
+    void *arg;
+};
+
+/* Reports the branches that have a receipt, and frees the job. `rows` is NULL if the query failed. */
+static void committed_end(struct maria_committed *q, MYSQL_RES *rows)
+{
+    char gids[BRANCH_LIMIT][GID_SIZE];
+    struct rm_found found[BRANCH_LIMIT];
+    struct rm_list list = {.found = found, .n = rows == NULL ? -1 : 0};
+    struct txid id;
+    unsigned branch;
+    MYSQL_ROW row;
+
+    while (rows != NULL && list.n < BRANCH_LIMIT && (row = mysql_fetch_row(rows)) != NULL) {
+        if (!xa_xid_parse_key(row[0], mysql_fetch_lengths(rows)[0], &id, &branch))
+            continue;
+        gid_format(&id, branch, gids[list.n]);
+        found[list.n] = (struct rm_found){.gid = gids[list.n]};
+        list.n++;
+    }
+    if (q->conn != NULL)
+        rm_mariadb_conn_release(q->conn, true);
+    q->done(q->arg, &list);
+    free(q);
+}
+
+static void committed_dropped(struct rm_job *job, int code, const char *text)
+{
+    struct maria_committed *q = (struct maria_committed *)job;
+
+    (void)code;
+    (void)text;
+    q->conn = NULL;
+    committed_end(q, NULL);
+}
+
+/* A receipt's key is the transaction's id followed by the branch's number, so one range covers all branches. */
+static void committed_start(struct maria_job *job, struct maria_conn *c)
+{
+    struct maria_committed *q = (struct maria_committed *)job;
+    char first[XA_KEY_SQL_SIZE], last[XA_KEY_SQL_SIZE], sql[2 * XA_KEY_SQL_SIZE + 80];
+    const char *const batch[] = {"SET TRANSACTION ISOLATION LEVEL READ COMMITTED", sql};
+
+    q->conn = c;
+    xa_xid_key(&q->id, 0, first);
+    xa_xid_key(&q->id, UINT16_MAX, last);
+    snprintf(sql, sizeof sql, "SELECT gid FROM assent.receipt WHERE gid BETWEEN %s AND %s", first, last);
+    rm_mariadb_send(c, batch, 2, false);
+}
+
+static void committed_replied(struct maria_job *job, struct maria_conn *c, const struct maria_reply *reply)
+{
+    (void)c;
+    committed_end((struct maria_committed *)job, rm_mariadb_all_done(reply, 2) ? reply->results[1].rows : NULL);
+}
+
+void rm_mariadb_committed(struct rm *rm, const struct txid *id, rm_list_cb done, void *arg)
+{
+    struct maria_committed *q = memory_require(1, sizeof *q, "an inquiry");
+
+    q->id = *id;
+    q->done = done;
+    q->arg = arg;
+    q->job.base.first = true;
+    q->job.start = committed_start;
+    q->job.replied = committed_replied;
+    q->job.base.dropped = committed_dropped;
+    rm_pool_submit(&maria_rm_of(rm)->pool, &q->job.base);
+}
+
+/* Deleting old receipts in small batches
+ *
+ * The row with the empty key holds a cutoff time: all newer receipts still exist. The cutoff advances before a
+ * batch is deleted. So if a receipt is missing, the agent knows whether it may have been deleted or was never
+ * committed. A deleted receipt leads to a hazard, never to a wrong answer.
+ *
+ * Only committed receipts are deleted, each by its key. So the locks of branches in doubt hold
+ * nothing up. */
 
 struct maria_prune {
     struct maria_job job; /* must be first, because it is cast to this struct */
@@ -169,254 +422,4 @@ void rm_mariadb_prune(struct rm_pool *pool)
     p->job.replied = prune_replied;
     p->job.base.dropped = prune_dropped;
     rm_pool_submit(&rm->pool, &p->job.base);
-}
-
-/* Finds out from the receipts which branches of a transaction are committed in a MariaDB
- * server. */
-
-struct maria_committed {
-    struct maria_job job; /* must be first, because it is cast to this struct */
-    struct maria_conn *conn;
-    struct txid id;
-    rm_list_cb done;
-    void *arg;
-};
-
-/* Reports the branches that have a receipt, and frees the job. `rows` is NULL if the query failed. */
-static void committed_end(struct maria_committed *q, MYSQL_RES *rows)
-{
-    char gids[BRANCH_LIMIT][GID_SIZE];
-    struct rm_found found[BRANCH_LIMIT];
-    struct rm_list list = {.found = found, .n = rows == NULL ? -1 : 0};
-    struct txid id;
-    unsigned branch;
-    MYSQL_ROW row;
-
-    while (rows != NULL && list.n < BRANCH_LIMIT && (row = mysql_fetch_row(rows)) != NULL) {
-        if (!xa_xid_parse_key(row[0], mysql_fetch_lengths(rows)[0], &id, &branch))
-            continue;
-        gid_format(&id, branch, gids[list.n]);
-        found[list.n] = (struct rm_found){.gid = gids[list.n]};
-        list.n++;
-    }
-    if (q->conn != NULL)
-        rm_mariadb_conn_release(q->conn, true);
-    q->done(q->arg, &list);
-    free(q);
-}
-
-static void committed_dropped(struct rm_job *job, int code, const char *text)
-{
-    struct maria_committed *q = (struct maria_committed *)job;
-
-    (void)code;
-    (void)text;
-    q->conn = NULL;
-    committed_end(q, NULL);
-}
-
-/* A receipt's key is the transaction's id followed by the branch's number, so one range covers all branches. */
-static void committed_start(struct maria_job *job, struct maria_conn *c)
-{
-    struct maria_committed *q = (struct maria_committed *)job;
-    char first[XA_KEY_SQL_SIZE], last[XA_KEY_SQL_SIZE], sql[2 * XA_KEY_SQL_SIZE + 80];
-    const char *const batch[] = {"SET TRANSACTION ISOLATION LEVEL READ COMMITTED", sql};
-
-    q->conn = c;
-    xa_xid_key(&q->id, 0, first);
-    xa_xid_key(&q->id, UINT16_MAX, last);
-    snprintf(sql, sizeof sql, "SELECT gid FROM assent.receipt WHERE gid BETWEEN %s AND %s", first, last);
-    rm_mariadb_send(c, batch, 2, false);
-}
-
-static void committed_replied(struct maria_job *job, struct maria_conn *c, const struct maria_reply *reply)
-{
-    (void)c;
-    committed_end((struct maria_committed *)job, rm_mariadb_all_done(reply, 2) ? reply->results[1].rows : NULL);
-}
-
-void rm_mariadb_committed(struct rm *rm, const struct txid *id, rm_list_cb done, void *arg)
-{
-    struct maria_committed *q = memory_require(1, sizeof *q, "an inquiry");
-
-    q->id = *id;
-    q->done = done;
-    q->arg = arg;
-    q->job.base.first = true;
-    q->job.start = committed_start;
-    q->job.replied = committed_replied;
-    q->job.base.dropped = committed_dropped;
-    rm_pool_submit(&maria_rm_of(rm)->pool, &q->job.base);
-}
-
-/* What a MariaDB server knows of a branch.
- *
- * XA RECOVER comes first: if the branch is committed or rolled back meanwhile, it leaves that list before its
- * receipt becomes visible or disappears. READ UNCOMMITTED comes before READ COMMITTED: if neither shows the
- * receipt, it was already gone at the first read. */
-
-enum { AT_RECOVER, AT_UNCOMMITTED, AT_RECEIPT, AT_READ_COMMITTED, AT_COMMITTED };
-
-/* The server's start time is computed from its uptime, and can be off by this many seconds. */
-enum { EVIDENCE_UPTIME_SLACK = 2 };
-
-void rm_mariadb_traces_sql(struct maria_traces_sql *q, const char *key)
-{
-    snprintf(q->receipt, sizeof q->receipt,
-             "SELECT r.thread, UNIX_TIMESTAMP(r.at), p.USER FROM assent.receipt r"
-             " LEFT JOIN information_schema.PROCESSLIST p ON p.ID = r.thread WHERE r.gid = %s",
-             key);
-    snprintf(q->committed, sizeof q->committed, "SELECT 1 FROM assent.receipt WHERE gid = %s", key);
-    q->sql[AT_RECOVER] = "XA RECOVER";
-    q->sql[AT_UNCOMMITTED] = "SET TRANSACTION ISOLATION LEVEL READ UNCOMMITTED";
-    q->sql[AT_RECEIPT] = q->receipt;
-    q->sql[AT_READ_COMMITTED] = "SET TRANSACTION ISOLATION LEVEL READ COMMITTED";
-    q->sql[AT_COMMITTED] = q->committed;
-}
-
-/* Reads which session wrote the receipt, and whether it is still connected. A receipt from before the server's
- * restart has no live session, even if its thread id is in use again. */
-static void traces_session(const struct maria_conn *c, const struct maria_reply *reply, unsigned i,
-                           struct maria_traces *v)
-{
-    const char *thread = rm_mariadb_value(reply, i, 0), *at = rm_mariadb_value(reply, i, 1);
-    const char *user = rm_mariadb_value(reply, i, 2);
-
-    v->written = thread != NULL;
-    if (thread == NULL || at == NULL)
-        return;
-    v->thread = strtoull(thread, NULL, 10);
-    v->connected = user != NULL && strtoull(at, NULL, 10) + EVIDENCE_UPTIME_SLACK >= c->server_since;
-    v->own = v->connected && strcmp(user, c->rm->user) == 0;
-}
-
-bool rm_mariadb_traces(const struct maria_conn *c, const struct maria_reply *reply, unsigned last,
-                       const char *gid, struct maria_traces *v)
-{
-    memset(v, 0, sizeof *v);
-    if (reply->n <= last || rm_mariadb_failure(reply) != NULL)
-        return false;
-    v->listed = gid != NULL && rm_mariadb_listed(reply, last - (AT_COMMITTED - AT_RECOVER), gid);
-    traces_session(c, reply, last - (AT_COMMITTED - AT_RECEIPT), v);
-    v->committed = rm_mariadb_value(reply, last, 0) != NULL;
-    return true;
-}
-
-/* Establishes the outcome of a commit in one phase whose answer was lost; see
- * driver.h.
- *
- * The receipt shows the outcome. If the server had to prepare the branch first, it may have crashed, or the
- * connection may have broken, before XA COMMIT. The application asks for the outcome only after it has asked
- * for the commit, so the agent then completes the commit.
- */
-
-struct maria_status {
-    struct maria_job job;    /* must be first, because it is cast to this struct */
-    struct maria_conn *conn; /* NULL until the pool starts the job */
-    bool committing;         /* the request in flight is XA COMMIT */
-    bool tried;              /* this job has already sent XA COMMIT once */
-    uint64_t written_at;     /* when the receipt was written, in the server's unix time */
-    rm_answer_cb done;
-    void *arg;
-    char key[EVIDENCE_LIMIT], xid[XA_XID_SQL_SIZE];
-    char evidence[EVIDENCE_LIMIT + 1];
-};
-
-static void maria_status_end(struct maria_status *s, enum rm_outcome outcome, const char *text)
-{
-    struct rm_answer a = {outcome, text, s->evidence};
-
-    if (s->conn != NULL)
-        rm_mariadb_conn_release(s->conn, true);
-    s->done(s->arg, &a);
-    free(s);
-}
-
-static void maria_status_dropped(struct rm_job *job, int code, const char *text)
-{
-    struct maria_status *s = (struct maria_status *)job;
-
-    (void)code;
-    s->conn = NULL;
-    maria_status_end(s, RM_UNKNOWN, text);
-}
-
-/* Reads the receipt, and then the time up to which old receipts were deleted (receipts.c). The order
- * matters, because that time is advanced before each deletion. */
-static void maria_status_ask(struct maria_status *s)
-{
-    struct maria_traces_sql q;
-    const char *batch[MARIA_EVIDENCE];
-
-    s->committing = false;
-    rm_mariadb_traces_sql(&q, s->key);
-    memcpy(batch, q.sql + 1, sizeof q.sql - sizeof *q.sql);
-    batch[MARIA_EVIDENCE - 1] = "SELECT UNIX_TIMESTAMP(at) FROM assent.receipt WHERE gid = ''";
-    rm_mariadb_send(s->conn, batch, MARIA_EVIDENCE, false);
-}
-
-static void maria_status_start(struct maria_job *job, struct maria_conn *c)
-{
-    struct maria_status *s = (struct maria_status *)job;
-
-    s->conn = c;
-    maria_status_ask(s);
-}
-
-/* Sends XA COMMIT for a branch whose session is gone. If the branch was never prepared, the server is rolling
- * it back, and the command has no effect. */
-static void maria_status_commit(struct maria_status *s)
-{
-    char sql[XA_XID_SQL_SIZE + 16];
-    const char *const batch[] = {MARIA_PAUSE_SQL, sql};
-
-    s->committing = true;
-    s->tried = true;
-    snprintf(sql, sizeof sql, "XA COMMIT %s", s->xid);
-    rm_mariadb_send(s->conn, batch, 2, false);
-}
-
-static void maria_status_known(struct maria_status *s, const struct maria_reply *reply)
-{
-    const char *cutoff = rm_mariadb_value(reply, MARIA_EVIDENCE - 1, 0);
-    struct maria_traces v;
-
-    if (!rm_mariadb_traces(s->conn, reply, MARIA_EVIDENCE - 2, NULL, &v))
-        maria_status_end(s, RM_UNKNOWN, "its receipt cannot be read");
-    else if (v.committed)
-        maria_status_end(s, RM_DONE, NULL);
-    else if (v.written && !v.connected && !s->tried && s->xid[0] != '\0')
-        maria_status_commit(s);
-    else if (v.written)
-        maria_status_end(s, RM_UNKNOWN, "its transaction is still open");
-    else if (s->written_at == 0 || (cutoff != NULL && s->written_at <= strtoull(cutoff, NULL, 10)))
-        maria_status_end(s, RM_HAZARD, "receipts as old as its own have been deleted");
-    else
-        maria_status_end(s, RM_REFUSED, "the agent or its connection was lost before XA COMMIT was done");
-}
-
-static void maria_status_replied(struct maria_job *job, struct maria_conn *c, const struct maria_reply *reply)
-{
-    struct maria_status *s = (struct maria_status *)job;
-
-    (void)c;
-    if (s->committing)
-        maria_status_ask(s);
-    else
-        maria_status_known(s, reply);
-}
-
-void rm_mariadb_status(struct rm *rm, const char *evidence, rm_answer_cb done, void *arg)
-{
-    struct maria_status *s = memory_require(1, sizeof *s, "a question");
-
-    s->done = done;
-    s->arg = arg;
-    s->job.start = maria_status_start;
-    s->job.replied = maria_status_replied;
-    s->job.base.dropped = maria_status_dropped;
-    snprintf(s->evidence, sizeof s->evidence, "%s", evidence);
-    rm_mariadb_receipt_parse(evidence, s->key, &s->written_at);
-    rm_mariadb_receipt_xid(s->key, s->xid);
-    rm_pool_submit(&maria_rm_of(rm)->pool, &s->job.base);
 }

@@ -27,7 +27,7 @@ struct pg_check {
     cJSON *answer;
 };
 
-/* checks */
+/* Checks */
 
 static const char tls_only_remedy[] =
     "the server accepts this role only with TLS, or not at all: write sslmode=verify-full and "
@@ -231,7 +231,7 @@ static bool check_pooler(struct pg_check *t, const PGresult *r)
     return pooler != PG_POOLER_SHARES;
 }
 
-/* preparing and rolling back */
+/* Preparing and rolling back */
 
 static const char *prepare_remedy(const PGresult *r)
 {

@@ -1,6 +1,6 @@
-/* connection: requests and their results on one PostgreSQL connection; see driver.h. */
+/* connection: one PostgreSQL connection on the loop. It opens the connection, sends requests, reads their
+ * results, and cleans the session for the next job; see driver.h. */
 #include <assert.h>
-#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -11,136 +11,8 @@
 #include "libtx/shared/util/memory.h"
 #include "participant/postgresql/driver.h"
 
-/* Helpers that read PostgreSQL's answers. */
-
-const PGresult *rm_pg_result(const struct pg_reply *reply, int i)
-{
-    return i >= 0 && i < reply->n ? reply->results[i] : NULL;
-}
-
-void rm_pg_error_text(const PGresult *r, char *out, size_t size)
-{
-    const char *state = r == NULL ? NULL : PQresultErrorField(r, PG_DIAG_SQLSTATE);
-    const char *message = r == NULL ? NULL : PQresultErrorField(r, PG_DIAG_MESSAGE_PRIMARY);
-    const char *hint = r == NULL ? NULL : PQresultErrorField(r, PG_DIAG_MESSAGE_HINT);
-
-    if (message == NULL)
-        snprintf(out, size, "unexpected answer %s", r == NULL ? "(none)" : PQresStatus(PQresultStatus(r)));
-    else
-        snprintf(out, size, "%s: %s%s%s", state == NULL ? "?????" : state, message,
-                 hint == NULL ? "" : "; hint: ", hint == NULL ? "" : hint);
-}
-
-bool rm_pg_is_sqlstate(const PGresult *r, const char *state)
-{
-    const char *have = r == NULL ? NULL : PQresultErrorField(r, PG_DIAG_SQLSTATE);
-
-    return have != NULL && strcmp(have, state) == 0;
-}
-
-bool rm_pg_is_tag(const PGresult *r, const char *tag)
-{
-    return r != NULL && PQresultStatus(r) == PGRES_COMMAND_OK &&
-           strcmp(PQcmdStatus((PGresult *)(uintptr_t)r), tag) == 0;
-}
-
-bool rm_pg_is_session_reset(const PGresult *r)
-{
-    return rm_pg_is_tag(r, "DISCARD ALL") || rm_pg_is_tag(r, PG_RESET_LAST);
-}
-
-const char *rm_pg_value(const PGresult *r, int column)
-{
-    if (r == NULL || PQresultStatus(r) != PGRES_TUPLES_OK || PQntuples(r) == 0 || PQgetisnull(r, 0, column))
-        return NULL;
-    return PQgetvalue(r, 0, column);
-}
-
-const char *rm_pg_text(const PGresult *r, int column)
-{
-    const char *value = rm_pg_value(r, column);
-
-    return value == NULL ? "" : value;
-}
-
-bool rm_pg_is_true(const PGresult *r, int column)
-{
-    return strcmp(rm_pg_text(r, column), "t") == 0 || strcmp(rm_pg_text(r, column), "on") == 0;
-}
-
-static struct pg_xid_info evidence_here(const struct pg_conn *c)
-{
-    struct pg_xid_info p = {.timeline = c->timeline};
-
-    snprintf(p.system, sizeof p.system, "%s", c->system);
-    return p;
-}
-
-enum pg_level rm_pg_level_of_vote(const PGresult *r)
-{
-    return pg_level_parse(rm_pg_text(r, 2), rm_pg_text(r, 3));
-}
-
-void rm_pg_evidence_of_vote(const struct pg_conn *c, const PGresult *r, char out[EVIDENCE_LIMIT + 1])
-{
-    struct pg_xid_info p = evidence_here(c);
-    const char *xid = rm_pg_value(r, 0);
-
-    snprintf(p.xid, sizeof p.xid, "%s", xid == NULL ? "" : xid);
-    pg_xid_info_set_position(&p, rm_pg_value(r, 1), rm_pg_level_of_vote(r));
-    pg_xid_info_format(&p, out);
-}
-
-void rm_pg_evidence_format_one_phase(const char *xid, const char *epoch, enum pg_level level,
-                                     char out[EVIDENCE_LIMIT + 1])
-{
-    out[0] = '\0';
-    if (xid != NULL)
-        snprintf(out, EVIDENCE_LIMIT + 1, "xid=%.20s", xid);
-    if (xid != NULL && epoch != NULL)
-        snprintf(out + strlen(out), PG_EPOCH_SIZE + 8, "%s epoch=%.*s", level == PG_LEVEL_APPLY ? " " : "",
-                 PG_EPOCH_SIZE - 1, epoch);
-}
-
-enum pg_level rm_pg_evidence_level_one_phase(const char *evidence)
-{
-    return strstr(evidence, "  epoch=") != NULL ? PG_LEVEL_APPLY : PG_LEVEL_FLUSH;
-}
-
-bool rm_pg_evidence_parse_one_phase(const char *evidence, char xid[PG_XID_SIZE], char epoch[PG_EPOCH_SIZE])
-{
-    int end = 0;
-
-    epoch[0] = '\0';
-    if (sscanf(evidence, "xid=%20[0-9]%n epoch=%39[0-9./A-F]%n", xid, &end, epoch, &end) < 1)
-        return false;
-    return evidence[end] == '\0';
-}
-
-void rm_pg_evidence_of_prepared(const struct pg_conn *c, const char *xid32, const char *snapshot_end,
-                                char out[EVIDENCE_LIMIT + 1])
-{
-    struct pg_xid_info p = evidence_here(c);
-    uint64_t end, xid;
-
-    out[0] = '\0';
-    if (xid32 == NULL || snapshot_end == NULL)
-        return;
-    end = strtoull(snapshot_end, NULL, 10);
-    /* Widens the xid to 64 bits. A running xid is less than 2^31 away from the snapshot's xmax. It may be
-     * greater, because xmax only follows the newest finished transaction. */
-    xid = end + (uint64_t)(int64_t)(int32_t)((uint32_t)strtoul(xid32, NULL, 10) - (uint32_t)end);
-    snprintf(p.xid, sizeof p.xid, "%" PRIu64, xid);
-    pg_xid_info_format(&p, out);
-}
-
-/* Notices rows that are too large, or too many at once.
- *
- * libpq reads a whole row into memory before it hands it out, and keeps that memory until the connection is
- * closed. As soon as it knows the size of a row, it allocates memory for all of it. The functions here notice
- * that before the memory is filled. After a large row within the limit, the connection is not reused. */
-
 enum {
+    PG_HOST_SIZE = 256,
     PG_ROW_MAX_BYTES = ROWS_LIMIT + (1 << 20), /* bytes that may arrive without a complete result */
     ROW_LARGE = 1 << 20,
     PG_STATEMENT_LARGE_BYTES = 1 << 20,
@@ -148,6 +20,12 @@ enum {
     PG_GROWTH_MAX_BYTES =
         24 << 20, /* libpq's buffer takes 16 MiB for the largest valid row, and then doubles */
 };
+
+/* Noticing rows that are too large, or too many at once
+ *
+ * libpq reads a whole row into memory before it hands it out, and keeps that memory until the connection is
+ * closed. As soon as it knows the size of a row, it allocates memory for all of it. The functions here notice
+ * that before the memory is filled. After a large row within the limit, the connection is not reused. */
 
 /* Returns the bytes received so far. On a Unix socket, it adds up the bytes that were unread at each call. */
 static uint64_t received(struct pg_conn *c)
@@ -204,8 +82,6 @@ void rm_pg_result_limit_note_statement(struct pg_conn *c, const struct rm_statem
     if (bytes > PG_STATEMENT_LARGE_BYTES)
         c->sent_large = true;
 }
-
-/* @MAIN PART */
 
 static void conn_poll(uv_poll_t *handle, int status, int events);
 
@@ -523,14 +399,10 @@ void rm_pg_conn_cancel(struct pg_conn *c)
     c->rm->pool.open_handles++;
 }
 
-/* Opens a PostgreSQL connection for the pool.
+/* Opening a connection
  *
  *   look up the host ─▶ connect ─▶ ask for facts about the session ─▶ examine the pooler, if any ─▶ ready
  */
-
-enum { PG_HOST_SIZE = 256 };
-
-/* facts about the session */
 
 /* Returns why the agent cannot use this server, or NULL if it can. */
 static const char *session_refusal(const PGresult *r)
@@ -586,8 +458,6 @@ static void session_connected(struct pg_conn *c)
                ", " PG_SKIPS_STANDBY ", " PG_BACKEND_START
                " FROM pg_stat_activity WHERE pid = pg_backend_pid()");
 }
-
-/* connecting */
 
 static void session_step(uv_poll_t *handle, int status, int events)
 {
@@ -685,7 +555,7 @@ void rm_pg_session_connect(struct rm_conn *conn)
     PQconninfoFree(options);
 }
 
-/* A job that sends one request and reports its result. */
+/* Questions: jobs that send one request and report its result */
 
 struct pg_question_job {
     struct pg_job job; /* must be first, because it is cast to this struct */

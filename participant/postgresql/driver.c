@@ -47,7 +47,7 @@ static const struct rm_pool_ops rm_pg_pool_ops = {
     .destroy = rm_pg_destroy,
 };
 
-/* opening and closing */
+/* Opening and closing */
 
 /* Refuses a password file that is in UTF-16 or begins with a byte-order mark, because libpq would misread it
  * without an error. */

@@ -1,29 +1,20 @@
-/* driver: PostgreSQL (13 or later) as a resource manager. This header declares what these files share:
+/* driver: PostgreSQL (13 or later) as a resource manager. This header declares what the driver's files share.
  *
  *   driver.c            the table of operations, opening and closing
- *   connection.c    a new connection: where to connect, and what to ask the server first
- *   pool_size.c     how many connections to open for prepared branches
- *   connection.c       one connection on the loop: send, results, clean, cancel
- *   pipeline.c   several commands in one round trip
- *   pipeline.c      statements that stay prepared on a connection
- *   connection.c     helpers that read results
- *   connection.c   questions that take one round trip
- *   connection.c      rows that are too large
- *   pooler.c     whether a pooler shares sessions between its clients
- *   exec.c       a branch's work: its statements
- *   exec.c       the end of that work: prepare, one-phase commit, rollback
- *   exec.c  statements that a branch may not execute
- *   commit_prepared.c     a prepared branch: look, commit, rollback, evidence
- *   commit_prepared.c    COMMIT PREPARED and ROLLBACK PREPARED, in batches and with the right role
- *   parallel_commit.c     a staged branch: look, and end the session that may still prepare it
- *   standby.c    whether the synchronous standby has what the server has done
- *   timeline.c    whether a vote's xid means the same on the present server
- *   lineage.c   whether the server has the commits that were finished in the resource
- *   inspect.c       the prepared branches
- *   inspect.c    answers for the operator
- *   check.c       a test for the operator, on a connection of its own
- *   inspect.c   which database it is
- *   pooler.c   a connection for a thread that waits for its answers
+ *   exec.c              a running branch: its statements, then prepare, one-phase commit or rollback
+ *   statement.c         what the agent learns from a statement's text
+ *   commit_prepared.c   a prepared branch: find it, commit it, roll it back, or establish its outcome
+ *   parallel_commit.c   a staged branch: find it, or end the session that may still prepare it
+ *   list.c              the prepared branches, for recovery
+ *   standby.c           whether the synchronous standby has what the server has done
+ *   timeline.c          whether a vote's xid means the same on the present server
+ *   lineage.c           whether the server has the commits that were finished in the resource
+ *   restore_point.c     restore points and snapshots
+ *   inspect.c, check.c  answers for the operator, and a test of the set-up
+ *   connection.c        one connection on the loop; pipeline.c: several commands in one round trip
+ *   result.c            helpers that read results, and the evidence in them
+ *   pooler.c            whether a pooler shares sessions between its clients
+ *   blocking.c          a connection for a thread that waits for its answers
  *
  * A job waits in the pool (pool.h) for a connection. Then its start() sends a request. replied() gets the
  * results, and either sends again or gives the connection back. dropped() is called if the connection breaks,
@@ -36,94 +27,11 @@
 #include "libtx/shared/db/postgresql.h"
 #include "libtx/shared/protocol/txid.h"
 #include "libtx/shared/util/buf.h"
-#include "participant/postgresql/pipeline.h"
+#include "participant/postgresql/parallel_commit.h"
 #include "participant/postgresql/pool_size.h"
+#include "participant/postgresql/privileges.h"
+#include "participant/postgresql/statement_cache.h"
 #include "participant/rm/pool.h"
-
-/* SQL that protects and checks the privileges of the agent's role, and the messages about missing
- * ones. */
-
-/* SQL that makes the agent's own statements safe. Other roles may create functions and operators, for example
- * in the schema public. If one of them fits the arguments better than PostgreSQL's own, it would run with the
- * agent's rights. So in each statement of its own the agent either qualifies all names, those of operators too,
- * or starts with this macro, in the same string for rm_pg_send(). The setting lasts for that string, and adds a
- * first result to the reply. Applications' statements run without it, as they would without an agent. */
-#define PG_OWN_NAMES "SET LOCAL search_path = pg_catalog, pg_temp; "
-
-/* SQL: the privilege that pg_has_role() must confirm before the agent can take on a role. From PostgreSQL 16
- * on, not every member may do that. */
-#define PG_MAY_BECOME                                                                                      \
-    "CASE WHEN pg_catalog.current_setting('server_version_num')::int OPERATOR(pg_catalog.>=) 160000 THEN " \
-    "'SET' ELSE 'MEMBER' END"
-
-/* SQL that needs PG_OWN_NAMES: whether the agent may SET ROLE to any role other than its own and pg_*. */
-#define PG_MAY_BECOME_SOME                                                                  \
-    "EXISTS (SELECT FROM pg_roles WHERE rolname !~ '^pg_' AND rolname <> current_user AND " \
-    "pg_has_role(oid, " PG_MAY_BECOME "))"
-
-/* SQL that needs PG_OWN_NAMES: whether the agent may see and end the sessions of all roles except superusers.
- * If not, it can end only sessions of the roles that it may take on. */
-#define PG_MAY_END                                                                      \
-    "(SELECT bool_and(pg_has_role(r, 'USAGE')) FROM unnest(ARRAY['pg_signal_backend', " \
-    "'pg_read_all_stats']::name[]) r)"
-#define PG_MAY_END_SOME_TEXT "the agent can end the sessions of applications whose roles it is a member of"
-#define PG_MAY_END_TEXT                                                                          \
-    "sessions of roles that it is not a member of cannot be ended: a staged branch that is not " \
-    "prepared stays undecided until its session ends"
-#define PG_MAY_END_REMEDY                                                                                    \
-    "make %.100s a member of the applications' roles; or GRANT pg_signal_backend, pg_read_all_stats TO it, " \
-    "as sql/setup-postgresql.sql does"
-
-/* SQL that needs PG_OWN_NAMES: whether the agent may read the history of timelines, with the function that
- * sql/setup-postgresql.sql creates. The owners of the function and of its schema must themselves be allowed to
- * read files. Otherwise somebody else may have made the function, and the agent never calls it, because it
- * would run with the agent's rights. */
-#define PG_READS_HISTORY                                                                \
-    "EXISTS (SELECT FROM pg_proc p JOIN pg_namespace n ON n.oid = p.pronamespace"       \
-    " WHERE n.nspname = 'assent' AND p.proname = 'timeline_history' AND p.pronargs = 0" \
-    " AND has_function_privilege(n.nspowner, 'pg_read_file(text)', 'EXECUTE')"          \
-    " AND has_function_privilege(p.proowner, 'pg_read_file(text)', 'EXECUTE')"          \
-    " AND has_schema_privilege(n.oid, 'USAGE') AND has_function_privilege(p.oid, 'EXECUTE'))"
-/* SQL that needs PG_OWN_NAMES: whether the setup script ran but could not create assent.timeline_history(), as
- * on a managed server. */
-#define PG_HAS_NO_HISTORY                                                          \
-    "EXISTS (SELECT FROM pg_namespace n WHERE n.nspname = 'assent' AND NOT EXISTS" \
-    " (SELECT FROM pg_proc p WHERE p.pronamespace = n.oid AND p.proname = 'timeline_history'))"
-#define PG_NO_HISTORY_TEXT \
-    "cannot be read: after a failover, branches that were committed before it may be reported as hazards"
-
-#define PG_HISTORY_REMEDY                                                                                    \
-    "run sql/setup-postgresql.sql in database %.100s as a superuser. A managed server has none: then check " \
-    "the data of such a branch yourself"
-
-/* How to raise max_prepared_transactions to `slots`, which is a string literal. */
-#define PG_SLOTS_REMEDY(slots)                                       \
-    "ALTER SYSTEM SET max_prepared_transactions = " slots            \
-    "; as a superuser, on standbys first. Then restart the server. " \
-    "On a managed server, change its parameters instead"
-
-/* A format that takes the role to grant, and the role that lacks it. */
-#define PG_GRANT_REMEDY "GRANT %.200s TO %.100s, as a superuser or as a role with ADMIN OPTION on it"
-
-/* SQL: whether the role is a superuser, or may become one. The agent must never become a member of such a
- * role. */
-#define PG_MAY_BE_SUPERUSER(role)                                     \
-    "EXISTS (SELECT FROM pg_catalog.pg_roles s WHERE s.rolsuper AND " \
-    "pg_catalog.pg_has_role(" role ", s.oid, 'MEMBER'))"
-#define PG_SUPERUSERS_REMEDY                                                                               \
-    "finish them as a superuser: txadmin show has the statement for each. Let applications work as roles " \
-    "that are not superusers"
-
-/* PG_FOREIGN_OWNERS is SQL for two columns with the owners whose branches the agent cannot finish: roles that
- * can be granted to it, and superusers. It needs PG_OWN_NAMES, and a WITH query `mine` with the group's rows of
- * pg_prepared_xacts. */
-#define PG_FOREIGN_OWNER "NOT pg_has_role(owner, " PG_MAY_BECOME ") AND "
-#define PG_FOREIGN_OWNERS                                                                                  \
-    "(SELECT string_agg(DISTINCT quote_ident(owner), ', ') FROM mine"                                      \
-    " WHERE " PG_FOREIGN_OWNER                                                                             \
-    "NOT " PG_MAY_BE_SUPERUSER("owner") "),"                                                               \
-                                        " (SELECT string_agg(DISTINCT quote_ident(owner), ', ') FROM mine" \
-                                        " WHERE " PG_FOREIGN_OWNER PG_MAY_BE_SUPERUSER("owner") ")"
 
 extern const struct rm_ops rm_pg_ops;
 
@@ -144,14 +52,6 @@ enum pg_pooler {
     PG_POOLER_UNKNOWN,
     PG_POOLER_KEEPS,  /* each connection keeps a session of its own until it is closed */
     PG_POOLER_SHARES, /* a connection has a session only for a transaction, or for a statement */
-};
-
-/* Counts, per minute, how often a client named a backend that did not match the server's session with that pid
- * (parallel_commit.c). */
-struct pg_wrong_names {
-    uint64_t minute_ms; /* start of the current one-minute window */
-    unsigned n;
-    bool is_logged;
 };
 
 /* The message and remedy for a resource whose server is a standby. */
@@ -247,7 +147,7 @@ static inline struct pg_rm *pg_rm_of(struct rm *rm)
     return (struct pg_rm *)rm;
 }
 
-/* a connection: connection.c */
+/* A connection: connection.c */
 
 struct pg_conn {
     struct rm_conn base; /* must be first, because it is cast to this struct */
@@ -280,6 +180,7 @@ struct pg_conn {
 };
 
 /* These implement struct rm_pool_ops. */
+void rm_pg_session_connect(struct rm_conn *conn);
 void rm_pg_conn_disconnect(struct rm_conn *conn, char why[TEXT_LIMIT + 1]);
 bool rm_pg_conn_suits(struct rm_conn *conn, const struct rm_job *job);
 void rm_pg_conn_start(struct rm_conn *conn);
@@ -302,7 +203,7 @@ bool rm_pg_conn_take_reset(struct pg_conn *c, const struct pg_reply *reply);
 /* Asks the server to cancel the running statement. A thread sends the request, because PQcancel() blocks. */
 void rm_pg_conn_cancel(struct pg_conn *c);
 
-/* pipelines: pipeline.c */
+/* Pipelines: pipeline.c */
 
 /* Sends up to PG_RESULTS statements in one round trip. Each is a transaction of its own, since a sync follows
  * it. */
@@ -311,7 +212,7 @@ void rm_pg_send_batch(struct pg_conn *c, const char *const *sql, unsigned n);
  * rows come one at a time. */
 void rm_pg_send_work(struct pg_conn *c, const struct pg_request *r);
 
-/* large rows: connection.c */
+/* Large rows: connection.c */
 
 /* Call this before reading input. Returns true if the incoming row no longer fits into a message. */
 bool rm_pg_result_limit_row_too_large(struct pg_conn *c);
@@ -324,12 +225,7 @@ void rm_pg_result_limit_reset(struct pg_conn *c);
  * after its branch. */
 void rm_pg_result_limit_note_statement(struct pg_conn *c, const struct rm_statement *s);
 
-/* a new connection: connection.c */
-
-/* Implements rm_pool_ops.connect(). */
-void rm_pg_session_connect(struct rm_conn *conn);
-
-/* poolers: pooler.c */
+/* Poolers: pooler.c */
 
 #define PG_POOLER_TEXT \
     "a pooler between agent and server assigns sessions per transaction, and the agent needs its own"
@@ -350,7 +246,7 @@ bool rm_pg_pooler_allows(struct pg_conn *c, const char *pid);
  * if it has begun to share sessions. */
 void rm_pg_pooler_tick(struct rm_pool *pool);
 
-/* a thread's own connection: pooler.c */
+/* A thread's own connection: blocking.c */
 
 struct pg_blocking {
     PGconn *pg; /* the caller must PQfinish() it */
@@ -366,10 +262,8 @@ bool rm_pg_blocking_connect(struct pg_blocking *b, const char *settings, const c
 PGresult *rm_pg_blocking_exec(struct pg_blocking *b, const char *sql);
 /* Writes the error in `r`. If `r` is NULL, writes why the connection failed or timed out. */
 void rm_pg_blocking_why(const struct pg_blocking *b, const PGresult *r, char *out, size_t size);
-/* Copies libpq's message `said` to `out` without newlines. Both may be the same buffer. */
-void rm_pg_one_line(const char *said, char *out, size_t size);
 
-/* questions that take one round trip: connection.c */
+/* Questions that take one round trip: connection.c */
 
 struct pg_question {
     const char *sql;
@@ -380,12 +274,15 @@ struct pg_question {
 /* Sends the question ahead of waiting jobs. `question` must be static, and must not change the session. */
 void rm_pg_ask(struct rm *rm, const struct pg_question *question, rm_text_cb done, void *arg);
 
-/* small helpers: connection.c */
+/* Results and evidence: result.c */
 
 /* Returns the i-th result, or NULL if there is none. */
 const PGresult *rm_pg_result(const struct pg_reply *reply, int i);
 /* Writes "SQLSTATE: message", without a newline. `r` may be NULL. */
 void rm_pg_error_text(const PGresult *r, char *out, size_t size);
+/* Copies libpq's message `said` to `out` without newlines. Both may be the same buffer. */
+void rm_pg_one_line(const char *said, char *out, size_t size);
+
 bool rm_pg_is_sqlstate(const PGresult *r, const char *state);
 /* Whether the command has succeeded, with this tag. */
 bool rm_pg_is_tag(const PGresult *r, const char *tag);
@@ -417,7 +314,7 @@ bool rm_pg_evidence_parse_one_phase(const char *evidence, char xid[PG_XID_SIZE],
 void rm_pg_evidence_of_prepared(const struct pg_conn *c, const char *xid32, const char *snapshot_end,
                                 char out[EVIDENCE_LIMIT + 1]);
 
-/* the synchronous standby: standby.c */
+/* The synchronous standby: standby.c */
 
 /* libpq calls this for each notice on a connection. */
 void rm_pg_standby_notice(void *conn, const PGresult *r);
@@ -435,7 +332,7 @@ enum pg_standby {
 void rm_pg_standby_ask(struct pg_conn *c);
 enum pg_standby rm_pg_standby_replied(struct pg_conn *c, const struct pg_reply *reply, enum pg_level level);
 
-/* failover: timeline.c */
+/* Failover: timeline.c */
 
 /* Returns why the vote's xid does not mean the same transaction on this server, or NULL if nothing says so.
  * Sets *ask if the timeline has changed; then rm_pg_timeline_question() must decide. */
@@ -452,7 +349,7 @@ const char *rm_pg_timeline_answer(const struct pg_conn *c, const struct pg_xid_i
  * manual, "Timelines"). Returns false if it does not descend from `timeline`. */
 bool rm_pg_history_fork(const char *history, uint32_t timeline, uint64_t *lsn);
 
-/* statements: exec.c */
+/* Statements: statement.c */
 
 enum pg_statement {
     PG_STATEMENT_PLAIN,
@@ -485,9 +382,7 @@ const char *rm_pg_branch_vote(const struct rm_branch *work);
 const char *rm_pg_branch_backend(const struct rm_branch *work);
 
 void rm_pg_find_prepared(struct rm *rm, const struct rm_look *l, rm_answer_cb done, void *arg);
-/* Implements rm_pg_find_prepared() for a branch of a staged transaction: it also ends a session that could
- * still prepare the branch. */
-void rm_pg_resolve_staged(struct rm *rm, const struct rm_look *l, rm_answer_cb done, void *arg);
+
 void rm_pg_commit(struct rm *rm, const struct rm_finish *f, rm_answer_cb done, void *arg);
 void rm_pg_rollback(struct rm *rm, const struct rm_finish *f, rm_answer_cb done, void *arg);
 void rm_pg_status(struct rm *rm, const char *evidence, rm_answer_cb done, void *arg);

@@ -22,6 +22,8 @@
  * or those of that role. If its own role lacks them, it takes on the other role, if it may (PostgreSQL 15
  * manual, "Server Signaling Functions", "Viewing Statistics"). Otherwise the answer is RM_FAILED, with what to
  * do. */
+#include "participant/postgresql/parallel_commit.h"
+
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>

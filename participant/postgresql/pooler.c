@@ -13,7 +13,6 @@
  *
  * The second step catches poolers that the first one misses: those with several processes that have one idle
  * session each, and those that prefer to give a client the session that it had before. */
-#include <errno.h>
 #include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -21,98 +20,6 @@
 
 #include "libtx/shared/util/memory.h"
 #include "participant/postgresql/driver.h"
-
-/* A PostgreSQL connection for a thread that waits for its answers. It shares
- * nothing with the pool except the settings. */
-
-void rm_pg_one_line(const char *said, char *out, size_t size)
-{
-    size_t n = 0;
-
-    for (; *said != '\0' && n + 1 < size; said++) {
-        char ch = *said == '\n' || *said == '\t' ? ' ' : *said;
-
-        if (ch != ' ' || (n > 0 && out[n - 1] != ' '))
-            out[n++] = ch;
-    }
-    while (n > 0 && out[n - 1] == ' ')
-        n--;
-    out[n] = '\0';
-}
-
-static uint64_t blocking_now(void)
-{
-    return uv_hrtime() / 1000000;
-}
-
-/* Waits for the socket. Returns false if the deadline has passed. */
-static bool blocking_wait(const struct pg_blocking *b, short events)
-{
-    uint64_t now = blocking_now();
-    struct pollfd p = {.fd = PQsocket(b->pg), .events = events};
-    int n;
-
-    if (now >= b->deadline_ms)
-        return false;
-    n = poll(&p, 1, (int)(b->deadline_ms - now));
-    return n > 0 || (n < 0 && errno == EINTR);
-}
-
-struct pg_blocking rm_pg_blocking_new(unsigned within_ms)
-{
-    return (struct pg_blocking){.within_ms = within_ms, .deadline_ms = blocking_now() + within_ms};
-}
-
-bool rm_pg_blocking_connect(struct pg_blocking *b, const char *settings, const char *name)
-{
-    const char *keywords[] = {"dbname", "fallback_application_name", "client_encoding", NULL};
-    const char *values[] = {settings, name, "UTF8", NULL};
-    PostgresPollingStatusType status = PGRES_POLLING_WRITING;
-
-    b->pg = PQconnectStartParams(keywords, values, 1);
-    while (status != PGRES_POLLING_OK) {
-        if (b->pg == NULL || status == PGRES_POLLING_FAILED || PQstatus(b->pg) == CONNECTION_BAD ||
-            !blocking_wait(b, status == PGRES_POLLING_READING ? POLLIN : POLLOUT))
-            return false;
-        status = PQconnectPoll(b->pg);
-    }
-    return true;
-}
-
-PGresult *rm_pg_blocking_exec(struct pg_blocking *b, const char *sql)
-{
-    PGresult *last = NULL, *r;
-
-    if (PQsendQuery(b->pg, sql) != 1)
-        return NULL;
-    for (;;) {
-        while (PQisBusy(b->pg) == 1) {
-            if (!blocking_wait(b, POLLIN) || PQconsumeInput(b->pg) != 1) {
-                PQclear(last);
-                return NULL;
-            }
-        }
-        r = PQgetResult(b->pg);
-        if (r == NULL)
-            return last;
-        PQclear(last);
-        last = r;
-    }
-}
-
-void rm_pg_blocking_why(const struct pg_blocking *b, const PGresult *r, char *out, size_t size)
-{
-    if (r != NULL)
-        rm_pg_error_text(r, out, size);
-    else if (b->pg == NULL)
-        snprintf(out, size, "out of memory");
-    else
-        rm_pg_one_line(PQstatus(b->pg) == CONNECTION_OK ? "" : PQerrorMessage(b->pg), out, size);
-    if (out[0] == '\0')
-        snprintf(out, size, "no answer within %u s", b->within_ms / 1000);
-}
-
-/* @MAIN PART */
 
 enum {
     POOLER_MS = 5000, /* time limit of the whole probe */
@@ -125,7 +32,7 @@ enum {
 #define POOLER_SESSION \
     "SELECT pid, backend_start FROM pg_catalog.pg_stat_get_activity(pg_catalog.pg_backend_pid())"
 
-/* the probe, which runs in a thread */
+/* The probe, which runs in a thread */
 
 struct pooler_session {
     char pid[12], start[40];

@@ -14,7 +14,9 @@
 #include "libtx/shared/util/err.h"
 #include "libtx/shared/util/memory.h"
 
-/* The jobs that wait for a connection to a database, and which is next. */
+enum { POOL_TIMERS = 2 };
+
+/* The queue of jobs */
 
 static void queue_add_rejected(struct rm_queue *q, struct rm_job *job, int code)
 {
@@ -99,7 +101,7 @@ static struct rm_job *rm_queue_take_rejected(struct rm_queue *q)
     return job;
 }
 
-/* Watches the socket of a database's client library on the loop. */
+/* Watching the socket of a database's client library */
 
 static void socket_released(uv_handle_t *handle)
 {
@@ -157,10 +159,6 @@ void rm_socket_pause(struct rm_conn *c)
     uv_poll_stop(c->poll);
     c->events = 0;
 }
-
-/* @MAIN PART */
-
-enum { POOL_TIMERS = 2 };
 
 static void pool_turn(uv_timer_t *timer);
 
@@ -299,7 +297,7 @@ void rm_conn_break(struct rm_conn *c)
     pool_kick(c->pool);
 }
 
-/* jobs */
+/* Starting and dropping jobs */
 
 void rm_pool_submit(struct rm_pool *p, struct rm_job *job)
 {
@@ -454,7 +452,7 @@ static void pool_tick(uv_timer_t *timer)
     pool_kick(p);
 }
 
-/* opening and closing */
+/* Opening and closing */
 
 int rm_pool_open(struct rm_pool *p, const struct rm_pool_ops *ops, const struct rm_options *options,
                  struct tx_error *e)
@@ -509,9 +507,10 @@ void rm_pool_close(struct rm_pool *p, void (*closed)(void *arg), void *arg)
     uv_timer_start(&p->tick, pool_wait_closed, 0, 10);
 }
 
-/* Looks up a server's host name in the loop's threads, because the client libraries would block;
- * see pool.h. All connections of a pool share one look-up, so a name that hangs holds only one thread. */
+/* Looking up host names */
 
+/* A look-up runs in the loop's threads, because the client libraries would block. All connections of a pool
+ * share one, so a name that hangs holds only one thread. */
 struct rm_name_query {
     uv_getaddrinfo_t request; /* must be first, because it is cast to this struct */
     struct rm_pool *pool;

@@ -16,11 +16,22 @@
 
 #include "participant/rm/rm.h"
 
-/* The jobs that wait for a connection to a database, and which is next. No I/O or clock. */
+enum {
+    RM_RESERVED = 2, /* connections kept for finishing branches; applications' statements cannot use them */
+    RM_CONNECTIONS_MIN = 4,
+    RM_CONNECTIONS_MAX = 256,
+    RM_WAITING_LIMIT = 4096, /* most branches that wait for a connection */
+    RM_BACKOFF_MS = 250,
+    RM_BACKOFF_MAX_MS = 5000,
+    RM_TICK_MS = 250,
+    /* The pool closes a connection that exceeds one of the next three timeouts. */
+    RM_CONNECT_TIMEOUT_MS = 10000, /* for opening or cleaning a connection */
+    RM_FINISH_TIMEOUT_MS = 60000,  /* for any job except a branch's work */
+    RM_ABANDON_TIMEOUT_MS = 5000,  /* for rolling back a branch's work */
+    RM_ADDRESS_LIMIT = 64,         /* most addresses that are kept for one host name */
+};
 
-enum { RM_WAITING_LIMIT = 4096 }; /* limit of branches that wait for a connection */
-
-/* A task that needs exclusive use of a connection. It is the first member of each driver's job struct. */
+/* Something that needs exclusive use of a connection. It is the first member of each driver's job struct. */
 struct rm_job {
     struct rm_job *prev, *next;
     const char *gid;      /* the branch's name if the job is a branch's work; otherwise NULL */
@@ -36,6 +47,7 @@ struct rm_job {
     void (*dropped)(struct rm_job *job, int code, const char *text);
 };
 
+/* The jobs that wait for a connection. */
 struct rm_queue {
     struct rm_job *waiting;     /* jobs that keep their connection for long (`is_long_running`) */
     struct rm_job *finishing;   /* short jobs, which may use a reserved connection */
@@ -47,20 +59,6 @@ struct rm_queue {
 
 /* Removes a job, which must be in `waiting` or at the head of `finishing`. */
 void rm_queue_remove(struct rm_queue *q, struct rm_job *job);
-
-enum {
-    RM_RESERVED = 2, /* connections kept for finishing branches; applications' statements cannot use them */
-    RM_CONNECTIONS_MIN = 4,
-    RM_CONNECTIONS_MAX = 256,
-    RM_BACKOFF_MS = 250,
-    RM_BACKOFF_MAX_MS = 5000,
-    RM_TICK_MS = 250,
-    /* The pool closes a connection that exceeds one of the next three timeouts. */
-    RM_CONNECT_TIMEOUT_MS = 10000, /* for opening or cleaning a connection */
-    RM_FINISH_TIMEOUT_MS = 60000,  /* for any job except a branch's work */
-    RM_ABANDON_TIMEOUT_MS = 5000,  /* for rolling back a branch's work */
-    RM_ADDRESS_LIMIT = 64,         /* most addresses that are kept for one host name */
-};
 
 enum rm_conn_state {
     RM_CONN_OPENING,
@@ -127,7 +125,7 @@ struct rm_pool {
     void *closed_arg;
 };
 
-/* the pool: pool.c */
+/* The pool and its connections */
 
 /* Starts connecting. Returns TX_EINVAL if options->connections is out of range; the pool then needs no closing.
  */
@@ -163,7 +161,7 @@ bool rm_conn_claim_memory(struct rm_conn *c, size_t used_bytes, bool is_large);
 #define RM_MEMORY_TEXT "the agent has too little memory for these rows; ask for fewer at a time"
 #define RM_LARGE_ROW_TEXT "a row is too large for one message; ask for it in parts"
 
-/* a connection's socket: pool.c */
+/* A connection's socket */
 
 /* Watches the client library's current socket, which can change after each step of connecting. The handle's
  * `data` is the connection. Returns false on failure. */
@@ -172,7 +170,7 @@ bool rm_socket_watch(struct rm_conn *c, int fd, int events, uv_poll_cb ready);
  * same number, and the loop would not notice that. */
 void rm_socket_pause(struct rm_conn *c);
 
-/* host names: pool.c */
+/* Host names */
 
 struct rm_addresses {
     const char *host;

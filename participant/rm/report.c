@@ -8,7 +8,13 @@
 #include "libtx/shared/util/json.h"
 #include "libtx/shared/util/utf8.h"
 
-enum { REPORT_TEXT_SIZE = 2048 };
+enum {
+    REPORT_TEXT_SIZE = 2048,
+    /* An answer that exceeds a message is lost. JSON needs up to six bytes for a character, so only the first
+     * waits get their statement's text. */
+    WAITS_WITH_TEXT = 128,
+    WAITS_TEXT_SIZE = 1024,
+};
 
 void rm_report_send(cJSON *answer, const char *error, rm_json_cb done, void *arg)
 {
@@ -18,6 +24,8 @@ void rm_report_send(cJSON *answer, const char *error, rm_json_cb done, void *arg
     cJSON_free(json);
     cJSON_Delete(answer);
 }
+
+/* Findings and checks */
 
 /* Appends an empty object to the array `name`, and creates that array if necessary. */
 static cJSON *report_add_entry(cJSON *answer, const char *name)
@@ -104,15 +112,7 @@ void rm_report_no_connection(cJSON *answer, const char *why, const struct rm_rem
     rm_report_check(answer, "connection", why, remedies->remedy);
 }
 
-/* Builds the answer of rm_ops.waits(), which says who waits for whose locks: *   {"server": "…", the same for
- * all resources that share sessions "stamps": [{"backend": n, "stamp": n}, …],     optional; backend 0 stands
- * for all sessions "branches": [{"backend": n, "gid": "…", "stamp": n}, …],   the agent's own sessions that
- * have a branch "waits": [{"backend": n, "statement": n, "query": "…", "holders": "…"}, …]} * `backend` is the
- * server's number for a session. */
-
-/* An answer that exceeds a message is lost. JSON needs up to six bytes for a character, so only the first waits
- * get their statement's text. */
-enum { WAITS_WITH_TEXT = 128, WAITS_TEXT_SIZE = 1024 };
+/* Lock waits */
 
 cJSON *rm_waits_new(const char *server)
 {

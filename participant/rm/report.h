@@ -1,4 +1,4 @@
-/* report: builds the JSON answers of rm_ops.diagnose() and rm_ops.test(), which have the same form for every
+/* report: builds the JSON answers of rm_ops.diagnose(), test() and waits(), which have the same form for every
  * database. If memory runs out, entries are missing. */
 #ifndef ASSENT_PARTICIPANT_RM_REPORT_H
 #define ASSENT_PARTICIPANT_RM_REPORT_H
@@ -35,7 +35,7 @@ struct rm_remedy {
 /* Adds a failed connection check with the first remedy that matches `why`. The last `part` must be "". */
 void rm_report_no_connection(cJSON *answer, const char *why, const struct rm_remedy *remedies);
 
-/* Builds the answer of rm_ops.waits(), which says who waits for whose locks:
+/* Helpers for rm_ops.waits(). Its answer says who waits for whose locks:
  *
  *   {"server": "…",                                 the same for all resources that share sessions
  *    "stamps": [{"backend": n, "stamp": n}, …],     optional; backend 0 stands for all sessions

@@ -140,7 +140,7 @@ void service_done(struct service *s, struct service_job *job)
     service_job_free(job);
 }
 
-/* calls into the program */
+/* Calls into the program */
 
 static void service_found(void *list, const char *branch, uint64_t age_ms)
 {

@@ -1,4 +1,4 @@
-/* service_internal: the declarations that are private to the service*.c files. */
+/* service_internal: what service.c and driver.c share. */
 #ifndef ASSENT_PARTICIPANT_SERVICE_SERVICE_INTERNAL_H
 #define ASSENT_PARTICIPANT_SERVICE_SERVICE_INTERNAL_H
 
@@ -37,11 +37,5 @@ struct service_job *service_queue(struct service_rm *rm, enum service_op op, con
 const char *service_text(const struct service_job *job);
 /* Whether the result of a SERVICE_LIST job contains this branch. */
 bool service_lists(const struct service_job *job, const char *branch);
-
-void service_rm_list(struct rm *rm, const char *prefix, const char *after, unsigned limit, rm_list_cb done,
-                     void *arg);
-void service_rm_inspect(struct rm *rm, const char *gid, rm_json_cb done, void *arg);
-void service_rm_diagnose(struct rm *rm, const char *prefix, rm_json_cb done, void *arg);
-void service_rm_check_setup(struct rm *rm, const char *gid, rm_json_cb done, void *arg);
 
 #endif

@@ -1,7 +1,7 @@
 /* test_rm_pg_cache: the names of cached statements, and the cache's limits. */
 #include <string.h>
 
-#include "participant/postgresql/pipeline.h"
+#include "participant/postgresql/statement_cache.h"
 #include "tests/lib/assertions.h"
 
 static struct pg_cache cache;

@@ -1,11 +1,12 @@
-/* pipeline: the statements that the server keeps prepared on one connection, from branch to branch. No I/O.
+/* statement_cache: the statements that the server keeps prepared on one connection, from branch to branch. No
+ * I/O.
  *
  * The cache evicts nothing. It turns stale instead, and is then unused until DISCARD ALL has emptied both it
  * and the server's session. Every error makes it stale, so a plan that a schema change has broken fails only
  * once.
  */
-#ifndef ASSENT_PARTICIPANT_POSTGRESQL_PIPELINE_H
-#define ASSENT_PARTICIPANT_POSTGRESQL_PIPELINE_H
+#ifndef ASSENT_PARTICIPANT_POSTGRESQL_STATEMENT_CACHE_H
+#define ASSENT_PARTICIPANT_POSTGRESQL_STATEMENT_CACHE_H
 
 #include <stdbool.h>
 #include <stddef.h>

@@ -1,0 +1,230 @@
+/* list: lists the branches that are prepared in a MariaDB server, a page at a time; see driver.h.
+ *
+ * XA RECOVER lists all branches of the server, without order or age. Their uncommitted receipts show since when
+ * a branch is prepared and by which session. If a branch has no receipt and is still listed afterwards, Assent
+ * did not prepare it, and it counts as old.
+ *
+ * The agent looks up the receipts for one page plus LIST_SPARE, in case branches finish meanwhile. The totals
+ * count all further branches as in doubt, without reading their age. */
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "libtx/shared/util/memory.h"
+#include "participant/mariadb/driver.h"
+
+enum { LIST_OLD_MS = 3600000, LIST_SPARE = 1000 };
+
+struct list_entry {
+    char gid[GID_SIZE], evidence[EVIDENCE_LIMIT + 1];
+    uint64_t age_ms;
+    /* `written`: the branch's receipt exists. `listed`: a second XA RECOVER still shows the branch. */
+    bool written, listed;
+};
+
+struct maria_list {
+    struct maria_job job; /* must be first, because it is cast to this struct */
+    struct maria_conn *conn;
+    rm_list_cb done;
+    void *arg;
+    unsigned limit;
+    char prefix[GID_SIZE], after[GID_SIZE];
+    struct list_entry *entries;
+    size_t n, looked; /* receipts are read for the first `looked` of the `n` entries */
+    bool receipts;    /* the query for the receipts has been sent */
+};
+
+static void maria_list_count(struct rm_list *list, uint64_t age_ms)
+{
+    list->total++;
+    list->in_doubt += age_ms >= RM_YOUNG_MS;
+    if (age_ms > list->oldest_ms)
+        list->oldest_ms = age_ms;
+}
+
+/* Fills in the page and the totals. `found` has room for the page. */
+static void maria_list_fill(const struct maria_list *l, struct rm_found *found, struct rm_list *list)
+{
+    for (size_t i = 0; i < l->looked; i++) {
+        const struct list_entry *entry = &l->entries[i];
+
+        if (!entry->written && !entry->listed)
+            continue;
+        maria_list_count(list, entry->age_ms);
+        if (list->n < (int)l->limit)
+            found[list->n++] =
+                (struct rm_found){entry->gid, entry->age_ms, entry->written ? entry->evidence : NULL};
+    }
+    list->total += (uint32_t)(l->n - l->looked);
+    list->in_doubt += (uint32_t)(l->n - l->looked);
+}
+
+static void maria_list_end(struct maria_list *l, bool good)
+{
+    struct rm_found *found = good ? calloc(l->looked + 1, sizeof *found) : NULL;
+    struct rm_list list = {.found = found, .n = found == NULL ? -1 : 0};
+
+    if (found != NULL)
+        maria_list_fill(l, found, &list);
+    if (l->conn != NULL)
+        rm_mariadb_conn_release(l->conn, true);
+    l->done(l->arg, &list);
+    free(found);
+    free(l->entries);
+    free(l);
+}
+
+static void maria_list_dropped(struct rm_job *job, int code, const char *text)
+{
+    struct maria_list *l = (struct maria_list *)job;
+
+    (void)code;
+    (void)text;
+    l->conn = NULL;
+    maria_list_end(l, false);
+}
+
+static void maria_list_start(struct maria_job *job, struct maria_conn *c)
+{
+    struct maria_list *l = (struct maria_list *)job;
+    const char *const sql[] = {"XA RECOVER"};
+
+    l->conn = c;
+    rm_mariadb_send(c, sql, 1, false);
+}
+
+static int maria_list_compare(const void *a, const void *b)
+{
+    return strcmp(((const struct list_entry *)a)->gid, ((const struct list_entry *)b)->gid);
+}
+
+/* Keeps the requested branches from XA RECOVER, sorts them, and decides how many receipts to read. */
+static bool maria_list_take(struct maria_list *l, MYSQL_RES *rows)
+{
+    char gid[GID_SIZE];
+
+    l->entries = calloc((size_t)mysql_num_rows(rows) + 1, sizeof *l->entries);
+    if (l->entries == NULL)
+        return false;
+    while (rm_mariadb_next_gid(rows, gid)) {
+        if (strncmp(gid, l->prefix, strlen(l->prefix)) == 0 && strcmp(gid, l->after) > 0)
+            memcpy(l->entries[l->n++].gid, gid, sizeof gid);
+    }
+    qsort(l->entries, l->n, sizeof *l->entries, maria_list_compare);
+    l->looked = l->n < l->limit + LIST_SPARE ? l->n : l->limit + LIST_SPARE;
+    return true;
+}
+
+static void maria_list_ask_receipts(struct maria_list *l)
+{
+    char key[XA_KEY_SQL_SIZE];
+    const char *batch[3];
+    struct buf sql;
+
+    buf_init(&sql);
+    static const char select[] =
+        "SELECT gid, thread, CAST((UNIX_TIMESTAMP(NOW(3)) - UNIX_TIMESTAMP(at)) * 1000 AS "
+        "INTEGER) FROM assent.receipt WHERE gid IN (''";
+    buf_put_bytes(&sql, select, sizeof select - 1);
+    for (size_t i = 0; i < l->looked; i++) {
+        rm_mariadb_key(l->entries[i].gid, key);
+        buf_put_bytes(&sql, ",", 1);
+        buf_put_bytes(&sql, key, strlen(key));
+    }
+    buf_put_bytes(&sql, ")", 2);
+    if (sql.failed)
+        memory_exhausted("a statement");
+    l->receipts = true;
+    batch[0] = "SET TRANSACTION ISOLATION LEVEL READ UNCOMMITTED";
+    batch[1] = (const char *)sql.data;
+    batch[2] = "XA RECOVER";
+    rm_mariadb_send(l->conn, batch, 3, false);
+    buf_release(&sql);
+}
+
+static struct list_entry *maria_list_find(struct maria_list *l, const char *gid)
+{
+    struct list_entry key;
+
+    snprintf(key.gid, sizeof key.gid, "%s", gid);
+    return bsearch(&key, l->entries, l->looked, sizeof key, maria_list_compare);
+}
+
+static void maria_list_take_receipts(struct maria_list *l, MYSQL_RES *rows)
+{
+    struct list_entry *entry;
+    char gid[GID_SIZE];
+    struct txid id;
+    unsigned branch;
+    MYSQL_ROW row;
+
+    while (rows != NULL && (row = mysql_fetch_row(rows)) != NULL) {
+        if (!xa_xid_parse_key(row[0], mysql_fetch_lengths(rows)[0], &id, &branch))
+            continue;
+        gid_format(&id, branch, gid);
+        entry = maria_list_find(l, gid);
+        if (entry == NULL)
+            continue;
+        entry->written = true;
+        entry->age_ms = *row[2] == '-' ? 0 : strtoull(row[2], NULL, 10);
+        snprintf(entry->evidence, sizeof entry->evidence, "thread=%.20s", row[1]);
+    }
+}
+
+static void maria_list_take_again(struct maria_list *l, MYSQL_RES *rows)
+{
+    struct list_entry *entry;
+    char gid[GID_SIZE];
+
+    while (rm_mariadb_next_gid(rows, gid)) {
+        entry = maria_list_find(l, gid);
+        if (entry == NULL)
+            continue;
+        entry->listed = true;
+        if (!entry->written)
+            entry->age_ms = LIST_OLD_MS;
+    }
+}
+
+static void maria_list_receipts_known(struct maria_list *l, const struct maria_reply *reply)
+{
+    bool good = rm_mariadb_all_done(reply, 3);
+
+    if (good) {
+        maria_list_take_receipts(l, reply->results[1].rows);
+        maria_list_take_again(l, reply->results[2].rows);
+    }
+    maria_list_end(l, good);
+}
+
+static void maria_list_replied(struct maria_job *job, struct maria_conn *c, const struct maria_reply *reply)
+{
+    struct maria_list *l = (struct maria_list *)job;
+
+    (void)c;
+    if (l->receipts)
+        maria_list_receipts_known(l, reply);
+    else if (!rm_mariadb_all_done(reply, 1) || !maria_list_take(l, reply->results[0].rows))
+        maria_list_end(l, false);
+    else if (l->n == 0)
+        maria_list_end(l, true);
+    else
+        maria_list_ask_receipts(l);
+}
+
+void rm_mariadb_list(struct rm *rm, const char *prefix, const char *after, unsigned limit, rm_list_cb done,
+                     void *arg)
+{
+    struct maria_list *l = memory_require(1, sizeof *l, "a list");
+
+    l->done = done;
+    l->arg = arg;
+    l->limit = limit;
+    l->job.base.first = true;
+    l->job.start = maria_list_start;
+    l->job.replied = maria_list_replied;
+    l->job.base.dropped = maria_list_dropped;
+    snprintf(l->prefix, sizeof l->prefix, "%s", prefix);
+    snprintf(l->after, sizeof l->after, "%s", after);
+    rm_pool_submit(&maria_rm_of(rm)->pool, &l->job.base);
+}
