@@ -235,7 +235,7 @@ enum { RUN_DRAIN_TICK_MS = 20 };
 struct run {
     struct agent agent;
     struct security security;
-    struct allowlist named;
+    struct allowlist allowlist;
     struct http *http; /* NULL unless http_listen is set */
     struct agent_metrics metrics;
     uv_signal_t term, interrupt;
@@ -359,9 +359,9 @@ static int run_load(struct run *run, struct agent_options *o, struct tx_error *e
     int rc = security_open(&run->security, &security, e);
 
     if (rc == TX_OK)
-        rc = allowlist_load(&run->named, conf.statements, e);
+        rc = allowlist_load(&run->allowlist, conf.statements, e);
     o->security = &run->security;
-    o->named = &run->named;
+    o->allowlist = &run->allowlist;
     return rc;
 }
 
@@ -422,7 +422,7 @@ static int run_agent(struct tx_error *e)
     uv_run(&loop, UV_RUN_DEFAULT);
     agent_release(&run.agent);
     uv_loop_close(&loop);
-    allowlist_release(&run.named);
+    allowlist_release(&run.allowlist);
     security_release(&run.security);
     if (rc == TX_OK)
         log_line(LOG_INFO, "stopped", "agent=%s", options.name);

@@ -13,7 +13,7 @@ static const char *agent_why_unready(const struct agent *a)
 {
     if (a->stopping)
         return "This agent is stopping.\n";
-    if (a->group == 0 || !coordinator_client_is_served(&a->pull))
+    if (a->group == 0 || !coordinator_client_is_served(&a->coordinator))
         return "No leader serves this agent. See event=coordinator in its log.\n";
     return NULL;
 }
@@ -63,7 +63,7 @@ static bool scrape_served_resource(struct scrape *s, const struct resource *r,
 {
     const struct scrape_cell row[] = {
         {"assent_agent_resource_up", r->up, "1 if this agent reaches the resource."},
-        {"assent_agent_open_branches", (double)r->share.n, "Branches that this agent is working on."},
+        {"assent_agent_open_branches", (double)r->quota.n, "Branches that this agent is working on."},
         {"assent_phase_two_retries_total", (double)r->stats.retries,
          "Commits and rollbacks of prepared branches that failed and must be repeated."},
         {"assent_prepared_free_slots", r->up ? slots->limit - slots->used : NAN,

@@ -1,4 +1,4 @@
-/* agent: see agent.h. This file handles the coordinator's work, the reports to it, timers, opening and
+/* agent: see agent.h. This file handles the coordinator's tasks, the reports to it, timers, opening and
  * stopping. */
 #include "participant/agent/agent.h"
 
@@ -51,7 +51,7 @@ static void agent_fill_open(struct agent *a, struct wire_pull *pull)
     buf_reset(list);
     for (const struct agent_branch *b = a->branches.lists[BRANCHES_OPEN]; b != NULL && fits; b = b->next) {
         const struct wire_unprepared u = {b->key.id, (uint16_t)b->key.number, now - b->seen_ms,
-                                          b->resource->name, b->label != NULL ? b->label : ""};
+                                          b->resource->name, b->txn_name != NULL ? b->txn_name : ""};
 
         fits = !agent_lists_branch(b, now) || wire_unprepared_put(list, &u);
     }
@@ -72,11 +72,11 @@ static void agent_take_abandoned(struct agent *a, const struct wire_list *list)
         return;
     cur_init(&entries, list->data, list->len);
     while (wire_unprepared_next(&entries, &u)) {
-        struct agent_branch *branch = branches_find(&a->branches, &u.id, u.number);
+        struct agent_branch *branch = branch_table_find(&a->branches, &u.id, u.number);
 
         if (branch == NULL || branch->state != AT_ACTIVE)
             continue;
-        branches_set_text(&branch->text, why);
+        branch_table_set_text(&branch->text, why);
         agent_log(branch, LOG_INFO, "abandoned", why);
         agent_event(branch, ON_TIMEOUT);
     }
@@ -84,34 +84,34 @@ static void agent_take_abandoned(struct agent *a, const struct wire_list *list)
 
 /* Tasks from the coordinator */
 
-/* Finds the branch that a work item names, or adds it. NULL: not possible now; the coordinator will send the
- * item again. */
-static struct agent_branch *agent_branch_for(struct agent *a, const struct wire_task *item)
+/* Finds the branch that a task names, or adds it. NULL: not possible now; the coordinator will send the task
+ * again. */
+static struct agent_branch *agent_branch_for(struct agent *a, const struct wire_task *task)
 {
-    struct resource *r = agent_resource(a, item->resource);
+    struct resource *r = agent_resource(a, task->resource);
     struct agent_branch *branch;
 
-    if (r == NULL || item->id.group != a->group) {
-        log_line(LOG_WARN, "refused", "from=coordinator resource=%s error=\"%s\"", item->resource,
+    if (r == NULL || task->id.group != a->group) {
+        log_line(LOG_WARN, "refused", "from=coordinator resource=%s error=\"%s\"", task->resource,
                  r == NULL ? "not served here" : "the transaction belongs to another group");
         return NULL;
     }
-    branch = branches_find(&a->branches, &item->id, item->branch);
+    branch = branch_table_find(&a->branches, &task->id, task->branch);
     if (branch != NULL && branch->resource != r) {
         agent_log(branch, LOG_WARN, "refused", "the coordinator names another resource for this branch");
         return NULL;
     }
-    if (branch == NULL && branches_may_take_work(&a->branches, &r->share))
-        branch = agent_add_branch(r, &item->id, item->branch);
+    if (branch == NULL && branch_table_may_take_task(&a->branches, &r->quota))
+        branch = agent_add_branch(r, &task->id, task->branch);
     return branch;
 }
 
-/* Notes which database session to end when the branch is settled. Notes none if the branch has work in this
+/* Notes which database session to end when the staged branch is resolved. Notes none if the branch runs in this
  * agent: the agent's own session may still prepare it, so ending another session would prove nothing. */
 static void agent_note_backend(struct agent_branch *branch, const char *backend)
 {
-    if (branch->work == NULL)
-        branches_set_text(&branch->backend, backend == NULL ? "" : backend);
+    if (branch->rm_branch == NULL)
+        branch_table_set_text(&branch->backend, backend == NULL ? "" : backend);
 }
 
 /* Remembers a decision, unless the coordinator has only repeated it. */
@@ -122,32 +122,33 @@ static void agent_note_verdict(struct agent_branch *branch, enum task_kind kind)
     if ((kind != TASK_COMMIT && kind != TASK_ROLLBACK) || branch->verdict == verdict)
         return;
     branch->verdict = verdict;
-    decision_cache_note(&branch->agent->verdicts, &branch->key.id, verdict);
+    decision_cache_note(&branch->agent->decisions, &branch->key.id, verdict);
 }
 
-static void agent_take_item(struct agent *a, const struct wire_task *item)
+static void agent_take_task(struct agent *a, const struct wire_task *task)
 {
-    static const enum branch_event work_events[] = {[TASK_PREPARE] = ON_TASK_PREPARE,
+    static const enum branch_event task_events[] = {[TASK_PREPARE] = ON_TASK_PREPARE,
                                                     [TASK_COMMIT] = ON_TASK_COMMIT,
                                                     [TASK_ROLLBACK] = ON_TASK_ROLLBACK,
                                                     [TASK_RESOLVE_STAGED] = ON_TASK_RESOLVE_STAGED};
     struct agent_branch *branch;
 
-    if (item->kind == TASK_INSPECT) {
-        inquire(a, item);
+    if (task->kind == TASK_INSPECT) {
+        inspect_take_task(a, task);
         return;
     }
-    branch = agent_branch_for(a, item);
+    branch = agent_branch_for(a, task);
     if (branch == NULL)
         return;
     branch->asked = true;
-    if (item->label != NULL)
-        branches_set_text(&branch->label, item->label);
-    agent_note_verdict(branch, (enum task_kind)item->kind);
+    if (task->label != NULL)
+        branch_table_set_text(&branch->txn_name, task->label);
+    agent_note_verdict(branch, (enum task_kind)task->kind);
     branch->by_application =
-        branch->by_application || (branch->state == AT_NONE && item->branch_kind == BRANCH_DIRECT);
-    if (item->kind == TASK_PREPARE && !statements_may_prepare(branch, item->owner)) {
-        branches_set_text(&branch->text, "the branch was begun by a client that does not own the transaction");
+        branch->by_application || (branch->state == AT_NONE && task->branch_kind == BRANCH_DIRECT);
+    if (task->kind == TASK_PREPARE && !agent_exec_may_prepare(branch, task->owner)) {
+        branch_table_set_text(&branch->text,
+                              "the branch was begun by a client that does not own the transaction");
         agent_log(branch, LOG_WARN, "audit", branch->text);
         agent_event(branch, ON_INCOMPLETE);
         /* A last statement that is under way may still prepare the branch. Clearing `asked` keeps the agent
@@ -155,15 +156,15 @@ static void agent_take_item(struct agent *a, const struct wire_task *item)
         branch->asked = false;
         return;
     }
-    if (item->kind == TASK_PREPARE && !statements_complete(branch, item->evidence)) {
+    if (task->kind == TASK_PREPARE && !agent_exec_is_complete(branch, task->evidence)) {
         agent_event(branch, ON_INCOMPLETE);
         return;
     }
-    if (item->kind == TASK_RESOLVE_STAGED)
-        agent_note_backend(branch, item->evidence);
-    else if (branch->evidence == NULL && item->kind != TASK_PREPARE)
-        branches_set_text(&branch->evidence, item->evidence);
-    agent_event(branch, work_events[item->kind]);
+    if (task->kind == TASK_RESOLVE_STAGED)
+        agent_note_backend(branch, task->evidence);
+    else if (branch->evidence == NULL && task->kind != TASK_PREPARE)
+        branch_table_set_text(&branch->evidence, task->evidence);
+    agent_event(branch, task_events[task->kind]);
 }
 
 /* The agent learns its group from the first coordinator that it reaches. A coordinator of another group is a
@@ -201,7 +202,7 @@ static void agent_client_gone(void *arg, const uint8_t key[KEY_SIZE])
 {
     struct agent *a = arg;
 
-    statements_drop(&a->statements, key);
+    agent_server_drop(&a->server, key);
 }
 
 /* If memory runs out, the agent keeps its old version of the keys. The next PULL shows that, so the
@@ -212,10 +213,10 @@ static void agent_take_clients(struct agent *a, const struct wire_work *work)
 
     if (work->keys_version == 0)
         return;
-    if (clients_take(&a->clients, work, agent_client_gone, a, &e) != TX_OK)
+    if (agent_auth_take_keys(&a->clients, work, agent_client_gone, a, &e) != TX_OK)
         log_line(LOG_ERROR, "clients", "error=\"%s\"", e.msg);
     else
-        statements_begin(&a->statements);
+        agent_server_begin(&a->server);
 }
 
 /* Whether the agent must send another PULL soon. Usually not, because a PULL stays open after an answer. It
@@ -223,7 +224,7 @@ static void agent_take_clients(struct agent *a, const struct wire_work *work)
 static bool agent_has_more(const struct agent *a, const struct wire_work *work)
 {
     return work->introduce || work->keys_version != 0 || work->n_definitions > 0 ||
-           (a->outbox.n > 0 && work->received == a->pull.number);
+           (a->outbox.n > 0 && work->received == a->coordinator.number);
 }
 
 static void agent_work(void *arg, const struct wire_work *work)
@@ -239,13 +240,13 @@ static void agent_work(void *arg, const struct wire_work *work)
     for (size_t i = 0; i < work->n_definitions; i++)
         agent_define(a, &work->definitions[i]);
     for (size_t i = 0; i < work->n_items; i++)
-        agent_take_item(a, &work->items[i]);
+        agent_take_task(a, &work->items[i]);
     agent_take_abandoned(a, &work->abandoned);
     drain_received(a, work->received);
     for (size_t i = 0; i < a->n_resources; i++)
-        scan_turn(&a->resources[i]);
+        recovery_continue_scan(&a->resources[i]);
     if (agent_has_more(a, work))
-        coordinator_client_wake(&a->pull);
+        coordinator_client_wake(&a->coordinator);
 }
 
 static void agent_met(void *arg)
@@ -256,7 +257,7 @@ static void agent_met(void *arg)
     a->drain.first_pull = 0;
     a->drain.is_acknowledged = false;
     for (size_t i = 0; i < a->n_resources; i++)
-        scan_request(&a->resources[i], false);
+        recovery_request_scan(&a->resources[i], false);
 }
 
 static bool agent_refused(void *arg, size_t n_reports, const char *why)
@@ -292,9 +293,10 @@ static void agent_fill(void *arg, struct wire_pull *pull)
     /* The agent sends its resources only after it knows its group, so that no application is sent here too
      * early. The coordinator answers the first PULL of an unknown agent at once, and that answer names the
      * group. */
-    pull->n_resources = a->must_report_resources && a->group != 0 && coordinator_client_connected(&a->pull)
-                            ? agent_fill_resources(a)
-                            : 0;
+    pull->n_resources =
+        a->must_report_resources && a->group != 0 && coordinator_client_connected(&a->coordinator)
+            ? agent_fill_resources(a)
+            : 0;
     pull->resources = a->resource_states;
     if (pull->n_resources > 0)
         agent_fill_open(a, pull);
@@ -326,17 +328,17 @@ static void agent_tick_branch(struct agent_branch *branch, uint64_t now)
 {
     char text[128];
 
-    if (branch->state == AT_ACTIVE && statements_overdue(branch, now)) {
+    if (branch->state == AT_ACTIVE && agent_exec_is_overdue(branch, now)) {
         snprintf(text, sizeof text, "the application was silent for %u ms; the branch was rolled back",
                  branch->statements->timeout_ms);
-        branches_set_text(&branch->text, text);
+        branch_table_set_text(&branch->text, text);
         agent_log(branch, LOG_INFO, "timeout", text);
         agent_event(branch, ON_TIMEOUT);
     }
-    if (branch->retry_ms != 0 && now >= branch->retry_ms && agent_may_retry(branch->share)) {
-        branch->share->retried++;
+    if (branch->retry_ms != 0 && now >= branch->retry_ms && agent_may_retry(branch->quota)) {
+        branch->quota->retried++;
         branch->retry_ms = 0;
-        branches_resume(branch);
+        branch_table_resume(branch);
         if (branch_on(branch->state, ON_RETRY) != NULL)
             agent_event(branch, ON_RETRY);
     }
@@ -353,24 +355,24 @@ static void agent_tick(uv_timer_t *timer)
     if (a->ticks % AGENT_OPEN_TICKS == 0 && agent_must_list_open(a))
         agent_report_resources(a);
     for (size_t i = 0; i < a->n_resources; i++)
-        a->resources[i].share.retried = 0;
+        a->resources[i].quota.retried = 0;
     DL_FOREACH_SAFE(a->branches.lists[BRANCHES_OPEN], branch, next)
     {
         agent_tick_branch(branch, now);
     }
     memory_trim_if_idle(now);
     if (now > AGENT_KEEP_MS)
-        branches_expire(&a->branches, now - AGENT_KEEP_MS);
+        branch_table_expire(&a->branches, now - AGENT_KEEP_MS);
     for (size_t i = 0; i < a->n_resources; i++) {
-        recovery_turn(&a->resources[i]);
-        scan_turn(&a->resources[i]);
+        recovery_update_progress(&a->resources[i]);
+        recovery_continue_scan(&a->resources[i]);
         resource_turn(&a->resources[i]);
     }
 }
 
 /* Opening and stopping */
 
-static int agent_open_pull(struct agent *a, struct tx_error *e)
+static int agent_open_coordinator_client(struct agent *a, struct tx_error *e)
 {
     const struct coordinator_client_options options = {.loop = a->loop,
                                                        .coordinators = a->options.coordinators,
@@ -383,7 +385,7 @@ static int agent_open_pull(struct agent *a, struct tx_error *e)
                                                        .met = agent_met,
                                                        .arg = a};
 
-    return coordinator_client_open(&a->pull, &options, e);
+    return coordinator_client_open(&a->coordinator, &options, e);
 }
 
 /* Without encryption the agent may only use addresses on this machine, and it logs a warning. */
@@ -416,12 +418,12 @@ int agent_open(struct agent *a, uv_loop_t *loop, const struct agent_options *opt
     a->tick.data = a;
     if (getrandom(&a->instance, sizeof a->instance, 0) != (ssize_t)sizeof a->instance)
         return err_set(e, TX_EIO, "cannot get a random number from the kernel");
-    branches_init(&a->branches, a->instance);
+    branch_table_init(&a->branches, a->instance);
     rc = agent_check_security(options, e);
     if (rc == TX_OK)
-        rc = statements_open(&a->statements, a, options->listen, e);
+        rc = agent_server_open(&a->server, a, options->listen, e);
     if (rc == TX_OK)
-        rc = agent_open_pull(a, e);
+        rc = agent_open_coordinator_client(a, e);
     for (size_t i = 0; i < options->n_resources && rc == TX_OK; i++)
         rc = resource_open(&a->resources[a->n_resources++], a, &options->resources[i], e);
     if (rc == TX_OK)
@@ -433,7 +435,7 @@ void agent_drain(struct agent *a)
 {
     a->stopping = true;
     a->drain.began_ms = agent_now(a);
-    coordinator_client_wake(&a->pull);
+    coordinator_client_wake(&a->coordinator);
 }
 
 void agent_stop(struct agent *a, void (*stopped)(void *arg), void *arg)
@@ -442,8 +444,8 @@ void agent_stop(struct agent *a, void (*stopped)(void *arg), void *arg)
     a->stopped = stopped;
     a->stopped_arg = arg;
     uv_timer_stop(&a->tick);
-    coordinator_client_close(&a->pull);
-    statements_close(&a->statements);
+    coordinator_client_close(&a->coordinator);
+    agent_server_close(&a->server);
     a->n_open++; /* an extra count, so that the callback `stopped` cannot run during the loop below */
     for (size_t i = 0; i < a->n_resources; i++)
         resource_close(&a->resources[i]);
@@ -456,14 +458,14 @@ void agent_release(struct agent *a)
 
     HASH_ITER(hh, a->branches.table, branch, next)
     {
-        if (branch->work != NULL)
-            branch->resource->ops->end(branch->work);
+        if (branch->rm_branch != NULL)
+            branch->resource->ops->end(branch->rm_branch);
     }
-    branches_release(&a->branches);
-    decision_cache_release(&a->verdicts);
+    branch_table_release(&a->branches);
+    decision_cache_release(&a->decisions);
     outbox_release(&a->outbox);
     buf_release(&a->unprepared);
-    coordinator_client_release(&a->pull);
-    statements_release(&a->statements);
-    clients_release(&a->clients);
+    coordinator_client_release(&a->coordinator);
+    agent_server_release(&a->server);
+    agent_auth_release(&a->clients);
 }

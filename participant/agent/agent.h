@@ -38,10 +38,10 @@
 
 struct agent_options {
     const char *name, *coordinators;
-    const char *listen;              /* address for statements; NULL: the agent only does recovery */
-    const char *advertise;           /* the address that applications connect to; see address_advertised() */
-    const struct security *security; /* borrowed; NULL: clear text */
-    const struct allowlist *named;   /* borrowed; the only statements that may run; NULL: any may */
+    const char *listen;                /* address for statements; NULL: the agent only does recovery */
+    const char *advertise;             /* the address that applications connect to; see address_advertised() */
+    const struct security *security;   /* borrowed; NULL: clear text */
+    const struct allowlist *allowlist; /* borrowed; the only statements that may run; NULL: any may */
     unsigned connections, statement_cache, scan_interval_ms;
     unsigned weight; /* the agent's share of new work, at most WEIGHT_LIMIT; 0 means 1 */
     bool is_spare;   /* the agent reports weight 0, whatever `weight` says */
@@ -63,12 +63,12 @@ struct agent {
     struct resource resources[RESOURCE_LIMIT];
     size_t n_resources;
     size_t n_open; /* resource managers that are open or still closing */
-    struct branches branches;
-    struct decision_cache verdicts;
+    struct branch_table branches;
+    struct decision_cache decisions;
     struct outbox outbox;
-    struct coordinator_client pull;
-    struct statements statements;
-    struct clients clients;
+    struct coordinator_client coordinator;
+    struct agent_server server;
+    struct agent_auth clients;
     struct agent_stats stats;
     uv_timer_t tick;
     struct log_limiter lines; /* limits log lines about branches */
@@ -90,7 +90,7 @@ struct agent {
  * agent_stop() and agent_release(), for what was opened before. */
 int agent_open(struct agent *a, uv_loop_t *loop, const struct agent_options *options, struct tx_error *e);
 /* Reports to the leader that the agent is stopping. The agent then begins no new branches, but goes on serving
- * those that it holds, until agent_stop(). drain_turn() says when to call that. */
+ * those that it has, until agent_stop(). drain_turn() says when to call that. */
 void agent_drain(struct agent *a);
 /* Rolls active branches back, leaves prepared ones, closes all handles, then calls `stopped`. */
 void agent_stop(struct agent *a, void (*stopped)(void *arg), void *arg);
@@ -127,7 +127,7 @@ const struct branch_rule *agent_event(struct agent_branch *branch, enum branch_e
 
 /* Whether one more branch of this resource may be retried in this tick. Thousands of branches may be stuck for
  * the same reason, so each tick retries only a few while retries fail. */
-bool agent_may_retry(const struct branch_share *share);
+bool agent_may_retry(const struct branch_quota *quota);
 
 /* Ends the pause of every branch of this resource that waits for a retry. */
 void agent_retry_now(struct resource *r);
@@ -143,6 +143,6 @@ void agent_log(const struct agent_branch *branch, enum log_level level, const ch
 
 /* Ends an active branch that its resource has rolled back, usually because the connection broke. `arg` is the
  * struct agent_branch. */
-void agent_work_lost(void *arg, const char *why);
+void agent_branch_lost(void *arg, const char *why);
 
 #endif

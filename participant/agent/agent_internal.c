@@ -26,7 +26,7 @@ struct resource *agent_resource(struct agent *a, const char *name)
 
 struct agent_branch *agent_add_branch(struct resource *r, const struct txid *id, uint16_t number)
 {
-    struct agent_branch *branch = branches_add(&r->agent->branches, &r->share, id, number);
+    struct agent_branch *branch = branch_table_add(&r->agent->branches, &r->quota, id, number);
 
     if (branch != NULL) {
         branch->agent = r->agent;
@@ -38,13 +38,13 @@ struct agent_branch *agent_add_branch(struct resource *r, const struct txid *id,
 void agent_report_resources(struct agent *a)
 {
     a->must_report_resources = true;
-    coordinator_client_wake(&a->pull);
+    coordinator_client_wake(&a->coordinator);
 }
 
 void agent_report(struct agent *a, const struct wire_report *report)
 {
     if (outbox_put(&a->outbox, report))
-        coordinator_client_wake(&a->pull);
+        coordinator_client_wake(&a->coordinator);
 }
 
 static void agent_tick_closed(uv_handle_t *handle)

@@ -9,7 +9,7 @@
 #include "libtx/shared/protocol/wire.h"
 #include "libtx/shared/util/textfile.h"
 
-static const struct named_statement *allowlist_find(const struct allowlist *t, const char *name)
+static const struct allowlist_entry *allowlist_find(const struct allowlist *t, const char *name)
 {
     for (size_t i = 0; i < t->n; i++) {
         if (strcmp(t->list[i].name, name) == 0)
@@ -20,7 +20,7 @@ static const struct named_statement *allowlist_find(const struct allowlist *t, c
 
 static int allowlist_add(struct allowlist *t, const char *name, const char *sql, struct tx_error *e)
 {
-    struct named_statement *more;
+    struct allowlist_entry *more;
 
     if (t->n == ALLOWLIST_LIMIT)
         return err_set(e, TX_EBUSY, "more than %d statements", ALLOWLIST_LIMIT);
@@ -95,7 +95,7 @@ int allowlist_load(struct allowlist *t, const char *setting, struct tx_error *e)
 
 const char *allowlist_resolve(const struct allowlist *t, const char *statement, struct tx_error *e)
 {
-    const struct named_statement *s;
+    const struct allowlist_entry *s;
 
     if (t == NULL || !t->restricted)
         return statement;

@@ -18,7 +18,7 @@
 
 enum { ALLOWLIST_LIMIT = 4096 /* most statements in a file */ };
 
-struct named_statement {
+struct allowlist_entry {
     char name[NAME_LIMIT + 1];
     char *sql; /* owned */
 };
@@ -27,7 +27,7 @@ struct named_statement {
 struct allowlist {
     bool restricted; /* only statements in `list` may be executed; an empty list allows none */
     size_t n;
-    struct named_statement *list; /* owned */
+    struct allowlist_entry *list; /* owned */
 };
 
 /* Loads the allowed statements. `setting` is "any", "none", or a file name. TX_EIO; TX_EINVAL: the message

@@ -16,7 +16,7 @@ struct client_key {
     char name[NAME_LIMIT + 1];
 };
 
-static struct client_key *clients_find(struct client_key *table, const uint8_t key[KEY_SIZE])
+static struct client_key *auth_find(struct client_key *table, const uint8_t key[KEY_SIZE])
 {
     struct client_key *k;
 
@@ -24,7 +24,7 @@ static struct client_key *clients_find(struct client_key *table, const uint8_t k
     return k;
 }
 
-static void free_table(struct client_key **table)
+static void auth_free_table(struct client_key **table)
 {
     struct client_key *k, *next;
 
@@ -36,11 +36,11 @@ static void free_table(struct client_key **table)
 }
 
 /* Adds a client's key to the table. Returns false if memory runs out. */
-static bool clients_add(struct client_key **table, const struct wire_client_key *from)
+static bool auth_add(struct client_key **table, const struct wire_client_key *from)
 {
     struct client_key *k;
 
-    if (clients_find(*table, from->key) != NULL)
+    if (auth_find(*table, from->key) != NULL)
         return true;
     k = calloc(1, sizeof *k);
     if (k == NULL)
@@ -55,43 +55,43 @@ static bool clients_add(struct client_key **table, const struct wire_client_key 
     return true;
 }
 
-int clients_take(struct clients *c, const struct wire_work *work,
-                 void (*gone)(void *arg, const uint8_t key[KEY_SIZE]), void *arg, struct tx_error *e)
+int agent_auth_take_keys(struct agent_auth *c, const struct wire_work *work,
+                         void (*gone)(void *arg, const uint8_t key[KEY_SIZE]), void *arg, struct tx_error *e)
 {
     struct client_key *old = c->table, *table = NULL, *k, *next;
 
     if (work->keys_version == 0)
         return TX_OK;
     for (size_t i = 0; i < work->n_clients; i++) {
-        if (clients_add(&table, &work->clients[i]))
+        if (auth_add(&table, &work->clients[i]))
             continue;
-        free_table(&table);
+        auth_free_table(&table);
         return err_set(e, TX_ENOMEM, "no memory for the keys of %zu clients", work->n_clients);
     }
     c->table = table;
     c->version = work->keys_version;
     HASH_ITER(hh, old, k, next)
     {
-        if (clients_find(table, k->key) == NULL)
+        if (auth_find(table, k->key) == NULL)
             gone(arg, k->key);
     }
-    free_table(&old);
+    auth_free_table(&old);
     return TX_OK;
 }
 
-const char *clients_name(const struct clients *c, const uint8_t key[KEY_SIZE])
+const char *agent_auth_client_name(const struct agent_auth *c, const uint8_t key[KEY_SIZE])
 {
-    const struct client_key *k = clients_find(c->table, key);
+    const struct client_key *k = auth_find(c->table, key);
 
     return k != NULL ? k->name : NULL;
 }
 
-void clients_release(struct clients *c)
+void agent_auth_release(struct agent_auth *c)
 {
-    free_table(&c->table);
+    auth_free_table(&c->table);
 }
 
-void denial_log(struct log_limiter *lines, uint64_t now_ms, const struct denial *what)
+void agent_auth_log_denial(struct log_limiter *lines, uint64_t now_ms, const struct agent_denial *what)
 {
     char key[KEY_TEXT_SIZE] = "none", count[32] = "";
 

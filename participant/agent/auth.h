@@ -16,22 +16,22 @@
 struct client_key;
 
 /* A zeroed struct has no keys. */
-struct clients {
+struct agent_auth {
     uint64_t version; /* the coordinator's version of the keys; 0: none have come yet */
     struct client_key *table;
 };
 
 /* Replaces the keys by those in `work`, if it has any. Calls `gone` for each key that is no longer trusted;
- * within `gone`, clients_name() already uses the new keys. TX_ENOMEM: nothing has changed. */
-int clients_take(struct clients *c, const struct wire_work *work,
-                 void (*gone)(void *arg, const uint8_t key[KEY_SIZE]), void *arg, struct tx_error *e);
-/* The name of the client with this key, borrowed until the next clients_take(). NULL: no client has this
- * key. */
-const char *clients_name(const struct clients *c, const uint8_t key[KEY_SIZE]);
-void clients_release(struct clients *c);
+ * within `gone`, agent_auth_client_name() already uses the new keys. TX_ENOMEM: nothing has changed. */
+int agent_auth_take_keys(struct agent_auth *c, const struct wire_work *work,
+                         void (*gone)(void *arg, const uint8_t key[KEY_SIZE]), void *arg, struct tx_error *e);
+/* The name of the client with this key, borrowed until the next agent_auth_take_keys(). NULL: no client has
+ * this key. */
+const char *agent_auth_client_name(const struct agent_auth *c, const uint8_t key[KEY_SIZE]);
+void agent_auth_release(struct agent_auth *c);
 
 /* Something that the agent refused a client. */
-struct denial {
+struct agent_denial {
     const char *name;     /* the client's name; NULL: unknown */
     const uint8_t *key;   /* NULL: the message came in clear text */
     const char *act;      /* "handshake", "exec", "finish" */
@@ -41,6 +41,6 @@ struct denial {
 
 /* Writes an audit line. Only a few lines a second are written and the others counted, so that nobody can fill
  * the disk with them. */
-void denial_log(struct log_limiter *lines, uint64_t now_ms, const struct denial *what);
+void agent_auth_log_denial(struct log_limiter *lines, uint64_t now_ms, const struct agent_denial *what);
 
 #endif

@@ -47,11 +47,11 @@ void agent_log(const struct agent_branch *branch, enum log_level level, const ch
         lines->left_out = 0;
     }
     txid_format(&branch->key.id, id);
-    if (branch->label != NULL)
+    if (branch->txn_name != NULL)
         log_line(level, event,
                  "transaction=%s branch=%u resource=%s state=%s%s text=\"%s\" transaction_name=\"%s\"", id,
                  (unsigned)branch->key.number, branch->resource->name, branch_state_name(branch->state), count,
-                 text, branch->label);
+                 text, branch->txn_name);
     else
         log_line(level, event, "transaction=%s branch=%u resource=%s state=%s%s text=\"%s\"", id,
                  (unsigned)branch->key.number, branch->resource->name, branch_state_name(branch->state), count,
@@ -62,7 +62,7 @@ static void agent_report_stuck(struct agent_branch *branch)
 {
     if (branch->stuck != NULL && branch->text != NULL && strcmp(branch->stuck, branch->text) == 0)
         return;
-    branches_set_text(&branch->stuck, branch->text);
+    branch_table_set_text(&branch->stuck, branch->text);
     agent_log(branch, LOG_WARN, "stuck", branch->text);
     agent_report_branch(branch, REPORT_STUCK, branch->text);
 }
@@ -75,30 +75,31 @@ static void agent_retry_later(struct agent_branch *branch)
     if (branch->backoff_ms > AGENT_BACKOFF_MAX_MS)
         branch->backoff_ms = AGENT_BACKOFF_MAX_MS;
     branch->retry_ms = agent_now(branch->agent) + branch->backoff_ms;
-    branches_pause(branch);
+    branch_table_pause(branch);
 }
 
-/* Carries out the actions that need the branch's gid: prepare, look, settle, commit and rollback. */
+/* Carries out the actions that need the branch's gid: prepare, find, resolve, commit and rollback. */
 static void agent_do_by_gid(struct agent_branch *branch, unsigned actions)
 {
     const struct rm_ops *ops = branch->resource->ops;
     char gid[GID_SIZE];
-    struct rm_finish f = {gid, branch->evidence, branch->by_application, branch->statements != NULL};
-    struct rm_look l = {gid, branch->work, (actions & DO_RESOLVE_STAGED) != 0 ? branch->backend : NULL};
+    struct rm_prepared what = {gid, branch->evidence, branch->by_application, branch->statements != NULL};
+    struct rm_find_request request = {gid, branch->rm_branch,
+                                      (actions & DO_RESOLVE_STAGED) != 0 ? branch->backend : NULL};
 
     gid_format(&branch->key.id, (unsigned)branch->key.number, gid);
     branch->called_us = histogram_now_us();
     if ((actions & DO_PREPARE) != 0) {
         crash_point(CRASH_AGENT_BEFORE_PREPARE);
-        ops->prepare(branch->work, gid, agent_answered, branch);
+        ops->prepare(branch->rm_branch, gid, agent_answered, branch);
     } else if ((actions & (DO_FIND_PREPARED | DO_RESOLVE_STAGED)) != 0) {
-        ops->look(branch->resource->rm, &l, agent_answered, branch);
+        ops->find_prepared(branch->resource->rm, &request, agent_answered, branch);
     } else if ((actions & DO_COMMIT) != 0) {
         crash_point(CRASH_AGENT_BEFORE_COMMIT);
-        ops->commit(branch->resource->rm, &f, agent_answered, branch);
+        ops->commit(branch->resource->rm, &what, agent_answered, branch);
     } else if ((actions & DO_ROLLBACK) != 0) {
         crash_point(CRASH_AGENT_BEFORE_ROLLBACK);
-        ops->rollback(branch->resource->rm, &f, agent_answered, branch);
+        ops->rollback(branch->resource->rm, &what, agent_answered, branch);
     }
 }
 
@@ -108,10 +109,10 @@ static void agent_do(struct agent_branch *branch, unsigned actions)
         agent_do_by_gid(branch, actions);
     if ((actions & DO_ONE_PHASE) != 0) {
         crash_point(CRASH_AGENT_BEFORE_COMMIT);
-        branch->resource->ops->one_phase(branch->work, agent_answered, branch);
+        branch->resource->ops->one_phase(branch->rm_branch, agent_answered, branch);
     }
     if ((actions & DO_ABANDON) != 0)
-        branch->resource->ops->abandon(branch->work, agent_answered, branch);
+        branch->resource->ops->abandon(branch->rm_branch, agent_answered, branch);
     if ((actions & DO_REPORT) != 0)
         agent_report_branch(branch, branch_report(branch->state), branch->text);
     if ((actions & DO_REPORT_NO) != 0)
@@ -124,11 +125,11 @@ static void agent_do(struct agent_branch *branch, unsigned actions)
     if ((actions & DO_RETRY_LATER) != 0)
         agent_retry_later(branch);
     if ((actions & DO_ANSWER) != 0)
-        statements_answer(branch);
+        agent_exec_answer_finish(branch);
 }
 
 /* Whether a branch in this state still needs its struct rm_branch. */
-static bool agent_needs_work(enum agent_branch_state s)
+static bool agent_needs_rm_branch(enum agent_branch_state s)
 {
     return s == AT_ACTIVE || s == AT_ABANDONING || s == AT_DROPPING_DUPLICATE || s == AT_ONE_PHASE ||
            s == AT_PREPARING || s == AT_LOOKING || s == AT_ROLLBACK_PENDING || s == AT_COMMIT_PENDING;
@@ -136,36 +137,37 @@ static bool agent_needs_work(enum agent_branch_state s)
 
 static void agent_entered(struct agent_branch *branch, enum agent_branch_state before)
 {
-    if (branch->work != NULL && !agent_needs_work(branch->state)) {
-        branch->resource->ops->end(branch->work);
-        branch->work = NULL;
+    if (branch->rm_branch != NULL && !agent_needs_rm_branch(branch->state)) {
+        branch->resource->ops->end(branch->rm_branch);
+        branch->rm_branch = NULL;
     }
     if (branch->state == before)
         return;
-    branches_moved(&branch->agent->branches, branch);
+    branch_table_moved(&branch->agent->branches, branch);
     branch->seen_ms = agent_now(branch->agent);
     branch->retry_ms = branch->retry_ms == 0 ? 0 : agent_now(branch->agent);
     if (!branch_is_final(branch->state))
         return;
     branch->ended_ms = agent_now(branch->agent);
     branch->backoff_ms = 0;
-    /* An unsettled branch keeps `stuck`, so that the next failure does not report the same reason again. */
+    /* A branch in AT_UNSETTLED keeps `stuck`, so that the next failure does not report the same reason again.
+     */
     if (branch->state == AT_UNSETTLED)
         return;
     if (branch->stuck != NULL)
         agent_log(branch, LOG_INFO, "unstuck", branch->text);
-    branches_set_text(&branch->stuck, NULL);
+    branch_table_set_text(&branch->stuck, NULL);
     if (branch->state == AT_HEURISTIC_COMMIT || branch->state == AT_HEURISTIC_ROLLBACK ||
         branch->state == AT_HAZARD)
         agent_log(branch, LOG_WARN, "heuristic", branch->text);
 }
 
-static bool agent_is_finishing(const struct agent_branch *branch)
+static bool agent_is_in_phase_two(const struct agent_branch *branch)
 {
     return branch->state == AT_COMMITTING || branch->state == AT_ROLLING_BACK;
 }
 
-/* Tells a new leader why the branch is stuck. It resends the work if it has a decision's record. A presumed
+/* Tells a new leader why the branch is stuck. It resends the task if it has a decision's record. A presumed
  * abort has none, so any leader knows of that branch only while scans report it. */
 static void agent_repeat_stuck(struct agent_branch *branch, enum branch_event event)
 {
@@ -191,11 +193,11 @@ const struct branch_rule *agent_event(struct agent_branch *branch, enum branch_e
     }
     branch->state = rule->next;
     if (event == ON_INCOMPLETE && branch->text == NULL)
-        branches_set_text(&branch->text,
-                          "a statement is under way or missing: the agent was restarted meanwhile");
+        branch_table_set_text(&branch->text,
+                              "a statement is under way or missing: the agent was restarted meanwhile");
     agent_log(branch, LOG_DEBUG, branch_event_name(event), rule->reason);
     agent_entered(branch, before);
-    if (branch->state == before && agent_is_finishing(branch) && branch->stuck != NULL)
+    if (branch->state == before && agent_is_in_phase_two(branch) && branch->stuck != NULL)
         agent_repeat_stuck(branch, event);
     agent_do(branch, rule->actions);
     return rule;
@@ -221,7 +223,7 @@ static void agent_crash_points(const struct agent_branch *branch, enum rm_outcom
 
 /* Explains why a branch turned out not to be prepared. If the agent itself tried to prepare it, the error of
  * that attempt is the better explanation. */
-static const char *agent_looked_text(const struct agent_branch *branch, const struct rm_answer *answer)
+static const char *agent_not_prepared_text(const struct agent_branch *branch, const struct rm_answer *answer)
 {
     if (branch->text == NULL && answer->outcome == RM_NOT_FOUND)
         return "the agent was restarted, or rolled the branch back; its work is lost";
@@ -230,30 +232,30 @@ static const char *agent_looked_text(const struct agent_branch *branch, const st
 
 static void agent_note_text(struct agent_branch *branch, const struct rm_answer *answer)
 {
-    const char *text = branch->state == AT_LOOKING ? agent_looked_text(branch, answer) : answer->text;
+    const char *text = branch->state == AT_LOOKING ? agent_not_prepared_text(branch, answer) : answer->text;
 
     if (text != branch->text && (branch->state != AT_ABANDONING || answer->outcome != RM_DONE))
-        branches_set_text(&branch->text, text);
+        branch_table_set_text(&branch->text, text);
 }
 
-bool agent_may_retry(const struct branch_share *share)
+bool agent_may_retry(const struct branch_quota *quota)
 {
-    return share->retried < (unsigned)AGENT_RETRIES >> share->failing;
+    return quota->retried < (unsigned)AGENT_RETRIES >> quota->failing;
 }
 
-static void agent_pace_retries(struct branch_share *share, enum rm_outcome outcome)
+static void agent_pace_retries(struct branch_quota *quota, enum rm_outcome outcome)
 {
-    if (outcome == RM_FAILED && share->failing < AGENT_FAILING_MAX)
-        share->failing++;
-    else if (outcome == RM_DONE && share->failing > 0)
-        share->failing--;
+    if (outcome == RM_FAILED && quota->failing < AGENT_FAILING_MAX)
+        quota->failing++;
+    else if (outcome == RM_DONE && quota->failing > 0)
+        quota->failing--;
 }
 
 /* Returns whether a temporary failure has lasted so long that operators must learn its reason. If the whole
  * resource is down, its own error explains every branch. */
 static bool agent_failure_lasts(const struct agent_branch *branch, const struct rm_answer *answer)
 {
-    return answer->outcome == RM_UNKNOWN && answer->text != NULL && agent_is_finishing(branch) &&
+    return answer->outcome == RM_UNKNOWN && answer->text != NULL && agent_is_in_phase_two(branch) &&
            branch->backoff_ms >= AGENT_STUCK_MS && branch->resource->up;
 }
 
@@ -275,21 +277,21 @@ static void agent_answered(void *arg, const struct rm_answer *answer)
     if (branch->agent->closing)
         return;
     stats_note_answer(&branch->agent->stats, &branch->resource->stats, branch, answer->outcome);
-    agent_pace_retries(branch->share, answer->outcome);
+    agent_pace_retries(branch->quota, answer->outcome);
     agent_crash_points(branch, answer->outcome);
     if (answer->evidence != NULL)
-        branches_set_text(&branch->evidence, answer->evidence);
+        branch_table_set_text(&branch->evidence, answer->evidence);
     agent_note_text(branch, answer);
     agent_event(branch, agent_failure_lasts(branch, answer) ? ON_FAILED : answer_events[answer->outcome]);
 }
 
-void agent_work_lost(void *arg, const char *why)
+void agent_branch_lost(void *arg, const char *why)
 {
     struct agent_branch *branch = arg;
 
     if (branch->agent->closing || branch->state != AT_ACTIVE)
         return;
-    branches_set_text(&branch->text, why);
+    branch_table_set_text(&branch->text, why);
     agent_event(branch, ON_LOST);
 }
 
@@ -312,12 +314,12 @@ void agent_abandon(struct resource *r, const char *why)
     {
         if (branch->resource != r || branch->state != AT_ACTIVE)
             continue;
-        branches_set_text(&branch->text, why);
+        branch_table_set_text(&branch->text, why);
         agent_event(branch, ON_TIMEOUT);
     }
 }
 
 bool agent_is_busy(const struct resource *r)
 {
-    return r->share.n > 0;
+    return r->quota.n > 0;
 }

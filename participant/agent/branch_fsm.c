@@ -12,8 +12,8 @@
 #define PREPARE DO_PREPARE
 #define ONE_PHASE_COMMIT DO_ONE_PHASE
 #define ABANDON DO_ABANDON
-#define LOOK DO_FIND_PREPARED
-#define SETTLE DO_RESOLVE_STAGED
+#define FIND DO_FIND_PREPARED
+#define RESOLVE DO_RESOLVE_STAGED
 #define COMMIT DO_COMMIT
 #define ROLLBACK DO_ROLLBACK
 #define REPORT DO_REPORT
@@ -25,10 +25,10 @@
 
 static const struct branch_rule agent_branch_rules[] = {
     ROW(NONE, STATEMENT, ACTIVE, EXEC, "its first statement begins it"),
-    ROW(NONE, TASK_PREPARE, LOOKING, LOOK, "it may have been prepared before a restart"),
+    ROW(NONE, TASK_PREPARE, LOOKING, FIND, "it may have been prepared before a restart"),
     ROW(NONE, TASK_COMMIT, COMMITTING, COMMIT, "a direct branch, or prepared before a restart"),
     ROW(NONE, TASK_ROLLBACK, ROLLING_BACK, ROLLBACK, "a direct branch, or prepared before a restart"),
-    ROW(NONE, TASK_RESOLVE_STAGED, SETTLING, SETTLE, "staged: is it prepared, or can it still become so?"),
+    ROW(NONE, TASK_RESOLVE_STAGED, SETTLING, RESOLVE, "staged: is it prepared, or can it still become so?"),
     ROW(NONE, FINISH_ROLLBACK, ROLLED_BACK, ANSWER, "there is nothing to roll back"),
 
     ROW(ACTIVE, STATEMENT, ACTIVE, EXEC, "the next statement"),
@@ -74,7 +74,7 @@ static const struct branch_rule agent_branch_rules[] = {
     ROW(PREPARING, DONE, PREPARED, REPORT, "votes yes"),
     ROW(PREPARING, ANSWERED_READ_ONLY, READ_ONLY, REPORT, "votes read-only"),
     ROW(PREPARING, ANSWERED_REFUSED, REFUSED, REPORT, "votes no"),
-    ROW(PREPARING, UNKNOWN, LOOKING, LOOK, "the connection broke: it may be prepared"),
+    ROW(PREPARING, UNKNOWN, LOOKING, FIND, "the connection broke: it may be prepared"),
     ROW(PREPARING, TASK_PREPARE, PREPARING, 0, "a duplicate; its vote is under way"),
     ROW(PREPARING, TASK_ROLLBACK, ROLLBACK_PENDING, 0,
         "aborted without this vote; first see what prepare does"),
@@ -86,7 +86,7 @@ static const struct branch_rule agent_branch_rules[] = {
     ROW(LOOKING, DONE, PREPARED, REPORT, "is prepared: votes yes"),
     ROW(LOOKING, ANSWERED_NOT_FOUND, REFUSED, REPORT, "it can no longer be prepared: votes no"),
     ROW(LOOKING, UNKNOWN, LOOKING, LATER, "it cannot vote until the resource answers"),
-    ROW(LOOKING, RETRY, LOOKING, LOOK, "looks again"),
+    ROW(LOOKING, RETRY, LOOKING, FIND, "looks again"),
     ROW(LOOKING, TASK_PREPARE, LOOKING, 0, "a duplicate; its vote is under way"),
     ROW(LOOKING, TASK_ROLLBACK, ROLLBACK_PENDING, 0, "aborted without this vote"),
     ROW(LOOKING, TASK_COMMIT, COMMIT_PENDING, 0, "its vote was counted before a restart"),
@@ -171,13 +171,13 @@ static const struct branch_rule agent_branch_rules[] = {
     ROW(READ_ONLY, FINISH_ROLLBACK, READ_ONLY, ANSWER, "it wrote nothing"),
 
     ROW(REFUSED, TASK_PREPARE, REFUSED, REPORT, "a duplicate: votes again"),
-    ROW(REFUSED, TASK_RESOLVE_STAGED, SETTLING, SETTLE, "checks again, since the vote may be outdated"),
+    ROW(REFUSED, TASK_RESOLVE_STAGED, SETTLING, RESOLVE, "checks again, since the vote may be outdated"),
     ROW(REFUSED, FINISH_ROLLBACK, REFUSED, ANSWER, "rolled back already"),
     ROW(REFUSED, TASK_ROLLBACK, ROLLING_BACK, ROLLBACK, "it may have turned up prepared since"),
     ROW(REFUSED, TASK_COMMIT, COMMITTING, COMMIT, "a vote before a restart was counted; the proof shows it"),
     ROW(REFUSED, FOUND, PREPARED, ASK, "it turned up prepared after all"),
 
-    ROW(UNSETTLED, TASK_RESOLVE_STAGED, SETTLING, SETTLE, "asked again: still staged"),
+    ROW(UNSETTLED, TASK_RESOLVE_STAGED, SETTLING, RESOLVE, "asked again: still staged"),
     ROW(UNSETTLED, TASK_ROLLBACK, ROLLING_BACK, ROLLBACK, "aborted without this vote"),
     ROW(UNSETTLED, TASK_COMMIT, COMMITTING, COMMIT, "committed without this vote"),
     ROW(UNSETTLED, FOUND, UNSETTLED, ASK, "reports it, but votes only after settling"),
@@ -192,7 +192,7 @@ static const struct branch_rule agent_branch_rules[] = {
     ROW(ROLLED_BACK, TASK_COMMIT, COMMITTING, COMMIT,
         "a vote before a restart was counted; the proof shows it"),
     ROW(ROLLED_BACK, TASK_PREPARE, ROLLED_BACK, REPORT_NO, "its work is gone: votes no"),
-    ROW(ROLLED_BACK, TASK_RESOLVE_STAGED, SETTLING, SETTLE,
+    ROW(ROLLED_BACK, TASK_RESOLVE_STAGED, SETTLING, RESOLVE,
         "nothing was there; its session may still prepare it"),
     ROW(ROLLED_BACK, STATEMENT, ROLLED_BACK, ANSWER, "too late"),
     ROW(ROLLED_BACK, FINISH_ROLLBACK, ROLLED_BACK, ANSWER, "a duplicate: reported again"),
@@ -298,6 +298,11 @@ const char *branch_event_name(enum branch_event event)
         BRANCH_EVENT_LIST(BRANCH_EVENT_NAME)
 #undef BRANCH_EVENT_NAME
     };
+    /* The log names tasks after the WORK message that brings them. */
+    static const char *const task_names[] = {[ON_TASK_PREPARE] = "WORK_PREPARE",
+                                             [ON_TASK_COMMIT] = "WORK_COMMIT",
+                                             [ON_TASK_ROLLBACK] = "WORK_ROLLBACK",
+                                             [ON_TASK_RESOLVE_STAGED] = "WORK_SETTLE"};
 
-    return names[event];
+    return event <= ON_TASK_RESOLVE_STAGED ? task_names[event] : names[event];
 }

@@ -15,16 +15,16 @@
  * duplicate's outcome as that of the original: in branch_fsm.c, see the rows of DROPPING_DUPLICATE, and those
  * for the answers to DO_ABANDON.
  *
- * If a transaction is staged, the coordinator may ask the agent to settle a branch (SETTLING). The agent then
+ * If a transaction is staged, the coordinator may ask the agent to resolve a branch (SETTLING). The agent then
  * also ends the database session that may still prepare it, so that "not found" is final. Such a branch is
- * always a direct one: no statement for it came to this agent. The agent settles a branch only right after the
+ * always a direct one: no statement for it came to this agent. The agent resolves a branch only right after the
  * coordinator has asked, and never retries on its own, because meanwhile the transaction may be decided and the
- * session may work on another one. So if settling fails, the branch stays UNSETTLED until the coordinator asks
+ * session may work on another one. So if that fails, the branch stays UNSETTLED until the coordinator asks
  * again.
  *
  * The coordinator's requests may come twice, late, or after a restart that made the agent forget everything.
- * The table in branch_fsm.c has a row for each such case. If a look, commit or rollback has an unknown result,
- * the branch stays in its state, and the agent retries. */
+ * The table in branch_fsm.c has a row for each such case. If a search, commit or rollback has an unknown
+ * result, the branch stays in its state, and the agent retries. */
 #ifndef ASSENT_PARTICIPANT_AGENT_BRANCH_FSM_H
 #define ASSENT_PARTICIPANT_AGENT_BRANCH_FSM_H
 
@@ -35,7 +35,7 @@
     X(NONE)               /* the agent knows nothing of the branch */                               \
     X(ACTIVE)             /* statements run on the branch's connection */                           \
     X(ABANDONING)         /* the branch's connection is rolling back */                             \
-    X(DROPPING_DUPLICATE) /* already prepared; a duplicate request's work is being rolled back */   \
+    X(DROPPING_DUPLICATE) /* already prepared; a duplicate request's branch is being rolled back */ \
     X(ONE_PHASE)          /* a commit in one phase is under way */                                  \
     X(ONE_PHASE_UNKNOWN)  /* a one-phase commit has an unknown result; the evidence will show it */ \
     X(PREPARING)          /* the resource is preparing the branch */                                \
@@ -44,11 +44,11 @@
     X(PREPARED)           /* voted yes, or a scan found it prepared */                              \
     X(ROLLBACK_PENDING)   /* will be rolled back when the current operation has answered */         \
     X(COMMIT_PENDING)     /* will be committed when the current operation has answered */           \
-    X(COMMITTING)         /* the prepared work is being committed, with retries */                  \
-    X(ROLLING_BACK)       /* the prepared work is being rolled back, with retries */                \
+    X(COMMITTING)         /* the prepared branch is being committed, with retries */                \
+    X(ROLLING_BACK)       /* the prepared branch is being rolled back, with retries */              \
     X(READ_ONLY)          /* voted read-only: it was committed in phase one */                      \
     X(REFUSED)            /* voted no: rolled back */                                               \
-    X(UNSETTLED)          /* no vote: it could not be settled; the coordinator asks again */        \
+    X(UNSETTLED)          /* no vote: it could not be resolved; the coordinator asks again */       \
     X(COMMITTED)                                                                                    \
     X(ROLLED_BACK)                                                                                  \
     X(HEURISTIC_COMMIT)                                                                             \
@@ -62,7 +62,7 @@ enum agent_branch_state {
         AT_COUNT
 };
 
-/* The events, as X(name, source). The source is W for work from the coordinator, A for the application, I for
+/* The events, as X(name, source). The source is W for a task from the coordinator, A for the application, I for
  * internal. */
 #define BRANCH_EVENT_LIST(X)                                                                 \
     X(TASK_PREPARE, W)                                                                       \

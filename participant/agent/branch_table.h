@@ -1,5 +1,5 @@
 /* branch_table: the table of branches that the agent knows, by transaction and branch number. Whoever changes
- * the state of a branch must call branches_moved().
+ * the state of a branch must call branch_table_moved().
  *
  * The table is bounded. It remembers branches that have ended, to recognise duplicate requests, and removes
  * them first when it is full. A resource may have only as many open (not ended) branches as remain free for
@@ -34,26 +34,26 @@ enum { REPLIES_BYTES = 128 << 20 };
 struct kept_reply {
     uint8_t *data; /* the encoded reply, owned; NULL if none is kept */
     size_t len;
-    struct reply_share *share; /* NULL if the reply does not count toward REPLIES_BYTES */
+    struct reply_quota *quota; /* NULL if the reply does not count toward REPLIES_BYTES */
     struct kept_reply *prev, *next;
 };
 
 /* The counted replies of one resource. A zeroed struct is empty. */
-struct reply_share {
+struct reply_quota {
     struct kept_reply *oldest;
     size_t bytes;
-    struct reply_share *prev, *next; /* links in replies.shares; `prev` is NULL before the first reply */
+    struct reply_quota *prev, *next; /* links in replies.quotas; `prev` is NULL before the first reply */
 };
 
 /* The kept replies of all resources. A zeroed struct is empty. */
 struct replies {
-    struct reply_share *shares;
+    struct reply_quota *quotas;
     size_t bytes;
 };
 
-/* Stores a copy of `data` in `reply`, and may drop other replies to make room. If `share` is NULL, the reply
+/* Stores a copy of `data` in `reply`, and may drop other replies to make room. If `quota` is NULL, the reply
  * does not count toward the limit and is never evicted. Keeps nothing if memory runs out. */
-void replies_keep(struct replies *all, struct reply_share *share, struct kept_reply *reply, const void *data,
+void replies_keep(struct replies *all, struct reply_quota *quota, struct kept_reply *reply, const void *data,
                   size_t len);
 
 struct agent;
@@ -77,20 +77,20 @@ struct branch_statements {
     bool finish_asked;       /* a client waits for the branch to end; `finish` and `finish_origin` are valid */
     uint8_t finish;          /* enum wire_finish_op */
     struct reply_to finish_origin;
-    /* `proving`: a FINISH_EVIDENCE request waits for the resource. `proved`: the request has succeeded, and
-     * agent_branch.evidence holds the result. */
-    bool proving, proved;
+    /* `awaits_evidence`: a FINISH_EVIDENCE request waits for the resource. `has_evidence`: the request has
+     * succeeded, and agent_branch.evidence holds the result. */
+    bool awaits_evidence, has_evidence;
     struct reply_to evidence_origin;
 };
 
-/* One resource's share of the table of branches, and of the agent's retries and memory. */
-struct branch_share {
+/* One resource's quota of the table of branches, and of the agent's retries and memory. */
+struct branch_quota {
     size_t n, n_paused;          /* branches that have not ended, and how many of those are in `paused` */
-    struct agent_branch *paused; /* the branches that may be forgotten: see branches_pause() */
+    struct agent_branch *paused; /* the branches that may be forgotten: see branch_table_pause() */
     unsigned retried;            /* branches that were retried in this tick */
     unsigned failing;            /* rises while retries fail, falls while they succeed; limits `retried` */
     size_t statement_bytes;      /* the size of all statements that wait or are being executed */
-    struct reply_share replies;
+    struct reply_quota replies;
 };
 
 /* Each branch is in one of these lists. */
@@ -109,34 +109,35 @@ struct branch_key {
 struct agent_branch {
     UT_hash_handle hh;
     struct branch_key key;
-    uint64_t entry;   /* serial number of the entry; see branches_epoch() */
+    uint64_t entry;   /* serial number of the entry; see branch_table_epoch() */
     uint64_t age_ms;  /* how long the branch had been prepared when the newest scan saw it */
     uint64_t seen_ms; /* when the branch's state last changed, or a scan last saw it prepared */
     struct agent *agent;
     struct resource *resource;
-    struct branch_share *share;                   /* points to resource->share */
+    struct branch_quota *quota;                   /* points to resource->quota */
     enum branch_list list;                        /* the list that the branch is in */
     struct agent_branch *prev, *next;             /* neighbours in the list that `list` names */
-    struct agent_branch *pause_prev, *pause_next; /* neighbours in share->paused */
+    struct agent_branch *pause_prev, *pause_next; /* neighbours in quota->paused */
     bool paused;
     enum agent_branch_state state;
     enum verdict verdict; /* the last decision that a coordinator sent for the branch */
     bool asked;           /* the coordinator knows of the branch, so the agent reports how it ends */
     bool by_application;  /* a direct branch, prepared on the application's own connection */
-    struct rm_branch *work;
+    struct rm_branch *rm_branch;
     uint64_t touched_ms; /* when the application was last active in the branch */
     uint64_t called_us;  /* when the resource was last asked about the branch */
     uint64_t ended_ms;
     uint64_t retry_ms; /* when RETRY is due; 0: never */
     unsigned backoff_ms;
     char *evidence, *text; /* owned; may be NULL. `text` says why the branch ended as it did */
-    char *label;           /* owned; the transaction's business name, for the log; may be NULL */
-    char *backend;         /* owned; the database session to end when settling (struct rm_look), or NULL */
+    char *txn_name;        /* owned; the transaction's name, for the log; may be NULL */
+    char *backend;         /* owned; the database session to end when resolving a staged branch (struct
+                              rm_find_request), or NULL */
     char *stuck;           /* owned; the last reported reason for being stuck, to avoid repeating it */
     struct branch_statements *statements; /* owned; NULL: no application used the branch here */
 };
 
-struct branches {
+struct branch_table {
     struct agent_branch *table;
     struct agent_branch *lists[BRANCHES_LISTS];
     struct replies replies;
@@ -146,42 +147,43 @@ struct branches {
     uint64_t entered, forgotten; /* numbers of the newest entry, and of the newest one that was removed */
 };
 
-/* Numbers the table's entries from a start that is derived from `epoch`. `epoch` must be random, so that marks
+/* Numbers the table's entries from a start that is derived from `epoch`. `epoch` must be random, so that epochs
  * from before a restart are out of range. */
-void branches_init(struct branches *t, uint64_t epoch);
-/* The number of the newest entry, never 0. The agent sends it to applications as its mark. */
-uint64_t branches_epoch(const struct branches *t);
+void branch_table_init(struct branch_table *t, uint64_t epoch);
+/* The number of the newest entry, never 0. The agent sends it to applications as its epoch. */
+uint64_t branch_table_epoch(const struct branch_table *t);
 /* Whether the epoch comes from this process, and not from before a restart of the agent. */
-bool branches_issued_epoch(const struct branches *t, uint64_t epoch);
+bool branch_table_issued_epoch(const struct branch_table *t, uint64_t epoch);
 /* Whether this process gave out the epoch while `branch` was in the table. If not, the epoch may belong to an
  * earlier branch of the same name. */
-bool branches_had_at_epoch(const struct branches *t, const struct agent_branch *branch, uint64_t epoch);
+bool branch_table_had_at_epoch(const struct branch_table *t, const struct agent_branch *branch, uint64_t epoch);
 /* Whether this process gave out the epoch, and still has every branch that was added since. If so, a branch
  * that is missing from the table has not begun since the epoch. */
-bool branches_complete_since(const struct branches *t, uint64_t epoch);
-/* Acts as if a branch had been added and removed, so branches_complete_since() is false for all marks so far.
+bool branch_table_complete_since(const struct branch_table *t, uint64_t epoch);
+/* Acts as if a branch had been added and removed, so branch_table_complete_since() is false for all epochs so
+ * far.
  */
-void branches_outdate_epochs(struct branches *t);
-/* Frees all branches. The caller must have ended the `work` of each. */
-void branches_release(struct branches *t);
-struct agent_branch *branches_find(const struct branches *t, const struct txid *id, uint16_t number);
-/* Adds a branch in state NONE. `share` is its resource's. NULL: the table is full, or out of memory. */
-struct agent_branch *branches_add(struct branches *t, struct branch_share *share, const struct txid *id,
-                                  uint16_t number);
-/* Whether the agent may add a branch of this resource for the coordinator's work. It may only while the
- * resource uses less than half of its share, so that applications can still begin branches. */
-bool branches_may_take_work(const struct branches *t, const struct branch_share *share);
+void branch_table_outdate_epochs(struct branch_table *t);
+/* Frees all branches. The caller must have ended the `rm_branch` of each. */
+void branch_table_release(struct branch_table *t);
+struct agent_branch *branch_table_find(const struct branch_table *t, const struct txid *id, uint16_t number);
+/* Adds a branch in state NONE. `quota` is its resource's. NULL: the table is full, or out of memory. */
+struct agent_branch *branch_table_add(struct branch_table *t, struct branch_quota *quota, const struct txid *id,
+                                      uint16_t number);
+/* Whether the agent may add a branch of this resource for a task from the coordinator. It may only while the
+ * resource uses less than half of its quota, so that applications can still begin branches. */
+bool branch_table_may_take_task(const struct branch_table *t, const struct branch_quota *quota);
 /* Puts a branch into the list for its new state. Must be called before the next branch is added. */
-void branches_moved(struct branches *t, struct agent_branch *branch);
+void branch_table_moved(struct branch_table *t, struct agent_branch *branch);
 /* Marks the branch as idle until its next retry. A full table may then forget it, unless an application uses
  * it. */
-void branches_pause(struct agent_branch *branch);
-/* Undoes branches_pause(), so the table keeps the branch. */
-void branches_resume(struct agent_branch *branch);
+void branch_table_pause(struct agent_branch *branch);
+/* Undoes branch_table_pause(), so the table keeps the branch. */
+void branch_table_resume(struct agent_branch *branch);
 /* Forgets the branches that ended before this time. */
-void branches_expire(struct branches *t, uint64_t before_ms);
-void branches_remove(struct branches *t, struct agent_branch *branch);
+void branch_table_expire(struct branch_table *t, uint64_t before_ms);
+void branch_table_remove(struct branch_table *t, struct agent_branch *branch);
 /* Frees *to and sets it to a copy of `text`. Either string may be NULL. Sets NULL if memory runs out. */
-void branches_set_text(char **to, const char *text);
+void branch_table_set_text(char **to, const char *text);
 
 #endif

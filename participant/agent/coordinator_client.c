@@ -8,25 +8,26 @@
 #include "libtx/shared/util/log.h"
 
 enum {
-    PULL_TICK_MS = 50,
+    COORD_TICK_MS = 50,
     PULL_RENEW_MS = 250, /* longest pause between two PULLs; the leader soon notices that they are missing */
     /* Replaces PULL_RENEW_MS if the leader ignores struct wire_availability; it waits for 10 s at most. */
     PULL_RENEW_OLD_MS = 2000,
-    PULL_WORKING_MS = 5000, /* the agent counts as busy for this long after its last work */
-    PULL_ASK_MS = 200,      /* a busy agent probes a leader that is silent for this long */
+    COORD_WORKING_MS = 5000, /* the agent counts as busy for this long after its last task */
+    COORD_ASK_MS = 200,      /* a busy agent probes a leader that is silent for this long */
     /* An idle agent probes a leader that is silent for this long; the leader writes once a second. */
-    PULL_ASK_IDLE_MS = 1200,
-    PULL_SLOW_LEADER_MS = 100, /* if the leader takes this long to answer a probe, the agent probes all nodes */
-    PULL_SILENCE_MS = 2000,    /* the agent leaves a leader that is silent for this long */
-    PULL_ALONE_MS = 8000,      /* replaces PULL_SILENCE_MS if there is no other coordinator */
-    PULL_FIRST_PAUSE_MS = 5,   /* first pause in the search for a leader; doubles up to PULL_PAUSE_MS */
-    PULL_PAUSE_MS = 40,
-    PULL_LONG_PAUSE_MS = 500, /* the search's pause after PULL_LONG_MS without a leader */
-    PULL_LONG_MS = 3000,
-    PULL_WHY = 192,      /* limit of the text that says why one coordinator does not lead */
-    PULL_NONE_MS = 2000, /* time without a leader before the agent logs it; longer than an election */
-    PULL_REQUEST_MASK = 0x7fffffff,
-    PULL_REQUEST_WINDOW = 1 << 16, /* far more requests than the agent leaves unanswered */
+    COORD_ASK_IDLE_MS = 1200,
+    COORD_SLOW_LEADER_MS =
+        100,                  /* if the leader takes this long to answer a probe, the agent probes all nodes */
+    COORD_SILENCE_MS = 2000,  /* the agent leaves a leader that is silent for this long */
+    COORD_ALONE_MS = 8000,    /* replaces COORD_SILENCE_MS if there is no other coordinator */
+    COORD_FIRST_PAUSE_MS = 5, /* first pause in the search for a leader; doubles up to COORD_PAUSE_MS */
+    COORD_PAUSE_MS = 40,
+    COORD_LONG_PAUSE_MS = 500, /* the search's pause after COORD_LONG_MS without a leader */
+    COORD_LONG_MS = 3000,
+    COORD_WHY = 192,      /* limit of the text that says why one coordinator does not lead */
+    COORD_NONE_MS = 2000, /* time without a leader before the agent logs it; longer than an election */
+    COORD_REQUEST_MASK = 0x7fffffff,
+    COORD_REQUEST_WINDOW = 1 << 16, /* far more requests than the agent leaves unanswered */
 };
 
 /* The connections, one for each known coordinator */
@@ -52,21 +53,21 @@ static void conn_hang_up(struct coordinator_conn *conn)
 static int conn_dial(struct coordinator_conn *conn, struct tx_error *e)
 {
     int rc = channel_dial(&conn->channel, conn->contact.address, MESSAGE_LIMIT,
-                          trusted_channel(&conn->pull->trusted), e);
+                          trusted_channel(&conn->client->trusted), e);
 
     if (rc != TX_OK)
         return rc;
-    contact_dialled(&conn->contact, channel_get_state(&conn->channel), coord_now(conn->pull));
+    contact_dialled(&conn->contact, channel_get_state(&conn->channel), coord_now(conn->client));
     conn->poll = malloc(sizeof *conn->poll);
     if (conn->poll == NULL ||
-        uv_poll_init(conn->pull->options.loop, conn->poll, channel_fd(&conn->channel)) != 0) {
+        uv_poll_init(conn->client->options.loop, conn->poll, channel_fd(&conn->channel)) != 0) {
         free(conn->poll);
         conn->poll = NULL;
         channel_close(&conn->channel);
         return err_set(e, TX_ENOMEM, "no memory for a connection to %s", conn->contact.address);
     }
     conn->poll->data = conn;
-    uv_poll_start(conn->poll, UV_READABLE, conn->pull->on_readable);
+    uv_poll_start(conn->poll, UV_READABLE, conn->client->on_readable);
     return TX_OK;
 }
 
@@ -84,7 +85,7 @@ static int coord_add(struct coordinator_client *p, const char *address, bool is_
 
     if (conn == NULL)
         return err_set(e, TX_ENOMEM, "out of memory");
-    conn->pull = p;
+    conn->client = p;
     rc = contact_init(&conn->contact, address, p->options.security, e);
     conn->contact.is_configured = is_configured;
     if (rc == TX_OK)
@@ -210,7 +211,7 @@ static int coord_send_message(struct coordinator_client *p, struct coordinator_c
     rc = wire_encode_in(conn->contact.version, m, &p->out);
     if (rc != TX_OK)
         return rc;
-    p->request = (p->request + 1) & PULL_REQUEST_MASK;
+    p->request = (p->request + 1) & COORD_REQUEST_MASK;
     return channel_send(&conn->channel, p->request, p->out.data, p->out.len);
 }
 
@@ -271,7 +272,7 @@ bool coordinator_client_connected(const struct coordinator_client *p)
     return p->leader != NULL;
 }
 
-bool coord_reports_availability(const struct coordinator_client *p)
+bool coordinator_client_reports_availability(const struct coordinator_client *p)
 {
     return p->leader != NULL && (p->leader->contact.version == 0 || p->leader->contact.version >= 9);
 }
@@ -289,21 +290,21 @@ bool coordinator_client_is_served(const struct coordinator_client *p)
  * state, so the operator can distinguish an agent that is cut off from a group without a majority. */
 static void coord_log_none(struct coordinator_client *p)
 {
-    char list[COORDINATOR_LIMIT * (ADDRESS_LIMIT + PULL_WHY + 8)] = "";
+    char list[COORDINATOR_LIMIT * (ADDRESS_LIMIT + COORD_WHY + 8)] = "";
     uint64_t now = coord_now(p);
     size_t n = 0;
 
-    if (p->none_logged || now - p->heard_ms < PULL_NONE_MS)
+    if (p->none_logged || now - p->heard_ms < COORD_NONE_MS)
         return;
     for (size_t i = 0; i < p->n_conns; i++) {
         struct coordinator_conn *conn = p->conns[i];
-        const char *why = *channel_why(&conn->channel) != '\0'       ? channel_why(&conn->channel)
-                          : !channel_ready(&conn->channel)           ? "the connection is lost"
-                          : now - conn->heard_ms >= PULL_NONE_MS / 2 ? "no answer"
-                                                                     : conn->said;
+        const char *why = *channel_why(&conn->channel) != '\0'        ? channel_why(&conn->channel)
+                          : !channel_ready(&conn->channel)            ? "the connection is lost"
+                          : now - conn->heard_ms >= COORD_NONE_MS / 2 ? "no answer"
+                                                                      : conn->said;
 
         n += (size_t)snprintf(list + n, sizeof list - n, "%s%s (%.*s)", i > 0 ? ", " : "",
-                              conn->contact.address, PULL_WHY, why);
+                              conn->contact.address, COORD_WHY, why);
     }
     log_line(LOG_WARN, "coordinator", "state=none error=\"%s\"", list);
     p->none_logged = true;
@@ -312,22 +313,22 @@ static void coord_log_none(struct coordinator_client *p)
 static void coord_search(uv_timer_t *timer)
 {
     struct coordinator_client *p = timer->data;
-    bool long_ago = coord_now(p) - p->heard_ms >= PULL_LONG_MS;
+    bool long_ago = coord_now(p) - p->heard_ms >= COORD_LONG_MS;
 
     if (p->leader != NULL)
         return;
     coord_log_none(p);
     coord_redial_silent(p);
     coord_ask_others(p);
-    uv_timer_start(&p->search, coord_search, long_ago ? PULL_LONG_PAUSE_MS : p->pause_ms, 0);
-    p->pause_ms = p->pause_ms * 2 < PULL_PAUSE_MS ? p->pause_ms * 2 : PULL_PAUSE_MS;
+    uv_timer_start(&p->search, coord_search, long_ago ? COORD_LONG_PAUSE_MS : p->pause_ms, 0);
+    p->pause_ms = p->pause_ms * 2 < COORD_PAUSE_MS ? p->pause_ms * 2 : COORD_PAUSE_MS;
 }
 
 /* Starts to search for the leader. Asks at once and again soon, because another coordinator may be about to
  * lead. */
 static void coord_begin_search(struct coordinator_client *p)
 {
-    p->pause_ms = PULL_FIRST_PAUSE_MS;
+    p->pause_ms = COORD_FIRST_PAUSE_MS;
     uv_timer_start(&p->search, coord_search, 0, 0);
 }
 
@@ -348,7 +349,7 @@ static void coord_follow(struct coordinator_client *p, struct coordinator_conn *
 {
     p->leader = conn;
     p->lost_logged = p->none_logged = false;
-    p->heard_ms = p->ready_ms = p->worked_ms = coord_now(p);
+    p->heard_ms = p->ready_ms = p->task_ms = coord_now(p);
     p->sent_ms = p->asked_ms = 0;
     p->due = true;
     log_line(LOG_INFO, "coordinator", "state=connected address=%s", conn->contact.address);
@@ -357,7 +358,7 @@ static void coord_follow(struct coordinator_client *p, struct coordinator_conn *
 
 static bool coord_leader_is_slow(const struct coordinator_client *p)
 {
-    return p->asked_ms > p->heard_ms && coord_now(p) - p->asked_ms >= PULL_SLOW_LEADER_MS;
+    return p->asked_ms > p->heard_ms && coord_now(p) - p->asked_ms >= COORD_SLOW_LEADER_MS;
 }
 
 /* Handles coordinator `conn`'s claim to lead. The agent ignores the claim while its present leader still
@@ -399,7 +400,7 @@ static void coord_error(struct coordinator_client *p, struct coordinator_conn *c
             log_line(LOG_WARN, "coordinator", "state=refuses address=%s error=\"%s\"", conn->contact.address,
                      error->text);
         snprintf(p->reason, sizeof p->reason, "%s", error->text);
-        p->refused_until_ms = coord_now(p) + PULL_RENEW_OLD_MS + PULL_SILENCE_MS;
+        p->refused_until_ms = coord_now(p) + PULL_RENEW_OLD_MS + COORD_SILENCE_MS;
         if (error->code == TX_EPROTO && request == p->pull_request)
             coord_refused(p, error->text);
     }
@@ -418,9 +419,9 @@ static bool conn_is_older(struct coordinator_conn *conn, const struct channel_me
                  version);
     } else {
         conn->contact.version = version;
-        conn->last_too_new = conn->pull->request;
+        conn->last_too_new = conn->client->request;
     }
-    coordinator_client_wake(conn->pull);
+    coordinator_client_wake(conn->client);
     return true;
 }
 
@@ -428,12 +429,12 @@ static bool conn_is_older(struct coordinator_conn *conn, const struct channel_me
 static bool conn_was_too_new(const struct coordinator_conn *conn, uint32_t request)
 {
     return conn->contact.version != 0 &&
-           ((conn->last_too_new - request) & PULL_REQUEST_MASK) < PULL_REQUEST_WINDOW;
+           ((conn->last_too_new - request) & COORD_REQUEST_MASK) < COORD_REQUEST_WINDOW;
 }
 
 static void coord_message(struct coordinator_conn *conn, const struct channel_message *in)
 {
-    struct coordinator_client *p = conn->pull;
+    struct coordinator_client *p = conn->client;
     struct wire_message m;
     struct tx_error e;
 
@@ -456,7 +457,7 @@ static void coord_message(struct coordinator_conn *conn, const struct channel_me
         p->is_foreign = m.work.group != p->trusted.group;
         coord_learn(p, &m.work.nodes);
         if (m.work.n_items > 0)
-            p->worked_ms = coord_now(p);
+            p->task_ms = coord_now(p);
         p->options.work(p->options.arg, &m.work);
     } else if (m.type == WIRE_LOCATED) {
         coord_leads(p, conn);
@@ -483,10 +484,10 @@ static void conn_check_opened(struct coordinator_conn *conn)
         conn_log_refusal(conn, !state.open);
     if (!opened)
         return;
-    if (conn == conn->pull->leader)
-        coordinator_client_wake(conn->pull);
-    else if (conn->pull->leader == NULL)
-        coord_ask(conn->pull, conn);
+    if (conn == conn->client->leader)
+        coordinator_client_wake(conn->client);
+    else if (conn->client->leader == NULL)
+        coord_ask(conn->client, conn);
 }
 
 static void conn_readable(uv_poll_t *handle, int status, int events)
@@ -514,9 +515,9 @@ static const char *coord_lost(struct coordinator_client *p, uint64_t now)
         p->heard_ms = now;
     if (channel_ready(&p->leader->channel))
         p->ready_ms = now;
-    else if (now - p->ready_ms >= PULL_TICK_MS)
+    else if (now - p->ready_ms >= COORD_TICK_MS)
         return "the connection is lost";
-    if (now - p->heard_ms >= (p->n_conns > 1 ? PULL_SILENCE_MS : PULL_ALONE_MS))
+    if (now - p->heard_ms >= (p->n_conns > 1 ? COORD_SILENCE_MS : COORD_ALONE_MS))
         return "no answer";
     return NULL;
 }
@@ -524,7 +525,8 @@ static const char *coord_lost(struct coordinator_client *p, uint64_t now)
 /* A leader that refuses the PULLs gains nothing from frequent ones. */
 static uint64_t coord_renew_ms(const struct coordinator_client *p)
 {
-    return coord_reports_availability(p) && coordinator_client_is_served(p) ? PULL_RENEW_MS : PULL_RENEW_OLD_MS;
+    return coordinator_client_reports_availability(p) && coordinator_client_is_served(p) ? PULL_RENEW_MS
+                                                                                         : PULL_RENEW_OLD_MS;
 }
 
 static void coord_tick(uv_timer_t *timer)
@@ -546,14 +548,14 @@ static void coord_tick(uv_timer_t *timer)
         coord_begin_search(p);
         return;
     }
-    ask_ms = now - p->worked_ms < PULL_WORKING_MS ? PULL_ASK_MS : PULL_ASK_IDLE_MS;
+    ask_ms = now - p->task_ms < COORD_WORKING_MS ? COORD_ASK_MS : COORD_ASK_IDLE_MS;
     if (coord_leader_is_slow(p))
         coord_ask_others(p);
     else if (now - p->heard_ms >= ask_ms && p->asked_ms <= p->heard_ms) {
         p->asked_ms = now;
         coord_ask(p, p->leader);
     }
-    if (now + PULL_TICK_MS / 2 - p->sent_ms >= coord_renew_ms(p) || p->due)
+    if (now + COORD_TICK_MS / 2 - p->sent_ms >= coord_renew_ms(p) || p->due)
         coord_send(p);
 }
 
@@ -584,7 +586,7 @@ int coordinator_client_open(struct coordinator_client *p, const struct coordinat
     uv_prepare_init(options->loop, &p->turn);
     p->tick.data = p->search.data = p->turn.data = p;
     p->heard_ms = coord_now(p);
-    uv_timer_start(&p->tick, coord_tick, PULL_TICK_MS, PULL_TICK_MS);
+    uv_timer_start(&p->tick, coord_tick, COORD_TICK_MS, COORD_TICK_MS);
     uv_prepare_start(&p->turn, coord_turn);
     coord_begin_search(p);
     return TX_OK;

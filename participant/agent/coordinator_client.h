@@ -43,7 +43,7 @@ struct coordinator_client;
 
 /* The connection to one coordinator. */
 struct coordinator_conn {
-    struct coordinator_client *pull;
+    struct coordinator_client *client;
     struct contact contact;
     struct channel channel;
     bool has_left;         /* the coordinator has left the group, so the next tick frees this struct */
@@ -70,7 +70,7 @@ struct coordinator_client {
     /* When the connection to the leader was last ready, when the agent last sent it a PULL, last heard from it,
      * and last probed it with WIRE_LOCATE. */
     uint64_t ready_ms, sent_ms, heard_ms, asked_ms;
-    uint64_t worked_ms;             /* when the leader last sent work */
+    uint64_t task_ms;               /* when the leader last sent a task */
     uint32_t request, pull_request; /* numbers of the newest request and of the newest PULL */
     size_t n_reports;               /* number of reports in the newest PULL */
     uint64_t
@@ -90,7 +90,7 @@ int coordinator_client_open(struct coordinator_client *p, const struct coordinat
 void coordinator_client_wake(struct coordinator_client *p);
 bool coordinator_client_connected(const struct coordinator_client *p);
 /* Whether there is a leader, and its protocol version has struct wire_availability. */
-bool coord_reports_availability(const struct coordinator_client *p);
+bool coordinator_client_reports_availability(const struct coordinator_client *p);
 /* Whether a leader of the agent's own group answers, and has refused no recent PULL. */
 bool coordinator_client_is_served(const struct coordinator_client *p);
 /* Closes all connections and handles; the handles close on the loop. Also allowed if coordinator_client_open()

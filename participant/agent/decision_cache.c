@@ -5,13 +5,13 @@
 #include <stdlib.h>
 
 /* One decision or begun branch. It omits the txid's nonce, because a group never reuses a session number. */
-struct verdict_entry {
+struct decision_entry {
     uint64_t session, sequence;
     enum verdict verdict; /* VERDICT_NONE: the entry says that `branch` was begun */
     uint16_t branch;
 };
 
-static bool entry_is_about(const struct verdict_entry *entry, const struct txid *id)
+static bool entry_is_about(const struct decision_entry *entry, const struct txid *id)
 {
     return entry->session == id->session && entry->sequence == id->sequence;
 }
@@ -23,7 +23,7 @@ static void decision_cache_append(struct decision_cache *v, const struct txid *i
         v->ring = calloc(DECISION_CACHE_LIMIT, sizeof *v->ring);
     if (v->ring != NULL)
         v->ring[v->n++ % DECISION_CACHE_LIMIT] =
-            (struct verdict_entry){id->session, id->sequence, verdict, branch};
+            (struct decision_entry){id->session, id->sequence, verdict, branch};
 }
 
 void decision_cache_note(struct decision_cache *v, const struct txid *id, enum verdict verdict)
@@ -41,7 +41,7 @@ enum verdict decision_cache_find(const struct decision_cache *v, const struct tx
     size_t n = v->n < DECISION_CACHE_LIMIT ? v->n : DECISION_CACHE_LIMIT;
 
     for (size_t i = 1; i <= n; i++) {
-        const struct verdict_entry *entry = &v->ring[(v->n - i) % DECISION_CACHE_LIMIT];
+        const struct decision_entry *entry = &v->ring[(v->n - i) % DECISION_CACHE_LIMIT];
 
         if (entry->verdict != VERDICT_NONE && entry_is_about(entry, id))
             return entry->verdict;
@@ -55,7 +55,7 @@ uint64_t decision_cache_begun(const struct decision_cache *v, const struct txid 
     uint64_t begun = 0;
 
     for (size_t i = 0; i < n; i++) {
-        const struct verdict_entry *entry = &v->ring[i];
+        const struct decision_entry *entry = &v->ring[i];
 
         if (entry->verdict == VERDICT_NONE && entry->branch >= 1 && entry->branch <= BRANCH_LIMIT &&
             entry_is_about(entry, id))

@@ -11,12 +11,12 @@
 
 enum { DECISION_CACHE_LIMIT = 1 << 17 /* entries of 24 bytes each */ };
 
-struct verdict_entry;
+struct decision_entry;
 
 /* The agent's memory of recent decisions and begun branches. A zeroed struct is empty. */
 struct decision_cache {
-    struct verdict_entry *ring; /* a ring buffer of DECISION_CACHE_LIMIT entries; owned */
-    size_t n;                   /* number of all entries that were ever noted */
+    struct decision_entry *ring; /* a ring buffer of DECISION_CACHE_LIMIT entries; owned */
+    size_t n;                    /* number of all entries that were ever noted */
 };
 
 /* Notes a decision. Without memory for the ring, nothing is noted. */

@@ -20,13 +20,13 @@ void drain_received(struct agent *a, uint64_t pull_number)
         return;
     d->is_acknowledged = true;
     if (d->epoch == 0)
-        d->epoch = branches_epoch(&a->branches);
+        d->epoch = branch_table_epoch(&a->branches);
 }
 
 /* Whether a leader serves the agent, or one may be elected soon. */
 static bool drain_expects_leader(const struct agent *a)
 {
-    const struct coordinator_client *p = &a->pull;
+    const struct coordinator_client *p = &a->coordinator;
 
     return a->group != 0 && agent_now(a) - p->heard_ms < DRAIN_LEADER_MS &&
            (!coordinator_client_connected(p) || coordinator_client_is_served(p));
@@ -34,13 +34,14 @@ static bool drain_expects_leader(const struct agent *a)
 
 static bool drain_awaits_branch(const struct agent *a, const struct agent_branch *branch)
 {
-    bool is_held = branch->statements != NULL;
+    bool has_statements = branch->statements != NULL;
 
     if (branch->retry_ms != 0)
         return false; /* it has failed here, and any agent can retry it */
     if (branch->state == AT_PREPARED)
-        return is_held && branch->resource->up && drain_expects_leader(a);
-    return is_held || (a->drain.epoch != 0 && branches_had_at_epoch(&a->branches, branch, a->drain.epoch));
+        return has_statements && branch->resource->up && drain_expects_leader(a);
+    return has_statements ||
+           (a->drain.epoch != 0 && branch_table_had_at_epoch(&a->branches, branch, a->drain.epoch));
 }
 
 /* Counts the branches to wait for. Another agent may finish a prepared one, and only a scan shows that. */
@@ -54,7 +55,7 @@ static size_t drain_check_branches(struct agent *a)
             continue;
         n++;
         if (may_scan && b->state == AT_PREPARED) {
-            scan_request(b->resource, false);
+            recovery_request_scan(b->resource, false);
             a->drain.scanned_ms = agent_now(a);
         }
     }
@@ -83,7 +84,7 @@ static const char *drain_awaited(struct agent *a, size_t n_branches)
         d->is_finished = false;
         return "branches";
     }
-    if (expects_leader && coord_reports_availability(&a->pull) && !d->is_acknowledged)
+    if (expects_leader && coordinator_client_reports_availability(&a->coordinator) && !d->is_acknowledged)
         return "leader";
     if (!d->is_finished)
         d->last_report = a->outbox.last;

@@ -1,8 +1,8 @@
 /* drain: decides when a stopping agent may exit. The agent waits for these things, in this order:
  *
  *   1. The leader has acknowledged a PULL that says "stopping", and so sends new work to other agents.
- *   2. The branches in which applications have worked here are finished, and so is the work that the leader had
- *      sent until then. Later work does not count, because the only agent of a resource never runs out of it.
+ *   2. The branches in which applications have worked here are finished, and so are the tasks that the leader
+ * had sent until then. Later ones do not count, because the only agent of a resource never runs out of them.
  *   3. The leader has acknowledged the reports about them.
  *   4. Applications have had a moment to receive the last replies, and the refusals of new branches.
  *
@@ -19,13 +19,13 @@ struct drain {
     uint64_t began_ms;
     uint64_t logged_ms, scanned_ms; /* when the drain last logged its progress, and last requested scans */
     uint64_t first_pull;            /* the first PULL that said "stopping" to this leader; 0: none yet */
-    uint64_t epoch;                 /* branches_epoch() when a leader first acknowledged it; 0: none has */
+    uint64_t epoch;                 /* branch_table_epoch() when a leader first acknowledged it; 0: none has */
     bool is_acknowledged;           /* this leader has acknowledged it */
     bool is_finished;               /* no branch is left to wait for, and `last_report` is valid */
     uint64_t last_report;           /* the outbox's serial number of the last report to wait for */
 };
 
-/* Call this for every WORK from the leader, after its items have been taken. */
+/* Call this for every WORK from the leader, after its tasks have been taken. */
 void drain_received(struct agent *a, uint64_t pull_number);
 /* Call this often after agent_drain(). Returns true when it is time for agent_stop(): nothing is left to wait
  * for, or `timeout_ms` has passed since agent_drain(). Logs the progress. */

@@ -28,7 +28,7 @@ enum {
 /* Replies */
 
 /* Encodes the reply into s->out, or an error if that fails. Returns false if there is nothing to send. */
-static bool statements_encode(struct statements *s, const struct reply_to *to, const struct wire_message *m)
+static bool exec_encode_reply(struct agent_server *s, const struct reply_to *to, const struct wire_message *m)
 {
     struct wire_message failed = {.type = WIRE_ERROR};
     int rc;
@@ -47,15 +47,15 @@ static bool statements_encode(struct statements *s, const struct reply_to *to, c
     return wire_encode_in(to->version, &failed, &s->out) == TX_OK;
 }
 
-static void statements_send(struct statements *s, const struct reply_to *to, const struct wire_message *m)
+static void exec_reply(struct agent_server *s, const struct reply_to *to, const struct wire_message *m)
 {
-    if (statements_encode(s, to, m))
+    if (exec_encode_reply(s, to, m))
         channel_reply(&s->channel, to, s->out.data, s->out.len);
 }
 
-static void statements_expire(uv_timer_t *timer)
+static void exec_expire_chunks(uv_timer_t *timer)
 {
-    struct statements *s = timer->data;
+    struct agent_server *s = timer->data;
 
     memory_note_large();
     chunk_store_expire(&s->chunk_store, agent_now(s->agent));
@@ -63,35 +63,35 @@ static void statements_expire(uv_timer_t *timer)
         uv_timer_stop(timer);
 }
 
-void statements_send_chunk(struct statements *s, const struct reply_to *to, const struct wire_chunk *chunk)
+void agent_exec_send_chunk(struct agent_server *s, const struct reply_to *to, const struct wire_chunk *chunk)
 {
     if (!uv_is_active((uv_handle_t *)&s->expiry))
-        uv_timer_start(&s->expiry, statements_expire, EXPIRY_MS, EXPIRY_MS);
+        uv_timer_start(&s->expiry, exec_expire_chunks, EXPIRY_MS, EXPIRY_MS);
     memory_note_large();
     buf_reset(&s->out);
     if (chunk_encode(to->version, chunk, &s->out) == TX_OK)
         channel_reply(&s->channel, to, s->out.data, s->out.len);
 }
 
-void statements_error(struct statements *s, const struct reply_to *to, int code, const char *text)
+void agent_exec_send_error(struct agent_server *s, const struct reply_to *to, int code, const char *text)
 {
     struct wire_message m = {.type = WIRE_ERROR, .error = {.code = code, .text = text}};
 
-    statements_send(s, to, &m);
+    exec_reply(s, to, &m);
 }
 
-void statements_rows_error(struct statements *s, const struct reply_to *to, int code, const char *text)
+void agent_exec_send_rows_error(struct agent_server *s, const struct reply_to *to, int code, const char *text)
 {
     struct wire_message m = {.type = WIRE_ROWS, .rows = {.code = code, .text = text}};
 
-    statements_send(s, to, &m);
+    exec_reply(s, to, &m);
 }
 
 /* Who may use a branch */
 
 /* Checks that this agent works for the transaction's group. TX_EUNREACHABLE: it doesn't know its group yet;
  * TX_EREFUSED: it works for another one. */
-static int statements_admit(const struct statements *s, const struct txid *id, struct tx_error *e)
+static int exec_admit(const struct agent_server *s, const struct txid *id, struct tx_error *e)
 {
     if (s->agent->group == 0)
         return err_set(e, TX_EUNREACHABLE, "the agent has not reached a coordinator yet");
@@ -100,7 +100,7 @@ static int statements_admit(const struct statements *s, const struct txid *id, s
     return TX_OK;
 }
 
-int statements_check_owner(const struct statements *s, const struct agent_branch *branch, struct tx_error *e)
+int agent_exec_check_owner(const struct agent_server *s, const struct agent_branch *branch, struct tx_error *e)
 {
     const char *owner = branch != NULL && branch->statements != NULL ? branch->statements->owner : "";
 
@@ -111,17 +111,18 @@ int statements_check_owner(const struct statements *s, const struct agent_branch
 
 /* Makes the sender of the current message the branch's owner, unless the branch has one. A branch that no
  * application has used gets no owner. */
-static void statements_own(const struct statements *s, struct agent_branch *branch)
+static void exec_take_ownership(const struct agent_server *s, struct agent_branch *branch)
 {
     if (s->who != NULL && branch->statements != NULL && *branch->statements->owner == '\0')
         strcpy(branch->statements->owner, s->who);
 }
 
-void statements_denied(struct statements *s, const char *act, const char *resource, const char *why)
+void agent_exec_log_denial(struct agent_server *s, const char *act, const char *resource, const char *why)
 {
-    const struct denial what = {.name = s->who, .key = s->key, .act = act, .resource = resource, .why = why};
+    const struct agent_denial what = {
+        .name = s->who, .key = s->key, .act = act, .resource = resource, .why = why};
 
-    denial_log(&s->denials, agent_now(s->agent), &what);
+    agent_auth_log_denial(&s->denials, agent_now(s->agent), &what);
 }
 
 /* WIRE_EXEC: statements */
@@ -129,12 +130,12 @@ void statements_denied(struct statements *s, const char *act, const char *resour
 /* Keeps the reply that was just sent, in case the statement comes again. A reply up to REPLY_SMALL is never
  * evicted, because the table of branches limits their number. The same holds up to REPLY_MEDIUM while the
  * branch keeps its connection, because the pool limits those. */
-static void statements_keep(struct statements *s, struct agent_branch *branch)
+static void exec_keep_reply(struct agent_server *s, struct agent_branch *branch)
 {
     struct branch_statements *b = branch->statements;
     bool is_counted = s->out.len > (b->last || b->ended ? REPLY_SMALL : REPLY_MEDIUM);
 
-    replies_keep(&s->agent->branches.replies, is_counted ? &branch->share->replies : NULL, &b->reply,
+    replies_keep(&s->agent->branches.replies, is_counted ? &branch->quota->replies : NULL, &b->reply,
                  s->out.data, s->out.len);
     if (s->out.len > REPLY_LARGE) {
         memory_note_large();
@@ -143,7 +144,7 @@ static void statements_keep(struct statements *s, struct agent_branch *branch)
 }
 
 /* Sends rows with each value cut at its first zero byte, for a client that does not accept such bytes. */
-static void statements_send_cut(struct statements *s, const struct reply_to *to, struct wire_message *m)
+static void exec_send_cut(struct agent_server *s, const struct reply_to *to, struct wire_message *m)
 {
     struct wire_rows *rows = &m->rows;
     struct buf cells;
@@ -157,61 +158,61 @@ static void statements_send_cut(struct statements *s, const struct reply_to *to,
     rows->cells = cells.data;
     rows->cells_len = cells.len;
     if (cells.failed)
-        statements_error(s, to, TX_ENOMEM, "out of memory");
+        agent_exec_send_error(s, to, TX_ENOMEM, "out of memory");
     else
-        statements_send(s, to, m);
+        exec_reply(s, to, m);
     buf_release(&cells);
 }
 
 /* Sends the rows. A large reply goes into the chunk store (chunks.h), and the client is asked to fetch it in
  * chunks.
  */
-static void statements_send_rows(struct statements *s, const struct agent_branch *branch,
-                                 const struct wire_message *m)
+static void exec_send_rows(struct agent_server *s, const struct agent_branch *branch,
+                           const struct wire_message *m)
 {
     const struct branch_statements *b = branch->statements;
     struct wire_chunk offer = {.kind = CHUNK_OFFER};
 
-    if (!statements_encode(s, &b->origin, m))
+    if (!exec_encode_reply(s, &b->origin, m))
         return;
     offer.key = (struct chunk_key){branch->key.id, (uint16_t)branch->key.number, b->number,
                                    (uint32_t)s->out.len, m->rows.epoch};
     if (s->out.len > CHUNK_BYTES &&
         chunk_store_offer(&s->chunk_store, b->owner, &offer.key, &s->out, agent_now(s->agent)))
-        statements_send_chunk(s, &b->origin, &offer);
+        agent_exec_send_chunk(s, &b->origin, &offer);
     else
         channel_reply(&s->channel, &b->origin, s->out.data, s->out.len);
 }
 
-static void statements_executed(void *arg, const struct wire_rows *rows, bool lost)
+static void exec_executed(void *arg, const struct wire_rows *rows, bool lost)
 {
     struct agent_branch *branch = arg;
     struct branch_statements *b = branch->statements;
-    struct statements *s = &branch->agent->statements;
+    struct agent_server *s = &branch->agent->server;
     struct wire_message m = {.type = WIRE_ROWS, .rows = *rows};
 
-    m.rows.epoch = branches_epoch(&branch->agent->branches);
+    m.rows.epoch = branch_table_epoch(&branch->agent->branches);
     crash_point(CRASH_AGENT_EXEC_DONE);
     b->executing = false;
-    branch->share->statement_bytes -= b->size_bytes;
+    branch->quota->statement_bytes -= b->size_bytes;
     branch->touched_ms = agent_now(branch->agent);
     if (b->binary)
-        statements_send_rows(s, branch, &m);
+        exec_send_rows(s, branch, &m);
     else
-        statements_send_cut(s, &b->origin, &m);
+        exec_send_cut(s, &b->origin, &m);
     b->ended = lost;
-    statements_keep(s, branch);
+    exec_keep_reply(s, branch);
     b->damage = rows->code == TX_EHEURISTIC || rows->code == TX_EHAZARD ? rows->code : TX_OK;
     if (b->damage != TX_OK)
         agent_log(branch, LOG_WARN, "heuristic", rows->text);
     b->unsure = b->last && rows->code != TX_OK && rows->code != TX_ESTATEMENT;
     if (lost)
-        agent_work_lost(branch, rows->text);
+        agent_branch_lost(branch, rows->text);
     else if (b->last && rows->code == TX_OK && branch->state == AT_ACTIVE)
         agent_event(branch, ON_TASK_PREPARE);
 }
 
-void statements_repeat(struct statements *s, struct agent_branch *branch, const struct reply_to *from)
+void agent_exec_repeat_reply(struct agent_server *s, struct agent_branch *branch, const struct reply_to *from)
 {
     struct branch_statements *b = branch->statements;
 
@@ -220,12 +221,12 @@ void statements_repeat(struct statements *s, struct agent_branch *branch, const 
     else if (b->reply.data != NULL)
         channel_reply(&s->channel, from, b->reply.data, b->reply.len);
     else
-        statements_rows_error(
+        agent_exec_send_rows_error(
             s, from, TX_EREFUSED,
             "the statement was executed, and the agent had no room to keep its lost reply; roll back");
 }
 
-bool statements_is_repeated(const struct agent_branch *branch, uint32_t number)
+bool agent_exec_is_repeated(const struct agent_branch *branch, uint32_t number)
 {
     const struct branch_statements *b = branch->statements;
 
@@ -235,29 +236,29 @@ bool statements_is_repeated(const struct agent_branch *branch, uint32_t number)
 /* ◆ Before its restart, the agent may have executed this first statement and prepared the branch. A commit
  * would then apply that earlier work, and not what this process executes, or has executed for a late duplicate.
  */
-static int statements_check_epoch(const struct agent *a, const struct wire_exec *x, struct tx_error *e)
+static int exec_check_epoch(const struct agent *a, const struct wire_exec *x, struct tx_error *e)
 {
-    if (x->number != 1 || x->epoch == 0 || branches_issued_epoch(&a->branches, x->epoch))
+    if (x->number != 1 || x->epoch == 0 || branch_table_issued_epoch(&a->branches, x->epoch))
         return TX_OK;
     return err_set(e, TX_EROLLBACK,
                    "the agent was restarted meanwhile, and may have executed the statement before");
 }
 
 /* Checks that this is the next statement of its branch, or a duplicate of the newest one. */
-static int statements_check(const struct agent_branch *branch, const struct wire_exec *x, struct tx_error *e)
+static int exec_check(const struct agent_branch *branch, const struct wire_exec *x, struct tx_error *e)
 {
     const struct branch_statements *b = branch->statements;
 
     if (strcmp(branch->resource->name, x->resource) != 0)
         return err_set(e, TX_EINVAL, "the branch belongs to resource %s", branch->resource->name);
-    if (b != NULL && statements_check_epoch(branch->resource->agent, x, e) != TX_OK)
+    if (b != NULL && exec_check_epoch(branch->resource->agent, x, e) != TX_OK)
         return TX_EROLLBACK;
     if (b == NULL || branch->state != AT_ACTIVE)
         return TX_OK; /* the branch's state machine decides */
     if (x->number < b->number || x->number > b->number + 1)
         return err_set(e, TX_EREFUSED, "statement %u comes out of order; the last one was %u", x->number,
                        b->number);
-    if (x->number == b->number + 1 && (b->proving || b->proved))
+    if (x->number == b->number + 1 && (b->awaits_evidence || b->has_evidence))
         return err_set(e, TX_EREFUSED, "the transaction is being ended; no statement is possible");
     if (x->number == b->number + 1 && b->last)
         return err_set(e, TX_EREFUSED, "the branch has had its last statement");
@@ -266,7 +267,7 @@ static int statements_check(const struct agent_branch *branch, const struct wire
     return TX_OK;
 }
 
-static int statements_values(struct statements *s, const struct wire_exec *x)
+static int exec_values(struct agent_server *s, const struct wire_exec *x)
 {
     struct cur c;
 
@@ -276,18 +277,18 @@ static int statements_values(struct statements *s, const struct wire_exec *x)
     return x->n_values;
 }
 
-/* Returns the branch's work, which begins here if there is none. NULL: out of memory. */
-static struct rm_branch *statements_work(struct agent_branch *branch)
+/* Returns the branch's struct rm_branch, which begins here if there is none. NULL: out of memory. */
+static struct rm_branch *exec_begin_rm_branch(struct agent_branch *branch)
 {
     char gid[GID_SIZE];
 
     gid_format(&branch->key.id, (unsigned)branch->key.number, gid);
-    if (branch->work == NULL)
-        branch->work = branch->resource->ops->begin(branch->resource->rm, gid, agent_work_lost, branch);
-    return branch->work;
+    if (branch->rm_branch == NULL)
+        branch->rm_branch = branch->resource->ops->begin(branch->resource->rm, gid, agent_branch_lost, branch);
+    return branch->rm_branch;
 }
 
-static void statements_count(struct branch_statements *b, const struct wire_exec *x)
+static void exec_count(struct branch_statements *b, const struct wire_exec *x)
 {
     b->number = x->number;
     b->timeout_ms = x->timeout_ms < TIMEOUT_MIN_MS ? TIMEOUT_MIN_MS : x->timeout_ms;
@@ -296,57 +297,57 @@ static void statements_count(struct branch_statements *b, const struct wire_exec
 
 /* Whether the branch must be prepared right after this statement. The client asks for that by sending an epoch.
  * The agent ignores the request if the epoch shows that late duplicates may have begun the branch anew. */
-static bool statements_is_last(const struct agent_branch *branch, const struct wire_exec *x)
+static bool exec_is_last(const struct agent_branch *branch, const struct wire_exec *x)
 {
     if (x->epoch == 0)
         return false;
-    return x->number == 1 ? branches_complete_since(&branch->agent->branches, x->epoch)
-                          : branches_had_at_epoch(&branch->agent->branches, branch, x->epoch);
+    return x->number == 1 ? branch_table_complete_since(&branch->agent->branches, x->epoch)
+                          : branch_table_had_at_epoch(&branch->agent->branches, branch, x->epoch);
 }
 
 /* Refuses a large statement if memory is short. Drivers copy statements, and a stuck database piles them up. */
-static int statements_check_memory(const struct resource *r, size_t size_bytes, struct tx_error *e)
+static int exec_check_memory(const struct resource *r, size_t size_bytes, struct tx_error *e)
 {
-    if (size_bytes <= STATEMENT_SMALL || r->share.statement_bytes < STATEMENTS_RESERVE ||
+    if (size_bytes <= STATEMENT_SMALL || r->quota.statement_bytes < STATEMENTS_RESERVE ||
         memory_large_blocks() <= MEMORY_SHARED)
         return TX_OK;
     return err_set(e, TX_EBUSY,
                    "the agent is short of memory, and %zu MiB of statements already wait for resource %s; "
                    "retry the transaction later",
-                   r->share.statement_bytes >> 20, r->name);
+                   r->quota.statement_bytes >> 20, r->name);
 }
 
-static void statements_execute(struct statements *s, struct agent_branch *branch, const struct wire_exec *x,
-                               const char *sql, const struct reply_to *from)
+static void exec_execute(struct agent_server *s, struct agent_branch *branch, const struct wire_exec *x,
+                         const char *sql, const struct reply_to *from)
 {
     struct branch_statements *b = branch->statements;
-    bool last = statements_is_last(branch, x);
-    struct rm_statement statement = {sql, statements_values(s, x), s->values, last, x->types};
+    bool last = exec_is_last(branch, x);
+    struct rm_statement statement = {sql, exec_values(s, x), s->values, last, x->types};
     struct tx_error e = {0};
     size_t size_bytes = strlen(sql) + x->values_len;
-    int rc = statements_check_memory(branch->resource, size_bytes, &e);
+    int rc = exec_check_memory(branch->resource, size_bytes, &e);
 
-    if (rc == TX_OK && statements_work(branch) == NULL)
+    if (rc == TX_OK && exec_begin_rm_branch(branch) == NULL)
         rc = err_set(&e, TX_ENOMEM, "no memory for a branch");
     if (rc == TX_OK)
-        rc = branch->resource->ops->exec(branch->work, &statement, statements_executed, branch, &e);
+        rc = branch->resource->ops->exec(branch->rm_branch, &statement, exec_executed, branch, &e);
     if (rc != TX_OK) {
-        statements_rows_error(s, from, rc, e.msg);
+        agent_exec_send_rows_error(s, from, rc, e.msg);
         if (b->number == 0)
-            agent_work_lost(branch, e.msg);
+            agent_branch_lost(branch, e.msg);
         return;
     }
-    branches_set_text(&branch->label, x->label);
-    statements_count(b, x);
+    branch_table_set_text(&branch->txn_name, x->label);
+    exec_count(b, x);
     b->last = last;
     b->executing = true;
     b->size_bytes = size_bytes;
-    branch->share->statement_bytes += size_bytes;
+    branch->quota->statement_bytes += size_bytes;
     b->binary = s->binary;
     b->origin = *from;
 }
 
-static int statements_check_first(const struct resource *r, const struct wire_exec *x, struct tx_error *e)
+static int exec_check_first(const struct resource *r, const struct wire_exec *x, struct tx_error *e)
 {
     char gid[GID_SIZE];
 
@@ -354,15 +355,15 @@ static int statements_check_first(const struct resource *r, const struct wire_ex
         return err_set(e, TX_EROLLBACK,
                        "the branch is not known here: rolled back after its timeout, or the agent was "
                        "restarted");
-    if (statements_check_epoch(r->agent, x, e) != TX_OK)
+    if (exec_check_epoch(r->agent, x, e) != TX_OK)
         return TX_EROLLBACK;
     gid_format(&x->id, x->branch, gid);
     return r->ops->admit == NULL ? TX_OK : r->ops->admit(r->rm, gid, e);
 }
 
 /* Begins a branch for its first statement. Returns NULL and sets `e` on failure. */
-static struct agent_branch *statements_begin_branch(struct statements *s, const struct wire_exec *x,
-                                                    struct tx_error *e)
+static struct agent_branch *exec_begin_branch(struct agent_server *s, const struct wire_exec *x,
+                                              struct tx_error *e)
 {
     struct resource *r = agent_resource(s->agent, x->resource);
     struct agent_branch *branch;
@@ -372,7 +373,7 @@ static struct agent_branch *statements_begin_branch(struct statements *s, const 
                 r == NULL ? "" : " any more: it was removed from the registry");
         return NULL;
     }
-    if (statements_check_first(r, x, e) != TX_OK)
+    if (exec_check_first(r, x, e) != TX_OK)
         return NULL;
     branch = agent_add_branch(r, &x->id, x->branch);
     if (branch == NULL) {
@@ -381,41 +382,41 @@ static struct agent_branch *statements_begin_branch(struct statements *s, const 
     }
     branch->statements = calloc(1, sizeof *branch->statements);
     if (branch->statements == NULL) {
-        branches_remove(&s->agent->branches, branch);
+        branch_table_remove(&s->agent->branches, branch);
         err_set(e, TX_ENOMEM, "no memory for a branch");
         return NULL;
     }
-    decision_cache_note_begun(&s->agent->verdicts, &x->id, x->branch);
+    decision_cache_note_begun(&s->agent->decisions, &x->id, x->branch);
     return branch;
 }
 
 /* Finds or begins the branch of a statement. Returns NULL and sets `e` if the statement must not be executed.
  */
-static struct agent_branch *statements_find(struct statements *s, const struct wire_exec *x, struct tx_error *e)
+static struct agent_branch *exec_find(struct agent_server *s, const struct wire_exec *x, struct tx_error *e)
 {
-    struct agent_branch *branch = branches_find(&s->agent->branches, &x->id, x->branch);
+    struct agent_branch *branch = branch_table_find(&s->agent->branches, &x->id, x->branch);
 
-    if (statements_admit(s, &x->id, e) != TX_OK || statements_check_owner(s, branch, e) != TX_OK)
+    if (exec_admit(s, &x->id, e) != TX_OK || agent_exec_check_owner(s, branch, e) != TX_OK)
         return NULL;
     if (branch == NULL)
-        branch = statements_begin_branch(s, x, e);
-    if (branch == NULL || statements_check(branch, x, e) != TX_OK)
+        branch = exec_begin_branch(s, x, e);
+    if (branch == NULL || exec_check(branch, x, e) != TX_OK)
         return NULL;
-    statements_own(s, branch);
+    exec_take_ownership(s, branch);
     return branch;
 }
 
 /* A resource that was just opened is not down yet: a statement waits for its first connection. */
-static bool statements_is_down(const struct resource *r)
+static bool exec_is_down(const struct resource *r)
 {
     return !r->up && strcmp(r->error, TEXT_NOT_CONNECTED) != 0;
 }
 
 /* Returns whether the client should begin this branch at another agent. Clients before version 9 cannot do
  * that, so they are served as long as possible. An earlier process may have prepared the branch of a statement
- * that has its mark, so that branch must not begin elsewhere either. */
-static bool statements_should_decline(const struct statements *s, const struct wire_exec *x,
-                                      const struct reply_to *from)
+ * that has its epoch, so that branch must not begin elsewhere either. */
+static bool exec_should_decline(const struct agent_server *s, const struct wire_exec *x,
+                                const struct reply_to *from)
 {
     struct agent *a = s->agent;
     const struct resource *r;
@@ -423,16 +424,15 @@ static bool statements_should_decline(const struct statements *s, const struct w
     if (x->number != 1 || from->version < 9)
         return false;
     r = agent_resource(a, x->resource);
-    return r != NULL && (a->stopping || (statements_is_down(r) && !x->insists)) &&
-           statements_admit(s, &x->id, NULL) == TX_OK &&
-           branches_find(&a->branches, &x->id, x->branch) == NULL &&
-           (x->epoch == 0 || branches_issued_epoch(&a->branches, x->epoch));
+    return r != NULL && (a->stopping || (exec_is_down(r) && !x->insists)) &&
+           exec_admit(s, &x->id, NULL) == TX_OK && branch_table_find(&a->branches, &x->id, x->branch) == NULL &&
+           (x->epoch == 0 || branch_table_issued_epoch(&a->branches, x->epoch));
 }
 
-/* ◆ A late copy of the statement may arrive when the resource is up again. If its mark were still good, it
+/* ◆ A late copy of the statement may arrive when the resource is up again. If its epoch were still good, it
  * would be prepared under the name of the branch that ran elsewhere, and recovery would commit it too. The
  * table keeps no entry for the branch, because this agent may later have to finish the other agent's. */
-static void statements_decline(struct statements *s, const struct reply_to *to)
+static void exec_decline(struct agent_server *s, const struct reply_to *to)
 {
     const struct wire_message m = {.type = WIRE_ROWS,
                                    .rows = {.code = TX_EUNREACHABLE,
@@ -441,51 +441,52 @@ static void statements_decline(struct statements *s, const struct reply_to *to)
                                                         : "its agent cannot reach it; see txadmin doctor",
                                             .is_declined = true}};
 
-    branches_outdate_epochs(&s->agent->branches);
-    statements_send(s, to, &m);
+    branch_table_outdate_epochs(&s->agent->branches);
+    exec_reply(s, to, &m);
 }
 
-void statements_exec(struct statements *s, const struct wire_exec *x, const struct reply_to *from)
+void agent_exec_statement(struct agent_server *s, const struct wire_exec *x, const struct reply_to *from)
 {
     struct tx_error e = {0};
-    const char *sql = allowlist_resolve(s->agent->options.named, x->statement, &e);
+    const char *sql = allowlist_resolve(s->agent->options.allowlist, x->statement, &e);
     const struct branch_rule *rule;
     struct agent_branch *branch;
 
-    if (sql != NULL && statements_should_decline(s, x, from)) {
-        statements_decline(s, from);
+    if (sql != NULL && exec_should_decline(s, x, from)) {
+        exec_decline(s, from);
         return;
     }
-    branch = sql == NULL ? NULL : statements_find(s, x, &e);
+    branch = sql == NULL ? NULL : exec_find(s, x, &e);
     if (branch == NULL && e.code == TX_EDENIED)
-        statements_denied(s, "exec", x->resource, e.msg);
+        agent_exec_log_denial(s, "exec", x->resource, e.msg);
     if (branch == NULL) {
-        statements_rows_error(s, from, e.code, e.msg);
+        agent_exec_send_rows_error(s, from, e.code, e.msg);
         return;
     }
     branch->touched_ms = agent_now(s->agent);
-    if (statements_is_repeated(branch, x->number)) {
-        statements_repeat(s, branch, from);
+    if (agent_exec_is_repeated(branch, x->number)) {
+        agent_exec_repeat_reply(s, branch, from);
         return;
     }
     rule = agent_event(branch, ON_STATEMENT);
     if (rule == NULL)
-        statements_rows_error(s, from, TX_EREFUSED, "the transaction is being ended; no statement is possible");
+        agent_exec_send_rows_error(s, from, TX_EREFUSED,
+                                   "the transaction is being ended; no statement is possible");
     else if ((rule->actions & DO_EXEC) != 0)
-        statements_execute(s, branch, x, sql, from);
+        exec_execute(s, branch, x, sql, from);
     else
-        statements_rows_error(s, from, TX_EROLLBACK,
-                              branch->text != NULL ? branch->text : "the branch was rolled back");
+        agent_exec_send_rows_error(s, from, TX_EROLLBACK,
+                                   branch->text != NULL ? branch->text : "the branch was rolled back");
 }
 
-int statements_join(struct statements *s, const struct wire_exec *x, struct tx_error *e)
+int agent_exec_join(struct agent_server *s, const struct wire_exec *x, struct tx_error *e)
 {
     const struct branch_rule *rule;
-    struct agent_branch *branch = statements_find(s, x, e);
+    struct agent_branch *branch = exec_find(s, x, e);
 
     if (branch == NULL)
         return e->code;
-    if (statements_is_repeated(branch, x->number))
+    if (agent_exec_is_repeated(branch, x->number))
         return err_set(e, TX_EREFUSED, "request %u of this transaction is a duplicate", x->number);
     branch->touched_ms = agent_now(s->agent);
     rule = agent_event(branch, ON_STATEMENT);
@@ -494,20 +495,20 @@ int statements_join(struct statements *s, const struct wire_exec *x, struct tx_e
     if ((rule->actions & DO_EXEC) == 0)
         return err_set(e, TX_EROLLBACK, "%s",
                        branch->text != NULL ? branch->text : "the branch was rolled back");
-    if (statements_work(branch) == NULL) {
-        agent_work_lost(branch, "no memory for a branch");
+    if (exec_begin_rm_branch(branch) == NULL) {
+        agent_branch_lost(branch, "no memory for a branch");
         return err_set(e, TX_ENOMEM, "no memory for a branch");
     }
-    statements_count(branch->statements, x);
+    exec_count(branch->statements, x);
     return TX_OK;
 }
 
-bool statements_overdue(const struct agent_branch *branch, uint64_t now)
+bool agent_exec_is_overdue(const struct agent_branch *branch, uint64_t now)
 {
     return branch->statements != NULL && now - branch->touched_ms >= branch->statements->timeout_ms;
 }
 
-bool statements_may_prepare(const struct agent_branch *branch, const char *owner)
+bool agent_exec_may_prepare(const struct agent_branch *branch, const char *owner)
 {
     const struct branch_statements *b = branch->statements;
 
@@ -517,31 +518,32 @@ bool statements_may_prepare(const struct agent_branch *branch, const char *owner
     return strcmp(b->owner, owner) == 0;
 }
 
-bool statements_complete(const struct agent_branch *branch, const char *evidence)
+bool agent_exec_is_complete(const struct agent_branch *branch, const char *evidence)
 {
     static const char statements[] = EVIDENCE_STATEMENTS, epoch[] = EVIDENCE_EPOCH;
     char *rest;
 
     if (branch->state != AT_ACTIVE || branch->statements == NULL)
         return true;
-    if (branch->statements->executing || branch->statements->proving || branch->statements->last)
+    if (branch->statements->executing || branch->statements->awaits_evidence || branch->statements->last)
         return false;
     if (evidence == NULL || strncmp(evidence, statements, sizeof statements - 1) != 0)
         return true;
     if (strtoul(evidence + sizeof statements - 1, &rest, 10) != branch->statements->number)
         return false;
     return strncmp(rest, epoch, sizeof epoch - 1) != 0 ||
-           branches_had_at_epoch(&branch->agent->branches, branch, strtoull(rest + sizeof epoch - 1, NULL, 10));
+           branch_table_had_at_epoch(&branch->agent->branches, branch,
+                                     strtoull(rest + sizeof epoch - 1, NULL, 10));
 }
 
 /* WIRE_FINISH: an application asks for evidence, a commit in one phase, a rollback, or an outcome */
 
-static void statements_finished(struct statements *s, const struct reply_to *to, int code, const char *text,
-                                const char *evidence)
+static void exec_send_finished(struct agent_server *s, const struct reply_to *to, int code, const char *text,
+                               const char *evidence)
 {
     struct wire_message m = {.type = WIRE_FINISHED, .finished = {code, text, evidence}};
 
-    statements_send(s, to, &m);
+    exec_reply(s, to, &m);
 }
 
 /* Returns the answer to FINISH_ROLLBACK.
@@ -552,7 +554,7 @@ static void statements_finished(struct statements *s, const struct reply_to *to,
  * A successful rollback is normally answered with TX_OK. But a last statement may have prepared the branch
  * unnoticed: before a restart of the agent, or when the resource did not answer. In those cases the answer is
  * TX_EINDOUBT, unless the coordinator knows of the branch. */
-static int statements_rollback_result(const struct agent_branch *branch)
+static int exec_rollback_result(const struct agent_branch *branch)
 {
     const struct branch_statements *b = branch->statements;
     int code = branch_result(branch->state);
@@ -567,8 +569,7 @@ static int statements_rollback_result(const struct agent_branch *branch)
 }
 
 /* Returns the evidence for the answer to WIRE_FINISH; `intact` is memory for it. See EVIDENCE_INTACT. */
-static const char *statements_answer_evidence(const struct agent_branch *branch,
-                                              char intact[EVIDENCE_LIMIT + 1])
+static const char *exec_answer_evidence(const struct agent_branch *branch, char intact[EVIDENCE_LIMIT + 1])
 {
     const struct branch_statements *b = branch->statements;
 
@@ -576,11 +577,11 @@ static const char *statements_answer_evidence(const struct agent_branch *branch,
         b->damage != TX_OK || branch_result(branch->state) != TX_EROLLBACK)
         return branch->evidence;
     snprintf(intact, EVIDENCE_LIMIT + 1, EVIDENCE_INTACT "%llu",
-             (unsigned long long)(agent_now(branch->agent) - branch->agent->statements.opened_ms));
+             (unsigned long long)(agent_now(branch->agent) - branch->agent->server.opened_ms));
     return intact;
 }
 
-void statements_answer(struct agent_branch *branch)
+void agent_exec_answer_finish(struct agent_branch *branch)
 {
     struct branch_statements *b = branch->statements;
     char intact[EVIDENCE_LIMIT + 1];
@@ -589,18 +590,18 @@ void statements_answer(struct agent_branch *branch)
 
     if (b == NULL || !b->finish_asked)
         return;
-    code = b->finish == FINISH_ROLLBACK ? statements_rollback_result(branch) : branch_result(branch->state);
+    code = b->finish == FINISH_ROLLBACK ? exec_rollback_result(branch) : branch_result(branch->state);
     text = b->damage == TX_EHEURISTIC ? RM_ENDED_TEXT
            : b->damage == TX_EHAZARD  ? RM_UNCHECKED_TEXT
                                       : branch->text;
     b->finish_asked = false;
-    statements_finished(&branch->agent->statements, &b->finish_origin, code,
-                        text != NULL || code == TX_OK ? text : tx_strerror(code),
-                        statements_answer_evidence(branch, intact));
+    exec_send_finished(&branch->agent->server, &b->finish_origin, code,
+                       text != NULL || code == TX_OK ? text : tx_strerror(code),
+                       exec_answer_evidence(branch, intact));
 }
 
 struct status_asked {
-    struct statements *statements;
+    struct agent_server *server;
     struct resource *resource;
     struct reply_to origin;
     char evidence[EVIDENCE_LIMIT + 1];
@@ -608,102 +609,102 @@ struct status_asked {
 
 /* Sends the outcome to the application. After RM_HAZARD it omits the evidence, so the application stops asking.
  */
-static void statements_status_known(void *arg, const struct rm_answer *a)
+static void exec_status_known(void *arg, const struct rm_answer *a)
 {
     static const int codes[] = {[RM_DONE] = TX_OK, [RM_REFUSED] = TX_EROLLBACK};
     struct status_asked *q = arg;
     bool known = a->outcome == RM_DONE || a->outcome == RM_REFUSED;
     int code = known ? codes[a->outcome] : TX_EINDOUBT;
 
-    q->statements->asking--;
+    q->server->asking--;
     q->resource->asked--;
-    statements_finished(q->statements, &q->origin, code, a->text != NULL ? a->text : tx_strerror(code),
-                        a->outcome == RM_HAZARD ? NULL : q->evidence);
+    exec_send_finished(q->server, &q->origin, code, a->text != NULL ? a->text : tx_strerror(code),
+                       a->outcome == RM_HAZARD ? NULL : q->evidence);
     free(q);
 }
 
-static void statements_status(struct statements *s, const struct wire_finish *f, const struct reply_to *from)
+static void exec_status(struct agent_server *s, const struct wire_finish *f, const struct reply_to *from)
 {
     struct resource *r = agent_resource(s->agent, f->resource);
     struct status_asked *q;
 
     if (r == NULL || f->evidence == NULL) {
-        statements_finished(s, from, TX_EINDOUBT,
-                            r == NULL ? "this agent does not serve the resource"
-                                      : "without a proof the outcome cannot be established",
-                            f->evidence);
+        exec_send_finished(s, from, TX_EINDOUBT,
+                           r == NULL ? "this agent does not serve the resource"
+                                     : "without a proof the outcome cannot be established",
+                           f->evidence);
         return;
     }
     q = r->asked < ASKING_LIMIT - s->asking ? calloc(1, sizeof *q) : NULL;
     if (q == NULL) {
-        statements_error(s, from, TX_EBUSY, "too many outcomes are being looked up; try again later");
+        agent_exec_send_error(s, from, TX_EBUSY, "too many outcomes are being looked up; try again later");
         return;
     }
     s->asking++;
     r->asked++;
-    q->statements = s;
+    q->server = s;
     q->resource = r;
     q->origin = *from;
     snprintf(q->evidence, sizeof q->evidence, "%s", f->evidence);
-    r->ops->status(r->rm, f->evidence, statements_status_known, q);
+    r->ops->status(r->rm, f->evidence, exec_status_known, q);
 }
 
-static void statements_proved(void *arg, const struct rm_answer *a)
+static void exec_evidence_known(void *arg, const struct rm_answer *a)
 {
     struct agent_branch *branch = arg;
     struct branch_statements *b = branch->statements;
     int code = a->outcome == RM_DONE ? TX_OK : TX_EROLLBACK;
 
-    b->proving = false;
-    b->proved = code == TX_OK;
-    if (b->proved)
-        branches_set_text(&branch->evidence, a->evidence);
-    statements_finished(&branch->agent->statements, &b->evidence_origin, code,
-                        a->text != NULL || code == TX_OK ? a->text : tx_strerror(code), a->evidence);
+    b->awaits_evidence = false;
+    b->has_evidence = code == TX_OK;
+    if (b->has_evidence)
+        branch_table_set_text(&branch->evidence, a->evidence);
+    exec_send_finished(&branch->agent->server, &b->evidence_origin, code,
+                       a->text != NULL || code == TX_OK ? a->text : tx_strerror(code), a->evidence);
 }
 
-static void statements_no_evidence(struct statements *s, const struct agent_branch *branch,
-                                   const struct reply_to *from)
+static void exec_no_evidence(struct agent_server *s, const struct agent_branch *branch,
+                             const struct reply_to *from)
 {
-    statements_finished(s, from, TX_EROLLBACK,
-                        branch != NULL && branch->text != NULL
-                            ? branch->text
-                            : "the branch is not known here: rolled back after its timeout, or the agent was "
-                              "restarted",
-                        NULL);
+    exec_send_finished(s, from, TX_EROLLBACK,
+                       branch != NULL && branch->text != NULL
+                           ? branch->text
+                           : "the branch is not known here: rolled back after its timeout, or the agent was "
+                             "restarted",
+                       NULL);
 }
 
 /* Gets the evidence that will show the outcome of a commit in one phase. Meanwhile the connection is busy, as
  * with a statement. */
-static void statements_prove(struct statements *s, const struct wire_finish *f, const struct reply_to *from)
+static void exec_get_evidence(struct agent_server *s, const struct wire_finish *f, const struct reply_to *from)
 {
-    struct agent_branch *branch = branches_find(&s->agent->branches, &f->id, f->branch);
+    struct agent_branch *branch = branch_table_find(&s->agent->branches, &f->id, f->branch);
     struct branch_statements *b = branch != NULL ? branch->statements : NULL;
 
     if (b == NULL || branch_result(branch->state) == TX_EROLLBACK) {
-        statements_no_evidence(s, branch, from);
-    } else if (b->proved) {
-        statements_finished(s, from, TX_OK, NULL, branch->evidence);
+        exec_no_evidence(s, branch, from);
+    } else if (b->has_evidence) {
+        exec_send_finished(s, from, TX_OK, NULL, branch->evidence);
     } else if (branch->state != AT_ACTIVE) {
-        statements_error(s, from, TX_EREFUSED, "the coordinator ends this branch");
-    } else if (b->proving) {
+        agent_exec_send_error(s, from, TX_EREFUSED, "the coordinator ends this branch");
+    } else if (b->awaits_evidence) {
         b->evidence_origin = *from;
-    } else if (!statements_complete(branch, f->evidence)) {
+    } else if (!agent_exec_is_complete(branch, f->evidence)) {
         agent_event(branch, ON_INCOMPLETE);
-        statements_no_evidence(s, branch, from);
+        exec_no_evidence(s, branch, from);
     } else {
-        b->proving = true;
+        b->awaits_evidence = true;
         b->evidence_origin = *from;
         branch->touched_ms = agent_now(s->agent);
-        branch->resource->ops->prove(branch->work, statements_proved, branch);
+        branch->resource->ops->get_evidence(branch->rm_branch, exec_evidence_known, branch);
     }
 }
 
 /* Whether `evidence` came from this branch. After a restart of the agent, late duplicates can begin another
  * branch of the same name. A request for the original must neither commit that branch nor get its outcome. */
-static bool statements_gave_evidence(const struct agent_branch *branch, const char *evidence)
+static bool exec_gave_evidence(const struct agent_branch *branch, const char *evidence)
 {
-    if (branch == NULL || branch->statements == NULL || !branch->statements->proved)
+    if (branch == NULL || branch->statements == NULL || !branch->statements->has_evidence)
         return false;
     if (evidence == NULL || branch->evidence == NULL)
         return evidence == branch->evidence;
@@ -712,21 +713,21 @@ static bool statements_gave_evidence(const struct agent_branch *branch, const ch
 
 /* Answers a request for a one-phase commit of a branch that the agent no longer has. Only the evidence can show
  * whether the branch was committed earlier. */
-static void statements_gone(struct statements *s, const struct wire_finish *f, const struct reply_to *from)
+static void exec_answer_gone(struct agent_server *s, const struct wire_finish *f, const struct reply_to *from)
 {
-    struct agent_branch *branch = branches_find(&s->agent->branches, &f->id, f->branch);
+    struct agent_branch *branch = branch_table_find(&s->agent->branches, &f->id, f->branch);
 
     if (branch != NULL && branch->state == AT_ACTIVE)
         agent_event(branch, ON_INCOMPLETE);
-    statements_finished(s, from, TX_EINDOUBT, "the agent was restarted during the commit", f->evidence);
+    exec_send_finished(s, from, TX_EINDOUBT, "the agent was restarted during the commit", f->evidence);
 }
 
 /* Returns the branch that must be finished. If the agent doesn't know it, it is added to the table, so that a
  * late statement finds it ended. */
-static struct agent_branch *statements_find_to_end(struct statements *s, const struct wire_finish *f)
+static struct agent_branch *exec_find_to_end(struct agent_server *s, const struct wire_finish *f)
 {
     struct resource *r = agent_resource(s->agent, f->resource);
-    struct agent_branch *branch = branches_find(&s->agent->branches, &f->id, f->branch);
+    struct agent_branch *branch = branch_table_find(&s->agent->branches, &f->id, f->branch);
 
     if (branch == NULL && r != NULL) {
         branch = agent_add_branch(r, &f->id, f->branch);
@@ -738,8 +739,8 @@ static struct agent_branch *statements_find_to_end(struct statements *s, const s
         branch->statements = calloc(1, sizeof *branch->statements);
     if (branch == NULL || branch->statements == NULL)
         return NULL;
-    branches_resume(branch); /* the application waits for the branch, so the table must keep it */
-    statements_own(s, branch);
+    branch_table_resume(branch); /* the application waits for the branch, so the table must keep it */
+    exec_take_ownership(s, branch);
     return branch;
 }
 
@@ -747,47 +748,48 @@ static struct agent_branch *statements_find_to_end(struct statements *s, const s
  * statement has prepared, but only until the coordinator has asked about it. After an early vote the
  * coordinator does not ask. That is safe, because libtx never rolls back a branch whose commit it may have
  * requested. */
-static bool statements_is_decided_elsewhere(const struct agent_branch *branch)
+static bool exec_is_decided_elsewhere(const struct agent_branch *branch)
 {
     return branch->asked && branch_is_voting(branch->state);
 }
 
-static void statements_end(struct statements *s, const struct wire_finish *f, const struct reply_to *from)
+static void exec_end(struct agent_server *s, const struct wire_finish *f, const struct reply_to *from)
 {
-    struct agent_branch *branch = statements_find_to_end(s, f);
+    struct agent_branch *branch = exec_find_to_end(s, f);
     enum branch_event event = f->op == FINISH_ROLLBACK ? ON_FINISH_ROLLBACK : ON_FINISH_ONE_PHASE;
 
     if (branch == NULL) {
-        statements_error(s, from, TX_EBUSY, "this agent does not serve the resource, or has too many branches");
+        agent_exec_send_error(s, from, TX_EBUSY,
+                              "this agent does not serve the resource, or has too many branches");
         return;
     }
     branch->statements->finish_asked = true;
     branch->statements->finish = f->op;
     branch->statements->finish_origin = *from;
-    if (statements_is_decided_elsewhere(branch) || agent_event(branch, event) == NULL) {
+    if (exec_is_decided_elsewhere(branch) || agent_event(branch, event) == NULL) {
         branch->statements->finish_asked = false;
-        statements_error(s, from, TX_EREFUSED, "the coordinator ends this branch");
+        agent_exec_send_error(s, from, TX_EREFUSED, "the coordinator ends this branch");
     }
 }
 
-void statements_finish(struct statements *s, const struct wire_finish *f, const struct reply_to *from)
+void agent_exec_finish(struct agent_server *s, const struct wire_finish *f, const struct reply_to *from)
 {
-    struct agent_branch *branch = branches_find(&s->agent->branches, &f->id, f->branch);
+    struct agent_branch *branch = branch_table_find(&s->agent->branches, &f->id, f->branch);
     struct tx_error e = {0};
-    int rc = statements_admit(s, &f->id, &e);
+    int rc = exec_admit(s, &f->id, &e);
 
     if (rc == TX_OK)
-        rc = statements_check_owner(s, branch, &e);
+        rc = agent_exec_check_owner(s, branch, &e);
     if (rc == TX_EDENIED)
-        statements_denied(s, "finish", f->resource, e.msg);
+        agent_exec_log_denial(s, "finish", f->resource, e.msg);
     if (rc != TX_OK)
-        statements_error(s, from, rc, e.msg);
+        agent_exec_send_error(s, from, rc, e.msg);
     else if (f->op == FINISH_STATUS)
-        statements_status(s, f, from);
+        exec_status(s, f, from);
     else if (f->op == FINISH_EVIDENCE)
-        statements_prove(s, f, from);
-    else if (f->op == FINISH_ONE_PHASE && !statements_gave_evidence(branch, f->evidence))
-        statements_gone(s, f, from);
+        exec_get_evidence(s, f, from);
+    else if (f->op == FINISH_ONE_PHASE && !exec_gave_evidence(branch, f->evidence))
+        exec_answer_gone(s, f, from);
     else
-        statements_end(s, f, from);
+        exec_end(s, f, from);
 }

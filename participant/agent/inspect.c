@@ -152,7 +152,7 @@ struct trace {
 /* Adds the branches that applications began at this agent, however they ended. */
 static void trace_begun(struct trace *t)
 {
-    uint64_t begun = decision_cache_begun(&t->resource->agent->verdicts, &t->id);
+    uint64_t begun = decision_cache_begun(&t->resource->agent->decisions, &t->id);
     cJSON *numbers = cJSON_AddArrayToObject(t->answer, "begun");
 
     for (unsigned branch = 1; branch <= BRANCH_LIMIT; branch++) {
@@ -163,7 +163,7 @@ static void trace_begun(struct trace *t)
 
 static void trace_end(struct trace *t, const char *error)
 {
-    enum verdict verdict = decision_cache_find(&t->resource->agent->verdicts, &t->id);
+    enum verdict verdict = decision_cache_find(&t->resource->agent->decisions, &t->id);
     char *json = NULL;
 
     trace_begun(t);
@@ -279,7 +279,7 @@ static void inspect_scan(struct agent *a, const struct txid *id, struct resource
     if (q == NULL)
         return;
     q->scan = r->scan.begun + 1;
-    scan_request(r, true);
+    recovery_request_scan(r, true);
 }
 
 void inspect_scanned(struct resource *r, bool complete)
@@ -316,7 +316,8 @@ static void inspect_unopened(struct agent *a, const struct txid *id, const struc
     inspect_reply(a, id, r->name, o, NULL);
 }
 
-static void inspect_test(struct agent *a, const struct txid *id, struct resource *r, const cJSON *question)
+static void inspect_check_setup(struct agent *a, const struct txid *id, struct resource *r,
+                                const cJSON *question)
 {
     struct txid trial = {.group = a->group, .session = 1, .sequence = TXID_TRIAL};
     char gid[GID_SIZE];
@@ -325,13 +326,13 @@ static void inspect_test(struct agent *a, const struct txid *id, struct resource
     (void)question;
     if (r->rm == NULL) {
         inspect_unopened(a, id, r);
-    } else if (r->ops->test == NULL) {
+    } else if (r->ops->check_setup == NULL) {
         inspect_reply(a, id, r->name, NULL, "this kind has no test");
     } else if (getrandom(&trial.nonce, sizeof trial.nonce, 0) != (ssize_t)sizeof trial.nonce) {
         inspect_reply(a, id, r->name, NULL, "no random number for a branch's name");
     } else if ((q = inquiry_new(a, id, r)) != NULL) {
         gid_format(&trial, 1, gid);
-        r->ops->test(r->rm, gid, inspect_done, q);
+        r->ops->check_setup(r->rm, gid, inspect_done, q);
     }
 }
 
@@ -397,7 +398,8 @@ static void inspect_lineage(struct agent *a, const struct txid *id, struct resou
         r->ops->lineage(r->rm, &l, lineage_done, q);
 }
 
-static void inspect_point(struct agent *a, const struct txid *id, struct resource *r, const cJSON *question)
+static void inspect_restore_point(struct agent *a, const struct txid *id, struct resource *r,
+                                  const cJSON *question)
 {
     const char *name = cJSON_GetStringValue(cJSON_GetObjectItem(question, "point"));
     const char *target = cJSON_GetStringValue(cJSON_GetObjectItem(question, "target"));
@@ -408,11 +410,11 @@ static void inspect_point(struct agent *a, const struct txid *id, struct resourc
         step++;
     if (step == POINT_STEP_COUNT || target == NULL || !wire_name_valid(target)) {
         inspect_reply(a, id, r->name, NULL, "not a step and a target");
-    } else if (r->ops->point == NULL) {
+    } else if (r->ops->restore_point == NULL) {
         inspect_reply(a, id, r->name, NULL, "a service has no restore points or snapshots");
     } else if ((q = inquiry_new(a, id, r)) != NULL) {
         snprintf(q->target, sizeof q->target, "%s", target);
-        r->ops->point(r->rm, step, target, inspect_done, q);
+        r->ops->restore_point(r->rm, step, target, inspect_done, q);
     }
 }
 
@@ -483,9 +485,9 @@ static const struct inquiry_kind questions[] = {
     {"identify", "identify", false, inspect_identity},
     {"moment", "moment", false, inspect_moment},
     {"lineage", "lineage", false, inspect_lineage},
-    {"point", "resource", false, inspect_point},
+    {"point", "resource", false, inspect_restore_point},
     {"waits", "waits", false, inspect_waits},
-    {"test", "test", true, inspect_test},
+    {"test", "test", true, inspect_check_setup},
 };
 
 static const struct inquiry_kind *question_find(const cJSON *question)
@@ -497,27 +499,27 @@ static const struct inquiry_kind *question_find(const cJSON *question)
     return NULL;
 }
 
-static void inspect_question(struct agent *a, const struct wire_task *item, const cJSON *question)
+static void inspect_question(struct agent *a, const struct wire_task *task, const cJSON *question)
 {
     const struct inquiry_kind *q = question_find(question);
     const char *name = q == NULL ? NULL : cJSON_GetStringValue(cJSON_GetObjectItem(question, q->resource));
     struct resource *r = name == NULL ? NULL : agent_resource_named(a, name);
 
     if (q == NULL)
-        inspect_reply(a, &item->id, item->resource, NULL, TEXT_UNKNOWN_QUESTION);
+        inspect_reply(a, &task->id, task->resource, NULL, TEXT_UNKNOWN_QUESTION);
     else if (r == NULL || (!q->unopened && r->rm == NULL))
-        inspect_reply(a, &item->id, item->resource, NULL, "the agent does not serve this resource");
+        inspect_reply(a, &task->id, task->resource, NULL, "the agent does not serve this resource");
     else
-        q->answer(a, &item->id, r, question);
+        q->answer(a, &task->id, r, question);
 }
 
-void inquire(struct agent *a, const struct wire_task *item)
+void inspect_take_task(struct agent *a, const struct wire_task *task)
 {
     cJSON *question;
 
-    if (inquiry_known(a, &item->id))
+    if (inquiry_known(a, &task->id))
         return;
-    question = cJSON_Parse(item->text);
-    inspect_question(a, item, question);
+    question = cJSON_Parse(task->text);
+    inspect_question(a, task, question);
     cJSON_Delete(question);
 }

@@ -19,7 +19,7 @@ struct agent;
 struct resource;
 
 /* Starts to answer a TASK_INSPECT, unless the agent is already answering it. */
-void inquire(struct agent *a, const struct wire_task *item);
+void inspect_take_task(struct agent *a, const struct wire_task *task);
 /* Answers the questions that wait for a scan. Call it when a scan ends, or when the resource goes down. */
 void inspect_scanned(struct resource *r, bool complete);
 

@@ -14,9 +14,9 @@
 enum {
     SCAN_PAGE = 8 * REPORT_LIMIT,
     SCAN_RETRY_MS = 1000,
-    SCAN_LOOK_MS = 1000,  /* the shortest pause between two listings of a busy resource */
-    SCAN_LOOK_TIMES = 20, /* the pause is also at least this multiple of a listing's duration */
-    SCAN_IDLE = 64,       /* a resource with fewer branches under way is not busy */
+    SCAN_PAUSE_MS = 1000,  /* the shortest pause between two listings of a busy resource */
+    SCAN_PAUSE_TIMES = 20, /* the pause is also at least this multiple of a listing's duration */
+    SCAN_IDLE = 64,        /* a resource with fewer branches under way is not busy */
     RECOVERY_LOG_MS = 5000,
 };
 
@@ -24,7 +24,7 @@ enum {
 
 static void scan_page(void *arg, const struct rm_list *list);
 
-void scan_request(struct resource *r, bool all)
+void recovery_request_scan(struct resource *r, bool all)
 {
     r->scan.due = true;
     r->scan.all = r->scan.all || all;
@@ -40,21 +40,21 @@ static void scan_list(struct resource *r, const char *after, unsigned limit, rm_
 }
 
 /* Whether enough time has passed since `last_ms` to list the branches again without overloading the server. */
-static bool scan_may_look(const struct resource *r, uint64_t last_ms)
+static bool scan_may_list(const struct resource *r, uint64_t last_ms)
 {
-    uint64_t pause = SCAN_LOOK_TIMES * r->scan.look_ms;
+    uint64_t pause = SCAN_PAUSE_TIMES * r->scan.listing_ms;
 
-    return agent_now(r->agent) - last_ms >= (pause > SCAN_LOOK_MS ? pause : SCAN_LOOK_MS);
+    return agent_now(r->agent) - last_ms >= (pause > SCAN_PAUSE_MS ? pause : SCAN_PAUSE_MS);
 }
 
 static bool scan_may_go_on(const struct resource *r)
 {
-    bool idle = r->share.n - r->share.n_paused < SCAN_IDLE;
+    bool idle = r->quota.n - r->quota.n_paused < SCAN_IDLE;
 
     /* Waits until the coordinator has the previous page's reports. A busy resource also gets a pause between
      * pages, unless the next scan is already due. */
     return r->agent->outbox.received >= r->scan.last_report &&
-           (idle || r->scan.due || scan_may_look(r, r->scan.asked_ms));
+           (idle || r->scan.due || scan_may_list(r, r->scan.asked_ms));
 }
 
 static void scan_ask(struct resource *r)
@@ -73,7 +73,7 @@ static void scan_update_totals(struct resource *r, const struct rm_list *list)
         agent_report_resources(r->agent);
     s->in_doubt = list->total;
     s->oldest_ms = list->oldest_ms;
-    recovery_seen(r, list->in_doubt > invalid ? list->in_doubt - invalid : 0, list->oldest_ms);
+    recovery_note_listing(r, list->in_doubt > invalid ? list->in_doubt - invalid : 0, list->oldest_ms);
 }
 
 static void scan_report(struct resource *r, const struct txid *id, uint16_t number, const struct rm_found *f)
@@ -114,7 +114,7 @@ static void scan_discover(struct resource *r, const struct rm_found *f)
             scan_note_invalid_gid(&r->scan.invalid_seen, f);
         return;
     }
-    branch = branches_find(&r->agent->branches, &id, (uint16_t)number);
+    branch = branch_table_find(&r->agent->branches, &id, (uint16_t)number);
     if (branch == NULL) {
         if (!young || r->scan.all)
             scan_report(r, &id, (uint16_t)number, f);
@@ -127,7 +127,7 @@ static void scan_discover(struct resource *r, const struct rm_found *f)
     if (branch->state == AT_ACTIVE && branch->statements != NULL && branch->statements->last)
         return; /* the branch's last statement has just prepared it, or still waits for a standby */
     if (branch->evidence == NULL)
-        branches_set_text(&branch->evidence, f->evidence);
+        branch_table_set_text(&branch->evidence, f->evidence);
     if (branch_on(branch->state, ON_FOUND) == NULL)
         return; /* in this state there is nothing to ask the coordinator */
     branch->asked = true;
@@ -145,7 +145,7 @@ static void scan_forget(struct resource *r)
     DL_FOREACH_SAFE(r->agent->branches.lists[BRANCHES_OPEN], branch, next)
     {
         if (branch->resource == r && branch->state == AT_PREPARED && branch->seen_ms < r->scan.began_ms)
-            branches_remove(&r->agent->branches, branch);
+            branch_table_remove(&r->agent->branches, branch);
     }
 }
 
@@ -173,7 +173,7 @@ static void scan_page(void *arg, const struct rm_list *list)
     struct resource *r = arg;
     struct resource_scan *s = &r->scan;
 
-    s->look_ms = agent_now(r->agent) - s->asked_ms;
+    s->listing_ms = agent_now(r->agent) - s->asked_ms;
     if (list->n < 0 || r->agent->closing) {
         scan_end(r, false);
         return;
@@ -191,7 +191,7 @@ static void scan_page(void *arg, const struct rm_list *list)
     s->waiting = true;
 }
 
-void scan_turn(struct resource *r)
+void recovery_continue_scan(struct resource *r)
 {
     struct resource_scan *s = &r->scan;
 
@@ -204,7 +204,7 @@ void scan_turn(struct resource *r)
         }
         return;
     }
-    if (!r->up || !coordinator_client_connected(&r->agent->pull) ||
+    if (!r->up || !coordinator_client_connected(&r->agent->coordinator) ||
         (!s->due && agent_now(r->agent) < s->next_ms))
         return;
     s->due = false;
@@ -222,7 +222,7 @@ void scan_turn(struct resource *r)
 
 static void recovery_log(struct resource *r, const char *state, uint32_t rate, uint64_t oldest_ms)
 {
-    struct recovery *v = &r->recovery;
+    struct recovery_progress *v = &r->recovery;
 
     v->logged_ms = agent_now(r->agent);
     v->logged = v->remaining;
@@ -241,29 +241,29 @@ static void recovery_begin(struct resource *r, uint32_t in_doubt, uint64_t oldes
 {
     uint64_t now = agent_now(r->agent);
 
-    r->recovery = (struct recovery){.running = true,
-                                    .looking = r->recovery.looking,
-                                    .asked_ms = r->recovery.asked_ms,
-                                    .moves = true,
-                                    .found = in_doubt,
-                                    .remaining = in_doubt,
-                                    .began_ms = now,
-                                    .looked_ms = now};
+    r->recovery = (struct recovery_progress){.running = true,
+                                             .is_listing = r->recovery.is_listing,
+                                             .asked_ms = r->recovery.asked_ms,
+                                             .moves = true,
+                                             .found = in_doubt,
+                                             .remaining = in_doubt,
+                                             .began_ms = now,
+                                             .listed_ms = now};
     recovery_log(r, "begins", 0, oldest_ms);
 }
 
 static void recovery_end(struct resource *r)
 {
-    struct recovery *v = &r->recovery;
+    struct recovery_progress *v = &r->recovery;
 
     recovery_log(r, "ends", recovery_rate(v->found, agent_now(r->agent) - v->began_ms), 0);
-    *v = (struct recovery){.looking = v->looking, .asked_ms = v->asked_ms};
+    *v = (struct recovery_progress){.is_listing = v->is_listing, .asked_ms = v->asked_ms};
 }
 
-void recovery_seen(struct resource *r, uint32_t in_doubt, uint64_t oldest_ms)
+void recovery_note_listing(struct resource *r, uint32_t in_doubt, uint64_t oldest_ms)
 {
-    struct recovery *v = &r->recovery;
-    uint64_t now = agent_now(r->agent), last = v->looked_ms;
+    struct recovery_progress *v = &r->recovery;
+    uint64_t now = agent_now(r->agent), last = v->listed_ms;
     uint32_t before = v->remaining;
 
     if (!v->running) {
@@ -271,7 +271,7 @@ void recovery_seen(struct resource *r, uint32_t in_doubt, uint64_t oldest_ms)
             recovery_begin(r, in_doubt, oldest_ms);
         return;
     }
-    v->looked_ms = now;
+    v->listed_ms = now;
     v->remaining = in_doubt;
     v->moves = in_doubt < before;
     v->rate = v->moves ? recovery_rate(before - in_doubt, now - last) : 0;
@@ -283,23 +283,23 @@ void recovery_seen(struct resource *r, uint32_t in_doubt, uint64_t oldest_ms)
         recovery_log(r, "runs", v->rate, oldest_ms);
 }
 
-static void recovery_looked(void *arg, const struct rm_list *list)
+static void recovery_listed(void *arg, const struct rm_list *list)
 {
     struct resource *r = arg;
 
-    r->recovery.looking = false;
-    r->scan.look_ms = agent_now(r->agent) - r->recovery.asked_ms;
+    r->recovery.is_listing = false;
+    r->scan.listing_ms = agent_now(r->agent) - r->recovery.asked_ms;
     if (list->n >= 0 && !r->agent->closing)
         scan_update_totals(r, list);
 }
 
-void recovery_turn(struct resource *r)
+void recovery_update_progress(struct resource *r)
 {
-    struct recovery *v = &r->recovery;
+    struct recovery_progress *v = &r->recovery;
 
-    if (!v->running || !v->moves || v->looking || !r->up || !scan_may_look(r, v->looked_ms))
+    if (!v->running || !v->moves || v->is_listing || !r->up || !scan_may_list(r, v->listed_ms))
         return;
-    v->looking = true;
+    v->is_listing = true;
     v->asked_ms = agent_now(r->agent);
-    scan_list(r, "", 1, recovery_looked);
+    scan_list(r, "", 1, recovery_listed);
 }

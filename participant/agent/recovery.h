@@ -3,7 +3,7 @@
  *
  * A scan reads one page at a time, so that memory does not grow with the number of branches in doubt. It reads
  * the next page when the coordinator has received the reports about the one before, and the agent has finished
- * most of its work. While the agent is busy, pages are read only from time to time: with a hundred thousand
+ * most of its tasks. While the agent is busy, pages are read only from time to time: with a hundred thousand
  * prepared branches, each listing costs the server some tenths of a second.
  */
 #ifndef ASSENT_PARTICIPANT_AGENT_RECOVERY_H
@@ -31,7 +31,7 @@ struct resource_scan {
     uint64_t last_report; /* the next page waits until outbox.received reaches this serial number */
     uint64_t began_ms;    /* when the first page was requested */
     uint64_t begun;       /* number of scans that have begun */
-    uint64_t look_ms;     /* how long the last listing took */
+    uint64_t listing_ms;  /* how long the last listing took */
     bool fresh;           /* a scan has begun since the resource was removed from the registry */
     bool clear;           /* a scan that began after the resource's removal saw no branch of this group */
     char after[GID_SIZE];
@@ -42,26 +42,26 @@ struct resource_scan {
 };
 
 /* Scans this resource soon. `all`: also reports branches that were prepared only a moment ago. */
-void scan_request(struct resource *r, bool all);
+void recovery_request_scan(struct resource *r, bool all);
 /* Begins a scan if one is due, or reads the next page if the scan may go on. */
-void scan_turn(struct resource *r);
+void recovery_continue_scan(struct resource *r);
 
 /* The progress of a resource's recovery, for the log and for txadmin. No decision depends on it.
  *
  * A recovery begins when the resource has branches that have been prepared for RM_YOUNG_MS or longer, and ends
  * when it has none. The figures come from the resource, so they include the work of other agents. */
-struct recovery {
-    bool running, looking, moves; /* moves: the last listing had fewer branches than the one before */
-    uint32_t found;               /* all branches in doubt that this recovery has seen */
-    uint32_t remaining;           /* branches in doubt in the last listing */
-    uint32_t rate;                /* branches resolved per second, between the last two listings */
-    uint32_t logged;              /* `remaining` in the newest log line */
-    uint64_t began_ms, asked_ms, looked_ms, logged_ms;
+struct recovery_progress {
+    bool running, is_listing, moves; /* moves: the last listing had fewer branches than the one before */
+    uint32_t found;                  /* all branches in doubt that this recovery has seen */
+    uint32_t remaining;              /* branches in doubt in the last listing */
+    uint32_t rate;                   /* branches resolved per second, between the last two listings */
+    uint32_t logged;                 /* `remaining` in the newest log line */
+    uint64_t began_ms, asked_ms, listed_ms, logged_ms;
 };
 
 /* Updates the progress from a listing: the number of branches in doubt, and the age of the oldest. */
-void recovery_seen(struct resource *r, uint32_t in_doubt, uint64_t oldest_ms);
+void recovery_note_listing(struct resource *r, uint32_t in_doubt, uint64_t oldest_ms);
 /* Counts the resource's branches again, if recovery is running and makes progress. */
-void recovery_turn(struct resource *r);
+void recovery_update_progress(struct resource *r);
 
 #endif

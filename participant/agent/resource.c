@@ -35,7 +35,7 @@ static void resource_status(void *arg, bool up, const char *error)
     resource_log(r, up ? LOG_INFO : LOG_WARN, up ? "up" : "down", r->error);
     agent_report_resources(r->agent);
     if (up) {
-        scan_request(r, true);
+        recovery_request_scan(r, true);
         agent_retry_now(r);
     } else {
         inspect_scanned(r, false);
@@ -132,7 +132,7 @@ static void resource_leave(struct resource *r)
     resource_log(r, LOG_INFO, "leaving", "removed from the registry");
     r->leaving = true;
     agent_abandon(r, "the resource was removed from the registry; the branch was rolled back");
-    scan_request(r, true);
+    recovery_request_scan(r, true);
     r->scan.fresh = r->scan.clear = false;
 }
 
@@ -237,7 +237,7 @@ void resource_turn(struct resource *r)
 
 struct wire_resource resource_state(const struct resource *r)
 {
-    const struct recovery *v = &r->recovery;
+    const struct recovery_progress *v = &r->recovery;
     const char *error = r->problem[0] != '\0' ? r->problem : r->up ? NULL : r->error;
 
     if (r->leaving)

@@ -4,8 +4,9 @@
  *
  * Definitions arrive in WORK messages. If a new one is unusable, the resource stays open as it was. Otherwise
  * the agent opens the new one before it closes the old one, so that prepared branches can always be finished.
- * Unprepared work is rolled back, as if its connection had broken. A resource removed from the registry stays
- * open until no branch of this group is prepared in it, because nobody else would finish those branches. */
+ * Unprepared branches are rolled back, as if their connections had broken. A resource removed from the registry
+ * stays open until no branch of this group is prepared in it, because nobody else would finish those branches.
+ */
 #ifndef ASSENT_RESOURCE_H
 #define ASSENT_RESOURCE_H
 
@@ -46,12 +47,12 @@ struct resource {
     char error[TEXT_LIMIT + 1];   /* why the resource is down */
     char problem[TEXT_LIMIT + 1]; /* what is wrong with the resource's definition; "" if nothing */
     uint64_t definition;          /* identifies the registry's newest definition; 0: none yet */
-    struct branch_share share;    /* the resource's part of the table of branches */
+    struct branch_quota quota;    /* the resource's quota of the table of branches */
     unsigned asked;               /* applications' FINISH_STATUS requests under way */
     unsigned waits_failures;      /* consecutive failures to read the resource's lock waits */
     uint64_t waits_retry_ms;      /* after failures, the earliest time to read the lock waits again */
     struct resource_scan scan;
-    struct recovery recovery;
+    struct recovery_progress recovery;
     struct resource_stats stats;
 };
 

@@ -10,28 +10,28 @@
 
 /* Accepts a connection only from a known client's key. Removing a client closes its connections too, so every
  * message comes from a known client. */
-static bool statements_accept(void *ctx, const uint8_t key[KEY_SIZE])
+static bool server_accept(void *ctx, const uint8_t key[KEY_SIZE])
 {
-    const struct statements *s = ctx;
+    const struct agent_server *s = ctx;
 
-    return clients_name(&s->agent->clients, key) != NULL;
+    return agent_auth_client_name(&s->agent->clients, key) != NULL;
 }
 
-static bool statements_unknown_key(void *ctx, const uint8_t key[KEY_SIZE])
+static bool server_unknown_key(void *ctx, const uint8_t key[KEY_SIZE])
 {
-    struct statements *s = ctx;
+    struct agent_server *s = ctx;
 
     s->who = NULL;
     s->key = key;
-    statements_denied(s, "handshake", NULL,
-                      "this key is not a client's; an operator can add it: txadmin key add");
+    agent_exec_log_denial(s, "handshake", NULL,
+                          "this key is not a client's; an operator can add it: txadmin key add");
     s->key = NULL;
     return true;
 }
 
 /* Reading requests */
 
-static void statements_malformed(struct statements *s, const char *why)
+static void server_malformed(struct agent_server *s, const char *why)
 {
     if (!log_limiter_allows(&s->malformed, agent_now(s->agent)))
         return;
@@ -39,64 +39,64 @@ static void statements_malformed(struct statements *s, const char *why)
     s->malformed.left_out = 0;
 }
 
-static void statements_message(struct statements *s, const struct channel_message *in)
+static void server_message(struct agent_server *s, const struct channel_message *in)
 {
     struct wire_message m;
     struct tx_error e = {0};
 
     if (wire_decode(&m, in->data, in->len, s->scratch, &e) != TX_OK) {
         if (!wire_is_newer(in->data, in->len))
-            statements_malformed(s, e.msg);
-        statements_error(s, &in->origin, TX_EPROTO, e.msg);
+            server_malformed(s, e.msg);
+        agent_exec_send_error(s, &in->origin, TX_EPROTO, e.msg);
     } else if (m.type == WIRE_EXEC || m.type == WIRE_EXEC_BINARY) {
         s->binary = m.type == WIRE_EXEC_BINARY;
-        statements_exec(s, &m.exec, &in->origin);
+        agent_exec_statement(s, &m.exec, &in->origin);
     } else if (m.type == WIRE_FINISH) {
-        statements_finish(s, &m.finish, &in->origin);
+        agent_exec_finish(s, &m.finish, &in->origin);
     } else {
-        statements_error(s, &in->origin, TX_EPROTO,
-                         "an agent takes statements; send this request to a coordinator");
+        agent_exec_send_error(s, &in->origin, TX_EPROTO,
+                              "an agent takes statements; send this request to a coordinator");
     }
 }
 
 /* Executes a statement whose chunks have all arrived, or repeats its reply. Returns false if chunks are
  * missing.
  */
-static bool statements_run(struct statements *s, const char *owner, const struct chunk_key *key,
-                           const struct reply_to *from)
+static bool server_run_chunked(struct agent_server *s, const char *owner, const struct chunk_key *key,
+                               const struct reply_to *from)
 {
     struct channel_message whole = {
         .data = chunk_store_take(&s->chunk_store, owner, key), .len = key->total, .origin = *from};
     struct agent_branch *branch;
 
     if (whole.data != NULL) {
-        statements_message(s, &whole);
+        server_message(s, &whole);
         free(whole.data);
         return true;
     }
-    branch = branches_find(&s->agent->branches, &key->id, key->branch);
-    if (branch == NULL || statements_check_owner(s, branch, NULL) != TX_OK ||
-        !statements_is_repeated(branch, key->number))
+    branch = branch_table_find(&s->agent->branches, &key->id, key->branch);
+    if (branch == NULL || agent_exec_check_owner(s, branch, NULL) != TX_OK ||
+        !agent_exec_is_repeated(branch, key->number))
         return false;
     branch->touched_ms = agent_now(s->agent);
-    statements_repeat(s, branch, from);
+    agent_exec_repeat_reply(s, branch, from);
     return true;
 }
 
-static void statements_chunk(struct statements *s, struct wire_chunk *p, const struct reply_to *from)
+static void server_chunk(struct agent_server *s, struct wire_chunk *p, const struct reply_to *from)
 {
     const char *owner = s->who != NULL ? s->who : "";
     uint64_t now = agent_now(s->agent);
 
-    if (p->kind == CHUNK_PUT || (p->kind == CHUNK_RUN && !statements_run(s, owner, &p->key, from))) {
+    if (p->kind == CHUNK_PUT || (p->kind == CHUNK_RUN && !server_run_chunked(s, owner, &p->key, from))) {
         *p = chunk_store_put(&s->chunk_store, owner, p, now);
-        statements_send_chunk(s, from, p);
+        agent_exec_send_chunk(s, from, p);
     } else if (p->kind == CHUNK_GET && chunk_store_get(&s->chunk_store, owner, p, now)) {
-        statements_send_chunk(s, from, p);
+        agent_exec_send_chunk(s, from, p);
     } else if (p->kind == CHUNK_GET) {
-        statements_rows_error(s, from, TX_EREFUSED,
-                              "the statement was executed, but the agent no longer has its rows: it was "
-                              "restarted, or the connection was down for too long; roll back");
+        agent_exec_send_rows_error(s, from, TX_EREFUSED,
+                                   "the statement was executed, but the agent no longer has its rows: it was "
+                                   "restarted, or the connection was down for too long; roll back");
     } else if (p->kind == CHUNK_DROP) {
         chunk_store_drop(&s->chunk_store, owner, &p->key);
     }
@@ -104,25 +104,25 @@ static void statements_chunk(struct statements *s, struct wire_chunk *p, const s
 
 /* Reads requests, but returns to the loop after each chunk of a large message. Otherwise a fast client could
  * keep the agent from serving the databases. */
-static void statements_readable(uv_poll_t *handle, int status, int events)
+static void server_readable(uv_poll_t *handle, int status, int events)
 {
-    struct statements *s = handle->data;
+    struct agent_server *s = handle->data;
     struct channel_message in;
     struct wire_chunk chunk;
-    bool is_part = false;
+    bool is_chunk = false;
 
     (void)status;
     (void)events;
-    while (!is_part && s->listening && channel_receive(&s->channel, &in) == 1) {
+    while (!is_chunk && s->listening && channel_receive(&s->channel, &in) == 1) {
         s->key = in.key;
-        s->who = in.key != NULL ? clients_name(&s->agent->clients, in.key) : NULL;
+        s->who = in.key != NULL ? agent_auth_client_name(&s->agent->clients, in.key) : NULL;
         if (in.key == NULL || s->who != NULL) {
             in.origin.version = wire_answer_version(in.data, in.len);
-            is_part = chunk_decode(&chunk, in.data, in.len);
-            if (is_part)
-                statements_chunk(s, &chunk, &in.origin);
+            is_chunk = chunk_decode(&chunk, in.data, in.len);
+            if (is_chunk)
+                server_chunk(s, &chunk, &in.origin);
             else
-                statements_message(s, &in);
+                server_message(s, &in);
         }
         s->key = NULL;
         s->who = NULL;
@@ -132,30 +132,30 @@ static void statements_readable(uv_poll_t *handle, int status, int events)
 
 /* Opening and closing */
 
-void statements_begin(struct statements *s)
+void agent_server_begin(struct agent_server *s)
 {
     if (s->listening)
-        uv_poll_start(&s->poll, UV_READABLE, statements_readable);
+        uv_poll_start(&s->poll, UV_READABLE, server_readable);
 }
 
-void statements_drop(struct statements *s, const uint8_t key[KEY_SIZE])
+void agent_server_drop(struct agent_server *s, const uint8_t key[KEY_SIZE])
 {
     if (s->listening)
         channel_drop(&s->channel, key);
 }
 
-static const struct channel_security *statements_security(struct statements *s)
+static const struct channel_security *server_security(struct agent_server *s)
 {
     const struct security *own = s->agent->options.security;
 
     if (own == NULL || own->insecure)
         return NULL;
     s->security = (struct channel_security){
-        .self = &own->self, .accept = statements_accept, .refused = statements_unknown_key, .ctx = s};
+        .self = &own->self, .accept = server_accept, .refused = server_unknown_key, .ctx = s};
     return &s->security;
 }
 
-int statements_open(struct statements *s, struct agent *a, const char *address, struct tx_error *e)
+int agent_server_open(struct agent_server *s, struct agent *a, const char *address, struct tx_error *e)
 {
     const struct channel_security *security;
     int rc;
@@ -171,7 +171,7 @@ int statements_open(struct statements *s, struct agent *a, const char *address, 
     s->values = malloc(VALUE_LIMIT * sizeof *s->values);
     if (s->scratch == NULL || s->values == NULL)
         return err_set(e, TX_ENOMEM, "no memory for messages");
-    security = statements_security(s);
+    security = server_security(s);
     rc = channel_listen(&s->channel, address, ROWS_LIMIT, security, e);
     if (rc != TX_OK)
         return err_wrap(e, rc, "listen");
@@ -180,11 +180,11 @@ int statements_open(struct statements *s, struct agent *a, const char *address, 
     s->poll.data = s->expiry.data = s;
     s->listening = true;
     if (security == NULL)
-        statements_begin(s);
+        agent_server_begin(s);
     return TX_OK;
 }
 
-void statements_close(struct statements *s)
+void agent_server_close(struct agent_server *s)
 {
     if (!s->listening)
         return;
@@ -194,7 +194,7 @@ void statements_close(struct statements *s)
     channel_close(&s->channel);
 }
 
-void statements_release(struct statements *s)
+void agent_server_release(struct agent_server *s)
 {
     buf_release(&s->out);
     chunk_store_expire(&s->chunk_store, UINT64_MAX);

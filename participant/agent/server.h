@@ -16,7 +16,7 @@
 
 struct agent;
 
-struct statements {
+struct agent_server {
     struct agent *agent;
     struct channel channel;
     struct channel_security security;
@@ -24,7 +24,7 @@ struct statements {
     struct chunk_store chunk_store;
     uv_timer_t expiry; /* runs while the chunk store holds messages, to drop idle ones */
     bool listening;
-    uint64_t opened_ms; /* when statements_open() was called */
+    uint64_t opened_ms; /* when agent_server_open() was called */
     /* The key and the name of the client whose message is being handled. NULL: the message came in clear text,
      * or the request comes from this program itself. */
     const uint8_t *key;
@@ -38,12 +38,12 @@ struct statements {
 };
 
 /* Listens on `address`, unless that is NULL. Errors: TX_EINVAL, TX_EIO, TX_ENOMEM. */
-int statements_open(struct statements *s, struct agent *a, const char *address, struct tx_error *e);
+int agent_server_open(struct agent_server *s, struct agent *a, const char *address, struct tx_error *e);
 /* Starts to read requests. Call it when the clients' keys are known; further calls do no harm. */
-void statements_begin(struct statements *s);
+void agent_server_begin(struct agent_server *s);
 /* Closes the connections of a client that has been removed. */
-void statements_drop(struct statements *s, const uint8_t key[KEY_SIZE]);
-void statements_close(struct statements *s);
-void statements_release(struct statements *s);
+void agent_server_drop(struct agent_server *s, const uint8_t key[KEY_SIZE]);
+void agent_server_close(struct agent_server *s);
+void agent_server_release(struct agent_server *s);
 
 #endif

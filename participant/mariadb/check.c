@@ -67,10 +67,10 @@ static void check_start(struct maria_job *job, struct maria_conn *c)
     struct maria_check *t = (struct maria_check *)job;
     char insert[XA_RECEIPT_SQL_SIZE], receipt[XA_RECEIPT_SQL_SIZE + sizeof XA_WHILE_IN_BRANCH + 32];
     char xa[CHECK_STATEMENTS][XA_XID_SQL_SIZE + 16], xid[XA_XID_SQL_SIZE];
-    static const char *const verbs[CHECK_STATEMENTS] = {[MARIA_CHECK_IN_START] = "START",
-                                                        [MARIA_CHECK_IN_END] = "END",
-                                                        [MARIA_CHECK_IN_PREPARE] = "PREPARE",
-                                                        [MARIA_CHECK_IN_ROLLBACK] = "ROLLBACK"};
+    static const char *const commands[CHECK_STATEMENTS] = {[MARIA_CHECK_IN_START] = "START",
+                                                           [MARIA_CHECK_IN_END] = "END",
+                                                           [MARIA_CHECK_IN_PREPARE] = "PREPARE",
+                                                           [MARIA_CHECK_IN_ROLLBACK] = "ROLLBACK"};
     const char *sql[CHECK_STATEMENTS] = {[MARIA_CHECK_IN_SERVER] =
                                              "SELECT VERSION(), DATABASE(), CURRENT_USER(), " MARIADB_FORCES_LOG
                                              " AND " MARIADB_FORCES_BINLOG,
@@ -86,9 +86,9 @@ static void check_start(struct maria_job *job, struct maria_conn *c)
     snprintf(receipt, sizeof receipt, "BEGIN NOT ATOMIC " XA_WHILE_IN_BRANCH "%s; END", insert);
     rm_mariadb_xid(t->gid, xid);
     for (int i = 0; i < CHECK_STATEMENTS; i++) {
-        if (verbs[i] == NULL)
+        if (commands[i] == NULL)
             continue;
-        snprintf(xa[i], sizeof xa[i], "XA %s %s", verbs[i], xid);
+        snprintf(xa[i], sizeof xa[i], "XA %s %s", commands[i], xid);
         sql[i] = xa[i];
     }
     rm_mariadb_send(c, sql, CHECK_STATEMENTS, true);

@@ -2,8 +2,8 @@
  * driver.h.
  *
  * A prepared branch keeps its connection, which is parked. If the connection breaks, the branch stays prepared.
- * A new work waits while all unreserved connections are parked. Finishing a branch never waits for a work: a
- * parked branch is finished on its own connection, and others on the reserved ones. */
+ * A new branch waits while all unreserved connections are parked. Finishing a branch never waits for a running
+ * one: a parked branch is finished on its own connection, and others on the reserved ones. */
 #include <assert.h>
 #include <inttypes.h>
 #include <netinet/in.h>
@@ -140,7 +140,7 @@ bool rm_mariadb_counters(const struct maria_reply *reply, unsigned i, struct mar
 }
 
 /* Checks the settings and privileges of a new session. Ends with rm_conn_ready() or rm_conn_lost(). */
-static void rm_mariadb_session_begin(struct maria_conn *c)
+static void maria_session_begin(struct maria_conn *c)
 {
     const char *sql[SESSION_STATEMENTS];
 
@@ -170,7 +170,7 @@ static void maria_connect_replied(struct maria_job *job, struct maria_conn *c, c
     (void)job;
     (void)reply;
     maria_conn_keep_alive(c);
-    rm_mariadb_session_begin(c);
+    maria_session_begin(c);
 }
 
 static bool maria_conn_verifies(const struct maria_settings *s)
@@ -186,7 +186,7 @@ static void maria_conn_options(MYSQL *my, const struct maria_settings *s)
     mysql_options(my, MYSQL_SET_CHARSET_NAME, "utf8mb4");
     mysql_options(my, MYSQL_OPT_RECONNECT, &no);
     mysql_options(my, MYSQL_OPT_LOCAL_INFILE, &(unsigned){0});
-    rm_mariadb_result_limit_limit(my);
+    rm_mariadb_result_limit_set(my);
     mysql_options4(my, MYSQL_OPT_CONNECT_ATTR_ADD, "program_name", "txagentd");
     if (s->unix_socket != NULL)
         mysql_options(my, MYSQL_OPT_PROTOCOL, &(unsigned){MYSQL_PROTOCOL_SOCKET});

@@ -11,9 +11,9 @@
 /* Callbacks for the connection pool */
 
 /* The pool should open one connection for each waiting job. */
-static unsigned rm_mariadb_wanted(struct rm_pool *p, unsigned works)
+static unsigned rm_mariadb_wanted(struct rm_pool *p, unsigned branches)
 {
-    return works + p->queue.n_finishing;
+    return branches + p->queue.n_short;
 }
 
 static void rm_mariadb_destroy(struct rm_pool *p)
@@ -69,11 +69,11 @@ const struct rm_ops rm_mariadb_ops = {
     .begin = rm_mariadb_branch_begin,
     .exec = rm_mariadb_branch_exec,
     .prepare = rm_mariadb_branch_prepare,
-    .prove = rm_mariadb_branch_prove,
+    .get_evidence = rm_mariadb_branch_get_evidence,
     .one_phase = rm_mariadb_branch_one_phase,
     .abandon = rm_mariadb_branch_abandon,
     .end = rm_mariadb_branch_end,
-    .look = rm_mariadb_find_prepared,
+    .find_prepared = rm_mariadb_find_prepared,
     .commit = rm_mariadb_commit,
     .rollback = rm_mariadb_rollback,
     .status = rm_mariadb_status,
@@ -81,9 +81,9 @@ const struct rm_ops rm_mariadb_ops = {
     .committed = rm_mariadb_committed,
     .inspect = rm_mariadb_inspect,
     .diagnose = rm_mariadb_diagnose,
-    .test = rm_mariadb_check_setup,
+    .check_setup = rm_mariadb_check_setup,
     .identify = rm_mariadb_identify,
-    .lineage = rm_mariadb_lineage,
+    .lineage = rm_mariadb_check_lineage,
     .waits = rm_mariadb_waits,
-    .point = rm_mariadb_restore_point,
+    .restore_point = rm_mariadb_restore_point,
 };

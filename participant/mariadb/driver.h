@@ -45,8 +45,8 @@ enum {
     MARIA_WAIT_TIMEOUT_MS = 10000, /* how long a branch waits for a connection */
     MARIA_PRUNE_MS = 60000,        /* time between two searches for old receipts */
     MARIA_PRUNE_BATCH = 500,
-    MARIA_EVIDENCE = 5, /* number of statements in rm_mariadb_traces_sql() */
-    MARIA_EVIDENCE_SIZE = 512,
+    MARIA_TRACES = 5, /* number of statements in rm_mariadb_traces_sql() */
+    MARIA_TRACES_SQL_SIZE = 512,
     MARIA_VERSION_MIN = 100600,
 };
 
@@ -260,8 +260,8 @@ struct maria_traces {
 #define MARIA_PAUSE_SQL "DO SLEEP(0.02)"
 
 struct maria_traces_sql {
-    char receipt[MARIA_EVIDENCE_SIZE], committed[MARIA_EVIDENCE_SIZE];
-    const char *sql[MARIA_EVIDENCE];
+    char receipt[MARIA_TRACES_SQL_SIZE], committed[MARIA_TRACES_SQL_SIZE];
+    const char *sql[MARIA_TRACES];
 };
 
 /* Builds the statements that fill a struct maria_traces. Their order guarantees that a branch that is not
@@ -292,7 +292,7 @@ void rm_mariadb_prune(struct rm_pool *pool);
 /* Large rows: query.c */
 
 /* Limits what the library reads into memory. Must be called before it connects. */
-void rm_mariadb_result_limit_limit(MYSQL *my);
+void rm_mariadb_result_limit_set(MYSQL *my);
 /* Whether the client library's buffer has grown for a large row. Only closing the connection frees it. */
 bool rm_mariadb_result_limit_has_large_buffer(const struct maria_conn *c);
 /* Whether the agent is too short of memory to go on reading a result of this size. */
@@ -302,19 +302,20 @@ bool rm_mariadb_result_limit_fills_memory(struct maria_conn *c, size_t bytes);
 
 struct rm_branch *rm_mariadb_branch_begin(struct rm *rm, const char *gid,
                                           void (*lost)(void *arg, const char *why), void *arg);
-int rm_mariadb_branch_exec(struct rm_branch *work, const struct rm_statement *s, rm_rows_cb done, void *arg,
+int rm_mariadb_branch_exec(struct rm_branch *branch, const struct rm_statement *s, rm_rows_cb done, void *arg,
                            struct tx_error *e);
-void rm_mariadb_branch_prepare(struct rm_branch *work, const char *gid, rm_answer_cb done, void *arg);
-void rm_mariadb_branch_prove(struct rm_branch *work, rm_answer_cb done, void *arg);
-void rm_mariadb_branch_one_phase(struct rm_branch *work, rm_answer_cb done, void *arg);
-void rm_mariadb_branch_abandon(struct rm_branch *work, rm_answer_cb done, void *arg);
-void rm_mariadb_branch_end(struct rm_branch *work);
-/* Returns the id of the work's session, or 0 if it never had one. Also stores the server's start time. */
-uint64_t rm_mariadb_branch_thread(const struct rm_branch *work, uint64_t *server_since);
+void rm_mariadb_branch_prepare(struct rm_branch *branch, const char *gid, rm_answer_cb done, void *arg);
+void rm_mariadb_branch_get_evidence(struct rm_branch *branch, rm_answer_cb done, void *arg);
+void rm_mariadb_branch_one_phase(struct rm_branch *branch, rm_answer_cb done, void *arg);
+void rm_mariadb_branch_abandon(struct rm_branch *branch, rm_answer_cb done, void *arg);
+void rm_mariadb_branch_end(struct rm_branch *branch);
+/* Returns the id of the branch's session, or 0 if it never had one. Also stores the server's start time. */
+uint64_t rm_mariadb_branch_thread(const struct rm_branch *branch, uint64_t *server_since);
 
-void rm_mariadb_find_prepared(struct rm *rm, const struct rm_look *l, rm_answer_cb done, void *arg);
-void rm_mariadb_commit(struct rm *rm, const struct rm_finish *f, rm_answer_cb done, void *arg);
-void rm_mariadb_rollback(struct rm *rm, const struct rm_finish *f, rm_answer_cb done, void *arg);
+void rm_mariadb_find_prepared(struct rm *rm, const struct rm_find_request *request, rm_answer_cb done,
+                              void *arg);
+void rm_mariadb_commit(struct rm *rm, const struct rm_prepared *what, rm_answer_cb done, void *arg);
+void rm_mariadb_rollback(struct rm *rm, const struct rm_prepared *what, rm_answer_cb done, void *arg);
 void rm_mariadb_status(struct rm *rm, const char *evidence, rm_answer_cb done, void *arg);
 
 void rm_mariadb_list(struct rm *rm, const char *prefix, const char *after, unsigned limit, rm_list_cb done,
@@ -325,7 +326,7 @@ void rm_mariadb_diagnose(struct rm *rm, const char *prefix, rm_json_cb done, voi
 void rm_mariadb_waits(struct rm *rm, rm_json_cb done, void *arg);
 void rm_mariadb_check_setup(struct rm *rm, const char *gid, rm_json_cb done, void *arg);
 
-void rm_mariadb_lineage(struct rm *rm, const struct rm_lineage *question, rm_lineage_cb done, void *arg);
+void rm_mariadb_check_lineage(struct rm *rm, const struct rm_lineage *question, rm_lineage_cb done, void *arg);
 void rm_mariadb_identify(struct rm *rm, rm_text_cb done, void *arg);
 
 #endif

@@ -21,12 +21,12 @@ enum { INSPECT_BRANCHES = 256, INSPECT_NAMED = 10, INSPECT_LIST_SIZE = 2048, INS
  * InnoDB refreshes them only if nobody has read them for 100 ms. In stale tables a holder may be long gone, and
  * its session in another transaction. So a query runs in a transaction, contains a new number, and looks for
  * its own text in those tables. */
-#define MARIA_LOOK_BEGIN "START TRANSACTION WITH CONSISTENT SNAPSHOT"
+#define MARIA_FRESH_BEGIN "START TRANSACTION WITH CONSISTENT SNAPSHOT"
 /* An expression for a query between the other two statements. It is a printf format that takes the number. */
 #define MARIA_IS_FRESH                                                                                \
     "EXISTS (SELECT 1 FROM information_schema.INNODB_TRX WHERE trx_mysql_thread_id = CONNECTION_ID()" \
     " AND LOCATE('look %" PRIu64 "', trx_query) > 0)"
-#define MARIA_LOOK_END "COMMIT AND NO CHAIN NO RELEASE"
+#define MARIA_FRESH_END "COMMIT AND NO CHAIN NO RELEASE"
 
 /* A condition for a row t of INNODB_TRX and its row p in the process list, which is never stale: the wait began
  * during the session's present statement. The server rounds the wait's start down to a second, and gives it in
@@ -90,7 +90,7 @@ static void branch_dropped(struct rm_job *job, int code, const char *text)
 static void branch_start(struct maria_job *job, struct maria_conn *c)
 {
     struct maria_inspect *i = (struct maria_inspect *)job;
-    const char *sql[MARIA_EVIDENCE + 2];
+    const char *sql[MARIA_TRACES + 2];
     char key[XA_KEY_SQL_SIZE], since[256];
     struct maria_traces_sql q;
 
@@ -103,9 +103,9 @@ static void branch_start(struct maria_job *job, struct maria_conn *c)
         "SELECT DATE_FORMAT(CONVERT_TZ(at, @@time_zone, '+00:00'), '%%Y-%%m-%%dT%%T.%%fZ') FROM assent.receipt"
         " WHERE gid = %s",
         key);
-    sql[MARIA_EVIDENCE] = sql[1]; /* repeats the statement that selects READ UNCOMMITTED */
-    sql[MARIA_EVIDENCE + 1] = since;
-    rm_mariadb_send(c, sql, MARIA_EVIDENCE + 2, false);
+    sql[MARIA_TRACES] = sql[1]; /* repeats the statement that selects READ UNCOMMITTED */
+    sql[MARIA_TRACES + 1] = since;
+    rm_mariadb_send(c, sql, MARIA_TRACES + 2, false);
 }
 
 enum { WAITING_BEGIN, WAITING_IS_FRESH, WAITING_END, WAITING_ROWS, WAITING_STATEMENTS };
@@ -114,7 +114,7 @@ enum { WAITING_BEGIN, WAITING_IS_FRESH, WAITING_END, WAITING_ROWS, WAITING_STATE
 static void branch_ask_waiting(struct maria_inspect *i, uint64_t thread)
 {
     char fresh[sizeof MARIA_IS_FRESH + 32], sql[1024];
-    const char *const batch[WAITING_STATEMENTS] = {MARIA_LOOK_BEGIN, fresh, MARIA_LOOK_END, sql};
+    const char *const batch[WAITING_STATEMENTS] = {MARIA_FRESH_BEGIN, fresh, MARIA_FRESH_END, sql};
 
     snprintf(fresh, sizeof fresh, "SELECT " MARIA_IS_FRESH, uv_hrtime());
     snprintf(
@@ -134,11 +134,11 @@ static void branch_ask_waiting(struct maria_inspect *i, uint64_t thread)
 
 static void branch_known(struct maria_inspect *i, const struct maria_reply *reply)
 {
-    const char *at = rm_mariadb_value(reply, MARIA_EVIDENCE + 1, 0);
+    const char *at = rm_mariadb_value(reply, MARIA_TRACES + 1, 0);
     struct maria_traces v;
     char error[TEXT_LIMIT + 1];
 
-    if (!rm_mariadb_traces(i->conn, reply, MARIA_EVIDENCE - 1, i->name, &v)) {
+    if (!rm_mariadb_traces(i->conn, reply, MARIA_TRACES - 1, i->name, &v)) {
         rm_mariadb_error_text(rm_mariadb_failure(reply), error, sizeof error);
         inspect_end(i, error);
         return;
@@ -484,7 +484,7 @@ struct maria_waits {
     void *arg;
 };
 
-enum { LOOK_BEGIN, LOOK_SERVER, LOOK_END, LOOK_WAITS, LOOK_STATEMENTS };
+enum { WAITS_BEGIN, WAITS_SERVER, WAITS_END, WAITS_ROWS, WAITS_STATEMENTS };
 enum { SEEN_NAME, SEEN_STAMP, SEEN_IS_FRESH };
 
 /* Identifies the server. Servers in containers can share names and paths, so the query adds the end of a UUID:
@@ -531,13 +531,13 @@ static void maria_waits_add_branches(cJSON *answer, const struct rm_pool *pool)
 
 static cJSON *maria_waits_read(const struct maria_conn *c, const struct maria_reply *reply)
 {
-    cJSON *answer = rm_waits_new(rm_mariadb_text(reply, LOOK_SERVER, SEEN_NAME));
-    bool is_fresh = rm_mariadb_is_true(reply, LOOK_SERVER, SEEN_IS_FRESH);
+    cJSON *answer = rm_waits_new(rm_mariadb_text(reply, WAITS_SERVER, SEEN_NAME));
+    bool is_fresh = rm_mariadb_is_true(reply, WAITS_SERVER, SEEN_IS_FRESH);
     MYSQL_ROW row;
 
-    rm_waits_add_stamp(answer, 0, strtoull(rm_mariadb_text(reply, LOOK_SERVER, SEEN_STAMP), NULL, 10));
+    rm_waits_add_stamp(answer, 0, strtoull(rm_mariadb_text(reply, WAITS_SERVER, SEEN_STAMP), NULL, 10));
     maria_waits_add_branches(answer, c->base.pool);
-    while (is_fresh && (row = mysql_fetch_row(reply->results[LOOK_WAITS].rows)) != NULL)
+    while (is_fresh && (row = mysql_fetch_row(reply->results[WAITS_ROWS].rows)) != NULL)
         rm_waits_add(answer, (const char *const *)row);
     return answer;
 }
@@ -545,20 +545,20 @@ static cJSON *maria_waits_read(const struct maria_conn *c, const struct maria_re
 static void maria_waits_start(struct maria_job *job, struct maria_conn *c)
 {
     char server[sizeof MARIA_SERVER_SQL + 20];
-    const char *const sql[LOOK_STATEMENTS] = {[LOOK_BEGIN] = MARIA_LOOK_BEGIN,
-                                              [LOOK_SERVER] = server,
-                                              [LOOK_END] = MARIA_LOOK_END,
-                                              [LOOK_WAITS] = maria_waits_sql};
+    const char *const sql[WAITS_STATEMENTS] = {[WAITS_BEGIN] = MARIA_FRESH_BEGIN,
+                                               [WAITS_SERVER] = server,
+                                               [WAITS_END] = MARIA_FRESH_END,
+                                               [WAITS_ROWS] = maria_waits_sql};
 
     (void)job;
     snprintf(server, sizeof server, MARIA_SERVER_SQL, uv_hrtime());
-    rm_mariadb_send(c, sql, LOOK_STATEMENTS, true);
+    rm_mariadb_send(c, sql, WAITS_STATEMENTS, true);
 }
 
 static void maria_waits_replied(struct maria_job *job, struct maria_conn *c, const struct maria_reply *reply)
 {
     struct maria_waits *w = (struct maria_waits *)job;
-    bool is_done = rm_mariadb_all_done(reply, LOOK_STATEMENTS);
+    bool is_done = rm_mariadb_all_done(reply, WAITS_STATEMENTS);
     char error[TEXT_LIMIT + 1] = "out of memory";
     cJSON *answer = is_done ? maria_waits_read(c, reply) : NULL;
 

@@ -90,7 +90,7 @@ static void maria_lineage_dropped(struct rm_job *job, int code, const char *text
     free(l);
 }
 
-void rm_mariadb_lineage(struct rm *rm, const struct rm_lineage *question, rm_lineage_cb done, void *arg)
+void rm_mariadb_check_lineage(struct rm *rm, const struct rm_lineage *question, rm_lineage_cb done, void *arg)
 {
     struct maria_lineage *l = memory_require(1, sizeof *l, "an inquiry");
 

@@ -30,7 +30,7 @@ struct maria_list {
     unsigned limit;
     char prefix[GID_SIZE], after[GID_SIZE];
     struct list_entry *entries;
-    size_t n, looked; /* receipts are read for the first `looked` of the `n` entries */
+    size_t n, n_read; /* receipts are read for the first `n_read` of the `n` entries */
     bool receipts;    /* the query for the receipts has been sent */
 };
 
@@ -45,7 +45,7 @@ static void maria_list_count(struct rm_list *list, uint64_t age_ms)
 /* Fills in the page and the totals. `found` has room for the page. */
 static void maria_list_fill(const struct maria_list *l, struct rm_found *found, struct rm_list *list)
 {
-    for (size_t i = 0; i < l->looked; i++) {
+    for (size_t i = 0; i < l->n_read; i++) {
         const struct list_entry *entry = &l->entries[i];
 
         if (!entry->written && !entry->listed)
@@ -55,13 +55,13 @@ static void maria_list_fill(const struct maria_list *l, struct rm_found *found, 
             found[list->n++] =
                 (struct rm_found){entry->gid, entry->age_ms, entry->written ? entry->evidence : NULL};
     }
-    list->total += (uint32_t)(l->n - l->looked);
-    list->in_doubt += (uint32_t)(l->n - l->looked);
+    list->total += (uint32_t)(l->n - l->n_read);
+    list->in_doubt += (uint32_t)(l->n - l->n_read);
 }
 
 static void maria_list_end(struct maria_list *l, bool good)
 {
-    struct rm_found *found = good ? calloc(l->looked + 1, sizeof *found) : NULL;
+    struct rm_found *found = good ? calloc(l->n_read + 1, sizeof *found) : NULL;
     struct rm_list list = {.found = found, .n = found == NULL ? -1 : 0};
 
     if (found != NULL)
@@ -111,7 +111,7 @@ static bool maria_list_take(struct maria_list *l, MYSQL_RES *rows)
             memcpy(l->entries[l->n++].gid, gid, sizeof gid);
     }
     qsort(l->entries, l->n, sizeof *l->entries, maria_list_compare);
-    l->looked = l->n < l->limit + LIST_SPARE ? l->n : l->limit + LIST_SPARE;
+    l->n_read = l->n < l->limit + LIST_SPARE ? l->n : l->limit + LIST_SPARE;
     return true;
 }
 
@@ -126,7 +126,7 @@ static void maria_list_ask_receipts(struct maria_list *l)
         "SELECT gid, thread, CAST((UNIX_TIMESTAMP(NOW(3)) - UNIX_TIMESTAMP(at)) * 1000 AS "
         "INTEGER) FROM assent.receipt WHERE gid IN (''";
     buf_put_bytes(&sql, select, sizeof select - 1);
-    for (size_t i = 0; i < l->looked; i++) {
+    for (size_t i = 0; i < l->n_read; i++) {
         rm_mariadb_key(l->entries[i].gid, key);
         buf_put_bytes(&sql, ",", 1);
         buf_put_bytes(&sql, key, strlen(key));
@@ -147,7 +147,7 @@ static struct list_entry *maria_list_find(struct maria_list *l, const char *gid)
     struct list_entry key;
 
     snprintf(key.gid, sizeof key.gid, "%s", gid);
-    return bsearch(&key, l->entries, l->looked, sizeof key, maria_list_compare);
+    return bsearch(&key, l->entries, l->n_read, sizeof key, maria_list_compare);
 }
 
 static void maria_list_take_receipts(struct maria_list *l, MYSQL_RES *rows)

@@ -35,7 +35,7 @@ static void *bind_alloc(size_t n, size_t size)
     return memory_require(n + 1, size, "a statement");
 }
 
-static void rm_mariadb_bind_release(struct maria_bind *b)
+static void bind_release(struct maria_bind *b)
 {
     for (unsigned i = 0; b->big != NULL && i < b->n; i++)
         free(b->big[i]);
@@ -50,7 +50,7 @@ static void rm_mariadb_bind_release(struct maria_bind *b)
 
 static void bind_make(struct maria_bind *b, unsigned n)
 {
-    rm_mariadb_bind_release(b);
+    bind_release(b);
     b->n = n;
     b->binds = bind_alloc(n, sizeof *b->binds);
     b->lengths = bind_alloc(n, sizeof *b->lengths);
@@ -101,7 +101,7 @@ static bool bind_float(MYSQL_BIND *bind, const char *text, char room[BIND_ROOM])
 
 /* Binds a prepared statement's parameters by their types. Strings are borrowed from `s`. TX_ESTATEMENT: the
  * server has no type that holds a value. */
-static int rm_mariadb_bind_values(struct maria_bind *b, const struct rm_statement *s, struct tx_error *e)
+static int bind_values(struct maria_bind *b, const struct rm_statement *s, struct tx_error *e)
 {
     bind_make(b, (unsigned)s->n_values);
     if (s->types != NULL)
@@ -128,7 +128,7 @@ static int rm_mariadb_bind_values(struct maria_bind *b, const struct rm_statemen
 }
 
 /* Binds a prepared statement's result columns, which are fetched as strings. */
-static void rm_mariadb_bind_columns(struct maria_bind *b, unsigned n)
+static void bind_columns(struct maria_bind *b, unsigned n)
 {
     bind_make(b, n);
     b->memory = bind_alloc(n, BIND_ROOM);
@@ -154,7 +154,7 @@ static bool bind_fetch_big(struct maria_bind *b, MYSQL_STMT *stmt, unsigned i)
 }
 
 /* Returns the row that was just fetched, borrowed until the next one. NULL: the statement has an error. */
-static const char *const *rm_mariadb_bind_row(struct maria_bind *b, MYSQL_STMT *stmt)
+static const char *const *bind_row(struct maria_bind *b, MYSQL_STMT *stmt)
 {
     for (unsigned i = 0; i < b->n; i++) {
         char *room = b->memory + (size_t)i * BIND_ROOM;
@@ -179,13 +179,13 @@ static const char *const *rm_mariadb_bind_row(struct maria_bind *b, MYSQL_STMT *
  * connection then. Its error code for that differs between versions, but the state of its buffer doesn't.
  */
 
-void rm_mariadb_result_limit_limit(MYSQL *my)
+void rm_mariadb_result_limit_set(MYSQL *my)
 {
     mysql_options(my, MYSQL_OPT_MAX_ALLOWED_PACKET, &(size_t){MARIA_ROW_MAX_BYTES});
 }
 
-/* Whether the connection broke because a row exceeded the size set by rm_mariadb_result_limit_limit(). */
-static bool rm_mariadb_result_limit_row_too_large(const struct maria_conn *c)
+/* Whether the connection broke because a row exceeded the size set by rm_mariadb_result_limit_set(). */
+static bool row_is_too_large(const struct maria_conn *c)
 {
     return c->my->net.error == NET_FULL;
 }
@@ -289,7 +289,7 @@ static void io_error(struct maria_conn *c, unsigned error, const char *text)
 
     r->error = error;
     snprintf(r->text, sizeof r->text, "%s", text);
-    c->base.broken = c->base.broken || mariadb_ends_session(error) || rm_mariadb_result_limit_row_too_large(c);
+    c->base.broken = c->base.broken || mariadb_ends_session(error) || row_is_too_large(c);
 }
 
 static void io_query_error(struct maria_conn *c)
@@ -430,7 +430,7 @@ static enum maria_op io_stmt_result(struct maria_conn *c)
         return mysql_stmt_more_results(c->stmt) ? MARIA_STMT_NEXT : MARIA_STMT_CLOSE;
     }
     io_columns(c, mysql_fetch_fields(names), mysql_num_fields(names));
-    rm_mariadb_bind_columns(&c->bind, mysql_num_fields(names));
+    bind_columns(&c->bind, mysql_num_fields(names));
     mysql_free_result(names);
     if (mysql_stmt_bind_result(c->stmt, c->bind.binds) != 0) {
         io_stmt_error(c);
@@ -456,7 +456,7 @@ static enum maria_op io_stmt_prepared(struct maria_conn *c)
         io_error(c, MARIADB_WRONG_ARGUMENTS, text);
         return MARIA_STMT_CLOSE;
     }
-    if (rm_mariadb_bind_values(&c->bind, s, &e) != TX_OK) {
+    if (bind_values(&c->bind, s, &e) != TX_OK) {
         io_error(c, MARIADB_WRONG_ARGUMENTS, e.msg);
         return MARIA_STMT_CLOSE;
     }
@@ -476,7 +476,7 @@ static enum maria_op io_stmt_fetched(struct maria_conn *c)
         io_stmt_error(c);
         return MARIA_STMT_CLOSE;
     }
-    row = rm_mariadb_bind_row(&c->bind, c->stmt);
+    row = bind_row(&c->bind, c->stmt);
     if (row == NULL) {
         io_stmt_error(c);
         return MARIA_STMT_CLOSE;
@@ -554,7 +554,7 @@ static void io_free_request(struct maria_conn *c)
     for (unsigned i = 0; i < c->request.n_sql; i++)
         free(c->request.sql[i]);
     memset(&c->request, 0, sizeof c->request);
-    rm_mariadb_bind_release(&c->bind);
+    bind_release(&c->bind);
 }
 
 /* Passes the complete reply to the job's replied(), which may send again, release the connection or close
@@ -578,7 +578,7 @@ static void io_broken(struct maria_conn *c)
 {
     char text[TEXT_LIMIT + 1];
 
-    if (rm_mariadb_result_limit_row_too_large(c)) {
+    if (row_is_too_large(c)) {
         rm_conn_close(&c->base, TX_ETOOBIG, RM_LARGE_ROW_TEXT);
         return;
     }

@@ -10,7 +10,7 @@
 #include "participant/mariadb/driver.h"
 
 /* The server's start time is computed from its uptime, and can be off by this many seconds. */
-enum { EVIDENCE_UPTIME_SLACK = 2 };
+enum { TRACES_UPTIME_SLACK = 2 };
 
 /* Traces: what the server knows of a branch
  *
@@ -46,7 +46,7 @@ static void traces_session(const struct maria_conn *c, const struct maria_reply 
     if (thread == NULL || at == NULL)
         return;
     v->thread = strtoull(thread, NULL, 10);
-    v->connected = user != NULL && strtoull(at, NULL, 10) + EVIDENCE_UPTIME_SLACK >= c->server_since;
+    v->connected = user != NULL && strtoull(at, NULL, 10) + TRACES_UPTIME_SLACK >= c->server_since;
     v->own = v->connected && strcmp(user, c->rm->user) == 0;
 }
 
@@ -93,7 +93,7 @@ void rm_mariadb_receipt_parse(const char *evidence, char key[EVIDENCE_LIMIT], ui
 
 /* Writes the xid (as SQL) of the branch that wrote the receipt with this key; "": the key is not from a commit
  * in one phase. */
-static void rm_mariadb_receipt_xid(const char *key, char xid[XA_XID_SQL_SIZE])
+static void receipt_xid(const char *key, char xid[XA_XID_SQL_SIZE])
 {
     unsigned char bytes[XA_KEY_SIZE];
     struct txid id;
@@ -153,13 +153,13 @@ static void maria_status_dropped(struct rm_job *job, int code, const char *text)
 static void maria_status_ask(struct maria_status *s)
 {
     struct maria_traces_sql q;
-    const char *batch[MARIA_EVIDENCE];
+    const char *batch[MARIA_TRACES];
 
     s->committing = false;
     rm_mariadb_traces_sql(&q, s->key);
     memcpy(batch, q.sql + 1, sizeof q.sql - sizeof *q.sql);
-    batch[MARIA_EVIDENCE - 1] = "SELECT UNIX_TIMESTAMP(at) FROM assent.receipt WHERE gid = ''";
-    rm_mariadb_send(s->conn, batch, MARIA_EVIDENCE, false);
+    batch[MARIA_TRACES - 1] = "SELECT UNIX_TIMESTAMP(at) FROM assent.receipt WHERE gid = ''";
+    rm_mariadb_send(s->conn, batch, MARIA_TRACES, false);
 }
 
 static void maria_status_start(struct maria_job *job, struct maria_conn *c)
@@ -185,10 +185,10 @@ static void maria_status_commit(struct maria_status *s)
 
 static void maria_status_known(struct maria_status *s, const struct maria_reply *reply)
 {
-    const char *cutoff = rm_mariadb_value(reply, MARIA_EVIDENCE - 1, 0);
+    const char *cutoff = rm_mariadb_value(reply, MARIA_TRACES - 1, 0);
     struct maria_traces v;
 
-    if (!rm_mariadb_traces(s->conn, reply, MARIA_EVIDENCE - 2, NULL, &v))
+    if (!rm_mariadb_traces(s->conn, reply, MARIA_TRACES - 2, NULL, &v))
         maria_status_end(s, RM_UNKNOWN, "its receipt cannot be read");
     else if (v.committed)
         maria_status_end(s, RM_DONE, NULL);
@@ -224,7 +224,7 @@ void rm_mariadb_status(struct rm *rm, const char *evidence, rm_answer_cb done, v
     s->job.base.dropped = maria_status_dropped;
     snprintf(s->evidence, sizeof s->evidence, "%s", evidence);
     rm_mariadb_receipt_parse(evidence, s->key, &s->written_at);
-    rm_mariadb_receipt_xid(s->key, s->xid);
+    receipt_xid(s->key, s->xid);
     rm_pool_submit(&maria_rm_of(rm)->pool, &s->job.base);
 }
 

@@ -65,7 +65,8 @@ static bool log_is_incomplete(const struct maria_reply *reply, char why[TEXT_LIM
     return *why != '\0';
 }
 
-static bool mark_answer(const struct maria_conn *c, const struct maria_reply *reply, rm_json_cb done, void *arg)
+static bool position_answer(const struct maria_conn *c, const struct maria_reply *reply, rm_json_cb done,
+                            void *arg)
 {
     char error[TEXT_LIMIT + 1], warning[2 * TEXT_LIMIT];
     cJSON *o;
@@ -116,7 +117,7 @@ static bool check_answer(const struct maria_conn *c, const struct maria_reply *r
     char why[TEXT_LIMIT + 1];
 
     if (*rm_mariadb_text(reply, POSITION_FILTERS, FILTERS_DO) == '\0' || log_is_incomplete(reply, why))
-        return mark_answer(c, reply, done, arg);
+        return position_answer(c, reply, done, arg);
     rm_mariadb_ask((struct rm *)c->rm, &probe, done, arg);
     return true;
 }
@@ -125,7 +126,7 @@ void rm_mariadb_restore_point(struct rm *rm, enum point_step step, const char *t
                               void *arg)
 {
     static const struct maria_question check = {.n_sql = 2, .sql = POSITION_SQL, .answer = check_answer};
-    static const struct maria_question mark = {.n_sql = 2, .sql = POSITION_SQL, .answer = mark_answer};
+    static const struct maria_question create = {.n_sql = 2, .sql = POSITION_SQL, .answer = position_answer};
 
     (void)target;
     if (step != POINT_CHECK && step != POINT_CREATE) {
@@ -133,5 +134,5 @@ void rm_mariadb_restore_point(struct rm *rm, enum point_step step, const char *t
              "MariaDB cannot pass a snapshot to another program; use a restore point, or tx_snapshot_open()");
         return;
     }
-    rm_mariadb_ask(rm, step == POINT_CHECK ? &check : &mark, done, arg);
+    rm_mariadb_ask(rm, step == POINT_CHECK ? &check : &create, done, arg);
 }

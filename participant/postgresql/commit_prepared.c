@@ -1,4 +1,4 @@
-/* commit_prepared: looks for a prepared branch in PostgreSQL, commits it, rolls it back, or establishes how it
+/* commit_prepared: finds a prepared branch in PostgreSQL, commits it, rolls it back, or establishes how it
  * ended; see driver.h.
  *
  * COMMIT PREPARED and ROLLBACK PREPARED work on any connection to the database. Only the branch's owner and
@@ -22,7 +22,7 @@
 #include "participant/postgresql/driver.h"
 
 enum {
-    FINISH_SQL_SIZE = GID_SIZE + 32,
+    COMMAND_SQL_SIZE = GID_SIZE + 32,
     SOLE_OWNER_MS = 5000, /* how long the agent assumes that one role still owns all applications' branches */
 };
 
@@ -32,154 +32,154 @@ enum {
     " WHERE database OPERATOR(pg_catalog.=) pg_catalog.current_database()"      \
     " AND owner OPERATOR(pg_catalog.<>) session_user"
 
-enum pg_finish_phase {
-    PG_FINISH_OWNER,   /* asks which role owns the branch */
-    PG_FINISH_COMMAND, /* COMMIT PREPARED or ROLLBACK PREPARED is sent */
+enum pg_commit_prepared_phase {
+    PHASE_OWNER,   /* asks which role owns the branch */
+    PHASE_COMMAND, /* COMMIT PREPARED or ROLLBACK PREPARED is sent */
     /* The branch is missing after a failover: asks whether its xid still means the same transaction. */
-    PG_FINISH_HISTORY,
-    PG_FINISH_XID_STATUS, /* the branch is missing: asks what became of its xid */
-    PG_FINISH_RESET,      /* returns to the agent's role before a question */
-    PG_FINISH_LOOK,       /* only checks whether the branch is prepared */
-    PG_FINISH_ONE_PHASE,  /* only asks for the outcome of a commit in one phase */
-    PG_FINISH_STANDBY,    /* waits until the standby has the result, too */
+    PHASE_HISTORY,
+    PHASE_XID_STATUS, /* the branch is missing: asks what became of its xid */
+    PHASE_RESET,      /* returns to the agent's role before a question */
+    PHASE_FIND,       /* only checks whether the branch is prepared */
+    PHASE_ONE_PHASE,  /* only asks for the outcome of a commit in one phase */
+    PHASE_STANDBY,    /* waits until the standby has the result, too */
 };
 
-struct pg_finish {
+struct pg_commit_prepared {
     struct pg_job job; /* must be first, because it is cast to this struct */
     struct pg_rm *rm;
     struct pg_conn *conn; /* NULL until the pool starts the job */
-    enum pg_finish_phase phase;
+    enum pg_commit_prepared_phase phase;
     bool commit, looked_up, by_application;
     enum pg_level level; /* what a commit must wait for; PG_LEVEL_UNSTATED in other jobs */
     bool sets;           /* SET ROLE or RESET ROLE was sent before the command */
     bool alone;          /* the branch failed in a batch, so it is retried alone */
     unsigned n_batched;  /* number of jobs in `batched`, which this job owns and sends with its own command */
-    struct pg_finish *batched[PG_BATCH - 1];
-    void (*resume)(struct pg_finish *f); /* the step to run after PG_FINISH_RESET */
+    struct pg_commit_prepared *batched[PG_BATCH - 1];
+    void (*resume)(struct pg_commit_prepared *p); /* the step to run after PHASE_RESET */
     rm_answer_cb done;
     void *arg;
     char gid[GID_SIZE], evidence[EVIDENCE_LIMIT + 1], text[TEXT_LIMIT + 1];
     char owner[PG_USER_SIZE];        /* the role for SET ROLE; "": the agent's own */
     bool by_superuser;               /* the owner may be a superuser */
-    char backend[PG_CONDITION_SIZE]; /* PG_FINISH_LOOK: the backend that may still be preparing the branch */
-    struct pg_xid_info vote;         /* PG_FINISH_HISTORY, PG_FINISH_XID_STATUS: the contents of `evidence` */
-    char xid[PG_XID_SIZE], epoch[PG_EPOCH_SIZE]; /* PG_FINISH_ONE_PHASE: the contents of `evidence` */
+    char backend[PG_CONDITION_SIZE]; /* PHASE_FIND: the backend that may still be preparing the branch */
+    struct pg_xid_info vote;         /* PHASE_HISTORY, PHASE_XID_STATUS: the contents of `evidence` */
+    char xid[PG_XID_SIZE], epoch[PG_EPOCH_SIZE]; /* PHASE_ONE_PHASE: the contents of `evidence` */
 };
 
-/* Gives the connection back, answers, and frees `f`. */
-static void rm_pg_finish_end(struct pg_finish *f, enum rm_outcome outcome, const char *text)
+/* Gives the connection back, answers, and frees `p`. */
+static void commit_prepared_end(struct pg_commit_prepared *p, enum rm_outcome outcome, const char *text)
 {
-    struct rm_answer a = {outcome, text, f->evidence[0] == '\0' ? NULL : f->evidence};
+    struct rm_answer a = {outcome, text, p->evidence[0] == '\0' ? NULL : p->evidence};
 
-    if (f->conn != NULL)
-        rm_pg_conn_release(f->conn, true);
-    f->rm->growth.finished++;
-    f->done(f->arg, &a);
-    free(f);
+    if (p->conn != NULL)
+        rm_pg_conn_release(p->conn, true);
+    p->rm->pool_size.finished++;
+    p->done(p->arg, &a);
+    free(p);
 }
 
-/* If the branch has no evidence yet, makes one from its PG_PREPARED_ROW. */
-static void rm_pg_finish_take_evidence(struct pg_finish *f, const PGresult *r)
+/* If the branch has no evidence yet, makes it from its PG_PREPARED_ROW. */
+static void commit_prepared_take_evidence(struct pg_commit_prepared *p, const PGresult *r)
 {
-    if (f->evidence[0] == '\0')
-        rm_pg_evidence_of_prepared(f->conn, rm_pg_value(r, 1), rm_pg_value(r, 2), f->evidence);
+    if (p->evidence[0] == '\0')
+        rm_pg_evidence_of_prepared(p->conn, rm_pg_value(r, 1), rm_pg_value(r, 2), p->evidence);
 }
 
-static struct pg_finish *finish_of(struct pg_job *job)
+static struct pg_commit_prepared *commit_prepared_of(struct pg_job *job)
 {
-    return (struct pg_finish *)job;
+    return (struct pg_commit_prepared *)job;
 }
 
-static void finish_dropped(struct rm_job *job, int code, const char *text)
+static void commit_prepared_dropped(struct rm_job *job, int code, const char *text)
 {
-    struct pg_finish *f = (struct pg_finish *)job;
+    struct pg_commit_prepared *p = (struct pg_commit_prepared *)job;
 
     (void)code;
-    f->conn = NULL;
-    for (unsigned i = 0; i < f->n_batched; i++)
-        rm_pg_finish_end(f->batched[i], RM_UNKNOWN, text);
-    rm_pg_finish_end(f, RM_UNKNOWN, text);
+    p->conn = NULL;
+    for (unsigned i = 0; i < p->n_batched; i++)
+        commit_prepared_end(p->batched[i], RM_UNKNOWN, text);
+    commit_prepared_end(p, RM_UNKNOWN, text);
 }
 
 /* Sending COMMIT PREPARED and ROLLBACK PREPARED, several at a time */
 
-static void finish_format_role(const struct pg_finish *f, char *out, size_t size)
+static void commit_prepared_format_role(const struct pg_commit_prepared *p, char *out, size_t size)
 {
-    char *quoted = PQescapeIdentifier(f->conn->pg, f->owner, strlen(f->owner));
+    char *quoted = PQescapeIdentifier(p->conn->pg, p->owner, strlen(p->owner));
 
     if (quoted == NULL)
         memory_exhausted("a statement");
-    if (f->owner[0] == '\0')
+    if (p->owner[0] == '\0')
         snprintf(out, size, "RESET ROLE");
     else
         snprintf(out, size, "SET ROLE %s", quoted);
     PQfreemem(quoted);
 }
 
-static void finish_format(const struct pg_finish *f, char out[FINISH_SQL_SIZE])
+static void commit_prepared_format(const struct pg_commit_prepared *p, char out[COMMAND_SQL_SIZE])
 {
-    snprintf(out, FINISH_SQL_SIZE, "%s PREPARED '%s'", f->commit ? "COMMIT" : "ROLLBACK", f->gid);
+    snprintf(out, COMMAND_SQL_SIZE, "%s PREPARED '%s'", p->commit ? "COMMIT" : "ROLLBACK", p->gid);
 }
 
 /* Adds similar queued branches to this one's batch. It takes only a fair share, so that all connections stay
  * busy. */
-static void finish_gather(struct pg_finish *f)
+static void commit_prepared_gather(struct pg_commit_prepared *p)
 {
-    struct pg_rm *rm = f->rm;
-    unsigned share = rm->pool.queue.n_finishing / (rm->pool.n_conns + 1);
+    struct pg_rm *rm = p->rm;
+    unsigned share = rm->pool.queue.n_short / (rm->pool.n_conns + 1);
 
-    while (!f->alone && f->n_batched < PG_BATCH - 1 && f->n_batched < share &&
-           rm->pool.queue.finishing != NULL) {
-        struct pg_finish *next = (struct pg_finish *)rm->pool.queue.finishing;
+    while (!p->alone && p->n_batched < PG_BATCH - 1 && p->n_batched < share &&
+           rm->pool.queue.short_jobs != NULL) {
+        struct pg_commit_prepared *next = (struct pg_commit_prepared *)rm->pool.queue.short_jobs;
 
-        if (next->job.start != f->job.start || next->job.base.first != f->job.base.first ||
-            next->phase != PG_FINISH_COMMAND || next->alone || next->by_application != f->by_application ||
-            next->level != f->level)
+        if (next->job.start != p->job.start || next->job.base.first != p->job.base.first ||
+            next->phase != PHASE_COMMAND || next->alone || next->by_application != p->by_application ||
+            next->level != p->level)
             return;
         rm_queue_remove(&rm->pool.queue, &next->job.base);
-        f->batched[f->n_batched++] = next;
+        p->batched[p->n_batched++] = next;
     }
 }
 
 /* Sends the batch's commands, and any change of role or level, in one round trip. Each command is a transaction
  * of its own. */
-static void finish_send_commands(struct pg_finish *f)
+static void commit_prepared_send_commands(struct pg_commit_prepared *p)
 {
-    char level[48], set[2 * PG_USER_SIZE + 16], sql[PG_BATCH][FINISH_SQL_SIZE];
+    char level[48], set[2 * PG_USER_SIZE + 16], sql[PG_BATCH][COMMAND_SQL_SIZE];
     const char *batch[PG_RESULTS];
     unsigned n = 0;
 
-    f->phase = PG_FINISH_COMMAND;
-    f->sets = strcmp(f->owner, f->conn->role) != 0;
-    finish_format_role(f, set, sizeof set);
-    if (f->level != PG_LEVEL_UNSTATED) {
-        snprintf(level, sizeof level, "SET synchronous_commit TO '%s'", pg_level_setting(f->level));
+    p->phase = PHASE_COMMAND;
+    p->sets = strcmp(p->owner, p->conn->role) != 0;
+    commit_prepared_format_role(p, set, sizeof set);
+    if (p->level != PG_LEVEL_UNSTATED) {
+        snprintf(level, sizeof level, "SET synchronous_commit TO '%s'", pg_level_setting(p->level));
         batch[n++] = level;
     }
-    if (f->sets)
+    if (p->sets)
         batch[n++] = set;
-    for (unsigned i = 0; i <= f->n_batched; i++) {
-        finish_format(i == 0 ? f : f->batched[i - 1], sql[i]);
+    for (unsigned i = 0; i <= p->n_batched; i++) {
+        commit_prepared_format(i == 0 ? p : p->batched[i - 1], sql[i]);
         batch[n++] = sql[i];
     }
-    if (f->level != PG_LEVEL_UNSTATED)
+    if (p->level != PG_LEVEL_UNSTATED)
         batch[n++] = "SET synchronous_commit TO DEFAULT";
     if (n == 1)
-        rm_pg_send(f->conn, sql[0]);
+        rm_pg_send(p->conn, sql[0]);
     else
-        rm_pg_send_batch(f->conn, batch, n);
+        rm_pg_send_batch(p->conn, batch, n);
 }
 
 /* Removes the results of setting and resetting the level from the reply to a batch. Returns false if the level
  * could not be set. If it could not be reset, the connection is not used again. */
-static bool rm_pg_command_take_level(struct pg_finish *f, struct pg_reply *reply)
+static bool commit_prepared_take_level(struct pg_commit_prepared *p, struct pg_reply *reply)
 {
     bool was_set = rm_pg_is_tag(rm_pg_result(reply, 0), "SET");
 
-    if (f->level == PG_LEVEL_UNSTATED)
+    if (p->level == PG_LEVEL_UNSTATED)
         return true;
     if (!rm_pg_is_tag(rm_pg_result(reply, reply->n - 1), "SET"))
-        f->conn->base.broken = true;
+        p->conn->base.broken = true;
     reply->n = reply->n > 2 ? reply->n - 2 : 0;
     for (int i = 0; i < reply->n; i++)
         reply->results[i] = reply->results[i + 1];
@@ -188,53 +188,55 @@ static bool rm_pg_command_take_level(struct pg_finish *f, struct pg_reply *reply
 
 /* Guesses that this branch has the same owner as the one finished last. The guess is made only when the branch
  * gets a connection, so that thousands of queued branches benefit from the first one's look-up. */
-static void finish_guess_owner(struct pg_finish *f)
+static void commit_prepared_guess_owner(struct pg_commit_prepared *p)
 {
-    if (f->by_application && !f->rm->superuser)
-        snprintf(f->owner, sizeof f->owner, "%s", f->rm->owner);
+    if (p->by_application && !p->rm->superuser)
+        snprintf(p->owner, sizeof p->owner, "%s", p->rm->owner);
 }
 
 /* Sends COMMIT PREPARED or ROLLBACK PREPARED for this branch, in one batch with other queued branches. */
-static void rm_pg_command_send(struct pg_finish *f)
+static void commit_prepared_send_batch(struct pg_commit_prepared *p)
 {
-    finish_guess_owner(f);
-    finish_gather(f);
-    finish_send_commands(f);
+    commit_prepared_guess_owner(p);
+    commit_prepared_gather(p);
+    commit_prepared_send_commands(p);
 }
 
 /* Finding the role that owns a branch */
 
 /* If the connection has an application's role, sends RESET ROLE, returns true, and calls `resume` later. Call
  * it before a query, because an application's role may lack the rights. */
-static bool rm_pg_command_reset_role(struct pg_finish *f, void (*resume)(struct pg_finish *f))
+static bool commit_prepared_reset_role(struct pg_commit_prepared *p,
+                                       void (*resume)(struct pg_commit_prepared *p))
 {
-    if (f->conn->role[0] == '\0')
+    if (p->conn->role[0] == '\0')
         return false;
-    f->phase = PG_FINISH_RESET;
-    f->resume = resume;
-    rm_pg_send(f->conn, "RESET ROLE");
+    p->phase = PHASE_RESET;
+    p->resume = resume;
+    rm_pg_send(p->conn, "RESET ROLE");
     return true;
 }
 
 /* Asks the server which role has prepared the branch. */
-static void rm_pg_command_ask_owner(struct pg_finish *f)
+static void commit_prepared_ask_owner(struct pg_commit_prepared *p)
 {
     char sql[sizeof PG_PREPARED_ROW + GID_SIZE + 8];
     const char *const batch[] = {sql, PG_OTHER_OWNERS};
 
-    if (rm_pg_command_reset_role(f, rm_pg_command_ask_owner))
+    if (commit_prepared_reset_role(p, commit_prepared_ask_owner))
         return;
-    f->phase = PG_FINISH_OWNER;
-    f->looked_up = true;
-    f->owner[0] = '\0';
-    snprintf(sql, sizeof sql, PG_PREPARED_ROW "'%s'", f->gid);
-    rm_pg_send_batch(f->conn, batch, 2);
+    p->phase = PHASE_OWNER;
+    p->looked_up = true;
+    p->owner[0] = '\0';
+    snprintf(sql, sizeof sql, PG_PREPARED_ROW "'%s'", p->gid);
+    rm_pg_send_batch(p->conn, batch, 2);
 }
 
 /* Caches the owner if no other role, except the agent's, has prepared transactions. Without the cache, the
  * agent might read pg_prepared_xacts for each of thousands of refused branches, and that view is slow when it
  * is long. */
-static void finish_note_sole_owner(struct pg_rm *rm, const char *owner, bool by_superuser, const char *others)
+static void commit_prepared_note_sole_owner(struct pg_rm *rm, const char *owner, bool by_superuser,
+                                            const char *others)
 {
     bool sole = owner != NULL && others != NULL && strcmp(others, "1") == 0 && strcmp(owner, rm->user) != 0;
 
@@ -243,116 +245,116 @@ static void finish_note_sole_owner(struct pg_rm *rm, const char *owner, bool by_
     rm->sole_owner_ms = rm_pool_now(&rm->pool);
 }
 
-/* Takes the reply to rm_pg_command_ask_owner(), and sends the command as that owner. */
-static void rm_pg_command_take_owner(struct pg_finish *f, const struct pg_reply *reply)
+/* Takes the reply to commit_prepared_ask_owner(), and sends the command as that owner. */
+static void commit_prepared_take_owner(struct pg_commit_prepared *p, const struct pg_reply *reply)
 {
     const PGresult *r = rm_pg_result(reply, 0);
     const char *owner = rm_pg_value(r, 0), *superuser = owner != NULL ? rm_pg_value(r, 4) : NULL;
 
-    f->by_superuser = superuser != NULL && strcmp(superuser, "t") == 0;
-    finish_note_sole_owner(f->rm, owner, f->by_superuser,
-                           reply->n == 2 ? rm_pg_value(reply->results[1], 0) : NULL);
+    p->by_superuser = superuser != NULL && strcmp(superuser, "t") == 0;
+    commit_prepared_note_sole_owner(p->rm, owner, p->by_superuser,
+                                    reply->n == 2 ? rm_pg_value(reply->results[1], 0) : NULL);
     if (PQresultStatus(r) != PGRES_TUPLES_OK) {
-        rm_pg_error_text(r, f->text, sizeof f->text);
-        rm_pg_finish_end(f, RM_FAILED, f->text);
+        rm_pg_error_text(r, p->text, sizeof p->text);
+        commit_prepared_end(p, RM_FAILED, p->text);
         return;
     }
     if (owner != NULL) {
-        rm_pg_finish_take_evidence(f, r);
-        if (!f->rm->superuser && strcmp(owner, f->rm->user) != 0)
-            snprintf(f->owner, sizeof f->owner, "%s", owner);
+        commit_prepared_take_evidence(p, r);
+        if (!p->rm->superuser && strcmp(owner, p->rm->user) != 0)
+            snprintf(p->owner, sizeof p->owner, "%s", owner);
     }
-    finish_send_commands(f);
+    commit_prepared_send_commands(p);
 }
 
 /* Handles a command that was denied for lack of a privilege. Retries as the branch's owner, and if that fails
  * too, reports the remedy. It never advises making the agent a superuser. */
-static void rm_pg_command_refused(struct pg_finish *f, const PGresult *r)
+static void commit_prepared_refused(struct pg_commit_prepared *p, const PGresult *r)
 {
-    char error[TEXT_LIMIT + 1], sql[FINISH_SQL_SIZE];
+    char error[TEXT_LIMIT + 1], sql[COMMAND_SQL_SIZE];
 
-    if (!f->looked_up && f->rm->sole_owner[0] != '\0' &&
-        rm_pool_now(&f->rm->pool) - f->rm->sole_owner_ms < SOLE_OWNER_MS) {
-        snprintf(f->owner, sizeof f->owner, "%s", f->rm->sole_owner);
-        f->by_superuser = f->rm->by_superuser;
-        f->looked_up = true;
-        finish_send_commands(f);
+    if (!p->looked_up && p->rm->sole_owner[0] != '\0' &&
+        rm_pool_now(&p->rm->pool) - p->rm->sole_owner_ms < SOLE_OWNER_MS) {
+        snprintf(p->owner, sizeof p->owner, "%s", p->rm->sole_owner);
+        p->by_superuser = p->rm->by_superuser;
+        p->looked_up = true;
+        commit_prepared_send_commands(p);
         return;
     }
-    if (!f->looked_up) {
-        rm_pg_command_ask_owner(f);
+    if (!p->looked_up) {
+        commit_prepared_ask_owner(p);
         return;
     }
     rm_pg_error_text(r, error, sizeof error);
-    finish_format(f, sql);
-    if (f->by_superuser)
-        snprintf(f->text, sizeof f->text, "not allowed: \"%.63s\" prepared it as a superuser. Run as one: %s",
-                 f->owner, sql);
+    commit_prepared_format(p, sql);
+    if (p->by_superuser)
+        snprintf(p->text, sizeof p->text, "not allowed: \"%.63s\" prepared it as a superuser. Run as one: %s",
+                 p->owner, sql);
     else
-        snprintf(f->text, sizeof f->text,
+        snprintf(p->text, sizeof p->text,
                  "not allowed: GRANT \"%.63s\" TO \"%.63s\" lets the agent finish it (%.60s)",
-                 f->owner[0] == '\0' ? "its owner" : f->owner, f->rm->user, error);
-    rm_pg_finish_end(f, RM_FAILED, f->text);
+                 p->owner[0] == '\0' ? "its owner" : p->owner, p->rm->user, error);
+    commit_prepared_end(p, RM_FAILED, p->text);
 }
 
 /* Notes which role the connection has now. If that is uncertain, the connection is not used again. */
-static void rm_pg_command_note_role(struct pg_finish *f, const struct pg_reply *reply)
+static void commit_prepared_note_role(struct pg_commit_prepared *p, const struct pg_reply *reply)
 {
-    struct pg_conn *c = f->conn;
-    int n = 1 + (int)f->n_batched + (f->sets ? 1 : 0);
+    struct pg_conn *c = p->conn;
+    int n = 1 + (int)p->n_batched + (p->sets ? 1 : 0);
 
     if (reply->n != n)
         c->base.broken = true;
-    if (f->sets && rm_pg_is_tag(rm_pg_result(reply, 0), f->owner[0] == '\0' ? "RESET" : "SET"))
-        snprintf(c->role, sizeof c->role, "%s", f->owner);
+    if (p->sets && rm_pg_is_tag(rm_pg_result(reply, 0), p->owner[0] == '\0' ? "RESET" : "SET"))
+        snprintf(c->role, sizeof c->role, "%s", p->owner);
 }
 
 /* Asking what became of a branch */
 
-static void finish_ask_evidence(struct pg_finish *f)
+static void commit_prepared_ask_xid_status(struct pg_commit_prepared *p)
 {
-    const char *xid = f->vote.xid;
+    const char *xid = p->vote.xid;
     struct rm_statement s = {
         "SELECT pg_catalog.pg_xact_status($1::pg_catalog.xid8), pg_catalog.pg_current_wal_insert_lsn()", 1,
         &xid, false, NULL};
 
-    if (rm_pg_command_reset_role(f, finish_ask_evidence))
+    if (commit_prepared_reset_role(p, commit_prepared_ask_xid_status))
         return;
-    f->phase = PG_FINISH_XID_STATUS;
-    rm_pg_send_statement(f->conn, &s);
+    p->phase = PHASE_XID_STATUS;
+    rm_pg_send_statement(p->conn, &s);
 }
 
-static void finish_ask_history(struct pg_finish *f)
+static void commit_prepared_ask_history(struct pg_commit_prepared *p)
 {
     char question[96];
 
-    if (rm_pg_command_reset_role(f, finish_ask_history))
+    if (commit_prepared_reset_role(p, commit_prepared_ask_history))
         return;
-    f->phase = PG_FINISH_HISTORY;
-    rm_pg_timeline_question(f->conn, question);
-    rm_pg_send(f->conn, question);
+    p->phase = PHASE_HISTORY;
+    rm_pg_timeline_question(p->conn, question);
+    rm_pg_send(p->conn, question);
 }
 
-static void finish_ask_status(struct pg_finish *f)
+static void commit_prepared_ask_status(struct pg_commit_prepared *p)
 {
-    const char *xid = f->xid;
+    const char *xid = p->xid;
     char sql[512];
     struct rm_statement s = {sql, 1, &xid, false, NULL};
 
     snprintf(sql, sizeof sql, "SELECT pg_catalog.pg_xact_status($1::pg_catalog.xid8), %s",
-             pg_incarnation(PQserverVersion(f->conn->pg)));
-    rm_pg_send_statement(f->conn, &s);
+             pg_incarnation(PQserverVersion(p->conn->pg)));
+    rm_pg_send_statement(p->conn, &s);
 }
 
-static void finish_ask_standby(struct pg_finish *f)
+static void commit_prepared_ask_standby(struct pg_commit_prepared *p)
 {
-    if (rm_pg_command_reset_role(f, finish_ask_standby))
+    if (commit_prepared_reset_role(p, commit_prepared_ask_standby))
         return;
-    f->phase = PG_FINISH_STANDBY;
-    rm_pg_standby_ask(f->conn);
+    p->phase = PHASE_STANDBY;
+    rm_pg_standby_ask(p->conn);
 }
 
-static void finish_look(struct pg_finish *f)
+static void commit_prepared_ask_prepared(struct pg_commit_prepared *p)
 {
     char alive[256], sql[sizeof PG_PREPARED_ROW + GID_SIZE + 8];
     const char *const batch[] = {alive, sql};
@@ -360,133 +362,133 @@ static void finish_look(struct pg_finish *f)
     /* First asks whether the backend still exists, and then whether the branch is prepared. In this order, "no"
      * to both is final. */
     snprintf(alive, sizeof alive, "SELECT pg_catalog.count(*) FROM pg_catalog.pg_stat_activity WHERE %s",
-             f->backend[0] == '\0' ? "false" : f->backend);
-    snprintf(sql, sizeof sql, PG_PREPARED_ROW "'%s'", f->gid);
-    rm_pg_send_batch(f->conn, batch, 2);
+             p->backend[0] == '\0' ? "false" : p->backend);
+    snprintf(sql, sizeof sql, PG_PREPARED_ROW "'%s'", p->gid);
+    rm_pg_send_batch(p->conn, batch, 2);
 }
 
-static void finish_send_first(struct pg_job *job, struct pg_conn *c)
+static void commit_prepared_send_first(struct pg_job *job, struct pg_conn *c)
 {
-    struct pg_finish *f = finish_of(job);
+    struct pg_commit_prepared *p = commit_prepared_of(job);
 
-    f->conn = c;
-    switch (f->phase) {
-    case PG_FINISH_LOOK:
-        finish_look(f);
+    p->conn = c;
+    switch (p->phase) {
+    case PHASE_FIND:
+        commit_prepared_ask_prepared(p);
         return;
-    case PG_FINISH_ONE_PHASE:
-        finish_ask_status(f);
+    case PHASE_ONE_PHASE:
+        commit_prepared_ask_status(p);
         return;
-    case PG_FINISH_OWNER:
-        rm_pg_command_ask_owner(f);
+    case PHASE_OWNER:
+        commit_prepared_ask_owner(p);
         return;
-    case PG_FINISH_STANDBY:
-        finish_ask_standby(f);
+    case PHASE_STANDBY:
+        commit_prepared_ask_standby(p);
         return;
     default:
-        rm_pg_command_send(f);
+        commit_prepared_send_batch(p);
     }
 }
 
 /* Handling replies */
 
 /* Ends the job for a branch that is not prepared, when nothing proves what became of it. */
-static void finish_without_evidence(struct pg_finish *f, const char *why)
+static void commit_prepared_without_evidence(struct pg_commit_prepared *p, const char *why)
 {
-    if (f->commit)
-        rm_pg_finish_end(f, RM_HAZARD, why);
+    if (p->commit)
+        commit_prepared_end(p, RM_HAZARD, why);
     else
-        rm_pg_finish_end(f, RM_NOT_FOUND, NULL);
+        commit_prepared_end(p, RM_NOT_FOUND, NULL);
 }
 
 /* Handles SQLSTATE 42704: the branch is finished already, or was never prepared. */
-static void finish_not_there(struct pg_finish *f)
+static void commit_prepared_not_there(struct pg_commit_prepared *p)
 {
     bool ask = false;
     const char *why = "not prepared, and without an xid its outcome is unknown";
 
-    if (pg_xid_info_parse(f->evidence, &f->vote))
-        why = rm_pg_lineage(f->conn, &f->vote, &ask, f->text);
+    if (pg_xid_info_parse(p->evidence, &p->vote))
+        why = rm_pg_timeline_check(p->conn, &p->vote, &ask, p->text);
     if (why != NULL)
-        finish_without_evidence(f, why);
+        commit_prepared_without_evidence(p, why);
     else if (ask)
-        finish_ask_history(f);
+        commit_prepared_ask_history(p);
     else
-        finish_ask_evidence(f);
+        commit_prepared_ask_xid_status(p);
 }
 
-static void finish_take_history(struct pg_finish *f, const PGresult *r)
+static void commit_prepared_take_history(struct pg_commit_prepared *p, const PGresult *r)
 {
     bool again = false;
-    const char *why = rm_pg_timeline_answer(f->conn, &f->vote, r, &again, f->text);
+    const char *why = rm_pg_timeline_answer(p->conn, &p->vote, r, &again, p->text);
 
     if (again)
-        rm_pg_finish_end(f, RM_UNKNOWN, why);
+        commit_prepared_end(p, RM_UNKNOWN, why);
     else if (why != NULL)
-        finish_without_evidence(f, why);
+        commit_prepared_without_evidence(p, why);
     else
-        finish_ask_evidence(f);
+        commit_prepared_ask_xid_status(p);
 }
 
-static bool finish_is_done(const struct pg_finish *f, const PGresult *r)
+static bool commit_prepared_is_done(const struct pg_commit_prepared *p, const PGresult *r)
 {
-    return rm_pg_is_tag(r, f->commit ? "COMMIT PREPARED" : "ROLLBACK PREPARED");
+    return rm_pg_is_tag(r, p->commit ? "COMMIT PREPARED" : "ROLLBACK PREPARED");
 }
 
 /* Takes the results for the rest of the batch. A branch that failed is retried alone, to find out why. A commit
  * that the standby may lack is queued again to wait for the standby. */
-static void finish_batched(struct pg_finish *f, const struct pg_reply *reply, bool waited)
+static void commit_prepared_take_batch(struct pg_commit_prepared *p, const struct pg_reply *reply, bool waited)
 {
-    int at = f->sets ? 2 : 1;
+    int at = p->sets ? 2 : 1;
 
-    for (unsigned i = 0; i < f->n_batched; i++, at++) {
-        struct pg_finish *other = f->batched[i];
-        bool done = at < reply->n && finish_is_done(other, reply->results[at]);
+    for (unsigned i = 0; i < p->n_batched; i++, at++) {
+        struct pg_commit_prepared *other = p->batched[i];
+        bool done = at < reply->n && commit_prepared_is_done(other, reply->results[at]);
 
         other->alone = true;
         if (done && (waited || !other->commit)) {
-            rm_pg_finish_end(other, RM_DONE, NULL);
+            commit_prepared_end(other, RM_DONE, NULL);
             continue;
         }
-        other->phase = done ? PG_FINISH_STANDBY : PG_FINISH_COMMAND;
-        rm_pool_submit(&f->rm->pool, &other->job.base);
+        other->phase = done ? PHASE_STANDBY : PHASE_COMMAND;
+        rm_pool_submit(&p->rm->pool, &other->job.base);
     }
-    f->n_batched = 0;
+    p->n_batched = 0;
 }
 
-static void finish_take_results(struct pg_finish *f, const struct pg_reply *whole)
+static void commit_prepared_take_results(struct pg_commit_prepared *p, const struct pg_reply *whole)
 {
     struct pg_reply reply = *whole;
-    bool had_level = rm_pg_command_take_level(f, &reply);
-    const PGresult *set = f->sets ? rm_pg_result(&reply, 0) : NULL;
-    const PGresult *r = rm_pg_result(&reply, f->sets ? 1 : 0);
+    bool had_level = commit_prepared_take_level(p, &reply);
+    const PGresult *set = p->sets ? rm_pg_result(&reply, 0) : NULL;
+    const PGresult *r = rm_pg_result(&reply, p->sets ? 1 : 0);
     /* Whether the server has waited for the standby. */
-    bool waited = !rm_pg_standby_gave_up(f->conn) && !f->rm->skips_standby && had_level;
+    bool waited = !rm_pg_standby_gave_up(p->conn) && !p->rm->skips_standby && had_level;
 
-    rm_pg_command_note_role(f, &reply);
-    finish_batched(f, &reply, waited);
-    if (finish_is_done(f, r)) {
-        if (f->owner[0] != '\0')
-            snprintf(f->rm->owner, sizeof f->rm->owner, "%s", f->owner);
-        if (waited || !f->commit)
-            rm_pg_finish_end(f, RM_DONE, NULL);
+    commit_prepared_note_role(p, &reply);
+    commit_prepared_take_batch(p, &reply, waited);
+    if (commit_prepared_is_done(p, r)) {
+        if (p->owner[0] != '\0')
+            snprintf(p->rm->owner, sizeof p->rm->owner, "%s", p->owner);
+        if (waited || !p->commit)
+            commit_prepared_end(p, RM_DONE, NULL);
         else
-            finish_ask_standby(f);
+            commit_prepared_ask_standby(p);
     } else if (rm_pg_is_sqlstate(r, "42704"))
-        finish_not_there(f);
-    else if (set != NULL && !rm_pg_is_tag(set, f->owner[0] == '\0' ? "RESET" : "SET"))
-        rm_pg_command_refused(f, set);
+        commit_prepared_not_there(p);
+    else if (set != NULL && !rm_pg_is_tag(set, p->owner[0] == '\0' ? "RESET" : "SET"))
+        commit_prepared_refused(p, set);
     else if (rm_pg_is_sqlstate(r, "42501"))
-        rm_pg_command_refused(f, r);
+        commit_prepared_refused(p, r);
     else if (rm_pg_is_sqlstate(r, "55000"))
-        rm_pg_finish_end(f, RM_UNKNOWN, "another session is busy with it");
+        commit_prepared_end(p, RM_UNKNOWN, "another session is busy with it");
     else {
-        rm_pg_error_text(r, f->text, sizeof f->text);
-        rm_pg_finish_end(f, RM_FAILED, f->text);
+        rm_pg_error_text(r, p->text, sizeof p->text);
+        commit_prepared_end(p, RM_FAILED, p->text);
     }
 }
 
-static enum pg_xact finish_read_status(const PGresult *r)
+static enum pg_xact commit_prepared_read_status(const PGresult *r)
 {
     return pg_xact_read(PQresultErrorField(r, PG_DIAG_SQLSTATE),
                         PQresultStatus(r) == PGRES_TUPLES_OK ? rm_pg_text(r, 0) : NULL);
@@ -494,137 +496,138 @@ static enum pg_xact finish_read_status(const PGresult *r)
 
 /* Whether the WAL is shorter than it was at the vote. That happens only if the server was restored to an older
  * state. */
-static bool finish_log_was_cut(const struct pg_finish *f, const PGresult *r)
+static bool commit_prepared_log_was_cut(const struct pg_commit_prepared *p, const PGresult *r)
 {
     const char *end = rm_pg_value(r, 1);
 
-    return end != NULL && pg_lsn_parse(end) < f->vote.lsn;
+    return end != NULL && pg_lsn_parse(end) < p->vote.lsn;
 }
 
-static void finish_proved(struct pg_finish *f, const PGresult *r)
+static void commit_prepared_take_xid_status(struct pg_commit_prepared *p, const PGresult *r)
 {
-    if (finish_log_was_cut(f, r)) {
-        finish_without_evidence(f, "not prepared, and the server was restored to a state from before the vote");
+    if (commit_prepared_log_was_cut(p, r)) {
+        commit_prepared_without_evidence(
+            p, "not prepared, and the server was restored to a state from before the vote");
         return;
     }
-    switch (finish_read_status(r)) {
+    switch (commit_prepared_read_status(r)) {
     case PG_XACT_COMMITTED:
-        if (f->commit)
-            finish_ask_standby(f);
+        if (p->commit)
+            commit_prepared_ask_standby(p);
         else
-            rm_pg_finish_end(f, RM_HEURISTIC_COMMIT,
-                             "somebody committed it by hand (pg_xact_status: committed)");
+            commit_prepared_end(p, RM_HEURISTIC_COMMIT,
+                                "somebody committed it by hand (pg_xact_status: committed)");
         return;
     case PG_XACT_ABORTED:
-        if (f->commit && f->vote.timeline != 0 && f->vote.timeline != f->conn->timeline)
-            rm_pg_finish_end(
-                f, RM_HAZARD,
+        if (p->commit && p->vote.timeline != 0 && p->vote.timeline != p->conn->timeline)
+            commit_prepared_end(
+                p, RM_HAZARD,
                 "rolled back: its PREPARE was lost in a failover, or somebody rolled it back by hand");
-        else if (f->commit)
-            rm_pg_finish_end(f, RM_HEURISTIC_ROLLBACK,
-                             "somebody rolled it back by hand (pg_xact_status: aborted)");
+        else if (p->commit)
+            commit_prepared_end(p, RM_HEURISTIC_ROLLBACK,
+                                "somebody rolled it back by hand (pg_xact_status: aborted)");
         else
-            rm_pg_finish_end(f, RM_NOT_FOUND, NULL);
+            commit_prepared_end(p, RM_NOT_FOUND, NULL);
         return;
     case PG_XACT_OPEN: /* about to be prepared, or another session is just finishing it */
-        if (f->commit)
-            rm_pg_finish_end(f, RM_UNKNOWN, "its PREPARE is still under way");
+        if (p->commit)
+            commit_prepared_end(p, RM_UNKNOWN, "its PREPARE is still under way");
         else
-            rm_pg_finish_end(f, RM_NOT_FOUND, NULL);
+            commit_prepared_end(p, RM_NOT_FOUND, NULL);
         return;
     case PG_XACT_FORGOTTEN:
     case PG_XACT_UNISSUED:
-        finish_without_evidence(f, "not prepared, and the server no longer knows its xid");
+        commit_prepared_without_evidence(p, "not prepared, and the server no longer knows its xid");
         return;
     default:
-        rm_pg_error_text(r, f->text, sizeof f->text);
-        rm_pg_finish_end(f, RM_UNKNOWN, f->text);
+        rm_pg_error_text(r, p->text, sizeof p->text);
+        commit_prepared_end(p, RM_UNKNOWN, p->text);
     }
 }
 
-static void finish_take_one_phase_status(struct pg_finish *f, const PGresult *r)
+static void commit_prepared_take_one_phase_status(struct pg_commit_prepared *p, const PGresult *r)
 {
-    switch (pg_xact_one_phase_outcome(finish_read_status(r), f->epoch, rm_pg_text(r, 1))) {
+    switch (pg_xact_one_phase_outcome(commit_prepared_read_status(r), p->epoch, rm_pg_text(r, 1))) {
     case PG_XACT_COMMITTED:
-        finish_ask_standby(f);
+        commit_prepared_ask_standby(p);
         return;
     case PG_XACT_AMBIGUOUS:
-        snprintf(f->text, sizeof f->text,
+        snprintf(p->text, sizeof p->text,
                  "the server crashed or was replaced during COMMIT: its xid %s proves nothing any "
                  "more; compare the data to find out whether it committed",
-                 f->xid);
-        rm_pg_finish_end(f, RM_HAZARD, f->text);
+                 p->xid);
+        commit_prepared_end(p, RM_HAZARD, p->text);
         return;
     case PG_XACT_ABORTED:
-        rm_pg_finish_end(f, RM_REFUSED, "the agent or its connection was lost before COMMIT was done");
+        commit_prepared_end(p, RM_REFUSED, "the agent or its connection was lost before COMMIT was done");
         return;
     case PG_XACT_OPEN:
-        rm_pg_finish_end(f, RM_UNKNOWN, "its transaction is still open");
+        commit_prepared_end(p, RM_UNKNOWN, "its transaction is still open");
         return;
     case PG_XACT_FORGOTTEN:
-        rm_pg_finish_end(f, RM_HAZARD, "the server no longer knows its xid");
+        commit_prepared_end(p, RM_HAZARD, "the server no longer knows its xid");
         return;
     default:
-        rm_pg_error_text(r, f->text, sizeof f->text);
-        rm_pg_finish_end(f, RM_UNKNOWN, f->text);
+        rm_pg_error_text(r, p->text, sizeof p->text);
+        commit_prepared_end(p, RM_UNKNOWN, p->text);
     }
 }
 
-static void finish_looked(struct pg_finish *f, const struct pg_reply *reply)
+static void commit_prepared_take_prepared(struct pg_commit_prepared *p, const struct pg_reply *reply)
 {
     const char *alive = reply->n == 2 ? rm_pg_value(reply->results[0], 0) : NULL;
     const PGresult *prepared = reply->n == 2 ? reply->results[1] : NULL;
 
     if (alive == NULL || PQresultStatus(prepared) != PGRES_TUPLES_OK) {
-        rm_pg_finish_end(f, RM_UNKNOWN, "cannot be looked up");
+        commit_prepared_end(p, RM_UNKNOWN, "cannot be looked up");
     } else if (PQntuples(prepared) > 0) {
-        rm_pg_finish_take_evidence(f, prepared);
-        finish_ask_standby(f);
+        commit_prepared_take_evidence(p, prepared);
+        commit_prepared_ask_standby(p);
     } else if (strcmp(alive, "0") != 0) {
-        rm_pg_finish_end(f, RM_UNKNOWN, "the backend that prepares it is still running");
+        commit_prepared_end(p, RM_UNKNOWN, "the backend that prepares it is still running");
     } else {
-        rm_pg_finish_end(f, RM_NOT_FOUND, NULL);
+        commit_prepared_end(p, RM_NOT_FOUND, NULL);
     }
 }
 
-static void finish_take_standby(struct pg_finish *f, enum pg_standby standby)
+static void commit_prepared_take_standby(struct pg_commit_prepared *p, enum pg_standby standby)
 {
     if (standby == PG_STANDBY_HAS)
-        rm_pg_finish_end(f, RM_DONE, NULL);
+        commit_prepared_end(p, RM_DONE, NULL);
     else if (standby == PG_STANDBY_LACKS)
-        rm_pg_finish_end(f, RM_UNKNOWN, PG_STANDBY_LACKS_TEXT);
+        commit_prepared_end(p, RM_UNKNOWN, PG_STANDBY_LACKS_TEXT);
 }
 
-static void finish_replied(struct pg_job *job, struct pg_conn *c, const struct pg_reply *reply)
+static void commit_prepared_replied(struct pg_job *job, struct pg_conn *c, const struct pg_reply *reply)
 {
-    struct pg_finish *f = finish_of(job);
+    struct pg_commit_prepared *p = commit_prepared_of(job);
     const PGresult *first = rm_pg_result(reply, 0);
 
-    switch (f->phase) {
-    case PG_FINISH_OWNER:
-        rm_pg_command_take_owner(f, reply);
+    switch (p->phase) {
+    case PHASE_OWNER:
+        commit_prepared_take_owner(p, reply);
         return;
-    case PG_FINISH_COMMAND:
-        finish_take_results(f, reply);
+    case PHASE_COMMAND:
+        commit_prepared_take_results(p, reply);
         return;
-    case PG_FINISH_RESET:
-        if (rm_pg_conn_take_reset(f->conn, reply))
-            f->resume(f);
+    case PHASE_RESET:
+        if (rm_pg_conn_take_reset(p->conn, reply))
+            p->resume(p);
         return;
-    case PG_FINISH_HISTORY:
-        finish_take_history(f, rm_pg_result(reply, reply->n - 1));
+    case PHASE_HISTORY:
+        commit_prepared_take_history(p, rm_pg_result(reply, reply->n - 1));
         return;
-    case PG_FINISH_XID_STATUS:
-        finish_proved(f, first);
+    case PHASE_XID_STATUS:
+        commit_prepared_take_xid_status(p, first);
         return;
-    case PG_FINISH_LOOK:
-        finish_looked(f, reply);
+    case PHASE_FIND:
+        commit_prepared_take_prepared(p, reply);
         return;
-    case PG_FINISH_ONE_PHASE:
-        finish_take_one_phase_status(f, first);
+    case PHASE_ONE_PHASE:
+        commit_prepared_take_one_phase_status(p, first);
         return;
-    case PG_FINISH_STANDBY:
-        finish_take_standby(f, rm_pg_standby_replied(c, reply, f->level));
+    case PHASE_STANDBY:
+        commit_prepared_take_standby(p, rm_pg_standby_replied(c, reply, p->level));
         return;
     }
 }
@@ -633,77 +636,78 @@ static void finish_replied(struct pg_job *job, struct pg_conn *c, const struct p
 
 /* Allocates a job, and aborts the agent if memory runs out. That is safe: prepared branches stay prepared, and
  * the agent discovers them after its restart. */
-static struct pg_finish *finish_new(struct pg_rm *rm, enum pg_finish_phase phase, const char *gid,
-                                    rm_answer_cb done, void *arg)
+static struct pg_commit_prepared *commit_prepared_new(struct pg_rm *rm, enum pg_commit_prepared_phase phase,
+                                                      const char *gid, rm_answer_cb done, void *arg)
 {
-    struct pg_finish *f = memory_require(1, sizeof *f, "a request to finish a branch");
+    struct pg_commit_prepared *p = memory_require(1, sizeof *p, "a request to finish a branch");
 
-    f->rm = rm;
-    f->phase = phase;
-    f->done = done;
-    f->arg = arg;
-    f->job.sets_role = phase == PG_FINISH_COMMAND || phase == PG_FINISH_OWNER;
-    f->job.start = finish_send_first;
-    f->job.replied = finish_replied;
-    f->job.base.dropped = finish_dropped;
-    snprintf(f->gid, sizeof f->gid, "%s", gid);
-    return f;
+    p->rm = rm;
+    p->phase = phase;
+    p->done = done;
+    p->arg = arg;
+    p->job.sets_role = phase == PHASE_COMMAND || phase == PHASE_OWNER;
+    p->job.start = commit_prepared_send_first;
+    p->job.replied = commit_prepared_replied;
+    p->job.base.dropped = commit_prepared_dropped;
+    snprintf(p->gid, sizeof p->gid, "%s", gid);
+    return p;
 }
 
 /* Queues a commit or rollback. Reading pg_prepared_xacts is slow if many branches are prepared, so the agent
  * guesses the owner instead; error 42501 reveals a wrong guess. Only a commit without evidence reads that view
  * first, to get the branch's xid. */
-static void finish_submit(struct pg_rm *rm, const struct rm_finish *what, bool commit, rm_answer_cb done,
-                          void *arg)
+static void commit_prepared_submit(struct pg_rm *rm, const struct rm_prepared *what, bool commit,
+                                   rm_answer_cb done, void *arg)
 {
     struct pg_xid_info vote;
     bool look_up = commit && what->by_application && !pg_xid_info_parse(what->evidence, &vote);
-    struct pg_finish *f = finish_new(rm, look_up ? PG_FINISH_OWNER : PG_FINISH_COMMAND, what->gid, done, arg);
+    struct pg_commit_prepared *p =
+        commit_prepared_new(rm, look_up ? PHASE_OWNER : PHASE_COMMAND, what->gid, done, arg);
 
-    f->commit = commit;
+    p->commit = commit;
     if (commit)
-        f->level = pg_xid_info_level(what->evidence);
-    f->job.base.first = what->awaited;
-    f->by_application = what->by_application;
+        p->level = pg_xid_info_level(what->evidence);
+    p->job.base.first = what->awaited;
+    p->by_application = what->by_application;
     if (what->evidence != NULL)
-        snprintf(f->evidence, sizeof f->evidence, "%s", what->evidence);
-    rm_pool_submit(&rm->pool, &f->job.base);
+        snprintf(p->evidence, sizeof p->evidence, "%s", what->evidence);
+    rm_pool_submit(&rm->pool, &p->job.base);
 }
 
-void rm_pg_commit(struct rm *rm, const struct rm_finish *what, rm_answer_cb done, void *arg)
+void rm_pg_commit(struct rm *rm, const struct rm_prepared *what, rm_answer_cb done, void *arg)
 {
-    finish_submit(pg_rm_of(rm), what, true, done, arg);
+    commit_prepared_submit(pg_rm_of(rm), what, true, done, arg);
 }
 
-void rm_pg_rollback(struct rm *rm, const struct rm_finish *what, rm_answer_cb done, void *arg)
+void rm_pg_rollback(struct rm *rm, const struct rm_prepared *what, rm_answer_cb done, void *arg)
 {
-    finish_submit(pg_rm_of(rm), what, false, done, arg);
+    commit_prepared_submit(pg_rm_of(rm), what, false, done, arg);
 }
 
-void rm_pg_find_prepared(struct rm *rm, const struct rm_look *l, rm_answer_cb done, void *arg)
+void rm_pg_find_prepared(struct rm *rm, const struct rm_find_request *request, rm_answer_cb done, void *arg)
 {
-    struct pg_finish *f;
+    struct pg_commit_prepared *p;
 
-    if (l->backend != NULL) {
-        rm_pg_resolve_staged(rm, l, done, arg);
+    if (request->backend != NULL) {
+        rm_pg_resolve_staged(rm, request, done, arg);
         return;
     }
-    f = finish_new(pg_rm_of(rm), PG_FINISH_LOOK, l->gid, done, arg);
-    if (l->work != NULL) {
-        snprintf(f->backend, sizeof f->backend, "%s", rm_pg_branch_backend(l->work));
+    p = commit_prepared_new(pg_rm_of(rm), PHASE_FIND, request->gid, done, arg);
+    if (request->rm_branch != NULL) {
+        snprintf(p->backend, sizeof p->backend, "%s", rm_pg_branch_backend(request->rm_branch));
         /* Evidence from pg_prepared_xacts would lack the level. */
-        snprintf(f->evidence, sizeof f->evidence, "%s", rm_pg_branch_vote(l->work));
+        snprintf(p->evidence, sizeof p->evidence, "%s", rm_pg_branch_vote(request->rm_branch));
     }
-    rm_pool_submit(&pg_rm_of(rm)->pool, &f->job.base);
+    rm_pool_submit(&pg_rm_of(rm)->pool, &p->job.base);
 }
 
 void rm_pg_status(struct rm *rm, const char *evidence, rm_answer_cb done, void *arg)
 {
-    struct pg_finish *f = finish_new(pg_rm_of(rm), PG_FINISH_ONE_PHASE, "", done, arg);
+    struct pg_commit_prepared *p = commit_prepared_new(pg_rm_of(rm), PHASE_ONE_PHASE, "", done, arg);
 
-    snprintf(f->evidence, sizeof f->evidence, "%s", evidence);
-    f->level = rm_pg_evidence_level_one_phase(evidence);
-    if (!rm_pg_evidence_parse_one_phase(evidence, f->xid, f->epoch))
-        strcpy(f->xid, "0"); /* no transaction has this xid, so its status is unknown */
-    rm_pool_submit(&pg_rm_of(rm)->pool, &f->job.base);
+    snprintf(p->evidence, sizeof p->evidence, "%s", evidence);
+    p->level = rm_pg_evidence_level_one_phase(evidence);
+    if (!rm_pg_evidence_parse_one_phase(evidence, p->xid, p->epoch))
+        strcpy(p->xid, "0"); /* no transaction has this xid, so its status is unknown */
+    rm_pool_submit(&pg_rm_of(rm)->pool, &p->job.base);
 }

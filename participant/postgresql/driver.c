@@ -16,14 +16,15 @@ static uint64_t rm_pg_waited_ms(const struct rm_pool *p, const struct rm_job *fi
     return first == NULL ? 0 : rm_pool_now(p) - first->queued_ms;
 }
 
-static unsigned rm_pg_wanted(struct rm_pool *p, unsigned works)
+static unsigned rm_pg_wanted(struct rm_pool *p, unsigned branches)
 {
-    struct pg_pool_size *growth = &((struct pg_rm *)p)->growth;
-    unsigned have = p->n_conns - p->n_opening - p->n_held;
-    unsigned to_work = pg_pool_size_wanted_to_work(growth, have, works, rm_pg_waited_ms(p, p->queue.waiting));
+    struct pg_pool_size *pool_size = &((struct pg_rm *)p)->pool_size;
+    unsigned have = p->n_conns - p->n_opening - p->n_in_branch;
+    unsigned for_branches =
+        pg_pool_size_wanted_for_branches(pool_size, have, branches, rm_pg_waited_ms(p, p->queue.waiting));
 
-    return to_work + pg_pool_size_wanted(growth, rm_pool_now(p), have, p->queue.n_finishing,
-                                         rm_pg_waited_ms(p, p->queue.finishing));
+    return for_branches + pg_pool_size_wanted(pool_size, rm_pool_now(p), have, p->queue.n_short,
+                                              rm_pg_waited_ms(p, p->queue.short_jobs));
 }
 
 static void rm_pg_destroy(struct rm_pool *p)
@@ -113,22 +114,22 @@ const struct rm_ops rm_pg_ops = {
     .begin = rm_pg_branch_begin,
     .exec = rm_pg_branch_exec,
     .prepare = rm_pg_branch_prepare,
-    .prove = rm_pg_branch_prove,
+    .get_evidence = rm_pg_branch_get_evidence,
     .one_phase = rm_pg_branch_one_phase,
     .abandon = rm_pg_branch_abandon,
     .end = rm_pg_branch_end,
-    .look = rm_pg_find_prepared,
+    .find_prepared = rm_pg_find_prepared,
     .commit = rm_pg_commit,
     .rollback = rm_pg_rollback,
     .status = rm_pg_status,
     .list = rm_pg_list,
     .inspect = rm_pg_inspect,
     .diagnose = rm_pg_diagnose,
-    .test = rm_pg_check_setup,
+    .check_setup = rm_pg_check_setup,
     .identify = rm_pg_identify,
     .waits = rm_pg_waits,
     .moment = rm_pg_moment,
-    .lineage = rm_pg_position,
+    .lineage = rm_pg_check_lineage,
     .slots = rm_pg_slots,
-    .point = rm_pg_restore_point,
+    .restore_point = rm_pg_restore_point,
 };

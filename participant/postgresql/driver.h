@@ -124,7 +124,7 @@ struct pg_job {
 struct pg_rm {
     struct rm_pool pool; /* must be first, because it is cast to this struct */
     char *settings;      /* libpq's connection string; owned */
-    struct pg_pool_size growth;
+    struct pg_pool_size pool_size;
     struct pg_wrong_names wrong_names;
     char prefix[GID_SIZE]; /* the prefix of this group's gids, from the last list(); "": not known yet */
     /* `user`: the agent's role, according to the newest connection. `owner`: the role that the agent last took
@@ -208,9 +208,9 @@ void rm_pg_conn_cancel(struct pg_conn *c);
 /* Sends up to PG_RESULTS statements in one round trip. Each is a transaction of its own, since a sync follows
  * it. */
 void rm_pg_send_batch(struct pg_conn *c, const char *const *sql, unsigned n);
-/* Sends what a branch's work needs, in one round trip. There is a result for each command, and the statement's
+/* Sends what a running branch needs, in one round trip. There is a result for each command, and the statement's
  * rows come one at a time. */
-void rm_pg_send_work(struct pg_conn *c, const struct pg_request *r);
+void rm_pg_send_request(struct pg_conn *c, const struct pg_request *r);
 
 /* Large rows: connection.c */
 
@@ -336,8 +336,8 @@ enum pg_standby rm_pg_standby_replied(struct pg_conn *c, const struct pg_reply *
 
 /* Returns why the vote's xid does not mean the same transaction on this server, or NULL if nothing says so.
  * Sets *ask if the timeline has changed; then rm_pg_timeline_question() must decide. */
-const char *rm_pg_lineage(const struct pg_conn *c, const struct pg_xid_info *vote, bool *ask,
-                          char text[TEXT_LIMIT + 1]);
+const char *rm_pg_timeline_check(const struct pg_conn *c, const struct pg_xid_info *vote, bool *ask,
+                                 char text[TEXT_LIMIT + 1]);
 /* The SQL that asks for the history of the timeline that the server is on. */
 void rm_pg_timeline_question(const struct pg_conn *c, char sql[96]);
 /* Evaluates the reply to rm_pg_timeline_question(). Returns NULL if the vote's xid still means the same
@@ -369,22 +369,23 @@ bool rm_pg_tag_ends(enum pg_statement statement, const char *tag);
 
 struct rm_branch *rm_pg_branch_begin(struct rm *rm, const char *gid, void (*lost)(void *arg, const char *why),
                                      void *arg);
-int rm_pg_branch_exec(struct rm_branch *work, const struct rm_statement *s, rm_rows_cb done, void *arg,
+int rm_pg_branch_exec(struct rm_branch *branch, const struct rm_statement *s, rm_rows_cb done, void *arg,
                       struct tx_error *e);
-void rm_pg_branch_prepare(struct rm_branch *work, const char *gid, rm_answer_cb done, void *arg);
-void rm_pg_branch_prove(struct rm_branch *work, rm_answer_cb done, void *arg);
-void rm_pg_branch_one_phase(struct rm_branch *work, rm_answer_cb done, void *arg);
-void rm_pg_branch_abandon(struct rm_branch *work, rm_answer_cb done, void *arg);
-void rm_pg_branch_end(struct rm_branch *work);
-/* Returns the evidence of the work's successful PREPARE, or "". */
-const char *rm_pg_branch_vote(const struct rm_branch *work);
-/* Returns the SQL condition that selects the work's backend in pg_stat_activity, or "" if it never had one. */
-const char *rm_pg_branch_backend(const struct rm_branch *work);
+void rm_pg_branch_prepare(struct rm_branch *branch, const char *gid, rm_answer_cb done, void *arg);
+void rm_pg_branch_get_evidence(struct rm_branch *branch, rm_answer_cb done, void *arg);
+void rm_pg_branch_one_phase(struct rm_branch *branch, rm_answer_cb done, void *arg);
+void rm_pg_branch_abandon(struct rm_branch *branch, rm_answer_cb done, void *arg);
+void rm_pg_branch_end(struct rm_branch *branch);
+/* Returns the evidence of the branch's successful PREPARE, or "". */
+const char *rm_pg_branch_vote(const struct rm_branch *branch);
+/* Returns the SQL condition that selects the branch's backend in pg_stat_activity, or "" if it never had one.
+ */
+const char *rm_pg_branch_backend(const struct rm_branch *branch);
 
-void rm_pg_find_prepared(struct rm *rm, const struct rm_look *l, rm_answer_cb done, void *arg);
+void rm_pg_find_prepared(struct rm *rm, const struct rm_find_request *request, rm_answer_cb done, void *arg);
 
-void rm_pg_commit(struct rm *rm, const struct rm_finish *f, rm_answer_cb done, void *arg);
-void rm_pg_rollback(struct rm *rm, const struct rm_finish *f, rm_answer_cb done, void *arg);
+void rm_pg_commit(struct rm *rm, const struct rm_prepared *what, rm_answer_cb done, void *arg);
+void rm_pg_rollback(struct rm *rm, const struct rm_prepared *what, rm_answer_cb done, void *arg);
 void rm_pg_status(struct rm *rm, const char *evidence, rm_answer_cb done, void *arg);
 
 void rm_pg_list(struct rm *rm, const char *prefix, const char *after, unsigned limit, rm_list_cb done,
@@ -395,7 +396,7 @@ void rm_pg_waits(struct rm *rm, rm_json_cb done, void *arg);
 void rm_pg_check_setup(struct rm *rm, const char *gid, rm_json_cb done, void *arg);
 void rm_pg_identify(struct rm *rm, rm_text_cb done, void *arg);
 void rm_pg_moment(struct rm *rm, rm_text_cb done, void *arg);
-void rm_pg_position(struct rm *rm, const struct rm_lineage *question, rm_lineage_cb done, void *arg);
+void rm_pg_check_lineage(struct rm *rm, const struct rm_lineage *question, rm_lineage_cb done, void *arg);
 void rm_pg_slots(struct rm *rm, rm_text_cb done, void *arg);
 
 #endif

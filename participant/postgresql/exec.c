@@ -19,53 +19,53 @@ static struct pg_branch *pg_branch_of(struct pg_job *job)
 
 /* Ending a branch */
 
-/* Ends the work, and gives its connection back. */
-static void rm_pg_branch_over(struct pg_branch *w)
+/* Ends the branch, and gives its connection back. */
+static void pg_branch_over(struct pg_branch *b)
 {
-    struct pg_conn *c = w->conn;
+    struct pg_conn *c = b->conn;
 
-    w->phase = RM_BRANCH_OVER;
-    w->conn = NULL;
-    rm_pg_conn_release(c, w->clean);
+    b->phase = RM_BRANCH_OVER;
+    b->conn = NULL;
+    rm_pg_conn_release(c, b->clean);
 }
 
 /* Sends the rollback, with a time limit. `phase`: RM_BRANCH_REFUSING or RM_BRANCH_ABANDONING. */
-static void rm_pg_branch_rollback(struct pg_branch *w, enum rm_branch_phase phase)
+static void pg_branch_rollback(struct pg_branch *b, enum rm_branch_phase phase)
 {
     char sql[GID_SIZE + 32] = "ROLLBACK";
 
-    w->undoes = w->prepared;
-    if (w->undoes)
-        snprintf(sql, sizeof sql, "ROLLBACK PREPARED '%s'", w->gid);
-    w->prepared = false;
-    w->phase = phase;
-    w->job.base.deadline_ms = rm_pool_now(&w->rm->pool) + RM_ABANDON_TIMEOUT_MS;
-    rm_pg_send(w->conn, sql);
+    b->undoes = b->prepared;
+    if (b->undoes)
+        snprintf(sql, sizeof sql, "ROLLBACK PREPARED '%s'", b->gid);
+    b->prepared = false;
+    b->phase = phase;
+    b->job.base.deadline_ms = rm_pool_now(&b->rm->pool) + RM_ABANDON_TIMEOUT_MS;
+    rm_pg_send(b->conn, sql);
 }
 
 /* Votes no. If the transaction is still open, rolls it back first. */
-static void pg_branch_refuse(struct pg_branch *w, const PGresult *r, const char *text)
+static void pg_branch_refuse(struct pg_branch *b, const PGresult *r, const char *text)
 {
     if (text == NULL)
-        rm_pg_error_text(r, w->text, sizeof w->text);
+        rm_pg_error_text(r, b->text, sizeof b->text);
     else
-        snprintf(w->text, sizeof w->text, "%s", text);
-    if (PQtransactionStatus(w->conn->pg) != PQTRANS_IDLE) {
-        rm_pg_branch_rollback(w, RM_BRANCH_REFUSING);
+        snprintf(b->text, sizeof b->text, "%s", text);
+    if (PQtransactionStatus(b->conn->pg) != PQTRANS_IDLE) {
+        pg_branch_rollback(b, RM_BRANCH_REFUSING);
         return;
     }
-    rm_pg_branch_over(w);
-    rm_caller_answer(&w->caller, RM_REFUSED, w->text, NULL);
+    pg_branch_over(b);
+    rm_branch_answer(&b->common, RM_REFUSED, b->text, NULL);
 }
 
 /* Reports a successful PREPARE or COMMIT. If the server stopped waiting for its synchronous standby, the result
- * is RM_UNKNOWN, and look() or status() must confirm it. */
-static void pg_branch_done(struct pg_branch *w, const char *evidence)
+ * is RM_UNKNOWN, and find_prepared() or status() must confirm it. */
+static void pg_branch_done(struct pg_branch *b, const char *evidence)
 {
-    bool gave_up = rm_pg_standby_gave_up(w->conn);
+    bool gave_up = rm_pg_standby_gave_up(b->conn);
 
-    rm_pg_branch_over(w);
-    rm_caller_answer(&w->caller, gave_up ? RM_UNKNOWN : RM_DONE, gave_up ? PG_STANDBY_LACKS_TEXT : NULL,
+    pg_branch_over(b);
+    rm_branch_answer(&b->common, gave_up ? RM_UNKNOWN : RM_DONE, gave_up ? PG_STANDBY_LACKS_TEXT : NULL,
                      evidence);
 }
 
@@ -92,7 +92,7 @@ static const char *pg_branch_refusal(const PGresult *r, char text[TEXT_LIMIT + 1
  *
  * PG_SYNCHRONOUS is a third of the evidence's cost, so a connection omits it while the server has no standby.
  * If there is one now, this PREPARE may not have waited for it. */
-static void rm_pg_branch_note_standby(struct pg_conn *c, const PGresult *evidence)
+static void pg_branch_note_standby(struct pg_conn *c, const PGresult *evidence)
 {
     bool has_standby = rm_pg_level_of_vote(evidence) != PG_LEVEL_UNSTATED;
 
@@ -102,205 +102,205 @@ static void rm_pg_branch_note_standby(struct pg_conn *c, const PGresult *evidenc
 
 /* Votes yes only if the command tag is "PREPARE TRANSACTION". In a failed transaction the command also
  * succeeds, but with the tag ROLLBACK. */
-static void pg_branch_prepared(struct pg_branch *w, const struct pg_reply *reply)
+static void pg_branch_prepared(struct pg_branch *b, const struct pg_reply *reply)
 {
     const PGresult *r = rm_pg_vote_result(reply, VOTE_PREPARE),
                    *evidence = rm_pg_vote_result(reply, VOTE_EVIDENCE);
     char text[TEXT_LIMIT + 1];
 
-    w->prepared = false;
-    w->clean = rm_pg_is_session_reset(rm_pg_vote_result(reply, VOTE_RESET));
+    b->prepared = false;
+    b->clean = rm_pg_is_session_reset(rm_pg_vote_result(reply, VOTE_RESET));
     if (!rm_pg_is_tag(r, "PREPARE TRANSACTION")) {
-        pg_branch_refuse(w, PQresultStatus(r) == PGRES_PIPELINE_ABORTED ? evidence : r,
+        pg_branch_refuse(b, PQresultStatus(r) == PGRES_PIPELINE_ABORTED ? evidence : r,
                          pg_branch_refusal(r, text));
         return;
     }
-    rm_pg_branch_note_standby(w->conn, evidence);
-    rm_pg_evidence_of_vote(w->conn, evidence, w->caller.evidence);
-    pg_branch_done(w, w->caller.evidence);
+    pg_branch_note_standby(b->conn, evidence);
+    rm_pg_evidence_of_vote(b->conn, evidence, b->common.evidence);
+    pg_branch_done(b, b->common.evidence);
 }
 
-static void pg_branch_send_prepare(struct pg_branch *w)
+static void pg_branch_send_prepare(struct pg_branch *b)
 {
-    w->phase = RM_BRANCH_PREPARING;
-    rm_pg_send_work(w->conn, &(struct pg_request){.prepare = w->gid});
+    b->phase = RM_BRANCH_PREPARING;
+    rm_pg_send_request(b->conn, &(struct pg_request){.prepare = b->gid});
 }
 
-void rm_pg_branch_prepare(struct rm_branch *work, const char *gid, rm_answer_cb done, void *arg)
+void rm_pg_branch_prepare(struct rm_branch *branch, const char *gid, rm_answer_cb done, void *arg)
 {
-    struct pg_branch *w = (struct pg_branch *)work;
+    struct pg_branch *b = (struct pg_branch *)branch;
 
-    assert(w->phase == RM_BRANCH_READY && strcmp(gid, w->gid) == 0);
-    w->caller.done = done;
-    w->caller.arg = arg;
-    if (w->votes) {
+    assert(b->phase == RM_BRANCH_READY && strcmp(gid, b->gid) == 0);
+    b->common.done = done;
+    b->common.arg = arg;
+    if (b->votes) {
         /* PREPARE was sent with the last statement, so pg_branch_executed() reports the vote. */
-        w->phase = RM_BRANCH_PREPARING;
+        b->phase = RM_BRANCH_PREPARING;
         return;
     }
     /* A failed transaction rejects every query, so roll back without asking whether the branch wrote. */
-    if (PQtransactionStatus(w->conn->pg) != PQTRANS_INTRANS) {
-        snprintf(w->text, sizeof w->text, "a statement in this branch had failed");
-        rm_pg_branch_rollback(w, RM_BRANCH_REFUSING);
-    } else if (w->wrote) {
-        pg_branch_send_prepare(w);
+    if (PQtransactionStatus(b->conn->pg) != PQTRANS_INTRANS) {
+        snprintf(b->text, sizeof b->text, "a statement in this branch had failed");
+        pg_branch_rollback(b, RM_BRANCH_REFUSING);
+    } else if (b->wrote) {
+        pg_branch_send_prepare(b);
     } else {
-        w->phase = RM_BRANCH_ASKING;
-        rm_pg_send(w->conn, "SELECT " PG_HOLDS);
+        b->phase = RM_BRANCH_ASKING;
+        rm_pg_send(b->conn, "SELECT " PG_HOLDS);
     }
 }
 
-static void pg_branch_holds_known(struct pg_branch *w, const PGresult *r)
+static void pg_branch_holds_known(struct pg_branch *b, const PGresult *r)
 {
     const char *holds = rm_pg_value(r, 0);
 
     if (holds == NULL) {
-        pg_branch_refuse(w, r, NULL);
+        pg_branch_refuse(b, r, NULL);
         return;
     }
     if (strcmp(holds, "t") == 0) {
-        pg_branch_send_prepare(w);
+        pg_branch_send_prepare(b);
         return;
     }
-    w->phase = RM_BRANCH_COMMITTING_READS;
-    rm_pg_send(w->conn, "COMMIT");
+    b->phase = RM_BRANCH_COMMITTING_READS;
+    rm_pg_send(b->conn, "COMMIT");
 }
 
-static void pg_branch_read_committed(struct pg_branch *w, const PGresult *r)
+static void pg_branch_read_committed(struct pg_branch *b, const PGresult *r)
 {
     if (!rm_pg_is_tag(r, "COMMIT")) {
-        pg_branch_refuse(w, r, NULL);
+        pg_branch_refuse(b, r, NULL);
         return;
     }
-    rm_pg_branch_over(w);
-    rm_caller_answer(&w->caller, RM_READ_ONLY, NULL, NULL);
+    pg_branch_over(b);
+    rm_branch_answer(&b->common, RM_READ_ONLY, NULL, NULL);
 }
 
-/* Committing in one phase, and rolling back abandoned work */
+/* Committing in one phase, and rolling back an abandoned branch */
 
-/* If the work holds locks or has written to foreign tables but has no xid, it gets one here, so that the
+/* If the branch holds locks or has written to foreign tables but has no xid, it gets one here, so that the
  * outcome of its COMMIT can be looked up. */
-void rm_pg_branch_prove(struct rm_branch *work, rm_answer_cb done, void *arg)
+void rm_pg_branch_get_evidence(struct rm_branch *branch, rm_answer_cb done, void *arg)
 {
-    struct pg_branch *w = (struct pg_branch *)work;
+    struct pg_branch *b = (struct pg_branch *)branch;
     char sql[2048];
 
-    assert(w->phase == RM_BRANCH_READY);
-    w->caller.proved_done = done;
-    w->caller.proved_arg = arg;
-    w->phase = RM_BRANCH_PROVING;
+    assert(b->phase == RM_BRANCH_READY);
+    b->common.evidence_done = done;
+    b->common.evidence_arg = arg;
+    b->phase = RM_BRANCH_GETTING_EVIDENCE;
     snprintf(sql, sizeof sql,
              "SELECT CASE WHEN %s THEN pg_catalog.pg_current_xact_id() END, %s, " PG_LEVEL_COLUMNS,
-             w->wrote ? "true" : PG_HOLDS, pg_incarnation(PQserverVersion(w->conn->pg)));
-    rm_pg_send(w->conn, sql);
+             b->wrote ? "true" : PG_HOLDS, pg_incarnation(PQserverVersion(b->conn->pg)));
+    rm_pg_send(b->conn, sql);
 }
 
-static void pg_branch_evidence_known(struct pg_branch *w, const PGresult *r)
+static void pg_branch_evidence_known(struct pg_branch *b, const PGresult *r)
 {
-    if (w->caller.abandoned) {
-        rm_caller_answer_evidence(&w->caller, RM_REFUSED, "the branch was rolled back meanwhile");
-        rm_pg_branch_rollback(w, RM_BRANCH_ABANDONING);
+    if (b->common.abandoned) {
+        rm_branch_answer_evidence(&b->common, RM_REFUSED, "the branch was rolled back meanwhile");
+        pg_branch_rollback(b, RM_BRANCH_ABANDONING);
         return;
     }
-    w->phase = RM_BRANCH_READY;
+    b->phase = RM_BRANCH_READY;
     if (PQresultStatus(r) == PGRES_TUPLES_OK) {
         rm_pg_evidence_format_one_phase(rm_pg_value(r, 0), rm_pg_value(r, 1),
-                                        pg_level_parse(rm_pg_text(r, 2), rm_pg_text(r, 3)), w->caller.evidence);
-        rm_caller_answer_evidence(&w->caller, RM_DONE, NULL);
+                                        pg_level_parse(rm_pg_text(r, 2), rm_pg_text(r, 3)), b->common.evidence);
+        rm_branch_answer_evidence(&b->common, RM_DONE, NULL);
         return;
     }
     if (rm_pg_is_sqlstate(r, "25P02"))
-        snprintf(w->text, sizeof w->text, "a statement in this branch had failed");
+        snprintf(b->text, sizeof b->text, "a statement in this branch had failed");
     else
-        rm_pg_error_text(r, w->text, sizeof w->text);
-    rm_caller_answer_evidence(&w->caller, RM_REFUSED, w->text);
+        rm_pg_error_text(r, b->text, sizeof b->text);
+    rm_branch_answer_evidence(&b->common, RM_REFUSED, b->text);
 }
 
-void rm_pg_branch_one_phase(struct rm_branch *work, rm_answer_cb done, void *arg)
+void rm_pg_branch_one_phase(struct rm_branch *branch, rm_answer_cb done, void *arg)
 {
-    struct pg_branch *w = (struct pg_branch *)work;
+    struct pg_branch *b = (struct pg_branch *)branch;
 
-    assert(w->phase == RM_BRANCH_READY && w->caller.proved);
-    w->caller.done = done;
-    w->caller.arg = arg;
-    w->phase = RM_BRANCH_COMMITTING;
-    rm_pg_send(w->conn, "COMMIT");
+    assert(b->phase == RM_BRANCH_READY && b->common.has_evidence);
+    b->common.done = done;
+    b->common.arg = arg;
+    b->phase = RM_BRANCH_COMMITTING;
+    rm_pg_send(b->conn, "COMMIT");
 }
 
-static void pg_branch_one_committed(struct pg_branch *w, const PGresult *r)
+static void pg_branch_one_committed(struct pg_branch *b, const PGresult *r)
 {
     if (!rm_pg_is_tag(r, "COMMIT")) {
-        pg_branch_refuse(w, r, rm_pg_is_tag(r, "ROLLBACK") ? "the transaction had failed" : NULL);
+        pg_branch_refuse(b, r, rm_pg_is_tag(r, "ROLLBACK") ? "the transaction had failed" : NULL);
         return;
     }
-    pg_branch_done(w, rm_caller_evidence(&w->caller));
+    pg_branch_done(b, rm_branch_evidence(&b->common));
 }
 
-void rm_pg_branch_abandon(struct rm_branch *work, rm_answer_cb done, void *arg)
+void rm_pg_branch_abandon(struct rm_branch *branch, rm_answer_cb done, void *arg)
 {
-    struct pg_branch *w = (struct pg_branch *)work;
+    struct pg_branch *b = (struct pg_branch *)branch;
 
-    w->caller.done = done;
-    w->caller.arg = arg;
-    w->caller.abandoned = true;
-    switch (w->phase) {
+    b->common.done = done;
+    b->common.arg = arg;
+    b->common.abandoned = true;
+    switch (b->phase) {
     case RM_BRANCH_READY:
-        rm_pg_branch_rollback(w, RM_BRANCH_ABANDONING);
+        pg_branch_rollback(b, RM_BRANCH_ABANDONING);
         return;
     case RM_BRANCH_WAITING:
-        rm_pool_withdraw(&w->rm->pool, &w->job.base);
+        rm_pool_withdraw(&b->rm->pool, &b->job.base);
         return;
     case RM_BRANCH_EXECUTING:
-        w->job.base.deadline_ms = rm_pool_now(&w->rm->pool) + RM_ABANDON_TIMEOUT_MS;
-        rm_pg_conn_cancel(w->conn);
+        b->job.base.deadline_ms = rm_pool_now(&b->rm->pool) + RM_ABANDON_TIMEOUT_MS;
+        rm_pg_conn_cancel(b->conn);
         return;
-    case RM_BRANCH_PROVING: /* a short query is in flight, so there is no need to cancel it */
-        w->job.base.deadline_ms = rm_pool_now(&w->rm->pool) + RM_ABANDON_TIMEOUT_MS;
+    case RM_BRANCH_GETTING_EVIDENCE: /* a short query is in flight, so there is no need to cancel it */
+        b->job.base.deadline_ms = rm_pool_now(&b->rm->pool) + RM_ABANDON_TIMEOUT_MS;
         return;
     default:
         assert(false && "abandoned in this phase");
     }
 }
 
-/* Reports the rollback of abandoned work. ROLLBACK PREPARED can fail if a late cancel request hits it; the
+/* Reports the rollback of an abandoned branch. ROLLBACK PREPARED can fail if a late cancel request hits it; the
  * result is then RM_UNKNOWN. */
-static void pg_branch_abandoned(struct pg_branch *w, const PGresult *r)
+static void pg_branch_abandoned(struct pg_branch *b, const PGresult *r)
 {
-    bool done = !w->undoes || rm_pg_is_tag(r, "ROLLBACK PREPARED") || rm_pg_is_sqlstate(r, "42704");
+    bool done = !b->undoes || rm_pg_is_tag(r, "ROLLBACK PREPARED") || rm_pg_is_sqlstate(r, "42704");
 
     if (!done)
-        rm_pg_error_text(r, w->text, sizeof w->text);
-    rm_pg_branch_over(w);
-    rm_caller_answer(&w->caller, done ? RM_DONE : RM_UNKNOWN, done ? NULL : w->text, NULL);
+        rm_pg_error_text(r, b->text, sizeof b->text);
+    pg_branch_over(b);
+    rm_branch_answer(&b->common, done ? RM_DONE : RM_UNKNOWN, done ? NULL : b->text, NULL);
 }
 
 /* Takes the reply to anything except an application's statement. */
-static void rm_pg_vote_replied(struct pg_branch *w, const struct pg_reply *reply)
+static void pg_branch_vote_replied(struct pg_branch *b, const struct pg_reply *reply)
 {
     const PGresult *last = rm_pg_result(reply, reply->n - 1);
 
-    switch (w->phase) {
+    switch (b->phase) {
     case RM_BRANCH_ASKING:
-        pg_branch_holds_known(w, last);
+        pg_branch_holds_known(b, last);
         return;
     case RM_BRANCH_PREPARING:
-        pg_branch_prepared(w, reply);
+        pg_branch_prepared(b, reply);
         return;
     case RM_BRANCH_COMMITTING_READS:
-        pg_branch_read_committed(w, last);
+        pg_branch_read_committed(b, last);
         return;
-    case RM_BRANCH_PROVING:
-        pg_branch_evidence_known(w, last);
+    case RM_BRANCH_GETTING_EVIDENCE:
+        pg_branch_evidence_known(b, last);
         return;
     case RM_BRANCH_COMMITTING:
-        pg_branch_one_committed(w, last);
+        pg_branch_one_committed(b, last);
         return;
     case RM_BRANCH_REFUSING:
-        rm_pg_branch_over(w);
-        rm_caller_answer(&w->caller, RM_REFUSED, w->text, NULL);
+        pg_branch_over(b);
+        rm_branch_answer(&b->common, RM_REFUSED, b->text, NULL);
         return;
     case RM_BRANCH_ABANDONING:
-        pg_branch_abandoned(w, last);
+        pg_branch_abandoned(b, last);
         return;
     default:
         assert(false && "a reply in this phase");
@@ -309,28 +309,28 @@ static void rm_pg_vote_replied(struct pg_branch *w, const struct pg_reply *reply
 
 /* Executing statements */
 
-static void pg_branch_names(struct pg_branch *w, const PGresult *r)
+static void pg_branch_names(struct pg_branch *b, const PGresult *r)
 {
-    w->caller.n_columns = (uint16_t)PQnfields(r);
-    for (int i = 0; i < w->caller.n_columns; i++)
-        buf_put_str(&w->caller.cells, PQfname(r, i));
+    b->common.n_columns = (uint16_t)PQnfields(r);
+    for (int i = 0; i < b->common.n_columns; i++)
+        buf_put_str(&b->common.cells, PQfname(r, i));
 }
 
 /* Takes one row of the answer. If the rows no longer fit into a message, the others are read and dropped, and
  * the server is asked to stop. */
 static void pg_branch_row(struct pg_job *job, const PGresult *r)
 {
-    struct pg_branch *w = pg_branch_of(job);
+    struct pg_branch *b = pg_branch_of(job);
 
-    if (w->caller.refused != NULL)
+    if (b->common.refused != NULL)
         return;
-    if (w->caller.n_rows == 0)
-        pg_branch_names(w, r);
-    for (int i = 0; i < w->caller.n_columns; i++)
-        buf_put_str(&w->caller.cells, PQgetisnull(r, 0, i) ? NULL : PQgetvalue(r, 0, i));
-    rm_caller_count_row(&w->caller);
-    if (w->caller.refused != NULL)
-        rm_pg_conn_cancel(w->conn);
+    if (b->common.n_rows == 0)
+        pg_branch_names(b, r);
+    for (int i = 0; i < b->common.n_columns; i++)
+        buf_put_str(&b->common.cells, PQgetisnull(r, 0, i) ? NULL : PQgetvalue(r, 0, i));
+    rm_branch_count_row(&b->common);
+    if (b->common.refused != NULL)
+        rm_pg_conn_cancel(b->conn);
 }
 
 static uint64_t pg_branch_affected(const PGresult *r)
@@ -347,55 +347,55 @@ static uint64_t pg_branch_affected(const PGresult *r)
 
 /* Returns the branch's evidence if its last statement has prepared it, otherwise NULL. A branch that the
  * synchronous standby may lack does not count as prepared. */
-static const char *pg_branch_early_vote(struct pg_branch *w, const struct pg_reply *reply)
+static const char *pg_branch_early_vote(struct pg_branch *b, const struct pg_reply *reply)
 {
     const PGresult *evidence;
 
-    if (!w->prepared)
+    if (!b->prepared)
         return NULL;
     evidence = rm_pg_vote_result(reply, VOTE_EVIDENCE);
-    rm_pg_branch_note_standby(w->conn, evidence);
-    if (w->conn->gave_up)
+    pg_branch_note_standby(b->conn, evidence);
+    if (b->conn->gave_up)
         return NULL;
-    rm_pg_evidence_of_vote(w->conn, evidence, w->caller.evidence);
-    return rm_caller_evidence(&w->caller);
+    rm_pg_evidence_of_vote(b->conn, evidence, b->common.evidence);
+    return rm_branch_evidence(&b->common);
 }
 
-static void pg_branch_rows_result(struct pg_branch *w, const PGresult *r, const char *early_vote, bool lost)
+static void pg_branch_rows_result(struct pg_branch *b, const PGresult *r, const char *early_vote, bool lost)
 {
     ExecStatusType status = PQresultStatus(r);
 
-    if (w->caller.refused != NULL) {
-        rm_caller_answer_error(&w->caller, TX_ETOOBIG, w->caller.refused, lost);
+    if (b->common.refused != NULL) {
+        rm_branch_answer_error(&b->common, TX_ETOOBIG, b->common.refused, lost);
         return;
     }
     if (status != PGRES_TUPLES_OK && status != PGRES_COMMAND_OK && status != PGRES_EMPTY_QUERY) {
-        rm_pg_error_text(r, w->text, sizeof w->text);
-        rm_caller_answer_error(&w->caller, TX_ESTATEMENT, w->text, lost);
+        rm_pg_error_text(r, b->text, sizeof b->text);
+        rm_branch_answer_error(&b->common, TX_ESTATEMENT, b->text, lost);
         return;
     }
-    if (status == PGRES_TUPLES_OK && w->caller.n_rows == 0)
-        pg_branch_names(w, r);
-    rm_caller_answer_rows(&w->caller, pg_branch_affected(r), early_vote, lost);
+    if (status == PGRES_TUPLES_OK && b->common.n_rows == 0)
+        pg_branch_names(b, r);
+    rm_branch_answer_rows(&b->common, pg_branch_affected(r), early_vote, lost);
 }
 
 /* Whether the statement has ended the transaction, though its text did not look like it. The earlier work is
  * then committed or rolled back already, and later statements would run outside this branch. */
-static bool pg_branch_ended(const struct pg_branch *w, const PGresult *r, bool open)
+static bool pg_branch_ended(const struct pg_branch *b, const PGresult *r, bool open)
 {
     ExecStatusType status = PQresultStatus(r);
 
     if (status != PGRES_TUPLES_OK && status != PGRES_COMMAND_OK)
         return false;
-    return !open || rm_pg_tag_ends(w->statement, PQcmdStatus((PGresult *)(uintptr_t)r));
+    return !open || rm_pg_tag_ends(b->statement, PQcmdStatus((PGresult *)(uintptr_t)r));
 }
 
-static void pg_branch_ended_by_statement(struct pg_branch *w)
+static void pg_branch_ended_by_statement(struct pg_branch *b)
 {
     /* Closing the connection rolls back any transaction that the statement began. */
-    w->conn->base.broken = true;
-    rm_pg_branch_over(w);
-    rm_caller_end_statement(&w->caller, TX_EHEURISTIC, RM_ENDED_TEXT);
+    b->conn->base.broken = true;
+    pg_branch_over(b);
+    rm_branch_end_statement(&b->common, TX_EHEURISTIC, RM_ENDED_TEXT);
 }
 
 /* Whether the statement has changed at least one row. */
@@ -419,10 +419,10 @@ static bool pg_branch_has_offsets(const struct rm_statement *s)
 }
 
 /* The server silently ignores an offset when it reads a value as a type without time zone. If that has
- * happened, this ends the work and returns true. */
-static bool pg_branch_refuse_lost_offset(struct pg_branch *w, const PGresult *description)
+ * happened, this ends the branch and returns true. */
+static bool pg_branch_refuse_lost_offset(struct pg_branch *b, const PGresult *description)
 {
-    const struct rm_statement *s = &w->caller.statement;
+    const struct rm_statement *s = &b->common.statement;
 
     for (int i = 0; i < s->n_values && i < PQnparams(description); i++) {
         Oid type = PQparamtype(description, i);
@@ -430,102 +430,102 @@ static bool pg_branch_refuse_lost_offset(struct pg_branch *w, const PGresult *de
         if (!pg_branch_has_offset(s, i) || (type != TIME_OID && type != TIMESTAMP_OID))
             continue;
         snprintf(
-            w->text, sizeof w->text,
+            b->text, sizeof b->text,
             "parameter %d would lose its offset from UTC, because the statement takes it as a type without "
             "time zone. Convert it, and pass it without an offset",
             i + 1);
-        w->conn->base.broken = true; /* closing the connection rolls the branch back */
-        rm_pg_branch_over(w);
-        rm_caller_end_statement(&w->caller, TX_ESTATEMENT, w->text);
+        b->conn->base.broken = true; /* closing the connection rolls the branch back */
+        pg_branch_over(b);
+        rm_branch_end_statement(&b->common, TX_ESTATEMENT, b->text);
         return true;
     }
     return false;
 }
 
-static void pg_branch_executed(struct pg_branch *w, const struct pg_reply *reply)
+static void pg_branch_executed(struct pg_branch *b, const struct pg_reply *reply)
 {
-    const PGresult *r = rm_pg_vote_result(reply, w->votes ? VOTE_RESULTS : w->describes ? 1 : 0);
-    bool votes = w->votes, open = votes || PQtransactionStatus(w->conn->pg) != PQTRANS_IDLE;
+    const PGresult *r = rm_pg_vote_result(reply, b->votes ? VOTE_RESULTS : b->describes ? 1 : 0);
+    bool votes = b->votes, open = votes || PQtransactionStatus(b->conn->pg) != PQTRANS_IDLE;
 
-    if (pg_branch_ended(w, r, open)) {
-        pg_branch_ended_by_statement(w);
+    if (pg_branch_ended(b, r, open)) {
+        pg_branch_ended_by_statement(b);
         return;
     }
-    if (w->describes && pg_branch_refuse_lost_offset(w, rm_pg_vote_result(reply, 0)))
+    if (b->describes && pg_branch_refuse_lost_offset(b, rm_pg_vote_result(reply, 0)))
         return;
-    w->wrote = w->wrote || (w->writes && pg_branch_changed(r));
-    w->prepared = votes && rm_pg_is_tag(rm_pg_vote_result(reply, VOTE_PREPARE), "PREPARE TRANSACTION");
-    if (w->caller.abandoned) {
-        rm_caller_answer_error(&w->caller, TX_EROLLBACK, "the branch was rolled back while the statement ran",
+    b->wrote = b->wrote || (b->writes && pg_branch_changed(r));
+    b->prepared = votes && rm_pg_is_tag(rm_pg_vote_result(reply, VOTE_PREPARE), "PREPARE TRANSACTION");
+    if (b->common.abandoned) {
+        rm_branch_answer_error(&b->common, TX_EROLLBACK, "the branch was rolled back while the statement ran",
                                false);
         if (open) {
-            rm_pg_branch_rollback(w, RM_BRANCH_ABANDONING);
+            pg_branch_rollback(b, RM_BRANCH_ABANDONING);
             return;
         }
-        rm_pg_branch_over(w);
-        rm_caller_answer(&w->caller, RM_DONE, NULL, NULL);
+        pg_branch_over(b);
+        rm_branch_answer(&b->common, RM_DONE, NULL, NULL);
         return;
     }
     if (open)
-        w->phase = RM_BRANCH_READY;
+        b->phase = RM_BRANCH_READY;
     else
-        rm_pg_branch_over(w);
-    pg_branch_rows_result(w, r, pg_branch_early_vote(w, reply),
-                          !open); /* frees `w`, if the transaction has ended */
+        pg_branch_over(b);
+    pg_branch_rows_result(b, r, pg_branch_early_vote(b, reply),
+                          !open); /* frees `b`, if the transaction has ended */
     if (!votes)
         return;
-    w->votes = false;
-    if (w->phase == RM_BRANCH_PREPARING)
-        rm_pg_vote_replied(w, reply);
+    b->votes = false;
+    if (b->phase == RM_BRANCH_PREPARING)
+        pg_branch_vote_replied(b, reply);
 }
 
 /* Sends a statement. If it is the last one of a branch that writes, PREPARE TRANSACTION goes with it,
  * unless its offsets must be checked first. */
-static void pg_branch_send(struct pg_branch *w, const struct rm_statement *s, bool begin)
+static void pg_branch_send(struct pg_branch *b, const struct rm_statement *s, bool begin)
 {
-    w->phase = RM_BRANCH_EXECUTING;
-    w->writes = rm_pg_statement_writes(s->text);
-    w->votes = s->last && !w->describes && (w->writes || w->wrote);
-    if (pg_cache_is_usable(&w->conn->cache) && !rm_pg_statement_spares_cache(s->text))
-        w->conn->cache.is_stale = true;
-    rm_pg_send_work(w->conn, &(struct pg_request){begin, s, w->votes ? w->gid : NULL, w->describes});
+    b->phase = RM_BRANCH_EXECUTING;
+    b->writes = rm_pg_statement_writes(s->text);
+    b->votes = s->last && !b->describes && (b->writes || b->wrote);
+    if (pg_cache_is_usable(&b->conn->cache) && !rm_pg_statement_spares_cache(s->text))
+        b->conn->cache.is_stale = true;
+    rm_pg_send_request(b->conn, &(struct pg_request){begin, s, b->votes ? b->gid : NULL, b->describes});
 }
 
 static void pg_branch_start(struct pg_job *job, struct pg_conn *c)
 {
-    struct pg_branch *w = pg_branch_of(job);
+    struct pg_branch *b = pg_branch_of(job);
 
-    w->conn = c;
-    snprintf(w->backend, sizeof w->backend, "%s", c->backend);
-    pg_branch_send(w, &w->caller.statement, true);
-    if (!w->describes)
-        rm_caller_free_statement(&w->caller);
+    b->conn = c;
+    snprintf(b->backend, sizeof b->backend, "%s", c->backend);
+    pg_branch_send(b, &b->common.statement, true);
+    if (!b->describes)
+        rm_branch_free_statement(&b->common);
 }
 
-int rm_pg_branch_exec(struct rm_branch *work, const struct rm_statement *s, rm_rows_cb done, void *arg,
+int rm_pg_branch_exec(struct rm_branch *branch, const struct rm_statement *s, rm_rows_cb done, void *arg,
                       struct tx_error *e)
 {
-    struct pg_branch *w = (struct pg_branch *)work;
+    struct pg_branch *b = (struct pg_branch *)branch;
     enum pg_statement statement = rm_pg_statement(s->text);
 
-    assert(w->phase == RM_BRANCH_NEW || w->phase == RM_BRANCH_READY);
+    assert(b->phase == RM_BRANCH_NEW || b->phase == RM_BRANCH_READY);
     if (statement == PG_STATEMENT_ENDS)
         return err_set(
             e, TX_EREFUSED,
             "transactions are begun and ended by the coordinator; leave BEGIN, COMMIT, ROLLBACK and PREPARE "
             "TRANSACTION to it (savepoints are allowed)");
-    w->describes = pg_branch_has_offsets(s);
+    b->describes = pg_branch_has_offsets(s);
     /* The first statement has to wait for a connection. */
-    if ((w->phase == RM_BRANCH_NEW || w->describes) && rm_caller_keep_statement(&w->caller, s, e) != TX_OK)
+    if ((b->phase == RM_BRANCH_NEW || b->describes) && rm_branch_keep_statement(&b->common, s, e) != TX_OK)
         return TX_ENOMEM;
-    rm_caller_expect_rows(&w->caller, done, arg);
-    w->statement = statement;
-    if (w->phase == RM_BRANCH_NEW) {
-        w->phase = RM_BRANCH_WAITING;
-        rm_pool_submit(&w->rm->pool, &w->job.base);
+    rm_branch_expect_rows(&b->common, done, arg);
+    b->statement = statement;
+    if (b->phase == RM_BRANCH_NEW) {
+        b->phase = RM_BRANCH_WAITING;
+        rm_pool_submit(&b->rm->pool, &b->job.base);
         return TX_OK;
     }
-    pg_branch_send(w, s, false);
+    pg_branch_send(b, s, false);
     return TX_OK;
 }
 
@@ -533,66 +533,66 @@ int rm_pg_branch_exec(struct rm_branch *work, const struct rm_statement *s, rm_r
 
 static void pg_branch_dropped(struct rm_job *job, int code, const char *text)
 {
-    struct pg_branch *w = (struct pg_branch *)job;
-    enum rm_branch_phase phase = w->phase;
+    struct pg_branch *b = (struct pg_branch *)job;
+    enum rm_branch_phase phase = b->phase;
 
-    w->conn = NULL;
-    w->phase = RM_BRANCH_OVER;
-    rm_caller_answer_dropped(&w->caller, phase, code, text);
+    b->conn = NULL;
+    b->phase = RM_BRANCH_OVER;
+    rm_branch_answer_dropped(&b->common, phase, code, text);
 }
 
 static void pg_branch_replied(struct pg_job *job, struct pg_conn *c, const struct pg_reply *reply)
 {
-    struct pg_branch *w = pg_branch_of(job);
+    struct pg_branch *b = pg_branch_of(job);
 
     (void)c;
-    if (w->phase == RM_BRANCH_EXECUTING)
-        pg_branch_executed(w, reply);
+    if (b->phase == RM_BRANCH_EXECUTING)
+        pg_branch_executed(b, reply);
     else
-        rm_pg_vote_replied(w, reply);
+        pg_branch_vote_replied(b, reply);
 }
 
 struct rm_branch *rm_pg_branch_begin(struct rm *rm, const char *gid, void (*lost)(void *arg, const char *why),
                                      void *arg)
 {
-    struct pg_branch *w = calloc(1, sizeof *w);
+    struct pg_branch *b = calloc(1, sizeof *b);
 
-    if (w == NULL)
+    if (b == NULL)
         return NULL;
-    snprintf(w->gid, sizeof w->gid, "%s", gid);
-    w->job.base.is_long_running = true;
-    w->job.base.gid = w->gid;
-    w->job.start = pg_branch_start;
-    w->job.replied = pg_branch_replied;
-    w->job.base.dropped = pg_branch_dropped;
-    w->job.row = pg_branch_row;
-    w->rm = pg_rm_of(rm);
-    w->caller.lost = lost;
-    w->caller.lost_arg = arg;
-    return (struct rm_branch *)w;
+    snprintf(b->gid, sizeof b->gid, "%s", gid);
+    b->job.base.is_long_running = true;
+    b->job.base.gid = b->gid;
+    b->job.start = pg_branch_start;
+    b->job.replied = pg_branch_replied;
+    b->job.base.dropped = pg_branch_dropped;
+    b->job.row = pg_branch_row;
+    b->rm = pg_rm_of(rm);
+    b->common.lost = lost;
+    b->common.lost_arg = arg;
+    return (struct rm_branch *)b;
 }
 
-void rm_pg_branch_end(struct rm_branch *work)
+void rm_pg_branch_end(struct rm_branch *branch)
 {
-    struct pg_branch *w = (struct pg_branch *)work;
+    struct pg_branch *b = (struct pg_branch *)branch;
 
-    assert(w->phase == RM_BRANCH_OVER || w->phase == RM_BRANCH_NEW);
-    rm_caller_release(&w->caller);
-    free(w);
+    assert(b->phase == RM_BRANCH_OVER || b->phase == RM_BRANCH_NEW);
+    rm_branch_release(&b->common);
+    free(b);
 }
 
-const char *rm_pg_branch_vote(const struct rm_branch *work)
+const char *rm_pg_branch_vote(const struct rm_branch *branch)
 {
-    const struct pg_branch *w = (const struct pg_branch *)work;
+    const struct pg_branch *b = (const struct pg_branch *)branch;
     struct pg_xid_info p;
 
     /* Evidence for a commit in one phase has no position. */
-    return pg_xid_info_parse(w->caller.evidence, &p) && p.lsn != 0 ? w->caller.evidence : "";
+    return pg_xid_info_parse(b->common.evidence, &p) && p.lsn != 0 ? b->common.evidence : "";
 }
 
-const char *rm_pg_branch_backend(const struct rm_branch *work)
+const char *rm_pg_branch_backend(const struct rm_branch *branch)
 {
-    const struct pg_branch *w = (const struct pg_branch *)work;
+    const struct pg_branch *b = (const struct pg_branch *)branch;
 
-    return w->backend;
+    return b->backend;
 }

@@ -1,8 +1,8 @@
-/* exec: a branch's work on its PostgreSQL connection, from the first statement to the vote; see driver.h.
+/* exec: a running branch on its PostgreSQL connection, from the first statement to the vote; see driver.h.
  *
  *   exec … exec ─┬─▶ prepare:   writes or locks?  ─▶ neither: COMMIT (read-only)
  *                │                               └─▶ ask for the evidence, and PREPARE TRANSACTION
- *                ├─▶ prove:     ask for xid and epoch ─▶ one phase: COMMIT
+ *                ├─▶ evidence:  ask for xid and epoch ─▶ one phase: COMMIT
  *                └─▶ abandon:   ROLLBACK
  *
  * If the statements and their tags show that the branch has written, prepare skips the first question. If the
@@ -13,7 +13,7 @@
  *
  * The agent gets the evidence before it sends COMMIT, or in one round trip with PREPARE TRANSACTION. So it can
  * establish the outcome even if the answer is lost. If the connection breaks before PREPARE or COMMIT was sent,
- * the work is certainly rolled back; later the outcome is unknown (PostgreSQL 15 manual, "PREPARE
+ * the branch is certainly rolled back; later the outcome is unknown (PostgreSQL 15 manual, "PREPARE
  * TRANSACTION"). */
 #ifndef ASSENT_PARTICIPANT_POSTGRESQL_EXEC_H
 #define ASSENT_PARTICIPANT_POSTGRESQL_EXEC_H
@@ -24,20 +24,20 @@
 struct pg_branch {
     struct pg_job job; /* must be first, because it is cast to this struct */
     struct pg_rm *rm;
-    struct pg_conn *conn; /* NULL while the work has no connection */
+    struct pg_conn *conn; /* NULL while the branch has no connection */
     enum rm_branch_phase phase;
     bool votes;     /* the present statement is the last, and PREPARE TRANSACTION was sent with it */
     bool prepared;  /* the last statement has prepared the branch, and prepare() has not been called yet */
     bool undoes;    /* RM_BRANCH_ABANDONING: ROLLBACK PREPARED is sent */
-    bool describes; /* the present statement has offsets to check, so caller.statement keeps a copy of it */
+    bool describes; /* the present statement has offsets to check, so common.statement keeps a copy of it */
     bool clean;     /* the session has been reset already */
     bool writes;    /* the present statement writes, judging by its text */
     bool wrote;     /* an earlier statement has written */
     enum pg_statement statement; /* the kind of the present statement */
-    struct rm_caller caller;
+    struct rm_branch_common common;
     char gid[GID_SIZE], text[TEXT_LIMIT + 1];
-    /* The SQL condition that identifies the work's backend. It is kept after the connection is gone, so that
-     * look() can ask whether the backend still exists. */
+    /* The SQL condition that identifies the branch's backend. It is kept after the connection is gone, so that
+     * find_prepared() can ask whether the backend still exists. */
     char backend[PG_CONDITION_SIZE];
 };
 
@@ -48,7 +48,5 @@ static inline const PGresult *rm_pg_vote_result(const struct pg_reply *reply, in
 {
     return rm_pg_result(reply, reply->n - 1 - from_last);
 }
-
-/* Defined in exec.c */
 
 #endif

@@ -1,7 +1,7 @@
 /* lineage: whether the server has the commits that were finished in the resource; see driver.h.
  *
- * A position is "SYSTEM TIMELINE PROOF": a server, and the vote's proof of a committed branch. It does not use
- * the end of the server's log, because a synchronous standby may lack that without lacking a commit. */
+ * A position is "SYSTEM TIMELINE EVIDENCE": a server, and the vote's evidence of a committed branch. It does
+ * not use the end of the server's log, because a synchronous standby may lack that without lacking a commit. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -10,9 +10,9 @@
 #include "libtx/shared/util/memory.h"
 #include "participant/postgresql/driver.h"
 
-enum position_result { RESULT_OLD, RESULT_WITNESS, RESULT_LSN, RESULT_HISTORY, POSITION_RESULTS };
+enum lineage_result { RESULT_OLD, RESULT_WITNESS, RESULT_LSN, RESULT_HISTORY, POSITION_RESULTS };
 
-struct pg_position {
+struct pg_lineage {
     struct pg_job job; /* must be first, because it is cast to this struct */
     rm_lineage_cb done;
     void *arg;
@@ -26,7 +26,7 @@ static bool is_of_other_timeline(const struct pg_conn *c, const struct pg_xid_in
     return p->timeline != 0 && p->timeline != c->timeline;
 }
 
-static void position_status_sql(const struct pg_xid_info *p, char sql[96])
+static void lineage_status_sql(const struct pg_xid_info *p, char sql[96])
 {
     if (p->xid[0] == '\0')
         snprintf(sql, 96, "SELECT NULL");
@@ -34,17 +34,17 @@ static void position_status_sql(const struct pg_xid_info *p, char sql[96])
         snprintf(sql, 96, "SELECT pg_catalog.pg_xact_status('%s')", p->xid);
 }
 
-static void position_start(struct pg_job *job, struct pg_conn *c)
+static void lineage_start(struct pg_job *job, struct pg_conn *c)
 {
-    const struct pg_position *p = (struct pg_position *)job;
+    const struct pg_lineage *p = (struct pg_lineage *)job;
     char old[96], witness[96], history[96];
     const char *const sql[POSITION_RESULTS] = {old, witness, "SELECT pg_catalog.pg_current_wal_insert_lsn()",
                                                history};
     bool needs_history = (p->timeline != 0 && p->timeline != c->timeline) || is_of_other_timeline(c, &p->old) ||
                          is_of_other_timeline(c, &p->witness);
 
-    position_status_sql(&p->old, old);
-    position_status_sql(&p->witness, witness);
+    lineage_status_sql(&p->old, old);
+    lineage_status_sql(&p->witness, witness);
     rm_pg_timeline_question(c, history);
     rm_pg_send_batch(c, sql, needs_history && c->timeline > 1 ? POSITION_RESULTS : RESULT_HISTORY);
 }
@@ -56,7 +56,7 @@ static bool is_in_future(const PGresult *r)
 }
 
 /* Returns a result whose failure may pass, or NULL. The agent does without what it may never read. */
-static const PGresult *position_failure(const struct pg_reply *reply)
+static const PGresult *lineage_failure(const struct pg_reply *reply)
 {
     for (int i = 0; i < reply->n; i++) {
         const PGresult *r = rm_pg_result(reply, i);
@@ -84,7 +84,7 @@ static bool has_log(const struct pg_conn *c, const struct pg_reply *reply, uint3
 
 /* The status is null if there is no xid, or if it is so old that the server has deleted its status. */
 static bool has_commit(const struct pg_conn *c, const struct pg_reply *reply, const struct pg_xid_info *p,
-                       enum position_result which)
+                       enum lineage_result which)
 {
     const char *status = rm_pg_value(rm_pg_result(reply, (int)which), 0);
 
@@ -94,8 +94,8 @@ static bool has_commit(const struct pg_conn *c, const struct pg_reply *reply, co
            (status == NULL || strcmp(status, "committed") == 0);
 }
 
-static void position_judge(const struct pg_position *p, const struct pg_conn *c, const struct pg_reply *reply,
-                           struct rm_lineage_answer *a)
+static void lineage_judge(const struct pg_lineage *p, const struct pg_conn *c, const struct pg_reply *reply,
+                          struct rm_lineage_answer *a)
 {
     bool has_old = p->system[0] != '\0';
     char evidence[EVIDENCE_LIMIT + 1];
@@ -116,17 +116,17 @@ static void position_judge(const struct pg_position *p, const struct pg_conn *c,
     snprintf(a->position, sizeof a->position, "%s %" PRIu32 " %s", c->system, c->timeline, evidence);
 }
 
-static void position_replied(struct pg_job *job, struct pg_conn *c, const struct pg_reply *reply)
+static void lineage_replied(struct pg_job *job, struct pg_conn *c, const struct pg_reply *reply)
 {
-    struct pg_position *p = (struct pg_position *)job;
-    const PGresult *failure = position_failure(reply);
+    struct pg_lineage *p = (struct pg_lineage *)job;
+    const PGresult *failure = lineage_failure(reply);
     struct rm_lineage_answer a = {0};
     char error[TEXT_LIMIT + 1];
 
     if (failure != NULL)
         rm_pg_error_text(failure, error, sizeof error);
     else
-        position_judge(p, c, reply, &a);
+        lineage_judge(p, c, reply, &a);
     rm_pg_conn_release(c, true);
     if (failure != NULL)
         p->done(p->arg, NULL, error);
@@ -135,23 +135,23 @@ static void position_replied(struct pg_job *job, struct pg_conn *c, const struct
     free(p);
 }
 
-static void position_dropped(struct rm_job *job, int code, const char *text)
+static void lineage_dropped(struct rm_job *job, int code, const char *text)
 {
-    struct pg_position *p = (struct pg_position *)job;
+    struct pg_lineage *p = (struct pg_lineage *)job;
 
     (void)code;
     p->done(p->arg, NULL, text);
     free(p);
 }
 
-void rm_pg_position(struct rm *rm, const struct rm_lineage *question, rm_lineage_cb done, void *arg)
+void rm_pg_check_lineage(struct rm *rm, const struct rm_lineage *question, rm_lineage_cb done, void *arg)
 {
-    struct pg_position *p = memory_require(1, sizeof *p, "an inquiry");
+    struct pg_lineage *p = memory_require(1, sizeof *p, "an inquiry");
     int evidence_at = 0;
 
-    p->job = (struct pg_job){.base = {.first = true, .dropped = position_dropped},
-                             .start = position_start,
-                             .replied = position_replied};
+    p->job = (struct pg_job){.base = {.first = true, .dropped = lineage_dropped},
+                             .start = lineage_start,
+                             .replied = lineage_replied};
     p->done = done;
     p->arg = arg;
     if (sscanf(question->position, "%23s %9" SCNu32 " %n", p->system, &p->timeline, &evidence_at) != 2 ||

@@ -7,7 +7,7 @@
  * which from some point on can't be stopped and will succeed. Once the session is gone, an unprepared branch
  * can never be prepared.
  *
- *     look ─▶ prepared: RM_DONE
+ *     find ─▶ prepared: RM_DONE
  *      ▲ └──▶ session gone: RM_NOT_FOUND
  *      │ └──▶ session idle: RM_NOT_FOUND
  *      │ └──▶ end the session ──▶ pause ─┐     a few rounds, then RM_UNKNOWN: the coordinator asks again
@@ -16,7 +16,7 @@
  * A client identifies the session by its pid and start time, and may lie. So the agent ends only client
  * sessions in this database, and none of its own role, which includes its own connections. Everybody can see
  * the pids, so a client might also guess the start time of another's session. If many start times turn out
- * wrong, the agent therefore settles nothing for a while.
+ * wrong, the agent therefore resolves no staged branch for a while.
  *
  * To see and end another role's session, the agent needs the rights of pg_read_all_stats and pg_signal_backend,
  * or those of that role. If its own role lacks them, it takes on the other role, if it may (PostgreSQL 15
@@ -36,31 +36,31 @@
 
 /* How long each round waits after signalling the session. A busy session is usually gone after the first pause.
  * The pauses are short, so that a stuck session cannot occupy the agent's connection for long. */
-static const char *const settle_pauses[] = {
+static const char *const resolve_pauses[] = {
     NULL,
     "SELECT pg_catalog.pg_sleep(0.005)",
     "SELECT pg_catalog.pg_sleep(0.05)",
     "SELECT pg_catalog.pg_sleep(0.2)",
 };
 
-enum { SETTLE_ROUNDS = sizeof settle_pauses / sizeof *settle_pauses };
+enum { RESOLVE_ROUNDS = sizeof resolve_pauses / sizeof *resolve_pauses };
 
 /* The limit on requests per minute that name a session wrongly. Even an honest client does so if the pid was
  * reused, but that is rare. */
 enum { WRONG_NAMES_A_MINUTE = 20, MINUTE_MS = 60000 };
 
-enum settle_column {
-    SETTLE_MATCHES,
-    SETTLE_MAY_END,
-    SETTLE_IDLE,
-    SETTLE_ROLE,
-    SETTLE_SUPERUSER,
-    SETTLE_MAY_BECOME,
+enum resolve_column {
+    RESOLVE_MATCHES,
+    RESOLVE_MAY_END,
+    RESOLVE_IDLE,
+    RESOLVE_ROLE,
+    RESOLVE_SUPERUSER,
+    RESOLVE_MAY_BECOME,
 };
 
 /* SQL: whether the agent may end the session in this row of pg_stat_get_activity() at all. Even after SET ROLE,
  * session_user is the agent's own role. */
-#define SETTLE_IS_CLIENT                                                         \
+#define RESOLVE_IS_CLIENT                                                        \
     "(backend_type OPERATOR(pg_catalog.=) 'client backend'"                      \
     " AND datid OPERATOR(pg_catalog.=) (SELECT oid FROM pg_catalog.pg_database"  \
     "  WHERE datname OPERATOR(pg_catalog.=) pg_catalog.current_database())"      \
@@ -69,13 +69,13 @@ enum settle_column {
 
 /* SQL: whether the session is in no transaction, so that it can no longer prepare the branch for which it was
  * named. If the server doesn't track what sessions do ("disabled"), this is unknown. */
-#define SETTLE_IS_IDLE "(state IS NOT NULL AND state OPERATOR(pg_catalog.=) 'idle')"
+#define RESOLVE_IS_IDLE "(state IS NOT NULL AND state OPERATOR(pg_catalog.=) 'idle')"
 
 struct pg_resolve_staged {
     struct pg_job job; /* must be first, because it is cast to this struct */
     struct pg_rm *rm;
     struct pg_conn *conn; /* NULL until the pool starts the job */
-    bool named;           /* the client has named its session, so `backend` is valid */
+    bool has_backend;     /* the client has named its session, so `backend` is valid */
     struct pg_backend backend;
     unsigned round;
     bool prepared;           /* the branch is prepared, and the agent waits for the standby */
@@ -86,12 +86,12 @@ struct pg_resolve_staged {
     char gid[GID_SIZE], evidence[EVIDENCE_LIMIT + 1], text[TEXT_LIMIT + 1];
 };
 
-static struct pg_resolve_staged *settle_of(struct pg_job *job)
+static struct pg_resolve_staged *resolve_of(struct pg_job *job)
 {
     return (struct pg_resolve_staged *)job;
 }
 
-static void settle_end(struct pg_resolve_staged *s, enum rm_outcome outcome, const char *text)
+static void resolve_end(struct pg_resolve_staged *s, enum rm_outcome outcome, const char *text)
 {
     struct rm_answer a = {outcome, text, s->evidence[0] == '\0' ? NULL : s->evidence};
 
@@ -101,18 +101,18 @@ static void settle_end(struct pg_resolve_staged *s, enum rm_outcome outcome, con
     free(s);
 }
 
-static void settle_dropped(struct rm_job *job, int code, const char *text)
+static void resolve_dropped(struct rm_job *job, int code, const char *text)
 {
     struct pg_resolve_staged *s = (struct pg_resolve_staged *)job;
 
     (void)code;
     s->conn = NULL;
-    settle_end(s, RM_UNKNOWN, text);
+    resolve_end(s, RM_UNKNOWN, text);
 }
 
 /* Limiting requests that name a session wrongly */
 
-static void settle_count_wrong(struct pg_rm *rm)
+static void resolve_count_wrong(struct pg_rm *rm)
 {
     uint64_t now = rm_pool_now(&rm->pool);
 
@@ -121,7 +121,7 @@ static void settle_count_wrong(struct pg_rm *rm)
     rm->wrong_names.n++;
 }
 
-static bool settle_is_paused(const struct pg_resolve_staged *s)
+static bool resolve_is_paused(const struct pg_resolve_staged *s)
 {
     struct pg_wrong_names *w = &s->rm->wrong_names;
 
@@ -138,7 +138,7 @@ static bool settle_is_paused(const struct pg_resolve_staged *s)
 
 /* Sending requests */
 
-static void settle_format_role(const struct pg_resolve_staged *s, char *out, size_t size)
+static void resolve_format_role(const struct pg_resolve_staged *s, char *out, size_t size)
 {
     char *quoted = PQescapeIdentifier(s->conn->pg, s->role, strlen(s->role));
 
@@ -148,13 +148,13 @@ static void settle_format_role(const struct pg_resolve_staged *s, char *out, siz
     PQfreemem(quoted);
 }
 
-/* Writes the query for the session that has this pid now, if any. SETTLE_MATCHES is null if the agent may not
+/* Writes the query for the session that has this pid now, if any. RESOLVE_MATCHES is null if the agent may not
  * see that session's start time. */
-static void settle_format_facts(const struct pg_resolve_staged *s, char *out, size_t size)
+static void resolve_format_facts(const struct pg_resolve_staged *s, char *out, size_t size)
 {
     snprintf(out, size,
-             "SELECT " PG_BACKEND_START " OPERATOR(pg_catalog.=) %" PRId64 ", " SETTLE_IS_CLIENT
-             ", " SETTLE_IS_IDLE ", rolname, rolsuper, pg_catalog.pg_has_role(r.oid, " PG_MAY_BECOME
+             "SELECT " PG_BACKEND_START " OPERATOR(pg_catalog.=) %" PRId64 ", " RESOLVE_IS_CLIENT
+             ", " RESOLVE_IS_IDLE ", rolname, rolsuper, pg_catalog.pg_has_role(r.oid, " PG_MAY_BECOME
              ") FROM pg_catalog.pg_stat_get_activity(%" PRId32
              ") LEFT JOIN pg_catalog.pg_roles r ON r.oid OPERATOR(pg_catalog.=) usesysid",
              s->backend.start, s->backend.pid);
@@ -162,36 +162,36 @@ static void settle_format_facts(const struct pg_resolve_staged *s, char *out, si
 
 /* Writes the SQL that ends the session. It spares the session if the branch is prepared by then, because the
  * vote is then certain. */
-static void settle_format_end(const struct pg_resolve_staged *s, char *out, size_t size)
+static void resolve_format_end(const struct pg_resolve_staged *s, char *out, size_t size)
 {
     snprintf(out, size,
              "SELECT pg_catalog.pg_terminate_backend(pid) FROM pg_catalog.pg_stat_get_activity(%" PRId32
-             ") WHERE " PG_BACKEND_START " OPERATOR(pg_catalog.=) %" PRId64 " AND " SETTLE_IS_CLIENT
-             " AND NOT (" SETTLE_IS_IDLE ")"
+             ") WHERE " PG_BACKEND_START " OPERATOR(pg_catalog.=) %" PRId64 " AND " RESOLVE_IS_CLIENT
+             " AND NOT (" RESOLVE_IS_IDLE ")"
              " AND NOT EXISTS (SELECT FROM pg_catalog.pg_prepared_xacts WHERE gid OPERATOR(pg_catalog.=) '%s')",
              s->backend.pid, s->backend.start, s->gid);
 }
 
 /* Asks for the session's state, and then whether the branch is prepared. Each statement is its own transaction,
  * and sees the newest state. Only later rounds end the session, after round 0 saw it in a transaction. */
-static void settle_send(struct pg_resolve_staged *s)
+static void resolve_send(struct pg_resolve_staged *s)
 {
     char set[2 * PG_USER_SIZE + 16], facts[1536], end[1536], prepared[sizeof PG_PREPARED_ROW + GID_SIZE + 8];
     const char *batch[PG_RESULTS];
     unsigned n = 0;
 
     if (s->role[0] != '\0') {
-        settle_format_role(s, set, sizeof set);
+        resolve_format_role(s, set, sizeof set);
         batch[n++] = set;
     }
     if (s->round > 0) {
-        settle_format_end(s, end, sizeof end);
+        resolve_format_end(s, end, sizeof end);
         batch[n++] = end;
-        batch[n++] = settle_pauses[s->round];
+        batch[n++] = resolve_pauses[s->round];
     }
     s->facts = n;
-    if (s->named) {
-        settle_format_facts(s, facts, sizeof facts);
+    if (s->has_backend) {
+        resolve_format_facts(s, facts, sizeof facts);
         batch[n++] = facts;
     }
     snprintf(prepared, sizeof prepared, PG_PREPARED_ROW "'%s'", s->gid);
@@ -201,76 +201,76 @@ static void settle_send(struct pg_resolve_staged *s)
     rm_pg_send_batch(s->conn, batch, n);
 }
 
-static void settle_start(struct pg_job *job, struct pg_conn *c)
+static void resolve_start(struct pg_job *job, struct pg_conn *c)
 {
-    struct pg_resolve_staged *s = settle_of(job);
+    struct pg_resolve_staged *s = resolve_of(job);
 
     s->conn = c;
-    if (settle_is_paused(s))
-        settle_end(s, RM_UNKNOWN, "too many sessions were named that don't match the server's");
+    if (resolve_is_paused(s))
+        resolve_end(s, RM_UNKNOWN, "too many sessions were named that don't match the server's");
     else
-        settle_send(s);
+        resolve_send(s);
 }
 
 /* Handling replies */
 
 /* Handles a missing privilege: retries in the session's own role, or reports which privilege the agent
  * needs. */
-static void settle_denied(struct pg_resolve_staged *s, const PGresult *facts)
+static void resolve_denied(struct pg_resolve_staged *s, const PGresult *facts)
 {
-    const char *role = rm_pg_value(facts, SETTLE_ROLE), *super = rm_pg_value(facts, SETTLE_SUPERUSER);
-    const char *may = rm_pg_value(facts, SETTLE_MAY_BECOME);
+    const char *role = rm_pg_value(facts, RESOLVE_ROLE), *super = rm_pg_value(facts, RESOLVE_SUPERUSER);
+    const char *may = rm_pg_value(facts, RESOLVE_MAY_BECOME);
 
     if (super != NULL && strcmp(super, "t") == 0) {
         snprintf(s->text, sizeof s->text,
                  "not prepared, and the session that may still prepare it (pid %" PRId32
                  ") is a superuser's, which only superusers may end: SELECT pg_terminate_backend(%" PRId32 ")",
                  s->backend.pid, s->backend.pid);
-        settle_end(s, RM_FAILED, s->text);
+        resolve_end(s, RM_FAILED, s->text);
     } else if (s->role[0] == '\0' && role != NULL && may != NULL && strcmp(may, "t") == 0) {
         snprintf(s->role, sizeof s->role, "%s", role);
-        settle_send(s);
+        resolve_send(s);
     } else {
         snprintf(
             s->text, sizeof s->text,
             "not prepared, and the session that may still prepare it (pid %" PRId32
             ") cannot be ended: GRANT pg_signal_backend, pg_read_all_stats TO \"%.63s\", or end it by hand",
             s->backend.pid, s->rm->user);
-        settle_end(s, RM_FAILED, s->text);
+        resolve_end(s, RM_FAILED, s->text);
     }
 }
 
 /* Handles a session that is still in a transaction: signals it to end, or gives up after the last round. */
-static void settle_again(struct pg_resolve_staged *s)
+static void resolve_again(struct pg_resolve_staged *s)
 {
-    if (++s->round < SETTLE_ROUNDS) {
-        settle_send(s);
+    if (++s->round < RESOLVE_ROUNDS) {
+        resolve_send(s);
         return;
     }
     snprintf(s->text, sizeof s->text,
              "not prepared, and the session that may still prepare it (pid %" PRId32
              ") was told to end, but is still running",
              s->backend.pid);
-    settle_end(s, RM_UNKNOWN, s->text);
+    resolve_end(s, RM_UNKNOWN, s->text);
 }
 
-static void settle_error(struct pg_resolve_staged *s, const PGresult *r)
+static void resolve_error(struct pg_resolve_staged *s, const PGresult *r)
 {
     rm_pg_error_text(r, s->text, sizeof s->text);
-    settle_end(s, RM_UNKNOWN, s->text);
+    resolve_end(s, RM_UNKNOWN, s->text);
 }
 
-static void settle_spared(struct pg_resolve_staged *s)
+static void resolve_spared(struct pg_resolve_staged *s)
 {
     snprintf(
         s->text, sizeof s->text,
         "not prepared, and the session named as the one that may still prepare it (pid %" PRId32
         ") is not ended: it is not a client of this database, or belongs to \"%.63s\", the agent's own role",
         s->backend.pid, s->rm->user);
-    settle_end(s, RM_FAILED, s->text);
+    resolve_end(s, RM_FAILED, s->text);
 }
 
-static bool settle_is(const PGresult *facts, enum settle_column column, const char *what)
+static bool resolve_is(const PGresult *facts, enum resolve_column column, const char *what)
 {
     const char *value = rm_pg_value(facts, (int)column);
 
@@ -278,88 +278,88 @@ static bool settle_is(const PGresult *facts, enum settle_column column, const ch
 }
 
 /* Reports that the application's session has ended: its pid is unused, or belongs to another session. */
-static void settle_gone(struct pg_resolve_staged *s, const PGresult *facts)
+static void resolve_gone(struct pg_resolve_staged *s, const PGresult *facts)
 {
     if (PQntuples(facts) > 0)
-        settle_count_wrong(s->rm);
-    settle_end(s, RM_NOT_FOUND, "not prepared, and the session that worked in it has ended");
+        resolve_count_wrong(s->rm);
+    resolve_end(s, RM_NOT_FOUND, "not prepared, and the session that worked in it has ended");
 }
 
 /* Decides the next step for an unprepared branch. `end` is the result of pg_terminate_backend(), or NULL in the
  * first round. */
-static void settle_not_prepared(struct pg_resolve_staged *s, const PGresult *facts, const PGresult *end)
+static void resolve_not_prepared(struct pg_resolve_staged *s, const PGresult *facts, const PGresult *end)
 {
     if (PQresultStatus(facts) != PGRES_TUPLES_OK)
-        settle_error(s, facts);
-    else if (PQntuples(facts) == 0 || settle_is(facts, SETTLE_MATCHES, "f"))
-        settle_gone(s, facts);
-    else if (settle_is(facts, SETTLE_MAY_END, "f"))
-        settle_spared(s);
-    else if (settle_is(facts, SETTLE_IDLE, "t"))
-        settle_end(s, RM_NOT_FOUND, "not prepared, and the session that worked in it has left it");
-    else if (!settle_is(facts, SETTLE_MATCHES, "t") || (end != NULL && rm_pg_is_sqlstate(end, "42501")))
-        settle_denied(s, facts);
+        resolve_error(s, facts);
+    else if (PQntuples(facts) == 0 || resolve_is(facts, RESOLVE_MATCHES, "f"))
+        resolve_gone(s, facts);
+    else if (resolve_is(facts, RESOLVE_MAY_END, "f"))
+        resolve_spared(s);
+    else if (resolve_is(facts, RESOLVE_IDLE, "t"))
+        resolve_end(s, RM_NOT_FOUND, "not prepared, and the session that worked in it has left it");
+    else if (!resolve_is(facts, RESOLVE_MATCHES, "t") || (end != NULL && rm_pg_is_sqlstate(end, "42501")))
+        resolve_denied(s, facts);
     else if (end != NULL && PQresultStatus(end) != PGRES_TUPLES_OK)
-        settle_error(s, end);
+        resolve_error(s, end);
     else
-        settle_again(s);
+        resolve_again(s);
 }
 
 /* Whether SET ROLE and RESET ROLE succeeded, or were not needed. If not, the connection is not used again. */
-static bool settle_roles_were_set(const struct pg_resolve_staged *s, const struct pg_reply *reply)
+static bool resolve_roles_were_set(const struct pg_resolve_staged *s, const struct pg_reply *reply)
 {
     return s->role[0] == '\0' ||
            (rm_pg_is_tag(reply->results[0], "SET") && rm_pg_is_tag(reply->results[reply->n - 1], "RESET"));
 }
 
-static void settle_standby_known(struct pg_resolve_staged *s, enum pg_standby standby)
+static void resolve_standby_known(struct pg_resolve_staged *s, enum pg_standby standby)
 {
     if (standby == PG_STANDBY_HAS)
-        settle_end(s, RM_DONE, NULL);
+        resolve_end(s, RM_DONE, NULL);
     else if (standby == PG_STANDBY_LACKS)
-        settle_end(s, RM_UNKNOWN, PG_STANDBY_LACKS_TEXT);
+        resolve_end(s, RM_UNKNOWN, PG_STANDBY_LACKS_TEXT);
 }
 
-static void settle_replied(struct pg_job *job, struct pg_conn *c, const struct pg_reply *reply)
+static void resolve_replied(struct pg_job *job, struct pg_conn *c, const struct pg_reply *reply)
 {
-    struct pg_resolve_staged *s = settle_of(job);
-    int prepared = (int)s->facts + (s->named ? 1 : 0);
+    struct pg_resolve_staged *s = resolve_of(job);
+    int prepared = (int)s->facts + (s->has_backend ? 1 : 0);
     bool complete = reply->n == prepared + (s->role[0] == '\0' ? 1 : 2);
 
     if (s->prepared) {
-        settle_standby_known(s, rm_pg_standby_replied(c, reply, PG_LEVEL_FLUSH));
+        resolve_standby_known(s, rm_pg_standby_replied(c, reply, PG_LEVEL_FLUSH));
         return;
     }
-    if (!complete || !settle_roles_were_set(s, reply)) {
+    if (!complete || !resolve_roles_were_set(s, reply)) {
         c->base.broken = true;
-        settle_end(s, RM_UNKNOWN, "cannot be looked up");
+        resolve_end(s, RM_UNKNOWN, "cannot be looked up");
     } else if (PQresultStatus(reply->results[prepared]) != PGRES_TUPLES_OK) {
-        settle_error(s, reply->results[prepared]);
+        resolve_error(s, reply->results[prepared]);
     } else if (PQntuples(reply->results[prepared]) > 0) {
         rm_pg_evidence_of_prepared(c, rm_pg_value(reply->results[prepared], 1),
                                    rm_pg_value(reply->results[prepared], 2), s->evidence);
         s->prepared = true;
         rm_pg_standby_ask(c);
-    } else if (!s->named) {
-        settle_end(s, RM_FAILED, "not prepared, and no session is named that may still prepare it");
+    } else if (!s->has_backend) {
+        resolve_end(s, RM_FAILED, "not prepared, and no session is named that may still prepare it");
     } else {
-        settle_not_prepared(s, reply->results[s->facts], s->round > 0 ? reply->results[s->facts - 2] : NULL);
+        resolve_not_prepared(s, reply->results[s->facts], s->round > 0 ? reply->results[s->facts - 2] : NULL);
     }
 }
 
 /* Aborts the agent if memory runs out. That is safe: it has not voted yet, so the coordinator will ask
  * again. */
-void rm_pg_resolve_staged(struct rm *rm, const struct rm_look *l, rm_answer_cb done, void *arg)
+void rm_pg_resolve_staged(struct rm *rm, const struct rm_find_request *request, rm_answer_cb done, void *arg)
 {
     struct pg_resolve_staged *s = memory_require(1, sizeof *s, "a PostgreSQL query");
 
     s->rm = pg_rm_of(rm);
-    s->named = pg_backend_parse(l->backend, &s->backend);
+    s->has_backend = pg_backend_parse(request->backend, &s->backend);
     s->done = done;
     s->arg = arg;
-    s->job.start = settle_start;
-    s->job.replied = settle_replied;
-    s->job.base.dropped = settle_dropped;
-    snprintf(s->gid, sizeof s->gid, "%s", l->gid);
+    s->job.start = resolve_start;
+    s->job.replied = resolve_replied;
+    s->job.base.dropped = resolve_dropped;
+    snprintf(s->gid, sizeof s->gid, "%s", request->gid);
     rm_pool_submit(&pg_rm_of(rm)->pool, &s->job.base);
 }

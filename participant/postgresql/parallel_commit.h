@@ -27,6 +27,6 @@ struct pg_wrong_names {
 
 /* Implements rm_pg_find_prepared() for a branch of a staged transaction: it also ends a session that could
  * still prepare the branch. */
-void rm_pg_resolve_staged(struct rm *rm, const struct rm_look *l, rm_answer_cb done, void *arg);
+void rm_pg_resolve_staged(struct rm *rm, const struct rm_find_request *request, rm_answer_cb done, void *arg);
 
 #endif

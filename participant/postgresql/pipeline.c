@@ -119,7 +119,7 @@ static bool pipeline_put_prepare(struct pg_conn *c, const char *gid)
     return pipeline_put_frequent(c, evidence) && pipeline_put(c, sql) && pipeline_put_reset(c);
 }
 
-void rm_pg_send_work(struct pg_conn *c, const struct pg_request *r)
+void rm_pg_send_request(struct pg_conn *c, const struct pg_request *r)
 {
     bool ok = pipeline_begin(c);
 

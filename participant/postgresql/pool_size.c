@@ -52,8 +52,8 @@ unsigned pg_pool_size_wanted(struct pg_pool_size *g, uint64_t now, unsigned have
 
 /* `have` includes connections that are finishing branches, because they will be free before a new one is
  * ready. */
-unsigned pg_pool_size_wanted_to_work(const struct pg_pool_size *g, unsigned have, unsigned waiting,
-                                     uint64_t wait_ms)
+unsigned pg_pool_size_wanted_for_branches(const struct pg_pool_size *g, unsigned have, unsigned waiting,
+                                          uint64_t wait_ms)
 {
     if (waiting > have)
         return waiting - have;

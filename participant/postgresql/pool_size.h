@@ -29,7 +29,7 @@ unsigned pg_pool_size_wanted(struct pg_pool_size *g, uint64_t now, unsigned have
                              uint64_t wait_ms);
 
 /* Like pg_pool_size_wanted(), but for branches that execute statements and so keep their connections longer. */
-unsigned pg_pool_size_wanted_to_work(const struct pg_pool_size *g, unsigned have, unsigned waiting,
-                                     uint64_t wait_ms);
+unsigned pg_pool_size_wanted_for_branches(const struct pg_pool_size *g, unsigned have, unsigned waiting,
+                                          uint64_t wait_ms);
 
 #endif

@@ -50,9 +50,9 @@ struct pooler_probe {
 };
 
 /* Records why connection `i` failed. `r` is its unexpected result, or NULL. */
-static enum pg_pooler probe_fail(struct pooler_probe *l, int i, const PGresult *r)
+static enum pg_pooler probe_fail(struct pooler_probe *p, int i, const PGresult *r)
 {
-    rm_pg_blocking_why(&l->b[i], r, l->why, sizeof l->why);
+    rm_pg_blocking_why(&p->b[i], r, p->why, sizeof p->why);
     return PG_POOLER_UNKNOWN;
 }
 
@@ -62,43 +62,43 @@ static bool is_same_session(const struct pooler_session *a, const struct pooler_
 }
 
 /* Checks that connection `i` still has its first session, and that the other connection has a different one. */
-static enum pg_pooler probe_session(struct pooler_probe *l, int i)
+static enum pg_pooler probe_session(struct pooler_probe *p, int i)
 {
-    PGresult *r = rm_pg_blocking_exec(&l->b[i], POOLER_SESSION);
-    enum pg_pooler verdict;
+    PGresult *r = rm_pg_blocking_exec(&p->b[i], POOLER_SESSION);
+    enum pg_pooler mode;
     struct pooler_session now;
 
     if (rm_pg_value(r, 0) == NULL || rm_pg_value(r, 1) == NULL) {
-        verdict = probe_fail(l, i, r);
+        mode = probe_fail(p, i, r);
     } else {
         snprintf(now.pid, sizeof now.pid, "%s", rm_pg_value(r, 0));
         snprintf(now.start, sizeof now.start, "%s", rm_pg_value(r, 1));
-        if (l->s[i].pid[0] == '\0')
-            l->s[i] = now;
-        verdict = is_same_session(&now, &l->s[i]) && !is_same_session(&now, &l->s[1 - i]) ? PG_POOLER_KEEPS
-                                                                                          : PG_POOLER_SHARES;
+        if (p->s[i].pid[0] == '\0')
+            p->s[i] = now;
+        mode = is_same_session(&now, &p->s[i]) && !is_same_session(&now, &p->s[1 - i]) ? PG_POOLER_KEEPS
+                                                                                       : PG_POOLER_SHARES;
     }
     PQclear(r);
-    return verdict;
+    return mode;
 }
 
 /* Queries the session of both connections several times, in an irregular order. With a regular order, a
  * round-robin pooler might always return the same session. */
-static enum pg_pooler probe_compare_sessions(struct pooler_probe *l)
+static enum pg_pooler probe_compare_sessions(struct pooler_probe *p)
 {
     static const unsigned char order[] = {0, 1, 1, 0, 1, 0, 0, 0, 1, 1};
-    enum pg_pooler verdict = PG_POOLER_KEEPS;
+    enum pg_pooler mode = PG_POOLER_KEEPS;
 
-    for (size_t i = 0; i < sizeof order && verdict == PG_POOLER_KEEPS; i++)
-        verdict = probe_session(l, order[i]);
-    return verdict;
+    for (size_t i = 0; i < sizeof order && mode == PG_POOLER_KEEPS; i++)
+        mode = probe_session(p, order[i]);
+    return mode;
 }
 
 /* Ends the first connection's session from the second connection. That session should be idle; if it is busy,
  * the pooler has given it to another client. */
-static enum pg_pooler probe_end_session(struct pooler_probe *l)
+static enum pg_pooler probe_end_session(struct pooler_probe *p)
 {
-    enum pg_pooler verdict = PG_POOLER_KEEPS;
+    enum pg_pooler mode = PG_POOLER_KEEPS;
     char sql[512];
     PGresult *r;
 
@@ -106,80 +106,80 @@ static enum pg_pooler probe_end_session(struct pooler_probe *l)
              "SELECT pg_catalog.pg_terminate_backend(pid) FROM pg_catalog.pg_stat_get_activity(%s)"
              " WHERE backend_start OPERATOR(pg_catalog.=) '%s'::pg_catalog.timestamptz"
              " AND (state OPERATOR(pg_catalog.=) 'idle' OR state OPERATOR(pg_catalog.=) 'disabled')",
-             l->s[0].pid, l->s[0].start);
-    r = rm_pg_blocking_exec(&l->b[1], sql);
+             p->s[0].pid, p->s[0].start);
+    r = rm_pg_blocking_exec(&p->b[1], sql);
     if (PQresultStatus(r) != PGRES_TUPLES_OK)
-        verdict = probe_fail(l, 1, r);
+        mode = probe_fail(p, 1, r);
     else if (PQntuples(r) == 0)
-        verdict = PG_POOLER_SHARES;
+        mode = PG_POOLER_SHARES;
     PQclear(r);
-    return verdict;
+    return mode;
 }
 
 /* Checks whether the first connection survives the end of its session. If it does, the pooler shares sessions.
  */
-static enum pg_pooler probe_after_end(struct pooler_probe *l)
+static enum pg_pooler probe_after_end(struct pooler_probe *p)
 {
-    struct pollfd idle = {.fd = PQsocket(l->b[0].pg), .events = POLLIN};
-    enum pg_pooler verdict = PG_POOLER_SHARES;
+    struct pollfd idle = {.fd = PQsocket(p->b[0].pg), .events = POLLIN};
+    enum pg_pooler mode = PG_POOLER_SHARES;
     PGresult *r;
 
     if (poll(&idle, 1, POOLER_NOTICES_MS) > 0)
         return PG_POOLER_KEEPS;
-    r = rm_pg_blocking_exec(&l->b[0], "SELECT 1");
+    r = rm_pg_blocking_exec(&p->b[0], "SELECT 1");
     if (rm_pg_value(r, 0) == NULL) {
-        verdict = probe_fail(l, 0, r);
-        l->failed += r != NULL || PQstatus(l->b[0].pg) != CONNECTION_OK;
+        mode = probe_fail(p, 0, r);
+        p->failed += r != NULL || PQstatus(p->b[0].pg) != CONNECTION_OK;
     }
     PQclear(r);
-    return verdict;
+    return mode;
 }
 
-static enum pg_pooler probe_once(struct pooler_probe *l)
+static enum pg_pooler probe_once(struct pooler_probe *p)
 {
-    enum pg_pooler verdict;
+    enum pg_pooler mode;
 
     for (int i = 0; i < 2; i++) {
-        if (!rm_pg_blocking_connect(&l->b[i], l->settings, "txagentd pooler"))
-            return probe_fail(l, i, NULL);
+        if (!rm_pg_blocking_connect(&p->b[i], p->settings, "txagentd pooler"))
+            return probe_fail(p, i, NULL);
     }
-    verdict = probe_compare_sessions(l);
-    if (verdict == PG_POOLER_KEEPS && !l->again)
-        verdict = probe_end_session(l);
-    return verdict == PG_POOLER_KEEPS && !l->again ? probe_after_end(l) : verdict;
+    mode = probe_compare_sessions(p);
+    if (mode == PG_POOLER_KEEPS && !p->again)
+        mode = probe_end_session(p);
+    return mode == PG_POOLER_KEEPS && !p->again ? probe_after_end(p) : mode;
 }
 
 /* Repeats a failed probe, because with shared sessions another agent's probe may end the session in use. If in
  * every try the statement after the session's end fails, the pooler does not share sessions; it is only slow to
  * notice their end. */
-static enum pg_pooler probe_with_retries(struct pooler_probe *l)
+static enum pg_pooler probe_with_retries(struct pooler_probe *p)
 {
     const struct pg_blocking new = rm_pg_blocking_new(POOLER_MS);
-    enum pg_pooler verdict = PG_POOLER_UNKNOWN;
+    enum pg_pooler mode = PG_POOLER_UNKNOWN;
 
-    for (int i = 0; i < POOLER_TRIES && verdict == PG_POOLER_UNKNOWN; i++) {
-        l->b[0] = l->b[1] = new;
-        l->s[0].pid[0] = l->s[1].pid[0] = '\0';
-        verdict = probe_once(l);
-        PQfinish(l->b[0].pg);
-        PQfinish(l->b[1].pg);
+    for (int i = 0; i < POOLER_TRIES && mode == PG_POOLER_UNKNOWN; i++) {
+        p->b[0] = p->b[1] = new;
+        p->s[0].pid[0] = p->s[1].pid[0] = '\0';
+        mode = probe_once(p);
+        PQfinish(p->b[0].pg);
+        PQfinish(p->b[1].pg);
     }
-    return l->failed == POOLER_TRIES ? PG_POOLER_KEEPS : verdict;
+    return p->failed == POOLER_TRIES ? PG_POOLER_KEEPS : mode;
 }
 
 enum pg_pooler rm_pg_pooler_probe(const char *settings, bool again, char *text, size_t size)
 {
-    struct pooler_probe l = {.settings = settings, .again = again};
-    enum pg_pooler verdict = probe_with_retries(&l);
+    struct pooler_probe p = {.settings = settings, .again = again};
+    enum pg_pooler mode = probe_with_retries(&p);
 
-    if (verdict == PG_POOLER_KEEPS)
+    if (mode == PG_POOLER_KEEPS)
         snprintf(text, size, "a pooler is between agent and server, and keeps each session for the agent");
-    else if (verdict == PG_POOLER_SHARES)
+    else if (mode == PG_POOLER_SHARES)
         snprintf(text, size, "%s", PG_POOLER_TEXT ": " PG_POOLER_REMEDY);
     else
         snprintf(text, size, "a pooler is between agent and server, and its mode cannot be determined: %s",
-                 l.why);
-    return verdict;
+                 p.why);
+    return mode;
 }
 
 /* Starting the probe from the event loop, and applying its result */
@@ -189,15 +189,15 @@ struct pooler_task {
     struct pg_rm *rm;
     char *settings;
     bool again;
-    enum pg_pooler verdict;
+    enum pg_pooler mode;
     char text[TEXT_LIMIT + 1];
 };
 
 static void pooler_task_run(uv_work_t *work)
 {
-    struct pooler_task *l = work->data;
+    struct pooler_task *p = work->data;
 
-    l->verdict = rm_pg_pooler_probe(l->settings, l->again, l->text, sizeof l->text);
+    p->mode = rm_pg_pooler_probe(p->settings, p->again, p->text, sizeof p->text);
 }
 
 /* Returns the next connection that the probe's result affects: one that waits for it, or any if the pooler
@@ -213,13 +213,13 @@ static struct pg_conn *pooler_next_affected(struct pg_rm *rm)
     return NULL;
 }
 
-static void pooler_apply_verdict(struct pg_rm *rm, enum pg_pooler verdict, const char *text)
+static void pooler_apply_mode(struct pg_rm *rm, enum pg_pooler mode, const char *text)
 {
     struct pg_conn *c;
 
     rm->pooler_at_ms = rm_pool_now(&rm->pool);
-    if (verdict != PG_POOLER_UNKNOWN) /* a failed probe keeps the previous verdict */
-        rm->pooler = verdict;
+    if (mode != PG_POOLER_UNKNOWN) /* a failed probe keeps the previous mode */
+        rm->pooler = mode;
     while ((c = pooler_next_affected(rm)) != NULL) {
         c->awaits_probe = false;
         if (rm->pooler == PG_POOLER_KEEPS)
@@ -235,32 +235,32 @@ static void pooler_task_start(struct pg_rm *rm);
  * ones need a full probe. */
 static void pooler_task_done(uv_work_t *work, int status)
 {
-    struct pooler_task *l = work->data;
-    struct pg_rm *rm = l->rm;
+    struct pooler_task *p = work->data;
+    struct pg_rm *rm = p->rm;
 
     (void)status;
     rm->pool.open_handles--;
     rm->probes_pooler = false;
-    if (!l->again || rm->pooler == PG_POOLER_KEEPS)
-        pooler_apply_verdict(rm, l->verdict, l->text);
+    if (!p->again || rm->pooler == PG_POOLER_KEEPS)
+        pooler_apply_mode(rm, p->mode, p->text);
     else if (pooler_next_affected(rm) != NULL)
         pooler_task_start(rm);
-    free(l->settings);
-    free(l);
+    free(p->settings);
+    free(p);
 }
 
 static void pooler_task_start(struct pg_rm *rm)
 {
-    struct pooler_task *l = calloc(1, sizeof *l);
+    struct pooler_task *p = calloc(1, sizeof *p);
 
-    if (l == NULL || (l->settings = strdup(rm->settings)) == NULL)
+    if (p == NULL || (p->settings = strdup(rm->settings)) == NULL)
         memory_exhausted("the pooler check");
-    l->rm = rm;
-    l->work.data = l;
-    l->again = rm->pooler == PG_POOLER_KEEPS;
+    p->rm = rm;
+    p->work.data = p;
+    p->again = rm->pooler == PG_POOLER_KEEPS;
     rm->probes_pooler = true;
     rm->pool.open_handles++;
-    if (uv_queue_work(rm->pool.options.loop, &l->work, pooler_task_run, pooler_task_done) != 0)
+    if (uv_queue_work(rm->pool.options.loop, &p->work, pooler_task_run, pooler_task_done) != 0)
         abort();
 }
 

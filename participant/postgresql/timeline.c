@@ -18,8 +18,8 @@
 #define LSN "%" PRIX32 "/%" PRIX32
 #define LSN_PARTS(lsn) (uint32_t)((lsn) >> 32), (uint32_t)(lsn)
 
-const char *rm_pg_lineage(const struct pg_conn *c, const struct pg_xid_info *vote, bool *ask,
-                          char text[TEXT_LIMIT + 1])
+const char *rm_pg_timeline_check(const struct pg_conn *c, const struct pg_xid_info *vote, bool *ask,
+                                 char text[TEXT_LIMIT + 1])
 {
     *ask = false;
     if (vote->system[0] == '\0')

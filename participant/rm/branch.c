@@ -9,14 +9,14 @@ enum {
     CELLS_LIMIT = ROWS_LIMIT - 1024, /* maximum bytes of rows; leaves room for the rest of the message */
 };
 
-void rm_caller_release(struct rm_caller *c)
+void rm_branch_release(struct rm_branch_common *c)
 {
-    rm_caller_free_statement(c);
+    rm_branch_free_statement(c);
     buf_release(&c->cells);
 }
 
 /* The copy is a single allocation: the array of values first, then their types, then all strings. */
-int rm_caller_keep_statement(struct rm_caller *c, const struct rm_statement *s, struct tx_error *e)
+int rm_branch_keep_statement(struct rm_branch_common *c, const struct rm_statement *s, struct tx_error *e)
 {
     size_t n_types = s->types != NULL ? (size_t)s->n_values : 0;
     size_t size = (size_t)s->n_values * sizeof(char *) + n_types + strlen(s->text) + 1;
@@ -42,38 +42,38 @@ int rm_caller_keep_statement(struct rm_caller *c, const struct rm_statement *s, 
     return TX_OK;
 }
 
-void rm_caller_free_statement(struct rm_caller *c)
+void rm_branch_free_statement(struct rm_branch_common *c)
 {
     free(c->statement_memory);
     c->statement_memory = NULL;
 }
 
-void rm_caller_expect_rows(struct rm_caller *c, rm_rows_cb done, void *arg)
+void rm_branch_expect_rows(struct rm_branch_common *c, rm_rows_cb done, void *arg)
 {
     c->rows_done = done;
     c->rows_arg = arg;
-    c->proved = false;
+    c->has_evidence = false;
     c->n_rows = 0;
     c->n_columns = 0;
     c->refused = NULL;
     buf_reset(&c->cells);
 }
 
-void rm_caller_refuse_rows(struct rm_caller *c, const char *why)
+void rm_branch_refuse_rows(struct rm_branch_common *c, const char *why)
 {
     c->refused = why;
     buf_release(&c->cells);
 }
 
-void rm_caller_count_row(struct rm_caller *c)
+void rm_branch_count_row(struct rm_branch_common *c)
 {
     c->n_rows++;
     if (c->cells.failed || c->cells.len > CELLS_LIMIT)
-        rm_caller_refuse_rows(c, "the rows are too large for one message; ask for fewer at a time");
+        rm_branch_refuse_rows(c, "the rows are too large for one message; ask for fewer at a time");
 }
 
 /* The callback may free `c` or begin the next statement, so a large buffer is detached before the call. */
-static void caller_answer_statement(struct rm_caller *c, const struct wire_rows *rows, bool lost)
+static void branch_answer_statement(struct rm_branch_common *c, const struct wire_rows *rows, bool lost)
 {
     rm_rows_cb done = c->rows_done;
     struct buf large = {0};
@@ -82,14 +82,14 @@ static void caller_answer_statement(struct rm_caller *c, const struct wire_rows 
         large = c->cells;
         buf_init(&c->cells);
     }
-    rm_caller_free_statement(c);
+    rm_branch_free_statement(c);
     c->rows_done = NULL;
     if (done != NULL)
         done(c->rows_arg, rows, lost);
     buf_release(&large);
 }
 
-void rm_caller_answer_rows(struct rm_caller *c, uint64_t affected, const char *early_vote, bool lost)
+void rm_branch_answer_rows(struct rm_branch_common *c, uint64_t affected, const char *early_vote, bool lost)
 {
     const struct wire_rows rows = {.code = TX_OK,
                                    .affected = affected,
@@ -99,51 +99,52 @@ void rm_caller_answer_rows(struct rm_caller *c, uint64_t affected, const char *e
                                    .cells_len = c->cells.len,
                                    .early_vote = early_vote};
 
-    caller_answer_statement(c, &rows, lost);
+    branch_answer_statement(c, &rows, lost);
 }
 
-void rm_caller_answer_error(struct rm_caller *c, int code, const char *text, bool lost)
+void rm_branch_answer_error(struct rm_branch_common *c, int code, const char *text, bool lost)
 {
-    caller_answer_statement(c, &(struct wire_rows){.code = code, .text = text}, lost);
+    branch_answer_statement(c, &(struct wire_rows){.code = code, .text = text}, lost);
 }
 
 /* TX_EUNKNOWN (a broken connection) is reported as TX_EROLLBACK, because the server then rolls the open
  * transaction back. */
-void rm_caller_end_statement(struct rm_caller *c, int code, const char *text)
+void rm_branch_end_statement(struct rm_branch_common *c, int code, const char *text)
 {
     bool abandoned = c->abandoned, is_heuristic = code == TX_EHEURISTIC;
 
-    rm_caller_answer_error(c, code == TX_EUNKNOWN ? TX_EROLLBACK : code, text, !abandoned);
-    if (abandoned) /* if the work was not abandoned, the callback has freed `c` */
-        rm_caller_answer(c, is_heuristic ? RM_HEURISTIC_COMMIT : RM_DONE, is_heuristic ? text : NULL, NULL);
+    rm_branch_answer_error(c, code == TX_EUNKNOWN ? TX_EROLLBACK : code, text, !abandoned);
+    if (abandoned) /* if the branch was not abandoned, the callback has freed `c` */
+        rm_branch_answer(c, is_heuristic ? RM_HEURISTIC_COMMIT : RM_DONE, is_heuristic ? text : NULL, NULL);
 }
 
-const char *rm_caller_evidence(const struct rm_caller *c)
+const char *rm_branch_evidence(const struct rm_branch_common *c)
 {
     return c->evidence[0] == '\0' ? NULL : c->evidence;
 }
 
-void rm_caller_answer_evidence(struct rm_caller *c, enum rm_outcome outcome, const char *text)
+void rm_branch_answer_evidence(struct rm_branch_common *c, enum rm_outcome outcome, const char *text)
 {
-    struct rm_answer a = {outcome, text, outcome == RM_DONE ? rm_caller_evidence(c) : NULL};
-    rm_answer_cb done = c->proved_done;
+    struct rm_answer a = {outcome, text, outcome == RM_DONE ? rm_branch_evidence(c) : NULL};
+    rm_answer_cb done = c->evidence_done;
 
-    c->proved = outcome == RM_DONE;
-    c->proved_done = NULL;
+    c->has_evidence = outcome == RM_DONE;
+    c->evidence_done = NULL;
     if (done != NULL)
-        done(c->proved_arg, &a);
+        done(c->evidence_arg, &a);
 }
 
-static void caller_end_proving(struct rm_caller *c, const char *text)
+static void branch_refuse_evidence(struct rm_branch_common *c, const char *text)
 {
-    rm_caller_answer_evidence(c, RM_REFUSED, text);
+    rm_branch_answer_evidence(c, RM_REFUSED, text);
     if (c->abandoned)
-        rm_caller_answer(c, RM_DONE, NULL, NULL);
+        rm_branch_answer(c, RM_DONE, NULL, NULL);
     else
         c->lost(c->lost_arg, text);
 }
 
-void rm_caller_answer(struct rm_caller *c, enum rm_outcome outcome, const char *text, const char *evidence)
+void rm_branch_answer(struct rm_branch_common *c, enum rm_outcome outcome, const char *text,
+                      const char *evidence)
 {
     struct rm_answer a = {outcome, text, evidence};
     rm_answer_cb done = c->done;
@@ -153,7 +154,8 @@ void rm_caller_answer(struct rm_caller *c, enum rm_outcome outcome, const char *
         done(c->arg, &a);
 }
 
-void rm_caller_answer_dropped(struct rm_caller *c, enum rm_branch_phase phase, int code, const char *text)
+void rm_branch_answer_dropped(struct rm_branch_common *c, enum rm_branch_phase phase, int code,
+                              const char *text)
 {
     switch (phase) {
     case RM_BRANCH_READY:
@@ -162,23 +164,23 @@ void rm_caller_answer_dropped(struct rm_caller *c, enum rm_branch_phase phase, i
     case RM_BRANCH_WAITING:
     case RM_BRANCH_EXECUTING:
     case RM_BRANCH_CHECKING:
-        rm_caller_end_statement(c, code, text);
+        rm_branch_end_statement(c, code, text);
         return;
     case RM_BRANCH_COUNTING:
-    case RM_BRANCH_PROVING:
-        caller_end_proving(c, text);
+    case RM_BRANCH_GETTING_EVIDENCE:
+        branch_refuse_evidence(c, text);
         return;
     case RM_BRANCH_PREPARING:
-        rm_caller_answer(c, RM_UNKNOWN, text, NULL);
+        rm_branch_answer(c, RM_UNKNOWN, text, NULL);
         return;
-    case RM_BRANCH_COMMITTING: /* without evidence the work wrote nothing, so its outcome doesn't matter */
-        rm_caller_answer(c, rm_caller_evidence(c) != NULL ? RM_UNKNOWN : RM_REFUSED, text,
-                         rm_caller_evidence(c));
+    case RM_BRANCH_COMMITTING: /* without evidence the branch wrote nothing, so its outcome doesn't matter */
+        rm_branch_answer(c, rm_branch_evidence(c) != NULL ? RM_UNKNOWN : RM_REFUSED, text,
+                         rm_branch_evidence(c));
         return;
     case RM_BRANCH_ABANDONING: /* if the branch is prepared after all, the next scan discovers it */
-        rm_caller_answer(c, RM_DONE, NULL, NULL);
+        rm_branch_answer(c, RM_DONE, NULL, NULL);
         return;
     default: /* no write was prepared or committed, so the server rolls everything back */
-        rm_caller_answer(c, RM_REFUSED, text, NULL);
+        rm_branch_answer(c, RM_REFUSED, text, NULL);
     }
 }

@@ -25,25 +25,25 @@ static void queue_add_rejected(struct rm_queue *q, struct rm_job *job, int code)
 }
 
 /* Queues a short job. Jobs with `first` set go ahead of the others, in the order of their arrival. */
-static void queue_add_finishing(struct rm_queue *q, struct rm_job *job)
+static void queue_add_short(struct rm_queue *q, struct rm_job *job)
 {
-    q->n_finishing++;
+    q->n_short++;
     if (!job->first) {
-        DL_APPEND(q->finishing, job);
+        DL_APPEND(q->short_jobs, job);
         return;
     }
     if (q->last_urgent == NULL)
-        DL_PREPEND(q->finishing, job);
+        DL_PREPEND(q->short_jobs, job);
     else
-        DL_APPEND_ELEM(q->finishing, q->last_urgent, job);
+        DL_APPEND_ELEM(q->short_jobs, q->last_urgent, job);
     q->last_urgent = job;
 }
 
 /* Queues the job. Rejects a branch's job with TX_EBUSY if RM_WAITING_LIMIT of them wait already. */
-static void rm_queue_add(struct rm_queue *q, struct rm_job *job)
+static void queue_add(struct rm_queue *q, struct rm_job *job)
 {
     if (!job->is_long_running) {
-        queue_add_finishing(q, job);
+        queue_add_short(q, job);
     } else if (q->n_waiting == RM_WAITING_LIMIT) {
         queue_add_rejected(q, job, TX_EBUSY);
     } else {
@@ -53,14 +53,14 @@ static void rm_queue_add(struct rm_queue *q, struct rm_job *job)
 }
 
 /* Returns the next job without removing it, or NULL. Skips jobs that keep their connection for long, unless
- * `may_hold` is set.
+ * `allows_long` is set.
  *
- * `waiting` and `finishing` take turns, so that recovery and applications cannot starve each other. */
-static struct rm_job *rm_queue_next(const struct rm_queue *q, bool may_hold)
+ * `waiting` and `short_jobs` take turns, so that recovery and applications cannot starve each other. */
+static struct rm_job *queue_next(const struct rm_queue *q, bool allows_long)
 {
-    struct rm_job *work = may_hold ? q->waiting : NULL;
+    struct rm_job *long_job = allows_long ? q->waiting : NULL;
 
-    return q->finishing == NULL || (work != NULL && q->works_turn) ? work : q->finishing;
+    return q->short_jobs == NULL || (long_job != NULL && q->is_long_turn) ? long_job : q->short_jobs;
 }
 
 void rm_queue_remove(struct rm_queue *q, struct rm_job *job)
@@ -70,29 +70,29 @@ void rm_queue_remove(struct rm_queue *q, struct rm_job *job)
         q->n_waiting--;
         return;
     }
-    DL_DELETE(q->finishing, job);
-    q->n_finishing--;
+    DL_DELETE(q->short_jobs, job);
+    q->n_short--;
     if (q->last_urgent == job)
         q->last_urgent = NULL;
 }
 
 /* Like rm_queue_remove(), but also appends the job to `rejected`. */
-static void rm_queue_reject(struct rm_queue *q, struct rm_job *job, int code)
+static void queue_reject(struct rm_queue *q, struct rm_job *job, int code)
 {
     rm_queue_remove(q, job);
     queue_add_rejected(q, job, code);
 }
 
-static void rm_queue_reject_all(struct rm_queue *q, int code)
+static void queue_reject_all(struct rm_queue *q, int code)
 {
-    while (q->finishing != NULL)
-        rm_queue_reject(q, q->finishing, code);
+    while (q->short_jobs != NULL)
+        queue_reject(q, q->short_jobs, code);
     while (q->waiting != NULL)
-        rm_queue_reject(q, q->waiting, code);
+        queue_reject(q, q->waiting, code);
 }
 
 /* Takes out the first rejected job. NULL: there is none. */
-static struct rm_job *rm_queue_take_rejected(struct rm_queue *q)
+static struct rm_job *queue_take_rejected(struct rm_queue *q)
 {
     struct rm_job *job = q->rejected;
 
@@ -112,7 +112,7 @@ static void socket_released(uv_handle_t *handle)
 }
 
 /* Stops watching. The socket itself belongs to the library. */
-static void rm_socket_release(struct rm_conn *c)
+static void socket_release(struct rm_conn *c)
 {
     if (c->poll == NULL)
         return;
@@ -145,7 +145,7 @@ bool rm_socket_watch(struct rm_conn *c, int fd, int events, uv_poll_cb ready)
     if (fd < 0)
         return false;
     if (c->fd != fd)
-        rm_socket_release(c);
+        socket_release(c);
     if (c->poll == NULL && !socket_adopt(c, fd))
         return false;
     if (c->events == events)
@@ -197,12 +197,12 @@ static void pool_failed(struct rm_pool *p, const char *why)
         return;
     if (!is_known)
         pool_report(p, why);
-    rm_queue_reject_all(&p->queue, TX_EUNREACHABLE);
+    queue_reject_all(&p->queue, TX_EUNREACHABLE);
 }
 
 /* Changing the state of a connection */
 
-static bool conn_is_held(const struct rm_conn *c)
+static bool conn_is_in_branch(const struct rm_conn *c)
 {
     return c->state == RM_CONN_PARKED || (c->job != NULL && c->job->is_long_running);
 }
@@ -211,13 +211,13 @@ static bool conn_is_held(const struct rm_conn *c)
 static void conn_set_state(struct rm_conn *c, enum rm_conn_state state, struct rm_job *job)
 {
     c->pool->n_opening -= c->state == RM_CONN_OPENING;
-    c->pool->n_held -= conn_is_held(c);
+    c->pool->n_in_branch -= conn_is_in_branch(c);
     if (c->pool->in_reserve == c)
         c->pool->in_reserve = NULL;
     c->state = state;
     c->job = job;
     c->since_ms = rm_pool_now(c->pool);
-    c->pool->n_held += conn_is_held(c);
+    c->pool->n_in_branch += conn_is_in_branch(c);
 }
 
 void rm_conn_enter(struct rm_conn *c, enum rm_conn_state state)
@@ -252,7 +252,7 @@ void rm_conn_ready(struct rm_conn *c)
 void rm_conn_start(struct rm_conn *c, struct rm_job *job)
 {
     conn_set_state(c, RM_CONN_WORKING, job);
-    job->deadline_ms = job->is_long_running ? 0 : rm_pool_now(c->pool) + RM_FINISH_TIMEOUT_MS;
+    job->deadline_ms = job->is_long_running ? 0 : rm_pool_now(c->pool) + RM_JOB_TIMEOUT_MS;
     c->pool->ops->start(c);
 }
 
@@ -263,7 +263,7 @@ static void conn_free(struct rm_conn *c, char why[TEXT_LIMIT + 1])
     conn_set_state(c, RM_CONN_IDLE, NULL);
     DL_DELETE(p->conns, c);
     p->n_conns--;
-    rm_socket_release(c);
+    socket_release(c);
     p->ops->disconnect(c, why);
     free(c);
 }
@@ -302,14 +302,14 @@ void rm_conn_break(struct rm_conn *c)
 void rm_pool_submit(struct rm_pool *p, struct rm_job *job)
 {
     job->queued_ms = rm_pool_now(p);
-    rm_queue_add(&p->queue, job);
+    queue_add(&p->queue, job);
     pool_kick(p);
 }
 
 void rm_pool_withdraw(struct rm_pool *p, struct rm_job *job)
 {
     if (job->code == 0) /* a job with an error code has been rejected already */
-        rm_queue_reject(&p->queue, job, TX_EROLLBACK);
+        queue_reject(&p->queue, job, TX_EROLLBACK);
     pool_kick(p);
 }
 
@@ -324,7 +324,7 @@ static void pool_drop_rejected(struct rm_pool *p)
 {
     struct rm_job *job;
 
-    while ((job = rm_queue_take_rejected(&p->queue)) != NULL)
+    while ((job = queue_take_rejected(&p->queue)) != NULL)
         job->dropped(job, job->code, pool_rejection(p, job->code));
 }
 
@@ -345,11 +345,11 @@ static struct rm_conn *pool_idle(struct rm_pool *p, const struct rm_job *job)
 }
 
 /* Returns how many more branches may get a connection without using the reserved ones. */
-static unsigned pool_holdable(const struct rm_pool *p)
+static unsigned pool_room_for_branches(const struct rm_pool *p)
 {
     unsigned most = p->options.connections - RM_RESERVED;
 
-    return p->n_held < most ? most - p->n_held : 0;
+    return p->n_in_branch < most ? most - p->n_in_branch : 0;
 }
 
 static void pool_start_jobs(struct rm_pool *p)
@@ -357,8 +357,9 @@ static void pool_start_jobs(struct rm_pool *p)
     struct rm_conn *c;
     struct rm_job *job;
 
-    while ((job = rm_queue_next(&p->queue, pool_holdable(p) > 0)) != NULL && (c = pool_idle(p, job)) != NULL) {
-        p->queue.works_turn = !job->is_long_running;
+    while ((job = queue_next(&p->queue, pool_room_for_branches(p) > 0)) != NULL &&
+           (c = pool_idle(p, job)) != NULL) {
+        p->queue.is_long_turn = !job->is_long_running;
         rm_queue_remove(&p->queue, job);
         rm_conn_start(c, job);
     }
@@ -372,7 +373,7 @@ static void pool_start_jobs(struct rm_pool *p)
  * pool makes one attempt at a time. */
 static unsigned pool_wanted(struct rm_pool *p)
 {
-    unsigned most = pool_holdable(p);
+    unsigned most = pool_room_for_branches(p);
     unsigned wanted = p->ops->wanted(p, p->queue.n_waiting < most ? p->queue.n_waiting : most);
 
     return !p->up || (wanted == 0 && p->n_conns == 0) ? 1 : wanted;
@@ -425,7 +426,7 @@ static void pool_turn(uv_timer_t *timer)
         rm_conn_lost(c, "connection lost");
     pool_start_jobs(p);
     if (!p->up && pool_pauses(p))
-        rm_queue_reject_all(&p->queue, TX_EUNREACHABLE);
+        queue_reject_all(&p->queue, TX_EUNREACHABLE);
     pool_connect(p);
     if (p->queue.rejected != NULL)
         pool_kick(p);
@@ -447,7 +448,7 @@ static void pool_tick(uv_timer_t *timer)
     for (struct rm_conn *c = p->conns; c != NULL; c = c->next)
         c->broken = c->broken || conn_is_overdue(c, now);
     while (p->ops->wait_ms != 0 && q->waiting != NULL && now - q->waiting->queued_ms >= p->ops->wait_ms)
-        rm_queue_reject(q, q->waiting, TX_EBUSY);
+        queue_reject(q, q->waiting, TX_EBUSY);
     p->ops->tick(p);
     pool_kick(p);
 }
@@ -501,7 +502,7 @@ void rm_pool_close(struct rm_pool *p, void (*closed)(void *arg), void *arg)
     p->closed_arg = arg;
     while (p->conns != NULL)
         rm_conn_lost(p->conns, "the agent stops");
-    rm_queue_reject_all(&p->queue, TX_EUNREACHABLE);
+    queue_reject_all(&p->queue, TX_EUNREACHABLE);
     pool_drop_rejected(p);
     uv_timer_stop(&p->kick);
     uv_timer_start(&p->tick, pool_wait_closed, 0, 10);

@@ -26,15 +26,15 @@ enum {
     RM_TICK_MS = 250,
     /* The pool closes a connection that exceeds one of the next three timeouts. */
     RM_CONNECT_TIMEOUT_MS = 10000, /* for opening or cleaning a connection */
-    RM_FINISH_TIMEOUT_MS = 60000,  /* for any job except a branch's work */
-    RM_ABANDON_TIMEOUT_MS = 5000,  /* for rolling back a branch's work */
+    RM_JOB_TIMEOUT_MS = 60000,     /* for any job except a running branch */
+    RM_ABANDON_TIMEOUT_MS = 5000,  /* for rolling back a running branch */
     RM_ADDRESS_LIMIT = 64,         /* most addresses that are kept for one host name */
 };
 
 /* Something that needs exclusive use of a connection. It is the first member of each driver's job struct. */
 struct rm_job {
     struct rm_job *prev, *next;
-    const char *gid;      /* the branch's name if the job is a branch's work; otherwise NULL */
+    const char *gid;      /* the branch's name if the job is a running branch; otherwise NULL */
     bool is_long_running; /* the job keeps its connection for long, so it must not take a reserved one */
     bool first;           /* the job is urgent and short, so it goes ahead of other waiting jobs */
     int code;             /* the error with which the job was rejected; 0: not rejected */
@@ -50,14 +50,14 @@ struct rm_job {
 /* The jobs that wait for a connection. */
 struct rm_queue {
     struct rm_job *waiting;     /* jobs that keep their connection for long (`is_long_running`) */
-    struct rm_job *finishing;   /* short jobs, which may use a reserved connection */
-    struct rm_job *last_urgent; /* the last job in `finishing` that has `first` set; NULL: none */
+    struct rm_job *short_jobs;  /* short jobs, which may use a reserved connection */
+    struct rm_job *last_urgent; /* the last job in `short_jobs` that has `first` set; NULL: none */
     struct rm_job *rejected;
-    unsigned n_waiting, n_finishing;
-    bool works_turn; /* the next free connection goes to a job in `waiting`, not one in `finishing` */
+    unsigned n_waiting, n_short;
+    bool is_long_turn; /* the next free connection goes to a job in `waiting`, not one in `short_jobs` */
 };
 
-/* Removes a job, which must be in `waiting` or at the head of `finishing`. */
+/* Removes a job, which must be in `waiting` or at the head of `short_jobs`. */
 void rm_queue_remove(struct rm_queue *q, struct rm_job *job);
 
 enum rm_conn_state {
@@ -95,9 +95,9 @@ struct rm_pool_ops {
     bool (*suits)(struct rm_conn *c, const struct rm_job *job);
     /* Starts c->job, which has just been given this connection. */
     void (*start)(struct rm_conn *c);
-    /* Returns how many more connections to open. `works` is the number of branches that wait for a connection,
-     * capped at the number that the pool may still give them. */
-    unsigned (*wanted)(struct rm_pool *p, unsigned works);
+    /* Returns how many more connections to open. `branches` is the number of branches that wait for a
+     * connection, capped at the number that the pool may still give them. */
+    unsigned (*wanted)(struct rm_pool *p, unsigned branches);
     /* Called every RM_TICK_MS. */
     void (*tick)(struct rm_pool *p);
     /* Frees the resource, and with it the pool. */
@@ -114,7 +114,7 @@ struct rm_pool {
     struct rm_conn *in_reserve;  /* the connection that may read large rows while memory is short, or NULL */
     struct rm_name_query *query; /* the DNS look-up that is under way, or NULL */
     unsigned n_conns, n_opening;
-    unsigned n_held; /* connections that have a branch's work, or are parked */
+    unsigned n_in_branch; /* connections that have a running branch, or are parked */
     bool up, reported, closing;
     char error[TEXT_LIMIT + 1]; /* why the last attempt to connect failed */
     unsigned failures;          /* attempts to connect that have failed so far */

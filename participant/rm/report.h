@@ -1,5 +1,5 @@
-/* report: builds the JSON answers of rm_ops.diagnose(), test() and waits(), which have the same form for every
- * database. If memory runs out, entries are missing. */
+/* report: builds the JSON answers of rm_ops.diagnose(), check_setup() and waits(), which have the same form for
+ * every database. If memory runs out, entries are missing. */
 #ifndef ASSENT_PARTICIPANT_RM_REPORT_H
 #define ASSENT_PARTICIPANT_RM_REPORT_H
 
@@ -23,7 +23,7 @@ void rm_report_old_branches(cJSON *answer, const char *gids, const char *cleanup
  * be empty. `by_hand` is rm_ops.by_hand. */
 void rm_report_orphans(cJSON *answer, const char *gids, const char *by_hand);
 
-/* Helpers for rm_ops.test() */
+/* Helpers for rm_ops.check_setup() */
 
 /* Adds a check. It has passed if `remedy` is NULL. */
 void rm_report_check(cJSON *answer, const char *check, const char *text, const char *remedy);

@@ -22,16 +22,16 @@ enum { RM_YOUNG_MS = 1000 };
 
 /* One open resource. This type and the next are opaque handles: each kind casts them to structs of its own. */
 struct rm;
-/* A "work" is a branch that is not prepared yet, together with its connection. It lasts from the first
+/* A running branch: one that is not prepared yet, together with its connection. It lasts from the first
  * statement until the branch is prepared, committed or rolled back. */
 struct rm_branch;
 
 enum rm_outcome {
-    RM_DONE,      /* success; from look() it means "prepared", and from status() "committed" */
+    RM_DONE,      /* success; from find_prepared() it means "prepared", and from status() "committed" */
     RM_READ_ONLY, /* prepare: the branch wrote nothing, and is already committed */
     RM_REFUSED,   /* from prepare(), one_phase() or status(): the branch is certainly rolled back */
-    /* From look(): the branch is not prepared and never will be; from rollback(): there was nothing to roll
-     * back. */
+    /* From find_prepared(): the branch is not prepared and never will be; from rollback(): there was nothing to
+     * roll back. */
     RM_NOT_FOUND,
     RM_HEURISTIC_COMMIT,   /* rollback() found the branch committed */
     RM_HEURISTIC_ROLLBACK, /* commit() found the branch rolled back */
@@ -73,7 +73,7 @@ static inline enum txn_type rm_value_type(const struct rm_statement *s, int i)
     "the statement may have ended the transaction by itself; the agent could not check that"
 /* Receives a statement's rows, or an error in rows->code and rows->text: TX_ESTATEMENT, TX_EBUSY (no connection
  * is free), TX_EUNREACHABLE, TX_ETOOBIG, TX_EREFUSED, TX_EROLLBACK, TX_EHEURISTIC (the statement itself ended
- * the transaction), TX_EHAZARD (it may have). If `lost` is true, the work is over and the branch is rolled
+ * the transaction), TX_EHAZARD (it may have). If `lost` is true, the branch is over and the branch is rolled
  * back; after the last two codes it may be committed instead. */
 typedef void (*rm_rows_cb)(void *arg, const struct wire_rows *rows, bool lost);
 
@@ -100,7 +100,7 @@ typedef void (*rm_json_cb)(void *arg, const char *json, const char *error);
 typedef void (*rm_text_cb)(void *arg, const char *text, const char *error);
 
 /* A prepared branch that must be committed or rolled back. */
-struct rm_finish {
+struct rm_prepared {
     const char *gid;
     const char *evidence; /* from the branch's vote; may be NULL */
     /* The application prepared the branch on its own connection, so another role may own it. */
@@ -108,12 +108,13 @@ struct rm_finish {
     bool awaited; /* an application is waiting, so the branch goes ahead of those from recovery */
 };
 
-/* The branch that look() asks about. Everything is borrowed for the call. */
-struct rm_look {
+/* The branch that find_prepared() asks about. Everything is borrowed for the call. */
+struct rm_find_request {
     const char *gid;
-    struct rm_branch *work; /* the work whose prepare() ended with RM_UNKNOWN, or NULL */
-    /* Not NULL if look() must also settle the branch, which is a direct branch of a staged transaction. It
-     * identifies the database session in which the application runs the branch, as the application reported it;
+    struct rm_branch *rm_branch; /* the running branch whose prepare() ended with RM_UNKNOWN, or NULL */
+    /* Not NULL if find_prepared() must also resolve the branch, which is a direct branch of a staged
+     * transaction. It identifies the database session in which the application runs the branch, as the
+     * application reported it;
      * "" if the session is unknown. */
     const char *backend;
 };
@@ -156,60 +157,60 @@ struct rm_ops {
     /* Begins to connect, and keeps trying until closed. TX_EINVAL: wrong settings, the message says what to
      * write; TX_ENOMEM. */
     int (*open)(struct rm **out, const struct rm_options *options, struct tx_error *e);
-    /* Rolls back all works, closes all connections, frees `rm`, then calls `closed`. Calls that are
-     * outstanding are answered first, as if the connection had broken. The caller must still free each work
+    /* Rolls back all running branches, closes all connections, frees `rm`, then calls `closed`. Calls that are
+     * outstanding are answered first, as if the connection had broken. The caller must still free each branch
      * with end(). */
     void (*close)(struct rm *rm, void (*closed)(void *arg), void *arg);
 
     /* Whether a branch of this name may begin. TX_EREFUSED: the resource has it prepared already, so the
      * request is a duplicate; TX_EUNREACHABLE: not known yet. NULL: every branch may begin. Databases need no
-     * such check, since they roll back a duplicate together with its connection. But a service knows its work
+     * such check, since they roll back a duplicate together with its connection. But a service knows a branch
      * only by name, so rolling back the duplicate would also roll back the original. */
     int (*admit)(struct rm *rm, const char *gid, struct tx_error *e);
-    /* Creates the work of the branch that will be prepared as `gid` (borrowed for the call). NULL: out of
-     * memory. The work has no connection yet; the first exec() waits for one. If the connection breaks while
-     * it is idle, the work is rolled back and over, and `lost` is called with `arg`. */
+    /* Begins the branch that will be prepared as `gid` (borrowed for the call). NULL: out of
+     * memory. The branch has no connection yet; the first exec() waits for one. If the connection breaks while
+     * it is idle, the branch is rolled back and over, and `lost` is called with `arg`. */
     struct rm_branch *(*begin)(struct rm *rm, const char *gid, void (*lost)(void *arg, const char *why),
                                void *arg);
     /* Executes one statement, borrowed for the call. The caller must wait for its result before the next one.
      * Values are sent as parameters, never as part of the text. TX_EREFUSED: the statement would end the
      * transaction; TX_ENOMEM. After these errors `done` is not called, and nothing has changed. */
-    int (*exec)(struct rm_branch *work, const struct rm_statement *s, rm_rows_cb done, void *arg,
+    int (*exec)(struct rm_branch *branch, const struct rm_statement *s, rm_rows_cb done, void *arg,
                 struct tx_error *e);
-    /* Prepares the work. `gid` is the one given to begin(), borrowed for the call. RM_DONE with evidence,
-     * RM_READ_ONLY, RM_REFUSED, or RM_UNKNOWN: then look() with this work finds out. */
-    void (*prepare)(struct rm_branch *work, const char *gid, rm_answer_cb done, void *arg);
+    /* Prepares the branch. `gid` is the one given to begin(), borrowed for the call. RM_DONE with evidence,
+     * RM_READ_ONLY, RM_REFUSED, or RM_UNKNOWN: then find_prepared() with this branch finds out. */
+    void (*prepare)(struct rm_branch *branch, const char *gid, rm_answer_cb done, void *arg);
     /* Gets the evidence from which status() can establish the outcome of one_phase(), and must be called before
-     * one_phase(). RM_DONE: comes with the evidence (NULL: the work wrote nothing). RM_REFUSED: the work can
-     * only be abandoned; if the connection broke, `lost` is called next. */
-    void (*prove)(struct rm_branch *work, rm_answer_cb done, void *arg);
-    /* Commits the work in one phase. prove() must have answered RM_DONE, with no statement since. RM_DONE,
-     * RM_REFUSED, or RM_UNKNOWN: then status() finds out. */
-    void (*one_phase)(struct rm_branch *work, rm_answer_cb done, void *arg);
-    /* Rolls the work back, whatever it is doing. An exec() or prove() under way is answered first.
+     * one_phase(). RM_DONE: comes with the evidence (NULL: the branch wrote nothing). RM_REFUSED: the branch
+     * can only be abandoned; if the connection broke, `lost` is called next. */
+    void (*get_evidence)(struct rm_branch *branch, rm_answer_cb done, void *arg);
+    /* Commits the branch in one phase. get_evidence() must have answered RM_DONE, with no statement since.
+     * RM_DONE, RM_REFUSED, or RM_UNKNOWN: then status() finds out. */
+    void (*one_phase)(struct rm_branch *branch, rm_answer_cb done, void *arg);
+    /* Rolls the branch back, whatever it is doing. An exec() or get_evidence() under way is answered first.
      *   RM_DONE: rolled back. Also the answer if the driver cannot find out, because if the branch is
      *   prepared after all, the next scan sees it.
-     *   RM_UNKNOWN: a branch of this name is prepared, and stays so. Either the work was a duplicate, or
+     *   RM_UNKNOWN: a branch of this name is prepared, and stays so. Either this one was a duplicate, or
      *   its last statement has prepared it.
-     *   RM_HEURISTIC_COMMIT: the work was a duplicate, and the branch itself is committed. Or the statement
-     *   under way has ended the transaction, so the work may be committed. */
-    void (*abandon)(struct rm_branch *work, rm_answer_cb done, void *arg);
-    /* Frees a work that is prepared, committed, rolled back or lost. If its outcome is unknown, free it only
-     * when look() no longer needs it. */
-    void (*end)(struct rm_branch *work);
+     *   RM_HEURISTIC_COMMIT: this branch was a duplicate, and the original is committed. Or the statement
+     *   under way has ended the transaction, so the branch may be committed. */
+    void (*abandon)(struct rm_branch *branch, rm_answer_cb done, void *arg);
+    /* Frees a branch that is prepared, committed, rolled back or lost. If its outcome is unknown, free it only
+     * when find_prepared() no longer needs it. */
+    void (*end)(struct rm_branch *branch);
 
     /* Finds out whether a branch is prepared: RM_DONE with evidence, RM_NOT_FOUND, RM_UNKNOWN. If the branch
-     * must be settled and isn't prepared, look() ends the session that `backend` names, and answers
+     * must be resolved and isn't prepared, find_prepared() ends the session that `backend` names, and answers
      * RM_NOT_FOUND only when the session is gone: until then it could still prepare the branch. RM_FAILED: the
-     * session can't be ended, or this kind can't settle branches. */
-    void (*look)(struct rm *rm, const struct rm_look *l, rm_answer_cb done, void *arg);
+     * session can't be ended, or this kind can't resolve staged branches. */
+    void (*find_prepared)(struct rm *rm, const struct rm_find_request *request, rm_answer_cb done, void *arg);
     /* Commits a prepared branch. RM_DONE, RM_HEURISTIC_ROLLBACK, RM_HAZARD, RM_UNKNOWN, RM_FAILED. */
-    void (*commit)(struct rm *rm, const struct rm_finish *f, rm_answer_cb done, void *arg);
+    void (*commit)(struct rm *rm, const struct rm_prepared *what, rm_answer_cb done, void *arg);
     /* Rolls a prepared branch back. RM_DONE, RM_NOT_FOUND, RM_HEURISTIC_COMMIT, RM_UNKNOWN, RM_FAILED. */
-    void (*rollback)(struct rm *rm, const struct rm_finish *f, rm_answer_cb done, void *arg);
-    /* Establishes how a work ended, from the evidence that prove() gave in this process or another. RM_DONE,
-     * RM_REFUSED, RM_UNKNOWN (not over yet, or the resource can't be reached), RM_HAZARD (the evidence no
-     * longer shows anything). */
+    void (*rollback)(struct rm *rm, const struct rm_prepared *what, rm_answer_cb done, void *arg);
+    /* Establishes how a branch ended, from the evidence that get_evidence() gave in this process or another.
+     * RM_DONE, RM_REFUSED, RM_UNKNOWN (not over yet, or the resource can't be reached), RM_HAZARD (the evidence
+     * no longer shows anything). */
     void (*status)(struct rm *rm, const char *evidence, rm_answer_cb done, void *arg);
 
     /* Lists up to `limit` prepared branches, in the order of their gids: those whose gid begins with `prefix`
@@ -230,13 +231,13 @@ struct rm_ops {
      * that nobody else uses meanwhile. The answer lists the checks in the order in which they were made:
      * {"checks": [{"check", "ok", "text", "remedy"}, …]}. The test prepares an empty branch as `gid` and rolls
      * it back; if a crash leaves that branch behind, recovery rolls it back. NULL: this kind has no test. */
-    void (*test)(struct rm *rm, const char *gid, rm_json_cb done, void *arg);
+    void (*check_setup)(struct rm *rm, const char *gid, rm_json_cb done, void *arg);
     /* Says which database this is, in the form that libtx uses for a connection to the same database
      * (libtx/shared/db/identity.h). NULL: applications have no connections to this kind. */
     void (*identify)(struct rm *rm, rm_text_cb done, void *arg);
     /* Returns evidence that marks the present moment, comparable with the branches' evidence from list(). Every
-     * branch that has written something before this call has an earlier evidence, and every branch that begins
-     * after the answer has a later one (pg_xid_info_is_later()). NULL: the evidence of this kind have no order.
+     * branch that has written something before this call has earlier evidence, and every branch that begins
+     * after the answer has a later one (pg_xid_info_is_later()). NULL: the evidence of this kind has no order.
      */
     void (*moment)(struct rm *rm, rm_text_cb done, void *arg);
     /* Checks whether the server has the commits that were finished in this resource. It writes nothing. NULL:
@@ -249,7 +250,7 @@ struct rm_ops {
     void (*slots)(struct rm *rm, rm_text_cb done, void *arg);
     /* Takes one step of a restore point or snapshot. `target` is a valid name, borrowed for the call. Unlike
      * the other operations, this one may answer from inside the call. NULL: this kind cannot take part. */
-    void (*point)(struct rm *rm, enum point_step step, const char *target, rm_json_cb done, void *arg);
+    void (*restore_point)(struct rm *rm, enum point_step step, const char *target, rm_json_cb done, void *arg);
 };
 
 /* Returns the resource manager of this kind, or NULL if there is none. */

@@ -64,7 +64,7 @@ static int rm_open(struct rm **out, const struct rm_options *options, struct tx_
         return err_set(e, TX_ENOMEM, "out of memory");
     rm->options = *options;
     rm->service = options->context;
-    LIST_INIT(&rm->works);
+    LIST_INIT(&rm->branches);
     rm->async.data = rm;
     if (uv_async_init(options->loop, &rm->async, NULL) != 0) {
         free(rm);
@@ -85,28 +85,28 @@ static void rm_closed(uv_handle_t *handle)
     free(rm);
 }
 
-/* Whether the program is already preparing, committing or rolling back this work. */
-static bool work_is_ending(const struct service_branch *w)
+/* Whether the program is already preparing, committing or rolling back this branch. */
+static bool service_branch_is_ending(const struct service_branch *b)
 {
-    const struct service_job *job = service_find(w->rm->service, w->branch);
+    const struct service_job *job = service_find(b->rm->service, b->branch);
 
-    return w->prepared || (job != NULL && (job->op == SERVICE_PREPARE || job->op == SERVICE_COMMIT ||
+    return b->prepared || (job != NULL && (job->op == SERVICE_PREPARE || job->op == SERVICE_COMMIT ||
                                            job->op == SERVICE_ROLLBACK));
 }
 
 /* On closing, calls the program's rollback for each unprepared branch, because nobody can ask for that later.
  * Branches that the program lists as prepared stay, since the coordinators may have logged COMMIT for them. */
-static void works_roll_back(struct service_rm *rm)
+static void service_roll_back_all(struct service_rm *rm)
 {
     const struct tx_participant_callbacks *cb = &rm->service->callbacks;
     struct service_job *list = service_job_new(rm, SERVICE_LIST, GID_PREFIX, NULL);
-    struct service_branch *w;
+    struct service_branch *b;
 
     if (list != NULL && service_call(rm->service, list) == TX_OK) {
-        LIST_FOREACH(w, &rm->works, link)
+        LIST_FOREACH(b, &rm->branches, link)
         {
-            if (!work_is_ending(w) && !service_lists(list, w->branch))
-                (void)cb->rollback(cb->arg, w->branch);
+            if (!service_branch_is_ending(b) && !service_lists(list, b->branch))
+                (void)cb->rollback(cb->arg, b->branch);
         }
     }
     if (list != NULL)
@@ -144,18 +144,18 @@ static void jobs_end(struct service_jobs *jobs)
 static void rm_close(struct rm *handle, void (*closed)(void *arg), void *arg)
 {
     struct service_rm *rm = (struct service_rm *)handle;
-    struct service_branch *w;
+    struct service_branch *b;
 
     rm->closed = closed;
     rm->closed_arg = arg;
-    if (!LIST_EMPTY(&rm->works))
-        works_roll_back(rm);
+    if (!LIST_EMPTY(&rm->branches))
+        service_roll_back_all(rm);
     jobs_end(&rm->service->running);
     jobs_end(&rm->service->waiting);
     rm->service->rm = NULL;
-    while ((w = LIST_FIRST(&rm->works)) != NULL) {
-        LIST_REMOVE(w, link);
-        w->rm = NULL;
+    while ((b = LIST_FIRST(&rm->branches)) != NULL) {
+        LIST_REMOVE(b, link);
+        b->rm = NULL;
     }
     uv_close((uv_handle_t *)&rm->async, rm_closed);
 }
@@ -173,42 +173,42 @@ static int rm_admit(struct rm *handle, const char *gid, struct tx_error *e)
     return TX_OK;
 }
 
-static struct rm_branch *work_begin(struct rm *handle, const char *gid,
-                                    void (*lost)(void *arg, const char *why), void *arg)
+static struct rm_branch *service_branch_begin(struct rm *handle, const char *gid,
+                                              void (*lost)(void *arg, const char *why), void *arg)
 {
     struct service_rm *rm = (struct service_rm *)handle;
-    struct service_branch *w = calloc(1, sizeof *w);
+    struct service_branch *b = calloc(1, sizeof *b);
 
     (void)lost; /* there is no connection that could break */
     (void)arg;
-    if (w == NULL)
+    if (b == NULL)
         return NULL;
-    w->rm = rm;
-    snprintf(w->branch, sizeof w->branch, "%s", gid);
-    LIST_INSERT_HEAD(&rm->works, w, link);
-    return (struct rm_branch *)w;
+    b->rm = rm;
+    snprintf(b->branch, sizeof b->branch, "%s", gid);
+    LIST_INSERT_HEAD(&rm->branches, b, link);
+    return (struct rm_branch *)b;
 }
 
-static void work_end(struct rm_branch *handle)
+static void service_branch_end(struct rm_branch *handle)
 {
-    struct service_branch *w = (struct service_branch *)handle;
+    struct service_branch *b = (struct service_branch *)handle;
 
-    if (w->rm != NULL)
-        LIST_REMOVE(w, link);
-    free(w);
+    if (b->rm != NULL)
+        LIST_REMOVE(b, link);
+    free(b);
 }
 
-/* Returns NULL if the branch has no work here. */
-static struct service_branch *find_work(const struct service_rm *rm, const char *branch)
+/* Returns NULL if the branch is not running here. */
+static struct service_branch *find_branch(const struct service_rm *rm, const char *branch)
 {
-    struct service_branch *w;
+    struct service_branch *b;
 
-    LIST_FOREACH(w, &rm->works, link)
+    LIST_FOREACH(b, &rm->branches, link)
     {
-        if (strcmp(w->branch, branch) == 0)
+        if (strcmp(b->branch, branch) == 0)
             break;
     }
-    return w;
+    return b;
 }
 
 static void exec_done(struct service_job *job)
@@ -246,15 +246,15 @@ static bool exec_copy(struct service_job *job, const struct rm_statement *s)
     return true;
 }
 
-static int work_exec(struct rm_branch *handle, const struct rm_statement *s, rm_rows_cb done, void *arg,
-                     struct tx_error *e)
+static int service_branch_exec(struct rm_branch *handle, const struct rm_statement *s, rm_rows_cb done,
+                               void *arg, struct tx_error *e)
 {
-    struct service_branch *w = (struct service_branch *)handle;
+    struct service_branch *b = (struct service_branch *)handle;
     struct service_job *job;
 
-    if (w->rm->service->callbacks.exec == NULL)
+    if (b->rm->service->callbacks.exec == NULL)
         return err_set(e, TX_EREFUSED, "this service takes no statements; call it with txn_export()'s context");
-    job = service_job_new(w->rm, SERVICE_EXEC, w->branch, arg);
+    job = service_job_new(b->rm, SERVICE_EXEC, b->branch, arg);
     if (job == NULL || !exec_copy(job, s)) {
         if (job != NULL)
             service_job_free(job);
@@ -276,12 +276,12 @@ static void prepare_done(struct service_job *job)
         job_report(job, RM_REFUSED, service_text(job), NULL);
 }
 
-static void work_prepare(struct rm_branch *w, const char *gid, rm_answer_cb done, void *arg)
+static void service_branch_prepare(struct rm_branch *b, const char *gid, rm_answer_cb done, void *arg)
 {
-    job_ask(((struct service_branch *)w)->rm, SERVICE_PREPARE, gid, done, arg, prepare_done);
+    job_ask(((struct service_branch *)b)->rm, SERVICE_PREPARE, gid, done, arg, prepare_done);
 }
 
-static void proved(struct service_job *job)
+static void evidence_done(struct service_job *job)
 {
     char evidence[EVIDENCE_LIMIT + 1];
 
@@ -289,11 +289,11 @@ static void proved(struct service_job *job)
     job_report(job, RM_DONE, NULL, evidence);
 }
 
-static void work_prove(struct rm_branch *handle, rm_answer_cb done, void *arg)
+static void service_branch_get_evidence(struct rm_branch *handle, rm_answer_cb done, void *arg)
 {
-    struct service_branch *w = (struct service_branch *)handle;
+    struct service_branch *b = (struct service_branch *)handle;
 
-    job_ask(w->rm, SERVICE_NOTHING, w->branch, done, arg, proved);
+    job_ask(b->rm, SERVICE_NOTHING, b->branch, done, arg, evidence_done);
 }
 
 /* Reports the result of committing a branch that is prepared, or may be. */
@@ -325,11 +325,11 @@ static void one_phase_committed(struct service_job *job)
  * dies before the commit, a scan discovers the branch, and it is rolled back because no decision was logged. */
 static void one_phase_prepared(struct service_job *job)
 {
-    struct service_branch *w = find_work(job->rm, job->branch);
+    struct service_branch *b = find_branch(job->rm, job->branch);
 
     if (job->answer == TX_OK) {
-        if (w != NULL)
-            w->prepared = true;
+        if (b != NULL)
+            b->prepared = true;
         job_ask(job->rm, SERVICE_COMMIT, job->branch, job->answer_cb, job->arg, one_phase_committed);
     } else if (job->answer == TX_PARTICIPANT_READ_ONLY) {
         job_report(job, RM_DONE, NULL, NULL);
@@ -338,11 +338,11 @@ static void one_phase_prepared(struct service_job *job)
     }
 }
 
-static void work_one_phase(struct rm_branch *handle, rm_answer_cb done, void *arg)
+static void service_branch_one_phase(struct rm_branch *handle, rm_answer_cb done, void *arg)
 {
-    struct service_branch *w = (struct service_branch *)handle;
+    struct service_branch *b = (struct service_branch *)handle;
 
-    job_ask(w->rm, SERVICE_PREPARE, w->branch, done, arg, one_phase_prepared);
+    job_ask(b->rm, SERVICE_PREPARE, b->branch, done, arg, one_phase_prepared);
 }
 
 /* Repeats the rollback until the program has done it, or says that the branch is committed. */
@@ -359,8 +359,8 @@ static void abandoned(struct service_job *job)
         job_retry(job);
 }
 
-/* Rolls back abandoned work, unless the program lists a prepared branch of the same name. In that case the work
- * came from a duplicate request, and a rollback by name would undo the prepared branch. */
+/* Rolls back an abandoned branch, unless the program lists a prepared branch of the same name. In that case the
+ * branch came from a duplicate request, and a rollback by name would undo the prepared branch. */
 static void abandon_listed(struct service_job *job)
 {
     if (job->answer != TX_OK)
@@ -371,16 +371,16 @@ static void abandon_listed(struct service_job *job)
         job_ask(job->rm, SERVICE_ROLLBACK, job->branch, job->answer_cb, job->arg, abandoned);
 }
 
-static void work_abandon(struct rm_branch *handle, rm_answer_cb done, void *arg)
+static void service_branch_abandon(struct rm_branch *handle, rm_answer_cb done, void *arg)
 {
-    struct service_branch *w = (struct service_branch *)handle;
+    struct service_branch *b = (struct service_branch *)handle;
 
-    job_ask(w->rm, SERVICE_LIST, w->branch, done, arg, abandon_listed);
+    job_ask(b->rm, SERVICE_LIST, b->branch, done, arg, abandon_listed);
 }
 
 /* Operations on prepared branches */
 
-static void looked(struct service_job *job)
+static void found_prepared(struct service_job *job)
 {
     if (job->answer != TX_OK)
         job_report(job, RM_UNKNOWN, service_text(job), NULL);
@@ -388,23 +388,24 @@ static void looked(struct service_job *job)
         job_report(job, service_lists(job, job->branch) ? RM_DONE : RM_NOT_FOUND, NULL, NULL);
 }
 
-static void looked_to_resolve_staged(struct service_job *job)
+static void found_staged(struct service_job *job)
 {
     if (job->answer == TX_OK && !service_lists(job, job->branch))
         job_report(job, RM_FAILED, "not prepared, and a service cannot rule out that it will be", NULL);
     else
-        looked(job);
+        found_prepared(job);
 }
 
-static void service_rm_find_prepared(struct rm *rm, const struct rm_look *l, rm_answer_cb done, void *arg)
+static void service_rm_find_prepared(struct rm *rm, const struct rm_find_request *request, rm_answer_cb done,
+                                     void *arg)
 {
-    job_ask((struct service_rm *)rm, SERVICE_LIST, l->gid, done, arg,
-            l->backend == NULL ? looked : looked_to_resolve_staged);
+    job_ask((struct service_rm *)rm, SERVICE_LIST, request->gid, done, arg,
+            request->backend == NULL ? found_prepared : found_staged);
 }
 
-static void rm_commit(struct rm *rm, const struct rm_finish *f, rm_answer_cb done, void *arg)
+static void rm_commit(struct rm *rm, const struct rm_prepared *what, rm_answer_cb done, void *arg)
 {
-    job_ask((struct service_rm *)rm, SERVICE_COMMIT, f->gid, done, arg, commit_done);
+    job_ask((struct service_rm *)rm, SERVICE_COMMIT, what->gid, done, arg, commit_done);
 }
 
 static void rolled_back(struct service_job *job)
@@ -417,9 +418,9 @@ static void rolled_back(struct service_job *job)
         job_report(job, RM_FAILED, service_text(job), NULL);
 }
 
-static void rm_rollback(struct rm *rm, const struct rm_finish *f, rm_answer_cb done, void *arg)
+static void rm_rollback(struct rm *rm, const struct rm_prepared *what, rm_answer_cb done, void *arg)
 {
-    job_ask((struct service_rm *)rm, SERVICE_ROLLBACK, f->gid, done, arg, rolled_back);
+    job_ask((struct service_rm *)rm, SERVICE_ROLLBACK, what->gid, done, arg, rolled_back);
 }
 
 /* Derives a one-phase outcome from the commit callback's answer. Programs remember the branches that they have
@@ -436,7 +437,7 @@ static void service_status_done(struct service_job *job)
 
 static void status_listed(struct service_job *job)
 {
-    if (job->answer != TX_OK || service_lists(job, job->branch) || find_work(job->rm, job->branch) != NULL)
+    if (job->answer != TX_OK || service_lists(job, job->branch) || find_branch(job->rm, job->branch) != NULL)
         job_report(job, RM_UNKNOWN, "not over yet", NULL);
     else
         job_ask(job->rm, SERVICE_COMMIT, job->branch, job->answer_cb, job->arg, service_status_done);
@@ -570,19 +571,19 @@ const struct rm_ops service_ops = {
     .open = rm_open,
     .close = rm_close,
     .admit = rm_admit,
-    .begin = work_begin,
-    .exec = work_exec,
-    .prepare = work_prepare,
-    .prove = work_prove,
-    .one_phase = work_one_phase,
-    .abandon = work_abandon,
-    .end = work_end,
-    .look = service_rm_find_prepared,
+    .begin = service_branch_begin,
+    .exec = service_branch_exec,
+    .prepare = service_branch_prepare,
+    .get_evidence = service_branch_get_evidence,
+    .one_phase = service_branch_one_phase,
+    .abandon = service_branch_abandon,
+    .end = service_branch_end,
+    .find_prepared = service_rm_find_prepared,
     .commit = rm_commit,
     .rollback = rm_rollback,
     .status = rm_status,
     .list = service_rm_list,
     .inspect = service_rm_inspect,
     .diagnose = service_rm_diagnose,
-    .test = service_rm_check_setup,
+    .check_setup = service_rm_check_setup,
 };

@@ -408,7 +408,7 @@ int tx_participant_join(tx_participant *p, const char *context, char branch[TX_B
     participant_lock(p);
     uv_update_time(&p->loop);
     rc = p->stopping ? err_set(&e, TX_EROLLBACK, "this service is being stopped")
-                     : statements_join(&p->agent.statements, &x, &e);
+                     : agent_exec_join(&p->agent.server, &x, &e);
     participant_unlock(p);
     participant_wake(p);
     if (rc != TX_OK)

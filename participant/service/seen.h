@@ -2,7 +2,7 @@
  * time.
  *
  * This has two uses. The agent refuses to begin a branch with the name of a prepared one, because rolling back
- * the new work would also roll back the prepared branch. And it can estimate a branch's age if the program
+ * the new branch would also roll back the prepared branch. And it can estimate a branch's age if the program
  * always reports 0. */
 #ifndef ASSENT_PARTICIPANT_SERVICE_SEEN_H
 #define ASSENT_PARTICIPANT_SERVICE_SEEN_H

@@ -12,12 +12,12 @@ struct service_branch {
     bool prepared; /* a one-phase commit has prepared the branch, but not committed it yet */
 };
 
-LIST_HEAD(works, service_branch);
+LIST_HEAD(service_branches, service_branch);
 
 struct service_rm {
     struct rm_options options;
     struct service *service;
-    struct works works;
+    struct service_branches branches;
     struct service_seen seen;
     bool has_reported_failure; /* the agent has reported that it cannot get the initial list of branches */
     uv_async_t async;          /* delays `closed`, which must not be called from inside close() */

@@ -230,7 +230,7 @@ static void allow(const struct wire_work *w)
 
 static bool leads(size_t coordinator)
 {
-    const struct coordinator_conn *leader = world.agent->pull.leader;
+    const struct coordinator_conn *leader = world.agent->coordinator.leader;
 
     return leader != NULL && strcmp(leader->contact.address, coordinators[coordinator]) == 0;
 }
@@ -308,7 +308,7 @@ static void near_exec(struct wire_exec *x, uint8_t flags)
     x->branch = near_branch(x->branch);
     epoch = &world.marks[x->id.sequence - 1][x->branch - 1];
     if (x->epoch != 0 && (flags & 0x20) == 0) {
-        *epoch = *epoch != 0 ? *epoch : branches_epoch(&world.agent->branches);
+        *epoch = *epoch != 0 ? *epoch : branch_table_epoch(&world.agent->branches);
         x->epoch = *epoch;
     }
     x->number = x->number % STATEMENTS;

@@ -184,15 +184,15 @@ static void on_end(struct rm_branch *w)
     free(w);
 }
 
-static void on_look(struct rm *rm, const struct rm_look *l, rm_answer_cb done, void *arg)
+static void on_look(struct rm *rm, const struct rm_find_request *l, rm_answer_cb done, void *arg)
 {
-    struct pending *p = begin(LOOK, rm, l->work, (void (*)(void))done, arg);
+    struct pending *p = begin(LOOK, rm, l->rm_branch, (void (*)(void))done, arg);
 
     p->branch = branch_named(rm, l->gid);
-    fuzz_check(l->work == NULL || l->work->branch == p->branch);
+    fuzz_check(l->rm_branch == NULL || l->rm_branch->branch == p->branch);
 }
 
-static void on_commit(struct rm *rm, const struct rm_finish *f, rm_answer_cb done, void *arg)
+static void on_commit(struct rm *rm, const struct rm_prepared *f, rm_answer_cb done, void *arg)
 {
     struct pending *p = begin(COMMIT, rm, NULL, (void (*)(void))done, arg);
 
@@ -200,7 +200,7 @@ static void on_commit(struct rm *rm, const struct rm_finish *f, rm_answer_cb don
     fuzz_check(p->branch->commit_delivered);
 }
 
-static void on_rollback(struct rm *rm, const struct rm_finish *f, rm_answer_cb done, void *arg)
+static void on_rollback(struct rm *rm, const struct rm_prepared *f, rm_answer_cb done, void *arg)
 {
     struct pending *p = begin(ROLLBACK, rm, NULL, (void (*)(void))done, arg);
 
@@ -581,16 +581,16 @@ const struct rm_ops fuzz_rm_ops = {
     .begin = on_begin,
     .exec = on_exec,
     .prepare = on_prepare,
-    .prove = on_prove,
+    .get_evidence = on_prove,
     .one_phase = on_one_phase,
     .abandon = on_abandon,
     .end = on_end,
-    .look = on_look,
+    .find_prepared = on_look,
     .commit = on_commit,
     .rollback = on_rollback,
     .status = on_status,
     .list = on_list,
     .inspect = on_inspect,
     .diagnose = on_diagnose,
-    .test = on_diagnose,
+    .check_setup = on_diagnose,
 };

@@ -194,7 +194,7 @@ static inline enum rm_outcome prepare(struct rm_branch *w, const char *gid)
 
 static inline enum rm_outcome finish(const char *gid, bool commit)
 {
-    struct rm_finish f = {.gid = gid};
+    struct rm_prepared f = {.gid = gid};
 
     seen.came = false;
     if (commit)
@@ -217,7 +217,7 @@ static inline enum rm_outcome finish_in_the_end(const char *gid, bool commit)
 static inline enum rm_outcome look(const char *gid)
 {
     seen.came = false;
-    ops->look(rm, &(struct rm_look){.gid = gid}, answered, NULL);
+    ops->find_prepared(rm, &(struct rm_find_request){.gid = gid}, answered, NULL);
     return answer();
 }
 
@@ -337,7 +337,7 @@ static inline int tear_down(void **state)
 static inline enum rm_outcome prove(struct rm_branch *w)
 {
     seen.came = false;
-    ops->prove(w, answered, NULL);
+    ops->get_evidence(w, answered, NULL);
     return answer();
 }
 

@@ -13,7 +13,7 @@
 byte sent, agent_of[REQUESTS];
 bool is_marked[REQUESTS];
 bool is_issued[REQUESTS]; /* the agent's present process issued the mark */
-bool is_good[REQUESTS];   /* branches_complete_since() */
+bool is_good[REQUESTS];   /* branch_table_complete_since() */
 
 /* The client */
 byte holder = NOBODY, seen, told;
@@ -53,14 +53,14 @@ inline commit(work) {
 #define MAY_DECLINE (entry[agent_of[R]] == 0 && MAY_BEGIN)
 #endif
 
-/* statements_check_epoch() */
+/* exec_check_epoch() */
 #ifdef BREAK_OLD_MARK_REPEATED
 #define MAY_REPEAT true
 #else
 #define MAY_REPEAT (!is_marked[sent - 1] || is_issued[sent - 1])
 #endif
 
-/* statements_complete(): the proof has the mark of the reply that the client saw. */
+/* agent_exec_is_complete(): the proof has the mark of the reply that the client saw. */
 #ifdef BREAK_DUPLICATE_PREPARED
 #define IS_PROVED (entry[A] != 0)
 #else

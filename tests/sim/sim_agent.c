@@ -267,7 +267,7 @@ static void sim_end(struct rm_branch *w)
 
 /* operations by gid */
 
-static void ask_gid(struct rm *rm, enum server_op op, struct work_item *work, const struct rm_finish *f,
+static void ask_gid(struct rm *rm, enum server_op op, struct work_item *work, const struct rm_prepared *f,
                     rm_answer_cb done, void *arg)
 {
     struct server_request *r = server_ask(rm->server, op, work, f->gid, f->evidence);
@@ -279,20 +279,20 @@ static void ask_gid(struct rm *rm, enum server_op op, struct work_item *work, co
     server_send(r);
 }
 
-static void sim_look(struct rm *rm, const struct rm_look *l, rm_answer_cb done, void *arg)
+static void sim_look(struct rm *rm, const struct rm_find_request *l, rm_answer_cb done, void *arg)
 {
-    const struct rm_finish f = {.gid = l->gid, .evidence = l->backend};
+    const struct rm_prepared f = {.gid = l->gid, .evidence = l->backend};
 
-    ask_gid(rm, l->backend == NULL ? SERVER_LOOK : SERVER_SETTLE, l->work != NULL ? l->work->work : NULL, &f,
-            done, arg);
+    ask_gid(rm, l->backend == NULL ? SERVER_LOOK : SERVER_SETTLE,
+            l->rm_branch != NULL ? l->rm_branch->work : NULL, &f, done, arg);
 }
 
-static void sim_commit(struct rm *rm, const struct rm_finish *f, rm_answer_cb done, void *arg)
+static void sim_commit(struct rm *rm, const struct rm_prepared *f, rm_answer_cb done, void *arg)
 {
     ask_gid(rm, SERVER_COMMIT, NULL, f, done, arg);
 }
 
-static void sim_rollback(struct rm *rm, const struct rm_finish *f, rm_answer_cb done, void *arg)
+static void sim_rollback(struct rm *rm, const struct rm_prepared *f, rm_answer_cb done, void *arg)
 {
     sim_lineage_check_rollback(rm->proc, f->gid);
     ask_gid(rm, SERVER_ROLLBACK, NULL, f, done, arg);
@@ -300,7 +300,7 @@ static void sim_rollback(struct rm *rm, const struct rm_finish *f, rm_answer_cb 
 
 static void sim_status(struct rm *rm, const char *evidence, rm_answer_cb done, void *arg)
 {
-    const struct rm_finish f = {.gid = "", .evidence = evidence};
+    const struct rm_prepared f = {.gid = "", .evidence = evidence};
 
     ask_gid(rm, SERVER_STATUS, NULL, &f, done, arg);
 }
@@ -528,11 +528,11 @@ static const struct rm_ops sim_ops = {
     .begin = sim_begin,
     .exec = sim_exec,
     .prepare = sim_prepare,
-    .prove = sim_prove,
+    .get_evidence = sim_prove,
     .one_phase = sim_one_phase,
     .abandon = sim_abandon,
     .end = sim_end,
-    .look = sim_look,
+    .find_prepared = sim_look,
     .commit = sim_commit,
     .rollback = sim_rollback,
     .status = sim_status,

@@ -183,8 +183,10 @@ static bool joins_others(unsigned *set)
     return before != 0 && *set != before;
 }
 
-void __real_statements_exec(struct statements *s, const struct wire_exec *x, const struct reply_to *from);
-void __wrap_statements_exec(struct statements *s, const struct wire_exec *x, const struct reply_to *from);
+void __real_agent_exec_statement(struct agent_server *s, const struct wire_exec *x,
+                                 const struct reply_to *from);
+void __wrap_agent_exec_statement(struct agent_server *s, const struct wire_exec *x,
+                                 const struct reply_to *from);
 
 /* Random faults rarely hit the moments at which another agent has to step in, so some faults aim at them. */
 static bool strikes(unsigned per_10000)
@@ -215,13 +217,13 @@ static void note_first_statement(const struct wire_exec *x)
     }
 }
 
-void __wrap_statements_exec(struct statements *s, const struct wire_exec *x, const struct reply_to *from)
+void __wrap_agent_exec_statement(struct agent_server *s, const struct wire_exec *x, const struct reply_to *from)
 {
     if (x->number == 1)
         note_first_statement(x);
     if (x->number == 1 && x->epoch != 0 && !fleet_has_outage(sim_self()) && strikes(4000))
         fleet_begin_outage(sim_self(), 1000 + sim_random(100000));
-    __real_statements_exec(s, x, from);
+    __real_agent_exec_statement(s, x, from);
 }
 
 void fleet_note_request(enum server_op op, const char *gid)

@@ -25,10 +25,12 @@ int __real_wal_recover(const struct wal_dir *d, const struct wal_meta *meta, wal
                        struct wal_log *log, struct tx_error *e);
 int __wrap_wal_recover(const struct wal_dir *d, const struct wal_meta *meta, wal_recover_cb each, void *ctx,
                        struct wal_log *log, struct tx_error *e);
-bool __real_branches_had_at_epoch(const struct branches *t, const struct agent_branch *h, uint64_t epoch);
-bool __wrap_branches_had_at_epoch(const struct branches *t, const struct agent_branch *h, uint64_t epoch);
-void __real_branches_outdate_epochs(struct branches *t);
-void __wrap_branches_outdate_epochs(struct branches *t);
+bool __real_branch_table_had_at_epoch(const struct branch_table *t, const struct agent_branch *h,
+                                      uint64_t epoch);
+bool __wrap_branch_table_had_at_epoch(const struct branch_table *t, const struct agent_branch *h,
+                                      uint64_t epoch);
+void __real_branch_table_outdate_epochs(struct branch_table *t);
+void __wrap_branch_table_outdate_epochs(struct branch_table *t);
 
 /* the ledger */
 
@@ -215,13 +217,14 @@ int __wrap_wal_recover(const struct wal_dir *d, const struct wal_meta *meta, wal
 
 /* the agent */
 
-bool __wrap_branches_had_at_epoch(const struct branches *t, const struct agent_branch *h, uint64_t epoch)
+bool __wrap_branch_table_had_at_epoch(const struct branch_table *t, const struct agent_branch *h,
+                                      uint64_t epoch)
 {
-    return __real_branches_had_at_epoch(t, h, epoch) || sim_options.sabotage == SABOTAGE_DUPLICATE_PREPARED;
+    return __real_branch_table_had_at_epoch(t, h, epoch) || sim_options.sabotage == SABOTAGE_DUPLICATE_PREPARED;
 }
 
-void __wrap_branches_outdate_epochs(struct branches *t)
+void __wrap_branch_table_outdate_epochs(struct branch_table *t)
 {
     if (sim_options.sabotage != SABOTAGE_DECLINED_PREPARED)
-        __real_branches_outdate_epochs(t);
+        __real_branch_table_outdate_epochs(t);
 }

@@ -42,10 +42,10 @@ static inline void agent_kit_open(const struct rm_ops *ops)
     memset(&agent, 0, sizeof agent);
     agent.group = GROUP;
     agent.n_resources = 2;
-    agent.pull.leader = &leader;
+    agent.coordinator.leader = &leader;
     agent.options.scan_interval_ms = SCAN_INTERVAL_MS;
     outbox_init(&agent.outbox);
-    branches_init(&agent.branches, 0);
+    branch_table_init(&agent.branches, 0);
     *shop = *bank =
         (struct resource){.agent = &agent, .name = "bank", .ops = ops, .rm = (void *)&agent, .up = true};
     strcpy(shop->name, "shop");
@@ -57,9 +57,9 @@ static inline void agent_kit_open(const struct rm_ops *ops)
 static inline int agent_kit_close(void **state)
 {
     (void)state;
-    statements_release(&agent.statements);
-    decision_cache_release(&agent.verdicts);
-    branches_release(&agent.branches);
+    agent_server_release(&agent.server);
+    decision_cache_release(&agent.decisions);
+    branch_table_release(&agent.branches);
     outbox_release(&agent.outbox);
     return 0;
 }

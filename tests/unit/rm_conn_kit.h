@@ -33,7 +33,7 @@ static inline void kit_pool_taken(const struct kit_pool *p)
         kit_settle(&k);
     }
     kit_log(&k, "two wait\n");
-    kit_ops->commit(k.rm, &(struct rm_finish){.gid = p->kind->gid}, kit_answered, &k);
+    kit_ops->commit(k.rm, &(struct rm_prepared){.gid = p->kind->gid}, kit_answered, &k);
     kit_settle(&k);
     kit_log(&k, "one waits no more\n");
     kit_ops->abandon(w[2], kit_answered, &k);
@@ -100,7 +100,7 @@ static inline void kit_pool_breaks(const struct kit_pool *p)
     kit_settle(&k);
     kit_log(&k, "and is back\n");
     k.answer = p->answer;
-    kit_ops->commit(k.rm, &(struct rm_finish){.gid = p->kind->gid}, kit_answered, &k);
+    kit_ops->commit(k.rm, &(struct rm_prepared){.gid = p->kind->gid}, kit_answered, &k);
     kit_pass(&k, 500);
     assert_string_equal(k.log, p->breaks);
     kit_ops->end(idle);
@@ -117,18 +117,18 @@ static inline void kit_pool_order(const struct kit_pool *p)
 
     kit_begin(&k, p->kind, 4, NULL);
     queue = &((const struct rm_pool *)k.rm)->queue;
-    kit_ops->commit(k.rm, &(struct rm_finish){.gid = p->kind->gid}, kit_answered, &k);
-    kit_ops->commit(k.rm, &(struct rm_finish){.gid = p->kind->gid, .awaited = true}, kit_answered, &k);
+    kit_ops->commit(k.rm, &(struct rm_prepared){.gid = p->kind->gid}, kit_answered, &k);
+    kit_ops->commit(k.rm, &(struct rm_prepared){.gid = p->kind->gid, .awaited = true}, kit_answered, &k);
     kit_ops->list(k.rm, "assent-", "", 1, kit_listed, &k);
     kit_ops->inspect(k.rm, p->kind->gid, kit_on_inspected, &k);
     kit_ops->identify(k.rm, kit_on_inspected, &k);
     if (p->kind == &kit_mariadb) {
         kit_ops->committed(k.rm, &(struct txid){1, 2, 3, 4}, kit_listed, &k);
-        kit_ops->test(k.rm, p->kind->gid, kit_checked, &k);
+        kit_ops->check_setup(k.rm, p->kind->gid, kit_checked, &k);
     }
-    for (const struct rm_job *job = queue->finishing; job != NULL && job->first; job = job->next)
+    for (const struct rm_job *job = queue->short_jobs; job != NULL && job->first; job = job->next)
         first++;
-    assert_int_equal(first, queue->n_finishing - 1);
+    assert_int_equal(first, queue->n_short - 1);
     kit_end(&k);
 }
 

@@ -71,7 +71,7 @@ static inline void kit_checked(void *arg, const char *json, const char *error)
 /* Runs the driver's resource test to its end. */
 static inline void kit_try(struct kit *k)
 {
-    kit_ops->test(k->rm, k->kind->gid, kit_checked, k);
+    kit_ops->check_setup(k->rm, k->kind->gid, kit_checked, k);
     kit_settle(k);
     assert_true(k->tried);
 }

@@ -268,12 +268,12 @@ struct kit_question {
 
 static inline void kit_ask(struct kit *k, const struct kit_question *q)
 {
-    const struct rm_finish finish = {
+    const struct rm_prepared finish = {
         .gid = k->kind->gid, .evidence = q->evidence, .by_application = q->asked == COMMIT_APPLICATIONS};
-    const struct rm_look look = {.gid = k->kind->gid,
-                                 .backend = q->asked != SETTLE    ? NULL
-                                            : q->evidence == NULL ? ""
-                                                                  : q->evidence};
+    const struct rm_find_request look = {.gid = k->kind->gid,
+                                         .backend = q->asked != SETTLE    ? NULL
+                                                    : q->evidence == NULL ? ""
+                                                                          : q->evidence};
 
     if (q->asked == COMMIT || q->asked == COMMIT_APPLICATIONS)
         kit_ops->commit(k->rm, &finish, kit_answered, k);
@@ -282,7 +282,7 @@ static inline void kit_ask(struct kit *k, const struct kit_question *q)
     else if (q->asked == STATUS)
         kit_ops->status(k->rm, q->evidence, kit_answered, k);
     else
-        kit_ops->look(k->rm, &look, kit_answered, k);
+        kit_ops->find_prepared(k->rm, &look, kit_answered, k);
 }
 
 static inline struct rm_branch *kit_work(struct kit *k)
@@ -382,7 +382,7 @@ static inline void kit_end(struct kit *k)
 
     for (const struct rm_conn *c = pool->conns; c != NULL; c = c->next)
         taken += c->state != RM_CONN_IDLE;
-    assert_int_equal(taken, pool->n_held);
+    assert_int_equal(taken, pool->n_in_branch);
     kit_ops->close(k->rm, kit_closed, k);
     kit_pass(k, 100);
     assert_true(k->closed);

@@ -85,19 +85,20 @@ static inline void step(const char *s)
         kit_ops->prepare(work, k.kind->gid, kit_answered, &k);
         return;
     case 'v':
-        kit_ops->prove(work, kit_answered, &k);
+        kit_ops->get_evidence(work, kit_answered, &k);
         return;
     case 'o':
         kit_ops->one_phase(work, kit_answered, &k);
         return;
     case 'c':
-        kit_ops->commit(k.rm, &(struct rm_finish){.gid = k.kind->gid}, kit_answered, &k);
+        kit_ops->commit(k.rm, &(struct rm_prepared){.gid = k.kind->gid}, kit_answered, &k);
         return;
     case 'a':
         kit_ops->abandon(work, kit_answered, &k);
         return;
     case 'u':
-        kit_ops->look(k.rm, &(struct rm_look){.gid = k.kind->gid, .work = work}, kit_answered, &k);
+        kit_ops->find_prepared(k.rm, &(struct rm_find_request){.gid = k.kind->gid, .rm_branch = work},
+                               kit_answered, &k);
         return;
     default:
         step_of_test(s);

@@ -37,17 +37,17 @@ static void test_settled_only_by_being_prepared(void **state)
 {
     MYSQL *my = session_new("app");
     char gid[GID_SIZE];
-    struct rm_look l = {.gid = gid, .backend = "pid=1 start=1"};
+    struct rm_find_request l = {.gid = gid, .backend = "pid=1 start=1"};
 
     (void)state;
     session_prepare(my, gid, 1, true);
     seen.came = false;
-    ops->look(rm, &l, answered, NULL);
+    ops->find_prepared(rm, &l, answered, NULL);
     assert_int_equal(answer(), RM_DONE);
     mysql_close(my);
     assert_int_equal(finish_in_the_end(gid, false), RM_DONE);
     seen.came = false;
-    ops->look(rm, &l, answered, NULL);
+    ops->find_prepared(rm, &l, answered, NULL);
     assert_int_equal(answer(), RM_FAILED);
     assert_non_null(strstr(seen.text, "cannot be ended"));
 }
@@ -145,7 +145,7 @@ static void test_work_is_lost_with_the_server(void **state)
 static enum rm_outcome look_for_work(const char *gid, struct rm_branch *w)
 {
     seen.came = false;
-    ops->look(rm, &(struct rm_look){.gid = gid, .work = w}, answered, NULL);
+    ops->find_prepared(rm, &(struct rm_find_request){.gid = gid, .rm_branch = w}, answered, NULL);
     return answer();
 }
 
@@ -346,7 +346,7 @@ static void test_closed_meanwhile(void **state)
     }
     seen.rows_came = seen.came = false;
     assert_int_equal(ops->exec(w[1], &slow, executed, NULL, &e), TX_OK);
-    ops->commit(rm, &(struct rm_finish){.gid = foreign}, answered, NULL);
+    ops->commit(rm, &(struct rm_prepared){.gid = foreign}, answered, NULL);
     close_rm();
     assert_true(seen.rows_came && seen.rows_lost);
     assert_int_equal(seen.outcome, RM_UNKNOWN);

@@ -399,7 +399,7 @@ static void test_a_write_to_a_foreign_table_commits_alone(void **state)
     seen.rows_came = seen.came = false;
     assert_int_equal(rm_pg_branch_exec(w, &s, executed, NULL, NULL), TX_OK);
     turn_until(&seen.rows_came);
-    rm_pg_branch_prove(w, proved, &has_proof);
+    rm_pg_branch_get_evidence(w, proved, &has_proof);
     turn_until(&seen.came);
     assert_true(has_proof);
     seen.came = false;
@@ -456,8 +456,8 @@ static void assert_done(void)
 
 static void test_nothing_is_done_that_the_standby_lacks(void **state)
 {
-    const struct rm_finish finish = {.gid = GID, .evidence = seen.evidence};
-    const struct rm_look look = {GID, NULL, NULL}, settle = {GID, NULL, ""};
+    const struct rm_prepared finish = {.gid = GID, .evidence = seen.evidence};
+    const struct rm_find_request look = {GID, NULL, NULL}, settle = {GID, NULL, ""};
     struct rm_branch *w;
 
     (void)state;
@@ -481,7 +481,7 @@ static void test_nothing_is_done_that_the_standby_lacks(void **state)
 /* A branch can be looked up even when prepared transactions fill all of the server's slots. */
 static void test_the_standby_is_asked_where_no_slot_is_free(void **state)
 {
-    const struct rm_look look = {GID, NULL, NULL};
+    const struct rm_find_request look = {GID, NULL, NULL};
 
     (void)state;
     world_sql(bank, "BEGIN; PREPARE TRANSACTION '" GID "'");
@@ -509,7 +509,7 @@ static void test_one_phase_waits_for_the_standby(void **state)
     seen.rows_came = seen.came = false;
     assert_int_equal(rm_pg_branch_exec(w, &s, executed, NULL, NULL), TX_OK);
     turn_until(&seen.rows_came);
-    rm_pg_branch_prove(w, answered, NULL);
+    rm_pg_branch_get_evidence(w, answered, NULL);
     assert_done();
     memcpy(evidence, seen.evidence, sizeof evidence);
     rm_pg_branch_one_phase(w, answered, NULL);
@@ -546,7 +546,7 @@ static void test_the_list_leaves_out_what_only_waits(void **state)
 
 static void commit_for_application(const char *evidence)
 {
-    const struct rm_finish f = {.gid = GID, .evidence = evidence, .by_application = true};
+    const struct rm_prepared f = {.gid = GID, .evidence = evidence, .by_application = true};
 
     seen.came = false;
     rm_find("postgresql")->commit(rm, &f, answered, NULL);

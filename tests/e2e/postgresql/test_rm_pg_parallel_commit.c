@@ -69,7 +69,8 @@ static void answered(void *arg, const struct rm_answer *a)
 static enum rm_outcome settle_by(struct agent_of *a, const char *gid, const char *backend)
 {
     seen.came = false;
-    rm_find("postgresql")->look(a->rm, &(struct rm_look){.gid = gid, .backend = backend}, answered, NULL);
+    rm_find("postgresql")
+        ->find_prepared(a->rm, &(struct rm_find_request){.gid = gid, .backend = backend}, answered, NULL);
     turn_until(&seen.came);
     return seen.outcome;
 }

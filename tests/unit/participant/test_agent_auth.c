@@ -13,7 +13,7 @@ static uint8_t keys[MANY][KEY_SIZE];
 static struct wire_client_key list[MANY];
 
 static struct gone {
-    const struct clients *clients;
+    const struct agent_auth *clients;
     unsigned n;
     uint8_t key[KEY_SIZE];
 } gone;
@@ -24,7 +24,7 @@ static void note_gone(void *arg, const uint8_t key[KEY_SIZE])
 
     g->n++;
     memcpy(g->key, key, KEY_SIZE);
-    assert_null(clients_name(g->clients, key));
+    assert_null(agent_auth_client_name(g->clients, key));
 }
 
 static int set_up(void **state)
@@ -40,36 +40,36 @@ static int set_up(void **state)
     return 0;
 }
 
-static void take(struct clients *c, uint64_t version, const struct wire_client_key *clients, size_t n)
+static void take(struct agent_auth *c, uint64_t version, const struct wire_client_key *clients, size_t n)
 {
     const struct wire_work work = {.keys_version = version, .clients = clients, .n_clients = n};
     struct tx_error e;
 
     gone.clients = c;
-    assert_int_equal(clients_take(c, &work, note_gone, &gone, &e), TX_OK);
+    assert_int_equal(agent_auth_take_keys(c, &work, note_gone, &gone, &e), TX_OK);
 }
 
 static void knows_the_listed_clients(void **state)
 {
-    struct clients c = {0};
+    struct agent_auth c = {0};
 
     (void)state;
-    assert_null(clients_name(&c, keys[0]));
+    assert_null(agent_auth_client_name(&c, keys[0]));
     take(&c, 7, list, MANY);
     assert_int_equal(c.version, 7);
-    assert_string_equal(clients_name(&c, keys[1]), "shop");
-    assert_string_equal(clients_name(&c, keys[MANY - 1]), "others");
+    assert_string_equal(agent_auth_client_name(&c, keys[1]), "shop");
+    assert_string_equal(agent_auth_client_name(&c, keys[MANY - 1]), "others");
     take(&c, 0, NULL, 0); /* version 0 leaves the keys unchanged */
     assert_int_equal(c.version, 7);
-    assert_non_null(clients_name(&c, keys[1]));
+    assert_non_null(agent_auth_client_name(&c, keys[1]));
     assert_int_equal(gone.n, 0);
-    clients_release(&c);
+    agent_auth_release(&c);
 }
 
 static void reports_removed_clients(void **state)
 {
     const struct wire_client_key twice[] = {list[0], list[0]};
-    struct clients c = {0};
+    struct agent_auth c = {0};
 
     (void)state;
     take(&c, 1, list, 3);
@@ -78,18 +78,18 @@ static void reports_removed_clients(void **state)
     assert_memory_equal(gone.key, keys[0], KEY_SIZE);
     take(&c, 3, twice, 2);
     assert_int_equal(gone.n, 4);
-    assert_string_equal(clients_name(&c, keys[0]), "shop");
+    assert_string_equal(agent_auth_client_name(&c, keys[0]), "shop");
     take(&c, 4, NULL, 0); /* an empty list removes all clients */
     assert_int_equal(gone.n, 5);
     assert_int_equal(c.version, 4);
-    clients_release(&c);
+    agent_auth_release(&c);
 }
 
 /* When memory runs out, the old list stays, no client is reported as removed, and a retry succeeds. */
 static void keeps_whom_it_knew_without_memory(void **state)
 {
     const struct wire_work work = {.keys_version = 2, .clients = list + 1, .n_clients = 3};
-    struct clients c = {0};
+    struct agent_auth c = {0};
     struct tx_error e;
     int rc = TX_ENOMEM;
 
@@ -98,16 +98,16 @@ static void keeps_whom_it_knew_without_memory(void **state)
     for (long n = 1; rc != TX_OK; n++) {
         assert_true(n < 20);
         countdown_set(n);
-        rc = clients_take(&c, &work, note_gone, &gone, &e);
+        rc = agent_auth_take_keys(&c, &work, note_gone, &gone, &e);
         countdown_set(0);
         assert_true(rc == TX_OK || (rc == TX_ENOMEM && e.code == rc));
         assert_int_equal(c.version, rc == TX_OK ? 2 : 1);
         assert_int_equal(gone.n, rc == TX_OK ? 1 : 0);
-        assert_true((clients_name(&c, keys[0]) != NULL) == (rc != TX_OK));
-        assert_true((clients_name(&c, keys[3]) != NULL) == (rc == TX_OK));
-        assert_non_null(clients_name(&c, keys[1]));
+        assert_true((agent_auth_client_name(&c, keys[0]) != NULL) == (rc != TX_OK));
+        assert_true((agent_auth_client_name(&c, keys[3]) != NULL) == (rc == TX_OK));
+        assert_non_null(agent_auth_client_name(&c, keys[1]));
     }
-    clients_release(&c);
+    agent_auth_release(&c);
 }
 
 /* denials */
@@ -126,27 +126,27 @@ static void note_line(void *arg, const char *line)
 
 static void refusals_are_counted_where_there_are_many(void **state)
 {
-    const struct denial what = {
+    const struct agent_denial what = {
         .name = "shop", .key = keys[1], .act = "exec", .resource = "bank", .why = "for a reason"};
-    const struct denial stranger = {.key = keys[2], .act = "handshake", .why = "no client's"};
+    const struct agent_denial stranger = {.key = keys[2], .act = "handshake", .why = "no client's"};
     struct log_limiter d = {0};
 
     (void)state;
     log_divert(note_line, NULL);
-    denial_log(&d, 5000, &what);
+    agent_auth_log_denial(&d, 5000, &what);
     assert_int_equal(lines.n, 1);
     assert_non_null(strstr(lines.last,
                            " audit event=audit name=shop key=AQAAAAAA act=exec resource=bank outcome=denied "
                            "error=\"for a reason\""));
     for (int i = 0; i < 100; i++)
-        denial_log(&d, 5500, &what);
+        agent_auth_log_denial(&d, 5500, &what);
     assert_in_range(lines.n, 2, 5);
     lines.n = 0;
-    denial_log(&d, 6100, &stranger);
+    agent_auth_log_denial(&d, 6100, &stranger);
     assert_int_equal(lines.n, 1);
     assert_non_null(strstr(lines.last, "name=unknown key=AgAAAAAA act=handshake resource=none outcome=denied "
                                        "left_out=96 error="));
-    denial_log(&d, 6200, &stranger);
+    agent_auth_log_denial(&d, 6200, &stranger);
     assert_null(strstr(lines.last, "left_out"));
     log_divert(NULL, NULL);
 }

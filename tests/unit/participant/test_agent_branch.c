@@ -108,21 +108,21 @@ static void end(struct rm_branch *work)
     note("end\n");
 }
 
-static void look(struct rm *rm, const struct rm_look *l, rm_answer_cb done, void *arg)
+static void look(struct rm *rm, const struct rm_find_request *l, rm_answer_cb done, void *arg)
 {
     (void)rm;
-    note("look%s, session %s\n", l->work != NULL ? " with its work" : "", or_dash(l->backend));
+    note("look%s, session %s\n", l->rm_branch != NULL ? " with its work" : "", or_dash(l->backend));
     await(done, arg);
 }
 
-static void commit(struct rm *rm, const struct rm_finish *f, rm_answer_cb done, void *arg)
+static void commit(struct rm *rm, const struct rm_prepared *f, rm_answer_cb done, void *arg)
 {
     (void)rm;
     note("commit %s%s\n", or_dash(f->evidence), f->by_application ? ", the application's" : "");
     await(done, arg);
 }
 
-static void rollback(struct rm *rm, const struct rm_finish *f, rm_answer_cb done, void *arg)
+static void rollback(struct rm *rm, const struct rm_prepared *f, rm_answer_cb done, void *arg)
 {
     (void)rm;
     note("rollback %s%s\n", or_dash(f->evidence), f->by_application ? ", the application's" : "");
@@ -146,7 +146,7 @@ static const struct rm_ops ops = {.kind = "test",
                                   .prepare = prepare,
                                   .abandon = abandon,
                                   .end = end,
-                                  .look = look,
+                                  .find_prepared = look,
                                   .commit = commit,
                                   .rollback = rollback,
                                   .list = list};
@@ -183,13 +183,13 @@ static void report_all(void)
 /* Adds an active branch, as if a statement had run in it. */
 static void begin_branch(void)
 {
-    struct agent_branch *h = branches_add(&x.agent.branches, &x.agent.resources[0].share, &id, 1);
+    struct agent_branch *h = branch_table_add(&x.agent.branches, &x.agent.resources[0].quota, &id, 1);
 
     assert_non_null(h);
     h->agent = &x.agent;
     h->resource = &x.agent.resources[0];
     h->state = AT_ACTIVE;
-    h->work = (struct rm_branch *)&x;
+    h->rm_branch = (struct rm_branch *)&x;
 }
 
 static void work(const struct step *s)
@@ -201,8 +201,8 @@ static void work(const struct step *s)
                                    .resource = "bank",
                                    .evidence = s->evidence};
 
-    x.agent.pull.options.work(x.agent.pull.options.arg,
-                              &(struct wire_work){.group = GROUP, .n_items = 1, .items = &item});
+    x.agent.coordinator.options.work(x.agent.coordinator.options.arg,
+                                     &(struct wire_work){.group = GROUP, .n_items = 1, .items = &item});
 }
 
 static void answer(const struct step *s)
@@ -249,8 +249,8 @@ static void found(void)
     const struct rm_found f = {gid, 60000, "xid=8"};
 
     gid_format(&id, 1, gid);
-    scan_request(&x.agent.resources[0], false);
-    scan_turn(&x.agent.resources[0]);
+    recovery_request_scan(&x.agent.resources[0], false);
+    recovery_continue_scan(&x.agent.resources[0]);
     assert_non_null(x.listed);
     x.listed(x.list_arg, &(struct rm_list){&f, 1, 1, 1, 60000});
 }
@@ -306,12 +306,12 @@ static void assert_situation(const struct situation *s)
     if (agent_open(&x.agent, &x.loop, &options, &e) != TX_OK)
         fail_msg("%s", e.msg);
     x.agent.group = GROUP;
-    x.agent.pull.leader = &x.leader;
+    x.agent.coordinator.leader = &x.leader;
     x.agent.resources[0].up = true;
     for (int i = 0; i < STEPS; i++)
         take_step(&s->steps[i]);
     assert_string_equal(x.log, s->expected);
-    x.agent.pull.leader = NULL;
+    x.agent.coordinator.leader = NULL;
     agent_stop(&x.agent, stopped, NULL);
     uv_run(&x.loop, UV_RUN_DEFAULT);
     assert_true(x.stopped);

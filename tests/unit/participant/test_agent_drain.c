@@ -9,8 +9,8 @@ static int set_up(void **state)
 {
     (void)state;
     agent_kit_open(NULL);
-    agent.pull.heard_ms = now_ms;
-    agent.pull.leader->contact.version = 0;
+    agent.coordinator.heard_ms = now_ms;
+    agent.coordinator.leader->contact.version = 0;
     agent_drain(&agent);
     agent.drain.first_pull = FIRST_PULL;
     return 0;
@@ -20,7 +20,7 @@ static int set_up(void **state)
 static bool may_exit_after(unsigned ms)
 {
     now_ms += ms;
-    agent.pull.heard_ms = now_ms;
+    agent.coordinator.heard_ms = now_ms;
     return drain_turn(&agent, TIMEOUT_MS);
 }
 
@@ -28,7 +28,7 @@ static void move(struct agent_branch *branch, enum agent_branch_state state)
 {
     branch->state = state;
     branch->ended_ms = now_ms;
-    branches_moved(&agent.branches, branch);
+    branch_table_moved(&agent.branches, branch);
 }
 
 static struct agent_branch *add(uint16_t number, enum agent_branch_state state, bool has_statements)
@@ -59,7 +59,7 @@ static void test_an_idle_agent_waits_only_for_the_acknowledgement(void **state)
 static void test_an_old_leader_cannot_acknowledge(void **state)
 {
     (void)state;
-    agent.pull.leader->contact.version = 8;
+    agent.coordinator.leader->contact.version = 8;
     assert_true(may_exit_after(0));
 }
 

@@ -63,8 +63,8 @@ static int set_up(void **state)
     x.agent.loop = &x.loop;
     x.agent.group = GROUP;
     x.agent.n_resources = 2;
-    x.agent.statements.agent = &x.agent;
-    x.agent.statements.channel.socket = -1;
+    x.agent.server.agent = &x.agent;
+    x.agent.server.channel.socket = -1;
     outbox_init(&x.agent.outbox);
     x.agent.resources[0] = (struct resource){.agent = &x.agent, .name = "stuck", .ops = &ops, .rm = &x.stuck};
     x.agent.resources[1] = (struct resource){.agent = &x.agent, .name = "other", .ops = &ops, .rm = &x.other};
@@ -77,9 +77,9 @@ static int tear_down(void **state)
     answer_all(&x.stuck);
     answer_all(&x.other);
     assert_null(x.agent.inquiries);
-    assert_int_equal(x.agent.statements.asking, 0);
+    assert_int_equal(x.agent.server.asking, 0);
     outbox_release(&x.agent.outbox);
-    buf_release(&x.agent.statements.out);
+    buf_release(&x.agent.server.out);
     return uv_loop_close(&x.loop);
 }
 
@@ -92,7 +92,7 @@ static void ask_as_application(const char *resource)
                                   .evidence = "xid=5"};
     const struct reply_to from = {0};
 
-    statements_finish(&x.agent.statements, &f, &from);
+    agent_exec_finish(&x.agent.server, &f, &from);
 }
 
 static void ask_as_operator(const char *resource, uint64_t number)
@@ -104,7 +104,7 @@ static void ask_as_operator(const char *resource, uint64_t number)
                                    .text = question};
 
     snprintf(question, sizeof question, "{\"identify\":\"%s\"}", resource);
-    inquire(&x.agent, &item);
+    inspect_take_task(&x.agent, &item);
 }
 
 static void test_of_applications(void **state)

@@ -98,18 +98,18 @@ static void fake_close(struct rm *r, void (*closed)(void *arg), void *arg)
     uv_close((uv_handle_t *)&r->timer, fake_timer_closed);
 }
 
-static void fake_look(struct rm *r, const struct rm_look *l, rm_answer_cb done, void *arg)
+static void fake_look(struct rm *r, const struct rm_find_request *l, rm_answer_cb done, void *arg)
 {
     unsigned n = r->n_looks < ANSWERS - 1 ? r->n_looks : ANSWERS - 1;
 
-    assert_null(l->work);
+    assert_null(l->rm_branch);
     assert_non_null(l->backend);
     snprintf(r->backend, sizeof r->backend, "%s", l->backend);
     r->n_looks++;
     fake_answer(r->answers[n], done, arg);
 }
 
-static void fake_commit(struct rm *r, const struct rm_finish *f, rm_answer_cb done, void *arg)
+static void fake_commit(struct rm *r, const struct rm_prepared *f, rm_answer_cb done, void *arg)
 {
     snprintf(r->committed_by, sizeof r->committed_by, "%s", f->evidence == NULL ? "nothing" : f->evidence);
     r->by_application = f->by_application;
@@ -129,7 +129,7 @@ static void fake_list(struct rm *r, const char *prefix, const char *after, unsig
 static const struct rm_ops fake_ops = {.kind = "fake",
                                        .open = fake_open,
                                        .close = fake_close,
-                                       .look = fake_look,
+                                       .find_prepared = fake_look,
                                        .commit = fake_commit,
                                        .list = fake_list};
 
@@ -181,7 +181,7 @@ static void send_work(uint8_t kind, const char *evidence)
                                 .evidence = evidence};
     x.due = true;
     pthread_mutex_unlock(&x.kit->mutex);
-    coordinator_client_wake(&x.agent.pull); /* the kit answers each PULL only once */
+    coordinator_client_wake(&x.agent.coordinator); /* the kit answers each PULL only once */
 }
 
 /* Waits for report number n, counted from 0, and returns it. */

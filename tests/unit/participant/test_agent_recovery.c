@@ -58,11 +58,11 @@ static int set_up(void **state)
     x.agent.loop = &x.loop;
     x.agent.group = GROUP;
     x.agent.n_resources = 1;
-    x.agent.pull.leader = &x.leader;
+    x.agent.coordinator.leader = &x.leader;
     outbox_init(&x.agent.outbox);
-    branches_init(&x.agent.branches, 0);
+    branch_table_init(&x.agent.branches, 0);
     *r = (struct resource){.agent = &x.agent, .name = "bank", .ops = &ops, .up = true};
-    x.branch = branches_add(&x.agent.branches, &r->share, &id, 1);
+    x.branch = branch_table_add(&x.agent.branches, &r->quota, &id, 1);
     assert_non_null(x.branch);
     x.branch->agent = &x.agent;
     x.branch->resource = r;
@@ -72,7 +72,7 @@ static int set_up(void **state)
 static int tear_down(void **state)
 {
     (void)state;
-    branches_release(&x.agent.branches);
+    branch_table_release(&x.agent.branches);
     outbox_release(&x.agent.outbox);
     return uv_loop_close(&x.loop);
 }
@@ -85,8 +85,8 @@ static void end_branch(enum agent_branch_state how)
 
 static void ask_for_page(void)
 {
-    scan_request(&x.agent.resources[0], false);
-    scan_turn(&x.agent.resources[0]);
+    recovery_request_scan(&x.agent.resources[0], false);
+    recovery_continue_scan(&x.agent.resources[0]);
     assert_non_null(x.page);
 }
 
@@ -147,7 +147,7 @@ static void what_turns_up_is_asked_about(void **state)
 static void a_stranger_is_asked_about(void **state)
 {
     (void)state;
-    branches_remove(&x.agent.branches, x.branch);
+    branch_table_remove(&x.agent.branches, x.branch);
     ask_for_page();
     page_comes();
     assert_int_equal(reported(), 1);
@@ -169,11 +169,11 @@ static void what_is_gone_is_forgotten(void **state)
     pass(2);
     ask_for_page();
     page_comes();
-    assert_ptr_equal(branches_find(&x.agent.branches, &id, 1), x.branch);
+    assert_ptr_equal(branch_table_find(&x.agent.branches, &id, 1), x.branch);
     pass(2);
     ask_for_page();
     a_page_without_it_comes();
-    assert_null(branches_find(&x.agent.branches, &id, 1));
+    assert_null(branch_table_find(&x.agent.branches, &id, 1));
 }
 
 static void what_was_prepared_meanwhile_is_kept(void **state)
@@ -184,7 +184,7 @@ static void what_was_prepared_meanwhile_is_kept(void **state)
     x.branch->state = AT_PREPARED;
     x.branch->seen_ms = uv_now(&x.loop);
     a_page_without_it_comes();
-    assert_ptr_equal(branches_find(&x.agent.branches, &id, 1), x.branch);
+    assert_ptr_equal(branch_table_find(&x.agent.branches, &id, 1), x.branch);
 }
 
 /*
@@ -210,13 +210,13 @@ static void the_young_are_left_alone(void **state)
     char gid[GID_SIZE];
 
     (void)state;
-    branches_remove(&x.agent.branches, x.branch);
+    branch_table_remove(&x.agent.branches, x.branch);
     gid_format(&id, 1, gid);
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
         const struct rm_found found = {cases[i].gid == NULL ? gid : cases[i].gid, cases[i].age_ms, "x42"};
 
-        scan_request(r, cases[i].all);
-        scan_turn(r);
+        recovery_request_scan(r, cases[i].all);
+        recovery_continue_scan(r);
         x.page(x.page_arg, &(struct rm_list){.found = &found, .n = 1, .total = 1});
         assert_int_equal(reported(), cases[i].reported);
         assert_string_equal(r->scan.invalid.text, cases[i].invalid);
@@ -232,10 +232,10 @@ static void a_request_for_all_outlasts_a_running_scan(void **state)
 
     (void)state;
     gid_format(&id, 2, gid);
-    scan_turn(r);
-    scan_request(r, true);
+    recovery_continue_scan(r);
+    recovery_request_scan(r, true);
     x.page(x.page_arg, &(struct rm_list){0});
-    scan_turn(r);
+    recovery_continue_scan(r);
     x.page(x.page_arg, &(struct rm_list){.found = &(struct rm_found){gid, 0, "x42"}, .n = 1, .total = 1});
     assert_int_equal(x.agent.outbox.n, 1);
 }

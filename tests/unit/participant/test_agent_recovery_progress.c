@@ -27,8 +27,8 @@ static int set_up(void **state)
 static void turn_after(unsigned ms)
 {
     now_ms += ms;
-    scan_turn(bank);
-    recovery_turn(bank);
+    recovery_continue_scan(bank);
+    recovery_update_progress(bank);
 }
 
 #define assert_looks_after(ms, look) \
@@ -90,11 +90,11 @@ static void test_a_stuck_recovery_is_left_to_the_scans(void **state)
     assert_looks_after(SCAN_INTERVAL_MS - 1000, "page() ");
     answer_after(0, 900);
     assert_happened("");
-    recovery_seen(bank, 950, 1);
+    recovery_note_listing(bank, 950, 1);
     assert_happened("[recovery state=runs in_doubt=950 resolved=0 remaining=950 rate=0 oldest_ms=1] ");
     now_ms += 5000;
     agent.must_report_resources = false;
-    recovery_seen(bank, 900, 1);
+    recovery_note_listing(bank, 900, 1);
     assert_true(agent.must_report_resources);
     assert_happened("[recovery state=runs in_doubt=950 resolved=50 remaining=900 rate=10 oldest_ms=1] ");
 }
@@ -130,7 +130,7 @@ static void test_a_failed_scan_is_repeated_soon(void **state)
 static void test_the_next_page_waits_for_the_coordinator(void **state)
 {
     (void)state;
-    scan_request(bank, false);
+    recovery_request_scan(bank, false);
     turn_after(0);
     agent.outbox.last = 5;
     answer_names(PAGE, 0);
@@ -148,19 +148,19 @@ static void test_the_next_page_waits_for_the_coordinator(void **state)
 static void test_a_busy_resource_gets_a_pause_between_pages(void **state)
 {
     (void)state;
-    bank->share.n = BUSY;
+    bank->quota.n = BUSY;
     turn_after(0);
     now_ms += 100;
     answer_names(PAGE, 0);
     assert_happened("page() ");
     assert_looks_after(1900, "page(last) ");
     answer_names(PAGE, 0);
-    bank->share.n_paused = 1;
+    bank->quota.n_paused = 1;
     turn_after(0);
     assert_happened("page(last) ");
     answer_names(PAGE, 0);
-    bank->share.n_paused = 0;
-    scan_request(bank, false);
+    bank->quota.n_paused = 0;
+    recovery_request_scan(bank, false);
     turn_after(0);
     assert_happened("page(last) ");
 }

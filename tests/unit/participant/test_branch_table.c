@@ -11,28 +11,28 @@
 enum { FAR_TOO_MANY = 100000, ROOM = 32768 };
 
 static struct agent agent;
-static struct branch_share share;
+static struct branch_quota quota;
 
 static const struct txid ids[] = {{7, 1, 1, 5}, {7, 1, 2, 5}, {7, 1, 3, 5}};
 
 static int set_up(void **state)
 {
     (void)state;
-    branches_init(&agent.branches, UINT64_MAX);
+    branch_table_init(&agent.branches, UINT64_MAX);
     return 0;
 }
 
 static int tear_down(void **state)
 {
     (void)state;
-    branches_release(&agent.branches);
-    memset(&share, 0, sizeof share);
+    branch_table_release(&agent.branches);
+    memset(&quota, 0, sizeof quota);
     return 0;
 }
 
 static struct agent_branch *add(int i)
 {
-    struct agent_branch *h = branches_add(&agent.branches, &share, &ids[i], 1);
+    struct agent_branch *h = branch_table_add(&agent.branches, &quota, &ids[i], 1);
 
     assert_non_null(h);
     h->agent = &agent;
@@ -41,45 +41,45 @@ static struct agent_branch *add(int i)
 
 static void test_remembers_until_one_that_is_younger_goes(void **state)
 {
-    struct branches *t = &agent.branches;
+    struct branch_table *t = &agent.branches;
     struct agent_branch *old = add(0), *young;
-    uint64_t epoch = branches_epoch(t), later;
+    uint64_t epoch = branch_table_epoch(t), later;
 
     (void)state;
     assert_int_not_equal(epoch, 0);
-    assert_true(branches_complete_since(t, epoch));
+    assert_true(branch_table_complete_since(t, epoch));
     young = add(1);
-    later = branches_epoch(t);
-    branches_remove(t, old); /* added before the mark, so its duplicates carry an older one */
-    assert_true(branches_complete_since(t, epoch));
-    branches_remove(t, young);
-    assert_false(branches_complete_since(t, epoch));
-    assert_true(branches_complete_since(t, later));
+    later = branch_table_epoch(t);
+    branch_table_remove(t, old); /* added before the mark, so its duplicates carry an older one */
+    assert_true(branch_table_complete_since(t, epoch));
+    branch_table_remove(t, young);
+    assert_false(branch_table_complete_since(t, epoch));
+    assert_true(branch_table_complete_since(t, later));
 }
 
 static void test_knows_no_other_agents_marks(void **state)
 {
     static const uint64_t begins[] = {0, 1, 2, 1ull << 40, UINT64_MAX - 1};
-    struct branches *t = &agent.branches;
+    struct branch_table *t = &agent.branches;
 
     (void)state;
     for (size_t i = 0; i < sizeof begins / sizeof *begins; i++) {
-        struct branches other;
+        struct branch_table other;
 
-        branches_init(&other, begins[i]);
-        assert_int_not_equal(branches_epoch(&other), 0);
-        assert_int_equal(branches_complete_since(t, branches_epoch(&other)),
+        branch_table_init(&other, begins[i]);
+        assert_int_not_equal(branch_table_epoch(&other), 0);
+        assert_int_equal(branch_table_complete_since(t, branch_table_epoch(&other)),
                          i == 4); /* case 4 has the same mark */
-        assert_false(branches_complete_since(t, branches_epoch(&other) + 1));
+        assert_false(branch_table_complete_since(t, branch_table_epoch(&other) + 1));
     }
-    assert_false(branches_complete_since(t, 0));
+    assert_false(branch_table_complete_since(t, 0));
 }
 
 /* After a restart, a late duplicate begins the branch again while the coordinator asks for the original's
  * vote. */
 static void test_a_duplicate_is_not_the_branch_that_answered(void **state)
 {
-    struct branches *t = &agent.branches;
+    struct branch_table *t = &agent.branches;
     struct agent_branch *h = add(0);
     char evidence[64];
 
@@ -88,32 +88,32 @@ static void test_a_duplicate_is_not_the_branch_that_answered(void **state)
     h->statements = calloc(1, sizeof *h->statements);
     assert_non_null(h->statements);
     h->statements->number = 1;
-    snprintf(evidence, sizeof evidence, "statements=1 mark=%llu", (unsigned long long)branches_epoch(t));
-    assert_true(statements_complete(h, evidence));
-    assert_true(statements_complete(h, "statements=1"));
-    assert_false(statements_complete(h, "statements=2"));
-    assert_false(statements_complete(h, "statements=1 mark=12345"));
+    snprintf(evidence, sizeof evidence, "statements=1 mark=%llu", (unsigned long long)branch_table_epoch(t));
+    assert_true(agent_exec_is_complete(h, evidence));
+    assert_true(agent_exec_is_complete(h, "statements=1"));
+    assert_false(agent_exec_is_complete(h, "statements=2"));
+    assert_false(agent_exec_is_complete(h, "statements=1 mark=12345"));
     add(1);
-    assert_true(statements_complete(h, evidence));
-    branches_remove(t, h);
+    assert_true(agent_exec_is_complete(h, evidence));
+    branch_table_remove(t, h);
     h = add(0);
     h->state = AT_ACTIVE;
     h->statements = calloc(1, sizeof *h->statements);
     assert_non_null(h->statements);
     h->statements->number = 1;
-    assert_false(statements_complete(h, evidence));
+    assert_false(agent_exec_is_complete(h, evidence));
 }
 
 /* Capacity */
 
-static struct agent_branch *add_number(struct branch_share *of, unsigned number)
+static struct agent_branch *add_number(struct branch_quota *of, unsigned number)
 {
     const struct txid id = {7, 2, number, 5};
 
-    return branches_add(&agent.branches, of, &id, 1);
+    return branch_table_add(&agent.branches, of, &id, 1);
 }
 
-static unsigned fill(struct branch_share *of, unsigned from, void (*each)(struct agent_branch *h))
+static unsigned fill(struct branch_quota *of, unsigned from, void (*each)(struct agent_branch *h))
 {
     struct agent_branch *h;
     unsigned n = 0;
@@ -128,7 +128,7 @@ static unsigned fill(struct branch_share *of, unsigned from, void (*each)(struct
 
 static void test_each_resource_has_a_share(void **state)
 {
-    static struct branch_share stuck, healthy; /* the table refers to these until it is released */
+    static struct branch_quota stuck, healthy; /* the table refers to these until it is released */
     unsigned n = fill(&stuck, 0, NULL), others;
 
     (void)state;
@@ -146,18 +146,18 @@ static void test_recovery_leaves_room_to_applications(void **state)
     unsigned n = 0;
 
     (void)state;
-    for (; branches_may_take_work(&agent.branches, &share) && n < FAR_TOO_MANY; n++)
-        assert_non_null(add_number(&share, n));
+    for (; branch_table_may_take_task(&agent.branches, &quota) && n < FAR_TOO_MANY; n++)
+        assert_non_null(add_number(&quota, n));
     assert_in_range(n, ROOM / 8, ROOM / 2);
-    branches_pause(branches_find(&agent.branches, &(struct txid){7, 2, 0, 5}, 1));
-    assert_true(branches_may_take_work(&agent.branches, &share));
-    assert_in_range(fill(&share, n, NULL), n / 4, n);
+    branch_table_pause(branch_table_find(&agent.branches, &(struct txid){7, 2, 0, 5}, 1));
+    assert_true(branch_table_may_take_task(&agent.branches, &quota));
+    assert_in_range(fill(&quota, n, NULL), n / 4, n);
 }
 
 static void end(struct agent_branch *h)
 {
     h->state = AT_COMMITTED;
-    branches_moved(&agent.branches, h);
+    branch_table_moved(&agent.branches, h);
 }
 
 static void test_what_has_ended_makes_room(void **state)
@@ -165,11 +165,11 @@ static void test_what_has_ended_makes_room(void **state)
     const struct txid first = {7, 2, 0, 5}, last = {7, 2, FAR_TOO_MANY - 1, 5};
 
     (void)state;
-    assert_int_equal(fill(&share, 0, end), FAR_TOO_MANY);
-    assert_int_equal(share.n, 0);
+    assert_int_equal(fill(&quota, 0, end), FAR_TOO_MANY);
+    assert_int_equal(quota.n, 0);
     assert_int_equal(agent.branches.n, ROOM);
-    assert_null(branches_find(&agent.branches, &first, 1));
-    assert_non_null(branches_find(&agent.branches, &last, 1));
+    assert_null(branch_table_find(&agent.branches, &first, 1));
+    assert_non_null(branch_table_find(&agent.branches, &last, 1));
 }
 
 /* A late duplicate of a statement would begin such a branch anew. */
@@ -181,8 +181,8 @@ static void test_what_had_statements_is_remembered_longer(void **state)
     h->statements = calloc(1, sizeof *h->statements);
     assert_non_null(h->statements);
     end(h);
-    fill(&share, 0, end);
-    assert_ptr_equal(branches_find(&agent.branches, &ids[0], 1), h);
+    fill(&quota, 0, end);
+    assert_ptr_equal(branch_table_find(&agent.branches, &ids[0], 1), h);
 }
 
 /* Paused branches can be evicted, because the coordinator resends their work. */
@@ -192,12 +192,12 @@ static void test_what_waits_for_its_next_try_makes_room(void **state)
     struct agent_branch *h;
 
     (void)state;
-    assert_int_equal(fill(&share, 0, branches_pause), FAR_TOO_MANY);
-    assert_null(branches_find(&agent.branches, &first, 1));
-    h = share.paused;
-    branches_resume(h);
-    assert_ptr_not_equal(share.paused, h);
-    assert_non_null(add_number(&share, FAR_TOO_MANY));
+    assert_int_equal(fill(&quota, 0, branch_table_pause), FAR_TOO_MANY);
+    assert_null(branch_table_find(&agent.branches, &first, 1));
+    h = quota.paused;
+    branch_table_resume(h);
+    assert_ptr_not_equal(quota.paused, h);
+    assert_non_null(add_number(&quota, FAR_TOO_MANY));
     assert_int_equal(h->state, AT_NONE); /* the resumed branch was not evicted */
 }
 
@@ -211,10 +211,10 @@ static void test_forgets_after_a_time(void **state)
     late->ended_ms = 20;
     end(early);
     end(late);
-    branches_expire(&agent.branches, 20);
-    assert_null(branches_find(&agent.branches, &ids[0], 1));
-    assert_non_null(branches_find(&agent.branches, &ids[1], 1));
-    assert_non_null(branches_find(&agent.branches, &ids[2], 1));
+    branch_table_expire(&agent.branches, 20);
+    assert_null(branch_table_find(&agent.branches, &ids[0], 1));
+    assert_non_null(branch_table_find(&agent.branches, &ids[1], 1));
+    assert_non_null(branch_table_find(&agent.branches, &ids[2], 1));
 }
 
 int main(void)

@@ -6,7 +6,7 @@
 #define INCOMPLETE "a statement is under way or missing: the agent was restarted meanwhile"
 
 static const struct txid id = {GROUP, 3, 5, 11};
-static struct statements *const s = &agent.statements;
+static struct agent_server *const s = &agent.server;
 static struct agent_branch *branch;
 static struct {
     rm_answer_cb done;
@@ -39,7 +39,7 @@ static void status(struct rm *rm, const char *evidence, rm_answer_cb done, void 
     await("status", done, arg);
 }
 
-static void commit(struct rm *rm, const struct rm_finish *f, rm_answer_cb done, void *arg)
+static void commit(struct rm *rm, const struct rm_prepared *f, rm_answer_cb done, void *arg)
 {
     (void)rm;
     (void)f;
@@ -96,7 +96,7 @@ static void note_reply(void)
 
 static void ask_at(const char *resource, uint16_t number, uint8_t op, const char *evidence)
 {
-    statements_finish(s, &(struct wire_finish){op, id, number, resource, evidence}, &origin);
+    agent_exec_finish(s, &(struct wire_finish){op, id, number, resource, evidence}, &origin);
     note_reply();
 }
 
@@ -120,7 +120,7 @@ static int set_up(void **state)
                                       .begin = begin,
                                       .exec = exec,
                                       .end = end,
-                                      .prove = prove,
+                                      .get_evidence = prove,
                                       .one_phase = one_phase,
                                       .abandon = abandon,
                                       .status = status,
@@ -129,13 +129,13 @@ static int set_up(void **state)
 
     (void)state;
     agent_kit_open(&ops);
-    assert_int_equal(statements_open(s, &agent, NULL, &e), TX_OK);
+    assert_int_equal(agent_server_open(s, &agent, NULL, &e), TX_OK);
     s->listening = true;
     s->who = "app";
     origin.version = WIRE_OLDEST;
     n_waiting = 0;
     assert_int_equal(
-        statements_join(s, &(struct wire_exec){.id = id, .branch = 1, .number = 1, .resource = "bank"}, &e),
+        agent_exec_join(s, &(struct wire_exec){.id = id, .branch = 1, .number = 1, .resource = "bank"}, &e),
         TX_OK);
     now_ms += 500;
     return 0;
@@ -148,8 +148,8 @@ static void test_a_mark_of_an_earlier_process_joins_no_branch(void **state)
     struct tx_error e;
 
     (void)state;
-    x.epoch = branches_epoch(&agent.branches) + 1000;
-    assert_int_equal(statements_join(s, &x, &e), TX_EROLLBACK);
+    x.epoch = branch_table_epoch(&agent.branches) + 1000;
+    assert_int_equal(agent_exec_join(s, &x, &e), TX_EROLLBACK);
     assert_non_null(strstr(e.msg, "the agent was restarted meanwhile"));
 }
 
@@ -229,7 +229,7 @@ static void test_only_a_known_branch_is_surely_rolled_back(void **state)
     assert_happened("error(this agent does not serve the resource, or has too many branches) ");
     ask_at("bank", 2, FINISH_ROLLBACK, NULL);
     assert_memory_equal(transcript, "doubt(", 6);
-    unknown = branches_find(&agent.branches, &id, 2);
+    unknown = branch_table_find(&agent.branches, &id, 2);
     assert_string_equal(unknown->statements->owner, "app");
     assert_int_equal(unknown->touched_ms, now_ms);
 }
@@ -266,7 +266,7 @@ static void test_a_rollback_reports_a_statement_that_ended_the_branch(void **sta
         .id = id, .branch = 1, .number = 2, .resource = "bank", .statement = "CALL p()"};
 
     (void)state;
-    statements_exec(s, &x, &origin);
+    agent_exec_statement(s, &x, &origin);
     assert_non_null(executed);
     executed(branch, &(struct wire_rows){.code = TX_EHEURISTIC, .text = "ended"}, true);
     buf_reset(&s->out);
@@ -324,7 +324,7 @@ static void test_the_application_learns_why_a_branch_was_abandoned(void **state)
     agent_abandon(shop, "another resource");
     assert_happened("");
     agent_abandon(bank, "removed");
-    agent_work_lost(branch, "too late");
+    agent_branch_lost(branch, "too late");
     answer(RM_DONE, NULL, NULL);
     ask(FINISH_EVIDENCE, NULL);
     assert_happened("abandon rollback(removed|) ");
@@ -333,7 +333,7 @@ static void test_the_application_learns_why_a_branch_was_abandoned(void **state)
 static void test_the_application_learns_why_a_branch_was_lost(void **state)
 {
     (void)state;
-    agent_work_lost(branch, "no connection");
+    agent_branch_lost(branch, "no connection");
     ask(FINISH_EVIDENCE, NULL);
     assert_happened("rollback(no connection|) ");
 }
@@ -345,7 +345,7 @@ static void fail_to_commit(int times)
     answer(RM_FAILED, "full", NULL);
     assert_happened("commit [stuck state=COMMITTING text=\"full\"] ");
     for (int i = 1; i < times; i++) {
-        branches_resume(branch);
+        branch_table_resume(branch);
         agent_event(branch, ON_RETRY);
         answer(RM_FAILED, "full", NULL);
         assert_happened("commit ");
@@ -354,11 +354,11 @@ static void fail_to_commit(int times)
 
 static unsigned retries_per_tick(void)
 {
-    struct branch_share share = bank->share;
+    struct branch_quota quota = bank->quota;
 
-    while (agent_may_retry(&share))
-        share.retried++;
-    return share.retried;
+    while (agent_may_retry(&quota))
+        quota.retried++;
+    return quota.retried;
 }
 
 static void test_retries_slow_down_while_they_fail(void **state)

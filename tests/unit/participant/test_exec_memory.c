@@ -7,7 +7,7 @@
 
 enum { MIB = 1 << 20, MEDIUM = 60 << 10, LARGE = 200 << 10, TOO_MANY = 140 * MIB / MEDIUM };
 
-static struct statements *const s = &agent.statements;
+static struct agent_server *const s = &agent.server;
 static char text[2 * MIB + 1];
 static size_t in_use;
 static rm_rows_cb executed;
@@ -56,7 +56,7 @@ static int set_up(void **state)
 
     (void)state;
     agent_kit_open(&ops);
-    assert_int_equal(statements_open(s, &agent, NULL, NULL), TX_OK);
+    assert_int_equal(agent_server_open(s, &agent, NULL, NULL), TX_OK);
     s->listening = s->binary = true;
     memset(text, 'x', sizeof text - 1);
     in_use = 0;
@@ -78,11 +78,11 @@ static int send_first(const struct resource *r, uint64_t sequence, size_t bytes,
                                 .number = 1,
                                 .resource = r->name,
                                 .statement = text_of_size(bytes),
-                                .epoch = is_last ? branches_epoch(&agent.branches) : 0};
+                                .epoch = is_last ? branch_table_epoch(&agent.branches) : 0};
     struct wire_message m;
 
     buf_reset(&s->out);
-    statements_exec(s, &x, &(struct reply_to){.version = WIRE_VERSION});
+    agent_exec_statement(s, &x, &(struct reply_to){.version = WIRE_VERSION});
     if (s->out.len == 0)
         return TX_OK;
     assert_int_equal(wire_decode(&m, s->out.data, s->out.len, &scratch, NULL), TX_OK);
@@ -92,7 +92,7 @@ static int send_first(const struct resource *r, uint64_t sequence, size_t bytes,
 
 static struct agent_branch *answer(uint64_t sequence, size_t bytes)
 {
-    struct agent_branch *branch = branches_find(&agent.branches, &(struct txid){GROUP, 1, sequence, 1}, 1);
+    struct agent_branch *branch = branch_table_find(&agent.branches, &(struct txid){GROUP, 1, sequence, 1}, 1);
     struct buf cells = {0};
 
     assert_true(branch != NULL && branch->statements->executing);

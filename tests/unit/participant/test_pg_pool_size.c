@@ -84,11 +84,11 @@ static void test_work_beside_a_recovery(void **state)
     const struct pg_pool_size g = {.connect_ms = 100};
 
     (void)state;
-    assert_int_equal(pg_pool_size_wanted_to_work(&g, 4, 3, 20), 0);
-    assert_int_equal(pg_pool_size_wanted_to_work(&g, 4, 3, 120), 1);
-    assert_int_equal(pg_pool_size_wanted_to_work(&g, 4, 30, 0), 26);
-    assert_int_equal(pg_pool_size_wanted_to_work(&g, 0, 1, 0), 1);
-    assert_int_equal(pg_pool_size_wanted_to_work(&g, 0, 0, 0), 0);
+    assert_int_equal(pg_pool_size_wanted_for_branches(&g, 4, 3, 20), 0);
+    assert_int_equal(pg_pool_size_wanted_for_branches(&g, 4, 3, 120), 1);
+    assert_int_equal(pg_pool_size_wanted_for_branches(&g, 4, 30, 0), 26);
+    assert_int_equal(pg_pool_size_wanted_for_branches(&g, 0, 1, 0), 1);
+    assert_int_equal(pg_pool_size_wanted_for_branches(&g, 0, 0, 0), 0);
 }
 
 /* Each threshold, from both sides. */
@@ -114,9 +114,9 @@ static void test_thresholds(void **state)
 
         assert_int_equal(pg_pool_size_wanted(&g, 50000, cases[i].have, 9, cases[i].wait_ms), cases[i].wanted);
     }
-    assert_int_equal(pg_pool_size_wanted_to_work(&quick, 2, 2, 11), 1);
-    assert_int_equal(pg_pool_size_wanted_to_work(&quick, 2, 2, 10), 0);
-    assert_int_equal(pg_pool_size_wanted_to_work(&quick, 2, 0, 11), 0);
+    assert_int_equal(pg_pool_size_wanted_for_branches(&quick, 2, 2, 11), 1);
+    assert_int_equal(pg_pool_size_wanted_for_branches(&quick, 2, 2, 10), 0);
+    assert_int_equal(pg_pool_size_wanted_for_branches(&quick, 2, 0, 11), 0);
 }
 
 int main(void)

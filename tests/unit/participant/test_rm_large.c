@@ -82,19 +82,19 @@ static void test_only_large_results_need_the_reserve(void **state)
 static void test_a_branch_keeps_no_large_buffer(void **state)
 {
     static const char zeros[1 << 16];
-    struct rm_caller c = {0};
+    struct rm_branch_common c = {0};
 
     (void)state;
-    rm_caller_refuse_rows(&c, "of the last statement");
+    rm_branch_refuse_rows(&c, "of the last statement");
     for (int i = 1; i <= 2; i++) {
-        rm_caller_expect_rows(&c, NULL, NULL);
+        rm_branch_expect_rows(&c, NULL, NULL);
         assert_null(c.refused);
         for (int part = 0; part < i; part++)
             buf_put_bytes(&c.cells, zeros, sizeof zeros - 1);
-        rm_caller_answer_rows(&c, 0, NULL, false);
+        rm_branch_answer_rows(&c, 0, NULL, false);
         assert_int_equal(c.cells.cap, i == 1 ? sizeof zeros : 0);
     }
-    rm_caller_release(&c);
+    rm_branch_release(&c);
 }
 
 struct large_case {

@@ -255,7 +255,7 @@ static void ask(struct kit *k, const struct situation *s)
     else if (s->asked == IDENTIFY)
         kit_ops->identify(k->rm, kit_on_inspected, k);
     else if (s->asked == TRY)
-        kit_ops->test(k->rm, k->kind->gid, kit_checked, k);
+        kit_ops->check_setup(k->rm, k->kind->gid, kit_checked, k);
     else
         kit_ops->committed(k->rm, &id, kit_listed, k);
 }

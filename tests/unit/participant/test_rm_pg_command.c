@@ -24,10 +24,10 @@ static void begin(const char *facts)
 static void submit(const char *gids)
 {
     for (; *gids != '\0'; gids++) {
-        const struct rm_finish f = {.gid = (char[]){*gids, '\0'},
-                                    .evidence = "xid=7 sys=71 tli=1 lsn=0/100",
-                                    .by_application = *gids >= 'A' && *gids <= 'Z',
-                                    .awaited = *gids <= '9'};
+        const struct rm_prepared f = {.gid = (char[]){*gids, '\0'},
+                                      .evidence = "xid=7 sys=71 tli=1 lsn=0/100",
+                                      .by_application = *gids >= 'A' && *gids <= 'Z',
+                                      .awaited = *gids <= '9'};
 
         kit_ops->commit(k.rm, &f, kit_answered, &k);
     }
@@ -146,7 +146,7 @@ static void test_facts_about_the_agents_role(void **state)
 
 static void test_the_history_is_read_in_the_agents_role(void **state)
 {
-    const struct rm_finish gone = {
+    const struct rm_prepared gone = {
         .gid = "B", .evidence = "xid=7 sys=71 tli=2 lsn=0/100", .by_application = true};
 
     (void)state;
@@ -209,7 +209,7 @@ static void commit_at(const char *gid, const char *lsn)
     char evidence[EVIDENCE_LIMIT + 1];
 
     snprintf(evidence, sizeof evidence, "xid=7 sys=71 tli=1%s", lsn);
-    kit_ops->commit(k.rm, &(struct rm_finish){.gid = gid, .evidence = evidence}, kit_answered, &k);
+    kit_ops->commit(k.rm, &(struct rm_prepared){.gid = gid, .evidence = evidence}, kit_answered, &k);
 }
 
 #define AT(level, commits) \

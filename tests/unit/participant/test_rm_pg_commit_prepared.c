@@ -153,9 +153,9 @@ static void commit_many(struct kit *k, bool by_application)
         outcomes[i] = NOT_REPORTED;
         snprintf(gid, sizeof gid, "%u", i);
         kit_ops->commit(k->rm,
-                        &(struct rm_finish){.gid = gid,
-                                            .evidence = by_application ? "xid=7" : NULL,
-                                            .by_application = by_application},
+                        &(struct rm_prepared){.gid = gid,
+                                              .evidence = by_application ? "xid=7" : NULL,
+                                              .by_application = by_application},
                         one_answered, &outcomes[i]);
     }
     kit_settle(k);
@@ -170,7 +170,7 @@ static void test_each_of_a_batch_has_its_answer(void **state)
     for (int by_application = 0; by_application <= 1; by_application++) {
         kit_begin(&k, &kit_pg, 4, owned);
         if (by_application) { /* the batch will use the role that owned this branch */
-            kit_ops->commit(k.rm, &(struct rm_finish){.gid = "g", .by_application = true}, kit_answered, &k);
+            kit_ops->commit(k.rm, &(struct rm_prepared){.gid = "g", .by_application = true}, kit_answered, &k);
             kit_settle(&k);
         }
         k.answer = answer_some;
@@ -194,7 +194,7 @@ static void test_silence(void **state)
 
     (void)state;
     kit_begin(&k, &kit_pg, 4, silent);
-    kit_ops->commit(k.rm, &(struct rm_finish){.gid = "g"}, kit_answered, &k);
+    kit_ops->commit(k.rm, &(struct rm_prepared){.gid = "g"}, kit_answered, &k);
     kit_pass(&k, 59000);
     assert_string_equal(k.log, COMMITS);
     kit_pass(&k, 1500);
@@ -235,7 +235,7 @@ static void test_the_only_owner_is_asked_for_once(void **state)
     (void)state;
     kit_begin(&k, &kit_pg, 4, answers);
     for (int i = 0; i < 4; i++) {
-        kit_ops->commit(k.rm, &(struct rm_finish){.gid = "g"}, kit_answered, &k);
+        kit_ops->commit(k.rm, &(struct rm_prepared){.gid = "g"}, kit_answered, &k);
         kit_pass(&k, i == 1 ? 5000 : 1000);
     }
     snprintf(expected, sizeof expected,

@@ -119,8 +119,8 @@ static void test_it_measures_the_server(void **state)
     for (int i = 0; i < 5; i++)
         kit_ask(&k, &(struct kit_question){.asked = COMMIT});
     kit_settle(&k);
-    assert_int_equal(pg_rm_of(k.rm)->growth.connect_ms, 70);
-    assert_int_equal(pg_rm_of(k.rm)->growth.finished, 5);
+    assert_int_equal(pg_rm_of(k.rm)->pool_size.connect_ms, 70);
+    assert_int_equal(pg_rm_of(k.rm)->pool_size.finished, 5);
     assert_int_equal(db_mock_connections(k.server), 1);
     kit_end(&k);
 }

@@ -9,14 +9,14 @@ static const char *step(enum point_step which, const char *answer)
 
     answers[0] = answer;
     kit_set_answers(&k, answers);
-    kit_ops->point(k.rm, which, "t-1", kit_on_inspected, &k);
+    kit_ops->restore_point(k.rm, which, "t-1", kit_on_inspected, &k);
     kit_settle(&k);
     return k.log;
 }
 
 static unsigned held(void)
 {
-    return ((struct rm_pool *)k.rm)->n_held;
+    return ((struct rm_pool *)k.rm)->n_in_branch;
 }
 
 static void test_a_snapshot_ends_with_its_lease(void **state)

@@ -52,7 +52,7 @@ static void note_start(struct rm_conn *c)
 
 static unsigned note_wanted(struct rm_pool *p, unsigned works)
 {
-    return x.grows ? works + p->queue.n_finishing : 0;
+    return x.grows ? works + p->queue.n_short : 0;
 }
 
 static void note_tick(struct rm_pool *p)
@@ -298,7 +298,7 @@ static void test_no_job_waits_for_a_server_that_is_down(void **state)
     expect("-1 down:off A:unreachable(off) 1:unreachable(off) ");
     submit("B");
     expect("B:unreachable(off) ");
-    assert_int_equal(x.pool.queue.n_waiting + x.pool.queue.n_finishing, 0);
+    assert_int_equal(x.pool.queue.n_waiting + x.pool.queue.n_short, 0);
     end();
 }
 

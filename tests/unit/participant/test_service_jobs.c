@@ -179,14 +179,14 @@ static void close_and_run(void)
     assert_true(closed);
 }
 
-static struct rm_finish finish_of(const char *branch)
+static struct rm_prepared finish_of(const char *branch)
 {
-    return (struct rm_finish){.gid = branch};
+    return (struct rm_prepared){.gid = branch};
 }
 
 static void one_of_a_branch_at_a_time(void **state)
 {
-    struct rm_finish f = finish_of(BRANCH), g = finish_of(OTHER);
+    struct rm_prepared f = finish_of(BRANCH), g = finish_of(OTHER);
 
     (void)state;
     answers[n_answers++] = TX_PARTICIPANT_LATER;
@@ -205,7 +205,7 @@ static void one_of_a_branch_at_a_time(void **state)
 
 static void answered_later(void **state)
 {
-    struct rm_finish f = finish_of(BRANCH);
+    struct rm_prepared f = finish_of(BRANCH);
     struct service_job *job;
 
     (void)state;
@@ -224,7 +224,8 @@ static void answered_later(void **state)
 
 static void settle(void)
 {
-    service_ops.look(rm, &(struct rm_look){.gid = BRANCH, .backend = "pid=1 start=1"}, on_reported, NULL);
+    service_ops.find_prepared(rm, &(struct rm_find_request){.gid = BRANCH, .backend = "pid=1 start=1"},
+                              on_reported, NULL);
 }
 
 /* A service has no session to terminate, so an unprepared branch may still become prepared. */
@@ -248,11 +249,11 @@ static void a_list_is_not_answered_later(void **state)
 
     (void)state;
     answers[n_answers++] = TX_PARTICIPANT_LATER;
-    service_ops.look(rm, &(struct rm_look){.gid = BRANCH}, on_reported, NULL);
+    service_ops.find_prepared(rm, &(struct rm_find_request){.gid = BRANCH}, on_reported, NULL);
     run_all();
     assert_int_equal(n_reported, 1);
     assert_int_equal(reported.outcome, RM_UNKNOWN);
-    service_ops.look(rm, &(struct rm_look){.gid = BRANCH}, on_reported, NULL);
+    service_ops.find_prepared(rm, &(struct rm_find_request){.gid = BRANCH}, on_reported, NULL);
     job = service_take(&service, 0);
     service_answer(&service, BRANCH, TX_OK, NULL);
     assert_false(job->answered);
@@ -479,7 +480,7 @@ static void answers_mean(void **state)
         {false, TX_EHEURISTIC, RM_HEURISTIC_COMMIT},
         {false, TX_EIO, RM_FAILED},
     };
-    struct rm_finish f = finish_of(BRANCH);
+    struct rm_prepared f = finish_of(BRANCH);
 
     (void)state;
     for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {

@@ -202,7 +202,7 @@ static const char *lineage(const char *system, uint32_t timeline, bool *ask, cha
     struct pg_conn c = {.timeline = timeline};
 
     snprintf(c.system, sizeof c.system, "%s", system);
-    return rm_pg_lineage(&c, &vote, ask, text);
+    return rm_pg_timeline_check(&c, &vote, ask, text);
 }
 
 static void knows_the_same_server_from_another(void **state)
@@ -222,7 +222,7 @@ static void knows_the_same_server_from_another(void **state)
     assert_non_null(lineage("78", 2, &ask, text));
     assert_false(ask);
     assert_non_null(strstr(text, "77 at the vote, 78 now"));
-    assert_null(rm_pg_lineage(&c, &old, &ask, text)); /* evidence that names no server */
+    assert_null(rm_pg_timeline_check(&c, &old, &ask, text)); /* evidence that names no server */
     assert_false(ask);
 }
 
