@@ -32,6 +32,8 @@ enum {
 
 /* The connections, one for each known coordinator */
 
+static void conn_readable(uv_poll_t *handle, int status, int events);
+
 static uint64_t coord_now(const struct coordinator_client *p)
 {
     return uv_now(p->options.loop);
@@ -67,7 +69,7 @@ static int conn_dial(struct coordinator_conn *conn, struct tx_error *e)
         return err_set(e, TX_ENOMEM, "no memory for a connection to %s", conn->contact.address);
     }
     conn->poll->data = conn;
-    uv_poll_start(conn->poll, UV_READABLE, conn->client->on_readable);
+    uv_poll_start(conn->poll, UV_READABLE, conn_readable);
     return TX_OK;
 }
 
@@ -570,7 +572,6 @@ int coordinator_client_open(struct coordinator_client *p, const struct coordinat
     p->options = *options;
     buf_init(&p->out);
     trusted_init(&p->trusted, options->security);
-    p->on_readable = conn_readable;
     rc = coord_dial(p, e);
     if (rc == TX_OK)
         p->scratch = malloc(sizeof *p->scratch);

@@ -60,7 +60,6 @@ struct coordinator_client {
     struct coordinator_conn *conns[COORDINATOR_LIMIT]; /* owned */
     size_t n_conns;
     struct coordinator_conn *leader; /* NULL while the agent searches for the leader */
-    uv_poll_cb on_readable; /* poll callback of all connections; handle->data is the coordinator_conn */
     uv_timer_t tick, search;
     uv_prepare_t turn;
     bool due;                      /* a PULL must be sent as soon as possible */
