@@ -368,7 +368,10 @@ static void maria_question_start(struct maria_job *job, struct maria_conn *c)
 {
     const struct maria_question_job *q = (struct maria_question_job *)job;
 
-    rm_mariadb_send(c, q->question->sql, q->question->n_sql, false);
+    if (q->question->send != NULL)
+        q->question->send(c, q->arg);
+    else
+        rm_mariadb_send(c, q->question->sql, q->question->n_sql, false);
 }
 
 static void maria_question_replied(struct maria_job *job, struct maria_conn *c, const struct maria_reply *reply)

@@ -212,6 +212,8 @@ bool rm_mariadb_counters(const struct maria_reply *reply, unsigned i, struct mar
 struct maria_question {
     unsigned n_sql;
     const char *sql[2];
+    /* Replaces `sql` if the request depends on the `arg` of rm_mariadb_ask(). */
+    void (*send)(struct maria_conn *c, void *arg);
     /* Calls `done` with the answer. If the reply contains none, returns false instead. */
     bool (*answer)(const struct maria_conn *c, const struct maria_reply *reply, rm_text_cb done, void *arg);
     bool changes_session; /* by a write, for example, which advances the session's counters */

@@ -15,7 +15,6 @@ enum { NUMBER_SIZE = 24 };
 enum lineage_column { COLUMN_SERVER, COLUMN_OLD, COLUMN_WITNESS, COLUMN_CUTOFF };
 
 struct maria_lineage {
-    struct maria_job job; /* must be first, because it is cast to this struct */
     rm_lineage_cb done;
     void *arg;
     char server[NUMBER_SIZE], at[NUMBER_SIZE], gid[GID_SIZE]; /* the old position; "": it lacks that part */
@@ -36,9 +35,9 @@ static void lineage_key(const char *gid, char key[XA_KEY_SQL_SIZE])
 
 #define RECEIPT_TIME "(SELECT UNIX_TIMESTAMP(at) FROM assent.receipt WHERE gid = %s)"
 
-static void maria_lineage_start(struct maria_job *job, struct maria_conn *c)
+static void maria_lineage_send(struct maria_conn *c, void *arg)
 {
-    const struct maria_lineage *l = (struct maria_lineage *)job;
+    const struct maria_lineage *l = arg;
     char old[XA_KEY_SQL_SIZE], witness[XA_KEY_SQL_SIZE], sql[512];
     const char *const batch[] = {"SET TRANSACTION ISOLATION LEVEL READ COMMITTED", sql};
 
@@ -66,41 +65,36 @@ static void maria_lineage_judge(const struct maria_lineage *l, const struct mari
     l->done(l->arg, &a, NULL);
 }
 
-static void maria_lineage_replied(struct maria_job *job, struct maria_conn *c, const struct maria_reply *reply)
+static bool maria_lineage_answer(const struct maria_conn *c, const struct maria_reply *reply, rm_text_cb failed,
+                                 void *arg)
 {
-    struct maria_lineage *l = (struct maria_lineage *)job;
-    char error[TEXT_LIMIT + 1];
-
-    rm_mariadb_conn_release(c, true);
-    if (rm_mariadb_all_done(reply, 2)) {
-        maria_lineage_judge(l, reply);
-    } else {
-        rm_mariadb_error_text(rm_mariadb_failure(reply), error, sizeof error);
-        l->done(l->arg, NULL, error);
-    }
-    free(l);
+    (void)c;
+    (void)failed;
+    if (!rm_mariadb_all_done(reply, 2))
+        return false;
+    maria_lineage_judge(arg, reply);
+    free(arg);
+    return true;
 }
 
-static void maria_lineage_dropped(struct rm_job *job, int code, const char *text)
+static void maria_lineage_failed(void *arg, const char *text, const char *error)
 {
-    struct maria_lineage *l = (struct maria_lineage *)job;
+    struct maria_lineage *l = arg;
 
-    (void)code;
-    l->done(l->arg, NULL, text);
+    (void)text;
+    l->done(l->arg, NULL, error);
     free(l);
 }
 
 void rm_mariadb_check_lineage(struct rm *rm, const struct rm_lineage *question, rm_lineage_cb done, void *arg)
 {
+    static const struct maria_question ask = {.send = maria_lineage_send, .answer = maria_lineage_answer};
     struct maria_lineage *l = memory_require(1, sizeof *l, "an inquiry");
 
-    l->job = (struct maria_job){.base = {.first = true, .dropped = maria_lineage_dropped},
-                                .start = maria_lineage_start,
-                                .replied = maria_lineage_replied};
     l->done = done;
     l->arg = arg;
     if (sscanf(question->position, "%23s %23s %99s", l->server, l->at, l->gid) != 3)
         l->at[0] = l->gid[0] = '\0';
     snprintf(l->witness, sizeof l->witness, "%s", question->gid);
-    rm_pool_submit(&maria_rm_of(rm)->pool, &l->job.base);
+    rm_mariadb_ask(rm, &ask, maria_lineage_failed, l);
 }

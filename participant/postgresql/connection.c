@@ -568,7 +568,10 @@ static void pg_question_start(struct pg_job *job, struct pg_conn *c)
 {
     const struct pg_question_job *q = (struct pg_question_job *)job;
 
-    rm_pg_send(c, q->question->sql);
+    if (q->question->send != NULL)
+        q->question->send(c, q->arg);
+    else
+        rm_pg_send(c, q->question->sql);
 }
 
 static void pg_question_replied(struct pg_job *job, struct pg_conn *c, const struct pg_reply *reply)

@@ -267,6 +267,8 @@ void rm_pg_blocking_why(const struct pg_blocking *b, const PGresult *r, char *ou
 
 struct pg_question {
     const char *sql;
+    /* Replaces `sql` if the request depends on the connection, or on the `arg` of rm_pg_ask(). */
+    void (*send)(struct pg_conn *c, void *arg);
     /* Calls `done` with the answer. If the reply contains none, returns false instead. */
     bool (*answer)(const struct pg_conn *c, const struct pg_reply *reply, rm_text_cb done, void *arg);
 };

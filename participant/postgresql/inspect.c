@@ -308,8 +308,8 @@ static bool pg_identify_answer(const struct pg_conn *c, const struct pg_reply *r
 
 void rm_pg_identify(struct rm *rm, rm_text_cb done, void *arg)
 {
-    static const struct pg_question question = {"SELECT " PG_DATABASE_NUMBER ", pg_catalog.current_database()",
-                                                pg_identify_answer};
+    static const struct pg_question question = {
+        .sql = "SELECT " PG_DATABASE_NUMBER ", pg_catalog.current_database()", .answer = pg_identify_answer};
 
     rm_pg_ask(rm, &question, done, arg);
 }
@@ -330,9 +330,9 @@ static bool pg_slots_answer(const struct pg_conn *c, const struct pg_reply *repl
 void rm_pg_slots(struct rm *rm, rm_text_cb done, void *arg)
 {
     static const struct pg_question question = {
-        "SELECT pg_catalog.count(*), pg_catalog.current_setting('max_prepared_transactions')"
-        " FROM pg_catalog.pg_prepared_xacts",
-        pg_slots_answer};
+        .sql = "SELECT pg_catalog.count(*), pg_catalog.current_setting('max_prepared_transactions')"
+               " FROM pg_catalog.pg_prepared_xacts",
+        .answer = pg_slots_answer};
 
     rm_pg_ask(rm, &question, done, arg);
 }
@@ -352,7 +352,8 @@ static bool pg_moment_answer(const struct pg_conn *c, const struct pg_reply *rep
 /* The query uses up one xid, and changes nothing else on the server. */
 void rm_pg_moment(struct rm *rm, rm_text_cb done, void *arg)
 {
-    static const struct pg_question question = {"SELECT " PG_XID_INFO_COLUMNS, pg_moment_answer};
+    static const struct pg_question question = {.sql = "SELECT " PG_XID_INFO_COLUMNS,
+                                                .answer = pg_moment_answer};
 
     rm_pg_ask(rm, &question, done, arg);
 }
@@ -467,7 +468,7 @@ static bool pg_waits_answer(const struct pg_conn *c, const struct pg_reply *repl
 
 void rm_pg_waits(struct rm *rm, rm_json_cb done, void *arg)
 {
-    static const struct pg_question question = {pg_waits_sql, pg_waits_answer};
+    static const struct pg_question question = {.sql = pg_waits_sql, .answer = pg_waits_answer};
 
     rm_pg_ask(rm, &question, done, arg);
 }

@@ -13,7 +13,6 @@
 enum lineage_result { RESULT_OLD, RESULT_WITNESS, RESULT_LSN, RESULT_HISTORY, POSITION_RESULTS };
 
 struct pg_lineage {
-    struct pg_job job; /* must be first, because it is cast to this struct */
     rm_lineage_cb done;
     void *arg;
     char system[PG_SYSTEM_SIZE]; /* "": there is no old position */
@@ -34,9 +33,9 @@ static void lineage_status_sql(const struct pg_xid_info *p, char sql[96])
         snprintf(sql, 96, "SELECT pg_catalog.pg_xact_status('%s')", p->xid);
 }
 
-static void lineage_start(struct pg_job *job, struct pg_conn *c)
+static void lineage_send(struct pg_conn *c, void *arg)
 {
-    const struct pg_lineage *p = (struct pg_lineage *)job;
+    const struct pg_lineage *p = arg;
     char old[96], witness[96], history[96];
     const char *const sql[POSITION_RESULTS] = {old, witness, "SELECT pg_catalog.pg_current_wal_insert_lsn()",
                                                history};
@@ -116,42 +115,39 @@ static void lineage_judge(const struct pg_lineage *p, const struct pg_conn *c, c
     snprintf(a->position, sizeof a->position, "%s %" PRIu32 " %s", c->system, c->timeline, evidence);
 }
 
-static void lineage_replied(struct pg_job *job, struct pg_conn *c, const struct pg_reply *reply)
+static void lineage_failed(void *arg, const char *text, const char *error)
 {
-    struct pg_lineage *p = (struct pg_lineage *)job;
-    const PGresult *failure = lineage_failure(reply);
-    struct rm_lineage_answer a = {0};
-    char error[TEXT_LIMIT + 1];
+    struct pg_lineage *p = arg;
 
-    if (failure != NULL)
-        rm_pg_error_text(failure, error, sizeof error);
-    else
-        lineage_judge(p, c, reply, &a);
-    rm_pg_conn_release(c, true);
-    if (failure != NULL)
-        p->done(p->arg, NULL, error);
-    else
-        p->done(p->arg, &a, NULL);
+    (void)text;
+    p->done(p->arg, NULL, error);
     free(p);
 }
 
-static void lineage_dropped(struct rm_job *job, int code, const char *text)
+static bool lineage_answer(const struct pg_conn *c, const struct pg_reply *reply, rm_text_cb failed, void *arg)
 {
-    struct pg_lineage *p = (struct pg_lineage *)job;
+    const PGresult *failure = lineage_failure(reply);
+    struct rm_lineage_answer a = {0};
+    struct pg_lineage *p = arg;
+    char error[TEXT_LIMIT + 1];
 
-    (void)code;
-    p->done(p->arg, NULL, text);
+    if (failure != NULL) {
+        rm_pg_error_text(failure, error, sizeof error);
+        failed(p, NULL, error);
+        return true;
+    }
+    lineage_judge(p, c, reply, &a);
+    p->done(p->arg, &a, NULL);
     free(p);
+    return true;
 }
 
 void rm_pg_check_lineage(struct rm *rm, const struct rm_lineage *question, rm_lineage_cb done, void *arg)
 {
+    static const struct pg_question ask = {.send = lineage_send, .answer = lineage_answer};
     struct pg_lineage *p = memory_require(1, sizeof *p, "an inquiry");
     int evidence_at = 0;
 
-    p->job = (struct pg_job){.base = {.first = true, .dropped = lineage_dropped},
-                             .start = lineage_start,
-                             .replied = lineage_replied};
     p->done = done;
     p->arg = arg;
     if (sscanf(question->position, "%23s %9" SCNu32 " %n", p->system, &p->timeline, &evidence_at) != 2 ||
@@ -159,5 +155,5 @@ void rm_pg_check_lineage(struct rm *rm, const struct rm_lineage *question, rm_li
         p->old = (struct pg_xid_info){0};
     if (!pg_xid_info_parse(question->evidence, &p->witness))
         p->witness = (struct pg_xid_info){0};
-    rm_pool_submit(&pg_rm_of(rm)->pool, &p->job.base);
+    rm_pg_ask(rm, &ask, lineage_failed, p);
 }
