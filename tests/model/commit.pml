@@ -59,7 +59,7 @@ bool heuristic; /* a branch had a heuristic outcome, so the record waits for an 
 #ifdef RESTORED
 bool restored;
 bool asked_lost;  /* the client had asked the lost group, which may have decided */
-bool began_later; /* the databases prove that the transaction began after the restore (horizons.c) */
+bool began_later; /* the databases prove that the transaction began after the restore (restore_xid.c) */
 #else
 #define restored false
 #endif
@@ -413,7 +413,7 @@ end:
     :: d_step { !calm && tell_stage && flight == NONE && ledger_status(log) == OPEN ->
             flight = DECIDING; propose_timeout = true }
     /*
-     * staged.c: settling starts when the session ends or the transaction times out. That can happen at any
+     * parallel_commit.c: settling starts when the session ends or the transaction times out. That can happen at any
      * time, even while the client lives.
      */
 #ifndef BREAK_NO_RECOVERY
@@ -546,7 +546,7 @@ end:
     :: d_step { seen[i] && ledger_status(stale) == COMMIT && !do_commit[i] -> do_commit[i] = true }
     :: d_step { seen[i] && ledger_status(stale) == ABORT && !do_rollback[i] -> do_rollback[i] = true }
 #endif
-    /* COMMIT PREPARED. If the branch is not found, pg_xact_status() gives its outcome (rm_pg_finish.c). */
+    /* COMMIT PREPARED. If the branch is not found, pg_xact_status() gives its outcome (commit_prepared.c). */
     :: d_step { do_commit[i] && db[i] == PREPARED -> commit_prepared(i); reported[i] = true; FORGET(i) }
     :: d_step { do_commit[i] && db[i] == COMMITTED && (!reported[i] || seen[i]) -> reported[i] = true; FORGET(i) }
     :: d_step { do_commit[i] && db[i] == ROLLED_BACK && !reported[i] ->

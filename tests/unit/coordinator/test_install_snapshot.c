@@ -358,7 +358,7 @@ int main(void)
         cmocka_unit_test(own_snapshot_counts_only_if_it_is_newer),
     };
 
-    log_init("test_replog_ship", LOG_WARN);
+    log_init("test_install_snapshot", LOG_WARN);
     log_divert(on_logged, NULL);
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

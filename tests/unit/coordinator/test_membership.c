@@ -247,6 +247,6 @@ int main(void)
         cmocka_unit_test(all_move),
     };
 
-    log_init("test_replog_change", LOG_ERROR);
+    log_init("test_membership", LOG_ERROR);
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -292,7 +292,7 @@ int main(void)
         cmocka_unit_test(interrupted_addition_begins_again),
     };
 
-    log_init("test_replog_change_steps", LOG_WARN);
+    log_init("test_membership_steps", LOG_WARN);
     log_divert(on_logged, NULL);
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,5 +1,5 @@
 /*
- * test_peer: connections between coordinators: messages, greetings, absent and moved peers, and malformed
+ * test_transport: connections between coordinators: messages, greetings, absent and moved peers, and malformed
  * bytes.
  */
 #include <arpa/inet.h>

@@ -1,6 +1,6 @@
 /*
- * test_questions: the agent queries its databases for applications and operators. A silent database must leave
- * room for queries to the others. The agent's loop does not run here.
+ * test_agent_inspect: the agent queries its databases for applications and operators. A silent database must
+ * leave room for queries to the others. The agent's loop does not run here.
  */
 #include <stdio.h>
 #include <string.h>

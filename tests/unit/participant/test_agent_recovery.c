@@ -1,6 +1,6 @@
 /*
- * test_scan: how the agent handles a page of prepared branches, which may be stale when it arrives. No loop
- * runs: each test requests a page, changes something, and then delivers the page.
+ * test_agent_recovery: how the agent handles a page of prepared branches, which may be stale when it arrives.
+ * No loop runs: each test requests a page, changes something, and then delivers the page.
  */
 #include <stdio.h>
 #include <string.h>
@@ -252,6 +252,6 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_request_for_all_outlasts_a_running_scan, set_up, tear_down),
     };
 
-    log_init("test_scan", LOG_ERROR);
+    log_init("test_agent_recovery", LOG_ERROR);
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,5 +1,5 @@
 /*
- * test_pg_growth: how many connections the agent opens, depending on how the server's throughput grows with
+ * test_pg_pool_size: how many connections the agent opens, depending on how the server's throughput grows with
  * them.
  */
 #include "participant/postgresql/pool_size.h"

@@ -1,5 +1,5 @@
 /*
- * test_pg_proof: formatting and parsing a PostgreSQL vote's evidence and a backend's identity, and reading
+ * test_pg_xid_info: formatting and parsing a PostgreSQL vote's evidence and a backend's identity, and reading
  * timeline histories. Needs no server.
  */
 #include <stdio.h>
