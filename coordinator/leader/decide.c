@@ -51,7 +51,7 @@ static void lookup_free(struct leader *ld, struct lookup *l)
     free(l);
 }
 
-void lookups_proposed(struct leader *ld, uint64_t proposal_id, bool committed, lookups_answer_cb answer)
+void lookups_proposed(struct leader *ld, uint64_t proposal_id, bool committed)
 {
     struct lookup *l, *next;
 
@@ -60,7 +60,7 @@ void lookups_proposed(struct leader *ld, uint64_t proposal_id, bool committed, l
         if (l->proposal_id != proposal_id)
             continue;
         if (committed)
-            answer(ld, &l->to, &l->id);
+            decide_answer_outcome(ld, &l->to, &l->id);
         else
             leader_reply_unknown(ld, &l->to);
         lookup_free(ld, l);

@@ -16,11 +16,9 @@ void decide_outcome(struct leader *ld, const struct reply_to *from, const struct
  * after the question is committed. Otherwise a node that has lost the lead without knowing it could answer
  * "pending" although another leader has decided (linearizable reads; Ongaro 2014, 6.4). */
 
-typedef void (*lookups_answer_cb)(struct leader *ld, const struct reply_to *to, const struct txid *id);
-
-/* Calls `answer` for each look-up that waited for the entry `proposal_id`. If the entry is not known to be
- * committed, asks the callers to retry instead. */
-void lookups_proposed(struct leader *ld, uint64_t proposal_id, bool committed, lookups_answer_cb answer);
+/* Answers each look-up that waited for the entry `proposal_id`. If the entry is not known to be committed, asks
+ * the callers to retry instead. */
+void lookups_proposed(struct leader *ld, uint64_t proposal_id, bool committed);
 void lookups_clear(struct leader *ld, bool notify);
 
 #endif

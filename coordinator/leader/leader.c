@@ -432,7 +432,7 @@ void leader_proposed(struct leader *ld, uint64_t now, uint64_t proposal_id, bool
     commit_pause_proposed(ld, proposal_id, committed);
     lock_calls_proposed(ld, proposal_id, committed);
     pending_proposed(ld, proposal_id, committed);
-    lookups_proposed(ld, proposal_id, committed, decide_answer_outcome);
+    lookups_proposed(ld, proposal_id, committed);
 }
 
 void leader_snapshot(const struct leader *ld, struct buf *out)
