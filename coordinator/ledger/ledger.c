@@ -1,6 +1,6 @@
 /* ledger: see ledger.h. This file applies the records. ledger_decide.c makes decisions, ledger_keys.c handles
- * keys, ledger_table.c has the tables, ledger_table.c answers questions, and ledger_snapshot.c writes and
- * reads the whole state.
+ * keys, ledger_locks.c handles locks, ledger_table.c has the tables and answers questions, ledger_adopt.c
+ * restores a backup, and ledger_snapshot.c writes and reads the whole state.
  *
  * The life of a session:
  *
@@ -65,7 +65,7 @@ void ledger_free(struct ledger *l)
 
 /* Applying records */
 
-static void session_settle(struct ledger *l, struct session_entry *s)
+static void session_collect(struct ledger *l, struct session_entry *s)
 {
     if (ledger_session_may_go(s))
         ledger_remove_session(l, s);
@@ -80,7 +80,7 @@ static void decision_collect(struct ledger *l, struct decision_entry *e)
     if (!ledger_decision_may_go(e))
         return;
     ledger_remove_decision(l, e);
-    session_settle(l, s);
+    session_collect(l, s);
 }
 
 /* If the same client repeats the request while the session is open, it gets the same number, because it may
@@ -180,7 +180,7 @@ static int apply_acknowledge(struct ledger *l, const struct record *r)
             return TX_ENOMEM;
         acknowledge_range(l, s, range);
     }
-    session_settle(l, s);
+    session_collect(l, s);
     return 0;
 }
 

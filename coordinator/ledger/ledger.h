@@ -74,7 +74,7 @@ struct ledger_resource {
     uint64_t added_ms, altered_ms; /* altered_ms: 0 if never */
 };
 
-/* The server on which a resource's branches were last committed (leader/lineage/lineage.h). */
+/* The server on which a resource's branches were last committed (leader/lineage.h). */
 struct ledger_position {
     const char *text;    /* only agents interpret it; "": none */
     const char *problem; /* why an operator must accept the server; "": no need */

@@ -90,7 +90,7 @@ static bool decide_makes_record(const struct ledger *l, const struct record *r)
 }
 
 /* ◆ A transaction that has lost a lock is aborted instead of committed or staged, whoever asks. The reason is
- * appended to the proposal's text. A staged record's evidence prove no outcome, so they are dropped. */
+ * appended to the proposal's text. A staged record's evidence proves no outcome, so it is dropped. */
 static int decide_without_lock(struct ledger *l, uint64_t index, const struct record *r, const char *lock)
 {
     struct decision_branch branches[BRANCH_LIMIT];

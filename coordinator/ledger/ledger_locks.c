@@ -1,4 +1,4 @@
-/* ledger_locks: ties named locks to decisions and sessions (docs/architecture.md, "Locks").
+/* ledger_locks: see ledger_locks.h, and docs/architecture.md, "Locks".
  *
  * There is no record type for releasing a lock. A locker with a decision ends when all its branches are
  * finished. Any other ends when it can no longer commit: its client has acknowledged its number, or its session
@@ -15,7 +15,7 @@
 #include "coordinator/ledger/ledger_table.h"
 #include "libtx/libtx.h"
 
-/* See ledger_locks.h. This file stores locks, lockers and claims. */
+/* Storage of locks, lockers and claims */
 
 struct named_lock *lock_table_find(const struct lock_table *t, const char *name)
 {
@@ -192,8 +192,6 @@ void lock_table_clear(struct lock_table *t)
     }
 }
 
-/* Grants, queues, upgrades and deadlocks. See ledger_locks.h. */
-
 /* Grants */
 
 static bool has_conflict(const struct lock_claim *c)
@@ -237,7 +235,7 @@ static void stop_waiting(struct lock_table *t, struct locker *k, enum lock_state
 }
 
 /* Takes the lock away from this owner, and grants it to the next waiters. */
-static void lock_rules_break(struct lock_table *t, struct lock_claim *c)
+static void break_claim(struct lock_table *t, struct lock_claim *c)
 {
     struct locker *k = c->locker;
     struct lock_claim *next;
@@ -386,8 +384,8 @@ static int serve_request(struct lock_table *t, struct locker *k, const struct lo
 }
 
 /* Applies a LOCK_ACQUIRE, LOCK_TRY, LOCK_REQUIRE or LOCK_WITHDRAW request. Returns 0 or TX_ENOMEM. */
-static int lock_rules_request(struct lock_table *t, uint64_t session, uint64_t sequence,
-                              const struct lock_request *r)
+static int apply_request(struct lock_table *t, uint64_t session, uint64_t sequence,
+                         const struct lock_request *r)
 {
     struct locker *k = locker_find(t, session, sequence);
 
@@ -402,7 +400,7 @@ static int lock_rules_request(struct lock_table *t, uint64_t session, uint64_t s
     return serve_request(t, k, r);
 }
 
-/* @MAIN PART */
+/* Applying records */
 
 const struct lock_table *ledger_locks(const struct ledger *l)
 {
@@ -445,7 +443,7 @@ int ledger_apply_lock(struct ledger *l, uint64_t index, const struct record *r, 
         l->locks.next_token = first_token(l);
     if (!is_number_open(l, r->session, r->sequence) || ledger_find_decision(l, r->session, r->sequence) != NULL)
         return 0;
-    return lock_rules_request(&l->locks, r->session, r->sequence, &r->lock);
+    return apply_request(&l->locks, r->session, r->sequence, &r->lock);
 }
 
 static struct lock_claim *breakable_owner(const struct ledger *l, const char *name, uint64_t token)
@@ -468,7 +466,7 @@ int ledger_apply_break(struct ledger *l, uint64_t index, const struct record *r,
     if (r->break_lock.token >= l->locks.next_token)
         return 0;
     while ((c = breakable_owner(l, r->break_lock.name, r->break_lock.token)) != NULL)
-        lock_rules_break(&l->locks, c);
+        break_claim(&l->locks, c);
     return 0;
 }
 
@@ -508,7 +506,7 @@ static void collect_all_lockers(struct ledger *l)
     }
 }
 
-static void settle_acknowledged(struct ledger *l, const struct record *r)
+static void collect_acknowledged(struct ledger *l, const struct record *r)
 {
     const struct range *first = r->acknowledge.ranges;
 
@@ -522,7 +520,7 @@ void ledger_collect_locks(struct ledger *l, const struct record *r)
 {
     switch (r->type) {
     case RECORD_ACKNOWLEDGE:
-        settle_acknowledged(l, r);
+        collect_acknowledged(l, r);
         break;
     case RECORD_CLOSE_SESSION:
     case RECORD_EXPIRE_SESSION:

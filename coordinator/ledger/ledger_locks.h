@@ -1,5 +1,5 @@
 /* ledger_locks: who owns each named lock and who waits for it. Like the rest of the ledger, it uses no clock
- * and no I/O. It knows nothing of decisions; ledger_locks.c says when a locker ends.
+ * and no I/O.
  *
  * A locker is a transaction or a tx_lock handle. Both have a sequence number of their session. A locker numbers
  * its requests and sends one at a time, so the number of the last one identifies duplicates and late ones.
@@ -13,7 +13,6 @@
 #include <uthash.h>
 
 #include "libtx/shared/protocol/lock_request.h"
-#include "libtx/shared/util/buf.h"
 
 /* A locker's entry as owner or waiter of one lock. An upgrade from shared to exclusive adds a second entry. */
 struct lock_claim {
@@ -71,7 +70,7 @@ struct lock_table {
     uint64_t searches; /* counts searches for deadlocks; differs between nodes */
 };
 
-/* ledger_locks.c: storage. The functions that add return NULL if memory runs out, and then change nothing. */
+/* Storage. The functions that add return NULL if memory runs out, and then change nothing. */
 
 struct named_lock *lock_table_find(const struct lock_table *t, const char *name);
 struct lock_session *lock_table_session(const struct lock_table *t, uint64_t id);
@@ -84,18 +83,12 @@ struct lock_claim *locker_last_claim(const struct locker *k);
 struct lock_claim *lock_claim_add(struct lock_table *t, const char *name, const struct lock_claim *from);
 void lock_table_clear(struct lock_table *t);
 
-/* ledger_locks.c */
+/* Rules */
 
 /* Returns whether `owner` is blocked while `waiter`, of the same session, waits. A handle belongs to the thread
  * that acquired it. Two transactions are independent, because they may move between the threads of a pool. */
 bool locker_is_stalled_by(const struct locker *owner, const struct locker *waiter);
 /* Removes the locker, and grants its locks to the next waiters. */
 void lock_rules_release(struct lock_table *t, struct locker *k);
-
-/* ledger_snapshot.c */
-
-void lock_snapshot_put(const struct lock_table *t, struct buf *b);
-/* Fills an empty table. After TX_ECORRUPT or TX_ENOMEM the caller must clear it. */
-int lock_snapshot_get(struct lock_table *t, struct cur *c);
 
 #endif

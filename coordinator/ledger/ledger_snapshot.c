@@ -18,8 +18,22 @@
 #include "coordinator/ledger/ledger_table.h"
 #include "libtx/libtx.h"
 
-/* The locks' part of a snapshot: the next token, the lockers, and the claims. Both tables have
- * their count in front. Claims are grouped by lock, owners first, and keep their order. See ledger_locks.h. */
+/* A snapshot's counters must be below this. No group reaches it, even after restores. */
+#define LEDGER_NUMBER_LIMIT (1ULL << 63)
+
+enum { LEDGER_SNAPSHOT_MAGIC = 0x4c415841 /* "AXAL" */, LEDGER_SNAPSHOT_VERSION = 4 };
+/* A rewound snapshot (ledger_snapshot_rewind()) has the layout of version 4. Its higher version number stops
+ * older nodes, which would restore it differently. */
+enum { LEDGER_SNAPSHOT_REWOUND = 6, SNAPSHOT_VERSION_AT = 4, SNAPSHOT_NEXT_SESSION_AT = 16 };
+/* Version 7 is written once the group has used a lock. A flag after the next session says whether the snapshot
+ * is rewound, and the locks follow the keys. There is no version 5. */
+enum { LEDGER_SNAPSHOT_LOCKS = 7, SNAPSHOT_REWOUND_AT = 24 };
+/* Version 8 is a frame: magic number, version, a snapshot of an earlier version, and the position of each of
+ * its resources. */
+enum { LEDGER_SNAPSHOT_POSITIONS = 8 };
+
+/* The locks' part of a snapshot: the next token, the lockers, and the claims. Both tables have their count in
+ * front. Claims are grouped by lock, owners first, and keep their order. */
 
 static void put_locker(struct buf *b, const struct locker *k)
 {
@@ -45,7 +59,7 @@ static void put_claims(struct buf *b, const struct lock_claim *c)
     }
 }
 
-void lock_snapshot_put(const struct lock_table *t, struct buf *b)
+static void put_locks(const struct lock_table *t, struct buf *b)
 {
     buf_put_u64(b, t->next_token);
     buf_put_u64(b, HASH_COUNT(t->lockers));
@@ -115,7 +129,8 @@ static bool locker_plausible(const struct locker *k)
     return request <= k->request && (k->state != LOCK_QUEUED || k->claims != NULL);
 }
 
-int lock_snapshot_get(struct lock_table *t, struct cur *c)
+/* Fills an empty table. After TX_ECORRUPT or TX_ENOMEM the caller must clear it. */
+static int get_locks(struct lock_table *t, struct cur *c)
 {
     int rc = 0;
 
@@ -128,22 +143,6 @@ int lock_snapshot_get(struct lock_table *t, struct cur *c)
         rc = locker_plausible(k) ? 0 : TX_ECORRUPT;
     return rc == 0 && (c->bad || t->next_token == 0 || t->next_token > INT64_MAX) ? TX_ECORRUPT : rc;
 }
-
-/* @MAIN PART */
-
-/* A snapshot's counters must be below this. No group reaches it, even after restores. */
-#define LEDGER_NUMBER_LIMIT (1ULL << 63)
-
-enum { LEDGER_SNAPSHOT_MAGIC = 0x4c415841 /* "AXAL" */, LEDGER_SNAPSHOT_VERSION = 4 };
-/* A rewound snapshot (ledger_snapshot_rewind()) has the layout of version 4. Its higher version number stops
- * older nodes, which would restore it differently. */
-enum { LEDGER_SNAPSHOT_REWOUND = 6, SNAPSHOT_VERSION_AT = 4, SNAPSHOT_NEXT_SESSION_AT = 16 };
-/* Version 7 is written once the group has used a lock. A flag after the next session says whether the snapshot
- * is rewound, and the locks follow the keys. There is no version 5. */
-enum { LEDGER_SNAPSHOT_LOCKS = 7, SNAPSHOT_REWOUND_AT = 24 };
-/* Version 8 is a frame: magic number, version, a snapshot of an earlier version, and the position of each of
- * its resources. */
-enum { LEDGER_SNAPSHOT_POSITIONS = 8 };
 
 /* Writing */
 
@@ -252,7 +251,7 @@ void ledger_snapshot(const struct ledger *l, struct buf *out)
     for (const struct known_key *e = l->keys; e != NULL; e = e->hh.next)
         put_known_key(out, e);
     if (ledger_uses_locks(l))
-        lock_snapshot_put(&l->locks, out);
+        put_locks(&l->locks, out);
 }
 
 void ledger_snapshot_whole(const struct ledger *l, struct buf *out)
@@ -474,7 +473,7 @@ static bool owner_revoked(const struct ledger *l, const struct session *s)
 }
 
 /* Returns whether the ledger is free of entries that applying the log would already have removed. */
-static bool settled(const struct ledger *l)
+static bool is_collected(const struct ledger *l)
 {
     for (const struct decision_entry *e = l->decisions; e != NULL; e = e->hh.next) {
         if (ledger_decision_may_go(e))
@@ -533,10 +532,10 @@ static int get_ledger(struct ledger *l, struct cur *c, uint32_t version, bool ha
     if (rc == 0)
         rc = get_known_keys(l, c);
     if (rc == 0 && version >= LEDGER_SNAPSHOT_LOCKS)
-        rc = lock_snapshot_get(&l->locks, c);
+        rc = get_locks(&l->locks, c);
     if (rc == 0 && has_positions)
         rc = get_positions(l, c);
-    return rc == 0 && (!cur_done(c) || !settled(l)) ? TX_ECORRUPT : rc;
+    return rc == 0 && (!cur_done(c) || !is_collected(l)) ? TX_ECORRUPT : rc;
 }
 
 /* Checks that the snapshot belongs to this group, and that this program can read it. */

@@ -1,5 +1,6 @@
-/* ledger_table: stores the ledger's sessions, decisions, resources, nodes and keys. Internal to the ledger's
- * own files. The only protocol rules here are those that say when a decision or a session may be removed.
+/* ledger_table: stores the ledger's sessions, decisions, resources, nodes and keys, and answers the questions
+ * of ledger.h from them. This header is internal to the folder. The only protocol rules here are those that say
+ * when a decision or a session may be removed.
  *
  * Every table is walked in the order in which its items were added. That order depends only on the records,
  * not on hashes or addresses, and a snapshot keeps it, so it is the same on every node.
@@ -80,6 +81,8 @@ struct ledger {
 /* Empties the tables, but keeps group and next_session. */
 void ledger_clear(struct ledger *l);
 
+/* Sessions */
+
 struct session_entry *ledger_find_session(const struct ledger *l, uint64_t id);
 struct session_entry *ledger_find_open(const struct ledger *l, uint64_t nonce);
 /* Adds a copy of *s without acknowledgements. Its id must be new, and if it is open also its nonce. NULL: out
@@ -92,6 +95,8 @@ struct session_entry *ledger_get_session(struct ledger *l, const struct record *
 void ledger_end_session(struct ledger *l, struct session_entry *s, enum session_state state, uint64_t ended_ms);
 /* Removes the session and its records. */
 void ledger_remove_session(struct ledger *l, struct session_entry *s);
+
+/* Decisions */
 
 struct decision_entry *ledger_find_decision(const struct ledger *l, uint64_t session, uint64_t sequence);
 /* Adds a copy of *d, with its branches and strings, to session s. Sets the fields that follow from others:
@@ -110,6 +115,8 @@ struct decision_entry *ledger_replace_decision(struct ledger *l, struct decision
 void ledger_clear_heuristic(struct ledger *l, struct decision_entry *e);
 void ledger_remove_decision(struct ledger *l, struct decision_entry *e);
 
+/* Resources and nodes */
+
 struct resource_entry *ledger_find_resource(const struct ledger *l, const char *name);
 /* Adds the resource, or replaces all fields of an existing one. NULL: out of memory, nothing has changed. */
 struct resource_entry *ledger_put_resource(struct ledger *l, const struct ledger_resource *r);
@@ -121,6 +128,29 @@ struct node_entry *ledger_find_node(const struct ledger *l, uint64_t id);
 /* Adds the node, or replaces the address of an existing one. NULL: out of memory, nothing has changed. */
 struct node_entry *ledger_put_node(struct ledger *l, const struct ledger_node *n);
 void ledger_remove_node(struct ledger *l, struct node_entry *n);
+
+/* What a missing record means */
+
+bool ledger_never_opened(const struct ledger *l, uint64_t session);
+/* Returns the session; NULL if its outcomes are no longer known because it is gone or its retention time is
+ * over. */
+struct session_entry *ledger_known_session(const struct ledger *l, uint64_t id);
+/* Returns whether a restore from a backup may have lost the transaction's decision. That cannot be the case if
+ * its client had acknowledged it before the backup. */
+bool ledger_is_lost(const struct ledger *l, uint64_t session, uint64_t sequence);
+/* Returns whether the transaction was staged when the backup was made. Then its decision, if there was one,
+ * is in the lost log. */
+bool ledger_staged_lost(const struct ledger *l, const struct decision_entry *e);
+
+/* These say whether a record or a session can be removed without changing any answer (docs/architecture.md,
+ * "A decision is a write-once register in the log"). */
+bool ledger_decision_may_go(const struct decision_entry *e);
+bool ledger_session_may_go(const struct session_entry *s);
+/* Removes those of the session's records that are no longer needed, and then possibly the session. Call it
+ * after a change of the session's state. */
+void ledger_collect_session(struct ledger *l, struct session_entry *s);
+
+/* Keys (ledger_keys.c) */
 
 struct known_key *ledger_find_key(const struct ledger *l, const uint8_t key[KEY_SIZE]);
 /* Adds a copy of the key, which must be new. NULL: out of memory, nothing has changed. */
@@ -136,16 +166,7 @@ int ledger_revoke_key(struct ledger *l, uint64_t index, const struct record *r);
  * list of resources that would become too long stays as it is. */
 void ledger_grant_key(struct ledger *l, uint64_t index, const struct record *r);
 
-bool ledger_never_opened(const struct ledger *l, uint64_t session);
-/* Returns the session; NULL if its outcomes are no longer known because it is gone or its retention time is
- * over. */
-struct session_entry *ledger_known_session(const struct ledger *l, uint64_t id);
-/* Returns whether a restore from a backup may have lost the transaction's decision. That cannot be the case if
- * its client had acknowledged it before the backup. */
-bool ledger_is_lost(const struct ledger *l, uint64_t session, uint64_t sequence);
-/* Returns whether the transaction was staged when the backup was made. Then its decision, if there was one,
- * is in the lost log. */
-bool ledger_staged_lost(const struct ledger *l, const struct decision_entry *e);
+/* Locks (ledger_locks.c) */
 
 /* These two apply RECORD_LOCK and RECORD_BREAK_LOCK. */
 int ledger_apply_lock(struct ledger *l, uint64_t index, const struct record *r, struct ledger_result *result);
@@ -157,6 +178,8 @@ void ledger_collect_locks(struct ledger *l, const struct record *r);
 /* Returns false if a transaction or handle has ended and is still in the lock table. */
 bool ledger_locks_collected(const struct ledger *l);
 
+/* Decisions and restores (ledger_decide.c, ledger_adopt.c, ledger_snapshot.c) */
+
 /* Applies RECORD_DECIDE. */
 int ledger_decide(struct ledger *l, uint64_t index, const struct record *r, struct ledger_result *result);
 
@@ -164,16 +187,5 @@ int ledger_decide(struct ledger *l, uint64_t index, const struct record *r, stru
 int ledger_adopt(struct ledger *l, const void *data, size_t len, uint64_t at_ms);
 /* Returns whether ledger_snapshot_rewind() has marked this valid snapshot. */
 bool ledger_snapshot_is_rewound(const uint8_t *snapshot);
-
-/* These say whether a record or a session can be removed without changing any answer (docs/architecture.md,
- * "A decision is a write-once register in the log"). */
-bool ledger_decision_may_go(const struct decision_entry *e);
-bool ledger_session_may_go(const struct session_entry *s);
-/* Removes those of the session's records that are no longer needed, and then possibly the session. Call it
- * after a change of the session's state. */
-void ledger_collect_session(struct ledger *l, struct session_entry *s);
-
-/* Lets agents use the evidence after a restore to a restore point. After TX_ENOMEM, only free the ledger. */
-int ledger_complete_evidence(struct ledger *l);
 
 #endif

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "coordinator/raft/replog_internal.h"
+#include "coordinator/raft/send.h"
 #include "coordinator/raft/step.h"
 #include "libtx/shared/util/log.h"
 
@@ -14,6 +15,7 @@ enum {
     TICK_MS = 50,
     SNAPSHOT_RESEND_MS = 200, /* resend after this time without an acknowledgement */
     GIVE_UP_MS = 10000,       /* abandon a stalled transfer; libraft restarts it when the node is back */
+    FILE_LIMIT = 1 << 30,     /* largest snapshot that a follower accepts, in bytes */
 };
 
 struct replog_snapshot_image {
@@ -22,6 +24,8 @@ struct replog_snapshot_image {
     uint8_t *data;
     size_t len;
 };
+
+/* The leader sends */
 
 static void release_snapshot_image(struct replog_snapshot_image *c)
 {
@@ -158,9 +162,7 @@ void install_snapshot_stop(struct replog *r)
         drop_sender(r, &r->ships.items[0]);
 }
 
-/* Receives the pieces of a snapshot that the leader sends (install_snapshot.h), one snapshot at a time. */
-
-enum { FILE_LIMIT = 1 << 30 };
+/* The follower receives */
 
 void snapshot_receiver_forget(struct replog *r)
 {
@@ -280,67 +282,6 @@ void snapshot_receiver_take(struct replog *r, const struct replog_message *m)
     receiver_acknowledge(r, m, a->file.len);
     if (a->file.len == p->total)
         receiver_complete(r, m);
-}
-
-/* Hands snapshots to the wal: this node's own, and those from the leader. */
-
-enum { TRAILING = 64 /* smallest number of entries to keep before a snapshot */ };
-
-/* Returns the first entry to keep after taking a snapshot at `index`. A group of several nodes keeps one
- * snapshot interval of log, so that a slow or restarted node can catch up without a snapshot. */
-static uint64_t keep_from(const struct replog *r, uint64_t index)
-{
-    uint64_t keep = index < TRAILING ? 1 : index - TRAILING + 1;
-    size_t bytes = 0;
-
-    if (r->raft.configuration.n > 1) {
-        for (uint64_t i = index; i >= r->log.first && bytes <= r->snapshot_bytes; i--) {
-            bytes += wal_format_entry_size(replog_log_at(&r->log, i)->len);
-            keep = i < keep ? i : keep;
-        }
-    }
-    return keep < r->log.first ? r->log.first : keep;
-}
-
-static int encode_config(struct replog *r, struct buf *out)
-{
-    struct raft_buffer b;
-    int rv = raft_configuration_encode(&r->raft.configuration_committed, &b);
-
-    if (rv != 0)
-        return TX_ENOMEM;
-    buf_put_bytes(out, b.base, b.len);
-    raft_free(b.base);
-    return out->failed ? TX_ENOMEM : 0;
-}
-
-void replog_snapshot_if_due(struct replog *r)
-{
-    struct snapshot s;
-    struct tx_error e;
-
-    if (r->bytes_since_snapshot < r->snapshot_bytes || r->applied == r->snapshot_index)
-        return;
-    if (r->snapshotting || r->installing || r->fatal || r->closing)
-        return;
-    /* A majority may have stored an entry that is not on this node's disk yet. A snapshot is valid only if the
-     * log on disk reaches its index, and if it covers its own configuration entry. So wait for both. */
-    if (r->applied > r->raft.last_stored || r->applied < r->raft.configuration_committed_index)
-        return;
-    snapshot_init(&s);
-    s.index = r->applied;
-    s.term = replog_log_at(&r->log, r->applied)->term;
-    s.config_index = r->raft.configuration_committed_index;
-    r->cb.snapshot(r->cb.ctx, &s.data);
-    if (s.data.failed || encode_config(r, &s.config) != 0) {
-        err_set(&e, TX_ENOMEM, "no memory for a snapshot");
-        replog_die(r, &e);
-    } else {
-        r->snapshot_keep = keep_from(r, s.index);
-        r->snapshotting = wal_snapshot(r->wal, &s, r->snapshot_keep);
-        r->bytes_since_snapshot = 0;
-    }
-    snapshot_release(&s);
 }
 
 void replog_snapshot_install(struct replog *r, const struct raft_update *u)

@@ -17,8 +17,6 @@
 #include "coordinator/wal/snapshot.h"
 
 struct replog;
-
-struct replog;
 struct replog_snapshot_image; /* a snapshot's file in memory, shared by all transfers that send it */
 
 struct snapshot_sender {
@@ -37,6 +35,8 @@ struct replog_ships {
     uv_timer_t timer;
 };
 
+/* The leader sends */
+
 /* Starts sending the newest snapshot to node `to`, unless a transfer to it is running. */
 void install_snapshot_send(struct replog *r, uint64_t to, const char *address);
 void install_snapshot_acked(struct replog *r, const struct replog_message *m);
@@ -46,19 +46,14 @@ void install_snapshot_read(void *ctx, uint64_t index, uint8_t *data, size_t len)
 /* Stops all transfers, at the end of a term or when the log closes. */
 void install_snapshot_stop(struct replog *r);
 
-/* Receives the pieces of a snapshot that the leader sends (install_snapshot.h), one snapshot at a
- * time. When the file is complete, libraft gets it as one RAFT_INSTALL_SNAPSHOT message. Internal to replog. */
+/* The follower receives one snapshot at a time. When the file is complete, libraft gets it as one
+ * RAFT_INSTALL_SNAPSHOT message. */
 
 /* Stores a piece, and acknowledges how much of the file has arrived. */
 void snapshot_receiver_take(struct replog *r, const struct replog_message *m);
 /* Discards the snapshot that is being received. */
 void snapshot_receiver_forget(struct replog *r);
 
-/* Hands snapshots to the wal: this node's own, and those from the leader. Internal to replog.
- */
-
-/* Takes a snapshot if the log has grown enough since the last one. */
-void replog_snapshot_if_due(struct replog *r);
 /* Replaces state and log by the snapshot in r->arrival. libraft has already dropped its own log. */
 void replog_snapshot_install(struct replog *r, const struct raft_update *u);
 

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "coordinator/raft/send.h"
 #include "coordinator/raft/step.h"
 #include "libtx/shared/util/log.h"
 
@@ -85,7 +86,7 @@ static int propose_configuration(struct replog *r, int role, enum replog_members
     return replog_core_submit(r, RAFT_CHANGE, b.base, b.len);
 }
 
-static void propose_or_finish(struct replog *r, int role, enum replog_membership_stage stage)
+static void propose_or_end(struct replog *r, int role, enum replog_membership_stage stage)
 {
     int rv = propose_configuration(r, role, stage);
 
@@ -120,7 +121,7 @@ static void withdraw(struct replog *r, int rc, const char *why)
 {
     r->change.rc = rc;
     r->change.why = why;
-    propose_or_finish(r, NOT_A_MEMBER, MEMBERSHIP_WITHDRAWING);
+    propose_or_end(r, NOT_A_MEMBER, MEMBERSHIP_WITHDRAWING);
 }
 
 void replog_membership_committed(struct replog *r, uint64_t index)
@@ -134,7 +135,7 @@ void replog_membership_committed(struct replog *r, uint64_t index)
             catch_up(r);
         break;
     case MEMBERSHIP_CLEARING:
-        propose_or_finish(r, RAFT_SPARE, MEMBERSHIP_JOINING);
+        propose_or_end(r, RAFT_SPARE, MEMBERSHIP_JOINING);
         break;
     case MEMBERSHIP_PROMOTING:
     case MEMBERSHIP_MOVING:
@@ -145,7 +146,7 @@ void replog_membership_committed(struct replog *r, uint64_t index)
         if (r->change.id == r->change.leaving)
             end_change(r, TX_OK, NULL);
         else
-            propose_or_finish(r, RAFT_VOTER, MEMBERSHIP_PROMOTING);
+            propose_or_end(r, RAFT_VOTER, MEMBERSHIP_PROMOTING);
         break;
     case MEMBERSHIP_WITHDRAWING:
         end_change(r, r->change.rc, r->change.why);
@@ -240,13 +241,13 @@ static bool remaining_have_quorum(struct replog *r)
     return answer > voters / 2;
 }
 
-static void settle_probing(struct replog *r)
+static void advance_probing(struct replog *r)
 {
     static const char nobody_answers[] =
         "no majority of the remaining nodes answers; nothing was changed: bring one back first";
 
     if (remaining_have_quorum(r))
-        propose_or_finish(r, NOT_A_MEMBER, MEMBERSHIP_REMOVING);
+        propose_or_end(r, NOT_A_MEMBER, MEMBERSHIP_REMOVING);
     else if (uv_now(r->loop) - r->change.heard_ms <= CHANGE_ANSWER_MS)
         return;
     else if (r->change.id == r->change.leaving)
@@ -263,14 +264,14 @@ static void begin_again_or_withdraw(struct replog *r)
                  "empty its data directory, start it, and add it again");
     } else if (r->change.emptied) {
         r->change.emptied = false;
-        propose_or_finish(r, NOT_A_MEMBER, MEMBERSHIP_CLEARING);
+        propose_or_end(r, NOT_A_MEMBER, MEMBERSHIP_CLEARING);
     } else {
         withdraw(r, TX_ETIMEOUT,
                  "the new node did not catch up; it is not a member. Check that it runs, and read its log");
     }
 }
 
-static void settle_catch_up(struct replog *r)
+static void advance_catch_up(struct replog *r)
 {
     uint64_t silence = (uint64_t)r->election_ms * SILENCE_ELECTIONS;
     int status;
@@ -280,7 +281,7 @@ static void settle_catch_up(struct replog *r)
     if (status == RAFT_CATCH_UP_FINISHED && r->change.leaving != 0)
         probe_remaining(r);
     else if (status == RAFT_CATCH_UP_FINISHED)
-        propose_or_finish(r, RAFT_VOTER, MEMBERSHIP_PROMOTING);
+        propose_or_end(r, RAFT_VOTER, MEMBERSHIP_PROMOTING);
     else if (status == RAFT_CATCH_UP_ABORTED)
         begin_again_or_withdraw(r);
     if (status == RAFT_CATCH_UP_FINISHED || status == RAFT_CATCH_UP_ABORTED)
@@ -293,7 +294,7 @@ static void settle_catch_up(struct replog *r)
 
 /* Starts the transfer only once the target node has the whole log. libraft asks the target to take over only
  * once, at its next acknowledgement, and a node that lacks an entry ignores that request. */
-static void settle_syncing(struct replog *r)
+static void advance_syncing(struct replog *r)
 {
     struct raft_event event = {.type = RAFT_TRANSFER, .transfer = {.server_id = r->change.id}};
     raft_index match = 0;
@@ -309,7 +310,7 @@ static void settle_syncing(struct replog *r)
 }
 
 /* Ends the transfer when another node leads, or when this one keeps the leadership. */
-static void settle_transfer(struct replog *r)
+static void advance_transfer(struct replog *r)
 {
     const char *address;
     raft_id leader;
@@ -357,7 +358,7 @@ static void update_address(struct replog *r, struct replog_address *p)
     end_change(r, TX_EREFUSED, raft_strerror(rv));
 }
 
-static void settle_moves(struct replog *r)
+static void advance_moves(struct replog *r)
 {
     uint64_t now = uv_now(r->loop);
 
@@ -374,13 +375,13 @@ void replog_membership_advance(struct replog *r)
     if (r->fatal)
         return;
     if (r->change.stage == MEMBERSHIP_NONE && r->role == REPLOG_LEADER && !r->closing)
-        settle_moves(r);
+        advance_moves(r);
     if (r->change.stage == MEMBERSHIP_NONE)
         return;
     if (r->change.stage == MEMBERSHIP_SYNCING)
-        settle_syncing(r);
+        advance_syncing(r);
     else if (r->change.stage == MEMBERSHIP_TRANSFERRING)
-        settle_transfer(r);
+        advance_transfer(r);
     else if (r->leading_term != r->change.term && r->change.stage == MEMBERSHIP_PROBING &&
              r->change.id == r->change.leaving)
         end_change(r, TX_ENOTLEADER, "this node does not lead any more; nothing was changed");
@@ -388,9 +389,9 @@ void replog_membership_advance(struct replog *r)
         end_change(r, TX_EUNKNOWN,
                    "this node does not lead any more; check the members with txadmin node list");
     else if (r->change.stage == MEMBERSHIP_PROBING)
-        settle_probing(r);
+        advance_probing(r);
     else if (r->change.stage == MEMBERSHIP_CATCHING_UP)
-        settle_catch_up(r);
+        advance_catch_up(r);
 }
 
 void replog_membership_abandon(struct replog *r)
@@ -471,9 +472,9 @@ void replog_add(struct replog *r, const struct replog_newcomer *n, replog_member
     snprintf(r->change.address, sizeof r->change.address, "%s", n->address);
     set_leaving(r, replog_find_server(r, n->replaces));
     if (replog_find_server(r, n->id) != NULL)
-        propose_or_finish(r, NOT_A_MEMBER, MEMBERSHIP_CLEARING);
+        propose_or_end(r, NOT_A_MEMBER, MEMBERSHIP_CLEARING);
     else
-        propose_or_finish(r, RAFT_SPARE, MEMBERSHIP_JOINING);
+        propose_or_end(r, RAFT_SPARE, MEMBERSHIP_JOINING);
 }
 
 /* Returns why the member cannot be removed, or NULL if it can.
@@ -510,7 +511,7 @@ void replog_remove(struct replog *r, uint64_t id, replog_membership_cb done, voi
     if (server->role == RAFT_VOTER)
         probe_remaining(r);
     else
-        propose_or_finish(r, NOT_A_MEMBER, MEMBERSHIP_REMOVING);
+        propose_or_end(r, NOT_A_MEMBER, MEMBERSHIP_REMOVING);
 }
 
 /* Returns the voter with the longest log; libraft would choose any. */

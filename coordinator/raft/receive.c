@@ -1,4 +1,4 @@
-/* receive: checks the messages of other nodes, and passes them on. See replog_receive() in replog.h. */
+/* receive: see receive.h. */
 #include "coordinator/raft/receive.h"
 
 #include <inttypes.h>
@@ -6,13 +6,17 @@
 #include "coordinator/raft/install_snapshot.h"
 #include "coordinator/raft/membership.h"
 #include "coordinator/raft/replog.h"
+#include "coordinator/raft/send.h"
 #include "coordinator/raft/step.h"
 #include "libtx/shared/util/log.h"
 
-/* Decides which messages a node acts on. */
+enum {
+    /* A node refuses to create a group for this long after it was addressed as a voter. */
+    CLAIM_MS = 10000,
+    UNKNOWN_SENDER = 0, /* node ids start at 1 */
+};
 
-/* A node refuses to create a group for this long after it was addressed as a voter. */
-enum { CLAIM_MS = 10000 };
+/* Nodes without data, and nodes of another log */
 
 static void die_emptied(struct replog *r, const struct replog_message *m)
 {
@@ -83,7 +87,7 @@ static void report_foreign_log(const struct replog *r, const struct replog_messa
 }
 
 /* Handles a message that belongs to another log: reports it, and notifies the sender. */
-static void replog_admit_foreign(struct replog *r, const struct replog_message *m)
+static void refuse_foreign(struct replog *r, const struct replog_message *m)
 {
     struct replog_message answer = {.type = REPLOG_MESSAGE_UNKNOWN_KEY, .to = m->from};
 
@@ -95,21 +99,22 @@ static void replog_admit_foreign(struct replog *r, const struct replog_message *
         replog_send(r, &answer, m->address);
 }
 
-bool replog_admit_same_log(const struct replog *r, const struct replog_message *m)
+/* Always true if this node has no log yet. */
+static bool is_same_log(const struct replog *r, const struct replog_message *m)
 {
     return r->identity.group == 0 || (m->group == r->identity.group && m->log == r->identity.log);
 }
 
-bool replog_admit(struct replog *r, const struct replog_message *m)
+/* Returns whether this node may act on a message of its own log. A node without data may join the sender's
+ * group here, or stop with a fatal error. */
+static bool admit(struct replog *r, const struct replog_message *m)
 {
     bool empty = r->guest && raft_last_index(&r->raft) == 0 && !r->installing;
 
     return r->identity.group == 0 || empty ? admit_to_empty(r, m) : true;
 }
 
-/* @MAIN PART */
-
-enum { UNKNOWN_SENDER = 0 /* node ids start at 1 */ };
+/* Messages that libraft cannot handle */
 
 /* Returns false if this node itself leads in `term`: a term has only one leader. */
 static bool from_possible_leader(const struct replog *r, uint64_t term)
@@ -166,6 +171,8 @@ static bool is_possible(struct replog *r, const struct replog_message *m)
     }
 }
 
+/* Passing messages on */
+
 /* Passes the entries [from, to) of a message to libraft, as a message of their own. */
 static void step_entries(struct replog *r, const struct raft_message *whole, unsigned from, unsigned to)
 {
@@ -185,8 +192,8 @@ static void step_entries(struct replog *r, const struct raft_message *whole, uns
         if (batch == NULL)
             return;
     }
-    /* `batch` is a dummy allocation. If libraft accepts the entries, replog_core frees it and copies their data
-     * out of the message. Otherwise libraft frees it. */
+    /* `batch` is a dummy allocation. If libraft accepts the entries, handle_entries() frees it and copies their
+     * data out of the message. Otherwise libraft frees it. */
     for (unsigned i = 0; i < a->n_entries; i++)
         a->entries[i].batch = batch;
     r->receiving = true;
@@ -315,8 +322,8 @@ static void dispatch(struct replog *r, struct replog_message *m)
 
 static bool receive_decoded(struct replog *r, struct replog_message *m)
 {
-    if (!replog_admit_same_log(r, m)) {
-        replog_admit_foreign(r, m);
+    if (!is_same_log(r, m)) {
+        refuse_foreign(r, m);
         return false;
     }
     if (m->to != r->raft.id || m->from == r->raft.id) {
@@ -325,7 +332,7 @@ static bool receive_decoded(struct replog *r, struct replog_message *m)
                      m->address, m->to);
         return false;
     }
-    if (m->type != REPLOG_MESSAGE_UNKNOWN_KEY && is_possible(r, m) && replog_admit(r, m)) {
+    if (m->type != REPLOG_MESSAGE_UNKNOWN_KEY && is_possible(r, m) && admit(r, m)) {
         replog_membership_heard(r, m->from, m->address);
         dispatch(r, m);
     } else if (is_from_emptied(r, m)) {

@@ -1,5 +1,5 @@
-/* receive: decides which messages a node acts on. It lets a node without data join a group, and detects a
- * member that has lost its data. Internal to replog.
+/* receive: checks the messages of other nodes and passes them on (replog_receive()). It lets a node without
+ * data join a group, and detects a member that has lost its data. Internal to replog.
  *
  * If a voter forgets its acknowledged entries and its vote, a majority no longer protects committed entries. So
  * a group begins with one node, and any other node starts without entries, group and vote. It learns the group
@@ -12,9 +12,6 @@
 #ifndef ASSENT_RAFT_RECEIVE_H
 #define ASSENT_RAFT_RECEIVE_H
 
-#include <stdbool.h>
-
-#include "coordinator/raft/message.h"
 #include "libtx/shared/util/err.h"
 
 struct replog;
@@ -22,11 +19,5 @@ struct replog;
 /* Checks whether a node without data may create a group. Returns TX_EREFUSED if another node counts it as a
  * member. */
 int replog_admit_bootstrap(const struct replog *r, struct tx_error *e);
-
-/* Returns whether the message belongs to this node's log. Always true if this node has no log yet. */
-bool replog_admit_same_log(const struct replog *r, const struct replog_message *m);
-/* Returns whether this node may act on the message. Call it only after replog_admit_same_log(). A node without
- * data may join the sender's group here, or stop with a fatal error. */
-bool replog_admit(struct replog *r, const struct replog_message *m);
 
 #endif

@@ -4,8 +4,8 @@
  * The leader proposes entries, the wal (wal.h) writes them to disk, and libraft's raft_step() decides what is
  * committed. A group of one node takes the same path as a group of five.
  *
- * Events come from the program (replog.c), from other nodes (receive.c) and from the disk
- * (step.c). step.c passes them to libraft, and carries out its updates with the parts in base/.
+ * Events come from the program (replog.c), from other nodes (receive.c) and from the disk. step.c passes them
+ * to libraft, and carries out its updates.
  */
 #ifndef ASSENT_RAFT_REPLOG_H
 #define ASSENT_RAFT_REPLOG_H
@@ -17,8 +17,6 @@
 
 #include "libtx/shared/util/buf.h"
 #include "libtx/shared/util/err.h"
-
-/* The types that the replicated log (replog.h) and its user pass to each other. */
 
 struct replog;
 

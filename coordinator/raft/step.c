@@ -8,89 +8,8 @@
 
 #include "coordinator/raft/install_snapshot.h"
 #include "coordinator/raft/membership.h"
+#include "coordinator/raft/send.h"
 #include "libtx/shared/util/log.h"
-
-/* Sends messages to other nodes. */
-
-enum { MESSAGE_BYTES = 512 << 10 /* size limit for the entries of a message; a single entry may exceed it */ };
-
-void replog_send(struct replog *r, struct replog_message *m, const char *address)
-{
-    const struct raft_server *server = replog_find_server(r, m->to);
-    struct buf b;
-
-    m->group = r->identity.group;
-    m->log = r->identity.log;
-    m->from = r->raft.id;
-    m->address = r->raft.address;
-    m->to_voter = server != NULL && server->role == RAFT_VOTER;
-    buf_init(&b);
-    replog_message_encode(&b, m);
-    /* If memory runs out, the message counts as lost. */
-    if (!b.failed && r->cb.send != NULL)
-        r->cb.send(r->cb.ctx, m->to, address, b.data, b.len);
-    buf_release(&b);
-}
-
-/* Points a->entries at the log entries that follow a->prev_log_index: at most `n`, and no more than fit into a
- * message. */
-static void fill_entries(struct replog *r, struct raft_append_entries *a, unsigned n)
-{
-    size_t bytes = 0;
-
-    a->n_entries = 0;
-    while (a->n_entries < n) {
-        const struct replog_entry *e = replog_log_at(&r->log, a->prev_log_index + 1 + a->n_entries);
-
-        bytes += e->len;
-        if (a->n_entries > 0 && bytes > MESSAGE_BYTES)
-            break;
-        a->entries[a->n_entries++] = (struct raft_entry){
-            .term = e->term, .type = (enum raft_entry_type)e->type, .buf = {e->data, e->len}};
-    }
-}
-
-/* Returns a pointer to the index of the last entry sent to a node. If two node ids map to the same slot, the
- * latest one takes it over. */
-static uint64_t *end_of_sent(struct replog *r, uint64_t id)
-{
-    struct replog_sent *s = &r->sent[id % REPLOG_MESSAGE_NODES];
-
-    if (s->id != id)
-        *s = (struct replog_sent){.id = id};
-    return &s->end;
-}
-
-/* Sends entries, in several messages if they do not fit into one. But it sends only the first message if the
- * entries do not continue those sent before. libraft is then still searching for the end of the follower's log,
- * and would resend all later messages after each answer. */
-void replog_send_entries(struct replog *r, struct replog_message *m, const char *address)
-{
-    struct raft_append_entries *a = &m->raft.append_entries;
-    unsigned left = a->n_entries, room = left < REPLOG_MESSAGE_ENTRIES ? left : REPLOG_MESSAGE_ENTRIES;
-    uint64_t *end = end_of_sent(r, m->to);
-    bool goes_on = a->prev_log_index == *end;
-
-    a->entries = NULL;
-    if (left > 0) {
-        a->entries = calloc(room, sizeof *a->entries);
-        if (a->entries == NULL)
-            return;
-    }
-    do {
-        fill_entries(r, a, left < room ? left : room);
-        replog_send(r, m, address);
-        left -= a->n_entries;
-        if (a->n_entries > 0) {
-            a->prev_log_term = a->entries[a->n_entries - 1].term;
-            a->prev_log_index += a->n_entries;
-        }
-    } while (left > 0 && goes_on);
-    *end = a->prev_log_index;
-    free(a->entries);
-}
-
-/* @MAIN PART */
 
 enum {
     /* Limits on the unacknowledged data sent to a node, in bytes and in entries. The bytes must fit into the
@@ -99,6 +18,7 @@ enum {
     WINDOW_MIN = 8,
     WINDOW_MAX = 4096,
     NOOP_BYTES = 8,
+    TRAILING = 64, /* smallest number of entries to keep before a snapshot */
 };
 
 /* Callbacks to the program */
@@ -203,6 +123,66 @@ static void handle_state(struct replog *r, const struct raft_update *u)
         begin_leading(r, u);
 }
 
+/* This node's own snapshots */
+
+/* Returns the first entry to keep after taking a snapshot at `index`. A group of several nodes keeps one
+ * snapshot interval of log, so that a slow or restarted node can catch up without a snapshot. */
+static uint64_t keep_from(const struct replog *r, uint64_t index)
+{
+    uint64_t keep = index < TRAILING ? 1 : index - TRAILING + 1;
+    size_t bytes = 0;
+
+    if (r->raft.configuration.n > 1) {
+        for (uint64_t i = index; i >= r->log.first && bytes <= r->snapshot_bytes; i--) {
+            bytes += wal_format_entry_size(replog_log_at(&r->log, i)->len);
+            keep = i < keep ? i : keep;
+        }
+    }
+    return keep < r->log.first ? r->log.first : keep;
+}
+
+static int encode_config(struct replog *r, struct buf *out)
+{
+    struct raft_buffer b;
+    int rv = raft_configuration_encode(&r->raft.configuration_committed, &b);
+
+    if (rv != 0)
+        return TX_ENOMEM;
+    buf_put_bytes(out, b.base, b.len);
+    raft_free(b.base);
+    return out->failed ? TX_ENOMEM : 0;
+}
+
+/* Takes a snapshot if the log has grown enough since the last one. */
+static void snapshot_if_due(struct replog *r)
+{
+    struct snapshot s;
+    struct tx_error e;
+
+    if (r->bytes_since_snapshot < r->snapshot_bytes || r->applied == r->snapshot_index)
+        return;
+    if (r->snapshotting || r->installing || r->fatal || r->closing)
+        return;
+    /* A majority may have stored an entry that is not on this node's disk yet. A snapshot is valid only if the
+     * log on disk reaches its index, and if it covers its own configuration entry. So wait for both. */
+    if (r->applied > r->raft.last_stored || r->applied < r->raft.configuration_committed_index)
+        return;
+    snapshot_init(&s);
+    s.index = r->applied;
+    s.term = replog_log_at(&r->log, r->applied)->term;
+    s.config_index = r->raft.configuration_committed_index;
+    r->cb.snapshot(r->cb.ctx, &s.data);
+    if (s.data.failed || encode_config(r, &s.config) != 0) {
+        err_set(&e, TX_ENOMEM, "no memory for a snapshot");
+        replog_die(r, &e);
+    } else {
+        r->snapshot_keep = keep_from(r, s.index);
+        r->snapshotting = wal_snapshot(r->wal, &s, r->snapshot_keep);
+        r->bytes_since_snapshot = 0;
+    }
+    snapshot_release(&s);
+}
+
 /* Applying */
 
 static void apply_config(struct replog *r, uint64_t index, const struct replog_entry *entry)
@@ -262,7 +242,7 @@ static void apply_committed(struct replog *r)
     while (r->applied < r->commit && !r->fatal)
         apply_one(r, r->applied + 1);
     r->applying = false;
-    replog_snapshot_if_due(r);
+    snapshot_if_due(r);
 }
 
 /* Steps */
@@ -495,7 +475,7 @@ static void arm_timer(struct replog *r)
         uv_timer_start(&r->timer, on_raft_timeout, due > now ? due - now : 1, 0);
 }
 
-/* Reports to libraft what is on the disk: at the start, and whenever the wal has stored more. */
+/* Events from the disk: at the start, and whenever the wal has stored more */
 
 /* Describes the recovered snapshot and log for libraft's first event. */
 static int fill_start(struct replog *r, struct raft_event *event, struct raft_snapshot_metadata *m)
@@ -613,7 +593,7 @@ void replog_disk_persisted(void *ctx, uint64_t index)
         replog_core_step(r, &event);
 }
 
-/* The wal has stored the snapshot. Now libraft and replog_log can drop the entries that it contains. */
+/* The wal has stored the snapshot. Now libraft and the log cache can drop the entries that it contains. */
 void replog_disk_snapshotted(void *ctx, struct snapshot *s)
 {
     struct raft_event event = {.type = RAFT_SNAPSHOT};

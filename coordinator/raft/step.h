@@ -28,9 +28,6 @@ void replog_advance(struct replog *r);
  * from malloc(). Returns what replog_core_step() returns. */
 int replog_core_submit(struct replog *r, enum raft_entry_type type, void *data, size_t len);
 
-/* Reports to libraft what is on the disk: at the start, and whenever the wal has stored more.
- * Internal to replog. */
-
 /* Starts libraft with the recovered snapshot and log, once the node has a group. */
 void replog_disk_start(struct replog *r);
 
@@ -39,12 +36,5 @@ void replog_disk_persisted(void *ctx, uint64_t index);
 void replog_disk_snapshotted(void *ctx, struct snapshot *s);
 void replog_disk_installed(void *ctx, uint64_t index);
 void replog_disk_failed(void *ctx, const struct tx_error *e);
-
-/* Sends messages to other nodes. Internal to replog. */
-
-/* Sends a message. Fills in group, log, sender, and whether the receiver is a voter. */
-void replog_send(struct replog *r, struct replog_message *m, const char *address);
-/* Sends libraft's RAFT_APPEND_ENTRIES message, after filling in its entries from the log. */
-void replog_send_entries(struct replog *r, struct replog_message *m, const char *address);
 
 #endif

@@ -24,16 +24,65 @@
 #include <string.h>
 
 #include "libtx/shared/net/keys.h"
+#include "libtx/shared/util/buf.h"
 #include "libtx/shared/util/log.h"
 
-/* The table of the other nodes, with the connection and the queue of each. */
-
 enum {
+    PEER_MESSAGE_LIMIT = 2 << 20, /* bytes; replog's messages stay below 1 MiB */
+    /* After a network partition, TCP may wait up to two minutes before it retransmits. So while a node is
+     * silent, its connection is replaced at this interval. */
+    PEER_SILENCE_MS = 1000,
+    PEER_REFUSAL_MS = 5000, /* how long the reason for a refusal is remembered */
     PEER_BUFFER = 16 << 20, /* bytes that may wait for one node; replog has at most a quarter of it in flight */
     PEER_RETRY_MS = 1,
     PEER_STALE_MS = 500,          /* older queued messages are dropped, because the node is probably down */
     PEER_REQUEST = 1,             /* all messages use this request id, since none is answered */
     PEER_RECONNECT_GAP_MS = 2000, /* minimum time between reconnects to a node that cannot hear this one */
+    PEER_OLDEST = 3,              /* version of the previous release */
+    PEER_NEWEST = 4,
+    PEER_READS_AT_3 = 4, /* newest log record version that a node of protocol version 3 can read */
+    PEER_KIND_RAFT = 1,
+    PEER_KIND_GREETING = 2,
+    PEER_KIND_NOTE = 3,
+    PEER_KEEPALIVE_MS = 50, /* interval at which pending handshakes are continued */
+    PEER_BATCH = 256,       /* messages received in one loop turn */
+};
+
+struct peer_message;
+
+struct peer_node {
+    uint64_t id; /* 0: this entry is free */
+    uint64_t heard_ms, dialled_ms;
+    struct channel channel;            /* closed while there is no connection */
+    uv_poll_t *poll;                   /* watches `channel`; NULL: no connection */
+    struct peer_message *first, *last; /* messages that wait until the channel takes them; NULL: none */
+    size_t waiting;                    /* total bytes of the queued messages */
+    uint8_t newest; /* newest version that the node speaks; 0: not heard since the last new connection */
+    bool has_key;
+    uint8_t key[KEY_SIZE]; /* the key of the node's last message */
+    char address[ADDRESS_LIMIT + 1];
+};
+
+/* Why a node was refused. Kept apart from struct peer_node, which is cleared when the node is no longer a
+ * member. */
+struct peer_refusal {
+    uint64_t id, seen_ms;
+    char why[TEXT_LIMIT + 1];
+    uint64_t unread_ms, unread_since_ms; /* times of the last and first message in an unsupported version */
+};
+
+struct peers {
+    struct peer_options options;
+    uv_loop_t *loop;
+    uv_poll_t poll;
+    uv_timer_t retry; /* runs while messages wait */
+    uv_timer_t keep;
+    int handles;             /* libuv handles that are not closed yet */
+    struct channel listener; /* closed if this node runs alone */
+    struct peer_node nodes[PEER_NODES];
+    struct peer_refusal refusals[PEER_NODES]; /* indexed by node id modulo the size */
+    struct buf out;
+    struct peer_traffic traffic;
 };
 
 struct peer_message {
@@ -43,7 +92,7 @@ struct peer_message {
     uint8_t data[];
 };
 
-/* Nodes */
+/* The table of the other nodes, and their connections */
 
 /* Returns the node's entry; NULL: none. */
 static struct peer_node *peer_node_find(struct peers *p, uint64_t id)
@@ -206,7 +255,7 @@ static void peer_node_reconnect(struct peers *p, uint64_t id)
         peer_node_close(n);
 }
 
-/* Sending */
+/* Queues */
 
 /* Sends without queueing. This often fails during a burst, because the channel accepts a message only when the
  * previous one is in the kernel's buffer. */
@@ -287,19 +336,6 @@ static void peer_node_send(struct peers *p, uint64_t to, const char *address)
     if (n->poll != NULL && (n->first != NULL || !send_now(p, n, p->out.data, p->out.len)))
         queue_add(p, n);
 }
-
-/* @MAIN PART */
-
-enum {
-    PEER_OLDEST = 3, /* version of the previous release */
-    PEER_NEWEST = 4,
-    PEER_READS_AT_3 = 4, /* newest log record version that a node of protocol version 3 can read */
-    PEER_KIND_RAFT = 1,
-    PEER_KIND_GREETING = 2,
-    PEER_KIND_NOTE = 3,
-    PEER_KEEPALIVE_MS = 50, /* interval at which pending handshakes are continued */
-    PEER_BATCH = 256,       /* messages received in one loop turn */
-};
 
 /* Sending */
 

@@ -23,7 +23,6 @@
 
 #include "libtx/shared/net/channel.h"
 #include "libtx/shared/protocol/protocol.h"
-#include "libtx/shared/util/buf.h"
 #include "libtx/shared/util/err.h"
 
 enum { PEER_NODES = 16 /* size of the table of other nodes */ };
@@ -71,6 +70,9 @@ void peers_close(struct peers *p);
 void peer_send(struct peers *p, uint64_t to, const char *address, const void *data, size_t len);
 /* Like peer_send(), for a message that the receiver passes to its `noted` callback instead of Raft. */
 void peer_note(struct peers *p, uint64_t to, const char *address, const void *data, size_t len);
+/* Like peer_send(), for a greeting. */
+void peer_greet(struct peers *p, uint64_t to, const char *address, const struct peer_greeting *greeting);
+
 /* Closes the connections to all nodes that are not in this list, and forgets their addresses. */
 void peers_keep(struct peers *p, const uint64_t *ids, size_t n);
 /* Returns why the node was unreachable in the last few seconds: a failed handshake, or no common protocol
@@ -85,53 +87,4 @@ struct peer_traffic {
     uint64_t sent_messages, received_messages, sent, received;
 };
 struct peer_traffic peers_traffic(const struct peers *p);
-void peer_greet(struct peers *p, uint64_t to, const char *address, const struct peer_greeting *greeting);
-
-/* The table of the other nodes, with the connection and the queue of each. Internal to peer. */
-
-enum {
-    PEER_MESSAGE_LIMIT = 2 << 20, /* bytes; replog's messages stay below 1 MiB */
-    /* After a network partition, TCP may wait up to two minutes before it retransmits. So while a node is
-     * silent, its connection is replaced at this interval. */
-    PEER_SILENCE_MS = 1000,
-    PEER_REFUSAL_MS = 5000, /* how long the reason for a refusal is remembered */
-};
-
-struct peer_message;
-
-struct peer_node {
-    uint64_t id; /* 0: this entry is free */
-    uint64_t heard_ms, dialled_ms;
-    struct channel channel;            /* closed while there is no connection */
-    uv_poll_t *poll;                   /* watches `channel`; NULL: no connection */
-    struct peer_message *first, *last; /* messages that wait until the channel takes them; NULL: none */
-    size_t waiting;                    /* total bytes of the queued messages */
-    uint8_t newest; /* newest version that the node speaks; 0: not heard since the last new connection */
-    bool has_key;
-    uint8_t key[KEY_SIZE]; /* the key of the node's last message */
-    char address[ADDRESS_LIMIT + 1];
-};
-
-/* Why a node was refused. Kept apart from struct peer_node, which is cleared when the node is no longer a
- * member. */
-struct peer_refusal {
-    uint64_t id, seen_ms;
-    char why[TEXT_LIMIT + 1];
-    uint64_t unread_ms, unread_since_ms; /* times of the last and first message in an unsupported version */
-};
-
-struct peers {
-    struct peer_options options;
-    uv_loop_t *loop;
-    uv_poll_t poll;
-    uv_timer_t retry; /* runs while messages wait */
-    uv_timer_t keep;
-    int handles;             /* libuv handles that are not closed yet */
-    struct channel listener; /* closed if this node runs alone */
-    struct peer_node nodes[PEER_NODES];
-    struct peer_refusal refusals[PEER_NODES]; /* indexed by node id modulo the size */
-    struct buf out;
-    struct peer_traffic traffic;
-};
-
 #endif

@@ -13,8 +13,6 @@
 
 #include "libtx/shared/util/log.h"
 
-/* Reads a segment file during recovery. */
-
 enum {
     READ_AHEAD = 256 << 10,
     /* wal_image_has_frames() searches this many bytes exhaustively, and only samples the rest. This exceeds the
@@ -23,6 +21,8 @@ enum {
     SAMPLE = 128 << 10,
     SAMPLE_EVERY = 8 << 20,
 };
+
+/* Reading one segment file */
 
 void wal_image_close(struct wal_image *i)
 {
@@ -104,7 +104,7 @@ int wal_image_has_frames(struct wal_image *i, uint64_t offset, bool *has, struct
     return rc;
 }
 
-/* @MAIN PART */
+/* Recovery */
 
 struct wal_recovery {
     const struct wal_dir *d;
@@ -273,18 +273,19 @@ static int open_next(struct wal_recovery *r, uint64_t sequence)
     return rc;
 }
 
-static int add_part(struct wal_log *log, uint64_t sequence, uint64_t size, struct tx_error *e)
+static int add_segment(struct wal_log *log, uint64_t sequence, uint64_t size, struct tx_error *e)
 {
-    struct wal_part *grown;
+    struct wal_log_segment *grown;
 
     if (log->n == log->cap) {
         log->cap = log->cap == 0 ? 16 : log->cap * 2;
-        grown = realloc(log->parts, log->cap * sizeof *grown);
+        grown = realloc(log->segments, log->cap * sizeof *grown);
         if (grown == NULL)
             return err_set(e, TX_ENOMEM, "out of memory");
-        log->parts = grown;
+        log->segments = grown;
     }
-    log->parts[log->n++] = (struct wal_part){.sequence = sequence, .last_index = log->last_index, .size = size};
+    log->segments[log->n++] =
+        (struct wal_log_segment){.sequence = sequence, .last_index = log->last_index, .size = size};
     return 0;
 }
 
@@ -303,7 +304,7 @@ static int read_segments(struct wal_recovery *r)
         if (rc == 0 && !r->meta->sealed && s + 2 >= r->meta->last_segment)
             rc = write_again(r, kind);
         if (rc == 0)
-            rc = add_part(r->log, s, r->image.header.size, r->e);
+            rc = add_segment(r->log, s, r->image.header.size, r->e);
         if (rc != 0)
             return rc;
         if (kind == WAL_FRAME_END)
@@ -371,18 +372,20 @@ int wal_recover(const struct wal_dir *d, const struct wal_meta *meta, wal_recove
     return rc;
 }
 
+/* The recovered log */
+
 void wal_log_release(struct wal_log *log)
 {
     wal_segment_close(&log->current);
     wal_segment_close(&log->next);
-    free(log->parts);
-    log->parts = NULL;
+    free(log->segments);
+    log->segments = NULL;
     log->n = log->cap = 0;
 }
 
 int wal_log_advance(struct wal_log *log, struct wal_segment *s, struct tx_error *e)
 {
-    int rc = add_part(log, s->sequence, s->size, e);
+    int rc = add_segment(log, s->sequence, s->size, e);
 
     if (rc != 0)
         return rc;

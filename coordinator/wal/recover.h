@@ -18,13 +18,13 @@
 #include "coordinator/wal/segments.h"
 
 /* A segment that is part of the log. last_index is the log's last index at the end of this segment. */
-struct wal_part {
+struct wal_log_segment {
     uint64_t sequence, last_index, size;
 };
 
 /* The log as it is on disk. */
 struct wal_log {
-    struct wal_part *parts; /* in ascending order; the last one describes `current` */
+    struct wal_log_segment *segments; /* in ascending order; the last one describes `current` */
     size_t n, cap;
     struct wal_segment current; /* new frames go here, at `offset` */
     uint64_t offset;
@@ -51,8 +51,8 @@ void wal_log_release(struct wal_log *log);
  * return TX_ENOMEM. */
 int wal_log_advance(struct wal_log *log, struct wal_segment *s, struct tx_error *e);
 
-/* Reads a segment file during recovery. Only the necessary parts are read, so a large file with few
- * entries takes no longer than a small one. */
+/* A segment file that recovery reads. Only the necessary parts are read, so a large file with few entries takes
+ * no longer than a small one. */
 
 struct wal_image {
     const struct wal_dir *d;

@@ -138,7 +138,7 @@ int snapshot_publish_incoming(const struct wal_dir *d, uint64_t index, struct tx
 
 /* Handles incoming snapshots that a crash has left. If the metadata names one, it gets its final name; the
  * others are removed. */
-static int settle_incoming(const struct wal_dir *d, uint64_t needed, struct tx_error *e)
+static int recover_incoming(const struct wal_dir *d, uint64_t needed, struct tx_error *e)
 {
     char name[WAL_DIR_NAME_SIZE];
     uint64_t *numbers;
@@ -186,7 +186,7 @@ int snapshot_open(const struct wal_dir *d, uint64_t group, uint64_t needed, stru
     int rc;
 
     snapshot_init(s);
-    rc = settle_incoming(d, needed, e);
+    rc = recover_incoming(d, needed, e);
     if (rc == 0)
         rc = wal_dir_list(d, SNAPSHOT_PREFIX, &numbers, &n, e);
     if (rc != 0)

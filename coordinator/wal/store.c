@@ -109,7 +109,7 @@ static uint64_t count_bytes(const struct wal_store *s, const struct wal_log *log
     uint64_t bytes = ((log->next.fd >= 0) + s->spares.n) * s->segment_bytes;
 
     for (size_t i = 0; i < log->n; i++)
-        bytes += log->parts[i].size;
+        bytes += log->segments[i].size;
     return bytes;
 }
 

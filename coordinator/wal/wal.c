@@ -1,4 +1,4 @@
-/* wal: see wal.h. This file opens the log, appends to it, and closes it. wal.c has the snapshots. */
+/* wal: see wal.h, and wal_internal.h for the jobs. */
 #include "coordinator/wal/wal.h"
 
 #include <assert.h>
@@ -8,206 +8,15 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "coordinator/wal/wal_internal.h"
 #include "libtx/shared/util/crash_point.h"
 
-/* The log's snapshots. It stores one beside the log, replaces the log by one from the leader,
- * and reads the newest one. wal.h declares these functions, and wal.h says what may run at the same
- * time. */
-
-/* Storing a snapshot beside the log */
-
-static void snapshot_work(uv_work_t *req)
-{
-    struct wal *w = req->data;
-    struct snapshot_job *job = &w->snap;
-
-    job->rc = snapshot_write(&w->store.dir, w->store.identity.group, &job->snapshot, &job->error);
-    if (job->rc == 0)
-        job->rc = wal_store_drop(&w->store, job->snapshot.index, job->first, &job->error);
-    if (job->rc == 0)
-        job->rc = snapshot_remove_older(&w->store.dir, job->snapshot.index, &job->error);
-    if (job->rc == 0)
-        job->rc = wal_dir_sync(&w->store.dir, &job->error);
-}
-
-static void forget_parts(struct wal_log *log, uint64_t first)
-{
-    size_t gone = 0;
-
-    while (log->parts[gone].sequence < first)
-        gone++;
-    log->n -= gone;
-    memmove(log->parts, log->parts + gone, log->n * sizeof *log->parts);
-}
-
-static void snapshot_done(uv_work_t *req, int status)
-{
-    struct wal *w = req->data;
-    struct snapshot stored = w->snap.snapshot;
-
-    assert(status == 0);
-    /* Reset the job first, because the callback may start the next snapshot. */
-    snapshot_init(&w->snap.snapshot);
-    w->snap.running = false;
-    if (w->snap.rc != 0) {
-        err_wrap(&w->snap.error, w->snap.rc, "snapshot");
-        wal_fail(w, &w->snap.error);
-    } else {
-        forget_parts(&w->log, w->snap.first);
-        w->snapshot_index = stored.index;
-        w->callbacks.snapshotted(w->callbacks.ctx, &stored);
-    }
-    snapshot_release(&stored);
-    wal_work_ended(w);
-}
-
-bool wal_snapshot(struct wal *w, struct snapshot *s, uint64_t keep)
-{
-    size_t i = 0;
-
-    if (w->snap.running || w->install.wanted || w->install.running || w->failed || w->closing)
-        return false;
-    while (i + 1 < w->log.n && w->log.parts[i].last_index < keep)
-        i++;
-    w->snap.first = w->log.parts[i].sequence;
-    w->snap.snapshot = *s;
-    snapshot_init(s);
-    w->snap.running = true;
-    w->snap.req.data = w;
-    uv_queue_work(w->loop, &w->snap.req, snapshot_work, snapshot_done);
-    return true;
-}
-
-/* Replacing the log by a snapshot */
-
-/* The change of the metadata is the point of no return. If a crash comes before it, the old log is valid, and
- * the incoming file is a leftover. After it, the old segments are leftovers. */
-static void install_work(uv_work_t *req)
-{
-    struct wal *w = req->data;
-    struct install_job *job = &w->install;
-
-    job->rc = snapshot_write_incoming(&w->store.dir, job->index, &job->file, &job->error);
-    if (job->rc == 0)
-        job->rc = wal_store_replace(&w->store, job->index, &job->segment, &job->error);
-    if (job->rc == 0)
-        job->rc = snapshot_publish_incoming(&w->store.dir, job->index, &job->error);
-    if (job->rc == 0)
-        job->rc = snapshot_remove_older(&w->store.dir, job->index, &job->error);
-    if (job->rc == 0)
-        job->rc = wal_dir_sync(&w->store.dir, &job->error);
-}
-
-static int use_new_log(struct wal *w, struct tx_error *e)
-{
-    struct wal_log *log = &w->log;
-
-    wal_segment_close(&w->write.ended);
-    wal_segment_close(&log->current);
-    wal_segment_close(&log->next);
-    log->n = 0;
-    log->first_index = 0;
-    log->last_index = w->snapshot_index = w->install.index;
-    w->next_index = log->last_index + 1;
-    return wal_log_advance(log, &w->install.segment, e);
-}
-
-static void install_done(uv_work_t *req, int status)
-{
-    struct wal *w = req->data;
-    struct install_job *job = &w->install;
-
-    assert(status == 0);
-    job->running = false;
-    buf_release(&job->file);
-    if (job->rc == 0)
-        job->rc = use_new_log(w, &job->error);
-    if (job->rc != 0) {
-        wal_segment_close(&job->segment);
-        err_wrap(&job->error, job->rc, "snapshot from the leader");
-        wal_fail(w, &job->error);
-    } else {
-        w->callbacks.installed(w->callbacks.ctx, job->index);
-    }
-    wal_work_ended(w);
-}
-
-/* Starts a pending wal_install() if no conflicting job is running. */
-static void wal_install_when_idle(struct wal *w)
-{
-    struct install_job *job = &w->install;
-
-    if (!job->wanted || w->write.running || w->ready.running || w->snap.running || w->failed || w->closing)
-        return;
-    job->wanted = false;
-    job->running = true;
-    job->segment.fd = -1;
-    job->req.data = w;
-    uv_queue_work(w->loop, &job->req, install_work, install_done);
-}
-
-void wal_install(struct wal *w, uint64_t index, struct buf *file)
-{
-    struct install_job *job = &w->install;
-
-    assert(!job->wanted && !job->running);
-    w->head = w->n = 0;
-    if (w->write.running && w->write.valid_last >= w->write.first_index)
-        w->write.valid_last = w->write.first_index - 1;
-    job->index = index;
-    job->file = *file;
-    buf_init(file);
-    job->wanted = true;
-    wal_install_when_idle(w);
-}
-
-/* Reading a snapshot */
-
-static void read_work(uv_work_t *req)
-{
-    struct wal *w = req->data;
-    struct read_job *job = &w->read;
-
-    job->rc = snapshot_read(&w->store.dir, job->index, &job->data, &job->len, &job->error);
-}
-
-static void read_done(uv_work_t *req, int status)
-{
-    struct wal *w = req->data;
-    struct read_job *job = &w->read;
-
-    assert(status == 0);
-    job->running = false;
-    if (job->rc != 0)
-        wal_fail(w, &job->error);
-    else if (!w->closing)
-        w->callbacks.read(w->callbacks.ctx, job->index, job->data, job->len);
-    else
-        free(job->data);
-    job->data = NULL;
-    wal_work_ended(w);
-}
-
-bool wal_read_snapshot(struct wal *w)
-{
-    struct read_job *job = &w->read;
-
-    if (job->running || w->snapshot_index == 0 || w->failed || w->closing)
-        return false;
-    job->running = true;
-    job->index = w->snapshot_index;
-    job->data = NULL;
-    job->req.data = w;
-    uv_queue_work(w->loop, &job->req, read_work, read_done);
-    return true;
-}
-
-/* @MAIN PART */
-
 static void start_write(struct wal *w);
-static void maybe_finish_close(struct wal *w);
+static void wal_install_when_idle(struct wal *w);
+static void close_if_idle(struct wal *w);
 
-void wal_fail(struct wal *w, const struct tx_error *e)
+/* Reports the first error and marks the log as failed. Later errors are ignored. */
+static void wal_fail(struct wal *w, const struct tx_error *e)
 {
     if (w->failed)
         return;
@@ -215,10 +24,11 @@ void wal_fail(struct wal *w, const struct tx_error *e)
     w->callbacks.failed(w->callbacks.ctx, e);
 }
 
-void wal_work_ended(struct wal *w)
+/* Continues a pending installation or close. Every job calls this when it ends. */
+static void job_ended(struct wal *w)
 {
     wal_install_when_idle(w);
-    maybe_finish_close(w);
+    close_if_idle(w);
 }
 
 int wal_set_vote(struct wal *w, uint64_t term, uint64_t vote, struct tx_error *e)
@@ -232,41 +42,42 @@ int wal_set_vote(struct wal *w, uint64_t term, uint64_t vote, struct tx_error *e
 
 /* Preallocating the next segment */
 
-static void ready_work(uv_work_t *req)
+static void preallocate_work(uv_work_t *req)
 {
     struct wal *w = req->data;
 
-    w->ready.rc = wal_store_make(&w->store, w->ready.segment.sequence, &w->ready.segment, &w->ready.error);
+    w->preallocate.rc = wal_store_make(&w->store, w->preallocate.segment.sequence, &w->preallocate.segment,
+                                       &w->preallocate.error);
 }
 
-static void ready_done(uv_work_t *req, int status)
+static void preallocate_done(uv_work_t *req, int status)
 {
     struct wal *w = req->data;
 
     assert(status == 0);
-    w->ready.running = false;
-    if (w->ready.rc != 0) {
-        err_wrap(&w->ready.error, w->ready.rc, "prepare a log file");
-        wal_fail(w, &w->ready.error);
+    w->preallocate.running = false;
+    if (w->preallocate.rc != 0) {
+        err_wrap(&w->preallocate.error, w->preallocate.rc, "prepare a log file");
+        wal_fail(w, &w->preallocate.error);
     } else {
-        w->log.next = w->ready.segment;
+        w->log.next = w->preallocate.segment;
         start_write(w);
     }
-    wal_work_ended(w);
+    job_ended(w);
 }
 
 /* Starts to preallocate the next segment, but not while the previous one lacks its end frame. Recovery refuses
  * a log in which two segments follow one that has no end frame. */
-static void start_ready(struct wal *w)
+static void start_preallocate(struct wal *w)
 {
-    if (w->ready.running || w->write.ended.fd >= 0 || w->log.next.fd >= 0 || w->failed || w->closing)
+    if (w->preallocate.running || w->write.ended.fd >= 0 || w->log.next.fd >= 0 || w->failed || w->closing)
         return;
     if (w->install.wanted || w->install.running)
         return;
-    w->ready.running = true;
-    w->ready.req.data = w;
-    w->ready.segment.sequence = w->log.current.sequence + 1;
-    uv_queue_work(w->loop, &w->ready.req, ready_work, ready_done);
+    w->preallocate.running = true;
+    w->preallocate.req.data = w;
+    w->preallocate.segment.sequence = w->log.current.sequence + 1;
+    uv_queue_work(w->loop, &w->preallocate.req, preallocate_work, preallocate_done);
 }
 
 /* Writing */
@@ -357,7 +168,7 @@ static void complete_write(struct wal *w)
     w->log.last_index = job->first_index + job->n - 1;
     if (w->log.first_index == 0)
         w->log.first_index = job->first_index;
-    w->log.parts[w->log.n - 1].last_index = w->log.last_index;
+    w->log.segments[w->log.n - 1].last_index = w->log.last_index;
     w->average_write_ns =
         w->average_write_ns == 0 ? job->took_ns : (7 * w->average_write_ns + job->took_ns) / 8;
     w->forced_writes += job->forced;
@@ -380,9 +191,9 @@ static void write_done(uv_work_t *req, int status)
         start_write(w);
         if (!w->failed)
             w->callbacks.persisted(w->callbacks.ctx, valid);
-        start_ready(w);
+        start_preallocate(w);
     }
-    wal_work_ended(w);
+    job_ended(w);
 }
 
 static void write_in_loop(uv_idle_t *in_loop)
@@ -425,7 +236,7 @@ static size_t count_fitting(const struct wal *w)
 }
 
 /* Switches to the next segment. Returns false if it is not preallocated yet, or if memory ran out. */
-static bool advance(struct wal *w)
+static bool switch_segment(struct wal *w)
 {
     struct wal_segment ended = w->log.current;
     uint64_t offset = w->log.offset;
@@ -477,8 +288,8 @@ static void start_write(struct wal *w)
         return;
     n = count_fitting(w);
     if (n == 0) {
-        if (!advance(w)) {
-            start_ready(w);
+        if (!switch_segment(w)) {
+            start_preallocate(w);
             return;
         }
         n = count_fitting(w);
@@ -576,6 +387,195 @@ void wal_get_counters(const struct wal *w, struct wal_counters *out)
     out->forced_writes = w->forced_writes;
     out->forced_ns = w->forced_ns;
     out->disk_bytes = w->store.disk_bytes;
+}
+
+/* Storing a snapshot beside the log */
+
+static void snapshot_work(uv_work_t *req)
+{
+    struct wal *w = req->data;
+    struct snapshot_job *job = &w->snap;
+
+    job->rc = snapshot_write(&w->store.dir, w->store.identity.group, &job->snapshot, &job->error);
+    if (job->rc == 0)
+        job->rc = wal_store_drop(&w->store, job->snapshot.index, job->first, &job->error);
+    if (job->rc == 0)
+        job->rc = snapshot_remove_older(&w->store.dir, job->snapshot.index, &job->error);
+    if (job->rc == 0)
+        job->rc = wal_dir_sync(&w->store.dir, &job->error);
+}
+
+static void forget_segments(struct wal_log *log, uint64_t first)
+{
+    size_t gone = 0;
+
+    while (log->segments[gone].sequence < first)
+        gone++;
+    log->n -= gone;
+    memmove(log->segments, log->segments + gone, log->n * sizeof *log->segments);
+}
+
+static void snapshot_done(uv_work_t *req, int status)
+{
+    struct wal *w = req->data;
+    struct snapshot stored = w->snap.snapshot;
+
+    assert(status == 0);
+    /* Reset the job first, because the callback may start the next snapshot. */
+    snapshot_init(&w->snap.snapshot);
+    w->snap.running = false;
+    if (w->snap.rc != 0) {
+        err_wrap(&w->snap.error, w->snap.rc, "snapshot");
+        wal_fail(w, &w->snap.error);
+    } else {
+        forget_segments(&w->log, w->snap.first);
+        w->snapshot_index = stored.index;
+        w->callbacks.snapshotted(w->callbacks.ctx, &stored);
+    }
+    snapshot_release(&stored);
+    job_ended(w);
+}
+
+bool wal_snapshot(struct wal *w, struct snapshot *s, uint64_t keep)
+{
+    size_t i = 0;
+
+    if (w->snap.running || w->install.wanted || w->install.running || w->failed || w->closing)
+        return false;
+    while (i + 1 < w->log.n && w->log.segments[i].last_index < keep)
+        i++;
+    w->snap.first = w->log.segments[i].sequence;
+    w->snap.snapshot = *s;
+    snapshot_init(s);
+    w->snap.running = true;
+    w->snap.req.data = w;
+    uv_queue_work(w->loop, &w->snap.req, snapshot_work, snapshot_done);
+    return true;
+}
+
+/* Replacing the log by a snapshot */
+
+/* The change of the metadata is the point of no return. If a crash comes before it, the old log is valid, and
+ * the incoming file is a leftover. After it, the old segments are leftovers. */
+static void install_work(uv_work_t *req)
+{
+    struct wal *w = req->data;
+    struct install_job *job = &w->install;
+
+    job->rc = snapshot_write_incoming(&w->store.dir, job->index, &job->file, &job->error);
+    if (job->rc == 0)
+        job->rc = wal_store_replace(&w->store, job->index, &job->segment, &job->error);
+    if (job->rc == 0)
+        job->rc = snapshot_publish_incoming(&w->store.dir, job->index, &job->error);
+    if (job->rc == 0)
+        job->rc = snapshot_remove_older(&w->store.dir, job->index, &job->error);
+    if (job->rc == 0)
+        job->rc = wal_dir_sync(&w->store.dir, &job->error);
+}
+
+static int use_new_log(struct wal *w, struct tx_error *e)
+{
+    struct wal_log *log = &w->log;
+
+    wal_segment_close(&w->write.ended);
+    wal_segment_close(&log->current);
+    wal_segment_close(&log->next);
+    log->n = 0;
+    log->first_index = 0;
+    log->last_index = w->snapshot_index = w->install.index;
+    w->next_index = log->last_index + 1;
+    return wal_log_advance(log, &w->install.segment, e);
+}
+
+static void install_done(uv_work_t *req, int status)
+{
+    struct wal *w = req->data;
+    struct install_job *job = &w->install;
+
+    assert(status == 0);
+    job->running = false;
+    buf_release(&job->file);
+    if (job->rc == 0)
+        job->rc = use_new_log(w, &job->error);
+    if (job->rc != 0) {
+        wal_segment_close(&job->segment);
+        err_wrap(&job->error, job->rc, "snapshot from the leader");
+        wal_fail(w, &job->error);
+    } else {
+        w->callbacks.installed(w->callbacks.ctx, job->index);
+    }
+    job_ended(w);
+}
+
+/* Starts a pending wal_install() if no conflicting job is running. */
+static void wal_install_when_idle(struct wal *w)
+{
+    struct install_job *job = &w->install;
+
+    if (!job->wanted || w->write.running || w->preallocate.running || w->snap.running || w->failed ||
+        w->closing)
+        return;
+    job->wanted = false;
+    job->running = true;
+    job->segment.fd = -1;
+    job->req.data = w;
+    uv_queue_work(w->loop, &job->req, install_work, install_done);
+}
+
+void wal_install(struct wal *w, uint64_t index, struct buf *file)
+{
+    struct install_job *job = &w->install;
+
+    assert(!job->wanted && !job->running);
+    w->head = w->n = 0;
+    if (w->write.running && w->write.valid_last >= w->write.first_index)
+        w->write.valid_last = w->write.first_index - 1;
+    job->index = index;
+    job->file = *file;
+    buf_init(file);
+    job->wanted = true;
+    wal_install_when_idle(w);
+}
+
+/* Reading a snapshot */
+
+static void read_work(uv_work_t *req)
+{
+    struct wal *w = req->data;
+    struct read_job *job = &w->read;
+
+    job->rc = snapshot_read(&w->store.dir, job->index, &job->data, &job->len, &job->error);
+}
+
+static void read_done(uv_work_t *req, int status)
+{
+    struct wal *w = req->data;
+    struct read_job *job = &w->read;
+
+    assert(status == 0);
+    job->running = false;
+    if (job->rc != 0)
+        wal_fail(w, &job->error);
+    else if (!w->closing)
+        w->callbacks.read(w->callbacks.ctx, job->index, job->data, job->len);
+    else
+        free(job->data);
+    job->data = NULL;
+    job_ended(w);
+}
+
+bool wal_read_snapshot(struct wal *w)
+{
+    struct read_job *job = &w->read;
+
+    if (job->running || w->snapshot_index == 0 || w->failed || w->closing)
+        return false;
+    job->running = true;
+    job->index = w->snapshot_index;
+    job->data = NULL;
+    job->req.data = w;
+    uv_queue_work(w->loop, &job->req, read_work, read_done);
+    return true;
 }
 
 /* Opening and closing */
@@ -679,7 +679,7 @@ int wal_open(struct wal **out, uv_loop_t *loop, const struct wal_options *option
     return 0;
 }
 
-static void finish_close(struct wal *w)
+static void complete_close(struct wal *w)
 {
     void (*closed)(void *) = w->closed;
     void *arg = w->closed_arg;
@@ -690,14 +690,14 @@ static void finish_close(struct wal *w)
 
 static void on_in_loop_closed(uv_handle_t *in_loop)
 {
-    finish_close(in_loop->data);
+    complete_close(in_loop->data);
 }
 
-static void maybe_finish_close(struct wal *w)
+static void close_if_idle(struct wal *w)
 {
     struct tx_error e;
 
-    if (!w->closing || w->gone || w->write.running || w->ready.running || w->snap.running)
+    if (!w->closing || w->gone || w->write.running || w->preallocate.running || w->snap.running)
         return;
     if (w->install.running || w->read.running)
         return;
@@ -707,7 +707,7 @@ static void maybe_finish_close(struct wal *w)
     if (w->in_loop.data != NULL)
         uv_close((uv_handle_t *)&w->in_loop, on_in_loop_closed);
     else
-        finish_close(w);
+        complete_close(w);
 }
 
 void wal_close(struct wal *w, void (*closed)(void *arg), void *arg)
@@ -715,5 +715,5 @@ void wal_close(struct wal *w, void (*closed)(void *arg), void *arg)
     w->closing = true;
     w->closed = closed;
     w->closed_arg = arg;
-    maybe_finish_close(w);
+    close_if_idle(w);
 }

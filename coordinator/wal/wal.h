@@ -23,7 +23,6 @@
 #include "coordinator/wal/format.h"
 #include "coordinator/wal/meta.h"
 #include "coordinator/wal/snapshot.h"
-#include "coordinator/wal/store.h"
 #include "libtx/shared/util/err.h"
 
 struct wal;
@@ -117,101 +116,5 @@ void wal_get_counters(const struct wal *w, struct wal_counters *out);
  * entries whose write has not begun are dropped. `closed` may be called before this function returns; it is the
  * last callback. */
 void wal_close(struct wal *w, void (*closed)(void *arg), void *arg);
-
-/* The state that wal.c and wal.c share.
- *
- * Five kinds of jobs run in the thread pool, at most one of each kind at a time: writing entries, preallocating
- * the next segment, storing a snapshot and removing what it makes obsolete, installing the leader's snapshot,
- * and reading a snapshot. The write owns the current segment while it runs. An installation waits for all other
- * jobs except reading, and none of those starts meanwhile. The jobs share the metadata file and the spare
- * files, which the store's lock protects. Everything else belongs to the event loop's thread. */
-
-struct write_job {
-    uv_work_t req;
-    bool running;
-    struct wal_segment ended; /* a full segment whose end frame must be written first; fd -1: none */
-    uint64_t ended_offset;
-    struct wal_segment segment;
-    uint64_t offset, first_index;
-    /* The last index of this write that is still valid. It goes down if entries are replaced meanwhile. */
-    uint64_t valid_last;
-    struct wal_entry *entries;
-    size_t n, cap;
-    uint8_t *frame; /* the encoded frame; the next write reuses the buffer */
-    size_t frame_cap, frame_size;
-    unsigned forced;  /* number of syncs */
-    uint64_t took_ns; /* duration of the write and its sync */
-    int rc;
-    struct tx_error error;
-};
-
-struct preallocate_job {
-    uv_work_t req;
-    bool running;
-    struct wal_segment segment;
-    int rc;
-    struct tx_error error;
-};
-
-struct snapshot_job {
-    uv_work_t req;
-    bool running;
-    struct snapshot snapshot;
-    uint64_t first; /* the first segment that is still needed after the snapshot */
-    int rc;
-    struct tx_error error;
-};
-
-struct install_job {
-    uv_work_t req;
-    bool wanted, running; /* `wanted` is set while the installation waits for other jobs to end */
-    uint64_t index;
-    struct buf file;
-    struct wal_segment segment;
-    int rc;
-    struct tx_error error;
-};
-
-struct read_job {
-    uv_work_t req;
-    bool running;
-    uint64_t index;
-    uint8_t *data;
-    size_t len;
-    int rc;
-    struct tx_error error;
-};
-
-struct wal {
-    uv_loop_t *loop;
-    struct wal_callbacks callbacks;
-    struct wal_store store;
-
-    struct wal_log log;
-    struct wal_entry *queue; /* entries that are appended and not in flight: [head, n) */
-    size_t head, n, cap;
-    uint64_t next_index; /* the index of queue[head] */
-    uint64_t forced_writes, forced_ns;
-    uint64_t node_id;
-    uint64_t snapshot_index; /* the newest snapshot that is durable */
-
-    struct write_job write;
-    uv_idle_t in_loop; /* runs a write on the event loop instead of in the thread pool */
-    /* average_write_ns is the moving average of the write time, or 0 if unknown. While it is at most
-     * in_loop_ns, writes run on the event loop. */
-    uint64_t average_write_ns, in_loop_ns;
-    struct preallocate_job ready;
-    struct snapshot_job snap;
-    struct install_job install;
-    struct read_job read;
-    bool failed, closing, gone;
-    void (*closed)(void *arg);
-    void *closed_arg;
-};
-
-/* Reports the first error and marks the log as failed. Later errors are ignored. */
-void wal_fail(struct wal *w, const struct tx_error *e);
-/* Continues a pending installation or close. Every job calls this when it ends. */
-void wal_work_ended(struct wal *w);
 
 #endif

@@ -5,7 +5,7 @@
 #include <fcntl.h>
 #include <sys/syscall.h>
 
-#include "coordinator/wal/wal.h"
+#include "coordinator/wal/wal_internal.h"
 #include "tests/unit/countdown.h"
 
 static struct kit k;
@@ -224,7 +224,7 @@ static void snapshot_keeps_the_segment_with_the_entry_to_keep(void **state)
     begin(0);
     append(30);
     run_all();
-    last = k.w->log.parts[0].last_index;
+    last = k.w->log.segments[0].last_index;
     for (uint64_t beyond = 0; beyond <= 1; beyond++) {
         x.directory_syncs = 0;
         assert_true(start_snapshot(last + beyond));
