@@ -254,7 +254,7 @@ static void point_end(struct point *p)
 static void point_paused(struct point *p)
 {
     if (p->step == POINT_CHECK) {
-        p->index = p->leader->holds.applied_index;
+        p->index = p->leader->pauses.applied_index;
         ledger_snapshot(leader_ledger(p->leader), &p->ledger);
     }
     point_ask_all(p, p->step == POINT_CHECK ? POINT_CREATE : POINT_EXPORT);

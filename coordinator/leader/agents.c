@@ -7,19 +7,12 @@
 
 #include "coordinator/auth/authorize.h"
 #include "coordinator/leader/leader_internal.h"
+#include "coordinator/leader/nodes.h"
 #include "coordinator/leader/open_branches.h"
 #include "coordinator/leader/resources.h"
 #include "coordinator/leader/tasks.h"
 #include "coordinator/leader/trust.h"
 #include "libtx/shared/util/crash_point.h"
-
-/* See agents.h.
- *
- * A restarted agent must get its name back at once, so a new process (instance) takes over the name. If an
- * earlier instance sends a PULL after that, there was no restart: both are running. They would take the name
- * from each other forever, and each would get half of the other's work. So the leader refuses the older one as
- * long as the newer one is alive.
- */
 
 enum {
     /* After a restart, late messages of the old process may arrive for this long. They do not count as a
@@ -27,7 +20,21 @@ enum {
     NAME_CLASH_LATE_MS = 2000,
     /* A name clash counts as over when the older agent has been silent for this long. */
     NAME_CLASH_HEARD_MS = 60000,
+    /* The most denials that the leader records. Further ones are reported only to the agent. */
+    DENIAL_LIMIT = 256,
+    DENIAL_LIST = 120, /* bytes for resources' names in a message */
+    /* Limit of messages to one agent in one turn of the event loop. */
+    ANSWERS_PER_TURN = 16,
+    KEEPALIVE_MS = 1000, /* a waiting PULL is answered after this time even without tasks */
 };
+
+/* Two agents under one name.
+ *
+ * A restarted agent must get its name back at once, so a new process (instance) takes over the name. If an
+ * earlier instance sends a PULL after that, there was no restart: both are running. They would take the name
+ * from each other forever, and each would get half of the other's tasks. So the leader refuses the older one as
+ * long as the newer one is alive.
+ */
 
 static bool name_clash_is_earlier(const struct name_clash *n, uint64_t instance)
 {
@@ -96,13 +103,8 @@ bool leader_take_name_clash(struct leader *ld, struct leader_name_clash *out)
     return false;
 }
 
-/* Resources that agents offer although their keys do not permit it. */
-
-enum {
-    /* The most denials that the leader records. Further ones are reported only to the agent. */
-    DENIAL_LIMIT = 256,
-    DENIAL_LIST = 120, /* bytes for resources' names in a message */
-};
+/* Denials: resources that agents offer although their keys do not permit it. Such an agent still serves its
+ * other resources. Operators see the denials, and the audit gets them through leader_take_denial(). */
 
 static void denial_free(struct leader *ld, struct denied_resource *n)
 {
@@ -246,7 +248,7 @@ static void denials_take(struct leader *ld, const struct caller *caller, const s
         if (denials_check(ld, caller, m->name, m->reports[i].resource))
             denied = m->reports[i].resource;
     }
-    /* This answer does not end the PULL: work for the agent's other resources follows in later answers. */
+    /* This answer does not end the PULL: tasks for the agent's other resources follow in later answers. */
     if (denied != NULL)
         denials_reply(ld, caller, from, m->name, denied);
 }
@@ -269,13 +271,7 @@ bool leader_take_denial(struct leader *ld, struct leader_denial *out)
     return false;
 }
 
-/* @MAIN PART */
-
-enum {
-    /* Limit of messages to one agent in one turn of the event loop. */
-    WORK_MESSAGES = 16,
-    KEEPALIVE_MS = 1000, /* a waiting PULL is answered after this time even without work */
-};
+/* Answers to PULLs */
 
 static void agent_free(struct leader *ld, struct known_agent *a)
 {
@@ -354,12 +350,12 @@ static void answer_pull(struct leader *ld, struct known_agent *a, size_t n)
     pass_crash_points(ld->out.items, n);
 }
 
-/* Sends as many messages as the agent's work fills, up to a limit. The rest waits for the next turn. */
-static void send_work(struct leader *ld, struct known_agent *a)
+/* Sends as many messages as the agent's tasks fill, up to a limit. The others wait for the next turn. */
+static void send_tasks(struct leader *ld, struct known_agent *a)
 {
     size_t n = REPORT_LIMIT;
 
-    for (int i = 0; i < WORK_MESSAGES && n == REPORT_LIMIT && a->parked; i++) {
+    for (int i = 0; i < ANSWERS_PER_TURN && n == REPORT_LIMIT && a->parked; i++) {
         n = tasks_take(ld, a, ld->out.items);
         if (n > 0 || !a->introduced || definitions_due(a) || keys_due(ld, a))
             answer_pull(ld, a, n);
@@ -377,7 +373,7 @@ void agents_flush(struct leader *ld)
     HASH_ITER(hh, ld->agents, a, next)
     {
         if (a->parked)
-            send_work(ld, a);
+            send_tasks(ld, a);
     }
 }
 
@@ -429,7 +425,7 @@ void agents_tick(struct leader *ld)
 {
     struct known_agent *a, *next;
 
-    ld->tasks_dirty = true; /* an agent may be gone, and its work goes to the next one */
+    ld->tasks_dirty = true; /* an agent may be gone, and its tasks go to the next one */
     HASH_ITER(hh, ld->agents, a, next)
     {
         if (a->parked && ld->now >= a->due_ms)
@@ -437,7 +433,7 @@ void agents_tick(struct leader *ld)
     }
 }
 
-/* PULL */
+/* Receiving a PULL */
 
 /* Returns whether there is room for another agent. If necessary, drops one that is gone. */
 static bool agents_make_room(struct leader *ld)

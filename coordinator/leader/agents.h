@@ -1,7 +1,7 @@
 /* agents: which agents are alive, and the answers to their PULLs.
  *
- * A PULL is the request that an agent keeps open to get work. The leader answers it every time there is work,
- * until the agent's next PULL replaces it, so work never waits for a PULL. */
+ * A PULL is the request that an agent keeps open to get tasks. The leader answers it every time there are
+ * tasks, until the agent's next PULL replaces it, so a task never waits for a PULL. */
 #ifndef ASSENT_LEADER_AGENTS_H
 #define ASSENT_LEADER_AGENTS_H
 
@@ -11,7 +11,7 @@
  * answering it with an error. */
 struct known_agent *agents_heard(struct leader *ld, const struct caller *caller, const struct reply_to *from,
                                  const struct wire_pull *m);
-/* Keeps the PULL open for work. Call it after its reports were handled. */
+/* Keeps the PULL open for tasks. Call it after its reports were handled. */
 void agents_wait(struct leader *ld, struct known_agent *a, const struct reply_to *from,
                  const struct wire_pull *m);
 
@@ -19,24 +19,18 @@ void agents_wait(struct leader *ld, struct known_agent *a, const struct reply_to
 void agents_keys_changed(struct leader *ld);
 /* Agents with keys of this name may now serve more resources. Asks them to list their resources again. */
 void agents_granted(struct leader *ld, const char *key_name);
-/* Removes the agent with this key; its work goes to the next agent. Also sends the changed keys to the
+/* Removes the agent with this key; its tasks go to the next agent. Also sends the changed keys to the
  * others. */
 void agents_revoked(struct leader *ld, const uint8_t key[KEY_SIZE]);
 /* Counts every agent as heard from just now. */
 void agents_refresh(struct leader *ld);
 void agents_tick(struct leader *ld);
-/* Answers the open PULLs of agents that have work. */
+/* Answers the open PULLs of agents that have tasks. */
 void agents_flush(struct leader *ld);
 void agents_clear(struct leader *ld, bool notify);
 
-/* Detects two running agents that use one name. */
-
 /* Returns whether two agents were heard under this name recently. */
 bool name_clash_exists(const struct leader *ld, const struct known_agent *a);
-
-/* Resources that agents offer although their keys do not permit it. Such an agent still serves its
- * other resources. Operators are shown the refused ones, and the audit gets them through
- * leader_take_denial(). */
 
 /* A resource that an agent offers without permission. */
 struct denied_resource {

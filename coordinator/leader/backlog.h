@@ -1,6 +1,6 @@
 /* backlog: finds the transactions that a snapshot must wait for: those that are staged, and those that are
- * committed and have an unfinished branch in one of its resources.
- */
+ * committed and have an unfinished branch in one of its resources. The simulator intercepts backlog_find(), so
+ * it must not be in its caller's file. */
 #ifndef ASSENT_LEADER_BACKLOG_H
 #define ASSENT_LEADER_BACKLOG_H
 

@@ -1,15 +1,16 @@
-/* commit_pause: the leader briefly holds back COMMIT decisions and staged records, so that the caller (the
- * holder) can mark the same moment in several databases, with snapshots or restore points. Votes, aborts and
- * the finishing of decided branches go on. docs/architecture.md explains why that is correct.
+/* commit_pause: the leader briefly delays COMMIT decisions and staged records, so that the caller can take
+ * snapshots or make restore points of the same moment in several databases. Votes, aborts and the finishing of
+ * decided branches go on. docs/architecture.md explains why that is correct.
  *
- *   commit_pause_begin() ─▶ PAUSE_READY ─▶ the holder marks every database ─▶ commit_pause_release() ─▶
- * PAUSE_CONFIRMED
+ *   commit_pause_begin() ─▶ PAUSE_READY ─▶ the caller visits every database
+ *     ─▶ commit_pause_release() ─▶ PAUSE_CONFIRMED
  *
- * PAUSE_FAILED can come in place of either event, or between them. The marks are known to be consistent only
- * after PAUSE_CONFIRMED.
+ * PAUSE_FAILED can come in place of either event, or between them. The snapshots or restore points are known to
+ * be consistent only after PAUSE_CONFIRMED.
  *
- * Holds that can begin at the same time share one pause. Others wait for the next. After a pause that has
- * delayed a commit, the next one waits for at least as long as that pause lasted.
+ * Each call of commit_pause_begin() makes an attempt. Attempts that can begin at the same time share one pause.
+ * Others wait for the next. After a pause that has delayed a commit, the next one waits for at least as long as
+ * that pause lasted.
  */
 #ifndef ASSENT_LEADER_COMMIT_PAUSE_H
 #define ASSENT_LEADER_COMMIT_PAUSE_H
@@ -18,10 +19,10 @@
 #include "coordinator/leader/leader_internal.h"
 
 enum {
-    PAUSE_LIMIT = 256, /* holds at a time, including those that wait */
+    PAUSE_LIMIT = 256, /* attempts at a time, including those that wait */
     PAUSE_DEFAULT_MS = 1000,
     PAUSE_MOST_MS = 5000,
-    /* How long a PAUSE_FINISHED hold waits for transactions decided earlier to finish. Commits go on
+    /* How long a PAUSE_FINISHED attempt waits for transactions decided earlier to finish. Commits go on
      * meanwhile. */
     PAUSE_BACKLOG_MS = 3000,
 };
@@ -34,9 +35,9 @@ enum commit_pause_strength {
 
 enum commit_pause_event {
     /* ◆ A backup for this moment must copy the ledger inside this callback. Later, the ledger may have dropped
-     * the COMMIT of a branch that was still prepared at its database's mark. */
+     * the COMMIT of a branch that was still prepared at its database's restore point. */
     PAUSE_READY,
-    PAUSE_CONFIRMED, /* no node has logged a COMMIT that the hold covers between PAUSE_READY and the release */
+    PAUSE_CONFIRMED, /* no node has logged a COMMIT that the pause covers between PAUSE_READY and the release */
     /* TX_ETIMEOUT: a time limit has passed. TX_ENOTLEADER: this node has lost the lead, or cannot prove that it
      * has it. TX_EREFUSED: an operator has committed a transaction. */
     PAUSE_FAILED,
@@ -45,43 +46,34 @@ enum commit_pause_event {
 struct commit_pause_request {
     enum commit_pause_strength strength;
     unsigned limit_ms; /* the longest pause; 0: PAUSE_DEFAULT_MS */
-    /* The hold covers transactions with a branch in one of these resources, or all transactions if the list is
+    /* The pause covers transactions with a branch in one of these resources, or all transactions if the list is
      * empty. The names are copied. */
     size_t n_resources;
     const char *const *resources;
-    /* Reports the hold's progress. It is never called from inside commit_pause_begin(), commit_pause_release()
-     * or commit_pause_cancel(), and may call them. After PAUSE_CONFIRMED or PAUSE_FAILED the hold is gone. `e`
-     * is NULL except for PAUSE_FAILED. leader_free() does not call it. */
+    /* Reports the attempt's progress. It is never called from inside commit_pause_begin(),
+     * commit_pause_release() or commit_pause_cancel(), and may call them. After PAUSE_CONFIRMED or PAUSE_FAILED
+     * the attempt is gone. `e` is NULL except for PAUSE_FAILED. leader_free() does not call it. */
     void (*on_event)(void *arg, enum commit_pause_event event, const struct tx_error *e);
     void *arg;
 };
 
-/* Requests a hold and sets *id, which is never 0. Returns TX_ENOTLEADER, TX_EBUSY if there are PAUSE_LIMIT
- * holds already, or TX_EINVAL if limit_ms exceeds PAUSE_MOST_MS. */
+/* Requests a pause and sets *id, which is never 0. Returns TX_ENOTLEADER, TX_EBUSY if there are PAUSE_LIMIT
+ * attempts already, or TX_EINVAL if limit_ms exceeds PAUSE_MOST_MS. */
 int commit_pause_begin(struct leader *ld, uint64_t now, const struct commit_pause_request *request,
                        uint64_t *id, struct tx_error *e);
-/* Lets commits go on at once, and begins the confirmation. Does nothing unless the hold is ready. */
+/* Lets commits go on at once, and begins the confirmation. Does nothing unless the attempt is ready. */
 void commit_pause_release(struct leader *ld, uint64_t id);
-/* Ends the hold in any state, without a further event. Does nothing if it is gone. */
+/* Ends the attempt in any state, without a further event. Does nothing if it is gone. */
 void commit_pause_cancel(struct leader *ld, uint64_t id);
 
 /* For leader.c */
 
-/* Advances all holds, and calls their holders. Must run before the gathered entry is proposed. */
+/* Advances all attempts, and reports their events. Must run before the gathered entry is proposed. */
 void commit_pause_flush(struct leader *ld);
 void commit_pause_proposed(struct leader *ld, uint64_t proposal_id, bool committed);
 void commit_pause_clear(struct leader *ld, bool notify);
 
-/* Serves WIRE_PAUSE, which tx_snapshot_open() sends to pause commits. */
-
-void client_pauses_request(struct leader *ld, const struct caller *caller, const struct reply_to *from,
-                           const struct wire_pause *m);
-/* Frees the clients' holds. Call it after commit_pause_clear(). */
-void client_pauses_clear(struct leader *ld);
-
-/* Keeps transactions from proposing COMMIT or a staged record during a hold (commit_pause.h). A delayed
- * transaction stays in its state, as if the log were slow.
- */
+/* Delaying transactions. A delayed transaction stays in its state, as if the log were slow. */
 
 /* A pause of the commits in some resources. The caller owns the struct. */
 struct commit_pause {
@@ -93,11 +85,8 @@ struct commit_pause {
 };
 
 bool pauses_covers(const struct commit_pause *p, const char *resource);
-/* Proposes the verdicts of the delayed transactions that no pause covers any more. */
-void pauses_review(struct leader *ld);
-
-/* Call it before proposing the transaction's verdict. Returns true if a pause delays it until pauses_review().
- */
+/* Call it before proposing the transaction's verdict. Returns true if a pause delays it. The verdict is then
+ * proposed when the pause ends. */
 bool pauses_delay(struct leader *ld, struct leader_txn *t);
 /* Removes the transaction from those that a pause delays. Call it before freeing the transaction. */
 void pauses_forget(struct leader *ld, struct leader_txn *t);

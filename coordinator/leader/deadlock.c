@@ -8,11 +8,10 @@
 #include "coordinator/leader/balance.h"
 #include "coordinator/leader/pending.h"
 #include "coordinator/leader/resources.h"
+#include "coordinator/leader/wait_graph.h"
 #include "coordinator/ledger/ledger_locks.h"
 #include "libtx/shared/util/json.h"
 #include "libtx/shared/util/utf8.h"
-
-/* The transactions that clients have reported as older than deadlock_timeout. */
 
 enum {
     OPEN_BRANCH_LIMIT = 65536, /* limit of reported branches, for all clients together */
@@ -22,7 +21,12 @@ enum {
     /* In an outage all transactions become old. The time between reports then grows, so that all clients
      * together report about this many branches a millisecond. */
     BRANCHES_PER_MS = 4,
+    ROUND_VICTIMS = 64, /* most victims in one round; further cycles wait for the next */
+    /* How long a round waits for an agent's answer. */
+    ROUND_ANSWER_MS = 5000,
 };
+
+/* Clients' reports */
 
 struct open_txn *open_txns_find(const struct leader *ld, const struct txid *id)
 {
@@ -32,24 +36,23 @@ struct open_txn *open_txns_find(const struct leader *ld, const struct txid *id)
     return t;
 }
 
-static struct open_txn *open_txn_add(struct leader *ld, struct client_session *client_session,
-                                     const struct txid *id)
+static struct open_txn *open_txn_add(struct leader *ld, struct client_session *cs, const struct txid *id)
 {
     struct open_txn *t = leader_alloc(1, sizeof *t);
 
     t->id = *id;
-    t->client_session = client_session;
+    t->client_session = cs;
     ld->deadlocks.n_open_branches += wire_open_weight(0);
     t->heard_ms = ld->now;
     HASH_ADD(hh, ld->deadlocks.open, id, sizeof t->id, t);
-    DL_APPEND(client_session->open, t);
+    DL_APPEND(cs->open, t);
     return t;
 }
 
-static void open_txn_free(struct leader *ld, struct client_session *client_session, struct open_txn *t)
+static void open_txn_free(struct leader *ld, struct client_session *cs, struct open_txn *t)
 {
     ld->deadlocks.n_open_branches -= wire_open_weight(t->n_branches);
-    DL_DELETE(client_session->open, t);
+    DL_DELETE(cs->open, t);
     HASH_DEL(ld->deadlocks.open, t);
     free(t->branches);
     free(t);
@@ -70,22 +73,21 @@ static void open_txn_set_branches(struct leader *ld, struct open_txn *t, const s
 }
 
 /* A client may report the transactions of its present session, and those of its own ended ones. */
-static bool may_report(const struct leader *ld, const struct client_session *client_session,
-                       const struct txid *id)
+static bool may_report(const struct leader *ld, const struct client_session *cs, const struct txid *id)
 {
-    const struct session *own = ledger_session(ld->ledger, client_session->id),
+    const struct session *own = ledger_session(ld->ledger, cs->id),
                          *s = ledger_session(ld->ledger, id->session);
 
-    if (id->session == client_session->id)
-        return id->nonce == client_session->nonce;
+    if (id->session == cs->id)
+        return id->nonce == cs->nonce;
     if (s == NULL) /* the ledger has dropped the session */
-        return id->session < client_session->id;
+        return id->session < cs->id;
     return s->state != SESSION_OPEN && s->nonce == id->nonce && own != NULL && key_equal(s->owner, own->owner);
 }
 
 /* Adds or updates a reported transaction. Keeps the highest age, because a delayed report makes it look
  * younger. */
-static void open_txn_take(struct leader *ld, struct client_session *client_session, const struct wire_detail *d)
+static void open_txn_take(struct leader *ld, struct client_session *cs, const struct wire_detail *d)
 {
     const struct txid id = {ld->group, d->session, d->sequence, d->nonce};
     const struct wire_open *o = &d->open;
@@ -93,10 +95,10 @@ static void open_txn_take(struct leader *ld, struct client_session *client_sessi
     size_t others = ld->deadlocks.n_open_branches - (t != NULL ? wire_open_weight(t->n_branches) : 0);
 
     if (others + wire_open_weight(o->n_branches) > OPEN_BRANCH_LIMIT ||
-        !(t != NULL ? t->client_session == client_session : may_report(ld, client_session, &id)))
+        !(t != NULL ? t->client_session == cs : may_report(ld, cs, &id)))
         return;
     if (t == NULL)
-        t = open_txn_add(ld, client_session, &id);
+        t = open_txn_add(ld, cs, &id);
     t->age_ms += ld->now - t->heard_ms;
     if (o->age_ms > t->age_ms)
         t->age_ms = o->age_ms < UINT32_MAX ? o->age_ms : UINT32_MAX;
@@ -111,60 +113,57 @@ static void open_txn_take(struct leader *ld, struct client_session *client_sessi
     open_txn_set_branches(ld, t, o);
 }
 
-static void open_txns_take(struct leader *ld, struct client_session *client_session,
-                           const struct wire_heartbeat *m)
+static void open_txns_take(struct leader *ld, struct client_session *cs, const struct wire_heartbeat *m)
 {
-    struct wire_detail d = {.session = client_session->id, .nonce = client_session->nonce};
+    struct wire_detail d = {.session = cs->id, .nonce = cs->nonce};
     struct cur entries;
     size_t n = 0;
 
     cur_init(&entries, m->open.data, m->open.len);
     while (wire_open_next(&entries, &d.open) && (n += wire_open_weight(d.open.n_branches)) <= OPEN_LIMIT) {
         d.sequence = d.open.sequence;
-        open_txn_take(ld, client_session, &d);
+        open_txn_take(ld, cs, &d);
     }
     n = 0;
     cur_init(&entries, m->details.data, m->details.len);
     while (wire_detail_next(&entries, &d) && (n += wire_open_weight(d.open.n_branches)) <= OPEN_LIMIT)
-        open_txn_take(ld, client_session, &d);
+        open_txn_take(ld, cs, &d);
 }
 
-void open_txns_report(struct leader *ld, struct client_session *client_session, const struct wire_heartbeat *m)
+void open_txns_report(struct leader *ld, struct client_session *cs, const struct wire_heartbeat *m)
 {
     struct open_txn *t, *next;
 
     if (ld->options.deadlock_timeout_ms != 0)
-        open_txns_take(ld, client_session, m);
-    DL_FOREACH_SAFE(client_session->open, t, next)
+        open_txns_take(ld, cs, m);
+    DL_FOREACH_SAFE(cs->open, t, next)
     {
         if (t->is_listed)
             t->is_listed = false;
         else
-            open_txn_free(ld, client_session, t);
+            open_txn_free(ld, cs, t);
     }
 }
 
 /* Returns the transaction that the client names by this sequence number, or NULL. */
-static struct open_txn *open_txn_reported_as(const struct leader *ld,
-                                             const struct client_session *client_session, uint64_t sequence)
+static struct open_txn *open_txn_reported_as(const struct leader *ld, const struct client_session *cs,
+                                             uint64_t sequence)
 {
-    struct open_txn *t =
-        open_txns_find(ld, &(struct txid){ld->group, client_session->id, sequence, client_session->nonce});
+    struct open_txn *t = open_txns_find(ld, &(struct txid){ld->group, cs->id, sequence, cs->nonce});
 
-    for (struct open_txn *other = client_session->open; t == NULL && other != NULL; other = other->next)
+    for (struct open_txn *other = cs->open; t == NULL && other != NULL; other = other->next)
         t = other->reported_sequence == sequence ? other : NULL;
     return t;
 }
 
-void open_txns_stamp(struct leader *ld, const struct client_session *client_session,
-                     const struct wire_list *list)
+void open_txns_stamp(struct leader *ld, const struct client_session *cs, const struct wire_list *list)
 {
     struct wire_stamp s;
     struct cur entries;
 
     cur_init(&entries, list->data, list->len);
     for (size_t n = 0; n < OPEN_LIMIT && wire_stamp_next(&entries, &s); n++) {
-        struct open_txn *t = open_txn_reported_as(ld, client_session, s.sequence);
+        struct open_txn *t = open_txn_reported_as(ld, cs, s.sequence);
 
         for (size_t i = 0; t != NULL && i < t->n_branches; i++) {
             if (t->branches[i].number == s.branch)
@@ -182,13 +181,12 @@ uint32_t open_txns_pace_ms(const struct leader *ld)
     return ms < PACE_LEAST_MS ? PACE_LEAST_MS : ms > PACE_MOST_MS ? PACE_MOST_MS : (uint32_t)ms;
 }
 
-struct wire_detection open_txns_answer(struct leader *ld, const struct client_session *client_session)
+struct wire_detection open_txns_answer(struct leader *ld, const struct client_session *cs)
 {
     struct buf *list = &ld->out.victims;
 
     buf_reset(list);
-    for (const struct open_txn *t = client_session != NULL ? client_session->open : NULL; t != NULL;
-         t = t->next) {
+    for (const struct open_txn *t = cs != NULL ? cs->open : NULL; t != NULL; t = t->next) {
         if (t->choices > 0)
             wire_victim_put(list, &t->victim);
     }
@@ -196,9 +194,7 @@ struct wire_detection open_txns_answer(struct leader *ld, const struct client_se
         ld->options.deadlock_timeout_ms, open_txns_pace_ms(ld), {list->data, list->failed ? 0 : list->len}};
 }
 
-/* Chooses a victim for each cycle of waits, and keeps the latest deadlocks for operators. */
-
-enum { ROUND_VICTIMS = 64 /* most victims in one round; further cycles wait for the next */ };
+/* Victims */
 
 const struct deadlock *victims_history(const struct leader *ld)
 {
@@ -206,7 +202,7 @@ const struct deadlock *victims_history(const struct leader *ld)
 }
 
 /* Forgets all deadlocks but the latest n. */
-static void victims_keep(struct leader *ld, size_t n)
+static void history_keep(struct leader *ld, size_t n)
 {
     while (ld->deadlocks.history != NULL && ld->counters.deadlocks - ld->deadlocks.history->prev->number >= n) {
         struct deadlock *oldest = ld->deadlocks.history->prev;
@@ -288,7 +284,7 @@ static void deadlock_note(struct leader *ld, const struct lock_round *round, con
     if (ld->ops.deadlock != NULL)
         ld->ops.deadlock(ld->ops.ctx, k);
     DL_PREPEND(ld->deadlocks.history, k);
-    victims_keep(ld, DEADLOCKS_KEPT);
+    history_keep(ld, DEADLOCKS_KEPT);
 }
 
 static void victim_choose(struct leader *ld, struct lock_round *round, const size_t *path, size_t length)
@@ -300,7 +296,7 @@ static void victim_choose(struct leader *ld, struct lock_round *round, const siz
         deadlock_note(ld, round, path, length);
     t->chosen_ms = ld->now;
     t->victim = (struct wire_victim){t->reported_sequence, leader_wall(ld), w->statement, w->branch, t->reason};
-    for (w = t->waits; w != NULL; w = w->sibling)
+    for (w = t->waits; w != NULL; w = w->txn_next)
         cycles_remove(&round->graph, w->node);
 }
 
@@ -314,12 +310,9 @@ static void victims_choose(struct leader *ld, struct lock_round *round)
     free(path);
 }
 
-/* @MAIN PART */
+/* Rounds */
 
-/* How long a round waits for an agent's answer. */
-enum { ROUND_ANSWER_MS = 5000 };
-
-static void detector_evaluate(struct leader *ld)
+static void round_evaluate(struct leader *ld)
 {
     lock_round_join(ld, ld->deadlocks.current, ld->deadlocks.previous);
     victims_choose(ld, ld->deadlocks.current);
@@ -328,7 +321,7 @@ static void detector_evaluate(struct leader *ld)
     ld->deadlocks.current = NULL;
 }
 
-static void detector_answered(void *arg, const char *json)
+static void round_answered(void *arg, const char *json)
 {
     struct waits_question *q = arg;
     struct leader *ld = q->leader;
@@ -337,10 +330,10 @@ static void detector_answered(void *arg, const char *json)
     if (json != NULL)
         ld->deadlocks.current->slowest_ms = ld->now - ld->deadlocks.current->begun_ms;
     if (--ld->deadlocks.current->n_unanswered == 0 && ld->leading)
-        detector_evaluate(ld);
+        round_evaluate(ld);
 }
 
-static void detector_ask_agent(struct leader *ld, const struct binding *binding)
+static void round_ask_agent(struct leader *ld, const struct binding *binding)
 {
     struct waits_question *q = &ld->deadlocks.current->questions[ld->deadlocks.current->n_questions++];
     char text[NAME_LIMIT + 32];
@@ -353,11 +346,11 @@ static void detector_ask_agent(struct leader *ld, const struct binding *binding)
     memcpy(q->resource, binding->served->name, sizeof q->resource);
     snprintf(text, sizeof text, "{\"waits\":\"%s\"}", q->resource);
     ld->deadlocks.current->n_unanswered++;
-    pending_add_inquiry(ld, &inquiry, detector_answered, q);
+    pending_add_inquiry(ld, &inquiry, round_answered, q);
 }
 
 /* Asks every agent of the resource, because each knows only its own remote branches. */
-static void detector_ask_resource(struct leader *ld, const char *resource)
+static void round_ask_resource(struct leader *ld, const char *resource)
 {
     struct served_resource *s = bindings_find_resource(ld, resource);
 
@@ -368,11 +361,11 @@ static void detector_ask_resource(struct leader *ld, const char *resource)
         bool can_answer = balance_is_responsive(ld, binding) && !bindings_is_service(binding);
 
         if (can_answer && ld->deadlocks.current->n_questions < ROUND_QUESTIONS && !pending_is_full(ld))
-            detector_ask_agent(ld, binding);
+            round_ask_agent(ld, binding);
     }
 }
 
-static bool detector_sees_named_wait(const struct leader *ld)
+static bool has_named_wait(const struct leader *ld)
 {
     for (const struct open_txn *t = ld->deadlocks.open; t != NULL; t = t->hh.next) {
         if (t->lock_request != 0)
@@ -382,23 +375,23 @@ static bool detector_sees_named_wait(const struct leader *ld)
 }
 
 /* Without a wait for a named lock, a cycle that no database sees needs a transaction with several branches. */
-static void detector_begin_round(struct leader *ld)
+static void round_begin(struct leader *ld)
 {
-    size_t least_branches = detector_sees_named_wait(ld) ? 1 : 2;
+    size_t least_branches = has_named_wait(ld) ? 1 : 2;
 
     ld->deadlocks.current = leader_alloc(1, sizeof *ld->deadlocks.current);
     ld->deadlocks.current->begun_ms = ld->now;
     for (const struct open_txn *t = ld->deadlocks.open; t != NULL; t = t->hh.next) {
         for (size_t i = 0; t->n_branches >= least_branches && i < t->n_branches; i++)
-            detector_ask_resource(ld, t->branches[i].resource);
+            round_ask_resource(ld, t->branches[i].resource);
     }
     if (ld->deadlocks.current->n_questions == 0)
-        detector_evaluate(ld);
+        round_evaluate(ld);
 }
 
 /* Returns whether the next round must wait. Listing long lock queues is slow, so the pause keeps a database
  * from spending more than a third of its time on such lists. */
-static bool detector_pauses(const struct leader *ld, const struct lock_round *last)
+static bool round_must_wait(const struct leader *ld, const struct lock_round *last)
 {
     uint64_t paused_ms = ld->now - last->ended_ms;
 
@@ -408,10 +401,10 @@ static bool detector_pauses(const struct leader *ld, const struct lock_round *la
 void detector_tick(struct leader *ld)
 {
     if (ld->deadlocks.current != NULL ||
-        (ld->deadlocks.previous != NULL && detector_pauses(ld, ld->deadlocks.previous)))
+        (ld->deadlocks.previous != NULL && round_must_wait(ld, ld->deadlocks.previous)))
         return;
     if (ld->deadlocks.open != NULL) {
-        detector_begin_round(ld);
+        round_begin(ld);
     } else {
         lock_round_free(ld->deadlocks.previous);
         ld->deadlocks.previous = NULL;
@@ -423,6 +416,6 @@ void detector_clear(struct leader *ld)
     lock_round_free(ld->deadlocks.current);
     lock_round_free(ld->deadlocks.previous);
     ld->deadlocks.current = ld->deadlocks.previous = NULL;
-    victims_keep(ld, 0);
+    history_keep(ld, 0);
     buf_release(&ld->out.victims);
 }

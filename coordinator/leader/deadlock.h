@@ -5,7 +5,6 @@
 #define ASSENT_LEADER_DEADLOCK_H
 
 #include "coordinator/leader/leader_internal.h"
-#include "coordinator/leader/wait_graph.h"
 #include "libtx/shared/protocol/wire_list.h"
 
 void detector_tick(struct leader *ld);
@@ -24,8 +23,8 @@ struct open_branch {
 
 struct open_txn {
     struct txid id;
-    const struct client_session
-        *client_session;           /* the session that reports it; another one if its own has ended */
+    /* The session that reports it; another one if its own has ended. */
+    const struct client_session *client_session;
     uint64_t reported_sequence;    /* how that session's client names it */
     uint64_t thread, lock_request; /* see struct wire_detail */
     char name[NAME_LIMIT + 1];
@@ -39,24 +38,23 @@ struct open_txn {
     char reason[TEXT_LIMIT + 1]; /* the text that `victim` points to */
     struct lock_wait *waits;     /* the transaction's lock waits; valid only while a round is evaluated */
     bool is_listed; /* set only during open_txns_report(): the new list contains this transaction */
-    struct open_txn *prev, *next; /* links in lease.open */
+    struct open_txn *prev, *next; /* links in client_session.open */
     UT_hash_handle hh;
 };
 
 /* Replaces the session's transactions by those in the heartbeat. */
-void open_txns_report(struct leader *ld, struct client_session *client_session, const struct wire_heartbeat *m);
+void open_txns_report(struct leader *ld, struct client_session *cs, const struct wire_heartbeat *m);
 /* Adds the stamps to the branches that the same heartbeat has reported. */
-void open_txns_stamp(struct leader *ld, const struct client_session *client_session,
-                     const struct wire_list *list);
+void open_txns_stamp(struct leader *ld, const struct client_session *cs, const struct wire_list *list);
 /* Returns NULL if no client has reported the transaction. */
 struct open_txn *open_txns_find(const struct leader *ld, const struct txid *id);
 /* The time between two reports of a client, and between two rounds of detection. */
 uint32_t open_txns_pace_ms(const struct leader *ld);
 /* Returns the reporting intervals and the victims for this session's client, valid until the next call.
- * `client_session` may be NULL. */
-struct wire_detection open_txns_answer(struct leader *ld, const struct client_session *client_session);
+ * `cs` may be NULL. */
+struct wire_detection open_txns_answer(struct leader *ld, const struct client_session *cs);
 
-/* Chooses a victim for each cycle of waits, and keeps the latest deadlocks for operators. */
+/* The latest deadlocks, for operators */
 
 enum {
     DEADLOCKS_KEPT = 100,

@@ -1,85 +1,15 @@
 /* decide: see decide.h. */
 #include "coordinator/leader/decide.h"
 
-#include <stdlib.h>
 #include <string.h>
 
 #include "coordinator/leader/parallel_commit.h"
 #include "coordinator/leader/quota.h"
 #include "coordinator/leader/resources.h"
-#include "coordinator/leader/restore_xid.h"
 #include "coordinator/leader/sessions.h"
 #include "coordinator/leader/transactions.h"
 #include "libtx/shared/db/postgresql.h"
 #include "libtx/shared/util/crash_point.h"
-
-/* Look-ups of outcomes that may still change. */
-
-enum {
-    LOOKUP_LIMIT = 1024, /* limit of look-ups that wait for the log */
-};
-
-/* A look-up of an outcome. It is answered when the entry `proposal_id` is committed. */
-struct lookup {
-    uint64_t proposal_id;
-    struct txid id;
-    struct reply_to to;
-    struct lookup *prev, *next;
-};
-
-static void lookups_add(struct leader *ld, const struct reply_to *from, const struct txid *id)
-{
-    struct lookup *l;
-
-    if (ld->lookups.n >= LOOKUP_LIMIT) {
-        leader_reply_error(ld, from, TX_EBUSY, "%d look-ups of outcomes are under way, and that is the limit",
-                           LOOKUP_LIMIT);
-        return;
-    }
-    l = leader_alloc(1, sizeof *l);
-    l->to = *from;
-    l->id = *id;
-    l->proposal_id = leader_barrier(ld);
-    DL_APPEND(ld->lookups.waiting, l);
-    ld->lookups.n++;
-}
-
-static void lookup_free(struct leader *ld, struct lookup *l)
-{
-    DL_DELETE(ld->lookups.waiting, l);
-    ld->lookups.n--;
-    free(l);
-}
-
-void lookups_proposed(struct leader *ld, uint64_t proposal_id, bool committed)
-{
-    struct lookup *l, *next;
-
-    DL_FOREACH_SAFE(ld->lookups.waiting, l, next)
-    {
-        if (l->proposal_id != proposal_id)
-            continue;
-        if (committed)
-            decide_answer_outcome(ld, &l->to, &l->id);
-        else
-            leader_reply_unknown(ld, &l->to);
-        lookup_free(ld, l);
-    }
-}
-
-void lookups_clear(struct leader *ld, bool notify)
-{
-    struct lookup *l, *next;
-
-    DL_FOREACH_SAFE(ld->lookups.waiting, l, next)
-    {
-        if (notify)
-            leader_reply_deposed(ld, &l->to);
-        lookup_free(ld, l);
-    }
-}
-
-/* @MAIN PART */
 
 /* ◆ Answers a request whose outcome the ledger does not know. If the session is from before a restore, the lost
  * group may have accepted the request, and only the client knows whether it sent it there. This group has not
@@ -214,8 +144,8 @@ static bool agents_known(const struct leader *ld)
     return ld->now - ld->leading_since >= ld->options.agent_timeout_ms;
 }
 
-/* Agents of these kinds never end an application's database session, so they cannot settle a staged branch. */
-static bool never_settles(const char *kind)
+/* Agents of these kinds never end an application's database session, so they cannot resolve a staged branch. */
+static bool cannot_resolve_staged(const char *kind)
 {
     return strcmp(kind, "mariadb") == 0 || strcmp(kind, KIND_SERVICE) == 0;
 }
@@ -235,14 +165,14 @@ static void decide_check_resources(struct leader *ld, struct leader_txn *t, cons
         else if (m->branches[i].kind == BRANCH_REMOTE && agents_known(ld) &&
                  bindings_first(ld, resource) == NULL)
             transactions_reason(t, "no running agent serves resource %s", resource);
-        else if (m->verdict == VERDICT_STAGED && never_settles(known->kind))
+        else if (m->verdict == VERDICT_STAGED && cannot_resolve_staged(known->kind))
             transactions_reason(t, "resource %s is of kind %s, and takes no part in parallel commit", resource,
                                 known->kind);
     }
 }
 
-/* Turns the requested verdict into ABORT. Drops the evidence of a staging request, because they only name
- * database sessions and prove no outcome. */
+/* Turns the requested verdict into ABORT. Drops the evidence of a staging request, because it only names
+ * database sessions and proves no outcome. */
 static void decide_refuse(struct leader_txn *t)
 {
     for (size_t i = 0; t->commit.verdict == VERDICT_STAGED && i < t->commit.n; i++)
@@ -274,7 +204,7 @@ static void decide_start(struct leader *ld, const struct reply_to *from, const s
 
 void decide_request(struct leader *ld, const struct reply_to *from, const struct wire_decide *m)
 {
-    struct client_session *client_session = sessions_touch(ld, m->id.session, m->id.nonce);
+    struct client_session *cs = sessions_touch(ld, m->id.session, m->id.nonce);
     struct leader_txn *t;
     struct tx_error e;
 
@@ -283,8 +213,8 @@ void decide_request(struct leader *ld, const struct reply_to *from, const struct
         leader_reply_error(ld, from, TX_ENOTLEADER, "this coordinator belongs to another group");
         return;
     }
-    if (client_session != NULL)
-        (void)sessions_take_acks(ld, client_session, &m->acks);
+    if (cs != NULL)
+        (void)sessions_take_acks(ld, cs, &m->acks);
     t = transactions_find(ld, m->id.session, m->id.sequence);
     if (t != NULL && txid_equal(&t->id, &m->id))
         decide_join(ld, t, from, m);
@@ -296,48 +226,8 @@ void decide_request(struct leader *ld, const struct reply_to *from, const struct
         leader_reply_error(ld, from, TX_EBUSY,
                            "%zu transactions are under way, and that is the limit (max_transactions)",
                            ld->options.max_transactions);
-    else if (quota_check(ld, client_session != NULL ? client_session->owner : NULL, m->branches, m->n_branches,
-                         &e) != TX_OK)
+    else if (quota_check(ld, cs != NULL ? cs->client : NULL, m->branches, m->n_branches, &e) != TX_OK)
         leader_reply_error(ld, from, e.code, "%s", e.msg);
     else
         decide_start(ld, from, m);
-}
-
-void decide_answer_outcome(struct leader *ld, const struct reply_to *to, const struct txid *id)
-{
-    static const enum tx_outcome outcomes[] = {
-        [STATUS_COMMIT] = TX_OUTCOME_COMMITTED,    [STATUS_ABORT] = TX_OUTCOME_ABORTED,
-        [STATUS_OPEN] = TX_OUTCOME_PENDING,        [STATUS_LOST] = TX_OUTCOME_FORGOTTEN,
-        [STATUS_FORGOTTEN] = TX_OUTCOME_FORGOTTEN, [STATUS_STAGED] = TX_OUTCOME_PENDING,
-    };
-    struct wire_message answer = {.type = WIRE_OUTCOME_IS};
-    enum ledger_status status = ledger_outcome(ld->ledger, id);
-
-    if (status == STATUS_FORGOTTEN && restore_xid_has_aborted(ld, id))
-        status = STATUS_ABORT;
-    if (!leader_check_group(ld, id) || status == STATUS_FOREIGN) {
-        leader_reply_error(ld, to, TX_ENOTFOUND, "no such transaction was ever begun in this group");
-        return;
-    }
-    answer.outcome_is.outcome = (uint8_t)outcomes[status];
-    ld->counters.lookups++;
-    leader_reply(ld, to, &answer);
-}
-
-bool decide_answer_if_final(struct leader *ld, const struct reply_to *from, const struct wire_outcome *m)
-{
-    enum ledger_status status = ledger_outcome(ld->ledger, &m->id);
-
-    if (status != STATUS_COMMIT && status != STATUS_ABORT)
-        return false;
-    decide_answer_outcome(ld, from, &m->id);
-    return true;
-}
-
-void decide_outcome(struct leader *ld, const struct reply_to *from, const struct wire_outcome *m)
-{
-    if (ld->n_members < 2)
-        decide_answer_outcome(ld, from, &m->id); /* there is no other node that could have decided */
-    else if (!decide_answer_if_final(ld, from, m))
-        lookups_add(ld, from, &m->id);
 }

@@ -1,24 +1,10 @@
-/* decide: requests about one transaction: DECIDE and OUTCOME. */
+/* decide: serves WIRE_DECIDE, a client's request to commit, abort or stage a transaction. It checks the
+ * request, and then starts the transaction (transactions.h), joins it, or answers from the ledger. */
 #ifndef ASSENT_LEADER_DECIDE_H
 #define ASSENT_LEADER_DECIDE_H
 
 #include "coordinator/leader/leader_internal.h"
 
 void decide_request(struct leader *ld, const struct reply_to *from, const struct wire_decide *m);
-/* Answers if the applied log contains the decision, which never changes; any node may do so. Otherwise it
- * sends nothing and returns false. */
-bool decide_answer_if_final(struct leader *ld, const struct reply_to *from, const struct wire_outcome *m);
-/* Answers with the outcome that the ledger has now. */
-void decide_answer_outcome(struct leader *ld, const struct reply_to *to, const struct txid *id);
-void decide_outcome(struct leader *ld, const struct reply_to *from, const struct wire_outcome *m);
-
-/* Look-ups of outcomes that may still change. The leader answers them when an entry that it proposed
- * after the question is committed. Otherwise a node that has lost the lead without knowing it could answer
- * "pending" although another leader has decided (linearizable reads; Ongaro 2014, 6.4). */
-
-/* Answers each look-up that waited for the entry `proposal_id`. If the entry is not known to be committed, asks
- * the callers to retry instead. */
-void lookups_proposed(struct leader *ld, uint64_t proposal_id, bool committed);
-void lookups_clear(struct leader *ld, bool notify);
 
 #endif

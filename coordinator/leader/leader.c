@@ -1,16 +1,21 @@
-/* leader: see leader.h; leader_internal.h lists its parts. */
+/* leader: see leader.h. This file passes requests, ticks and applied records to the other files of the
+ * folder. */
 #include "coordinator/leader/leader.h"
 
 #include <stdlib.h>
 
 #include "coordinator/leader/agents.h"
+#include "coordinator/leader/client_pause.h"
 #include "coordinator/leader/commit_pause.h"
 #include "coordinator/leader/deadlock.h"
 #include "coordinator/leader/decide.h"
+#include "coordinator/leader/identify.h"
 #include "coordinator/leader/leader_internal.h"
 #include "coordinator/leader/lineage.h"
 #include "coordinator/leader/locate.h"
 #include "coordinator/leader/locks.h"
+#include "coordinator/leader/lookups.h"
+#include "coordinator/leader/nodes.h"
 #include "coordinator/leader/pending.h"
 #include "coordinator/leader/recovery.h"
 #include "coordinator/leader/reports.h"
@@ -139,22 +144,22 @@ static void take_pull(struct leader *ld, const struct caller *caller, const stru
 
 static void take_resolved(struct leader *ld, const struct txid *id)
 {
-    struct client_session *client_session = sessions_touch(ld, id->session, id->nonce);
+    struct client_session *cs = sessions_touch(ld, id->session, id->nonce);
 
-    if (client_session != NULL)
-        transactions_resolved(ld, client_session, &(struct range){id->sequence, id->sequence});
+    if (cs != NULL)
+        transactions_resolved(ld, cs, &(struct range){id->sequence, id->sequence});
 }
 
 static void take_lock(struct leader *ld, const struct reply_to *from, const struct wire_lock *m)
 {
-    struct client_session *client_session = sessions_touch(ld, m->id.session, m->id.nonce);
+    struct client_session *cs = sessions_touch(ld, m->id.session, m->id.nonce);
 
     if (!leader_check_group(ld, &m->id))
         leader_reply_error(ld, from, TX_ENOTLEADER, "this coordinator belongs to another group");
-    else if (client_session == NULL)
+    else if (cs == NULL)
         sessions_not_open(ld, from, m->id.session);
     else
-        lock_calls_request(ld, client_session, from, m);
+        lock_calls_request(ld, cs, from, m);
 }
 
 void leader_request(struct leader *ld, uint64_t now, uint64_t wall, const struct caller *caller,
@@ -400,7 +405,7 @@ int leader_apply(struct leader *ld, uint64_t now, uint64_t index, const void *da
 
     ld->now = now;
     ld->counters.entries++;
-    ld->holds.applied_index = index;
+    ld->pauses.applied_index = index;
     rc = record_open(&ld->loop.reader, data, len, e);
     if (rc != 0)
         return rc;

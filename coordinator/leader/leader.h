@@ -1,5 +1,5 @@
-/* leader: the leader's work. It receives requests from applications and agents, appends records to the log,
- * and sends answers and work.
+/* leader: two-phase commit at the group's leader. It receives requests from applications and agents, appends
+ * records to the log, and sends answers and tasks.
  *
  * The leader owns the ledger, and one struct commit_fsm for each transaction in flight, whose steps it turns
  * into messages and log records. All records that it proposes in one turn of the event loop go into one log
@@ -83,10 +83,11 @@ void leader_set_group(struct leader *ld, uint64_t group);
  * itself if the log that it has applied contains the decision, because that never changes. */
 void leader_request(struct leader *ld, uint64_t now, uint64_t wall, const struct caller *caller,
                     const struct reply_to *from, const struct wire_message *m);
-/* Handles timeouts, resends and expiry. Call it about every 100 ms. */
+/* Handles timeouts, resends and expiry. Call it at short intervals: a timeout is noticed only at the next call,
+ * and a gap of over 200 ms counts as a stall. */
 void leader_tick(struct leader *ld, uint64_t now, uint64_t wall);
-/* Ends a turn of the event loop: proposes the gathered records as one entry, and sends work to agents whose
- * PULL is waiting for it. */
+/* Ends a turn of the event loop: proposes the gathered records as one entry, and sends tasks to agents whose
+ * PULL is waiting for them. */
 void leader_flush(struct leader *ld, uint64_t now);
 /* Applies a committed entry. Every node calls this. After TX_ECORRUPT, TX_EPROTO or TX_ENOMEM the node must
  * stop. */
@@ -97,7 +98,7 @@ int leader_apply(struct leader *ld, uint64_t now, uint64_t index, const void *da
 void leader_proposed(struct leader *ld, uint64_t now, uint64_t proposal_id, bool committed);
 void leader_snapshot(const struct leader *ld, struct buf *out);
 int leader_restore(struct leader *ld, const void *data, size_t len, struct tx_error *e);
-/* Sets whether this node leads now. A new leader gives every session a fresh session and continues every
+/* Sets whether this node leads now. A new leader restarts the timeout of every session and continues every
  * unfinished decision. leader_id: 0 if unknown. */
 void leader_set_role(struct leader *ld, uint64_t now, uint64_t wall, bool leading, uint64_t leader_id);
 /* Sets the group's members. The leader removes the addresses of other nodes from the ledger. */
@@ -182,7 +183,7 @@ struct leader_resource {
     /* When the resource was added and last altered, by the wall clock; altered_ms is 0 if it never was. */
     uint64_t added_ms, altered_ms;
     bool alive, up;
-    /* How many live agents serve the resource; `agent` is the one that gets its work first. */
+    /* How many live agents serve the resource; `agent` is the one that gets its tasks first. */
     uint32_t agents;
     uint32_t in_doubt;
     /* The age of the oldest branch in doubt, and the time since the agent's last message. */
@@ -319,7 +320,7 @@ int leader_revoke_key(struct leader *ld, uint64_t now, uint64_t wall,
 typedef void (*leader_answer_cb)(void *arg, const char *json);
 struct leader_inquiry {
     const char *resource, *question;
-    const char *agent;   /* the agent to ask; NULL: the one that gets the resource's work first */
+    const char *agent;   /* the agent to ask; NULL: the one that gets the resource's tasks first */
     unsigned timeout_ms; /* 0 selects the default of 3 seconds */
 };
 /* Sends a question to an agent of the resource (TASK_INSPECT). `answer` is called once, later, with the agent's

@@ -8,42 +8,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "coordinator/leader/trust.h"
-
-/* Which log records every node of the group can read. */
-
-void leader_set_node_version(struct leader *ld, uint64_t id, unsigned version)
-{
-    for (size_t i = 0; i < ld->n_members; i++) {
-        if (ld->members[i].id == id)
-            ld->members[i].reads = version;
-    }
-}
-
-int leader_check_record_version(const struct leader *ld, unsigned version, struct tx_error *e)
-{
-    if ((version <= RECORD_LOCKS && ledger_uses_locks(ld->ledger)) ||
-        (version <= RECORD_POSITIONS && ledger_has_positions(ld->ledger)))
-        return TX_OK; /* the log has such records already, so don't wait for a node that is down */
-    for (size_t i = 0; i < ld->n_members; i++) {
-        const struct group_member *m = &ld->members[i];
-
-        if (m->id == ld->options.node_id || m->reads >= version)
-            continue;
-        if (m->reads != 0)
-            return err_set(e, TX_EREFUSED, "node %" PRIu64 " runs an older version: upgrade it first", m->id);
-        return err_set(
-            e, TX_EREFUSED,
-            "node %" PRIu64
-            " has not reported its version yet: start it, or remove it (txadmin node remove), and try again",
-            m->id);
-    }
-    return TX_OK;
-}
-
-/* What all parts of the leader use: the log entry that is being gathered, answers, and memory.
- * See leader_internal.h. */
-
 bool leader_check_group(struct leader *ld, const struct txid *id)
 {
     if (id->group == ld->group)
@@ -60,10 +24,10 @@ bool leader_agent_is_alive(const struct leader *ld, const struct known_agent *a)
 
 struct client_session *leader_find_session(const struct leader *ld, uint64_t session)
 {
-    struct client_session *client_session;
+    struct client_session *cs;
 
-    HASH_FIND(hh, ld->client_sessions, &session, sizeof session, client_session);
-    return client_session;
+    HASH_FIND(hh, ld->client_sessions, &session, sizeof session, cs);
+    return cs;
 }
 
 void *leader_alloc(size_t n, size_t size)
@@ -75,6 +39,8 @@ uint64_t leader_wall(const struct leader *ld)
 {
     return ld->wall + (ld->now - ld->wall_seen);
 }
+
+/* The log entry that is being gathered */
 
 void leader_propose(struct leader *ld)
 {
@@ -119,6 +85,8 @@ void leader_propose_soon(struct leader *ld)
     if (ld->batch.lazy_since == 0)
         ld->batch.lazy_since = ld->now + 1; /* + 1 avoids 0, which means that nothing waits */
 }
+
+/* Answers */
 
 const char *leader_address(const struct leader *ld)
 {
@@ -165,93 +133,33 @@ void leader_reply_deposed(struct leader *ld, const struct reply_to *to)
     leader_reply_error(ld, to, TX_ENOTLEADER, "this coordinator has lost the lead");
 }
 
-/* Where the group's coordinators listen for clients. */
+/* Versions of log records */
 
-static bool is_member(const struct leader *ld, uint64_t id)
+void leader_set_node_version(struct leader *ld, uint64_t id, unsigned version)
 {
     for (size_t i = 0; i < ld->n_members; i++) {
         if (ld->members[i].id == id)
-            return true;
+            ld->members[i].reads = version;
     }
-    return false;
 }
 
-static bool remove_non_member(void *arg, const struct ledger_node *n)
+int leader_check_record_version(const struct leader *ld, unsigned version, struct tx_error *e)
 {
-    struct leader *ld = arg;
-    struct record r = {.type = RECORD_REMOVE_NODE, .node = {.id = n->id}};
-
-    if (!is_member(ld, n->id))
-        (void)leader_log(ld, &r);
-    return true;
-}
-
-void nodes_begin(struct leader *ld)
-{
-    if (ld->n_members > 0)
-        ledger_each_node(ld->ledger, remove_non_member, ld);
-    if (ld->options.address != NULL)
-        leader_set_node_address(ld, ld->now, ld->options.node_id, ld->options.address);
-}
-
-/* Returns the node's existing entry if it is a member already, otherwise a new one. */
-static struct group_member member_make(const struct leader *ld, uint64_t id)
-{
+    if ((version <= RECORD_LOCKS && ledger_uses_locks(ld->ledger)) ||
+        (version <= RECORD_POSITIONS && ledger_has_positions(ld->ledger)))
+        return TX_OK; /* the log has such records already, so don't wait for a node that is down */
     for (size_t i = 0; i < ld->n_members; i++) {
-        if (ld->members[i].id == id)
-            return ld->members[i];
+        const struct group_member *m = &ld->members[i];
+
+        if (m->id == ld->options.node_id || m->reads >= version)
+            continue;
+        if (m->reads != 0)
+            return err_set(e, TX_EREFUSED, "node %" PRIu64 " runs an older version: upgrade it first", m->id);
+        return err_set(
+            e, TX_EREFUSED,
+            "node %" PRIu64
+            " has not reported its version yet: start it, or remove it (txadmin node remove), and try again",
+            m->id);
     }
-    return (struct group_member){.id = id};
-}
-
-void leader_set_members(struct leader *ld, uint64_t now, const uint64_t *ids, size_t n)
-{
-    struct group_member members[NODE_LIMIT];
-
-    ld->now = now;
-    n = n < NODE_LIMIT ? n : NODE_LIMIT;
-    for (size_t i = 0; i < n; i++)
-        members[i] = member_make(ld, ids[i]);
-    if (n > 0)
-        memcpy(ld->members, members, n * sizeof *members);
-    ld->n_members = n;
-    if (ld->leading)
-        nodes_begin(ld);
-}
-
-/* A node may report its address again before the record is applied. The record is then logged twice, which is
- * harmless. */
-void leader_set_node_address(struct leader *ld, uint64_t now, uint64_t id, const char *address)
-{
-    const struct ledger_node *n = ledger_get_node(ld->ledger, id);
-    struct record r = {.type = RECORD_ADD_NODE, .node = {.id = id, .address = address}};
-
-    ld->now = now;
-    if (!ld->leading || !is_member(ld, id) || (n != NULL && strcmp(n->address, address) == 0))
-        return;
-    (void)leader_log(ld, &r);
-}
-
-struct node_listing {
-    struct leader *ld;
-    size_t n;
-};
-
-static bool list_node(void *arg, const struct ledger_node *n)
-{
-    struct node_listing *l = arg;
-
-    l->ld->out.nodes[l->n++] = n->address;
-    return l->n < NODE_LIMIT;
-}
-
-struct wire_nodes nodes_list(struct leader *ld)
-{
-    struct node_listing l = {.ld = ld};
-    struct wire_nodes nodes;
-
-    ledger_each_node(ld->ledger, list_node, &l);
-    nodes = (struct wire_nodes){.n = l.n, .addresses = ld->out.nodes};
-    trust_nodes(ld, &nodes);
-    return nodes;
+    return TX_OK;
 }

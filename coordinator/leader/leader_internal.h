@@ -1,9 +1,9 @@
-/* leader_internal: the state that the leader's parts share, apart from the ledger.
- * docs/architecture.md, "Folders", lists the parts.
+/* leader_internal: the state that the leader's parts share, apart from the ledger, and the functions that they
+ * all use.
  *
  * leader.c calls the parts through functions with these suffixes:
  *
- *   _tick       handles timeouts, about every 100 ms
+ *   _tick       handles timeouts, at each leader_tick()
  *   _flush      runs at the end of each turn of the event loop
  *   _proposed   the proposal of a log entry has ended; its `proposal_id` is the number from leader_log()
  *   _lost       likewise, but the entry may not have reached the log
@@ -31,13 +31,13 @@
 enum {
     PENDING_LIMIT = 256,   /* limit of operators' proposals plus questions to agents */
     ENTRY_LIMIT = 1 << 17, /* the next log entry is proposed at once when it exceeds this many bytes */
-    RESEND_MS = 1000,      /* work without a report is handed out again after this time */
-    /* An agent that has sent no PULL for this long gets no more work. A healthy one sends a PULL every 2 s. */
+    RESEND_MS = 1000,      /* a task without a report is handed out again after this time */
+    /* An agent that has sent no PULL for this long gets no more tasks. A healthy one sends a PULL every 2 s. */
     PULL_OPEN_MS = 2500,
     APPEAR_MS = 3000, /* time for all running agents to connect to a new leader */
 };
 
-/* Which agent gets the work; see routes.h. For a resource's "first agent", see bindings_first(). */
+/* Which agent gets a task; see routes.h. For a resource's "first agent", see bindings_first(). */
 enum task_for {
     /* These three prefer one agent. If it makes no progress, the others get a turn. */
     FOR_HOLDER_OR_ANY,   /* the agent at the address in `who`, if any; else one that is chosen by hash */
@@ -46,42 +46,42 @@ enum task_for {
 
     FOR_CHECKED, /* only an agent whose server has passed the check numbered `check`, or a later one */
 
-    /* These three do not count against the limit of work under way. */
+    /* These three do not count against the limit of tasks under way. */
     FOR_FIRST, /* only the resource's first agent */
-    /* The agent at the address in `who`, which holds the branch. If it is gone, the resource's first agent. */
+    /* The agent at the address in `who`, which owns the branch. If it is gone, the resource's first agent. */
     FOR_OWNING_AGENT,
     FOR_NAMED, /* only the agent whose name is in `who` */
 };
 
-/* The list that the work is in; see tasks.h. */
+/* The list that a task is in; see tasks.h. */
 enum task_place { TASK_URGENT, TASK_FIRST, TASK_AGAIN, TASK_UNDER_WAY, TASK_PLACES };
 
-struct work_lists {
-    struct task *task[TASK_PLACES];
+struct task_lists {
+    struct task *by_place[TASK_PLACES];
     size_t n_under_way, n_silent;
 };
 
-/* One piece of work for an agent. It waits in a queue and is sent; if no report comes, its owner
- * (a transaction, a discovered branch or an inquiry) queues it again. The owner also owns the strings. */
+/* An order for an agent. It waits in a queue and is sent; if no report comes, its owner (a transaction, a
+ * discovered branch or an inquiry) queues it again. The owner also owns the strings. */
 struct task {
-    struct task *prev, *next; /* links in lists->task[place] */
-    struct work_lists *lists; /* NULL if the work is neither queued nor under way */
+    struct task *prev, *next; /* links in lists->by_place[place] */
+    struct task_lists *lists; /* NULL if the task is neither queued nor under way */
     const char *resource;
     const struct txid *id; /* its transaction; NULL for an inquiry */
     uint64_t check;        /* only for FOR_CHECKED */
     const char *who;       /* an agent's address or name, depending on `for_whom`; may be NULL */
-    /* Makes the message item when the work is sent. The item borrows from the work's owner and from the
+    /* Makes the message item when the task is sent. The item borrows from the task's owner and from the
      * ledger. */
-    struct wire_task (*item)(const struct leader *ld, const struct task *w);
-    uint64_t sent_ms, sent_to; /* when the work was last sent, and to which known_agent.instance */
-    uint32_t sent_for;         /* low 32 bits of known_agent.number when the work was last sent */
-    unsigned tries;            /* how often the work was sent */
+    struct wire_task (*item)(const struct leader *ld, const struct task *task);
+    uint64_t sent_ms, sent_to; /* when the task was last sent, and to which known_agent.instance */
+    uint32_t sent_for;         /* low 32 bits of known_agent.number when the task was last sent */
+    unsigned tries;            /* how often the task was sent */
     uint8_t for_whom;          /* enum task_for */
     enum task_place place;
-    bool urgent;  /* a caller waits for the result */
-    bool is_held; /* it is for a remote branch, which some agent may hold */
-    bool stuck;   /* the agent has reported that it cannot finish the work now */
-    bool silent;  /* the work is queued again because no report came */
+    bool urgent;    /* a caller waits for the result */
+    bool is_remote; /* it is for a remote branch, which some agent may own */
+    bool stuck;     /* the agent has reported that it cannot complete the task now */
+    bool silent;    /* the task is queued again because no report came */
 };
 
 struct leader_txn_key {
@@ -93,7 +93,7 @@ struct leader_txn {
     /* The table's key is the session and the sequence number, which are adjacent in memory. */
     struct txid id;
     struct commit_fsm commit;
-    /* The agents' work, one item for each branch; NULL as long as agents have nothing to do. */
+    /* The agents' tasks, one for each branch; NULL as long as agents have nothing to do. */
     struct branch_task *tasks;
     enum origin origin;
     /* Set if a vote, or the lack of one, made the leader propose ABORT. */
@@ -106,8 +106,8 @@ struct leader_txn {
     uint64_t due_ms;                       /* when to check the transaction's timers again */
     uint64_t proposal_id;                  /* identifies the log entry with the transaction's last proposal */
     struct client_session *client_session; /* NULL if its session has ended */
-    struct quota_client *owner;            /* the client whose share of max_transactions the transaction uses */
-    /* One bit for each branch that counts in its resource's share, see quota.h. */
+    struct quota_client *client;           /* the client whose quota the transaction uses */
+    /* One bit for each branch that counts in its resource's quota, see quota.h. */
     uint64_t counted;
     /* Its last commit that waits for a check of a server (lineage.h), numbered by leader.lineage; 0: none. */
     uint64_t unchecked;
@@ -117,8 +117,8 @@ struct leader_txn {
     struct leader_txn_waiter *waiters;              /* callers that await an answer; at most WAITER_LIMIT */
     struct leader_txn *prev, *next;                 /* links in leader.due or leader.due_seldom */
     struct leader_txn *end_prev, *end_next;         /* links in leader.ends */
-    struct leader_txn *sibling_prev, *sibling_next; /* links in lease.txns */
-    /* Links in leader.holds.delayed; delayed_prev is NULL unless a pause delays the transaction. */
+    struct leader_txn *session_prev, *session_next; /* links in client_session.txns */
+    /* Links in leader.pauses.delayed; delayed_prev is NULL unless a pause delays the transaction. */
     struct leader_txn *delayed_prev, *delayed_next;
     UT_hash_handle hh;
 };
@@ -130,7 +130,7 @@ struct client_session {
     uint32_t timeout_ms;
     /* ledger_keys_version() when the client was last sent the coordinators' keys; 0: not yet. */
     uint64_t node_keys_sent;
-    struct quota_client *owner; /* the session's client; NULL if it has no key */
+    struct quota_client *client; /* the session's client; NULL if it has no key */
     struct leader_txn *txns;
     struct wire_label *labels; /* transactions' business names from the last heartbeat; owned */
     size_t n_labels;
@@ -156,7 +156,7 @@ struct quota_client {
     char name[NAME_LIMIT + 1];
     size_t n;    /* sessions that are open or being opened */
     size_t txns; /* transactions under way, including those of ended sessions */
-    struct quota *shares;
+    struct quota *quotas;
     UT_hash_handle hh;
 };
 
@@ -183,8 +183,8 @@ struct binding {
     uint64_t oldest_ms;
     uint32_t found, resolved, rate; /* progress of the running recovery, see struct wire_resource */
     char error[TEXT_LIMIT + 1];
-    uint64_t instance;      /* the agent's process that listed the resource */
-    struct work_lists task; /* the work that is assigned to this agent */
+    uint64_t instance;       /* the agent's process that listed the resource */
+    struct task_lists lists; /* the tasks that are assigned to this agent */
     struct {
         bool is_known;
         unsigned state, weight;
@@ -197,7 +197,7 @@ struct binding {
 
 enum { NAME_CLASH_LIMIT = 4 };
 
-/* The processes that have used one agent name; see agents.h. */
+/* The processes that have used one agent name; see agents.c. */
 struct name_clash {
     /* Processes (known_agent.instance) that used the name before, the newest first; 0: none. */
     uint64_t earlier[NAME_CLASH_LIMIT];
@@ -220,13 +220,13 @@ struct known_agent {
     uint64_t heard_awake_ms;               /* leader.loop.awake_ms at its newest PULL */
     struct wire_availability availability; /* from its newest PULL */
     bool introduced;                       /* the agent has sent its list of resources */
-    bool parked;                           /* the agent's PULL waits for work */
+    bool parked;                           /* the agent's PULL waits for tasks */
     struct reply_to to;
-    uint64_t due_ms; /* when the waiting PULL is answered even without work */
+    uint64_t due_ms; /* when the waiting PULL is answered even without tasks */
     struct binding *bindings;
     struct unprepared_branch *unprepared; /* the open branches that the agent has reported */
     enum wire_listing listing;            /* whether `unprepared` has them all */
-    uint64_t unprepared_checked_ms;       /* when the leader last looked for abandoned ones */
+    uint64_t unprepared_checked_ms;       /* when the leader last checked for abandoned ones */
     struct name_clash name_clash;
     UT_hash_handle hh;
 };
@@ -237,7 +237,7 @@ struct served_resource {
     bool adding; /* a RECORD_ADD_RESOURCE is under way */
     uint64_t proposal_id;
     struct binding *bindings;
-    struct work_lists task; /* urgent work, and work that no agent can take now */
+    struct task_lists lists; /* urgent tasks, and those that no agent can take now */
     struct {
         unsigned changes;
         bool is_new_leader;
@@ -282,15 +282,15 @@ struct group_member {
     unsigned reads;
 };
 
-/* The state of holds on commits; see commit_pause.h, commit_pause.h and commit_pause.h. */
+/* The state of commit pauses; see commit_pause.h and client_pause.h. */
 struct leader_pauses {
-    struct pause_attempt *holders;
+    struct pause_attempt *attempts;
     struct client_pause *of_clients;
-    size_t n_holders, n_of_clients; /* n_of_clients does not count holds that have ended */
+    size_t n_attempts, n_of_clients; /* n_of_clients does not count pauses that have ended */
     uint64_t last_id, applied_index;
-    struct commit_pause *pauses;
+    struct commit_pause *active;
     struct leader_txn *delayed;
-    uint64_t paused_ms;      /* when the leader began to hold commits back for the present holds */
+    uint64_t paused_ms;      /* when the leader began the present pauses */
     bool has_delayed;        /* the present pauses have delayed a commit */
     uint64_t rest_until_ms;  /* no pause begins before this */
     uint64_t hurry_until_ms; /* before this time, clients must report finished branches at once */
@@ -299,9 +299,9 @@ struct leader_pauses {
 /* Unanswered requests about named locks; see locks.h. */
 struct leader_locks {
     /* `logged` requests wait for the log, `watches` wait for a lock to change. Both are oldest first. */
-    struct lock_call *logged, *watches;
-    struct lock_call *suspects; /* watches of requests whose deadlock is not confirmed yet */
-    size_t n_calls;
+    struct pending_lock *logged, *watches;
+    struct pending_lock *suspects; /* watches of requests whose deadlock is not confirmed yet */
+    size_t n_pending;
     uint64_t wakeups; /* lock_table.wakeups when the watches were last checked */
 };
 
@@ -333,9 +333,9 @@ struct leader {
     struct client_session *client_sessions;
     struct known_agent *agents;
     struct served_resource *served;
-    bool tasks_dirty; /* there is new work, or a new PULL that waits for it */
+    bool tasks_dirty; /* there are new tasks, or a new PULL that waits for them */
 
-    /* Each struct below belongs to the file or folder that it is named after. */
+    /* Each struct below belongs to one part of the leader. */
     struct {
         uint64_t ticked_ms;
         uint64_t awake_ms; /* a clock that advances with each tick, and stands still while the leader stalls */
@@ -343,15 +343,15 @@ struct leader {
     } loop; /* leader.c */
     struct {
         struct quota_client *by_name;
-        /* Stand-in owners: `recovery` for transactions that recovery began, `nobody` for clients without a key.
-         */
+        /* Stand-in clients: `recovery` for transactions that recovery began, `nobody` for clients without a
+         * key. */
         struct quota_client recovery, nobody;
-    } owners;
+    } quota;
     struct {
         /* The prepared branches that scans have discovered. by_age orders them by their latest report. */
         struct discovered_branch *branches, *by_age;
         struct discovered_txn *txns;
-        size_t n_held; /* branches whose `check` is set */
+        size_t n_unchecked; /* branches that wait for a `check` */
     } recovery;
     struct {
         struct unprepared_txn *txns;
@@ -401,7 +401,7 @@ struct leader {
         struct lock_round *current, *previous; /* `current` waits for answers; both may be NULL */
         struct deadlock *history;
     } deadlocks;
-    struct leader_pauses holds;
+    struct leader_pauses pauses;
     struct leader_locks locks;
 
     /* Storage for the lists in the message that is being built. */
@@ -414,7 +414,7 @@ struct leader {
     } out;
 };
 
-/* leader_internal.c: for all parts of the leader */
+/* For all parts of the leader */
 
 /* Returns whether the transaction belongs to this group. If not, counts it in `foreign_messages`. */
 bool leader_check_group(struct leader *ld, const struct txid *id);
@@ -446,18 +446,6 @@ void leader_reply_error(struct leader *ld, const struct reply_to *to, int code, 
 void leader_reply_unknown(struct leader *ld, const struct reply_to *to);
 /* Answers a waiting caller that this node no longer leads. */
 void leader_reply_deposed(struct leader *ld, const struct reply_to *to);
-
-/* Where the group's coordinators listen for clients. The ledger has the list, and clients and agents
- * get it with their answers, together with the coordinators' keys (trust.h).
- *
- * Every node keeps reporting its address to the others. The leader compares it with the ledger and corrects
- * the ledger.
- */
-
-/* Updates the ledger's list of nodes. Call it when this node becomes the leader. */
-void nodes_begin(struct leader *ld);
-/* Returns the coordinators' addresses and keys for a message, valid until the next call. */
-struct wire_nodes nodes_list(struct leader *ld);
 
 /* Which log records every node of the group can read. A node stops when it meets a record that is too
  * new for it. So the leader writes a new kind of record only after every member has reported that it can read

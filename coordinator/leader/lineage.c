@@ -43,8 +43,8 @@ struct lineage {
      * records and forgotten branches wait for. */
     uint64_t begun, passed, for_ends, for_branches;
     uint64_t ended_ms;
-    /* Numbers of commits (flight.unchecked): the first one after the last check began, and the first one that
-     * may still wait. */
+    /* Numbers of commits (leader_txn.unchecked): the first one after the last check began, and the first one
+     * that may still wait. */
     uint64_t first_later, first_waiting;
     char agent[NAME_LIMIT + 1];             /* the agent that the last check asked */
     unsigned asked_changes, passed_changes; /* served->changes when the first two of those checks began */
@@ -145,7 +145,7 @@ static const struct binding *needy_binding(const struct lineage *g)
     return needy;
 }
 
-/* A problem stays with its agent. Otherwise another agent's check would end it while that agent gets work. */
+/* A problem stays with its agent. Otherwise another agent's check would end it while that agent gets tasks. */
 static const struct binding *next_binding(const struct lineage *g)
 {
     const struct binding *binding = g->problem[0] != '\0' ? asked_binding(g) : NULL;

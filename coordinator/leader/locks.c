@@ -11,7 +11,7 @@
 #include "coordinator/leader/transactions.h"
 #include "coordinator/ledger/ledger_locks.h"
 
-struct lock_call {
+struct pending_lock {
     struct reply_to to;
     uint64_t session, sequence, number;
     enum lock_op op;
@@ -20,18 +20,18 @@ struct lock_call {
     char name[LOCK_NAME_LIMIT + 1];
     bool will_claim; /* a logged request will add a claim, which counts against the limits */
     bool is_reached; /* for a watch: the last search for a cycle has passed it */
-    struct lock_call *search_next;
-    struct lock_call *prev, *next;
+    struct pending_lock *search_next;
+    struct pending_lock *prev, *next;
 };
 
-static const struct locker *locker_of_call(const struct leader *ld, const struct lock_call *c)
+static const struct locker *locker_of_request(const struct leader *ld, const struct pending_lock *c)
 {
     return locker_find(ledger_locks(ld->ledger), c->session, c->sequence);
 }
 
-static struct wire_locked state_of_call(const struct leader *ld, const struct lock_call *c)
+static struct wire_locked state_of_request(const struct leader *ld, const struct pending_lock *c)
 {
-    const struct locker *k = locker_of_call(ld, c);
+    const struct locker *k = locker_of_request(ld, c);
 
     if (k != NULL && k->state == LOCK_BROKEN)
         return (struct wire_locked){.state = LOCK_BROKEN, .text = k->broken};
@@ -44,22 +44,22 @@ static struct wire_locked state_of_call(const struct leader *ld, const struct lo
  * been given up, with its withdrawal still on the way. So the refused request is only a suspect, until each
  * other member of a cycle has renewed its watch. */
 
-static bool is_waiting_watch(const struct leader *ld, const struct lock_call *w)
+static bool is_waiting_watch(const struct leader *ld, const struct pending_lock *w)
 {
-    for (const struct lock_call *c = ld->locks.logged; c != NULL; c = c->next)
+    for (const struct pending_lock *c = ld->locks.logged; c != NULL; c = c->next)
         if (c->session == w->session && c->sequence == w->sequence && c->op >= LOCK_WITHDRAW)
             return false;
-    return w->op == LOCK_AWAIT_GRANT && state_of_call(ld, w).state == LOCK_QUEUED;
+    return w->op == LOCK_AWAIT_GRANT && state_of_request(ld, w).state == LOCK_QUEUED;
 }
 
 /* Adds the watches that stall `owner` to *todo, except those that are due before due_ms. */
 static void reach_watches(const struct leader *ld, const struct locker *owner, uint64_t due_ms,
-                          struct lock_call **todo)
+                          struct pending_lock **todo)
 {
-    for (struct lock_call *w = owner->home->waiting != NULL ? ld->locks.watches : NULL; w != NULL;
+    for (struct pending_lock *w = owner->home->waiting != NULL ? ld->locks.watches : NULL; w != NULL;
          w = w->next) {
         if (w->is_reached || w->session != owner->session || w->due_ms < due_ms || !is_waiting_watch(ld, w) ||
-            !locker_is_stalled_by(owner, locker_of_call(ld, w)))
+            !locker_is_stalled_by(owner, locker_of_request(ld, w)))
             continue;
         w->is_reached = true;
         w->search_next = *todo;
@@ -68,15 +68,15 @@ static void reach_watches(const struct leader *ld, const struct locker *owner, u
 }
 
 /* Returns whether the suspect closes a cycle of watches that are due at due_ms or later. */
-static bool closes_watched_cycle(const struct leader *ld, const struct lock_call *suspect, uint64_t due_ms)
+static bool closes_watched_cycle(const struct leader *ld, const struct pending_lock *suspect, uint64_t due_ms)
 {
-    const struct locker *start = locker_of_call(ld, suspect);
-    struct lock_call *todo = NULL;
+    const struct locker *start = locker_of_request(ld, suspect);
+    struct pending_lock *todo = NULL;
     bool is_closed = false;
 
-    for (struct lock_call *w = ld->locks.watches; w != NULL; w = w->next)
+    for (struct pending_lock *w = ld->locks.watches; w != NULL; w = w->next)
         w->is_reached = false;
-    for (const struct lock_call *c = suspect; c != NULL;) {
+    for (const struct pending_lock *c = suspect; c != NULL;) {
         const struct named_lock *lock = lock_table_find(ledger_locks(ld->ledger), c->name);
 
         for (const struct lock_claim *o = lock != NULL ? lock->owners : NULL; o != NULL; o = o->next) {
@@ -93,58 +93,58 @@ static bool closes_watched_cycle(const struct leader *ld, const struct lock_call
 
 /* Returns whether the ledger has refused the request, and no cycle is confirmed. Only watches that came after
  * the request's own watch confirm one. */
-static bool is_suspect(const struct leader *ld, const struct lock_call *c)
+static bool is_suspect(const struct leader *ld, const struct pending_lock *c)
 {
-    return c->op != LOCK_WITHDRAW && state_of_call(ld, c).state == LOCK_DEADLOCK &&
+    return c->op != LOCK_WITHDRAW && state_of_request(ld, c).state == LOCK_DEADLOCK &&
            !closes_watched_cycle(ld, c, c->op == LOCK_AWAIT_GRANT ? c->due_ms : UINT64_MAX);
 }
 
 /* Answers */
 
 /* A suspect counts as queued at first, so that its client watches it. */
-static struct wire_locked answer_of_call(const struct leader *ld, const struct lock_call *c)
+static struct wire_locked answer_of_request(const struct leader *ld, const struct pending_lock *c)
 {
     if (!is_suspect(ld, c))
-        return state_of_call(ld, c);
+        return state_of_request(ld, c);
     if (c->op != LOCK_AWAIT_GRANT)
         return (struct wire_locked){.state = LOCK_QUEUED};
     return (struct wire_locked){.state = LOCK_DEADLOCK, .text = "unconfirmed"};
 }
 
-/* A client takes an answer as evidence that its request has renewed the session. So it gets TX_EUNKNOWN while
- * the session's expiry is proposed and not yet logged. */
-static void answer_lock_call(struct leader *ld, const struct lock_call *c)
+/* A client takes an answer to mean that its request has renewed the session. So it gets TX_EUNKNOWN while the
+ * session's expiry is proposed and not yet logged. */
+static void answer_request(struct leader *ld, const struct pending_lock *c)
 {
-    const struct wire_message m = {.type = WIRE_LOCKED, .locked = answer_of_call(ld, c)};
-    const struct client_session *client_session = leader_find_session(ld, c->session);
+    const struct wire_message m = {.type = WIRE_LOCKED, .locked = answer_of_request(ld, c)};
+    const struct client_session *cs = leader_find_session(ld, c->session);
 
-    if (client_session == NULL)
+    if (cs == NULL)
         leader_reply_error(ld, &c->to, TX_ESESSION, "session %" PRIu64 " has ended", c->session);
-    else if (client_session->expiring)
+    else if (cs->expiring)
         leader_reply_unknown(ld, &c->to);
     else
         leader_reply(ld, &c->to, &m);
 }
 
-static void keep_lock_call(struct leader *ld, struct lock_call **list, const struct lock_call *from)
+static void keep_request(struct leader *ld, struct pending_lock **list, const struct pending_lock *from)
 {
-    struct lock_call *c = leader_alloc(1, sizeof *c);
+    struct pending_lock *c = leader_alloc(1, sizeof *c);
 
     *c = *from;
     DL_APPEND(*list, c);
-    ld->locks.n_calls++;
+    ld->locks.n_pending++;
 }
 
-static void drop_lock_call(struct leader *ld, struct lock_call **list, struct lock_call *c)
+static void drop_request(struct leader *ld, struct pending_lock **list, struct pending_lock *c)
 {
     DL_DELETE(*list, c);
-    ld->locks.n_calls--;
+    ld->locks.n_pending--;
     free(c);
 }
 
 void lock_calls_proposed(struct leader *ld, uint64_t proposal_id, bool committed)
 {
-    struct lock_call *c, *next;
+    struct pending_lock *c, *next;
 
     lock_calls_flush(ld); /* answer the lock's new owner before the one that released it */
     DL_FOREACH_SAFE(ld->locks.logged, c, next)
@@ -152,52 +152,52 @@ void lock_calls_proposed(struct leader *ld, uint64_t proposal_id, bool committed
         if (c->proposal_id != proposal_id)
             continue;
         if (committed)
-            answer_lock_call(ld, c);
+            answer_request(ld, c);
         else
             leader_reply_unknown(ld, &c->to);
-        drop_lock_call(ld, &ld->locks.logged, c);
+        drop_request(ld, &ld->locks.logged, c);
     }
 }
 
-static bool keeps_watching(const struct leader *ld, const struct lock_call *c)
+static bool keeps_watching(const struct leader *ld, const struct pending_lock *c)
 {
     return c->op != LOCK_CHECK && ld->now < c->due_ms &&
-           state_of_call(ld, c).state == (c->op == LOCK_AWAIT_GRANT ? LOCK_QUEUED : LOCK_GRANTED);
+           state_of_request(ld, c).state == (c->op == LOCK_AWAIT_GRANT ? LOCK_QUEUED : LOCK_GRANTED);
 }
 
 /* Answers the watches that the suspect depends on. A client that still waits renews its watch at once. */
-static void keep_suspect(struct leader *ld, const struct lock_call *suspect)
+static void keep_suspect(struct leader *ld, const struct pending_lock *suspect)
 {
-    struct lock_call *c, *next;
+    struct pending_lock *c, *next;
 
     (void)closes_watched_cycle(ld, suspect, 0);
     DL_FOREACH_SAFE(ld->locks.watches, c, next)
     {
         if (!c->is_reached || c->due_ms >= suspect->due_ms)
             continue;
-        answer_lock_call(ld, c);
-        drop_lock_call(ld, &ld->locks.watches, c);
+        answer_request(ld, c);
+        drop_request(ld, &ld->locks.watches, c);
     }
-    keep_lock_call(ld, &ld->locks.suspects, suspect);
+    keep_request(ld, &ld->locks.suspects, suspect);
 }
 
 static void flush_suspects(struct leader *ld)
 {
-    struct lock_call *c, *next;
+    struct pending_lock *c, *next;
 
     DL_FOREACH_SAFE(ld->locks.suspects, c, next)
     {
         if (ld->now < c->due_ms && is_suspect(ld, c))
             continue;
-        answer_lock_call(ld, c);
-        drop_lock_call(ld, &ld->locks.suspects, c);
+        answer_request(ld, c);
+        drop_request(ld, &ld->locks.suspects, c);
     }
 }
 
 void lock_calls_flush(struct leader *ld)
 {
     uint64_t wakeups = ledger_locks(ld->ledger)->wakeups;
-    struct lock_call *c, *next;
+    struct pending_lock *c, *next;
 
     flush_suspects(ld);
     DL_FOREACH_SAFE(ld->locks.watches, c, next)
@@ -206,29 +206,29 @@ void lock_calls_flush(struct leader *ld)
             break;
         if (keeps_watching(ld, c))
             continue;
-        answer_lock_call(ld, c);
-        drop_lock_call(ld, &ld->locks.watches, c);
+        answer_request(ld, c);
+        drop_request(ld, &ld->locks.watches, c);
     }
     ld->locks.wakeups = wakeups;
 }
 
-static void drop_lock_calls(struct leader *ld, struct lock_call **list, bool notify)
+static void drop_requests(struct leader *ld, struct pending_lock **list, bool notify)
 {
-    struct lock_call *c, *next;
+    struct pending_lock *c, *next;
 
     DL_FOREACH_SAFE(*list, c, next)
     {
         if (notify)
             leader_reply_deposed(ld, &c->to);
-        drop_lock_call(ld, list, c);
+        drop_request(ld, list, c);
     }
 }
 
 void lock_calls_clear(struct leader *ld, bool notify)
 {
-    drop_lock_calls(ld, &ld->locks.logged, notify);
-    drop_lock_calls(ld, &ld->locks.watches, notify);
-    drop_lock_calls(ld, &ld->locks.suspects, notify);
+    drop_requests(ld, &ld->locks.logged, notify);
+    drop_requests(ld, &ld->locks.watches, notify);
+    drop_requests(ld, &ld->locks.suspects, notify);
 }
 
 /* Requests */
@@ -247,7 +247,7 @@ static struct lock_usage count_lock_usage(const struct leader *ld, uint64_t sess
     struct lock_usage used = {MAX(t->n_claims, n_lockers), s != NULL ? MAX(s->n_claims, s->n_lockers) : 0,
                               lock != NULL ? lock->n_claims : 0};
 
-    for (const struct lock_call *c = ld->locks.logged; c != NULL; c = c->next) {
+    for (const struct pending_lock *c = ld->locks.logged; c != NULL; c = c->next) {
         if (!c->will_claim)
             continue;
         used.of_group++;
@@ -259,11 +259,11 @@ static struct lock_usage count_lock_usage(const struct leader *ld, uint64_t sess
 
 /* Returns whether the request adds no claim or locker to the ledger: it is a duplicate, is late, or is a known
  * locker's withdrawal. */
-static bool adds_nothing(const struct leader *ld, const struct lock_call *c)
+static bool adds_nothing(const struct leader *ld, const struct pending_lock *c)
 {
-    const struct locker *k = locker_of_call(ld, c);
+    const struct locker *k = locker_of_request(ld, c);
 
-    for (const struct lock_call *o = ld->locks.logged; o != NULL; o = o->next)
+    for (const struct pending_lock *o = ld->locks.logged; o != NULL; o = o->next)
         if (o->session == c->session && o->sequence == c->sequence && o->number == c->number)
             return true;
     return k != NULL && (c->number <= k->request || c->op == LOCK_WITHDRAW);
@@ -271,7 +271,7 @@ static bool adds_nothing(const struct leader *ld, const struct lock_call *c)
 
 /* Checks a request against the limits on locks. LOCK_REQUIRE passes even if the lock's queue is full, because
  * it only joins a handle that owns the lock. */
-static int admit_lock_call(const struct leader *ld, struct lock_call *c, const char *name, struct tx_error *e)
+static int admit_request(const struct leader *ld, struct pending_lock *c, const char *name, struct tx_error *e)
 {
     const struct lock_usage used = count_lock_usage(ld, c->session, name);
 
@@ -300,31 +300,31 @@ static int check_lock_record_version(const struct leader *ld, struct tx_error *e
     return rc;
 }
 
-static void log_lock_request(struct leader *ld, struct lock_call *c, const struct wire_lock *m)
+static void log_lock_request(struct leader *ld, struct pending_lock *c, const struct wire_lock *m)
 {
     struct record r = {.type = RECORD_LOCK, .session = c->session, .sequence = c->sequence, .lock = m->request};
     struct tx_error e;
 
     if (lock_name_check(r.lock.name, &e) != TX_OK || check_lock_record_version(ld, &e) != TX_OK) {
         leader_reply_error(ld, &c->to, e.code, "%s", e.msg);
-    } else if (admit_lock_call(ld, c, r.lock.name, &e) != TX_OK) {
+    } else if (admit_request(ld, c, r.lock.name, &e) != TX_OK) {
         leader_reply(ld, &c->to, &(struct wire_message){.type = WIRE_LOCKED, .locked = {LOCK_FULL, 0, e.msg}});
     } else {
         transactions_flush(ld); /* finished transactions release their locks first */
         c->proposal_id = leader_log(ld, &r);
-        keep_lock_call(ld, &ld->locks.logged, c);
+        keep_request(ld, &ld->locks.logged, c);
     }
 }
 
-static void log_lock_release(struct leader *ld, struct client_session *client_session, struct lock_call *c)
+static void log_lock_release(struct leader *ld, struct client_session *cs, struct pending_lock *c)
 {
     const struct range number = {c->sequence, c->sequence};
     struct record r = {.type = RECORD_ACKNOWLEDGE, .session = c->session, .acknowledge = {1, &number}};
 
     if (c->op == LOCK_FINISHED)
-        transactions_resolved(ld, client_session, &number);
+        transactions_resolved(ld, cs, &number);
     c->proposal_id = leader_log(ld, &r);
-    keep_lock_call(ld, &ld->locks.logged, c);
+    keep_request(ld, &ld->locks.logged, c);
 }
 
 int lock_calls_may_break(const struct leader *ld, const char *name, uint64_t token, struct tx_error *e)
@@ -347,27 +347,27 @@ int lock_calls_may_break(const struct leader *ld, const char *name, uint64_t tok
                    id);
 }
 
-void lock_calls_request(struct leader *ld, struct client_session *client_session, const struct reply_to *from,
+void lock_calls_request(struct leader *ld, struct client_session *cs, const struct reply_to *from,
                         const struct wire_lock *m)
 {
-    struct lock_call c = {.to = *from,
-                          .session = m->id.session,
-                          .sequence = m->id.sequence,
-                          .number = m->request.number,
-                          .op = (enum lock_op)m->request.op,
-                          .due_ms = ld->now + LOCK_WATCH_MS};
+    struct pending_lock c = {.to = *from,
+                             .session = m->id.session,
+                             .sequence = m->id.sequence,
+                             .number = m->request.number,
+                             .op = (enum lock_op)m->request.op,
+                             .due_ms = ld->now + LOCK_WATCH_MS};
 
     snprintf(c.name, sizeof c.name, "%s", m->request.name != NULL ? m->request.name : "");
-    if (ld->locks.n_calls >= 2 * LOCK_GROUP_LIMIT)
+    if (ld->locks.n_pending >= 2 * LOCK_GROUP_LIMIT)
         leader_reply_error(ld, from, TX_EBUSY, "too many requests for locks are under way");
     else if (c.op <= LOCK_WITHDRAW)
         log_lock_request(ld, &c, m);
     else if (c.op >= LOCK_RELEASE)
-        log_lock_release(ld, client_session, &c);
+        log_lock_release(ld, cs, &c);
     else if (keeps_watching(ld, &c))
-        keep_lock_call(ld, &ld->locks.watches, &c);
+        keep_request(ld, &ld->locks.watches, &c);
     else if (c.op == LOCK_AWAIT_GRANT && is_suspect(ld, &c))
         keep_suspect(ld, &c);
     else
-        answer_lock_call(ld, &c);
+        answer_request(ld, &c);
 }

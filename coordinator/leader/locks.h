@@ -5,8 +5,8 @@
 
 #include "coordinator/leader/leader_internal.h"
 
-/* `client_session` belongs to the request's session. */
-void lock_calls_request(struct leader *ld, struct client_session *client_session, const struct reply_to *from,
+/* `cs` belongs to the request's session. */
+void lock_calls_request(struct leader *ld, struct client_session *cs, const struct reply_to *from,
                         const struct wire_lock *m);
 void lock_calls_proposed(struct leader *ld, uint64_t proposal_id, bool committed);
 /* Answers the LOCK_AWAIT_* requests whose state has changed or whose time is over. */

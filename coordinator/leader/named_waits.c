@@ -15,9 +15,8 @@ const struct lock_claim *named_waits_claim(const struct leader *ld, const struct
 
 struct open_txn *named_waits_txn(const struct leader *ld, const struct locker *k)
 {
-    const struct client_session *client_session = leader_find_session(ld, k->session);
-    const struct txid id = {ld->group, k->session, k->sequence,
-                            client_session != NULL ? client_session->nonce : 0};
+    const struct client_session *cs = leader_find_session(ld, k->session);
+    const struct txid id = {ld->group, k->session, k->sequence, cs != NULL ? cs->nonce : 0};
 
     return open_txns_find(ld, &id);
 }

@@ -8,7 +8,7 @@
 
 /* Copies the staged record's branches into the transaction, without their evidence. In a staged record evidence
  * only names the database session for staged_resolve_branches(). */
-static void staged_load_record(struct leader *ld, struct leader_txn *t, const struct decision *decision)
+static void load_staged_record(struct leader *ld, struct leader_txn *t, const struct decision *decision)
 {
     struct branch_ref branches[BRANCH_LIMIT];
 
@@ -27,7 +27,7 @@ static void staged_load_record(struct leader *ld, struct leader_txn *t, const st
 
 void staged_resume(struct leader *ld, struct leader_txn *t)
 {
-    staged_load_record(ld, t, ledger_decision(ld->ledger, t->id.session, t->id.sequence));
+    load_staged_record(ld, t, ledger_decision(ld->ledger, t->id.session, t->id.sequence));
     leader_txn_set_text(&t->reason, NULL); /* drop the reason of an abort that the ledger refused */
     transactions_step(ld, t, COMMIT_STAGE_LOGGED);
     if (t->client_session == NULL)
@@ -52,7 +52,7 @@ void staged_applied(struct leader *ld, struct leader_txn *t, const struct record
 /* Verdicts */
 
 /* The decision may name only staged branches, each of them once. */
-static int staged_check_branches(const struct leader_txn *t, const struct wire_decide *m, struct tx_error *e)
+static int check_staged_branches(const struct leader_txn *t, const struct wire_decide *m, struct tx_error *e)
 {
     for (size_t i = 0; i < m->n_branches; i++) {
         const struct branch_ref *b = &m->branches[i];
@@ -69,7 +69,7 @@ static int staged_check_branches(const struct leader_txn *t, const struct wire_d
 
 int staged_decide(struct leader *ld, struct leader_txn *t, const struct wire_decide *m, struct tx_error *e)
 {
-    if (staged_check_branches(t, m, e) != TX_OK)
+    if (check_staged_branches(t, m, e) != TX_OK)
         return TX_EINVAL;
     leader_txn_set_branches(t, m->branches, m->n_branches);
     t->origin = ORIGIN_CLIENT;

@@ -1,9 +1,9 @@
-/* parallel_commit: the transactions of staged transactions (docs/architecture.md, "Parallel commit"), and how
- * they get a verdict if their client says nothing.
+/* parallel_commit: staged transactions (docs/architecture.md, "Parallel commit"), and how they get a verdict if
+ * their client says nothing.
  *
  * A staged transaction is committed as soon as all its branches are prepared. Until then it may still be
  * aborted. Its client is the first to know, and reports it. If the session ends, or the transaction's timeout
- * is over, agents settle the branches: after that, each branch is prepared or never will be.
+ * is over, agents resolve the branches: after that, each branch is prepared or never will be.
  *
  * Any function here may free the transaction, unless its comment says otherwise.
  */
@@ -26,7 +26,7 @@ void staged_resolve(struct leader *ld, struct leader_txn *t, enum verdict verdic
 /* An agent reports that the branch is prepared (PREPARED, FOUND), or that it never will be (REFUSED). */
 void staged_vote(struct leader *ld, struct leader_txn *t, struct commit_branch *b, const struct wire_report *r);
 
-/* Asks agents to settle the branches that are not yet known to be prepared. Never frees the transaction. */
+/* Asks agents to resolve the branches that are not yet known to be prepared. Never frees the transaction. */
 void staged_resolve_branches(struct leader *ld, struct leader_txn *t);
 /* Starts the inspection after the transaction's timeout, and repeats unanswered questions. Call it
  * regularly. */

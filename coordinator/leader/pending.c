@@ -80,10 +80,10 @@ void pending_proposed(struct leader *ld, uint64_t proposal_id, bool committed)
 
 /* Questions to agents */
 
-static struct wire_task inquiry_item(const struct leader *ld, const struct task *w)
+static struct wire_task inquiry_item(const struct leader *ld, const struct task *task)
 {
     const struct pending_inquiry *i =
-        (const struct pending_inquiry *)((const char *)w - offsetof(struct pending_inquiry, task));
+        (const struct pending_inquiry *)((const char *)task - offsetof(struct pending_inquiry, task));
 
     return (struct wire_task){.kind = TASK_INSPECT,
                               .id = {.group = ld->group, .sequence = i->number},

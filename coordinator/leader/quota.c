@@ -7,7 +7,23 @@
 
 #include "coordinator/leader/resources.h"
 
-/* Counts the sessions and transactions of each client. */
+enum {
+    RESOURCE_PART = 3, /* a resource is full when its transactions reach this multiple of the free slots */
+    /* A client that has used up its quota may still take 1/SMALL_PART of the free slots in each resource. */
+    SMALL_PART = 16,
+};
+
+/* Counts a client's transactions in one resource. */
+struct quota {
+    const char *name; /* the resource's name */
+    struct served_resource *served;
+    size_t n; /* the client's transactions with an unfinished branch in the resource; never 0 */
+    UT_hash_handle hh;
+};
+
+_Static_assert(BRANCH_LIMIT <= 64, "leader_txn.counted has a bit for each branch");
+
+/* Clients */
 
 /* Writes the key's name to `name`, or the key itself as text if this node does not know it. */
 static void name_key(const struct leader *ld, const uint8_t key[KEY_SIZE], char name[NAME_LIMIT + 1])
@@ -23,10 +39,10 @@ static void name_key(const struct leader *ld, const uint8_t key[KEY_SIZE], char 
 
 static struct quota_client *quota_client_find_by_name(const struct leader *ld, const char *name)
 {
-    struct quota_client *o;
+    struct quota_client *client;
 
-    HASH_FIND_STR(ld->owners.by_name, name, o);
-    return o;
+    HASH_FIND_STR(ld->quota.by_name, name, client);
+    return client;
 }
 
 struct quota_client *quota_client_find(const struct leader *ld, const uint8_t key[KEY_SIZE])
@@ -40,78 +56,60 @@ struct quota_client *quota_client_find(const struct leader *ld, const uint8_t ke
 struct quota_client *quota_client_get(struct leader *ld, const uint8_t key[KEY_SIZE])
 {
     char name[NAME_LIMIT + 1];
-    struct quota_client *o;
+    struct quota_client *client;
 
     name_key(ld, key, name);
-    o = quota_client_find_by_name(ld, name);
-    if (o != NULL)
-        return o;
-    o = leader_alloc(1, sizeof *o);
-    strcpy(o->name, name);
-    HASH_ADD_STR(ld->owners.by_name, name, o);
-    return o;
+    client = quota_client_find_by_name(ld, name);
+    if (client != NULL)
+        return client;
+    client = leader_alloc(1, sizeof *client);
+    strcpy(client->name, name);
+    HASH_ADD_STR(ld->quota.by_name, name, client);
+    return client;
 }
 
-void quota_client_free_if_unused(struct leader *ld, struct quota_client *o)
+void quota_client_free_if_unused(struct leader *ld, struct quota_client *client)
 {
-    if (o->n > 0 || o->txns > 0 || o == &ld->owners.recovery || o == &ld->owners.nobody)
+    if (client->n > 0 || client->txns > 0 || client == &ld->quota.recovery || client == &ld->quota.nobody)
         return;
-    HASH_DEL(ld->owners.by_name, o);
-    free(o);
+    HASH_DEL(ld->quota.by_name, client);
+    free(client);
 }
 
-/* @MAIN PART */
+/* A client's quota of one resource */
 
-enum {
-    RESOURCE_PART = 3, /* a resource is full when its transactions reach this multiple of the free slots */
-    /* A client that has used up its share may still take 1/SMALL_PART of the free slots in each resource. */
-    SMALL_PART = 16,
-};
-
-/* Counts a client's transactions in one resource. */
-struct quota {
-    const char *name; /* the resource's name */
-    struct served_resource *served;
-    size_t n; /* the client's transactions with an unfinished branch in the resource; never 0 */
-    UT_hash_handle hh;
-};
-
-_Static_assert(BRANCH_LIMIT <= 64, "flight.counted has a bit for each branch");
-
-/* A client's share of one resource */
-
-static struct quota *quota_find(const struct quota_client *o, const char *resource)
+static struct quota *quota_find(const struct quota_client *client, const char *resource)
 {
     struct quota *s;
 
-    HASH_FIND_STR(o->shares, resource, s);
+    HASH_FIND_STR(client->quotas, resource, s);
     return s;
 }
 
 /* Returns NULL if the group does not know the resource. Then there is nothing to finish there. */
-static struct quota *quota_get(struct leader *ld, struct quota_client *o, const char *resource)
+static struct quota *quota_get(struct leader *ld, struct quota_client *client, const char *resource)
 {
-    struct quota *s = quota_find(o, resource);
+    struct quota *s = quota_find(client, resource);
 
     if (s != NULL || ledger_get_resource(ld->ledger, resource) == NULL)
         return s;
     s = leader_alloc(1, sizeof *s);
     s->served = bindings_get_resource(ld, resource);
     s->name = s->served->name;
-    HASH_ADD_STR(o->shares, name, s);
+    HASH_ADD_STR(client->quotas, name, s);
     return s;
 }
 
-static void quota_release(struct quota_client *o, struct quota *s)
+static void quota_release(struct quota_client *client, struct quota *s)
 {
     s->served->txns--;
     if (--s->n > 0)
         return;
-    HASH_DEL(o->shares, s);
+    HASH_DEL(client->quotas, s);
     free(s);
 }
 
-/* Counting a transaction in the shares */
+/* Counting a transaction in the quotas */
 
 static bool quota_is_unfinished(const struct commit_branch *b)
 {
@@ -132,7 +130,7 @@ static void quota_count_branch(struct leader *ld, struct leader_txn *t, size_t i
 {
     const struct commit_branch *b = &t->commit.branches[i];
     struct quota *s =
-        quota_is_unfinished(b) && !is_counted(t, b->resource) ? quota_get(ld, t->owner, b->resource) : NULL;
+        quota_is_unfinished(b) && !is_counted(t, b->resource) ? quota_get(ld, t->client, b->resource) : NULL;
 
     if (s == NULL)
         return;
@@ -144,7 +142,7 @@ static void quota_count_branch(struct leader *ld, struct leader_txn *t, size_t i
 static void quota_uncount_branch(struct leader_txn *t, size_t i)
 {
     t->counted &= ~(1ULL << i);
-    quota_release(t->owner, quota_find(t->owner, t->commit.branches[i].resource));
+    quota_release(t->client, quota_find(t->client, t->commit.branches[i].resource));
 }
 
 void quota_forget(struct leader_txn *t)
@@ -182,19 +180,19 @@ void quota_join(struct leader *ld, struct leader_txn *t)
     const struct session *s = ledger_session(ld->ledger, t->id.session);
 
     if (t->origin == ORIGIN_RECOVERY)
-        t->owner = &ld->owners.recovery;
+        t->client = &ld->quota.recovery;
     else if (s == NULL || !ledger_session_owned(s))
-        t->owner = &ld->owners.nobody;
+        t->client = &ld->quota.nobody;
     else
-        t->owner = t->client_session != NULL ? t->client_session->owner : quota_client_get(ld, s->owner);
-    t->owner->txns++;
+        t->client = t->client_session != NULL ? t->client_session->client : quota_client_get(ld, s->owner);
+    t->client->txns++;
 }
 
 void quota_leave(struct leader *ld, struct leader_txn *t)
 {
     quota_forget(t);
-    t->owner->txns--;
-    quota_client_free_if_unused(ld, t->owner);
+    t->client->txns--;
+    quota_client_free_if_unused(ld, t->client);
 }
 
 /* Admission */
@@ -206,11 +204,11 @@ static size_t quota_free_slots(const struct leader *ld)
     return all < ld->options.max_transactions ? ld->options.max_transactions - all : 0;
 }
 
-/* Returns how many transactions the client has in the resource. Clients without a key have no shares of their
+/* Returns how many transactions the client has in the resource. Clients without a key have no quotas of their
  * own. */
-static size_t quota_size(const struct leader *ld, const struct quota_client *o, const char *resource)
+static size_t quota_size(const struct leader *ld, const struct quota_client *client, const char *resource)
 {
-    const struct quota *s = o != &ld->owners.nobody ? quota_find(o, resource) : NULL;
+    const struct quota *s = client != &ld->quota.nobody ? quota_find(client, resource) : NULL;
 
     return s != NULL ? s->n : 0;
 }
@@ -218,12 +216,12 @@ static size_t quota_size(const struct leader *ld, const struct quota_client *o, 
 /* Checks whether the resource has room for another transaction of this client. The client's own transactions
  * count RESOURCE_PART times, so a busy client is refused before a new one is. A client that is alone may have
  * half of all slots. */
-static int quota_check_resource(struct leader *ld, const struct quota_client *o, const char *resource,
+static int quota_check_resource(struct leader *ld, const struct quota_client *client, const char *resource,
                                 struct tx_error *e)
 {
     size_t all = bindings_get_resource(ld, resource)->txns;
 
-    if (all + (RESOURCE_PART - 1) * quota_size(ld, o, resource) < RESOURCE_PART * quota_free_slots(ld))
+    if (all + (RESOURCE_PART - 1) * quota_size(ld, client, resource) < RESOURCE_PART * quota_free_slots(ld))
         return TX_OK;
     return err_set(
         e, TX_EBUSY,
@@ -232,31 +230,32 @@ static int quota_check_resource(struct leader *ld, const struct quota_client *o,
         all, resource);
 }
 
-static bool fits_small_quota(const struct leader *ld, const struct quota_client *o,
+static bool fits_small_quota(const struct leader *ld, const struct quota_client *client,
                              const struct branch_ref *branches, size_t n)
 {
     for (size_t i = 0; i < n; i++)
         if (ledger_get_resource(ld->ledger, branches[i].resource) == NULL ||
-            SMALL_PART * quota_size(ld, o, branches[i].resource) >= quota_free_slots(ld))
+            SMALL_PART * quota_size(ld, client, branches[i].resource) >= quota_free_slots(ld))
             return false;
     return n > 0;
 }
 
-int quota_check(struct leader *ld, const struct quota_client *o, const struct branch_ref *branches, size_t n,
-                struct tx_error *e)
+int quota_check(struct leader *ld, const struct quota_client *client, const struct branch_ref *branches,
+                size_t n, struct tx_error *e)
 {
     int rc = TX_OK;
 
-    if (o == NULL)
-        o = &ld->owners.nobody;
-    if (o != &ld->owners.nobody && o->txns >= quota_free_slots(ld) && !fits_small_quota(ld, o, branches, n))
+    if (client == NULL)
+        client = &ld->quota.nobody;
+    if (client != &ld->quota.nobody && client->txns >= quota_free_slots(ld) &&
+        !fits_small_quota(ld, client, branches, n))
         return err_set(e, TX_EBUSY,
                        "%zu transactions of client %s are under way, and the remaining slots are reserved for "
                        "other clients",
-                       o->txns, o->name);
+                       client->txns, client->name);
     for (size_t i = 0; i < n && rc == TX_OK; i++)
         if (ledger_get_resource(ld->ledger, branches[i].resource) != NULL)
-            rc = quota_check_resource(ld, o, branches[i].resource, e);
+            rc = quota_check_resource(ld, client, branches[i].resource, e);
     return rc;
 }
 

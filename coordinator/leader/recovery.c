@@ -111,9 +111,9 @@ static struct discovered_branch *recovery_note_branch(struct leader *ld, const s
 
 static void discovered_set_check(struct leader *ld, struct discovered_branch *discovered, uint64_t check)
 {
-    ld->recovery.n_held -= discovered->check != 0;
+    ld->recovery.n_unchecked -= discovered->check != 0;
     discovered->check = check;
-    ld->recovery.n_held += discovered->check != 0;
+    ld->recovery.n_unchecked += discovered->check != 0;
 }
 
 static void discovered_free(struct leader *ld, struct discovered_branch *discovered)
@@ -139,11 +139,10 @@ bool recovery_forget_branch(struct leader *ld, const struct txid *id, uint16_t b
 
 void recovery_forget_ended(struct leader *ld, const struct record *r)
 {
-    const struct leader_txn *leader_txn = transactions_ending(ld, r);
+    const struct leader_txn *t = transactions_ending(ld, r);
 
-    for (size_t i = 0; leader_txn != NULL && i < leader_txn->commit.n; i++)
-        (void)recovery_forget_branch(ld, &leader_txn->id, leader_txn->commit.branches[i].number,
-                                     leader_txn->commit.branches[i].resource);
+    for (size_t i = 0; t != NULL && i < t->commit.n; i++)
+        (void)recovery_forget_branch(ld, &t->id, t->commit.branches[i].number, t->commit.branches[i].resource);
 }
 
 size_t recovery_collect_branches(const struct leader *ld, const struct txid *id, struct branch_ref *out)
@@ -158,10 +157,10 @@ size_t recovery_collect_branches(const struct leader *ld, const struct txid *id,
     return n;
 }
 
-static struct wire_task discovered_item(const struct leader *ld, const struct task *w)
+static struct wire_task discovered_item(const struct leader *ld, const struct task *task)
 {
     const struct discovered_branch *discovered =
-        (const struct discovered_branch *)((const char *)w - offsetof(struct discovered_branch, task));
+        (const struct discovered_branch *)((const char *)task - offsetof(struct discovered_branch, task));
 
     (void)ld;
     return (struct wire_task){.kind = discovered->kind,
@@ -173,7 +172,7 @@ static struct wire_task discovered_item(const struct leader *ld, const struct ta
                               .evidence = *discovered->evidence != '\0' ? discovered->evidence : NULL};
 }
 
-/* Copies the evidence, because somebody else may finish the branch, and the record may be gone when the work is
+/* Copies the evidence, because somebody else may finish the branch, and the record may be gone when the task is
  * sent. The evidence then shows the agent that the branch was finished. */
 static void recovery_hand_out(struct leader *ld, struct discovered_branch *discovered, enum task_kind kind,
                               enum task_for for_whom)
@@ -209,13 +208,13 @@ static void propose_abort(struct leader *ld, const struct txid *id, enum origin 
                                            .agents_finish = true,
                                            .n = recovery_collect_branches(ld, id, branches),
                                            .branches = branches};
-    struct leader_txn *leader_txn;
+    struct leader_txn *t;
 
-    if (quota_check(ld, &ld->owners.recovery, start.branches, start.n, NULL) != TX_OK)
+    if (quota_check(ld, &ld->quota.recovery, start.branches, start.n, NULL) != TX_OK)
         return;
-    leader_txn = transactions_add(ld, &start);
-    transactions_reason(leader_txn, "%s", reason);
-    transactions_step(ld, leader_txn, COMMIT_CHOSEN);
+    t = transactions_add(ld, &start);
+    transactions_reason(t, "%s", reason);
+    transactions_step(ld, t, COMMIT_CHOSEN);
 }
 
 /* Proposes ABORT if the client has not requested the commit within the transaction's timeout. If the client
@@ -306,7 +305,7 @@ bool recovery_choose(struct leader *ld, const struct txid *id, enum verdict verd
 
 /* A branch that was seen during a problem is dropped when that is over. It was probably on the other server; if
  * not, the next scan reports it again. */
-static void release_held(struct leader *ld)
+static void release_checked(struct leader *ld)
 {
     struct discovered_branch *b, *next;
 
@@ -329,9 +328,8 @@ static void release_held(struct leader *ld)
 void recovery_take_report(struct leader *ld, const struct known_agent *a, const struct wire_report *r)
 {
     enum ledger_status status = ledger_branch_status(ld->ledger, &r->id);
-    struct leader_txn *leader_txn = transactions_find(ld, r->id.session, r->id.sequence);
-    struct commit_branch *b =
-        leader_txn == NULL ? NULL : commit_fsm_find(&leader_txn->commit, r->branch, r->resource);
+    struct leader_txn *t = transactions_find(ld, r->id.session, r->id.sequence);
+    struct commit_branch *b = t == NULL ? NULL : commit_fsm_find(&t->commit, r->branch, r->resource);
     struct discovered_branch *discovered = status == STATUS_FOREIGN ? NULL : recovery_note_branch(ld, r);
 
     if (discovered == NULL)
@@ -340,14 +338,13 @@ void recovery_take_report(struct leader *ld, const struct known_agent *a, const 
     if (status == STATUS_LOST) {
         abort_later(ld, discovered, r);
     } else if (status == STATUS_OPEN) {
-        if (leader_txn == NULL)
+        if (t == NULL)
             abort_old(ld, discovered);
     } else if (status == STATUS_STAGED) {
-        if (b != NULL && commit_fsm_staged(&leader_txn->commit))
-            staged_vote(ld, leader_txn, b, r);
-    } else if (leader_txn != NULL && leader_txn->commit.state == COMMIT_RESOLVING && b != NULL &&
-               b->state == BRANCH_FINISHING) {
-        transactions_seen(ld, leader_txn, b);
+        if (b != NULL && commit_fsm_staged(&t->commit))
+            staged_vote(ld, t, b, r);
+    } else if (t != NULL && t->commit.state == COMMIT_RESOLVING && b != NULL && b->state == BRANCH_FINISHING) {
+        transactions_seen(ld, t, b);
     } else if (r->id.sequence != TXID_TRIAL && ledger_outcome(ld->ledger, &r->id) == STATUS_FORGOTTEN) {
         take_forgotten(ld, discovered, r);
     } else {
@@ -374,8 +371,8 @@ void leader_scan_ended(struct leader *ld, const char *resource, uint64_t asked_m
 
 void recovery_tick(struct leader *ld)
 {
-    if (ld->recovery.n_held > 0)
-        release_held(ld);
+    if (ld->recovery.n_unchecked > 0)
+        release_checked(ld);
     while (ld->recovery.by_age != NULL && ld->now - ld->recovery.by_age->heard_ms > DISCOVERED_MS)
         discovered_free(ld, ld->recovery.by_age);
 }

@@ -25,10 +25,10 @@ struct discovered_branch {
     uint8_t began; /* enum began; only for a session from before a restore */
     uint8_t kind;  /* enum task_kind */
     /* These three are for a branch whose outcome the ledger has forgotten (lineage.h). */
-    uint64_t check;      /* the check of its server that holds it back; 0: none */
+    uint64_t check;      /* the check of its server that it waits for; 0: none */
     bool is_doubted;     /* its server had a problem */
     enum verdict choice; /* an operator's verdict, which is not logged */
-    /* A copy of the branch's evidence, because the ledger's record may be gone when the work is sent. */
+    /* A copy of the branch's evidence, because the ledger's record may be gone when the task is sent. */
     char evidence[EVIDENCE_LIMIT + 1];
     struct task task; /* used if no transaction handles the branch */
     UT_hash_handle hh;

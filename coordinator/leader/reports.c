@@ -13,12 +13,12 @@
 #include "coordinator/leader/tasks.h"
 #include "coordinator/leader/transactions.h"
 
-static void explain_refusal(struct leader_txn *t, const char *holder, const struct known_agent *voter,
+static void explain_refusal(struct leader_txn *t, const char *owning_agent, const struct known_agent *voter,
                             const struct wire_report *r)
 {
-    if (holder != NULL && strcmp(holder, voter->address) != 0)
+    if (owning_agent != NULL && strcmp(owning_agent, voter->address) != 0)
         transactions_reason(t, "branch %u on %s was not prepared, and its agent at %s did not vote",
-                            (unsigned)r->branch, r->resource, holder);
+                            (unsigned)r->branch, r->resource, owning_agent);
     else
         transactions_reason(t, "branch %u on %s voted no: %s", (unsigned)r->branch, r->resource,
                             r->text != NULL ? r->text : "no reason given");
@@ -77,9 +77,9 @@ static void log_heuristic(struct leader *ld, const struct wire_report *r, enum h
 
 /* Returns the transaction that the report is about, and sets *b to the branch. Returns NULL unless they exist
  * and are in the states `state` and `branch`. */
-static struct leader_txn *leader_txn_in(const struct leader *ld, const struct wire_report *r,
-                                        enum commit_state state, enum commit_branch_state branch,
-                                        struct commit_branch **b)
+static struct leader_txn *txn_in_state(const struct leader *ld, const struct wire_report *r,
+                                       enum commit_state state, enum commit_branch_state branch,
+                                       struct commit_branch **b)
 {
     struct leader_txn *t = transactions_find(ld, r->id.session, r->id.sequence);
 
@@ -92,7 +92,7 @@ static struct leader_txn *leader_txn_in(const struct leader *ld, const struct wi
 static struct leader_txn *finishing_txn(const struct leader *ld, const struct wire_report *r,
                                         struct commit_branch **b)
 {
-    return leader_txn_in(ld, r, COMMIT_RESOLVING, BRANCH_FINISHING, b);
+    return txn_in_state(ld, r, COMMIT_RESOLVING, BRANCH_FINISHING, b);
 }
 
 static void take_heuristic(struct leader *ld, const struct wire_report *r, enum heuristic kind)
@@ -166,7 +166,7 @@ static void take_stuck(struct leader *ld, const struct wire_report *r)
     if (t != NULL)
         tasks_stuck(&leader_txn_get_task(t, b)->task);
     else
-        t = leader_txn_in(ld, r, COMMIT_INSPECTING, BRANCH_VOTING, &b);
+        t = txn_in_state(ld, r, COMMIT_INSPECTING, BRANCH_VOTING, &b);
     if (t != NULL)
         transactions_problem(t, b, r->text);
     if (seen == NULL)

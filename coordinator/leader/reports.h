@@ -1,7 +1,7 @@
 /* reports: passes each report in an agent's PULL to the part that it concerns: transactions, recovery or
  * pending inquiries. Late and duplicate reports, and reports about something unknown, are ignored. */
-#ifndef ASSENT_REPORTS_H
-#define ASSENT_REPORTS_H
+#ifndef ASSENT_LEADER_REPORTS_H
+#define ASSENT_LEADER_REPORTS_H
 
 #include "coordinator/leader/leader_internal.h"
 

@@ -1,21 +1,20 @@
 /* resources: see resources.h. */
 #include "coordinator/leader/resources.h"
 
-#include <cjson/cJSON.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "coordinator/auth/authorize.h"
 #include "coordinator/leader/balance.h"
-#include "coordinator/leader/pending.h"
 #include "coordinator/leader/task_lists.h"
 
-/* Sends agents the definition (kind and settings) of their resources from the registry, the ledger's table of
- * resources. */
+enum {
+    /* A definition is identified by its hash. This value stands for "no definition". */
+    DEFINITION_NONE = 1,
+};
 
-/* A definition is identified by its hash. This value stands for "no definition". */
-enum { DEFINITION_NONE = 1 };
+/* Definitions */
 
 /* FNV-1a (Fowler, Noll, Vo), 64 bits. */
 static uint64_t hash_text(uint64_t h, const char *s)
@@ -46,7 +45,9 @@ static struct wire_definition definition_for(const struct leader *ld, const stru
         .name = r->name, .hash = definition_hash(r), .kind = r->kind, .settings = r->settings};
 }
 
-void definitions_update(struct leader *ld, struct binding *binding)
+/* Decides whether the agent may get tasks for this resource, and whether it must be sent the definition. Call
+ * it whenever the agent or the registry has changed. */
+static void definitions_update(struct leader *ld, struct binding *binding)
 {
     const struct ledger_resource *r = ledger_get_resource(ld->ledger, binding->served->name);
     uint64_t current =
@@ -84,7 +85,7 @@ size_t definitions_take(struct leader *ld, struct known_agent *a)
     return n;
 }
 
-/* @MAIN PART */
+/* Resources and their bindings */
 
 struct served_resource *bindings_find_resource(const struct leader *ld, const char *name)
 {
@@ -163,7 +164,7 @@ static void binding_free(struct binding *binding)
     binding->served->changes++;
     DL_DELETE(binding->agent->bindings, binding);
     DL_DELETE2(binding->served->bindings, binding, sibling_prev, sibling_next);
-    task_lists_merge(&binding->served->task, &binding->task);
+    task_lists_merge(&binding->served->lists, &binding->lists);
     free(binding);
 }
 
@@ -229,7 +230,7 @@ bool bindings_check_kinds(struct leader *ld, const struct caller *caller, const 
     return true;
 }
 
-static void bindings_register_resource(struct leader *ld, const struct wire_resource *r)
+static void register_resource(struct leader *ld, const struct wire_resource *r)
 {
     struct served_resource *s = bindings_get_resource(ld, r->name);
     struct record record = {.type = RECORD_ADD_RESOURCE};
@@ -280,7 +281,7 @@ void bindings_take(struct leader *ld, struct known_agent *a, const struct caller
         if (!authorize_serves(caller, r->name))
             continue;
         if (r->by_registry == 0)
-            bindings_register_resource(ld, r);
+            register_resource(ld, r);
         binding_take(ld, binding_get(ld, a, r->name), r);
     }
     DL_FOREACH_SAFE(a->bindings, binding, next)
@@ -353,86 +354,4 @@ void bindings_clear(struct leader *ld)
         free(s->lineage);
         free(s);
     }
-}
-
-/* Which database the agent of a resource serves. */
-
-enum {
-    IDENTITY_FRESH_MS = 10000,
-    IDENTITY_WAIT_MS = 1000, /* timeout for the agent's answer; a commit waits meanwhile */
-    /* Limit of clients that wait for one answer; others ask again with their next commit. */
-    IDENTITY_WAITERS_LIMIT = 64,
-};
-
-/* The cached identity of one resource, and the clients that wait for it. */
-struct served_identity {
-    struct leader *leader;
-    const struct served_resource *served;
-    unsigned changes;              /* served->changes when the agent answered */
-    char text[IDENTITY_LIMIT + 1]; /* "": unknown */
-    uint64_t known_ms;             /* when the agent answered; 0: never */
-    bool asking;
-    size_t n_waiters;
-    struct reply_to waiters[IDENTITY_WAITERS_LIMIT];
-};
-
-static void identity_reply(struct leader *ld, const struct reply_to *to, const char *text)
-{
-    const struct wire_message m = {.type = WIRE_IDENTITY, .identity = {*text != '\0' ? text : NULL}};
-
-    leader_reply(ld, to, &m);
-}
-
-/* Takes the agent's answer about which database it serves. An agent of an older release sends no identity. */
-static void identity_answered(void *arg, const char *json)
-{
-    struct served_identity *i = arg;
-    cJSON *answer = json != NULL ? cJSON_Parse(json) : NULL;
-    const char *text = cJSON_GetStringValue(cJSON_GetObjectItem(answer, "identity"));
-
-    snprintf(i->text, sizeof i->text, "%s", text != NULL && strlen(text) <= IDENTITY_LIMIT ? text : "");
-    cJSON_Delete(answer);
-    i->known_ms = i->text[0] != '\0' ? i->leader->now : 0;
-    i->changes = i->served->changes;
-    i->asking = false;
-    for (size_t w = 0; w < i->n_waiters; w++)
-        identity_reply(i->leader, &i->waiters[w], i->text);
-    i->n_waiters = 0;
-}
-
-static struct served_identity *identity_of(struct leader *ld, struct served_resource *s)
-{
-    if (s->identity == NULL) {
-        s->identity = leader_alloc(1, sizeof *s->identity);
-        s->identity->leader = ld;
-        s->identity->served = s;
-    }
-    return s->identity;
-}
-
-static void identity_ask_agent(struct leader *ld, struct served_identity *i, const char *resource)
-{
-    char question[NAME_LIMIT + 32];
-    const struct leader_inquiry q = {
-        .resource = resource, .question = question, .timeout_ms = IDENTITY_WAIT_MS};
-
-    i->asking = true;
-    snprintf(question, sizeof question, "{\"identify\":\"%s\"}", resource);
-    pending_add_inquiry(ld, &q, identity_answered, i);
-}
-
-void identities_ask(struct leader *ld, const struct reply_to *from, const char *resource)
-{
-    const struct binding *binding = bindings_first(ld, resource);
-    struct served_identity *i = binding != NULL ? identity_of(ld, binding->served) : NULL;
-    bool fresh = i != NULL && i->known_ms != 0 && i->changes == i->served->changes &&
-                 ld->now - i->known_ms < IDENTITY_FRESH_MS;
-
-    if (fresh || i == NULL || i->n_waiters == IDENTITY_WAITERS_LIMIT || (!i->asking && pending_is_full(ld))) {
-        identity_reply(ld, from, fresh ? i->text : "");
-        return;
-    }
-    i->waiters[i->n_waiters++] = *from;
-    if (!i->asking)
-        identity_ask_agent(ld, i, resource);
 }

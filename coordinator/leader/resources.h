@@ -13,7 +13,7 @@ struct served_resource *bindings_get_resource(struct leader *ld, const char *res
  * resource as the right kind. Agents that listen for statements come first. */
 struct binding *bindings_oldest(const struct leader *ld, const struct served_resource *s);
 /* Returns the resource's "first agent": the oldest of those in the best state (balance.h), or NULL as above.
- * For a service it is the oldest of all, because the leader cannot know which process holds a branch. */
+ * For a service it is the oldest of all, because the leader cannot know which process owns a branch. */
 const struct binding *bindings_first(const struct leader *ld, const char *resource);
 struct binding *bindings_first_of(const struct leader *ld, const struct served_resource *s);
 /* Returns NULL if the agent does not serve the resource. */
@@ -22,10 +22,10 @@ bool bindings_is_service(const struct binding *binding);
 /* Returns whether the agent's server has passed a check (lineage.h), and no agent has reconnected since. */
 bool bindings_is_checked(const struct binding *binding);
 
-/* Returns false, and refuses the PULL, if the agent uses a registered name for a resource of another kind.
- * That is a mistake in a configuration, and would mix up the branches of two resources. If an operator
- * declared the resource, the PULL is accepted instead: the agent is sent the definition, and gets no work for
- * the resource (definitions_update()). */
+/* Returns false, and refuses the PULL, if the agent uses a registered name for a resource of another kind. That
+ * is a mistake in a configuration, and would mix up the branches of two resources. If an operator declared the
+ * resource, the PULL is accepted instead: the agent is sent the definition, and gets no tasks for the
+ * resource. */
 bool bindings_check_kinds(struct leader *ld, const struct caller *caller, const struct reply_to *from,
                           const struct wire_pull *m);
 /* Binds the agent to each resource in its list that its key permits, and frees its other bindings. An empty
@@ -46,26 +46,12 @@ void bindings_resource_removed(struct leader *ld, const char *name);
 void bindings_lost(struct leader *ld, uint64_t proposal_id);
 void bindings_clear(struct leader *ld);
 
-/* Sends agents the definition (kind and settings) of their resources from the registry, the
- * ledger's table of resources. It also checks that they have opened each resource as that kind. */
+/* Agents are sent the definition (kind and settings) of their resources from the registry, the ledger's table
+ * of resources. The leader also checks that they have opened each resource as that kind. */
 
-/* Decides whether the agent may get work for this resource, and whether it must be sent the definition. Call it
- * whenever the agent or the registry has changed. */
-void definitions_update(struct leader *ld, struct binding *binding);
 bool definitions_due(const struct known_agent *a);
 /* Puts the definitions that the agent must be sent into ld->out.definitions, and returns how many there are. If
  * the message is lost, they are due again when the agent next sends its resources. */
 size_t definitions_take(struct leader *ld, struct known_agent *a);
-
-/* Which database the agent of a resource serves. Clients that commit on their own connections ask,
- * to detect a connection that is enlisted under the wrong resource name.
- *
- * The leader asks the resource's first agent, once for all clients that want to know at the same time. The
- * answer is valid for a few seconds, or until the resource's agents change.
- */
-
-/* Replies with WIRE_IDENTITY, after asking the resource's agent if necessary. The reply has no identity if no
- * agent can supply one now. */
-void identities_ask(struct leader *ld, const struct reply_to *from, const char *resource);
 
 #endif

@@ -18,7 +18,7 @@ enum {
 struct restore_xid {
     uint64_t asked_ms;
     bool known;
-    struct pg_xid_info evidence;
+    struct pg_xid_info xid_info;
 };
 
 struct later_txns {
@@ -33,7 +33,7 @@ static void restore_xid_answered(void *arg, const char *json)
     struct restore_xid *m = arg;
     cJSON *answer = json != NULL ? cJSON_Parse(json) : NULL;
 
-    m->known = pg_xid_info_parse(cJSON_GetStringValue(cJSON_GetObjectItem(answer, "moment")), &m->evidence);
+    m->known = pg_xid_info_parse(cJSON_GetStringValue(cJSON_GetObjectItem(answer, "moment")), &m->xid_info);
     cJSON_Delete(answer);
 }
 
@@ -92,7 +92,7 @@ bool restore_xid_has_aborted(const struct leader *ld, const struct txid *id)
     return false;
 }
 
-/* After a database failover the xids continue on another timeline, so the leader asks for a new horizon. */
+/* After a database failover the xids continue on another timeline, so the leader asks for a new restore xid. */
 enum began restore_xid_compare(struct leader *ld, const struct wire_report *r)
 {
     struct restore_xid *m = bindings_get_resource(ld, r->resource)->restore_xid;
@@ -102,8 +102,8 @@ enum began restore_xid_compare(struct leader *ld, const struct wire_report *r)
         return BEGAN_UNKNOWN;
     if (m == NULL || !m->known)
         return BEGAN_EARLIER;
-    m->known = branch.timeline == m->evidence.timeline;
-    return pg_xid_info_is_later(&branch, &m->evidence) ? BEGAN_LATER : BEGAN_EARLIER;
+    m->known = branch.timeline == m->xid_info.timeline;
+    return pg_xid_info_is_later(&branch, &m->xid_info) ? BEGAN_LATER : BEGAN_EARLIER;
 }
 
 void restore_xid_clear(struct leader *ld)

@@ -5,7 +5,7 @@
  * requests it only when all branches have done their work. So nobody has decided a transaction that had written
  * nothing when the present leader began to serve. Clocks cannot show this, because they may be wrong after a
  * disaster. But PostgreSQL numbers transactions in the order in which they begin to write. So the leader asks
- * the agent of each resource for the current xid, its horizon, and compares it with the branches that scans
+ * the agent of each resource for the current xid, its restore xid, and compares it with the branches that scans
  * discover later.
  *
  * Only the leader of a restored group does this.
@@ -22,7 +22,7 @@ enum began {
 };
 
 void restore_xid_tick(struct leader *ld);
-/* Returns whether the reported branch began to write before or after its resource's horizon. */
+/* Returns whether the reported branch began to write before or after its resource's restore xid. */
 enum began restore_xid_compare(struct leader *ld, const struct wire_report *r);
 /* Call it for each logged decision. It remembers transactions that were aborted because they began after the
  * restore: a scan may still discover another branch of theirs, whose own start is unknown. */

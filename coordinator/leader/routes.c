@@ -8,10 +8,12 @@
 #include "coordinator/leader/resources.h"
 
 enum {
-    /* A new leader keeps a branch's commit or rollback this long for a holder that has not connected yet. */
-    ATTEMPT_APPEAR_MS = 1000,
-    /* After this much silence from the holder, another agent votes. That usually aborts the transaction. */
-    ATTEMPT_SILENCE_MS = 3000,
+    /* A new leader keeps a branch's commit or rollback this long for an owning agent that has not connected
+     * yet. */
+    OWNING_AGENT_APPEAR_MS = 1000,
+    /* After this much silence from the owning agent, another agent votes. That usually aborts the
+     * transaction. */
+    OWNING_AGENT_SILENCE_MS = 3000,
     PREFERRED_TRIES = 3, /* after this many attempts without a report, the agents take turns */
 };
 
@@ -25,17 +27,17 @@ static struct binding *find_named(const struct served_resource *s, const char *n
 }
 
 /* A dead agent and its replacement may have the same address, so the better state wins. */
-static struct binding *find_holder(const struct leader *ld, const struct served_resource *s,
-                                   const char *address)
+static struct binding *find_owning_agent(const struct leader *ld, const struct served_resource *s,
+                                         const char *address)
 {
-    struct binding *holder = NULL;
+    struct binding *owning = NULL;
 
     for (struct binding *b = s->bindings; b != NULL; b = b->sibling_next) {
         if (strcmp(b->agent->address, address) == 0 &&
-            balance_state(ld, b) < (holder != NULL ? balance_state(ld, holder) : AGENT_GONE))
-            holder = b;
+            balance_state(ld, b) < (owning != NULL ? balance_state(ld, owning) : AGENT_GONE))
+            owning = b;
     }
-    return holder;
+    return owning;
 }
 
 static struct binding *find_checked(const struct served_resource *s, uint64_t check)
@@ -79,37 +81,37 @@ static struct binding *choose_any(const struct leader *ld, const struct served_r
 
 static bool is_new_leader(const struct leader *ld)
 {
-    return ld->now - ld->leading_since < ATTEMPT_APPEAR_MS;
+    return ld->now - ld->leading_since < OWNING_AGENT_APPEAR_MS;
 }
 
 static struct binding *choose_finisher(const struct leader *ld, const struct served_resource *s,
                                        const struct task *task)
 {
-    struct binding *holder;
+    struct binding *owning;
 
     if (task->who == NULL)
         return choose_any(ld, s, task);
-    holder = find_holder(ld, s, task->who);
-    if (holder != NULL && balance_is_responsive(ld, holder))
-        return holder;
-    return holder == NULL && is_new_leader(ld) ? NULL : choose_any(ld, s, task);
+    owning = find_owning_agent(ld, s, task->who);
+    if (owning != NULL && balance_is_responsive(ld, owning))
+        return owning;
+    return owning == NULL && is_new_leader(ld) ? NULL : choose_any(ld, s, task);
 }
 
-/* Only the holder can prepare a branch. Another agent can still find out whether it is prepared. */
+/* Only the owning agent can prepare a branch. Another agent can still find out whether it is prepared. */
 static struct binding *choose_voter(const struct leader *ld, const struct served_resource *s,
                                     const struct task *task)
 {
-    struct binding *holder;
+    struct binding *owning;
 
     if (task->who == NULL)
         return bindings_oldest(ld, s);
-    holder = find_holder(ld, s, task->who);
-    if (holder == NULL)
+    owning = find_owning_agent(ld, s, task->who);
+    if (owning == NULL)
         return ld->now - ld->leading_since < APPEAR_MS ? NULL : bindings_first_of(ld, s);
-    if (balance_silence_ms(ld, holder->agent) > ATTEMPT_SILENCE_MS ||
-        (!holder->up && task->tries >= PREFERRED_TRIES))
+    if (balance_silence_ms(ld, owning->agent) > OWNING_AGENT_SILENCE_MS ||
+        (!owning->up && task->tries >= PREFERRED_TRIES))
         return bindings_first_of(ld, s);
-    return holder;
+    return owning;
 }
 
 /* Agents may reach different servers. One that does not see the branch would report its rollback as done. */
@@ -162,8 +164,8 @@ static bool goes_round(const struct leader *ld, const struct task *task, const s
 {
     if (task->tries == 0 || task->for_whom > FOR_FIRST_OR_ANY)
         return false;
-    if (task->is_held &&
-        task->who == NULL) /* in MariaDB only the holder can finish it, so each agent must try */
+    if (task->is_remote &&
+        task->who == NULL) /* in MariaDB only the owning agent can finish it, so each agent must try */
         return true;
     return task->stuck || task->tries >= PREFERRED_TRIES || !balance_is_responsive(ld, preferred) ||
            routes_is_doubtful(task, preferred->agent);

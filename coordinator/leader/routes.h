@@ -1,19 +1,19 @@
-/* routes: which of a resource's agents gets a piece of work (docs/architecture.md, "Several agents"). */
+/* routes: which of a resource's agents gets a task (docs/architecture.md, "Several agents"). */
 #ifndef ASSENT_LEADER_ROUTES_H
 #define ASSENT_LEADER_ROUTES_H
 
 #include "coordinator/leader/leader_internal.h"
 
-/* Returns the agent that the work is meant for, or NULL if it must wait for one. */
+/* Returns the agent that the task is meant for, or NULL if it must wait for one. */
 struct binding *routes_preferred(const struct leader *ld, const struct served_resource *s,
                                  const struct task *task);
 /* Returns the agent for the next attempt: the preferred one, or each in turn if there is no progress. */
 struct binding *routes_next(const struct leader *ld, const struct served_resource *s, const struct task *task);
-/* Returns whether this agent got the work last and has sent no PULL since then. It may have died. */
+/* Returns whether this agent got the task last and has sent no PULL since then. It may have died. */
 bool routes_is_doubtful(const struct task *task, const struct known_agent *a);
-/* Returns whether the work went to an agent that is now silent or down, and a responsive one would get it. */
+/* Returns whether the task went to an agent that is now silent or down, and a responsive one would get it. */
 bool routes_is_stranded(const struct leader *ld, const struct served_resource *s, const struct task *task);
-/* Returns whether the resource's agents have changed since the last call in a way that may move work. */
+/* Returns whether the resource's agents have changed since the last call in a way that may move tasks. */
 bool routes_refresh(const struct leader *ld, struct served_resource *s);
 
 #endif

@@ -7,6 +7,7 @@
 
 #include "coordinator/leader/deadlock.h"
 #include "coordinator/leader/leader_internal.h"
+#include "coordinator/leader/nodes.h"
 #include "coordinator/leader/quota.h"
 #include "coordinator/leader/transactions.h"
 #include "coordinator/leader/txn_name.h"
@@ -21,13 +22,13 @@ enum {
 struct opening {
     uint64_t nonce, proposal_id;
     uint8_t key[KEY_SIZE]; /* zeros: opened without a key */
-    struct quota_client *owner;
+    struct quota_client *client;
     struct reply_to to;
     UT_hash_handle hh;
 };
 
 /* Removes one session from the client's count. `o` may be NULL. */
-static void owner_leave(struct leader *ld, struct quota_client *o)
+static void client_leave(struct leader *ld, struct quota_client *o)
 {
     if (o == NULL)
         return;
@@ -37,18 +38,18 @@ static void owner_leave(struct leader *ld, struct quota_client *o)
 
 static void client_session_add(struct leader *ld, const struct session *s)
 {
-    struct client_session *client_session = leader_alloc(1, sizeof *client_session);
+    struct client_session *cs = leader_alloc(1, sizeof *cs);
 
-    client_session->id = s->id;
-    client_session->nonce = s->nonce;
-    client_session->timeout_ms = s->session_timeout_ms;
-    client_session->heard_ms = ld->now;
+    cs->id = s->id;
+    cs->nonce = s->nonce;
+    cs->timeout_ms = s->session_timeout_ms;
+    cs->heard_ms = ld->now;
     if (ledger_session_owned(s)) {
-        client_session->owner = quota_client_get(ld, s->owner);
-        client_session->owner->n++;
+        cs->client = quota_client_get(ld, s->owner);
+        cs->client->n++;
     }
-    ranges_init(&client_session->acks);
-    HASH_ADD(hh, ld->client_sessions, id, sizeof client_session->id, client_session);
+    ranges_init(&cs->acks);
+    HASH_ADD(hh, ld->client_sessions, id, sizeof cs->id, cs);
 }
 
 /* Acknowledgements */
@@ -61,49 +62,49 @@ static bool covered(const struct ranges *set, const struct range *r)
     return false;
 }
 
-static void unqueue_acks(struct leader *ld, struct client_session *client_session)
+static void unqueue_acks(struct leader *ld, struct client_session *cs)
 {
-    if (client_session->has_acks)
-        DL_DELETE2(ld->sessions.with_acks, client_session, ack_prev, ack_next);
-    client_session->has_acks = false;
+    if (cs->has_acks)
+        DL_DELETE2(ld->sessions.with_acks, cs, ack_prev, ack_next);
+    cs->has_acks = false;
 }
 
-static void log_acks(struct leader *ld, struct client_session *client_session)
+static void log_acks(struct leader *ld, struct client_session *cs)
 {
-    struct record r = {.type = RECORD_ACKNOWLEDGE, .session = client_session->id};
+    struct record r = {.type = RECORD_ACKNOWLEDGE, .session = cs->id};
     uint64_t proposal_id;
 
-    r.acknowledge.n_ranges = client_session->acks.n;
-    r.acknowledge.ranges = client_session->acks.items;
+    r.acknowledge.n_ranges = cs->acks.n;
+    r.acknowledge.ranges = cs->acks.items;
     proposal_id = leader_log(ld, &r);
-    if (client_session->heartbeat_waits && !client_session->heartbeat_sent) {
-        client_session->heartbeat_sent = true;
-        client_session->heartbeat_proposal_id = proposal_id;
+    if (cs->heartbeat_waits && !cs->heartbeat_sent) {
+        cs->heartbeat_sent = true;
+        cs->heartbeat_proposal_id = proposal_id;
     }
-    client_session->acks.n = 0;
-    unqueue_acks(ld, client_session);
+    cs->acks.n = 0;
+    unqueue_acks(ld, cs);
 }
 
-bool sessions_take_acks(struct leader *ld, struct client_session *client_session, const struct wire_acks *acks)
+bool sessions_take_acks(struct leader *ld, struct client_session *cs, const struct wire_acks *acks)
 {
-    const struct session *s = ledger_session(ld->ledger, client_session->id);
+    const struct session *s = ledger_session(ld->ledger, cs->id);
 
     for (size_t i = 0; i < acks->n_resolved; i++)
-        transactions_resolved(ld, client_session, &acks->resolved[i]);
+        transactions_resolved(ld, cs, &acks->resolved[i]);
     for (size_t i = 0; i < acks->n_acknowledged; i++) {
         const struct range *r = &acks->acknowledged[i];
 
         if (r->from > r->to || (s != NULL && covered(s->acknowledged, r)))
             continue;
-        if (client_session->acks.n >= RANGE_LIMIT)
-            log_acks(ld, client_session);
-        if (ranges_add(&client_session->acks, r->from, r->to) && !client_session->has_acks) {
-            client_session->has_acks = true;
-            DL_APPEND2(ld->sessions.with_acks, client_session, ack_prev, ack_next);
+        if (cs->acks.n >= RANGE_LIMIT)
+            log_acks(ld, cs);
+        if (ranges_add(&cs->acks, r->from, r->to) && !cs->has_acks) {
+            cs->has_acks = true;
+            DL_APPEND2(ld->sessions.with_acks, cs, ack_prev, ack_next);
             leader_propose_soon(ld);
         }
     }
-    return client_session->has_acks;
+    return cs->has_acks;
 }
 
 void sessions_flush(struct leader *ld)
@@ -116,12 +117,12 @@ void sessions_flush(struct leader *ld)
 
 struct client_session *sessions_touch(struct leader *ld, uint64_t session, uint64_t nonce)
 {
-    struct client_session *client_session = leader_find_session(ld, session);
+    struct client_session *cs = leader_find_session(ld, session);
 
-    if (client_session == NULL || client_session->nonce != nonce)
+    if (cs == NULL || cs->nonce != nonce)
         return NULL;
-    client_session->heard_ms = ld->now;
-    return client_session;
+    cs->heard_ms = ld->now;
+    return cs;
 }
 
 static struct wire_message opened_message(struct leader *ld, uint64_t session)
@@ -130,36 +131,36 @@ static struct wire_message opened_message(struct leader *ld, uint64_t session)
                                  .session = {ld->group, session, nodes_list(ld), open_txns_answer(ld, NULL)}};
 }
 
-static struct wire_message alive_message(struct leader *ld, const struct client_session *client_session)
+static struct wire_message alive_message(struct leader *ld, const struct client_session *cs)
 {
     return (struct wire_message){.type = WIRE_HEARTBEAT_OK,
-                                 .heartbeat_ok = {nodes_list(ld), open_txns_answer(ld, client_session)}};
+                                 .heartbeat_ok = {nodes_list(ld), open_txns_answer(ld, cs)}};
 }
 
 /* Records that the answer to the request `to` carries the list of coordinators. */
-static void note_listed(const struct leader *ld, struct client_session *client_session,
-                        const struct reply_to *to, bool opening)
+static void note_listed(const struct leader *ld, struct client_session *cs, const struct reply_to *to,
+                        bool opening)
 {
-    client_session->node_keys_sent = ld->trust.node_keys_version;
-    client_session->listed = *to;
-    client_session->listed_at_opening = opening;
+    cs->node_keys_sent = ld->trust.node_keys_version;
+    cs->listed = *to;
+    cs->listed_at_opening = opening;
 }
 
 static void reply_session(struct leader *ld, const struct reply_to *to, uint64_t session)
 {
     struct wire_message m = opened_message(ld, session);
-    struct client_session *client_session = leader_find_session(ld, session);
+    struct client_session *cs = leader_find_session(ld, session);
 
-    if (client_session != NULL)
-        note_listed(ld, client_session, to, true);
+    if (cs != NULL)
+        note_listed(ld, cs, to, true);
     leader_reply(ld, to, &m);
 }
 
-static void reply_heartbeat(struct leader *ld, const struct reply_to *to, struct client_session *client_session)
+static void reply_heartbeat(struct leader *ld, const struct reply_to *to, struct client_session *cs)
 {
-    struct wire_message ok = alive_message(ld, client_session);
+    struct wire_message ok = alive_message(ld, cs);
 
-    note_listed(ld, client_session, to, false);
+    note_listed(ld, cs, to, false);
     leader_reply(ld, to, &ok);
 }
 
@@ -168,27 +169,26 @@ static void reply_heartbeat(struct leader *ld, const struct reply_to *to, struct
  * after its next request. */
 void sessions_list_nodes(struct leader *ld)
 {
-    struct client_session *client_session, *next;
+    struct client_session *cs, *next;
 
     ld->sessions.nodes_changed = false;
-    HASH_ITER(hh, ld->client_sessions, client_session, next)
+    HASH_ITER(hh, ld->client_sessions, cs, next)
     {
-        struct wire_message m = client_session->listed_at_opening ? opened_message(ld, client_session->id)
-                                                                  : alive_message(ld, client_session);
+        struct wire_message m = cs->listed_at_opening ? opened_message(ld, cs->id) : alive_message(ld, cs);
 
-        if (client_session->listed.len > 0)
-            leader_reply(ld, &client_session->listed, &m);
+        if (cs->listed.len > 0)
+            leader_reply(ld, &cs->listed, &m);
     }
 }
 
 static struct client_session *client_session_of_nonce(struct leader *ld, uint64_t nonce)
 {
-    struct client_session *client_session, *next;
+    struct client_session *cs, *next;
 
-    HASH_ITER(hh, ld->client_sessions, client_session, next)
+    HASH_ITER(hh, ld->client_sessions, cs, next)
     {
-        if (client_session->nonce == nonce)
-            return client_session;
+        if (cs->nonce == nonce)
+            return cs;
     }
     return NULL;
 }
@@ -206,8 +206,8 @@ static void propose_open(struct leader *ld, const struct caller *caller, const s
     if (caller->key != NULL) {
         memcpy(r.open_session.owner, caller->key, KEY_SIZE);
         memcpy(o->key, caller->key, KEY_SIZE);
-        o->owner = quota_client_get(ld, caller->key);
-        o->owner->n++;
+        o->client = quota_client_get(ld, caller->key);
+        o->client->n++;
     }
     o->nonce = m->nonce;
     o->to = *from;
@@ -217,7 +217,7 @@ static void propose_open(struct leader *ld, const struct caller *caller, const s
 
 static void opening_free(struct leader *ld, struct opening *o)
 {
-    owner_leave(ld, o->owner);
+    client_leave(ld, o->client);
     HASH_DEL(ld->sessions.openings, o);
     free(o);
 }
@@ -243,9 +243,9 @@ static bool refuse_at_limit(struct leader *ld, const struct caller *caller, cons
 
 /* Returns whether the nonce belongs to another client's session, which is open or being opened. */
 static bool is_nonce_taken(const struct leader *ld, const struct caller *caller,
-                           const struct client_session *client_session, const struct opening *o)
+                           const struct client_session *cs, const struct opening *o)
 {
-    const struct session *s = client_session == NULL ? NULL : ledger_session(ld->ledger, client_session->id);
+    const struct session *s = cs == NULL ? NULL : ledger_session(ld->ledger, cs->id);
 
     if (caller->key == NULL)
         return false;
@@ -260,15 +260,15 @@ static void reply_nonce_taken(struct leader *ld, const struct reply_to *to)
 void sessions_open(struct leader *ld, const struct caller *caller, const struct reply_to *from,
                    const struct wire_open_session *m)
 {
-    struct client_session *client_session = client_session_of_nonce(ld, m->nonce);
+    struct client_session *cs = client_session_of_nonce(ld, m->nonce);
     struct opening *o;
 
     HASH_FIND(hh, ld->sessions.openings, &m->nonce, sizeof m->nonce, o);
-    if (is_nonce_taken(ld, caller, client_session, o)) {
+    if (is_nonce_taken(ld, caller, cs, o)) {
         reply_nonce_taken(ld, from);
-    } else if (client_session != NULL) {
-        client_session->heard_ms = ld->now;
-        reply_session(ld, from, client_session->id);
+    } else if (cs != NULL) {
+        cs->heard_ms = ld->now;
+        reply_session(ld, from, cs->id);
     } else if (o != NULL) {
         o->to = *from; /* a duplicate of a pending request: answer only the newest */
     } else if (m->session_timeout_ms == 0 || m->transaction_timeout_ms == 0) {
@@ -287,58 +287,58 @@ void sessions_not_open(struct leader *ld, const struct reply_to *to, uint64_t se
                        (unsigned long long)session);
 }
 
-static void stop_heartbeat(struct leader *ld, struct client_session *client_session)
+static void stop_heartbeat(struct leader *ld, struct client_session *cs)
 {
-    if (client_session->heartbeat_waits)
-        DL_DELETE2(ld->sessions.heartbeats, client_session, beat_prev, beat_next);
-    client_session->heartbeat_waits = client_session->heartbeat_sent = false;
+    if (cs->heartbeat_waits)
+        DL_DELETE2(ld->sessions.heartbeats, cs, beat_prev, beat_next);
+    cs->heartbeat_waits = cs->heartbeat_sent = false;
 }
 
 /* The answer waits until the acknowledgements are in the log, because the client forgets them when it gets
  * the answer. */
 void sessions_heartbeat(struct leader *ld, const struct reply_to *from, const struct wire_heartbeat *m)
 {
-    struct client_session *client_session = sessions_touch(ld, m->session, m->nonce);
+    struct client_session *cs = sessions_touch(ld, m->session, m->nonce);
 
-    if (client_session == NULL) {
+    if (cs == NULL) {
         sessions_not_open(ld, from, m->session);
         return;
     }
-    txn_name_heard(client_session, m);
-    open_txns_report(ld, client_session, m);
-    open_txns_stamp(ld, client_session, &m->stamps);
-    if (!sessions_take_acks(ld, client_session, &m->acks)) {
-        reply_heartbeat(ld, from, client_session);
+    txn_name_heard(cs, m);
+    open_txns_report(ld, cs, m);
+    open_txns_stamp(ld, cs, &m->stamps);
+    if (!sessions_take_acks(ld, cs, &m->acks)) {
+        reply_heartbeat(ld, from, cs);
         return;
     }
-    if (!client_session->heartbeat_waits)
-        DL_APPEND2(ld->sessions.heartbeats, client_session, beat_prev, beat_next);
-    client_session->heartbeat_waits = true;
-    client_session->heartbeat_sent = false;
-    client_session->heartbeat = *from;
+    if (!cs->heartbeat_waits)
+        DL_APPEND2(ld->sessions.heartbeats, cs, beat_prev, beat_next);
+    cs->heartbeat_waits = true;
+    cs->heartbeat_sent = false;
+    cs->heartbeat = *from;
 }
 
 void sessions_close(struct leader *ld, const struct reply_to *from, const struct wire_heartbeat *m)
 {
     const struct session *s = ledger_session(ld->ledger, m->session);
-    struct client_session *client_session = sessions_touch(ld, m->session, m->nonce);
+    struct client_session *cs = sessions_touch(ld, m->session, m->nonce);
     struct wire_message closed = {.type = WIRE_CLOSED};
     struct record r = {.type = RECORD_CLOSE_SESSION, .session = m->session};
 
-    if (client_session == NULL) {
+    if (cs == NULL) {
         if (s != NULL && s->state == SESSION_OPEN)
             sessions_not_open(ld, from, m->session); /* the session belongs to somebody else */
         else
             leader_reply(ld, from, &closed);
         return;
     }
-    if (sessions_take_acks(ld, client_session, &m->acks))
-        log_acks(ld, client_session);
-    client_session->closer = *from;
-    if (client_session->closing)
+    if (sessions_take_acks(ld, cs, &m->acks))
+        log_acks(ld, cs);
+    cs->closer = *from;
+    if (cs->closing)
         return;
-    client_session->closing = true;
-    client_session->proposal_id = leader_log(ld, &r);
+    cs->closing = true;
+    cs->proposal_id = leader_log(ld, &r);
 }
 
 /* Applied records, and proposals that ended */
@@ -377,81 +377,81 @@ void sessions_opened(struct leader *ld, const struct record *r, uint64_t session
     opening_free(ld, o);
 }
 
-static void client_session_free(struct leader *ld, struct client_session *client_session)
+static void client_session_free(struct leader *ld, struct client_session *cs)
 {
-    unqueue_acks(ld, client_session);
-    stop_heartbeat(ld, client_session);
-    open_txns_report(ld, client_session, &(struct wire_heartbeat){0});
-    ranges_release(&client_session->acks);
-    owner_leave(ld, client_session->owner);
-    HASH_DEL(ld->client_sessions, client_session);
-    free(client_session->labels);
-    free(client_session);
+    unqueue_acks(ld, cs);
+    stop_heartbeat(ld, cs);
+    open_txns_report(ld, cs, &(struct wire_heartbeat){0});
+    ranges_release(&cs->acks);
+    client_leave(ld, cs->client);
+    HASH_DEL(ld->client_sessions, cs);
+    free(cs->labels);
+    free(cs);
 }
 
 bool sessions_ending(const struct leader *ld, uint64_t session)
 {
-    const struct client_session *client_session = leader_find_session(ld, session);
+    const struct client_session *cs = leader_find_session(ld, session);
 
-    return client_session != NULL && (client_session->expiring || client_session->closing);
+    return cs != NULL && (cs->expiring || cs->closing);
 }
 
 void sessions_ended(struct leader *ld, uint64_t session)
 {
-    struct client_session *client_session = leader_find_session(ld, session);
+    struct client_session *cs = leader_find_session(ld, session);
     struct wire_message closed = {.type = WIRE_CLOSED};
 
-    if (client_session == NULL)
+    if (cs == NULL)
         return;
-    transactions_session_over(ld, client_session);
-    if (client_session->closing)
-        leader_reply(ld, &client_session->closer, &closed);
-    if (client_session->heartbeat_waits)
-        sessions_not_open(ld, &client_session->heartbeat, session);
-    client_session_free(ld, client_session);
+    transactions_session_over(ld, cs);
+    if (cs->closing)
+        leader_reply(ld, &cs->closer, &closed);
+    if (cs->heartbeat_waits)
+        sessions_not_open(ld, &cs->heartbeat, session);
+    client_session_free(ld, cs);
 }
 
 void sessions_revoked(struct leader *ld)
 {
-    struct client_session *client_session, *next;
+    struct client_session *cs, *next;
 
-    HASH_ITER(hh, ld->client_sessions, client_session, next)
+    HASH_ITER(hh, ld->client_sessions, cs, next)
     {
-        const struct session *s = ledger_session(ld->ledger, client_session->id);
+        const struct session *s = ledger_session(ld->ledger, cs->id);
 
         if (s == NULL || s->state != SESSION_OPEN)
-            sessions_ended(ld, client_session->id);
+            sessions_ended(ld, cs->id);
     }
 }
 
 void sessions_proposed(struct leader *ld, uint64_t proposal_id)
 {
-    struct client_session *client_session, *next;
+    struct client_session *cs, *next;
 
-    DL_FOREACH_SAFE2(ld->sessions.heartbeats, client_session, next, beat_next)
+    DL_FOREACH_SAFE2(ld->sessions.heartbeats, cs, next, beat_next)
     {
-        if (!client_session->heartbeat_sent || client_session->heartbeat_proposal_id != proposal_id)
+        if (!cs->heartbeat_sent || cs->heartbeat_proposal_id != proposal_id)
             continue;
-        reply_heartbeat(ld, &client_session->heartbeat, client_session);
-        stop_heartbeat(ld, client_session);
+        reply_heartbeat(ld, &cs->heartbeat, cs);
+        stop_heartbeat(ld, cs);
     }
 }
 
 /* The entry may be lost. The clients repeat their requests, including the acknowledgements. */
 void sessions_lost(struct leader *ld, uint64_t proposal_id)
 {
-    struct client_session *client_session, *next;
+    struct client_session *cs, *next;
     struct opening *o, *next_opening;
 
-    HASH_ITER(hh, ld->client_sessions, client_session, next)
+    HASH_ITER(hh, ld->client_sessions, cs, next)
     {
-        if (client_session->closing && client_session->proposal_id == proposal_id)
-            leader_reply_unknown(ld, &client_session->closer);
-        if ((client_session->closing || client_session->expiring) && client_session->proposal_id == proposal_id)
-            client_session->closing = client_session->expiring = false;
-        if (client_session->heartbeat_sent && client_session->heartbeat_proposal_id == proposal_id) {
-            leader_reply_unknown(ld, &client_session->heartbeat);
-            stop_heartbeat(ld, client_session);
+        if (cs->closing && cs->proposal_id == proposal_id)
+            leader_reply_unknown(ld, &cs->closer);
+        if ((cs->closing || cs->expiring) && cs->proposal_id == proposal_id)
+            cs->closing = cs->expiring = false;
+        if (cs->heartbeat_sent && cs->heartbeat_proposal_id == proposal_id) {
+            leader_reply_unknown(ld, &cs->heartbeat);
+            stop_heartbeat(ld, cs);
         }
     }
     HASH_ITER(hh, ld->sessions.openings, o, next_opening)
@@ -505,28 +505,27 @@ static void drop_ended_sessions(struct leader *ld)
 /* The leader's process was suspended for a while, so the clients' silence does not mean that they are gone. */
 void sessions_refresh(struct leader *ld)
 {
-    struct client_session *client_session, *next;
+    struct client_session *cs, *next;
 
-    HASH_ITER(hh, ld->client_sessions, client_session, next)
+    HASH_ITER(hh, ld->client_sessions, cs, next)
     {
-        client_session->heard_ms = ld->now;
+        cs->heard_ms = ld->now;
     }
 }
 
 void sessions_tick(struct leader *ld)
 {
-    struct client_session *client_session, *next;
+    struct client_session *cs, *next;
 
-    HASH_ITER(hh, ld->client_sessions, client_session, next)
+    HASH_ITER(hh, ld->client_sessions, cs, next)
     {
-        struct record r = {.type = RECORD_EXPIRE_SESSION, .session = client_session->id};
+        struct record r = {.type = RECORD_EXPIRE_SESSION, .session = cs->id};
 
-        if (client_session->expiring || client_session->closing ||
-            ld->now - client_session->heard_ms <= client_session->timeout_ms)
+        if (cs->expiring || cs->closing || ld->now - cs->heard_ms <= cs->timeout_ms)
             continue;
         crash_point(CRASH_COORD_BEFORE_EXPIRE);
-        client_session->expiring = true;
-        client_session->proposal_id = leader_log(ld, &r);
+        cs->expiring = true;
+        cs->proposal_id = leader_log(ld, &r);
     }
     if (ld->now - ld->sessions.retention_checked_ms >= RETENTION_CHECK_MS) {
         ld->sessions.retention_checked_ms = ld->now;
@@ -537,16 +536,16 @@ void sessions_tick(struct leader *ld)
 void sessions_clear(struct leader *ld, bool notify)
 {
 
-    struct client_session *client_session, *next;
+    struct client_session *cs, *next;
     struct opening *o, *next_opening;
 
-    HASH_ITER(hh, ld->client_sessions, client_session, next)
+    HASH_ITER(hh, ld->client_sessions, cs, next)
     {
-        if (notify && client_session->closing)
-            leader_reply_deposed(ld, &client_session->closer);
-        if (notify && client_session->heartbeat_waits)
-            leader_reply_deposed(ld, &client_session->heartbeat);
-        client_session_free(ld, client_session);
+        if (notify && cs->closing)
+            leader_reply_deposed(ld, &cs->closer);
+        if (notify && cs->heartbeat_waits)
+            leader_reply_deposed(ld, &cs->heartbeat);
+        client_session_free(ld, cs);
     }
     HASH_ITER(hh, ld->sessions.openings, o, next_opening)
     {

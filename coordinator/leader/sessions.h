@@ -3,8 +3,8 @@
  *
  * Clients attach two kinds of acknowledgements to their requests: transactions whose direct branches they have
  * finished, and transactions that they will not ask about again. Only the second kind is logged. */
-#ifndef ASSENT_SESSIONS_H
-#define ASSENT_SESSIONS_H
+#ifndef ASSENT_LEADER_SESSIONS_H
+#define ASSENT_LEADER_SESSIONS_H
 
 #include "coordinator/leader/leader_internal.h"
 
@@ -15,19 +15,19 @@ void sessions_close(struct leader *ld, const struct reply_to *from, const struct
 /* Answers that the session is over, and why. The client then opens another one. */
 void sessions_not_open(struct leader *ld, const struct reply_to *to, uint64_t session);
 
-/* Returns the session's session and restarts its timeout. Returns NULL if the session is not open or the nonce
- * is wrong. */
+/* Returns the session and restarts its timeout. Returns NULL if the session is not open or the nonce is
+ * wrong. */
 struct client_session *sessions_touch(struct leader *ld, uint64_t session, uint64_t nonce);
 /* Handles the acknowledgements in a request. Returns true if acknowledgements of this session wait for the
  * log. */
-bool sessions_take_acks(struct leader *ld, struct client_session *client_session, const struct wire_acks *acks);
+bool sessions_take_acks(struct leader *ld, struct client_session *cs, const struct wire_acks *acks);
 
-/* Gives every open session of the ledger a session. */
+/* Starts the timeout of every open session in the ledger. */
 void sessions_begin(struct leader *ld);
 /* Answers the client after its RECORD_OPEN_SESSION was applied. `session` is 0 if the ledger refused it. */
 void sessions_opened(struct leader *ld, const struct record *r, uint64_t session);
 void sessions_ended(struct leader *ld, uint64_t session);
-/* Ends the sessions of the sessions that the ledger has expired because their key was revoked. */
+/* Ends the sessions that the ledger has expired because their key was revoked. */
 void sessions_revoked(struct leader *ld);
 /* Returns whether the session's end is proposed. Whatever is proposed from now on comes after it in the log. */
 bool sessions_ending(const struct leader *ld, uint64_t session);

@@ -6,12 +6,12 @@
 #include "coordinator/leader/task_lists.h"
 
 enum {
-    /* The most work items that an agent may have under way in one resource. It finishes a few thousand branches
-     * a second, so this is a fraction of a second's work. Retries get at most half of the limit. */
+    /* The most tasks that an agent may have under way in one resource. It finishes a few thousand branches a
+     * second, so this is a fraction of a second's work. Retries get at most half of the limit. */
     UNDER_WAY_LIMIT = 512,
-    /* Sent work stops counting as under way after this time, unless its owner has queued it again. */
+    /* A sent task stops counting as under way after this time, unless its owner has queued it again. */
     SENT_TASK_EXPIRY_MS = 3 * RESEND_MS,
-    /* After this time, stuck work is resent even to the agent that is retrying it by itself. */
+    /* After this time, a stuck task is resent even to the agent that is retrying it by itself. */
     STUCK_MS = 30000,
 };
 
@@ -32,7 +32,7 @@ static bool is_queued(const struct task *task)
     return task->lists != NULL && task->place != TASK_UNDER_WAY;
 }
 
-/* Returns whether the work is stuck, and the agent that keeps trying it is the one that it is meant for. */
+/* Returns whether the task is stuck, and the agent that keeps trying it is the one that it is meant for. */
 static bool is_retried(const struct leader *ld, const struct served_resource *s, const struct task *task)
 {
     const struct binding *binding = task->stuck ? routes_preferred(ld, s, task) : NULL;
@@ -56,18 +56,18 @@ bool tasks_due(const struct leader *ld, const struct task *task)
 static void assign(const struct leader *ld, struct served_resource *s, struct task *task, enum task_place place)
 {
     struct binding *binding = place != TASK_URGENT ? routes_next(ld, s, task) : NULL;
-    struct work_lists *lists = binding != NULL ? &binding->task : &s->task;
+    struct task_lists *lists = binding != NULL ? &binding->lists : &s->lists;
 
     if (task->lists != lists || task->place != place)
         task_lists_put(lists, task, place);
 }
 
-static void reassign(const struct leader *ld, struct served_resource *s, struct work_lists *lists)
+static void reassign(const struct leader *ld, struct served_resource *s, struct task_lists *lists)
 {
     struct task *task, *next;
 
     for (enum task_place place = TASK_FIRST; place <= TASK_AGAIN; place++) {
-        DL_FOREACH_SAFE(lists->task[place], task, next)
+        DL_FOREACH_SAFE(lists->by_place[place], task, next)
         {
             assign(ld, s, task, place);
         }
@@ -80,8 +80,8 @@ static void follow_agents(const struct leader *ld, struct served_resource *s)
     if (!routes_refresh(ld, s))
         return;
     for (struct binding *binding = s->bindings; binding != NULL; binding = binding->sibling_next)
-        reassign(ld, s, &binding->task);
-    reassign(ld, s, &s->task);
+        reassign(ld, s, &binding->lists);
+    reassign(ld, s, &s->lists);
 }
 
 void tasks_add(struct leader *ld, struct task *task)
@@ -115,11 +115,11 @@ static bool may_take(const struct leader *ld, const struct task *task, const str
 static size_t tasks_take_from(struct leader *ld, struct binding *binding, enum task_place place,
                               struct wire_task *items, size_t room)
 {
-    struct work_lists *lists = place == TASK_URGENT ? &binding->served->task : &binding->task;
+    struct task_lists *lists = place == TASK_URGENT ? &binding->served->lists : &binding->lists;
     struct task *task, *next;
     size_t n = 0;
 
-    DL_FOREACH_SAFE(lists->task[place], task, next)
+    DL_FOREACH_SAFE(lists->by_place[place], task, next)
     {
         if (n == room)
             break;
@@ -137,17 +137,18 @@ static size_t tasks_take_from(struct leader *ld, struct binding *binding, enum t
     return n;
 }
 
-/* Removes work that its owner has not queued again, so that it no longer counts as under way.
+/* Removes tasks that their owners have not queued again, so that they no longer count as under way.
  *
- * If an agent does not report on work, it may not have received it, so the owner queues it again after
- * RESEND_MS. But the agent may also be slow, and must not get more and more. So the work counts as under way
+ * If an agent does not report on a task, it may not have received it, so the owner queues it again after
+ * RESEND_MS. But the agent may also be slow, and must not get more and more. So the task counts as under way
  * until SENT_TASK_EXPIRY_MS.
  */
-static void expire_sent_tasks(const struct leader *ld, struct work_lists *lists)
+static void expire_sent_tasks(const struct leader *ld, struct task_lists *lists)
 {
     struct task *oldest;
 
-    while ((oldest = lists->task[TASK_UNDER_WAY]) != NULL && ld->now - oldest->sent_ms >= SENT_TASK_EXPIRY_MS)
+    while ((oldest = lists->by_place[TASK_UNDER_WAY]) != NULL &&
+           ld->now - oldest->sent_ms >= SENT_TASK_EXPIRY_MS)
         tasks_cancel(oldest);
 }
 
@@ -158,7 +159,7 @@ static size_t places_left(size_t taken, size_t limit)
 
 static size_t take_assigned(struct leader *ld, struct binding *binding, struct wire_task *items, size_t room)
 {
-    struct work_lists *lists = &binding->task;
+    struct task_lists *lists = &binding->lists;
     size_t first, again, n;
 
     follow_agents(ld, binding->served);

@@ -18,15 +18,12 @@
 #include "libtx/shared/util/buf.h"
 #include "libtx/shared/util/crash_point.h"
 
-/* The memory of one transaction in flight: its branches, agents' work on them, and the callers that wait for an
- * answer. */
-
 enum {
     /* The most requests that may wait for one transaction. A further one replaces the oldest. */
     WAITER_LIMIT = 4,
 };
 
-static char *leader_txn_copy_text(const char *text)
+static char *copy_text(const char *text)
 {
     char *copy = leader_alloc(1, strlen(text) + 1);
 
@@ -36,12 +33,12 @@ static char *leader_txn_copy_text(const char *text)
 void leader_txn_set_text(char **to, const char *text)
 {
     free(*to);
-    *to = text != NULL ? leader_txn_copy_text(text) : NULL;
+    *to = text != NULL ? copy_text(text) : NULL;
 }
 
 /* Branches */
 
-static void free_branch_works(struct branch_task *tasks, size_t n)
+static void free_branch_tasks(struct branch_task *tasks, size_t n)
 {
     for (size_t i = 0; tasks != NULL && i < n; i++) {
         tasks_cancel(&tasks[i].task);
@@ -89,7 +86,7 @@ static struct commit_branch *copy_branches(const struct branch_ref *branches, si
 void leader_txn_set_branches(struct leader_txn *t, const struct branch_ref *branches, size_t n)
 {
     struct commit_branch *copies = copy_branches(branches, n);
-    struct branch_task *old_works = t->tasks;
+    struct branch_task *old_tasks = t->tasks;
     size_t n_old = t->commit.n;
 
     quota_forget(t);
@@ -99,7 +96,7 @@ void leader_txn_set_branches(struct leader_txn *t, const struct branch_ref *bran
     t->commit.n = n;
     for (size_t i = 0; i < n; i++)
         (void)leader_txn_set_holder(t, &copies[i], branches[i].agent);
-    free_branch_works(old_works, n_old); /* last, because `branches` may borrow their holders */
+    free_branch_tasks(old_tasks, n_old); /* last, because `branches` may borrow the agents' addresses */
 }
 
 const char *leader_txn_get_holder(const struct leader_txn *t, const struct commit_branch *b)
@@ -111,7 +108,7 @@ bool leader_txn_set_holder(struct leader_txn *t, const struct commit_branch *b, 
 {
     if (b->kind != BRANCH_REMOTE || address == NULL || *address == '\0' || leader_txn_get_holder(t, b) != NULL)
         return false;
-    leader_txn_get_task(t, b)->task.who = leader_txn_copy_text(address);
+    leader_txn_get_task(t, b)->task.who = copy_text(address);
     return true;
 }
 
@@ -168,7 +165,7 @@ void leader_txn_wait(struct leader_txn *t, const struct reply_to *to, uint8_t wa
 }
 
 /* Keeps the first n waiting callers and removes the others. */
-static void leader_txn_keep_waiters(struct leader_txn *t, size_t n)
+static void keep_waiters(struct leader_txn *t, size_t n)
 {
     t->n_waiters = n;
     if (n > 0)
@@ -178,16 +175,14 @@ static void leader_txn_keep_waiters(struct leader_txn *t, size_t n)
 }
 
 /* Frees everything that the transaction owns, but not the transaction. */
-static void leader_txn_release(struct leader_txn *t)
+static void release_txn(struct leader_txn *t)
 {
-    free_branch_works(t->tasks, t->commit.n);
+    free_branch_tasks(t->tasks, t->commit.n);
     free(t->commit.branches);
     free(t->waiters);
     free(t->reason);
     free(t->label);
 }
-
-/* @MAIN PART */
 
 /* The table of transactions */
 
@@ -218,7 +213,7 @@ static uint64_t shortest_timer_ms(const struct leader *ld)
 }
 
 /* Returns whether all branches are left to agents, and no caller waits for the transaction. Then its only timer
- * is the one for resending work. After a long outage nearly all transactions are in this state, and there may
+ * is the one for resending tasks. After a long outage nearly all transactions are in this state, and there may
  * be a hundred thousand, so the leader checks them less often. */
 static bool is_left_to_agents(const struct leader *ld, const struct leader_txn *t)
 {
@@ -242,7 +237,7 @@ static void schedule(struct leader *ld, struct leader_txn *t)
 struct leader_txn *transactions_add(struct leader *ld, const struct leader_txn_start *start)
 {
     struct leader_txn *t = leader_alloc(1, sizeof *t);
-    struct client_session *client_session;
+    struct client_session *cs;
 
     t->id = start->id;
     t->origin = start->origin;
@@ -251,10 +246,10 @@ struct leader_txn *transactions_add(struct leader *ld, const struct leader_txn_s
     leader_txn_set_branches(t, start->branches, start->n);
     HASH_ADD(hh, ld->txns, id.session, sizeof(struct leader_txn_key), t);
     schedule(ld, t);
-    client_session = leader_find_session(ld, t->id.session);
-    t->client_session = client_session;
-    if (client_session != NULL)
-        DL_APPEND2(client_session->txns, t, sibling_prev, sibling_next);
+    cs = leader_find_session(ld, t->id.session);
+    t->client_session = cs;
+    if (cs != NULL)
+        DL_APPEND2(cs->txns, t, session_prev, session_next);
     quota_join(ld, t);
     if (start->origin != ORIGIN_CLIENT) /* a client's own request already carries the label */
         txn_name_keep(ld, &t->id, &t->label);
@@ -264,7 +259,7 @@ struct leader_txn *transactions_add(struct leader *ld, const struct leader_txn_s
 static void leave_session(struct leader_txn *t)
 {
     if (t->client_session != NULL)
-        DL_DELETE2(t->client_session->txns, t, sibling_prev, sibling_next);
+        DL_DELETE2(t->client_session->txns, t, session_prev, session_next);
     t->client_session = NULL;
 }
 
@@ -277,7 +272,7 @@ static void transactions_drop(struct leader *ld, struct leader_txn *t)
     if (t->ending_queued)
         DL_DELETE2(ld->ends, t, end_prev, end_next);
     HASH_DEL(ld->txns, t);
-    leader_txn_release(t);
+    release_txn(t);
     free(t);
 }
 
@@ -300,7 +295,7 @@ void transactions_ask_again(struct leader *ld, struct leader_txn *t)
 {
     for (size_t i = 0; i < t->n_waiters; i++)
         leader_reply_unknown(ld, &t->waiters[i].to);
-    leader_txn_keep_waiters(t, 0);
+    keep_waiters(t, 0);
 }
 
 static const char *over_reason(const struct leader *ld, uint64_t session)
@@ -311,8 +306,8 @@ static const char *over_reason(const struct leader *ld, uint64_t session)
     return s != NULL && s->state == SESSION_EXPIRED ? "session expired" : "session closed";
 }
 
-/* Returns the verdict of the record or the transaction; if neither has one, the presumed ABORT. f may be NULL.
- */
+/* Returns the verdict of the record or the transaction; if neither has one, the presumed ABORT. `t` may be
+ * NULL. */
 static enum verdict transactions_final_verdict(const struct decision *decision, const struct leader_txn *t)
 {
     if (decision != NULL)
@@ -330,7 +325,7 @@ void transactions_answer(struct leader *ld, const struct txid *id, const struct 
 
     m.decided.verdict = (uint8_t)transactions_final_verdict(decision, t);
     m.decided.completed = t == NULL || commit_fsm_completed(&t->commit);
-    m.decided.report_at_once = ld->now < ld->holds.hurry_until_ms;
+    m.decided.report_at_once = ld->now < ld->pauses.hurry_until_ms;
     if (decision != NULL) {
         m.decided.heuristic = (uint8_t)decision->heuristic;
         m.decided.reason = txn_name_reason(decision);
@@ -353,18 +348,18 @@ static void answer_waiters(struct leader *ld, struct leader_txn *t)
         else
             t->waiters[left++] = t->waiters[i];
     }
-    leader_txn_keep_waiters(t, left);
+    keep_waiters(t, left);
 }
 
-/* Work */
+/* Tasks */
 
-/* TASK_PREPARE carries the evidence that the client sent. All other work gets the evidence from the
+/* TASK_PREPARE carries the evidence that the client sent. All other tasks get the evidence from the
  * transaction's record. That record stays until every branch is finished. An operator's FORGET can end it
  * earlier only if all branches are heuristic, and transactions_heuristic() has finished those. */
-static struct wire_task branch_task_item(const struct leader *ld, const struct task *w)
+static struct wire_task branch_task_item(const struct leader *ld, const struct task *task)
 {
     const struct branch_task *branch_task =
-        (const struct branch_task *)((const char *)w - offsetof(struct branch_task, task));
+        (const struct branch_task *)((const char *)task - offsetof(struct branch_task, task));
     const struct leader_txn *t = branch_task->leader_txn;
     const struct commit_branch *b = &t->commit.branches[branch_task - t->tasks];
 
@@ -397,7 +392,7 @@ void transactions_queue(struct leader *ld, struct leader_txn *t, struct commit_b
     else /* votes on a staged branch come from one agent, whose server is also the one that is checked */
         task->for_whom = kind == TASK_RESOLVE_STAGED ? FOR_FIRST_OR_ANY : FOR_HOLDER_OR_ANY;
     task->id = &t->id;
-    task->is_held = b->kind == BRANCH_REMOTE;
+    task->is_remote = b->kind == BRANCH_REMOTE;
     task->resource = b->resource;
     task->item = branch_task_item;
     tasks_add(ld, task);
@@ -515,9 +510,9 @@ void transactions_flush(struct leader *ld)
     }
 }
 
-/* If too many heuristic outcomes are kept already, the transaction stays unfinished and counts in its
- * client's share until an operator has deleted some. Otherwise a client could fill the ledger by having
- * branches committed that it never prepared: each of them leaves a heuristic outcome. */
+/* If too many heuristic outcomes are kept already, the transaction stays unfinished and counts in its client's
+ * quota until an operator has deleted some. Otherwise a client could fill the ledger by having branches
+ * committed that it never prepared: each of them leaves a heuristic outcome. */
 void transactions_note_heuristic(struct leader *ld, struct leader_txn *t, struct commit_branch *b,
                                  enum heuristic kind, const char *text)
 {
@@ -573,7 +568,7 @@ void transactions_step(struct leader *ld, struct leader_txn *t, enum commit_even
 }
 
 /* Replaces the transaction's verdict and branches by the logged ones, because another proposal may have won.
- * The evidence are not copied; they stay in the record. */
+ * The evidence is not copied; it stays in the record. */
 static void transactions_load_decision(struct leader *ld, struct leader_txn *t, const struct decision *decision)
 {
     struct branch_ref branches[BRANCH_LIMIT];
@@ -633,7 +628,7 @@ void transactions_decided(struct leader *ld, const struct record *r, const struc
         return;
     }
     if (result->verdict == VERDICT_NONE)
-        leader_txn_keep_waiters(t, 0); /* the client has acknowledged the transaction, so nobody waits */
+        keep_waiters(t, 0); /* the client has acknowledged the transaction, so nobody waits */
     if (result->verdict == VERDICT_NONE || decision == NULL) {
         transactions_step(ld, t, COMMIT_PRESUMED);
         return;
@@ -659,7 +654,7 @@ void transactions_ended(struct leader *ld, const struct record *r)
 }
 
 /* The branch is finished once its heuristic outcome is in the log. That holds even if another leader proposed
- * the record, or if the work was resent meanwhile. */
+ * the record, or if the task was resent meanwhile. */
 void transactions_heuristic(struct leader *ld, const struct record *r)
 {
     const struct decision *decision = ledger_decision(ld->ledger, r->session, r->sequence);
@@ -683,11 +678,11 @@ void transactions_heuristic(struct leader *ld, const struct record *r)
 /* The client is gone, so agents must finish its branches. A transaction without a decision will never be
  * committed: the end of the session is in the log (the fence). The fence does not abort a staged transaction,
  * but its client can no longer report whether the branches are prepared, so agents must find out. */
-void transactions_session_over(struct leader *ld, struct client_session *client_session)
+void transactions_session_over(struct leader *ld, struct client_session *cs)
 {
     struct leader_txn *t, *next;
 
-    DL_FOREACH_SAFE2(client_session->txns, t, next, sibling_next)
+    DL_FOREACH_SAFE2(cs->txns, t, next, session_next)
     {
         leave_session(t);
         if (t->commit.state == COMMIT_PREPARING)
@@ -716,19 +711,19 @@ static void transactions_client_finished(struct leader *ld, struct leader_txn *t
 }
 
 /* Looks up each number of a short range. For a long one, walks the session's transactions instead. */
-void transactions_resolved(struct leader *ld, struct client_session *client_session, const struct range *range)
+void transactions_resolved(struct leader *ld, struct client_session *cs, const struct range *range)
 {
     struct leader_txn *t, *next;
 
     if (range->from <= range->to && range->to - range->from < 16) {
         for (uint64_t i = 0; i <= range->to - range->from; i++) {
-            t = transactions_find(ld, client_session->id, range->from + i);
+            t = transactions_find(ld, cs->id, range->from + i);
             if (t != NULL)
                 transactions_client_finished(ld, t);
         }
         return;
     }
-    DL_FOREACH_SAFE2(client_session->txns, t, next, sibling_next)
+    DL_FOREACH_SAFE2(cs->txns, t, next, session_next)
     {
         if (t->id.sequence >= range->from && t->id.sequence <= range->to)
             transactions_client_finished(ld, t);

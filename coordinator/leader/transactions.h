@@ -1,5 +1,5 @@
 /* transactions: the transactions that this leader is deciding or finishing. It carries out the steps of struct
- * commit: asks for votes, proposes decisions, answers clients, hands out work, logs the end.
+ * commit_fsm: asks for votes, proposes decisions, answers clients, hands out tasks, logs the end.
  *
  * Any function that takes a transaction may free it, unless its comment says otherwise.
  */
@@ -33,16 +33,16 @@ void transactions_step(struct leader *ld, struct leader_txn *t, enum commit_even
 void transactions_ask_again(struct leader *ld, struct leader_txn *t);
 /* From now on, agents finish the direct branches, too. Frees nothing. */
 void transactions_agents_finish(struct leader *ld, struct leader_txn *t);
-/* Answers with the final verdict. f may be NULL. */
+/* Answers with the final verdict. `t` may be NULL. */
 void transactions_answer(struct leader *ld, const struct txid *id, const struct leader_txn *t,
                          const struct reply_to *to);
 
-/* Queues this work on the branch for an agent, unless that happened recently. Frees nothing. */
+/* Queues this task on the branch for an agent, unless that happened recently. Frees nothing. */
 void transactions_queue(struct leader *ld, struct leader_txn *t, struct commit_branch *b, enum task_kind kind);
 /* A scan has seen the branch prepared: queues its commit or rollback, unless that happened recently. */
 void transactions_seen(struct leader *ld, struct leader_txn *t, struct commit_branch *b);
-/* Notes which agent holds a remote branch, unless that is known, and sends it the decision if there is one.
- * The log does not name holders, so a new leader learns them this way. Frees nothing. */
+/* Notes which agent owns a remote branch, unless that is known, and sends it the decision if there is one. The
+ * log does not name these agents, so a new leader learns them this way. Frees nothing. */
 void transactions_learn_holder(struct leader *ld, struct leader_txn *t, struct commit_branch *b,
                                const char *address);
 /* Logs a heuristic outcome. The branch counts as finished once that is in the log. Frees nothing. */
@@ -51,6 +51,7 @@ void transactions_note_heuristic(struct leader *ld, struct leader_txn *t, struct
 void transactions_problem(struct leader_txn *t, const struct commit_branch *b, const char *text);
 
 /* The next four functions handle a record that the leader has just applied. */
+
 void transactions_decided(struct leader *ld, const struct record *r, const struct ledger_result *result);
 /* Returns the transaction that this RECORD_END ends, if its branches were being finished; otherwise NULL. */
 struct leader_txn *transactions_ending(const struct leader *ld, const struct record *r);
@@ -60,9 +61,9 @@ void transactions_heuristic(struct leader *ld, const struct record *r);
  * restore has left the transaction to an operator. */
 void transactions_adopt(struct leader *ld, const struct decision *decision);
 /* Hands the transactions of an ended session to the agents, and aborts those that still wait for votes. */
-void transactions_session_over(struct leader *ld, struct client_session *client_session);
+void transactions_session_over(struct leader *ld, struct client_session *cs);
 /* The client has finished the direct branches of the transactions in this range. */
-void transactions_resolved(struct leader *ld, struct client_session *client_session, const struct range *range);
+void transactions_resolved(struct leader *ld, struct client_session *cs, const struct range *range);
 
 void transactions_tick(struct leader *ld);
 /* Adds the queued end records to the log entry. */
@@ -71,9 +72,9 @@ void transactions_lost(struct leader *ld, uint64_t proposal_id);
 /* Frees all transactions. If `notify` is set, answers the waiting callers that this node does not lead. */
 void transactions_clear(struct leader *ld, bool notify);
 
-/* The memory of one transaction in flight: its branches, agents' work on them, and the callers that
- * wait for an answer. There may be a hundred thousand transactions, so parts that a transaction with only
- * direct branches does not need are allocated on demand. */
+/* The parts of one transaction: its branches, their tasks, and the callers that wait for an answer. There may
+ * be a hundred thousand transactions, so parts that a transaction with only direct branches does not need are
+ * allocated on demand. The functions below never free the transaction. */
 
 struct leader_txn_waiter {
     struct reply_to to;
@@ -82,13 +83,13 @@ struct leader_txn_waiter {
 
 /* What the leader keeps for a branch of a transaction, beside struct commit_branch. */
 struct branch_task {
-    /* `task.who` (owned here) is the address of the agent that holds the branch's connection. */
+    /* `task.who` (owned here) is the address of the agent that has the branch's connection. */
     struct task task;
     struct leader_txn *leader_txn;
     char *problem;  /* the last error that an agent reported; may be NULL */
     char *evidence; /* from the branch's vote; may be NULL */
     uint8_t kind;   /* enum task_kind */
-    /* A heuristic outcome was proposed for this branch. It is not proposed again until the work is resent. */
+    /* A heuristic outcome was proposed for this branch. It is not proposed again until the task is resent. */
     bool noted;
 };
 
@@ -96,17 +97,16 @@ struct branch_task {
  * start as BRANCH_VOTED_YES, the others as BRANCH_VOTING. */
 void leader_txn_set_branches(struct leader_txn *t, const struct branch_ref *branches, size_t n);
 
-/* Returns the address of the agent that holds a remote branch, or NULL if it is unknown. */
+/* Returns the address of the agent that owns a remote branch, or NULL if it is unknown. */
 const char *leader_txn_get_holder(const struct leader_txn *t, const struct commit_branch *b);
-/* Copies the address, which may be NULL or empty. Returns whether the holder is known now and was not before.
- */
+/* Copies the address, which may be NULL or empty. Returns whether the agent is known now and was not before. */
 bool leader_txn_set_holder(struct leader_txn *t, const struct commit_branch *b, const char *address);
 
-/* Return the agents' work on the branch. If there is none, leader_txn_get_task() creates it and
- * leader_txn_find_task() returns NULL. Valid until the branches are replaced. */
+/* Return the branch's task. If there is none, leader_txn_get_task() creates it and leader_txn_find_task()
+ * returns NULL. Valid until the branches are replaced. */
 struct branch_task *leader_txn_get_task(struct leader_txn *t, const struct commit_branch *b);
 const struct branch_task *leader_txn_find_task(const struct leader_txn *t, const struct commit_branch *b);
-/* Cancels the work on the branch. An agent that has received it may still do it. */
+/* Cancels the branch's task. An agent that has received it may still do it. */
 void leader_txn_cancel(struct leader_txn *t, const struct commit_branch *b);
 
 /* Copies the evidence that came with the branch's vote, and returns the copy. If there were several votes, the

@@ -115,16 +115,16 @@ void trust_nodes(struct leader *ld, struct wire_nodes *nodes)
 void leader_each_stale_peer(struct leader *ld, uint64_t now, uint64_t version,
                             void (*f)(void *arg, const struct leader_stale_peer *u), void *arg)
 {
-    struct client_session *client_session, *next;
+    struct client_session *cs, *next;
     struct known_agent *a, *next_agent;
 
     ld->now = now;
-    HASH_ITER(hh, ld->client_sessions, client_session, next)
+    HASH_ITER(hh, ld->client_sessions, cs, next)
     {
-        const struct session *s = ledger_session(ld->ledger, client_session->id);
+        const struct session *s = ledger_session(ld->ledger, cs->id);
 
-        if (client_session->node_keys_sent < version && s != NULL)
-            f(arg, &(struct leader_stale_peer){client_session->id, s->name});
+        if (cs->node_keys_sent < version && s != NULL)
+            f(arg, &(struct leader_stale_peer){cs->id, s->name});
     }
     HASH_ITER(hh, ld->agents, a, next_agent)
     {

@@ -34,24 +34,24 @@ const char *txn_name_reason(const struct decision *decision)
     return newline != NULL ? newline + 1 : NULL;
 }
 
-void txn_name_heard(struct client_session *client_session, const struct wire_heartbeat *m)
+void txn_name_heard(struct client_session *cs, const struct wire_heartbeat *m)
 {
-    free(client_session->labels);
-    client_session->labels = NULL;
-    client_session->n_labels = m->n_labels;
+    free(cs->labels);
+    cs->labels = NULL;
+    cs->n_labels = m->n_labels;
     if (m->n_labels == 0)
         return;
-    client_session->labels = leader_alloc(m->n_labels, sizeof *m->labels);
-    memcpy(client_session->labels, m->labels, m->n_labels * sizeof *m->labels);
+    cs->labels = leader_alloc(m->n_labels, sizeof *m->labels);
+    memcpy(cs->labels, m->labels, m->n_labels * sizeof *m->labels);
 }
 
 static const char *label_in_session(const struct leader *ld, const struct txid *id)
 {
-    const struct client_session *client_session = leader_find_session(ld, id->session);
+    const struct client_session *cs = leader_find_session(ld, id->session);
 
-    for (size_t i = 0; client_session != NULL && i < client_session->n_labels; i++)
-        if (client_session->labels[i].sequence == id->sequence)
-            return client_session->labels[i].text;
+    for (size_t i = 0; cs != NULL && i < cs->n_labels; i++)
+        if (cs->labels[i].sequence == id->sequence)
+            return cs->labels[i].text;
     return NULL;
 }
 

@@ -18,7 +18,7 @@ const char *txn_name_join(const char *label, const char *reason, char out[TEXT_L
 const char *txn_name_reason(const struct decision *decision);
 
 /* Replaces the session's labels by those of its newest heartbeat. */
-void txn_name_heard(struct client_session *client_session, const struct wire_heartbeat *m);
+void txn_name_heard(struct client_session *cs, const struct wire_heartbeat *m);
 /* Returns the transaction's label, valid until the leader or `room` changes; NULL: it has none, or the leader
  * does not know it. */
 const char *txn_name_find(const struct leader *ld, const struct txid *id, char room[NAME_LIMIT + 1]);

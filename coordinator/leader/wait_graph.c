@@ -209,7 +209,7 @@ static void lock_wait_assign(struct lock_wait *w, const struct backend_owner *o)
         return;
     w->txn = o->txn;
     w->branch = o->branch;
-    w->sibling = w->txn->waits;
+    w->txn_next = w->txn->waits;
     w->txn->waits = w;
     for (size_t i = 0; i < w->txn->n_branches; i++) {
         if (w->txn->branches[i].number == w->branch)
@@ -299,7 +299,7 @@ static uint64_t last_resort_rank(const struct leader *ld, const struct open_txn 
 static void edges_to_txn(struct lock_round *round, const struct lock_wait *w, const struct open_txn *t,
                          uint64_t rank)
 {
-    for (const struct lock_wait *other = t->waits; other != NULL; other = other->sibling)
+    for (const struct lock_wait *other = t->waits; other != NULL; other = other->txn_next)
         edge_add(&round->graph, w, other, rank);
 }
 
@@ -307,10 +307,9 @@ static void edges_to_txn(struct lock_round *round, const struct lock_wait *w, co
 static void edges_to_thread(const struct leader *ld, struct lock_round *round, const struct lock_wait *w,
                             const struct locker *k)
 {
-    const struct client_session *client_session = k != NULL ? leader_find_session(ld, k->session) : NULL;
+    const struct client_session *cs = k != NULL ? leader_find_session(ld, k->session) : NULL;
 
-    for (const struct open_txn *t = client_session != NULL ? client_session->open : NULL; t != NULL;
-         t = t->next) {
+    for (const struct open_txn *t = cs != NULL ? cs->open : NULL; t != NULL; t = t->next) {
         if (t->waits != NULL && named_waits_stalls(ld, t, k))
             edges_to_txn(round, w, t, last_resort_rank(ld, t));
     }
@@ -342,7 +341,7 @@ static void edges_to_holder(const struct leader *ld, struct lock_round *round, c
         if_reported_since(o != NULL ? o->txn : open_txns_find(ld, &h->prepared), h->since_ms);
 
     edge_add(&round->graph, w, itself, 0);
-    for (const struct lock_wait *other = t != NULL ? t->waits : NULL; other != NULL; other = other->sibling) {
+    for (const struct lock_wait *other = t != NULL ? t->waits : NULL; other != NULL; other = other->txn_next) {
         if (other != itself)
             edge_add(&round->graph, w, other, victim_rank(ld, t));
     }

@@ -47,10 +47,10 @@ struct lock_wait {
     const struct lock_claim *claim;
     size_t n_holders;
     struct lock_holder holders[ROUND_HOLDERS];
-    /* `txn`, `branch` and `sibling` are valid only while the round is evaluated. */
+    /* `txn`, `branch` and `txn_next` are valid only while the round is evaluated. */
     struct open_txn *txn; /* NULL: the session belongs to no reported transaction */
     uint16_t branch;
-    struct lock_wait *sibling; /* link in the list txn.waits */
+    struct lock_wait *txn_next; /* link in the list txn.waits */
     UT_hash_handle hh;
 };
 

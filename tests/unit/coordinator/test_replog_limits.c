@@ -4,6 +4,7 @@
  */
 #include "tests/unit/replog_play_kit.h"
 
+#include "coordinator/raft/send.h"
 #include "coordinator/raft/step.h"
 
 static bool complains(const struct replog_message *m, const char *text)

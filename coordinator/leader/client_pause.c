@@ -1,0 +1,166 @@
+/* client_pause: see client_pause.h. */
+#include "coordinator/leader/client_pause.h"
+
+#include <stdlib.h>
+
+#include "coordinator/leader/commit_pause.h"
+
+enum {
+    CLIENT_PAUSE_LIMIT = PAUSE_LIMIT / 2, /* limit for clients; the other half is kept for operators */
+    /* Ended pauses stay until there are this many, so that a late duplicate does not pause commits again. */
+    CLIENT_PAUSE_MEMORY = 1024,
+};
+
+struct client_pause {
+    uint64_t token;
+    struct leader *leader;
+    uint64_t id; /* from commit_pause_begin(); 0 once the pause has ended with `result` */
+    /* ◆ The last log index when the pause became ready; 0: not yet. A duplicate request can begin a second
+     * pause under the same token at another leader. The second has another index, so it cannot confirm the
+     * first. */
+    uint64_t index;
+    bool is_released;
+    struct tx_error result;
+    struct reply_to to;
+    UT_hash_handle hh;
+};
+
+static void reply_paused(struct leader *ld, const struct reply_to *to, int code, const char *text,
+                         uint64_t index)
+{
+    const struct wire_message m = {.type = WIRE_PAUSED, .held = {code, code != TX_OK ? text : NULL, index}};
+
+    leader_reply(ld, to, &m);
+}
+
+static void reply_state(const struct client_pause *c, const struct reply_to *to)
+{
+    reply_paused(c->leader, to, c->result.code, c->result.msg, c->index);
+}
+
+static void on_pause_event(void *arg, enum commit_pause_event event, const struct tx_error *e)
+{
+    struct client_pause *c = arg;
+    bool is_awaited = c->index == 0 || c->is_released;
+
+    if (event == PAUSE_READY) {
+        c->index = c->leader->pauses.applied_index;
+    } else {
+        c->id = 0;
+        c->leader->pauses.n_of_clients--;
+    }
+    if (e != NULL)
+        c->result = *e;
+    if (is_awaited)
+        reply_state(c, &c->to);
+}
+
+static void client_pause_free(struct leader *ld, struct client_pause *c)
+{
+    HASH_DEL(ld->pauses.of_clients, c);
+    free(c);
+}
+
+static void forget_oldest_ended(struct leader *ld)
+{
+    struct client_pause *c = ld->pauses.of_clients;
+
+    while (c != NULL && c->id != 0)
+        c = c->hh.next;
+    if (c != NULL)
+        client_pause_free(ld, c);
+}
+
+/* A misspelled resource name must fail: the pause would not cover that database. */
+static int check_request(const struct leader *ld, const struct wire_pause *m, struct tx_error *e)
+{
+    for (size_t i = 0; i < m->n_resources; i++)
+        if (ledger_get_resource(ld->ledger, m->resources[i]) == NULL)
+            return err_set(e, TX_ENOTFOUND, "no resource %s: correct the name, or start its agent",
+                           m->resources[i]);
+    if (ld->pauses.n_of_clients >= CLIENT_PAUSE_LIMIT)
+        return err_set(e, TX_EBUSY, "applications are opening %d snapshots, and that is the limit",
+                       CLIENT_PAUSE_LIMIT);
+    return TX_OK;
+}
+
+static void client_pause_begin(struct leader *ld, const struct reply_to *from, const struct wire_pause *m)
+{
+    struct client_pause *c = leader_alloc(1, sizeof *c);
+    const struct commit_pause_request request = {.strength = PAUSE_FINISHED,
+                                                 .n_resources = m->n_resources,
+                                                 .resources = m->resources,
+                                                 .on_event = on_pause_event,
+                                                 .arg = c};
+    struct tx_error e;
+
+    *c = (struct client_pause){.token = m->token, .leader = ld, .to = *from};
+    if (check_request(ld, m, &e) != TX_OK || commit_pause_begin(ld, ld->now, &request, &c->id, &e) != TX_OK) {
+        leader_reply_error(ld, from, e.code, "%s", e.msg);
+        free(c);
+        return;
+    }
+    ld->pauses.n_of_clients++;
+    HASH_ADD(hh, ld->pauses.of_clients, token, sizeof c->token, c);
+    if (HASH_COUNT(ld->pauses.of_clients) > CLIENT_PAUSE_MEMORY)
+        forget_oldest_ended(ld);
+}
+
+/* Cancels the pause of a client that has given up or has used another leader's pause. `c` may be NULL. */
+static void client_pause_cancel(struct leader *ld, struct client_pause *c, const struct reply_to *from)
+{
+    struct tx_error e;
+
+    err_set(&e, TX_ENOTLEADER, "the leader changed while commits were held");
+    if (c != NULL && c->id != 0) {
+        commit_pause_cancel(ld, c->id);
+        on_pause_event(c, PAUSE_FAILED, &e);
+    }
+    reply_paused(ld, from, e.code, e.msg, 0);
+}
+
+static void client_pause_release(struct leader *ld, struct client_pause *c, const struct reply_to *from,
+                                 uint64_t index)
+{
+    if (c == NULL || index == 0 || index != c->index) {
+        client_pause_cancel(ld, c, from);
+    } else if (c->id == 0) {
+        reply_state(c, from);
+    } else {
+        c->to = *from;
+        c->is_released = true;
+        commit_pause_release(ld, c->id);
+    }
+}
+
+void client_pauses_request(struct leader *ld, const struct caller *caller, const struct reply_to *from,
+                           const struct wire_pause *m)
+{
+    struct client_pause *c;
+
+    HASH_FIND(hh, ld->pauses.of_clients, &m->token, sizeof m->token, c);
+    if (caller->key != NULL && !grant_has(ld->options.snapshot_clients, caller->name))
+        leader_reply_error(ld, from, TX_EDENIED,
+                           "client \"%s\" may not open snapshots, which pause commits; add its name to "
+                           "snapshot_clients on every coordinator",
+                           caller->name);
+    else if (m->n_resources == 0)
+        client_pause_release(ld, c, from, m->index);
+    else if (c == NULL)
+        client_pause_begin(ld, from, m);
+    else if (c->id != 0 && c->index == 0)
+        c->to = *from;
+    else
+        reply_state(c, from);
+}
+
+void client_pauses_clear(struct leader *ld)
+{
+    struct client_pause *c, *next;
+
+    HASH_ITER(hh, ld->pauses.of_clients, c, next)
+    {
+        client_pause_free(ld, c);
+    }
+    ld->pauses.n_of_clients = 0;
+}

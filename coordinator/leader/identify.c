@@ -1,0 +1,89 @@
+/* identify: see identify.h. */
+#include "coordinator/leader/identify.h"
+
+#include <cjson/cJSON.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "coordinator/leader/pending.h"
+#include "coordinator/leader/resources.h"
+
+enum {
+    IDENTITY_FRESH_MS = 10000,
+    IDENTITY_WAIT_MS = 1000, /* timeout for the agent's answer; a commit waits meanwhile */
+    /* Limit of clients that wait for one answer; others ask again with their next commit. */
+    IDENTITY_WAITERS_LIMIT = 64,
+};
+
+/* The cached identity of one resource, and the clients that wait for it. */
+struct served_identity {
+    struct leader *leader;
+    const struct served_resource *served;
+    unsigned changes;              /* served->changes when the agent answered */
+    char text[IDENTITY_LIMIT + 1]; /* "": unknown */
+    uint64_t known_ms;             /* when the agent answered; 0: never */
+    bool asking;
+    size_t n_waiters;
+    struct reply_to waiters[IDENTITY_WAITERS_LIMIT];
+};
+
+static void identity_reply(struct leader *ld, const struct reply_to *to, const char *text)
+{
+    const struct wire_message m = {.type = WIRE_IDENTITY, .identity = {*text != '\0' ? text : NULL}};
+
+    leader_reply(ld, to, &m);
+}
+
+/* Takes the agent's answer about which database it serves. An agent of an older release sends no identity. */
+static void identity_answered(void *arg, const char *json)
+{
+    struct served_identity *i = arg;
+    cJSON *answer = json != NULL ? cJSON_Parse(json) : NULL;
+    const char *text = cJSON_GetStringValue(cJSON_GetObjectItem(answer, "identity"));
+
+    snprintf(i->text, sizeof i->text, "%s", text != NULL && strlen(text) <= IDENTITY_LIMIT ? text : "");
+    cJSON_Delete(answer);
+    i->known_ms = i->text[0] != '\0' ? i->leader->now : 0;
+    i->changes = i->served->changes;
+    i->asking = false;
+    for (size_t w = 0; w < i->n_waiters; w++)
+        identity_reply(i->leader, &i->waiters[w], i->text);
+    i->n_waiters = 0;
+}
+
+static struct served_identity *identity_of(struct leader *ld, struct served_resource *s)
+{
+    if (s->identity == NULL) {
+        s->identity = leader_alloc(1, sizeof *s->identity);
+        s->identity->leader = ld;
+        s->identity->served = s;
+    }
+    return s->identity;
+}
+
+static void identity_ask_agent(struct leader *ld, struct served_identity *i, const char *resource)
+{
+    char question[NAME_LIMIT + 32];
+    const struct leader_inquiry q = {
+        .resource = resource, .question = question, .timeout_ms = IDENTITY_WAIT_MS};
+
+    i->asking = true;
+    snprintf(question, sizeof question, "{\"identify\":\"%s\"}", resource);
+    pending_add_inquiry(ld, &q, identity_answered, i);
+}
+
+void identities_ask(struct leader *ld, const struct reply_to *from, const char *resource)
+{
+    const struct binding *binding = bindings_first(ld, resource);
+    struct served_identity *i = binding != NULL ? identity_of(ld, binding->served) : NULL;
+    bool fresh = i != NULL && i->known_ms != 0 && i->changes == i->served->changes &&
+                 ld->now - i->known_ms < IDENTITY_FRESH_MS;
+
+    if (fresh || i == NULL || i->n_waiters == IDENTITY_WAITERS_LIMIT || (!i->asking && pending_is_full(ld))) {
+        identity_reply(ld, from, fresh ? i->text : "");
+        return;
+    }
+    i->waiters[i->n_waiters++] = *from;
+    if (!i->asking)
+        identity_ask_agent(ld, i, resource);
+}
