@@ -58,7 +58,7 @@ static void add_unseen(const struct admin_request *rq, cJSON *to)
 {
     char why[TEXT_LIMIT + 1];
 
-    if (unprepared_find_unseen(rq->with->leader, why))
+    if (open_branches_find_unseen(rq->with->leader, why))
         cJSON_AddStringToObject(to, "unseen", why);
 }
 
@@ -178,7 +178,7 @@ int admin_deadlocks(struct admin_request *rq, struct tx_error *e)
     char key[24];
 
     admin_list_init(&list, rq);
-    for (const struct deadlock *k = victims_history(rq->with->leader); k != NULL; k = k->next) {
+    for (const struct deadlock *k = deadlock_history(rq->with->leader); k != NULL; k = k->next) {
         snprintf(key, sizeof key, "%" PRIu64, k->number);
         if (k->number < after && !admin_list_add(&list, deadlock_json(rq, k), key))
             break;

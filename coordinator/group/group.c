@@ -30,7 +30,7 @@ struct group {
     struct group_options options;
     uv_loop_t *loop;
     uv_timer_t timer;
-    struct peers *peers;
+    struct transport *peers;
     struct replog *replog; /* NULL: not started, or stopped */
     struct leader *leader;
     struct group_node nodes[PEER_NODES];
@@ -186,7 +186,7 @@ static void note_end(struct group *g, struct buf *out)
 {
     for (size_t i = 0; i < g->n && !out->failed; i++) {
         if (g->nodes[i].id != g->options.node_id)
-            peer_note(g->peers, g->nodes[i].id, g->nodes[i].address, out->data, out->len);
+            transport_note(g->peers, g->nodes[i].id, g->nodes[i].address, out->data, out->len);
     }
     buf_release(out);
 }
@@ -254,7 +254,7 @@ static void group_on_timer(uv_timer_t *timer)
     p.last_index = status.last_index;
     for (size_t i = 0; i < g->n; i++) {
         if (g->nodes[i].id != g->options.node_id)
-            peer_greet(g->peers, g->nodes[i].id, g->nodes[i].address, &p);
+            transport_greet(g->peers, g->nodes[i].id, g->nodes[i].address, &p);
         else
             g->nodes[i].last_index = status.last_index;
     }
@@ -270,7 +270,7 @@ void group_send(void *group, uint64_t to, const char *address, const void *data,
 {
     struct group *g = group;
 
-    peer_send(g->peers, to, address, data, len);
+    transport_send(g->peers, to, address, data, len);
 }
 
 static struct group_node node_make(struct group *g, const struct replog_member *m)
@@ -295,7 +295,7 @@ static void group_publish_members(struct group *g)
 
     for (size_t i = 0; i < g->n; i++)
         ids[i] = g->nodes[i].id;
-    peers_keep(g->peers, ids, g->n);
+    transport_keep(g->peers, ids, g->n);
     if (g->leader != NULL)
         leader_set_members(g->leader, uv_now(g->loop), ids, g->n);
 }
@@ -323,12 +323,12 @@ bool group_is_listening(const struct group *g)
 
 const char *group_refusal(const struct group *g, uint64_t id)
 {
-    return peers_refusal(g->peers, id);
+    return transport_refusal(g->peers, id);
 }
 
 struct peer_traffic group_traffic(const struct group *g)
 {
-    return peers_traffic(g->peers);
+    return transport_traffic(g->peers);
 }
 
 const struct group_node *group_nodes(const struct group *g, size_t *n)
@@ -368,7 +368,7 @@ size_t group_live_nodes(const struct group *g, struct leader_live_node out[PEER_
     for (size_t i = 0; i < g->n && g->options.security != NULL; i++) {
         const struct group_node *node = &g->nodes[i];
         const uint8_t *key = node->id == g->options.node_id ? g->options.security->self->public_key
-                             : group_alive(g, node)         ? peers_key(g->peers, node->id)
+                             : group_alive(g, node)         ? transport_key(g->peers, node->id)
                                                             : NULL;
 
         if (key == NULL)
@@ -418,23 +418,23 @@ void group_describe(const struct group *g, char *text, size_t size)
 int group_open(struct group **out, uv_loop_t *loop, const struct group_options *options, struct tx_error *e)
 {
     struct group *g = calloc(1, sizeof *g);
-    struct peer_options peer = {.node_id = options->node_id,
-                                .listen = options->peer_listen,
-                                .address = options->peer_address,
-                                .receive = on_receive,
-                                .greeted = on_greeted,
-                                .noted = on_noted,
-                                .one_node = on_one_node,
-                                .impersonated = on_impersonated,
-                                .ctx = g,
-                                .security = options->security};
+    struct transport_options peer = {.node_id = options->node_id,
+                                     .listen = options->peer_listen,
+                                     .address = options->peer_address,
+                                     .receive = on_receive,
+                                     .greeted = on_greeted,
+                                     .noted = on_noted,
+                                     .one_node = on_one_node,
+                                     .impersonated = on_impersonated,
+                                     .ctx = g,
+                                     .security = options->security};
     int rc;
 
     if (g == NULL)
         return err_set(e, TX_ENOMEM, "out of memory");
     g->options = *options;
     g->loop = loop;
-    rc = peers_open(&g->peers, loop, &peer, e);
+    rc = transport_open(&g->peers, loop, &peer, e);
     if (rc != TX_OK) {
         free(g);
         return rc;
@@ -459,12 +459,12 @@ void group_stop(struct group *g)
     g->replog = NULL;
     g->leader = NULL;
     uv_timer_stop(&g->timer);
-    peers_stop(g->peers);
+    transport_stop(g->peers);
 }
 
 void group_drop(struct group *g, const uint8_t key[KEY_SIZE])
 {
-    peers_drop(g->peers, key);
+    transport_drop(g->peers, key);
 }
 
 static void group_on_closed(uv_handle_t *handle)
@@ -475,6 +475,6 @@ static void group_on_closed(uv_handle_t *handle)
 void group_close(struct group *g)
 {
     group_stop(g);
-    peers_close(g->peers);
+    transport_close(g->peers);
     uv_close((uv_handle_t *)&g->timer, group_on_closed);
 }

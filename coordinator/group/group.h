@@ -51,7 +51,7 @@ void group_members(void *group, const struct replog_member *members, size_t n);
 
 /* Whether peer_listen is set. Without it, no other node can join. */
 bool group_is_listening(const struct group *g);
-/* Returns why the node was recently unreachable, or ""; see peers_refusal(). */
+/* Returns why the node was recently unreachable, or ""; see transport_refusal(). */
 const char *group_refusal(const struct group *g, uint64_t id);
 struct peer_traffic group_traffic(const struct group *g);
 /* The members, including this node. Borrowed until the next turn of the loop. */

@@ -51,7 +51,7 @@ static void name_clash_heard(struct leader *ld, struct known_agent *a)
 
     if (ld->now - n->since_ms < NAME_CLASH_LATE_MS)
         return;
-    if (!name_clash_exists(ld, a)) {
+    if (!agents_has_name_clash(ld, a)) {
         n->is_unlogged = true;
         ld->name_clash.has_unlogged = true;
     }
@@ -80,7 +80,7 @@ static bool name_clash_take_over(struct leader *ld, struct known_agent *a, uint6
     return true;
 }
 
-bool name_clash_exists(const struct leader *ld, const struct known_agent *a)
+bool agents_has_name_clash(const struct leader *ld, const struct known_agent *a)
 {
     return a->name_clash.heard_ms != 0 && ld->now - a->name_clash.heard_ms < NAME_CLASH_HEARD_MS;
 }
@@ -136,7 +136,7 @@ static struct denied_resource *denials_find(const struct leader *ld, const char 
     return n;
 }
 
-const char *denials_why(const struct leader *ld, const char *resource)
+const char *agents_why_denied(const struct leader *ld, const char *resource)
 {
     const struct denied_resource *n = denials_find(ld, resource);
 
@@ -276,7 +276,7 @@ bool leader_take_denial(struct leader *ld, struct leader_denial *out)
 static void agent_free(struct leader *ld, struct known_agent *a)
 {
     open_branches_forget(ld, a);
-    bindings_leave(a);
+    resources_unbind_agent(a);
     HASH_DEL(ld->agents, a);
     free(a);
 }
@@ -338,7 +338,7 @@ static void answer_pull(struct leader *ld, struct known_agent *a, size_t n)
                                 .introduce = !a->introduced,
                                 .n_items = n,
                                 .items = ld->out.items,
-                                .n_definitions = definitions_take(ld, a),
+                                .n_definitions = resources_take_definitions(ld, a),
                                 .definitions = ld->out.definitions,
                                 .nodes = nodes_list(ld),
                                 .abandoned = open_branches_abandoned(ld, a)};
@@ -357,7 +357,7 @@ static void send_tasks(struct leader *ld, struct known_agent *a)
 
     for (int i = 0; i < ANSWERS_PER_TURN && n == REPORT_LIMIT && a->parked; i++) {
         n = tasks_take(ld, a, ld->out.items);
-        if (n > 0 || !a->introduced || definitions_due(a) || keys_due(ld, a))
+        if (n > 0 || !a->introduced || resources_definitions_due(a) || keys_due(ld, a))
             answer_pull(ld, a, n);
     }
     ld->tasks_dirty = ld->tasks_dirty || n == REPORT_LIMIT;
@@ -527,7 +527,7 @@ static struct known_agent *agent_get(struct leader *ld, const struct caller *cal
         return NULL;
     }
     if (!leader_agent_is_alive(ld, a))
-        bindings_move_last(a);
+        resources_move_agent_last(a);
     take_key(a, caller);
     return a;
 }
@@ -537,7 +537,7 @@ struct known_agent *agents_heard(struct leader *ld, const struct caller *caller,
 {
     struct known_agent *a;
 
-    if (!bindings_check_kinds(ld, caller, from, m))
+    if (!resources_check_kinds(ld, caller, from, m))
         return NULL;
     a = agent_get(ld, caller, from, m);
     if (a == NULL)
@@ -549,7 +549,7 @@ struct known_agent *agents_heard(struct leader *ld, const struct caller *caller,
     a->heard_awake_ms = ld->loop.awake_ms;
     snprintf(a->address, sizeof a->address, "%s", m->address != NULL ? m->address : "");
     denials_take(ld, caller, from, m);
-    bindings_take(ld, a, caller, m);
+    resources_bind_agent(ld, a, caller, m);
     open_branches_take(ld, a, m);
     return a;
 }
@@ -584,6 +584,6 @@ void agents_clear(struct leader *ld, bool notify)
         agent_free(ld, a);
     }
     buf_release(&ld->out.abandoned);
-    bindings_clear(ld);
+    resources_clear(ld);
     denials_clear(ld);
 }

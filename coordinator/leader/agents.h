@@ -30,7 +30,7 @@ void agents_flush(struct leader *ld);
 void agents_clear(struct leader *ld, bool notify);
 
 /* Returns whether two agents were heard under this name recently. */
-bool name_clash_exists(const struct leader *ld, const struct known_agent *a);
+bool agents_has_name_clash(const struct leader *ld, const struct known_agent *a);
 
 /* A resource that an agent offers without permission. */
 struct denied_resource {
@@ -42,6 +42,6 @@ struct denied_resource {
 };
 
 /* Returns why an agent that offers the resource may not serve it; NULL if there is no such agent. */
-const char *denials_why(const struct leader *ld, const char *resource);
+const char *agents_why_denied(const struct leader *ld, const char *resource);
 
 #endif

@@ -15,7 +15,7 @@ static const char *awaited_resource(const struct leader *ld, const struct commit
     for (size_t i = 0; i < t->commit.n; i++) {
         const struct commit_branch *b = &t->commit.branches[i];
 
-        if ((staged || (committed && b->state == BRANCH_FINISHING)) && pauses_covers(p, b->resource))
+        if ((staged || (committed && b->state == BRANCH_FINISHING)) && commit_pause_covers(p, b->resource))
             return b->resource;
     }
     return NULL;

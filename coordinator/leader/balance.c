@@ -47,7 +47,7 @@ double balance_share(const struct leader *ld, const struct binding *binding)
 
     if (balance_state(ld, binding) != AGENT_SERVING)
         return 0;
-    DL_FOREACH2(binding->served->bindings, other, sibling_next)
+    DL_FOREACH2(binding->served->bindings, other, resource_next)
     {
         if (balance_state(ld, other) == AGENT_SERVING)
             total += balance_weight(other->agent);

@@ -133,8 +133,8 @@ static void client_pause_release(struct leader *ld, struct client_pause *c, cons
     }
 }
 
-void client_pauses_request(struct leader *ld, const struct caller *caller, const struct reply_to *from,
-                           const struct wire_pause *m)
+void client_pause_request(struct leader *ld, const struct caller *caller, const struct reply_to *from,
+                          const struct wire_pause *m)
 {
     struct client_pause *c;
 
@@ -154,7 +154,7 @@ void client_pauses_request(struct leader *ld, const struct caller *caller, const
         reply_state(c, from);
 }
 
-void client_pauses_clear(struct leader *ld)
+void client_pause_clear(struct leader *ld)
 {
     struct client_pause *c, *next;
 

@@ -4,9 +4,9 @@
 
 #include "coordinator/leader/leader_internal.h"
 
-void client_pauses_request(struct leader *ld, const struct caller *caller, const struct reply_to *from,
-                           const struct wire_pause *m);
+void client_pause_request(struct leader *ld, const struct caller *caller, const struct reply_to *from,
+                          const struct wire_pause *m);
 /* Frees the clients' pauses. Call it after commit_pause_clear(). */
-void client_pauses_clear(struct leader *ld);
+void client_pause_clear(struct leader *ld);
 
 #endif

@@ -18,7 +18,7 @@ enum {
 
 /* Delaying transactions */
 
-bool pauses_covers(const struct commit_pause *p, const char *resource)
+bool commit_pause_covers(const struct commit_pause *p, const char *resource)
 {
     for (size_t i = 0; i < p->n_resources; i++)
         if (strcmp(p->resources[i], resource) == 0)
@@ -42,7 +42,7 @@ static bool pause_stops(const struct leader *ld, const struct commit_pause *p, c
     if (p->staged_may_commit && ledger_branch_status(ld->ledger, &t->id) == STATUS_STAGED)
         return false;
     for (size_t i = 0; i < t->commit.n; i++)
-        if (pauses_covers(p, t->commit.branches[i].resource))
+        if (commit_pause_covers(p, t->commit.branches[i].resource))
             return true;
     return false;
 }
@@ -55,7 +55,7 @@ static bool is_stopped(const struct leader *ld, const struct leader_txn *t)
     return false;
 }
 
-void pauses_forget(struct leader *ld, struct leader_txn *t)
+void commit_pause_forget(struct leader *ld, struct leader_txn *t)
 {
     if (t->delayed_prev != NULL)
         DL_DELETE2(ld->pauses.delayed, t, delayed_prev, delayed_next);
@@ -70,9 +70,9 @@ static void overrule_all(struct leader *ld)
         p->overruled = true;
 }
 
-bool pauses_delay(struct leader *ld, struct leader_txn *t)
+bool commit_pause_delay(struct leader *ld, struct leader_txn *t)
 {
-    pauses_forget(ld, t);
+    commit_pause_forget(ld, t);
     if (t->commit.verdict == VERDICT_ABORT)
         return false;
     if (t->origin == ORIGIN_OPERATOR)
@@ -93,7 +93,7 @@ static void resume_delayed(struct leader *ld)
     DL_FOREACH_SAFE2(ld->pauses.delayed, t, next, delayed_next)
     {
         if (t->commit.state != COMMIT_STAGING && t->commit.state != COMMIT_DECIDING)
-            pauses_forget(ld, t); /* an earlier proposal has reached the log meanwhile */
+            commit_pause_forget(ld, t); /* an earlier proposal has reached the log meanwhile */
         else if (!is_stopped(ld, t))
             transactions_do(ld, t, COMMIT_DO_PROPOSE);
     }

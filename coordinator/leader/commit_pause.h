@@ -84,11 +84,11 @@ struct commit_pause {
     struct commit_pause *prev, *next;
 };
 
-bool pauses_covers(const struct commit_pause *p, const char *resource);
+bool commit_pause_covers(const struct commit_pause *p, const char *resource);
 /* Call it before proposing the transaction's verdict. Returns true if a pause delays it. The verdict is then
  * proposed when the pause ends. */
-bool pauses_delay(struct leader *ld, struct leader_txn *t);
+bool commit_pause_delay(struct leader *ld, struct leader_txn *t);
 /* Removes the transaction from those that a pause delays. Call it before freeing the transaction. */
-void pauses_forget(struct leader *ld, struct leader_txn *t);
+void commit_pause_forget(struct leader *ld, struct leader_txn *t);
 
 #endif

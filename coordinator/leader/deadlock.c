@@ -28,7 +28,7 @@ enum {
 
 /* Clients' reports */
 
-struct open_txn *open_txns_find(const struct leader *ld, const struct txid *id)
+struct open_txn *deadlock_find_txn(const struct leader *ld, const struct txid *id)
 {
     struct open_txn *t;
 
@@ -91,7 +91,7 @@ static void open_txn_take(struct leader *ld, struct client_session *cs, const st
 {
     const struct txid id = {ld->group, d->session, d->sequence, d->nonce};
     const struct wire_open *o = &d->open;
-    struct open_txn *t = open_txns_find(ld, &id);
+    struct open_txn *t = deadlock_find_txn(ld, &id);
     size_t others = ld->deadlocks.n_open_branches - (t != NULL ? wire_open_weight(t->n_branches) : 0);
 
     if (others + wire_open_weight(o->n_branches) > OPEN_BRANCH_LIMIT ||
@@ -113,7 +113,7 @@ static void open_txn_take(struct leader *ld, struct client_session *cs, const st
     open_txn_set_branches(ld, t, o);
 }
 
-static void open_txns_take(struct leader *ld, struct client_session *cs, const struct wire_heartbeat *m)
+static void take_open_txns(struct leader *ld, struct client_session *cs, const struct wire_heartbeat *m)
 {
     struct wire_detail d = {.session = cs->id, .nonce = cs->nonce};
     struct cur entries;
@@ -130,12 +130,12 @@ static void open_txns_take(struct leader *ld, struct client_session *cs, const s
         open_txn_take(ld, cs, &d);
 }
 
-void open_txns_report(struct leader *ld, struct client_session *cs, const struct wire_heartbeat *m)
+void deadlock_take_report(struct leader *ld, struct client_session *cs, const struct wire_heartbeat *m)
 {
     struct open_txn *t, *next;
 
     if (ld->options.deadlock_timeout_ms != 0)
-        open_txns_take(ld, cs, m);
+        take_open_txns(ld, cs, m);
     DL_FOREACH_SAFE(cs->open, t, next)
     {
         if (t->is_listed)
@@ -149,14 +149,14 @@ void open_txns_report(struct leader *ld, struct client_session *cs, const struct
 static struct open_txn *open_txn_reported_as(const struct leader *ld, const struct client_session *cs,
                                              uint64_t sequence)
 {
-    struct open_txn *t = open_txns_find(ld, &(struct txid){ld->group, cs->id, sequence, cs->nonce});
+    struct open_txn *t = deadlock_find_txn(ld, &(struct txid){ld->group, cs->id, sequence, cs->nonce});
 
     for (struct open_txn *other = cs->open; t == NULL && other != NULL; other = other->next)
         t = other->reported_sequence == sequence ? other : NULL;
     return t;
 }
 
-void open_txns_stamp(struct leader *ld, const struct client_session *cs, const struct wire_list *list)
+void deadlock_take_stamps(struct leader *ld, const struct client_session *cs, const struct wire_list *list)
 {
     struct wire_stamp s;
     struct cur entries;
@@ -172,7 +172,7 @@ void open_txns_stamp(struct leader *ld, const struct client_session *cs, const s
     }
 }
 
-uint32_t open_txns_pace_ms(const struct leader *ld)
+uint32_t deadlock_pace_ms(const struct leader *ld)
 {
     size_t ms = ld->options.deadlock_timeout_ms / PACES_PER_TIMEOUT;
 
@@ -181,7 +181,7 @@ uint32_t open_txns_pace_ms(const struct leader *ld)
     return ms < PACE_LEAST_MS ? PACE_LEAST_MS : ms > PACE_MOST_MS ? PACE_MOST_MS : (uint32_t)ms;
 }
 
-struct wire_detection open_txns_answer(struct leader *ld, const struct client_session *cs)
+struct wire_detection deadlock_answer(struct leader *ld, const struct client_session *cs)
 {
     struct buf *list = &ld->out.victims;
 
@@ -191,12 +191,12 @@ struct wire_detection open_txns_answer(struct leader *ld, const struct client_se
             wire_victim_put(list, &t->victim);
     }
     return (struct wire_detection){
-        ld->options.deadlock_timeout_ms, open_txns_pace_ms(ld), {list->data, list->failed ? 0 : list->len}};
+        ld->options.deadlock_timeout_ms, deadlock_pace_ms(ld), {list->data, list->failed ? 0 : list->len}};
 }
 
 /* Victims */
 
-const struct deadlock *victims_history(const struct leader *ld)
+const struct deadlock *deadlock_history(const struct leader *ld)
 {
     return ld->deadlocks.history;
 }
@@ -314,9 +314,9 @@ static void victims_choose(struct leader *ld, struct lock_round *round)
 
 static void round_evaluate(struct leader *ld)
 {
-    lock_round_join(ld, ld->deadlocks.current, ld->deadlocks.previous);
+    wait_graph_build(ld, ld->deadlocks.current, ld->deadlocks.previous);
     victims_choose(ld, ld->deadlocks.current);
-    lock_round_free(ld->deadlocks.previous);
+    wait_graph_free(ld->deadlocks.previous);
     ld->deadlocks.previous = ld->deadlocks.current;
     ld->deadlocks.current = NULL;
 }
@@ -352,13 +352,13 @@ static void round_ask_agent(struct leader *ld, const struct binding *binding)
 /* Asks every agent of the resource, because each knows only its own remote branches. */
 static void round_ask_resource(struct leader *ld, const char *resource)
 {
-    struct served_resource *s = bindings_find_resource(ld, resource);
+    struct served_resource *s = resources_find(ld, resource);
 
     if (s == NULL || s->waits_asked_ms == ld->now)
         return;
     s->waits_asked_ms = ld->now;
-    for (const struct binding *binding = s->bindings; binding != NULL; binding = binding->sibling_next) {
-        bool can_answer = balance_is_responsive(ld, binding) && !bindings_is_service(binding);
+    for (const struct binding *binding = s->bindings; binding != NULL; binding = binding->resource_next) {
+        bool can_answer = balance_is_responsive(ld, binding) && !resources_is_service(binding);
 
         if (can_answer && ld->deadlocks.current->n_questions < ROUND_QUESTIONS && !pending_is_full(ld))
             round_ask_agent(ld, binding);
@@ -395,10 +395,10 @@ static bool round_must_wait(const struct leader *ld, const struct lock_round *la
 {
     uint64_t paused_ms = ld->now - last->ended_ms;
 
-    return paused_ms < open_txns_pace_ms(ld) || paused_ms < 2 * last->slowest_ms;
+    return paused_ms < deadlock_pace_ms(ld) || paused_ms < 2 * last->slowest_ms;
 }
 
-void detector_tick(struct leader *ld)
+void deadlock_tick(struct leader *ld)
 {
     if (ld->deadlocks.current != NULL ||
         (ld->deadlocks.previous != NULL && round_must_wait(ld, ld->deadlocks.previous)))
@@ -406,15 +406,15 @@ void detector_tick(struct leader *ld)
     if (ld->deadlocks.open != NULL) {
         round_begin(ld);
     } else {
-        lock_round_free(ld->deadlocks.previous);
+        wait_graph_free(ld->deadlocks.previous);
         ld->deadlocks.previous = NULL;
     }
 }
 
-void detector_clear(struct leader *ld)
+void deadlock_clear(struct leader *ld)
 {
-    lock_round_free(ld->deadlocks.current);
-    lock_round_free(ld->deadlocks.previous);
+    wait_graph_free(ld->deadlocks.current);
+    wait_graph_free(ld->deadlocks.previous);
     ld->deadlocks.current = ld->deadlocks.previous = NULL;
     history_keep(ld, 0);
     buf_release(&ld->out.victims);

@@ -7,9 +7,9 @@
 #include "coordinator/leader/leader_internal.h"
 #include "libtx/shared/protocol/wire_list.h"
 
-void detector_tick(struct leader *ld);
+void deadlock_tick(struct leader *ld);
 /* Call pending_clear() first, because pending inquiries point into the detector's memory. */
-void detector_clear(struct leader *ld);
+void deadlock_clear(struct leader *ld);
 
 /* The transactions that clients have reported as older than deadlock_timeout. A tx_lock handle that
  * waits counts as a transaction without branches. */
@@ -37,22 +37,22 @@ struct open_txn {
     struct wire_victim victim;
     char reason[TEXT_LIMIT + 1]; /* the text that `victim` points to */
     struct lock_wait *waits;     /* the transaction's lock waits; valid only while a round is evaluated */
-    bool is_listed; /* set only during open_txns_report(): the new list contains this transaction */
+    bool is_listed; /* set only during deadlock_take_report(): the new list contains this transaction */
     struct open_txn *prev, *next; /* links in client_session.open */
     UT_hash_handle hh;
 };
 
 /* Replaces the session's transactions by those in the heartbeat. */
-void open_txns_report(struct leader *ld, struct client_session *cs, const struct wire_heartbeat *m);
+void deadlock_take_report(struct leader *ld, struct client_session *cs, const struct wire_heartbeat *m);
 /* Adds the stamps to the branches that the same heartbeat has reported. */
-void open_txns_stamp(struct leader *ld, const struct client_session *cs, const struct wire_list *list);
+void deadlock_take_stamps(struct leader *ld, const struct client_session *cs, const struct wire_list *list);
 /* Returns NULL if no client has reported the transaction. */
-struct open_txn *open_txns_find(const struct leader *ld, const struct txid *id);
+struct open_txn *deadlock_find_txn(const struct leader *ld, const struct txid *id);
 /* The time between two reports of a client, and between two rounds of detection. */
-uint32_t open_txns_pace_ms(const struct leader *ld);
+uint32_t deadlock_pace_ms(const struct leader *ld);
 /* Returns the reporting intervals and the victims for this session's client, valid until the next call.
  * `cs` may be NULL. */
-struct wire_detection open_txns_answer(struct leader *ld, const struct client_session *cs);
+struct wire_detection deadlock_answer(struct leader *ld, const struct client_session *cs);
 
 /* The latest deadlocks, for operators */
 
@@ -80,6 +80,6 @@ struct deadlock {
 };
 
 /* Returns the list of the deadlocks that this leader keeps, the newest first. */
-const struct deadlock *victims_history(const struct leader *ld);
+const struct deadlock *deadlock_history(const struct leader *ld);
 
 #endif

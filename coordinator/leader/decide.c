@@ -70,10 +70,10 @@ static void join_staged(struct leader *ld, struct leader_txn *t, const struct re
         if (commit_fsm_staged(&t->commit))
             transactions_answer(ld, &t->id, t, from);
         else
-            leader_txn_wait(t, from, wait_of(m));
+            transactions_add_waiter(t, from, wait_of(m));
         transactions_step(ld, t, COMMIT_STAGE);
-    } else if (staged_decide(ld, t, m, &e) == TX_OK) {
-        leader_txn_wait(t, from, wait_of(m));
+    } else if (parallel_commit_decide(ld, t, m, &e) == TX_OK) {
+        transactions_add_waiter(t, from, wait_of(m));
     } else {
         leader_reply_error(ld, from, e.code, "%s", e.msg);
     }
@@ -93,14 +93,14 @@ static void decide_join(struct leader *ld, struct leader_txn *t, const struct re
         struct commit_branch *b = commit_fsm_find(&t->commit, m->branches[i].number, m->branches[i].resource);
 
         if (b != NULL)
-            transactions_learn_holder(ld, t, b, m->branches[i].agent);
+            transactions_learn_owning_agent(ld, t, b, m->branches[i].agent);
     }
     if (m->agents_finish && !t->commit.agents_finish)
         transactions_agents_finish(ld, t);
     if (decided && (wait_of(m) == WAIT_DECIDED || commit_fsm_completed(&t->commit)))
         transactions_answer(ld, &t->id, t, from);
     else
-        leader_txn_wait(t, from, wait_of(m));
+        transactions_add_waiter(t, from, wait_of(m));
     if (m->verdict == VERDICT_ABORT)
         transactions_reason(t, "rolled back by the application");
     transactions_step(ld, t, event_of(m));
@@ -163,7 +163,7 @@ static void decide_check_resources(struct leader *ld, struct leader_txn *t, cons
                                 "correct the name",
                                 resource, resource);
         else if (m->branches[i].kind == BRANCH_REMOTE && agents_known(ld) &&
-                 bindings_first(ld, resource) == NULL)
+                 resources_first_agent(ld, resource) == NULL)
             transactions_reason(t, "no running agent serves resource %s", resource);
         else if (m->verdict == VERDICT_STAGED && cannot_resolve_staged(known->kind))
             transactions_reason(t, "resource %s is of kind %s, and takes no part in parallel commit", resource,
@@ -191,8 +191,8 @@ static void decide_start(struct leader *ld, const struct reply_to *from, const s
                                           .branches = m->branches};
     struct leader_txn *t = transactions_add(ld, &with);
 
-    leader_txn_set_text(&t->label, m->label);
-    leader_txn_wait(t, from, wait_of(m));
+    transactions_set_text(&t->label, m->label);
+    transactions_add_waiter(t, from, wait_of(m));
     if (m->verdict == VERDICT_ABORT)
         transactions_reason(t, "rolled back by the application");
     else

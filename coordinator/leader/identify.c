@@ -72,9 +72,9 @@ static void identity_ask_agent(struct leader *ld, struct served_identity *i, con
     pending_add_inquiry(ld, &q, identity_answered, i);
 }
 
-void identities_ask(struct leader *ld, const struct reply_to *from, const char *resource)
+void identify_answer(struct leader *ld, const struct reply_to *from, const char *resource)
 {
-    const struct binding *binding = bindings_first(ld, resource);
+    const struct binding *binding = resources_first_agent(ld, resource);
     struct served_identity *i = binding != NULL ? identity_of(ld, binding->served) : NULL;
     bool fresh = i != NULL && i->known_ms != 0 && i->changes == i->served->changes &&
                  ld->now - i->known_ms < IDENTITY_FRESH_MS;

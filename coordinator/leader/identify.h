@@ -11,6 +11,6 @@
 
 /* Replies with WIRE_IDENTITY, after asking the resource's agent if necessary. The reply has no identity if no
  * agent can supply one now. */
-void identities_ask(struct leader *ld, const struct reply_to *from, const char *resource);
+void identify_answer(struct leader *ld, const struct reply_to *from, const char *resource);
 
 #endif

@@ -82,13 +82,13 @@ static void leader_clear(struct leader *ld, bool notify)
 {
     transactions_clear(ld, notify);
     commit_pause_clear(ld, notify);
-    client_pauses_clear(ld);
-    lock_calls_clear(ld, notify);
+    client_pause_clear(ld);
+    locks_clear(ld, notify);
     sessions_clear(ld, notify);
     recovery_clear(ld);
     restore_xid_clear(ld);
     pending_clear(ld, notify);
-    detector_clear(ld);
+    deadlock_clear(ld);
     lookups_clear(ld, notify);
     agents_clear(ld, notify);
     trust_clear(ld);
@@ -159,7 +159,7 @@ static void take_lock(struct leader *ld, const struct reply_to *from, const stru
     else if (cs == NULL)
         sessions_not_open(ld, from, m->id.session);
     else
-        lock_calls_request(ld, cs, from, m);
+        locks_request(ld, cs, from, m);
 }
 
 void leader_request(struct leader *ld, uint64_t now, uint64_t wall, const struct caller *caller,
@@ -169,7 +169,7 @@ void leader_request(struct leader *ld, uint64_t now, uint64_t wall, const struct
     ld->counters.requests++;
     ld->counters.agent_requests += m->type == WIRE_PULL || m->type == WIRE_LOCATE;
     if (!ld->leading) {
-        if (m->type != WIRE_OUTCOME || !decide_answer_if_final(ld, from, &m->outcome))
+        if (m->type != WIRE_OUTCOME || !lookups_answer_if_final(ld, from, &m->outcome))
             not_leading(ld, from);
         return;
     }
@@ -187,16 +187,16 @@ void leader_request(struct leader *ld, uint64_t now, uint64_t wall, const struct
         sessions_close(ld, from, &m->heartbeat);
         break;
     case WIRE_OUTCOME:
-        decide_outcome(ld, from, &m->outcome);
+        lookups_request(ld, from, &m->outcome);
         break;
     case WIRE_LOCATE:
         locate_answer(ld, from, &m->locate);
         break;
     case WIRE_IDENTIFY:
-        identities_ask(ld, from, m->locate.resource);
+        identify_answer(ld, from, m->locate.resource);
         break;
     case WIRE_PAUSE:
-        client_pauses_request(ld, caller, from, &m->hold);
+        client_pause_request(ld, caller, from, &m->hold);
         break;
     case WIRE_LOCK:
         take_lock(ld, from, &m->lock);
@@ -230,7 +230,7 @@ void leader_tick(struct leader *ld, uint64_t now, uint64_t wall)
     restore_xid_tick(ld);
     lineage_tick(ld);
     pending_tick(ld);
-    detector_tick(ld);
+    deadlock_tick(ld);
     agents_tick(ld);
     trust_tick(ld);
 }
@@ -241,7 +241,7 @@ void leader_flush(struct leader *ld, uint64_t now)
     if (!ld->leading)
         return;
     commit_pause_flush(ld);
-    lock_calls_flush(ld);
+    locks_flush(ld);
     if (ld->batch.lazy_since != 0 && (ld->batch.n_records > 0 || now + 1 - ld->batch.lazy_since >= LAZY_MS)) {
         ld->batch.lazy_since = 0;
         sessions_flush(ld);
@@ -350,14 +350,14 @@ static void follow_up(struct leader *ld, const struct record *r, const struct le
         transactions_heuristic(ld, r);
         break;
     case RECORD_ADD_RESOURCE:
-        bindings_resource_added(ld, r->resource.name);
+        resources_added(ld, r->resource.name);
         break;
     case RECORD_DECLARE_RESOURCE:
     case RECORD_ALTER_RESOURCE:
-        bindings_resource_changed(ld, r->resource.name);
+        resources_changed(ld, r->resource.name);
         break;
     case RECORD_REMOVE_RESOURCE:
-        bindings_resource_removed(ld, r->resource.name);
+        resources_removed(ld, r->resource.name);
         lineage_reset(ld, r->resource.name);
         break;
     case RECORD_POSITION:
@@ -431,11 +431,11 @@ void leader_proposed(struct leader *ld, uint64_t now, uint64_t proposal_id, bool
     } else {
         transactions_lost(ld, proposal_id);
         sessions_lost(ld, proposal_id);
-        bindings_lost(ld, proposal_id);
+        resources_lost(ld, proposal_id);
     }
     trust_proposed(ld, proposal_id, committed);
     commit_pause_proposed(ld, proposal_id, committed);
-    lock_calls_proposed(ld, proposal_id, committed);
+    locks_proposed(ld, proposal_id, committed);
     pending_proposed(ld, proposal_id, committed);
     lookups_proposed(ld, proposal_id, committed);
 }

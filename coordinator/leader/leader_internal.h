@@ -37,10 +37,10 @@ enum {
     APPEAR_MS = 3000, /* time for all running agents to connect to a new leader */
 };
 
-/* Which agent gets a task; see routes.h. For a resource's "first agent", see bindings_first(). */
+/* Which agent gets a task; see routes.h. For a resource's "first agent", see resources_first_agent(). */
 enum task_for {
     /* These three prefer one agent. If it makes no progress, the others get a turn. */
-    FOR_HOLDER_OR_ANY,   /* the agent at the address in `who`, if any; else one that is chosen by hash */
+    FOR_OWNING_AGENT_OR_ANY, /* the agent at the address in `who`, if any; else one that is chosen by hash */
     FOR_REPORTER_OR_ANY, /* the agent whose name is in `who`, if no other is in a better state; else by hash */
     FOR_FIRST_OR_ANY,    /* the resource's first agent */
 
@@ -192,7 +192,7 @@ struct binding {
     struct server_check check;
     struct binding *prev, *next; /* links in agent.bindings */
     /* Links in served.bindings, in the order in which the agents connected. */
-    struct binding *sibling_prev, *sibling_next;
+    struct binding *resource_prev, *resource_next;
 };
 
 enum { NAME_CLASH_LIMIT = 4 };

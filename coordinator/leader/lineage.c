@@ -62,7 +62,7 @@ static void check_ask(struct lineage *g);
 
 static struct lineage *lineage_find(const struct leader *ld, const char *resource)
 {
-    const struct served_resource *s = bindings_find_resource(ld, resource);
+    const struct served_resource *s = resources_find(ld, resource);
 
     return s != NULL ? s->lineage : NULL;
 }
@@ -71,11 +71,11 @@ static struct lineage *lineage_find(const struct leader *ld, const char *resourc
  */
 static const struct binding *checking_binding(const struct leader *ld, const struct served_resource *s)
 {
-    const struct binding *binding = bindings_first_of(ld, s), *down = NULL;
+    const struct binding *binding = resources_first_agent_of(ld, s), *down = NULL;
 
     if (binding != NULL && binding->checks_lineage && binding->up)
         return binding;
-    DL_FOREACH2(s->bindings, binding, sibling_next)
+    DL_FOREACH2(s->bindings, binding, resource_next)
     {
         if (!binding->checks_lineage || !binding->kind_matches || !leader_agent_is_alive(ld, binding->agent))
             continue;
@@ -89,7 +89,7 @@ static const struct binding *checking_binding(const struct leader *ld, const str
 /* An agent of an older version has taken over, so no check will come. */
 static bool is_left_unchecked(const struct leader *ld, const struct served_resource *s)
 {
-    return checking_binding(ld, s) == NULL && bindings_first_of(ld, s) != NULL;
+    return checking_binding(ld, s) == NULL && resources_first_agent_of(ld, s) != NULL;
 }
 
 /* Returns NULL if the resource's server is not checked. A resource with a position is checked even if no agent
@@ -129,7 +129,7 @@ static struct binding *asked_binding(const struct lineage *g)
     struct known_agent *a;
 
     HASH_FIND_STR(g->leader->agents, g->agent, a);
-    return a != NULL ? bindings_find(a, g->served->name) : NULL;
+    return a != NULL ? resources_find_binding(a, g->served->name) : NULL;
 }
 
 /* Returns the agent whose commits have waited longest for a check, or NULL. If an agent cannot check its server
@@ -138,7 +138,7 @@ static const struct binding *needy_binding(const struct lineage *g)
 {
     const struct binding *needy = NULL;
 
-    for (const struct binding *b = g->served->bindings; b != NULL; b = b->sibling_next) {
+    for (const struct binding *b = g->served->bindings; b != NULL; b = b->resource_next) {
         if (b->check.needed != 0 && can_check(g, b) && (needy == NULL || b->check.oldest < needy->check.oldest))
             needy = b;
     }
@@ -168,7 +168,7 @@ static void release_ends(struct lineage *g)
     if (g->for_ends == 0)
         return;
     g->for_ends = 0;
-    for (struct binding *b = g->served->bindings; b != NULL; b = b->sibling_next)
+    for (struct binding *b = g->served->bindings; b != NULL; b = b->resource_next)
         b->check.needed = 0;
     flush_ends(g);
 }
@@ -308,7 +308,7 @@ static void check_judge(struct lineage *g, const cJSON *answer)
     const char *old = position_of(g).text;
     const struct binding *binding = asked_binding(g);
     bool is_successor = json_is_true(answer, "successor");
-    bool is_same = !is_successor && binding != NULL && bindings_is_checked(binding);
+    bool is_same = !is_successor && binding != NULL && resources_is_checked(binding);
 
     if (lacks != NULL && *lacks != '\0')
         check_refuse(g, lacks, !is_successor);
@@ -399,7 +399,7 @@ static bool is_vouched_for(const struct lineage *g, const struct binding *bindin
 {
     if (binding == NULL || !binding->checks_lineage)
         binding = checking_binding(g->leader, g->served);
-    return binding != NULL && bindings_is_checked(binding) &&
+    return binding != NULL && resources_is_checked(binding) &&
            g->leader->now - binding->check.passed_ms < LINEAGE_VALID_MS;
 }
 
@@ -408,8 +408,8 @@ static bool is_vouched_for(const struct lineage *g, const struct binding *bindin
 void lineage_note_commit(struct leader *ld, struct leader_txn *t, const struct commit_branch *b,
                          const struct known_agent *by)
 {
-    struct lineage *g = lineage_get(ld, bindings_get_resource(ld, b->resource));
-    struct binding *binding = by != NULL ? bindings_find(by, b->resource) : NULL;
+    struct lineage *g = lineage_get(ld, resources_get(ld, b->resource));
+    struct binding *binding = by != NULL ? resources_find_binding(by, b->resource) : NULL;
     const char *evidence;
 
     if (g == NULL || *position_of(g).problem != '\0')
@@ -452,7 +452,7 @@ void lineage_note_prepared_again(struct leader *ld, const struct wire_report *r)
 
 uint64_t lineage_note_forgotten(struct leader *ld, const struct wire_report *r)
 {
-    struct lineage *g = lineage_get(ld, bindings_get_resource(ld, r->resource));
+    struct lineage *g = lineage_get(ld, resources_get(ld, r->resource));
 
     if (g == NULL)
         return *ledger_get_position(ld->ledger, r->resource).problem != '\0' ? 1 : 0;
@@ -506,7 +506,7 @@ void lineage_reset(struct leader *ld, const char *resource)
     g->is_outdated = true;
     g->is_used = false;
     g->passed = g->for_branches = 0;
-    for (struct binding *b = g->served->bindings; b != NULL; b = b->sibling_next)
+    for (struct binding *b = g->served->bindings; b != NULL; b = b->resource_next)
         b->check.passed = 0;
     release_ends(g);
 }

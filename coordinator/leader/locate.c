@@ -22,14 +22,14 @@ static bool has_address(const struct binding *const *listeners, size_t n, const 
 static size_t find_listeners(const struct leader *ld, const char *resource,
                              const struct binding *out[LOCATED_LIMIT])
 {
-    const struct served_resource *s = bindings_find_resource(ld, resource);
-    const struct binding *oldest = s != NULL ? bindings_oldest(ld, s) : NULL;
+    const struct served_resource *s = resources_find(ld, resource);
+    const struct binding *oldest = s != NULL ? resources_oldest_agent(ld, s) : NULL;
     size_t n = 0;
 
     for (enum agent_state state = AGENT_SERVING; oldest != NULL && state < AGENT_GONE; state++) {
-        for (const struct binding *b = s->bindings; b != NULL && n < LOCATED_LIMIT; b = b->sibling_next) {
+        for (const struct binding *b = s->bindings; b != NULL && n < LOCATED_LIMIT; b = b->resource_next) {
             if (b->agent->address[0] != '\0' && balance_state(ld, b) == state &&
-                (b == oldest || !bindings_is_service(b)) && !has_address(out, n, b->agent->address))
+                (b == oldest || !resources_is_service(b)) && !has_address(out, n, b->agent->address))
                 out[n++] = b;
         }
     }
@@ -43,8 +43,8 @@ static bool agents_may_appear(const struct leader *ld, const char *resource)
 
 static void refuse_without_listener(struct leader *ld, const struct reply_to *from, const char *resource)
 {
-    const struct binding *binding = bindings_first(ld, resource);
-    const char *denied = denials_why(ld, resource);
+    const struct binding *binding = resources_first_agent(ld, resource);
+    const char *denied = agents_why_denied(ld, resource);
 
     if (binding != NULL)
         leader_reply_error(ld, from, TX_ENOTFOUND,

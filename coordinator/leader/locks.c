@@ -142,11 +142,11 @@ static void drop_request(struct leader *ld, struct pending_lock **list, struct p
     free(c);
 }
 
-void lock_calls_proposed(struct leader *ld, uint64_t proposal_id, bool committed)
+void locks_proposed(struct leader *ld, uint64_t proposal_id, bool committed)
 {
     struct pending_lock *c, *next;
 
-    lock_calls_flush(ld); /* answer the lock's new owner before the one that released it */
+    locks_flush(ld); /* answer the lock's new owner before the one that released it */
     DL_FOREACH_SAFE(ld->locks.logged, c, next)
     {
         if (c->proposal_id != proposal_id)
@@ -194,7 +194,7 @@ static void flush_suspects(struct leader *ld)
     }
 }
 
-void lock_calls_flush(struct leader *ld)
+void locks_flush(struct leader *ld)
 {
     uint64_t wakeups = ledger_locks(ld->ledger)->wakeups;
     struct pending_lock *c, *next;
@@ -224,7 +224,7 @@ static void drop_requests(struct leader *ld, struct pending_lock **list, bool no
     }
 }
 
-void lock_calls_clear(struct leader *ld, bool notify)
+void locks_clear(struct leader *ld, bool notify)
 {
     drop_requests(ld, &ld->locks.logged, notify);
     drop_requests(ld, &ld->locks.watches, notify);
@@ -327,7 +327,7 @@ static void log_lock_release(struct leader *ld, struct client_session *cs, struc
     keep_request(ld, &ld->locks.logged, c);
 }
 
-int lock_calls_may_break(const struct leader *ld, const char *name, uint64_t token, struct tx_error *e)
+int locks_may_break(const struct leader *ld, const char *name, uint64_t token, struct tx_error *e)
 {
     const struct lock_table *t = ledger_locks(ld->ledger);
     const struct named_lock *lock = token < t->next_token ? lock_table_find(t, name) : NULL;
@@ -347,8 +347,8 @@ int lock_calls_may_break(const struct leader *ld, const char *name, uint64_t tok
                    id);
 }
 
-void lock_calls_request(struct leader *ld, struct client_session *cs, const struct reply_to *from,
-                        const struct wire_lock *m)
+void locks_request(struct leader *ld, struct client_session *cs, const struct reply_to *from,
+                   const struct wire_lock *m)
 {
     struct pending_lock c = {.to = *from,
                              .session = m->id.session,

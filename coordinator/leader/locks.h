@@ -6,13 +6,13 @@
 #include "coordinator/leader/leader_internal.h"
 
 /* `cs` belongs to the request's session. */
-void lock_calls_request(struct leader *ld, struct client_session *cs, const struct reply_to *from,
-                        const struct wire_lock *m);
-void lock_calls_proposed(struct leader *ld, uint64_t proposal_id, bool committed);
+void locks_request(struct leader *ld, struct client_session *cs, const struct reply_to *from,
+                   const struct wire_lock *m);
+void locks_proposed(struct leader *ld, uint64_t proposal_id, bool committed);
 /* Answers the LOCK_AWAIT_* requests whose state has changed or whose time is over. */
-void lock_calls_flush(struct leader *ld);
-void lock_calls_clear(struct leader *ld, bool notify);
+void locks_flush(struct leader *ld);
+void locks_clear(struct leader *ld, bool notify);
 /* Checks whether an operator can break the lock; see leader_break_lock(). */
-int lock_calls_may_break(const struct leader *ld, const char *name, uint64_t token, struct tx_error *e);
+int locks_may_break(const struct leader *ld, const char *name, uint64_t token, struct tx_error *e);
 
 #endif

@@ -91,7 +91,7 @@ void lookups_clear(struct leader *ld, bool notify)
     }
 }
 
-bool decide_answer_if_final(struct leader *ld, const struct reply_to *from, const struct wire_outcome *m)
+bool lookups_answer_if_final(struct leader *ld, const struct reply_to *from, const struct wire_outcome *m)
 {
     enum ledger_status status = ledger_outcome(ld->ledger, &m->id);
 
@@ -101,10 +101,10 @@ bool decide_answer_if_final(struct leader *ld, const struct reply_to *from, cons
     return true;
 }
 
-void decide_outcome(struct leader *ld, const struct reply_to *from, const struct wire_outcome *m)
+void lookups_request(struct leader *ld, const struct reply_to *from, const struct wire_outcome *m)
 {
     if (ld->n_members < 2)
         answer_outcome(ld, from, &m->id); /* there is no other node that could have decided */
-    else if (!decide_answer_if_final(ld, from, m))
+    else if (!lookups_answer_if_final(ld, from, m))
         lookups_add(ld, from, &m->id);
 }

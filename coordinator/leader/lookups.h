@@ -9,11 +9,11 @@
 
 #include "coordinator/leader/leader_internal.h"
 
-void decide_outcome(struct leader *ld, const struct reply_to *from, const struct wire_outcome *m);
+void lookups_request(struct leader *ld, const struct reply_to *from, const struct wire_outcome *m);
 
 /* Answers if the applied log contains the decision, which never changes; any node may do so. Otherwise it
  * sends nothing and returns false. */
-bool decide_answer_if_final(struct leader *ld, const struct reply_to *from, const struct wire_outcome *m);
+bool lookups_answer_if_final(struct leader *ld, const struct reply_to *from, const struct wire_outcome *m);
 
 /* Answers each look-up that waited for the entry `proposal_id`. If the entry is not known to be committed, asks
  * the callers to retry instead. */

@@ -18,7 +18,7 @@ struct open_txn *named_waits_txn(const struct leader *ld, const struct locker *k
     const struct client_session *cs = leader_find_session(ld, k->session);
     const struct txid id = {ld->group, k->session, k->sequence, cs != NULL ? cs->nonce : 0};
 
-    return open_txns_find(ld, &id);
+    return deadlock_find_txn(ld, &id);
 }
 
 /* A shared claim waits for shared owners only because of an exclusive claim before it. It counts if its client

@@ -21,7 +21,7 @@ static struct unprepared_txn *unprepared_find(const struct leader *ld, const str
     return t;
 }
 
-const struct unprepared_branch *unprepared_branches_of(const struct leader *ld, const struct txid *id)
+const struct unprepared_branch *open_branches_of(const struct leader *ld, const struct txid *id)
 {
     const struct unprepared_txn *t = unprepared_find(ld, id);
 
@@ -145,7 +145,7 @@ static bool resource_is_seen(void *arg, const struct ledger_resource *r)
     bool has_agent = false;
 
     HASH_FIND_STR(search->ld->served, r->name, s);
-    for (const struct binding *b = s != NULL ? s->bindings : NULL; b != NULL; b = b->sibling_next) {
+    for (const struct binding *b = s != NULL ? s->bindings : NULL; b != NULL; b = b->resource_next) {
         if (!leader_agent_is_alive(search->ld, b->agent))
             continue;
         has_agent = true;
@@ -160,7 +160,7 @@ static bool resource_is_seen(void *arg, const struct ledger_resource *r)
     return has_agent;
 }
 
-bool unprepared_find_unseen(const struct leader *ld, char why[TEXT_LIMIT + 1])
+bool open_branches_find_unseen(const struct leader *ld, char why[TEXT_LIMIT + 1])
 {
     *why = '\0';
     ledger_each_resource(ld->ledger, resource_is_seen, &(struct unseen_search){ld, why});

@@ -24,15 +24,15 @@ struct unprepared_txn {
 };
 
 /* Replaces the agent's branches by those in the PULL, if that lists its resources. Call it after
- * bindings_take(): branches in other resources are ignored. */
+ * resources_bind_agent(): branches in other resources are ignored. */
 void open_branches_take(struct leader *ld, struct known_agent *a, const struct wire_pull *m);
 void open_branches_forget(struct leader *ld, struct known_agent *a);
 /* Returns the transaction's branches, linked by `next`; may be NULL. */
-const struct unprepared_branch *unprepared_branches_of(const struct leader *ld, const struct txid *id);
+const struct unprepared_branch *open_branches_of(const struct leader *ld, const struct txid *id);
 /* Returns the branches that the agent must roll back, valid until the next call. The list is empty if the
  * agent's branches were checked a moment ago. */
 struct wire_list open_branches_abandoned(struct leader *ld, struct known_agent *a);
 /* Writes to `why` why branches in some resource cannot be seen now. Returns false if all can. */
-bool unprepared_find_unseen(const struct leader *ld, char why[TEXT_LIMIT + 1]);
+bool open_branches_find_unseen(const struct leader *ld, char why[TEXT_LIMIT + 1]);
 
 #endif

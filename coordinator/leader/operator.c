@@ -46,7 +46,7 @@ static bool can_answer(const struct leader *ld, const struct leader_inquiry *q)
     const struct known_agent *a;
 
     if (q->agent == NULL)
-        return bindings_first(ld, q->resource) != NULL;
+        return resources_first_agent(ld, q->resource) != NULL;
     HASH_FIND_STR(ld->agents, q->agent, a);
     return a != NULL && leader_agent_is_alive(ld, a);
 }
@@ -85,7 +85,7 @@ static int may_resolve_staged(const struct leader *ld, const struct txid *id, st
 /* Returns a branch that its agent has reported as open, and that no scan has seen prepared; or NULL. */
 static const struct unprepared_branch *find_open_branch(const struct leader *ld, const struct txid *id)
 {
-    const struct unprepared_branch *u = unprepared_branches_of(ld, id);
+    const struct unprepared_branch *u = open_branches_of(ld, id);
 
     while (u != NULL && recovery_find_branch(ld, id, u->number, u->resource) != NULL)
         u = u->next;
@@ -150,7 +150,7 @@ int leader_resolve(struct leader *ld, uint64_t now, uint64_t wall, const struct 
         return rc;
     if (ledger_branch_status(ld->ledger, id) == STATUS_STAGED) {
         t = transactions_find(ld, id->session, id->sequence);
-        staged_resolve(ld, t, verdict);
+        parallel_commit_force(ld, t, verdict);
     } else {
         bool safe = verdict == VERDICT_ABORT && ledger_branch_status(ld->ledger, id) == STATUS_OPEN;
 
@@ -219,7 +219,7 @@ int leader_break_lock(struct leader *ld, uint64_t now, uint64_t wall, const char
     int rc = operator_admit(ld, now, wall, e);
 
     if (rc == TX_OK)
-        rc = lock_calls_may_break(ld, name, token, e);
+        rc = locks_may_break(ld, name, token, e);
     if (rc == TX_OK)
         (void)pending_add_proposal(ld, leader_log(ld, &r), done, arg);
     return rc;
@@ -269,10 +269,10 @@ static const struct binding *blocking_binding(const struct leader *ld, const cha
     const struct served_resource *s;
     const struct binding *binding;
 
-    s = bindings_find_resource(ld, resource);
+    s = resources_find(ld, resource);
     if (s == NULL)
         return NULL;
-    DL_FOREACH2(s->bindings, binding, sibling_next)
+    DL_FOREACH2(s->bindings, binding, resource_next)
     {
         if (leader_agent_is_alive(ld, binding->agent) &&
             (prepared ? binding->in_doubt > 0 : !binding->by_registry))
@@ -287,7 +287,7 @@ static const struct discovered_branch *discovered_in(const struct leader *ld, co
 {
     const struct discovered_branch *last = NULL;
 
-    if (bindings_first(ld, resource) != NULL && blocking_binding(ld, resource, true) == NULL)
+    if (resources_first_agent(ld, resource) != NULL && blocking_binding(ld, resource, true) == NULL)
         return NULL;
     for (const struct discovered_branch *f = ld->recovery.branches; f != NULL; f = f->hh.next) {
         if (strcmp(f->key.resource, resource) == 0 && (last == NULL || f->heard_ms > last->heard_ms))
@@ -408,7 +408,7 @@ int leader_remove_resource(struct leader *ld, uint64_t now, uint64_t wall, const
 /* Branches that a scan saw on another server don't count, once the agents see nothing prepared. */
 static int may_accept_resource(const struct leader *ld, const char *name, struct tx_error *e)
 {
-    const struct binding *binding = bindings_first(ld, name);
+    const struct binding *binding = resources_first_agent(ld, name);
     char text[TXID_TEXT_SIZE];
 
     if (ledger_get_resource(ld->ledger, name) == NULL)

@@ -7,7 +7,7 @@
 /* The staged record */
 
 /* Copies the staged record's branches into the transaction, without their evidence. In a staged record evidence
- * only names the database session for staged_resolve_branches(). */
+ * only names the database session for parallel_commit_inspect(). */
 static void load_staged_record(struct leader *ld, struct leader_txn *t, const struct decision *decision)
 {
     struct branch_ref branches[BRANCH_LIMIT];
@@ -16,7 +16,7 @@ static void load_staged_record(struct leader *ld, struct leader_txn *t, const st
         branches[i] = (struct branch_ref){.number = decision->branches[i].number,
                                           .kind = decision->branches[i].kind,
                                           .resource = decision->branches[i].resource};
-    leader_txn_set_branches(t, branches, decision->n_branches);
+    transactions_set_branches(t, branches, decision->n_branches);
     for (size_t i = 0; i < t->commit.n; i++)
         t->commit.branches[i].state = BRANCH_VOTING;
     t->commit.verdict = VERDICT_STAGED;
@@ -25,10 +25,10 @@ static void load_staged_record(struct leader *ld, struct leader_txn *t, const st
     t->since_ms = ld->now;
 }
 
-void staged_resume(struct leader *ld, struct leader_txn *t)
+void parallel_commit_resume(struct leader *ld, struct leader_txn *t)
 {
     load_staged_record(ld, t, ledger_decision(ld->ledger, t->id.session, t->id.sequence));
-    leader_txn_set_text(&t->reason, NULL); /* drop the reason of an abort that the ledger refused */
+    transactions_set_text(&t->reason, NULL); /* drop the reason of an abort that the ledger refused */
     transactions_step(ld, t, COMMIT_STAGE_LOGGED);
     if (t->client_session == NULL)
         transactions_step(ld, t, COMMIT_CLIENT_SILENT);
@@ -36,7 +36,7 @@ void staged_resume(struct leader *ld, struct leader_txn *t)
 
 /* A transaction that has proposed a verdict keeps waiting for it. But the ledger refuses an abort that this
  * leader proposed before it knew of the staged record. Then the transaction returns to the staged state. */
-void staged_applied(struct leader *ld, struct leader_txn *t, const struct record *r)
+void parallel_commit_applied(struct leader *ld, struct leader_txn *t, const struct record *r)
 {
     bool refused = r->decide.verdict == VERDICT_ABORT && t->commit.verdict == VERDICT_ABORT;
 
@@ -46,7 +46,7 @@ void staged_applied(struct leader *ld, struct leader_txn *t, const struct record
         crash_point(CRASH_COORD_STAGED);
     else
         transactions_ask_again(ld, t); /* the callers asked for a verdict, not for staging */
-    staged_resume(ld, t);
+    parallel_commit_resume(ld, t);
 }
 
 /* Verdicts */
@@ -67,11 +67,12 @@ static int check_staged_branches(const struct leader_txn *t, const struct wire_d
     return TX_OK;
 }
 
-int staged_decide(struct leader *ld, struct leader_txn *t, const struct wire_decide *m, struct tx_error *e)
+int parallel_commit_decide(struct leader *ld, struct leader_txn *t, const struct wire_decide *m,
+                           struct tx_error *e)
 {
     if (check_staged_branches(t, m, e) != TX_OK)
         return TX_EINVAL;
-    leader_txn_set_branches(t, m->branches, m->n_branches);
+    transactions_set_branches(t, m->branches, m->n_branches);
     t->origin = ORIGIN_CLIENT;
     t->commit.agents_finish = m->agents_finish != 0;
     if (m->verdict == VERDICT_ABORT)
@@ -80,7 +81,7 @@ int staged_decide(struct leader *ld, struct leader_txn *t, const struct wire_dec
     return TX_OK;
 }
 
-void staged_resolve(struct leader *ld, struct leader_txn *t, enum verdict verdict)
+void parallel_commit_force(struct leader *ld, struct leader_txn *t, enum verdict verdict)
 {
     t->origin = ORIGIN_OPERATOR;
     t->commit.agents_finish = true;
@@ -89,7 +90,8 @@ void staged_resolve(struct leader *ld, struct leader_txn *t, enum verdict verdic
 }
 
 /* Agents finish all branches from now on: the client is gone, or will get its answer with the decision. */
-void staged_vote(struct leader *ld, struct leader_txn *t, struct commit_branch *b, const struct wire_report *r)
+void parallel_commit_take_vote(struct leader *ld, struct leader_txn *t, struct commit_branch *b,
+                               const struct wire_report *r)
 {
     bool refused = r->kind == REPORT_REFUSED;
 
@@ -102,13 +104,13 @@ void staged_vote(struct leader *ld, struct leader_txn *t, struct commit_branch *
                             (unsigned)b->number, b->resource, r->text != NULL ? r->text : "no reason given");
     transactions_do(ld, t,
                     commit_fsm_vote(&t->commit, b, refused ? BRANCH_VOTED_NO : BRANCH_VOTED_YES,
-                                    leader_txn_keep_evidence(t, b, r->evidence)));
+                                    transactions_keep_evidence(t, b, r->evidence)));
 }
 
 /* Inspection */
 
 /* An agent's silence does not count as a vote. The leader asks again until it gets an answer. */
-void staged_resolve_branches(struct leader *ld, struct leader_txn *t)
+void parallel_commit_inspect(struct leader *ld, struct leader_txn *t)
 {
     for (size_t i = 0; i < t->commit.n; i++) {
         struct commit_branch *b = &t->commit.branches[i];
@@ -119,12 +121,12 @@ void staged_resolve_branches(struct leader *ld, struct leader_txn *t)
     crash_point(CRASH_COORD_INSPECTING);
 }
 
-void staged_tick(struct leader *ld, struct leader_txn *t)
+void parallel_commit_check_timers(struct leader *ld, struct leader_txn *t)
 {
     const struct session *s = ledger_session(ld->ledger, t->id.session);
 
     if (t->commit.state == COMMIT_INSPECTING)
-        staged_resolve_branches(ld, t);
+        parallel_commit_inspect(ld, t);
     else if (s != NULL && ld->now - t->since_ms > s->transaction_timeout_ms)
         transactions_step(ld, t, COMMIT_CLIENT_SILENT);
 }

@@ -13,23 +13,25 @@
 #include "coordinator/leader/leader_internal.h"
 
 /* Handles an applied DECIDE record after which the transaction is staged, and still has no decision. */
-void staged_applied(struct leader *ld, struct leader_txn *t, const struct record *r);
+void parallel_commit_applied(struct leader *ld, struct leader_txn *t, const struct record *r);
 /* Loads the transaction from the staged record in the ledger. If its session is over, agents must check its
  * branches at once. */
-void staged_resume(struct leader *ld, struct leader_txn *t);
+void parallel_commit_resume(struct leader *ld, struct leader_txn *t);
 
 /* Handles the client's COMMIT or ABORT, whose branches replace the staged ones. TX_EINVAL: one of them was not
  * staged or is named twice; nothing has changed. */
-int staged_decide(struct leader *ld, struct leader_txn *t, const struct wire_decide *m, struct tx_error *e);
+int parallel_commit_decide(struct leader *ld, struct leader_txn *t, const struct wire_decide *m,
+                           struct tx_error *e);
 /* Proposes an operator's verdict. */
-void staged_resolve(struct leader *ld, struct leader_txn *t, enum verdict verdict);
+void parallel_commit_force(struct leader *ld, struct leader_txn *t, enum verdict verdict);
 /* An agent reports that the branch is prepared (PREPARED, FOUND), or that it never will be (REFUSED). */
-void staged_vote(struct leader *ld, struct leader_txn *t, struct commit_branch *b, const struct wire_report *r);
+void parallel_commit_take_vote(struct leader *ld, struct leader_txn *t, struct commit_branch *b,
+                               const struct wire_report *r);
 
 /* Asks agents to resolve the branches that are not yet known to be prepared. Never frees the transaction. */
-void staged_resolve_branches(struct leader *ld, struct leader_txn *t);
+void parallel_commit_inspect(struct leader *ld, struct leader_txn *t);
 /* Starts the inspection after the transaction's timeout, and repeats unanswered questions. Call it
  * regularly. */
-void staged_tick(struct leader *ld, struct leader_txn *t);
+void parallel_commit_check_timers(struct leader *ld, struct leader_txn *t);
 
 #endif

@@ -130,7 +130,7 @@ static void inquiry_end(struct leader *ld, struct pending_inquiry *i, bool notif
 static bool was_asked(const struct pending_inquiry *i, const struct known_agent *a, const struct wire_report *r)
 {
     return strcmp(i->resource, r->resource) == 0 && (i->agent[0] == '\0' || strcmp(i->agent, a->name) == 0) &&
-           bindings_find(a, i->resource) != NULL;
+           resources_find_binding(a, i->resource) != NULL;
 }
 
 void pending_answered(struct leader *ld, const struct known_agent *a, const struct wire_report *r)

@@ -13,7 +13,8 @@ struct pending_proposal *pending_add_proposal(struct leader *ld, uint64_t propos
                                               void *arg);
 void pending_proposed(struct leader *ld, uint64_t proposal_id, bool committed);
 
-/* Sends the question to the agent that it names, or else to the resource's first agent (bindings_first()). */
+/* Sends the question to the agent that it names, or else to the resource's first agent
+ * (resources_first_agent()). */
 void pending_add_inquiry(struct leader *ld, const struct leader_inquiry *q, leader_answer_cb answer, void *arg);
 /* Handles an agent's answer. Answers from agents that were not asked are ignored. */
 void pending_answered(struct leader *ld, const struct known_agent *a, const struct wire_report *r);

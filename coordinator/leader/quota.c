@@ -94,7 +94,7 @@ static struct quota *quota_get(struct leader *ld, struct quota_client *client, c
     if (s != NULL || ledger_get_resource(ld->ledger, resource) == NULL)
         return s;
     s = leader_alloc(1, sizeof *s);
-    s->served = bindings_get_resource(ld, resource);
+    s->served = resources_get(ld, resource);
     s->name = s->served->name;
     HASH_ADD_STR(client->quotas, name, s);
     return s;
@@ -219,7 +219,7 @@ static size_t quota_size(const struct leader *ld, const struct quota_client *cli
 static int quota_check_resource(struct leader *ld, const struct quota_client *client, const char *resource,
                                 struct tx_error *e)
 {
-    size_t all = bindings_get_resource(ld, resource)->txns;
+    size_t all = resources_get(ld, resource)->txns;
 
     if (all + (RESOURCE_PART - 1) * quota_size(ld, client, resource) < RESOURCE_PART * quota_free_slots(ld))
         return TX_OK;

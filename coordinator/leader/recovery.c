@@ -84,7 +84,7 @@ static bool recovery_has_room(struct leader *ld, const char *resource)
     size_t n = HASH_COUNT(ld->recovery.branches);
 
     return n < ld->options.max_transactions &&
-           bindings_get_resource(ld, resource)->n_discovered < ld->options.max_transactions - n;
+           resources_get(ld, resource)->n_discovered < ld->options.max_transactions - n;
 }
 
 static struct discovered_branch *recovery_note_branch(struct leader *ld, const struct wire_report *r)
@@ -94,7 +94,7 @@ static struct discovered_branch *recovery_note_branch(struct leader *ld, const s
     if (discovered == NULL) {
         if (!recovery_has_room(ld, r->resource))
             return NULL;
-        bindings_get_resource(ld, r->resource)->n_discovered++;
+        resources_get(ld, r->resource)->n_discovered++;
         discovered = leader_alloc(1, sizeof *discovered);
         discovered->key = key_of(&r->id, r->branch, r->resource);
         HASH_ADD(hh, ld->recovery.branches, key, sizeof discovered->key, discovered);
@@ -120,7 +120,7 @@ static void discovered_free(struct leader *ld, struct discovered_branch *discove
 {
     discovered_set_check(ld, discovered, 0);
     tasks_cancel(&discovered->task);
-    bindings_get_resource(ld, discovered->key.resource)->n_discovered--;
+    resources_get(ld, discovered->key.resource)->n_discovered--;
     discovered_txn_leave(ld, discovered);
     DL_DELETE2(ld->recovery.by_age, discovered, heard_prev, heard_next);
     HASH_DEL(ld->recovery.branches, discovered);
@@ -342,7 +342,7 @@ void recovery_take_report(struct leader *ld, const struct known_agent *a, const 
             abort_old(ld, discovered);
     } else if (status == STATUS_STAGED) {
         if (b != NULL && commit_fsm_staged(&t->commit))
-            staged_vote(ld, t, b, r);
+            parallel_commit_take_vote(ld, t, b, r);
     } else if (t != NULL && t->commit.state == COMMIT_RESOLVING && b != NULL && b->state == BRANCH_FINISHING) {
         transactions_seen(ld, t, b);
     } else if (r->id.sequence != TXID_TRIAL && ledger_outcome(ld->ledger, &r->id) == STATUS_FORGOTTEN) {

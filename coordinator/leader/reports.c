@@ -34,19 +34,19 @@ static void take_vote(struct leader *ld, const struct known_agent *a, const stru
         return;
     if (commit_fsm_staged(&t->commit)) {
         if (vote != BRANCH_VOTED_READ_ONLY)
-            staged_vote(ld, t, b, r);
+            parallel_commit_take_vote(ld, t, b, r);
         return;
     }
     if (b->kind != BRANCH_REMOTE)
         return;
     if (vote == BRANCH_VOTED_NO && t->commit.state == COMMIT_PREPARING) {
-        explain_refusal(t, leader_txn_get_holder(t, b), a, r);
+        explain_refusal(t, transactions_get_owning_agent(t, b), a, r);
         t->origin = ORIGIN_COORDINATOR;
         t->cause = CAUSE_VOTE_NO;
     }
     if (vote == BRANCH_VOTED_YES)
-        transactions_learn_holder(ld, t, b, a->address);
-    transactions_do(ld, t, commit_fsm_vote(&t->commit, b, vote, leader_txn_keep_evidence(t, b, r->evidence)));
+        transactions_learn_owning_agent(ld, t, b, a->address);
+    transactions_do(ld, t, commit_fsm_vote(&t->commit, b, vote, transactions_keep_evidence(t, b, r->evidence)));
 }
 
 /* Returns whether the leader asked for a rollback only because the ledger had forgotten the transaction. That
@@ -152,7 +152,7 @@ static void take_finished(struct leader *ld, const struct known_agent *a, const 
     else if (t->origin == ORIGIN_OPERATOR)
         transactions_note_heuristic(ld, t, b, kind, "decided by the operator");
     else {
-        leader_txn_cancel(t, b);
+        transactions_cancel_task(t, b);
         transactions_do(ld, t, commit_fsm_report(&t->commit, b));
     }
 }
@@ -164,7 +164,7 @@ static void take_stuck(struct leader *ld, const struct wire_report *r)
     struct discovered_branch *seen = recovery_find_branch(ld, &r->id, r->branch, r->resource);
 
     if (t != NULL)
-        tasks_stuck(&leader_txn_get_task(t, b)->task);
+        tasks_stuck(&transactions_get_task(t, b)->task);
     else
         t = txn_in_state(ld, r, COMMIT_INSPECTING, BRANCH_VOTING, &b);
     if (t != NULL)
@@ -172,7 +172,7 @@ static void take_stuck(struct leader *ld, const struct wire_report *r)
     if (seen == NULL)
         return;
     tasks_stuck(&seen->task);
-    leader_txn_set_text(&seen->problem, r->text);
+    transactions_set_text(&seen->problem, r->text);
 }
 
 static void reports_dispatch(struct leader *ld, const struct known_agent *a, const struct wire_report *r)

@@ -58,7 +58,7 @@ static void definitions_update(struct leader *ld, struct binding *binding)
     ld->tasks_dirty = ld->tasks_dirty || binding->define;
 }
 
-bool definitions_due(const struct known_agent *a)
+bool resources_definitions_due(const struct known_agent *a)
 {
     const struct binding *binding;
 
@@ -70,7 +70,7 @@ bool definitions_due(const struct known_agent *a)
     return false;
 }
 
-size_t definitions_take(struct leader *ld, struct known_agent *a)
+size_t resources_take_definitions(struct leader *ld, struct known_agent *a)
 {
     struct binding *binding;
     size_t n = 0;
@@ -87,7 +87,7 @@ size_t definitions_take(struct leader *ld, struct known_agent *a)
 
 /* Resources and their bindings */
 
-struct served_resource *bindings_find_resource(const struct leader *ld, const char *name)
+struct served_resource *resources_find(const struct leader *ld, const char *name)
 {
     struct served_resource *s;
 
@@ -95,9 +95,9 @@ struct served_resource *bindings_find_resource(const struct leader *ld, const ch
     return s;
 }
 
-struct served_resource *bindings_get_resource(struct leader *ld, const char *name)
+struct served_resource *resources_get(struct leader *ld, const char *name)
 {
-    struct served_resource *s = bindings_find_resource(ld, name);
+    struct served_resource *s = resources_find(ld, name);
 
     if (s != NULL)
         return s;
@@ -112,11 +112,11 @@ static bool is_listening(const struct binding *binding)
     return binding->agent->address[0] != '\0';
 }
 
-struct binding *bindings_oldest(const struct leader *ld, const struct served_resource *s)
+struct binding *resources_oldest_agent(const struct leader *ld, const struct served_resource *s)
 {
     struct binding *binding, *oldest = NULL;
 
-    DL_FOREACH2(s->bindings, binding, sibling_next)
+    DL_FOREACH2(s->bindings, binding, resource_next)
     {
         if (balance_state(ld, binding) != AGENT_GONE &&
             (oldest == NULL || (is_listening(binding) && !is_listening(oldest))))
@@ -125,24 +125,24 @@ struct binding *bindings_oldest(const struct leader *ld, const struct served_res
     return oldest;
 }
 
-bool bindings_is_service(const struct binding *binding)
+bool resources_is_service(const struct binding *binding)
 {
     return strcmp(binding->kind, KIND_SERVICE) == 0;
 }
 
-bool bindings_is_checked(const struct binding *binding)
+bool resources_is_checked(const struct binding *binding)
 {
     return binding->check.passed != 0 && binding->check.changes == binding->served->changes && binding->up &&
            binding->instance == binding->agent->instance;
 }
 
-struct binding *bindings_first_of(const struct leader *ld, const struct served_resource *s)
+struct binding *resources_first_agent_of(const struct leader *ld, const struct served_resource *s)
 {
-    struct binding *binding, *first = bindings_oldest(ld, s);
+    struct binding *binding, *first = resources_oldest_agent(ld, s);
 
-    if (first == NULL || bindings_is_service(first))
+    if (first == NULL || resources_is_service(first))
         return first;
-    DL_FOREACH2(s->bindings, binding, sibling_next)
+    DL_FOREACH2(s->bindings, binding, resource_next)
     {
         enum agent_state state = balance_state(ld, binding), best = balance_state(ld, first);
 
@@ -152,23 +152,23 @@ struct binding *bindings_first_of(const struct leader *ld, const struct served_r
     return first;
 }
 
-const struct binding *bindings_first(const struct leader *ld, const char *resource)
+const struct binding *resources_first_agent(const struct leader *ld, const char *resource)
 {
-    const struct served_resource *s = bindings_find_resource(ld, resource);
+    const struct served_resource *s = resources_find(ld, resource);
 
-    return s == NULL ? NULL : bindings_first_of(ld, s);
+    return s == NULL ? NULL : resources_first_agent_of(ld, s);
 }
 
 static void binding_free(struct binding *binding)
 {
     binding->served->changes++;
     DL_DELETE(binding->agent->bindings, binding);
-    DL_DELETE2(binding->served->bindings, binding, sibling_prev, sibling_next);
+    DL_DELETE2(binding->served->bindings, binding, resource_prev, resource_next);
     task_lists_merge(&binding->served->lists, &binding->lists);
     free(binding);
 }
 
-struct binding *bindings_find(const struct known_agent *a, const char *resource)
+struct binding *resources_find_binding(const struct known_agent *a, const char *resource)
 {
     struct binding *binding = a->bindings;
 
@@ -179,39 +179,39 @@ struct binding *bindings_find(const struct known_agent *a, const char *resource)
 
 static struct binding *binding_get(struct leader *ld, struct known_agent *a, const char *resource)
 {
-    struct binding *binding = bindings_find(a, resource);
+    struct binding *binding = resources_find_binding(a, resource);
 
     if (binding != NULL)
         return binding;
     binding = leader_alloc(1, sizeof *binding);
     binding->agent = a;
-    binding->served = bindings_get_resource(ld, resource);
+    binding->served = resources_get(ld, resource);
     DL_APPEND(a->bindings, binding);
-    DL_APPEND2(binding->served->bindings, binding, sibling_prev, sibling_next);
+    DL_APPEND2(binding->served->bindings, binding, resource_prev, resource_next);
     return binding;
 }
 
-void bindings_leave(struct known_agent *a)
+void resources_unbind_agent(struct known_agent *a)
 {
     while (a->bindings != NULL)
         binding_free(a->bindings);
 }
 
-void bindings_move_last(struct known_agent *a)
+void resources_move_agent_last(struct known_agent *a)
 {
     struct binding *binding;
 
     DL_FOREACH(a->bindings, binding)
     {
-        DL_DELETE2(binding->served->bindings, binding, sibling_prev, sibling_next);
-        DL_APPEND2(binding->served->bindings, binding, sibling_prev, sibling_next);
+        DL_DELETE2(binding->served->bindings, binding, resource_prev, resource_next);
+        DL_APPEND2(binding->served->bindings, binding, resource_prev, resource_next);
     }
 }
 
 /* Agents' lists of resources */
 
-bool bindings_check_kinds(struct leader *ld, const struct caller *caller, const struct reply_to *from,
-                          const struct wire_pull *m)
+bool resources_check_kinds(struct leader *ld, const struct caller *caller, const struct reply_to *from,
+                           const struct wire_pull *m)
 {
     for (size_t i = 0; i < m->n_resources; i++) {
         const struct ledger_resource *known = ledger_get_resource(ld->ledger, m->resources[i].name);
@@ -232,7 +232,7 @@ bool bindings_check_kinds(struct leader *ld, const struct caller *caller, const 
 
 static void register_resource(struct leader *ld, const struct wire_resource *r)
 {
-    struct served_resource *s = bindings_get_resource(ld, r->name);
+    struct served_resource *s = resources_get(ld, r->name);
     struct record record = {.type = RECORD_ADD_RESOURCE};
 
     if (s->adding || ledger_get_resource(ld->ledger, r->name) != NULL)
@@ -264,8 +264,8 @@ static void binding_take(struct leader *ld, struct binding *binding, const struc
     definitions_update(ld, binding);
 }
 
-void bindings_take(struct leader *ld, struct known_agent *a, const struct caller *caller,
-                   const struct wire_pull *m)
+void resources_bind_agent(struct leader *ld, struct known_agent *a, const struct caller *caller,
+                          const struct wire_pull *m)
 {
     struct binding *binding, *next;
 
@@ -294,23 +294,23 @@ void bindings_take(struct leader *ld, struct known_agent *a, const struct caller
 
 /* Applied records */
 
-void bindings_resource_added(struct leader *ld, const char *name)
+void resources_added(struct leader *ld, const char *name)
 {
-    struct served_resource *s = bindings_find_resource(ld, name);
+    struct served_resource *s = resources_find(ld, name);
 
     if (s != NULL)
         s->adding = false;
-    bindings_resource_changed(ld, name);
+    resources_changed(ld, name);
 }
 
-void bindings_resource_removed(struct leader *ld, const char *name)
+void resources_removed(struct leader *ld, const char *name)
 {
-    struct served_resource *s = bindings_find_resource(ld, name);
+    struct served_resource *s = resources_find(ld, name);
     struct binding *binding;
 
     if (s == NULL)
         return;
-    DL_FOREACH2(s->bindings, binding, sibling_next)
+    DL_FOREACH2(s->bindings, binding, resource_next)
     {
         binding->agent->introduced = false;
         definitions_update(ld, binding);
@@ -318,20 +318,20 @@ void bindings_resource_removed(struct leader *ld, const char *name)
     ld->tasks_dirty = true;
 }
 
-void bindings_resource_changed(struct leader *ld, const char *name)
+void resources_changed(struct leader *ld, const char *name)
 {
-    struct served_resource *s = bindings_find_resource(ld, name);
+    struct served_resource *s = resources_find(ld, name);
     struct binding *binding;
 
     if (s == NULL)
         return;
-    DL_FOREACH2(s->bindings, binding, sibling_next)
+    DL_FOREACH2(s->bindings, binding, resource_next)
     {
         definitions_update(ld, binding);
     }
 }
 
-void bindings_lost(struct leader *ld, uint64_t proposal_id)
+void resources_lost(struct leader *ld, uint64_t proposal_id)
 {
     struct served_resource *s, *next;
 
@@ -342,7 +342,7 @@ void bindings_lost(struct leader *ld, uint64_t proposal_id)
     }
 }
 
-void bindings_clear(struct leader *ld)
+void resources_clear(struct leader *ld)
 {
     struct served_resource *s, *next;
 

@@ -6,52 +6,52 @@
 #include "coordinator/leader/leader_internal.h"
 
 /* Returns the leader's state for the resource, or NULL. */
-struct served_resource *bindings_find_resource(const struct leader *ld, const char *name);
+struct served_resource *resources_find(const struct leader *ld, const char *name);
 /* Returns the leader's state for the resource, and creates it if necessary. */
-struct served_resource *bindings_get_resource(struct leader *ld, const char *resource);
+struct served_resource *resources_get(struct leader *ld, const char *resource);
 /* Returns the live agent that connected first, whatever its state; NULL if no live agent has opened the
  * resource as the right kind. Agents that listen for statements come first. */
-struct binding *bindings_oldest(const struct leader *ld, const struct served_resource *s);
+struct binding *resources_oldest_agent(const struct leader *ld, const struct served_resource *s);
 /* Returns the resource's "first agent": the oldest of those in the best state (balance.h), or NULL as above.
  * For a service it is the oldest of all, because the leader cannot know which process owns a branch. */
-const struct binding *bindings_first(const struct leader *ld, const char *resource);
-struct binding *bindings_first_of(const struct leader *ld, const struct served_resource *s);
+const struct binding *resources_first_agent(const struct leader *ld, const char *resource);
+struct binding *resources_first_agent_of(const struct leader *ld, const struct served_resource *s);
 /* Returns NULL if the agent does not serve the resource. */
-struct binding *bindings_find(const struct known_agent *a, const char *resource);
-bool bindings_is_service(const struct binding *binding);
+struct binding *resources_find_binding(const struct known_agent *a, const char *resource);
+bool resources_is_service(const struct binding *binding);
 /* Returns whether the agent's server has passed a check (lineage.h), and no agent has reconnected since. */
-bool bindings_is_checked(const struct binding *binding);
+bool resources_is_checked(const struct binding *binding);
 
 /* Returns false, and refuses the PULL, if the agent uses a registered name for a resource of another kind. That
  * is a mistake in a configuration, and would mix up the branches of two resources. If an operator declared the
  * resource, the PULL is accepted instead: the agent is sent the definition, and gets no tasks for the
  * resource. */
-bool bindings_check_kinds(struct leader *ld, const struct caller *caller, const struct reply_to *from,
-                          const struct wire_pull *m);
+bool resources_check_kinds(struct leader *ld, const struct caller *caller, const struct reply_to *from,
+                           const struct wire_pull *m);
 /* Binds the agent to each resource in its list that its key permits, and frees its other bindings. An empty
  * list changes nothing. */
-void bindings_take(struct leader *ld, struct known_agent *a, const struct caller *caller,
-                   const struct wire_pull *m);
+void resources_bind_agent(struct leader *ld, struct known_agent *a, const struct caller *caller,
+                          const struct wire_pull *m);
 /* Makes the agent the youngest for all its resources. Call it when the agent was gone, so that the one that
  * took its place stays the first. */
-void bindings_move_last(struct known_agent *a);
-void bindings_leave(struct known_agent *a);
+void resources_move_agent_last(struct known_agent *a);
+void resources_unbind_agent(struct known_agent *a);
 
-void bindings_resource_added(struct leader *ld, const char *name);
+void resources_added(struct leader *ld, const char *name);
 /* An operator has declared or altered the resource. Sends the settings to the agents that need them. */
-void bindings_resource_changed(struct leader *ld, const char *name);
+void resources_changed(struct leader *ld, const char *name);
 /* Asks the resource's agents to send their lists of resources again. */
-void bindings_resource_removed(struct leader *ld, const char *name);
+void resources_removed(struct leader *ld, const char *name);
 /* The entry `proposal_id` was lost. Allows the resources in it to be proposed again. */
-void bindings_lost(struct leader *ld, uint64_t proposal_id);
-void bindings_clear(struct leader *ld);
+void resources_lost(struct leader *ld, uint64_t proposal_id);
+void resources_clear(struct leader *ld);
 
 /* Agents are sent the definition (kind and settings) of their resources from the registry, the ledger's table
  * of resources. The leader also checks that they have opened each resource as that kind. */
 
-bool definitions_due(const struct known_agent *a);
+bool resources_definitions_due(const struct known_agent *a);
 /* Puts the definitions that the agent must be sent into ld->out.definitions, and returns how many there are. If
  * the message is lost, they are due again when the agent next sends its resources. */
-size_t definitions_take(struct leader *ld, struct known_agent *a);
+size_t resources_take_definitions(struct leader *ld, struct known_agent *a);
 
 #endif

@@ -64,7 +64,7 @@ void restore_xid_tick(struct leader *ld)
         return;
     HASH_ITER(hh, ld->served, s, next)
     {
-        if (restore_xid_due(ld, s) && bindings_first(ld, s->name) != NULL && !pending_is_full(ld))
+        if (restore_xid_due(ld, s) && resources_first_agent(ld, s->name) != NULL && !pending_is_full(ld))
             restore_xid_ask(ld, s);
     }
 }
@@ -95,7 +95,7 @@ bool restore_xid_has_aborted(const struct leader *ld, const struct txid *id)
 /* After a database failover the xids continue on another timeline, so the leader asks for a new restore xid. */
 enum began restore_xid_compare(struct leader *ld, const struct wire_report *r)
 {
-    struct restore_xid *m = bindings_get_resource(ld, r->resource)->restore_xid;
+    struct restore_xid *m = resources_get(ld, r->resource)->restore_xid;
     struct pg_xid_info branch;
 
     if (!pg_xid_info_parse(r->evidence, &branch))

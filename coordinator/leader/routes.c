@@ -22,7 +22,7 @@ static struct binding *find_named(const struct served_resource *s, const char *n
     struct binding *b = s->bindings;
 
     while (b != NULL && strcmp(b->agent->name, name) != 0)
-        b = b->sibling_next;
+        b = b->resource_next;
     return b;
 }
 
@@ -32,7 +32,7 @@ static struct binding *find_owning_agent(const struct leader *ld, const struct s
 {
     struct binding *owning = NULL;
 
-    for (struct binding *b = s->bindings; b != NULL; b = b->sibling_next) {
+    for (struct binding *b = s->bindings; b != NULL; b = b->resource_next) {
         if (strcmp(b->agent->address, address) == 0 &&
             balance_state(ld, b) < (owning != NULL ? balance_state(ld, owning) : AGENT_GONE))
             owning = b;
@@ -44,8 +44,8 @@ static struct binding *find_checked(const struct served_resource *s, uint64_t ch
 {
     struct binding *b = s->bindings;
 
-    while (b != NULL && !(b->check.passed >= check && bindings_is_checked(b)))
-        b = b->sibling_next;
+    while (b != NULL && !(b->check.passed >= check && resources_is_checked(b)))
+        b = b->resource_next;
     return b;
 }
 
@@ -56,7 +56,7 @@ static struct binding *choose_by_hash(const struct leader *ld, const struct serv
     struct binding *best = NULL;
     enum agent_state best_state = AGENT_GONE;
 
-    for (struct binding *b = s->bindings; b != NULL; b = b->sibling_next) {
+    for (struct binding *b = s->bindings; b != NULL; b = b->resource_next) {
         enum agent_state state = balance_state(ld, b);
 
         if (state == AGENT_GONE || state > best_state)
@@ -74,9 +74,9 @@ static struct binding *choose_by_hash(const struct leader *ld, const struct serv
 static struct binding *choose_any(const struct leader *ld, const struct served_resource *s,
                                   const struct task *task)
 {
-    struct binding *oldest = bindings_oldest(ld, s);
+    struct binding *oldest = resources_oldest_agent(ld, s);
 
-    return oldest == NULL || bindings_is_service(oldest) ? oldest : choose_by_hash(ld, s, task);
+    return oldest == NULL || resources_is_service(oldest) ? oldest : choose_by_hash(ld, s, task);
 }
 
 static bool is_new_leader(const struct leader *ld)
@@ -104,13 +104,13 @@ static struct binding *choose_voter(const struct leader *ld, const struct served
     struct binding *owning;
 
     if (task->who == NULL)
-        return bindings_oldest(ld, s);
+        return resources_oldest_agent(ld, s);
     owning = find_owning_agent(ld, s, task->who);
     if (owning == NULL)
-        return ld->now - ld->leading_since < APPEAR_MS ? NULL : bindings_first_of(ld, s);
+        return ld->now - ld->leading_since < APPEAR_MS ? NULL : resources_first_agent_of(ld, s);
     if (balance_silence_ms(ld, owning->agent) > OWNING_AGENT_SILENCE_MS ||
         (!owning->up && task->tries >= PREFERRED_TRIES))
-        return bindings_first_of(ld, s);
+        return resources_first_agent_of(ld, s);
     return owning;
 }
 
@@ -120,7 +120,7 @@ static struct binding *choose_reporter(const struct leader *ld, const struct ser
 {
     struct binding *reporter = find_named(s, task->who), *any = choose_any(ld, s, task);
 
-    if (reporter == NULL || any == NULL || bindings_is_service(any))
+    if (reporter == NULL || any == NULL || resources_is_service(any))
         return any;
     return balance_state(ld, reporter) == balance_state(ld, any) ? reporter : any;
 }
@@ -129,13 +129,13 @@ struct binding *routes_preferred(const struct leader *ld, const struct served_re
                                  const struct task *task)
 {
     switch ((enum task_for)task->for_whom) {
-    case FOR_HOLDER_OR_ANY:
+    case FOR_OWNING_AGENT_OR_ANY:
         return choose_finisher(ld, s, task);
     case FOR_REPORTER_OR_ANY:
         return choose_reporter(ld, s, task);
     case FOR_FIRST_OR_ANY:
     case FOR_FIRST:
-        return bindings_first_of(ld, s);
+        return resources_first_agent_of(ld, s);
     case FOR_CHECKED:
         return find_checked(s, task->check);
     case FOR_OWNING_AGENT:
@@ -156,7 +156,7 @@ static struct binding *find_recipient(const struct served_resource *s, const str
     struct binding *b = s->bindings;
 
     while (b != NULL && b->agent->instance != task->sent_to)
-        b = b->sibling_next;
+        b = b->resource_next;
     return b;
 }
 
@@ -182,7 +182,7 @@ struct binding *routes_next(const struct leader *ld, const struct served_resourc
         return preferred;
     b = last;
     do {
-        b = b->sibling_next != NULL ? b->sibling_next : s->bindings;
+        b = b->resource_next != NULL ? b->resource_next : s->bindings;
     } while (b != last && !balance_is_responsive(ld, b));
     return balance_is_responsive(ld, b) ? b : preferred;
 }
@@ -203,7 +203,7 @@ bool routes_refresh(const struct leader *ld, struct served_resource *s)
 
     s->routed.changes = s->changes;
     s->routed.is_new_leader = is_new_leader(ld);
-    for (struct binding *b = s->bindings; b != NULL; b = b->sibling_next) {
+    for (struct binding *b = s->bindings; b != NULL; b = b->resource_next) {
         unsigned state = balance_state(ld, b), weight = balance_weight(b->agent);
 
         has_changed =

@@ -128,13 +128,13 @@ struct client_session *sessions_touch(struct leader *ld, uint64_t session, uint6
 static struct wire_message opened_message(struct leader *ld, uint64_t session)
 {
     return (struct wire_message){.type = WIRE_SESSION,
-                                 .session = {ld->group, session, nodes_list(ld), open_txns_answer(ld, NULL)}};
+                                 .session = {ld->group, session, nodes_list(ld), deadlock_answer(ld, NULL)}};
 }
 
 static struct wire_message alive_message(struct leader *ld, const struct client_session *cs)
 {
     return (struct wire_message){.type = WIRE_HEARTBEAT_OK,
-                                 .heartbeat_ok = {nodes_list(ld), open_txns_answer(ld, cs)}};
+                                 .heartbeat_ok = {nodes_list(ld), deadlock_answer(ld, cs)}};
 }
 
 /* Records that the answer to the request `to` carries the list of coordinators. */
@@ -305,8 +305,8 @@ void sessions_heartbeat(struct leader *ld, const struct reply_to *from, const st
         return;
     }
     txn_name_heard(cs, m);
-    open_txns_report(ld, cs, m);
-    open_txns_stamp(ld, cs, &m->stamps);
+    deadlock_take_report(ld, cs, m);
+    deadlock_take_stamps(ld, cs, &m->stamps);
     if (!sessions_take_acks(ld, cs, &m->acks)) {
         reply_heartbeat(ld, from, cs);
         return;
@@ -381,7 +381,7 @@ static void client_session_free(struct leader *ld, struct client_session *cs)
 {
     unqueue_acks(ld, cs);
     stop_heartbeat(ld, cs);
-    open_txns_report(ld, cs, &(struct wire_heartbeat){0});
+    deadlock_take_report(ld, cs, &(struct wire_heartbeat){0});
     ranges_release(&cs->acks);
     client_leave(ld, cs->client);
     HASH_DEL(ld->client_sessions, cs);

@@ -49,7 +49,7 @@ bool tasks_due(const struct leader *ld, const struct task *task)
         return false;
     if (task->tries == 0 || silence >= STUCK_MS)
         return true;
-    s = bindings_find_resource(ld, task->resource);
+    s = resources_find(ld, task->resource);
     return silence >= RESEND_MS ? !is_retried(ld, s, task) : routes_is_stranded(ld, s, task);
 }
 
@@ -79,7 +79,7 @@ static void follow_agents(const struct leader *ld, struct served_resource *s)
 {
     if (!routes_refresh(ld, s))
         return;
-    for (struct binding *binding = s->bindings; binding != NULL; binding = binding->sibling_next)
+    for (struct binding *binding = s->bindings; binding != NULL; binding = binding->resource_next)
         reassign(ld, s, &binding->lists);
     reassign(ld, s, &s->lists);
 }
@@ -90,7 +90,7 @@ void tasks_add(struct leader *ld, struct task *task)
 
     if (is_queued(task))
         return;
-    s = bindings_get_resource(ld, task->resource);
+    s = resources_get(ld, task->resource);
     follow_agents(ld, s);
     assign(ld, s, task, place_for(task));
     ld->tasks_dirty = true;

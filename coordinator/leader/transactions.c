@@ -30,7 +30,7 @@ static char *copy_text(const char *text)
     return strcpy(copy, text);
 }
 
-void leader_txn_set_text(char **to, const char *text)
+void transactions_set_text(char **to, const char *text)
 {
     free(*to);
     *to = text != NULL ? copy_text(text) : NULL;
@@ -83,7 +83,7 @@ static struct commit_branch *copy_branches(const struct branch_ref *branches, si
     return copies;
 }
 
-void leader_txn_set_branches(struct leader_txn *t, const struct branch_ref *branches, size_t n)
+void transactions_set_branches(struct leader_txn *t, const struct branch_ref *branches, size_t n)
 {
     struct commit_branch *copies = copy_branches(branches, n);
     struct branch_task *old_tasks = t->tasks;
@@ -95,24 +95,25 @@ void leader_txn_set_branches(struct leader_txn *t, const struct branch_ref *bran
     t->commit.branches = copies;
     t->commit.n = n;
     for (size_t i = 0; i < n; i++)
-        (void)leader_txn_set_holder(t, &copies[i], branches[i].agent);
+        (void)transactions_set_owning_agent(t, &copies[i], branches[i].agent);
     free_branch_tasks(old_tasks, n_old); /* last, because `branches` may borrow the agents' addresses */
 }
 
-const char *leader_txn_get_holder(const struct leader_txn *t, const struct commit_branch *b)
+const char *transactions_get_owning_agent(const struct leader_txn *t, const struct commit_branch *b)
 {
-    return t->tasks != NULL ? leader_txn_find_task(t, b)->task.who : NULL;
+    return t->tasks != NULL ? transactions_find_task(t, b)->task.who : NULL;
 }
 
-bool leader_txn_set_holder(struct leader_txn *t, const struct commit_branch *b, const char *address)
+bool transactions_set_owning_agent(struct leader_txn *t, const struct commit_branch *b, const char *address)
 {
-    if (b->kind != BRANCH_REMOTE || address == NULL || *address == '\0' || leader_txn_get_holder(t, b) != NULL)
+    if (b->kind != BRANCH_REMOTE || address == NULL || *address == '\0' ||
+        transactions_get_owning_agent(t, b) != NULL)
         return false;
-    leader_txn_get_task(t, b)->task.who = copy_text(address);
+    transactions_get_task(t, b)->task.who = copy_text(address);
     return true;
 }
 
-struct branch_task *leader_txn_get_task(struct leader_txn *t, const struct commit_branch *b)
+struct branch_task *transactions_get_task(struct leader_txn *t, const struct commit_branch *b)
 {
     if (t->tasks == NULL) {
         t->tasks = leader_alloc(t->commit.n, sizeof *t->tasks);
@@ -122,32 +123,33 @@ struct branch_task *leader_txn_get_task(struct leader_txn *t, const struct commi
     return &t->tasks[b - t->commit.branches];
 }
 
-const struct branch_task *leader_txn_find_task(const struct leader_txn *t, const struct commit_branch *b)
+const struct branch_task *transactions_find_task(const struct leader_txn *t, const struct commit_branch *b)
 {
     return t->tasks != NULL ? &t->tasks[b - t->commit.branches] : NULL;
 }
 
-void leader_txn_cancel(struct leader_txn *t, const struct commit_branch *b)
+void transactions_cancel_task(struct leader_txn *t, const struct commit_branch *b)
 {
     if (t->tasks != NULL)
-        tasks_cancel(&leader_txn_get_task(t, b)->task);
+        tasks_cancel(&transactions_get_task(t, b)->task);
 }
 
-const char *leader_txn_keep_evidence(struct leader_txn *t, const struct commit_branch *b, const char *evidence)
+const char *transactions_keep_evidence(struct leader_txn *t, const struct commit_branch *b,
+                                       const char *evidence)
 {
     struct branch_task *branch_task;
 
     if (evidence == NULL)
         return NULL;
-    branch_task = leader_txn_get_task(t, b);
+    branch_task = transactions_get_task(t, b);
     if (branch_task->evidence == NULL)
-        leader_txn_set_text(&branch_task->evidence, evidence);
+        transactions_set_text(&branch_task->evidence, evidence);
     return branch_task->evidence;
 }
 
 /* Waiting callers */
 
-void leader_txn_wait(struct leader_txn *t, const struct reply_to *to, uint8_t wait)
+void transactions_add_waiter(struct leader_txn *t, const struct reply_to *to, uint8_t wait)
 {
     struct leader_txn_waiter *grown;
 
@@ -243,7 +245,7 @@ struct leader_txn *transactions_add(struct leader *ld, const struct leader_txn_s
     t->origin = start->origin;
     t->started_ms = t->since_ms = ld->now;
     commit_fsm_init(&t->commit, start->verdict, start->agents_finish, NULL, 0);
-    leader_txn_set_branches(t, start->branches, start->n);
+    transactions_set_branches(t, start->branches, start->n);
     HASH_ADD(hh, ld->txns, id.session, sizeof(struct leader_txn_key), t);
     schedule(ld, t);
     cs = leader_find_session(ld, t->id.session);
@@ -267,7 +269,7 @@ static void transactions_drop(struct leader *ld, struct leader_txn *t)
 {
     leave_session(t);
     quota_leave(ld, t);
-    pauses_forget(ld, t);
+    commit_pause_forget(ld, t);
     DL_DELETE(*schedule_of(ld, t), t);
     if (t->ending_queued)
         DL_DELETE2(ld->ends, t, end_prev, end_next);
@@ -286,7 +288,7 @@ void transactions_reason(struct leader_txn *t, const char *format, ...)
     va_start(args, format);
     vsnprintf(text, sizeof text, format, args);
     va_end(args);
-    leader_txn_set_text(&t->reason, text);
+    transactions_set_text(&t->reason, text);
 }
 
 /* Answers */
@@ -377,7 +379,7 @@ static struct wire_task branch_task_item(const struct leader *ld, const struct t
 
 void transactions_queue(struct leader *ld, struct leader_txn *t, struct commit_branch *b, enum task_kind kind)
 {
-    struct branch_task *branch_task = leader_txn_get_task(t, b);
+    struct branch_task *branch_task = transactions_get_task(t, b);
     struct task *task = &branch_task->task;
 
     if (!tasks_due(ld, task))
@@ -390,7 +392,7 @@ void transactions_queue(struct leader *ld, struct leader_txn *t, struct commit_b
     if (kind == TASK_PREPARE)
         task->for_whom = FOR_OWNING_AGENT;
     else /* votes on a staged branch come from one agent, whose server is also the one that is checked */
-        task->for_whom = kind == TASK_RESOLVE_STAGED ? FOR_FIRST_OR_ANY : FOR_HOLDER_OR_ANY;
+        task->for_whom = kind == TASK_RESOLVE_STAGED ? FOR_FIRST_OR_ANY : FOR_OWNING_AGENT_OR_ANY;
     task->id = &t->id;
     task->is_remote = b->kind == BRANCH_REMOTE;
     task->resource = b->resource;
@@ -438,13 +440,13 @@ void transactions_seen(struct leader *ld, struct leader_txn *t, struct commit_br
         transactions_queue(ld, t, b, t->commit.verdict == VERDICT_COMMIT ? TASK_COMMIT : TASK_ROLLBACK);
 }
 
-void transactions_learn_holder(struct leader *ld, struct leader_txn *t, struct commit_branch *b,
-                               const char *address)
+void transactions_learn_owning_agent(struct leader *ld, struct leader_txn *t, struct commit_branch *b,
+                                     const char *address)
 {
-    if (!leader_txn_set_holder(t, b, address) || b->state != BRANCH_FINISHING)
+    if (!transactions_set_owning_agent(t, b, address) || b->state != BRANCH_FINISHING)
         return;
-    leader_txn_cancel(t, b);
-    leader_txn_get_task(t, b)->task.tries = 0;
+    transactions_cancel_task(t, b);
+    transactions_get_task(t, b)->task.tries = 0;
     transactions_seen(ld, t, b);
 }
 
@@ -516,7 +518,7 @@ void transactions_flush(struct leader *ld)
 void transactions_note_heuristic(struct leader *ld, struct leader_txn *t, struct commit_branch *b,
                                  enum heuristic kind, const char *text)
 {
-    struct branch_task *branch_task = leader_txn_get_task(t, b);
+    struct branch_task *branch_task = transactions_get_task(t, b);
     struct record r = {.type = RECORD_HEURISTIC, .session = t->id.session, .sequence = t->id.sequence};
 
     if (branch_task->noted || b->state != BRANCH_FINISHING)
@@ -536,7 +538,7 @@ void transactions_note_heuristic(struct leader *ld, struct leader_txn *t, struct
 
 void transactions_problem(struct leader_txn *t, const struct commit_branch *b, const char *text)
 {
-    leader_txn_set_text(&leader_txn_get_task(t, b)->problem, text);
+    transactions_set_text(&transactions_get_task(t, b)->problem, text);
 }
 
 /* Steps */
@@ -547,8 +549,8 @@ void transactions_do(struct leader *ld, struct leader_txn *t, unsigned actions)
     if (actions & COMMIT_DO_PREPARE)
         ask_votes(ld, t);
     if (actions & COMMIT_DO_RESOLVE_STAGED)
-        staged_resolve_branches(ld, t);
-    if ((actions & COMMIT_DO_PROPOSE) && !pauses_delay(ld, t))
+        parallel_commit_inspect(ld, t);
+    if ((actions & COMMIT_DO_PROPOSE) && !commit_pause_delay(ld, t))
         transactions_propose(ld, t);
     if (actions & COMMIT_DO_ANSWER)
         answer_waiters(ld, t);
@@ -577,12 +579,13 @@ static void transactions_load_decision(struct leader *ld, struct leader_txn *t, 
         const struct decision_branch *from = &decision->branches[i];
         const struct commit_branch *known = commit_fsm_find(&t->commit, from->number, from->resource);
 
-        branches[i] = (struct branch_ref){.number = from->number,
-                                          .kind = from->kind,
-                                          .resource = from->resource,
-                                          .agent = known != NULL ? leader_txn_get_holder(t, known) : NULL};
+        branches[i] =
+            (struct branch_ref){.number = from->number,
+                                .kind = from->kind,
+                                .resource = from->resource,
+                                .agent = known != NULL ? transactions_get_owning_agent(t, known) : NULL};
     }
-    leader_txn_set_branches(t, branches, decision->n_branches);
+    transactions_set_branches(t, branches, decision->n_branches);
     for (size_t i = 0; i < decision->n_branches; i++)
         t->commit.branches[i].state =
             decision->branches[i].heuristic == HEURISTIC_NONE ? BRANCH_FINISHING : BRANCH_DONE;
@@ -603,7 +606,7 @@ void transactions_adopt(struct leader *ld, const struct decision *decision)
     t = transactions_add(ld, &start);
     txn_name_keep(ld, &t->id, &t->label);
     if (decision->verdict == VERDICT_STAGED) {
-        staged_resume(ld, t);
+        parallel_commit_resume(ld, t);
         return;
     }
     transactions_load_decision(ld, t, decision);
@@ -624,7 +627,7 @@ void transactions_decided(struct leader *ld, const struct record *r, const struc
     if (t->commit.state >= COMMIT_RESOLVING)
         return;
     if (result->verdict == VERDICT_STAGED) {
-        staged_applied(ld, t, r);
+        parallel_commit_applied(ld, t, r);
         return;
     }
     if (result->verdict == VERDICT_NONE)
@@ -668,7 +671,7 @@ void transactions_heuristic(struct leader *ld, const struct record *r)
     }
     b = commit_fsm_find(&t->commit, r->heuristic.branch, r->heuristic.resource);
     if (b != NULL && b->state == BRANCH_FINISHING) {
-        leader_txn_cancel(t, b);
+        transactions_cancel_task(t, b);
         transactions_do(ld, t, commit_fsm_report(&t->commit, b));
     }
 }
@@ -705,7 +708,7 @@ static void transactions_client_finished(struct leader *ld, struct leader_txn *t
             continue;
         if (t->commit.verdict == VERDICT_COMMIT && b->state == BRANCH_FINISHING)
             lineage_note_commit(ld, t, b, NULL);
-        leader_txn_cancel(t, b);
+        transactions_cancel_task(t, b);
     }
     transactions_do(ld, t, commit_fsm_report_direct(&t->commit));
 }
@@ -745,7 +748,7 @@ static void transactions_check_timers(struct leader *ld, struct leader_txn *t)
     if (t->commit.state == COMMIT_RESOLVING) {
         transactions_hand_out(ld, t);
     } else if (commit_fsm_staged(&t->commit)) {
-        staged_tick(ld, t);
+        parallel_commit_check_timers(ld, t);
     } else if (t->commit.state == COMMIT_PREPARING) {
         if (ld->now - t->since_ms < ld->options.vote_timeout_ms) {
             ask_votes(ld, t);
@@ -781,7 +784,7 @@ static void transactions_proposal_lost(struct leader *ld, struct leader_txn *t)
 {
     transactions_ask_again(ld, t);
     if (ledger_branch_status(ld->ledger, &t->id) == STATUS_STAGED)
-        staged_resume(ld, t);
+        parallel_commit_resume(ld, t);
     else
         transactions_step(ld, t, COMMIT_LOST);
 }

@@ -43,8 +43,8 @@ void transactions_queue(struct leader *ld, struct leader_txn *t, struct commit_b
 void transactions_seen(struct leader *ld, struct leader_txn *t, struct commit_branch *b);
 /* Notes which agent owns a remote branch, unless that is known, and sends it the decision if there is one. The
  * log does not name these agents, so a new leader learns them this way. Frees nothing. */
-void transactions_learn_holder(struct leader *ld, struct leader_txn *t, struct commit_branch *b,
-                               const char *address);
+void transactions_learn_owning_agent(struct leader *ld, struct leader_txn *t, struct commit_branch *b,
+                                     const char *address);
 /* Logs a heuristic outcome. The branch counts as finished once that is in the log. Frees nothing. */
 void transactions_note_heuristic(struct leader *ld, struct leader_txn *t, struct commit_branch *b,
                                  enum heuristic kind, const char *text);
@@ -95,28 +95,29 @@ struct branch_task {
 
 /* Replaces the transaction's branches by copies of `branches`. Direct branches and those with an early vote
  * start as BRANCH_VOTED_YES, the others as BRANCH_VOTING. */
-void leader_txn_set_branches(struct leader_txn *t, const struct branch_ref *branches, size_t n);
+void transactions_set_branches(struct leader_txn *t, const struct branch_ref *branches, size_t n);
 
 /* Returns the address of the agent that owns a remote branch, or NULL if it is unknown. */
-const char *leader_txn_get_holder(const struct leader_txn *t, const struct commit_branch *b);
+const char *transactions_get_owning_agent(const struct leader_txn *t, const struct commit_branch *b);
 /* Copies the address, which may be NULL or empty. Returns whether the agent is known now and was not before. */
-bool leader_txn_set_holder(struct leader_txn *t, const struct commit_branch *b, const char *address);
+bool transactions_set_owning_agent(struct leader_txn *t, const struct commit_branch *b, const char *address);
 
-/* Return the branch's task. If there is none, leader_txn_get_task() creates it and leader_txn_find_task()
+/* Return the branch's task. If there is none, transactions_get_task() creates it and transactions_find_task()
  * returns NULL. Valid until the branches are replaced. */
-struct branch_task *leader_txn_get_task(struct leader_txn *t, const struct commit_branch *b);
-const struct branch_task *leader_txn_find_task(const struct leader_txn *t, const struct commit_branch *b);
+struct branch_task *transactions_get_task(struct leader_txn *t, const struct commit_branch *b);
+const struct branch_task *transactions_find_task(const struct leader_txn *t, const struct commit_branch *b);
 /* Cancels the branch's task. An agent that has received it may still do it. */
-void leader_txn_cancel(struct leader_txn *t, const struct commit_branch *b);
+void transactions_cancel_task(struct leader_txn *t, const struct commit_branch *b);
 
 /* Copies the evidence that came with the branch's vote, and returns the copy. If there were several votes, the
  * first evidence stays. Valid until the branches are replaced. */
-const char *leader_txn_keep_evidence(struct leader_txn *t, const struct commit_branch *b, const char *evidence);
+const char *transactions_keep_evidence(struct leader_txn *t, const struct commit_branch *b,
+                                       const char *evidence);
 
 /* Frees *to and replaces it by a copy of the text, or by NULL. */
-void leader_txn_set_text(char **to, const char *text);
+void transactions_set_text(char **to, const char *text);
 
 /* Adds a caller that must be answered later. If there are WAITER_LIMIT already, the oldest is dropped. */
-void leader_txn_wait(struct leader_txn *t, const struct reply_to *to, uint8_t wait);
+void transactions_add_waiter(struct leader_txn *t, const struct reply_to *to, uint8_t wait);
 
 #endif

@@ -22,7 +22,7 @@ struct absent_search {
 static bool search_absent(void *arg, const struct ledger_resource *r)
 {
     struct absent_search *s = arg;
-    const struct served_resource *served = bindings_find_resource(s->ld, r->name);
+    const struct served_resource *served = resources_find(s->ld, r->name);
 
     s->is_absent = (s->resource == NULL || strcmp(s->resource, r->name) == 0) && r->added_ms < s->elected_ms &&
                    (served == NULL || served->bindings == NULL);

@@ -29,8 +29,8 @@ static struct agent_view describe_agent(const struct leader *ld, const struct bi
 
     if (v.state == AGENT_GONE)
         v.state = leader_agent_is_alive(ld, a) ? AGENT_DOWN : AGENT_SILENT;
-    if (bindings_is_service(binding)) /* one process does all the work of a service */
-        v.share = v.state < AGENT_SILENT && binding == bindings_first_of(ld, binding->served);
+    if (resources_is_service(binding)) /* one process does all the work of a service */
+        v.share = v.state < AGENT_SILENT && binding == resources_first_agent_of(ld, binding->served);
     return v;
 }
 
@@ -43,7 +43,7 @@ static bool has_left(const struct binding *binding, const struct agent_view *v)
 static size_t append_agents(const struct leader *ld, const struct served_resource *s, bool alive,
                             struct agent_view *out, size_t n)
 {
-    for (const struct binding *b = s->bindings; b != NULL && n < VIEW_AGENT_LIMIT; b = b->sibling_next) {
+    for (const struct binding *b = s->bindings; b != NULL && n < VIEW_AGENT_LIMIT; b = b->resource_next) {
         if (leader_agent_is_alive(ld, b->agent) != alive)
             continue;
         out[n] = describe_agent(ld, b);
@@ -61,7 +61,7 @@ static int compare_agents(const void *a, const void *b)
 size_t view_agents(struct leader *ld, uint64_t now, const char *resource,
                    struct agent_view out[VIEW_AGENT_LIMIT])
 {
-    const struct served_resource *s = bindings_find_resource(ld, resource);
+    const struct served_resource *s = resources_find(ld, resource);
     size_t n;
 
     if (s == NULL)

@@ -29,7 +29,7 @@ static void next_vote(struct view *v)
 
     for (size_t i = 0; i < v->t.n_branches; i++) {
         const char *resource = v->branches[i].resource;
-        const struct binding *binding = bindings_first(v->ld, resource);
+        const struct binding *binding = resources_first_agent(v->ld, resource);
 
         if (v->branches[i].state != VIEW_BRANCH_PREPARING)
             continue;
@@ -53,7 +53,7 @@ static const char *kind_of(const struct leader *ld, const char *resource)
 static void next_in_branch(struct view *v, const struct leader_branch *b)
 {
     bool commit = v->t.verdict == VERDICT_COMMIT;
-    const struct binding *binding = bindings_first(v->ld, b->resource);
+    const struct binding *binding = resources_first_agent(v->ld, b->resource);
     uint64_t grace = v->ld->options.grace_ms;
     bool with_client = v->txn != NULL && v->txn->client_session != NULL && b->kind == BRANCH_DIRECT &&
                        !v->txn->commit.agents_finish && v->now - v->txn->since_ms < grace;
@@ -128,7 +128,7 @@ static void next_inspected(struct view *v)
 {
     for (size_t i = 0; i < v->t.n_branches; i++) {
         const struct leader_branch *b = &v->branches[i];
-        const struct binding *binding = bindings_first(v->ld, b->resource);
+        const struct binding *binding = resources_first_agent(v->ld, b->resource);
 
         if (b->state != VIEW_BRANCH_PREPARING)
             continue;

@@ -23,7 +23,7 @@ static void count_unfinished(struct leader *ld)
 
             if (b->state != BRANCH_VOTING && b->state != BRANCH_FINISHING)
                 continue;
-            s = bindings_find_resource(ld, b->resource);
+            s = resources_find(ld, b->resource);
             if (s != NULL)
                 s->unfinished++;
         }
@@ -46,7 +46,7 @@ static void view_set_error(const struct leader *ld, const struct served_resource
 
     if (binding->error[0] != '\0')
         r->error = binding->error;
-    DL_FOREACH2(s->bindings, other, sibling_next)
+    DL_FOREACH2(s->bindings, other, resource_next)
     {
         if (r->error == NULL && !other->kind_matches && leader_agent_is_alive(ld, other->agent) &&
             other->error[0] != '\0')
@@ -59,7 +59,7 @@ static uint32_t count_agents(const struct leader *ld, const struct served_resour
     const struct binding *binding;
     uint32_t n = 0;
 
-    DL_FOREACH2(s->bindings, binding, sibling_next)
+    DL_FOREACH2(s->bindings, binding, resource_next)
     {
         if (binding->agent->availability.stopping && !balance_is_responsive(ld, binding))
             continue; /* it has announced its stop, and exited */
@@ -74,17 +74,17 @@ static bool view_emit_resource(const struct resource_walk *w, struct leader_reso
     const struct served_resource *s;
     char lacks[TEXT_LIMIT + 64];
 
-    r->denied = r->error = denials_why(w->ld, r->name);
+    r->denied = r->error = agents_why_denied(w->ld, r->name);
     r->lacks = lineage_problem(w->ld, r->name);
     if (r->lacks != NULL && r->error == NULL) {
         snprintf(lacks, sizeof lacks, "its server lacks commits: %s; see txadmin doctor", r->lacks);
         r->error = lacks;
     }
-    s = bindings_find_resource(w->ld, r->name);
+    s = resources_find(w->ld, r->name);
     if (s == NULL)
         return w->f(w->arg, r);
     r->unfinished = s->unfinished;
-    binding = bindings_first_of(w->ld, s);
+    binding = resources_first_agent_of(w->ld, s);
     if (binding == NULL)
         binding = s->bindings; /* no agent is usable, so show the one that connected first */
     if (binding != NULL) {
@@ -145,9 +145,9 @@ static void walk_denied(struct resource_walk *w)
     {
         struct leader_resource r = {.name = n->resource};
 
-        s = bindings_find_resource(w->ld, n->resource);
+        s = resources_find(w->ld, n->resource);
         if ((s != NULL && s->bindings != NULL) || ledger_get_resource(w->ld->ledger, n->resource) != NULL ||
-            denials_why(w->ld, n->resource) == NULL)
+            agents_why_denied(w->ld, n->resource) == NULL)
             continue;
         if (!view_emit_resource(w, &r))
             return;
@@ -183,7 +183,7 @@ const char *leader_clashing_name(struct leader *ld, uint64_t now)
     ld->now = now;
     HASH_ITER(hh, ld->agents, a, next)
     {
-        if (name_clash_exists(ld, a))
+        if (agents_has_name_clash(ld, a))
             return a->name;
     }
     return NULL;
@@ -213,10 +213,10 @@ void leader_each_agent(struct leader *ld, uint64_t now, const char *resource,
     const struct binding *binding;
 
     ld->now = now;
-    s = bindings_find_resource(ld, resource);
+    s = resources_find(ld, resource);
     if (s == NULL)
         return;
-    DL_FOREACH2(s->bindings, binding, sibling_next)
+    DL_FOREACH2(s->bindings, binding, resource_next)
     {
         if (leader_agent_is_alive(ld, binding->agent))
             f(arg, binding->agent->name);

@@ -87,8 +87,8 @@ static void add_txn_branches(struct view *v)
         b->state = txn_branch_state(v, from, b->heuristic);
         if (b->heuristic != HEURISTIC_NONE)
             b->problem = recorded_branch(v, from->number)->heuristic_text;
-        else if (leader_txn_find_task(v->txn, from) != NULL)
-            b->problem = leader_txn_find_task(v->txn, from)->problem;
+        else if (transactions_find_task(v->txn, from) != NULL)
+            b->problem = transactions_find_task(v->txn, from)->problem;
     }
 }
 
@@ -172,7 +172,7 @@ static void add_unprepared_branches(struct view *v)
 
     if (!is_aborted && v->status != STATUS_OPEN && (v->status != STATUS_LOST || v->t.n_branches == 0))
         return;
-    for (const struct unprepared_branch *u = unprepared_branches_of(v->ld, &v->t.id); u != NULL; u = u->next) {
+    for (const struct unprepared_branch *u = open_branches_of(v->ld, &v->t.id); u != NULL; u = u->next) {
         bool is_alive = leader_agent_is_alive(v->ld, u->agent);
         enum view_branch_state state = is_aborted ? VIEW_BRANCH_ROLLING_BACK
                                        : is_alive ? VIEW_BRANCH_OPEN
@@ -189,7 +189,7 @@ static void add_unprepared_branches(struct view *v)
 /* Adds the branches that the client has reported for deadlock detection. */
 static void add_client_branches(struct view *v, enum view_branch_state state)
 {
-    const struct open_txn *t = open_txns_find(v->ld, &v->t.id);
+    const struct open_txn *t = deadlock_find_txn(v->ld, &v->t.id);
 
     for (size_t i = 0; t != NULL && i < t->n_branches; i++) {
         const struct open_branch *b = &t->branches[i];
@@ -304,7 +304,7 @@ static void set_forgotten(struct view *v)
 /* Shows a transaction that has no prepared branch, and has not asked for a decision. */
 static void set_open(struct view *v)
 {
-    const struct open_txn *t = open_txns_find(v->ld, &v->t.id);
+    const struct open_txn *t = deadlock_find_txn(v->ld, &v->t.id);
 
     v->t.state = VIEW_TXN_OPEN;
     v->t.next = "waits for its application to commit or roll back, and keeps its locks until then";
@@ -313,7 +313,7 @@ static void set_open(struct view *v)
         v->t.label = *t->name != '\0' ? t->name : NULL;
         v->t.reason = t->choices > 0 ? t->reason : NULL;
     }
-    for (const struct unprepared_branch *u = unprepared_branches_of(v->ld, &v->t.id); u != NULL; u = u->next) {
+    for (const struct unprepared_branch *u = open_branches_of(v->ld, &v->t.id); u != NULL; u = u->next) {
         if (u->age_ms + (v->now - u->heard_ms) > v->t.age_ms)
             v->t.age_ms = u->age_ms + (v->now - u->heard_ms);
         if (v->t.label == NULL && *u->label != '\0')

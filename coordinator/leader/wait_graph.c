@@ -109,7 +109,7 @@ static void claim_remote(const struct leader *ld, struct lock_round *round, cons
     if (!gid_parse(waits_json_text(branch, "gid"), &id, &number) ||
         backend_is_other(round, &claim.key, json_number(json_member(branch, "stamp"), 0)))
         return;
-    claim.txn = open_txns_find(ld, &id);
+    claim.txn = deadlock_find_txn(ld, &id);
     claim.branch = (uint16_t)number;
     backend_owner_add(round, &claim);
 }
@@ -338,7 +338,7 @@ static void edges_to_holder(const struct leader *ld, struct lock_round *round, c
     const struct backend_owner *o = backend_owner_find(round, &key);
     const struct lock_wait *itself = lock_wait_find(round, &key);
     const struct open_txn *t =
-        if_reported_since(o != NULL ? o->txn : open_txns_find(ld, &h->prepared), h->since_ms);
+        if_reported_since(o != NULL ? o->txn : deadlock_find_txn(ld, &h->prepared), h->since_ms);
 
     edge_add(&round->graph, w, itself, 0);
     for (const struct lock_wait *other = t != NULL ? t->waits : NULL; other != NULL; other = other->txn_next) {
@@ -353,7 +353,7 @@ static void edges_from(const struct leader *ld, struct lock_round *round, const 
                        const struct lock_wait *w)
 {
     if (w->txn != NULL && w->txn->choices > 0 &&
-        ld->now - w->txn->chosen_ms < VICTIM_GRACE_MS + open_txns_pace_ms(ld))
+        ld->now - w->txn->chosen_ms < VICTIM_GRACE_MS + deadlock_pace_ms(ld))
         return;
     if (w->claim != NULL && w->txn != NULL)
         edges_to_owners(ld, round, before, w);
@@ -363,7 +363,7 @@ static void edges_from(const struct leader *ld, struct lock_round *round, const 
     }
 }
 
-void lock_round_join(struct leader *ld, struct lock_round *round, const struct lock_round *before)
+void wait_graph_build(struct leader *ld, struct lock_round *round, const struct lock_round *before)
 {
     round->ended_ms = ld->now;
     round->next_token = ledger_locks(ld->ledger)->next_token;
@@ -389,7 +389,7 @@ void lock_round_join(struct leader *ld, struct lock_round *round, const struct l
         edges_from(ld, round, before, round->nodes[i]);
 }
 
-void lock_round_free(struct lock_round *round)
+void wait_graph_free(struct lock_round *round)
 {
     struct backend_stamp *s, *next_stamp;
     struct backend_owner *o, *next;

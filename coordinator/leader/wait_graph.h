@@ -74,8 +74,8 @@ struct lock_round {
 };
 
 /* Builds the graph, when all questions have ended. `before` is the previous round, or NULL. */
-void lock_round_join(struct leader *ld, struct lock_round *round, const struct lock_round *before);
+void wait_graph_build(struct leader *ld, struct lock_round *round, const struct lock_round *before);
 /* `round` may be NULL. */
-void lock_round_free(struct lock_round *round);
+void wait_graph_free(struct lock_round *round);
 
 #endif

@@ -252,7 +252,7 @@ static void break_claim(struct lock_table *t, struct lock_claim *c)
     t->wakeups++;
 }
 
-void lock_rules_release(struct lock_table *t, struct locker *k)
+void locker_release(struct lock_table *t, struct locker *k)
 {
     while (k->claims != NULL)
         give_up_claim(t, locker_last_claim(k));
@@ -480,7 +480,7 @@ const char *ledger_lost_lock(const struct ledger *l, uint64_t session, uint64_t 
 static void collect_locker(struct ledger *l, struct locker *k)
 {
     if (k != NULL && locker_is_over(l, k))
-        lock_rules_release(&l->locks, k);
+        locker_release(&l->locks, k);
     else if (k != NULL && ledger_find_decision(l, k->session, k->sequence) != NULL)
         k->thread = 0;
 }

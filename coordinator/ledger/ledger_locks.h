@@ -89,6 +89,6 @@ void lock_table_clear(struct lock_table *t);
  * that acquired it. Two transactions are independent, because they may move between the threads of a pool. */
 bool locker_is_stalled_by(const struct locker *owner, const struct locker *waiter);
 /* Removes the locker, and grants its locks to the next waiters. */
-void lock_rules_release(struct lock_table *t, struct locker *k);
+void locker_release(struct lock_table *t, struct locker *k);
 
 #endif

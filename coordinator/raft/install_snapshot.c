@@ -38,16 +38,16 @@ static void release_snapshot_image(struct replog_snapshot_image *c)
 static void drop_sender(struct replog *r, struct snapshot_sender *s)
 {
     release_snapshot_image(s->image);
-    *s = r->ships.items[--r->ships.n];
-    if (r->ships.n == 0)
-        uv_timer_stop(&r->ships.timer);
+    *s = r->senders.items[--r->senders.n];
+    if (r->senders.n == 0)
+        uv_timer_stop(&r->senders.timer);
 }
 
 static struct snapshot_sender *find_sender(struct replog *r, uint64_t to)
 {
-    for (size_t i = 0; i < r->ships.n; i++) {
-        if (r->ships.items[i].to == to)
-            return &r->ships.items[i];
+    for (size_t i = 0; i < r->senders.n; i++) {
+        if (r->senders.items[i].to == to)
+            return &r->senders.items[i];
     }
     return NULL;
 }
@@ -61,7 +61,7 @@ static void send_pieces(struct replog *r, struct snapshot_sender *s, size_t wind
 
     while (s->next < c->len && s->next < s->acked + window) {
         len = c->len - s->next < REPLOG_MESSAGE_CHUNK ? c->len - s->next : REPLOG_MESSAGE_CHUNK;
-        m.piece = (struct replog_piece){.term = r->ships.term,
+        m.piece = (struct replog_piece){.term = r->senders.term,
                                         .index = c->index,
                                         .total = c->len,
                                         .offset = s->next,
@@ -79,8 +79,8 @@ static void on_sender_tick(uv_timer_t *timer)
     uint64_t now = uv_now(r->loop);
     struct snapshot_sender *s;
 
-    for (size_t i = r->ships.n; i-- > 0;) {
-        s = &r->ships.items[i];
+    for (size_t i = r->senders.n; i-- > 0;) {
+        s = &r->senders.items[i];
         if (now - s->progress_ms > GIVE_UP_MS) {
             log_line(LOG_WARN, "snapshot_stalled", "node=%" PRIu64, s->to);
             drop_sender(r, s);
@@ -97,18 +97,18 @@ void install_snapshot_send(struct replog *r, uint64_t to, const char *address)
 {
     struct snapshot_sender *s;
 
-    if (r->ships.term != raft_current_term(&r->raft))
+    if (r->senders.term != raft_current_term(&r->raft))
         install_snapshot_stop(r);
-    if (find_sender(r, to) != NULL || r->ships.n == REPLOG_MESSAGE_NODES || r->closing)
+    if (find_sender(r, to) != NULL || r->senders.n == REPLOG_MESSAGE_NODES || r->closing)
         return;
-    r->ships.term = raft_current_term(&r->raft);
-    s = &r->ships.items[r->ships.n++];
+    r->senders.term = raft_current_term(&r->raft);
+    s = &r->senders.items[r->senders.n++];
     *s = (struct snapshot_sender){.to = to, .progress_ms = uv_now(r->loop)};
     snprintf(s->address, sizeof s->address, "%s", address);
     /* The wal refuses this read if it is already reading a snapshot. Then on_sender_tick() asks again. */
     wal_read_snapshot(r->wal);
-    if (r->ships.n == 1)
-        uv_timer_start(&r->ships.timer, on_sender_tick, TICK_MS, TICK_MS);
+    if (r->senders.n == 1)
+        uv_timer_start(&r->senders.timer, on_sender_tick, TICK_MS, TICK_MS);
 }
 
 void install_snapshot_read(void *ctx, uint64_t index, uint8_t *data, size_t len)
@@ -122,8 +122,8 @@ void install_snapshot_read(void *ctx, uint64_t index, uint8_t *data, size_t len)
         return;
     }
     *c = (struct replog_snapshot_image){.refs = 1, .index = index, .data = data, .len = len};
-    for (size_t i = 0; i < r->ships.n; i++) {
-        struct snapshot_sender *s = &r->ships.items[i];
+    for (size_t i = 0; i < r->senders.n; i++) {
+        struct snapshot_sender *s = &r->senders.items[i];
 
         if (s->image != NULL)
             continue;
@@ -139,7 +139,7 @@ void install_snapshot_acked(struct replog *r, const struct replog_message *m)
 {
     struct snapshot_sender *s = find_sender(r, m->from);
 
-    if (s == NULL || s->image == NULL || m->ack.term != r->ships.term || m->ack.index != s->image->index)
+    if (s == NULL || s->image == NULL || m->ack.term != r->senders.term || m->ack.index != s->image->index)
         return;
     if (m->ack.received > s->acked && m->ack.received <= s->image->len) {
         s->acked = m->ack.received;
@@ -158,17 +158,17 @@ void install_snapshot_acked(struct replog *r, const struct replog_message *m)
 
 void install_snapshot_stop(struct replog *r)
 {
-    while (r->ships.n > 0)
-        drop_sender(r, &r->ships.items[0]);
+    while (r->senders.n > 0)
+        drop_sender(r, &r->senders.items[0]);
 }
 
 /* The follower receives */
 
-void snapshot_receiver_forget(struct replog *r)
+void install_snapshot_discard(struct replog *r)
 {
-    buf_release(&r->arrival.file);
-    snapshot_release(&r->arrival.snapshot);
-    r->arrival.from = 0;
+    buf_release(&r->receiver.file);
+    snapshot_release(&r->receiver.snapshot);
+    r->receiver.from = 0;
 }
 
 static void receiver_acknowledge(struct replog *r, const struct replog_message *m, uint64_t received)
@@ -187,7 +187,7 @@ static bool same_snapshot(const struct snapshot_receiver *a, const struct replog
 /* Passes the complete snapshot to libraft, as if it had come in one message. */
 static void receiver_deliver(struct replog *r, const struct replog_message *m)
 {
-    struct snapshot *s = &r->arrival.snapshot;
+    struct snapshot *s = &r->receiver.snapshot;
     struct raft_message message = {
         .type = RAFT_INSTALL_SNAPSHOT, .server_id = m->from, .server_address = m->address};
     struct raft_install_snapshot *i = &message.install_snapshot;
@@ -197,17 +197,17 @@ static void receiver_deliver(struct replog *r, const struct replog_message *m)
     i->last_index = s->index;
     i->last_term = s->term;
     i->conf_index = s->config_index;
-    /* libraft needs a buffer to free or hand back, so it gets a dummy. The state stays in `arrival`. */
+    /* libraft needs a buffer to free or hand back, so it gets a dummy. The state stays in `receiver`. */
     i->data.base = raft_malloc(1);
     if (i->data.base == NULL || replog_decode_config(&s->config, &i->conf) != 0)
         replog_die_raft(r, RAFT_NOMEM, "snapshot from the leader");
     else
-        replog_core_step(r, &event);
+        step_event(r, &event);
 }
 
 static bool is_usable(const struct replog *r, const struct replog_message *m)
 {
-    const struct snapshot *s = &r->arrival.snapshot;
+    const struct snapshot *s = &r->receiver.snapshot;
 
     return s->index == m->piece.index && s->term > 0 && s->term <= m->piece.term &&
            s->config_index <= s->index && s->index > r->applied &&
@@ -216,7 +216,7 @@ static bool is_usable(const struct replog *r, const struct replog_message *m)
 
 static void receiver_complete(struct replog *r, const struct replog_message *m)
 {
-    struct snapshot_receiver *a = &r->arrival;
+    struct snapshot_receiver *a = &r->receiver;
     int rc = snapshot_decode(a->file.data, a->file.len, r->identity.group, &a->snapshot);
 
     if (rc != 0 || !is_usable(r, m))
@@ -225,7 +225,7 @@ static void receiver_complete(struct replog *r, const struct replog_message *m)
     else
         receiver_deliver(r, m);
     if (!r->installing)
-        snapshot_receiver_forget(r);
+        install_snapshot_discard(r);
 }
 
 static void report_too_large(struct replog *r, const struct replog_message *m)
@@ -241,7 +241,7 @@ static void report_too_large(struct replog *r, const struct replog_message *m)
  * the same node, or from a node with an older term. Returns false if the piece cannot start one. */
 static bool receiver_begin(struct replog *r, const struct replog_message *m)
 {
-    struct snapshot_receiver *a = &r->arrival;
+    struct snapshot_receiver *a = &r->receiver;
 
     if (m->piece.total > FILE_LIMIT)
         report_too_large(r, m);
@@ -249,7 +249,7 @@ static bool receiver_begin(struct replog *r, const struct replog_message *m)
         return false;
     if (a->from != 0 && a->from != m->from && a->term >= m->piece.term)
         return false;
-    snapshot_receiver_forget(r);
+    install_snapshot_discard(r);
     a->from = m->from;
     a->term = m->piece.term;
     a->index = m->piece.index;
@@ -257,10 +257,10 @@ static bool receiver_begin(struct replog *r, const struct replog_message *m)
     return true;
 }
 
-void snapshot_receiver_take(struct replog *r, const struct replog_message *m)
+void install_snapshot_receive(struct replog *r, const struct replog_message *m)
 {
     const struct replog_piece *p = &m->piece;
-    struct snapshot_receiver *a = &r->arrival;
+    struct snapshot_receiver *a = &r->receiver;
 
     if (p->term < raft_current_term(&r->raft) || r->installing || r->leading_term != 0)
         return;
@@ -276,7 +276,7 @@ void snapshot_receiver_take(struct replog *r, const struct replog_message *m)
         buf_put_bytes(&a->file, p->data, p->len);
     if (a->file.failed) {
         log_line(LOG_WARN, "snapshot_memory", "bytes=%" PRIu64, p->total);
-        snapshot_receiver_forget(r);
+        install_snapshot_discard(r);
         return;
     }
     receiver_acknowledge(r, m, a->file.len);
@@ -284,16 +284,16 @@ void snapshot_receiver_take(struct replog *r, const struct replog_message *m)
         receiver_complete(r, m);
 }
 
-void replog_snapshot_install(struct replog *r, const struct raft_update *u)
+void install_snapshot_store(struct replog *r, const struct raft_update *u)
 {
     r->installing = true;
     r->installing_metadata = u->snapshot.metadata;
     raft_free(u->snapshot.chunk.base);
     log_line(LOG_INFO, "snapshot_install", "index=%llu bytes=%zu", u->snapshot.metadata.index,
-             r->arrival.file.len);
-    if (replog_log_restart(&r->log, u->snapshot.metadata.index + 1) != 0) {
+             r->receiver.file.len);
+    if (log_cache_restart(&r->log, u->snapshot.metadata.index + 1) != 0) {
         replog_die_no_memory(r);
         return;
     }
-    wal_install(r->wal, u->snapshot.metadata.index, &r->arrival.file);
+    wal_install(r->wal, u->snapshot.metadata.index, &r->receiver.file);
 }

@@ -28,7 +28,7 @@ struct snapshot_sender {
     uint64_t sent_ms;     /* when pieces were last sent */
 };
 
-struct replog_ships {
+struct snapshot_senders {
     struct snapshot_sender items[REPLOG_MESSAGE_NODES];
     size_t n;
     uint64_t term;
@@ -50,11 +50,11 @@ void install_snapshot_stop(struct replog *r);
  * RAFT_INSTALL_SNAPSHOT message. */
 
 /* Stores a piece, and acknowledges how much of the file has arrived. */
-void snapshot_receiver_take(struct replog *r, const struct replog_message *m);
+void install_snapshot_receive(struct replog *r, const struct replog_message *m);
 /* Discards the snapshot that is being received. */
-void snapshot_receiver_forget(struct replog *r);
+void install_snapshot_discard(struct replog *r);
 
-/* Replaces state and log by the snapshot in r->arrival. libraft has already dropped its own log. */
-void replog_snapshot_install(struct replog *r, const struct raft_update *u);
+/* Replaces state and log by the snapshot in r->receiver. libraft has already dropped its own log. */
+void install_snapshot_store(struct replog *r, const struct raft_update *u);
 
 #endif

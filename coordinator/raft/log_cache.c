@@ -5,32 +5,32 @@
 #include <stdlib.h>
 #include <string.h>
 
-void replog_log_init(struct replog_log *log)
+void log_cache_init(struct log_cache *log)
 {
-    *log = (struct replog_log){.first = 1};
+    *log = (struct log_cache){.first = 1};
 }
 
-void replog_log_release(struct replog_log *log)
+void log_cache_release(struct log_cache *log)
 {
     for (size_t i = 0; i < log->n; i++)
         free(log->entries[i].data);
     free(log->entries);
-    replog_log_free_replaced(log);
-    replog_log_init(log);
+    log_cache_free_replaced(log);
+    log_cache_init(log);
 }
 
-uint64_t replog_log_last(const struct replog_log *log)
+uint64_t log_cache_last(const struct log_cache *log)
 {
     return log->first + log->n - 1;
 }
 
-struct replog_entry *replog_log_at(const struct replog_log *log, uint64_t index)
+struct replog_entry *log_cache_at(const struct log_cache *log, uint64_t index)
 {
     assert(index >= log->first && index - log->first < log->n);
     return &log->entries[index - log->first];
 }
 
-int replog_log_add(struct replog_log *log, const struct replog_entry *e)
+int log_cache_add(struct log_cache *log, const struct replog_entry *e)
 {
     size_t cap = log->cap == 0 ? 1024 : log->cap * 2;
     struct replog_entry *grown;
@@ -51,7 +51,7 @@ int replog_log_add(struct replog_log *log, const struct replog_entry *e)
 
 /* Moves the data of the entries from position `from` on to `replaced`. Allocates first, so that a failure
  * leaves the log unchanged. */
-static int set_aside(struct replog_log *log, size_t from)
+static int set_aside(struct log_cache *log, size_t from)
 {
     size_t need = log->n_replaced + (log->n - from);
     uint8_t **grown = realloc(log->replaced, (need + 1) * sizeof *grown);
@@ -67,13 +67,13 @@ static int set_aside(struct replog_log *log, size_t from)
     return 0;
 }
 
-int replog_log_truncate(struct replog_log *log, uint64_t index)
+int log_cache_truncate(struct log_cache *log, uint64_t index)
 {
-    assert(index >= log->first && index <= replog_log_last(log));
+    assert(index >= log->first && index <= log_cache_last(log));
     return set_aside(log, (size_t)(index - log->first));
 }
 
-int replog_log_restart(struct replog_log *log, uint64_t first)
+int log_cache_restart(struct log_cache *log, uint64_t first)
 {
     int rc = set_aside(log, 0);
 
@@ -81,7 +81,7 @@ int replog_log_restart(struct replog_log *log, uint64_t first)
     return rc;
 }
 
-void replog_log_free_replaced(struct replog_log *log)
+void log_cache_free_replaced(struct log_cache *log)
 {
     for (size_t i = 0; i < log->n_replaced; i++)
         free(log->replaced[i]);
@@ -90,7 +90,7 @@ void replog_log_free_replaced(struct replog_log *log)
     log->n_replaced = 0;
 }
 
-void replog_log_drop_before(struct replog_log *log, uint64_t keep)
+void log_cache_drop_before(struct log_cache *log, uint64_t keep)
 {
     size_t gone = keep > log->first ? (size_t)(keep - log->first) : 0;
 

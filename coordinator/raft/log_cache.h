@@ -17,7 +17,7 @@ struct replog_entry {
     void *arg;
 };
 
-struct replog_log {
+struct log_cache {
     struct replog_entry *entries; /* entries[i] has the index first + i */
     uint64_t first;
     size_t n, cap;
@@ -26,22 +26,22 @@ struct replog_log {
     size_t n_replaced;
 };
 
-void replog_log_init(struct replog_log *log);
-void replog_log_release(struct replog_log *log);
+void log_cache_init(struct log_cache *log);
+void log_cache_release(struct log_cache *log);
 
 /* Index of the last entry; first - 1 if there is none. */
-uint64_t replog_log_last(const struct replog_log *log);
+uint64_t log_cache_last(const struct log_cache *log);
 /* Returns the entry with this index, which must exist. Borrowed until the log changes. */
-struct replog_entry *replog_log_at(const struct replog_log *log, uint64_t index);
+struct replog_entry *log_cache_at(const struct log_cache *log, uint64_t index);
 /* Appends an entry. Always takes ownership of e->data. May return TX_ENOMEM. */
-int replog_log_add(struct replog_log *log, const struct replog_entry *e);
+int log_cache_add(struct log_cache *log, const struct replog_entry *e);
 /* Removes all entries from `index` on. The wal may still be writing them, so their data is kept until
- * replog_log_free_replaced(). May return TX_ENOMEM. */
-int replog_log_truncate(struct replog_log *log, uint64_t index);
-void replog_log_free_replaced(struct replog_log *log);
-/* Removes all entries, keeping their data like replog_log_truncate(). The next entry gets the index `first`. */
-int replog_log_restart(struct replog_log *log, uint64_t first);
+ * log_cache_free_replaced(). May return TX_ENOMEM. */
+int log_cache_truncate(struct log_cache *log, uint64_t index);
+void log_cache_free_replaced(struct log_cache *log);
+/* Removes all entries, keeping their data like log_cache_truncate(). The next entry gets the index `first`. */
+int log_cache_restart(struct log_cache *log, uint64_t first);
 /* Frees all entries before `keep`. The wal must have written them. */
-void replog_log_drop_before(struct replog_log *log, uint64_t keep);
+void log_cache_drop_before(struct log_cache *log, uint64_t keep);
 
 #endif

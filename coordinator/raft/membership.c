@@ -67,7 +67,7 @@ static int make_configuration(struct replog *r, uint64_t id, int role, struct ra
     return rv;
 }
 
-/* Appends the new configuration to the log. replog_membership_committed() continues when it is committed.
+/* Appends the new configuration to the log. membership_committed() continues when it is committed.
  * Returns a raft error code. */
 static int propose_configuration(struct replog *r, int role, enum replog_membership_stage stage)
 {
@@ -83,7 +83,7 @@ static int propose_configuration(struct replog *r, int role, enum replog_members
         return rv;
     r->change.stage = stage;
     r->change.index = raft_last_index(&r->raft) + 1;
-    return replog_core_submit(r, RAFT_CHANGE, b.base, b.len);
+    return step_submit(r, RAFT_CHANGE, b.base, b.len);
 }
 
 static void propose_or_end(struct replog *r, int role, enum replog_membership_stage stage)
@@ -101,7 +101,7 @@ static void catch_up(struct replog *r)
     r->change.stage = MEMBERSHIP_CATCHING_UP;
     r->change.heard_ms = uv_now(r->loop);
     raft_set_max_catch_up_round_duration(&r->raft, ROUND_MS);
-    replog_core_step(r, &event);
+    step_event(r, &event);
 }
 
 /* Steps of a change */
@@ -124,7 +124,7 @@ static void withdraw(struct replog *r, int rc, const char *why)
     propose_or_end(r, NOT_A_MEMBER, MEMBERSHIP_WITHDRAWING);
 }
 
-void replog_membership_committed(struct replog *r, uint64_t index)
+void membership_committed(struct replog *r, uint64_t index)
 {
     if (r->change.stage == MEMBERSHIP_NONE || r->change.index != index ||
         r->change.term != raft_current_term(&r->raft))
@@ -171,7 +171,7 @@ static void note_advertised(struct replog *r, uint64_t id, const char *address)
     snprintf(p->address, sizeof p->address, "%s", address);
 }
 
-void replog_membership_heard(struct replog *r, uint64_t from, const char *address)
+void membership_heard(struct replog *r, uint64_t from, const char *address)
 {
     note_advertised(r, from, address);
     if (r->change.stage == MEMBERSHIP_CATCHING_UP && from == r->change.id)
@@ -184,7 +184,7 @@ static void stop_catching_up(struct replog *r)
     raft_set_max_catch_up_round_duration(&r->raft, 0);
 }
 
-void replog_membership_foreign(struct replog *r, uint64_t from)
+void membership_foreign(struct replog *r, uint64_t from)
 {
     if (r->change.stage != MEMBERSHIP_CATCHING_UP || from != r->change.id)
         return;
@@ -194,7 +194,7 @@ void replog_membership_foreign(struct replog *r, uint64_t from)
 
 /* libraft cannot use any message from a node that has lost its data, until it forgets what that node had
  * acknowledged. Only a removal makes it forget, so the node is removed and added again. */
-void replog_membership_emptied(struct replog *r, uint64_t from)
+void membership_emptied(struct replog *r, uint64_t from)
 {
     if (r->change.stage != MEMBERSHIP_CATCHING_UP || from != r->change.id || r->change.emptied)
         return;
@@ -216,8 +216,8 @@ static void probe_remaining(struct replog *r)
     r->change.stage = MEMBERSHIP_PROBING;
     r->change.heard_ms = uv_now(r->loop);
     r->change.index = raft_last_index(&r->raft) + 1;
-    /* This fails only if this node stops leading, which replog_membership_advance() notices. */
-    (void)replog_core_submit(r, RAFT_BARRIER, data, PROBE_BYTES);
+    /* This fails only if this node stops leading, which membership_advance() notices. */
+    (void)step_submit(r, RAFT_BARRIER, data, PROBE_BYTES);
 }
 
 /* Returns whether a majority of the voters that stay has stored the probe, the entry r->change.index. The probe
@@ -303,7 +303,7 @@ static void advance_syncing(struct replog *r)
         end_change(r, TX_EUNKNOWN, "this node does not lead any more");
     } else if (raft_match_index(&r->raft, r->change.id, &match) == 0 && match == raft_last_index(&r->raft)) {
         r->change.stage = MEMBERSHIP_TRANSFERRING;
-        replog_core_step(r, &event);
+        step_event(r, &event);
     } else if (uv_now(r->loop) - r->change.heard_ms > 2 * (uint64_t)r->election_ms) {
         end_change(r, TX_ETIMEOUT, "the other node is too far behind; this node still leads");
     }
@@ -370,7 +370,7 @@ static void advance_moves(struct replog *r)
     }
 }
 
-void replog_membership_advance(struct replog *r)
+void membership_advance(struct replog *r)
 {
     if (r->fatal)
         return;
@@ -394,7 +394,7 @@ void replog_membership_advance(struct replog *r)
         advance_catch_up(r);
 }
 
-void replog_membership_abandon(struct replog *r)
+void membership_abandon(struct replog *r)
 {
     if (r->change.stage != MEMBERSHIP_NONE)
         end_change(r, TX_EUNKNOWN, "this node is being stopped");
@@ -551,10 +551,10 @@ void replog_transfer(struct replog *r, uint64_t id, replog_membership_cb done, v
         return;
     }
     r->change.stage = MEMBERSHIP_SYNCING;
-    replog_advance(r);
+    step_advance(r);
 }
 
-bool replog_membership_refuses(const struct replog *r)
+bool membership_refuses_entries(const struct replog *r)
 {
     return r->change.stage == MEMBERSHIP_SYNCING || r->change.stage == MEMBERSHIP_TRANSFERRING;
 }

@@ -29,18 +29,18 @@
 #include "coordinator/raft/replog.h"
 
 /* Advances the current change as far as possible. Call it after each step of libraft. */
-void replog_membership_advance(struct replog *r);
+void membership_advance(struct replog *r);
 /* Notes that a message from node `from` has arrived, with the address that it advertises. */
-void replog_membership_heard(struct replog *r, uint64_t from, const char *address);
+void membership_heard(struct replog *r, uint64_t from, const char *address);
 /* Notes that node `from` has the data of another log. If that node is being added, the addition fails. */
-void replog_membership_foreign(struct replog *r, uint64_t from);
+void membership_foreign(struct replog *r, uint64_t from);
 /* Notes that node `from` has lost acknowledged entries. If it is being added, the addition starts over. */
-void replog_membership_emptied(struct replog *r, uint64_t from);
+void membership_emptied(struct replog *r, uint64_t from);
 /* Continues the change that waited for the configuration at `index` to be committed. */
-void replog_membership_committed(struct replog *r, uint64_t index);
+void membership_committed(struct replog *r, uint64_t index);
 /* Returns whether new entries are refused, because the leadership is being transferred. */
-bool replog_membership_refuses(const struct replog *r);
+bool membership_refuses_entries(const struct replog *r);
 /* Ends the change when the log closes. Its result is TX_EUNKNOWN. */
-void replog_membership_abandon(struct replog *r);
+void membership_abandon(struct replog *r);
 
 #endif

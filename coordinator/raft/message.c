@@ -109,7 +109,7 @@ void replog_message_encode(struct buf *out, const struct replog_message *m)
     case REPLOG_MESSAGE_REMOVED:
         buf_put_u64(out, m->removed_index);
         break;
-    case REPLOG_MESSAGE_UNKNOWN_KEY:
+    case REPLOG_MESSAGE_OTHER_LOG:
         break;
     default:
         put_raft(out, m);
@@ -285,7 +285,7 @@ static void get_message_body(struct cur *c, struct replog_message *m)
     case REPLOG_MESSAGE_REMOVED:
         m->removed_index = get_positive(c);
         break;
-    case REPLOG_MESSAGE_UNKNOWN_KEY:
+    case REPLOG_MESSAGE_OTHER_LOG:
         break;
     default:
         get_raft(c, m);

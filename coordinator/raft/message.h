@@ -25,8 +25,8 @@ enum {
 enum {
     REPLOG_MESSAGE_PIECE = 16, /* a piece of a snapshot's file; replaces RAFT_INSTALL_SNAPSHOT */
     REPLOG_MESSAGE_PIECE_ACK,
-    REPLOG_MESSAGE_REMOVED,     /* the receiver is no longer a member */
-    REPLOG_MESSAGE_UNKNOWN_KEY, /* rejects a message that belongs to another log; has no body */
+    REPLOG_MESSAGE_REMOVED,   /* the receiver is no longer a member */
+    REPLOG_MESSAGE_OTHER_LOG, /* rejects a message that belongs to another log; has no body */
 };
 
 /* Bytes [offset, offset + len) of a snapshot's file of `total` bytes. */

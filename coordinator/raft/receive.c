@@ -29,7 +29,7 @@ static void die_emptied(struct replog *r, const struct replog_message *m)
     replog_die(r, &e);
 }
 
-int replog_admit_bootstrap(const struct replog *r, struct tx_error *e)
+int receive_check_bootstrap(const struct replog *r, struct tx_error *e)
 {
     const struct replog_claim *c = &r->claim;
 
@@ -66,7 +66,7 @@ static bool admit_to_empty(struct replog *r, const struct replog_message *m)
     }
     log_line(LOG_INFO, "joining", "group=%016" PRIx64 " log=%016" PRIx64 " leader=%" PRIu64, m->group, m->log,
              m->from);
-    replog_disk_start(r);
+    step_start(r);
     return !r->fatal;
 }
 
@@ -89,13 +89,13 @@ static void report_foreign_log(const struct replog *r, const struct replog_messa
 /* Handles a message that belongs to another log: reports it, and notifies the sender. */
 static void refuse_foreign(struct replog *r, const struct replog_message *m)
 {
-    struct replog_message answer = {.type = REPLOG_MESSAGE_UNKNOWN_KEY, .to = m->from};
+    struct replog_message answer = {.type = REPLOG_MESSAGE_OTHER_LOG, .to = m->from};
 
     r->other_log_messages++;
     if (replog_may_warn(r, m->from))
         report_foreign_log(r, m);
-    replog_membership_foreign(r, m->from);
-    if (m->type != REPLOG_MESSAGE_UNKNOWN_KEY)
+    membership_foreign(r, m->from);
+    if (m->type != REPLOG_MESSAGE_OTHER_LOG)
         replog_send(r, &answer, m->address);
 }
 
@@ -197,7 +197,7 @@ static void step_entries(struct replog *r, const struct raft_message *whole, uns
     for (unsigned i = 0; i < a->n_entries; i++)
         a->entries[i].batch = batch;
     r->receiving = true;
-    replog_core_step(r, &event);
+    step_event(r, &event);
     r->receiving = false;
 }
 
@@ -217,7 +217,7 @@ static void skip_committed(const struct replog *r, struct raft_append_entries *a
     a->n_entries -= (unsigned)skip;
     a->prev_log_index = r->commit;
     a->prev_log_term =
-        r->commit < r->log.first ? r->raft.trail.snapshot.term : replog_log_at(&r->log, r->commit)->term;
+        r->commit < r->log.first ? r->raft.trail.snapshot.term : log_cache_at(&r->log, r->commit)->term;
 }
 
 /* Passes each configuration entry to libraft in a message of its own, for two reasons. libraft assumes that a
@@ -297,7 +297,7 @@ static void receive_raft(struct replog *r, struct replog_message *m)
     }
     if (m->type == RAFT_REQUEST_VOTE)
         answer_removed_node(r, m);
-    replog_core_step(r, &event);
+    step_event(r, &event);
 }
 
 static void dispatch(struct replog *r, struct replog_message *m)
@@ -306,7 +306,7 @@ static void dispatch(struct replog *r, struct replog_message *m)
         r->removed = false;
     switch (m->type) {
     case REPLOG_MESSAGE_PIECE:
-        snapshot_receiver_take(r, m);
+        install_snapshot_receive(r, m);
         break;
     case REPLOG_MESSAGE_PIECE_ACK:
         install_snapshot_acked(r, m);
@@ -332,11 +332,11 @@ static bool receive_decoded(struct replog *r, struct replog_message *m)
                      m->address, m->to);
         return false;
     }
-    if (m->type != REPLOG_MESSAGE_UNKNOWN_KEY && is_possible(r, m) && admit(r, m)) {
-        replog_membership_heard(r, m->from, m->address);
+    if (m->type != REPLOG_MESSAGE_OTHER_LOG && is_possible(r, m) && admit(r, m)) {
+        membership_heard(r, m->from, m->address);
         dispatch(r, m);
     } else if (is_from_emptied(r, m)) {
-        replog_membership_emptied(r, m->from);
+        membership_emptied(r, m->from);
     }
     return true;
 }

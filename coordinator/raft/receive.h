@@ -18,6 +18,6 @@ struct replog;
 
 /* Checks whether a node without data may create a group. Returns TX_EREFUSED if another node counts it as a
  * member. */
-int replog_admit_bootstrap(const struct replog *r, struct tx_error *e);
+int receive_check_bootstrap(const struct replog *r, struct tx_error *e);
 
 #endif

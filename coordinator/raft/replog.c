@@ -61,7 +61,7 @@ static void submit_gathered(struct replog *r)
     }
     event.submit.entries = r->batch;
     event.submit.n = (unsigned)n;
-    if (r->role == REPLOG_LEADER && !replog_membership_refuses(r) && replog_core_step(r, &event) == 0)
+    if (r->role == REPLOG_LEADER && !membership_refuses_entries(r) && step_event(r, &event) == 0)
         return;
     if (r->fatal)
         return;
@@ -77,7 +77,7 @@ static void on_turn(uv_idle_t *turn)
 
     uv_idle_stop(turn);
     if (!r->started && r->identity.group != 0)
-        replog_disk_start(r);
+        step_start(r);
     if (r->gathered.n > 0 && !r->fatal)
         submit_gathered(r);
 }
@@ -123,17 +123,17 @@ static int on_recovered(void *ctx, uint64_t index, const struct wal_entry *entry
     struct replog *r = ctx;
     struct replog_entry e = {.term = entry->term, .type = entry->type, .len = entry->len};
 
-    if (r->log.n > 0 && index <= replog_log_last(&r->log) &&
-        replog_log_truncate(&r->log, index > r->log.first ? index : r->log.first) != 0)
+    if (r->log.n > 0 && index <= log_cache_last(&r->log) &&
+        log_cache_truncate(&r->log, index > r->log.first ? index : r->log.first) != 0)
         return TX_ENOMEM;
-    replog_log_free_replaced(&r->log);
+    log_cache_free_replaced(&r->log);
     if (r->log.n == 0)
         r->log.first = index;
     e.data = malloc(entry->len + 1);
     if (e.data == NULL)
         return TX_ENOMEM;
     memcpy(e.data, entry->data, entry->len);
-    return replog_log_add(&r->log, &e);
+    return log_cache_add(&r->log, &e);
 }
 
 /* Writes the first entry of a group: a configuration with only this node. */
@@ -155,7 +155,7 @@ static int begin_log(struct replog *r, struct tx_error *e)
     entry.data = b.base;
     entry.len = (uint32_t)b.len;
     w = (struct wal_entry){entry.term, RAFT_CHANGE, entry.len, b.base};
-    if (replog_log_add(&r->log, &entry) != 0)
+    if (log_cache_add(&r->log, &entry) != 0)
         return err_set(e, TX_ENOMEM, "out of memory");
     log_line(LOG_INFO, "bootstrap", "group=%016" PRIx64 " log=%016" PRIx64 " node=%llu", r->identity.group,
              r->identity.log, r->raft.id);
@@ -189,7 +189,7 @@ int replog_bootstrap(struct replog *r, struct tx_error *e)
         return err_set(e, TX_EREFUSED, "this node belongs to group %016" PRIx64, r->identity.group);
     if (r->fatal || r->closing)
         return err_set(e, TX_EREFUSED, "this node is being stopped");
-    rc = replog_admit_bootstrap(r, e);
+    rc = receive_check_bootstrap(r, e);
     if (rc != 0)
         return rc;
     rc = begin_group(r, e);
@@ -216,8 +216,8 @@ static int restore_recovered(struct replog *r, struct wal_state *state, struct t
     if (r->log.n == 0)
         r->log.first = s->index + 1;
     r->bytes_since_snapshot = 0;
-    for (uint64_t i = s->index + 1; i <= replog_log_last(&r->log); i++)
-        r->bytes_since_snapshot += wal_format_entry_size(replog_log_at(&r->log, i)->len);
+    for (uint64_t i = s->index + 1; i <= log_cache_last(&r->log); i++)
+        r->bytes_since_snapshot += wal_format_entry_size(log_cache_at(&r->log, i)->len);
     return 0;
 }
 
@@ -230,11 +230,11 @@ static int open_wal(struct replog *r, const struct replog_options *options, stru
     const struct wal_callbacks callbacks = {
         .ctx = r,
         .recovered = on_recovered,
-        .persisted = replog_disk_persisted,
-        .snapshotted = replog_disk_snapshotted,
-        .installed = replog_disk_installed,
+        .persisted = step_on_persisted,
+        .snapshotted = step_on_snapshotted,
+        .installed = step_on_installed,
         .read = install_snapshot_read,
-        .failed = replog_disk_failed,
+        .failed = step_on_failed,
     };
     struct wal_state state;
     int rc = wal_open(&r->wal, r->loop, &wo, &callbacks, &state, e);
@@ -261,7 +261,7 @@ static int open_wal(struct replog *r, const struct replog_options *options, stru
     }
     if (rc == 0)
         log_line(LOG_INFO, "recovered", "term=%" PRIu64 " snapshot=%" PRIu64 " first=%" PRIu64 " last=%" PRIu64,
-                 r->term, r->snapshot_index, r->log.first, replog_log_last(&r->log));
+                 r->term, r->snapshot_index, r->log.first, log_cache_last(&r->log));
     return rc;
 }
 
@@ -292,13 +292,13 @@ static void replog_free(struct replog *r)
         free(r->gathered.items[i].data);
     for (size_t i = 0; i < r->submitted.n; i++)
         free(r->submitted.items[i].data);
-    replog_log_release(&r->log);
+    log_cache_release(&r->log);
     free(r->gathered.items);
     free(r->submitted.items);
     free(r->batch);
     free(r->wal_batch);
     snapshot_release(&r->recovered);
-    snapshot_receiver_forget(r);
+    install_snapshot_discard(r);
     raft_configuration_close(&r->installing_metadata.configuration);
     raft_close(&r->raft, NULL);
     free(r);
@@ -319,7 +319,7 @@ int replog_open(struct replog **out, uv_loop_t *loop, const struct replog_option
         return err_set(e, TX_ENOMEM, "out of memory");
     r->loop = loop;
     r->cb = *callbacks;
-    replog_log_init(&r->log);
+    log_cache_init(&r->log);
     r->snapshot_bytes = options->snapshot_bytes;
     rc = open_raft(r, options, e);
     if (rc != 0) {
@@ -337,8 +337,8 @@ int replog_open(struct replog **out, uv_loop_t *loop, const struct replog_option
     }
     uv_timer_init(loop, &r->timer);
     uv_idle_init(loop, &r->turn);
-    uv_timer_init(loop, &r->ships.timer);
-    r->timer.data = r->turn.data = r->ships.timer.data = r;
+    uv_timer_init(loop, &r->senders.timer);
+    r->timer.data = r->turn.data = r->senders.timer.data = r;
     uv_idle_start(&r->turn, on_turn);
     *out = r;
     return 0;
@@ -363,11 +363,11 @@ void replog_get_status(const struct replog *r, struct replog_status *out)
     wal_get_counters(r->wal, &c);
     *out = (struct replog_status){.role = r->role,
                                   .removed = r->removed,
-                                  .is_transferring = replog_membership_refuses(r),
+                                  .is_transferring = membership_refuses_entries(r),
                                   .term = raft_current_term(&r->raft),
                                   .leader_id = r->leader_id,
                                   .node_id = r->raft.id,
-                                  .last_index = replog_log_last(&r->log),
+                                  .last_index = log_cache_last(&r->log),
                                   .commit_index = r->commit,
                                   .applied_index = r->applied,
                                   .snapshot_index = r->snapshot_index,
@@ -383,8 +383,8 @@ void replog_get_status(const struct replog *r, struct replog_status *out)
 void replog_each_ahead(const struct replog *r,
                        void (*f)(void *arg, uint64_t index, const void *data, size_t len), void *arg)
 {
-    for (uint64_t i = replog_unapplied(r); i <= replog_log_last(&r->log); i++) {
-        const struct replog_entry *e = replog_log_at(&r->log, i);
+    for (uint64_t i = replog_unapplied(r); i <= log_cache_last(&r->log); i++) {
+        const struct replog_entry *e = log_cache_at(&r->log, i);
 
         if (e->type == RAFT_COMMAND)
             f(arg, i, e->data, e->len);
@@ -405,7 +405,7 @@ static void on_wal_closed(void *arg)
     void *closed_arg = r->closed_arg;
 
     if (!r->fatal) {
-        replog_membership_abandon(r);
+        membership_abandon(r);
         replog_give_up(r);
         for (size_t i = 0; i < r->gathered.n; i++)
             refuse_proposal(&r->gathered.items[i]);
@@ -435,5 +435,5 @@ void replog_close(struct replog *r, void (*closed)(void *arg), void *arg)
     install_snapshot_stop(r);
     uv_close((uv_handle_t *)&r->timer, on_handle_closed);
     uv_close((uv_handle_t *)&r->turn, on_handle_closed);
-    uv_close((uv_handle_t *)&r->ships.timer, on_handle_closed);
+    uv_close((uv_handle_t *)&r->senders.timer, on_handle_closed);
 }

@@ -42,8 +42,8 @@ void replog_give_up(struct replog *r)
     struct replog_entry *e;
     replog_propose_cb cb;
 
-    for (uint64_t i = replog_unapplied(r); i <= replog_log_last(&r->log); i++) {
-        e = replog_log_at(&r->log, i);
+    for (uint64_t i = replog_unapplied(r); i <= log_cache_last(&r->log); i++) {
+        e = log_cache_at(&r->log, i);
         cb = e->cb;
         e->cb = NULL;
         if (cb != NULL)

@@ -84,7 +84,7 @@ struct replog {
     struct replog_callbacks cb;
     struct raft raft;
     struct wal *wal;
-    struct replog_log log;
+    struct log_cache log;
     struct wal_identity identity; /* zeros: the node has no group yet */
     uint64_t term, vote;          /* as recovered from the disk */
     bool guest;                   /* the group existed before this node joined it */
@@ -112,19 +112,19 @@ struct replog {
 
     struct snapshot recovered; /* the snapshot loaded at start; libraft gets its metadata in RAFT_START */
     uint64_t snapshot_keep;    /* first log entry to keep when the snapshot in progress is stored */
-    struct snapshot_receiver arrival; /* a snapshot that is being received; complete while `installing` */
+    struct snapshot_receiver receiver; /* a snapshot that is being received; complete while `installing` */
     struct raft_snapshot_metadata installing_metadata;
 
     struct replog_sent sent[REPLOG_MESSAGE_NODES];
     struct replog_address addresses[REPLOG_MESSAGE_NODES]; /* indexed by node id modulo the size */
-    struct replog_ships ships;
+    struct snapshot_senders senders;
     struct replog_membership change;
     uint64_t warned_ms[REPLOG_MESSAGE_NODES]; /* when a refused message was last logged, per sender */
     uint64_t other_log_messages;
     struct replog_claim claim; /* set if another node counts this empty node as a voter */
     bool receiving;            /* libraft is processing entries from the leader's message */
     bool removed;              /* the leader has reported that this node is no longer a member */
-    bool started, applying, snapshotting, installing, settling, fatal, closing;
+    bool started, applying, snapshotting, installing, advancing, fatal, closing;
     void (*closed)(void *arg);
     void *closed_arg;
 };

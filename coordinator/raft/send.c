@@ -31,7 +31,7 @@ static void fill_entries(struct replog *r, struct raft_append_entries *a, unsign
 
     a->n_entries = 0;
     while (a->n_entries < n) {
-        const struct replog_entry *e = replog_log_at(&r->log, a->prev_log_index + 1 + a->n_entries);
+        const struct replog_entry *e = log_cache_at(&r->log, a->prev_log_index + 1 + a->n_entries);
 
         bytes += e->len;
         if (a->n_entries > 0 && bytes > MESSAGE_BYTES)

@@ -61,7 +61,7 @@ static void announce_members(struct replog *r)
 
 /* Leading */
 
-int replog_core_submit(struct replog *r, enum raft_entry_type type, void *data, size_t len)
+int step_submit(struct replog *r, enum raft_entry_type type, void *data, size_t len)
 {
     struct raft_entry entry = {.term = raft_current_term(&r->raft), .type = type};
     struct raft_event event = {.type = RAFT_SUBMIT, .submit = {.entries = &entry, .n = 1}};
@@ -69,7 +69,7 @@ int replog_core_submit(struct replog *r, enum raft_entry_type type, void *data, 
 
     entry.buf.len = len;
     entry.buf.base = entry.batch = data;
-    rv = r->fatal ? RAFT_NOTLEADER : replog_core_step(r, &event);
+    rv = r->fatal ? RAFT_NOTLEADER : step_event(r, &event);
     if (rv != 0)
         free(data);
     return rv;
@@ -85,7 +85,7 @@ static void submit_noop(struct replog *r)
         return;
     }
     r->noop_index = raft_last_index(&r->raft) + 1;
-    replog_core_submit(r, RAFT_BARRIER, data, NOOP_BYTES);
+    step_submit(r, RAFT_BARRIER, data, NOOP_BYTES);
 }
 
 /* Makes sure that the new term has a first entry. In a group of several voters, libraft appends one itself, in
@@ -134,7 +134,7 @@ static uint64_t keep_from(const struct replog *r, uint64_t index)
 
     if (r->raft.configuration.n > 1) {
         for (uint64_t i = index; i >= r->log.first && bytes <= r->snapshot_bytes; i--) {
-            bytes += wal_format_entry_size(replog_log_at(&r->log, i)->len);
+            bytes += wal_format_entry_size(log_cache_at(&r->log, i)->len);
             keep = i < keep ? i : keep;
         }
     }
@@ -169,7 +169,7 @@ static void snapshot_if_due(struct replog *r)
         return;
     snapshot_init(&s);
     s.index = r->applied;
-    s.term = replog_log_at(&r->log, r->applied)->term;
+    s.term = log_cache_at(&r->log, r->applied)->term;
     s.config_index = r->raft.configuration_committed_index;
     r->cb.snapshot(r->cb.ctx, &s.data);
     if (s.data.failed || encode_config(r, &s.config) != 0) {
@@ -197,22 +197,22 @@ static void apply_config(struct replog *r, uint64_t index, const struct replog_e
     }
     event.configuration.index = index;
     /* If this node leads and the new configuration does not contain it, it stops leading in this step.
-     * `settling` keeps the lost leadership from failing the membership change, which
-     * replog_membership_committed() must first report as done. */
-    r->settling = true;
-    replog_core_step(r, &event);
-    r->settling = false;
+     * `advancing` keeps the lost leadership from failing the membership change, which
+     * membership_committed() must first report as done. */
+    r->advancing = true;
+    step_event(r, &event);
+    r->advancing = false;
     if (!r->fatal)
-        replog_membership_committed(r, index);
+        membership_committed(r, index);
 }
 
 static void apply_one(struct replog *r, uint64_t index)
 {
-    const struct replog_entry entry = *replog_log_at(&r->log, index);
+    const struct replog_entry entry = *log_cache_at(&r->log, index);
     struct tx_error e;
     int rc;
 
-    replog_log_at(&r->log, index)->cb = NULL;
+    log_cache_at(&r->log, index)->cb = NULL;
     if (entry.type == RAFT_COMMAND) {
         rc = r->cb.apply(r->cb.ctx, index, entry.data, entry.len, &e);
         if (rc != 0) {
@@ -278,7 +278,7 @@ static int add_entries(struct replog *r, const struct raft_entry *entries, size_
         if (rc == 0) {
             r->wal_batch[i] = (struct wal_entry){entry.term, entry.type, entry.len, entry.data};
             r->bytes_since_snapshot += wal_format_entry_size(entry.len);
-            rc = replog_log_add(&r->log, &entry);
+            rc = log_cache_add(&r->log, &entry);
         }
     }
     for (; i < n && !r->receiving; i++)
@@ -293,11 +293,11 @@ static void handle_entries(struct replog *r, uint64_t index, const struct raft_e
     struct tx_error e;
     int rc = 0;
 
-    assert(index > r->applied && index <= replog_log_last(&r->log) + 1);
+    assert(index > r->applied && index <= log_cache_last(&r->log) + 1);
     assert(r->submitted.n == 0 || n == r->submitted.n);
-    if (index <= replog_log_last(&r->log)) {
-        log_line(LOG_INFO, "log_replaced", "from=%" PRIu64 " to=%" PRIu64, index, replog_log_last(&r->log));
-        rc = replog_log_truncate(&r->log, index);
+    if (index <= log_cache_last(&r->log)) {
+        log_line(LOG_INFO, "log_replaced", "from=%" PRIu64 " to=%" PRIu64, index, log_cache_last(&r->log));
+        rc = log_cache_truncate(&r->log, index);
     }
     if (rc == 0)
         rc = add_entries(r, entries, n);
@@ -349,7 +349,7 @@ static void handle_update(struct replog *r, const struct raft_update *u)
     if (u->flags & RAFT_UPDATE_ENTRIES)
         handle_entries(r, u->entries.index, u->entries.batch, u->entries.n);
     if ((u->flags & RAFT_UPDATE_SNAPSHOT) && !r->fatal)
-        replog_snapshot_install(r, u);
+        install_snapshot_store(r, u);
     if ((u->flags & RAFT_UPDATE_MESSAGES) && !r->fatal)
         send_messages(r, u->messages.batch, u->messages.n);
     if (r->fatal)
@@ -363,7 +363,7 @@ static void handle_update(struct replog *r, const struct raft_update *u)
         handle_state(r, u);
 }
 
-void replog_advance(struct replog *r)
+void step_advance(struct replog *r)
 {
     if (r->fatal)
         return;
@@ -371,11 +371,11 @@ void replog_advance(struct replog *r)
         announce_role(r, REPLOG_FOLLOWER);
     announce_members(r);
     arm_timer(r);
-    if (r->settling)
+    if (r->advancing)
         return;
-    r->settling = true;
-    replog_membership_advance(r);
-    r->settling = false;
+    r->advancing = true;
+    membership_advance(r);
+    r->advancing = false;
 }
 
 static bool is_refusal(const struct raft_event *event, int rv)
@@ -437,7 +437,7 @@ static int step_libraft(struct replog *r, struct raft_event *event, struct raft_
     return rv;
 }
 
-int replog_core_step(struct replog *r, struct raft_event *event)
+int step_event(struct replog *r, struct raft_event *event)
 {
     struct raft_update update;
     int rv;
@@ -450,7 +450,7 @@ int replog_core_step(struct replog *r, struct raft_event *event)
     rv = step_libraft(r, event, &update);
     if (rv == 0) {
         handle_update(r, &update);
-        replog_advance(r);
+        step_advance(r);
     } else if (!is_refusal(event, rv)) {
         replog_die_raft(r, rv, "raft");
     }
@@ -464,7 +464,7 @@ static void on_raft_timeout(uv_timer_t *timer)
 
     /* A removed node stays a follower and never asks for votes. */
     if (!r->removed)
-        replog_core_step(r, &event);
+        step_event(r, &event);
 }
 
 static void arm_timer(struct replog *r)
@@ -545,7 +545,7 @@ static void begin_term_if_lone(struct replog *r)
 
     if (rv != 0) {
         replog_die_raft(r, rv, "start");
-    } else if (is_lone && replog_log_last(&r->log) > 1) {
+    } else if (is_lone && log_cache_last(&r->log) > 1) {
         r->term++;
         r->vote = r->raft.id;
         if (wal_set_vote(r->wal, r->term, r->vote, &e) != 0)
@@ -567,13 +567,13 @@ static void start_libraft(struct replog *r)
     }
     /* After an error it is unknown whether libraft has freed the entries. Leak them, since the process is about
      * to exit. */
-    if (replog_core_step(r, &event) == 0)
+    if (step_event(r, &event) == 0)
         free(event.start.entries);
     else
         r->log.n = 0;
 }
 
-void replog_disk_start(struct replog *r)
+void step_start(struct replog *r)
 {
     r->started = true;
     begin_term_if_lone(r);
@@ -581,20 +581,20 @@ void replog_disk_start(struct replog *r)
         start_libraft(r);
 }
 
-void replog_disk_persisted(void *ctx, uint64_t index)
+void step_on_persisted(void *ctx, uint64_t index)
 {
     struct raft_event event = {.type = RAFT_PERSISTED_ENTRIES, .persisted_entries = {.index = index}};
     struct replog *r = ctx;
 
-    replog_log_free_replaced(&r->log);
+    log_cache_free_replaced(&r->log);
     /* Skip libraft if all written entries were replaced meanwhile, or if a snapshot is about to replace the
      * whole log. */
     if (!r->installing && index > r->raft.last_stored)
-        replog_core_step(r, &event);
+        step_event(r, &event);
 }
 
 /* The wal has stored the snapshot. Now libraft and the log cache can drop the entries that it contains. */
-void replog_disk_snapshotted(void *ctx, struct snapshot *s)
+void step_on_snapshotted(void *ctx, struct snapshot *s)
 {
     struct raft_event event = {.type = RAFT_SNAPSHOT};
     struct replog *r = ctx;
@@ -614,20 +614,20 @@ void replog_disk_snapshotted(void *ctx, struct snapshot *s)
         replog_die_raft(r, rv, "snapshot");
         return;
     }
-    replog_core_step(r, &event);
-    /* Clear `snapshotting` only now. Otherwise replog_core_step() could have started the next snapshot. */
+    step_event(r, &event);
+    /* Clear `snapshotting` only now. Otherwise step_event() could have started the next snapshot. */
     r->snapshotting = false;
     r->snapshot_index = s->index;
     r->snapshots++;
-    replog_log_drop_before(&r->log, r->snapshot_keep);
+    log_cache_drop_before(&r->log, r->snapshot_keep);
     log_line(LOG_INFO, "snapshot", "index=%" PRIu64 " bytes=%zu", s->index, s->data.len);
 }
 
-void replog_disk_installed(void *ctx, uint64_t index)
+void step_on_installed(void *ctx, uint64_t index)
 {
     struct raft_event event = {.type = RAFT_PERSISTED_SNAPSHOT, .persisted_snapshot = {.last = true}};
     struct replog *r = ctx;
-    struct snapshot *s = &r->arrival.snapshot;
+    struct snapshot *s = &r->receiver.snapshot;
     struct tx_error e;
     int rc;
 
@@ -639,17 +639,17 @@ void replog_disk_installed(void *ctx, uint64_t index)
         replog_die(r, &e);
         return;
     }
-    snapshot_receiver_forget(r);
+    install_snapshot_discard(r);
     r->installing = false;
     r->commit = r->applied = r->snapshot_index = index;
     r->bytes_since_snapshot = 0;
     r->installs++;
     event.persisted_snapshot.metadata = r->installing_metadata;
     memset(&r->installing_metadata, 0, sizeof r->installing_metadata);
-    replog_core_step(r, &event);
+    step_event(r, &event);
 }
 
-void replog_disk_failed(void *ctx, const struct tx_error *e)
+void step_on_failed(void *ctx, const struct tx_error *e)
 {
     replog_die(ctx, e);
 }

@@ -19,22 +19,22 @@
 /* Passes an event to libraft and carries out the update. Returns 0, or a raft error code: RAFT_NOTLEADER or
  * RAFT_CANTCHANGE for a refused SUBMIT; RAFT_NOTLEADER, RAFT_NOTFOUND or RAFT_BADID for a refused TRANSFER. Any
  * other error is fatal. After a fatal error, this does nothing and returns 0. */
-int replog_core_step(struct replog *r, struct raft_event *event);
+int step_event(struct replog *r, struct raft_event *event);
 
 /* After an event, reports a new role or new members, sets the timer, and continues a membership change. */
-void replog_advance(struct replog *r);
+void step_advance(struct replog *r);
 
 /* Appends one of replog's own entries: a barrier or a configuration. Takes ownership of `data`, which must come
- * from malloc(). Returns what replog_core_step() returns. */
-int replog_core_submit(struct replog *r, enum raft_entry_type type, void *data, size_t len);
+ * from malloc(). Returns what step_event() returns. */
+int step_submit(struct replog *r, enum raft_entry_type type, void *data, size_t len);
 
 /* Starts libraft with the recovered snapshot and log, once the node has a group. */
-void replog_disk_start(struct replog *r);
+void step_start(struct replog *r);
 
 /* The wal's callbacks. `ctx` is the struct replog. */
-void replog_disk_persisted(void *ctx, uint64_t index);
-void replog_disk_snapshotted(void *ctx, struct snapshot *s);
-void replog_disk_installed(void *ctx, uint64_t index);
-void replog_disk_failed(void *ctx, const struct tx_error *e);
+void step_on_persisted(void *ctx, uint64_t index);
+void step_on_snapshotted(void *ctx, struct snapshot *s);
+void step_on_installed(void *ctx, uint64_t index);
+void step_on_failed(void *ctx, const struct tx_error *e);
 
 #endif

@@ -71,8 +71,8 @@ struct peer_refusal {
     uint64_t unread_ms, unread_since_ms; /* times of the last and first message in an unsupported version */
 };
 
-struct peers {
-    struct peer_options options;
+struct transport {
+    struct transport_options options;
     uv_loop_t *loop;
     uv_poll_t poll;
     uv_timer_t retry; /* runs while messages wait */
@@ -95,7 +95,7 @@ struct peer_message {
 /* The table of the other nodes, and their connections */
 
 /* Returns the node's entry; NULL: none. */
-static struct peer_node *peer_node_find(struct peers *p, uint64_t id)
+static struct peer_node *peer_node_find(struct transport *p, uint64_t id)
 {
     for (size_t i = 0; i < PEER_NODES; i++) {
         if (p->nodes[i].id == id)
@@ -138,7 +138,7 @@ static void node_clear(struct peer_node *n)
 }
 
 /* Returns a free entry. If there is none, evicts the node that has been silent longest. */
-static struct peer_node *node_room(struct peers *p)
+static struct peer_node *node_room(struct transport *p)
 {
     struct peer_node *oldest = &p->nodes[0];
 
@@ -154,7 +154,7 @@ static struct peer_node *node_room(struct peers *p)
 
 /* Finds or creates the node's entry, and stores the address in it. Closes its connection if the address has
  * changed. */
-static struct peer_node *peer_node_at(struct peers *p, uint64_t id, const char *address)
+static struct peer_node *peer_node_at(struct transport *p, uint64_t id, const char *address)
 {
     struct peer_node *n = peer_node_find(p, id);
 
@@ -184,7 +184,7 @@ static void on_handshake_reply(uv_poll_t *poll, int status, int events)
 
 /* Opens a connection. Without encryption it refuses addresses on other machines. Such an address can come from
  * another node's greeting, or from a log that was written while the group used keys. */
-static void node_dial(struct peers *p, struct peer_node *n, uint64_t now)
+static void node_dial(struct transport *p, struct peer_node *n, uint64_t now)
 {
     n->dialled_ms = now;
     n->newest = 0;
@@ -203,8 +203,8 @@ static void node_dial(struct peers *p, struct peer_node *n, uint64_t now)
     uv_poll_start(n->poll, UV_READABLE, on_handshake_reply);
 }
 
-/* Remembers the reason for peers_refusal(), unless it is "". */
-static void peer_node_refused(struct peers *p, uint64_t id, const char *why)
+/* Remembers the reason for transport_refusal(), unless it is "". */
+static void peer_node_refused(struct transport *p, uint64_t id, const char *why)
 {
     struct peer_refusal *r = &p->refusals[id % PEER_NODES];
 
@@ -215,14 +215,14 @@ static void peer_node_refused(struct peers *p, uint64_t id, const char *why)
     snprintf(r->why, sizeof r->why, "%s", why);
 }
 
-const char *peers_refusal(const struct peers *p, uint64_t id)
+const char *transport_refusal(const struct transport *p, uint64_t id)
 {
     const struct peer_refusal *r = &p->refusals[id % PEER_NODES];
 
     return r->id == id && uv_now(p->loop) - r->seen_ms <= PEER_REFUSAL_MS ? r->why : "";
 }
 
-const uint8_t *peers_key(const struct peers *p, uint64_t id)
+const uint8_t *transport_key(const struct transport *p, uint64_t id)
 {
     for (size_t i = 0; i < PEER_NODES; i++) {
         if (p->nodes[i].id == id && p->nodes[i].has_key)
@@ -231,7 +231,7 @@ const uint8_t *peers_key(const struct peers *p, uint64_t id)
     return NULL;
 }
 
-void peers_keep(struct peers *p, const uint64_t *ids, size_t n)
+void transport_keep(struct transport *p, const uint64_t *ids, size_t n)
 {
     for (size_t i = 0; i < PEER_NODES; i++) {
         bool kept = false;
@@ -246,7 +246,7 @@ void peers_keep(struct peers *p, const uint64_t *ids, size_t n)
 
 /* Handles a node's report that it receives nothing from this one. The report arrived, so only the outgoing
  * connection is broken. Replaces that connection, unless it is still sending a large message. */
-static void peer_node_reconnect(struct peers *p, uint64_t id)
+static void peer_node_reconnect(struct transport *p, uint64_t id)
 {
     struct peer_node *n = peer_node_find(p, id);
 
@@ -259,7 +259,7 @@ static void peer_node_reconnect(struct peers *p, uint64_t id)
 
 /* Sends without queueing. This often fails during a burst, because the channel accepts a message only when the
  * previous one is in the kernel's buffer. */
-static bool send_now(struct peers *p, struct peer_node *n, const void *data, size_t len)
+static bool send_now(struct transport *p, struct peer_node *n, const void *data, size_t len)
 {
     if (channel_send(&n->channel, PEER_REQUEST, data, len) != TX_OK)
         return false;
@@ -269,7 +269,7 @@ static bool send_now(struct peers *p, struct peer_node *n, const void *data, siz
 }
 
 /* Sends the waiting messages until the socket takes no more. */
-static void queue_flush(struct peers *p, struct peer_node *n)
+static void queue_flush(struct transport *p, struct peer_node *n)
 {
     while (n->first != NULL) {
         if (uv_now(p->loop) - n->first->queued_ms <= PEER_STALE_MS &&
@@ -281,7 +281,7 @@ static void queue_flush(struct peers *p, struct peer_node *n)
 
 static void on_retry(uv_timer_t *timer)
 {
-    struct peers *p = timer->data;
+    struct transport *p = timer->data;
     bool waits = false;
 
     for (size_t i = 0; i < PEER_NODES; i++) {
@@ -293,7 +293,7 @@ static void on_retry(uv_timer_t *timer)
 }
 
 /* Queues the message in p->out. Drops it if there is no connection, room or memory. */
-static void queue_add(struct peers *p, struct peer_node *n)
+static void queue_add(struct transport *p, struct peer_node *n)
 {
     bool room = n->waiting + p->out.len <= PEER_BUFFER && channel_connected(&n->channel);
     struct peer_message *m = room ? malloc(sizeof *m + p->out.len) : NULL;
@@ -316,7 +316,7 @@ static void queue_add(struct peers *p, struct peer_node *n)
 
 /* Sends the message in p->out. Prefers the address from which the node was last heard: `address` comes from the
  * configuration, which may be older. */
-static void peer_node_send(struct peers *p, uint64_t to, const char *address)
+static void peer_node_send(struct transport *p, uint64_t to, const char *address)
 {
     struct peer_node *n = peer_node_find(p, to);
     uint64_t now = uv_now(p->loop);
@@ -340,7 +340,7 @@ static void peer_node_send(struct peers *p, uint64_t to, const char *address)
 /* Sending */
 
 /* Writes a message's header to p->out, and returns the version that the rest must use. */
-static uint8_t message_begin(struct peers *p, uint64_t to, uint8_t kind)
+static uint8_t message_begin(struct transport *p, uint64_t to, uint8_t kind)
 {
     const struct peer_node *n = peer_node_find(p, to);
     uint8_t version = n == NULL || n->newest < PEER_OLDEST ? PEER_OLDEST
@@ -357,7 +357,7 @@ static uint8_t message_begin(struct peers *p, uint64_t to, uint8_t kind)
     return version;
 }
 
-static void bytes_send(struct peers *p, uint8_t kind, uint64_t to, const char *address, const void *data,
+static void bytes_send(struct transport *p, uint8_t kind, uint64_t to, const char *address, const void *data,
                        size_t len)
 {
     (void)message_begin(p, to, kind);
@@ -365,26 +365,27 @@ static void bytes_send(struct peers *p, uint8_t kind, uint64_t to, const char *a
     peer_node_send(p, to, address);
 }
 
-void peer_send(struct peers *p, uint64_t to, const char *address, const void *data, size_t len)
+void transport_send(struct transport *p, uint64_t to, const char *address, const void *data, size_t len)
 {
     bytes_send(p, PEER_KIND_RAFT, to, address, data, len);
 }
 
-void peer_note(struct peers *p, uint64_t to, const char *address, const void *data, size_t len)
+void transport_note(struct transport *p, uint64_t to, const char *address, const void *data, size_t len)
 {
     bytes_send(p, PEER_KIND_NOTE, to, address, data, len);
 }
 
 /* Returns whether node `id` has been silent for PEER_SILENCE_MS. Messages are never answered, so a sender
  * cannot notice that they do not arrive. Instead, each greeting says whether its sender hears the receiver. */
-static bool is_silent(struct peers *p, uint64_t id)
+static bool is_silent(struct transport *p, uint64_t id)
 {
     const struct peer_node *n = peer_node_find(p, id);
 
     return n != NULL && uv_now(p->loop) - n->heard_ms >= PEER_SILENCE_MS;
 }
 
-void peer_greet(struct peers *p, uint64_t to, const char *address, const struct peer_greeting *greeting)
+void transport_greet(struct transport *p, uint64_t to, const char *address,
+                     const struct peer_greeting *greeting)
 {
     uint8_t version = message_begin(p, to, PEER_KIND_GREETING);
 
@@ -398,7 +399,7 @@ void peer_greet(struct peers *p, uint64_t to, const char *address, const struct 
     peer_node_send(p, to, address);
 }
 
-struct peer_traffic peers_traffic(const struct peers *p)
+struct peer_traffic transport_traffic(const struct transport *p)
 {
     return p->traffic;
 }
@@ -412,7 +413,7 @@ struct head {
     const char *address;
 };
 
-static bool take_greeting(struct peers *p, struct cur *c, const struct head *h)
+static bool take_greeting(struct transport *p, struct cur *c, const struct head *h)
 {
     struct peer_greeting g = {.id = h->from, .address = h->address, .group = cur_u64(c)};
     bool deaf;
@@ -432,12 +433,12 @@ static bool take_greeting(struct peers *p, struct cur *c, const struct head *h)
     return true;
 }
 
-static bool is_trusted_node_key(const struct peers *p, const uint8_t *key)
+static bool is_trusted_node_key(const struct transport *p, const uint8_t *key)
 {
     return p->options.security->accept(p->options.security->ctx, key);
 }
 
-static bool key_belongs_to(const struct peers *p, const struct peer_node *n, const uint8_t *key)
+static bool key_belongs_to(const struct transport *p, const struct peer_node *n, const uint8_t *key)
 {
     if (!n->has_key || key_equal(n->key, key) || !is_trusted_node_key(p, n->key))
         return true;
@@ -445,7 +446,7 @@ static bool key_belongs_to(const struct peers *p, const struct peer_node *n, con
 }
 
 /* Returns whether the key may send messages as node `from`. Without encryption, any id is accepted. */
-static bool may_send_as(struct peers *p, const uint8_t *key, uint64_t from)
+static bool may_send_as(struct transport *p, const uint8_t *key, uint64_t from)
 {
     const struct peer_node *n = peer_node_find(p, from);
 
@@ -460,7 +461,7 @@ static bool may_send_as(struct peers *p, const uint8_t *key, uint64_t from)
     return false;
 }
 
-static void node_heard(struct peers *p, const struct head *h, const uint8_t *key)
+static void node_heard(struct transport *p, const struct head *h, const uint8_t *key)
 {
     struct peer_node *n = peer_node_at(p, h->from, h->address);
 
@@ -486,7 +487,7 @@ static bool take_head(struct cur *c, struct head *h)
 /* Reports a node whose protocol version this program does not speak, but only after a second of such messages.
  * A node may use the wrong version for a moment: it has not heard from this node yet, or it remembers a newer
  * program at this address. */
-static void refuse_version(struct peers *p, const struct head *h)
+static void refuse_version(struct transport *p, const struct head *h)
 {
     struct peer_refusal *r = &p->refusals[h->from % PEER_NODES];
     uint64_t now = uv_now(p->loop);
@@ -502,12 +503,12 @@ static void refuse_version(struct peers *p, const struct head *h)
         "it speaks version %u of the nodes' protocol, and this node %d to %d: upgrade %s, one release after "
         "the other",
         (unsigned)h->version, PEER_OLDEST, PEER_NEWEST, h->version < PEER_OLDEST ? "that node" : "this node");
-    if (strcmp(peers_refusal(p, h->from), why) != 0)
+    if (strcmp(transport_refusal(p, h->from), why) != 0)
         log_line(LOG_ERROR, "version", "node=%" PRIu64 " address=%s error=\"%s\"", h->from, h->address, why);
     peer_node_refused(p, h->from, why);
 }
 
-static void message_take(struct peers *p, const struct channel_message *m)
+static void message_take(struct transport *p, const struct channel_message *m)
 {
     struct head h;
     struct cur c;
@@ -533,7 +534,7 @@ static void message_take(struct peers *p, const struct channel_message *m)
 
 static void on_peers_readable(uv_poll_t *poll, int status, int events)
 {
-    struct peers *p = poll->data;
+    struct transport *p = poll->data;
     struct channel_message m;
 
     (void)status;
@@ -548,7 +549,7 @@ static void on_peers_readable(uv_poll_t *poll, int status, int events)
     }
 }
 
-void peers_drop(struct peers *p, const uint8_t key[KEY_SIZE])
+void transport_drop(struct transport *p, const uint8_t key[KEY_SIZE])
 {
     channel_drop(&p->listener, key);
 }
@@ -558,7 +559,7 @@ void peers_drop(struct peers *p, const uint8_t key[KEY_SIZE])
 /* Continues the handshakes, so that connections are ready before they are needed. */
 static void on_keep(uv_timer_t *timer)
 {
-    struct peers *p = timer->data;
+    struct transport *p = timer->data;
 
     for (size_t i = 0; i < PEER_NODES; i++) {
         channel_keep(&p->nodes[i].channel);
@@ -566,7 +567,7 @@ static void on_keep(uv_timer_t *timer)
     }
 }
 
-static int listen_at(struct peers *p, struct tx_error *e)
+static int listen_at(struct transport *p, struct tx_error *e)
 {
     int rc = channel_listen(&p->listener, p->options.listen, PEER_MESSAGE_LIMIT, p->options.security, e);
 
@@ -579,7 +580,7 @@ static int listen_at(struct peers *p, struct tx_error *e)
     return TX_OK;
 }
 
-static void peers_free(struct peers *p)
+static void transport_free(struct transport *p)
 {
     for (size_t i = 0; i < PEER_NODES; i++)
         peer_node_close(&p->nodes[i]);
@@ -588,9 +589,10 @@ static void peers_free(struct peers *p)
     free(p);
 }
 
-int peers_open(struct peers **out, uv_loop_t *loop, const struct peer_options *options, struct tx_error *e)
+int transport_open(struct transport **out, uv_loop_t *loop, const struct transport_options *options,
+                   struct tx_error *e)
 {
-    struct peers *p = calloc(1, sizeof *p);
+    struct transport *p = calloc(1, sizeof *p);
     int rc = TX_OK;
 
     if (p == NULL)
@@ -604,7 +606,7 @@ int peers_open(struct peers **out, uv_loop_t *loop, const struct peer_options *o
     if (options->listen != NULL)
         rc = listen_at(p, e);
     if (rc != TX_OK) {
-        peers_free(p);
+        transport_free(p);
         return rc;
     }
     uv_timer_init(loop, &p->retry);
@@ -615,7 +617,7 @@ int peers_open(struct peers **out, uv_loop_t *loop, const struct peer_options *o
     return TX_OK;
 }
 
-void peers_stop(struct peers *p)
+void transport_stop(struct transport *p)
 {
     if (p->listener.socket >= 0)
         uv_poll_stop(&p->poll);
@@ -623,13 +625,13 @@ void peers_stop(struct peers *p)
 
 static void on_peers_closed(uv_handle_t *handle)
 {
-    struct peers *p = handle->data;
+    struct transport *p = handle->data;
 
     if (--p->handles == 0)
-        peers_free(p);
+        transport_free(p);
 }
 
-void peers_close(struct peers *p)
+void transport_close(struct transport *p)
 {
     p->handles = 2 + (p->listener.socket >= 0);
     for (size_t i = 0; i < PEER_NODES; i++)

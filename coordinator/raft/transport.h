@@ -27,9 +27,10 @@
 
 enum { PEER_NODES = 16 /* size of the table of other nodes */ };
 
-struct peers;
+struct transport;
 
-/* A periodic message that shows other nodes that its sender is up. peer_greet() fills in `id` and `address`. */
+/* A periodic message that shows other nodes that its sender is up. transport_greet() fills in `id` and
+ * `address`. */
 struct peer_greeting {
     uint64_t id, group, log;
     uint64_t last_index; /* last index of the sender's log */
@@ -38,15 +39,15 @@ struct peer_greeting {
     const char *clients; /* where the sender listens for clients */
 };
 
-struct peer_options {
+struct transport_options {
     uint64_t node_id;
     const char *listen;  /* NULL: no connections to other nodes; nothing is sent or received */
     const char *address; /* where other nodes reach this one; borrowed */
     /* Callbacks for messages of other nodes. They return false if the sender is not part of this group. */
     bool (*receive)(void *ctx, uint64_t from, const void *data, size_t len);
     bool (*greeted)(void *ctx, const struct peer_greeting *greeting);
-    /* Receives a message that was sent with peer_note(). `key` is the sender's key, or NULL without encryption.
-     * Returns false if the sender is not part of this group. */
+    /* Receives a message that was sent with transport_note(). `key` is the sender's key, or NULL without
+     * encryption. Returns false if the sender is not part of this group. */
     bool (*noted)(void *ctx, uint64_t from, const uint8_t *key, const void *data, size_t len);
     /* Returns whether two trusted keys belong to the same node, as during a key rotation. If this callback is
      * NULL, they never do. */
@@ -59,32 +60,34 @@ struct peer_options {
 
 /* Opens the socket for other nodes. Errors: TX_EINVAL (not an address), TX_EIO (the address is in use or is
  * not local), TX_ENOMEM. */
-int peers_open(struct peers **out, uv_loop_t *loop, const struct peer_options *options, struct tx_error *e);
+int transport_open(struct transport **out, uv_loop_t *loop, const struct transport_options *options,
+                   struct tx_error *e);
 /* Stops receiving. */
-void peers_stop(struct peers *p);
+void transport_stop(struct transport *p);
 /* Closes all connections, and frees `p` in a later turn of the loop. */
-void peers_close(struct peers *p);
+void transport_close(struct transport *p);
 
 /* Sends a Raft message to node `to`. Uses the address from which the node was last heard; `address` is the
  * fallback until then. */
-void peer_send(struct peers *p, uint64_t to, const char *address, const void *data, size_t len);
-/* Like peer_send(), for a message that the receiver passes to its `noted` callback instead of Raft. */
-void peer_note(struct peers *p, uint64_t to, const char *address, const void *data, size_t len);
-/* Like peer_send(), for a greeting. */
-void peer_greet(struct peers *p, uint64_t to, const char *address, const struct peer_greeting *greeting);
+void transport_send(struct transport *p, uint64_t to, const char *address, const void *data, size_t len);
+/* Like transport_send(), for a message that the receiver passes to its `noted` callback instead of Raft. */
+void transport_note(struct transport *p, uint64_t to, const char *address, const void *data, size_t len);
+/* Like transport_send(), for a greeting. */
+void transport_greet(struct transport *p, uint64_t to, const char *address,
+                     const struct peer_greeting *greeting);
 
 /* Closes the connections to all nodes that are not in this list, and forgets their addresses. */
-void peers_keep(struct peers *p, const uint64_t *ids, size_t n);
+void transport_keep(struct transport *p, const uint64_t *ids, size_t n);
 /* Returns why the node was unreachable in the last few seconds: a failed handshake, or no common protocol
  * version. Returns "" if neither happened; the node may still be down. */
-const char *peers_refusal(const struct peers *p, uint64_t id);
+const char *transport_refusal(const struct transport *p, uint64_t id);
 /* Returns the key of the node's last message, or NULL if there was none or it was not encrypted. */
-const uint8_t *peers_key(const struct peers *p, uint64_t id);
+const uint8_t *transport_key(const struct transport *p, uint64_t id);
 /* Ends all incoming encrypted connections that use this key. */
-void peers_drop(struct peers *p, const uint8_t key[KEY_SIZE]);
+void transport_drop(struct transport *p, const uint8_t key[KEY_SIZE]);
 /* Totals since the start. `sent` and `received` are bytes, without the overhead of encryption. */
 struct peer_traffic {
     uint64_t sent_messages, received_messages, sent, received;
 };
-struct peer_traffic peers_traffic(const struct peers *p);
+struct peer_traffic transport_traffic(const struct transport *p);
 #endif

@@ -22,7 +22,7 @@ enum { VERSION_SIZE = 2, AT_SENDER = 4 }; /* the layout of a message's header */
 static struct {
     char here[64], there[64]; /* socket addresses that are private to this process */
     uv_loop_t loop;
-    struct peers *peers;
+    struct transport *peers;
     struct channel out; /* sends to the node under test */
     struct channel in;  /* receives from the node under test */
     uint64_t awaited, heard;
@@ -83,9 +83,9 @@ static void catch_samples(void)
     uint8_t sample[8];
 
     do
-        peer_greet(world.peers, THERE, world.there, &g);
+        transport_greet(world.peers, THERE, world.there, &g);
     while (!has_caught(&world.greeting));
-    peer_send(world.peers, THERE, world.there, "raft", 4);
+    transport_send(world.peers, THERE, world.there, "raft", 4);
     while (!has_caught(&world.raft) || is_greeting(&world.raft))
         ;
     memcpy(world.head, world.greeting.data, VERSION_SIZE);
@@ -102,11 +102,11 @@ static void remove_sockets(void)
 
 static void begin(void)
 {
-    const struct peer_options options = {.node_id = HERE,
-                                         .listen = world.here,
-                                         .address = world.here,
-                                         .receive = on_raft,
-                                         .greeted = on_greeting};
+    const struct transport_options options = {.node_id = HERE,
+                                              .listen = world.here,
+                                              .address = world.here,
+                                              .receive = on_raft,
+                                              .greeted = on_greeting};
 
     if (world.peers != NULL)
         return;
@@ -114,7 +114,7 @@ static void begin(void)
     snprintf(world.there, sizeof world.there, "ipc:///tmp/assent-fuzz-%d-there", (int)getpid());
     atexit(remove_sockets);
     fuzz_check(uv_loop_init(&world.loop) == 0);
-    fuzz_check(peers_open(&world.peers, &world.loop, &options, NULL) == TX_OK);
+    fuzz_check(transport_open(&world.peers, &world.loop, &options, NULL) == TX_OK);
     fuzz_check(channel_dial(&world.out, world.here, LIMIT, NULL, NULL) == TX_OK);
     fuzz_check(channel_listen(&world.in, world.there, LIMIT, NULL, NULL) == TX_OK);
     catch_samples();

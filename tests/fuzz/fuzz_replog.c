@@ -50,7 +50,7 @@ static void goes_round(const struct replog_message *m)
 
 static uint8_t version(void)
 {
-    const struct replog_message m = {.type = REPLOG_MESSAGE_UNKNOWN_KEY, .group = 1, .log = 1, .from = 1};
+    const struct replog_message m = {.type = REPLOG_MESSAGE_OTHER_LOG, .group = 1, .log = 1, .from = 1};
     struct buf b;
     uint8_t v;
 
@@ -144,7 +144,7 @@ void fuzz_replog_seed(struct fuzz_sink *to)
                                             .piece = {3, 9, 20, 4, (const uint8_t *)"snap", 4}});
     put_message(to, (struct replog_message){.type = REPLOG_MESSAGE_PIECE_ACK, .ack = {3, 9, 8}});
     put_message(to, (struct replog_message){.type = REPLOG_MESSAGE_REMOVED, .removed_index = 9});
-    put_message(to, (struct replog_message){.type = REPLOG_MESSAGE_UNKNOWN_KEY});
+    put_message(to, (struct replog_message){.type = REPLOG_MESSAGE_OTHER_LOG});
     buf_init(&b);
     buf_put_u8(&b, 0);
     buf_put_bytes(&b, config.base, config.len);

@@ -110,7 +110,7 @@ mtype mark[N] = NONE;  /* the branch's state at its database's mark */
 bool promised;         /* the application had been told COMMIT before the marks */
 #endif
 
-/* A hold delays STAGED and COMMIT records (pauses_delay()). */
+/* A hold delays STAGED and COMMIT records (commit_pause_delay()). */
 #if !defined(HOLD) || defined(BREAK_NO_HOLD)
 #define MAY_STAGE true
 #else

@@ -360,7 +360,7 @@ static void forget_named_locks(void)
     }
 }
 
-void deadlock_tick(void)
+void sim_deadlock_tick(void)
 {
     forget_named_locks();
     if (!world_calm())

@@ -59,6 +59,6 @@ bool deadlock_is_stuck(const struct txid *id);
 /* Checks a leader's choice of a victim; see struct leader_ops. */
 void deadlock_check_choice(void *ctx, const struct deadlock *k);
 /* Checks that no cycle has lasted too long. */
-void deadlock_tick(void);
+void sim_deadlock_tick(void);
 
 #endif

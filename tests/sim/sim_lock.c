@@ -208,7 +208,7 @@ void __wrap_ledger_collect_locks(struct ledger *l, const struct record *r)
     struct locker *k = locker_find(&l->locks, r->session, r->sequence);
 
     if (sim_options.sabotage == SABOTAGE_LOCK_RELEASED_EARLY && r->type == RECORD_DECIDE && k != NULL)
-        lock_rules_release(&l->locks, k);
+        locker_release(&l->locks, k);
     __real_ledger_collect_locks(l, r);
 }
 

@@ -4,7 +4,7 @@
 #include "tests/sim/sim.h"
 
 __typeof__(cycles_find) __real_cycles_find, __wrap_cycles_find;
-__typeof__(lock_round_join) __real_lock_round_join, __wrap_lock_round_join;
+__typeof__(wait_graph_build) __real_wait_graph_build, __wrap_wait_graph_build;
 __typeof__(named_waits_claim) __real_named_waits_claim, __wrap_named_waits_claim;
 
 const struct lock_claim *__wrap_named_waits_claim(const struct leader *ld, const struct open_txn *t)
@@ -21,12 +21,12 @@ static void outdate_expired(const struct leader *ld)
 }
 
 /* ONE_LOOK reads the answers, dates their waits back, and lets the round confirm itself. */
-void __wrap_lock_round_join(struct leader *ld, struct lock_round *round, const struct lock_round *before)
+void __wrap_wait_graph_build(struct leader *ld, struct lock_round *round, const struct lock_round *before)
 {
     if (sim_options.sabotage == SABOTAGE_EXPIRED_UNSEEN)
         outdate_expired(ld);
     if (sim_options.sabotage == SABOTAGE_ONE_LOOK) {
-        __real_lock_round_join(ld, round, NULL);
+        __real_wait_graph_build(ld, round, NULL);
         for (struct lock_wait *w = round->waits; w != NULL; w = w->hh.next) {
             w->since_ms = 0;
             for (size_t i = 0; i < w->n_holders; i++)
@@ -34,7 +34,7 @@ void __wrap_lock_round_join(struct leader *ld, struct lock_round *round, const s
         }
         before = round;
     }
-    __real_lock_round_join(ld, round, before);
+    __real_wait_graph_build(ld, round, before);
 }
 
 /* Takes any holder that waits elsewhere for a cycle. */

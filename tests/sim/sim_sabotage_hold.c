@@ -2,12 +2,12 @@
 #include "coordinator/leader/backlog.h"
 #include "tests/sim/sim.h"
 
-__typeof__(pauses_delay) __real_pauses_delay, __wrap_pauses_delay;
+__typeof__(commit_pause_delay) __real_commit_pause_delay, __wrap_commit_pause_delay;
 __typeof__(backlog_find) __real_backlog_find, __wrap_backlog_find;
 
-bool __wrap_pauses_delay(struct leader *d, struct leader_txn *f)
+bool __wrap_commit_pause_delay(struct leader *d, struct leader_txn *f)
 {
-    return sim_options.sabotage != SABOTAGE_NO_HOLD && __real_pauses_delay(d, f);
+    return sim_options.sabotage != SABOTAGE_NO_HOLD && __real_commit_pause_delay(d, f);
 }
 
 struct leader_txn *__wrap_backlog_find(const struct leader *d, const struct commit_pause *p, uint64_t until_ms,

@@ -10,12 +10,12 @@ enum ledger_status __real_ledger_branch_status(const struct ledger *l, const str
 enum ledger_status __wrap_ledger_branch_status(const struct ledger *l, const struct txid *id);
 enum ledger_status __real_ledger_outcome(const struct ledger *l, const struct txid *id);
 enum ledger_status __wrap_ledger_outcome(const struct ledger *l, const struct txid *id);
-void __real_staged_vote(struct leader *d, struct leader_txn *f, struct commit_branch *b,
-                        const struct wire_report *r);
-void __wrap_staged_vote(struct leader *d, struct leader_txn *f, struct commit_branch *b,
-                        const struct wire_report *r);
-void __real_staged_resolve_branches(struct leader *d, struct leader_txn *f);
-void __wrap_staged_resolve_branches(struct leader *d, struct leader_txn *f);
+void __real_parallel_commit_take_vote(struct leader *d, struct leader_txn *f, struct commit_branch *b,
+                                      const struct wire_report *r);
+void __wrap_parallel_commit_take_vote(struct leader *d, struct leader_txn *f, struct commit_branch *b,
+                                      const struct wire_report *r);
+void __real_parallel_commit_inspect(struct leader *d, struct leader_txn *f);
+void __wrap_parallel_commit_inspect(struct leader *d, struct leader_txn *f);
 
 /* With STAGED_IS_PRESUMED, answers as if a staged transaction had no record. */
 static enum ledger_status presume(const struct ledger *l, const struct txid *id, enum ledger_status status)
@@ -37,8 +37,8 @@ enum ledger_status __wrap_ledger_outcome(const struct ledger *l, const struct tx
     return presume(l, id, __real_ledger_outcome(l, id));
 }
 
-void __wrap_staged_vote(struct leader *d, struct leader_txn *f, struct commit_branch *b,
-                        const struct wire_report *r)
+void __wrap_parallel_commit_take_vote(struct leader *d, struct leader_txn *f, struct commit_branch *b,
+                                      const struct wire_report *r)
 {
     struct wire_report other = *r;
 
@@ -46,11 +46,11 @@ void __wrap_staged_vote(struct leader *d, struct leader_txn *f, struct commit_br
         return;
     if (sim_options.sabotage == SABOTAGE_ABORT_UNSEEN)
         other.kind = REPORT_REFUSED;
-    __real_staged_vote(d, f, b, &other);
+    __real_parallel_commit_take_vote(d, f, b, &other);
 }
 
-void __wrap_staged_resolve_branches(struct leader *d, struct leader_txn *f)
+void __wrap_parallel_commit_inspect(struct leader *d, struct leader_txn *f)
 {
     if (sim_options.sabotage != SABOTAGE_NO_RECOVERY)
-        __real_staged_resolve_branches(d, f);
+        __real_parallel_commit_inspect(d, f);
 }

@@ -379,7 +379,7 @@ static void tick(void *arg, uint64_t x)
     sim_hold_make_point(leader());
     sim_lock_break(leader());
     sim_lineage_tick(leader());
-    deadlock_tick();
+    sim_deadlock_tick();
     if (!world.calm && sim_now_us >= world.next_fault_us) {
         world.next_fault_us = sim_now_us + sim_random(600000);
         fault();

@@ -48,8 +48,8 @@ static void four_pieces_are_in_flight(void **state)
     confirm(2, TERM, INDEX, 7 * CHUNK); /* the follower has more from an earlier transfer */
     assert_pieces(2, 3, LENGTH);
     confirm(2, TERM, INDEX, LENGTH);
-    assert_int_equal(node()->ships.n, 0);
-    assert_false(uv_is_active((uv_handle_t *)&node()->ships.timer));
+    assert_int_equal(node()->senders.n, 0);
+    assert_false(uv_is_active((uv_handle_t *)&node()->senders.timer));
     net_close(&net);
 }
 
@@ -95,9 +95,9 @@ static void transfer_without_progress_ends(void **state)
     jump(9999);
     confirm(2, TERM, INDEX, CHUNK);
     net_run(&net, 1);
-    assert_int_equal(node()->ships.n, 1);
+    assert_int_equal(node()->senders.n, 1);
     net_run(&net, 50);
-    assert_int_equal(node()->ships.n, 0);
+    assert_int_equal(node()->senders.n, 0);
     net_close(&net);
 }
 
@@ -122,11 +122,11 @@ static void transfers_end_with_their_term(void **state)
     lead();
     ship(2, INDEX, 10);
     ask_vote(3, 4, 9, 3);
-    assert_int_equal(node()->ships.n, 0);
+    assert_int_equal(node()->senders.n, 0);
     ship(2, INDEX, 10);
     ask_vote(3, 5, 9, 3);
     ship(3, INDEX, 10);
-    assert_int_equal(node()->ships.n, 1);
+    assert_int_equal(node()->senders.n, 1);
     assert_int_equal(said[3][REPLOG_MESSAGE_PIECE].m.piece.term, 5);
     net_close(&net);
 }
@@ -245,7 +245,7 @@ static void pieces_are_taken_in_order(void **state)
 /* Offers a complete snapshot file with these fields, announced as snapshot INDEX. */
 static void offer_file(uint64_t index, uint64_t term, uint64_t config_index)
 {
-    const struct replog_entry *config = replog_log_at(&node()->log, 1);
+    const struct replog_entry *config = log_cache_at(&node()->log, 1);
     struct snapshot s = {.index = index, .term = term, .config_index = config_index};
     struct wal_dir d;
     uint8_t *data;
@@ -266,8 +266,8 @@ static bool installs(uint64_t index, uint64_t term, uint64_t config_index)
 {
     offer_file(index, term, config_index);
     wait_for_disk();
-    assert_null(node()->arrival.file.data);
-    assert_null(node()->arrival.snapshot.data.data);
+    assert_null(node()->receiver.file.data);
+    assert_null(node()->receiver.snapshot.data.data);
     return status().installs == 1;
 }
 
@@ -331,11 +331,11 @@ static void own_snapshot_counts_only_if_it_is_newer(void **state)
     begin();
     assert_true(installs(INDEX, TERM, 1));
     node()->snapshotting = true;
-    replog_disk_snapshotted(node(), &s);
+    step_on_snapshotted(node(), &s);
     assert_false(node()->snapshotting);
     assert_int_equal(net.nodes[1].fatals, 0);
     s.index++;
-    replog_disk_snapshotted(node(), &s);
+    step_on_snapshotted(node(), &s);
     assert_int_equal(net.nodes[1].fatals, 1);
     net_close(&net);
 }

@@ -20,7 +20,7 @@ static int request(void (*change)(struct replog *, uint64_t, replog_membership_c
 static int result_after(uint64_t ms)
 {
     jump(ms);
-    replog_advance(node());
+    step_advance(node());
     return net.change_rc;
 }
 
@@ -131,7 +131,7 @@ static void newcomer_with_another_log_is_refused_at_once(void **state)
 
     (void)state;
     begin_catching_up(0);
-    m = make(4, REPLOG_MESSAGE_UNKNOWN_KEY);
+    m = make(4, REPLOG_MESSAGE_OTHER_LOG);
     m.log++;
     say(&m);
     assert_refused(result_soon(), "data of another group");

@@ -133,15 +133,15 @@ static void test_unseen_resources_are_named(void **state)
     char why[TEXT_LIMIT + 1];
 
     (void)state;
-    assert_true(unprepared_find_unseen(k->d, why));
+    assert_true(open_branches_find_unseen(k->d, why));
     assert_non_null(strstr(why, "older than 0.3.0"));
     (void)report_open(k, "bank_b", 5000);
-    assert_true(unprepared_find_unseen(k->d, why));
+    assert_true(open_branches_find_unseen(k->d, why));
     assert_non_null(strstr(why, "too many open branches"));
     (void)report_open(k, "bank_b", 0);
-    assert_false(unprepared_find_unseen(k->d, why));
+    assert_false(open_branches_find_unseen(k->d, why));
     kit_pass(k, 11000);
-    assert_true(unprepared_find_unseen(k->d, why));
+    assert_true(open_branches_find_unseen(k->d, why));
     assert_non_null(strstr(why, "no agent of resource bank_a"));
     kit_free(k);
 }

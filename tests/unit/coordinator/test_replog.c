@@ -597,16 +597,16 @@ static void looks_ahead_while_a_snapshot_is_installed(void **state)
     uint64_t seen = 0;
 
     (void)state;
-    replog_log_init(&r.log);
+    log_cache_init(&r.log);
     r.applied = 3;
-    assert_int_equal(replog_log_restart(&r.log, 20), 0);
+    assert_int_equal(log_cache_restart(&r.log, 20), 0);
     replog_each_ahead(&r, note_ahead, &seen);
     assert_int_equal(seen, 0);
-    assert_int_equal(replog_log_add(&r.log, &entry), 0);
-    assert_int_equal(replog_log_add(&r.log, &entry), 0);
+    assert_int_equal(log_cache_add(&r.log, &entry), 0);
+    assert_int_equal(log_cache_add(&r.log, &entry), 0);
     replog_each_ahead(&r, note_ahead, &seen);
     assert_int_equal(seen, 2021);
-    replog_log_release(&r.log);
+    log_cache_release(&r.log);
 }
 
 int main(int argc, char **argv)

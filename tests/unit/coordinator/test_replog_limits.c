@@ -19,21 +19,21 @@ static void complains_once_a_minute_about_each_sender(void **state)
 
     (void)state;
     begin();
-    m = make(2, REPLOG_MESSAGE_UNKNOWN_KEY);
+    m = make(2, REPLOG_MESSAGE_OTHER_LOG);
     assert_true(say(&m));
     m.log++;
     assert_true(complains(&m, "restored from a backup"));
     jump(59999);
     assert_false(complains(&m, "event="));
-    assert_int_equal(said[2][REPLOG_MESSAGE_UNKNOWN_KEY].n, 0);
+    assert_int_equal(said[2][REPLOG_MESSAGE_OTHER_LOG].n, 0);
     jump(1);
     m.group++;
     m.type = REPLOG_MESSAGE_REMOVED;
     m.removed_index = 9;
     assert_true(complains(&m, "different groups"));
-    assert_int_equal(said[2][REPLOG_MESSAGE_UNKNOWN_KEY].n, 1);
+    assert_int_equal(said[2][REPLOG_MESSAGE_OTHER_LOG].n, 1);
     assert_int_equal(status().other_log_messages, 3);
-    m = make(3, REPLOG_MESSAGE_UNKNOWN_KEY);
+    m = make(3, REPLOG_MESSAGE_OTHER_LOG);
     m.to = 2;
     assert_true(complains(&m, "message_misdirected"));
     m.from = 0;
@@ -53,7 +53,7 @@ static bool is_removed_by(uint64_t index)
 /* Sends a command, a configuration and a command in one message, as entries 2 to 4. */
 static void append_configuration(void)
 {
-    const struct replog_entry *config = replog_log_at(&node()->log, 1);
+    const struct replog_entry *config = log_cache_at(&node()->log, 1);
     struct replog_message m = make(2, RAFT_APPEND_ENTRIES);
     const struct raft_entry command = {.term = 2, .type = RAFT_COMMAND, .buf = {&net.next, sizeof net.next}};
     struct raft_entry entries[] = {
@@ -135,11 +135,11 @@ static void defaults(void **state)
 }
 
 /* Adds an entry to the in-memory log only. */
-static void add_entry(struct replog_log *log, uint64_t term, uint32_t len)
+static void add_entry(struct log_cache *log, uint64_t term, uint32_t len)
 {
     const struct replog_entry e = {.term = term, .type = RAFT_COMMAND, .len = len, .data = calloc(1, len)};
 
-    assert_int_equal(replog_log_add(log, &e), 0);
+    assert_int_equal(log_cache_add(log, &e), 0);
 }
 
 /* Sends n entries to node 2, and returns the number of messages that took. */
@@ -187,20 +187,20 @@ static void four_megabytes_are_in_flight(void **state)
 
 static void log_counts_its_bytes(void **state)
 {
-    struct replog_log log;
+    struct log_cache log;
 
     (void)state;
-    replog_log_init(&log);
+    log_cache_init(&log);
     for (uint32_t i = 1; i <= 5; i++)
         add_entry(&log, i, 1u << i);
-    assert_int_equal(replog_log_truncate(&log, 5), 0);
+    assert_int_equal(log_cache_truncate(&log, 5), 0);
     assert_int_equal(log.bytes, 2 + 4 + 8 + 16);
-    replog_log_drop_before(&log, 3);
-    replog_log_drop_before(&log, 2);
+    log_cache_drop_before(&log, 3);
+    log_cache_drop_before(&log, 2);
     assert_int_equal(log.bytes, 8 + 16);
-    assert_int_equal(replog_log_at(&log, 3)->term, 3);
-    replog_log_release(&log);
-    assert_int_equal(replog_log_last(&log), 0);
+    assert_int_equal(log_cache_at(&log, 3)->term, 3);
+    log_cache_release(&log);
+    assert_int_equal(log_cache_last(&log), 0);
 }
 
 static void replaced_entries_are_freed(void **state)
@@ -286,12 +286,12 @@ static void error_of_libraft_is_fatal(void **state)
     (void)state;
     lead();
     assert_false(uv_is_active((uv_handle_t *)&node()->turn)); /* an idle node sleeps */
-    assert_int_equal(replog_core_step(node(), &transfer), RAFT_BADID);
+    assert_int_equal(step_event(node(), &transfer), RAFT_BADID);
     append(3, 4, 3, 3, 3, 4, 0);
-    assert_int_equal(replog_core_step(node(), &transfer), RAFT_NOTLEADER);
-    assert_int_equal(replog_core_submit(node(), RAFT_BARRIER, calloc(1, 8), 8), RAFT_NOTLEADER);
+    assert_int_equal(step_event(node(), &transfer), RAFT_NOTLEADER);
+    assert_int_equal(step_submit(node(), RAFT_BARRIER, calloc(1, 8), 8), RAFT_NOTLEADER);
     assert_int_equal(net.nodes[1].fatals, 0);
-    replog_core_step(node(), &unknown);
+    step_event(node(), &unknown);
     assert_int_equal(net.nodes[1].error.code, TX_EIO);
     net_close(&net);
 }

@@ -22,7 +22,7 @@ enum { PATIENCE_MS = 5000 };
 struct node {
     uint64_t id;
     char address[64];
-    struct peers *peers;
+    struct transport *peers;
     unsigned received, greeted;
     uint64_t from, group, log, last_index;
     unsigned reads;
@@ -96,28 +96,28 @@ static bool on_greeted(void *ctx, const struct peer_greeting *g)
 /* Each call listens on a new address. */
 static void node_listen(struct node *n, uint64_t id)
 {
-    struct peer_options options = {.node_id = id,
-                                   .listen = n->address,
-                                   .address = n->address,
-                                   .receive = on_receive,
-                                   .greeted = on_greeted,
-                                   .one_node = on_one_node,
-                                   .impersonated = on_impersonated,
-                                   .ctx = n,
-                                   .security = secured ? &n->security : NULL};
+    struct transport_options options = {.node_id = id,
+                                        .listen = n->address,
+                                        .address = n->address,
+                                        .receive = on_receive,
+                                        .greeted = on_greeted,
+                                        .one_node = on_one_node,
+                                        .impersonated = on_impersonated,
+                                        .ctx = n,
+                                        .security = secured ? &n->security : NULL};
     struct tx_error e;
 
     n->id = id;
     n->security = (struct channel_security){.self = &n->identity, .accept = on_accept};
     snprintf(n->address, sizeof n->address, "ipc:///tmp/assent-peer-%d-%u", (int)getpid(), ++ports);
-    if (peers_open(&n->peers, &loop, &options, &e) != TX_OK)
+    if (transport_open(&n->peers, &loop, &options, &e) != TX_OK)
         fail_msg("%s", e.msg);
 }
 
 static void node_end(struct node *n)
 {
     if (n->peers != NULL)
-        peers_close(n->peers);
+        transport_close(n->peers);
     n->peers = NULL;
     unlink(n->address + strlen("ipc://"));
 }
@@ -168,7 +168,7 @@ static void send_until_heard(struct node *from, struct node *to, const char *add
 
     for (int i = 0; to->received == before; i++) {
         assert_true(i < PATIENCE_MS);
-        peer_send(from->peers, to->id, address, text, strlen(text));
+        transport_send(from->peers, to->id, address, text, strlen(text));
         turn();
     }
     assert_string_equal(to->last, text);
@@ -194,17 +194,17 @@ static void test_burst(void **state)
     send_until_heard(&a, &b, b.address, "hello");
     before = b.received;
     for (unsigned i = 0; i < n; i++)
-        peer_send(a.peers, b.id, b.address, data, sizeof data);
+        transport_send(a.peers, b.id, b.address, data, sizeof data);
     for (int i = 0; b.received < before + n; i++) {
         if (i == PATIENCE_MS)
             fail_msg("%u of %u messages have come", b.received - before, n);
         turn();
     }
     assert_int_equal(b.last_len, sizeof data);
-    assert_true(peers_traffic(a.peers).sent_messages >= n);
-    assert_true(peers_traffic(b.peers).received_messages >= n);
-    assert_true(peers_traffic(a.peers).sent >= n * sizeof data);
-    assert_true(peers_traffic(b.peers).received >= n * sizeof data);
+    assert_true(transport_traffic(a.peers).sent_messages >= n);
+    assert_true(transport_traffic(b.peers).received_messages >= n);
+    assert_true(transport_traffic(a.peers).sent >= n * sizeof data);
+    assert_true(transport_traffic(b.peers).received >= n * sizeof data);
 }
 
 static void test_greetings(void **state)
@@ -215,7 +215,7 @@ static void test_greetings(void **state)
     (void)state;
     for (int i = 0; b.greeted == 0; i++) {
         assert_true(i < PATIENCE_MS);
-        peer_greet(a.peers, 2, b.address, &g);
+        transport_greet(a.peers, 2, b.address, &g);
         turn();
     }
     assert_int_equal(b.from, 1);
@@ -247,7 +247,7 @@ static int mute_accept(int listener, const char *address)
 
     for (int i = 0; (s = accept(listener, NULL, NULL)) < 0; i++) {
         assert_true(i < PATIENCE_MS);
-        peer_greet(a.peers, 3, address, &g);
+        transport_greet(a.peers, 3, address, &g);
         turn();
     }
     assert_int_equal(send(s, greeting, sizeof greeting, 0), sizeof greeting);
@@ -281,7 +281,7 @@ static void test_clear_text_stays_here(void **state)
         close(mute_accept(listener, address));
     } else {
         for (int i = 0; i < 200; i++) {
-            peer_send(a.peers, 3, address, "x", 1);
+            transport_send(a.peers, 3, address, "x", 1);
             turn();
             s = accept(listener, NULL, NULL);
             assert_true(s < 0);
@@ -297,9 +297,9 @@ static void test_nobody_there(void **state)
 {
     (void)state;
     for (int i = 0; i < 1000; i++)
-        peer_send(a.peers, 3, "ipc:///tmp/assent-peer-nobody", "x", 1);
-    peer_send(a.peers, 4, "no address", "x", 1);
-    peer_send(a.peers, 5, NULL, "x", 1);
+        transport_send(a.peers, 3, "ipc:///tmp/assent-peer-nobody", "x", 1);
+    transport_send(a.peers, 4, "no address", "x", 1);
+    transport_send(a.peers, 5, NULL, "x", 1);
     send_until_heard(&a, &b, b.address, "first");
     send_until_heard(&b, &a, "ipc:///tmp/assent-peer-nobody", "still found");
 }
@@ -334,8 +334,8 @@ static void test_those_not_kept_are_forgotten(void **state)
 
     (void)state;
     send_until_heard(&b, &a, a.address, "here");
-    peers_keep(a.peers, others, 2);
-    peer_send(a.peers, 2, NULL, "x", 1); /* node 2's address is forgotten */
+    transport_keep(a.peers, others, 2);
+    transport_send(a.peers, 2, NULL, "x", 1); /* node 2's address is forgotten */
     send_until_heard(&a, &b, b.address, "again");
 }
 
@@ -347,7 +347,7 @@ static void test_large_messages(void **state)
     send_until_heard(&a, &b, b.address, "small");
     for (int i = 0; b.last_len != sizeof large; i++) {
         assert_true(i < PATIENCE_MS);
-        peer_send(a.peers, 2, b.address, large, sizeof large);
+        transport_send(a.peers, 2, b.address, large, sizeof large);
         turn();
     }
 }
@@ -426,7 +426,7 @@ static void assert_written_in(uint8_t version)
 
     for (int i = 0; written != version; i++) {
         assert_true(i < PATIENCE_MS);
-        peer_greet(a.peers, 3, c.address, &g);
+        transport_greet(a.peers, 3, c.address, &g);
         turn();
         while (channel_receive(&other_in, &m) == 1) {
             written = ((const uint8_t *)m.data)[1];
@@ -440,7 +440,7 @@ static void assert_refused(uint8_t version, const char *why)
 {
     unsigned before = a.greeted;
 
-    for (int i = 0; strstr(peers_refusal(a.peers, 3), why) == NULL; i++) {
+    for (int i = 0; strstr(transport_refusal(a.peers, 3), why) == NULL; i++) {
         assert_true(i < PATIENCE_MS);
         other_greets(version, version);
         turn();
@@ -476,7 +476,7 @@ static unsigned say(struct node *from, struct node *to, int ms)
     unsigned before = to->received;
 
     for (int i = 0; i < ms; i++) {
-        peer_send(from->peers, to->id, to->address, "x", 1);
+        transport_send(from->peers, to->id, to->address, "x", 1);
         turn();
     }
     return to->received - before;
@@ -498,7 +498,7 @@ static void test_a_key_is_revoked(void **state)
     send_until_heard(&a, &b, b.address, "hello");
     revoked = a.identity.public_key;
     assert_int_equal(say(&a, &b, 100), 0);
-    peers_drop(b.peers, a.identity.public_key);
+    transport_drop(b.peers, a.identity.public_key);
     assert_int_equal(say(&a, &b, 400), 0);
 }
 
@@ -543,19 +543,19 @@ static void test_the_other_end_is_restarted(void **state)
 
 static void test_no_line(void **state)
 {
-    struct peer_options options = {.node_id = 9};
-    struct peers *p;
+    struct transport_options options = {.node_id = 9};
+    struct transport *p;
     struct tx_error e;
 
     (void)state;
-    assert_int_equal(peers_open(&p, &loop, &options, &e), TX_OK);
-    peer_send(p, 1, a.address, "x", 1);
-    peers_stop(p);
-    peers_close(p);
+    assert_int_equal(transport_open(&p, &loop, &options, &e), TX_OK);
+    transport_send(p, 1, a.address, "x", 1);
+    transport_stop(p);
+    transport_close(p);
     options.listen = "nowhere";
-    assert_int_equal(peers_open(&p, &loop, &options, &e), TX_EINVAL);
+    assert_int_equal(transport_open(&p, &loop, &options, &e), TX_EINVAL);
     options.listen = "tcp://192.0.2.1:7402";
-    assert_int_not_equal(peers_open(&p, &loop, &options, &e), TX_OK);
+    assert_int_not_equal(transport_open(&p, &loop, &options, &e), TX_OK);
 }
 
 #define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
