@@ -9,8 +9,8 @@
 #include <string.h>
 
 #include "libtx/libtx_pg.h"
-#include "tests/bench/delay.h"
 #include "tests/demo/demo.h"
+#include "tests/lib/tcp_proxy.h"
 
 enum { DISTANCE_NODES = 3, DISTANCE_BANKS = 2, DISTANCE_TRIES = 7, DISTANCE_ROUND_TRIP_MS = 60 };
 
@@ -24,7 +24,7 @@ enum network_path {
 struct sites {
     struct world *world;
     atomic_uint one_way_ms[PATH_COUNT];
-    struct delay *proxies[2 * (DISTANCE_NODES + DISTANCE_BANKS)];
+    struct tcp_proxy *proxies[2 * (DISTANCE_NODES + DISTANCE_BANKS)];
     size_t n_proxies;
     PGconn *conn[DISTANCE_BANKS];
     struct tx_error error;
@@ -39,9 +39,7 @@ static const struct txn_statement updates[DISTANCE_BANKS] = {
 
 static void sites_add_proxy(struct sites *s, enum network_path path, unsigned port, unsigned target_port)
 {
-    s->proxies[s->n_proxies] = delay_new(port, target_port, &s->one_way_ms[path]);
-    if (s->proxies[s->n_proxies++] == NULL)
-        world_fail(s->world, "cannot start a proxy on port %u", port);
+    s->proxies[s->n_proxies++] = tcp_proxy_new(&(struct tcp_proxy_options){.port = port, .target_port = target_port, .delay_ms = &s->one_way_ms[path]});
 }
 
 static unsigned sites_new_address(struct sites *s, char address[WORLD_PATH_SIZE])
@@ -99,7 +97,7 @@ static bool sites_close(struct sites *s)
     for (size_t i = 0; i < DISTANCE_BANKS; i++)
         PQfinish(s->conn[i]);
     for (size_t i = 0; i < s->n_proxies; i++)
-        delay_free(s->proxies[i]);
+        tcp_proxy_free(s->proxies[i]);
     return world_free(s->world, false);
 }
 

@@ -8,7 +8,6 @@
 
 #include "libtx/libtx_lock.h"
 #include "tests/lib/kit.h"
-#include "tests/lib/proxy.h"
 
 static const char *const mode_names[] = {"direct", "remote", "mixed", "refused",
                                          "single", "logged", "crowd", "parallel"};
@@ -239,7 +238,7 @@ static int transfer_job(int argc, char **argv)
 
 void kit_main(int argc, char **argv)
 {
-    static const struct world_job jobs[] = {{"transfer", transfer_job}, {"proxy", proxy_job}, {NULL, NULL}};
+    static const struct world_job jobs[] = {{"transfer", transfer_job}, {NULL, NULL}};
 
     world_client_main(argc, argv, jobs);
 }

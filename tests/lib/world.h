@@ -21,7 +21,7 @@ struct world;         /* the directory and everything in it */
 struct world_process; /* a program that can be started, killed and started again; owned by its world */
 struct world_server;  /* a database server; owned by its world */
 struct channel_security;
-struct relay;
+struct message_proxy;
 
 /* The world (world.c) */
 
@@ -30,10 +30,8 @@ struct world_options {
     bool no_fsync;    /* servers run with fsync = off: faster, and a test may still kill -9 them */
     bool network;     /* gives the world a private network; see world_net.h */
     bool insecure;    /* turns encryption off; otherwise every program has a key */
-    /* Routes messages between coordinators through an unreliable proxy; see proxy.h. The program must pass
-     * proxy_job to world_client_main(). */
-    bool disorder;
-    bool relays; /* puts a man in the middle at both addresses of each node; see relay.h */
+    bool disorder; /* proxies delay, duplicate, drop and reorder the messages between coordinators */
+    bool proxies; /* puts a proxy at both addresses of each node; see message_proxy.h */
     /* The handler for world_fail(), which must not return. The default prints the message and the end of each
      * log to standard error, and exits with 1. */
     void (*fail)(const char *message);
@@ -140,8 +138,8 @@ void world_node_restore(struct world *w, struct world_process *node, unsigned id
 void world_node_add(struct world *w, struct world_process *node, unsigned id);
 /* Returns the leader's id if `nodes` nodes are up and none is catching up, otherwise 0. */
 unsigned world_group_leader(struct world *w, unsigned nodes);
-/* The man in the middle between a node and its callers, or its peers. */
-struct relay *world_relay(const struct world *w, unsigned id, bool peers);
+/* Returns the proxy between a node and its callers, or its peers. NULL if the options ask for none. */
+struct message_proxy *world_proxy(const struct world *w, unsigned id, bool peers);
 /* Returns the node's address for clients. */
 const char *world_node_address(const struct world *w, unsigned id);
 /* Empties the data directory of a node that does not run. */

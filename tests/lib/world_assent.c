@@ -8,8 +8,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "tests/lib/proxy.h"
-#include "tests/lib/relay.h"
+#include "tests/lib/message_proxy.h"
 #include "tests/lib/world_impl.h"
 
 enum { JOIN_MS = 30000 /* longer than a node needs to start or catch up */ };
@@ -53,32 +52,34 @@ struct world_process *world_coordinator_new(struct world *w, const char *name, c
     return make_on(h, w, name, argv, flags);
 }
 
-/* Puts a relay or proxy in front of a node's `listen` address if the options ask for one. Sets `reported` to
+/* Puts a proxy in front of a node's `listen` address if the options ask for one. Sets `reported` to
  * the address that its callers, or its peers, must use. */
 static void put_between(struct world *w, unsigned id, int peers, const struct world_host *h, char *reported,
                         const char *listen)
 {
+    static const struct message_faults disorder = {.late = 400, .twice = 100, .lose = 30};
+    bool is_disordered = w->options.disorder && peers;
+
     memcpy(reported, listen, WORLD_NAME_SIZE);
-    if (w->options.relays) {
-        new_address(w, h, reported);
-        w->relays[id][peers] = relay_new(reported, listen);
-    } else if (w->options.disorder && peers) {
-        new_address(w, h, reported);
-        proxy_start(w, id, reported, listen);
-    }
+    if (!w->options.proxies && !is_disordered)
+        return;
+    new_address(w, h, reported);
+    w->proxies[id][peers] = message_proxy_new(reported, listen);
+    if (is_disordered)
+        message_proxy_set_faults(w->proxies[id][peers], &disorder);
 }
 
-struct relay *world_relay(const struct world *w, unsigned id, bool peers)
+struct message_proxy *world_proxy(const struct world *w, unsigned id, bool peers)
 {
-    return w->relays[id][peers];
+    return w->proxies[id][peers];
 }
 
-void world_relays_release(struct world *w)
+void world_proxies_release(struct world *w)
 {
     for (unsigned id = 0; id <= WORLD_NODE_LIMIT; id++) {
         for (int i = 0; i < 2; i++) {
-            if (w->relays[id][i] != NULL)
-                relay_free(w->relays[id][i]);
+            if (w->proxies[id][i] != NULL)
+                message_proxy_free(w->proxies[id][i]);
         }
     }
 }

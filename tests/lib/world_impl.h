@@ -103,7 +103,7 @@ struct world {
     struct world_process *processes[WORLD_PROCESS_LIMIT];
     size_t n_servers, n_processes, n_hosts;
     bool disks[WORLD_NODE_LIMIT + 1];              /* which nodes have a mounted disk */
-    struct relay *relays[WORLD_NODE_LIMIT + 1][2]; /* by node id; [0] for callers, [1] for peers */
+    struct message_proxy *proxies[WORLD_NODE_LIMIT + 1][2]; /* by node id; [0] for callers, [1] for peers */
     struct world_security *securities[WORLD_SECURITY_LIMIT];
     size_t n_securities;
 };
@@ -144,7 +144,7 @@ void world_watch_begin(struct world_watch *watch);
 void world_watch_end(struct world_watch *watch);
 void world_watch_free(struct world_watch *watch);
 /* Ends every man in the middle. */
-void world_relays_release(struct world *w);
+void world_proxies_release(struct world *w);
 /* Unmounts every node's disk. */
 void world_disks_release(struct world *w);
 /* Shuts the server down, by force if necessary, and frees it. */

@@ -9,7 +9,7 @@
 #include <unistd.h>
 
 #include "tests/lib/kit.h"
-#include "tests/lib/slow.h"
+#include "tests/lib/tcp_proxy.h"
 
 #ifdef __SANITIZE_ADDRESS__ /* AddressSanitizer holds on to 256 MiB of freed memory */
 enum { PEAK_MIB = 512, RESTING_MIB = 512 };
@@ -26,7 +26,7 @@ enum {
 };
 
 static struct kit kit;
-static struct slow *lines[2]; /* a throttled connection to each agent */
+static struct tcp_proxy *proxies[2]; /* a throttled connection to each agent */
 
 static unsigned free_port(void)
 {
@@ -75,7 +75,7 @@ static void test_large_messages_take_their_time(void **state)
     assert_string_equal(txn_rows_value(rows, 0, 0), text);
     txn_rows_free(rows);
     kit_commit(t, TXN_COMPLETED);
-    assert_int_equal(slow_connections(lines[0]), 1);
+    assert_int_equal(tcp_proxy_connections(proxies[0]), 1);
     tx_client_close(client);
     free(text);
 }
@@ -182,9 +182,9 @@ static void open_agent(int i, const char *name, unsigned bytes_per_second)
     unsigned port = free_port();
     char listen[64], advertise[96];
 
-    lines[i] = slow_new(port, bytes_per_second);
+    proxies[i] = tcp_proxy_new(&(struct tcp_proxy_options){.target_port = port, .bytes_per_second = bytes_per_second});
     snprintf(listen, sizeof listen, "--listen=tcp://127.0.0.1:%u", port);
-    snprintf(advertise, sizeof advertise, "--advertise=%s", slow_address(lines[i]));
+    snprintf(advertise, sizeof advertise, "--advertise=tcp://127.0.0.1:%u", tcp_proxy_port(proxies[i]));
     kit.agent[i] = world_agent_new(kit.world, name, &kit.bank[i], 1, WORLD_ARGS(listen, advertise));
     world_process_start_ready(kit.agent[i], NULL);
 }
@@ -213,6 +213,6 @@ int main(int argc, char **argv)
     kit_main(argc, argv);
     failed = cmocka_run_group_tests(tests, open_group, NULL);
     for (int i = 0; i < 2; i++)
-        slow_free(lines[i]);
+        tcp_proxy_free(proxies[i]);
     return kit_close(&kit, failed);
 }

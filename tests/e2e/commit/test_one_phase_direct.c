@@ -2,28 +2,28 @@
  * application gets must be true. */
 #include <signal.h>
 
-#include "tests/lib/cable.h"
+#include "tests/lib/tcp_proxy.h"
 #include "tests/lib/one_phase_kit.h"
 
 /* COMMIT and its answer in PostgreSQL's wire protocol. The terminating zero bytes are part of both. */
 static const char request[] = "COMMIT", answer[] = "C\0\0\0\x0b"
                                                    "COMMIT";
 
-static struct cable *cable;
+static struct tcp_proxy *proxy;
 
 static int open_banks(void **state)
 {
     open_group(state);
-    cable = cable_new(world_server_port(kit.bank[0]));
+    proxy = tcp_proxy_new(&(struct tcp_proxy_options){.target_port = world_server_port(kit.bank[0])});
     return 0;
 }
 
-static PGconn *connect_by_cable(void)
+static PGconn *connect_by_proxy(void)
 {
     char conninfo[96];
     PGconn *conn;
 
-    snprintf(conninfo, sizeof conninfo, "host=127.0.0.1 port=%u dbname=bank user=app", cable_port(cable));
+    snprintf(conninfo, sizeof conninfo, "host=127.0.0.1 port=%u dbname=bank user=app", tcp_proxy_port(proxy));
     conn = PQconnectdb(conninfo);
     if (PQstatus(conn) != CONNECTION_OK)
         fail_msg("%s", PQerrorMessage(conn));
@@ -43,27 +43,27 @@ static txn *begin(PGconn *conn, const char *receipt)
 
 static bool is_broken(void *arg)
 {
-    return cable_is_broken(arg);
+    return tcp_proxy_is_broken(arg);
 }
 
-/* Starts the commit, and returns when the cable has broken at these bytes. It stays broken until cable_mend().
+/* Starts the commit, and returns when the proxy has broken at these bytes. It stays broken until tcp_proxy_mend().
  */
 static void break_commit(struct commit_fsm *c, txn *t, const void *bytes, size_t n)
 {
-    cable_break_at(cable, bytes, n);
+    tcp_proxy_break_at(proxy, bytes, n);
     start_commit(c, t);
-    if (!world_wait(COMMIT_MS, is_broken, cable))
+    if (!world_wait(COMMIT_MS, is_broken, proxy))
         fail_msg("the commit does not come to where it is to break");
 }
 
 static void test_answer_is_lost(void **state)
 {
-    PGconn *conn = connect_by_cable();
+    PGconn *conn = connect_by_proxy();
     struct commit_fsm c;
 
     (void)state;
     break_commit(&c, begin(conn, "answer"), answer, sizeof answer);
-    cable_mend(cable);
+    tcp_proxy_mend(proxy);
     end_commit(&c);
     PQfinish(conn);
     assert_reported(&c, TX_OK);
@@ -72,12 +72,12 @@ static void test_answer_is_lost(void **state)
 
 static void test_request_is_lost(void **state)
 {
-    PGconn *conn = connect_by_cable();
+    PGconn *conn = connect_by_proxy();
     struct commit_fsm c;
 
     (void)state;
     break_commit(&c, begin(conn, "request"), request, sizeof request);
-    cable_mend(cable);
+    tcp_proxy_mend(proxy);
     end_commit(&c);
     PQfinish(conn);
     assert_reported(&c, TX_EROLLBACK);
@@ -116,7 +116,7 @@ static void crash_in_place(void)
  * xid. */
 static bool lose_and_reuse(struct commit_fsm *c, void (*crash)(void))
 {
-    PGconn *conn = connect_by_cable();
+    PGconn *conn = connect_by_proxy();
     txn *t = begin(conn, "reused");
     char xid[BACKEND_SIZE];
     bool reused;
@@ -128,7 +128,7 @@ static bool lose_and_reuse(struct commit_fsm *c, void (*crash)(void))
     break_commit(c, t, request, sizeof request);
     crash();
     reused = reuse_xid(xid);
-    cable_mend(cable);
+    tcp_proxy_mend(proxy);
     end_commit(c);
     PQfinish(conn);
     assert_int_not_equal(c->rc, TX_OK);
@@ -173,7 +173,7 @@ int main(int argc, char **argv)
 
     kit_main(argc, argv);
     failed = cmocka_run_group_tests(tests, open_banks, NULL);
-    if (cable != NULL)
-        cable_free(cable);
+    if (proxy != NULL)
+        tcp_proxy_free(proxy);
     return kit_close(&kit, failed);
 }

@@ -1,9 +1,10 @@
-/* test_reordered_messages: a proxy (tests/lib/proxy.h) delays the messages between three coordinators by up to
- * 100 ms, and duplicates, reorders and drops them. Meanwhile leaders are killed and frozen under load. */
+/* test_reordered_messages: proxies delay the messages between three coordinators by up to
+ * 100 ms, and duplicate, reorder and drop them. Meanwhile leaders are killed and frozen under load. */
 #include <signal.h>
 #include <stdio.h>
 
 #include "tests/lib/banks_kit.h"
+#include "tests/lib/message_proxy.h"
 
 enum {
     NODES = 3,
@@ -11,12 +12,14 @@ enum {
     FREEZES = 2,
 };
 
-static void test_undisturbed(void **state)
+static void test_no_node_fails(void **state)
 {
     (void)state;
     kit_load_begin(&kit, KIT_CROWD);
     kit_load_progress(&kit, 10 * KIT_LOAD_PROGRESS);
     kit_load_end(&kit);
+    for (unsigned id = 1; id <= NODES; id++)
+        assert_true(message_proxy_disturbed(world_proxy(kit.world, id, true)) > 0);
 }
 
 static void test_leader_killed(void **state)
@@ -68,7 +71,7 @@ static int open_group(void **state)
 int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
-        TEST(test_undisturbed),
+        TEST(test_no_node_fails),
         TEST(test_leader_killed),
         TEST(test_leader_frozen),
     };

@@ -1,15 +1,15 @@
-/* test_attack: a man in the middle (tests/lib/middle.h) records all traffic between the real programs, and
+/* test_attack: a man in the middle (tests/lib/proxied_kit.h) records all traffic between the real programs, and
  * replays it to the same and to other receivers. The replay must have no effect. */
 #include <cjson/cJSON.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "libtx/shared/net/handshake_internal.h"
-#include "tests/lib/middle.h"
+#include "tests/lib/proxied_kit.h"
 #include "tests/lib/sp.h"
 
-static struct middle middle;
-static struct kit *const kit = &middle.kit;
+static struct proxied_kit proxied;
+static struct kit *const kit = &proxied.kit;
 
 enum {
     RECORDED = 24,        /* transfers */
@@ -24,7 +24,7 @@ enum {
 static int set_up(void **state)
 {
     (void)state;
-    middle_settle(&middle);
+    proxied_settle(&proxied);
     return 0;
 }
 
@@ -34,8 +34,8 @@ struct tally {
     int sessions;
     long long counts[5];
     long long rows, money; /* money: the sum of balance * account number */
-    unsigned lines[MIDDLES];
-    long kib[MIDDLES];
+    unsigned lines[PROXIED_ADDRESSES];
+    long kib[PROXIED_ADDRESSES];
 };
 
 static const char *const counters[] = {"committed", "aborted", "sessions_opened", "heuristic", NULL};
@@ -72,9 +72,9 @@ static struct tally take_tally(int sessions)
                   world_prepared_count(kit->bank[i]);
         t.money += world_sql_number(kit->bank[i], "SELECT sum(balance * id)::bigint FROM accounts");
     }
-    for (int i = 0; i < MIDDLES; i++) {
-        t.lines[i] = world_process_log_lines(middle_daemon(&middle, i));
-        t.kib[i] = world_process_peak_kib(middle_daemon(&middle, i));
+    for (int i = 0; i < PROXIED_ADDRESSES; i++) {
+        t.lines[i] = world_process_log_lines(proxied_daemon(&proxied, i));
+        t.kib[i] = world_process_peak_kib(proxied_daemon(&proxied, i));
     }
     return t;
 }
@@ -89,14 +89,14 @@ static void assert_unchanged(const struct tally *before, const char *after_what)
     }
     if (now.rows != before->rows || now.money != before->money)
         fail_msg("%s: the banks have changed", after_what);
-    for (int i = 0; i < MIDDLES; i++) {
-        assert_true(world_process_running(middle_daemon(&middle, i)));
+    for (int i = 0; i < PROXIED_ADDRESSES; i++) {
+        assert_true(world_process_running(proxied_daemon(&proxied, i)));
         if (now.lines[i] > before->lines[i] + EXTRA_LINES)
             fail_msg("%s: %u lines in the log of %s", after_what, now.lines[i] - before->lines[i],
-                     world_process_name(middle_daemon(&middle, i)));
+                     world_process_name(proxied_daemon(&proxied, i)));
 #ifndef __SANITIZE_ADDRESS__ /* AddressSanitizer holds on to freed memory */
         if (now.kib[i] > before->kib[i] + EXTRA_KIB)
-            fail_msg("%s: %s has taken %ld KiB", after_what, world_process_name(middle_daemon(&middle, i)),
+            fail_msg("%s: %s has taken %ld KiB", after_what, world_process_name(proxied_daemon(&proxied, i)),
                      now.kib[i] - before->kib[i]);
 #endif
     }
@@ -105,19 +105,19 @@ static void assert_unchanged(const struct tally *before, const char *after_what)
 
 /* Recordings */
 
-static const struct relay_message *recording[MIDDLES];
-static size_t n_recorded[MIDDLES];
+static const struct proxied_message *recording[PROXIED_ADDRESSES];
+static size_t n_recorded[PROXIED_ADDRESSES];
 
 static void record_begin(void)
 {
-    for (int i = 0; i < MIDDLES; i++)
-        relay_record(middle.relays[i]);
+    for (int i = 0; i < PROXIED_ADDRESSES; i++)
+        message_proxy_record(proxied.proxies[i]);
 }
 
 static void record_end(void)
 {
-    for (int i = 0; i < MIDDLES; i++)
-        recording[i] = relay_recorded(middle.relays[i], &n_recorded[i]);
+    for (int i = 0; i < PROXIED_ADDRESSES; i++)
+        recording[i] = message_proxy_recorded(proxied.proxies[i], &n_recorded[i]);
 }
 
 static void run_transfers(enum kit_mode mode)
@@ -135,7 +135,7 @@ static void run_transfers(enum kit_mode mode)
 
 static bool recorded_enough(void)
 {
-    for (int i = 0; i < MIDDLES; i++) {
+    for (int i = 0; i < PROXIED_ADDRESSES; i++) {
         if (n_recorded[i] <= 8)
             return false;
     }
@@ -143,13 +143,13 @@ static bool recorded_enough(void)
 }
 
 /* Records sessions, commits, statements, pulls and Raft messages, from each connection's handshake on. Tries
- * again for longer if a relay saw too few messages. */
+ * again for longer if a proxy saw too few messages. */
 static void record_session(void)
 {
     for (unsigned tries = 0; tries == 0 || !recorded_enough(); tries++) {
         assert_in_range(tries, 0, 4);
-        for (int i = 0; i < MIDDLES; i++)
-            relay_cut(middle.relays[i]);
+        for (int i = 0; i < PROXIED_ADDRESSES; i++)
+            message_proxy_cut(proxied.proxies[i]);
         record_begin();
         (void)kit_await_group(kit);
         kit_await_agents(kit);
@@ -174,16 +174,16 @@ static void assert_no_answer(struct sp *s)
     }
 }
 
-/* Sends all that callers sent through relay `from` to relay `to`, on a new connection. */
+/* Sends all that callers sent through proxy `from` to proxy `to`, on a new connection. */
 static void replay(int from, int to, bool backwards)
 {
     struct sp s;
 
-    assert_true(sp_open(&s, relay_address(middle.relays[to])));
+    assert_true(sp_open(&s, message_proxy_address(proxied.proxies[to])));
     for (size_t i = 0; i < n_recorded[from]; i++) {
-        const struct relay_message *m = &recording[from][backwards ? n_recorded[from] - 1 - i : i];
+        const struct proxied_message *m = &recording[from][backwards ? n_recorded[from] - 1 - i : i];
 
-        if (m->way == RELAY_TO_SERVER && !sp_send(&s, m->body, m->len))
+        if (m->way == PROXY_TO_SERVER && !sp_send(&s, m->body, m->len))
             break; /* the daemon closed the connection */
     }
     assert_no_answer(&s);
@@ -192,7 +192,7 @@ static void replay(int from, int to, bool backwards)
 
 static void replay_all(void)
 {
-    for (int i = 0; i < MIDDLES; i++) {
+    for (int i = 0; i < PROXIED_ADDRESSES; i++) {
         replay(i, i, false);
         replay(i, i, true);
     }
@@ -201,11 +201,11 @@ static void replay_all(void)
 /* Starts all nodes before waiting for any, because a node is ready only when a majority is up. */
 static void restart(void)
 {
-    for (unsigned id = 1; id <= MIDDLE_NODES; id++)
+    for (unsigned id = 1; id <= PROXIED_NODES; id++)
         world_process_kill(kit->node[id]);
-    for (unsigned id = 1; id <= MIDDLE_NODES; id++)
+    for (unsigned id = 1; id <= PROXIED_NODES; id++)
         world_process_start(kit->node[id], NULL);
-    for (unsigned id = 1; id <= MIDDLE_NODES; id++)
+    for (unsigned id = 1; id <= PROXIED_NODES; id++)
         world_process_await(kit->node[id], "event=ready", SETTLED_MS);
     kit_settle(kit);
 }
@@ -237,8 +237,8 @@ static void test_replayed_elsewhere(void **state)
     record_session();
     kit_assert_sound(kit);
     before = take_tally(0);
-    for (int from = 0; from < MIDDLES; from++) {
-        for (int to = 0; to < MIDDLES; to++) {
+    for (int from = 0; from < PROXIED_ADDRESSES; from++) {
+        for (int to = 0; to < PROXIED_ADDRESSES; to++) {
             if (from != to)
                 replay(from, to, false);
         }
@@ -249,13 +249,13 @@ static void test_replayed_elsewhere(void **state)
 
 /* Injecting recordings into live connections, in both directions */
 
-static void push_into(int relay, unsigned connection)
+static void push_into(int proxy, unsigned connection)
 {
     size_t n;
-    const struct relay_message *m = relay_recorded(middle.relays[relay], &n);
+    const struct proxied_message *m = message_proxy_recorded(proxied.proxies[proxy], &n);
 
     for (size_t i = 0; i < n; i++)
-        (void)relay_send(middle.relays[relay], connection, m[i].way, m[i].body, m[i].len);
+        (void)message_proxy_send(proxied.proxies[proxy], connection, m[i].way, m[i].body, m[i].len);
 }
 
 static void commit_one(tx_client *client)
@@ -280,8 +280,8 @@ static void commit_one(tx_client *client)
 
 static void push_everywhere(void)
 {
-    for (int i = 0; i < MIDDLES; i++) {
-        unsigned last = relay_connection(middle.relays[i]);
+    for (int i = 0; i < PROXIED_ADDRESSES; i++) {
+        unsigned last = message_proxy_connection(proxied.proxies[i]);
 
         for (unsigned c = last > 6 ? last - 6 : 1; c <= last; c++)
             push_into(i, c);
@@ -317,7 +317,7 @@ static void test_replayed_into_connections(void **state)
 static int open_group(void **state)
 {
     (void)state;
-    middle_open(&middle, "attack");
+    proxied_open(&proxied, "attack");
     return 0;
 }
 
@@ -332,5 +332,5 @@ int main(int argc, char **argv)
     };
 
     kit_main(argc, argv);
-    return middle_close(&middle, cmocka_run_group_tests(tests, open_group, NULL));
+    return proxied_close(&proxied, cmocka_run_group_tests(tests, open_group, NULL));
 }

@@ -1,10 +1,10 @@
-/* test_corrupted_messages: under load, a man in the middle (tests/lib/middle.h) corrupts, drops, duplicates,
+/* test_corrupted_messages: under load, a man in the middle (tests/lib/proxied_kit.h) corrupts, drops, duplicates,
  * delays and misroutes messages, and silences connections without closing them. Transactions must stay atomic,
  * and every reported outcome must be true. */
-#include "tests/lib/middle.h"
+#include "tests/lib/proxied_kit.h"
 
-static struct middle middle;
-static struct kit *const kit = &middle.kit;
+static struct proxied_kit proxied;
+static struct kit *const kit = &proxied.kit;
 
 enum {
     DISTURBED_MS = 1000,
@@ -14,80 +14,80 @@ enum {
 static int set_up(void **state)
 {
     (void)state;
-    middle_settle(&middle);
+    proxied_settle(&proxied);
     return 0;
 }
 
-/* Diverts every fifth message into another connection of the same relay. */
-static bool cross(void *ctx, struct relay *r, struct relay_message *m)
+/* Diverts every fifth message into another connection of the same proxy. */
+static bool cross(void *ctx, struct message_proxy *r, struct proxied_message *m)
 {
     unsigned *count = ctx;
 
     if (++*count % 5 != 0)
         return true;
     for (unsigned other = m->connection + 8; other > 0; other--) {
-        if (other != m->connection && relay_say(r, other, m->way, m->body, m->len))
+        if (other != m->connection && message_proxy_send_in_hook(r, other, m->way, m->body, m->len))
             return false;
     }
     return true;
 }
 
-/* Applies the plan to the relays from `first` to `last`, under load. The nodes' client and peer relays
+/* Applies the plan to the proxies from `first` to `last`, under load. The nodes' client and peer proxies
  * alternate, so it takes every second one of those. */
-static void disturb(const struct relay_plan *plan, int first, int last, enum kit_mode mode)
+static void disturb(const struct message_faults *plan, int first, int last, enum kit_mode mode)
 {
-    size_t before = middle_disturbed(&middle);
+    size_t before = proxied_disturbed(&proxied);
 
     kit_load_begin(kit, mode);
-    for (int i = first; i <= last; i += first < MIDDLE_FIRST_AGENT ? 2 : 1)
-        relay_plan(middle.relays[i], plan);
+    for (int i = first; i <= last; i += first < PROXIED_FIRST_AGENT ? 2 : 1)
+        message_proxy_set_faults(proxied.proxies[i], plan);
     kit_hear(kit->load.client, &kit->load.account, DISTURBED_MS);
-    if (middle_disturbed(&middle) - before < MIN_DISTURBED)
-        fail_msg("%zu messages alone were disturbed", middle_disturbed(&middle) - before);
-    middle_plan(&middle, NULL);
+    if (proxied_disturbed(&proxied) - before < MIN_DISTURBED)
+        fail_msg("%zu messages alone were disturbed", proxied_disturbed(&proxied) - before);
+    proxied_set_faults(&proxied, NULL);
     kit_load_end_mixed(kit);
 }
 
 /* `flips` corrupts messages and nanomsg's length prefixes. `flips_alone` spares the prefixes, for Unix sockets:
  * nanomsg 1.1.5 aborts on a bad prefix there, so anyone who can write to the socket can end the program. */
-static const struct relay_plan flips = {.flip = 150, .break_frame = 30};
-static const struct relay_plan flips_alone = {.flip = 150};
+static const struct message_faults flips = {.flip = 150, .break_frame = 30};
+static const struct message_faults flips_alone = {.flip = 150};
 
 static void test_bits_to_callers(void **state)
 {
     (void)state;
-    disturb(&flips, 0, MIDDLE_FIRST_AGENT - 2, KIT_CROWD);
+    disturb(&flips, 0, PROXIED_FIRST_AGENT - 2, KIT_CROWD);
 }
 
 static void test_bits_between_peers(void **state)
 {
     (void)state;
-    disturb(&flips, 1, MIDDLE_FIRST_AGENT - 1, KIT_DIRECT);
+    disturb(&flips, 1, PROXIED_FIRST_AGENT - 1, KIT_DIRECT);
 }
 
 static void test_bits_to_agents(void **state)
 {
     (void)state;
-    disturb(&flips_alone, MIDDLE_FIRST_AGENT, MIDDLES - 1, KIT_REMOTE);
+    disturb(&flips_alone, PROXIED_FIRST_AGENT, PROXIED_ADDRESSES - 1, KIT_REMOTE);
 }
 
 /* Existing connections stay open but drop all requests, while new connections work */
 
-static unsigned last[MIDDLES];
+static unsigned last[PROXIED_ADDRESSES];
 
-static bool swallow(void *ctx, struct relay *r, struct relay_message *m)
+static bool swallow(void *ctx, struct message_proxy *r, struct proxied_message *m)
 {
     (void)r;
-    return m->connection > *(unsigned *)ctx || m->way == RELAY_TO_CALLER;
+    return m->connection > *(unsigned *)ctx || m->way == PROXY_TO_CALLER;
 }
 
 static void swallow_all(int first, int step, int limit)
 {
     for (int i = first; i < limit; i += step) {
-        const struct relay_plan plan = {.hook = swallow, .ctx = &last[i]};
+        const struct message_faults plan = {.hook = swallow, .ctx = &last[i]};
 
-        last[i] = relay_connection(middle.relays[i]);
-        relay_plan(middle.relays[i], &plan);
+        last[i] = message_proxy_connection(proxied.proxies[i]);
+        message_proxy_set_faults(proxied.proxies[i], &plan);
     }
 }
 
@@ -95,7 +95,7 @@ static void test_dead_lines_between_peers(void **state)
 {
     (void)state;
     kit_load_begin(kit, KIT_DIRECT);
-    for (int i = 1; i < MIDDLE_FIRST_AGENT; i += 2) {
+    for (int i = 1; i < PROXIED_FIRST_AGENT; i += 2) {
         swallow_all(i, 2, i + 1);
         kit_load_progress(kit, KIT_LOAD_PROGRESS);
         (void)kit_await_group(kit);
@@ -107,7 +107,7 @@ static void test_dead_lines_to_callers(void **state)
 {
     (void)state;
     kit_load_begin(kit, KIT_REMOTE);
-    swallow_all(0, 2, MIDDLE_FIRST_AGENT);
+    swallow_all(0, 2, PROXIED_FIRST_AGENT);
     kit_load_progress(kit, KIT_LOAD_PROGRESS);
     kit_load_end_mixed(kit);
 }
@@ -116,48 +116,48 @@ static void test_dead_lines_to_agents(void **state)
 {
     (void)state;
     kit_load_begin(kit, KIT_REMOTE);
-    swallow_all(MIDDLE_FIRST_AGENT, 1, MIDDLES);
+    swallow_all(PROXIED_FIRST_AGENT, 1, PROXIED_ADDRESSES);
     kit_load_progress(kit, KIT_LOAD_PROGRESS);
     kit_load_end_mixed(kit);
 }
 
 static void test_rough(void **state)
 {
-    static const struct relay_plan plan = {.lose = 50, .twice = 200, .late = 300};
+    static const struct message_faults plan = {.lose = 50, .twice = 200, .late = 300};
 
     (void)state;
-    disturb(&plan, 0, MIDDLE_FIRST_AGENT - 2, KIT_CROWD);
+    disturb(&plan, 0, PROXIED_FIRST_AGENT - 2, KIT_CROWD);
 }
 
 static void test_rough_to_agents(void **state)
 {
-    static const struct relay_plan plan = {.lose = 50, .twice = 200, .late = 300};
+    static const struct message_faults plan = {.lose = 50, .twice = 200, .late = 300};
 
     (void)state;
-    disturb(&plan, MIDDLE_FIRST_AGENT, MIDDLES - 1, KIT_REMOTE);
+    disturb(&plan, PROXIED_FIRST_AGENT, PROXIED_ADDRESSES - 1, KIT_REMOTE);
 }
 
 /* Four requests are open at once, and answers arrive under the id of the wrong request. */
 static void test_answers_misplaced(void **state)
 {
-    static const struct relay_plan plan = {.misplace = 500};
+    static const struct message_faults plan = {.misplace = 500};
 
     (void)state;
     kit_load_begin(kit, KIT_CROWD);
-    middle_plan(&middle, &plan);
+    proxied_set_faults(&proxied, &plan);
     kit_load_progress(kit, 10 * KIT_LOAD_PROGRESS);
-    middle_plan(&middle, NULL);
-    assert_true(middle_disturbed(&middle) > 0);
+    proxied_set_faults(&proxied, NULL);
+    assert_true(proxied_disturbed(&proxied) > 0);
     kit_load_end(kit);
 }
 
 static void test_connections_crossed(void **state)
 {
     static unsigned count;
-    static const struct relay_plan plan = {.hook = cross, .ctx = &count};
+    static const struct message_faults plan = {.hook = cross, .ctx = &count};
 
     (void)state;
-    disturb(&plan, 0, MIDDLE_FIRST_AGENT - 2, KIT_CROWD);
+    disturb(&plan, 0, PROXIED_FIRST_AGENT - 2, KIT_CROWD);
 }
 
 /* The group */
@@ -165,7 +165,7 @@ static void test_connections_crossed(void **state)
 static int open_group(void **state)
 {
     (void)state;
-    middle_open(&middle, "disturbed");
+    proxied_open(&proxied, "disturbed");
     return 0;
 }
 
@@ -181,5 +181,5 @@ int main(int argc, char **argv)
     };
 
     kit_main(argc, argv);
-    return middle_close(&middle, cmocka_run_group_tests(tests, open_group, NULL));
+    return proxied_close(&proxied, cmocka_run_group_tests(tests, open_group, NULL));
 }

@@ -12,7 +12,7 @@
 #include "libtx/shared/net/handshake_internal.h"
 #include "libtx/shared/protocol/wire.h"
 #include "tests/lib/kit.h"
-#include "tests/lib/relay.h"
+#include "tests/lib/message_proxy.h"
 #include "tests/lib/sp.h"
 
 static struct kit kit;
@@ -28,7 +28,7 @@ static int set_up(void **state)
 {
     (void)state;
     for (unsigned id = 1; id <= NODES; id++)
-        relay_plan(world_relay(kit.world, id, false), NULL);
+        message_proxy_set_faults(world_proxy(kit.world, id, false), NULL);
     kit_settle(&kit);
     return 0;
 }
@@ -179,30 +179,30 @@ static void test_insecure_elsewhere(void **state)
 
 /* Forged answers, in clear text */
 
-static void say_clear(struct relay *r, const struct relay_message *m, const struct wire_message *answer)
+static void say_clear(struct message_proxy *r, const struct proxied_message *m, const struct wire_message *answer)
 {
     struct buf out;
 
     buf_init(&out);
     buf_put_bytes(&out, m->body, SP_HEADER);
     assert_int_equal(wire_encode(answer, &out), TX_OK);
-    (void)relay_say(r, m->connection, RELAY_TO_CALLER, out.data, out.len);
+    (void)message_proxy_send_in_hook(r, m->connection, PROXY_TO_CALLER, out.data, out.len);
     buf_release(&out);
 }
 
-static void say_kind(struct relay *r, const struct relay_message *m, enum secure_kind kind, uint64_t id)
+static void say_kind(struct message_proxy *r, const struct proxied_message *m, enum secure_kind kind, uint64_t id)
 {
     uint8_t body[SP_HEADER + HEAD + 8];
 
     memcpy(body, m->body, SP_HEADER);
     secure_head(body + SP_HEADER, kind);
     secure_put_u64(body + SP_HEADER + HEAD, id);
-    (void)relay_say(r, m->connection, RELAY_TO_CALLER, body,
+    (void)message_proxy_send_in_hook(r, m->connection, PROXY_TO_CALLER, body,
                     SP_HEADER + (kind == SECURE_KIND_MISMATCH ? HEAD : HEAD + 8));
 }
 
 /* Drops every request, and sends forged answers in clear text instead. */
-static bool forge(void *ctx, struct relay *r, struct relay_message *m)
+static bool forge(void *ctx, struct message_proxy *r, struct proxied_message *m)
 {
     const struct wire_message decided = {.type = WIRE_DECIDED,
                                          .decided = {.verdict = VERDICT_COMMIT, .completed = 1}};
@@ -211,7 +211,7 @@ static bool forge(void *ctx, struct relay *r, struct relay_message *m)
                                          .outcome_is = {.outcome = TX_OUTCOME_COMMITTED}};
 
     (void)ctx;
-    if (m->way == RELAY_TO_CALLER || m->len < SP_HEADER)
+    if (m->way == PROXY_TO_CALLER || m->len < SP_HEADER)
         return false;
     say_clear(r, m, &session);
     say_clear(r, m, &decided);
@@ -223,15 +223,15 @@ static bool forge(void *ctx, struct relay *r, struct relay_message *m)
     return false;
 }
 
-static void plan_callers(const struct relay_plan *plan)
+static void plan_callers(const struct message_faults *plan)
 {
     for (unsigned id = 1; id <= NODES; id++)
-        relay_plan(world_relay(kit.world, id, false), plan);
+        message_proxy_set_faults(world_proxy(kit.world, id, false), plan);
 }
 
 static void test_answers_in_clear_text(void **state)
 {
-    static const struct relay_plan plan = {.hook = forge};
+    static const struct message_faults plan = {.hook = forge};
     struct tx_client_options options = {.coordinators = world_coordinators(kit.world),
                                         .connect_timeout_ms = OPEN_MS,
                                         .session_timeout_ms = 30000, /* must outlast the test */
@@ -533,7 +533,7 @@ static void test_a_revoked_coordinator(void **state)
 
 static int open_group(void **state)
 {
-    struct kit_options options = {.nodes = NODES, .relays = true};
+    struct kit_options options = {.nodes = NODES, .proxies = true};
 
     (void)state;
     kit_open(&kit, "impostor", &options);

@@ -15,7 +15,7 @@
 #include "participant/agent/coordinator_client.h"
 #include "participant/agent/outbox.h"
 #include "tests/lib/assertions.h"
-#include "tests/lib/slow.h"
+#include "tests/lib/tcp_proxy.h"
 #include "tests/lib/stopped_clock.h"
 #include "tests/unit/countdown.h"
 
@@ -237,18 +237,18 @@ static void note_refusal(void *arg, const char *line)
 }
 
 /* Writes two addresses to `out`: a slow proxy for the coordinator, and a port on which nothing listens. */
-static struct slow *go_far(const char *address, char out[160])
+static struct tcp_proxy *go_far(const char *address, char out[160])
 {
     const struct sockaddr_in any = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
-    struct slow *line = slow_new((unsigned)atoi(strrchr(address, ':') + 1), BYTES_PER_SECOND);
+    struct tcp_proxy *proxy = tcp_proxy_new(&(struct tcp_proxy_options){.target_port = (unsigned)atoi(strrchr(address, ':') + 1), .bytes_per_second = BYTES_PER_SECOND});
     struct sockaddr_in nobody;
     socklen_t size = sizeof nobody;
 
     x.nobody = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
     assert_int_equal(bind(x.nobody, (const struct sockaddr *)&any, sizeof any), 0);
     assert_int_equal(getsockname(x.nobody, (struct sockaddr *)&nobody, &size), 0);
-    snprintf(out, 160, "%s,tcp://127.0.0.1:%u", slow_address(line), (unsigned)ntohs(nobody.sin_port));
-    return line;
+    snprintf(out, 160, "tcp://127.0.0.1:%u,tcp://127.0.0.1:%u", tcp_proxy_port(proxy), (unsigned)ntohs(nobody.sin_port));
+    return proxy;
 }
 
 /* Under a stopped clock, lets the agent's timers fire once after it has connected. That starts the handshake.
@@ -262,7 +262,7 @@ static void tick_once_connected(void)
 
 static void run(unsigned limit_ms)
 {
-    struct slow *line = NULL;
+    struct tcp_proxy *proxy = NULL;
     char far[160];
     struct coordinator_client_options options = {.loop = &x.loop,
                                                  .probe = "bank",
@@ -287,7 +287,7 @@ static void run(unsigned limit_ms)
     uv_timer_init(&x.loop, &x.limit);
     uv_timer_start(&x.limit, on_limit, limit_ms, 0);
     if (x.distant)
-        line = go_far(address, far);
+        proxy = go_far(address, far);
     options.coordinators = x.distant ? far : address;
     assert_int_equal(coordinator_client_open(&x.pull, &options, &e), TX_OK);
     if (stopped_clock_stands())
@@ -295,8 +295,8 @@ static void run(unsigned limit_ms)
     uv_run(&x.loop, UV_RUN_DEFAULT);
     channel_close(&x.server);
     coordinator_client_release(&x.pull);
-    if (line != NULL) {
-        slow_free(line);
+    if (proxy != NULL) {
+        tcp_proxy_free(proxy);
         close(x.nobody);
     }
     assert_int_equal(uv_loop_close(&x.loop), 0);

@@ -1,0 +1,61 @@
+/* message_proxy: a man in the middle between a daemon and its callers, on a thread of the test. It can record, corrupt,
+ * drop, duplicate, delay, misdirect and inject whole messages. It treats them as bytes, and knows only that
+ * each starts with a request number. For delays, limited rates and broken connections, use tcp_proxy.h. */
+#ifndef ASSENT_TESTS_MESSAGE_PROXY_H
+#define ASSENT_TESTS_MESSAGE_PROXY_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+struct message_proxy;
+
+enum proxy_direction { PROXY_TO_SERVER, PROXY_TO_CALLER };
+
+/* A message as received. The body is the request number, with its top bit set, followed by the content. */
+struct proxied_message {
+    enum proxy_direction way;
+    unsigned connection; /* counted from 1 */
+    size_t len;
+    uint8_t *body;
+};
+
+/* How often each fault happens, per thousand messages. */
+struct message_faults {
+    unsigned flip;        /* flips a bit of the body, which includes the request number */
+    unsigned break_frame; /* flips a bit of nanomsg's frame header */
+    unsigned lose, twice;
+    unsigned late;     /* delays by up to 100 ms, so that other messages overtake */
+    unsigned misplace; /* sends an answer under another request's number first, then under its own */
+    /* Optional. Sees each message first, on the proxy's thread. It may change the message in place, send others
+     * with message_proxy_send_in_hook(), or return false to drop it. */
+    bool (*hook)(void *ctx, struct message_proxy *p, struct proxied_message *m);
+    void *ctx;
+};
+
+/* Starts a proxy, or ends the program if it cannot. The addresses have the forms given in sp.h. */
+struct message_proxy *message_proxy_new(const char *listen, const char *target);
+/* Ends the thread and every connection. */
+void message_proxy_free(struct message_proxy *p);
+/* Returns the address that the proxy listens on. */
+const char *message_proxy_address(const struct message_proxy *p);
+/* Sets the faults. With NULL, all messages pass unchanged. */
+void message_proxy_set_faults(struct message_proxy *p, const struct message_faults *faults);
+/* Counts the messages that the proxy has interfered with. */
+size_t message_proxy_disturbed(struct message_proxy *p);
+
+/* Discards the previous recording, and starts recording messages up to a limit. */
+void message_proxy_record(struct message_proxy *p);
+/* Stops recording and returns the messages. They are valid until message_proxy_record() or message_proxy_free(). */
+const struct proxied_message *message_proxy_recorded(struct message_proxy *p, size_t *n);
+
+/* Injects a message into a connection. Returns false if the connection is closed. */
+bool message_proxy_send(struct message_proxy *p, unsigned connection, enum proxy_direction way, const void *body, size_t len);
+/* Like message_proxy_send(), for use inside a hook. */
+bool message_proxy_send_in_hook(struct message_proxy *p, unsigned connection, enum proxy_direction way, const void *body, size_t len);
+/* Returns the number of the newest open connection, or 0 if there is none. */
+unsigned message_proxy_connection(struct message_proxy *p);
+/* Closes all connections, so that the callers must reconnect. */
+void message_proxy_cut(struct message_proxy *p);
+
+#endif

@@ -1,0 +1,254 @@
+/* tcp_proxy: see tcp_proxy.h. Each read becomes a packet, which waits in a queue until it is due. */
+#include "tests/lib/tcp_proxy.h"
+
+#include <errno.h>
+#include <netinet/in.h>
+#include <netinet/tcp.h>
+#include <poll.h>
+#include <pthread.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include "tests/lib/world.h"
+
+enum {
+    ENDS = 64,
+    LISTENER = ENDS,
+    PACKETS = 256,
+    PACKET_BYTES = 65536,
+    IDLE_MS = 20,
+    /* With a limited rate: */
+    STEP_MS = 10,
+    CATCH_UP_MS = 1000,
+    SOCKET_BUFFER_BYTES = 4096, /* a small buffer keeps unsent data with the sender */
+};
+
+struct packet {
+    uint64_t due_ms;
+    int to; /* a socket; -1 after it was closed */
+    size_t len;
+    char bytes[PACKET_BYTES];
+};
+
+struct tcp_proxy {
+    struct tcp_proxy_options options;
+    pthread_t thread;
+    atomic_bool is_over, is_broken;
+    atomic_uint connections;
+    const void *trigger;
+    atomic_size_t trigger_len; /* set after `trigger`; 0 if no break is planned */
+
+    /* Only the thread uses the rest. */
+    struct pollfd ends[ENDS + 1]; /* i and i ^ 1 belong to one connection; -1 if free */
+    uint64_t read_ms;             /* the time of the last step */
+    size_t received, sent;        /* packets so far */
+    struct packet queue[PACKETS];
+};
+
+/* Connections */
+
+static struct sockaddr_in loopback(unsigned port)
+{
+    return (struct sockaddr_in){
+        .sin_family = AF_INET, .sin_port = htons((uint16_t)port), .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
+}
+
+/* Without TCP_NODELAY the kernel would add delays of its own. Accepted sockets inherit the option. */
+static int open_socket(void)
+{
+    int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0), on = 1;
+
+    if (fd >= 0) {
+        setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
+        setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on);
+    }
+    return fd;
+}
+
+static void close_end(struct tcp_proxy *p, size_t end)
+{
+    for (size_t i = p->sent; i < p->received; i++) {
+        if (p->queue[i % PACKETS].to == p->ends[end].fd)
+            p->queue[i % PACKETS].to = -1;
+    }
+    if (p->ends[end].fd >= 0)
+        close(p->ends[end].fd);
+    p->ends[end] = (struct pollfd){.fd = -1, .events = POLLIN};
+}
+
+static void disconnect(struct tcp_proxy *p, size_t end)
+{
+    close_end(p, end);
+    close_end(p, end ^ 1);
+}
+
+static void disconnect_all(struct tcp_proxy *p)
+{
+    for (size_t i = 0; i < ENDS; i++)
+        close_end(p, i);
+}
+
+/* Closes the new connection at once if the proxy is broken or full, or if the target refuses. */
+static void accept_caller(struct tcp_proxy *p)
+{
+    struct sockaddr_in target = loopback(p->options.target_port);
+    int caller = accept4(p->ends[LISTENER].fd, NULL, NULL, SOCK_CLOEXEC);
+    size_t i = 0;
+
+    if (caller < 0)
+        return;
+    p->connections++;
+    while (i < ENDS && p->ends[i].fd >= 0)
+        i += 2;
+    if (i == ENDS || p->is_broken) {
+        close(caller);
+        return;
+    }
+    p->ends[i].fd = caller;
+    p->ends[i + 1].fd = open_socket();
+    if (connect(p->ends[i + 1].fd, (const struct sockaddr *)&target, sizeof target) != 0)
+        disconnect(p, i);
+}
+
+/* Bytes */
+
+static void receive(struct tcp_proxy *p, size_t end, size_t most)
+{
+    struct packet *packet = &p->queue[p->received % PACKETS];
+    ssize_t n = recv(p->ends[end].fd, packet->bytes, most < PACKET_BYTES ? most : PACKET_BYTES, 0);
+    size_t trigger_len = p->trigger_len;
+
+    if (n <= 0) {
+        disconnect(p, end);
+    } else if (trigger_len > 0 && memmem(packet->bytes, (size_t)n, p->trigger, trigger_len) != NULL) {
+        disconnect_all(p);
+        p->trigger_len = 0;
+        p->is_broken = true;
+    } else {
+        packet->len = (size_t)n;
+        packet->to = p->ends[end ^ 1].fd;
+        packet->due_ms = world_now_ms() + (p->options.delay_ms != NULL ? *p->options.delay_ms : 0);
+        p->received++;
+    }
+}
+
+/* Returns the milliseconds until the next packet is due. */
+static int send_due(struct tcp_proxy *p)
+{
+    for (; p->sent < p->received; p->sent++) {
+        const struct packet *packet = &p->queue[p->sent % PACKETS];
+        uint64_t now = world_now_ms();
+
+        if (packet->due_ms > now)
+            return (int)(packet->due_ms - now);
+        if (packet->to >= 0 && send(packet->to, packet->bytes, packet->len, MSG_NOSIGNAL) != (ssize_t)packet->len)
+            shutdown(packet->to, SHUT_RDWR);
+    }
+    return IDLE_MS;
+}
+
+/* Waits for the next step if the rate is limited. Returns how many bytes each end may then read. That depends on
+ * the elapsed time, so that a late wake-up does not lower the rate. */
+static size_t await_allowance(struct tcp_proxy *p)
+{
+    uint64_t ms;
+
+    if (p->options.bytes_per_second == 0)
+        return PACKET_BYTES;
+    poll(NULL, 0, STEP_MS);
+    ms = world_now_ms() - p->read_ms;
+    p->read_ms += ms;
+    return p->options.bytes_per_second * (ms < CATCH_UP_MS ? ms : CATCH_UP_MS) / 1000;
+}
+
+static void *run(void *arg)
+{
+    struct tcp_proxy *p = arg;
+
+    while (!p->is_over) {
+        size_t most;
+
+        if (poll(p->ends, ENDS + 1, send_due(p)) < 0)
+            continue;
+        most = await_allowance(p);
+        for (size_t i = 0; i < ENDS && most > 0 && p->received - p->sent < PACKETS; i++) {
+            if (p->ends[i].revents != 0)
+                receive(p, i, most);
+        }
+        if (p->ends[LISTENER].revents != 0)
+            accept_caller(p);
+    }
+    disconnect_all(p);
+    return NULL;
+}
+
+/* Public functions */
+
+static bool start_listening(struct tcp_proxy *p)
+{
+    struct sockaddr_in own = loopback(p->options.port);
+    socklen_t size = sizeof own;
+    int fd = open_socket(), buffer = SOCKET_BUFFER_BYTES;
+
+    p->ends[LISTENER].fd = fd;
+    if (p->options.bytes_per_second != 0 && setsockopt(fd, SOL_SOCKET, SO_RCVBUF, &buffer, sizeof buffer) != 0)
+        return false;
+    if (bind(fd, (const struct sockaddr *)&own, size) != 0 || listen(fd, ENDS) != 0 ||
+        getsockname(fd, (struct sockaddr *)&own, &size) != 0)
+        return false;
+    p->options.port = ntohs(own.sin_port);
+    return true;
+}
+
+struct tcp_proxy *tcp_proxy_new(const struct tcp_proxy_options *options)
+{
+    struct tcp_proxy *p = calloc(1, sizeof *p);
+
+    if (p == NULL)
+        abort();
+    p->options = *options;
+    for (size_t i = 0; i <= ENDS; i++)
+        p->ends[i] = (struct pollfd){.fd = -1, .events = POLLIN};
+    if (!start_listening(p) || pthread_create(&p->thread, NULL, run, p) != 0) {
+        fprintf(stderr, "proxy for port %u: %s\n", options->target_port, strerror(errno));
+        exit(3);
+    }
+    return p;
+}
+
+void tcp_proxy_free(struct tcp_proxy *p)
+{
+    p->is_over = true;
+    pthread_join(p->thread, NULL);
+    close(p->ends[LISTENER].fd);
+    free(p);
+}
+
+unsigned tcp_proxy_port(const struct tcp_proxy *p)
+{
+    return p->options.port;
+}
+
+unsigned tcp_proxy_connections(const struct tcp_proxy *p)
+{
+    return p->connections;
+}
+
+void tcp_proxy_break_at(struct tcp_proxy *p, const void *bytes, size_t n)
+{
+    p->trigger = bytes;
+    p->trigger_len = n;
+}
+
+bool tcp_proxy_is_broken(const struct tcp_proxy *p)
+{
+    return p->is_broken;
+}
+
+void tcp_proxy_mend(struct tcp_proxy *p)
+{
+    p->is_broken = false;
+}

@@ -1,0 +1,37 @@
+/* tcp_proxy: forwards bytes between two ports of 127.0.0.1, on a thread of the test. It can delay them, limit
+ * their rate, or break the connections at chosen bytes. To interfere with whole messages, use message_proxy.h. */
+#ifndef ASSENT_TESTS_TCP_PROXY_H
+#define ASSENT_TESTS_TCP_PROXY_H
+
+#include <stdatomic.h>
+#include <stdbool.h>
+#include <stddef.h>
+
+struct tcp_proxy;
+
+struct tcp_proxy_options {
+    unsigned port; /* to listen on; 0 picks a free one */
+    unsigned target_port;
+    unsigned bytes_per_second; /* for each direction of each connection; 0 means no limit */
+    /* The delay in each direction, or NULL. The caller may change the value at any time, and must keep it until
+     * tcp_proxy_free(). */
+    const atomic_uint *delay_ms;
+};
+
+/* Starts a proxy, or ends the program if it cannot. */
+struct tcp_proxy *tcp_proxy_new(const struct tcp_proxy_options *options);
+/* Ends the thread and every connection. */
+void tcp_proxy_free(struct tcp_proxy *p);
+/* Returns the port that the proxy listens on. */
+unsigned tcp_proxy_port(const struct tcp_proxy *p);
+/* Counts the connections accepted so far. */
+unsigned tcp_proxy_connections(const struct tcp_proxy *p);
+
+/* Closes all connections when these bytes appear in either direction, and does not deliver them. New
+ * connections then fail until tcp_proxy_mend(). The bytes must arrive within one read, as they do if client and
+ * server take turns. The caller keeps them until the break. */
+void tcp_proxy_break_at(struct tcp_proxy *p, const void *bytes, size_t n);
+bool tcp_proxy_is_broken(const struct tcp_proxy *p);
+void tcp_proxy_mend(struct tcp_proxy *p);
+
+#endif
