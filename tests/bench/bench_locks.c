@@ -13,6 +13,7 @@
 
 #include "libtx/libtx_lock.h"
 #include "tests/bench/etcd_lock.h"
+#include "tests/lib/deployment.h"
 #include "tests/lib/etcd.h"
 
 enum { THREADS = 101, ROUND_LIMIT = 99, SAMPLE_LIMIT = 4096 };
@@ -181,18 +182,15 @@ static void print_disk_limit(void)
 
 static void open_both(unsigned nodes)
 {
-    struct tx_error e;
+    struct deployment d;
     unsigned port;
 
-    world = world_new(&(struct world_options){.name = "bench-locks"});
-    for (unsigned id = 1; id <= nodes; id++)
-        (id == 1 ? world_node_begin : world_node_add)(world, world_node_new(world, id, true, NULL), id);
+    deployment_open(&d, &(struct deployment_options){.name = "bench-locks", .nodes = nodes});
+    world = d.world;
     port = etcd_start(world, nodes);
     for (unsigned i = 0; i < THREADS; i++) {
         etcd_lock_connect(&contenders[i].etcd, world, port, (uint8_t)(i + 1));
-        if (tx_client_open(&contenders[i].client,
-                           &(struct tx_client_options){.coordinators = world_coordinators(world)}, &e) != TX_OK)
-            world_fail(world, "%s", e.msg);
+        contenders[i].client = deployment_client(&d, NULL);
     }
 }
 

@@ -54,37 +54,16 @@ static size_t parse_list(const char *key, char *list, const char *const *names, 
     return n;
 }
 
-static void stage_open(struct stage *s)
-{
-    static const char *const names[2] = {"bank_a", "bank_b"}, *const agents[2] = {"agent_a", "agent_b"};
-    struct world_options options = {.name = "failover"};
-
-    s->world = world_new(&options);
-    for (unsigned id = 1; id <= FAILOVER_NODES; id++)
-        s->node[id] = world_node_new(s->world, id, true, s->flags);
-    world_node_begin(s->world, s->node[1], 1);
-    for (unsigned id = 2; id <= FAILOVER_NODES; id++)
-        world_node_add(s->world, s->node[id], id);
-    for (int i = 0; i < 2; i++) {
-        s->bank[i] = world_server_new(s->world, names[i], NULL);
-        world_accounts(s->bank[i], ACCOUNTS, BALANCE);
-        world_sql(s->bank[i],
-                  "CREATE TABLE receipts (key bigint PRIMARY KEY); ALTER TABLE receipts OWNER TO app");
-        s->agent[i] = world_agent_new(s->world, agents[i], &s->bank[i], 1, NULL);
-        world_process_start_ready(s->agent[i], NULL);
-    }
-}
-
 /* Measures each mode under each fault. Returns false if any transaction went wrong. */
 static bool measure(const unsigned *modes, size_t n_modes, const unsigned *faults, size_t n_faults)
 {
     static struct cell cells[FAILOVER_MODES * FAILOVER_FAULTS];
     const char *flags[] = {"--election", set.election, "--heartbeat", set.heartbeat, NULL};
-    struct stage s = {.flags = flags};
+    struct deployment s;
     size_t n = 0;
     bool sound = true;
 
-    stage_open(&s);
+    deployment_open(&s, &(struct deployment_options){.name = "failover", .nodes = FAILOVER_NODES, .servers = 2, .accounts = ACCOUNTS, .balance = BALANCE, .coordinator_flags = flags});
     if (!set.json)
         failover_print_head();
     for (size_t m = 0; m < n_modes; m++) {

@@ -6,7 +6,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "tests/lib/world.h"
+#include "tests/lib/deployment.h"
 
 enum { FAILOVER_THREADS = 4, FAILOVER_NODES = 3, FAILOVER_ROUNDS_MAX = 200 };
 
@@ -17,14 +17,6 @@ enum failover_fault { FAILOVER_KILL, FAILOVER_FREEZE, FAILOVER_STOP, FAILOVER_TR
 
 extern const char *const failover_mode_names[FAILOVER_MODES];
 extern const char *const failover_fault_names[FAILOVER_FAULTS];
-
-/* The servers and daemons, all running. */
-struct stage {
-    struct world *world;
-    struct world_server *bank[2];
-    struct world_process *node[FAILOVER_NODES + 1], *agent[2]; /* `node` is indexed by node id */
-    const char *const *flags;                                  /* the coordinators' flags; borrowed */
-};
 
 /* One transfer, as the client reported it. Times are in microseconds of the monotonic clock. */
 struct attempt {
@@ -54,7 +46,7 @@ bool failover_parse(const char *line, struct attempt *out);
 /* failover_cell.c */
 
 /* Runs n failovers under load, and then checks the databases. */
-void cell_measure(struct stage *s, struct cell *c, size_t n);
+void cell_measure(struct deployment *s, struct cell *c, size_t n);
 /* Returns true if no transaction was lost, left in doubt, rolled back or reported inconsistently. */
 bool cell_sound(const struct cell *c);
 

@@ -6,11 +6,11 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 
 #include "libtx/libtx.h"
 #include "tests/bench/failover.h"
 #include "tests/lib/keys.h"
+#include "tests/lib/transfer.h"
 
 enum {
     SETTLE_MS = 60000, /* longer than any recovery takes */
@@ -20,7 +20,7 @@ enum {
 
 /* A cell being measured. */
 struct run {
-    struct stage *stage;
+    struct deployment *deployment;
     struct cell *cell;
     struct world_process *client;
     struct keys committed, rolled_back;
@@ -30,14 +30,6 @@ struct run {
     uint64_t first_us, slowest_us;
     unsigned leader;
 };
-
-static uint64_t now_us(void)
-{
-    struct timespec t;
-
-    clock_gettime(CLOCK_MONOTONIC, &t);
-    return (uint64_t)t.tv_sec * 1000000 + (uint64_t)t.tv_nsec / 1000;
-}
 
 /* The client's reports */
 
@@ -91,7 +83,7 @@ static void hear(struct run *r, unsigned timeout_ms)
 
 static void hear_for(struct run *r, uint64_t us)
 {
-    for (uint64_t until = now_us() + us; now_us() < until;)
+    for (uint64_t until = transfer_now_us() + us; transfer_now_us() < until;)
         hear(r, HEAR_MS);
 }
 
@@ -110,12 +102,12 @@ static bool all_new(const struct run *r)
 
 static void await_new(struct run *r)
 {
-    uint64_t until = now_us() + SETTLE_MS * 1000ull;
+    uint64_t until = transfer_now_us() + SETTLE_MS * 1000ull;
 
     while (!all_new(r)) {
         hear(r, HEAR_MS);
-        if (now_us() > until)
-            world_fail(r->stage->world, "%s, %s: the client has come to a standstill",
+        if (transfer_now_us() > until)
+            world_fail(r->deployment->world, "%s, %s: the client has come to a standstill",
                        failover_mode_names[r->cell->mode], failover_fault_names[r->cell->fault]);
     }
 }
@@ -125,11 +117,11 @@ static void await_new(struct run *r)
 /* Keeps reading the client's output while it waits, so that the client never blocks on its pipe. */
 static void await_group(struct run *r)
 {
-    uint64_t until = now_us() + SETTLE_MS * 1000ull;
+    uint64_t until = transfer_now_us() + SETTLE_MS * 1000ull;
 
-    while ((r->leader = world_group_leader(r->stage->world, FAILOVER_NODES)) == 0) {
-        if (now_us() > until)
-            world_fail(r->stage->world, "the group is not whole again");
+    while ((r->leader = world_group_leader(r->deployment->world, FAILOVER_NODES)) == 0) {
+        if (transfer_now_us() > until)
+            world_fail(r->deployment->world, "the group is not whole again");
         hear_for(r, 20000);
     }
 }
@@ -142,9 +134,9 @@ static void transfer_lead(struct run *r)
     struct world_output o;
 
     snprintf(number, sizeof number, "%u", r->leader % FAILOVER_NODES + 1);
-    o = world_admin(r->stage->world, WORLD_ARGS("node", "transfer", number));
+    o = world_admin(r->deployment->world, WORLD_ARGS("node", "transfer", number));
     if (o.code != 0)
-        world_fail(r->stage->world, "txadmin node transfer: %s", o.error);
+        world_fail(r->deployment->world, "txadmin node transfer: %s", o.error);
     world_output_release(&o);
 }
 
@@ -155,16 +147,16 @@ static void fault(struct run *r)
 
     memset(r->new_us, 0, sizeof r->new_us);
     r->first_us = r->slowest_us = 0;
-    r->fault_us = now_us();
+    r->fault_us = transfer_now_us();
     if (signal != 0)
-        world_process_signal(r->stage->node[r->leader], signal);
+        world_process_signal(r->deployment->node[r->leader], signal);
     else
         transfer_lead(r);
 }
 
 static void mend(struct run *r)
 {
-    struct world_process *leader = r->stage->node[r->leader];
+    struct world_process *leader = r->deployment->node[r->leader];
 
     switch (r->cell->fault) {
     case FAILOVER_FREEZE:
@@ -202,10 +194,10 @@ static void check_books(struct run *r)
     struct keys in[2] = {{NULL, 0, 0}, {NULL, 0, 0}};
     struct cell *c = r->cell;
 
-    if (!world_wait_nothing_prepared(r->stage->world, SETTLE_MS))
-        world_fail(r->stage->world, "branches stay prepared");
+    if (!world_wait_nothing_prepared(r->deployment->world, SETTLE_MS))
+        world_fail(r->deployment->world, "branches stay prepared");
     for (int b = 0; b < 2; b++) {
-        keys_load(&in[b], r->stage->bank[b]);
+        keys_load(&in[b], r->deployment->bank[b]);
         keys_sort(&in[b]);
     }
     for (size_t i = 0; i < r->committed.n; i++)
@@ -215,16 +207,16 @@ static void check_books(struct run *r)
     for (int b = 0; b < 2; b++) {
         for (size_t i = 0; i < in[b].n; i++)
             c->half += !keys_contain(&in[1 - b], in[b].items[i]);
-        world_sql(r->stage->bank[b], "TRUNCATE receipts");
+        world_sql(r->deployment->bank[b], "TRUNCATE receipts");
     }
     keys_release(&in[0]);
     keys_release(&in[1]);
 }
 
-void cell_measure(struct stage *s, struct cell *c, size_t n)
+void cell_measure(struct deployment *s, struct cell *c, size_t n)
 {
     static unsigned generation;
-    struct run r = {.stage = s, .cell = c};
+    struct run r = {.deployment = s, .cell = c};
     char a[WORLD_PATH_SIZE], b[WORLD_PATH_SIZE], name[32], mode[16], number[16];
 
     snprintf(name, sizeof name, "application%u", ++generation);

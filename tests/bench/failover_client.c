@@ -12,15 +12,12 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 #include <unistd.h>
 
-#include "libtx/libtx_pg.h"
 #include "tests/bench/failover.h"
+#include "tests/lib/transfer.h"
 
 enum { PAUSE_US = 2000, SLOW_US = 50000, FAILURES_MAX = 100 };
-
-static const char *const resources[2] = {"bank_a", "bank_b"};
 
 static volatile sig_atomic_t stopping;
 
@@ -40,40 +37,6 @@ static void stop(int sig)
     stopping = 1;
 }
 
-static uint64_t now_us(void)
-{
-    struct timespec t;
-
-    clock_gettime(CLOCK_MONOTONIC, &t);
-    return (uint64_t)t.tv_sec * 1000000 + (uint64_t)t.tv_nsec / 1000;
-}
-
-/* Updates a balance and inserts a receipt in one statement. Each thread has its own account. */
-static int work(struct mover *m, txn *t, int bank, long long key, struct tx_error *e)
-{
-    bool remote = m->mode == FAILOVER_REMOTE || (m->mode == FAILOVER_MIXED && bank == 1);
-    PGresult *r;
-    char sql[256];
-    int rc;
-
-    snprintf(sql, sizeof sql,
-             "WITH money AS (UPDATE accounts SET balance = balance + (%d) WHERE id = %u) "
-             "INSERT INTO receipts VALUES (%lld)",
-             bank == 0 ? -1 : 1, m->number + 1, key);
-    if (remote)
-        return txn_exec(t, resources[bank], sql, 0, NULL, NULL, e);
-    rc = txn_enlist_pg(t, resources[bank], m->conn[bank], e);
-    if (rc != TX_OK)
-        return rc;
-    r = PQexec(m->conn[bank], sql);
-    if (PQresultStatus(r) != PGRES_COMMAND_OK) {
-        snprintf(e->msg, sizeof e->msg, "%s", PQerrorMessage(m->conn[bank]));
-        rc = e->code = TX_ESTATEMENT;
-    }
-    PQclear(r);
-    return rc;
-}
-
 static int ask_again(struct mover *m, const char *id)
 {
     enum tx_outcome outcome;
@@ -82,31 +45,27 @@ static int ask_again(struct mover *m, const char *id)
     return tx_client_outcome(m->client, id, &outcome, &e) == TX_OK ? (int)outcome : -1;
 }
 
-/* Returns false after printing the reason to stderr if the transfer fails. */
+/* Each side updates the thread's own account and inserts a receipt, in one statement. Returns false after printing the reason to stderr if the transfer fails. */
 static bool transfer(struct mover *m)
 {
-    struct attempt attempt = {.thread = m->number, .key = ++m->key, .again = -1, .begin_us = now_us()};
+    struct attempt attempt = {.thread = m->number, .key = ++m->key, .again = -1, .begin_us = transfer_now_us()};
+    char id[TRANSFER_ID_SIZE] = "";
+    struct transfer t = {.n_branches = 2, .when = m->mode == FAILOVER_LOGGED ? TXN_DECISION_LOGGED : TXN_COMPLETED, .id = id};
     struct tx_error e = {0};
-    char id[128];
-    txn *t;
 
-    attempt.rc = txn_begin(m->client, &t, &e);
-    if (attempt.rc != TX_OK)
-        goto out;
-    snprintf(id, sizeof id, "%s", txn_id(t));
-    for (int i = 0; attempt.rc == TX_OK && i < 2; i++)
-        attempt.rc = work(m, t, i, attempt.key, &e);
-    attempt.commit_us = now_us();
-    if (attempt.rc == TX_OK)
-        attempt.rc = txn_commit(t, m->mode == FAILOVER_LOGGED ? TXN_DECISION_LOGGED : TXN_COMPLETED, &e);
-    attempt.end_us = now_us();
-    txn_free(t);
-    if (attempt.rc != TX_OK || attempt.end_us - attempt.commit_us > SLOW_US)
+    for (int i = 0; i < 2; i++) {
+        t.branch[i].is_remote = m->mode == FAILOVER_REMOTE || (m->mode == FAILOVER_MIXED && i == 1);
+        t.branch[i].conn = m->conn[i];
+        snprintf(t.branch[i].sql, TRANSFER_SQL_SIZE,
+             "WITH money AS (UPDATE accounts SET balance = balance + (%d) WHERE id = %u) "
+             "INSERT INTO receipts VALUES (%lld)",
+             i == 0 ? -1 : 1, m->number + 1, attempt.key);
+    }
+    attempt.rc = transfer_run(m->client, &t, &e);
+    attempt.commit_us = t.commit_us;
+    attempt.end_us = t.end_us;
+    if (id[0] != '\0' && (attempt.rc != TX_OK || t.end_us - t.commit_us > SLOW_US))
         attempt.again = ask_again(m, id);
-
-out:
-    if (attempt.end_us == 0)
-        attempt.commit_us = attempt.end_us = now_us();
     if (attempt.rc != TX_OK)
         fprintf(stderr, "transfer %lld: %s: %s\n", attempt.key, tx_strerror(attempt.rc), e.msg);
     world_client_report("%u %lld %d %d %" PRIu64 " %" PRIu64 " %" PRIu64, attempt.thread, attempt.key,

@@ -20,14 +20,14 @@ static double footprint_mib(const struct world_process *p)
     return (double)world_process_peak_kib(p) / 1024;
 }
 
-static void footprint_print_node(const struct stage *s, unsigned decisions)
+static void footprint_print_node(const struct deployment *s, unsigned decisions)
 {
     printf("  leader after %7u decisions: %5.1f MiB of memory, %5.1f MiB on disk\n", decisions,
            footprint_mib(s->coordinator), (double)world_node_bytes(s->world, 1) / (1 << 20));
     fflush(stdout);
 }
 
-static double footprint_count_entries(const struct stage *s, const char *path)
+static double footprint_count_entries(const struct deployment *s, const char *path)
 {
     DIR *dir = opendir(path);
     double n = 0;
@@ -40,7 +40,7 @@ static double footprint_count_entries(const struct stage *s, const char *path)
     return n;
 }
 
-static void footprint_clients(const struct stage *s)
+static void footprint_clients(const struct deployment *s)
 {
     const struct tx_client_options options = {.coordinators = world_coordinators(s->world)};
     double files = footprint_count_entries(s, "/proc/self/fd"),
@@ -60,7 +60,7 @@ static void footprint_clients(const struct stage *s)
         tx_client_close(clients[i]);
 }
 
-static void footprint_agent(const struct stage *s)
+static void footprint_agent(const struct deployment *s)
 {
     long long sessions =
         world_sql_number(s->bank[0], "SELECT count(*) FROM pg_stat_activity WHERE usename = 'assent_agent'");
@@ -69,7 +69,7 @@ static void footprint_agent(const struct stage *s)
     footprint_print("idle agent: connections to its database", (double)sessions, "");
 }
 
-static void footprint_decisions(const struct stage *s)
+static void footprint_decisions(const struct deployment *s)
 {
     const struct decisions_options options = {
         .coordinators = world_coordinators(s->world), .outstanding = 256, .count = FOOTPRINT_DECISIONS};
@@ -91,9 +91,9 @@ static void footprint_decisions(const struct stage *s)
 
 static bool footprint_group(unsigned nodes)
 {
-    struct stage s;
+    struct deployment s;
 
-    stage_open(&s, &(struct stage_options){.name = "footprint", .nodes = nodes});
+    demo_open(&s, (struct deployment_options){.name = "footprint", .nodes = nodes});
     printf("Group of %u\n", nodes);
     footprint_clients(&s);
     footprint_agent(&s);

@@ -13,11 +13,10 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "libtx/libtx_pg.h"
 #include "libtx/shared/util/conf.h"
 #include "libtx/txbench/bench_cpu.h"
 #include "tests/bench/floor.h"
-#include "tests/lib/world.h"
+#include "tests/lib/transfer.h"
 
 enum {
     PROBED_BANKS = 2,
@@ -28,8 +27,6 @@ enum {
     STILL_MS = 120000,
     UP_MS = 60000
 };
-
-static char names[BANKS_MAX][16];
 
 static struct settings {
     unsigned transactions, servers, threads, connections;
@@ -51,41 +48,31 @@ static const struct conf_key keys[] = {
     {NULL, CONF_STRING, NULL, NULL, NULL, NULL, 0, 0, NULL},
 };
 
-static struct world *world;
-static struct world_server *banks[BANKS_MAX];
-static struct world_process *coordinator, *agent;
+static struct deployment d;
 
 /* Avoids checkpoints, because they block PREPARE TRANSACTION while they write a file for each branch. */
-static void stage_open(void)
+static void set_up(void)
 {
-    struct world_options options = {.name = "outage", .no_fsync = !set.fsync};
-    struct world_server_options server = {.max_prepared_transactions = set.transactions + 500,
-                                          .settings = WORLD_ARGS("max_wal_size=8GB", "checkpoint_timeout=1d")};
-    static char connections[32], transactions[48];
+    char connections[32], transactions[48];
+    const struct deployment_options options = {
+        .name = "outage",
+        .no_fsync = !set.fsync,
+        .servers = set.servers,
+        .server = {.max_prepared_transactions = set.transactions + 500, .settings = WORLD_ARGS("max_wal_size=8GB", "checkpoint_timeout=1d")},
+        .one_agent = true,
+        .coordinator_flags = WORLD_ARGS(transactions),
+        .agent_flags = WORLD_ARGS(connections),
+    };
 
     snprintf(connections, sizeof connections, "--connections=%u", set.connections);
     /* One application may use only half of max_transactions. */
     snprintf(transactions, sizeof transactions, "--max_transactions=%u", 2 * set.transactions + 1000);
-    world = world_new(&options);
-    coordinator = world_coordinator_new(world, "coordinator", WORLD_ARGS(transactions));
-    world_process_start_ready(coordinator, NULL);
+    deployment_open(&d, &options);
     for (unsigned i = 0; i < set.servers; i++) {
-        snprintf(names[i], sizeof names[i], "bank_%u", i + 1);
-        banks[i] = world_server_new(world, names[i], &server);
-        world_sql(banks[i], "CREATE TABLE payments (id bigint); ALTER TABLE payments OWNER TO app");
-        world_sql(banks[i], "GRANT SELECT, INSERT ON payments TO assent_agent");
+        world_sql(d.bank[i], "CREATE TABLE payments (id bigint); ALTER TABLE payments OWNER TO app");
+        world_sql(d.bank[i], "GRANT SELECT, INSERT ON payments TO assent_agent");
     }
-    agent = world_agent_new(world, "agent", banks, set.servers, WORLD_ARGS(connections));
-    /* The agent must run once to register the resources. */
-    world_process_start_ready(agent, NULL);
-    for (unsigned i = 0; i < set.servers; i++) {
-        char up[64];
-
-        snprintf(up, sizeof up, "event=resource name=%.15s state=up", names[i]);
-        world_process_await(agent, up, 10000);
-    }
-    world_sleep_ms(500);
-    world_process_stop(agent);
+    world_process_stop(d.agent[0]); /* it has registered the resources */
 }
 
 /* The application */
@@ -99,21 +86,13 @@ struct payer {
 
 static int pay(tx_client *client, PGconn *const conn[BANKS_MAX], unsigned id, struct tx_error *e)
 {
-    char sql[64];
-    txn *t;
-    int rc = txn_begin(client, &t, e);
+    struct transfer t = {.n_branches = set.servers, .when = TXN_DECISION_LOGGED};
 
-    if (rc != TX_OK)
-        return rc;
-    snprintf(sql, sizeof sql, "INSERT INTO payments VALUES (%u)", id);
-    for (unsigned i = 0; i < set.servers && rc == TX_OK; i++) {
-        rc = txn_enlist_pg(t, names[i], conn[i], e);
-        PQclear(rc == TX_OK ? PQexec(conn[i], sql) : NULL);
+    for (unsigned i = 0; i < set.servers; i++) {
+        t.branch[i].conn = conn[i];
+        snprintf(t.branch[i].sql, TRANSFER_SQL_SIZE, "INSERT INTO payments VALUES (%u)", id);
     }
-    if (rc == TX_OK)
-        rc = txn_commit(t, TXN_DECISION_LOGGED, e);
-    txn_free(t);
-    return rc;
+    return transfer_run(client, &t, e);
 }
 
 static void *payer_run(void *arg)
@@ -123,25 +102,13 @@ static void *payer_run(void *arg)
     PGconn *conn[BANKS_MAX];
 
     for (unsigned i = 0; i < set.servers; i++)
-        conn[i] = world_server_connect(banks[i], "app");
+        conn[i] = world_server_connect(d.bank[i], "app");
     for (unsigned id = p->first; id <= set.transactions && p->error[0] == '\0'; id += set.threads)
         if (pay(p->client, conn, id, &e) != TX_OK)
             snprintf(p->error, sizeof p->error, "payment %u: %s", id, e.msg);
     for (unsigned i = 0; i < set.servers; i++)
         PQfinish(conn[i]);
     return NULL;
-}
-
-static tx_client *client_open(void)
-{
-    const struct tx_client_options options = {.coordinators = world_coordinators(world),
-                                              .application_name = "outage"};
-    struct tx_error e;
-    tx_client *client;
-
-    if (tx_client_open(&client, &options, &e) != TX_OK)
-        world_fail(world, "client: %s", e.msg);
-    return client;
 }
 
 static void pay_all(tx_client *client)
@@ -151,13 +118,13 @@ static void pay_all(tx_client *client)
     for (unsigned i = 0; i < set.threads; i++) {
         payers[i] = (struct payer){.client = client, .first = i + 1};
         if (pthread_create(&payers[i].thread, NULL, payer_run, &payers[i]) != 0)
-            world_fail(world, "cannot start a thread");
+            world_fail(d.world, "cannot start a thread");
     }
     for (unsigned i = 0; i < set.threads; i++)
         pthread_join(payers[i].thread, NULL);
     for (unsigned i = 0; i < set.threads; i++)
         if (payers[i].error[0] != '\0')
-            world_fail(world, "%s", payers[i].error);
+            world_fail(d.world, "%s", payers[i].error);
 }
 
 /* Remote statements during recovery */
@@ -174,17 +141,11 @@ struct prober {
 
 static int probe(struct prober *p, struct tx_error *e)
 {
-    txn *t;
-    int rc = txn_begin(p->client, &t, e);
+    struct transfer t = {.n_branches = PROBED_BANKS, .when = TXN_COMPLETED};
 
-    if (rc != TX_OK)
-        return rc;
-    for (int i = 0; i < PROBED_BANKS && rc == TX_OK; i++)
-        rc = txn_exec(t, names[i], "INSERT INTO payments VALUES (0)", 0, NULL, NULL, e);
-    if (rc == TX_OK)
-        rc = txn_commit(t, TXN_COMPLETED, e);
-    txn_free(t);
-    return rc;
+    for (int i = 0; i < PROBED_BANKS; i++)
+        t.branch[i] = (struct transfer_branch){.is_remote = true, .sql = "INSERT INTO payments VALUES (0)"};
+    return transfer_run(p->client, &t, e);
 }
 
 static bool prober_is_over(struct prober *p)
@@ -221,17 +182,17 @@ static void *prober_run(void *arg)
 static bool resources_are_up(void *arg)
 {
     (void)arg;
-    return world_resources_up(world, NULL) == set.servers;
+    return world_resources_up(d.world, NULL) == set.servers;
 }
 
 static void prober_start(struct prober *p, tx_client *client)
 {
     if (!world_wait(UP_MS, resources_are_up, NULL))
-        world_fail(world, "the agent does not reach the databases");
+        world_fail(d.world, "the agent does not reach the databases");
     p->client = client;
     pthread_mutex_init(&p->lock, NULL);
     if (pthread_create(&p->thread, NULL, prober_run, p) != 0)
-        world_fail(world, "cannot start a thread");
+        world_fail(d.world, "cannot start a thread");
 }
 
 static void prober_stop(struct prober *p)
@@ -260,7 +221,7 @@ static double cpu_of(enum bench_process kind)
 static double cpu_of_servers(void)
 {
     for (unsigned i = 0; i < set.servers; i++)
-        world_server_end_sessions(banks[i], "usename IN ('app', 'assent_agent')");
+        world_server_end_sessions(d.bank[i], "usename IN ('app', 'assent_agent')");
     return cpu_of(BENCH_SERVERS);
 }
 
@@ -282,7 +243,7 @@ static void await_recovery(void)
     PGconn *conn[BANKS_MAX];
 
     for (unsigned i = 0; i < set.servers; i++)
-        conn[i] = world_server_connect(banks[i], "postgres");
+        conn[i] = world_server_connect(d.bank[i], "postgres");
     while (left != 0) {
         looked = world_now_ms();
         left = 0;
@@ -297,7 +258,7 @@ static void await_recovery(void)
             fprintf(stderr, "%lld branches are left\n", left);
         }
         if (world_now_ms() - moved > STILL_MS)
-            world_fail(world, "%lld branches are left, and nothing moves", left);
+            world_fail(d.world, "%lld branches are left, and nothing moves", left);
         /* Sleep longer after a slow query, so that polling does not load the servers. */
         world_sleep_ms(left == 0 ? 0 : LOOK_MS + LOOK_TIMES * (unsigned)looked);
     }
@@ -310,10 +271,10 @@ static void measure_floor(struct result *r)
     double cpu;
     uint64_t start;
 
-    floor_prepare(world, banks, (int)set.servers, set.transactions);
+    floor_prepare(d.world, d.bank, (int)set.servers, set.transactions);
     cpu = cpu_of_servers();
     start = world_now_ms();
-    floor_commit(world, banks, (int)set.servers, set.transactions);
+    floor_commit(d.world, d.bank, (int)set.servers, set.transactions);
     r->floor_seconds = (double)(world_now_ms() - start) / 1000;
     r->floor_cpu = cpu_of_servers() - cpu;
 }
@@ -323,7 +284,7 @@ static void recover(struct result *r, struct prober *prober, tx_client *client)
     double cpu = cpu_of(BENCH_COORDINATORS), servers_cpu = cpu_of_servers();
     uint64_t start = world_now_ms();
 
-    world_process_start(agent, NULL);
+    world_process_start(d.agent[0], NULL);
     if (set.remote)
         prober_start(prober, client);
     await_recovery();
@@ -332,18 +293,18 @@ static void recover(struct result *r, struct prober *prober, tx_client *client)
         prober_stop(prober);
     r->agent_cpu = cpu_of(BENCH_AGENTS);
     r->coordinator_cpu = cpu_of(BENCH_COORDINATORS) - cpu;
-    r->agent_kib = world_process_peak_kib(agent);
-    r->coordinator_kib = world_process_peak_kib(coordinator);
-    world_process_stop(agent);
+    r->agent_kib = world_process_peak_kib(d.agent[0]);
+    r->coordinator_kib = world_process_peak_kib(d.coordinator);
+    world_process_stop(d.agent[0]);
     r->servers_cpu = cpu_of_servers() - servers_cpu;
 }
 
 static void check_books(void)
 {
     for (unsigned i = 0; i < set.servers; i++)
-        if (world_sql_number(banks[i], "SELECT count(DISTINCT id) FROM payments WHERE id > 0") !=
+        if (world_sql_number(d.bank[i], "SELECT count(DISTINCT id) FROM payments WHERE id > 0") !=
             (long long)set.transactions)
-            world_fail(world, "payments are missing in %s", names[i]);
+            world_fail(d.world, "payments are missing in %s", world_server_name(d.bank[i]));
 }
 
 /* Converts a total in seconds to microseconds per branch. */
@@ -416,10 +377,10 @@ int main(int argc, char **argv)
         fprintf(stderr, "outage: %s\n", e.msg);
         return 2;
     }
-    stage_open();
+    set_up();
     if (set.floor)
         measure_floor(&r);
-    client = client_open();
+    client = deployment_client(&d, "outage");
     pay_all(client);
     if (!set.json)
         fprintf(stderr, "%u transactions are committed; the agent starts\n", set.transactions);
@@ -430,7 +391,7 @@ int main(int argc, char **argv)
         print_json(&r, &prober);
     else
         print_text(&r, &prober);
-    world_free(world, false);
+    world_free(d.world, false);
     conf_release(keys);
     return 0;
 }

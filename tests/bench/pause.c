@@ -8,12 +8,10 @@
 #include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <uv.h>
 
-#include "libtx/libtx_pg.h"
 #include "libtx/shared/util/conf.h"
 #include "libtx/txbench/bench.h"
-#include "tests/lib/world.h"
+#include "tests/lib/transfer.h"
 
 enum { CLIENTS_MAX = 64, COMMANDS = 3, REST_MS = 50, WAIT_MS = 30000 };
 
@@ -26,42 +24,32 @@ static const struct conf_key keys[] = {
 
 static struct payer {
     pthread_t thread;
-    atomic_uint_fast64_t commits, longest_ns;
+    atomic_uint_fast64_t commits, longest_us;
     uint64_t commits_seen;
 } payers[CLIENTS_MAX];
 
-static struct world *world;
-static struct world_server *banks[2];
+static struct deployment d;
 static tx_client *client;
 static atomic_bool is_over;
 
 static int payer_transfer(struct payer *p, PGconn *conn[2], struct tx_error *e)
 {
-    txn *t = NULL;
-    int rc = txn_begin(client, &t, e);
-    uint64_t ns;
-    char sql[96];
+    struct transfer t = {.n_branches = 2, .when = TXN_COMPLETED};
+    int rc;
 
-    for (int i = 0; i < 2 && rc == TX_OK; i++) {
-        snprintf(sql, sizeof sql, "UPDATE accounts SET balance = balance + %d WHERE id = %td", 2 * i - 1,
-                 p - payers + 1);
-        rc = txn_enlist_pg(t, world_server_name(banks[i]), conn[i], e);
-        if (rc == TX_OK)
-            PQclear(PQexec(conn[i], sql));
+    for (int i = 0; i < 2; i++) {
+        t.branch[i].conn = conn[i];
+        snprintf(t.branch[i].sql, TRANSFER_SQL_SIZE, "UPDATE accounts SET balance = balance + %d WHERE id = %td", 2 * i - 1, p - payers + 1);
     }
-    ns = uv_hrtime();
-    if (rc == TX_OK)
-        rc = txn_commit(t, TXN_COMPLETED, e);
-    ns = uv_hrtime() - ns;
-    if (ns > p->longest_ns)
-        p->longest_ns = ns;
-    txn_free(t);
+    rc = transfer_run(client, &t, e);
+    if (t.end_us - t.commit_us > p->longest_us)
+        p->longest_us = t.end_us - t.commit_us;
     return rc;
 }
 
 static void *payer_run(void *arg)
 {
-    PGconn *conn[2] = {world_server_connect(banks[0], "app"), world_server_connect(banks[1], "app")};
+    PGconn *conn[2] = {world_server_connect(d.bank[0], "app"), world_server_connect(d.bank[1], "app")};
     struct payer *p = arg;
     struct tx_error e = {0};
 
@@ -89,14 +77,14 @@ static double take_longest(void)
     for (unsigned i = 0; i < n_clients; i++)
         payers[i].commits_seen = payers[i].commits;
     for (unsigned i = 0; i < n_clients; i++) {
-        uint64_t ns;
+        uint64_t us;
 
         if (!world_wait(WAIT_MS, payer_has_committed, &payers[i]))
-            world_fail(world, "a client has stopped committing");
-        ns = atomic_exchange(&payers[i].longest_ns, 0);
-        longest = ns > longest ? ns : longest;
+            world_fail(d.world, "a client has stopped committing");
+        us = atomic_exchange(&payers[i].longest_us, 0);
+        longest = us > longest ? us : longest;
     }
-    return (double)longest / 1e9;
+    return (double)longest / 1e6;
 }
 
 static void measure_command(const char *const *command, struct bench_samples *samples)
@@ -105,16 +93,16 @@ static void measure_command(const char *const *command, struct bench_samples *sa
 
     world_sleep_ms(REST_MS);
     (void)take_longest();
-    o = world_admin(world, command);
+    o = world_admin(d.world, command);
     if (o.code != 0 || !bench_sample(samples, take_longest()))
-        world_fail(world, "txadmin %s: %s", command[0], o.error);
+        world_fail(d.world, "txadmin %s: %s", command[0], o.error);
     world_output_release(&o);
 }
 
 static void measure_commands(void)
 {
     const char *const *commands[COMMANDS] = {WORLD_ARGS("status"),
-                                             WORLD_ARGS("restore-point", "bench", "--dir", world_dir(world)),
+                                             WORLD_ARGS("restore-point", "bench", "--dir", world_dir(d.world)),
                                              WORLD_ARGS("snapshot", "--", "true")};
     struct bench_samples samples[COMMANDS] = {0};
     uint64_t begun_ms = world_now_ms(), commits = 0;
@@ -134,29 +122,6 @@ static void measure_commands(void)
     }
 }
 
-static bool both_banks_are_up(void *w)
-{
-    return world_resources_up(w, NULL) == 2;
-}
-
-static void pause_world_open(void)
-{
-    struct tx_error e;
-
-    world = world_new(&(struct world_options){.name = "pause"});
-    world_process_start_ready(world_coordinator_new(world, "coordinator", NULL), NULL);
-    for (int i = 0; i < 2; i++) {
-        banks[i] = world_server_new(world, i == 0 ? "bank_a" : "bank_b", NULL);
-        world_accounts(banks[i], CLIENTS_MAX, 0);
-    }
-    world_process_start_ready(world_agent_new(world, "agent", banks, 2, NULL), NULL);
-    if (!world_wait(WAIT_MS, both_banks_are_up, world))
-        world_fail(world, "the agent does not reach the servers");
-    if (tx_client_open(&client, &(struct tx_client_options){.coordinators = world_coordinators(world)}, &e) !=
-        TX_OK)
-        world_fail(world, "%s", e.msg);
-}
-
 int main(int argc, char **argv)
 {
     struct tx_error e;
@@ -166,7 +131,8 @@ int main(int argc, char **argv)
         fprintf(stderr, "pause: %s\n", e.msg);
         return 2;
     }
-    pause_world_open();
+    deployment_open(&d, &(struct deployment_options){.name = "pause", .servers = 2, .accounts = CLIENTS_MAX, .one_agent = true});
+    client = deployment_client(&d, NULL);
     for (unsigned i = 0; i < n_clients; i++)
         pthread_create(&payers[i].thread, NULL, payer_run, &payers[i]);
     measure_commands();
@@ -174,7 +140,7 @@ int main(int argc, char **argv)
     for (unsigned i = 0; i < n_clients; i++)
         pthread_join(payers[i].thread, NULL);
     tx_client_close(client);
-    if (world_sum_balances(world) != 0)
-        world_fail(world, "the books do not balance");
-    return !world_free(world, false);
+    if (world_sum_balances(d.world) != 0)
+        world_fail(d.world, "the books do not balance");
+    return !world_free(d.world, false);
 }

@@ -13,6 +13,7 @@
 
 #include "libtx/shared/util/conf.h"
 #include "libtx/txbench/bench.h"
+#include "tests/lib/deployment.h"
 #include "tests/lib/doubts.h"
 
 enum { ROUNDS_MAX = 99, CONNECTIONS_MAX = 128, RESOLVE_MS = 600000, LOOK_MS = 20 };
@@ -32,29 +33,13 @@ static const struct conf_key keys[] = {
     {NULL, CONF_STRING, NULL, NULL, NULL, NULL, 0, 0, NULL},
 };
 
-struct stage {
-    struct world *world;
-    struct world_server *bank;
-    struct world_process *coordinator, *agent;
-};
-
-static void stage_open(struct stage *s)
+static void set_up(struct deployment *s)
 {
-    struct world_options options = {.name = "recovery", .no_fsync = !set.fsync};
-    struct world_server_options server = {.max_prepared_transactions = set.branches + 100};
-    static char connections[32];
+    char connections[32];
 
     snprintf(connections, sizeof connections, "--connections=%u", set.connections);
-    s->world = world_new(&options);
-    s->coordinator = world_coordinator_new(s->world, "coordinator", NULL);
-    world_process_start_ready(s->coordinator, NULL);
-    s->bank = world_server_new(s->world, "bank", &server);
-    s->agent = world_agent_new(s->world, "agent", &s->bank, 1, WORLD_ARGS(connections));
-    /* The agent must run once to register the resource. */
-    world_process_start_ready(s->agent, NULL);
-    world_process_await(s->agent, "event=resource name=bank state=up", 10000);
-    world_sleep_ms(500);
-    world_process_stop(s->agent);
+    deployment_open(s, &(struct deployment_options){.name = "recovery", .no_fsync = !set.fsync, .servers = 1, .server.max_prepared_transactions = set.branches + 100, .agent_flags = WORLD_ARGS(connections)});
+    world_process_stop(s->agent[0]); /* it has registered the resource */
 }
 
 /*
@@ -91,16 +76,16 @@ static void *finisher_run(void *arg)
 }
 
 /* Returns the floor's duration in seconds. It includes connecting, as the agent's does. */
-static double floor_run(struct stage *s)
+static double floor_run(struct deployment *s)
 {
     static struct finisher finishers[CONNECTIONS_MAX];
     uint64_t start;
 
-    doubts_prepare(s->world, s->bank, FLOOR_PREFIX, set.branches);
-    world_sql(s->bank, "CHECKPOINT");
+    doubts_prepare(s->world, s->bank[0], FLOOR_PREFIX, set.branches);
+    world_sql(s->bank[0], "CHECKPOINT");
     start = world_now_ms();
     for (unsigned i = 0; i < set.connections; i++) {
-        finishers[i] = (struct finisher){.conn = world_server_connect(s->bank, "app"), .first = i + 1};
+        finishers[i] = (struct finisher){.conn = world_server_connect(s->bank[0], "app"), .first = i + 1};
         if (finishers[i].conn == NULL ||
             pthread_create(&finishers[i].thread, NULL, finisher_run, &finishers[i]) != 0)
             world_fail(s->world, "cannot connect or start a thread");
@@ -117,9 +102,9 @@ static double floor_run(struct stage *s)
 /* The agent */
 
 /* Avoids the view pg_prepared_xacts, whose joins are slow with many prepared transactions. */
-static void await_nothing_prepared(struct stage *s)
+static void await_nothing_prepared(struct deployment *s)
 {
-    PGconn *conn = world_server_connect(s->bank, "postgres");
+    PGconn *conn = world_server_connect(s->bank[0], "postgres");
     uint64_t end = world_now_ms() + RESOLVE_MS;
     bool none = false;
 
@@ -135,21 +120,21 @@ static void await_nothing_prepared(struct stage *s)
         world_fail(s->world, "not everything is resolved");
 }
 
-static double agent_run(struct stage *s)
+static double agent_run(struct deployment *s)
 {
     const struct doubts d = {.commits = set.branches / 2, .aborts = set.branches - set.branches / 2};
     uint64_t start;
     double seconds;
 
-    doubts_make(s->world, s->bank, &d);
-    world_sql(s->bank, "CHECKPOINT");
+    doubts_make(s->world, s->bank[0], &d);
+    world_sql(s->bank[0], "CHECKPOINT");
     start = world_now_ms();
-    world_process_start(s->agent, NULL);
+    world_process_start(s->agent[0], NULL);
     await_nothing_prepared(s);
     seconds = (double)(world_now_ms() - start) / 1000;
-    if (!doubts_are_resolved(s->bank, &d))
+    if (!doubts_are_resolved(s->bank[0], &d))
         world_fail(s->world, "branches were not resolved as decided");
-    world_process_stop(s->agent);
+    world_process_stop(s->agent[0]);
     return seconds;
 }
 
@@ -159,7 +144,7 @@ struct result {
     double floor, agent, ratio; /* two durations in seconds, and the median ratio of the rates */
 };
 
-static struct result measure(struct stage *s)
+static struct result measure(struct deployment *s)
 {
     double floor[ROUNDS_MAX], agent[ROUNDS_MAX], ratio[ROUNDS_MAX];
 
@@ -201,7 +186,7 @@ static void print_json(const struct result *r)
 int main(int argc, char **argv)
 {
     struct result r;
-    struct stage s;
+    struct deployment s;
     struct tx_error e;
 
     if (conf_load(keys, "recovery", "Measures how fast an agent resolves branches in doubt.", NULL, argc, argv,
@@ -209,7 +194,7 @@ int main(int argc, char **argv)
         fprintf(stderr, "recovery: %s\n", e.msg);
         return 2;
     }
-    stage_open(&s);
+    set_up(&s);
     r = measure(&s);
     if (set.json)
         print_json(&r);

@@ -22,8 +22,8 @@ static void declare(struct world *w, const char *coordinator, const char *resour
     world_output_release(&o);
 }
 
-/* Starts an insecure coordinator beside the stage's. Writes its address as txbench's flag `name`. */
-static void start_clear(const struct stage *s, const char *name, const char *deadlock_timeout,
+/* Starts an insecure coordinator beside the deployment's. Writes its address as txbench's flag `name`. */
+static void start_clear(const struct deployment *s, const char *name, const char *deadlock_timeout,
                         char flag[WORLD_PATH_SIZE])
 {
     char program[WORLD_PATH_SIZE], data[WORLD_PATH_SIZE + 32], listen[64], resource[WORLD_LINE_SIZE];
@@ -37,11 +37,11 @@ static void start_clear(const struct stage *s, const char *name, const char *dea
                                                            listen, "--deadlock_timeout", deadlock_timeout)),
                               NULL);
     for (unsigned i = 0; i < s->databases; i++)
-        declare(s->world, listen, stage_resource(i, resource));
+        declare(s->world, listen, deployment_resource(i, resource));
 }
 
 /* Gives the mode direct a coordinator that differs from that of the mode clear only in deadlock detection. */
-static const char *start_detecting(const struct stage *s, char flag[WORLD_PATH_SIZE])
+static const char *start_detecting(const struct deployment *s, char flag[WORLD_PATH_SIZE])
 {
     start_clear(s, "coordinators", "1s", flag);
     unsetenv("ASSENT_IDENTITY");
@@ -53,8 +53,8 @@ static const char *start_detecting(const struct stage *s, char flag[WORLD_PATH_S
 }
 
 /* Builds "--KEY=ITEM…" with one item per database, joined by `separator`. */
-static char *list_flag(const struct stage *s, const char *key, char separator,
-                       const char *(*item)(const struct stage *s, unsigned i, char *out))
+static char *list_flag(const struct deployment *s, const char *key, char separator,
+                       const char *(*item)(const struct deployment *s, unsigned i, char *out))
 {
     char *flag = calloc(s->databases + 1, WORLD_LINE_SIZE), text[WORLD_LINE_SIZE];
     size_t n;
@@ -67,19 +67,19 @@ static char *list_flag(const struct stage *s, const char *key, char separator,
     return flag;
 }
 
-static const char *conninfo_item(const struct stage *s, unsigned i, char *out)
+static const char *conninfo_item(const struct deployment *s, unsigned i, char *out)
 {
-    return stage_conninfo(s, i, "app", out);
+    return deployment_conninfo(s, i, "app", out);
 }
 
-static const char *resource_item(const struct stage *s, unsigned i, char *out)
+static const char *resource_item(const struct deployment *s, unsigned i, char *out)
 {
     (void)s;
-    return stage_resource(i, out);
+    return deployment_resource(i, out);
 }
 
 /* Builds txbench's --status flag: a shell command that prints the status of every coordinator. */
-static char *status_flag(const struct stage *s)
+static char *status_flag(const struct deployment *s)
 {
     unsigned nodes = s->nodes == 0 ? 1 : s->nodes;
     char *flag = calloc(nodes + 1, 4 * WORLD_PATH_SIZE), program[WORLD_PATH_SIZE], key[WORLD_PATH_SIZE];
@@ -97,7 +97,7 @@ static char *status_flag(const struct stage *s)
 }
 
 /* Runs a program with our stdout and stderr, and returns its exit code. */
-static int run(struct stage *s, const char *program, const char *const *args)
+static int run(struct deployment *s, const char *program, const char *const *args)
 {
     int status = 0;
     pid_t pid = fork();
@@ -112,16 +112,16 @@ static int run(struct stage *s, const char *program, const char *const *args)
 }
 
 /* Parses the leading --on-* options. Returns the number of arguments consumed. */
-static int take_options(int argc, char **argv, struct stage_options *o)
+static int take_options(int argc, char **argv, struct deployment_options *o)
 {
     int n = 0;
 
     for (; n + 1 < argc; n += 2) {
         unsigned long number = strtoul(argv[n + 1], NULL, 10);
 
-        if (strcmp(argv[n], "--on-databases") == 0 && number >= 2 && number <= DEMO_DATABASES)
+        if (strcmp(argv[n], "--on-databases") == 0 && number >= 2 && number <= DEPLOYMENT_DATABASES)
             o->databases = (unsigned)number;
-        else if (strcmp(argv[n], "--on-nodes") == 0 && number >= 1 && number <= 5)
+        else if (strcmp(argv[n], "--on-nodes") == 0 && number >= 1 && number <= DEPLOYMENT_NODES)
             o->nodes = (unsigned)number;
         else
             break;
@@ -140,11 +140,11 @@ static int run_txbench(int argc, char **argv)
 {
     char program[WORLD_PATH_SIZE], clear[WORLD_PATH_SIZE], detecting[WORLD_PATH_SIZE], connections[32], cpu[32];
     const char **args = calloc((size_t)argc + 9, sizeof *args);
-    struct stage_options options = {.name = "bench", .databases = 2};
+    struct deployment_options options = {.name = "bench", .databases = 2};
     int taken = take_options(argc, argv, &options), n = 0, code;
     bool compares_detection = taken < argc && strcmp(argv[taken], "--detection") == 0;
     char *databases, *resources, *status;
-    struct stage s;
+    struct deployment s;
 
     if (args == NULL)
         return 1;
@@ -152,7 +152,7 @@ static int run_txbench(int argc, char **argv)
              2 * AGENT_CONNECTIONS / (options.databases + 2));
     options.agent_flags =
         WORLD_ARGS(connections, "--statement_cache", has_argument(argc, argv, "--prepared=true") ? "64" : "0");
-    stage_open(&s, &options);
+    demo_open(&s, options);
     start_clear(&s, "clear_coordinators", compares_detection ? "0s" : "1s", clear);
     args[n++] = world_program(s.world, "txbench", program);
     args[n++] = databases = list_flag(&s, "databases", ';', conninfo_item);

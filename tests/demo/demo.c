@@ -17,7 +17,7 @@
 enum { STORY_END_S = 26, SETTLE_MS = 60000 };
 
 struct story {
-    struct stage stage;
+    struct deployment deployment;
     struct world_process *application[DEMO_APPLICATIONS];
     unsigned generation; /* applications started so far: part of their keys */
     struct keys committed, aborted, in_doubt;
@@ -31,9 +31,9 @@ static void application_start(struct story *s, int i, const char *env)
     snprintf(number, sizeof number, "%u", ++s->generation);
     snprintf(name, sizeof name, "application%u", s->generation);
     s->application[i] =
-        world_client_start(s->stage.world, name, env,
-                           WORLD_ARGS("transfer", number, world_server_conninfo(s->stage.bank[0], "app", a),
-                                      world_server_conninfo(s->stage.bank[1], "app", b)));
+        world_client_start(s->deployment.world, name, env,
+                           WORLD_ARGS("transfer", number, world_server_conninfo(s->deployment.bank[0], "app", a),
+                                      world_server_conninfo(s->deployment.bank[1], "app", b)));
 }
 
 /* Reads the outcomes that an application has printed so far. */
@@ -60,7 +60,7 @@ static void progress(struct story *s)
         return;
     printf("\r  %2llu s  %6zu committed  %3zu aborted  %2lld prepared right now ",
            (unsigned long long)(world_now_ms() - s->started) / 1000, s->committed.n, s->aborted.n,
-           world_prepared_count(s->stage.bank[0]));
+           world_prepared_count(s->deployment.bank[0]));
     fflush(stdout);
 }
 
@@ -73,32 +73,32 @@ static void say(struct story *s, const char *text)
 
 static void kill_coordinator(struct story *s)
 {
-    world_process_kill(s->stage.coordinator);
+    world_process_kill(s->deployment.coordinator);
 }
 
 static void start_coordinator(struct story *s)
 {
-    world_process_start_ready(s->stage.coordinator, NULL);
+    world_process_start_ready(s->deployment.coordinator, NULL);
 }
 
 static void kill_agent(struct story *s)
 {
-    world_process_kill(s->stage.agent[0]);
+    world_process_kill(s->deployment.agent[0]);
 }
 
 static void start_agent(struct story *s)
 {
-    world_process_start_ready(s->stage.agent[0], NULL);
+    world_process_start_ready(s->deployment.agent[0], NULL);
 }
 
 static void kill_bank(struct story *s)
 {
-    world_server_kill(s->stage.bank[1]);
+    world_server_kill(s->deployment.bank[1]);
 }
 
 static void start_bank(struct story *s)
 {
-    world_server_start(s->stage.bank[1]);
+    world_server_start(s->deployment.bank[1]);
 }
 
 /* Replaces the first application with one that dies between the two PREPAREs of its fiftieth transfer. */
@@ -112,7 +112,7 @@ static void doom_application(struct story *s)
 static void replace_application(struct story *s)
 {
     if (world_process_wait(s->application[0], 10000) != -SIGKILL)
-        world_fail(s->stage.world, "the application did not die between its PREPAREs");
+        world_fail(s->deployment.world, "the application did not die between its PREPAREs");
     hear(s, s->application[0], 0);
     application_start(s, 0, NULL);
 }
@@ -191,13 +191,13 @@ static bool check(struct story *s)
     struct keys receipts[2] = {{NULL, 0, 0}, {NULL, 0, 0}};
     size_t mixed, lies;
 
-    world_wait_nothing_prepared(s->stage.world, SETTLE_MS);
+    world_wait_nothing_prepared(s->deployment.world, SETTLE_MS);
     for (int b = 0; b < 2; b++) {
-        keys_load(&receipts[b], s->stage.bank[b]);
+        keys_load(&receipts[b], s->deployment.bank[b]);
         keys_sort(&receipts[b]);
     }
-    after = world_sum_balances(s->stage.world);
-    prepared = world_prepared_count(s->stage.bank[0]) + world_prepared_count(s->stage.bank[1]);
+    after = world_sum_balances(s->deployment.world);
+    prepared = world_prepared_count(s->deployment.bank[0]) + world_prepared_count(s->deployment.bank[1]);
     mixed = count_mixed(receipts);
     lies = wrong(&s->committed, receipts, true) + wrong(&s->aborted, receipts, false);
     printf("\n  %-52s %12zu\n", "transfers reported as committed", s->committed.n);
@@ -223,7 +223,7 @@ static int demo(void)
     memset(&s, 0, sizeof s);
     printf("Starting two PostgreSQL servers, a coordinator and two agents …\n");
     fflush(stdout);
-    stage_open(&s.stage, &(struct stage_options){.name = "demo"});
+    demo_open(&s.deployment, (struct deployment_options){.name = "demo"});
     printf("%d applications transfer money from bank_a to bank_b.\n\n", DEMO_APPLICATIONS);
     play(&s);
     ok = check(&s);
@@ -232,18 +232,18 @@ static int demo(void)
     keys_release(&s.committed);
     keys_release(&s.aborted);
     keys_release(&s.in_doubt);
-    world_free(s.stage.world, !ok);
+    world_free(s.deployment.world, !ok);
     return ok ? 0 : 1;
 }
 
 static int run(void)
 {
     char conninfo[WORLD_PATH_SIZE], program[WORLD_PATH_SIZE];
-    struct stage s;
+    struct deployment s;
     sigset_t set;
     int sig;
 
-    stage_open(&s, &(struct stage_options){.name = "run"});
+    demo_open(&s, (struct deployment_options){.name = "run"});
     for (int i = 0; i < 2; i++)
         world_sql(s.bank[i],
                   "ALTER TABLE accounts ADD CHECK (balance >= 0)"); /* the same as in examples/transfer.c */

@@ -6,36 +6,23 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "tests/lib/deployment.h"
 #include "tests/lib/keys.h"
-#include "tests/lib/world.h"
 
 enum { DEMO_ACCOUNTS = 10000, DEMO_BALANCE = 1000, DEMO_APPLICATIONS = 4 };
 
-enum { DEMO_DATABASES = 16 };
+/* The limit is high because prepared branches pile up when commits return as soon as the decision is logged. */
+enum { DEMO_PREPARED = 2000 };
 
-struct stage_options {
-    const char *name;
-    const char *const *agent_flags; /* extra flags for the agents, or NULL */
-    unsigned databases;             /* 2 to DEMO_DATABASES, spread over the servers; 0: 2 */
-    unsigned nodes;                 /* the number of coordinators; 0 means a standalone one */
-};
-
-/* The servers and daemons of a demonstration, all running. */
-struct stage {
-    struct world *world;
-    struct world_server *bank[2];
-    struct world_process *coordinator, *agent[2]; /* `coordinator` is the first node */
-    unsigned databases, nodes;
-};
-
-void stage_open(struct stage *s, const struct stage_options *options);
-
-/*
- * These write the resource name or the conninfo of database `i` to `out` and return it. Databases 0 and 1 are
- * bank_a and bank_b. The others are bank_3 and so on, and alternate between the two servers.
- */
-const char *stage_resource(unsigned i, char out[WORLD_LINE_SIZE]);
-const char *stage_conninfo(const struct stage *s, unsigned i, const char *user, char out[WORLD_PATH_SIZE]);
+/* Starts a deployment with the demonstration's two servers and their accounts. */
+static inline void demo_open(struct deployment *d, struct deployment_options options)
+{
+    options.servers = 2;
+    options.server.max_prepared_transactions = DEMO_PREPARED;
+    options.accounts = DEMO_ACCOUNTS;
+    options.balance = DEMO_BALANCE;
+    deployment_open(d, &options);
+}
 
 /*
  * The application. It transfers money from bank_a to bank_b until it is stopped, and prints "committed KEY",

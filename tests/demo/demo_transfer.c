@@ -9,8 +9,8 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "libtx/libtx_pg.h"
 #include "tests/demo/demo.h"
+#include "tests/lib/transfer.h"
 
 static volatile sig_atomic_t stopping;
 
@@ -33,46 +33,20 @@ static PGconn *connected(PGconn *conn, const char *conninfo)
     return NULL;
 }
 
-static bool execute(PGconn *conn, const char *sql)
-{
-    PGresult *r = PQexec(conn, sql);
-    bool ok = PQresultStatus(r) == PGRES_COMMAND_OK;
-
-    PQclear(r);
-    return ok;
-}
-
-/* Runs one side of a transfer: updates the balance and inserts a receipt for the final check. */
-static bool move_money(PGconn *conn, long long key, int amount, int account)
-{
-    char sql[256];
-
-    snprintf(sql, sizeof sql,
-             "UPDATE accounts SET balance = balance + %d WHERE id = %d; INSERT INTO receipts VALUES (%lld)",
-             amount, account, key);
-    return execute(conn, sql);
-}
-
+/* Each side updates a balance and inserts a receipt for the final check. */
 static int transfer(tx_client *client, PGconn *const conn[2], long long key, unsigned *seed)
 {
-    static const char *const resource[2] = {"bank_a", "bank_b"};
-    int amount = rand_r(seed) % 100 + 1, rc;
+    struct transfer t = {.n_branches = 2, .when = TXN_COMPLETED};
+    int amount = rand_r(seed) % 100 + 1;
     struct tx_error e;
-    txn *t;
 
-    rc = txn_begin(client, &t, &e);
-    if (rc != TX_OK)
-        return rc;
-    for (int i = 0; rc == TX_OK && i < 2; i++) {
-        rc = txn_enlist_pg(t, resource[i], conn[i], &e);
-        if (rc == TX_OK &&
-            !move_money(conn[i], key, i == 0 ? -amount : amount, rand_r(seed) % DEMO_ACCOUNTS + 1))
-            rc = TX_EROLLBACK;
+    for (int i = 0; i < 2; i++) {
+        t.branch[i].conn = conn[i];
+        snprintf(t.branch[i].sql, TRANSFER_SQL_SIZE,
+                 "UPDATE accounts SET balance = balance + %d WHERE id = %d; INSERT INTO receipts VALUES (%lld)",
+                 i == 0 ? -amount : amount, rand_r(seed) % DEMO_ACCOUNTS + 1, key);
     }
-    if (rc == TX_OK)
-        rc = txn_commit(t, TXN_COMPLETED, &e);
-    txn_free(t);
-    return rc;
+    return transfer_run(client, &t, &e);
 }
 
 static const char *result_word(int rc)
