@@ -39,7 +39,8 @@ static const struct txn_statement updates[DISTANCE_BANKS] = {
 
 static void sites_add_proxy(struct sites *s, enum network_path path, unsigned port, unsigned target_port)
 {
-    s->proxies[s->n_proxies++] = tcp_proxy_new(&(struct tcp_proxy_options){.port = port, .target_port = target_port, .delay_ms = &s->one_way_ms[path]});
+    s->proxies[s->n_proxies++] = tcp_proxy_new(&(struct tcp_proxy_options){
+        .port = port, .target_port = target_port, .delay_ms = &s->one_way_ms[path]});
 }
 
 static unsigned sites_new_address(struct sites *s, char address[WORLD_PATH_SIZE])

@@ -63,7 +63,12 @@ static bool measure(const unsigned *modes, size_t n_modes, const unsigned *fault
     size_t n = 0;
     bool sound = true;
 
-    deployment_open(&s, &(struct deployment_options){.name = "failover", .nodes = FAILOVER_NODES, .servers = 2, .accounts = ACCOUNTS, .balance = BALANCE, .coordinator_flags = flags});
+    deployment_open(&s, &(struct deployment_options){.name = "failover",
+                                                     .nodes = FAILOVER_NODES,
+                                                     .servers = 2,
+                                                     .accounts = ACCOUNTS,
+                                                     .balance = BALANCE,
+                                                     .coordinator_flags = flags});
     if (!set.json)
         failover_print_head();
     for (size_t m = 0; m < n_modes; m++) {

@@ -45,21 +45,23 @@ static int ask_again(struct mover *m, const char *id)
     return tx_client_outcome(m->client, id, &outcome, &e) == TX_OK ? (int)outcome : -1;
 }
 
-/* Each side updates the thread's own account and inserts a receipt, in one statement. Returns false after printing the reason to stderr if the transfer fails. */
+/* Each side updates the thread's own account and inserts a receipt, in one statement. Returns false after
+ * printing the reason to stderr if the transfer fails. */
 static bool transfer(struct mover *m)
 {
     struct attempt attempt = {.thread = m->number, .key = ++m->key, .again = -1, .begin_us = transfer_now_us()};
     char id[TRANSFER_ID_SIZE] = "";
-    struct transfer t = {.n_branches = 2, .when = m->mode == FAILOVER_LOGGED ? TXN_DECISION_LOGGED : TXN_COMPLETED, .id = id};
+    struct transfer t = {
+        .n_branches = 2, .when = m->mode == FAILOVER_LOGGED ? TXN_DECISION_LOGGED : TXN_COMPLETED, .id = id};
     struct tx_error e = {0};
 
     for (int i = 0; i < 2; i++) {
         t.branch[i].is_remote = m->mode == FAILOVER_REMOTE || (m->mode == FAILOVER_MIXED && i == 1);
         t.branch[i].conn = m->conn[i];
         snprintf(t.branch[i].sql, TRANSFER_SQL_SIZE,
-             "WITH money AS (UPDATE accounts SET balance = balance + (%d) WHERE id = %u) "
-             "INSERT INTO receipts VALUES (%lld)",
-             i == 0 ? -1 : 1, m->number + 1, attempt.key);
+                 "WITH money AS (UPDATE accounts SET balance = balance + (%d) WHERE id = %u) "
+                 "INSERT INTO receipts VALUES (%lld)",
+                 i == 0 ? -1 : 1, m->number + 1, attempt.key);
     }
     attempt.rc = transfer_run(m->client, &t, &e);
     attempt.commit_us = t.commit_us;

@@ -39,7 +39,8 @@ static int payer_transfer(struct payer *p, PGconn *conn[2], struct tx_error *e)
 
     for (int i = 0; i < 2; i++) {
         t.branch[i].conn = conn[i];
-        snprintf(t.branch[i].sql, TRANSFER_SQL_SIZE, "UPDATE accounts SET balance = balance + %d WHERE id = %td", 2 * i - 1, p - payers + 1);
+        snprintf(t.branch[i].sql, TRANSFER_SQL_SIZE,
+                 "UPDATE accounts SET balance = balance + %d WHERE id = %td", 2 * i - 1, p - payers + 1);
     }
     rc = transfer_run(client, &t, e);
     if (t.end_us - t.commit_us > p->longest_us)
@@ -131,7 +132,8 @@ int main(int argc, char **argv)
         fprintf(stderr, "pause: %s\n", e.msg);
         return 2;
     }
-    deployment_open(&d, &(struct deployment_options){.name = "pause", .servers = 2, .accounts = CLIENTS_MAX, .one_agent = true});
+    deployment_open(&d, &(struct deployment_options){
+                            .name = "pause", .servers = 2, .accounts = CLIENTS_MAX, .one_agent = true});
     client = deployment_client(&d, NULL);
     for (unsigned i = 0; i < n_clients; i++)
         pthread_create(&payers[i].thread, NULL, payer_run, &payers[i]);

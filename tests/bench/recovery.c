@@ -38,7 +38,11 @@ static void set_up(struct deployment *s)
     char connections[32];
 
     snprintf(connections, sizeof connections, "--connections=%u", set.connections);
-    deployment_open(s, &(struct deployment_options){.name = "recovery", .no_fsync = !set.fsync, .servers = 1, .server.max_prepared_transactions = set.branches + 100, .agent_flags = WORLD_ARGS(connections)});
+    deployment_open(s, &(struct deployment_options){.name = "recovery",
+                                                    .no_fsync = !set.fsync,
+                                                    .servers = 1,
+                                                    .server.max_prepared_transactions = set.branches + 100,
+                                                    .agent_flags = WORLD_ARGS(connections)});
     world_process_stop(s->agent[0]); /* it has registered the resource */
 }
 

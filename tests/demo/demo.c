@@ -30,10 +30,10 @@ static void application_start(struct story *s, int i, const char *env)
 
     snprintf(number, sizeof number, "%u", ++s->generation);
     snprintf(name, sizeof name, "application%u", s->generation);
-    s->application[i] =
-        world_client_start(s->deployment.world, name, env,
-                           WORLD_ARGS("transfer", number, world_server_conninfo(s->deployment.bank[0], "app", a),
-                                      world_server_conninfo(s->deployment.bank[1], "app", b)));
+    s->application[i] = world_client_start(s->deployment.world, name, env,
+                                           WORLD_ARGS("transfer", number,
+                                                      world_server_conninfo(s->deployment.bank[0], "app", a),
+                                                      world_server_conninfo(s->deployment.bank[1], "app", b)));
 }
 
 /* Reads the outcomes that an application has printed so far. */

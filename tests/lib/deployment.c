@@ -17,7 +17,8 @@ const char *deployment_resource(unsigned i, char out[WORLD_LINE_SIZE])
 }
 
 /* If a keyword occurs twice, libpq uses the last value. */
-const char *deployment_conninfo(const struct deployment *d, unsigned i, const char *user, char out[WORLD_PATH_SIZE])
+const char *deployment_conninfo(const struct deployment *d, unsigned i, const char *user,
+                                char out[WORLD_PATH_SIZE])
 {
     size_t n = strlen(world_server_conninfo(d->bank[i % d->servers], user, out));
 

@@ -1,5 +1,5 @@
-/* deployment: coordinators, PostgreSQL servers and their agents, for the demonstration and the benchmarks. Unlike
- * kit.h it needs no cmocka: errors end in world_fail(). */
+/* deployment: coordinators, PostgreSQL servers and their agents, for the demonstration and the benchmarks.
+ * Unlike kit.h it needs no cmocka: errors end in world_fail(). */
 #ifndef ASSENT_TESTS_DEPLOYMENT_H
 #define ASSENT_TESTS_DEPLOYMENT_H
 
@@ -40,6 +40,7 @@ tx_client *deployment_client(const struct deployment *d, const char *application
 /* These write the resource name or the conninfo of database `i` to `out` and return it. The names are bank_a,
  * bank_b, bank_3 and so on. */
 const char *deployment_resource(unsigned i, char out[WORLD_LINE_SIZE]);
-const char *deployment_conninfo(const struct deployment *d, unsigned i, const char *user, char out[WORLD_PATH_SIZE]);
+const char *deployment_conninfo(const struct deployment *d, unsigned i, const char *user,
+                                char out[WORLD_PATH_SIZE]);
 
 #endif

@@ -62,7 +62,7 @@ struct kit_options {
     bool stock;                  /* adds the service "stock" as a third participant */
     bool network;                /* see world_net.h */
     bool disorder;               /* see world.h */
-    bool proxies;                 /* see world.h */
+    bool proxies;                /* see world.h */
     size_t disk_bytes;           /* size of each node's disk; 0 for an ordinary directory */
     bool watched;                /* world_process_fault() can be used on the nodes */
     /* Sets nodes up as the manual does: a node's keys file lacks the later nodes, whose keys an operator

@@ -1,4 +1,5 @@
-/* message_proxy: see message_proxy.h. Each proxy has one thread, which holds the proxy's mutex except while it waits. */
+/* message_proxy: see message_proxy.h. Each proxy has one thread, which holds the proxy's mutex except while it
+ * waits. */
 #include "tests/lib/message_proxy.h"
 
 #include <assert.h>
@@ -132,9 +133,11 @@ static bool connection_write(struct message_proxy *p, struct connection *c, cons
            write_all(c->flow[m->way].to, m->body, m->len);
 }
 
-bool message_proxy_send_in_hook(struct message_proxy *p, unsigned connection, enum proxy_direction way, const void *body, size_t len)
+bool message_proxy_send_in_hook(struct message_proxy *p, unsigned connection, enum proxy_direction way,
+                                const void *body, size_t len)
 {
-    const struct proxied_message m = {.way = way, .connection = connection, .len = len, .body = (uint8_t *)body};
+    const struct proxied_message m = {
+        .way = way, .connection = connection, .len = len, .body = (uint8_t *)body};
     struct connection *c = connection_find(p, connection);
 
     return c != NULL && connection_write(p, c, &m);
@@ -324,7 +327,8 @@ static int wait_for_all(struct message_proxy *p, struct watch *w)
     watch_add(w, p->wake, 0, PROXY_TO_SERVER);
     for (size_t i = 0; i < CONNECTIONS; i++) {
         for (int way = 0; p->connections[i].connection != 0 && way < 2; way++)
-            watch_add(w, p->connections[i].flow[way].from, p->connections[i].connection, (enum proxy_direction)way);
+            watch_add(w, p->connections[i].flow[way].from, p->connections[i].connection,
+                      (enum proxy_direction)way);
     }
     timeout_ms = p->n_late > 0 ? 1 : IDLE_MS;
     pthread_mutex_unlock(&p->mutex);
@@ -442,7 +446,8 @@ const struct proxied_message *message_proxy_recorded(struct message_proxy *p, si
     return p->recorded;
 }
 
-bool message_proxy_send(struct message_proxy *p, unsigned connection, enum proxy_direction way, const void *body, size_t len)
+bool message_proxy_send(struct message_proxy *p, unsigned connection, enum proxy_direction way,
+                        const void *body, size_t len)
 {
     bool sent;
 

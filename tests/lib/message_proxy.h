@@ -1,6 +1,6 @@
-/* message_proxy: a man in the middle between a daemon and its callers, on a thread of the test. It can record, corrupt,
- * drop, duplicate, delay, misdirect and inject whole messages. It treats them as bytes, and knows only that
- * each starts with a request number. For delays, limited rates and broken connections, use tcp_proxy.h. */
+/* message_proxy: a man in the middle between a daemon and its callers, on a thread of the test. It can record,
+ * corrupt, drop, duplicate, delay, misdirect and inject whole messages. It treats them as bytes, and knows only
+ * that each starts with a request number. For delays, limited rates and broken connections, use tcp_proxy.h. */
 #ifndef ASSENT_TESTS_MESSAGE_PROXY_H
 #define ASSENT_TESTS_MESSAGE_PROXY_H
 
@@ -46,13 +46,16 @@ size_t message_proxy_disturbed(struct message_proxy *p);
 
 /* Discards the previous recording, and starts recording messages up to a limit. */
 void message_proxy_record(struct message_proxy *p);
-/* Stops recording and returns the messages. They are valid until message_proxy_record() or message_proxy_free(). */
+/* Stops recording and returns the messages. They are valid until message_proxy_record() or
+ * message_proxy_free(). */
 const struct proxied_message *message_proxy_recorded(struct message_proxy *p, size_t *n);
 
 /* Injects a message into a connection. Returns false if the connection is closed. */
-bool message_proxy_send(struct message_proxy *p, unsigned connection, enum proxy_direction way, const void *body, size_t len);
+bool message_proxy_send(struct message_proxy *p, unsigned connection, enum proxy_direction way,
+                        const void *body, size_t len);
 /* Like message_proxy_send(), for use inside a hook. */
-bool message_proxy_send_in_hook(struct message_proxy *p, unsigned connection, enum proxy_direction way, const void *body, size_t len);
+bool message_proxy_send_in_hook(struct message_proxy *p, unsigned connection, enum proxy_direction way,
+                                const void *body, size_t len);
 /* Returns the number of the newest open connection, or 0 if there is none. */
 unsigned message_proxy_connection(struct message_proxy *p);
 /* Closes all connections, so that the callers must reconnect. */

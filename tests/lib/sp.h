@@ -1,6 +1,6 @@
-/* sp: the framing of nanomsg's Scalability Protocols (sp-tcp-mapping-01, sp-ipc-mapping-01) over a plain socket, for tests that must send
- * what nanomsg would not. The REQ/REP header counts as part of the body. Addresses are tcp://127.0.0.1:port or
- * ipc:///path. */
+/* sp: the framing of nanomsg's Scalability Protocols (sp-tcp-mapping-01, sp-ipc-mapping-01) over a plain
+ * socket, for tests that must send what nanomsg would not. The REQ/REP header counts as part of the body.
+ * Addresses are tcp://127.0.0.1:port or ipc:///path. */
 #ifndef ASSENT_SP_H
 #define ASSENT_SP_H
 

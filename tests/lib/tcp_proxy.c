@@ -144,14 +144,15 @@ static int send_due(struct tcp_proxy *p)
 
         if (packet->due_ms > now)
             return (int)(packet->due_ms - now);
-        if (packet->to >= 0 && send(packet->to, packet->bytes, packet->len, MSG_NOSIGNAL) != (ssize_t)packet->len)
+        if (packet->to >= 0 &&
+            send(packet->to, packet->bytes, packet->len, MSG_NOSIGNAL) != (ssize_t)packet->len)
             shutdown(packet->to, SHUT_RDWR);
     }
     return IDLE_MS;
 }
 
-/* Waits for the next step if the rate is limited. Returns how many bytes each end may then read. That depends on
- * the elapsed time, so that a late wake-up does not lower the rate. */
+/* Waits for the next step if the rate is limited. Returns how many bytes each end may then read. That depends
+ * on the elapsed time, so that a late wake-up does not lower the rate. */
 static size_t await_allowance(struct tcp_proxy *p)
 {
     uint64_t ms;

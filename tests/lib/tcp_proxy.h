@@ -1,5 +1,6 @@
 /* tcp_proxy: forwards bytes between two ports of 127.0.0.1, on a thread of the test. It can delay them, limit
- * their rate, or break the connections at chosen bytes. To interfere with whole messages, use message_proxy.h. */
+ * their rate, or break the connections at chosen bytes. To interfere with whole messages, use message_proxy.h.
+ */
 #ifndef ASSENT_TESTS_TCP_PROXY_H
 #define ASSENT_TESTS_TCP_PROXY_H
 

@@ -15,10 +15,12 @@ struct transfer {
         char sql[TRANSFER_SQL_SIZE];
     } branch[DEPLOYMENT_DATABASES];
     enum txn_return when;
-    /* Receives the transaction's id, in TRANSFER_ID_SIZE bytes. NULL avoids txn_id(), which can cost a log entry. */
+    /* Receives the transaction's id, in TRANSFER_ID_SIZE bytes. NULL avoids txn_id(), which can cost a log
+     * entry. */
     char *id;
 
-    uint64_t commit_us, end_us; /* results: the time before and after txn_commit(), or that of an earlier failure */
+    uint64_t commit_us,
+        end_us; /* results: the time before and after txn_commit(), or that of an earlier failure */
 };
 
 /* Returns the result of txn_commit(), or of the first step that failed. */

@@ -30,8 +30,8 @@ struct world_options {
     bool no_fsync;    /* servers run with fsync = off: faster, and a test may still kill -9 them */
     bool network;     /* gives the world a private network; see world_net.h */
     bool insecure;    /* turns encryption off; otherwise every program has a key */
-    bool disorder; /* proxies delay, duplicate, drop and reorder the messages between coordinators */
-    bool proxies; /* puts a proxy at both addresses of each node; see message_proxy.h */
+    bool disorder;    /* proxies delay, duplicate, drop and reorder the messages between coordinators */
+    bool proxies;     /* puts a proxy at both addresses of each node; see message_proxy.h */
     /* The handler for world_fail(), which must not return. The default prints the message and the end of each
      * log to standard error, and exits with 1. */
     void (*fail)(const char *message);

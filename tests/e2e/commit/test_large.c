@@ -182,7 +182,8 @@ static void open_agent(int i, const char *name, unsigned bytes_per_second)
     unsigned port = free_port();
     char listen[64], advertise[96];
 
-    proxies[i] = tcp_proxy_new(&(struct tcp_proxy_options){.target_port = port, .bytes_per_second = bytes_per_second});
+    proxies[i] =
+        tcp_proxy_new(&(struct tcp_proxy_options){.target_port = port, .bytes_per_second = bytes_per_second});
     snprintf(listen, sizeof listen, "--listen=tcp://127.0.0.1:%u", port);
     snprintf(advertise, sizeof advertise, "--advertise=tcp://127.0.0.1:%u", tcp_proxy_port(proxies[i]));
     kit.agent[i] = world_agent_new(kit.world, name, &kit.bank[i], 1, WORLD_ARGS(listen, advertise));

@@ -2,8 +2,8 @@
  * application gets must be true. */
 #include <signal.h>
 
-#include "tests/lib/tcp_proxy.h"
 #include "tests/lib/one_phase_kit.h"
+#include "tests/lib/tcp_proxy.h"
 
 /* COMMIT and its answer in PostgreSQL's wire protocol. The terminating zero bytes are part of both. */
 static const char request[] = "COMMIT", answer[] = "C\0\0\0\x0b"
@@ -46,7 +46,8 @@ static bool is_broken(void *arg)
     return tcp_proxy_is_broken(arg);
 }
 
-/* Starts the commit, and returns when the proxy has broken at these bytes. It stays broken until tcp_proxy_mend().
+/* Starts the commit, and returns when the proxy has broken at these bytes. It stays broken until
+ * tcp_proxy_mend().
  */
 static void break_commit(struct commit_fsm *c, txn *t, const void *bytes, size_t n)
 {

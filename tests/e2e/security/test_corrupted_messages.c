@@ -1,6 +1,6 @@
-/* test_corrupted_messages: under load, a man in the middle (tests/lib/proxied_kit.h) corrupts, drops, duplicates,
- * delays and misroutes messages, and silences connections without closing them. Transactions must stay atomic,
- * and every reported outcome must be true. */
+/* test_corrupted_messages: under load, a man in the middle (tests/lib/proxied_kit.h) corrupts, drops,
+ * duplicates, delays and misroutes messages, and silences connections without closing them. Transactions must
+ * stay atomic, and every reported outcome must be true. */
 #include "tests/lib/proxied_kit.h"
 
 static struct proxied_kit proxied;

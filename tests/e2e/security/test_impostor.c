@@ -179,7 +179,8 @@ static void test_insecure_elsewhere(void **state)
 
 /* Forged answers, in clear text */
 
-static void say_clear(struct message_proxy *r, const struct proxied_message *m, const struct wire_message *answer)
+static void say_clear(struct message_proxy *r, const struct proxied_message *m,
+                      const struct wire_message *answer)
 {
     struct buf out;
 
@@ -190,7 +191,8 @@ static void say_clear(struct message_proxy *r, const struct proxied_message *m, 
     buf_release(&out);
 }
 
-static void say_kind(struct message_proxy *r, const struct proxied_message *m, enum secure_kind kind, uint64_t id)
+static void say_kind(struct message_proxy *r, const struct proxied_message *m, enum secure_kind kind,
+                     uint64_t id)
 {
     uint8_t body[SP_HEADER + HEAD + 8];
 
@@ -198,7 +200,7 @@ static void say_kind(struct message_proxy *r, const struct proxied_message *m, e
     secure_head(body + SP_HEADER, kind);
     secure_put_u64(body + SP_HEADER + HEAD, id);
     (void)message_proxy_send_in_hook(r, m->connection, PROXY_TO_CALLER, body,
-                    SP_HEADER + (kind == SECURE_KIND_MISMATCH ? HEAD : HEAD + 8));
+                                     SP_HEADER + (kind == SECURE_KIND_MISMATCH ? HEAD : HEAD + 8));
 }
 
 /* Drops every request, and sends forged answers in clear text instead. */

@@ -15,8 +15,8 @@
 #include "participant/agent/coordinator_client.h"
 #include "participant/agent/outbox.h"
 #include "tests/lib/assertions.h"
-#include "tests/lib/tcp_proxy.h"
 #include "tests/lib/stopped_clock.h"
+#include "tests/lib/tcp_proxy.h"
 #include "tests/unit/countdown.h"
 
 enum { REPORTS = 700, LIMIT_MS = 20000, GROUP = 7, BYTES_PER_SECOND = 20000 };
@@ -240,14 +240,16 @@ static void note_refusal(void *arg, const char *line)
 static struct tcp_proxy *go_far(const char *address, char out[160])
 {
     const struct sockaddr_in any = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
-    struct tcp_proxy *proxy = tcp_proxy_new(&(struct tcp_proxy_options){.target_port = (unsigned)atoi(strrchr(address, ':') + 1), .bytes_per_second = BYTES_PER_SECOND});
+    struct tcp_proxy *proxy = tcp_proxy_new(&(struct tcp_proxy_options){
+        .target_port = (unsigned)atoi(strrchr(address, ':') + 1), .bytes_per_second = BYTES_PER_SECOND});
     struct sockaddr_in nobody;
     socklen_t size = sizeof nobody;
 
     x.nobody = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
     assert_int_equal(bind(x.nobody, (const struct sockaddr *)&any, sizeof any), 0);
     assert_int_equal(getsockname(x.nobody, (struct sockaddr *)&nobody, &size), 0);
-    snprintf(out, 160, "tcp://127.0.0.1:%u,tcp://127.0.0.1:%u", tcp_proxy_port(proxy), (unsigned)ntohs(nobody.sin_port));
+    snprintf(out, 160, "tcp://127.0.0.1:%u,tcp://127.0.0.1:%u", tcp_proxy_port(proxy),
+             (unsigned)ntohs(nobody.sin_port));
     return proxy;
 }
 
