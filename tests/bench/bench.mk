@@ -19,11 +19,8 @@ endif
 # The programs
 
 BENCH_PROGRAMS := $(addprefix $(B)/tests/bench/,run_txbench decision_rate footprint failover recovery outage pause \
-                    bench_locks scrape_cost)
+                    bench_locks round_trips scrape_cost)
 $(BENCH_PROGRAMS): %: %.o $(B)/libtx/txbench/bench_stats.o $(B)/tests/all.a ; $(link_harness)
-$(B)/tests/bench/run_txbench $(B)/tests/bench/footprint: $(B)/tests/demo/demo_stage.o
-$(B)/tests/bench/round_trips: $(call obj,tests/bench/distance.c $(wildcard tests/bench/delay.c)) $(B)/tests/all.a
-	$(link_harness) -Wl,--defsym=main=distance_bench
 $(B)/tests/bench/failover: $(call obj,$(wildcard tests/bench/failover_*.c))
 $(B)/tests/bench/outage: $(call obj,tests/bench/floor.c libtx/txbench/bench_cpu.c)
 $(B)/tests/bench/bench_locks: $(B)/tests/bench/etcd_lock.o

@@ -30,7 +30,4 @@ static inline void demo_open(struct deployment *d, struct deployment_options opt
  */
 int transfer_job(int argc, char **argv);
 
-/* Prints the round trips of a commit on each network path. Returns the exit code. */
-int distance_bench(void);
-
 #endif

@@ -1,4 +1,4 @@
-/* distance: how many round trips a commit waits for on each network path. `make bench-distance`.
+/* round_trips: how many round trips a commit waits for on each network path. `make bench NAME=distance`.
  *
  * Every connection between sites goes through a delaying proxy. One path at a time gets a delay. The time that
  * this adds to a commit, divided by the delay, is the number of round trips. The fastest of several commits
@@ -193,7 +193,7 @@ static void distance_print_row(struct sites *s, const struct distance_mode *m)
     tx_client_close(client);
 }
 
-int distance_bench(void)
+int main(void)
 {
     struct sites s = {.world = world_new(&(struct world_options){.name = "distance"})};
 
