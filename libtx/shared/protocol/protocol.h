@@ -68,7 +68,8 @@ struct branch_ref {
     uint8_t kind;    /* enum branch_kind */
     const char *resource;
     /* Lets the resource manager establish the outcome of a missing branch. For STAGED it names the branch's
-     * database session. It is opaque to all other code, and may be NULL. */
+     * database session. The leader and the ledger parse only PostgreSQL's forms (postgresql.h), and the agent
+     * only the statement count and epoch that it writes itself. May be NULL. */
     const char *evidence;
     /* In a request about a remote branch, the address of the agent that holds its connection. May be NULL. */
     const char *agent;
