@@ -21,8 +21,8 @@ static cJSON *branch_json(const struct leader_branch *b)
     cJSON_AddStringToObject(o, "heuristic", heuristic_name((enum heuristic)b->heuristic));
     json_add_number(o, "prepared_ms", b->prepared_ms);
     admin_add_text(o, "problem", b->problem);
-    if (b->holder != NULL)
-        cJSON_AddStringToObject(o, "holder", b->holder);
+    if (b->owning_agent != NULL)
+        cJSON_AddStringToObject(o, "holder", b->owning_agent);
     return o;
 }
 

@@ -6,14 +6,13 @@
 
 #include "coordinator/leader/commit_pause.h"
 
-/* The transaction that last held up a snapshot. backlog_find() starts there, to avoid walking all transactions.
- */
+/* The transaction that last delayed a snapshot. The search starts there, to avoid walking all transactions. */
 struct backlog {
     struct txid id;
-    char resource[NAME_LIMIT + 1]; /* the resource that the transaction holds up; "" if none */
+    char resource[NAME_LIMIT + 1]; /* the resource that the transaction delays; "" if none */
 };
 
-/* Returns a transaction that was decided or staged by `until_ms` and holds up the snapshot of `p`, or NULL. */
+/* Returns a transaction that was decided or staged by `until_ms` and delays the snapshot of `p`, or NULL. */
 struct leader_txn *backlog_find(const struct leader *ld, const struct commit_pause *p, uint64_t until_ms,
                                 struct backlog *last);
 

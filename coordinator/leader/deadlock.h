@@ -1,6 +1,6 @@
-/* deadlock: looks for deadlocks across databases (docs/deadlocks.md). While clients report old transactions
- * with several branches, or waits for named locks, it asks the agents again and again who waits for whom. It
- * writes nothing to the log: the victim's client rolls back (libtx/client/open_txns.h). */
+/* deadlock: detects deadlocks across databases (docs/deadlocks.md). While clients report old transactions with
+ * several branches, or waits for named locks, it asks the agents again and again who waits for whom. It writes
+ * nothing to the log: the victim's client rolls back (libtx/client/open_txns.h). */
 #ifndef ASSENT_LEADER_DEADLOCK_H
 #define ASSENT_LEADER_DEADLOCK_H
 
@@ -14,7 +14,7 @@ void deadlock_clear(struct leader *ld);
 /* The transactions that clients have reported as older than deadlock_timeout. A tx_lock handle that
  * waits counts as a transaction without branches. */
 
-struct open_branch {
+struct open_txn_branch {
     char resource[NAME_LIMIT + 1];
     uint64_t backend; /* the branch's database session, according to the client; 0: a remote branch */
     uint64_t stamp;   /* see struct wire_stamp; 0: unknown */
@@ -31,7 +31,7 @@ struct open_txn {
     enum open_state state;
     uint64_t heard_ms, age_ms; /* when the transaction was last reported, and its age then */
     size_t n_branches;
-    struct open_branch *branches;
+    struct open_txn_branch *branches;
     unsigned choices;   /* how often this leader has chosen the transaction as a victim */
     uint64_t chosen_ms; /* when the transaction was last chosen as a victim */
     struct wire_victim victim;

@@ -1,7 +1,7 @@
 /* leader: two-phase commit at the group's leader. It receives requests from applications and agents, appends
  * records to the log, and sends answers and tasks.
  *
- * The leader owns the ledger, and one struct commit_fsm for each transaction in flight, whose steps it turns
+ * The leader owns the ledger, and one struct commit_fsm for each transaction under way, whose steps it turns
  * into messages and log records. All records that it proposes in one turn of the event loop go into one log
  * entry (leader_flush()). The server passes it decoded requests and sends its answers; the replicated log calls
  * it with committed entries.
@@ -129,10 +129,10 @@ struct leader_branch {
     const char *problem;
     /* How long the branch had been prepared at its agent's last scan; 0 if no scan has seen it. */
     uint64_t prepared_ms;
-    const char *holder; /* the agent that has reported the branch as open; may be NULL */
+    const char *owning_agent; /* the agent that has reported the branch as open; may be NULL */
 };
 
-/* A transaction as operators see it. It is in flight, has a record in the ledger, or is known only from agents'
+/* A transaction as operators see it. It is under way, has a record in the ledger, or is known only from agents'
  * scans or its client's reports. Borrowed during the callback. */
 struct leader_transaction {
     struct txid id;

@@ -67,8 +67,7 @@ static struct lineage *lineage_find(const struct leader *ld, const char *resourc
     return s != NULL ? s->lineage : NULL;
 }
 
-/* Returns an agent that can check the server, if possible the first agent, or one that is connected; or NULL.
- */
+/* Returns an agent that can check the server, or NULL. Prefers the first agent, then one that is connected. */
 static const struct binding *checking_binding(const struct leader *ld, const struct served_resource *s)
 {
     const struct binding *binding = resources_first_agent_of(ld, s), *down = NULL;

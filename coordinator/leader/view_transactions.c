@@ -182,7 +182,7 @@ static void add_unprepared_branches(struct view *v)
                                       : add_reported_branch(v, u->number, BRANCH_REMOTE, u->resource, state);
 
         if (b != NULL)
-            b->holder = u->agent->name;
+            b->owning_agent = u->agent->name;
     }
 }
 
@@ -192,7 +192,7 @@ static void add_client_branches(struct view *v, enum view_branch_state state)
     const struct open_txn *t = deadlock_find_txn(v->ld, &v->t.id);
 
     for (size_t i = 0; t != NULL && i < t->n_branches; i++) {
-        const struct open_branch *b = &t->branches[i];
+        const struct open_txn_branch *b = &t->branches[i];
 
         (void)add_reported_branch(v, b->number, b->backend != 0 ? BRANCH_DIRECT : BRANCH_REMOTE, b->resource,
                                   state);
@@ -202,7 +202,7 @@ static void add_client_branches(struct view *v, enum view_branch_state state)
 static bool has_holder(const struct view *v)
 {
     for (size_t i = 0; i < v->t.n_branches; i++)
-        if (v->branches[i].holder != NULL)
+        if (v->branches[i].owning_agent != NULL)
             return true;
     return false;
 }

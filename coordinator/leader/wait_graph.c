@@ -114,7 +114,7 @@ static void claim_remote(const struct leader *ld, struct lock_round *round, cons
     backend_owner_add(round, &claim);
 }
 
-static void claim_direct(struct lock_round *round, struct open_txn *t, const struct open_branch *b)
+static void claim_direct(struct lock_round *round, struct open_txn *t, const struct open_txn_branch *b)
 {
     for (size_t i = 0; b->backend != 0 && i < round->n_questions; i++) {
         const struct waits_question *q = &round->questions[i];
