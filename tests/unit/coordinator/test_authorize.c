@@ -2,7 +2,7 @@
  * revoked or listed only in a keys file. */
 #include "coordinator/auth/authorize.h"
 #include "tests/lib/senders.h"
-#include "tests/unit/ledger_kit.h"
+#include "tests/unit/coordinator/ledger_kit.h"
 
 enum { SHOP = 1, SHOP_TOO, WEB, AGENT, ALL, OPS, EYE, NODE, BOTH, GONE, IN_FILE, STRANGER };
 

@@ -1,6 +1,6 @@
 /* test_commit_pause: the leader holds back commits for restore points and snapshots. */
 #include "coordinator/leader/commit_pause.h"
-#include "tests/unit/staged_kit.h"
+#include "tests/unit/coordinator/staged_kit.h"
 
 enum { NO_EVENT = -1 };
 

@@ -1,9 +1,9 @@
-/* test_deadlock: deadlock detection by a client's roster and the leader's detector, with a scripted agent and a
+/* test_deadlock: deadlock detection by a client and the leader, with a scripted agent and a
  * fake clock. Transaction i uses backend i + 1 in both banks. */
 #include <unistd.h>
 
 #include "libtx/client/open_txns.h"
-#include "tests/unit/leader_kit.h"
+#include "tests/unit/coordinator/leader_kit.h"
 
 enum { TXNS = 3, STEP_MS = 50, LONG_MS = 4000 };
 

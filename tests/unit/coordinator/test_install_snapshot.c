@@ -1,5 +1,5 @@
 /* Tests of snapshots between nodes, piece by piece: what the leader sends when, and what a follower accepts. */
-#include "tests/unit/replog_play_kit.h"
+#include "tests/unit/coordinator/replog_play_kit.h"
 
 #include "coordinator/raft/step.h"
 

@@ -1,5 +1,5 @@
-/* test_leader: the leader's work, request by request: sessions, decisions, votes, phase two, ends. */
-#include "tests/unit/leader_kit.h"
+/* test_leader: what the leader does, request by request: sessions, decisions, votes, phase two, ends. */
+#include "tests/unit/coordinator/leader_kit.h"
 
 /* Direct branches */
 

@@ -1,6 +1,6 @@
 /* test_leader_admin: branches that scans discover, the leader's tracking of agents, and the operator's commands
  * and views. */
-#include "tests/unit/leader_kit.h"
+#include "tests/unit/coordinator/leader_kit.h"
 
 /* Discovered branches */
 

@@ -1,7 +1,7 @@
 /* test_leader_failover: replaces the leader between any two steps of a transaction. The new leader has only the
  * ledger, and unapplied proposals are either lost or committed late. Both branches must always end with the
  * same outcome, the one that the client received. */
-#include "tests/unit/leader_kit.h"
+#include "tests/unit/coordinator/leader_kit.h"
 
 enum branch { WORKING, PREPARED, COMMITTED, ROLLED_BACK };
 

@@ -1,6 +1,6 @@
 /* test_leader_keys: which key changes the leader accepts from operators, a node's own keys file, session
  * ownership, and what revoking a key does to its sessions. */
-#include "tests/unit/leader_kit.h"
+#include "tests/unit/coordinator/leader_kit.h"
 
 enum { SHOP = 1, WEB, OPS, OPS_TOO, AGENT, NODE };
 

@@ -1,6 +1,6 @@
 /* Tests how the leader checks a resource's server, and what waits for that. */
 #include "coordinator/leader/lineage.h"
-#include "tests/unit/leader_kit.h"
+#include "tests/unit/coordinator/leader_kit.h"
 
 #define FIRST "{\"position\":\"first\"}"
 #define SUCCESSOR "{\"position\":\"second\",\"successor\":true}"

@@ -1,5 +1,5 @@
 /* test_leader_locks: when the leader answers requests about named locks, and its limits. */
-#include "tests/unit/leader_kit.h"
+#include "tests/unit/coordinator/leader_kit.h"
 
 static uint32_t ask_lock(struct kit *k, uint64_t sequence, uint8_t op, const char *name)
 {

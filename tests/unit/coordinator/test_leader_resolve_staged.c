@@ -1,6 +1,6 @@
 /* test_leader_resolve_staged: how a staged transaction is decided without its client: from agents' reports, by
  * a new leader, or by an operator. */
-#include "tests/unit/staged_kit.h"
+#include "tests/unit/coordinator/staged_kit.h"
 
 /* Decisions from agents' reports */
 

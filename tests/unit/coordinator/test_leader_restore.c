@@ -1,7 +1,7 @@
 /* test_leader_restore: the leader of a group that was restored from a backup, and the decisions that it leaves
  * to an operator. */
 #include "coordinator/ledger/record.h"
-#include "tests/unit/staged_kit.h"
+#include "tests/unit/coordinator/staged_kit.h"
 
 /* Restores the ledger from a backup of itself, so the client's session predates the restore. */
 static void restore(struct kit *k)

@@ -1,6 +1,6 @@
-/* test_leader_trust: how far the leader trusts an agent: which keys it sends to it, which names and work the
+/* test_leader_trust: how far the leader trusts an agent: which keys it sends to it, which names and tasks the
  * agent may take, and that the agent's reports affect only its own resources. */
-#include "tests/unit/leader_kit.h"
+#include "tests/unit/coordinator/leader_kit.h"
 
 enum { SHOP = 1, WEB, AGENT, AGENT_TOO, NODE, NODE_TOO };
 

@@ -2,7 +2,7 @@
  * records. */
 #include <stdio.h>
 
-#include "tests/unit/ledger_situation.h"
+#include "tests/unit/coordinator/ledger_situation.h"
 
 /* What each record does in each situation; ledger_situation.h explains the letters. "x=…" gives the situation
  * after record x, and "C>C1" gives the answer to a DECIDE. A record that is not listed changes nothing. */

@@ -1,5 +1,5 @@
 /* Tests of the ledger's snapshot format: invalid values for each field. */
-#include "tests/unit/ledger_kit.h"
+#include "tests/unit/coordinator/ledger_kit.h"
 
 /* These structs follow the format that ledger_snapshot.c describes. */
 struct session_bytes {

@@ -1,5 +1,5 @@
 /* test_ledger_keys: the group's keys in the ledger, and what revoking a key does to its sessions. */
-#include "tests/unit/ledger_kit.h"
+#include "tests/unit/coordinator/ledger_kit.h"
 
 static void test_added(void **state)
 {

@@ -1,6 +1,6 @@
 /* test_ledger_locks: named locks in the ledger. Sessions 1 to 4 are open, and each has a transaction 1. */
 #include "coordinator/ledger/ledger_locks.h"
-#include "tests/unit/ledger_kit.h"
+#include "tests/unit/coordinator/ledger_kit.h"
 
 enum { EXCLUSIVE, SHARED, HANDLE = 9 /* the sequence number of a lock handle */ };
 

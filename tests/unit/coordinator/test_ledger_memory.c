@@ -1,7 +1,7 @@
 /* test_ledger_memory: fails each of the ledger's allocations in turn. A failed record returns an error and
  * leaves the ledger consistent. A failed restore of a snapshot or backup changes nothing and can be retried. */
+#include "tests/unit/coordinator/ledger_kit.h"
 #include "tests/unit/countdown.h"
-#include "tests/unit/ledger_kit.h"
 
 enum { TRIES = 200 }; /* more allocations than any tested operation makes */
 

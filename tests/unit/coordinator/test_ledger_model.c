@@ -3,7 +3,7 @@
  *
  * The model uses plain arrays, and drops obsolete state in one place, model_settle(), instead of at each
  * record. A failure prints the seed and the step. */
-#include "tests/unit/ledger_kit.h"
+#include "tests/unit/coordinator/ledger_kit.h"
 
 enum { SESSIONS = 6, SEQUENCES = 4, BRANCHES = 3, KEYS = 3, STEPS = 400, SEEDS = 300 };
 

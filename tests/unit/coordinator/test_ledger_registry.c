@@ -1,5 +1,5 @@
 /* test_ledger_registry: how the ledger stores resources that operators declare or agents announce. */
-#include "tests/unit/ledger_kit.h"
+#include "tests/unit/coordinator/ledger_kit.h"
 
 static void assert_resource(const struct kit *k, const char *kind, const char *settings, uint64_t added_ms,
                             uint64_t altered_ms)

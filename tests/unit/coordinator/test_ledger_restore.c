@@ -6,7 +6,7 @@
 #include <unistd.h>
 
 #include "coordinator/ledger/backup.h"
-#include "tests/unit/ledger_kit.h"
+#include "tests/unit/coordinator/ledger_kit.h"
 
 enum { PIECE = 100 };
 

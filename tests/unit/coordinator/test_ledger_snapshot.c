@@ -1,5 +1,5 @@
 /* Tests that the ledger safely handles every kind of damage to a snapshot. */
-#include "tests/unit/ledger_kit.h"
+#include "tests/unit/coordinator/ledger_kit.h"
 
 /* Snapshots */
 

@@ -1,6 +1,6 @@
 /* test_ledger_staged: staged records (docs/architecture.md, "Parallel commit"). The application may already
  * have got TX_OK, so only the client, an operator or an inspection can abort a staged transaction. */
-#include "tests/unit/ledger_situation.h"
+#include "tests/unit/coordinator/ledger_situation.h"
 
 static const struct row rows[] = {
     {"oS", "o:S:ss",

@@ -2,7 +2,7 @@
  * Tests of membership changes while some nodes don't answer. No node may leave if the rest would lack a
  * majority.
  */
-#include "tests/unit/replog_kit.h"
+#include "tests/unit/coordinator/replog_kit.h"
 
 #include "coordinator/raft/replog_internal.h"
 

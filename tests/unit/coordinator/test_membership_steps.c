@@ -1,5 +1,5 @@
 /* Tests of changes of a group, step by step: what the leader refuses, and exactly how long it waits. */
-#include "tests/unit/replog_play_kit.h"
+#include "tests/unit/coordinator/replog_play_kit.h"
 
 enum { UNDER_WAY = 1 };
 

@@ -1,7 +1,7 @@
 /* test_open_branches: what the leader does with the open branches that agents report. */
 #include "coordinator/leader/open_branches.h"
 #include "libtx/shared/protocol/wire_list.h"
-#include "tests/unit/leader_kit.h"
+#include "tests/unit/coordinator/leader_kit.h"
 
 /* Reports branch 2 of the first `n` transactions as open in the resource. Returns the request's number. */
 static uint32_t report_open(struct kit *k, const char *resource, uint64_t n)

@@ -1,5 +1,5 @@
-/* Unit tests of quota.c: a resource whose branches nobody finishes leaves room for the others. */
-#include "tests/unit/leader_kit.h"
+/* test_quota: a resource whose branches nobody finishes leaves room for the others. */
+#include "tests/unit/coordinator/leader_kit.h"
 
 enum { LIMIT = 256, SHOP = 1, WEB = 2, THIRD = 3, OLD_MS = 3600000 };
 

@@ -1,5 +1,5 @@
 /* Tests of replog with a group of one: committed entries are replayed in order after any stop or crash. */
-#include "tests/unit/wal_kit.h"
+#include "tests/unit/coordinator/wal_kit.h"
 
 #include <sys/resource.h>
 #include <sys/wait.h>

@@ -6,7 +6,7 @@
  * The seed determines a run, apart from timing, and is printed at its start. ASSENT_TEST_SEED and
  * ASSENT_TEST_ROUNDS override the defaults.
  */
-#include "tests/unit/replog_kit.h"
+#include "tests/unit/coordinator/replog_kit.h"
 
 enum { ROUNDS = 40, STEP_MS = 60 };
 

@@ -1,7 +1,7 @@
 /*
  * Tests of replog with groups: elections, replication, catching up, membership changes and emptied directories.
  */
-#include "tests/unit/replog_kit.h"
+#include "tests/unit/coordinator/replog_kit.h"
 
 #include <signal.h>
 #include <sys/resource.h>

@@ -2,7 +2,7 @@
  * Tests of a log's identity. A restored group and a node with the log from before the restore refuse each
  * other, and neither is harmed. Both groups have the same id and share a network.
  */
-#include "tests/unit/replog_kit.h"
+#include "tests/unit/coordinator/replog_kit.h"
 
 static struct net old, restored;
 

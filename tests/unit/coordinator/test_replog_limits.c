@@ -2,7 +2,7 @@
  * Tests of a node's limits and counters: refused messages and how often they are logged, message sizes,
  * defaults and shutdown.
  */
-#include "tests/unit/replog_play_kit.h"
+#include "tests/unit/coordinator/replog_play_kit.h"
 
 #include "coordinator/raft/send.h"
 #include "coordinator/raft/step.h"

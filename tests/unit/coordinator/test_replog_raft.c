@@ -1,5 +1,5 @@
 /* Tests of single rules of Raft: one real node, and two that the test plays, message by message. */
-#include "tests/unit/replog_play_kit.h"
+#include "tests/unit/coordinator/replog_play_kit.h"
 
 static void one_vote_a_term(void **state)
 {

@@ -1,7 +1,7 @@
 /* test_restore_xid: a group was restored from a backup, and an agent reports branches of a session from before
  * that. The leader rolls back what began after the restore, and leaves the rest to an operator.
  */
-#include "tests/unit/leader_kit.h"
+#include "tests/unit/coordinator/leader_kit.h"
 
 enum { AGENTS_MS = 10000 /* the time that agents get to report all branches of a transaction */ };
 

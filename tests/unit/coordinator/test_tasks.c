@@ -1,5 +1,5 @@
-/* Unit tests of tasks.c: how much work agents are given, and in which order. */
-#include "tests/unit/leader_kit.h"
+/* test_tasks: how many tasks agents are given, and in which order. */
+#include "tests/unit/coordinator/leader_kit.h"
 
 #include "libtx/shared/protocol/protocol.h"
 

@@ -1,6 +1,6 @@
 /* test_view_agents: how the leader shows operators the agents of a resource. */
 #include "coordinator/leader/view_agents.h"
-#include "tests/unit/leader_kit.h"
+#include "tests/unit/coordinator/leader_kit.h"
 
 enum { RENEW_MS = 250, DEAD_MS = 10001 };
 

@@ -2,7 +2,7 @@
  * Tests of wal and its file format: persisted entries are recovered, and disk use stays bounded. For damaged
  * files, see test_wal_damage.
  */
-#include "tests/unit/wal_kit.h"
+#include "tests/unit/coordinator/wal_kit.h"
 
 #include <sys/resource.h>
 #include <sys/wait.h>

@@ -2,7 +2,7 @@
  * test_wal_calls: the log with system calls that are short, are interrupted, or fail, each call in turn. Every
  * entry reported as persisted must survive a restart.
  */
-#include "tests/unit/wal_kit.h"
+#include "tests/unit/coordinator/wal_kit.h"
 
 #include <stdatomic.h>
 #include <sys/syscall.h>

@@ -2,7 +2,7 @@
  * Tests of opening a damaged log, whose files are truncated, flipped, zeroed or swapped. The log must either
  * refuse to open and name the remedy, or lose at most its last frame, which may be an unacknowledged write.
  */
-#include "tests/unit/wal_kit.h"
+#include "tests/unit/coordinator/wal_kit.h"
 
 #include "coordinator/wal/recover.h"
 #include "libtx/shared/util/log.h"

@@ -1,5 +1,5 @@
 /* Tests of the log's files, one kind at a time: names, exact bytes, limits, and what a failure leaves. */
-#include "tests/unit/wal_kit.h"
+#include "tests/unit/coordinator/wal_kit.h"
 
 #include "coordinator/wal/segments.h"
 #include "tests/unit/countdown.h"

@@ -1,6 +1,6 @@
 /* Tests of which work the log starts when, and of what it leaves behind. The test stands in for the thread
  * pool, the clock and the disk's syncs. */
-#include "tests/unit/wal_kit.h"
+#include "tests/unit/coordinator/wal_kit.h"
 
 #include <fcntl.h>
 #include <sys/syscall.h>

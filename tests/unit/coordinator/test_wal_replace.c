@@ -2,7 +2,7 @@
  * Tests of what happens only to a follower's log: entries are overwritten, or a snapshot replaces the whole
  * log. A crash may interrupt either at any moment.
  */
-#include "tests/unit/wal_kit.h"
+#include "tests/unit/coordinator/wal_kit.h"
 
 #include "libtx/shared/util/log.h"
 

@@ -18,7 +18,7 @@
 #include "libtx/client/rpc.h"
 #include "tests/lib/assertions.h"
 #include "tests/unit/coordinator_kit.h"
-#include "tests/unit/stepped_call_kit.h"
+#include "tests/unit/libtx/stepped_call_kit.h"
 
 enum {
     THREADS = 12,

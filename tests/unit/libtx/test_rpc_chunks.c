@@ -1,4 +1,4 @@
-/* test_rpc_chunks: large messages in parts, between the client's calls and the agent's depot. One thread plays
+/* test_rpc_chunks: large messages in chunks, between the client and the agent. One thread plays
  * both ends, so the order of messages does not depend on time. */
 #include <stdio.h>
 #include <stdlib.h>

@@ -1,4 +1,4 @@
-/* test_rpc_removed: a coordinator leaves the group while a call waits for its answer. */
+/* test_rpc_removed: a coordinator leaves the group while a request waits for its answer. */
 #include "libtx/client/rpc.h"
 #include "tests/lib/assertions.h"
 #include "tests/unit/coordinator_kit.h"

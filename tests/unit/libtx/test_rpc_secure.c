@@ -5,7 +5,7 @@
 #include "libtx/client/rpc.h"
 #include "tests/lib/assertions.h"
 #include "tests/unit/coordinator_kit.h"
-#include "tests/unit/stepped_call_kit.h"
+#include "tests/unit/libtx/stepped_call_kit.h"
 
 /* Two trusted coordinators, one that no keys file lists, and an agent before and after a change of its key. */
 enum { FIRST, SECOND, FOREIGN, AGENT, AGENT_LATER, PARTIES };

@@ -1,4 +1,4 @@
-/* Tests how an agent handles one branch. After each work item from the coordinator and each answer from the
+/* Tests how an agent handles one branch. After each task from the coordinator and each answer from the
  * resource, they check the agent's next operation and its report. The agent runs without a network, on a fake
  * clock. */
 #include <stdio.h>

@@ -1,7 +1,7 @@
 /* Tests what a stopping agent waits for before it exits. */
 #include <stdlib.h>
 
-#include "tests/unit/agent_kit.h"
+#include "tests/unit/participant/agent_kit.h"
 
 enum { TIMEOUT_MS = 10000, FIRST_PULL = 5 };
 

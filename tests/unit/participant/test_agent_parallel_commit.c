@@ -1,4 +1,4 @@
-/* test_agent_parallel_commit: how an agent settles a branch of a staged transaction: which database session it
+/* test_agent_parallel_commit: how an agent resolves a branch of a staged transaction: which database session it
  * ends, how it votes, and what it reports while it cannot vote. A real agent runs against a fake resource
  * manager and a fake coordinator. */
 #include "participant/agent/agent.h"

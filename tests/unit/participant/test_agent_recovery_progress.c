@@ -1,5 +1,5 @@
 /* Tests of when an agent scans a resource, and of the recovery progress that it derives from the scans. */
-#include "tests/unit/agent_kit.h"
+#include "tests/unit/participant/agent_kit.h"
 
 enum { PAGE = 8 * REPORT_LIMIT, BUSY = 64 };
 

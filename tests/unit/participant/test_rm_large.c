@@ -4,7 +4,7 @@
 #include "libtx/shared/util/memory.h"
 #include "participant/postgresql/driver.h"
 #include "participant/rm/branch.h"
-#include "tests/unit/rm_kit.h"
+#include "tests/unit/participant/rm_kit.h"
 
 enum { MIB = 1 << 20 };
 

@@ -2,7 +2,7 @@
  * Tests of finishing a prepared branch in MariaDB: for each answer of the server, what the driver sends next
  * and what it reports.
  */
-#include "tests/unit/rm_kit.h"
+#include "tests/unit/participant/rm_kit.h"
 
 /*
  * The server's answers about a branch: the XA RECOVER list, the receipt as (thread|time|that thread's user),

@@ -1,6 +1,6 @@
 /* Tests of the agent's connections to a MariaDB server. */
 #include "participant/mariadb/driver.h"
-#include "tests/unit/rm_conn_kit.h"
+#include "tests/unit/participant/rm_conn_kit.h"
 
 /* Answers like a server on which everything works. */
 static const char *answer_all(const char *sql)

@@ -3,7 +3,7 @@
 #include <sys/random.h>
 
 #include "participant/mariadb/driver.h"
-#include "tests/unit/rm_work_kit.h"
+#include "tests/unit/participant/rm_work_kit.h"
 
 /* The session's counters: ended branches, and rows deleted, updated and written. */
 #define COUNTS(ends, writes) \

@@ -1,7 +1,7 @@
 /*
  * Tests of the MariaDB driver's diagnostics and other queries: what it reports for each answer of the server.
  */
-#include "tests/unit/rm_inspect_kit.h"
+#include "tests/unit/participant/rm_inspect_kit.h"
 
 /* The XID of branch 1 of a transaction in session 2, and its row in XA RECOVER. */
 #define ID(group, sequence) \

@@ -1,6 +1,6 @@
 /* Tests of the checks that run when an operator tests a PostgreSQL resource. */
 #include "participant/postgresql/driver.h"
-#include "tests/unit/rm_inspect_kit.h"
+#include "tests/unit/participant/rm_inspect_kit.h"
 
 /*
  * The columns of the first answer follow enum test_fact in postgresql/check.c: user, superuser, member of some

@@ -1,6 +1,6 @@
 /* Tests of how the agent sends COMMIT PREPARED: in which role, together with which others, and how it makes
  * sure that the standby has the result. */
-#include "tests/unit/rm_inspect_kit.h"
+#include "tests/unit/participant/rm_inspect_kit.h"
 
 #define DONE "=COMMIT PREPARED"
 #define RESETS "=RESET", "=RESET", "=RESET"

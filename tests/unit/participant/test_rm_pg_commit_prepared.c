@@ -3,7 +3,7 @@
  * and what it reports.
  */
 #include "participant/postgresql/driver.h"
-#include "tests/unit/rm_kit.h"
+#include "tests/unit/participant/rm_kit.h"
 
 #define HERE "xid=7 sys=71 tli=1 lsn=0/100"
 #define BEFORE "xid=7 sys=71 tli=2 lsn=0/100" /* prepared on another timeline than the server's present one */

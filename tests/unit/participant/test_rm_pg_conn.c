@@ -1,7 +1,7 @@
 /* Tests of the agent's connections to a PostgreSQL server: how many there are, who gets one, who waits, and
  * what becomes of those that break. */
 #include "participant/postgresql/driver.h"
-#include "tests/unit/rm_conn_kit.h"
+#include "tests/unit/participant/rm_conn_kit.h"
 
 /* Answers like a server on which everything works. */
 static const char *answer_all(const char *sql)

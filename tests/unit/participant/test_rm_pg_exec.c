@@ -1,6 +1,6 @@
 /* Tests of a branch's work in PostgreSQL: its statements, and how it is prepared, committed alone or rolled
  * back; for each answer that the server can give, what is sent next and what is reported. */
-#include "tests/unit/rm_work_kit.h"
+#include "tests/unit/participant/rm_work_kit.h"
 
 #define VOTE "(7|0/100||on|on|warning)"
 #define PREPARED VOTE, "=PREPARE TRANSACTION", "=DISCARD ALL"

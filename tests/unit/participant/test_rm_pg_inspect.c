@@ -2,7 +2,7 @@
  * Tests of the PostgreSQL driver's diagnostics and other queries: what it reports for each answer of the
  * server.
  */
-#include "tests/unit/rm_inspect_kit.h"
+#include "tests/unit/participant/rm_inspect_kit.h"
 
 /*
  * The columns of `facts` follow enum fact in postgresql/inspect.c: version, user, superuser, slots, prepared,

@@ -1,7 +1,7 @@
 /*
  * Tests of how the agent detects whether a pooler shares sessions between clients. The test plays the pooler.
  */
-#include "tests/unit/rm_inspect_kit.h"
+#include "tests/unit/participant/rm_inspect_kit.h"
 
 #define SHARES "assigns sessions per transaction"
 #define UNKNOWN "cannot be determined: "

@@ -1,5 +1,5 @@
 /* Tests of the PostgreSQL driver's restore points and snapshots: leases, duplicates and failures. */
-#include "tests/unit/rm_inspect_kit.h"
+#include "tests/unit/participant/rm_inspect_kit.h"
 
 static struct kit k;
 

@@ -3,7 +3,7 @@
 #include <fcntl.h>
 
 #include "participant/rm/pool.h"
-#include "tests/unit/rm_kit.h"
+#include "tests/unit/participant/rm_kit.h"
 
 struct noted_conn {
     struct rm_conn base;

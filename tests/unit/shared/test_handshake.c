@@ -1,5 +1,5 @@
 /* test_handshake: runs both ends of handshake.h in one process, with the test carrying the messages. */
-#include "tests/unit/secure_kit.h"
+#include "tests/unit/shared/secure_kit.h"
 
 #include "libtx/shared/net/handshake_internal.h"
 

@@ -1,6 +1,6 @@
 /* test_handshake_limits: the limits on sessions and handshakes in handshake.h. */
 #include "tests/unit/countdown.h"
-#include "tests/unit/secure_kit.h"
+#include "tests/unit/shared/secure_kit.h"
 
 /* At the limit, the server evicts idle sessions and keeps the active one. */
 static void test_sessions_are_bounded(void **state)

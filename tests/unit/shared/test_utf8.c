@@ -9,7 +9,7 @@
 #include <wchar.h>
 
 #include "libtx/shared/util/utf8.h"
-#include "tests/unit/wire_help.h"
+#include "tests/unit/shared/wire_help.h"
 
 enum { RUNS = 3000, LONGEST = 1200 };
 

@@ -2,7 +2,7 @@
  * test_wire: every message survives a round trip, and malformed ones are refused (wire.h). For limits, see
  * test_wire_bounds.c.
  */
-#include "tests/unit/wire_help.h"
+#include "tests/unit/shared/wire_help.h"
 
 static struct wire_scratch scratch;
 

@@ -2,7 +2,7 @@
  * test_wire_bounds: the limits on counts, lengths and nested strings, in the encoder and the decoder (wire.h).
  */
 #include "tests/unit/countdown.h"
-#include "tests/unit/wire_help.h"
+#include "tests/unit/shared/wire_help.h"
 
 static struct wire_scratch scratch;
 static struct buf values, cells;

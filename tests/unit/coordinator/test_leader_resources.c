@@ -1,0 +1,183 @@
+/* test_leader_resources: resources that operators declare: when agents receive their definitions, and which
+ * changes the leader refuses. */
+#include "tests/unit/coordinator/leader_kit.h"
+
+/* Sends a PULL from agent-r that lists the resource `r`, or none if `r` is NULL. */
+static uint32_t pull_registry(struct kit *k, const struct wire_resource *r)
+{
+    struct wire_message m = {.type = WIRE_PULL};
+
+    m.pull = (struct wire_pull){.instance = 9,
+                                .number = ++k->pulled,
+                                .name = "agent-r",
+                                .address = "tcp://127.0.0.1:7501",
+                                .n_resources = r != NULL,
+                                .resources = r};
+    return kit_ask(k, &m);
+}
+
+/* Returns the only definition in the answer to the PULL, or NULL if it has none. */
+static const struct wire_definition *definition_in(struct kit *k, uint32_t pull)
+{
+    struct wire_message m;
+
+    kit_turn(k);
+    assert_true(kit_answer(k, pull, &m));
+    assert_int_equal(m.type, WIRE_WORK);
+    assert_true(m.work.n_definitions <= 1);
+    return m.work.n_definitions == 0 ? NULL : m.work.definitions;
+}
+
+static void on_ignored(void *arg, int rc, enum verdict stands)
+{
+    (void)arg;
+    (void)stands;
+    assert_int_equal(rc, 0);
+}
+
+static int declare(struct kit *k, const char *name, const char *kind, const char *settings)
+{
+    const struct leader_declaration d = {name, kind, settings};
+    struct tx_error e;
+    int rc = kind != NULL ? leader_add_resource(k->d, k->now, KIT_WALL + k->now, &d, on_ignored, NULL, &e)
+                          : leader_alter_resource(k->d, k->now, KIT_WALL + k->now, &d, on_ignored, NULL, &e);
+
+    kit_turn(k);
+    return rc;
+}
+
+static void test_definitions(void **state)
+{
+    struct kit *k = kit_new(NULL);
+    struct wire_resource r = {.name = "bank_r", .by_registry = 1};
+    const struct wire_definition *d = definition_in(k, pull_registry(k, &r));
+    uint32_t pull;
+
+    (void)state;
+    assert_non_null(d); /* an undeclared resource gets an empty definition */
+    assert_string_equal(d->name, "bank_r");
+    assert_null(d->kind);
+    assert_null(ledger_get_resource(leader_ledger(k->d), "bank_r"));
+    r.definition = d->hash;
+    pull = pull_registry(k, &r);
+    kit_turn(k);
+    assert_int_equal(declare(k, "bank_r", NULL, "host=b"), TX_ENOTFOUND);
+    assert_int_equal(declare(k, "bank_r", "postgresql", "host=a"), 0);
+    assert_int_equal(declare(k, "bank_r", "postgresql", "host=b"), TX_EREFUSED);
+    d = definition_in(k, pull); /* the open PULL is answered at once */
+    assert_string_equal(d->kind, "postgresql");
+    assert_string_equal(d->settings, "host=a");
+    r.kind = d->kind;
+    d = definition_in(k, pull_registry(k, &r)); /* resent until the agent confirms it */
+    assert_string_equal(d->settings, "host=a");
+    r.definition = d->hash;
+    pull = pull_registry(k, &r);
+    kit_turn(k);
+    assert_int_equal(declare(k, "bank_r", NULL, "host=b"), 0);
+    d = definition_in(k, pull);
+    assert_string_equal(d->settings, "host=b");
+    assert_int_not_equal(d->hash, r.definition);
+    kit_free(k);
+}
+
+static bool on_wrong_kind(void *arg, const struct leader_resource *r)
+{
+    if (strcmp(r->name, "bank_r") != 0)
+        return true;
+    assert_true(r->alive);
+    assert_false(r->up);
+    assert_string_equal(r->error, "as mariadb");
+    *(bool *)arg = true;
+    return true;
+}
+
+/* The agent is configured with a different kind than the registry has. It receives the definition, and the
+ * leader sends no clients to it. */
+static void test_agent_of_another_kind(void **state)
+{
+    struct kit *k = kit_new(NULL);
+    struct wire_message m = {.type = WIRE_LOCATE, .locate = {.resource = "bank_r"}};
+    struct wire_resource r = {.name = "bank_r", .kind = "mariadb", .up = 1, .error = "as mariadb"};
+    const struct wire_definition *d;
+    bool seen = false;
+
+    (void)state;
+    assert_int_equal(declare(k, "bank_r", "postgresql", "host=a"), 0);
+    d = definition_in(k, pull_registry(k, &r));
+    assert_string_equal(d->kind, "postgresql");
+    leader_each_resource(k->d, k->now, on_wrong_kind, &seen);
+    assert_true(seen);
+    kit_pass(k, 4000);
+    (void)pull_registry(k, &r);
+    kit_expect_error(k, kit_ask(k, &m), TX_ENOTFOUND);
+    kit_free(k);
+}
+
+static bool on_undeclared(void *arg, const struct leader_resource *r)
+{
+    size_t *n = arg;
+
+    *n += strcmp(r->name, "bank_r") == 0 && !r->listed && r->kind == NULL && strcmp(r->agent, "agent-r") == 0;
+    return true;
+}
+
+static void test_view_of_undeclared(void **state)
+{
+    struct kit *k = kit_new(NULL);
+    const struct wire_resource r = {.name = "bank_r", .by_registry = 1};
+    size_t n = 0;
+
+    (void)state;
+    (void)pull_registry(k, &r);
+    leader_each_resource(k->d, k->now, on_undeclared, &n);
+    assert_int_equal(n, 1);
+    kit_free(k);
+}
+
+static void on_counted(void *arg, int rc, enum verdict stands)
+{
+    (void)stands;
+    assert_int_equal(rc, 0);
+    ++*(unsigned *)arg;
+}
+
+/* A resource that agents serve from the registry can be removed while they run, unless it has prepared
+ * branches. */
+static void test_remove_served_resource(void **state)
+{
+    struct kit *k = kit_new(NULL);
+    struct tx_error e;
+    unsigned rpcs = 0;
+    struct wire_resource r = {.name = "bank_r", .kind = "postgresql", .by_registry = 1, .up = 1, .in_doubt = 1};
+    const struct wire_definition *d;
+
+    (void)state;
+    assert_int_equal(declare(k, "bank_r", "postgresql", "host=a"), 0);
+    d = definition_in(k, pull_registry(k, &r));
+    r.definition = d->hash;
+    (void)pull_registry(k, &r);
+    assert_int_equal(leader_remove_resource(k->d, k->now, KIT_WALL + k->now, "bank_r", on_counted, &rpcs, &e),
+                     TX_EREFUSED); /* a branch is in doubt */
+    r.in_doubt = 0;
+    (void)pull_registry(k, &r);
+    assert_int_equal(leader_remove_resource(k->d, k->now, KIT_WALL + k->now, "bank_r", on_counted, &rpcs, &e),
+                     0);
+    kit_turn(k);
+    assert_int_equal(rpcs, 1);
+    d = definition_in(k, pull_registry(k, &r));
+    assert_non_null(d);
+    assert_null(d->kind);
+    kit_free(k);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_definitions),
+        cmocka_unit_test(test_agent_of_another_kind),
+        cmocka_unit_test(test_view_of_undeclared),
+        cmocka_unit_test(test_remove_served_resource),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,188 @@
+/* test_pg_txn_state: what a connection's results say about the transaction that was enlisted: txn_state.c,
+ * without a server. What servers really answer is in tests/e2e/commit/test_connection_reuse.c.
+ */
+#include <string.h>
+
+#include "libtx/postgresql/txn_state.h"
+#include "tests/lib/assertions.h"
+
+/* Tracks these results. Each is a command tag, or "!" and the SQLSTATE of an error. */
+static struct pg_track after(const char *const *results, bool in_block)
+{
+    struct pg_track t = {.savepoint = true};
+
+    pg_track_begin(&t, in_block);
+    for (; *results != NULL; results++) {
+        if (**results == '!')
+            pg_track_error(&t, *results + 1, "why");
+        else
+            pg_track_command(&t, *results);
+    }
+    return t;
+}
+
+#define AFTER(...) after((const char *const[]){__VA_ARGS__, NULL}, false)
+#define IN_BLOCK_AFTER(...) after((const char *const[]){__VA_ARGS__, NULL}, true)
+
+static void assert_fate(struct pg_track t, PGTransactionStatusType status, enum pg_fate want)
+{
+    assert_int_equal(pg_track_fate(&t, status), want);
+}
+
+static void holds_what_was_not_ended(void **state)
+{
+    (void)state;
+    assert_fate(AFTER("BEGIN", "UPDATE 1", "", "SAVEPOINT", "RELEASE"), PQTRANS_INTRANS, PG_HELD);
+    assert_fate(AFTER("!22012"), PQTRANS_INERROR, PG_HELD);
+    assert_fate(AFTER("!22012", "ROLLBACK"), PQTRANS_IDLE, PG_ROLLED_BACK);
+}
+
+static void knows_a_rollback_from_one_to_a_savepoint(void **state)
+{
+    (void)state;
+    assert_fate(AFTER("ROLLBACK", "BEGIN"), PQTRANS_INTRANS, PG_ROLLED_BACK);
+    assert_fate(AFTER("SAVEPOINT", "ROLLBACK"), PQTRANS_IDLE, PG_ROLLED_BACK);
+    assert_fate(AFTER("SAVEPOINT", "ROLLBACK"), PQTRANS_INTRANS, PG_DOUBTFUL);
+    assert_fate(IN_BLOCK_AFTER("ROLLBACK"), PQTRANS_INTRANS, PG_DOUBTFUL);
+    /* A failed transaction accepts no query that could settle the doubt. */
+    assert_fate(AFTER("SAVEPOINT", "ROLLBACK", "!22012"), PQTRANS_INERROR, PG_HELD);
+    assert_fate(AFTER("SAVEPOINT", "ROLLBACK", "BEGIN", "!22012"), PQTRANS_INERROR, PG_ROLLED_BACK);
+}
+
+static void trusts_the_marker_unless_it_can_be_gone(void **state)
+{
+    struct pg_track plain = AFTER("SAVEPOINT", "ROLLBACK"), reset = AFTER("SAVEPOINT", "RESET", "ROLLBACK"),
+                    both = AFTER("SAVEPOINT", "RESET", "ROLLBACK", "BEGIN"), block = IN_BLOCK_AFTER("ROLLBACK");
+
+    (void)state;
+    assert_int_equal(pg_track_marked(&plain, true), PG_HELD);
+    assert_int_equal(pg_track_marked(&plain, false), PG_ROLLED_BACK);
+    assert_int_equal(pg_track_marked(&reset, false), PG_HELD);
+    assert_int_equal(pg_track_marked(&block, false), PG_HELD);
+    assert_int_equal(pg_track_marked(&both, true), PG_HELD);
+    assert_int_equal(pg_track_marked(&both, false), PG_DOUBTFUL);
+}
+
+/* The first end of the transaction counts, whatever follows. */
+static void remembers_how_it_ended(void **state)
+{
+    (void)state;
+    assert_fate(AFTER("COMMIT"), PQTRANS_IDLE, PG_COMMITTED);
+    assert_fate(AFTER("COMMIT", "BEGIN", "ROLLBACK", "BEGIN"), PQTRANS_INTRANS, PG_COMMITTED);
+    assert_fate(AFTER("ROLLBACK", "BEGIN", "COMMIT"), PQTRANS_IDLE, PG_ROLLED_BACK);
+    assert_fate(AFTER("PREPARE TRANSACTION"), PQTRANS_IDLE, PG_UNKNOWN);
+    assert_fate(AFTER("SAVEPOINT", "ROLLBACK", "COMMIT"), PQTRANS_IDLE, PG_UNKNOWN);
+    assert_fate(AFTER("UPDATE 1"), PQTRANS_IDLE, PG_UNKNOWN); /* its end was not seen */
+}
+
+static void knows_a_commit_that_failed(void **state)
+{
+    (void)state;
+    assert_fate(AFTER("!23505"), PQTRANS_IDLE, PG_ROLLED_BACK);
+    assert_fate(AFTER("!23505", "BEGIN", "INSERT 0 1"), PQTRANS_INTRANS, PG_ROLLED_BACK);
+    assert_fate(AFTER("!23505", "BEGIN", "COMMIT"), PQTRANS_IDLE, PG_ROLLED_BACK);
+}
+
+static void knows_a_lost_session(void **state)
+{
+    struct pg_track held = AFTER("UPDATE 1"), committed = AFTER("COMMIT");
+
+    (void)state;
+    pg_track_lost(&held);
+    pg_track_lost(&committed);
+    assert_fate(held, PQTRANS_INTRANS, PG_ROLLED_BACK);
+    assert_fate(committed, PQTRANS_INTRANS, PG_COMMITTED);
+}
+
+static void knows_writers(void **state)
+{
+    static const char *const wrote[] = {"INSERT 0 1", "UPDATE 20", "DELETE 3", "MERGE 10"};
+    static const char *const read[] = {"INSERT 0 0", "UPDATE 0", "SELECT 5", "UPDATE", "SET", "COPY 5"};
+
+    (void)state;
+    for (size_t i = 0; i < sizeof wrote / sizeof *wrote; i++)
+        assert_true(AFTER(wrote[i], "SELECT 1").wrote);
+    for (size_t i = 0; i < sizeof read / sizeof *read; i++)
+        assert_false(AFTER(read[i]).wrote);
+}
+
+static void keeps_the_first_error(void **state)
+{
+    struct pg_track t = AFTER("!22012", "!25P02");
+
+    (void)state;
+    assert_string_equal(t.sqlstate, "22012");
+    assert_string_equal(t.text, "why");
+}
+
+/* Commands between BEGIN and enlisting count. Commands before BEGIN do not. */
+static void remembers_a_transaction_from_its_beginning(void **state)
+{
+    static const struct {
+        const char *tags[4];
+        bool marker, wrote;
+    } rows[] = {
+        {{"COMMIT", "BEGIN", "UPDATE 1"}, false, true},
+        {{"COMMIT", "UPDATE 1", "BEGIN"}, false, false},
+        {{"COMMIT", "BEGIN", "UPDATE 1", "BEGIN"}, false, true},
+        {{"SAVEPOINT", "COMMIT", "BEGIN"}, true, false},
+        {{"SELECT 1"}, true, false}, /* begun before the connection was watched */
+    };
+
+    (void)state;
+    for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
+        struct pg_track t = {.savepoint = true};
+
+        for (size_t k = 0; k < 4 && rows[i].tags[k] != NULL; k++)
+            pg_track_command(&t, rows[i].tags[k]);
+        assert_int_equal(pg_track_needs_marker(&t), rows[i].marker);
+        pg_track_begin(&t, true);
+        assert_int_equal(t.wrote, rows[i].wrote);
+        pg_track_command(&t, "ROLLBACK");
+        assert_fate(t, PQTRANS_INTRANS, i < 4 ? PG_ROLLED_BACK : PG_DOUBTFUL);
+    }
+}
+
+/* A failed COMMIT or PREPARE TRANSACTION ends the transaction, so its writes no longer count. */
+static void forgets_a_transaction_that_failed_to_commit(void **state)
+{
+    struct pg_track t = AFTER("SAVEPOINT", "UPDATE 1", "NOTIFY", "!23505", "BEGIN");
+
+    (void)state;
+    pg_track_begin(&t, true);
+    assert_false(t.wrote || t.notified || t.savepoint);
+}
+
+/* A transaction without a marker that set a savepoint after it was enlisted. */
+static void does_without_a_marker(void **state)
+{
+    struct pg_track t = {.savepoint = false};
+
+    (void)state;
+    pg_track_begin(&t, true);
+    pg_track_command(&t, "SAVEPOINT");
+    pg_track_command(&t, "ROLLBACK");
+    assert_fate(t, PQTRANS_INTRANS, PG_DOUBTFUL);
+    assert_int_equal(pg_track_marked(&t, false), PG_HELD);
+    pg_track_command(&t, "BEGIN");
+    assert_int_equal(pg_track_marked(&t, false), PG_DOUBTFUL);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(holds_what_was_not_ended),
+        cmocka_unit_test(knows_a_rollback_from_one_to_a_savepoint),
+        cmocka_unit_test(trusts_the_marker_unless_it_can_be_gone),
+        cmocka_unit_test(remembers_how_it_ended),
+        cmocka_unit_test(knows_a_commit_that_failed),
+        cmocka_unit_test(knows_a_lost_session),
+        cmocka_unit_test(knows_writers),
+        cmocka_unit_test(keeps_the_first_error),
+        cmocka_unit_test(remembers_a_transaction_from_its_beginning),
+        cmocka_unit_test(forgets_a_transaction_that_failed_to_commit),
+        cmocka_unit_test(does_without_a_marker),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,53 @@
+/* test_remote_exec_victim: a deadlock's victim stops waiting for a statement, which then commits the branch
+ * itself. */
+#include "libtx/txn/remote.h"
+#include "tests/lib/assertions.h"
+#include "tests/unit/coordinator_kit.h"
+
+static txn *_Atomic victim;
+static atomic_int rollback_code;
+
+/* Acts as both the coordinator and the agent. It never answers a statement. */
+static int answer(struct kit *k, const struct wire_message *in, struct wire_message *out)
+{
+    if (in->type == WIRE_EXEC_BINARY) {
+        victim->listed.is_victim = true;
+        return 0;
+    }
+    if (in->type == WIRE_LOCATE)
+        *out = (struct wire_message){.type = WIRE_LOCATED, .located = {.address = k->address}};
+    else if (in->type == WIRE_FINISH)
+        *out = (struct wire_message){.type = WIRE_FINISHED, .finished = {rollback_code, "ended", NULL}};
+    else
+        return kit_answer_well(in, out);
+    return 1;
+}
+
+static void a_victim_learns_that_its_branch_committed(void **state)
+{
+    struct kit *k = kit_start(answer);
+    struct tx_client_options o = {.coordinators = k->address, .application_name = "test", .insecure = 1};
+    struct tx_client *client;
+    struct tx_error e;
+    txn *t;
+
+    (void)state;
+    assert_int_equal(tx_client_open(&client, &o, &e), TX_OK);
+    assert_int_equal(txn_begin(client, &t, &e), TX_OK);
+    victim = t;
+    rollback_code = TX_EHEURISTIC;
+    assert_int_equal(txn_exec(t, "bank", "CALL ends()", 0, NULL, NULL, &e), TX_EHEURISTIC);
+    assert_string_equal(e.msg, "bank: ended");
+    rollback_code = TX_EINDOUBT; /* the agent has restarted */
+    assert_int_equal(txn_commit(t, TXN_COMPLETED, &e), TX_EHEURISTIC);
+    txn_free(t);
+    tx_client_close(client);
+    kit_stop(k);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {cmocka_unit_test(a_victim_learns_that_its_branch_committed)};
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,198 @@
+/* Tests of how both database drivers reach a server over TCP. The test answers the look-ups of names itself. */
+#include <netinet/tcp.h>
+
+#include "participant/postgresql/driver.h"
+#include "tests/unit/participant/rm_kit.h"
+
+static const struct kit_kind *const kinds[] = {&kit_pg, &kit_mariadb};
+
+static struct kit k;
+static struct {
+    uv_getaddrinfo_t *request; /* NULL: no look-up is under way */
+    uv_getaddrinfo_cb done;
+    bool must_free;
+    int deaf; /* a socket on 127.0.0.2 with the server's port, which refuses connections */
+} x;
+
+int uv_getaddrinfo(uv_loop_t *loop, uv_getaddrinfo_t *req, uv_getaddrinfo_cb getaddrinfo_cb, const char *node,
+                   const char *service, const struct addrinfo *hints)
+{
+    (void)loop;
+    assert_string_equal(node, "localhost");
+    assert_null(service);
+    assert_int_equal(hints->ai_socktype, SOCK_STREAM);
+    assert_null(x.request);
+    x.request = req;
+    x.done = getaddrinfo_cb;
+    return 0;
+}
+
+void uv_freeaddrinfo(struct addrinfo *ai)
+{
+    (void)ai;
+    x.must_free = false;
+}
+
+/* Answers the look-up with `n` addresses. The server's is at index `good`. */
+static void answer_look_up(unsigned n, unsigned good)
+{
+    struct sockaddr_in at[RM_ADDRESS_LIMIT + 1];
+    struct addrinfo found[RM_ADDRESS_LIMIT + 1];
+    uv_getaddrinfo_t *request = x.request;
+
+    assert_non_null(request);
+    for (unsigned i = 0; i < n; i++) {
+        at[i] = (struct sockaddr_in){.sin_family = AF_INET, .sin_addr = {htonl(INADDR_LOOPBACK + (i != good))}};
+        found[i] = (struct addrinfo){.ai_addr = (struct sockaddr *)&at[i],
+                                     .ai_addrlen = sizeof *at,
+                                     .ai_next = i + 1 < n ? &found[i + 1] : NULL};
+    }
+    x.request = NULL;
+    x.must_free = n > 0;
+    x.done(request, n > 0 ? 0 : UV_EAI_NONAME, n > 0 ? found : NULL);
+    assert_false(x.must_free);
+}
+
+static void begin(const struct kit_kind *kind, const char *where)
+{
+    struct sockaddr_in at = {.sin_family = AF_INET, .sin_addr = {htonl(INADDR_LOOPBACK + 1)}};
+    char settings[256];
+
+    kit_serve(&k, kind, NULL);
+    at.sin_port = htons((uint16_t)db_mock_listen_tcp(k.server));
+    x.deaf = socket(AF_INET, SOCK_STREAM, 0);
+    assert_int_equal(bind(x.deaf, (struct sockaddr *)&at, sizeof at), 0);
+    snprintf(settings, sizeof settings, "%s port=%u user=agent dbname=bank %s", where, ntohs(at.sin_port),
+             kind == &kit_pg ? "sslmode=disable gssencmode=disable" : "");
+    assert_int_equal(kit_open(&k, settings, 4), TX_OK);
+    kit_settle(&k);
+}
+
+/* Waits for the n-th report of the resource's status. */
+static bool is_up(unsigned n)
+{
+    for (int i = 0; i < 3000 && k.reported < n; i++) {
+        usleep(1000);
+        kit_settle(&k);
+    }
+    assert_int_equal(k.reported, n);
+    return k.up;
+}
+
+static void end(void)
+{
+    kit_end(&k);
+    close(x.deaf);
+}
+
+static void test_a_name_is_asked_for_until_it_is_known(void **state)
+{
+    (void)state;
+    for (int i = 0; i < 2; i++) {
+        begin(kinds[i], "host=localhost");
+        answer_look_up(0, 0);
+        assert_false(is_up(1));
+        assert_string_equal(k.error, "its host name cannot be resolved");
+        kit_pass(&k, 250);
+        assert_int_equal(db_mock_connections(k.server), 0);
+        answer_look_up(1, 0);
+        assert_true(is_up(2));
+        assert_null(((struct rm_pool *)k.rm)->conns->query);
+        end();
+    }
+}
+
+static void test_postgresql_tries_eight_addresses(void **state)
+{
+    (void)state;
+    for (unsigned good = 7; good <= 8; good++) {
+        begin(&kit_pg, "host=localhost hostaddr=''");
+        answer_look_up(RM_ADDRESS_LIMIT + 1, good);
+        assert_int_equal(is_up(1), good == 7);
+        assert_int_equal(strstr(k.error, "127.0.0.2") != NULL, good == 8);
+        if (k.up) /* libpq needs the name for the password file and the certificate */
+            assert_string_equal(PQhost(((struct pg_conn *)pg_rm_of(k.rm)->pool.conns)->pg), "localhost");
+        end();
+    }
+}
+
+static void test_mariadb_tries_the_next_address_next_time(void **state)
+{
+    (void)state;
+    begin(&kit_mariadb, "host=localhost");
+    answer_look_up(2, 1);
+    assert_false(is_up(1));
+    assert_non_null(strstr(k.error, "127.0.0.2"));
+    kit_pass(&k, 250);
+    answer_look_up(2, 1);
+    assert_true(is_up(2));
+    end();
+}
+
+static void test_a_late_answer_is_ignored(void **state)
+{
+    (void)state;
+    for (int i = 0; i < 2; i++) {
+        begin(kinds[i], "host=localhost");
+        kit_pass(&k, RM_CONNECT_TIMEOUT_MS);
+        assert_false(is_up(1));
+        answer_look_up(1, 0);
+        kit_settle(&k);
+        assert_int_equal(db_mock_connections(k.server), 0);
+        end();
+    }
+}
+
+static void test_later_connections_wait_for_the_same_look_up(void **state)
+{
+    (void)state;
+    for (int i = 0; i < 2; i++) {
+        begin(kinds[i], "host=localhost");
+        kit_pass(&k, RM_CONNECT_TIMEOUT_MS);
+        assert_false(is_up(1));
+        kit_pass(&k, 250);
+        answer_look_up(1, 0);
+        assert_true(is_up(2));
+        end();
+    }
+}
+
+static int socket_option(int level, int name)
+{
+    int value = -1;
+
+    getsockopt(((struct rm_pool *)k.rm)->conns->fd, level, name, &value, &(socklen_t){sizeof value});
+    return value;
+}
+
+/* Also checks the TCP options that detect a vanished server within half a minute. */
+static void test_addresses_need_no_look_up(void **state)
+{
+    static const char *const places[] = {"host=127.0.0.1", "host=127.0.0.1", "host=127.0.0.2,127.0.0.1",
+                                         "host=localhost hostaddr=127.0.0.1"};
+
+    (void)state;
+    for (int i = 0; i < 4; i++) {
+        begin(i == 0 ? &kit_mariadb : &kit_pg, places[i]);
+        assert_null(x.request);
+        assert_true(is_up(1));
+        assert_int_equal(socket_option(SOL_SOCKET, SO_KEEPALIVE), 1);
+        assert_int_equal(socket_option(IPPROTO_TCP, TCP_KEEPIDLE), 10);
+        assert_int_equal(socket_option(IPPROTO_TCP, TCP_USER_TIMEOUT), 30000);
+        end();
+    }
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_a_name_is_asked_for_until_it_is_known),
+        cmocka_unit_test(test_postgresql_tries_eight_addresses),
+        cmocka_unit_test(test_mariadb_tries_the_next_address_next_time),
+        cmocka_unit_test(test_a_late_answer_is_ignored),
+        cmocka_unit_test(test_later_connections_wait_for_the_same_look_up),
+        cmocka_unit_test(test_addresses_need_no_look_up),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

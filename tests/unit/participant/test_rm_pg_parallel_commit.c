@@ -1,0 +1,166 @@
+/* Tests of resolving a branch of a staged transaction in PostgreSQL: for each answer that the server can give,
+ * what is sent next and what is reported. */
+#include "libtx/shared/util/log.h"
+#include "tests/unit/participant/rm_kit.h"
+
+/*
+ * Facts about the session that may still prepare the branch: is the named one, may be terminated, is outside a
+ * transaction, its role, that role is a superuser, the agent may assume that role.
+ */
+#define WORKS "(t|t|f|app|f|t)"
+#define SESSION "pid=7 start=1763675418123456"
+#define PREPARED "(app|7|9|t|f)"
+
+/* The statements that the driver sends, as the log shows them. */
+#define ASKS "<session>\n<prepared branches>\n"
+#define ASKS_STANDBY "<standby>\n"
+#define ENDS_IT "<terminate session>\n"
+
+static const struct kit_question situations[] = {
+    {SETTLE, SESSION, {"()", "()"}, ASKS "NOT_FOUND, why\n"},
+    {SETTLE, SESSION, {"(f|t|f|app|f|t)", "()"}, ASKS "NOT_FOUND, why\n"},
+    {SETTLE, SESSION, {WORKS, PREPARED, "(f)"}, ASKS ASKS_STANDBY "DONE xid=7 sys=71 tli=1\n"},
+    {SETTLE, SESSION, {WORKS, PREPARED, "(t)"}, ASKS ASKS_STANDBY "UNKNOWN xid=7 sys=71 tli=1, why\n"},
+    {SETTLE, SESSION, {"(t|t|t|app|f|t)", "()"}, ASKS "NOT_FOUND, why\n"},
+    {SETTLE, SESSION, {"(t|f|f|agent|f|t)", "()"}, ASKS "FAILED, why\n"},
+    {SETTLE,
+     SESSION,
+     {"(NULL|t|f|app|f|t)", "()", "=SET", "(t|t|t|app|f|t)", "()", "=RESET"},
+     ASKS "SET ROLE \"app\"\n" ASKS "RESET ROLE\nNOT_FOUND, why\n"},
+    {SETTLE,
+     SESSION,
+     {"(NULL|t|f|app|f|t)", "()", "!42501", "(t|t|t|app|f|t)", "()", "=RESET"},
+     ASKS "SET ROLE \"app\"\n" ASKS "RESET ROLE\nUNKNOWN, why\n"},
+    {SETTLE, SESSION, {"(NULL|t|f|boss|t|f)", "()"}, ASKS "FAILED, why\n"},
+    {SETTLE, SESSION, {"(NULL|t|f|app|f|f)", "()"}, ASKS "FAILED, why\n"},
+    {SETTLE,
+     SESSION,
+     {WORKS, "()", "(t)", "(NULL)", "()", "()"},
+     ASKS ENDS_IT "<sleep 0.005>\n" ASKS "NOT_FOUND, why\n"},
+    {SETTLE,
+     SESSION,
+     {WORKS, "()", "(t)", "(NULL)", WORKS, "()", "(t)", "(NULL)", WORKS, "()", "(t)", "(NULL)", WORKS, "()"},
+     ASKS ENDS_IT "<sleep 0.005>\n" ASKS ENDS_IT "<sleep 0.05>\n" ASKS ENDS_IT "<sleep 0.2>\n" ASKS
+                  "UNKNOWN, why\n"},
+    {SETTLE,
+     SESSION,
+     {WORKS, "()", "!42501", "(NULL)", WORKS, "()", "=SET", "(t)", "(NULL)", "()", "()", "=RESET"},
+     ASKS ENDS_IT "<sleep 0.005>\n" ASKS "SET ROLE \"app\"\n" ENDS_IT "<sleep 0.005>\n" ASKS
+                  "RESET ROLE\nNOT_FOUND, why\n"},
+    {SETTLE,
+     SESSION,
+     {WORKS, "()", "!57014", "(NULL)", WORKS, "()"},
+     ASKS ENDS_IT "<sleep 0.005>\n" ASKS "UNKNOWN, as the server says\n"},
+    {SETTLE, SESSION, {"!57014", "()"}, ASKS "UNKNOWN, as the server says\n"},
+    {SETTLE, SESSION, {WORKS, "!57014"}, ASKS "UNKNOWN, as the server says\n"},
+    {SETTLE, SESSION, {"lost"}, "<session>\nUNKNOWN, why\n"},
+    {SETTLE, NULL, {"()"}, "<prepared branches>\nFAILED, why\n"},
+    {SETTLE, NULL, {PREPARED, "(f)"}, "<prepared branches>\n" ASKS_STANDBY "DONE xid=7 sys=71 tli=1\n"},
+};
+
+static void test_answers(void **state)
+{
+    (void)state;
+    for (size_t i = 0; i < sizeof situations / sizeof *situations; i++)
+        kit_assert_question(&kit_pg, &situations[i]);
+}
+
+static const char *answer_another(const char *sql)
+{
+    return kit_statement_is(sql, "prepared branches") ? "()" : "(f|t|f|app|f|t)";
+}
+
+static unsigned settle_many(struct kit *k, int n)
+{
+    static const struct kit_question question = {SETTLE, SESSION, {NULL}, NULL};
+    unsigned asked = k->asked;
+
+    for (int i = 0; i < n; i++) {
+        kit_ask(k, &question);
+        kit_settle(k);
+    }
+    return k->asked - asked;
+}
+
+static void count_line(void *count, const char *line)
+{
+    *(unsigned *)count += strstr(line, "20 sessions that clients named within a minute") != NULL;
+}
+
+/* Many wrong sessions in a row look like guessing, so the driver refuses for the rest of the minute. */
+static void test_guesses(void **state)
+{
+    static unsigned warnings;
+    struct kit k;
+
+    (void)state;
+    kit_begin(&k, &kit_pg, 4, NULL);
+    k.answer = answer_another;
+    log_divert(count_line, &warnings);
+    assert_int_equal(settle_many(&k, 20), 40);
+    assert_int_equal(settle_many(&k, 2), 0);
+    kit_pass(&k, 59999);
+    assert_int_equal(settle_many(&k, 1), 0);
+    kit_pass(&k, 1);
+    assert_int_equal(settle_many(&k, 21), 40);
+    assert_int_equal(warnings, 2); /* one a minute */
+    kit_end(&k);
+}
+
+static void test_details(void **state)
+{
+    static const struct kit_question details[] = {
+
+        {SETTLE, SESSION, {"()", "()"}, "1763675418123456"},
+        {SETTLE, SESSION, {"()", "()"}, "'g'"},
+        {SETTLE,
+         SESSION,
+         {WORKS, "()", "lost"},
+         "pg_terminate_backend(pid) FROM pg_catalog.pg_stat_get_activity(7)"},
+        {SETTLE, SESSION, {"(NULL|t|f|boss|t|f)", "()"}, "SELECT pg_terminate_backend(7)"},
+        {SETTLE, SESSION, {"(NULL|t|f|app|f|f)", "()"}, "pg_read_all_stats TO \"agent\""},
+        {SETTLE, SESSION, {"(t|f|f|agent|f|t)", "()"}, "the agent's own role"},
+    };
+
+    (void)state;
+    for (size_t i = 0; i < sizeof details / sizeof *details; i++)
+        kit_assert_detail(&kit_pg, &details[i]);
+}
+
+static void test_sessions_that_are_gone_are_no_guesses(void **state)
+{
+    struct kit k;
+
+    (void)state;
+    kit_begin(&k, &kit_pg, 4, NULL);
+    for (int i = 0; i < 22; i++) {
+        kit_script(&k, "()", "()");
+        assert_int_equal(settle_many(&k, 1), 2);
+    }
+    kit_end(&k);
+}
+
+static void test_a_connection_that_keeps_a_role_is_closed(void **state)
+{
+    struct kit k;
+
+    (void)state;
+    kit_begin(&k, &kit_pg, 4, NULL);
+    kit_script(&k, "(NULL|t|f|app|f|t)", "()", "=SET", "()", "()", "!57014");
+    settle_many(&k, 1);
+    assert_false(db_mock_is_open(k.server, 1));
+    kit_end(&k);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_answers),
+        cmocka_unit_test(test_guesses),
+        cmocka_unit_test(test_details),
+        cmocka_unit_test(test_sessions_that_are_gone_are_no_guesses),
+        cmocka_unit_test(test_a_connection_that_keeps_a_role_is_closed),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
