@@ -202,12 +202,12 @@ void world_host_cut(struct world_host *h, const struct world_host *other)
     drop_in(h, other, "");
 }
 
-void world_host_mute_lines(struct world_host *h, const struct world_host *to)
+void world_host_mute_connections(struct world_host *h, const struct world_host *to)
 {
     drop_out(h, to, to_listener);
 }
 
-void world_host_deafen_lines(struct world_host *h, const struct world_host *from)
+void world_host_deafen_connections(struct world_host *h, const struct world_host *from)
 {
     drop_in(h, from, to_listener);
 }

@@ -28,8 +28,8 @@ void world_host_deafen(struct world_host *h, const struct world_host *from);
 void world_host_cut(struct world_host *h, const struct world_host *other);
 /* These two block only the connections that `h` opens to `to`, or that `from` opens to `h`. Coordinators use
  * one connection for each direction, so one of them then receives everything but cannot answer. */
-void world_host_mute_lines(struct world_host *h, const struct world_host *to);
-void world_host_deafen_lines(struct world_host *h, const struct world_host *from);
+void world_host_mute_connections(struct world_host *h, const struct world_host *to);
+void world_host_deafen_connections(struct world_host *h, const struct world_host *from);
 /* Drops this percentage of the packets that `from` sends to `h`. */
 void world_host_lose(struct world_host *h, const struct world_host *from, unsigned percent);
 /* Removes all faults from all hosts. */

@@ -1,4 +1,4 @@
-/* test_chunks: a real agent takes large statements and returns large rows in parts, with encryption. */
+/* test_chunks: a real agent takes large statements and returns large rows in chunks, with encryption. */
 #include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
@@ -99,7 +99,7 @@ static void test_rows_of_last_statements(void **state)
     kit_commit(t, TXN_COMPLETED);
 }
 
-/* A fetch has its own connection, which no other thread polls, so a test can pause between two parts. */
+/* A fetch has its own connection, which no other thread polls, so a test can pause between two chunks. */
 struct fetch {
     struct rpcs *calls;
     struct rpc_server *agent;
@@ -178,7 +178,7 @@ static void test_a_small_request_waits_for_one_part(void **state)
     fetch_end(&f, TX_OK);
 }
 
-static void test_the_agent_restarts_between_parts(void **state)
+static void test_the_agent_restarts_between_chunks(void **state)
 {
     struct fetch f;
 
@@ -197,7 +197,7 @@ static int open_group(void **state)
     (void)state;
     for (size_t i = 0; i < LARGE; i++)
         text[i] = (char)('a' + i % 23);
-    kit_open(&kit, "parts", &(struct kit_options){0});
+    kit_open(&kit, "chunks", &(struct kit_options){0});
     options.coordinators = world_coordinators(kit.world);
     return tx_client_open(&client, &options, NULL);
 }
@@ -210,7 +210,7 @@ int main(int argc, char **argv)
         cmocka_unit_test(test_a_slow_statement_is_executed_once),
         cmocka_unit_test(test_rows_of_last_statements),
         cmocka_unit_test(test_a_small_request_waits_for_one_part),
-        cmocka_unit_test(test_the_agent_restarts_between_parts),
+        cmocka_unit_test(test_the_agent_restarts_between_chunks),
     };
     int failed;
 

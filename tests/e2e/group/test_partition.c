@@ -181,14 +181,14 @@ static void test_leader_hears_and_cannot_speak(void **state)
 {
     (void)state;
     cut_leader(KIT_MIXED, world_host_mute);
-    cut_leader(KIT_MIXED, world_host_mute_lines);
+    cut_leader(KIT_MIXED, world_host_mute_connections);
 }
 
 static void test_leader_speaks_and_cannot_hear(void **state)
 {
     (void)state;
     cut_leader(KIT_MIXED, world_host_deafen);
-    cut_leader(KIT_MIXED, world_host_deafen_lines);
+    cut_leader(KIT_MIXED, world_host_deafen_connections);
 }
 
 /* A minority */

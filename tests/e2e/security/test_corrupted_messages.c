@@ -91,7 +91,7 @@ static void swallow_all(int first, int step, int limit)
     }
 }
 
-static void test_dead_lines_between_peers(void **state)
+static void test_dead_connections_between_peers(void **state)
 {
     (void)state;
     kit_load_begin(kit, KIT_DIRECT);
@@ -103,7 +103,7 @@ static void test_dead_lines_between_peers(void **state)
     kit_load_end_mixed(kit);
 }
 
-static void test_dead_lines_to_callers(void **state)
+static void test_dead_connections_to_callers(void **state)
 {
     (void)state;
     kit_load_begin(kit, KIT_REMOTE);
@@ -112,7 +112,7 @@ static void test_dead_lines_to_callers(void **state)
     kit_load_end_mixed(kit);
 }
 
-static void test_dead_lines_to_agents(void **state)
+static void test_dead_connections_to_agents(void **state)
 {
     (void)state;
     kit_load_begin(kit, KIT_REMOTE);
@@ -174,10 +174,16 @@ static int open_group(void **state)
 int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
-        TEST(test_answers_misplaced),    TEST(test_connections_crossed),      TEST(test_bits_to_callers),
-        TEST(test_bits_between_peers),   TEST(test_bits_to_agents),           TEST(test_rough),
-        TEST(test_rough_to_agents),      TEST(test_dead_lines_between_peers), TEST(test_dead_lines_to_callers),
-        TEST(test_dead_lines_to_agents),
+        TEST(test_answers_misplaced),
+        TEST(test_connections_crossed),
+        TEST(test_bits_to_callers),
+        TEST(test_bits_between_peers),
+        TEST(test_bits_to_agents),
+        TEST(test_rough),
+        TEST(test_rough_to_agents),
+        TEST(test_dead_connections_between_peers),
+        TEST(test_dead_connections_to_callers),
+        TEST(test_dead_connections_to_agents),
     };
 
     kit_main(argc, argv);

@@ -1,5 +1,5 @@
 /*
- * test_large_values: the first release cannot split messages into parts (wire_chunk.h). Large statements and
+ * test_large_values: the first release cannot split messages into chunks (wire_chunk.h). Large statements and
  * rows must still pass between its programs and the current ones.
  */
 #include <dlfcn.h>

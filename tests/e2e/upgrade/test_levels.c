@@ -1,5 +1,5 @@
-/* test_levels: released agents accept proofs that carry a commit level. In each test the branch has committed
- * already, so the agent has only the proof to go by. */
+/* test_levels: released agents accept evidence that carries a commit level. In each test the branch has
+ * committed already, so the agent has only the evidence to go by. */
 #include <pthread.h>
 
 #include "tests/lib/versions.h"
@@ -22,7 +22,7 @@ static int open_group(void **state)
     return 0;
 }
 
-/* A proof that the agent rejects would leave a heuristic hazard in the list. */
+/* Evidence that the agent rejects would leave a heuristic hazard in the list. */
 static void test_two_phases(void **state)
 {
     static const char *const levels[] = {"remote_apply", "on"};
@@ -43,7 +43,7 @@ static void *commit(void *t)
     return txn_commit(t, TXN_COMPLETED, NULL) == TX_OK ? t : NULL;
 }
 
-/* The current agent makes the proof and dies. The released one replaces it. */
+/* The current agent makes the evidence and dies. The released one replaces it. */
 static void test_one_phase(void **state)
 {
     static const char sql[] = "UPDATE accounts SET balance = balance WHERE id = 1"
