@@ -98,7 +98,7 @@ typedef struct tx_client tx_client;
 struct tx_client_options {
     const char
         *coordinators; /* "tcp://host:port[,…]" [environment ASSENT_COORDINATORS, else tcp://127.0.0.1:7401] */
-    const char *application_name;    /* txadmin shows it; at most 63 bytes [the program's name] */
+    const char *application_name;    /* one line of UTF-8, at most 63 bytes [the program's name] */
     unsigned connect_timeout_ms;     /* time limit for opening a session [5000] */
     unsigned session_timeout_ms;     /* the session expires if the client is silent this long [30000] */
     unsigned transaction_timeout_ms; /* an undecided transaction is rolled back at this age [60000] */

@@ -95,28 +95,17 @@ static uint32_t value_or_default(unsigned value, unsigned otherwise)
     return value != 0 ? value : otherwise;
 }
 
-/* Sets the client's name. A name from the application must be valid. The default is the program's name, with
- * invalid characters replaced. */
 static int client_set_name(char out[NAME_LIMIT + 1], const char *wanted, struct tx_error *e)
 {
-    const char *name = wanted != NULL ? wanted : program_invocation_short_name;
-    size_t n = strnlen(name, NAME_LIMIT + 1);
+    const char *program = program_invocation_short_name;
 
-    if (wanted != NULL && !wire_name_valid(wanted))
-        return err_set(e, TX_EINVAL, "application_name \"%.80s\": write 1 to %d of a-z A-Z 0-9 _ . -", wanted,
+    if (wanted == NULL)
+        wire_name_make_plain(out, *program != '\0' ? program : "application");
+    else if (wire_application_name_valid(wanted))
+        strcpy(out, wanted);
+    else
+        return err_set(e, TX_EINVAL, "application_name: write 1 to %d bytes of UTF-8 without control characters",
                        NAME_LIMIT);
-    if (n > NAME_LIMIT)
-        n = NAME_LIMIT;
-    memcpy(out, name, n);
-    out[n] = '\0';
-    for (size_t i = 0; i < n; i++) {
-        char one[2] = {out[i], '\0'};
-
-        if (!wire_name_valid(one))
-            out[i] = '_';
-    }
-    if (n == 0)
-        strcpy(out, "application");
     return TX_OK;
 }
 

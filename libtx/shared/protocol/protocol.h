@@ -87,8 +87,12 @@ const char *origin_name(enum origin o);
 const char *branch_kind_name(enum branch_kind k);
 const char *heuristic_name(enum heuristic h);
 
-/* Returns whether the text is a valid name of a resource, agent or application: 1 to NAME_LIMIT characters of
+/* Returns whether the text is a plain name, as of a resource, agent or key: 1 to NAME_LIMIT characters of
  * a–z A–Z 0–9 _ . - */
 bool wire_name_valid(const char *name);
+/* Copies up to NAME_LIMIT bytes of `text`, with `_` for each byte that a plain name must not have. */
+void wire_name_make_plain(char out[NAME_LIMIT + 1], const char *text);
+/* Returns whether the text is 1 to NAME_LIMIT bytes of UTF-8 without invisible characters (utf8.h). */
+bool wire_application_name_valid(const char *name);
 
 #endif

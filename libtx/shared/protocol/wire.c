@@ -19,7 +19,7 @@ static void encode_open_session(struct wire_writer *w, const struct wire_message
     buf_put_u64(w->to, m->open_session.nonce);
     buf_put_u32(w->to, m->open_session.session_timeout_ms);
     buf_put_u32(w->to, m->open_session.transaction_timeout_ms);
-    wire_put_str(w, m->open_session.name, NAME_LIMIT);
+    wire_put_application(w, m->open_session.name);
 }
 
 static void decode_open_session(struct wire_reader *r, struct wire_message *m)
@@ -27,7 +27,7 @@ static void decode_open_session(struct wire_reader *r, struct wire_message *m)
     m->open_session.nonce = wire_get_u64(r, "nonce");
     m->open_session.session_timeout_ms = wire_get_u32(r, "session timeout");
     m->open_session.transaction_timeout_ms = wire_get_u32(r, "transaction timeout");
-    m->open_session.name = wire_get_name(r, "name");
+    m->open_session.name = wire_get_application(r);
 }
 
 static void encode_session(struct wire_writer *w, const struct wire_message *m)

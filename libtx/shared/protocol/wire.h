@@ -89,7 +89,7 @@ struct wire_open_session {
     /* Random. A duplicate request with the same nonce gets the same session, as long as that is open. */
     uint64_t nonce;
     uint32_t session_timeout_ms, transaction_timeout_ms;
-    const char *name; /* the application's name */
+    const char *name; /* see wire_application_name_valid(); made plain before version 9 */
 };
 
 /* The addresses where the group's coordinators listen for clients, so that a client that knows one learns all

@@ -440,7 +440,34 @@ void wire_get_detection(struct wire_reader *r, struct wire_detection *d)
     wire_get_list(r, "victims", &d->victims);
 }
 
-/* Transactions' business names in messages. See wire_field.h. */
+/* applications' names */
+
+enum { APPLICATION_TEXT_VERSION = 9 };
+
+void wire_put_application(struct wire_writer *w, const char *name)
+{
+    char plain[NAME_LIMIT + 1];
+
+    if (w->version < APPLICATION_TEXT_VERSION && wire_application_name_valid(name)) {
+        wire_name_make_plain(plain, name);
+        name = plain;
+    }
+    wire_put_str(w, name, NAME_LIMIT);
+}
+
+const char *wire_get_application(struct wire_reader *r)
+{
+    const char *name;
+
+    if (r->version < APPLICATION_TEXT_VERSION)
+        return wire_get_name(r, "name");
+    name = wire_get_str(r, "name", NAME_LIMIT);
+    if (name != NULL && !wire_application_name_valid(name))
+        wire_reject_field(r, "name");
+    return name;
+}
+
+/* transactions' names */
 
 enum { LABEL_VERSION = 8 };
 

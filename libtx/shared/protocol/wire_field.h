@@ -76,6 +76,11 @@ const uint8_t *wire_get_block(struct wire_reader *r, const char *field, uint64_t
 const uint8_t *wire_get_cells(struct wire_reader *r, const char *field, uint64_t names, uint64_t values,
                               size_t *len);
 
+/* An application's name. Before version 9 only a plain name is valid, so any other one is made plain. */
+
+void wire_put_application(struct wire_writer *w, const char *name);
+const char *wire_get_application(struct wire_reader *r);
+
 /* Labels. Before version 8 these functions write and read nothing. */
 
 /* `label` may be NULL. */

@@ -187,10 +187,11 @@ static void test_bad_names_are_rejected(void **state)
                                                   {.name = "bank", .kind = names[i]},
                                                   {.name = "bank", .kind = "postgresql"}};
 
-        assert_malformed(ask_spoiled(&client, &m, LINE_MS));
         assert_malformed(commit(BRANCH_DIRECT, names[i], NULL, LINE_MS));
-        if (names[i][0] != '<') /* a label may contain markup */
+        if (names[i][0] != '<') { /* the names of applications and transactions may contain markup */
+            assert_malformed(ask_spoiled(&client, &m, LINE_MS));
             assert_malformed(commit(BRANCH_DIRECT, "bank", names[i], LINE_MS));
+        }
         for (int k = 0; k < 3; k++) {
             m = pull_of(&resources[k], NULL);
             m.pull.name = k == 2 ? names[i] : "agent";

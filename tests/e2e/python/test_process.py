@@ -34,7 +34,7 @@ def threads():
 
 @pytest.mark.parametrize("name, value", [
     ("commit_timeout_ms", -1), ("commit_timeout_ms", 2**32), ("connect_timeout_ms", 0.5),
-    ("insecure", "false"), ("application_name", "a b"), ("keys", "a\0b"),
+    ("insecure", "false"), ("application_name", "a\nb"), ("keys", "a\0b"),
 ])
 def test_a_bad_option_is_named(name, value):
     with pytest.raises(assent.UsageError, match=name):

@@ -1,0 +1,73 @@
+/* test_application_name: an application's name is any line of UTF-8, and an operator sees it as text. */
+#include <string.h>
+
+#include "tests/lib/kit.h"
+
+#define TWO_BYTES_31_TIMES "ééééééééééééééééééééééééééééééé"
+
+static struct kit kit;
+
+static int open_named(tx_client **client, const char *name, struct tx_error *e)
+{
+    const struct tx_client_options options = {.coordinators = world_coordinators(kit.world),
+                                              .application_name = name};
+
+    return tx_client_open(client, &options, e);
+}
+
+static void a_name_is_shown_as_given_and_survives_a_restart(void **state)
+{
+    static const struct {
+        const char *name, *json;
+    } cases[] = {
+        {"My Shop", "\"My Shop\""},
+        {"café", "\"café\""},
+        {"<b>\" event=ready %s\\", "\"<b>\\\" event=ready %s\\\\\""},
+        {TWO_BYTES_31_TIMES "x", "\"" TWO_BYTES_31_TIMES "x\""},
+    };
+    enum { N = sizeof cases / sizeof *cases };
+    tx_client *clients[N];
+    struct tx_error e;
+
+    (void)state;
+    for (size_t i = 0; i < N; i++)
+        if (open_named(&clients[i], cases[i].name, &e) != TX_OK)
+            fail_msg("%s", e.msg);
+    world_process_kill(kit.coordinator);
+    world_process_start_ready(kit.coordinator, NULL);
+    for (size_t i = 0; i < N; i++) {
+        kit_await_admin(&kit, WORLD_ARGS("sessions"), 0, cases[i].name);
+        kit_assert_admin(&kit, WORLD_ARGS("--json", "sessions"), 0, cases[i].json);
+        tx_client_close(clients[i]);
+    }
+}
+
+static void other_names_are_refused(void **state)
+{
+    static const char *const names[] = {
+        "", "two\nlines", "\033[2J", "\x7f", "\xc2\x9b", "caf\xe9", TWO_BYTES_31_TIMES "é"};
+    tx_client *client;
+    struct tx_error e;
+
+    (void)state;
+    for (size_t i = 0; i < sizeof names / sizeof *names; i++) {
+        assert_int_equal(open_named(&client, names[i], &e), TX_EINVAL);
+        assert_non_null(strstr(e.msg, "application_name"));
+    }
+}
+
+static int open_group(void **state)
+{
+    (void)state;
+    kit_open(&kit, "application_name", &(struct kit_options){.no_agents = true});
+    return 0;
+}
+
+int main(int argc, char **argv)
+{
+    const struct CMUnitTest tests[] = {cmocka_unit_test(a_name_is_shown_as_given_and_survives_a_restart),
+                                       cmocka_unit_test(other_names_are_refused)};
+
+    kit_main(argc, argv);
+    return kit_close(&kit, cmocka_run_group_tests(tests, open_group, NULL));
+}
