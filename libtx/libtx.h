@@ -5,8 +5,8 @@
  * it commits: all branches commit, or none does.
  *
  * The terms are those of X/Open (X/Open CAE Specification C504, "The TX Specification"; C193, "The XA
- * Specification"). The function names differ, so a program may use the TX interface itself (tx_open, tx_begin,
- * tx_commit, …) next to this library.
+ * Specification"). The function names differ, so a program can link a TX library (tx_open, tx_commit, …) too.
+ * But one source file cannot include both this header and X/Open's tx.h: both define TX_OK and TX_EINVAL.
  *
  * Threads: any number of threads may share a tx_client. A txn and the connections enlisted in it belong to one
  * thread at a time. The library's own threads block all signals except those that the kernel sends to a thread
