@@ -48,7 +48,8 @@ void open_txns_set_name(struct open_txn_entry *t, const char *name)
     if (t->open_txns == NULL)
         return;
     pthread_mutex_lock(&t->open_txns->mutex);
-    snprintf(t->name, sizeof t->name, "%s", name);
+    utf8_format(t->name, sizeof t->name, "%s", name);
+    utf8_make_line(t->name);
     pthread_mutex_unlock(&t->open_txns->mutex);
 }
 
@@ -264,6 +265,21 @@ struct wire_list open_txns_stamps(struct open_txns *r, uint64_t session, uint64_
     return (struct wire_list){memory->data, memory->failed ? 0 : memory->len};
 }
 
+size_t open_txns_copy_names(struct open_txns *r, uint64_t session, struct wire_label out[LABEL_LIMIT])
+{
+    size_t n = 0;
+
+    pthread_mutex_lock(&r->mutex);
+    for (const struct open_txn_entry *t = r->entries; t != NULL && n < LABEL_LIMIT; t = t->next) {
+        if (t->id.session != session || *t->name == '\0')
+            continue;
+        out[n].sequence = t->id.sequence;
+        memcpy(out[n++].text, t->name, sizeof t->name);
+    }
+    pthread_mutex_unlock(&r->mutex);
+    return n;
+}
+
 /* victims */
 
 static void *open_txns_run_cancel(void *arg)
@@ -321,50 +337,4 @@ void open_txns_apply_answer(struct open_txns *r, uint64_t session, const struct 
         }
     }
     pthread_mutex_unlock(&r->mutex);
-}
-
-/* The business names of a client's open transactions (txn_set_name()). */
-
-void labels_init(struct labels *all)
-{
-    pthread_mutex_init(&all->mutex, NULL);
-    all->list = NULL;
-}
-
-void labels_release(struct labels *all)
-{
-    pthread_mutex_destroy(&all->mutex);
-}
-
-void labels_set(struct labels *all, struct label *l, const struct txid *id, const char *text)
-{
-    bool was_listed = *l->text != '\0';
-
-    if (!was_listed && *text == '\0')
-        return;
-    pthread_mutex_lock(&all->mutex);
-    utf8_format(l->text, sizeof l->text, "%s", text);
-    utf8_make_line(l->text);
-    l->session = id->session;
-    l->sequence = id->sequence;
-    if (!was_listed && *l->text != '\0')
-        DL_APPEND(all->list, l);
-    else if (was_listed && *l->text == '\0')
-        DL_DELETE(all->list, l);
-    pthread_mutex_unlock(&all->mutex);
-}
-
-size_t labels_copy(struct labels *all, uint64_t session, struct wire_label out[LABEL_LIMIT])
-{
-    size_t n = 0;
-
-    pthread_mutex_lock(&all->mutex);
-    for (const struct label *l = all->list; l != NULL && n < LABEL_LIMIT; l = l->next) {
-        if (l->session != session)
-            continue;
-        out[n].sequence = l->sequence;
-        memcpy(out[n++].text, l->text, sizeof l->text);
-    }
-    pthread_mutex_unlock(&all->mutex);
-    return n;
 }

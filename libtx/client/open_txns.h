@@ -1,8 +1,9 @@
-/* open_txns: a client's open transactions, for deadlock detection (docs/deadlocks.md). The session's background
- * thread reports the old ones in heartbeats, and marks those that the leader names as victims.
+/* open_txns: a client's open transactions. The session's background thread reports their names in heartbeats.
+ * For deadlock detection (docs/deadlocks.md) it also reports the old ones, and marks those that the leader
+ * names as victims.
  *
  * ◆ The leader only nominates a victim. The client marks it here, under the mutex that commit and rollback take
- * when they begin. So either txn_commit() sees the mark and rolls back, or the request is ignored. This also
+ * when they begin. So either txn_commit() sees is_victim and rolls back, or the request is ignored. This also
  * holds for staged and one-phase commits, which an ABORT in the log would not stop.
  *
  * A transaction outlives its session with all its row locks, so the next session reports it. A tx_lock handle
@@ -30,16 +31,16 @@ struct open_txns_branch {
     uint64_t stamp; /* see struct wire_stamp; 0: unknown */
 };
 
-/* A transaction's entry. It starts zeroed, and only open_txns.c uses the fields. */
+/* A transaction's entry. It starts zeroed, and only open_txns.c changes the fields. */
 struct open_txn_entry {
-    struct open_txns *open_txns; /* NULL while the transaction is not in a roster */
+    struct open_txns *open_txns; /* NULL while the transaction is not listed */
     struct open_txn_entry *prev, *next;
     struct txid id;
     uint64_t alias; /* replaces the sequence number in reports of a later session */
     uint64_t begun_ms;
     uint64_t thread, lock_request; /* see struct wire_detail */
     bool has_asked_for_lock;
-    char name[NAME_LIMIT + 1];
+    char name[NAME_LIMIT + 1]; /* "": none. The transaction's thread may read it without the mutex */
     struct open_txns_branch *branches;
     bool is_ending;
     atomic_bool is_victim;
@@ -69,6 +70,7 @@ void open_txns_release(struct open_txns *r);
 
 void open_txns_add(struct open_txns *r, struct open_txn_entry *t, const struct txid *id, uint64_t now);
 void open_txns_add_branch(struct open_txn_entry *t, struct open_txns_branch *b);
+/* Sets or replaces the name, as one line of valid UTF-8. "" removes it. */
 void open_txns_set_name(struct open_txn_entry *t, const char *name);
 /* Returns a number for the calling thread. Unlike a pthread_t, it is never reused. */
 uint64_t open_txns_thread(void);
@@ -104,35 +106,13 @@ struct wire_list open_txns_stamps(struct open_txns *r, uint64_t session, uint64_
 /* Like open_txns_fill_report(), for the list of details that goes with it. It needs memory of its own. */
 struct wire_list open_txns_report_details(struct open_txns *r, uint64_t session, uint64_t now,
                                           struct buf *memory);
+/* Copies the names of this session's oldest transactions, and returns their number. The leader first hears of a
+ * transaction when its direct branches are prepared. If the commit hangs earlier, an operator still wants the
+ * name. */
+size_t open_txns_copy_names(struct open_txns *r, uint64_t session, struct wire_label out[LABEL_LIMIT]);
 /* The session has ended, and the leader has dropped its last report. Any thread may call this. */
 void open_txns_forget_report(struct open_txns *r);
 /* Applies the leader's answer to a report: adopts its settings, and marks the victims that it names. */
 void open_txns_apply_answer(struct open_txns *r, uint64_t session, const struct wire_detection *d);
-
-/* The business names of a client's open transactions (txn_set_name()).
- *
- * The coordinator first hears of a transaction when all its direct branches are prepared. If the commit hangs
- * before that, an operator still wants the name. So heartbeats carry the names that were set longest ago.
- */
-
-/* A transaction's name; all zero means that it has none. The transaction's thread may read it without a lock.
- */
-struct label {
-    char text[NAME_LIMIT + 1]; /* "": no name, and the label is not in the list */
-    uint64_t session, sequence;
-    struct label *prev, *next;
-};
-
-struct labels {
-    pthread_mutex_t mutex;
-    struct label *list;
-};
-
-void labels_init(struct labels *all);
-void labels_release(struct labels *all);
-/* Sets or replaces a name, as one line of valid UTF-8. "" removes it; do that before freeing `l`. */
-void labels_set(struct labels *all, struct label *l, const struct txid *id, const char *text);
-/* Copies the oldest names of this session, and returns their number. */
-size_t labels_copy(struct labels *all, uint64_t session, struct wire_label out[LABEL_LIMIT]);
 
 #endif

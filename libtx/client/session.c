@@ -445,7 +445,7 @@ static int session_send(struct app_session *s, uint64_t session, uint64_t nonce,
     m.heartbeat.session = session;
     m.heartbeat.nonce = nonce;
     m.heartbeat.labels = labels;
-    m.heartbeat.n_labels = labels_copy(&s->labels, session, labels);
+    m.heartbeat.n_labels = open_txns_copy_names(&s->open_txns, session, labels);
     session_acks_take(s, session, &acks, &m.heartbeat.acks);
     rc = rpc_sync(&rpc, s->rpcs, &m, NULL, want, deadline_ms, &reply, NULL);
     if (rc == TX_OK && type == WIRE_HEARTBEAT)
@@ -564,7 +564,6 @@ static void session_init(struct app_session *s)
     ranges_init(&s->acknowledged);
     ranges_init(&s->resolved);
     ranges_init(&s->over);
-    labels_init(&s->labels);
     resends_open(&s->resends, s->rpcs);
     open_txns_init(&s->open_txns);
     s->lost = true;
@@ -572,7 +571,6 @@ static void session_init(struct app_session *s)
 
 static void session_release(struct app_session *s)
 {
-    labels_release(&s->labels);
     resends_close(&s->resends);
     open_txns_release(&s->open_txns);
     ranges_release(&s->acknowledged);

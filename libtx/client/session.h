@@ -78,7 +78,6 @@ struct app_session {
     struct rpcs *rpcs;
     struct resends resends;
     struct open_txns open_txns;
-    struct labels labels;
     char name[NAME_LIMIT + 1];
     uint32_t connect_timeout_ms, session_timeout_ms, transaction_timeout_ms;
 

@@ -53,7 +53,7 @@ void commit_request(struct commit *c, enum verdict verdict, enum wire_wait wait,
 {
     *m = (struct wire_message){.type = WIRE_DECIDE};
     m->decide.id = c->txn->id;
-    m->decide.label = c->txn->label.text;
+    m->decide.label = c->txn->listed.name;
     m->decide.verdict = (uint8_t)verdict;
     m->decide.wait = (uint8_t)wait;
     m->decide.agents_finish = agents_finish;

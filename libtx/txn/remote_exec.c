@@ -101,7 +101,7 @@ static void exec_encode(struct execution *x)
 
     buf_init(&x->cells);
     x->request.exec = (struct wire_exec){.id = b->txn->id,
-                                         .label = b->txn->label.text,
+                                         .label = b->txn->listed.name,
                                          .branch = b->number,
                                          .number = remote_count(b),
                                          .timeout_ms = b->txn->client->transaction_timeout_ms,

@@ -72,8 +72,7 @@ int txn_set_name(txn *t, const char *name)
 {
     if (t == NULL || client_check_process(t->client, NULL) != TX_OK || t->over)
         return TX_EINVAL;
-    labels_set(&t->client->session.labels, &t->label, &t->id, name != NULL ? name : "");
-    open_txns_set_name(&t->listed, t->label.text);
+    open_txns_set_name(&t->listed, name != NULL ? name : "");
     return name != NULL && strlen(name) > NAME_LIMIT ? TX_ETOOBIG : TX_OK;
 }
 
@@ -102,7 +101,6 @@ static int txn_run(struct txn *t, struct commit *c, struct tx_error *error)
     commit_release(c);
     rpcs_waiter_give(t->client->rpcs, t->waiter);
     t->waiter = NULL;
-    labels_set(&t->client->session.labels, &t->label, &t->id, "");
     t->over = true;
     if (c->code != TX_OK && error != NULL)
         *error = c->error;
@@ -167,9 +165,6 @@ void txn_free(txn *t)
     if (!t->over)
         (void)txn_rollback(t, NULL);
     open_txns_remove(&t->listed);
-    /* Ending the transaction normally removes its label. If the rollback ran out of memory, the label is still
-     * there. */
-    labels_set(&t->client->session.labels, &t->label, &t->id, "");
     for (size_t i = 0; i < t->n_branches; i++) {
         t->branches[i]->driver->release(t->branches[i]);
         free(t->branches[i]);

@@ -11,7 +11,6 @@ struct txn {
     struct tx_client *client;
     struct txid id;
     char text[TXID_TEXT_SIZE];
-    struct label label;
     bool logged;   /* the coordinator must log the outcome, for example after txn_id() or a lock */
     bool unlogged; /* the transaction ended without a record in the ledger, so there is no outcome to look up */
     bool over;

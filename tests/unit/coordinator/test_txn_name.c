@@ -45,39 +45,42 @@ static void version_8_carries_one_line_of_text(void **state)
 static void any_bytes_make_a_valid_label(void **state)
 {
     struct wire_label out[LABEL_LIMIT];
-    struct labels all;
-    struct label l = {0};
+    struct open_txns all = {0};
+    struct open_txn_entry t = {0};
     char text[80] = "";
     size_t n;
 
     (void)state;
-    labels_init(&all);
+    open_txns_init(&all);
+    open_txns_add(&all, &t, &(struct txid){.session = 1}, 0);
     for (int byte = 1; byte < 256; byte++) {
         for (size_t i = 0; i < sizeof text - 1; i++)
             text[i] = (char)(i % 2 == 0 ? 0xc2 : byte);
-        labels_set(&all, &l, &(struct txid){.session = 1}, text);
-        assert_int_equal(labels_copy(&all, 1, out), 1);
+        open_txns_set_name(&t, text);
+        assert_int_equal(open_txns_copy_names(&all, 1, out), 1);
         assert_int_equal(send_label(8, out, &n), TX_OK);
     }
-    labels_release(&all);
+    open_txns_release(&all);
 }
 
 static void a_heartbeat_has_the_oldest_labels_of_its_session(void **state)
 {
     struct wire_label out[LABEL_LIMIT];
-    struct label l[LABEL_LIMIT + 5] = {0};
-    struct labels all;
+    struct open_txn_entry t[LABEL_LIMIT + 5] = {0};
+    struct open_txns all = {0};
 
     (void)state;
-    labels_init(&all);
-    for (uint64_t i = 0; i < LABEL_LIMIT + 5; i++)
-        labels_set(&all, &l[i], &(struct txid){.session = i == 0 ? 1 : 2, .sequence = i}, "first");
-    labels_set(&all, &l[1], &(struct txid){.session = 2, .sequence = 1}, "");
-    labels_set(&all, &l[2], &(struct txid){.session = 2, .sequence = 2}, "second");
-    assert_int_equal(labels_copy(&all, 2, out), LABEL_LIMIT);
+    open_txns_init(&all);
+    for (uint64_t i = 0; i < LABEL_LIMIT + 5; i++) {
+        open_txns_add(&all, &t[i], &(struct txid){.session = i == 0 ? 1 : 2, .sequence = i}, 0);
+        open_txns_set_name(&t[i], "first");
+    }
+    open_txns_set_name(&t[1], "");
+    open_txns_set_name(&t[2], "second");
+    assert_int_equal(open_txns_copy_names(&all, 2, out), LABEL_LIMIT);
     assert_int_equal(out[0].sequence, 2);
     assert_string_equal(out[0].text, "second");
-    labels_release(&all);
+    open_txns_release(&all);
 }
 
 static void a_label_does_not_become_the_reason(void **state)
