@@ -12,7 +12,7 @@ enum {
     IDLE_WAIT_MS = 100,   /* how long a branch then waits for a new list, if there are agents to choose from */
     DECLINED_MS = 1000,   /* how long an agent is skipped after it has declined a branch */
     NEW_KEY_MS = 5000,    /* after this time the leader knows the new key of a restarted agent */
-    EPOCH_FRESH_MS = 500, /* how long an agent's mark is used; an older one may predate an unnoticed restart */
+    EPOCH_FRESH_MS = 500, /* how long an agent's epoch is used; an older one may predate an unnoticed restart */
 };
 
 /* The connection on which the client has learned something about an agent. */
@@ -27,7 +27,7 @@ struct listed_agent {
     unsigned branches; /* this client's open branches of the resource */
     uint64_t skipped_until_ms;
     uint64_t epoch, epoch_ms; /* the last wire_rows.epoch, and when it came */
-    struct source marked, facts[AGENT_FACTS];
+    struct source epoch_source, facts[AGENT_FACTS];
 };
 
 struct agent_list {
@@ -372,7 +372,7 @@ void directory_note_declined(struct directory *d, const char *resource, const st
 
     if (a != NULL) {
         a->skipped_until_ms = rpc_now_ms() + DECLINED_MS;
-        a->marked.connection = NULL; /* the agent's successor would refuse the mark */
+        a->epoch_source.connection = NULL; /* the agent's successor would refuse the epoch */
     }
     pthread_mutex_unlock(&d->mutex);
 }
@@ -394,25 +394,25 @@ static bool source_is_current(struct directory *d, const struct source *s)
     return s->connection != NULL && s->generation == rpcs_generation(d->rpcs, s->connection);
 }
 
-uint64_t directory_mark(struct directory *d, const char *resource, const struct rpc_server *connection)
+uint64_t directory_epoch(struct directory *d, const char *resource, const struct rpc_server *connection)
 {
     const struct listed_agent *a = directory_lock_agent(d, resource, connection);
     bool is_fresh =
-        a != NULL && rpc_now_ms() - a->epoch_ms < EPOCH_FRESH_MS && source_is_current(d, &a->marked);
+        a != NULL && rpc_now_ms() - a->epoch_ms < EPOCH_FRESH_MS && source_is_current(d, &a->epoch_source);
     uint64_t epoch = is_fresh ? a->epoch : 0;
 
     pthread_mutex_unlock(&d->mutex);
     return epoch;
 }
 
-void directory_note_mark(struct directory *d, const char *resource, struct rpc_server *connection,
-                         unsigned generation, uint64_t epoch)
+void directory_note_epoch(struct directory *d, const char *resource, struct rpc_server *connection,
+                          unsigned generation, uint64_t epoch)
 {
     struct listed_agent *a = directory_lock_agent(d, resource, connection);
     uint64_t now = rpc_now_ms();
 
     if (a != NULL && now >= a->skipped_until_ms) {
-        a->marked = (struct source){connection, generation};
+        a->epoch_source = (struct source){connection, generation};
         a->epoch_ms = now;
         a->epoch = epoch;
     }

@@ -63,12 +63,12 @@ void directory_note_declined(struct directory *d, const char *resource, const st
 
 /* Returns the kind that the leader has reported. */
 enum resource_kind directory_kind(struct directory *d, const char *resource);
-/* Returns the last mark that the agent gave out, for a branch that will be prepared together with its first
- * statement. Returns 0 if no mark came on the present connection, or none recently. An agent that was restarted
- * since then would refuse the statement, and the client may not have noticed the restart yet. */
-uint64_t directory_mark(struct directory *d, const char *resource, const struct rpc_server *connection);
-void directory_note_mark(struct directory *d, const char *resource, struct rpc_server *connection,
-                         unsigned generation, uint64_t epoch);
+/* Returns the last epoch that the agent gave out, for a branch that will be prepared together with its first
+ * statement. Returns 0 if no epoch came on the present connection, or none recently. An agent that was
+ * restarted since then would refuse the statement, and the client may not have noticed the restart yet. */
+uint64_t directory_epoch(struct directory *d, const char *resource, const struct rpc_server *connection);
+void directory_note_epoch(struct directory *d, const char *resource, struct rpc_server *connection,
+                          unsigned generation, uint64_t epoch);
 /* Returns whether the fact was noted about the agent. A new connection may lead to another process, so an old
  * note does not count there. */
 bool directory_has_fact(struct directory *d, const char *resource, enum agent_fact fact,

@@ -9,72 +9,6 @@
 
 #include "libtx/libtx.h"
 
-/* Fills in what an application's options leave open, from the environment or a default. */
-
-enum { DEFAULT_PARALLEL = false };
-
-#define DEFAULT_COORDINATORS "tcp://127.0.0.1:7401"
-
-const char *settings_coordinators(const char *option)
-{
-    const char *known = option != NULL && *option != '\0' ? option : secure_getenv("ASSENT_COORDINATORS");
-
-    return known != NULL && *known != '\0' ? known : DEFAULT_COORDINATORS;
-}
-
-int settings_security(const struct client_settings *s, struct security *out, struct tx_error *e)
-{
-    struct security_options o = {
-        .identity = s->identity, .keys = s->keys, .insecure = s->insecure != 0, .purpose = "this program"};
-    int rc = security_environment(&o, e);
-
-    if (rc == TX_OK && o.identity == NULL && !o.insecure)
-        rc = err_set(
-            e, TX_EINVAL,
-            "identity: this program needs a key of its own. Create one with txadmin keygen FILE, and name the "
-            "file in this option or in ASSENT_IDENTITY. For local tests, set ASSENT_INSECURE=1 instead");
-    if (rc == TX_OK)
-        rc = security_open(out, &o, e);
-    if (rc == TX_OK)
-        rc = security_check_address(out, "coordinators", settings_coordinators(s->coordinators), e);
-    return rc;
-}
-
-/* Sets *out to whether parallel commit is allowed: from the option, else ASSENT_PARALLEL_COMMIT, else the
- * default. TX_EINVAL: the option or the variable has an invalid value. */
-static int settings_parallel(int option, bool *out, struct tx_error *e)
-{
-    const char *value = secure_getenv("ASSENT_PARALLEL_COMMIT");
-
-    if (option < -1 || option > 1)
-        return err_set(e, TX_EINVAL, "parallel_commit: %d; write 1 for on, -1 for off, 0 for the default",
-                       option);
-    *out = option != 0 ? option > 0 : DEFAULT_PARALLEL;
-    if (option != 0 || value == NULL || *value == '\0')
-        return TX_OK;
-    *out = strcmp(value, "on") == 0;
-    if (!*out && strcmp(value, "off") != 0)
-        return err_set(e, TX_EINVAL, "ASSENT_PARALLEL_COMMIT \"%.40s\"; write on or off", value);
-    return TX_OK;
-}
-
-int settings_commit_delay(enum commit_delay *out, struct tx_error *e)
-{
-    const char *value = secure_getenv("ASSENT_COMMIT_DELAY");
-
-    if (value == NULL || *value == '\0' || strcmp(value, "auto") == 0)
-        *out = COMMIT_DELAY_AUTO;
-    else if (strcmp(value, "on") == 0)
-        *out = COMMIT_DELAY_ON;
-    else if (strcmp(value, "off") == 0)
-        *out = COMMIT_DELAY_OFF;
-    else
-        return err_set(e, TX_EINVAL, "ASSENT_COMMIT_DELAY is \"%.40s\"; write auto, on or off", value);
-    return TX_OK;
-}
-
-/* @MAIN PART */
-
 enum {
     DEFAULT_CONNECT_MS = 5000,
     DEFAULT_SESSION_MS = 30000,
@@ -104,8 +38,8 @@ static int client_set_name(char out[NAME_LIMIT + 1], const char *wanted, struct 
     else if (wire_application_name_valid(wanted))
         strcpy(out, wanted);
     else
-        return err_set(e, TX_EINVAL, "application_name: write 1 to %d bytes of UTF-8 without control characters",
-                       NAME_LIMIT);
+        return err_set(e, TX_EINVAL,
+                       "application_name: write 1 to %d bytes of UTF-8 without control characters", NAME_LIMIT);
     return TX_OK;
 }
 
@@ -227,7 +161,7 @@ void *client_memory(struct tx_client *client, const void *driver, size_t size)
 
 /* Returns the outcome for the application, given the one that the coordinators `reported`. Only "pending" is
  * replaced, and only if the transaction is `over` in this client. The client then knows the outcome before they
- * do (`kept`, from session.h), or knows that none will be logged. Before that it may be asking for an abort,
+ * do (`kept`, from resends.h), or knows that none will be logged. Before that it may be asking for an abort,
  * but others can still decide differently. */
 static enum tx_outcome client_outcome(bool over, enum verdict kept, uint8_t reported)
 {

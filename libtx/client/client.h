@@ -9,9 +9,9 @@
 #include <sys/types.h>
 
 #include "libtx/client/agent_directory.h"
-#include "libtx/client/commit_delay.h"
 #include "libtx/client/rpc.h"
 #include "libtx/client/session.h"
+#include "libtx/client/settings.h"
 #include "libtx/shared/net/keys.h"
 #include "libtx/shared/util/err.h"
 
@@ -54,24 +54,5 @@ void client_note_write(struct tx_client *client, const char *resource, bool wrot
  * identifies the driver. The memory has `size` bytes, initially zero, and lives as long as the client. The
  * caller must hold the mutex. NULL: out of memory. */
 void *client_memory(struct tx_client *client, const void *driver, size_t size);
-
-/* Fills in what an application's options leave open, from the environment or a default. Clients and
- * participants use the same rules.
- */
-
-/* The fields have the same meaning as in struct tx_client_options and struct tx_participant_options. */
-struct client_settings {
-    const char *coordinators, *identity, *keys;
-    int insecure;
-};
-
-/* Returns "address[,…]"; never NULL. The text is borrowed. */
-const char *settings_coordinators(const char *option);
-/* Loads the program's own key and the trusted ones. TX_EINVAL: neither an identity nor `insecure` is set; the
- * text says what to do. TX_EREFUSED: `insecure` with a coordinator on another machine, or other users may read
- * the key file. TX_EIO. *out must be all zero before; the caller must release it in any case. */
-int settings_security(const struct client_settings *s, struct security *out, struct tx_error *e);
-/* Reads ASSENT_COMMIT_DELAY. TX_EINVAL: it is neither auto, on nor off. */
-int settings_commit_delay(enum commit_delay *out, struct tx_error *e);
 
 #endif

@@ -1,6 +1,6 @@
 /* commit_delay: decides whether a request for a decision should wait for the requests of other threads.
  *
- * A sibling is a transaction of the same client whose branches are preparing, so it will ask for its decision
+ * A committer is a transaction of the same client whose branches are preparing, so it will ask for its decision
  * soon. Requests that travel together share one message, one forced write and the context switches for both.
  * That pays when all processors are busy. With an idle processor the wait would only add latency.
  *
@@ -14,9 +14,9 @@
 #include <sys/queue.h>
 
 enum {
-    COMMIT_DELAY_WAIT_MS = 10,      /* the longest time that a request waits for siblings */
+    COMMIT_DELAY_WAIT_MS = 10,      /* the longest time that a request waits for others */
     COMMIT_DELAY_ENOUGH = 16,       /* a batch of this many requests waits for no more */
-    COMMIT_DELAY_STUCK_MS = 20,     /* nobody waits for a sibling that has been preparing for this long */
+    COMMIT_DELAY_STUCK_MS = 20,     /* nobody waits for a committer that has been preparing for this long */
     COMMIT_DELAY_SAMPLE_MS = 250,   /* the shortest time between two samples of the machine's load */
     COMMIT_DELAY_BUSY_PERCENT = 80, /* the processors count as busy from this load on */
 };
@@ -57,7 +57,7 @@ void commit_delay_take_sample(struct committers *s, struct processor_ticks ticks
 bool commit_delay_remove(struct committer *one);
 /* Returns whether the setting and the machine's load let a request wait for others. */
 bool commit_delay_allow_delay(const struct committers *s);
-/* Returns whether a sibling is about to ask for its decision, and waiting for it pays. */
+/* Returns whether another committer is about to ask for its decision, and waiting for it pays. */
 bool commit_delay_are_worth_waiting(const struct committers *s, uint64_t now_ms);
 
 /* Reads /proc/stat. Returns zeros if that fails, so the processors count as idle. */

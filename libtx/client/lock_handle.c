@@ -25,8 +25,8 @@ static int handle_take(struct tx_lock *lock, uint64_t until_ms, struct tx_error 
     m->request.number = 0;
     m->request.handle = m->id.sequence;
     m->request.name = lock->name;
-    if (open_txns_has_lockers(
-            open_txns)) /* otherwise nobody can depend on this thread, so the wait needs no reports */
+    /* Without lockers nobody can depend on this thread, so the wait needs no reports. */
+    if (open_txns_has_lockers(open_txns))
         open_txns_add(open_txns, &listed, &m->id, rpc_now_ms());
     rc = lock_ask_take(lock->client, m, &listed, until_ms, &lock->token, e);
     open_txns_remove(&listed);

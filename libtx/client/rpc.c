@@ -16,7 +16,7 @@ int rpcs_new(struct rpcs **out, const char *coordinators, const struct security 
     pthread_mutex_init(&cs->mutex, NULL);
     TAILQ_INIT(&cs->asleep);
     TAILQ_INIT(&cs->idle);
-    buf_init(&cs->many);
+    buf_init(&cs->batch);
     cs->security = security;
     trusted_init(&cs->trusted, security);
     rc = rpcs_dial(cs, coordinators, e);
@@ -40,7 +40,7 @@ void rpcs_free(struct rpcs *cs)
         free(cs->servers[i]);
     }
     waiters_free(&cs->idle);
-    buf_release(&cs->many);
+    buf_release(&cs->batch);
     pthread_mutex_destroy(&cs->mutex);
     free(cs);
 }
@@ -189,7 +189,7 @@ int rpc_start(struct rpc *c, struct rpcs *cs, struct waiter *w, const struct wir
     c->pause_ms = rpc_first_pause_ms(c);
     if (m->type == WIRE_LOCK &&
         (m->lock.request.op == LOCK_AWAIT_GRANT || m->lock.request.op == LOCK_AWAIT_LOSS))
-        c->held_ms = LOCK_WATCH_MS;
+        c->extra_ms = LOCK_WATCH_MS;
     c->election_ms = RPC_SHORT_MS;
     rpcs_lock(cs);
     c->id = rpcs_number(cs);
@@ -295,9 +295,9 @@ static void rpc_deny(struct rpc *c)
 /* Returns true if the call waits for a coordinator whose connection has broken, so that no answer can come. */
 static bool rpc_cut_off(struct rpc *c, uint64_t now)
 {
-    if (c->state != RPC_UNDER_WAY || c->agent != NULL || now < c->look_ms)
+    if (c->state != RPC_UNDER_WAY || c->agent != NULL || now < c->check_ms)
         return false;
-    c->look_ms = now + RPC_POLL_MS;
+    c->check_ms = now + RPC_POLL_MS;
     return !channel_ready(&c->at->channel);
 }
 
@@ -337,8 +337,8 @@ uint64_t rpc_due_ms(const struct rpc *c)
 
     rpcs_lock(c->rpcs);
     due = c->state == RPC_DONE ? UINT64_MAX : c->again_ms < c->deadline_ms ? c->again_ms : c->deadline_ms;
-    if (c->state == RPC_UNDER_WAY && c->agent == NULL && c->look_ms < due)
-        due = c->look_ms;
+    if (c->state == RPC_UNDER_WAY && c->agent == NULL && c->check_ms < due)
+        due = c->check_ms;
     rpcs_unlock(c->rpcs);
     return due;
 }

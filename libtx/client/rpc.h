@@ -16,8 +16,8 @@
  * about to ask (commit_delay.h). A lone request is never delayed. Decisions about remote branches take longer.
  * So they have batches of their own, and gather only on a busy machine.
  *
- * A large statement or reply travels in chunks (wire_chunk.h). A connection carries one part at a time, and
- * large calls take turns. So a small call waits for one part at most.
+ * A large statement or reply travels in chunks (wire_chunk.h). A connection carries one chunk at a time, and
+ * large calls take turns. So a small call waits for one chunk at most.
  *
  * There is no I/O thread. A thread that waits for an answer polls the sockets if no other thread does. It
  * passes the other threads their answers, and hands over the polling when its own answer is there
@@ -87,15 +87,15 @@ struct rpc {
     unsigned redirects;        /* redirects followed at once since the last pause */
     unsigned pause_ms;         /* how long to wait for an answer before the next resend */
     unsigned election_ms;      /* how long to pause after the next "no leader" or "busy" */
-    unsigned held_ms;          /* extra time for the answer, if the leader delays it on purpose */
+    unsigned extra_ms;         /* extra time for the answer, if the leader delays it on purpose */
     uint64_t started_ms, deadline_ms, again_ms;
-    uint64_t look_ms;        /* when to check next whether the connection still exists */
+    uint64_t check_ms;       /* when to check next whether the connection still exists */
     uint64_t delay_until_ms; /* the call may wait for other threads (commit_delay.h) until then; 0: no wait */
     struct buf request;
     /* The next step of a large transfer (CHUNK_RUN, CHUNK_PUT or CHUNK_GET); CHUNK_NONE: the request is sent
      * whole. */
     struct wire_chunk chunk;
-    uint8_t *fetched;               /* CHUNK_GET: the reply, filled up to part.offset */
+    uint8_t *fetched;               /* CHUNK_GET: the reply, filled up to chunk.offset */
     struct channel_message message; /* owns what `reply` borrows */
     struct wire_message reply;
     struct tx_error error;

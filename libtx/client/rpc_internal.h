@@ -1,10 +1,10 @@
-/* rpc_internal: what the files of `rpc` share. Each file uses only those listed after it, and servers/:
+/* rpc_internal: what the files of `rpc` share. Each file uses only those listed after it, and servers.c:
  *
  *     rpc.c          starts, steps and ends one call
- *     rpc_receive.c     sleeps, and polls for all threads
- *     rpc_receive.c   takes answers, and follows redirects
+ *     rpc_wait.c     sleeps, and polls for all threads
+ *     rpc_receive.c  takes answers, and follows redirects
  *     rpc_send.c     queues, gathers, sends and resends
- *     rpc_send.c    splits a large statement, and joins a large reply
+ *     rpc_chunk.c    splits a large statement, and joins a large reply
  *
  * The caller must hold the mutex, unless no other thread knows the call yet.
  */
@@ -63,19 +63,19 @@ void rpc_opened(struct rpc *c, struct rpc_server *server, uint64_t now);
  */
 void server_offer_batches(struct rpcs *cs, struct rpc_server *server, uint64_t now);
 
-/* Defined in rpc_send.c */
+/* Defined in rpc_chunk.c */
 
 /* Decides whether the request, which is `m` encoded, is sent in chunks. */
 void rpc_begin_chunks(struct rpc *c, const struct wire_message *m);
-/* Returns whether the call's next message, or the answer to it, is a part with content. */
+/* Returns whether the call's next message, or the answer to it, is a chunk with content. */
 bool rpc_carries_chunk(const struct rpc *c);
-/* Sends the request, or the present step of its parts. Errors are those of channel_send(), and TX_ENOMEM. */
+/* Sends the request, or the present step of its chunks. Errors are those of channel_send(), and TX_ENOMEM. */
 int rpc_transmit(const struct rpc *c, struct rpc_server *server);
 /* Returns whether the answer advances the transfer. A late or duplicate answer does not. */
 bool rpc_awaits_chunk(const struct rpc *c, const struct wire_chunk *answer);
 /* Advances the transfer by an answer that rpc_awaits_chunk() has accepted. False: out of memory. */
 bool rpc_apply_chunk(struct rpc *c, const struct wire_chunk *answer);
-/* Asks the agent to free this call's parts. If the message is lost, the agent frees them after a while. */
+/* Asks the agent to free this call's chunks. If the message is lost, the agent frees them after a while. */
 void rpc_drop_chunks(const struct rpc *c);
 
 #endif

@@ -1,9 +1,7 @@
 /* rpc_receive: passes answers, and changes of a connection, to the calls that they concern; see rpc_internal.h.
  */
-#include <assert.h>
-#include <errno.h>
-#include <string.h>
-#include <unistd.h>
+
+#include <sys/param.h>
 
 #include "libtx/client/rpc_internal.h"
 #include "libtx/shared/protocol/wire_batch.h"
@@ -54,7 +52,7 @@ static void rpc_pause(struct rpc *c, uint64_t now)
 {
     rpc_leave(c, now);
     c->again_ms = now + c->election_ms;
-    c->election_ms = c->election_ms * 2 < RPC_ELECTION_MS ? c->election_ms * 2 : RPC_ELECTION_MS;
+    c->election_ms = MIN(2 * c->election_ms, RPC_ELECTION_MS);
     waiter_wake(c->waiter);
 }
 
@@ -234,20 +232,20 @@ static void rpcs_take(struct rpcs *cs, struct rpc_server *server, struct channel
 static void rpcs_take_batch(struct rpcs *cs, struct rpc_server *server, struct channel_message *m, uint64_t now)
 {
     struct channel_message one;
-    struct wire_batch_item chunk;
-    struct many many;
+    struct wire_batch_item item;
+    struct many reader;
     int rc;
 
-    wire_batch_open(&many, m->data, m->len);
-    while ((rc = wire_batch_next(&many, &chunk)) == 1) {
-        if (channel_part(m, chunk.data, chunk.len, &one))
-            rpcs_take(cs, server, &one, chunk.number, now);
+    wire_batch_open(&reader, m->data, m->len);
+    while ((rc = wire_batch_next(&reader, &item)) == 1) {
+        if (channel_part(m, item.data, item.len, &one))
+            rpcs_take(cs, server, &one, item.number, now);
     }
     server->garbled = server->garbled || rc != 0;
     channel_release(m);
 }
 
-/* Decodes a reply whose last part has arrived, and ends the call. */
+/* Decodes a reply whose last chunk has arrived, and ends the call. */
 static void rpc_take_fetched(struct rpc *c, struct rpc_server *server, uint64_t now)
 {
     if (wire_decode(&c->reply, c->fetched, c->chunk.key.total, &c->rpcs->scratch, NULL) != TX_OK ||
@@ -266,7 +264,7 @@ static void rpcs_take_chunk(struct rpcs *cs, struct rpc_server *server, uint32_t
 
     if (c == NULL || c->agent != server || !rpc_awaits_chunk(c, chunk))
         return;
-    /* Send waiting calls first, so that a large message does not delay them until its last part. */
+    /* Send waiting calls first, so that a large message does not delay them until its last chunk. */
     rpcs_each(cs, server, now, rpc_opened);
     if (!rpc_apply_chunk(c, chunk)) {
         err_set(&c->error, TX_ENOMEM, "out of memory for the rows of a statement");
@@ -306,7 +304,7 @@ void rpcs_receive(struct rpcs *cs, struct rpc_server *server, uint64_t now)
         if (chunk_decode(&chunk, m.data, m.len)) {
             rpcs_take_chunk(cs, server, m.id, &chunk, now);
             channel_release(&m);
-            break; /* the next part may be there already, and other threads need the mutex */
+            break; /* the next chunk may be there already, and other threads need the mutex */
         }
         if (wire_batch_is(m.data, m.len))
             rpcs_take_batch(cs, server, &m, now);
@@ -318,124 +316,4 @@ void rpcs_receive(struct rpcs *cs, struct rpc_server *server, uint64_t now)
     rpcs_poll(cs, server, now);
     if (!server->contact.seen.open && trusted_channel(&cs->trusted) == NULL)
         rpcs_each(cs, server, now, rpc_mismatched);
-}
-
-/* Lets threads sleep until their calls are over. One of them polls for all (see rpc.h). */
-
-/* The descriptors of one poll(): the waiter's own, the caller's, and all channels if this thread polls for all.
- */
-struct poll_set {
-    struct pollfd fds[1 + BRANCH_LIMIT + SERVER_LIMIT];
-    struct rpc_server *servers[SERVER_LIMIT];
-    size_t n_own, n;
-};
-
-static void watch_channels(struct poll_set *watch, const struct rpcs *cs)
-{
-    for (size_t i = 0; i < cs->n_servers; i++) {
-        watch->servers[i] = cs->servers[i];
-        watch->fds[watch->n++] = (struct pollfd){cs->servers[i]->fd, POLLIN, 0};
-    }
-}
-
-static void watch_receive(struct poll_set *watch, struct rpcs *cs)
-{
-    uint64_t now = rpc_now_ms();
-
-    for (size_t i = watch->n_own; i < watch->n; i++) {
-        if (watch->fds[i].revents != 0)
-            rpcs_receive(cs, watch->servers[i - watch->n_own], now);
-    }
-}
-
-int rpcs_poll_ms(uint64_t until_ms)
-{
-    uint64_t now = rpc_now_ms();
-
-    if (until_ms <= now)
-        return 0;
-    return until_ms - now > 3600000 ? 3600000 : (int)(until_ms - now);
-}
-
-/* Continues the handshakes of all servers. Returns how long poll() may sleep until the next step, at most `ms`.
- * No thread may be polling. */
-static int rpcs_keep(struct rpcs *cs, uint64_t now, int ms)
-{
-    for (size_t i = 0; i < cs->n_servers; i++) {
-        struct rpc_server *server = cs->servers[i];
-        int its;
-
-        channel_keep(&server->channel);
-        rpcs_poll(cs, server, now);
-        its = server_keep_ms(server, now);
-        ms = its < ms ? its : ms;
-    }
-    return ms;
-}
-
-/* Does one poll(). The caller holds the mutex; it is released during the poll. This thread polls the channels
- * too if no other thread does. Returns false when the time is over. */
-static bool wait_once(struct rpcs *cs, struct waiter *w, struct poll_set *watch, uint64_t until_ms)
-{
-    bool polls = cs->poller == NULL;
-    int ready, left_ms = rpcs_poll_ms(until_ms), ms = left_ms, keep_ms;
-    uint64_t count;
-
-    watch->n = watch->n_own;
-    if (polls) {
-        rpcs_redial(cs);
-        keep_ms = rpcs_keep(cs, rpc_now_ms(), left_ms);
-        ms = w->woken ? 0 : keep_ms;
-        cs->poller = w;
-        watch_channels(watch, cs);
-    } else {
-        TAILQ_INSERT_TAIL(&cs->asleep, w, link);
-    }
-    w->asleep = true;
-    w->to_wake = false;
-    rpcs_unlock(cs);
-    ready = poll(watch->fds, (nfds_t)watch->n, ms);
-    if (ready > 0 && watch->fds[0].revents != 0 && read(w->fd, &count, sizeof count) < 0)
-        assert(errno == EAGAIN);
-    rpcs_lock(cs);
-    w->asleep = false;
-    if (!polls) {
-        TAILQ_REMOVE(&cs->asleep, w, link);
-        return ready != 0;
-    }
-    cs->poller = NULL;
-    if (ready > 0)
-        watch_receive(watch, cs);
-    rpcs_sweep(cs);
-    return ready != 0 || ms < left_ms;
-}
-
-static bool fds_ready(const struct poll_set *watch)
-{
-    for (size_t i = 1; i < watch->n_own; i++) {
-        if (watch->fds[i].revents != 0)
-            return true;
-    }
-    return false;
-}
-
-void rpcs_wait(struct rpcs *cs, struct waiter *w, struct pollfd *fds, size_t n, uint64_t until_ms)
-{
-    struct poll_set watch;
-    bool timeout = false;
-
-    assert(n <= BRANCH_LIMIT);
-    watch.fds[0] = (struct pollfd){w->fd, POLLIN, 0};
-    if (n > 0)
-        memcpy(&watch.fds[1], fds, n * sizeof *fds);
-    watch.n_own = 1 + n;
-    rpcs_lock(cs);
-    while (!w->woken && !timeout && (watch.n_own == 1 || !fds_ready(&watch)))
-        timeout = !wait_once(cs, w, &watch, until_ms);
-    w->woken = false;
-    if (cs->poller == NULL && !TAILQ_EMPTY(&cs->asleep))
-        waiter_interrupt_sleep(TAILQ_FIRST(&cs->asleep)); /* another thread takes over the polling */
-    rpcs_unlock(cs);
-    if (n > 0)
-        memcpy(fds, &watch.fds[1], n * sizeof *fds);
 }

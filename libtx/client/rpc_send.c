@@ -1,110 +1,9 @@
 /* rpc_send: assigns a call to a server, sends it when a slot is free, and resends it; see rpc_internal.h. */
-#include <stdlib.h>
-#include <string.h>
 
 #include "libtx/client/rpc_internal.h"
 #include "libtx/shared/protocol/wire_batch.h"
 
-/* The client's side of wire_chunk.h: which message a call sends next, and what an answer changes.
- * All parts of a call carry the same request number, so only key and offset identify an answer. */
-
-void rpc_begin_chunks(struct rpc *c, const struct wire_message *m)
-{
-    const struct wire_exec *x = &m->exec;
-
-    if (m->type != WIRE_EXEC_BINARY || c->request.len <= CHUNK_BYTES)
-        return;
-    c->chunk.kind = CHUNK_RUN;
-    c->chunk.key = (struct chunk_key){x->id, x->branch, x->number, (uint32_t)c->request.len, 0};
-}
-
-bool rpc_carries_chunk(const struct rpc *c)
-{
-    return c->chunk.kind == CHUNK_PUT || c->chunk.kind == CHUNK_GET;
-}
-
-static int rpc_send_chunk(const struct rpc *c, struct rpc_server *server, const struct wire_chunk *chunk)
-{
-    struct buf out;
-    int rc;
-
-    buf_init(&out);
-    rc = chunk_encode(wire_version_of(c->request.data, c->request.len), chunk, &out);
-    if (rc == TX_OK)
-        rc = channel_send(&server->channel, c->id, out.data, out.len);
-    buf_release(&out);
-    return rc;
-}
-
-int rpc_transmit(const struct rpc *c, struct rpc_server *server)
-{
-    struct wire_chunk chunk = c->chunk;
-
-    /* A request that was rewritten in an older version may no longer match key.total; then it is sent whole. */
-    if (chunk.kind == CHUNK_NONE || (chunk.kind != CHUNK_GET && chunk.key.total != c->request.len))
-        return channel_send(&server->channel, c->id, c->request.data, c->request.len);
-    if (chunk.kind == CHUNK_PUT)
-        chunk.bytes = c->request.data + chunk.offset;
-    return rpc_send_chunk(c, server, &chunk);
-}
-
-void rpc_drop_chunks(const struct rpc *c)
-{
-    const struct wire_chunk drop = {.kind = CHUNK_DROP, .key = c->chunk.key};
-
-    if (rpc_carries_chunk(c))
-        (void)rpc_send_chunk(c, c->agent, &drop);
-}
-
-/* Returns the step that follows a CHUNK_HAVE. */
-static struct wire_chunk part_after(const struct wire_chunk *have)
-{
-    return (struct wire_chunk){.kind = have->offset < have->key.total ? CHUNK_PUT : CHUNK_RUN,
-                               .key = have->key,
-                               .offset = have->offset};
-}
-
-/* Returns false for a duplicate answer. Acting on one would send every later part twice. */
-bool rpc_awaits_chunk(const struct rpc *c, const struct wire_chunk *answer)
-{
-    bool same = chunk_key_equal(&c->chunk.key, &answer->key);
-
-    switch (answer->kind) {
-    case CHUNK_HAVE:
-        return same && (c->chunk.kind == CHUNK_PUT ? answer->offset != c->chunk.offset
-                                                   : answer->offset < answer->key.total);
-    case CHUNK_FULL:
-        return same && c->chunk.kind == CHUNK_PUT;
-    case CHUNK_OFFER:
-        return c->want == WIRE_ROWS && c->chunk.kind != CHUNK_GET;
-    case CHUNK_DATA:
-        return same && answer->offset == c->chunk.offset;
-    default:
-        return false;
-    }
-}
-
-bool rpc_apply_chunk(struct rpc *c, const struct wire_chunk *answer)
-{
-    switch (answer->kind) {
-    case CHUNK_HAVE:
-        c->chunk = part_after(answer);
-        return true;
-    case CHUNK_OFFER:
-        c->chunk = (struct wire_chunk){.kind = CHUNK_GET, .key = answer->key};
-        c->fetched = malloc(answer->key.total);
-        return c->fetched != NULL;
-    case CHUNK_DATA:
-        memcpy(c->fetched + answer->offset, answer->bytes, chunk_len(answer));
-        c->chunk.offset += chunk_len(answer);
-        return true;
-    default:
-        c->chunk = (struct wire_chunk){.kind = CHUNK_NONE};
-        return true;
-    }
-}
-
-/* @MAIN PART */
+/* versions */
 
 /* The new number is in the same bucket, because a caller may be walking through the open calls. */
 static void rpc_renumber(struct rpc *c)
@@ -128,8 +27,8 @@ int rpc_rewrite(struct rpc *c, const struct rpc_server *server, uint8_t version,
 
 /* slots */
 
-/* Returns the slot pool that limits this call, or NULL if it needs no slot. Parts of a large message always
- * need one. Waiting for that slot cannot deadlock, because an agent answers a part at once. */
+/* Returns the slot pool that limits this call, or NULL if it needs no slot. Chunks of a large message always
+ * need one. Waiting for that slot cannot deadlock, because an agent answers a chunk at once. */
 static struct rpc_slots *rpc_slots_for(const struct rpc *c, struct rpc_server *server)
 {
     if (rpc_carries_chunk(c))
@@ -222,8 +121,8 @@ static void rpc_sent(struct rpc *c, struct rpc_server *server, uint32_t id, uint
     c->sent_before = c->sent;
     c->sent = server->was_asked = true;
     c->generation = server->contact.generation;
-    c->again_ms = now + c->pause_ms + c->held_ms;
-    c->look_ms = now + RPC_POLL_MS;
+    c->again_ms = now + c->pause_ms + c->extra_ms;
+    c->check_ms = now + RPC_POLL_MS;
 }
 
 static bool batch_is_in_flight(const struct rpc_batch *b, uint64_t now)
@@ -304,19 +203,19 @@ void rpc_place(struct rpc *c, struct rpc_server *server, uint64_t now)
  * the others gather while its message is under way. So under load, fewer threads wake up per request, both here
  * and at the coordinator. */
 
-/* Puts as many calls as fit into cs->many, and returns their number. */
+/* Puts as many calls as fit into cs->batch, and returns their number. */
 static size_t encode_batch(struct rpcs *cs, const struct rpc_batch *b)
 {
     size_t n = 0;
     struct rpc *c;
 
-    buf_reset(&cs->many);
-    wire_batch_begin(&cs->many);
+    buf_reset(&cs->batch);
+    wire_batch_begin(&cs->batch);
     TAILQ_FOREACH(c, &b->gathered, queue)
     {
-        if (n == WIRE_BATCH_LIMIT || cs->many.len + c->request.len > WIRE_BATCH_BYTES_LIMIT)
+        if (n == WIRE_BATCH_LIMIT || cs->batch.len + c->request.len > WIRE_BATCH_BYTES_LIMIT)
             break;
-        wire_batch_add(&cs->many, c->id, c->request.data, c->request.len);
+        wire_batch_add(&cs->batch, c->id, c->request.data, c->request.len);
         n++;
     }
     return n;
@@ -352,8 +251,8 @@ static void server_send_gathered(struct rpcs *cs, struct rpc_server *server, str
 
     b->in_flight = 0;
     n = encode_batch(cs, b);
-    if (n < 2 || cs->many.failed || server->redial ||
-        channel_send(&server->channel, id, cs->many.data, cs->many.len) != TX_OK) {
+    if (n < 2 || cs->batch.failed || server->redial ||
+        channel_send(&server->channel, id, cs->batch.data, cs->batch.len) != TX_OK) {
         send_apart(server, b, now);
         return;
     }

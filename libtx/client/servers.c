@@ -1,4 +1,10 @@
-/* servers: see servers.h. */
+/* servers: see servers.h. This file keeps the configured coordinators, those that the leader reports, and the
+ * agents, each with its connection. It decides whom to trust, which coordinator to ask next, when to reconnect,
+ * and which coordinators to forget.
+ *
+ * Callers read the clock before they get the mutex, so `now` may be earlier than a time that another thread has
+ * stored. The difference of the two would wrap around.
+ */
 #include "libtx/client/servers.h"
 
 #include <stdio.h>
@@ -7,28 +13,21 @@
 
 #include "libtx/client/servers_internal.h"
 
-/* The servers that a client calls. It keeps the configured coordinators, those that
- * the leader reports, and the agents, each with its connection. It decides whom to trust, which coordinator to
- * ask next, when to reconnect, and which coordinators to forget.
- *
- * Callers read the clock before they get the mutex, so `now` may be earlier than a time that another thread has
- * stored. The difference of the two would wrap around.
- */
-
 enum {
     SERVER_AVOID_MS = 750, /* how long the client avoids a coordinator that did not answer */
     /* An agent may stay silent longer than a coordinator before the client reconnects, because statements take
      * time. */
     SERVER_REDIAL_AGENT_MS = 5000,
-    SERVER_KEEP_MS = 100, /* how often the client checks a connection that is not ready */
-    SERVER_KEEP_FRESH_MS =
-        2, /* the shorter interval for checking a connection during its first SERVER_FRESH_MS */
+    SERVER_KEEP_MS = 100,     /* how often the client checks a connection that is not ready */
+    SERVER_KEEP_FRESH_MS = 2, /* the shorter interval during a connection's first SERVER_FRESH_MS */
     SERVER_FRESH_MS = 100,
     /* How long handshakes must be refused before calls fail. A coordinator that has just started may not yet
      * know a key that the group knows, and an agent may be about to learn the client's key. */
     SERVER_REFUSED_MS = 2500,
     SERVER_REFUSED_AGENT_MS = 1200, /* long enough for a second handshake */
     SERVER_KEEP_NEVER_MS = 3600000,
+    CONNECTIONS_LIMIT = 16, /* the most connections from one client to one agent */
+    CONNECTING_MS = 250,    /* a new connection counts as usable for this long, although it is not ready */
 };
 
 uint32_t rpcs_number(struct rpcs *cs)
@@ -165,7 +164,7 @@ int rpcs_agent(struct rpcs *cs, const char *address, const uint8_t *key, struct 
             server_trust_key(cs, cs->servers[i], key);
     }
     if (rc == TX_OK)
-        (*out)->holders++;
+        (*out)->references++;
     rpcs_unlock(cs);
     return rc;
 }
@@ -364,7 +363,7 @@ void rpcs_learn(struct rpcs *cs, struct wire_nodes *nodes)
 static bool server_is_unwanted(const struct rpc_server *server)
 {
     if (server->kind == SERVER_AGENT)
-        return server_agent(server)->holders == 0;
+        return server_agent(server)->references == 0;
     return server->kind == SERVER_FORGOTTEN && server->n_rpcs == 0;
 }
 
@@ -373,7 +372,7 @@ void rpcs_sweep(struct rpcs *cs)
 {
     struct rpc_server *server;
 
-    for (size_t i = cs->n_servers; i-- > 0 && (cs->n_forgotten > 0 || cs->has_unheld_agents);) {
+    for (size_t i = cs->n_servers; i-- > 0 && (cs->n_forgotten > 0 || cs->has_unused_agents);) {
         server = cs->servers[i];
         if (!server_is_unwanted(server))
             continue;
@@ -382,22 +381,16 @@ void rpcs_sweep(struct rpcs *cs)
         free(server);
         memmove(&cs->servers[i], &cs->servers[i + 1], (--cs->n_servers - i) * sizeof server);
     }
-    cs->has_unheld_agents = false;
+    cs->has_unused_agents = false;
 }
 
-/* Chooses the connection to an agent on which a branch sends its requests, and checks that the
- * agent is alive.
+/* Connections to an agent
  *
  * An agent answers a branch's first statement only when a database connection is free. Other transactions may
  * hold all of them. If a request of such a transaction had to wait here behind the first statement, because the
  * connection to the agent is full, both would wait forever. So there are enough connections for one open
  * request of every branch.
  */
-
-enum {
-    CONNECTIONS_LIMIT = 16, /* the most connections from one client to one agent */
-    CONNECTING_MS = 250,    /* a new connection counts as usable for this long, although it is not ready */
-};
 
 /* Returns the connection with the fewest branches; *n is the number of connections. */
 static struct rpc_server *least_used(const struct rpcs *cs, struct rpc_server *agent, size_t *n)
@@ -440,15 +433,15 @@ struct rpc_server *rpcs_join(struct rpcs *cs, struct rpc_server *agent)
         another = open_another(cs, agent);
     server = another != NULL ? another : server;
     server->branches++;
-    agent->holders++;
+    agent->references++;
     rpcs_unlock(cs);
     return server;
 }
 
 static void agent_release(struct rpcs *cs, struct rpc_server *agent)
 {
-    if (--agent->holders == 0)
-        cs->has_unheld_agents = true;
+    if (--agent->references == 0)
+        cs->has_unused_agents = true;
 }
 
 void rpcs_release_agent(struct rpcs *cs, struct rpc_server *agent)
@@ -467,6 +460,8 @@ void rpcs_leave(struct rpcs *cs, struct rpc_server *connection)
     agent_release(cs, connection->agent != NULL ? connection->agent : connection);
     rpcs_unlock(cs);
 }
+
+/* signs of life */
 
 /* The probe is a request for coordinators. Agents of every release refuse it at once, and do not log that. No
  * call has its number, so the answer only counts as a message from the agent. */

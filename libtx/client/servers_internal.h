@@ -1,5 +1,5 @@
 /* servers_internal: the state of a client's connections and waiters. One mutex guards all of it, including the
- * fields of every open call. Only the code in libtx/calls changes the lists of calls.
+ * fields of every open call. Only the rpc*.c files change the lists of calls.
  */
 #ifndef ASSENT_LIBTX_CLIENT_SERVERS_INTERNAL_H
 #define ASSENT_LIBTX_CLIENT_SERVERS_INTERNAL_H
@@ -59,9 +59,9 @@ struct rpc_server {
     struct channel_security security;
     struct rpc_server *agent; /* the first connection to the same agent; NULL if this is the first */
     unsigned branches;        /* number of branches that use this connection */
-    unsigned holders;   /* first connection only: rpcs_agent() results not yet released, plus all branches */
-    unsigned probes;    /* probes since the agent's last message */
-    uint64_t probed_ms; /* when the last probe was due */
+    unsigned references; /* first connection only: rpcs_agent() results not yet released, plus all branches */
+    unsigned probes;     /* probes since the agent's last message */
+    uint64_t probed_ms;  /* when the last probe was due */
     struct rpc_slots requests, chunks;
     struct rpc_batch quick, slow; /* for ROUTE_QUICK_BATCH and ROUTE_SLOW_BATCH */
 };
@@ -73,7 +73,7 @@ struct waiter {
     bool asleep;
     bool to_wake;               /* the thread has been notified since it went to sleep */
     struct committer committer; /* lets other threads wait for this one's decision request (commit_delay.h) */
-    TAILQ_ENTRY(waiter) link;   /* in calls.idle, or in calls.asleep unless this thread is polling */
+    TAILQ_ENTRY(waiter) link;   /* in rpcs.idle, or in rpcs.asleep unless this thread is polling */
 };
 
 TAILQ_HEAD(waiters, waiter);
@@ -82,7 +82,7 @@ struct rpcs {
     pthread_mutex_t mutex;
     struct rpc_server *servers[SERVER_LIMIT];
     size_t n_servers, n_coordinators, n_forgotten;
-    bool has_unheld_agents;          /* rpcs_sweep() may find agents to free */
+    bool has_unused_agents;          /* rpcs_sweep() may find agents to free */
     struct rpc_server *leader;       /* the coordinator to ask first */
     struct rpc_server *turn;         /* the coordinator that got the last ROUTE_ANY call */
     const struct security *security; /* NULL: no encryption */
@@ -96,7 +96,7 @@ struct rpcs {
     uint32_t last_id;
     LIST_HEAD(, rpc) pending[RPC_BUCKETS];
     struct wire_scratch scratch;
-    struct buf many; /* the batch that is being encoded */
+    struct buf batch; /* the batch that is being encoded */
 };
 
 /* Defined in waiter.c */

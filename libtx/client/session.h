@@ -4,7 +4,7 @@
  * Acknowledgements (acks) are the sequence numbers that the client will never ask about again
  * ("acknowledged"), and those whose direct branches it has finished itself ("resolved"). Every request carries
  * them, until a request that carried them is answered. If no request comes along, a background thread (the
- * keeper) sends them in a heartbeat. The keeper also resends unanswered verdicts (session.h).
+ * keeper) sends them in a heartbeat. The keeper also resends unanswered requests (resends.h).
  */
 #ifndef ASSENT_LIBTX_CLIENT_SESSION_H
 #define ASSENT_LIBTX_CLIENT_SESSION_H
@@ -14,56 +14,11 @@
 #include <stdint.h>
 
 #include "libtx/client/open_txns.h"
+#include "libtx/client/resends.h"
 #include "libtx/client/rpc.h"
 #include "libtx/shared/protocol/ranges.h"
 #include "libtx/shared/protocol/txid.h"
 #include "libtx/shared/protocol/wire.h"
-
-/* Verdicts that the client must still deliver to the group, although the transaction is over for its
- * application. There are three kinds:
- * - the COMMIT of a staged transaction that has committed,
- * - the ABORT of a staged transaction that was rolled back,
- * - the COMMIT of a transaction in doubt, because perhaps no coordinator has heard of it.
- *
- * The application already has its result, and keeps using the same connections. If a staged record stays in the
- * ledger too long, the group inspects it, and agents end the database sessions that it lists, whatever those do
- * by then. So the client keeps each request until a coordinator has answered it. Usually the answer comes at
- * once, and any thread that polls takes it: no thread waits or wakes up for it. The session's background thread
- * resends unanswered requests.
- */
-
-enum {
-    RESENDS_LIMIT = 1024,    /* the most requests that are kept; beyond that, the oldest are dropped */
-    RESENDS_BYTES = 1 << 20, /* limit for the total size of the kept requests */
-    RESENDS_MS = 250,        /* the time between two resends */
-};
-
-struct resend;
-TAILQ_HEAD(resend_list, resend);
-
-/* Only session.c may use the fields. */
-struct resends {
-    struct rpcs *rpcs;
-    pthread_mutex_t mutex;
-    struct resend_list requests; /* oldest first */
-    size_t n, bytes;
-    uint64_t n_added;
-    uint64_t asked_ms; /* when unanswered requests were last resent */
-};
-
-/* Sends and keeps a WIRE_DECIDE without acknowledgements, or a WIRE_LOCK that gives up a lock. If that fails,
- * agents find the outcome by themselves, and the next acknowledgements release the lock.
- */
-void resends_add(struct resends *all, const struct wire_message *m);
-
-/* Returns the verdict that is kept for this transaction, answered or not; NONE: none is kept (any more). */
-enum verdict resends_verdict(struct resends *all, const struct txid *id);
-
-/* Waits until the requests that are kept now are answered; with `only_undos`, just those that undo a lock
- * request. Returns false if one is still unanswered at until_ms. */
-bool resends_await(struct resends *all, bool only_undos, uint64_t until_ms);
-/* Resends and waits until every request is answered. Returns at until_ms at the latest. */
-void resends_settle(struct resends *all, uint64_t until_ms);
 
 /* The acknowledgements that one request carries. */
 struct session_acks {
@@ -101,7 +56,7 @@ struct app_session {
 /* Opens the first session and starts the background thread. Errors: TX_EUNREACHABLE, TX_ETIMEOUT, TX_EBUSY,
  * TX_ENOMEM; then there is nothing to close. */
 int session_open(struct app_session *s, struct tx_error *e);
-/* Sends the remaining acknowledgements, closes the session, and resends unanswered verdicts once more. Takes at
+/* Sends the remaining acknowledgements, closes the session, and resends unanswered requests once more. Takes at
  * most two seconds. */
 void session_close(struct app_session *s);
 /* Ends the session at the group while other threads still use it. They get TX_ESESSION, and no new one is

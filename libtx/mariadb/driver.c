@@ -1,8 +1,7 @@
-/* driver: the driver for direct branches on the application's libmariadb connections (libtx_mariadb.h).
- * driver.c enlists a connection; driver.c has the statements.
+/* driver: see driver.h.
  *
- * One operation is one statement on the connection. A branch writes its receipt (mariadb.h) last. Everybody can
- * see the receipt if and only if the branch is committed.
+ * One operation is one statement on the connection. A branch writes its receipt (db/mariadb.h) last. Everybody
+ * can see the receipt if and only if the branch is committed.
  *
  * - After a failed statement the server would still prepare the branch, because it has undone only that
  *   statement. So libtx compares the session's counter of undone work (Handler_rollback), and the branch votes
@@ -11,7 +10,7 @@
  *   can do nothing while it exists.
  * - An error does not prove that XA COMMIT did nothing: somebody may have killed the query just after the
  *   commit. So libtx rolls the branch back or looks for its receipt.
- * - Before a branch votes, its session must show that it is still in the branch; see driver.c.
+ * - Before a branch votes, its session must show that it is still in the branch.
  */
 #include "libtx/mariadb/driver.h"
 
@@ -20,12 +19,55 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "libtx/mariadb/query.h"
+#include "libtx/mariadb/status.h"
+#include "libtx/shared/db/identity.h"
 #include "libtx/shared/db/mariadb.h"
 #include "libtx/shared/util/err.h"
+#include "libtx/txn/txn.h"
 
-/* The statements of a direct branch. Each operation is one statement. If it
- * has several parts, it is a compound statement, which ends at the first error.
- */
+enum { MARIADB_OLDEST = 100600, MARIADB_SQL_SIZE = 2048 };
+
+/* How much a session has written since it began, and how often a storage engine has undone a statement or a
+ * transaction in it. */
+struct mariadb_counts {
+    uint64_t writes, undone;
+};
+
+struct mariadb_link {
+    MYSQL *conn;      /* the application's connection */
+    MYSQL *login;     /* login data for a second connection that cancels statements; may be NULL */
+    bool no_binlog;   /* the server writes no binary log */
+    bool over;        /* the operation ended without asking the server */
+    unsigned tries;   /* further statements that this operation tried after the first one failed */
+    bool rolled_back; /* OP_COMMIT failed and has rolled the branch back */
+    bool counted;     /* OP_ASK has found that the branch wrote, and that no statement failed */
+    bool in_branch;   /* a statement has shown that the session is in the branch */
+    bool asking;      /* the query in flight asks how the branch ended */
+    struct mariadb_query query;
+    struct mariadb_reply failure; /* OP_COMMIT: why the branch was rolled back */
+    struct mariadb_reply last;    /* the error of the application's last call before txn_commit(), if any */
+    struct mariadb_origin origin;
+    unsigned long greeted_thread; /* mysql_thread_id() at the start; a proxy gives a number of its own */
+    uint64_t stamp;               /* the value of MARIADB_STAMP */
+    struct mariadb_counts begun;  /* the session's counters when the branch began */
+    char xid[XA_XID_SQL_SIZE], receipt[XA_RECEIPT_SQL_SIZE], key[XA_KEY_SQL_SIZE];
+    char identity[MARIADB_IDENTITY_SIZE]; /* identifies the server; see identity.h */
+    struct mariadb_status *status;        /* the look-up of a lost commit's outcome (OP_STATUS), or NULL */
+};
+
+/* The columns that mariadb_sql_begin() returns after the two for mariadb_read_counts(). */
+enum begun_column {
+    BEGUN_SERVER_ID = 2,
+    BEGUN_FORCES_LOG, /* the value of MARIADB_FORCES_LOG */
+    BEGUN_FORCES_BINLOG,
+    BEGUN_NO_BINLOG,
+    BEGUN_THREAD,
+    BEGUN_STAMP,
+    BEGUN_LOCATION, /* the first column of MARIADB_LOCATION */
+};
+
+/* The statements. One with several parts is a compound statement, which ends at the first error. */
 
 /* SELECT COUNTS COUNTERS reads the session's counters in two columns: writes plus rollbacks, and rollbacks
  * alone (UNDONE). Internal temporary tables have separate counters. Keep it short: apart from the commit,
@@ -44,7 +86,7 @@
  * reconnected. */
 #define MARKER "@assent_branch"
 
-struct mariadb_counts mariadb_read_counts(const struct mariadb_reply *r)
+static struct mariadb_counts mariadb_read_counts(const struct mariadb_reply *r)
 {
     uint64_t all = strtoull(r->column[0], NULL, 10), undone = strtoull(r->column[1], NULL, 10);
 
@@ -52,7 +94,7 @@ struct mariadb_counts mariadb_read_counts(const struct mariadb_reply *r)
 }
 
 /* The query selects NOT @@log_bin, because the server returns 0 for a plain @@log_bin next to a SUM. */
-void mariadb_sql_begin(const struct mariadb_link *l, char sql[MARIADB_SQL_SIZE])
+static void mariadb_sql_begin(const struct mariadb_link *l, char sql[MARIADB_SQL_SIZE])
 {
     snprintf(sql, MARIADB_SQL_SIZE,
              "BEGIN NOT ATOMIC SELECT " COUNTS ", @@server_id, " MARIADB_FORCES_LOG ", " MARIADB_FORCES_BINLOG
@@ -61,7 +103,9 @@ void mariadb_sql_begin(const struct mariadb_link *l, char sql[MARIADB_SQL_SIZE])
              l->key, l->xid);
 }
 
-void mariadb_sql_ask(const struct mariadb_link *l, char sql[MARIADB_SQL_SIZE])
+/* Writes a query for the session's counters, whether the branch began in this session, and whether the session
+ * is in a transaction. */
+static void mariadb_sql_ask(const struct mariadb_link *l, char sql[MARIADB_SQL_SIZE])
 {
     snprintf(sql, MARIADB_SQL_SIZE, "SELECT " COUNTS ", " MARKER " <=> %s, @@in_transaction" COUNTERS, l->key);
 }
@@ -75,7 +119,7 @@ static void mariadb_sql_prepare(const struct mariadb_link *l, char sql[MARIADB_S
 }
 
 /* Writes a statement that prepares the branch only if it has written and none of its statements has failed. */
-static void sql_look_and_prepare(const struct mariadb_link *l, char sql[MARIADB_SQL_SIZE])
+static void sql_check_and_prepare(const struct mariadb_link *l, char sql[MARIADB_SQL_SIZE])
 {
     snprintf(sql, MARIADB_SQL_SIZE,
              "BEGIN NOT ATOMIC " WHILE_IN_THIS_BRANCH "CASE (SELECT IF(" UNDONE
@@ -118,7 +162,7 @@ static void mariadb_sql_operation(const struct mariadb_link *l, enum branch_op o
                  l->xid);
         return;
     case OP_PREPARE:
-        (l->counted ? mariadb_sql_prepare : sql_look_and_prepare)(l, sql);
+        (l->counted ? mariadb_sql_prepare : sql_check_and_prepare)(l, sql);
         return;
     case OP_COMMIT:
         sql_commit(l, sql);
@@ -135,8 +179,7 @@ static void mariadb_sql_operation(const struct mariadb_link *l, enum branch_op o
     }
 }
 
-/* Handles a branch that its session has left before txn_commit() or txn_rollback(); see
- * driver.h.
+/* A branch that its session has left before txn_commit() or txn_rollback()
  *
  * Inside a branch the server refuses COMMIT, ROLLBACK and every statement that commits implicitly. But XA with
  * the branch's name, mysql_reset_connection(), mysql_change_user() and a new connection under the old handle do
@@ -176,7 +219,9 @@ static void mariadb_judge_ended(struct txn_branch *b, const struct mariadb_reply
 /* Stops the waiting statement of a deadlock's victim. MariaDB has no cancel request, but lets
  * every user kill its own statements from a second connection. */
 
-MYSQL *mariadb_copy_login(MYSQL *from, bool has_tls)
+/* Returns an unconnected handle with the address, account and options of `from`, or NULL if memory runs out.
+ * The cancelling thread needs this copy, because mysql_change_user() and a reconnect free the originals. */
+static MYSQL *mariadb_copy_login(MYSQL *from, bool has_tls)
 {
     MYSQL *login = mysql_init(NULL);
 
@@ -223,7 +268,7 @@ static void mariadb_cancel_statement(void *link, uint64_t statement)
     mysql_close(conn);
 }
 
-/* @MAIN PART */
+/* The operations of struct branch_driver */
 
 static bool mariadb_refuse(struct txn_branch *b, const char *why)
 {
@@ -307,9 +352,9 @@ static void mariadb_start(struct txn_branch *b, enum branch_op op, uint64_t dead
  * can only be rolled back. */
 static void mariadb_take_vote(struct mariadb_link *l, struct mariadb_reply *r)
 {
-    if (!l->held && (r->error == MARIADB_NOTA || r->error == MARIADB_RMFAIL))
+    if (!l->in_branch && (r->error == MARIADB_NOTA || r->error == MARIADB_RMFAIL))
         r->error = strstr(r->text, "ROLLBACK ONLY") != NULL ? MARIADB_UNDONE : MARIADB_ENDED;
-    l->held = l->held || (r->error != MARIADB_ENDED && !mariadb_is_lost(r->error));
+    l->in_branch = l->in_branch || (r->error != MARIADB_ENDED && !mariadb_is_lost(r->error));
 }
 
 static void mariadb_voted(struct txn_branch *b, bool wrote)
@@ -345,7 +390,7 @@ static void mariadb_take_ask(struct txn_branch *b, struct mariadb_reply *r)
  * was ended outside libtx, and the statement asks for its outcome. */
 static void mariadb_gone_sql(struct mariadb_link *l, char sql[MARIADB_SQL_SIZE])
 {
-    l->asking = !l->held;
+    l->asking = !l->in_branch;
     if (l->asking)
         mariadb_sql_ask(l, sql);
     else
@@ -543,7 +588,7 @@ static void mariadb_release(struct txn_branch *b)
     free(l);
 }
 
-const struct branch_driver mariadb_driver = {
+static const struct branch_driver mariadb_driver = {
     .ready = mariadb_ready,
     .start = mariadb_start,
     .step = mariadb_step,
@@ -555,11 +600,7 @@ const struct branch_driver mariadb_driver = {
     .cancel = mariadb_cancel_statement,
 };
 
-/* txn_enlist_mariadb(). It checks whether the connection can have a branch, and begins one. See
- * libtx_mariadb.h.
- */
-
-enum { MARIADB_OLDEST = 100600 };
+/* Enlisting a connection */
 
 static int mariadb_check_server(MYSQL *conn, struct tx_error *e)
 {
@@ -699,7 +740,7 @@ int txn_enlist_mariadb(txn *t, const char *resource, MYSQL *conn, struct tx_erro
         free(l);
         err_wrap(&e, rc, "enlist %.63s", resource != NULL ? resource : "NULL");
     }
-    return txn_return_work(t, rc, &e, error);
+    return txn_end_call(t, rc, &e, error);
 }
 
 _Static_assert((int)BEGUN_LOCATION + (int)MARIADB_LOCATION_COLUMNS <= (int)MARIADB_COLUMNS &&

@@ -107,7 +107,7 @@ void mariadb_break(MYSQL *conn)
         (void)shutdown(fd, SHUT_RDWR);
 }
 
-/* See query.h. Codes: MariaDB manual, "MariaDB Error Code Reference". */
+/* What a reply means. Codes: MariaDB manual, "MariaDB Error Code Reference". */
 
 bool mariadb_is_lost(unsigned error)
 {

@@ -53,6 +53,8 @@ void mariadb_explain(struct tx_error *e, const char *resource, enum branch_op op
 /* Returns what to do about an error; NULL if only the server's own text explains it. */
 const char *mariadb_remedy(unsigned error);
 
+/* Executing a query */
+
 struct mariadb_query {
     MYSQL *conn; /* borrowed */
     struct mariadb_reply reply;

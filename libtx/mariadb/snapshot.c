@@ -2,6 +2,8 @@
  * READ; SET TRANSACTION chooses that level for the next transaction alone. */
 #include "libtx/txn/snapshot.h"
 #include "libtx/mariadb/driver.h"
+#include "libtx/mariadb/query.h"
+#include "libtx/shared/db/identity.h"
 
 static const char *const mariadb_snapshot_sql[] = {
     [SNAPSHOT_IDENTIFY] = ("SELECT " MARIADB_LOCATION),
@@ -19,7 +21,7 @@ static int mariadb_snapshot_check(void *conn, struct tx_error *e)
     return rc;
 }
 
-static bool mariadb_snapshot_start(struct snapshot_part *p, enum snapshot_op op)
+static bool mariadb_snapshot_start(struct snapshot_conn *p, enum snapshot_op op)
 {
     MYSQL *conn = p->conn;
 
@@ -31,7 +33,7 @@ static bool mariadb_snapshot_start(struct snapshot_part *p, enum snapshot_op op)
     return true;
 }
 
-static bool mariadb_snapshot_step(struct snapshot_part *p, enum snapshot_op op, struct pollfd *fd)
+static bool mariadb_snapshot_step(struct snapshot_conn *p, enum snapshot_op op, struct pollfd *fd)
 {
     struct mariadb_query *q = p->query;
     const struct mariadb_reply *r = &q->reply;
@@ -50,7 +52,7 @@ static bool mariadb_snapshot_step(struct snapshot_part *p, enum snapshot_op op, 
     return true;
 }
 
-static void mariadb_snapshot_abandon(struct snapshot_part *p)
+static void mariadb_snapshot_abandon(struct snapshot_conn *p)
 {
     mariadb_query_abandon(p->query);
 }
@@ -61,5 +63,5 @@ int tx_snapshot_add_mariadb(tx_snapshot *s, const char *resource, MYSQL *conn, s
                                                   mariadb_snapshot_start, mariadb_snapshot_step,
                                                   mariadb_snapshot_abandon};
 
-    return snapshot_add_part(s, resource, &driver, conn, error);
+    return snapshot_add_conn(s, resource, &driver, conn, error);
 }

@@ -18,7 +18,7 @@ enum {
     MARIADB_PAUSE_MS = 100,    /* pause before reconnecting, or before checking again for the old session */
     STATUS_UPTIME_SLACK = 2,   /* tolerance for the server's uptime, in seconds */
     /* Tolerance for a receipt's age, in seconds, because the two machines' clocks may differ. */
-    STATUS_MARK_SLACK = 60,
+    STATUS_RECEIPT_SLACK = 60,
 };
 
 enum status_phase {
@@ -182,7 +182,7 @@ static bool mariadb_status_is_gone(const struct mariadb_status *s, uint64_t now)
  * row with the empty key. That time is normally days ago, but a wrong clock can make a new receipt look old. */
 static void mariadb_status_ask_receipt(struct mariadb_status *s, uint64_t now)
 {
-    unsigned long long elapsed = (now - s->origin->enlisted_ms) / 1000 + STATUS_MARK_SLACK;
+    unsigned long long elapsed = (now - s->origin->enlisted_ms) / 1000 + STATUS_RECEIPT_SLACK;
     char sql[XA_KEY_SQL_SIZE + 256];
 
     s->phase = STATUS_IN_RECEIPT;

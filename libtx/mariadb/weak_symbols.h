@@ -1,6 +1,6 @@
 /* weak_symbols: declares libmariadb's functions as weak symbols, so that libtx need not be linked with that
  * library. A program that enlists a MYSQL has it anyway, and a program that uses only PostgreSQL does not need
- * it. The mariadb*.c files include this header instead of mysql.h.
+ * it. This folder's files include this header instead of mysql.h.
  */
 #ifndef ASSENT_LIBTX_MARIADB_WEAK_SYMBOLS_H
 #define ASSENT_LIBTX_MARIADB_WEAK_SYMBOLS_H

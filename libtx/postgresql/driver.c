@@ -1,18 +1,56 @@
-/* driver: the driver for direct branches on the application's libpq connections (libtx_pg.h). driver.c enlists
- * a connection; txn_state.c checks whether it still holds its branch.
- *
- * One operation is one string of SQL on the connection; see driver.c.
- */
+/* driver: see driver.h. One operation is one string of SQL on the connection. */
 #include "libtx/postgresql/driver.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/socket.h>
 
+#include "libtx/postgresql/query.h"
+#include "libtx/postgresql/status.h"
+#include "libtx/postgresql/txn_state.h"
 #include "libtx/shared/util/err.h"
+#include "libtx/txn/txn.h"
 
-/* The SQL for each operation on a direct branch, and the meaning of its columns. One operation is one
- * string of SQL. The string with PREPARE TRANSACTION also fetches the branch's evidence (postgresql.h), which
+enum { PG_OLDEST = 130000, PG_SQL_SIZE = 2560, PG_BEGIN_SIZE = GID_SIZE + 64 };
+
+#define EVIDENCE_PREFIX "xid="
+#define PG_ENDED_REMEDY "; leave COMMIT and ROLLBACK to libtx"
+
+struct pg_link {
+    struct pg_watch *watch; /* tracks the application's connection; NULL once the transaction is over */
+    bool over;              /* the operation ended without asking the server */
+    bool gone;              /* the connection has left the branch; libtx leaves it alone */
+    bool interrupted;       /* the connection was busy at commit or rollback */
+    /* Created when the connection is enlisted, because the cancelling thread must not read the PGconn; may be
+     * NULL. */
+    PGcancel *cancel;
+    struct pg_query query;
+    enum pg_level level;   /* from OP_ASK or OP_PREPARE */
+    bool confirming;       /* OP_COMMIT: committed, but the synchronous standby may not have it yet */
+    bool may_miss_standby; /* COMMIT PREPARED would not wait long enough for the standby, or nobody would see
+                     the warning that the server stopped waiting */
+    char incarnation[PG_COLUMN_SIZE]; /* the server's incarnation when it issued the xid, see postgresql.h */
+    struct pg_status *status;         /* the look-up of a lost commit's outcome (OP_STATUS), or NULL */
+};
+
+/* Returns the application's connection, or NULL if the application has closed it. libpq's functions accept
+ * NULL. */
+static PGconn *pg_branch_conn(const struct txn_branch *b)
+{
+    return ((const struct pg_link *)b->link)->watch->conn;
+}
+
+/* Sets the branch's cause to `why` and returns false. */
+static bool pg_refuse(struct txn_branch *b, const char *why)
+{
+    err_set(&b->cause, TX_EROLLBACK, "%s: %s", b->resource, why);
+    return false;
+}
+
+/* The SQL of each operation, and the meaning of its columns
+ *
+ * The string with PREPARE TRANSACTION also fetches the branch's evidence (postgresql.h), which
  * is valid only if the PREPARE succeeds.
  *
  * With a synchronous standby, a branch counts as prepared or committed only when the standby has it too. So
@@ -87,7 +125,8 @@ static void pg_ask_sql(const struct txn_branch *b, char out[PG_SQL_SIZE])
              recovers ? "NULL" : pg_incarnation(PQserverVersion(pg_branch_conn(b))));
 }
 
-void pg_sql(const struct txn_branch *b, enum branch_op op, char out[PG_SQL_SIZE])
+/* Writes the SQL of an operation. Not for OP_CHECK and OP_STATUS. */
+static void pg_sql(const struct txn_branch *b, enum branch_op op, char out[PG_SQL_SIZE])
 {
     char gid[GID_SIZE];
 
@@ -161,20 +200,117 @@ static void pg_learn(struct txn_branch *b, const struct pg_response *r)
     pg_xid_info_format(&p, b->evidence);
 }
 
-/* @MAIN PART */
+/* OP_CHECK. The application, its driver or its pool may have sent COMMIT or ROLLBACK on the connection.
+ * Somebody else may then be in a transaction on it, and libtx must neither prepare nor end that one. */
 
-#define EVIDENCE_PREFIX "xid="
-
-PGconn *pg_branch_conn(const struct txn_branch *b)
+static enum pg_fate pg_branch_fate(const struct txn_branch *b)
 {
-    return ((const struct pg_link *)b->link)->watch->conn;
+    const struct pg_watch *w = ((const struct pg_link *)b->link)->watch;
+    bool lost = PQstatus(w->conn) != CONNECTION_OK;
+
+    if (lost && w->track.fate == PG_DOUBTFUL)
+        return PG_ROLLED_BACK;
+    return lost ? w->track.fate : pg_track_fate(&w->track, PQtransactionStatus(w->conn));
 }
 
-bool pg_refuse(struct txn_branch *b, const char *why)
+/* Returns true if the connection is certainly in the branch's transaction, or was until it broke. */
+static bool pg_is_in_branch(struct txn_branch *b)
 {
-    err_set(&b->cause, TX_EROLLBACK, "%s: %s", b->resource, why);
+    const PGconn *conn = pg_branch_conn(b);
+
+    return PQtransactionStatus(conn) != PQTRANS_ACTIVE && PQpipelineStatus(conn) == PQ_PIPELINE_OFF &&
+           pg_branch_fate(b) == PG_HELD;
+}
+
+/* Ends a statement, COPY or pipeline that the application left unfinished. Blocks until the server has
+ * cancelled it. */
+static void pg_quiesce(PGconn *conn)
+{
+    PGcancel *cancel = PQgetCancel(conn);
+    bool pipeline = PQpipelineStatus(conn) != PQ_PIPELINE_OFF;
+    char why[256];
+
+    if (cancel != NULL)
+        (void)PQcancel(cancel, why, sizeof why);
+    PQfreeCancel(cancel);
+    if (!pipeline) {
+        PQclear(PQexec(conn, "")); /* PQexec() first ends a COPY and reads all results */
+        return;
+    }
+    (void)PQpipelineSync(conn);
+    while (PQexitPipelineMode(conn) == 0 && PQstatus(conn) == CONNECTION_OK)
+        PQclear(PQgetResult(conn)); /* discards the results up to the synchronisation point */
+}
+
+/* If the connection is busy, interrupts it, sets the branch's cause and returns true. */
+static bool pg_interrupt(struct txn_branch *b)
+{
+    PGconn *conn = pg_branch_conn(b);
+
+    if (PQpipelineStatus(conn) != PQ_PIPELINE_OFF)
+        pg_refuse(b, "the connection is in pipeline mode; leave it before the commit");
+    else if (PQtransactionStatus(conn) == PQTRANS_ACTIVE)
+        pg_refuse(b, "the connection is busy: a result was not read or a COPY not ended before the commit");
+    else
+        return false;
+    pg_quiesce(conn);
+    return true;
+}
+
+static void pg_report_fate(struct txn_branch *b, enum pg_fate fate)
+{
+    struct pg_link *l = b->link;
+
+    l->gone = fate != PG_HELD;
+    b->answer = l->gone || l->interrupted ? ANSWER_NO : ANSWER_YES;
+    if (fate == PG_COMMITTED)
+        err_set(&b->cause, TX_EHEURISTIC,
+                "%s: its branch is committed, because COMMIT was sent on its connection" PG_ENDED_REMEDY,
+                b->resource);
+    else if (fate == PG_UNKNOWN)
+        err_set(&b->cause, TX_EHAZARD,
+                "%s: its branch may be committed, because COMMIT or PREPARE TRANSACTION was sent on its "
+                "connection" PG_ENDED_REMEDY,
+                b->resource);
+    else if (l->gone)
+        pg_refuse(b, "its branch is rolled back, because ROLLBACK or a COMMIT that failed was sent on its "
+                     "connection, or the connection was closed" PG_ENDED_REMEDY);
+}
+
+/* Begins OP_CHECK. Returns true if the answer is known already, so that nothing was sent. */
+static bool pg_start_check(struct txn_branch *b)
+{
+    struct pg_link *l = b->link;
+    char gid[GID_SIZE], sql[GID_SIZE + 128];
+    enum pg_fate fate;
+
+    l->interrupted = pg_interrupt(b);
+    fate = pg_branch_fate(b);
+    if (fate != PG_DOUBTFUL) {
+        pg_report_fate(b, fate);
+        return true;
+    }
+    gid_format(&b->txn->id, b->number, gid);
+    snprintf(sql, sizeof sql,
+             "SELECT pg_catalog.current_setting('" PG_MARKER "', true) OPERATOR(pg_catalog.=) '%s'", gid);
+    pg_query_start(&l->query, pg_branch_conn(b), sql);
     return false;
 }
+
+/* Takes the server's answer to OP_CHECK. Closes the connection if libtx cannot establish whether its open
+ * transaction is the branch or somebody else's. Then at least nobody commits that transaction by mistake. */
+static void pg_take_marker(struct txn_branch *b, const struct pg_response *r)
+{
+    const struct pg_watch *w = ((const struct pg_link *)b->link)->watch;
+    enum pg_fate fate =
+        r->rows ? pg_track_marked(&w->track, strcmp(r->column[0], "t") == 0) : pg_branch_fate(b);
+
+    if (fate == PG_DOUBTFUL)
+        (void)shutdown(PQsocket(w->conn), SHUT_RDWR);
+    pg_report_fate(b, fate);
+}
+
+/* The operations of struct branch_driver */
 
 /* Returns advice about an error of the application's own statement; "" for none. */
 static const char *pg_advice(const char *sqlstate)
@@ -186,7 +322,7 @@ static const char *pg_advice(const char *sqlstate)
 }
 
 /* Checks that the connection is alive and that no statement has failed. PHASE_CHECK has already made sure that
- * it still holds the branch. */
+ * it is still in the branch. */
 static bool pg_ready(struct txn_branch *b)
 {
     const struct pg_track *t = &((struct pg_link *)b->link)->watch->track;
@@ -233,7 +369,7 @@ static void pg_start(struct txn_branch *b, enum branch_op op, uint64_t deadline_
     (void)deadline_ms; /* the caller abandons an operation that takes too long */
     l->over = op == OP_ROLLBACK && pg_nothing_to_roll_back(b);
     if (op == OP_CHECK)
-        l->over = pg_look(b);
+        l->over = pg_start_check(b);
     if (op == OP_COMMIT_PREPARED && l->may_miss_standby) {
         l->over = true;
         b->answer = ANSWER_LOST; /* leaves the commit to an agent, which does wait for the standby */
@@ -399,7 +535,7 @@ static void pg_release(struct txn_branch *b)
     free(l);
 }
 
-const struct branch_driver pg_driver = {
+static const struct branch_driver pg_driver = {
     .ready = pg_ready,
     .start = pg_start,
     .step = pg_step,
@@ -408,15 +544,13 @@ const struct branch_driver pg_driver = {
     .release = pg_release,
     .session = pg_session,
     .identity = pg_identity,
-    .holds = pg_is_in_branch,
+    .in_branch = pg_is_in_branch,
     .writes = pg_writes,
     .let_go = pg_let_go,
     .cancel = pg_cancel_statement,
 };
 
-/* Enlists the application's libpq connections. See libtx_pg.h. */
-
-enum { PG_OLDEST = 130000, PG_BEGIN_SIZE = GID_SIZE + 64 };
+/* Enlisting a connection */
 
 int pg_check_free(const PGconn *conn, struct tx_error *e)
 {
@@ -531,7 +665,7 @@ static int pg_join(struct txn *t, const char *resource, struct pg_link *l, struc
         txn_drop_branch(t, b);
         return rc;
     }
-    pg_watch_hold(l->watch, b);
+    pg_watch_attach(l->watch, b);
     l->cancel = PQgetCancel(l->watch->conn);
     pg_list_branch(b, l->watch);
     return TX_OK;
@@ -558,5 +692,5 @@ int txn_enlist_pg(txn *t, const char *resource, PGconn *conn, struct tx_error *e
         free(l);
         err_wrap(&e, rc, "enlist %.63s", resource != NULL ? resource : "NULL");
     }
-    return txn_return_work(t, rc, &e, error);
+    return txn_end_call(t, rc, &e, error);
 }

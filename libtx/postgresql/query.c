@@ -9,7 +9,9 @@
 
 #include "libtx/shared/util/err.h"
 
-/* See query.h. SQLSTATEs: PostgreSQL 15 manual, Appendix A. */
+enum { PG_REMEDY_SIZE = 160 };
+
+/* What a reply means. SQLSTATEs: PostgreSQL 15 manual, Appendix A. */
 
 void pg_first_line(char *out, size_t size, const char *text)
 {
@@ -97,8 +99,6 @@ const char *pg_remedy(enum branch_op op, const char *sqlstate)
     return NULL;
 }
 
-enum { PG_REMEDY_SIZE = 160 };
-
 /* Like pg_remedy(), but names a number of slots if all are taken, and recognizes a PREPARE that postgres_fdw
  * refused. That name appears in the server's message in every language. */
 static const char *pg_remedy_of(enum branch_op op, const struct pg_response *r, char text[PG_REMEDY_SIZE])
@@ -139,7 +139,7 @@ void pg_explain(struct tx_error *e, const char *resource, enum branch_op op, con
         err_set(e, TX_EROLLBACK, "%s: %s: unexpected answer \"%s\" %s", resource, what, r->tag, r->text);
 }
 
-/* @MAIN PART */
+/* Executing a query */
 
 static void pg_take_error(struct pg_response *r, const PGresult *res)
 {

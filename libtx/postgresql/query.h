@@ -50,6 +50,8 @@ void pg_explain(struct tx_error *e, const char *resource, enum branch_op op, con
 /* Returns what to do about an error of this operation; NULL if only the server's own text explains it. */
 const char *pg_remedy(enum branch_op op, const char *sqlstate);
 
+/* Executing a query */
+
 struct pg_query {
     PGconn *conn; /* borrowed; NULL: idle */
     bool was_nonblocking, unsent;

@@ -2,6 +2,8 @@
  * BEGIN. */
 #include "libtx/txn/snapshot.h"
 #include "libtx/postgresql/driver.h"
+#include "libtx/postgresql/query.h"
+#include "libtx/postgresql/txn_state.h"
 #include "libtx/shared/db/postgresql_snapshot.h"
 
 static const char *const pg_snapshot_sql[] = {
@@ -29,7 +31,7 @@ static int pg_snapshot_check(void *conn, struct tx_error *e)
 
 /* Tracks the connection while the snapshot is open. Returns false if a pool or a language's driver has closed
  * it meanwhile. */
-static bool pg_snapshot_watch(struct snapshot_part *p, enum snapshot_op op)
+static bool pg_snapshot_watch(struct snapshot_conn *p, enum snapshot_op op)
 {
     struct pg_snapshot_query *q = p->query;
 
@@ -42,7 +44,7 @@ static bool pg_snapshot_watch(struct snapshot_part *p, enum snapshot_op op)
     return p->conn != NULL;
 }
 
-static bool pg_snapshot_start(struct snapshot_part *p, enum snapshot_op op)
+static bool pg_snapshot_start(struct snapshot_conn *p, enum snapshot_op op)
 {
     const struct pg_snapshot_query *q = p->query;
 
@@ -56,7 +58,7 @@ static bool pg_snapshot_start(struct snapshot_part *p, enum snapshot_op op)
     return true;
 }
 
-static bool pg_snapshot_step(struct snapshot_part *p, enum snapshot_op op, struct pollfd *fd)
+static bool pg_snapshot_step(struct snapshot_conn *p, enum snapshot_op op, struct pollfd *fd)
 {
     struct pg_query *q = p->query;
     const struct pg_response *r = &q->reply;
@@ -79,7 +81,7 @@ static bool pg_snapshot_step(struct snapshot_part *p, enum snapshot_op op, struc
     return true;
 }
 
-static void pg_snapshot_abandon(struct snapshot_part *p)
+static void pg_snapshot_abandon(struct snapshot_conn *p)
 {
     pg_query_abandon(p->query);
 }
@@ -89,5 +91,5 @@ int tx_snapshot_add_pg(tx_snapshot *s, const char *resource, PGconn *conn, struc
     static const struct snapshot_driver driver = {sizeof(struct pg_snapshot_query), pg_snapshot_check,
                                                   pg_snapshot_start, pg_snapshot_step, pg_snapshot_abandon};
 
-    return snapshot_add_part(s, resource, &driver, conn, error);
+    return snapshot_add_conn(s, resource, &driver, conn, error);
 }

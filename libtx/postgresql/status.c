@@ -118,18 +118,18 @@ static bool pg_status_ready(const struct pg_status *s)
 
 /* Evaluates the finished query, and returns true if *answer is final. After "committed" it first waits for the
  * synchronous standby, which may lack the commit if the server restarted instead of waiting. */
-static bool pg_status_settles(struct pg_status *s, enum branch_answer *answer, uint64_t now)
+static bool pg_status_is_final(struct pg_status *s, enum branch_answer *answer, uint64_t now)
 {
-    bool settled = s->confirming ? pg_query_has_confirmed(&s->query) : pg_status_judge(s, answer);
+    bool is_final = s->confirming ? pg_query_has_confirmed(&s->query) : pg_status_judge(s, answer);
 
-    if (settled && !s->confirming && *answer == ANSWER_YES) {
+    if (is_final && !s->confirming && *answer == ANSWER_YES) {
         s->confirming = true;
         pg_query_start_confirming(&s->query, s->conn, s->level);
         return false;
     }
-    if (!settled)
+    if (!is_final)
         pg_status_drop(s, now);
-    return settled;
+    return is_final;
 }
 
 bool pg_status_step(struct pg_status *s, enum branch_answer *answer)
@@ -142,7 +142,7 @@ bool pg_status_step(struct pg_status *s, enum branch_answer *answer)
         return false;
     if (!s->connected && pg_status_ready(s))
         pg_status_continue_connect(s, now);
-    if (s->connected && pg_query_step(&s->query) && pg_status_settles(s, answer, now))
+    if (s->connected && pg_query_step(&s->query) && pg_status_is_final(s, answer, now))
         return true;
     if (s->conn != NULL && now >= s->again_ms)
         pg_status_drop(s, now);

@@ -1,13 +1,5 @@
-/* txn_state: what has become of an enlisted transaction, according to the results on its connection. It sees
- * every result that libpq returns, no matter who sent the statement: the application, its driver or its pool.
- * Pure.
- *
- * COMMIT and PREPARE TRANSACTION end the transaction, even if they fail. ROLLBACK is ambiguous: its tag is the
- * same whether it ends the transaction or returns to a savepoint. If there may be a savepoint, libtx must ask
- * the server for the transaction's marker (PG_MARKER in driver.h).
- *
- * See the PostgreSQL 15 manual, "Frontend/Backend Protocol", "CommandComplete".
- */
+/* txn_state: what libtx knows about one of the application's libpq connections: what has become of its
+ * enlisted transaction, and which server it leads to. A watch keeps both up to date. */
 #ifndef ASSENT_LIBTX_POSTGRESQL_TXN_STATE_H
 #define ASSENT_LIBTX_POSTGRESQL_TXN_STATE_H
 
@@ -17,6 +9,21 @@
 #include "libtx/shared/db/identity.h"
 #include "libtx/shared/db/postgresql.h"
 #include "libtx/txn/branch.h"
+
+/* The transaction. These functions are pure. They see every result that libpq returns, no matter who sent the
+ * statement: the application, its driver or its pool.
+ *
+ * COMMIT and PREPARE TRANSACTION end the transaction, even if they fail. ROLLBACK is ambiguous: its tag is the
+ * same whether it ends the transaction or returns to a savepoint. If there may be a savepoint, libtx must ask
+ * the server for PG_MARKER.
+ *
+ * See the PostgreSQL 15 manual, "Frontend/Backend Protocol", "CommandComplete".
+ */
+
+/* A parameter that marks an enlisted transaction: libtx sets it to the branch's name with SET LOCAL. It lasts
+ * exactly as long as the transaction, whatever happens to savepoints. And unlike a SELECT, it leaves the
+ * application free to choose the isolation level afterwards. */
+#define PG_MARKER "assent.branch"
 
 enum pg_fate {
     PG_HELD,        /* the connection is in the transaction, which may have failed */
@@ -93,9 +100,7 @@ struct pg_system_answer {
 };
 void pg_system_learn(struct pg_system *s, const struct pg_system_answer *a, int pid, uint64_t now_ms);
 
-/* What libtx knows about one of the application's libpq connections: the transaction in which it is
- * enlisted, what has happened to that transaction (txn_state.h), and the server (txn_state.h). A watch lives as
- * long as its connection.
+/* The watch. It lives as long as its connection.
  *
  * libpq calls an event procedure for each result that it returns, and when the connection is closed or reset
  * (PostgreSQL 15 manual, libpq, "Event System"). A procedure cannot be unregistered.
@@ -125,7 +130,7 @@ struct pg_watch {
 
 /* Returns the connection's watch, and creates it if necessary. NULL: out of memory. */
 struct pg_watch *pg_watch_of(PGconn *conn);
-void pg_watch_hold(struct pg_watch *w, const struct txn_branch *b);
+void pg_watch_attach(struct pg_watch *w, const struct txn_branch *b);
 /* Detaches the branch, and frees the watch if the connection is closed. `w` may be NULL. */
 void pg_watch_release(struct pg_watch *w);
 /* Clears `in_snapshot`. Returns false, and may free the watch, if the connection is closed. */

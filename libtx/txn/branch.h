@@ -34,7 +34,7 @@ enum branch_state {
 
 enum branch_op {
     OP_NONE,
-    OP_CHECK,            /* checks that the connection still holds the branch */
+    OP_CHECK,            /* checks that the connection is still in the branch */
     OP_ASK,              /* asks whether the branch has written, and fetches its evidence (struct branch_ref) */
     OP_COMMIT_READ_ONLY, /* commits a branch that has written nothing */
     OP_PREPARE,
@@ -82,9 +82,9 @@ struct branch_driver {
      * "": not known yet; it is known once the branch is prepared. Valid until the next call. NULL: this driver
      * has no connection. */
     const char *(*identity)(struct txn_branch *b);
-    /* Returns true if the connection certainly still holds the branch. Does not ask the server. If false,
+    /* Returns true if the connection is certainly still in the branch. Does not ask the server. If false,
      * OP_CHECK must come first. NULL: ready() does this check instead. */
-    bool (*holds)(struct txn_branch *b);
+    bool (*in_branch)(struct txn_branch *b);
     /* Returns true if the branch has certainly written, according to the answers on its connection. If false,
      * OP_ASK finds out. NULL: libtx assumes that the branch did the same as the last one on this resource; the
      * driver must handle a wrong guess. */

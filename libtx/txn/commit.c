@@ -3,6 +3,7 @@
 
 #include "libtx/shared/util/crash_point.h"
 #include "libtx/txn/commit_internal.h"
+#include "libtx/txn/parallel_commit.h"
 
 enum {
     BUSY_PAUSE_MS = 10,

@@ -11,7 +11,7 @@
 /* The phases, in the order in which a commit passes them. A phase (except the first) begins only when
  * everything that the previous phase started has ended. Each phase has one deadline. */
 enum commit_phase {
-    PHASE_CHECK, /* check that each connection still holds its branch */
+    PHASE_CHECK, /* check that each connection is still in its branch */
     PHASE_VOTE,  /* direct branches report whether they wrote, and prepare; those that only read commit */
     PHASE_STAGE, /* parallel commit: branches prepare while the coordinator logs "staged" */
     /* All branches are prepared: wait until the "staged" record is logged, which commits the transaction. */

@@ -3,6 +3,7 @@
 #include "libtx/txn/commit_internal.h"
 
 #include <stdio.h>
+#include <sys/param.h>
 
 enum {
     CONFIRM_MS = 250, /* how long to wait for the "staged" record before asking for an ordinary decision */
@@ -13,20 +14,13 @@ enum {
 
 /* phases */
 
-uint32_t commit_confirm_ms(const struct commit *c)
-{
-    uint32_t ms = c->txn->client->commit_timeout_ms;
-
-    return ms < CONFIRM_MS ? ms : CONFIRM_MS;
-}
-
 uint32_t commit_phase_timeout_ms(const struct commit *c, enum commit_phase phase)
 {
     const struct tx_client *client = c->txn->client;
 
     switch (phase) {
     case PHASE_CONFIRM:
-        return commit_confirm_ms(c);
+        return MIN(client->commit_timeout_ms, CONFIRM_MS);
     case PHASE_VOTE:
     case PHASE_STAGE:
         return client->transaction_timeout_ms;
@@ -36,7 +30,7 @@ uint32_t commit_phase_timeout_ms(const struct commit *c, enum commit_phase phase
     case PHASE_EXPLAIN:
         return EXPLAIN_MS;
     case PHASE_HAND_OVER:
-        return client->commit_timeout_ms < HAND_OVER_MS ? client->commit_timeout_ms : HAND_OVER_MS;
+        return MIN(client->commit_timeout_ms, HAND_OVER_MS);
     default:
         return client->commit_timeout_ms;
     }

@@ -1,8 +1,5 @@
-/* commit_internal: declarations that the finish*.c files share. commit.c (the state machine, rollback) calls
- * the phases: commit_prepare.c (branches that the application has ended itself), commit_prepare.c (phase one),
- * parallel_commit.c (parallel commit) and commit_decide.c (the decision and phase two). All of them use
- * commit_internal.c.
- */
+/* commit_internal: what the phases of commit.h share. commit.c (the state machine, and rollback) calls
+ * commit_prepare.c (phase one), parallel_commit.c and commit_decide.c (the decision and phase two). */
 #ifndef ASSENT_LIBTX_TXN_COMMIT_INTERNAL_H
 #define ASSENT_LIBTX_TXN_COMMIT_INTERNAL_H
 
@@ -15,8 +12,6 @@
 void commit_enter(struct commit *c, enum commit_phase phase);
 /* Returns the time limit of a phase. */
 uint32_t commit_phase_timeout_ms(const struct commit *c, enum commit_phase phase);
-/* Returns the time limit of PHASE_CONFIRM. */
-uint32_t commit_confirm_ms(const struct commit *c);
 
 struct txn_branch *commit_get_branch(const struct commit *c, size_t i);
 size_t commit_count(const struct commit *c, enum branch_kind kind, enum branch_state state);
@@ -34,28 +29,15 @@ void commit_note_ended(struct commit *c, const struct txn_branch *b);
 
 /* Defined in commit_prepare.c */
 
-/* Chooses the first phase. That is PHASE_CHECK if a connection may no longer hold its branch. */
+/* Chooses the first phase. That is PHASE_CHECK if a connection may have left its branch. */
 void commit_begin(struct commit *c);
 void commit_enter_check(struct commit *c);
 bool commit_step_check(struct commit *c);
-
-/* Defined in commit_prepare.c */
 
 void commit_enter_vote(struct commit *c);
 bool commit_step_vote(struct commit *c);
 void commit_enter_single(struct commit *c);
 bool commit_step_single(struct commit *c);
-
-/* Defined in parallel_commit.c */
-
-/* Returns whether the transaction can use parallel commit. */
-bool commit_can_stage(struct commit *c);
-void commit_enter_stage(struct commit *c);
-bool commit_step_stage(struct commit *c);
-void commit_enter_confirm(struct commit *c);
-bool commit_step_confirm(struct commit *c);
-void commit_enter_unstage(struct commit *c);
-bool commit_step_unstage(struct commit *c);
 
 /* Defined in commit_decide.c */
 
@@ -72,7 +54,7 @@ int commit_answer(struct commit *c, char *reason, struct tx_error *e);
 /* Ends the call that commit_ask() began. `rc` is the call's result. */
 void commit_asked(struct commit *c, int rc);
 /* Resends this verdict in the background until a coordinator answers it, because the application gets its
- * result now (session.h). */
+ * result now (resends.h). */
 void commit_keep_resending(struct commit *c, enum verdict verdict);
 void commit_enter_explain(struct commit *c);
 bool commit_step_explain(struct commit *c);

@@ -1,19 +1,21 @@
-/* commit_prepare: checks that each connection still holds its branch, before anything is prepared, committed or
- * rolled back. An application, its driver or its connection pool may have ended a branch by itself. See
- * commit.h.
- */
+/* commit_prepare: phase one. It finds out which branches wrote, collects their votes, and commits a single
+ * writer in one phase. See commit.h. */
 #include <stdio.h>
 
 #include "libtx/shared/util/crash_point.h"
 #include "libtx/txn/commit_internal.h"
 #include "libtx/txn/identify.h"
+#include "libtx/txn/parallel_commit.h"
 
-static bool commit_holds(struct txn_branch *b)
+/* PHASE_CHECK. An application, its driver or its connection pool may have ended a branch by itself. So this
+ * phase comes before anything is prepared, committed or rolled back. */
+
+static bool commit_is_in_branch(struct txn_branch *b)
 {
-    return b->driver->holds == NULL || b->driver->holds(b);
+    return b->driver->in_branch == NULL || b->driver->in_branch(b);
 }
 
-static void commit_after_look(struct commit *c)
+static void commit_after_check(struct commit *c)
 {
     commit_enter(c, c->commits ? PHASE_VOTE : PHASE_ROLLBACK);
 }
@@ -21,31 +23,27 @@ static void commit_after_look(struct commit *c)
 void commit_begin(struct commit *c)
 {
     for (size_t i = 0; i < c->txn->n_branches; i++) {
-        if (!commit_holds(commit_get_branch(c, i))) {
+        if (!commit_is_in_branch(commit_get_branch(c, i))) {
             commit_enter(c, PHASE_CHECK);
             return;
         }
     }
-    commit_after_look(c);
+    commit_after_check(c);
 }
 
 void commit_enter_check(struct commit *c)
 {
     for (size_t i = 0; i < c->txn->n_branches; i++) {
-        if (!commit_holds(commit_get_branch(c, i)))
+        if (!commit_is_in_branch(commit_get_branch(c, i)))
             commit_start(c, commit_get_branch(c, i), OP_CHECK);
     }
 }
 
 bool commit_step_check(struct commit *c)
 {
-    commit_after_look(c);
+    commit_after_check(c);
     return true;
 }
-
-/* Phase one. It finds out which branches wrote, collects their votes, and commits a single writer
- * in one phase. See commit.h.
- */
 
 /* PHASE_VOTE */
 

@@ -1,19 +1,11 @@
-/* parallel_commit: parallel commit. The coordinator logs the transaction as staged while its branches prepare.
- * A transaction that is staged and has all branches prepared is committed. So the log's forced write overlaps
- * with those of the databases. Recovery can draw the same conclusion later from the log and the databases
- * (docs/architecture.md, "Parallel commit"). See commit.h.
- *
- * Two rules follow:
- * - A lost vote does not mean "no". Recovery may find the branch prepared and decide to commit. So the
- *   coordinator must log an abort before anything is rolled back.
- * - A "no" is final for the whole transaction. That branch is not prepared, and nobody can find it prepared
- *   later. So the other branches are rolled back at once.
- */
+/* parallel_commit: see parallel_commit.h. */
+#include "libtx/txn/parallel_commit.h"
+
 #include "libtx/shared/util/crash_point.h"
 #include "libtx/txn/commit_internal.h"
 #include "libtx/txn/identify.h"
 
-/* Parallel commit needs branches that are certain to be prepared, and that agents can settle. A branch that
+/* Parallel commit needs branches that are certain to be prepared, and that agents can resolve. A branch that
  * turned out to have only read would look missing to recovery. */
 bool commit_can_stage(struct commit *c)
 {
@@ -41,7 +33,7 @@ void commit_enter_stage(struct commit *c)
         commit_start(c, commit_get_branch(c, i), OP_PREPARE);
 }
 
-static struct txn_branch *finish_find(const struct commit *c, enum branch_state state)
+static struct txn_branch *find_branch(const struct commit *c, enum branch_state state)
 {
     for (size_t i = 0; i < c->txn->n_branches; i++) {
         if (commit_get_branch(c, i)->state == state)
@@ -52,7 +44,7 @@ static struct txn_branch *finish_find(const struct commit *c, enum branch_state 
 
 /* Takes the coordinator's answer to the staging request if it has arrived, and otherwise stops waiting for
  * it. */
-static void finish_stop_staging(struct commit *c)
+static void stop_staging(struct commit *c)
 {
     char reason[TEXT_LIMIT + 1];
     struct tx_error e;
@@ -67,13 +59,13 @@ static void finish_stop_staging(struct commit *c)
 
 bool commit_step_stage(struct commit *c)
 {
-    struct txn_branch *refused = finish_find(c, BRANCH_REFUSED), *lost = finish_find(c, BRANCH_UNKNOWN);
+    struct txn_branch *refused = find_branch(c, BRANCH_REFUSED), *lost = find_branch(c, BRANCH_UNKNOWN);
 
     if (refused == NULL && lost == NULL) {
         commit_enter(c, PHASE_CONFIRM);
         return true;
     }
-    finish_stop_staging(c);
+    stop_staging(c);
     if (refused == NULL && c->asked && c->verdict != VERDICT_ABORT) {
         commit_enter(c, PHASE_UNSTAGE);
         return true;
@@ -94,7 +86,7 @@ void commit_enter_confirm(struct commit *c)
 
 /* The transaction is committed. Sends COMMIT to the coordinators in the background, so that agents commit the
  * branches. If this client dies first, recovery finds the outcome by itself. */
-static void finish_report_commit(struct commit *c)
+static void report_commit(struct commit *c)
 {
     crash_point(CRASH_CLIENT_STAGED);
     commit_keep_resending(c, VERDICT_COMMIT);
@@ -117,7 +109,7 @@ bool commit_step_confirm(struct commit *c)
     else
         commit_asked(c, rc);
     if (rc == TX_OK && c->verdict == VERDICT_STAGED)
-        finish_report_commit(c);
+        report_commit(c);
     if (rc == TX_OK || rc == TX_ESESSION)
         commit_apply_answer(c, rc, reason, &e);
     else
@@ -149,7 +141,7 @@ bool commit_step_unstage(struct commit *c)
         commit_keep_resending(c, VERDICT_ABORT);
     /* The branch's own error is clearer than the reason in the coordinator's log. */
     if (rc == TX_OK && c->verdict == VERDICT_ABORT)
-        commit_fail_branch(c, finish_find(c, BRANCH_UNKNOWN));
+        commit_fail_branch(c, find_branch(c, BRANCH_UNKNOWN));
     commit_apply_answer(c, rc, reason, &e);
     return true;
 }

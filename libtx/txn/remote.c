@@ -1,4 +1,4 @@
-/* remote: branches on connections that an agent holds. This file has txn_export() of libtx.h and the driver for
+/* remote: branches on an agent's connections. This file has txn_export() of libtx.h and the driver for
  * commit.c; remote_exec.c executes statements.
  *
  * The coordinator asks the agents to prepare and finish these branches. The client itself does only two things:
@@ -108,7 +108,7 @@ int txn_export(txn *t, const char *resource, char context[TXN_CONTEXT_SIZE], str
     int rc = remote_branch(t, resource, &b, &e);
 
     if (rc != TX_OK)
-        return txn_return_work(t, rc, &e, error);
+        return txn_end_call(t, rc, &e, error);
     ((struct remote_link *)b->link)->exported = true;
     txn_list_branch(b, 0, 0);
     t->logged = true; /* the client cannot ask the service for the outcome */
@@ -165,7 +165,7 @@ static void remote_start(struct txn_branch *b, enum branch_op op, uint64_t deadl
     uint64_t soon = remote_rollback_deadline_ms(l);
 
     l->deadline_ms = op == OP_ROLLBACK && soon < deadline_ms ? soon : deadline_ms;
-    l->proving = op == OP_COMMIT;
+    l->awaits_evidence = op == OP_COMMIT;
     l->is_unknowable = false;
     l->denied_ms = 0;
     b->answer = op == OP_COMMIT ? ANSWER_NO : ANSWER_LOST;
@@ -178,14 +178,14 @@ static enum branch_answer remote_lost(const struct txn_branch *b)
 {
     const struct remote_link *l = b->link;
 
-    return b->op == OP_COMMIT && (l->proving || *b->evidence == '\0') ? ANSWER_NO : ANSWER_LOST;
+    return b->op == OP_COMMIT && (l->awaits_evidence || *b->evidence == '\0') ? ANSWER_NO : ANSWER_LOST;
 }
 
-static void remote_finished(struct txn_branch *b, const struct wire_finished *w)
+static void remote_take_finished(struct txn_branch *b, const struct wire_finished *w)
 {
     struct remote_link *l = b->link;
 
-    if (l->proving && w->code == TX_OK)
+    if (l->awaits_evidence && w->code == TX_OK)
         snprintf(b->evidence, sizeof b->evidence, "%s", w->evidence != NULL ? w->evidence : "");
     l->is_unknowable = b->op == OP_STATUS && w->code == TX_EINDOUBT && w->evidence == NULL;
     b->rollback_pending = b->rollback_pending && w->code != TX_OK;
@@ -199,7 +199,7 @@ static void remote_commit(struct txn_branch *b)
 {
     struct remote_link *l = b->link;
 
-    l->proving = false;
+    l->awaits_evidence = false;
     b->answer = ANSWER_NO;
     remote_send(b, FINISH_ONE_PHASE);
 }
@@ -214,7 +214,7 @@ static void remote_take_answer(struct txn_branch *b)
     int rc = rpc_result(&l->rpc, &reply, &e);
 
     if (rc == TX_OK)
-        remote_finished(b, &reply->finished);
+        remote_take_finished(b, &reply->finished);
     else
         b->answer = b->op == OP_COMMIT && !l->rpc.sent ? ANSWER_NO : remote_lost(b);
     if (rc != TX_OK)
@@ -224,7 +224,7 @@ static void remote_take_answer(struct txn_branch *b)
                                                 &l->denied_ms, l->deadline_ms);
     rpc_end(&l->rpc);
     l->calling = false;
-    if (l->proving && b->answer == ANSWER_YES)
+    if (l->awaits_evidence && b->answer == ANSWER_YES)
         remote_commit(b);
     else if (b->op == OP_STATUS && b->answer == ANSWER_LOST && !l->is_unknowable &&
              rpc_now_ms() < l->deadline_ms)
@@ -320,8 +320,7 @@ static const struct branch_driver remote_driver = {
     .release = remote_release,
 };
 
-/* Rolls back remote branches right after a failed statement, and establishes whether that
- * statement has committed its own branch. See remote.h.
+/* Rolling back after a failed statement
  *
  * The agent refuses statements that visibly end a transaction. In PostgreSQL there are no others: a procedure
  * cannot commit inside a transaction block. A service's statement cannot end its branch either. But in MariaDB

@@ -1,6 +1,5 @@
-/* remote: what remote.c (a branch at an agent, and its end), remote_exec.c (its statements),
- * remote.c (its rollback after a failed statement) and remote_watch.c (its agent's signs of life) share.
- */
+/* remote: a branch at an agent. remote.c begins and ends it, remote_exec.c executes its statements, and
+ * remote_watch.c checks that its agent is alive. */
 #ifndef ASSENT_LIBTX_TXN_REMOTE_H
 #define ASSENT_LIBTX_TXN_REMOTE_H
 
@@ -33,7 +32,7 @@ struct remote_link {
     uint64_t sent_ms;    /* it was not sent before this time */
     struct rpc rpc;      /* the request of the operation in progress */
     bool calling;
-    bool proving;                   /* OP_COMMIT: the client has not yet asked for the commit itself */
+    bool awaits_evidence;           /* OP_COMMIT: the client has not yet asked for the commit itself */
     bool is_unknowable;             /* OP_STATUS: nobody will ever know the outcome */
     uint64_t deadline_ms, again_ms; /* OP_STATUS asks again at `again_ms`, unless that is 0 */
     uint64_t denied_ms;             /* when the agent first denied OP_STATUS; 0: never */

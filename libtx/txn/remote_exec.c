@@ -3,8 +3,7 @@
  *
  *   exec_place ──▶ under way ──▶ answered
  *       ▲              │
- *       └──────────────┘ a branch's first statement, if it has not left this process, or the agent has declined
- * it
+ *       └──────────────┘ a branch's first statement, if it is unsent or the agent has declined it
  *
  * If the agent should prepare the branch together with a statement, the statement carries an epoch of that
  * agent. Suppose the agent restarts and the answer is lost. The new process then refuses the statement, because
@@ -38,8 +37,8 @@ struct execution {
     bool is_unread;  /* `rpc` was sent only once, to an agent that could not read it */
     bool can_end;    /* the statement could end its own branch */
     bool old;        /* the agent is too old for WIRE_EXEC_BINARY */
-    /* If the request is still unsent at `look_ms`, the client looks for another agent. */
-    uint64_t deadline_ms, look_ms;
+    /* If the request is still unsent at `move_ms`, the client looks for another agent. */
+    uint64_t deadline_ms, move_ms;
     uint64_t again_ms;  /* the branch has no agent, and is placed at this time; 0: it has one */
     uint64_t denied_ms; /* when the agent first answered TX_EDENIED; 0: never */
     struct waiter *waiter;
@@ -113,9 +112,9 @@ static void exec_encode(struct execution *x)
 
 /* sending and waiting */
 
-/* Sets the request's mark, which lets the agent prepare the branch together with its last statement. The epoch
+/* Sets the request's epoch, which lets the agent prepare the branch together with its last statement. The epoch
  * stays 0 unless the transaction needs two phases anyway. */
-static void exec_epoch(struct execution *x)
+static void exec_set_epoch(struct execution *x)
 {
     struct txn_branch *b = x->branch;
     struct remote_link *l = b->link;
@@ -123,7 +122,7 @@ static void exec_epoch(struct execution *x)
 
     if (x->last && (b->txn->n_branches > 1 || b->txn->logged))
         epoch = x->request.exec.number > 1 ? l->epoch
-                                           : directory_mark(&b->txn->client->directory, b->resource, l->agent);
+                                           : directory_epoch(&b->txn->client->directory, b->resource, l->agent);
     x->request.exec.epoch = epoch;
     l->prepares = epoch != 0;
     b->txn->logged = b->txn->logged || l->prepares; /* a prepared branch cannot commit in one phase */
@@ -165,7 +164,7 @@ static void exec_send(struct execution *x)
     exec_note_sent(x);
     x->has_left = x->has_left || (x->rpc.sent && !x->is_unread);
     if (x->has_left)
-        x->look_ms = UINT64_MAX;
+        x->move_ms = UINT64_MAX;
     x->is_unread = false;
     remote_watch_begin(exec_link(x));
     x->rc = rpc_start(&x->rpc, x->branch->txn->client->rpcs, x->waiter, &x->request, exec_link(x)->agent,
@@ -188,12 +187,12 @@ static void exec_place(struct execution *x)
         x->request.exec.insists = p.is_last_resort;
     }
     b->agent = server_address(l->agent);
-    x->look_ms = x->first ? rpc_now_ms() + EXEC_LOCATE_MS : UINT64_MAX;
+    x->move_ms = x->first ? rpc_now_ms() + EXEC_LOCATE_MS : UINT64_MAX;
     x->can_end = remote_can_end_branch(b, x->statement->text);
     /* Notice a connection that is already lost. A statement that was sent on it would count as executed. */
     if (x->can_end)
         rpcs_wait(b->txn->client->rpcs, x->waiter, NULL, 0, 0);
-    exec_epoch(x);
+    exec_set_epoch(x);
     exec_send(x);
 }
 
@@ -259,7 +258,7 @@ static void exec_watch(struct execution *x)
 {
     struct tx_error e;
 
-    if (!remote_watch_step(x->branch, &e) || (x->look_ms != UINT64_MAX && !rpc_has_left(&x->rpc)))
+    if (!remote_watch_step(x->branch, &e) || (x->move_ms != UINT64_MAX && !rpc_has_left(&x->rpc)))
         return;
     rpc_end(&x->rpc);
     exec_link(x)->is_lost = true;
@@ -274,8 +273,8 @@ static void exec_answered(struct execution *x)
     x->is_refused = rows->epoch == 0;
     if (rows->epoch != 0) {
         remote_note_epoch(b, rows->epoch);
-        directory_note_mark(&b->txn->client->directory, b->resource, exec_link(x)->agent, x->rpc.generation,
-                            rows->epoch);
+        directory_note_epoch(&b->txn->client->directory, b->resource, exec_link(x)->agent, x->rpc.generation,
+                             rows->epoch);
     }
     if (rows->code != TX_OK)
         x->rc = err_set(&x->error, rows->code, "%s: %s", b->resource,
@@ -312,7 +311,7 @@ static bool exec_step(struct execution *x)
             exec_place(x);
         return x->rc != TX_OK;
     }
-    late = rpc_now_ms() >= x->look_ms && !rpc_has_left(&x->rpc);
+    late = rpc_now_ms() >= x->move_ms && !rpc_has_left(&x->rpc);
     if (!late && !rpc_step(&x->rpc)) {
         exec_watch(x);
         return x->rc != TX_OK;
@@ -359,7 +358,7 @@ static uint64_t exec_due_ms(const struct execution *x)
         due = exec_link(x)->watch.due_ms;
     if (open_txns_is_watched(&x->branch->txn->listed) && check_ms < due)
         due = check_ms;
-    return x->look_ms < due && !rpc_has_left(&x->rpc) ? x->look_ms : due;
+    return x->move_ms < due && !rpc_has_left(&x->rpc) ? x->move_ms : due;
 }
 
 static void exec_run(struct rpcs *rpcs, struct waiter *w, struct execution *x, size_t n)
@@ -515,7 +514,7 @@ int txn_exec_all_typed(txn *t, const struct txn_typed_statement *statements, siz
 {
     struct tx_error e;
 
-    return txn_return_work(t, exec_statements(t, statements, n, last, &e), &e, error);
+    return txn_end_call(t, exec_statements(t, statements, n, last, &e), &e, error);
 }
 
 int txn_exec_typed(txn *t, const char *resource, const char *statement, int n_values,
@@ -537,7 +536,7 @@ int txn_exec_all(txn *t, const struct txn_statement *statements, size_t n, int l
     }
     typed = remote_type_as_text(statements, n);
     if (typed == NULL)
-        return txn_return_work(t, TX_ENOMEM, &(struct tx_error){TX_ENOMEM, "out of memory"}, error);
+        return txn_end_call(t, TX_ENOMEM, &(struct tx_error){TX_ENOMEM, "out of memory"}, error);
     rc = txn_exec_all_typed(t, typed, n, last, error);
     free(typed);
     return rc;

@@ -3,63 +3,23 @@
 
 #include <stdlib.h>
 #include <string.h>
-#include <sys/random.h>
 
 #include "libtx/shared/db/identity.h"
 #include "libtx/txn/identify.h"
+#include "libtx/txn/snapshot_pause.h"
 
-/* Asks the leader to pause commits while a snapshot is taken (WIRE_PAUSE). */
+enum { SNAPSHOT_TRIES = 5 /* a try fails if the leader changes, or an operator commits a transaction */ };
 
-static int hold_ask(struct snapshot_pause *h, const char *const *resources, size_t n, struct tx_error *e)
-{
-    const struct wire_message m = {.type = WIRE_PAUSE, .hold = {h->token, h->index, n, resources}}, *reply;
-    uint64_t deadline_ms = rpc_now_ms() + h->client->commit_timeout_ms;
-    struct rpc rpc;
-    int rc = rpc_sync(&rpc, h->client->rpcs, &m, NULL, WIRE_PAUSED, deadline_ms, &reply, e);
+struct tx_snapshot {
+    struct tx_client *client;
+    bool is_open;
+    size_t n;
+    struct snapshot_conn conns[BRANCH_LIMIT];
+};
 
-    if (rc == TX_EPROTO)
-        err_wrap(e, rc, "the coordinator may be too old for snapshots, upgrade it");
-    else if (rc == TX_OK && reply->held.code != TX_OK)
-        rc = err_set(e, reply->held.code, "%s", reply->held.text);
-    else if (rc == TX_OK)
-        h->index = reply->held.index;
-    rpc_end(&rpc);
-    return rc;
-}
+/* Running an operation on the connections */
 
-/* Cancels the hold without waiting for an answer. If the message is lost, the hold ends at the leader's time
- * limit. */
-static void hold_give_up(const struct snapshot_pause *h)
-{
-    const struct wire_message m = {.type = WIRE_PAUSE, .hold = {.token = h->token}};
-    struct rpc rpc;
-
-    if (rpc_start(&rpc, h->client->rpcs, NULL, &m, NULL, WIRE_PAUSED, UINT64_MAX, NULL) == TX_OK)
-        rpc_end(&rpc);
-}
-
-int snapshot_pause_begin(struct snapshot_pause *h, struct tx_client *client, const char *const *resources,
-                         size_t n, struct tx_error *e)
-{
-    int rc;
-
-    *h = (struct snapshot_pause){.client = client};
-    if (getrandom(&h->token, sizeof h->token, 0) != sizeof h->token)
-        return err_set(e, TX_EIO, "no random numbers from the system");
-    rc = hold_ask(h, resources, n, e);
-    if (rc == TX_ETIMEOUT || rc == TX_EPROTO) /* an old follower may refuse a hold that the leader has taken */
-        hold_give_up(h);
-    return rc;
-}
-
-int snapshot_pause_end(struct snapshot_pause *h, struct tx_error *e)
-{
-    return hold_ask(h, NULL, 0, e);
-}
-
-/* One connection of a tx_snapshot, and what its kind of database must provide. */
-
-static void part_start(struct snapshot_part *p, enum snapshot_op op)
+static void conn_start(struct snapshot_conn *p, enum snapshot_op op)
 {
     p->error.code = TX_OK;
     p->is_running = p->driver->start(p, op);
@@ -69,29 +29,30 @@ static void part_start(struct snapshot_part *p, enum snapshot_op op)
         err_set(&p->error, TX_EINVAL, "the connection is busy: read its results, then send ROLLBACK");
 }
 
-/* Advances each running part. Returns how many are still running, and puts their descriptors into `fds`. */
-static size_t parts_step(struct snapshot_part *parts, size_t n, enum snapshot_op op, struct pollfd *fds)
+/* Advances each running operation. Returns how many are still running, and puts their descriptors into `fds`.
+ */
+static size_t conns_step(struct snapshot_conn *conns, size_t n, enum snapshot_op op, struct pollfd *fds)
 {
     size_t running = 0;
 
-    for (struct snapshot_part *p = parts; p < parts + n; p++) {
+    for (struct snapshot_conn *p = conns; p < conns + n; p++) {
         p->is_running = p->is_running && !p->driver->step(p, op, &fds[running]);
         running += p->is_running;
     }
     return running;
 }
 
-static void part_abandon(struct snapshot_part *p, unsigned timeout_ms)
+static void conn_abandon(struct snapshot_conn *p, unsigned timeout_ms)
 {
     p->driver->abandon(p);
     err_set(&p->error, TX_ETIMEOUT, "no answer within %u ms (commit_timeout_ms); open a new connection",
             timeout_ms);
 }
 
-/* Runs the operation on all parts at once, and returns the first error with its resource's name. Breaks any
- * connection that takes longer than `timeout_ms`. */
-static int snapshot_parts_run(struct snapshot_part *parts, size_t n, enum snapshot_op op, unsigned timeout_ms,
-                              struct tx_error *e)
+/* Runs the operation on all connections at once, and returns the first error with its resource's name. Breaks
+ * any connection that takes longer than `timeout_ms`. */
+static int conns_run(struct snapshot_conn *conns, size_t n, enum snapshot_op op, unsigned timeout_ms,
+                     struct tx_error *e)
 {
     uint64_t deadline_ms = rpc_now_ms() + timeout_ms;
     struct pollfd fds[BRANCH_LIMIT];
@@ -99,28 +60,19 @@ static int snapshot_parts_run(struct snapshot_part *parts, size_t n, enum snapsh
     int rc = TX_OK;
 
     for (size_t i = 0; i < n; i++)
-        part_start(&parts[i], op);
-    while ((running = parts_step(parts, n, op, fds)) > 0 && rpc_now_ms() < deadline_ms)
+        conn_start(&conns[i], op);
+    while ((running = conns_step(conns, n, op, fds)) > 0 && rpc_now_ms() < deadline_ms)
         (void)poll(fds, running, rpcs_poll_ms(deadline_ms));
-    for (struct snapshot_part *p = parts; p < parts + n; p++) {
+    for (struct snapshot_conn *p = conns; p < conns + n; p++) {
         if (p->is_running)
-            part_abandon(p, timeout_ms);
+            conn_abandon(p, timeout_ms);
         if (rc == TX_OK && p->error.code != TX_OK)
             rc = err_set(e, p->error.code, "%s: %s", p->resource, p->error.msg);
     }
     return rc;
 }
 
-/* @MAIN PART */
-
-enum { SNAPSHOT_TRIES = 5 /* a try fails if the leader changes, or an operator commits a transaction */ };
-
-struct tx_snapshot {
-    struct tx_client *client;
-    bool is_open;
-    size_t n;
-    struct snapshot_part parts[BRANCH_LIMIT];
-};
+/* Creating a snapshot */
 
 int tx_snapshot_new(tx_client *client, tx_snapshot **out, struct tx_error *error)
 {
@@ -140,7 +92,7 @@ static int check_closed(const tx_snapshot *s, struct tx_error *e)
     return client_check_process(s->client, e);
 }
 
-static int check_part_idle(const struct snapshot_part *p, struct tx_error *e)
+static int check_conn_idle(const struct snapshot_conn *p, struct tx_error *e)
 {
     int rc = p->driver->check_idle(p->conn, e);
 
@@ -149,28 +101,28 @@ static int check_part_idle(const struct snapshot_part *p, struct tx_error *e)
 
 /* Adding connections */
 
-static int check_new_part(const tx_snapshot *s, const char *resource, const void *conn, struct tx_error *e)
+static int check_new_conn(const tx_snapshot *s, const char *resource, const void *conn, struct tx_error *e)
 {
     if (resource == NULL || !wire_name_valid(resource))
         return err_set(e, TX_EINVAL, "a resource's name has 1 to %d of a-z A-Z 0-9 _ . -", NAME_LIMIT);
     if (s->n == BRANCH_LIMIT)
         return err_set(e, TX_EREFUSED, "a snapshot has at most %d connections", BRANCH_LIMIT);
     for (size_t i = 0; i < s->n; i++)
-        if (s->parts[i].conn == conn)
+        if (s->conns[i].conn == conn)
             return err_set(e, TX_EINVAL, "%s: the connection was added already, for %s", resource,
-                           s->parts[i].resource);
+                           s->conns[i].resource);
     return check_closed(s, e);
 }
 
 /* Checks that the connection leads to the database that the resource's agent serves. Commits are paused by
  * resource name, which would not protect another database or a lagging replica. */
-static int check_database(struct tx_client *client, struct snapshot_part *p, struct tx_error *e)
+static int check_database(struct tx_client *client, struct snapshot_conn *p, struct tx_error *e)
 {
     char served[IDENTITY_LIMIT + 1];
-    int rc = check_part_idle(p, e);
+    int rc = check_conn_idle(p, e);
 
     if (rc == TX_OK)
-        rc = snapshot_parts_run(p, 1, SNAPSHOT_IDENTIFY, client->commit_timeout_ms, e);
+        rc = conns_run(p, 1, SNAPSHOT_IDENTIFY, client->commit_timeout_ms, e);
     if (rc != TX_OK || !identify_connection_mismatch(client, p->resource, p->identity, served))
         return rc;
     return err_set(
@@ -180,11 +132,11 @@ static int check_database(struct tx_client *client, struct snapshot_part *p, str
         p->resource, identity_name(served));
 }
 
-int snapshot_add_part(tx_snapshot *s, const char *resource, const struct snapshot_driver *driver, void *conn,
+int snapshot_add_conn(tx_snapshot *s, const char *resource, const struct snapshot_driver *driver, void *conn,
                       struct tx_error *e)
 {
-    struct snapshot_part p = {.driver = driver, .conn = conn};
-    int rc = check_new_part(s, resource, conn, e);
+    struct snapshot_conn p = {.driver = driver, .conn = conn};
+    int rc = check_new_conn(s, resource, conn, e);
 
     if (rc != TX_OK)
         return rc;
@@ -192,7 +144,7 @@ int snapshot_add_part(tx_snapshot *s, const char *resource, const struct snapsho
     p.query = calloc(1, driver->query_size);
     rc = p.query != NULL ? check_database(s->client, &p, e) : err_set(e, TX_ENOMEM, "out of memory");
     if (rc == TX_OK)
-        s->parts[s->n++] = p;
+        s->conns[s->n++] = p;
     else
         free(p.query);
     return rc;
@@ -202,23 +154,23 @@ int snapshot_add_part(tx_snapshot *s, const char *resource, const struct snapsho
 
 static int run_everywhere(tx_snapshot *s, enum snapshot_op op, struct tx_error *e)
 {
-    return snapshot_parts_run(s->parts, s->n, op, s->client->commit_timeout_ms, e);
+    return conns_run(s->conns, s->n, op, s->client->commit_timeout_ms, e);
 }
 
-static int take_while_held(tx_snapshot *s, struct tx_error *e)
+static int take_while_paused(tx_snapshot *s, struct tx_error *e)
 {
     const char *resources[BRANCH_LIMIT] = {NULL};
-    struct snapshot_pause hold;
-    int rc, held;
+    struct snapshot_pause pause;
+    int rc, ended;
 
     for (size_t i = 0; i < s->n; i++)
-        resources[i] = s->parts[i].resource;
-    rc = snapshot_pause_begin(&hold, s->client, resources, s->n, e);
+        resources[i] = s->conns[i].resource;
+    rc = snapshot_pause_begin(&pause, s->client, resources, s->n, e);
     if (rc != TX_OK)
         return rc;
     rc = run_everywhere(s, SNAPSHOT_TAKE, e);
-    held = snapshot_pause_end(&hold, rc == TX_OK ? e : NULL);
-    return rc == TX_OK ? held : rc;
+    ended = snapshot_pause_end(&pause, rc == TX_OK ? e : NULL);
+    return rc == TX_OK ? ended : rc;
 }
 
 static int snapshot_try_open(tx_snapshot *s, struct tx_error *e)
@@ -226,12 +178,12 @@ static int snapshot_try_open(tx_snapshot *s, struct tx_error *e)
     int rc = s->n > 0 ? check_closed(s, e) : err_set(e, TX_EINVAL, "it has no connections; add them first");
 
     for (size_t i = 0; i < s->n && rc == TX_OK; i++)
-        rc = check_part_idle(&s->parts[i], e);
+        rc = check_conn_idle(&s->conns[i], e);
     if (rc != TX_OK)
         return rc;
     rc = run_everywhere(s, SNAPSHOT_BEGIN, e);
     if (rc == TX_OK)
-        rc = take_while_held(s, e);
+        rc = take_while_paused(s, e);
     if (rc != TX_OK)
         (void)run_everywhere(s, SNAPSHOT_END, NULL);
     s->is_open = rc == TX_OK;
@@ -268,6 +220,6 @@ void tx_snapshot_free(tx_snapshot *s)
     if (s->is_open && client_check_process(s->client, NULL) == TX_OK)
         (void)run_everywhere(s, SNAPSHOT_END, NULL);
     for (size_t i = 0; i < s->n; i++)
-        free(s->parts[i].query);
+        free(s->conns[i].query);
     free(s);
 }

@@ -1,4 +1,4 @@
-/* snapshot: asks the leader to pause commits while a snapshot is taken (WIRE_PAUSE). */
+/* snapshot: one connection of a tx_snapshot, and what its kind of database must provide. */
 #ifndef ASSENT_LIBTX_TXN_SNAPSHOT_H
 #define ASSENT_LIBTX_TXN_SNAPSHOT_H
 
@@ -6,29 +6,15 @@
 
 #include "libtx/client/client.h"
 
-struct snapshot_pause {
-    struct tx_client *client;
-    uint64_t token, index;
-};
-
-/* Returns when all commits in these resources are finished, and new ones wait. If it succeeds, the caller must
- * call snapshot_pause_end() soon. */
-int snapshot_pause_begin(struct snapshot_pause *h, struct tx_client *client, const char *const *resources,
-                         size_t n, struct tx_error *e);
-/* Lets commits resume. ◆ Only TX_OK means that they were paused the whole time. */
-int snapshot_pause_end(struct snapshot_pause *h, struct tx_error *e);
-
-/* One connection of a tx_snapshot, and what its kind of database must provide. */
-
 enum snapshot_op {
     SNAPSHOT_IDENTIFY, /* asks which database this is */
     SNAPSHOT_BEGIN,    /* runs before commits are paused, so that a database that hangs delays no commit */
-    SNAPSHOT_TAKE,     /* takes the snapshot while commits are held back */
+    SNAPSHOT_TAKE,     /* takes the snapshot while commits are paused */
     SNAPSHOT_VERIFY,   /* fails if a table that was read has changed in a way that the snapshot does not hide */
     SNAPSHOT_END,
 };
 
-struct snapshot_part {
+struct snapshot_conn {
     char resource[NAME_LIMIT + 1];
     const struct snapshot_driver *driver;
     void *conn;  /* borrowed; NULL once start() has found the connection closed */
@@ -44,15 +30,15 @@ struct snapshot_driver {
     int (*check_idle)(void *conn, struct tx_error *e);
     /* Begins the operation. Returns false if the connection cannot take a statement, because the application
      * has not read a result. For SNAPSHOT_VERIFY, false means that there is nothing to check. */
-    bool (*start)(struct snapshot_part *p, enum snapshot_op op);
+    bool (*start)(struct snapshot_conn *p, enum snapshot_op op);
     /* Returns true when the operation is over, and has set p->error if it failed. Otherwise sets *fd. */
-    bool (*step)(struct snapshot_part *p, enum snapshot_op op, struct pollfd *fd);
+    bool (*step)(struct snapshot_conn *p, enum snapshot_op op, struct pollfd *fd);
     /* Gives up on the operation, and breaks the connection. */
-    void (*abandon)(struct snapshot_part *p);
+    void (*abandon)(struct snapshot_conn *p);
 };
 
 /* Implements tx_snapshot_add_pg() and tx_snapshot_add_mariadb(). */
-int snapshot_add_part(tx_snapshot *s, const char *resource, const struct snapshot_driver *driver, void *conn,
+int snapshot_add_conn(tx_snapshot *s, const char *resource, const struct snapshot_driver *driver, void *conn,
                       struct tx_error *e);
 
 #endif

@@ -1,6 +1,7 @@
 /* txn: see txn.h, and libtx.h for the public functions. */
 #include "libtx/txn/txn.h"
 
+#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
@@ -76,6 +77,115 @@ int txn_set_name(txn *t, const char *name)
     return name != NULL && strlen(name) > NAME_LIMIT ? TX_ETOOBIG : TX_OK;
 }
 
+/* Branches, and the error that forbids the commit */
+
+struct txn_branch *txn_find_branch(const struct txn *t, const char *resource)
+{
+    for (size_t i = 0; i < t->n_branches; i++) {
+        if (strcmp(t->branches[i]->resource, resource) == 0)
+            return t->branches[i];
+    }
+    return NULL;
+}
+
+static int txn_check_branch(const struct txn *t, const char *resource, struct tx_error *e)
+{
+    if (t->over)
+        return err_set(e, TX_EINVAL, "the transaction is over already");
+    if (resource == NULL || !wire_name_valid(resource))
+        return err_set(e, TX_EINVAL, "resource \"%.80s\": write 1 to %d of a-z A-Z 0-9 _ . -",
+                       resource != NULL ? resource : "", NAME_LIMIT);
+    if (txn_find_branch(t, resource) != NULL)
+        return err_set(e, TX_EINVAL, "%s has a branch in this transaction already", resource);
+    if (t->n_branches == BRANCH_LIMIT)
+        return err_set(e, TX_EREFUSED, "a transaction has at most %d branches; use fewer resources in it",
+                       BRANCH_LIMIT);
+    return TX_OK;
+}
+
+int txn_add_branch(struct txn *t, enum branch_kind kind, const char *resource,
+                   const struct branch_driver *driver, void *link, struct txn_branch **out, struct tx_error *e)
+{
+    int rc = txn_check_branch(t, resource, e);
+    struct txn_branch *b;
+
+    if (rc != TX_OK)
+        return rc;
+    b = calloc(1, sizeof *b);
+    if (b == NULL)
+        return err_set(e, TX_ENOMEM, "out of memory");
+    strcpy(b->resource, resource);
+    b->txn = t;
+    b->kind = (uint8_t)kind;
+    b->driver = driver;
+    b->link = link;
+    t->branches[t->n_branches++] = b;
+    b->number = (uint16_t)t->n_branches;
+    *out = b;
+    return TX_OK;
+}
+
+void txn_drop_branch(struct txn *t, struct txn_branch *b)
+{
+    assert(t->branches[t->n_branches - 1] == b);
+    t->n_branches--;
+    free(b);
+}
+
+void txn_list_branch(struct txn_branch *b, uint64_t backend, uint64_t stamp)
+{
+    if (b->listed.wire.number != 0)
+        return;
+    b->listed = (struct open_txns_branch){.wire = {b->resource, backend, b->number},
+                                          .cancel = b->driver->cancel,
+                                          .link = b->link,
+                                          .stamp = stamp};
+    open_txns_add_branch(&b->txn->listed, &b->listed);
+}
+
+int txn_check(const txn *t, struct tx_error *error)
+{
+    const char *reason = open_txns_victim(&t->listed);
+
+    if (client_check_process(t->client, error) != TX_OK)
+        return TX_EINVAL;
+    if (reason == NULL)
+        return TX_OK;
+    return err_set(error, t->client->knows_deadlock ? TX_EDEADLOCK : TX_EROLLBACK, "%s", reason);
+}
+
+static int txn_severity(int code)
+{
+    return code == TX_EHEURISTIC ? 3 : code == TX_EHAZARD ? 2 : code != TX_OK;
+}
+
+void txn_fail(struct txn *t, const struct tx_error *e)
+{
+    if (txn_severity(e->code) > txn_severity(t->failure.code))
+        t->failure = *e;
+}
+
+int txn_check_failure(const struct txn *t, struct tx_error *e)
+{
+    if (t->failure.code == TX_OK)
+        return TX_OK;
+    return err_set(e, t->failure.code, "the transaction can only be rolled back: %s", t->failure.msg);
+}
+
+bool txn_is_damaged(const struct txn *t)
+{
+    return t->failure.code == TX_EHEURISTIC || t->failure.code == TX_EHAZARD;
+}
+
+int txn_end_call(struct txn *t, int rc, const struct tx_error *e, struct tx_error *out)
+{
+    if (rc == TX_OK)
+        return TX_OK;
+    if (rc != TX_EINVAL)
+        txn_fail(t, e);
+    return err_set(out, rc, "%s", e->msg);
+}
+
 /* Ending a transaction */
 
 /* Sleeps until commit_step() has something to do. Polls the connections to coordinators and agents only while
@@ -108,15 +218,15 @@ static int txn_run(struct txn *t, struct commit *c, struct tx_error *error)
 }
 
 /* Allocates everything that a commit or rollback needs, before anything irrevocable happens. */
-static int txn_allocate_commit(struct txn *t, struct commit **f, struct tx_error *error)
+static int txn_allocate_commit(struct txn *t, struct commit **c, struct tx_error *error)
 {
     if (client_check_process(t->client, error) != TX_OK)
         return TX_EINVAL;
     if (t->over)
         return err_set(error, TX_EINVAL, "the transaction is over already");
     t->waiter = rpcs_waiter_take(t->client->rpcs);
-    *f = t->waiter != NULL ? malloc(sizeof **f) : NULL;
-    if (*f != NULL) {
+    *c = t->waiter != NULL ? malloc(sizeof **c) : NULL;
+    if (*c != NULL) {
         open_txns_begin_end(&t->listed);
         return TX_OK;
     }

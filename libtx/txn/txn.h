@@ -45,6 +45,6 @@ bool txn_is_damaged(const struct txn *t);
 /* Ends every public call that adds a branch or a statement, so that a program that overlooks an error cannot
  * commit the rest. If `rc` is an error, `e` describes it and is copied to `out`, which may be NULL. Every error
  * but TX_EINVAL forbids the commit. Returns `rc`. */
-int txn_return_work(struct txn *t, int rc, const struct tx_error *e, struct tx_error *out);
+int txn_end_call(struct txn *t, int rc, const struct tx_error *e, struct tx_error *out);
 
 #endif

@@ -219,7 +219,7 @@ static const struct branch_driver direct_driver = {
     .abandon = direct_abandon,
     .release = direct_release,
     .session = direct_session,
-    .holds = direct_holds,
+    .in_branch = direct_holds,
     .cancel = direct_cancel,
 };
 

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 
 #include "coordinator/leader/commit_pause.h"
-#include "libtx/txn/snapshot.h"
+#include "libtx/txn/snapshot_pause.h"
 #include "tests/sim/sim_check.h"
 #include "tests/sim/sim_server.h"
 #include "tests/sim/sim_world.h"

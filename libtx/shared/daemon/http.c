@@ -16,6 +16,15 @@
 #include "libtx/shared/util/conninfo.h"
 #include "libtx/shared/util/textfile.h"
 
+enum {
+    HTTP_SWEEP_MS = 1000,
+    /* To leave the loop time for commits, each request is followed by a pause of this multiple of its duration,
+     * within the bounds below. */
+    HTTP_PAUSE_FACTOR = 9,
+    HTTP_PAUSE_MIN_MS = 2,
+    HTTP_PAUSE_MAX_MS = 100,
+};
+
 /* Where the HTTP endpoint listens, and who may use it. */
 
 #define TOKEN_REMEDY "make one with: (umask 077; openssl rand -hex 32 > FILE)"
@@ -147,16 +156,7 @@ bool http_guard_admits(const struct http_guard *g, const char *token)
     return sodium_memcmp(hash, g->token_hash, sizeof hash) == 0;
 }
 
-/* @MAIN PART */
-
-enum {
-    HTTP_SWEEP_MS = 1000,
-    /* To leave the loop time for commits, each request is followed by a pause of this multiple of its duration,
-     * within the bounds below. */
-    HTTP_PAUSE_FACTOR = 9,
-    HTTP_PAUSE_MIN_MS = 2,
-    HTTP_PAUSE_MAX_MS = 100,
-};
+/* Connections and routes */
 
 enum visit_state {
     VISIT_FREE,

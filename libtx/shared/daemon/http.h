@@ -1,6 +1,6 @@
 /* http: the read-only HTTP endpoint of a daemon.
  *
- * libmicrohttpd's own thread reads and writes the sockets, and refuses what http.h does not allow. Only
+ * libmicrohttpd's own thread reads and writes the sockets, and refuses what the guard does not allow. Only
  * the routes run on the daemon's loop, one at a time and with a pause in between. So neither a slow reader nor
  * a flood of requests holds up a commit. Call all functions on the loop.
  */

@@ -120,8 +120,7 @@ bool harden_has_low_port(const char *addresses)
     return false;
 }
 
-/* Reports the daemon's state to a service manager, with the protocol of sd_notify(3): a datagram with lines
- * "NAME=value" to the socket that NOTIFY_SOCKET names. */
+/* The service manager */
 
 enum { MESSAGE_SIZE = 512 };
 

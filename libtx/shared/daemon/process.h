@@ -1,5 +1,5 @@
-/* process: a daemon gives up all rights that it does not need, so that an attacker who takes it over gets as
- * little as possible.
+/* process: a daemon's dealings with the system. It gives up all rights that it does not need, so that an
+ * attacker who takes it over gets as little as possible. And it reports its state to a service manager.
  *
  * Only the main() functions of the daemons may call this, because it affects the whole process.
  */
@@ -27,9 +27,7 @@ bool harden_has_low_port(const char *addresses);
 
 /* Reports the daemon's state to a service manager, with the protocol of sd_notify(3): a datagram with
  * lines "NAME=value" to the socket that NOTIFY_SOCKET names.
- */
-
-/* Example: notify("READY=1\nSTATUS=leads"). Does nothing if NOTIFY_SOCKET is not set, or if nobody listens
+ * Example: notify("READY=1\nSTATUS=leads"). Does nothing if NOTIFY_SOCKET is not set, or if nobody listens
  * there. */
 void notify(const char *format, ...) __attribute__((format(printf, 1, 2)));
 

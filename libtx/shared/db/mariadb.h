@@ -1,5 +1,5 @@
-/* mariadb: the name of a branch in databases that use X/Open XA in SQL, and the receipt that proves its commit
- * there. Pure; it needs no client library.
+/* mariadb: facts about MariaDB that libtx and the agent share: a branch's name, the receipt that proves its
+ * commit, error codes and settings. Pure; it needs no client library.
  *
  * An xid consists of formatID 0x41535354 ("ASST"); gtrid: group, session, sequence and nonce, eight bytes each,
  * big-endian; bqual: the branch's number, two bytes, big-endian (X/Open XA, "The XID": at most 64 bytes each).

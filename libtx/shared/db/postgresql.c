@@ -146,7 +146,7 @@ uint32_t pg_timeline_parse(const char *file)
     return (uint32_t)strtoul(digits, NULL, 16);
 }
 
-/* See postgresql.h. PostgreSQL 15 manual, "Transaction ID and Snapshot Information Functions". */
+/* The status of an xid. PostgreSQL 15 manual, "Transaction ID and Snapshot Information Functions". */
 
 enum pg_xact pg_xact_read(const char *sqlstate, const char *status)
 {
@@ -168,8 +168,7 @@ enum pg_xact pg_xact_one_phase_outcome(enum pg_xact status, const char *then, co
     return status == PG_XACT_UNISSUED ? PG_XACT_ABORTED : status;
 }
 
-/* A text that identifies the backend that works in a branch of a staged transaction (docs/architecture.md,
- * "Parallel commit"). */
+/* The identity of a backend */
 
 void pg_backend_format(const struct pg_backend *b, char out[PG_BACKEND_SIZE])
 {

@@ -1,4 +1,7 @@
-/* postgresql: a text that comes with the vote of a PostgreSQL branch. If COMMIT PREPARED later returns "not
+/* postgresql: facts about PostgreSQL that libtx and the agent share: the evidence of a vote, the status of an
+ * xid, and the identity of a backend. Pure.
+ *
+ * The evidence is a text that comes with the vote of a PostgreSQL branch. If COMMIT PREPARED later returns "not
  * found", the evidence helps to find out what became of the branch. It names the transaction, its server, and a
  * position in the server's log.
  *
@@ -19,8 +22,6 @@
  * The evidence also says how long the branch's commit must wait for the synchronous standby. Older agents
  * reject evidence with a further field, and would report a hazard. So the level is added to the position, whose
  * two lowest bits are otherwise zero. The sum still lies before the end of PREPARE's record.
- *
- * Pure.
  */
 #ifndef ASSENT_DB_POSTGRESQL_H
 #define ASSENT_DB_POSTGRESQL_H
@@ -109,7 +110,7 @@ bool pg_xid_info_parse(const char *text, struct pg_xid_info *p);
 
 /* Sets the evidence's position, from its column in PG_XID_INFO_COLUMNS, and its level. */
 void pg_xid_info_set_position(struct pg_xid_info *p, const char *lsn, enum pg_level level);
-/* Returns the level in evidence's text, which may be NULL. Evidence without a position does not come from the
+/* Returns the level in the evidence, which may be NULL. Evidence without a position does not come from the
  * branch's session. That may have asked for any level, so the result is PG_LEVEL_APPLY. */
 enum pg_level pg_xid_info_level(const char *text);
 
@@ -122,7 +123,7 @@ uint64_t pg_lsn_parse(const char *text);
 /* Returns the timeline in the name of a log file; 0 if it is no such name. `file` may be NULL. */
 uint32_t pg_timeline_parse(const char *file);
 
-/* Interprets the answers of PostgreSQL's pg_xact_status(), for libtx and for the agent. Pure. */
+/* The answers of pg_xact_status() */
 
 enum pg_xact {
     PG_XACT_COMMITTED,
@@ -135,11 +136,11 @@ enum pg_xact {
 };
 
 /* `status` is the function's result: "" if that is null, and NULL if the query failed. `sqlstate` may be NULL.
- * Never returns PG_XACT_AMBIGUOUS: the caller must make sure that the xid is still its own (postgresql.h). */
+ * Never returns PG_XACT_AMBIGUOUS: the caller must make sure that the xid is still its own. */
 enum pg_xact pg_xact_read(const char *sqlstate, const char *status);
 
 /* Returns the outcome of a one-phase commit, given the status that a primary reports for its xid. `then` and
- * `now` are the server's incarnations (postgresql.h) before the commit and at present; "" means unknown.
+ * `now` are the server's incarnations before the commit and at present; "" means unknown.
  *
  * After a crash or a failover, the server can issue an xid again if it had not reached the disk. So "committed"
  * counts only within the same incarnation. An xid that the server has never issued has left nothing there, and
@@ -147,12 +148,12 @@ enum pg_xact pg_xact_read(const char *sqlstate, const char *status);
 enum pg_xact pg_xact_one_phase_outcome(enum pg_xact status, const char *then, const char *now);
 
 /* A text that identifies the backend that works in a branch of a staged transaction
- * (docs/architecture.md, "Parallel commit"). Before an agent can settle such a branch, it must end this
+ * (docs/architecture.md, "Parallel commit"). Before an agent can resolve such a branch, it must end this
  * backend, because the backend may still prepare the branch.
  *
  * A pid alone is not enough, because the system reuses pids. So the text also contains the backend's start time
  * in microseconds. The server itself creates and compares the text, with the same expression. The time is a
- * whole number since 1970, so it does not depend on a session's time zone or date style. Pure.
+ * whole number since 1970, so it does not depend on a session's time zone or date style.
  */
 
 /* SQL: start time of the backend in this row of pg_stat_get_activity(), in microseconds since 1970. */

@@ -7,7 +7,8 @@
 enum point_step {
     POINT_CHECK,   /* checks that POINT_CREATE would work, without changing any data */
     POINT_CREATE,  /* marks the database's log, and returns the position */
-    POINT_RESERVE, /* takes a connection for POINT_EXPORT, which must not wait for one while commits are held */
+    POINT_RESERVE, /* takes a connection for POINT_EXPORT, which must not wait for one while commits are paused
+                    */
     POINT_EXPORT,  /* exports a snapshot, and returns its name and the database's address */
     POINT_KEEP,    /* keeps the snapshot open for another POINT_LEASE_MS; fails if it is gone */
     POINT_VERIFY,  /* like POINT_KEEP, and returns as "changed" the tables that the snapshot no longer shows */

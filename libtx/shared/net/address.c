@@ -13,8 +13,6 @@
 #include "libtx/shared/protocol/protocol.h"
 #include "libtx/shared/util/thread.h"
 
-/* Parses an address from the settings and resolves it to socket addresses. */
-
 /* Addresses */
 
 socklen_t socket_address_size(const union socket_address *a)
@@ -241,7 +239,7 @@ bool endpoint_bind(const struct endpoint *p, int socket, sa_family_t family)
     return bind(socket, &local.any, socket_address_size(&local)) == 0;
 }
 
-/* @MAIN PART */
+/* The advertised address */
 
 const char *address_advertised(const struct address *a)
 {

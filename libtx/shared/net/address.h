@@ -1,5 +1,4 @@
-/* address: the address on which a process listens, and the one under which others reach it.
- */
+/* address: addresses from the settings: which one others must use, and the socket addresses behind it. */
 #ifndef ASSENT_NET_ADDRESS_H
 #define ASSENT_NET_ADDRESS_H
 
@@ -23,10 +22,8 @@ const char *address_advertised(const struct address *a);
 /* Returns TX_EINVAL if others could not connect to the advertised address, as with *:7401. */
 int address_check(const struct address *a, struct tx_error *e);
 
-/* Parses an address from the settings and resolves it to socket addresses.
- *
- * A separate thread looks up a name. Nobody ever waits for this thread; an answer that comes too late is
- * dropped. */
+/* Endpoints. A separate thread looks up a name. Nobody ever waits for this thread; an answer that comes too
+ * late is dropped. */
 
 enum { ENDPOINT_LIMIT = 8 /* maximum number of socket addresses per host name */ };
 

@@ -26,7 +26,7 @@
 /* The program's own identity, and whom it trusts. Must exist until its channels are closed. */
 struct channel_security {
     const struct identity *self;
-    /* Returns whether to trust a peer that has proved that it owns this key. */
+    /* Returns whether to trust the other end, which has proved that it owns this key. */
     bool (*accept)(void *ctx, const uint8_t key[KEY_SIZE]);
     /* Server: called for each key that was not accepted; may be NULL. Returns false if the key may still become
      * known; then the caller gets no refusal, and tries again. */
@@ -86,7 +86,7 @@ void channel_close(struct channel *c);
  * connection has something to do. Never read from it. */
 int channel_fd(const struct channel *c);
 
-/* Caller's end: returns whether the socket is connected, even if the peer is not authenticated yet. */
+/* Caller's end: returns whether the socket is connected, even if the server is not authenticated yet. */
 bool channel_connected(const struct channel *c);
 /* Caller's end: returns whether it is connected and both ends trust each other. There may still be no room for
  * the next request, if a large one is being sent. */
@@ -114,7 +114,7 @@ void channel_drop(struct channel *c, const uint8_t key[KEY_SIZE]);
  * parent's nonces and so break the encryption. */
 int channel_send(struct channel *c, uint32_t id, const void *data, size_t len);
 
-/* Answers one request. Returns 0 even if the peer is gone. TX_EBUSY: buffers are full, so the answer is
+/* Answers one request. Returns 0 even if the caller is gone. TX_EBUSY: buffers are full, so the answer is
  * dropped, and the caller will repeat its request. */
 int channel_reply(struct channel *c, const struct reply_to *to, const void *data, size_t len);
 

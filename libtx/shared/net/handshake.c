@@ -182,7 +182,7 @@ enum secure_opened secure_link_open(struct secure_link *l, uint32_t request, uin
     return SECURE_GENUINE;
 }
 
-/* The caller's end of a connection. See handshake.h. */
+/* The caller's end of a connection */
 
 void secure_caller_init(struct secure_caller *c, const struct identity *self,
                         bool (*accept)(void *ctx, const uint8_t key[KEY_SIZE]), void *ctx)

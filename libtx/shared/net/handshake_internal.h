@@ -45,8 +45,8 @@ enum {
     RESET_BYTES = HEAD + 8,
 };
 
-_Static_assert((int)SECURE_OVERHEAD == (int)DATA_CLEAR + (int)TAG, "what secure.h promises");
-_Static_assert((int)WELCOME_BYTES <= (int)SECURE_HANDSHAKE_MAX, "what secure.h promises");
+_Static_assert((int)SECURE_OVERHEAD == (int)DATA_CLEAR + (int)TAG, "what handshake.h promises");
+_Static_assert((int)WELCOME_BYTES <= (int)SECURE_HANDSHAKE_MAX, "what handshake.h promises");
 _Static_assert((int)EPHEMERAL == (int)KEY_SIZE && crypto_sign_PUBLICKEYBYTES == (int)KEY_SIZE,
                "keys of one size");
 

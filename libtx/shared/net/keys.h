@@ -7,7 +7,7 @@
  *     node1     coordinator  pJ0vXX…
  *     bank_a    agent        9gk2Qm…                                       bank_a,bank_b
  *
- * Every program reads its files when it starts (keys.h). The group's own list of keys is in the ledger. */
+ * Every program reads its files when it starts. The group's own list of keys is in the ledger. */
 #ifndef ASSENT_NET_KEYS_H
 #define ASSENT_NET_KEYS_H
 

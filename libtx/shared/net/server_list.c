@@ -93,7 +93,7 @@ bool contact_has_left(const struct contact *c, const struct wire_nodes *nodes)
     return !c->is_configured && nodes->n > 0;
 }
 
-/* The keys by which a program recognizes its group's coordinators. */
+/* Trusted keys */
 
 static bool is_among(const uint8_t *keys, size_t n, const uint8_t key[KEY_SIZE])
 {

@@ -9,6 +9,7 @@
 #include <string.h>
 #include <sys/epoll.h>
 #include <sys/ioctl.h>
+#include <sys/param.h>
 #include <sys/timerfd.h>
 #include <time.h>
 #include <unistd.h>
@@ -127,7 +128,7 @@ static void stream_pause(struct stream *s)
     stream_hang_up(s);
     s->state = STREAM_PAUSED;
     stream_set_timer(s, s->pause_ms);
-    s->pause_ms = s->pause_ms * 2 < STREAM_PAUSE_MAX_MS ? s->pause_ms * 2 : STREAM_PAUSE_MAX_MS;
+    s->pause_ms = MIN(2 * s->pause_ms, STREAM_PAUSE_MAX_MS);
 }
 
 static bool stream_connect(struct stream *s)

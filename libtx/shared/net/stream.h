@@ -23,7 +23,7 @@ struct stream;
 /* Monotonic clock in milliseconds. */
 uint64_t stream_now_ms(void);
 
-/* Begins to connect. If a peer sends a message of more than max_bytes, the stream closes the connection.
+/* Begins to connect. If the server sends a message of more than max_bytes, the stream closes the connection.
  * TX_EINVAL: not an address; TX_EIO: out of descriptors; TX_ENOMEM. */
 int stream_open(struct stream **out, const char *address, size_t max_bytes, struct tx_error *e);
 void stream_close(struct stream *s);

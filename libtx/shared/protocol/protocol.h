@@ -17,7 +17,7 @@ enum {
     KEY_LIMIT = 4096,          /* keys of a group, including revoked ones */
     BRANCH_LIMIT = 64,         /* branches of a transaction */
     RANGE_LIMIT = 64,          /* ranges of sequence numbers in a message */
-    REPORT_LIMIT = 256,        /* reports or work items in a message */
+    REPORT_LIMIT = 256,        /* reports or tasks in a message */
     RESOURCE_LIMIT = 64,       /* resources of an agent */
     LOCATED_LIMIT = 16,        /* agents of a resource that a client learns of */
     WEIGHT_LIMIT = 1000,       /* an agent's weight */

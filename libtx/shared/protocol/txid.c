@@ -107,8 +107,7 @@ bool txid_equal(const struct txid *a, const struct txid *b)
            a->nonce == b->nonce;
 }
 
-/* The text that one request to a service carries about its transaction (libtx.h, txn_export()): *
- * assent1:<transaction>:<branch>:<number>:<timeout, ms>:<resource> */
+/* A service's context */
 
 void context_format(const struct context *c, char out[TXN_CONTEXT_SIZE])
 {

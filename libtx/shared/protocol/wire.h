@@ -53,7 +53,7 @@ enum wire_type {
     WIRE_IDENTIFY,
     WIRE_IDENTITY,
     /* application -> agent: like WIRE_EXEC, from a program that accepts values with zero bytes, and a reply in
-     * parts (wire_chunk.h). For WIRE_EXEC the agent sends only the part before the first zero byte. An agent
+     * chunks (wire_chunk.h). For WIRE_EXEC the agent sends only the part before the first zero byte. An agent
      * that does not know this type answers with an error, and has done nothing. */
     WIRE_EXEC_BINARY,
     /* application -> coordinator, and the answer; since version 8 */
@@ -101,7 +101,7 @@ struct wire_nodes {
     const uint8_t *keys; /* n_keys times KEY_SIZE bytes */
 };
 
-/* A list of encoded entries; see wire_list.h and wire_list.h. */
+/* A list of encoded entries; see wire_list.h. */
 struct wire_list {
     const uint8_t *data;
     size_t len;
@@ -202,17 +202,17 @@ struct wire_identity {
     const char *identity; /* from rm_ops.identify(); NULL if no agent can answer now */
 };
 
-/* Asks the leader to hold back commits in the listed resources. A request without resources ends the hold. */
+/* Asks the leader to pause commits in the listed resources. A request without resources ends the pause. */
 struct wire_pause {
-    uint64_t token;     /* random; the same when the hold begins and when it ends */
-    uint64_t index;     /* to end a hold: wire_paused.index from when it began, or 0 to abandon it */
+    uint64_t token;     /* random; the same when the pause begins and when it ends */
+    uint64_t index;     /* to end a pause: wire_paused.index from when it began, or 0 to abandon it */
     size_t n_resources; /* at most BRANCH_LIMIT */
     const char *const *resources;
 };
 
 struct wire_paused {
-    /* TX_OK means that commits are held or, when the hold ends, that they were held throughout. Any other code
-     * means that this hold has failed for good, and `text` says why. */
+    /* TX_OK means that commits are paused or, when the pause ends, that they were paused throughout. Any other
+     * code means that this pause has failed for good, and `text` says why. */
     int32_t code;
     const char *text;
     uint64_t index;
@@ -285,7 +285,7 @@ struct wire_availability {
     uint8_t stopping;  /* 1: the agent only finishes the branches that it holds, and then exits */
 };
 
-/* Asks for work, and reports finished work. An agent's newest PULL replaces its older ones, which never get an
+/* Asks for tasks, and reports finished ones. An agent's newest PULL replaces its older ones, which never get an
  * answer. */
 struct wire_pull {
     uint64_t instance;   /* random, new for each start of the agent */
@@ -307,7 +307,7 @@ enum task_kind {
     TASK_PREPARE = 1,
     TASK_COMMIT,
     TASK_ROLLBACK,
-    /* Settles a branch of a staged transaction. If it is prepared, the agent votes PREPARED. Otherwise it ends
+    /* Resolves a branch of a staged transaction. If it is prepared, the agent votes PREPARED. Otherwise it ends
      * the database session named in `evidence`, checks again, and votes PREPARED or REFUSED. */
     TASK_RESOLVE_STAGED,
     TASK_INSPECT,
@@ -315,7 +315,7 @@ enum task_kind {
 
 struct wire_task {
     uint8_t kind;   /* enum task_kind */
-    struct txid id; /* TASK_INSPECT: id.sequence is the number of the inquiry */
+    struct txid id; /* TASK_INSPECT: id.sequence is the number of the question */
     uint16_t branch;
     uint8_t branch_kind; /* enum branch_kind */
     const char *resource;
@@ -374,7 +374,7 @@ struct wire_exec {
     /* If `epoch` is not 0, this is the branch's last statement, and the agent prepares the branch together with
      * it, unless the statement may be a late duplicate. Statement 1 carries the agent's newest epoch (struct
      * wire_rows). The agent checks that it has forgotten no branch since it gave out this epoch, and refuses
-     * the mark of an earlier process. Later statements carry the epoch from the branch's first answer. */
+     * the epoch of an earlier process. Later statements carry the epoch from the branch's first answer. */
     uint64_t epoch;
     const char *resource, *statement;
     uint16_t n_values;

@@ -38,7 +38,7 @@ int chunk_encode(uint8_t version, const struct wire_chunk *p, struct buf *out)
     return out->failed ? TX_ENOMEM : TX_OK;
 }
 
-/* Checks a chunk's sizes, and that only chunks of a reply have a mark. Otherwise a client could fetch the
+/* Checks a chunk's sizes, and that only chunks of a reply have an epoch. Otherwise a client could fetch the
  * unfilled buffer of a statement as if it were a reply. */
 static bool chunk_is_valid(const struct wire_chunk *p)
 {

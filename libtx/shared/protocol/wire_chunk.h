@@ -47,7 +47,7 @@ struct chunk_key {
     uint16_t branch;
     uint32_t number; /* the statement's number within its branch */
     uint32_t total;  /* bytes of the message: more than CHUNK_BYTES, at most ROWS_LIMIT */
-    /* 0 for a statement. For a reply, the agent's mark (struct wire_rows). A restarted agent may execute a
+    /* 0 for a statement. For a reply, the agent's epoch (struct wire_rows). A restarted agent may execute a
      * first statement again, and the chunks of the two replies must not mix. */
     uint64_t epoch;
 };

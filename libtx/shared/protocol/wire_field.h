@@ -90,7 +90,7 @@ void wire_put_labels(struct wire_writer *w, const struct wire_label *labels, siz
 const struct wire_label *wire_get_labels(struct wire_reader *r, size_t *n);
 
 /* The types of `n` values, since version 9. They end their message and take no space if `types` is NULL. So an
- * untyped statement keeps its size in version 8, and can still travel in parts. */
+ * untyped statement keeps its size in version 8, and can still travel in chunks. */
 
 void wire_put_types(struct wire_writer *w, const uint8_t *types, size_t n);
 const uint8_t *wire_get_types(struct wire_reader *r, size_t n);

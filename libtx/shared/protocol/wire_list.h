@@ -1,14 +1,14 @@
-/* wire_list: the lists that heartbeats carry for deadlock detection. A client reports its transactions that
- * are older than deadlock_timeout, and the leader's answer names the victims among them.
- *
- * A message holds each list as encoded entries (struct wire_list), so it needs no scratch memory. Decoded
- * entries borrow their strings from the list. */
+/* wire_list: the lists that a message holds as encoded entries (struct wire_list), so that they need no scratch
+ * memory. Decoded entries borrow their strings from the list. */
 #ifndef ASSENT_PROTOCOL_WIRE_LIST_H
 #define ASSENT_PROTOCOL_WIRE_LIST_H
 
 #include "libtx/shared/protocol/protocol.h"
 #include "libtx/shared/protocol/txid.h"
 #include "libtx/shared/util/buf.h"
+
+/* Lists for deadlock detection. A client's heartbeat reports its transactions that are older than
+ * deadlock_timeout, and the leader's answer names the victims among them. */
 
 enum { OPEN_LIMIT = 1024 /* branches in one report; the oldest transactions come first */ };
 
@@ -77,9 +77,7 @@ bool wire_detail_next(struct cur *list, struct wire_detail *d);
 bool wire_victim_next(struct cur *list, struct wire_victim *v);
 
 /* Lists of open remote branches, which no scan of a database can discover. An agent reports
- * those that it has held for a while, and the leader's answer names the ones that can no longer commit.
- *
- * A message holds the list as encoded entries (struct wire_list). Decoded entries borrow their strings. */
+ * those that it has held for a while, and the leader's answer names the ones that can no longer commit. */
 
 enum { UNPREPARED_BYTES = 64 << 10 /* size limit of a list */ };
 

@@ -1,4 +1,4 @@
-/* conf: see conf.h. conf.c converts the individual values. */
+/* conf: see conf.h. */
 #include "libtx/shared/util/conf.h"
 
 #include <assert.h>
@@ -294,7 +294,7 @@ static void conf_print_sample(const struct conf_key *keys, const char *program, 
         print_setting(k);
 }
 
-/* @MAIN PART */
+/* The state of one load */
 
 /* One setting from a flag or a line of the file, with its row in the table. */
 struct conf_entry {

@@ -13,7 +13,10 @@
 
 #include "libtx/shared/util/utf8.h"
 
-/* Formats the pairs of a log line. */
+enum {
+    LINES_PER_SECOND = 5,
+    LINE_SIZE = LOG_TEXT_SIZE + 256, /* room for a whole audit line and its prefix */
+};
 
 /* Appending to the line */
 
@@ -191,12 +194,7 @@ void log_vformat(char *out, size_t size, const char *format, va_list args)
     end_line(&l);
 }
 
-/* @MAIN PART */
-
-enum {
-    LINES_PER_SECOND = 5,
-    LINE_SIZE = LOG_TEXT_SIZE + 256, /* room for a whole audit line and its prefix */
-};
+/* Writing lines */
 
 static const char *const level_names[] = {"error", "warn", "info", "debug", "audit"};
 static const char *log_program = "assent";

@@ -21,8 +21,8 @@ void log_divert(void (*sink)(void *arg, const char *line), void *arg);
  * switched off. */
 int log_level_parse(const char *name);
 /* Writes a line with time, level and event, and then the pairs, as in log_line(LOG_INFO, "role", "state=leader
- * term=%llu", term). A string argument cannot forge a pair or a line; log.h explains this, and lists the
- * valid conversions. */
+ * term=%llu", term). A string argument cannot forge a pair or a line; log_vformat() explains this, and lists
+ * the valid conversions. */
 void log_line(enum log_level level, const char *event, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
 
@@ -36,7 +36,7 @@ struct log_limiter {
  * that number and resets it. */
 bool log_limiter_allows(struct log_limiter *s, uint64_t now_ms);
 
-/* Formats the pairs of a log line. Only log.c uses it. Pure. */
+/* Formatting the pairs of a line. Pure. */
 
 enum { LOG_TEXT_SIZE = 4096 /* longer string arguments are truncated; includes the NUL */ };
 

@@ -5,6 +5,7 @@
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 enum {
     BLOCK_REUSED = 32 << 20, /* malloc() uses mmap() only from this size on; glibc's maximum */
@@ -50,7 +51,7 @@ void memory_trim_if_idle(uint64_t now_ms)
     if (now_ms - since_ms < trim_ms)
         return;
     since_ms = now_ms;
-    trim_ms = 2 * trim_ms < TRIM_MAX_MS ? 2 * trim_ms : TRIM_MAX_MS;
+    trim_ms = MIN(2 * trim_ms, TRIM_MAX_MS);
     malloc_trim(0);
 }
 

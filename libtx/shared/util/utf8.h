@@ -2,7 +2,7 @@
  *
  * A server or an application may send Latin-1, and a buffer may end in the middle of a character. So every text
  * that goes to a reader (struct tx_error, messages, logs, tables) passes through here. Data stays unchanged:
- * statements, values and proofs. */
+ * statements, values and evidence. */
 #ifndef ASSENT_UTF8_H
 #define ASSENT_UTF8_H
 

@@ -44,8 +44,8 @@ static void a_name_is_shown_as_given_and_survives_a_restart(void **state)
 
 static void other_names_are_refused(void **state)
 {
-    static const char *const names[] = {
-        "", "two\nlines", "\033[2J", "\x7f", "\xc2\x9b", "caf\xe9", TWO_BYTES_31_TIMES "é"};
+    static const char *const names[] = {"",        "two\nlines",          "\033[2J", "\x7f", "\xc2\x9b",
+                                        "caf\xe9", TWO_BYTES_31_TIMES "é"};
     tx_client *client;
     struct tx_error e;
 

@@ -330,7 +330,7 @@ static void work_after_a_restart(tx_client *client, tx_client *other, bool last)
     for (int i = 0; last && i < 100 && statement.exec.epoch == 0; i++) {
         assert_int_equal(exec_alone(other, ANY, "UPDATE accounts SET balance = balance WHERE id = $1", &e),
                          TX_OK);
-        statement.exec.epoch = directory_mark(&other->directory, "any", agent_of_any(other));
+        statement.exec.epoch = directory_epoch(&other->directory, "any", agent_of_any(other));
     }
     assert_int_equal(statement.exec.epoch != 0, last);
     if (ask_as(other, txn_id(t), &statement, WIRE_ROWS, &e) != TX_OK)

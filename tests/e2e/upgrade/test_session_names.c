@@ -6,9 +6,8 @@ static struct kit kit;
 
 static tx_client *open_named(const char *name)
 {
-    const struct tx_client_options options = {.coordinators = world_coordinators(kit.world),
-                                              .application_name = name,
-                                              .session_timeout_ms = 600000};
+    const struct tx_client_options options = {
+        .coordinators = world_coordinators(kit.world), .application_name = name, .session_timeout_ms = 600000};
     tx_client *client = NULL;
     struct tx_error e;
 

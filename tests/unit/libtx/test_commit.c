@@ -149,7 +149,7 @@ static const struct branch_driver script_driver = {
     .abandon = script_abandon,
     .release = script_release,
     .session = script_session,
-    .holds = script_holds,
+    .in_branch = script_holds,
 };
 
 /* the coordinator */

@@ -184,9 +184,9 @@ static void test_patience_with_staging(void **state)
 
     (void)state;
     client.commit_timeout_ms = 8000;
-    assert_int_equal(commit_confirm_ms(&f), 250);
+    assert_int_equal(commit_phase_timeout_ms(&f, PHASE_CONFIRM), 250);
     client.commit_timeout_ms = 100;
-    assert_int_equal(commit_confirm_ms(&f), 100);
+    assert_int_equal(commit_phase_timeout_ms(&f, PHASE_CONFIRM), 100);
 }
 
 /* Only the answers of agents and coordinators come through the client's own connections. */

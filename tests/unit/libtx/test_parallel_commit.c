@@ -678,7 +678,7 @@ static void asks_once_more_when_it_is_closed(void **state)
     assert_true(decides_asked() > asked);
 }
 
-/* Closing a client waits in resends_settle(). Without a deadline, only the answer can end the wait. */
+/* Closing a client waits in resends_drain(). Without a deadline, only the answer can end the wait. */
 static void settling_ends_with_the_answer(void **state)
 {
     const struct resend_row *r = &resend_rows[0];
@@ -687,7 +687,7 @@ static void settling_ends_with_the_answer(void **state)
 
     (void)state;
     now_plays(&r->answered);
-    resends_settle(&client->session.resends, UINT64_MAX);
+    resends_drain(&client->session.resends, UINT64_MAX);
     assert_int_equal(resends_verdict(&client->session.resends, &id), VERDICT_NONE);
     tx_client_close(client);
 }

@@ -1,5 +1,5 @@
 /* test_snapshot_pause: a hold that fails does not leave commits paused at the leader. */
-#include "libtx/txn/snapshot.h"
+#include "libtx/txn/snapshot_pause.h"
 #include "tests/lib/assertions.h"
 #include "tests/unit/coordinator_kit.h"
 #include "tests/unit/countdown.h"

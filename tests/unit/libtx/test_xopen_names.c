@@ -12,12 +12,12 @@
 
 enum { FILE_LIMIT = 1 << 17 };
 
-#define XOPEN_NAMES                                                                                   \
-    "tx_begin tx_close tx_commit tx_info tx_open tx_rollback tx_set_commit_return "                   \
-    "tx_set_transaction_control tx_set_transaction_timeout TX_H_VERSION TX_COMMIT_COMPLETED "         \
-    "TX_COMMIT_DECISION_LOGGED TX_UNCHAINED TX_CHAINED TX_ACTIVE TX_TIMEOUT_ROLLBACK_ONLY "           \
-    "TX_ROLLBACK_ONLY TX_NOT_SUPPORTED TX_OK TX_OUTSIDE TX_ROLLBACK TX_MIXED TX_HAZARD "              \
-    "TX_PROTOCOL_ERROR TX_ERROR TX_FAIL TX_EINVAL TX_COMMITTED TX_NO_BEGIN TX_ROLLBACK_NO_BEGIN "     \
+#define XOPEN_NAMES                                                                               \
+    "tx_begin tx_close tx_commit tx_info tx_open tx_rollback tx_set_commit_return "               \
+    "tx_set_transaction_control tx_set_transaction_timeout TX_H_VERSION TX_COMMIT_COMPLETED "     \
+    "TX_COMMIT_DECISION_LOGGED TX_UNCHAINED TX_CHAINED TX_ACTIVE TX_TIMEOUT_ROLLBACK_ONLY "       \
+    "TX_ROLLBACK_ONLY TX_NOT_SUPPORTED TX_OK TX_OUTSIDE TX_ROLLBACK TX_MIXED TX_HAZARD "          \
+    "TX_PROTOCOL_ERROR TX_ERROR TX_FAIL TX_EINVAL TX_COMMITTED TX_NO_BEGIN TX_ROLLBACK_NO_BEGIN " \
     "TX_MIXED_NO_BEGIN TX_HAZARD_NO_BEGIN TX_COMMITTED_NO_BEGIN"
 
 /* Reads the file into `text`, and returns the place where `start` first occurs. */
