@@ -78,14 +78,13 @@ static void disk_watch_stop(struct disk_watch *w)
 void node_metrics_note_proposal(struct node_metrics *m, uint64_t proposal_id)
 {
     m->newest_proposal_id = proposal_id;
-    m->proposed_us[proposal_id % METRICS_PROPOSAL_LIMIT] = histogram_now_us();
+    m->proposed_us[proposal_id % METRICS_PROPOSAL_LIMIT] = clock_now_us();
 }
 
 void node_metrics_note_commit(struct node_metrics *m, uint64_t proposal_id)
 {
     if (m->newest_proposal_id - proposal_id < METRICS_PROPOSAL_LIMIT)
-        histogram_add(&m->log_append,
-                      histogram_now_us() - m->proposed_us[proposal_id % METRICS_PROPOSAL_LIMIT]);
+        histogram_add(&m->log_append, clock_now_us() - m->proposed_us[proposal_id % METRICS_PROPOSAL_LIMIT]);
 }
 
 void node_metrics_note_leader(struct node_metrics *m, uint64_t term, uint64_t leader_id)

@@ -28,7 +28,7 @@ static void print_made(const struct arguments *a, uint64_t index, const char *wa
 enum exit_status cmd_backup(const struct arguments *a)
 {
     struct ledger_fetch fetch = {
-        .arguments = a, .command = "backup", .deadline_ms = rpc_now_ms() + a->timeout_ms};
+        .arguments = a, .command = "backup", .deadline_ms = clock_now_ms() + a->timeout_ms};
     enum exit_status status = EXIT_REFUSED;
 
     do {

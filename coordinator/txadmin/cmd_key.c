@@ -182,9 +182,9 @@ static uint64_t count_untold(const struct arguments *a, uint64_t version, bool l
         complain("the key is added, but some programs have not received it yet: %s. They will not trust a node "
                  "that restarts with it until they are restarted themselves",
                  untold != NULL ? names : "the coordinator did not name them");
-    else if (untold != NULL && n > 0 && rpc_now_ms() - *printed_ms >= PROGRESS_MS) {
+    else if (untold != NULL && n > 0 && clock_now_ms() - *printed_ms >= PROGRESS_MS) {
         complain("waiting until all programs have received the key; missing: %s", names);
-        *printed_ms = rpc_now_ms();
+        *printed_ms = clock_now_ms();
     }
     cJSON_Delete(untold);
     return n;
@@ -195,13 +195,13 @@ static uint64_t count_untold(const struct arguments *a, uint64_t version, bool l
  * the number of those that have not received it, and prints their names. */
 static void key_await_delivery(const struct arguments *a, cJSON *answer)
 {
-    uint64_t version = number_of(answer, "keys_version"), now = rpc_now_ms(), printed_ms = now, n = 1;
+    uint64_t version = number_of(answer, "keys_version"), now = clock_now_ms(), printed_ms = now, n = 1;
     uint64_t end = now + (a->timeout_given ? a->timeout_ms : KEY_WAIT_MS);
 
     if (version == 0)
         return;
     while (n > 0 && now < end) {
-        now = rpc_now_ms();
+        now = clock_now_ms();
         n = count_untold(a, version, now >= end, &printed_ms);
         if (n > 0 && now < end)
             poll(NULL, 0, KEY_POLL_MS);

@@ -285,9 +285,9 @@ static int await_program(struct locked_run *r)
  * With signal 0 it only waits. */
 static void signal_until_gone(struct locked_run *r, int number)
 {
-    uint64_t until_ms = rpc_now_ms() + r->client->session.session_timeout_ms / 4;
+    uint64_t until_ms = clock_now_ms() + r->client->session.session_timeout_ms / 4;
 
-    while (descendants_signal(r->root, r->target, number) > 0 && rpc_now_ms() < until_ms) {
+    while (descendants_signal(r->root, r->target, number) > 0 && clock_now_ms() < until_ms) {
         (void)poll(NULL, 0, STOP_POLL_MS);
         (void)reap_children(r);
     }

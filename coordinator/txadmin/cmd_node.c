@@ -114,12 +114,12 @@ static enum exit_status nodes_wait(const struct arguments *a)
 {
     struct arguments with_timeout = *a;
     unsigned timeout_ms = a->timeout_given ? a->timeout_ms : NODES_WAIT_MS;
-    uint64_t first = 0, end = rpc_now_ms() + timeout_ms;
+    uint64_t first = 0, end = clock_now_ms() + timeout_ms;
     uint64_t index = 0;
 
     for (;;) {
         enum exit_status status;
-        uint64_t now = rpc_now_ms();
+        uint64_t now = clock_now_ms();
         cJSON *answer;
         bool is_ready;
 
@@ -127,7 +127,7 @@ static enum exit_status nodes_wait(const struct arguments *a)
         status = request_ask(&with_timeout, request_question("nodes"), &answer);
         if (status != EXIT_DONE)
             return status;
-        now = rpc_now_ms();
+        now = clock_now_ms();
         first = first == 0 ? now : first;
         index = index > 0 ? index : max_index(answer);
         is_ready = all_caught_up(answer, index, now - first);

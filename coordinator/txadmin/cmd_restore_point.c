@@ -297,7 +297,7 @@ static enum exit_status point_print(const struct arguments *a, cJSON *point)
 /* Makes a new restore point if a change of leader takes the ledger of the last one away. */
 static enum exit_status point_create(const struct arguments *a, const char *dir)
 {
-    uint64_t deadline_ms = rpc_now_ms() + points_timeout_ms(a);
+    uint64_t deadline_ms = clock_now_ms() + points_timeout_ms(a);
     struct arguments plain = *a;
     struct ledger_fetch fetch;
 

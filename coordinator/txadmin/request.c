@@ -73,7 +73,7 @@ static bool accept_answer(struct asking *q, const struct rpc *rpc)
     if (take_flag(q->answer, "in_effect") && q->may_have_acted)
         turn_into_success(q->answer);
     q->is_passing = take_flag(q->answer, "ask_again");
-    return !q->is_passing || rpc_now_ms() + ASK_LAST_MS >= q->deadline_ms;
+    return !q->is_passing || clock_now_ms() + ASK_LAST_MS >= q->deadline_ms;
 }
 
 /* Sets q->answer or q->error. Returns false to ask again. If the node was in no group, another may be. */
@@ -187,7 +187,7 @@ enum exit_status request_exchange(const struct arguments *a, cJSON *question, cJ
     struct asking q = {.arguments = a,
                        .question = text,
                        .probe = may_take_long(question) ? "{\"verb\":\"nodes\"}" : NULL,
-                       .deadline_ms = rpc_now_ms() + a->timeout_ms,
+                       .deadline_ms = clock_now_ms() + a->timeout_ms,
                        .error.code = TX_ENOMEM};
     enum exit_status status = EXIT_REFUSED;
 

@@ -51,7 +51,7 @@ static enum exit_status piece_fetch(struct ledger_fetch *fetch, uint64_t at)
     if (status != EXIT_DONE)
         return status;
     fetch->is_dropped = at > 0 && cJSON_GetNumberValue(json_member(fetch->answer, "code")) == TX_EREFUSED &&
-                        rpc_now_ms() + RESTART_PAUSE_MS < fetch->deadline_ms;
+                        clock_now_ms() + RESTART_PAUSE_MS < fetch->deadline_ms;
     if (!fetch->is_dropped)
         return request_check(fetch->arguments, &fetch->answer);
     cJSON_Delete(fetch->answer);

@@ -15,7 +15,7 @@ struct ledger_fetch {
     const struct arguments *arguments;
     const char *command;  /* the request that fetches one piece */
     cJSON *answer;        /* the latest piece; the caller frees it, and may preset it to the first piece */
-    uint64_t deadline_ms; /* until this time, by rpc_now_ms(), the caller will start again if `is_dropped` */
+    uint64_t deadline_ms; /* until this time, by clock_now_ms(), the caller will start again if `is_dropped` */
     /* The coordinator no longer has the ledger, and there is time for a new one. Nothing has been printed. */
     bool is_dropped;
 };

@@ -94,7 +94,7 @@ static struct agent_list *list_find_or_add(struct directory *d, const char *reso
     if (l == NULL)
         return NULL;
     strcpy(l->resource, resource);
-    l->used_ms = rpc_now_ms();
+    l->used_ms = clock_now_ms();
     DL_PREPEND(d->lists, l);
     return l;
 }
@@ -203,7 +203,7 @@ static struct listed_agent *list_choose(struct directory *d, struct agent_list *
                                         const struct listed_agent *except)
 {
     struct listed_agent *candidates[LOCATED_LIMIT];
-    uint64_t now = rpc_now_ms();
+    uint64_t now = clock_now_ms();
     size_t n = 0;
 
     for (size_t i = 0; i < l->n; i++) {
@@ -287,7 +287,7 @@ static int directory_ask(struct directory *d, const char *resource, struct place
 static struct agent_list *directory_use(struct directory *d, const char *resource, uint64_t deadline_ms)
 {
     struct agent_list *l = list_find(d, resource);
-    uint64_t now = rpc_now_ms();
+    uint64_t now = clock_now_ms();
 
     if (l != NULL && l->n > 1 && now >= l->used_ms + IDLE_MS) {
         pthread_mutex_unlock(&d->mutex);
@@ -295,7 +295,7 @@ static struct agent_list *directory_use(struct directory *d, const char *resourc
                             now + IDLE_WAIT_MS < deadline_ms ? now + IDLE_WAIT_MS : deadline_ms, NULL);
         pthread_mutex_lock(&d->mutex);
         l = list_find(d, resource);
-        now = rpc_now_ms();
+        now = clock_now_ms();
     }
     if (l == NULL || l->n == 0)
         return NULL;
@@ -335,7 +335,7 @@ struct rpc_server *directory_join_other(struct directory *d, const char *resourc
     pthread_mutex_lock(&d->mutex);
     l = list_find(d, resource);
     if (l != NULL) {
-        list_refresh(d, l, rpc_now_ms());
+        list_refresh(d, l, clock_now_ms());
         a = list_choose(d, l, id, list_agent(l, connection));
     }
     other = a != NULL ? agent_join(d, a) : NULL;
@@ -371,7 +371,7 @@ void directory_note_declined(struct directory *d, const char *resource, const st
     struct listed_agent *a = directory_lock_agent(d, resource, connection);
 
     if (a != NULL) {
-        a->skipped_until_ms = rpc_now_ms() + DECLINED_MS;
+        a->skipped_until_ms = clock_now_ms() + DECLINED_MS;
         a->epoch_source.connection = NULL; /* the agent's successor would refuse the epoch */
     }
     pthread_mutex_unlock(&d->mutex);
@@ -398,7 +398,7 @@ uint64_t directory_epoch(struct directory *d, const char *resource, const struct
 {
     const struct listed_agent *a = directory_lock_agent(d, resource, connection);
     bool is_fresh =
-        a != NULL && rpc_now_ms() - a->epoch_ms < EPOCH_FRESH_MS && source_is_current(d, &a->epoch_source);
+        a != NULL && clock_now_ms() - a->epoch_ms < EPOCH_FRESH_MS && source_is_current(d, &a->epoch_source);
     uint64_t epoch = is_fresh ? a->epoch : 0;
 
     pthread_mutex_unlock(&d->mutex);
@@ -409,7 +409,7 @@ void directory_note_epoch(struct directory *d, const char *resource, struct rpc_
                           unsigned generation, uint64_t epoch)
 {
     struct listed_agent *a = directory_lock_agent(d, resource, connection);
-    uint64_t now = rpc_now_ms();
+    uint64_t now = clock_now_ms();
 
     if (a != NULL && now >= a->skipped_until_ms) {
         a->epoch_source = (struct source){connection, generation};
@@ -442,7 +442,7 @@ void directory_note_fact(struct directory *d, const char *resource, enum agent_f
 bool directory_renew_key(struct directory *d, const char *resource, struct rpc_server *connection,
                          uint64_t *since_ms, uint64_t deadline_ms)
 {
-    uint64_t now = rpc_now_ms();
+    uint64_t now = clock_now_ms();
     bool is_listed;
 
     *since_ms = *since_ms == 0 ? now : *since_ms;

@@ -175,7 +175,7 @@ static enum tx_outcome client_outcome(bool over, enum verdict kept, uint8_t repo
 int tx_client_outcome(tx_client *client, const char *id, enum tx_outcome *outcome, struct tx_error *error)
 {
     struct wire_message m = {.type = WIRE_OUTCOME};
-    uint64_t deadline = rpc_now_ms() + client->commit_timeout_ms;
+    uint64_t deadline = clock_now_ms() + client->commit_timeout_ms;
     const struct wire_message *reply;
     enum verdict kept;
     struct rpc rpc;

@@ -22,7 +22,7 @@ int lock_ask_init(struct lock_request *r, const char *name, enum tx_lock_mode mo
 
 uint64_t lock_ask_until(int wait_ms)
 {
-    return wait_ms < 0 ? UINT64_MAX : rpc_now_ms() + (uint64_t)wait_ms;
+    return wait_ms < 0 ? UINT64_MAX : clock_now_ms() + (uint64_t)wait_ms;
 }
 
 static int still_locked(struct tx_error *e)
@@ -62,7 +62,8 @@ static int lock_await_answer(struct rpc *rpc, struct waiter *w, const struct ope
     bool is_watched = listed != NULL && open_txns_is_watched(listed);
 
     while (!rpc_step(rpc)) {
-        uint64_t due_ms = rpc_due_ms(rpc), check_ms = is_watched ? rpc_now_ms() + VICTIM_CHECK_MS : UINT64_MAX;
+        uint64_t due_ms = rpc_due_ms(rpc),
+                 check_ms = is_watched ? clock_now_ms() + VICTIM_CHECK_MS : UINT64_MAX;
 
         if (is_watched && open_txns_victim(listed) != NULL)
             return err_set(e, TX_EDEADLOCK, "%s", open_txns_victim(listed));
@@ -107,7 +108,7 @@ static int lock_exchange(struct tx_client *client, const struct wire_lock *lock,
 static int lock_ask_in_order(struct tx_client *client, const struct wire_lock *m, uint64_t *token,
                              struct tx_error *e)
 {
-    uint64_t deadline_ms = rpc_now_ms() + client->commit_timeout_ms;
+    uint64_t deadline_ms = clock_now_ms() + client->commit_timeout_ms;
 
     if (!resends_await(&client->session.resends, m->request.handle != m->id.sequence, deadline_ms))
         return err_set(e, TX_ETIMEOUT, "no leader has answered this client's earlier requests within %u ms",
@@ -121,8 +122,8 @@ static int lock_ask_once(struct tx_client *client, const struct wire_lock *m,
 {
     int rc = lock_ask_in_order(client, m, token, e);
 
-    while (rc == TX_ELOCKED && m->request.op == LOCK_ACQUIRE && rpc_now_ms() < until_ms) {
-        uint64_t silent_ms = rpc_now_ms() + 2 * LOCK_WATCH_MS + client->commit_timeout_ms;
+    while (rc == TX_ELOCKED && m->request.op == LOCK_ACQUIRE && clock_now_ms() < until_ms) {
+        uint64_t silent_ms = clock_now_ms() + 2 * LOCK_WATCH_MS + client->commit_timeout_ms;
 
         rc = lock_exchange(client, m, LOCK_AWAIT_GRANT, MIN(until_ms, silent_ms), listed, token, e);
         if (rpc_is_unanswered(rc) && until_ms < silent_ms)
@@ -150,14 +151,14 @@ int lock_ask_take(struct tx_client *client, struct wire_lock *m, struct open_txn
 int lock_ask_watch(struct tx_client *client, const struct wire_lock *m, uint64_t until_ms, struct tx_error *e)
 {
     uint32_t patience_ms = client->session.session_timeout_ms / 2;
-    uint64_t confirmed_ms = rpc_now_ms();
+    uint64_t confirmed_ms = clock_now_ms();
 
     for (;;) {
-        uint64_t asked_ms = rpc_now_ms();
+        uint64_t asked_ms = clock_now_ms();
         int rc = lock_exchange(client, m, LOCK_CHECK,
                                MAX(confirmed_ms + patience_ms, asked_ms + patience_ms / 4), NULL, NULL, e);
 
-        if (rc != TX_OK || rpc_now_ms() >= until_ms)
+        if (rc != TX_OK || clock_now_ms() >= until_ms)
             return rc;
         confirmed_ms = asked_ms;
         rc =
@@ -171,7 +172,7 @@ int lock_ask_undo(struct tx_client *client, const struct wire_lock *m, enum lock
                   struct tx_error *e)
 {
     struct wire_message undo = {.type = WIRE_LOCK, .lock = *m};
-    int rc = lock_exchange(client, m, op, rpc_now_ms() + patience_ms, NULL, NULL, e);
+    int rc = lock_exchange(client, m, op, clock_now_ms() + patience_ms, NULL, NULL, e);
 
     undo.lock.request.op = (uint8_t)op;
     if (rpc_is_unanswered(rc) || rc == TX_ENOMEM)

@@ -27,7 +27,7 @@ static int handle_take(struct tx_lock *lock, uint64_t until_ms, struct tx_error 
     m->request.name = lock->name;
     /* Without lockers nobody can depend on this thread, so the wait needs no reports. */
     if (open_txns_has_lockers(open_txns))
-        open_txns_add(open_txns, &listed, &m->id, rpc_now_ms());
+        open_txns_add(open_txns, &listed, &m->id, clock_now_ms());
     rc = lock_ask_take(lock->client, m, &listed, until_ms, &lock->token, e);
     open_txns_remove(&listed);
     if (rc != TX_OK)
@@ -40,7 +40,7 @@ static int handle_take_anew(struct tx_lock *lock, uint64_t until_ms, struct tx_e
 {
     int rc = handle_take(lock, until_ms, e);
 
-    for (bool is_first = true; rc == TX_ESESSION && (is_first || rpc_now_ms() < until_ms); is_first = false)
+    for (bool is_first = true; rc == TX_ESESSION && (is_first || clock_now_ms() < until_ms); is_first = false)
         rc = handle_take(lock, until_ms, e);
     return lock_ask_result(rc, lock->name, e);
 }

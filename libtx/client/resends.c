@@ -70,7 +70,7 @@ void resends_add(struct resends *all, const struct wire_message *m)
         r->verdict = (enum verdict)m->decide.verdict;
     }
     r->is_undo = m->type == WIRE_LOCK && m->lock.request.number != 0;
-    r->since_ms = rpc_now_ms();
+    r->since_ms = clock_now_ms();
     r->bytes = r->rpc.request.len;
     pthread_mutex_lock(&all->mutex);
     TAILQ_INSERT_TAIL(&all->requests, r, link);
@@ -111,7 +111,7 @@ uint64_t resends_due_ms(struct resends *all)
 
 static void resends_listen(struct resends *all, int ms)
 {
-    uint64_t until_ms = rpc_now_ms() + (uint64_t)ms;
+    uint64_t until_ms = clock_now_ms() + (uint64_t)ms;
     struct waiter *w = rpcs_waiter_take(all->rpcs);
 
     if (w != NULL)
@@ -133,7 +133,7 @@ static bool resends_step(struct resends *all)
         if (rpc_step(&r->rpc))
             resend_remove(all, r);
     }
-    all->asked_ms = rpc_now_ms();
+    all->asked_ms = clock_now_ms();
     none = TAILQ_EMPTY(&all->requests);
     pthread_mutex_unlock(&all->mutex);
     return none;
@@ -168,7 +168,7 @@ bool resends_await(struct resends *all, bool only_undos, uint64_t until_ms)
     uint64_t last = UINT64_MAX;
 
     for (int ms = 1; (last = resends_newest(all, only_undos, last)) != 0; ms += ms < RESENDS_MOMENT_MS) {
-        if (rpc_now_ms() >= until_ms)
+        if (clock_now_ms() >= until_ms)
             return false;
         resends_listen(all, ms);
         (void)resends_step(all);
@@ -178,6 +178,6 @@ bool resends_await(struct resends *all, bool only_undos, uint64_t until_ms)
 
 void resends_drain(struct resends *all, uint64_t until_ms)
 {
-    while (!resends_step(all) && rpc_now_ms() < until_ms)
+    while (!resends_step(all) && clock_now_ms() < until_ms)
         resends_listen(all, RESENDS_MOMENT_MS);
 }

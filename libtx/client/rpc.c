@@ -26,7 +26,7 @@ int rpcs_new(struct rpcs **out, const char *coordinators, const struct security 
     }
     cs->leader = cs->servers[0];
     /* Spreads the clients' first look-ups over the coordinators. */
-    cs->turn = cs->servers[rpc_now_ms() % cs->n_servers];
+    cs->turn = cs->servers[clock_now_ms() % cs->n_servers];
     *out = cs;
     return TX_OK;
 }
@@ -68,7 +68,7 @@ void rpcs_expect_decision(struct rpcs *cs, struct waiter *w)
     if (w == NULL || cs->committers.delay == COMMIT_DELAY_OFF)
         return;
     rpcs_lock(cs);
-    now = rpc_now_ms();
+    now = clock_now_ms();
     has_company = commit_delay_add(&cs->committers, &w->committer, now) || cs->leader->slow.in_flight != 0;
     needs_sample = has_company && commit_delay_claim_sample(&cs->committers, now);
     rpcs_unlock(cs);
@@ -82,7 +82,7 @@ void rpcs_expect_no_decision(struct rpcs *cs, struct waiter *w)
         return;
     rpcs_lock(cs);
     (void)commit_delay_remove(&w->committer);
-    server_offer_batches(cs, cs->leader, rpc_now_ms());
+    server_offer_batches(cs, cs->leader, clock_now_ms());
     rpcs_unlock(cs);
 }
 
@@ -91,7 +91,7 @@ unsigned rpcs_generation(struct rpcs *cs, struct rpc_server *server)
     unsigned generation;
 
     rpcs_lock(cs);
-    rpcs_poll(cs, server, rpc_now_ms());
+    rpcs_poll(cs, server, clock_now_ms());
     generation = server->contact.generation;
     rpcs_unlock(cs);
     return generation;
@@ -104,7 +104,7 @@ bool rpcs_speaks_older(struct rpcs *cs, struct rpc_server *server, uint8_t versi
     rpcs_lock(cs);
     is_older = server->contact.version != 0 && server->contact.version < version;
     if (is_older) { /* the connection may be a new one by now */
-        rpcs_poll(cs, server, rpc_now_ms());
+        rpcs_poll(cs, server, clock_now_ms());
         is_older = server->contact.version != 0;
     }
     rpcs_unlock(cs);
@@ -170,7 +170,7 @@ static enum rpc_route rpc_choose_route(const struct wire_message *m, const struc
 int rpc_start(struct rpc *c, struct rpcs *cs, struct waiter *w, const struct wire_message *m,
               struct rpc_server *agent, enum wire_type want, uint64_t deadline_ms, struct tx_error *e)
 {
-    uint64_t now = rpc_now_ms();
+    uint64_t now = clock_now_ms();
     int rc;
 
     memset(c, 0, sizeof *c);
@@ -303,7 +303,7 @@ static bool rpc_cut_off(struct rpc *c, uint64_t now)
 
 bool rpc_step(struct rpc *c)
 {
-    uint64_t now = rpc_now_ms();
+    uint64_t now = clock_now_ms();
     bool over;
 
     rpcs_lock(c->rpcs);
@@ -372,7 +372,7 @@ void rpc_end(struct rpc *c)
     if (c->state != RPC_DONE) {
         LIST_REMOVE(c, pending);
         rpc_drop_chunks(c);
-        rpc_leave(c, rpc_now_ms());
+        rpc_leave(c, clock_now_ms());
     }
     rpcs_unlock(cs);
     if (c->message.data != NULL)

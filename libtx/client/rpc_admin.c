@@ -15,9 +15,9 @@ enum {
  * questions such as `status` itself, so the fastest handshake must not decide which node gets them. */
 static void await_first_choice(struct rpcs *cs, struct waiter *w, uint64_t deadline_ms)
 {
-    uint64_t now = rpc_now_ms(), until_ms = now + HEAD_START_MS;
+    uint64_t now = clock_now_ms(), until_ms = now + HEAD_START_MS;
 
-    for (; now < until_ms && now < deadline_ms && !channel_ready(&cs->leader->channel); now = rpc_now_ms())
+    for (; now < until_ms && now < deadline_ms && !channel_ready(&cs->leader->channel); now = clock_now_ms())
         rpcs_wait(cs, w, NULL, 0, now + 1);
 }
 
@@ -40,12 +40,12 @@ static void rpc_probe(struct rpc *c, const char *probe)
  * under way wakes this loop every RPC_POLL_MS. */
 static void rpc_await_answer(struct rpc *c, const char *probe)
 {
-    uint64_t probed_ms = rpc_now_ms();
+    uint64_t probed_ms = clock_now_ms();
 
     while (!rpc_step(c)) {
-        if (probe != NULL && c->state == RPC_UNDER_WAY && rpc_now_ms() >= probed_ms + PROBE_MS) {
+        if (probe != NULL && c->state == RPC_UNDER_WAY && clock_now_ms() >= probed_ms + PROBE_MS) {
             rpc_probe(c, probe);
-            probed_ms = rpc_now_ms();
+            probed_ms = clock_now_ms();
         }
         rpcs_wait(c->rpcs, c->waiter, NULL, 0, rpc_due_ms(c));
     }
@@ -62,7 +62,7 @@ int rpc_admin(struct rpc *c, struct rpcs *cs, const char *question, const char *
     if (w == NULL)
         return err_set(e, TX_ENOMEM, "out of memory or file descriptors");
     await_first_choice(cs, w, deadline_ms);
-    if (rpc_now_ms() < deadline_ms)
+    if (clock_now_ms() < deadline_ms)
         rc = rpc_start(c, cs, w, &m, NULL, WIRE_ADMIN_REPLY, deadline_ms, e);
     else
         rc = err_set(e, TX_EUNREACHABLE, "no coordinator was connected in time");
@@ -78,7 +78,7 @@ bool rpcs_skip_outsider(struct rpcs *cs, const char *why)
 {
     cs->leader->is_outside = true;
     server_note_answer(cs->leader, "belongs to no group", why);
-    cs->leader = server_choose_next(cs, cs->leader, rpc_now_ms());
+    cs->leader = server_choose_next(cs, cs->leader, clock_now_ms());
     for (size_t i = 0; i < cs->n_servers; i++) {
         if (!cs->servers[i]->is_outside)
             return true;

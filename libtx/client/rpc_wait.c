@@ -24,7 +24,7 @@ static void watch_channels(struct poll_set *watch, const struct rpcs *cs)
 
 static void watch_receive(struct poll_set *watch, struct rpcs *cs)
 {
-    uint64_t now = rpc_now_ms();
+    uint64_t now = clock_now_ms();
 
     for (size_t i = watch->n_own; i < watch->n; i++) {
         if (watch->fds[i].revents != 0)
@@ -34,7 +34,7 @@ static void watch_receive(struct poll_set *watch, struct rpcs *cs)
 
 int rpcs_poll_ms(uint64_t until_ms)
 {
-    uint64_t now = rpc_now_ms();
+    uint64_t now = clock_now_ms();
 
     if (until_ms <= now)
         return 0;
@@ -68,7 +68,7 @@ static bool wait_once(struct rpcs *cs, struct waiter *w, struct poll_set *watch,
     watch->n = watch->n_own;
     if (polls) {
         rpcs_redial(cs);
-        keep_ms = rpcs_keep(cs, rpc_now_ms(), left_ms);
+        keep_ms = rpcs_keep(cs, clock_now_ms(), left_ms);
         ms = w->woken ? 0 : keep_ms;
         cs->poller = w;
         watch_channels(watch, cs);

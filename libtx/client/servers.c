@@ -74,7 +74,7 @@ static int server_dial(struct rpcs *cs, struct rpc_server *server, struct tx_err
     server->fd = rc == TX_OK ? channel_fd(&server->channel) : -1;
     contact_dialled(&server->contact,
                     rc == TX_OK ? channel_get_state(&server->channel) : (struct channel_state){0},
-                    rpc_now_ms());
+                    clock_now_ms());
     server->has_other_key = false;
     return rc;
 }
@@ -492,7 +492,7 @@ struct agent_signs rpcs_probe_agent(struct rpcs *cs, struct rpc_server *connecti
                                      state.moving || (state.refused && channel_connected(&connection->channel)),
                                  .is_connected = channel_connected(&connection->channel)};
     if (!signs.is_busy)
-        agent_probe(cs, connection, rpc_now_ms());
+        agent_probe(cs, connection, clock_now_ms());
     rpcs_unlock(cs);
     return signs;
 }
@@ -500,7 +500,7 @@ struct agent_signs rpcs_probe_agent(struct rpcs *cs, struct rpc_server *connecti
 /* A skipped agent gets no calls. So this function probes it, and reconnects if it stays silent. */
 bool rpcs_agent_is_usable(struct rpcs *cs, struct rpc_server *agent)
 {
-    uint64_t now = rpc_now_ms();
+    uint64_t now = clock_now_ms();
     bool is_usable;
 
     rpcs_lock(cs);

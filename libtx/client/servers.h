@@ -8,6 +8,7 @@
 #include <stdint.h>
 
 #include "libtx/shared/net/server_list.h"
+#include "libtx/shared/util/clock.h"
 
 enum {
     SERVER_LIMIT = 256,    /* connections to coordinators and agents together */
@@ -17,9 +18,6 @@ enum {
 struct rpcs;
 struct rpc_server;
 struct waiter;
-
-/* Monotonic clock in milliseconds. */
-uint64_t rpc_now_ms(void);
 
 /* Returns the agent at this address, and connects to it the first time. It lives until the caller passes it
  * to rpcs_release_agent(), or frees `cs`. Only an agent that proves `key` is trusted. If the key differs from

@@ -25,7 +25,7 @@ static int session_ask(struct app_session *s, uint32_t timeout_ms, uint64_t *non
                        struct tx_error *e)
 {
     struct wire_message m = {.type = WIRE_OPEN_SESSION};
-    uint64_t now = rpc_now_ms();
+    uint64_t now = clock_now_ms();
     const struct wire_message *reply;
     struct rpc rpc;
     int rc;
@@ -55,7 +55,7 @@ static void session_adopt(struct app_session *s, const struct wire_session *w, u
     s->id = w->session;
     s->nonce = nonce;
     s->sequence = 0;
-    s->beat_ms = rpc_now_ms();
+    s->beat_ms = clock_now_ms();
     s->acks_ms = 0;
     s->lost = false;
     s->doubt = false;
@@ -153,7 +153,7 @@ void session_lost(struct app_session *s, uint64_t session)
 static void session_has_acks(struct app_session *s)
 {
     if (s->acks_ms == 0)
-        s->acks_ms = rpc_now_ms();
+        s->acks_ms = clock_now_ms();
     session_wake(s);
 }
 
@@ -245,7 +245,7 @@ static int session_send(struct app_session *s, uint64_t session, uint64_t nonce,
     struct session_acks acks;
     struct rpc rpc;
     struct buf report, stamps, details;
-    uint64_t now = rpc_now_ms();
+    uint64_t now = clock_now_ms();
     int rc;
 
     buf_init(&report);
@@ -326,14 +326,14 @@ static void session_beat(struct app_session *s, uint64_t now)
     rc = session_send(s, id, nonce, WIRE_HEARTBEAT, now + HEARTBEAT_MS);
     pthread_mutex_lock(&s->mutex);
     if (rc != TX_OK)
-        s->retry_ms = rpc_now_ms() + HEARTBEAT_RETRY_MS;
+        s->retry_ms = clock_now_ms() + HEARTBEAT_RETRY_MS;
 }
 
 /* Opens a session in which to report the transactions of the lost one. The caller holds the mutex. */
 static void session_reopen(struct app_session *s)
 {
     if (s->opening || session_renew(s, true, NULL) != TX_OK)
-        s->retry_ms = rpc_now_ms() + HEARTBEAT_MS;
+        s->retry_ms = clock_now_ms() + HEARTBEAT_MS;
 }
 
 static void *session_keep(void *arg)
@@ -343,7 +343,7 @@ static void *session_keep(void *arg)
 
     pthread_mutex_lock(&s->mutex);
     while (!s->closing) {
-        now = rpc_now_ms();
+        now = clock_now_ms();
         due = session_due(s, now);
         if (now < due) {
             session_sleep(s, now, due);
@@ -356,7 +356,7 @@ static void *session_keep(void *arg)
                 session_beat(s, now);
         }
         pthread_mutex_unlock(&s->mutex);
-        if (rpc_now_ms() >= resends_due_ms(&s->resends))
+        if (clock_now_ms() >= resends_due_ms(&s->resends))
             resends_ask(&s->resends);
         pthread_mutex_lock(&s->mutex);
     }
@@ -428,7 +428,7 @@ void session_abandon(struct app_session *s)
     id = s->id;
     nonce = s->nonce;
     pthread_mutex_unlock(&s->mutex);
-    (void)session_send(s, id, nonce, WIRE_CLOSE_SESSION, rpc_now_ms() + CLOSE_MS);
+    (void)session_send(s, id, nonce, WIRE_CLOSE_SESSION, clock_now_ms() + CLOSE_MS);
     session_lost(s, id);
 }
 
@@ -443,7 +443,7 @@ void session_close(struct app_session *s)
     pthread_mutex_unlock(&s->mutex);
     rc = pthread_join(s->keeper, NULL);
     assert(rc == 0);
-    deadline = rpc_now_ms() + CLOSE_MS;
+    deadline = clock_now_ms() + CLOSE_MS;
     session_send_last(s, deadline);
     resends_drain(&s->resends, deadline);
     session_release(s);

@@ -2,20 +2,11 @@
 #include "libtx/client/stats.h"
 
 #include <string.h>
-#include <time.h>
 
 static const uint64_t stats_bounds_us[TX_BUCKETS] = {
     100,    250,    500,    1000,    2500,    5000,    10000,    25000,    50000,
     100000, 250000, 500000, 1000000, 2500000, 5000000, 10000000, 30000000, UINT64_MAX,
 };
-
-uint64_t stats_now_us(void)
-{
-    struct timespec t;
-
-    clock_gettime(CLOCK_MONOTONIC, &t);
-    return (uint64_t)t.tv_sec * 1000000 + (uint64_t)t.tv_nsec / 1000;
-}
 
 static uint64_t *stats_of(struct tx_stats *counts, int code)
 {

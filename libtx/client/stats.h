@@ -4,8 +4,6 @@
 
 #include "libtx/libtx.h"
 
-/* A monotonic clock. */
-uint64_t stats_now_us(void);
 /* Counts a commit that returned `code`. `counts` begins as all zero. */
 void stats_commit(struct tx_stats *counts, int code, uint64_t took_us);
 /* Writes exactly `size` bytes, even if the caller was compiled with a shorter or a longer struct. */

@@ -1,21 +1,12 @@
-/* waiter: the clock, the mutex, and how one thread wakes another; see servers_internal.h. */
+/* waiter: the mutex, and how one thread wakes another; see servers_internal.h. */
 #include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/eventfd.h>
-#include <time.h>
 #include <unistd.h>
 
 #include "libtx/client/servers_internal.h"
-
-uint64_t rpc_now_ms(void)
-{
-    struct timespec t;
-
-    clock_gettime(CLOCK_MONOTONIC, &t);
-    return (uint64_t)t.tv_sec * 1000 + (uint64_t)t.tv_nsec / 1000000;
-}
 
 /* the mutex */
 

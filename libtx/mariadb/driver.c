@@ -680,7 +680,7 @@ static int mariadb_begin(struct mariadb_link *l, struct tx_error *e)
     mariadb_sql_begin(l, sql);
     l->origin.tls = mysql_get_ssl_cipher(l->conn) != NULL;
     l->greeted_thread = mysql_thread_id(l->conn);
-    l->origin.enlisted_ms = rpc_now_ms();
+    l->origin.enlisted_ms = clock_now_ms();
     mariadb_query_run(&l->query, l->conn, sql);
     if (r->error != 0)
         return err_set(e, TX_EINVAL, "XA START failed: %u %s", r->error, r->text);

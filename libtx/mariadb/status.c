@@ -225,7 +225,7 @@ static bool mariadb_status_judge(struct mariadb_status *s, enum branch_answer *a
 
 bool mariadb_status_step(struct mariadb_status *s, enum branch_answer *answer)
 {
-    uint64_t now = rpc_now_ms();
+    uint64_t now = clock_now_ms();
 
     if (s->phase == STATUS_IN_PAUSE && now >= s->again_ms)
         mariadb_status_connect(s, now);

@@ -23,7 +23,7 @@ struct mariadb_origin {
     unsigned long thread;
     char server_id[16]; /* @@server_id */
     bool tls;
-    uint64_t enlisted_ms; /* on the clock of rpc_now_ms() */
+    uint64_t enlisted_ms; /* on the clock of clock_now_ms() */
 };
 
 /* Copies the options that say how to reach the server and which certificates to trust. */

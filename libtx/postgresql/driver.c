@@ -74,7 +74,7 @@ static struct pg_system *pg_branch_system(const struct txn_branch *b)
 {
     struct pg_system *system = &((const struct pg_link *)b->link)->watch->system;
 
-    pg_system_age(system, rpc_now_ms());
+    pg_system_age(system, clock_now_ms());
     return system;
 }
 
@@ -150,7 +150,7 @@ static void pg_learn_system(struct pg_watch *w, uint32_t timeline, const char (*
                                        .database_name = column[4],
                                        .timeline = timeline};
 
-    pg_system_learn(&w->system, &a, PQbackendPID(w->conn), rpc_now_ms());
+    pg_system_learn(&w->system, &a, PQbackendPID(w->conn), clock_now_ms());
 }
 
 /* Returns whether COMMIT PREPARED on this connection is known to wait long enough, and to report if it stops.

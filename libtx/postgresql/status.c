@@ -134,7 +134,7 @@ static bool pg_status_is_final(struct pg_status *s, enum branch_answer *answer, 
 
 bool pg_status_step(struct pg_status *s, enum branch_answer *answer)
 {
-    uint64_t now = rpc_now_ms();
+    uint64_t now = clock_now_ms();
 
     if (s->conn == NULL && now >= s->again_ms)
         pg_status_connect(s, now);

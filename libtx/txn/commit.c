@@ -16,7 +16,7 @@ enum {
  * the branch to the agents after BUSY_MS. */
 static void commit_busy(struct txn_branch *b, enum branch_op op)
 {
-    uint64_t now = rpc_now_ms();
+    uint64_t now = clock_now_ms();
 
     if (b->busy_ms == 0)
         b->busy_ms = now;
@@ -88,7 +88,7 @@ static void commit_run_branch(struct commit *c, struct txn_branch *b, uint64_t n
 /* Returns true while an operation of any branch is in progress. */
 static bool commit_run_branches(struct commit *c)
 {
-    uint64_t now = rpc_now_ms();
+    uint64_t now = clock_now_ms();
     bool running = false;
 
     for (size_t i = 0; i < c->txn->n_branches; i++) {

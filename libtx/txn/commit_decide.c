@@ -146,7 +146,7 @@ void commit_enter_decide(struct commit *c)
     int rc;
 
     crash_point(CRASH_CLIENT_ALL_PREPARED);
-    if (wait == WAIT_COMPLETED && deadline_ms > rpc_now_ms() + 2 * DECIDED_MS)
+    if (wait == WAIT_COMPLETED && deadline_ms > clock_now_ms() + 2 * DECIDED_MS)
         deadline_ms -= DECIDED_MS;
     if (!direct && c->txn->lock_requests == 0) /* batching would delay lock release */
         rpcs_expect_decision(c->txn->client->rpcs, c->txn->waiter);
@@ -178,7 +178,7 @@ static void commit_undecided(struct commit *c, int rc, const struct tx_error *e)
         commit_enter(c, PHASE_ROLLBACK);
     } else if (rc == TX_ESESSION) {
         commit_session_gone(c, e);
-    } else if (rc != TX_ETIMEOUT || c->wait != WAIT_COMPLETED || rpc_now_ms() >= c->deadline_ms ||
+    } else if (rc != TX_ETIMEOUT || c->wait != WAIT_COMPLETED || clock_now_ms() >= c->deadline_ms ||
                commit_ask(c, VERDICT_COMMIT, WAIT_DECIDED, false, c->deadline_ms, NULL) != TX_OK) {
         if (c->proposed == VERDICT_COMMIT)
             commit_keep_resending(c, VERDICT_COMMIT);
@@ -347,8 +347,8 @@ static void commit_answered(struct commit *c)
 
     if (rc == TX_OK && c->completed)
         commit_enter(c, PHASE_OVER);
-    else if (rpc_now_ms() < c->deadline_ms && (rc == TX_OK || rpc_is_unanswered(rc)))
-        c->again_ms = rpc_now_ms() + AWAIT_PAUSE_MS;
+    else if (clock_now_ms() < c->deadline_ms && (rc == TX_OK || rpc_is_unanswered(rc)))
+        c->again_ms = clock_now_ms() + AWAIT_PAUSE_MS;
     else
         commit_unfinished(c, rc);
 }
@@ -359,7 +359,7 @@ bool commit_step_await(struct commit *c)
         commit_answered(c);
     else if (!c->calling && c->again_ms == 0)
         commit_unfinished(c, TX_ETIMEOUT); /* the request could not even be sent */
-    else if (!c->calling && rpc_now_ms() >= c->again_ms)
+    else if (!c->calling && clock_now_ms() >= c->again_ms)
         commit_enter_await(c);
     else
         return false;

@@ -50,7 +50,7 @@ void commit_enter(struct commit *c, enum commit_phase phase)
     if (phase != PHASE_DECIDE)
         rpcs_expect_no_decision(c->txn->client->rpcs, c->txn->waiter);
     c->phase = phase;
-    c->deadline_ms = rpc_now_ms() + commit_phase_timeout_ms(c, phase);
+    c->deadline_ms = clock_now_ms() + commit_phase_timeout_ms(c, phase);
     c->is_entering = true;
 }
 

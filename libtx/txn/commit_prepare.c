@@ -52,7 +52,7 @@ bool commit_step_check(struct commit *c)
 static bool commit_ready(struct commit *c)
 {
     struct txn *t = c->txn;
-    uint64_t age_ms = rpc_now_ms() - t->begun_ms, timeout_ms = t->client->transaction_timeout_ms;
+    uint64_t age_ms = clock_now_ms() - t->begun_ms, timeout_ms = t->client->transaction_timeout_ms;
 
     if (age_ms > timeout_ms)
         c->code = err_set(&c->error, TX_EROLLBACK,
@@ -184,7 +184,7 @@ bool commit_step_single(struct commit *c)
     } else if (b->state == BRANCH_REFUSED) {
         commit_fail_branch(c, b);
         commit_enter(c, PHASE_ROLLBACK);
-    } else if (!c->probed && rpc_now_ms() < c->deadline_ms) {
+    } else if (!c->probed && clock_now_ms() < c->deadline_ms) {
         c->probed = true;
         commit_start(c, b, OP_STATUS);
     } else {

@@ -54,7 +54,7 @@ static bool identify_is_fresh(struct tx_client *client, const char *resource)
 
     pthread_mutex_lock(&client->mutex);
     k = identify_known(client, resource);
-    fresh = k != NULL && rpc_now_ms() < k->until_ms;
+    fresh = k != NULL && clock_now_ms() < k->until_ms;
     pthread_mutex_unlock(&client->mutex);
     return fresh;
 }
@@ -74,7 +74,7 @@ static void identify_note(struct tx_client *client, const char *resource, const 
         snprintf(k->resource, sizeof k->resource, "%s", resource);
     }
     if (k != NULL)
-        k->until_ms = rpc_now_ms() + for_ms;
+        k->until_ms = clock_now_ms() + for_ms;
     if (k != NULL && identity != NULL)
         snprintf(k->identity, sizeof k->identity, "%s", identity);
     pthread_mutex_unlock(&client->mutex);
@@ -85,14 +85,14 @@ static void identify_note(struct tx_client *client, const char *resource, const 
 static void identify_ask(struct tx_client *client, const char *resource)
 {
     const struct wire_message m = {.type = WIRE_IDENTIFY, .locate = {resource}};
-    uint64_t begun_ms = rpc_now_ms(), again_ms;
+    uint64_t begun_ms = clock_now_ms(), again_ms;
     const struct wire_message *reply;
     const char *identity;
     struct rpc rpc;
     int rc = rpc_sync(&rpc, client->rpcs, &m, NULL, WIRE_IDENTITY, begun_ms + IDENTIFY_WAIT_MS, &reply, NULL);
 
     identity = rc == TX_OK ? reply->identity.identity : NULL;
-    again_ms = IDENTIFY_AGAIN_MS + IDENTIFY_PAUSE * (rpc_now_ms() - begun_ms);
+    again_ms = IDENTIFY_AGAIN_MS + IDENTIFY_PAUSE * (clock_now_ms() - begun_ms);
     identify_note(client, resource, identity,
                   identity != NULL || rc == TX_EPROTO ? IDENTIFY_FRESH_MS : again_ms);
     rpc_end(&rpc);

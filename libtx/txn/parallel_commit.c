@@ -104,7 +104,7 @@ bool commit_step_confirm(struct commit *c)
 
     if (rpc_step(&c->rpc))
         rc = commit_answer(c, reason, &e);
-    else if (rpc_now_ms() < c->deadline_ms)
+    else if (clock_now_ms() < c->deadline_ms)
         return false;
     else
         commit_asked(c, rc);

@@ -156,7 +156,7 @@ static void remote_send(struct txn_branch *b, enum wire_finish_op op)
 /* Returns when the client stops waiting for a rollback that it requests now. */
 static uint64_t remote_rollback_deadline_ms(const struct remote_link *l)
 {
-    return rpc_now_ms() + (l->is_lost ? REMOTE_ROLLBACK_LOST_MS : REMOTE_ROLLBACK_MS);
+    return clock_now_ms() + (l->is_lost ? REMOTE_ROLLBACK_LOST_MS : REMOTE_ROLLBACK_MS);
 }
 
 static void remote_start(struct txn_branch *b, enum branch_op op, uint64_t deadline_ms)
@@ -227,8 +227,8 @@ static void remote_take_answer(struct txn_branch *b)
     if (l->awaits_evidence && b->answer == ANSWER_YES)
         remote_commit(b);
     else if (b->op == OP_STATUS && b->answer == ANSWER_LOST && !l->is_unknowable &&
-             rpc_now_ms() < l->deadline_ms)
-        l->again_ms = rpc_now_ms() + REMOTE_STATUS_MS;
+             clock_now_ms() < l->deadline_ms)
+        l->again_ms = clock_now_ms() + REMOTE_STATUS_MS;
 }
 
 /* Makes another agent of the resource the one to ask for the outcome. Returns false if none is usable.
@@ -268,7 +268,7 @@ static void remote_give_up(struct txn_branch *b, const struct tx_error *e)
     b->answer = b->op == OP_COMMIT && !l->rpc.sent ? ANSWER_NO : remote_lost(b);
     remote_explain(b, e->code, b->answer == ANSWER_LOST ? "its agent was lost during the commit" : e->msg);
     if (b->op == OP_STATUS)
-        l->again_ms = rpc_now_ms();
+        l->again_ms = clock_now_ms();
 }
 
 static bool remote_step(struct txn_branch *b)
@@ -276,7 +276,7 @@ static bool remote_step(struct txn_branch *b)
     struct remote_link *l = b->link;
     struct tx_error e;
 
-    if (l->again_ms != 0 && rpc_now_ms() >= l->again_ms)
+    if (l->again_ms != 0 && clock_now_ms() >= l->again_ms)
         remote_send(b, FINISH_STATUS);
     if (l->calling && rpc_step(&l->rpc))
         remote_take_answer(b);
@@ -348,7 +348,7 @@ static bool abort_is_intact(const struct txn_branch *b, const char *evidence)
     if (evidence == NULL || strncmp(evidence, EVIDENCE_INTACT, sizeof EVIDENCE_INTACT - 1) != 0)
         return false;
     return l->generation == rpcs_generation(b->txn->client->rpcs, l->agent) ||
-           strtoull(evidence + sizeof EVIDENCE_INTACT - 1, NULL, 10) > rpc_now_ms() - l->sent_ms;
+           strtoull(evidence + sizeof EVIDENCE_INTACT - 1, NULL, 10) > clock_now_ms() - l->sent_ms;
 }
 
 /* An older coordinator does not report a resource's kind, but the identity of its database shows it: only
@@ -364,7 +364,7 @@ static bool abort_is_postgresql(const struct txn_branch *b)
 
     if (directory_kind(&client->directory, b->resource) != RESOURCE_UNKNOWN)
         return false;
-    if (rpc_sync(&rpc, client->rpcs, &m, NULL, WIRE_IDENTITY, rpc_now_ms() + REMOTE_ROLLBACK_MS, &reply,
+    if (rpc_sync(&rpc, client->rpcs, &m, NULL, WIRE_IDENTITY, clock_now_ms() + REMOTE_ROLLBACK_MS, &reply,
                  NULL) == TX_OK)
         identity = reply->identity.identity;
     is_postgresql = identity != NULL && identity[strcspn(identity, "/ ")] == '/';

@@ -187,7 +187,7 @@ static void exec_place(struct execution *x)
         x->request.exec.insists = p.is_last_resort;
     }
     b->agent = server_address(l->agent);
-    x->move_ms = x->first ? rpc_now_ms() + EXEC_LOCATE_MS : UINT64_MAX;
+    x->move_ms = x->first ? clock_now_ms() + EXEC_LOCATE_MS : UINT64_MAX;
     x->can_end = remote_can_end_branch(b, x->statement->text);
     /* Notice a connection that is already lost. A statement that was sent on it would count as executed. */
     if (x->can_end)
@@ -214,7 +214,7 @@ static void exec_withdraw(struct execution *x)
  * retries only once, in case the agent was restarted with another key. */
 static void exec_place_elsewhere(struct execution *x)
 {
-    bool again = rpc_now_ms() < x->deadline_ms && !(x->rc == TX_EDENIED && x->denied);
+    bool again = clock_now_ms() < x->deadline_ms && !(x->rc == TX_EDENIED && x->denied);
 
     exec_withdraw(x);
     x->denied = x->rc == TX_EDENIED;
@@ -248,7 +248,7 @@ static void exec_declined(struct execution *x)
         exec_send(x);
     } else {
         exec_withdraw(x);
-        x->again_ms = rpc_now_ms() + (has_insisted ? EXEC_DECLINED_MS : 0);
+        x->again_ms = clock_now_ms() + (has_insisted ? EXEC_DECLINED_MS : 0);
         x->rc = x->again_ms < x->deadline_ms ? TX_OK : TX_EUNREACHABLE;
     }
 }
@@ -307,11 +307,11 @@ static bool exec_step(struct execution *x)
         return true;
     }
     if (x->again_ms != 0) {
-        if (rpc_now_ms() >= x->again_ms)
+        if (clock_now_ms() >= x->again_ms)
             exec_place(x);
         return x->rc != TX_OK;
     }
-    late = rpc_now_ms() >= x->move_ms && !rpc_has_left(&x->rpc);
+    late = clock_now_ms() >= x->move_ms && !rpc_has_left(&x->rpc);
     if (!late && !rpc_step(&x->rpc)) {
         exec_watch(x);
         return x->rc != TX_OK;
@@ -349,7 +349,7 @@ static bool exec_step(struct execution *x)
 
 static uint64_t exec_due_ms(const struct execution *x)
 {
-    uint64_t due, check_ms = rpc_now_ms() + EXEC_CHECK_MS;
+    uint64_t due, check_ms = clock_now_ms() + EXEC_CHECK_MS;
 
     if (x->again_ms != 0)
         return x->again_ms;
@@ -450,7 +450,7 @@ static int exec_result(struct execution *x, size_t n, struct tx_error *e)
 
 static int exec_all(struct txn *t, struct execution *x, size_t n, bool last, struct tx_error *error)
 {
-    uint64_t deadline_ms = rpc_now_ms() + t->client->transaction_timeout_ms;
+    uint64_t deadline_ms = clock_now_ms() + t->client->transaction_timeout_ms;
     struct waiter *w = rpcs_waiter_take(t->client->rpcs);
     int rc = w == NULL ? err_set(error, TX_ENOMEM, "out of memory or file descriptors")
                        : exec_enlist(t, x, n, error);

@@ -10,14 +10,14 @@ enum { SILENT_CHECKS = 12 }; /* an agent counts as lost after this many checks w
 
 void remote_watch_begin(struct remote_link *l)
 {
-    l->watch = (struct remote_watch){.due_ms = rpc_now_ms() + SERVER_PROBE_MS};
+    l->watch = (struct remote_watch){.due_ms = clock_now_ms() + SERVER_PROBE_MS};
 }
 
 bool remote_watch_step(struct txn_branch *b, struct tx_error *e)
 {
     struct remote_link *l = b->link;
     struct remote_watch *w = &l->watch;
-    uint64_t now = rpc_now_ms();
+    uint64_t now = clock_now_ms();
     struct agent_signs signs;
 
     if (now < w->due_ms)

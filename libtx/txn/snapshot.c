@@ -54,14 +54,14 @@ static void conn_abandon(struct snapshot_conn *p, unsigned timeout_ms)
 static int conns_run(struct snapshot_conn *conns, size_t n, enum snapshot_op op, unsigned timeout_ms,
                      struct tx_error *e)
 {
-    uint64_t deadline_ms = rpc_now_ms() + timeout_ms;
+    uint64_t deadline_ms = clock_now_ms() + timeout_ms;
     struct pollfd fds[BRANCH_LIMIT];
     size_t running;
     int rc = TX_OK;
 
     for (size_t i = 0; i < n; i++)
         conn_start(&conns[i], op);
-    while ((running = conns_step(conns, n, op, fds)) > 0 && rpc_now_ms() < deadline_ms)
+    while ((running = conns_step(conns, n, op, fds)) > 0 && clock_now_ms() < deadline_ms)
         (void)poll(fds, running, rpcs_poll_ms(deadline_ms));
     for (struct snapshot_conn *p = conns; p < conns + n; p++) {
         if (p->is_running)

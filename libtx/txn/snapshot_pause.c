@@ -6,7 +6,7 @@
 static int pause_ask(struct snapshot_pause *p, const char *const *resources, size_t n, struct tx_error *e)
 {
     const struct wire_message m = {.type = WIRE_PAUSE, .hold = {p->token, p->index, n, resources}}, *reply;
-    uint64_t deadline_ms = rpc_now_ms() + p->client->commit_timeout_ms;
+    uint64_t deadline_ms = clock_now_ms() + p->client->commit_timeout_ms;
     struct rpc rpc;
     int rc = rpc_sync(&rpc, p->client->rpcs, &m, NULL, WIRE_PAUSED, deadline_ms, &reply, e);
 

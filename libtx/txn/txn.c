@@ -8,6 +8,7 @@
 
 #include "libtx/client/lock.h"
 #include "libtx/client/stats.h"
+#include "libtx/shared/util/clock.h"
 #include "libtx/txn/commit.h"
 #include "libtx/txn/identify.h"
 
@@ -55,7 +56,7 @@ int txn_begin(tx_client *client, txn **out, struct tx_error *error)
         return rc;
     }
     t->client = client;
-    t->begun_ms = rpc_now_ms();
+    t->begun_ms = clock_now_ms();
     txid_format(&t->id, t->text);
     open_txns_add(&client->session.open_txns, &t->listed, &t->id, t->begun_ms);
     txn_count(client, &client->stats.begun);
@@ -237,7 +238,7 @@ static int txn_allocate_commit(struct txn *t, struct commit **c, struct tx_error
 
 int txn_commit(txn *t, enum txn_return when, struct tx_error *error)
 {
-    uint64_t began_us = stats_now_us();
+    uint64_t began_us = clock_now_us();
     struct commit *c;
     int rc;
 
@@ -249,7 +250,7 @@ int txn_commit(txn *t, enum txn_return when, struct tx_error *error)
     identify_resources(t);
     commit_init(c, t, when);
     rc = txn_run(t, c, error);
-    txn_count_commit(t->client, rc, stats_now_us() - began_us);
+    txn_count_commit(t->client, rc, clock_now_us() - began_us);
     free(c);
     return rc == TX_EROLLBACK && open_txns_victim(&t->listed) != NULL ? txn_check(t, error) : rc;
 }

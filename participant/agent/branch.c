@@ -88,7 +88,7 @@ static void agent_do_by_gid(struct agent_branch *branch, unsigned actions)
                                       (actions & DO_RESOLVE_STAGED) != 0 ? branch->backend : NULL};
 
     gid_format(&branch->key.id, (unsigned)branch->key.number, gid);
-    branch->called_us = histogram_now_us();
+    branch->called_us = clock_now_us();
     if ((actions & DO_PREPARE) != 0) {
         crash_point(CRASH_AGENT_BEFORE_PREPARE);
         ops->prepare(branch->rm_branch, gid, agent_answered, branch);

@@ -13,14 +13,14 @@ void stats_note_answer(struct agent_stats *a, struct resource_stats *r, const st
 {
     /* Do not time the prepare of a branch whose last statement may have prepared it already. */
     if (branch->state == AT_PREPARING && (branch->statements == NULL || !branch->statements->last))
-        histogram_add(&a->prepare, histogram_now_us() - branch->called_us);
+        histogram_add(&a->prepare, clock_now_us() - branch->called_us);
     if (branch->state != AT_COMMITTING && branch->state != AT_ROLLING_BACK)
         return;
     if (outcome == RM_UNKNOWN || outcome == RM_FAILED) {
         r->retries++;
         stats_note_fault(r, FAULT_OF_PHASE_TWO);
     } else if (outcome == RM_DONE && branch->state == AT_COMMITTING) {
-        histogram_add(&a->phase_two, histogram_now_us() - branch->called_us);
+        histogram_add(&a->phase_two, clock_now_us() - branch->called_us);
     } else if (outcome == RM_DONE) {
         a->rollbacks++;
     }

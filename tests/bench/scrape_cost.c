@@ -58,9 +58,9 @@ static void start_loaded_leader(struct monitored *m)
 
 static void scrape_once(struct scraped *s)
 {
-    uint64_t began_us = histogram_now_us();
+    uint64_t began_us = clock_now_us();
     double loop_s = monitored_value(&s->daemon, "assent_scrape_seconds");
-    double request_s = (double)(histogram_now_us() - began_us) / 1e6;
+    double request_s = (double)(clock_now_us() - began_us) / 1e6;
 
     if (!(loop_s >= 0) || !bench_sample(&s->loop, loop_s) || !bench_sample(&s->request, request_s))
         world_fail(s->daemon.world, "a scrape failed");

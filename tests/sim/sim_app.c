@@ -154,7 +154,7 @@ static bool direct_step(struct txn_branch *b)
 
 static size_t direct_wants(struct txn_branch *b, struct pollfd *fd, uint64_t *until_ms)
 {
-    uint64_t soon = rpc_now_ms() + 5;
+    uint64_t soon = clock_now_ms() + 5;
 
     (void)b;
     (void)fd;

@@ -88,7 +88,7 @@ void scrape_begin(struct scrape *s, const char *program, int64_t started_s)
 {
     const struct channel_traffic n = channel_count_traffic();
 
-    s->began_us = histogram_now_us();
+    s->began_us = clock_now_us();
     buf_init(&s->text);
     scrape_family(s, "assent_build_info", "Always 1; the labels name the program and its release.");
     scrape_sample(s, 1, "program=\"%s\",version=\"%s\"", program, TX_VERSION);
@@ -104,7 +104,7 @@ void scrape_send(struct scrape *s, const struct http_request *request)
 {
     struct http_response answer = {.status = 200, .type = "text/plain; version=0.0.4; charset=utf-8"};
 
-    scrape_seconds(s, "assent_scrape_seconds", histogram_now_us() - s->began_us,
+    scrape_seconds(s, "assent_scrape_seconds", clock_now_us() - s->began_us,
                    "Time that the daemon's loop took to write these metrics.");
     answer.body = s->text.data;
     answer.len = s->text.len;

@@ -283,10 +283,10 @@ static bool caller_take(struct channel *c, struct channel_message *m)
         return true;
     case SECURE_ANSWER:
         (void)channel_request(c, HANDSHAKE_REQUEST, r.out, r.out_len);
-        k->begun_ms = stream_now_ms();
+        k->begun_ms = clock_now_ms();
         break;
     case SECURE_OPENED:
-        k->opened_ms = stream_now_ms();
+        k->opened_ms = clock_now_ms();
         k->connection = stream_connections(c->stream);
         k->timeout_ms = CHANNEL_HANDSHAKE_MS;
         k->refused = c->mismatch = false;
@@ -321,7 +321,7 @@ static bool server_take(struct channel *c, struct channel_message *m)
     uint32_t connection = (uint32_t)h[0] << 24 | (uint32_t)h[1] << 16 | (uint32_t)h[2] << 8 | h[3];
     struct secure_result r;
 
-    switch (secure_server_take(c->server, stream_now_ms(), connection, m->id, m->data, m->len, &r)) {
+    switch (secure_server_take(c->server, clock_now_ms(), connection, m->id, m->data, m->len, &r)) {
     case SECURE_DATA:
         m->data = r.data;
         m->len = r.len;
@@ -438,7 +438,7 @@ void channel_keep(struct channel *c)
     caller_keep_session(c);
     if (!c->caller->secure.open)
         take_handshake(c);
-    now = stream_now_ms();
+    now = clock_now_ms();
     if (!handshake_due(c->caller, now))
         return;
     len = secure_caller_hello(&c->caller->secure, hello);

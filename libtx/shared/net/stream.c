@@ -11,7 +11,6 @@
 #include <sys/ioctl.h>
 #include <sys/param.h>
 #include <sys/timerfd.h>
-#include <time.h>
 #include <unistd.h>
 
 #include "libtx/shared/net/address.h"
@@ -69,14 +68,6 @@ struct stream {
     size_t rest_at;
 };
 
-uint64_t stream_now_ms(void)
-{
-    struct timespec t;
-
-    clock_gettime(CLOCK_MONOTONIC, &t);
-    return (uint64_t)t.tv_sec * 1000 + (uint64_t)t.tv_nsec / 1000000;
-}
-
 static bool is_ipc(const struct stream *s)
 {
     return s->endpoint.found[s->at].any.sa_family == AF_UNIX;
@@ -94,7 +85,7 @@ static void stream_set_timer(struct stream *s, unsigned ms)
 {
     struct itimerspec t = {.it_value = {ms / 1000, (long)(ms % 1000) * 1000000}};
 
-    s->due_ms = ms > 0 ? stream_now_ms() + ms : UINT64_MAX;
+    s->due_ms = ms > 0 ? clock_now_ms() + ms : UINT64_MAX;
     (void)timerfd_settime(s->timer, 0, &t, NULL);
 }
 
@@ -191,7 +182,7 @@ static void stream_try_next(struct stream *s)
  * growing. */
 static void stream_lost(struct stream *s)
 {
-    if (stream_now_ms() - s->connected_ms < STREAM_PAUSE_MAX_MS) {
+    if (clock_now_ms() - s->connected_ms < STREAM_PAUSE_MAX_MS) {
         stream_pause(s);
         return;
     }
@@ -237,7 +228,7 @@ static ssize_t stream_read(struct stream *s, uint8_t *to, size_t want)
         return 0;
     if (n <= 0)
         return -1;
-    s->received_ms = stream_now_ms();
+    s->received_ms = clock_now_ms();
     if (s->received == 0)
         s->begun_ms = s->received_ms;
     s->received += (size_t)n;
@@ -256,7 +247,7 @@ static void stream_take_greeting(struct stream *s)
     }
     s->received = 0;
     s->state = STREAM_CONNECTED;
-    s->connected_ms = stream_now_ms();
+    s->connected_ms = clock_now_ms();
     s->connections++;
     stream_set_timer(s, 0);
 }
@@ -273,7 +264,7 @@ static void stream_flush(struct stream *s)
         return;
     }
     s->rest_at += (size_t)n;
-    s->sent_ms = stream_now_ms();
+    s->sent_ms = clock_now_ms();
     if (s->rest_at < s->rest.len)
         return;
     buf_release(&s->rest);
@@ -292,7 +283,7 @@ void stream_keep(struct stream *s)
         stream_take_greeting(s);
     if (s->state == STREAM_CONNECTED && s->rest.len > 0)
         stream_flush(s);
-    if (s->state == STREAM_CONNECTED || stream_now_ms() < s->due_ms)
+    if (s->state == STREAM_CONNECTED || clock_now_ms() < s->due_ms)
         return;
     if (s->state == STREAM_PAUSED)
         stream_begin(s);
@@ -387,7 +378,7 @@ static void stream_count_unsent(struct stream *s)
     if (s->unsent == 0)
         return;
     if (ioctl(s->socket, SIOCOUTQ, &unsent) == 0 && unsent < s->unsent)
-        s->sent_ms = stream_now_ms(); /* only a shrinking queue is progress; new messages make it grow */
+        s->sent_ms = clock_now_ms(); /* only a shrinking queue is progress; new messages make it grow */
     s->unsent = unsent;
 }
 
@@ -398,7 +389,7 @@ bool stream_is_moving(struct stream *s)
     if (s->state != STREAM_CONNECTED)
         return false;
     stream_count_unsent(s);
-    now = stream_now_ms();
+    now = clock_now_ms();
     return ((s->rest.len > 0 || s->unsent > 0) && now - s->sent_ms < STREAM_MOVING_MS) ||
            (s->received > 0 && now - s->received_ms < STREAM_MOVING_MS &&
             now - s->begun_ms < STREAM_MOVING_MS + s->received / STREAM_SLOWEST);
@@ -475,7 +466,7 @@ int stream_send(struct stream *s, const uint8_t header[STREAM_HEADER], const voi
         return TX_EBUSY;
     }
     if (len >= STREAM_LARGE || s->unsent == 0) /* a small message behind a stuck one is no progress */
-        s->sent_ms = stream_now_ms();
+        s->sent_ms = clock_now_ms();
     if (len >= STREAM_LARGE)
         s->unsent = 1;
     if ((size_t)n < parts[0].iov_len + len)

@@ -15,13 +15,11 @@
 #include <stdint.h>
 
 #include "libtx/shared/util/err.h"
+#include "libtx/shared/util/clock.h"
 
 enum { STREAM_HEADER = 4 /* size of a request's header, which the reply repeats */ };
 
 struct stream;
-
-/* Monotonic clock in milliseconds. */
-uint64_t stream_now_ms(void);
 
 /* Begins to connect. If the server sends a message of more than max_bytes, the stream closes the connection.
  * TX_EINVAL: not an address; TX_EIO: out of descriptors; TX_ENOMEM. */

@@ -1,8 +1,6 @@
 /* histogram: see histogram.h. */
 #include "libtx/shared/util/histogram.h"
 
-#include <time.h>
-
 const uint32_t histogram_bounds_us[HISTOGRAM_BUCKETS] = {100,     250,     500,     1000,    2500,   5000,
                                                          10000,   25000,   50000,   100000,  250000, 500000,
                                                          1000000, 2500000, 5000000, 10000000};
@@ -17,12 +15,4 @@ void histogram_add(struct histogram *h, uint64_t duration_us)
             return;
         }
     }
-}
-
-uint64_t histogram_now_us(void)
-{
-    struct timespec t;
-
-    clock_gettime(CLOCK_MONOTONIC, &t);
-    return (uint64_t)t.tv_sec * 1000000 + (uint64_t)t.tv_nsec / 1000;
 }

@@ -4,6 +4,8 @@
 
 #include <stdint.h>
 
+#include "libtx/shared/util/clock.h"
+
 enum { HISTOGRAM_BUCKETS = 16 };
 
 /* The inclusive upper bound of each bucket. */
@@ -15,8 +17,5 @@ struct histogram {
 };
 
 void histogram_add(struct histogram *h, uint64_t duration_us);
-/* Reads the monotonic clock. The loop's clock is too coarse, because most steps take less than a
- * millisecond. */
-uint64_t histogram_now_us(void);
 
 #endif

@@ -271,7 +271,7 @@ static struct wire_rows send_by_hand(const struct wire_message *m, struct rpc_se
     struct rpc rpc;
 
     assert_int_equal(
-        rpc_sync(&rpc, client->rpcs, m, connection, WIRE_ROWS, rpc_now_ms() + KIT_SETTLE_MS, &reply, NULL),
+        rpc_sync(&rpc, client->rpcs, m, connection, WIRE_ROWS, clock_now_ms() + KIT_SETTLE_MS, &reply, NULL),
         TX_OK);
     rows = (struct wire_rows){.code = reply->rows.code,
                               .epoch = reply->rows.epoch,

@@ -124,7 +124,7 @@ static void fetch_connect(struct fetch *f, uint64_t deadline_ms)
 /* Returns when the first part of 16 MB has arrived. */
 static void fetch_begin(struct fetch *f)
 {
-    uint64_t deadline_ms = rpc_now_ms() + KIT_SETTLE_MS;
+    uint64_t deadline_ms = clock_now_ms() + KIT_SETTLE_MS;
 
     fetch_connect(f, deadline_ms);
     f->t = kit_begin(client);

@@ -217,7 +217,7 @@ static void test_binary_values(void **state)
 /* A program that predates binary values gets the bytes before the first zero byte. */
 static void test_binary_value_for_an_old_program(void **state)
 {
-    uint64_t until_ms = rpc_now_ms() + KIT_SETTLE_MS;
+    uint64_t until_ms = clock_now_ms() + KIT_SETTLE_MS;
     struct wire_message m = {.type = WIRE_EXEC,
                              .exec = {.branch = 1,
                                       .number = 1,

@@ -245,7 +245,7 @@ static struct rpc_server *agent_of_any(tx_client *other)
 {
     struct placement p = {.resource = "any", .id = &(struct txid){0}};
 
-    assert_int_equal(directory_join(&other->directory, &p, rpc_now_ms() + SETTLE_MS, NULL), TX_OK);
+    assert_int_equal(directory_join(&other->directory, &p, clock_now_ms() + SETTLE_MS, NULL), TX_OK);
     return p.connection;
 }
 
@@ -262,7 +262,7 @@ static int ask_as(tx_client *other, const char *id, const struct wire_message *w
     assert_true(txid_parse(id, &txid));
     m.exec.id = m.type == WIRE_EXEC ? txid : m.exec.id;
     m.finish.id = m.type == WIRE_FINISH ? txid : m.finish.id;
-    rc = rpc_sync(&rpc, other->rpcs, &m, agent_of_any(other), want, rpc_now_ms() + SETTLE_MS, &reply, e);
+    rc = rpc_sync(&rpc, other->rpcs, &m, agent_of_any(other), want, clock_now_ms() + SETTLE_MS, &reply, e);
     if (rc == TX_OK && want == WIRE_ROWS)
         rc = reply->rows.code;
     rpc_end(&rpc);

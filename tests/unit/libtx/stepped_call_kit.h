@@ -39,7 +39,7 @@ static inline void stepped_stop_clock(void)
 static inline void stepped_receive(struct rpcs *cs, struct waiter *w)
 {
     usleep(200);
-    rpcs_wait(cs, w, NULL, 0, rpc_now_ms());
+    rpcs_wait(cs, w, NULL, 0, clock_now_ms());
 }
 
 /* Connects first, because without a handshake only a timer makes a call notice its new connection. */
@@ -51,7 +51,7 @@ static inline void stepped_start(struct rpc *c, struct rpcs *cs, const struct wi
     assert_non_null(w);
     while (stopped_clock_stands() && !channel_connected(&cs->leader->channel))
         stepped_receive(cs, w);
-    assert_int_equal(rpc_start(c, cs, w, m, agent, want, rpc_now_ms() + STEPPED_PATIENCE_MS, NULL), TX_OK);
+    assert_int_equal(rpc_start(c, cs, w, m, agent, want, clock_now_ms() + STEPPED_PATIENCE_MS, NULL), TX_OK);
 }
 
 /* Takes what has arrived, and steps the call. Returns true when the call is over. */

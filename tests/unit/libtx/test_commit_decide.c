@@ -98,7 +98,7 @@ static size_t wants(struct txn_branch *b, struct pollfd *fd, uint64_t *until_ms)
 {
     (void)b;
     (void)fd;
-    *until_ms = rpc_now_ms() + 1;
+    *until_ms = clock_now_ms() + 1;
     return 0;
 }
 

@@ -28,7 +28,7 @@ static bool ask_about(unsigned i, enum branch_kind kind)
     m.decide.n_branches = 1;
     m.decide.branches = &branch;
     assert_int_equal(
-        rpc_start(&x.rpcs[i], x.client, x.waiters[i], &m, NULL, WIRE_DECIDED, rpc_now_ms() + 60000, NULL),
+        rpc_start(&x.rpcs[i], x.client, x.waiters[i], &m, NULL, WIRE_DECIDED, clock_now_ms() + 60000, NULL),
         TX_OK);
     return rpc_has_left(&x.rpcs[i]);
 }
@@ -111,7 +111,7 @@ static void test_the_wait_is_limited(void **state)
     (void)state;
     begin(COMMIT_DELAY_ON, 3);
     assert_false(ask(0));
-    assert_int_equal(rpc_due_ms(&x.rpcs[0]), rpc_now_ms() + COMMIT_DELAY_WAIT_MS);
+    assert_int_equal(rpc_due_ms(&x.rpcs[0]), clock_now_ms() + COMMIT_DELAY_WAIT_MS);
     stopped_clock_move(COMMIT_DELAY_WAIT_MS - 1);
     assert_false(ask(1));
     stopped_clock_move(1);
@@ -123,7 +123,7 @@ static void test_the_wait_is_limited(void **state)
 static void expect_to_leave_at_the_limit(unsigned i)
 {
     stopped_clock_move(COMMIT_DELAY_WAIT_MS);
-    assert_int_equal(rpc_due_ms(&x.rpcs[i]), rpc_now_ms());
+    assert_int_equal(rpc_due_ms(&x.rpcs[i]), clock_now_ms());
     assert_false(rpc_step(&x.rpcs[i]));
     assert_true(rpc_has_left(&x.rpcs[i]));
 }

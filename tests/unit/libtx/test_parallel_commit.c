@@ -124,7 +124,7 @@ static size_t row_wants(struct txn_branch *b, struct pollfd *fd, uint64_t *until
 {
     (void)b;
     (void)fd;
-    *until_ms = rpc_now_ms() + 1;
+    *until_ms = clock_now_ms() + 1;
     return 0;
 }
 

@@ -51,7 +51,7 @@ static int ask(const char *coordinators, unsigned patience_ms, struct tx_error *
     int rc;
 
     assert_int_equal(rpcs_new(&cs, coordinators, NULL, e), TX_OK);
-    rc = rpc_sync(&rpc, cs, &m, NULL, WIRE_OUTCOME_IS, rpc_now_ms() + patience_ms, &reply, e);
+    rc = rpc_sync(&rpc, cs, &m, NULL, WIRE_OUTCOME_IS, clock_now_ms() + patience_ms, &reply, e);
     if (rc == TX_OK)
         assert_int_equal(reply->outcome_is.outcome, 2);
     rpc_end(&rpc);
@@ -63,7 +63,7 @@ static int ask_one(struct rpcs *cs, const struct wire_message *m, enum wire_type
 {
     const struct wire_message *reply;
     struct rpc rpc;
-    int rc = rpc_sync(&rpc, cs, m, NULL, want, rpc_now_ms() + 3000, &reply, e);
+    int rc = rpc_sync(&rpc, cs, m, NULL, want, clock_now_ms() + 3000, &reply, e);
 
     rpc_end(&rpc);
     return rc;
@@ -286,7 +286,7 @@ static void lets_a_large_message_take_its_time(void **state)
     cut_off_start(&c);
     assert_int_equal(rpcs_new(&cs, nowhere, NULL, &e), TX_OK);
     assert_int_equal(rpcs_agent(cs, c.address, NULL, &agent, &e), TX_OK);
-    assert_int_equal(rpc_sync(&rpc, cs, &m, agent, WIRE_ROWS, rpc_now_ms() + 6500, &reply, &e), TX_ETIMEOUT);
+    assert_int_equal(rpc_sync(&rpc, cs, &m, agent, WIRE_ROWS, clock_now_ms() + 6500, &reply, &e), TX_ETIMEOUT);
     assert_int_equal(c.connections, 1);
     rpc_end(&rpc);
     rpcs_free(cs);
@@ -379,7 +379,7 @@ static void *many_asks(void *arg)
         const struct wire_message *reply;
         struct rpc rpc;
 
-        if (rpc_sync(&rpc, cs, &m, NULL, WIRE_OUTCOME_IS, rpc_now_ms() + 10000, &reply, NULL) != TX_OK ||
+        if (rpc_sync(&rpc, cs, &m, NULL, WIRE_OUTCOME_IS, clock_now_ms() + 10000, &reply, NULL) != TX_OK ||
             reply->outcome_is.outcome != i % 4)
             abort();
         rpc_end(&rpc);
@@ -515,17 +515,17 @@ static void keeps_within_the_limit(void **state)
     for (uint64_t i = 0; i < MANY; i++) {
         struct wire_message m = question(i + 1);
 
-        assert_int_equal(rpc_start(&rpcs[i], cs, w, &m, NULL, WIRE_OUTCOME_IS, rpc_now_ms() + 10000, &e), 0);
+        assert_int_equal(rpc_start(&rpcs[i], cs, w, &m, NULL, WIRE_OUTCOME_IS, clock_now_ms() + 10000, &e), 0);
         if (i == 0)
-            rpcs_wait(cs, w, NULL, 0, rpc_now_ms() + 100); /* lets the connection come up */
+            rpcs_wait(cs, w, NULL, 0, clock_now_ms() + 100); /* lets the connection come up */
     }
-    rpcs_wait(cs, w, NULL, 0, rpc_now_ms() + 100);
+    rpcs_wait(cs, w, NULL, 0, clock_now_ms() + 100);
     pthread_mutex_lock(&k->mutex);
     assert_in_range(k->asked[WIRE_OUTCOME], 1, OUTSTANDING_LIMIT);
     k->answer = echo;
     pthread_mutex_unlock(&k->mutex);
     while (done < MANY) {
-        rpcs_wait(cs, w, NULL, 0, rpc_now_ms() + 50);
+        rpcs_wait(cs, w, NULL, 0, clock_now_ms() + 50);
         done = 0;
         for (size_t i = 0; i < MANY; i++)
             done += rpc_step(&rpcs[i]);
@@ -563,7 +563,7 @@ static void await_asked(struct kit *k, unsigned n)
 static void await_sent(struct rpc *c, struct rpcs *cs, struct waiter *w)
 {
     for (int i = 0; i < countdown_patience(PATIENCE_MS) / 10 && !c->sent; i++) {
-        rpcs_wait(cs, w, NULL, 0, rpc_now_ms() + 10);
+        rpcs_wait(cs, w, NULL, 0, clock_now_ms() + 10);
         assert_false(rpc_step(c));
     }
     assert_true(c->sent);
@@ -584,7 +584,7 @@ static void a_call_without_a_waiter_needs_no_slot(void **state)
     assert_int_equal(rpcs_new(&cs, k->address, NULL, &e), TX_OK);
     w = rpcs_waiter_take(cs);
     for (unsigned i = 0; i < OUTSTANDING_LIMIT; i++) {
-        assert_int_equal(rpc_start(&rpcs[i], cs, w, &m, NULL, WIRE_OUTCOME_IS, rpc_now_ms() + 10000, &e), 0);
+        assert_int_equal(rpc_start(&rpcs[i], cs, w, &m, NULL, WIRE_OUTCOME_IS, clock_now_ms() + 10000, &e), 0);
         if (i == 0)
             await_sent(&rpcs[0], cs, w);
     }
@@ -593,11 +593,11 @@ static void a_call_without_a_waiter_needs_no_slot(void **state)
     k->answer = echo;
     pthread_mutex_unlock(&k->mutex);
     assert_int_equal(rpc_start(&unawaited, cs, NULL, &m, NULL, WIRE_OUTCOME_IS,
-                               rpc_now_ms() + (uint64_t)countdown_patience(PATIENCE_MS), &e),
+                               clock_now_ms() + (uint64_t)countdown_patience(PATIENCE_MS), &e),
                      0);
     await_asked(k, OUTSTANDING_LIMIT + 1);
     while (!rpc_step(&unawaited))
-        rpcs_wait(cs, w, NULL, 0, rpc_now_ms() + 5);
+        rpcs_wait(cs, w, NULL, 0, clock_now_ms() + 5);
     assert_int_equal(unawaited.error.code, TX_OK);
     rpc_end(&unawaited);
     for (size_t i = 0; i < OUTSTANDING_LIMIT; i++)
@@ -628,7 +628,7 @@ static void what_frees_others_waits_for_no_place(void **state)
     assert_int_equal(rpcs_new(&cs, k->address, NULL, &e), TX_OK);
     w = rpcs_waiter_take(cs);
     for (unsigned i = 0; i <= OUTSTANDING_LIMIT; i++) {
-        assert_int_equal(rpc_start(&rpcs[i], cs, w, &m, NULL, WIRE_OUTCOME_IS, rpc_now_ms() + 10000, &e), 0);
+        assert_int_equal(rpc_start(&rpcs[i], cs, w, &m, NULL, WIRE_OUTCOME_IS, clock_now_ms() + 10000, &e), 0);
         if (i == 0)
             await_sent(&rpcs[0], cs, w);
     }
@@ -657,12 +657,12 @@ static void a_call_without_a_waiter_is_sent_on_connect(void **state)
     kit_silence(k);
     assert_int_equal(rpcs_new(&cs, k->address, NULL, &e), TX_OK);
     w = rpcs_waiter_take(cs);
-    assert_int_equal(rpc_start(&unawaited, cs, NULL, &m, NULL, WIRE_OUTCOME_IS, rpc_now_ms() + 10000, &e), 0);
-    rpcs_wait(cs, w, NULL, 0, rpc_now_ms() + 50);
+    assert_int_equal(rpc_start(&unawaited, cs, NULL, &m, NULL, WIRE_OUTCOME_IS, clock_now_ms() + 10000, &e), 0);
+    rpcs_wait(cs, w, NULL, 0, clock_now_ms() + 50);
     assert_false(rpc_step(&unawaited));
     kit_listen(k);
     while (!rpc_step(&unawaited))
-        rpcs_wait(cs, w, NULL, 0, rpc_now_ms() + 5);
+        rpcs_wait(cs, w, NULL, 0, clock_now_ms() + 5);
     assert_int_equal(unawaited.error.code, TX_OK);
     assert_int_equal(k->asked[WIRE_OUTCOME], 1);
     rpc_end(&unawaited);

@@ -28,15 +28,15 @@ static struct wire_message decision(uint64_t sequence)
 /* Starts n requests. Waits until the first has reached the coordinator before it starts the others. */
 static void start_decisions(struct rpc *rpcs, size_t n, struct kit *k, struct rpcs *cs, struct waiter *w)
 {
-    uint64_t until = rpc_now_ms() + 5000;
+    uint64_t until = clock_now_ms() + 5000;
     struct tx_error e;
 
     for (uint64_t i = 0; i < n; i++) {
         struct wire_message m = decision(i);
 
-        assert_int_equal(rpc_start(&rpcs[i], cs, w, &m, NULL, WIRE_DECIDED, rpc_now_ms() + 10000, &e), 0);
-        while (i == 0 && k->messages == 0 && rpc_now_ms() < until) {
-            rpcs_wait(cs, w, NULL, 0, rpc_now_ms() + 5); /* lets the connection come up */
+        assert_int_equal(rpc_start(&rpcs[i], cs, w, &m, NULL, WIRE_DECIDED, clock_now_ms() + 10000, &e), 0);
+        while (i == 0 && k->messages == 0 && clock_now_ms() < until) {
+            rpcs_wait(cs, w, NULL, 0, clock_now_ms() + 5); /* lets the connection come up */
             (void)rpc_step(&rpcs[0]);
         }
     }
@@ -49,7 +49,7 @@ static void end_decisions(struct rpc *rpcs, size_t n, struct rpcs *cs, struct wa
     size_t done = 0;
 
     while (done < n) {
-        rpcs_wait(cs, w, NULL, 0, rpc_now_ms() + 20);
+        rpcs_wait(cs, w, NULL, 0, clock_now_ms() + 20);
         done = 0;
         for (size_t i = 0; i < n; i++)
             done += rpc_step(&rpcs[i]);
@@ -131,7 +131,7 @@ static void gathered_calls_can_be_ended(void **state)
     start_decisions(rpcs, 4, k, cs, w);
     for (int i = 3; i >= 0; i--)
         rpc_end(&rpcs[i]);
-    rpcs_wait(cs, w, NULL, 0, rpc_now_ms() + 50);
+    rpcs_wait(cs, w, NULL, 0, clock_now_ms() + 50);
     assert_in_range(k->asked[WIRE_DECIDE], 1, 2);
     rpcs_waiter_give(cs, w);
     rpcs_free(cs);

@@ -36,8 +36,8 @@ static struct {
 /* Lets the client take answers. It resends nothing, because that would depend on time. */
 static void turn(void)
 {
-    assert_true(rpc_now_ms() < client.deadline_ms);
-    rpcs_wait(client.rpcs, client.waiter, NULL, 0, rpc_now_ms() + 1);
+    assert_true(clock_now_ms() < client.deadline_ms);
+    rpcs_wait(client.rpcs, client.waiter, NULL, 0, clock_now_ms() + 1);
     for (int i = 0; i < CALLS; i++) {
         if (client.rpc[i].state == RPC_UNREACHABLE)
             (void)rpc_step(&client.rpc[i]);
@@ -171,7 +171,7 @@ static int set_up(void **state)
     assert_int_equal(rpcs_agent(client.rpcs, agent.address, NULL, &client.server, NULL), TX_OK);
     client.waiter = rpcs_waiter_take(client.rpcs);
     assert_non_null(client.waiter);
-    client.deadline_ms = rpc_now_ms() + (uint64_t)countdown_patience(PATIENCE_MS);
+    client.deadline_ms = clock_now_ms() + (uint64_t)countdown_patience(PATIENCE_MS);
     return 0;
 }
 

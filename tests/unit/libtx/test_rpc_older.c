@@ -24,7 +24,7 @@ static void open_client(bool knows_both)
     assert_int_equal(rpcs_new(&x.client, list, NULL, NULL), TX_OK);
     x.waiter = rpcs_waiter_take(x.client);
     assert_non_null(x.waiter);
-    x.deadline_ms = rpc_now_ms() + (uint64_t)countdown_patience(PATIENCE_MS);
+    x.deadline_ms = clock_now_ms() + (uint64_t)countdown_patience(PATIENCE_MS);
 }
 
 static int set_up(void **state)
@@ -75,7 +75,7 @@ static struct reply_to await_copy(struct kit *k, unsigned i, uint8_t version)
 
     for (bool found = false; !found;) {
         assert_false(rpc_step(&x.rpcs[i]));
-        rpcs_wait(x.client, x.waiter, NULL, 0, rpc_now_ms() + 1);
+        rpcs_wait(x.client, x.waiter, NULL, 0, clock_now_ms() + 1);
         if (channel_receive(&k->channel, &m) == 1) {
             found = is_copy(&m, i, version);
             channel_release(&m);
@@ -105,7 +105,7 @@ static int await_result(unsigned i)
 {
     const struct wire_message *reply;
 
-    while (x.rpcs[i].state != RPC_DONE && rpc_now_ms() < x.deadline_ms)
+    while (x.rpcs[i].state != RPC_DONE && clock_now_ms() < x.deadline_ms)
         rpcs_wait(x.client, x.waiter, NULL, 0, x.deadline_ms);
     assert_true(rpc_step(&x.rpcs[i]));
     return rpc_result(&x.rpcs[i], &reply, NULL);
@@ -172,8 +172,8 @@ static void test_a_refusal_from_elsewhere_keeps_the_answer(void **state)
         newer = await_copy(x.newer, 0, WIRE_VERSION);
     } while (x.rpcs[0].at != x.client->servers[1]);
     refuse(&older);
-    while (x.client->servers[0]->contact.version == 0 && rpc_now_ms() < x.deadline_ms)
-        rpcs_wait(x.client, x.waiter, NULL, 0, rpc_now_ms() + 1);
+    while (x.client->servers[0]->contact.version == 0 && clock_now_ms() < x.deadline_ms)
+        rpcs_wait(x.client, x.waiter, NULL, 0, clock_now_ms() + 1);
     answer(x.newer, &newer, &(struct wire_message){.type = WIRE_PAUSED});
     assert_int_equal(await_result(0), TX_OK);
 }

@@ -38,7 +38,7 @@ static void assert_answered(struct rpcs *cs, uint64_t deadline_ms)
 /* A heartbeat occupies no slot at its coordinator, but still holds a pointer to it. */
 static void keeps_a_removed_node_while_a_call_waits_for_it(void **state)
 {
-    uint64_t deadline_ms = rpc_now_ms() + (uint64_t)countdown_patience(PATIENCE_MS);
+    uint64_t deadline_ms = clock_now_ms() + (uint64_t)countdown_patience(PATIENCE_MS);
     struct kit *first = kit_start(follow_then_lead_alone), *removed = kit_start(lead_until_removed);
     const struct wire_message *reply;
     struct waiter *w;

@@ -83,7 +83,7 @@ static int ask(struct rpcs *cs, struct rpc_server *agent, struct tx_error *e)
     const struct wire_message *reply;
     struct rpc rpc;
     int rc = rpc_sync(&rpc, cs, &m, agent, agent != NULL ? WIRE_ROWS : WIRE_OUTCOME_IS,
-                      rpc_now_ms() + (uint64_t)countdown_patience(STEPPED_PATIENCE_MS), &reply, e);
+                      clock_now_ms() + (uint64_t)countdown_patience(STEPPED_PATIENCE_MS), &reply, e);
 
     rpc_end(&rpc);
     return rc;
@@ -265,7 +265,7 @@ static void beat(struct rpcs *cs)
     struct rpc rpc;
     struct tx_error e;
 
-    assert_int_equal(rpc_sync(&rpc, cs, &m, NULL, WIRE_HEARTBEAT_OK, rpc_now_ms() + 5000, &reply, &e), TX_OK);
+    assert_int_equal(rpc_sync(&rpc, cs, &m, NULL, WIRE_HEARTBEAT_OK, clock_now_ms() + 5000, &reply, &e), TX_OK);
     rpc_end(&rpc);
 }
 

@@ -198,12 +198,12 @@ static void test_a_dropped_key_comes_back_only_if_trusted(void **state)
     assert_true(ask(&l, 2, "still believed"));
     l.server_trusts = false;
     channel_drop(&l.server, l.caller_identity.public_key);
-    begun_ms = stream_now_ms();
+    begun_ms = clock_now_ms();
     (void)channel_send(&l.caller, 3, "x", 1);
     run(&l, 500);
     assert_false(channel_ready(&l.caller));
     assert_non_null(strstr(channel_why(&l.caller), "txadmin key add"));
-    assert_in_range(l.refused, 1, 1 + (stream_now_ms() - begun_ms) / AGAIN_MS);
+    assert_in_range(l.refused, 1, 1 + (clock_now_ms() - begun_ms) / AGAIN_MS);
     line_close(&l);
 }
 

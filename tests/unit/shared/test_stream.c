@@ -188,13 +188,13 @@ static void test_a_large_request_leaves_in_parts(void **state)
 /* The server trickles bytes until stream_is_moving() returns `moving`. */
 static void read_until_moving(struct line *l, bool moving)
 {
-    uint64_t end_ms = stream_now_ms() + (uint64_t)countdown_patience(2 * WAIT_MS);
+    uint64_t end_ms = clock_now_ms() + (uint64_t)countdown_patience(2 * WAIT_MS);
     uint8_t number[STREAM_HEADER];
     void *data;
     size_t len;
 
     while (stream_is_moving(l->stream) != moving) {
-        if (stream_now_ms() > end_ms)
+        if (clock_now_ms() > end_ms)
             fail_msg("it goes on for ever");
         assert_true(sp_write(&l->server, header, STREAM_HEADER));
         assert_false(stream_receive(l->stream, number, &data, &len));
@@ -259,7 +259,7 @@ static void test_who_speaks_otherwise_is_left(void **state)
 static void test_pauses_grow(void **state)
 {
     enum { CALLS = 6, LEAST_MS = 250 /* twice as long as with equal pauses */ };
-    uint64_t begun_ms = stream_now_ms();
+    uint64_t begun_ms = clock_now_ms();
     struct line l;
 
     (void)state;
@@ -270,7 +270,7 @@ static void test_pauses_grow(void **state)
         sp_close(&l.server);
         await(&l, is_not_connected);
     }
-    assert_true(stream_now_ms() - begun_ms >= LEAST_MS);
+    assert_true(clock_now_ms() - begun_ms >= LEAST_MS);
     close_line(&l);
 }
 
