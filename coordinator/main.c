@@ -128,18 +128,18 @@ static void log_ready(uint64_t leader_id)
              "listen=%s group=%016" PRIx64 " log=%016" PRIx64 " node=%u leader=%" PRIu64 " data_dir=%s",
              settings->listen, replog_group(node.replog), replog_log_id(node.replog), settings->node_id,
              leader_id, settings->data_dir);
-    notify("READY=1");
+    process_notify("READY=1");
 }
 
 /* Sets the text that `systemctl status` shows. */
 static void notify_role(bool leading, uint64_t leader_id)
 {
     if (leading)
-        notify("STATUS=Leads its group");
+        process_notify("STATUS=Leads its group");
     else if (leader_id != 0)
-        notify("STATUS=Follows node %" PRIu64, leader_id);
+        process_notify("STATUS=Follows node %" PRIu64, leader_id);
     else
-        notify("STATUS=Knows no leader, so nothing can be decided here");
+        process_notify("STATUS=Knows no leader, so nothing can be decided here");
 }
 
 static void node_serve(void)
@@ -268,7 +268,7 @@ static void on_signal(uv_signal_t *handle, int number)
     if (node.stopping)
         return;
     node.stopping = true;
-    notify("STOPPING=1");
+    process_notify("STOPPING=1");
     log_line(LOG_INFO, "stopping", "signal=%s", number == SIGTERM ? "SIGTERM" : "SIGINT");
     if (!leader_is_active(node.leader) || group_voters(node.group) < 2) {
         node_close();
@@ -524,8 +524,8 @@ static void log_waiting(void)
         "group: txadmin --coordinators=%s node init\"",
         settings->node_id, settings->peer_address, settings->node_id, settings->peer_address,
         settings->client_address);
-    notify("READY=1\nSTATUS=Waits to be added: txadmin node add %u %s", settings->node_id,
-           settings->peer_address);
+    process_notify("READY=1\nSTATUS=Waits to be added: txadmin node add %u %s", settings->node_id,
+                   settings->peer_address);
 }
 
 /* Binds all addresses before it touches the log, and serves only when every part is open. */
@@ -576,9 +576,10 @@ int main(int argc, char **argv)
     rc = settings != NULL ? TX_OK : e.code;
 
     if (rc == TX_OK)
-        rc = harden(harden_has_low_port(settings->listen) || harden_has_low_port(settings->peer_listen) ||
-                        harden_has_low_port(settings->http.listen),
-                    &e);
+        rc = process_harden(process_has_low_port(settings->listen) ||
+                                process_has_low_port(settings->peer_listen) ||
+                                process_has_low_port(settings->http.listen),
+                            &e);
     if (rc == TX_OK)
         rc = connections_limit(settings->max_connections, &e);
     if (rc == TX_OK)
@@ -598,7 +599,7 @@ int main(int argc, char **argv)
     signal(SIGXFSZ, SIG_IGN);
     rc = node_start(&e);
     if (rc == TX_OK)
-        harden_warn("txcoordd");
+        process_warn_if_root("txcoordd");
     /* Runs until every handle is closed: after a signal, or after node_start() has failed. */
     uv_run(&node.loop, UV_RUN_DEFAULT);
     node_release();

@@ -69,7 +69,7 @@ static void server_add_to_batch(struct server *s, const struct reply_to *to)
     if (s->batch.len == 0)
         wire_batch_begin(&s->batch);
     s->batch_to = *to;
-    wire_batch_add(&s->batch, to->part, s->out.data, s->out.len);
+    wire_batch_add(&s->batch, to->item, s->out.data, s->out.len);
 }
 
 static void server_report_limit(struct server *s, const char *text)
@@ -102,7 +102,7 @@ void server_reply(void *server, const struct reply_to *to, const struct wire_mes
     }
     if (rc != TX_OK)
         return;
-    if (to->part != 0)
+    if (to->item != 0)
         server_add_to_batch(s, to);
     else
         (void)channel_reply(&s->channel, to, s->out.data, s->out.len);
@@ -201,12 +201,12 @@ static size_t server_take_batch(struct server *s, const struct channel_message *
 {
     struct reply_to from = in->origin;
     struct wire_batch_item item;
-    struct many batch;
+    struct wire_batch_reader batch;
     int rc;
 
     wire_batch_open(&batch, in->data, in->len);
     while ((rc = wire_batch_next(&batch, &item)) == 1) {
-        from.part = item.number;
+        from.item = item.number;
         server_message(s, in, &from, item.data, item.len);
     }
     if (rc != 0)

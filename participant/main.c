@@ -284,14 +284,14 @@ static void run_signal(uv_signal_t *handle, int number)
         run_stop(run);
         return;
     }
-    notify("STOPPING=1\nSTATUS=Finishes its open branches");
+    process_notify("STOPPING=1\nSTATUS=Finishes its open branches");
     agent_drain(&run->agent);
     uv_timer_start(&run->drain, run_drain, RUN_DRAIN_TICK_MS, RUN_DRAIN_TICK_MS);
 }
 
 static void run_ready(void)
 {
-    notify("READY=1\nSTATUS=Serves %zu resources", resources.n);
+    process_notify("READY=1\nSTATUS=Serves %zu resources", resources.n);
 }
 
 /* Makes up the agent's default name. It ends with the port where the agent listens, or else with its first
@@ -367,8 +367,8 @@ static int run_load(struct run *run, struct agent_options *o, struct tx_error *e
 
 static void run_begin(struct run *run, uv_loop_t *loop)
 {
-    harden_warn("txagentd");
-    notify("STATUS=Waits for a coordinator");
+    process_warn_if_root("txagentd");
+    process_notify("STATUS=Waits for a coordinator");
     connections_watch(loop);
     connections_exempt(http_socket(run->http));
     if (run->http != NULL)
@@ -403,7 +403,7 @@ static int run_agent(struct tx_error *e)
     int rc = run_options(&options, name, e);
 
     if (rc == TX_OK)
-        rc = harden(harden_has_low_port(options.listen) || harden_has_low_port(conf.http.listen), e);
+        rc = process_harden(process_has_low_port(options.listen) || process_has_low_port(conf.http.listen), e);
     if (rc == TX_OK)
         rc = connections_limit(conf.max_connections, e);
     if (rc == TX_OK)

@@ -75,7 +75,7 @@ static char *observer_refusal(const struct wire_error *error)
 static void observer_answered(void *ctx, const struct reply_to *to, const struct wire_message *m)
 {
     struct observer *o = ctx;
-    struct observer_answer *a = &o->answers[to->part];
+    struct observer_answer *a = &o->answers[to->item];
 
     a->json = m->type == WIRE_ERROR ? observer_refusal(&m->error) : strdup(m->admin.json);
     if (a->json != NULL)
@@ -130,7 +130,7 @@ static void observer_renew(struct observer *o, struct observer_answer *a, uint64
 {
     static const uint8_t nobody[KEY_SIZE]; /* all zeros; a caller with a NULL key could do everything */
     static const struct caller viewer = {.key = nobody, .name = "http", .roles = ROLE_OBSERVER, .grant = ""};
-    const struct reply_to place = {.part = (uint32_t)(a - o->answers)};
+    const struct reply_to place = {.item = (uint32_t)(a - o->answers)};
     uint64_t now = uv_now(o->loop), began_ns = uv_hrtime(), cache_ms;
 
     free(a->json);

@@ -28,7 +28,7 @@ struct client_pause {
 static void reply_paused(struct leader *ld, const struct reply_to *to, int code, const char *text,
                          uint64_t index)
 {
-    const struct wire_message m = {.type = WIRE_PAUSED, .held = {code, code != TX_OK ? text : NULL, index}};
+    const struct wire_message m = {.type = WIRE_PAUSED, .paused = {code, code != TX_OK ? text : NULL, index}};
 
     leader_reply(ld, to, &m);
 }

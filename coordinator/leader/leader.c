@@ -196,7 +196,7 @@ void leader_request(struct leader *ld, uint64_t now, uint64_t wall, const struct
         identify_answer(ld, from, m->locate.resource);
         break;
     case WIRE_PAUSE:
-        client_pause_request(ld, caller, from, &m->hold);
+        client_pause_request(ld, caller, from, &m->pause);
         break;
     case WIRE_LOCK:
         take_lock(ld, from, &m->lock);

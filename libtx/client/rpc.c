@@ -138,7 +138,7 @@ static bool rpc_frees(const struct wire_message *m)
     case WIRE_LOCK:
         return true;
     case WIRE_PAUSE:
-        return m->hold.n_resources == 0;
+        return m->pause.n_resources == 0;
     case WIRE_EXEC:
     case WIRE_EXEC_BINARY:
         return m->exec.number > 1;

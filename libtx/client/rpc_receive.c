@@ -233,7 +233,7 @@ static void rpcs_take_batch(struct rpcs *cs, struct rpc_server *server, struct c
 {
     struct channel_message one;
     struct wire_batch_item item;
-    struct many reader;
+    struct wire_batch_reader reader;
     int rc;
 
     wire_batch_open(&reader, m->data, m->len);

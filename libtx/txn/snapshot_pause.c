@@ -5,17 +5,17 @@
 
 static int pause_ask(struct snapshot_pause *p, const char *const *resources, size_t n, struct tx_error *e)
 {
-    const struct wire_message m = {.type = WIRE_PAUSE, .hold = {p->token, p->index, n, resources}}, *reply;
+    const struct wire_message m = {.type = WIRE_PAUSE, .pause = {p->token, p->index, n, resources}}, *reply;
     uint64_t deadline_ms = clock_now_ms() + p->client->commit_timeout_ms;
     struct rpc rpc;
     int rc = rpc_sync(&rpc, p->client->rpcs, &m, NULL, WIRE_PAUSED, deadline_ms, &reply, e);
 
     if (rc == TX_EPROTO)
         err_wrap(e, rc, "the coordinator may be too old for snapshots, upgrade it");
-    else if (rc == TX_OK && reply->held.code != TX_OK)
-        rc = err_set(e, reply->held.code, "%s", reply->held.text);
+    else if (rc == TX_OK && reply->paused.code != TX_OK)
+        rc = err_set(e, reply->paused.code, "%s", reply->paused.text);
     else if (rc == TX_OK)
-        p->index = reply->held.index;
+        p->index = reply->paused.index;
     rpc_end(&rpc);
     return rc;
 }
@@ -24,7 +24,7 @@ static int pause_ask(struct snapshot_pause *p, const char *const *resources, siz
  * limit. */
 static void pause_give_up(const struct snapshot_pause *p)
 {
-    const struct wire_message m = {.type = WIRE_PAUSE, .hold = {.token = p->token}};
+    const struct wire_message m = {.type = WIRE_PAUSE, .pause = {.token = p->token}};
     struct rpc rpc;
 
     if (rpc_start(&rpc, p->client->rpcs, NULL, &m, NULL, WIRE_PAUSED, UINT64_MAX, NULL) == TX_OK)

@@ -75,7 +75,7 @@ static void on_reply(void *ctx, const struct reply_to *to, const struct wire_mes
     memcpy(&number, to->header, sizeof number);
     fuzz_check(number < w->asked);
     if (m->type == WIRE_PAUSED)
-        w->held_index = m->held.index;
+        w->held_index = m->paused.index;
     if (m->type == WIRE_DECIDED)
         note_verdict(w, &w->about[number], m->decided.verdict);
     if (m->type == WIRE_OUTCOME_IS && m->outcome_is.outcome == TX_OUTCOME_COMMITTED)
@@ -172,7 +172,7 @@ static void bring_near(const struct world *w, struct wire_message *m)
         m->decide.id = near_id(w, m->decide.id);
         break;
     case WIRE_PAUSE:
-        m->hold.index = m->hold.index != 0 ? w->held_index : 0;
+        m->pause.index = m->pause.index != 0 ? w->held_index : 0;
         break;
     case WIRE_RESOLVED:
     case WIRE_OUTCOME:
@@ -497,7 +497,7 @@ static void put_hold(struct buf *to, uint64_t token, bool begins)
 {
     static const char *const resources[] = {"b"};
 
-    put_request(to, SHOP, &(struct wire_message){WIRE_PAUSE, .hold = {token, !begins, begins, resources}});
+    put_request(to, SHOP, &(struct wire_message){WIRE_PAUSE, .pause = {token, !begins, begins, resources}});
 }
 
 /* The first hold delays a commit. The second waits for that commit's branches, and loses its leader. */

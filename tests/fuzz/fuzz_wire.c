@@ -67,7 +67,7 @@ static void read_many(const uint8_t *message, size_t len)
 {
     const uint8_t *end = message + len, *last = message;
     struct wire_batch_item chunk;
-    struct many many;
+    struct wire_batch_reader many;
 
     wire_batch_open(&many, message, len);
     while (wire_batch_next(&many, &chunk) == 1) {
@@ -162,8 +162,8 @@ void fuzz_wire_seed(struct fuzz_sink *to)
         {WIRE_ROWS, .rows = {.code = TX_ESTATEMENT, .text = "division by zero"}},
         {WIRE_FINISH, .finish = {FINISH_ONE_PHASE, id, 1, "a", "xid=7"}},
         {WIRE_FINISHED, .finished = {TX_EINDOUBT, "lost", "xid=7"}},
-        {WIRE_PAUSE, .hold = {5, 0, 1, (const char *const[]){"a"}}},
-        {WIRE_PAUSED, .held = {TX_ETIMEOUT, "late", 3}},
+        {WIRE_PAUSE, .pause = {5, 0, 1, (const char *const[]){"a"}}},
+        {WIRE_PAUSED, .paused = {TX_ETIMEOUT, "late", 3}},
         {WIRE_LOCK, .lock = {id, {LOCK_ACQUIRE, 1, 1, 1, 2, "a"}}},
         {WIRE_LOCKED, .locked = {LOCK_BROKEN, 3, "a"}},
         {WIRE_RESOLVED, .outcome = {id}},

@@ -397,7 +397,7 @@ int channel_receive(struct channel *c, struct channel_message *m)
     m->id = p->id;
     m->chunk = p;
     m->origin.len = HEADER;
-    m->origin.part = 0;
+    m->origin.item = 0;
     memcpy(m->origin.header, &p->from, sizeof p->from);
     memcpy(m->origin.header + sizeof p->from, &p->id, sizeof p->id);
     sim_point("a message received");

@@ -105,7 +105,7 @@ static inline void kit_serve_one(struct kit *k, struct channel_message *m, const
 static inline void kit_serve(struct kit *k, struct channel_message *m)
 {
     struct wire_batch_item part = {0, m->data, m->len};
-    struct many many;
+    struct wire_batch_reader many;
 
     k->messages++;
     if (!wire_batch_is(m->data, m->len)) {

@@ -80,7 +80,7 @@ static int capabilities_drop(bool low_ports)
     return capabilities_keep(kept); /* this also clears the ambient capabilities */
 }
 
-int harden(bool low_ports, struct tx_error *e)
+int process_harden(bool low_ports, struct tx_error *e)
 {
     const struct rlimit none = {0, 0};
 
@@ -96,7 +96,7 @@ int harden(bool low_ports, struct tx_error *e)
     return TX_OK;
 }
 
-void harden_warn(const char *program)
+void process_warn_if_root(const char *program)
 {
     if (geteuid() != 0)
         return;
@@ -106,7 +106,7 @@ void harden_warn(const char *program)
              program);
 }
 
-bool harden_has_low_port(const char *addresses)
+bool process_has_low_port(const char *addresses)
 {
     while (addresses != NULL && *addresses != '\0') {
         size_t n = strcspn(addresses, ",");
@@ -140,7 +140,7 @@ static socklen_t find_socket(struct sockaddr_un *to)
     return (socklen_t)(offsetof(struct sockaddr_un, sun_path) + n);
 }
 
-void notify(const char *format, ...)
+void process_notify(const char *format, ...)
 {
     struct sockaddr_un to;
     socklen_t length = find_socket(&to);

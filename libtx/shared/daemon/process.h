@@ -16,19 +16,19 @@
  * daemon's user. It drops all capabilities except the right to bind ports below 1024, which stays if
  * `low_ports` is set and the process has it. TX_EIO: the system refused a step, so protections may be missing.
  */
-int harden(bool low_ports, struct tx_error *e);
+int process_harden(bool low_ports, struct tx_error *e);
 
 /* Logs a warning if the daemon runs as root. `program` is also the name of its systemd unit. */
-void harden_warn(const char *program);
+void process_warn_if_root(const char *program);
 
 /* Returns whether one of the addresses, separated by commas, has a port below 1024. `addresses` may be NULL:
  * none. */
-bool harden_has_low_port(const char *addresses);
+bool process_has_low_port(const char *addresses);
 
 /* Reports the daemon's state to a service manager, with the protocol of sd_notify(3): a datagram with
  * lines "NAME=value" to the socket that NOTIFY_SOCKET names.
- * Example: notify("READY=1\nSTATUS=leads"). Does nothing if NOTIFY_SOCKET is not set, or if nobody listens
- * there. */
-void notify(const char *format, ...) __attribute__((format(printf, 1, 2)));
+ * Example: process_notify("READY=1\nSTATUS=leads"). Does nothing if NOTIFY_SOCKET is not set, or if nobody
+ * listens there. */
+void process_notify(const char *format, ...) __attribute__((format(printf, 1, 2)));
 
 #endif

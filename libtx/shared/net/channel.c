@@ -381,7 +381,7 @@ static int server_next(struct channel *c, struct channel_message *m)
     m->key = NULL;
     m->origin.len = (uint8_t)header;
     m->origin.session = 0;
-    m->origin.part = 0;
+    m->origin.item = 0;
     m->origin.version = 0;
     m->id = header > 0 ? request_of(m->origin.header, header) : 0;
     return 1;

@@ -212,35 +212,35 @@ static void encode_pause(struct wire_writer *w, const struct wire_message *m)
 {
     size_t n;
 
-    buf_put_u64(w->to, m->hold.token);
-    buf_put_u64(w->to, m->hold.index);
-    n = wire_put_count(w, m->hold.n_resources, BRANCH_LIMIT);
+    buf_put_u64(w->to, m->pause.token);
+    buf_put_u64(w->to, m->pause.index);
+    n = wire_put_count(w, m->pause.n_resources, BRANCH_LIMIT);
     for (size_t i = 0; i < n; i++)
-        wire_put_str(w, m->hold.resources[i], NAME_LIMIT);
+        wire_put_str(w, m->pause.resources[i], NAME_LIMIT);
 }
 
 static void decode_pause(struct wire_reader *r, struct wire_message *m)
 {
-    m->hold.token = wire_get_u64(r, "token");
-    m->hold.index = wire_get_u64(r, "index");
-    m->hold.resources = r->scratch->held;
-    m->hold.n_resources = wire_get_count(r, "resources", BRANCH_LIMIT);
-    for (size_t i = 0; i < m->hold.n_resources; i++)
-        r->scratch->held[i] = wire_get_name(r, "resource");
+    m->pause.token = wire_get_u64(r, "token");
+    m->pause.index = wire_get_u64(r, "index");
+    m->pause.resources = r->scratch->paused;
+    m->pause.n_resources = wire_get_count(r, "resources", BRANCH_LIMIT);
+    for (size_t i = 0; i < m->pause.n_resources; i++)
+        r->scratch->paused[i] = wire_get_name(r, "resource");
 }
 
 static void encode_paused(struct wire_writer *w, const struct wire_message *m)
 {
-    buf_put_u32(w->to, (uint32_t)m->held.code);
-    wire_put_text(w, m->held.text);
-    buf_put_u64(w->to, m->held.index);
+    buf_put_u32(w->to, (uint32_t)m->paused.code);
+    wire_put_text(w, m->paused.text);
+    buf_put_u64(w->to, m->paused.index);
 }
 
 static void decode_paused(struct wire_reader *r, struct wire_message *m)
 {
-    m->held.code = wire_get_code(r);
-    m->held.text = wire_get_text(r, m->held.code);
-    m->held.index = wire_get_u64(r, "index");
+    m->paused.code = wire_get_code(r);
+    m->paused.text = wire_get_text(r, m->paused.code);
+    m->paused.index = wire_get_u64(r, "index");
 }
 
 static void encode_lock(struct wire_writer *w, const struct wire_message *m)

@@ -474,8 +474,8 @@ struct wire_message {
         struct wire_finished finished;
         struct wire_error error;
         struct wire_identity identity;
-        struct wire_pause hold;
-        struct wire_paused held;
+        struct wire_pause pause;
+        struct wire_paused paused;
         struct wire_lock lock;
         struct wire_locked locked;
     };
@@ -491,7 +491,7 @@ struct wire_scratch {
     struct wire_definition definitions[RESOURCE_LIMIT];
     struct wire_located_agent agents[LOCATED_LIMIT];
     const char *nodes[NODE_LIMIT];
-    const char *held[BRANCH_LIMIT];
+    const char *paused[BRANCH_LIMIT];
     struct wire_client_key clients[KEY_LIMIT];
     struct wire_label labels[LABEL_LIMIT];
 };

@@ -28,14 +28,14 @@ bool wire_batch_is(const void *data, size_t len)
            p[3] == 0;
 }
 
-void wire_batch_open(struct many *m, const void *data, size_t len)
+void wire_batch_open(struct wire_batch_reader *m, const void *data, size_t len)
 {
     cur_init(&m->cur, data, len);
     (void)cur_bytes(&m->cur, WIRE_BATCH_HEADER);
     m->n = 0;
 }
 
-int wire_batch_next(struct many *m, struct wire_batch_item *out)
+int wire_batch_next(struct wire_batch_reader *m, struct wire_batch_item *out)
 {
     if (cur_done(&m->cur))
         return 0;

@@ -26,7 +26,7 @@ void wire_batch_add(struct buf *out, uint32_t number, const void *message, size_
 /* Returns whether the message has the header of a batch. It may still be malformed. */
 bool wire_batch_is(const void *data, size_t len);
 
-struct many {
+struct wire_batch_reader {
     struct cur cur;
     size_t n; /* items read so far */
 };
@@ -40,7 +40,7 @@ struct wire_batch_item {
 
 /* To read a batch, call wire_batch_open() once and then wire_batch_next() in a loop. wire_batch_next() returns
  * 1 for each item, 0 at the end, or TX_EPROTO. */
-void wire_batch_open(struct many *m, const void *data, size_t len);
-int wire_batch_next(struct many *m, struct wire_batch_item *out);
+void wire_batch_open(struct wire_batch_reader *m, const void *data, size_t len);
+int wire_batch_next(struct wire_batch_reader *m, struct wire_batch_item *out);
 
 #endif

@@ -256,7 +256,7 @@ static void test_only_a_snapshot_lets_staged_ones_commit(void **state)
 static uint32_t ask_hold(struct kit *k, uint64_t token, uint64_t index, const char *resource)
 {
     uint32_t asked =
-        kit_ask(k, &(struct wire_message){WIRE_PAUSE, .hold = {token, index, resource != NULL, &resource}});
+        kit_ask(k, &(struct wire_message){WIRE_PAUSE, .pause = {token, index, resource != NULL, &resource}});
 
     kit_turn(k);
     return asked;
@@ -268,8 +268,8 @@ static uint64_t expect_held(struct kit *k, uint32_t asked, int code)
 
     assert_true(kit_answer(k, asked, &m));
     assert_int_equal(m.type, WIRE_PAUSED);
-    assert_int_equal(m.held.code, code);
-    return m.held.index;
+    assert_int_equal(m.paused.code, code);
+    return m.paused.index;
 }
 
 static void test_duplicates_change_nothing(void **state)

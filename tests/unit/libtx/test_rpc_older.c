@@ -53,7 +53,7 @@ static int tear_down(void **state)
 
 static void ask(unsigned i)
 {
-    const struct wire_message m = {.type = WIRE_PAUSE, .hold.token = i + 1};
+    const struct wire_message m = {.type = WIRE_PAUSE, .pause.token = i + 1};
 
     assert_int_equal(rpc_start(&x.rpcs[i], x.client, x.waiter, &m, NULL, WIRE_PAUSED, x.deadline_ms, NULL),
                      TX_OK);
@@ -64,7 +64,7 @@ static bool is_copy(const struct channel_message *m, unsigned i, uint8_t version
     struct wire_message in;
 
     assert_int_equal(wire_decode(&in, m->data, m->len, &x.older->scratch, NULL), TX_OK);
-    return in.hold.token == i + 1 && wire_version_of(m->data, m->len) == version;
+    return in.pause.token == i + 1 && wire_version_of(m->data, m->len) == version;
 }
 
 /* Drives call i until a copy of it arrives in this version, and returns where to answer. Drops other requests.

@@ -15,7 +15,7 @@ static int lead(struct kit *k, const struct wire_message *in, struct wire_messag
     (void)k;
     if (in->type != WIRE_PAUSE)
         return kit_answer_well(in, out);
-    if (in->hold.n_resources > 0)
+    if (in->pause.n_resources > 0)
         has_hold = true;
     else
         was_cancelled = true;

@@ -1,5 +1,5 @@
-/* test_process: the state of a process after harden(), and notifications to the service manager (process.h,
- * process.h). */
+/* test_process: the state of a process after process_harden(), and notifications to the service manager
+ * (process.h, process.h). */
 #include <linux/capability.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -65,7 +65,7 @@ static int hardened(bool low_ports, unsigned long long kept)
     if (child == 0) {
         struct tx_error e;
 
-        _exit(harden(low_ports, &e) == TX_OK ? look(kept) : 100);
+        _exit(process_harden(low_ports, &e) == TX_OK ? look(kept) : 100);
     }
     assert_int_equal(waitpid(child, &status, 0), child);
     assert_true(WIFEXITED(status));
@@ -93,11 +93,11 @@ static void low_ports_are_known(void **state)
                                        "none", ""};
 
     (void)state;
-    assert_false(harden_has_low_port(NULL));
+    assert_false(process_has_low_port(NULL));
     for (size_t i = 0; i < sizeof low / sizeof *low; i++)
-        assert_true(harden_has_low_port(low[i]));
+        assert_true(process_has_low_port(low[i]));
     for (size_t i = 0; i < sizeof high / sizeof *high; i++)
-        assert_false(harden_has_low_port(high[i]));
+        assert_false(process_has_low_port(high[i]));
 }
 
 /* Notifying the service manager */
@@ -133,9 +133,9 @@ static void assert_notified_at(const char *path)
 {
     int fd = listen_at(path);
 
-    notify("READY=1\nSTATUS=Follows node %d", 3);
+    process_notify("READY=1\nSTATUS=Follows node %d", 3);
     assert_hears(fd, "READY=1\nSTATUS=Follows node 3");
-    notify("STOPPING=1");
+    process_notify("STOPPING=1");
     assert_hears(fd, "STOPPING=1");
     close(fd);
 }
@@ -147,7 +147,7 @@ static void notifies_a_socket_file(void **state)
     (void)state;
     snprintf(path, sizeof path, "%s/notify", directory);
     assert_notified_at(path);
-    notify("READY=1"); /* the file exists, but nobody listens */
+    process_notify("READY=1"); /* the file exists, but nobody listens */
     unlink(path);
 }
 
@@ -174,7 +174,7 @@ static void long_addresses(void **state)
     path[sizeof path - 2] = 'y';
     path[sizeof path - 1] = '\0';
     assert_int_equal(setenv("NOTIFY_SOCKET", path, 1), 0);
-    notify("READY=1");
+    process_notify("READY=1");
     assert_int_equal(recv(fd, path, sizeof path, 0), -1);
     close(fd);
 }
@@ -190,7 +190,7 @@ static void a_long_status(void **state)
     fd = listen_at(path);
     memset(text, 's', sizeof text);
     text[sizeof text - 1] = '\0';
-    notify("READY=1\nSTATUS=%s", text);
+    process_notify("READY=1\nSTATUS=%s", text);
     assert_int_equal(recv(fd, message, sizeof message, 0), 511);
     assert_memory_equal(message, "READY=1\nSTATUS=sss", 18);
     close(fd);
@@ -202,10 +202,10 @@ static void notifies_nobody(void **state)
 
     (void)state;
     unsetenv("NOTIFY_SOCKET");
-    notify("READY=1");
+    process_notify("READY=1");
     for (size_t i = 0; i < sizeof none / sizeof *none; i++) {
         assert_int_equal(setenv("NOTIFY_SOCKET", none[i], 1), 0);
-        notify("READY=1");
+        process_notify("READY=1");
     }
 }
 

@@ -77,8 +77,8 @@ static struct wire_message samples[] = {
     {WIRE_IDENTITY, .identity = {NULL}},
     {WIRE_EXEC_BINARY,
      .exec = {SAMPLE_ID, 3, 4, 60000, 7, "bank_a", "SELECT $1, $2, $3", 3, NULL, 0, "order 1"}},
-    {WIRE_PAUSE, .hold = {77, 88, 2, (const char *const[]){"bank_a", "bank_b"}}},
-    {WIRE_PAUSED, .held = {TX_ETIMEOUT, "too late", 88}},
+    {WIRE_PAUSE, .pause = {77, 88, 2, (const char *const[]){"bank_a", "bank_b"}}},
+    {WIRE_PAUSED, .paused = {TX_ETIMEOUT, "too late", 88}},
     {WIRE_LOCK, .lock = {{1, 2, 3, 4}, {LOCK_REQUIRE, 1, 5, 6, 7, "stock/7"}}},
     {WIRE_LOCKED, .locked = {LOCK_BROKEN, 9, "stock/7"}},
     {WIRE_RESOLVED, .outcome = {SAMPLE_ID}},
@@ -327,11 +327,11 @@ static void same_hold_or_lock(const struct wire_message *a, const struct wire_me
 {
     switch (a->type) {
     case WIRE_PAUSE:
-        assert_int_equal(a->hold.token, b->hold.token);
-        assert_int_equal(a->hold.index, b->hold.index);
-        assert_int_equal(a->hold.n_resources, b->hold.n_resources);
-        for (size_t i = 0; i < a->hold.n_resources; i++)
-            same_text(a->hold.resources[i], b->hold.resources[i]);
+        assert_int_equal(a->pause.token, b->pause.token);
+        assert_int_equal(a->pause.index, b->pause.index);
+        assert_int_equal(a->pause.n_resources, b->pause.n_resources);
+        for (size_t i = 0; i < a->pause.n_resources; i++)
+            same_text(a->pause.resources[i], b->pause.resources[i]);
         break;
     case WIRE_LOCK:
         assert_true(txid_equal(&a->lock.id, &b->lock.id));
@@ -344,9 +344,9 @@ static void same_hold_or_lock(const struct wire_message *a, const struct wire_me
         assert_string_equal(a->locked.text, b->locked.text);
         break;
     case WIRE_PAUSED:
-        assert_int_equal(a->held.code, b->held.code);
-        same_text(a->held.text, b->held.text);
-        assert_int_equal(a->held.index, b->held.index);
+        assert_int_equal(a->paused.code, b->paused.code);
+        same_text(a->paused.text, b->paused.text);
+        assert_int_equal(a->paused.index, b->paused.index);
         break;
     default:
         same_lookup_or_admin(a, b);

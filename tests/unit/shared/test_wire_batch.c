@@ -10,7 +10,7 @@ static void parts_come_back(void **state)
 {
     static const char *const texts[] = {"first", "", "the third"};
     struct wire_batch_item part;
-    struct many many;
+    struct wire_batch_reader many;
     struct buf b;
 
     (void)state;
@@ -35,7 +35,7 @@ static void parts_come_back(void **state)
 static int last_of(const void *data, size_t len)
 {
     struct wire_batch_item part;
-    struct many many;
+    struct wire_batch_reader many;
     int rc;
 
     wire_batch_open(&many, data, len);
