@@ -254,7 +254,7 @@ static inline void kit_pool_long_error(const struct kit_pool *p)
     db_mock_login(k.server)->denial = message;
     kit_ask(&k, &(struct kit_question){.asked = COMMIT});
     kit_assert_longest_reason(&k);
-    kit_ask(&k, &(struct kit_question){.asked = p->kind == &kit_pg ? SETTLE : ROLLBACK});
+    kit_ask(&k, &(struct kit_question){.asked = p->kind == &kit_pg ? RESOLVE_STAGED : ROLLBACK});
     kit_assert_longest_reason(&k);
     kit_ops->identify(k.rm, kit_on_inspected, &k);
     kit_assert_longest_reason(&k);

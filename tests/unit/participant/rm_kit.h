@@ -257,11 +257,11 @@ static inline void kit_lost(void *arg, const char *why)
 }
 
 /* The operations on a prepared branch. */
-enum kit_asked { COMMIT, ROLLBACK, COMMIT_APPLICATIONS, LOOK, SETTLE, STATUS };
+enum kit_asked { COMMIT, ROLLBACK, COMMIT_APPLICATIONS, LOOK, RESOLVE_STAGED, STATUS };
 
 struct kit_question {
     enum kit_asked asked;
-    const char *evidence; /* SETTLE: the session */
+    const char *evidence; /* RESOLVE_STAGED: the session */
     const char *answers[20];
     const char *expected; /* the statements that are sent, and the outcome */
 };
@@ -271,9 +271,9 @@ static inline void kit_ask(struct kit *k, const struct kit_question *q)
     const struct rm_prepared finish = {
         .gid = k->kind->gid, .evidence = q->evidence, .by_application = q->asked == COMMIT_APPLICATIONS};
     const struct rm_find_request look = {.gid = k->kind->gid,
-                                         .backend = q->asked != SETTLE    ? NULL
-                                                    : q->evidence == NULL ? ""
-                                                                          : q->evidence};
+                                         .backend = q->asked != RESOLVE_STAGED ? NULL
+                                                    : q->evidence == NULL      ? ""
+                                                                               : q->evidence};
 
     if (q->asked == COMMIT || q->asked == COMMIT_APPLICATIONS)
         kit_ops->commit(k->rm, &finish, kit_answered, k);

@@ -1,6 +1,6 @@
 /*
- * test_pull: an agent's reports arrive, even if the coordinator rejects one as malformed. The agent's real pull
- * and outbox talk to a mock coordinator over sockets, in clear text or encrypted.
+ * test_coordinator_client: an agent's reports arrive, even if the coordinator rejects one as malformed. The
+ * agent's real client and outbox talk to a mock coordinator over sockets, in clear text or encrypted.
  */
 #include <netinet/in.h>
 #include <stdio.h>

@@ -84,7 +84,7 @@ static const struct kit_question situations[] = {
      {"(9)", LISTS("()", GONE, "()"), "=0"},
      ASKS_FOR_SESSION ASKS_FOR_ALL "KILL CONNECTION 0\nUNKNOWN, why\n"},
     {LOOK, NULL, {"()", "!1142"}, ASKS_FOR_SESSION "XA RECOVER\nUNKNOWN, why\n"},
-    {SETTLE, NULL, {"()", LISTS("()", "()", "()")}, ASKS_FOR_SESSION ASKS_FOR_ALL "FAILED, why\n"},
+    {RESOLVE_STAGED, NULL, {"()", LISTS("()", "()", "()")}, ASKS_FOR_SESSION ASKS_FOR_ALL "FAILED, why\n"},
     {STATUS, ONE_PHASE, {KNOWS(GONE, "(1)"), "(50)"}, ASKS ASKS_FOR_MARK "DONE " ONE_PHASE "\n"},
     {STATUS,
      ONE_PHASE,

@@ -17,45 +17,45 @@
 #define ENDS_IT "<terminate session>\n"
 
 static const struct kit_question situations[] = {
-    {SETTLE, SESSION, {"()", "()"}, ASKS "NOT_FOUND, why\n"},
-    {SETTLE, SESSION, {"(f|t|f|app|f|t)", "()"}, ASKS "NOT_FOUND, why\n"},
-    {SETTLE, SESSION, {WORKS, PREPARED, "(f)"}, ASKS ASKS_STANDBY "DONE xid=7 sys=71 tli=1\n"},
-    {SETTLE, SESSION, {WORKS, PREPARED, "(t)"}, ASKS ASKS_STANDBY "UNKNOWN xid=7 sys=71 tli=1, why\n"},
-    {SETTLE, SESSION, {"(t|t|t|app|f|t)", "()"}, ASKS "NOT_FOUND, why\n"},
-    {SETTLE, SESSION, {"(t|f|f|agent|f|t)", "()"}, ASKS "FAILED, why\n"},
-    {SETTLE,
+    {RESOLVE_STAGED, SESSION, {"()", "()"}, ASKS "NOT_FOUND, why\n"},
+    {RESOLVE_STAGED, SESSION, {"(f|t|f|app|f|t)", "()"}, ASKS "NOT_FOUND, why\n"},
+    {RESOLVE_STAGED, SESSION, {WORKS, PREPARED, "(f)"}, ASKS ASKS_STANDBY "DONE xid=7 sys=71 tli=1\n"},
+    {RESOLVE_STAGED, SESSION, {WORKS, PREPARED, "(t)"}, ASKS ASKS_STANDBY "UNKNOWN xid=7 sys=71 tli=1, why\n"},
+    {RESOLVE_STAGED, SESSION, {"(t|t|t|app|f|t)", "()"}, ASKS "NOT_FOUND, why\n"},
+    {RESOLVE_STAGED, SESSION, {"(t|f|f|agent|f|t)", "()"}, ASKS "FAILED, why\n"},
+    {RESOLVE_STAGED,
      SESSION,
      {"(NULL|t|f|app|f|t)", "()", "=SET", "(t|t|t|app|f|t)", "()", "=RESET"},
      ASKS "SET ROLE \"app\"\n" ASKS "RESET ROLE\nNOT_FOUND, why\n"},
-    {SETTLE,
+    {RESOLVE_STAGED,
      SESSION,
      {"(NULL|t|f|app|f|t)", "()", "!42501", "(t|t|t|app|f|t)", "()", "=RESET"},
      ASKS "SET ROLE \"app\"\n" ASKS "RESET ROLE\nUNKNOWN, why\n"},
-    {SETTLE, SESSION, {"(NULL|t|f|boss|t|f)", "()"}, ASKS "FAILED, why\n"},
-    {SETTLE, SESSION, {"(NULL|t|f|app|f|f)", "()"}, ASKS "FAILED, why\n"},
-    {SETTLE,
+    {RESOLVE_STAGED, SESSION, {"(NULL|t|f|boss|t|f)", "()"}, ASKS "FAILED, why\n"},
+    {RESOLVE_STAGED, SESSION, {"(NULL|t|f|app|f|f)", "()"}, ASKS "FAILED, why\n"},
+    {RESOLVE_STAGED,
      SESSION,
      {WORKS, "()", "(t)", "(NULL)", "()", "()"},
      ASKS ENDS_IT "<sleep 0.005>\n" ASKS "NOT_FOUND, why\n"},
-    {SETTLE,
+    {RESOLVE_STAGED,
      SESSION,
      {WORKS, "()", "(t)", "(NULL)", WORKS, "()", "(t)", "(NULL)", WORKS, "()", "(t)", "(NULL)", WORKS, "()"},
      ASKS ENDS_IT "<sleep 0.005>\n" ASKS ENDS_IT "<sleep 0.05>\n" ASKS ENDS_IT "<sleep 0.2>\n" ASKS
                   "UNKNOWN, why\n"},
-    {SETTLE,
+    {RESOLVE_STAGED,
      SESSION,
      {WORKS, "()", "!42501", "(NULL)", WORKS, "()", "=SET", "(t)", "(NULL)", "()", "()", "=RESET"},
      ASKS ENDS_IT "<sleep 0.005>\n" ASKS "SET ROLE \"app\"\n" ENDS_IT "<sleep 0.005>\n" ASKS
                   "RESET ROLE\nNOT_FOUND, why\n"},
-    {SETTLE,
+    {RESOLVE_STAGED,
      SESSION,
      {WORKS, "()", "!57014", "(NULL)", WORKS, "()"},
      ASKS ENDS_IT "<sleep 0.005>\n" ASKS "UNKNOWN, as the server says\n"},
-    {SETTLE, SESSION, {"!57014", "()"}, ASKS "UNKNOWN, as the server says\n"},
-    {SETTLE, SESSION, {WORKS, "!57014"}, ASKS "UNKNOWN, as the server says\n"},
-    {SETTLE, SESSION, {"lost"}, "<session>\nUNKNOWN, why\n"},
-    {SETTLE, NULL, {"()"}, "<prepared branches>\nFAILED, why\n"},
-    {SETTLE, NULL, {PREPARED, "(f)"}, "<prepared branches>\n" ASKS_STANDBY "DONE xid=7 sys=71 tli=1\n"},
+    {RESOLVE_STAGED, SESSION, {"!57014", "()"}, ASKS "UNKNOWN, as the server says\n"},
+    {RESOLVE_STAGED, SESSION, {WORKS, "!57014"}, ASKS "UNKNOWN, as the server says\n"},
+    {RESOLVE_STAGED, SESSION, {"lost"}, "<session>\nUNKNOWN, why\n"},
+    {RESOLVE_STAGED, NULL, {"()"}, "<prepared branches>\nFAILED, why\n"},
+    {RESOLVE_STAGED, NULL, {PREPARED, "(f)"}, "<prepared branches>\n" ASKS_STANDBY "DONE xid=7 sys=71 tli=1\n"},
 };
 
 static void test_answers(void **state)
@@ -70,9 +70,9 @@ static const char *answer_another(const char *sql)
     return kit_statement_is(sql, "prepared branches") ? "()" : "(f|t|f|app|f|t)";
 }
 
-static unsigned settle_many(struct kit *k, int n)
+static unsigned resolve_many(struct kit *k, int n)
 {
-    static const struct kit_question question = {SETTLE, SESSION, {NULL}, NULL};
+    static const struct kit_question question = {RESOLVE_STAGED, SESSION, {NULL}, NULL};
     unsigned asked = k->asked;
 
     for (int i = 0; i < n; i++) {
@@ -97,12 +97,12 @@ static void test_guesses(void **state)
     kit_begin(&k, &kit_pg, 4, NULL);
     k.answer = answer_another;
     log_divert(count_line, &warnings);
-    assert_int_equal(settle_many(&k, 20), 40);
-    assert_int_equal(settle_many(&k, 2), 0);
+    assert_int_equal(resolve_many(&k, 20), 40);
+    assert_int_equal(resolve_many(&k, 2), 0);
     kit_pass(&k, 59999);
-    assert_int_equal(settle_many(&k, 1), 0);
+    assert_int_equal(resolve_many(&k, 1), 0);
     kit_pass(&k, 1);
-    assert_int_equal(settle_many(&k, 21), 40);
+    assert_int_equal(resolve_many(&k, 21), 40);
     assert_int_equal(warnings, 2); /* one a minute */
     kit_end(&k);
 }
@@ -111,15 +111,15 @@ static void test_details(void **state)
 {
     static const struct kit_question details[] = {
 
-        {SETTLE, SESSION, {"()", "()"}, "1763675418123456"},
-        {SETTLE, SESSION, {"()", "()"}, "'g'"},
-        {SETTLE,
+        {RESOLVE_STAGED, SESSION, {"()", "()"}, "1763675418123456"},
+        {RESOLVE_STAGED, SESSION, {"()", "()"}, "'g'"},
+        {RESOLVE_STAGED,
          SESSION,
          {WORKS, "()", "lost"},
          "pg_terminate_backend(pid) FROM pg_catalog.pg_stat_get_activity(7)"},
-        {SETTLE, SESSION, {"(NULL|t|f|boss|t|f)", "()"}, "SELECT pg_terminate_backend(7)"},
-        {SETTLE, SESSION, {"(NULL|t|f|app|f|f)", "()"}, "pg_read_all_stats TO \"agent\""},
-        {SETTLE, SESSION, {"(t|f|f|agent|f|t)", "()"}, "the agent's own role"},
+        {RESOLVE_STAGED, SESSION, {"(NULL|t|f|boss|t|f)", "()"}, "SELECT pg_terminate_backend(7)"},
+        {RESOLVE_STAGED, SESSION, {"(NULL|t|f|app|f|f)", "()"}, "pg_read_all_stats TO \"agent\""},
+        {RESOLVE_STAGED, SESSION, {"(t|f|f|agent|f|t)", "()"}, "the agent's own role"},
     };
 
     (void)state;
@@ -135,7 +135,7 @@ static void test_sessions_that_are_gone_are_no_guesses(void **state)
     kit_begin(&k, &kit_pg, 4, NULL);
     for (int i = 0; i < 22; i++) {
         kit_script(&k, "()", "()");
-        assert_int_equal(settle_many(&k, 1), 2);
+        assert_int_equal(resolve_many(&k, 1), 2);
     }
     kit_end(&k);
 }
@@ -147,7 +147,7 @@ static void test_a_connection_that_keeps_a_role_is_closed(void **state)
     (void)state;
     kit_begin(&k, &kit_pg, 4, NULL);
     kit_script(&k, "(NULL|t|f|app|f|t)", "()", "=SET", "()", "()", "!57014");
-    settle_many(&k, 1);
+    resolve_many(&k, 1);
     assert_false(db_mock_is_open(k.server, 1));
     kit_end(&k);
 }
