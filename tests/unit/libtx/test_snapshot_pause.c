@@ -1,4 +1,4 @@
-/* test_snapshot_pause: a hold that fails does not leave commits paused at the leader. */
+/* test_snapshot_pause: if a request to pause commits fails, the leader does not stay paused. */
 #include "libtx/txn/snapshot_pause.h"
 #include "tests/lib/assertions.h"
 #include "tests/unit/coordinator_kit.h"
