@@ -311,7 +311,7 @@ struct leader_revocation {
     size_t n_live_nodes;
 };
 /* Revokes a key for good. Sessions that were opened with it expire, and its agents are disconnected.
- * TX_EREFUSED: the key is revoked already, or the group still needs it (operator_keys.h). TX_EBUSY: another
+ * TX_EREFUSED: the key is revoked already, or the group still needs it (operator_keys.c). TX_EBUSY: another
  * change of the keys is under way, or KEY_LIMIT is reached. */
 int leader_revoke_key(struct leader *ld, uint64_t now, uint64_t wall,
                       const struct leader_revocation *revocation, leader_done_cb done, void *arg,

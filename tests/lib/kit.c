@@ -278,6 +278,7 @@ tx_client *kit_client(struct kit *k)
 {
     struct tx_client_options options = {.coordinators = world_coordinators(k->world),
                                         .application_name = "test",
+                                        .connect_timeout_ms = KIT_SETTLE_MS,
                                         .session_timeout_ms = 2000,
                                         .transaction_timeout_ms = 4000};
     struct tx_error e;

@@ -111,18 +111,21 @@ static void test_every_order(void **state)
     go_through_every_order(APART_MS);
 }
 
-static bool all_have_snapshots(void *arg)
+static void fill_log(void)
 {
     const struct tx_client_options options = {.coordinators = world_coordinators(world)};
     tx_client *client;
     struct tx_error e;
 
-    (void)arg;
     for (int i = 0; i < 50; i++) {
         if (tx_client_open(&client, &options, &e) != TX_OK)
             fail_msg("tx_client_open: %s", e.msg);
         tx_client_close(client);
     }
+}
+
+static bool all_have_snapshots(void)
+{
     for (unsigned id = 1; id <= NODES; id++) {
         if (!world_process_logged(node[id], "event=snapshot index="))
             return false;
@@ -134,8 +137,11 @@ static bool all_have_snapshots(void *arg)
 static void test_after_a_snapshot(void **state)
 {
     (void)state;
-    if (!world_wait(COME_BACK_MS, all_have_snapshots, NULL))
-        fail_msg("not every node has made a snapshot");
+    for (int round = 0; !all_have_snapshots(); round++) {
+        if (round == 100) /* far more than snapshot_size, however slow the machine is */
+            fail_msg("not every node has made a snapshot");
+        fill_log();
+    }
     go_through_every_order(0);
 }
 

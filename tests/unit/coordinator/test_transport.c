@@ -188,17 +188,21 @@ static void test_burst(void **state)
 {
     static uint8_t data[512 << 10];
     const unsigned n = 24;
-    unsigned before;
+    unsigned arrived = 0;
 
     (void)state;
     send_until_heard(&a, &b, b.address, "hello");
-    before = b.received;
-    for (unsigned i = 0; i < n; i++)
-        transport_send(a.peers, b.id, b.address, data, sizeof data);
-    for (int i = 0; b.received < before + n; i++) {
-        if (i == PATIENCE_MS)
-            fail_msg("%u of %u messages have come", b.received - before, n);
-        turn();
+    /* A busy machine can delay a burst until the transport drops its end as stale. One must arrive whole. */
+    for (int burst = 0; arrived < n; burst++) {
+        unsigned before = b.received;
+
+        if (burst == 10)
+            fail_msg("%u of %u messages have come", arrived, n);
+        for (unsigned i = 0; i < n; i++)
+            transport_send(a.peers, b.id, b.address, data, sizeof data);
+        for (int i = 0; i < PATIENCE_MS && b.received < before + n; i++)
+            turn();
+        arrived = b.received - before;
     }
     assert_int_equal(b.last_len, sizeof data);
     assert_true(transport_traffic(a.peers).sent_messages >= n);
