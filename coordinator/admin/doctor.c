@@ -492,7 +492,7 @@ static void check_recovery(const struct leader_resource *r, cJSON *findings)
 static bool examine_resource(void *arg, const struct leader_resource *r)
 {
     struct doctor_walk *w = arg;
-    struct admin_inquiry q = {.resource = r->name, .name = "answer"};
+    struct admin_inspection q = {.resource = r->name, .name = "answer"};
     cJSON *findings;
 
     if (strcmp(r->name, w->after) <= 0 || (w->last != NULL && strcmp(r->name, w->last) > 0))
@@ -509,7 +509,7 @@ static bool examine_resource(void *arg, const struct leader_resource *r)
         return true;
     q.question = cJSON_CreateObject();
     cJSON_AddStringToObject(q.question, "diagnose", r->name);
-    w->rc = admin_inquire(w->request, &q, w->error);
+    w->rc = admin_inspect(w->request, &q, w->error);
     return w->rc == TX_OK;
 }
 

@@ -334,7 +334,7 @@ int admin_list_end(struct admin_list *list, cJSON *answer, const char *name, str
 
 /* Questions to agents */
 
-static struct admin_awaited *awaited_new(struct admin_request *rq, const struct admin_inquiry *q)
+static struct admin_awaited *awaited_new(struct admin_request *rq, const struct admin_inspection *q)
 {
     struct admin_awaited *w = calloc(1, sizeof *w);
 
@@ -359,8 +359,8 @@ static cJSON *agent_answer(struct admin_request *rq, const char *json, char *pro
         snprintf(problem, size, "the agent did not answer in time");
         return NULL;
     }
-    rq->inquired_bytes += strlen(json);
-    if (rq->inquired_bytes > ADMIN_LIST_BYTES) {
+    rq->inspected_bytes += strlen(json);
+    if (rq->inspected_bytes > ADMIN_LIST_BYTES) {
         snprintf(problem, size, "the agent's answer is too long");
         return NULL;
     }
@@ -373,7 +373,7 @@ static cJSON *agent_answer(struct admin_request *rq, const char *json, char *pro
     return NULL;
 }
 
-static void on_inquiry_answered(void *arg, const char *json)
+static void on_inspection_answered(void *arg, const char *json)
 {
     struct admin_awaited *w = arg;
     char problem[TEXT_LIMIT + 1];
@@ -386,7 +386,7 @@ static void on_inquiry_answered(void *arg, const char *json)
     admin_request_unref(w->request);
 }
 
-int admin_inquire(struct admin_request *rq, const struct admin_inquiry *q, struct tx_error *e)
+int admin_inspect(struct admin_request *rq, const struct admin_inspection *q, struct tx_error *e)
 {
     struct admin_awaited *w = awaited_new(rq, q);
     char *text = cJSON_PrintUnformatted(q->question);
@@ -398,9 +398,9 @@ int admin_inquire(struct admin_request *rq, const struct admin_inquiry *q, struc
         cJSON_free(text);
         return err_set(e, TX_ENOMEM, "no memory for an inquiry");
     }
-    rc = leader_inquire(rq->with->leader, rq->now,
-                        &(struct leader_inquiry){q->resource, text, q->agent, q->timeout_ms},
-                        on_inquiry_answered, w, &why);
+    rc = leader_inspect(rq->with->leader, rq->now,
+                        &(struct leader_inspection){q->resource, text, q->agent, q->timeout_ms},
+                        on_inspection_answered, w, &why);
     cJSON_free(text);
     if (rc == TX_OK)
         admin_request_ref(rq);

@@ -92,7 +92,7 @@ struct admin_request {
     /* Called once, before the last reference is dropped. It may take a new one. May be NULL. */
     void (*before_answer)(struct admin_request *rq);
     struct admin_awaited *awaited; /* answers of agents that the request waits for */
-    size_t inquired_bytes;         /* size of the answers that agents have sent so far */
+    size_t inspected_bytes;        /* size of the answers that agents have sent so far */
     struct admin_request *prev, *next;
 };
 
@@ -173,7 +173,7 @@ void admin_add_text(cJSON *object, const char *name, const char *text);
 
 /* Questions to agents */
 
-struct admin_inquiry {
+struct admin_inspection {
     const char *resource, *name;
     const char *agent;   /* NULL: the agent that gets the resource's work first */
     unsigned timeout_ms; /* 0 selects the default of 3 seconds */
@@ -182,7 +182,7 @@ struct admin_inquiry {
 /* Asks an agent of q->resource, and keeps a reference to the request until it answers. The agent's answer, an
  * object, is added to `into` under `name`; if none comes, the reason is added under "unanswered". `into` must
  * live as long as the request. Always frees `question`. May return TX_ENOMEM. */
-int admin_inquire(struct admin_request *rq, const struct admin_inquiry *q, struct tx_error *e);
+int admin_inspect(struct admin_request *rq, const struct admin_inspection *q, struct tx_error *e);
 
 /* Changes and their audit */
 

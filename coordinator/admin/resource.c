@@ -347,7 +347,7 @@ static void accept_if_scanned(struct admin_request *rq)
  * has just restarted, may not know them yet. So the agent scans first. */
 int admin_accept_resource(struct admin_request *rq, struct tx_error *e)
 {
-    struct admin_inquiry q = {.name = "scan", .into = rq->answer};
+    struct admin_inspection q = {.name = "scan", .into = rq->answer};
     int rc = name_resource(rq, "accept_resource", &q.resource, e);
 
     if (rc != TX_OK)
@@ -357,7 +357,7 @@ int admin_accept_resource(struct admin_request *rq, struct tx_error *e)
         return TX_OK; /* the leader refuses it */
     q.question = cJSON_CreateObject();
     cJSON_AddStringToObject(q.question, "scan", q.resource);
-    return admin_inquire(rq, &q, e);
+    return admin_inspect(rq, &q, e);
 }
 
 /* test_resource: {name} -> resource, agents: [{agent, tested: {checks: [{check, ok, text, remedy}]} |
@@ -374,7 +374,7 @@ struct test_walk {
 static void test_agent(void *arg, const char *agent)
 {
     struct test_walk *w = arg;
-    struct admin_inquiry q = {.resource = w->name, .name = "tested", .agent = agent, .timeout_ms = TEST_MS};
+    struct admin_inspection q = {.resource = w->name, .name = "tested", .agent = agent, .timeout_ms = TEST_MS};
 
     if (w->rc != TX_OK)
         return;
@@ -383,7 +383,7 @@ static void test_agent(void *arg, const char *agent)
     cJSON_AddStringToObject(q.into, "agent", agent);
     q.question = cJSON_CreateObject();
     cJSON_AddStringToObject(q.question, "test", w->name);
-    w->rc = admin_inquire(w->request, &q, w->error);
+    w->rc = admin_inspect(w->request, &q, w->error);
 }
 
 static void count_failed_checks(struct admin_request *rq)

@@ -117,14 +117,14 @@ static int member_ask(struct point_member *m, leader_answer_cb answered, struct 
 {
     const struct point *p = m->point;
     char question[4 * NAME_LIMIT];
-    const struct leader_inquiry q = {.resource = m->resource,
-                                     .question = question,
-                                     .agent = m->agent,
-                                     .timeout_ms = p->pause_id != 0 ? p->limit_ms : POINT_STEP_MS};
+    const struct leader_inspection q = {.resource = m->resource,
+                                        .question = question,
+                                        .agent = m->agent,
+                                        .timeout_ms = p->pause_id != 0 ? p->limit_ms : POINT_STEP_MS};
 
     snprintf(question, sizeof question, "{\"point\":\"%s\",\"resource\":\"%s\",\"target\":\"%s\"}",
              point_step_name(p->step), m->resource, p->target);
-    return leader_inquire(p->leader, p->leader->now, &q, answered, m, e);
+    return leader_inspect(p->leader, p->leader->now, &q, answered, m, e);
 }
 
 static void point_ask_all(struct point *p, enum point_step step)

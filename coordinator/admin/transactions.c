@@ -228,7 +228,7 @@ static int nothing_known(const struct ledger *l, const struct txid *id, struct t
 static int inspect(struct admin_request *rq, const struct txid *id, cJSON *branch, struct tx_error *e)
 {
     char text[TXID_TEXT_SIZE];
-    struct admin_inquiry q = {
+    struct admin_inspection q = {
         .resource = json_string(branch, "resource"),
         .name = "inspection",
         .question = cJSON_CreateObject(),
@@ -239,7 +239,7 @@ static int inspect(struct admin_request *rq, const struct txid *id, cJSON *branc
     cJSON_AddStringToObject(q.question, "inspect", text);
     json_add_number(q.question, "branch", json_number(json_member(branch, "branch"), 0));
     admin_add_text(q.question, "resource", q.resource);
-    return admin_inquire(rq, &q, e);
+    return admin_inspect(rq, &q, e);
 }
 
 int admin_show(struct admin_request *rq, struct tx_error *e)

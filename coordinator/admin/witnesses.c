@@ -162,7 +162,7 @@ static int ask_witnesses(struct admin_request *rq, cJSON *witnesses, const char 
     cJSON_ArrayForEach(witness, witnesses)
     {
         const char *resource = json_text(witness, "resource");
-        struct admin_inquiry q = {
+        struct admin_inspection q = {
             .resource = resource, .agent = json_string(witness, "agent"), .name = question, .into = witness};
 
         if (json_member(witness, "unanswered") != NULL)
@@ -170,7 +170,7 @@ static int ask_witnesses(struct admin_request *rq, cJSON *witnesses, const char 
         q.question = cJSON_CreateObject();
         cJSON_AddStringToObject(q.question, question, about != NULL ? about : resource);
         cJSON_AddStringToObject(q.question, "resource", resource);
-        rc = admin_inquire(rq, &q, e);
+        rc = admin_inspect(rq, &q, e);
         if (rc != TX_OK)
             return rc;
     }

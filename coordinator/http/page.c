@@ -12,8 +12,8 @@
 #include "libtx/shared/util/utf8.h"
 
 enum {
-    OBSERVER_ANSWER_LIMIT = 64, /* most answers that are cached or pending */
-    OBSERVER_INQUIRY_LIMIT = 3, /* most questions that may wait for agents at once */
+    OBSERVER_ANSWER_LIMIT = 64,    /* most answers that are cached or pending */
+    OBSERVER_INSPECTION_LIMIT = 3, /* most questions that may wait for agents at once */
     OBSERVER_QUESTION_SIZE = 160,
     /* A list of 100,000 transactions is expensive. So an answer is cached for CACHE_FACTOR times as long as it
      * kept the event loop busy, within these bounds. */
@@ -146,11 +146,11 @@ static bool observer_has_room(const struct observer *o, const struct observer_an
 {
     if (a->n_waiting > 0)
         return a->n_waiting < HTTP_CONNECTION_LIMIT;
-    return !asks_agents || o->n_awaited < OBSERVER_INQUIRY_LIMIT;
+    return !asks_agents || o->n_awaited < OBSERVER_INSPECTION_LIMIT;
 }
 
 /* Answers the request, now or later, with admin's JSON; a refusal has "ok": false. If `asks_agents` is set, the
- * question counts against OBSERVER_INQUIRY_LIMIT, and gets status 429 beyond that. */
+ * question counts against OBSERVER_INSPECTION_LIMIT, and gets status 429 beyond that. */
 static void observer_ask(struct observer *o, const struct http_request *request, const char *question,
                          bool asks_agents, uint64_t wall_ms)
 {

@@ -337,16 +337,16 @@ static void round_ask_agent(struct leader *ld, const struct binding *binding)
 {
     struct waits_question *q = &ld->deadlocks.current->questions[ld->deadlocks.current->n_questions++];
     char text[NAME_LIMIT + 32];
-    const struct leader_inquiry inquiry = {.resource = q->resource,
-                                           .question = text,
-                                           .agent = binding->agent->name,
-                                           .timeout_ms = ROUND_ANSWER_MS};
+    const struct leader_inspection inspection = {.resource = q->resource,
+                                                 .question = text,
+                                                 .agent = binding->agent->name,
+                                                 .timeout_ms = ROUND_ANSWER_MS};
 
     q->leader = ld;
     memcpy(q->resource, binding->served->name, sizeof q->resource);
     snprintf(text, sizeof text, "{\"waits\":\"%s\"}", q->resource);
     ld->deadlocks.current->n_unanswered++;
-    pending_add_inquiry(ld, &inquiry, round_answered, q);
+    pending_add_inspection(ld, &inspection, round_answered, q);
 }
 
 /* Asks every agent of the resource, because each knows only its own remote branches. */

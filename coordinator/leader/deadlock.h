@@ -8,7 +8,7 @@
 #include "libtx/shared/protocol/wire_list.h"
 
 void deadlock_tick(struct leader *ld);
-/* Call pending_clear() first, because pending inquiries point into the detector's memory. */
+/* Call pending_clear() first, because pending inspections point into the detector's memory. */
 void deadlock_clear(struct leader *ld);
 
 /* The transactions that clients have reported as older than deadlock_timeout. A tx_lock handle that

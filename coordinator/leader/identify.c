@@ -64,12 +64,12 @@ static struct served_identity *identity_of(struct leader *ld, struct served_reso
 static void identity_ask_agent(struct leader *ld, struct served_identity *i, const char *resource)
 {
     char question[NAME_LIMIT + 32];
-    const struct leader_inquiry q = {
+    const struct leader_inspection q = {
         .resource = resource, .question = question, .timeout_ms = IDENTITY_WAIT_MS};
 
     i->asking = true;
     snprintf(question, sizeof question, "{\"identify\":\"%s\"}", resource);
-    pending_add_inquiry(ld, &q, identity_answered, i);
+    pending_add_inspection(ld, &q, identity_answered, i);
 }
 
 void identify_answer(struct leader *ld, const struct reply_to *from, const char *resource)

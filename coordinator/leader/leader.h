@@ -318,7 +318,7 @@ int leader_revoke_key(struct leader *ld, uint64_t now, uint64_t wall,
                       struct tx_error *e);
 
 typedef void (*leader_answer_cb)(void *arg, const char *json);
-struct leader_inquiry {
+struct leader_inspection {
     const char *resource, *question;
     const char *agent;   /* the agent to ask; NULL: the one that gets the resource's tasks first */
     unsigned timeout_ms; /* 0 selects the default of 3 seconds */
@@ -326,7 +326,7 @@ struct leader_inquiry {
 /* Sends a question to an agent of the resource (TASK_INSPECT). `answer` is called once, later, with the agent's
  * JSON, or with NULL if it did not answer in time. If this function returns an error, `answer` is not called.
  * TX_ENOTFOUND: no live agent serves the resource. Also TX_EBUSY, TX_ENOTLEADER. */
-int leader_inquire(struct leader *ld, uint64_t now, const struct leader_inquiry *q, leader_answer_cb answer,
+int leader_inspect(struct leader *ld, uint64_t now, const struct leader_inspection *q, leader_answer_cb answer,
                    void *arg, struct tx_error *e);
 
 /* The name of a live agent that serves the resource by its own configuration; NULL if there is none. */

@@ -62,12 +62,12 @@ struct task_lists {
 };
 
 /* An order for an agent. It waits in a queue and is sent; if no report comes, its owner (a transaction, a
- * discovered branch or an inquiry) queues it again. The owner also owns the strings. */
+ * discovered branch or an inspection) queues it again. The owner also owns the strings. */
 struct task {
     struct task *prev, *next; /* links in lists->by_place[place] */
     struct task_lists *lists; /* NULL if the task is neither queued nor under way */
     const char *resource;
-    const struct txid *id; /* its transaction; NULL for an inquiry */
+    const struct txid *id; /* its transaction; NULL for an inspection */
     uint64_t check;        /* only for FOR_CHECKED */
     const char *who;       /* an agent's address or name, depending on `for_whom`; may be NULL */
     /* Makes the message item when the task is sent. The item borrows from the task's owner and from the
@@ -382,7 +382,7 @@ struct leader {
     } trust;
     struct {
         struct pending_proposal *proposals;
-        struct pending_inquiry *inquiries;
+        struct pending_inspection *inspections;
         uint64_t last_number;
     } pending;
     struct {

@@ -258,18 +258,18 @@ static void check_refuse(struct lineage *g, const char *problem, bool is_lasting
         check_end(g, false);
 }
 
-static void check_inquire(struct lineage *g, cJSON *question, leader_answer_cb answer)
+static void check_inspect_request(struct lineage *g, cJSON *question, leader_answer_cb answer)
 {
     const struct binding *binding = asked_binding(g);
     char *json = cJSON_PrintUnformatted(question);
-    struct leader_inquiry q = {.resource = g->served->name, .question = json};
+    struct leader_inspection q = {.resource = g->served->name, .question = json};
 
     cJSON_Delete(question);
     if (json == NULL || binding == NULL) {
         check_end(g, true);
     } else {
         q.agent = binding->agent->name;
-        pending_add_inquiry(g->leader, &q, answer, g);
+        pending_add_inspection(g->leader, &q, answer, g);
     }
     free(json);
 }
@@ -296,7 +296,7 @@ static void check_scan(struct lineage *g)
 
     g->saw_forgotten = g->saw_committed = false;
     cJSON_AddStringToObject(question, "scan", g->served->name);
-    check_inquire(g, question, check_scanned);
+    check_inspect_request(g, question, check_scanned);
 }
 
 /* If the server has stayed the same, a missing witness is ignored: its client has reported a commit that did
@@ -345,7 +345,7 @@ static void check_ask(struct lineage *g)
     cJSON_AddStringToObject(question, "position", position_of(g).text);
     cJSON_AddStringToObject(question, "gid", g->asked.gid);
     cJSON_AddStringToObject(question, "proof", g->asked.evidence);
-    check_inquire(g, question, check_answered);
+    check_inspect_request(g, question, check_answered);
 }
 
 static bool check_is_due(const struct lineage *g)

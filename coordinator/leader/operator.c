@@ -41,7 +41,7 @@ int operator_admit(struct leader *ld, uint64_t now, uint64_t wall, struct tx_err
 
 /* Questions to agents */
 
-static bool can_answer(const struct leader *ld, const struct leader_inquiry *q)
+static bool can_answer(const struct leader *ld, const struct leader_inspection *q)
 {
     const struct known_agent *a;
 
@@ -51,7 +51,7 @@ static bool can_answer(const struct leader *ld, const struct leader_inquiry *q)
     return a != NULL && leader_agent_is_alive(ld, a);
 }
 
-int leader_inquire(struct leader *ld, uint64_t now, const struct leader_inquiry *q, leader_answer_cb answer,
+int leader_inspect(struct leader *ld, uint64_t now, const struct leader_inspection *q, leader_answer_cb answer,
                    void *arg, struct tx_error *e)
 {
     ld->now = now;
@@ -61,7 +61,7 @@ int leader_inquire(struct leader *ld, uint64_t now, const struct leader_inquiry 
         return err_set(e, TX_ENOTFOUND, "no running agent serves resource %s", q->resource);
     if (pending_is_full(ld))
         return refuse_as_busy(e);
-    pending_add_inquiry(ld, q, answer, arg);
+    pending_add_inspection(ld, q, answer, arg);
     return 0;
 }
 

@@ -9,10 +9,10 @@
 #include "coordinator/leader/tasks.h"
 
 enum {
-    INQUIRY_MS = 3000, /* how long an agent may take to answer a question */
+    INSPECTION_MS = 3000, /* how long an agent may take to answer a question */
 };
 
-struct pending_inquiry {
+struct pending_inspection {
     uint64_t number, since_ms;
     /* An empty `agent` selects the resource's first agent. */
     char resource[NAME_LIMIT + 1], agent[NAME_LIMIT + 1];
@@ -21,18 +21,18 @@ struct pending_inquiry {
     leader_answer_cb answer;
     void *arg;
     struct task task;
-    struct pending_inquiry *prev, *next;
+    struct pending_inspection *prev, *next;
 };
 
 bool pending_is_full(const struct leader *ld)
 {
     const struct pending_proposal *a;
-    const struct pending_inquiry *i;
-    size_t n_proposals, n_inquiries;
+    const struct pending_inspection *i;
+    size_t n_proposals, n_inspections;
 
     DL_COUNT(ld->pending.proposals, a, n_proposals);
-    DL_COUNT(ld->pending.inquiries, i, n_inquiries);
-    return n_proposals + n_inquiries >= PENDING_LIMIT;
+    DL_COUNT(ld->pending.inspections, i, n_inspections);
+    return n_proposals + n_inspections >= PENDING_LIMIT;
 }
 
 /* Proposals */
@@ -80,10 +80,10 @@ void pending_proposed(struct leader *ld, uint64_t proposal_id, bool committed)
 
 /* Questions to agents */
 
-static struct wire_task inquiry_item(const struct leader *ld, const struct task *task)
+static struct wire_task inspection_item(const struct leader *ld, const struct task *task)
 {
-    const struct pending_inquiry *i =
-        (const struct pending_inquiry *)((const char *)task - offsetof(struct pending_inquiry, task));
+    const struct pending_inspection *i =
+        (const struct pending_inspection *)((const char *)task - offsetof(struct pending_inspection, task));
 
     return (struct wire_task){.kind = TASK_INSPECT,
                               .id = {.group = ld->group, .sequence = i->number},
@@ -91,43 +91,45 @@ static struct wire_task inquiry_item(const struct leader *ld, const struct task 
                               .text = i->question};
 }
 
-static void queue_inquiry(struct leader *ld, struct pending_inquiry *i)
+static void queue_inspection(struct leader *ld, struct pending_inspection *i)
 {
     i->task.for_whom = i->agent[0] != '\0' ? FOR_NAMED : FOR_FIRST;
     i->task.who = i->agent;
     i->task.resource = i->resource;
-    i->task.item = inquiry_item;
+    i->task.item = inspection_item;
     tasks_add(ld, &i->task);
 }
 
-void pending_add_inquiry(struct leader *ld, const struct leader_inquiry *q, leader_answer_cb answer, void *arg)
+void pending_add_inspection(struct leader *ld, const struct leader_inspection *q, leader_answer_cb answer,
+                            void *arg)
 {
-    struct pending_inquiry *i = leader_alloc(1, sizeof *i);
+    struct pending_inspection *i = leader_alloc(1, sizeof *i);
 
     i->number = ++ld->pending.last_number;
     i->since_ms = ld->now;
-    i->timeout_ms = q->timeout_ms != 0 ? q->timeout_ms : INQUIRY_MS;
+    i->timeout_ms = q->timeout_ms != 0 ? q->timeout_ms : INSPECTION_MS;
     snprintf(i->resource, sizeof i->resource, "%s", q->resource);
     snprintf(i->agent, sizeof i->agent, "%s", q->agent != NULL ? q->agent : "");
     i->question = leader_alloc(1, strlen(q->question) + 1);
     strcpy(i->question, q->question);
     i->answer = answer;
     i->arg = arg;
-    DL_APPEND(ld->pending.inquiries, i);
-    queue_inquiry(ld, i);
+    DL_APPEND(ld->pending.inspections, i);
+    queue_inspection(ld, i);
 }
 
-static void inquiry_end(struct leader *ld, struct pending_inquiry *i, bool notify, const char *json)
+static void inspection_end(struct leader *ld, struct pending_inspection *i, bool notify, const char *json)
 {
     tasks_cancel(&i->task);
-    DL_DELETE(ld->pending.inquiries, i);
+    DL_DELETE(ld->pending.inspections, i);
     if (notify)
         i->answer(i->arg, json);
     free(i->question);
     free(i);
 }
 
-static bool was_asked(const struct pending_inquiry *i, const struct known_agent *a, const struct wire_report *r)
+static bool was_asked(const struct pending_inspection *i, const struct known_agent *a,
+                      const struct wire_report *r)
 {
     return strcmp(i->resource, r->resource) == 0 && (i->agent[0] == '\0' || strcmp(i->agent, a->name) == 0) &&
            resources_find_binding(a, i->resource) != NULL;
@@ -135,12 +137,12 @@ static bool was_asked(const struct pending_inquiry *i, const struct known_agent 
 
 void pending_answered(struct leader *ld, const struct known_agent *a, const struct wire_report *r)
 {
-    struct pending_inquiry *i, *next;
+    struct pending_inspection *i, *next;
 
-    DL_FOREACH_SAFE(ld->pending.inquiries, i, next)
+    DL_FOREACH_SAFE(ld->pending.inspections, i, next)
     {
         if (i->number == r->id.sequence && was_asked(i, a, r)) {
-            inquiry_end(ld, i, true, r->text);
+            inspection_end(ld, i, true, r->text);
             return;
         }
     }
@@ -148,14 +150,14 @@ void pending_answered(struct leader *ld, const struct known_agent *a, const stru
 
 void pending_tick(struct leader *ld)
 {
-    struct pending_inquiry *i, *next;
+    struct pending_inspection *i, *next;
 
-    DL_FOREACH_SAFE(ld->pending.inquiries, i, next)
+    DL_FOREACH_SAFE(ld->pending.inspections, i, next)
     {
         if (ld->now - i->since_ms >= i->timeout_ms)
-            inquiry_end(ld, i, true, NULL);
+            inspection_end(ld, i, true, NULL);
         else if (tasks_due(ld, &i->task))
-            queue_inquiry(ld, i);
+            queue_inspection(ld, i);
     }
 }
 
@@ -170,6 +172,6 @@ void pending_clear(struct leader *ld, bool notify)
             a->done(a->arg, TX_EUNKNOWN, VERDICT_NONE);
         free(a);
     }
-    while (ld->pending.inquiries != NULL)
-        inquiry_end(ld, ld->pending.inquiries, notify, NULL);
+    while (ld->pending.inspections != NULL)
+        inspection_end(ld, ld->pending.inspections, notify, NULL);
 }

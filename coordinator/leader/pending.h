@@ -1,5 +1,5 @@
 /* pending: requests that complete through a callback: operators' proposals, which wait for the log, and
- * inquiries, which wait for an agent's answer. Each callback runs once. */
+ * inspections, which wait for an agent's answer. Each callback runs once. */
 #ifndef ASSENT_LEADER_PENDING_H
 #define ASSENT_LEADER_PENDING_H
 
@@ -15,13 +15,14 @@ void pending_proposed(struct leader *ld, uint64_t proposal_id, bool committed);
 
 /* Sends the question to the agent that it names, or else to the resource's first agent
  * (resources_first_agent()). */
-void pending_add_inquiry(struct leader *ld, const struct leader_inquiry *q, leader_answer_cb answer, void *arg);
+void pending_add_inspection(struct leader *ld, const struct leader_inspection *q, leader_answer_cb answer,
+                            void *arg);
 /* Handles an agent's answer. Answers from agents that were not asked are ignored. */
 void pending_answered(struct leader *ld, const struct known_agent *a, const struct wire_report *r);
 /* Repeats unanswered questions, and gives up on those that have timed out. */
 void pending_tick(struct leader *ld);
 
-/* Drops all pending proposals and inquiries. Calls their callbacks if `notify` is set. */
+/* Drops all pending proposals and inspections. Calls their callbacks if `notify` is set. */
 void pending_clear(struct leader *ld, bool notify);
 
 #endif

@@ -1,5 +1,5 @@
 /* reports: passes each report in an agent's PULL to the part that it concerns: transactions, recovery or
- * pending inquiries. Late and duplicate reports, and reports about something unknown, are ignored. */
+ * pending inspections. Late and duplicate reports, and reports about something unknown, are ignored. */
 #ifndef ASSENT_LEADER_REPORTS_H
 #define ASSENT_LEADER_REPORTS_H
 

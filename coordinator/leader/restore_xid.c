@@ -40,14 +40,14 @@ static void restore_xid_answered(void *arg, const char *json)
 static void restore_xid_ask(struct leader *ld, struct served_resource *s)
 {
     char question[NAME_LIMIT + 32];
-    const struct leader_inquiry q = {
+    const struct leader_inspection q = {
         .resource = s->name, .question = question, .timeout_ms = RESTORE_XID_AGAIN_MS / 2};
 
     if (s->restore_xid == NULL)
         s->restore_xid = leader_alloc(1, sizeof *s->restore_xid);
     s->restore_xid->asked_ms = ld->now;
     snprintf(question, sizeof question, "{\"moment\":\"%s\"}", s->name);
-    pending_add_inquiry(ld, &q, restore_xid_answered, s->restore_xid);
+    pending_add_inspection(ld, &q, restore_xid_answered, s->restore_xid);
 }
 
 static bool restore_xid_due(const struct leader *ld, const struct served_resource *s)

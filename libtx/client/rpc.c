@@ -1,4 +1,4 @@
-/* rpc: see rpc.h. This file starts, steps and ends one call. */
+/* rpc: see rpc.h. This file starts, steps and ends one RPC. */
 #include "libtx/client/rpc_internal.h"
 
 #include <assert.h>
@@ -92,7 +92,7 @@ unsigned rpcs_generation(struct rpcs *cs, struct rpc_server *server)
 
     rpcs_lock(cs);
     rpcs_poll(cs, server, clock_now_ms());
-    generation = server->contact.generation;
+    generation = server->known.generation;
     rpcs_unlock(cs);
     return generation;
 }
@@ -102,16 +102,16 @@ bool rpcs_speaks_older(struct rpcs *cs, struct rpc_server *server, uint8_t versi
     bool is_older;
 
     rpcs_lock(cs);
-    is_older = server->contact.version != 0 && server->contact.version < version;
+    is_older = server->known.version != 0 && server->known.version < version;
     if (is_older) { /* the connection may be a new one by now */
         rpcs_poll(cs, server, clock_now_ms());
-        is_older = server->contact.version != 0;
+        is_older = server->known.version != 0;
     }
     rpcs_unlock(cs);
     return is_older;
 }
 
-/* Starting, advancing and ending a call */
+/* Starting, advancing and ending an RPC */
 
 static int rpc_encode(struct rpc *c, const struct wire_message *m, size_t limit, struct tx_error *e)
 {
@@ -125,7 +125,7 @@ static int rpc_encode(struct rpc *c, const struct wire_message *m, size_t limit,
     return err_set(e, rc, "%s message: %s", wire_type_name(m->type), tx_strerror(rc));
 }
 
-/* Returns whether the request may free something that other calls wait for, such as a database connection. Such
+/* Returns whether the request may free something that other RPCs wait for, such as a database connection. Such
  * a request must not queue behind them for a slot. A branch's first statement can queue safely, because the
  * branch holds no database connection yet. */
 static bool rpc_frees(const struct wire_message *m)
@@ -232,7 +232,7 @@ static void rpcs_explain_no_majority(const struct rpcs *cs, char *out, size_t si
         snprintf(out, size, " (no majority)");
 }
 
-/* Lists why the call failed at each server. Silent servers come first, because the text may be cut off.
+/* Lists why the RPC failed at each server. Silent servers come first, because the text may be cut off.
  */
 static void rpc_list(const struct rpc *c, char *list, size_t size)
 {
@@ -245,13 +245,13 @@ static void rpc_list(const struct rpc *c, char *list, size_t size)
 
             if ((c->agent != NULL ? server == c->agent : server->kind == SERVER_COORDINATOR) &&
                 server->answers == answers)
-                n += (size_t)snprintf(list + n, size - n, "%s%s (%s)", n > 0 ? ", " : "",
-                                      server->contact.address, server_why(server));
+                n += (size_t)snprintf(list + n, size - n, "%s%s (%s)", n > 0 ? ", " : "", server->known.address,
+                                      server_why(server));
         }
     }
 }
 
-/* Sets the error of a call that has reached its deadline, for example "no coordinator answered within 5000 ms:
+/* Sets the error of an RPC that has reached its deadline, for example "no coordinator answered within 5000 ms:
  * tcp://a:1 (cannot be reached), tcp://b:1 (no answer)". */
 static void rpc_give_up(struct rpc *c, uint64_t now)
 {
@@ -269,8 +269,8 @@ static void rpc_give_up(struct rpc *c, uint64_t now)
             (unsigned long long)(now - c->started_ms), majority, list);
 }
 
-/* Returns true if every server that could take the call rejects this program's key or is not trusted. A
- * rejection from before this call may be outdated, so the call waits for another handshake first. */
+/* Returns true if every server that could take the RPC rejects this program's key or is not trusted. A
+ * rejection from before this RPC may be outdated, so the RPC waits for another handshake first. */
 static bool rpc_denied(const struct rpc *c, uint64_t now)
 {
     const struct rpcs *cs = c->rpcs;
@@ -292,7 +292,7 @@ static void rpc_deny(struct rpc *c)
             c->agent != NULL ? "the agent" : "every coordinator", list);
 }
 
-/* Returns true if the call waits for a coordinator whose connection has broken, so that no answer can come. */
+/* Returns true if the RPC waits for a coordinator whose connection has broken, so that no answer can come. */
 static bool rpc_cut_off(struct rpc *c, uint64_t now)
 {
     if (c->state != RPC_UNDER_WAY || c->agent != NULL || now < c->check_ms)

@@ -1,13 +1,13 @@
-/* rpc: sends requests to coordinators and agents, for many threads at once. Each call gets one answer.
+/* rpc: sends requests to coordinators and agents, for many threads at once. Each RPC gets one answer.
  *
- * A call is one encoded request. It is resent, always with the same content and number, until its answer
+ * An RPC is one encoded request. It is resent, always with the same content and number, until its answer
  * arrives or its deadline is over. It goes to the coordinator that leads. If a follower answers, it goes to the
  * leader that the follower names; while none answers, it goes to each coordinator in turn. A look-up of an
  * outcome goes to each coordinator in turn from the start, because any of them may know. A coordinator that
  * gave no answer recently, or whose connection broke, is skipped while there are others. The list of
  * coordinators is the configured one plus those that the leader reports.
  *
- * Every connection begins with a handshake (channel.h), and a call waits until one is ready. While any thread
+ * Every connection begins with a handshake (channel.h), and an RPC waits until one is ready. While any thread
  * polls, the client keeps connections to all coordinators ready. A restarted coordinator does not know the old
  * connection any more: whatever was sent on it is resent as soon as there is a new one.
  *
@@ -17,7 +17,7 @@
  * So they have batches of their own, and gather only on a busy machine.
  *
  * A large statement or reply travels in chunks (wire_chunk.h). A connection carries one chunk at a time, and
- * large calls take turns. So a small call waits for one chunk at most.
+ * large RPCs take turns. So a small RPC waits for one chunk at most.
  *
  * There is no I/O thread. A thread that waits for an answer polls the sockets if no other thread does. It
  * passes the other threads their answers, and hands over the polling when its own answer is there
@@ -45,7 +45,7 @@
 enum rpc_state {
     RPC_PAUSED,      /* has no server, and is sent at `again_ms` */
     RPC_UNREACHABLE, /* found no reachable server; is sent at `again_ms`, or when a connection opens */
-    RPC_QUEUED,      /* waits, because its server has too many unanswered calls */
+    RPC_QUEUED,      /* waits, because its server has too many unanswered RPCs */
     RPC_GATHERED,    /* waits in its server's next batch */
     RPC_UNDER_WAY,   /* was sent to its server */
     RPC_DONE,        /* has its reply or an error */
@@ -58,26 +58,26 @@ enum rpc_route {
     ROUTE_ANY,         /* goes to any coordinator; one that lacks the answer redirects it to the leader */
 };
 
-/* Whether a call counts against its connection's OUTSTANDING_LIMIT unanswered calls (the "slots"). */
+/* Whether an RPC counts against its connection's OUTSTANDING_LIMIT unanswered RPCs (the "slots"). */
 enum slot_need {
     SLOT_NEEDED,
     SLOT_ON_RESEND, /* the first attempt needs no slot, but a resend does */
-    SLOT_NONE,      /* never needs a slot, because the calls in the slots may be waiting for this one */
+    SLOT_NONE,      /* never needs a slot, because the RPCs in the slots may be waiting for this one */
 };
 
 /* One request and its answer. The caller provides the storage, and may read `sent`, `sent_before`, `unanswered`
- * and the generations once the call is over. */
+ * and the generations once the RPC is over. */
 struct rpc {
     struct rpcs *rpcs;     /* NULL before rpc_start() and after rpc_end() */
-    struct waiter *waiter; /* NULL if no thread waits for the call */
+    struct waiter *waiter; /* NULL if no thread waits for the RPC */
     enum rpc_state state;
     enum slot_need slot;
     enum wire_type want; /* expected type of the answer */
     uint32_t id;
     struct rpc_server *agent; /* the connection to an agent; NULL: the leading coordinator */
     enum rpc_route route;
-    struct rpc_server *at; /* the server where the call is queued, gathered or under way; otherwise NULL */
-    /* The slot pool in which the call holds or awaits a slot; NULL if it needs none. */
+    struct rpc_server *at; /* the server where the RPC is queued, gathered or under way; otherwise NULL */
+    /* The slot pool in which the RPC holds or awaits a slot; NULL if it needs none. */
     struct rpc_slots *slots;
     bool sent;                 /* the request was sent at least once, so a server may have acted on it */
     bool sent_before;          /* an earlier attempt was sent too, so another server may have acted on it */
@@ -90,7 +90,7 @@ struct rpc {
     unsigned extra_ms;         /* extra time for the answer, if the leader delays it on purpose */
     uint64_t started_ms, deadline_ms, again_ms;
     uint64_t check_ms;       /* when to check next whether the connection still exists */
-    uint64_t delay_until_ms; /* the call may wait for other threads (commit_delay.h) until then; 0: no wait */
+    uint64_t delay_until_ms; /* the RPC may wait for other threads (commit_delay.h) until then; 0: no wait */
     struct buf request;
     /* The next step of a large transfer (CHUNK_RUN, CHUNK_PUT or CHUNK_GET); CHUNK_NONE: the request is sent
      * whole. */
@@ -100,13 +100,13 @@ struct rpc {
     struct wire_message reply;
     struct tx_error error;
     LIST_ENTRY(rpc) pending;
-    TAILQ_ENTRY(rpc) queue; /* links the call into its server's queue or next batch */
+    TAILQ_ENTRY(rpc) queue; /* links the RPC into its server's queue or next batch */
 };
 
 /* Connects to the coordinators of a list "address[,…]". `security` is borrowed; NULL: no encryption. TX_EINVAL:
  * not an address; TX_EREFUSED: insecure, but the address is on another machine; TX_ENOMEM; TX_EIO. */
 int rpcs_new(struct rpcs **out, const char *coordinators, const struct security *security, struct tx_error *e);
-/* No call may be open. `cs` may be NULL. */
+/* No RPC may be open. `cs` may be NULL. */
 void rpcs_free(struct rpcs *cs);
 
 /* Sets when decisions wait to share a message (commit_delay.h); default: never. Call it before the first
@@ -128,23 +128,23 @@ bool rpcs_speaks_older(struct rpcs *cs, struct rpc_server *server, uint8_t versi
  * NULL. The message is encoded at once, so the caller keeps it. If this returns an error (TX_ENOMEM,
  * TX_ETOOBIG), nothing has started. Otherwise the caller must call rpc_end().
  *
- * If `w` is NULL, no thread waits for the answer, and any thread that polls takes it. The call is sent at once,
+ * If `w` is NULL, no thread waits for the answer, and any thread that polls takes it. The RPC is sent at once,
  * because it needs no slot and joins no batch. The caller must send at most one such call for each answer that
  * it gets, so that a connection carries at most twice OUTSTANDING_LIMIT calls. A resend needs a slot as
  * usual. */
 int rpc_start(struct rpc *c, struct rpcs *cs, struct waiter *w, const struct wire_message *m,
               struct rpc_server *agent, enum wire_type want, uint64_t deadline_ms, struct tx_error *e);
 
-/* Does what is due: resends, or gives up at the deadline. Returns true when the call is over. */
+/* Does what is due: resends, or gives up at the deadline. Returns true when the RPC is over. */
 bool rpc_step(struct rpc *c);
 
 /* Returns whether the request has left this process, so that a server may have taken it. */
 bool rpc_has_left(const struct rpc *c);
 
-/* Returns when to run rpc_step() again at the latest; UINT64_MAX if the call is over. */
+/* Returns when to run rpc_step() again at the latest; UINT64_MAX if the RPC is over. */
 uint64_t rpc_due_ms(const struct rpc *c);
 
-/* Returns the answer of a call that is over; *reply is valid until rpc_end(). Errors are those that the server
+/* Returns the answer of an RPC that is over; *reply is valid until rpc_end(). Errors are those that the server
  * answered, and:
  * TX_EUNREACHABLE  it was never sent, so it has had no effect
  * TX_EDENIED       no server both accepts this program's key and is trusted; c->sent says whether it may have
@@ -157,10 +157,10 @@ int rpc_result(struct rpc *c, const struct wire_message **reply, struct tx_error
  * message; these are in `scratch`. */
 int rpc_decode_result(const struct rpc *c, struct wire_message *reply, struct wire_scratch *scratch);
 
-/* Ends the call in any state; later answers are dropped. It may be called twice. */
+/* Ends the RPC in any state; later answers are dropped. It may be called twice. */
 void rpc_end(struct rpc *c);
 
-/* Returns whether this result of a call means that no server answered. */
+/* Returns whether this result of an RPC means that no server answered. */
 static inline bool rpc_is_unanswered(int rc)
 {
     return rc == TX_ETIMEOUT || rc == TX_EUNREACHABLE;
@@ -171,7 +171,7 @@ static inline bool rpc_is_unanswered(int rc)
 int rpc_sync(struct rpc *c, struct rpcs *cs, const struct wire_message *m, struct rpc_server *agent,
              enum wire_type want, uint64_t deadline_ms, const struct wire_message **reply, struct tx_error *e);
 
-/* Sleeps until a call of `w` may be over, or one of the caller's fds has events (see their revents). Returns at
+/* Sleeps until an RPC of `w` may be over, or one of the caller's fds has events (see their revents). Returns at
  * until_ms at the latest. */
 void rpcs_wait(struct rpcs *cs, struct waiter *w, struct pollfd *fds, size_t n, uint64_t until_ms);
 

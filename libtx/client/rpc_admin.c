@@ -31,12 +31,12 @@ static void rpc_probe(struct rpc *c, const char *probe)
     if (c->again_ms < server->heard_ms + PROBE_MS + RPC_ADMIN_MS)
         c->again_ms = server->heard_ms + PROBE_MS + RPC_ADMIN_MS;
     buf_init(&request);
-    if (wire_encode_in(server->contact.version, &m, &request) == TX_OK)
+    if (wire_encode_in(server->known.version, &m, &request) == TX_OK)
         (void)channel_send(&server->channel, rpcs_number(c->rpcs), request.data, request.len);
     buf_release(&request);
 }
 
-/* Waits until the call is over, and sends `probe` every PROBE_MS. That needs no timer, because a call that is
+/* Waits until the RPC is over, and sends `probe` every PROBE_MS. That needs no timer, because an RPC that is
  * under way wakes this loop every RPC_POLL_MS. */
 static void rpc_await_answer(struct rpc *c, const char *probe)
 {
@@ -106,7 +106,7 @@ void rpcs_list_attempts(struct rpcs *cs, struct rpc_attempts *out)
 
         out->has_reached = out->has_reached || server->was_asked || *channel_why(&server->channel) != '\0';
         out->is_leaderless = out->is_leaderless || server->leaderless;
-        snprintf(out->text + at, sizeof out->text - at, "%s%s: %s", i > 0 ? "; " : "", server->contact.address,
+        snprintf(out->text + at, sizeof out->text - at, "%s%s: %s", i > 0 ? "; " : "", server->known.address,
                  last_attempt(server));
     }
 }

@@ -1,4 +1,4 @@
-/* rpc_admin: an operator's question as a call (rpc.h). It finds the leader like any other call, but is
+/* rpc_admin: an operator's question as an RPC (rpc.h). It finds the leader like any other RPC, but is
  * repeated less readily, because the group may act on each copy: only after a refusal, a broken connection or
  * RPC_ADMIN_MS of silence.
  *
@@ -12,7 +12,7 @@
 /* Sends a question in JSON and waits for its answer. Errors are those of rpc_sync(). In any case, the caller
  * must run rpc_end().
  *
- * `probe` is NULL, or a harmless question. A coordinator that keeps answering the probe is alive, so the call
+ * `probe` is NULL, or a harmless question. A coordinator that keeps answering the probe is alive, so the RPC
  * waits for it until the deadline. */
 int rpc_admin(struct rpc *c, struct rpcs *cs, const char *question, const char *probe, uint64_t deadline_ms,
               const struct wire_message **reply, struct tx_error *e);

@@ -1,5 +1,5 @@
-/* rpc_chunk: the client's side of wire_chunk.h: which message a call sends next, and what an answer changes.
- * All chunks of a call carry the same request number, so only key and offset identify an answer. */
+/* rpc_chunk: the client's side of wire_chunk.h: which message an RPC sends next, and what an answer changes.
+ * All chunks of an RPC carry the same request number, so only key and offset identify an answer. */
 #include <stdlib.h>
 #include <string.h>
 

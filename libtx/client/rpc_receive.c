@@ -1,4 +1,4 @@
-/* rpc_receive: passes answers, and changes of a connection, to the calls that they concern; see rpc_internal.h.
+/* rpc_receive: passes answers, and changes of a connection, to the RPCs that they concern; see rpc_internal.h.
  */
 
 #include <sys/param.h>
@@ -18,7 +18,7 @@ static void rpc_mismatched(struct rpc *c, struct rpc_server *server, uint64_t no
     waiter_wake(c->waiter);
 }
 
-/* Runs f for every open call, because a change of the server may concern any of them. */
+/* Runs f for every open RPC, because a change of the server may concern any of them. */
 static void rpcs_each(struct rpcs *cs, struct rpc_server *server, uint64_t now,
                       void (*f)(struct rpc *c, struct rpc_server *server, uint64_t now))
 {
@@ -47,7 +47,7 @@ void rpc_complete(struct rpc *c, uint64_t now)
     waiter_wake(c->waiter);
 }
 
-/* Postpones the call, with a growing pause. It then goes to whichever coordinator is presumed to lead. */
+/* Postpones the RPC, with a growing pause. It then goes to whichever coordinator is presumed to lead. */
 static void rpc_pause(struct rpc *c, uint64_t now)
 {
     rpc_leave(c, now);
@@ -119,7 +119,7 @@ static void rpc_learn(struct rpcs *cs, struct wire_message *reply)
         rpcs_learn(cs, &reply->heartbeat_ok.nodes);
 }
 
-/* Handles an answer. If the answer ends the call, the call owns the message afterwards. */
+/* Handles an answer. If the answer ends the RPC, the RPC owns the message afterwards. */
 static void rpc_answer(struct rpc *c, struct rpc_server *from, struct channel_message *m,
                        const struct wire_message *reply, uint64_t now)
 {
@@ -127,7 +127,7 @@ static void rpc_answer(struct rpc *c, struct rpc_server *from, struct channel_me
 
     if (reply->type == WIRE_ERROR && (err->code == TX_ENOTLEADER || error_is_temporary(c, err->code))) {
         if (from != c->at)
-            return; /* a late answer: the call was sent to another server since */
+            return; /* a late answer: the RPC was sent to another server since */
         c->unanswered -= c->unanswered > 0 && (err->code == TX_ENOTLEADER || err->code == TX_EBUSY);
         if (err->code == TX_ENOTLEADER && c->agent == NULL) {
             rpc_redirect(c, from, err, now);
@@ -141,7 +141,7 @@ static void rpc_answer(struct rpc *c, struct rpc_server *from, struct channel_me
         err_set(&c->error, err->code, "%s", err->text != NULL ? err->text : tx_strerror(err->code));
     else if (reply->type != c->want)
         err_set(&c->error, TX_EPROTO, "%s answered a request with \"%s\"; is it another version?",
-                from->contact.address, wire_type_name(reply->type));
+                from->known.address, wire_type_name(reply->type));
     /* A follower too refuses a request that it cannot read. */
     if (c->agent == NULL && c->route != ROUTE_ANY && from->kind == SERVER_COORDINATOR &&
         c->error.code != TX_EPROTO) {
@@ -167,7 +167,7 @@ static struct rpc *rpcs_find(struct rpcs *cs, uint32_t id)
     return NULL;
 }
 
-/* No call waits for this message: it is late or a duplicate. But the leader also repeats an answer when the
+/* No RPC waits for this message: it is late or a duplicate. But the leader also repeats an answer when the
  * list of coordinators has changed, so the client adopts that list. */
 static void rpcs_take_unasked(struct rpcs *cs, const struct rpc_server *server, const struct channel_message *m)
 {
@@ -178,33 +178,33 @@ static void rpcs_take_unasked(struct rpcs *cs, const struct rpc_server *server, 
 }
 
 /* The server speaks an older version and has not processed the request. Resends it in that version, unless
- * the call has moved on: it must then keep its number, for the other server's answer. */
+ * the RPC has moved on: it must then keep its number, for the other server's answer. */
 static void rpc_send_older(struct rpc *c, struct rpc_server *server, uint8_t version, uint64_t now)
 {
     if (server != c->at && version >= wire_supported_versions().oldest) {
-        server->contact.version = version;
+        server->known.version = version;
         return;
     }
     if (rpc_rewrite(c, server, version, &c->error) != TX_OK) {
         rpc_complete(c, now);
         return;
     }
-    server->contact.version = version;
+    server->known.version = version;
     (void)rpc_transmit(c, server);
 }
 
-/* An answer that cannot be decoded counts as lost, so the call is resent. An operator's question fails instead,
+/* An answer that cannot be decoded counts as lost, so the RPC is resent. An operator's question fails instead,
  * because the group may have acted on it. */
 static void rpc_take_garbled(struct rpc *c, struct rpc_server *server, const char *why, uint64_t now)
 {
     server->garbled = true;
     if (c->want != WIRE_ADMIN_REPLY)
         return;
-    err_set(&c->error, TX_EPROTO, "%s sent an invalid answer: %s", server->contact.address, why);
+    err_set(&c->error, TX_EPROTO, "%s sent an invalid answer: %s", server->known.address, why);
     rpc_complete(c, now);
 }
 
-/* Takes an answer to the call with this number. The message is released, or given to the call if it still
+/* Takes an answer to the RPC with this number. The message is released, or given to the RPC if it still
  * exists. */
 static void rpcs_take(struct rpcs *cs, struct rpc_server *server, struct channel_message *m, uint32_t id,
                       uint64_t now)
@@ -245,12 +245,12 @@ static void rpcs_take_batch(struct rpcs *cs, struct rpc_server *server, struct c
     channel_release(m);
 }
 
-/* Decodes a reply whose last chunk has arrived, and ends the call. */
+/* Decodes a reply whose last chunk has arrived, and ends the RPC. */
 static void rpc_take_fetched(struct rpc *c, struct rpc_server *server, uint64_t now)
 {
     if (wire_decode(&c->reply, c->fetched, c->chunk.key.total, &c->rpcs->scratch, NULL) != TX_OK ||
         c->reply.type != c->want)
-        err_set(&c->error, TX_EIO, "%s sent rows that cannot be read", server->contact.address);
+        err_set(&c->error, TX_EIO, "%s sent rows that cannot be read", server->known.address);
     c->message = (struct channel_message){.data = c->fetched, .len = c->chunk.key.total, .chunk = c->fetched};
     c->fetched = NULL;
     rpc_complete(c, now);
@@ -275,7 +275,7 @@ static void rpcs_take_chunk(struct rpcs *cs, struct rpc_server *server, uint32_t
         rpc_leave(c, now);
         c->pause_ms = rpc_first_pause_ms(c);
         rpc_place(c, server, now);
-        waiter_wake(c->waiter); /* the call's next deadline has changed */
+        waiter_wake(c->waiter); /* the RPC's next deadline has changed */
     }
 }
 
@@ -314,6 +314,6 @@ void rpcs_receive(struct rpcs *cs, struct rpc_server *server, uint64_t now)
     if (answered)
         server_offer_batches(cs, server, now);
     rpcs_poll(cs, server, now);
-    if (!server->contact.seen.open && trusted_channel(&cs->trusted) == NULL)
+    if (!server->known.seen.open && trusted_channel(&cs->trusted) == NULL)
         rpcs_each(cs, server, now, rpc_mismatched);
 }

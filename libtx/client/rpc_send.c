@@ -1,11 +1,11 @@
-/* rpc_send: assigns a call to a server, sends it when a slot is free, and resends it; see rpc_internal.h. */
+/* rpc_send: assigns an RPC to a server, sends it when a slot is free, and resends it; see rpc_internal.h. */
 
 #include "libtx/client/rpc_internal.h"
 #include "libtx/shared/protocol/wire_batch.h"
 
 /* versions */
 
-/* The new number is in the same bucket, because a caller may be walking through the open calls. */
+/* The new number is in the same bucket, because a caller may be walking through the open RPCs. */
 static void rpc_renumber(struct rpc *c)
 {
     uint32_t bucket = c->id % RPC_BUCKETS;
@@ -18,7 +18,7 @@ static void rpc_renumber(struct rpc *c)
 int rpc_rewrite(struct rpc *c, const struct rpc_server *server, uint8_t version, struct tx_error *e)
 {
     uint8_t before = wire_version_of(c->request.data, c->request.len);
-    int rc = wire_rewrite(&c->request, version, server->contact.address, &c->rpcs->scratch, e);
+    int rc = wire_rewrite(&c->request, version, server->known.address, &c->rpcs->scratch, e);
 
     if (c->sent && wire_version_of(c->request.data, c->request.len) != before)
         rpc_renumber(c);
@@ -27,7 +27,7 @@ int rpc_rewrite(struct rpc *c, const struct rpc_server *server, uint8_t version,
 
 /* slots */
 
-/* Returns the slot pool that limits this call, or NULL if it needs no slot. Chunks of a large message always
+/* Returns the slot pool that limits this RPC, or NULL if it needs no slot. Chunks of a large message always
  * need one. Waiting for that slot cannot deadlock, because an agent answers a chunk at once. */
 static struct rpc_slots *rpc_slots_for(const struct rpc *c, struct rpc_server *server)
 {
@@ -41,13 +41,13 @@ static bool rpc_is_batched(const struct rpc *c)
     return c->route == ROUTE_QUICK_BATCH || c->route == ROUTE_SLOW_BATCH;
 }
 
-/* Returns the server's batch for a call that is batched. */
+/* Returns the server's batch for an RPC that is batched. */
 static struct rpc_batch *rpc_batch_for(const struct rpc *c, struct rpc_server *server)
 {
     return c->route == ROUTE_SLOW_BATCH ? &server->slow : &server->quick;
 }
 
-/* Assigns the call to a server. `state` is RPC_QUEUED, RPC_GATHERED or RPC_UNDER_WAY. */
+/* Assigns the RPC to a server. `state` is RPC_QUEUED, RPC_GATHERED or RPC_UNDER_WAY. */
 static void rpc_attach(struct rpc *c, struct rpc_server *server, enum rpc_state state)
 {
     struct rpc_slots *slots = rpc_slots_for(c, server);
@@ -81,7 +81,7 @@ static void rpc_detach(struct rpc *c, struct rpc_server *server)
     c->delay_until_ms = 0;
 }
 
-/* Makes a call without a waiter take a slot from now on. Only its first attempt skips the queue. */
+/* Makes an RPC without a waiter take a slot from now on. Only its first attempt skips the queue. */
 static void rpc_require_slot(struct rpc *c)
 {
     if (c->slot == SLOT_ON_RESEND)
@@ -99,13 +99,13 @@ void rpc_leave(struct rpc *c, uint64_t now)
     while (slots != NULL && slots->vacant > 0 && (c = TAILQ_FIRST(&slots->queue)) != NULL) {
         rpc_detach(c, server);
         rpc_place(c, server, now);
-        waiter_wake(c->waiter); /* the call's next deadline has changed */
+        waiter_wake(c->waiter); /* the RPC's next deadline has changed */
     }
 }
 
 /* Sending requests */
 
-/* Records that the call was just sent to `server`, in the message `id`. */
+/* Records that the RPC was just sent to `server`, in the message `id`. */
 static void rpc_sent(struct rpc *c, struct rpc_server *server, uint32_t id, uint64_t now)
 {
     struct rpc_batch *b = rpc_batch_for(c, server);
@@ -116,11 +116,11 @@ static void rpc_sent(struct rpc *c, struct rpc_server *server, uint32_t id, uint
     }
     rpc_attach(c, server, RPC_UNDER_WAY);
     if (!c->sent)
-        c->first_generation = server->contact.generation;
+        c->first_generation = server->known.generation;
     c->unanswered++;
     c->sent_before = c->sent;
     c->sent = server->was_asked = true;
-    c->generation = server->contact.generation;
+    c->generation = server->known.generation;
     c->again_ms = now + c->pause_ms + c->extra_ms;
     c->check_ms = now + RPC_POLL_MS;
 }
@@ -130,7 +130,7 @@ static bool batch_is_in_flight(const struct rpc_batch *b, uint64_t now)
     return b->in_flight != 0 && now < b->sent_ms + RPC_GATHER_MS;
 }
 
-/* Returns whether the call should wait for the next batch. A slow decision waits only for the batch in flight,
+/* Returns whether the RPC should wait for the next batch. A slow decision waits only for the batch in flight,
  * never for other threads: one that still executes a statement may be waiting for this transaction's row
  * locks. */
 static bool rpc_should_gather(const struct rpc *c, const struct rpc_batch *b, uint64_t now)
@@ -144,7 +144,7 @@ static bool rpc_should_gather(const struct rpc *c, const struct rpc_batch *b, ui
            (may_wait && (!TAILQ_EMPTY(&b->gathered) || commit_delay_are_worth_waiting(s, now)));
 }
 
-/* Adds the call to the next batch, or returns false if it must be sent now. Each call watches its own time
+/* Adds the RPC to the next batch, or returns false if it must be sent now. Each RPC watches its own time
  * limit, because the others may end early. */
 static bool rpc_gather(struct rpc *c, struct rpc_server *server, uint64_t now)
 {
@@ -157,14 +157,14 @@ static bool rpc_gather(struct rpc *c, struct rpc_server *server, uint64_t now)
     return true;
 }
 
-/* Sends the call to this server, or queues it there. Returns false if the server is not connected. */
+/* Sends the RPC to this server, or queues it there. Returns false if the server is not connected. */
 static bool rpc_send_to(struct rpc *c, struct rpc_server *server, uint64_t now)
 {
     const struct rpc_slots *slots = rpc_slots_for(c, server);
-    int rc = rpc_rewrite(c, server, server->contact.version, NULL);
+    int rc = rpc_rewrite(c, server, server->known.version, NULL);
 
     /* A request that is too new for the server's last known version goes as it is. The server may have been
-     * upgraded since; otherwise its refusal ends the call. */
+     * upgraded since; otherwise its refusal ends the RPC. */
     if (rc != TX_OK && rc != TX_EPROTO)
         return false;
     if (slots != NULL && slots->vacant == 0) {
@@ -229,7 +229,7 @@ static struct rpc *take_gathered(struct rpc_server *server, struct rpc_batch *b)
     return c;
 }
 
-/* Sends each call by itself, to any server that is reachable. */
+/* Sends each RPC by itself, to any server that is reachable. */
 static void send_apart(struct rpc_server *server, struct rpc_batch *b, uint64_t now)
 {
     size_t n = 0;
@@ -240,7 +240,7 @@ static void send_apart(struct rpc_server *server, struct rpc_batch *b, uint64_t 
     while (n-- > 0) {
         c = take_gathered(server, b);
         rpc_place(c, server, now);
-        waiter_wake(c->waiter); /* the call's next deadline has changed */
+        waiter_wake(c->waiter); /* the RPC's next deadline has changed */
     }
 }
 
@@ -260,7 +260,7 @@ static void server_send_gathered(struct rpcs *cs, struct rpc_server *server, str
         rpc_sent(take_gathered(server, b), server, id, now);
 }
 
-/* Returns whether the batch should wait for other threads' requests. Each of its calls must allow the delay. */
+/* Returns whether the batch should wait for other threads' requests. Each of its RPCs must allow the delay. */
 static bool batch_awaits_committers(struct rpcs *cs, const struct rpc_batch *b, uint64_t now)
 {
     const struct rpc *c;
@@ -295,16 +295,16 @@ void rpc_opened(struct rpc *c, struct rpc_server *server, uint64_t now)
         (c->agent == server || (c->agent == NULL && server->kind == SERVER_COORDINATOR))) {
         rpc_require_slot(c);
         rpc_place(c, server, now);
-    } else if (c->at == server && c->state == RPC_UNDER_WAY && c->generation != server->contact.generation) {
+    } else if (c->at == server && c->state == RPC_UNDER_WAY && c->generation != server->known.generation) {
         (void)rpc_transmit(c, server);
         c->unanswered++;
         c->sent_before = true;
-        c->generation = server->contact.generation;
+        c->generation = server->known.generation;
         c->again_ms = now + c->pause_ms;
     } else {
         return;
     }
-    waiter_wake(c->waiter); /* the call's next deadline has changed */
+    waiter_wake(c->waiter); /* the RPC's next deadline has changed */
 }
 
 static bool rpc_is_large(const struct rpc *c)
@@ -321,11 +321,11 @@ unsigned rpc_first_pause_ms(const struct rpc *c)
     return c->chunk.kind == CHUNK_GET ? RPC_LAST_PAUSE_MS : RPC_FIRST_PAUSE_MS;
 }
 
-/* Returns true while a large message is still crossing the connection to the call's agent. It may be the
+/* Returns true while a large message is still crossing the connection to the RPC's agent. It may be the
  * request, its answer, or a message ahead of them. */
 static bool rpc_moves(const struct rpc *c)
 {
-    return c->agent != NULL && c->state == RPC_UNDER_WAY && c->generation == c->at->contact.generation &&
+    return c->agent != NULL && c->state == RPC_UNDER_WAY && c->generation == c->at->known.generation &&
            channel_get_state(&c->at->channel).moving;
 }
 
@@ -354,7 +354,7 @@ void rpc_again(struct rpc *c, uint64_t now)
 {
     struct rpc_server *last = c->at;
 
-    if (c->state == RPC_GATHERED) { /* the call has waited long enough for its batch */
+    if (c->state == RPC_GATHERED) { /* the RPC has waited long enough for its batch */
         server_send_gathered(c->rpcs, last, rpc_batch_for(c, last), now);
         return;
     }

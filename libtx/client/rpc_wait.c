@@ -1,4 +1,4 @@
-/* rpc_wait: lets threads sleep until their calls are over. One of them polls for all (see rpc.h). */
+/* rpc_wait: lets threads sleep until their RPCs are over. One of them polls for all (see rpc.h). */
 #include <assert.h>
 #include <errno.h>
 #include <string.h>

@@ -42,7 +42,7 @@ static struct rpc_server *server_find(struct rpcs *cs, const char *address, enum
 {
     for (size_t i = 0; i < cs->n_servers; i++) {
         if (cs->servers[i]->kind == kind && cs->servers[i]->agent == NULL &&
-            strcmp(cs->servers[i]->contact.address, address) == 0)
+            strcmp(cs->servers[i]->known.address, address) == 0)
             return cs->servers[i];
     }
     return NULL;
@@ -69,12 +69,12 @@ static const struct channel_security *server_security(struct rpcs *cs, struct rp
 static int server_dial(struct rpcs *cs, struct rpc_server *server, struct tx_error *e)
 {
     size_t limit = server->kind == SERVER_AGENT ? ROWS_LIMIT : MESSAGE_LIMIT;
-    int rc = channel_dial(&server->channel, server->contact.address, limit, server_security(cs, server), e);
+    int rc = channel_dial(&server->channel, server->known.address, limit, server_security(cs, server), e);
 
     server->fd = rc == TX_OK ? channel_fd(&server->channel) : -1;
-    contact_dialled(&server->contact,
-                    rc == TX_OK ? channel_get_state(&server->channel) : (struct channel_state){0},
-                    clock_now_ms());
+    known_server_dialled(&server->known,
+                         rc == TX_OK ? channel_get_state(&server->channel) : (struct channel_state){0},
+                         clock_now_ms());
     server->has_other_key = false;
     return rc;
 }
@@ -93,7 +93,7 @@ int server_add(struct rpcs *cs, const char *address, enum server_kind kind, stru
     if (server == NULL)
         return err_set(e, TX_ENOMEM, "out of memory");
     server->kind = kind;
-    rc = contact_init(&server->contact, address, cs->security, e);
+    rc = known_server_init(&server->known, address, cs->security, e);
     if (rc == TX_OK)
         rc = server_dial(cs, server, e);
     if (rc != TX_OK) {
@@ -130,7 +130,7 @@ int rpcs_dial(struct rpcs *cs, const char *coordinators, struct tx_error *e)
     for (size_t i = 0; rc == TX_OK && i < list.n; i++) {
         rc = server_add(cs, list.items[i], SERVER_COORDINATOR, &server, e);
         if (rc == TX_OK)
-            server->contact.is_configured = true;
+            server->known.is_configured = true;
     }
     return rc;
 }
@@ -176,7 +176,7 @@ const struct rpc_server *server_agent(const struct rpc_server *connection)
 
 const char *server_address(const struct rpc_server *server)
 {
-    return server->contact.address;
+    return server->known.address;
 }
 
 /* the state of a connection */
@@ -185,13 +185,13 @@ int server_keep_ms(const struct rpc_server *server, uint64_t now)
 {
     if (channel_get_state(&server->channel).open)
         return SERVER_KEEP_NEVER_MS;
-    return now - server->contact.progress_ms < SERVER_FRESH_MS ? SERVER_KEEP_FRESH_MS : SERVER_KEEP_MS;
+    return now - server->known.progress_ms < SERVER_FRESH_MS ? SERVER_KEEP_FRESH_MS : SERVER_KEEP_MS;
 }
 
 bool server_poll(struct rpcs *cs, struct rpc_server *server, uint64_t now)
 {
     struct channel_state state = channel_get_state(&server->channel);
-    bool opened = contact_observe(&server->contact, state);
+    bool opened = known_server_observe(&server->known, state);
 
     if (state.open)
         server->refused_ms = 0;
@@ -286,7 +286,7 @@ void server_unheard(struct rpcs *cs, struct rpc_server *server, uint64_t now)
     if (server->unheard_ms == 0)
         server->unheard_ms = now;
     if (server->kind == SERVER_FORGOTTEN ||
-        !contact_redial_due(&server->contact, state, server->unheard_ms, timeout_ms, now))
+        !known_server_redial_due(&server->known, state, server->unheard_ms, timeout_ms, now))
         return;
     server->redial = true;
     waiter_poll_again(cs);
@@ -294,9 +294,9 @@ void server_unheard(struct rpcs *cs, struct rpc_server *server, uint64_t now)
 
 void server_seek_leader(struct rpcs *cs, struct rpc_server *server, uint64_t now)
 {
-    if (!server->contact.is_configured ||
-        !contact_redial_due(&server->contact, channel_get_state(&server->channel), 0, COORDINATOR_REDIAL_MS,
-                            now))
+    if (!server->known.is_configured ||
+        !known_server_redial_due(&server->known, channel_get_state(&server->channel), 0, COORDINATOR_REDIAL_MS,
+                                 now))
         return;
     server->redial = true;
     waiter_poll_again(cs);
@@ -321,7 +321,7 @@ void rpcs_redial(struct rpcs *cs)
 static bool server_is_listed(const struct rpc_server *server, const struct wire_nodes *nodes)
 {
     for (size_t i = 0; i < nodes->n; i++) {
-        if (strcmp(nodes->addresses[i], server->contact.address) == 0)
+        if (strcmp(nodes->addresses[i], server->known.address) == 0)
             return true;
     }
     return false;
@@ -349,7 +349,7 @@ void rpcs_learn(struct rpcs *cs, struct wire_nodes *nodes)
         if (server->kind == SERVER_COORDINATOR && nodes->n > 0)
             server->is_unlisted = !server_is_listed(server, nodes);
         if (server->kind != SERVER_COORDINATOR || server == cs->leader ||
-            !contact_has_left(&server->contact, nodes))
+            !known_server_has_left(&server->known, nodes))
             continue;
         server->kind = SERVER_FORGOTTEN;
         cs->n_coordinators--;
@@ -415,7 +415,7 @@ static struct rpc_server *open_another(struct rpcs *cs, struct rpc_server *agent
     struct rpc_server *server;
 
     if (cs->n_servers >= SERVER_LIMIT / 2 ||
-        server_add(cs, agent->contact.address, SERVER_AGENT, &server, NULL) != TX_OK)
+        server_add(cs, agent->known.address, SERVER_AGENT, &server, NULL) != TX_OK)
         return NULL;
     server->agent = agent;
     memcpy(server->key, agent->key, sizeof server->key);
@@ -464,7 +464,7 @@ void rpcs_leave(struct rpcs *cs, struct rpc_server *connection)
 /* signs of life */
 
 /* The probe is a request for coordinators. Agents of every release refuse it at once, and do not log that. No
- * call has its number, so the answer only counts as a message from the agent. */
+ * RPC has its number, so the answer only counts as a message from the agent. */
 static void agent_probe(struct rpcs *cs, struct rpc_server *server, uint64_t now)
 {
     static const struct wire_message probe = {.type = WIRE_LOCATE, .locate = {"probe"}};
@@ -475,7 +475,7 @@ static void agent_probe(struct rpcs *cs, struct rpc_server *server, uint64_t now
     server->probed_ms = now;
     server->probes++;
     buf_init(&out);
-    if (!server->redial && wire_encode_in(server->contact.version, &probe, &out) == TX_OK)
+    if (!server->redial && wire_encode_in(server->known.version, &probe, &out) == TX_OK)
         (void)channel_send(&server->channel, rpcs_number(cs), out.data, out.len);
     buf_release(&out);
 }
@@ -497,7 +497,7 @@ struct agent_signs rpcs_probe_agent(struct rpcs *cs, struct rpc_server *connecti
     return signs;
 }
 
-/* A skipped agent gets no calls. So this function probes it, and reconnects if it stays silent. */
+/* A skipped agent gets no RPCs. So this function probes it, and reconnects if it stays silent. */
 bool rpcs_agent_is_usable(struct rpcs *cs, struct rpc_server *agent)
 {
     uint64_t now = clock_now_ms();
@@ -510,7 +510,7 @@ bool rpcs_agent_is_usable(struct rpcs *cs, struct rpc_server *agent)
         is_usable = false;
     } else {
         is_usable = (!agent->redial && channel_ready(&agent->channel)) ||
-                    (!agent->was_asked && now < agent->contact.progress_ms + CONNECTING_MS);
+                    (!agent->was_asked && now < agent->known.progress_ms + CONNECTING_MS);
     }
     rpcs_unlock(cs);
     return is_usable;

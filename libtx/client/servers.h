@@ -50,7 +50,7 @@ const struct rpc_server *server_agent(const struct rpc_server *connection);
 /* Returns true if the agent has proved a different key from the one last passed to rpcs_agent(). */
 bool rpcs_has_other_key(struct rpcs *cs, const struct rpc_server *agent);
 
-/* Takes a waiter from the pool. A thread needs one to sleep until its calls are answered. NULL: out of
+/* Takes a waiter from the pool. A thread needs one to sleep until its RPCs are answered. NULL: out of
  * descriptors or memory. */
 struct waiter *rpcs_waiter_take(struct rpcs *cs);
 void rpcs_waiter_give(struct rpcs *cs, struct waiter *w);

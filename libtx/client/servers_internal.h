@@ -1,5 +1,5 @@
 /* servers_internal: the state of a client's connections and waiters. One mutex guards all of it, including the
- * fields of every open call. Only the rpc*.c files change the lists of calls.
+ * fields of every open RPC. Only the rpc*.c files change the lists of RPCs.
  */
 #ifndef ASSENT_LIBTX_CLIENT_SERVERS_INTERNAL_H
 #define ASSENT_LIBTX_CLIENT_SERVERS_INTERNAL_H
@@ -16,12 +16,12 @@ enum { RPC_BUCKETS = 256, WAKE_LIMIT = 64 };
 enum server_kind {
     SERVER_COORDINATOR,
     SERVER_AGENT,
-    SERVER_FORGOTTEN, /* the leader no longer lists this coordinator; it is freed when no call uses it */
+    SERVER_FORGOTTEN, /* the leader no longer lists this coordinator; it is freed when no RPC uses it */
 };
 
 TAILQ_HEAD(rpc_list, rpc);
 
-/* Limits the calls of one kind that are under way on a connection. */
+/* Limits the RPCs of one kind that are under way on a connection. */
 struct rpc_slots {
     unsigned vacant;
     struct rpc_list queue;
@@ -35,7 +35,7 @@ struct rpc_batch {
 };
 
 struct rpc_server {
-    struct contact contact;
+    struct known_server known;
     struct channel channel;
     int fd;
     enum server_kind kind;
@@ -43,7 +43,7 @@ struct rpc_server {
     const char *why;           /* why the last call to this server failed; a string literal */
     bool answers;              /* `why` describes an answer from the server, not its silence */
     char said[TEXT_LIMIT + 1]; /* the full text of the answer that `why` describes */
-    bool was_asked;            /* a call has been sent to the server */
+    bool was_asked;            /* an RPC has been sent to the server */
     bool is_outside;           /* the coordinator has answered that it belongs to no group */
     bool is_unlisted;          /* the leader does not list this address; it may be a load balancer's */
     bool garbled;              /* has sent an answer that cannot be decoded */
@@ -136,7 +136,7 @@ int server_keep_ms(const struct rpc_server *server, uint64_t now);
 bool server_poll(struct rpcs *cs, struct rpc_server *server, uint64_t now);
 /* Returns true if waiting longer would not help: the server rejects this program's key, or is not trusted. */
 bool server_denies(const struct rpcs *cs, const struct rpc_server *server, uint64_t now);
-/* Records an answer that did not help a call. `why` is a short string literal; `text` may be NULL. */
+/* Records an answer that did not help an RPC. `why` is a short string literal; `text` may be NULL. */
 void server_note_answer(struct rpc_server *server, const char *why, const char *text);
 /* Returns why calls to the server fail, for an error message. Valid until the next call on its channel. */
 const char *server_why(const struct rpc_server *server);

@@ -77,7 +77,7 @@ struct agent {
     bool closing;  /* agent_stop() was called; implies `stopping` */
     struct drain drain;
     unsigned ticks;
-    struct agent_inquiry *inquiries;                      /* the unanswered questions; see inspect.h */
+    struct agent_inspection *inspections;                 /* the unanswered questions; see inspect.h */
     struct wire_resource resource_states[RESOURCE_LIMIT]; /* the resources that the newest PULL names */
     struct wire_report reports[REPORT_LIMIT];             /* the reports that the newest PULL carries */
     struct buf unprepared;                                /* the open branches that the agent reported last */

@@ -54,19 +54,19 @@ static void conn_hang_up(struct coordinator_conn *conn)
 
 static int conn_dial(struct coordinator_conn *conn, struct tx_error *e)
 {
-    int rc = channel_dial(&conn->channel, conn->contact.address, MESSAGE_LIMIT,
+    int rc = channel_dial(&conn->channel, conn->known.address, MESSAGE_LIMIT,
                           trusted_channel(&conn->client->trusted), e);
 
     if (rc != TX_OK)
         return rc;
-    contact_dialled(&conn->contact, channel_get_state(&conn->channel), coord_now(conn->client));
+    known_server_dialled(&conn->known, channel_get_state(&conn->channel), coord_now(conn->client));
     conn->poll = malloc(sizeof *conn->poll);
     if (conn->poll == NULL ||
         uv_poll_init(conn->client->options.loop, conn->poll, channel_fd(&conn->channel)) != 0) {
         free(conn->poll);
         conn->poll = NULL;
         channel_close(&conn->channel);
-        return err_set(e, TX_ENOMEM, "no memory for a connection to %s", conn->contact.address);
+        return err_set(e, TX_ENOMEM, "no memory for a connection to %s", conn->known.address);
     }
     conn->poll->data = conn;
     uv_poll_start(conn->poll, UV_READABLE, conn_readable);
@@ -88,8 +88,8 @@ static int coord_add(struct coordinator_client *p, const char *address, bool is_
     if (conn == NULL)
         return err_set(e, TX_ENOMEM, "out of memory");
     conn->client = p;
-    rc = contact_init(&conn->contact, address, p->options.security, e);
-    conn->contact.is_configured = is_configured;
+    rc = known_server_init(&conn->known, address, p->options.security, e);
+    conn->known.is_configured = is_configured;
     if (rc == TX_OK)
         rc = conn_dial(conn, e);
     if (rc == TX_OK)
@@ -111,11 +111,11 @@ static int coord_dial(struct coordinator_client *p, struct tx_error *e)
 }
 
 /* Connects to an address learned from a coordinator, unless it is known already, the list is full, or
- * contact_init() refuses the address. */
+ * known_server_init() refuses the address. */
 static void coord_learn_address(struct coordinator_client *p, const char *address)
 {
     for (size_t i = 0; i < p->n_conns; i++) {
-        if (strcmp(p->conns[i]->contact.address, address) == 0)
+        if (strcmp(p->conns[i]->known.address, address) == 0)
             return;
     }
     if (p->n_conns < COORDINATOR_LIMIT)
@@ -130,7 +130,7 @@ static void coord_learn(struct coordinator_client *p, const struct wire_nodes *n
     for (size_t i = 0; i < p->n_conns; i++) {
         struct coordinator_conn *conn = p->conns[i];
 
-        conn->has_left = contact_has_left(&conn->contact, nodes);
+        conn->has_left = known_server_has_left(&conn->known, nodes);
         if (key_dropped && conn != p->leader)
             conn_redial(conn); /* the dropped key may be this coordinator's */
     }
@@ -182,10 +182,10 @@ static void coord_redial_silent(struct coordinator_client *p)
         struct coordinator_conn *conn = p->conns[i];
         /* If a follower keeps naming a leader that the agent cannot reach, its answers don't count. The address
          * may be a load balancer's, which may choose the leader for a new connection. */
-        uint64_t heard_ms = conn->contact.is_configured && conn->names_leader ? p->heard_ms : conn->heard_ms;
+        uint64_t heard_ms = conn->known.is_configured && conn->names_leader ? p->heard_ms : conn->heard_ms;
 
-        if (contact_redial_due(&conn->contact, channel_get_state(&conn->channel), heard_ms,
-                               COORDINATOR_REDIAL_MS, now))
+        if (known_server_redial_due(&conn->known, channel_get_state(&conn->channel), heard_ms,
+                                    COORDINATOR_REDIAL_MS, now))
             conn_redial(conn);
     }
 }
@@ -210,7 +210,7 @@ static int coord_send_message(struct coordinator_client *p, struct coordinator_c
     buf_reset(&p->out);
     if (conn->poll == NULL)
         return TX_EBUSY;
-    rc = wire_encode_in(conn->contact.version, m, &p->out);
+    rc = wire_encode_in(conn->known.version, m, &p->out);
     if (rc != TX_OK)
         return rc;
     p->request = (p->request + 1) & COORD_REQUEST_MASK;
@@ -276,7 +276,7 @@ bool coordinator_client_connected(const struct coordinator_client *p)
 
 bool coordinator_client_reports_availability(const struct coordinator_client *p)
 {
-    return p->leader != NULL && (p->leader->contact.version == 0 || p->leader->contact.version >= 9);
+    return p->leader != NULL && (p->leader->known.version == 0 || p->leader->known.version >= 9);
 }
 
 /* Does not require a recent WORK message: an idle leader sends an empty one from time to time, but before
@@ -305,8 +305,8 @@ static void coord_log_none(struct coordinator_client *p)
                           : now - conn->heard_ms >= COORD_NONE_MS / 2 ? "no answer"
                                                                       : conn->said;
 
-        n += (size_t)snprintf(list + n, sizeof list - n, "%s%s (%.*s)", i > 0 ? ", " : "",
-                              conn->contact.address, COORD_WHY, why);
+        n += (size_t)snprintf(list + n, sizeof list - n, "%s%s (%.*s)", i > 0 ? ", " : "", conn->known.address,
+                              COORD_WHY, why);
     }
     log_line(LOG_WARN, "coordinator", "state=none error=\"%s\"", list);
     p->none_logged = true;
@@ -340,7 +340,7 @@ static void coord_give_up(struct coordinator_client *p, const char *why)
     struct coordinator_conn *conn = p->leader;
 
     if (!p->lost_logged)
-        log_line(LOG_WARN, "coordinator", "state=lost address=%s error=\"%s\"", conn->contact.address, why);
+        log_line(LOG_WARN, "coordinator", "state=lost address=%s error=\"%s\"", conn->known.address, why);
     p->lost_logged = true;
     snprintf(p->reason, sizeof p->reason, "%s", why);
     p->leader = NULL;
@@ -354,7 +354,7 @@ static void coord_follow(struct coordinator_client *p, struct coordinator_conn *
     p->heard_ms = p->ready_ms = p->task_ms = coord_now(p);
     p->sent_ms = p->asked_ms = 0;
     p->due = true;
-    log_line(LOG_INFO, "coordinator", "state=connected address=%s", conn->contact.address);
+    log_line(LOG_INFO, "coordinator", "state=connected address=%s", conn->known.address);
     p->options.met(p->options.arg);
 }
 
@@ -399,7 +399,7 @@ static void coord_error(struct coordinator_client *p, struct coordinator_conn *c
         coord_not_leader(p, conn, error);
     } else if (conn == p->leader) {
         if (strcmp(p->reason, error->text) != 0)
-            log_line(LOG_WARN, "coordinator", "state=refuses address=%s error=\"%s\"", conn->contact.address,
+            log_line(LOG_WARN, "coordinator", "state=refuses address=%s error=\"%s\"", conn->known.address,
                      error->text);
         snprintf(p->reason, sizeof p->reason, "%s", error->text);
         p->refused_until_ms = coord_now(p) + PULL_RENEW_OLD_MS + COORD_SILENCE_MS;
@@ -412,7 +412,7 @@ static void coord_error(struct coordinator_client *p, struct coordinator_conn *c
  * asks again soon, in a version that the coordinator speaks. */
 static bool conn_is_older(struct coordinator_conn *conn, const struct channel_message *in)
 {
-    uint8_t version = wire_wants_older(conn->contact.version, in->data, in->len);
+    uint8_t version = wire_wants_older(conn->known.version, in->data, in->len);
 
     if (version == 0)
         return false;
@@ -420,7 +420,7 @@ static bool conn_is_older(struct coordinator_conn *conn, const struct channel_me
         snprintf(conn->said, sizeof conn->said, "its protocol version %d is too old: upgrade it first",
                  version);
     } else {
-        conn->contact.version = version;
+        conn->known.version = version;
         conn->last_too_new = conn->client->request;
     }
     coordinator_client_wake(conn->client);
@@ -430,7 +430,7 @@ static bool conn_is_older(struct coordinator_conn *conn, const struct channel_me
 /* Whether this request left before the agent learned the coordinator's version. Request numbers wrap. */
 static bool conn_was_too_new(const struct coordinator_conn *conn, uint32_t request)
 {
-    return conn->contact.version != 0 &&
+    return conn->known.version != 0 &&
            ((conn->last_too_new - request) & COORD_REQUEST_MASK) < COORD_REQUEST_WINDOW;
 }
 
@@ -445,7 +445,7 @@ static void coord_message(struct coordinator_conn *conn, const struct channel_me
         return;
     }
     if (wire_decode(&m, in->data, in->len, p->scratch, &e) != TX_OK) {
-        log_line(LOG_WARN, "refused", "from=%s error=\"%s\"", conn->contact.address, e.msg);
+        log_line(LOG_WARN, "refused", "from=%s error=\"%s\"", conn->known.address, e.msg);
         return;
     }
     conn->heard_ms = coord_now(p);
@@ -470,7 +470,7 @@ static void coord_message(struct coordinator_conn *conn, const struct channel_me
 static void conn_log_refusal(struct coordinator_conn *conn, bool refused)
 {
     if (refused && !conn->refusal_logged)
-        log_line(LOG_WARN, "coordinator", "state=refused address=%s error=\"%s\"", conn->contact.address,
+        log_line(LOG_WARN, "coordinator", "state=refused address=%s error=\"%s\"", conn->known.address,
                  channel_why(&conn->channel));
     conn->refusal_logged = refused;
 }
@@ -480,7 +480,7 @@ static void conn_log_refusal(struct coordinator_conn *conn, bool refused)
 static void conn_check_opened(struct coordinator_conn *conn)
 {
     struct channel_state state = channel_get_state(&conn->channel);
-    bool opened = contact_observe(&conn->contact, state);
+    bool opened = known_server_observe(&conn->known, state);
 
     if (state.open || state.refused)
         conn_log_refusal(conn, !state.open);

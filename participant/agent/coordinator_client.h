@@ -44,7 +44,7 @@ struct coordinator_client;
 /* The connection to one coordinator. */
 struct coordinator_conn {
     struct coordinator_client *client;
-    struct contact contact;
+    struct known_server known;
     struct channel channel;
     bool has_left;         /* the coordinator has left the group, so the next tick frees this struct */
     uint64_t heard_ms;     /* when the coordinator's last message arrived */
@@ -52,7 +52,7 @@ struct coordinator_conn {
     bool names_leader;     /* that answer named another coordinator as the leader */
     bool refusal_logged;   /* the log already says that the handshake was refused */
     uv_poll_t *poll;       /* NULL: not connected */
-    uint32_t last_too_new; /* the last request before `contact.version` was set */
+    uint32_t last_too_new; /* the last request before `known.version` was set */
 };
 
 struct coordinator_client {

@@ -16,22 +16,22 @@
 #include "participant/rm/report.h"
 
 enum {
-    INQUIRIES_LIMIT = 64,
+    INSPECTIONS_LIMIT = 64,
     WAITS_TRIES = 3,       /* the agent warns after this many failures in a row to read lock waits */
     WAITS_PAUSE_MS = 1000, /* each failure beyond WAITS_TRIES adds this to the pause between readings */
     WAITS_PAUSES_MOST = 60,
 };
 
-struct agent_inquiry {
-    struct agent_inquiry *prev, *next; /* links in agent->inquiries */
+struct agent_inspection {
+    struct agent_inspection *prev, *next; /* links in agent->inspections */
     struct agent *agent;
-    struct txid id; /* id.sequence is the inquiry's number */
+    struct txid id; /* id.sequence is the inspection's number */
     char resource[NAME_LIMIT + 1];
     char target[NAME_LIMIT + 1]; /* the name of a restore point or snapshot, echoed in the answer; "" if none */
     bool diagnose;
     bool is_about_waits;
     const char *member; /* the JSON member under which inspect_text() reports the answer */
-    uint64_t scan;      /* the number of the scan that the inquiry waits for; 0: none */
+    uint64_t scan;      /* the number of the scan that the inspection waits for; 0: none */
 };
 
 /* Open questions and their answers */
@@ -84,10 +84,10 @@ static void inspect_add_invalid_gids(struct agent *a, const char *name, cJSON *o
 
 static void inspect_done(void *arg, const char *json, const char *error)
 {
-    struct agent_inquiry *q = arg;
+    struct agent_inspection *q = arg;
     cJSON *o = json == NULL ? NULL : json_parse(json);
 
-    DL_DELETE(q->agent->inquiries, q);
+    DL_DELETE(q->agent->inspections, q);
     if (q->target[0] != '\0')
         cJSON_AddStringToObject(o, "target", q->target);
     if (q->diagnose)
@@ -97,11 +97,11 @@ static void inspect_done(void *arg, const char *json, const char *error)
 }
 
 /* Whether this question is already being answered. The coordinator repeats it until it has the answer. */
-static bool inquiry_known(const struct agent *a, const struct txid *id)
+static bool inspection_known(const struct agent *a, const struct txid *id)
 {
-    const struct agent_inquiry *q;
+    const struct agent_inspection *q;
 
-    DL_FOREACH(a->inquiries, q)
+    DL_FOREACH(a->inspections, q)
     {
         if (q->id.sequence == id->sequence)
             return true;
@@ -111,22 +111,22 @@ static bool inquiry_known(const struct agent *a, const struct txid *id)
 
 /* Whether the resource may get another question. It must have fewer open questions than there are free slots,
  * so a resource that does not answer cannot block questions to the others. */
-static bool inquiry_has_room(const struct agent *a, const struct resource *r)
+static bool inspection_has_room(const struct agent *a, const struct resource *r)
 {
-    const struct agent_inquiry *q;
+    const struct agent_inspection *q;
     size_t n = 0, n_of_resource = 0;
 
-    DL_FOREACH(a->inquiries, q)
+    DL_FOREACH(a->inspections, q)
     {
         n++;
         n_of_resource += strcmp(q->resource, r->name) == 0;
     }
-    return n_of_resource < INQUIRIES_LIMIT - n;
+    return n_of_resource < INSPECTIONS_LIMIT - n;
 }
 
-static struct agent_inquiry *inquiry_new(struct agent *a, const struct txid *id, const struct resource *r)
+static struct agent_inspection *inspection_new(struct agent *a, const struct txid *id, const struct resource *r)
 {
-    struct agent_inquiry *q = inquiry_has_room(a, r) ? calloc(1, sizeof *q) : NULL;
+    struct agent_inspection *q = inspection_has_room(a, r) ? calloc(1, sizeof *q) : NULL;
 
     if (q == NULL) {
         inspect_reply(a, id, r->name, NULL, "the agent is busy; ask again");
@@ -135,13 +135,13 @@ static struct agent_inquiry *inquiry_new(struct agent *a, const struct txid *id,
     q->agent = a;
     q->id = *id;
     snprintf(q->resource, sizeof q->resource, "%s", r->name);
-    DL_APPEND(a->inquiries, q);
+    DL_APPEND(a->inspections, q);
     return q;
 }
 
 /* What is known of one transaction */
 
-struct trace {
+struct txn_facts {
     struct resource *resource;
     struct txid id;
     cJSON *answer;
@@ -150,7 +150,7 @@ struct trace {
 };
 
 /* Adds the branches that applications began at this agent, however they ended. */
-static void trace_begun(struct trace *t)
+static void txn_facts_begun(struct txn_facts *t)
 {
     uint64_t begun = decision_cache_begun(&t->resource->agent->decisions, &t->id);
     cJSON *numbers = cJSON_AddArrayToObject(t->answer, "begun");
@@ -161,12 +161,12 @@ static void trace_begun(struct trace *t)
     }
 }
 
-static void trace_end(struct trace *t, const char *error)
+static void txn_facts_end(struct txn_facts *t, const char *error)
 {
     enum verdict verdict = decision_cache_find(&t->resource->agent->decisions, &t->id);
     char *json = NULL;
 
-    trace_begun(t);
+    txn_facts_begun(t);
     if (verdict != VERDICT_NONE)
         cJSON_AddStringToObject(t->answer, "told", verdict_name(verdict));
     if (error == NULL)
@@ -178,7 +178,7 @@ static void trace_end(struct trace *t, const char *error)
 }
 
 /* Adds the branches in the list that belong to this transaction. False: the list could not be read. */
-static bool trace_take(struct trace *t, const char *name, const struct rm_list *list)
+static bool txn_facts_take(struct txn_facts *t, const char *name, const struct rm_list *list)
 {
     cJSON *numbers = cJSON_AddArrayToObject(t->answer, name);
     struct txid id;
@@ -191,26 +191,26 @@ static bool trace_take(struct trace *t, const char *name, const struct rm_list *
     return list->n >= 0;
 }
 
-static void trace_committed(void *arg, const struct rm_list *list)
+static void txn_facts_committed(void *arg, const struct rm_list *list)
 {
-    struct trace *t = arg;
+    struct txn_facts *t = arg;
 
-    trace_end(t, trace_take(t, "committed", list) ? NULL : "its receipts cannot be read now");
+    txn_facts_end(t, txn_facts_take(t, "committed", list) ? NULL : "its receipts cannot be read now");
 }
 
 /* The agent asks for the committed branches last. So a branch that is being committed right now is in at least
  * one of the two lists. */
-static void trace_prepared(void *arg, const struct rm_list *list)
+static void txn_facts_prepared(void *arg, const struct rm_list *list)
 {
-    struct trace *t = arg;
+    struct txn_facts *t = arg;
     const struct resource *r = t->resource;
 
-    if (!trace_take(t, "prepared", list))
-        trace_end(t, "its prepared transactions cannot be listed now");
+    if (!txn_facts_take(t, "prepared", list))
+        txn_facts_end(t, "its prepared transactions cannot be listed now");
     else if (r->rm != NULL && r->ops->committed != NULL)
-        r->ops->committed(r->rm, &t->id, trace_committed, t);
+        r->ops->committed(r->rm, &t->id, txn_facts_committed, t);
     else
-        trace_end(t, NULL);
+        txn_facts_end(t, NULL);
 }
 
 /* Reports what a resource and this agent know about one transaction. This is the only evidence if the group
@@ -219,28 +219,28 @@ static void trace_prepared(void *arg, const struct rm_list *list)
  * `committed` are the branches that the resource can prove to be committed, `begun` those that applications
  * began at this agent. `told` is the decision that a coordinator sent to this agent for any branch of the
  * transaction; it is missing if none came, or if the agent has forgotten it. The resource must be open. */
-static void trace_transaction(struct resource *r, const struct txid *id, rm_json_cb done, void *arg)
+static void gather_txn_facts(struct resource *r, const struct txid *id, rm_json_cb done, void *arg)
 {
-    struct trace *t = memory_require(1, sizeof *t, "an inquiry");
+    struct txn_facts *t = memory_require(1, sizeof *t, "an inquiry");
     char text[TXID_TEXT_SIZE], prefix[GID_SIZE], after[GID_SIZE];
 
-    *t = (struct trace){.resource = r, .id = *id, .answer = cJSON_CreateObject(), .done = done, .arg = arg};
+    *t = (struct txn_facts){.resource = r, .id = *id, .answer = cJSON_CreateObject(), .done = done, .arg = arg};
     txid_format(id, text);
     gid_format_prefix(id->group, prefix);
     snprintf(after, sizeof after, GID_PREFIX "%s", text);
     /* The transaction's gids all begin with `after`, so they come first in the list. */
-    r->ops->list(r->rm, prefix, after, BRANCH_LIMIT, trace_prepared, t);
+    r->ops->list(r->rm, prefix, after, BRANCH_LIMIT, txn_facts_prepared, t);
 }
 
-static void inspect_trace(struct agent *a, const struct txid *id, struct resource *r, const cJSON *question)
+static void inspect_txn_facts(struct agent *a, const struct txid *id, struct resource *r, const cJSON *question)
 {
     struct txid transaction;
-    struct agent_inquiry *q;
+    struct agent_inspection *q;
 
     if (!txid_parse(cJSON_GetStringValue(cJSON_GetObjectItem(question, "trace")), &transaction))
         inspect_reply(a, id, r->name, NULL, "not a transaction");
-    else if ((q = inquiry_new(a, id, r)) != NULL)
-        trace_transaction(r, &transaction, inspect_done, q);
+    else if ((q = inspection_new(a, id, r)) != NULL)
+        gather_txn_facts(r, &transaction, inspect_done, q);
 }
 
 /* Branches, scans, checks and restore points */
@@ -251,14 +251,14 @@ static void inspect_branch(struct agent *a, const struct txid *id, struct resour
     const cJSON *number = cJSON_GetObjectItem(question, "branch");
     char gid[GID_SIZE];
     struct txid branch;
-    struct agent_inquiry *q;
+    struct agent_inspection *q;
 
     if (!txid_parse(text, &branch) || !cJSON_IsNumber(number) || number->valueint < 1 ||
         number->valueint > UINT16_MAX) {
         inspect_reply(a, id, r->name, NULL, "not a transaction and branch number");
         return;
     }
-    q = inquiry_new(a, id, r);
+    q = inspection_new(a, id, r);
     if (q == NULL)
         return;
     gid_format(&branch, (unsigned)number->valueint, gid);
@@ -268,14 +268,14 @@ static void inspect_branch(struct agent *a, const struct txid *id, struct resour
 /* Requests a scan and answers when it ends. The scan's reports reach the coordinator before the answer. */
 static void inspect_scan(struct agent *a, const struct txid *id, struct resource *r, const cJSON *question)
 {
-    struct agent_inquiry *q;
+    struct agent_inspection *q;
 
     (void)question;
     if (!r->up) {
         inspect_reply(a, id, r->name, NULL, r->error);
         return;
     }
-    q = inquiry_new(a, id, r);
+    q = inspection_new(a, id, r);
     if (q == NULL)
         return;
     q->scan = r->scan.begun + 1;
@@ -284,9 +284,9 @@ static void inspect_scan(struct agent *a, const struct txid *id, struct resource
 
 void inspect_scanned(struct resource *r, bool complete)
 {
-    struct agent_inquiry *q, *next;
+    struct agent_inspection *q, *next;
 
-    DL_FOREACH_SAFE(r->agent->inquiries, q, next)
+    DL_FOREACH_SAFE(r->agent->inspections, q, next)
     {
         if (q->scan != 0 && (q->scan <= r->scan.begun || !r->up) && strcmp(q->resource, r->name) == 0)
             inspect_done(q, complete ? "{}" : NULL, "its prepared transactions cannot be listed now");
@@ -296,7 +296,7 @@ void inspect_scanned(struct resource *r, bool complete)
 static void inspect_resource(struct agent *a, const struct txid *id, struct resource *r, const cJSON *question)
 {
     char prefix[GID_SIZE];
-    struct agent_inquiry *q = inquiry_new(a, id, r);
+    struct agent_inspection *q = inspection_new(a, id, r);
 
     (void)question;
     if (q == NULL)
@@ -321,7 +321,7 @@ static void inspect_check_setup(struct agent *a, const struct txid *id, struct r
 {
     struct txid trial = {.group = a->group, .session = 1, .sequence = TXID_TRIAL};
     char gid[GID_SIZE];
-    struct agent_inquiry *q;
+    struct agent_inspection *q;
 
     (void)question;
     if (r->rm == NULL) {
@@ -330,7 +330,7 @@ static void inspect_check_setup(struct agent *a, const struct txid *id, struct r
         inspect_reply(a, id, r->name, NULL, "this kind has no test");
     } else if (getrandom(&trial.nonce, sizeof trial.nonce, 0) != (ssize_t)sizeof trial.nonce) {
         inspect_reply(a, id, r->name, NULL, "no random number for a branch's name");
-    } else if ((q = inquiry_new(a, id, r)) != NULL) {
+    } else if ((q = inspection_new(a, id, r)) != NULL) {
         gid_format(&trial, 1, gid);
         r->ops->check_setup(r->rm, gid, inspect_done, q);
     }
@@ -338,10 +338,10 @@ static void inspect_check_setup(struct agent *a, const struct txid *id, struct r
 
 static void text_done(void *arg, const char *text, const char *error)
 {
-    struct agent_inquiry *q = arg;
+    struct agent_inspection *q = arg;
     cJSON *o = cJSON_CreateObject();
 
-    DL_DELETE(q->agent->inquiries, q);
+    DL_DELETE(q->agent->inspections, q);
     if (text != NULL)
         cJSON_AddStringToObject(o, q->member, text);
     inspect_reply(q->agent, &q->id, q->resource, o, error);
@@ -352,11 +352,11 @@ static void text_done(void *arg, const char *text, const char *error)
 static void inspect_text(struct agent *a, const struct txid *id, struct resource *r, const char *member,
                          void (*ask)(struct rm *rm, rm_text_cb done, void *arg))
 {
-    struct agent_inquiry *q;
+    struct agent_inspection *q;
 
     if (ask == NULL) {
         inspect_reply(a, id, r->name, NULL, "this kind of resource does not support the question");
-    } else if ((q = inquiry_new(a, id, r)) != NULL) {
+    } else if ((q = inspection_new(a, id, r)) != NULL) {
         q->member = member;
         ask(r->rm, text_done, q);
     }
@@ -390,11 +390,11 @@ static void inspect_lineage(struct agent *a, const struct txid *id, struct resou
 {
     const struct rm_lineage l = {json_text(question, "position"), json_text(question, "gid"),
                                  json_text(question, "proof")};
-    struct agent_inquiry *q;
+    struct agent_inspection *q;
 
     if (r->ops->lineage == NULL)
         inspect_reply(a, id, r->name, NULL, "this kind of resource cannot check its server");
-    else if ((q = inquiry_new(a, id, r)) != NULL)
+    else if ((q = inspection_new(a, id, r)) != NULL)
         r->ops->lineage(r->rm, &l, lineage_done, q);
 }
 
@@ -404,7 +404,7 @@ static void inspect_restore_point(struct agent *a, const struct txid *id, struct
     const char *name = cJSON_GetStringValue(cJSON_GetObjectItem(question, "point"));
     const char *target = cJSON_GetStringValue(cJSON_GetObjectItem(question, "target"));
     enum point_step step = POINT_CHECK;
-    struct agent_inquiry *q;
+    struct agent_inspection *q;
 
     while (step < POINT_STEP_COUNT && strcmp(point_step_name(step), name) != 0)
         step++;
@@ -412,7 +412,7 @@ static void inspect_restore_point(struct agent *a, const struct txid *id, struct
         inspect_reply(a, id, r->name, NULL, "not a step and a target");
     } else if (r->ops->restore_point == NULL) {
         inspect_reply(a, id, r->name, NULL, "a service has no restore points or snapshots");
-    } else if ((q = inquiry_new(a, id, r)) != NULL) {
+    } else if ((q = inspection_new(a, id, r)) != NULL) {
         snprintf(q->target, sizeof q->target, "%s", target);
         r->ops->restore_point(r->rm, step, target, inspect_done, q);
     }
@@ -420,9 +420,9 @@ static void inspect_restore_point(struct agent *a, const struct txid *id, struct
 
 /* Lock waits */
 
-static bool inquiry_reads_waits(const struct agent *a, const struct resource *r)
+static bool inspection_reads_waits(const struct agent *a, const struct resource *r)
 {
-    for (const struct agent_inquiry *q = a->inquiries; q != NULL; q = q->next) {
+    for (const struct agent_inspection *q = a->inspections; q != NULL; q = q->next) {
         if (q->is_about_waits && strcmp(q->resource, r->name) == 0)
             return true;
     }
@@ -442,7 +442,7 @@ static void waits_note_failure(struct resource *r, const char *error)
 
 static void waits_done(void *arg, const char *json, const char *error)
 {
-    struct agent_inquiry *q = arg;
+    struct agent_inspection *q = arg;
     struct resource *r = agent_resource_named(q->agent, q->resource);
 
     if (json != NULL || !r->up)
@@ -456,12 +456,12 @@ static void waits_done(void *arg, const char *json, const char *error)
  * database. */
 static void inspect_waits(struct agent *a, const struct txid *id, struct resource *r, const cJSON *question)
 {
-    struct agent_inquiry *q;
+    struct agent_inspection *q;
 
     (void)question;
-    if (r->ops->waits == NULL || inquiry_reads_waits(a, r) || agent_now(a) < r->waits_retry_ms) {
+    if (r->ops->waits == NULL || inspection_reads_waits(a, r) || agent_now(a) < r->waits_retry_ms) {
         inspect_reply(a, id, r->name, NULL, "its lock waits cannot be read now");
-    } else if ((q = inquiry_new(a, id, r)) != NULL) {
+    } else if ((q = inspection_new(a, id, r)) != NULL) {
         q->is_about_waits = true;
         r->ops->waits(r->rm, waits_done, q);
     }
@@ -470,16 +470,16 @@ static void inspect_waits(struct agent *a, const struct txid *id, struct resourc
 /* Recognising a question */
 
 /* A kind of question. The agent recognises it by the JSON member `name`. */
-struct inquiry_kind {
+struct inspection_kind {
     const char *name;
     const char *resource; /* the JSON member that names the resource */
     bool unopened;        /* the question can be answered even if the resource is not open */
     void (*answer)(struct agent *a, const struct txid *id, struct resource *r, const cJSON *question);
 };
 
-static const struct inquiry_kind questions[] = {
+static const struct inspection_kind questions[] = {
     {"inspect", "resource", false, inspect_branch},
-    {"trace", "resource", false, inspect_trace},
+    {"trace", "resource", false, inspect_txn_facts},
     {"scan", "scan", false, inspect_scan},
     {"diagnose", "diagnose", false, inspect_resource},
     {"identify", "identify", false, inspect_identity},
@@ -490,7 +490,7 @@ static const struct inquiry_kind questions[] = {
     {"test", "test", true, inspect_check_setup},
 };
 
-static const struct inquiry_kind *question_find(const cJSON *question)
+static const struct inspection_kind *question_find(const cJSON *question)
 {
     for (size_t i = 0; i < sizeof questions / sizeof *questions; i++) {
         if (cJSON_IsString(cJSON_GetObjectItem(question, questions[i].name)))
@@ -501,7 +501,7 @@ static const struct inquiry_kind *question_find(const cJSON *question)
 
 static void inspect_question(struct agent *a, const struct wire_task *task, const cJSON *question)
 {
-    const struct inquiry_kind *q = question_find(question);
+    const struct inspection_kind *q = question_find(question);
     const char *name = q == NULL ? NULL : cJSON_GetStringValue(cJSON_GetObjectItem(question, q->resource));
     struct resource *r = name == NULL ? NULL : agent_resource_named(a, name);
 
@@ -517,7 +517,7 @@ void inspect_take_task(struct agent *a, const struct wire_task *task)
 {
     cJSON *question;
 
-    if (inquiry_known(a, &task->id))
+    if (inspection_known(a, &task->id))
         return;
     question = cJSON_Parse(task->text);
     inspect_question(a, task, question);

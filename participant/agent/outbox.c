@@ -11,7 +11,7 @@
 
 enum {
     OUTBOX_LIMIT = 8192,
-    OUTBOX_BYTES = 8 << 20, /* size limit of the queue; large, because answers to inquiries can be long */
+    OUTBOX_BYTES = 8 << 20, /* size limit of the queue; large, because answers to inspections can be long */
     /* Room for reports in one PULL; the rest is for the lists of resources and of open branches. */
     PULL_BYTES = MESSAGE_LIMIT - 65536 - UNPREPARED_BYTES,
     REPORT_OVERHEAD = 96, /* size of an encoded report without its texts */

@@ -1,6 +1,6 @@
 /*
  * fuzz_admin: fuzzes the JSON requests of admin.h, from operators, observers, clients and callers without a
- * key. The node may or may not lead, agents answer inquiries, membership changes succeed or fail, and the log
+ * key. The node may or may not lead, agents answer inspections, membership changes succeed or fail, and the log
  * loses entries.
  *
  * Input: the initial state, then steps: requests, agents' answers, time, log entries and membership changes.
@@ -16,7 +16,7 @@
 #include "tests/fuzz/fuzz_ledger.h"
 #include "tests/fuzz/targets.h"
 
-enum { NODE = 1, STEPS = 64, ENTRIES = 64, INQUIRIES = 16, TICK_MS = 50, LAST_MS = 60000 };
+enum { NODE = 1, STEPS = 64, ENTRIES = 64, INSPECTIONS = 16, TICK_MS = 50, LAST_MS = 60000 };
 enum { NOBODY, OPERATOR, OBSERVER, CLIENT, CALLERS };
 enum { AGENT = STEPS /* request numbers from this one on are the agent's PULLs */ };
 #define WALL 1700000000000ULL
@@ -40,8 +40,8 @@ static struct {
     size_t n_entries;
     struct question questions[STEPS];
     uint32_t asked;
-    struct txid inquiries[INQUIRIES]; /* inquiries sent to the agent, newest last */
-    size_t n_inquiries;
+    struct txid inspections[INSPECTIONS]; /* inspections sent to the agent, newest last */
+    size_t n_inspections;
 } world;
 
 static struct wire_scratch scratch;
@@ -72,7 +72,7 @@ static void note_work(const struct wire_work *w)
         if (w->items[i].kind != TASK_INSPECT)
             continue;
         fuzz_check(w->items[i].text != NULL);
-        world.inquiries[world.n_inquiries++ % INQUIRIES] = w->items[i].id;
+        world.inspections[world.n_inspections++ % INSPECTIONS] = w->items[i].id;
     }
 }
 
@@ -210,16 +210,17 @@ static void step_question(struct cur *c)
     free(json);
 }
 
-/* Makes the agent answer one of the recent inquiries. */
+/* Makes the agent answer one of the recent inspections. */
 static void step_agent(struct cur *c)
 {
     uint8_t which = cur_u8(c);
     char *json = text_of(c);
     struct wire_report r = {.kind = REPORT_ANSWER, .resource = "a", .text = json};
 
-    if (world.n_inquiries > 0)
-        r.id = world.inquiries[(world.n_inquiries - 1 - which % INQUIRIES % world.n_inquiries) % INQUIRIES];
-    pull(world.n_inquiries > 0, &r);
+    if (world.n_inspections > 0)
+        r.id = world.inspections[(world.n_inspections - 1 - which % INSPECTIONS % world.n_inspections) %
+                                 INSPECTIONS];
+    pull(world.n_inspections > 0, &r);
     free(json);
 }
 

@@ -232,7 +232,7 @@ static bool leads(size_t coordinator)
 {
     const struct coordinator_conn *leader = world.agent->coordinator.leader;
 
-    return leader != NULL && strcmp(leader->contact.address, coordinators[coordinator]) == 0;
+    return leader != NULL && strcmp(leader->known.address, coordinators[coordinator]) == 0;
 }
 
 /* Reads a message's type and body from the input (fuzz_wire.h). Returns whether it decodes. */

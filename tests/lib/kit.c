@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "libtx/shared/net/keys.h"
-#include "tests/lib/world_impl.h"
+#include "tests/lib/world_internal.h"
 
 enum { KIT_FLAGS = 16 };
 

@@ -11,7 +11,7 @@
 
 #include "coordinator/txadmin/txadmin.h"
 #include "tests/lib/kit.h"
-#include "tests/lib/world_impl.h"
+#include "tests/lib/world_internal.h"
 
 #define PATIENT "--max-pause=5s"
 

@@ -16,7 +16,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "tests/lib/world_impl.h"
+#include "tests/lib/world_internal.h"
 
 enum { PORTS_FROM = 16000, PORTS_BLOCK = 64, PORTS_BLOCKS = 250, TAIL_LINES = 30 };
 

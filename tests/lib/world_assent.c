@@ -9,7 +9,7 @@
 #include <unistd.h>
 
 #include "tests/lib/message_proxy.h"
-#include "tests/lib/world_impl.h"
+#include "tests/lib/world_internal.h"
 
 enum { JOIN_MS = 30000 /* longer than a node needs to start or catch up */ };
 

@@ -17,7 +17,7 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-#include "tests/lib/world_impl.h"
+#include "tests/lib/world_internal.h"
 
 struct world_watch {
     pthread_mutex_t lock;

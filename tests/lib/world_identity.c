@@ -12,7 +12,7 @@
 #include <sys/random.h>
 #include <unistd.h>
 
-#include "tests/lib/world_impl.h"
+#include "tests/lib/world_internal.h"
 
 enum { CONTROL_SIZE = 8192, LOG_NAME_LENGTH = 24, LOG_SYSTEM_AT = 24 };
 

@@ -7,7 +7,7 @@
 
 #include "libtx/shared/net/channel.h"
 #include "libtx/shared/net/keys.h"
-#include "tests/lib/world_impl.h"
+#include "tests/lib/world_internal.h"
 
 struct world_security {
     char who[WORLD_NAME_SIZE];

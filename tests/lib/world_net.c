@@ -14,7 +14,7 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-#include "tests/lib/world_impl.h"
+#include "tests/lib/world_internal.h"
 
 /* Tools */
 

@@ -14,7 +14,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "tests/lib/world_impl.h"
+#include "tests/lib/world_internal.h"
 
 enum { READY_MS = 20000, STOP_MS = 20000, RUN_MS = 60000, ENVIRONMENT_LIMIT = 4096 };
 

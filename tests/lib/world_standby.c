@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "tests/lib/world_impl.h"
+#include "tests/lib/world_internal.h"
 
 enum { CATCH_UP_MS = 60000 };
 

@@ -9,7 +9,7 @@
 #include <sys/file.h>
 #include <unistd.h>
 
-#include "tests/lib/world_impl.h"
+#include "tests/lib/world_internal.h"
 
 /* Locks the template, so that one program builds it while the others wait. */
 static int lock(struct world *w, const char *template)

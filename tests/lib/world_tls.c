@@ -5,7 +5,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "tests/lib/world_impl.h"
+#include "tests/lib/world_internal.h"
 
 const char *world_tls_file(const struct world *w, const char *name, const char *type, char out[WORLD_PATH_SIZE])
 {

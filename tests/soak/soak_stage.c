@@ -10,7 +10,7 @@
 #include <string.h>
 
 #include "libtx/shared/util/crash_point.h"
-#include "tests/lib/world_impl.h"
+#include "tests/lib/world_internal.h"
 #include "tests/soak/soak.h"
 #include "tests/soak/soak_bank.h"
 

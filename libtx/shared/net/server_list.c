@@ -37,7 +37,8 @@ int address_list_parse(struct address_list *list, const char *text, struct tx_er
     return TX_OK;
 }
 
-int contact_init(struct contact *c, const char *address, const struct security *security, struct tx_error *e)
+int known_server_init(struct known_server *c, const char *address, const struct security *security,
+                      struct tx_error *e)
 {
     if (strlen(address) > ADDRESS_LIMIT)
         return err_set(e, TX_EINVAL, "an address is longer than %d bytes", ADDRESS_LIMIT);
@@ -50,31 +51,31 @@ int contact_init(struct contact *c, const char *address, const struct security *
 
 /* Starts a new generation, and forgets the negotiated protocol version, because a newer process may answer from
  * now on. */
-static void contact_next_generation(struct contact *c)
+static void known_server_next_generation(struct known_server *c)
 {
     c->generation++;
     c->version = 0;
 }
 
-void contact_dialled(struct contact *c, struct channel_state state, uint64_t now_ms)
+void known_server_dialled(struct known_server *c, struct channel_state state, uint64_t now_ms)
 {
-    contact_next_generation(c);
+    known_server_next_generation(c);
     c->seen = state;
     c->progress_ms = now_ms;
 }
 
-bool contact_observe(struct contact *c, struct channel_state state)
+bool known_server_observe(struct known_server *c, struct channel_state state)
 {
     bool was_lost = state.lost != c->seen.lost, was_open = c->seen.open;
 
     if (was_lost)
-        contact_next_generation(c);
+        known_server_next_generation(c);
     c->seen = state;
     return state.open && (was_lost || !was_open);
 }
 
-bool contact_redial_due(struct contact *c, struct channel_state state, uint64_t silent_since_ms,
-                        unsigned timeout_ms, uint64_t now_ms)
+bool known_server_redial_due(struct known_server *c, struct channel_state state, uint64_t silent_since_ms,
+                             unsigned timeout_ms, uint64_t now_ms)
 {
     if (state.looking_up || state.moving)
         c->progress_ms = now_ms;
@@ -84,7 +85,7 @@ bool contact_redial_due(struct contact *c, struct channel_state state, uint64_t 
     return true;
 }
 
-bool contact_has_left(const struct contact *c, const struct wire_nodes *nodes)
+bool known_server_has_left(const struct known_server *c, const struct wire_nodes *nodes)
 {
     for (size_t i = 0; i < nodes->n; i++) {
         if (strcmp(nodes->addresses[i], c->address) == 0)

@@ -33,7 +33,7 @@ struct address_list {
 int address_list_parse(struct address_list *list, const char *text, struct tx_error *e);
 
 /* What a program knows about one server and its connection to it. */
-struct contact {
+struct known_server {
     char address[ADDRESS_LIMIT + 1];
     bool is_configured;        /* the program's settings name this coordinator */
     uint8_t version;           /* the older protocol version that the server asked for; 0: this program's own */
@@ -45,20 +45,21 @@ struct contact {
 /* Checks an address, whether it is configured or a server has named it, before the program dials it. `security`
  * may be NULL. TX_EINVAL: it is too long. TX_EREFUSED: the program is insecure, and the address is not local.
  */
-int contact_init(struct contact *c, const char *address, const struct security *security, struct tx_error *e);
+int known_server_init(struct known_server *c, const char *address, const struct security *security,
+                      struct tx_error *e);
 /* Records that a new connection replaces the old one. */
-void contact_dialled(struct contact *c, struct channel_state state, uint64_t now_ms);
+void known_server_dialled(struct known_server *c, struct channel_state state, uint64_t now_ms);
 /* Records the connection's state. Returns true if a handshake has succeeded since the last call. */
-bool contact_observe(struct contact *c, struct channel_state state);
+bool known_server_observe(struct known_server *c, struct channel_state state);
 /* Returns true if the program should reconnect to a server that has been silent since silent_since_ms; it does
  * so at most once in timeout_ms. A name look-up or a transfer in progress postpones this, because a new
  * connection would have to start it again. */
-bool contact_redial_due(struct contact *c, struct channel_state state, uint64_t silent_since_ms,
-                        unsigned timeout_ms, uint64_t now_ms);
+bool known_server_redial_due(struct known_server *c, struct channel_state state, uint64_t silent_since_ms,
+                             unsigned timeout_ms, uint64_t now_ms);
 /* Returns true if the program should forget this coordinator, because the leader no longer lists it. A
  * configured coordinator is never forgotten. An empty list means that the leader does not know the nodes yet.
  */
-bool contact_has_left(const struct contact *c, const struct wire_nodes *nodes);
+bool known_server_has_left(const struct known_server *c, const struct wire_nodes *nodes);
 
 /* The keys by which a program recognizes its group's coordinators. At first it trusts the
  * coordinators in its keys file. When a coordinator has sent the group's own list, it trusts exactly the keys

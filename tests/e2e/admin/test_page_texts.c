@@ -53,7 +53,7 @@ static struct wire_message pull_of(const struct wire_resource *resource, const s
                                           .reports = report}};
 }
 
-/* Reports on the branch unless `kind` is 0, and answers an inquiry with `answer` unless that is NULL. */
+/* Reports on the branch unless `kind` is 0, and answers an inspection with `answer` unless that is NULL. */
 static void act_as_agent(uint8_t kind, const char *text, const char *answer)
 {
     static const struct wire_resource bank = {
@@ -96,7 +96,7 @@ struct route {
     const char *path;   /* below /api/; "show/" gets the transaction's id */
     uint8_t report;     /* what the agent keeps reporting; 0: nothing */
     const char *text;   /* the report's text */
-    const char *answer; /* the agent's answer to inquiries */
+    const char *answer; /* the agent's answer to inspections */
     const char *served;
 };
 

@@ -10,7 +10,7 @@
 
 #include "tests/lib/kit.h"
 #include "tests/lib/monitored.h"
-#include "tests/lib/world_impl.h"
+#include "tests/lib/world_internal.h"
 
 enum { NODES = 3, CLIENTS = 3, TRANSFERS = 8000, EDIT_LIMIT = 8 };
 

@@ -6,7 +6,7 @@
 
 enum pg_statement rm_pg_statement_read(const char *sql);
 #define rm_pg_statement rm_pg_statement_read
-#include "participant/postgresql/exec.c"
+#include "participant/postgresql/statement.c"
 #undef rm_pg_statement
 
 #include "participant/postgresql/exec.h"

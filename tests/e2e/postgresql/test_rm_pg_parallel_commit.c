@@ -1,4 +1,4 @@
-/* test_rm_pg_parallel_commit: how the PostgreSQL resource manager settles a branch of a staged transaction,
+/* test_rm_pg_parallel_commit: how the PostgreSQL resource manager resolves a branch of a staged transaction,
  * against a real server. Before it reports "not prepared", it must end the application's session, which could
  * still prepare the branch. It must end no other session. */
 #include <signal.h>
@@ -66,7 +66,7 @@ static void answered(void *arg, const struct rm_answer *a)
     seen.came = true;
 }
 
-static enum rm_outcome settle_by(struct agent_of *a, const char *gid, const char *backend)
+static enum rm_outcome resolve_by(struct agent_of *a, const char *gid, const char *backend)
 {
     seen.came = false;
     rm_find("postgresql")
@@ -75,26 +75,26 @@ static enum rm_outcome settle_by(struct agent_of *a, const char *gid, const char
     return seen.outcome;
 }
 
-static enum rm_outcome settle(const char *gid, const char *backend)
+static enum rm_outcome resolve(const char *gid, const char *backend)
 {
-    return settle_by(&agent, gid, backend);
+    return resolve_by(&agent, gid, backend);
 }
 
 /* Asserts that the outcome stays unknown while the branch's session still exists. */
-static void assert_not_settled(const char *gid, const char *backend)
+static void assert_not_resolved(const char *gid, const char *backend)
 {
     for (int i = 0; i < ASKED; i++) {
-        assert_int_equal(settle(gid, backend), RM_UNKNOWN);
+        assert_int_equal(resolve(gid, backend), RM_UNKNOWN);
         assert_non_null(strstr(seen.text, "was told to end"));
     }
 }
 
-static enum rm_outcome settle_in_the_end(const char *gid, const char *backend)
+static enum rm_outcome resolve_in_the_end(const char *gid, const char *backend)
 {
     uint64_t end = world_now_ms() + TURNS_MS;
     enum rm_outcome outcome;
 
-    while ((outcome = settle(gid, backend)) == RM_UNKNOWN && world_now_ms() < end)
+    while ((outcome = resolve(gid, backend)) == RM_UNKNOWN && world_now_ms() < end)
         world_sleep_ms(10);
     return outcome;
 }
@@ -185,12 +185,12 @@ static void test_what_is_prepared_ends_nobody(void **state)
     (void)state;
     prepare(&s, "prepared");
     exec(s.pg, "BEGIN");
-    assert_int_equal(settle("prepared", s.text), RM_DONE);
+    assert_int_equal(resolve("prepared", s.text), RM_DONE);
     assert_true(pg_xid_info_parse(seen.evidence, &evidence));
     assert_true(is_alive(&s));
     exec(s.pg, "ROLLBACK");
-    /* A prepared branch is settled even if no session is named. */
-    assert_int_equal(settle("prepared", ""), RM_DONE);
+    /* A prepared branch is resolved even if no session is named. */
+    assert_int_equal(resolve("prepared", ""), RM_DONE);
     exec(s.pg, "ROLLBACK PREPARED 'prepared'");
     PQfinish(s.pg);
 }
@@ -200,7 +200,7 @@ static void test_a_session_at_work_is_ended(void **state)
     struct session s = session_of("app"), other = session_of("app");
 
     (void)state;
-    assert_int_equal(settle("at-work", s.text), RM_NOT_FOUND);
+    assert_int_equal(resolve("at-work", s.text), RM_NOT_FOUND);
     assert_false(is_alive(&s));
     assert_true(is_alive(&other));
     assert_false(can_prepare(&s, "at-work"));
@@ -217,7 +217,7 @@ static void test_a_session_that_is_gone_needs_no_end(void **state)
     PQfinish(s.pg);
     while (is_alive(&s))
         world_sleep_ms(5);
-    assert_int_equal(settle_by(&stranger, "gone", s.text), RM_NOT_FOUND);
+    assert_int_equal(resolve_by(&stranger, "gone", s.text), RM_NOT_FOUND);
 }
 
 /* A session outside a transaction can no longer prepare the branch, so it need not be ended. */
@@ -227,12 +227,12 @@ static void test_an_idle_session_is_left_alone(void **state)
 
     (void)state;
     exec(s.pg, "ROLLBACK");
-    assert_int_equal(settle("idle", s.text), RM_NOT_FOUND);
+    assert_int_equal(resolve("idle", s.text), RM_NOT_FOUND);
     assert_true(is_alive(&s));
-    assert_int_equal(settle_by(&member, "idle", s.text), RM_NOT_FOUND);
+    assert_int_equal(resolve_by(&member, "idle", s.text), RM_NOT_FOUND);
     assert_true(is_alive(&s));
     exec(s.pg, "BEGIN"); /* a session that is idle in a transaction must be ended */
-    assert_int_equal(settle("idle", s.text), RM_NOT_FOUND);
+    assert_int_equal(resolve("idle", s.text), RM_NOT_FOUND);
     assert_false(is_alive(&s));
     PQfinish(s.pg);
 }
@@ -246,7 +246,7 @@ static void test_a_session_that_is_not_tracked_is_ended(void **state)
     world_sql(bank, "ALTER ROLE app SET track_activities = off");
     s = session_of("app");
     world_sql(bank, "ALTER ROLE app RESET track_activities");
-    assert_int_equal(settle("untracked", s.text), RM_NOT_FOUND);
+    assert_int_equal(resolve("untracked", s.text), RM_NOT_FOUND);
     assert_false(is_alive(&s));
     PQfinish(s.pg);
 }
@@ -260,7 +260,7 @@ static void test_who_has_the_pid_now_is_left_alone(void **state)
     (void)state;
     for (int d = -1; d <= 1; d += 2) {
         pg_backend_format(&(struct pg_backend){s.backend.pid, s.backend.start + d}, other);
-        assert_int_equal(settle("reused", other), RM_NOT_FOUND);
+        assert_int_equal(resolve("reused", other), RM_NOT_FOUND);
         assert_true(is_alive(&s));
     }
     assert_true(can_prepare(&s, "reused"));
@@ -304,7 +304,7 @@ static void test_only_clients_of_this_database_are_ended(void **state)
     for (size_t i = 0; i < sizeof others / sizeof *others; i++) {
         struct session other = session_where(others[i]);
 
-        assert_int_equal(settle("others", other.text), RM_FAILED);
+        assert_int_equal(resolve("others", other.text), RM_FAILED);
         assert_reported("is not ended");
         assert_true(is_alive(&other));
     }
@@ -322,7 +322,7 @@ static void test_a_stranger_cannot_name_anothers_session(void **state)
     (void)state;
     for (int i = 0; i <= WINDOW; i++) {
         pg_backend_format(&(struct pg_backend){victim.backend.pid, victim.backend.start - WINDOW + i}, text);
-        settle_by(&guessed_at, "guessed", text);
+        resolve_by(&guessed_at, "guessed", text);
         assert_int_equal(seen.outcome, i < TRIES ? RM_NOT_FOUND : RM_UNKNOWN);
     }
     assert_true(is_alive(&victim));
@@ -330,7 +330,7 @@ static void test_a_stranger_cannot_name_anothers_session(void **state)
     assert_true(pg_rm_of(guessed_at.rm)->wrong_names.is_logged); /* the warning is logged only once */
     /* A minute later, requests are accepted again. */
     pg_rm_of(guessed_at.rm)->wrong_names.minute_ms -= 60000;
-    assert_int_equal(settle_by(&guessed_at, "guessed", victim.text), RM_NOT_FOUND);
+    assert_int_equal(resolve_by(&guessed_at, "guessed", victim.text), RM_NOT_FOUND);
     assert_false(is_alive(&victim));
     PQfinish(victim.pg);
 }
@@ -358,9 +358,9 @@ static void test_a_stopped_session_is_waited_for(void **state)
     stopped = s.backend.pid;
     kill(stopped, SIGSTOP);
     send_prepare(&s, "stopped");
-    assert_not_settled("stopped", s.text);
+    assert_not_resolved("stopped", s.text);
     let_go(NULL);
-    outcome = settle_in_the_end("stopped", s.text);
+    outcome = resolve_in_the_end("stopped", s.text);
     assert_int_equal(outcome, is_prepared("stopped") ? RM_DONE : RM_NOT_FOUND);
     if (outcome == RM_DONE)
         world_sql(bank, "ROLLBACK PREPARED 'stopped'");
@@ -409,10 +409,10 @@ static void test_a_session_inside_prepare_is_waited_for(void **state)
     send_prepare(&s, "inside");
     hold_at_write(stopped);
     assert_false(is_prepared("inside"));
-    assert_not_settled("inside", s.text);
+    assert_not_resolved("inside", s.text);
     assert_false(is_prepared("inside"));
     let_go(NULL);
-    assert_int_equal(settle_in_the_end("inside", s.text), RM_DONE);
+    assert_int_equal(resolve_in_the_end("inside", s.text), RM_DONE);
     assert_true(is_prepared("inside"));
     PQfinish(s.pg);
     world_sql(bank, "ROLLBACK PREPARED 'inside'");
@@ -425,14 +425,14 @@ static void test_without_rights_it_names_the_remedy(void **state)
     struct session s = session_of("app");
 
     (void)state;
-    assert_int_equal(settle_by(&stranger, "rights", s.text), RM_FAILED);
+    assert_int_equal(resolve_by(&stranger, "rights", s.text), RM_FAILED);
     assert_reported("GRANT pg_signal_backend, pg_read_all_stats TO \"stranger\"");
     world_sql(bank, "GRANT pg_read_all_stats TO stranger"); /* can see the session, but not end it */
-    assert_int_equal(settle_by(&stranger, "rights", s.text), RM_FAILED);
+    assert_int_equal(resolve_by(&stranger, "rights", s.text), RM_FAILED);
     assert_reported("GRANT pg_signal_backend, pg_read_all_stats TO \"stranger\"");
     assert_true(is_alive(&s));
     world_sql(bank, "GRANT pg_signal_backend TO stranger");
-    assert_int_equal(settle_by(&stranger, "rights", s.text), RM_NOT_FOUND);
+    assert_int_equal(resolve_by(&stranger, "rights", s.text), RM_NOT_FOUND);
     assert_false(is_alive(&s));
     PQfinish(s.pg);
 }
@@ -444,14 +444,14 @@ static void test_a_member_ends_it_as_the_role(void **state)
     struct session s = session_of("app");
 
     (void)state;
-    assert_int_equal(settle_by(&member, "member", s.text), RM_NOT_FOUND);
+    assert_int_equal(resolve_by(&member, "member", s.text), RM_NOT_FOUND);
     assert_false(is_alive(&s));
     assert_int_equal(world_sql_number(bank, "SELECT count(*) FROM pg_stat_activity WHERE usename = 'member'"
                                             " AND query = 'RESET ROLE'"),
                      1);
     PQfinish(s.pg);
     s = session_of("app");
-    assert_int_equal(settle_by(&member, "member", s.text), RM_NOT_FOUND);
+    assert_int_equal(resolve_by(&member, "member", s.text), RM_NOT_FOUND);
     PQfinish(s.pg);
 }
 
@@ -460,13 +460,13 @@ static void test_a_superusers_session_is_not_ended(void **state)
     struct session s = session_of("postgres");
 
     (void)state;
-    assert_int_equal(settle("superuser", s.text), RM_FAILED);
+    assert_int_equal(resolve("superuser", s.text), RM_FAILED);
     assert_reported("a superuser's");
-    assert_int_equal(settle_by(&member, "superuser", s.text), RM_FAILED);
+    assert_int_equal(resolve_by(&member, "superuser", s.text), RM_FAILED);
     assert_reported("a superuser's");
     assert_true(is_alive(&s));
     assert_true(can_prepare(&s, "superuser"));
-    assert_int_equal(settle("superuser", s.text), RM_DONE);
+    assert_int_equal(resolve("superuser", s.text), RM_DONE);
     exec(s.pg, "ROLLBACK PREPARED 'superuser'");
     PQfinish(s.pg);
 }
@@ -477,7 +477,7 @@ static void test_nobody_is_named(void **state)
 
     (void)state;
     for (size_t i = 0; i < sizeof texts / sizeof *texts; i++) {
-        assert_int_equal(settle("nobody", texts[i]), RM_FAILED);
+        assert_int_equal(resolve("nobody", texts[i]), RM_FAILED);
         assert_reported("no session is named");
     }
 }
@@ -499,7 +499,7 @@ static void test_a_name_is_the_same_in_any_session(void **state)
         assert_string_equal(PQgetvalue(r, 0, 0), s.text);
         PQclear(r);
     }
-    assert_int_equal(settle("named", s.text), RM_NOT_FOUND);
+    assert_int_equal(resolve("named", s.text), RM_NOT_FOUND);
     assert_false(is_alive(&s));
     PQfinish(s.pg);
 }

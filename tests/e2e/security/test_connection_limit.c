@@ -3,7 +3,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "tests/lib/strangers_kit.h"
+#include "tests/lib/unauthenticated_kit.h"
 
 enum {
     CROWD = 10000,

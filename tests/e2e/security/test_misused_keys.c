@@ -6,7 +6,7 @@
 #include <sodium.h>
 
 #include "tests/lib/keys_kit.h"
-#include "tests/lib/strangers_kit.h"
+#include "tests/lib/unauthenticated_kit.h"
 
 #define SESSIONS_PER_KEY "300"
 #define SESSIONS "1000"

@@ -11,7 +11,7 @@
 #include <unistd.h>
 
 #include "libtx/shared/net/handshake_internal.h"
-#include "tests/lib/strangers_kit.h"
+#include "tests/lib/unauthenticated_kit.h"
 
 enum {
     MAX_CONNECTIONS = 1500,

@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "tests/lib/versions.h"
-#include "tests/lib/world_impl.h"
+#include "tests/lib/world_internal.h"
 
 enum { A_FEW = 4 /* transfers; a client uses parallel commit from the second one on */ };
 

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 
 #include "tests/lib/versions.h"
-#include "tests/lib/world_impl.h"
+#include "tests/lib/world_internal.h"
 
 static void test_every_symbol_stays(void **state)
 {

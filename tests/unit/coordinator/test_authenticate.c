@@ -41,7 +41,7 @@ static void apply(struct ledger *l, struct record r)
     assert_int_equal(ledger_apply(l, ++index, &r, &result), 0);
 }
 
-static int open_gate(void **state)
+static int open_authenticator(void **state)
 {
     static struct authenticator authenticator;
     const struct authenticator_options options = {.security = {.insecure = true}, .loop = uv_default_loop()};
@@ -60,7 +60,7 @@ static int open_gate(void **state)
     return 0;
 }
 
-static int close_gate(void **state)
+static int close_authenticator(void **state)
 {
     authenticator_release(*state);
     buf_release(&entry);
@@ -179,11 +179,16 @@ static void test_a_node_is_known_by_the_name_of_its_keys(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_clients_wait_until_their_key_is_applied, open_gate, close_gate),
-        cmocka_unit_test_setup_teardown(test_an_applied_revocation_stands, open_gate, close_gate),
-        cmocka_unit_test_setup_teardown(test_a_list_counts_as_long_as_its_sender, open_gate, close_gate),
-        cmocka_unit_test_setup_teardown(test_a_node_from_a_list_sends_none, open_gate, close_gate),
-        cmocka_unit_test_setup_teardown(test_a_node_is_known_by_the_name_of_its_keys, open_gate, close_gate),
+        cmocka_unit_test_setup_teardown(test_clients_wait_until_their_key_is_applied, open_authenticator,
+                                        close_authenticator),
+        cmocka_unit_test_setup_teardown(test_an_applied_revocation_stands, open_authenticator,
+                                        close_authenticator),
+        cmocka_unit_test_setup_teardown(test_a_list_counts_as_long_as_its_sender, open_authenticator,
+                                        close_authenticator),
+        cmocka_unit_test_setup_teardown(test_a_node_from_a_list_sends_none, open_authenticator,
+                                        close_authenticator),
+        cmocka_unit_test_setup_teardown(test_a_node_is_known_by_the_name_of_its_keys, open_authenticator,
+                                        close_authenticator),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -178,7 +178,7 @@ static void test_agents_refused(void **state)
 /* The operator */
 
 struct outcome {
-    int rpcs, rc;
+    int calls, rc;
     enum verdict stands;
     char json[64];
 };
@@ -187,7 +187,7 @@ static void on_done(void *arg, int rc, enum verdict stands)
 {
     struct outcome *o = arg;
 
-    o->rpcs++;
+    o->calls++;
     o->rc = rc;
     o->stands = stands;
 }
@@ -219,10 +219,10 @@ static void test_resolve_and_forget(void **state)
     assert_int_equal(resolve(k, 1, VERDICT_COMMIT, &o), TX_ENOTFOUND);
     pull = kit_found(k, 1, 1, 20000);
     assert_int_equal(resolve(k, 1, VERDICT_COMMIT, &o), 0);
-    assert_int_equal(o.rpcs, 0);
+    assert_int_equal(o.calls, 0);
     ask = kit_decide(k, 1, VERDICT_ABORT, WAIT_DECIDED, kit_direct); /* the client comes back too late */
     kit_turn(k);
-    assert_int_equal(o.rpcs, 1);
+    assert_int_equal(o.calls, 1);
     assert_int_equal(o.rc, TX_OK);
     assert_int_equal(o.stands, VERDICT_COMMIT);
     kit_expect_decided(k, ask, VERDICT_COMMIT);
@@ -235,7 +235,7 @@ static void test_resolve_and_forget(void **state)
     assert_int_equal(ledger_decision(leader_ledger(k->d), k->session, 1)->heuristic, HEURISTIC_COMMIT);
     assert_int_equal(forget(k, 1, &o), 0);
     kit_turn(k);
-    assert_int_equal(o.rpcs, 2);
+    assert_int_equal(o.calls, 2);
     assert_null(ledger_decision(leader_ledger(k->d), k->session, 1));
     assert_int_equal(forget(k, 1, &o), TX_ENOTFOUND);
     kit_free(k);
@@ -255,7 +255,7 @@ static void test_resolve_refused(void **state)
     assert_int_equal(resolve(k, 2, VERDICT_COMMIT, &o), TX_EREFUSED); /* aborted, as its session has ended */
     leader_set_role(k->d, k->now, KIT_WALL + k->now, false, 0);
     assert_int_equal(resolve(k, 2, VERDICT_COMMIT, &o), TX_ENOTLEADER);
-    assert_int_equal(o.rpcs, 0);
+    assert_int_equal(o.calls, 0);
     kit_free(k);
 }
 
@@ -276,7 +276,7 @@ static void test_resolve_too_late(void **state)
     kit_turn(k);
     assert_int_equal(ledger_session(leader_ledger(k->d), k->session)->state, SESSION_EXPIRED);
     assert_int_equal(resolve(k, 1, VERDICT_COMMIT, &o), TX_EREFUSED);
-    assert_int_equal(o.rpcs, 0);
+    assert_int_equal(o.calls, 0);
     kit_free(k);
 }
 
@@ -291,7 +291,7 @@ static void test_resolve_unknown(void **state)
     assert_int_equal(resolve(k, 1, VERDICT_COMMIT, &o), 0);
     kit_flush(k);
     leader_set_role(k->d, k->now, KIT_WALL + k->now, false, 0);
-    assert_int_equal(o.rpcs, 1);
+    assert_int_equal(o.calls, 1);
     assert_int_equal(o.rc, TX_EUNKNOWN);
     kit_free(k);
 }
@@ -320,7 +320,7 @@ static void test_remove_resource(void **state)
     kit_pass(k, 200);
     assert_int_equal(remove_resource(k, "bank_a", &o), 0);
     kit_turn(k);
-    assert_int_equal(o.rpcs, 1);
+    assert_int_equal(o.calls, 1);
     assert_null(ledger_get_resource(leader_ledger(k->d), "bank_a"));
     pull = kit_pull(k, NULL, 0); /* the agent returns and must list its resources again */
     kit_turn(k);
@@ -334,18 +334,18 @@ static void on_answer(void *arg, const char *json)
 {
     struct outcome *o = arg;
 
-    o->rpcs++;
+    o->calls++;
     snprintf(o->json, sizeof o->json, "%s", json != NULL ? json : "none");
 }
 
-static int inquire(struct kit *k, const char *agent, const char *question, struct outcome *o)
+static int ask_to_inspect(struct kit *k, const char *agent, const char *question, struct outcome *o)
 {
-    const struct leader_inquiry q = {.resource = "bank_a", .question = question, .agent = agent};
+    const struct leader_inspection q = {.resource = "bank_a", .question = question, .agent = agent};
 
-    return leader_inquire(k->d, k->now, &q, on_answer, o, NULL);
+    return leader_inspect(k->d, k->now, &q, on_answer, o, NULL);
 }
 
-static void test_inquire(void **state)
+static void test_inspection_request(void **state)
 {
     struct kit *k = kit_new(NULL);
     struct outcome o = {0};
@@ -354,8 +354,8 @@ static void test_inquire(void **state)
     uint32_t pull = kit_pull(k, NULL, 0);
 
     (void)state;
-    assert_int_equal(inquire(k, "agent-b", "{}", &o), TX_ENOTFOUND);
-    assert_int_equal(inquire(k, NULL, "{\"q\":1}", &o), 0);
+    assert_int_equal(ask_to_inspect(k, "agent-b", "{}", &o), TX_ENOTFOUND);
+    assert_int_equal(ask_to_inspect(k, NULL, "{\"q\":1}", &o), 0);
     kit_turn(k);
     w = kit_work(k, pull, TASK_INSPECT, 0);
     assert_non_null(w);
@@ -363,11 +363,11 @@ static void test_inquire(void **state)
     r.id = w->id;
     (void)kit_pull(k, &r, 1);
     (void)kit_pull(k, &r, 1);
-    assert_int_equal(o.rpcs, 1);
+    assert_int_equal(o.calls, 1);
     assert_string_equal(o.json, "{\"a\":1}");
-    assert_int_equal(inquire(k, NULL, "{}", &o), 0);
+    assert_int_equal(ask_to_inspect(k, NULL, "{}", &o), 0);
     kit_pass(k, 3100);
-    assert_int_equal(o.rpcs, 2);
+    assert_int_equal(o.calls, 2);
     assert_string_equal(o.json, "none");
     kit_free(k);
 }
@@ -544,7 +544,7 @@ int main(void)
         cmocka_unit_test(test_resolve_too_late),
         cmocka_unit_test(test_resolve_unknown),
         cmocka_unit_test(test_remove_resource),
-        cmocka_unit_test(test_inquire),
+        cmocka_unit_test(test_inspection_request),
         cmocka_unit_test(test_view_of_a_commit),
         cmocka_unit_test(test_view_in_doubt),
         cmocka_unit_test(test_views_are_sorted),

@@ -26,7 +26,8 @@ static void expect_identity(struct kit *k, uint32_t number, const char *identity
         assert_string_equal(m.identity.identity, identity);
 }
 
-/* Checks that `pull` was answered with an inquiry, and replies with `json`. Returns the agent's next PULL. */
+/* Checks that `pull` was answered with an inspection, and replies with `json`. Returns the agent's next PULL.
+ */
 static uint32_t agent_replies(struct kit *k, uint32_t pull, const char *json)
 {
     const struct wire_task *w = kit_work(k, pull, TASK_INSPECT, 0);

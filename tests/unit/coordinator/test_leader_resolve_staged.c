@@ -139,7 +139,7 @@ static void test_no_answer(void **state)
 }
 
 /* While the session is alive, the leader waits for the transaction's timeout before it has the branches
- * settled. */
+ * resolved. */
 static void test_staged_for_too_long(void **state)
 {
     struct kit *k = staged();
@@ -155,7 +155,7 @@ static void test_staged_for_too_long(void **state)
     kit_free(k);
 }
 
-/* The client comes back while agents are settling the branches. */
+/* The client comes back while agents are resolving the branches. */
 static void test_the_client_is_only_late(void **state)
 {
     struct kit *k = staged();
@@ -199,7 +199,7 @@ static void test_a_new_leader(void **state)
     kit_free(k);
 }
 
-/* If the session has ended, a new leader has all branches settled at once, even those reported to the old
+/* If the session has ended, a new leader has all branches resolved at once, even those reported to the old
  * leader. */
 static void test_a_new_leader_inspects(void **state)
 {
@@ -238,7 +238,7 @@ static void test_a_new_leader_hears_a_no(void **state)
 /* The operator's commands and views */
 
 struct outcome {
-    int rpcs, rc;
+    int calls, rc;
     enum verdict stands;
 };
 
@@ -246,7 +246,7 @@ static void on_done(void *arg, int rc, enum verdict stands)
 {
     struct outcome *o = arg;
 
-    *o = (struct outcome){o->rpcs + 1, rc, stands};
+    *o = (struct outcome){o->calls + 1, rc, stands};
 }
 
 static int resolve(struct kit *k, enum verdict verdict, struct outcome *o)
@@ -271,7 +271,7 @@ static void test_resolve(void **state)
         assert_int_equal(resolve(k, verdicts[i], &o), TX_OK);
         assert_int_equal(resolve(k, verdicts[i], &o), TX_EREFUSED); /* being decided */
         kit_turn(k);
-        assert_int_equal(o.rpcs, 1);
+        assert_int_equal(o.calls, 1);
         assert_int_equal(o.stands, verdicts[i]);
         expect_record(k, verdicts[i], ORIGIN_OPERATOR);
         assert_int_equal(record_of(k)->n_branches, 2);
@@ -283,7 +283,7 @@ static void test_resolve(void **state)
 }
 
 /* The backup has the transaction as staged. The lost log may have committed it, and a committed branch looks
- * like one that was never prepared. So the leader settles nothing, and an operator decides. */
+ * like one that was never prepared. So the leader resolves nothing, and an operator decides. */
 static void test_a_restored_group(void **state)
 {
     struct kit *k = staged();

@@ -147,7 +147,7 @@ static void test_remove_served_resource(void **state)
 {
     struct kit *k = kit_new(NULL);
     struct tx_error e;
-    unsigned rpcs = 0;
+    unsigned calls = 0;
     struct wire_resource r = {.name = "bank_r", .kind = "postgresql", .by_registry = 1, .up = 1, .in_doubt = 1};
     const struct wire_definition *d;
 
@@ -156,14 +156,14 @@ static void test_remove_served_resource(void **state)
     d = definition_in(k, pull_registry(k, &r));
     r.definition = d->hash;
     (void)pull_registry(k, &r);
-    assert_int_equal(leader_remove_resource(k->d, k->now, KIT_WALL + k->now, "bank_r", on_counted, &rpcs, &e),
+    assert_int_equal(leader_remove_resource(k->d, k->now, KIT_WALL + k->now, "bank_r", on_counted, &calls, &e),
                      TX_EREFUSED); /* a branch is in doubt */
     r.in_doubt = 0;
     (void)pull_registry(k, &r);
-    assert_int_equal(leader_remove_resource(k->d, k->now, KIT_WALL + k->now, "bank_r", on_counted, &rpcs, &e),
+    assert_int_equal(leader_remove_resource(k->d, k->now, KIT_WALL + k->now, "bank_r", on_counted, &calls, &e),
                      0);
     kit_turn(k);
-    assert_int_equal(rpcs, 1);
+    assert_int_equal(calls, 1);
     d = definition_in(k, pull_registry(k, &r));
     assert_non_null(d);
     assert_null(d->kind);

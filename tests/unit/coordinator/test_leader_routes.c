@@ -16,7 +16,7 @@ static struct {
     const char *address; /* NULL: it does not listen */
     bool is_silent, is_down, checks_lineage;
     size_t n_work[TASK_INSPECT + 1]; /* items that it got, by kind */
-    struct txid inquiry;             /* the last one that it got */
+    struct txid inspection;          /* the last one that it got */
 } agents[AGENTS];
 
 static struct kit *k;
@@ -28,7 +28,7 @@ static void note_work(int agent, const struct wire_task *item)
 {
     agents[agent].n_work[item->kind]++;
     if (item->kind == TASK_INSPECT)
-        agents[agent].inquiry = item->id;
+        agents[agent].inspection = item->id;
     else
         got_it[item->id.sequence] = agent;
 }
@@ -268,12 +268,12 @@ static void ignore_answer(void *arg, const char *json)
     (void)json;
 }
 
-static void test_an_inquiry_moves_on(void **state)
+static void test_an_inspection_moves_on(void **state)
 {
-    const struct leader_inquiry q = {.resource = "bank", .question = "{}"};
+    const struct leader_inspection q = {.resource = "bank", .question = "{}"};
 
     (void)state;
-    assert_int_equal(leader_inquire(k->d, k->now, &q, ignore_answer, NULL, NULL), 0);
+    assert_int_equal(leader_inspect(k->d, k->now, &q, ignore_answer, NULL, NULL), 0);
     turn();
     assert_int_equal(agents[A].n_work[TASK_INSPECT], 1);
     agents[A].is_down = true;
@@ -431,8 +431,9 @@ static void answer_check(int agent)
     assert_int_not_equal(agents[agent].n_work[TASK_INSPECT], 0);
     assert_int_equal(agents[agent].n_work[TASK_INSPECT], work_of_all(TASK_INSPECT));
     forget_work();
-    pull(agent, &(struct wire_report){
-                    .kind = REPORT_ANSWER, .id = agents[agent].inquiry, .resource = "bank", .text = POSITION});
+    pull(agent,
+         &(struct wire_report){
+             .kind = REPORT_ANSWER, .id = agents[agent].inspection, .resource = "bank", .text = POSITION});
     turn();
     pass(RENEW_MS);
 }
@@ -516,7 +517,7 @@ int main(void)
         TEST(test_a_service_gets_no_statements_at_a_second_process),
         TEST(test_weight_0_takes_no_statements_but_recovers),
         TEST(test_a_stalled_leader_blames_no_agent),
-        TEST(test_an_inquiry_moves_on),
+        TEST(test_an_inspection_moves_on),
         TEST(test_the_holder_votes_and_commits),
         TEST(test_another_agent_commits_for_a_silent_holder),
         TEST(test_a_dead_holder_aborts_the_transaction),

@@ -254,7 +254,7 @@ static void test_revoked_agent(void **state)
     kit_free(k);
 }
 
-/* Answers to inquiries */
+/* Answers to inspections */
 
 static char answered[64];
 
@@ -264,7 +264,7 @@ static void on_answer(void *arg, const char *json)
     snprintf(answered, sizeof answered, "%s", json != NULL ? json : "none");
 }
 
-static const struct wire_task *inquiry_in(struct kit *k, uint32_t pull)
+static const struct wire_task *inspection_in(struct kit *k, uint32_t pull)
 {
     kit_turn(k);
     return kit_work(k, pull, TASK_INSPECT, 0);
@@ -301,27 +301,27 @@ static struct kit *two_agents(const struct leader_options *options)
 
 static void test_answers_of_others(void **state)
 {
-    const struct leader_inquiry q = {.resource = "bank_c", .question = "{}"};
-    const struct leader_inquiry named = {.resource = "bank_a", .question = "{}", .agent = "agent-a"};
+    const struct leader_inspection q = {.resource = "bank_c", .question = "{}"};
+    const struct leader_inspection named = {.resource = "bank_a", .question = "{}", .agent = "agent-a"};
     struct kit *k = two_agents(NULL);
     uint32_t pull = kit_pull_as(k, "agent-c", 7, false, NULL, 0);
     uint64_t number;
 
     (void)state;
-    assert_int_equal(leader_inquire(k->d, k->now, &q, on_answer, NULL, NULL), 0);
-    number = inquiry_in(k, pull)->id.sequence;
+    assert_int_equal(leader_inspect(k->d, k->now, &q, on_answer, NULL, NULL), 0);
+    number = inspection_in(k, pull)->id.sequence;
     answer_as(k, "agent-a", 1, number, "bank_c", "\"I am another\"");
     answer_as(k, "agent-a", 1, number, "bank_a", "\"about another\"");
     answer_as(k, "agent-c", 7, number, "bank_a", "\"about another\"");
     assert_string_equal(answered, "");
     answer_as(k, "agent-c", 7, number, "bank_c", "\"right\"");
     assert_string_equal(answered, "\"right\"");
-    /* An inquiry that is addressed to one agent by name. */
+    /* An inspection that is addressed to one agent by name. */
     *answered = '\0';
     (void)kit_pull_as(k, "agent-b", 8, true, NULL, 0);
     pull = kit_pull(k, NULL, 0);
-    assert_int_equal(leader_inquire(k->d, k->now, &named, on_answer, NULL, NULL), 0);
-    number = inquiry_in(k, pull)->id.sequence;
+    assert_int_equal(leader_inspect(k->d, k->now, &named, on_answer, NULL, NULL), 0);
+    number = inspection_in(k, pull)->id.sequence;
     answer_as(k, "agent-b", 8, number, "bank_a", "\"I am another\"");
     assert_string_equal(answered, "");
     answer_as(k, "agent-a", 1, number, "bank_a", "\"right\"");

@@ -12,12 +12,12 @@ enum { APPENDS = 12, CALLS = 400 /* more system calls than any test makes */ };
 /* Replacements for the C library's functions */
 
 static atomic_bool short_io; /* calls transfer only half the bytes, and every third is interrupted */
-static atomic_long rpcs, failing;
+static atomic_long calls, failing;
 static atomic_int failure;
 
 static void calls_set(long n, int error)
 {
-    rpcs = 0;
+    calls = 0;
     failure = error;
     failing = n;
 }
@@ -25,7 +25,7 @@ static void calls_set(long n, int error)
 /* Counts a call. Returns the errno that it must fail with, or 0. */
 static int due(void)
 {
-    long n = atomic_fetch_add(&rpcs, 1) + 1;
+    long n = atomic_fetch_add(&calls, 1) + 1;
 
     if (short_io && n % 3 == 0)
         return EINTR;

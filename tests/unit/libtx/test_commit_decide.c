@@ -71,7 +71,7 @@ static bool ready(struct txn_branch *b)
     return true;
 }
 
-static unsigned sibling_ops; /* a bit for each operation that began while its transaction was a sibling */
+static unsigned sibling_ops; /* a bit for each operation that began while its transaction was a committer */
 
 static void start(struct txn_branch *b, enum branch_op op, uint64_t deadline_ms)
 {
@@ -284,7 +284,7 @@ static void test_a_branch_that_may_be_prepared_is_handed_over(void **state)
     tx_client_close(client);
 }
 
-static void test_a_transaction_is_a_sibling_while_it_prepares(void **state)
+static void test_a_transaction_is_a_committer_while_it_prepares(void **state)
 {
     struct tx_client *client = open_client(LONG_MS);
     struct tx_error e;
@@ -330,7 +330,7 @@ int main(void)
         TEST(test_nobody_can_roll_back),
         TEST(test_one_branch_is_rolled_back),
         TEST(test_branches_are_reported_at_once_only_on_request),
-        TEST(test_a_transaction_is_a_sibling_while_it_prepares),
+        TEST(test_a_transaction_is_a_committer_while_it_prepares),
         TEST(test_only_a_commit_of_remote_branches_goes_in_a_slow_batch),
     };
 

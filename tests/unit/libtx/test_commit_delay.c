@@ -85,7 +85,7 @@ static void end(void)
     kit_stop(x.coordinator);
 }
 
-static void test_the_last_sibling_sends_for_all(void **state)
+static void test_the_last_committer_sends_for_all(void **state)
 {
     (void)state;
     begin(COMMIT_DELAY_ON, 3);
@@ -147,12 +147,12 @@ static void test_the_limit_holds_behind_a_batch_in_flight(void **state)
     assert_false(ask(3));
     assert_false(ask(0));
     expect_to_leave_at_the_limit(0);
-    assert_false(ask(1)); /* has no sibling left */
+    assert_false(ask(1)); /* has no committer left */
     expect_to_leave_at_the_limit(1);
     end();
 }
 
-static void test_nobody_waits_for_a_stuck_or_ended_sibling(void **state)
+static void test_nobody_waits_for_a_stuck_or_ended_committer(void **state)
 {
     (void)state;
     begin(COMMIT_DELAY_ON, 2);
@@ -177,7 +177,7 @@ static void test_requests_that_never_wait(void **state)
     end();
 }
 
-static void test_the_last_sibling_to_abort_releases_the_batch(void **state)
+static void test_the_last_committer_to_abort_releases_the_batch(void **state)
 {
     (void)state;
     begin(COMMIT_DELAY_ON, 3);
@@ -286,14 +286,14 @@ static void test_the_setting(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_the_last_sibling_sends_for_all),
+        cmocka_unit_test(test_the_last_committer_sends_for_all),
         cmocka_unit_test(test_a_full_batch_leaves),
         cmocka_unit_test(test_the_wait_is_limited),
         cmocka_unit_test(test_the_limit_holds_if_the_first_call_ends),
         cmocka_unit_test(test_the_limit_holds_behind_a_batch_in_flight),
-        cmocka_unit_test(test_nobody_waits_for_a_stuck_or_ended_sibling),
+        cmocka_unit_test(test_nobody_waits_for_a_stuck_or_ended_committer),
         cmocka_unit_test(test_requests_that_never_wait),
-        cmocka_unit_test(test_the_last_sibling_to_abort_releases_the_batch),
+        cmocka_unit_test(test_the_last_committer_to_abort_releases_the_batch),
         cmocka_unit_test(test_remote_commits_gather_behind_the_previous_one),
         cmocka_unit_test(test_the_limit_holds_behind_a_remote_commit),
         cmocka_unit_test(test_direct_and_remote_commits_do_not_wait_for_each_other),

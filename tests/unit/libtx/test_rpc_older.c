@@ -172,7 +172,7 @@ static void test_a_refusal_from_elsewhere_keeps_the_answer(void **state)
         newer = await_copy(x.newer, 0, WIRE_VERSION);
     } while (x.rpcs[0].at != x.client->servers[1]);
     refuse(&older);
-    while (x.client->servers[0]->contact.version == 0 && clock_now_ms() < x.deadline_ms)
+    while (x.client->servers[0]->known.version == 0 && clock_now_ms() < x.deadline_ms)
         rpcs_wait(x.client, x.waiter, NULL, 0, clock_now_ms() + 1);
     answer(x.newer, &newer, &(struct wire_message){.type = WIRE_PAUSED});
     assert_int_equal(await_result(0), TX_OK);

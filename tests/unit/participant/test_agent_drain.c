@@ -10,7 +10,7 @@ static int set_up(void **state)
     (void)state;
     agent_kit_open(NULL);
     agent.coordinator.heard_ms = now_ms;
-    agent.coordinator.leader->contact.version = 0;
+    agent.coordinator.leader->known.version = 0;
     agent_drain(&agent);
     agent.drain.first_pull = FIRST_PULL;
     return 0;
@@ -59,7 +59,7 @@ static void test_an_idle_agent_waits_only_for_the_acknowledgement(void **state)
 static void test_an_old_leader_cannot_acknowledge(void **state)
 {
     (void)state;
-    agent.coordinator.leader->contact.version = 8;
+    agent.coordinator.leader->known.version = 8;
     assert_true(may_exit_after(0));
 }
 

@@ -76,7 +76,7 @@ static int tear_down(void **state)
     (void)state;
     answer_all(&x.stuck);
     answer_all(&x.other);
-    assert_null(x.agent.inquiries);
+    assert_null(x.agent.inspections);
     assert_int_equal(x.agent.server.asking, 0);
     outbox_release(&x.agent.outbox);
     buf_release(&x.agent.server.out);

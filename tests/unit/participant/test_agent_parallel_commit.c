@@ -282,7 +282,7 @@ static void no_vote_while_the_session_lives(void **state)
     assert_string_equal(t.text, "it is gone");
 }
 
-/* The agent must not retry by itself, even after a reconnect or a scan. Another agent may have settled the
+/* The agent must not retry by itself, even after a reconnect or a scan. Another agent may have resolved the
  * branch, and a retry could end a database session that is in another transaction by now. */
 static void what_nobody_asks_for_any_more_is_not_looked_for(void **state)
 {
@@ -330,7 +330,7 @@ static void what_could_not_be_settled_is_finished(void **state)
     assert_string_equal(rm.committed_by, "xid=7");
 }
 
-/* The resource manager gets an empty session name, which still asks it to settle the branch. */
+/* The resource manager gets an empty session name, which still asks it to resolve the branch. */
 static void a_session_that_is_not_named(void **state)
 {
     (void)state;

@@ -21,14 +21,14 @@ static struct rm *rm;
 /* The program */
 
 static int answers[8], n_answers; /* a stack of the callbacks' results; TX_OK once empty */
-static char rpcs[256];
+static char calls[256];
 static size_t n_listed;
 
 static int called(const char *what, const char *branch)
 {
-    size_t n = strlen(rpcs);
+    size_t n = strlen(calls);
 
-    snprintf(rpcs + n, sizeof rpcs - n, "%s%s%c", n > 0 ? " " : "", what, branch[strlen(branch) - 1]);
+    snprintf(calls + n, sizeof calls - n, "%s%s%c", n > 0 ? " " : "", what, branch[strlen(branch) - 1]);
     return n_answers > 0 ? answers[--n_answers] : TX_OK;
 }
 
@@ -148,7 +148,7 @@ static int set_up(void **state)
     service.wake = may_wake;
     n_answers = 0;
     n_listed = n_reported = 0;
-    rpcs[0] = '\0';
+    calls[0] = '\0';
     if (service_ops.open(&rm, &options, &e) != TX_OK)
         return -1;
     run_all(); /* the first list */
@@ -195,7 +195,7 @@ static void one_of_a_branch_at_a_time(void **state)
     service_ops.commit(rm, &g, on_reported, NULL);
     assert_true(run_one(0));
     assert_true(run_one(0)); /* the other branch's */
-    assert_string_equal(rpcs, "commit1 commit2");
+    assert_string_equal(calls, "commit1 commit2");
     assert_false(run_one(0));
     assert_int_equal(n_reported, 1);
     /* No job can run before the answer, so no wake-up is due. */
@@ -359,7 +359,7 @@ static void a_rollback_goes_on_until_it_is_done(void **state)
     run_all();
     assert_int_equal(n_reported, 1);
     assert_int_equal(reported.outcome, RM_DONE);
-    assert_string_equal(rpcs, "rollback1 rollback1 rollback1");
+    assert_string_equal(calls, "rollback1 rollback1 rollback1");
     service_ops.end(w);
 }
 
@@ -373,7 +373,7 @@ static void a_duplicate_does_not_end_a_prepared_branch(void **state)
     answers[n_answers++] = TX_EIO; /* for the list callback */
     service_ops.abandon(w, on_reported, NULL);
     run_all();
-    assert_string_equal(rpcs, "");
+    assert_string_equal(calls, "");
     assert_int_equal(n_reported, 1);
     assert_int_equal(reported.outcome, RM_UNKNOWN);
     service_ops.end(w);
@@ -389,7 +389,7 @@ static void a_duplicate_of_a_committed_branch_ends(void **state)
     answers[n_answers++] = TX_OK; /* for the list callback */
     service_ops.abandon(w, on_reported, NULL);
     run_all();
-    assert_string_equal(rpcs, "rollback1");
+    assert_string_equal(calls, "rollback1");
     assert_int_equal(n_reported, 1);
     assert_int_equal(reported.outcome, RM_HEURISTIC_COMMIT);
     service_ops.end(w);
@@ -457,7 +457,7 @@ static void a_commit_in_one_phase_goes_on_until_it_is_done(void **state)
     answers[n_answers++] = TX_OK; /* for the prepare callback */
     service_ops.one_phase(w, on_reported, NULL);
     run_all();
-    assert_string_equal(rpcs, "prepare1 commit1 commit1");
+    assert_string_equal(calls, "prepare1 commit1 commit1");
     assert_int_equal(n_reported, 1);
     assert_int_equal(reported.outcome, RM_DONE);
     service_ops.end(w);
@@ -502,7 +502,7 @@ static void a_strange_proof_commits_nothing(void **state)
         run_all();
         assert_int_equal(reported.outcome, RM_HAZARD);
     }
-    assert_string_equal(rpcs, "");
+    assert_string_equal(calls, "");
 }
 
 static void a_proof_shows_the_outcome(void **state)
@@ -518,7 +518,7 @@ static void a_proof_shows_the_outcome(void **state)
     service_ops.status(rm, "branch=" BRANCH, on_reported, NULL);
     run_all();
     assert_int_equal(reported.outcome, RM_DONE);
-    assert_string_equal(rpcs, "commit1 commit1");
+    assert_string_equal(calls, "commit1 commit1");
     w = service_ops.begin(rm, BRANCH, NULL, NULL);
     service_ops.status(rm, "branch=" BRANCH, on_reported, NULL);
     run_all();
@@ -528,7 +528,7 @@ static void a_proof_shows_the_outcome(void **state)
     service_ops.status(rm, "branch=" BRANCH, on_reported, NULL);
     run_all();
     assert_int_equal(reported.outcome, RM_UNKNOWN);
-    assert_string_equal(rpcs, "commit1 commit1"); /* the last two requests committed nothing */
+    assert_string_equal(calls, "commit1 commit1"); /* the last two requests committed nothing */
 }
 
 /* Only active branches are rolled back, because any other may already have a commit decision. */
@@ -542,10 +542,10 @@ static void closing_rolls_back_what_is_at_work(void **state)
     answers[n_answers++] = TX_OK;
     service_ops.one_phase(busy, on_reported, NULL);
     run_all();
-    assert_string_equal(rpcs, "prepare1 commit1");
-    rpcs[0] = '\0';
+    assert_string_equal(calls, "prepare1 commit1");
+    calls[0] = '\0';
     close_and_run();
-    assert_string_equal(rpcs, "rollback2");
+    assert_string_equal(calls, "rollback2");
     assert_int_equal(n_reported, 1); /* the pending commit */
     assert_int_equal(reported.outcome, RM_UNKNOWN);
     service_ops.end(idle);
@@ -560,7 +560,7 @@ static void closing_spares_what_is_prepared(void **state)
     (void)state;
     n_listed = 1;
     close_and_run();
-    assert_string_equal(rpcs, "");
+    assert_string_equal(calls, "");
     service_ops.end(duplicate);
 }
 
@@ -573,7 +573,7 @@ static void closing_between_the_phases(void **state)
     service_ops.one_phase(w, on_reported, NULL);
     assert_true(run_one(0));
     close_and_run();
-    assert_string_equal(rpcs, "prepare1");
+    assert_string_equal(calls, "prepare1");
     service_ops.end(w);
 }
 

@@ -25,15 +25,15 @@ static void a_list_keeps_its_order_and_drops_duplicates(void **state)
 static void a_list_has_limits(void **state)
 {
     char text[ADDRESS_LIMIT + 2] = "";
-    struct contact c;
+    struct known_server c;
     struct address_list list;
 
     (void)state;
     memset(text, 'a', ADDRESS_LIMIT + 1);
     assert_int_equal(address_list_parse(&list, text, NULL), TX_EINVAL);
     assert_int_equal(address_list_parse(&list, text + 1, NULL), TX_OK);
-    assert_int_equal(contact_init(&c, text, NULL, NULL), TX_EINVAL);
-    assert_int_equal(contact_init(&c, text + 1, NULL, NULL), TX_OK);
+    assert_int_equal(known_server_init(&c, text, NULL, NULL), TX_EINVAL);
+    assert_int_equal(known_server_init(&c, text + 1, NULL, NULL), TX_OK);
     assert_int_equal(address_list_parse(&list, "a b c d e f g h i j k l m n o p q", NULL), TX_EBUSY);
     assert_int_equal(address_list_parse(&list, "a b c d e f g h i j k l m n o p a", NULL), TX_OK);
     assert_int_equal(list.n, COORDINATOR_LIMIT);
@@ -42,69 +42,69 @@ static void a_list_has_limits(void **state)
 static void an_insecure_program_accepts_only_local_addresses(void **state)
 {
     const struct security insecure = {.insecure = true}, secure = {.insecure = false};
-    struct contact c;
+    struct known_server c;
 
     (void)state;
-    assert_int_equal(contact_init(&c, "tcp://192.0.2.1:1", &insecure, NULL), TX_EREFUSED);
-    assert_int_equal(contact_init(&c, "tcp://node.invalid:1", &insecure, NULL), TX_EREFUSED);
-    assert_int_equal(contact_init(&c, "tcp://192.0.2.1:1", &secure, NULL), TX_OK);
-    assert_int_equal(contact_init(&c, "tcp://127.0.0.2:1", &insecure, NULL), TX_OK);
+    assert_int_equal(known_server_init(&c, "tcp://192.0.2.1:1", &insecure, NULL), TX_EREFUSED);
+    assert_int_equal(known_server_init(&c, "tcp://node.invalid:1", &insecure, NULL), TX_EREFUSED);
+    assert_int_equal(known_server_init(&c, "tcp://192.0.2.1:1", &secure, NULL), TX_OK);
+    assert_int_equal(known_server_init(&c, "tcp://127.0.0.2:1", &insecure, NULL), TX_OK);
     assert_string_equal(c.address, "tcp://127.0.0.2:1");
 }
 
 static void each_handshake_is_reported_once(void **state)
 {
-    struct contact c = {.version = 3};
+    struct known_server c = {.version = 3};
 
     (void)state;
-    contact_dialled(&c, closed, 0);
+    known_server_dialled(&c, closed, 0);
     assert_int_equal(c.version, 0);
     c.version = 3;
-    assert_false(contact_observe(&c, closed));
-    assert_true(contact_observe(&c, ready));
-    assert_false(contact_observe(&c, ready));
+    assert_false(known_server_observe(&c, closed));
+    assert_true(known_server_observe(&c, ready));
+    assert_false(known_server_observe(&c, ready));
     assert_int_equal(c.generation, 1);
     assert_int_equal(c.version, 3);
 
     /* The server has restarted between two observations. */
-    assert_true(contact_observe(&c, (struct channel_state){.open = true, .lost = 1}));
+    assert_true(known_server_observe(&c, (struct channel_state){.open = true, .lost = 1}));
     assert_int_equal(c.generation, 2);
     assert_int_equal(c.version, 0);
 }
 
 static void silence_leads_to_one_redial_per_timeout(void **state)
 {
-    struct contact c = {0};
+    struct known_server c = {0};
 
     (void)state;
-    contact_dialled(&c, ready, 1000);
-    assert_false(contact_redial_due(&c, ready, 0, 100, 1099));
-    assert_false(contact_redial_due(&c, ready, 1001, 100, 1100));
-    assert_true(contact_redial_due(&c, ready, 1000, 100, 1100));
-    assert_false(contact_redial_due(&c, ready, 1000, 100, 1199));
-    assert_true(contact_redial_due(&c, ready, 1000, 100, 1200));
+    known_server_dialled(&c, ready, 1000);
+    assert_false(known_server_redial_due(&c, ready, 0, 100, 1099));
+    assert_false(known_server_redial_due(&c, ready, 1001, 100, 1100));
+    assert_true(known_server_redial_due(&c, ready, 1000, 100, 1100));
+    assert_false(known_server_redial_due(&c, ready, 1000, 100, 1199));
+    assert_true(known_server_redial_due(&c, ready, 1000, 100, 1200));
 }
 
 static void progress_postpones_a_redial(void **state)
 {
-    struct contact c = {0};
+    struct known_server c = {0};
 
     (void)state;
-    assert_false(contact_redial_due(&c, (struct channel_state){.looking_up = true}, 0, 100, 1000));
-    assert_false(contact_redial_due(&c, (struct channel_state){.moving = true}, 0, 100, 2000));
-    assert_false(contact_redial_due(&c, ready, 0, 100, 2099));
-    assert_true(contact_redial_due(&c, ready, 0, 100, 2100));
+    assert_false(known_server_redial_due(&c, (struct channel_state){.looking_up = true}, 0, 100, 1000));
+    assert_false(known_server_redial_due(&c, (struct channel_state){.moving = true}, 0, 100, 2000));
+    assert_false(known_server_redial_due(&c, ready, 0, 100, 2099));
+    assert_true(known_server_redial_due(&c, ready, 0, 100, 2100));
 }
 
 /* A thread reads the clock before it gets the mutex, so another thread may have stored a later time. */
 static void an_outdated_clock_reading_causes_no_redial(void **state)
 {
-    struct contact c = {0};
+    struct known_server c = {0};
 
     (void)state;
-    assert_false(contact_redial_due(&c, ready, 1001, 100, 1000));
-    contact_dialled(&c, ready, 2001);
-    assert_false(contact_redial_due(&c, ready, 0, 100, 2000));
+    assert_false(known_server_redial_due(&c, ready, 1001, 100, 1000));
+    known_server_dialled(&c, ready, 2001);
+    assert_false(known_server_redial_due(&c, ready, 0, 100, 2000));
 }
 
 static void an_outdated_clock_reading_ends_no_waiting_period(void **state)
@@ -122,14 +122,14 @@ static void an_outdated_clock_reading_ends_no_waiting_period(void **state)
 static void only_an_unlisted_and_unconfigured_coordinator_is_forgotten(void **state)
 {
     const char *const addresses[] = {"tcp://a:1", "tcp://b:1"};
-    struct contact c = {.address = "tcp://b:1"};
+    struct known_server c = {.address = "tcp://b:1"};
 
     (void)state;
-    assert_false(contact_has_left(&c, &(struct wire_nodes){.n = 2, .addresses = addresses}));
-    assert_true(contact_has_left(&c, &(struct wire_nodes){.n = 1, .addresses = addresses}));
-    assert_false(contact_has_left(&c, &(struct wire_nodes){.n = 0}));
+    assert_false(known_server_has_left(&c, &(struct wire_nodes){.n = 2, .addresses = addresses}));
+    assert_true(known_server_has_left(&c, &(struct wire_nodes){.n = 1, .addresses = addresses}));
+    assert_false(known_server_has_left(&c, &(struct wire_nodes){.n = 0}));
     c.is_configured = true;
-    assert_false(contact_has_left(&c, &(struct wire_nodes){.n = 1, .addresses = addresses}));
+    assert_false(known_server_has_left(&c, &(struct wire_nodes){.n = 1, .addresses = addresses}));
 }
 
 int main(void)

@@ -1,6 +1,6 @@
-/* world_impl: internal declarations that the world's files share. The interface is world.h. */
-#ifndef ASSENT_WORLD_IMPL_H
-#define ASSENT_WORLD_IMPL_H
+/* world_internal: internal declarations that the world's files share. The interface is world.h. */
+#ifndef ASSENT_WORLD_INTERNAL_H
+#define ASSENT_WORLD_INTERNAL_H
 
 #include <sys/types.h>
 

@@ -1,8 +1,8 @@
-/* strangers_kit: the fixture for tests of callers that never authenticate. It has a coordinator, two agents and
- * a list of their ports. Its checks are that clients with a key are still served, and that memory and logs stay
- * small. Include it in only one file of a program. */
-#ifndef ASSENT_TESTS_STRANGERS_KIT_H
-#define ASSENT_TESTS_STRANGERS_KIT_H
+/* unauthenticated_kit: the fixture for tests of callers that never authenticate. It has a coordinator, two
+ * agents and a list of their ports. Its checks are that clients with a key are still served, and that memory
+ * and logs stay small. Include it in only one file of a program. */
+#ifndef ASSENT_TESTS_UNAUTHENTICATED_KIT_H
+#define ASSENT_TESTS_UNAUTHENTICATED_KIT_H
 
 #include <stdio.h>
 #include <stdlib.h>
