@@ -299,10 +299,12 @@ const char *branch_event_name(enum branch_event event)
 #undef BRANCH_EVENT_NAME
     };
     /* The log names tasks after the WORK message that brings them. */
-    static const char *const task_names[] = {[ON_TASK_PREPARE] = "WORK_PREPARE",
-                                             [ON_TASK_COMMIT] = "WORK_COMMIT",
-                                             [ON_TASK_ROLLBACK] = "WORK_ROLLBACK",
-                                             [ON_TASK_RESOLVE_STAGED] = "WORK_SETTLE"};
+    static const char *const task_names[sizeof names / sizeof *names] = {
+        [ON_TASK_PREPARE] = "WORK_PREPARE",
+        [ON_TASK_COMMIT] = "WORK_COMMIT",
+        [ON_TASK_ROLLBACK] = "WORK_ROLLBACK",
+        [ON_TASK_RESOLVE_STAGED] = "WORK_SETTLE",
+    };
 
-    return event <= ON_TASK_RESOLVE_STAGED ? task_names[event] : names[event];
+    return task_names[event] != NULL ? task_names[event] : names[event];
 }
