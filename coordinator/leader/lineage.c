@@ -116,7 +116,7 @@ static bool is_unchanged(const struct lineage *g)
     return g->passed != 0 && g->passed_changes == g->served->changes;
 }
 
-/* Agents may reach different servers, so a check vouches only for the agent that made it. */
+/* Agents may reach different servers, so a check counts only for the agent that ran it. */
 
 static bool can_check(const struct lineage *g, const struct binding *binding)
 {
@@ -208,7 +208,7 @@ static void check_pass(struct lineage *g)
 {
     struct binding *binding = asked_binding(g);
 
-    /* The position has moved to a successor, and other agents may still reach the old server. */
+    /* A new server has passed the check. Other agents may still reach the old one, so discard their checks. */
     if (g->has_scanned && g->asked_changes == g->served->changes)
         g->asked_changes = ++g->served->changes;
     g->asked.gid[0] = g->problem[0] = '\0';

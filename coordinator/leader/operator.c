@@ -405,7 +405,7 @@ int leader_remove_resource(struct leader *ld, uint64_t now, uint64_t wall, const
     return 0;
 }
 
-/* Branches that a scan saw on another server don't count, once the agents see nothing prepared. */
+/* If the agents now see no prepared branch, this ignores the ones that earlier scans saw on another server. */
 static int may_accept_resource(const struct leader *ld, const char *name, struct tx_error *e)
 {
     const struct binding *binding = resources_first_agent(ld, name);

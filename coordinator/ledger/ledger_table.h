@@ -1,6 +1,5 @@
-/* ledger_table: stores the ledger's sessions, decisions, resources, nodes and keys, and answers the questions
- * of ledger.h from them. This header is internal to the folder. The only protocol rules here are those that say
- * when a decision or a session may be removed.
+/* ledger_table: stores the ledger's sessions, decisions, resources, nodes and keys. It also implements the
+ * look-ups in ledger.h, and the rules for removing a decision or a session. Only this folder uses this header.
  *
  * Every table is walked in the order in which its items were added. That order depends only on the records,
  * not on hashes or addresses, and a snapshot keeps it, so it is the same on every node.

@@ -2,9 +2,9 @@
  * For deadlock detection (docs/deadlocks.md) it also reports the old ones, and marks those that the leader
  * names as victims.
  *
- * ◆ The leader only nominates a victim. The client marks it here, under the mutex that commit and rollback take
- * when they begin. So either txn_commit() sees is_victim and rolls back, or the request is ignored. This also
- * holds for staged and one-phase commits, which an ABORT in the log would not stop.
+ * ◆ The leader only nominates a victim. The client sets is_victim under a mutex, and commit and rollback
+ * take that mutex first. So either txn_commit() sees is_victim and rolls back, or the request is ignored. This
+ * also holds for staged and one-phase commits, which an ABORT in the log would not stop.
  *
  * A transaction outlives its session with all its row locks, so the next session reports it. A tx_lock handle
  * has an entry only while it waits.

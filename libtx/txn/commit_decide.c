@@ -191,8 +191,8 @@ static void commit_undecided(struct commit *c, int rc, const struct tx_error *e)
 
 /* PHASE_EXPLAIN */
 
-/* Asks for the outcome, to find out who caused the timeout. A coordinator answers this question at once, but a
- * commit only after the agents have prepared. So an answer now means that an agent is late. */
+/* Looks up the outcome, to find out who caused the timeout. A commit waits for the agents' votes, but a look-up
+ * does not. So if the coordinator answers the look-up, an agent is late. */
 void commit_enter_explain(struct commit *c)
 {
     struct wire_message m = {.type = WIRE_OUTCOME, .outcome = {c->txn->id}};
@@ -358,7 +358,7 @@ bool commit_step_await(struct commit *c)
     if (c->calling && rpc_step(&c->rpc))
         commit_answered(c);
     else if (!c->calling && c->again_ms == 0)
-        commit_unfinished(c, TX_ETIMEOUT); /* the request could not even be sent */
+        commit_unfinished(c, TX_ETIMEOUT); /* sending the request failed */
     else if (!c->calling && clock_now_ms() >= c->again_ms)
         commit_enter_await(c);
     else

@@ -27,7 +27,8 @@ enum {
  * closed. As soon as it knows the size of a row, it allocates memory for all of it. The functions here notice
  * that before the memory is filled. After a large row within the limit, the connection is not reused. */
 
-/* Returns the bytes received so far. On a Unix socket, it adds up the bytes that were unread at each call. */
+/* Returns how many bytes the connection has received. A Unix socket has no such counter, so each call adds
+ * the bytes that are waiting to be read. */
 static uint64_t received(struct pg_conn *c)
 {
     struct silence s;

@@ -52,8 +52,7 @@ static void queue_add(struct rm_queue *q, struct rm_job *job)
     }
 }
 
-/* Returns the next job without removing it, or NULL. Skips jobs that keep their connection for long, unless
- * `allows_long` is set.
+/* Returns the next job without removing it, or NULL. Skips long-running jobs unless `allows_long` is set.
  *
  * `waiting` and `short_jobs` take turns, so that recovery and applications cannot starve each other. */
 static struct rm_job *queue_next(const struct rm_queue *q, bool allows_long)

@@ -118,7 +118,7 @@ enum pg_level pg_xid_info_level(const char *text);
  * if it was earlier, or if that is unknown. */
 bool pg_xid_info_is_later(const struct pg_xid_info *a, const struct pg_xid_info *b);
 
-/* Converts "0/16B3748" to a number; 0 if it is no log position. `text` may be NULL. */
+/* Parses an LSN such as "0/16B3748". Returns 0 if `text` is NULL or not an LSN. */
 uint64_t pg_lsn_parse(const char *text);
 /* Returns the timeline in the name of a log file; 0 if it is no such name. `file` may be NULL. */
 uint32_t pg_timeline_parse(const char *file);
