@@ -4,6 +4,7 @@
  * reuse, and the work that the limits on handshakes allow. */
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 /* Makes uthash set hh.tbl to NULL instead of calling exit() if memory runs out. */
 #define HASH_NONFATAL_OOM 1
@@ -15,7 +16,13 @@
 enum {
     IDLE_MS = 2 * 3600000, /* idle timeout of a session; callers renew theirs every hour */
     PENDING = 4096,        /* slots for handshakes in progress */
-    CONNECTIONS = 1024,    /* counters that limit handshakes; each connection is hashed to one */
+    BUCKETS = 512,         /* of the table of connections that have sent a HELLO */
+    BUCKET_SIZE = 8,
+    /* A connection may begin this many handshakes in a row without opening a session, or a quarter of its limit
+     * per second if that is more. */
+    UNFINISHED = 5,
+    PAUSE_MS = 750, /* after those, the pause before each HELLO; real callers then wait a second or more */
+    UNFINISHED_SHARE = 20, /* such handshakes together get the total limit divided by this */
     FIRST_SESSIONS = 64,
     DEFAULT_HANDSHAKES = 1000,
     DEFAULT_PER_CONNECTION = 20,
@@ -50,6 +57,14 @@ struct counter {
     unsigned n;
 };
 
+/* The handshakes of one connection. */
+struct greeter {
+    uint32_t connection;
+    unsigned unfinished; /* handshakes begun since the connection last opened a session */
+    uint64_t hello_ms;   /* when its last HELLO was read, even if that got no answer */
+    struct counter begun;
+};
+
 struct secure_server {
     const struct identity *self;
     struct secure_limits limits;
@@ -59,7 +74,8 @@ struct secure_server {
     void *ctx;
     struct pending pending[PENDING];
     size_t next_pending;
-    struct counter all, per_connection[CONNECTIONS];
+    struct counter all, after_unfinished;
+    struct greeter greeters[BUCKETS][BUCKET_SIZE];
     struct secure_session **slots;
     size_t n_slots, free_hint;
     struct secure_session *sessions; /* least recently used first */
@@ -266,18 +282,48 @@ static bool count_one(struct counter *c, uint64_t second, unsigned limit)
     return true;
 }
 
-/* Returns whether the rate limits allow another handshake. Half of the total limit is reserved for connections
- * that have not begun one in this second. Otherwise a few busy callers could shut out all others. */
+/* Returns the connection's entry. If it has none, it takes over the one in its bucket that was silent longest.
+ * Connections never share an entry, because a flooding one would shut the other out. */
+static struct greeter *greeter_get(struct secure_server *s, uint32_t connection)
+{
+    struct greeter *bucket = s->greeters[connection % BUCKETS], *oldest = bucket;
+
+    for (struct greeter *g = bucket; g < bucket + BUCKET_SIZE; g++) {
+        if (g->connection == connection)
+            return g;
+        if (g->hello_ms <= oldest->hello_ms)
+            oldest = g;
+    }
+    *oldest = (struct greeter){.connection = connection};
+    return oldest;
+}
+
+/* Limits a connection that begins handshakes and never finishes them. Limits per second are not enough: a
+ * server with little processor time never reaches them, and spends all that time on the flood. Each request of
+ * a real caller then waits for one handshake per flooding connection. */
+static bool may_begin_again(struct secure_server *s, const struct greeter *g, uint64_t now_ms, uint64_t second)
+{
+    return g->unfinished < MAX(UNFINISHED, s->limits.per_connection / 4) ||
+           (now_ms - g->hello_ms >= PAUSE_MS &&
+            count_one(&s->after_unfinished, second, MAX(1, s->limits.handshakes / UNFINISHED_SHARE)));
+}
+
+/* Returns whether the limits allow another handshake. Half of the total limit is reserved for connections that
+ * have not begun one in this second. Otherwise a few busy callers could shut out all others. */
 static bool may_begin(struct secure_server *s, uint64_t now_ms, uint32_t connection)
 {
     uint64_t second = now_ms / 1000 + 1;
-    struct counter *one = &s->per_connection[connection * 2654435761U >> 16 & (CONNECTIONS - 1)];
+    struct greeter *g = greeter_get(s, connection);
+    bool is_allowed =
+        may_begin_again(s, g, now_ms, second) && count_one(&g->begun, second, s->limits.per_connection) &&
+        count_one(&s->all, second, g->begun.n == 1 ? s->limits.handshakes : s->limits.handshakes / 2);
 
-    if (count_one(one, second, s->limits.per_connection) &&
-        count_one(&s->all, second, one->n == 1 ? s->limits.handshakes : s->limits.handshakes / 2))
-        return true;
-    s->counts.limited++;
-    return false;
+    g->hello_ms = now_ms;
+    if (is_allowed)
+        g->unfinished++;
+    else
+        s->counts.limited++;
+    return is_allowed;
 }
 
 /* Begins a handshake and derives its keys, so that checking a forged AUTH costs almost nothing. Returns NULL if
@@ -354,7 +400,7 @@ static void write_refusal(const struct secure_server *s, struct secure_result *r
 }
 
 /* Opens a session for an authenticated caller, or refuses it if its key is not trusted. */
-static enum secure_event admit_caller(struct secure_server *s, uint64_t now_ms,
+static enum secure_event admit_caller(struct secure_server *s, uint64_t now_ms, uint32_t connection,
                                       const uint8_t secret[AUTH_SECRET], const uint8_t rx[32],
                                       const uint8_t tx[32], struct secure_result *r)
 {
@@ -372,6 +418,7 @@ static enum secure_event admit_caller(struct secure_server *s, uint64_t now_ms,
     if (n == NULL)
         return SECURE_NOTHING;
     s->counts.opened++;
+    greeter_get(s, connection)->unfinished = 0;
     n->heard_ms = now_ms;
     secure_link_begin(&n->link, n->link.id, rx, tx);
     write_ready(r, READY_OPEN, n->link.id, tx);
@@ -379,8 +426,8 @@ static enum secure_event admit_caller(struct secure_server *s, uint64_t now_ms,
 }
 
 /* Handles an AUTH message. A handshake accepts only one valid AUTH, so it cannot be replayed. */
-static enum secure_event take_auth(struct secure_server *s, uint64_t now_ms, const uint8_t *message,
-                                   struct secure_result *r)
+static enum secure_event take_auth(struct secure_server *s, uint64_t now_ms, uint32_t connection,
+                                   const uint8_t *message, struct secure_result *r)
 {
     struct pending *p = pending_find(s, secure_get_u64(message + HEAD)), was;
     uint8_t secret[AUTH_SECRET];
@@ -396,7 +443,7 @@ static enum secure_event take_auth(struct secure_server *s, uint64_t now_ms, con
     if (secure_unwrap(message, AUTH_CLEAR, secret, AUTH_SECRET, was.rx)) {
         sodium_memzero(p, sizeof *p);
         if (secure_verify(secret + KEY_SIZE, &parties))
-            event = admit_caller(s, now_ms, secret, was.rx, was.tx, r);
+            event = admit_caller(s, now_ms, connection, secret, was.rx, was.tx, r);
     }
     if (event == SECURE_NOTHING)
         s->counts.forged++;
@@ -449,7 +496,7 @@ enum secure_event secure_server_take(struct secure_server *s, uint64_t now_ms, u
             return SECURE_NOTHING;
         return take_hello(s, message, r);
     case SECURE_KIND_AUTH:
-        return len == AUTH_BYTES ? take_auth(s, now_ms, message, r) : SECURE_NOTHING;
+        return len == AUTH_BYTES ? take_auth(s, now_ms, connection, message, r) : SECURE_NOTHING;
     case SECURE_KIND_DATA:
         return len >= SECURE_OVERHEAD ? server_take_data(s, now_ms, request, message, len, r) : SECURE_NOTHING;
     default:

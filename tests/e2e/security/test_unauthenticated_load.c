@@ -58,7 +58,6 @@ static void close_silent(int n)
 static int set_up(void **state)
 {
     (void)state;
-    close_silent(TOO_MANY); /* cleans up after a failed test */
     kit_settle(&kit);
     look_at_targets();
     return 0;
@@ -81,6 +80,7 @@ struct flooder {
 };
 
 static struct flooder flooders[TARGETS * FLOODERS];
+static int n_flooders; /* threads that were started and not yet joined */
 
 static void fill(struct flooder *f, size_t n)
 {
@@ -181,19 +181,29 @@ static void flood_begin(enum kind kind)
         f->kind = kind;
         f->seed = (unsigned)world_now_ms() + (unsigned)i;
         assert_int_equal(pthread_create(&f->thread, NULL, flood, f), 0);
+        n_flooders++;
     }
+}
+
+/* Stops the threads that still run. Returns how many messages they have sent. */
+static unsigned long flood_stop(void)
+{
+    unsigned long sent = 0;
+
+    for (int i = 0; i < n_flooders; i++)
+        atomic_store(&flooders[i].ends, true);
+    for (int i = 0; i < n_flooders; i++) {
+        pthread_join(flooders[i].thread, NULL);
+        sent += flooders[i].sent;
+    }
+    n_flooders = 0;
+    return sent;
 }
 
 static void flood_end(void)
 {
-    unsigned long sent = 0;
+    unsigned long sent = flood_stop();
 
-    for (int i = 0; i < TARGETS * FLOODERS; i++)
-        atomic_store(&flooders[i].ends, true);
-    for (int i = 0; i < TARGETS * FLOODERS; i++) {
-        pthread_join(flooders[i].thread, NULL);
-        sent += flooders[i].sent;
-    }
     print_message("%lu messages were sent\n", sent);
     assert_true(sent > 1000);
 }
@@ -392,7 +402,17 @@ static int open_group(void **state)
     return 0;
 }
 
-#define TEST(f) cmocka_unit_test_setup(f, set_up)
+/* A failed test leaves its threads, connections and row locks behind, which would fail the next tests too. */
+static int tear_down(void **state)
+{
+    (void)state;
+    (void)flood_stop();
+    close_silent(TOO_MANY);
+    world_server_end_sessions(kit.bank[0], "usename = 'app'");
+    return 0;
+}
+
+#define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
 
 int main(int argc, char **argv)
 {

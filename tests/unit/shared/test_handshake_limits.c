@@ -87,6 +87,102 @@ static void test_a_flood_leaves_room(void **state)
     both_close(&b);
 }
 
+/* Sends the same HELLO `n` times on a connection. Returns how many were answered. */
+static int greet(struct both *b, uint32_t connection, int n)
+{
+    struct secure_result r;
+    struct message m;
+    int answered = 0;
+
+    m.len = secure_caller_hello(&b->caller, m.bytes);
+    for (int i = 0; i < n; i++)
+        answered +=
+            secure_server_take(b->server, b->now_ms, connection, REQUEST, m.bytes, m.len, &r) == SECURE_ANSWER;
+    return answered;
+}
+
+/* A flooding connection uses up only its own limit, whatever the other connections' numbers are. */
+static void test_connections_share_no_limit(void **state)
+{
+    struct both b;
+
+    (void)state;
+    both_limited(&b, &(struct secure_limits){.handshakes = 1000000});
+    greet(&b, 1, 100);
+    for (uint32_t connection = 2; connection < 1500; connection++)
+        assert_int_equal(greet(&b, connection, 1), 1);
+    assert_int_equal(greet(&b, 1, 1), 0);
+    for (uint32_t i = 1; i < 100; i++)
+        assert_int_equal(greet(&b, 1 + (i << 16), 1), 1);
+    both_close(&b);
+}
+
+/* A busy server reads a flood too slowly to reach a limit per second. It must still stop working for it. */
+static void test_a_slowly_read_flood_gets_no_work(void **state)
+{
+    struct both b;
+    int answered = 0;
+
+    (void)state;
+    both_open(&b);
+    for (int i = 0; i < 50; i++, b.now_ms += 200)
+        answered += greet(&b, 1, 1);
+    assert_int_equal(answered, 5);
+    both_close(&b);
+}
+
+/* If the server is so slow that flooding connections seem to pause, they get a twentieth of the total. */
+static void test_unfinished_handshakes_share_a_small_limit(void **state)
+{
+    struct both b;
+    int answered = 0;
+
+    (void)state;
+    both_limited(&b, &(struct secure_limits){.handshakes = 100});
+    for (int i = 0; i < 6; i++) {
+        b.now_ms += 1000;
+        answered = 0;
+        for (uint32_t connection = 100; connection < 130; connection++)
+            answered += greet(&b, connection, 1);
+    }
+    assert_int_equal(answered, 5);
+    meet(&b);
+    both_close(&b);
+}
+
+/* A caller that got no answer in time begins again in the same second. A lasting flood leaves room for that. */
+static void test_a_flood_leaves_room_for_a_second_try(void **state)
+{
+    struct both b;
+
+    (void)state;
+    both_limited(&b, &(struct secure_limits){.handshakes = 100});
+    for (int i = 0; i < 21; i++) {
+        b.now_ms += 100;
+        for (uint32_t connection = 100; connection < 110; connection++)
+            greet(&b, connection, 20);
+    }
+    assert_int_equal(greet(&b, 1, 1), 1);
+    b.now_ms += 250;
+    meet(&b);
+    both_close(&b);
+}
+
+/* A caller whose handshakes failed is answered after a pause. A session restores its whole limit. */
+static void test_a_session_ends_the_pauses(void **state)
+{
+    struct both b;
+
+    (void)state;
+    both_open(&b);
+    greet(&b, 1, 100);
+    b.now_ms += 1000;
+    for (int i = 0; i < 20; i++)
+        meet_anew(&b);
+    assert_int_equal(greet(&b, 1, 1), 0);
+    both_close(&b);
+}
+
 /* New handshakes overwrite unfinished ones. */
 static void test_greetings_alone_cost_no_memory(void **state)
 {
@@ -189,6 +285,11 @@ int main(void)
         cmocka_unit_test(test_sessions_of_a_key_are_bounded),
         cmocka_unit_test(test_handshakes_are_bounded),
         cmocka_unit_test(test_a_flood_leaves_room),
+        cmocka_unit_test(test_connections_share_no_limit),
+        cmocka_unit_test(test_a_slowly_read_flood_gets_no_work),
+        cmocka_unit_test(test_unfinished_handshakes_share_a_small_limit),
+        cmocka_unit_test(test_a_flood_leaves_room_for_a_second_try),
+        cmocka_unit_test(test_a_session_ends_the_pauses),
         cmocka_unit_test(test_greetings_alone_cost_no_memory),
         cmocka_unit_test(test_silent_sessions_end),
         cmocka_unit_test(test_no_memory_for_a_session),
