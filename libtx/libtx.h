@@ -140,6 +140,11 @@ TX_API TX_MUST_USE int tx_client_open(tx_client **out, const struct tx_client_op
 TX_API TX_MUST_USE int tx_client_open_2(tx_client **out, const struct tx_client_options *options,
                                         struct tx_error *error);
 
+/* Like tx_client_open(), but needs no coordinator yet: the client opens its session when it is first used. So
+ * an outage does not keep the program from starting. Errors: TX_EINVAL, TX_EIO, TX_EREFUSED, TX_ENOMEM. */
+TX_API TX_MUST_USE int tx_client_new(tx_client **out, const struct tx_client_options *options,
+                                     struct tx_error *error);
+
 /* Ends the session and frees the client. The caller must free all its transactions first. Waits up to
  * two seconds if coordinators do not answer. `client` may be NULL. */
 TX_API void tx_client_close(tx_client *client);

@@ -9,6 +9,10 @@ static const struct {
     enum branch_answer answer;
     enum branch_state next;
 } branch_transitions[] = {
+    {OP_BEGIN, ANSWER_YES, BRANCH_ACTIVE},
+    {OP_BEGIN, ANSWER_NO, BRANCH_ROLLED_BACK}, /* the driver leaves no transaction open */
+    {OP_BEGIN, ANSWER_LOST, BRANCH_ROLLED_BACK},
+
     {OP_CHECK, ANSWER_YES, BRANCH_ACTIVE},
     {OP_CHECK, ANSWER_NO, BRANCH_REFUSED}, /* ended by somebody else, or unable to commit */
 
@@ -63,7 +67,8 @@ const char *branch_op_name(enum branch_op op)
 {
     static const char *const names[] = {
         "nothing", "look",   "ask",      "commit (read-only)", "prepare",
-        "commit",  "status", "rollback", "commit prepared",    "rollback prepared"};
+        "commit",  "status", "rollback", "commit prepared",    "rollback prepared",
+        "begin"};
 
     return names[op];
 }

@@ -15,6 +15,7 @@
 #include "libtx/libtx.h"
 #include "libtx/shared/protocol/protocol.h"
 
+struct exchange;
 struct txn;
 struct txn_branch;
 
@@ -43,6 +44,7 @@ enum branch_op {
     OP_ROLLBACK,
     OP_COMMIT_PREPARED,
     OP_ROLLBACK_PREPARED,
+    OP_BEGIN, /* only for txn_enlist(); see conn.h */
 };
 
 enum branch_answer {
@@ -121,7 +123,8 @@ struct txn_branch {
     uint64_t busy_ms;        /* time of the first ANSWER_BUSY; 0: not busy */
     struct open_txns_branch listed;
     const struct branch_driver *driver;
-    void *link; /* the driver's data */
+    void *link;                /* the driver's data */
+    struct exchange *exchange; /* set if the caller executes the SQL (conn.h); the branch owns it */
 };
 
 /* Returns the branch's next state. Asserts that the table has a row for this operation and answer.

@@ -1,0 +1,138 @@
+/* libtx, step by step: for event loops, and for any database driver. See libtx_step(3).
+ *
+ * The library hands out SQL. The caller executes it with its own driver, and replies with a value, an error, or
+ * "lost". The library alone judges what that means. No function here waits for the network.
+ *
+ * A txn_start…() function or txn_enlist() starts an operation. The caller then repeats txn_step() until that
+ * returns TX_DONE with the operation's result. A transaction has one operation at a time; until it is done,
+ * call only txn_step(), txn_reply(), txn_fd() and txn_check(). One thread can have many transactions in flight.
+ *
+ * If a function that starts an operation returns an error, it has started nothing.
+ */
+#ifndef LIBTX_STEP_H
+#define LIBTX_STEP_H
+
+#include "libtx.h"
+#include "libtx_lock.h"
+
+#ifdef __cplusplus
+extern "C" {
+#endif
+
+/* Connections */
+
+/* Stands for one database session of the caller's driver, and remembers facts about it. Keep it as long as that
+ * session, and create a new one after a reconnect. */
+typedef struct tx_conn tx_conn;
+
+enum tx_kind { TX_POSTGRESQL = 1, TX_MARIADB = 2 };
+
+/* What a PostgreSQL driver can do. Each ability saves a round trip. MariaDB needs none. */
+enum tx_ability {
+    TX_SCRIPT_VALUE = 1, /* the reply to a TX_SCRIPT has the value of the first statement that returns a row */
+    TX_WARNINGS = 2,     /* the reply says whether the server has sent a WARNING */
+};
+
+/* `abilities` is a sum of enum tx_ability. `backend` is the number that the server gave the driver when it
+ * connected (PQbackendPID(), mysql_thread_id()), or 0 if the driver hides it. Requests carry `user`. The caller
+ * frees *out with tx_conn_free(). TX_EINVAL, TX_ENOMEM. */
+TX_API TX_MUST_USE int tx_conn_new(tx_conn **out, enum tx_kind kind, unsigned abilities, uint64_t backend,
+                                   void *user, struct tx_error *error);
+
+/* Call it when the driver's connection is closed. A transaction in which it is enlisted treats it as lost.
+ * `conn` may be NULL. */
+TX_API void tx_conn_free(tx_conn *conn);
+
+/* Operations */
+
+/* Like txn_begin(), but if the client must open a session first, the steps wait for that. The caller frees *out
+ * with txn_free(). If the result is an error of txn_begin(), the transaction is over. TX_ENOMEM. */
+TX_API TX_MUST_USE int txn_start(tx_client *client, txn **out, struct tx_error *error);
+
+enum txn_enlist_flag {
+    /* PostgreSQL: the connection is in a transaction whose work or options must be kept. */
+    TXN_ADOPT = 1,
+};
+
+/* Makes `conn` the transaction's branch on `resource`, and starts to begin it. It may directly follow
+ * txn_start() or another txn_enlist(). One run of steps then begins all these branches at the same time. After
+ * TX_DONE the caller executes its statements on the connection, and leaves COMMIT and ROLLBACK to the library.
+ *
+ * TX_EINVAL leaves the transaction as it was: an argument is wrong, the connection is enlisted or was given up,
+ * or the transaction has a branch of txn_enlist_pg() or txn_enlist_mariadb(). After TX_EREFUSED (more than 64
+ * branches) or TX_ENOMEM it can only be rolled back.
+ *
+ * The same holds after any error as the result. TX_ESTATEMENT: the server refused, or is unsuitable. TX_EIO:
+ * the connection is lost. TX_ETIMEOUT: no reply within transaction_timeout_ms. */
+TX_API TX_MUST_USE int txn_enlist(txn *t, const char *resource, tx_conn *conn, unsigned flags,
+                                  struct tx_error *error);
+
+/* The results are those of txn_commit() and txn_rollback(). TX_EINVAL: the transaction is over, has an
+ * operation in progress, or has a branch of txn_enlist_pg() or txn_enlist_mariadb(). TX_ENOMEM. */
+TX_API TX_MUST_USE int txn_start_commit(txn *t, enum txn_return when, struct tx_error *error);
+TX_API TX_MUST_USE int txn_start_rollback(txn *t, struct tx_error *error);
+
+/* The results are those of txn_exec_all_typed(), txn_lock() and txn_require_lock(). The library borrows the
+ * arguments, and all that they point to, until TX_DONE. Each of these operations occupies a thread of the
+ * library. TX_EINVAL: the transaction is over, or has an operation in progress. TX_ENOMEM. After either error
+ * it can only be rolled back. */
+TX_API TX_MUST_USE int txn_start_exec(txn *t, const struct txn_typed_statement *statements, size_t n, int last,
+                                      struct tx_error *error);
+TX_API TX_MUST_USE int txn_start_lock(txn *t, const char *name, enum tx_lock_mode mode, int wait_ms,
+                                      struct tx_error *error);
+TX_API TX_MUST_USE int txn_start_require_lock(txn *t, const tx_lock *lock, struct tx_error *error);
+
+/* Steps */
+
+/* What the caller must do. After TX_QUERY, TX_SCRIPT and TX_CLOSE it calls txn_step() again at once. It need
+ * not reply first, so that several databases can work at the same time. */
+enum tx_action {
+    TX_QUERY = 1, /* execute one statement, and reply with the first value of its first row */
+    TX_SCRIPT,    /* execute a string of statements in one call, unchanged and as text, and reply */
+    TX_CLOSE,     /* close the connection, and never return it to a pool; a reply is no longer needed */
+    TX_WAIT,      /* wait until a reply is there, txn_fd() is readable, or wait_ms is over */
+    TX_DONE,      /* the operation is over */
+};
+
+struct tx_request {
+    enum tx_action action;
+    int wait_ms;            /* TX_WAIT; never negative */
+    uint64_t id;            /* TX_QUERY, TX_SCRIPT: for txn_reply() */
+    const char *sql;        /* TX_QUERY, TX_SCRIPT: ASCII, without parameters; valid until the reply */
+    tx_conn *conn;          /* TX_QUERY, TX_SCRIPT, TX_CLOSE */
+    void *user;             /* from tx_conn_new() */
+    struct tx_error result; /* TX_DONE, only once for each operation. Without an operation: TX_EINVAL */
+};
+
+/* Does what can be done now, fills in *request, and returns its action. Calling it early is harmless. */
+TX_API enum tx_action txn_step(txn *t, struct tx_request *request);
+
+/* Returns the descriptor to watch for reading. Do not read or close it, and stop watching it before txn_free().
+ * It stays the same from the transaction's first operation on; before that this returns -1. */
+TX_API int txn_fd(const txn *t);
+
+enum tx_reply_kind {
+    TX_REPLY_LOST, /* no answer from the server, for whatever reason: it may or may not have executed the SQL */
+    TX_REPLY_ERROR, /* the server answered with an error */
+    TX_REPLY_OK,
+};
+
+struct tx_reply {
+    enum tx_reply_kind kind;
+    int warned;           /* with TX_WARNINGS: 1 if the server sent a WARNING during this request */
+    const char *text;     /* the value, or the error's message; NULL if there is none */
+    const char *sqlstate; /* TX_REPLY_ERROR from PostgreSQL */
+    unsigned number;      /* TX_REPLY_ERROR from MariaDB: the error's number */
+};
+
+/* Answers the request with this id. The library copies the reply. Call txn_step() next.
+ *
+ * TX_EINVAL: the transaction awaits no reply with this id, or the reply is malformed. It is then rolled back,
+ * unless its commit was already under way at the coordinator or the database. */
+TX_API int txn_reply(txn *t, uint64_t id, const struct tx_reply *reply, struct tx_error *error);
+
+#ifdef __cplusplus
+}
+#endif
+
+#endif

@@ -1,0 +1,57 @@
+/* agent_job: asks a resource's agent for what needs a second database connection, which a caller's own driver
+ * cannot give (libtx_step.h). The request goes through the leader, because an agent may not listen.
+ *
+ * Each request names its database. An agent that serves another one refuses, because it would otherwise call a
+ * committed transaction rolled back.
+ */
+#ifndef ASSENT_LIBTX_TXN_AGENT_JOB_H
+#define ASSENT_LIBTX_TXN_AGENT_JOB_H
+
+#include "libtx/shared/db/postgresql.h"
+#include "libtx/txn/txn.h"
+
+/* The database session in which a direct branch ran. The strings are borrowed until the job ends. */
+struct job_target {
+    const char *identity; /* the database, or MariaDB's server (identity.h) */
+    uint64_t backend;     /* PostgreSQL's pid, MariaDB's thread id; 0: unknown */
+    uint64_t stamp;       /* as in struct open_txns_branch; 0: unknown */
+    /* PostgreSQL only */
+    const char *xid;         /* in decimal */
+    const char *incarnation; /* from pg_incarnation(), before the commit; "": unknown */
+    enum pg_level level;
+};
+
+enum job_kind {
+    /* Finds out what became of a one-phase commit whose answer was lost. YES: it is committed, also on the
+     * synchronous standby. NO: it is not committed, and never will be. LOST: nobody could find out in time. */
+    JOB_LOOK_UP,
+    /* PostgreSQL: waits until the synchronous standby has all that the server in this incarnation has prepared
+     * or committed so far. YES, or LOST. */
+    JOB_CONFIRM,
+};
+
+struct agent_job {
+    struct txn_branch *branch; /* NULL: no job is in progress */
+    enum job_kind kind;
+    struct job_target target;
+    uint64_t deadline_ms, again_ms;
+    struct rpc rpc;
+    struct tx_error error; /* after ANSWER_LOST: why, with the remedy */
+};
+
+/* Starts a job. It asks again until the answer is final, or until deadline_ms. Answers wake b->txn->waiter. */
+void agent_job_start(struct agent_job *j, struct txn_branch *b, enum job_kind kind,
+                     const struct job_target *target, uint64_t deadline_ms);
+/* Returns true when the job has ended, and then sets *answer. Never blocks. */
+bool agent_job_step(struct agent_job *j, enum branch_answer *answer);
+/* Returns when to call agent_job_step() again at the latest. */
+uint64_t agent_job_due_ms(const struct agent_job *j);
+/* Gives up, and sets j->error. Harmless if no job is in progress, also on a zeroed struct. */
+void agent_job_end(struct agent_job *j);
+
+/* Cancels the statement of a deadlock's victim, if the session still executes it. `statement` is from struct
+ * wire_victim. Needs only target->backend and target->stamp; target->identity may be "". Blocks for some
+ * seconds at most, and may run in another thread than the transaction's. */
+void agent_job_cancel(const struct txn_branch *b, const struct job_target *target, uint64_t statement);
+
+#endif
