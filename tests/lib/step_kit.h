@@ -1,0 +1,41 @@
+/* step_kit: a blocking driver for the step-wise interface, over libpq or libmariadb. It uses only the public
+ * header. Its functions end the program if memory runs out. */
+#ifndef ASSENT_TESTS_STEP_KIT_H
+#define ASSENT_TESTS_STEP_KIT_H
+
+#include <libpq-fe.h>
+#include <mysql.h>
+#include <stdbool.h>
+
+#include "libtx/libtx_step.h"
+
+/* A database connection and its tx_conn, whose `user` is this struct. It must not move while it is open. */
+struct step_conn {
+    PGconn *pg; /* one of these two is set; neither after TX_CLOSE */
+    MYSQL *mariadb;
+    tx_conn *conn; /* for txn_enlist() */
+    unsigned abilities;
+    bool warned;
+};
+
+/* These two take over the connection. Replies contain only what `abilities` promises. Without `shows_backend`,
+ * the library does not get the session's number. */
+void step_open_pg(struct step_conn *c, PGconn *pg, unsigned abilities, bool shows_backend);
+void step_open_mariadb(struct step_conn *c, MYSQL *mariadb, bool shows_backend);
+/* Closes the connection, unless TX_CLOSE has done that, and frees the tx_conn. */
+void step_close(struct step_conn *c);
+
+/* A reply with room for its texts. It must not be copied. */
+struct step_reply {
+    struct tx_reply reply;
+    char text[4096], sqlstate[6];
+};
+
+/* Executes SQL as for TX_QUERY or TX_SCRIPT, and waits for the answer. */
+void step_execute(struct step_conn *c, enum tx_action action, const char *sql, struct step_reply *out);
+/* Does what txn_step() has asked for: executes and replies, closes, or waits. Does nothing for TX_DONE. */
+void step_serve(txn *t, const struct tx_request *request);
+/* Serves requests until TX_DONE, and returns the operation's result. `error` may be NULL. */
+int step_run(txn *t, struct tx_error *error);
+
+#endif
