@@ -19,6 +19,7 @@ static const struct authorize_rule {
     [WIRE_IDENTIFY] = {ROLE_CLIENT, "ask which database a resource is"},
     [WIRE_PAUSE] = {ROLE_CLIENT, "open a snapshot"},
     [WIRE_LOCK] = {ROLE_CLIENT, "use a lock"},
+    [WIRE_JOB] = {ROLE_CLIENT, "give an agent a job"},
     [WIRE_RESOLVED] = {ROLE_CLIENT, "report finished branches"},
     [WIRE_PULL] = {ROLE_AGENT, "pull work"},
     [WIRE_ADMIN] = {ROLE_OPERATOR | ROLE_OBSERVER, "use txadmin"},
@@ -136,6 +137,8 @@ int authorize_request(const struct ledger *l, const struct caller *c, const stru
         return check_session(l, c, m->heartbeat.session, rule->act, e);
     case WIRE_LOCK:
         return check_session(l, c, m->lock.id.session, rule->act, e);
+    case WIRE_JOB:
+        return check_session(l, c, m->job.id.session, rule->act, e);
     case WIRE_OUTCOME:
     case WIRE_RESOLVED:
         return check_session(l, c, m->outcome.id.session, rule->act, e);

@@ -137,6 +137,8 @@ static bool rpc_frees(const struct wire_message *m)
     case WIRE_FINISH:
     case WIRE_LOCK:
         return true;
+    case WIRE_JOB:
+        return m->job.op == JOB_OP_CANCEL;
     case WIRE_PAUSE:
         return m->pause.n_resources == 0;
     case WIRE_EXEC:
@@ -190,6 +192,8 @@ int rpc_start(struct rpc *c, struct rpcs *cs, struct waiter *w, const struct wir
     if (m->type == WIRE_LOCK &&
         (m->lock.request.op == LOCK_AWAIT_GRANT || m->lock.request.op == LOCK_AWAIT_LOSS))
         c->extra_ms = LOCK_WATCH_MS;
+    if (m->type == WIRE_JOB)
+        c->extra_ms = JOB_ANSWER_MS;
     c->election_ms = RPC_SHORT_MS;
     rpcs_lock(cs);
     c->id = rpcs_number(cs);

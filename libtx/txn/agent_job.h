@@ -35,11 +35,14 @@ struct agent_job {
     enum job_kind kind;
     struct job_target target;
     uint64_t deadline_ms, again_ms;
+    unsigned pause_ms; /* before the next request, if this one brings no final answer */
     struct rpc rpc;
+    enum branch_answer answer;
     struct tx_error error; /* after ANSWER_LOST: why, with the remedy */
 };
 
-/* Starts a job. It asks again until the answer is final, or until deadline_ms. Answers wake b->txn->waiter. */
+/* Starts a job; the first agent_job_step() sends the request. It asks again until the answer is final, or until
+ * deadline_ms. Answers wake b->txn->waiter. No other job may be in progress in `j`. */
 void agent_job_start(struct agent_job *j, struct txn_branch *b, enum job_kind kind,
                      const struct job_target *target, uint64_t deadline_ms);
 /* Returns true when the job has ended, and then sets *answer. Never blocks. */

@@ -610,6 +610,44 @@ static void decode_finished(struct wire_reader *r, struct wire_message *m)
     m->finished.evidence = wire_get_optional(r, "proof", EVIDENCE_LIMIT);
 }
 
+static void encode_job(struct wire_writer *w, const struct wire_message *m)
+{
+    const struct wire_job *j = &m->job;
+
+    buf_put_u8(w->to, j->op);
+    wire_put_txid(w, &j->id);
+    buf_put_u16(w->to, j->branch);
+    wire_put_str(w, j->resource, NAME_LIMIT);
+    wire_put_str(w, j->identity, IDENTITY_LIMIT);
+    buf_put_u64(w->to, j->backend);
+    buf_put_u64(w->to, j->stamp);
+    buf_put_u64(w->to, j->statement);
+    buf_put_u64(w->to, j->age_ms);
+    wire_put_str(w, j->xid, EVIDENCE_LIMIT);
+    wire_put_str(w, j->incarnation, EVIDENCE_LIMIT);
+    buf_put_u8(w->to, j->level);
+}
+
+static void decode_job(struct wire_reader *r, struct wire_message *m)
+{
+    struct wire_job *j = &m->job;
+
+    j->op = wire_get_enum(r, "job", JOB_OP_LOOK_UP, JOB_OP_CANCEL);
+    j->id = wire_get_txid(r);
+    j->branch = wire_get_u16(r, "branch");
+    if (j->branch == 0)
+        wire_reject_field(r, "branch");
+    j->resource = wire_get_name(r, "resource");
+    j->identity = wire_get_str(r, "identity", IDENTITY_LIMIT);
+    j->backend = wire_get_u64(r, "backend");
+    j->stamp = wire_get_u64(r, "stamp");
+    j->statement = wire_get_u64(r, "statement");
+    j->age_ms = wire_get_u64(r, "age");
+    j->xid = wire_get_str(r, "xid", EVIDENCE_LIMIT);
+    j->incarnation = wire_get_str(r, "incarnation", EVIDENCE_LIMIT);
+    j->level = wire_get_enum(r, "level", 0, 2);
+}
+
 /* the answer to any failed request, and answers that consist only of their type */
 
 static void encode_error(struct wire_writer *w, const struct wire_message *m)
@@ -679,6 +717,7 @@ static const struct wire_codec wire_codecs[] = {
     [WIRE_RESOLVED] = {"resolved", MESSAGE_LIMIT, encode_outcome, decode_outcome},
     [WIRE_LOCK] = {"lock", MESSAGE_LIMIT, encode_lock, decode_lock},
     [WIRE_LOCKED] = {"locked", MESSAGE_LIMIT, encode_locked, decode_locked},
+    [WIRE_JOB] = {"job", MESSAGE_LIMIT, encode_job, decode_job},
 };
 
 /* Returns NULL for an unknown type. */

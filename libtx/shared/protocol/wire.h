@@ -65,7 +65,9 @@ enum wire_type {
     /* application -> coordinator, and the answer; since version 8 */
     WIRE_LOCK,
     WIRE_LOCKED,
-    WIRE_LAST = WIRE_LOCKED,
+    /* application -> coordinator, which asks an agent and answers with WIRE_FINISHED; since version 9 */
+    WIRE_JOB,
+    WIRE_LAST = WIRE_JOB,
 };
 
 /* Acknowledgements that a client attaches to its requests. `acknowledged` lists the transactions that it will
@@ -229,6 +231,32 @@ struct wire_locked {
     /* The lock's name for LOCK_BROKEN, the exceeded limit for LOCK_FULL. Any text with LOCK_DEADLOCK means that
      * the cycle is unconfirmed, so the client should make a new request. Otherwise NULL. */
     const char *text;
+};
+
+enum wire_job_op {
+    JOB_OP_LOOK_UP = 1, /* establishes the outcome of a one-phase commit whose answer was lost */
+    JOB_OP_CONFIRM,     /* waits until the synchronous standby has all that the server has done so far */
+    JOB_OP_CANCEL,      /* cancels the statement of a deadlock's victim */
+};
+
+enum { JOB_ANSWER_MS = 6000 /* the leader answers WIRE_JOB after this time at the latest */ };
+
+/* Asks an agent of the resource for work on a direct branch that needs a second database connection. The
+ * answer's code is TX_OK (committed, confirmed, or the statement no longer waits), TX_EROLLBACK (not committed,
+ * and never will be), TX_EINDOUBT (ask again) or TX_EHAZARD (asking again cannot help). No string is NULL;
+ * 0 and "" mean unknown. */
+struct wire_job {
+    uint8_t op; /* enum wire_job_op */
+    struct txid id;
+    uint16_t branch;
+    const char *resource;
+    const char *identity;    /* the branch's database (identity.h); unused by JOB_OP_CANCEL */
+    uint64_t backend, stamp; /* the branch's database session, as in wire_list.h */
+    uint64_t statement;      /* JOB_OP_CANCEL: from struct wire_victim */
+    uint64_t age_ms;         /* time since the transaction began */
+    /* PostgreSQL only (postgresql.h) */
+    const char *xid, *incarnation;
+    uint8_t level; /* enum pg_level */
 };
 
 /* Messages between agent and coordinator */
@@ -478,6 +506,7 @@ struct wire_message {
         struct wire_paused paused;
         struct wire_lock lock;
         struct wire_locked locked;
+        struct wire_job job;
     };
 };
 

@@ -82,6 +82,7 @@ static struct wire_message samples[] = {
     {WIRE_LOCK, .lock = {{1, 2, 3, 4}, {LOCK_REQUIRE, 1, 5, 6, 7, "stock/7"}}},
     {WIRE_LOCKED, .locked = {LOCK_BROKEN, 9, "stock/7"}},
     {WIRE_RESOLVED, .outcome = {SAMPLE_ID}},
+    {WIRE_JOB, .job = {JOB_OP_CONFIRM, SAMPLE_ID, 3, "bank_a", "7391/16384 bank", 4, 5, 6, 7, "8", "9.1", 2}},
     /* variants with the optional fields empty or NULL */
     {WIRE_DECIDE, .decide = {SAMPLE_ID, VERDICT_ABORT, WAIT_DECIDED, 0, 0, NULL, {0, 0, NULL, NULL}}},
     {WIRE_DECIDE,
@@ -291,6 +292,22 @@ static void same_rows(const struct wire_rows *a, const struct wire_rows *b)
         assert_memory_equal(a->cells, b->cells, a->cells_len);
 }
 
+static void same_job(const struct wire_job *a, const struct wire_job *b)
+{
+    assert_int_equal(a->op, b->op);
+    assert_true(txid_equal(&a->id, &b->id));
+    assert_int_equal(a->branch, b->branch);
+    assert_string_equal(a->resource, b->resource);
+    assert_string_equal(a->identity, b->identity);
+    assert_int_equal(a->backend, b->backend);
+    assert_int_equal(a->stamp, b->stamp);
+    assert_int_equal(a->statement, b->statement);
+    assert_int_equal(a->age_ms, b->age_ms);
+    assert_string_equal(a->xid, b->xid);
+    assert_string_equal(a->incarnation, b->incarnation);
+    assert_int_equal(a->level, b->level);
+}
+
 static void same_lookup_or_admin(const struct wire_message *a, const struct wire_message *b)
 {
     switch (a->type) {
@@ -310,6 +327,9 @@ static void same_lookup_or_admin(const struct wire_message *a, const struct wire
         assert_int_equal(a->located.key == NULL, b->located.key == NULL);
         if (a->located.key != NULL)
             assert_memory_equal(a->located.key, b->located.key, KEY_SIZE);
+        break;
+    case WIRE_JOB:
+        same_job(&a->job, &b->job);
         break;
     case WIRE_IDENTITY:
         same_text(a->identity.identity, b->identity.identity);
