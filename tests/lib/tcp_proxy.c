@@ -20,6 +20,7 @@ enum {
     PACKETS = 256,
     PACKET_BYTES = 65536,
     IDLE_MS = 20,
+    HOLD_STEP_MS = 2,
     /* With a limited rate: */
     STEP_MS = 10,
     CATCH_UP_MS = 1000,
@@ -39,12 +40,15 @@ struct tcp_proxy {
     atomic_bool is_over, is_broken;
     atomic_uint connections;
     const void *trigger;
-    atomic_size_t trigger_len; /* set after `trigger`; 0 if no break is planned */
+    atomic_size_t trigger_len;    /* set after `trigger`; 0 if no break is planned */
+    atomic_uint turns, held_turn; /* `held_turn` is 0 if no hold is planned */
+    atomic_bool must_cut;
 
     /* Only the thread uses the rest. */
     struct pollfd ends[ENDS + 1]; /* i and i ^ 1 belong to one connection; -1 if free */
     uint64_t read_ms;             /* the time of the last step */
-    size_t received, sent;        /* packets so far */
+    bool is_callers_turn;
+    size_t received, sent; /* packets so far */
     struct packet queue[PACKETS];
 };
 
@@ -115,6 +119,16 @@ static void accept_caller(struct tcp_proxy *p)
 
 /* Bytes */
 
+/* Counts the turn that these bytes belong to, and waits while it is held. */
+static void await_turn(struct tcp_proxy *p, bool is_from_caller)
+{
+    if (p->is_callers_turn != is_from_caller)
+        p->turns++;
+    p->is_callers_turn = is_from_caller;
+    while (tcp_proxy_is_holding(p) && !p->must_cut && !p->is_over)
+        poll(NULL, 0, HOLD_STEP_MS);
+}
+
 static void receive(struct tcp_proxy *p, size_t end, size_t most)
 {
     struct packet *packet = &p->queue[p->received % PACKETS];
@@ -128,6 +142,7 @@ static void receive(struct tcp_proxy *p, size_t end, size_t most)
         p->trigger_len = 0;
         p->is_broken = true;
     } else {
+        await_turn(p, end % 2 == 0);
         packet->len = (size_t)n;
         packet->to = p->ends[end ^ 1].fd;
         packet->due_ms = world_now_ms() + (p->options.delay_ms != NULL ? *p->options.delay_ms : 0);
@@ -172,6 +187,11 @@ static void *run(void *arg)
     while (!p->is_over) {
         size_t most;
 
+        if (p->must_cut) {
+            disconnect_all(p);
+            p->held_turn = 0;
+            p->must_cut = false;
+        }
         if (poll(p->ends, ENDS + 1, send_due(p)) < 0)
             continue;
         most = await_allowance(p);
@@ -252,4 +272,21 @@ bool tcp_proxy_is_broken(const struct tcp_proxy *p)
 void tcp_proxy_mend(struct tcp_proxy *p)
 {
     p->is_broken = false;
+}
+
+void tcp_proxy_hold_at(struct tcp_proxy *p, unsigned n)
+{
+    p->held_turn = n > 0 ? p->turns + n : 0;
+}
+
+bool tcp_proxy_is_holding(const struct tcp_proxy *p)
+{
+    return p->held_turn != 0 && p->held_turn == p->turns;
+}
+
+void tcp_proxy_cut(struct tcp_proxy *p)
+{
+    p->must_cut = true;
+    while (p->must_cut)
+        poll(NULL, 0, HOLD_STEP_MS);
 }

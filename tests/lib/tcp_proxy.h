@@ -1,5 +1,5 @@
 /* tcp_proxy: forwards bytes between two ports of 127.0.0.1, on a thread of the test. It can delay them, limit
- * their rate, or break the connections at chosen bytes. To interfere with whole messages, use message_proxy.h.
+ * their rate, hold them back, or break the connections. To interfere with whole messages, use message_proxy.h.
  */
 #ifndef ASSENT_TESTS_TCP_PROXY_H
 #define ASSENT_TESTS_TCP_PROXY_H
@@ -34,5 +34,15 @@ unsigned tcp_proxy_connections(const struct tcp_proxy *p);
 void tcp_proxy_break_at(struct tcp_proxy *p, const void *bytes, size_t n);
 bool tcp_proxy_is_broken(const struct tcp_proxy *p);
 void tcp_proxy_mend(struct tcp_proxy *p);
+
+/* A turn is all that one side sends until the other side sends. So if a single connection is in use and idle,
+ * turn 1 is the next request and turn 2 is its answer.
+ *
+ * Stops all forwarding just before the nth turn from now, or never if `n` is 0. A turn that is being held
+ * passes, and does not count. */
+void tcp_proxy_hold_at(struct tcp_proxy *p, unsigned n);
+bool tcp_proxy_is_holding(const struct tcp_proxy *p);
+/* Closes all connections, and discards a turn that is being held. New connections work. */
+void tcp_proxy_cut(struct tcp_proxy *p);
 
 #endif

@@ -306,6 +306,10 @@ void world_client_report(const char *format, ...) __attribute__((format(printf, 
 /* Starts a client. args[0] selects the job, and `name` names the process and its log. */
 struct world_process *world_client_start(struct world *w, const char *name, const char *env,
                                          const char *const *args);
+/* Defines any program as a client that also reads lines from its parent, without starting it. */
+struct world_process *world_client_new(struct world *w, const char *name, const char *const *argv);
+/* Sends one line to the standard input of a client from world_client_new(). */
+void world_client_tell(struct world_process *p, const char *line);
 /* Reads the client's next line, without the newline. Returns false at end of file or on a timeout. */
 bool world_client_hear(struct world_process *p, char line[WORLD_LINE_SIZE], unsigned timeout_ms);
 

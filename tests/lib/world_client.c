@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/socket.h>
 #include <unistd.h>
 
 #include "tests/lib/world_internal.h"
@@ -50,6 +51,23 @@ struct world_process *world_client_start(struct world *w, const char *name, cons
     p->host = w->client_host;
     world_process_start(p, env);
     return p;
+}
+
+struct world_process *world_client_new(struct world *w, const char *name, const char *const *argv)
+{
+    struct world_process *p = world_process_new(w, name, argv);
+
+    p->has_pipe = p->has_input = true;
+    return p;
+}
+
+void world_client_tell(struct world_process *p, const char *line)
+{
+    char text[WORLD_LINE_SIZE];
+    int n = snprintf(text, sizeof text, "%s\n", line);
+
+    if (n >= (int)sizeof text || send(p->pipe, text, (size_t)n, MSG_NOSIGNAL) != n)
+        world_fail(p->world, "cannot send \"%s\" to %s", line, p->name);
 }
 
 void world_clients_at(struct world *w, struct world_host *h)

@@ -38,6 +38,7 @@ struct world_process {
     bool as_server_user;
     bool armed; /* started with an extra variable, such as a crash point */
     bool has_pipe;
+    bool has_input; /* `pipe` is a socket, which also writes to its standard input */
     int pipe;       /* reads its standard output if has_pipe; -1 when closed */
     int end_signal; /* the signal it gets when the test dies */
     char heard[WORLD_LINE_SIZE];

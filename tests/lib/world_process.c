@@ -10,6 +10,7 @@
 #include <string.h>
 #include <sys/prctl.h>
 #include <sys/resource.h>
+#include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -120,7 +121,7 @@ static void become_child(const struct world_process *p, const char *env, int log
     sigemptyset(&none);
     sigprocmask(SIG_SETMASK, &none, NULL);
     setsid();
-    dup2(null, 0);
+    dup2(p->has_input ? out : null, 0);
     dup2(out, 1);
     dup2(log, 2);
     if (w->coordinators[0] != 0)
@@ -168,7 +169,8 @@ void world_process_start(struct world_process *p, const char *env)
         if (p->pipe >= 0)
             close(p->pipe);
         p->n_heard = 0;
-        if (pipe2(fds, O_CLOEXEC) != 0)
+        if ((p->has_input ? socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, fds) : pipe2(fds, O_CLOEXEC)) !=
+            0)
             world_fail(p->world, "pipe: %s", strerror(errno));
         p->pipe = fds[0];
     }
