@@ -1,7 +1,7 @@
 /* snapshot: a libmariadb connection in a tx_snapshot. WITH CONSISTENT SNAPSHOT works only in REPEATABLE
  * READ; SET TRANSACTION chooses that level for the next transaction alone. */
 #include "libtx/txn/snapshot.h"
-#include "libtx/mariadb/driver.h"
+#include "libtx/mariadb/adapter.h"
 #include "libtx/mariadb/query.h"
 #include "libtx/shared/db/identity.h"
 

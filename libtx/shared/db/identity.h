@@ -19,7 +19,9 @@
 
 /* SQL for MariaDB: the columns for identity_format_mariadb(). MariaDB's branches belong to the server, not to a
  * database. (The server would take longer to combine the columns itself.) */
-#define MARIADB_LOCATION "@@hostname, @@port, @@socket, @@datadir"
+#define MARIADB_LOCATION_AS(f) f("@@hostname") ", " f("@@port") ", " f("@@socket") ", " f("@@datadir")
+#define MARIADB_UNCHANGED(column) column
+#define MARIADB_LOCATION MARIADB_LOCATION_AS(MARIADB_UNCHANGED)
 
 enum { PG_IDENTITY_SIZE = 128 };
 /* Writes "<system identifier>/<database's oid> <database's name>". */

@@ -5,7 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "libtx/mariadb/query.h"
+#include "libtx/mariadb/reply.h"
 #include "tests/lib/assertions.h"
 
 static const enum branch_op ops[] = {OP_ASK,      OP_COMMIT_READ_ONLY, OP_PREPARE,          OP_COMMIT,

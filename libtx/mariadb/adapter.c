@@ -1,0 +1,334 @@
+/* adapter: see adapter.h. It executes the statements of branch.h on the handle, and adds what only the handle
+ * knows. It opens a second connection itself to cancel a statement or to look up a lost commit, so it needs no
+ * agent for that. */
+#include "libtx/mariadb/adapter.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "libtx/mariadb/branch.h"
+#include "libtx/mariadb/query.h"
+#include "libtx/mariadb/status.h"
+#include "libtx/shared/util/err.h"
+#include "libtx/txn/txn.h"
+
+struct mariadb_link {
+    struct mariadb_branch branch;
+    MYSQL *conn;  /* the application's connection */
+    MYSQL *login; /* login data for a second connection that cancels statements; may be NULL */
+    bool over;    /* the operation ended without asking the server */
+    struct mariadb_query query;
+    struct mariadb_origin origin;
+    unsigned long greeted_thread;  /* mysql_thread_id() at the start; a proxy gives a number of its own */
+    struct mariadb_status *status; /* the look-up of a lost commit's outcome (OP_STATUS), or NULL */
+};
+
+/* Stops the waiting statement of a deadlock's victim. MariaDB has no cancel request, but lets
+ * every user kill its own statements from a second connection. */
+
+/* Returns an unconnected handle with the address, account and options of `from`, or NULL if memory runs out.
+ * The cancelling thread needs this copy, because mysql_change_user() and a reconnect free the originals. */
+static MYSQL *mariadb_copy_login(MYSQL *from, bool has_tls)
+{
+    MYSQL *login = mysql_init(NULL);
+
+    if (login == NULL)
+        return NULL;
+    mariadb_copy_options(login, from, has_tls);
+    (void)mysql_options(login, MARIADB_OPT_HOST, from->host);
+    (void)mysql_options(login, MARIADB_OPT_PORT, &from->port);
+    (void)mysql_options(login, MARIADB_OPT_UNIXSOCKET, from->unix_socket);
+    (void)mysql_options(login, MARIADB_OPT_USER, from->user);
+    (void)mysql_options(login, MARIADB_OPT_PASSWORD, from->passwd);
+    return login;
+}
+
+/* Kills the statement if both its thread id and its query id match. So nothing happens if the statement is
+ * over, or if the new connection leads to another server. */
+static void cancel_send(MYSQL *conn, unsigned long thread, uint64_t statement)
+{
+    char sql[MARIADB_SQL_SIZE];
+    int n = snprintf(sql, sizeof sql,
+                     "IF EXISTS (SELECT 1 FROM information_schema.PROCESSLIST WHERE ID = %lu"
+                     " AND QUERY_ID = %" PRIu64 ") THEN KILL QUERY ID %" PRIu64 "; END IF",
+                     thread, statement, statement);
+
+    if (mysql_send_query(conn, sql, (unsigned long)n) == 0)
+        (void)mysql_read_query_result(conn);
+}
+
+/* Kills the statement with this query id, from a second connection. Runs in its own thread. */
+static void mariadb_cancel_statement(void *link, uint64_t statement)
+{
+    static const unsigned seconds = 3;
+    const struct mariadb_link *l = link;
+    const struct st_mysql_options *to;
+    MYSQL *conn = l->login != NULL ? mysql_init(NULL) : NULL;
+
+    if (conn == NULL)
+        return;
+    to = &l->login->options;
+    mariadb_copy_options(conn, l->login, l->origin.tls);
+    (void)mysql_options(conn, MYSQL_OPT_READ_TIMEOUT, &seconds);
+    if (mysql_real_connect(conn, to->host, to->user, to->password, NULL, to->port, to->unix_socket, 0) != NULL)
+        cancel_send(conn, l->origin.thread, statement);
+    mysql_close(conn);
+}
+
+/* The operations of struct branch_driver */
+
+/* Returns whether a statement can be sent on the connection. */
+static bool mariadb_can_send(struct txn_branch *b)
+{
+    const struct mariadb_link *l = b->link;
+
+    if (mysql_get_socket(l->conn) < 0)
+        return mariadb_branch_refuse(b, "the connection is lost");
+    if (l->conn->status != MYSQL_STATUS_READY || (l->conn->server_status & SERVER_MORE_RESULTS_EXIST) != 0)
+        return mariadb_branch_refuse(b, "the connection is busy: a result was not read before the commit");
+    return true;
+}
+
+/* Returns whether the handle has reconnected since the branch began. */
+static bool mariadb_has_reconnected(const struct mariadb_link *l)
+{
+    return mysql_thread_id(l->conn) != l->greeted_thread;
+}
+
+/* Checks that the connection is usable and has not reconnected. Also saves the application's last error, which
+ * may explain why the server refuses the branch. */
+static bool mariadb_ready(struct txn_branch *b)
+{
+    struct mariadb_link *l = b->link;
+
+    if (mysql_errno(l->conn) != 0)
+        snprintf(l->branch.last_error, sizeof l->branch.last_error, "%u %s", mysql_errno(l->conn),
+                 mysql_error(l->conn));
+    if (!mariadb_can_send(b))
+        return false;
+    return !mariadb_has_reconnected(l) ||
+           mariadb_branch_refuse(b, "the connection has reconnected since it was enlisted");
+}
+
+static void mariadb_send(struct mariadb_link *l, enum mariadb_sql which)
+{
+    char sql[MARIADB_SQL_SIZE];
+
+    mariadb_sql_write(&l->branch.facts, which, sql);
+    mariadb_query_start(&l->query, l->conn, sql);
+}
+
+static void mariadb_start(struct txn_branch *b, enum branch_op op, uint64_t deadline_ms)
+{
+    struct mariadb_link *l = b->link;
+    enum mariadb_sql first;
+
+    (void)deadline_ms; /* the caller abandons an operation that takes too long */
+    if (op == OP_STATUS) {
+        l->over = mariadb_status_start(&l->status, l->conn, &l->origin, l->branch.facts.key) != TX_OK;
+        b->answer = ANSWER_LOST;
+        return;
+    }
+    l->branch.has_reconnected = mariadb_has_reconnected(l);
+    first = mariadb_branch_start(b, op);
+    l->over = first == SQL_NONE;
+    if (!l->over && op == OP_ROLLBACK && !mariadb_can_send(b)) {
+        mariadb_break(l->conn); /* so the server rolls back */
+        b->answer = ANSWER_LOST;
+        l->over = true;
+    }
+    if (!l->over)
+        mariadb_send(l, first);
+}
+
+static bool mariadb_step_status(struct txn_branch *b)
+{
+    struct mariadb_link *l = b->link;
+    enum branch_answer answer;
+
+    if (!mariadb_status_step(l->status, &answer))
+        return false;
+    mariadb_branch_take_status(b, answer);
+    mariadb_status_free(l->status);
+    l->status = NULL;
+    return true;
+}
+
+static bool mariadb_step(struct txn_branch *b)
+{
+    struct mariadb_link *l = b->link;
+
+    if (l->over)
+        return true;
+    if (b->op == OP_STATUS)
+        return mariadb_step_status(b);
+    while (mariadb_query_step(&l->query)) {
+        enum mariadb_sql next = mariadb_branch_continue(b, &l->query.reply);
+
+        if (next != SQL_NONE) {
+            mariadb_send(l, next);
+            continue;
+        }
+        if (mariadb_branch_finish(b, &l->query.reply))
+            mariadb_break(l->conn);
+        return true;
+    }
+    return false;
+}
+
+static size_t mariadb_wants(struct txn_branch *b, struct pollfd *fd, uint64_t *until_ms)
+{
+    struct mariadb_link *l = b->link;
+
+    if (b->op == OP_STATUS)
+        return mariadb_status_wants(l->status, fd, until_ms);
+    mariadb_query_wants(&l->query, fd);
+    return 1;
+}
+
+static void mariadb_abandon(struct txn_branch *b)
+{
+    struct mariadb_link *l = b->link;
+
+    if (l->over)
+        return;
+    if (b->op == OP_STATUS) {
+        mariadb_status_free(l->status);
+        l->status = NULL;
+        b->answer = ANSWER_LOST; /* b->cause keeps the error of the lost commit */
+        return;
+    }
+    mariadb_query_abandon(&l->query);
+    mariadb_branch_abandon(b, &l->query.reply);
+}
+
+static void mariadb_leave(struct txn_branch *b)
+{
+    const struct mariadb_link *l = b->link;
+
+    mariadb_break(l->conn);
+}
+
+static void mariadb_release(struct txn_branch *b)
+{
+    struct mariadb_link *l = b->link;
+
+    mariadb_status_free(l->status);
+    mysql_close(l->login);
+    free(l);
+}
+
+static const struct branch_driver mariadb_driver = {
+    .ready = mariadb_ready,
+    .start = mariadb_start,
+    .step = mariadb_step,
+    .wants = mariadb_wants,
+    .abandon = mariadb_abandon,
+    .release = mariadb_release,
+    .leave = mariadb_leave,
+    .identity = mariadb_branch_identity,
+    .cancel = mariadb_cancel_statement,
+};
+
+/* Enlisting a connection */
+
+/* MYSQL_OPT_RECONNECT is refused because after a reconnect the application would continue outside the
+ * branch. */
+int mariadb_check_free(MYSQL *conn, struct tx_error *e)
+{
+    my_bool reconnects = 0;
+
+    if (mysql_send_query == NULL || mariadb_connection == NULL)
+        return err_set(e, TX_EINVAL, "the program is not linked with libmariadb");
+    if (conn == NULL || mysql_get_socket(conn) < 0)
+        return err_set(e, TX_EINVAL, "the connection is closed");
+    if (conn->status != MYSQL_STATUS_READY || (conn->server_status & SERVER_MORE_RESULTS_EXIST) != 0)
+        return err_set(e, TX_EINVAL, "the connection is busy: read its results first");
+    if (mysql_get_optionv(conn, MYSQL_OPT_RECONNECT, &reconnects) != 0 || reconnects)
+        return err_set(e, TX_EINVAL, "the connection has MYSQL_OPT_RECONNECT; switch it off");
+    return mariadb_branch_check_server(mariadb_connection(conn) ? mysql_get_server_version(conn) : 0,
+                                       mysql_get_server_info(conn), e);
+}
+
+static int mariadb_check_enlisted(const struct txn *t, const MYSQL *conn, struct tx_error *e)
+{
+    for (size_t i = 0; i < t->n_branches; i++) {
+        const struct mariadb_link *l = t->branches[i]->link;
+
+        if (t->branches[i]->driver == &mariadb_driver && l->conn == conn)
+            return err_set(e, TX_EINVAL, "the connection is enlisted already, for %s",
+                           t->branches[i]->resource);
+    }
+    return TX_OK;
+}
+
+static void mariadb_run(struct mariadb_link *l, enum mariadb_sql which)
+{
+    char sql[MARIADB_SQL_SIZE];
+
+    mariadb_sql_write(&l->branch.facts, which, sql);
+    mariadb_query_run(&l->query, l->conn, sql);
+}
+
+static int mariadb_begin(struct txn_branch *b, struct tx_error *e)
+{
+    struct mariadb_link *l = b->link;
+    const struct mariadb_reply *r = &l->query.reply;
+    int rc;
+
+    l->origin.tls = mysql_get_ssl_cipher(l->conn) != NULL;
+    l->greeted_thread = mysql_thread_id(l->conn);
+    l->origin.enlisted_ms = clock_now_ms();
+    mariadb_branch_name(b);
+    mariadb_run(l, SQL_BEGIN);
+    rc = mariadb_branch_take_begin(b, r, e);
+    l->origin.thread = l->branch.facts.thread;
+    snprintf(l->origin.server_id, sizeof l->origin.server_id, "%.15s", r->column[BEGUN_SERVER_ID]);
+    return rc;
+}
+
+/* Adds the branch to the transaction, which assigns the number for its xid, and then begins it on the server.
+ * If that fails, removes the branch again. */
+static int mariadb_join(struct txn *t, const char *resource, struct mariadb_link *l, struct tx_error *e)
+{
+    struct txn_branch *b;
+    int rc = txn_add_branch(t, BRANCH_DIRECT, resource, &mariadb_driver, l, &b, e);
+
+    if (rc != TX_OK)
+        return rc;
+    rc = mariadb_begin(b, e);
+    if (rc == TX_OK) {
+        l->login = mariadb_copy_login(l->conn, l->origin.tls);
+        txn_list_branch(b, l->origin.thread, l->branch.stamp);
+        return rc;
+    }
+    mariadb_run(l, SQL_END_AND_ROLLBACK);
+    txn_drop_branch(t, b);
+    return rc;
+}
+
+int txn_enlist_mariadb(txn *t, const char *resource, MYSQL *conn, struct tx_error *error)
+{
+    struct mariadb_link *l = NULL;
+    struct tx_error e;
+    int rc = client_check_process(t->client, &e);
+
+    if (rc == TX_OK)
+        rc = mariadb_check_free(conn, &e);
+    if (rc == TX_OK)
+        rc = mariadb_check_enlisted(t, conn, &e);
+    if (rc == TX_OK)
+        rc = mariadb_branch_check_idle((conn->server_status & SERVER_STATUS_IN_TRANS) != 0, &e);
+    if (rc == TX_OK && (l = calloc(1, sizeof *l)) == NULL)
+        rc = err_set(&e, TX_ENOMEM, "out of memory");
+    if (rc == TX_OK) {
+        l->conn = conn;
+        rc = mariadb_join(t, resource, l, &e);
+    }
+    if (rc != TX_OK) {
+        free(l);
+        err_wrap(&e, rc, "enlist %.63s", resource != NULL ? resource : "NULL");
+    }
+    return txn_end_call(t, rc, &e, error);
+}

@@ -1,0 +1,310 @@
+/* branch: see branch.h. */
+#include "libtx/mariadb/branch.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "libtx/shared/util/err.h"
+#include "libtx/txn/txn.h"
+
+enum { MARIADB_OLDEST = 100600 };
+
+/* Beginning */
+
+int mariadb_branch_check_server(unsigned long version, const char *name, struct tx_error *e)
+{
+    if (version < (unsigned long)MARIADB_OLDEST)
+        return err_set(e, TX_EINVAL, "the server is %.40s; MariaDB 10.6 or later is needed", name);
+    return TX_OK;
+}
+
+int mariadb_branch_check_idle(bool in_transaction, struct tx_error *e)
+{
+    if (in_transaction)
+        return err_set(
+            e, TX_EINVAL,
+            "the connection is in a transaction; send COMMIT or ROLLBACK first, or enlist before it");
+    return TX_OK;
+}
+
+static int mariadb_check_durable(const struct mariadb_reply *r, struct tx_error *e)
+{
+    if (strcmp(r->column[BEGUN_FORCES_LOG], "1") != 0)
+        return err_set(e, TX_EINVAL,
+                       "innodb_flush_log_at_trx_commit is neither 1 nor 3: prepared branches can be lost; set "
+                       "it to 1");
+    if (strcmp(r->column[BEGUN_FORCES_BINLOG], "1") != 0)
+        return err_set(
+            e, TX_EINVAL,
+            "the binary log is on and sync_binlog is not 1: prepared branches can be lost; set it to 1");
+    return TX_OK;
+}
+
+void mariadb_branch_name(struct txn_branch *b)
+{
+    struct mariadb_branch *m = b->link;
+
+    xa_xid_format(&b->txn->id, b->number, m->facts.xid);
+    xa_xid_receipt(&b->txn->id, b->number, m->facts.receipt);
+    xa_xid_key(&b->txn->id, b->number, m->facts.key);
+}
+
+/* The statement that begins the branch also returns the server's identity and settings, so they are current
+ * even if the connection was reset or reconnected. */
+int mariadb_branch_take_begin(struct txn_branch *b, const struct mariadb_reply *r, struct tx_error *e)
+{
+    struct mariadb_branch *m = b->link;
+    const char *location[MARIADB_LOCATION_COLUMNS];
+
+    if (r->error != 0)
+        return err_set(e, TX_EINVAL, "XA START failed: %u %s", r->error, r->text);
+    m->facts.begun = mariadb_sql_read_counts(r);
+    m->facts.thread = strtoul(r->column[BEGUN_THREAD], NULL, 10);
+    m->facts.no_binlog = strcmp(r->column[BEGUN_NO_BINLOG], "1") == 0;
+    m->stamp = strtoull(r->column[BEGUN_STAMP], NULL, 10);
+    for (int i = 0; i < MARIADB_LOCATION_COLUMNS; i++)
+        location[i] = r->column[BEGUN_LOCATION + i];
+    identity_format_mariadb(location, m->identity);
+    return mariadb_check_durable(r, e);
+}
+
+const char *mariadb_branch_identity(struct txn_branch *b)
+{
+    return ((struct mariadb_branch *)b->link)->identity;
+}
+
+/* A branch that its session has left before txn_commit() or txn_rollback()
+ *
+ * Inside a branch the server refuses COMMIT, ROLLBACK and every statement that commits implicitly. But XA with
+ * the branch's name, mysql_reset_connection(), mysql_change_user() and a new connection under the old handle do
+ * end the branch, and the application may not notice. Whatever it writes after that is outside of any branch,
+ * and usually commits by itself. So libtx must not report it as rolled back. It does not touch that work
+ * either, because it may belong to somebody else by now.
+ *
+ * The session's counters show what happened. In a new session they start at zero, and the user variable that
+ * libtx set at the branch's start is missing.
+ */
+
+#define LEFT_BRANCH_TEXT \
+    "the connection left its branch before the end (reset, reconnected, or XA was sent on it)"
+
+/* Call this if the session is not in the branch. The reply to SQL_ASK shows what became of the data
+ * that was written on the connection. Sets b->cause accordingly. */
+static void mariadb_judge_ended(struct txn_branch *b, const struct mariadb_reply *r)
+{
+    const struct mariadb_branch *m = b->link;
+    const struct mariadb_counts now = mariadb_sql_read_counts(r), none = {0};
+    const struct mariadb_counts begun = strcmp(r->column[ASKED_SAME_SESSION], "1") == 0 ? m->facts.begun : none;
+    bool open = strcmp(r->column[ASKED_IN_TRANSACTION], "0") != 0;
+
+    if (!r->rows)
+        err_set(&b->cause, TX_EHAZARD,
+                "%s: " LEFT_BRANCH_TEXT ", and the server does not say what was committed: %u %s", b->resource,
+                r->error, r->text);
+    else if (now.writes == begun.writes)
+        err_set(&b->cause, TX_EROLLBACK, "%s: " LEFT_BRANCH_TEXT, b->resource);
+    else if (now.undone == begun.undone && !open)
+        err_set(&b->cause, TX_EHEURISTIC, "%s: " LEFT_BRANCH_TEXT "; what it wrote is committed", b->resource);
+    else
+        err_set(&b->cause, TX_EHAZARD, "%s: " LEFT_BRANCH_TEXT "; some of what it wrote may be committed",
+                b->resource);
+}
+
+/* Choosing the statements */
+
+enum mariadb_sql mariadb_branch_start(struct txn_branch *b, enum branch_op op)
+{
+    struct mariadb_branch *m = b->link;
+
+    m->tries = 0;
+    m->asking = op == OP_ROLLBACK && m->has_reconnected;
+    switch (op) {
+    case OP_ASK:
+        return SQL_ASK;
+    case OP_COMMIT_READ_ONLY:
+        return SQL_COMMIT_READ_ONLY;
+    case OP_PREPARE:
+        return m->counted ? SQL_PREPARE : SQL_CHECK_AND_PREPARE;
+    case OP_COMMIT:
+        return SQL_COMMIT;
+    case OP_COMMIT_PREPARED:
+        return SQL_XA_COMMIT;
+    case OP_ROLLBACK_PREPARED:
+        return SQL_XA_ROLLBACK;
+    default:
+        b->answer = ANSWER_YES;
+        return m->rolled_back ? SQL_NONE : m->asking ? SQL_ASK : SQL_END_AND_ROLLBACK;
+    }
+}
+
+/* Establishes from the reply to a prepare or commit whether the session was still in the branch, and translates
+ * the server's XA errors to MARIADB_ENDED or MARIADB_UNDONE. A deadlock's victim is still in the branch, but
+ * can only be rolled back. */
+static void mariadb_take_vote(struct txn_branch *b, struct mariadb_reply *r)
+{
+    struct mariadb_branch *m = b->link;
+
+    /* The driver may have sent the statement to the old session first. Then a one-phase commit is in doubt. A
+     * branch that was prepared there must be rolled back by its agent. */
+    if (r->error == MARIADB_OTHER_SESSION) {
+        b->rollback_pending = b->op == OP_PREPARE;
+        if (b->op != OP_COMMIT)
+            r->error = MARIADB_ENDED;
+        return;
+    }
+    if (!m->in_branch && (r->error == MARIADB_NOTA || r->error == MARIADB_RMFAIL))
+        r->error = strstr(r->text, "ROLLBACK ONLY") != NULL ? MARIADB_UNDONE : MARIADB_ENDED;
+    m->in_branch = m->in_branch || (r->error != MARIADB_ENDED && !mariadb_is_lost(r->error));
+}
+
+/* Returns the next statement to try after an error. If OP_PREPARE finds that the branch wrote nothing, it
+ * prepares it anyway. In a rollback, XA END fails if it was sent before, or if the server has rolled the branch
+ * back; a plain XA ROLLBACK then shows which.
+ *
+ * XA ROLLBACK may fail to find the branch. If the session was still in the branch at the vote, the server has
+ * rolled it back, and a ROLLBACK cleans up the session. Otherwise the branch was ended outside libtx, and
+ * SQL_ASK shows its outcome. */
+static enum mariadb_sql mariadb_sql_after_error(const struct txn_branch *b, unsigned error)
+{
+    const struct mariadb_branch *m = b->link;
+    unsigned tries = b->op == OP_ROLLBACK ? m->tries + 1 : m->tries;
+
+    if (error == MARIADB_OTHER_SESSION)
+        return b->op == OP_ROLLBACK ? SQL_ASK : SQL_NONE;
+    if (b->op == OP_PREPARE && error == MARIADB_READ_ONLY && tries == 0)
+        return SQL_PREPARE;
+    if (b->op != OP_COMMIT && b->op != OP_ROLLBACK)
+        return SQL_NONE;
+    if (tries == 0)
+        return SQL_END_AND_ROLLBACK;
+    if (tries == 1)
+        return SQL_XA_ROLLBACK;
+    if (tries == 2 && b->op == OP_ROLLBACK && (error == MARIADB_NOTA || error == MARIADB_OUTSIDE))
+        return m->in_branch ? SQL_CLEAN_UP : SQL_ASK;
+    return SQL_NONE;
+}
+
+enum mariadb_sql mariadb_branch_continue(struct txn_branch *b, struct mariadb_reply *r)
+{
+    struct mariadb_branch *m = b->link;
+    enum mariadb_sql next;
+
+    if (b->op == OP_COMMIT_READ_ONLY || b->op == OP_PREPARE || b->op == OP_COMMIT)
+        mariadb_take_vote(b, r);
+    if (m->tries == 0)
+        m->failure = *r;
+    if (r->error == 0 || r->error == MARIADB_ENDED || mariadb_is_lost(r->error) || m->asking)
+        return SQL_NONE;
+    next = mariadb_sql_after_error(b, r->error);
+    m->tries += next != SQL_NONE;
+    m->asking = next == SQL_ASK;
+    return next;
+}
+
+/* Judging an operation's last reply */
+
+static void mariadb_voted(struct txn_branch *b, bool wrote)
+{
+    const struct mariadb_branch *m = b->link;
+
+    b->wrote = wrote;
+    snprintf(b->evidence, sizeof b->evidence, "thread=%lu", m->facts.thread);
+}
+
+/* Handles the reply to OP_ASK, which has the session's counters. Turns it into an error if a statement had
+ * failed, or if the session was reset or reconnected. */
+static void mariadb_take_ask(struct txn_branch *b, struct mariadb_reply *r)
+{
+    struct mariadb_branch *m = b->link;
+
+    if (r->error == 0 && strcmp(r->column[ASKED_SAME_SESSION], "1") != 0)
+        r->error = MARIADB_ENDED;
+    else if (r->error == 0 && mariadb_sql_read_counts(r).undone != m->facts.begun.undone)
+        r->error = MARIADB_FAILED;
+    b->answer = mariadb_judge(OP_ASK, r);
+    if (b->answer != ANSWER_YES)
+        return;
+    m->counted = mariadb_sql_read_counts(r).writes != m->facts.begun.writes;
+    if (m->counted)
+        mariadb_voted(b, true);
+    else
+        b->answer = ANSWER_READ_ONLY;
+}
+
+/* Interprets the reply to a one-phase commit. If the commit failed and the branch was rolled back, the answer
+ * is NO. Otherwise the outcome is unknown, and the receipt will show it when the session is gone. */
+static void mariadb_take_commit(struct txn_branch *b, struct mariadb_reply *r)
+{
+    struct mariadb_branch *m = b->link;
+
+    if (m->tries > 0 && mariadb_is_rolled_back(r->error)) {
+        *r = m->failure;
+        m->rolled_back = true;
+        b->answer = ANSWER_NO;
+    } else if (r->error == 0 || r->error == MARIADB_ENDED) {
+        b->answer = mariadb_judge(OP_COMMIT, r);
+    } else {
+        b->answer = ANSWER_LOST;
+    }
+}
+
+/* Sets the branch's cause after a failure. For a commit in doubt, it says how to look up the outcome. */
+static void mariadb_explain_answer(struct txn_branch *b, struct mariadb_reply *r)
+{
+    const struct mariadb_branch *m = b->link;
+
+    if (r->error == MARIADB_FAILED || r->error == MARIADB_UNDONE)
+        strcpy(r->text, m->last_error);
+    if (b->op == OP_COMMIT && b->answer == ANSWER_LOST)
+        err_set(&b->cause, TX_EINDOUBT,
+                "%s: %s XA COMMIT; it is committed if assent.receipt has a row with gid = %s", b->resource,
+                r->error == MARIADB_LATE ? "no answer in time to" : "connection lost during", m->facts.key);
+    else if (b->answer == ANSWER_NO || b->answer == ANSWER_LOST)
+        mariadb_explain(&b->cause, b->resource, b->op, r);
+}
+
+bool mariadb_branch_finish(struct txn_branch *b, struct mariadb_reply *r)
+{
+    const struct mariadb_branch *m = b->link;
+    bool finishing = b->op == OP_ROLLBACK || b->op == OP_COMMIT_PREPARED || b->op == OP_ROLLBACK_PREPARED;
+
+    if (m->asking) {
+        mariadb_judge_ended(b, r);
+        b->answer = ANSWER_NO;
+        return false;
+    }
+    if (b->op == OP_ASK) {
+        mariadb_take_ask(b, r);
+    } else if (b->op == OP_COMMIT) {
+        mariadb_take_commit(b, r);
+    } else {
+        b->answer = mariadb_judge(b->op, r);
+        if (b->op == OP_PREPARE && b->answer == ANSWER_YES)
+            mariadb_voted(b, m->tries == 0);
+    }
+    mariadb_explain_answer(b, r);
+    return b->answer == ANSWER_LOST || (finishing && b->answer == ANSWER_NO);
+}
+
+void mariadb_branch_abandon(struct txn_branch *b, struct mariadb_reply *r)
+{
+    if (mariadb_is_lost(r->error)) {
+        r->error = MARIADB_LATE;
+        strcpy(r->text, "no answer in time"); /* the commit appends the timeout's value */
+    }
+    (void)mariadb_branch_finish(b, r);
+}
+
+void mariadb_branch_take_status(struct txn_branch *b, enum branch_answer answer)
+{
+    b->answer = answer;
+    if (answer == ANSWER_NO)
+        (void)mariadb_branch_refuse(b, "connection lost during XA COMMIT, the server did not commit");
+}
+
+bool mariadb_branch_refuse(struct txn_branch *b, const char *why)
+{
+    err_set(&b->cause, TX_EROLLBACK, "%s: %s", b->resource, why);
+    return false;
+}

@@ -1,0 +1,94 @@
+/* reply: see reply.h. Codes: MariaDB manual, "MariaDB Error Code Reference". */
+#include "libtx/mariadb/reply.h"
+
+#include <stddef.h>
+
+#include "libtx/shared/util/err.h"
+
+bool mariadb_is_lost(unsigned error)
+{
+    return mariadb_ends_session(error) || error == MARIADB_LATE;
+}
+
+enum branch_answer mariadb_judge(enum branch_op op, const struct mariadb_reply *r)
+{
+    if (mariadb_is_lost(r->error) || r->error == MARIADB_OTHER_SESSION)
+        return ANSWER_LOST;
+    if (op == OP_ROLLBACK || op == OP_ROLLBACK_PREPARED)
+        return mariadb_is_rolled_back(r->error) ? ANSWER_YES : ANSWER_NO;
+    return r->error == 0 ? ANSWER_YES : ANSWER_NO;
+}
+
+#define MARIADB_SETUP_REMEDY "run sql/setup-mariadb.sql with the connection's user among its @applications"
+#define MARIADB_XA_REMEDY "leave XA, COMMIT and ROLLBACK on the connection to txn_commit() and txn_rollback()"
+
+static const struct {
+    unsigned error;
+    const char *remedy;
+} mariadb_remedies[] = {
+    {1044, MARIADB_SETUP_REMEDY},
+    {1049, MARIADB_SETUP_REMEDY},
+    {1142, MARIADB_SETUP_REMEDY},
+    {1143, MARIADB_SETUP_REMEDY},
+    {1146, MARIADB_SETUP_REMEDY},
+    {1054, MARIADB_SETUP_REMEDY},
+    {1062, "check whether another program uses this branch's name"},
+    {1205, "retry the transaction"},
+    {1213, "retry the transaction"},
+    {MARIADB_RB_ROLLBACK, "retry the transaction"},
+    {MARIADB_RB_TIMEOUT, "retry the transaction"},
+    {MARIADB_RB_DEADLOCK, "retry the transaction"},
+    {1290, "enlist a connection to the primary, not to a read-only server"},
+    {MARIADB_INTERRUPTED, "find out who sends KILL QUERY"},
+    {MARIADB_RMFAIL, MARIADB_XA_REMEDY},
+    {MARIADB_NOTA, MARIADB_XA_REMEDY},
+    {1440, "check whether another program uses this branch's name"},
+    {MARIADB_NO_VALUE, "reply with the first value of the first row, unchanged"},
+    {1792, "begin it without READ ONLY if it must write"},
+    {1969, "see max_statement_time"},
+};
+
+const char *mariadb_remedy(unsigned error)
+{
+    for (size_t i = 0; i < sizeof mariadb_remedies / sizeof mariadb_remedies[0]; i++) {
+        if (mariadb_remedies[i].error == error)
+            return mariadb_remedies[i].remedy;
+    }
+    return NULL;
+}
+
+/* Returns the text for libtx's own codes; NULL if the code is the server's. */
+static const char *mariadb_own_text(unsigned error)
+{
+    switch (error) {
+    case MARIADB_FAILED:
+        return "a statement on its connection had failed";
+    case MARIADB_UNDONE:
+        return "the server had rolled the branch back, as it does for a deadlock";
+    case MARIADB_ENDED:
+        return "the connection is not in its branch any more: it was reset, or XA was sent on "
+               "it; " MARIADB_XA_REMEDY;
+    case MARIADB_OTHER_SESSION:
+        return "the connection was reset, or has reconnected";
+    default:
+        return NULL;
+    }
+}
+
+void mariadb_explain(struct tx_error *e, const char *resource, enum branch_op op, const struct mariadb_reply *r)
+{
+    const char *remedy = mariadb_remedy(r->error), *what = branch_op_name(op),
+               *own = mariadb_own_text(r->error);
+
+    if ((r->error == MARIADB_FAILED || r->error == MARIADB_UNDONE) && *r->text != '\0')
+        err_set(e, TX_EROLLBACK, "%s: %s: %s: %s", resource, what, own, r->text);
+    else if (own != NULL)
+        err_set(e, TX_EROLLBACK, "%s: %s: %s", resource, what, own);
+    else if (r->error == MARIADB_LATE)
+        err_set(e, TX_EROLLBACK, "%s: %s: %s", resource, what, r->text);
+    else if (mariadb_is_lost(r->error))
+        err_set(e, TX_EROLLBACK, "%s: %s: connection lost: %u %s", resource, what, r->error, r->text);
+    else
+        err_set(e, TX_EROLLBACK, "%s: %s: %u %s%s%s", resource, what, r->error, r->text,
+                remedy != NULL ? "; " : "", remedy != NULL ? remedy : "");
+}

@@ -1,0 +1,47 @@
+/* reply: what MariaDB answered to one statement, and what the answer means. Pure, so that the tables can be
+ * tested without a server. */
+#ifndef ASSENT_LIBTX_MARIADB_REPLY_H
+#define ASSENT_LIBTX_MARIADB_REPLY_H
+
+#include <stdbool.h>
+
+#include "libtx/shared/db/mariadb.h"
+#include "libtx/txn/branch.h"
+
+enum { MARIADB_COLUMNS = 13, MARIADB_COLUMN_SIZE = 128, MARIADB_TEXT_SIZE = 160 };
+
+/* libtx's own error codes, beside those of the server. */
+enum {
+    MARIADB_READ_ONLY = 30001,     /* the branch wrote nothing */
+    MARIADB_FAILED = 30002,        /* a statement in the branch failed */
+    MARIADB_ENDED = 30003,         /* the connection is not in the branch */
+    MARIADB_UNDONE = 30004,        /* the server has rolled the branch back, for example after a deadlock */
+    MARIADB_LATE = 30005,          /* no answer in time, so libtx has ended the connection */
+    MARIADB_OTHER_SESSION = 30006, /* the statement reached a session that was reset, or a new one */
+    MARIADB_NOT_IDLE = 30007,      /* the session is in a transaction, so no branch can begin */
+    MARIADB_NO_VALUE = 30008,      /* the caller's reply does not have the statement's value */
+};
+
+struct mariadb_reply {
+    unsigned error; /* the error code; 0: success */
+    bool rows;      /* a row arrived; `column` has its first values, with "" for null */
+    char column[MARIADB_COLUMNS][MARIADB_COLUMN_SIZE];
+    char text[MARIADB_TEXT_SIZE]; /* the error's text */
+};
+
+/* Returns true if this error means that the session is gone, and the answer with it. */
+bool mariadb_is_lost(unsigned error);
+
+/* Returns what the reply to the last statement of an operation means. XAER_NOTA is never success: the server
+ * gives it for a finished branch, for one that never existed, and for one that another session holds. */
+enum branch_answer mariadb_judge(enum branch_op op, const struct mariadb_reply *r);
+
+/* Writes an error text like "bank_b: prepare: 1142 INSERT command denied …; run sql/setup-mariadb.sql …", with
+ * code TX_EROLLBACK. For MARIADB_FAILED and MARIADB_UNDONE, r->text must be the application's error, or "". */
+void mariadb_explain(struct tx_error *e, const char *resource, enum branch_op op,
+                     const struct mariadb_reply *r);
+
+/* Returns what to do about an error; NULL if only the server's own text explains it. */
+const char *mariadb_remedy(unsigned error);
+
+#endif

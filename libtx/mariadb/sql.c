@@ -1,0 +1,195 @@
+/* sql: see sql.h. */
+#include "libtx/mariadb/sql.h"
+
+#include <sodium.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+/* SELECT COUNTS COUNTERS reads the session's counters in two columns: writes plus rollbacks, and rollbacks
+ * alone (UNDONE). Internal temporary tables have separate counters. Keep it short: apart from the commit,
+ * reading the counters takes most of the server's time for a branch, and each further CAST or IF adds a
+ * tenth. */
+#define UNDONE "SUM(IF(VARIABLE_NAME = 'HANDLER_ROLLBACK', VARIABLE_VALUE, 0))"
+#define COUNTS "SUM(VARIABLE_VALUE), " UNDONE
+#define COUNTERS                                                     \
+    " FROM information_schema.SESSION_STATUS WHERE VARIABLE_NAME IN" \
+    " ('HANDLER_DELETE', 'HANDLER_ROLLBACK', 'HANDLER_UPDATE', 'HANDLER_WRITE')"
+
+/* Fails unless the session is in exactly this branch; otherwise changes nothing. Takes the xid twice. */
+#define WHILE_IN_THIS_BRANCH "XA END %s; XA START %s RESUME; "
+
+/* A user variable that libtx sets when a branch begins. If it is missing later, the session was reset or
+ * reconnected. */
+#define MARKER "@assent_branch"
+
+/* The first columns of SQL_BEGIN. It selects NOT @@log_bin, because the server returns 0 for a plain @@log_bin
+ * next to a SUM. */
+#define BEGUN                                                              \
+    COUNTS ", @@server_id, " MARIADB_FORCES_LOG ", " MARIADB_FORCES_BINLOG \
+           ", NOT @@log_bin, CONNECTION_ID(), " MARIADB_STAMP
+
+/* The columns of SQL_ASK. Takes the key. */
+#define ASKED COUNTS ", " MARKER " <=> %s, @@in_transaction"
+
+/* Fails with an error of libtx's own. Takes its number. */
+#define FAIL(text) "SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = %d, MESSAGE_TEXT = '" text "'; "
+
+/* Selects the columns as one text of digits, hexadecimal digits and commas. The session's character set for
+ * results may be one in which even these are not ASCII, and its sql_select_limit may be 0. */
+#define SELECT_ONE_VALUE(columns) \
+    "SET STATEMENT character_set_results = utf8mb4 FOR SELECT CONCAT_WS(',', " columns ")" COUNTERS " LIMIT 1"
+
+/* A text as a column of SELECT_ONE_VALUE. CONCAT_WS would skip a null. */
+#define IN_HEX(text) "IFNULL(HEX(LEFT(CAST(" text " AS BINARY), 127)), '00')"
+
+_Static_assert((int)BEGUN_COLUMNS <= (int)MARIADB_COLUMNS && MARIADB_LOCATION_LIMIT == 127 &&
+                   (int)MARIADB_LOCATION_LIMIT < (int)MARIADB_COLUMN_SIZE,
+               "a stored reply");
+
+/* Statements with a result */
+
+/* For any driver the result comes last, because a driver may hide an error that follows a result. */
+static void mariadb_sql_begin(const struct mariadb_facts *f, char sql[MARIADB_SQL_SIZE])
+{
+    if (f->for_any_driver)
+        snprintf(sql, MARIADB_SQL_SIZE,
+                 "BEGIN NOT ATOMIC IF @@in_transaction THEN " FAIL(
+                     "not idle") "END IF; XA START %s; SET " MARKER
+                                 " = %s; " SELECT_ONE_VALUE(
+                                     BEGUN ", " MARIADB_LOCATION_AS(IN_HEX) ", " IN_HEX("@@version")) "; END",
+                 MARIADB_NOT_IDLE, f->xid, f->key);
+    else
+        snprintf(sql, MARIADB_SQL_SIZE,
+                 "BEGIN NOT ATOMIC SELECT " BEGUN ", " MARIADB_LOCATION ", " MARKER " := %s" COUNTERS
+                 "; XA START %s; END",
+                 f->key, f->xid);
+}
+
+static void mariadb_sql_ask(const struct mariadb_facts *f, char sql[MARIADB_SQL_SIZE])
+{
+    if (f->for_any_driver)
+        snprintf(sql, MARIADB_SQL_SIZE, SELECT_ONE_VALUE(ASKED), f->key);
+    else
+        snprintf(sql, MARIADB_SQL_SIZE, "SELECT " ASKED COUNTERS, f->key);
+}
+
+/* Copies one column of a value: a number, or a text in hexadecimal. */
+static bool mariadb_sql_read_column(const char *from, size_t n, bool is_hex, char to[MARIADB_COLUMN_SIZE])
+{
+    memset(to, 0, MARIADB_COLUMN_SIZE);
+    if (is_hex)
+        return sodium_hex2bin((unsigned char *)to, MARIADB_COLUMN_SIZE - 1, from, n, NULL, NULL, NULL) == 0;
+    if (n == 0 || n >= MARIADB_COLUMN_SIZE || strspn(from, "0123456789") != n)
+        return false;
+    memcpy(to, from, n);
+    return true;
+}
+
+bool mariadb_sql_split_value(enum mariadb_sql which, const char *value, struct mariadb_reply *r)
+{
+    int columns = which == SQL_BEGIN ? BEGUN_COLUMNS : which == SQL_ASK ? ASKED_COLUMNS : 0;
+
+    for (int i = 0; i < columns; i++) {
+        size_t n = strcspn(value, ",");
+
+        if (value[n] != (i + 1 < columns ? ',' : '\0') ||
+            !mariadb_sql_read_column(value, n, i >= BEGUN_LOCATION, r->column[i]))
+            return false;
+        value += n + 1;
+    }
+    r->rows = columns > 0;
+    return true;
+}
+
+struct mariadb_counts mariadb_sql_read_counts(const struct mariadb_reply *r)
+{
+    uint64_t all = strtoull(r->column[0], NULL, 10), undone = strtoull(r->column[1], NULL, 10);
+
+    return (struct mariadb_counts){all - undone, undone};
+}
+
+/* Statements that end the branch. Each function writes the parts, without BEGIN NOT ATOMIC and END. */
+
+static int mariadb_sql_check_and_prepare(const struct mariadb_facts *f, char *to, size_t size)
+{
+    return snprintf(to, size,
+                    WHILE_IN_THIS_BRANCH
+                    "CASE (SELECT IF(" UNDONE
+                    " <> %llu, 'failed', IF(SUM(VARIABLE_VALUE) = %llu, 'nothing', 'wrote'))" COUNTERS ")"
+                    " WHEN 'failed' THEN " FAIL("failed") "WHEN 'nothing' THEN " FAIL(
+                        "nothing") "ELSE %s; XA END %s; XA PREPARE %s; END CASE",
+                    f->xid, f->xid, (unsigned long long)f->begun.undone,
+                    (unsigned long long)f->begun.writes + f->begun.undone, MARIADB_FAILED, MARIADB_READ_ONLY,
+                    f->receipt, f->xid, f->xid);
+}
+
+/* Commits in one phase. If the server would not force such a commit to disk, the
+ * statement prepares the branch first; with a binary log, that depends on a setting that can change at any
+ * time. The statement continues if the application dies. If the server dies between the two steps, the
+ * coordinator has no record of the prepared branch, so its agent rolls it back together with its receipt. */
+static int mariadb_sql_commit(const struct mariadb_facts *f, char *to, size_t size)
+{
+    int n = snprintf(to, size, WHILE_IN_THIS_BRANCH "%s; XA END %s; ", f->xid, f->xid, f->receipt, f->xid);
+
+    if (f->no_binlog)
+        return n + snprintf(to + n, size - (size_t)n, "XA COMMIT %s ONE PHASE", f->xid);
+    return n + snprintf(to + n, size - (size_t)n,
+                        "IF " MARIADB_FORCES_ONE_PHASE " THEN XA COMMIT %s ONE PHASE; "
+                        "ELSE XA PREPARE %s; XA COMMIT %s; END IF",
+                        f->xid, f->xid, f->xid);
+}
+
+static int mariadb_sql_parts(const struct mariadb_facts *f, enum mariadb_sql which, char *to, size_t size)
+{
+    switch (which) {
+    case SQL_COMMIT_READ_ONLY:
+        return snprintf(to, size, "XA END %s; XA COMMIT %s ONE PHASE", f->xid, f->xid);
+    case SQL_CHECK_AND_PREPARE:
+        return mariadb_sql_check_and_prepare(f, to, size);
+    case SQL_PREPARE:
+        return snprintf(to, size, WHILE_IN_THIS_BRANCH "%s; XA END %s; XA PREPARE %s", f->xid, f->xid,
+                        f->receipt, f->xid, f->xid);
+    case SQL_COMMIT:
+        return mariadb_sql_commit(f, to, size);
+    case SQL_END_AND_ROLLBACK:
+        return snprintf(to, size, "XA END %s; XA ROLLBACK %s", f->xid, f->xid);
+    case SQL_XA_COMMIT:
+        return snprintf(to, size, "XA COMMIT %s", f->xid);
+    case SQL_XA_ROLLBACK:
+        return snprintf(to, size, "XA ROLLBACK %s", f->xid);
+    default:
+        return snprintf(to, size, "ROLLBACK");
+    }
+}
+
+/* Writes a compound statement. For any driver it first checks the session, for two reasons. A repeated commit
+ * finds no branch, and that would look like a refusal. And XA COMMIT from another session can answer OK without
+ * committing. SQL_END_AND_ROLLBACK needs no check, because XA END works only in the branch's own session. */
+static void mariadb_sql_compound(const struct mariadb_facts *f, enum mariadb_sql which,
+                                 char sql[MARIADB_SQL_SIZE])
+{
+    int n = snprintf(sql, MARIADB_SQL_SIZE, "BEGIN NOT ATOMIC ");
+
+    if (f->for_any_driver && which != SQL_END_AND_ROLLBACK)
+        n += snprintf(sql + n, MARIADB_SQL_SIZE - (size_t)n,
+                      "IF NOT (" MARKER
+                      " <=> %s AND CONNECTION_ID() = %lu) THEN " FAIL("other session") "END IF; ",
+                      f->key, f->thread, MARIADB_OTHER_SESSION);
+    n += mariadb_sql_parts(f, which, sql + n, MARIADB_SQL_SIZE - (size_t)n);
+    snprintf(sql + n, MARIADB_SQL_SIZE - (size_t)n, "; END");
+}
+
+void mariadb_sql_write(const struct mariadb_facts *f, enum mariadb_sql which, char sql[MARIADB_SQL_SIZE])
+{
+    bool has_one_part = which == SQL_XA_COMMIT || which == SQL_XA_ROLLBACK || which == SQL_CLEAN_UP;
+
+    if (which == SQL_BEGIN)
+        mariadb_sql_begin(f, sql);
+    else if (which == SQL_ASK)
+        mariadb_sql_ask(f, sql);
+    else if (has_one_part && !f->for_any_driver)
+        (void)mariadb_sql_parts(f, which, sql, MARIADB_SQL_SIZE);
+    else
+        mariadb_sql_compound(f, which, sql);
+}

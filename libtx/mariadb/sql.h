@@ -1,0 +1,77 @@
+/* sql: the statements of a direct MariaDB branch, and the form of their results. Pure.
+ *
+ * A statement with several parts is a compound statement, which ends at the first error. All are ASCII, and
+ * have nothing that a driver could take for a parameter.
+ */
+#ifndef ASSENT_LIBTX_MARIADB_SQL_H
+#define ASSENT_LIBTX_MARIADB_SQL_H
+
+#include <stdint.h>
+
+#include "libtx/mariadb/reply.h"
+#include "libtx/shared/db/identity.h"
+
+enum { MARIADB_SQL_SIZE = 2048 };
+
+enum mariadb_sql {
+    SQL_NONE,
+    SQL_BEGIN, /* returns enum begun_column */
+    SQL_ASK,   /* returns enum asked_column */
+    SQL_COMMIT_READ_ONLY,
+    SQL_CHECK_AND_PREPARE, /* fails with MARIADB_READ_ONLY or MARIADB_FAILED if the counters say so */
+    SQL_PREPARE,
+    SQL_COMMIT,
+    SQL_END_AND_ROLLBACK,
+    SQL_XA_COMMIT,
+    SQL_XA_ROLLBACK,
+    SQL_CLEAN_UP, /* a plain ROLLBACK */
+};
+
+/* Both results begin with two columns for mariadb_sql_read_counts(). */
+
+enum begun_column {
+    BEGUN_SERVER_ID = 2,
+    BEGUN_FORCES_LOG, /* the value of MARIADB_FORCES_LOG */
+    BEGUN_FORCES_BINLOG,
+    BEGUN_NO_BINLOG,
+    BEGUN_THREAD,
+    BEGUN_STAMP,
+    BEGUN_LOCATION,                                            /* the first column of MARIADB_LOCATION */
+    BEGUN_VERSION = BEGUN_LOCATION + MARIADB_LOCATION_COLUMNS, /* only with for_any_driver */
+    BEGUN_COLUMNS,
+};
+
+enum asked_column {
+    ASKED_SAME_SESSION = 2, /* the branch began in this session, and it was not reset since */
+    ASKED_IN_TRANSACTION,
+    ASKED_COLUMNS,
+};
+
+/* How much a session has written since it began, and how often a storage engine has undone a statement or a
+ * transaction in it. */
+struct mariadb_counts {
+    uint64_t writes, undone;
+};
+
+/* What the statements depend on. */
+struct mariadb_facts {
+    /* The driver is unknown: it returns only one value, and it may reconnect and repeat a statement at any
+     * time. So a result is a single text for mariadb_sql_split_value(). A statement that could harm or mislead
+     * in another session fails there with MARIADB_OTHER_SESSION. */
+    bool for_any_driver;
+    char xid[XA_XID_SQL_SIZE], receipt[XA_RECEIPT_SQL_SIZE], key[XA_KEY_SQL_SIZE];
+    /* From the result of SQL_BEGIN */
+    unsigned long thread;
+    bool no_binlog;              /* the server writes no binary log */
+    struct mariadb_counts begun; /* the session's counters when the branch began */
+};
+
+void mariadb_sql_write(const struct mariadb_facts *f, enum mariadb_sql which, char sql[MARIADB_SQL_SIZE]);
+
+/* Fills in the reply's columns from the text that a statement for any driver has returned. Returns false if it
+ * is not such a text. A statement without a result accepts every text. */
+bool mariadb_sql_split_value(enum mariadb_sql which, const char *value, struct mariadb_reply *r);
+
+struct mariadb_counts mariadb_sql_read_counts(const struct mariadb_reply *r);
+
+#endif
