@@ -88,7 +88,7 @@ static void client_free(struct tx_client *c)
     free(c);
 }
 
-static int client_open(unsigned version, tx_client **out, const struct tx_client_options *options,
+static int client_open(unsigned version, bool is_lazy, tx_client **out, const struct tx_client_options *options,
                        struct tx_error *error)
 {
     static const struct tx_client_options defaults;
@@ -102,7 +102,7 @@ static int client_open(unsigned version, tx_client **out, const struct tx_client
     pthread_mutex_init(&c->mutex, NULL);
     rc = client_configure(c, options != NULL ? options : &defaults, error);
     if (rc == TX_OK)
-        rc = session_open(&c->session, error);
+        rc = session_open(&c->session, is_lazy, error);
     if (rc != TX_OK) {
         client_free(c);
         return rc;
@@ -115,12 +115,17 @@ TX_API __typeof__(tx_client_open) client_open_1 __asm__("tx_client_open");
 
 int client_open_1(tx_client **out, const struct tx_client_options *options, struct tx_error *error)
 {
-    return client_open(1, out, options, error);
+    return client_open(1, false, out, options, error);
 }
 
 int tx_client_open_2(tx_client **out, const struct tx_client_options *options, struct tx_error *error)
 {
-    return client_open(2, out, options, error);
+    return client_open(2, false, out, options, error);
+}
+
+int tx_client_new(tx_client **out, const struct tx_client_options *options, struct tx_error *error)
+{
+    return client_open(2, true, out, options, error);
 }
 
 void tx_client_close(tx_client *client)

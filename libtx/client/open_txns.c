@@ -45,12 +45,12 @@ void open_txns_add_branch(struct open_txn_entry *t, struct open_txns_branch *b)
 
 void open_txns_set_name(struct open_txn_entry *t, const char *name)
 {
-    if (t->open_txns == NULL)
-        return;
-    pthread_mutex_lock(&t->open_txns->mutex);
+    if (t->open_txns != NULL)
+        pthread_mutex_lock(&t->open_txns->mutex);
     utf8_format(t->name, sizeof t->name, "%s", name);
     utf8_make_line(t->name);
-    pthread_mutex_unlock(&t->open_txns->mutex);
+    if (t->open_txns != NULL)
+        pthread_mutex_unlock(&t->open_txns->mutex);
 }
 
 uint64_t open_txns_thread(void)
@@ -111,7 +111,12 @@ bool open_txns_is_watched(const struct open_txn_entry *t)
     return t->open_txns != NULL && t->open_txns->timeout_ms != 0;
 }
 
-static void open_txns_join_canceller(struct open_txn_entry *t)
+bool open_txns_is_cancelling(const struct open_txn_entry *t)
+{
+    return t->is_cancelling;
+}
+
+void open_txns_join_canceller(struct open_txn_entry *t)
 {
     if (t->cancelled != NULL)
         pthread_join(t->canceller, NULL);
@@ -125,7 +130,6 @@ void open_txns_begin_end(struct open_txn_entry *t)
     pthread_mutex_lock(&t->open_txns->mutex);
     t->is_ending = true;
     pthread_mutex_unlock(&t->open_txns->mutex);
-    open_txns_join_canceller(t);
 }
 
 void open_txns_remove(struct open_txn_entry *t)
@@ -135,6 +139,7 @@ void open_txns_remove(struct open_txn_entry *t)
     if (r == NULL)
         return;
     open_txns_begin_end(t);
+    open_txns_join_canceller(t);
     pthread_mutex_lock(&r->mutex);
     DL_DELETE(r->entries, t);
     pthread_mutex_unlock(&r->mutex);

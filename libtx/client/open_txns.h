@@ -9,8 +9,8 @@
  * A transaction outlives its session with all its row locks, so the next session reports it. A tx_lock handle
  * has an entry only while it waits.
  *
- * The client cancels the waiting statement itself, with the rights of its own connection. Commit and rollback
- * wait for the cancel request, which therefore cannot hit a later transaction.
+ * The client cancels the waiting statement, with the rights of its own connection or through the agent. Commit
+ * and rollback wait for the cancel request, which therefore cannot hit a later transaction.
  */
 #ifndef ASSENT_LIBTX_CLIENT_OPEN_TXNS_H
 #define ASSENT_LIBTX_CLIENT_OPEN_TXNS_H
@@ -86,11 +86,12 @@ bool open_txns_has_lockers(struct open_txns *r);
 const char *open_txns_victim(const struct open_txn_entry *t);
 /* Returns whether the transaction may become a victim while it waits. */
 bool open_txns_is_watched(const struct open_txn_entry *t);
-/* Marks the start of commit or rollback, after which the transaction cannot become a deadlock's victim. Waits
- * for a cancel request that is under way. */
+/* Marks the start of commit or rollback, after which the transaction cannot become a deadlock's victim. */
 void open_txns_begin_end(struct open_txn_entry *t);
-/* Calls open_txns_begin_end(), and removes the transaction from the list of open transactions. A second call is
- * harmless. */
+/* These two follow open_txns_begin_end(). The second one waits for a cancel request that is under way. */
+bool open_txns_is_cancelling(const struct open_txn_entry *t);
+void open_txns_join_canceller(struct open_txn_entry *t);
+/* Does all that, and removes the transaction from the list of open transactions. A second call is harmless. */
 void open_txns_remove(struct open_txn_entry *t);
 
 /* The session's background thread calls the following functions. */

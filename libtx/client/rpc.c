@@ -6,6 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "libtx/client/poller.h"
+
 int rpcs_new(struct rpcs **out, const char *coordinators, const struct security *security, struct tx_error *e)
 {
     struct rpcs *cs = calloc(1, sizeof *cs);
@@ -16,6 +18,7 @@ int rpcs_new(struct rpcs **out, const char *coordinators, const struct security 
     pthread_mutex_init(&cs->mutex, NULL);
     TAILQ_INIT(&cs->asleep);
     TAILQ_INIT(&cs->idle);
+    TAILQ_INIT(&cs->idle_external);
     buf_init(&cs->batch);
     cs->security = security;
     trusted_init(&cs->trusted, security);
@@ -35,11 +38,13 @@ void rpcs_free(struct rpcs *cs)
 {
     if (cs == NULL)
         return;
+    poller_stop(cs);
     for (size_t i = 0; i < cs->n_servers; i++) {
         channel_close(&cs->servers[i]->channel);
         free(cs->servers[i]);
     }
     waiters_free(&cs->idle);
+    waiters_free(&cs->idle_external);
     buf_release(&cs->batch);
     pthread_mutex_destroy(&cs->mutex);
     free(cs);

@@ -19,10 +19,10 @@
  * A large statement or reply travels in chunks (wire_chunk.h). A connection carries one chunk at a time, and
  * large RPCs take turns. So a small RPC waits for one chunk at most.
  *
- * There is no I/O thread. A thread that waits for an answer polls the sockets if no other thread does. It
- * passes the other threads their answers, and hands over the polling when its own answer is there
+ * Blocking callers need no I/O thread. A thread that waits for an answer polls the sockets if no other thread
+ * does. It passes the other threads their answers, and hands over the polling when its own answer is there
  * (leader/followers, Schmidt et al. 2000). Every waiter sleeps in poll(), so it can watch its own descriptors
- * at the same time. This also works for a caller with an event loop.
+ * at the same time. Callers with an event loop of their own need a thread that does this for them (poller.h).
  */
 #ifndef ASSENT_LIBTX_CLIENT_RPC_H
 #define ASSENT_LIBTX_CLIENT_RPC_H

@@ -71,6 +71,7 @@ struct waiter {
     int fd;     /* eventfd: other threads write to it to end this thread's poll() */
     bool woken; /* one of this waiter's calls has changed */
     bool asleep;
+    bool is_external;           /* its caller sleeps in an event loop of its own (poller.h) */
     bool to_wake;               /* the thread has been notified since it went to sleep */
     struct committer committer; /* lets other threads wait for this one's decision request (commit_delay.h) */
     TAILQ_ENTRY(waiter) link;   /* in rpcs.idle, or in rpcs.asleep unless this thread is polling */
@@ -89,7 +90,10 @@ struct rpcs {
     struct trusted_keys trusted;
     bool admitted; /* a coordinator has accepted this program's key before */
     struct waiter *poller;
-    struct waiters asleep, idle;
+    struct waiters asleep, idle, idle_external;
+    struct waiter *background; /* of the thread that polls for external waiters; NULL: not started */
+    pthread_t background_thread;
+    _Atomic bool is_closing; /* that thread must end */
     struct committers committers;
     int to_wake[WAKE_LIMIT]; /* eventfds of sleeping threads; rpcs_unlock() writes to them */
     size_t n_to_wake;
@@ -105,6 +109,11 @@ void rpcs_lock(struct rpcs *cs);
 /* Unlocks, and then notifies the threads that waiter_wake() has marked. An earlier notification would only make
  * them wait for the mutex. */
 void rpcs_unlock(struct rpcs *cs);
+
+/* NULL: out of memory or descriptors. */
+struct waiter *waiter_new(struct rpcs *cs);
+/* `w` may be NULL. */
+void waiter_free(struct waiter *w);
 
 /* waiter.c: the caller must hold the mutex */
 

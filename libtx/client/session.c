@@ -6,7 +6,9 @@
 #include <string.h>
 #include <sys/random.h>
 #include <time.h>
+#include <utlist.h>
 
+#include "libtx/client/poller.h"
 #include "libtx/shared/util/thread.h"
 
 enum {
@@ -77,6 +79,24 @@ static int session_join(struct app_session *s, struct tx_error *e)
     return err_set(e, s->failure.code, "%s", s->failure.msg);
 }
 
+static void session_unlist(struct app_session *s, struct session_want *want)
+{
+    if (want->waiter != NULL)
+        DL_DELETE(s->wants, want);
+    want->waiter = NULL;
+}
+
+/* Passes the result of an attempt to the callers that do not block. */
+static void session_answer_wants(struct app_session *s)
+{
+    while (s->wants != NULL) {
+        if (s->lost)
+            s->wants->failure = s->failure;
+        poller_wake(s->wants->waiter);
+        session_unlist(s, s->wants);
+    }
+}
+
 /* Opens a session if there is none. The caller holds the mutex; it is released during the request. */
 static int session_renew(struct app_session *s, bool is_keeper, struct tx_error *e)
 {
@@ -103,8 +123,15 @@ static int session_renew(struct app_session *s, bool is_keeper, struct tx_error 
         session_adopt(s, &w, nonce);
     else
         s->failure = failure;
+    if (rc == TX_OK || !is_keeper)
+        session_answer_wants(s);
     pthread_cond_broadcast(&s->changed);
     return rc == TX_OK ? TX_OK : err_set(e, rc, "%s", failure.msg);
+}
+
+static struct txid session_next_id(struct app_session *s)
+{
+    return (struct txid){s->group, s->id, ++s->sequence, s->nonce};
 }
 
 int session_begin(struct app_session *s, struct txid *id, struct tx_error *e)
@@ -114,9 +141,36 @@ int session_begin(struct app_session *s, struct txid *id, struct tx_error *e)
     pthread_mutex_lock(&s->mutex);
     rc = session_renew(s, false, e);
     if (rc == TX_OK)
-        *id = (struct txid){s->group, s->id, ++s->sequence, s->nonce};
+        *id = session_next_id(s);
     pthread_mutex_unlock(&s->mutex);
     return rc;
+}
+
+int session_try_begin(struct app_session *s, struct session_want *want, struct waiter *w, struct txid *id,
+                      struct tx_error *e)
+{
+    int rc = SESSION_OPENING;
+
+    pthread_mutex_lock(&s->mutex);
+    if (!s->lost) {
+        *id = session_next_id(s);
+        rc = TX_OK;
+    } else if (want->failure.code != TX_OK) {
+        rc = err_set(e, want->failure.code, "%s", want->failure.msg);
+    } else if (want->waiter == NULL) {
+        want->waiter = w;
+        DL_APPEND(s->wants, want);
+        pthread_cond_broadcast(&s->changed);
+    }
+    pthread_mutex_unlock(&s->mutex);
+    return rc;
+}
+
+void session_stop_wanting(struct app_session *s, struct session_want *want)
+{
+    pthread_mutex_lock(&s->mutex);
+    session_unlist(s, want);
+    pthread_mutex_unlock(&s->mutex);
 }
 
 /* Ends a long sleep of the background thread. The caller must hold the mutex. */
@@ -343,6 +397,10 @@ static void *session_keep(void *arg)
 
     pthread_mutex_lock(&s->mutex);
     while (!s->closing) {
+        if (s->wants != NULL && !s->opening) {
+            (void)session_renew(s, false, NULL);
+            continue;
+        }
         now = clock_now_ms();
         due = session_due(s, now);
         if (now < due) {
@@ -392,13 +450,13 @@ static void session_release(struct app_session *s)
     pthread_mutex_destroy(&s->mutex);
 }
 
-int session_open(struct app_session *s, struct tx_error *e)
+int session_open(struct app_session *s, bool is_lazy, struct tx_error *e)
 {
     int rc;
 
     session_init(s);
     pthread_mutex_lock(&s->mutex);
-    rc = session_renew(s, false, e);
+    rc = is_lazy ? TX_OK : session_renew(s, false, e);
     pthread_mutex_unlock(&s->mutex);
     if (rc == TX_OK && thread_start(&s->keeper, session_keep, s) != 0)
         rc = err_set(e, TX_ENOMEM, "cannot start a thread");

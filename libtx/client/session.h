@@ -27,6 +27,14 @@ struct session_acks {
     struct range acknowledged[RANGE_LIMIT], resolved[RANGE_LIMIT];
 };
 
+/* A caller that needs a session, and does not block for it. It starts zeroed, and only session.c may use the
+ * fields. */
+struct session_want {
+    struct waiter *waiter; /* NULL: not listed */
+    struct session_want *prev, *next;
+    struct tx_error failure; /* of the attempt that it waited for */
+};
+
 /* Only session.c may use the fields, except the settings, which must be set before session_open() and stay the
  * same. */
 struct app_session {
@@ -40,8 +48,9 @@ struct app_session {
     pthread_cond_t changed;
     pthread_t keeper;
     bool opening, lost, closing;
-    bool keeper_opens; /* it is the background thread that is `opening` */
-    bool doubt;        /* a transaction of this session ended in doubt */
+    bool keeper_opens;          /* it is the background thread that is `opening` */
+    struct session_want *wants; /* the background thread opens a session for them */
+    bool doubt;                 /* a transaction of this session ended in doubt */
     /* The background thread sleeps longer than ACK_DELAY_MS, so a new acknowledgement must wake it. */
     bool sleeps_long;
     uint64_t group, id, nonce, sequence;
@@ -53,9 +62,9 @@ struct app_session {
     struct ranges over; /* the sequence numbers of ended transactions; each open one leaves a gap */
 };
 
-/* Opens the first session and starts the background thread. Errors: TX_EUNREACHABLE, TX_ETIMEOUT, TX_EBUSY,
- * TX_ENOMEM; then there is nothing to close. */
-int session_open(struct app_session *s, struct tx_error *e);
+/* Opens the first session, unless `is_lazy` leaves that to the first transaction. Starts the background thread.
+ * Errors: TX_EUNREACHABLE, TX_ETIMEOUT, TX_EBUSY, TX_ENOMEM; then there is nothing to close. */
+int session_open(struct app_session *s, bool is_lazy, struct tx_error *e);
 /* Sends the remaining acknowledgements, closes the session, and resends unanswered requests once more. Takes at
  * most two seconds. */
 void session_close(struct app_session *s);
@@ -66,6 +75,12 @@ void session_abandon(struct app_session *s);
 /* Issues the id of a new transaction. If the last session was lost, opens a new one first. Errors are those of
  * session_open(). */
 int session_begin(struct app_session *s, struct txid *id, struct tx_error *e);
+/* Like session_begin(), but never blocks. After SESSION_OPENING, call it again when `w` (poller.h) is woken, or
+ * else call session_stop_wanting(). The session borrows `want` until then. */
+enum { SESSION_OPENING = 1 };
+int session_try_begin(struct app_session *s, struct session_want *want, struct waiter *w, struct txid *id,
+                      struct tx_error *e);
+void session_stop_wanting(struct app_session *s, struct session_want *want);
 /* Acknowledges a transaction that is over and whose outcome the caller knows. Set `resolved` if the coordinator
  * knows its direct branches, and this client has finished all of them. */
 void session_over(struct app_session *s, const struct txid *id, bool resolved);

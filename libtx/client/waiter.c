@@ -37,7 +37,8 @@ void rpcs_unlock(struct rpcs *cs)
 
 /* waiters */
 
-/* The thread may wake up by itself before this notification arrives. That costs one needless wake-up. */
+/* The thread may wake up by itself before this notification arrives. That costs one needless wake-up. An
+ * external waiter is notified at once, because nobody would reset a descriptor that became readable later. */
 void waiter_interrupt_sleep(struct waiter *w)
 {
     struct rpcs *cs = w->rpcs;
@@ -45,7 +46,7 @@ void waiter_interrupt_sleep(struct waiter *w)
     if (!w->asleep || w->to_wake)
         return;
     w->to_wake = true;
-    if (cs->n_to_wake < WAKE_LIMIT)
+    if (!w->is_external && cs->n_to_wake < WAKE_LIMIT)
         cs->to_wake[cs->n_to_wake++] = w->fd;
     else
         wake(w->fd);
@@ -59,18 +60,10 @@ void waiter_wake(struct waiter *w)
     waiter_interrupt_sleep(w);
 }
 
-struct waiter *rpcs_waiter_take(struct rpcs *cs)
+struct waiter *waiter_new(struct rpcs *cs)
 {
-    struct waiter *w;
+    struct waiter *w = calloc(1, sizeof *w);
 
-    rpcs_lock(cs);
-    w = TAILQ_FIRST(&cs->idle);
-    if (w != NULL)
-        TAILQ_REMOVE(&cs->idle, w, link);
-    rpcs_unlock(cs);
-    if (w != NULL)
-        return w;
-    w = calloc(1, sizeof *w);
     if (w == NULL)
         return NULL;
     w->rpcs = cs;
@@ -80,6 +73,25 @@ struct waiter *rpcs_waiter_take(struct rpcs *cs)
         return NULL;
     }
     return w;
+}
+
+void waiter_free(struct waiter *w)
+{
+    if (w != NULL)
+        close(w->fd);
+    free(w);
+}
+
+struct waiter *rpcs_waiter_take(struct rpcs *cs)
+{
+    struct waiter *w;
+
+    rpcs_lock(cs);
+    w = TAILQ_FIRST(&cs->idle);
+    if (w != NULL)
+        TAILQ_REMOVE(&cs->idle, w, link);
+    rpcs_unlock(cs);
+    return w != NULL ? w : waiter_new(cs);
 }
 
 void rpcs_waiter_give(struct rpcs *cs, struct waiter *w)
@@ -105,7 +117,6 @@ void waiters_free(struct waiters *idle)
 
     while ((w = TAILQ_FIRST(idle)) != NULL) {
         TAILQ_REMOVE(idle, w, link);
-        close(w->fd);
-        free(w);
+        waiter_free(w);
     }
 }

@@ -7,140 +7,6 @@
 #include <string.h>
 #include <sys/socket.h>
 
-#include "libtx/shared/util/err.h"
-
-enum { PG_REMEDY_SIZE = 160 };
-
-/* What a reply means. SQLSTATEs: PostgreSQL 15 manual, Appendix A. */
-
-void pg_first_line(char *out, size_t size, const char *text)
-{
-    snprintf(out, size, "%s", text != NULL ? text : "");
-    out[strcspn(out, "\n")] = '\0';
-}
-
-/* Returns the command tag that means success, or NULL if the operation returns a row instead. */
-static const char *pg_tag(enum branch_op op)
-{
-    switch (op) {
-    case OP_PREPARE:
-        return "PREPARE TRANSACTION";
-    case OP_COMMIT:
-    case OP_COMMIT_READ_ONLY:
-        return "COMMIT";
-    case OP_ROLLBACK:
-        return "ROLLBACK";
-    case OP_COMMIT_PREPARED:
-        return "COMMIT PREPARED";
-    case OP_ROLLBACK_PREPARED:
-        return "ROLLBACK PREPARED";
-    default:
-        return NULL;
-    }
-}
-
-static bool pg_is(const struct pg_response *r, const char *sqlstate)
-{
-    return strcmp(r->sqlstate, sqlstate) == 0;
-}
-
-enum branch_answer pg_judge(enum branch_op op, const struct pg_response *r)
-{
-    const char *tag = pg_tag(op);
-    bool finishing = op == OP_COMMIT_PREPARED || op == OP_ROLLBACK_PREPARED;
-    bool lasts = op == OP_PREPARE || op == OP_COMMIT || op == OP_COMMIT_PREPARED;
-
-    if (tag != NULL && strcmp(r->tag, tag) == 0)
-        return r->early && lasts ? ANSWER_LOST : ANSWER_YES;
-    if (op == OP_ASK && r->rows && !r->lost)
-        return *r->column[0] != '\0' ? ANSWER_YES : ANSWER_READ_ONLY;
-    if (r->lost)
-        return ANSWER_LOST;
-    if (finishing && pg_is(r, "55000"))
-        return ANSWER_BUSY;
-    /* Any other reply means no. That includes 42704 (not found), which does not show whether the branch was
-     * committed or rolled back. */
-    return ANSWER_NO;
-}
-
-/* What to do about each error; the first row that matches counts. `sqlstate` matches every code that begins
- * with it; OP_NONE matches any operation. */
-static const struct {
-    enum branch_op op;
-    const char *sqlstate, *remedy;
-} pg_remedies[] = {
-    {OP_PREPARE, "0A000",
-     "do not use temporary tables, the session's advisory locks, LISTEN/NOTIFY, WITH HOLD cursors, exported "
-     "snapshots here"},
-    {OP_PREPARE, "55000",
-     "ALTER SYSTEM SET max_prepared_transactions = 200; as a superuser, then restart the server"},
-    {OP_PREPARE, "53200", "raise max_prepared_transactions, or see txadmin transactions for stuck ones"},
-    {OP_PREPARE, "42710", "check whether another program uses this branch's name"},
-    {OP_PREPARE, "25006", "enlist a connection to the primary, not to a standby"},
-    {OP_COMMIT_PREPARED, "42501", "the agent's role must be the branch's owner or a superuser"},
-    {OP_NONE, "40", "retry the transaction"},
-    {OP_NONE, "23", "a deferred constraint is violated"},
-    {OP_NONE, "25P02", "a statement before it had failed"},
-    {OP_NONE, "57014", "check statement_timeout, and whether somebody cancels queries"},
-    {OP_NONE, "57P", "retry when the server is up again"},
-    {OP_NONE, "53", "the server is out of a resource"},
-    {OP_NONE, "42883", "PostgreSQL 13 or later is needed"},
-};
-
-const char *pg_remedy(enum branch_op op, const char *sqlstate)
-{
-    for (size_t i = 0; i < sizeof pg_remedies / sizeof pg_remedies[0]; i++) {
-        const char *want = pg_remedies[i].sqlstate;
-
-        if ((pg_remedies[i].op == OP_NONE || pg_remedies[i].op == op) &&
-            strncmp(sqlstate, want, strlen(want)) == 0)
-            return pg_remedies[i].remedy;
-    }
-    return NULL;
-}
-
-/* Like pg_remedy(), but names a number of slots if all are taken, and recognizes a PREPARE that postgres_fdw
- * refused. That name appears in the server's message in every language. */
-static const char *pg_remedy_of(enum branch_op op, const struct pg_response *r, char text[PG_REMEDY_SIZE])
-{
-    if (op == OP_PREPARE && pg_is(r, "53200") && r->slots > 0) {
-        snprintf(text, PG_REMEDY_SIZE,
-                 "see txadmin transactions for stuck ones, or ALTER SYSTEM SET max_prepared_transactions = %u; "
-                 "and restart the server, standbys first",
-                 2 * r->slots);
-        return text;
-    }
-    if (op == OP_PREPARE && strstr(r->text, "postgres_fdw") != NULL)
-        return "enlist a connection to the foreign table's own server instead";
-    return pg_remedy(op, r->sqlstate);
-}
-
-void pg_explain(struct tx_error *e, const char *resource, enum branch_op op, const struct pg_response *r)
-{
-    char text[PG_REMEDY_SIZE];
-    const char *remedy = pg_remedy_of(op, r, text), *what = branch_op_name(op);
-
-    if (r->early)
-        err_set(e, TX_EROLLBACK,
-                "%s: %s: its synchronous standby has not confirmed it: the server stopped waiting "
-                "(statement_timeout, "
-                "a cancel or a shutdown)",
-                resource, what);
-    else if (*r->sqlstate != '\0')
-        err_set(e, TX_EROLLBACK, "%s: %s: %s %s%s%s", resource, what, r->sqlstate, r->text,
-                remedy != NULL ? "; " : "", remedy != NULL ? remedy : "");
-    else if (r->lost)
-        err_set(e, TX_EROLLBACK, "%s: %s: connection lost%s%s", resource, what, *r->text != '\0' ? ": " : "",
-                r->text);
-    else if (strcmp(r->tag, "ROLLBACK") == 0)
-        err_set(e, TX_EROLLBACK, "%s: %s: the server rolled back: a statement before it had failed", resource,
-                what);
-    else
-        err_set(e, TX_EROLLBACK, "%s: %s: unexpected answer \"%s\" %s", resource, what, r->tag, r->text);
-}
-
-/* Executing a query */
-
 static void pg_take_error(struct pg_response *r, const PGresult *res)
 {
     const char *sqlstate = PQresultErrorField(res, PG_DIAG_SQLSTATE);
@@ -256,24 +122,15 @@ void pg_query_start(struct pg_query *q, PGconn *conn, const char *sql)
     q->just_sent = left >= 0;
 }
 
-/* A transaction waits for the standby only if it has written to the log. So this one creates and deletes a
- * large object. That changes only catalogs, which consumers of logical decoding do not receive. */
-void pg_query_start_confirming(struct pg_query *q, PGconn *conn, enum pg_level level)
+void pg_query_start_command(struct pg_query *q, PGconn *conn, const struct pg_command *c)
 {
-    char sql[384];
+    char sql[sizeof c->columns + sizeof c->statement + 64];
+    bool selects = *c->columns != '\0';
 
-    snprintf(sql, sizeof sql,
-             "SELECT pg_catalog.set_config('synchronous_commit', '%s', true),"
-             " pg_catalog.set_config('client_min_messages', 'warning', true),"
-             " CASE WHEN pg_catalog.current_setting('synchronous_standby_names') OPERATOR(pg_catalog.<>) ''"
-             " THEN pg_catalog.lo_unlink(pg_catalog.lo_create(0)) END",
-             pg_level_setting(level));
+    snprintf(sql, sizeof sql, "%s%s%s%s%s", selects ? "SELECT " : "", c->columns,
+             selects && *c->statement != '\0' ? "; " : "", c->statement,
+             c->shows_level ? "; SHOW synchronous_commit" : "");
     pg_query_start(q, conn, sql);
-}
-
-bool pg_query_has_confirmed(const struct pg_query *q)
-{
-    return q->reply.rows && *q->reply.sqlstate == '\0' && !q->reply.early && !q->reply.lost;
 }
 
 bool pg_query_step(struct pg_query *q)

@@ -1,7 +1,7 @@
 /* snapshot: a libpq connection in a tx_snapshot. In REPEATABLE READ, the first query takes the snapshot, not
  * BEGIN. */
 #include "libtx/txn/snapshot.h"
-#include "libtx/postgresql/driver.h"
+#include "libtx/postgresql/adapter.h"
 #include "libtx/postgresql/query.h"
 #include "libtx/postgresql/txn_state.h"
 #include "libtx/shared/db/postgresql_snapshot.h"

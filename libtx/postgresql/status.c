@@ -6,7 +6,6 @@
 
 #include "libtx/client/rpc.h"
 #include "libtx/postgresql/query.h"
-#include "libtx/shared/db/postgresql.h"
 
 enum {
     STATUS_CONNECT_MS = 3000, /* time limit for one attempt to connect and get an answer */
@@ -120,11 +119,14 @@ static bool pg_status_ready(const struct pg_status *s)
  * synchronous standby, which may lack the commit if the server restarted instead of waiting. */
 static bool pg_status_is_final(struct pg_status *s, enum branch_answer *answer, uint64_t now)
 {
-    bool is_final = s->confirming ? pg_query_has_confirmed(&s->query) : pg_status_judge(s, answer);
+    bool is_final = s->confirming ? pg_has_confirmed(&s->query.reply) : pg_status_judge(s, answer);
 
     if (is_final && !s->confirming && *answer == ANSWER_YES) {
+        struct pg_command confirm;
+
         s->confirming = true;
-        pg_query_start_confirming(&s->query, s->conn, s->level);
+        pg_sql_confirm(s->level, &confirm);
+        pg_query_start_command(&s->query, s->conn, &confirm);
         return false;
     }
     if (!is_final)

@@ -6,9 +6,7 @@
 #include <libpq-fe.h>
 #include <stdbool.h>
 
-#include "libtx/shared/db/identity.h"
-#include "libtx/shared/db/postgresql.h"
-#include "libtx/txn/branch.h"
+#include "libtx/postgresql/branch.h"
 
 /* The transaction. These functions are pure. They see every result that libpq returns, no matter who sent the
  * statement: the application, its driver or its pool.
@@ -19,19 +17,6 @@
  *
  * See the PostgreSQL 15 manual, "Frontend/Backend Protocol", "CommandComplete".
  */
-
-/* A parameter that marks an enlisted transaction: libtx sets it to the branch's name with SET LOCAL. It lasts
- * exactly as long as the transaction, whatever happens to savepoints. And unlike a SELECT, it leaves the
- * application free to choose the isolation level afterwards. */
-#define PG_MARKER "assent.branch"
-
-enum pg_fate {
-    PG_HELD,        /* the connection is in the transaction, which may have failed */
-    PG_DOUBTFUL,    /* somebody sent ROLLBACK or ROLLBACK TO SAVEPOINT; only PG_MARKER shows which */
-    PG_ROLLED_BACK, /* the transaction was rolled back; the connection may be in another one */
-    PG_COMMITTED,   /* somebody committed the transaction; the connection may be in another one */
-    PG_UNKNOWN,     /* the transaction has ended, but libtx cannot find out how */
-};
 
 struct pg_track {
     enum pg_fate fate;
@@ -69,37 +54,6 @@ enum pg_fate pg_track_fate(const struct pg_track *t, PGTransactionStatusType sta
  * nobody can find out whose transaction is open. */
 enum pg_fate pg_track_marked(const struct pg_track *t, bool marked);
 
-/* Which server a connection leads to, and which backend serves it there.
- *
- * The server reads its control file to identify itself, which costs a few per cent of a transaction. A
- * connection normally leads to the same server all the time, but a pooler in between may silently switch to
- * another one. So libtx asks again every minute. An identifier that is too old can make a branch look as if it
- * were on another server. That is reported as a hazard, never as success.
- *
- * libtx trusts the backend only if its pid is the one that libpq got when it connected. A pooler reports a pid
- * of its own, and may use another backend for the next transaction.
- */
-
-enum { PG_SYSTEM_MS = 60000 };
-
-struct pg_system {
-    uint64_t until_ms;               /* when this data expires */
-    char system[PG_SYSTEM_SIZE];     /* the server's system identifier; "": unknown */
-    char identity[PG_IDENTITY_SIZE]; /* identifies the database (identity.h); "": unknown */
-    char backend[PG_BACKEND_SIZE]; /* identifies the backend (postgresql.h); "": unknown, or behind a pooler */
-    bool standby;                  /* the server has synchronous standbys; only valid if `system` is known */
-    uint32_t timeline; /* constant for the life of a backend on a primary; 0: unknown, or behind a pooler */
-};
-
-/* Drops the data if it is too old. */
-void pg_system_age(struct pg_system *s, uint64_t now_ms);
-/* What the server reports about itself. pg_system_learn() ignores `backend` unless it has libpq's `pid`. */
-struct pg_system_answer {
-    const char *system, *backend, *database_number, *database_name;
-    uint32_t timeline;
-};
-void pg_system_learn(struct pg_system *s, const struct pg_system_answer *a, int pid, uint64_t now_ms);
-
 /* The watch. It lives as long as its connection.
  *
  * libpq calls an event procedure for each result that it returns, and when the connection is closed or reset
@@ -108,13 +62,6 @@ void pg_system_learn(struct pg_system *s, const struct pg_system_answer *a, int 
  * Threads: a watch belongs to the thread that uses the connection. A transaction releases it as soon as it is
  * over, because another thread may use the connection before the transaction is freed.
  */
-
-/* The connection's session, for deadlock detection. It never changes until the connection is reset. */
-struct pg_session {
-    bool is_known;
-    bool is_pooled; /* a pooler has given libpq a pid of its own */
-    int64_t start;  /* as in struct pg_backend; 0: the role may not read it */
-};
 
 struct pg_watch {
     _Atomic bool has_left;           /* for other threads: the connection is no longer in the branch */

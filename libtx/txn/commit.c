@@ -230,6 +230,7 @@ static const struct {
     void (*enter)(struct commit *c);
     bool (*step)(struct commit *c);
 } phases[] = {
+    [PHASE_IDENTIFY] = {commit_enter_identify, commit_step_identify},
     [PHASE_CHECK] = {commit_enter_check, commit_step_check},
     [PHASE_VOTE] = {commit_enter_vote, commit_step_vote},
     [PHASE_STAGE] = {commit_enter_stage, commit_step_stage},
@@ -289,6 +290,16 @@ void commit_init_rollback(struct commit *c, struct txn *t)
 {
     commit_reset(c, t);
     commit_begin(c);
+}
+
+void commit_give_up(struct commit *c)
+{
+    c->when = TXN_DECISION_LOGGED;
+    c->probed = true;
+    if (c->phase == PHASE_VOTE || c->phase == PHASE_SINGLE)
+        c->deadline_ms = clock_now_ms();
+    else if (c->phase == PHASE_AWAIT)
+        commit_enter(c, PHASE_OVER);
 }
 
 size_t commit_wants(struct commit *c, struct pollfd *fds, uint64_t *until_ms, bool *calling)

@@ -1,7 +1,7 @@
 /* commit: how a transaction ends. One state machine does both commit and rollback.
  *
  * It never blocks: commit_step() does what it can do now, and commit_wants() says what to poll for.
- * txn_commit() is a loop around the two.
+ * txn_commit() is a loop around the two, and txn_step() leaves that loop to its caller.
  */
 #ifndef ASSENT_LIBTX_TXN_COMMIT_H
 #define ASSENT_LIBTX_TXN_COMMIT_H
@@ -11,9 +11,10 @@
 /* The phases, in the order in which a commit passes them. A phase (except the first) begins only when
  * everything that the previous phase started has ended. Each phase has one deadline. */
 enum commit_phase {
-    PHASE_CHECK, /* check that each connection is still in its branch */
-    PHASE_VOTE,  /* direct branches report whether they wrote, and prepare; those that only read commit */
-    PHASE_STAGE, /* parallel commit: branches prepare while the coordinator logs "staged" */
+    PHASE_IDENTIFY, /* now and then: ask which database a resource stands for (identify.h) */
+    PHASE_CHECK,    /* check that each connection is still in its branch */
+    PHASE_VOTE,     /* direct branches report whether they wrote, and prepare; those that only read commit */
+    PHASE_STAGE,    /* parallel commit: branches prepare while the coordinator logs "staged" */
     /* All branches are prepared: wait until the "staged" record is logged, which commits the transaction. */
     PHASE_CONFIRM,
     PHASE_UNSTAGE,   /* a vote was lost: the coordinator must log an abort before any branch is rolled back */
@@ -51,6 +52,7 @@ struct commit {
     bool calling;             /* `rpc` has started, and needs rpc_end() */
     enum wire_wait wait;      /* when the coordinator must answer the request in `rpc` */
     uint64_t again_ms;        /* PHASE_AWAIT: when to ask again; 0: never */
+    struct txn_branch *identifying; /* the branch about whose resource `rpc` asks, or NULL */
     size_t n_prepared, n_committed;
     struct rpc rpc;
     struct session_acks acks;
@@ -67,6 +69,10 @@ bool commit_step(struct commit *c);
 /* Says what to poll for before the next commit_step(): fills in `fds` (at most BRANCH_LIMIT, returns their
  * number) and *until_ms. Sets *calling if the transaction also waits for a coordinator or an agent. */
 size_t commit_wants(struct commit *c, struct pollfd *fds, uint64_t *until_ms, bool *calling);
+
+/* Makes the state machine skip what only serves a caller who waits for the result. A decision that was
+ * requested still counts. To prevent one, call txn_fail() first. */
+void commit_give_up(struct commit *c);
 
 /* Lets go of the connections, ends any open call, and acknowledges the transaction unless it is in doubt. */
 void commit_release(struct commit *c);

@@ -5,6 +5,8 @@
 #include <stdio.h>
 #include <sys/param.h>
 
+#include "libtx/txn/identify.h"
+
 enum {
     CONFIRM_MS = 250, /* how long to wait for the "staged" record before asking for an ordinary decision */
     EXPLAIN_MS = 500,
@@ -19,6 +21,8 @@ uint32_t commit_phase_timeout_ms(const struct commit *c, enum commit_phase phase
     const struct tx_client *client = c->txn->client;
 
     switch (phase) {
+    case PHASE_IDENTIFY:
+        return IDENTIFY_WAIT_MS;
     case PHASE_CONFIRM:
         return MIN(client->commit_timeout_ms, CONFIRM_MS);
     case PHASE_VOTE:

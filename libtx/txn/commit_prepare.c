@@ -7,6 +7,41 @@
 #include "libtx/txn/identify.h"
 #include "libtx/txn/parallel_commit.h"
 
+/* PHASE_IDENTIFY. It asks about one resource, and then the commit begins again. */
+
+static void commit_ask_identity(struct commit *c)
+{
+    c->identifying->is_identified = true;
+    c->calling = identify_start(&c->rpc, c->txn->client, c->txn->waiter, c->identifying->resource);
+}
+
+/* Returns false while the question of commit_ask_identity() is open. */
+static bool commit_take_identity(struct commit *c)
+{
+    if (c->identifying == NULL)
+        return true;
+    if (c->calling && !rpc_step(&c->rpc))
+        return false;
+    if (c->calling)
+        identify_take(&c->rpc, c->txn->client, c->identifying->resource);
+    c->calling = false;
+    c->identifying = NULL;
+    return true;
+}
+
+void commit_enter_identify(struct commit *c)
+{
+    commit_ask_identity(c);
+}
+
+bool commit_step_identify(struct commit *c)
+{
+    if (!commit_take_identity(c))
+        return false;
+    commit_begin(c);
+    return true;
+}
+
 /* PHASE_CHECK. An application, its driver or its connection pool may have ended a branch by itself. So this
  * phase comes before anything is prepared, committed or rolled back. */
 
@@ -22,6 +57,10 @@ static void commit_after_check(struct commit *c)
 
 void commit_begin(struct commit *c)
 {
+    if (c->commits && c->txn->failure.code == TX_OK && (c->identifying = identify_find_due(c->txn)) != NULL) {
+        commit_enter(c, PHASE_IDENTIFY);
+        return;
+    }
     for (size_t i = 0; i < c->txn->n_branches; i++) {
         if (!commit_is_in_branch(commit_get_branch(c, i))) {
             commit_enter(c, PHASE_CHECK);
@@ -133,12 +172,19 @@ bool commit_step_vote(struct commit *c)
 {
     size_t writers = commit_count(c, BRANCH_DIRECT, BRANCH_WRITER);
     size_t prepared = commit_count(c, BRANCH_DIRECT, BRANCH_PREPARED), remote = commit_remote(c);
-    struct txn_branch *no = commit_failed_vote(c);
+    struct txn_branch *no = commit_failed_vote(c), *wrong;
 
-    if (no == NULL && writers == 0)
-        no = commit_find_wrong_database(c);
-    if (no != NULL) {
-        commit_fail_branch(c, no);
+    if (!commit_take_identity(c))
+        return false;
+    wrong = no == NULL && writers == 0 ? commit_find_wrong_database(c) : NULL;
+    if (c->txn->failure.code != TX_OK) { /* the caller has misused the step-wise interface meanwhile */
+        c->code = err_set(&c->error, TX_EROLLBACK, "rolled back: %s", c->txn->failure.msg);
+        commit_enter(c, PHASE_ROLLBACK);
+    } else if (wrong != NULL && !wrong->is_identified) {
+        c->identifying = wrong;
+        commit_ask_identity(c);
+    } else if (no != NULL || wrong != NULL) {
+        commit_fail_branch(c, no != NULL ? no : wrong);
         commit_enter(c, PHASE_ROLLBACK);
     } else if (writers + prepared + remote == 0 && c->txn->lock_requests == 0) {
         commit_enter(c, PHASE_OVER); /* nobody wrote, and every branch has committed */

@@ -8,7 +8,6 @@
 
 enum {
     IDENTIFY_LIMIT = 64, /* resources that a client remembers */
-    IDENTIFY_WAIT_MS = 1000,
     IDENTIFY_FRESH_MS = 60000,
     IDENTIFY_AGAIN_MS = 1000, /* the shortest pause after a question that got no answer */
     /* After a question that got no answer, the pause is longer by this many times the question's duration. So a
@@ -80,34 +79,64 @@ static void identify_note(struct tx_client *client, const char *resource, const 
     pthread_mutex_unlock(&client->mutex);
 }
 
-/* Asks which database the resource's agent serves, and caches the answer. A coordinator that is too old for
- * this question answers with TX_EPROTO. */
-static void identify_ask(struct tx_client *client, const char *resource)
+/* Lets other transactions use the previous answer while one of them asks again. */
+static void identify_extend(struct tx_client *client, const char *resource, uint64_t until_ms)
 {
-    const struct wire_message m = {.type = WIRE_IDENTIFY, .locate = {resource}};
-    uint64_t begun_ms = clock_now_ms(), again_ms;
-    const struct wire_message *reply;
-    const char *identity;
-    struct rpc rpc;
-    int rc = rpc_sync(&rpc, client->rpcs, &m, NULL, WIRE_IDENTITY, begun_ms + IDENTIFY_WAIT_MS, &reply, NULL);
+    struct known_identity *k;
 
-    identity = rc == TX_OK ? reply->identity.identity : NULL;
-    again_ms = IDENTIFY_AGAIN_MS + IDENTIFY_PAUSE * (clock_now_ms() - begun_ms);
-    identify_note(client, resource, identity,
-                  identity != NULL || rc == TX_EPROTO ? IDENTIFY_FRESH_MS : again_ms);
-    rpc_end(&rpc);
+    pthread_mutex_lock(&client->mutex);
+    k = identify_known(client, resource);
+    if (k != NULL && k->identity[0] != '\0' && k->until_ms < until_ms)
+        k->until_ms = until_ms;
+    pthread_mutex_unlock(&client->mutex);
 }
 
-void identify_resources(struct txn *t)
+bool identify_start(struct rpc *rpc, struct tx_client *client, struct waiter *w, const char *resource)
+{
+    const struct wire_message m = {.type = WIRE_IDENTIFY, .locate = {resource}};
+    uint64_t deadline_ms = clock_now_ms() + IDENTIFY_WAIT_MS;
+
+    identify_extend(client, resource, deadline_ms);
+    return rpc_start(rpc, client->rpcs, w, &m, NULL, WIRE_IDENTITY, deadline_ms, NULL) == TX_OK;
+}
+
+/* A coordinator that is too old for this question answers with TX_EPROTO. */
+void identify_take(struct rpc *rpc, struct tx_client *client, const char *resource)
+{
+    uint64_t again_ms = IDENTIFY_AGAIN_MS + IDENTIFY_PAUSE * (clock_now_ms() - rpc->started_ms);
+    const struct wire_message *reply;
+    int rc = rpc_result(rpc, &reply, NULL);
+    const char *identity = rc == TX_OK ? reply->identity.identity : NULL;
+
+    identify_note(client, resource, identity,
+                  identity != NULL || rc == TX_EPROTO ? IDENTIFY_FRESH_MS : again_ms);
+    rpc_end(rpc);
+}
+
+static void identify_ask(struct tx_client *client, const char *resource)
+{
+    struct waiter *w = rpcs_waiter_take(client->rpcs);
+    struct rpc rpc;
+
+    if (w != NULL && identify_start(&rpc, client, w, resource)) {
+        while (!rpc_step(&rpc))
+            rpcs_wait(client->rpcs, w, NULL, 0, rpc_due_ms(&rpc));
+        identify_take(&rpc, client, resource);
+    }
+    rpcs_waiter_give(client->rpcs, w);
+}
+
+struct txn_branch *identify_find_due(const struct txn *t)
 {
     if (t->n_branches < 2 && !t->logged)
-        return; /* a one-phase commit never involves the agent */
+        return NULL; /* a one-phase commit needs no recovery */
     for (size_t i = 0; i < t->n_branches; i++) {
-        const struct txn_branch *b = t->branches[i];
+        struct txn_branch *b = t->branches[i];
 
-        if (b->driver->identity != NULL && !identify_is_fresh(t->client, b->resource))
-            identify_ask(t->client, b->resource);
+        if (b->driver->identity != NULL && !b->is_identified && !identify_is_fresh(t->client, b->resource))
+            return b;
     }
+    return NULL;
 }
 
 static void identify_explain(struct txn_branch *b, const char *here, const char *served)
@@ -144,8 +173,6 @@ static bool identify_differs(struct tx_client *client, const char *resource, con
     return differs;
 }
 
-/* On a mismatch, asks the coordinator again, because the resource may have moved since its answer was
- * cached. */
 bool identify_branch_mismatch(struct txn_branch *b)
 {
     struct tx_client *client = b->txn->client;
@@ -153,9 +180,6 @@ bool identify_branch_mismatch(struct txn_branch *b)
     char served[IDENTITY_LIMIT + 1];
 
     if (*here == '\0' || !identify_differs(client, b->resource, here, served))
-        return false;
-    identify_ask(client, b->resource);
-    if (!identify_differs(client, b->resource, here, served))
         return false;
     identify_explain(b, here, served);
     return true;

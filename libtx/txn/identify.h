@@ -9,14 +9,22 @@
 
 #include "libtx/txn/txn.h"
 
-/* Asks which database each resource's agent serves, unless the client knows that already. Call it before the
- * commit. Waits up to a second for each answer. */
-void identify_resources(struct txn *t);
-/* Returns true if the branch's connection leads to another database than the one that the resource's agent
- * serves; then b->cause says so. It confirms a mismatch with the coordinator first. */
+enum { IDENTIFY_WAIT_MS = 1000 }; /* how long the client waits for an answer */
+
+/* Returns a branch about whose resource the client should ask before the commit, or NULL. */
+struct txn_branch *identify_find_due(const struct txn *t);
+/* Asks which database the resource's agent serves. If this returns true, call identify_take() when the RPC is
+ * over. */
+bool identify_start(struct rpc *rpc, struct tx_client *client, struct waiter *w, const char *resource);
+/* Caches the answer, and ends the RPC. */
+void identify_take(struct rpc *rpc, struct tx_client *client, const char *resource);
+/* Returns true if, by the cached answer, the branch's connection leads to another database than the one that
+ * the resource's agent serves; then b->cause says so. The resource may have moved, so ask again before relying
+ * on it. */
 bool identify_branch_mismatch(struct txn_branch *b);
-/* Like identify_branch_mismatch(), for a connection outside a transaction, whose identity is `here`. On a
- * mismatch it returns true, and writes the identity of the agent's database to `served`. */
+/* Like identify_branch_mismatch(), for a connection outside a transaction, whose identity is `here`. It asks as
+ * necessary, and blocks for the answer. On a mismatch it returns true, and writes the identity of the agent's
+ * database to `served`. */
 bool identify_connection_mismatch(struct tx_client *client, const char *resource, const char *here,
                                   char served[IDENTITY_LIMIT + 1]);
 

@@ -42,12 +42,10 @@ void remote_release(struct txn_branch *b)
 int remote_branch(struct txn *t, const char *resource, struct txn_branch **out, struct tx_error *e)
 {
     struct remote_link *l;
-    int rc = client_check_process(t->client, e);
+    int rc = txn_check_idle(t, e);
 
     if (rc != TX_OK)
         return rc;
-    if (t->over)
-        return err_set(e, TX_EINVAL, "the transaction is over already");
     if (open_txns_victim(&t->listed) != NULL && (rc = txn_check(t, e)) != TX_OK)
         return rc;
     if ((rc = txn_check_failure(t, e)) != TX_OK)

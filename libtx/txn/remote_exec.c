@@ -492,7 +492,7 @@ static int exec_statements(txn *t, const struct txn_typed_statement *statements,
         if (statements[i].rows != NULL)
             *statements[i].rows = NULL;
     }
-    rc = client_check_process(t->client, error);
+    rc = t->operation != NULL ? txn_check_idle(t, error) : client_check_process(t->client, error);
     if (rc == TX_OK)
         rc = exec_check(statements, n, error);
     if (rc != TX_OK || n == 0)

@@ -9,24 +9,6 @@
 #include "libtx/client/lock.h"
 #include "libtx/client/stats.h"
 #include "libtx/shared/util/clock.h"
-#include "libtx/txn/commit.h"
-#include "libtx/txn/identify.h"
-
-/* counters */
-
-static void txn_count(struct tx_client *client, uint64_t *counter)
-{
-    pthread_mutex_lock(&client->mutex);
-    ++*counter;
-    pthread_mutex_unlock(&client->mutex);
-}
-
-static void txn_count_commit(struct tx_client *client, int code, uint64_t took_us)
-{
-    pthread_mutex_lock(&client->mutex);
-    stats_commit(&client->stats, code, took_us);
-    pthread_mutex_unlock(&client->mutex);
-}
 
 int tx_client_stats(tx_client *client, struct tx_stats *stats, size_t size)
 {
@@ -40,27 +22,75 @@ int tx_client_stats(tx_client *client, struct tx_stats *stats, size_t size)
 
 /* Beginning a transaction */
 
+int txn_new(struct tx_client *client, struct txn **out, struct tx_error *e)
+{
+    if (client_check_process(client, e) != TX_OK)
+        return TX_EINVAL;
+    *out = calloc(1, sizeof **out);
+    if (*out == NULL) {
+        err_set(e, TX_ENOMEM, "out of memory");
+        return TX_ENOMEM;
+    }
+    (*out)->client = client;
+    return TX_OK;
+}
+
+void txn_note_begun(struct txn *t)
+{
+    struct tx_client *client = t->client;
+
+    t->begun_ms = clock_now_ms();
+    txid_format(&t->id, t->text);
+    open_txns_add(&client->session.open_txns, &t->listed, &t->id, t->begun_ms);
+    pthread_mutex_lock(&client->mutex);
+    client->stats.begun++;
+    pthread_mutex_unlock(&client->mutex);
+}
+
 int txn_begin(tx_client *client, txn **out, struct tx_error *error)
 {
-    int rc = client_check_process(client, error);
     struct txn *t;
+    int rc = txn_new(client, &t, error);
 
     if (rc != TX_OK)
         return rc;
-    t = calloc(1, sizeof *t);
-    if (t == NULL)
-        return err_set(error, TX_ENOMEM, "out of memory");
     rc = session_begin(&client->session, &t->id, error);
     if (rc != TX_OK) {
         free(t);
         return rc;
     }
-    t->client = client;
-    t->begun_ms = clock_now_ms();
-    txid_format(&t->id, t->text);
-    open_txns_add(&client->session.open_txns, &t->listed, &t->id, t->begun_ms);
-    txn_count(client, &client->stats.begun);
+    txn_note_begun(t);
     *out = t;
+    return TX_OK;
+}
+
+int txn_check_idle(const struct txn *t, struct tx_error *e)
+{
+    if (client_check_process(t->client, e) != TX_OK)
+        return TX_EINVAL;
+    if (t->operation != NULL && t->worker != open_txns_thread())
+        return err_set(
+            e, TX_EINVAL,
+            "the transaction has an operation in progress; call txn_step() until it returns TX_DONE");
+    if (t->over)
+        return err_set(e, TX_EINVAL, "the transaction is over already");
+    return TX_OK;
+}
+
+int txn_check_interface(const struct txn *t, bool is_stepwise, struct tx_error *e)
+{
+    for (size_t i = 0; i < t->n_branches; i++) {
+        const struct txn_branch *b = t->branches[i];
+
+        if (b->kind != BRANCH_DIRECT || (b->exchange != NULL) == is_stepwise)
+            continue;
+        return err_set(e, TX_EINVAL, "%s was enlisted %s", b->resource,
+                       is_stepwise
+                           ? "with its driver's handle, so the transaction takes no tx_conn, and ends with "
+                             "txn_commit() or txn_rollback()"
+                           : "with txn_enlist(), so the transaction takes no driver's handle, and ends with "
+                             "txn_start_commit() or txn_start_rollback()");
+    }
     return TX_OK;
 }
 
@@ -91,8 +121,6 @@ struct txn_branch *txn_find_branch(const struct txn *t, const char *resource)
 
 static int txn_check_branch(const struct txn *t, const char *resource, struct tx_error *e)
 {
-    if (t->over)
-        return err_set(e, TX_EINVAL, "the transaction is over already");
     if (resource == NULL || !wire_name_valid(resource))
         return err_set(e, TX_EINVAL, "resource \"%.80s\": write 1 to %d of a-z A-Z 0-9 _ . -",
                        resource != NULL ? resource : "", NAME_LIMIT);
@@ -104,8 +132,9 @@ static int txn_check_branch(const struct txn *t, const char *resource, struct tx
     return TX_OK;
 }
 
-int txn_add_branch(struct txn *t, enum branch_kind kind, const char *resource,
-                   const struct branch_driver *driver, void *link, struct txn_branch **out, struct tx_error *e)
+int txn_append_branch(struct txn *t, enum branch_kind kind, const char *resource,
+                      const struct branch_driver *driver, void *link, struct txn_branch **out,
+                      struct tx_error *e)
 {
     int rc = txn_check_branch(t, resource, e);
     struct txn_branch *b;
@@ -124,6 +153,14 @@ int txn_add_branch(struct txn *t, enum branch_kind kind, const char *resource,
     b->number = (uint16_t)t->n_branches;
     *out = b;
     return TX_OK;
+}
+
+int txn_add_branch(struct txn *t, enum branch_kind kind, const char *resource,
+                   const struct branch_driver *driver, void *link, struct txn_branch **out, struct tx_error *e)
+{
+    if (txn_check_idle(t, e) != TX_OK || (kind == BRANCH_DIRECT && txn_check_interface(t, false, e) != TX_OK))
+        return TX_EINVAL;
+    return txn_append_branch(t, kind, resource, driver, link, out, e);
 }
 
 void txn_drop_branch(struct txn *t, struct txn_branch *b)
@@ -187,110 +224,12 @@ int txn_end_call(struct txn *t, int rc, const struct tx_error *e, struct tx_erro
     return err_set(out, rc, "%s", e->msg);
 }
 
-/* Ending a transaction */
-
-/* Sleeps until commit_step() has something to do. Polls the connections to coordinators and agents only while
- * the transaction waits for an answer from them. */
-static void txn_wait(struct txn *t, struct commit *c)
-{
-    struct pollfd fds[BRANCH_LIMIT];
-    uint64_t until_ms = c->deadline_ms;
-    bool calling;
-    size_t n = commit_wants(c, fds, &until_ms, &calling);
-
-    if (calling)
-        rpcs_wait(t->client->rpcs, t->waiter, fds, n, until_ms);
-    else
-        (void)poll(fds, (nfds_t)n, rpcs_poll_ms(until_ms));
-}
-
-static int txn_run(struct txn *t, struct commit *c, struct tx_error *error)
-{
-    while (!commit_step(c))
-        txn_wait(t, c);
-    open_txns_remove(&t->listed);
-    commit_release(c);
-    rpcs_waiter_give(t->client->rpcs, t->waiter);
-    t->waiter = NULL;
-    t->over = true;
-    if (c->code != TX_OK && error != NULL)
-        *error = c->error;
-    return c->code;
-}
-
-/* Allocates everything that a commit or rollback needs, before anything irrevocable happens. */
-static int txn_allocate_commit(struct txn *t, struct commit **c, struct tx_error *error)
-{
-    if (client_check_process(t->client, error) != TX_OK)
-        return TX_EINVAL;
-    if (t->over)
-        return err_set(error, TX_EINVAL, "the transaction is over already");
-    t->waiter = rpcs_waiter_take(t->client->rpcs);
-    *c = t->waiter != NULL ? malloc(sizeof **c) : NULL;
-    if (*c != NULL) {
-        open_txns_begin_end(&t->listed);
-        return TX_OK;
-    }
-    rpcs_waiter_give(t->client->rpcs, t->waiter);
-    t->waiter = NULL;
-    return err_set(error, TX_ENOMEM, "out of memory or file descriptors; the transaction is still open");
-}
-
-int txn_commit(txn *t, enum txn_return when, struct tx_error *error)
-{
-    uint64_t began_us = clock_now_us();
-    struct commit *c;
-    int rc;
-
-    if (when != TXN_COMPLETED && when != TXN_DECISION_LOGGED)
-        return err_set(error, TX_EINVAL, "when: neither TXN_COMPLETED nor TXN_DECISION_LOGGED");
-    rc = txn_allocate_commit(t, &c, error);
-    if (rc != TX_OK)
-        return rc;
-    identify_resources(t);
-    commit_init(c, t, when);
-    rc = txn_run(t, c, error);
-    txn_count_commit(t->client, rc, clock_now_us() - began_us);
-    free(c);
-    return rc == TX_EROLLBACK && open_txns_victim(&t->listed) != NULL ? txn_check(t, error) : rc;
-}
-
-int txn_rollback(txn *t, struct tx_error *error)
-{
-    struct commit *c;
-    int rc = txn_allocate_commit(t, &c, error);
-
-    if (rc != TX_OK)
-        return rc;
-    commit_init_rollback(c, t);
-    rc = txn_run(t, c, error);
-    txn_count(t->client, &t->client->stats.rolled_back);
-    free(c);
-    return rc;
-}
-
-void txn_free(txn *t)
-{
-    if (t == NULL || client_check_process(t->client, NULL) != TX_OK)
-        return;
-    if (!t->over)
-        (void)txn_rollback(t, NULL);
-    open_txns_remove(&t->listed);
-    for (size_t i = 0; i < t->n_branches; i++) {
-        t->branches[i]->driver->release(t->branches[i]);
-        free(t->branches[i]);
-    }
-    free(t);
-}
-
 /* A transaction's locks. commit.c releases them. */
 
 static int txn_may_lock(const struct txn *t, struct tx_error *e)
 {
-    if (client_check_process(t->client, e) != TX_OK)
+    if (txn_check_idle(t, e) != TX_OK)
         return TX_EINVAL;
-    if (t->over)
-        return err_set(e, TX_EINVAL, "the transaction is over already");
     if (t->failure.code != TX_OK)
         return txn_check_failure(t, e);
     if (open_txns_victim(&t->listed) != NULL)

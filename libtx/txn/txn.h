@@ -7,15 +7,21 @@
 #include "libtx/shared/protocol/txid.h"
 #include "libtx/txn/branch.h"
 
+struct operation;
+struct steps;
+
 struct txn {
     struct tx_client *client;
-    struct txid id;
+    struct txid id; /* all zero while txn_start() waits for a session */
     char text[TXID_TEXT_SIZE];
     bool logged;   /* the coordinator must log the outcome, for example after txn_id() or a lock */
     bool unlogged; /* the transaction ended without a record in the ledger, so there is no outcome to look up */
     bool over;
     uint64_t begun_ms;
-    struct waiter *waiter; /* lets the thread sleep; set only during commit or rollback */
+    struct waiter *waiter;             /* lets the thread sleep; set only during commit or rollback */
+    struct steps *steps;               /* see step.h; NULL: the step-wise interface was not used */
+    const struct operation *operation; /* the step-wise operation in progress, or NULL */
+    _Atomic uint64_t worker;           /* open_txns_thread() of the thread that performs it; 0: none */
     struct open_txn_entry listed;
     uint64_t lock_requests;  /* number of lock requests that the transaction has sent */
     struct tx_error failure; /* the error that forbids the commit, from txn_fail(); code 0: none */
@@ -23,11 +29,25 @@ struct txn {
     struct txn_branch *branches[BRANCH_LIMIT]; /* the transaction owns its branches */
 };
 
+/* Allocates a transaction without an id. TX_EINVAL, TX_ENOMEM. */
+int txn_new(struct tx_client *client, struct txn **out, struct tx_error *e);
+/* Call this once the transaction has its id. */
+void txn_note_begun(struct txn *t);
+/* Returns TX_EINVAL if the transaction belongs to another process, is over, or is busy with a step-wise
+ * operation. */
+int txn_check_idle(const struct txn *t, struct tx_error *e);
+/* Returns TX_EINVAL if a direct branch belongs to the other interface. Nobody would execute its SQL. */
+int txn_check_interface(const struct txn *t, bool is_stepwise, struct tx_error *e);
+
 /* Adds a branch. On success the branch owns `link`, the driver's data. TX_EINVAL: the transaction is over, the
  * name is invalid, or the resource already has a branch; TX_EREFUSED: more than BRANCH_LIMIT branches;
  * TX_ENOMEM. */
 int txn_add_branch(struct txn *t, enum branch_kind kind, const char *resource,
                    const struct branch_driver *driver, void *link, struct txn_branch **out, struct tx_error *e);
+/* Like txn_add_branch(), without txn_check_idle() and txn_check_interface(). */
+int txn_append_branch(struct txn *t, enum branch_kind kind, const char *resource,
+                      const struct branch_driver *driver, void *link, struct txn_branch **out,
+                      struct tx_error *e);
 /* Removes the branch that was added last. The caller owns its link again. */
 void txn_drop_branch(struct txn *t, struct txn_branch *b);
 /* Makes the branch known to deadlock detection (open_txns.h); a second call does nothing. Do not call

@@ -1,5 +1,7 @@
-/* driver: see driver.h. One operation is one string of SQL on the connection. */
-#include "libtx/postgresql/driver.h"
+/* adapter: see adapter.h. It executes the commands of branch.h with libpq. It also follows the command tags on
+ * the connection (txn_state.h), so it needs no guard, and rarely has to ask whether the branch has written. And
+ * it can open a second connection, so it needs no agent to look up a lost commit or to cancel a statement. */
+#include "libtx/postgresql/adapter.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -12,26 +14,19 @@
 #include "libtx/shared/util/err.h"
 #include "libtx/txn/txn.h"
 
-enum { PG_OLDEST = 130000, PG_SQL_SIZE = 2560, PG_BEGIN_SIZE = GID_SIZE + 64 };
-
-#define EVIDENCE_PREFIX "xid="
-#define PG_ENDED_REMEDY "; leave COMMIT and ROLLBACK to libtx"
+enum { PG_BEGIN_SIZE = GID_SIZE + 64 };
 
 struct pg_link {
-    struct pg_watch *watch; /* tracks the application's connection; NULL once the transaction is over */
-    bool over;              /* the operation ended without asking the server */
-    bool gone;              /* the connection has left the branch; libtx leaves it alone */
-    bool interrupted;       /* the connection was busy at commit or rollback */
+    struct pg_branch branch; /* must be first */
+    struct pg_watch *watch;  /* tracks the application's connection; NULL once the transaction is over */
+    bool over;               /* the operation ended without asking the server */
+    bool gone;               /* the connection has left the branch; libtx leaves it alone */
+    bool interrupted;        /* the connection was busy at commit or rollback */
     /* Created when the connection is enlisted, because the cancelling thread must not read the PGconn; may be
      * NULL. */
     PGcancel *cancel;
     struct pg_query query;
-    enum pg_level level;   /* from OP_ASK or OP_PREPARE */
-    bool confirming;       /* OP_COMMIT: committed, but the synchronous standby may not have it yet */
-    bool may_miss_standby; /* COMMIT PREPARED would not wait long enough for the standby, or nobody would see
-                     the warning that the server stopped waiting */
-    char incarnation[PG_COLUMN_SIZE]; /* the server's incarnation when it issued the xid, see postgresql.h */
-    struct pg_status *status;         /* the look-up of a lost commit's outcome (OP_STATUS), or NULL */
+    struct pg_status *status; /* the look-up of a lost commit's outcome (OP_STATUS), or NULL */
 };
 
 /* Returns the application's connection, or NULL if the application has closed it. libpq's functions accept
@@ -41,163 +36,11 @@ static PGconn *pg_branch_conn(const struct txn_branch *b)
     return ((const struct pg_link *)b->link)->watch->conn;
 }
 
-/* Sets the branch's cause to `why` and returns false. */
-static bool pg_refuse(struct txn_branch *b, const char *why)
+static bool pg_is_recovering(const PGconn *conn)
 {
-    err_set(&b->cause, TX_EROLLBACK, "%s: %s", b->resource, why);
-    return false;
-}
+    const char *standby = PQparameterStatus(conn, "in_hot_standby"); /* NULL: before PostgreSQL 14 */
 
-/* The SQL of each operation, and the meaning of its columns
- *
- * The string with PREPARE TRANSACTION also fetches the branch's evidence (postgresql.h), which
- * is valid only if the PREPARE succeeds.
- *
- * With a synchronous standby, a branch counts as prepared or committed only when the standby has it too. So
- * PREPARE waits for the standby whatever the session's settings say, and makes sure that libtx sees the warning
- * if the server stops waiting. COMMIT PREPARED cannot change the session's settings, and SET LOCAL has
- * ended by then. If they are not sufficient, libtx leaves the commit to the agent.
- */
-
-/* True if the session would not hear that the server stopped waiting for its synchronous standby. */
-#define PG_HIDES_WARNINGS "pg_catalog.current_setting('client_min_messages') OPERATOR(pg_catalog.=) 'error'"
-#define PG_ENABLE_WARNINGS \
-    "CASE WHEN " PG_HIDES_WARNINGS " THEN pg_catalog.set_config('client_min_messages', 'warning', true) END"
-#define PG_WAIT "pg_catalog.set_config('synchronous_commit', 'on', true)"
-
-/* The number of columns in the SELECT before PREPARE: the xid so far and those of the evidence, and those that
- * are added if the server may have a synchronous standby. */
-enum { EVIDENCE_COLUMNS = 5, CAREFUL_COLUMNS = 3 };
-
-/* Returns the cached facts about the connection's server, after clearing them if they have expired. */
-static struct pg_system *pg_branch_system(const struct txn_branch *b)
-{
-    struct pg_system *system = &((const struct pg_link *)b->link)->watch->system;
-
-    pg_system_age(system, clock_now_ms());
-    return system;
-}
-
-static bool pg_may_have_standby(const struct pg_system *system)
-{
-    return *system->system == '\0' || system->standby;
-}
-
-/* Returns SQL columns for the facts about the server that libtx does not know yet; "" if it knows all. */
-static const char *pg_missing_columns(const struct pg_system *system)
-{
-    if (*system->system == '\0')
-        return ", " PG_XID_INFO_TIMELINE ", " PG_XID_INFO_SYSTEM ", " PG_BACKEND_COLUMN ", " PG_DATABASE_NUMBER
-               ", pg_catalog.current_database()";
-    return system->timeline == 0 ? ", " PG_XID_INFO_TIMELINE : "";
-}
-
-/* Writes the SQL that fetches the evidence and prepares the branch. The query assigns an xid if there is none,
- * as PREPARE would anyway. Its first column is null if the branch has not written. SHOW returns the level with
- * which COMMIT PREPARED would run. */
-static void pg_prepare_sql(const struct txn_branch *b, const char *gid, char out[PG_SQL_SIZE])
-{
-    const struct pg_system *system = pg_branch_system(b);
-    bool careful = pg_may_have_standby(system);
-    bool wrote = ((const struct pg_link *)b->link)->watch->track.wrote;
-
-    snprintf(out, PG_SQL_SIZE, "SELECT %s, " PG_XID_INFO_COLUMNS "%s%s; PREPARE TRANSACTION '%s'%s",
-             wrote ? "1" : "pg_catalog.pg_current_xact_id_if_assigned()",
-             careful ? ", " PG_HIDES_WARNINGS ", " PG_WAIT ", " PG_ENABLE_WARNINGS : "",
-             pg_missing_columns(system), gid, careful ? "; SHOW synchronous_commit" : "");
-}
-
-/* Writes the query that asks whether the branch has written, that is, has an xid. A branch that holds a lock or
- * wrote through a foreign table may lack one, and gets one here. A standby cannot assign an xid, so the query
- * does not try that for a transaction's only branch: its locks end with the whole transaction anyway. */
-static void pg_ask_sql(const struct txn_branch *b, char out[PG_SQL_SIZE])
-{
-    const struct pg_track *t = &((const struct pg_link *)b->link)->watch->track;
-    const char *standby =
-        PQparameterStatus(pg_branch_conn(b), "in_hot_standby"); /* NULL: before PostgreSQL 14 */
-    bool recovers = standby != NULL && strcmp(standby, "on") == 0;
-
-    snprintf(out, PG_SQL_SIZE,
-             "SELECT CASE WHEN %s%s THEN pg_catalog.pg_current_xact_id() END, %s, " PG_LEVEL_COLUMNS
-             ", " PG_ENABLE_WARNINGS,
-             t->wrote || t->notified ? "true" : PG_HOLDS,
-             b->txn->n_branches == 1 ? " AND NOT pg_catalog.pg_is_in_recovery()" : "",
-             recovers ? "NULL" : pg_incarnation(PQserverVersion(pg_branch_conn(b))));
-}
-
-/* Writes the SQL of an operation. Not for OP_CHECK and OP_STATUS. */
-static void pg_sql(const struct txn_branch *b, enum branch_op op, char out[PG_SQL_SIZE])
-{
-    char gid[GID_SIZE];
-
-    gid_format(&b->txn->id, b->number, gid);
-    if (op == OP_ASK)
-        pg_ask_sql(b, out);
-    else if (op == OP_PREPARE)
-        pg_prepare_sql(b, gid, out);
-    else if (op == OP_COMMIT_PREPARED || op == OP_ROLLBACK_PREPARED)
-        snprintf(out, PG_SQL_SIZE, "%s PREPARED '%s'", op == OP_COMMIT_PREPARED ? "COMMIT" : "ROLLBACK", gid);
-    else
-        snprintf(out, PG_SQL_SIZE, "%s", op == OP_ROLLBACK ? "ROLLBACK" : "COMMIT");
-}
-
-/* Reads the columns that pg_missing_columns() asked for. */
-static void pg_learn_system(struct pg_watch *w, uint32_t timeline, const char (*column)[PG_COLUMN_SIZE])
-{
-    const struct pg_system_answer a = {.system = column[1],
-                                       .backend = column[2],
-                                       .database_number = column[3],
-                                       .database_name = column[4],
-                                       .timeline = timeline};
-
-    pg_system_learn(&w->system, &a, PQbackendPID(w->conn), clock_now_ms());
-}
-
-/* Returns whether COMMIT PREPARED on this connection is known to wait long enough, and to report if it stops.
- */
-static bool pg_session_waits(const struct pg_response *r, enum pg_level level)
-{
-    bool suffices = strcmp(r->shown, "remote_apply") == 0 || strcmp(r->shown, pg_level_setting(level)) == 0;
-
-    return suffices && !r->hides_warnings && *r->column[EVIDENCE_COLUMNS] != 't';
-}
-
-static void pg_learn_prepare(struct txn_branch *b, const struct pg_response *r, struct pg_xid_info *p)
-{
-    struct pg_link *l = b->link;
-    struct pg_system *system = &l->watch->system;
-    bool careful = pg_may_have_standby(system);
-    const char(*unknown)[PG_COLUMN_SIZE] = &r->column[EVIDENCE_COLUMNS + (careful ? CAREFUL_COLUMNS : 0)];
-
-    snprintf(p->xid, sizeof p->xid, "%.20s", r->column[1]);
-    l->level = pg_level_parse(r->column[3], r->column[4]);
-    pg_xid_info_set_position(p, r->column[2], l->level);
-    p->timeline = system->timeline != 0 ? system->timeline : pg_timeline_parse(*unknown);
-    if (*system->system == '\0')
-        pg_learn_system(l->watch, p->timeline, unknown);
-    memcpy(p->system, system->system, sizeof p->system);
-    system->standby = system->standby || l->level != PG_LEVEL_UNSTATED;
-    l->may_miss_standby = l->level != PG_LEVEL_UNSTATED && !pg_session_waits(r, l->level);
-}
-
-/* Stores what the reply to OP_ASK or OP_PREPARE contains: the evidence, whether the branch has written, and
- * facts about the server (txn_state.h). */
-static void pg_learn(struct txn_branch *b, const struct pg_response *r)
-{
-    struct pg_link *l = b->link;
-    struct pg_xid_info p = {.timeline = 0};
-
-    if (!r->rows || (b->op != OP_ASK && b->op != OP_PREPARE))
-        return;
-    b->wrote = *r->column[0] != '\0';
-    if (b->op == OP_ASK) {
-        memcpy(l->incarnation, r->column[1], sizeof l->incarnation);
-        l->level = pg_level_parse(r->column[2], r->column[3]);
-        snprintf(p.xid, sizeof p.xid, "%.20s", r->column[0]);
-    } else {
-        pg_learn_prepare(b, r, &p);
-    }
-    pg_xid_info_format(&p, b->evidence);
+    return standby != NULL && strcmp(standby, "on") == 0;
 }
 
 /* OP_CHECK. The application, its driver or its pool may have sent COMMIT or ROLLBACK on the connection.
@@ -263,18 +106,7 @@ static void pg_report_fate(struct txn_branch *b, enum pg_fate fate)
 
     l->gone = fate != PG_HELD;
     b->answer = l->gone || l->interrupted ? ANSWER_NO : ANSWER_YES;
-    if (fate == PG_COMMITTED)
-        err_set(&b->cause, TX_EHEURISTIC,
-                "%s: its branch is committed, because COMMIT was sent on its connection" PG_ENDED_REMEDY,
-                b->resource);
-    else if (fate == PG_UNKNOWN)
-        err_set(&b->cause, TX_EHAZARD,
-                "%s: its branch may be committed, because COMMIT or PREPARE TRANSACTION was sent on its "
-                "connection" PG_ENDED_REMEDY,
-                b->resource);
-    else if (l->gone)
-        pg_refuse(b, "its branch is rolled back, because ROLLBACK or a COMMIT that failed was sent on its "
-                     "connection, or the connection was closed" PG_ENDED_REMEDY);
+    pg_branch_explain_fate(b, fate);
 }
 
 /* Begins OP_CHECK. Returns true if the answer is known already, so that nothing was sent. */
@@ -291,8 +123,7 @@ static bool pg_start_check(struct txn_branch *b)
         return true;
     }
     gid_format(&b->txn->id, b->number, gid);
-    snprintf(sql, sizeof sql,
-             "SELECT pg_catalog.current_setting('" PG_MARKER "', true) OPERATOR(pg_catalog.=) '%s'", gid);
+    snprintf(sql, sizeof sql, "SELECT " PG_MARKER_IS "'%s'", gid);
     pg_query_start(&l->query, pg_branch_conn(b), sql);
     return false;
 }
@@ -353,7 +184,10 @@ static bool pg_writes(struct txn_branch *b)
 
 static const char *pg_session(struct txn_branch *b)
 {
-    return pg_branch_system(b)->backend;
+    struct pg_system *system = &((struct pg_link *)b->link)->watch->system;
+
+    pg_system_age(system, clock_now_ms());
+    return system->backend;
 }
 
 static const char *pg_identity(struct txn_branch *b)
@@ -361,67 +195,50 @@ static const char *pg_identity(struct txn_branch *b)
     return ((struct pg_link *)b->link)->watch->system.identity;
 }
 
+/* Returns true if the answer is known already, so that nothing was sent. */
+static bool pg_start_command(struct txn_branch *b)
+{
+    struct pg_link *l = b->link;
+    struct pg_watch *w = l->watch;
+    struct pg_command command;
+
+    l->branch.system = &w->system;
+    l->branch.hints = (struct pg_hints){.version = PQserverVersion(w->conn),
+                                        .pid = PQbackendPID(w->conn),
+                                        .is_recovering = pg_is_recovering(w->conn),
+                                        .wrote = w->track.wrote,
+                                        .notified = w->track.notified};
+    if (!pg_branch_start(b, &command))
+        return true;
+    w->wait_has_ended = false;
+    pg_query_start_command(&l->query, w->conn, &command);
+    return false;
+}
+
 static void pg_start(struct txn_branch *b, enum branch_op op, uint64_t deadline_ms)
 {
     struct pg_link *l = b->link;
-    char sql[PG_SQL_SIZE];
 
     (void)deadline_ms; /* the caller abandons an operation that takes too long */
-    l->over = op == OP_ROLLBACK && pg_nothing_to_roll_back(b);
-    if (op == OP_CHECK)
+    if (op == OP_CHECK) {
         l->over = pg_start_check(b);
-    if (op == OP_COMMIT_PREPARED && l->may_miss_standby) {
-        l->over = true;
-        b->answer = ANSWER_LOST; /* leaves the commit to an agent, which does wait for the standby */
-    }
-    if (l->over || op == OP_CHECK)
-        return;
-    l->confirming = false;
-    if (op == OP_STATUS) {
-        l->over = pg_status_start(&l->status, pg_branch_conn(b), b->evidence + strlen(EVIDENCE_PREFIX),
-                                  l->incarnation, l->level) != TX_OK;
+    } else if (op == OP_STATUS) {
+        l->over = pg_status_start(&l->status, pg_branch_conn(b), l->branch.xid, l->branch.incarnation,
+                                  l->branch.level) != TX_OK;
         b->answer = ANSWER_LOST;
-        return;
+    } else {
+        l->over = (op == OP_ROLLBACK && pg_nothing_to_roll_back(b)) || pg_start_command(b);
     }
-    pg_sql(b, op, sql);
-    l->watch->wait_has_ended = false;
-    pg_query_start(&l->query, pg_branch_conn(b), sql);
-}
-
-/* Sets the branch's cause after a failure. For a commit in doubt, it says how to look up the outcome. */
-static void pg_explain_answer(struct txn_branch *b, const struct pg_response *r)
-{
-    const struct pg_link *l = b->link;
-
-    if (l->confirming && b->answer == ANSWER_LOST)
-        err_set(&b->cause, TX_EINDOUBT,
-                "%s: committed, but its synchronous standby has not confirmed it; after a failover the change "
-                "may be missing",
-                b->resource);
-    else if (b->op == OP_COMMIT && b->answer == ANSWER_LOST)
-        err_set(&b->cause, TX_EINDOUBT,
-                "%s: connection lost during COMMIT; run SELECT pg_xact_status('%s') there to find out "
-                "whether it committed",
-                b->resource, b->evidence + strlen(EVIDENCE_PREFIX));
-    else if (b->answer != ANSWER_YES && b->answer != ANSWER_READ_ONLY)
-        pg_explain(&b->cause, b->resource, b->op, r);
 }
 
 static void pg_take_reply(struct txn_branch *b)
 {
-    const struct pg_link *l = b->link;
-    const struct pg_response *r = &l->query.reply;
+    const struct pg_response *r = &((const struct pg_link *)b->link)->query.reply;
 
-    if (b->op == OP_CHECK) {
+    if (b->op == OP_CHECK)
         pg_take_marker(b, r);
-        return;
-    }
-    pg_learn(b, r);
-    if (l->confirming)
-        b->answer = pg_query_has_confirmed(&l->query) ? ANSWER_YES : ANSWER_LOST;
     else
-        b->answer = pg_judge(b->op, r);
-    pg_explain_answer(b, r);
+        pg_branch_take(b, r);
 }
 
 static bool pg_step_status(struct txn_branch *b)
@@ -431,28 +248,14 @@ static bool pg_step_status(struct txn_branch *b)
     if (!pg_status_step(l->status, &b->answer))
         return false;
     if (b->answer == ANSWER_NO)
-        err_set(&b->cause, TX_EROLLBACK, "%s: connection lost during COMMIT, the server did not commit",
-                b->resource);
+        pg_branch_explain_uncommitted(b);
     else if (b->answer == ANSWER_LOST)
         err_set(&b->cause, TX_EINDOUBT,
                 "%s: connection lost during COMMIT, and the server crashed or was replaced since, so its xid "
                 "%s proves nothing; compare the data to find out whether it committed",
-                b->resource, b->evidence + strlen(EVIDENCE_PREFIX));
+                b->resource, l->branch.xid);
     pg_status_free(l->status);
     l->status = NULL;
-    return true;
-}
-
-/* If COMMIT succeeded but the server stopped waiting for its synchronous standby, starts a new wait and returns
- * true. */
-static bool pg_confirm(struct txn_branch *b)
-{
-    struct pg_link *l = b->link;
-
-    if (b->op != OP_COMMIT || !l->query.reply.early || l->query.reply.lost)
-        return false;
-    l->confirming = true;
-    pg_query_start_confirming(&l->query, pg_branch_conn(b), l->level);
     return true;
 }
 
@@ -465,6 +268,7 @@ static void pg_take_forwarded_notice(struct pg_link *l)
 static bool pg_step(struct txn_branch *b)
 {
     struct pg_link *l = b->link;
+    struct pg_command next;
 
     if (l->over)
         return true;
@@ -473,8 +277,10 @@ static bool pg_step(struct txn_branch *b)
     if (!pg_query_step(&l->query))
         return false;
     pg_take_forwarded_notice(l);
-    if (pg_confirm(b))
+    if (pg_branch_continue(b, &l->query.reply, &next)) {
+        pg_query_start_command(&l->query, pg_branch_conn(b), &next);
         return false;
+    }
     pg_take_reply(b);
     return true;
 }
@@ -558,8 +364,8 @@ int pg_check_free(const PGconn *conn, struct tx_error *e)
         return err_set(e, TX_EINVAL, "the connection is closed");
     if (PQpipelineStatus(conn) != PQ_PIPELINE_OFF)
         return err_set(e, TX_EINVAL, "the connection is in pipeline mode; leave it with PQexitPipelineMode()");
-    if (PQserverVersion(conn) < PG_OLDEST)
-        return err_set(e, TX_EINVAL, "the server is older than PostgreSQL 13");
+    if (pg_check_version(PQserverVersion(conn), e) != TX_OK)
+        return TX_EINVAL;
     switch (PQtransactionStatus(conn)) {
     case PQTRANS_IDLE:
     case PQTRANS_INTRANS:
@@ -599,27 +405,15 @@ static int pg_learn_session(struct pg_watch *w, struct tx_error *e)
         w->session = (struct pg_session){.is_known = true, .start = backend.start};
     if (w->session.is_known || PQtransactionStatus(w->conn) != PQTRANS_IDLE)
         return TX_OK;
-    res = PQexec(w->conn, "SELECT pg_catalog.pg_backend_pid(), " PG_BACKEND_COLUMN);
+    res = PQexec(w->conn, "SELECT " PG_SESSION_COLUMNS);
     w->session.is_known = true;
-    if (PQntuples(res) == 1 && PQnfields(res) == 2) {
-        w->session.is_pooled = strtol(PQgetvalue(res, 0, 0), NULL, 10) != PQbackendPID(w->conn);
-        w->session.start = pg_backend_parse(PQgetvalue(res, 0, 1), &backend) ? backend.start : 0;
-    }
+    if (PQntuples(res) == 1 && PQnfields(res) == 2)
+        pg_session_learn(&w->session, PQgetvalue(res, 0, 0), PQgetvalue(res, 0, 1), PQbackendPID(w->conn));
     PQclear(res);
     if (PQstatus(w->conn) == CONNECTION_OK)
         return TX_OK;
     pg_first_line(why, sizeof why, PQerrorMessage(w->conn));
     return err_set(e, TX_EINVAL, "the connection is lost: %s", why);
-}
-
-static void pg_list_branch(struct txn_branch *b, const struct pg_watch *w)
-{
-    const char *standby = PQparameterStatus(w->conn, "in_hot_standby"); /* NULL: before PostgreSQL 14 */
-
-    if (w->session.is_pooled || (standby != NULL && strcmp(standby, "on") == 0))
-        txn_list_branch(b, OPEN_HIDDEN_BACKEND, 0);
-    else
-        txn_list_branch(b, (uint32_t)PQbackendPID(w->conn), (uint64_t)w->session.start);
 }
 
 /* Begins a transaction block if there is none, and marks it with the branch's name. */
@@ -667,7 +461,7 @@ static int pg_join(struct txn *t, const char *resource, struct pg_link *l, struc
     }
     pg_watch_attach(l->watch, b);
     l->cancel = PQgetCancel(l->watch->conn);
-    pg_list_branch(b, l->watch);
+    pg_branch_list(b, &l->watch->session, PQbackendPID(l->watch->conn), pg_is_recovering(l->watch->conn));
     return TX_OK;
 }
 

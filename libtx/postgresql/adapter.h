@@ -1,6 +1,6 @@
-/* driver: direct branches on the application's libpq connections. libtx_pg.h has the public functions. */
-#ifndef ASSENT_LIBTX_POSTGRESQL_DRIVER_H
-#define ASSENT_LIBTX_POSTGRESQL_DRIVER_H
+/* adapter: direct branches on the application's libpq connections. libtx_pg.h has the public functions. */
+#ifndef ASSENT_LIBTX_POSTGRESQL_ADAPTER_H
+#define ASSENT_LIBTX_POSTGRESQL_ADAPTER_H
 
 #include "libtx/libtx_pg.h"
 

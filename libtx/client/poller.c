@@ -1,0 +1,107 @@
+/* poller: see poller.h. */
+#include "libtx/client/poller.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <unistd.h>
+
+#include "libtx/client/rpc_internal.h"
+#include "libtx/shared/util/thread.h"
+
+/* The thread is an ordinary waiter without RPCs, so it takes turns with threads that wait in rpcs_wait(). */
+static void *poller_run(void *arg)
+{
+    struct waiter *w = arg;
+
+    while (!w->rpcs->is_closing)
+        rpcs_wait(w->rpcs, w, NULL, 0, UINT64_MAX);
+    return NULL;
+}
+
+/* The caller must hold the mutex. */
+static bool poller_start(struct rpcs *cs)
+{
+    if (cs->background != NULL)
+        return true;
+    cs->background = waiter_new(cs);
+    if (cs->background != NULL && thread_start(&cs->background_thread, poller_run, cs->background) == 0)
+        return true;
+    waiter_free(cs->background);
+    cs->background = NULL;
+    return false;
+}
+
+void poller_stop(struct rpcs *cs)
+{
+    if (cs->background == NULL)
+        return;
+    cs->is_closing = true;
+    poller_wake(cs->background);
+    pthread_join(cs->background_thread, NULL);
+    waiter_free(cs->background);
+    cs->background = NULL;
+}
+
+struct waiter *poller_take_waiter(struct rpcs *cs)
+{
+    struct waiter *w;
+    bool is_running;
+
+    rpcs_lock(cs);
+    is_running = poller_start(cs);
+    w = TAILQ_FIRST(&cs->idle_external);
+    if (w != NULL)
+        TAILQ_REMOVE(&cs->idle_external, w, link);
+    rpcs_unlock(cs);
+    if (w == NULL && is_running && (w = waiter_new(cs)) != NULL)
+        w->is_external = true;
+    return w;
+}
+
+void poller_give_waiter(struct waiter *w)
+{
+    struct rpcs *cs = w->rpcs;
+
+    poller_resume(w);
+    rpcs_lock(cs);
+    (void)commit_delay_remove(&w->committer);
+    TAILQ_INSERT_HEAD(&cs->idle_external, w, link);
+    rpcs_unlock(cs);
+}
+
+int poller_fd(const struct waiter *w)
+{
+    return w->fd;
+}
+
+bool poller_park(struct waiter *w)
+{
+    bool is_parked;
+
+    rpcs_lock(w->rpcs);
+    is_parked = w->asleep = !w->woken;
+    rpcs_unlock(w->rpcs);
+    return is_parked;
+}
+
+void poller_resume(struct waiter *w)
+{
+    bool is_readable;
+    uint64_t count;
+
+    rpcs_lock(w->rpcs);
+    is_readable = w->to_wake;
+    w->asleep = w->to_wake = w->woken = false;
+    rpcs_unlock(w->rpcs);
+    if (is_readable && read(w->fd, &count, sizeof count) < 0)
+        assert(errno == EAGAIN); /* the caller has read it */
+}
+
+void poller_wake(struct waiter *w)
+{
+    struct rpcs *cs = w->rpcs;
+
+    rpcs_lock(cs);
+    waiter_wake(w);
+    rpcs_unlock(cs);
+}

@@ -1,0 +1,180 @@
+/* branch: see branch.h. */
+#include "libtx/postgresql/branch.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "libtx/txn/txn.h"
+
+enum { PG_OLDEST = 130000 };
+
+int pg_check_version(int version, struct tx_error *e)
+{
+    return version >= PG_OLDEST ? TX_OK : err_set(e, TX_EINVAL, "the server is older than PostgreSQL 13");
+}
+
+bool pg_refuse(struct txn_branch *b, const char *why)
+{
+    err_set(&b->cause, TX_EROLLBACK, "%s: %s", b->resource, why);
+    return false;
+}
+
+void pg_branch_list(struct txn_branch *b, const struct pg_session *session, int pid, bool is_recovering)
+{
+    if (session->is_pooled || is_recovering)
+        txn_list_branch(b, OPEN_HIDDEN_BACKEND, 0);
+    else
+        txn_list_branch(b, (uint32_t)pid, (uint64_t)session->start);
+}
+
+bool pg_branch_start(struct txn_branch *b, struct pg_command *out)
+{
+    struct pg_branch *l = b->link;
+
+    if (b->op == OP_COMMIT_PREPARED && l->may_miss_standby) {
+        b->answer = ANSWER_LOST; /* leaves the commit to an agent, which does wait for the standby */
+        return false;
+    }
+    l->confirming = false;
+    if (b->op == OP_PREPARE)
+        pg_system_age(l->system, clock_now_ms());
+    pg_sql(b, b->op, &l->hints, l->system, out);
+    return true;
+}
+
+/* If COMMIT succeeded but the server stopped waiting for its synchronous standby, starts a new wait. */
+bool pg_branch_continue(struct txn_branch *b, const struct pg_response *r, struct pg_command *out)
+{
+    struct pg_branch *l = b->link;
+
+    if (b->op != OP_COMMIT || !r->early || r->lost)
+        return false;
+    l->confirming = true;
+    pg_sql_confirm(l->level, out);
+    return true;
+}
+
+/* Reading the columns */
+
+/* Reads the facts that the cache lacked. */
+static void pg_learn_system(struct pg_branch *l, uint32_t timeline, const char (*column)[PG_COLUMN_SIZE])
+{
+    const struct pg_system_answer a = {.system = column[1],
+                                       .backend = column[2],
+                                       .database_number = column[3],
+                                       .database_name = column[4],
+                                       .timeline = timeline};
+
+    pg_system_learn(l->system, &a, l->hints.pid, clock_now_ms());
+}
+
+/* Returns whether COMMIT PREPARED on this connection is known to wait long enough, and to report if it stops.
+ */
+static bool pg_session_waits(const struct pg_response *r, enum pg_level level)
+{
+    bool suffices = strcmp(r->shown, "remote_apply") == 0 || strcmp(r->shown, pg_level_setting(level)) == 0;
+
+    return suffices && !r->hides_warnings && *r->column[PREPARE_HIDES_WARNINGS] != 't';
+}
+
+static void pg_learn_prepare(struct pg_branch *l, const struct pg_response *r, struct pg_xid_info *p)
+{
+    struct pg_system *system = l->system;
+    bool careful = pg_system_may_have_standby(system);
+    const char(*unknown)[PG_COLUMN_SIZE] = &r->column[careful ? PREPARE_CAREFUL_END : PREPARE_HIDES_WARNINGS];
+
+    snprintf(p->xid, sizeof p->xid, "%.20s", r->column[PREPARE_XID]);
+    l->level = pg_level_parse(r->column[PREPARE_STANDBY_NAMES], r->column[PREPARE_LEVEL]);
+    pg_xid_info_set_position(p, r->column[PREPARE_LSN], l->level);
+    p->timeline = system->timeline != 0 ? system->timeline : pg_timeline_parse(*unknown);
+    if (*system->system == '\0')
+        pg_learn_system(l, p->timeline, unknown);
+    memcpy(p->system, system->system, sizeof p->system);
+    memcpy(l->identity, system->identity, sizeof l->identity);
+    if (careful)
+        memcpy(l->incarnation, r->column[PREPARE_INCARNATION], sizeof l->incarnation);
+    system->standby = system->standby || l->level != PG_LEVEL_UNSTATED;
+    l->may_miss_standby = l->level != PG_LEVEL_UNSTATED && !pg_session_waits(r, l->level);
+}
+
+static void pg_learn_ask(struct pg_branch *l, const struct pg_response *r, struct pg_xid_info *p)
+{
+    snprintf(p->xid, sizeof p->xid, "%.20s", r->column[ASK_XID]);
+    memcpy(l->incarnation, r->column[ASK_INCARNATION], sizeof l->incarnation);
+    l->level = pg_level_parse(r->column[ASK_STANDBY_NAMES], r->column[ASK_LEVEL]);
+    if (l->hints.uses_agent)
+        identity_format_pg(r->column[ASK_SYSTEM], r->column[ASK_DATABASE_NUMBER], r->column[ASK_DATABASE_NAME],
+                           l->identity);
+}
+
+/* Stores what the response to OP_ASK or OP_PREPARE contains: the evidence, whether the branch has written, and
+ * facts about the server. */
+static void pg_learn(struct txn_branch *b, const struct pg_response *r)
+{
+    struct pg_branch *l = b->link;
+    struct pg_xid_info p = {.timeline = 0};
+
+    if (!r->rows || (b->op != OP_ASK && b->op != OP_PREPARE))
+        return;
+    b->wrote = *r->column[0] != '\0';
+    if (b->op == OP_ASK)
+        pg_learn_ask(l, r, &p);
+    else
+        pg_learn_prepare(l, r, &p);
+    memcpy(l->xid, p.xid, sizeof l->xid);
+    pg_xid_info_format(&p, b->evidence);
+}
+
+/* Answers and their causes */
+
+void pg_branch_explain_unconfirmed(struct txn_branch *b)
+{
+    if (b->op == OP_PREPARE)
+        pg_refuse(b, "prepare: its synchronous standby has not confirmed it");
+    else
+        err_set(&b->cause, TX_EINDOUBT,
+                "%s: committed, but its synchronous standby has not confirmed it; after a failover the change "
+                "may be missing",
+                b->resource);
+}
+
+void pg_branch_take(struct txn_branch *b, const struct pg_response *r)
+{
+    const struct pg_branch *l = b->link;
+
+    pg_learn(b, r);
+    if (l->confirming)
+        b->answer = pg_has_confirmed(r) ? ANSWER_YES : ANSWER_LOST;
+    else
+        b->answer = pg_judge(b->op, r);
+    if (l->confirming && b->answer == ANSWER_LOST)
+        pg_branch_explain_unconfirmed(b);
+    else if (b->op == OP_COMMIT && b->answer == ANSWER_LOST)
+        err_set(&b->cause, TX_EINDOUBT,
+                "%s: connection lost during COMMIT; run SELECT pg_xact_status('%s') there to find out "
+                "whether it committed",
+                b->resource, l->xid);
+    else if (b->answer != ANSWER_YES && b->answer != ANSWER_READ_ONLY)
+        pg_explain(&b->cause, b->resource, b->op, r);
+}
+
+void pg_branch_explain_uncommitted(struct txn_branch *b)
+{
+    pg_refuse(b, "connection lost during COMMIT, the server did not commit");
+}
+
+void pg_branch_explain_fate(struct txn_branch *b, enum pg_fate fate)
+{
+    if (fate == PG_COMMITTED)
+        err_set(&b->cause, TX_EHEURISTIC,
+                "%s: its branch is committed, because COMMIT was sent on its connection" PG_ENDED_REMEDY,
+                b->resource);
+    else if (fate == PG_UNKNOWN)
+        err_set(&b->cause, TX_EHAZARD,
+                "%s: its branch may be committed, because COMMIT or PREPARE TRANSACTION was sent on its "
+                "connection" PG_ENDED_REMEDY,
+                b->resource);
+    else if (fate != PG_HELD)
+        pg_refuse(b, "its branch is rolled back, because ROLLBACK or a COMMIT that failed was sent on its "
+                     "connection, or the connection was closed" PG_ENDED_REMEDY);
+}

@@ -1,0 +1,60 @@
+/* branch: the rules of a direct PostgreSQL branch: what to execute for an operation, and what the response
+ * means. They do no I/O. adapter.c executes the commands with libpq, and caller.c hands them to the caller's
+ * own driver.
+ *
+ * A driver's link must begin with a struct pg_branch.
+ */
+#ifndef ASSENT_LIBTX_POSTGRESQL_BRANCH_H
+#define ASSENT_LIBTX_POSTGRESQL_BRANCH_H
+
+#include "libtx/postgresql/reply.h"
+#include "libtx/postgresql/sql.h"
+
+#define PG_ENDED_REMEDY "; leave COMMIT and ROLLBACK to libtx"
+
+/* What has become of an enlisted transaction. */
+enum pg_fate {
+    PG_HELD,        /* the connection is in the transaction, which may have failed */
+    PG_DOUBTFUL,    /* somebody sent ROLLBACK or ROLLBACK TO SAVEPOINT; only PG_MARKER shows which */
+    PG_ROLLED_BACK, /* the transaction was rolled back; the connection may be in another one */
+    PG_COMMITTED,   /* somebody committed the transaction; the connection may be in another one */
+    PG_UNKNOWN,     /* the transaction has ended, but libtx cannot find out how */
+};
+
+struct pg_branch {
+    /* The driver sets these two before pg_branch_start(). */
+    struct pg_system *system; /* the connection's cache; borrowed until the transaction is over */
+    struct pg_hints hints;
+
+    enum pg_level level;   /* from OP_ASK or OP_PREPARE */
+    bool confirming;       /* OP_COMMIT: committed, but the synchronous standby may not have it yet */
+    bool may_miss_standby; /* COMMIT PREPARED would not wait long enough for the standby, or nobody would see
+                              the warning that the server stopped waiting */
+    char xid[PG_XID_SIZE];
+    char incarnation[PG_COLUMN_SIZE]; /* the server's incarnation when it issued the xid, see postgresql.h */
+    char identity[PG_IDENTITY_SIZE];  /* with hints.uses_agent: the database in which it did so */
+};
+
+/* Returns TX_EINVAL if libtx cannot work with a server of this version. */
+int pg_check_version(int version, struct tx_error *e);
+/* Sets the branch's cause to `why` and returns false. */
+bool pg_refuse(struct txn_branch *b, const char *why);
+/* Makes the branch known to deadlock detection. */
+void pg_branch_list(struct txn_branch *b, const struct pg_session *session, int pid, bool is_recovering);
+
+/* Begins b->op, which is none of OP_BEGIN, OP_CHECK and OP_STATUS. Returns false if there is nothing to
+ * execute; then b->answer is set. */
+bool pg_branch_start(struct txn_branch *b, struct pg_command *out);
+/* Returns true if the operation needs a further command after this response. */
+bool pg_branch_continue(struct txn_branch *b, const struct pg_response *r, struct pg_command *out);
+/* Ends the operation with its last response. Sets b->answer, and b->cause after a failure. */
+void pg_branch_take(struct txn_branch *b, const struct pg_response *r);
+
+/* Sets b->cause for an operation that succeeded, although the synchronous standby may lack it. */
+void pg_branch_explain_unconfirmed(struct txn_branch *b);
+/* Sets b->cause after OP_STATUS has established that the server did not commit. */
+void pg_branch_explain_uncommitted(struct txn_branch *b);
+/* Sets b->cause for a branch that somebody else has ended. Does nothing for PG_HELD. */
+void pg_branch_explain_fate(struct txn_branch *b, enum pg_fate fate);
+
+#endif

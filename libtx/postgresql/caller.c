@@ -1,0 +1,547 @@
+/* caller: see caller.h. It turns each command of branch.h into guarded requests (guard.h), and their replies
+ * into the response that libpq would have given. An operation can take several requests; each has a stage. */
+#include "libtx/postgresql/caller.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "libtx/postgresql/guard.h"
+#include "libtx/txn/agent_job.h"
+
+/* How long the agent may take to confirm a PREPARE that raised a warning. Either the standby is down, or the
+ * warning came from a trigger and the confirmation is immediate. */
+enum { WARNED_CONFIRM_MS = 2000 };
+
+enum caller_stage {
+    STAGE_OVER,    /* b->answer is set */
+    STAGE_SESSION, /* OP_BEGIN asks which session the connection leads to */
+    STAGE_BEGIN,
+    STAGE_UNDO_BEGIN,       /* the server has refused, and may be in a failed transaction */
+    STAGE_COLUMNS,          /* the command's columns, for a driver that returns no value from a script */
+    STAGE_COMMAND,          /* the command, or the rest of it */
+    STAGE_SHOW,             /* pg_command.shows_level */
+    STAGE_GUARDED_ROLLBACK, /* see guard_rollback_sql() */
+    STAGE_ROLLBACK,
+    STAGE_FATE,    /* somebody else has ended the branch; asks how */
+    STAGE_CONFIRM, /* the agent waits for the synchronous standby */
+    STAGE_LOOK_UP, /* the agent finds out what became of a lost COMMIT */
+};
+
+/* What a tx_conn remembers. */
+struct caller_memory {
+    struct pg_session session;
+    struct pg_system system;
+    int version;
+};
+
+struct caller_link {
+    struct pg_branch branch; /* must be first */
+    const struct txn_branch *owner;
+    enum caller_stage stage;
+    uint64_t deadline_ms;
+    bool has_begun; /* the begin script has succeeded */
+    enum guard_finding found;
+    char gid[GID_SIZE];
+    struct job_target
+        target; /* `backend` and `stamp` never change after OP_BEGIN, so any thread may read them */
+    struct pg_command command;
+    struct pg_response response;
+    struct agent_job job;
+};
+
+static struct caller_memory *caller_memory(const struct txn_branch *b)
+{
+    return (struct caller_memory *)b->exchange->conn->memory;
+}
+
+static bool caller_can(const struct txn_branch *b, enum tx_ability ability)
+{
+    return (b->exchange->conn->abilities & ability) != 0;
+}
+
+static bool caller_adopts(const struct txn_branch *b)
+{
+    return (b->exchange->flags & TXN_ADOPT) != 0;
+}
+
+static void caller_send(struct txn_branch *b, enum caller_stage stage, enum tx_action action, const char *sql)
+{
+    ((struct caller_link *)b->link)->stage = stage;
+    conn_send(b, action, sql);
+}
+
+static void caller_end(struct txn_branch *b, enum branch_answer answer)
+{
+    ((struct caller_link *)b->link)->stage = STAGE_OVER;
+    b->answer = answer;
+}
+
+/* Replies */
+
+/* Returns whether the reply leaves open what the server did. Drivers report the server's last words as an
+ * ordinary error, and their own errors without a SQLSTATE. */
+static bool caller_is_lost(const struct conn_reply *reply)
+{
+    static const char *const last_words[] = {"08", "25P03", "25P04", "53100", "57P", "58", "XX"};
+    bool is_lost = reply->kind == TX_REPLY_LOST;
+
+    if (reply->kind != TX_REPLY_ERROR)
+        return is_lost;
+    for (size_t i = 0; i < sizeof last_words / sizeof *last_words; i++)
+        is_lost = is_lost || strncmp(reply->sqlstate, last_words[i], strlen(last_words[i])) == 0;
+    return is_lost || strlen(reply->sqlstate) != sizeof reply->sqlstate - 1;
+}
+
+/* Adds the reply to the response, and returns whether it is a success. If `has_row`, a reply without one counts
+ * as a lost connection, because the replies may be out of step. */
+static bool caller_read(struct txn_branch *b, const struct conn_reply *reply, bool has_row)
+{
+    struct pg_response *r = &((struct caller_link *)b->link)->response;
+
+    if (reply->kind == TX_REPLY_OK && (!has_row || guard_read_row(reply->text, r)))
+        return true;
+    r->rows = false;
+    r->lost = reply->kind == TX_REPLY_OK || caller_is_lost(reply);
+    if (reply->kind == TX_REPLY_ERROR)
+        memcpy(r->sqlstate, reply->sqlstate, sizeof r->sqlstate);
+    pg_first_line(r->text, sizeof r->text,
+                  reply->kind == TX_REPLY_OK ? "the reply lacks the query's value; check the driver's abilities"
+                                             : reply->text);
+    if (r->lost)
+        conn_close(b);
+    return false;
+}
+
+/* OP_BEGIN. A connection's first use asks for its session beforehand, because a query inside the branch would
+ * fix the isolation level. If the driver hides the pid, a pooler could go unnoticed. So each branch then asks
+ * inside. */
+
+static void caller_ask_session(struct txn_branch *b)
+{
+    char sql[CONN_SQL_SIZE];
+
+    guard_row_sql(PG_SESSION_COLUMNS
+                  ", pg_catalog.current_setting('server_version_num'), pg_catalog.pg_is_in_recovery()",
+                  sql);
+    caller_send(b, STAGE_SESSION, TX_QUERY, sql);
+}
+
+static void caller_send_begin(struct txn_branch *b)
+{
+    char sql[CONN_SQL_SIZE];
+
+    guard_begin_sql(((struct caller_link *)b->link)->gid, caller_adopts(b), sql);
+    caller_send(b, STAGE_BEGIN, TX_SCRIPT, sql);
+}
+
+static void caller_start_begin(struct txn_branch *b)
+{
+    struct caller_link *l = b->link;
+    struct caller_memory *m = caller_memory(b);
+    uint64_t pid = b->exchange->conn->backend;
+
+    l->owner = b;
+    gid_format(&b->txn->id, b->number, l->gid);
+    l->branch.system = &m->system;
+    l->branch.hints = (struct pg_hints){.version = m->version, .pid = (int)pid, .uses_agent = true};
+    l->target.backend = pid;
+    if (pid != 0 && !m->session.is_known)
+        caller_ask_session(b);
+    else
+        caller_send_begin(b);
+}
+
+static void caller_begun(struct txn_branch *b)
+{
+    struct caller_link *l = b->link;
+    struct pg_session *session = &caller_memory(b)->session;
+
+    l->target.stamp = (uint64_t)session->start;
+    if (session->is_pooled)
+        l->target.backend = l->target.stamp = 0;
+    pg_branch_list(b, session, (int)l->target.backend, l->branch.hints.is_recovering);
+    session->is_known = !l->branch.hints.is_recovering; /* a standby can be promoted */
+    caller_end(b, ANSWER_YES);
+}
+
+static void caller_refuse_begin(struct txn_branch *b)
+{
+    const struct pg_response *r = &((struct caller_link *)b->link)->response;
+
+    if (strstr(r->text, GUARD_HAS_WORK) != NULL)
+        pg_refuse(b, "begin: " GUARD_HAS_WORK ", which is rolled back now; enlist it first, or with TXN_ADOPT");
+    else if (strcmp(r->sqlstate, "25P01") == 0)
+        pg_refuse(b, "begin: the connection is in no transaction; enlist it without TXN_ADOPT");
+    else
+        pg_explain(&b->cause, b->resource, OP_BEGIN, r);
+    b->cause.code = r->lost ? TX_EIO : TX_ESTATEMENT;
+    caller_send(b, STAGE_UNDO_BEGIN, TX_SCRIPT, "ROLLBACK");
+}
+
+static void caller_take_session(struct txn_branch *b, const struct conn_reply *reply)
+{
+    struct caller_link *l = b->link;
+    struct caller_memory *m = caller_memory(b);
+    const struct pg_response *r = &l->response;
+
+    if (!caller_read(b, reply, true)) {
+        caller_refuse_begin(b);
+        return;
+    }
+    m->version = l->branch.hints.version = (int)strtol(r->column[2], NULL, 10);
+    l->branch.hints.is_recovering = *r->column[3] == 't';
+    if (l->has_begun)
+        l->target.backend = strtoul(r->column[0], NULL, 10);
+    pg_session_learn(&m->session, r->column[0], r->column[1], (int)l->target.backend);
+    if (pg_check_version(m->version, &b->cause) != TX_OK) {
+        err_wrap(&b->cause, TX_ESTATEMENT, "%s: begin", b->resource);
+        m->session.is_known = false;
+        caller_send(b, STAGE_UNDO_BEGIN, TX_SCRIPT, "ROLLBACK");
+    } else if (l->has_begun) {
+        caller_begun(b);
+    } else {
+        caller_send_begin(b);
+    }
+}
+
+static void caller_take_begin(struct txn_branch *b, const struct conn_reply *reply)
+{
+    struct caller_link *l = b->link;
+
+    l->has_begun = caller_read(b, reply, false);
+    if (!l->has_begun)
+        caller_refuse_begin(b);
+    else if (l->target.backend == 0)
+        caller_ask_session(b);
+    else
+        caller_begun(b);
+}
+
+static void caller_take_undo_begin(struct txn_branch *b, const struct conn_reply *reply)
+{
+    if (reply->kind != TX_REPLY_OK)
+        conn_close(b);
+    caller_end(b, b->cause.code == TX_EIO ? ANSWER_LOST : ANSWER_NO);
+}
+
+/* The agent's jobs */
+
+static void caller_start_job(struct txn_branch *b, enum job_kind kind, uint64_t deadline_ms)
+{
+    struct caller_link *l = b->link;
+
+    l->target.identity = l->branch.identity;
+    l->target.xid = l->branch.xid;
+    l->target.incarnation = l->branch.incarnation;
+    l->target.level = l->branch.level;
+    l->stage = kind == JOB_LOOK_UP ? STAGE_LOOK_UP : STAGE_CONFIRM;
+    agent_job_start(&l->job, b, kind, &l->target, deadline_ms);
+}
+
+static void caller_end_job(struct txn_branch *b, enum branch_answer answer)
+{
+    const struct caller_link *l = b->link;
+    struct tx_error first;
+
+    if (l->stage == STAGE_CONFIRM && answer != ANSWER_YES)
+        pg_branch_explain_unconfirmed(b);
+    else if (answer == ANSWER_NO)
+        pg_branch_explain_uncommitted(b);
+    first = b->cause;
+    if (answer == ANSWER_LOST)
+        err_set(&b->cause, first.code, "%s (%s)", first.msg, l->job.error.msg);
+    caller_end(b, answer);
+}
+
+/* Commands */
+
+/* Returns whether the command runs inside the branch's transaction. */
+static bool caller_needs_guard(const struct txn_branch *b)
+{
+    return b->op != OP_COMMIT_PREPARED && b->op != OP_ROLLBACK_PREPARED &&
+           !((const struct caller_link *)b->link)->branch.confirming;
+}
+
+static void caller_send_command(struct txn_branch *b)
+{
+    struct caller_link *l = b->link;
+    const struct pg_command *c = &l->command;
+    bool splits = *c->columns != '\0' && *c->statement != '\0' && !caller_can(b, TX_SCRIPT_VALUE);
+    char sql[CONN_SQL_SIZE];
+
+    if (caller_needs_guard(b))
+        guard_sql(l->gid, b->op, c->columns, splits ? "" : c->statement, sql);
+    else if (*c->columns != '\0')
+        guard_row_sql(c->columns, sql);
+    else
+        strcpy(sql, c->statement);
+    caller_send(b, splits ? STAGE_COLUMNS : STAGE_COMMAND,
+                splits || *c->statement == '\0' ? TX_QUERY : TX_SCRIPT, sql);
+}
+
+/* Ends the operation, unless the rules have a further command. */
+static void caller_take_response(struct txn_branch *b)
+{
+    struct caller_link *l = b->link;
+
+    if (pg_branch_continue(b, &l->response, &l->command)) {
+        memset(&l->response, 0, sizeof l->response);
+        caller_send_command(b);
+        return;
+    }
+    pg_branch_take(b, &l->response);
+    l->stage = STAGE_OVER;
+}
+
+static void caller_take_failure(struct txn_branch *b)
+{
+    struct caller_link *l = b->link;
+    bool was_guarded = caller_needs_guard(b) && !l->response.lost;
+
+    caller_take_response(b);
+    if (!was_guarded)
+        return;
+    l->found = guard_read_error(l->response.sqlstate);
+    if (strstr(l->response.text, GUARD_LEFT) != NULL)
+        pg_refuse(b, GUARD_LEFT ", or was used during the commit" PG_ENDED_REMEDY);
+    else if (b->op == OP_PREPARE) /* it may have only read, so that the next branch should be asked first */
+        client_note_write(b->txn->client, b->resource, false);
+}
+
+static void caller_take_columns(struct txn_branch *b, const struct conn_reply *reply)
+{
+    struct caller_link *l = b->link;
+
+    if (!caller_read(b, reply, true)) {
+        caller_take_failure(b);
+        return;
+    }
+    l->command.columns[0] = '\0';
+    caller_send_command(b);
+}
+
+/* The server has a synchronous standby, and may have stopped waiting for it. A caller reports any warning, not
+ * only that one. So a warning does not refuse a PREPARE; the agent decides. */
+static void caller_check_standby(struct txn_branch *b, bool warned)
+{
+    struct caller_link *l = b->link;
+    bool can_hear = caller_can(b, TX_WARNINGS);
+
+    if (b->op == OP_PREPARE && can_hear && !warned && l->command.shows_level) {
+        caller_send(b, STAGE_SHOW, TX_QUERY, "SHOW synchronous_commit");
+        return;
+    }
+    l->response.early = warned && b->op != OP_PREPARE;
+    caller_take_response(b);
+    if (b->op == OP_PREPARE && warned)
+        caller_start_job(b, JOB_CONFIRM, MIN(l->deadline_ms, clock_now_ms() + WARNED_CONFIRM_MS));
+    else if (!can_hear && (b->op == OP_PREPARE || b->op == OP_COMMIT))
+        caller_start_job(b, JOB_CONFIRM, l->deadline_ms);
+}
+
+static void caller_take_command(struct txn_branch *b, const struct conn_reply *reply)
+{
+    struct caller_link *l = b->link;
+    struct pg_response *r = &l->response;
+    enum pg_level level = l->branch.level;
+
+    if (!caller_read(b, reply, *l->command.columns != '\0')) {
+        caller_take_failure(b);
+        return;
+    }
+    pg_set_success(b->op, r);
+    if (b->op == OP_PREPARE)
+        level = pg_level_parse(r->column[PREPARE_STANDBY_NAMES], r->column[PREPARE_LEVEL]);
+    if (level != PG_LEVEL_UNSTATED && pg_must_last(b->op))
+        caller_check_standby(b, reply->warned && caller_can(b, TX_WARNINGS));
+    else
+        caller_take_response(b);
+}
+
+/* The branch is prepared, whatever this reply is. Without the setting, its commit is left to the agent. */
+static void caller_take_show(struct txn_branch *b, const struct conn_reply *reply)
+{
+    struct pg_response *r = &((struct caller_link *)b->link)->response;
+
+    if (reply->kind == TX_REPLY_OK)
+        snprintf(r->shown, sizeof r->shown, "%.15s", reply->text);
+    else if (caller_is_lost(reply))
+        conn_close(b);
+    caller_take_response(b);
+}
+
+/* OP_ROLLBACK */
+
+static void caller_roll_back(struct txn_branch *b)
+{
+    const struct caller_link *l = b->link;
+    char sql[CONN_SQL_SIZE];
+    bool is_final = guard_rollback_sql(l->gid, caller_adopts(b), l->found, sql);
+
+    caller_send(b, is_final ? STAGE_ROLLBACK : STAGE_GUARDED_ROLLBACK, TX_SCRIPT, sql);
+}
+
+/* A connection on which the rollback fails must be closed, so that the server rolls back. If the guard has
+ * already shown that somebody else ended the branch, nobody can find out how any more. */
+static void caller_lose_rollback(struct txn_branch *b)
+{
+    conn_close(b);
+    if (((const struct caller_link *)b->link)->found == FOUND_LEFT)
+        pg_branch_explain_fate(b, PG_UNKNOWN);
+    caller_end(b, ANSWER_LOST);
+}
+
+static void caller_take_rollback(struct txn_branch *b, const struct conn_reply *reply)
+{
+    struct caller_link *l = b->link;
+    enum guard_finding found =
+        reply->kind == TX_REPLY_ERROR ? guard_read_error(reply->sqlstate) : FOUND_NOTHING;
+
+    if (reply->kind == TX_REPLY_OK) {
+        caller_end(b, ANSWER_YES);
+    } else if (l->stage == STAGE_GUARDED_ROLLBACK && (found == FOUND_LEFT || found == FOUND_FAILED)) {
+        l->found = found;
+        caller_roll_back(b);
+    } else if (found == FOUND_LEFT) {
+        l->found = found;
+        caller_send(b, STAGE_FATE, TX_QUERY, GUARD_FATE_SQL);
+    } else {
+        caller_lose_rollback(b);
+    }
+}
+
+static void caller_take_fate(struct txn_branch *b, const struct conn_reply *reply)
+{
+    if (reply->kind != TX_REPLY_OK) {
+        caller_lose_rollback(b);
+        return;
+    }
+    pg_branch_explain_fate(b, guard_read_fate(((const struct caller_link *)b->link)->gid, reply->text));
+    caller_end(b, ANSWER_NO);
+}
+
+/* The operations of struct branch_driver */
+
+static void (*const caller_takers[])(struct txn_branch *b, const struct conn_reply *reply) = {
+    [STAGE_SESSION] = caller_take_session,
+    [STAGE_BEGIN] = caller_take_begin,
+    [STAGE_UNDO_BEGIN] = caller_take_undo_begin,
+    [STAGE_COLUMNS] = caller_take_columns,
+    [STAGE_COMMAND] = caller_take_command,
+    [STAGE_SHOW] = caller_take_show,
+    [STAGE_GUARDED_ROLLBACK] = caller_take_rollback,
+    [STAGE_ROLLBACK] = caller_take_rollback,
+    [STAGE_FATE] = caller_take_fate,
+};
+
+static bool caller_has_job(const struct caller_link *l)
+{
+    return l->stage == STAGE_CONFIRM || l->stage == STAGE_LOOK_UP;
+}
+
+static bool caller_ready(struct txn_branch *b)
+{
+    return conn_is_usable(b) || pg_refuse(b, "the connection is lost");
+}
+
+static void caller_start(struct txn_branch *b, enum branch_op op, uint64_t deadline_ms)
+{
+    struct caller_link *l = b->link;
+
+    l->deadline_ms = deadline_ms;
+    l->stage = STAGE_OVER;
+    memset(&l->response, 0, sizeof l->response);
+    if (op == OP_BEGIN)
+        caller_start_begin(b);
+    else if (op == OP_STATUS)
+        caller_start_job(b, JOB_LOOK_UP, deadline_ms);
+    else if (op == OP_ROLLBACK)
+        caller_roll_back(b);
+    else if (pg_branch_start(b, &l->command))
+        caller_send_command(b);
+}
+
+static bool caller_step(struct txn_branch *b)
+{
+    struct caller_link *l = b->link;
+    const struct conn_reply *reply;
+    enum branch_answer answer;
+
+    while (l->stage != STAGE_OVER) {
+        if (caller_has_job(l) && agent_job_step(&l->job, &answer))
+            caller_end_job(b, answer);
+        else if (!caller_has_job(l) && (reply = conn_receive(b)) != NULL)
+            caller_takers[l->stage](b, reply);
+        else
+            return false;
+    }
+    return true;
+}
+
+static size_t caller_wants(struct txn_branch *b, struct pollfd *fd, uint64_t *until_ms)
+{
+    const struct caller_link *l = b->link;
+
+    (void)fd;
+    if (caller_has_job(l))
+        *until_ms = MIN(*until_ms, agent_job_due_ms(&l->job));
+    return 0;
+}
+
+static void caller_abandon(struct txn_branch *b)
+{
+    struct caller_link *l = b->link;
+
+    if (l->stage != STAGE_OVER && !caller_has_job(l)) {
+        conn_close(b);
+        (void)caller_step(b);
+    }
+    if (caller_has_job(l)) {
+        agent_job_end(&l->job);
+        caller_end_job(b, ANSWER_LOST);
+    }
+}
+
+/* Without command tags, the last branch on the resource is the best guess. A wrong one only prepares a branch
+ * that has not written, which a standby would refuse. */
+static bool caller_writes(struct txn_branch *b)
+{
+    return !((const struct caller_link *)b->link)->branch.hints.is_recovering &&
+           client_expects_write(b->txn->client, b->resource);
+}
+
+static const char *caller_identity(struct txn_branch *b)
+{
+    return caller_memory(b)->system.identity;
+}
+
+static void caller_cancel(void *link, uint64_t statement)
+{
+    const struct caller_link *l = link;
+    const struct job_target target = {.identity = "", .backend = l->target.backend, .stamp = l->target.stamp};
+
+    agent_job_cancel(l->owner, &target, statement);
+}
+
+static void caller_release(struct txn_branch *b)
+{
+    agent_job_end(&((struct caller_link *)b->link)->job);
+    free(b->link);
+}
+
+static const struct branch_driver caller_driver = {
+    .ready = caller_ready,
+    .start = caller_start,
+    .step = caller_step,
+    .wants = caller_wants,
+    .abandon = caller_abandon,
+    .release = caller_release,
+    .identity = caller_identity,
+    .writes = caller_writes,
+    .cancel = caller_cancel,
+};
+
+const struct conn_kind pg_conn_kind = {&caller_driver, sizeof(struct caller_link), sizeof(struct caller_memory),
+                                       TXN_ADOPT};

@@ -1,0 +1,123 @@
+/* guard: see guard.h. */
+#include "libtx/postgresql/guard.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#define COMMITTED " committed"
+#define ROLLED_BACK " rolled back"
+#define ELSE_FAIL(why) " ELSE pg_catalog.current_setting('" why "') END"
+#define WROTE_NOTHING "pg_catalog.pg_current_xact_id_if_assigned() IS NULL"
+#define MARK "SET " PG_MARKER " = '%s" COMMITTED "'; SET LOCAL " PG_MARKER " = '%s'"
+
+/* A cancel request can hit the guard before it has checked anything. */
+enum guard_finding guard_read_error(const char *sqlstate)
+{
+    if (strcmp(sqlstate, GUARD_SQLSTATE) == 0)
+        return FOUND_LEFT;
+    if (strcmp(sqlstate, "25P02") == 0)
+        return FOUND_FAILED;
+    return strcmp(sqlstate, "57014") == 0 ? FOUND_NOTHING : FOUND_HELD;
+}
+
+/* AND CHAIN keeps a pooler from changing the session. SAVEPOINT fails outside of a transaction block. */
+void guard_begin_sql(const char *gid, bool adopts, char out[CONN_SQL_SIZE])
+{
+    if (adopts)
+        snprintf(out, CONN_SQL_SIZE, "SAVEPOINT assent_check; RELEASE assent_check; " MARK, gid, gid);
+    else
+        snprintf(out, CONN_SQL_SIZE,
+                 "BEGIN; SELECT pg_catalog.set_config('" PG_MARKER "', CASE WHEN " WROTE_NOTHING
+                 " THEN '%s" ROLLED_BACK "'" ELSE_FAIL(GUARD_HAS_WORK) ", false); COMMIT AND CHAIN; " MARK,
+                 gid, gid, gid);
+}
+
+/* A read-only branch commits before the decision, so its guard also fails if a stray query has written since
+ * OP_ASK. */
+void guard_sql(const char *gid, enum branch_op op, const char *columns, const char *statement,
+               char out[CONN_SQL_SIZE])
+{
+    bool selects = *columns != '\0';
+
+    snprintf(out, CONN_SQL_SIZE,
+             "SELECT CASE WHEN " PG_MARKER_IS "'%s'%s THEN %s%s%s" ELSE_FAIL(GUARD_LEFT) "%s%s", gid,
+             op == OP_COMMIT_READ_ONLY ? " AND " WROTE_NOTHING : "", selects ? "ROW(" : "''", columns,
+             selects ? ")::pg_catalog.text" : "", *statement != '\0' ? "; " : "", statement);
+}
+
+void guard_row_sql(const char *columns, char out[CONN_SQL_SIZE])
+{
+    snprintf(out, CONN_SQL_SIZE, "SELECT ROW(%s)::pg_catalog.text", columns);
+}
+
+/* Copies one field, cut to size, and returns the address of the character after it. PostgreSQL 15 manual,
+ * "Composite Type Input and Output Syntax". */
+static const char *guard_read_field(const char *at, char out[PG_COLUMN_SIZE])
+{
+    bool is_quoted = false;
+    size_t n = 0;
+
+    for (; *at != '\0' && (is_quoted || (*at != ',' && *at != ')')); at++) {
+        if (is_quoted && (*at == '"' || *at == '\\') && at[1] == *at) {
+            at++;
+        } else if (*at == '"') {
+            is_quoted = !is_quoted;
+            continue;
+        }
+        if (n + 1 < PG_COLUMN_SIZE)
+            out[n++] = *at;
+    }
+    out[n] = '\0';
+    return at;
+}
+
+bool guard_read_row(const char *value, struct pg_response *r)
+{
+    const char *at = value;
+    size_t n = 0;
+
+    if (*at != '(')
+        return false;
+    do
+        at = guard_read_field(at + 1, r->column[n++]);
+    while (*at == ',' && n < PG_COLUMNS);
+    r->rows = strcmp(at, ")") == 0 && n > 1;
+    return r->rows;
+}
+
+/* The check is in the same string as the ROLLBACK, so that a pooler runs both in one session. A failed
+ * transaction cannot show its marker. If the branch was adopted, such a transaction counts as the branch unless
+ * that is known to be committed. */
+bool guard_rollback_sql(const char *gid, bool is_adopted, enum guard_finding found, char out[CONN_SQL_SIZE])
+{
+    char undone[GID_SIZE + 128] = "false";
+
+    if (found == FOUND_HELD) {
+        snprintf(out, CONN_SQL_SIZE, "ROLLBACK");
+        return true;
+    }
+    if (is_adopted && found == FOUND_NOTHING) {
+        guard_sql(gid, OP_ROLLBACK, "", "ROLLBACK", out);
+        return false;
+    }
+    if (!is_adopted)
+        snprintf(undone, sizeof undone, PG_MARKER_IS "'%s" ROLLED_BACK "'", gid);
+    else if (found == FOUND_FAILED)
+        snprintf(undone, sizeof undone, "(" PG_MARKER_IS "'%s" COMMITTED "') IS NOT TRUE", gid);
+    snprintf(out, CONN_SQL_SIZE, "ROLLBACK; SELECT CASE WHEN %s THEN ''" ELSE_FAIL(GUARD_LEFT), undone);
+    return true;
+}
+
+enum pg_fate guard_read_fate(const char *gid, const char *marker)
+{
+    size_t n = strlen(gid);
+
+    if (strncmp(marker, gid, n) != 0)
+        return PG_UNKNOWN;
+    if (strcmp(marker + n, COMMITTED) == 0)
+        return PG_COMMITTED;
+    return strcmp(marker + n, ROLLED_BACK) == 0 ? PG_ROLLED_BACK : PG_UNKNOWN;
+}
+
+_Static_assert((int)PG_COLUMNS_SQL_SIZE + PG_STATEMENT_SIZE + GID_SIZE + 512 <= CONN_SQL_SIZE,
+               "a guarded command");

@@ -1,0 +1,54 @@
+/* guard: SQL that lets the server do the checks for which libpq's adapter reads command tags and the
+ * transaction's status. Other drivers may show neither. Pure.
+ *
+ * The marker (PG_MARKER) has one of three values. Inside the branch it is the branch's name. When the
+ * transaction ends, the server itself replaces it with "NAME committed" or "NAME rolled back", because SET is
+ * transactional. Any other value means that the session was reset, or that a pooler has chosen another one.
+ *
+ * The guard is a SELECT that fails unless the connection is in the branch. It precedes PREPARE TRANSACTION or
+ * COMMIT in the same string, so that no other query can come between them. Both would otherwise succeed in a
+ * failed transaction and outside of one, and would end a foreign one. With the guard, success is a yes.
+ */
+#ifndef ASSENT_LIBTX_POSTGRESQL_GUARD_H
+#define ASSENT_LIBTX_POSTGRESQL_GUARD_H
+
+#include "libtx/postgresql/branch.h"
+#include "libtx/txn/conn.h"
+
+/* A check fails by reading a parameter that does not exist. Its name appears in the message in every language.
+ */
+#define GUARD_SQLSTATE "42704"
+#define GUARD_LEFT "the connection has left its branch"
+#define GUARD_HAS_WORK "the connection has uncommitted work"
+
+/* What is known about a branch that must be rolled back. */
+enum guard_finding {
+    FOUND_NOTHING,
+    FOUND_HELD,   /* the guard has passed, and then the server has refused */
+    FOUND_FAILED, /* the connection is in a failed transaction */
+    FOUND_LEFT,   /* the guard has failed */
+};
+
+/* Returns what the error of a guarded request shows. */
+enum guard_finding guard_read_error(const char *sqlstate);
+
+/* Begins and marks the branch. If `adopts`, the connection must be in a transaction. Otherwise it must have no
+ * uncommitted writes. An adopted transaction never gets the value "NAME rolled back": only a commit could store
+ * it. */
+void guard_begin_sql(const char *gid, bool adopts, char out[CONN_SQL_SIZE]);
+/* Selects the columns, if there are any, as one value; then executes the statement, if there is one. */
+void guard_sql(const char *gid, enum branch_op op, const char *columns, const char *statement,
+               char out[CONN_SQL_SIZE]);
+/* Selects the columns as one value, without a guard. */
+void guard_row_sql(const char *columns, char out[CONN_SQL_SIZE]);
+/* Reads such a value. Returns false if it is none. */
+bool guard_read_row(const char *value, struct pg_response *r);
+
+/* Rolls back, and fails with GUARD_SQLSTATE unless that or an earlier rollback has undone the branch. Returns
+ * false if the SQL is a guarded ROLLBACK instead, whose error is a further finding. */
+bool guard_rollback_sql(const char *gid, bool is_adopted, enum guard_finding found, char out[CONN_SQL_SIZE]);
+/* The query to send after that failure, and the meaning of its value. */
+#define GUARD_FATE_SQL "SELECT pg_catalog.current_setting('" PG_MARKER "', true)"
+enum pg_fate guard_read_fate(const char *gid, const char *marker);
+
+#endif

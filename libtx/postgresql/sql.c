@@ -1,0 +1,102 @@
+/* sql: see sql.h.
+ *
+ * The string with PREPARE TRANSACTION also fetches the branch's evidence (postgresql.h), which
+ * is valid only if the PREPARE succeeds.
+ *
+ * With a synchronous standby, a branch counts as prepared or committed only when the standby has it too. So
+ * PREPARE waits for the standby whatever the session's settings say, and makes sure that libtx sees the warning
+ * if the server stops waiting. COMMIT PREPARED cannot change the session's settings, and SET LOCAL has
+ * ended by then. If they are not sufficient, libtx leaves the commit to the agent.
+ */
+#include "libtx/postgresql/sql.h"
+
+#include <stdio.h>
+
+#include "libtx/txn/txn.h"
+
+/* True if the session would not hear that the server stopped waiting for its synchronous standby. */
+#define PG_HIDES_WARNINGS "pg_catalog.current_setting('client_min_messages') OPERATOR(pg_catalog.=) 'error'"
+#define PG_ENABLE_WARNINGS \
+    "CASE WHEN " PG_HIDES_WARNINGS " THEN pg_catalog.set_config('client_min_messages', 'warning', true) END"
+#define PG_WAIT "pg_catalog.set_config('synchronous_commit', 'on', true)"
+
+#define PG_DATABASE_COLUMNS PG_DATABASE_NUMBER ", pg_catalog.current_database()"
+
+/* Returns SQL columns for the facts about the server that libtx does not know yet; "" if it knows all. */
+static const char *pg_missing_columns(const struct pg_system *system)
+{
+    if (*system->system == '\0')
+        return ", " PG_XID_INFO_TIMELINE ", " PG_XID_INFO_SYSTEM ", " PG_BACKEND_COLUMN
+               ", " PG_DATABASE_COLUMNS;
+    return system->timeline == 0 ? ", " PG_XID_INFO_TIMELINE : "";
+}
+
+/* Fetches the evidence. The query assigns an xid if there is none, as PREPARE would anyway. SHOW returns the
+ * level with which COMMIT PREPARED would run. */
+static void pg_prepare_columns(const struct pg_hints *h, const struct pg_system *system, struct pg_command *out)
+{
+    bool careful = pg_system_may_have_standby(system);
+    const char *incarnation = h->uses_agent ? pg_incarnation(h->version) : "NULL";
+
+    snprintf(out->columns, sizeof out->columns, "%s, " PG_XID_INFO_COLUMNS "%s%s%s",
+             h->wrote ? "1" : "pg_catalog.pg_current_xact_id_if_assigned()",
+             careful ? ", " PG_HIDES_WARNINGS ", " PG_WAIT ", " PG_ENABLE_WARNINGS ", " : "",
+             careful ? incarnation : "", pg_missing_columns(system));
+    out->shows_level = careful;
+}
+
+/* Asks whether the branch has written, that is, has an xid. A branch that holds a lock or wrote through a
+ * foreign table may lack one, and gets one here. A standby cannot assign an xid, so the query does not try that
+ * for a transaction's only branch: its locks end with the whole transaction anyway.
+ *
+ * For the agent it also names the database. The cached name would not do, because a pooler may have changed
+ * servers. */
+static void pg_ask_columns(const struct pg_hints *h, bool is_only_branch, struct pg_command *out)
+{
+    snprintf(out->columns, sizeof out->columns,
+             "CASE WHEN %s%s THEN pg_catalog.pg_current_xact_id() END, %s, " PG_LEVEL_COLUMNS
+             "%s, " PG_ENABLE_WARNINGS,
+             h->wrote || h->notified ? "true" : PG_HOLDS,
+             is_only_branch ? " AND NOT pg_catalog.pg_is_in_recovery()" : "",
+             h->is_recovering ? "NULL" : pg_incarnation(h->version),
+             h->uses_agent ? ", " PG_XID_INFO_SYSTEM ", " PG_DATABASE_COLUMNS : "");
+}
+
+static void pg_clear_command(struct pg_command *c)
+{
+    c->columns[0] = c->statement[0] = '\0';
+    c->shows_level = false;
+}
+
+void pg_sql(const struct txn_branch *b, enum branch_op op, const struct pg_hints *hints,
+            const struct pg_system *system, struct pg_command *out)
+{
+    char gid[GID_SIZE];
+
+    pg_clear_command(out);
+    gid_format(&b->txn->id, b->number, gid);
+    if (op == OP_ASK) {
+        pg_ask_columns(hints, b->txn->n_branches == 1, out);
+    } else if (op == OP_PREPARE) {
+        pg_prepare_columns(hints, system, out);
+        snprintf(out->statement, sizeof out->statement, "PREPARE TRANSACTION '%s'", gid);
+    } else if (op == OP_COMMIT_PREPARED || op == OP_ROLLBACK_PREPARED) {
+        snprintf(out->statement, sizeof out->statement, "%s PREPARED '%s'",
+                 op == OP_COMMIT_PREPARED ? "COMMIT" : "ROLLBACK", gid);
+    } else {
+        snprintf(out->statement, sizeof out->statement, "%s", op == OP_ROLLBACK ? "ROLLBACK" : "COMMIT");
+    }
+}
+
+/* A transaction waits for the standby only if it has written to the log. So this one creates and deletes a
+ * large object. That changes only catalogs, which consumers of logical decoding do not receive. */
+void pg_sql_confirm(enum pg_level level, struct pg_command *out)
+{
+    pg_clear_command(out);
+    snprintf(out->columns, sizeof out->columns,
+             "pg_catalog.set_config('synchronous_commit', '%s', true),"
+             " pg_catalog.set_config('client_min_messages', 'warning', true),"
+             " CASE WHEN pg_catalog.current_setting('synchronous_standby_names') OPERATOR(pg_catalog.<>) ''"
+             " THEN pg_catalog.lo_unlink(pg_catalog.lo_create(0)) END",
+             pg_level_setting(level));
+}

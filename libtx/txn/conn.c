@@ -1,0 +1,163 @@
+/* conn: see conn.h. */
+#include "libtx/txn/conn.h"
+
+#include <assert.h>
+#include <stdatomic.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+static void conn_answer_lost(struct exchange *x)
+{
+    x->reply.kind = TX_REPLY_LOST;
+    x->reply.warned = false;
+    x->reply.number = 0;
+    x->reply.sqlstate[0] = x->reply.text[0] = '\0';
+    x->state = EXCHANGE_ANSWERED;
+}
+
+/* Stops waiting for the open request, if there is one. */
+static void conn_give_up(struct exchange *x)
+{
+    if (x->state == EXCHANGE_SENT)
+        x->late_id = x->id;
+    if (x->state == EXCHANGE_SENT || x->state == EXCHANGE_TO_SEND)
+        conn_answer_lost(x);
+}
+
+/* For drivers */
+
+bool conn_is_usable(const struct txn_branch *b)
+{
+    return b->exchange->conn != NULL && b->exchange->conn->state == CONN_USABLE;
+}
+
+void conn_send(struct txn_branch *b, enum tx_action action, const char *sql)
+{
+    struct exchange *x = b->exchange;
+    size_t size = strlen(sql) + 1;
+
+    assert(x->state == EXCHANGE_IDLE && size <= sizeof x->sql);
+    if (!conn_is_usable(b)) {
+        conn_answer_lost(x);
+        return;
+    }
+    memcpy(x->sql, sql, size);
+    x->action = action;
+    x->state = EXCHANGE_TO_SEND;
+}
+
+const struct conn_reply *conn_receive(struct txn_branch *b)
+{
+    struct exchange *x = b->exchange;
+
+    if (!conn_is_usable(b))
+        conn_give_up(x);
+    if (x->state != EXCHANGE_ANSWERED)
+        return NULL;
+    x->state = EXCHANGE_IDLE;
+    if (x->reply.kind == TX_REPLY_LOST)
+        conn_close(b);
+    return &x->reply;
+}
+
+void conn_close(struct txn_branch *b)
+{
+    struct exchange *x = b->exchange;
+
+    conn_give_up(x);
+    if (!conn_is_usable(b))
+        return;
+    x->conn->state = CONN_CLOSED;
+    x->must_close = true;
+}
+
+/* For the transaction */
+
+bool conn_attach(struct txn_branch *b, struct tx_conn *conn, unsigned flags)
+{
+    struct exchange *x = malloc(sizeof *x);
+
+    if (x == NULL)
+        return false;
+    memset(x, 0, offsetof(struct exchange, reply)); /* the large buffers are written before they are read */
+    x->conn = conn;
+    x->flags = flags;
+    b->exchange = x;
+    conn->branch = b;
+    return true;
+}
+
+/* Ids are unique in the process, so that a reply that goes to the wrong transaction is noticed too. */
+bool conn_take_request(struct txn_branch *b, struct tx_request *r)
+{
+    static atomic_uint_fast64_t last_id;
+    struct exchange *x = b->exchange;
+
+    if (x == NULL || x->conn == NULL || x->conn->state == CONN_FREED)
+        return false;
+    if (x->must_close) {
+        x->must_close = false;
+        r->action = TX_CLOSE;
+    } else if (x->state == EXCHANGE_TO_SEND) {
+        x->state = EXCHANGE_SENT;
+        r->action = x->action;
+        r->id = x->id = ++last_id;
+        r->sql = x->sql;
+    } else {
+        return false;
+    }
+    r->conn = x->conn;
+    r->user = x->conn->user;
+    return true;
+}
+
+bool conn_take_reply(struct txn_branch *b, uint64_t id, const struct tx_reply *reply)
+{
+    struct exchange *x = b->exchange;
+
+    if (x == NULL || id == 0)
+        return false;
+    if (id == x->late_id) {
+        x->late_id = 0;
+        return true;
+    }
+    if (x->state != EXCHANGE_SENT || id != x->id)
+        return false;
+    x->reply.kind = reply->kind;
+    x->reply.warned = reply->warned != 0;
+    x->reply.number = reply->number;
+    snprintf(x->reply.sqlstate, sizeof x->reply.sqlstate, "%s", reply->sqlstate != NULL ? reply->sqlstate : "");
+    snprintf(x->reply.text, sizeof x->reply.text, "%s", reply->text != NULL ? reply->text : "");
+    x->state = EXCHANGE_ANSWERED;
+    return true;
+}
+
+void conn_abandon(struct txn_branch *b)
+{
+    if (b->exchange == NULL)
+        return;
+    conn_give_up(b->exchange);
+    if (conn_is_usable(b))
+        b->exchange->conn->state = CONN_ABANDONED;
+}
+
+void conn_detach(struct txn_branch *b)
+{
+    struct tx_conn *conn = b->exchange != NULL ? b->exchange->conn : NULL;
+
+    if (conn == NULL)
+        return;
+    b->exchange->conn = NULL;
+    conn->branch = NULL;
+    if (conn->state == CONN_FREED)
+        free(conn);
+}
+
+void tx_conn_free(tx_conn *conn)
+{
+    if (conn != NULL && conn->branch != NULL)
+        conn->state = CONN_FREED;
+    else
+        free(conn);
+}

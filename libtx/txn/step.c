@@ -1,0 +1,171 @@
+/* step: see step.h, and libtx_step.h for the public functions. */
+#include "libtx/txn/step.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+
+#include "libtx/client/poller.h"
+
+int steps_prepare(struct txn *t, struct tx_error *e)
+{
+    struct steps *s;
+
+    if (t->steps != NULL)
+        return TX_OK;
+    s = calloc(1, sizeof *s);
+    if (s != NULL)
+        s->waiter = poller_take_waiter(t->client->rpcs);
+    if (s == NULL || s->waiter == NULL) {
+        free(s);
+        return err_set(e, TX_ENOMEM,
+                       "out of memory, threads or file descriptors; a transaction needs one descriptor");
+    }
+    t->steps = s;
+    return TX_OK;
+}
+
+void steps_start(struct txn *t, const struct operation *operation)
+{
+    t->operation = operation;
+    t->steps->is_done = false;
+    t->steps->result = (struct tx_error){.code = TX_OK};
+}
+
+void steps_free(struct txn *t)
+{
+    if (t->steps != NULL)
+        poller_give_waiter(t->steps->waiter);
+    free(t->steps);
+}
+
+static bool steps_has_worker(const struct txn *t)
+{
+    return t->operation != NULL && t->operation->has_worker && !t->steps->is_done;
+}
+
+void steps_fail(struct txn *t, const struct tx_error *e)
+{
+    if (steps_has_worker(t))
+        t->steps->misuse = *e;
+    else
+        txn_fail(t, e);
+}
+
+int txn_fd(const txn *t)
+{
+    return t->steps != NULL ? poller_fd(t->steps->waiter) : -1;
+}
+
+/* The loop */
+
+static bool steps_take_request(struct txn *t, struct tx_request *r)
+{
+    for (size_t i = 0; !steps_has_worker(t) && i < t->n_branches; i++) {
+        if (conn_take_request(t->branches[i], r))
+            return true;
+    }
+    return false;
+}
+
+/* Hands out the result. The connections stay attached until now, because TX_CLOSE names them. */
+static void steps_deliver(struct txn *t, struct tx_request *r)
+{
+    r->action = TX_DONE;
+    r->result = t->steps->result;
+    t->operation = NULL;
+    txn_fail(t, &t->steps->misuse);
+    for (size_t i = 0; t->over && i < t->n_branches; i++)
+        conn_detach(t->branches[i]);
+}
+
+static void steps_next(struct txn *t, struct tx_request *r)
+{
+    struct steps *s = t->steps;
+    uint64_t until_ms;
+
+    do {
+        until_ms = UINT64_MAX;
+        poller_resume(s->waiter);
+        s->is_done = s->is_done || t->operation->advance(t, &until_ms);
+        if (steps_take_request(t, r))
+            return;
+        if (s->is_done) {
+            steps_deliver(t, r);
+            return;
+        }
+    } while (!poller_park(s->waiter));
+    r->action = TX_WAIT;
+    r->wait_ms = rpcs_poll_ms(until_ms);
+}
+
+enum tx_action txn_step(txn *t, struct tx_request *request)
+{
+    *request = (struct tx_request){.action = TX_DONE};
+    if (client_check_process(t->client, &request->result) != TX_OK)
+        return TX_DONE;
+    if (t->operation == NULL)
+        err_set(&request->result, TX_EINVAL, "the transaction has no operation in progress; start one first");
+    else if (!steps_take_request(t, request))
+        steps_next(t, request);
+    /* A caller that reads the result too early must not see a success. */
+    if (request->action != TX_DONE)
+        request->result.code = TX_EINVAL;
+    return request->action;
+}
+
+static bool steps_take_reply(struct txn *t, uint64_t id, const struct tx_reply *reply)
+{
+    for (size_t i = 0; !steps_has_worker(t) && i < t->n_branches; i++) {
+        if (conn_take_reply(t->branches[i], id, reply))
+            return true;
+    }
+    return false;
+}
+
+int txn_reply(txn *t, uint64_t id, const struct tx_reply *reply, struct tx_error *error)
+{
+    static const struct tx_reply lost = {.kind = TX_REPLY_LOST};
+    bool is_valid = reply != NULL && (unsigned)reply->kind <= TX_REPLY_OK;
+    struct tx_error e;
+
+    if (client_check_process(t->client, error) != TX_OK)
+        return TX_EINVAL;
+    if (!steps_take_reply(t, id, is_valid ? reply : &lost))
+        err_set(&e, TX_EINVAL,
+                "txn_reply: the transaction awaits no reply to request %" PRIu64
+                "; reply once to each TX_QUERY and TX_SCRIPT",
+                id);
+    else if (!is_valid)
+        err_set(&e, TX_EINVAL, "txn_reply: the kind is none of TX_REPLY_OK, TX_REPLY_ERROR and TX_REPLY_LOST");
+    else
+        return TX_OK;
+    steps_fail(t, &e);
+    return err_set(error, TX_EINVAL, "%s", e.msg);
+}
+
+/* Freeing a transaction too early */
+
+static void steps_finish(struct txn *t)
+{
+    struct pollfd fd = {txn_fd(t), POLLIN, 0};
+    struct tx_request r;
+
+    while (t->operation != NULL) {
+        if (txn_step(t, &r) == TX_WAIT)
+            (void)poll(&fd, 1, r.wait_ms);
+    }
+}
+
+void steps_stop(struct txn *t)
+{
+    static const struct tx_error freed = {TX_EINVAL, "the transaction was freed before it was over"};
+
+    if (steps_has_worker(t))
+        steps_finish(t);
+    txn_fail(t, &freed);
+    for (size_t i = 0; !t->over && t->id.session != 0 && i < t->n_branches; i++)
+        conn_abandon(t->branches[i]);
+    if (t->operation != NULL && !t->steps->is_done && t->operation->give_up != NULL)
+        t->operation->give_up(t);
+    steps_finish(t);
+}

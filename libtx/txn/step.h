@@ -1,0 +1,67 @@
+/* step: the operations of libtx_step.h. step.c has the loop that they share, step_begin.c opens the session and
+ * begins branches, step_end.c commits and rolls back, and step_work.c runs statements and lock requests.
+ */
+#ifndef ASSENT_LIBTX_TXN_STEP_H
+#define ASSENT_LIBTX_TXN_STEP_H
+
+#include <pthread.h>
+#include <stdatomic.h>
+
+#include "libtx/txn/conn.h"
+#include "libtx/txn/txn_end.h"
+
+struct operation {
+    /* Does what can be done now. Returns true when the operation is over; steps.result is then set. Otherwise
+     * lowers *until_ms to the time of the next call. */
+    bool (*advance)(struct txn *t, uint64_t *until_ms);
+    /* Makes the operation end soon, because the transaction is being freed. May be NULL. */
+    void (*give_up)(struct txn *t);
+    bool has_worker; /* another thread owns the transaction until the operation is over */
+};
+
+/* What a worker thread does, and its borrowed arguments. */
+struct work {
+    int (*call)(struct txn *t, const struct work *w, struct tx_error *e);
+    const struct txn_typed_statement *statements;
+    size_t n_statements;
+    int last;
+    const char *name;
+    enum tx_lock_mode mode;
+    int wait_ms;
+    const struct tx_lock *lock;
+};
+
+/* The state of a transaction that has used the step-wise interface. It lives as long as the transaction. */
+struct steps {
+    struct waiter *waiter; /* see poller.h */
+    bool is_done;          /* the operation is over, but the caller does not have its result yet */
+    struct tx_error result;
+    struct tx_error misuse; /* must forbid the commit as soon as no worker owns the transaction; code 0: none */
+
+    /* step_begin.c */
+    struct session_want want;
+    size_t n_begun; /* the branches before this index need no OP_BEGIN */
+    uint64_t deadline_ms;
+
+    /* step_end.c */
+    struct txn_end end;
+    bool has_begun_end;
+
+    /* step_work.c */
+    struct work work;
+    pthread_t worker;
+    atomic_bool has_worked;
+};
+
+/* Creates t->steps if necessary. TX_ENOMEM. */
+int steps_prepare(struct txn *t, struct tx_error *e);
+/* Makes `operation` the one that txn_step() advances. */
+void steps_start(struct txn *t, const struct operation *operation);
+/* Forbids the commit, as txn_fail() does, even while a worker owns the transaction. */
+void steps_fail(struct txn *t, const struct tx_error *e);
+/* Gives up the caller's connections, and waits for the end of the operation in progress. */
+void steps_stop(struct txn *t);
+/* Frees t->steps, which may be NULL. */
+void steps_free(struct txn *t);
+
+#endif

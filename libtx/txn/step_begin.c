@@ -1,0 +1,167 @@
+/* step_begin: txn_start() and txn_enlist() of libtx_step.h. Their operation waits for the session, and then
+ * begins all new branches at the same time. */
+#include <stdlib.h>
+#include <sys/param.h>
+
+#include "libtx/txn/step.h"
+
+/* Returns false while the client has no session. If none can be opened, the transaction is over. */
+static bool begin_get_id(struct txn *t)
+{
+    struct steps *s = t->steps;
+    int rc;
+
+    if (t->id.session != 0 || t->over)
+        return true;
+    rc = session_try_begin(&t->client->session, &s->want, s->waiter, &t->id, &s->result);
+    if (rc == TX_OK)
+        txn_note_begun(t);
+    t->over = rc < 0;
+    return rc != SESSION_OPENING;
+}
+
+static void begin_start_branches(struct txn *t)
+{
+    struct steps *s = t->steps;
+
+    for (; s->n_begun < t->n_branches; s->n_begun++) {
+        struct txn_branch *b = t->branches[s->n_begun];
+
+        if (b->exchange == NULL)
+            continue;
+        s->deadline_ms = clock_now_ms() + t->client->transaction_timeout_ms;
+        b->op = OP_BEGIN;
+        b->driver->start(b, OP_BEGIN, s->deadline_ms);
+    }
+}
+
+static void begin_end_branch(struct txn_branch *b)
+{
+    struct tx_error *result = &b->txn->steps->result;
+
+    b->op = OP_NONE;
+    b->state = branch_next(OP_BEGIN, b->answer);
+    if (b->answer == ANSWER_YES || result->code != TX_OK)
+        return;
+    *result = b->cause;
+    txn_fail(b->txn, result);
+}
+
+/* Returns true if the branch waits for a reply. */
+static bool begin_run_branch(struct txn_branch *b)
+{
+    if (b->op != OP_BEGIN)
+        return false;
+    if (!b->driver->step(b)) {
+        if (clock_now_ms() < b->txn->steps->deadline_ms)
+            return true;
+        b->driver->abandon(b);
+        err_set(&b->cause, TX_ETIMEOUT, "%s: begin: no answer within %u ms, see transaction_timeout_ms",
+                b->resource, (unsigned)b->txn->client->transaction_timeout_ms);
+    }
+    begin_end_branch(b);
+    return false;
+}
+
+static bool begin_advance(struct txn *t, uint64_t *until_ms)
+{
+    bool is_waiting = false;
+
+    if (!begin_get_id(t))
+        return false;
+    if (t->over)
+        return true;
+    begin_start_branches(t);
+    for (size_t i = 0; i < t->n_branches; i++)
+        is_waiting |= begin_run_branch(t->branches[i]);
+    *until_ms = MIN(*until_ms, t->steps->deadline_ms);
+    return !is_waiting;
+}
+
+static void begin_give_up(struct txn *t)
+{
+    if (t->id.session != 0)
+        return;
+    session_stop_wanting(&t->client->session, &t->steps->want);
+    t->over = true;
+}
+
+static const struct operation begin_operation = {.advance = begin_advance, .give_up = begin_give_up};
+
+int txn_start(tx_client *client, txn **out, struct tx_error *error)
+{
+    struct txn *t;
+    int rc = txn_new(client, &t, error);
+
+    if (rc != TX_OK)
+        return rc;
+    rc = steps_prepare(t, error);
+    if (rc != TX_OK) {
+        free(t);
+        return rc;
+    }
+    steps_start(t, &begin_operation);
+    *out = t;
+    return TX_OK;
+}
+
+/* Enlisting */
+
+static int enlist_check_conn(const struct txn *t, const struct tx_conn *conn, unsigned flags,
+                             struct tx_error *e)
+{
+    if (conn == NULL)
+        return err_set(e, TX_EINVAL, "the connection is NULL");
+    if ((flags & ~conn->kind->flags) != 0)
+        return err_set(e, TX_EINVAL, "flags: this kind of connection does not take 0x%x", flags);
+    if (conn->branch != NULL)
+        return err_set(e, TX_EINVAL, "the connection is enlisted already, for %s%s", conn->branch->resource,
+                       conn->branch->txn == t ? "" : " in another transaction that is not over");
+    if (conn->state == CONN_ABANDONED)
+        return err_set(e, TX_EINVAL,
+                       "the connection's last transaction was freed before its commit or rollback was done; "
+                       "close the connection");
+    if (conn->state != CONN_USABLE)
+        return err_set(e, TX_EINVAL, "the connection had to be closed; use a new one, with a new tx_conn");
+    return TX_OK;
+}
+
+static int enlist_add_branch(struct txn *t, const char *resource, struct tx_conn *conn, unsigned flags,
+                             struct tx_error *e)
+{
+    void *link = calloc(1, conn->kind->link_size);
+    struct txn_branch *b;
+    int rc;
+
+    if (link == NULL)
+        return err_set(e, TX_ENOMEM, "out of memory");
+    rc = txn_append_branch(t, BRANCH_DIRECT, resource, conn->kind->driver, link, &b, e);
+    if (rc == TX_OK && !conn_attach(b, conn, flags)) {
+        txn_drop_branch(t, b);
+        rc = err_set(e, TX_ENOMEM, "out of memory");
+    }
+    if (rc != TX_OK)
+        free(link);
+    return rc;
+}
+
+int txn_enlist(txn *t, const char *resource, tx_conn *conn, unsigned flags, struct tx_error *error)
+{
+    bool joins = t->operation == &begin_operation && !t->steps->is_done;
+    struct tx_error e;
+    int rc = joins ? client_check_process(t->client, &e) : txn_check_idle(t, &e);
+
+    if (rc == TX_OK)
+        rc = txn_check_interface(t, true, &e);
+    if (rc == TX_OK)
+        rc = enlist_check_conn(t, conn, flags, &e);
+    if (rc == TX_OK)
+        rc = steps_prepare(t, &e);
+    if (rc == TX_OK)
+        rc = enlist_add_branch(t, resource, conn, flags, &e);
+    if (rc != TX_OK)
+        err_wrap(&e, rc, "enlist %.63s", resource != NULL ? resource : "NULL");
+    else if (!joins)
+        steps_start(t, &begin_operation);
+    return txn_end_call(t, rc, &e, error);
+}

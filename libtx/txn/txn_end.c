@@ -1,0 +1,133 @@
+/* txn_end: see txn_end.h, and libtx.h for txn_commit(), txn_rollback() and txn_free(). */
+#include "libtx/txn/txn_end.h"
+
+#include <stdlib.h>
+
+#include "libtx/client/stats.h"
+#include "libtx/txn/step.h"
+
+static int txn_end_out_of_memory(struct tx_error *e)
+{
+    return err_set(e, TX_ENOMEM, "out of memory or file descriptors; the transaction is still open");
+}
+
+int txn_end_prepare(struct txn *t, struct txn_end *end, bool commits, enum txn_return when, struct tx_error *e)
+{
+    if (when != TXN_COMPLETED && when != TXN_DECISION_LOGGED)
+        return err_set(e, TX_EINVAL, "when: neither TXN_COMPLETED nor TXN_DECISION_LOGGED");
+    *end = (struct txn_end){malloc(sizeof *end->commit), commits, when, clock_now_us()};
+    if (end->commit == NULL)
+        return txn_end_out_of_memory(e);
+    open_txns_begin_end(&t->listed);
+    return TX_OK;
+}
+
+void txn_end_begin(struct txn *t, struct txn_end *end, struct waiter *w)
+{
+    open_txns_join_canceller(&t->listed);
+    t->waiter = w;
+    if (end->commits)
+        commit_init(end->commit, t, end->when);
+    else
+        commit_init_rollback(end->commit, t);
+}
+
+static void txn_end_count(struct tx_client *client, const struct txn_end *end, int code)
+{
+    uint64_t took_us = clock_now_us() - end->began_us;
+
+    pthread_mutex_lock(&client->mutex);
+    if (end->commits)
+        stats_commit(&client->stats, code, took_us);
+    else
+        client->stats.rolled_back++;
+    pthread_mutex_unlock(&client->mutex);
+}
+
+int txn_end_finish(struct txn *t, struct txn_end *end, struct tx_error *e)
+{
+    int rc = end->commit->code;
+
+    open_txns_remove(&t->listed);
+    commit_release(end->commit);
+    t->waiter = NULL;
+    t->over = true;
+    if (rc != TX_OK && e != NULL)
+        *e = end->commit->error;
+    txn_end_count(t->client, end, rc);
+    free(end->commit);
+    end->commit = NULL;
+    return end->commits && rc == TX_EROLLBACK && open_txns_victim(&t->listed) != NULL ? txn_check(t, e) : rc;
+}
+
+/* The blocking loop */
+
+/* Sleeps until commit_step() has something to do. Polls the connections to coordinators and agents only while
+ * the transaction waits for an answer from them. */
+static void txn_wait(struct txn *t, struct commit *c)
+{
+    struct pollfd fds[BRANCH_LIMIT];
+    uint64_t until_ms = c->deadline_ms;
+    bool calling;
+    size_t n = commit_wants(c, fds, &until_ms, &calling);
+
+    if (calling)
+        rpcs_wait(t->client->rpcs, t->waiter, fds, n, until_ms);
+    else
+        (void)poll(fds, (nfds_t)n, rpcs_poll_ms(until_ms));
+}
+
+static int txn_run(struct txn *t, bool commits, enum txn_return when, struct tx_error *e)
+{
+    struct waiter *w = rpcs_waiter_take(t->client->rpcs);
+    struct txn_end end;
+    int rc;
+
+    if (w == NULL)
+        return txn_end_out_of_memory(e);
+    rc = txn_end_prepare(t, &end, commits, when, e);
+    if (rc == TX_OK) {
+        txn_end_begin(t, &end, w);
+        while (!commit_step(end.commit))
+            txn_wait(t, end.commit);
+        rc = txn_end_finish(t, &end, e);
+    }
+    rpcs_waiter_give(t->client->rpcs, w);
+    return rc;
+}
+
+static bool txn_may_run(const struct txn *t, struct tx_error *e)
+{
+    return txn_check_idle(t, e) == TX_OK && txn_check_interface(t, false, e) == TX_OK;
+}
+
+int txn_commit(txn *t, enum txn_return when, struct tx_error *error)
+{
+    return txn_may_run(t, error) ? txn_run(t, true, when, error) : TX_EINVAL;
+}
+
+int txn_rollback(txn *t, struct tx_error *error)
+{
+    return txn_may_run(t, error) ? txn_run(t, false, TXN_COMPLETED, error) : TX_EINVAL;
+}
+
+void txn_free(txn *t)
+{
+    if (t == NULL || client_check_process(t->client, NULL) != TX_OK)
+        return;
+    if (t->steps != NULL)
+        steps_stop(t);
+    if (!t->over)
+        (void)txn_run(t, false, TXN_COMPLETED, NULL);
+    open_txns_remove(&t->listed);
+    for (size_t i = 0; i < t->n_branches; i++) {
+        struct txn_branch *b = t->branches[i];
+
+        b->driver->release(b);
+        conn_detach(b);
+        free(b->exchange);
+        free(b);
+    }
+    steps_free(t);
+    free(t);
+}
