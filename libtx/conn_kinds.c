@@ -1,11 +1,13 @@
 /* conn_kinds: tx_conn_new() of libtx_step.h, and the table of the databases that it knows. */
 #include <stdlib.h>
 
+#include "libtx/mariadb/caller.h"
 #include "libtx/postgresql/caller.h"
 #include "libtx/shared/util/err.h"
 
 static const struct conn_kind *const conn_kinds[] = {
     [TX_POSTGRESQL] = &pg_conn_kind,
+    [TX_MARIADB] = &mariadb_conn_kind,
 };
 
 int tx_conn_new(tx_conn **out, enum tx_kind kind, unsigned abilities, uint64_t backend, void *user,
