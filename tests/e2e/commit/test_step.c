@@ -1,0 +1,466 @@
+/* test_step: what only the step-wise interface has: steps that wait instead of blocking, a client without a
+ * coordinator, and the server's checks that replace libpq's hints. tests/e2e/drivers has the failures that all
+ * drivers share. */
+#include <poll.h>
+#include <signal.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "libtx/txn/txn.h"
+#include "tests/lib/kit.h"
+#include "tests/lib/step_kit.h"
+
+enum { ALL_ABILITIES = TX_SCRIPT_VALUE | TX_WARNINGS };
+
+static const char *const banks[] = {"bank_a", "bank_b"};
+static struct kit kit;
+static struct step_conn conns[2];
+static tx_client *client;
+static struct tx_error e;
+
+static void new_client(unsigned connect_timeout_ms)
+{
+    const struct tx_client_options options = {.coordinators = world_coordinators(kit.world),
+                                              .connect_timeout_ms = connect_timeout_ms};
+
+    tx_client_close(client);
+    assert_int_equal(tx_client_new(&client, &options, &e), TX_OK);
+}
+
+static int set_up(void **state)
+{
+    (void)state;
+    kit_settle(&kit);
+    new_client(KIT_SETTLE_MS);
+    for (int i = 0; i < 2; i++)
+        step_open_pg(&conns[i], kit_connect(&kit, i), ALL_ABILITIES, true);
+    return 0;
+}
+
+static int tear_down(void **state)
+{
+    (void)state;
+    world_process_signal(kit.coordinator, SIGCONT);
+    for (int i = 0; i < 2; i++)
+        step_close(&conns[i]);
+    tx_client_close(client);
+    client = NULL;
+    kit_assert_sound(&kit);
+    return 0;
+}
+
+static void assert_error(int rc, int code, const char *part)
+{
+    if (rc != code || (code != TX_OK && strstr(e.msg, part) == NULL))
+        fail_msg("got %d \"%s\", expected %d \"%s\"", rc, rc != TX_OK ? e.msg : "", code, part);
+}
+
+static void assert_done(txn *t)
+{
+    assert_error(step_run(t, &e), TX_OK, "");
+}
+
+/* Starts a transaction on the first n banks, and takes no step. */
+static txn *start(int n)
+{
+    txn *t;
+
+    assert_int_equal(txn_start(client, &t, &e), TX_OK);
+    for (int i = 0; i < n; i++)
+        assert_error(txn_enlist(t, banks[i], conns[i].conn, 0, &e), TX_OK, "");
+    return t;
+}
+
+static txn *begin(int n)
+{
+    txn *t = start(n);
+
+    assert_done(t);
+    return t;
+}
+
+static void move(const char *receipt)
+{
+    kit_move(conns[0].pg, receipt, -1);
+    kit_move(conns[1].pg, receipt, 1);
+}
+
+static int commit(txn *t)
+{
+    int rc = txn_start_commit(t, TXN_COMPLETED, &e);
+
+    assert_error(rc, TX_OK, "");
+    rc = step_run(t, &e);
+    txn_free(t);
+    return rc;
+}
+
+static void transfer(const char *receipt)
+{
+    txn *t = begin(2);
+
+    move(receipt);
+    assert_error(commit(t), TX_OK, "");
+    assert_int_equal(kit_receipts(&kit, receipt), 2);
+}
+
+/* Serves requests until the transaction has to wait. */
+static void run_until_waiting(txn *t)
+{
+    struct tx_request r;
+
+    while (txn_step(t, &r) != TX_WAIT) {
+        assert_int_not_equal(r.action, TX_DONE);
+        step_serve(t, &r);
+    }
+}
+
+static void freeze_coordinator(void)
+{
+    world_process_signal(kit.coordinator, SIGSTOP);
+    while (!world_process_stopped(kit.coordinator))
+        world_sleep_ms(1);
+}
+
+/* Thaws the coordinator, and asserts that its answer makes the transaction's descriptor readable. */
+static void thaw_coordinator(txn *t)
+{
+    struct pollfd fd = {txn_fd(t), POLLIN, 0};
+
+    world_process_signal(kit.coordinator, SIGCONT);
+    assert_int_equal(poll(&fd, 1, KIT_SETTLE_MS), 1);
+}
+
+/* Steps that wait */
+
+static void test_client_without_coordinator(void **state)
+{
+    txn *t;
+
+    (void)state;
+    assert_int_equal(world_process_stop(kit.coordinator), 0);
+    new_client(300);
+    t = start(2);
+    assert_error(step_run(t, &e), TX_EUNREACHABLE, "open a session");
+    assert_error(txn_start_commit(t, TXN_COMPLETED, &e), TX_EINVAL, "over");
+    txn_free(t);
+    assert_error(txn_begin(client, &t, &e), TX_EUNREACHABLE, "open a session");
+
+    new_client(KIT_SETTLE_MS);
+    t = start(2);
+    run_until_waiting(t);
+    world_process_start_ready(kit.coordinator, NULL);
+    assert_done(t);
+    move("late");
+    assert_error(commit(t), TX_OK, "");
+}
+
+static void test_blocking_calls_on_a_new_client(void **state)
+{
+    (void)state;
+    kit_transfer(&kit, client);
+}
+
+static void test_freed_while_waiting_for_a_session(void **state)
+{
+    txn *t;
+
+    (void)state;
+    freeze_coordinator();
+    t = start(2);
+    run_until_waiting(t);
+    txn_free(t);
+    world_process_signal(kit.coordinator, SIGCONT);
+    transfer("after");
+}
+
+/* session_lost() is what the client calls when the group reports that the session has expired. */
+static void test_renewed_session_does_not_block(void **state)
+{
+    struct tx_request r;
+    txn *t;
+
+    (void)state;
+    t = begin(0);
+    session_lost(&client->session, t->id.session);
+    txn_free(t);
+    freeze_coordinator();
+    t = start(2);
+    assert_int_equal(txn_step(t, &r), TX_WAIT);
+    assert_string_equal(txn_id(t), "");
+    thaw_coordinator(t);
+    assert_done(t);
+    assert_string_not_equal(txn_id(t), "");
+    move("renewed");
+    assert_error(commit(t), TX_OK, "");
+}
+
+/* The first commit asks for the resources' identity before it has any SQL to hand out. */
+static void test_identity_and_decision_do_not_block(void **state)
+{
+    struct tx_request r;
+    txn *t = begin(2);
+
+    (void)state;
+    move("frozen");
+    freeze_coordinator();
+    assert_int_equal(txn_start_commit(t, TXN_COMPLETED, &e), TX_OK);
+    assert_int_equal(txn_step(t, &r), TX_WAIT);
+    assert_int_equal(r.result.code, TX_EINVAL);
+    while (world_sql_number(kit.bank[1], "SELECT count(*) FROM pg_prepared_xacts") == 0) {
+        assert_int_not_equal(txn_step(t, &r), TX_DONE);
+        step_serve(t, &r);
+    }
+    run_until_waiting(t);
+    assert_int_equal(kit_receipts(&kit, "frozen"), 0);
+    thaw_coordinator(t);
+    assert_done(t);
+    assert_int_equal(kit_receipts(&kit, "frozen"), 2);
+    assert_int_equal(txn_step(t, &r), TX_DONE);
+    assert_int_equal(r.result.code, TX_EINVAL); /* the result comes only once */
+    assert_int_equal(poll(&(struct pollfd){txn_fd(t), POLLIN, 0}, 1, 0), 0);
+    txn_free(t);
+}
+
+static void test_branches_begin_in_one_round_trip(void **state)
+{
+    struct tx_request r[3];
+    txn *t;
+
+    (void)state;
+    transfer("first");
+    t = start(2);
+    assert_int_equal(txn_step(t, &r[0]), TX_SCRIPT);
+    assert_int_equal(txn_step(t, &r[1]), TX_SCRIPT);
+    assert_int_equal(txn_step(t, &r[2]), TX_WAIT);
+    step_serve(t, &r[1]);
+    step_serve(t, &r[0]);
+    assert_int_equal(txn_step(t, &r[2]), TX_DONE);
+    assert_int_equal(r[2].result.code, TX_OK);
+    kit_exec(conns[0].pg, "SET TRANSACTION ISOLATION LEVEL SERIALIZABLE");
+    move("second");
+    assert_error(commit(t), TX_OK, "");
+}
+
+/* With blocking calls, one thread would wait for itself here. */
+static void test_lock_waits_on_one_thread(void **state)
+{
+    txn *first = begin(0), *second = begin(0);
+
+    (void)state;
+    assert_int_equal(txn_start_lock(first, "stock", TX_LOCK_EXCLUSIVE, TX_WAIT_FOREVER, &e), TX_OK);
+    assert_done(first);
+    assert_int_equal(txn_start_lock(second, "stock", TX_LOCK_EXCLUSIVE, 0, &e), TX_OK);
+    assert_error(step_run(second, &e), TX_ELOCKED, "stock");
+    assert_int_equal(txn_start_lock(second, "stock", TX_LOCK_EXCLUSIVE, TX_WAIT_FOREVER, &e), TX_OK);
+    run_until_waiting(second);
+    assert_error(txn_start_commit(second, TXN_COMPLETED, &e), TX_EINVAL, "operation in progress");
+    assert_error(commit(first), TX_OK, "");
+    assert_done(second);
+    assert_error(commit(second), TX_OK, "");
+}
+
+static void test_required_lock(void **state)
+{
+    txn *t = begin(0);
+    tx_lock *lock;
+
+    (void)state;
+    assert_int_equal(tx_lock_acquire(client, "job", TX_LOCK_EXCLUSIVE, 0, &lock, &e), TX_OK);
+    assert_int_equal(txn_start_require_lock(t, lock, &e), TX_OK);
+    assert_done(t);
+    kit_assert_admin(&kit, WORLD_ARGS("unlock", "job", "--yes"), 0, "job");
+    assert_error(commit(t), TX_EROLLBACK, "job");
+    (void)tx_lock_release(lock, NULL);
+}
+
+static void test_remote_statement_waits_on_one_thread(void **state)
+{
+    txn_rows *rows = NULL;
+    const struct txn_typed_statement read = {"bank_b", "SELECT balance FROM accounts WHERE id = 1 FOR UPDATE",
+                                             0, NULL, &rows};
+    long long before = world_sql_number(kit.bank[1], "SELECT balance FROM accounts WHERE id = 1");
+    txn *first = begin(2), *second = begin(0);
+
+    (void)state;
+    move("holder");
+    assert_int_equal(txn_start_exec(second, &read, 1, 0, &e), TX_OK);
+    run_until_waiting(second);
+    assert_error(commit(first), TX_OK, "");
+    assert_done(second);
+    assert_int_equal(strtoll(txn_rows_value(rows, 0, 0), NULL, 10), before + 1);
+    txn_rows_free(rows);
+    assert_error(commit(second), TX_OK, "");
+}
+
+/* The server's checks */
+
+static void test_wrong_resource(void **state)
+{
+    txn *t = start(0);
+
+    (void)state;
+    for (int i = 0; i < 2; i++)
+        assert_int_equal(txn_enlist(t, banks[1 - i], conns[i].conn, 0, &e), TX_OK);
+    assert_done(t);
+    move("swapped");
+    assert_error(commit(t), TX_EROLLBACK, "enlist it under its own resource's name");
+    assert_int_equal(kit_receipts(&kit, "swapped"), 0);
+}
+
+static void test_earlier_work_is_never_committed(void **state)
+{
+    txn *t = start(2);
+
+    (void)state;
+    kit_exec(conns[0].pg, "BEGIN");
+    kit_move(conns[0].pg, "earlier", -1);
+    assert_error(step_run(t, &e), TX_ESTATEMENT, "TXN_ADOPT");
+    assert_error(commit(t), TX_EROLLBACK, "TXN_ADOPT");
+    assert_int_equal(kit_receipts(&kit, "earlier"), 0);
+    kit_assert_usable(conns[0].pg);
+    kit_assert_usable(conns[1].pg);
+}
+
+static txn *adopt(const char *receipt)
+{
+    txn *t = start(0);
+
+    for (int i = 0; i < 2; i++) {
+        kit_exec(conns[i].pg, "BEGIN");
+        assert_int_equal(txn_enlist(t, banks[i], conns[i].conn, TXN_ADOPT, &e), TX_OK);
+    }
+    move(receipt);
+    assert_done(t);
+    return t;
+}
+
+static void test_adopted_transaction(void **state)
+{
+    txn *t = adopt("kept");
+
+    (void)state;
+    assert_error(commit(t), TX_OK, "");
+    assert_int_equal(kit_receipts(&kit, "kept"), 2);
+
+    t = adopt("failed");
+    PQclear(PQexec(conns[1].pg, "SELECT 1 / 0"));
+    assert_error(commit(t), TX_EROLLBACK, "a statement before it had failed");
+
+    t = adopt("ended");
+    kit_exec(conns[0].pg, "ROLLBACK");
+    assert_error(commit(t), TX_EHAZARD, "bank_a");
+
+    t = adopt("committed");
+    kit_exec(conns[0].pg, "COMMIT");
+    kit_exec(conns[1].pg, "COMMIT");
+    assert_int_equal(txn_start_rollback(t, &e), TX_OK);
+    assert_error(step_run(t, &e), TX_EHEURISTIC, "COMMIT was sent");
+    txn_free(t);
+    kit_assert_usable(conns[0].pg);
+    kit_assert_usable(conns[1].pg);
+
+    t = start(0);
+    assert_int_equal(txn_enlist(t, "bank_a", conns[0].conn, TXN_ADOPT, &e), TX_OK);
+    assert_error(step_run(t, &e), TX_ESTATEMENT, "without TXN_ADOPT");
+    txn_free(t);
+}
+
+/* The branch was found to be read-only, so it would commit before the decision. */
+static void test_stray_write_after_the_question(void **state)
+{
+    struct tx_request r;
+    txn *t = begin(1);
+
+    (void)state;
+    assert_int_equal(txn_start_commit(t, TXN_COMPLETED, &e), TX_OK);
+    assert_int_equal(txn_step(t, &r), TX_QUERY);
+    step_serve(t, &r);
+    kit_move(conns[0].pg, "stray", -1);
+    assert_error(step_run(t, &e), TX_EROLLBACK, "used during the commit");
+    txn_free(t);
+    assert_int_equal(kit_receipts(&kit, "stray"), 0);
+}
+
+/* The library expects a write, because the last branch had one. PREPARE refuses a temporary table, even if it
+ * was only read. */
+static void test_wrong_guess_is_not_repeated(void **state)
+{
+    static const int results[] = {TX_EROLLBACK, TX_OK};
+
+    (void)state;
+    kit_exec(conns[0].pg, "CREATE TEMPORARY TABLE notes (n int)");
+    transfer("wrote");
+    for (int i = 0; i < 2; i++) {
+        txn *t = begin(2);
+
+        kit_exec(conns[0].pg, "SELECT FROM notes");
+        assert_error(commit(t), results[i], "temporary");
+    }
+}
+
+static void test_ability_that_the_driver_lacks(void **state)
+{
+    txn *t = begin(2);
+
+    (void)state;
+    conns[0].abilities = 0;
+    move("no value");
+    assert_error(commit(t), TX_EROLLBACK, "check the driver's abilities");
+    assert_null(conns[0].pg);
+    assert_int_equal(kit_receipts(&kit, "no value"), 0);
+}
+
+static void test_interfaces_do_not_mix(void **state)
+{
+    PGconn *handle = kit_connect(&kit, 1);
+    txn *t = begin(1);
+
+    (void)state;
+    assert_error(txn_enlist_pg(t, "bank_b", handle, &e), TX_EINVAL, "txn_start_commit()");
+    assert_error(txn_commit(t, TXN_COMPLETED, &e), TX_EINVAL, "txn_start_commit()");
+    assert_error(txn_rollback(t, &e), TX_EINVAL, "txn_start_rollback()");
+    assert_error(txn_enlist(t, "bank_b", conns[0].conn, 0, &e), TX_EINVAL, "enlisted already");
+    assert_error(commit(t), TX_OK, "");
+
+    t = kit_begin(client);
+    kit_enlist(t, "bank_b", handle);
+    assert_error(txn_enlist(t, "bank_a", conns[0].conn, 0, &e), TX_EINVAL, "txn_commit()");
+    assert_error(txn_start_commit(t, TXN_COMPLETED, &e), TX_EINVAL, "txn_commit()");
+    kit_commit(t, TXN_COMPLETED);
+    PQfinish(handle);
+}
+
+static int open_group(void **state)
+{
+    (void)state;
+    kit_open(&kit, "step", NULL);
+    return 0;
+}
+
+#define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
+
+int main(int argc, char **argv)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(test_client_without_coordinator),
+        TEST(test_blocking_calls_on_a_new_client),
+        TEST(test_freed_while_waiting_for_a_session),
+        TEST(test_renewed_session_does_not_block),
+        TEST(test_identity_and_decision_do_not_block),
+        TEST(test_branches_begin_in_one_round_trip),
+        TEST(test_lock_waits_on_one_thread),
+        TEST(test_required_lock),
+        TEST(test_remote_statement_waits_on_one_thread),
+        TEST(test_wrong_resource),
+        TEST(test_earlier_work_is_never_committed),
+        TEST(test_adopted_transaction),
+        TEST(test_stray_write_after_the_question),
+        TEST(test_wrong_guess_is_not_repeated),
+        TEST(test_ability_that_the_driver_lacks),
+        TEST(test_interfaces_do_not_mix),
+    };
+
+    kit_main(argc, argv);
+    return kit_close(&kit, cmocka_run_group_tests(tests, open_group, NULL));
+}

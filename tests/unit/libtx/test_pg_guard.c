@@ -1,0 +1,65 @@
+/* test_pg_guard: reading the values that a caller's PostgreSQL driver returns. */
+#include <string.h>
+
+#include "libtx/postgresql/guard.h"
+#include "tests/lib/assertions.h"
+
+static void test_row_with_nulls_and_quotes(void **state)
+{
+    static const char *const expected[] = {"742", "", "ANY 1 (a, \"b\")", "", "c:\\", "t"};
+    struct pg_response r = {.rows = false};
+
+    (void)state;
+    assert_true(guard_read_row("(742,,\"ANY 1 (a, \"\"b\"\")\",\"\",\"c:\\\\\",t)", &r));
+    for (size_t i = 0; i < sizeof expected / sizeof *expected; i++)
+        assert_string_equal(r.column[i], expected[i]);
+}
+
+static void test_long_field_is_cut(void **state)
+{
+    struct pg_response r = {.rows = false};
+    char value[200] = "(";
+
+    (void)state;
+    memset(value + 1, 'x', 150);
+    strcat(value, ",next)");
+    assert_true(guard_read_row(value, &r));
+    assert_int_equal(strlen(r.column[0]), PG_COLUMN_SIZE - 1);
+    assert_string_equal(r.column[1], "next");
+}
+
+static void test_other_values_are_no_row(void **state)
+{
+    static const char *const values[] = {
+        "", "1", "(", "()", "(1)", "(1,2", "(1,\"2)", "(1,2) ", "(,,,,,,,,,,,,,,,,,,,,)"};
+
+    (void)state;
+    for (size_t i = 0; i < sizeof values / sizeof *values; i++) {
+        struct pg_response r = {.rows = false};
+
+        if (guard_read_row(values[i], &r) || r.rows)
+            fail_msg("\"%s\" was taken for a row", values[i]);
+    }
+}
+
+static void test_fate_needs_this_branch(void **state)
+{
+    (void)state;
+    assert_int_equal(guard_read_fate("g.1", "g.1 committed"), PG_COMMITTED);
+    assert_int_equal(guard_read_fate("g.1", "g.1 rolled back"), PG_ROLLED_BACK);
+    assert_int_equal(guard_read_fate("g.1", "g.12 rolled back"), PG_UNKNOWN);
+    assert_int_equal(guard_read_fate("g.1", "g.2 rolled back"), PG_UNKNOWN);
+    assert_int_equal(guard_read_fate("g.1", ""), PG_UNKNOWN);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_row_with_nulls_and_quotes),
+        cmocka_unit_test(test_long_field_is_cut),
+        cmocka_unit_test(test_other_values_are_no_row),
+        cmocka_unit_test(test_fate_needs_this_branch),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
