@@ -269,7 +269,7 @@ static void test_required_lock(void **state)
     assert_int_equal(tx_lock_acquire(client, "job", TX_LOCK_EXCLUSIVE, 0, &lock, &e), TX_OK);
     assert_int_equal(txn_start_require_lock(t, lock, &e), TX_OK);
     assert_done(t);
-    kit_assert_admin(&kit, WORLD_ARGS("unlock", "job", "--yes"), 0, "job");
+    kit_assert_admin(&kit, WORLD_ARGS("unlock", "job", "--yes"), 0, "broken");
     assert_error(commit(t), TX_EROLLBACK, "job");
     (void)tx_lock_release(lock, NULL);
 }
