@@ -63,6 +63,7 @@ $(UNITS): $(COUNTDOWN) $(B)/tests/unit/compare.o $(B)/tests/lib.a $(B)/tests/cou
 	$(Q)$(CC) $(ALL_LDFLAGS) $(call wraps,$(COUNTDOWN)) -o $@ $(filter %.o,$^) $(filter %.a,$^) -lcmocka -lraft $(AGENT_LIBS)
 
 $(UNITS) $(E2ES) $(UPGRADES): $(B)/tests/lib/filter.o
+$(B)/tests/e2e/test_drivers: $(call obj,$(wildcard tests/e2e/drivers/*.c))
 
 # The recipe for the other programs that start whole systems. The archive must come last.
 define link_harness
@@ -83,7 +84,7 @@ matching = $(call program,$(if $(T),$(sort $(foreach w,$(T),$(or $(call matches,
 
 # The slowest programs start first, so that none of them is left running alone at the end.
 SLOWEST := $(patsubst %,$(B)/tests/unit/test_%,sim parallel_commit rpc) \
-           $(patsubst %,$(B)/tests/e2e/test_%,crash group procedures connection_limit disk soak standby lineage corrupted_messages \
+           $(patsubst %,$(B)/tests/e2e/test_%,drivers crash group procedures connection_limit disk soak standby lineage corrupted_messages \
              partition large restore agents catch_up deadlock parallel_commit admin point_in_time reordered_messages) \
            $(patsubst %,$(B)/tests/unit/test_%,fuzz_corpus transport commit coordinator_client txadmin_request)
 slowest_first = $(filter $(1),$(SLOWEST)) $(filter-out $(SLOWEST),$(1))

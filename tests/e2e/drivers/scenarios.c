@@ -1,0 +1,610 @@
+/* scenarios: see scenarios.h. Most of them run once with two branches, and once with a single branch, which
+ * commits in one phase. */
+#include "tests/e2e/drivers/scenarios.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "libtx/shared/db/mariadb.h"
+
+enum {
+    SESSION_MS = 30000,
+    SHORT_SESSION_MS = 2000, /* recovery begins only when a killed program's session has expired */
+    WRONG_ANSWER_MS = 500,   /* time for an answer to show that must not come */
+    NAME_SIZE = 2 * MARK_SIZE,
+};
+
+#define OK RESULT(TX_OK)
+#define ROLLED_BACK RESULT(TX_EROLLBACK)
+#define HEURISTIC RESULT(TX_EHEURISTIC)
+#define HAZARD RESULT(TX_EHAZARD)
+#define FAILED RESULT(TX_ESTATEMENT)
+
+static struct program *start(struct scene *s)
+{
+    program_start(&s->programs[0], SESSION_MS);
+    return &s->programs[0];
+}
+
+/* Executes a statement in the first bank. */
+static void execute(struct program *p, const char *sql, unsigned results)
+{
+    program_send(p, "sql %s %s", p->banks[0]->resource, sql);
+    program_expect(p, results);
+}
+
+/* Writes another mark to the first bank, and returns it in `name`. */
+static void write_extra_mark(struct program *p, char name[NAME_SIZE])
+{
+    snprintf(name, NAME_SIZE, "%s_extra", p->mark);
+    program_send_mark(p, p->banks[0], name);
+    program_expect(p, OK);
+}
+
+/* Fails with a duplicate key. */
+static void fail_statement(struct program *p)
+{
+    program_send_mark(p, p->banks[0], p->mark);
+    program_expect(p, FAILED);
+}
+
+static bool is_pooled(const struct program *p)
+{
+    return p->banks[0] == &harness_banks[BANK_POOLED];
+}
+
+/* Sends `commit` or `rollback`, and waits for the answer. Behind the pooler, each request that is outside of a
+ * transaction gets another session. */
+static void send_end(struct program *p, const char *command)
+{
+    struct bank *b = p->banks[0];
+
+    tcp_proxy_hold_at(b->proxy, is_pooled(p) ? 1 : 0);
+    program_send(p, "%s", command);
+    while (program_await_hold(p, b)) {
+        harness_swap_pooled_session();
+        tcp_proxy_hold_at(b->proxy, 2);
+    }
+}
+
+static void end(struct program *p, const char *command, unsigned results)
+{
+    send_end(p, command);
+    program_assert_outcome(p, results);
+}
+
+/* Shows that the client and both connections are fit for the next transaction. */
+static void assert_commits(struct program *p)
+{
+    program_write(p, 2);
+    end(p, "commit", OK);
+}
+
+/* Without a fault */
+
+static void commit(struct scene *s)
+{
+    struct program *p = start(s);
+
+    for (int round = 0; round < 2; round++) { /* the second one uses what libtx remembers of a connection */
+        for (int n = 2; n > 0; n--) {
+            program_write(p, n);
+            end(p, "commit", OK);
+            program_write(p, n);
+            end(p, "commit logged", OK);
+        }
+    }
+}
+
+static void commit_with_reader(struct scene *s)
+{
+    struct program *p = start(s);
+
+    program_write(p, 1);
+    program_do(p, "enlist %s", p->banks[1]->resource);
+    program_do(p, "sql %s SELECT count(*) FROM marks", p->banks[1]->resource);
+    end(p, "commit", OK);
+    assert_commits(p);
+}
+
+static void rollback(struct scene *s)
+{
+    struct program *p = start(s);
+
+    for (int n = 2; n > 0; n--) {
+        program_write(p, n);
+        end(p, "rollback", OK);
+    }
+    assert_commits(p);
+}
+
+/* The application's own statements */
+
+static void ignored_failure(struct scene *s)
+{
+    struct program *p = start(s);
+
+    for (int n = 2; n > 0; n--) {
+        program_write(p, n);
+        fail_statement(p);
+        end(p, "commit", ROLLED_BACK);
+        program_write(p, n);
+        fail_statement(p);
+        end(p, "rollback", OK);
+    }
+    assert_commits(p);
+}
+
+static void roll_back_to_savepoint(struct program *p, bool fails)
+{
+    char undone[NAME_SIZE];
+
+    for (int n = 2; n > 0; n--) {
+        program_write(p, n);
+        execute(p, "SAVEPOINT s", OK);
+        write_extra_mark(p, undone);
+        if (fails)
+            fail_statement(p);
+        execute(p, "ROLLBACK TO SAVEPOINT s", OK);
+        end(p, "commit", OK);
+        assert_false(bank_keeps(p->banks[0], undone));
+    }
+}
+
+static void savepoint(struct scene *s)
+{
+    roll_back_to_savepoint(start(s), false);
+}
+
+static void savepoint_after_failure(struct scene *s)
+{
+    roll_back_to_savepoint(start(s), true);
+}
+
+/* MariaDB refuses COMMIT and ROLLBACK inside a branch, so only XA can end one. */
+static void end_xa_branch(struct program *p, bool commits)
+{
+    char xid[XA_XID_SQL_SIZE];
+    struct txid id;
+
+    program_do(p, "id");
+    assert_true(txid_parse(p->text, &id));
+    xa_xid_format(&id, 1, xid);
+    program_do(p, "sql %s XA END %s", p->banks[0]->resource, xid);
+    program_do(p, commits ? "sql %s XA COMMIT %s ONE PHASE" : "sql %s XA ROLLBACK %s", p->banks[0]->resource,
+               xid);
+}
+
+/* The results that `command` may have after the application has ended the first branch. */
+static unsigned results_after_end(const struct scene *s, bool commits, const char *command)
+{
+    unsigned exact = commits ? HEURISTIC : strcmp(command, "rollback") == 0 ? OK : ROLLED_BACK;
+
+    if ((s->traits & TRAIT_MARIADB) != 0 && !commits)
+        return HAZARD; /* the session's counters do not show whether it committed something else */
+    if ((s->traits & TRAIT_STEPS) != 0 && is_pooled(&s->programs[0]))
+        return exact | HAZARD; /* the evidence stays in a session that the connection no longer has */
+    return exact;
+}
+
+static void end_branch_early(struct scene *s, bool commits)
+{
+    struct program *p = start(s);
+
+    for (int i = 0; i < 4; i++) {
+        const char *command = i < 2 ? "commit" : "rollback";
+
+        program_write(p, 2 - i % 2);
+        if ((s->traits & TRAIT_MARIADB) != 0)
+            end_xa_branch(p, commits);
+        else
+            execute(p, commits ? "COMMIT" : "ROLLBACK", OK);
+        end(p, command, results_after_end(s, commits, command));
+        program_assert_marks(p, commits, false);
+    }
+    assert_commits(p);
+}
+
+static void application_commits(struct scene *s)
+{
+    end_branch_early(s, true);
+}
+
+static void application_rolls_back(struct scene *s)
+{
+    end_branch_early(s, false);
+}
+
+/* The connection is in a transaction again, but not in the branch. libtx must not commit that one. It leaves it
+ * open on a handle, and rolls it back in steps. */
+static void application_begins_again(struct scene *s)
+{
+    struct program *p = start(s);
+    char foreign[NAME_SIZE];
+
+    for (int i = 0; i < 4; i++) {
+        bool commits = i < 2;
+
+        program_write(p, 2 - i % 2);
+        execute(p, commits ? "COMMIT AND CHAIN" : "ROLLBACK", OK);
+        if (!commits)
+            execute(p, "BEGIN", OK);
+        write_extra_mark(p, foreign);
+        end(p, "commit", results_after_end(s, commits, "commit"));
+        program_assert_marks(p, commits, false);
+        if ((s->traits & TRAIT_HANDLES) != 0)
+            execute(p, "ROLLBACK", OK);
+        assert_false(bank_keeps(p->banks[0], foreign));
+    }
+    assert_commits(p);
+}
+
+static void refused_commit_and_rollback(struct scene *s)
+{
+    struct program *p = start(s);
+
+    for (int n = 2; n > 0; n--) {
+        program_write(p, n);
+        execute(p, "COMMIT", FAILED);
+        end(p, "rollback", OK);
+        program_write(p, n);
+        execute(p, "ROLLBACK", FAILED);
+        end(p, "commit", OK);
+    }
+}
+
+/* Executes `sql` before the first request of a commit, then before the second one, and so on. */
+static void stray_at_each_request(struct program *p, int n_branches, const char *sql, unsigned results)
+{
+    for (int request = 1;; request++) {
+        program_write(p, n_branches);
+        print_message("# %s: \"%s\" before request %d\n", p->mark, sql, request);
+        program_do(p, "stray %s %d %s", p->banks[0]->resource, request, sql);
+        end(p, "commit", results);
+        program_do(p, "strayed");
+        if (strcmp(p->text, "yes") != 0) {
+            assert_true(request > 1);
+            return;
+        }
+        program_connect(p, p->banks[0]); /* the statement may have begun a transaction */
+    }
+}
+
+static void stray_statement(struct scene *s)
+{
+    static const struct {
+        const char *sql;
+        unsigned postgresql, mariadb; /* the allowed results */
+    } strays[] = {
+        {"SELECT 1", OK, OK},
+        {"INSERT INTO accounts VALUES (1, 0)", OK | ROLLED_BACK, OK | ROLLED_BACK}, /* a duplicate key */
+        {"ROLLBACK", OK | ROLLED_BACK, OK},
+        {"COMMIT", OK | HEURISTIC, OK},
+        {"BEGIN", OK, OK},
+    };
+    struct program *p = start(s);
+
+    for (size_t i = 0; i < sizeof strays / sizeof *strays; i++) {
+        for (int n = 2; n > 0; n--)
+            stray_at_each_request(p, n, strays[i].sql,
+                                  (s->traits & TRAIT_MARIADB) != 0 ? strays[i].mariadb : strays[i].postgresql);
+    }
+}
+
+/* Lost connections */
+
+/* Returns false if the command ends before the turn that the proxy is to hold. */
+static bool cut_at_hold(struct program *p, struct bank *b, unsigned turn)
+{
+    if (!program_await_hold(p, b))
+        return false;
+    print_message("# %s: \"%s\" loses %s at turn %u\n", p->mark, p->command, b->resource, turn);
+    tcp_proxy_cut(b->proxy);
+    return true;
+}
+
+/* Loses the first request of `command`, then its answer, then the second request, and so on. Each of `results`
+ * must occur. */
+static void lose_each_turn(struct program *p, int n_branches, struct bank *b, const char *command,
+                           unsigned results)
+{
+    unsigned seen = 0;
+
+    for (unsigned turn = 1;; turn++) {
+        program_write(p, n_branches);
+        tcp_proxy_hold_at(b->proxy, turn);
+        program_send(p, "%s", command);
+        if (!cut_at_hold(p, b, turn))
+            break;
+        program_assert_outcome(p, results);
+        seen |= RESULT(p->code);
+        program_connect(p, b);
+    }
+    program_assert_outcome(p, OK);
+    assert_int_equal(seen, results);
+}
+
+/* The other branch has begun by then, or is beginning. */
+static void lost_while_beginning(struct scene *s)
+{
+    struct program *p = start(s);
+    struct bank *b = p->banks[1];
+
+    for (unsigned turn = 1;; turn++) {
+        tcp_proxy_hold_at(b->proxy, turn);
+        program_send_begin(p, 2);
+        if (!cut_at_hold(p, b, turn))
+            break;
+        program_expect(p, (s->traits & TRAIT_STEPS) != 0 ? RESULT(TX_EIO) : ~OK);
+        end(p, "rollback", OK);
+        program_connect(p, b);
+    }
+    program_expect(p, OK);
+    end(p, "rollback", OK);
+    assert_commits(p);
+}
+
+static void lost_while_working(struct scene *s)
+{
+    struct program *p = start(s);
+
+    for (int i = 0; i < 4; i++) {
+        program_write(p, 2 - i % 2);
+        tcp_proxy_cut(p->banks[0]->proxy);
+        execute(p, "SELECT 1", FAILED);
+        end(p, i < 2 ? "commit" : "rollback", i < 2 ? ROLLED_BACK : OK);
+        program_connect(p, p->banks[0]);
+    }
+    assert_commits(p);
+}
+
+static void lost_while_committing(struct scene *s)
+{
+    struct program *p = start(s);
+
+    for (int i = 0; i < 2; i++)
+        lose_each_turn(p, 2, p->banks[i], "commit", OK | ROLLED_BACK);
+}
+
+static void lost_while_rolling_back(struct scene *s)
+{
+    struct program *p = start(s);
+
+    lose_each_turn(p, 2, p->banks[0], "rollback", OK);
+}
+
+/* Only the database knows the outcome, and the program must still learn it. */
+static void lost_one_phase_commit(struct scene *s)
+{
+    struct program *p = start(s);
+
+    lose_each_turn(p, 1, p->banks[0], "commit", OK | ROLLED_BACK);
+}
+
+/* Faults before and after the decision */
+
+enum point {
+    PREPARED, /* the first bank's vote is on its way to the program */
+    DECIDED,  /* the coordinators have logged COMMIT, and the first bank is still prepared */
+};
+
+static bool is_decided(const char *id)
+{
+    tx_client *client = kit_client(&harness_kit);
+    enum tx_outcome outcome;
+    int rc = tx_client_outcome(client, id, &outcome, NULL);
+
+    tx_client_close(client);
+    assert_int_equal(rc, TX_OK);
+    return outcome == TX_OUTCOME_COMMITTED;
+}
+
+/* Starts a commit of two branches, and lets it advance turn by turn. Returns while the first bank's proxy holds
+ * it at this point. */
+static void commit_until(struct program *p, enum point point)
+{
+    struct bank *b = p->banks[0];
+    char id[WORLD_LINE_SIZE];
+
+    program_write(p, 2);
+    program_do(p, "id");
+    memcpy(id, p->text, sizeof id);
+    tcp_proxy_hold_at(b->proxy, 1);
+    program_send(p, "commit");
+    while (program_await_hold(p, b)) {
+        if (bank_has_prepared(b) && (point == PREPARED || is_decided(id)))
+            return;
+        tcp_proxy_hold_at(b->proxy, 1);
+    }
+    fail_msg("the commit has ended too early, with %d %s", p->code, p->text);
+}
+
+static void kill_at(struct scene *s, enum point point)
+{
+    struct program *p = &s->programs[0];
+
+    program_start(p, SHORT_SESSION_MS);
+    commit_until(p, point);
+    world_process_kill(p->process);
+    tcp_proxy_cut(p->banks[0]->proxy);
+    program_assert_marks(p, point == DECIDED, point == DECIDED);
+}
+
+static void killed_before_decision(struct scene *s)
+{
+    kill_at(s, PREPARED);
+}
+
+static void killed_after_decision(struct scene *s)
+{
+    kill_at(s, DECIDED);
+}
+
+/* The program asks a dead leader for the decision, and must find the new one. */
+static void leader_change(struct scene *s)
+{
+    struct program *p = start(s);
+    unsigned leader = kit_await_group(&harness_kit);
+
+    commit_until(p, PREPARED);
+    world_process_kill(harness_kit.node[leader]);
+    tcp_proxy_hold_at(p->banks[0]->proxy, 0);
+    program_assert_outcome(p, OK);
+    assert_commits(p);
+}
+
+/* The synchronous standby. After a cancel the server answers with success and a warning, although a failover
+ * could still lose the work. */
+
+static bool cancel_wait_for_standby(void *bank)
+{
+    return bank_ask(bank, "SELECT count(pg_cancel_backend(pid)) FROM pg_stat_activity"
+                          " WHERE usename = 'app' AND wait_event = 'SyncRep'") > 0;
+}
+
+/* Cancels the program's first wait. Asserts that it does not hear of success while the standby is held. */
+static void cancel_wait(struct program *p)
+{
+    assert_true(world_wait(HARNESS_WAIT_MS, cancel_wait_for_standby, p->banks[0]));
+    world_sleep_ms(WRONG_ANSWER_MS);
+    if (program_poll(p))
+        program_expect(p, ~OK);
+}
+
+/* A driver that shows the warning gets a rollback. With any other, libtx waits until the standby has the vote.
+ */
+static void standby_wait_cancelled_in_prepare(struct scene *s)
+{
+    struct program *p = start(s);
+
+    program_write(p, 2);
+    harness_hold_standby(true);
+    program_send(p, "commit");
+    cancel_wait(p);
+    assert_false(bank_shows(p->banks[0], p->mark));
+    assert_false(bank_shows(p->banks[1], p->mark));
+    harness_hold_standby(false);
+    program_assert_outcome(p, OK | ROLLED_BACK);
+    assert_commits(p);
+}
+
+static void standby_wait_cancelled_after_decision(struct scene *s)
+{
+    struct program *p = start(s);
+
+    commit_until(p, DECIDED);
+    harness_hold_standby(true);
+    tcp_proxy_hold_at(p->banks[0]->proxy, 0);
+    cancel_wait(p);
+    harness_hold_standby(false);
+    program_assert_outcome(p, OK);
+    assert_commits(p);
+}
+
+static void standby_wait_cancelled_in_one_phase(struct scene *s)
+{
+    struct program *p = start(s);
+
+    program_write(p, 1);
+    harness_hold_standby(true);
+    program_send(p, "commit");
+    cancel_wait(p);
+    harness_hold_standby(false);
+    program_assert_outcome(p, OK);
+    assert_commits(p);
+}
+
+/* Deadlocks */
+
+static void send_lock(struct program *p, int bank)
+{
+    program_send(p, "sql %s UPDATE accounts SET balance = balance + 1 WHERE id = 1", p->banks[bank]->resource);
+}
+
+static bool one_has_answered(void *programs)
+{
+    struct program *p = programs;
+
+    return program_poll(&p[0]) || program_poll(&p[1]);
+}
+
+/* Each program locks a row in one bank, and then wants the other's row. Neither server sees a cycle. */
+static void deadlock(struct scene *s)
+{
+    struct program *p = s->programs, *victim, *winner;
+
+    for (int i = 0; i < 2; i++) {
+        program_start(&p[i], SESSION_MS);
+        program_write(&p[i], 2);
+        send_lock(&p[i], i);
+        program_expect(&p[i], OK);
+    }
+    for (int i = 0; i < 2; i++)
+        send_lock(&p[i], 1 - i);
+    assert_true(world_wait(HARNESS_WAIT_MS, one_has_answered, p));
+    victim = p[0].has_answered ? &p[0] : &p[1];
+    winner = p[0].has_answered ? &p[1] : &p[0];
+    program_expect(victim, RESULT(TX_EDEADLOCK));
+    end(victim, "commit", RESULT(TX_EDEADLOCK));
+    program_expect(winner, OK);
+    end(winner, "commit", OK);
+    assert_commits(victim);
+}
+
+/* The list */
+
+static const struct exclusion
+    counts_failures = {TRAIT_MARIADB,
+                       "a failed statement makes a MariaDB branch vote no, even after ROLLBACK TO"},
+    refuses_end = {TRAIT_MARIADB, "MariaDB refuses COMMIT, ROLLBACK and BEGIN inside a branch"},
+    allows_end = {TRAIT_POSTGRESQL, "PostgreSQL executes COMMIT and ROLLBACK inside a branch"},
+    has_no_gap = {TRAIT_HANDLES, "the application cannot use the connection during txn_commit()"},
+    has_no_standby = {TRAIT_MARIADB, "Assent waits only for PostgreSQL's standbys"},
+    has_no_pooler = {TRAIT_MARIADB, "PgBouncer serves only PostgreSQL"};
+
+#define DIRECT(f, exclusion)           \
+    {                                  \
+#f, f, ROUTE_DIRECT, exclusion \
+    }
+#define REPLICATED(f)                            \
+    {                                            \
+#f, f, ROUTE_REPLICATED, &has_no_standby \
+    }
+#define POOLED(f)                                     \
+    {                                                 \
+        "pooled_" #f, f, ROUTE_POOLED, &has_no_pooler \
+    }
+
+const struct scenario scenarios[] = {
+    DIRECT(commit, NULL),
+    DIRECT(commit_with_reader, NULL),
+    DIRECT(rollback, NULL),
+    DIRECT(ignored_failure, NULL),
+    DIRECT(savepoint, NULL),
+    DIRECT(savepoint_after_failure, &counts_failures),
+    DIRECT(application_commits, NULL),
+    DIRECT(application_rolls_back, NULL),
+    DIRECT(application_begins_again, &refuses_end),
+    DIRECT(refused_commit_and_rollback, &allows_end),
+    DIRECT(stray_statement, &has_no_gap),
+    DIRECT(lost_while_beginning, NULL),
+    DIRECT(lost_while_working, NULL),
+    DIRECT(lost_while_committing, NULL),
+    DIRECT(lost_while_rolling_back, NULL),
+    DIRECT(lost_one_phase_commit, NULL),
+    DIRECT(killed_before_decision, NULL),
+    DIRECT(killed_after_decision, NULL),
+    DIRECT(deadlock, NULL),
+    REPLICATED(standby_wait_cancelled_in_prepare),
+    REPLICATED(standby_wait_cancelled_after_decision),
+    REPLICATED(standby_wait_cancelled_in_one_phase),
+    POOLED(commit),
+    POOLED(rollback),
+    POOLED(ignored_failure),
+    POOLED(savepoint_after_failure),
+    POOLED(application_commits),
+    POOLED(application_rolls_back),
+    POOLED(lost_one_phase_commit),
+    DIRECT(leader_change, NULL),
+    {NULL},
+};

@@ -1,0 +1,38 @@
+/* scenarios: the list that every driver must pass. */
+#ifndef ASSENT_TESTS_DRIVERS_SCENARIOS_H
+#define ASSENT_TESTS_DRIVERS_SCENARIOS_H
+
+#include "tests/e2e/drivers/harness.h"
+
+/* What an adapter is. It has one of the first two traits, and one of the last two. */
+enum trait {
+    TRAIT_POSTGRESQL = 1,
+    TRAIT_MARIADB = 2,
+    TRAIT_HANDLES = 4, /* it gives libtx the connection's handle, and a commit is one call */
+    TRAIT_STEPS = 8,   /* it executes the requests of txn_step() */
+};
+
+/* What a scenario gets: two programs that are not started yet, with the same banks. */
+struct scene {
+    unsigned traits;
+    struct program programs[2];
+};
+
+enum route { ROUTE_DIRECT, ROUTE_REPLICATED, ROUTE_POOLED }; /* what the first bank is */
+
+/* Why a scenario does not apply to adapters with this trait. */
+struct exclusion {
+    enum trait trait;
+    const char *reason;
+};
+
+struct scenario {
+    const char *name; /* NULL ends the list */
+    void (*run)(struct scene *s);
+    enum route route;
+    const struct exclusion *exclusion; /* NULL if it applies to all */
+};
+
+extern const struct scenario scenarios[];
+
+#endif
