@@ -1,5 +1,7 @@
 /* rpc_send: assigns an RPC to a server, sends it when a slot is free, and resends it; see rpc_internal.h. */
 
+#include <sys/param.h>
+
 #include "libtx/client/rpc_internal.h"
 #include "libtx/shared/protocol/wire_batch.h"
 
@@ -153,7 +155,8 @@ static bool rpc_gather(struct rpc *c, struct rpc_server *server, uint64_t now)
     if (!rpc_is_batched(c) || c->request.len > WIRE_BATCH_BYTES_LIMIT / 4 || !rpc_should_gather(c, b, now))
         return false;
     rpc_attach(c, server, RPC_GATHERED);
-    c->again_ms = now < c->delay_until_ms ? c->delay_until_ms : b->sent_ms + RPC_GATHER_MS;
+    c->again_ms = now < c->delay_until_ms ? c->delay_until_ms
+                                          : MIN(b->sent_ms + RPC_GATHER_MS, now + COMMIT_DELAY_WAIT_MS);
     return true;
 }
 

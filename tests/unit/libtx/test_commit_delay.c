@@ -152,6 +152,18 @@ static void test_the_limit_holds_behind_a_batch_in_flight(void **state)
     end();
 }
 
+static void test_the_limit_holds_for_a_request_that_waits_for_no_committer(void **state)
+{
+    (void)state;
+    for (enum commit_delay delay = COMMIT_DELAY_OFF; delay <= COMMIT_DELAY_ON; delay++) {
+        begin(delay, 0);
+        assert_true(ask(0));
+        assert_false(ask(1));
+        expect_to_leave_at_the_limit(1);
+        end();
+    }
+}
+
 static void test_nobody_waits_for_a_stuck_or_ended_committer(void **state)
 {
     (void)state;
@@ -291,6 +303,7 @@ int main(void)
         cmocka_unit_test(test_the_wait_is_limited),
         cmocka_unit_test(test_the_limit_holds_if_the_first_call_ends),
         cmocka_unit_test(test_the_limit_holds_behind_a_batch_in_flight),
+        cmocka_unit_test(test_the_limit_holds_for_a_request_that_waits_for_no_committer),
         cmocka_unit_test(test_nobody_waits_for_a_stuck_or_ended_committer),
         cmocka_unit_test(test_requests_that_never_wait),
         cmocka_unit_test(test_the_last_committer_to_abort_releases_the_batch),
