@@ -6,8 +6,10 @@
 
 #define COMMITTED " committed"
 #define ROLLED_BACK " rolled back"
-#define ELSE_FAIL(why) " ELSE pg_catalog.current_setting('" why "') END"
+#define FAIL(why) "pg_catalog.current_setting('" why "')"
+#define ELSE_FAIL(why) " ELSE " FAIL(why) " END"
 #define WROTE_NOTHING "pg_catalog.pg_current_xact_id_if_assigned() IS NULL"
+#define REFUSE_WORK "SELECT " FAIL(GUARD_HAS_WORK) " WHERE NOT " WROTE_NOTHING
 #define MARK "SET " PG_MARKER " = '%s" COMMITTED "'; SET LOCAL " PG_MARKER " = '%s'"
 
 /* A cancel request can hit the guard before it has checked anything. */
@@ -27,8 +29,7 @@ void guard_begin_sql(const char *gid, bool adopts, char out[CONN_SQL_SIZE])
         snprintf(out, CONN_SQL_SIZE, "SAVEPOINT assent_check; RELEASE assent_check; " MARK, gid, gid);
     else
         snprintf(out, CONN_SQL_SIZE,
-                 "BEGIN; SELECT pg_catalog.set_config('" PG_MARKER "', CASE WHEN " WROTE_NOTHING
-                 " THEN '%s" ROLLED_BACK "'" ELSE_FAIL(GUARD_HAS_WORK) ", false); COMMIT AND CHAIN; " MARK,
+                 "BEGIN; " REFUSE_WORK "; SET " PG_MARKER " = '%s" ROLLED_BACK "'; COMMIT AND CHAIN; " MARK,
                  gid, gid, gid);
 }
 
