@@ -1,4 +1,5 @@
-/* round_trips: how many round trips a commit waits for on each network path. `make bench NAME=distance`.
+/* round_trips: how many round trips a commit waits for on each network path, and how many it takes to begin the
+ * branches. `make bench NAME=distance`.
  *
  * Every connection between sites goes through a delaying proxy. One path at a time gets a delay. The time that
  * this adds to a commit, divided by the delay, is the number of round trips. The fastest of several commits
@@ -9,6 +10,7 @@
 #include <string.h>
 
 #include "libtx/libtx_pg.h"
+#include "libtx/libtx_step.h"
 #include "tests/demo/demo.h"
 #include "tests/lib/tcp_proxy.h"
 
@@ -27,6 +29,7 @@ struct sites {
     struct tcp_proxy *proxies[2 * (DISTANCE_NODES + DISTANCE_BANKS)];
     size_t n_proxies;
     PGconn *conn[DISTANCE_BANKS];
+    tx_conn *session[DISTANCE_BANKS];
     struct tx_error error;
 };
 
@@ -95,8 +98,10 @@ static void sites_start_bank(struct sites *s, size_t i)
 
 static bool sites_close(struct sites *s)
 {
-    for (size_t i = 0; i < DISTANCE_BANKS; i++)
+    for (size_t i = 0; i < DISTANCE_BANKS; i++) {
+        tx_conn_free(s->session[i]);
         PQfinish(s->conn[i]);
+    }
     for (size_t i = 0; i < s->n_proxies; i++)
         tcp_proxy_free(s->proxies[i]);
     return world_free(s->world, false);
@@ -193,6 +198,91 @@ static void distance_print_row(struct sites *s, const struct distance_mode *m)
     tx_client_close(client);
 }
 
+/* Beginning the branches */
+
+static void steps_reply(struct sites *s, txn *t, const struct tx_request *r)
+{
+    PGresult *result = PQgetResult(r->user), *next;
+    struct tx_reply reply = {.kind = TX_REPLY_OK};
+
+    for (; (next = PQgetResult(r->user)) != NULL; result = next)
+        PQclear(result);
+    if (result == NULL || PQresultStatus(result) == PGRES_FATAL_ERROR)
+        world_fail(s->world, "%s: %s", r->sql, PQerrorMessage(r->user));
+    if (PQntuples(result) > 0)
+        reply.text = PQgetvalue(result, 0, 0);
+    sites_check(s, txn_reply(t, r->id, &reply, &s->error));
+    PQclear(result);
+}
+
+/* Sends all requests that libtx hands out before it waits for a reply. */
+static void steps_run(struct sites *s, txn *t)
+{
+    struct tx_request r, sent[DISTANCE_BANKS];
+    size_t n = 0;
+
+    while (txn_step(t, &r) != TX_DONE) {
+        if (r.action == TX_WAIT) {
+            while (n > 0)
+                steps_reply(s, t, &sent[--n]);
+        } else if (r.action != TX_CLOSE && PQsendQuery(r.user, r.sql)) {
+            sent[n++] = r;
+        } else {
+            world_fail(s->world, "%s", PQerrorMessage(r.user));
+        }
+    }
+    s->error = r.result;
+    sites_check(s, r.result.code);
+}
+
+static double begin_ms(struct sites *s, tx_client *client, bool is_stepwise)
+{
+    uint64_t began = world_now_ms(), ended;
+    txn *t;
+
+    sites_check(s, txn_begin(client, &t, &s->error));
+    for (size_t i = 0; i < DISTANCE_BANKS; i++)
+        sites_check(s, is_stepwise ? txn_enlist(t, updates[i].resource, s->session[i], 0, &s->error)
+                                   : txn_enlist_pg(t, updates[i].resource, s->conn[i], &s->error));
+    if (is_stepwise)
+        steps_run(s, t);
+    ended = world_now_ms();
+    if (is_stepwise) {
+        sites_check(s, txn_start_rollback(t, &s->error));
+        steps_run(s, t);
+    }
+    txn_free(t);
+    return (double)(ended - began);
+}
+
+static double begin_round_trips(struct sites *s, tx_client *client, bool is_stepwise)
+{
+    double fastest = begin_ms(s, client, is_stepwise);
+
+    for (int i = 1; i < DISTANCE_TRIES; i++) {
+        double ms = begin_ms(s, client, is_stepwise);
+
+        fastest = ms < fastest ? ms : fastest;
+    }
+    return fastest / DISTANCE_ROUND_TRIP_MS;
+}
+
+static void begin_print_rows(struct sites *s)
+{
+    const struct tx_client_options options = {.coordinators = world_coordinators(s->world)};
+    tx_client *client;
+
+    sites_check(s, tx_client_open(&client, &options, &s->error));
+    for (size_t i = 0; i < DISTANCE_BANKS; i++)
+        sites_check(s, tx_conn_new(&s->session[i], TX_POSTGRESQL, 0, (uint64_t)PQbackendPID(s->conn[i]),
+                                   s->conn[i], &s->error));
+    s->one_way_ms[PATH_DATABASES] = DISTANCE_ROUND_TRIP_MS / 2;
+    printf("\nRound trips to begin %d branches\n", DISTANCE_BANKS);
+    printf("%-20s %21.1f\n", "txn_enlist_pg", begin_round_trips(s, client, false));
+    printf("%-20s %21.1f\n", "txn_enlist", begin_round_trips(s, client, true));
+    tx_client_close(client);
+}
+
 int main(void)
 {
     struct sites s = {.world = world_new(&(struct world_options){.name = "distance"})};
@@ -205,5 +295,6 @@ int main(void)
            "to the coordinators", "between coordinators");
     for (size_t i = 0; i < sizeof distance_modes / sizeof *distance_modes; i++)
         distance_print_row(&s, &distance_modes[i]);
+    begin_print_rows(&s);
     return sites_close(&s) ? 0 : 1;
 }
