@@ -6,10 +6,10 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-#include "libtx/libtx.h"
+#include "libtx/libtx_step.h"
 #include "libtx/txbench/bench_cpu.h"
 
-enum { BENCH_DATABASES = 16 };
+enum { BENCH_DATABASES = 16, BENCH_SQL_SIZE = 256 };
 
 enum bench_mode {
     BENCH_FLOOR, /* hand-written two-phase commit, pipelined over all databases, no decision logged: unsafe */
@@ -28,6 +28,7 @@ enum bench_mode {
     BENCH_LARGE,    /* like BENCH_REMOTE, while another client reads large rows */
     BENCH_EAGER,    /* like BENCH_DIRECT, with ASSENT_COMMIT_DELAY=off */
     BENCH_ALONE,    /* like BENCH_REMOTE, with ASSENT_COMMIT_DELAY=off */
+    BENCH_STEPWISE, /* like BENCH_DIRECT, with one thread for all clients: see bench_loop.h */
     BENCH_PEER,     /* another transaction manager, in its own process: see bench_peer.h */
     BENCH_MODES
 };
@@ -61,10 +62,11 @@ enum bench_step {
     BENCH_STEPS
 };
 
-/* One client: a thread's own connections and random numbers. */
+/* One client: its own connections and random numbers. */
 struct bench_client {
     const struct bench_setup *setup;
     PGconn *conn[BENCH_DATABASES];
+    tx_conn *session[BENCH_DATABASES]; /* NULL until BENCH_STEPWISE uses the connection */
     tx_client *own; /* NULL if BENCH_APART does not run */
     unsigned id, seed;
     unsigned n_prepared;      /* connections that have the prepared statement */
@@ -78,7 +80,11 @@ struct bench_client {
 bool bench_client_open(struct bench_client *c, const struct bench_setup *setup, unsigned id);
 void bench_client_close(struct bench_client *c);
 
-/* Runs one transfer in any mode except BENCH_PEER. On failure, sets c->error and returns false. */
+typedef char bench_statement[BENCH_SQL_SIZE];
+
+/* Chooses a transfer, and writes `prefix` and its statement for each branch. */
+void bench_choose_work(struct bench_client *c, const char *prefix, bench_statement *sql);
+/* Runs one transfer in any mode before BENCH_STEPWISE. On failure, sets c->error and returns false. */
 bool bench_transfer(struct bench_client *c, enum bench_mode mode);
 
 double bench_now(void); /* seconds, monotonic */

@@ -11,13 +11,9 @@
 
 #define TRANSFER_SQL "UPDATE accounts SET balance = balance + $1 WHERE id = $2"
 
-enum { SQL_SIZE = 256 };
-
-typedef char statement[SQL_SIZE];
-
 const char *const bench_mode_names[BENCH_MODES] = {"floor", "plain",  "journal",  "direct", "remote",
                                                    "clear", "logged", "parallel", "apart",  "large",
-                                                   "eager", "alone",  "peer"};
+                                                   "eager", "alone",  "step",     "peer"};
 
 double bench_now(void)
 {
@@ -81,8 +77,10 @@ bool bench_client_open(struct bench_client *c, const struct bench_setup *setup, 
 void bench_client_close(struct bench_client *c)
 {
     tx_client_close(c->own);
-    for (size_t i = 0; i < BENCH_DATABASES; i++)
+    for (size_t i = 0; i < BENCH_DATABASES; i++) {
+        tx_conn_free(c->session[i]);
         PQfinish(c->conn[i]);
+    }
 }
 
 static bool fail(struct bench_client *c, const char *what, const char *why)
@@ -94,7 +92,7 @@ static bool fail(struct bench_client *c, const char *what, const char *why)
 /* Statements */
 
 /* Sends each database its statement at once, then waits for all. */
-static bool send_all(struct bench_client *c, statement *sql)
+static bool send_all(struct bench_client *c, bench_statement *sql)
 {
     bool ok = true;
 
@@ -116,20 +114,20 @@ static bool send_all(struct bench_client *c, statement *sql)
 
 static bool send_same(struct bench_client *c, const char *text)
 {
-    statement sql[BENCH_DATABASES];
+    bench_statement sql[BENCH_DATABASES];
 
     for (unsigned i = 0; i < c->setup->branches; i++)
-        snprintf(sql[i], SQL_SIZE, "%s", text);
+        snprintf(sql[i], BENCH_SQL_SIZE, "%s", text);
     return send_all(c, sql);
 }
 
 /* Sends `verb` to each database, followed by the gid of its branch. */
 static bool send_named(struct bench_client *c, const char *verb)
 {
-    statement sql[BENCH_DATABASES];
+    bench_statement sql[BENCH_DATABASES];
 
     for (unsigned i = 0; i < c->setup->branches; i++)
-        snprintf(sql[i], SQL_SIZE, "%s 'floor_%u_%llu_%u'", verb, c->id, c->count, i);
+        snprintf(sql[i], BENCH_SQL_SIZE, "%s 'floor_%u_%llu_%u'", verb, c->id, c->count, i);
     return send_all(c, sql);
 }
 
@@ -151,29 +149,28 @@ static struct transfer choose(struct bench_client *c)
     return t;
 }
 
-static bool work_prepared(struct bench_client *c, const struct transfer *t)
+void bench_choose_work(struct bench_client *c, const char *prefix, bench_statement *sql)
 {
-    statement sql[BENCH_DATABASES];
+    struct transfer t = choose(c);
 
-    for (unsigned i = 0; i < c->setup->branches; i++)
-        snprintf(sql[i], SQL_SIZE, "BEGIN; %sEXECUTE transfer(%d, %u)",
-                 i < c->n_prepared ? "" : "PREPARE transfer AS " TRANSFER_SQL "; ", t->amount[i],
-                 t->account[i]);
+    for (unsigned i = 0; i < c->setup->branches; i++) {
+        if (c->setup->prepared)
+            snprintf(sql[i], BENCH_SQL_SIZE, "%s%sEXECUTE transfer(%d, %u)", prefix,
+                     i < c->n_prepared ? "" : "PREPARE transfer AS " TRANSFER_SQL "; ", t.amount[i],
+                     t.account[i]);
+        else
+            snprintf(sql[i], BENCH_SQL_SIZE, "%sUPDATE accounts SET balance = balance + %d WHERE id = %u",
+                     prefix, t.amount[i], t.account[i]);
+    }
     c->n_prepared = c->setup->branches;
-    return send_all(c, sql);
 }
 
 static bool work(struct bench_client *c)
 {
-    struct transfer t = choose(c);
-    statement sql[BENCH_DATABASES];
+    bench_statement sql[BENCH_DATABASES];
 
-    if (c->setup->prepared)
-        return work_prepared(c, &t);
-    for (unsigned i = 0; i < c->setup->branches; i++)
-        snprintf(sql[i], SQL_SIZE, "UPDATE accounts SET balance = balance + %d WHERE id = %u", t.amount[i],
-                 t.account[i]);
-    return send_same(c, "BEGIN") && send_all(c, sql);
+    bench_choose_work(c, c->setup->prepared ? "BEGIN; " : "", sql);
+    return (c->setup->prepared || send_same(c, "BEGIN")) && send_all(c, sql);
 }
 
 /* Modes */
@@ -320,7 +317,7 @@ static bool alone_transfer(struct bench_client *c)
 
 bool bench_transfer(struct bench_client *c, enum bench_mode mode)
 {
-    static bool (*const ways[BENCH_PEER])(struct bench_client *) = {
+    static bool (*const ways[BENCH_STEPWISE])(struct bench_client *) = {
         floor_transfer,  plain_transfer,    journal_transfer, direct_transfer, remote_transfer, clear_transfer,
         logged_transfer, parallel_transfer, apart_transfer,   remote_transfer, eager_transfer,  alone_transfer};
     bool ok;

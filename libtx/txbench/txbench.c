@@ -14,11 +14,13 @@
 #include "libtx/txbench/bench_books.h"
 #include "libtx/txbench/bench_journal.h"
 #include "libtx/txbench/bench_large.h"
+#include "libtx/txbench/bench_loop.h"
 #include "libtx/txbench/bench_peer.h"
 #include "libtx/txbench/bench_profile.h"
 #include "libtx/txbench/bench_table.h"
 
-#define MODES "floor, plain, journal, direct, remote, clear, logged, parallel, apart, large, eager, alone, peer"
+#define MODES \
+    "floor, plain, journal, direct, step, remote, clear, logged, parallel, apart, large, eager, alone, peer"
 
 enum { LIST_MAX = 16, CLIENTS_MAX = 1000 };
 
@@ -119,19 +121,11 @@ static void *worker_run(void *arg)
     return NULL;
 }
 
-/*
- * Makes one run of any mode except BENCH_PEER. The run lasts until all branches have committed, so that the
- * agents' remaining work counts here and does not slow the next mode. On failure, prints a message and returns
- * false.
- */
-static bool run_clients(struct worker *workers, unsigned n, enum bench_mode mode, struct bench_figures *out)
+static bool run_threads(struct worker *workers, unsigned n, enum bench_mode mode, struct bench_samples *all)
 {
     struct timespec length = {(time_t)set.seconds, 0};
-    struct bench_samples all = {NULL, 0, 0};
-    struct bench_cpu before = bench_cpu_read((pid_t)set.cpu_below);
-    double start = bench_now(), elapsed;
     int stop = 0;
-    bool ok;
+    bool ok = true;
 
     for (unsigned i = 0; i < n; i++) {
         workers[i].mode = mode;
@@ -140,19 +134,42 @@ static bool run_clients(struct worker *workers, unsigned n, enum bench_mode mode
     }
     nanosleep(&length, NULL);
     __atomic_store_n(&stop, 1, __ATOMIC_RELAXED);
-    for (unsigned i = 0; i < n; i++)
-        pthread_join(workers[i].thread, NULL);
-    ok = bench_books_settle(&workers[0].client);
-    elapsed = bench_now() - start;
     for (unsigned i = 0; i < n; i++) {
+        pthread_join(workers[i].thread, NULL);
         if (workers[i].failed) {
             fprintf(stderr, "txbench: %s: %s\n", bench_mode_names[mode], workers[i].client.error);
             ok = false;
         }
         for (size_t k = 0; k < workers[i].samples.n; k++)
-            ok = bench_sample(&all, workers[i].samples.items[k]) && ok;
+            ok = bench_sample(all, workers[i].samples.items[k]) && ok;
     }
-    *out = bench_figures_of(&all, elapsed);
+    return ok;
+}
+
+static bool run_loop(struct worker *workers, unsigned n, struct bench_samples *all)
+{
+    const struct bench_loop_options options = {set.seconds, set.think_ms, set.commit_alone};
+    struct bench_client *clients[CLIENTS_MAX];
+
+    for (unsigned i = 0; i < n; i++)
+        clients[i] = &workers[i].client;
+    return bench_loop_run(clients, n, &options, all);
+}
+
+/*
+ * Makes one run of any mode except BENCH_PEER. The run lasts until all branches have committed, so that the
+ * agents' remaining work counts here and does not slow the next mode. On failure, prints a message and returns
+ * false.
+ */
+static bool run_clients(struct worker *workers, unsigned n, enum bench_mode mode, struct bench_figures *out)
+{
+    struct bench_samples all = {NULL, 0, 0};
+    struct bench_cpu before = bench_cpu_read((pid_t)set.cpu_below);
+    double start = bench_now();
+    bool ok = mode == BENCH_STEPWISE ? run_loop(workers, n, &all) : run_threads(workers, n, mode, &all);
+
+    ok = bench_books_settle(&workers[0].client) && ok;
+    *out = bench_figures_of(&all, bench_now() - start);
     out->cpu = bench_cpu_since((pid_t)set.cpu_below, &before, (double)all.n);
     free(all.items);
     return ok;
@@ -461,6 +478,10 @@ static bool parse_plan(struct plan *plan, size_t databases)
     plan->n_clients = parse_numbers("clients", set.clients, CLIENTS_MAX, plan->clients);
     plan->n_branches = parse_numbers("branches", branches, (unsigned)databases, plan->branches);
     for (size_t i = 0; i < plan->n_modes; i++) {
+        if (plan->modes[i] == BENCH_STEPWISE && set.profile) {
+            fprintf(stderr, "txbench: modes: step does not work with --profile\n");
+            return false;
+        }
         if (plan->modes[i] != BENCH_PEER)
             continue;
         if (set.peer != NULL && strcmp(set.branches, "2") == 0 && !set.commit_alone && !set.profile)

@@ -33,7 +33,7 @@ bench-throughput: deps ## what atomicity costs (the default)
 	@$(txbench) $(BENCH_ARGS)
 bench-peers: deps ## the same beside Bitronix, a transaction manager that Debian packages
 	@tests/tools/install-deps peers
-	@$(txbench) --modes=floor,plain,journal,direct,remote,logged,parallel,peer --clients=1,2,4,8,16,32 \
+	@$(txbench) --modes=floor,plain,journal,direct,step,remote,logged,parallel,peer --clients=1,2,4,8,16,32 \
 	  --peer=tests/bench/peers/bitronix --peer_name=bitronix $(BENCH_ARGS)
 RESULTS ?= tests/bench/bench.json
 bench-plot: ## draws docs/bench.svg from RESULTS, the output of NAME=peers BENCH_ARGS=--json=true

@@ -102,11 +102,12 @@ static const char *peer(const char *name, const char *deed, char flag[2 * WORLD_
 
 static void test_modes_compared(void **state)
 {
-    static const char *const modes[] = {"floor",  "plain",    "journal", "direct", "remote",
-                                        "logged", "parallel", "apart",   "other"};
+    static const char *const modes[] = {"floor",  "plain",  "journal",  "step",  "direct",
+                                        "remote", "logged", "parallel", "apart", "other"};
     char flag[2 * WORLD_PATH_SIZE];
-    cJSON *rows = bench_rows(WORLD_ARGS("--modes=floor,plain,journal,direct,remote,logged,parallel,apart,peer",
-                                        "--peer_name=other", peer("good", "echo 7 8 9", flag)));
+    cJSON *rows =
+        bench_rows(WORLD_ARGS("--modes=floor,plain,journal,step,direct,remote,logged,parallel,apart,peer",
+                              "--peer_name=other", peer("good", "echo 7 8 9", flag)));
 
     (void)state;
     for (size_t i = 0; i < sizeof modes / sizeof *modes; i++) {
@@ -159,6 +160,35 @@ static void test_commit_alone(void **state)
     cJSON_Delete(steps);
 }
 
+/* The modes share their connections, and with them the prepared statement. With two accounts in a single
+ * database, most transfers wait for a row lock that the same thread must release. */
+static void test_one_thread_for_many_clients(void **state)
+{
+    cJSON *rows = bench_rows(WORLD_ARGS("--modes=step,direct", "--clients=4", "--prepared=true", "--rounds=2"));
+
+    (void)state;
+    assert_true(number(find(rows, "step", 2), "transactions_per_second") > 0);
+    cJSON_Delete(rows);
+    rows = bench_rows(
+        WORLD_ARGS("--modes=step", "--clients=4", "--accounts=2", "--branches=1", "--think_time=1ms"));
+    assert_true(number(find(rows, "step", 1), "transactions_per_second") > 0);
+    cJSON_Delete(rows);
+}
+
+static void test_a_failed_step_ends_the_run(void **state)
+{
+    char flag[2 * WORLD_PATH_SIZE], deed[2 * WORLD_PATH_SIZE], a[WORLD_PATH_SIZE];
+
+    (void)state;
+    expect_failure(WORLD_ARGS("--modes=step", "--clients=2", "--resources=bank_a,no name"), 1,
+                   "step: txn_enlist");
+    snprintf(deed, sizeof deed,
+             "psql -qX '%s' -c 'ALTER TABLE accounts ADD CHECK (false) NOT VALID' >&2; echo 7 8 9",
+             world_server_conninfo(kit.bank[0], "app", a));
+    expect_failure(WORLD_ARGS("--modes=peer,step", "--clients=2", peer("spoiler", deed, flag)), 1,
+                   "step: UPDATE");
+}
+
 static void test_lost_money_found(void **state)
 {
     char flag[2 * WORLD_PATH_SIZE], deed[2 * WORLD_PATH_SIZE], a[WORLD_PATH_SIZE];
@@ -205,6 +235,7 @@ static void test_wrong_settings(void **state)
     expect_failure(WORLD_ARGS("--clients=0"), 2, "clients: \"0\"");
     expect_failure(WORLD_ARGS("--resources=one"), 2, "same number");
     expect_failure(WORLD_ARGS("--latency=some"), 2, "latency: \"some\"");
+    expect_failure(WORLD_ARGS("--modes=step", "--profile=true"), 2, "step does not work");
     expect_failure(WORLD_ARGS("--modes=peer"), 2, "--peer");
     expect_failure(WORLD_ARGS("--modes=direct", "--profile=true", "--status=false"), 1, "status");
 }
@@ -224,6 +255,8 @@ int main(int argc, char **argv)
         cmocka_unit_test(test_modes_compared),
         cmocka_unit_test(test_profile),
         cmocka_unit_test(test_commit_alone),
+        cmocka_unit_test(test_one_thread_for_many_clients),
+        cmocka_unit_test(test_a_failed_step_ends_the_run),
         cmocka_unit_test(test_lost_money_found),
         cmocka_unit_test(test_bad_peer),
         cmocka_unit_test(test_wrong_settings),
