@@ -38,7 +38,8 @@ struct channel_security {
 };
 
 struct channel {
-    int socket;                    /* the listener, or the stream's descriptor; -1: closed */
+    int socket; /* the listener, or the stream's descriptor; -1: closed */
+    const struct channel_end *end;
     struct stream *stream;         /* set only at the caller's end */
     struct secure_server *server;  /* server's end; NULL: no encryption */
     struct channel_caller *caller; /* caller's end; NULL: no encryption */
@@ -64,7 +65,7 @@ struct channel_message {
     struct reply_to origin; /* server: where to send the reply */
     const uint8_t *key;     /* server: the caller's key, valid until the next message; NULL: insecure */
     void *chunk;            /* the memory that contains `data` */
-    bool from_nanomsg;      /* `chunk` belongs to nanomsg */
+    void (*free_chunk)(void *chunk); /* NULL: free() */
 };
 
 /* Opens the caller's end. The functions below connect, and reconnect whenever the connection breaks. So while

@@ -1,0 +1,27 @@
+/* channel_internal: what the two ends of a channel share. */
+#ifndef ASSENT_NET_CHANNEL_INTERNAL_H
+#define ASSENT_NET_CHANNEL_INTERNAL_H
+
+#include "libtx/shared/net/channel.h"
+
+enum { CHANNEL_HEADERS = 64 + SECURE_OVERHEAD }; /* bytes of a message besides its content */
+
+/* The shared functions reach the server's end only through this table, so a program that never listens needs no
+ * nanomsg. */
+struct channel_end {
+    void (*close)(struct channel *c, bool inherited); /* inherited: the parent process still uses the socket */
+    int (*fd)(const struct channel *c);
+    /* Receives the next raw message. Returns 1, 0 if there is none, or TX_EIO. */
+    int (*next)(struct channel *c, struct channel_message *m);
+    /* Decrypts it, or handles it as part of a handshake. Returns true if it has content for the receiver. */
+    bool (*take)(struct channel *c, struct channel_message *m);
+};
+
+/* `take` for a channel without encryption. */
+bool channel_take_clear(struct channel *c, const struct channel_message *m);
+/* Counts a message as sent if `rc` is TX_OK. Returns `rc`. */
+int channel_count_sent(int rc, size_t len);
+/* Returns the request's id from a header of at least four bytes. */
+uint32_t channel_request_of(const uint8_t *header, size_t len);
+
+#endif

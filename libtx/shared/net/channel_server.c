@@ -1,0 +1,151 @@
+/* channel_server: the server's end of a channel; see channel.h. */
+#include <string.h>
+#include <unistd.h>
+
+#include "libtx/shared/net/channel_internal.h"
+#include "libtx/shared/net/handshake_internal.h"
+#include "libtx/shared/net/listener.h"
+#include "libtx/shared/util/clock.h"
+
+/* Sending */
+
+static int channel_reply_clear(struct channel *c, const struct reply_to *to, const void *data, size_t len)
+{
+    void *chunk = listener_alloc(len);
+
+    if (chunk == NULL)
+        return TX_EBUSY;
+    memcpy(chunk, data, len);
+    return channel_count_sent(listener_send(c->socket, to->header, to->len, chunk), len);
+}
+
+/* If the caller's encrypted session has ended, sends nothing: the caller repeats its request in a new one. */
+int channel_reply(struct channel *c, const struct reply_to *to, const void *data, size_t len)
+{
+    void *chunk;
+
+    if (c->pid != getpid())
+        return TX_EIO;
+    if (c->server == NULL)
+        return channel_reply_clear(c, to, data, len);
+    chunk = listener_alloc(len + SECURE_OVERHEAD);
+    if (chunk == NULL)
+        return TX_EBUSY;
+    if (secure_server_seal(c->server, to->session, channel_request_of(to->header, to->len), data, len, chunk) ==
+        0) {
+        listener_free(chunk);
+        return TX_OK;
+    }
+    return channel_count_sent(listener_send(c->socket, to->header, to->len, chunk), len + SECURE_OVERHEAD);
+}
+
+/* Receiving */
+
+/* One end uses encryption and the other does not. Reports this to the other end in four bytes, which are not
+ * authenticated. */
+static void report_mismatch(struct channel *c, const struct reply_to *to)
+{
+    uint8_t message[HEAD];
+
+    secure_head(message, SECURE_KIND_MISMATCH);
+    (void)channel_reply_clear(c, to, message, sizeof message);
+}
+
+static bool server_take_sealed(struct channel *c, struct channel_message *m)
+{
+    const uint8_t *h = m->origin.header;
+    uint32_t connection = (uint32_t)h[0] << 24 | (uint32_t)h[1] << 16 | (uint32_t)h[2] << 8 | h[3];
+    struct secure_result r;
+
+    switch (secure_server_take(c->server, clock_now_ms(), connection, m->id, m->data, m->len, &r)) {
+    case SECURE_DATA:
+        m->data = r.data;
+        m->len = r.len;
+        m->key = r.key;
+        m->origin.session = r.session;
+        return true;
+    case SECURE_ANSWER:
+        (void)channel_reply_clear(c, &m->origin, r.out, r.out_len);
+        return false;
+    default:
+        if (secure_kind_of(m->data, m->len) == 0)
+            report_mismatch(c, &m->origin);
+        return false;
+    }
+}
+
+static bool server_take(struct channel *c, struct channel_message *m)
+{
+    if (m->origin.len == 0)
+        return false;
+    if (c->server != NULL)
+        return server_take_sealed(c, m);
+    if (secure_kind_of(m->data, m->len) != SECURE_KIND_HELLO)
+        return channel_take_clear(c, m);
+    report_mismatch(c, &m->origin);
+    return false;
+}
+
+static int server_next(struct channel *c, struct channel_message *m)
+{
+    size_t header = sizeof m->origin.header;
+    int rc = listener_receive(c->socket, m->origin.header, &header, &m->chunk, &m->len);
+
+    if (rc != 1)
+        return rc;
+    m->free_chunk = listener_free;
+    m->data = m->chunk;
+    m->key = NULL;
+    m->origin.len = (uint8_t)header;
+    m->origin.session = 0;
+    m->origin.item = 0;
+    m->origin.version = 0;
+    m->id = header > 0 ? channel_request_of(m->origin.header, header) : 0;
+    return 1;
+}
+
+/* Opening and closing */
+
+static void server_close(struct channel *c, bool inherited)
+{
+    if (!inherited)
+        listener_close(c->socket);
+    secure_server_free(c->server);
+}
+
+static int server_fd(const struct channel *c)
+{
+    return listener_fd(c->socket);
+}
+
+static const struct channel_end server_end = {server_close, server_fd, server_next, server_take};
+
+static int channel_secure_server(struct channel *c, const struct channel_security *security, struct tx_error *e)
+{
+    c->server = secure_server_new(security->self, &security->limits, security->accept, security->refused,
+                                  security->ctx);
+    if (c->server == NULL)
+        return err_set(e, TX_ENOMEM, "out of memory");
+    secure_server_set_group(c->server, security->group);
+    return TX_OK;
+}
+
+int channel_listen(struct channel *c, const char *address, size_t max_bytes,
+                   const struct channel_security *security, struct tx_error *e)
+{
+    int rc;
+
+    *c = (struct channel){.socket = -1, .end = &server_end, .pid = getpid()};
+    rc = listener_open(&c->socket, address, max_bytes + CHANNEL_HEADERS, e);
+    if (rc == TX_OK && security != NULL)
+        rc = channel_secure_server(c, security, e);
+    if (rc != TX_OK)
+        channel_close(c);
+    return rc;
+}
+
+void channel_drop(struct channel *c, const uint8_t key[KEY_SIZE])
+{
+    if (c->server != NULL)
+        secure_server_drop(c->server, key);
+}
