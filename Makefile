@@ -28,13 +28,16 @@ EMBED  := $(call tree,$(addprefix participant/,service agent) participant/rm/rep
 BENCH  := $(call tree,libtx/txbench)
 CLIENT := $(filter-out $(DAEMON) $(EMBED) $(BENCH),$(call tree,libtx))
 LIBTX  := $(CLIENT) $(EMBED)
+# libtx-core leaves out what needs libpq, libmariadb or nanomsg.
+CORE   := $(filter-out $(foreach d,postgresql mariadb,$(patsubst %,$(B)/libtx/$(d)/%.o,adapter query snapshot status txn_state)) \
+            $(patsubst %,$(B)/libtx/shared/net/%.o,channel_server handshake_server listener),$(CLIENT))
 ADMIN  := $(call tree,coordinator/txadmin)
 COORD  := $(filter-out %/main.o $(ADMIN),$(call tree,coordinator))
 AGENT  := $(filter-out %/main.o $(call tree,participant/service),$(call tree,participant))
 EXAMPLES := $(patsubst %.c,$(B)/%,$(wildcard examples/*.c))
 
 PROGRAMS := $(B)/txcoordd $(B)/txagentd $(B)/txadmin $(B)/txbench
-LIBS     := $(B)/libtx.so $(B)/libtx.a
+LIBS     := $(B)/libtx.so $(B)/libtx.a $(B)/libtx-core.so $(B)/libtx-core.a
 
 all: check-raft $(PROGRAMS) $(LIBS) $(EXAMPLES)
 
@@ -68,27 +71,44 @@ $(B)/txbench: $(BENCH) $(LIBTX)
 	$(say) LINK $@
 	$(Q)$(CC) $(ALL_LDFLAGS) -o $@ $^ $(TX_LIBS)
 
-# Two members, so that only a program that calls tx_participant_*() links the agent. The agent uses the client's hidden
-# symbols, so those cannot be made local. They get the suffix ".libtx" instead, which no name in a program can have.
+# $(call archive,MEMBERS). One member may use another's hidden symbols, so those cannot be made local. They get the suffix
+# ".libtx" instead, which no name in a program can have.
+define archive
+$(Q)rm -f $@.raw && ar rcs $@.raw $(1)
+$(Q)readelf -sW $@.raw | awk '/ HIDDEN / && !/ UND / {print $$NF, $$NF ".libtx"}' | sort -u > $@.names
+$(Q)test -s $@.names && objcopy --redefine-syms=$@.names $@.raw $@
+endef
 # objcopy cannot rename symbols in the bytecode of link-time optimization, which some distributions switch on.
 $(LIBTX): ALL_CFLAGS += -fno-lto
+# Two members, so that only a program that calls tx_participant_*() links the agent.
 $(B)/libtx.a: $(LIBTX)
 	$(say) AR $@
 	$(Q)$(LD) -r -o $(B)/libtx-client.o $(CLIENT)
 	$(Q)$(LD) -r -o $(B)/libtx-participant.o $(EMBED)
-	$(Q)rm -f $@.raw && ar rcs $@.raw $(B)/libtx-client.o $(B)/libtx-participant.o
-	$(Q)readelf -sW $@.raw | awk '/ HIDDEN / && !/ UND / {print $$NF, $$NF ".libtx"}' | sort -u > $@.names
-	$(Q)test -s $@.names && objcopy --redefine-syms=$@.names $@.raw $@
+	$(call archive,$(B)/libtx-client.o $(B)/libtx-participant.o)
+$(B)/libtx-core.a: $(CORE)
+	$(say) AR $@
+	$(Q)$(LD) -r -o $(B)/libtx-core.o $^
+	$(call archive,$(B)/libtx-core.o)
+
+# $(call shared,LIBRARIES). Both libraries export the same names, and a process may load both. So each symbol has the
+# soname as its version, and a library's own calls stay inside it.
+# nodelete: a program's module may unload it, while its threads run or libpq still calls it for enlisted connections.
+define shared
+$(say) LINK $@
+$(Q)$(CC) $(ALL_LDFLAGS) -shared -Wl,-soname,$(@F).0,--default-symver,-Bsymbolic,-z,defs,-z,nodelete -o $@.0 $^ $(1)
+$(Q)ln -sf $(@F).0 $@
+endef
 # The agent stays in here, because programs that are already linked expect tx_participant_*() from libtx.so.0.
-# nodelete: a program's module may unload it, and libpq goes on calling it for connections that were enlisted.
-$(B)/libtx.so: $(LIBTX)
-	$(say) LINK $@
-	$(Q)$(CC) $(ALL_LDFLAGS) -shared -Wl,-soname,libtx.so.0 -Wl,-z,defs,-z,nodelete -o $@.0 $^ $(TX_LIBS)
-	$(Q)ln -sf libtx.so.0 $@
+$(B)/libtx.so: $(LIBTX) ; $(call shared,$(TX_LIBS))
+$(B)/libtx-core.so: $(CORE) ; $(call shared,-lsodium)
 
 # Examples include the headers by their installed names, as a user's program does.
 $(B)/examples/%.o: CPPFLAGS += -Ilibtx
 $(B)/examples/mariadb: TX_LIBS += $(MARIADB_LIBS)
+$(B)/examples/event_loop: $(B)/examples/event_loop.o $(B)/libtx-core.a
+	$(say) LINK $@
+	$(Q)$(CC) $(ALL_LDFLAGS) -o $@ $^ $(PG_LIBS) -luv -lsodium
 $(B)/examples/%: $(B)/examples/%.o $(B)/libtx.a
 	$(say) LINK $@
 	$(Q)$(CC) $(ALL_LDFLAGS) -o $@ $^ $(TX_LIBS)
@@ -131,7 +151,7 @@ unit = sed -e '/@HARDENING@/{r libtx/packaging/unit-hardening.in' -e 'd}' -e 's|
 UNIT_FILES := $(addprefix libtx/packaging/,txcoordd.service txagentd.service)
 
 pc_file = sed -e 's|@PREFIX@|$(PREFIX)|; s|@VERSION@|$(VERSION)|; s|@PG_CFLAGS@|$(shell pkg-config --cflags libpq)|' \
-              -e 's|@PG_LIBS@|$(PG_LIBS)|; s|@PRIVATE_LIBS@|$(filter-out $(PG_LIBS),$(TX_LIBS))|' libtx/packaging/libtx.pc.in
+              -e 's|@PG_LIBS@|$(PG_LIBS)|; s|@PRIVATE_LIBS@|$(filter-out $(PG_LIBS),$(TX_LIBS))|' libtx/packaging/$(1).pc.in
 COMPLETIONS := $(addprefix share/bash-completion/completions/,$(notdir $(PROGRAMS)))
 install_text := install -m644 /dev/stdin
 # These keep their paths below share/assent, so that the links between them work there.
@@ -150,10 +170,12 @@ install: all
 	  "$(ROOT)/lib/systemd/system" "$(ROOT)/lib/sysusers.d"
 	install -m755 $(B)/txcoordd $(B)/txagentd "$(ROOT)/sbin"
 	install -m755 $(B)/txadmin $(B)/txbench "$(ROOT)/bin"
-	install -m755 $(B)/libtx.so.0 "$(ROOT)/lib" && ln -sf libtx.so.0 "$(ROOT)/lib/libtx.so"
-	install -m644 $(B)/libtx.a "$(ROOT)/lib"
+	install -m755 $(B)/libtx.so.0 $(B)/libtx-core.so.0 "$(ROOT)/lib"
+	ln -sf libtx.so.0 "$(ROOT)/lib/libtx.so" && ln -sf libtx-core.so.0 "$(ROOT)/lib/libtx-core.so"
+	install -m644 $(B)/libtx.a $(B)/libtx-core.a "$(ROOT)/lib"
 	install -m644 libtx/libtx.h libtx/libtx_*.h "$(ROOT)/include"
-	$(pc_file) | $(install_text) "$(ROOT)/lib/pkgconfig/libtx.pc"
+	$(call pc_file,libtx) | $(install_text) "$(ROOT)/lib/pkgconfig/libtx.pc"
+	$(call pc_file,libtx-core) | $(install_text) "$(ROOT)/lib/pkgconfig/libtx-core.pc"
 	for page in $(notdir $(wildcard docs/man/*)); do \
 	  sed 's|/usr/local/|$(PREFIX)/|' docs/man/$$page | $(install_text) "$(ROOT)/share/man/man$${page##*.}/$$page" || exit; done
 	for file in $(MANUAL); do install -D -m644 $$file "$(ROOT)/share/assent/$$file" || exit; done
@@ -170,7 +192,7 @@ install: all
 # Removes the installed files, but no directory that other software may use.
 uninstall:
 	cd "$(ROOT)" && rm -f sbin/txcoordd sbin/txagentd bin/txadmin bin/txbench $(COMPLETIONS) \
-	  lib/libtx.so lib/libtx.so.0 lib/libtx.a lib/pkgconfig/libtx.pc share/doc/assent \
+	  $(foreach l,libtx libtx-core,lib/$(l).so lib/$(l).so.0 lib/$(l).a lib/pkgconfig/$(l).pc) share/doc/assent \
 	  $(patsubst %,lib/systemd/system/%,$(notdir $(UNIT_FILES))) lib/sysusers.d/assent.conf \
 	  $(patsubst libtx/%,include/%,$(wildcard libtx/libtx.h libtx/libtx_*.h)) \
 	  $(patsubst docs/man/%,share/man/man3/%,$(wildcard docs/man/*.3)) \

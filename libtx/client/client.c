@@ -22,6 +22,8 @@ struct driver_memory {
     _Alignas(max_align_t) char bytes[];
 };
 
+static const char this_library;
+
 /* opening and closing */
 
 static uint32_t value_or_default(unsigned value, unsigned otherwise)
@@ -97,6 +99,7 @@ static int client_open(unsigned version, bool is_lazy, tx_client **out, const st
 
     if (c == NULL)
         return err_set(error, TX_ENOMEM, "out of memory");
+    c->library = &this_library;
     c->process = getpid();
     c->knows_deadlock = version >= 2;
     pthread_mutex_init(&c->mutex, NULL);
@@ -138,6 +141,10 @@ void tx_client_close(tx_client *client)
 
 int client_check_process(const struct tx_client *client, struct tx_error *e)
 {
+    if (client->library != &this_library)
+        return err_set(
+            e, TX_EINVAL,
+            "the client belongs to another copy of the library; link with only one of libtx and libtx-core");
     if (client->process == getpid())
         return TX_OK;
     return err_set(

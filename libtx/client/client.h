@@ -26,7 +26,8 @@ struct resource_note {
 struct driver_memory;
 
 struct tx_client {
-    pid_t process; /* the process that opened the client */
+    const void *library; /* identifies the copy of this code that opened the client */
+    pid_t process;       /* the process that opened the client */
     struct security security;
     struct rpcs *rpcs;
     struct directory directory; /* open if `rpcs` is set */
@@ -43,7 +44,7 @@ struct tx_client {
 
 /* Returns TX_EINVAL in a child of the process that opened the client. The client's threads do not exist there,
  * its locks may be held forever, and its connections and session belong to the parent. So the child must
- * neither use nor end any of it. */
+ * neither use nor end any of it. Also returns TX_EINVAL for a client of another copy of the library. */
 int client_check_process(const struct tx_client *client, struct tx_error *e);
 
 /* Returns whether the next branch on this resource is expected to write. */

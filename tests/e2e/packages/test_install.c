@@ -6,7 +6,7 @@
 
 #include "tests/lib/kit.h"
 
-static struct kit kit; /* only kit.world is used */
+static struct kit kit;
 static char root[2 * WORLD_PATH_SIZE], source[WORLD_PATH_SIZE], variant[64];
 
 /* Runs a shell command that must succeed. Returns its output, which the caller frees. */
@@ -69,6 +69,10 @@ static void test_files(void **state)
         "usr/lib/libtx.so.0",
         "usr/lib/libtx.a",
         "usr/lib/pkgconfig/libtx.pc",
+        "usr/lib/libtx-core.so",
+        "usr/lib/libtx-core.so.0",
+        "usr/lib/libtx-core.a",
+        "usr/lib/pkgconfig/libtx-core.pc",
         "usr/share/man/man3/libtx.3",
         "usr/share/man/man3/libtx_participant.3",
         "usr/share/man/man8/txcoordd.8",
@@ -93,7 +97,7 @@ static void test_man_pages_name_installed_files(void **state)
 {
     (void)state;
     free(shell("cd %s && ! grep -r /usr/local usr/share/man && "
-               "paths=$(grep -rhoE 'usr/share/[a-z/.-]+' usr/share/man) && ls -dL $paths",
+               "paths=$(grep -rhoE 'usr/share/[a-z/._-]+' usr/share/man) && ls -dL $paths",
                root));
 }
 
@@ -120,23 +124,32 @@ static void test_uninstall(void **state)
     free(left);
 }
 
-/* The libraries export exactly the functions of the installed headers. The archive's private names have a
+/* Both forms of the library export exactly the functions of these headers. The archive's private names have a
  * suffix. */
-static void test_exported_symbols(void **state)
+static void assert_exports(const char *library, const char *headers)
 {
-    char *declared =
-        shell("sed -n 's/^TX_API [^(]*[ *]\\(\\w*\\)(.*/\\1/p' %s/usr/include/libtx*.h | sort -u", root);
-    char *shared = shell("nm -D --defined-only %s/usr/lib/libtx.so | awk '{print $NF}' | sort -u", root);
-    char *archive = shell(
-        "nm -g --defined-only %s/usr/lib/libtx.a | awk 'NF == 3 && !/[.]libtx$/ {print $3}' | sort -u", root);
+    char *declared = shell("cd %s/usr/include && sed -n 's/^TX_API [^(]*[ *]\\(\\w*\\)(.*/\\1/p' %s | sort -u",
+                           root, headers);
+    char *shared = shell("nm -D --defined-only --without-symbol-versions %s/usr/lib/%s.so | awk '$2 != \"A\" "
+                         "{print $3}' | sort -u",
+                         root, library);
+    char *archive =
+        shell("nm -g --defined-only %s/usr/lib/%s.a | awk 'NF == 3 && !/[.]libtx$/ {print $3}' | sort -u", root,
+              library);
 
-    (void)state;
     assert_non_null(strstr(declared, "txn_commit\n"));
     assert_string_equal(shared, declared);
     assert_string_equal(archive, declared);
     free(declared);
     free(shared);
     free(archive);
+}
+
+static void test_exported_symbols(void **state)
+{
+    (void)state;
+    assert_exports("libtx", "libtx*.h");
+    assert_exports("libtx-core", "libtx.h libtx_lock.h libtx_step.h");
 }
 
 /* With the flags of Ubuntu and Fedora. To save time, each member of this archive has only a few files. */
@@ -163,12 +176,17 @@ static void test_pkg_config(void **state)
 /* The flags that libtx(3) gives for static linking. */
 #define STATIC_FLAGS "-l:libtx.a -Wl,--as-needed $(pkg-config --static --cflags --libs libtx)"
 
-static void compile(const char *example, const char *output, const char *flags)
+static void compile_in(const char *folder, const char *name, const char *output, const char *flags)
 {
     const char *sanitizer = strcmp(variant, "asan") == 0 ? "-fsanitize=address,undefined" : "";
 
-    free(shell("export PKG_CONFIG_PATH=%s/own/lib/pkgconfig; cc -Wall -Werror %s -o %s/%s %s/examples/%s.c %s",
-               root, sanitizer, root, output, source, example, flags));
+    free(shell("export PKG_CONFIG_PATH=%s/own/lib/pkgconfig; cd %s && cc -Wall -Werror %s -o %s %s/%s/%s.c %s",
+               root, root, sanitizer, output, source, folder, name, flags));
+}
+
+static void compile(const char *example, const char *output, const char *flags)
+{
+    compile_in("examples", example, output, flags);
 }
 
 /* Links each example both dynamically and statically. */
@@ -225,11 +243,64 @@ static void test_with_libmariadb(void **state)
     assert_runs("with_static", "usage");
 }
 
+static void test_core_needs_only_libc_and_libsodium(void **state)
+{
+    /* Left out: parts of the C library, and the sanitizers of some test builds. */
+    char *needed = shell("readelf -d %s/usr/lib/libtx-core.so.0 | sed -n 's/.*NEEDED.*\\[\\([^.]*\\).*/\\1/p' |"
+                         " grep -vE '^(ld-|lib(pthread|[a-z]*san)$)' | sort",
+                         root);
+
+    (void)state;
+    assert_string_equal(needed, "libc\nlibsodium\n");
+    free(needed);
+    compile("event_loop", "event_loop", "$(pkg-config --cflags --libs libtx-core libpq libuv)");
+}
+
+/* A program without any database library commits in two databases, once with each form of the library. */
+static void test_core_commits_alone(void **state)
+{
+    static const char *const names[2] = {"bank_a", "bank_b"};
+
+    (void)state;
+    compile_in("tests/e2e/packages", "remote_commit", "shared", "$(pkg-config --cflags --libs libtx-core)");
+    compile_in("tests/e2e/packages", "remote_commit", "static",
+               "-l:libtx-core.a -Wl,--as-needed $(pkg-config --static --cflags --libs libtx-core)");
+    free(shell("cd %s && ! LD_LIBRARY_PATH=own/lib ldd shared static | grep -E 'libtx.so|libpq|nanomsg|libuv'",
+               root));
+    world_process_start_ready(world_coordinator_new(kit.world, "coordinator", NULL), NULL);
+    for (int i = 0; i < 2; i++) {
+        kit.bank[i] = world_server_new(kit.world, names[i], NULL);
+        world_accounts(kit.bank[i], 1, 0);
+    }
+    world_process_start_ready(world_agent_new(kit.world, "agent", kit.bank, 2, NULL), NULL);
+    kit_await_agents(&kit);
+    free(shell("cd %s && LD_BIND_NOW=1 LD_LIBRARY_PATH=own/lib ./shared && ./static", root));
+    for (int i = 0; i < 2; i++)
+        assert_int_equal(world_sql_number(kit.bank[i], "SELECT balance FROM accounts"), 2);
+}
+
+/* A program links one library, and its module the other. */
+static void test_both_libraries_in_one_process(void **state)
+{
+    static const char *const libraries[2] = {"libtx", "libtx-core"};
+    char flags[128];
+
+    (void)state;
+    for (int i = 0; i < 2; i++) {
+        snprintf(flags, sizeof flags, "-DMODULE -shared -fPIC $(pkg-config --cflags --libs %s)", libraries[i]);
+        compile_in("tests/e2e/packages", "two_libraries", "module.so", flags);
+        snprintf(flags, sizeof flags, "$(pkg-config --cflags --libs %s) ./module.so -Wl,-rpath-link,own/lib",
+                 libraries[1 - i]);
+        compile_in("tests/e2e/packages", "two_libraries", "program", flags);
+        free(shell("cd %s && LD_LIBRARY_PATH=own/lib ./program", root));
+    }
+}
+
 static void test_headers_alone(void **state)
 {
     (void)state;
     free(shell("printf '#include <libtx.h>\\n#include <libtx_pg.h>\\n#include <libtx_mariadb.h>\\n#include "
-               "<libtx_participant.h>\\n' > "
+               "<libtx_participant.h>\\n#include <libtx_step.h>\\n' > "
                "%s/h.c && cp %s/h.c %s/h.cc",
                root, root, root));
     free(shell("cc -std=c99 -pedantic -Wall -Werror -fsyntax-only $(pkg-config --cflags libpq libmariadb) "
@@ -283,6 +354,9 @@ int main(void)
         cmocka_unit_test(test_without_libmariadb),
         cmocka_unit_test(test_only_a_participant_links_the_agent),
         cmocka_unit_test(test_with_libmariadb),
+        cmocka_unit_test(test_core_needs_only_libc_and_libsodium),
+        cmocka_unit_test(test_core_commits_alone),
+        cmocka_unit_test(test_both_libraries_in_one_process),
         cmocka_unit_test(test_headers_alone),
         cmocka_unit_test(test_systemd_units),
         cmocka_unit_test(test_systemd_users),

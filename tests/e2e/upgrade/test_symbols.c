@@ -11,7 +11,8 @@ static void test_every_symbol_stays(void **state)
     struct world *w = world_new(&(struct world_options){.name = "symbols"});
     char path[WORLD_PATH_SIZE], name[256];
     void *library = dlopen(world_program(w, "libtx.so.0", path), RTLD_NOW | RTLD_LOCAL);
-    FILE *names = popen("nm -D --defined-only --format=just-symbols \"$ASSENT_RELEASED/libtx.so.0\"", "r");
+    FILE *names = popen("nm -D --defined-only --without-symbol-versions \"$ASSENT_RELEASED/libtx.so.0\""
+                        " | awk '$2 != \"A\" {print $3}'", "r");
     int n = 0;
 
     (void)state;
