@@ -107,7 +107,7 @@ struct txn_branch {
     enum branch_answer answer;
     bool wrote;            /* after OP_ASK or OP_PREPARE: the branch has written */
     bool is_identified;    /* this commit has asked which database the agent serves (identify.h) */
-    bool rollback_pending; /* remote: the rollback is unconfirmed, so the coordinator must order it */
+    bool rollback_pending; /* the rollback is unconfirmed, so the coordinator must order it */
     /* Why the branch failed; code 0: it has not. TX_EHEURISTIC: somebody else ended the branch before
      * txn_commit() or txn_rollback() did, and some of its work is committed. TX_EHAZARD: the same may have
      * happened. txn_commit() and txn_rollback() return these codes whenever a driver reports them. */
