@@ -20,8 +20,9 @@
 -- could then make a receipt look old.
 --
 -- The agent needs PROCESS to see whether the session that prepared a branch is gone, and to read the lock waits from
--- which the leader finds deadlocks. It needs no right to kill: a victim cancels its own statement. XA RECOVER, XA COMMIT
--- and XA ROLLBACK need no right in MariaDB: every user who can log in can list and finish any branch.
+-- which the leader finds deadlocks. With CONNECTION ADMIN it cancels the statement of a deadlock's victim, for programs
+-- that use the step-wise interface; if you may not grant that, the script goes on without it. XA RECOVER, XA COMMIT and
+-- XA ROLLBACK need no right in MariaDB: every user who can log in can list and finish any branch.
 
 SET @agent = COALESCE(@agent, 'assent_agent@localhost');
 SET @applications = COALESCE(@applications, '');
@@ -46,6 +47,10 @@ BEGIN NOT ATOMIC
         'This server validates passwords. Create the agent''s user with a password, then run this script again';
     EXECUTE IMMEDIATE CONCAT('CREATE USER IF NOT EXISTS ', @agent);
     EXECUTE IMMEDIATE CONCAT('GRANT PROCESS ON *.* TO ', @agent);
+    BEGIN
+        DECLARE CONTINUE HANDLER FOR 1045, 1227, 1698 BEGIN END;
+        EXECUTE IMMEDIATE CONCAT('GRANT CONNECTION ADMIN ON *.* TO ', @agent);
+    END;
     EXECUTE IMMEDIATE CONCAT('GRANT SELECT, INSERT, UPDATE, DELETE ON assent.receipt TO ', @agent);
     EXECUTE IMMEDIATE CONCAT('GRANT EXECUTE ON PROCEDURE assent.binlog_status TO ', @agent);
     IF @applications <> '' THEN

@@ -296,6 +296,11 @@ static void victim_choose(struct leader *ld, struct lock_round *round, const siz
         deadlock_note(ld, round, path, length);
     t->chosen_ms = ld->now;
     t->victim = (struct wire_victim){t->reported_sequence, leader_wall(ld), w->statement, w->branch, t->reason};
+    t->victim_branch = (struct open_txn_branch){0};
+    for (size_t i = 0; w->claim == NULL && i < t->n_branches; i++) {
+        if (t->branches[i].number == w->branch && t->branches[i].backend == w->key.backend)
+            t->victim_branch = t->branches[i];
+    }
     for (w = t->waits; w != NULL; w = w->txn_next)
         cycles_remove(&round->graph, w->node);
 }

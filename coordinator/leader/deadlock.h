@@ -35,6 +35,9 @@ struct open_txn {
     unsigned choices;   /* how often this leader has chosen the transaction as a victim */
     uint64_t chosen_ms; /* when the transaction was last chosen as a victim */
     struct wire_victim victim;
+    /* The direct branch that runs the victim's statement; zero if there is none. It is a copy, because the
+     * client can report other sessions afterwards. */
+    struct open_txn_branch victim_branch;
     char reason[TEXT_LIMIT + 1]; /* the text that `victim` points to */
     struct lock_wait *waits;     /* the transaction's lock waits; valid only while a round is evaluated */
     bool is_listed; /* set only during deadlock_take_report(): the new list contains this transaction */

@@ -10,6 +10,7 @@
 #include "coordinator/leader/deadlock.h"
 #include "coordinator/leader/decide.h"
 #include "coordinator/leader/identify.h"
+#include "coordinator/leader/jobs.h"
 #include "coordinator/leader/leader_internal.h"
 #include "coordinator/leader/lineage.h"
 #include "coordinator/leader/locate.h"
@@ -88,6 +89,7 @@ static void leader_clear(struct leader *ld, bool notify)
     recovery_clear(ld);
     restore_xid_clear(ld);
     pending_clear(ld, notify);
+    jobs_clear(ld);
     deadlock_clear(ld);
     lookups_clear(ld, notify);
     agents_clear(ld, notify);
@@ -195,6 +197,9 @@ void leader_request(struct leader *ld, uint64_t now, uint64_t wall, const struct
     case WIRE_IDENTIFY:
         identify_answer(ld, from, m->locate.resource);
         break;
+    case WIRE_JOB:
+        jobs_request(ld, caller, from, &m->job);
+        break;
     case WIRE_PAUSE:
         client_pause_request(ld, caller, from, &m->pause);
         break;
@@ -230,6 +235,7 @@ void leader_tick(struct leader *ld, uint64_t now, uint64_t wall)
     restore_xid_tick(ld);
     lineage_tick(ld);
     pending_tick(ld);
+    jobs_tick(ld);
     deadlock_tick(ld);
     agents_tick(ld);
     trust_tick(ld);

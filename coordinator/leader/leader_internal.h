@@ -390,6 +390,10 @@ struct leader {
         size_t n;
     } lookups;
     struct {
+        struct leader_job *open; /* each has one pending inspection */
+        uint64_t n_begun;
+    } jobs;
+    struct {
         uint64_t n_unchecked; /* numbers the commits that wait for a check of their server */
     } lineage;
     struct {

@@ -48,13 +48,10 @@ static MYSQL *mariadb_copy_login(MYSQL *from, bool has_tls)
  * over, or if the new connection leads to another server. */
 static void cancel_send(MYSQL *conn, unsigned long thread, uint64_t statement)
 {
-    char sql[MARIADB_SQL_SIZE];
-    int n = snprintf(sql, sizeof sql,
-                     "IF EXISTS (SELECT 1 FROM information_schema.PROCESSLIST WHERE ID = %lu"
-                     " AND QUERY_ID = %" PRIu64 ") THEN KILL QUERY ID %" PRIu64 "; END IF",
-                     thread, statement, statement);
+    char sql[MARIADB_CANCEL_SQL_SIZE];
 
-    if (mysql_send_query(conn, sql, (unsigned long)n) == 0)
+    mariadb_cancel_sql(thread, statement, sql);
+    if (mysql_send_query(conn, sql, strlen(sql)) == 0)
         (void)mysql_read_query_result(conn);
 }
 
@@ -284,7 +281,8 @@ static int mariadb_begin(struct txn_branch *b, struct tx_error *e)
     mariadb_run(l, SQL_BEGIN);
     rc = mariadb_branch_take_begin(b, r, e);
     l->origin.thread = l->branch.facts.thread;
-    snprintf(l->origin.server_id, sizeof l->origin.server_id, "%.15s", r->column[BEGUN_SERVER_ID]);
+    l->origin.identity = l->branch.identity;
+    l->origin.stamp = l->branch.stamp;
     return rc;
 }
 

@@ -16,9 +16,6 @@
 enum {
     MARIADB_CONNECT_MS = 3000, /* time limit for connecting, and again for the queries */
     MARIADB_PAUSE_MS = 100,    /* pause before reconnecting, or before checking again for the old session */
-    STATUS_UPTIME_SLACK = 2,   /* tolerance for the server's uptime, in seconds */
-    /* Tolerance for a receipt's age, in seconds, because the two machines' clocks may differ. */
-    STATUS_RECEIPT_SLACK = 60,
 };
 
 enum status_phase {
@@ -96,16 +93,21 @@ void mariadb_copy_options(MYSQL *to, MYSQL *from, bool has_tls)
     (void)mysql_options(to, MYSQL_OPT_SSL_ENFORCE, &tls);
 }
 
+static struct mariadb_lost_commit mariadb_status_describe(const struct mariadb_status *s, uint64_t now)
+{
+    const struct mariadb_origin *o = s->origin;
+
+    return (struct mariadb_lost_commit){o->identity, o->thread, o->stamp, now - o->enlisted_ms};
+}
+
 static void mariadb_status_ask(struct mariadb_status *s, uint64_t now)
 {
-    char sql[256];
+    const struct mariadb_lost_commit commit = mariadb_status_describe(s, now);
+    char sql[MARIADB_LOOK_UP_SQL_SIZE];
 
     s->phase = STATUS_IN_SESSION;
     s->again_ms = now + MARIADB_CONNECT_MS;
-    snprintf(sql, sizeof sql,
-             "SELECT @@server_id, (SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE ID = %lu),"
-             " (SELECT VARIABLE_VALUE FROM information_schema.GLOBAL_STATUS WHERE VARIABLE_NAME = 'UPTIME')",
-             s->origin->thread);
+    mariadb_look_up_session_sql(&commit, sql);
     mariadb_query_start(&s->query, s->conn, sql);
 }
 
@@ -168,38 +170,34 @@ static void mariadb_status_continue_connect(struct mariadb_status *s, uint64_t n
 
 /* Handling replies */
 
-/* Returns whether the session that sent the commit is gone. A server restart ends it too, even if a new session
- * has the same id. */
-static bool mariadb_status_is_gone(const struct mariadb_status *s, uint64_t now)
+static enum mariadb_session mariadb_status_judge_session(const struct mariadb_status *s, uint64_t now)
 {
-    const struct mariadb_reply *r = &s->query.reply;
-    uint64_t elapsed = (now - s->origin->enlisted_ms) / 1000;
+    const struct mariadb_lost_commit commit = mariadb_status_describe(s, now);
+    const char *row[MARIADB_SESSION_COLUMNS];
 
-    return strcmp(r->column[1], "0") == 0 || strtoull(r->column[2], NULL, 10) + STATUS_UPTIME_SLACK < elapsed;
+    for (int i = 0; i < MARIADB_SESSION_COLUMNS; i++)
+        row[i] = s->query.reply.column[i];
+    return mariadb_look_up_judge_session(&commit, row);
 }
 
-/* Asks whether the receipt exists, and whether it may have been pruned. Pruning records its cut-off time in the
- * row with the empty key. That time is normally days ago, but a wrong clock can make a new receipt look old. */
 static void mariadb_status_ask_receipt(struct mariadb_status *s, uint64_t now)
 {
-    unsigned long long elapsed = (now - s->origin->enlisted_ms) / 1000 + STATUS_RECEIPT_SLACK;
-    char sql[XA_KEY_SQL_SIZE + 256];
+    const struct mariadb_lost_commit commit = mariadb_status_describe(s, now);
+    char sql[MARIADB_LOOK_UP_SQL_SIZE];
 
     s->phase = STATUS_IN_RECEIPT;
-    snprintf(sql, sizeof sql,
-             "SELECT COUNT(*), (SELECT COUNT(*) FROM assent.receipt WHERE gid = ''"
-             " AND at >= SYSDATE(3) - INTERVAL %llu SECOND) FROM assent.receipt WHERE gid = %s",
-             elapsed, s->key);
+    mariadb_look_up_receipt_sql(&commit, s->key, sql);
     mariadb_query_start(&s->query, s->conn, sql);
 }
 
 static void mariadb_status_take_session(struct mariadb_status *s, uint64_t now)
 {
-    const struct mariadb_reply *r = &s->query.reply;
+    enum mariadb_session session =
+        s->query.reply.rows ? mariadb_status_judge_session(s, now) : MARIADB_SESSION_ELSEWHERE;
 
-    if (!r->rows || strcmp(r->column[0], s->origin->server_id) != 0) {
+    if (session == MARIADB_SESSION_ELSEWHERE) {
         mariadb_status_drop(s, now);
-    } else if (!mariadb_status_is_gone(s, now)) {
+    } else if (session != MARIADB_SESSION_GONE) {
         s->phase = STATUS_IN_WAITING;
         s->again_ms = now + MARIADB_PAUSE_MS;
     } else {
@@ -210,12 +208,13 @@ static void mariadb_status_take_session(struct mariadb_status *s, uint64_t now)
 /* Takes the reply about the receipt. Returns true if *answer is final. */
 static bool mariadb_status_judge(struct mariadb_status *s, enum branch_answer *answer, uint64_t now)
 {
+    static const enum branch_answer answers[] = {[MARIADB_RECEIPT_FOUND] = ANSWER_YES,
+                                                 [MARIADB_RECEIPT_MISSING] = ANSWER_NO,
+                                                 [MARIADB_RECEIPT_MAYBE_PRUNED] = ANSWER_LOST};
     const struct mariadb_reply *r = &s->query.reply;
 
-    if (r->rows && strcmp(r->column[0], "0") != 0)
-        *answer = ANSWER_YES;
-    else if (r->rows)
-        *answer = strcmp(r->column[1], "0") == 0 ? ANSWER_NO : ANSWER_LOST;
+    if (r->rows)
+        *answer = answers[mariadb_look_up_judge_receipt(r->column[0], r->column[1])];
     else if (mariadb_remedy(r->error) != NULL)
         *answer = ANSWER_LOST;
     else

@@ -1,9 +1,7 @@
 /* status: finds out what became of an XA COMMIT … ONE PHASE whose answer was lost. It asks on its own
  * connection, and repeats this until it has an answer.
  *
- * The receipt shows the outcome, but only after the session that sent the commit has left the process list, or
- * the server has restarted. Until then the session may still be committing. If the new connection leads to
- * another server, it cannot find out anything.
+ * mariadb.h explains which answers it can trust. If the new connection leads to another server, it tries again.
  *
  * Looking up a host's name may block, as in the library's own connect function.
  */
@@ -21,7 +19,8 @@ struct mariadb_status;
 /* What libtx stored about the connection when it was enlisted. */
 struct mariadb_origin {
     unsigned long thread;
-    char server_id[16]; /* @@server_id */
+    const char *identity; /* of the server (identity.h); borrowed */
+    uint64_t stamp;       /* the value of MARIADB_STAMP */
     bool tls;
     uint64_t enlisted_ms; /* on the clock of clock_now_ms() */
 };

@@ -9,6 +9,7 @@
 #include <sys/random.h>
 #include <utlist.h>
 
+#include "libtx/shared/db/postgresql.h"
 #include "libtx/shared/util/json.h"
 #include "libtx/shared/util/log.h"
 #include "libtx/shared/util/memory.h"
@@ -20,6 +21,7 @@ enum {
     WAITS_TRIES = 3,       /* the agent warns after this many failures in a row to read lock waits */
     WAITS_PAUSE_MS = 1000, /* each failure beyond WAITS_TRIES adds this to the pause between readings */
     WAITS_PAUSES_MOST = 60,
+    JOB_WARNING_MS = 60000, /* the shortest time between two warnings about a resource's jobs */
 };
 
 struct agent_inspection {
@@ -27,7 +29,7 @@ struct agent_inspection {
     struct agent *agent;
     struct txid id; /* id.sequence is the inspection's number */
     char resource[NAME_LIMIT + 1];
-    char target[NAME_LIMIT + 1]; /* the name of a restore point or snapshot, echoed in the answer; "" if none */
+    char target[NAME_LIMIT + 1]; /* names a restore point, snapshot or job; echoed in the answer; "" if none */
     bool diagnose;
     bool is_about_waits;
     const char *member; /* the JSON member under which inspect_text() reports the answer */
@@ -467,6 +469,90 @@ static void inspect_waits(struct agent *a, const struct txid *id, struct resourc
     }
 }
 
+/* Clients' jobs */
+
+static const char *job_result(enum rm_outcome outcome)
+{
+    switch (outcome) {
+    case RM_DONE:
+        return "done";
+    case RM_REFUSED:
+        return "rolled back";
+    case RM_HAZARD:
+        return "unknowable";
+    case RM_NOT_FOUND:
+    case RM_FAILED:
+        return "refused";
+    default:
+        return "later";
+    }
+}
+
+static void job_done(void *arg, const struct rm_answer *answer)
+{
+    struct agent_inspection *q = arg;
+    struct resource *r = agent_resource_named(q->agent, q->resource);
+    const char *text = answer->text != NULL ? answer->text : "";
+    cJSON *o = cJSON_CreateObject();
+
+    if (answer->outcome == RM_FAILED && agent_now(q->agent) >= r->job_warning_ms) {
+        log_line(LOG_WARN, "cancel_denied", "resource=%s error=\"%s\"", r->name, text);
+        r->job_warning_ms = agent_now(q->agent) + JOB_WARNING_MS;
+    }
+    cJSON_AddStringToObject(o, "result", job_result(answer->outcome));
+    cJSON_AddStringToObject(o, "text", text);
+    rm_report_send(o, "out of memory", inspect_done, q);
+}
+
+/* The job borrows its strings from the question. Returns false if the question is malformed. */
+static bool job_parse(const cJSON *question, struct wire_job *job)
+{
+    uint64_t op = json_number(json_member(question, "op"), 0);
+    uint64_t branch = json_number(json_member(question, "branch"), 0);
+    uint64_t level = json_number(json_member(question, "level"), 0);
+
+    *job = (struct wire_job){.op = (uint8_t)op,
+                             .branch = (uint16_t)branch,
+                             .resource = json_text(question, "job"),
+                             .identity = json_text(question, "identity"),
+                             .backend = json_number(json_member(question, "backend"), 0),
+                             .stamp = json_number(json_member(question, "stamp"), 0),
+                             .statement = json_number(json_member(question, "statement"), 0),
+                             .age_ms = json_number(json_member(question, "age_ms"), UINT64_MAX),
+                             .xid = json_text(question, "xid"),
+                             .incarnation = json_text(question, "incarnation"),
+                             .level = (uint8_t)level};
+    return op >= JOB_OP_LOOK_UP && op <= JOB_OP_CANCEL && branch >= 1 && branch <= UINT16_MAX &&
+           level <= PG_LEVEL_FLUSH && txid_parse(json_text(question, "transaction"), &job->id);
+}
+
+static void inspect_job(struct agent *a, const struct txid *id, struct resource *r, const cJSON *question)
+{
+    static const struct rm_answer other_kind = {
+        .outcome = RM_NOT_FOUND,
+        .text = "the resource is of another kind than the connection; enlist a connection under its own "
+                "resource's name"};
+    void (*run)(struct rm *, const struct wire_job *, rm_answer_cb, void *);
+    struct agent_inspection *q;
+    struct wire_job job;
+
+    if (!job_parse(question, &job)) {
+        inspect_reply(a, id, r->name, NULL, "not a job");
+        return;
+    }
+    q = inspection_new(a, id, r);
+    if (q == NULL)
+        return;
+    snprintf(q->target, sizeof q->target, "%s", json_text(question, "target"));
+    run = job.op == JOB_OP_LOOK_UP   ? r->ops->look_up
+          : job.op == JOB_OP_CONFIRM ? r->ops->confirm
+                                     : r->ops->cancel;
+    if (run != NULL)
+        run(r->rm, &job, job_done, q);
+    else
+        job_done(q, &other_kind);
+}
+
 /* Recognising a question */
 
 /* A kind of question. The agent recognises it by the JSON member `name`. */
@@ -487,6 +573,7 @@ static const struct inspection_kind questions[] = {
     {"lineage", "lineage", false, inspect_lineage},
     {"point", "resource", false, inspect_restore_point},
     {"waits", "waits", false, inspect_waits},
+    {"job", "job", false, inspect_job},
     {"test", "test", true, inspect_check_setup},
 };
 
@@ -519,7 +606,7 @@ void inspect_take_task(struct agent *a, const struct wire_task *task)
 
     if (inspection_known(a, &task->id))
         return;
-    question = cJSON_Parse(task->text);
+    question = json_parse(task->text);
     inspect_question(a, task, question);
     cJSON_Delete(question);
 }

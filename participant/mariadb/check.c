@@ -73,7 +73,7 @@ static void check_start(struct maria_job *job, struct maria_conn *c)
                                                            [MARIA_CHECK_IN_ROLLBACK] = "ROLLBACK"};
     const char *sql[CHECK_STATEMENTS] = {[MARIA_CHECK_IN_SERVER] =
                                              "SELECT VERSION(), DATABASE(), CURRENT_USER(), " MARIADB_FORCES_LOG
-                                             " AND " MARIADB_FORCES_BINLOG,
+                                             " AND " MARIADB_FORCES_BINLOG ", " MARIA_MAY_CANCEL,
                                          [MARIA_CHECK_IN_RECEIPT] = receipt,
                                          [MARIA_CHECK_IN_PAST] = "SET timestamp = 1",
                                          [MARIA_CHECK_IN_CLOCK] = "SELECT SYSDATE() <> NOW()"};
@@ -108,6 +108,9 @@ static void check_server(struct maria_check *t, const struct maria_reply *reply)
         rm_report_check(t->answer, "forced log", "prepared branches can be lost in a crash",
                         "SET GLOBAL innodb_flush_log_at_trx_commit = 1, sync_binlog = 1, and in the server's "
                         "configuration");
+    /* The check passes, because commits work without the privilege. */
+    if (strcmp(rm_mariadb_text(reply, MARIA_CHECK_IN_SERVER, 4), "0") == 0)
+        rm_report_check(t->answer, "deadlocks", MARIA_CANCEL_TEXT "; for that, " MARIA_CANCEL_REMEDY, NULL);
 }
 
 /* Finds the first statement in `of` that failed, and writes why to `text`. False: none has failed. */

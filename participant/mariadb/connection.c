@@ -13,6 +13,7 @@
 #include <string.h>
 #include <sys/socket.h>
 
+#include "libtx/shared/db/identity.h"
 #include "libtx/shared/db/mariadb.h"
 #include "libtx/shared/util/memory.h"
 #include "participant/mariadb/driver.h"
@@ -47,7 +48,8 @@ enum {
     SERVER_SYNC_SETTING,
     SERVER_FORCES_BINLOG,
     SERVER_IS_GALERA,
-    SERVER_STAMP
+    SERVER_STAMP,
+    SERVER_LOCATION /* the first of MARIADB_LOCATION_COLUMNS */
 };
 
 static const struct {
@@ -58,7 +60,7 @@ static const struct {
                           " @@innodb_flush_log_at_trx_commit, " MARIADB_FORCES_LOG
                           ", @@sync_binlog, " MARIADB_FORCES_BINLOG
                           ", (SELECT VARIABLE_VALUE = 'ON' FROM information_schema.GLOBAL_VARIABLES"
-                          " WHERE VARIABLE_NAME = 'WSREP_ON'), " MARIADB_STAMP,
+                          " WHERE VARIABLE_NAME = 'WSREP_ON'), " MARIADB_STAMP ", " MARIADB_LOCATION,
                           "the server's settings cannot be read"},
     [SESSION_IN_UPTIME] = {"SHOW GLOBAL STATUS LIKE 'Uptime'", "the server's uptime cannot be read"},
     [SESSION_IN_RECEIPT] = {"SELECT gid, thread, at FROM assent.receipt WHERE FALSE", RECEIPT_REMEDY},
@@ -108,6 +110,18 @@ static bool maria_session_refusal(struct maria_conn *c, const struct maria_reply
     return out[0] != '\0';
 }
 
+static void maria_session_note_server(struct maria_conn *c, const struct maria_reply *reply)
+{
+    const char *location[MARIADB_LOCATION_COLUMNS];
+    char identity[MARIADB_IDENTITY_SIZE] = "";
+
+    for (unsigned k = 0; k < MARIADB_LOCATION_COLUMNS; k++)
+        location[k] = rm_mariadb_value(reply, SESSION_IN_FACTS, SERVER_LOCATION + k);
+    if (location[0] != NULL)
+        identity_format_mariadb(location, identity);
+    snprintf(c->server, sizeof c->server, "%.*s", MARIA_SERVER_SIZE - 1, identity);
+}
+
 static void maria_session_replied(struct maria_job *job, struct maria_conn *c, const struct maria_reply *reply)
 {
     char refusal[TEXT_LIMIT + 1];
@@ -122,6 +136,7 @@ static void maria_session_replied(struct maria_job *job, struct maria_conn *c, c
     snprintf(c->rm->user, sizeof c->rm->user, "%s", rm_mariadb_value(reply, SESSION_IN_FACTS, SERVER_USER));
     c->server_since = strtoull(rm_mariadb_value(reply, SESSION_IN_FACTS, SERVER_TIME), NULL, 10) -
                       strtoull(rm_mariadb_value(reply, SESSION_IN_UPTIME, 1), NULL, 10);
+    maria_session_note_server(c, reply);
     rm_conn_ready(&c->base);
 }
 

@@ -4,6 +4,7 @@
  *   exec.c              a running branch: its statements, then prepare, one-phase commit or rollback
  *   commit_prepared.c   a prepared branch: find it, commit it or roll it back
  *   receipts.c          what receipts show about a branch; deleting old ones
+ *   jobs.c              for clients: the outcome of a lost commit, and cancelling a victim's statement
  *   list.c              the prepared branches, for recovery
  *   lineage.c           whether the server has the commits that were finished in the resource
  *   restore_point.c     restore points
@@ -47,8 +48,17 @@ enum {
     MARIA_PRUNE_BATCH = 500,
     MARIA_TRACES = 5, /* number of statements in rm_mariadb_traces_sql() */
     MARIA_TRACES_SQL_SIZE = 512,
+    MARIA_SERVER_SIZE = 17, /* more of a server's identity does not fit into evidence */
     MARIA_VERSION_MIN = 100600,
 };
+
+/* SQL: whether the agent may stop other users' statements. NULL: only its role could allow that, and the
+ * table does not show a role's privileges. */
+#define MARIA_MAY_CANCEL                                                                                    \
+    "IF(EXISTS (SELECT 1 FROM information_schema.USER_PRIVILEGES WHERE PRIVILEGE_TYPE = 'CONNECTION ADMIN'" \
+    " AND REPLACE(GRANTEE, CHAR(39), SPACE(0)) = CURRENT_USER()), 1, IF(CURRENT_ROLE() IS NULL, 0, NULL))"
+#define MARIA_CANCEL_TEXT "the agent cannot cancel a deadlock's victim that uses the step-wise interface"
+#define MARIA_CANCEL_REMEDY "GRANT CONNECTION ADMIN ON *.* TO the agent's user, then restart the agent"
 
 struct maria_conn;
 
@@ -156,11 +166,12 @@ struct maria_conn {
     MYSQL_STMT *stmt;
     struct maria_bind bind;
     struct maria_reply reply;
-    uint64_t thread;              /* the server's number for this session */
-    uint64_t stamp;               /* the value of MARIADB_STAMP */
-    uint64_t server_since;        /* when the server started, in its own unix time */
-    struct maria_counters before; /* the session's counters before the current branch began */
-    char gid[GID_SIZE];           /* the prepared branch that a parked connection holds */
+    uint64_t thread;                /* the server's number for this session */
+    uint64_t stamp;                 /* the value of MARIADB_STAMP */
+    char server[MARIA_SERVER_SIZE]; /* the beginning of the server's identity (identity.h); "": unknown */
+    uint64_t server_since;          /* when the server started, in its own unix time */
+    struct maria_counters before;   /* the session's counters before the current branch began */
+    char gid[GID_SIZE];             /* the prepared branch that a parked connection holds */
 };
 
 /* These implement struct rm_pool_ops. */
@@ -284,6 +295,8 @@ enum {
  * restart of the agent, a duplicate request can begin another branch of the same name. The suffix keeps their
  * receipts apart. */
 void rm_mariadb_receipt_one_phase(char key[MARIA_RECEIPT_SIZE], char *sql, size_t size);
+/* Ends the evidence of a one-phase commit, followed by maria_conn.server. Older agents omit and ignore it. */
+#define MARIA_EVIDENCE_SERVER " on="
 /* Reads the key (as SQL) and the time of the receipt that this evidence names. If it names none, the key is the
  * SQL value NULL, which matches no receipt, and the time is 0. */
 void rm_mariadb_receipt_parse(const char *evidence, char key[EVIDENCE_LIMIT], uint64_t *at);
@@ -319,6 +332,8 @@ void rm_mariadb_find_prepared(struct rm *rm, const struct rm_find_request *reque
 void rm_mariadb_commit(struct rm *rm, const struct rm_prepared *what, rm_answer_cb done, void *arg);
 void rm_mariadb_rollback(struct rm *rm, const struct rm_prepared *what, rm_answer_cb done, void *arg);
 void rm_mariadb_status(struct rm *rm, const char *evidence, rm_answer_cb done, void *arg);
+void rm_mariadb_look_up(struct rm *rm, const struct wire_job *job, rm_answer_cb done, void *arg);
+void rm_mariadb_cancel(struct rm *rm, const struct wire_job *job, rm_answer_cb done, void *arg);
 
 void rm_mariadb_list(struct rm *rm, const char *prefix, const char *after, unsigned limit, rm_list_cb done,
                      void *arg);

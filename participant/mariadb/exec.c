@@ -303,8 +303,9 @@ static void maria_branch_receipt_written(struct maria_branch *b, const struct ma
     }
     b->phase = RM_BRANCH_READY;
     b->prepares = strcmp(forced, "1") != 0;
-    snprintf(b->common.evidence, sizeof b->common.evidence, "receipt=%.*s at=%.10s", (int)strlen(b->key) - 3,
-             b->key + 2, at);
+    snprintf(b->common.evidence, sizeof b->common.evidence, "receipt=%.*s at=%.10s%s%s",
+             (int)strlen(b->key) - 3, b->key + 2, at, b->conn->server[0] != '\0' ? MARIA_EVIDENCE_SERVER : "",
+             b->conn->server);
     rm_branch_answer_evidence(&b->common, RM_DONE, NULL);
 }
 

@@ -316,6 +316,8 @@ static void diagnose_server(struct maria_inspect *i, const struct maria_reply *r
     rm_report_finding(i->answer, "ok", "connection", text, NULL);
     diagnose_forced_logs(i, reply);
     diagnose_replicas(i, reply);
+    if (strcmp(rm_mariadb_text(reply, 0, 7), "0") == 0)
+        rm_report_finding(i->answer, "warning", "deadlocks", MARIA_CANCEL_TEXT, MARIA_CANCEL_REMEDY);
     snprintf(text, sizeof text, "receipts reach back to %.40s",
              rm_mariadb_value(reply, 1, 0) == NULL ? "now" : rm_mariadb_value(reply, 1, 0));
     rm_report_finding(i->answer, "ok", "receipts", text, NULL);
@@ -420,11 +422,11 @@ static void resource_replied(struct maria_job *job, struct maria_conn *c, const 
 static void resource_start(struct maria_job *job, struct maria_conn *c)
 {
     struct maria_inspect *i = (struct maria_inspect *)job;
-    const char *const sql[] = {
-        "SELECT VERSION(), DATABASE(), CURRENT_USER(), " MARIADB_FORCES_LOG ", " MARIADB_FORCES_BINLOG
-        ", @@log_bin,"
-        " (SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE COMMAND = 'Binlog Dump')",
-        "SELECT MIN(at) FROM assent.receipt WHERE gid <> ''", engines_sql};
+    const char *const sql[] = {"SELECT VERSION(), DATABASE(), CURRENT_USER(), " MARIADB_FORCES_LOG
+                               ", " MARIADB_FORCES_BINLOG ", @@log_bin,"
+                               " (SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE COMMAND = 'Binlog "
+                               "Dump'), " MARIA_MAY_CANCEL,
+                               "SELECT MIN(at) FROM assent.receipt WHERE gid <> ''", engines_sql};
 
     i->conn = c;
     rm_mariadb_send(c, sql, 3, false);

@@ -183,6 +183,14 @@ static void maria_status_commit(struct maria_status *s)
     rm_mariadb_send(s->conn, batch, 2, false);
 }
 
+/* Only the branch's own server can deny the commit, because a replica may not have applied it yet. */
+static bool maria_status_is_elsewhere(const struct maria_status *s)
+{
+    const char *on = strstr(s->evidence, MARIA_EVIDENCE_SERVER);
+
+    return on != NULL && strcmp(on + strlen(MARIA_EVIDENCE_SERVER), s->conn->server) != 0;
+}
+
 static void maria_status_known(struct maria_status *s, const struct maria_reply *reply)
 {
     const char *cutoff = rm_mariadb_value(reply, MARIA_TRACES - 1, 0);
@@ -196,6 +204,9 @@ static void maria_status_known(struct maria_status *s, const struct maria_reply 
         maria_status_commit(s);
     else if (v.written)
         maria_status_end(s, RM_UNKNOWN, "its transaction is still open");
+    else if (maria_status_is_elsewhere(s))
+        maria_status_end(s, RM_UNKNOWN,
+                         "it ran on another server, and this one lacks its receipt; check the data there");
     else if (s->written_at == 0 || (cutoff != NULL && s->written_at <= strtoull(cutoff, NULL, 10)))
         maria_status_end(s, RM_HAZARD, "receipts as old as its own have been deleted");
     else

@@ -17,8 +17,10 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "libtx/shared/db/identity.h"
 #include "libtx/shared/db/postgresql.h"
 #include "libtx/shared/util/memory.h"
+#include "libtx/shared/util/utf8.h"
 #include "participant/postgresql/driver.h"
 
 enum {
@@ -40,6 +42,7 @@ enum pg_commit_prepared_phase {
     PHASE_XID_STATUS, /* the branch is missing: asks what became of its xid */
     PHASE_RESET,      /* returns to the agent's role before a question */
     PHASE_FIND,       /* only checks whether the branch is prepared */
+    PHASE_DATABASE,   /* checks that a client's job is about this database */
     PHASE_ONE_PHASE,  /* only asks for the outcome of a commit in one phase */
     PHASE_STANDBY,    /* waits until the standby has the result, too */
 };
@@ -64,6 +67,8 @@ struct pg_commit_prepared {
     char backend[PG_CONDITION_SIZE]; /* PHASE_FIND: the backend that may still be preparing the branch */
     struct pg_xid_info vote;         /* PHASE_HISTORY, PHASE_XID_STATUS: the contents of `evidence` */
     char xid[PG_XID_SIZE], epoch[PG_EPOCH_SIZE]; /* PHASE_ONE_PHASE: the contents of `evidence` */
+    char identity[PG_IDENTITY_SIZE];             /* the database that a client's job names */
+    bool only_confirms;                          /* the client's job is JOB_OP_CONFIRM */
 };
 
 /* Gives the connection back, answers, and frees `p`. */
@@ -354,6 +359,15 @@ static void commit_prepared_ask_standby(struct pg_commit_prepared *p)
     rm_pg_standby_ask(p->conn);
 }
 
+static void commit_prepared_ask_database(struct pg_commit_prepared *p)
+{
+    char sql[768];
+
+    snprintf(sql, sizeof sql, "SELECT " PG_DATABASE_NUMBER ", pg_catalog.current_database(), %s",
+             pg_incarnation(PQserverVersion(p->conn->pg)));
+    rm_pg_send(p->conn, sql);
+}
+
 static void commit_prepared_ask_prepared(struct pg_commit_prepared *p)
 {
     char alive[256], sql[sizeof PG_PREPARED_ROW + GID_SIZE + 8];
@@ -375,6 +389,9 @@ static void commit_prepared_send_first(struct pg_job *job, struct pg_conn *c)
     switch (p->phase) {
     case PHASE_FIND:
         commit_prepared_ask_prepared(p);
+        return;
+    case PHASE_DATABASE:
+        commit_prepared_ask_database(p);
         return;
     case PHASE_ONE_PHASE:
         commit_prepared_ask_status(p);
@@ -573,6 +590,33 @@ static void commit_prepared_take_one_phase_status(struct pg_commit_prepared *p, 
     }
 }
 
+/* The job continues on the same connection, so it stays in this database and incarnation. A later incarnation
+ * may have lost the branch, and its standby would confirm nothing about it. */
+static void commit_prepared_take_database(struct pg_commit_prepared *p, const PGresult *r)
+{
+    char here[PG_IDENTITY_SIZE];
+
+    identity_format_pg(p->conn->system, rm_pg_text(r, 0), rm_pg_text(r, 1), here);
+    if (rm_pg_value(r, 0) == NULL) {
+        rm_pg_error_text(r, p->text, sizeof p->text);
+        commit_prepared_end(p, RM_UNKNOWN, p->text);
+    } else if (!identity_same(here, p->identity)) {
+        utf8_format(p->text, sizeof p->text, RM_OTHER_DATABASE_TEXT, identity_name(p->identity));
+        commit_prepared_end(p, RM_NOT_FOUND, p->text);
+    } else if (!p->only_confirms && p->xid[0] == '\0') {
+        commit_prepared_end(p, RM_HAZARD, "without an xid its outcome is unknown; check the data yourself");
+    } else if (!p->only_confirms) {
+        p->phase = PHASE_ONE_PHASE;
+        commit_prepared_ask_status(p);
+    } else if (p->epoch[0] == '\0' || strcmp(p->epoch, rm_pg_text(r, 2)) != 0) {
+        commit_prepared_end(p, RM_NOT_FOUND,
+                            "the server may have crashed or been replaced meanwhile, so its standby proves "
+                            "nothing; check the data yourself");
+    } else {
+        commit_prepared_ask_standby(p);
+    }
+}
+
 static void commit_prepared_take_prepared(struct pg_commit_prepared *p, const struct pg_reply *reply)
 {
     const char *alive = reply->n == 2 ? rm_pg_value(reply->results[0], 0) : NULL;
@@ -622,6 +666,9 @@ static void commit_prepared_replied(struct pg_job *job, struct pg_conn *c, const
         return;
     case PHASE_FIND:
         commit_prepared_take_prepared(p, reply);
+        return;
+    case PHASE_DATABASE:
+        commit_prepared_take_database(p, first);
         return;
     case PHASE_ONE_PHASE:
         commit_prepared_take_one_phase_status(p, first);
@@ -710,4 +757,30 @@ void rm_pg_status(struct rm *rm, const char *evidence, rm_answer_cb done, void *
     if (!rm_pg_evidence_parse_one_phase(evidence, p->xid, p->epoch))
         strcpy(p->xid, "0"); /* no transaction has this xid, so its status is unknown */
     rm_pool_submit(&pg_rm_of(rm)->pool, &p->job.base);
+}
+
+static void commit_prepared_submit_job(struct pg_rm *rm, const struct wire_job *job, bool only_confirms,
+                                       rm_answer_cb done, void *arg)
+{
+    struct pg_commit_prepared *p = commit_prepared_new(rm, PHASE_DATABASE, "", done, arg);
+    size_t digits = strspn(job->xid, "0123456789");
+
+    p->only_confirms = only_confirms;
+    p->level = (enum pg_level)job->level;
+    p->job.base.first = true;
+    snprintf(p->identity, sizeof p->identity, "%s", job->identity);
+    snprintf(p->epoch, sizeof p->epoch, "%s", job->incarnation);
+    if (job->xid[digits] == '\0' && digits < 20)
+        snprintf(p->xid, sizeof p->xid, "%s", job->xid);
+    rm_pool_submit(&rm->pool, &p->job.base);
+}
+
+void rm_pg_look_up(struct rm *rm, const struct wire_job *job, rm_answer_cb done, void *arg)
+{
+    commit_prepared_submit_job(pg_rm_of(rm), job, false, done, arg);
+}
+
+void rm_pg_confirm(struct rm *rm, const struct wire_job *job, rm_answer_cb done, void *arg)
+{
+    commit_prepared_submit_job(pg_rm_of(rm), job, true, done, arg);
 }

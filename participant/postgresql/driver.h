@@ -5,6 +5,7 @@
  *   statement.c         what the agent learns from a statement's text
  *   commit_prepared.c   a prepared branch: find it, commit it, roll it back, or establish its outcome
  *   parallel_commit.c   a staged branch: find it, or end the session that may still prepare it
+ *   cancel.c            the statement of a deadlock's victim
  *   list.c              the prepared branches, for recovery
  *   standby.c           whether the synchronous standby has what the server has done
  *   timeline.c          whether a vote's xid means the same on the present server
@@ -87,6 +88,17 @@ enum pg_pooler {
 #define PG_RESET_KEEPING_STATEMENTS                                                    \
     "CLOSE ALL; " PG_RESET_USER "; " PG_RESET_SETTINGS "; UNLISTEN *; " PG_RESET_LOCKS \
     "; DISCARD TEMP; " PG_RESET_LAST
+
+/* SQL that needs PG_OWN_NAMES, and gives a lock wait its number. PG_LOCK_TAG names the lock in a row of
+ * pg_locks, and PG_LOCK_LASTS excludes the types that are held only briefly. PG_WAIT_LOCKS aggregates the
+ * `tag`s that a session waits for, and PG_WAIT_NUMBER needs that as `what`. */
+#define PG_LOCK_TAG \
+    "(locktype, database, relation, page, tuple, virtualxid, transactionid, classid, objid, objsubid)::text"
+#define PG_LOCK_LASTS "locktype NOT IN ('extend', 'page', 'frozenid', 'spectoken')"
+#define PG_WAIT_LOCKS "string_agg(virtualtransaction || tag, '' ORDER BY pid)"
+#define PG_WAIT_NUMBER "abs(hashtext(concat(what, query_start))::bigint)"
+/* The value of PG_WAIT_NUMBER for a role that may not see the session's query_start. */
+#define PG_WAIT_NUMBER_UNSEEN "abs(hashtext(what)::bigint)"
 
 /* The progress of the request in flight. All zero if it is not a pipeline. */
 struct pg_pipeline {
@@ -389,6 +401,9 @@ void rm_pg_find_prepared(struct rm *rm, const struct rm_find_request *request, r
 void rm_pg_commit(struct rm *rm, const struct rm_prepared *what, rm_answer_cb done, void *arg);
 void rm_pg_rollback(struct rm *rm, const struct rm_prepared *what, rm_answer_cb done, void *arg);
 void rm_pg_status(struct rm *rm, const char *evidence, rm_answer_cb done, void *arg);
+void rm_pg_look_up(struct rm *rm, const struct wire_job *job, rm_answer_cb done, void *arg);
+void rm_pg_confirm(struct rm *rm, const struct wire_job *job, rm_answer_cb done, void *arg);
+void rm_pg_cancel(struct rm *rm, const struct wire_job *job, rm_answer_cb done, void *arg);
 
 void rm_pg_list(struct rm *rm, const char *prefix, const char *after, unsigned limit, rm_list_cb done,
                 void *arg);

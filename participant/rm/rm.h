@@ -108,6 +108,12 @@ struct rm_prepared {
     bool awaited; /* an application is waiting, so the branch goes ahead of those from recovery */
 };
 
+/* The reason that comes with RM_NOT_FOUND for a client's job. It is a format that takes the database's name. */
+#define RM_OTHER_DATABASE_TEXT                                                                              \
+    "the agent does not serve the branch's database (%.80s); enlist a connection under its own resource's " \
+    "name, "                                                                                                \
+    "and check the data yourself"
+
 /* The branch that find_prepared() asks about. Everything is borrowed for the call. */
 struct rm_find_request {
     const char *gid;
@@ -212,6 +218,15 @@ struct rm_ops {
      * RM_DONE, RM_REFUSED, RM_UNKNOWN (not over yet, or the resource can't be reached), RM_HAZARD (the evidence
      * no longer shows anything). */
     void (*status)(struct rm *rm, const char *evidence, rm_answer_cb done, void *arg);
+
+    /* The jobs of clients (struct wire_job, borrowed for the call). Each answers RM_DONE, RM_UNKNOWN, or
+     * RM_NOT_FOUND if the branch ran in another database or server. NULL: this kind has no such job.
+     *   look_up() also answers like status(), for a direct branch.
+     *   confirm() waits for the synchronous standby.
+     *   cancel() stops the statement if the session still executes it. RM_FAILED: a right is missing. */
+    void (*look_up)(struct rm *rm, const struct wire_job *job, rm_answer_cb done, void *arg);
+    void (*confirm)(struct rm *rm, const struct wire_job *job, rm_answer_cb done, void *arg);
+    void (*cancel)(struct rm *rm, const struct wire_job *job, rm_answer_cb done, void *arg);
 
     /* Lists up to `limit` prepared branches, in the order of their gids: those whose gid begins with `prefix`
      * and comes after `after` ("": from the first). */

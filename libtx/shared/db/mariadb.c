@@ -1,9 +1,12 @@
 /* mariadb: see mariadb.h. */
 #include "libtx/shared/db/mariadb.h"
 
-#include <stdint.h>
+#include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
+
+#include "libtx/shared/db/identity.h"
 
 static void put_u64(unsigned char *to, uint64_t v)
 {
@@ -87,4 +90,77 @@ void xa_xid_receipt(const struct txid *id, unsigned branch, char out[XA_RECEIPT_
 
     xa_xid_key(id, branch, key);
     snprintf(out, XA_RECEIPT_SQL_SIZE, XA_RECEIPT_INSERT, key);
+}
+
+/* Looking up a lost one-phase commit */
+
+enum {
+    /* Tolerances in seconds. The age may have been measured a while before the server answers, and the two
+     * machines' clocks may differ. */
+    UPTIME_SLACK = 10,
+    RECEIPT_SLACK = 60,
+    AGE_LIMIT = 1000000000, /* keeps the age within the range of the server's dates */
+};
+
+enum { SESSION_LISTED = MARIADB_LOCATION_COLUMNS, SESSION_STAMP, SESSION_UPTIME };
+
+static uint64_t age_seconds(const struct mariadb_lost_commit *c)
+{
+    return c->age_ms / 1000 < AGE_LIMIT ? c->age_ms / 1000 : AGE_LIMIT;
+}
+
+void mariadb_look_up_session_sql(const struct mariadb_lost_commit *c, char out[MARIADB_LOOK_UP_SQL_SIZE])
+{
+    snprintf(out, MARIADB_LOOK_UP_SQL_SIZE,
+             "SELECT " MARIADB_LOCATION
+             ", (SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE ID = %" PRIu64 "), " MARIADB_STAMP
+             ", (SELECT VARIABLE_VALUE FROM information_schema.GLOBAL_STATUS WHERE VARIABLE_NAME = 'UPTIME')",
+             c->thread);
+}
+
+/* Another stamp means a restart only if the server is younger than the transaction. An older one merely has the
+ * same name and paths, as servers in containers can. */
+enum mariadb_session mariadb_look_up_judge_session(const struct mariadb_lost_commit *c,
+                                                   const char *const row[MARIADB_SESSION_COLUMNS])
+{
+    char identity[MARIADB_IDENTITY_SIZE];
+
+    identity_format_mariadb(row, identity);
+    if (!identity_same(identity, c->identity))
+        return MARIADB_SESSION_ELSEWHERE;
+    if (c->stamp != 0 && c->stamp != strtoull(row[SESSION_STAMP], NULL, 10))
+        return strtoull(row[SESSION_UPTIME], NULL, 10) <= age_seconds(c) + UPTIME_SLACK
+                   ? MARIADB_SESSION_GONE
+                   : MARIADB_SESSION_ELSEWHERE;
+    if (c->thread == 0 || c->thread == UINT64_MAX)
+        return MARIADB_SESSION_UNNAMED;
+    return strcmp(row[SESSION_LISTED], "0") == 0 ? MARIADB_SESSION_GONE : MARIADB_SESSION_LIVES;
+}
+
+/* Pruning records its cut-off time in the row with the empty key. That time is normally days ago, but a wrong
+ * clock can make a new receipt look old. */
+void mariadb_look_up_receipt_sql(const struct mariadb_lost_commit *c, const char key[XA_KEY_SQL_SIZE],
+                                 char out[MARIADB_LOOK_UP_SQL_SIZE])
+{
+    snprintf(out, MARIADB_LOOK_UP_SQL_SIZE,
+             "SET STATEMENT time_zone = '+00:00' FOR SELECT COUNT(*), (SELECT COUNT(*) FROM assent.receipt"
+             " WHERE gid = '' AND at >= SYSDATE(3) - INTERVAL %" PRIu64
+             " SECOND) FROM assent.receipt WHERE gid = %s",
+             age_seconds(c) + RECEIPT_SLACK, key);
+}
+
+enum mariadb_receipt mariadb_look_up_judge_receipt(const char *found, const char *pruned)
+{
+    if (strcmp(found, "1") == 0)
+        return MARIADB_RECEIPT_FOUND;
+    return strcmp(found, "0") == 0 && strcmp(pruned, "0") == 0 ? MARIADB_RECEIPT_MISSING
+                                                               : MARIADB_RECEIPT_MAYBE_PRUNED;
+}
+
+void mariadb_cancel_sql(uint64_t thread, uint64_t query, char out[MARIADB_CANCEL_SQL_SIZE])
+{
+    snprintf(out, MARIADB_CANCEL_SQL_SIZE,
+             "IF EXISTS (SELECT 1 FROM information_schema.PROCESSLIST WHERE ID = %" PRIu64
+             " AND QUERY_ID = %" PRIu64 ") THEN KILL QUERY ID %" PRIu64 "; END IF",
+             thread, query, query);
 }

@@ -66,6 +66,8 @@ enum {
     MARIADB_RB_ROLLBACK = 1402,     /* XA_RBROLLBACK: the server has rolled the branch back */
     MARIADB_RB_TIMEOUT = 1613,
     MARIADB_RB_DEADLOCK = 1614,
+    MARIADB_NO_SUCH_QUERY = 1957, /* KILL QUERY ID came too late */
+    MARIADB_KILL_DENIED = 1979,   /* KILL QUERY ID: the query belongs to another user */
     MARIADB_CONNECTION_LOST = 2013,
 };
 
@@ -100,5 +102,48 @@ static inline bool mariadb_is_rolled_back(unsigned error)
 /* SQL: a number that differs between servers, and after a restart, when sessions are numbered anew. A UUID ends
  * with a random number that the server has chosen at its start, and with its hardware address. */
 #define MARIADB_STAMP "CRC32(CONCAT(@@port, RIGHT(UUID(), 17)))"
+
+/* Looking up an XA COMMIT … ONE PHASE whose answer was lost
+ *
+ * The receipt shows the outcome, but only after the session that sent the commit is gone: until then it may
+ * still be committing. And only the session's own server can answer, because a replica may lag. So first ask
+ * for the session, and then for the receipt, on one connection. Its user must be able to see the session.
+ *
+ * A branch that was prepared on the way has no decision in the log, so recovery will roll it back. */
+
+struct mariadb_lost_commit {
+    const char *identity;   /* of the server (identity.h) */
+    uint64_t thread, stamp; /* the session's id, and MARIADB_STAMP in it; 0: unknown */
+    uint64_t age_ms;        /* at least the time since the branch began */
+};
+
+enum { MARIADB_LOOK_UP_SQL_SIZE = 512, MARIADB_SESSION_COLUMNS = 7 };
+
+enum mariadb_session {
+    MARIADB_SESSION_ELSEWHERE, /* this is another server */
+    MARIADB_SESSION_UNNAMED,   /* without the session's id, nobody can know whether it is gone */
+    MARIADB_SESSION_LIVES,
+    MARIADB_SESSION_GONE, /* it has ended, or the server has restarted */
+};
+
+void mariadb_look_up_session_sql(const struct mariadb_lost_commit *c, char out[MARIADB_LOOK_UP_SQL_SIZE]);
+/* Judges the row of that query. It has "" for null. */
+enum mariadb_session mariadb_look_up_judge_session(const struct mariadb_lost_commit *c,
+                                                   const char *const row[MARIADB_SESSION_COLUMNS]);
+
+enum mariadb_receipt {
+    MARIADB_RECEIPT_FOUND,
+    MARIADB_RECEIPT_MISSING,
+    MARIADB_RECEIPT_MAYBE_PRUNED, /* missing, but receipts of its age have been deleted */
+};
+
+void mariadb_look_up_receipt_sql(const struct mariadb_lost_commit *c, const char key[XA_KEY_SQL_SIZE],
+                                 char out[MARIADB_LOOK_UP_SQL_SIZE]);
+/* Judges the two columns of that query. */
+enum mariadb_receipt mariadb_look_up_judge_receipt(const char *found, const char *pruned);
+
+enum { MARIADB_CANCEL_SQL_SIZE = 224 };
+/* Writes the statement that stops a session's query, unless the session has gone on to another one. */
+void mariadb_cancel_sql(uint64_t thread, uint64_t query, char out[MARIADB_CANCEL_SQL_SIZE]);
 
 #endif

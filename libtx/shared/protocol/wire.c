@@ -614,6 +614,7 @@ static void encode_job(struct wire_writer *w, const struct wire_message *m)
 {
     const struct wire_job *j = &m->job;
 
+    w->too_new = w->version < 9;
     buf_put_u8(w->to, j->op);
     wire_put_txid(w, &j->id);
     buf_put_u16(w->to, j->branch);

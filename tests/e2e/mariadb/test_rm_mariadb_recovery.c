@@ -462,6 +462,30 @@ static void test_one_phase_left_prepared(void **state)
     world_accounts(bank, 10, 100);
 }
 
+/* The other server stands for a replica that has not applied the commit yet. */
+static void test_another_server_cannot_deny_a_commit(void **state)
+{
+    char gid[GID_SIZE], evidence[EVIDENCE_LIMIT + 1];
+    struct rm_branch *w = begin(gid, "UPDATE accounts SET balance = balance + 1 WHERE id = 1");
+    struct world_server *primary = bank;
+    struct world_server *other =
+        world_server_new(world, "other", &(struct world_server_options){.mariadb = true});
+
+    (void)state;
+    assert_int_equal(prove(w), RM_DONE);
+    strcpy(evidence, seen.evidence);
+    assert_int_equal(one_phase(w), RM_DONE);
+    ops->end(w);
+    world_accounts(bank, 10, 100);
+    close_rm();
+    bank = other;
+    open_rm("");
+    bank = primary;
+    assert_int_equal(status_of(evidence), RM_UNKNOWN);
+    assert_non_null(strstr(seen.text, "another server"));
+    world_server_kill(other);
+}
+
 /* receipts */
 
 static bool old_receipts_are_gone(void *arg)
@@ -612,6 +636,7 @@ int main(void)
         TEST(test_inspect),
         TEST(test_closed_meanwhile),
         TEST(test_one_phase_left_prepared),
+        TEST(test_another_server_cannot_deny_a_commit),
         TEST(test_old_receipts_go),
         TEST(test_pool_is_exhausted),
         TEST(test_unfit_servers),

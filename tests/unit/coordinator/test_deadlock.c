@@ -160,9 +160,37 @@ static void the_youngest_is_cancelled_within_two_seconds_and_before_its_end(void
     expect_victims(1000, 2);
     assert_non_null(strstr(open_txns_victim(&s.txn[1]), "across bank_a, bank_b with 000000000000abcd-1-1-"));
     open_txns_begin_end(&s.txn[1]);
+    open_txns_join_canceller(&s.txn[1]);
     assert_int_equal(s.cancels[1][0], 1);
     pass(LONG_MS);
     assert_int_equal(s.cancels[1][0] + s.cancels[1][1], 1);
+}
+
+/* Returns whether the leader would pass the request on. It cannot, because the kit's agent is too old. */
+static bool may_cancel(int i, const char *resource, uint16_t branch, uint64_t backend, uint64_t statement)
+{
+    struct wire_message m = {WIRE_JOB, .job = {JOB_OP_CANCEL, s.txn[i].id, branch, resource, "", backend, 0,
+                                               statement, 0, "", "", 0}};
+
+    assert_true(kit_answer(s.k, kit_ask(s.k, &m), &m));
+    assert_int_equal(m.type, WIRE_FINISHED);
+    return strstr(m.finished.text, "has not chosen") == NULL;
+}
+
+static void an_agent_cancels_only_what_the_leader_chose(void **state)
+{
+    (void)state;
+    assert_false(may_cancel(1, "bank_a", 1, 2, 7));
+    expect_victims(1800, 2);
+    assert_true(may_cancel(1, "bank_a", 1, 2, 7));
+    assert_false(may_cancel(1, "bank_a", 1, 2, 8));
+    assert_false(may_cancel(1, "bank_a", 1, 1, 7));
+    assert_false(may_cancel(1, "bank_a", 2, 2, 7));
+    assert_false(may_cancel(1, "bank_b", 1, 2, 7));
+    assert_false(may_cancel(0, "bank_b", 2, 1, 7));
+    s.branch[1][0].wire.backend = 99;
+    report();
+    assert_false(may_cancel(1, "bank_a", 1, 99, 7));
 }
 
 static void young_transactions_cause_no_message(void **state)
@@ -422,6 +450,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(the_youngest_is_cancelled_within_two_seconds_and_before_its_end),
+        TEST(an_agent_cancels_only_what_the_leader_chose),
         TEST(young_transactions_cause_no_message),
         TEST(messages_end_with_the_last_old_transaction),
         TEST(slow_databases_are_asked_less_often),

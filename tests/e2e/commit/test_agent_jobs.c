@@ -1,0 +1,580 @@
+/* test_agent_jobs: what an agent does for a client without a second connection (agent_job.h). The tests run the
+ * branches' SQL themselves. No agent listens. */
+#include <signal.h>
+#include <stdatomic.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "libtx/shared/db/identity.h"
+#include "libtx/shared/db/mariadb.h"
+#include "libtx/txn/agent_job.h"
+#include "tests/lib/kit.h"
+
+enum { PG, MARIA, HOUR_MS = 3600000 /* the deadline of a job that must end by itself */ };
+
+#define ROW(id) "UPDATE accounts SET balance = balance + 1 WHERE id = " #id
+
+/* An application's database session, and a branch that stands for it. */
+struct app {
+    PGconn *pg;
+    MYSQL *my;
+    struct txn_branch branch;
+    struct job_target target;
+    char identity[IDENTITY_LIMIT + 1], xid[PG_XID_SIZE], incarnation[PG_INCARNATION_SIZE];
+};
+
+static struct kit kit;
+static tx_client *client;
+static txn *t;
+static struct app apps[3];
+static struct agent_job job;
+static atomic_uint_fast64_t chosen; /* the victim's statement; 0: the leader has chosen none */
+
+static void note_choice(void *link, uint64_t statement)
+{
+    (void)link;
+    chosen = statement;
+}
+
+static void run(struct app *a, const char *sql)
+{
+    if (a->pg != NULL)
+        kit_exec(a->pg, sql);
+    else if (mysql_query(a->my, sql) != 0)
+        fail_msg("%s: %s", sql, mysql_error(a->my));
+}
+
+static void describe_pg(struct app *a)
+{
+    char sql[1024];
+    PGresult *r;
+
+    snprintf(sql, sizeof sql,
+             "SELECT " PG_XID_INFO_SYSTEM ", " PG_DATABASE_NUMBER
+             ", pg_current_xact_id(), %s, " PG_BACKEND_START " FROM pg_stat_get_activity(pg_backend_pid())",
+             pg_incarnation(PQserverVersion(a->pg)));
+    r = PQexec(a->pg, sql);
+    assert_int_equal(PQntuples(r), 1);
+    identity_format_pg(PQgetvalue(r, 0, 0), PQgetvalue(r, 0, 1), "bank", a->identity);
+    snprintf(a->xid, sizeof a->xid, "%s", PQgetvalue(r, 0, 2));
+    snprintf(a->incarnation, sizeof a->incarnation, "%s", PQgetvalue(r, 0, 3));
+    a->target.backend = (uint64_t)PQbackendPID(a->pg);
+    a->target.stamp = strtoull(PQgetvalue(r, 0, 4), NULL, 10);
+    PQclear(r);
+}
+
+static void describe_mariadb(struct app *a)
+{
+    MYSQL_RES *rows;
+    MYSQL_ROW row;
+
+    run(a, "SELECT " MARIADB_LOCATION ", " MARIADB_STAMP);
+    rows = mysql_store_result(a->my);
+    row = mysql_fetch_row(rows);
+    identity_format_mariadb((const char *const *)row, a->identity);
+    a->target.backend = mysql_thread_id(a->my);
+    a->target.stamp = strtoull(row[MARIADB_LOCATION_COLUMNS], NULL, 10);
+    mysql_free_result(rows);
+}
+
+/* Connects apps[i] to the bank, and begins a database transaction. */
+static struct app *begin(int i, int bank)
+{
+    static const struct branch_driver driver = {.cancel = note_choice};
+    struct app *a = &apps[i];
+
+    *a = (struct app){.branch = {.txn = t, .number = (uint16_t)(i + 1), .driver = &driver},
+                      .target = {a->identity, .xid = a->xid, .incarnation = a->incarnation}};
+    strcpy(a->branch.resource, world_server_name(kit.bank[bank]));
+    if (bank == PG)
+        a->pg = kit_connect(&kit, PG);
+    else
+        a->my = kit_connect_mariadb(world_server_port(kit.bank[MARIA]));
+    run(a, "BEGIN");
+    (bank == PG ? describe_pg : describe_mariadb)(a);
+    return a;
+}
+
+/* Like begin(), and does a branch's work up to its COMMIT. */
+static struct app *write_branch(int i, int bank)
+{
+    struct app *a = begin(i, bank);
+    char receipt[XA_RECEIPT_SQL_SIZE];
+
+    xa_xid_receipt(&t->id, a->branch.number, receipt);
+    run(a, bank == PG ? ROW(1) : receipt);
+    return a;
+}
+
+static void disconnect(struct app *a)
+{
+    PQfinish(a->pg);
+    if (a->my != NULL)
+        mysql_close(a->my);
+    a->pg = NULL;
+    a->my = NULL;
+}
+
+static struct app *commit_branch(int i, int bank)
+{
+    struct app *a = write_branch(i, bank);
+
+    run(a, "COMMIT");
+    disconnect(a);
+    return a;
+}
+
+/* Jobs */
+
+static void start(struct app *a, enum job_kind kind)
+{
+    agent_job_start(&job, &a->branch, kind, &a->target, clock_now_ms() + HOUR_MS);
+}
+
+/* Steps the job until it ends, or until its reason for asking again contains `reason`, which may be NULL. */
+static bool step_until(const char *reason, enum branch_answer *answer)
+{
+    uint64_t end_ms = clock_now_ms() + 2 * KIT_SETTLE_MS;
+
+    while (!agent_job_step(&job, answer)) {
+        if (reason != NULL && strstr(job.error.msg, reason) != NULL)
+            return false;
+        if (clock_now_ms() > end_ms)
+            fail_msg("the job does not end: %s", job.error.msg);
+        rpcs_wait(client->rpcs, t->waiter, NULL, 0, agent_job_due_ms(&job));
+    }
+    return true;
+}
+
+static void expect_pending(const char *reason)
+{
+    enum branch_answer answer;
+
+    if (step_until(reason, &answer))
+        fail_msg("the job has ended with answer %d: %s", answer, job.error.msg);
+}
+
+static void expect_end(enum branch_answer expected, const char *reason)
+{
+    enum branch_answer answer;
+
+    (void)step_until(NULL, &answer);
+    if (answer != expected || strstr(job.error.msg, reason) == NULL)
+        fail_msg("answer %d: %s", answer, job.error.msg);
+}
+
+static void expect(struct app *a, enum job_kind kind, enum branch_answer answer, const char *reason)
+{
+    start(a, kind);
+    expect_end(answer, reason);
+}
+
+/* Look-ups */
+
+static void a_look_up_waits_until_the_outcome_is_final(void **state)
+{
+    static const char *const still[] = {[PG] = "still open", [MARIA] = "still connected"};
+
+    (void)state;
+    for (int bank = PG; bank <= MARIA; bank++) {
+        struct app *a = write_branch(0, bank);
+
+        start(a, JOB_LOOK_UP);
+        expect_pending(still[bank]);
+        run(a, "COMMIT");
+        disconnect(a);
+        expect_end(ANSWER_YES, "");
+        expect(a, JOB_LOOK_UP, ANSWER_YES, "");
+
+        a = write_branch(1, bank);
+        start(a, JOB_LOOK_UP);
+        expect_pending(still[bank]);
+        disconnect(a);
+        expect_end(ANSWER_NO, "");
+    }
+}
+
+/* The session may be about to write the receipt. */
+static void a_mariadb_session_without_a_receipt_may_still_commit(void **state)
+{
+    struct app *a = begin(0, MARIA);
+    enum branch_answer answer;
+
+    (void)state;
+    start(a, JOB_LOOK_UP);
+    expect_pending("still connected");
+    agent_job_end(&job);
+    assert_true(agent_job_step(&job, &answer));
+    assert_int_equal(answer, ANSWER_LOST);
+    assert_non_null(strstr(job.error.msg, "KILL"));
+    a->target.backend = 0;
+    expect(a, JOB_LOOK_UP, ANSWER_LOST, "session's id is unknown");
+}
+
+static void a_pruned_receipt_proves_nothing(void **state)
+{
+    struct app *a = write_branch(0, MARIA);
+
+    (void)state;
+    disconnect(a);
+    world_sql(kit.bank[MARIA], "REPLACE INTO assent.receipt VALUES ('', 0, NOW())");
+    expect(a, JOB_LOOK_UP, ANSWER_LOST, "have been deleted");
+    world_sql(kit.bank[MARIA], "DELETE FROM assent.receipt WHERE gid = ''");
+    expect(a, JOB_LOOK_UP, ANSWER_NO, "");
+}
+
+/* After the restart, a stranger has the session's id. */
+static void a_restart_of_mariadb_ends_the_session(void **state)
+{
+    struct app *committed = commit_branch(0, MARIA), *lost = write_branch(1, MARIA);
+
+    (void)state;
+    world_server_kill(kit.bank[MARIA]);
+    start(lost, JOB_LOOK_UP);
+    expect_pending("cannot reach the database");
+    agent_job_end(&job);
+    world_server_start(kit.bank[MARIA]);
+    lost->target.backend = begin(2, MARIA)->target.backend;
+    expect(lost, JOB_LOOK_UP, ANSWER_NO, "");
+    expect(committed, JOB_LOOK_UP, ANSWER_YES, "");
+}
+
+static void the_agent_of_another_database_refuses(void **state)
+{
+    static const char *const replica[] = {"replica", "3306", "/run/mysqld.sock", "/var/lib/mysql/"};
+    struct world_server *other = world_server_new(kit.world, "bank_c", NULL);
+    struct world_process *agent = world_agent_new(kit.world, "agent_c", &other, 1, NULL);
+    struct app *pg = commit_branch(0, PG), *maria = write_branch(1, MARIA);
+
+    (void)state;
+    world_process_start_ready(agent, NULL);
+    kit_await_admin(&kit, WORLD_ARGS("resource", "test", "bank_c"), 0, "");
+    strcpy(pg->branch.resource, "bank_c");
+    expect(pg, JOB_LOOK_UP, ANSWER_LOST, "does not serve the branch's database");
+    expect(pg, JOB_CONFIRM, ANSWER_LOST, "does not serve the branch's database");
+    strcpy(pg->branch.resource, "bank_b");
+    expect(pg, JOB_LOOK_UP, ANSWER_LOST, "does not serve the branch's database");
+    expect(pg, JOB_CONFIRM, ANSWER_LOST, "another kind");
+    disconnect(maria);
+    identity_format_mariadb(replica, maria->identity);
+    expect(maria, JOB_LOOK_UP, ANSWER_LOST, "(replica:3306)");
+    world_process_kill(agent);
+    world_server_kill(other);
+}
+
+static void another_incarnation_or_a_bad_xid_proves_nothing(void **state)
+{
+    struct app *a = commit_branch(0, PG);
+
+    (void)state;
+    expect(a, JOB_CONFIRM, ANSWER_YES, "");
+    strcpy(a->incarnation, "1/00000001");
+    expect(a, JOB_LOOK_UP, ANSWER_LOST, "proves nothing");
+    expect(a, JOB_CONFIRM, ANSWER_LOST, "proves nothing");
+    a->incarnation[0] = '\0';
+    expect(a, JOB_CONFIRM, ANSWER_LOST, "proves nothing");
+    strcpy(a->xid, "7 or 8");
+    expect(a, JOB_LOOK_UP, ANSWER_LOST, "without an xid");
+}
+
+static void set_standby_names(const char *names)
+{
+    world_sql(kit.bank[PG], "ALTER SYSTEM SET synchronous_standby_names = '%s'", names);
+    world_server_stop(kit.bank[PG]);
+    world_server_start(kit.bank[PG]);
+}
+
+static void both_jobs_wait_for_the_synchronous_standby(void **state)
+{
+    struct world_server *standby = world_standby_new(kit.world, "standby", kit.bank[PG], false);
+    struct app *a;
+
+    (void)state;
+    world_server_stop(standby);
+    set_standby_names("standby");
+    a = write_branch(0, PG);
+    run(a, "SET LOCAL synchronous_commit = local; COMMIT");
+    a->target.level = PG_LEVEL_APPLY;
+    for (enum job_kind kind = JOB_LOOK_UP; kind <= JOB_CONFIRM; kind++) {
+        start(a, kind);
+        expect_pending("standby may not have it");
+        agent_job_end(&job);
+    }
+    world_server_start(standby);
+    expect(a, JOB_CONFIRM, ANSWER_YES, "");
+    assert_int_equal(world_sql_number(standby, "SELECT (pg_xact_status('%s') = 'committed')::int", a->xid), 1);
+    expect(a, JOB_LOOK_UP, ANSWER_YES, "");
+    set_standby_names("");
+    world_server_kill(standby);
+}
+
+/* Agents and coordinators that cannot help */
+
+static void the_job_gets_past_old_and_dead_agents(void **state)
+{
+    struct world_process *second =
+        world_agent_new(kit.world, "agent_2", &kit.bank[PG], 1, WORLD_ARGS("--listen", "none"));
+    struct app *a = commit_branch(0, PG);
+
+    (void)state;
+    world_process_start_ready(second, NULL);
+    world_process_signal(kit.agent[PG], SIGSTOP);
+    expect(a, JOB_LOOK_UP, ANSWER_YES, "");
+    expect(a, JOB_LOOK_UP, ANSWER_YES, "");
+    world_process_signal(kit.agent[PG], SIGCONT);
+    assert_int_equal(world_process_stop(second), 0);
+    world_process_start_ready(second, "ASSENT_WIRE=7-8");
+    expect(a, JOB_LOOK_UP, ANSWER_YES, "");
+    expect(a, JOB_LOOK_UP, ANSWER_YES, "");
+    assert_int_equal(world_process_stop(kit.agent[PG]), 0);
+    expect(a, JOB_LOOK_UP, ANSWER_LOST, "upgrade them");
+    world_process_kill(second);
+    strcpy(a->branch.resource, "nobodys");
+    expect(a, JOB_LOOK_UP, ANSWER_LOST, "start txagentd");
+}
+
+static void an_old_coordinator_ends_the_job(void **state)
+{
+    struct app *a = commit_branch(0, PG);
+
+    (void)state;
+    assert_int_equal(world_process_stop(kit.coordinator), 0);
+    world_process_start_ready(kit.coordinator, "ASSENT_WIRE=7-8");
+    expect(a, JOB_LOOK_UP, ANSWER_LOST, "upgrade the coordinators");
+    agent_job_cancel(&a->branch, &a->target, 1);
+}
+
+/* Victims. The transaction waits for another branch of its own, so the leader has only one choice. */
+
+static void send_update(struct app *a, const char *sql)
+{
+    if (a->pg != NULL)
+        assert_int_equal(PQsendQuery(a->pg, sql), 1);
+    else
+        assert_int_equal(mysql_send_query(a->my, sql, strlen(sql)), 0);
+}
+
+/* Waits for the statement's end. */
+static bool was_cancelled(struct app *a)
+{
+    PGresult *r = a->pg != NULL ? PQgetResult(a->pg) : NULL;
+    bool failed = a->pg != NULL ? PQresultStatus(r) != PGRES_COMMAND_OK : mysql_read_query_result(a->my) != 0;
+
+    if (failed && a->pg != NULL)
+        assert_string_equal(PQresultErrorField(r, PG_DIAG_SQLSTATE), "57014");
+    else if (failed)
+        assert_int_equal(mysql_errno(a->my), MARIADB_INTERRUPTED);
+    PQclear(r);
+    assert_true(a->pg == NULL || PQgetResult(a->pg) == NULL);
+    return failed;
+}
+
+static bool is_chosen(void *arg)
+{
+    (void)arg;
+    return chosen != 0;
+}
+
+/* apps[1] waits for apps[0]. */
+static struct app *make_victim(int bank)
+{
+    for (int i = 0; i < 2; i++) {
+        struct app *a = begin(i, bank);
+
+        txn_list_branch(&a->branch, a->target.backend, a->target.stamp);
+    }
+    run(&apps[0], ROW(1));
+    send_update(&apps[1], ROW(1));
+    assert_true(world_wait(KIT_SETTLE_MS, is_chosen, NULL));
+    return &apps[1];
+}
+
+/* Sends what agent_job_cancel() sends, and returns the code of the error or of the final answer. */
+static int ask_cancel(tx_client *c, const struct txid *id, const struct app *a)
+{
+    const struct wire_message m = {WIRE_JOB,
+                                   .job = {JOB_OP_CANCEL, *id, a->branch.number, a->branch.resource, "",
+                                           a->target.backend, a->target.stamp, chosen, 0, "", "", 0}};
+    uint64_t end_ms = clock_now_ms() + KIT_SETTLE_MS;
+    const struct wire_message *reply;
+    struct rpc rpc;
+    int rc;
+
+    do {
+        rc = rpc_sync(&rpc, c->rpcs, &m, NULL, WIRE_FINISHED, end_ms, &reply, NULL);
+        rc = rc == TX_OK ? reply->finished.code : rc;
+        rpc_end(&rpc);
+    } while (rc == TX_EINDOUBT);
+    return rc;
+}
+
+static int bank_of(void **state)
+{
+    return *state != NULL ? MARIA : PG;
+}
+
+static bool has_waiter(void *arg)
+{
+    return world_sql_number(arg, "%s",
+                            world_server_is_mariadb(arg)
+                                ? "SELECT VARIABLE_VALUE FROM information_schema.GLOBAL_STATUS"
+                                  " WHERE VARIABLE_NAME = 'INNODB_ROW_LOCK_CURRENT_WAITS'"
+                                : "SELECT count(*) FROM pg_locks WHERE NOT granted") > 0;
+}
+
+static bool cancel_ends_wait(void *bank)
+{
+    agent_job_cancel(&apps[1].branch, &apps[1].target, chosen);
+    return !has_waiter(bank);
+}
+
+static void expect_cancel(int bank)
+{
+    struct app *victim = make_victim(bank);
+
+    assert_true(world_wait(KIT_SETTLE_MS, cancel_ends_wait, kit.bank[bank]));
+    assert_true(was_cancelled(victim));
+    run(victim, "ROLLBACK");
+}
+
+static void the_victims_statement_is_cancelled(void **state)
+{
+    expect_cancel(bank_of(state));
+}
+
+static void a_late_cancel_spares_the_next_statement(void **state)
+{
+    int bank = bank_of(state);
+    struct app *victim = make_victim(bank), *stranger = begin(2, bank);
+
+    run(&apps[0], "ROLLBACK");
+    assert_false(was_cancelled(victim));
+    run(stranger, ROW(2));
+    send_update(victim, ROW(2));
+    assert_true(world_wait(KIT_SETTLE_MS, has_waiter, kit.bank[bank]));
+    assert_int_equal(ask_cancel(client, &t->id, victim), TX_OK);
+    run(stranger, "ROLLBACK");
+    assert_false(was_cancelled(victim));
+}
+
+static void a_foreign_client_cancels_nothing(void **state)
+{
+    char key[WORLD_PATH_SIZE];
+    const struct tx_client_options options = {.coordinators = world_coordinators(kit.world),
+                                              .identity = world_identity(kit.world, "service", key)};
+    struct app *victim = make_victim(PG);
+    tx_client *foreign;
+    txn *own;
+
+    (void)state;
+    assert_int_equal(tx_client_open(&foreign, &options, NULL), TX_OK);
+    own = kit_begin(foreign);
+    assert_int_equal(ask_cancel(foreign, &t->id, victim), TX_EDENIED);
+    assert_int_equal(ask_cancel(foreign, &own->id, victim), TX_EHAZARD);
+    assert_int_equal(ask_cancel(client, &t->id, &apps[0]), TX_EHAZARD);
+    txn_free(own);
+    tx_client_close(foreign);
+    run(&apps[0], "ROLLBACK");
+    assert_false(was_cancelled(victim));
+}
+
+static void restart_agent(int bank)
+{
+    assert_int_equal(world_process_stop(kit.agent[bank]), 0);
+    world_process_start_ready(kit.agent[bank], NULL);
+    kit_await_agents(&kit);
+}
+
+static void membership_in_the_applications_role_is_enough(void **state)
+{
+    (void)state;
+    world_sql(kit.bank[PG], "REVOKE pg_signal_backend, pg_read_all_stats, app FROM assent_agent;"
+                            "ALTER ROLE assent_agent NOINHERIT; GRANT app TO assent_agent");
+    expect_cancel(PG);
+}
+
+/* It changes the agent's rights for good. */
+static void an_agent_without_the_right_logs_the_remedy(void **state)
+{
+    static const char *const revoke[] = {[PG] = "REVOKE app, pg_signal_backend FROM assent_agent",
+                                         [MARIA] =
+                                             "REVOKE CONNECTION ADMIN ON *.* FROM assent_agent@127.0.0.1"};
+    static const char *const remedy[] = {[PG] = "GRANT pg_signal_backend", [MARIA] = "GRANT CONNECTION ADMIN"};
+    int bank = bank_of(state);
+    struct world_output doctor = world_admin(kit.world, WORLD_ARGS("doctor"));
+
+    assert_null(strstr(doctor.text, remedy[MARIA]));
+    world_output_release(&doctor);
+    world_sql(kit.bank[bank], "%s", revoke[bank]);
+    restart_agent(bank);
+    assert_int_equal(ask_cancel(client, &t->id, make_victim(bank)), TX_EHAZARD);
+    world_process_await(kit.agent[bank], remedy[bank], KIT_SETTLE_MS);
+    if (bank == MARIA) {
+        kit_await_admin(&kit, WORLD_ARGS("doctor"), 0, remedy[MARIA]);
+        kit_assert_admin(&kit, WORLD_ARGS("resource", "test", "bank_b"), 0, remedy[MARIA]);
+    }
+}
+
+static int open_group(void **state)
+{
+    static const char *const soon[] = {"--deadlock_timeout", "200ms", NULL};
+    static const char *const deaf[] = {"--listen", "none", NULL};
+
+    (void)state;
+    kit_open(&kit, "agent-jobs", &(struct kit_options){soon, deaf, .mariadb = true});
+    return 0;
+}
+
+static int set_up(void **state)
+{
+    (void)state;
+    kit_settle(&kit);
+    assert_int_equal(tx_client_open(&client,
+                                    &(struct tx_client_options){.coordinators = world_coordinators(kit.world)},
+                                    NULL),
+                     TX_OK);
+    t = kit_begin(client);
+    t->waiter = rpcs_waiter_take(client->rpcs);
+    chosen = 0;
+    return 0;
+}
+
+static int tear_down(void **state)
+{
+    (void)state;
+    agent_job_end(&job);
+    rpcs_waiter_give(client->rpcs, t->waiter);
+    t->waiter = NULL;
+    txn_free(t);
+    tx_client_close(client);
+    for (size_t i = 0; i < sizeof apps / sizeof *apps; i++)
+        disconnect(&apps[i]);
+    return 0;
+}
+
+#define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
+#define TEST_BOTH(f) TEST(f), ((struct CMUnitTest){#f "_in_mariadb", f, set_up, tear_down, &kit})
+
+int main(int argc, char **argv)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(a_look_up_waits_until_the_outcome_is_final),
+        TEST(a_mariadb_session_without_a_receipt_may_still_commit),
+        TEST(a_pruned_receipt_proves_nothing),
+        TEST(another_incarnation_or_a_bad_xid_proves_nothing),
+        TEST_BOTH(the_victims_statement_is_cancelled),
+        TEST_BOTH(a_late_cancel_spares_the_next_statement),
+        TEST(a_foreign_client_cancels_nothing),
+        TEST(a_restart_of_mariadb_ends_the_session),
+        TEST(membership_in_the_applications_role_is_enough),
+        TEST_BOTH(an_agent_without_the_right_logs_the_remedy),
+        TEST(the_agent_of_another_database_refuses),
+        TEST(both_jobs_wait_for_the_synchronous_standby),
+        TEST(the_job_gets_past_old_and_dead_agents),
+        TEST(an_old_coordinator_ends_the_job),
+    };
+
+    kit_main(argc, argv);
+    return kit_close(&kit, cmocka_run_group_tests(tests, open_group, NULL));
+}
