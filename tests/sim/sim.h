@@ -11,6 +11,7 @@
  *   sim_app     applications, on the real libtx       sim_server  the resources
  *   sim_fleet   the agents of a resource              sim_rolling  losing agents under load
  *   sim_rows    the resources' row locks              sim_deadlock  the rules of deadlock detection
+ *   sim_steps   the step-wise interface's loop        sim_caller  its driver for the resources
  */
 #ifndef ASSENT_SIM_H
 #define ASSENT_SIM_H
@@ -165,7 +166,12 @@ enum sabotage {
     X(chosen_in_mixed_cycle) \
     X(victim)                \
     X(inspected)             \
-    X(taken)
+    X(taken)                 \
+    X(ended_in_steps)        \
+    X(freed_early)           \
+    X(freed_late)            \
+    X(looked_up)             \
+    X(cancel_by_agent)
 
 enum fault {
 #define FAULT_ENUM(name) FAULT_##name,
@@ -181,7 +187,7 @@ enum outcome {
     OUTCOME_DOUBT, /* TX_EINDOUBT */
     OUTCOME_HEURISTIC,
     OUTCOME_FAILED,     /* any other error */
-    OUTCOME_UNREPORTED, /* the application died before it got the outcome */
+    OUTCOME_UNREPORTED, /* the application died, or freed the transaction, before it got the outcome */
     OUTCOME_COUNT
 };
 
@@ -228,7 +234,7 @@ struct fiber {
     void (*entry)(void *arg);
     void *arg;
     uint64_t waits;  /* counts the waits, so that a stale wake-up can be ignored */
-    uint64_t number; /* unique in the run, from 1 */
+    uint64_t number; /* names its thread, from 1; the coroutines of an event loop share one */
     bool waiting, ended;
     struct fiber *next;
 };

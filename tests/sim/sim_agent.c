@@ -54,6 +54,14 @@ struct waits_request {
     void *arg;
 };
 
+/* A pending request to cancel a victim's statement. */
+struct cancel_request {
+    struct txid victim;
+    uint64_t pid, statement;
+    rm_answer_cb done;
+    void *arg;
+};
+
 /* A pending check of the server. */
 struct lineage_request {
     struct rm_lineage_answer answer;
@@ -416,6 +424,42 @@ static void sim_waits(struct rm *rm, rm_json_cb done, void *arg)
     ask_server(rm, SERVER_WAITS, waits_make, waits_answered, q);
 }
 
+/* jobs of step-wise clients */
+
+static void sim_look_up(struct rm *rm, const struct wire_job *job, rm_answer_cb done, void *arg)
+{
+    char evidence[64];
+
+    if (strcmp(job->identity, server_name(rm->server)) != 0)
+        sim_fail("the agent of %s got a look-up for %s", server_name(rm->server), job->identity);
+    snprintf(evidence, sizeof evidence, "x%s e%s", job->xid, job->incarnation);
+    sim_status(rm, evidence, done, arg);
+}
+
+static void cancel_make(struct server_request *r)
+{
+    const struct cancel_request *q = r->arg;
+
+    rows_cancel_statement(r->server, q->pid, q->statement, &q->victim);
+}
+
+/* The request may still reach the server after its answer was lost, so it is never freed. */
+static void cancel_answered(struct server_request *r)
+{
+    const struct cancel_request *q = r->arg;
+
+    q->done(q->arg, &(struct rm_answer){.outcome = r->outcome});
+}
+
+static void sim_cancel(struct rm *rm, const struct wire_job *job, rm_answer_cb done, void *arg)
+{
+    struct cancel_request *q = calloc(1, sizeof *q);
+
+    assert(q != NULL);
+    *q = (struct cancel_request){job->id, job->backend, job->statement, done, arg};
+    ask_server(rm, SERVER_LIST, cancel_make, cancel_answered, q);
+}
+
 /* checks of the server */
 
 static void lineage_make(struct server_request *r)
@@ -536,6 +580,8 @@ static const struct rm_ops sim_ops = {
     .commit = sim_commit,
     .rollback = sim_rollback,
     .status = sim_status,
+    .look_up = sim_look_up,
+    .cancel = sim_cancel,
     .list = sim_list,
     .lineage = sim_lineage,
     .waits = sim_waits,

@@ -1,6 +1,8 @@
 /*
  * sim_app: an application on the real libtx. It has one client and one or two threads, which run transactions
  * with direct and remote branches in up to three resources. It is restarted after a crash.
+ *
+ * One application uses the step-wise interface instead. Its workers are coroutines of one thread.
  */
 #include "tests/sim/sim_app.h"
 
@@ -11,10 +13,12 @@
 #include <string.h>
 
 #include "libtx/txn/txn.h"
+#include "tests/sim/sim_caller.h"
 #include "tests/sim/sim_deadlock.h"
 #include "tests/sim/sim_hold.h"
 #include "tests/sim/sim_lock.h"
 #include "tests/sim/sim_rows.h"
+#include "tests/sim/sim_steps.h"
 #include "tests/sim/sim_world.h"
 
 enum { DOUBTS = 256 };
@@ -23,6 +27,7 @@ enum { DOUBTS = 256 };
 struct app {
     struct proc *proc;
     tx_client *client;
+    uint64_t thread; /* the number of its main thread */
     char doubts[DOUBTS][TXID_TEXT_SIZE];
     struct txid doubt_ids[DOUBTS];
     size_t n_doubts;
@@ -36,6 +41,7 @@ struct worker {
         struct backend *backend; /* NULL if not connected */
         bool known;              /* libtx knows the backend's identity from an earlier PREPARE */
     } connections[SIM_SERVERS];
+    struct steps_connection stepwise[SIM_SERVERS];
 };
 
 /* the driver of direct branches */
@@ -79,14 +85,6 @@ static bool direct_ready(struct txn_branch *b)
 
 static void direct_start(struct txn_branch *b, enum branch_op op, uint64_t deadline_ms)
 {
-    static const enum server_op ops[] = {[OP_ASK] = SERVER_PROVE,
-                                         [OP_COMMIT_READ_ONLY] = SERVER_ONE_PHASE,
-                                         [OP_PREPARE] = SERVER_PREPARE,
-                                         [OP_COMMIT] = SERVER_ONE_PHASE,
-                                         [OP_STATUS] = SERVER_STATUS,
-                                         [OP_ROLLBACK] = SERVER_ABANDON,
-                                         [OP_COMMIT_PREPARED] = SERVER_COMMIT,
-                                         [OP_ROLLBACK_PREPARED] = SERVER_ROLLBACK};
     struct direct *d = b->link;
 
     (void)deadline_ms;
@@ -95,7 +93,7 @@ static void direct_start(struct txn_branch *b, enum branch_op op, uint64_t deadl
     d->over = op == OP_CHECK;
     if (d->over)
         return;
-    d->request = server_ask(d->work->server, ops[op], d->work, d->work->gid, b->evidence);
+    d->request = server_ask(d->work->server, sim_direct_op(op), d->work, d->work->gid, b->evidence);
     d->request->done = direct_answered;
     d->request->arg = d;
     server_send(d->request);
@@ -323,15 +321,18 @@ static bool work_on(struct worker *w, struct txn *t, unsigned server, const stru
     if (writes)
         deadlock_statement_begins(&t->id, server);
     if (direct) {
-        good = direct_enlist(w, t, server, writes);
+        good = sim_steps_are_used() ? sim_steps_enlist(t, &w->stepwise[server], server, writes)
+                                    : direct_enlist(w, t, server, writes);
         deadlock_statement_ends(&t->id);
         return good;
     }
     for (uint64_t i = 0, n = 1 + sim_random(3); i < n && good; i++) {
         const struct txn_statement s = {server_name(server), writes && i == 0 ? "write" : "read", 0, NULL,
                                         NULL};
+        bool is_last = i == n - 1 && sim_chance(6000);
 
-        good = txn_exec_all(t, &s, 1, i == n - 1 && sim_chance(6000), NULL) == TX_OK;
+        good = (sim_steps_are_used() ? sim_steps_exec(t, s.resource, s.text, is_last)
+                                     : txn_exec_all(t, &s, 1, is_last, NULL)) == TX_OK;
         deadlock_statement_ends(&t->id);
     }
     return good;
@@ -404,6 +405,33 @@ static int end_taken(struct txn *t, int want, struct tx_error *e)
     return TX_EROLLBACK;
 }
 
+static void roll_back(struct txn *t)
+{
+    struct tx_error e = {0};
+    int rc = sim_steps_are_used() ? sim_steps_end(t, false, TXN_COMPLETED, &e) : txn_rollback(t, &e);
+
+    if (rc != SIM_STEPS_GIVEN_UP)
+        app_report(t, rc == TX_OK ? TX_EROLLBACK : rc, "rollback", &e);
+}
+
+/* `wants_outcome`: the application has called txn_id(). */
+static void commit(struct app *a, struct txn *t, enum txn_return when, bool wants_outcome)
+{
+    bool is_victim = txn_check(t, NULL) == TX_EDEADLOCK;
+    struct tx_error e = {0};
+    int rc = sim_steps_are_used() ? sim_steps_end(t, true, when, &e) : txn_commit(t, when, &e);
+
+    if (rc == SIM_STEPS_GIVEN_UP)
+        return;
+    app_report(t, rc, "commit", &e);
+    if (is_victim && rc != TX_EDEADLOCK && outcome_of(rc) != OUTCOME_HEURISTIC)
+        sim_fail("victim: its commit returned \"%s\"", tx_strerror(rc));
+    if (rc == TX_OK || rc == TX_ETIMEOUT)
+        check_committed(&t->id, rc == TX_OK && when == TXN_COMPLETED);
+    if (rc == TX_EINDOUBT || wants_outcome)
+        remember_doubt(a, t);
+}
+
 static void one_transaction(struct worker *w)
 {
     bool direct = sim_chance(4000), logged = sim_chance(1500);
@@ -411,10 +439,10 @@ static void one_transaction(struct worker *w)
     struct app *a = w->app;
     struct tx_error e = {0};
     struct txn *t;
-    int rc, taken = TX_OK;
-    bool good, is_victim;
+    int taken = TX_OK;
+    bool good;
 
-    if (txn_begin(a->client, &t, &e) != TX_OK) {
+    if ((sim_steps_are_used() ? sim_steps_begin(a->client, &t, &e) : txn_begin(a->client, &t, &e)) != TX_OK) {
         fiber_sleep(50000);
         return;
     }
@@ -429,27 +457,21 @@ static void one_transaction(struct worker *w)
     good = do_work(w, t, &m);
     if (good)
         taken = take_a_branch(t);
-    is_victim = txn_check(t, NULL) == TX_EDEADLOCK;
-    if (is_victim)
+    if (txn_check(t, NULL) == TX_EDEADLOCK)
         deadlock_check_victim(&t->id);
-    if (taken != TX_OK) {
+    if (taken != TX_OK)
         app_report(t, end_taken(t, taken, &e), "ended by the application", &e);
-    } else if (!good && sim_chance(7000)) {
-        rc = txn_rollback(t, &e);
-        app_report(t, rc == TX_OK ? TX_EROLLBACK : rc, "rollback", &e);
-    } else {
-        rc = txn_commit(t, m.logged ? TXN_DECISION_LOGGED : TXN_COMPLETED, &e);
-        app_report(t, rc, "commit", &e);
-        if (is_victim && rc != TX_EDEADLOCK && outcome_of(rc) != OUTCOME_HEURISTIC)
-            sim_fail("victim: its commit returned \"%s\"", tx_strerror(rc));
-        if (rc == TX_OK || rc == TX_ETIMEOUT)
-            check_committed(&t->id, rc == TX_OK && !m.logged);
-        if (rc == TX_EINDOUBT || logged)
-            remember_doubt(a, t);
-    }
-    sim_tally->outcomes[OUTCOME_UNREPORTED]--;
+    else if (!good && sim_chance(7000))
+        roll_back(t);
+    else
+        commit(a, t, m.logged ? TXN_DECISION_LOGGED : TXN_COMPLETED, logged);
+    if (t->over)
+        sim_tally->outcomes[OUTCOME_UNREPORTED]--;
     deadlock_end(&t->id);
-    txn_free(t);
+    if (sim_steps_are_used())
+        sim_steps_free(t, w->stepwise);
+    else
+        txn_free(t);
 }
 
 /* Asks for the outcome of an in-doubt transaction. Returns false if the application must ask again. */
@@ -510,6 +532,8 @@ static void *work_loop(void *arg)
 
     assert(w != NULL);
     w->app = a;
+    if (sim_steps_are_used())
+        fiber_current()->number = a->thread;
     while (!world_calm() || deadlock_wants_work()) {
         one_transaction(w);
         sim_hold_read_snapshot(a->client);
@@ -537,7 +561,8 @@ static void open_client(struct app *a)
                                               .parallel_commit = sim_chance(8000) ? 1 : -1};
     struct tx_error e;
 
-    while (tx_client_open(&a->client, &options, &e) != TX_OK)
+    while ((sim_steps_are_used() ? tx_client_new(&a->client, &options, &e)
+                                 : tx_client_open(&a->client, &options, &e)) != TX_OK)
         fiber_sleep(100000);
 }
 
@@ -546,10 +571,11 @@ void app_main(void *arg)
     struct proc *p = arg;
     struct app *a = calloc(1, sizeof *a);
     pthread_t second;
-    bool two = sim_chance(5000);
+    bool two = sim_steps_are_used() || sim_chance(5000);
 
     assert(a != NULL);
     a->proc = p;
+    a->thread = fiber_current()->number;
     p->data = a;
     open_client(a);
     if (two && pthread_create(&second, NULL, work_loop, a) != 0)

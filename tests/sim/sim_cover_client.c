@@ -3,7 +3,7 @@
 #include "tests/sim/sim.h"
 #include "tests/sim/sim_cover_judge.h"
 
-enum { ANSWERS = ANSWER_LOST + 1, OPS = OP_ROLLBACK_PREPARED + 1 };
+enum { ANSWERS = ANSWER_LOST + 1, OPS = OP_BEGIN + 1 };
 
 enum {
     YES = 1 << ANSWER_YES,
@@ -22,7 +22,8 @@ static const unsigned answers[OPS] = {[OP_CHECK] = YES | NO,
                                       [OP_STATUS] = YES | NO | LOST,
                                       [OP_ROLLBACK] = YES | NO | LOST,
                                       [OP_COMMIT_PREPARED] = YES | BUSY | NO | LOST,
-                                      [OP_ROLLBACK_PREPARED] = YES | BUSY | NO | LOST};
+                                      [OP_ROLLBACK_PREPARED] = YES | BUSY | NO | LOST,
+                                      [OP_BEGIN] = YES | NO | LOST};
 
 enum branch_state __real_branch_next(enum branch_op op, enum branch_answer answer);
 enum branch_state __wrap_branch_next(enum branch_op op, enum branch_answer answer);

@@ -11,6 +11,7 @@
 #include "tests/sim/sim_check.h"
 #include "tests/sim/sim_deadlock.h"
 #include "tests/sim/sim_server.h"
+#include "tests/sim/sim_steps.h"
 #include "tests/sim/sim_world.h"
 
 enum { GRANT_LIMIT = 4096, INDEX_LIMIT = 1 << 16 };
@@ -35,7 +36,7 @@ static bool uses_locks(void)
                : (s >= SABOTAGE_LOCK_UNCHECKED && s <= SABOTAGE_LOCK_OVERTAKES) || s == SABOTAGE_MIXED_UNSEEN;
 }
 
-__typeof__(lock_ask_init) __real_lock_ask_init, __wrap_lock_ask_init;
+__typeof__(open_txns_thread) __wrap_open_txns_thread;
 __typeof__(open_txns_begin_wait) __real_open_txns_begin_wait, __wrap_open_txns_begin_wait;
 __typeof__(lock_ask_undo) __real_lock_ask_undo, __wrap_lock_ask_undo;
 
@@ -52,13 +53,9 @@ int __wrap_lock_ask_undo(struct tx_client *client, const struct wire_lock *m, en
 }
 
 /* libtx numbers its callers with a thread-local variable, which all fibers share. */
-int __wrap_lock_ask_init(struct lock_request *r, const char *name, enum tx_lock_mode mode, int wait_ms,
-                         struct tx_error *e)
+uint64_t __wrap_open_txns_thread(void)
 {
-    int rc = __real_lock_ask_init(r, name, mode, wait_ms, e);
-
-    r->thread = fiber_current()->number;
-    return rc;
+    return fiber_current()->number;
 }
 
 void __wrap_open_txns_begin_wait(struct open_txn_entry *t, uint64_t lock_request)
@@ -90,8 +87,14 @@ static struct lock_wish draw_wish(void)
     if (deadlock_uses_rows() && sim_chance(6000))
         w.wait_ms = -1;
     w.mode = sim_chance(3000) ? TX_LOCK_SHARED : TX_LOCK_EXCLUSIVE;
-    w.by_handle = sim_chance(2500);
+    w.by_handle = !sim_steps_are_used() && sim_chance(2500); /* a handle has no step-wise form */
     return w;
+}
+
+/* In the step-wise interface, other fibers run before the result arrives. */
+static bool is_undone(const struct lock_wish *w)
+{
+    return (was_undo_logged && !sim_steps_are_used()) || (w->wait_ms == 0 && !w->by_handle);
 }
 
 static void take_one_lock(txn *t)
@@ -101,10 +104,15 @@ static void take_one_lock(txn *t)
     int rc;
 
     deadlock_lock_begins(&t->id, &w);
-    rc = w.by_handle ? take_through_handle(t, &g, w.wait_ms) : txn_lock(t, g.name, g.mode, w.wait_ms, NULL);
+    if (w.by_handle)
+        rc = take_through_handle(t, &g, w.wait_ms);
+    else if (sim_steps_are_used())
+        rc = sim_steps_lock(t, g.name, g.mode, w.wait_ms);
+    else
+        rc = txn_lock(t, g.name, g.mode, w.wait_ms, NULL);
     sim_log(sim_self()->name, "%" PRIu64 "/%" PRIu64 " lock %s -> %s", g.id.session, g.id.sequence, g.name,
             tx_strerror(rc));
-    deadlock_lock_ends(&t->id, rc, rc == TX_ELOCKED && (was_undo_logged || (w.wait_ms == 0 && !w.by_handle)));
+    deadlock_lock_ends(&t->id, rc, rc == TX_ELOCKED && is_undone(&w));
     if (rc == TX_EDEADLOCK)
         sim_count(FAULT_lock_deadlock);
     if (rc != TX_OK || n_grants == GRANT_LIMIT)

@@ -218,6 +218,16 @@ static bool fiber_listed(const struct fiber *f)
     return false;
 }
 
+static void fiber_unlist(struct fiber *f)
+{
+    struct fiber **at = &f->proc->fibers;
+
+    while (*at != NULL && *at != f)
+        at = &(*at)->next;
+    if (*at != NULL)
+        *at = f->next;
+}
+
 static void fiber_enter(struct fiber *f)
 {
     assert(os.current == NULL);
@@ -227,7 +237,9 @@ static void fiber_enter(struct fiber *f)
     switch_place(&os.place, &f->place);
     switch_end(os.fake, NULL, NULL);
     os.current = NULL;
-    if (!fiber_listed(f) || f->ended)
+    if (f->ended)
+        fiber_unlist(f);
+    if (!fiber_listed(f))
         fiber_free(f);
 }
 

@@ -159,6 +159,21 @@ void rows_cancel(const struct work_item *w)
     drop_claim(c, "cancelled");
 }
 
+void rows_cancel_statement(unsigned server, uint64_t pid, uint64_t statement, const struct txid *victim)
+{
+    const struct row_claim *c = claims;
+
+    while (c != NULL && (c->waiting == NULL || c->work->server != server || c->work->pid != pid ||
+                         c->statement != statement))
+        c = c->next;
+    if (c == NULL)
+        return;
+    if (!txid_equal(&c->work->id, victim))
+        sim_fail("victim: an agent cancels the statement of another transaction");
+    sim_count(FAULT_cancel_by_agent);
+    rows_cancel(c->work);
+}
+
 /* Like pg_blocking_pids(), names the holder and those ahead in the queue. A prepared branch has no session. */
 static void list_holders(const struct row_claim *waiter, char text[HOLDERS_SIZE])
 {

@@ -29,6 +29,8 @@ bool rows_is_waiting(const struct work_item *w);
 void rows_release(const struct work_item *w);
 /* Cancels the statement that waits in the session of `w`, whichever transaction that session runs by now. */
 void rows_cancel(const struct work_item *w);
+/* Cancels the statement with this number, if it still waits in this session. It must belong to `victim`. */
+void rows_cancel_statement(unsigned server, uint64_t pid, uint64_t statement, const struct txid *victim);
 /* Adds the server's waits to an answer of rm_waits_new(). */
 void rows_report(unsigned server, cJSON *answer);
 

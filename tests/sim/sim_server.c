@@ -485,6 +485,11 @@ static void connection_ends(void *arg, uint64_t x)
         move(w, WORK_ROLLED_BACK, "connection lost");
 }
 
+void server_disconnect(struct work_item *w)
+{
+    sim_at(sim_random(world_calm() ? 1000 : 300000), connection_ends, w, 0);
+}
+
 static void send_and_lose(struct server_request *r)
 {
     uint64_t late = sim_random(3000000);

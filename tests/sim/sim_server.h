@@ -96,6 +96,9 @@ void server_send(struct server_request *r);
 /* Continues a statement that has waited for a row. Without the lock it ends with RM_FAILED. */
 void server_resume(struct server_request *r, bool locked);
 
+/* Closes the connection on which `w` ran. The server notices that after a while. */
+void server_disconnect(struct work_item *w);
+
 void server_crash(unsigned server, uint64_t down_us);
 /* Closes the connections of a process that is dead or cut off, after a short delay. */
 void server_holder_gone(struct proc *p);
