@@ -222,6 +222,31 @@ static void test_a_victim_runs_again(void **state)
     tx_client_close(client);
 }
 
+/* Cancels each wait, until the example has reported the outcome. */
+static bool cancel_waits_for_standby(void *arg)
+{
+    (void)arg;
+    world_sql(kit.bank[1], "SELECT pg_cancel_backend(pid) FROM pg_stat_activity"
+                           " WHERE usename = 'app' AND wait_event = 'SyncRep'");
+    return !world_process_running(example);
+}
+
+/* PREPARE TRANSACTION then succeeds, and only its warning shows that no standby has the branch. */
+static void test_a_cancelled_wait_for_the_standby_rolls_back(void **state)
+{
+    (void)state;
+    world_sql(kit.bank[1], "ALTER SYSTEM SET synchronous_standby_names = 'absent'");
+    world_server_stop(kit.bank[1]);
+    world_server_start(kit.bank[1]);
+    kit_await_agents(&kit);
+    start_example(1, 1);
+    assert_true(world_wait(PATIENCE_MS, cancel_waits_for_standby, NULL));
+    world_sql(kit.bank[1], "ALTER SYSTEM RESET synchronous_standby_names");
+    world_sql(kit.bank[1], "SELECT pg_reload_conf()");
+    assert_outcomes(0, 1);
+    assert_true(world_process_logged(example, "standby"));
+}
+
 static void test_a_database_is_down(void **state)
 {
     (void)state;
@@ -240,6 +265,7 @@ int main(void)
         cmocka_unit_test_setup(test_a_failed_statement_rolls_back, fill_accounts),
         cmocka_unit_test_setup(test_connections_lost_in_a_statement, fill_accounts),
         cmocka_unit_test_setup(test_connections_lost_while_they_prepare, fill_accounts),
+        cmocka_unit_test_setup(test_a_cancelled_wait_for_the_standby_rolls_back, fill_accounts),
         cmocka_unit_test_setup(test_a_database_is_down, fill_accounts),
         cmocka_unit_test_setup(test_a_victim_runs_again, fill_accounts),
     };
