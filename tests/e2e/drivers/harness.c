@@ -63,6 +63,7 @@ static void open_observer(struct bank *b)
         b->observer.mariadb = mysql_init(NULL);
         assert_non_null(mysql_real_connect(b->observer.mariadb, "127.0.0.1", "root", "", "bank",
                                            world_server_port(b->server), NULL, 0));
+        bank_ask(b, "SET innodb_lock_wait_timeout = 60");
     } else {
         b->observer.pg = world_server_connect(b->server, "postgres");
         bank_ask(b, "SET lock_timeout = '60s'; SET synchronous_commit = off");
@@ -92,20 +93,20 @@ static struct world_server *add_server(const char *name, bool mariadb, const cha
     return server;
 }
 
+/* A program's wait for a lock must not time out, or a deadlock would end without a cancel. */
 static void set_up_server(struct world_server *server)
 {
     static const char table[] =
         "CREATE TABLE marks (name varchar(32) PRIMARY KEY, by_program boolean NOT NULL DEFAULT true)";
 
     if (world_server_is_mariadb(server))
-        world_sql(server, "SET GLOBAL innodb_lock_wait_timeout = 60; %s", table);
+        world_sql(server, "SET GLOBAL innodb_lock_wait_timeout = 3600; %s", table);
     else
         world_sql(server, "SET ROLE app; %s", table);
 }
 
 /* The standby and the pooler */
 
-/* The server begins to wait for its standby a moment after it has reloaded its settings. */
 static bool standby_is_synchronous(void *bank)
 {
     return bank_ask(bank, "SELECT count(*) FROM pg_stat_replication WHERE sync_state = 'sync'") == 1;

@@ -135,6 +135,19 @@ static void ignored_failure(struct scene *s)
     assert_commits(p);
 }
 
+/* The server itself refuses the PREPARE or the COMMIT. */
+static void deferred_failure(struct scene *s)
+{
+    struct program *p = start(s);
+
+    for (int n = 2; n > 0; n--) {
+        program_write(p, n);
+        execute(p, "INSERT INTO checked VALUES (1), (1)", OK);
+        end(p, "commit", ROLLED_BACK);
+    }
+    assert_commits(p);
+}
+
 static void roll_back_to_savepoint(struct program *p, bool fails)
 {
     char undone[NAME_SIZE];
@@ -400,8 +413,8 @@ static bool is_decided(const char *id)
 }
 
 /* Starts a commit of two branches, and lets it advance turn by turn. Returns while the first bank's proxy holds
- * it at this point. */
-static void commit_until(struct program *p, enum point point)
+ * it at this point, or with false if the commit has ended without a turn there. */
+static bool commit_until(struct program *p, enum point point)
 {
     struct bank *b = p->banks[0];
     char id[WORLD_LINE_SIZE];
@@ -413,10 +426,10 @@ static void commit_until(struct program *p, enum point point)
     program_send(p, "commit");
     while (program_await_hold(p, b)) {
         if (bank_has_prepared(b) && (point == PREPARED || is_decided(id)))
-            return;
+            return true;
         tcp_proxy_hold_at(b->proxy, 1);
     }
-    fail_msg("the commit has ended too early, with %d %s", p->code, p->text);
+    return false;
 }
 
 static void kill_at(struct scene *s, enum point point)
@@ -424,7 +437,7 @@ static void kill_at(struct scene *s, enum point point)
     struct program *p = &s->programs[0];
 
     program_start(p, SHORT_SESSION_MS);
-    commit_until(p, point);
+    assert_true(commit_until(p, point));
     world_process_kill(p->process);
     tcp_proxy_cut(p->banks[0]->proxy);
     program_assert_marks(p, point == DECIDED, point == DECIDED);
@@ -446,7 +459,7 @@ static void leader_change(struct scene *s)
     struct program *p = start(s);
     unsigned leader = kit_await_group(&harness_kit);
 
-    commit_until(p, PREPARED);
+    assert_true(commit_until(p, PREPARED));
     world_process_kill(harness_kit.node[leader]);
     tcp_proxy_hold_at(p->banks[0]->proxy, 0);
     program_assert_outcome(p, OK);
@@ -471,8 +484,7 @@ static void cancel_wait(struct program *p)
         program_expect(p, ~OK);
 }
 
-/* A driver that shows the warning gets a rollback. With any other, libtx waits until the standby has the vote.
- */
+/* The vote counts as no, or only when the standby has it. */
 static void standby_wait_cancelled_in_prepare(struct scene *s)
 {
     struct program *p = start(s);
@@ -488,15 +500,17 @@ static void standby_wait_cancelled_in_prepare(struct scene *s)
     assert_commits(p);
 }
 
+/* If the driver hides warnings, libtx leaves COMMIT PREPARED to the agent, and the program has no such wait. */
 static void standby_wait_cancelled_after_decision(struct scene *s)
 {
     struct program *p = start(s);
 
-    commit_until(p, DECIDED);
-    harness_hold_standby(true);
-    tcp_proxy_hold_at(p->banks[0]->proxy, 0);
-    cancel_wait(p);
-    harness_hold_standby(false);
+    if (commit_until(p, DECIDED)) {
+        harness_hold_standby(true);
+        tcp_proxy_hold_at(p->banks[0]->proxy, 0);
+        cancel_wait(p);
+        harness_hold_standby(false);
+    }
     program_assert_outcome(p, OK);
     assert_commits(p);
 }
@@ -553,14 +567,13 @@ static void deadlock(struct scene *s)
 
 /* The list */
 
-static const struct exclusion
-    counts_failures = {TRAIT_MARIADB,
-                       "a failed statement makes a MariaDB branch vote no, even after ROLLBACK TO"},
-    refuses_end = {TRAIT_MARIADB, "MariaDB refuses COMMIT, ROLLBACK and BEGIN inside a branch"},
-    allows_end = {TRAIT_POSTGRESQL, "PostgreSQL executes COMMIT and ROLLBACK inside a branch"},
-    has_no_gap = {TRAIT_HANDLES, "the application cannot use the connection during txn_commit()"},
-    has_no_standby = {TRAIT_MARIADB, "Assent waits only for PostgreSQL's standbys"},
-    has_no_pooler = {TRAIT_MARIADB, "PgBouncer serves only PostgreSQL"};
+static const struct exclusion counts_failures = {TRAIT_MARIADB, "a failed statement always makes it vote no"};
+static const struct exclusion defers_nothing = {TRAIT_MARIADB, "MariaDB has no deferred constraints"};
+static const struct exclusion refuses_end = {TRAIT_MARIADB, "MariaDB refuses COMMIT and BEGIN in a branch"};
+static const struct exclusion allows_end = {TRAIT_POSTGRESQL, "PostgreSQL executes COMMIT in a branch"};
+static const struct exclusion has_no_gap = {TRAIT_HANDLES, "txn_commit() has the connection to itself"};
+static const struct exclusion has_no_standby = {TRAIT_MARIADB, "Assent waits only for PostgreSQL's standbys"};
+static const struct exclusion has_no_pooler = {TRAIT_MARIADB, "PgBouncer serves only PostgreSQL"};
 
 #define DIRECT(f, exclusion)           \
     {                                  \
@@ -580,6 +593,7 @@ const struct scenario scenarios[] = {
     DIRECT(commit_with_reader, NULL),
     DIRECT(rollback, NULL),
     DIRECT(ignored_failure, NULL),
+    DIRECT(deferred_failure, &defers_nothing),
     DIRECT(savepoint, NULL),
     DIRECT(savepoint_after_failure, &counts_failures),
     DIRECT(application_commits, NULL),
@@ -601,9 +615,11 @@ const struct scenario scenarios[] = {
     POOLED(commit),
     POOLED(rollback),
     POOLED(ignored_failure),
+    POOLED(deferred_failure),
     POOLED(savepoint_after_failure),
     POOLED(application_commits),
     POOLED(application_rolls_back),
+    POOLED(lost_while_committing),
     POOLED(lost_one_phase_commit),
     DIRECT(leader_change, NULL),
     {NULL},

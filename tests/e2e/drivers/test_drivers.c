@@ -27,6 +27,9 @@ struct adapter {
 static struct adapter c_adapters[] = {
     C_ADAPTER("enlist_pg", TRAIT_POSTGRESQL | TRAIT_HANDLES),
     C_ADAPTER("enlist_mariadb", TRAIT_MARIADB | TRAIT_HANDLES),
+    C_ADAPTER("steps_pg", TRAIT_POSTGRESQL | TRAIT_STEPS),
+    C_ADAPTER("steps_pg_plain", TRAIT_POSTGRESQL | TRAIT_STEPS),
+    C_ADAPTER("steps_mariadb", TRAIT_MARIADB | TRAIT_STEPS),
 };
 
 static struct pairing {
