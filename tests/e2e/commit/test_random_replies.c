@@ -547,8 +547,10 @@ static bool enlist(struct round *r)
         }
         if (!is_direct(r, i))
             continue;
-        if (!is_open(&links[i]))
-            return false;
+        if (!is_open(&links[i])) { /* a misuse has freed it */
+            r->parts[i] = PART_NONE;
+            continue;
+        }
         if (r->adopts[i])
             require(r, executes(&links[i].c, "BEGIN"), "BEGIN fails");
         require(r,
