@@ -68,6 +68,8 @@ static const char *mariadb_own_text(unsigned error)
     case MARIADB_ENDED:
         return "the connection is not in its branch any more: it was reset, or XA was sent on "
                "it; " MARIADB_XA_REMEDY;
+    case MARIADB_STRAYED:
+        return "the connection was used during the commit; wait for all statements before you commit";
     case MARIADB_OTHER_SESSION:
         return "the connection was reset, or has reconnected";
     default:

@@ -20,6 +20,7 @@ enum {
     MARIADB_OTHER_SESSION = 30006, /* the statement reached a session that was reset, or a new one */
     MARIADB_NOT_IDLE = 30007,      /* the session is in a transaction, so no branch can begin */
     MARIADB_NO_VALUE = 30008,      /* the caller's reply does not have the statement's value */
+    MARIADB_STRAYED = 30009,       /* a branch that had only read has written since */
 };
 
 struct mariadb_reply {

@@ -111,6 +111,20 @@ struct mariadb_counts mariadb_sql_read_counts(const struct mariadb_reply *r)
 
 /* Statements that end the branch. Each function writes the parts, without BEGIN NOT ATOMIC and END. */
 
+/* The branch commits before the decision. With an unknown driver, a stray statement may have written since
+ * SQL_ASK. */
+static int mariadb_sql_commit_read_only(const struct mariadb_facts *f, char *to, size_t size)
+{
+    int n = 0;
+
+    if (f->for_any_driver)
+        n = snprintf(to, size,
+                     WHILE_IN_THIS_BRANCH "IF (SELECT SUM(VARIABLE_VALUE)" COUNTERS
+                                          ") <> %llu THEN " FAIL("strayed") "END IF; ",
+                     f->xid, f->xid, (unsigned long long)f->begun.writes + f->begun.undone, MARIADB_STRAYED);
+    return n + snprintf(to + n, size - (size_t)n, "XA END %s; XA COMMIT %s ONE PHASE", f->xid, f->xid);
+}
+
 static int mariadb_sql_check_and_prepare(const struct mariadb_facts *f, char *to, size_t size)
 {
     return snprintf(to, size,
@@ -144,7 +158,7 @@ static int mariadb_sql_parts(const struct mariadb_facts *f, enum mariadb_sql whi
 {
     switch (which) {
     case SQL_COMMIT_READ_ONLY:
-        return snprintf(to, size, "XA END %s; XA COMMIT %s ONE PHASE", f->xid, f->xid);
+        return mariadb_sql_commit_read_only(f, to, size);
     case SQL_CHECK_AND_PREPARE:
         return mariadb_sql_check_and_prepare(f, to, size);
     case SQL_PREPARE:

@@ -15,9 +15,9 @@ enum { MARIADB_SQL_SIZE = 2048 };
 
 enum mariadb_sql {
     SQL_NONE,
-    SQL_BEGIN, /* returns enum begun_column */
-    SQL_ASK,   /* returns enum asked_column */
-    SQL_COMMIT_READ_ONLY,
+    SQL_BEGIN,             /* returns enum begun_column */
+    SQL_ASK,               /* returns enum asked_column */
+    SQL_COMMIT_READ_ONLY,  /* for any driver, it fails with MARIADB_STRAYED if the counters have changed */
     SQL_CHECK_AND_PREPARE, /* fails with MARIADB_READ_ONLY or MARIADB_FAILED if the counters say so */
     SQL_PREPARE,
     SQL_COMMIT,

@@ -81,17 +81,27 @@ static void caller_end(struct txn_branch *b, enum branch_answer answer)
 /* Replies */
 
 /* Returns whether the reply leaves open what the server did. Drivers report the server's last words as an
- * ordinary error, and their own errors without a SQLSTATE. */
+ * ordinary error. Their own errors have no SQLSTATE, or one of the classes 00 to 02, which mean success. */
 static bool caller_is_lost(const struct conn_reply *reply)
 {
-    static const char *const last_words[] = {"08", "25P03", "25P04", "53100", "57P", "58", "XX"};
+    static const char *const unclear[] = {"00", "01", "02", "08", "25P03", "25P04", "53100", "57P", "58", "XX"};
     bool is_lost = reply->kind == TX_REPLY_LOST;
 
     if (reply->kind != TX_REPLY_ERROR)
         return is_lost;
-    for (size_t i = 0; i < sizeof last_words / sizeof *last_words; i++)
-        is_lost = is_lost || strncmp(reply->sqlstate, last_words[i], strlen(last_words[i])) == 0;
+    for (size_t i = 0; i < sizeof unclear / sizeof *unclear; i++)
+        is_lost = is_lost || strncmp(reply->sqlstate, unclear[i], strlen(unclear[i])) == 0;
     return is_lost || strlen(reply->sqlstate) != sizeof reply->sqlstate - 1;
+}
+
+/* The server ignores a cancel request while it commits or prepares. If it then logs the statement's duration,
+ * the error follows the command tag, and drivers report only the error. */
+static bool caller_may_hide_success(const struct txn_branch *b, const struct conn_reply *reply)
+{
+    bool ends_branch = b->op == OP_PREPARE || b->op == OP_COMMIT || b->op == OP_COMMIT_READ_ONLY;
+
+    return ends_branch && ((const struct caller_link *)b->link)->stage == STAGE_COMMAND &&
+           strcmp(reply->sqlstate, "57014") == 0;
 }
 
 /* Adds the reply to the response, and returns whether it is a success. If `has_row`, a reply without one counts
@@ -103,7 +113,7 @@ static bool caller_read(struct txn_branch *b, const struct conn_reply *reply, bo
     if (reply->kind == TX_REPLY_OK && (!has_row || guard_read_row(reply->text, r)))
         return true;
     r->rows = false;
-    r->lost = reply->kind == TX_REPLY_OK || caller_is_lost(reply);
+    r->lost = reply->kind == TX_REPLY_OK || caller_is_lost(reply) || caller_may_hide_success(b, reply);
     if (reply->kind == TX_REPLY_ERROR)
         memcpy(r->sqlstate, reply->sqlstate, sizeof r->sqlstate);
     pg_first_line(r->text, sizeof r->text,
@@ -156,13 +166,12 @@ static void caller_start_begin(struct txn_branch *b)
 static void caller_begun(struct txn_branch *b)
 {
     struct caller_link *l = b->link;
-    struct pg_session *session = &caller_memory(b)->session;
+    const struct pg_session *session = &caller_memory(b)->session;
 
     l->target.stamp = (uint64_t)session->start;
     if (session->is_pooled)
         l->target.backend = l->target.stamp = 0;
     pg_branch_list(b, session, (int)l->target.backend, l->branch.hints.is_recovering);
-    session->is_known = !l->branch.hints.is_recovering; /* a standby can be promoted */
     caller_end(b, ANSWER_YES);
 }
 
@@ -195,6 +204,7 @@ static void caller_take_session(struct txn_branch *b, const struct conn_reply *r
     if (l->has_begun)
         l->target.backend = strtoul(r->column[0], NULL, 10);
     pg_session_learn(&m->session, r->column[0], r->column[1], (int)l->target.backend);
+    m->session.is_known = !l->branch.hints.is_recovering; /* a standby can be promoted */
     if (pg_check_version(m->version, &b->cause) != TX_OK) {
         err_wrap(&b->cause, TX_ESTATEMENT, "%s: begin", b->resource);
         m->session.is_known = false;

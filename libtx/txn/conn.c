@@ -153,11 +153,3 @@ void conn_detach(struct txn_branch *b)
     if (conn->state == CONN_FREED)
         free(conn);
 }
-
-void tx_conn_free(tx_conn *conn)
-{
-    if (conn != NULL && conn->branch != NULL)
-        conn->state = CONN_FREED;
-    else
-        free(conn);
-}

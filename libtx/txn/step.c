@@ -143,7 +143,20 @@ int txn_reply(txn *t, uint64_t id, const struct tx_reply *reply, struct tx_error
     return err_set(error, TX_EINVAL, "%s", e.msg);
 }
 
-/* Freeing a transaction too early */
+/* Freeing a connection or a transaction too early */
+
+void tx_conn_free(tx_conn *conn)
+{
+    const struct txn *t = conn != NULL && conn->branch != NULL ? conn->branch->txn : NULL;
+
+    if (t == NULL) {
+        free(conn);
+        return;
+    }
+    conn->state = CONN_FREED;
+    if (client_check_process(t->client, NULL) == TX_OK)
+        poller_wake(t->steps->waiter); /* it may be waiting for a reply that will never come */
+}
 
 static void steps_finish(struct txn *t)
 {

@@ -293,6 +293,22 @@ static void test_remote_statement_waits_on_one_thread(void **state)
     assert_error(commit(second), TX_OK, "");
 }
 
+/* A binding may learn of a closed connection from an event, and then never get to reply. */
+static void test_freed_connection_ends_the_wait(void **state)
+{
+    struct tx_request r;
+    txn *t = begin(1);
+
+    (void)state;
+    assert_int_equal(txn_start_commit(t, TXN_COMPLETED, &e), TX_OK);
+    assert_int_equal(txn_step(t, &r), TX_QUERY);
+    assert_int_equal(txn_step(t, &r), TX_WAIT);
+    step_close(&conns[0]);
+    assert_int_equal(poll(&(struct pollfd){txn_fd(t), POLLIN, 0}, 1, 0), 1);
+    assert_error(step_run(t, &e), TX_EROLLBACK, "connection lost");
+    txn_free(t);
+}
+
 /* The server's checks */
 
 static void test_wrong_resource(void **state)
@@ -411,6 +427,94 @@ static void test_ability_that_the_driver_lacks(void **state)
     assert_int_equal(kit_receipts(&kit, "no value"), 0);
 }
 
+/* Makes a cancel request arrive while bank_a commits or prepares this receipt. The server finishes that, logs
+ * the statement's duration, and only then reports the cancel. */
+static void arrange_late_cancel(const char *receipt)
+{
+    world_sql(kit.bank[0],
+              "CREATE FUNCTION cancel_late() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN"
+              " PERFORM set_config('log_duration', 'on', false);"
+              " RETURN CASE WHEN pg_cancel_backend(pg_backend_pid()) THEN NEW END; END $$ SECURITY DEFINER;"
+              "CREATE CONSTRAINT TRIGGER cancel_late AFTER INSERT ON receipts INITIALLY DEFERRED"
+              " FOR EACH ROW WHEN (NEW.name = '%s') EXECUTE FUNCTION cancel_late()",
+              receipt);
+}
+
+static void test_cancel_after_the_prepare(void **state)
+{
+    txn *t;
+    int rc;
+
+    (void)state;
+    arrange_late_cancel("prepared");
+    t = begin(2);
+    move("prepared");
+    rc = commit(t);
+    world_sql(kit.bank[0], "DROP FUNCTION cancel_late CASCADE");
+    assert_error(rc, TX_EROLLBACK, "57014");
+    assert_int_equal(kit_receipts(&kit, "prepared"), 0);
+}
+
+static void test_cancel_after_the_commit(void **state)
+{
+    txn *t;
+    int rc;
+
+    (void)state;
+    arrange_late_cancel("committed");
+    t = begin(1);
+    kit_move(conns[0].pg, "committed", 0);
+    rc = commit(t);
+    world_sql(kit.bank[0], "DROP FUNCTION cancel_late CASCADE");
+    assert_int_equal(world_sql_number(kit.bank[0], "WITH d AS (DELETE FROM receipts RETURNING 1)"
+                                                   " SELECT count(*) FROM d"),
+                     1);
+    assert_error(rc, TX_OK, "");
+}
+
+/* JDBC's executeUpdate() executes the whole script, and then complains about the guard's row. */
+static void test_complaint_of_the_driver_is_no_refusal(void **state)
+{
+    static const struct tx_reply complaint = {
+        .kind = TX_REPLY_ERROR, .sqlstate = "0100E", .text = "A result was returned when none was expected."};
+    struct step_reply ignored;
+    struct tx_request r;
+    txn *t = begin(1);
+
+    (void)state;
+    kit_move(conns[0].pg, "complaint", 0);
+    assert_int_equal(txn_start_commit(t, TXN_COMPLETED, &e), TX_OK);
+    while (txn_step(t, &r) != TX_SCRIPT)
+        step_serve(t, &r);
+    step_execute(r.user, r.action, r.sql, &ignored);
+    assert_int_equal(txn_reply(t, r.id, &complaint, &e), TX_OK);
+    assert_int_equal(kit_receipts(&kit, "complaint"), 1);
+    world_sql(kit.bank[0], "DELETE FROM receipts");
+    assert_done(t);
+    txn_free(t);
+}
+
+/* Otherwise the connection would count as one to a primary, and the standby would refuse each commit. */
+static void test_standby_is_asked_again_after_a_refusal(void **state)
+{
+    struct step_reply answer;
+    struct tx_request r;
+    txn *t = begin(0);
+
+    (void)state;
+    assert_int_equal(txn_enlist(t, "bank_a", conns[0].conn, TXN_ADOPT, &e), TX_OK);
+    assert_int_equal(txn_step(t, &r), TX_QUERY);
+    step_execute(r.user, r.action, r.sql, &answer);
+    strcpy(strrchr(answer.text, ','), ",t)"); /* pg_is_in_recovery() */
+    assert_int_equal(txn_reply(t, r.id, &answer.reply, &e), TX_OK);
+    assert_error(step_run(t, &e), TX_ESTATEMENT, "without TXN_ADOPT");
+    assert_error(commit(t), TX_EROLLBACK, "without TXN_ADOPT");
+
+    t = start(1);
+    assert_int_equal(txn_step(t, &r), TX_QUERY);
+    txn_free(t);
+}
+
 static void test_interfaces_do_not_mix(void **state)
 {
     PGconn *handle = kit_connect(&kit, 1);
@@ -452,12 +556,17 @@ int main(int argc, char **argv)
         TEST(test_lock_waits_on_one_thread),
         TEST(test_required_lock),
         TEST(test_remote_statement_waits_on_one_thread),
+        TEST(test_freed_connection_ends_the_wait),
         TEST(test_wrong_resource),
         TEST(test_earlier_work_is_never_committed),
         TEST(test_adopted_transaction),
         TEST(test_stray_write_after_the_question),
         TEST(test_wrong_guess_is_not_repeated),
         TEST(test_ability_that_the_driver_lacks),
+        TEST(test_cancel_after_the_prepare),
+        TEST(test_cancel_after_the_commit),
+        TEST(test_complaint_of_the_driver_is_no_refusal),
+        TEST(test_standby_is_asked_again_after_a_refusal),
         TEST(test_interfaces_do_not_mix),
     };
 

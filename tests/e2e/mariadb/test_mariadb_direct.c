@@ -3,6 +3,7 @@
  * application ends, and test_crash for the client's crash points. */
 #include "libtx/shared/db/mariadb.h"
 #include "tests/lib/mariadb_direct_kit.h"
+#include "tests/lib/step_kit.h"
 
 /* Commit and rollback */
 
@@ -88,6 +89,36 @@ static void test_read_only(void **state)
     }
     assert_int_equal(evidence_texts(), before);
     kit_assert_sound(&kit);
+}
+
+/* An asynchronous driver can still have a statement in its queue when the commit begins. The branch was found
+ * to be read-only, so it would commit before the decision. */
+static void test_stray_write_after_the_question(void **state)
+{
+    struct step_conn conn;
+    struct tx_request r;
+    struct tx_error e;
+
+    (void)state;
+    for (int strays = 0; strays <= 1; strays++) {
+        txn *t = kit_begin(client);
+
+        step_open_mariadb(&conn, kit_connect_mariadb(world_server_port(kit.bank[1])), true);
+        assert_int_equal(txn_enlist(t, "bank_b", conn.conn, 0, &e), TX_OK);
+        assert_int_equal(step_run(t, &e), TX_OK);
+        query(conn.mariadb, "SELECT * FROM accounts");
+        assert_int_equal(txn_start_commit(t, TXN_COMPLETED, &e), TX_OK);
+        assert_int_equal(txn_step(t, &r), TX_QUERY);
+        step_serve(t, &r);
+        if (strays)
+            query(conn.mariadb, "INSERT INTO receipts VALUES ('stray')");
+        assert_int_equal(step_run(t, &e), strays ? TX_EROLLBACK : TX_OK);
+        assert_non_null(conn.mariadb);
+        txn_free(t);
+        step_close(&conn);
+    }
+    assert_non_null(strstr(e.msg, "used during the commit"));
+    assert_nothing_happened("stray");
 }
 
 /* libtx expects the branch to write as the previous one did, so it prepares the branch although it only read.
@@ -346,6 +377,7 @@ int main(int argc, char **argv)
         TEST(test_other_refuses),
         TEST(test_autocommit_off),
         TEST(test_read_only),
+        TEST(test_stray_write_after_the_question),
         TEST(test_read_only_against_expectation),
         TEST(test_one_phase),
         TEST(test_example),
