@@ -65,7 +65,7 @@ static int lock_await_answer(struct rpc *rpc, struct waiter *w, const struct ope
         uint64_t due_ms = rpc_due_ms(rpc),
                  check_ms = is_watched ? clock_now_ms() + VICTIM_CHECK_MS : UINT64_MAX;
 
-        if (is_watched && open_txns_victim(listed) != NULL)
+        if (listed != NULL && open_txns_victim(listed) != NULL)
             return err_set(e, TX_EDEADLOCK, "%s", open_txns_victim(listed));
         rpcs_wait(rpc->rpcs, w, NULL, 0, MIN(due_ms, check_ms));
     }

@@ -310,6 +310,20 @@ static void open_txns_cancel(struct open_txn_entry *t, const struct open_txns_br
     t->is_cancelling = false;
 }
 
+static void open_txns_mark_victim(struct open_txn_entry *t, const char *reason)
+{
+    if (!t->is_victim)
+        snprintf(t->reason, sizeof t->reason, "%s", reason);
+    t->is_victim = true;
+}
+
+void open_txns_interrupt(struct open_txn_entry *t, const char *reason)
+{
+    pthread_mutex_lock(&t->open_txns->mutex);
+    open_txns_mark_victim(t, reason);
+    pthread_mutex_unlock(&t->open_txns->mutex);
+}
+
 static void open_txns_set_victim(struct open_txn_entry *t, const struct wire_victim *v)
 {
     if (t->is_ending || t->is_cancelling || t->choice == v->choice)
@@ -317,9 +331,7 @@ static void open_txns_set_victim(struct open_txn_entry *t, const struct wire_vic
     if (v->branch == 0 && v->statement != t->lock_request)
         return; /* that wait for a named lock is over */
     t->choice = v->choice;
-    if (!t->is_victim)
-        snprintf(t->reason, sizeof t->reason, "%s", v->reason);
-    t->is_victim = true;
+    open_txns_mark_victim(t, v->reason);
     for (const struct open_txns_branch *b = t->branches; b != NULL; b = b->next) {
         if (b->wire.number == v->branch && b->cancel != NULL)
             open_txns_cancel(t, b, v->statement);

@@ -84,6 +84,9 @@ void open_txns_count_handles(struct open_txns *r, int change);
 bool open_txns_has_lockers(struct open_txns *r);
 /* Returns why the transaction is a victim; NULL if it is not one. */
 const char *open_txns_victim(const struct open_txn_entry *t);
+/* Makes the transaction a victim, so that its wait for a lock or a remote statement ends. Any thread may call
+ * it. */
+void open_txns_interrupt(struct open_txn_entry *t, const char *reason);
 /* Returns whether the transaction may become a victim while it waits. */
 bool open_txns_is_watched(const struct open_txn_entry *t);
 /* Marks the start of commit or rollback, after which the transaction cannot become a deadlock's victim. */

@@ -25,9 +25,9 @@
 
 /* The first columns of SQL_BEGIN. It selects NOT @@log_bin, because the server returns 0 for a plain @@log_bin
  * next to a SUM. */
-#define BEGUN                                                              \
-    COUNTS ", @@server_id, " MARIADB_FORCES_LOG ", " MARIADB_FORCES_BINLOG \
-           ", NOT @@log_bin, CONNECTION_ID(), " MARIADB_STAMP
+#define BEGUN                                                                     \
+    COUNTS ", " MARIADB_FORCES_LOG ", " MARIADB_FORCES_BINLOG ", NOT @@log_bin, " \
+                                                              "CONNECTION_ID(), " MARIADB_STAMP
 
 /* The columns of SQL_ASK. Takes the key. */
 #define ASKED COUNTS ", " MARKER " <=> %s, @@in_transaction"

@@ -30,8 +30,7 @@ enum mariadb_sql {
 /* Both results begin with two columns for mariadb_sql_read_counts(). */
 
 enum begun_column {
-    BEGUN_SERVER_ID = 2,
-    BEGUN_FORCES_LOG, /* the value of MARIADB_FORCES_LOG */
+    BEGUN_FORCES_LOG = 2, /* the value of MARIADB_FORCES_LOG */
     BEGUN_FORCES_BINLOG,
     BEGUN_NO_BINLOG,
     BEGUN_THREAD,

@@ -41,7 +41,8 @@ struct caller_link {
     const struct txn_branch *owner;
     enum caller_stage stage;
     uint64_t deadline_ms;
-    bool has_begun; /* the begin script has succeeded */
+    bool has_begun;      /* the begin script has succeeded */
+    bool has_job_failed; /* the branch's cause has that job's error */
     enum guard_finding found;
     char gid[GID_SIZE];
     struct job_target
@@ -252,7 +253,7 @@ static void caller_start_job(struct txn_branch *b, enum job_kind kind, uint64_t 
 
 static void caller_end_job(struct txn_branch *b, enum branch_answer answer)
 {
-    const struct caller_link *l = b->link;
+    struct caller_link *l = b->link;
     struct tx_error first;
 
     if (l->stage == STAGE_CONFIRM && answer != ANSWER_YES)
@@ -260,8 +261,9 @@ static void caller_end_job(struct txn_branch *b, enum branch_answer answer)
     else if (answer == ANSWER_NO)
         pg_branch_explain_uncommitted(b);
     first = b->cause;
-    if (answer == ANSWER_LOST)
+    if (answer == ANSWER_LOST && !l->has_job_failed)
         err_set(&b->cause, first.code, "%s (%s)", first.msg, l->job.error.msg);
+    l->has_job_failed = answer == ANSWER_LOST;
     caller_end(b, answer);
 }
 

@@ -173,8 +173,10 @@ void steps_stop(struct txn *t)
 {
     static const struct tx_error freed = {TX_EINVAL, "the transaction was freed before it was over"};
 
-    if (steps_has_worker(t))
+    if (steps_has_worker(t)) {
+        open_txns_interrupt(&t->listed, freed.msg);
         steps_finish(t);
+    }
     txn_fail(t, &freed);
     for (size_t i = 0; !t->over && t->id.session != 0 && i < t->n_branches; i++)
         conn_abandon(t->branches[i]);

@@ -260,6 +260,20 @@ static void test_lock_waits_on_one_thread(void **state)
     assert_error(commit(second), TX_OK, "");
 }
 
+/* If txn_free() waited for the lock's time limit, the first transaction would be too old to commit. */
+static void test_freed_while_waiting_for_a_lock(void **state)
+{
+    txn *first = begin(0), *second = begin(0);
+
+    (void)state;
+    assert_int_equal(txn_lock(first, "stock", TX_LOCK_EXCLUSIVE, 0, &e), TX_OK);
+    assert_int_equal(txn_start_lock(second, "stock", TX_LOCK_EXCLUSIVE, TX_WAIT_FOREVER, &e), TX_OK);
+    run_until_waiting(second);
+    txn_free(second);
+    assert_error(commit(first), TX_OK, "");
+    kit_await_admin(&kit, WORLD_ARGS("locks"), 0, "No lock is held.");
+}
+
 static void test_required_lock(void **state)
 {
     txn *t = begin(0);
@@ -554,6 +568,7 @@ int main(int argc, char **argv)
         TEST(test_identity_and_decision_do_not_block),
         TEST(test_branches_begin_in_one_round_trip),
         TEST(test_lock_waits_on_one_thread),
+        TEST(test_freed_while_waiting_for_a_lock),
         TEST(test_required_lock),
         TEST(test_remote_statement_waits_on_one_thread),
         TEST(test_freed_connection_ends_the_wait),
