@@ -95,14 +95,17 @@ static bool caller_is_lost(const struct conn_reply *reply)
     return is_lost || strlen(reply->sqlstate) != sizeof reply->sqlstate - 1;
 }
 
-/* The server ignores a cancel request while it commits or prepares. If it then logs the statement's duration,
- * the error follows the command tag, and drivers report only the error. */
+/* Returns whether the server may have committed or prepared in spite of this error. It ignores a cancel request
+ * meanwhile; if it then logs the statement's duration, the error follows the command tag, and drivers report
+ * only the error. And a server that cannot write its log ends with the SQLSTATE of the system's error. */
 static bool caller_may_hide_success(const struct txn_branch *b, const struct conn_reply *reply)
 {
+    const char *code = reply->sqlstate;
     bool ends_branch = b->op == OP_PREPARE || b->op == OP_COMMIT || b->op == OP_COMMIT_READ_ONLY;
+    bool may_be_crash = strncmp(code, "53", 2) == 0 || strcmp(code, "42501") == 0 || strcmp(code, "42809") == 0;
 
     return ends_branch && ((const struct caller_link *)b->link)->stage == STAGE_COMMAND &&
-           strcmp(reply->sqlstate, "57014") == 0;
+           (strcmp(code, "57014") == 0 || (b->op == OP_COMMIT && may_be_crash));
 }
 
 /* Adds the reply to the response, and returns whether it is a success. If `has_row`, a reply without one counts
@@ -272,8 +275,7 @@ static void caller_end_job(struct txn_branch *b, enum branch_answer answer)
 /* Returns whether the command runs inside the branch's transaction. */
 static bool caller_needs_guard(const struct txn_branch *b)
 {
-    return b->op != OP_COMMIT_PREPARED && b->op != OP_ROLLBACK_PREPARED &&
-           !((const struct caller_link *)b->link)->branch.confirming;
+    return b->op != OP_COMMIT_PREPARED && b->op != OP_ROLLBACK_PREPARED;
 }
 
 static void caller_send_command(struct txn_branch *b)
@@ -285,24 +287,16 @@ static void caller_send_command(struct txn_branch *b)
 
     if (caller_needs_guard(b))
         guard_sql(l->gid, b->op, c->columns, splits ? "" : c->statement, sql);
-    else if (*c->columns != '\0')
-        guard_row_sql(c->columns, sql);
     else
         strcpy(sql, c->statement);
     caller_send(b, splits ? STAGE_COLUMNS : STAGE_COMMAND,
                 splits || *c->statement == '\0' ? TX_QUERY : TX_SCRIPT, sql);
 }
 
-/* Ends the operation, unless the rules have a further command. */
 static void caller_take_response(struct txn_branch *b)
 {
     struct caller_link *l = b->link;
 
-    if (pg_branch_continue(b, &l->response, &l->command)) {
-        memset(&l->response, 0, sizeof l->response);
-        caller_send_command(b);
-        return;
-    }
     pg_branch_take(b, &l->response);
     l->stage = STAGE_OVER;
 }
@@ -335,7 +329,7 @@ static void caller_take_columns(struct txn_branch *b, const struct conn_reply *r
 }
 
 /* The server has a synchronous standby, and may have stopped waiting for it. A caller reports any warning, not
- * only that one. So a warning does not refuse a PREPARE; the agent decides. */
+ * only that one. So a warning proves nothing, and the agent decides. */
 static void caller_check_standby(struct txn_branch *b, bool warned)
 {
     struct caller_link *l = b->link;
@@ -345,11 +339,11 @@ static void caller_check_standby(struct txn_branch *b, bool warned)
         caller_send(b, STAGE_SHOW, TX_QUERY, "SHOW synchronous_commit");
         return;
     }
-    l->response.early = warned && b->op != OP_PREPARE;
+    l->response.early = warned && b->op == OP_COMMIT_PREPARED;
     caller_take_response(b);
     if (b->op == OP_PREPARE && warned)
         caller_start_job(b, JOB_CONFIRM, MIN(l->deadline_ms, clock_now_ms() + WARNED_CONFIRM_MS));
-    else if (!can_hear && (b->op == OP_PREPARE || b->op == OP_COMMIT))
+    else if (b->op != OP_COMMIT_PREPARED && (warned || !can_hear))
         caller_start_job(b, JOB_CONFIRM, l->deadline_ms);
 }
 

@@ -486,26 +486,37 @@ static void test_cancel_after_the_commit(void **state)
     assert_error(rc, TX_OK, "");
 }
 
-/* JDBC's executeUpdate() executes the whole script, and then complains about the guard's row. */
-static void test_complaint_of_the_driver_is_no_refusal(void **state)
+/* Executes a one-phase commit, but replies with this error. */
+static void assert_no_refusal(const char *sqlstate, const char *text)
 {
-    static const struct tx_reply complaint = {
-        .kind = TX_REPLY_ERROR, .sqlstate = "0100E", .text = "A result was returned when none was expected."};
+    const struct tx_reply error = {.kind = TX_REPLY_ERROR, .sqlstate = sqlstate, .text = text};
     struct step_reply ignored;
     struct tx_request r;
     txn *t = begin(1);
 
-    (void)state;
-    kit_move(conns[0].pg, "complaint", 0);
+    kit_move(conns[0].pg, "committed", 0);
     assert_int_equal(txn_start_commit(t, TXN_COMPLETED, &e), TX_OK);
     while (txn_step(t, &r) != TX_SCRIPT)
         step_serve(t, &r);
     step_execute(r.user, r.action, r.sql, &ignored);
-    assert_int_equal(txn_reply(t, r.id, &complaint, &e), TX_OK);
-    assert_int_equal(kit_receipts(&kit, "complaint"), 1);
+    assert_int_equal(txn_reply(t, r.id, &error, &e), TX_OK);
+    assert_int_equal(kit_receipts(&kit, "committed"), 1);
     world_sql(kit.bank[0], "DELETE FROM receipts");
     assert_done(t);
     txn_free(t);
+}
+
+/* JDBC's executeUpdate() executes the whole script, and then complains about the guard's row. */
+static void test_complaint_of_the_driver_is_no_refusal(void **state)
+{
+    (void)state;
+    assert_no_refusal("0100E", "A result was returned when none was expected.");
+}
+
+static void test_panic_is_no_refusal(void **state)
+{
+    (void)state;
+    assert_no_refusal("42501", "could not open file \"pg_wal/000000010000000000000002\": Permission denied");
 }
 
 /* Otherwise the connection would count as one to a primary, and the standby would refuse each commit. */
@@ -581,6 +592,7 @@ int main(int argc, char **argv)
         TEST(test_cancel_after_the_prepare),
         TEST(test_cancel_after_the_commit),
         TEST(test_complaint_of_the_driver_is_no_refusal),
+        TEST(test_panic_is_no_refusal),
         TEST(test_standby_is_asked_again_after_a_refusal),
         TEST(test_interfaces_do_not_mix),
     };
