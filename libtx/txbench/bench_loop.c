@@ -3,6 +3,7 @@
 
 #include <errno.h>
 #include <math.h>
+#include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -44,6 +45,8 @@ struct loop {
     struct bench_samples *latencies;
     int epoll;
     double end;
+    struct slot *slots;
+    unsigned n_slots;
 };
 
 /* Keeps the first error. The slot starts no further transfer. */
@@ -323,13 +326,15 @@ static void loop_wait(struct loop *loop, double until)
     }
 }
 
-static void loop_run(struct loop *loop, struct slot *slots, unsigned n)
+static void *loop_run(void *arg)
 {
+    struct loop *loop = arg;
+
     for (;;) {
         double now = bench_now(), until = INFINITY;
         bool is_over = true;
 
-        for (struct slot *s = slots; s < slots + n; s++) {
+        for (struct slot *s = loop->slots; s < loop->slots + loop->n_slots; s++) {
             if (s->due <= now)
                 slot_advance(s);
             if (s->state == SLOT_OVER)
@@ -338,22 +343,36 @@ static void loop_run(struct loop *loop, struct slot *slots, unsigned n)
             until = MIN(until, s->due);
         }
         if (is_over)
-            return;
+            return NULL;
         loop_wait(loop, until);
     }
+}
+
+/* The loop needs a thread of its own, because the calling thread's processor time is not counted (bench_cpu.h).
+ */
+static bool loop_run_in_thread(struct loop *loop)
+{
+    pthread_t thread;
+
+    if (pthread_create(&thread, NULL, loop_run, loop) == 0)
+        return pthread_join(thread, NULL) == 0;
+    fprintf(stderr, "txbench: step: cannot start a thread\n");
+    return false;
 }
 
 bool bench_loop_run(struct bench_client *const *clients, unsigned n, const struct bench_loop_options *options,
                     struct bench_samples *latencies)
 {
-    struct loop loop = {options, latencies, epoll_create1(EPOLL_CLOEXEC), bench_now() + options->seconds};
+    struct loop loop = {options, latencies, epoll_create1(EPOLL_CLOEXEC), bench_now() + options->seconds,
+                        NULL,    n};
     struct slot *slots = loop.epoll >= 0 ? calloc(n, sizeof *slots) : NULL;
     bool ok = slots != NULL;
 
     if (ok) {
         for (unsigned i = 0; i < n; i++)
             slot_open(&slots[i], &loop, clients[i]);
-        loop_run(&loop, slots, n);
+        loop.slots = slots;
+        ok = loop_run_in_thread(&loop);
         for (unsigned i = 0; i < n; i++)
             ok = slot_close(&slots[i]) && ok;
     } else {
