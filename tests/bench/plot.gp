@@ -5,9 +5,10 @@ set encoding utf8
 
 # Modes without atomicity are grey, and other programs are black. The palette suits colour-blind readers.
 color(m) = m eq "floor" ? 0x777777 : m eq "plain" ? 0xb0b0b0 : m eq "journal" ? 0x8c6d31 : m eq "direct" ? 0x0072b2 : m eq "logged" ? 0x009e73 : \
-           m eq "parallel" ? 0xd55e00 : m eq "remote" ? 0xcc79a7 : m eq "clear" ? 0x56b4e9 : m eq "step" ? 0xe69f00 : 0x000000
+           m eq "parallel" ? 0xd55e00 : m eq "remote" ? 0xcc79a7 : m eq "clear" ? 0x56b4e9 : m eq "step" ? 0xe69f00 : \
+           m eq "eager" ? 0x332288 : 0x000000
 point(m) = m eq "floor" ? 4 : m eq "plain" ? 6 : m eq "journal" ? 10 : m eq "direct" ? 5 : m eq "logged" ? 7 : m eq "parallel" ? 9 : \
-           m eq "remote" ? 11 : m eq "clear" ? 13 : m eq "step" ? 12 : 8
+           m eq "remote" ? 11 : m eq "clear" ? 13 : m eq "step" ? 12 : m eq "eager" ? 14 : 8
 mode(i) = word(modes, i)
 n = words(modes)
 
