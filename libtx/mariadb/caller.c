@@ -65,6 +65,9 @@ static bool mariadb_caller_receive(struct txn_branch *b, struct mariadb_reply *r
                    ? reply->number
                    : MARIADB_CONNECTION_LOST;
     snprintf(r->text, sizeof r->text, "%.*s", (int)sizeof r->text - 1, reply->text);
+    if (reply->number == 0 && *reply->sqlstate != '\0')
+        snprintf(r->text, sizeof r->text, "%.80s; the error has no number, so check the tx_conn's kind",
+                 reply->text);
     if (mariadb_is_lost(r->error))
         conn_close(b);
     return true;

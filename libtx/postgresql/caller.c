@@ -311,7 +311,7 @@ static void caller_take_failure(struct txn_branch *b)
         return;
     l->found = guard_read_error(l->response.sqlstate);
     if (strstr(l->response.text, GUARD_LEFT) != NULL)
-        pg_refuse(b, GUARD_LEFT ", or was used during the commit" PG_ENDED_REMEDY);
+        pg_refuse(b, GUARD_LEFT ", was reset, or was used during the commit" PG_ENDED_REMEDY);
     else if (b->op == OP_PREPARE) /* it may have only read, so that the next branch should be asked first */
         client_note_write(b->txn->client, b->resource, false);
 }
@@ -389,13 +389,25 @@ static void caller_roll_back(struct txn_branch *b)
     caller_send(b, is_final ? STAGE_ROLLBACK : STAGE_GUARDED_ROLLBACK, TX_SCRIPT, sql);
 }
 
+static void caller_explain_fate(struct txn_branch *b, enum pg_fate fate)
+{
+    if (fate == PG_UNKNOWN)
+        err_set(
+            &b->cause, TX_EHAZARD,
+            "%s: its branch was ended on its connection, and may be committed: the session does not show how, "
+            "as after RESET ALL, behind a pooler or with TXN_ADOPT" PG_ENDED_REMEDY,
+            b->resource);
+    else
+        pg_branch_explain_fate(b, fate);
+}
+
 /* A connection on which the rollback fails must be closed, so that the server rolls back. If the guard has
  * already shown that somebody else ended the branch, nobody can find out how any more. */
 static void caller_lose_rollback(struct txn_branch *b)
 {
     conn_close(b);
     if (((const struct caller_link *)b->link)->found == FOUND_LEFT)
-        pg_branch_explain_fate(b, PG_UNKNOWN);
+        caller_explain_fate(b, PG_UNKNOWN);
     caller_end(b, ANSWER_LOST);
 }
 
@@ -424,7 +436,7 @@ static void caller_take_fate(struct txn_branch *b, const struct conn_reply *repl
         caller_lose_rollback(b);
         return;
     }
-    pg_branch_explain_fate(b, guard_read_fate(((const struct caller_link *)b->link)->gid, reply->text));
+    caller_explain_fate(b, guard_read_fate(((const struct caller_link *)b->link)->gid, reply->text));
     caller_end(b, ANSWER_NO);
 }
 

@@ -396,6 +396,33 @@ static void test_adopted_transaction(void **state)
     txn_free(t);
 }
 
+static void test_reset_session(void **state)
+{
+    txn *t = begin(2);
+
+    (void)state;
+    move("inside");
+    kit_exec(conns[0].pg, "RESET ALL");
+    assert_error(commit(t), TX_EROLLBACK, "was reset");
+
+    t = begin(2);
+    move("after");
+    kit_exec(conns[0].pg, "ROLLBACK; RESET ALL");
+    assert_error(commit(t), TX_EHAZARD, "RESET ALL");
+}
+
+static void test_wrong_kind(void **state)
+{
+    txn *t;
+
+    (void)state;
+    tx_conn_free(conns[0].conn);
+    assert_int_equal(tx_conn_new(&conns[0].conn, TX_MARIADB, 0, 0, &conns[0], &e), TX_OK);
+    t = start(1);
+    assert_error(step_run(t, &e), TX_EIO, "check the tx_conn's kind");
+    txn_free(t);
+}
+
 /* The branch was found to be read-only, so it would commit before the decision. */
 static void test_stray_write_after_the_question(void **state)
 {
@@ -586,6 +613,8 @@ int main(int argc, char **argv)
         TEST(test_wrong_resource),
         TEST(test_earlier_work_is_never_committed),
         TEST(test_adopted_transaction),
+        TEST(test_reset_session),
+        TEST(test_wrong_kind),
         TEST(test_stray_write_after_the_question),
         TEST(test_wrong_guess_is_not_repeated),
         TEST(test_ability_that_the_driver_lacks),
