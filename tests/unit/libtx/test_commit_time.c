@@ -79,7 +79,11 @@ static const struct branch_driver driver = {
 
 static void entered(enum commit_phase phase)
 {
-    note("%u: phase %d\n", (unsigned)(x.now - BEGAN_MS), (int)phase);
+    static const char *const names[] = {
+        [PHASE_VOTE] = "vote",   [PHASE_SINGLE] = "single",     [PHASE_CARRY_OUT] = "carry out",
+        [PHASE_AWAIT] = "await", [PHASE_ROLLBACK] = "rollback", [PHASE_OVER] = "over"};
+
+    note("%u: phase %s\n", (unsigned)(x.now - BEGAN_MS), names[phase] != NULL ? names[phase] : "other");
     if (phase == PHASE_HAND_OVER || phase == PHASE_AWAIT || phase == PHASE_DECIDE)
         longjmp(x.end, 1);
 }
@@ -122,7 +126,7 @@ static void play(const struct situation *s)
 
 static const struct situation situations[] = {
     {PHASE_ROLLBACK, "busy", BRANCH_PREPARED, 1,
-     "0: phase 9\n"
+     "0: phase rollback\n"
      "0: rollback prepared busy, until 8000\n"
      "10: rollback prepared busy, until 8000\n"
      "30: rollback prepared busy, until 8000\n"
@@ -131,40 +135,40 @@ static const struct situation situations[] = {
      "310: rollback prepared busy, until 8000\n"
      "630: rollback prepared busy, until 8000\n"
      "1270: rollback prepared busy, until 8000\n"
-     "1270: phase 12\n"
+     "1270: phase over\n"
      "state 8: "},
     {PHASE_ROLLBACK, "silent", BRANCH_PREPARED, 1,
-     "0: phase 9\n"
+     "0: phase rollback\n"
      "0: rollback prepared silent, until 8000\n"
-     "8000: phase 12\n"
+     "8000: phase over\n"
      "state 8: silent: rollback prepared: no answer within 8000 ms, see commit_timeout_ms"},
     {PHASE_ROLLBACK, "silent", BRANCH_ACTIVE, 1,
-     "0: phase 9\n"
+     "0: phase rollback\n"
      "0: rollback silent, until 8000\n"
-     "8000: phase 12\n"
+     "8000: phase over\n"
      "state 7: silent: rollback: no answer within 8000 ms, see commit_timeout_ms"},
     {PHASE_CARRY_OUT, "silent", BRANCH_PREPARED, 1,
-     "0: phase 7\n"
+     "0: phase carry out\n"
      "0: commit prepared silent, until 4000\n"
-     "4000: phase 8\n"
+     "4000: phase await\n"
      "state 8: silent: commit prepared: no answer within 4000 ms, see commit_timeout_ms"},
     {PHASE_VOTE, "silent", BRANCH_ACTIVE, 1,
-     "0: phase 1\n"
+     "0: phase vote\n"
      "0: ask silent, until 60000\n"
-     "60000: phase 9\n"
-     "60000: phase 12\n"
+     "60000: phase rollback\n"
+     "60000: phase over\n"
      "state 7: silent: ask: no answer within 60000 ms, see transaction_timeout_ms"},
     {PHASE_VOTE, "silent", BRANCH_ACTIVE, 2,
-     "0: phase 1\n"
+     "0: phase vote\n"
      "0: prepare silent, until 60000\n"
      "0: prepare silent, until 60000\n"
-     "60000: phase 9\n"
-     "60000: phase 12\n"
+     "60000: phase rollback\n"
+     "60000: phase over\n"
      "state 3: silent: prepare: no answer within 60000 ms, see transaction_timeout_ms"},
     {PHASE_SINGLE, "silent", BRANCH_WRITER, 1,
-     "0: phase 5\n"
+     "0: phase single\n"
      "0: commit silent, until 8000\n"
-     "8000: phase 12\n"
+     "8000: phase over\n"
      "state 9: no answer within 8000 ms, see commit_timeout_ms: nobody knows"},
 };
 
