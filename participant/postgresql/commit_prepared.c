@@ -770,7 +770,7 @@ static void commit_prepared_submit_job(struct pg_rm *rm, const struct wire_job *
     p->job.base.first = true;
     snprintf(p->identity, sizeof p->identity, "%s", job->identity);
     snprintf(p->epoch, sizeof p->epoch, "%s", job->incarnation);
-    if (job->xid[digits] == '\0' && digits < 20)
+    if (digits < 20 && job->xid[digits] == '\0')
         snprintf(p->xid, sizeof p->xid, "%s", job->xid);
     rm_pool_submit(&rm->pool, &p->job.base);
 }
