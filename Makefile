@@ -178,7 +178,8 @@ install: all
 	$(call pc_file,libtx-core) | $(install_text) "$(ROOT)/lib/pkgconfig/libtx-core.pc"
 	for page in $(notdir $(wildcard docs/man/*)); do \
 	  sed 's|/usr/local/|$(PREFIX)/|' docs/man/$$page | $(install_text) "$(ROOT)/share/man/man$${page##*.}/$$page" || exit; done
-	for file in $(MANUAL); do install -D -m644 $$file "$(ROOT)/share/assent/$$file" || exit; done
+	for file in $(MANUAL); do mode=644; [ ! -x $$file ] || mode=755; \
+	  install -D -m$$mode $$file "$(ROOT)/share/assent/$$file" || exit; done
 	for page in $(MOVED_PAGES); do ln -sf $${page#*:} "$(ROOT)/share/assent/docs/$${page%:*}" || exit; done
 	for move in $(MOVED_READMES); do old="$(ROOT)/share/assent/tests/$${move#*:}"; \
 	  install -d "$$old" && ln -sf ../$${move%:*}/README.md "$$old" || exit; done
