@@ -27,10 +27,14 @@ typedef struct tx_conn tx_conn;
 
 enum tx_kind { TX_POSTGRESQL = 1, TX_MARIADB = 2 };
 
-/* What a PostgreSQL driver can do. Each ability saves a round trip. MariaDB needs none. */
+/* What a driver can do. */
 enum tx_ability {
+    /* PostgreSQL. Each of these saves a round trip. */
     TX_SCRIPT_VALUE = 1, /* the reply to a TX_SCRIPT has the value of the first statement that returns a row */
     TX_WARNINGS = 2,     /* the reply says whether the server has sent a WARNING */
+    /* MariaDB: a failed statement raises an exception, so the application cannot overlook it. If it goes on,
+     * the branch can still commit. */
+    TX_RAISES_ERRORS = 4,
 };
 
 /* `abilities` is a sum of enum tx_ability. `backend` is the number that the server gave the driver when it
@@ -52,6 +56,8 @@ TX_API TX_MUST_USE int txn_start(tx_client *client, txn **out, struct tx_error *
 enum txn_enlist_flag {
     /* PostgreSQL: the connection is in a transaction whose work or options must be kept. */
     TXN_ADOPT = 1,
+    /* PostgreSQL: the driver has just sent BEGIN, perhaps with options, and nothing else. */
+    TXN_BEGUN = 2,
 };
 
 /* Makes `conn` the transaction's branch on `resource`, and starts to begin it. It may directly follow
@@ -82,6 +88,11 @@ TX_API TX_MUST_USE int txn_start_lock(txn *t, const char *name, enum tx_lock_mod
                                       struct tx_error *error);
 TX_API TX_MUST_USE int txn_start_require_lock(txn *t, const tx_lock *lock, struct tx_error *error);
 
+/* Makes an operation that waits for a session, a begin, a lock or a remote statement end soon, with
+ * TX_EROLLBACK. The transaction can then only be rolled back. Keep running the steps. A commit or rollback is
+ * not affected, and neither is a transaction without an operation. */
+TX_API void txn_interrupt(txn *t);
+
 /* Steps */
 
 /* What the caller must do. After TX_QUERY, TX_SCRIPT and TX_CLOSE it calls txn_step() again at once. It need
@@ -96,7 +107,7 @@ enum tx_action {
 
 struct tx_request {
     enum tx_action action;
-    int wait_ms;            /* TX_WAIT; never negative */
+    int wait_ms;            /* never negative; TX_QUERY, TX_SCRIPT: how long the library waits for the reply */
     uint64_t id;            /* TX_QUERY, TX_SCRIPT: for txn_reply() */
     const char *sql;        /* TX_QUERY, TX_SCRIPT: ASCII, without parameters; valid until the reply */
     tx_conn *conn;          /* TX_QUERY, TX_SCRIPT, TX_CLOSE */
@@ -130,6 +141,46 @@ struct tx_reply {
  * TX_EINVAL: the transaction awaits no reply with this id, or the reply is malformed. It is then rolled back,
  * unless its commit was already under way at the coordinator or the database. */
 TX_API int txn_reply(txn *t, uint64_t id, const struct tx_reply *reply, struct tx_error *error);
+
+/* Errors */
+
+struct tx_cause {
+    char resource[64]; /* "": none is to blame */
+    char sqlstate[6];  /* "": the database has given none */
+    unsigned number;   /* MariaDB's number for the error; 0: none */
+    int is_temporary;  /* 1: nothing is committed, and running the whole transaction again can succeed */
+};
+
+/* Describes the error that the transaction's latest call or operation has returned. Pass sizeof *cause as
+ * `size`. */
+TX_API void txn_cause(const txn *t, struct tx_cause *cause, size_t size);
+
+/* Returns 1 if running a transaction again can get past this error of one of the application's own statements,
+ * such as a serialization failure. Pass PostgreSQL's SQLSTATE and 0, or NULL and MariaDB's number. */
+TX_API int tx_is_temporary(const char *sqlstate, unsigned number);
+
+/* Tasks, greenlets and goroutines */
+
+/* Deadlock detection attributes locks and waits to the calling thread. After this call it attributes them to
+ * `owner` instead, any number from 1 to 2^62 that the program uses for no other task. 0 restores the thread.
+ * An operation belongs to the owner at its start. */
+TX_API void tx_set_owner(uint64_t owner);
+
+/* If `owner` waits in tx_lock_acquire(), that call soon returns TX_ELOCKED. Any thread may call it. */
+TX_API void tx_lock_interrupt(tx_client *client, uint64_t owner);
+
+/* Snapshots. Each function does for a snapshot what its namesake does for a transaction. */
+
+/* The connection must be in no transaction. Sends nothing; tx_snapshot_start_open() checks the database. */
+TX_API TX_MUST_USE int tx_snapshot_add(tx_snapshot *s, const char *resource, tx_conn *conn,
+                                       struct tx_error *error);
+/* The results are those of tx_snapshot_open() and tx_snapshot_close(). Close an open snapshot before
+ * tx_snapshot_free(), which would make its connections unusable. */
+TX_API TX_MUST_USE int tx_snapshot_start_open(tx_snapshot *s, struct tx_error *error);
+TX_API TX_MUST_USE int tx_snapshot_start_close(tx_snapshot *s, struct tx_error *error);
+TX_API enum tx_action tx_snapshot_step(tx_snapshot *s, struct tx_request *request);
+TX_API int tx_snapshot_reply(tx_snapshot *s, uint64_t id, const struct tx_reply *reply, struct tx_error *error);
+TX_API int tx_snapshot_fd(const tx_snapshot *s);
 
 #ifdef __cplusplus
 }

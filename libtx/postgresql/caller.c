@@ -146,7 +146,7 @@ static void caller_send_begin(struct txn_branch *b)
 {
     char sql[CONN_SQL_SIZE];
 
-    guard_begin_sql(((struct caller_link *)b->link)->gid, caller_adopts(b), sql);
+    guard_begin_sql(((struct caller_link *)b->link)->gid, b->exchange->flags, sql);
     caller_send(b, STAGE_BEGIN, TX_SCRIPT, sql);
 }
 
@@ -186,7 +186,7 @@ static void caller_refuse_begin(struct txn_branch *b)
     if (strstr(r->text, GUARD_HAS_WORK) != NULL)
         pg_refuse(b, "begin: " GUARD_HAS_WORK ", which is rolled back now; enlist it first, or with TXN_ADOPT");
     else if (strcmp(r->sqlstate, "25P01") == 0)
-        pg_refuse(b, "begin: the connection is in no transaction; enlist it without TXN_ADOPT");
+        pg_refuse(b, "begin: the connection is in no transaction; enlist it without TXN_ADOPT or TXN_BEGUN");
     else
         pg_explain(&b->cause, b->resource, OP_BEGIN, r);
     b->cause.code = r->lost ? TX_EIO : TX_ESTATEMENT;
@@ -562,4 +562,4 @@ static const struct branch_driver caller_driver = {
 };
 
 const struct conn_kind pg_conn_kind = {&caller_driver, sizeof(struct caller_link), sizeof(struct caller_memory),
-                                       TXN_ADOPT};
+                                       TXN_ADOPT | TXN_BEGUN};

@@ -23,14 +23,14 @@ enum guard_finding guard_read_error(const char *sqlstate)
 }
 
 /* AND CHAIN keeps a pooler from changing the session. SAVEPOINT fails outside of a transaction block. */
-void guard_begin_sql(const char *gid, bool adopts, char out[CONN_SQL_SIZE])
+void guard_begin_sql(const char *gid, unsigned flags, char out[CONN_SQL_SIZE])
 {
-    if (adopts)
+    if ((flags & TXN_ADOPT) != 0)
         snprintf(out, CONN_SQL_SIZE, "SAVEPOINT assent_check; RELEASE assent_check; " MARK, gid, gid);
     else
         snprintf(out, CONN_SQL_SIZE,
-                 "BEGIN; " REFUSE_WORK "; SET " PG_MARKER " = '%s" ROLLED_BACK "'; COMMIT AND CHAIN; " MARK,
-                 gid, gid, gid);
+                 "%s" REFUSE_WORK "; SET " PG_MARKER " = '%s" ROLLED_BACK "'; COMMIT AND CHAIN; " MARK,
+                 (flags & TXN_BEGUN) != 0 ? "" : "BEGIN; ", gid, gid, gid);
 }
 
 /* A read-only branch commits before the decision, so its guard also fails if a stray query has written since

@@ -32,10 +32,10 @@ enum guard_finding {
 /* Returns what the error of a guarded request shows. */
 enum guard_finding guard_read_error(const char *sqlstate);
 
-/* Begins and marks the branch. If `adopts`, the connection must be in a transaction. Otherwise it must have no
- * uncommitted writes. An adopted transaction never gets the value "NAME rolled back": only a commit could store
- * it. */
-void guard_begin_sql(const char *gid, bool adopts, char out[CONN_SQL_SIZE]);
+/* Begins and marks the branch. `flags` are those of txn_enlist(). With one of them the connection must be in a
+ * transaction, and without TXN_ADOPT it must have no uncommitted writes. An adopted transaction never gets the
+ * value "NAME rolled back": only a commit could store it. */
+void guard_begin_sql(const char *gid, unsigned flags, char out[CONN_SQL_SIZE]);
 /* Selects the columns, if there are any, as one value; then executes the statement, if there is one. */
 void guard_sql(const char *gid, enum branch_op op, const char *columns, const char *statement,
                char out[CONN_SQL_SIZE]);
