@@ -34,9 +34,16 @@ PYTHON_PROGRAMS := $(B)/tests/e2e/python/stage $(B)/tests/bench/python/twin
 $(PYTHON_PROGRAMS): %: %.o $(B)/tests/all.a ; $(link_harness)
 
 build-python: all $(PYTHON_PROGRAMS)
+# $(call python_run,VARIANT[,INTERPRETER])
 python_run = tests/tools/install-deps python && $(MAKE) --no-print-directory -j$(JOBS) V=$(1) build-python >&2 && \
-             PYTHON=$(PYTHON) tests/tools/in-temporary tests/e2e/python/run build/$(1)
+             PYTHON=$(or $(2),$(PYTHON)) tests/tools/in-temporary tests/e2e/python/run build/$(1)
 test-python: deps ; @$(call python_run,test) test $(PYTEST_ARGS)
+
+# The same tests with conda-forge's newest Python, drivers and frameworks, which are installed in NEWEST once.
+NEWEST ?= build/python-newest
+python-newest: ; @tests/tools/install-deps python-newest $(abspath $(NEWEST))
+test-python-newest: deps python-newest
+	@$(call python_run,test,$(abspath $(NEWEST))/bin/python) test -m 'not debian_only' $(PYTEST_ARGS)
 
 # The status page and the alert rules
 
@@ -77,5 +84,5 @@ test-deb: deb
 	@tests/tools/install-deps test-deb
 	@tests/e2e/packages/run $(STEPS)
 
-.PHONY: test-postgresql run-postgresql build-upgrade test-upgrade run-upgrade build-python test-python test-page run-page \
-        test-monitoring test-paused-owner test-deb
+.PHONY: test-postgresql run-postgresql build-upgrade test-upgrade run-upgrade build-python test-python python-newest \
+        test-python-newest test-page run-page test-monitoring test-paused-owner test-deb

@@ -11,17 +11,31 @@ import sys
 import time
 
 import psycopg
+import pymysql
 from assent._libtx import libtx
 
 ROOT = pathlib.Path(__file__).parents[3]
 BUILD = pathlib.Path(os.environ["ASSENT_BUILD"])
 BANKS = BANK_A, BANK_B = os.environ["STAGE_BANK_A"], os.environ["STAGE_BANK_B"]
+# Arguments for the connect() of PyMySQL and mysqlclient.
+BANK_M = dict(host="127.0.0.1", port=int(os.environ["STAGE_BANK_M_PORT"]), user="app", database="bank")
 UNCHANGED, MOVED = [1000, 1000], [990, 1010]
 
 
-@functools.cache
 def admin(bank):
+    """Return the administrator's connection, which commits each statement. All tests share it."""
+    return mariadb_admin() if bank == BANK_M else postgresql_admin(bank)
+
+
+@functools.cache
+def postgresql_admin(bank):
     return psycopg.connect(bank, user="postgres", autocommit=True, options="-c lock_timeout=60s")
+
+
+@functools.cache
+def mariadb_admin():
+    return pymysql.connect(**BANK_M | {"user": "root"}, autocommit=True,
+                           init_command="SET innodb_lock_wait_timeout = 60, tx_isolation = 'READ-COMMITTED'")
 
 
 def sql(conn, statement, *parameters):
@@ -31,9 +45,15 @@ def sql(conn, statement, *parameters):
         return cursor.fetchone()[0] if cursor.description else None
 
 
-def balances(account=1):
+def balances(account=1, banks=BANKS):
     """Waits for branches that still lock the account."""
-    return [sql(admin(b), "SELECT balance FROM accounts WHERE id = %s FOR UPDATE", account) for b in BANKS]
+    return [sql(admin(b), "SELECT balance FROM accounts WHERE id = %s FOR UPDATE", account) for b in banks]
+
+
+def count_prepared(bank):
+    with admin(bank).cursor() as cursor:
+        cursor.execute("XA RECOVER" if bank == BANK_M else "SELECT gid FROM pg_prepared_xacts")
+        return len(cursor.fetchall())
 
 
 def move(t, a, b, account=1):

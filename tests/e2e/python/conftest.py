@@ -8,7 +8,7 @@ import psycopg
 import psycopg2
 import pytest
 import sqlalchemy
-from banks import BANK_A, BANK_B, BANKS, admin, ask_stock, sql, txadmin, wait_until
+from banks import BANK_A, BANK_B, BANK_M, BANKS, admin, ask_stock, count_prepared, sql, txadmin, wait_until
 from sqlalchemy.orm import declarative_base
 
 # A row in this table makes PREPARE TRANSACTION wait for advisory lock 1.
@@ -35,8 +35,8 @@ def client():
 @pytest.fixture(autouse=True)
 def books(client):
     yield
-    for bank in BANKS:
-        wait_until(lambda: sql(admin(bank), "SELECT count(*) FROM pg_prepared_xacts") == 0)
+    for bank in *BANKS, BANK_M:
+        wait_until(lambda: count_prepared(bank) == 0)
         sql(admin(bank), "UPDATE accounts SET balance = 1000 WHERE balance <> 1000")
 
 

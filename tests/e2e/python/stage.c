@@ -1,5 +1,9 @@
-/* stage test|bench COMMAND…: runs a command beside two PostgreSQL servers, a coordinator and an agent. Tests
- * also get MariaDB, a standby of bank_b and the example service. The variables STAGE_* say where they are. */
+/* stage test|bench COMMAND…: runs a command beside two PostgreSQL servers, MariaDB, a coordinator and an agent.
+ * Tests also get a standby of bank_b and the example service. The variables STAGE_* say where they are.
+ *
+ * Each server has the database `bank` with the table `accounts`, and the user `app`, who may create tables
+ * there. MariaDB listens on 127.0.0.1, at STAGE_BANK_M_PORT. The administrator is `postgres`, or `root` on
+ * MariaDB; admin() in banks.py connects as that user. No user needs a password. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -29,6 +33,15 @@ static struct world_server *open_bank(struct world *w, const char *name, const c
     return s;
 }
 
+static struct world_server *open_mariadb_bank(struct world *w)
+{
+    struct world_server *s = world_server_new(w, "bank_m", &(struct world_server_options){.mariadb = true});
+
+    world_accounts(s, ACCOUNTS, BALANCE);
+    export_number("STAGE_BANK_M_PORT", world_server_port(s));
+    return s;
+}
+
 static void start_daemon(struct world_process *p, const char *pid_variable)
 {
     world_process_start_ready(p, NULL);
@@ -47,8 +60,8 @@ static void start_stock(struct world *w)
 
 static void open_stage(struct world *w, bool is_test)
 {
-    struct world_server *banks[3] = {open_bank(w, "bank_a", "STAGE_BANK_A"),
-                                     open_bank(w, "bank_b", "STAGE_BANK_B")};
+    struct world_server *banks[] = {open_bank(w, "bank_a", "STAGE_BANK_A"),
+                                    open_bank(w, "bank_b", "STAGE_BANK_B"), open_mariadb_bank(w)};
     char key[WORLD_PATH_SIZE], conninfo[WORLD_PATH_SIZE];
 
     start_daemon(world_coordinator_new(w, "coordinator", WORLD_ARGS("--snapshot_clients=client")),
@@ -57,10 +70,9 @@ static void open_stage(struct world *w, bool is_test)
         struct world_server *standby = world_standby_new(w, "standby", banks[1], false);
 
         setenv("STAGE_STANDBY", world_server_conninfo(standby, "app", conninfo), 1);
-        banks[2] = world_server_new(w, "bank_m", &(struct world_server_options){.mariadb = true});
         start_stock(w);
     }
-    start_daemon(world_agent_new(w, "agent", banks, is_test ? 3 : 2, NULL), "STAGE_AGENT_PID");
+    start_daemon(world_agent_new(w, "agent", banks, sizeof banks / sizeof banks[0], NULL), "STAGE_AGENT_PID");
     setenv("ASSENT_COORDINATORS", world_coordinators(w), 1);
     setenv("STAGE_OPERATOR_KEY", world_identity(w, "operator", key), 1);
 }

@@ -18,10 +18,12 @@ BLOCKS = {f"{page}-{number}": block for page in ("README.md", "docs/python.md") 
           in enumerate(re.findall(r"^```python\n(.*?)^```", (ROOT / page).read_text(), re.M | re.S), 1)}
 
 
+@pytest.mark.debian_only
 def test_mypy():
     python("-m", "mypy", PYTHONPATH="")
 
 
+@pytest.mark.debian_only
 def test_flake8():
     python("-m", "flake8", "--jobs=1")
 
@@ -55,6 +57,7 @@ def test_each_block_of_the_manual_moves_ten(block, names):
     assert balances() == MOVED
 
 
+@pytest.mark.debian_only
 def test_the_benchmark_runs():
     rows = json.loads(python("tests/bench/python/bench.py", "--rounds=2", "--transfers=1", "--json"))
     assert [row["us"] > 0 for row in rows] == [True] * 6
@@ -72,6 +75,7 @@ def repository(tmp_path):
     return path
 
 
+@pytest.mark.debian_only
 @pytest.mark.parametrize("source", ["wheel", "git"])
 def test_pip_install(source, repository, tmp_path):
     def in_venv(*arguments):
