@@ -205,9 +205,13 @@ PYTHON ?= /usr/bin/python3
 python_version = $(shell $(PYTHON) -c 'import sys; print("%d.%d" % sys.version_info[:2])' 2>/dev/null)
 PYTHON_DIR ?= $(foreach v,$(if $(filter /usr,$(PREFIX)),3,$(python_version)),$(PREFIX)/lib/python$(v)/dist-packages)
 
+PYTHON_FILES = $(shell find libtx/python/assent -name '*.py' -o -name py.typed)
+
 install: install-python
-install-python:
-	$(if $(PYTHON_DIR),install -D -m644 -t "$(DESTDIR)$(PYTHON_DIR)/assent" libtx/python/assent/*.py libtx/python/assent/py.typed)
+# The old package goes first, because Python would still import a module that this version no longer has.
+install-python: uninstall-python
+	$(if $(PYTHON_DIR),for file in $(PYTHON_FILES:libtx/python/%=%); do \
+	  install -D -m644 libtx/python/$$file "$(DESTDIR)$(PYTHON_DIR)/$$file" || exit; done)
 
 uninstall: uninstall-python
 uninstall-python:
