@@ -44,17 +44,14 @@ static bool mariadb_caller_is_server_error(unsigned number)
     return number >= 1000 && number <= UINT16_MAX && number / 1000 != 2 && number / 1000 != 5;
 }
 
-/* Returns false while there is no reply. Closes the connection if the reply says that the session is gone,
- * because the driver might otherwise continue in a new one. */
-static bool mariadb_caller_receive(struct txn_branch *b, struct mariadb_reply *r)
+bool mariadb_caller_receive(struct txn_branch *b, enum mariadb_sql sent, struct mariadb_reply *r)
 {
-    const struct mariadb_caller *l = b->link;
     const struct conn_reply *reply = conn_receive(b);
 
     if (reply == NULL)
         return false;
     memset(r, 0, sizeof *r);
-    if (reply->kind == TX_REPLY_OK && mariadb_sql_split_value(l->sent, reply->text, r))
+    if (reply->kind == TX_REPLY_OK && mariadb_sql_split_value(sent, reply->text, r))
         return true;
     if (reply->kind == TX_REPLY_OK) {
         r->error = MARIADB_NO_VALUE;
@@ -193,7 +190,7 @@ static bool mariadb_caller_step(struct txn_branch *b)
         mariadb_caller_take_status(b, answer);
         return true;
     }
-    while (l->sent != SQL_NONE && mariadb_caller_receive(b, &r))
+    while (l->sent != SQL_NONE && mariadb_caller_receive(b, l->sent, &r))
         mariadb_caller_send(b, mariadb_caller_take_reply(b, &r));
     return l->sent == SQL_NONE;
 }
@@ -225,7 +222,7 @@ static void mariadb_caller_abandon(struct txn_branch *b)
         (void)mariadb_caller_step(b);
         return;
     }
-    (void)mariadb_caller_receive(b, &r);
+    (void)mariadb_caller_receive(b, l->sent, &r);
     mariadb_branch_abandon(b, &r);
 }
 
@@ -257,4 +254,5 @@ static const struct branch_driver mariadb_caller_driver = {
 };
 
 const struct conn_kind mariadb_conn_kind = {.driver = &mariadb_caller_driver,
-                                            .link_size = sizeof(struct mariadb_caller)};
+                                            .link_size = sizeof(struct mariadb_caller),
+                                            .snapshot = &mariadb_snapshot_caller};

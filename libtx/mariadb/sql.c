@@ -27,7 +27,7 @@
  * next to a SUM. */
 #define BEGUN                                                                     \
     COUNTS ", " MARIADB_FORCES_LOG ", " MARIADB_FORCES_BINLOG ", NOT @@log_bin, " \
-                                                              "CONNECTION_ID(), " MARIADB_STAMP
+           "CONNECTION_ID(), " MARIADB_STAMP
 
 /* The columns of SQL_ASK. Takes the key. */
 #define ASKED COUNTS ", " MARKER " <=> %s, @@in_transaction"
@@ -37,8 +37,8 @@
 
 /* Selects the columns as one text of digits, hexadecimal digits and commas. The session's character set for
  * results may be one in which even these are not ASCII, and its sql_select_limit may be 0. */
-#define SELECT_ONE_VALUE(columns) \
-    "SET STATEMENT character_set_results = utf8mb4 FOR SELECT CONCAT_WS(',', " columns ")" COUNTERS " LIMIT 1"
+#define SELECT_ONE_VALUE(columns, from) \
+    "SET STATEMENT character_set_results = utf8mb4 FOR SELECT CONCAT_WS(',', " columns ")" from " LIMIT 1"
 
 /* A text as a column of SELECT_ONE_VALUE. CONCAT_WS would skip a null. */
 #define IN_HEX(text) "IFNULL(HEX(LEFT(CAST(" text " AS BINARY), 127)), '00')"
@@ -57,7 +57,8 @@ static void mariadb_sql_begin(const struct mariadb_facts *f, char sql[MARIADB_SQ
                  "BEGIN NOT ATOMIC IF @@in_transaction THEN " FAIL(
                      "not idle") "END IF; XA START %s; SET " MARKER
                                  " = %s; " SELECT_ONE_VALUE(
-                                     BEGUN ", " MARIADB_LOCATION_AS(IN_HEX) ", " IN_HEX("@@version")) "; END",
+                                     BEGUN ", " MARIADB_LOCATION_AS(IN_HEX) ", " IN_HEX("@@version"),
+                                     COUNTERS) "; END",
                  MARIADB_NOT_IDLE, f->xid, f->key);
     else
         snprintf(sql, MARIADB_SQL_SIZE,
@@ -69,7 +70,7 @@ static void mariadb_sql_begin(const struct mariadb_facts *f, char sql[MARIADB_SQ
 static void mariadb_sql_ask(const struct mariadb_facts *f, char sql[MARIADB_SQL_SIZE])
 {
     if (f->for_any_driver)
-        snprintf(sql, MARIADB_SQL_SIZE, SELECT_ONE_VALUE(ASKED), f->key);
+        snprintf(sql, MARIADB_SQL_SIZE, SELECT_ONE_VALUE(ASKED, COUNTERS), f->key);
     else
         snprintf(sql, MARIADB_SQL_SIZE, "SELECT " ASKED COUNTERS, f->key);
 }
@@ -88,13 +89,15 @@ static bool mariadb_sql_read_column(const char *from, size_t n, bool is_hex, cha
 
 bool mariadb_sql_split_value(enum mariadb_sql which, const char *value, struct mariadb_reply *r)
 {
-    int columns = which == SQL_BEGIN ? BEGUN_COLUMNS : which == SQL_ASK ? ASKED_COLUMNS : 0;
+    static const int widths[] = {
+        [SQL_BEGIN] = BEGUN_COLUMNS, [SQL_ASK] = ASKED_COLUMNS, [SQL_LOCATE] = LOCATED_COLUMNS};
+    int columns = (size_t)which < sizeof widths / sizeof *widths ? widths[which] : 0;
 
     for (int i = 0; i < columns; i++) {
         size_t n = strcspn(value, ",");
 
         if (value[n] != (i + 1 < columns ? ',' : '\0') ||
-            !mariadb_sql_read_column(value, n, i >= BEGUN_LOCATION, r->column[i]))
+            !mariadb_sql_read_column(value, n, which == SQL_LOCATE || i >= BEGUN_LOCATION, r->column[i]))
             return false;
         value += n + 1;
     }
@@ -202,6 +205,8 @@ void mariadb_sql_write(const struct mariadb_facts *f, enum mariadb_sql which, ch
         mariadb_sql_begin(f, sql);
     else if (which == SQL_ASK)
         mariadb_sql_ask(f, sql);
+    else if (which == SQL_LOCATE)
+        strcpy(sql, SELECT_ONE_VALUE(MARIADB_LOCATION_AS(IN_HEX) ", " IN_HEX("@@in_transaction"), ""));
     else if (has_one_part && !f->for_any_driver)
         (void)mariadb_sql_parts(f, which, sql, MARIADB_SQL_SIZE);
     else

@@ -25,6 +25,7 @@ enum mariadb_sql {
     SQL_XA_COMMIT,
     SQL_XA_ROLLBACK,
     SQL_CLEAN_UP, /* a plain ROLLBACK */
+    SQL_LOCATE,   /* for a snapshot, and only for any driver; returns enum located_column */
 };
 
 /* Both results begin with two columns for mariadb_sql_read_counts(). */
@@ -44,6 +45,11 @@ enum asked_column {
     ASKED_SAME_SESSION = 2, /* the branch began in this session, and it was not reset since */
     ASKED_IN_TRANSACTION,
     ASKED_COLUMNS,
+};
+
+enum located_column {
+    LOCATED_IN_TRANSACTION = MARIADB_LOCATION_COLUMNS, /* follows MARIADB_LOCATION */
+    LOCATED_COLUMNS,
 };
 
 /* How much a session has written since it began, and how often a storage engine has undone a statement or a

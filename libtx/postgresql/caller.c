@@ -108,21 +108,28 @@ static bool caller_may_hide_success(const struct txn_branch *b, const struct con
            (strcmp(code, "57014") == 0 || (b->op == OP_COMMIT && may_be_crash));
 }
 
-/* Adds the reply to the response, and returns whether it is a success. If `has_row`, a reply without one counts
- * as a lost connection, because the replies may be out of step. */
-static bool caller_read(struct txn_branch *b, const struct conn_reply *reply, bool has_row)
+bool pg_caller_read(const struct conn_reply *reply, bool has_row, struct pg_response *r)
 {
-    struct pg_response *r = &((struct caller_link *)b->link)->response;
-
     if (reply->kind == TX_REPLY_OK && (!has_row || guard_read_row(reply->text, r)))
         return true;
     r->rows = false;
-    r->lost = reply->kind == TX_REPLY_OK || caller_is_lost(reply) || caller_may_hide_success(b, reply);
+    r->lost = reply->kind == TX_REPLY_OK || caller_is_lost(reply);
     if (reply->kind == TX_REPLY_ERROR)
         memcpy(r->sqlstate, reply->sqlstate, sizeof r->sqlstate);
     pg_first_line(r->text, sizeof r->text,
                   reply->kind == TX_REPLY_OK ? "the reply lacks the query's value; check the driver's abilities"
                                              : reply->text);
+    return false;
+}
+
+/* Like pg_caller_read(), for the branch's response. Closes a lost connection. */
+static bool caller_read(struct txn_branch *b, const struct conn_reply *reply, bool has_row)
+{
+    struct pg_response *r = &((struct caller_link *)b->link)->response;
+
+    if (pg_caller_read(reply, has_row, r))
+        return true;
+    r->lost = r->lost || caller_may_hide_success(b, reply);
     if (r->lost)
         conn_close(b);
     return false;
@@ -562,4 +569,4 @@ static const struct branch_driver caller_driver = {
 };
 
 const struct conn_kind pg_conn_kind = {&caller_driver, sizeof(struct caller_link), sizeof(struct caller_memory),
-                                       TXN_ADOPT | TXN_BEGUN};
+                                       TXN_ADOPT | TXN_BEGUN, &pg_snapshot_caller};

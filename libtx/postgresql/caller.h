@@ -2,8 +2,14 @@
 #ifndef ASSENT_LIBTX_POSTGRESQL_CALLER_H
 #define ASSENT_LIBTX_POSTGRESQL_CALLER_H
 
+#include "libtx/postgresql/reply.h"
 #include "libtx/txn/conn.h"
 
 extern const struct conn_kind pg_conn_kind;
+extern const struct snapshot_driver pg_snapshot_caller;
+
+/* Adds the reply to the response, and returns whether it is a success. If `has_row`, a reply without one counts
+ * as a lost connection, because the replies may be out of step. */
+bool pg_caller_read(const struct conn_reply *reply, bool has_row, struct pg_response *r);
 
 #endif

@@ -2,10 +2,13 @@
 #include "libtx/txn/conn.h"
 
 #include <assert.h>
+#include <inttypes.h>
 #include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+
+#include "libtx/shared/util/err.h"
 
 static void conn_answer_lost(struct exchange *x)
 {
@@ -74,6 +77,26 @@ void conn_close(struct txn_branch *b)
 
 /* For the transaction */
 
+int conn_check_free(const struct tx_conn *conn, const struct txn *t, struct tx_error *e)
+{
+    if (conn == NULL)
+        return err_set(e, TX_EINVAL, "the connection is NULL");
+    if (conn->snapshot != NULL)
+        return err_set(e, TX_EINVAL,
+                       "the connection is in a snapshot already, for %s, until tx_snapshot_free()",
+                       conn->branch->resource);
+    if (conn->branch != NULL)
+        return err_set(e, TX_EINVAL, "the connection is enlisted already, for %s%s", conn->branch->resource,
+                       conn->branch->txn == t ? "" : " in another transaction that is not over");
+    if (conn->state == CONN_ABANDONED)
+        return err_set(e, TX_EINVAL,
+                       "the connection's last transaction was freed before its commit or rollback was done, "
+                       "or its snapshot before it was closed; close the connection");
+    if (conn->state != CONN_USABLE)
+        return err_set(e, TX_EINVAL, "the connection had to be closed; use a new one, with a new tx_conn");
+    return TX_OK;
+}
+
 bool conn_attach(struct txn_branch *b, struct tx_conn *conn, unsigned flags)
 {
     struct exchange *x = malloc(sizeof *x);
@@ -112,6 +135,11 @@ bool conn_take_request(struct txn_branch *b, struct tx_request *r)
     return true;
 }
 
+static bool conn_is_valid_reply(const struct tx_reply *reply)
+{
+    return reply != NULL && (unsigned)reply->kind <= TX_REPLY_OK;
+}
+
 bool conn_take_reply(struct txn_branch *b, uint64_t id, const struct tx_reply *reply)
 {
     struct exchange *x = b->exchange;
@@ -124,6 +152,10 @@ bool conn_take_reply(struct txn_branch *b, uint64_t id, const struct tx_reply *r
     }
     if (x->state != EXCHANGE_SENT || id != x->id)
         return false;
+    if (!conn_is_valid_reply(reply)) {
+        conn_answer_lost(x);
+        return true;
+    }
     x->reply.kind = reply->kind;
     x->reply.warned = reply->warned != 0;
     x->reply.number = reply->number;
@@ -131,6 +163,19 @@ bool conn_take_reply(struct txn_branch *b, uint64_t id, const struct tx_reply *r
     snprintf(x->reply.text, sizeof x->reply.text, "%s", reply->text != NULL ? reply->text : "");
     x->state = EXCHANGE_ANSWERED;
     return true;
+}
+
+int conn_check_reply(const char *owner, bool is_taken, uint64_t id, const struct tx_reply *reply,
+                     struct tx_error *e)
+{
+    if (!is_taken)
+        return err_set(e, TX_EINVAL,
+                       "the %s awaits no reply to request %" PRIu64
+                       "; reply once to each TX_QUERY and TX_SCRIPT",
+                       owner, id);
+    if (!conn_is_valid_reply(reply))
+        return err_set(e, TX_EINVAL, "the kind is none of TX_REPLY_OK, TX_REPLY_ERROR and TX_REPLY_LOST");
+    return TX_OK;
 }
 
 void conn_abandon(struct txn_branch *b)
@@ -150,6 +195,7 @@ void conn_detach(struct txn_branch *b)
         return;
     b->exchange->conn = NULL;
     conn->branch = NULL;
+    conn->snapshot = NULL;
     if (conn->state == CONN_FREED)
         free(conn);
 }

@@ -1,5 +1,7 @@
 /* conn: a connection of the caller's own driver (libtx_step.h). A branch driver leaves SQL here, txn_step()
  * hands it to the caller, and txn_reply() leaves the answer. Nothing here does I/O.
+ *
+ * A snapshot uses the same functions, with a struct txn_branch that has no transaction.
  */
 #ifndef ASSENT_LIBTX_TXN_CONN_H
 #define ASSENT_LIBTX_TXN_CONN_H
@@ -21,6 +23,7 @@ struct conn_kind {
     size_t link_size;   /* of txn_branch.link */
     size_t memory_size; /* of tx_conn.memory */
     unsigned flags;     /* the enum txn_enlist_flag that it accepts */
+    const struct snapshot_driver *snapshot;
 };
 
 enum conn_state {
@@ -37,6 +40,7 @@ struct tx_conn {
     void *user;
     enum conn_state state;
     const struct txn_branch *branch;     /* NULL: not enlisted */
+    const tx_snapshot *snapshot;         /* the owner of `branch`, if that is no transaction */
     _Alignas(max_align_t) char memory[]; /* the driver's facts about the session; initially zero */
 };
 
@@ -86,12 +90,17 @@ bool conn_is_usable(const struct txn_branch *b);
 
 /* For the transaction */
 
+/* TX_EINVAL: the connection is NULL, in use or unusable. `t` is the transaction that wants it, or NULL. */
+int conn_check_free(const struct tx_conn *conn, const struct txn *t, struct tx_error *e);
 /* Gives the branch its exchange. False: out of memory. */
 bool conn_attach(struct txn_branch *b, struct tx_conn *conn, unsigned flags);
 /* Fills in the branch's next TX_QUERY, TX_SCRIPT or TX_CLOSE. Returns false if there is none. */
 bool conn_take_request(struct txn_branch *b, struct tx_request *r);
-/* Stores the reply. Returns false if the branch awaits none with this id. */
+/* Stores the reply; a malformed one counts as "lost". Returns false if the branch awaits none with this id. */
 bool conn_take_reply(struct txn_branch *b, uint64_t id, const struct tx_reply *reply);
+/* TX_EINVAL: no branch of the `owner`, "transaction" or "snapshot", has taken the reply, or it is malformed. */
+int conn_check_reply(const char *owner, bool is_taken, uint64_t id, const struct tx_reply *reply,
+                     struct tx_error *e);
 /* Makes the open request and all later ones "lost", because nobody will execute them. */
 void conn_abandon(struct txn_branch *b);
 /* Lets other transactions enlist the connection. A second call is harmless. */

@@ -7,15 +7,9 @@
 #include "libtx/shared/db/identity.h"
 #include "libtx/txn/identify.h"
 #include "libtx/txn/snapshot_pause.h"
+#include "libtx/txn/snapshot_step.h"
 
 enum { SNAPSHOT_TRIES = 5 /* a try fails if the leader changes, or an operator commits a transaction */ };
-
-struct tx_snapshot {
-    struct tx_client *client;
-    bool is_open;
-    size_t n;
-    struct snapshot_conn conns[BRANCH_LIMIT];
-};
 
 /* Running an operation on the connections */
 
@@ -29,47 +23,66 @@ static void conn_start(struct snapshot_conn *p, enum snapshot_op op)
         err_set(&p->error, TX_EINVAL, "the connection is busy: read its results, then send ROLLBACK");
 }
 
-/* Advances each running operation. Returns how many are still running, and puts their descriptors into `fds`.
- */
-static size_t conns_step(struct snapshot_conn *conns, size_t n, enum snapshot_op op, struct pollfd *fds)
+void snapshot_round_start(struct snapshot_round *r)
+{
+    r->deadline_ms = clock_now_ms() + r->timeout_ms;
+    for (size_t i = 0; i < r->n; i++)
+        conn_start(&r->conns[i], r->op);
+}
+
+static void conn_time_out(struct snapshot_conn *p, unsigned timeout_ms)
+{
+    p->driver->abandon(p);
+    p->is_running = false;
+    err_set(&p->error, TX_ETIMEOUT, "no answer within %u ms (commit_timeout_ms); open a new connection",
+            timeout_ms);
+}
+
+size_t snapshot_round_step(const struct snapshot_round *r, struct pollfd fds[BRANCH_LIMIT])
 {
     size_t running = 0;
 
-    for (struct snapshot_conn *p = conns; p < conns + n; p++) {
-        p->is_running = p->is_running && !p->driver->step(p, op, &fds[running]);
+    for (struct snapshot_conn *p = r->conns; p < r->conns + r->n; p++) {
+        p->is_running = p->is_running && !p->driver->step(p, r->op, &fds[running]);
+        if (p->is_running && clock_now_ms() >= r->deadline_ms)
+            conn_time_out(p, r->timeout_ms);
         running += p->is_running;
     }
     return running;
 }
 
-static void conn_abandon(struct snapshot_conn *p, unsigned timeout_ms)
+static void round_run(struct snapshot_round *r)
 {
-    p->driver->abandon(p);
-    err_set(&p->error, TX_ETIMEOUT, "no answer within %u ms (commit_timeout_ms); open a new connection",
-            timeout_ms);
-}
-
-/* Runs the operation on all connections at once, and returns the first error with its resource's name. Breaks
- * any connection that takes longer than `timeout_ms`. */
-static int conns_run(struct snapshot_conn *conns, size_t n, enum snapshot_op op, unsigned timeout_ms,
-                     struct tx_error *e)
-{
-    uint64_t deadline_ms = clock_now_ms() + timeout_ms;
     struct pollfd fds[BRANCH_LIMIT];
     size_t running;
+
+    snapshot_round_start(r);
+    while ((running = snapshot_round_step(r, fds)) > 0)
+        (void)poll(fds, running, rpcs_poll_ms(r->deadline_ms));
+}
+
+/* Runs the operation on these connections at once, and returns the first error with its resource's name.
+ * TX_ESTATEMENT goes before other errors, because it can mean that the application has read wrong data. */
+static int conns_run(tx_snapshot *s, struct snapshot_conn *conns, size_t n, enum snapshot_op op,
+                     struct tx_error *e)
+{
+    struct snapshot_round r = {.conns = conns, .n = n, .op = op, .timeout_ms = s->client->commit_timeout_ms};
     int rc = TX_OK;
 
-    for (size_t i = 0; i < n; i++)
-        conn_start(&conns[i], op);
-    while ((running = conns_step(conns, n, op, fds)) > 0 && clock_now_ms() < deadline_ms)
-        (void)poll(fds, running, rpcs_poll_ms(deadline_ms));
-    for (struct snapshot_conn *p = conns; p < conns + n; p++) {
-        if (p->is_running)
-            conn_abandon(p, timeout_ms);
-        if (rc == TX_OK && p->error.code != TX_OK)
+    if (s->steps != NULL)
+        snapshot_steps_run(s->steps, &r);
+    else
+        round_run(&r);
+    for (const struct snapshot_conn *p = conns; p < conns + n && rc != TX_ESTATEMENT; p++) {
+        if (p->error.code == TX_ESTATEMENT || (rc == TX_OK && p->error.code != TX_OK))
             rc = err_set(e, p->error.code, "%s: %s", p->resource, p->error.msg);
     }
     return rc;
+}
+
+static int run_everywhere(tx_snapshot *s, enum snapshot_op op, struct tx_error *e)
+{
+    return conns_run(s, s->conns, s->n, op, e);
 }
 
 /* Creating a snapshot */
@@ -92,44 +105,73 @@ static int check_closed(const tx_snapshot *s, struct tx_error *e)
     return client_check_process(s->client, e);
 }
 
+static int check_blocking(const tx_snapshot *s, struct tx_error *e)
+{
+    if (s->steps == NULL)
+        return TX_OK;
+    return err_set(e, TX_EINVAL,
+                   "the snapshot is step-wise; use tx_snapshot_add(), tx_snapshot_start_open() and "
+                   "tx_snapshot_start_close()");
+}
+
 static int check_conn_idle(const struct snapshot_conn *p, struct tx_error *e)
 {
-    int rc = p->driver->check_idle(p->conn, e);
+    int rc = p->driver->check_idle != NULL ? p->driver->check_idle(p->conn, e) : TX_OK;
 
     return rc == TX_OK ? rc : err_wrap(e, rc, "%s", p->resource);
 }
 
 /* Adding connections */
 
-static int check_new_conn(const tx_snapshot *s, const char *resource, const void *conn, struct tx_error *e)
+int snapshot_check_add(const tx_snapshot *s, const char *resource, struct tx_error *e)
 {
     if (resource == NULL || !wire_name_valid(resource))
         return err_set(e, TX_EINVAL, "a resource's name has 1 to %d of a-z A-Z 0-9 _ . -", NAME_LIMIT);
     if (s->n == BRANCH_LIMIT)
         return err_set(e, TX_EREFUSED, "a snapshot has at most %d connections", BRANCH_LIMIT);
-    for (size_t i = 0; i < s->n; i++)
-        if (s->conns[i].conn == conn)
-            return err_set(e, TX_EINVAL, "%s: the connection was added already, for %s", resource,
-                           s->conns[i].resource);
     return check_closed(s, e);
+}
+
+static int check_new_conn(const tx_snapshot *s, const char *resource, const void *conn, struct tx_error *e)
+{
+    int rc = check_blocking(s, e);
+
+    if (rc == TX_OK)
+        rc = snapshot_check_add(s, resource, e);
+    for (size_t i = 0; i < s->n && rc == TX_OK; i++)
+        if (s->conns[i].conn == conn)
+            rc = err_set(e, TX_EINVAL, "%s: the connection was added already, for %s", resource,
+                         s->conns[i].resource);
+    return rc;
 }
 
 /* Checks that the connection leads to the database that the resource's agent serves. Commits are paused by
  * resource name, which would not protect another database or a lagging replica. */
-static int check_database(struct tx_client *client, struct snapshot_conn *p, struct tx_error *e)
+static int check_identity(struct tx_client *client, const struct snapshot_conn *p, struct tx_error *e)
 {
     char served[IDENTITY_LIMIT + 1];
-    int rc = check_conn_idle(p, e);
 
-    if (rc == TX_OK)
-        rc = conns_run(p, 1, SNAPSHOT_IDENTIFY, client->commit_timeout_ms, e);
-    if (rc != TX_OK || !identify_connection_mismatch(client, p->resource, p->identity, served))
-        return rc;
+    if (!identify_connection_mismatch(client, p->resource, p->identity, served))
+        return TX_OK;
     return err_set(
         e, TX_EINVAL,
         "%s: the connection leads to another server or database than the %.60s that the agent serves "
         "under this name; add it under its own resource's name",
         p->resource, identity_name(served));
+}
+
+static int check_databases(tx_snapshot *s, struct snapshot_conn *conns, size_t n, struct tx_error *e)
+{
+    int rc = conns_run(s, conns, n, SNAPSHOT_IDENTIFY, e);
+
+    for (size_t i = 0; i < n && rc == TX_OK; i++)
+        rc = check_identity(s->client, &conns[i], e);
+    return rc;
+}
+
+int snapshot_identify(tx_snapshot *s, struct tx_error *e)
+{
+    return check_databases(s, s->conns, s->n, e);
 }
 
 int snapshot_add_conn(tx_snapshot *s, const char *resource, const struct snapshot_driver *driver, void *conn,
@@ -142,7 +184,9 @@ int snapshot_add_conn(tx_snapshot *s, const char *resource, const struct snapsho
         return rc;
     strcpy(p.resource, resource);
     p.query = calloc(1, driver->query_size);
-    rc = p.query != NULL ? check_database(s->client, &p, e) : err_set(e, TX_ENOMEM, "out of memory");
+    rc = p.query != NULL ? check_conn_idle(&p, e) : err_set(e, TX_ENOMEM, "out of memory");
+    if (rc == TX_OK)
+        rc = check_databases(s, &p, 1, e);
     if (rc == TX_OK)
         s->conns[s->n++] = p;
     else
@@ -150,12 +194,7 @@ int snapshot_add_conn(tx_snapshot *s, const char *resource, const struct snapsho
     return rc;
 }
 
-/* opening and closing */
-
-static int run_everywhere(tx_snapshot *s, enum snapshot_op op, struct tx_error *e)
-{
-    return conns_run(s->conns, s->n, op, s->client->commit_timeout_ms, e);
-}
+/* Opening and closing */
 
 static int take_while_paused(tx_snapshot *s, struct tx_error *e)
 {
@@ -173,9 +212,14 @@ static int take_while_paused(tx_snapshot *s, struct tx_error *e)
     return rc == TX_OK ? ended : rc;
 }
 
+int snapshot_check_open(const tx_snapshot *s, struct tx_error *e)
+{
+    return s->n > 0 ? check_closed(s, e) : err_set(e, TX_EINVAL, "it has no connections; add them first");
+}
+
 static int snapshot_try_open(tx_snapshot *s, struct tx_error *e)
 {
-    int rc = s->n > 0 ? check_closed(s, e) : err_set(e, TX_EINVAL, "it has no connections; add them first");
+    int rc = snapshot_check_open(s, e);
 
     for (size_t i = 0; i < s->n && rc == TX_OK; i++)
         rc = check_conn_idle(&s->conns[i], e);
@@ -190,34 +234,50 @@ static int snapshot_try_open(tx_snapshot *s, struct tx_error *e)
     return rc;
 }
 
-int tx_snapshot_open(tx_snapshot *s, struct tx_error *error)
+int snapshot_open(tx_snapshot *s, struct tx_error *e)
 {
     for (int i = 0; i < SNAPSHOT_TRIES; i++) {
-        int rc = snapshot_try_open(s, error);
+        int rc = snapshot_try_open(s, e);
 
         if (rc != TX_ENOTLEADER && rc != TX_EREFUSED)
-            return rc == TX_OK ? rc : err_wrap(error, rc, "open a snapshot");
+            return rc == TX_OK ? rc : err_wrap(e, rc, "open a snapshot");
     }
-    return err_wrap(error, TX_EBUSY, "open a snapshot, tried %d times", SNAPSHOT_TRIES);
+    return err_wrap(e, TX_EBUSY, "open a snapshot, tried %d times", SNAPSHOT_TRIES);
 }
 
-int tx_snapshot_close(tx_snapshot *s, struct tx_error *error)
+int tx_snapshot_open(tx_snapshot *s, struct tx_error *error)
 {
-    int rc = client_check_process(s->client, error), ended;
+    int rc = check_blocking(s, error);
+
+    return rc == TX_OK ? snapshot_open(s, error) : rc;
+}
+
+int snapshot_close(tx_snapshot *s, struct tx_error *e)
+{
+    int rc = client_check_process(s->client, e), ended;
 
     if (rc != TX_OK || !s->is_open)
         return rc;
     s->is_open = false;
-    rc = run_everywhere(s, SNAPSHOT_VERIFY, error);
-    ended = run_everywhere(s, SNAPSHOT_END, rc == TX_OK ? error : NULL);
+    rc = run_everywhere(s, SNAPSHOT_VERIFY, e);
+    ended = run_everywhere(s, SNAPSHOT_END, rc == TX_OK ? e : NULL);
     return rc == TX_OK ? ended : rc;
+}
+
+int tx_snapshot_close(tx_snapshot *s, struct tx_error *error)
+{
+    int rc = check_blocking(s, error);
+
+    return rc == TX_OK ? snapshot_close(s, error) : rc;
 }
 
 void tx_snapshot_free(tx_snapshot *s)
 {
     if (s == NULL)
         return;
-    if (s->is_open && client_check_process(s->client, NULL) == TX_OK)
+    if (s->steps != NULL)
+        snapshot_steps_free(s);
+    else if (s->is_open && client_check_process(s->client, NULL) == TX_OK)
         (void)run_everywhere(s, SNAPSHOT_END, NULL);
     for (size_t i = 0; i < s->n; i++)
         free(s->conns[i].query);

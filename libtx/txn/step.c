@@ -1,10 +1,10 @@
 /* step: see step.h, and libtx_step.h for the public functions. */
 #include "libtx/txn/step.h"
 
-#include <inttypes.h>
 #include <stdlib.h>
 
 #include "libtx/client/poller.h"
+#include "libtx/txn/snapshot_step.h"
 
 int steps_prepare(struct txn *t, struct tx_error *e)
 {
@@ -124,21 +124,13 @@ static bool steps_take_reply(struct txn *t, uint64_t id, const struct tx_reply *
 
 int txn_reply(txn *t, uint64_t id, const struct tx_reply *reply, struct tx_error *error)
 {
-    static const struct tx_reply lost = {.kind = TX_REPLY_LOST};
-    bool is_valid = reply != NULL && (unsigned)reply->kind <= TX_REPLY_OK;
     struct tx_error e;
 
     if (client_check_process(t->client, error) != TX_OK)
         return TX_EINVAL;
-    if (!steps_take_reply(t, id, is_valid ? reply : &lost))
-        err_set(&e, TX_EINVAL,
-                "txn_reply: the transaction awaits no reply to request %" PRIu64
-                "; reply once to each TX_QUERY and TX_SCRIPT",
-                id);
-    else if (!is_valid)
-        err_set(&e, TX_EINVAL, "txn_reply: the kind is none of TX_REPLY_OK, TX_REPLY_ERROR and TX_REPLY_LOST");
-    else
+    if (conn_check_reply("transaction", steps_take_reply(t, id, reply), id, reply, &e) == TX_OK)
         return TX_OK;
+    err_wrap(&e, TX_EINVAL, "txn_reply");
     steps_fail(t, &e);
     return err_set(error, TX_EINVAL, "%s", e.msg);
 }
@@ -147,14 +139,17 @@ int txn_reply(txn *t, uint64_t id, const struct tx_reply *reply, struct tx_error
 
 void tx_conn_free(tx_conn *conn)
 {
-    const struct txn *t = conn != NULL && conn->branch != NULL ? conn->branch->txn : NULL;
+    const struct txn *t;
 
-    if (t == NULL) {
+    if (conn == NULL || conn->branch == NULL) {
         free(conn);
         return;
     }
+    t = conn->branch->txn;
     conn->state = CONN_FREED;
-    if (client_check_process(t->client, NULL) == TX_OK)
+    if (conn->snapshot != NULL)
+        snapshot_steps_wake(conn->snapshot);
+    else if (client_check_process(t->client, NULL) == TX_OK)
         poller_wake(t->steps->waiter); /* it may be waiting for a reply that will never come */
 }
 

@@ -110,20 +110,9 @@ int txn_start(tx_client *client, txn **out, struct tx_error *error)
 static int enlist_check_conn(const struct txn *t, const struct tx_conn *conn, unsigned flags,
                              struct tx_error *e)
 {
-    if (conn == NULL)
-        return err_set(e, TX_EINVAL, "the connection is NULL");
-    if ((flags & ~conn->kind->flags) != 0)
+    if (conn != NULL && (flags & ~conn->kind->flags) != 0)
         return err_set(e, TX_EINVAL, "flags: this kind of connection does not take 0x%x", flags);
-    if (conn->branch != NULL)
-        return err_set(e, TX_EINVAL, "the connection is enlisted already, for %s%s", conn->branch->resource,
-                       conn->branch->txn == t ? "" : " in another transaction that is not over");
-    if (conn->state == CONN_ABANDONED)
-        return err_set(e, TX_EINVAL,
-                       "the connection's last transaction was freed before its commit or rollback was done; "
-                       "close the connection");
-    if (conn->state != CONN_USABLE)
-        return err_set(e, TX_EINVAL, "the connection had to be closed; use a new one, with a new tx_conn");
-    return TX_OK;
+    return conn_check_free(conn, t, e);
 }
 
 static int enlist_add_branch(struct txn *t, const char *resource, struct tx_conn *conn, unsigned flags,
