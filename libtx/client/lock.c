@@ -105,22 +105,26 @@ static int lock_exchange(struct tx_client *client, const struct wire_lock *lock,
 
 /* The request must not overtake what the client has given up. Otherwise the ledger would count those locks for
  * the waiting thread, and see a cycle. Ended transactions count only if a handle waits (ledger_locks.h). */
-static int lock_ask_in_order(struct tx_client *client, const struct wire_lock *m, uint64_t *token,
-                             struct tx_error *e)
+static int lock_ask_in_order(struct tx_client *client, const struct wire_lock *m,
+                             const struct open_txn_entry *listed, uint64_t *token, struct tx_error *e)
 {
     uint64_t deadline_ms = clock_now_ms() + client->commit_timeout_ms;
+    const struct open_txn_entry *watched = listed->is_interruptible ? listed : NULL;
 
-    if (!resends_await(&client->session.resends, m->request.handle != m->id.sequence, deadline_ms))
-        return err_set(e, TX_ETIMEOUT, "no leader has answered this client's earlier requests within %u ms",
-                       (unsigned)client->commit_timeout_ms);
-    return lock_exchange(client, m, (enum lock_op)m->request.op, deadline_ms, NULL, token, e);
+    while (!resends_await(&client->session.resends, m->request.handle != m->id.sequence,
+                          watched != NULL ? MIN(deadline_ms, clock_now_ms() + VICTIM_CHECK_MS) : deadline_ms)) {
+        if (watched == NULL || open_txns_victim(watched) != NULL || clock_now_ms() >= deadline_ms)
+            return err_set(e, TX_ETIMEOUT, "no leader has answered this client's earlier requests within %u ms",
+                           (unsigned)client->commit_timeout_ms);
+    }
+    return lock_exchange(client, m, (enum lock_op)m->request.op, deadline_ms, watched, token, e);
 }
 
 static int lock_ask_once(struct tx_client *client, const struct wire_lock *m,
                          const struct open_txn_entry *listed, uint64_t until_ms, uint64_t *token,
                          struct tx_error *e)
 {
-    int rc = lock_ask_in_order(client, m, token, e);
+    int rc = lock_ask_in_order(client, m, listed, token, e);
 
     while (rc == TX_ELOCKED && m->request.op == LOCK_ACQUIRE && clock_now_ms() < until_ms) {
         uint64_t silent_ms = clock_now_ms() + 2 * LOCK_WATCH_MS + client->commit_timeout_ms;

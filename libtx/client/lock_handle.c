@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "libtx/client/lock.h"
+#include "libtx/libtx_step.h"
 
 static int handle_end(const struct tx_lock *lock, uint32_t patience_ms, struct tx_error *e)
 {
@@ -28,8 +29,12 @@ static int handle_take(struct tx_lock *lock, uint64_t until_ms, struct tx_error 
     /* Without lockers nobody can depend on this thread, so the wait needs no reports. */
     if (open_txns_has_lockers(open_txns))
         open_txns_add(open_txns, &listed, &m->id, clock_now_ms());
+    open_txns_add_acquirer(open_txns, &listed);
     rc = lock_ask_take(lock->client, m, &listed, until_ms, &lock->token, e);
+    open_txns_remove_acquirer(open_txns, &listed);
     open_txns_remove(&listed);
+    if (open_txns_is_interrupted(&listed))
+        rc = err_set(e, TX_ELOCKED, "%s", open_txns_victim(&listed));
     if (rc != TX_OK)
         (void)handle_end(lock, LOCK_UNDO_MS, NULL);
     return rc;
@@ -68,6 +73,12 @@ int tx_lock_acquire(tx_client *client, const char *name, enum tx_lock_mode mode,
     open_txns_count_handles(&client->session.open_txns, 1);
     *out = lock;
     return TX_OK;
+}
+
+void tx_lock_interrupt(tx_client *client, uint64_t owner)
+{
+    if (client != NULL && client_check_process(client, NULL) == TX_OK)
+        open_txns_interrupt_acquirer(&client->session.open_txns, owner, "the wait was interrupted");
 }
 
 uint64_t tx_lock_token(const tx_lock *lock)

@@ -5,6 +5,7 @@
 #include <string.h>
 #include <utlist.h>
 
+#include "libtx/libtx_step.h"
 #include "libtx/shared/util/thread.h"
 #include "libtx/shared/util/utf8.h"
 
@@ -53,11 +54,25 @@ void open_txns_set_name(struct open_txn_entry *t, const char *name)
         pthread_mutex_unlock(&t->open_txns->mutex);
 }
 
+static _Thread_local uint64_t thread_owner;
+
+void tx_set_owner(uint64_t owner)
+{
+    thread_owner = owner;
+}
+
+uint64_t open_txns_owner(void)
+{
+    return thread_owner;
+}
+
 uint64_t open_txns_thread(void)
 {
     static atomic_uint_fast64_t last;
     static _Thread_local uint64_t own;
 
+    if (thread_owner != 0)
+        return thread_owner | UINT64_C(1) << 63; /* no thread's number gets that high */
     if (own == 0)
         own = ++last;
     return own;
@@ -108,7 +123,7 @@ const char *open_txns_victim(const struct open_txn_entry *t)
 
 bool open_txns_is_watched(const struct open_txn_entry *t)
 {
-    return t->open_txns != NULL && t->open_txns->timeout_ms != 0;
+    return t->is_interruptible || (t->open_txns != NULL && t->open_txns->timeout_ms != 0);
 }
 
 bool open_txns_is_cancelling(const struct open_txn_entry *t)
@@ -317,11 +332,60 @@ static void open_txns_mark_victim(struct open_txn_entry *t, const char *reason)
     t->is_victim = true;
 }
 
+static void open_txns_mark_interrupted(struct open_txn_entry *t, const char *reason)
+{
+    if (!t->is_victim)
+        t->is_interrupted = true;
+    open_txns_mark_victim(t, reason);
+}
+
 void open_txns_interrupt(struct open_txn_entry *t, const char *reason)
 {
-    pthread_mutex_lock(&t->open_txns->mutex);
-    open_txns_mark_victim(t, reason);
-    pthread_mutex_unlock(&t->open_txns->mutex);
+    if (t->open_txns != NULL)
+        pthread_mutex_lock(&t->open_txns->mutex);
+    open_txns_mark_interrupted(t, reason);
+    if (t->open_txns != NULL)
+        pthread_mutex_unlock(&t->open_txns->mutex);
+}
+
+bool open_txns_is_interrupted(const struct open_txn_entry *t)
+{
+    return t->is_victim && t->is_interrupted;
+}
+
+void open_txns_allow_interrupt(struct open_txn_entry *t)
+{
+    t->is_interruptible = true;
+}
+
+void open_txns_add_acquirer(struct open_txns *r, struct open_txn_entry *t)
+{
+    if (thread_owner == 0)
+        return;
+    t->acquirer = thread_owner;
+    open_txns_allow_interrupt(t);
+    pthread_mutex_lock(&r->mutex);
+    LL_PREPEND2(r->acquirers, t, next_acquirer);
+    pthread_mutex_unlock(&r->mutex);
+}
+
+void open_txns_remove_acquirer(struct open_txns *r, struct open_txn_entry *t)
+{
+    if (t->acquirer == 0)
+        return;
+    pthread_mutex_lock(&r->mutex);
+    LL_DELETE2(r->acquirers, t, next_acquirer);
+    pthread_mutex_unlock(&r->mutex);
+}
+
+void open_txns_interrupt_acquirer(struct open_txns *r, uint64_t owner, const char *reason)
+{
+    pthread_mutex_lock(&r->mutex);
+    for (struct open_txn_entry *t = r->acquirers; t != NULL; t = t->next_acquirer) {
+        if (t->acquirer == owner)
+            open_txns_mark_interrupted(t, reason);
+    }
+    pthread_mutex_unlock(&r->mutex);
 }
 
 static void open_txns_set_victim(struct open_txn_entry *t, const struct wire_victim *v)

@@ -44,6 +44,10 @@ struct open_txn_entry {
     struct open_txns_branch *branches;
     bool is_ending;
     atomic_bool is_victim;
+    atomic_bool is_interrupted; /* the program has made it a victim, so there is no deadlock */
+    bool is_interruptible;
+    uint64_t acquirer; /* see open_txns_add_acquirer() */
+    struct open_txn_entry *next_acquirer;
     char reason[TEXT_LIMIT + 1]; /* why the transaction is a victim; constant once is_victim is set */
     uint64_t choice, statement;  /* copied from the leader's struct wire_victim */
     /* The branch whose statement `canceller` cancels; if it is set, that thread must be joined. */
@@ -55,8 +59,9 @@ struct open_txn_entry {
 struct open_txns {
     pthread_mutex_t mutex;
     struct open_txn_entry *entries; /* the oldest first */
-    atomic_uint timeout_ms;         /* the leader's deadlock_timeout; 0: detection is off */
-    atomic_uint n_handles;          /* how many tx_lock handles the application has */
+    struct open_txn_entry *acquirers;
+    atomic_uint timeout_ms; /* the leader's deadlock_timeout; 0: detection is off */
+    atomic_uint n_handles;  /* how many tx_lock handles the application has */
     uint64_t n_added;
     uint32_t pace_ms;
     uint64_t reported_ms; /* when open transactions were last reported; 0: that report listed none */
@@ -72,8 +77,11 @@ void open_txns_add(struct open_txns *r, struct open_txn_entry *t, const struct t
 void open_txns_add_branch(struct open_txn_entry *t, struct open_txns_branch *b);
 /* Sets or replaces the name, as one line of valid UTF-8. "" removes it. */
 void open_txns_set_name(struct open_txn_entry *t, const char *name);
-/* Returns a number for the calling thread. Unlike a pthread_t, it is never reused. */
+/* Returns a number for the calling thread, or for its owner if it has one. Unlike a pthread_t, a thread's
+ * number is never reused. */
 uint64_t open_txns_thread(void);
+/* Returns what the calling thread has passed to tx_set_owner(); 0: nothing. */
+uint64_t open_txns_owner(void);
 /* Notes that the calling thread is blocked for the entry: in a remote statement if `lock_request` is 0, and
  * otherwise in the lock request with this number. */
 void open_txns_begin_wait(struct open_txn_entry *t, uint64_t lock_request);
@@ -87,6 +95,16 @@ const char *open_txns_victim(const struct open_txn_entry *t);
 /* Makes the transaction a victim, so that its wait for a lock or a remote statement ends. Any thread may call
  * it. */
 void open_txns_interrupt(struct open_txn_entry *t, const char *reason);
+/* Returns whether that call, and not a deadlock, has made it a victim. */
+bool open_txns_is_interrupted(const struct open_txn_entry *t);
+/* Makes the entry's waits look for an interrupt even if deadlock detection is off. */
+void open_txns_allow_interrupt(struct open_txn_entry *t);
+/* Between these two calls, open_txns_interrupt_acquirer() finds a handle's entry by the calling thread's owner.
+ * The entry need not be listed. Without an owner they do nothing. */
+void open_txns_add_acquirer(struct open_txns *r, struct open_txn_entry *t);
+void open_txns_remove_acquirer(struct open_txns *r, struct open_txn_entry *t);
+/* Any thread may call it. */
+void open_txns_interrupt_acquirer(struct open_txns *r, uint64_t owner, const char *reason);
 /* Returns whether the transaction may become a victim while it waits. */
 bool open_txns_is_watched(const struct open_txn_entry *t);
 /* Marks the start of commit or rollback, after which the transaction cannot become a deadlock's victim. */

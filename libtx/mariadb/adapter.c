@@ -81,7 +81,7 @@ static bool mariadb_can_send(struct txn_branch *b)
     const struct mariadb_link *l = b->link;
 
     if (mysql_get_socket(l->conn) < 0)
-        return mariadb_branch_refuse(b, "the connection is lost");
+        return mariadb_branch_refuse_lost(b, "the connection is lost");
     if (l->conn->status != MYSQL_STATUS_READY || (l->conn->server_status & SERVER_MORE_RESULTS_EXIST) != 0)
         return mariadb_branch_refuse(b, "the connection is busy: a result was not read before the commit");
     return true;

@@ -261,7 +261,16 @@ static void mariadb_explain_answer(struct txn_branch *b, struct mariadb_reply *r
                 "%s: %s XA COMMIT; it is committed if assent.receipt has a row with gid = %s", b->resource,
                 r->error == MARIADB_LATE ? "no answer in time to" : "connection lost during", m->facts.key);
     else if (b->answer == ANSWER_NO || b->answer == ANSWER_LOST)
-        mariadb_explain(&b->cause, b->resource, b->op, r);
+        mariadb_branch_explain(b, r);
+}
+
+void mariadb_branch_explain(struct txn_branch *b, const struct mariadb_reply *r)
+{
+    bool is_own = r->error >= MARIADB_READ_ONLY && r->error <= MARIADB_STRAYED;
+
+    mariadb_explain(&b->cause, b->resource, b->op, r);
+    b->detail = cause_of_database("", is_own ? 0 : r->error);
+    b->detail.is_temporary |= r->error == MARIADB_UNDONE || r->error == MARIADB_LATE;
 }
 
 bool mariadb_branch_finish(struct txn_branch *b, struct mariadb_reply *r)
@@ -300,11 +309,19 @@ void mariadb_branch_take_status(struct txn_branch *b, enum branch_answer answer)
 {
     b->answer = answer;
     if (answer == ANSWER_NO)
-        (void)mariadb_branch_refuse(b, "connection lost during XA COMMIT, the server did not commit");
+        (void)mariadb_branch_refuse_lost(b, "connection lost during XA COMMIT, the server did not commit");
 }
 
 bool mariadb_branch_refuse(struct txn_branch *b, const char *why)
 {
     err_set(&b->cause, TX_EROLLBACK, "%s: %s", b->resource, why);
+    b->detail = cause_of_code(TX_EROLLBACK);
+    return false;
+}
+
+bool mariadb_branch_refuse_lost(struct txn_branch *b, const char *why)
+{
+    mariadb_branch_refuse(b, why);
+    b->detail.is_temporary = 1;
     return false;
 }

@@ -103,7 +103,7 @@ static enum mariadb_sql mariadb_caller_take_begin(struct txn_branch *b, const st
     struct tx_error e;
 
     if (mariadb_is_lost(r->error)) {
-        mariadb_explain(&b->cause, b->resource, OP_BEGIN, r);
+        mariadb_branch_explain(b, r);
         b->cause.code = TX_EIO;
         b->answer = ANSWER_LOST;
         return SQL_NONE;
@@ -146,7 +146,7 @@ static void mariadb_caller_take_status(struct txn_branch *b, enum branch_answer 
 
 static bool mariadb_caller_ready(struct txn_branch *b)
 {
-    return conn_is_usable(b) || mariadb_branch_refuse(b, "the connection is lost");
+    return conn_is_usable(b) || mariadb_branch_refuse_lost(b, "the connection is lost");
 }
 
 static void mariadb_caller_start(struct txn_branch *b, enum branch_op op, uint64_t deadline_ms)

@@ -160,12 +160,14 @@ static bool pg_ready(struct txn_branch *b)
     char why[sizeof t->text + 96];
 
     if (PQstatus(pg_branch_conn(b)) != CONNECTION_OK)
-        return pg_refuse(b, "the connection is lost");
+        return pg_refuse_for_now(b, "the connection is lost");
     if (PQtransactionStatus(pg_branch_conn(b)) == PQTRANS_INTRANS)
         return true;
     snprintf(why, sizeof why, "a statement had failed: %s%s%s", t->text,
              *pg_advice(t->sqlstate) != '\0' ? "; " : "", pg_advice(t->sqlstate));
-    return pg_refuse(b, why);
+    pg_refuse(b, why);
+    b->detail = cause_of_database(t->sqlstate, 0);
+    return false;
 }
 
 /* Returns true if there is nothing to roll back, so that no ROLLBACK is sent. */

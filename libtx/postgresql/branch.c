@@ -16,7 +16,22 @@ int pg_check_version(int version, struct tx_error *e)
 bool pg_refuse(struct txn_branch *b, const char *why)
 {
     err_set(&b->cause, TX_EROLLBACK, "%s: %s", b->resource, why);
+    b->detail = cause_of_code(TX_EROLLBACK);
     return false;
+}
+
+bool pg_refuse_for_now(struct txn_branch *b, const char *why)
+{
+    pg_refuse(b, why);
+    b->detail.is_temporary = 1;
+    return false;
+}
+
+void pg_branch_explain(struct txn_branch *b, const struct pg_response *r)
+{
+    pg_explain(&b->cause, b->resource, b->op, r);
+    b->detail = cause_of_database(r->sqlstate, 0);
+    b->detail.is_temporary |= r->early || (r->lost && *r->sqlstate == '\0' && !r->is_malformed);
 }
 
 void pg_branch_list(struct txn_branch *b, const struct pg_session *session, int pid, bool is_recovering)
@@ -130,7 +145,7 @@ static void pg_learn(struct txn_branch *b, const struct pg_response *r)
 void pg_branch_explain_unconfirmed(struct txn_branch *b)
 {
     if (b->op == OP_PREPARE)
-        pg_refuse(b, "prepare: its synchronous standby has not confirmed it");
+        pg_refuse_for_now(b, "prepare: its synchronous standby has not confirmed it");
     else
         err_set(&b->cause, TX_EINDOUBT,
                 "%s: committed, but its synchronous standby has not confirmed it; after a failover the change "
@@ -155,12 +170,12 @@ void pg_branch_take(struct txn_branch *b, const struct pg_response *r)
                 "whether it committed",
                 b->resource, l->xid);
     else if (b->answer != ANSWER_YES && b->answer != ANSWER_READ_ONLY)
-        pg_explain(&b->cause, b->resource, b->op, r);
+        pg_branch_explain(b, r);
 }
 
 void pg_branch_explain_uncommitted(struct txn_branch *b)
 {
-    pg_refuse(b, "connection lost during COMMIT, the server did not commit");
+    pg_refuse_for_now(b, "connection lost during COMMIT, the server did not commit");
 }
 
 void pg_branch_explain_fate(struct txn_branch *b, enum pg_fate fate)

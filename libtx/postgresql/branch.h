@@ -39,6 +39,10 @@ struct pg_branch {
 int pg_check_version(int version, struct tx_error *e);
 /* Sets the branch's cause to `why` and returns false. */
 bool pg_refuse(struct txn_branch *b, const char *why);
+/* The same, if a retry of the transaction can succeed. */
+bool pg_refuse_for_now(struct txn_branch *b, const char *why);
+/* Sets b->cause and b->detail from the response to an operation that has failed. */
+void pg_branch_explain(struct txn_branch *b, const struct pg_response *r);
 /* Makes the branch known to deadlock detection. */
 void pg_branch_list(struct txn_branch *b, const struct pg_session *session, int pid, bool is_recovering);
 

@@ -113,7 +113,8 @@ bool pg_caller_read(const struct conn_reply *reply, bool has_row, struct pg_resp
     if (reply->kind == TX_REPLY_OK && (!has_row || guard_read_row(reply->text, r)))
         return true;
     r->rows = false;
-    r->lost = reply->kind == TX_REPLY_OK || caller_is_lost(reply);
+    r->is_malformed = reply->kind == TX_REPLY_OK;
+    r->lost = r->is_malformed || caller_is_lost(reply);
     if (reply->kind == TX_REPLY_ERROR)
         memcpy(r->sqlstate, reply->sqlstate, sizeof r->sqlstate);
     pg_first_line(r->text, sizeof r->text,
@@ -195,7 +196,7 @@ static void caller_refuse_begin(struct txn_branch *b)
     else if (strcmp(r->sqlstate, "25P01") == 0)
         pg_refuse(b, "begin: the connection is in no transaction; enlist it without TXN_ADOPT or TXN_BEGUN");
     else
-        pg_explain(&b->cause, b->resource, OP_BEGIN, r);
+        pg_branch_explain(b, r);
     b->cause.code = r->lost ? TX_EIO : TX_ESTATEMENT;
     caller_send(b, STAGE_UNDO_BEGIN, TX_SCRIPT, "ROLLBACK");
 }
@@ -468,7 +469,7 @@ static bool caller_has_job(const struct caller_link *l)
 
 static bool caller_ready(struct txn_branch *b)
 {
-    return conn_is_usable(b) || pg_refuse(b, "the connection is lost");
+    return conn_is_usable(b) || pg_refuse_for_now(b, "the connection is lost");
 }
 
 static void caller_start(struct txn_branch *b, enum branch_op op, uint64_t deadline_ms)

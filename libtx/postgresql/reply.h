@@ -10,7 +10,8 @@
 enum { PG_COLUMNS = 14, PG_COLUMN_SIZE = 64 };
 
 struct pg_response {
-    bool lost; /* the connection is lost */
+    bool is_malformed; /* `lost` is set because the caller's reply lacked the value */
+    bool lost;         /* the connection is lost */
     /* The application has its own notice receiver, so libtx cannot see the warning that sets `early`. */
     bool hides_warnings;
     bool early; /* the server stopped waiting for its synchronous standby: the operation is done, but the

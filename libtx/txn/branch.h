@@ -14,6 +14,7 @@
 #include "libtx/client/open_txns.h"
 #include "libtx/libtx.h"
 #include "libtx/shared/protocol/protocol.h"
+#include "libtx/txn/cause.h"
 
 struct exchange;
 struct txn;
@@ -112,6 +113,7 @@ struct txn_branch {
      * txn_commit() or txn_rollback() did, and some of its work is committed. TX_EHAZARD: the same may have
      * happened. txn_commit() and txn_rollback() return these codes whenever a driver reports them. */
     struct tx_error cause;
+    struct tx_cause detail; /* of `cause`, without the resource; zero if there is nothing to add */
     char evidence[EVIDENCE_LIMIT + 1];
     /* The vote that came with a remote branch's last statement (struct wire_rows), or NULL. The driver owns it.
      */

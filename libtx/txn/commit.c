@@ -60,6 +60,8 @@ static void commit_abandon(struct commit *c, struct txn_branch *b)
     enum branch_op op = b->op;
 
     b->driver->abandon(b);
+    if (b->answer == ANSWER_LOST)
+        b->detail = cause_of_code(TX_ETIMEOUT);
     if (b->answer == ANSWER_LOST && op != OP_STATUS && op != OP_COMMIT)
         err_set(&b->cause, TX_EROLLBACK, "%s: %s: no answer within %u ms, see %s", b->resource,
                 branch_op_name(op), ms, setting);

@@ -41,6 +41,7 @@ struct commit {
     uint64_t deadline_ms;
     int code; /* what txn_commit() returns */
     struct tx_error error;
+    struct tx_cause cause;    /* of TX_EROLLBACK */
     enum verdict verdict;     /* the logged or presumed decision; NONE: unknown */
     enum verdict proposed;    /* the verdict of the last request */
     enum heuristic heuristic; /* the worst heuristic outcome that the coordinator has reported */

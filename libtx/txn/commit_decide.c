@@ -175,6 +175,7 @@ static void commit_undecided(struct commit *c, int rc, const struct tx_error *e)
 {
     if (!c->asked) {
         c->code = err_set(&c->error, TX_EROLLBACK, "rolled back: %s", e->msg);
+        c->cause = cause_of_code(rc);
         commit_enter(c, PHASE_ROLLBACK);
     } else if (rc == TX_ESESSION) {
         commit_session_gone(c, e);
@@ -243,6 +244,8 @@ void commit_apply_answer(struct commit *c, int rc, const char *reason, const str
     } else if (c->verdict == VERDICT_COMMIT) {
         commit_enter(c, PHASE_CARRY_OUT);
     } else {
+        if (c->code == TX_OK)
+            c->cause = txn_fit_cause(c->txn, cause_of_abort(reason));
         snprintf(why, sizeof why, "rolled back: %s", reason);
         commit_fail(c, TX_EROLLBACK, why);
         commit_enter(c, PHASE_ROLLBACK);

@@ -118,6 +118,8 @@ void commit_fail_branch(struct commit *c, const struct txn_branch *b)
     char why[sizeof b->cause.msg + 32];
 
     commit_note_ended(c, b);
+    if (c->code == TX_OK)
+        c->cause = cause_blame(b->detail, b->resource);
     snprintf(why, sizeof why, "rolled back: %s", b->cause.msg);
     commit_fail(c, TX_EROLLBACK, why);
 }

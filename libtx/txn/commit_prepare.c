@@ -86,6 +86,12 @@ bool commit_step_check(struct commit *c)
 
 /* PHASE_VOTE */
 
+static void commit_repeat_failure(struct commit *c)
+{
+    c->code = err_set(&c->error, TX_EROLLBACK, "rolled back: %s", c->txn->failure.msg);
+    c->cause = c->txn->failure_cause;
+}
+
 /* Checks everything that can be checked without a message. If a branch cannot take part, the transaction is
  * rolled back. */
 static bool commit_ready(struct commit *c)
@@ -98,7 +104,7 @@ static bool commit_ready(struct commit *c)
                           "rolled back: the transaction is %llu ms old, transaction_timeout_ms is %u",
                           (unsigned long long)age_ms, (unsigned)timeout_ms);
     if (t->failure.code != TX_OK)
-        c->code = err_set(&c->error, TX_EROLLBACK, "rolled back: %s", t->failure.msg);
+        commit_repeat_failure(c);
     if (open_txns_victim(&t->listed) != NULL)
         commit_fail(c, TX_EROLLBACK, open_txns_victim(&t->listed));
     for (size_t i = 0; i < t->n_branches; i++) {
@@ -168,6 +174,19 @@ static struct txn_branch *commit_find_wrong_database(const struct commit *c)
     return NULL;
 }
 
+/* Returns whether the branch had to prepare only because others were expected to write. The client has noted
+ * that they did not, so the next run asks them first, and commits in one phase. */
+static bool commit_guessed_wrong(const struct commit *c, const struct txn_branch *refused)
+{
+    for (size_t i = 0; i < c->txn->n_branches; i++) {
+        const struct txn_branch *b = commit_get_branch(c, i);
+
+        if (b != refused && (b->wrote || (b->state != BRANCH_PREPARED && b->state != BRANCH_READ_ONLY)))
+            return false;
+    }
+    return c->n_prepared > 0 && !c->txn->logged && cause_is_only_for_prepare(&refused->detail);
+}
+
 bool commit_step_vote(struct commit *c)
 {
     size_t writers = commit_count(c, BRANCH_DIRECT, BRANCH_WRITER);
@@ -178,13 +197,14 @@ bool commit_step_vote(struct commit *c)
         return false;
     wrong = no == NULL && writers == 0 ? commit_find_wrong_database(c) : NULL;
     if (c->txn->failure.code != TX_OK) { /* the caller has misused the step-wise interface meanwhile */
-        c->code = err_set(&c->error, TX_EROLLBACK, "rolled back: %s", c->txn->failure.msg);
+        commit_repeat_failure(c);
         commit_enter(c, PHASE_ROLLBACK);
     } else if (wrong != NULL && !wrong->is_identified) {
         c->identifying = wrong;
         commit_ask_identity(c);
     } else if (no != NULL || wrong != NULL) {
         commit_fail_branch(c, no != NULL ? no : wrong);
+        c->cause.is_temporary |= no != NULL && commit_guessed_wrong(c, no);
         commit_enter(c, PHASE_ROLLBACK);
     } else if (writers + prepared + remote == 0 && c->txn->lock_requests == 0) {
         commit_enter(c, PHASE_OVER); /* nobody wrote, and every branch has committed */

@@ -122,6 +122,7 @@ int txn_export(txn *t, const char *resource, char context[TXN_CONTEXT_SIZE], str
 static void remote_explain(struct txn_branch *b, int code, const char *text)
 {
     err_set(&b->cause, code, "%s: %s", b->resource, text);
+    b->detail = txn_fit_cause(b->txn, cause_blame(cause_of_agent(code, text), b->resource));
 }
 
 /* The operations of struct branch_driver */
@@ -384,7 +385,7 @@ static void abort_judge(struct txn_branch *b, const struct wire_finished *w)
                 b->resource);
     else
         return;
-    txn_fail(b->txn, &e);
+    txn_fail_with(b->txn, &e, cause_blame(cause_of_code(e.code), b->resource));
 }
 
 static void abort_branch(struct txn_branch *b)

@@ -417,6 +417,18 @@ static void exec_end(struct execution *x)
     l->is_suspect = l->is_suspect && !exec_is_explained(x);
 }
 
+/* An agent answers a statement with TX_EROLLBACK if it has lost the branch. Its text may then be a driver's. */
+static struct tx_cause exec_cause(const struct execution *x)
+{
+    const struct txn *t = x->branch->txn;
+    bool is_answered = x->reply != NULL && x->reply->rows.code != TX_OK;
+    struct tx_cause cause = cause_of_agent(x->rc, is_answered ? x->reply->rows.text : NULL);
+
+    cause = txn_fit_cause(t, cause_blame(cause, x->branch->resource));
+    cause.is_temporary |= x->rc == TX_EROLLBACK;
+    return cause;
+}
+
 /* Passes the rows to the caller: all or none. */
 static int exec_result(struct execution *x, size_t n, struct tx_error *e)
 {
@@ -434,7 +446,7 @@ static int exec_result(struct execution *x, size_t n, struct tx_error *e)
             continue;
         if (x[i].rc == TX_EINVAL) /* that code would promise a usable transaction */
             x[i].rc = x[i].error.code = TX_EREFUSED;
-        txn_fail(x[i].branch->txn, &x[i].error);
+        txn_fail_with(x[i].branch->txn, &x[i].error, exec_cause(&x[i]));
         if (rc == TX_OK)
             *e = x[i].error;
         rc = rc == TX_OK ? x[i].rc : rc;

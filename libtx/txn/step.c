@@ -1,7 +1,9 @@
 /* step: see step.h, and libtx_step.h for the public functions. */
 #include "libtx/txn/step.h"
 
+#include <limits.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "libtx/client/poller.h"
 #include "libtx/txn/snapshot_step.h"
@@ -27,7 +29,7 @@ int steps_prepare(struct txn *t, struct tx_error *e)
 void steps_start(struct txn *t, const struct operation *operation)
 {
     t->operation = operation;
-    t->steps->is_done = false;
+    t->steps->is_done = t->steps->is_interrupted = false;
     t->steps->result = (struct tx_error){.code = TX_OK};
 }
 
@@ -45,6 +47,7 @@ static bool steps_has_worker(const struct txn *t)
 
 void steps_fail(struct txn *t, const struct tx_error *e)
 {
+    (void)txn_note_code(t, e->code);
     if (steps_has_worker(t))
         t->steps->misuse = *e;
     else
@@ -56,13 +59,45 @@ int txn_fd(const txn *t)
     return t->steps != NULL ? poller_fd(t->steps->waiter) : -1;
 }
 
+/* Interrupts */
+
+void txn_interrupt(txn *t)
+{
+    if (t == NULL || client_check_process(t->client, NULL) != TX_OK || t->operation == NULL ||
+        t->operation->interrupt == NULL || t->steps->is_done || t->steps->is_interrupted)
+        return;
+    t->steps->is_interrupted = true;
+    t->operation->interrupt(t);
+    poller_wake(t->steps->waiter);
+}
+
+void steps_end_interrupted(struct txn *t)
+{
+    struct tx_error *result = &t->steps->result;
+
+    if (result->code == TX_EHEURISTIC || result->code == TX_EHAZARD)
+        return;
+    err_set(result, TX_EROLLBACK, INTERRUPTED_TEXT);
+    txn_fail(t, result);
+    txn_note_cause(t, TX_EROLLBACK, cause_of_code(TX_EROLLBACK));
+}
+
 /* The loop */
+
+static int steps_patience_ms(const struct steps *s)
+{
+    uint64_t now = clock_now_ms();
+
+    return s->deadline_ms > now ? (int)MIN(s->deadline_ms - now, INT_MAX) : 0;
+}
 
 static bool steps_take_request(struct txn *t, struct tx_request *r)
 {
     for (size_t i = 0; !steps_has_worker(t) && i < t->n_branches; i++) {
-        if (conn_take_request(t->branches[i], r))
-            return true;
+        if (!conn_take_request(t->branches[i], r))
+            continue;
+        r->wait_ms = r->action != TX_CLOSE ? steps_patience_ms(t->steps) : 0;
+        return true;
     }
     return false;
 }
@@ -104,7 +139,8 @@ enum tx_action txn_step(txn *t, struct tx_request *request)
     if (client_check_process(t->client, &request->result) != TX_OK)
         return TX_DONE;
     if (t->operation == NULL)
-        err_set(&request->result, TX_EINVAL, "the transaction has no operation in progress; start one first");
+        err_set(&request->result, txn_note_code(t, TX_EINVAL),
+                "the transaction has no operation in progress; start one first");
     else if (!steps_take_request(t, request))
         steps_next(t, request);
     /* A caller that reads the result too early must not see a success. */

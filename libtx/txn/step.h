@@ -10,12 +10,16 @@
 #include "libtx/txn/conn.h"
 #include "libtx/txn/txn_end.h"
 
+#define INTERRUPTED_TEXT "the transaction was interrupted"
+
 struct operation {
     /* Does what can be done now. Returns true when the operation is over; steps.result is then set. Otherwise
      * lowers *until_ms to the time of the next call. */
     bool (*advance)(struct txn *t, uint64_t *until_ms);
     /* Makes the operation end soon, because the transaction is being freed. May be NULL. */
     void (*give_up)(struct txn *t);
+    /* Helps the operation to end soon after txn_interrupt(). NULL: it cannot be interrupted. */
+    void (*interrupt)(struct txn *t);
     bool has_worker; /* another thread owns the transaction until the operation is over */
 };
 
@@ -29,6 +33,7 @@ struct work {
     enum tx_lock_mode mode;
     int wait_ms;
     const struct tx_lock *lock;
+    uint64_t owner; /* see tx_set_owner() */
 };
 
 /* The state of a transaction that has used the step-wise interface. It lives as long as the transaction. */
@@ -37,11 +42,12 @@ struct steps {
     bool is_done;          /* the operation is over, but the caller does not have its result yet */
     struct tx_error result;
     struct tx_error misuse; /* must forbid the commit as soon as no worker owns the transaction; code 0: none */
+    uint64_t deadline_ms;   /* when the operation gives up its open requests */
+    bool is_interrupted;    /* txn_interrupt() has hit this operation */
 
     /* step_begin.c */
     struct session_want want;
     size_t n_begun; /* the branches before this index need no OP_BEGIN */
-    uint64_t deadline_ms;
 
     /* step_end.c */
     struct txn_end end;
@@ -59,6 +65,8 @@ int steps_prepare(struct txn *t, struct tx_error *e);
 void steps_start(struct txn *t, const struct operation *operation);
 /* Forbids the commit, as txn_fail() does, even while a worker owns the transaction. */
 void steps_fail(struct txn *t, const struct tx_error *e);
+/* Makes TX_EROLLBACK the result of an interrupted operation that is over, unless that would hide damage. */
+void steps_end_interrupted(struct txn *t);
 /* Gives up the caller's connections, and waits for the end of the operation in progress. */
 void steps_stop(struct txn *t);
 /* Frees t->steps, which may be NULL. */

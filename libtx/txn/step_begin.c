@@ -5,6 +5,10 @@
 
 #include "libtx/txn/step.h"
 
+enum {
+    INTERRUPT_GRACE_MS = 1000
+}; /* how long an interrupted begin waits for replies, to save the connections */
+
 /* Returns false while the client has no session. If none can be opened, the transaction is over. */
 static bool begin_get_id(struct txn *t)
 {
@@ -16,6 +20,8 @@ static bool begin_get_id(struct txn *t)
     rc = session_try_begin(&t->client->session, &s->want, s->waiter, &t->id, &s->result);
     if (rc == TX_OK)
         txn_note_begun(t);
+    else if (rc < 0)
+        (void)txn_note_code(t, rc);
     t->over = rc < 0;
     return rc != SESSION_OPENING;
 }
@@ -29,7 +35,8 @@ static void begin_start_branches(struct txn *t)
 
         if (b->exchange == NULL)
             continue;
-        s->deadline_ms = clock_now_ms() + t->client->transaction_timeout_ms;
+        s->deadline_ms =
+            clock_now_ms() + (s->is_interrupted ? INTERRUPT_GRACE_MS : t->client->transaction_timeout_ms);
         b->op = OP_BEGIN;
         b->driver->start(b, OP_BEGIN, s->deadline_ms);
     }
@@ -44,7 +51,8 @@ static void begin_end_branch(struct txn_branch *b)
     if (b->answer == ANSWER_YES || result->code != TX_OK)
         return;
     *result = b->cause;
-    txn_fail(b->txn, result);
+    txn_fail_with(b->txn, result, cause_blame(b->detail, b->resource));
+    txn_note_cause(b->txn, result->code, cause_blame(b->detail, b->resource));
 }
 
 /* Returns true if the branch waits for a reply. */
@@ -58,12 +66,13 @@ static bool begin_run_branch(struct txn_branch *b)
         b->driver->abandon(b);
         err_set(&b->cause, TX_ETIMEOUT, "%s: begin: no answer within %u ms, see transaction_timeout_ms",
                 b->resource, (unsigned)b->txn->client->transaction_timeout_ms);
+        b->detail = cause_of_code(TX_ETIMEOUT);
     }
     begin_end_branch(b);
     return false;
 }
 
-static bool begin_advance(struct txn *t, uint64_t *until_ms)
+static bool begin_run(struct txn *t, uint64_t *until_ms)
 {
     bool is_waiting = false;
 
@@ -78,6 +87,15 @@ static bool begin_advance(struct txn *t, uint64_t *until_ms)
     return !is_waiting;
 }
 
+static bool begin_advance(struct txn *t, uint64_t *until_ms)
+{
+    if (!begin_run(t, until_ms))
+        return false;
+    if (t->steps->is_interrupted)
+        steps_end_interrupted(t);
+    return true;
+}
+
 static void begin_give_up(struct txn *t)
 {
     if (t->id.session != 0)
@@ -86,7 +104,15 @@ static void begin_give_up(struct txn *t)
     t->over = true;
 }
 
-static const struct operation begin_operation = {.advance = begin_advance, .give_up = begin_give_up};
+static void begin_interrupt(struct txn *t)
+{
+    open_txns_interrupt(&t->listed, INTERRUPTED_TEXT);
+    t->steps->deadline_ms = MIN(t->steps->deadline_ms, clock_now_ms() + INTERRUPT_GRACE_MS);
+    begin_give_up(t);
+}
+
+static const struct operation begin_operation = {
+    .advance = begin_advance, .give_up = begin_give_up, .interrupt = begin_interrupt};
 
 int txn_start(tx_client *client, txn **out, struct tx_error *error)
 {

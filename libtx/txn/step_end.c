@@ -19,6 +19,7 @@ static bool end_advance(struct txn *t, uint64_t *until_ms)
     s->has_begun_end = true;
     if (!commit_step(s->end.commit)) {
         (void)commit_wants(s->end.commit, none, until_ms, &calling);
+        s->deadline_ms = s->end.commit->deadline_ms;
         return false;
     }
     (void)txn_end_finish(t, &s->end, &s->result);
@@ -44,7 +45,7 @@ static int end_start(struct txn *t, bool commits, enum txn_return when, struct t
         rc = txn_end_prepare(t, &t->steps->end, commits, when, e);
     if (rc == TX_OK)
         steps_start(t, &operation);
-    return rc;
+    return txn_note_code(t, rc);
 }
 
 int txn_start_commit(txn *t, enum txn_return when, struct tx_error *error)

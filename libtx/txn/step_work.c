@@ -1,7 +1,7 @@
 /* step_work: the operations of libtx_step.h that need none of the caller's connections: remote statements and
- * named locks. A worker thread calls the blocking function, so that each of their rules exists once. The
- * worker's number also keeps deadlock detection from attributing the locks of many transactions to the caller's
- * one thread. */
+ * named locks. A worker thread calls the blocking function, so that each of their rules exists once. Without
+ * an owner, the worker's own number keeps deadlock detection from attributing the locks of many transactions to
+ * the caller's one thread. */
 #include "libtx/client/poller.h"
 #include "libtx/shared/util/thread.h"
 #include "libtx/txn/step.h"
@@ -12,12 +12,29 @@ static void *work_run(void *arg)
     struct steps *s = t->steps;
     struct tx_error e;
 
-    t->worker = open_txns_thread();
+    txn_become_worker(t);
+    tx_set_owner(s->work.owner);
     if (s->work.call(t, &s->work, &e) != TX_OK)
         s->result = e;
     s->has_worked = true;
     poller_wake(s->waiter);
     return NULL;
+}
+
+/* The interrupt came too late for the statements. An error hands out no rows. */
+static void work_drop_rows(const struct work *w)
+{
+    for (size_t i = 0; i < w->n_statements; i++) {
+        if (w->statements[i].rows == NULL)
+            continue;
+        txn_rows_free(*w->statements[i].rows);
+        *w->statements[i].rows = NULL;
+    }
+}
+
+static void work_interrupt(struct txn *t)
+{
+    open_txns_interrupt(&t->listed, INTERRUPTED_TEXT);
 }
 
 static bool work_advance(struct txn *t, uint64_t *until_ms)
@@ -26,17 +43,25 @@ static bool work_advance(struct txn *t, uint64_t *until_ms)
     if (!t->steps->has_worked)
         return false;
     pthread_join(t->steps->worker, NULL); /* it has nothing left to wait for */
-    t->worker = 0;
+    if (t->steps->result.code != TX_OK && t->steps->result.code != TX_EINVAL)
+        t->bare_code = TX_OK; /* the worker's error is later than one of txn_check() or txn_reply() meanwhile */
+    if (t->steps->is_interrupted) {
+        work_drop_rows(&t->steps->work);
+        steps_end_interrupted(t);
+    }
     return true;
 }
 
 static int work_start_thread(struct txn *t, const struct work *work, struct tx_error *e)
 {
-    static const struct operation operation = {.advance = work_advance, .has_worker = true};
+    static const struct operation operation = {
+        .advance = work_advance, .interrupt = work_interrupt, .has_worker = true};
     struct steps *s = t->steps;
 
     s->work = *work;
+    s->work.owner = open_txns_owner();
     s->has_worked = false;
+    open_txns_allow_interrupt(&t->listed);
     steps_start(t, &operation);
     if (thread_start(&s->worker, work_run, t) == 0)
         return TX_OK;

@@ -64,11 +64,18 @@ int txn_begin(tx_client *client, txn **out, struct tx_error *error)
     return TX_OK;
 }
 
+static _Thread_local const struct txn *worked_on;
+
+void txn_become_worker(const struct txn *t)
+{
+    worked_on = t;
+}
+
 int txn_check_idle(const struct txn *t, struct tx_error *e)
 {
     if (client_check_process(t->client, e) != TX_OK)
         return TX_EINVAL;
-    if (t->operation != NULL && t->worker != open_txns_thread())
+    if (t->operation != NULL && worked_on != t)
         return err_set(
             e, TX_EINVAL,
             "the transaction has an operation in progress; call txn_step() until it returns TX_DONE");
@@ -186,9 +193,12 @@ int txn_check(const txn *t, struct tx_error *error)
     const char *reason = open_txns_victim(&t->listed);
 
     if (client_check_process(t->client, error) != TX_OK)
-        return TX_EINVAL;
+        return txn_note_code(t, TX_EINVAL);
     if (reason == NULL)
         return TX_OK;
+    if (open_txns_is_interrupted(&t->listed))
+        return err_set(error, txn_note_code(t, TX_EROLLBACK), "%s", reason);
+    (void)txn_note_code(t, TX_EDEADLOCK);
     return err_set(error, t->client->knows_deadlock ? TX_EDEADLOCK : TX_EROLLBACK, "%s", reason);
 }
 
@@ -197,10 +207,23 @@ static int txn_severity(int code)
     return code == TX_EHEURISTIC ? 3 : code == TX_EHAZARD ? 2 : code != TX_OK;
 }
 
+/* A program that does not know TX_EDEADLOCK gets TX_EROLLBACK for a victim. */
+static struct tx_cause txn_cause_of_code(const struct txn *t, int code)
+{
+    return cause_of_code(code == TX_EROLLBACK && open_txns_victim(&t->listed) != NULL ? TX_EDEADLOCK : code);
+}
+
+void txn_fail_with(struct txn *t, const struct tx_error *e, struct tx_cause cause)
+{
+    if (txn_severity(e->code) <= txn_severity(t->failure.code))
+        return;
+    t->failure = *e;
+    t->failure_cause = cause;
+}
+
 void txn_fail(struct txn *t, const struct tx_error *e)
 {
-    if (txn_severity(e->code) > txn_severity(t->failure.code))
-        t->failure = *e;
+    txn_fail_with(t, e, txn_cause_of_code(t, e->code));
 }
 
 int txn_check_failure(const struct txn *t, struct tx_error *e)
@@ -215,12 +238,56 @@ bool txn_is_damaged(const struct txn *t)
     return t->failure.code == TX_EHEURISTIC || t->failure.code == TX_EHAZARD;
 }
 
+/* The cause of the latest error */
+
+void txn_note_cause(struct txn *t, int code, struct tx_cause cause)
+{
+    t->cause = cause;
+    if (code == TX_EINDOUBT || code == TX_EHEURISTIC || code == TX_EHAZARD || txn_is_damaged(t))
+        t->cause.is_temporary = 0;
+    t->bare_code = TX_OK;
+}
+
+int txn_note_code(const struct txn *t, int code)
+{
+    if (code != TX_OK)
+        *(atomic_int *)(uintptr_t)&t->bare_code = code; /* txn_check() has always taken a constant */
+    return code;
+}
+
+/* A call returns the error that forbids the commit either because it has just failed, or to repeat it. */
+static void txn_note_failed_call(struct txn *t, int code)
+{
+    txn_note_cause(t, code, code == t->failure.code ? t->failure_cause : txn_cause_of_code(t, code));
+}
+
+struct tx_cause txn_fit_cause(const struct txn *t, struct tx_cause cause)
+{
+    if (*cause.sqlstate != '\0' && directory_kind(&t->client->directory, cause.resource) == RESOURCE_MARIADB)
+        return cause_for_mariadb(cause);
+    return cause;
+}
+
+void txn_cause(const txn *t, struct tx_cause *cause, size_t size)
+{
+    int bare_code = t->bare_code;
+    struct tx_cause known = bare_code != TX_OK ? cause_of_code(bare_code) : t->cause;
+
+    if (open_txns_is_interrupted(&t->listed) ||
+        (known.is_temporary && t->operation == NULL && txn_is_damaged(t)))
+        known.is_temporary = 0;
+    memset(cause, 0, size);
+    memcpy(cause, &known, MIN(size, sizeof known));
+}
+
 int txn_end_call(struct txn *t, int rc, const struct tx_error *e, struct tx_error *out)
 {
     if (rc == TX_OK)
         return TX_OK;
-    if (rc != TX_EINVAL)
-        txn_fail(t, e);
+    if (rc == TX_EINVAL)
+        return err_set(out, txn_note_code(t, rc), "%s", e->msg);
+    txn_fail(t, e);
+    txn_note_failed_call(t, rc);
     return err_set(out, rc, "%s", e->msg);
 }
 
@@ -255,10 +322,13 @@ static int txn_take_lock(struct txn *t, const struct lock_request *r, int wait_m
 
 /* Returns the lock error. Any error but TX_ELOCKED also forbids the commit, so that a program that overlooks it
  * cannot commit without its lock. */
-static int txn_lock_failed(struct txn *t, const struct tx_error *e, struct tx_error *out)
+static int txn_lock_failed(struct txn *t, struct tx_error *e, struct tx_error *out)
 {
+    if (e->code == TX_EDEADLOCK && open_txns_is_interrupted(&t->listed))
+        e->code = TX_EROLLBACK;
     if (e->code != TX_ELOCKED)
         txn_fail(t, e);
+    txn_note_failed_call(t, e->code);
     return err_set(out, e->code, "%s", e->msg);
 }
 
@@ -267,10 +337,12 @@ int txn_lock(txn *t, const char *name, enum tx_lock_mode mode, int wait_ms, stru
     struct lock_request r;
     struct tx_error e;
 
-    if (txn_may_lock(t, &e) != TX_OK || lock_ask_init(&r, name, mode, wait_ms, &e) != TX_OK ||
-        txn_take_lock(t, &r, wait_ms, &e) != TX_OK)
-        return txn_lock_failed(t, &e, error);
-    return TX_OK;
+    if (txn_may_lock(t, &e) == TX_OK && lock_ask_init(&r, name, mode, wait_ms, &e) == TX_OK &&
+        txn_take_lock(t, &r, wait_ms, &e) == TX_OK)
+        return TX_OK;
+    if (e.code == TX_ELOCKLOST) /* the next run takes the lock anew, unlike that of a handle */
+        txn_fail_with(t, &e, cause_of_code(TX_ESESSION));
+    return txn_lock_failed(t, &e, error);
 }
 
 static int txn_join_lock(struct txn *t, const struct tx_lock *lock, struct tx_error *e)

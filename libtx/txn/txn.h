@@ -21,10 +21,14 @@ struct txn {
     struct waiter *waiter;             /* lets the thread sleep; set only during commit or rollback */
     struct steps *steps;               /* see step.h; NULL: the step-wise interface was not used */
     const struct operation *operation; /* the step-wise operation in progress, or NULL */
-    _Atomic uint64_t worker;           /* open_txns_thread() of the thread that performs it; 0: none */
     struct open_txn_entry listed;
     uint64_t lock_requests;  /* number of lock requests that the transaction has sent */
     struct tx_error failure; /* the error that forbids the commit, from txn_fail(); code 0: none */
+    struct tx_cause failure_cause;
+    /* For txn_cause(). `bare_code` is set instead if the latest error has only a code, because txn_check() and
+     * txn_reply() can fail while a worker owns the rest. */
+    struct tx_cause cause;
+    atomic_int bare_code;
     size_t n_branches;
     struct txn_branch *branches[BRANCH_LIMIT]; /* the transaction owns its branches */
 };
@@ -33,6 +37,8 @@ struct txn {
 int txn_new(struct tx_client *client, struct txn **out, struct tx_error *e);
 /* Call this once the transaction has its id. */
 void txn_note_begun(struct txn *t);
+/* Lets the calling thread use the transaction during its step-wise operation, until the thread ends. */
+void txn_become_worker(const struct txn *t);
 /* Returns TX_EINVAL if the transaction belongs to another process, is over, or is busy with a step-wise
  * operation. */
 int txn_check_idle(const struct txn *t, struct tx_error *e);
@@ -58,6 +64,14 @@ struct txn_branch *txn_find_branch(const struct txn *t, const char *resource);
 /* Forbids the commit. `e` says why. The first reason stays, but TX_EHAZARD replaces an ordinary error, and
  * TX_EHEURISTIC replaces both. */
 void txn_fail(struct txn *t, const struct tx_error *e);
+/* Like txn_fail(), if more is known about the error than its code. */
+void txn_fail_with(struct txn *t, const struct tx_error *e, struct tx_cause cause);
+/* Sets what txn_cause() reports for the error `code`, which the caller is about to return. */
+void txn_note_cause(struct txn *t, int code, struct tx_cause cause);
+/* The same if only the code is known; does nothing for TX_OK. Any thread may call it. Returns `code`. */
+int txn_note_code(const struct txn *t, int code);
+/* Returns the cause as it is for the kind of its resource; see cause_for_mariadb(). */
+struct tx_cause txn_fit_cause(const struct txn *t, struct tx_cause cause);
 /* Returns the error that forbids the commit, or TX_OK. */
 int txn_check_failure(const struct txn *t, struct tx_error *e);
 /* Returns whether that error is TX_EHEURISTIC or TX_EHAZARD, which no rollback undoes. */

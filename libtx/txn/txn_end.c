@@ -54,6 +54,8 @@ int txn_end_finish(struct txn *t, struct txn_end *end, struct tx_error *e)
     t->over = true;
     if (rc != TX_OK && e != NULL)
         *e = end->commit->error;
+    if (rc != TX_OK) /* a commit's TX_ETIMEOUT means that it is committed */
+        txn_note_cause(t, rc, rc == TX_EROLLBACK ? end->commit->cause : (struct tx_cause){0});
     txn_end_count(t->client, end, rc);
     free(end->commit);
     end->commit = NULL;
@@ -84,8 +86,8 @@ static int txn_run(struct txn *t, bool commits, enum txn_return when, struct tx_
     int rc;
 
     if (w == NULL)
-        return txn_end_out_of_memory(e);
-    rc = txn_end_prepare(t, &end, commits, when, e);
+        return txn_note_code(t, txn_end_out_of_memory(e));
+    rc = txn_note_code(t, txn_end_prepare(t, &end, commits, when, e));
     if (rc == TX_OK) {
         txn_end_begin(t, &end, w);
         while (!commit_step(end.commit))
@@ -103,12 +105,12 @@ static bool txn_may_run(const struct txn *t, struct tx_error *e)
 
 int txn_commit(txn *t, enum txn_return when, struct tx_error *error)
 {
-    return txn_may_run(t, error) ? txn_run(t, true, when, error) : TX_EINVAL;
+    return txn_may_run(t, error) ? txn_run(t, true, when, error) : txn_note_code(t, TX_EINVAL);
 }
 
 int txn_rollback(txn *t, struct tx_error *error)
 {
-    return txn_may_run(t, error) ? txn_run(t, false, TXN_COMPLETED, error) : TX_EINVAL;
+    return txn_may_run(t, error) ? txn_run(t, false, TXN_COMPLETED, error) : txn_note_code(t, TX_EINVAL);
 }
 
 void txn_free(txn *t)

@@ -1,0 +1,152 @@
+/* cause: see cause.h, and libtx_step.h for tx_is_temporary(). */
+#include "libtx/txn/cause.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "libtx/shared/protocol/protocol.h"
+
+#define DIGITS "0123456789"
+
+_Static_assert(NAME_LIMIT == 63 && sizeof((struct tx_cause){0}).resource == 64, "the patterns read a name");
+
+/* The errors that a retry can get past. PostgreSQL 15 manual, Appendix A; MariaDB manual, "MariaDB Error Code
+ * Reference". Whole classes will not do: 08007 and 40003 mean an unknown outcome. */
+static const struct {
+    int codes[3];
+    const char *sqlstates[5];
+    unsigned numbers[5];
+} temporary[] = {
+    /* a conflict with another transaction */
+    {{TX_EDEADLOCK}, {"40001", "40P01"}, {1020, 1213, 1402, 1614}},
+    /* a wait has timed out */
+    {{TX_ELOCKED, TX_ETIMEOUT}, {"55P03"}, {1205, 1613}},
+    /* the connection is lost, or cannot be opened */
+    {{TX_EUNREACHABLE}, {"08000", "08001", "08003", "08006"}, {2002, 2003, 2006, 2013, 2055}},
+    /* the server restarts, or has ended the session */
+    {{TX_ENOTLEADER, TX_ESESSION}, {"57P01", "57P02", "57P03", "57P05", "25P03"}, {1053, 1152, 1927, 4031}},
+    /* the server is full */
+    {{TX_EBUSY}, {"53300"}, {1040}},
+};
+
+/* How an agent's text begins if it has lost the branch through no fault of the transaction. */
+static const char *const agent_losses[] = {
+    "the branch is not known here",
+    "connection lost",
+    "the agent stops",
+    "the server has rolled the branch back",
+};
+
+/* A coordinator's reasons for an abort, as patterns for sscanf(). An agent's text may follow. */
+static const struct {
+    const char *pattern;
+    bool is_temporary;
+} abort_reasons[] = {
+    {"branch %*u on %63s voted no: %n", false},        {"branch %*u on %63s was not prepared%n", true},
+    {"branch %*u on %63s is not prepared%n", true},    {"resource %63s did not vote%n", true},
+    {"no running agent serves resource %63s%n", true}, {"no resource %63[^:]:%n", false},
+};
+
+#define COUNT(array) (sizeof(array) / sizeof *(array))
+
+static bool cause_is_listed(int code, const char *sqlstate, unsigned number)
+{
+    bool is_listed = false;
+
+    for (size_t row = 0; row < COUNT(temporary); row++) {
+        for (size_t i = 0; i < COUNT(temporary->codes) && code != TX_OK; i++)
+            is_listed |= temporary[row].codes[i] == code;
+        for (size_t i = 0; i < COUNT(temporary->sqlstates) && temporary[row].sqlstates[i] != NULL; i++)
+            is_listed |= strcmp(temporary[row].sqlstates[i], sqlstate) == 0;
+        for (size_t i = 0; i < COUNT(temporary->numbers) && number != 0; i++)
+            is_listed |= temporary[row].numbers[i] == number;
+    }
+    return is_listed;
+}
+
+/* MariaDB's SQLSTATEs are too coarse, so its number counts if a driver passes both. */
+int tx_is_temporary(const char *sqlstate, unsigned number)
+{
+    return cause_is_listed(TX_OK, sqlstate != NULL && number == 0 ? sqlstate : "", number);
+}
+
+struct tx_cause cause_of_code(int code)
+{
+    return (struct tx_cause){.is_temporary = cause_is_listed(code, "", 0)};
+}
+
+struct tx_cause cause_of_database(const char *sqlstate, unsigned number)
+{
+    struct tx_cause cause = {.number = number, .is_temporary = tx_is_temporary(sqlstate, number)};
+
+    snprintf(cause.sqlstate, sizeof cause.sqlstate, "%.5s", sqlstate);
+    return cause;
+}
+
+struct tx_cause cause_blame(struct tx_cause cause, const char *resource)
+{
+    snprintf(cause.resource, sizeof cause.resource, "%s", resource);
+    return cause;
+}
+
+struct tx_cause cause_for_mariadb(struct tx_cause cause)
+{
+    if (*cause.sqlstate == '\0')
+        return cause;
+    return cause_blame(cause_of_database("", (unsigned)strtoul(cause.sqlstate, NULL, 10)), cause.resource);
+}
+
+bool cause_is_only_for_prepare(const struct tx_cause *cause)
+{
+    return strcmp(cause->sqlstate, "0A000") == 0 || strcmp(cause->sqlstate, "55000") == 0 ||
+           strcmp(cause->sqlstate, "25006") == 0;
+}
+
+/* Reading the texts of agents and coordinators. Only their beginning counts, because the rest may quote the
+ * application's data. */
+
+static bool cause_begins_with(const char *text, const char *start)
+{
+    return strncmp(text, start, strlen(start)) == 0;
+}
+
+/* An agent reports a database's error as "40001: …" or "1213: …". */
+struct tx_cause cause_of_agent(int code, const char *text)
+{
+    struct tx_cause cause = cause_of_code(code);
+    char sqlstate[sizeof cause.sqlstate];
+    size_t n;
+
+    if (text == NULL)
+        return cause;
+    n = strspn(text, DIGITS "ABCDEFGHIJKLMNOPQRSTUVWXYZ");
+    if (n == 4 && text[n] == ':' && strspn(text, DIGITS) == n)
+        return cause_of_database("", (unsigned)strtoul(text, NULL, 10));
+    if (n == 5 && text[n] == ':' && strcspn(text, DIGITS) < n) {
+        snprintf(sqlstate, sizeof sqlstate, "%.5s", text);
+        return cause_of_database(sqlstate, 0);
+    }
+    for (size_t i = 0; i < COUNT(agent_losses) && code == TX_EROLLBACK; i++)
+        cause.is_temporary |= cause_begins_with(text, agent_losses[i]);
+    return cause;
+}
+
+struct tx_cause cause_of_abort(const char *reason)
+{
+    for (size_t i = 0; i < COUNT(abort_reasons); i++) {
+        struct tx_cause cause;
+        char resource[sizeof cause.resource];
+        int end = 0;
+
+#pragma GCC diagnostic push
+#pragma GCC diagnostic ignored "-Wformat-nonliteral"
+        if (sscanf(reason, abort_reasons[i].pattern, resource, &end) != 1 || end == 0)
+            continue;
+#pragma GCC diagnostic pop
+        cause = cause_of_agent(TX_EROLLBACK, reason + end);
+        cause.is_temporary |= abort_reasons[i].is_temporary;
+        return cause_blame(cause, resource);
+    }
+    return cause_of_code(strcmp(reason, "session expired") == 0 ? TX_ESESSION : TX_EROLLBACK);
+}
