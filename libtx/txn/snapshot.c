@@ -234,7 +234,7 @@ static int snapshot_try_open(tx_snapshot *s, struct tx_error *e)
     return rc;
 }
 
-int snapshot_open(tx_snapshot *s, struct tx_error *e)
+int snapshot_take(tx_snapshot *s, struct tx_error *e)
 {
     for (int i = 0; i < SNAPSHOT_TRIES; i++) {
         int rc = snapshot_try_open(s, e);
@@ -249,7 +249,7 @@ int tx_snapshot_open(tx_snapshot *s, struct tx_error *error)
 {
     int rc = check_blocking(s, error);
 
-    return rc == TX_OK ? snapshot_open(s, error) : rc;
+    return rc == TX_OK ? snapshot_take(s, error) : rc;
 }
 
 int snapshot_close(tx_snapshot *s, struct tx_error *e)

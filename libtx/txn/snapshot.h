@@ -62,7 +62,7 @@ int snapshot_check_add(const tx_snapshot *s, const char *resource, struct tx_err
 int snapshot_check_open(const tx_snapshot *s, struct tx_error *e);
 /* These three block. The first checks that each connection leads to its resource's database. */
 int snapshot_identify(tx_snapshot *s, struct tx_error *e);
-int snapshot_open(tx_snapshot *s, struct tx_error *e);
+int snapshot_take(tx_snapshot *s, struct tx_error *e);
 int snapshot_close(tx_snapshot *s, struct tx_error *e);
 
 /* One operation on several connections at once. */

@@ -139,7 +139,7 @@ static int snapshot_identify_and_open(tx_snapshot *s, struct tx_error *e)
 {
     int rc = snapshot_identify(s, e);
 
-    return rc == TX_OK ? snapshot_open(s, e) : err_wrap(e, rc, "open a snapshot");
+    return rc == TX_OK ? snapshot_take(s, e) : err_wrap(e, rc, "open a snapshot");
 }
 
 int tx_snapshot_start_open(tx_snapshot *s, struct tx_error *error)
