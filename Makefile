@@ -1,7 +1,7 @@
 # Assent. `make` builds, `make test` passes all tests, `make demo` shows the main job; `make help` lists the rest.
 #
 # Each variant has its own tree under build/: release (what is installed), test (crash points compiled in), asan,
-# tsan, fuzz, cov.
+# tsan, fuzz, cov, wheel (the library inside the Python wheel).
 
 VERSION  := 0.3.0
 V        ?= release
@@ -17,8 +17,8 @@ MAKEFLAGS += --no-builtin-rules
 
 obj = $(patsubst %.c,$(B)/%.o,$(1))
 
-# The objects of all C files below these folders.
-tree = $(call obj,$(sort $(shell find $(1) -name '*.c')))
+# The objects of all C files below these folders. The Python package's source archive has only libtx/.
+tree = $(call obj,$(sort $(foreach path,$(wildcard $(1)),$(shell find $(path) -name '*.c'))))
 
 # Code that affects the whole process goes into the daemons only, never into the library.
 DAEMON := $(call tree,libtx/shared/daemon)
@@ -101,7 +101,7 @@ $(Q)ln -sf $(@F).0 $@
 endef
 # The agent stays in here, because programs that are already linked expect tx_participant_*() from libtx.so.0.
 $(B)/libtx.so: $(LIBTX) ; $(call shared,$(TX_LIBS))
-$(B)/libtx-core.so: $(CORE) ; $(call shared,-lsodium)
+$(B)/libtx-core.so: $(CORE) ; $(call shared,$(CORE_LIBS))
 
 # Examples include the headers by their installed names, as a user's program does.
 $(B)/examples/%.o: CPPFLAGS += -Ilibtx
@@ -118,6 +118,7 @@ $(B)/examples/%: $(B)/examples/%.o $(B)/libtx.a
 RAFT_MIN := 0.22.1
 PACKAGES := libpq libmariadb nanomsg libcjson libuv libsodium libmicrohttpd
 FLAGS_release := -O2
+FLAGS_wheel   := -O2 -fstack-protector-strong -U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=2
 FLAGS_test    := -O1 -DASSENT_CRASH_POINTS
 FLAGS_asan    := -O1 -fsanitize=address,undefined,float-cast-overflow -fno-sanitize-recover=all -fno-omit-frame-pointer -DASSENT_CRASH_POINTS
 FLAGS_fuzz    := -O1 -fsanitize=fuzzer-no-link,address,undefined,float-cast-overflow -fno-sanitize-recover=all -fno-omit-frame-pointer
@@ -132,6 +133,9 @@ ALL_CFLAGS = -std=c11 $(FLAGS_$(V)) -fPIC -fvisibility=hidden -pthread -Wall -We
 ALL_LDFLAGS = $(FLAGS_$(V)) -pthread $(LDFLAGS)
 
 MSG_LIBS := -lnanomsg -lsodium
+CORE_LIBS := -lsodium
+# The wheel's library needs only glibc. Its copy of libsodium is hidden, because the process may load another one.
+build/wheel/libtx-core.so: CORE_LIBS := -l:libsodium.a -Wl,--exclude-libs,ALL,-z,relro,-z,now,--strip-all
 PG_LIBS  := $(shell pkg-config --libs libpq 2>/dev/null)
 MARIADB_LIBS := $(shell pkg-config --libs libmariadb 2>/dev/null)
 TX_LIBS  := $(PG_LIBS) -luv -lcjson $(MSG_LIBS)
@@ -221,6 +225,12 @@ deb: deps
 	@tests/tools/install-deps deb
 	@libtx/packaging/debian/build-packages build/deb
 
+wheel:
+	@tests/tools/install-deps wheel
+	@rm -f build/wheel/*.whl
+	@ASSENT_LIBRARY=bundled $(PYTHON) -m pip wheel --quiet --no-build-isolation --no-index --wheel-dir build/wheel .
+	@ls build/wheel/*.whl
+
 # What systemd thinks of the units: 0 is the safest, 10 the most exposed.
 systemd-score:
 	@mkdir -p $(B) && $(foreach u,$(UNIT_FILES),$(call unit,$(u).in) > $(B)/$(notdir $(u)) && \
@@ -229,12 +239,13 @@ systemd-score:
 clean:
 	rm -rf build
 
-include tests/tests.mk
+include $(wildcard tests/tests.mk)
 
 define HELP
 make                  build the programs and the library, in build/release
 make install          install them; PREFIX=/usr/local DESTDIR= (also: uninstall)
 make deb              build Debian packages, in build/deb
+make wheel            build the Python wheel, in build/wheel
 make deps             install the missing tools and servers with apt
 make demo             kill every part in turn while money moves; check the books
 make run              start servers and daemons to try by hand
@@ -257,5 +268,5 @@ help: ; @:$(info $(HELP))
 
 -include $(shell find $(B) -name '*.d' 2>/dev/null)
 
-.PHONY: all check-raft deps install uninstall install-python uninstall-python deb systemd-score clean help
+.PHONY: all check-raft deps install uninstall install-python uninstall-python deb wheel systemd-score clean help
 .SECONDARY:

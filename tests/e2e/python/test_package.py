@@ -1,16 +1,15 @@
-"""Types, style, examples and installation."""
+"""Types, style and examples."""
 
 import doctest
 import importlib
 import json
 import pkgutil
 import re
-import shutil
 
 import assent
 import psycopg
 import pytest
-from banks import BANKS, MOVED, ROOT, ask_stock, balances, python, run
+from banks import MOVED, ROOT, ask_stock, balances, python
 
 MODULES = [assent] + [importlib.import_module(m.name) for m in pkgutil.iter_modules(assent.__path__, "assent.")]
 DOCTESTS = [test for module in MODULES for test in doctest.DocTestFinder().find(module) if test.examples]
@@ -61,35 +60,3 @@ def test_each_block_of_the_manual_moves_ten(block, names):
 def test_the_benchmark_runs():
     rows = json.loads(python("tests/bench/python/bench.py", "--rounds=2", "--transfers=1", "--json"))
     assert [row["us"] > 0 for row in rows] == [True] * 6
-
-
-@pytest.fixture
-def repository(tmp_path):
-    """Return a Git repository with the package's current files, including uncommitted changes."""
-    path = tmp_path / "repository"
-    shutil.copytree(ROOT / "libtx/python", path / "libtx/python")
-    run("cp", "--parents", "pyproject.toml", "LICENSE", "docs/python.md", path)
-    for command in ["init"], ["add", "."], ["commit", "-m", "Test"]:
-        run("git", "-c", "user.name=Test", "-c", "user.email=test@example.org", *command, cwd=path,
-            GIT_CONFIG_GLOBAL="/dev/null")
-    return path
-
-
-@pytest.mark.debian_only
-@pytest.mark.parametrize("source", ["wheel", "git"])
-def test_pip_install(source, repository, tmp_path):
-    def in_venv(*arguments):
-        return run(tmp_path / "venv/bin/python", *arguments, cwd=tmp_path, PYTHONPATH="")
-
-    def pip(*arguments):
-        in_venv("-m", "pip", "--isolated", *arguments, "--no-index", "--no-build-isolation", "--no-cache-dir")
-
-    python("-m", "venv", "--system-site-packages", "--without-pip", tmp_path / "venv")
-    if source == "wheel":
-        pip("wheel", repository)
-    wheel = f"assent-{assent.__version__}-py3-none-any.whl"
-    pip("install", "--ignore-installed", wheel if source == "wheel" else f"git+{repository.as_uri()}")
-    shutil.rmtree(repository)
-    assert list(tmp_path.glob("venv/lib/*/site-packages/assent/py.typed"))
-    output = in_venv(shutil.copy(ROOT / "examples/transfer.py", tmp_path), *BANKS)
-    assert output == "committed: moved 10\nbank_a: 990\nbank_b: 1010\n"

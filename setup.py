@@ -1,0 +1,132 @@
+"""Puts the client library into the Python wheel. pyproject.toml describes the rest of the package.
+
+ASSENT_LIBRARY=bundled insists on that, and ASSENT_LIBRARY=system leaves the library out. By default it is left
+out only if this machine cannot compile it and has libtx.so.0.
+"""
+
+import contextlib
+import ctypes
+import os
+import re
+import shlex
+import shutil
+import subprocess
+import sys
+import tempfile
+from pathlib import Path
+
+import setuptools
+
+try:
+    from setuptools.command.bdist_wheel import bdist_wheel
+except ImportError:  # setuptools before 70.1
+    from wheel.bdist_wheel import bdist_wheel
+
+BUILD = Path("build/wheel")
+LIBRARY = BUILD / "libtx-core.so.0"
+NOTICE = "libtx/packaging/LICENSE.libsodium"
+REMEDY = "On Debian or Ubuntu, run: sudo apt install gcc libc6-dev make libsodium-dev uthash-dev"
+PROBE = "#include <sodium.h>\n#include <utlist.h>\nint probe(void) { return sodium_init(); }\n"
+GLIBC_FILES = re.compile(r"lib(c|m|dl|rt|pthread)\.so\.\d|ld-linux[\w-]*\.so\.\d")
+OLDEST_GLIBC_MINOR = 17  # pip knows no older manylinux tag for most processors
+
+
+def find_obstacle() -> str | None:
+    """Return why this machine cannot compile the library, or None if it can."""
+    compiler = shlex.split(os.environ.get("CC") or "cc")
+    for program in compiler[0], "make", "readelf":
+        if not shutil.which(program):
+            return f"{program} is not installed"
+    flags = shlex.split(" ".join(os.environ.get(name, "") for name in ("CPPFLAGS", "CFLAGS", "LDFLAGS")))
+    with tempfile.TemporaryDirectory() as directory:
+        probe = subprocess.run([*compiler, *flags, "-shared", "-fPIC", "-o", f"{directory}/probe.so",
+                                "-x", "c", "-", "-l:libsodium.a", "-Wl,--exclude-libs,ALL"],
+                               input=PROBE, text=True, capture_output=True)
+    return f"the compiler says:\n{probe.stderr.strip()}" if probe.returncode else None
+
+
+def has_system_library() -> bool:
+    try:
+        ctypes.CDLL("libtx.so.0")
+    except OSError:
+        return False
+    return True
+
+
+def warn(message: str) -> None:
+    """pip hides the output of a build that succeeds, so the message also goes to the terminal."""
+    print(message, file=sys.stderr)
+    with contextlib.suppress(OSError), open(os.open("/dev/tty", os.O_WRONLY), "w") as terminal:
+        print(f"\n{message}", file=terminal)
+
+
+def should_bundle() -> bool:
+    choice = os.environ.get("ASSENT_LIBRARY", "")
+    if choice not in ("", "bundled", "system"):
+        sys.exit(f'error: ASSENT_LIBRARY is "{choice}". Set it to "bundled" or "system", or leave it unset.')
+    if choice == "system":
+        return False
+    obstacle = find_obstacle()
+    if obstacle is None:
+        return True
+    problem = f"cannot compile Assent's client library: {obstacle}\n{REMEDY}"
+    if choice == "bundled":
+        sys.exit(f"error: {problem}")
+    if not has_system_library():
+        sys.exit(f"error: {problem}\nOr install Assent's package libtx0, or a wheel from another machine.")
+    warn(f"warning: {problem}\nThis build of assent uses the system's libtx.so.0 instead, and works only on "
+         "machines that have it.")
+    return False
+
+
+def build_library() -> None:
+    # A make that runs pip must not pass its own variables on. A newer compiler's warnings must not stop a user.
+    command = ["make", f"-j{len(os.sched_getaffinity(0))}", "V=wheel", "WERROR=", str(BUILD / "libtx-core.so")]
+    if subprocess.run(command, env=os.environ | {"MAKEFLAGS": ""}).returncode:
+        sys.exit(f"error: {shlex.join(command)} failed; its messages are above.")
+    try:
+        ctypes.CDLL(str(LIBRARY.resolve()))
+    except OSError as error:  # The wheel's tag names this Python's processor, so it would be wrong.
+        sys.exit(f"error: this Python cannot load {error}. Check CC and CFLAGS, and remove {BUILD}.")
+
+
+def library_platform(native: str) -> str:
+    """Turn a tag such as linux_x86_64 into a manylinux tag, if the library needs only glibc (PEP 600)."""
+    elf = subprocess.check_output(["readelf", "--wide", "--dynamic", "--version-info", LIBRARY], text=True,
+                                  env=os.environ | {"LC_ALL": "C"})
+    files = re.findall(r"\(NEEDED\).*\[(.*)\]", elf)
+    versions = re.findall(r"Name: (\S+) +Flags: .* Version:", elf)
+    minors = [int(match[1]) for name in versions if (match := re.fullmatch(r"GLIBC_2\.(\d+)[.\d]*", name))]
+    if not versions or len(minors) < len(versions) or not all(map(GLIBC_FILES.fullmatch, files)):
+        return native
+    return native.replace("linux", f"manylinux_2_{max(OLDEST_GLIBC_MINOR, *minors)}", 1)
+
+
+class Distribution(setuptools.Distribution):
+    has_library = False
+
+    def has_ext_modules(self) -> bool:
+        return self.has_library
+
+
+class BuildWheel(bdist_wheel):
+    def run(self) -> None:
+        if should_bundle():
+            build_library()
+            self.distribution.has_library, self.root_is_pure = True, False
+            package = Path(self.get_finalized_command("build").build_lib, "assent")
+            package.mkdir(parents=True)
+            shutil.copy(LIBRARY, package)
+            shutil.copy(NOTICE, package)
+        super().run()
+
+    def get_tag(self) -> tuple[str, str, str]:
+        """ctypes loads the library, so it fits every version of Python."""
+        return "py3", "none", library_platform(super().get_tag()[2]) if self.distribution.has_library else "any"
+
+
+# setuptools packs whatever an earlier build left in its directory, so each build gets a new one.
+BUILD.mkdir(parents=True, exist_ok=True)
+with tempfile.TemporaryDirectory(dir=BUILD) as staging:
+    setuptools.setup(distclass=Distribution, cmdclass={"bdist_wheel": BuildWheel},
+                     options={"build": {"build_base": staging}, "egg_info": {"egg_base": str(BUILD)}})
