@@ -265,7 +265,8 @@ static int directory_ask(struct directory *d, const char *resource, struct place
     struct wire_message answer;
     struct agent_list *l;
     struct rpc rpc;
-    int rc = rpc_sync(&rpc, d->rpcs, &m, NULL, WIRE_LOCATED, deadline_ms, &reply, e);
+    int rc = rpc_sync_unless(p != NULL ? p->stop : NULL, &rpc, d->rpcs, &m, NULL, WIRE_LOCATED, deadline_ms,
+                             &reply, e);
 
     pthread_mutex_lock(&d->mutex);
     l = rc == TX_OK ? list_find_or_add(d, resource) : list_find(d, resource);

@@ -38,8 +38,9 @@ struct directory {
 /* A branch that needs an agent. */
 struct placement {
     const char *resource;
-    const struct txid *id; /* breaks ties between agents */
-    bool is_retry;         /* an agent has declined the branch, or could not be reached */
+    const struct txid *id;   /* breaks ties between agents */
+    bool is_retry;           /* an agent has declined the branch, or could not be reached */
+    const atomic_bool *stop; /* ends the wait for the leader; may be NULL */
     /* The results. */
     struct rpc_server *connection;
     bool is_last_resort; /* a retry has found no agent that seems able to take the branch */

@@ -109,15 +109,13 @@ static int lock_ask_in_order(struct tx_client *client, const struct wire_lock *m
                              const struct open_txn_entry *listed, uint64_t *token, struct tx_error *e)
 {
     uint64_t deadline_ms = clock_now_ms() + client->commit_timeout_ms;
-    const struct open_txn_entry *watched = listed->is_interruptible ? listed : NULL;
+    const atomic_bool *stop = open_txns_interrupt_flag(listed);
 
-    while (!resends_await(&client->session.resends, m->request.handle != m->id.sequence,
-                          watched != NULL ? MIN(deadline_ms, clock_now_ms() + VICTIM_CHECK_MS) : deadline_ms)) {
-        if (watched == NULL || open_txns_victim(watched) != NULL || clock_now_ms() >= deadline_ms)
-            return err_set(e, TX_ETIMEOUT, "no leader has answered this client's earlier requests within %u ms",
-                           (unsigned)client->commit_timeout_ms);
-    }
-    return lock_exchange(client, m, (enum lock_op)m->request.op, deadline_ms, watched, token, e);
+    if (!resends_await(&client->session.resends, m->request.handle != m->id.sequence, deadline_ms, stop))
+        return err_set(e, TX_ETIMEOUT, "no leader has answered this client's earlier requests within %u ms",
+                       (unsigned)client->commit_timeout_ms);
+    return lock_exchange(client, m, (enum lock_op)m->request.op, deadline_ms, stop != NULL ? listed : NULL,
+                         token, e);
 }
 
 static int lock_ask_once(struct tx_client *client, const struct wire_lock *m,

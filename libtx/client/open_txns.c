@@ -358,6 +358,11 @@ void open_txns_allow_interrupt(struct open_txn_entry *t)
     t->is_interruptible = true;
 }
 
+const atomic_bool *open_txns_interrupt_flag(const struct open_txn_entry *t)
+{
+    return t->is_interruptible ? &t->is_victim : NULL;
+}
+
 void open_txns_add_acquirer(struct open_txns *r, struct open_txn_entry *t)
 {
     if (thread_owner == 0)

@@ -99,6 +99,8 @@ void open_txns_interrupt(struct open_txn_entry *t, const char *reason);
 bool open_txns_is_interrupted(const struct open_txn_entry *t);
 /* Makes the entry's waits look for an interrupt even if deadlock detection is off. */
 void open_txns_allow_interrupt(struct open_txn_entry *t);
+/* Returns the flag that an interrupt sets, for waits that know no entries; NULL if none is allowed. */
+const atomic_bool *open_txns_interrupt_flag(const struct open_txn_entry *t);
 /* Between these two calls, open_txns_interrupt_acquirer() finds a handle's entry by the calling thread's owner.
  * The entry need not be listed. Without an owner they do nothing. */
 void open_txns_add_acquirer(struct open_txns *r, struct open_txn_entry *t);

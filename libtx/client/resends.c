@@ -163,12 +163,12 @@ static uint64_t resends_newest(struct resends *all, bool only_undos, uint64_t la
 }
 
 /* An answer wakes nobody, so the pauses begin short. */
-bool resends_await(struct resends *all, bool only_undos, uint64_t until_ms)
+bool resends_await(struct resends *all, bool only_undos, uint64_t until_ms, const atomic_bool *stop)
 {
     uint64_t last = UINT64_MAX;
 
     for (int ms = 1; (last = resends_newest(all, only_undos, last)) != 0; ms += ms < RESENDS_MOMENT_MS) {
-        if (clock_now_ms() >= until_ms)
+        if (clock_now_ms() >= until_ms || (stop != NULL && *stop))
             return false;
         resends_listen(all, ms);
         (void)resends_step(all);

@@ -55,8 +55,8 @@ uint64_t resends_due_ms(struct resends *all);
 /* Waits a moment for answers, and resends the requests that still have none. */
 void resends_ask(struct resends *all);
 /* Waits until the requests that are kept now are answered; with `only_undos`, just those that undo a lock
- * request. Returns false if one is still unanswered at until_ms. */
-bool resends_await(struct resends *all, bool only_undos, uint64_t until_ms);
+ * request. Returns false if one is still unanswered at until_ms, or when *stop is set. `stop` may be NULL. */
+bool resends_await(struct resends *all, bool only_undos, uint64_t until_ms, const atomic_bool *stop);
 /* Resends and waits until every request is answered. Returns at until_ms at the latest. */
 void resends_drain(struct resends *all, uint64_t until_ms);
 

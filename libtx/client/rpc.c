@@ -391,8 +391,30 @@ void rpc_end(struct rpc *c)
     c->rpcs = NULL;
 }
 
+/* Returns false if *stop was set before the RPC was over. */
+static bool rpc_await(struct rpc *c, struct waiter *w, const atomic_bool *stop)
+{
+    enum { STOP_CHECK_MS = 100 };
+
+    while (!rpc_step(c)) {
+        uint64_t due_ms = rpc_due_ms(c), check_ms = stop != NULL ? clock_now_ms() + STOP_CHECK_MS : UINT64_MAX;
+
+        if (stop != NULL && *stop)
+            return false;
+        rpcs_wait(c->rpcs, w, NULL, 0, due_ms < check_ms ? due_ms : check_ms);
+    }
+    return true;
+}
+
 int rpc_sync(struct rpc *c, struct rpcs *cs, const struct wire_message *m, struct rpc_server *agent,
              enum wire_type want, uint64_t deadline_ms, const struct wire_message **reply, struct tx_error *e)
+{
+    return rpc_sync_unless(NULL, c, cs, m, agent, want, deadline_ms, reply, e);
+}
+
+int rpc_sync_unless(const atomic_bool *stop, struct rpc *c, struct rpcs *cs, const struct wire_message *m,
+                    struct rpc_server *agent, enum wire_type want, uint64_t deadline_ms,
+                    const struct wire_message **reply, struct tx_error *e)
 {
     struct waiter *w = rpcs_waiter_take(cs);
     int rc;
@@ -401,10 +423,11 @@ int rpc_sync(struct rpc *c, struct rpcs *cs, const struct wire_message *m, struc
     if (w == NULL)
         return err_set(e, TX_ENOMEM, "out of memory or file descriptors");
     rc = rpc_start(c, cs, w, m, agent, want, deadline_ms, e);
-    if (rc == TX_OK) {
-        while (!rpc_step(c))
-            rpcs_wait(cs, w, NULL, 0, rpc_due_ms(c));
+    if (rc == TX_OK && rpc_await(c, w, stop)) {
         rc = rpc_result(c, reply, e);
+    } else if (rc == TX_OK) {
+        rpc_end(c); /* a late answer must not wake the waiter's next user */
+        rc = err_set(e, TX_EROLLBACK, "the wait was interrupted");
     }
     rpcs_waiter_give(cs, w);
     return rc;

@@ -28,6 +28,7 @@
 #define ASSENT_LIBTX_CLIENT_RPC_H
 
 #include <poll.h>
+#include <stdatomic.h>
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -170,6 +171,11 @@ static inline bool rpc_is_unanswered(int rc)
  * after an error. */
 int rpc_sync(struct rpc *c, struct rpcs *cs, const struct wire_message *m, struct rpc_server *agent,
              enum wire_type want, uint64_t deadline_ms, const struct wire_message **reply, struct tx_error *e);
+
+/* Like rpc_sync(), but returns TX_EROLLBACK soon after *stop is set. `stop` may be NULL. */
+int rpc_sync_unless(const atomic_bool *stop, struct rpc *c, struct rpcs *cs, const struct wire_message *m,
+                    struct rpc_server *agent, enum wire_type want, uint64_t deadline_ms,
+                    const struct wire_message **reply, struct tx_error *e);
 
 /* Sleeps until an RPC of `w` may be over, or one of the caller's fds has events (see their revents). Returns at
  * until_ms at the latest. */

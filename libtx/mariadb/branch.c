@@ -57,6 +57,8 @@ int mariadb_branch_take_begin(struct txn_branch *b, const struct mariadb_reply *
     struct mariadb_branch *m = b->link;
     const char *location[MARIADB_LOCATION_COLUMNS];
 
+    if (r->error == MARIADB_NO_VALUE)
+        return err_set(e, TX_EINVAL, "%s; %s", r->text, mariadb_remedy(r->error));
     if (r->error != 0)
         return err_set(e, TX_EINVAL, "XA START failed: %u %s", r->error, r->text);
     m->facts.begun = mariadb_sql_read_counts(r);
@@ -220,7 +222,8 @@ static void mariadb_take_ask(struct txn_branch *b, struct mariadb_reply *r)
 
     if (r->error == 0 && strcmp(r->column[ASKED_SAME_SESSION], "1") != 0)
         r->error = MARIADB_ENDED;
-    else if (r->error == 0 && mariadb_sql_read_counts(r).undone != m->facts.begun.undone)
+    else if (r->error == 0 && !m->facts.allows_undo &&
+             mariadb_sql_read_counts(r).undone != m->facts.begun.undone)
         r->error = MARIADB_FAILED;
     b->answer = mariadb_judge(OP_ASK, r);
     if (b->answer != ANSWER_YES)

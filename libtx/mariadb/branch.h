@@ -6,7 +6,8 @@
  *
  * - After a failed statement the server would still prepare the branch, because it has undone only that
  *   statement. So libtx compares the session's counter of undone work (Handler_rollback), and the branch votes
- *   no. Other counters show whether the branch wrote.
+ *   no. Other counters show whether the branch wrote. With TX_RAISES_ERRORS only those count. If the server has
+ *   undone the whole branch, as for a deadlock's victim, it refuses the XA END with which every vote begins.
  * - The session that prepared a branch must finish it. If that fails, libtx ends the session, because the agent
  *   can do nothing while it exists.
  * - An error does not prove that XA COMMIT did nothing: somebody may have killed the query just after the

@@ -109,7 +109,7 @@ static enum mariadb_sql mariadb_caller_take_begin(struct txn_branch *b, const st
         return SQL_NONE;
     }
     if (mariadb_caller_check_begin(b, r, &e) != TX_OK) {
-        err_set(&b->cause, TX_ESTATEMENT, "%s: %s: %s", b->resource, branch_op_name(OP_BEGIN), e.msg);
+        err_set(&b->cause, TX_ESTATEMENT, "%s: %s: %s", b->resource, branch_op_text(OP_BEGIN), e.msg);
         b->answer = ANSWER_NO;
         return r->error == MARIADB_SYNTAX_ERROR || r->error == MARIADB_NOT_IDLE ? SQL_NONE
                                                                                 : SQL_END_AND_ROLLBACK;
@@ -155,6 +155,7 @@ static void mariadb_caller_start(struct txn_branch *b, enum branch_op op, uint64
 
     if (op == OP_BEGIN) {
         l->branch.facts.for_any_driver = true;
+        l->branch.facts.allows_undo = (b->exchange->conn->abilities & TX_RAISES_ERRORS) != 0;
         mariadb_branch_name(b);
         mariadb_caller_send(b, SQL_BEGIN);
     } else if (op == OP_STATUS) {

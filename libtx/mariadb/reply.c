@@ -79,15 +79,17 @@ static const char *mariadb_own_text(unsigned error)
 
 void mariadb_explain(struct tx_error *e, const char *resource, enum branch_op op, const struct mariadb_reply *r)
 {
-    const char *remedy = mariadb_remedy(r->error), *what = branch_op_name(op),
+    const char *remedy = mariadb_remedy(r->error), *what = branch_op_text(op),
                *own = mariadb_own_text(r->error);
 
-    if ((r->error == MARIADB_FAILED || r->error == MARIADB_UNDONE) && *r->text != '\0')
-        err_set(e, TX_EROLLBACK, "%s: %s: %s: %s", resource, what, own, r->text);
+    if (r->error == MARIADB_FAILED || r->error == MARIADB_UNDONE) /* the operation has only noticed it */
+        err_set(e, TX_EROLLBACK, "%s: %s%s%s", resource, own, *r->text != '\0' ? ": " : "", r->text);
     else if (own != NULL)
         err_set(e, TX_EROLLBACK, "%s: %s: %s", resource, what, own);
     else if (r->error == MARIADB_LATE)
         err_set(e, TX_EROLLBACK, "%s: %s: %s", resource, what, r->text);
+    else if (r->error == MARIADB_NO_VALUE)
+        err_set(e, TX_EROLLBACK, "%s: %s: %s; %s", resource, what, r->text, remedy);
     else if (mariadb_is_lost(r->error))
         err_set(e, TX_EROLLBACK, "%s: %s: connection lost: %u %s", resource, what, r->error, r->text);
     else

@@ -11,6 +11,7 @@
  * reading the counters takes most of the server's time for a branch, and each further CAST or IF adds a
  * tenth. */
 #define UNDONE "SUM(IF(VARIABLE_NAME = 'HANDLER_ROLLBACK', VARIABLE_VALUE, 0))"
+#define WRITES "SUM(IF(VARIABLE_NAME = 'HANDLER_ROLLBACK', 0, VARIABLE_VALUE))"
 #define COUNTS "SUM(VARIABLE_VALUE), " UNDONE
 #define COUNTERS                                                     \
     " FROM information_schema.SESSION_STATUS WHERE VARIABLE_NAME IN" \
@@ -114,31 +115,43 @@ struct mariadb_counts mariadb_sql_read_counts(const struct mariadb_reply *r)
 
 /* Statements that end the branch. Each function writes the parts, without BEGIN NOT ATOMIC and END. */
 
+/* Returns the sum of the counters that stay the same in a branch that only reads, and sets *begun to its first
+ * value. */
+static const char *mariadb_sql_sum(const struct mariadb_facts *f, unsigned long long *begun)
+{
+    *begun = f->begun.writes + (f->allows_undo ? 0 : f->begun.undone);
+    return f->allows_undo ? WRITES : "SUM(VARIABLE_VALUE)";
+}
+
 /* The branch commits before the decision. With an unknown driver, a stray statement may have written since
  * SQL_ASK. */
 static int mariadb_sql_commit_read_only(const struct mariadb_facts *f, char *to, size_t size)
 {
+    unsigned long long begun;
+    const char *sum = mariadb_sql_sum(f, &begun);
     int n = 0;
 
     if (f->for_any_driver)
         n = snprintf(to, size,
-                     WHILE_IN_THIS_BRANCH "IF (SELECT SUM(VARIABLE_VALUE)" COUNTERS
-                                          ") <> %llu THEN " FAIL("strayed") "END IF; ",
-                     f->xid, f->xid, (unsigned long long)f->begun.writes + f->begun.undone, MARIADB_STRAYED);
+                     WHILE_IN_THIS_BRANCH "IF (SELECT %s" COUNTERS ") <> %llu THEN " FAIL("strayed") "END IF; ",
+                     f->xid, f->xid, sum, begun, MARIADB_STRAYED);
     return n + snprintf(to + n, size - (size_t)n, "XA END %s; XA COMMIT %s ONE PHASE", f->xid, f->xid);
 }
 
 static int mariadb_sql_check_and_prepare(const struct mariadb_facts *f, char *to, size_t size)
 {
-    return snprintf(to, size,
-                    WHILE_IN_THIS_BRANCH
-                    "CASE (SELECT IF(" UNDONE
-                    " <> %llu, 'failed', IF(SUM(VARIABLE_VALUE) = %llu, 'nothing', 'wrote'))" COUNTERS ")"
-                    " WHEN 'failed' THEN " FAIL("failed") "WHEN 'nothing' THEN " FAIL(
-                        "nothing") "ELSE %s; XA END %s; XA PREPARE %s; END CASE",
-                    f->xid, f->xid, (unsigned long long)f->begun.undone,
-                    (unsigned long long)f->begun.writes + f->begun.undone, MARIADB_FAILED, MARIADB_READ_ONLY,
-                    f->receipt, f->xid, f->xid);
+    char has_failed[sizeof UNDONE + 32] = "FALSE";
+    unsigned long long begun;
+    const char *sum = mariadb_sql_sum(f, &begun);
+
+    if (!f->allows_undo)
+        snprintf(has_failed, sizeof has_failed, UNDONE " <> %llu", (unsigned long long)f->begun.undone);
+    return snprintf(
+        to, size,
+        WHILE_IN_THIS_BRANCH "CASE (SELECT IF(%s, 'failed', IF(%s = %llu, 'nothing', 'wrote'))" COUNTERS ")"
+                             " WHEN 'failed' THEN " FAIL("failed") "WHEN 'nothing' THEN " FAIL(
+                                 "nothing") "ELSE %s; XA END %s; XA PREPARE %s; END CASE",
+        f->xid, f->xid, has_failed, sum, begun, MARIADB_FAILED, MARIADB_READ_ONLY, f->receipt, f->xid, f->xid);
 }
 
 /* Commits in one phase. If the server would not force such a commit to disk, the

@@ -64,6 +64,7 @@ struct mariadb_facts {
      * time. So a result is a single text for mariadb_sql_split_value(). A statement that could harm or mislead
      * in another session fails there with MARIADB_OTHER_SESSION. */
     bool for_any_driver;
+    bool allows_undo; /* the branch may commit after a failed statement or ROLLBACK TO SAVEPOINT */
     char xid[XA_XID_SQL_SIZE], receipt[XA_RECEIPT_SQL_SIZE], key[XA_KEY_SQL_SIZE];
     /* From the result of SQL_BEGIN */
     unsigned long thread;

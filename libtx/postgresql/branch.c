@@ -180,6 +180,7 @@ void pg_branch_explain_uncommitted(struct txn_branch *b)
 
 void pg_branch_explain_fate(struct txn_branch *b, enum pg_fate fate)
 {
+    b->was_ended |= fate != PG_HELD;
     if (fate == PG_COMMITTED)
         err_set(&b->cause, TX_EHEURISTIC,
                 "%s: its branch is committed, because COMMIT was sent on its connection" PG_ENDED_REMEDY,

@@ -318,6 +318,7 @@ static void caller_take_failure(struct txn_branch *b)
     if (!was_guarded)
         return;
     l->found = guard_read_error(l->response.sqlstate);
+    b->was_ended |= l->found == FOUND_LEFT;
     if (strstr(l->response.text, GUARD_LEFT) != NULL)
         pg_refuse(b, GUARD_LEFT ", was reset, or was used during the commit" PG_ENDED_REMEDY);
     else if (b->op == OP_PREPARE) /* it may have only read, so that the next branch should be asked first */

@@ -89,7 +89,6 @@ static const struct {
     {OP_COMMIT_PREPARED, "42501", "the agent's role must be the branch's owner or a superuser"},
     {OP_NONE, "40", "retry the transaction"},
     {OP_NONE, "23", "a deferred constraint is violated"},
-    {OP_NONE, "25P02", "a statement before it had failed"},
     {OP_NONE, "57014", "check statement_timeout, and whether somebody cancels queries"},
     {OP_NONE, "57P", "retry when the server is up again"},
     {OP_NONE, "53", "the server is out of a resource"},
@@ -127,7 +126,7 @@ static const char *pg_remedy_of(enum branch_op op, const struct pg_response *r, 
 void pg_explain(struct tx_error *e, const char *resource, enum branch_op op, const struct pg_response *r)
 {
     char text[PG_REMEDY_SIZE];
-    const char *remedy = pg_remedy_of(op, r, text), *what = branch_op_name(op);
+    const char *remedy = pg_remedy_of(op, r, text), *what = branch_op_text(op);
 
     if (r->early)
         err_set(e, TX_EROLLBACK,
@@ -135,6 +134,11 @@ void pg_explain(struct tx_error *e, const char *resource, enum branch_op op, con
                 "(statement_timeout, "
                 "a cancel or a shutdown)",
                 resource, what);
+    else if (pg_is(r, "25P02"))
+        err_set(e, TX_EROLLBACK,
+                "%s: a statement had failed, and the program went on; after an SQL error, roll back the "
+                "transaction, or to a savepoint",
+                resource);
     else if (*r->sqlstate != '\0')
         err_set(e, TX_EROLLBACK, "%s: %s: %s %s%s%s", resource, what, r->sqlstate, r->text,
                 remedy != NULL ? "; " : "", remedy != NULL ? remedy : "");

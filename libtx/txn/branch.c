@@ -72,3 +72,8 @@ const char *branch_op_name(enum branch_op op)
 
     return names[op];
 }
+
+const char *branch_op_text(enum branch_op op)
+{
+    return op == OP_CHECK ? "check the connection" : op == OP_ASK ? "check for writes" : branch_op_name(op);
+}

@@ -106,8 +106,9 @@ struct txn_branch {
     enum branch_state state;
     enum branch_op op; /* the operation in progress, or OP_NONE */
     enum branch_answer answer;
-    bool wrote;            /* after OP_ASK or OP_PREPARE: the branch has written */
-    bool is_identified;    /* this commit has asked which database the agent serves (identify.h) */
+    bool wrote;         /* after OP_ASK or OP_PREPARE: the branch has written */
+    bool is_identified; /* this commit has asked which database the agent serves (identify.h) */
+    bool was_ended;     /* the program has ended it on its connection, so later statements may be committed */
     bool rollback_pending; /* the rollback is unconfirmed, so the coordinator must order it */
     /* Why the branch failed; code 0: it has not. TX_EHEURISTIC: somebody else ended the branch before
      * txn_commit() or txn_rollback() did, and some of its work is committed. TX_EHAZARD: the same may have
@@ -135,5 +136,7 @@ struct txn_branch {
 enum branch_state branch_next(enum branch_op op, enum branch_answer answer);
 
 const char *branch_op_name(enum branch_op op);
+/* Returns the name for an error message, whose reader does not know the operations. */
+const char *branch_op_text(enum branch_op op);
 
 #endif

@@ -32,10 +32,21 @@ static const struct {
 
 /* How an agent's text begins if it has lost the branch through no fault of the transaction. */
 static const char *const agent_losses[] = {
-    "the branch is not known here",
-    "connection lost",
+    "the server has rolled the branch back", /* MariaDB's deadlock, which a procedure has hidden */
+    "its transaction was aborted, or its session has ended",
+    /* The agent has stopped or restarted. */
     "the agent stops",
-    "the server has rolled the branch back",
+    "this service is being stopped",
+    "the agent was restarted",
+    "the branch is not known here",
+    "a statement is under way or missing",
+    /* It has lost its connection. MariaDB's library words the last three. */
+    "connection lost",
+    "the server closed the connection",
+    "the agent or its connection was lost",
+    "Lost connection to",
+    "Server has gone away",
+    "MySQL server has gone away",
 };
 
 /* A coordinator's reasons for an abort, as patterns for sscanf(). An agent's text may follow. */

@@ -64,7 +64,7 @@ static void commit_abandon(struct commit *c, struct txn_branch *b)
         b->detail = cause_of_code(TX_ETIMEOUT);
     if (b->answer == ANSWER_LOST && op != OP_STATUS && op != OP_COMMIT)
         err_set(&b->cause, TX_EROLLBACK, "%s: %s: no answer within %u ms, see %s", b->resource,
-                branch_op_name(op), ms, setting);
+                branch_op_text(op), ms, setting);
     else if (b->answer == ANSWER_LOST && op == OP_COMMIT)
         err_wrap(&b->cause, b->cause.code, "no answer within %u ms, see %s", ms, setting);
     commit_end_operation(c, b);

@@ -175,12 +175,17 @@ static void exec_place(struct execution *x)
 {
     struct txn_branch *b = x->branch;
     struct remote_link *l = b->link;
-    struct placement p = {.resource = b->resource, .id = &b->txn->id, .is_retry = x->is_retry};
+    struct placement p = {.resource = b->resource,
+                          .id = &b->txn->id,
+                          .is_retry = x->is_retry,
+                          .stop = open_txns_interrupt_flag(&b->txn->listed)};
 
     x->again_ms = 0;
     x->first = x->first || l->agent == NULL;
     if (l->agent == NULL) {
         x->rc = directory_join(&b->txn->client->directory, &p, x->deadline_ms, &x->error);
+        if (x->rc == TX_EROLLBACK && open_txns_victim(&b->txn->listed) != NULL)
+            x->rc = txn_check(b->txn, &x->error);
         if (x->rc != TX_OK)
             return;
         l->agent = p.connection;
@@ -417,16 +422,14 @@ static void exec_end(struct execution *x)
     l->is_suspect = l->is_suspect && !exec_is_explained(x);
 }
 
-/* An agent answers a statement with TX_EROLLBACK if it has lost the branch. Its text may then be a driver's. */
 static struct tx_cause exec_cause(const struct execution *x)
 {
     const struct txn *t = x->branch->txn;
     bool is_answered = x->reply != NULL && x->reply->rows.code != TX_OK;
-    struct tx_cause cause = cause_of_agent(x->rc, is_answered ? x->reply->rows.text : NULL);
+    struct tx_cause cause =
+        is_answered ? cause_of_agent(x->rc, x->reply->rows.text) : txn_cause_of_code(t, x->rc);
 
-    cause = txn_fit_cause(t, cause_blame(cause, x->branch->resource));
-    cause.is_temporary |= x->rc == TX_EROLLBACK;
-    return cause;
+    return txn_fit_cause(t, cause_blame(cause, x->branch->resource));
 }
 
 /* Passes the rows to the caller: all or none. */

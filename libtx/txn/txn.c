@@ -207,8 +207,7 @@ static int txn_severity(int code)
     return code == TX_EHEURISTIC ? 3 : code == TX_EHAZARD ? 2 : code != TX_OK;
 }
 
-/* A program that does not know TX_EDEADLOCK gets TX_EROLLBACK for a victim. */
-static struct tx_cause txn_cause_of_code(const struct txn *t, int code)
+struct tx_cause txn_cause_of_code(const struct txn *t, int code)
 {
     return cause_of_code(code == TX_EROLLBACK && open_txns_victim(&t->listed) != NULL ? TX_EDEADLOCK : code);
 }
@@ -243,7 +242,7 @@ bool txn_is_damaged(const struct txn *t)
 void txn_note_cause(struct txn *t, int code, struct tx_cause cause)
 {
     t->cause = cause;
-    if (code == TX_EINDOUBT || code == TX_EHEURISTIC || code == TX_EHAZARD || txn_is_damaged(t))
+    if (code == TX_EINDOUBT || code == TX_EHEURISTIC || code == TX_EHAZARD)
         t->cause.is_temporary = 0;
     t->bare_code = TX_OK;
 }
@@ -268,14 +267,26 @@ struct tx_cause txn_fit_cause(const struct txn *t, struct tx_cause cause)
     return cause;
 }
 
+/* Returns whether a retry is wrong whatever the latest error was. */
+static bool txn_forbids_retry(const struct txn *t)
+{
+    if (open_txns_is_interrupted(&t->listed))
+        return true;
+    if (t->operation != NULL) /* a worker may own the rest */
+        return false;
+    for (size_t i = 0; i < t->n_branches; i++) {
+        if (t->branches[i]->was_ended)
+            return true;
+    }
+    return txn_is_damaged(t);
+}
+
 void txn_cause(const txn *t, struct tx_cause *cause, size_t size)
 {
     int bare_code = t->bare_code;
     struct tx_cause known = bare_code != TX_OK ? cause_of_code(bare_code) : t->cause;
 
-    if (open_txns_is_interrupted(&t->listed) ||
-        (known.is_temporary && t->operation == NULL && txn_is_damaged(t)))
-        known.is_temporary = 0;
+    known.is_temporary = known.is_temporary && !txn_forbids_retry(t);
     memset(cause, 0, size);
     memcpy(cause, &known, MIN(size, sizeof known));
 }

@@ -64,6 +64,8 @@ struct txn_branch *txn_find_branch(const struct txn *t, const char *resource);
 /* Forbids the commit. `e` says why. The first reason stays, but TX_EHAZARD replaces an ordinary error, and
  * TX_EHEURISTIC replaces both. */
 void txn_fail(struct txn *t, const struct tx_error *e);
+/* Like cause_of_code(), but knows that a program of the first interface gets TX_EROLLBACK for a deadlock. */
+struct tx_cause txn_cause_of_code(const struct txn *t, int code);
 /* Like txn_fail(), if more is known about the error than its code. */
 void txn_fail_with(struct txn *t, const struct tx_error *e, struct tx_cause cause);
 /* Sets what txn_cause() reports for the error `code`, which the caller is about to return. */

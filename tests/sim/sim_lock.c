@@ -191,9 +191,10 @@ void sim_lock_check(void)
 
 __typeof__(resends_await) __real_resends_await, __wrap_resends_await;
 
-bool __wrap_resends_await(struct resends *all, bool only_undos, uint64_t until_ms)
+bool __wrap_resends_await(struct resends *all, bool only_undos, uint64_t until_ms, const atomic_bool *stop)
 {
-    return sim_options.sabotage == SABOTAGE_LOCK_OVERTAKES || __real_resends_await(all, only_undos, until_ms);
+    return sim_options.sabotage == SABOTAGE_LOCK_OVERTAKES ||
+           __real_resends_await(all, only_undos, until_ms, stop);
 }
 
 const char *__real_ledger_lost_lock(const struct ledger *l, uint64_t session, uint64_t sequence);

@@ -262,7 +262,7 @@ static void test_adopted_transaction(void **state)
 
     t = adopt("failed");
     PQclear(PQexec(conns[1].pg, "SELECT 1 / 0"));
-    assert_error(commit(t), TX_EROLLBACK, "a statement before it had failed");
+    assert_error(commit(t), TX_EROLLBACK, "bank_b: a statement had failed, and the program went on");
 
     t = adopt("ended");
     kit_exec(conns[0].pg, "ROLLBACK");

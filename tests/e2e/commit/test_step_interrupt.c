@@ -1,5 +1,6 @@
 /* test_step_interrupt: owners, interrupts and the time limit of a request. Deadlock detection is off, so that
  * only an interrupt can end these waits. */
+#include <poll.h>
 #include <pthread.h>
 #include <stdatomic.h>
 
@@ -20,7 +21,7 @@ static void await_number(int bank, const char *sql, long long number)
 
 static void await_waiter(void)
 {
-    kit_await_admin(&kit, WORLD_ARGS("locks"), 0, "wait");
+    kit_await_admin(&kit, WORLD_ARGS("locks"), 0, "waiting");
 }
 
 /* Interrupts the operation, and checks its result. */
@@ -255,6 +256,26 @@ static void test_interrupt_after_the_statement(void **state)
     assert_error(commit(t), TX_EROLLBACK, "interrupted");
 }
 
+static void test_interrupted_search_for_an_agent(void **state)
+{
+    const struct txn_typed_statement read = {"bank_b", "SELECT 1", 0, NULL, NULL};
+    const struct tx_client_options options = {.coordinators = world_coordinators(kit.world),
+                                              .transaction_timeout_ms = 3600000};
+    struct tx_request r;
+    txn *t;
+
+    (void)state;
+    tx_client_close(client);
+    assert_int_equal(tx_client_new(&client, &options, &e), TX_OK);
+    t = begin(0);
+    freeze_coordinator();
+    assert_int_equal(txn_start_exec(t, &read, 1, 0, &e), TX_OK);
+    assert_int_equal(txn_step(t, &r), TX_WAIT);
+    assert_int_equal(poll(&(struct pollfd){txn_fd(t), POLLIN, 0}, 1, 200), 0);
+    interrupt(t);
+    roll_back(t);
+}
+
 static void test_interrupted_wait_for_a_session(void **state)
 {
     struct tx_request r;
@@ -364,6 +385,7 @@ int main(int argc, char **argv)
         TEST(test_interrupted_lock),
         TEST(test_interrupted_statement_lets_go),
         TEST(test_interrupt_after_the_statement),
+        TEST(test_interrupted_search_for_an_agent),
         TEST(test_interrupted_wait_for_a_session),
         TEST(test_interrupted_begin),
         TEST(test_other_interrupts_do_nothing),

@@ -157,7 +157,7 @@ static const struct situation situations[] = {
      "0: ask silent, until 60000\n"
      "60000: phase rollback\n"
      "60000: phase over\n"
-     "state 7: silent: ask: no answer within 60000 ms, see transaction_timeout_ms"},
+     "state 7: silent: check for writes: no answer within 60000 ms, see transaction_timeout_ms"},
     {PHASE_VOTE, "silent", BRANCH_ACTIVE, 2,
      "0: phase vote\n"
      "0: prepare silent, until 60000\n"

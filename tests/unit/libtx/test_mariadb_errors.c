@@ -79,13 +79,12 @@ static void names_the_remedy(void **state)
     assert_reported(1213, "Deadlock found", "bank_b: prepare: 1213 Deadlock found; retry the transaction");
     assert_reported(1021, "Disk full", "bank_b: prepare: 1021 Disk full");
     assert_reported(2013, "gone", "bank_b: prepare: connection lost: 2013 gone");
-    assert_reported(MARIADB_FAILED, "", "bank_b: prepare: a statement on its connection had failed");
+    assert_reported(MARIADB_FAILED, "", "bank_b: a statement on its connection had failed");
     assert_reported(MARIADB_FAILED, "1062 Duplicate entry",
-                    "bank_b: prepare: a statement on its connection had failed: 1062 Duplicate entry");
-    assert_reported(
-        MARIADB_UNDONE, "1213 Deadlock found",
-        "bank_b: prepare: the server had rolled the branch back, as it does for a deadlock: 1213 Deadlock "
-        "found");
+                    "bank_b: a statement on its connection had failed: 1062 Duplicate entry");
+    assert_reported(MARIADB_UNDONE, "1213 Deadlock found",
+                    "bank_b: the server had rolled the branch back, as it does for a deadlock: 1213 Deadlock "
+                    "found");
     assert_reported(MARIADB_LATE, "no answer within 4 s", "bank_b: prepare: no answer within 4 s");
 }
 

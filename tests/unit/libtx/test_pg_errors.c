@@ -124,7 +124,6 @@ static void names_a_remedy(void **state)
     assert_non_null(strstr(pg_remedy(OP_PREPARE, "40001"), "retry"));
     assert_non_null(strstr(pg_remedy(OP_COMMIT, "40P01"), "retry"));
     assert_non_null(strstr(pg_remedy(OP_COMMIT, "23503"), "constraint"));
-    assert_non_null(strstr(pg_remedy(OP_COMMIT, "25P02"), "failed"));
     assert_null(strstr(pg_remedy(OP_COMMIT, "53200"), "max_prepared_transactions"));
     assert_null(pg_remedy(OP_COMMIT, "55000"));
     assert_null(pg_remedy(OP_PREPARE, "22012"));

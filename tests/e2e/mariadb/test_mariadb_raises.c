@@ -1,0 +1,275 @@
+/* test_mariadb_raises: MariaDB branches of a driver with TX_RAISES_ERRORS, and the causes of MariaDB's errors.
+ * The server rolls back a whole transaction whose wait for a lock times out. */
+#include "libtx/client/client.h"
+#include "tests/lib/mariadb_direct_kit.h"
+#include "tests/lib/step_kit.h"
+
+#define WRITE "INSERT INTO receipts VALUES ('kept')"
+#define READ "SELECT * FROM accounts WHERE id = 2 FOR UPDATE"
+
+/* The ways in which a branch votes. */
+enum way { WAY_ONE_PHASE, WAY_ASKED, WAY_EXPECTED_TO_WRITE, WAYS };
+
+/* Statements that wait for account 1. All but the first hide their error. */
+static const char *const blocked[] = {
+    "SELECT * FROM accounts WHERE id = 1 FOR UPDATE",
+    "BEGIN NOT ATOMIC DECLARE CONTINUE HANDLER FOR SQLEXCEPTION DO 0; DELETE FROM accounts WHERE id = 1; END",
+    "DO (SELECT balance FROM accounts WHERE id = 1 FOR UPDATE)",
+};
+
+static struct step_conn conn;
+static struct tx_error e;
+static struct tx_cause cause;
+
+static int open_raises_group(void **state)
+{
+    static const char *const settings[] = {"innodb-rollback-on-timeout=1", "log-bin=binlog", "sync-binlog=1",
+                                           NULL};
+
+    (void)state;
+    kit_open(&kit, "mariadb-raises", &(struct kit_options){.mariadb = true, .settings = settings});
+    return 0;
+}
+
+static void renew_conn(unsigned abilities)
+{
+    tx_conn_free(conn.conn);
+    assert_int_equal(tx_conn_new(&conn.conn, TX_MARIADB, abilities, 0, &conn, &e), TX_OK);
+}
+
+static int open_raises(void **state)
+{
+    set_up(state);
+    step_open_mariadb(&conn, my, false);
+    renew_conn(TX_RAISES_ERRORS);
+    return 0;
+}
+
+static int close_raises(void **state)
+{
+    step_close(&conn);
+    my = NULL;
+    return tear_down(state);
+}
+
+static txn *begin(enum way way)
+{
+    txn *t = kit_begin(client);
+
+    client_note_write(client, "bank_b", way == WAY_EXPECTED_TO_WRITE);
+    assert_int_equal(txn_enlist(t, "bank_b", conn.conn, 0, &e), TX_OK);
+    assert_int_equal(step_run(t, &e), TX_OK);
+    if (way != WAY_ONE_PHASE)
+        (void)txn_id(t);
+    return t;
+}
+
+static void query_fails(const char *sql, unsigned number)
+{
+    if (mysql_query(my, sql) == 0)
+        mysql_free_result(mysql_store_result(my));
+    assert_int_equal(mysql_errno(my), number);
+}
+
+/* Commits, and checks the result and the number of new rows. */
+static void assert_ends(txn *t, int code, long long rows)
+{
+    assert_int_equal(txn_start_commit(t, TXN_COMPLETED, &e), TX_OK);
+    if (step_run(t, &e) != code)
+        fail_msg("expected %d, got %d \"%s\"", code, e.code, e.msg);
+    txn_cause(t, &cause, sizeof cause);
+    txn_free(t);
+    assert_usable();
+    assert_int_equal(world_sql_number(kit.bank[1], "SELECT COUNT(*) FROM receipts"), rows);
+    world_sql(kit.bank[1], "DELETE FROM receipts");
+}
+
+static void assert_cause(unsigned number, int is_temporary)
+{
+    assert_string_equal(cause.resource, "bank_b");
+    assert_string_equal(cause.sqlstate, "");
+    assert_int_equal(cause.number, number);
+    assert_int_equal(cause.is_temporary, is_temporary);
+}
+
+static txn *begin_with_duplicate(enum way way)
+{
+    txn *t = begin(way);
+
+    query(my, WRITE);
+    query_fails("INSERT INTO receipts VALUES ('undone'), ('kept')", 1062);
+    return t;
+}
+
+static void test_handled_error_commits(void **state)
+{
+    (void)state;
+    for (enum way way = 0; way < WAYS; way++)
+        assert_ends(begin_with_duplicate(way), TX_OK, 1);
+}
+
+static void test_error_without_the_ability(void **state)
+{
+    (void)state;
+    renew_conn(0);
+    for (enum way way = 0; way < WAYS; way++) {
+        assert_ends(begin_with_duplicate(way), TX_EROLLBACK, 0);
+        assert_string_equal(e.msg, "rolled back: bank_b: a statement on its connection had failed");
+        assert_cause(0, 0);
+    }
+}
+
+/* A savepoint before the first statement makes the server roll back InnoDB's whole transaction. */
+static void test_rollback_to_savepoint_commits(void **state)
+{
+    (void)state;
+    for (enum way way = 0; way < WAYS; way++) {
+        for (int writes = 0; writes < 2; writes++) {
+            txn *t = begin(way);
+
+            query(my, "SAVEPOINT first");
+            query(my, "INSERT INTO receipts VALUES ('undone')");
+            query(my, "ROLLBACK TO SAVEPOINT first");
+            query(my, writes ? WRITE : READ);
+            assert_ends(t, TX_OK, writes);
+        }
+    }
+}
+
+static txn *begin_failed_reader(enum way way)
+{
+    txn *t = begin(way);
+
+    query(my, READ);
+    query_fails("SELECT (SELECT id FROM accounts)", 1242);
+    return t;
+}
+
+static void test_failed_read_is_no_write(void **state)
+{
+    (void)state;
+    for (enum way way = 0; way < WAYS; way++) {
+        assert_ends(begin_failed_reader(way), TX_OK, 0);
+        assert_false(client_expects_write(client, "bank_b"));
+    }
+}
+
+static void test_stray_write_is_noticed(void **state)
+{
+    txn *t = begin_failed_reader(WAY_ONE_PHASE);
+    struct tx_request r;
+
+    (void)state;
+    assert_int_equal(txn_start_commit(t, TXN_COMPLETED, &e), TX_OK);
+    while (txn_step(t, &r) == TX_WAIT)
+        step_serve(t, &r);
+    step_serve(t, &r);
+    query(my, WRITE);
+    assert_int_equal(step_run(t, &e), TX_EROLLBACK);
+    assert_non_null(strstr(e.msg, "used during the commit"));
+    txn_free(t);
+    assert_int_equal(kit_receipts(&kit, "kept"), 0);
+}
+
+/* The server chooses the transaction that has written less as the victim. */
+static void lose_branch(bool by_deadlock, int statement)
+{
+    static const char waits[] = "UPDATE accounts SET balance = 0 WHERE id = 2";
+    MYSQL *other = connect_root();
+
+    query(my, by_deadlock ? "SET innodb_lock_wait_timeout = 300" : "SET innodb_lock_wait_timeout = 1");
+    query(other, "BEGIN");
+    query(other, "UPDATE accounts SET balance = 0 WHERE id IN (1, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12)");
+    if (by_deadlock)
+        assert_int_equal(mysql_send_query(other, waits, sizeof waits - 1), 0);
+    if (statement > 0)
+        query(my, blocked[statement]);
+    else
+        query_fails(blocked[0], by_deadlock ? 1213 : 1205);
+    if (by_deadlock)
+        assert_int_equal(mysql_read_query_result(other), 0);
+    query(other, "ROLLBACK");
+    mysql_close(other);
+}
+
+/* The program goes on as if only the statement had failed. */
+static void assert_never_commits(enum way way, bool has_written, bool by_deadlock, int statement)
+{
+    txn *t = begin(way);
+
+    query(my, READ);
+    if (has_written)
+        query(my, WRITE);
+    lose_branch(by_deadlock, statement);
+    (void)mysql_query(my, "INSERT INTO receipts VALUES ('later')");
+    assert_ends(t, TX_EROLLBACK, 0);
+    assert_cause(0, 1);
+}
+
+static void test_victim_never_commits(void **state)
+{
+    (void)state;
+    for (enum way way = 0; way < WAYS; way++) {
+        for (int i = 0; i < 6; i++)
+            assert_never_commits(way, i % 2, true, i / 2);
+    }
+}
+
+static void test_timed_out_branch_never_commits(void **state)
+{
+    (void)state;
+    for (enum way way = 0; way < WAYS; way++)
+        assert_never_commits(way, way != WAY_ASKED, false, (int)way);
+}
+
+static void test_cause_of_a_lost_connection(void **state)
+{
+    txn *t = begin(WAY_ASKED);
+
+    (void)state;
+    query(my, WRITE);
+    (void)mysql_query(my, "KILL CONNECTION_ID()");
+    assert_int_equal(txn_start_commit(t, TXN_COMPLETED, &e), TX_OK);
+    assert_int_equal(step_run(t, &e), TX_EROLLBACK);
+    txn_cause(t, &cause, sizeof cause);
+    assert_string_equal(cause.resource, "bank_b");
+    assert_true(cause.is_temporary);
+    txn_free(t);
+}
+
+static void test_cause_of_a_remote_statement(void **state)
+{
+    static const struct {
+        const char *sql;
+        unsigned number;
+        int is_temporary;
+    } cases[] = {{"INSERT INTO receipts VALUES ('twice'), ('twice')", 1062, 0},
+                 {"SIGNAL SQLSTATE '40001' SET MYSQL_ERRNO = 1213", 1213, 1},
+                 {"SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = 40001", 40001, 0}};
+
+    (void)state;
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        txn *t = kit_begin(client);
+
+        assert_int_equal(txn_exec(t, "bank_b", cases[i].sql, 0, NULL, NULL, &e), TX_ESTATEMENT);
+        txn_cause(t, &cause, sizeof cause);
+        assert_cause(cases[i].number, cases[i].is_temporary);
+        txn_free(t);
+    }
+}
+
+#define RAISES_TEST(f) cmocka_unit_test_setup_teardown(f, open_raises, close_raises)
+
+int main(int argc, char **argv)
+{
+    const struct CMUnitTest tests[] = {
+        RAISES_TEST(test_handled_error_commits),          RAISES_TEST(test_error_without_the_ability),
+        RAISES_TEST(test_rollback_to_savepoint_commits),  RAISES_TEST(test_failed_read_is_no_write),
+        RAISES_TEST(test_stray_write_is_noticed),         RAISES_TEST(test_victim_never_commits),
+        RAISES_TEST(test_timed_out_branch_never_commits), RAISES_TEST(test_cause_of_a_lost_connection),
+        RAISES_TEST(test_cause_of_a_remote_statement),
+    };
+
+    kit_main(argc, argv);
+    return kit_close(&kit, cmocka_run_group_tests(tests, open_raises_group, NULL));
+}
