@@ -95,17 +95,26 @@ static bool caller_is_lost(const struct conn_reply *reply)
     return is_lost || strlen(reply->sqlstate) != sizeof reply->sqlstate - 1;
 }
 
+static bool caller_is_staged(const struct txn_branch *b)
+{
+    return b->op == OP_PREPARE && b->session != NULL;
+}
+
 /* Returns whether the server may have committed or prepared in spite of this error. It ignores a cancel request
  * meanwhile; if it then logs the statement's duration, the error follows the command tag, and drivers report
- * only the error. And a server that cannot write its log ends with the SQLSTATE of the system's error. */
+ * only the error. And a server that cannot write its log ends with the SQLSTATE of the system's error. That
+ * matters for a PREPARE only if it is staged, because recovery would then commit (parallel_commit.h). */
 static bool caller_may_hide_success(const struct txn_branch *b, const struct conn_reply *reply)
 {
     const char *code = reply->sqlstate;
     bool ends_branch = b->op == OP_PREPARE || b->op == OP_COMMIT || b->op == OP_COMMIT_READ_ONLY;
     bool may_be_crash = strncmp(code, "53", 2) == 0 || strcmp(code, "42501") == 0 || strcmp(code, "42809") == 0;
 
+    if (strstr(reply->text, GUARD_MOVED) !=
+        NULL) /* the driver may have repeated a PREPARE that had succeeded */
+        return true;
     return ends_branch && ((const struct caller_link *)b->link)->stage == STAGE_COMMAND &&
-           (strcmp(code, "57014") == 0 || (b->op == OP_COMMIT && may_be_crash));
+           (strcmp(code, "57014") == 0 || (may_be_crash && (b->op == OP_COMMIT || caller_is_staged(b))));
 }
 
 bool pg_caller_read(const struct conn_reply *reply, bool has_row, struct pg_response *r)
@@ -294,7 +303,8 @@ static void caller_send_command(struct txn_branch *b)
     char sql[CONN_SQL_SIZE];
 
     if (caller_needs_guard(b))
-        guard_sql(l->gid, b->op, c->columns, splits ? "" : c->statement, sql);
+        guard_sql(l->gid, caller_is_staged(b) ? l->branch.hints.pid : 0, b->op, c->columns,
+                  splits ? "" : c->statement, sql);
     else
         strcpy(sql, c->statement);
     caller_send(b, splits ? STAGE_COLUMNS : STAGE_COMMAND,
@@ -315,6 +325,8 @@ static void caller_take_failure(struct txn_branch *b)
     bool was_guarded = caller_needs_guard(b) && !l->response.lost;
 
     caller_take_response(b);
+    if (strstr(l->response.text, GUARD_MOVED) != NULL)
+        pg_refuse(b, "prepare: " GUARD_MOVED "; create a new tx_conn after each reconnect");
     if (!was_guarded)
         return;
     l->found = guard_read_error(l->response.sqlstate);
@@ -539,6 +551,14 @@ static bool caller_writes(struct txn_branch *b)
            client_expects_write(b->txn->client, b->resource);
 }
 
+static const char *caller_session(struct txn_branch *b)
+{
+    struct pg_system *system = &caller_memory(b)->system;
+
+    pg_system_age(system, clock_now_ms());
+    return system->backend;
+}
+
 static const char *caller_identity(struct txn_branch *b)
 {
     return caller_memory(b)->system.identity;
@@ -565,6 +585,7 @@ static const struct branch_driver caller_driver = {
     .wants = caller_wants,
     .abandon = caller_abandon,
     .release = caller_release,
+    .session = caller_session,
     .identity = caller_identity,
     .writes = caller_writes,
     .cancel = caller_cancel,

@@ -35,13 +35,17 @@ void guard_begin_sql(const char *gid, unsigned flags, char out[CONN_SQL_SIZE])
 
 /* A read-only branch commits before the decision, so its guard also fails if a stray query has written since
  * OP_ASK. */
-void guard_sql(const char *gid, enum branch_op op, const char *columns, const char *statement,
+void guard_sql(const char *gid, int pid, enum branch_op op, const char *columns, const char *statement,
                char out[CONN_SQL_SIZE])
 {
     bool selects = *columns != '\0';
+    char moved[192] = "";
 
+    if (pid != 0)
+        snprintf(moved, sizeof moved,
+                 " WHEN pg_catalog.pg_backend_pid() OPERATOR(pg_catalog.<>) %d THEN " FAIL(GUARD_MOVED), pid);
     snprintf(out, CONN_SQL_SIZE,
-             "SELECT CASE WHEN " PG_MARKER_IS "'%s'%s THEN %s%s%s" ELSE_FAIL(GUARD_LEFT) "%s%s", gid,
+             "SELECT CASE%s WHEN " PG_MARKER_IS "'%s'%s THEN %s%s%s" ELSE_FAIL(GUARD_LEFT) "%s%s", moved, gid,
              op == OP_COMMIT_READ_ONLY ? " AND " WROTE_NOTHING : "", selects ? "ROW(" : "''", columns,
              selects ? ")::pg_catalog.text" : "", *statement != '\0' ? "; " : "", statement);
 }
@@ -98,7 +102,7 @@ bool guard_rollback_sql(const char *gid, bool is_adopted, enum guard_finding fou
         return true;
     }
     if (is_adopted && found == FOUND_NOTHING) {
-        guard_sql(gid, OP_ROLLBACK, "", "ROLLBACK", out);
+        guard_sql(gid, 0, OP_ROLLBACK, "", "ROLLBACK", out);
         return false;
     }
     if (!is_adopted)
@@ -120,5 +124,5 @@ enum pg_fate guard_read_fate(const char *gid, const char *marker)
     return strcmp(marker + n, ROLLED_BACK) == 0 ? PG_ROLLED_BACK : PG_UNKNOWN;
 }
 
-_Static_assert((int)PG_COLUMNS_SQL_SIZE + PG_STATEMENT_SIZE + GID_SIZE + 512 <= CONN_SQL_SIZE,
+_Static_assert((int)PG_COLUMNS_SQL_SIZE + PG_STATEMENT_SIZE + GID_SIZE + 768 <= CONN_SQL_SIZE,
                "a guarded command");

@@ -19,6 +19,7 @@
  */
 #define GUARD_SQLSTATE "42704"
 #define GUARD_LEFT "the connection has left its branch"
+#define GUARD_MOVED "the connection leads to another session"
 #define GUARD_HAS_WORK "the connection has uncommitted work"
 
 /* What is known about a branch that must be rolled back. */
@@ -36,8 +37,10 @@ enum guard_finding guard_read_error(const char *sqlstate);
  * transaction, and without TXN_ADOPT it must have no uncommitted writes. An adopted transaction never gets the
  * value "NAME rolled back": only a commit could store it. */
 void guard_begin_sql(const char *gid, unsigned flags, char out[CONN_SQL_SIZE]);
-/* Selects the columns, if there are any, as one value; then executes the statement, if there is one. */
-void guard_sql(const char *gid, enum branch_op op, const char *columns, const char *statement,
+/* Selects the columns, if there are any, as one value; then executes the statement, if there is one. Unless
+ * `pid` is 0, it fails with GUARD_MOVED in any other backend: recovery ends only the one that a staged record
+ * names. */
+void guard_sql(const char *gid, int pid, enum branch_op op, const char *columns, const char *statement,
                char out[CONN_SQL_SIZE]);
 /* Selects the columns as one value, without a guard. */
 void guard_row_sql(const char *columns, char out[CONN_SQL_SIZE]);

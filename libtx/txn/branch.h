@@ -119,7 +119,7 @@ struct txn_branch {
     /* The vote that came with a remote branch's last statement (struct wire_rows), or NULL. The driver owns it.
      */
     const char *early_vote;
-    /* For parallel commit, the result of the driver's session(); NULL until that is called. */
+    /* The result of the driver's session(); NULL unless the transaction uses parallel commit. */
     const char *session;
     const char *agent;       /* remote: address of the agent that has the connection; NULL: none yet */
     enum branch_op again_op; /* the operation to repeat after ANSWER_BUSY */

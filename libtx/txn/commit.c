@@ -298,7 +298,7 @@ void commit_give_up(struct commit *c)
 {
     c->when = TXN_DECISION_LOGGED;
     c->probed = true;
-    if (c->phase == PHASE_VOTE || c->phase == PHASE_SINGLE)
+    if (c->phase == PHASE_VOTE || c->phase == PHASE_STAGE || c->phase == PHASE_SINGLE)
         c->deadline_ms = clock_now_ms();
     else if (c->phase == PHASE_AWAIT)
         commit_enter(c, PHASE_OVER);

@@ -20,6 +20,8 @@ bool commit_can_stage(struct commit *c)
               (b->state == BRANCH_WRITER || (b->state == BRANCH_ACTIVE && commit_writes(c, b))) &&
               !identify_branch_mismatch(b);
     }
+    for (size_t i = 0; !can && i < t->n_branches; i++)
+        t->branches[i]->session = NULL;
     return can;
 }
 
