@@ -40,10 +40,17 @@ static const char *const agent_losses[] = {
     "the agent was restarted",
     "the branch is not known here",
     "a statement is under way or missing",
-    /* It has lost its connection. MariaDB's library words the last three. */
+    /* It has lost its connection. */
     "connection lost",
     "the server closed the connection",
     "the agent or its connection was lost",
+    /* The same in the words of libpq and libmariadb. */
+    "server closed the connection",
+    "FATAL: terminating connection",
+    "could not receive data from server",
+    "could not send data to server",
+    "SSL connection has been closed",
+    "SSL SYSCALL error",
     "Lost connection to",
     "Server has gone away",
     "MySQL server has gone away",

@@ -1,5 +1,7 @@
 /* test_mariadb_raises: MariaDB branches of a driver with TX_RAISES_ERRORS, and the causes of MariaDB's errors.
  * The server rolls back a whole transaction whose wait for a lock times out. */
+#include <signal.h>
+
 #include "libtx/client/client.h"
 #include "tests/lib/mariadb_direct_kit.h"
 #include "tests/lib/step_kit.h"
@@ -258,6 +260,37 @@ static void test_cause_of_a_remote_statement(void **state)
     }
 }
 
+/* A procedure could end its branch, and the frozen agent cannot confirm the rollback. */
+static void test_interrupt_does_not_hide_a_hazard(void **state)
+{
+    const struct txn_typed_statement call = {"bank_b", "CALL wait_for_root()", 0, NULL, NULL};
+    MYSQL *root = connect_root();
+    txn *t = kit_begin(client);
+
+    (void)state;
+    query(root, "CREATE PROCEDURE wait_for_root() DO GET_LOCK('root', 600)");
+    query(root, "DO GET_LOCK('root', 0)");
+    assert_int_equal(txn_start_exec(t, &call, 1, 0, &e), TX_OK);
+    for (int ms = 0;
+         world_sql_number(kit.bank[1],
+                          "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE STATE = 'User lock'") == 0;
+         ms += 10) {
+        assert_true(ms < KIT_SETTLE_MS);
+        world_sleep_ms(10);
+    }
+    world_process_signal(kit.agent[1], SIGSTOP);
+    while (!world_process_stopped(kit.agent[1]))
+        world_sleep_ms(1);
+    txn_interrupt(t);
+    (void)step_run(t, &e);
+    world_process_signal(kit.agent[1], SIGCONT);
+    assert_int_equal(e.code, TX_EHAZARD);
+    txn_cause(t, &cause, sizeof cause);
+    assert_cause(0, 0);
+    mysql_close(root);
+    assert_ends(t, TX_EHAZARD, 0);
+}
+
 #define RAISES_TEST(f) cmocka_unit_test_setup_teardown(f, open_raises, close_raises)
 
 int main(int argc, char **argv)
@@ -267,7 +300,7 @@ int main(int argc, char **argv)
         RAISES_TEST(test_rollback_to_savepoint_commits),  RAISES_TEST(test_failed_read_is_no_write),
         RAISES_TEST(test_stray_write_is_noticed),         RAISES_TEST(test_victim_never_commits),
         RAISES_TEST(test_timed_out_branch_never_commits), RAISES_TEST(test_cause_of_a_lost_connection),
-        RAISES_TEST(test_cause_of_a_remote_statement),
+        RAISES_TEST(test_cause_of_a_remote_statement),    RAISES_TEST(test_interrupt_does_not_hide_a_hazard),
     };
 
     kit_main(argc, argv);
