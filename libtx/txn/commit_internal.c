@@ -113,13 +113,28 @@ void commit_note_ended(struct commit *c, const struct txn_branch *b)
         c->ended = b->cause;
 }
 
+/* Returns whether the branch had to prepare only because others were expected to write. The client has noted
+ * that they did not, so the next run asks them first, and commits in one phase. */
+static bool commit_guessed_wrong(const struct commit *c, const struct txn_branch *refused)
+{
+    for (size_t i = 0; i < c->txn->n_branches; i++) {
+        const struct txn_branch *b = commit_get_branch(c, i);
+
+        if (b != refused && (b->wrote || (b->state != BRANCH_PREPARED && b->state != BRANCH_READ_ONLY)))
+            return false;
+    }
+    return c->n_prepared > 0 && !c->txn->logged && cause_is_only_for_prepare(&refused->detail);
+}
+
 void commit_fail_branch(struct commit *c, const struct txn_branch *b)
 {
     char why[sizeof b->cause.msg + 32];
 
     commit_note_ended(c, b);
-    if (c->code == TX_OK)
+    if (c->code == TX_OK) {
         c->cause = cause_blame(b->detail, b->resource);
+        c->cause.is_temporary |= commit_guessed_wrong(c, b);
+    }
     snprintf(why, sizeof why, "rolled back: %s", b->cause.msg);
     commit_fail(c, TX_EROLLBACK, why);
 }

@@ -174,19 +174,6 @@ static struct txn_branch *commit_find_wrong_database(const struct commit *c)
     return NULL;
 }
 
-/* Returns whether the branch had to prepare only because others were expected to write. The client has noted
- * that they did not, so the next run asks them first, and commits in one phase. */
-static bool commit_guessed_wrong(const struct commit *c, const struct txn_branch *refused)
-{
-    for (size_t i = 0; i < c->txn->n_branches; i++) {
-        const struct txn_branch *b = commit_get_branch(c, i);
-
-        if (b != refused && (b->wrote || (b->state != BRANCH_PREPARED && b->state != BRANCH_READ_ONLY)))
-            return false;
-    }
-    return c->n_prepared > 0 && !c->txn->logged && cause_is_only_for_prepare(&refused->detail);
-}
-
 bool commit_step_vote(struct commit *c)
 {
     size_t writers = commit_count(c, BRANCH_DIRECT, BRANCH_WRITER);
@@ -204,7 +191,6 @@ bool commit_step_vote(struct commit *c)
         commit_ask_identity(c);
     } else if (no != NULL || wrong != NULL) {
         commit_fail_branch(c, no != NULL ? no : wrong);
-        c->cause.is_temporary |= no != NULL && commit_guessed_wrong(c, no);
         commit_enter(c, PHASE_ROLLBACK);
     } else if (writers + prepared + remote == 0 && c->txn->lock_requests == 0) {
         commit_enter(c, PHASE_OVER); /* nobody wrote, and every branch has committed */
