@@ -67,18 +67,19 @@ static int snapshot_check_ready(const tx_snapshot *s, struct tx_error *e)
 static int snapshot_append(tx_snapshot *s, const char *resource, struct tx_conn *conn, struct tx_error *e)
 {
     struct txn_branch *b = calloc(1, sizeof *b);
-    struct snapshot_conn p = {.driver = conn->kind->snapshot, .conn = b};
+    struct snapshot_conn *p = &s->conns[s->n];
 
-    p.query = calloc(1, p.driver->query_size);
-    if (b == NULL || p.query == NULL || !conn_attach(b, conn, 0)) {
-        free(p.query);
+    *p = (struct snapshot_conn){.driver = conn->kind->snapshot, .conn = b};
+    p->query = calloc(1, p->driver->query_size);
+    if (b == NULL || p->query == NULL || !conn_attach(b, conn, 0)) {
+        free(p->query);
         free(b);
         return err_set(e, TX_ENOMEM, "out of memory");
     }
-    strcpy(p.resource, resource);
+    strcpy(p->resource, resource);
     strcpy(b->resource, resource);
     conn->snapshot = s;
-    s->conns[s->n++] = p;
+    s->n++;
     return TX_OK;
 }
 
@@ -116,7 +117,8 @@ static void *snapshot_work(void *arg)
     tx_snapshot *s = arg;
     struct tx_error e;
 
-    s->steps->result = s->steps->call(s, &e) == TX_OK ? (struct tx_error){.code = TX_OK} : e;
+    if (s->steps->call(s, &e) != TX_OK)
+        s->steps->result = e;
     snapshot_pass_turn(s->steps, TURN_DONE);
     return NULL;
 }
@@ -128,6 +130,7 @@ static int snapshot_start(tx_snapshot *s, int (*call)(tx_snapshot *s, struct tx_
     if (rc != TX_OK)
         return rc;
     s->steps->call = call;
+    s->steps->result = (struct tx_error){.code = TX_OK};
     s->steps->turn = TURN_WORKER;
     if (thread_start(&s->steps->worker, snapshot_work, s) == 0)
         return TX_OK;
