@@ -5,7 +5,8 @@
  *
  * A txn_start…() function or txn_enlist() starts an operation. The caller then repeats txn_step() until that
  * returns TX_DONE with the operation's result. A transaction has one operation at a time; until it is done,
- * call only txn_step(), txn_reply(), txn_fd() and txn_check(). One thread can have many transactions in flight.
+ * call only txn_step(), txn_reply(), txn_fd(), txn_interrupt() and txn_check(). One thread can have many
+ * transactions in flight.
  *
  * If a function that starts an operation returns an error, it has started nothing.
  */
@@ -89,8 +90,9 @@ TX_API TX_MUST_USE int txn_start_lock(txn *t, const char *name, enum tx_lock_mod
 TX_API TX_MUST_USE int txn_start_require_lock(txn *t, const tx_lock *lock, struct tx_error *error);
 
 /* Makes an operation that waits for a session, a begin, a lock or a remote statement end soon, with
- * TX_EROLLBACK. The transaction can then only be rolled back. Keep running the steps. A commit or rollback is
- * not affected, and neither is a transaction without an operation. */
+ * TX_EROLLBACK. The transaction can then only be rolled back; if it had no session yet, it is over. Keep
+ * running the steps. A commit or rollback is not affected, and neither is a transaction without an operation.
+ */
 TX_API void txn_interrupt(txn *t);
 
 /* Steps */
