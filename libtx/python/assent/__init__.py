@@ -1,6 +1,6 @@
 """Commit one transaction across several databases: all of them or none.
 
-`conn_a` and `conn_b` are your own connections, from psycopg 3 or psycopg2:
+`conn_a` and `conn_b` are your own connections, from any of the usual drivers:
 
 >>> with assent.Client() as client:
 ...     with client.transaction() as t:
@@ -11,20 +11,21 @@
 >>> conn_b.execute("SELECT balance FROM accounts WHERE id = 1").fetchone()
 (1010,)
 
-For SQLAlchemy, see `assent.sqlalchemy`.
+See also `AsyncClient`, `assent.django`, `assent.sqlalchemy` and `assent.testing`.
 """
 
-from ._client import Client, Outcome
-from ._lock import Lock
+from ._async_client import AsyncClient, AsyncLock, AsyncTransaction
+from ._backend import Outcome
+from ._client import Client, Lock, Transaction
 from ._rows import Parameter, Rows
 from ._stats import Stats
-from ._transaction import Transaction
 from .errors import (Busy, CommittedWithError, Deadlock, Denied, Error, Hazard, Heuristic, InDoubt,
                      LibraryError, Locked, LockLost, NotFound, Refused, RolledBack, StatementError, Timeout,
                      TooBig, Unreachable, UsageError)
 
 __version__ = "0.3.0"
 __all__ = [
+    "AsyncClient", "AsyncLock", "AsyncTransaction",
     "Client", "Lock", "Outcome", "Parameter", "Rows", "Stats", "Transaction",
     "Busy", "CommittedWithError", "Deadlock", "Denied", "Error", "Hazard", "Heuristic", "InDoubt",
     "LibraryError", "Locked", "LockLost", "NotFound", "Refused", "RolledBack", "StatementError", "Timeout",

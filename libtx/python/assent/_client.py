@@ -1,65 +1,151 @@
-"""The session with the coordinators."""
+"""The synchronous API, for threads and gevent."""
 
 import contextlib
-import ctypes
-import enum
-import os
-import re
-import sys
-import weakref
-from collections.abc import Iterator, Mapping
-from typing import Self
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Any, Self
 
-from ._handle import Handle
-from ._libtx import TxClientOptions, call, encode, libtx
-from ._lock import Lock, hold_lock
-from ._snapshot import open_snapshot
-from ._stats import Stats, read_stats
-from ._transaction import Transaction
-from .errors import UsageError
-
-MAX_NAME_BYTES = 63
-MAX_TIMEOUT_MS = 2**32 - 1
+from ._arguments import lock_arguments
+from ._backend import Outcome
+from ._base import BaseClient, BaseLock, BaseTransaction
+from ._core import Core
+from ._libtx import encode
+from ._rows import Parameter, Rows
+from ._runtime import find_runtime, run_now
 
 
-class Outcome(enum.Enum):
-    """What the coordinators know of a transaction. FORGOTTEN does not mean ABORTED: check the data."""
+class Lock(BaseLock):
+    """A lock from `Client.lock()`. Its fencing `token` is greater than that of every earlier owner."""
 
-    COMMITTED = 0
-    ABORTED = 1
-    PENDING = 2
-    FORGOTTEN = 3
+    def watch(self, wait_ms: int | None = 0) -> None:
+        """Raise `LockLost` if the lock is lost now or within `wait_ms`; None has no limit.
 
-
-def _script_name() -> str | None:
-    """libtx's default would call every program "python3"."""
-    name = os.path.basename(sys.argv[0]) if sys.argv else ""
-    return re.sub(r"[^A-Za-z0-9_.-]", "_", name)[:MAX_NAME_BYTES] if name[:1].isalnum() else None
+        After any other exception the lock is unconfirmed or released, so stop the work then too.
+        """
+        run_now(self._holder.watch(find_runtime(), wait_ms))
 
 
-def _text_option(name: str, value: str | os.PathLike[str] | None) -> bytes | None:
-    if isinstance(value, os.PathLike):
-        value = os.fspath(value)
-    return None if value is None else encode(name, value)
+class Transaction(BaseTransaction):
+    """Commits at the end of its `with` block, and rolls back on an exception. See `Client.transaction()`.
+
+    >>> with client.transaction() as t:
+    ...     t.enlist("bank_a", conn_a)
+    ...     _ = conn_a.execute("UPDATE accounts SET balance = 0")
+    ...     raise LookupError("no such customer")
+    Traceback (most recent call last):
+    LookupError: no such customer
+    >>> conn_a.execute("SELECT balance FROM accounts WHERE id = 1").fetchone()
+    (1000,)
+    """
+
+    def __init__(self, core: Core, mutex: contextlib.AbstractContextManager[Any]) -> None:
+        super().__init__(core)
+        self._mutex = mutex
+
+    def _turn(self) -> contextlib.AbstractContextManager[Any]:
+        self._core.check_process()
+        return self._mutex
+
+    def __enter__(self) -> Self:
+        with self._turn():
+            run_now(self._core.enter())
+        return self
+
+    def __exit__(self, kind: object, exception: BaseException | None, traceback: object) -> None:
+        if exception is not None and self._core.is_inherited():
+            return  # a forked child on its way out
+        with self._turn():
+            run_now(self._core.leave(exception))
+
+    def enlist(self, resource: str, connection: object) -> None:
+        """Make a connection of psycopg, psycopg2, PyMySQL or mysqlclient the branch on `resource`.
+
+        Use the connection as always. Until the transaction is over, its commit() and rollback() raise:
+
+        >>> with client.transaction() as t:
+        ...     t.enlist("bank_a", conn_a)
+        ...     conn_a.commit()  # doctest: +ELLIPSIS
+        Traceback (most recent call last):
+        assent.errors.UsageError: bank_a: the connection's commit() and rollback() cannot be used during ...
+        """
+        with self._turn():
+            run_now(self._core.enlist(resource, connection))
+
+    def execute(self, resource: str, statement: str, parameters: Sequence[Parameter] = ()) -> Rows:
+        """Have the resource's agent execute a statement.
+
+        After any `Error` but `UsageError`, the transaction cannot commit. If the arguments are rejected, with
+        `UsageError`, `TypeError` or `ValueError`, nothing is sent and the transaction stays as it was.
+
+        Write parameters as $1, $2 for PostgreSQL, and as ? for MariaDB. They travel apart from the statement.
+
+        >>> with client.transaction() as t:
+        ...     t.execute("bank_a", "SELECT balance, $1::text FROM accounts WHERE id = $2", ["it's", 1])
+        [('1000', "it's")]
+        """
+        return self.execute_all({resource: (statement, parameters)})[resource]
+
+    def execute_all(self, statements: Mapping[str, tuple[str, Sequence[Parameter]]], *,
+                    last: bool = False) -> dict[str, Rows]:
+        """Execute one statement on each of several resources, all at the same time.
+
+        `last=True` promises that no further statement follows on them, which saves the commit a round trip.
+
+        >>> add = "UPDATE accounts SET balance = balance + $1 WHERE id = 1 RETURNING balance"
+        >>> with client.transaction() as t:
+        ...     t.execute_all({"bank_a": (add, [-10]), "bank_b": (add, [10])}, last=True)
+        {'bank_a': [('990',)], 'bank_b': [('1010',)]}
+        """
+        with self._turn():
+            return run_now(self._core.execute(statements, last))
+
+    def lock(self, name: str, *, wait_ms: int | None = None, shared: bool = False) -> None:
+        """Hold a named lock until the transaction is finished. Call it before reading anything.
+
+        Raises `Locked` if others still hold it after `wait_ms`, or at the transaction's timeout. After any
+        other exception the transaction cannot commit.
+        """
+        with self._turn():
+            run_now(self._core.lock(name, shared, wait_ms))
+
+    def require(self, lock: Lock) -> None:
+        """Commit only if this lock from `Client.lock()` is still held.
+
+        Raises `LockLost` if it is lost now. After any exception the transaction cannot commit.
+        """
+        with self._turn():
+            run_now(self._core.require(lock))
+
+    def commit(self) -> None:
+        """Commit before the end of the block. Raises `RolledBack`, `InDoubt`, `Heuristic` or `Hazard`.
+
+        If the rest of the block then fails, its end raises `CommittedWithError`.
+        """
+        with self._turn():
+            run_now(self._core.end_early(commit=True))
+
+    def rollback(self) -> None:
+        """Roll back before the end of the block. Raises `Heuristic` or `Hazard`."""
+        with self._turn():
+            run_now(self._core.end_early(commit=False))
+
+    # For the frameworks
+
+    def _enlist_managed(self, resource: str, connection: object) -> None:
+        with self._turn():
+            run_now(self._core.enlist(resource, connection, is_managed=True))
+
+    def _end(self, commit: bool) -> None:
+        with self._turn():
+            run_now(self._core.end(commit))
 
 
-def _timeout_option(name: str, value: int | None) -> int:
-    if value is not None and not (isinstance(value, int) and 1 <= value <= MAX_TIMEOUT_MS):
-        raise UsageError(f"{name} is {value!r}; pass whole milliseconds from 1 to {MAX_TIMEOUT_MS}")
-    return value or 0
-
-
-def _switch_option(name: str, value: bool | None, off: int) -> int:
-    if value not in (None, True, False):  # "false" from a settings file must not switch encryption off
-        raise UsageError(f"{name} is {value!r}; pass True or False")
-    return 0 if value is None else 1 if value else off
-
-
-class Client:
-    """A session with the coordinators. Open one for each process, and share it among threads.
+class Client(BaseClient):
+    """A session with the coordinators. Make one for the whole program; threads and forked workers can use it.
 
     The options and their defaults are those of `tx_client_options` in libtx(3). So without arguments, it reads
     ASSENT_COORDINATORS, ASSENT_IDENTITY and ASSENT_KEYS from the environment.
+
+    It connects at its first use, or at the start of its own `with` block.
 
     >>> with assent.Client(application_name="shop", commit_timeout_ms=60_000) as client:
     ...     with client.transaction() as t:
@@ -67,28 +153,8 @@ class Client:
     [('1',)]
     """
 
-    def __init__(
-        self, coordinators: str | None = None, *, application_name: str | None = None,
-        identity: str | os.PathLike[str] | None = None, keys: str | os.PathLike[str] | None = None,
-        connect_timeout_ms: int | None = None, session_timeout_ms: int | None = None,
-        transaction_timeout_ms: int | None = None, commit_timeout_ms: int | None = None,
-        insecure: bool = False, parallel_commit: bool | None = None,
-    ) -> None:
-        self._handle = Handle(libtx().tx_client_close, "the client is closed")
-        self._close = weakref.finalize(self, self._handle.close)
-        call(libtx().tx_client_open_2, self._handle.pointer, TxClientOptions(
-            _text_option("coordinators", coordinators),
-            _text_option("application_name", application_name or _script_name()),
-            _timeout_option("connect_timeout_ms", connect_timeout_ms),
-            _timeout_option("session_timeout_ms", session_timeout_ms),
-            _timeout_option("transaction_timeout_ms", transaction_timeout_ms),
-            _timeout_option("commit_timeout_ms", commit_timeout_ms),
-            _text_option("identity", identity),
-            _text_option("keys", keys),
-            _switch_option("insecure", insecure, off=0),
-            _switch_option("parallel_commit", parallel_commit, off=-1)))
-
     def __enter__(self) -> Self:
+        run_now(self._backend.connect(find_runtime()))
         return self
 
     def __exit__(self, *exception: object) -> None:
@@ -96,7 +162,7 @@ class Client:
 
     def close(self) -> None:
         """Refuse new transactions, and end the session as soon as the open ones are over."""
-        self._close()
+        run_now(self._backend.close(find_runtime()))
 
     def transaction(self, name: str | None = None, *, wait: bool = True) -> Transaction:
         """Return a transaction for a `with` block.
@@ -106,7 +172,8 @@ class Client:
         With `wait=False` the commit returns as soon as the outcome is certain, and agents commit the branches.
         So the changes may become visible a moment later.
         """
-        return Transaction(self._handle, self, name, wait)
+        runtime = find_runtime()
+        return Transaction(self._backend.make_transaction(runtime, name, bool(wait)), runtime.make_mutex())
 
     @contextlib.contextmanager
     def snapshot(self, connections: Mapping[str, object]) -> Iterator[None]:
@@ -119,8 +186,14 @@ class Client:
         ...     sum(c.execute("SELECT sum(balance) FROM accounts").fetchone()[0] for c in (conn_a, conn_b))
         Decimal('200000')
         """
-        with open_snapshot(self._handle, connections):
+        is_read = False
+        snapshot = self._backend.make_snapshot(find_runtime())
+        try:
+            run_now(snapshot.open(connections))
             yield
+            is_read = True
+        finally:
+            run_now(snapshot.close(is_read))
 
     @contextlib.contextmanager
     def lock(self, name: str, *, wait_ms: int | None, shared: bool = False) -> Iterator[Lock]:
@@ -133,8 +206,13 @@ class Client:
         ...     t.execute("bank_a", "UPDATE accounts SET balance = balance * 1.01").affected
         100
         """
-        with hold_lock(self._handle, name, shared, wait_ms) as lock:
-            yield lock
+        arguments = lock_arguments(name, shared, wait_ms)
+        holder = self._backend.make_holder(find_runtime())
+        try:
+            run_now(holder.acquire(*arguments))
+            yield Lock(holder)
+        finally:
+            run_now(holder.release())
 
     def outcome(self, transaction_id: str) -> Outcome:
         """Look up a transaction, typically after `InDoubt`. Another process may have begun it.
@@ -143,20 +221,4 @@ class Client:
         ...     client.outcome(t.id)
         <Outcome.PENDING: 2>
         """
-        outcome = ctypes.c_int()
-        with self._handle as pointer:
-            call(libtx().tx_client_outcome, pointer, encode("the transaction's id", transaction_id), outcome)
-        return Outcome(outcome.value)
-
-    def stats(self) -> Stats:
-        """Return the client's counters, for your own metrics. Sends no message.
-
-        >>> with assent.Client() as client:
-        ...     with client.transaction() as t:
-        ...         t.enlist("bank_a", conn_a)
-        ...     stats = client.stats()
-        >>> stats.committed, stats.aborted, stats.latency[float("inf")]
-        (1, 0, 1)
-        """
-        with self._handle as pointer:
-            return read_stats(pointer)
+        return run_now(self._backend.outcome(find_runtime(), encode("the transaction's id", transaction_id)))

@@ -5,6 +5,7 @@ import os
 import threading
 from collections.abc import Callable
 
+from ._runtime import Runtime
 from .errors import UsageError
 
 
@@ -23,33 +24,29 @@ class Handle:
     def is_inherited(self) -> bool:
         return os.getpid() != self._pid
 
-    def check_process(self) -> None:
-        """Call this before taking a lock: after fork(), its owner may be a thread that no longer exists."""
-        if self.is_inherited():
-            raise UsageError("the client was opened before fork() and belongs to the parent process; open a "
-                             "new Client and new connections in this process")
-
     def acquire(self) -> ctypes.c_void_p:
-        self.check_process()
+        if self.is_inherited():  # before the lock: its owner may be a thread that no longer exists
+            raise UsageError("the lock was taken before fork() and belongs to the parent process")
         with self._lock:
             if self._is_closed:
                 raise UsageError(self._closed_text)
             self._users += 1
         return self.pointer
 
-    def release(self, *exception: object) -> None:
+    async def release(self, runtime: Runtime) -> None:
         if self.is_inherited():
             return
         with self._lock:
             self._users -= 1
             is_last = self._users == 0
         if is_last:
-            self._free(self.pointer)
+            await runtime.call(lambda: self._free(self.pointer))
 
-    __enter__ = acquire
-    __exit__ = release
-
-    def close(self) -> None:
-        """Give up the owner's share. Call it only once."""
-        self._is_closed = True
-        self.release()
+    async def close(self, runtime: Runtime) -> None:
+        """Give up the owner's share. A second call does nothing."""
+        if self.is_inherited():
+            return
+        with self._lock:
+            was_closed, self._is_closed = self._is_closed, True
+        if not was_closed:
+            await self.release(runtime)

@@ -2,22 +2,44 @@
 
 import ctypes
 import functools
-from ctypes import POINTER, c_char_p, c_int, c_longlong, c_size_t, c_uint, c_void_p
+import os
+from ctypes import POINTER, c_char_p, c_int, c_longlong, c_size_t, c_uint, c_uint64, c_void_p
 from typing import Any
 
 from . import errors
 
 SONAME = "libtx.so.0"
+BUNDLED = os.path.join(os.path.dirname(os.path.abspath(__file__)), "libtx-core.so.0")  # only in a wheel
 TXN_COMPLETED, TXN_DECISION_LOGGED = 0, 1
 TXN_TEXT, TXN_NUMBER, TXN_FLOAT, TXN_ZONED_TIME = range(4)
 TXN_CONTEXT_SIZE = 256
+TX_POSTGRESQL, TX_MARIADB = 1, 2
+TX_SCRIPT_VALUE, TX_WARNINGS, TX_RAISES_ERRORS = 1, 2, 4
+TXN_ADOPT, TXN_BEGUN = 1, 2
+TX_QUERY, TX_SCRIPT, TX_CLOSE, TX_WAIT, TX_DONE = range(1, 6)
+TX_REPLY_LOST, TX_REPLY_ERROR, TX_REPLY_OK = range(3)
 
 
 class TxError(ctypes.Structure):
     _fields_ = [("code", c_int), ("msg", ctypes.c_char * 256)]
 
-    def to_exception(self, code: int, transaction_id: str | None = None) -> errors.Error:
-        return errors.from_code(code, self.msg.decode(errors="replace"), transaction_id)
+    def to_exception(self, transaction_id: str | None = None) -> errors.Error:
+        return errors.from_code(self.code, self.msg.decode(errors="replace"), transaction_id)
+
+
+class TxCause(ctypes.Structure):
+    _fields_ = [("resource", ctypes.c_char * 64), ("sqlstate", ctypes.c_char * 6), ("number", c_uint),
+                ("is_temporary", c_int)]
+
+
+class TxRequest(ctypes.Structure):
+    _fields_ = [("action", c_int), ("wait_ms", c_int), ("id", c_uint64), ("sql", c_char_p), ("conn", c_void_p),
+                ("user", c_void_p), ("result", TxError)]
+
+
+class TxReply(ctypes.Structure):
+    _fields_ = [("kind", c_int), ("warned", c_int), ("text", c_char_p), ("sqlstate", c_char_p),
+                ("number", c_uint)]
 
 
 class TxClientOptions(ctypes.Structure):
@@ -46,30 +68,47 @@ _ERROR, _OUT = POINTER(TxError), POINTER(c_void_p)
 
 # The result's type, then those of the arguments.
 PROTOTYPES: dict[str, tuple[Any, ...]] = {
+    "tx_client_new": (c_int, _OUT, POINTER(TxClientOptions), _ERROR),
     "tx_client_open_2": (c_int, _OUT, POINTER(TxClientOptions), _ERROR),
     "tx_client_close": (None, c_void_p),
     "tx_client_outcome": (c_int, c_void_p, c_char_p, POINTER(c_int), _ERROR),
     "tx_client_stats": (c_int, c_void_p, c_void_p, c_size_t),
+    "tx_conn_new": (c_int, _OUT, c_int, c_uint, c_uint64, c_void_p, _ERROR),
+    "tx_conn_free": (None, c_void_p),
+    "tx_is_temporary": (c_int, c_char_p, c_uint),
+    "tx_set_owner": (None, c_uint64),
     "tx_lock_acquire": (c_int, c_void_p, c_char_p, c_int, c_int, _OUT, _ERROR),
-    "tx_lock_token": (ctypes.c_uint64, c_void_p),
+    "tx_lock_interrupt": (None, c_void_p, c_uint64),
+    "tx_lock_token": (c_uint64, c_void_p),
     "tx_lock_watch": (c_int, c_void_p, c_int, _ERROR),
     "tx_lock_release": (c_int, c_void_p, _ERROR),
     "tx_snapshot_new": (c_int, c_void_p, _OUT, _ERROR),
-    "tx_snapshot_add_pg": (c_int, c_void_p, c_char_p, c_void_p, _ERROR),
-    "tx_snapshot_open": (c_int, c_void_p, _ERROR),
-    "tx_snapshot_close": (c_int, c_void_p, _ERROR),
+    "tx_snapshot_add": (c_int, c_void_p, c_char_p, c_void_p, _ERROR),
+    "tx_snapshot_start_open": (c_int, c_void_p, _ERROR),
+    "tx_snapshot_start_close": (c_int, c_void_p, _ERROR),
+    "tx_snapshot_step": (c_int, c_void_p, POINTER(TxRequest)),
+    "tx_snapshot_reply": (c_int, c_void_p, c_uint64, POINTER(TxReply), _ERROR),
+    "tx_snapshot_fd": (c_int, c_void_p),
     "tx_snapshot_free": (None, c_void_p),
-    "txn_begin": (c_int, c_void_p, _OUT, _ERROR),
-    "txn_id": (c_char_p, c_void_p),
-    "txn_set_name": (c_int, c_void_p, c_char_p),
-    "txn_enlist_pg": (c_int, c_void_p, c_char_p, c_void_p, _ERROR),
+    "txn_start": (c_int, c_void_p, _OUT, _ERROR),
+    "txn_enlist": (c_int, c_void_p, c_char_p, c_void_p, c_uint, _ERROR),
+    "txn_start_exec": (c_int, c_void_p, POINTER(TxnStatement), c_size_t, c_int, _ERROR),
+    "txn_start_lock": (c_int, c_void_p, c_char_p, c_int, c_int, _ERROR),
+    "txn_start_require_lock": (c_int, c_void_p, c_void_p, _ERROR),
+    "txn_start_commit": (c_int, c_void_p, c_int, _ERROR),
+    "txn_start_rollback": (c_int, c_void_p, _ERROR),
+    "txn_step": (c_int, c_void_p, POINTER(TxRequest)),
+    "txn_reply": (c_int, c_void_p, c_uint64, POINTER(TxReply), _ERROR),
+    "txn_fd": (c_int, c_void_p),
+    "txn_interrupt": (None, c_void_p),
     "txn_exec_all_typed": (c_int, c_void_p, POINTER(TxnStatement), c_size_t, c_int, _ERROR),
-    "txn_export": (c_int, c_void_p, c_char_p, c_char_p, _ERROR),
     "txn_lock": (c_int, c_void_p, c_char_p, c_int, c_int, _ERROR),
     "txn_require_lock": (c_int, c_void_p, c_void_p, _ERROR),
+    "txn_id": (c_char_p, c_void_p),
+    "txn_set_name": (c_int, c_void_p, c_char_p),
+    "txn_export": (c_int, c_void_p, c_char_p, c_char_p, _ERROR),
     "txn_check": (c_int, c_void_p, _ERROR),
-    "txn_commit": (c_int, c_void_p, c_int, _ERROR),
-    "txn_rollback": (c_int, c_void_p, _ERROR),
+    "txn_cause": (None, c_void_p, POINTER(TxCause), c_size_t),
     "txn_free": (None, c_void_p),
     "txn_rows_count": (c_int, c_void_p),
     "txn_rows_columns": (c_int, c_void_p),
@@ -78,16 +117,14 @@ PROTOTYPES: dict[str, tuple[Any, ...]] = {
     "txn_rows_length": (c_size_t, c_void_p, c_int, c_int),
     "txn_rows_affected": (c_longlong, c_void_p),
     "txn_rows_free": (None, c_void_p),
-    # from the libraries that libtx depends on
-    "PQfireResultCreateEvents": (c_int, c_void_p, c_void_p),
 }
 
 
 @functools.cache
 def libtx() -> ctypes.CDLL:
-    """Load libtx at its first use. By then the driver has usually loaded libpq.so.5, and libtx shares it."""
+    """Load libtx at its first use: the wheel's own copy, or else the system's."""
     try:
-        library = ctypes.CDLL(SONAME)
+        library = ctypes.CDLL(BUNDLED if os.path.exists(BUNDLED) else SONAME)
         for name, (result, *arguments) in PROTOTYPES.items():
             function = getattr(library, name)
             function.restype, function.argtypes = result, arguments
@@ -102,8 +139,8 @@ def libtx() -> ctypes.CDLL:
 def call(function: Any, *arguments: object) -> None:
     """Call a function whose last argument is a `struct tx_error`, and raise its error."""
     error = TxError()
-    if code := function(*arguments, error):
-        raise error.to_exception(code)
+    if function(*arguments, error):
+        raise error.to_exception()
 
 
 def encode(what: str, text: str) -> bytes:

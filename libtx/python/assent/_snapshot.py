@@ -1,48 +1,57 @@
-"""Reads of several databases as of one moment."""
+"""A `tx_snapshot`."""
 
-import contextlib
-import ctypes
-import functools
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Mapping
 
-from ._drivers import Loan, give_back_all, lend
+from ._backend import Snapshot
+from ._drivers.link import Purpose
 from ._handle import Handle
 from ._libtx import call, encode, libtx
-from .errors import UsageError
+from ._runtime import Runtime
+from ._steps import Steps
+from .errors import StatementError
 
 
-@contextlib.contextmanager
-def open_snapshot(client: Handle, connections: Mapping[str, object]) -> Iterator[None]:
-    snapshot = ctypes.c_void_p()
-    loans: list[Loan] = []
-    is_read = False
-    with client as pointer:
+class LibtxSnapshot(Snapshot):
+    def __init__(self, acquire_client: Callable[[], Handle], runtime: Runtime) -> None:
+        self._runtime = runtime
+        self._steps = Steps(runtime, "tx_snapshot")
+        self._client = acquire_client()
+        self._may_be_open = False
+
+    async def open(self, connections: Mapping[str, object]) -> None:
+        steps = self._steps
+        call(libtx().tx_snapshot_new, self._client.pointer, steps.pointer)
+        for resource, connection in connections.items():
+            name = encode("the resource", resource)
+            link = await steps.borrow(resource, connection, Purpose.SNAPSHOT)
+            call(libtx().tx_snapshot_add, steps.pointer, name, link.tx_conn.address)
+        self._may_be_open = True
+        await steps.run(libtx().tx_snapshot_start_open, steps.pointer)
+        if steps.result.code:
+            self._may_be_open = False
+            raise steps.result.to_exception()
+
+    async def close(self, is_read: bool) -> None:
+        steps = self._steps
+        if self._client.is_inherited():
+            return
         try:
-            call(libtx().tx_snapshot_new, pointer, snapshot)
-            for resource, connection in connections.items():
-                name = encode("the resource", resource)
-                add = functools.partial(call, libtx().tx_snapshot_add_pg, snapshot, name)
-                lend(loans, resource, connection, add, is_snapshot=True)
-            call(libtx().tx_snapshot_open, snapshot)
-            yield
-            is_read = True
+            if self._may_be_open:
+                await steps.seize_all()
+                await steps.run(libtx().tx_snapshot_start_close, steps.pointer)
+                self._may_be_open = False
         finally:
-            if not client.is_inherited():
-                _end_snapshot(snapshot, loans, is_read)
+            await self._free()
+        if is_read and steps.result.code == StatementError.code:  # A lost connection spoils no earlier read.
+            raise steps.result.to_exception()
 
-
-def _end_snapshot(snapshot: ctypes.c_void_p, loans: list[Loan], is_read: bool) -> None:
-    """If the block has ended normally, raise when a table that it has read was changed under the snapshot."""
-    is_clean = False
-    try:
-        for loan in loans:
-            loan.seize()
+    async def _free(self) -> None:
         try:
-            if is_read:
-                with contextlib.suppress(UsageError):  # The program has closed a connection.
-                    call(libtx().tx_snapshot_close, snapshot)
+            if self._may_be_open:
+                self._steps.close_all()
+            libtx().tx_snapshot_free(self._steps.pointer)
         finally:
-            libtx().tx_snapshot_free(snapshot)
-            is_clean = True
-    finally:
-        give_back_all(loans, is_clean)
+            try:
+                await self._steps.give_back_all(is_clean=True)
+            finally:
+                await self._client.release(self._runtime)

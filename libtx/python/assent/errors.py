@@ -1,4 +1,4 @@
-"""The exceptions. Run a transaction again only after `RolledBack`."""
+"""The exceptions. Run a transaction again only if its error is `retryable`."""
 
 
 class Error(Exception):
@@ -6,6 +6,9 @@ class Error(Exception):
 
     `code` is libtx's number for the error, and `text` names the cause. `transaction_id` is None if the error
     belongs to no transaction, or if the coordinators have no record to look up.
+
+    `resource` is the one to blame, and `sqlstate` and `number` (MariaDB) are the database's own codes.
+    Each is None if there is none. `retryable` says that nothing is committed, and that another run can succeed.
 
     >>> try:
     ...     with client.transaction() as t:
@@ -17,6 +20,10 @@ class Error(Exception):
     """
 
     code: int
+    resource: str | None = None
+    sqlstate: str | None = None
+    number: int | None = None
+    retryable = False
 
     def __init__(self, text: str, transaction_id: str | None = None) -> None:
         super().__init__(text)
@@ -37,6 +44,7 @@ class RolledBack(Error):
 class Deadlock(RolledBack):
     """The transaction was the victim of a deadlock across databases. Leave its block, and run it again."""
     code = -21
+    retryable = True
 
 
 class InDoubt(Error):
@@ -67,16 +75,19 @@ class UsageError(Error):
 class Busy(Error):
     """A coordinator or agent has reached a limit. Try again later."""
     code = -6
+    retryable = True
 
 
 class Timeout(Error):
     """No answer arrived in time, and nothing is committed. A commit never raises this."""
     code = -7
+    retryable = True
 
 
 class Unreachable(Error):
     """No coordinator or agent can be reached."""
     code = -8
+    retryable = True
 
 
 class NotFound(Error):
@@ -85,7 +96,7 @@ class NotFound(Error):
 
 
 class StatementError(Error):
-    """The resource refused a statement that its agent executed. The text has the server's error."""
+    """The resource refused a statement of its agent or of libtx. The text has the server's error."""
     code = -16
 
 
@@ -100,7 +111,7 @@ class Refused(Error):
 
 
 class LibraryError(Refused):
-    """libtx cannot be loaded, or uses another libpq than the database driver."""
+    """libtx cannot be loaded, or is too old."""
 
 
 class Denied(Error):
@@ -111,6 +122,7 @@ class Denied(Error):
 class Locked(Error):
     """Somebody else holds the lock."""
     code = -22
+    retryable = True
 
 
 class LockLost(Error):

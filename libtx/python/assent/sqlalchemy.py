@@ -36,7 +36,7 @@ class _Bridge(contextlib.ExitStack):
     def __init__(self, transaction: Transaction, engines: Mapping[str, Engine]) -> None:
         super().__init__()
         self.transaction = transaction
-        transaction._refusal = _NO_END  # It would miss the changes that the session has not flushed yet.
+        transaction._core.refusal = _NO_END  # It would miss the changes that the session has not flushed yet.
         # By pool, because execution_options() makes copies of an engine.
         self.resources = {engine.pool: resource for resource, engine in engines.items()}
         self.connections: list[Connection] = []
@@ -55,7 +55,8 @@ class _Bridge(contextlib.ExitStack):
         self.listen(connection, "rollback", self.on_rollback)
         try:
             _check_ownership(outermost, connection)
-            self.transaction.enlist(self.find_resource(connection), connection.connection.dbapi_connection)
+            self.transaction._enlist_managed(self.find_resource(connection),
+                                             connection.connection.dbapi_connection)
         except BaseException:
             self.on_rollback()  # The session keeps the connection, and would commit it on its own.
             raise
@@ -125,7 +126,7 @@ class _Bridge(contextlib.ExitStack):
         except Exception as mishap:
             if self.stage is _Stage.COMMITTED:
                 _close_after_commit(session)
-            if self.failure is None or mishap is self.failure or mishap is self.transaction._verdict:
+            if self.failure is None or mishap is self.failure or mishap is self.transaction._core.verdict:
                 raise
             _log.warning("the session's rollback failed: %r", mishap)
         else:

@@ -1,0 +1,160 @@
+"""The API for asyncio."""
+
+import contextlib
+from collections.abc import AsyncIterator, Callable, Coroutine, Mapping, Sequence
+from typing import TYPE_CHECKING, Any, Self
+
+from ._arguments import lock_arguments
+from ._backend import Outcome
+from ._base import BaseClient, BaseLock, BaseTransaction
+from ._core import Core
+from ._libtx import encode
+from ._rows import Parameter, Rows
+
+if TYPE_CHECKING:
+    from ._asyncio import Tasks
+
+
+def _tasks() -> "Tasks":
+    from ._asyncio import TASKS  # Importing asyncio imports ssl, which gevent must patch first.
+    return TASKS
+
+
+class AsyncLock(BaseLock):
+    """A lock from `AsyncClient.lock()`. See `Lock`."""
+
+    async def watch(self, wait_ms: int | None = 0) -> None:
+        """See `Lock.watch()`."""
+        await self._holder.watch(_tasks(), wait_ms)
+
+
+class AsyncTransaction(BaseTransaction):
+    """A `Transaction` for `async with`.
+
+    If the task is cancelled inside the block, the transaction rolls back. A commit or rollback that has begun
+    runs to its end before the cancellation goes on; `is_committed` then has the outcome.
+    """
+
+    def __init__(self, core: Core) -> None:
+        super().__init__(core)
+        self._tasks = _tasks()
+        self._mutex = self._tasks.make_mutex()
+
+    async def __aenter__(self) -> Self:
+        await self._core.enter()
+        return self
+
+    async def __aexit__(self, kind: object, exception: BaseException | None, traceback: object) -> None:
+        if exception is not None and self._core.is_inherited():
+            return  # a forked child on its way out
+        self._core.check_process()
+        if exception is not None:
+            self._core.interrupt()  # the call of another task
+        try:
+            if not isinstance(exception, GeneratorExit) or self._tasks.is_running():
+                await self._finish(self._core.leave, exception)
+        finally:
+            await self._core.abandon()
+
+    async def _finish(self, function: Callable[[Any], Coroutine[Any, Any, None]], argument: object) -> None:
+        async def work() -> None:
+            async with self._mutex:
+                await function(argument)
+
+        await self._tasks.protect(work())
+
+    async def enlist(self, resource: str, connection: object) -> None:
+        """Make a connection of asyncpg, or an `AsyncConnection` of psycopg, the branch on `resource`."""
+        async with self._mutex:
+            await self._core.enlist(resource, connection)
+
+    async def execute(self, resource: str, statement: str, parameters: Sequence[Parameter] = ()) -> Rows:
+        """See `Transaction.execute()`."""
+        return (await self.execute_all({resource: (statement, parameters)}))[resource]
+
+    async def execute_all(self, statements: Mapping[str, tuple[str, Sequence[Parameter]]], *,
+                          last: bool = False) -> dict[str, Rows]:
+        """See `Transaction.execute_all()`."""
+        async with self._mutex:
+            return await self._core.execute(statements, last)
+
+    async def lock(self, name: str, *, wait_ms: int | None = None, shared: bool = False) -> None:
+        """See `Transaction.lock()`."""
+        async with self._mutex:
+            await self._core.lock(name, shared, wait_ms)
+
+    async def require(self, lock: AsyncLock) -> None:
+        """See `Transaction.require()`."""
+        async with self._mutex:
+            await self._core.require(lock)
+
+    async def commit(self) -> None:
+        """See `Transaction.commit()`."""
+        await self._finish(self._core.end_early, True)
+
+    async def rollback(self) -> None:
+        """See `Transaction.rollback()`."""
+        await self._finish(self._core.end_early, False)
+
+    # For the frameworks
+
+    async def _enlist_managed(self, resource: str, connection: object) -> None:
+        async with self._mutex:
+            await self._core.enlist(resource, connection, is_managed=True)
+
+    async def _end(self, commit: bool) -> None:
+        await self._finish(self._core.end, commit)
+
+
+class AsyncClient(BaseClient):
+    """A `Client` for asyncio. It takes the same options, never blocks the loop, and belongs to no loop.
+
+    >>> async def read():
+    ...     async with assent.AsyncClient() as client, client.transaction() as t:
+    ...         return await t.execute("bank_a", "SELECT balance FROM accounts WHERE id = 1")
+    >>> import asyncio
+    >>> asyncio.run(read())
+    [('1000',)]
+    """
+
+    async def __aenter__(self) -> Self:
+        await self._backend.connect(_tasks())
+        return self
+
+    async def __aexit__(self, *exception: object) -> None:
+        await self.close()
+
+    async def close(self) -> None:
+        """See `Client.close()`."""
+        await self._backend.close(_tasks())
+
+    def transaction(self, name: str | None = None, *, wait: bool = True) -> AsyncTransaction:
+        """Return a transaction for an `async with` block. See `Client.transaction()`."""
+        return AsyncTransaction(self._backend.make_transaction(_tasks(), name, bool(wait)))
+
+    @contextlib.asynccontextmanager
+    async def snapshot(self, connections: Mapping[str, object]) -> AsyncIterator[None]:
+        """See `Client.snapshot()`."""
+        is_read = False
+        snapshot = self._backend.make_snapshot(_tasks())
+        try:
+            await snapshot.open(connections)
+            yield
+            is_read = True
+        finally:
+            await _tasks().protect(snapshot.close(is_read))
+
+    @contextlib.asynccontextmanager
+    async def lock(self, name: str, *, wait_ms: int | None, shared: bool = False) -> AsyncIterator[AsyncLock]:
+        """See `Client.lock()`. The lock belongs to the task, and a cancellation ends the wait for it."""
+        arguments = lock_arguments(name, shared, wait_ms)
+        holder = self._backend.make_holder(_tasks())
+        try:
+            await holder.acquire(*arguments)
+            yield AsyncLock(holder)
+        finally:
+            await holder.release()
+
+    async def outcome(self, transaction_id: str) -> Outcome:
+        """See `Client.outcome()`."""
+        return await self._backend.outcome(_tasks(), encode("the transaction's id", transaction_id))

@@ -1,0 +1,105 @@
+"""What the synchronous and the asynchronous API have in common: all that never waits."""
+
+import contextlib
+import os
+from typing import Any
+
+from ._arguments import script_name, switch_option, text_option, timeout_option
+from ._backend import Backend, Holder
+from ._core import Core
+from ._libtx import TxClientOptions
+from ._session import Session
+from ._stats import Stats
+
+
+class BaseClient:
+    def __init__(
+        self, coordinators: str | None = None, *, application_name: str | None = None,
+        identity: str | os.PathLike[str] | None = None, keys: str | os.PathLike[str] | None = None,
+        connect_timeout_ms: int | None = None, session_timeout_ms: int | None = None,
+        transaction_timeout_ms: int | None = None, commit_timeout_ms: int | None = None,
+        insecure: bool = False, parallel_commit: bool | None = None,
+    ) -> None:
+        self._backend = self._make_backend(TxClientOptions(
+            text_option("coordinators", coordinators),
+            text_option("application_name", application_name or script_name()),
+            timeout_option("connect_timeout_ms", connect_timeout_ms),
+            timeout_option("session_timeout_ms", session_timeout_ms),
+            timeout_option("transaction_timeout_ms", transaction_timeout_ms),
+            timeout_option("commit_timeout_ms", commit_timeout_ms),
+            text_option("identity", identity),
+            text_option("keys", keys),
+            switch_option("insecure", insecure, off=0),
+            switch_option("parallel_commit", parallel_commit, off=-1)))
+
+    def _make_backend(self, options: TxClientOptions) -> Backend:
+        return Session(options)
+
+    def stats(self) -> Stats:
+        """Return this process's counters, for your own metrics. Sends no message.
+
+        >>> with assent.Client() as client:
+        ...     with client.transaction() as t:
+        ...         t.enlist("bank_a", conn_a)
+        ...     stats = client.stats()
+        >>> stats.committed, stats.aborted, stats.latency[float("inf")]
+        (1, 0, 1)
+        """
+        return self._backend.stats()
+
+
+class BaseLock:
+    def __init__(self, holder: Holder) -> None:
+        self._holder = holder
+        self.token: int = holder.token
+
+
+class BaseTransaction:
+    def __init__(self, core: Core) -> None:
+        self._core = core
+
+    def _turn(self) -> contextlib.AbstractContextManager[Any]:
+        """Wait for other threads' calls."""
+        return contextlib.nullcontext()
+
+    @property
+    def is_open(self) -> bool:
+        """True from the start of the block until the commit or rollback."""
+        return self._core.is_open
+
+    @property
+    def is_committed(self) -> bool:
+        """True if it is known to be committed, even if Ctrl-C or a cancellation ended the block."""
+        return self._core.is_committed
+
+    @property
+    def is_completed(self) -> bool:
+        """True if all branches are known to have committed already."""
+        return self._core.is_completed
+
+    @property
+    def id(self) -> str:
+        """The id for `txadmin` and `Client.outcome()`.
+
+        Reading it before the commit makes the coordinators log the outcome even if only one resource is
+        written. After a transaction that they did not log, it is "".
+        """
+        with self._turn():
+            return self._core.id
+
+    def set_name(self, name: str) -> None:
+        """Set the label that `Client.transaction()` takes, if you only know it later. "" removes it."""
+        with self._turn():
+            self._core.set_name(name)
+
+    def export(self, resource: str) -> str:
+        """Return the context to send along with one request to the service that takes part as `resource`.
+
+        Get a new context for each request. If one of them does not reach the service, the commit fails.
+
+        >>> with client.transaction() as t:
+        ...     ask_stock(f"take {t.export('stock')} bolt 3")
+        'ok'
+        """
+        with self._turn():
+            return self._core.export(resource)

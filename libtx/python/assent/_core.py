@@ -1,0 +1,235 @@
+"""What a transaction promises its block: the checks, and which exception reports the outcome."""
+
+import abc
+import contextlib
+import os
+from collections.abc import Iterator, Mapping, Sequence
+from typing import TYPE_CHECKING
+
+from ._arguments import lock_arguments
+from ._libtx import TxnStatement, encode
+from ._rows import Parameter, Rows, make_statement
+from ._runtime import Runtime
+from .errors import CommittedWithError, Deadlock, Error, Hazard, Heuristic, InDoubt, RolledBack, UsageError
+
+if TYPE_CHECKING:
+    from ._backend import Holder
+
+_FINAL = Deadlock, Heuristic, Hazard, InDoubt, CommittedWithError
+
+
+class Core(abc.ABC):
+    """The state behind a `Transaction` or `AsyncTransaction`, which makes its callers take turns."""
+
+    # False for `assent.testing`. It never ends a framework's connection; the framework does that afterwards.
+    is_real = True
+
+    def __init__(self, runtime: Runtime, name: str | None, wait: bool) -> None:
+        self.runtime = runtime
+        self.wait = wait
+        self.is_open = False
+        self.is_committed = False
+        self.is_completed = False
+        self.verdict: Error | None = None  # the exception that reports the outcome
+        self.refusal: str | None = None  # why the program may not call commit() or rollback()
+        self._name = name
+        self._pid: int | None = None  # None until it begins
+        self._id: str | None = None  # None until somebody needs it
+        self._is_busy = False
+        self._deadlock: Error | None = None  # set by the rollback of a victim
+        self._veto: str | None = None  # why the commit must roll back, although libtx may know no reason
+
+    # What a backend provides
+
+    @abc.abstractmethod
+    async def _begin(self) -> None:
+        pass
+
+    @abc.abstractmethod
+    def _read_id(self) -> str:
+        pass
+
+    @abc.abstractmethod
+    def _set_name(self, name: bytes) -> None:
+        pass
+
+    @abc.abstractmethod
+    async def _enlist(self, resource: str, connection: object, is_managed: bool) -> None:
+        pass
+
+    @abc.abstractmethod
+    async def _execute(self, statements: Mapping[str, TxnStatement], last: bool) -> dict[str, Rows]:
+        pass
+
+    @abc.abstractmethod
+    def _export(self, resource: bytes) -> str:
+        pass
+
+    @abc.abstractmethod
+    async def _lock(self, name: bytes, shared: int, wait_ms: int) -> None:
+        pass
+
+    @abc.abstractmethod
+    async def _require(self, holder: "Holder") -> None:
+        pass
+
+    @abc.abstractmethod
+    async def _conclude(self, commit: bool) -> None:
+        """Commit unless there is a veto, or roll back. Record the outcome, even if this raises."""
+
+    @abc.abstractmethod
+    async def _free(self) -> None:
+        """Leave every connection idle or closed. It follows even a failed `_begin()`."""
+
+    def interrupt(self) -> None:
+        """Make a call that waits for a lock or a statement end soon."""
+
+    # The block
+
+    async def enter(self) -> None:
+        if self._pid is not None:
+            raise UsageError("a transaction serves one `with` block; call client.transaction() again")
+        self._pid = os.getpid()
+        try:
+            await self._begin()
+            self.is_open = True
+            if self._name is not None:
+                self.set_name(self._name)
+        except BaseException:
+            self.is_open, self._id = False, ""
+            await self._free()
+            raise
+
+    async def leave(self, exception: BaseException | None) -> None:
+        if self.is_open:
+            await self.end(commit=exception is None)
+        # Any exception means "rolled back", so the program may replace only that verdict with its own.
+        if isinstance(exception, Exception) and not isinstance(self.verdict, RolledBack):
+            self._raise_outcome_instead(exception)
+        # A victim's driver reports only that its statement was cancelled.
+        if self._deadlock and isinstance(exception, Exception) and not isinstance(exception, _FINAL):
+            raise self._deadlock from exception
+
+    async def end_early(self, commit: bool) -> None:
+        if self.refusal is not None:
+            raise UsageError(self.refusal)
+        await self.end(commit)
+
+    async def end(self, commit: bool) -> None:
+        self._check_idle()
+        self._is_busy = True
+        try:
+            try:
+                await self._conclude(commit)
+                if commit and self._veto and self.verdict is None:
+                    self.verdict = RolledBack(self._veto, self._read_id())
+            finally:
+                await self._close()
+        except Exception as mishap:  # from a signal handler, for example
+            self._raise_outcome_instead(mishap)
+            raise
+        if self.verdict:
+            raise self.verdict
+
+    async def abandon(self) -> None:
+        """End a transaction whose `leave()` was cancelled before it began."""
+        if self.is_open and not self._is_busy:
+            await self._close()
+
+    async def _close(self) -> None:
+        self.is_open = False
+        try:
+            self._id = self._read_id()
+        finally:
+            await self._free()
+
+    def _raise_outcome_instead(self, mishap: Exception) -> None:
+        """Return only if `mishap` reports the outcome truly."""
+        if mishap is self.verdict:
+            return
+        if self.is_committed:
+            self.verdict = CommittedWithError("the transaction is committed, so do not run it again. "
+                                              f"Afterwards this failed: {mishap!r}", self._id)
+        if self.verdict:
+            raise self.verdict from mishap
+
+    # Inside the block
+
+    @property
+    def id(self) -> str:
+        if self._id is None:
+            self._check_idle()
+            self._id = self._read_id()
+        return self._id
+
+    def set_name(self, name: str) -> None:
+        self._check_idle()
+        self._set_name(str(name).replace("\0", "?").encode(errors="replace"))  # a label must not fail the work
+
+    def export(self, resource: str) -> str:
+        name = encode("the resource", resource)
+        self._check_idle()
+        return self._export(name)
+
+    async def enlist(self, resource: str, connection: object, is_managed: bool = False) -> None:
+        """`is_managed`: a framework owns the connection, and keeps the program from ending its transaction."""
+        encode("the resource", resource)
+        with self._working():
+            await self._enlist(resource, connection, is_managed)
+
+    async def execute(self, statements: Mapping[str, tuple[str, Sequence[Parameter]]],
+                      last: bool) -> dict[str, Rows]:
+        made = {name: make_statement(name, text, values) for name, (text, values) in statements.items()}
+        with self._working():
+            return await self._execute(made, bool(last))
+
+    async def lock(self, name: str, shared: bool, wait_ms: int | None) -> None:
+        with self._working(), self._vetoing():
+            await self._lock(*lock_arguments(name, shared, wait_ms))
+
+    async def require(self, lock: object) -> None:
+        with self._working(), self._vetoing():
+            if (holder := getattr(lock, "_holder", None)) is None:
+                raise TypeError(f"expected the Lock from `with client.lock(...)`, not {type(lock).__name__}")
+            await self._require(holder)
+
+    def veto(self, why: str) -> None:
+        """Turn the commit into a rollback, which raises `RolledBack` with this text."""
+        self._veto = self._veto or why
+
+    def is_inherited(self) -> bool:
+        return self._pid is not None and self._pid != os.getpid()
+
+    def check_process(self) -> None:
+        """Call this before taking a lock: after fork(), its owner may be a thread that no longer exists."""
+        if self.is_inherited():
+            raise UsageError("the transaction began before fork() and belongs to the parent process; begin a "
+                             "new one, on new connections")
+
+    def _check_idle(self) -> None:
+        self.check_process()
+        if self._pid is None:
+            raise UsageError("the transaction has not begun; write `" + "async " * self.runtime.is_async
+                             + "with client.transaction() as t:`")
+        if not self.is_open:
+            raise UsageError("the transaction is over already", self._id)
+        if self._is_busy:
+            raise UsageError("another call on the transaction is still running; wait for it first")
+
+    @contextlib.contextmanager
+    def _working(self) -> Iterator[None]:
+        self._check_idle()
+        try:
+            self._is_busy = True
+            yield
+        finally:
+            self._is_busy = False
+
+    @contextlib.contextmanager
+    def _vetoing(self) -> Iterator[None]:
+        """Forbid the commit if a lock's arguments are rejected. libtx does so for the errors that it sees."""
+        try:
+            yield
+        except (UsageError, TypeError, ValueError) as cause:
+            self.veto(f"rolled back, because a request for a lock failed: {cause}")
+            raise

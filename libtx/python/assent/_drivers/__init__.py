@@ -1,0 +1,36 @@
+"""The database drivers. None of them is imported unless the program has done so."""
+
+import sys
+
+from .._runtime import Runtime
+from .link import Link, Purpose
+from .psycopg import AsyncPsycopgLink, PsycopgLink
+from .psycopg2 import Psycopg2Link
+
+# The module and class of each kind of connection.
+LINKS: dict[tuple[str, str], type[Link]] = {
+    ("psycopg", "Connection"): PsycopgLink,
+    ("psycopg", "AsyncConnection"): AsyncPsycopgLink,
+    ("psycopg2.extensions", "connection"): Psycopg2Link,
+}
+
+
+def find_link_class(resource: str, connection: object, is_async: bool) -> type[Link]:
+    """isinstance() also accepts a transparent proxy, such as tracing libraries hand out."""
+    given = f"{type(connection).__module__}.{type(connection).__name__}"
+    for (module, name), link_class in LINKS.items():
+        if not isinstance(connection, getattr(sys.modules.get(module), name, ())):
+            continue
+        if link_class.is_async == is_async:
+            return link_class
+        raise TypeError(f"{resource}: expected an asynchronous connection, but {given} would block the event "
+                        "loop. Use assent.Client in a thread" if is_async else
+                        f"{resource}: expected a synchronous connection, not {given}. Use assent.AsyncClient")
+    raise TypeError(f"{resource}: cannot enlist {given}. Client takes a synchronous connection of psycopg 3, "
+                    "psycopg2, PyMySQL or mysqlclient, and AsyncClient one of psycopg 3 or asyncpg. For Django "
+                    "use assent.django.atomic(), and for SQLAlchemy assent.sqlalchemy.atomic()")
+
+
+def make_link(resource: str, connection: object, purpose: Purpose, runtime: Runtime) -> Link:
+    """Raises `TypeError` or `UsageError` if the connection is unfit, and leaves it as it was."""
+    return find_link_class(resource, connection, runtime.is_async)(resource, connection, purpose, runtime)

@@ -1,0 +1,122 @@
+"""What libtx needs from a driver. See "Rules for bindings" in libtx_step(3)."""
+
+import abc
+import ctypes
+import enum
+import weakref
+from typing import Any, ClassVar, NoReturn
+
+from .._libtx import TX_REPLY_ERROR, TX_REPLY_LOST, TX_REPLY_OK, TxReply, call, libtx
+from .._runtime import Awaited, Runtime
+from ..errors import UsageError
+
+
+class Purpose(enum.Enum):
+    OWN = enum.auto()  # a branch on the program's own connection, whose commit() and rollback() must raise
+    MANAGED = enum.auto()  # a branch on a framework's connection, which the framework's hooks may have used
+    SNAPSHOT = enum.auto()  # libtx must get the connection idle, and begins its transaction
+
+
+def _encode(text: str | bytes | None) -> bytes | None:
+    return text.encode(errors="replace") if isinstance(text, str) else text
+
+
+def succeeded(value: str | bytes | None, warned: bool = False) -> TxReply:
+    return TxReply(TX_REPLY_OK, warned, _encode(value))
+
+
+def failed(text: str | bytes | None, sqlstate: str | bytes | None = None, number: int = 0) -> TxReply:
+    """The server has answered with an error."""
+    return TxReply(TX_REPLY_ERROR, False, _encode(text), _encode(sqlstate), number)
+
+
+def lost(text: str | bytes | None) -> TxReply:
+    """There is no answer, so the server may or may not have executed the SQL."""
+    return TxReply(TX_REPLY_LOST, False, _encode(text))
+
+
+class TxConn:
+    """libtx's memory of one database session."""
+
+    def __init__(self, kind: int, abilities: int, backend: int) -> None:
+        pointer = ctypes.c_void_p()
+        call(libtx().tx_conn_new, pointer, kind, abilities, backend, None)
+        weakref.finalize(self, libtx().tx_conn_free, pointer).atexit = False
+        self.address: int = pointer.value or 0
+        self.backend: int | None = backend  # None: the session is closed
+        self.resource: str | None = None  # None unless the connection is lent
+
+
+class Link(abc.ABC):
+    """A connection from `enlist()` or `snapshot()` to the end of the block.
+
+    The constructor refuses an unfit connection, changes nothing, and calls `find_tx_conn()`. `begin()` follows,
+    then requests. At the end of the block come `seize()`, more requests, and `give_back()`.
+    """
+
+    kind: ClassVar[int]
+    abilities: ClassVar[int]
+    is_async: ClassVar[bool] = False
+    _tx_conns: ClassVar["weakref.WeakKeyDictionary[Any, TxConn]"] = weakref.WeakKeyDictionary()
+
+    driver_error: type[Exception]
+    tx_conn: TxConn
+    flags = 0  # for txn_enlist(); begin() sets them
+    awaited: Awaited  # set when send() or receive() returns None
+
+    def __init__(self, resource: str, connection: Any, purpose: Purpose, runtime: Runtime) -> None:
+        self.resource = resource
+        self.connection = connection
+        self.purpose = purpose
+        self.runtime = runtime
+
+    @abc.abstractmethod
+    async def begin(self) -> None:
+        """Let the connection's own isolation level apply, and make its commit() and rollback() raise."""
+
+    @abc.abstractmethod
+    def send(self, sql: bytes, is_script: bool, wait_ms: int) -> TxReply | None:
+        """Start a request. A driver that blocks returns the reply; after `wait_ms` that is of no more use."""
+
+    def receive(self) -> TxReply | None:
+        """Return the reply, or None if it is not there yet. Never blocks."""
+        raise NotImplementedError
+
+    @abc.abstractmethod
+    async def seize(self) -> bool:
+        """Make others wait until `give_back()`, if the driver can. False: it had to cancel a statement."""
+
+    @abc.abstractmethod
+    async def give_back(self, is_clean: bool) -> None:
+        """Undo `begin()` and `seize()`, however far they got, and even if the connection is closed.
+
+        `is_clean`: libtx has undone no write. The caller closes the connection if this raises.
+        """
+
+    @abc.abstractmethod
+    def disconnect(self) -> None:
+        """Close the connection without waiting, even in the middle of a request, or for the second time."""
+
+    def close(self) -> None:
+        self.tx_conn.backend = None
+        try:
+            self.disconnect()
+        except self.driver_error:
+            pass
+
+    def find_tx_conn(self, session: object, backend: int) -> None:
+        """`session` lives as long as the driver's connection, and is no proxy."""
+        known = self._tx_conns.get(session)
+        if known is not None and known.resource is not None:
+            self.refuse(f"the connection is enlisted already, for {known.resource}")
+        if known is None or known.backend != backend:
+            known = self._tx_conns[session] = TxConn(self.kind, self.abilities, backend)
+        self.tx_conn = known
+
+    def refuse(self, why: str) -> NoReturn:
+        raise UsageError(f"{self.resource}: {why}")
+
+
+def unwrap(connection: Any, method: str) -> Any:
+    """Return the connection behind a transparent proxy. `method` is one that a proxy has no reason to wrap."""
+    return getattr(getattr(connection, method), "__self__", connection)

@@ -1,0 +1,236 @@
+"""psycopg 3. Requests go through its public `pgconn`, which does not block, so branches work in parallel."""
+
+import contextlib
+import select
+import sys
+import time
+from typing import Any, NoReturn
+
+from .._libtx import TX_POSTGRESQL, TX_SCRIPT_VALUE, TX_WARNINGS, TXN_ADOPT, TXN_BEGUN, TxReply
+from .._runtime import Runtime
+from .link import Link, Purpose, failed, lost, succeeded, unwrap
+
+# From libpq-fe.h
+PQTRANS_IDLE, PQTRANS_ACTIVE, PQTRANS_INTRANS = range(3)
+PGRES_COMMAND_OK, PGRES_TUPLES_OK, PGRES_FATAL_ERROR, PGRES_SINGLE_TUPLE, PGRES_TUPLES_CHUNK = 1, 2, 7, 9, 12
+PG_DIAG_SQLSTATE, PG_DIAG_MESSAGE_PRIMARY = b"CM"
+
+CLEAN_UP_SECONDS = 2  # the wait for a cancelled statement
+RESET_SECONDS = 30
+LOCK_POLL_MS = 5
+
+
+class _Passage:
+    """Stands in for the connection's lock while the link holds that. Only the holder passes without it.
+
+    psycopg's methods take the lock, which is not re-entrant. If the link released it first, its rollback could
+    undo the work of a thread that has been waiting.
+    """
+
+    def __init__(self, lock: Any, runtime: Runtime) -> None:
+        self._lock = lock
+        self._runtime = runtime
+        self._holder = runtime.current()
+
+    def _is_other(self) -> bool:
+        return self._runtime.current() is not self._holder
+
+    def __enter__(self) -> None:
+        if self._is_other():
+            self._lock.acquire()
+
+    def __exit__(self, *exception: object) -> None:
+        if self._is_other():
+            self._lock.release()
+
+    async def __aenter__(self) -> None:
+        if self._is_other():
+            await self._lock.acquire()
+
+    async def __aexit__(self, *exception: object) -> None:
+        self.__exit__()
+
+
+class PsycopgLink(Link):
+    """psycopg asks libpq for the state of the transaction, so it follows what libtx does."""
+
+    kind = TX_POSTGRESQL
+    abilities = TX_SCRIPT_VALUE | TX_WARNINGS
+
+    _has_lock = False
+    _has_tpc = False
+    _is_guarded = False
+    _had_autocommit = False
+    _reply: TxReply | None = None  # from the results so far
+    _is_warned = False
+    _is_sent = True
+
+    def __init__(self, resource: str, connection: Any, purpose: Purpose, runtime: Runtime) -> None:
+        super().__init__(resource, conn := unwrap(connection, "fileno"), purpose, runtime)
+        self.driver_error = sys.modules["psycopg"].Error
+        self._pgconn = conn.pgconn
+        if conn.closed:
+            self.refuse("the connection is closed")
+        self.find_tx_conn(conn, self._pgconn.backend_pid)
+        self._status = self._pgconn.transaction_status
+        if conn.lock.locked() or self._status == PQTRANS_ACTIVE:
+            self.refuse("the connection is busy with another statement, or an unfinished stream() or copy()")
+        if self._pgconn.pipeline_status:
+            self.refuse("the connection is in pipeline mode. Enlist it first")
+        if self._status != PQTRANS_IDLE and purpose is Purpose.SNAPSHOT:
+            self.refuse("the connection is in a transaction; end that first")
+        if self._status not in (PQTRANS_IDLE, PQTRANS_INTRANS):
+            self.refuse("the connection is in a failed transaction; call its rollback() first")
+
+    async def _await(self, result: Any) -> None:
+        """Finish a call of one of the connection's methods."""
+
+    async def _set_autocommit(self, value: bool) -> None:
+        self.connection.autocommit = value
+
+    async def _try_lock(self) -> bool:
+        return bool(self.connection.lock.acquire(blocking=False))
+
+    async def begin(self) -> None:
+        conn = self.connection
+        has_modes = (conn.isolation_level, conn.read_only, conn.deferrable) != (None, None, None)
+        if self._status == PQTRANS_INTRANS:
+            await self._refuse_own_block()
+            self.flags = TXN_ADOPT
+        elif self.purpose is Purpose.OWN or (self.purpose is Purpose.MANAGED and has_modes):
+            self._had_autocommit = conn.autocommit
+            if self._had_autocommit:
+                await self._set_autocommit(False)
+            # This also stops a commit() that was looked up earlier. The name never reaches the server.
+            self._has_tpc = True
+            await self._await(conn.tpc_begin("assent"))
+            self.flags = TXN_BEGUN
+        conn.add_notice_handler(self._note)
+        conn.commit = conn.rollback = self._forbid
+        self._is_guarded = True
+
+    async def _refuse_own_block(self) -> None:
+        """psycopg shows such a block only in the reason that it gives for refusing a change."""
+        try:
+            await self._set_autocommit(self.connection.autocommit)
+        except self.driver_error as refusal:
+            if "transaction()" in str(refusal):
+                self.refuse("the connection is inside its own transaction(), which would commit it alone. "
+                            "Enlist it first")
+
+    def _forbid(self) -> NoReturn:
+        if self.purpose is Purpose.SNAPSHOT:
+            self.refuse("the connection's commit() and rollback() cannot be used during a snapshot")
+        self.refuse("the connection's commit() and rollback() cannot be used during a two-phase transaction. "
+                    "Leave the block to commit, or raise an exception to roll back")
+
+    def _note(self, notice: Any) -> None:
+        self._is_warned |= notice.severity_nonlocalized == "WARNING"
+
+    def send(self, sql: bytes, is_script: bool, wait_ms: int) -> TxReply | None:
+        self._reply, self._is_warned = None, False
+        try:
+            self._pgconn.send_query(sql)
+            self._flush()
+        except self.driver_error as error:
+            return lost(str(error))
+        return None
+
+    def _flush(self) -> None:
+        self._is_sent = not self._pgconn.flush()
+        self.awaited = self._pgconn.socket, select.POLLIN if self._is_sent else select.POLLIN | select.POLLOUT
+
+    def receive(self) -> TxReply | None:
+        pgconn = self._pgconn
+        try:
+            if not self._is_sent:
+                self._flush()
+            pgconn.consume_input()
+            while not pgconn.is_busy():
+                if (result := pgconn.get_result()) is None:
+                    reply = self._reply or succeeded(None)
+                    reply.warned = self._is_warned
+                    return reply
+                if not self._read(result):
+                    return lost("the connection is in a COPY or a pipeline")
+        except self.driver_error as error:
+            return lost(str(error))
+        return None
+
+    def _read(self, result: Any) -> bool:
+        status = result.status
+        if status == PGRES_FATAL_ERROR:
+            sqlstate = result.error_field(PG_DIAG_SQLSTATE)
+            text = result.error_field(PG_DIAG_MESSAGE_PRIMARY) or result.error_message
+            self._reply = failed(text, sqlstate) if sqlstate else lost(text)
+        elif status == PGRES_TUPLES_OK and self._reply is None and result.ntuples and result.nfields:
+            self._reply = succeeded(result.get_value(0, 0))
+        return status in (PGRES_COMMAND_OK, PGRES_TUPLES_OK, PGRES_FATAL_ERROR, PGRES_SINGLE_TUPLE,
+                          PGRES_TUPLES_CHUNK)
+
+    async def seize(self) -> bool:
+        conn = self.connection
+        self._has_lock = await self._try_lock()
+        if self._has_lock and self._pgconn.transaction_status != PQTRANS_ACTIVE:
+            return True
+        with contextlib.suppress(self.driver_error):
+            await self.runtime.call(conn.cancel)
+        # Another thread now releases the lock. A suspended stream() never does, so its rows are discarded.
+        deadline = time.monotonic() + CLEAN_UP_SECONDS
+        while not self._has_lock and time.monotonic() < deadline:
+            await self.runtime.wait([], LOCK_POLL_MS)
+            self._has_lock = await self._try_lock()
+        if self._pgconn.transaction_status == PQTRANS_ACTIVE:
+            await self._discard_results(CLEAN_UP_SECONDS)
+        return False
+
+    async def _discard_results(self, seconds: int) -> None:
+        deadline = time.monotonic() + seconds
+        self._is_sent = False
+        while self.receive() is None and (left := deadline - time.monotonic()) > 0:
+            await self.runtime.wait([self.awaited], round(left * 1000))
+        if self._pgconn.transaction_status == PQTRANS_ACTIVE:
+            self.close()
+
+    async def give_back(self, is_clean: bool) -> None:
+        conn, lock = self.connection, self.connection.lock
+        try:
+            if self._is_guarded:
+                conn.remove_notice_handler(self._note)
+                del conn.commit, conn.rollback
+            if (self._has_tpc or not is_clean) and not conn.closed:
+                conn.lock = _Passage(lock, self.runtime)
+                await self._end_own_transaction(is_clean)
+        finally:
+            conn.lock = lock
+            if self._has_lock:
+                lock.release()
+
+    async def _end_own_transaction(self, is_clean: bool) -> None:
+        conn = self.connection
+        # psycopg must send a rollback, to drop prepared statements that refer to objects which are gone.
+        if not is_clean and self._pgconn.transaction_status == PQTRANS_IDLE:
+            self._pgconn.send_query(b"BEGIN")
+            await self._discard_results(RESET_SECONDS)
+        await self._await(conn.tpc_rollback() if self._has_tpc else conn.rollback())
+        if self._had_autocommit:
+            await self._set_autocommit(True)
+
+    def disconnect(self) -> None:
+        self.connection.close()
+
+
+class AsyncPsycopgLink(PsycopgLink):
+    is_async = True
+
+    async def _await(self, result: Any) -> None:
+        await result
+
+    async def _set_autocommit(self, value: bool) -> None:
+        await self.connection.set_autocommit(value)
+
+    async def _try_lock(self) -> bool:
+        return not self.connection.lock.locked() and await self.connection.lock.acquire()
+
+    def disconnect(self) -> None:
+        self._pgconn.finish()

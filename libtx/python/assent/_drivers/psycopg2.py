@@ -1,0 +1,96 @@
+"""psycopg2. It blocks, so its branches take turns."""
+
+import contextlib
+import sys
+from typing import Any
+
+from .._libtx import TX_POSTGRESQL, TX_WARNINGS, TXN_ADOPT, TXN_BEGUN, TxReply
+from .._runtime import Runtime
+from .link import Link, Purpose, failed, lost, succeeded, unwrap
+
+
+class Psycopg2Link(Link):
+    """psycopg2's methods cannot be replaced. But after tpc_begin() it refuses commit() and rollback().
+
+    It keeps its own idea of the transaction, so it adds no BEGIN to COMMIT PREPARED.
+    """
+
+    kind = TX_POSTGRESQL
+    abilities = TX_WARNINGS
+
+    _has_tpc = False
+    _had_autocommit = False
+    _is_seized = False
+
+    def __init__(self, resource: str, connection: Any, purpose: Purpose, runtime: Runtime) -> None:
+        super().__init__(resource, conn := unwrap(connection, "fileno"), purpose, runtime)
+        self.driver_error = sys.modules["psycopg2"].Error
+        self._names = names = sys.modules["psycopg2.extensions"]
+        if conn.async_:
+            raise TypeError(f"{resource}: expected a synchronous connection, but this one has async_=True")
+        if conn.closed:
+            self.refuse("the connection is closed")
+        self.find_tx_conn(conn, conn.get_backend_pid())
+        status = conn.get_transaction_status()
+        if status == names.TRANSACTION_STATUS_INTRANS and purpose is Purpose.MANAGED:
+            self.flags = TXN_ADOPT
+        elif status != names.TRANSACTION_STATUS_IDLE or conn.status != names.STATUS_READY:
+            self.refuse("the psycopg2 connection is in a transaction already; even a SELECT begins one. "
+                        "Enlist it before its first statement, or call its commit() or rollback() first")
+        self._cursor = conn.cursor(cursor_factory=names.cursor)
+
+    async def begin(self) -> None:
+        conn = self.connection
+        if self.flags == TXN_ADOPT:
+            return
+        self._had_autocommit = conn.autocommit
+        if self._had_autocommit:
+            conn.autocommit = False
+        conn.tpc_begin("assent")  # Sends only BEGIN. The name never reaches the server.
+        self._has_tpc = True
+        self.flags = TXN_BEGUN
+        if self.purpose is Purpose.SNAPSHOT:
+            self._cursor.execute("ROLLBACK")  # psycopg2 does not notice this
+
+    def send(self, sql: bytes, is_script: bool, wait_ms: int) -> TxReply:
+        """Notices come as text in the server's language, so each of them counts as a warning."""
+        conn, cursor = self.connection, self._cursor
+        notices: list[str] = []
+        kept, conn.notices = conn.notices, notices
+        try:
+            cursor.execute(sql)
+            row = cursor.fetchone() if not is_script and cursor.description else None
+            return succeeded(row[0] if row else None, bool(notices))
+        except self.driver_error as error:
+            sqlstate, diagnosis = getattr(error, "pgcode"), getattr(error, "diag")
+            return failed(diagnosis.message_primary, sqlstate) if sqlstate else lost(str(error))
+        finally:
+            conn.notices = kept
+            for notice in notices:
+                kept.append(notice)
+
+    async def seize(self) -> bool:
+        conn = self.connection
+        self._is_seized = True
+        if conn.closed or conn.get_transaction_status() != self._names.TRANSACTION_STATUS_ACTIVE:
+            return True
+        with contextlib.suppress(self.driver_error):
+            await self.runtime.call(conn.cancel)
+        with contextlib.suppress(self.driver_error):
+            self._cursor.execute("SELECT")  # waits for the other thread, on psycopg2's own lock
+        return False
+
+    async def give_back(self, is_clean: bool) -> None:
+        conn = self.connection
+        if conn.closed:
+            return
+        if (self._has_tpc or self._is_seized) and conn.status != self._names.STATUS_READY:
+            # psycopg2 leaves its transaction only by sending ROLLBACK. Without BEGIN the server logs a warning.
+            if conn.get_transaction_status() == self._names.TRANSACTION_STATUS_IDLE:
+                self._cursor.execute("BEGIN")
+            (conn.tpc_rollback if self._has_tpc else conn.rollback)()
+        if self._had_autocommit:
+            conn.autocommit = True
+
+    def disconnect(self) -> None:
+        self.connection.close()

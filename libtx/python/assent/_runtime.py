@@ -1,0 +1,170 @@
+"""How the package waits: it blocks a thread, or switches to another greenlet or task.
+
+The logic exists once, as coroutines that suspend only in a `Runtime` or an asynchronous driver. The synchronous
+API runs them with `run_now()`, because for it they never suspend.
+"""
+
+import _thread
+import abc
+import contextlib
+import itertools
+import os
+import select
+import sys
+import threading
+import weakref
+from collections.abc import Callable, Coroutine, Sequence
+from typing import TYPE_CHECKING, Any, TypeAlias, TypeVar
+
+from ._libtx import libtx
+
+if TYPE_CHECKING:  # Importing asyncio imports ssl, which gevent must patch first.
+    import asyncio
+
+T = TypeVar("T")
+# A descriptor with its events for poll(), or the future of an asynchronous driver.
+Awaited: TypeAlias = "tuple[int, int] | asyncio.Future[Any]"
+
+INTERRUPT_EVERY_MS = 50
+IDLE_WAIT_MS = 60_000
+
+
+def run_now(work: Coroutine[Any, Any, T]) -> T:
+    try:
+        work.send(None)
+    except StopIteration as done:
+        result: T = done.value
+        return result
+    raise AssertionError("a synchronous call was suspended")
+
+
+class Runtime(abc.ABC):
+    is_async = False
+
+    @abc.abstractmethod
+    async def wait(self, awaited: Sequence[Awaited], timeout_ms: int) -> None:
+        """Return when one of these is ready or the time is over. It may return earlier."""
+
+    @abc.abstractmethod
+    async def call(self, function: Callable[[], T], interrupt: Callable[[int], None] | None = None) -> T:
+        """Call a function that blocks. Even if the caller is cancelled, this waits for the function's end.
+
+        `interrupt` makes that end come sooner. It gets the caller's `owner()`, and is called repeatedly.
+        """
+
+    @abc.abstractmethod
+    def current(self) -> object:
+        """Return the running thread, greenlet or task."""
+
+    @abc.abstractmethod
+    def owner(self) -> int:
+        """Return the caller's number for tx_set_owner(). 0: it has a thread to itself, so it may block."""
+
+
+class BlockingRuntime(Runtime):
+    @abc.abstractmethod
+    def make_mutex(self) -> contextlib.AbstractContextManager[Any]:
+        """Return a re-entrant lock."""
+
+
+def poll(poller: Any, awaited: Sequence[Awaited], timeout_ms: int) -> None:
+    for each in awaited:
+        assert isinstance(each, tuple)
+        poller.register(*each)
+    poller.poll(timeout_ms)
+
+
+class Threads(BlockingRuntime):
+    async def wait(self, awaited: Sequence[Awaited], timeout_ms: int) -> None:
+        poll(select.poll(), awaited, timeout_ms)
+
+    async def call(self, function: Callable[[], T], interrupt: Callable[[int], None] | None = None) -> T:
+        return function()
+
+    def current(self) -> object:
+        return threading.current_thread()
+
+    def owner(self) -> int:
+        return 0
+
+    def make_mutex(self) -> contextlib.AbstractContextManager[Any]:
+        return threading.RLock()
+
+
+class Cooperative(Runtime):
+    """Greenlets or tasks share the thread, so none of them may block it."""
+
+    _owners: "weakref.WeakKeyDictionary[Any, int]" = weakref.WeakKeyDictionary()
+    _numbers = itertools.count(1)
+
+    def start_thread(self, function: Callable[[], None]) -> None:
+        _thread.start_new_thread(function, ())
+
+    def owner(self) -> int:
+        return self._owners.setdefault(self.current(), next(self._numbers))
+
+    async def call(self, function: Callable[[], T], interrupt: Callable[[int], None] | None = None) -> T:
+        """Each call gets its own thread. In a pool, waits for a lock could starve the call that releases it."""
+        results: list[T] = []
+        failures: list[BaseException] = []
+        cancel: BaseException | None = None
+        owner = self.owner()
+
+        def work() -> None:
+            try:
+                libtx().tx_set_owner(owner)
+                results.append(function())
+            except BaseException as failure:
+                failures.append(failure)
+            os.write(writer, b".")
+
+        reader, writer = os.pipe()
+        self.start_thread(work)
+        while not (results or failures):
+            if cancel and interrupt:
+                interrupt(owner)
+            try:
+                await self.wait([(reader, select.POLLIN)], INTERRUPT_EVERY_MS if cancel else IDLE_WAIT_MS)
+            except GeneratorExit:
+                raise
+            except BaseException as exception:
+                cancel = cancel or exception
+        os.read(reader, 1)  # Only now is the thread done with the pipe.
+        os.close(reader)
+        os.close(writer)
+        if cancel or failures:
+            raise cancel or failures[0]
+        return results[0]
+
+
+class Greenlets(Cooperative, BlockingRuntime):
+    def __init__(self) -> None:
+        import gevent.lock
+        import gevent.monkey
+        import gevent.select
+        self._gevent = gevent
+
+    async def wait(self, awaited: Sequence[Awaited], timeout_ms: int) -> None:
+        poll(self._gevent.select.poll(), awaited, timeout_ms)
+
+    def current(self) -> object:
+        return self._gevent.getcurrent()
+
+    def start_thread(self, function: Callable[[], None]) -> None:
+        self._gevent.monkey.get_original("_thread", "start_new_thread")(function, ())
+
+    def make_mutex(self) -> contextlib.AbstractContextManager[Any]:
+        mutex: contextlib.AbstractContextManager[Any] = self._gevent.lock.RLock()
+        return mutex
+
+
+THREADS = Threads()
+
+
+def find_runtime() -> BlockingRuntime:
+    """Return the runtime of a synchronous caller. A server may patch its worker after the client was made."""
+    if gevent := sys.modules.get("gevent"):
+        monkey = sys.modules.get("gevent.monkey")
+        if (monkey and monkey.is_module_patched("socket")) or isinstance(gevent.getcurrent(), gevent.Greenlet):
+            return Greenlets()
+    return THREADS

@@ -1,0 +1,190 @@
+"""A transaction in libtx."""
+
+import ctypes
+import logging
+from collections.abc import Callable, Mapping
+from typing import Any
+
+from ._backend import Holder
+from ._core import Core
+from ._drivers.link import Purpose
+from ._handle import Handle
+from ._libtx import (TXN_COMPLETED, TXN_CONTEXT_SIZE, TXN_DECISION_LOGGED, TxCause, TxError, TxnStatement,
+                     encode, libtx)
+from ._lock import LibtxHolder
+from ._rows import Rows, read_rows
+from ._runtime import Runtime
+from ._steps import Steps
+from .errors import Error, InDoubt, Timeout, UsageError
+
+TX_ENOMEM = -2
+
+_log = logging.getLogger("assent")
+
+
+class LibtxCore(Core):
+    def __init__(self, acquire_client: Callable[[], Handle], runtime: Runtime, name: str | None,
+                 wait: bool) -> None:
+        super().__init__(runtime, name, wait)
+        self._acquire_client = acquire_client
+        self._client: Handle | None = None
+        self._libtx = libtx()
+        self._steps = Steps(runtime, "txn")
+        self._pointer = self._steps.pointer
+        self._is_over = False  # libtx has ended every branch
+
+    async def _begin(self) -> None:
+        self._client = self._acquire_client()
+        await self._steps.run(self._libtx.txn_start, self._client.pointer, self._pointer,
+                              interrupt=self._libtx.txn_interrupt)
+        if self._steps.result.code:
+            raise self._steps.result.to_exception()
+
+    def _read_id(self) -> str:
+        return str(self._libtx.txn_id(self._pointer), "ascii")
+
+    def _set_name(self, name: bytes) -> None:
+        self._libtx.txn_set_name(self._pointer, name)  # it cuts a long one
+
+    def interrupt(self) -> None:
+        if self.is_open:
+            self._libtx.txn_interrupt(self._pointer)
+
+    # Work
+
+    async def _enlist(self, resource: str, connection: object, is_managed: bool) -> None:
+        def start(error: TxError) -> int:
+            code: int = self._libtx.txn_enlist(self._pointer, encode("the resource", resource),
+                                               link.tx_conn.address, link.flags, error)
+            refusals.append(code)
+            return code
+
+        refusals: list[int] = []
+        link = await self._steps.borrow(resource, connection, Purpose.MANAGED if is_managed else Purpose.OWN)
+        try:
+            await self._run(start)
+        finally:
+            if any(refusals):
+                await self._steps.give_back(link, is_clean=True)
+
+    async def _execute(self, statements: Mapping[str, TxnStatement], last: bool) -> dict[str, Rows]:
+        try:
+            array = (TxnStatement * len(statements))(*statements.values())
+            await self._work(self._libtx.txn_exec_all_typed, self._libtx.txn_start_exec,
+                             array, len(array), last)
+            return {name: read_rows(statement.rows[0]) for name, statement in statements.items()}
+        finally:
+            for statement in statements.values():
+                self._libtx.txn_rows_free(statement.rows[0])
+
+    def _export(self, resource: bytes) -> str:
+        context = ctypes.create_string_buffer(TXN_CONTEXT_SIZE)
+        self._call(self._libtx.txn_export, resource, context)
+        return context.value.decode()
+
+    async def _lock(self, name: bytes, shared: int, wait_ms: int) -> None:
+        await self._work(self._libtx.txn_lock, self._libtx.txn_start_lock, name, shared, wait_ms)
+
+    async def _require(self, holder: Holder) -> None:
+        if not isinstance(holder, LibtxHolder):
+            raise UsageError("the lock belongs to another client")
+        pointer = holder.handle.acquire()
+        try:
+            await self._work(self._libtx.txn_require_lock, self._libtx.txn_start_require_lock, pointer)
+        finally:
+            await holder.handle.release(self.runtime)
+
+    async def _work(self, blocking: Any, starting: Any, *arguments: object) -> None:
+        """Call the one form of a function that suits the caller. The blocking one saves a thread."""
+        def start(error: TxError) -> int:
+            try:
+                self._libtx.tx_set_owner(owner)
+                code: int = starting(self._pointer, *arguments, error)
+                return code
+            finally:
+                self._libtx.tx_set_owner(0)
+
+        if owner := self.runtime.owner():
+            await self._run(start)
+        else:
+            self._call(blocking, *arguments)
+
+    def _call(self, function: Any, *arguments: object) -> None:
+        error = TxError()
+        if function(self._pointer, *arguments, error):
+            raise self._explain(error)
+
+    async def _run(self, start: Callable[[TxError], int]) -> None:
+        try:
+            await self._steps.run(start, interrupt=self._libtx.txn_interrupt)
+        except BaseException as mishap:  # The program cannot tell whether the call has taken effect.
+            self.veto(f"rolled back, because a call was interrupted by {mishap!r}")
+            raise
+        if self._steps.result.code:
+            raise self._explain(self._steps.result)
+
+    def _explain(self, error: TxError) -> Error:
+        # The transaction may go on after a UsageError, and reading its id would change how it commits.
+        if error.code == UsageError.code:
+            return error.to_exception()
+        cause = TxCause()
+        self._libtx.txn_cause(self._pointer, cause, ctypes.sizeof(cause))
+        exception = error.to_exception(self._read_id())
+        exception.resource = cause.resource.decode(errors="replace") or None
+        exception.sqlstate = cause.sqlstate.decode(errors="replace") or None
+        exception.number = cause.number or None
+        exception.retryable = bool(cause.is_temporary)
+        return exception
+
+    # The end
+
+    async def _conclude(self, commit: bool) -> None:
+        if busy := await self._steps.seize_all():
+            self.veto(f"{busy[0]}: rolled back, because the connection was busy at the commit. Wait for other "
+                      "threads and tasks, and read or close every stream, inside the block")
+        if commit and not self._veto:
+            await self._run_end(True, self._libtx.txn_start_commit,
+                                TXN_COMPLETED if self.wait else TXN_DECISION_LOGGED)
+            return
+        error = TxError()
+        if self._libtx.txn_check(self._pointer, error):
+            self._deadlock = self._explain(error)
+        await self._run_end(False, self._libtx.txn_start_rollback)
+
+    async def _run_end(self, commit: bool, start: Any, *arguments: object) -> None:
+        try:
+            await self._steps.run(start, self._pointer, *arguments)
+        finally:
+            try:
+                self._record_outcome(commit)
+            except BaseException:  # A signal's handler has interrupted it.
+                self._record_outcome(commit)
+                raise
+
+    def _record_outcome(self, commit: bool) -> None:
+        result = self._steps.result
+        if not self._steps.is_done:
+            if commit:
+                self.verdict = InDoubt("the commit was given up before its end", self._read_id())
+            return
+        code = result.code
+        self._is_over = code not in (UsageError.code, TX_ENOMEM)
+        self.is_committed = commit and code in (0, Timeout.code)
+        self.is_completed = commit and code == 0 and self.wait
+        if code and self.is_committed:  # An exception would invite a second run.
+            _log.warning("%s", result.to_exception(self._read_id()))
+        elif code and code != UsageError.code:  # The latter: an exception came before the start.
+            self.verdict = self._explain(result)
+
+    async def _free(self) -> None:
+        try:
+            if not self._is_over:
+                self._steps.close_all()
+            pointer, self._pointer.value = self._pointer.value, None
+            self._libtx.txn_free(pointer)
+        finally:
+            try:
+                await self._steps.give_back_all(self.is_committed)
+            finally:
+                if self._client:
+                    await self._client.release(self.runtime)
