@@ -3,7 +3,9 @@
 import sys
 
 from .._runtime import Runtime
+from .asyncpg import AsyncpgLink
 from .link import Link, Purpose
+from .mariadb import AiomysqlLink, MysqlclientLink, PymysqlLink
 from .psycopg import AsyncPsycopgLink, PsycopgLink
 from .psycopg2 import Psycopg2Link
 
@@ -12,14 +14,19 @@ LINKS: dict[tuple[str, str], type[Link]] = {
     ("psycopg", "Connection"): PsycopgLink,
     ("psycopg", "AsyncConnection"): AsyncPsycopgLink,
     ("psycopg2.extensions", "connection"): Psycopg2Link,
+    ("asyncpg", "Connection"): AsyncpgLink,
+    ("asyncpg.pool", "PoolConnectionProxy"): AsyncpgLink,
+    ("pymysql.connections", "Connection"): PymysqlLink,
+    ("MySQLdb.connections", "Connection"): MysqlclientLink,
+    ("aiomysql", "Connection"): AiomysqlLink,
 }
 
 
 def find_link_class(resource: str, connection: object, is_async: bool) -> type[Link]:
-    """isinstance() also accepts a transparent proxy, such as tracing libraries hand out."""
+    """`__class__` sees through a transparent proxy, such as tracing libraries hand out."""
     given = f"{type(connection).__module__}.{type(connection).__name__}"
     for (module, name), link_class in LINKS.items():
-        if not isinstance(connection, getattr(sys.modules.get(module), name, ())):
+        if not issubclass(connection.__class__, getattr(sys.modules.get(module), name, ())):
             continue
         if link_class.is_async == is_async:
             return link_class
@@ -27,8 +34,8 @@ def find_link_class(resource: str, connection: object, is_async: bool) -> type[L
                         "loop. Use assent.Client in a thread" if is_async else
                         f"{resource}: expected a synchronous connection, not {given}. Use assent.AsyncClient")
     raise TypeError(f"{resource}: cannot enlist {given}. Client takes a synchronous connection of psycopg 3, "
-                    "psycopg2, PyMySQL or mysqlclient, and AsyncClient one of psycopg 3 or asyncpg. For Django "
-                    "use assent.django.atomic(), and for SQLAlchemy assent.sqlalchemy.atomic()")
+                    "psycopg2, PyMySQL or mysqlclient, and AsyncClient one of psycopg 3, asyncpg or aiomysql. "
+                    "For Django use assent.django.atomic(), and for SQLAlchemy assent.sqlalchemy.atomic()")
 
 
 def make_link(resource: str, connection: object, purpose: Purpose, runtime: Runtime) -> Link:

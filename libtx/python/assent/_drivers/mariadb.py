@@ -1,0 +1,153 @@
+"""PyMySQL, mysqlclient and aiomysql. The first two block, so their branches take turns."""
+
+import contextlib
+import sys
+from collections.abc import Iterator
+from typing import Any, ClassVar, NoReturn
+
+from .._libtx import TX_MARIADB, TX_RAISES_ERRORS, TxReply
+from .._runtime import Runtime
+from .link import Link, Purpose, failed, lost, succeeded, unwrap
+from .task_link import TaskLink
+
+SERVER_STATUS_IN_TRANS = 1
+CLIENT_ERRORS = range(2000, 3000)
+
+
+class MariadbLink(Link):
+    """A branch begins with XA START, so MariaDB cannot adopt a transaction, not even a framework's."""
+
+    kind = TX_MARIADB
+    abilities = TX_RAISES_ERRORS
+    package: ClassVar[str]
+    converters: ClassVar[str] = "decoders"  # the connection's attribute
+
+    def __init__(self, resource: str, connection: Any, purpose: Purpose, runtime: Runtime) -> None:
+        super().__init__(resource, conn := unwrap(connection, "thread_id"), purpose, runtime)
+        self.driver_error = sys.modules[self.package].Error
+        self._cursor_class = sys.modules[f"{self.package}.cursors"].Cursor
+        self._replaced: dict[str, Any] = {}  # the connection's own attributes; None: it uses its class's
+        if not self._is_open():
+            self.refuse("the connection is closed")
+        self._thread_id = conn.thread_id()
+        self.find_tx_conn(conn, self._thread_id)
+        # mysqlclient hides the status, and the others miss what a SELECT has begun. libtx refuses those.
+        if getattr(conn, "server_status", 0) & SERVER_STATUS_IN_TRANS:
+            self.refuse("the connection is in a transaction already. Enlist it before its first statement, or "
+                        "call its commit() or rollback() first")
+
+    def _is_open(self) -> bool:
+        return bool(self.connection.open)
+
+    async def begin(self) -> None:
+        ping = self.connection.ping
+        self._replace("ping", lambda reconnect=False: ping(False))  # A new session would be outside the block.
+        for name in "begin", "commit", "rollback":
+            self._replace(name, self._forbid)
+
+    def _replace(self, name: str, method: object) -> None:
+        self._replaced[name] = vars(self.connection).get(name)
+        setattr(self.connection, name, method)
+
+    def _forbid(self) -> NoReturn:
+        if self.purpose is Purpose.SNAPSHOT:
+            self.refuse("the connection's begin(), commit() and rollback() cannot be used during a snapshot")
+        self.refuse("the connection's begin(), commit() and rollback() cannot be used during a two-phase "
+                    "transaction. Leave the block to commit, or raise an exception to roll back")
+
+    @contextlib.contextmanager
+    def _without_converters(self) -> Iterator[None]:
+        kept = getattr(self.connection, self.converters)
+        try:
+            setattr(self.connection, self.converters, {})
+            yield
+        finally:
+            setattr(self.connection, self.converters, kept)
+
+    def _read_error(self, error: Exception) -> TxReply:
+        match error.args:
+            case int(number), str(text) if number > 0 and number not in CLIENT_ERRORS:
+                return failed(text, number=number)
+        return lost(str(error))
+
+    async def seize(self) -> bool:
+        return True  # These drivers cannot be shared between threads.
+
+    async def give_back(self, is_clean: bool) -> None:
+        while self._replaced:
+            name, method = self._replaced.popitem()
+            vars(self.connection).pop(name, None)
+            if method is not None:
+                setattr(self.connection, name, method)
+
+
+class PymysqlLink(MariadbLink):
+    package = "pymysql"
+
+    def send(self, sql: bytes, is_script: bool, wait_ms: int) -> TxReply:
+        try:
+            with self._without_converters():
+                cursor = self.connection.cursor(self._cursor_class)
+                cursor.execute(sql.decode())
+                row = cursor.fetchone()
+                cursor.close()  # reads the remaining results
+            return succeeded(row[0] if row else None)
+        except self.driver_error as error:
+            return self._read_error(error)
+
+    def disconnect(self) -> None:
+        """The driver refuses a second close(). In the program's clean-up, that error would hide the outcome."""
+        def close_if_open() -> None:
+            if conn.open:
+                close()
+
+        conn, close = self.connection, self.connection.close
+        if conn.open:
+            conn.close = close_if_open
+            close()
+
+
+class MysqlclientLink(PymysqlLink):
+    package = "MySQLdb"
+    converters = "converter"
+
+
+class AiomysqlLink(TaskLink, MariadbLink):
+    package = "aiomysql"
+
+    def __init__(self, resource: str, connection: Any, purpose: Purpose, runtime: Runtime) -> None:
+        import asyncio
+        super().__init__(resource, connection, purpose, runtime)
+        self._turn = asyncio.Lock()
+
+    def _is_open(self) -> bool:
+        return not self.connection.closed
+
+    async def begin(self) -> None:
+        """aiomysql does not notice two statements at once, and could give libtx the other one's reply."""
+        async def query_in_turn(*arguments: object, **options: object) -> object:
+            async with self._turn:
+                return await query(*arguments, **options)
+
+        await super().begin()
+        query = self.connection.query
+        self._replace("query", query_in_turn)
+
+    async def run(self, sql: str, is_script: bool) -> TxReply:
+        try:
+            with self._without_converters():
+                cursor = await self.connection.cursor(self._cursor_class)
+                await cursor.execute(sql)
+                row = await cursor.fetchone()
+                await cursor.close()
+            return succeeded(row[0] if row else None)
+        except self.driver_error as error:
+            return self._read_error(error)
+
+    async def seize(self) -> bool:
+        if is_busy := self._turn.locked():
+            self.close()  # aiomysql cannot cancel a statement
+        return not is_busy
+
+    def abort(self) -> None:
+        self.connection.close()
