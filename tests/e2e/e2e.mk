@@ -33,7 +33,7 @@ run-upgrade:
 PYTHON_PROGRAMS := $(B)/tests/e2e/python/stage $(B)/tests/bench/python/twin
 $(PYTHON_PROGRAMS): %: %.o $(B)/tests/all.a ; $(link_harness)
 
-build-python: all $(PYTHON_PROGRAMS)
+build-python: all $(PYTHON_PROGRAMS) $(B)/tests/e2e/test_drivers
 # $(call python_run,VARIANT[,INTERPRETER])
 python_run = tests/tools/install-deps python && $(MAKE) --no-print-directory -j$(JOBS) V=$(1) build-python >&2 && \
              PYTHON=$(or $(2),$(PYTHON)) tests/tools/in-temporary tests/e2e/python/run build/$(1)

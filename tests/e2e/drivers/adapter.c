@@ -159,6 +159,12 @@ static int do_id(char *args, struct tx_error *e)
     return answer(e, TX_OK, txn_id(current));
 }
 
+static int do_plan(char *args, struct tx_error *e)
+{
+    (void)args;
+    return answer(e, TX_OK, NULL);
+}
+
 static int do_commit(char *args, struct tx_error *e)
 {
     enum txn_return when = args != NULL ? TXN_DECISION_LOGGED : TXN_COMPLETED;
@@ -195,7 +201,7 @@ static int execute(char *line, struct tx_error *e)
     } commands[] = {
         {"open", do_open},   {"connect", do_connect}, {"begin", do_begin},   {"enlist", do_enlist},
         {"sql", do_sql},     {"id", do_id},           {"commit", do_commit}, {"rollback", do_rollback},
-        {"stray", do_stray}, {"strayed", do_strayed},
+        {"stray", do_stray}, {"strayed", do_strayed}, {"plan", do_plan},
     };
     const char *name = strsep(&line, " ");
 

@@ -90,6 +90,7 @@ static void commit(struct scene *s)
         for (int n = 2; n > 0; n--) {
             program_write(p, n);
             end(p, "commit", OK);
+            program_do(p, "plan logged");
             program_write(p, n);
             end(p, "commit logged", OK);
         }
@@ -133,6 +134,18 @@ static void ignored_failure(struct scene *s)
         end(p, "rollback", OK);
     }
     assert_commits(p);
+}
+
+/* MariaDB undoes only the statement that has failed. */
+static void handled_failure(struct scene *s)
+{
+    struct program *p = start(s);
+
+    for (int n = 2; n > 0; n--) {
+        program_write(p, n);
+        fail_statement(p);
+        end(p, "commit", OK);
+    }
 }
 
 /* The server itself refuses the PREPARE or the COMMIT. */
@@ -567,7 +580,12 @@ static void deadlock(struct scene *s)
 
 /* The list */
 
-static const struct exclusion counts_failures = {TRAIT_MARIADB, "a failed statement always makes it vote no"};
+static const struct exclusion counts_failures = {TRAIT_RETURNS_ERRORS,
+                                                 "a failed statement always makes it vote no"};
+static const struct exclusion ends_at_failure = {TRAIT_POSTGRESQL | TRAIT_RETURNS_ERRORS,
+                                                 "a failed statement ends the branch"};
+static const struct exclusion raises_failures = {TRAIT_RAISES_ERRORS,
+                                                 "nobody can overlook an exception; see handled_failure"};
 static const struct exclusion defers_nothing = {TRAIT_MARIADB, "MariaDB has no deferred constraints"};
 static const struct exclusion refuses_end = {TRAIT_MARIADB, "MariaDB refuses COMMIT and BEGIN in a branch"};
 static const struct exclusion allows_end = {TRAIT_POSTGRESQL, "PostgreSQL executes COMMIT in a branch"};
@@ -592,7 +610,8 @@ const struct scenario scenarios[] = {
     DIRECT(commit, NULL),
     DIRECT(commit_with_reader, NULL),
     DIRECT(rollback, NULL),
-    DIRECT(ignored_failure, NULL),
+    DIRECT(ignored_failure, &raises_failures),
+    DIRECT(handled_failure, &ends_at_failure),
     DIRECT(deferred_failure, &defers_nothing),
     DIRECT(savepoint, NULL),
     DIRECT(savepoint_after_failure, &counts_failures),

@@ -4,12 +4,14 @@
 
 #include "tests/e2e/drivers/harness.h"
 
-/* What an adapter is. It has one of the first two traits, and one of the last two. */
+/* What an adapter is. It has one trait of each pair; the last pair is only for MariaDB. */
 enum trait {
     TRAIT_POSTGRESQL = 1,
     TRAIT_MARIADB = 2,
-    TRAIT_HANDLES = 4, /* it gives libtx the connection's handle, and a commit is one call */
-    TRAIT_STEPS = 8,   /* it executes the requests of txn_step() */
+    TRAIT_HANDLES = 4,         /* it gives libtx the connection's handle, and a commit is one call */
+    TRAIT_STEPS = 8,           /* it executes the requests of txn_step() */
+    TRAIT_RETURNS_ERRORS = 16, /* the application could overlook a failed statement */
+    TRAIT_RAISES_ERRORS = 32,  /* it has TX_RAISES_ERRORS */
 };
 
 /* What a scenario gets: two programs that are not started yet, with the same banks. */
@@ -20,9 +22,9 @@ struct scene {
 
 enum route { ROUTE_DIRECT, ROUTE_REPLICATED, ROUTE_POOLED }; /* what the first bank is */
 
-/* Why a scenario does not apply to adapters with this trait. */
+/* Why a scenario does not apply to adapters with one of these traits. */
 struct exclusion {
-    enum trait trait;
+    unsigned traits;
     const char *reason;
 };
 

@@ -1,4 +1,4 @@
-/* test_drivers: runs every scenario with each adapter for C, or with the adapter on the command line. See
+/* test_drivers: runs every scenario with each adapter for C, or with the adapters on the command line. See
  * README.md. */
 #include <stdio.h>
 #include <string.h>
@@ -7,7 +7,7 @@
 #include "tests/e2e/drivers/scenarios.h"
 #include "tests/lib/world_internal.h"
 
-enum { TEST_LIMIT = 256, TEST_NAME_SIZE = 128 };
+enum { ADAPTER_LIMIT = 16, TEST_LIMIT = 1024, TEST_NAME_SIZE = 128 };
 
 struct adapter {
     const char *name;
@@ -26,10 +26,10 @@ struct adapter {
 
 static struct adapter c_adapters[] = {
     C_ADAPTER("enlist_pg", TRAIT_POSTGRESQL | TRAIT_HANDLES),
-    C_ADAPTER("enlist_mariadb", TRAIT_MARIADB | TRAIT_HANDLES),
+    C_ADAPTER("enlist_mariadb", TRAIT_MARIADB | TRAIT_RETURNS_ERRORS | TRAIT_HANDLES),
     C_ADAPTER("steps_pg", TRAIT_POSTGRESQL | TRAIT_STEPS),
     C_ADAPTER("steps_pg_plain", TRAIT_POSTGRESQL | TRAIT_STEPS),
-    C_ADAPTER("steps_mariadb", TRAIT_MARIADB | TRAIT_STEPS),
+    C_ADAPTER("steps_mariadb", TRAIT_MARIADB | TRAIT_RETURNS_ERRORS | TRAIT_STEPS),
 };
 
 static struct pairing {
@@ -86,12 +86,17 @@ static int tear_down(void **state)
     return 0;
 }
 
+static bool applies(const struct scenario *s, unsigned traits)
+{
+    return s->exclusion == NULL || (s->exclusion->traits & traits) == 0;
+}
+
 static void add_tests(struct adapter *a)
 {
     for (const struct scenario *s = scenarios; s->name != NULL; s++) {
         struct pairing *pairing = &pairings[n_tests];
 
-        if (s->exclusion != NULL && (s->exclusion->trait & a->traits) != 0) {
+        if (!applies(s, a->traits)) {
             printf("# %s.%s does not apply: %s\n", a->name, s->name, s->exclusion->reason);
             continue;
         }
@@ -102,30 +107,63 @@ static void add_tests(struct adapter *a)
     }
 }
 
-/* Reads NAME KIND PROGRAM [ARGUMENT…]. */
-static bool parse_adapter(int argc, char **argv, struct adapter *a)
+/* Returns the traits of a KIND on the command line, or 0. */
+static unsigned parse_kind(const char *kind)
 {
-    if (argc < 4 || (strcmp(argv[2], "postgresql") != 0 && strcmp(argv[2], "mariadb") != 0))
-        return false;
-    a->name = argv[1];
-    a->traits = TRAIT_STEPS | (strcmp(argv[2], "mariadb") == 0 ? TRAIT_MARIADB : TRAIT_POSTGRESQL);
-    a->argv = (const char *const *)argv + 3;
+    if (strcmp(kind, "postgresql") == 0)
+        return TRAIT_STEPS | TRAIT_POSTGRESQL;
+    if (strcmp(kind, "mariadb") == 0)
+        return TRAIT_STEPS | TRAIT_MARIADB | TRAIT_RETURNS_ERRORS;
+    return strcmp(kind, "mariadb-raising") == 0 ? TRAIT_STEPS | TRAIT_MARIADB | TRAIT_RAISES_ERRORS : 0;
+}
+
+/* Reads NAME KIND PROGRAM [ARGUMENT…], several times with "--" between them. Each "--" becomes the NULL that
+ * ends the arguments. */
+static bool add_given_adapters(char **args)
+{
+    static struct adapter given[ADAPTER_LIMIT];
+
+    for (struct adapter *a = given; *args != NULL; a++) {
+        size_t n = 0;
+
+        while (args[n] != NULL && strcmp(args[n], "--") != 0)
+            n++;
+        if (a == given + ADAPTER_LIMIT || n < 3 || parse_kind(args[1]) == 0)
+            return false;
+        *a = (struct adapter){
+            .name = args[0], .traits = parse_kind(args[1]), .argv = (const char *const *)args + 2};
+        add_tests(a);
+        if (args[n] != NULL)
+            args[n++] = NULL;
+        args += n;
+    }
     return true;
+}
+
+static void list_scenarios(unsigned traits)
+{
+    for (const struct scenario *s = scenarios; s->name != NULL; s++) {
+        if (applies(s, traits))
+            puts(s->name);
+    }
 }
 
 int main(int argc, char **argv)
 {
     static const struct world_job jobs[] = {{"adapter", adapter_run}, {NULL}};
-    static struct adapter given;
 
     world_client_main(argc, argv, jobs);
     if (argc == 1) {
         for (size_t i = 0; i < sizeof c_adapters / sizeof *c_adapters; i++)
             add_tests(&c_adapters[i]);
-    } else if (parse_adapter(argc, argv, &given)) {
-        add_tests(&given);
-    } else {
-        fprintf(stderr, "usage: %s [NAME postgresql|mariadb /PATH/TO/PROGRAM [ARGUMENT...]]\n", argv[0]);
+    } else if (argc == 3 && strcmp(argv[1], "--list") == 0 && parse_kind(argv[2]) != 0) {
+        list_scenarios(parse_kind(argv[2]));
+        return 0;
+    } else if (!add_given_adapters(argv + 1)) {
+        fputs("usage: test_drivers [NAME KIND /PATH/TO/PROGRAM [ARGUMENT...] [-- NAME ...]]\n"
+              "       test_drivers --list KIND\n"
+              "KIND is postgresql, mariadb or mariadb-raising.\n",
+              stderr);
         return 2;
     }
     return harness_close(_cmocka_run_group_tests("tests", tests, n_tests, open_group, NULL));

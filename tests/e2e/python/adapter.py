@@ -1,0 +1,131 @@
+"""adapter.py DRIVER [LIBPQ]: runs the commands of ../drivers/README.md with the package's public interface.
+
+LIBPQ is the renamed copy that the driver must use, as its -binary build would.
+"""
+
+import asyncio
+import contextlib
+import ctypes.util
+import pathlib
+import re
+import sys
+from unittest import mock
+
+import assent
+from assent._drivers import find_link_class
+from drivers import DRIVERS, done, entered
+
+TX_EIO, TX_ESTATEMENT = -3, -16
+# PgBouncer cannot keep prepared statements.
+OPTIONS = {"asyncpg": {"statement_cache_size": 0}, "psycopg": {"prepare_threshold": None}}
+
+
+class Failure(Exception):
+    def __init__(self, code, error):
+        super().__init__(repr(error))
+        self.code = code
+
+
+class Adapter:
+    def __init__(self, driver):
+        self.driver = driver
+        self.connections = {}
+        self.block = contextlib.AsyncExitStack()
+        self.patches = contextlib.ExitStack()  # for the next commit
+        self.wait = True
+
+    async def do_open(self, timeout_ms):
+        self.client = self.driver.make_client(session_timeout_ms=int(timeout_ms))
+
+    async def do_connect(self, resource, port):
+        if resource in self.connections:
+            await self.driver.close(self.connections[resource])
+        self.connections[resource] = await self.driver.connect(port, **OPTIONS.get(self.driver.package, {}))
+
+    async def do_plan(self, logged):
+        self.wait = False
+
+    async def do_begin(self, *resources):
+        self.t = await self.block.enter_async_context(entered(self.client.transaction(wait=self.wait)))
+        self.wait = True
+        for resource in resources:
+            await self.do_enlist(resource)
+
+    async def do_enlist(self, resource):
+        try:
+            await done(self.t.enlist(resource, self.connections[resource]))
+        except self.driver.errors as error:  # from the driver's own BEGIN
+            raise Failure(TX_EIO, error)
+
+    async def do_sql(self, resource, *words):
+        try:
+            await self.driver.sql(self.connections[resource], " ".join(words))
+        except self.driver.errors as error:
+            if re.search("canceling statement|interrupted", str(error)):
+                self.t.export("nobody")  # raises Deadlock in a victim, and leaves its block open
+            raise Failure(TX_ESTATEMENT, error)
+
+    async def do_id(self):
+        return self.t.id
+
+    async def do_commit(self, logged=None):
+        with self.patches:
+            await self.block.aclose()
+
+    async def do_rollback(self):
+        async with self.block:
+            await done(self.t.rollback())
+
+    async def do_stray(self, resource, number, *words):
+        """The public interface has no gap between two requests, so this patches the driver's link."""
+        def is_due(link):
+            self.countdown -= link.resource == resource
+            return link.resource == resource and self.countdown == 0
+
+        def send(link, *request):
+            if is_due(link):
+                with contextlib.suppress(self.driver.errors):
+                    if self.driver.package == "psycopg":  # The link holds the connection's lock.
+                        conn.pgconn.exec_(statement.encode())
+                    else:
+                        conn.cursor().execute(statement)
+            return original(link, *request)
+
+        async def run(link, *request):
+            if is_due(link):
+                with contextlib.suppress(self.driver.errors):
+                    await self.driver.sql(conn, statement)
+            return await original(link, *request)
+
+        conn, statement, self.countdown = self.connections[resource], " ".join(words), int(number)
+        link_class = find_link_class(resource, conn, self.driver.is_async)
+        wrapper = run if hasattr(link_class, "run") else send
+        original = getattr(link_class, wrapper.__name__)
+        self.patches.enter_context(mock.patch.object(link_class, wrapper.__name__, wrapper))
+
+    async def do_strayed(self):
+        return "yes" if self.countdown <= 0 else "no"
+
+    async def serve(self):
+        while (words := input().split()) != ["quit"]:
+            try:
+                code, text = 0, await getattr(self, "do_" + words[0])(*words[1:]) or ""
+            except (assent.Error, Failure) as error:
+                code, text = error.code, str(error)
+            print(code, " ".join(text.split())[:200], flush=True)
+        for conn in self.connections.values():
+            await self.driver.close(conn)
+        await done(self.client.close())
+
+
+def load_with(driver, libpq):
+    """Loading binds the driver to libpq. At that moment the process has no other copy."""
+    with mock.patch.object(ctypes.util, "find_library", {"pq": libpq, "c": "libc.so.6"}.get):
+        assert driver.module
+    assert set(re.findall(r"\S*/libpq[^/\s]*$", pathlib.Path("/proc/self/maps").read_text(), re.M)) == {libpq}
+
+
+if __name__ == "__main__":
+    if sys.argv[2:]:
+        load_with(DRIVERS[sys.argv[1]], sys.argv[2])
+    asyncio.run(Adapter(DRIVERS[sys.argv[1]]).serve())
