@@ -17,6 +17,7 @@ See also `AsyncClient`, `assent.django`, `assent.sqlalchemy` and `assent.testing
 from ._async_client import AsyncClient, AsyncLock, AsyncTransaction
 from ._backend import Outcome
 from ._client import Client, Lock, Transaction
+from ._retry import retry
 from ._rows import Parameter, Rows
 from ._stats import Stats
 from .errors import (Busy, CommittedWithError, Deadlock, Denied, Error, Hazard, Heuristic, InDoubt,
@@ -26,7 +27,7 @@ from .errors import (Busy, CommittedWithError, Deadlock, Denied, Error, Hazard, 
 __version__ = "0.3.0"
 __all__ = [
     "AsyncClient", "AsyncLock", "AsyncTransaction",
-    "Client", "Lock", "Outcome", "Parameter", "Rows", "Stats", "Transaction",
+    "Client", "Lock", "Outcome", "Parameter", "Rows", "Stats", "Transaction", "retry",
     "Busy", "CommittedWithError", "Deadlock", "Denied", "Error", "Hazard", "Heuristic", "InDoubt",
     "LibraryError", "Locked", "LockLost", "NotFound", "Refused", "RolledBack", "StatementError", "Timeout",
     "TooBig", "Unreachable", "UsageError",

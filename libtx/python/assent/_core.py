@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 from ._arguments import lock_arguments
 from ._libtx import TxnStatement, encode
 from ._rows import Parameter, Rows, make_statement
+from ._runs import note_begin, note_exception
 from ._runtime import Runtime
 from .errors import CommittedWithError, Deadlock, Error, Hazard, Heuristic, InDoubt, RolledBack, UsageError
 
@@ -36,6 +37,7 @@ class Core(abc.ABC):
         self._pid: int | None = None  # None until it begins
         self._id: str | None = None  # None until somebody needs it
         self._is_busy = False
+        self._is_ended = False
         self._deadlock: Error | None = None  # set by the rollback of a victim
         self._veto: str | None = None  # why the commit must roll back, although libtx may know no reason
 
@@ -91,16 +93,19 @@ class Core(abc.ABC):
             raise UsageError("a transaction serves one `with` block; call client.transaction() again")
         self._pid = os.getpid()
         try:
+            note_begin(self)
             await self._begin()
             self.is_open = True
             if self._name is not None:
                 self.set_name(self._name)
         except BaseException:
-            self.is_open, self._id = False, ""
+            self.is_open, self._id, self._is_ended = False, "", True
             await self._free()
             raise
 
     async def leave(self, exception: BaseException | None) -> None:
+        if exception is not None:
+            note_exception(exception)
         if self.is_open:
             await self.end(commit=exception is None)
         # Any exception means "rolled back", so the program may replace only that verdict with its own.
@@ -137,11 +142,16 @@ class Core(abc.ABC):
             await self._close()
 
     async def _close(self) -> None:
-        self.is_open = False
+        self.is_open, self._is_ended = False, True
         try:
             self._id = self._read_id()
         finally:
             await self._free()
+
+    @property
+    def is_undone(self) -> bool:
+        """True if it is over, and none of its work is committed or can be."""
+        return self._is_ended and not self.is_committed and isinstance(self.verdict, RolledBack | None)
 
     def _raise_outcome_instead(self, mishap: Exception) -> None:
         """Return only if `mishap` reports the outcome truly."""

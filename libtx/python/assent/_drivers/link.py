@@ -3,6 +3,7 @@
 import abc
 import ctypes
 import enum
+import functools
 import weakref
 from typing import Any, ClassVar, NoReturn
 
@@ -39,12 +40,17 @@ class TxConn:
     """libtx's memory of one database session."""
 
     def __init__(self, kind: int, abilities: int, backend: int) -> None:
-        pointer = ctypes.c_void_p()
-        call(libtx().tx_conn_new, pointer, kind, abilities, backend, None)
-        weakref.finalize(self, libtx().tx_conn_free, pointer).atexit = False
-        self.address: int = pointer.value or 0
+        self._arguments = kind, abilities, backend
         self.backend: int | None = backend  # None: the session is closed
         self.resource: str | None = None  # None unless the connection is lent
+
+    @functools.cached_property
+    def address(self) -> int:
+        """Made at the first use, because `assent.testing` uses links without libtx."""
+        pointer = ctypes.c_void_p()
+        call(libtx().tx_conn_new, pointer, *self._arguments, None)
+        weakref.finalize(self, libtx().tx_conn_free, pointer).atexit = False
+        return pointer.value or 0
 
 
 class Link(abc.ABC):

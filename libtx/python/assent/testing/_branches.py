@@ -1,0 +1,313 @@
+"""The program's own connections, in ordinary transactions or in savepoints."""
+
+import abc
+import contextlib
+import inspect
+import itertools
+import sys
+from typing import Any, NoReturn
+
+from .._causes import is_temporary, read_codes
+from .._drivers import find_link_class, make_link
+from .._drivers.link import Link, Purpose, unwrap
+from .._libtx import TX_POSTGRESQL, TX_REPLY_LOST, TX_REPLY_OK, TXN_ADOPT, TXN_BEGUN
+from .._runtime import IDLE_WAIT_MS, Runtime
+from ..errors import Error, RolledBack, StatementError, UsageError
+
+NO_SAVEPOINT = "25P01", "3B001", 1305
+IN_FAILED_TRANSACTION = "25P02"
+
+_numbers = itertools.count(1)
+
+
+class Failed(Exception):
+    """A statement of assent.testing has failed."""
+
+    def __init__(self, resource: str, text: str, sqlstate: str | None = None, number: int | None = None,
+                 is_lost: bool = False) -> None:
+        if sqlstate == IN_FAILED_TRANSACTION:
+            text = "a statement has failed in this transaction"
+        super().__init__(f"{resource}: {text}")
+        self.resource, self.sqlstate, self.number, self.is_lost = resource, sqlstate, number, is_lost
+
+    def explain(self, kind: type[Error], preface: str = "", transaction_id: str | None = None) -> Error:
+        error = kind(f"{preface}{self}", transaction_id)
+        error.resource, error.sqlstate, error.number = self.resource, self.sqlstate, self.number
+        error.retryable = kind is RolledBack and (self.is_lost or is_temporary(self.sqlstate, self.number))
+        return error
+
+
+class Ended(Failed):
+    def __init__(self, resource: str) -> None:
+        super().__init__(resource, "the connection's own transaction has ended inside the block, so its work "
+                         "may be committed. Leave the commit and rollback to the block")
+
+
+class Branch(abc.ABC):
+    """`begin()`, `vote()`, `commit()` and `roll_back()` raise `Failed`."""
+
+    def __init__(self, resource: str, purpose: Purpose) -> None:
+        self.resource = resource
+        self._is_snapshot = purpose is Purpose.SNAPSHOT
+        self._mark = f"assent_{next(_numbers)}"  # it disappears with the transaction
+
+    @abc.abstractmethod
+    async def _run(self, sql: str) -> object:
+        pass
+
+    @abc.abstractmethod
+    async def begin(self) -> None:
+        pass
+
+    async def seize(self) -> bool:
+        """See `Link.seize()`."""
+        return True
+
+    @abc.abstractmethod
+    async def vote(self) -> None:
+        """Find what would make the commit fail, while no other branch has committed yet."""
+
+    @abc.abstractmethod
+    async def commit(self) -> None:
+        pass
+
+    @abc.abstractmethod
+    async def roll_back(self) -> None:
+        pass
+
+    @abc.abstractmethod
+    async def give_back(self, is_clean: bool) -> None:
+        """Follows even a failed `begin()`."""
+
+    async def _use_savepoint(self, command: str) -> None:
+        try:
+            await self._run(f"{command} SAVEPOINT {self._mark}")
+        except Failed as cause:
+            if (cause.number or cause.sqlstate) in NO_SAVEPOINT or "no such savepoint" in str(cause):
+                raise Ended(self.resource) from None
+            raise
+
+
+class LinkBranch(Branch):
+    """The real client's link checks and guards the connection. Only the SQL differs."""
+
+    def __init__(self, link: Link) -> None:
+        super().__init__(link.resource, link.purpose)
+        self._link = link
+        self._is_postgresql = link.kind == TX_POSTGRESQL
+        self._is_open = False
+
+    async def _run(self, sql: str) -> bytes | None:
+        link = self._link
+        try:
+            reply = link.send(sql.encode(), False, IDLE_WAIT_MS)
+            while reply is None:
+                await link.runtime.wait([link.awaited], IDLE_WAIT_MS)
+                reply = link.receive()
+        except BaseException:  # Nobody knows what the driver has sent or read.
+            link.close()
+            raise
+        text: bytes | None = reply.text
+        if reply.kind == TX_REPLY_OK:
+            return text
+        if reply.kind == TX_REPLY_LOST:
+            link.close()
+        raise Failed(self.resource, (text or b"").decode(errors="replace").strip(),
+                     reply.sqlstate.decode() if reply.sqlstate else None, reply.number or None,
+                     reply.kind == TX_REPLY_LOST)
+
+    async def begin(self) -> None:
+        self._link.tx_conn.resource = self.resource
+        await self._link.begin()
+        self._is_open = True
+        if self._is_snapshot and self._is_postgresql:
+            await self._run("BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY")
+            await self._run("SELECT ''::text")  # takes the snapshot
+        elif self._is_snapshot:
+            await self._run("SET TRANSACTION ISOLATION LEVEL REPEATABLE READ")
+            await self._run("START TRANSACTION WITH CONSISTENT SNAPSHOT, READ ONLY")
+        else:
+            if not self._link.flags & (TXN_ADOPT | TXN_BEGUN):
+                await self._run("BEGIN")
+            # PostgreSQL would refuse SET TRANSACTION after a savepoint.
+            await self._run(f"SET LOCAL assent.testing = {self._mark}" if self._is_postgresql
+                            else f"SAVEPOINT {self._mark}")
+
+    async def seize(self) -> bool:
+        return await self._link.seize()
+
+    async def vote(self) -> None:
+        if not self._is_postgresql:
+            await self._use_savepoint("RELEASE")
+        elif await self._run("SELECT current_setting('assent.testing', true)") != self._mark.encode():
+            raise Ended(self.resource)
+        else:
+            await self._run("SET CONSTRAINTS ALL IMMEDIATE")
+
+    async def commit(self) -> None:
+        await self._run("COMMIT")
+        self._is_open = False
+
+    async def roll_back(self) -> None:
+        await self._run("ROLLBACK")
+        self._is_open = False
+
+    async def give_back(self, is_clean: bool) -> None:
+        link = self._link
+        link.tx_conn.resource = None
+        if self._is_open:
+            link.close()
+        try:
+            await link.give_back(is_clean)
+        except link.driver_error:
+            link.close()
+
+
+class SavepointBranch(Branch):
+    """A savepoint in the test's own transaction, which a link would refuse or end."""
+
+    _lent: dict[int, str] = {}  # the resource, by the id() of the connection
+
+    def __init__(self, resource: str, connection: Any, purpose: Purpose, is_postgresql: bool) -> None:
+        super().__init__(resource, purpose)
+        self._connection = unwrap(connection, "cursor")
+        self._is_postgresql = is_postgresql
+        self._is_open = self._is_guarded = False
+        if other := self._lent.get(id(self._connection)):
+            raise UsageError(f"{resource}: the connection is enlisted already, for {other}")
+
+    async def _run(self, sql: str) -> None:
+        async def finish(result: Any) -> Any:
+            return await result if inspect.isawaitable(result) else result
+
+        try:
+            if hasattr(self._connection, "execute"):
+                await finish(self._connection.execute(sql))
+            else:
+                cursor = await finish(self._connection.cursor())
+                await finish(cursor.execute(sql))
+                await finish(cursor.close())
+        except Exception as cause:
+            sqlstate, number = read_codes(cause)
+            raise Failed(self.resource, str(cause), sqlstate, number, self._is_lost(cause)) from cause
+
+    def _is_lost(self, cause: Exception) -> bool:
+        return not any(read_codes(cause))
+
+    def _forbid(self) -> NoReturn:
+        raise UsageError(f"{self.resource}: the connection's commit() and rollback() cannot be used inside the "
+                         "block. Leave the block to commit, or raise an exception to roll back")
+
+    async def _begin_outer(self) -> None:
+        """MariaDB accepts a savepoint outside of a transaction, and forgets it."""
+        await self._run(f"SAVEPOINT {self._mark}")
+        await self._use_savepoint("RELEASE")
+
+    async def begin(self) -> None:
+        self._lent[id(self._connection)] = self.resource
+        try:
+            await self._begin_outer()
+        except Failed as cause:
+            hint = "With join=True, enlist an open connection on which the test has begun a transaction"
+            why = "the connection commits each statement" if isinstance(cause, Ended) else cause.__cause__
+            raise UsageError(f"{self.resource}: {why}. {hint}") from None
+        await self._run(f"SAVEPOINT {self._mark}")
+        self._is_open = True
+        if self._is_snapshot and self._is_postgresql:
+            await self._run("SET TRANSACTION READ ONLY")
+        with contextlib.suppress(AttributeError):  # The methods of a class in C cannot be replaced.
+            if hasattr(self._connection, "commit"):
+                self._connection.commit = self._connection.rollback = self._forbid
+                self._is_guarded = True
+
+    async def vote(self) -> None:
+        if self._is_postgresql:  # The rollback defers the constraints again.
+            await self._run("SAVEPOINT assent_vote; SET CONSTRAINTS ALL IMMEDIATE; ROLLBACK TO assent_vote")
+
+    async def commit(self) -> None:
+        await self._use_savepoint("RELEASE")
+        self._is_open = False
+
+    async def roll_back(self) -> None:
+        self._is_open = False
+        await self._use_savepoint("ROLLBACK TO")
+        await self._use_savepoint("RELEASE")
+
+    async def give_back(self, is_clean: bool) -> None:
+        self._lent.pop(id(self._connection), None)
+        if self._is_guarded:
+            del self._connection.commit, self._connection.rollback
+        if self._is_open:
+            with contextlib.suppress(Failed):
+                await self.roll_back()
+
+
+class SqliteBranch(SavepointBranch):
+    def __init__(self, resource: str, connection: Any, purpose: Purpose, join: bool) -> None:
+        super().__init__(resource, connection, purpose, is_postgresql=False)
+        self._join = join
+        self._may_write_again = False
+
+    def _is_lost(self, cause: Exception) -> bool:
+        return "closed database" in str(cause)
+
+    async def begin(self) -> None:
+        try:
+            is_idle = not self._connection.in_transaction
+        except sys.modules["sqlite3"].ProgrammingError:
+            raise UsageError(f"{self.resource}: the connection is closed") from None
+        if is_idle:  # Releasing the outermost savepoint would commit.
+            await self._run("BEGIN")
+        await super().begin()
+        if self._is_snapshot:
+            self._connection.execute("SELECT 1 FROM sqlite_master").fetchall()
+            self._may_write_again = not self._connection.execute("PRAGMA query_only").fetchone()[0]
+            await self._run("PRAGMA query_only = ON")
+
+    async def vote(self) -> None:
+        await self._run("SELECT 1")
+        if not self._connection.in_transaction:
+            raise Ended(self.resource)
+
+    async def commit(self) -> None:
+        await super().commit()
+        if not self._join:
+            await self._run("COMMIT")
+
+    async def roll_back(self) -> None:
+        try:
+            if self._is_open:  # not after a failed COMMIT
+                await super().roll_back()
+        finally:
+            if self._may_write_again:
+                await self._run("PRAGMA query_only = OFF")
+            if not self._join:
+                await self._run("ROLLBACK")
+
+
+def _make_branch(resource: str, connection: object, purpose: Purpose, runtime: Runtime, join: bool) -> Branch:
+    if isinstance(connection, getattr(sys.modules.get("sqlite3"), "Connection", ())):
+        return SqliteBranch(resource, connection, purpose, join)
+    if join:
+        kind = find_link_class(resource, connection, runtime.is_async).kind
+        return SavepointBranch(resource, connection, purpose, kind == TX_POSTGRESQL)
+    return LinkBranch(make_link(resource, connection, purpose, runtime))
+
+
+async def open_branch(resource: str, connection: object, purpose: Purpose, runtime: Runtime,
+                      join: bool) -> Branch:
+    branch = _make_branch(resource, connection, purpose, runtime, join)
+    try:
+        await branch.begin()
+    except BaseException as cause:
+        await branch.give_back(is_clean=True)
+        if isinstance(cause, Failed):
+            raise cause.explain(StatementError) from None
+        raise
+    return branch
+
+
+async def give_back_all(branches: list[Branch], is_clean: bool) -> None:
+    async with contextlib.AsyncExitStack() as stack:
+        while branches:
+            stack.push_async_callback(branches.pop().give_back, is_clean)

@@ -1,0 +1,286 @@
+"""A transaction without a coordinator, and the record of what has happened."""
+
+import collections
+import math
+import re
+import threading
+import time
+import uuid
+from collections.abc import Mapping
+from typing import NamedTuple
+
+from .._arguments import MAX_NAME_BYTES
+from .._backend import Holder, Outcome
+from .._core import Core
+from .._drivers.link import Purpose
+from .._libtx import TxnStatement, encode
+from .._rows import Rows
+from .._runtime import Runtime
+from .._stats import Stats
+from ..errors import (Deadlock, Error, Hazard, Heuristic, InDoubt, Locked, NotFound, Refused, RolledBack,
+                      UsageError)
+from ._branches import Branch, Ended, Failed, give_back_all, open_branch
+from ._locks import Owner, StandInHolder
+
+MAX_BRANCHES = 64
+LATENCY_BOUNDS_US = (100, 250, 500, 1000, 2500, 5000, 10_000, 25_000, 50_000, 100_000, 250_000, 500_000,
+                     1_000_000, 2_500_000, 5_000_000, 10_000_000, 30_000_000, math.inf)
+
+_COUNTERS = {type(None): "committed", RolledBack: "aborted", Deadlock: "aborted", InDoubt: "in_doubt",
+             Heuristic: "heuristic", Hazard: "hazard"}
+_outcomes: dict[str, Outcome] = {}  # of all testing clients
+
+
+def check_resource(name: bytes) -> str:
+    text = name.decode(errors="replace")
+    if not re.fullmatch(f"[a-zA-Z0-9_.-]{{1,{MAX_NAME_BYTES}}}", text):
+        raise UsageError(f'resource "{text}": write 1 to {MAX_NAME_BYTES} of a-z A-Z 0-9 _ . -')
+    return text
+
+
+class Failure(NamedTuple):
+    kind: type[Error]
+    retryable: bool
+    is_committed: bool
+
+
+class Ledger:
+    """A client's counters, and the failures that its test has planned."""
+
+    def __init__(self) -> None:
+        self.is_closed = False
+        self._mutex = threading.RLock()
+        self._counters = dict.fromkeys(Stats._fields[:-1], 0)
+        self._latency = dict.fromkeys(LATENCY_BOUNDS_US, 0)
+        self._failures: collections.deque[tuple[Failure, int]] = collections.deque()
+
+    def check_open(self) -> None:
+        if self.is_closed:
+            raise UsageError("the client is closed")
+
+    def plan(self, failure: Failure, times: int) -> None:
+        with self._mutex:
+            self._failures.append((failure, times))
+
+    def clear_failures(self) -> None:
+        with self._mutex:
+            self._failures.clear()
+
+    def take_failure(self) -> Failure | None:
+        with self._mutex:
+            if not self._failures:
+                return None
+            failure, times = self._failures.popleft()
+            if times > 1:
+                self._failures.appendleft((failure, times - 1))
+            return failure
+
+    def count(self, counter: str, commit_us: int | None = None) -> None:
+        with self._mutex:
+            self._counters[counter] += 1
+            if commit_us is not None:
+                self._counters["commit_us"] += commit_us
+                for bound in self._latency:
+                    self._latency[bound] += commit_us <= bound
+
+    def read_stats(self) -> Stats:
+        self.check_open()
+        with self._mutex:
+            return Stats._make([*self._counters.values(), dict(self._latency)])
+
+    def look_up(self, transaction_id: str) -> Outcome:
+        self.check_open()
+        if not re.fullmatch("testing-[0-9a-f]{32}", transaction_id):
+            raise UsageError(f'"{transaction_id}" is not a transaction id of assent.testing; pass `t.id`')
+        if transaction_id not in _outcomes:
+            raise NotFound(f"outcome of {transaction_id}: this process has not issued the id")
+        return _outcomes[transaction_id]
+
+
+class StandInCore(Core):
+    is_real = False
+
+    def __init__(self, ledger: Ledger, join: bool, timeout_ms: int, runtime: Runtime, name: str | None,
+                 wait: bool) -> None:
+        super().__init__(runtime, name, wait)
+        self._ledger = ledger
+        self._join = join
+        self._timeout_ms = timeout_ms
+        self._key = f"testing-{uuid.uuid4().hex}"
+        self._is_logged = False  # the real transaction would keep its id after the end
+        self._resources: dict[str, object] = {}  # the connection, or None for a service
+        self._branches: list[Branch] = []  # the program's own connections
+        self._managed: list[str] = []
+        self._owners = [Owner(runtime)]  # its own, then those of required locks
+        self._contexts = 0
+        self._failure: Error | None = None  # after it the transaction can only roll back
+
+    async def _begin(self) -> None:
+        self._ledger.check_open()
+        self._ledger.count("begun")
+        _outcomes[self._key] = Outcome.PENDING
+
+    def _read_id(self) -> str:
+        self._is_logged |= self.is_open
+        return self._key if self._is_logged else ""
+
+    def _set_name(self, name: bytes) -> None:
+        """Only txadmin and the daemons' logs show it."""
+
+    # Work
+
+    def _fail(self, error: Error) -> Error:
+        error.transaction_id = self._read_id()
+        self._failure = self._failure or error
+        return error
+
+    def _check_failure(self) -> None:
+        if self._failure:
+            raise type(self._failure)(f"the transaction can only be rolled back: {self._failure.text}",
+                                      self._read_id())
+
+    def _check_new(self, name: bytes) -> str:
+        resource = check_resource(name)
+        if resource in self._resources:
+            raise UsageError(f"{resource} has a branch in this transaction already")
+        if len(self._resources) == MAX_BRANCHES:
+            raise self._fail(Refused(f"a transaction has at most {MAX_BRANCHES} branches; use fewer resources"))
+        return resource
+
+    async def _enlist(self, resource: str, connection: object, is_managed: bool) -> None:
+        self._check_failure()
+        self._check_new(encode("the resource", resource))
+        for other, known in self._resources.items():
+            if known is connection and known is not None:
+                raise UsageError(f"{resource}: the connection is enlisted already, for {other}")
+        if is_managed:
+            self._managed.append(resource)
+        else:
+            branch = await open_branch(resource, connection, Purpose.OWN, self.runtime, self._join)
+            self._branches.append(branch)
+        self._resources[resource] = connection
+
+    async def _execute(self, statements: Mapping[str, TxnStatement], last: bool) -> dict[str, Rows]:
+        for statement in statements.values():
+            if self._resources.get(resource := check_resource(statement.resource)) is not None:
+                raise UsageError(f"{resource} is enlisted with a connection; execute the statement on that")
+        if not statements:
+            return {}
+        raise self._fail(Refused(f"{', '.join(statements)}: assent.testing has no agent that could execute the "
+                                 "statement. Test this code with assent.Client and real daemons, or enlist a "
+                                 "connection and execute the statement on that"))
+
+    def _export(self, resource: bytes) -> str:
+        self._check_failure()
+        if self._resources.get(name := check_resource(resource), self) is not None:
+            self._resources[self._check_new(resource)] = None
+        self._contexts += 1
+        return f"{self._read_id()}/{name}/{self._contexts}"
+
+    async def _lock(self, name: bytes, shared: int, wait_ms: int) -> None:
+        self._check_failure()
+        try:
+            await self._owners[0].take(name, bool(shared),
+                                       self._timeout_ms if wait_ms < 0 else min(wait_ms, self._timeout_ms))
+        except Locked as error:
+            error.transaction_id = self._read_id()
+            raise
+        except Deadlock as error:
+            self._deadlock = self._fail(error)
+            raise
+        except BaseException as mishap:
+            self.veto(f"rolled back, because a request for a lock failed: {mishap!r}")
+            raise
+        self._is_logged = True
+
+    async def _require(self, holder: Holder) -> None:
+        self._check_failure()
+        if not isinstance(holder, StandInHolder) or holder.client is not self._ledger:
+            raise UsageError("the lock belongs to another client")
+        holder.check_held()
+        holder.owner.keep()
+        self._owners.append(holder.owner)
+        self._is_logged = True
+
+    # The end
+
+    async def _conclude(self, commit: bool) -> None:
+        start = time.monotonic()
+        _outcomes[self._key] = Outcome.ABORTED
+        for branch in self._branches:
+            if not await branch.seize():
+                self.veto(f"{branch.resource}: rolled back, because the connection was busy at the commit")
+        if not commit or self._veto:
+            self._ledger.count("rolled_back")
+            await self._roll_back(self._branches)
+            return
+        self._is_logged |= len(self._resources) > 1
+        self.verdict = await self._collect_votes()
+        failure = None if self.verdict else self._ledger.take_failure()
+        if failure and failure.is_committed and self._managed:
+            self.verdict = UsageError(f"{self._managed[0]}: assent.testing cannot commit a connection of "
+                                      "Django or SQLAlchemy and raise InDoubt too. Leave out `committed=True`")
+        if self.verdict or (failure and not failure.is_committed):
+            await self._roll_back(self._branches)
+        else:
+            await self._commit()
+        if failure and not self.verdict:
+            self.verdict = failure.kind("the test has asked for this failure of the commit", self._read_id())
+            self.verdict.retryable = failure.retryable
+        self.is_committed = self.verdict is None
+        self.is_completed = self.is_committed and self.wait
+        took_us = round((time.monotonic() - start) * 1e6)
+        self._ledger.count(_COUNTERS.get(type(self.verdict), "aborted"), took_us)
+
+    async def _collect_votes(self) -> Error | None:
+        if self._failure:
+            kind = Deadlock if isinstance(self._failure, Deadlock) else RolledBack
+            return kind(f"rolled back: {self._failure.text}", self._read_id())
+        for branch in self._branches:
+            try:
+                await branch.vote()
+            except Failed as cause:
+                return cause.explain(Hazard if isinstance(cause, Ended) else RolledBack, "", self._read_id())
+        return None
+
+    async def _commit(self) -> None:
+        for count, branch in enumerate(self._branches):
+            self.verdict = InDoubt("the commit was given up before its end", self._key)
+            _outcomes[self._key] = Outcome.FORGOTTEN
+            try:
+                await branch.commit()
+            except Failed as cause:
+                await self._stop_commit(count, cause)
+                return
+        self.verdict = None
+        _outcomes[self._key] = Outcome.COMMITTED
+
+    async def _stop_commit(self, count: int, cause: Failed) -> None:
+        if done := ", ".join(branch.resource for branch in self._branches[:count]):
+            self.verdict = cause.explain(Hazard if cause.is_lost else Heuristic,
+                                         f"assent.testing has committed {done}, but then this failed: ",
+                                         self._read_id())
+        elif cause.is_lost:
+            is_alone = len(self._resources) == 1  # The others are rolled back, whatever became of this one.
+            self.verdict = cause.explain(InDoubt if is_alone else Hazard, "", self._read_id())
+        else:
+            self.verdict = cause.explain(RolledBack, "", self._read_id())
+            _outcomes[self._key] = Outcome.ABORTED
+        await self._roll_back(self._branches[count:])
+
+    async def _roll_back(self, branches: list[Branch]) -> None:
+        for branch in branches:
+            try:
+                await branch.roll_back()
+            except Ended as cause:
+                if not isinstance(self.verdict, (Heuristic, Hazard)):
+                    self.verdict = cause.explain(Hazard, "", self._read_id())
+            except Failed:  # The server rolls back for a lost connection.
+                pass
+
+    async def _free(self) -> None:
+        try:
+            await give_back_all(self._branches, self.is_committed)
+        finally:
+            while self._owners:
+                self._owners.pop().release()
