@@ -36,12 +36,18 @@ class LibtxSnapshot(Snapshot):
         if self._client.is_inherited():
             return
         try:
+            reconnected = steps.find_reconnected()
             if self._may_be_open:
                 await steps.seize_all()
                 await steps.run(libtx().tx_snapshot_start_close, steps.pointer)
                 self._may_be_open = False
         finally:
             await self._free()
+        if is_read and reconnected:
+            error = StatementError(f"{reconnected[0]}: the connection has reconnected, which ended its "
+                                   "snapshot; discard what was read, and open it again")
+            error.resource = reconnected[0]
+            raise error
         if is_read and steps.result.code == StatementError.code:  # A lost connection spoils no earlier read.
             raise steps.result.to_exception()
 

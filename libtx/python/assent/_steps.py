@@ -126,6 +126,9 @@ class Steps:
         """Keep others from using the connections. Return the resources whose statements had to be cancelled."""
         return [link.resource for link in self._links.values() if not await link.seize()]
 
+    def find_reconnected(self) -> list[str]:
+        return [link.resource for link in self._links.values() if link.has_reconnected()]
+
     def close_all(self) -> None:
         for link in self._links.values():
             link.close()

@@ -2,89 +2,29 @@
 
 import asyncio
 import contextlib
-import functools
+import sqlite3
+import threading
 import weakref
 
 import assent
-import psycopg
 import pytest
 import wrapt
-from banks import BANK_A, BANK_B, BANK_M, MOVED, UNCHANGED, balances
+from banks import BANK_A, BANK_M, MOVED, UNCHANGED
 from drivers import DRIVERS, done, entered
-
-# conda-forge has no aiomysql for the newest Python.
-MARKS = {"aiomysql": pytest.mark.debian_only}
-MARIADB = "pymysql", "mysqlclient", "aiomysql"
-DEBIT = "UPDATE accounts SET balance = balance - 10 WHERE id = 1"
-CREDIT = "UPDATE accounts SET balance = balance + 10 WHERE id = 1"
-READ = "SELECT balance FROM accounts WHERE id = 1"
+from scene import CREDIT, DEBIT, LOCK_OTHER, MARIADB, READ, Scene, port_of, with_drivers
 
 
-class Scene:
-    """`conn` belongs to the driver under test. `other` leads to bank_b, through psycopg."""
+class Forwarder:
+    """A proxy in plain Python, which claims its target's class."""
 
-    def __init__(self, name, stack):
-        self.driver = DRIVERS[name]
-        self.partner = DRIVERS["psycopg_async" if self.driver.is_async else "psycopg"]
-        self.resource, self.bank = ("bank_m", BANK_M) if self.driver.is_mariadb else ("bank_a", BANK_A)
-        self.stack = stack
+    def __init__(self, target):
+        vars(self)["target"] = target
 
-    async def open(self):
-        self.client = await self.stack.enter_async_context(entered(self.driver.make_client()))
-        self.conn = await self.connect()
-        self.other = await self.connect_other()
+    def __getattribute__(self, name):
+        return super().__getattribute__(name) if name == "__dict__" else getattr(vars(self)["target"], name)
 
-    async def connect(self, **options):
-        return await self._connect(self.driver, self.bank, options)
-
-    async def connect_other(self):
-        return await self._connect(self.partner, BANK_B, {})
-
-    async def _connect(self, driver, bank, options):
-        conn = await driver.connect(port_of(bank), **options)
-        self.stack.push_async_callback(driver.close, conn)
-        return conn
-
-    def transaction(self):
-        return entered(self.client.transaction())
-
-    async def sql(self, statement, conn=None):
-        return await self.driver.sql(conn or self.conn, statement)
-
-    async def move(self, t, conn=None):
-        await done(t.enlist(self.resource, conn or self.conn))
-        await done(t.enlist("bank_b", self.other))
-        await self.sql(DEBIT, conn)
-        await self.partner.sql(self.other, CREDIT)
-
-    def balances(self):
-        return balances(banks=(self.bank, BANK_B))
-
-    async def assert_moves(self, conn=None):
-        assert self.balances() == UNCHANGED
-        async with self.transaction() as t:
-            await self.move(t, conn)
-        assert self.balances() == MOVED
-
-
-def port_of(bank):
-    return (bank if bank == BANK_M else psycopg.conninfo.conninfo_to_dict(bank))["port"]
-
-
-def with_drivers(*names):
-    """Run an asynchronous test once for each of these drivers, or of all. Its argument `s` is a `Scene`."""
-    def decorate(test):
-        async def play(name, arguments):
-            async with contextlib.AsyncExitStack() as stack:
-                await (scene := Scene(name, stack)).open()
-                await test(scene, **arguments)
-
-        @pytest.mark.parametrize("s", [pytest.param(n, marks=MARKS.get(n, ())) for n in names or DRIVERS])
-        @functools.wraps(test)
-        def run(s, **arguments):
-            asyncio.run(play(s, arguments))
-        return run
-    return decorate
+    def __setattr__(self, name, value):
+        setattr(vars(self)["target"], name, value)
 
 
 @with_drivers()
@@ -101,7 +41,7 @@ async def test_commits_and_rolls_back_together_with_postgresql(s):
     await s.assert_moves()
 
 
-@pytest.mark.parametrize("proxy", [wrapt.ObjectProxy, weakref.proxy], ids=["wrapt", "weakref"])
+@pytest.mark.parametrize("proxy", [wrapt.ObjectProxy, weakref.proxy, Forwarder], ids=["wrapt", "weak", "plain"])
 @with_drivers()
 async def test_connection_behind_a_proxy(s, proxy):
     with pytest.raises(assent.UsageError, match="enlisted already"):
@@ -120,3 +60,95 @@ async def test_snapshot_does_not_see_later_commits(s):
         with pytest.raises(s.driver.errors, match="(?i)read.only"):
             await s.sql(DEBIT, reader)
     assert await s.sql(READ, reader) == MOVED[0]
+
+
+@with_drivers("asyncpg", *MARIADB)
+async def test_refuses_a_closed_connection(s):
+    conn = await s.driver.connect(port_of(s.bank))
+    await s.driver.close(conn)
+    async with s.transaction() as t:
+        with pytest.raises(assent.UsageError, match="closed"):
+            await s.enlist(t, conn)
+        await s.move(t)
+    assert s.balances() == MOVED
+
+
+@with_drivers("asyncpg", *MARIADB)
+async def test_refuses_a_connection_in_a_transaction_and_keeps_its_work(s):
+    await s.sql("BEGIN")
+    await s.sql(DEBIT)
+    # Only the server can tell for mysqlclient.
+    with pytest.raises(assent.StatementError if s.driver.name == "mysqlclient" else assent.UsageError,
+                       match="in a transaction"):
+        async with s.transaction() as t:
+            await s.enlist(t)
+    with pytest.raises(assent.UsageError, match="in a transaction"):
+        async with entered(s.client.snapshot({s.resource: s.conn})):
+            pass
+    assert await s.sql(READ) == 990
+    await s.sql("ROLLBACK")
+    await s.assert_moves()
+
+
+@with_drivers()
+async def test_lost_connection_rolls_back_and_can_still_be_closed(s):
+    """The scene closes it afterwards, as a program's clean-up would."""
+    with pytest.raises(assent.RolledBack) as loss:
+        async with s.transaction() as t:
+            await s.move(t)
+            await s.kill()
+    assert (loss.value.resource, loss.value.retryable, s.balances()) == (s.resource, True, UNCHANGED)
+
+
+@with_drivers("psycopg_async", "asyncpg", *MARIADB)
+async def test_victim_of_a_deadlock(s):
+    async def cross(s, is_younger):
+        """The younger transaction is the victim. It waits in the driver under test."""
+        steps = [lambda: s.sql(DEBIT), lambda: s.partner.sql(s.other, CREDIT)]
+        if is_younger:
+            meeting.wait()
+        async with s.transaction() as t:
+            await s.enlist(t)
+            await done(t.enlist("bank_b", s.other))
+            await steps[is_younger]()
+            for _ in range(1 if is_younger else 2):
+                meeting.wait()
+            await steps[not is_younger]()
+
+    meeting = threading.Barrier(2, timeout=60)
+    plays = [Scene.play(s.driver.name, cross, is_younger=is_younger) for is_younger in (False, True)]
+    results = await asyncio.gather(*(asyncio.to_thread(asyncio.run, p) for p in plays), return_exceptions=True)
+    [error] = filter(None, results)
+    assert isinstance(error, assent.Deadlock) and error.retryable
+    assert isinstance(error.__cause__, s.driver.errors)
+    assert s.balances() == MOVED
+
+
+@with_drivers("psycopg", "psycopg_async")
+async def test_wrong_kind_of_connection(s):
+    unfit = DRIVERS["pymysql" if s.driver.is_async else "asyncpg"]
+    conn = await unfit.connect(port_of(BANK_M if unfit.is_mariadb else BANK_A))
+    async with s.transaction() as t:
+        with pytest.raises(TypeError, match="would block" if s.driver.is_async else "Use assent.AsyncClient"):
+            await s.enlist(t, conn)
+        with contextlib.closing(sqlite3.connect(":memory:")) as unknown, pytest.raises(TypeError) as refusal:
+            await s.enlist(t, unknown)
+    await unfit.close(conn)
+    for word in "sqlite3.Connection", "psycopg 3", "psycopg2", "asyncpg", "PyMySQL", "mysqlclient", "aiomysql":
+        assert word in str(refusal.value)
+
+
+@with_drivers("asyncpg", "aiomysql")
+async def test_statement_of_another_task_at_the_commit(s):
+    blocker = await s.connect()
+    await s.sql("BEGIN", blocker)
+    await s.sql(LOCK_OTHER, blocker)
+    with pytest.raises(assent.RolledBack, match="busy at the commit"):
+        async with s.transaction() as t:
+            await s.move(t)
+            straggler = asyncio.create_task(s.sql(LOCK_OTHER))
+            await s.await_lock_wait()
+    with pytest.raises(s.driver.errors):
+        await straggler
+    await s.sql("ROLLBACK", blocker)
+    assert s.balances() == UNCHANGED

@@ -22,6 +22,8 @@ COPY_ROW = struct.Struct("!hi")  # the number of values, and the length of the f
 class _Session:
     """Stands for a database session. The connection keeps it alive, as one of its termination listeners."""
 
+    last_link: "weakref.ref[AsyncpgLink] | None" = None
+
     def __call__(self, connection: object) -> None:
         pass
 
@@ -51,19 +53,27 @@ class AsyncpgLink(TaskLink):
         super().__init__(resource, conn := unwrap(connection, "get_server_pid"), purpose, runtime)
         self.driver_error = sys.modules["asyncpg"].InterfaceError
         self._server_error = sys.modules["asyncpg"].PostgresError
-        if self._is_gone():
+        if self.is_gone():
             self.refuse("the connection is closed, or was released to its pool")
-        if (session := self._sessions.get(conn.get_settings())) is None:
-            session = self._sessions[conn.get_settings()] = _Session()
-            conn.add_termination_listener(session)
-        self.find_tx_conn(session, conn.get_server_pid())
+        self._find_session()
         if conn.is_in_transaction():
             if purpose is not Purpose.MANAGED:
                 self.refuse("the connection is in a transaction; end that first. Inside Assent's block, its "
                             "transaction() makes a savepoint")
             self.flags = TXN_ADOPT
 
-    def _is_gone(self) -> bool:
+    def _find_session(self) -> None:
+        conn = self.connection
+        if (session := self._sessions.get(conn.get_settings())) is None:
+            session = self._sessions[conn.get_settings()] = _Session()
+            conn.add_termination_listener(session)
+        last = session.last_link() if session.last_link else None
+        if last and last.tx_conn.resource is not None and last.is_gone():
+            self._tx_conns.pop(session, None)  # It was released too early, and its block is still open.
+        self.find_tx_conn(session, conn.get_server_pid())
+        session.last_link = weakref.ref(self)
+
+    def is_gone(self) -> bool:
         try:
             return bool(self.connection.is_closed())
         except self.driver_error:
@@ -84,7 +94,7 @@ class AsyncpgLink(TaskLink):
         try:
             await self._fetch("SELECT ''", timeout=0)
         except self.driver_error:
-            return not self._is_gone()
+            return not self.is_gone()
         except TimeoutError:
             pass
         return False
@@ -137,7 +147,7 @@ class AsyncpgLink(TaskLink):
 
         So a framework gets its connection back in an empty transaction, which it ends itself.
         """
-        if self._is_gone() or (self._transaction is None and self.flags != TXN_ADOPT):
+        if self.is_gone() or (self._transaction is None and self.flags != TXN_ADOPT):
             return
         async with self._closing_on_failure():
             if not self.connection.is_in_transaction():

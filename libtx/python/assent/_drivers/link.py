@@ -103,6 +103,10 @@ class Link(abc.ABC):
     def disconnect(self) -> None:
         """Close the connection without waiting, even in the middle of a request, or for the second time."""
 
+    def has_reconnected(self) -> bool:
+        """libtx notices a new session in a branch, but not in a snapshot."""
+        return False
+
     def close(self) -> None:
         self.tx_conn.backend = None
         try:

@@ -39,6 +39,9 @@ class MariadbLink(Link):
     def _is_open(self) -> bool:
         return bool(self.connection.open)
 
+    def has_reconnected(self) -> bool:
+        return self._is_open() and self.connection.thread_id() != self._thread_id
+
     async def begin(self) -> None:
         ping = self.connection.ping
         self._replace("ping", lambda reconnect=False: ping(False))  # A new session would be outside the block.

@@ -1,0 +1,100 @@
+"""What is special about MariaDB's drivers."""
+
+import contextlib
+
+import assent
+import pytest
+from banks import MOVED, UNCHANGED
+from drivers import done, entered
+from pymysql.constants import FIELD_TYPE
+from scene import DEBIT, MARIADB, READ, with_drivers
+
+pytestmark = pytest.mark.filterwarnings("ignore:.*reconnect:DeprecationWarning")
+
+
+async def reconnect(s, ping):
+    await s.kill()
+    with contextlib.suppress(s.driver.errors):  # mysqlclient first reports that a transaction is lost.
+        await done(ping(True))
+    await done(ping(True))
+
+
+@with_drivers(*MARIADB)
+async def test_commits_after_a_handled_duplicate_key(s):
+    async with s.transaction() as t:
+        await s.move(t)
+        with pytest.raises(s.driver.module.IntegrityError):
+            await s.sql("INSERT INTO accounts VALUES (1, 0)")
+    assert s.balances() == MOVED
+
+
+@with_drivers(*MARIADB)
+async def test_own_commit_and_rollback_raise_only_inside_a_block(s):
+    async def assert_forbidden(during):
+        for name in "begin", "commit", "rollback":
+            with pytest.raises(assent.UsageError, match=f"cannot be used during a {during}"):
+                await done(getattr(s.conn, name)())
+
+    async with entered(s.client.snapshot({s.resource: s.conn})):
+        await assert_forbidden("snapshot")
+    async with s.transaction() as t:
+        await s.move(t)
+        await assert_forbidden("two-phase transaction")
+    for end in s.conn.rollback, s.conn.commit:
+        await s.sql(DEBIT)
+        await done(end())
+    assert s.balances() == [980, 1010]
+
+
+@pytest.mark.parametrize("cursor_class", ["DictCursor", "SSCursor"])
+@with_drivers(*MARIADB)
+async def test_ignores_how_the_program_reads_rows(s, cursor_class):
+    converters = s.driver.module.converters.conversions if s.driver.name != "aiomysql" else {}
+    texts = dict.fromkeys(range(FIELD_TYPE.TINY_BLOB, FIELD_TYPE.STRING + 1), lambda value: "converted")
+    conn = await s.connect(cursorclass=getattr(s.driver.module.cursors, cursor_class), use_unicode=False,
+                           conv=converters | texts, autocommit=True)
+    await s.assert_moves(conn)
+    cursor = await done(conn.cursor())
+    await done(cursor.execute("SELECT 'text' AS name"))
+    assert list(await done(cursor.fetchall())) in ([("converted",)], [{"name": "converted"}])
+
+
+@with_drivers(*MARIADB)
+async def test_ping_does_not_reconnect_inside_a_block(s):
+    with pytest.raises(assent.RolledBack):
+        async with s.transaction() as t:
+            await s.move(t)
+            await done(s.conn.ping(True))
+            await s.kill()
+            for _ in range(2):
+                with pytest.raises(s.driver.errors):
+                    await done(s.conn.ping(True))
+    assert s.balances() == UNCHANGED
+
+
+@with_drivers(*MARIADB)
+async def test_reconnect_between_blocks(s):
+    async with s.transaction() as t:
+        await s.enlist(t)
+    await s.kill()
+    await done(s.conn.ping(True))
+    await s.assert_moves()
+
+
+@with_drivers(*MARIADB)
+async def test_reconnect_inside_a_transaction(s):
+    ping = s.conn.ping  # the driver's own method
+    with pytest.raises(assent.RolledBack, match="not in its branch"):
+        async with s.transaction() as t:
+            await s.move(t)
+            await reconnect(s, ping)
+    await s.assert_moves()
+
+
+@with_drivers(*MARIADB)
+async def test_reconnect_inside_a_snapshot(s):
+    ping = s.conn.ping  # the driver's own method
+    with pytest.raises(assent.StatementError, match="bank_m: .*reconnected"):
+        async with entered(s.client.snapshot({s.resource: s.conn})):
+            await reconnect(s, ping)
+            await s.sql(READ)
