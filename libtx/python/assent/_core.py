@@ -136,6 +136,11 @@ class Core(abc.ABC):
         if self.verdict:
             raise self.verdict
 
+    def end_unbegun(self, commit: bool) -> None:
+        """End a transaction that a framework would have begun at its first use."""
+        self._pid, self._id = os.getpid(), ""
+        self.is_committed = self.is_completed = commit
+
     async def abandon(self) -> None:
         """End a transaction whose `leave()` was cancelled before it began."""
         if self.is_open and not self._is_busy:

@@ -1,0 +1,10 @@
+"""Django's `atomic()`, across several databases.
+
+Add "assent.django" to INSTALLED_APPS, for the system checks.
+"""
+
+from ._atomic import atomic
+from ._requests import AtomicRequestsMiddleware
+from ._settings import get_client
+
+__all__ = ["AtomicRequestsMiddleware", "atomic", "get_client"]

@@ -1,0 +1,246 @@
+"""`atomic()`: the blocks of one transaction, and the order of things at their ends."""
+
+import contextlib
+import dataclasses
+import functools
+import inspect
+from collections.abc import Callable, Sequence
+from typing import ParamSpec, TypeVar
+
+from asgiref.local import Local
+from django.db import connections
+from django.utils.asyncio import async_unsafe
+
+from .. import Heuristic, RolledBack, Transaction, UsageError
+from ._database import Database, is_in_test_case
+from ._settings import USE_TESTING_CLIENT, VENDORS, find_resource, get_client
+from ._transaction import LazyTransaction
+
+P = ParamSpec("P")
+T = TypeVar("T")
+
+MIDDLEWARE = "assent.django.AtomicRequestsMiddleware"
+
+decorated_aliases: set[str] = set()  # for the system checks
+_current = Local(thread_critical=True)  # the scope of Django's connections
+
+
+@dataclasses.dataclass
+class _InnerBlock:
+    aliases: Sequence[str]
+    earlier_remote_calls: int
+
+
+@dataclasses.dataclass(eq=False)
+class _Witness:
+    """An on_commit hook on each database of an inner block. It vanishes when Django undoes that part."""
+
+    parts: int
+    left: int  # the parts that are known to remain
+
+    def __call__(self) -> None:
+        self.left += 1
+
+
+def _check_alias(alias: str, is_real: bool) -> None:
+    wrapper = connections[alias]
+    if is_in_test_case(wrapper):
+        if is_real:
+            raise UsageError(f"{alias}: atomic() would commit the transaction of Django's TestCase. Put "
+                             f"{USE_TESTING_CLIENT} into the test settings, or use TransactionTestCase")
+    elif wrapper.in_atomic_block:
+        remedy = "Replace that block with assent.django.atomic(), or move it inside"
+        if wrapper.settings_dict["ATOMIC_REQUESTS"]:
+            remedy += f'. For ATOMIC_REQUESTS, add "{MIDDLEWARE}" to MIDDLEWARE'
+        raise UsageError(f"{alias}: the connection is in Django's own atomic(), which would commit it alone. "
+                         + remedy)
+    elif not (wrapper.settings_dict["AUTOCOMMIT"] if wrapper.connection is None else wrapper.autocommit):
+        raise UsageError(f"{alias}: autocommit is off, so the connection's transaction belongs to somebody "
+                         "else. End that transaction, and turn autocommit on")
+    if is_real and wrapper.vendor not in VENDORS:
+        raise UsageError(f"{alias}: Assent takes PostgreSQL and MariaDB, not {wrapper.display_name}. For "
+                         f"tests, put {USE_TESTING_CLIENT} into the test settings")
+
+
+class _Work:
+    """The outermost block and all that is inside. Each inner block covers every database of the transaction."""
+
+    def __init__(self, name: str | None) -> None:
+        self.transaction = LazyTransaction(get_client(), name)
+        self.databases: dict[str, Database] = {}
+        self.inner: list[_InnerBlock] = []
+        self.witnesses: list[_Witness] = []
+
+    def add(self, aliases: Sequence[str]) -> None:
+        """An alias that an inner block adds stays until the end, because a branch cannot end earlier."""
+        new = [alias for alias in aliases if alias not in self.databases]
+        for alias in new:
+            _check_alias(alias, self.transaction._core.is_real)
+        for alias in new:
+            enlist = functools.partial(self.transaction._enlist_managed, find_resource(alias))
+            database = self.databases[alias] = Database(alias, enlist)
+            for _ in self.inner:
+                database.enter_savepoint()
+
+    def needs_rollback(self) -> bool:
+        return any(database.needs_rollback for database in self.databases.values())
+
+    # Inner blocks
+
+    def enter_inner(self, aliases: Sequence[str]) -> None:
+        self.add(aliases)
+        with contextlib.ExitStack() as undo:
+            for database in self.databases.values():
+                database.enter_savepoint()
+                undo.callback(database.leave_savepoint, keep=True)
+            undo.pop_all()
+        self.inner.append(_InnerBlock(aliases, self.transaction.remote_calls))
+
+    def leave_inner(self, has_failed: bool) -> None:
+        block = self.inner.pop()
+        has_remote_work = self.transaction.remote_calls > block.earlier_remote_calls
+        keep = not has_failed and not self.needs_rollback()
+        kept: list[Database] = []
+        failure = None
+        for database in sorted(self.databases.values(), key=lambda each: not each.is_active):
+            try:
+                database.leave_savepoint(keep)
+                if keep:
+                    kept.append(database)
+            except BaseException as error:
+                keep, failure = False, failure or error
+        if keep:
+            self.watch_parts(block, has_remote_work)
+        elif has_remote_work:
+            self.transaction._core.veto("rolled back, because an inner atomic() with remote statements was "
+                                        "rolled back. Remote statements have no savepoints")
+        elif kept:
+            self.transaction._core.veto("rolled back, because an inner atomic() could release only some of its "
+                                        f"savepoints: {failure}")
+        if failure:
+            raise failure
+
+    def watch_parts(self, block: _InnerBlock, has_remote_work: bool) -> None:
+        """One of Django's own blocks around this one can still undo it in a single database."""
+        used = [self.databases[alias] for alias in block.aliases if self.databases[alias].is_active]
+        if len(used) + has_remote_work > 1 and any(database.has_foreign_block for database in used):
+            self.witnesses.append(_Witness(parts=len(used) + has_remote_work, left=int(has_remote_work)))
+            for database in used:
+                database.wrapper.on_commit(self.witnesses[-1])
+
+    def hear_witnesses(self) -> None:
+        for database in self.databases.values():
+            hooks = database.wrapper.run_on_commit
+            for hook in hooks:
+                if isinstance(hook[1], _Witness):
+                    hook[1]()
+            hooks[:] = [hook for hook in hooks if not isinstance(hook[1], _Witness)]
+        if any(0 < witness.left < witness.parts for witness in self.witnesses):
+            self.transaction._core.veto("rolled back, because Django's own atomic() undid only one database's "
+                                        "part of an assent.django.atomic() inside it. Use "
+                                        "assent.django.atomic() for both blocks")
+
+    # The end
+
+    def leave(self, exception: BaseException | None) -> None:
+        try:
+            if not self.transaction._core.is_inherited():
+                self.end(commit=exception is None and not self.needs_rollback())
+        except BaseException as failure:
+            self.transaction.__exit__(type(failure), failure, None)
+            raise
+        self.transaction.__exit__(type(exception), exception, None)
+
+    def end(self, commit: bool) -> None:
+        with contextlib.ExitStack() as afterwards:
+            try:
+                if self.witnesses:
+                    self.hear_witnesses()
+                self.transaction._end(commit)
+            finally:
+                hooks = [(each, each.take_hooks(self.transaction.is_committed))
+                         for each in self.databases.values()]
+                self.close_databases()
+                for database, due in reversed(hooks):
+                    if due:
+                        afterwards.callback(database.run_hooks, due)
+
+    def close_databases(self) -> None:
+        if not self.transaction._core.is_real and self.transaction.is_committed:
+            return self.commit_one_by_one()
+        with contextlib.ExitStack() as stack:  # Even if Ctrl-C interrupts one of them.
+            for database in self.databases.values():
+                stack.enter_context(database.dropping_on_error())
+                stack.callback(database.close, self.transaction.is_committed)
+
+    def commit_one_by_one(self) -> None:
+        """The testing client leaves the commit to Django."""
+        core = self.transaction._core
+        has_committed_any = False
+        failure = None
+        for alias, database in self.databases.items():
+            try:
+                database.close(keep=failure is None)
+                has_committed_any |= failure is None and database.is_active
+            except Exception as error:
+                if failure is None:
+                    failure, core.is_committed, core.is_completed = error, False, False
+                    core.verdict = (Heuristic if has_committed_any else RolledBack)(
+                        f"{find_resource(alias)}: the commit failed: {error}", core.id)
+        if core.verdict and failure:
+            raise core.verdict from failure
+
+
+class atomic:
+    """Like Django's `atomic()`, but commits on all of these aliases or on none. It is also a decorator.
+
+    `with atomic(...) as t` gives the `Transaction`, for remote statements and locks, and `name` labels it.
+    A block inside another one sets savepoints, unless it is `durable`: then it raises `RuntimeError`.
+    """
+
+    def __init__(self, *aliases: str, name: str | None = None, durable: bool = False) -> None:
+        if not aliases or not all(isinstance(alias, str) for alias in aliases):
+            raise TypeError('atomic() takes the aliases of its databases, as in atomic("default", "billing")')
+        self._aliases = tuple(dict.fromkeys(aliases))
+        self._name = name
+        self._is_durable = durable
+
+    def __call__(self, function: Callable[P, T]) -> Callable[P, T]:
+        if inspect.iscoroutinefunction(function) or inspect.isasyncgenfunction(function):
+            raise TypeError("atomic() cannot decorate an async function, because Django's transactions are "
+                            "synchronous. Decorate a plain function, and call it with sync_to_async()")
+        decorated_aliases.update(self._aliases)
+
+        @functools.wraps(function)
+        def run(*arguments: P.args, **keywords: P.kwargs) -> T:
+            with self:
+                return function(*arguments, **keywords)
+
+        return run
+
+    def __enter__(self) -> Transaction:
+        _refuse_event_loop()
+        work: _Work | None = getattr(_current, "work", None)
+        if work is None:
+            work = _Work(self._name)
+            work.add(self._aliases)
+            _current.work = work
+        elif self._is_durable:
+            raise RuntimeError("a durable atomic() cannot be nested within another atomic()")
+        else:
+            work.enter_inner(self._aliases)
+        return work.transaction
+
+    def __exit__(self, kind: object, exception: BaseException | None, traceback: object) -> None:
+        work: _Work = _current.work
+        if work.inner:
+            work.leave_inner(has_failed=exception is not None)
+        else:
+            _current.work = None  # A hook may open a new block.
+            work.leave(exception)
+
+
+@async_unsafe("atomic() cannot be used in an async context, where Django runs queries in another thread. Put "
+              "the block into a plain function, and call that with sync_to_async()")
+def _refuse_event_loop() -> None:
+    pass

@@ -1,0 +1,193 @@
+"""One alias in a transaction. It is in an atomic block at once, but connects only at its first use."""
+
+import contextlib
+import functools
+import itertools
+import logging
+from collections.abc import Callable, Iterator
+from typing import Any
+
+from django.db import connections, transaction
+
+# What Django knows of the open blocks, and resets when it connects. Django 3.2 has no atomic_blocks.
+_BLOCK_STATE = "savepoint_ids", "atomic_blocks", "run_on_commit", "needs_rollback"
+
+_log = logging.getLogger("assent")
+_savepoint_numbers = itertools.count(1)
+
+
+class _FirstUse:
+    """Stands in for the attribute that holds the driver's connection. All of Django's database work reads it.
+
+    Django's own hooks miss some first uses. `connection_created` does not fire for a persistent connection,
+    and an execute wrapper runs after select_for_update() and iterator() have looked for a transaction.
+    """
+
+    def __get__(self, wrapper: Any, owner: object = None) -> Any:
+        if wrapper is None:
+            return self
+        wrapper.assent_database.activate()
+        return wrapper.connection
+
+
+@functools.cache
+def _make_watching_class(wrapper_class: type) -> type:
+    return type(wrapper_class.__name__, (wrapper_class,), {"connection": _FirstUse()})
+
+
+def is_in_test_case(wrapper: Any) -> bool:
+    """True if the open atomic blocks are those of a `TestCase`. Only they may surround a durable block."""
+    if not wrapper.in_atomic_block:
+        return False
+    try:
+        with transaction.atomic(wrapper.alias, savepoint=False, durable=True):
+            pass
+    except RuntimeError:
+        return False
+    # Django 3.2 allows any block in a TestCase, which itself opens one transaction and one savepoint.
+    return hasattr(wrapper, "atomic_blocks") or len(wrapper.savepoint_ids) <= 1
+
+
+class Database:
+    """`wrapper` is Django's connection, and `enlist` gets the driver's. Call `close()` at the end.
+
+    In a `TestCase`, the transaction is a savepoint in the test's own, and its hooks stay there.
+    """
+
+    def __init__(self, alias: str, enlist: Callable[[object], None]) -> None:
+        self.wrapper = wrapper = connections[alias]
+        self.is_active = False
+        self._enlist = enlist
+        self._is_in_test = wrapper.in_atomic_block
+        self._outermost = transaction.atomic(alias)
+        self._inner: list[Any] = []
+        self._unsent: list[str] = []  # savepoints that wait for the first use
+        self._earlier_hooks = len(wrapper.run_on_commit) if self._is_in_test else 0
+        self._earlier_blocks = len(wrapper.savepoint_ids)
+        self._start_waiting()
+        if self._is_in_test:
+            self.enter_savepoint()
+
+    @property
+    def needs_rollback(self) -> bool:
+        return bool(self.wrapper.needs_rollback or self.wrapper.closed_in_transaction)
+
+    @property
+    def has_foreign_block(self) -> bool:
+        """True inside one of Django's own atomic blocks that began during the transaction."""
+        return len(self.wrapper.savepoint_ids) > self._earlier_blocks + len(self._inner)
+
+    # The first use
+
+    def _start_waiting(self) -> None:
+        wrapper = self.wrapper
+        self._found = type(wrapper), wrapper.connection, wrapper.autocommit
+        del wrapper.connection
+        wrapper.__class__ = _make_watching_class(type(wrapper))
+        wrapper.assent_database = self
+        if not self._is_in_test:
+            wrapper.in_atomic_block = wrapper.commit_on_exit = True
+            wrapper.autocommit = wrapper.needs_rollback = wrapper.closed_in_transaction = False
+            if hasattr(wrapper, "atomic_blocks"):
+                wrapper.atomic_blocks = [self._outermost]
+
+    def _stop_waiting(self) -> None:
+        wrapper = self.wrapper
+        wrapper.__class__, wrapper.connection, wrapper.autocommit = self._found
+        del wrapper.assent_database
+        if not self._is_in_test:
+            wrapper.in_atomic_block = wrapper.needs_rollback = False
+            wrapper.savepoint_ids, wrapper.run_on_commit = [], []
+            if hasattr(wrapper, "atomic_blocks"):
+                wrapper.atomic_blocks = []
+
+    def activate(self) -> None:
+        """Begin the branch. If that fails, the next use tries again, so no statement runs outside of it."""
+        wrapper = self.wrapper
+        state = {name: getattr(wrapper, name) for name in _BLOCK_STATE if hasattr(wrapper, name)}
+        self._stop_waiting()
+        try:
+            self._begin()
+            self.is_active, wrapper.needs_rollback = True, False
+            unsent, self._unsent = self._unsent, []
+            for savepoint in unsent:
+                with wrapper.cursor() as cursor:
+                    cursor.execute(wrapper.ops.savepoint_create_sql(savepoint))
+        finally:
+            if not self.is_active:
+                self._start_waiting()
+            for name, value in state.items():
+                setattr(wrapper, name, value)
+
+    def _begin(self) -> None:
+        if self._is_in_test:
+            return self._enlist(self.wrapper.connection)
+        self._outermost.__enter__()
+        try:
+            with self.wrapper.wrap_database_errors:
+                self._enlist(self.wrapper.connection)
+        except BaseException:
+            with self.dropping_on_error():
+                self._exit(self._outermost, keep=False)
+            raise
+
+    # Savepoints
+
+    def enter_savepoint(self) -> None:
+        wrapper = self.wrapper
+        block = transaction.atomic(wrapper.alias, savepoint=self.is_active)
+        block.__enter__()
+        self._inner.append(block)
+        if not self.is_active and not wrapper.needs_rollback:
+            wrapper.savepoint_ids[-1] = f"assent_{next(_savepoint_numbers)}"
+            self._unsent.append(wrapper.savepoint_ids[-1])
+
+    def leave_savepoint(self, keep: bool) -> None:
+        wrapper = self.wrapper
+        if self._unsent and self._unsent[-1] == wrapper.savepoint_ids[-1]:
+            savepoint, wrapper.savepoint_ids[-1] = self._unsent.pop(), None
+            wrapper.needs_rollback = False
+            if not keep:
+                wrapper.run_on_commit = [hook for hook in wrapper.run_on_commit if savepoint not in hook[0]]
+            keep = True
+        self._exit(self._inner.pop(), keep)
+
+    def _exit(self, block: Any, keep: bool) -> None:
+        if not keep:
+            self.wrapper.needs_rollback = True
+        block.__exit__(None, None, None)
+
+    # The end
+
+    def take_hooks(self, is_committed: bool) -> list[Any]:
+        """Keep Django from running the on_commit hooks. Return those that are due."""
+        if self._is_in_test and is_committed:
+            return []
+        hooks: list[Any] = self.wrapper.run_on_commit[self._earlier_hooks:]
+        del self.wrapper.run_on_commit[self._earlier_hooks:]
+        return hooks if is_committed else []
+
+    def run_hooks(self, hooks: list[Any]) -> None:
+        self.wrapper.run_on_commit = hooks
+        self.wrapper.run_and_clear_commit_hooks()
+
+    def close(self, keep: bool) -> None:
+        """Leave Django's block. After libtx has ended the branch, that finds nothing to commit or roll back."""
+        try:
+            if self._is_in_test:
+                self.leave_savepoint(keep)
+            elif self.is_active:
+                self._exit(self._outermost, keep)
+        finally:
+            if not self.is_active:
+                self._stop_waiting()
+
+    @contextlib.contextmanager
+    def dropping_on_error(self) -> Iterator[None]:
+        """A broken connection must neither hide the outcome nor serve the next request."""
+        try:
+            yield
+        except Exception as error:
+            _log.info("%s: closed the connection, because its clean-up failed: %r", self.wrapper.alias, error)
+            with contextlib.suppress(Exception):
+                self.wrapper.close()

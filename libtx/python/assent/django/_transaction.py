@@ -1,0 +1,61 @@
+"""The `Transaction` of a block. It begins at its first use, so a block without work needs no coordinator."""
+
+import contextlib
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+from .. import Client, Parameter, Rows, Transaction
+from .._runtime import run_now
+
+_NO_END = ("the transaction cannot be ended inside atomic(). Leave the block to commit. To roll back, raise an "
+           "exception or call Django's set_rollback(True)")
+
+
+class LazyTransaction(Transaction):
+    def __init__(self, client: Client, name: str | None) -> None:
+        self._client, self._name = client, name
+        self._is_waiting = True
+        self.remote_calls = 0  # work that no savepoint covers
+        self._renew()
+
+    def _renew(self) -> None:
+        plain = self._client.transaction(self._name)
+        super().__init__(plain._core, plain._mutex)
+        self._core.refusal = _NO_END
+
+    def _turn(self) -> contextlib.AbstractContextManager[Any]:
+        with super()._turn():
+            if self._is_waiting:
+                try:
+                    run_now(self._core.enter())
+                except BaseException:
+                    mutex = self._mutex
+                    self._renew()  # for the next use
+                    self._mutex = mutex
+                    raise
+                self._is_waiting = False
+        return self._mutex
+
+    @property
+    def is_open(self) -> bool:
+        return self._is_waiting or super().is_open
+
+    def enlist(self, resource: str, connection: object) -> None:
+        self.remote_calls += 1
+        super().enlist(resource, connection)
+
+    def execute_all(self, statements: Mapping[str, tuple[str, Sequence[Parameter]]], *,
+                    last: bool = False) -> dict[str, Rows]:
+        self.remote_calls += 1
+        return super().execute_all(statements, last=last)
+
+    def export(self, resource: str) -> str:
+        self.remote_calls += 1
+        return super().export(resource)
+
+    def _end(self, commit: bool) -> None:
+        if self._is_waiting:
+            self._is_waiting = False
+            self._core.end_unbegun(commit)
+        else:
+            super()._end(commit)

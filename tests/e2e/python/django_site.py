@@ -1,0 +1,110 @@
+"""A Django project on the three banks. Importing it configures Django."""
+
+import os
+import sys
+
+import django
+import psycopg
+import pytest
+from assent._libtx import libtx
+from banks import BANK_A, BANK_B, BANK_M, admin, count_prepared, sql, wait_until
+from django.conf import settings
+from django.db import connections, models
+
+HIDES_PSYCOPG = "TEST_DJANGO_ON_PSYCOPG2" in os.environ
+HAS_PSYCOPG = django.VERSION >= (4, 2) and not HIDES_PSYCOPG
+BANKS = {"default": BANK_A, "bank_b": BANK_B, "bank_m": BANK_M}
+ALL = tuple(BANKS)
+NO_COORDINATOR = {"COORDINATORS": "ipc:///nonexistent/assent", "CONNECT_TIMEOUT_MS": 1}
+
+
+def postgresql(bank, **rest):
+    options = psycopg.conninfo.conninfo_to_dict(bank)
+    return dict(ENGINE="django.db.backends.postgresql", NAME=options.pop("dbname"), OPTIONS=options, **rest)
+
+
+settings.configure(
+    DATABASES={
+        "default": postgresql(BANK_A, ASSENT_RESOURCE="bank_a"),
+        "bank_b": postgresql(BANK_B),
+        "bank_m": {"ENGINE": "django.db.backends.mysql", "NAME": "bank", "USER": "app", "HOST": BANK_M["host"],
+                   "PORT": BANK_M["port"]},
+    },
+    INSTALLED_APPS=["assent.django"], ALLOWED_HOSTS=["testserver"], SECRET_KEY="test", USE_TZ=False)
+django.setup()
+if HIDES_PSYCOPG:  # Django takes psycopg 3 if it can import it.
+    sys.modules["psycopg"] = None
+assert connections["default"].Database.__name__ == ("psycopg" if HAS_PSYCOPG else "psycopg2")
+sys.modules["psycopg"] = psycopg
+
+
+class Account(models.Model):
+    id = models.IntegerField(primary_key=True)
+    balance = models.BigIntegerField()
+
+    class Meta:
+        app_label, db_table = "bank", "accounts"
+
+
+def add(alias, amount, account=1):
+    Account.objects.using(alias).filter(id=account).update(balance=models.F("balance") + amount)
+
+
+def add_everywhere(amount, account=1):
+    for alias in ALL:
+        add(alias, amount, account)
+
+
+def gains(account=1):
+    """Waits for branches that still lock the account."""
+    return [sql(admin(bank), "SELECT balance - 1000 FROM accounts WHERE id = %s FOR UPDATE", account)
+            for bank in BANKS.values()]
+
+
+def connected():
+    return [alias for alias in ALL if connections[alias].connection is not None]
+
+
+@pytest.fixture(params=["new", "persistent"] + ["pooled"] * HAS_PSYCOPG)
+def site(request):
+    """The state of the connections at the start. At the end, each must be outside of any transaction."""
+    wrappers = [connections[alias] for alias in ALL]
+    classes = list(map(type, wrappers))
+    for wrapper in wrappers:
+        wrapper.settings_dict["CONN_MAX_AGE"] = None if request.param == "persistent" else 0
+        if request.param == "persistent":
+            wrapper.ensure_connection()
+        elif request.param == "pooled" and wrapper.vendor == "postgresql":
+            wrapper.settings_dict["OPTIONS"]["pool"] = {"min_size": 1, "max_size": 2}
+    try:
+        yield request.param
+        assert list(map(type, wrappers)) == classes
+        for wrapper in wrappers:
+            assert not (wrapper.in_atomic_block or wrapper.savepoint_ids or wrapper.run_on_commit)
+            assert wrapper.connection is None or wrapper.get_autocommit()
+    finally:
+        for wrapper in wrappers:
+            wrapper.close()
+            if "pool" in wrapper.settings_dict["OPTIONS"]:
+                wrapper.close_pool()
+                del wrapper.settings_dict["OPTIONS"]["pool"]
+        for bank in BANKS.values():
+            wait_until(lambda: count_prepared(bank) == 0)
+            sql(admin(bank), "UPDATE accounts SET balance = 1000 WHERE balance <> 1000")
+            sql(admin(bank), "DELETE FROM accounts WHERE id > 100")
+
+
+@pytest.fixture
+def labels(monkeypatch):
+    """The names that libtx gets for its transactions."""
+    def record(pointer, name, set_name=libtx().txn_set_name):
+        names.append(name)
+        return set_name(pointer, name)
+
+    names = []
+    monkeypatch.setattr(libtx(), "txn_set_name", record)
+    return names
+
+
+# For a test that does not depend on how the connections are made.
+once = pytest.mark.parametrize("site", ["new"], indirect=True)
