@@ -130,6 +130,7 @@ class LockLost(Error):
     code = -23
 
 
+_OTHER_TEMPORARY_CODES = -9, -10  # TX_ENOTLEADER and TX_ESESSION, which have no class
 _CLASSES = {kind.code: kind for kind in [*Error.__subclasses__(), Deadlock]}
 
 
@@ -137,4 +138,6 @@ def from_code(code: int, text: str, transaction_id: str | None = None) -> Error:
     """Return the exception for one of libtx's codes. A code without a class gives a plain `Error`."""
     error = _CLASSES.get(code, Error)(text, transaction_id)
     error.code = code
+    if code in _OTHER_TEMPORARY_CODES:
+        error.retryable = True
     return error

@@ -12,6 +12,8 @@ import assent.testing
 import psycopg
 import pytest
 from banks import BANK_A, BANK_B, BANKS, MOVED, UNCHANGED, admin, assert_usable, balances, move, python, sql
+from drivers import done, entered
+from test_drivers import with_drivers
 
 BALANCE = "SELECT balance FROM accounts WHERE id = 1"
 EMPTY = "UPDATE accounts SET balance = 0 WHERE id = 1"
@@ -229,6 +231,56 @@ def test_it_joins_the_transaction_of_the_test(joining, a, b):
     a.rollback()
     b.rollback()
     assert balances() == UNCHANGED
+
+
+@with_drivers()
+async def test_every_driver(s):
+    kind = assent.testing.AsyncClient if s.driver.is_async else assent.testing.Client
+    for join in True, False:
+        s.client = kind(join=join)
+        if join and s.driver.name == "asyncpg":
+            await s.sql("BEGIN")
+        with pytest.raises(LookupError):
+            async with s.transaction() as t:
+                await s.move(t)
+                raise LookupError
+        async with s.transaction() as t:
+            await s.move(t)
+        async with entered(s.client.snapshot({s.resource: s.conn})):
+            assert await s.sql(BALANCE) == 990
+        if join:
+            await done(s.sql("ROLLBACK") if s.driver.name == "asyncpg" else s.conn.rollback())
+            await done(s.other.rollback())
+        assert s.balances() == (UNCHANGED if join else MOVED)
+    for join in True, False:
+        s.client, conn = kind(join=join), await s.connect()
+        if join and s.driver.name == "asyncpg":
+            await s.sql("BEGIN", conn)
+        with pytest.raises(assent.RolledBack) as caught:
+            async with s.transaction() as t:
+                await done(t.enlist("bank_b", s.other))
+                await s.partner.sql(s.other, EMPTY)
+                await done(t.enlist(s.resource, conn))
+                with contextlib.suppress(Exception):
+                    await s.sql("KILL CONNECTION_ID()" if s.driver.is_mariadb
+                                else "SELECT pg_terminate_backend(pg_backend_pid())", conn)
+        assert (caught.value.resource, await s.partner.sql(s.other, BALANCE)) == (s.resource, 1010)
+        await done(s.other.rollback())
+
+
+@with_drivers("pymysql", "mysqlclient")
+async def test_mariadb_commits_nothing_unnoticed(s):
+    s.client = assent.testing.Client()
+    await s.sql(EMPTY)
+    async with s.transaction() as t:
+        with pytest.raises(assent.UsageError, match="in a transaction"):
+            t.enlist("bank_m", s.conn)
+    s.conn.rollback()
+    with pytest.raises(assent.Hazard):
+        async with s.transaction() as t:
+            t.enlist("bank_m", s.conn)
+            await s.sql("COMMIT")
+    assert s.balances() == UNCHANGED
 
 
 def test_it_cannot_join_without_a_transaction(joining, a):

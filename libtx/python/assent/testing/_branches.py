@@ -100,7 +100,7 @@ class LinkBranch(Branch):
     async def _run(self, sql: str) -> bytes | None:
         link = self._link
         try:
-            reply = link.send(sql.encode(), False, IDLE_WAIT_MS)
+            reply = link.send(sql.encode(), not sql.startswith("SELECT"), IDLE_WAIT_MS)
             while reply is None:
                 await link.runtime.wait([link.awaited], IDLE_WAIT_MS)
                 reply = link.receive()
@@ -119,6 +119,9 @@ class LinkBranch(Branch):
     async def begin(self) -> None:
         self._link.tx_conn.resource = self.resource
         await self._link.begin()
+        # MariaDB's BEGIN would commit it, and not every driver shows it.
+        if not self._is_postgresql and await self._run("SELECT @@in_transaction") != b"0":
+            self._link.refuse("the connection is in a transaction already; end that first")
         self._is_open = True
         if self._is_snapshot and self._is_postgresql:
             await self._run("BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY")
@@ -223,6 +226,8 @@ class SavepointBranch(Branch):
     async def vote(self) -> None:
         if self._is_postgresql:  # The rollback defers the constraints again.
             await self._run("SAVEPOINT assent_vote; SET CONSTRAINTS ALL IMMEDIATE; ROLLBACK TO assent_vote")
+        else:
+            await self._run("SELECT 1")
 
     async def commit(self) -> None:
         await self._use_savepoint("RELEASE")
@@ -236,7 +241,8 @@ class SavepointBranch(Branch):
     async def give_back(self, is_clean: bool) -> None:
         self._lent.pop(id(self._connection), None)
         if self._is_guarded:
-            del self._connection.commit, self._connection.rollback
+            # mysqlclient refuses to delete an attribute.
+            del vars(self._connection)["commit"], vars(self._connection)["rollback"]
         if self._is_open:
             with contextlib.suppress(Failed):
                 await self.roll_back()
@@ -265,7 +271,7 @@ class SqliteBranch(SavepointBranch):
             await self._run("PRAGMA query_only = ON")
 
     async def vote(self) -> None:
-        await self._run("SELECT 1")
+        await super().vote()
         if not self._connection.in_transaction:
             raise Ended(self.resource)
 

@@ -111,6 +111,7 @@ class StandInCore(Core):
         self._resources: dict[str, object] = {}  # the connection, or None for a service
         self._branches: list[Branch] = []  # the program's own connections
         self._managed: list[str] = []
+        self._is_left_to_framework = False
         self._owners = [Owner(runtime)]  # its own, then those of required locks
         self._contexts = 0
         self._failure: Error | None = None  # after it the transaction can only roll back
@@ -229,6 +230,7 @@ class StandInCore(Core):
             self.verdict.retryable = failure.retryable
         self.is_committed = self.verdict is None
         self.is_completed = self.is_committed and self.wait
+        self._is_left_to_framework = self.is_committed and bool(self._managed)
         took_us = round((time.monotonic() - start) * 1e6)
         self._ledger.count(_COUNTERS.get(type(self.verdict), "aborted"), took_us)
 
@@ -277,6 +279,11 @@ class StandInCore(Core):
                     self.verdict = cause.explain(Hazard, "", self._read_id())
             except Failed:  # The server rolls back for a lost connection.
                 pass
+
+    async def leave(self, exception: BaseException | None) -> None:
+        if self._is_left_to_framework and not self.is_committed:  # Its own commit has failed.
+            _outcomes[self._key] = Outcome.ABORTED if self.is_undone else Outcome.FORGOTTEN
+        await super().leave(exception)
 
     async def _free(self) -> None:
         try:

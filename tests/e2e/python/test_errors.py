@@ -1,0 +1,107 @@
+"""What an error says about its cause. test_testing.py has the causes that the stand-in shares."""
+
+import contextlib
+import pickle
+
+import assent
+import pytest
+from banks import BANK_A, BANK_B, UNCHANGED, admin, balances, move, sql, stopped
+from test_deadlock import ADD, collide
+
+
+def cause(error):
+    """Return the cause as a Celery worker's caller would get it."""
+    copy = pickle.loads(pickle.dumps(error))
+    assert (type(copy), vars(copy), str(copy)) == (type(error), vars(error), str(error))
+    return copy.resource, copy.sqlstate, copy.number, copy.retryable
+
+
+def skew(conn, rival):
+    """Make the serializable transaction of `conn`, which has written account 1, fail at its commit."""
+    sql(conn, "SELECT balance FROM accounts WHERE id = 3")
+    sql(rival, "SET TRANSACTION ISOLATION LEVEL SERIALIZABLE")
+    sql(rival, "SELECT balance FROM accounts WHERE id = 1")
+    sql(rival, "UPDATE accounts SET balance = balance WHERE id = 3")
+    rival.commit()
+
+
+@pytest.mark.parametrize("is_alone", [False, True], ids=["at_prepare", "in_one_phase"])
+def test_a_deferred_unique_violation(client, a, b, is_alone):
+    with pytest.raises(assent.RolledBack) as caught, client.transaction() as t:
+        t.enlist("bank_b", b) if is_alone else move(t, a, b)
+        sql(b, "INSERT INTO once VALUES (1), (1)")
+    assert cause(caught.value) == ("bank_b", "23505", None, False)
+
+
+def test_a_serialization_failure_at_prepare(client, a, b, connect):
+    with pytest.raises(assent.RolledBack) as caught, client.transaction() as t:
+        t.enlist("bank_a", a)
+        t.enlist("bank_b", b)
+        sql(b, "SET TRANSACTION ISOLATION LEVEL SERIALIZABLE")
+        sql(a, ADD)
+        sql(b, ADD)
+        skew(b, connect(BANK_B))
+    assert (cause(caught.value), balances()) == (("bank_b", "40001", None, True), UNCHANGED)
+
+
+@pytest.mark.parametrize("statement, expected", [
+    ("INSERT INTO accounts VALUES (1, 0)", ("bank_a", "23505", None, False)),
+    ("DO 'BEGIN RAISE serialization_failure; END'", ("bank_a", "40001", None, True)),
+    ("INSERT INTO accounts VALUES (1, 0)", ("bank_m", None, 1062, False)),
+])
+def test_a_remote_statement_and_the_commit_after_it(client, statement, expected):
+    with pytest.raises(assent.RolledBack) as at_commit, client.transaction() as t:
+        with pytest.raises(assent.StatementError) as at_once:
+            t.execute(expected[0], statement)
+    assert cause(at_once.value) == cause(at_commit.value) == expected
+
+
+def test_a_deferred_violation_in_a_remote_branch(client):
+    with pytest.raises(assent.RolledBack) as caught, client.transaction() as t:
+        t.execute("bank_a", ADD)
+        t.execute("bank_b", "INSERT INTO once VALUES (1), (1)")
+    assert cause(caught.value) == ("bank_b", "23505", None, False)
+
+
+def test_a_lost_connection(client, a, b):
+    with pytest.raises(assent.RolledBack) as caught, client.transaction() as t:
+        move(t, a, b)
+        sql(admin(BANK_A), "SELECT pg_terminate_backend(%s, 60000)", a.info.backend_pid)
+    assert cause(caught.value) in [("bank_a", sqlstate, None, True) for sqlstate in ("57P01", None)]
+
+
+def test_an_ignored_failure(client, a, b, driver):
+    with pytest.raises(assent.RolledBack) as caught, client.transaction() as t:
+        move(t, a, b)
+        with contextlib.suppress(driver.Error):
+            sql(a, "SELECT 1 / 0")
+    assert cause(caught.value) == ("bank_a", "25P02", None, False)
+
+
+def test_a_deadlock(client):
+    def transaction(resources):
+        with client.transaction() as t:
+            for resource in resources:
+                t.execute(resource, ADD)
+
+    assert cause(collide(transaction))[3] is True
+
+
+def test_an_unknown_outcome():
+    with assent.Client(commit_timeout_ms=1) as own, contextlib.ExitStack() as outage:
+        with pytest.raises(assent.InDoubt) as caught, own.transaction() as t:
+            t.export("stock")
+            outage.enter_context(stopped("COORDINATOR"))
+    assert cause(caught.value) == (None, None, None, False)
+
+
+def test_no_coordinator():
+    with stopped("COORDINATOR"), pytest.raises((assent.Unreachable, assent.Timeout)) as caught:
+        with assent.Client(connect_timeout_ms=50).transaction():
+            pass
+    assert cause(caught.value) == (None, None, None, True)
+
+
+def test_a_class_is_as_retryable_as_its_code_without_a_transaction():
+    retryable = {code for code in range(-23, 1) if cause(assent.errors.from_code(code, "text"))[3]}
+    assert retryable == {-6, -7, -8, -9, -10, -21, -22}

@@ -1,0 +1,213 @@
+"""assent.retry."""
+
+import asyncio
+import concurrent.futures
+import contextlib
+
+import assent
+import assent.testing
+import django.db.utils
+import pytest
+import sqlalchemy
+from assent.sqlalchemy import atomic
+from banks import BANK_B, MOVED, UNCHANGED, balances, move, python, sql
+from sqlalchemy.orm import Session
+from test_drivers import with_drivers
+from test_errors import skew
+
+CONFLICT = "DO 'BEGIN RAISE serialization_failure; END'"
+
+
+@pytest.fixture
+def fake():
+    return assent.testing.Client()
+
+
+def commit(client, *failure, **options):
+    if failure:
+        client.fail_next_commit(*failure, **options)
+    with client.transaction():
+        pass
+
+
+def count_runs(function, raises, attempts=3):
+    runs = []
+    with pytest.raises(raises):
+        assent.retry(attempts=attempts)(lambda: (runs.append(1), function()))()
+    return len(runs)
+
+
+def test_a_serialization_failure_at_the_commit(client, a, b, connect):
+    @assent.retry
+    def transfer(amount, *, rivals):
+        """Documented."""
+        with client.transaction() as t:
+            t.enlist("bank_a", a)
+            t.enlist("bank_b", b)
+            sql(b, "SET TRANSACTION ISOLATION LEVEL SERIALIZABLE")
+            for conn, change in (a, -amount), (b, amount):
+                sql(conn, "UPDATE accounts SET balance = balance + %s WHERE id = 1", change)
+            if rivals:
+                skew(b, rivals.pop())
+        return amount
+
+    before = client.stats().aborted
+    assert (transfer(10, rivals=[connect(BANK_B)]), transfer.__doc__) == (10, "Documented.")
+    assert (balances(), client.stats().aborted - before) == (MOVED, 1)
+
+
+def test_a_unique_violation_at_the_commit(client, a, b):
+    def transfer():
+        with client.transaction() as t:
+            move(t, a, b)
+            sql(b, "INSERT INTO once VALUES (1), (1)")
+
+    assert (count_runs(transfer, assent.RolledBack), balances()) == (1, UNCHANGED)
+
+
+@with_drivers()
+async def test_the_errors_of_every_driver(s):
+    async def transfer(statements):
+        async with s.transaction() as t:
+            await s.move(t)
+            await s.sql(statements.pop(0))
+
+    conflict = "SIGNAL SQLSTATE '40001' SET MYSQL_ERRNO = 1213" if s.driver.is_mariadb else CONFLICT
+    statements = [conflict, "INSERT INTO accounts VALUES (1, 0)", conflict, "SELECT 1"]
+    with pytest.raises(s.driver.errors, match="uplicate"):
+        await assent.retry(transfer)(statements)
+    assert (len(statements), s.balances()) == (2, UNCHANGED)
+    await assent.retry(transfer)(statements)
+    assert (statements, s.balances()) == ([], MOVED)
+
+
+def test_it_sees_through_sqlalchemy(client, orm):
+    def work():
+        with Session(orm.engine_a) as session, atomic(client, session, {"bank_a": orm.engine_a}):
+            session.execute(sqlalchemy.text(CONFLICT))
+
+    assert count_runs(work, sqlalchemy.exc.OperationalError) == 3
+
+
+@pytest.mark.parametrize("wrapper, runs", [(django.db.utils.OperationalError, 3), (LookupError, 1)])
+def test_it_sees_through_django_but_not_the_programs_own_exception(client, a, driver, wrapper, runs):
+    def work():
+        with client.transaction() as t:
+            t.enlist("bank_a", a)
+            try:
+                sql(a, CONFLICT)
+            except driver.Error as error:
+                raise wrapper from error
+
+    assert count_runs(work, wrapper) == runs
+
+
+def test_a_drivers_error_outside_of_a_block(fake, a, driver):
+    def work():
+        with fake.transaction() as t:
+            t.rollback()
+        sql(a, CONFLICT)
+
+    assert count_runs(work, driver.Error) == 1
+
+
+@pytest.mark.parametrize("kind, options, runs", [
+    (assent.Deadlock, {}, 3), (assent.RolledBack, {"retryable": True}, 3), (assent.RolledBack, {}, 1),
+    (assent.InDoubt, {}, 1)])
+def test_outcomes(fake, kind, options, runs):
+    assert count_runs(lambda: commit(fake, kind, **options), kind) == runs
+
+
+@pytest.mark.parametrize("earlier", ["committed", "in doubt", "heuristic", "open"])
+def test_an_earlier_transaction_forbids_it(client, fake, a, earlier):
+    def work():
+        with contextlib.suppress(assent.InDoubt, assent.Heuristic):
+            if earlier == "open":
+                stack.enter_context(client.transaction())
+            elif earlier == "heuristic":
+                with client.transaction() as t:
+                    t.enlist("bank_a", a)
+                    sql(a, "UPDATE accounts SET balance = 0 WHERE id = 1; COMMIT")
+                    t.rollback()
+            else:
+                commit(client) if earlier == "committed" else commit(fake, assent.InDoubt)
+        commit(fake, assent.Deadlock)
+
+    with contextlib.ExitStack() as stack:
+        assert count_runs(work, assent.Deadlock) == 1
+
+
+def test_inside_a_block_and_across_threads_it_runs_once(fake):
+    with fake.transaction():
+        assert count_runs(lambda: commit(fake, assent.Deadlock), assent.Deadlock) == 1
+    with concurrent.futures.ThreadPoolExecutor(1) as pool:
+        assert count_runs(lambda: pool.submit(commit, fake, assent.Deadlock).result(), assent.Deadlock) == 1
+
+
+def test_nested_helpers(fake):
+    inner = assent.retry(attempts=2)(commit)
+    assert count_runs(lambda: inner(fake, assent.Deadlock), assent.Deadlock) == 1
+    assert fake.stats().begun == 2
+    assert count_runs(lambda: (inner(fake), commit(fake, assent.Deadlock)), assent.Deadlock) == 1
+
+
+def test_child_tasks():
+    async def child(start):
+        await start.wait()
+        async with client.transaction():
+            pass
+
+    @assent.retry(attempts=2)
+    async def work(start):
+        children.append(asyncio.create_task(child(start)))
+        if start.is_set():
+            await children[-1]
+        client.fail_next_commit(assent.Deadlock)
+        async with client.transaction():
+            pass
+
+    async def main():
+        start = asyncio.Event()
+        with pytest.raises(assent.Deadlock):
+            await work(start)
+        start.set()
+        stale, last = await asyncio.gather(*children, return_exceptions=True)
+        assert ("done twice" in str(stale), last, client.stats().committed) == (True, None, 1)
+        with pytest.raises(assent.Deadlock):
+            await work(start)
+        assert len(children) == 3
+
+    client, children = assent.testing.AsyncClient(), []
+    asyncio.run(main())
+
+
+def test_what_it_refuses():
+    def generator():
+        yield
+
+    async def async_generator():
+        yield
+
+    for unfit in generator, async_generator, contextlib.contextmanager(generator), 3:
+        with pytest.raises(TypeError):
+            assent.retry(unfit)
+    with pytest.raises(TypeError, match="coroutine"):
+        assent.retry(lambda: asyncio.sleep(0))()
+    with pytest.raises(assent.UsageError):
+        assent.retry(attempts=0)
+    assert count_runs(iter([]).__next__, StopIteration) == 1
+
+
+@pytest.mark.debian_only
+def test_a_pause_blocks_only_its_greenlet():
+    python("-c", """if True:
+        import gevent, assent.testing
+        client, events = assent.testing.Client(unsafe_outside_tests=True), []
+        client.fail_next_commit(assent.Deadlock)
+        @assent.retry
+        def work():
+            with client.transaction():
+                events.append("run")
+        gevent.joinall([gevent.spawn(work), gevent.spawn(events.append, "other")], raise_error=True)
+        assert events == ["run", "other", "run"], events
+        """)
