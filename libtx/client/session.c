@@ -97,6 +97,18 @@ static void session_answer_wants(struct app_session *s)
     }
 }
 
+static void *session_keep(void *arg);
+
+/* A lazy client has no thread before its first use, so that its process can fork safely. The caller holds the
+ * mutex. */
+static int session_start_keeper(struct app_session *s, struct tx_error *e)
+{
+    if (!s->has_keeper && thread_start(&s->keeper, session_keep, s) != 0)
+        return err_set(e, TX_ENOMEM, "cannot start a thread");
+    s->has_keeper = true;
+    return TX_OK;
+}
+
 /* Opens a session if there is none. The caller holds the mutex; it is released during the request. */
 static int session_renew(struct app_session *s, bool is_keeper, struct tx_error *e)
 {
@@ -139,7 +151,9 @@ int session_begin(struct app_session *s, struct txid *id, struct tx_error *e)
     int rc;
 
     pthread_mutex_lock(&s->mutex);
-    rc = session_renew(s, false, e);
+    rc = session_start_keeper(s, e);
+    if (rc == TX_OK)
+        rc = session_renew(s, false, e);
     if (rc == TX_OK)
         *id = session_next_id(s);
     pthread_mutex_unlock(&s->mutex);
@@ -157,6 +171,8 @@ int session_try_begin(struct app_session *s, struct session_want *want, struct w
         rc = TX_OK;
     } else if (want->failure.code != TX_OK) {
         rc = err_set(e, want->failure.code, "%s", want->failure.msg);
+    } else if (session_start_keeper(s, e) != TX_OK) {
+        rc = TX_ENOMEM;
     } else if (want->waiter == NULL) {
         want->waiter = w;
         DL_APPEND(s->wants, want);
@@ -457,9 +473,9 @@ int session_open(struct app_session *s, bool is_lazy, struct tx_error *e)
     session_init(s);
     pthread_mutex_lock(&s->mutex);
     rc = is_lazy ? TX_OK : session_renew(s, false, e);
+    if (rc == TX_OK && !is_lazy)
+        rc = session_start_keeper(s, e);
     pthread_mutex_unlock(&s->mutex);
-    if (rc == TX_OK && thread_start(&s->keeper, session_keep, s) != 0)
-        rc = err_set(e, TX_ENOMEM, "cannot start a thread");
     if (rc != TX_OK)
         session_release(s);
     return rc;
@@ -499,7 +515,7 @@ void session_close(struct app_session *s)
     s->closing = true;
     pthread_cond_broadcast(&s->changed);
     pthread_mutex_unlock(&s->mutex);
-    rc = pthread_join(s->keeper, NULL);
+    rc = s->has_keeper ? pthread_join(s->keeper, NULL) : 0;
     assert(rc == 0);
     deadline = clock_now_ms() + CLOSE_MS;
     session_send_last(s, deadline);

@@ -47,7 +47,7 @@ struct app_session {
     pthread_mutex_t mutex;
     pthread_cond_t changed;
     pthread_t keeper;
-    bool opening, lost, closing;
+    bool has_keeper, opening, lost, closing;
     bool keeper_opens;          /* it is the background thread that is `opening` */
     struct session_want *wants; /* the background thread opens a session for them */
     bool doubt;                 /* a transaction of this session ended in doubt */
@@ -62,8 +62,8 @@ struct app_session {
     struct ranges over; /* the sequence numbers of ended transactions; each open one leaves a gap */
 };
 
-/* Opens the first session, unless `is_lazy` leaves that to the first transaction. Starts the background thread.
- * Errors: TX_EUNREACHABLE, TX_ETIMEOUT, TX_EBUSY, TX_ENOMEM; then there is nothing to close. */
+/* Opens the first session and starts the background thread, unless `is_lazy` leaves both to the first
+ * transaction. Errors: TX_EUNREACHABLE, TX_ETIMEOUT, TX_EBUSY, TX_ENOMEM; then there is nothing to close. */
 int session_open(struct app_session *s, bool is_lazy, struct tx_error *e);
 /* Sends the remaining acknowledgements, closes the session, and resends unanswered requests once more. Takes at
  * most two seconds. */
