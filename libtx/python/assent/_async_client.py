@@ -58,8 +58,19 @@ class AsyncTransaction(BaseTransaction):
 
     async def _finish(self, function: Callable[[Any], Coroutine[Any, Any, None]], argument: object) -> None:
         async def work() -> None:
-            async with self._mutex:
+            while not await take_turn():
+                self._core.interrupt()
+            try:
                 await function(argument)
+            finally:
+                self._mutex.release()
+
+        async def take_turn() -> bool:
+            """Only the end of the loop cancels this, and the transaction must end then too."""
+            try:
+                return await self._mutex.acquire()
+            except self._tasks.Cancelled:
+                return False
 
         await self._tasks.protect(work())
 

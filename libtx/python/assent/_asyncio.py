@@ -2,20 +2,24 @@
 
 import asyncio
 import logging
+import os
 import select
 from collections.abc import Coroutine, Sequence
 from typing import Any, TypeVar
 
-from ._runtime import Awaited, Cooperative
+from ._runtime import IDLE_WAIT_MS, Awaited, Cooperative
 from .errors import RolledBack
 
 T = TypeVar("T")
+
+POLL_EVERY_MS = 5
 
 _log = logging.getLogger("assent")
 
 
 class Tasks(Cooperative):
     is_async = True
+    Cancelled = asyncio.CancelledError
 
     def current(self) -> object:
         return asyncio.current_task()
@@ -37,38 +41,56 @@ class Tasks(Cooperative):
 
         loop = asyncio.get_running_loop()
         woken: asyncio.Future[None] = loop.create_future()
-        timer = loop.call_later(timeout_ms / 1000, wake)
+        copies: list[tuple[int, int]] = []
+        timer = None
         try:
             for each in awaited:
                 if not isinstance(each, tuple):
                     each.add_done_callback(wake)
                     continue
-                loop.add_reader(each[0], wake)
+                # Another task may close the connection. The loop would then mistake the next socket with that
+                # number for ours, and never wake its reader. So the loop gets a number of our own.
+                try:
+                    copies.append((copy := os.dup(each[0]), each[1]))
+                except OSError:  # It is closed already, or descriptors have run out.
+                    timeout_ms = min(timeout_ms, POLL_EVERY_MS)
+                    continue
+                loop.add_reader(copy, wake)
                 if each[1] & select.POLLOUT:
-                    loop.add_writer(each[0], wake)
+                    loop.add_writer(copy, wake)
+            timer = loop.call_later(timeout_ms / 1000, wake)
             await woken
         finally:
-            timer.cancel()
+            if timer:
+                timer.cancel()
             for each in awaited:
                 if not isinstance(each, tuple):
                     each.remove_done_callback(wake)
-                    continue
-                loop.remove_reader(each[0])
-                if each[1] & select.POLLOUT:
-                    loop.remove_writer(each[0])
+            for copy, events in copies:
+                loop.remove_reader(copy)
+                if events & select.POLLOUT:
+                    loop.remove_writer(copy)
+                os.close(copy)
 
     async def protect(self, work: Coroutine[Any, Any, T]) -> T:
         """Let the work finish before the caller's cancellation takes effect.
 
         shield() would let the caller go on at once, and return a connection to its pool in mid-commit.
+        The end of asyncio.run() cancels the work's own task too. If that task has not begun, another one does.
         """
-        task = asyncio.create_task(work)
-        cancel = None
-        while not task.done():
-            try:
-                await asyncio.wait([task])
-            except asyncio.CancelledError as exception:
-                cancel = exception
+        async def begin() -> T:
+            nonlocal has_begun
+            has_begun = True
+            return await work
+
+        has_begun, cancel = False, None
+        while not has_begun:
+            task = asyncio.create_task(begin())
+            while not task.done():
+                try:
+                    await self.wait([task], IDLE_WAIT_MS)
+                except asyncio.CancelledError as exception:
+                    cancel = cancel or exception
         if cancel is None:
             return task.result()
         failure = None if task.cancelled() else task.exception()

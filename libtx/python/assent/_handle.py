@@ -1,9 +1,10 @@
 """The lifetime of a `tx_client` or `tx_lock`."""
 
+import _thread
 import ctypes
 import os
-import threading
 from collections.abc import Callable
+from typing import Any
 
 from ._runtime import Runtime
 from .errors import UsageError
@@ -17,7 +18,9 @@ class Handle:
         self._free = free
         self._closed_text = closed_text
         self._pid = os.getpid()
-        self._lock = threading.RLock()  # a signal handler or the garbage collector may call close()
+        # Re-entrant, because a signal handler or the garbage collector may call close(). Real threads take it
+        # even under gevent, which replaces the one in `threading`.
+        self._lock: Any = getattr(_thread, "RLock")()
         self._users = 1
         self._is_closed = False
 

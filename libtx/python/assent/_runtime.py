@@ -7,6 +7,7 @@ API runs them with `run_now()`, because for it they never suspend.
 import _thread
 import abc
 import contextlib
+import functools
 import itertools
 import os
 import select
@@ -14,7 +15,7 @@ import sys
 import threading
 import weakref
 from collections.abc import Callable, Coroutine, Sequence
-from typing import TYPE_CHECKING, Any, TypeAlias, TypeVar
+from typing import TYPE_CHECKING, Any, Generic, TypeAlias, TypeVar
 
 from ._libtx import libtx
 
@@ -51,6 +52,10 @@ class Runtime(abc.ABC):
 
         `interrupt` makes that end come sooner. It gets the caller's `owner()`, and is called repeatedly.
         """
+
+    async def call_detached(self, function: Callable[[], T]) -> T:
+        """Like `call()`, but a cancelled caller need not wait. So the function must clean up after itself."""
+        return await self.call(function)
 
     @abc.abstractmethod
     def current(self) -> object:
@@ -91,56 +96,78 @@ class Threads(BlockingRuntime):
         return threading.RLock()
 
 
+class Job(Generic[T]):
+    """A call in a thread of its own. In a pool, waits for a lock could starve the call that releases it."""
+
+    is_done = False
+    _failure: BaseException | None = None
+    _value: T
+
+    def __init__(self, function: Callable[[], T], owner: int) -> None:
+        monkey = sys.modules.get("gevent.monkey")
+        start = monkey.get_original("_thread", "start_new_thread") if monkey else _thread.start_new_thread
+        # The thread has its own copy of the descriptor, so either side may be the first to close it.
+        with contextlib.ExitStack() as undo:
+            undo.callback(os.close, event := os.eventfd(0))
+            undo.callback(os.close, copy := os.dup(event))
+            start(self._work, (function, owner, copy))
+            undo.pop_all()
+        self.awaited = event, select.POLLIN
+
+    def _work(self, function: Callable[[], T], owner: int, event: int) -> None:
+        try:
+            libtx().tx_set_owner(owner)
+            self._value = function()
+        except BaseException as failure:
+            self._failure = failure
+        self.is_done = True
+        os.eventfd_write(event, 1)
+        os.close(event)
+
+    def result(self) -> T:
+        if self._failure:
+            raise self._failure
+        return self._value
+
+    def close(self) -> None:
+        os.close(self.awaited[0])
+
+
 class Cooperative(Runtime):
     """Greenlets or tasks share the thread, so none of them may block it."""
 
     _owners: "weakref.WeakKeyDictionary[Any, int]" = weakref.WeakKeyDictionary()
     _numbers = itertools.count(1)
 
-    def start_thread(self, function: Callable[[], None]) -> None:
-        _thread.start_new_thread(function, ())
-
     def owner(self) -> int:
         return self._owners.setdefault(self.current(), next(self._numbers))
 
     async def call(self, function: Callable[[], T], interrupt: Callable[[int], None] | None = None) -> T:
-        """Each call gets its own thread. In a pool, waits for a lock could starve the call that releases it."""
-        results: list[T] = []
-        failures: list[BaseException] = []
         cancel: BaseException | None = None
-        owner = self.owner()
+        with contextlib.closing(Job(function, owner := self.owner())) as job:
+            while not job.is_done:
+                if cancel and interrupt:
+                    interrupt(owner)
+                try:
+                    await self.wait([job.awaited], INTERRUPT_EVERY_MS if cancel else IDLE_WAIT_MS)
+                except GeneratorExit:
+                    raise
+                except BaseException as exception:
+                    cancel = cancel or exception
+        if cancel:
+            raise cancel
+        return job.result()
 
-        def work() -> None:
-            try:
-                libtx().tx_set_owner(owner)
-                results.append(function())
-            except BaseException as failure:
-                failures.append(failure)
-            os.write(writer, b".")
-
-        reader, writer = os.pipe()
-        self.start_thread(work)
-        while not (results or failures):
-            if cancel and interrupt:
-                interrupt(owner)
-            try:
-                await self.wait([(reader, select.POLLIN)], INTERRUPT_EVERY_MS if cancel else IDLE_WAIT_MS)
-            except GeneratorExit:
-                raise
-            except BaseException as exception:
-                cancel = cancel or exception
-        os.read(reader, 1)  # Only now is the thread done with the pipe.
-        os.close(reader)
-        os.close(writer)
-        if cancel or failures:
-            raise cancel or failures[0]
-        return results[0]
+    async def call_detached(self, function: Callable[[], T]) -> T:
+        with contextlib.closing(Job(function, self.owner())) as job:
+            while not job.is_done:
+                await self.wait([job.awaited], IDLE_WAIT_MS)
+        return job.result()
 
 
 class Greenlets(Cooperative, BlockingRuntime):
     def __init__(self) -> None:
         import gevent.lock
-        import gevent.monkey
         import gevent.select
         self._gevent = gevent
 
@@ -150,15 +177,13 @@ class Greenlets(Cooperative, BlockingRuntime):
     def current(self) -> object:
         return self._gevent.getcurrent()
 
-    def start_thread(self, function: Callable[[], None]) -> None:
-        self._gevent.monkey.get_original("_thread", "start_new_thread")(function, ())
-
     def make_mutex(self) -> contextlib.AbstractContextManager[Any]:
         mutex: contextlib.AbstractContextManager[Any] = self._gevent.lock.RLock()
         return mutex
 
 
 THREADS = Threads()
+_greenlets = functools.cache(Greenlets)
 
 
 def find_runtime() -> BlockingRuntime:
@@ -166,5 +191,5 @@ def find_runtime() -> BlockingRuntime:
     if gevent := sys.modules.get("gevent"):
         monkey = sys.modules.get("gevent.monkey")
         if (monkey and monkey.is_module_patched("socket")) or isinstance(gevent.getcurrent(), gevent.Greenlet):
-            return Greenlets()
+            return _greenlets()
     return THREADS

@@ -1,7 +1,6 @@
 """The session with the coordinators. Each process has its own."""
 
 import ctypes
-import functools
 import os
 import weakref
 from typing import Any
@@ -18,54 +17,72 @@ from ._txn import LibtxCore
 from .errors import UsageError
 
 _CLOSED = "the client is closed"
+_SPARE = 0  # in place of a pid: the client that has checked the options and read the keys
 
 
-def _close_own(handles: dict[int, Handle]) -> None:
-    if handle := handles.get(os.getpid()):
+def _close_all(handles: dict[int, Handle]) -> None:
+    for handle in list(handles.values()):
         run_now(handle.close(THREADS))
 
 
+def _pin_key_paths(options: TxClientOptions) -> None:
+    """A forked child reads the keys again, perhaps in another directory."""
+    def pin(path: bytes | None) -> bytes | None:
+        return os.path.join(os.getcwdb(), path) if path and not os.path.isabs(path) else path
+
+    if options.keys is None:
+        options.keys = os.getenvb(b"ASSENT_KEYS") or None
+    # With the option `identity`, libtx would ignore ASSENT_INSECURE.
+    if options.identity is None and os.getenv("ASSENT_INSECURE", "") in ("", "0", "false", "no", "off"):
+        options.identity = os.getenvb(b"ASSENT_IDENTITY") or None
+    options.identity, options.keys = pin(options.identity), pin(options.keys)
+
+
 class Session(Backend):
+    """It has no lock, which a child could inherit from a thread that it does not have."""
+
     def __init__(self, options: TxClientOptions) -> None:
+        _pin_key_paths(options)
         self._options = options
         self._is_closed = False
-        self._is_used = False
-        self._handles = {os.getpid(): self._open(libtx().tx_client_new)}  # A child finds its ancestors' too.
-        weakref.finalize(self, _close_own, self._handles)
+        # By process. An entry never changes, so threads agree on the first one.
+        self._handles = {_SPARE: self._open(libtx().tx_client_new)}
+        weakref.finalize(self, _close_all, self._handles)
 
     def _open(self, function: Any) -> Handle:
         handle = Handle(libtx().tx_client_close, _CLOSED)
         call(function, handle.pointer, self._options)
         return handle
 
+    def _adopt(self, new: Handle) -> Handle:
+        """Make it this process's client, unless another thread has been faster."""
+        handle = self._handles.setdefault(os.getpid(), new)
+        if handle is not new or self._is_closed:
+            run_now(new.close(THREADS))
+        return handle
+
     def _acquire(self) -> Handle:
         """Return this process's client, which the caller must release."""
         if self._is_closed:
             raise UsageError(_CLOSED)
-        self._is_used = True
-        pid = os.getpid()
-        if (handle := self._handles.get(pid)) is None:
-            new = self._open(libtx().tx_client_new)
-            if (handle := self._handles.setdefault(pid, new)) is not new:  # Another thread was faster.
-                run_now(new.close(THREADS))
+        if (handle := self._handles.get(os.getpid())) is None:
+            spare = self._handles[_SPARE]
+            handle = self._adopt(self._open(libtx().tx_client_new) if spare.is_inherited() else spare)
         handle.acquire()
         return handle
 
     async def connect(self, runtime: Runtime) -> None:
-        """libtx opens a session either with its client or for a transaction. So this replaces the client."""
-        def replace() -> None:
-            spare = self._open(libtx().tx_client_open_2)
-            if not self._is_used and not self._is_closed and os.getpid() in self._handles:
-                spare, self._handles[os.getpid()] = self._handles[os.getpid()], spare
-            run_now(spare.close(THREADS))
-
-        if not self._is_used and not self._is_closed:
-            await runtime.call(replace)
+        """libtx opens a session either with a client or for a transaction. So the spare one will not do."""
+        if os.getpid() not in self._handles and not self._is_closed:
+            await runtime.call_detached(lambda: self._adopt(self._open(libtx().tx_client_open_2)))
 
     async def close(self, runtime: Runtime) -> None:
         self._is_closed = True
-        if handle := self._handles.get(os.getpid()):
-            await handle.close(runtime)
+        try:
+            await self._handles[_SPARE].close(runtime)
+        finally:
+            if handle := self._handles.get(os.getpid()):
+                await handle.close(runtime)
 
     def make_transaction(self, runtime: Runtime, name: str | None, wait: bool) -> Core:
         return LibtxCore(self._acquire, runtime, name, wait)
@@ -77,13 +94,15 @@ class Session(Backend):
         return LibtxSnapshot(self._acquire, runtime)
 
     async def outcome(self, runtime: Runtime, transaction_id: bytes) -> Outcome:
+        def ask() -> None:
+            handle = self._acquire()
+            try:
+                call(libtx().tx_client_outcome, handle.pointer, transaction_id, outcome)
+            finally:
+                run_now(handle.release(THREADS))
+
         outcome = ctypes.c_int()
-        handle = self._acquire()
-        try:
-            await runtime.call(
-                functools.partial(call, libtx().tx_client_outcome, handle.pointer, transaction_id, outcome))
-        finally:
-            await handle.release(runtime)
+        await runtime.call_detached(ask)
         return Outcome(outcome.value)
 
     def stats(self) -> Stats:

@@ -65,6 +65,7 @@ class Steps:
                     self._answer(*self._at_work, lost(f"interrupted by {mishap!r}"))
                 if interrupt:
                     interrupt(self.pointer)
+                self._receive()  # anyio cancels every wait anew, so none may ever return
                 return await self._advance()
             except GeneratorExit:
                 raise
@@ -95,6 +96,9 @@ class Steps:
         awaited = [link.awaited for link in self._unanswered]
         awaited.append((self._fd(self.pointer), select.POLLIN))
         await self._runtime.wait(awaited, wait_ms)
+        self._receive()
+
+    def _receive(self) -> None:
         for self._at_work in list(self._unanswered.items()):
             self._answer(*self._at_work, self._at_work[0].receive())
 
