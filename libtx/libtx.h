@@ -113,8 +113,8 @@ struct tx_client_options {
      *
      * With parallel commit, the group logs the transaction while its branches prepare, so txn_commit() returns
      * one round trip to the group earlier. The result is as certain as without it. The library uses it only if
-     * the caller asks for TXN_DECISION_LOGGED and every branch was enlisted by txn_enlist_pg() and is expected
-     * to write. All other transactions commit as usual. The costs:
+     * the caller asks for TXN_DECISION_LOGGED and every branch is an enlisted PostgreSQL connection that is
+     * expected to write. All other transactions commit as usual. The costs:
      * - If the program dies during such a commit, agents must end its database sessions before they can say
      *   whether a branch is prepared. Their role needs pg_signal_backend and pg_read_all_stats for this.
      *   Without these rights the branches stay prepared and hold their locks.

@@ -14,9 +14,9 @@ _Static_assert(NAME_LIMIT == 63 && sizeof((struct tx_cause){0}).resource == 64, 
 /* The errors that a retry can get past. PostgreSQL 15 manual, Appendix A; MariaDB manual, "MariaDB Error Code
  * Reference". Whole classes will not do: 08007 and 40003 mean an unknown outcome. */
 static const struct {
-    int codes[3];
+    int codes[4];
     const char *sqlstates[5];
-    unsigned numbers[5];
+    unsigned numbers[6];
 } temporary[] = {
     /* a conflict with another transaction */
     {{TX_EDEADLOCK}, {"40001", "40P01"}, {1020, 1213, 1402, 1614}},

@@ -67,15 +67,15 @@ static int snapshot_check_ready(const tx_snapshot *s, struct tx_error *e)
 static int snapshot_append(tx_snapshot *s, const char *resource, struct tx_conn *conn, struct tx_error *e)
 {
     struct txn_branch *b = calloc(1, sizeof *b);
+    void *query = calloc(1, conn->kind->snapshot->query_size);
     struct snapshot_conn *p = &s->conns[s->n];
 
-    *p = (struct snapshot_conn){.driver = conn->kind->snapshot, .conn = b};
-    p->query = calloc(1, p->driver->query_size);
-    if (b == NULL || p->query == NULL || !conn_attach(b, conn, 0)) {
-        free(p->query);
+    if (b == NULL || query == NULL || !conn_attach(b, conn, 0)) {
+        free(query);
         free(b);
         return err_set(e, TX_ENOMEM, "out of memory");
     }
+    *p = (struct snapshot_conn){.driver = conn->kind->snapshot, .conn = b, .query = query};
     strcpy(p->resource, resource);
     strcpy(b->resource, resource);
     conn->snapshot = s;

@@ -87,8 +87,10 @@ static int txn_run(struct txn *t, bool commits, enum txn_return when, struct tx_
 
     if (w == NULL)
         return txn_note_code(t, txn_end_out_of_memory(e));
-    rc = txn_note_code(t, txn_end_prepare(t, &end, commits, when, e));
-    if (rc == TX_OK) {
+    rc = txn_end_prepare(t, &end, commits, when, e);
+    if (rc != TX_OK) {
+        (void)txn_note_code(t, rc);
+    } else {
         txn_end_begin(t, &end, w);
         while (!commit_step(end.commit))
             txn_wait(t, end.commit);

@@ -61,6 +61,9 @@ class Runtime(abc.ABC):
     def current(self) -> object:
         """Return the running thread, greenlet or task."""
 
+    def start_thread(self, function: Callable[[], None]) -> None:
+        _thread.start_new_thread(function, ())
+
     @abc.abstractmethod
     def owner(self) -> int:
         """Return the caller's number for tx_set_owner(). 0: it has a thread to itself, so it may block."""

@@ -74,7 +74,8 @@ def test_a_later_error_does_not_hide_a_heuristic_outcome(client, a, b):
 
 @pytest.mark.parametrize("values, outcome, expected", [
     ("(1), (1)", assent.RolledBack, UNCHANGED), ("(NULL)", assent.CommittedWithError, MOVED)])
-def test_a_signal_handler_raises_during_the_commit(client, a, b, values, outcome, expected):
+def test_a_signal_handler_raises_during_the_commit(client, driver, a, b, values, outcome, expected):
+    """In psycopg2 the handler runs while the driver reads the vote, which is then lost."""
     def time_out(*_):
         raise TimeoutError
 
@@ -83,6 +84,8 @@ def test_a_signal_handler_raises_during_the_commit(client, a, b, values, outcome
         signal.pthread_kill(threading.main_thread().ident, signal.SIGUSR1)
         sql(admin(BANK_B), "SELECT pg_advisory_unlock(1)")
 
+    if driver is psycopg2:
+        outcome, expected = assent.RolledBack, UNCHANGED
     previous = signal.signal(signal.SIGUSR1, time_out)
     sql(admin(BANK_B), "SELECT pg_advisory_lock(1)")
     with pytest.raises(outcome) as caught, client.transaction() as t:
@@ -92,7 +95,8 @@ def test_a_signal_handler_raises_during_the_commit(client, a, b, values, outcome
     thread.join()
     signal.signal(signal.SIGUSR1, previous)
     assert (type(caught.value.__cause__), balances()) == (TimeoutError, expected)
-    assert_usable(b)
+    assert b.closed == (driver is psycopg2)
+    assert_usable(a if b.closed else b)
 
 
 @only_psycopg2
@@ -141,7 +145,7 @@ def test_a_method_from_before_the_block_cannot_commit(client, driver, a, b):
 
 
 @pytest.mark.parametrize("name, expected", [
-    ("txn_begin", UNCHANGED), ("txn_enlist_pg", UNCHANGED), ("txn_commit", MOVED), ("txn_free", MOVED)])
+    ("txn_start", UNCHANGED), ("txn_enlist", UNCHANGED), ("txn_start_commit", MOVED), ("txn_free", MOVED)])
 def test_ctrl_c_while_libtx_works(client, a, b, monkeypatch, name, expected):
     def interrupted(*arguments, function=getattr(libtx(), name)):
         function(*arguments)
@@ -193,7 +197,6 @@ def test_an_ignored_mishap_rolls_back(client, driver, a, b, mishap):
     assert balances() == UNCHANGED
 
 
-@only_psycopg2
 def test_in_doubt_and_the_look_up(a, b):
     with assent.Client(commit_timeout_ms=3000) as client:
         with client.transaction() as t:

@@ -7,6 +7,7 @@ from typing import Any
 from .._libtx import TX_POSTGRESQL, TX_WARNINGS, TXN_ADOPT, TXN_BEGUN, TxReply
 from .._runtime import Runtime
 from .link import Link, Purpose, failed, lost, succeeded, unwrap
+from .watchdog import Watch
 
 
 class Psycopg2Link(Link):
@@ -55,19 +56,25 @@ class Psycopg2Link(Link):
     def send(self, sql: bytes, is_script: bool, wait_ms: int) -> TxReply:
         """Notices come as text in the server's language, so each of them counts as a warning."""
         conn, cursor = self.connection, self._cursor
+        if conn.closed:
+            return lost("the connection is closed")
         notices: list[str] = []
-        kept, conn.notices = conn.notices, notices
+        kept = conn.notices
+        watch = Watch(self.runtime, conn.fileno(), wait_ms)
         try:
+            conn.notices = notices
             cursor.execute(sql)
             row = cursor.fetchone() if not is_script and cursor.description else None
-            return succeeded(row[0] if row else None, bool(notices))
+            reply = succeeded(row[0] if row else None, bool(notices))
         except self.driver_error as error:
             sqlstate, diagnosis = getattr(error, "pgcode"), getattr(error, "diag")
-            return failed(diagnosis.message_primary, sqlstate) if sqlstate else lost(str(error))
+            reply = failed(diagnosis.message_primary, sqlstate) if sqlstate else lost(str(error))
         finally:
             conn.notices = kept
-            for notice in notices:
-                kept.append(notice)
+            is_in_time = watch.end()
+        for notice in notices:
+            kept.append(notice)
+        return reply if is_in_time else lost(f"no answer within {wait_ms} ms")
 
     async def seize(self) -> bool:
         conn = self.connection

@@ -1,0 +1,50 @@
+"""Gives a blocking driver's request a time limit, by shutting its socket down."""
+
+import contextlib
+import ctypes
+import os
+import time
+
+from .._runtime import Runtime
+
+TICK_MS = 200
+SHUT_RDWR = 2
+
+_libc = ctypes.CDLL(None)  # gevent patches Python's own functions
+# By pid, because a forked child shares its parent's sockets.
+_deadlines: dict[int, dict["Watch", float]] = {}
+_threads: dict[int, object] = {}
+
+
+class Watch:
+    """Whoever removes it from `_deadlines` closes its copy of the descriptor, so nothing needs a lock."""
+
+    def __init__(self, runtime: Runtime, fd: int, wait_ms: int) -> None:
+        pid = os.getpid()
+        self.fd = os.dup(fd)  # The driver closes its own if the connection breaks, and the number gets reused.
+        self._deadlines = _deadlines.setdefault(pid, {})
+        self._deadlines[self] = time.monotonic() + wait_ms / 1000
+        if _threads.setdefault(pid, self) is self:
+            with contextlib.suppress(RuntimeError):  # The interpreter is exiting.
+                runtime.start_thread(lambda: _patrol(pid, self))
+
+    def end(self) -> bool:
+        """Return False if the time was over."""
+        if self._deadlines.pop(self, None) is None:
+            return False
+        os.close(self.fd)
+        return True
+
+
+def _patrol(pid: int, token: object) -> None:
+    """Runs for as long as there is something to watch."""
+    deadlines = _deadlines[pid]
+    while True:
+        _libc.poll(None, 0, TICK_MS)
+        for watch, deadline in deadlines.copy().items():
+            if deadline < time.monotonic() and deadlines.pop(watch, None):
+                _libc.shutdown(watch.fd, SHUT_RDWR)
+                _libc.close(watch.fd)
+        del _threads[pid]
+        if not deadlines or _threads.setdefault(pid, token) is not token:
+            return
