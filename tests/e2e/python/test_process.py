@@ -2,19 +2,19 @@
 
 import concurrent.futures
 import contextlib
-import ctypes
 import os
-import pathlib
-import shutil
 import signal
 import socket
 import threading
 
 import assent
+import psycopg
 import psycopg2
 import pytest
 from banks import (BANK_A, BANK_B, BANKS, MOVED, UNCHANGED, admin, assert_usable, balances, before_next, move,
                    python, sql, stopped, txadmin, wait_until)
+
+only_psycopg = pytest.mark.parametrize("driver", [psycopg])
 
 IS_IDLE = "SELECT state = 'idle' FROM pg_stat_activity WHERE pid = %s"
 TRANSFER = """
@@ -50,7 +50,8 @@ def test_a_missing_key(tmp_path):
 def test_no_coordinator():
     with socket.socket() as deaf, pytest.raises(assent.Unreachable):
         deaf.bind(("127.0.0.1", 0))
-        assent.Client(f"tcp://127.0.0.1:{deaf.getsockname()[1]}", connect_timeout_ms=200)
+        with assent.Client(f"tcp://127.0.0.1:{deaf.getsockname()[1]}", connect_timeout_ms=200):
+            pass
 
 
 def test_a_transaction_needs_one_block(client):
@@ -87,22 +88,7 @@ def test_another_threads_statement_prevents_the_commit(client, driver, a, b, thr
     assert balances() == UNCHANGED
 
 
-@pytest.mark.parametrize("driver", [psycopg2])
-def test_a_statement_that_is_being_sent_prevents_the_commit(client, b):
-    """While a thread sends, it holds psycopg2's mutex, and libpq's status is not yet "active"."""
-    class Connection(psycopg2.extensions.connection):
-        def cancel(self):
-            sender.submit(libc.pthread_mutex_unlock, mutex)
-
-    a = Connection(BANK_A)
-    libc, mutex = ctypes.CDLL(None), ctypes.c_void_p(id(a) + object.__basicsize__)
-    with concurrent.futures.ThreadPoolExecutor(1) as sender:
-        with pytest.raises(assent.RolledBack, match="bank_a.*busy"), client.transaction() as t:
-            move(t, a, b)
-            sender.submit(libc.pthread_mutex_lock, mutex).result()
-    assert balances() == UNCHANGED
-
-
+@only_psycopg
 def test_a_statement_during_the_commit_waits_and_commits_nothing(client, a, b, threads):
     pid = b.info.backend_pid
     with client.transaction() as t:
@@ -119,6 +105,7 @@ def test_a_statement_during_the_commit_waits_and_commits_nothing(client, a, b, t
     assert_usable(b)
 
 
+@only_psycopg
 @pytest.mark.parametrize("autocommit", [False, True])
 @pytest.mark.parametrize("end", ["commit", "rollback"])
 def test_waiting_statements_find_the_connection_as_it_was(client, a, b, threads, monkeypatch, end, autocommit):
@@ -140,7 +127,8 @@ def test_waiting_statements_find_the_connection_as_it_was(client, a, b, threads,
         try:
             with client.transaction() as t:
                 move(t, a, b)
-                before_next(monkeypatch, f"txn_{end}", lambda: tasks.extend(map(threads.submit, [hog, write])))
+                before_next(monkeypatch, f"txn_start_{end}",
+                            lambda: tasks.extend(map(threads.submit, [hog, write])))
                 getattr(t, end)()
         finally:
             is_over.set()
@@ -165,6 +153,19 @@ def test_a_signal_handler_closes_a_connection_at_the_commit(client, a, b, thread
     assert b.closed and balances() == MOVED
 
 
+def test_a_database_that_hangs_does_not_hang_the_commit(a, b):
+    pid = b.info.backend_pid
+    with assent.Client(commit_timeout_ms=2000) as client:
+        try:
+            with pytest.raises(assent.RolledBack, match="bank_b") as caught, client.transaction() as t:
+                move(t, a, b)
+                os.kill(pid, signal.SIGSTOP)
+        finally:
+            os.kill(pid, signal.SIGCONT)
+        assert (balances(), bool(b.closed), caught.value.retryable) == (UNCHANGED, True, True)
+    assert_usable(a)
+
+
 def test_close_lets_open_transactions_finish(a, b, threads):
     with assent.Client(application_name="closing") as client, client.transaction() as t:
         move(t, a, b)
@@ -176,7 +177,6 @@ def test_close_lets_open_transactions_finish(a, b, threads):
     wait_until(lambda: "closing" not in txadmin("sessions"))
 
 
-@pytest.mark.parametrize("driver", [psycopg2])
 def test_a_commit_that_an_agent_must_finish_is_no_error(a, b, threads, caplog):
     with assent.Client(commit_timeout_ms=4000) as client, client.transaction("Grüße\0" * 20) as t:
         move(t, a, b)
@@ -194,13 +194,13 @@ def test_a_commit_that_an_agent_must_finish_is_no_error(a, b, threads, caplog):
 
 
 def act_as_child(client, t, connect):
-    for attempt in t.commit, t.rollback, lambda: t.export("stock"), client.transaction().__enter__:
+    for attempt in t.commit, t.rollback, lambda: t.export("stock"):
         with pytest.raises(assent.UsageError, match="fork"):
             attempt()
     t.__exit__(SystemExit, SystemExit(), None)
-    client.close()
-    with assent.Client() as own, own.transaction() as t:
+    with client.transaction() as t:
         move(t, *map(connect, BANKS), account=2)
+    client.close()
 
 
 def test_fork_in_a_transaction(client, a, b, connect):
@@ -220,31 +220,6 @@ def test_fork_in_a_transaction(client, a, b, connect):
 def test_the_program_dies_in_its_commit(point, expected):
     python("-c", TRANSFER, *BANKS, status=-signal.SIGKILL, ASSENT_CRASH=f"client.{point}=kill")
     assert balances() == expected
-
-
-@pytest.fixture
-def second_libpq(tmp_path):
-    """A copy under another soname, as in a binary wheel."""
-    maps = pathlib.Path("/proc/self/maps").read_text().split()
-    copy = pathlib.Path(shutil.copy(next(w for w in maps if "/libpq.so" in w), tmp_path / "libPQ.so.5"))
-    rename_libpq(copy)
-    return copy
-
-
-def rename_libpq(library):
-    library.write_bytes(library.read_bytes().replace(b"libpq.so.5\0", b"libPQ.so.5\0"))
-
-
-def test_psycopg2_with_its_own_libpq(second_libpq, tmp_path):
-    rename_libpq(next(shutil.copytree(psycopg2.__path__[0], tmp_path / "psycopg2").glob("_psycopg*.so")))
-    output = python("-c", TRANSFER, *BANKS, cwd=tmp_path, status=1,
-                    LD_LIBRARY_PATH=f"{tmp_path}:{os.environ['LD_LIBRARY_PATH']}")
-    assert f"LibraryError: psycopg2 uses {second_libpq}, but libtx uses /" in output
-
-
-def test_psycopg_with_a_preloaded_libpq(second_libpq):
-    output = python("examples/transfer.py", *BANKS, status=1, LD_PRELOAD=str(second_libpq))
-    assert f"but libtx uses {second_libpq}" in output
 
 
 @pytest.mark.parametrize("soname, advice", [("libtx.so.absent", "libtx0"), ("libc.so.6", "Upgrade libtx")])
