@@ -416,7 +416,7 @@ static void caller_explain_fate(struct txn_branch *b, enum pg_fate fate)
         err_set(
             &b->cause, TX_EHAZARD,
             "%s: its branch was ended on its connection, and may be committed: the session does not show how, "
-            "as after RESET ALL, behind a pooler or with TXN_ADOPT" PG_ENDED_REMEDY,
+            "as after RESET ALL or PREPARE, behind a pooler or with TXN_ADOPT" PG_ENDED_REMEDY,
             b->resource);
     else
         pg_branch_explain_fate(b, fate);
@@ -445,7 +445,7 @@ static void caller_take_rollback(struct txn_branch *b, const struct conn_reply *
         caller_roll_back(b);
     } else if (found == FOUND_LEFT) {
         l->found = found;
-        caller_send(b, STAGE_FATE, TX_QUERY, GUARD_FATE_SQL);
+        caller_send(b, STAGE_FATE, TX_QUERY, guard_fate_sql);
     } else {
         caller_lose_rollback(b);
     }

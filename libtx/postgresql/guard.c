@@ -113,6 +113,13 @@ bool guard_rollback_sql(const char *gid, bool is_adopted, enum guard_finding fou
     return true;
 }
 
+/* The application's own PREPARE TRANSACTION leaves the same marker as its COMMIT. */
+const char guard_fate_sql[] =
+    "SELECT CASE WHEN pg_catalog.strpos(marker, '" COMMITTED "') > 0 AND EXISTS ("
+    "SELECT FROM pg_catalog.pg_prepared_xacts WHERE database = pg_catalog.current_database()"
+    " AND NOT pg_catalog.starts_with(gid, '" GID_PREFIX "')) THEN '' ELSE marker END"
+    " FROM pg_catalog.current_setting('" PG_MARKER "', true) AS marker";
+
 enum pg_fate guard_read_fate(const char *gid, const char *marker)
 {
     size_t n = strlen(gid);

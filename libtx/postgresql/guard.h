@@ -51,7 +51,7 @@ bool guard_read_row(const char *value, struct pg_response *r);
  * false if the SQL is a guarded ROLLBACK instead, whose error is a further finding. */
 bool guard_rollback_sql(const char *gid, bool is_adopted, enum guard_finding found, char out[CONN_SQL_SIZE]);
 /* The query to send after that failure, and the meaning of its value. */
-#define GUARD_FATE_SQL "SELECT pg_catalog.current_setting('" PG_MARKER "', true)"
+extern const char guard_fate_sql[];
 enum pg_fate guard_read_fate(const char *gid, const char *marker);
 
 #endif

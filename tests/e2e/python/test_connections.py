@@ -163,7 +163,6 @@ def test_commit_as_a_statement_is_reported(client, a, b):
         move(t, a, b)
         sql(a, "COMMIT")
     assert balances() == [990, 1000]
-    getattr(a, "notices", []).clear()  # The rollback has found no transaction.
     assert_usable(a)
 
 

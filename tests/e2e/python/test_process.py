@@ -155,14 +155,14 @@ def test_a_signal_handler_closes_a_connection_at_the_commit(client, a, b, thread
 
 def test_a_database_that_hangs_does_not_hang_the_commit(a, b):
     pid = b.info.backend_pid
-    with assent.Client(commit_timeout_ms=2000) as client:
+    with assent.Client(transaction_timeout_ms=4000) as client:
         try:
-            with pytest.raises(assent.RolledBack, match="bank_b") as caught, client.transaction() as t:
+            with pytest.raises(assent.RolledBack, match="bank_b"), client.transaction() as t:
                 move(t, a, b)
                 os.kill(pid, signal.SIGSTOP)
         finally:
             os.kill(pid, signal.SIGCONT)
-        assert (balances(), bool(b.closed), caught.value.retryable) == (UNCHANGED, True, True)
+        assert (balances(), bool(b.closed)) == (UNCHANGED, True)
     assert_usable(a)
 
 

@@ -72,8 +72,9 @@ class Psycopg2Link(Link):
         finally:
             conn.notices = kept
             is_in_time = watch.end()
-        for notice in notices:
-            kept.append(notice)
+        if not sql.startswith(b"ROLLBACK"):  # After a failed PREPARE, that warns of a missing transaction.
+            for notice in notices:
+                kept.append(notice)
         return reply if is_in_time else lost(f"no answer within {wait_ms} ms")
 
     async def seize(self) -> bool:
