@@ -140,6 +140,8 @@ class Core(abc.ABC):
         """End a transaction that a framework would have begun at its first use."""
         self._pid, self._id = os.getpid(), ""
         self.is_committed = self.is_completed = commit
+        self._is_ended = True
+        note_begin(self)
 
     async def abandon(self) -> None:
         """End a transaction whose `leave()` was cancelled before it began."""

@@ -6,16 +6,21 @@ import contextlib
 
 import assent
 import assent.testing
-import django.db.utils
+import django.db
+import django_site
 import pytest
 import sqlalchemy
+from assent.django import atomic as django_atomic
 from assent.sqlalchemy import atomic
 from banks import BANK_B, MOVED, UNCHANGED, balances, move, python, sql
+from scene import with_drivers
 from sqlalchemy.orm import Session
-from test_drivers import with_drivers
 from test_errors import skew
 
 CONFLICT = "DO 'BEGIN RAISE serialization_failure; END'"
+MARIADB_CONFLICT = "SIGNAL SQLSTATE '40001' SET MYSQL_ERRNO = 1213"
+
+site = django_site.site
 
 
 @pytest.fixture
@@ -72,7 +77,7 @@ async def test_the_errors_of_every_driver(s):
             await s.move(t)
             await s.sql(statements.pop(0))
 
-    conflict = "SIGNAL SQLSTATE '40001' SET MYSQL_ERRNO = 1213" if s.driver.is_mariadb else CONFLICT
+    conflict = MARIADB_CONFLICT if s.driver.is_mariadb else CONFLICT
     statements = [conflict, "INSERT INTO accounts VALUES (1, 0)", conflict, "SELECT 1"]
     with pytest.raises(s.driver.errors, match="uplicate"):
         await assent.retry(transfer)(statements)
@@ -89,17 +94,34 @@ def test_it_sees_through_sqlalchemy(client, orm):
     assert count_runs(work, sqlalchemy.exc.OperationalError) == 3
 
 
-@pytest.mark.parametrize("wrapper, runs", [(django.db.utils.OperationalError, 3), (LookupError, 1)])
-def test_it_sees_through_django_but_not_the_programs_own_exception(client, a, driver, wrapper, runs):
+@pytest.mark.parametrize("alias, conflict", [("bank_b", CONFLICT), ("bank_m", MARIADB_CONFLICT)],
+                         ids=["postgresql", "mariadb"])
+def test_it_sees_through_django(site, alias, conflict):
+    @django_atomic(*django_site.ALL)
+    def work():
+        django_site.add_everywhere(1)
+        sql(django.db.connections[alias], conflict)
+
+    def work_after_an_empty_block():
+        with django_atomic(alias):  # Its on_commit() hooks would run twice.
+            pass
+        work()
+
+    assert count_runs(work, django.db.OperationalError) == 3
+    assert count_runs(work_after_an_empty_block, django.db.OperationalError) == 1
+    assert django_site.gains() == [0, 0, 0]
+
+
+def test_it_does_not_look_behind_the_programs_own_exception(client, a, driver):
     def work():
         with client.transaction() as t:
             t.enlist("bank_a", a)
             try:
                 sql(a, CONFLICT)
             except driver.Error as error:
-                raise wrapper from error
+                raise LookupError from error
 
-    assert count_runs(work, wrapper) == runs
+    assert count_runs(work, LookupError) == 1
 
 
 def test_a_drivers_error_outside_of_a_block(fake, a, driver):

@@ -9,15 +9,20 @@ import threading
 
 import assent
 import assent.testing
+import django_site
 import psycopg
 import pytest
+from assent.django import atomic, get_client
 from banks import BANK_A, BANK_B, BANKS, MOVED, UNCHANGED, admin, assert_usable, balances, move, python, sql
+from django.db import connections
+from django.test import override_settings
 from drivers import done, entered
-from test_drivers import with_drivers
+from scene import with_drivers
 
 BALANCE = "SELECT balance FROM accounts WHERE id = 1"
 EMPTY = "UPDATE accounts SET balance = 0 WHERE id = 1"
 only_psycopg = pytest.mark.parametrize("driver", [psycopg])
+site = django_site.site
 
 
 @pytest.fixture(params=[assent, assent.testing], ids=["real", "testing"])
@@ -119,10 +124,12 @@ def test_the_last_connection_cannot_commit(each, a, b, spoil, sqlstate, retryabl
     assert_usable(a)
 
 
-def test_a_commit_as_text_is_reported(each, a, b):
+@pytest.mark.parametrize("end", ["commit", "rollback"])
+def test_a_commit_as_text_is_reported(each, a, b, end):
     with pytest.raises((assent.Heuristic, assent.Hazard)), each.transaction() as t:
         move(t, a, b)
         sql(a, "COMMIT")
+        getattr(t, end)()
     assert balances() == [990, 1000]
 
 
@@ -380,6 +387,19 @@ def test_it_never_touches_a_managed_connection(fake):
         with pytest.raises(assent.UsageError, match="enlisted already"):
             t._enlist_managed("billing", conn)
     assert t.is_committed
+
+
+def test_the_outcome_follows_djangos_own_commit(site):
+    with override_settings(ASSENT={"CLIENT": "assent.testing.Client"}):
+        with pytest.raises(assent.RolledBack, match="duplicate"), atomic("bank_b") as t:
+            transaction_id = t.id
+            sql(connections["bank_b"], "INSERT INTO once VALUES (1), (1)")
+        assert get_client().outcome(transaction_id) is assent.Outcome.ABORTED
+
+        get_client().fail_next_commit(assent.InDoubt, committed=True)
+        with pytest.raises(assent.UsageError, match="committed=True"), atomic("bank_b"):
+            sql(connections["bank_b"], EMPTY)
+    assert balances() == UNCHANGED
 
 
 def test_a_remote_statement_is_never_dropped(fake):

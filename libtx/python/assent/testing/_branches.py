@@ -16,6 +16,7 @@ from ..errors import Error, RolledBack, StatementError, UsageError
 
 NO_SAVEPOINT = "25P01", "3B001", 1305
 IN_FAILED_TRANSACTION = "25P02"
+READ_MARK = "SELECT current_setting('assent.testing', true)"
 
 _numbers = itertools.count(1)
 
@@ -132,9 +133,9 @@ class LinkBranch(Branch):
         else:
             if not self._link.flags & (TXN_ADOPT | TXN_BEGUN):
                 await self._run("BEGIN")
-            # PostgreSQL would refuse SET TRANSACTION after a savepoint.
-            await self._run(f"SET LOCAL assent.testing = {self._mark}" if self._is_postgresql
-                            else f"SAVEPOINT {self._mark}")
+            # PostgreSQL would refuse SET TRANSACTION after a savepoint. Only a commit keeps the first value.
+            await self._run(f"SET assent.testing = {self._mark}_kept; SET LOCAL assent.testing = {self._mark}"
+                            if self._is_postgresql else f"SAVEPOINT {self._mark}")
 
     async def seize(self) -> bool:
         return await self._link.seize()
@@ -142,7 +143,7 @@ class LinkBranch(Branch):
     async def vote(self) -> None:
         if not self._is_postgresql:
             await self._use_savepoint("RELEASE")
-        elif await self._run("SELECT current_setting('assent.testing', true)") != self._mark.encode():
+        elif await self._run(READ_MARK) != self._mark.encode():
             raise Ended(self.resource)
         else:
             await self._run("SET CONSTRAINTS ALL IMMEDIATE")
@@ -154,6 +155,8 @@ class LinkBranch(Branch):
     async def roll_back(self) -> None:
         await self._run("ROLLBACK")
         self._is_open = False
+        if self._is_postgresql and await self._run(READ_MARK) == f"{self._mark}_kept".encode():
+            raise Ended(self.resource)
 
     async def give_back(self, is_clean: bool) -> None:
         link = self._link
