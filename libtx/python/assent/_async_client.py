@@ -109,9 +109,9 @@ class AsyncTransaction(BaseTransaction):
 
     # For the frameworks
 
-    async def _enlist_managed(self, resource: str, connection: object) -> None:
+    async def _enlist_managed(self, resource: str, connection: object, is_begun: bool = False) -> None:
         async with self._mutex:
-            await self._core.enlist(resource, connection, is_managed=True)
+            await self._core.enlist(resource, connection, is_managed=True, is_begun=is_begun)
 
     async def _end(self, commit: bool) -> None:
         await self._finish(self._core.end, commit)

@@ -130,9 +130,9 @@ class Transaction(BaseTransaction):
 
     # For the frameworks
 
-    def _enlist_managed(self, resource: str, connection: object) -> None:
+    def _enlist_managed(self, resource: str, connection: object, is_begun: bool = False) -> None:
         with self._turn():
-            run_now(self._core.enlist(resource, connection, is_managed=True))
+            run_now(self._core.enlist(resource, connection, is_managed=True, is_begun=is_begun))
 
     def _end(self, commit: bool) -> None:
         with self._turn():

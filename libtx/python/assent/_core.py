@@ -56,7 +56,7 @@ class Core(abc.ABC):
         pass
 
     @abc.abstractmethod
-    async def _enlist(self, resource: str, connection: object, is_managed: bool) -> None:
+    async def _enlist(self, resource: str, connection: object, is_managed: bool, is_begun: bool) -> None:
         pass
 
     @abc.abstractmethod
@@ -188,11 +188,15 @@ class Core(abc.ABC):
         self._check_idle()
         return self._export(name)
 
-    async def enlist(self, resource: str, connection: object, is_managed: bool = False) -> None:
-        """`is_managed`: a framework owns the connection, and keeps the program from ending its transaction."""
+    async def enlist(self, resource: str, connection: object, is_managed: bool = False,
+                     is_begun: bool = False) -> None:
+        """`is_managed`: a framework owns the connection, and keeps the program from ending its transaction.
+
+        `is_begun`: the framework has just sent BEGIN to PostgreSQL, so there is no work to adopt.
+        """
         encode("the resource", resource)
         with self._working():
-            await self._enlist(resource, connection, is_managed)
+            await self._enlist(resource, connection, is_managed, is_begun)
 
     async def execute(self, statements: Mapping[str, tuple[str, Sequence[Parameter]]],
                       last: bool) -> dict[str, Rows]:

@@ -9,8 +9,8 @@ from ._backend import Holder
 from ._core import Core
 from ._drivers.link import Purpose
 from ._handle import Handle
-from ._libtx import (TXN_COMPLETED, TXN_CONTEXT_SIZE, TXN_DECISION_LOGGED, TxCause, TxError, TxnStatement,
-                     encode, libtx)
+from ._libtx import (TXN_BEGUN, TXN_COMPLETED, TXN_CONTEXT_SIZE, TXN_DECISION_LOGGED, TxCause, TxError,
+                     TxnStatement, encode, libtx)
 from ._lock import LibtxHolder
 from ._rows import Rows, read_rows
 from ._runtime import Runtime
@@ -52,10 +52,11 @@ class LibtxCore(Core):
 
     # Work
 
-    async def _enlist(self, resource: str, connection: object, is_managed: bool) -> None:
+    async def _enlist(self, resource: str, connection: object, is_managed: bool, is_begun: bool) -> None:
         def start(error: TxError) -> int:
+            flags = TXN_BEGUN if is_begun else link.flags
             code: int = self._libtx.txn_enlist(self._pointer, encode("the resource", resource),
-                                               link.tx_conn.address, link.flags, error)
+                                               link.tx_conn.address, flags, error)
             refusals.append(code)
             return code
 

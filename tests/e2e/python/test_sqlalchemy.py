@@ -221,6 +221,14 @@ def test_the_programs_own_connections(client, orm, outer):
     assert balances() == (UNCHANGED if outer else MOVED)
 
 
+@pytest.mark.parametrize("way", ["connection", "execute"])
+def test_an_outer_transaction_that_begins_inside_the_block(session, orm, client, way):
+    with orm.engine_b.connect() as b, pytest.raises(assent.UsageError, match="outer"):
+        with atomic(client, session, {"bank_b": orm.engine_b}):
+            b.begin()
+            getattr(session, way)(*[text("SELECT 1")] * (way == "execute"), bind_arguments={"bind": b})
+
+
 def test_savepoints(transfer, session, orm):
     with transfer():
         with pytest.raises(exc.IntegrityError), session.begin_nested():

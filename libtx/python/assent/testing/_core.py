@@ -148,7 +148,7 @@ class StandInCore(Core):
             raise self._fail(Refused(f"a transaction has at most {MAX_BRANCHES} branches; use fewer resources"))
         return resource
 
-    async def _enlist(self, resource: str, connection: object, is_managed: bool) -> None:
+    async def _enlist(self, resource: str, connection: object, is_managed: bool, is_begun: bool) -> None:
         self._check_failure()
         self._check_new(encode("the resource", resource))
         for other, known in self._resources.items():

@@ -1,0 +1,108 @@
+"""Commits a SQLAlchemy session over several engines atomically."""
+
+import contextlib
+from collections.abc import AsyncIterator, Iterator, Mapping
+from typing import TYPE_CHECKING, Any, TypeAlias, overload
+
+from sqlalchemy.engine import Engine
+from sqlalchemy.orm import Session, scoped_session
+
+from .. import AsyncClient, AsyncTransaction, Client, Transaction, UsageError
+from ._bridge import AsyncBridge, Bridge
+
+if TYPE_CHECKING:  # It needs greenlet, which a synchronous program may lack.
+    from sqlalchemy.ext.asyncio import AsyncEngine, AsyncSession, async_scoped_session
+
+__all__ = ["atomic"]
+
+# Flask-SQLAlchemy's default engine has the key None.
+_Engines: TypeAlias = "Mapping[str, Engine] | Mapping[str | None, Engine]"
+_AsyncEngines: TypeAlias = "Mapping[str, AsyncEngine] | Mapping[str | None, AsyncEngine]"
+
+
+@overload
+def atomic(client: Client, session: "Session | scoped_session[Any]", engines: _Engines, *,
+           name: str | None = None, wait: bool = True) -> contextlib.AbstractContextManager[Transaction]: ...
+
+
+@overload
+def atomic(client: AsyncClient, session: "AsyncSession | async_scoped_session[Any]", engines: _AsyncEngines, *,
+           name: str | None = None,
+           wait: bool = True) -> contextlib.AbstractAsyncContextManager[AsyncTransaction]: ...
+
+
+def atomic(client: Client | AsyncClient, session: Any, engines: Mapping[Any, Any], *, name: str | None = None,
+           wait: bool = True) -> Any:
+    """Like `session.begin()`, but commits in all databases or in none.
+
+    `engines` maps resource names to the session's engines. Each is enlisted when the session first uses it.
+    `name` and `wait` are those of `Client.transaction()`.
+
+    >>> with Session(binds={AccountA: engine_a, AccountB: engine_b}) as session:
+    ...     with atomic(client, session, {"bank_a": engine_a, "bank_b": engine_b}):
+    ...         session.get(AccountA, 1, with_for_update=True).balance -= 10
+    ...         session.get(AccountB, 1, with_for_update=True).balance += 10
+    ...     session.get(AccountB, 1).balance
+    1010
+
+    With an `AsyncClient` and an `AsyncSession`, write `async with`.
+    """
+    if isinstance(client, AsyncClient):
+        return _async_block(client, session, engines, name, wait)
+    return _block(client, session, engines, name, wait)
+
+
+@contextlib.contextmanager
+def _block(client: Client, session: Any, engines: _Engines, name: str | None,
+           wait: bool) -> Iterator[Transaction]:
+    session = _find_session(session, Session, scoped_session)
+    _check_session(session)
+    named = _read_engines(engines)
+    with client.transaction(name, wait=wait) as transaction, Bridge(transaction, session, named).begin():
+        yield transaction
+
+
+@contextlib.asynccontextmanager
+async def _async_block(client: AsyncClient, session: Any, engines: _AsyncEngines, name: str | None,
+                       wait: bool) -> AsyncIterator[AsyncTransaction]:
+    from sqlalchemy.ext.asyncio import AsyncSession, async_scoped_session
+
+    session = _find_session(session, AsyncSession, async_scoped_session)
+    _check_session(session.sync_session)
+    named = _read_engines(engines)
+    async with client.transaction(name, wait=wait) as transaction, AsyncBridge(transaction, session, named):
+        yield transaction
+
+
+def _find_session(given: Any, kind: type, scoped_kind: type) -> Any:
+    session = given() if isinstance(given, scoped_kind) else given  # type: ignore[operator]
+    if isinstance(session, kind):
+        return session
+    given_kind = type(session).__name__
+    if isinstance(session, (Session, scoped_session)):
+        remedy = "Use assent.Client with it"
+    elif given_kind == "async_scoped_session" or hasattr(session, "sync_session"):
+        remedy = "Use assent.AsyncClient with it, and `async with`"
+    else:
+        remedy = "Call a sessionmaker to get one"
+    raise TypeError(f"expected {kind.__name__} or {scoped_kind.__name__}, not {given_kind}. {remedy}")
+
+
+def _check_session(session: Session) -> None:
+    if session.twophase:
+        raise UsageError("the session has twophase=True. Remove that, because Assent prepares the branches")
+    if session.in_transaction():
+        raise UsageError("the session is in a transaction already; call its commit() or rollback() first")
+
+
+def _read_engines(engines: Mapping[Any, Any]) -> dict[str, Engine]:
+    """A test's fixture may give connections, which stand for their engines."""
+    named = {}
+    for resource, given in engines.items():
+        engine = getattr(given, "sync_engine", None) or getattr(given, "engine", None)
+        if not isinstance(engine, Engine):
+            raise TypeError(f"{resource}: expected an engine, not {type(given).__name__}. `engines` maps "
+                            "resource names to engines")
+        if resource is not None:
+            named[resource] = engine
+    return named

@@ -1,0 +1,80 @@
+"""The driver's connection behind one of SQLAlchemy's."""
+
+import contextlib
+from collections.abc import Iterator
+from typing import Any
+
+import sqlalchemy
+from sqlalchemy.engine import Connection
+
+from .. import Error, UsageError
+
+ER_XAER_OUTSIDE = 1400
+
+
+def find_driver_connection(connection: Connection) -> Any:
+    return connection.connection.driver_connection
+
+
+def is_mariadb(connection: Connection) -> bool:
+    return connection.dialect.name in ("mysql", "mariadb")
+
+
+def is_autocommit(connection: Connection) -> bool:
+    """For PostgreSQL."""
+    return getattr(connection.connection.dbapi_connection, "autocommit", False) is True
+
+
+def is_lost(connection: Connection) -> bool:
+    """True if the driver's connection is closed, and SQLAlchemy does not know that yet."""
+    if connection.closed or connection.invalidated:
+        return False
+    conn = find_driver_connection(connection)
+    if connection.dialect.driver == "asyncpg":
+        return bool(conn.is_closed())
+    return bool(getattr(conn, "closed", False) or not getattr(conn, "open", True))
+
+
+def begin_adapter(connection: Connection) -> bool:
+    """SQLAlchemy's adapter for asyncpg begins at its first statement, and cannot do that inside a branch.
+
+    Return True if this call has made it begin.
+    """
+    if (connection.dialect.driver != "asyncpg" or is_autocommit(connection)
+            or find_driver_connection(connection).is_in_transaction()):
+        return False
+    connection.exec_driver_sql("SHOW transaction_isolation").close()
+    return True
+
+
+@contextlib.contextmanager
+def explaining_early_listeners(resource: str, connection: Connection) -> Iterator[None]:
+    try:
+        yield
+    except Error as error:
+        if is_mariadb(connection) and (error.number == ER_XAER_OUTSIDE or "in a transaction" in error.text):
+            raise UsageError(f"{resource}: a listener for `checkout` or `connect` has used a table, and "
+                             "MariaDB cannot make that transaction a branch. Move the SQL to `begin` or "
+                             "`after_begin`, or let the listener commit") from error
+        raise
+
+
+def release(connection: Connection) -> None:
+    """Close it, even if a cancellation has interrupted that before."""
+    if sqlalchemy.__version__.startswith("1.") and not (connection.closed or connection.invalidated):
+        if find_driver_connection(connection) is None:  # The pool has dropped it, but still counts it.
+            connection.invalidate()
+    connection.close()
+
+
+def settle(connection: Connection) -> None:
+    """After the branch, end the empty transaction that the link leaves to asyncpg's adapter.
+
+    The session would do that too, but a cancellation or a lost connection could then make its commit fail.
+    """
+    if connection.dialect.driver != "asyncpg" or connection.closed or connection.invalidated:
+        return
+    try:
+        connection.connection.dbapi_connection.rollback()
+    except Exception:
+        find_driver_connection(connection).terminate()
