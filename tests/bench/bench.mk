@@ -52,7 +52,7 @@ bench-deadlock: deps ## what deadlock detection costs
 
 # Measurements with programs of their own
 
-bench-python: deps ## a transfer in Python beside the same in C
+bench-python: deps ## each Python driver beside hand-written two-phase commit in that driver
 	@$(call python_run,release) bench $(BENCH_ARGS)
 bench-locks: export ASSENT_ETCD := $(CURDIR)/build/etcd/usr/bin
 bench-locks: deps ## named locks beside etcd's

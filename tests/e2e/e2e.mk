@@ -30,7 +30,7 @@ run-upgrade:
 
 # The Python package
 
-PYTHON_PROGRAMS := $(B)/tests/e2e/python/stage $(B)/tests/bench/python/twin
+PYTHON_PROGRAMS := $(B)/tests/e2e/python/stage
 $(PYTHON_PROGRAMS): %: %.o $(B)/tests/all.a ; $(link_harness)
 
 build-python: all $(PYTHON_PROGRAMS) $(B)/tests/e2e/test_drivers

@@ -1,5 +1,6 @@
 /* stage test|bench COMMAND…: runs a command beside two PostgreSQL servers, MariaDB, a coordinator and an agent.
- * Tests also get a standby of bank_b and the example service. The variables STAGE_* say where they are.
+ * Tests also get a standby of bank_b and the example service, and the benchmark a second MariaDB. The
+ * variables STAGE_* say where they are.
  *
  * Each server has the database `bank` with the table `accounts`, and the user `app`, who may create tables
  * there. MariaDB listens on 127.0.0.1, at STAGE_BANK_M_PORT. The administrator is `postgres`, or `root` on
@@ -33,12 +34,12 @@ static struct world_server *open_bank(struct world *w, const char *name, const c
     return s;
 }
 
-static struct world_server *open_mariadb_bank(struct world *w)
+static struct world_server *open_mariadb_bank(struct world *w, const char *name, const char *port_variable)
 {
-    struct world_server *s = world_server_new(w, "bank_m", &(struct world_server_options){.mariadb = true});
+    struct world_server *s = world_server_new(w, name, &(struct world_server_options){.mariadb = true});
 
     world_accounts(s, ACCOUNTS, BALANCE);
-    export_number("STAGE_BANK_M_PORT", world_server_port(s));
+    export_number(port_variable, world_server_port(s));
     return s;
 }
 
@@ -61,7 +62,9 @@ static void start_stock(struct world *w)
 static void open_stage(struct world *w, bool is_test)
 {
     struct world_server *banks[] = {open_bank(w, "bank_a", "STAGE_BANK_A"),
-                                    open_bank(w, "bank_b", "STAGE_BANK_B"), open_mariadb_bank(w)};
+                                    open_bank(w, "bank_b", "STAGE_BANK_B"),
+                                    open_mariadb_bank(w, "bank_m", "STAGE_BANK_M_PORT"), NULL};
+    size_t n_banks = 3;
     char key[WORLD_PATH_SIZE], conninfo[WORLD_PATH_SIZE];
 
     start_daemon(world_coordinator_new(w, "coordinator", WORLD_ARGS("--snapshot_clients=client")),
@@ -71,8 +74,10 @@ static void open_stage(struct world *w, bool is_test)
 
         setenv("STAGE_STANDBY", world_server_conninfo(standby, "app", conninfo), 1);
         start_stock(w);
+    } else {
+        banks[n_banks++] = open_mariadb_bank(w, "bank_n", "STAGE_BANK_N_PORT");
     }
-    start_daemon(world_agent_new(w, "agent", banks, sizeof banks / sizeof banks[0], NULL), "STAGE_AGENT_PID");
+    start_daemon(world_agent_new(w, "agent", banks, n_banks, NULL), "STAGE_AGENT_PID");
     setenv("ASSENT_COORDINATORS", world_coordinators(w), 1);
     setenv("STAGE_OPERATOR_KEY", world_identity(w, "operator", key), 1);
 }

@@ -5,11 +5,12 @@ import importlib
 import json
 import pkgutil
 import re
+import sys
 
 import assent
 import psycopg
 import pytest
-from banks import MOVED, ROOT, ask_stock, balances, python
+from banks import BUILD, MOVED, ROOT, ask_stock, balances, python, run
 
 MODULES = [assent] + [importlib.import_module(m.name) for m in pkgutil.iter_modules(assent.__path__, "assent.")]
 DOCTESTS = [test for module in MODULES for test in doctest.DocTestFinder().find(module) if test.examples]
@@ -58,5 +59,8 @@ def test_each_block_of_the_manual_moves_ten(block, names):
 
 @pytest.mark.debian_only
 def test_the_benchmark_runs():
-    rows = json.loads(python("tests/bench/python/bench.py", "--rounds=2", "--transfers=1", "--json"))
-    assert [row["us"] > 0 for row in rows] == [True] * 6
+    output = run(BUILD / "tests/e2e/python/stage", "bench", sys.executable, "tests/bench/python/bench.py",
+                 "--clients=2", "--rounds=1", "--seconds=0.001", "--json")
+    rows = json.loads(output.splitlines()[-1])
+    assert [row["assent_cpu_ms"] > 0 and row["by_hand_cpu_ms"] > 0 for row in rows] == [True] * 6
+    assert sum(row["tasks_to_threads"] is not None for row in rows) == 2
