@@ -136,9 +136,14 @@ class Core(abc.ABC):
         if self.verdict:
             raise self.verdict
 
+    def announce(self) -> None:
+        """Open the block of a framework, which calls `enter()` at the first use, or else `end_unbegun()`."""
+        note_begin(self)
+        self.is_open = True
+
     def end_unbegun(self, commit: bool) -> None:
-        """End a transaction that a framework would have begun at its first use."""
         self._pid, self._id = os.getpid(), ""
+        self.is_open, self._is_ended = False, True
         self.is_committed = self.is_completed = commit
         self._is_ended = True
         note_begin(self)

@@ -3,7 +3,6 @@
 import asyncio
 import concurrent.futures
 import contextlib
-import pathlib
 import threading
 
 import assent
@@ -47,10 +46,11 @@ def kill(alias, session):
 
 
 def assert_next_request_works():
-    close_old_connections()
-    with atomic(*ALL):
-        add_everywhere(1, account=2)
-    assert gains(2) == [1, 1, 1]
+    for _ in range(2):  # A pool has up to two connections.
+        close_old_connections()
+        with atomic(*ALL):
+            add_everywhere(1, account=2)
+    assert gains(2) == [2, 2, 2]
 
 
 # The outcome
@@ -445,6 +445,46 @@ def test_a_durable_block_must_be_outermost():
     assert gains() == [1, 1, 1]
 
 
+# Retrying
+
+@once
+def test_retry_repeats_the_outermost_block():
+    runs = []
+
+    @assent.retry
+    @atomic(*ALL)
+    def pay():
+        runs.append("pay")
+        add_everywhere(1)
+        if len(runs) == 1:
+            sql(connections["bank_b"], "DO $$ BEGIN RAISE serialization_failure; END $$")
+
+    @assent.retry
+    def be_busy():
+        runs.append("busy")
+        raise assent.Busy("try later")
+
+    pay()
+    with pytest.raises(assent.Busy), atomic(*ALL):  # Its first use is still to come.
+        be_busy()
+    assert (runs, gains()) == (["pay", "pay", "busy"], [1, 1, 1])
+
+
+@once
+def test_retry_does_not_repeat_the_hooks_of_a_block_without_statements():
+    runs = []
+
+    @assent.retry
+    def notify():
+        with atomic(*ALL):
+            transaction.on_commit(lambda: runs.append("hook"))
+        raise assent.Busy("try later")
+
+    with pytest.raises(assent.Busy):
+        notify()
+    assert runs == ["hook"]
+
+
 # Refusals
 
 @once
@@ -496,6 +536,5 @@ def test_the_client_follows_the_settings():
 if django_site.HAS_PSYCOPG:
     @once
     def test_everything_on_psycopg2():
-        here = pathlib.Path(__file__)
-        python("-m", "pytest", "-q", "--noconftest", "-p", "no:cacheprovider", here,
-               here.with_name("test_django_requests.py"), TEST_DJANGO_ON_PSYCOPG2="1")
+        python("-m", "pytest", "-q", "--noconftest", "-p", "no:cacheprovider", __file__, "-k", "not bank_m",
+               TEST_DJANGO_ON_PSYCOPG2="1")

@@ -1,9 +1,10 @@
 """The system checks."""
 
+import socket
+
 import django_site
 import pytest
 from assent.django import _atomic, atomic
-from banks import stopped
 from django.core.checks import run_checks
 from django.db import connections
 from django.test import override_settings
@@ -23,16 +24,20 @@ def no_decorators():
 
 
 def test_a_good_configuration_passes_without_any_server():
-    with stopped("COORDINATOR"):
-        assert check(True, ASSENT={"APPLICATION_NAME": "shop", "COMMIT_TIMEOUT_MS": 5000}) == {}
+    with socket.create_server(("127.0.0.1", 0)) as coordinator:
+        address = f"tcp://127.0.0.1:{coordinator.getsockname()[1]}"
+        assert check(True, ASSENT={"COORDINATORS": address, "COMMIT_TIMEOUT_MS": 5000}) == {}
+        coordinator.setblocking(False)
+        with pytest.raises(BlockingIOError):
+            coordinator.accept()
     assert django_site.connected() == []
 
 
 @pytest.mark.parametrize("options, text", [
-    ("tcp://db1:7401", "must be a dict"),
-    ({"coordinators": "tcp://127.0.0.1:1"}, "unknown key 'coordinators'"),
+    ("ipc:///nonexistent", "must be a dict"),
+    ({"coordinators": "ipc:///nonexistent"}, "unknown key 'coordinators'"),
     ({"COORDINATORS": "nonsense"}, "nonsense"),
-    ({"COORDINATORS": 7401}, "coordinators"),
+    ({"COORDINATORS": ["ipc:///nonexistent"]}, "one string"),
     ({"COMMIT_TIMEOUT_MS": "5"}, "whole milliseconds"),
     ({"INSECURE": "false"}, "True or False"),
     ({"IDENTITY": "/nonexistent/key"}, "/nonexistent/key"),

@@ -8,10 +8,11 @@ from collections.abc import Callable, Sequence
 from typing import ParamSpec, TypeVar
 
 from asgiref.local import Local
-from django.db import connections
+from asgiref.sync import iscoroutinefunction
+from django.db import Error as DjangoError, connections
 from django.utils.asyncio import async_unsafe
 
-from .. import Heuristic, RolledBack, Transaction, UsageError
+from .. import Hazard, RolledBack, Transaction, UsageError
 from ._database import Database, is_in_test_case
 from ._settings import USE_TESTING_CLIENT, VENDORS, find_resource, get_client
 from ._transaction import LazyTransaction
@@ -156,6 +157,8 @@ class _Work:
             try:
                 if self.witnesses:
                     self.hear_witnesses()
+                if commit and not self.transaction._core.is_real:
+                    self.check_constraints()
                 self.transaction._end(commit)
             finally:
                 hooks = [(each, each.take_hooks(self.transaction.is_committed))
@@ -173,21 +176,29 @@ class _Work:
                 stack.enter_context(database.dropping_on_error())
                 stack.callback(database.close, self.transaction.is_committed)
 
+    # The testing client leaves the connections to Django.
+
+    def check_constraints(self) -> None:
+        """Find what would fail a PREPARE, while no database has committed yet."""
+        for alias, database in self.databases.items():
+            try:
+                database.check_constraints()
+            except DjangoError as error:
+                self.transaction._end(commit=False)
+                raise RolledBack(f"rolled back: {find_resource(alias)}: {error}") from error
+
     def commit_one_by_one(self) -> None:
-        """The testing client leaves the commit to Django."""
         core = self.transaction._core
-        has_committed_any = False
         failure = None
         for alias, database in self.databases.items():
             try:
                 database.close(keep=failure is None)
-                has_committed_any |= failure is None and database.is_active
             except Exception as error:
-                if failure is None:
-                    failure, core.is_committed, core.is_completed = error, False, False
-                    core.verdict = (Heuristic if has_committed_any else RolledBack)(
-                        f"{find_resource(alias)}: the commit failed: {error}", core.id)
-        if core.verdict and failure:
+                failure = failure or error
+                core.is_committed = core.is_completed = False
+                core.verdict = core.verdict or Hazard(f"{find_resource(alias)}: the commit failed, and "
+                                                      f"assent.testing may have committed others: {error}")
+        if core.verdict:
             raise core.verdict from failure
 
 
@@ -206,7 +217,7 @@ class atomic:
         self._is_durable = durable
 
     def __call__(self, function: Callable[P, T]) -> Callable[P, T]:
-        if inspect.iscoroutinefunction(function) or inspect.isasyncgenfunction(function):
+        if iscoroutinefunction(function) or inspect.isasyncgenfunction(function):
             raise TypeError("atomic() cannot decorate an async function, because Django's transactions are "
                             "synchronous. Decorate a plain function, and call it with sync_to_async()")
         decorated_aliases.update(self._aliases)
@@ -223,7 +234,11 @@ class atomic:
         work: _Work | None = getattr(_current, "work", None)
         if work is None:
             work = _Work(self._name)
-            work.add(self._aliases)
+            try:
+                work.add(self._aliases)
+            except BaseException:
+                work.end(commit=False)
+                raise
             _current.work = work
         elif self._is_durable:
             raise RuntimeError("a durable atomic() cannot be nested within another atomic()")

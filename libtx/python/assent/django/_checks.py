@@ -1,5 +1,6 @@
 """The system checks. They contact no server."""
 
+import os
 import re
 from collections.abc import Iterator
 from typing import Any
@@ -16,6 +17,8 @@ from ._atomic import MIDDLEWARE, decorated_aliases
 from ._requests import check_middleware, find_request_aliases
 from ._settings import USE_TESTING_CLIENT, VENDORS, find_resource, make_client, read_settings
 
+_NOWHERE = f"ipc://{os.devnull}"  # A new client starts to connect at once.
+
 
 def _is_testing_client() -> bool:
     try:
@@ -24,10 +27,19 @@ def _is_testing_client() -> bool:
         return False
 
 
+def _check_coordinators() -> None:
+    addresses = read_settings()[1].get("coordinators") or os.environ.get("ASSENT_COORDINATORS", "")
+    if not (isinstance(addresses, str) and all(re.fullmatch(r"tcp://.+:\d+|ipc://.+", each)
+                                               for each in addresses.replace(",", " ").split())):
+        raise ImproperlyConfigured(f"The coordinators are {addresses!r}. Write them as one string: "
+                                   '"tcp://host:port,tcp://host:port".')
+
+
 def check_client(**_: object) -> list[Any]:
     try:
+        _check_coordinators()
         if not _is_testing_client():  # It refuses to exist outside of a test run.
-            make_client().close()
+            make_client(coordinators=_NOWHERE).close()
     except (ImproperlyConfigured, Error) as error:
         return [checks.Error(str(error), id="assent.E001")]
     return []

@@ -4,6 +4,7 @@ import contextlib
 import functools
 import itertools
 import logging
+import select
 from collections.abc import Callable, Iterator
 from typing import Any
 
@@ -31,7 +32,7 @@ class _FirstUse:
 
 
 @functools.cache
-def _make_watching_class(wrapper_class: type) -> type:
+def _make_watching_class(wrapper_class: Any) -> type:
     return type(wrapper_class.__name__, (wrapper_class,), {"connection": _FirstUse()})
 
 
@@ -83,7 +84,7 @@ class Database:
         wrapper = self.wrapper
         self._found = type(wrapper), wrapper.connection, wrapper.autocommit
         del wrapper.connection
-        wrapper.__class__ = _make_watching_class(type(wrapper))
+        wrapper.__class__ = _make_watching_class(wrapper.__class__)
         wrapper.assent_database = self
         if not self._is_in_test:
             wrapper.in_atomic_block = wrapper.commit_on_exit = True
@@ -159,6 +160,11 @@ class Database:
 
     # The end
 
+    def check_constraints(self) -> None:
+        """A `TestCase` does this itself, at the end of the test."""
+        if self.is_active and not self._is_in_test and self.wrapper.features.can_defer_constraint_checks:
+            self.wrapper.check_constraints()
+
     def take_hooks(self, is_committed: bool) -> list[Any]:
         """Keep Django from running the on_commit hooks. Return those that are due."""
         if self._is_in_test and is_committed:
@@ -178,9 +184,19 @@ class Database:
                 self.leave_savepoint(keep)
             elif self.is_active:
                 self._exit(self._outermost, keep)
+                self._drop_if_broken()
         finally:
             if not self.is_active:
                 self._stop_waiting()
+
+    def _drop_if_broken(self) -> None:
+        """psycopg 3 sends nothing for Django's commit, so Django cannot notice that the server has hung up."""
+        wrapper = self.wrapper
+        if wrapper.vendor == "postgresql" and wrapper.connection is not None:
+            poller = select.poll()
+            poller.register(wrapper.connection.fileno(), select.POLLIN)
+            if poller.poll(0) and not wrapper.is_usable():
+                wrapper.close()
 
     @contextlib.contextmanager
     def dropping_on_error(self) -> Iterator[None]:

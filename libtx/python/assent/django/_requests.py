@@ -14,7 +14,7 @@ from ._atomic import MIDDLEWARE, atomic
 
 
 def find_request_aliases() -> list[str]:
-    return [alias for alias in connections if connections[alias].settings_dict["ATOMIC_REQUESTS"]]
+    return [alias for alias, options in connections.settings.items() if options.get("ATOMIC_REQUESTS")]
 
 
 def check_middleware() -> None:

@@ -39,8 +39,8 @@ def read_settings() -> tuple[type[Client], dict[str, Any]]:
     if not (isinstance(client_class, type) and issubclass(client_class, Client)):
         raise ImproperlyConfigured(f'ASSENT["CLIENT"] is {client_class!r}. Name a subclass of assent.Client, '
                                    'such as "assent.testing.Client".')
-    known = {"CLIENT"} | {name.upper() for each in (Client, client_class)
-                          for name, parameter in inspect.signature(each).parameters.items()
+    signatures = inspect.signature(Client), inspect.signature(client_class)
+    known = {"CLIENT"} | {name.upper() for each in signatures for name, parameter in each.parameters.items()
                           if parameter.default is not parameter.empty}
     for key in options:
         if key not in known:
@@ -49,11 +49,10 @@ def read_settings() -> tuple[type[Client], dict[str, Any]]:
     return client_class, {key.lower(): value for key, value in options.items() if key != "CLIENT"}
 
 
-def make_client() -> Client:
-    """Reads the key files, and contacts no server."""
+def make_client(**replacements: Any) -> Client:
     client_class, arguments = read_settings()
     try:
-        return client_class(**arguments)
+        return client_class(**arguments | replacements)
     except (UsageError, TypeError, ValueError) as error:
         raise ImproperlyConfigured(f"settings.ASSENT: {error}") from error
 

@@ -22,6 +22,7 @@ class LazyTransaction(Transaction):
         plain = self._client.transaction(self._name)
         super().__init__(plain._core, plain._mutex)
         self._core.refusal = _NO_END
+        self._core.announce()
 
     def _turn(self) -> contextlib.AbstractContextManager[Any]:
         with super()._turn():
@@ -35,10 +36,6 @@ class LazyTransaction(Transaction):
                     raise
                 self._is_waiting = False
         return self._mutex
-
-    @property
-    def is_open(self) -> bool:
-        return self._is_waiting or super().is_open
 
     def enlist(self, resource: str, connection: object) -> None:
         self.remote_calls += 1
