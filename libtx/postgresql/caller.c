@@ -110,8 +110,8 @@ static bool caller_may_hide_success(const struct txn_branch *b, const struct con
     bool ends_branch = b->op == OP_PREPARE || b->op == OP_COMMIT || b->op == OP_COMMIT_READ_ONLY;
     bool may_be_crash = strncmp(code, "53", 2) == 0 || strcmp(code, "42501") == 0 || strcmp(code, "42809") == 0;
 
-    if (strstr(reply->text, GUARD_MOVED) !=
-        NULL) /* the driver may have repeated a PREPARE that had succeeded */
+    /* The driver may have repeated a PREPARE that had succeeded. */
+    if (strstr(reply->text, GUARD_MOVED) != NULL)
         return true;
     return ends_branch && ((const struct caller_link *)b->link)->stage == STAGE_COMMAND &&
            (strcmp(code, "57014") == 0 || (may_be_crash && (b->op == OP_COMMIT || caller_is_staged(b))));

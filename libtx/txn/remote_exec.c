@@ -429,6 +429,8 @@ static struct tx_cause exec_cause(const struct execution *x)
     struct tx_cause cause =
         is_answered ? cause_of_agent(x->rc, x->reply->rows.text) : txn_cause_of_code(t, x->rc);
 
+    if (x->rc == TX_ENOTFOUND && strstr(x->error.msg, "no running agent") != NULL) /* it may be restarting */
+        cause.is_temporary = 1;
     return txn_fit_cause(t, cause_blame(cause, x->branch->resource));
 }
 

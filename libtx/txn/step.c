@@ -79,7 +79,7 @@ void steps_end_interrupted(struct txn *t)
         return;
     err_set(result, TX_EROLLBACK, INTERRUPTED_TEXT);
     txn_fail(t, result);
-    txn_note_cause(t, TX_EROLLBACK, cause_of_code(TX_EROLLBACK));
+    txn_note_cause(t, cause_of_code(TX_EROLLBACK));
 }
 
 /* The loop */

@@ -5,9 +5,8 @@
 
 #include "libtx/txn/step.h"
 
-enum {
-    INTERRUPT_GRACE_MS = 1000
-}; /* how long an interrupted begin waits for replies, to save the connections */
+/* How long an interrupted begin waits for replies, to save the connections. */
+enum { INTERRUPT_GRACE_MS = 1000 };
 
 /* Returns false while the client has no session. If none can be opened, the transaction is over. */
 static bool begin_get_id(struct txn *t)
@@ -52,7 +51,7 @@ static void begin_end_branch(struct txn_branch *b)
         return;
     *result = b->cause;
     txn_fail_with(b->txn, result, cause_blame(b->detail, b->resource));
-    txn_note_cause(b->txn, result->code, cause_blame(b->detail, b->resource));
+    txn_note_cause(b->txn, cause_blame(b->detail, b->resource));
 }
 
 /* Returns true if the branch waits for a reply. */

@@ -239,11 +239,9 @@ bool txn_is_damaged(const struct txn *t)
 
 /* The cause of the latest error */
 
-void txn_note_cause(struct txn *t, int code, struct tx_cause cause)
+void txn_note_cause(struct txn *t, struct tx_cause cause)
 {
     t->cause = cause;
-    if (code == TX_EINDOUBT || code == TX_EHEURISTIC || code == TX_EHAZARD)
-        t->cause.is_temporary = 0;
     t->bare_code = TX_OK;
 }
 
@@ -257,7 +255,7 @@ int txn_note_code(const struct txn *t, int code)
 /* A call returns the error that forbids the commit either because it has just failed, or to repeat it. */
 static void txn_note_failed_call(struct txn *t, int code)
 {
-    txn_note_cause(t, code, code == t->failure.code ? t->failure_cause : txn_cause_of_code(t, code));
+    txn_note_cause(t, code == t->failure.code ? t->failure_cause : txn_cause_of_code(t, code));
 }
 
 struct tx_cause txn_fit_cause(const struct txn *t, struct tx_cause cause)
@@ -270,7 +268,7 @@ struct tx_cause txn_fit_cause(const struct txn *t, struct tx_cause cause)
 /* Returns whether a retry is wrong whatever the latest error was. */
 static bool txn_forbids_retry(const struct txn *t)
 {
-    if (open_txns_is_interrupted(&t->listed))
+    if (t->may_be_committed || open_txns_is_interrupted(&t->listed))
         return true;
     if (t->operation != NULL) /* a worker may own the rest */
         return false;

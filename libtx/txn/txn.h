@@ -17,6 +17,7 @@ struct txn {
     bool logged;   /* the coordinator must log the outcome, for example after txn_id() or a lock */
     bool unlogged; /* the transaction ended without a record in the ledger, so there is no outcome to look up */
     bool over;
+    bool may_be_committed; /* it is over, and not certain to be rolled back everywhere */
     uint64_t begun_ms;
     struct waiter *waiter;             /* lets the thread sleep; set only during commit or rollback */
     struct steps *steps;               /* see step.h; NULL: the step-wise interface was not used */
@@ -68,8 +69,8 @@ void txn_fail(struct txn *t, const struct tx_error *e);
 struct tx_cause txn_cause_of_code(const struct txn *t, int code);
 /* Like txn_fail(), if more is known about the error than its code. */
 void txn_fail_with(struct txn *t, const struct tx_error *e, struct tx_cause cause);
-/* Sets what txn_cause() reports for the error `code`, which the caller is about to return. */
-void txn_note_cause(struct txn *t, int code, struct tx_cause cause);
+/* Sets what txn_cause() reports for the error that the caller is about to return. */
+void txn_note_cause(struct txn *t, struct tx_cause cause);
 /* The same if only the code is known; does nothing for TX_OK. Any thread may call it. Returns `code`. */
 int txn_note_code(const struct txn *t, int code);
 /* Returns the cause as it is for the kind of its resource; see cause_for_mariadb(). */

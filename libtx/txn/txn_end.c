@@ -52,10 +52,11 @@ int txn_end_finish(struct txn *t, struct txn_end *end, struct tx_error *e)
     commit_release(end->commit);
     t->waiter = NULL;
     t->over = true;
+    t->may_be_committed = rc == TX_OK ? end->commits : rc != TX_EROLLBACK;
     if (rc != TX_OK && e != NULL)
         *e = end->commit->error;
-    if (rc != TX_OK) /* a commit's TX_ETIMEOUT means that it is committed */
-        txn_note_cause(t, rc, rc == TX_EROLLBACK ? end->commit->cause : (struct tx_cause){0});
+    if (rc != TX_OK)
+        txn_note_cause(t, rc == TX_EROLLBACK ? end->commit->cause : (struct tx_cause){0});
     txn_end_count(t->client, end, rc);
     free(end->commit);
     end->commit = NULL;

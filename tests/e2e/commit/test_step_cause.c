@@ -214,6 +214,8 @@ static void test_lock_and_victim(void **state)
     assert_int_equal(txn_lock(holder, "stock", TX_LOCK_EXCLUSIVE, 0, &e), TX_OK);
     assert_int_equal(txn_lock(t, "stock", TX_LOCK_EXCLUSIVE, 0, &e), TX_ELOCKED);
     assert_cause(t, ",,1");
+    assert_int_equal(txn_commit(t, TXN_COMPLETED, &e), TX_OK);
+    assert_cause(t, ",,0");
     txn_free(t);
     txn_free(holder);
 
