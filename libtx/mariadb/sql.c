@@ -138,20 +138,41 @@ static int mariadb_sql_commit_read_only(const struct mariadb_facts *f, char *to,
     return n + snprintf(to + n, size - (size_t)n, "XA END %s; XA COMMIT %s ONE PHASE", f->xid, f->xid);
 }
 
+/* Begins a vote or commit. With both checks off, InnoDB loads an empty table without an undo log. An error then
+ * undoes the whole transaction, but the server still accepts XA END. So in that mode nothing may be undone. */
+static int mariadb_sql_check_branch(const struct mariadb_facts *f, char *to, size_t size)
+{
+    int n = snprintf(to, size, WHILE_IN_THIS_BRANCH, f->xid, f->xid);
+
+    if (!f->allows_undo)
+        return n;
+    return n + snprintf(to + n, size - (size_t)n,
+                        "IF NOT (@@unique_checks OR @@foreign_key_checks) THEN IF (SELECT " UNDONE COUNTERS
+                        ") <> %llu THEN " FAIL("failed") "END IF; END IF; ",
+                        (unsigned long long)f->begun.undone, MARIADB_FAILED);
+}
+
+static int mariadb_sql_prepare(const struct mariadb_facts *f, char *to, size_t size)
+{
+    int n = mariadb_sql_check_branch(f, to, size);
+
+    return n + snprintf(to + n, size - (size_t)n, "%s; XA END %s; XA PREPARE %s", f->receipt, f->xid, f->xid);
+}
+
 static int mariadb_sql_check_and_prepare(const struct mariadb_facts *f, char *to, size_t size)
 {
     char has_failed[sizeof UNDONE + 32] = "FALSE";
     unsigned long long begun;
     const char *sum = mariadb_sql_sum(f, &begun);
+    int n = mariadb_sql_check_branch(f, to, size);
 
     if (!f->allows_undo)
         snprintf(has_failed, sizeof has_failed, UNDONE " <> %llu", (unsigned long long)f->begun.undone);
-    return snprintf(
-        to, size,
-        WHILE_IN_THIS_BRANCH "CASE (SELECT IF(%s, 'failed', IF(%s = %llu, 'nothing', 'wrote'))" COUNTERS ")"
-                             " WHEN 'failed' THEN " FAIL("failed") "WHEN 'nothing' THEN " FAIL(
-                                 "nothing") "ELSE %s; XA END %s; XA PREPARE %s; END CASE",
-        f->xid, f->xid, has_failed, sum, begun, MARIADB_FAILED, MARIADB_READ_ONLY, f->receipt, f->xid, f->xid);
+    return n + snprintf(to + n, size - (size_t)n,
+                        "CASE (SELECT IF(%s, 'failed', IF(%s = %llu, 'nothing', 'wrote'))" COUNTERS ")"
+                        " WHEN 'failed' THEN " FAIL("failed") "WHEN 'nothing' THEN " FAIL(
+                            "nothing") "ELSE %s; XA END %s; XA PREPARE %s; END CASE",
+                        has_failed, sum, begun, MARIADB_FAILED, MARIADB_READ_ONLY, f->receipt, f->xid, f->xid);
 }
 
 /* Commits in one phase. If the server would not force such a commit to disk, the
@@ -160,8 +181,9 @@ static int mariadb_sql_check_and_prepare(const struct mariadb_facts *f, char *to
  * coordinator has no record of the prepared branch, so its agent rolls it back together with its receipt. */
 static int mariadb_sql_commit(const struct mariadb_facts *f, char *to, size_t size)
 {
-    int n = snprintf(to, size, WHILE_IN_THIS_BRANCH "%s; XA END %s; ", f->xid, f->xid, f->receipt, f->xid);
+    int n = mariadb_sql_check_branch(f, to, size);
 
+    n += snprintf(to + n, size - (size_t)n, "%s; XA END %s; ", f->receipt, f->xid);
     if (f->no_binlog)
         return n + snprintf(to + n, size - (size_t)n, "XA COMMIT %s ONE PHASE", f->xid);
     return n + snprintf(to + n, size - (size_t)n,
@@ -178,8 +200,7 @@ static int mariadb_sql_parts(const struct mariadb_facts *f, enum mariadb_sql whi
     case SQL_CHECK_AND_PREPARE:
         return mariadb_sql_check_and_prepare(f, to, size);
     case SQL_PREPARE:
-        return snprintf(to, size, WHILE_IN_THIS_BRANCH "%s; XA END %s; XA PREPARE %s", f->xid, f->xid,
-                        f->receipt, f->xid, f->xid);
+        return mariadb_sql_prepare(f, to, size);
     case SQL_COMMIT:
         return mariadb_sql_commit(f, to, size);
     case SQL_END_AND_ROLLBACK:

@@ -11,7 +11,7 @@
 #include "libtx/mariadb/reply.h"
 #include "libtx/shared/db/identity.h"
 
-enum { MARIADB_SQL_SIZE = 2048 };
+enum { MARIADB_SQL_SIZE = 2560 };
 
 enum mariadb_sql {
     SQL_NONE,

@@ -2,7 +2,7 @@
  * The server rolls back a whole transaction whose wait for a lock times out. */
 #include <signal.h>
 
-#include "libtx/client/client.h"
+#include "libtx/txn/txn.h"
 #include "tests/lib/mariadb_direct_kit.h"
 #include "tests/lib/step_kit.h"
 
@@ -224,6 +224,28 @@ static void test_timed_out_branch_never_commits(void **state)
         assert_never_commits(way, way != WAY_ASKED, false, (int)way);
 }
 
+/* With both checks off, InnoDB loads an empty table without an undo log. An error then undoes the whole
+ * transaction, but the server still accepts XA END. */
+static void test_failed_bulk_load_never_commits(void **state)
+{
+    (void)state;
+    world_sql(kit.bank[1], "CREATE TABLE loaded (n int PRIMARY KEY)");
+    for (enum way way = 0; way < WAYS; way++) {
+        txn *t = begin(way);
+
+        query(my, WRITE);
+        query(my, "SET unique_checks = 0, foreign_key_checks = 0");
+        assert_int_not_equal(mysql_query(my, "INSERT INTO loaded VALUES (1), (1)"), 0);
+        query(my, "INSERT INTO receipts VALUES ('later')");
+        assert_ends(t, TX_EROLLBACK, 0);
+        assert_cause(0, 0);
+        t = begin(way);
+        query(my, WRITE);
+        assert_ends(t, TX_OK, 1);
+        query(my, "SET unique_checks = 1, foreign_key_checks = 1");
+    }
+}
+
 static void test_cause_of_a_lost_connection(void **state)
 {
     txn *t = begin(WAY_ASKED);
@@ -237,6 +259,23 @@ static void test_cause_of_a_lost_connection(void **state)
     assert_string_equal(cause.resource, "bank_b");
     assert_true(cause.is_temporary);
     txn_free(t);
+}
+
+static void test_no_retry_after_a_heuristic_outcome(void **state)
+{
+    txn *t = begin(WAY_ONE_PHASE);
+
+    (void)state;
+    assert_int_equal(mysql_reset_connection(my), 0);
+    query(my, WRITE);
+    t->listed.is_victim = true;
+    assert_int_equal(txn_start_rollback(t, &e), TX_OK);
+    assert_int_equal(step_run(t, &e), TX_EHEURISTIC);
+    assert_int_equal(txn_check(t, &e), TX_EDEADLOCK);
+    txn_cause(t, &cause, sizeof cause);
+    txn_free(t);
+    world_sql(kit.bank[1], "DELETE FROM receipts");
+    assert_false(cause.is_temporary);
 }
 
 static void test_cause_of_a_remote_statement(void **state)
@@ -296,11 +335,18 @@ static void test_interrupt_does_not_hide_a_hazard(void **state)
 int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
-        RAISES_TEST(test_handled_error_commits),          RAISES_TEST(test_error_without_the_ability),
-        RAISES_TEST(test_rollback_to_savepoint_commits),  RAISES_TEST(test_failed_read_is_no_write),
-        RAISES_TEST(test_stray_write_is_noticed),         RAISES_TEST(test_victim_never_commits),
-        RAISES_TEST(test_timed_out_branch_never_commits), RAISES_TEST(test_cause_of_a_lost_connection),
-        RAISES_TEST(test_cause_of_a_remote_statement),    RAISES_TEST(test_interrupt_does_not_hide_a_hazard),
+        RAISES_TEST(test_handled_error_commits),
+        RAISES_TEST(test_error_without_the_ability),
+        RAISES_TEST(test_rollback_to_savepoint_commits),
+        RAISES_TEST(test_failed_read_is_no_write),
+        RAISES_TEST(test_stray_write_is_noticed),
+        RAISES_TEST(test_victim_never_commits),
+        RAISES_TEST(test_timed_out_branch_never_commits),
+        RAISES_TEST(test_cause_of_a_lost_connection),
+        RAISES_TEST(test_cause_of_a_remote_statement),
+        RAISES_TEST(test_interrupt_does_not_hide_a_hazard),
+        RAISES_TEST(test_no_retry_after_a_heuristic_outcome),
+        RAISES_TEST(test_failed_bulk_load_never_commits),
     };
 
     kit_main(argc, argv);
