@@ -1,0 +1,84 @@
+"""A Django site in one file. It moves money from an account in one PostgreSQL database to one in another.
+
+It needs the daemons, keys and tables of the tutorial. In the tutorial's directory, with your own addresses:
+
+    pip install django gunicorn psycopg2-binary
+    export ASSENT_IDENTITY=shop.key ASSENT_KEYS=keys PGPASSFILE=pgpass
+    export BANK_A=postgresql://tutorial_app@localhost:5432/bank
+    export BANK_B=postgresql://tutorial_app@localhost:5433/bank
+    gunicorn --pythonpath /usr/local/share/assent/examples/django --preload --workers 2 bank_site
+
+    curl -X POST localhost:8000/transfer/10
+    {"moved": 10}
+"""
+
+import os
+import secrets
+from urllib.parse import unquote, urlsplit
+
+import assent
+from assent.django import atomic
+from django.conf import settings
+from django.core.wsgi import get_wsgi_application
+from django.db import IntegrityError, models
+from django.http import HttpRequest, JsonResponse
+from django.urls import re_path
+from django.views.decorators.http import require_POST
+
+# settings.py
+
+
+def database(resource: str) -> dict[str, object]:
+    url = urlsplit(os.environ[resource.upper()])
+    return {"ENGINE": "django.db.backends.postgresql", "HOST": url.hostname, "PORT": url.port,
+            "NAME": url.path[1:], "USER": url.username, "PASSWORD": unquote(url.password or ""),
+            "CONN_MAX_AGE": 60, "ASSENT_RESOURCE": resource}
+
+
+settings.configure(
+    SECRET_KEY=secrets.token_hex(), ALLOWED_HOSTS=["localhost"], ROOT_URLCONF=__name__,
+    INSTALLED_APPS=["assent.django"],
+    DATABASES={"default": database("bank_a"), "bank_b": database("bank_b")},
+    # Both default to 30 s: the wait for a commit's outcome, and the time until a dead worker is noticed.
+    ASSENT={"COMMIT_TIMEOUT_MS": 5000, "SESSION_TIMEOUT_MS": 5000})
+application = get_wsgi_application()
+
+# models.py
+
+
+class Account(models.Model):
+    id = models.IntegerField(primary_key=True)
+    balance = models.BigIntegerField()
+
+    class Meta:
+        app_label = "bank"
+        db_table = "accounts"
+
+# views.py
+
+
+@assent.retry(attempts=3)
+def move(amount: int) -> None:
+    with atomic("default", "bank_b"):
+        Account.objects.filter(id=1).update(balance=models.F("balance") - amount)
+        Account.objects.using("bank_b").filter(id=1).update(balance=models.F("balance") + amount)
+
+
+@require_POST
+def transfer(request: HttpRequest, amount: str) -> JsonResponse:
+    try:
+        move(int(amount))
+    except IntegrityError:
+        return JsonResponse({"error": "not enough money"}, status=409)
+    except assent.InDoubt as error:  # It may still commit, so the caller must not send it again.
+        return JsonResponse({"pending": error.transaction_id}, status=202)
+    except assent.Error as error:
+        if error.retryable:
+            return JsonResponse({"error": "nothing was moved; try again"}, status=503)
+        if isinstance(error, assent.RolledBack):
+            return JsonResponse({"error": "a bank has refused; nothing was moved"}, status=409)
+        raise
+    return JsonResponse({"moved": int(amount)})
+
+
+urlpatterns = [re_path(r"^transfer/([1-9][0-9]{0,8})$", transfer)]

@@ -1,0 +1,67 @@
+"""A FastAPI application that moves money from an account in one PostgreSQL database to an account in another.
+
+It needs the daemons, keys and tables of the tutorial. In the tutorial's directory, with your own addresses:
+
+    pip install fastapi uvicorn asyncpg
+    export ASSENT_IDENTITY=shop.key ASSENT_KEYS=keys PGPASSFILE=pgpass
+    export BANK_A=postgresql://tutorial_app@localhost:5432/bank
+    export BANK_B=postgresql://tutorial_app@localhost:5433/bank
+    uvicorn --app-dir /usr/local/share/assent/examples/fastapi bank_api:app
+
+    curl -X POST localhost:8000/transfer/10
+    {"moved":10}
+"""
+
+import contextlib
+import os
+from collections.abc import AsyncIterator
+
+import assent
+import asyncpg
+from fastapi import FastAPI, Path, Request
+from fastapi.responses import JSONResponse
+
+ADD = "UPDATE accounts SET balance = balance + $1 WHERE id = 1"
+
+# Both default to 30 s: the wait for a commit's outcome, and the time until a dead worker is noticed.
+client = assent.AsyncClient(commit_timeout_ms=5000, session_timeout_ms=5000)
+pools: dict[str, asyncpg.Pool] = {}
+
+
+@contextlib.asynccontextmanager
+async def lifespan(app: FastAPI) -> AsyncIterator[None]:
+    async with (asyncpg.create_pool(os.environ["BANK_A"], min_size=1) as pools["bank_a"],
+                asyncpg.create_pool(os.environ["BANK_B"], min_size=1) as pools["bank_b"]):
+        yield
+    await client.close()
+
+
+app = FastAPI()
+app.router.lifespan_context = lifespan  # From FastAPI 0.93 on, write FastAPI(lifespan=lifespan).
+
+
+@app.post("/transfer/{amount}")
+@assent.retry(attempts=3)
+async def transfer(amount: int = Path(gt=0, lt=10**9)) -> dict[str, int]:
+    async with pools["bank_a"].acquire() as a, pools["bank_b"].acquire() as b, client.transaction() as t:
+        await t.enlist("bank_a", a)
+        await t.enlist("bank_b", b)
+        await a.execute(ADD, -amount)
+        await b.execute(ADD, amount)
+    return {"moved": amount}
+
+
+@app.exception_handler(asyncpg.CheckViolationError)
+async def answer_overdraft(request: Request, error: Exception) -> JSONResponse:
+    return JSONResponse({"error": "not enough money"}, 409)
+
+
+@app.exception_handler(assent.Error)
+async def answer_failure(request: Request, error: assent.Error) -> JSONResponse:
+    if isinstance(error, assent.InDoubt):  # It may still commit, so the caller must not send it again.
+        return JSONResponse({"pending": error.transaction_id}, 202)
+    if error.retryable:
+        return JSONResponse({"error": "nothing was moved; try again"}, 503)
+    if isinstance(error, assent.RolledBack):
+        return JSONResponse({"error": "a bank has refused; nothing was moved"}, 409)
+    raise error
