@@ -78,12 +78,13 @@ class Tasks(Cooperative):
         shield() would let the caller go on at once, and return a connection to its pool in mid-commit.
         The end of asyncio.run() cancels the work's own task too. If that task has not begun, another one does.
         """
+        has_begun, cancel = False, None
+
         async def begin() -> T:
             nonlocal has_begun
             has_begun = True
             return await work
 
-        has_begun, cancel = False, None
         while not has_begun:
             task = asyncio.create_task(begin())
             while not task.done():

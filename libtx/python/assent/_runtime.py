@@ -111,7 +111,7 @@ class Job(Generic[T]):
         start = monkey.get_original("_thread", "start_new_thread") if monkey else _thread.start_new_thread
         # The thread has its own copy of the descriptor, so either side may be the first to close it.
         with contextlib.ExitStack() as undo:
-            undo.callback(os.close, event := os.eventfd(0))
+            undo.callback(os.close, event := getattr(os, "eventfd")(0))  # Old stubs lack it.
             undo.callback(os.close, copy := os.dup(event))
             start(self._work, (function, owner, copy))
             undo.pop_all()
@@ -124,7 +124,7 @@ class Job(Generic[T]):
         except BaseException as failure:
             self._failure = failure
         self.is_done = True
-        os.eventfd_write(event, 1)
+        os.write(event, (1).to_bytes(8, sys.byteorder))
         os.close(event)
 
     def result(self) -> T:

@@ -17,8 +17,8 @@ FASTAPI_IN_GUNICORN = "fastapi", "gunicorn", "--worker-class=uvicorn.workers.Uvi
 
 @pytest.fixture
 def serve(request, tmp_path):
-    example, *command = request.param
-    return functools.partial(serving, *command, tmp_path=tmp_path, directory=ROOT / "examples" / example, **URLS)
+    name, *command = request.param
+    return functools.partial(serving, *command, tmp_path=tmp_path, directory=ROOT / "examples" / name, **URLS)
 
 
 @pytest.fixture
