@@ -167,6 +167,7 @@ async def test_at_every_suspension(work, kind, way):
             if not was_reached:
                 break
     assert len(outcomes) > 3 and (work is read_snapshot or (not outcomes[0] and outcomes[-1]))
+    await asyncio.get_running_loop().shutdown_default_executor()  # The drivers resolve names there.
     await until(lambda: all(map(int.__le__, count_descriptors_and_threads(), (descriptors, threads))))
 
 

@@ -1,9 +1,14 @@
 """A module-level client in the forked workers of gunicorn and Celery."""
 
+import concurrent.futures
 import contextlib
 import functools
 import json
+import os
 import pathlib
+import select
+import socket
+import urllib.parse
 
 import celery
 import pytest
@@ -77,6 +82,43 @@ def test_a_worker_outlives_outages(start):
             answers.append(transfer())
         assert answers[-1]["result"] == "InDoubt"
         repeat_until_committed(transfer, answers)
+    check_books(answers)
+
+
+@contextlib.contextmanager
+def relay(listener):
+    """Pass connections on to the coordinator. The end of the block cuts them, as a crash would."""
+    def forward():
+        peers = {}
+        while stop not in (ready := select.select([stop, listener, *peers], [], [])[0]):
+            for source in ready:
+                if source is listener:
+                    near, far = listener.accept()[0], socket.create_connection((url.hostname, url.port))
+                    peers |= {stack.enter_context(near): far, stack.enter_context(far): near}
+                elif data := source.recv(65536):
+                    peers[source].sendall(data)
+                else:
+                    del peers[source]
+
+    url = urllib.parse.urlsplit(os.environ["ASSENT_COORDINATORS"])
+    stop, stopper = socket.socketpair()
+    with stop, contextlib.ExitStack() as stack, concurrent.futures.ThreadPoolExecutor(1) as thread, stopper:
+        thread.submit(forward)
+        yield
+
+
+def test_a_worker_with_a_session_rolls_back_while_no_coordinator_listens(tmp_path):
+    with socket.socket() as spare:
+        spare.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        spare.bind(("127.0.0.1", 0))
+        address = spare.getsockname()
+        with start_gunicorn("sync", tmp_path, ASSENT_COORDINATORS=f"tcp://127.0.0.1:{address[1]}") as transfer:
+            with socket.create_server(address) as listener, relay(listener):
+                repeat_until_committed(transfer, answers := [])
+            answers += [transfer(), transfer()]
+            assert [answer["result"] for answer in answers[-2:]] == ["retryable"] * 2
+            with socket.create_server(address) as listener, relay(listener):
+                repeat_until_committed(transfer, answers)
     check_books(answers)
 
 
