@@ -295,4 +295,4 @@ async def test_a_wait_for_a_silent_database_ends(kind):
 
     async with assent.AsyncClient(**FOREVER) as client, open_pools(kind) as take, take() as (a, _):
         with stopped_backend(a):
-            await cancel_when(after_turns(), once, enlist())
+            await cancel_when(after_turns(), repeatedly, enlist())  # After one, psycopg 3.2 awaits its reply.
