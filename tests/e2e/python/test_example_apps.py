@@ -16,9 +16,9 @@ FASTAPI_IN_GUNICORN = "fastapi", "gunicorn", "--worker-class=uvicorn.workers.Uvi
 
 
 @pytest.fixture
-def serve(request, tmp_path):
+def serve(request):
     name, *command = request.param
-    return functools.partial(serving, *command, tmp_path=tmp_path, directory=ROOT / "examples" / name, **URLS)
+    return functools.partial(serving, *command, directory=ROOT / "examples" / name, **URLS)
 
 
 @pytest.fixture

@@ -1,27 +1,23 @@
 """A module-level client in the forked workers of gunicorn and Celery."""
 
-import concurrent.futures
 import contextlib
 import functools
 import json
-import os
 import pathlib
-import select
-import socket
-import urllib.parse
+import subprocess
 
 import celery
 import pytest
-from banks import balances, stopped, wait_until
+from banks import BANKS, BUILD, balances, stopped, wait_until
 from web import running, serving
 
 HERE = pathlib.Path(__file__).parent
 
 
 @contextlib.contextmanager
-def start_gunicorn(kind, tmp_path, **environment):
-    with serving("gunicorn", "--preload", f"--worker-class={kind}", "worker_app", tmp_path=tmp_path,
-                 directory=HERE, **environment) as post:
+def start_gunicorn(kind, **environment):
+    with serving("gunicorn", "--preload", f"--worker-class={kind}", "worker_app", directory=HERE,
+                 **environment) as post:
         yield lambda: post("/")[1]
 
 
@@ -55,14 +51,15 @@ def start_celery(tmp_path, **environment):
 def start(request, tmp_path):
     if request.param == "celery":
         return functools.partial(start_celery, tmp_path)
-    return functools.partial(start_gunicorn, request.param, tmp_path)
+    return functools.partial(start_gunicorn, request.param)
 
 
 def check_books(answers, earlier=0):
     """A short timeout can leave any transfer in doubt on a busy machine."""
     results = [answer["result"] for answer in answers]
-    a, b = balances()
-    assert a + b == 2000 and (b - 1000) // 10 >= earlier + results.count("committed")
+    pairs = [balances(account) for account in range(1, 11)]
+    assert {a + b for a, b in pairs} == {2000}
+    assert sum(b - 1000 for _, b in pairs) // 10 >= earlier + results.count("committed")
     assert set(results) <= {"committed", "retryable", "InDoubt"}
     assert len({answer["worker"] for answer in answers}) == 1 and answers[0]["is_forked"]
 
@@ -86,40 +83,29 @@ def test_a_worker_outlives_outages(start):
 
 
 @contextlib.contextmanager
-def relay(listener):
-    """Pass connections on to the coordinator. The end of the block cuts them, as a crash would."""
-    def forward():
-        peers = {}
-        while stop not in (ready := select.select([stop, listener, *peers], [], [])[0]):
-            for source in ready:
-                if source is listener:
-                    near, far = listener.accept()[0], socket.create_connection((url.hostname, url.port))
-                    peers |= {stack.enter_context(near): far, stack.enter_context(far): near}
-                elif data := source.recv(65536):
-                    peers[source].sendall(data)
-                else:
-                    del peers[source]
-
-    url = urllib.parse.urlsplit(os.environ["ASSENT_COORDINATORS"])
-    stop, stopper = socket.socketpair()
-    with stop, contextlib.ExitStack() as stack, concurrent.futures.ThreadPoolExecutor(1) as thread, stopper:
-        thread.submit(forward)
-        yield
+def daemon(name, *flags):
+    with subprocess.Popen([BUILD / name, "--insecure=true", *flags], env={}) as process:
+        try:
+            yield
+        finally:
+            process.kill()
 
 
-def test_a_worker_with_a_session_rolls_back_while_no_coordinator_listens(tmp_path):
-    with socket.socket() as spare:
-        spare.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        spare.bind(("127.0.0.1", 0))
-        address = spare.getsockname()
-        with start_gunicorn("sync", tmp_path, ASSENT_COORDINATORS=f"tcp://127.0.0.1:{address[1]}") as transfer:
-            with socket.create_server(address) as listener, relay(listener):
-                repeat_until_committed(transfer, answers := [])
-            answers += [transfer(), transfer()]
-            assert [answer["result"] for answer in answers[-2:]] == ["retryable"] * 2
-            with socket.create_server(address) as listener, relay(listener):
-                repeat_until_committed(transfer, answers)
-    check_books(answers)
+def test_a_worker_with_a_session_rolls_back_while_the_coordinator_is_dead(tmp_path_factory):
+    home = tmp_path_factory.mktemp("own")  # short enough for a socket
+    address = f"ipc://{home}/socket"
+    coordinator = functools.partial(daemon, "txcoordd", f"--data_dir={home}/data", f"--listen={address}")
+    resources = [f"--resource.bank_{x}=postgresql {bank} user=postgres" for x, bank in zip("ab", BANKS)]
+    with (daemon("txagentd", f"--coordinators={address}", "--listen=none", *resources),
+          start_gunicorn("sync", ASSENT_COORDINATORS=address, ASSENT_INSECURE="1") as transfer):
+        with coordinator():
+            repeat_until_committed(transfer, answers := [])
+        # A commit is in doubt if it leaves before the client has noticed the loss.
+        wait_until(lambda: answers.append(transfer()) or answers[-1]["result"] != "InDoubt")
+        assert answers[-1]["result"] == "retryable"
+        with coordinator():
+            repeat_until_committed(transfer, answers)
+            check_books(answers)
 
 
 def test_the_parent_has_used_the_client(start):

@@ -4,10 +4,12 @@ import contextlib
 import http.client
 import json
 import os
+import pathlib
 import signal
 import socket
 import subprocess
 import sys
+import tempfile
 
 # The first worker alone gets the crash point, so that its replacement lives.
 GUNICORN_CONFIG = """
@@ -29,8 +31,7 @@ def running(module, *arguments, directory, pass_fds=(), **environment):
         try:
             yield server
         finally:
-            with contextlib.suppress(ProcessLookupError):
-                os.killpg(server.pid, signal.SIGTERM)
+            server.terminate()
             try:
                 server.wait(60)
             finally:
@@ -39,20 +40,21 @@ def running(module, *arguments, directory, pass_fds=(), **environment):
 
 
 @contextlib.contextmanager
-def serving(server, *arguments, tmp_path, **options):
+def serving(server, *arguments, **options):
     """Yield a function that posts to gunicorn or uvicorn, and returns the status and the JSON."""
     def post(path):
         with contextlib.closing(http.client.HTTPConnection("localhost")) as connection:
             connection.sock = socket.socket(socket.AF_UNIX)
             connection.sock.settimeout(120)
-            connection.sock.connect(str(tmp_path / "http"))
+            connection.sock.connect(f"{home}/http")
             connection.request("POST", path)
             response = connection.getresponse()
             return response.status, json.load(response)
 
-    (config := tmp_path / "config.py").write_text(GUNICORN_CONFIG)
-    with socket.socket(socket.AF_UNIX) as listener:
-        listener.bind(str(tmp_path / "http"))
+    # pytest's tmp_path can be too long for a socket.
+    with tempfile.TemporaryDirectory() as home, socket.socket(socket.AF_UNIX) as listener:
+        (config := pathlib.Path(home, "config.py")).write_text(GUNICORN_CONFIG)
+        listener.bind(f"{home}/http")
         listener.listen()
         fd = listener.fileno()
         flags = [f"--fd={fd}"] if server == "uvicorn" else [f"--bind=fd://{fd}", f"--config={config}"]
