@@ -9,7 +9,6 @@ import threading
 
 import assent
 import psycopg
-import psycopg2
 import pytest
 from banks import (BANK_A, BANK_B, BANKS, MOVED, UNCHANGED, admin, assert_usable, balances, before_next, move,
                    python, sql, stopped, txadmin, wait_until)

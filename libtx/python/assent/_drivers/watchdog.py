@@ -42,7 +42,7 @@ def _patrol(pid: int, token: object) -> None:
     while True:
         _libc.poll(None, 0, TICK_MS)
         for watch, deadline in deadlines.copy().items():
-            if deadline < time.monotonic() and deadlines.pop(watch, None):
+            if deadline < time.monotonic() and deadlines.pop(watch, None) is not None:
                 _libc.shutdown(watch.fd, SHUT_RDWR)
                 _libc.close(watch.fd)
         del _threads[pid]
