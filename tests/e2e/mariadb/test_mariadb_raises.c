@@ -174,7 +174,7 @@ static void test_stray_write_is_noticed(void **state)
 }
 
 /* The server chooses the transaction that has written less as the victim. */
-static void lose_branch(bool by_deadlock, int statement)
+static void lose_branch(bool by_deadlock, const char *statement)
 {
     static const char waits[] = "UPDATE accounts SET balance = 0 WHERE id = 2";
     MYSQL *other = connect_root();
@@ -184,10 +184,10 @@ static void lose_branch(bool by_deadlock, int statement)
     query(other, "UPDATE accounts SET balance = 0 WHERE id IN (1, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12)");
     if (by_deadlock)
         assert_int_equal(mysql_send_query(other, waits, sizeof waits - 1), 0);
-    if (statement > 0)
-        query(my, blocked[statement]);
+    if (statement == blocked[0])
+        query_fails(statement, by_deadlock ? 1213 : 1205);
     else
-        query_fails(blocked[0], by_deadlock ? 1213 : 1205);
+        query(my, statement);
     if (by_deadlock)
         assert_int_equal(mysql_read_query_result(other), 0);
     query(other, "ROLLBACK");
@@ -195,7 +195,7 @@ static void lose_branch(bool by_deadlock, int statement)
 }
 
 /* The program goes on as if only the statement had failed. */
-static void assert_never_commits(enum way way, bool has_written, bool by_deadlock, int statement)
+static void assert_never_commits(enum way way, bool has_written, bool by_deadlock, const char *statement)
 {
     txn *t = begin(way);
 
@@ -213,7 +213,7 @@ static void test_victim_never_commits(void **state)
     (void)state;
     for (enum way way = 0; way < WAYS; way++) {
         for (int i = 0; i < 6; i++)
-            assert_never_commits(way, i % 2, true, i / 2);
+            assert_never_commits(way, i % 2, true, blocked[i / 2]);
     }
 }
 
@@ -221,7 +221,7 @@ static void test_timed_out_branch_never_commits(void **state)
 {
     (void)state;
     for (enum way way = 0; way < WAYS; way++)
-        assert_never_commits(way, way != WAY_ASKED, false, (int)way);
+        assert_never_commits(way, way != WAY_ASKED, false, blocked[way]);
 }
 
 /* With both checks off, InnoDB loads an empty table without an undo log. An error then undoes the whole
