@@ -9,10 +9,11 @@ from typing import Any
 from ._drivers import make_link
 from ._drivers.link import Link, Purpose, lost
 from ._libtx import TX_CLOSE, TX_DONE, TX_SCRIPT, TX_WAIT, TxReply, TxRequest, libtx
-from ._runtime import Runtime
+from ._runtime import Awaited, Runtime
 from .errors import UsageError
 
 MAX_MISHAPS = 100  # exceptions in one operation; more mean that waiting itself is broken
+REPLIES_FIRST_MS = 20  # the longest delay with which a task that awaits a database hears from libtx
 
 _log = logging.getLogger("assent")
 
@@ -93,10 +94,19 @@ class Steps:
                 self._answer(link, request.id, link.send(request.sql, action == TX_SCRIPT, request.wait_ms))
 
     async def _wait(self, wait_ms: int) -> None:
+        # An event loop pays for each descriptor, and a reply usually comes first. So txn_fd() is added later.
+        if self._runtime.is_async and self._unanswered and wait_ms > REPLIES_FIRST_MS:
+            if await self._wait_for_replies(REPLIES_FIRST_MS):
+                return
+            wait_ms -= REPLIES_FIRST_MS
+        await self._wait_for_replies(wait_ms, (self._fd(self.pointer), select.POLLIN))
+
+    async def _wait_for_replies(self, wait_ms: int, *others: Awaited) -> bool:
+        """Return True if one has come."""
         awaited = [link.awaited for link in self._unanswered]
-        awaited.append((self._fd(self.pointer), select.POLLIN))
-        await self._runtime.wait(awaited, wait_ms)
+        await self._runtime.wait([*awaited, *others], wait_ms)
         self._receive()
+        return len(self._unanswered) < len(awaited)
 
     def _receive(self) -> None:
         for self._at_work in list(self._unanswered.items()):
