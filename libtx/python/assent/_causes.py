@@ -1,28 +1,47 @@
 """The database's codes in the exceptions of drivers and frameworks."""
 
 from ._libtx import libtx
-from .errors import LibraryError
+from .errors import Error, LibraryError, RolledBack
 
 _MARIADB_DRIVERS = {"pymysql", "MySQLdb"}  # aiomysql raises PyMySQL's exceptions
 _POSTGRESQL_DRIVERS = {"psycopg", "psycopg2", "asyncpg"}
 _FRAMEWORKS = {"django", "sqlalchemy"}
+_LOSSES = "OperationalError", "ConnectionTimeout"
+CONNECTION_FAILURE = "08006"
 MAX_WRAPPERS = 8
+
+
+def _find_packages(exception: object) -> set[str]:
+    return {kind.__module__.partition(".")[0] for kind in type(exception).__mro__}
+
+
+def _unwrap(cause: object) -> object:
+    for _ in range(MAX_WRAPPERS):
+        packages = _find_packages(cause)
+        if packages & (_POSTGRESQL_DRIVERS | _MARIADB_DRIVERS) or not packages & _FRAMEWORKS:
+            break
+        cause = getattr(cause, "orig", None) or getattr(cause, "__cause__")
+    return cause
 
 
 def read_codes(exception: BaseException) -> tuple[str | None, int | None]:
     """Return PostgreSQL's SQLSTATE and MariaDB's number. The program's own exceptions have neither."""
-    cause: object = exception
-    for _ in range(MAX_WRAPPERS):
-        packages = {kind.__module__.partition(".")[0] for kind in type(cause).__mro__}
-        if packages & _POSTGRESQL_DRIVERS:
-            return getattr(cause, "sqlstate", None) or getattr(cause, "pgcode", None), None
-        if packages & _MARIADB_DRIVERS:
-            number = next(iter(getattr(cause, "args")), None)
-            return None, number if isinstance(number, int) and number > 0 else None
-        if not packages & _FRAMEWORKS:
-            break
-        cause = getattr(cause, "orig", None) or getattr(cause, "__cause__")
+    packages = _find_packages(cause := _unwrap(exception))
+    if packages & _POSTGRESQL_DRIVERS:
+        return getattr(cause, "sqlstate", None) or getattr(cause, "pgcode", None), None
+    if packages & _MARIADB_DRIVERS:
+        number = next(iter(getattr(cause, "args")), None)
+        return None, number if isinstance(number, int) and number > 0 else None
     return None, None
+
+
+def is_temporary_exception(exception: BaseException) -> bool:
+    sqlstate, number = read_codes(exception)
+    cause = _unwrap(exception)
+    # libpq has no SQLSTATE for a connection that breaks or cannot be made.
+    if not sqlstate and _find_packages(cause) & _POSTGRESQL_DRIVERS and type(cause).__name__ in _LOSSES:
+        sqlstate = CONNECTION_FAILURE
+    return is_temporary(sqlstate, number)
 
 
 def is_temporary(sqlstate: str | None, number: int | None) -> bool:
@@ -32,3 +51,10 @@ def is_temporary(sqlstate: str | None, number: int | None) -> bool:
         return bool(libtx().tx_is_temporary(sqlstate and sqlstate.encode(), number or 0))
     except LibraryError:  # assent.testing works without libtx
         return False
+
+
+def blame(error: Error, resource: str, sqlstate: str | None, number: int | None) -> Error:
+    """Give an error of `assent.testing` the attributes that libtx would."""
+    error.resource, error.sqlstate, error.number = resource, sqlstate, number
+    error.retryable = isinstance(error, RolledBack) and is_temporary(sqlstate, number)
+    return error

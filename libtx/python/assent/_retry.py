@@ -8,7 +8,7 @@ from collections.abc import Awaitable, Callable
 from typing import Any, ParamSpec, TypeVar, cast, overload
 
 from ._async_client import _tasks
-from ._causes import is_temporary, read_codes
+from ._causes import is_temporary_exception
 from ._runs import RUNS, Run, find_open_blocks
 from ._runtime import Runtime, find_runtime, run_now
 from .errors import Error, RolledBack, UsageError
@@ -30,7 +30,7 @@ def _may_repeat(run: Run, failure: Exception) -> bool:
         # Its transaction may have run in another thread, which may have committed others unseen.
         is_unseen = not run.cores and (isinstance(failure, RolledBack) or failure.transaction_id is not None)
         return failure.retryable and not is_unseen
-    return any(failure is each for each in run.escaped) and is_temporary(*read_codes(failure))
+    return any(failure is each for each in run.escaped) and is_temporary_exception(failure)
 
 
 async def _repeat(call: Callable[[], Awaitable[T]], attempts: int, runtime: Runtime) -> T:

@@ -3,6 +3,8 @@
 import asyncio
 import concurrent.futures
 import contextlib
+import os
+import socket
 import threading
 
 import assent
@@ -266,6 +268,34 @@ def test_a_connection_that_broke_while_it_was_idle(alias, monkeypatch):
         assert gains() == [1, 1, 1]
 
 
+@once
+@each_server
+def test_a_backend_that_reconnects_cannot_leave_the_transaction(alias):
+    with pytest.raises(DatabaseError, match="new connection"), atomic(*ALL):
+        connections[alias].connect()  # the first use
+        add_everywhere(1)
+        connections[alias].close()
+        connections[alias].connect()
+        add(alias, 10)
+    assert gains() == [0, 0, 0]
+    assert_next_request_works()
+
+
+@once
+def test_retry_gets_past_a_connection_that_breaks_without_a_word():
+    @assent.retry
+    @atomic(*ALL)
+    def pay(victims):
+        add_everywhere(1)
+        if victims:
+            with socket.socket(fileno=os.dup(connections[victims.pop()].connection.fileno())) as duplicate:
+                duplicate.shutdown(socket.SHUT_RDWR)
+        add_everywhere(1)
+
+    pay(["bank_b"])
+    assert gains() == [2, 2, 2]
+
+
 def test_connections_are_kept_as_the_settings_say(site):
     sessions = set()
     for _ in range(4):
@@ -326,6 +356,31 @@ def test_the_first_use_is_inside_the_transaction(alias, use):
         use(alias)
         add(alias, 1)
     assert gains() == [0, 0, 0]
+
+
+@once
+@pytest.mark.parametrize("then", [contextlib.nullcontext, lambda: use_cursor("bank_b")], ids=["end", "use"])
+def test_an_earlier_connection_of_the_driver_cannot_commit_alone(then):
+    connections["bank_b"].ensure_connection()
+    conn = connections["bank_b"].connection
+    with pytest.raises(assent.UsageError, match="bank_b.*before the block"), atomic(*ALL):
+        add("default", 1)
+        sql(conn, ADD)
+        with contextlib.suppress(assent.UsageError):
+            then()
+    assert gains() == [0, 0, 0]
+    assert_next_request_works()
+
+
+@once
+def test_two_aliases_share_a_connection():
+    replaced, connections["bank_b"] = connections["bank_b"], connections["default"]
+    try:
+        with atomic(*ALL), atomic("bank_b"):
+            add_everywhere(1)
+    finally:
+        connections["bank_b"] = replaced
+    assert gains() == [2, 0, 1]
 
 
 @once
@@ -504,6 +559,8 @@ def test_a_foreign_transaction_is_refused(monkeypatch):
     transaction.set_autocommit(False, "bank_b")
     assert_refused("autocommit is off")
     transaction.set_autocommit(True, "bank_b")
+    sql(connections["bank_b"], "BEGIN")
+    assert_refused("in a transaction")
 
 
 @once

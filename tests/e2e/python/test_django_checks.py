@@ -63,6 +63,15 @@ def test_a_wrong_database(monkeypatch, alias, key, value, expected):
     assert list(check()) == [expected]
 
 
+def test_two_aliases_of_one_database(monkeypatch):
+    for key in "NAME", "OPTIONS", "ASSENT_RESOURCE":
+        monkeypatch.setitem(connections["bank_b"].settings_dict, key, connections["default"].settings_dict[key])
+    assert check() == {}
+    for alias in "default", "bank_b":
+        monkeypatch.setitem(connections[alias].settings_dict, "ATOMIC_REQUESTS", True)
+    assert list(check(MIDDLEWARE=MIDDLEWARE)) == ["E006"]
+
+
 def test_the_aliases_of_decorators(monkeypatch):
     monkeypatch.setitem(connections["bank_b"].settings_dict, "AUTOCOMMIT", False)
     atomic("bank_b", "typo")(print)

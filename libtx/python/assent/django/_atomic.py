@@ -12,8 +12,9 @@ from asgiref.sync import iscoroutinefunction
 from django.db import Error as DjangoError, connections
 from django.utils.asyncio import async_unsafe
 
-from .. import Hazard, RolledBack, Transaction, UsageError
-from ._database import Database, is_in_test_case
+from .. import Error, Hazard, RolledBack, Transaction, UsageError
+from .._causes import blame, read_codes
+from ._database import Database, is_in_test_case, is_in_transaction
 from ._settings import USE_TESTING_CLIENT, VENDORS, find_resource, get_client
 from ._transaction import LazyTransaction
 
@@ -58,9 +59,19 @@ def _check_alias(alias: str, is_real: bool) -> None:
     elif not (wrapper.settings_dict["AUTOCOMMIT"] if wrapper.connection is None else wrapper.autocommit):
         raise UsageError(f"{alias}: autocommit is off, so the connection's transaction belongs to somebody "
                          "else. End that transaction, and turn autocommit on")
+    elif is_in_transaction(wrapper, wrapper.connection):
+        raise UsageError(f"{alias}: the connection is in a transaction that Django does not know of, such as "
+                         "one from BEGIN as SQL. End that transaction first")
     if is_real and wrapper.vendor not in VENDORS:
         raise UsageError(f"{alias}: Assent takes PostgreSQL and MariaDB, not {wrapper.display_name}. For "
                          f"tests, put {USE_TESTING_CLIENT} into the test settings")
+
+
+def _explain(alias: str, cause: Exception, may_have_committed: bool) -> Error:
+    resource = find_resource(alias)
+    error = (Hazard(f"{resource}: the commit failed, and assent.testing may have committed others: {cause}")
+             if may_have_committed else RolledBack(f"rolled back: {resource}: {cause}"))
+    return blame(error, resource, *read_codes(cause))
 
 
 class _Work:
@@ -157,8 +168,8 @@ class _Work:
             try:
                 if self.witnesses:
                     self.hear_witnesses()
-                if commit and not self.transaction._core.is_real:
-                    self.check_constraints()
+                if commit:
+                    self.check_databases()
                 self.transaction._end(commit)
             finally:
                 hooks = [(each, each.take_hooks(self.transaction.is_committed))
@@ -168,6 +179,19 @@ class _Work:
                     if due:
                         afterwards.callback(database.run_hooks, due)
 
+    def check_databases(self) -> None:
+        """Find what libtx cannot see, and for the testing client what would fail a PREPARE."""
+        try:
+            for alias, database in self.databases.items():
+                database.refuse_stray_work()
+                if not self.transaction._core.is_real:
+                    database.vote()
+        except BaseException as error:
+            self.transaction._end(commit=False)
+            if isinstance(error, DjangoError):
+                raise _explain(alias, error, may_have_committed=False) from error
+            raise
+
     def close_databases(self) -> None:
         if not self.transaction._core.is_real and self.transaction.is_committed:
             return self.commit_one_by_one()
@@ -176,28 +200,20 @@ class _Work:
                 stack.enter_context(database.dropping_on_error())
                 stack.callback(database.close, self.transaction.is_committed)
 
-    # The testing client leaves the connections to Django.
-
-    def check_constraints(self) -> None:
-        """Find what would fail a PREPARE, while no database has committed yet."""
-        for alias, database in self.databases.items():
-            try:
-                database.check_constraints()
-            except DjangoError as error:
-                self.transaction._end(commit=False)
-                raise RolledBack(f"rolled back: {find_resource(alias)}: {error}") from error
-
     def commit_one_by_one(self) -> None:
+        """The testing client leaves the connections to Django."""
         core = self.transaction._core
+        has_committed = self.transaction.remote_calls > 0
         failure = None
         for alias, database in self.databases.items():
             try:
                 database.close(keep=failure is None)
+                has_committed |= database.is_active
             except Exception as error:
-                failure = failure or error
-                core.is_committed = core.is_completed = False
-                core.verdict = core.verdict or Hazard(f"{find_resource(alias)}: the commit failed, and "
-                                                      f"assent.testing may have committed others: {error}")
+                if failure is None:
+                    failure, core.is_committed, core.is_completed = error, False, False
+                    core.verdict = _explain(alias, error, may_have_committed=has_committed
+                                            or not read_codes(error)[0])
         if core.verdict:
             raise core.verdict from failure
 
@@ -212,7 +228,7 @@ class atomic:
     def __init__(self, *aliases: str, name: str | None = None, durable: bool = False) -> None:
         if not aliases or not all(isinstance(alias, str) for alias in aliases):
             raise TypeError('atomic() takes the aliases of its databases, as in atomic("default", "billing")')
-        self._aliases = tuple(dict.fromkeys(aliases))
+        self._aliases = aliases
         self._name = name
         self._is_durable = durable
 
@@ -231,11 +247,13 @@ class atomic:
 
     def __enter__(self) -> Transaction:
         _refuse_event_loop()
+        # Tests often let a replica's alias share the connection of its primary.
+        aliases = list(dict.fromkeys(connections[alias].alias for alias in self._aliases))
         work: _Work | None = getattr(_current, "work", None)
         if work is None:
             work = _Work(self._name)
             try:
-                work.add(self._aliases)
+                work.add(aliases)
             except BaseException:
                 work.end(commit=False)
                 raise
@@ -243,7 +261,7 @@ class atomic:
         elif self._is_durable:
             raise RuntimeError("a durable atomic() cannot be nested within another atomic()")
         else:
-            work.enter_inner(self._aliases)
+            work.enter_inner(aliases)
         return work.transaction
 
     def __exit__(self, kind: object, exception: BaseException | None, traceback: object) -> None:

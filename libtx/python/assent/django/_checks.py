@@ -18,6 +18,7 @@ from ._requests import check_middleware, find_request_aliases
 from ._settings import USE_TESTING_CLIENT, VENDORS, find_resource, make_client, read_settings
 
 _NOWHERE = f"ipc://{os.devnull}"  # A new client starts to connect at once.
+_ADDRESS_OPTIONS = "host", "hostaddr", "port", "service", "unix_socket", "read_default_file"
 
 
 def _is_testing_client() -> bool:
@@ -52,13 +53,21 @@ def check_deployment(**_: object) -> list[Any]:
                          hint="Set it only in the test settings.", id="assent.E002")]
 
 
+def _may_share_resource(*aliases: str) -> bool:
+    """Two aliases of one database can, unless one block names both."""
+    first, second = (connections[alias].settings_dict for alias in aliases)
+    return (all(first[key] == second[key] for key in ("HOST", "PORT", "NAME"))
+            and all(first["OPTIONS"].get(key) == second["OPTIONS"].get(key) for key in _ADDRESS_OPTIONS)
+            and not (first["ATOMIC_REQUESTS"] and second["ATOMIC_REQUESTS"]))
+
+
 def _find_faults(alias: str, resources: dict[str, str]) -> Iterator[tuple[int, str, str]]:
     """Yield the number, the message and the hint. `resources` collects the alias of each resource."""
     options, resource = connections[alias].settings_dict, find_resource(alias)
     if not (isinstance(resource, str) and re.fullmatch(f"[A-Za-z0-9_.-]{{1,{MAX_NAME_BYTES}}}", resource)):
         yield (5, f"has the invalid resource name {resource!r}",
                f'Set its "ASSENT_RESOURCE" to 1 to {MAX_NAME_BYTES} letters, digits, "_", "-" or ".".')
-    elif (other := resources.setdefault(resource, alias)) != alias:
+    elif (other := resources.setdefault(resource, alias)) != alias and not _may_share_resource(alias, other):
         yield (6, f'has the same resource name as "{other}", "{resource}"',
                'Set its "ASSENT_RESOURCE" to the name that the agent of its database has.')
     if connections[alias].vendor not in VENDORS and not _is_testing_client():

@@ -1,5 +1,6 @@
 """One alias in a transaction. It is in an atomic block at once, but connects only at its first use."""
 
+import collections
 import contextlib
 import functools
 import itertools
@@ -8,10 +9,13 @@ import select
 from collections.abc import Callable, Iterator
 from typing import Any
 
-from django.db import connections, transaction
+from django.db import DatabaseError, ProgrammingError, connections, transaction
+
+from .. import UsageError
 
 # What Django knows of the open blocks, and resets when it connects. Django 3.2 has no atomic_blocks.
 _BLOCK_STATE = "savepoint_ids", "atomic_blocks", "run_on_commit", "needs_rollback"
+_OPEN_STATUSES = 1, 2, 3  # libpq's PQTRANS_ACTIVE, PQTRANS_INTRANS and PQTRANS_INERROR
 
 _log = logging.getLogger("assent")
 _savepoint_numbers = itertools.count(1)
@@ -33,7 +37,19 @@ class _FirstUse:
 
 @functools.cache
 def _make_watching_class(wrapper_class: Any) -> type:
-    return type(wrapper_class.__name__, (wrapper_class,), {"connection": _FirstUse()})
+    def validate_no_broken_transaction(wrapper: Any) -> None:
+        """A cursor from before the block never reads the attribute, but calls this for each statement."""
+        wrapper_class.validate_no_broken_transaction(wrapper)
+        wrapper.connection
+
+    return type(wrapper_class.__name__, (wrapper_class,),
+                {"connection": _FirstUse(), "validate_no_broken_transaction": validate_no_broken_transaction})
+
+
+def is_in_transaction(wrapper: Any, connection: Any) -> bool:
+    """Asks the driver, not Django. Only PostgreSQL's drivers know it without a round trip."""
+    return (wrapper.vendor == "postgresql" and connection is not None
+            and connection.info.transaction_status in _OPEN_STATUSES)
 
 
 def is_in_test_case(wrapper: Any) -> bool:
@@ -66,6 +82,8 @@ class Database:
         self._earlier_hooks = len(wrapper.run_on_commit) if self._is_in_test else 0
         self._earlier_blocks = len(wrapper.savepoint_ids)
         self._start_waiting()
+        self._connect, self._had_own_connect = wrapper.connect, "connect" in vars(wrapper)
+        wrapper.connect = self._guard_connect
         if self._is_in_test:
             self.enter_savepoint()
 
@@ -78,11 +96,23 @@ class Database:
         """True inside one of Django's own atomic blocks that began during the transaction."""
         return len(self.wrapper.savepoint_ids) > self._earlier_blocks + len(self._inner)
 
+    def _guard_connect(self) -> None:
+        """Some backends reconnect after an error. Django would forget the block, and commit each statement."""
+        if not self.wrapper.in_atomic_block:
+            self._connect()
+        elif not self.is_active:
+            self.activate()
+        else:
+            self.wrapper.needs_rollback = True
+            raise ProgrammingError(f"{self.wrapper.alias}: cannot open a new connection inside atomic(), "
+                                   "because it would not be part of the transaction. Run the block again")
+
     # The first use
 
     def _start_waiting(self) -> None:
         wrapper = self.wrapper
         self._found = type(wrapper), wrapper.connection, wrapper.autocommit
+        self._switch_driver(autocommit=False)
         del wrapper.connection
         wrapper.__class__ = _make_watching_class(wrapper.__class__)
         wrapper.assent_database = self
@@ -101,9 +131,31 @@ class Database:
             wrapper.savepoint_ids, wrapper.run_on_commit = [], []
             if hasattr(wrapper, "atomic_blocks"):
                 wrapper.atomic_blocks = []
+        self._switch_driver(autocommit=True)
+
+    def _switch_driver(self, autocommit: bool) -> None:
+        """Keep a statement that bypasses Django from committing. On MariaDB this would cost round trips."""
+        wrapper, connection = self.wrapper, self._found[1]
+        if self._is_in_test or wrapper.vendor != "postgresql" or connection is None:
+            return
+        try:
+            if is_in_transaction(wrapper, connection):
+                connection.rollback()
+            connection.autocommit = autocommit
+        except wrapper.Database.Error:
+            connection.close()
+            wrapper.errors_occurred = True
+
+    def refuse_stray_work(self) -> None:
+        """Such a statement has preceded the branch and its savepoints."""
+        if not (self.is_active or self._is_in_test) and is_in_transaction(self.wrapper, self._found[1]):
+            raise UsageError(f"{self.wrapper.alias}: a statement has bypassed Django, on a cursor or "
+                             "connection from before the block, so the block rolls back. Get that object "
+                             "inside the block")
 
     def activate(self) -> None:
         """Begin the branch. If that fails, the next use tries again, so no statement runs outside of it."""
+        self.refuse_stray_work()
         wrapper = self.wrapper
         state = {name: getattr(wrapper, name) for name in _BLOCK_STATE if hasattr(wrapper, name)}
         self._stop_waiting()
@@ -160,10 +212,20 @@ class Database:
 
     # The end
 
-    def check_constraints(self) -> None:
-        """A `TestCase` does this itself, at the end of the test."""
-        if self.is_active and not self._is_in_test and self.wrapper.features.can_defer_constraint_checks:
-            self.wrapper.check_constraints()
+    def vote(self) -> None:
+        """Raise what would fail a PREPARE. A `TestCase` checks the constraints itself, at the test's end."""
+        wrapper = self.wrapper
+        if not self.is_active:
+            return
+        if not wrapper.is_usable():
+            raise DatabaseError("a statement has failed in this transaction, or the connection is lost")
+        if not self._is_in_test and wrapper.features.can_defer_constraint_checks:
+            observers = wrapper.queries_log, wrapper.execute_wrappers  # A test may count its queries.
+            wrapper.queries_log, wrapper.execute_wrappers = collections.deque(), []
+            try:
+                wrapper.check_constraints()
+            finally:
+                wrapper.queries_log, wrapper.execute_wrappers = observers
 
     def take_hooks(self, is_committed: bool) -> list[Any]:
         """Keep Django from running the on_commit hooks. Return those that are due."""
@@ -186,6 +248,9 @@ class Database:
                 self._exit(self._outermost, keep)
                 self._drop_if_broken()
         finally:
+            del self.wrapper.connect
+            if self._had_own_connect:
+                self.wrapper.connect = self._connect
             if not self.is_active:
                 self._stop_waiting()
 

@@ -7,7 +7,7 @@ import itertools
 import sys
 from typing import Any, NoReturn
 
-from .._causes import is_temporary, read_codes
+from .._causes import blame, read_codes
 from .._drivers import find_link_class, make_link
 from .._drivers.link import Link, Purpose, unwrap
 from .._libtx import TX_POSTGRESQL, TX_REPLY_LOST, TX_REPLY_OK, TXN_ADOPT, TXN_BEGUN
@@ -32,9 +32,8 @@ class Failed(Exception):
         self.resource, self.sqlstate, self.number, self.is_lost = resource, sqlstate, number, is_lost
 
     def explain(self, kind: type[Error], preface: str = "", transaction_id: str | None = None) -> Error:
-        error = kind(f"{preface}{self}", transaction_id)
-        error.resource, error.sqlstate, error.number = self.resource, self.sqlstate, self.number
-        error.retryable = kind is RolledBack and (self.is_lost or is_temporary(self.sqlstate, self.number))
+        error = blame(kind(f"{preface}{self}", transaction_id), self.resource, self.sqlstate, self.number)
+        error.retryable |= kind is RolledBack and self.is_lost
         return error
 
 
