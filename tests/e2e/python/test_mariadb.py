@@ -1,10 +1,11 @@
 """What is special about MariaDB's drivers."""
 
 import contextlib
+import threading
 
 import assent
 import pytest
-from banks import MOVED, UNCHANGED
+from banks import BANK_M, MOVED, UNCHANGED, admin, sql
 from drivers import done, entered
 from pymysql.constants import FIELD_TYPE
 from scene import DEBIT, MARIADB, READ, with_drivers
@@ -61,7 +62,7 @@ async def test_ignores_how_the_program_reads_rows(s, cursor_class):
 
 @with_drivers(*MARIADB)
 async def test_ping_does_not_reconnect_inside_a_block(s):
-    with pytest.raises(assent.RolledBack):
+    with pytest.raises(assent.RolledBack) as caught:
         async with s.transaction() as t:
             await s.move(t)
             await done(s.conn.ping(True))
@@ -69,7 +70,7 @@ async def test_ping_does_not_reconnect_inside_a_block(s):
             for _ in range(2):
                 with pytest.raises(s.driver.errors):
                     await done(s.conn.ping(True))
-    assert s.balances() == UNCHANGED
+    assert (s.balances(), caught.value.__cause__) == (UNCHANGED, None)
 
 
 @with_drivers(*MARIADB)
@@ -98,3 +99,38 @@ async def test_reconnect_inside_a_snapshot(s):
         async with entered(s.client.snapshot({s.resource: s.conn})):
             await reconnect(s, ping)
             await s.sql(READ)
+
+
+@with_drivers("mysqlclient")
+async def test_an_earlier_ping_lets_no_statement_reconnect(s):
+    """After ping(True), mysqlclient reconnects by itself, and the new session would commit each statement."""
+    s.conn.autocommit(True)
+    s.conn.ping(True)
+    with pytest.raises(assent.RolledBack):
+        async with s.transaction() as t:
+            await s.move(t)
+            await s.kill()
+            for _ in range(3):
+                with contextlib.suppress(s.driver.errors):
+                    await s.sql(DEBIT)
+    assert s.balances() == UNCHANGED
+
+
+@with_drivers("mysqlclient", "aiomysql")
+async def test_a_server_that_does_not_answer_does_not_hang_the_commit(s):
+    def unlock():
+        sql(admin(BANK_M), "UNLOCK TABLES")
+
+    rescue = threading.Timer(120, unlock)
+    async with entered(s.driver.make_client(transaction_timeout_ms=3000)) as client:
+        try:
+            rescue.start()
+            with pytest.raises(assent.RolledBack):
+                async with entered(client.transaction()) as t:
+                    await s.move(t)
+                    sql(admin(BANK_M), "FLUSH TABLES WITH READ LOCK")  # XA PREPARE waits for it
+            assert not rescue.finished.is_set()
+        finally:
+            rescue.cancel()
+            unlock()
+    assert s.balances() == UNCHANGED

@@ -9,9 +9,11 @@ from .._libtx import TX_MARIADB, TX_RAISES_ERRORS, TxReply
 from .._runtime import Runtime
 from .link import Link, Purpose, failed, lost, succeeded, unwrap
 from .task_link import TaskLink
+from .watchdog import Watch
 
 SERVER_STATUS_IN_TRANS = 1
 CLIENT_ERRORS = range(2000, 3000)
+SERVER_IS_GONE = 2006, 2013  # CR_SERVER_GONE_ERROR, CR_SERVER_LOST
 
 
 class MariadbLink(Link):
@@ -100,19 +102,53 @@ class PymysqlLink(MariadbLink):
 
     def disconnect(self) -> None:
         """The driver refuses a second close(). In the program's clean-up, that error would hide the outcome."""
-        def close_if_open() -> None:
-            if conn.open:
+        def close_quietly() -> None:
+            with contextlib.suppress(driver_error):
                 close()
 
-        conn, close = self.connection, self.connection.close
-        if conn.open:
-            conn.close = close_if_open
+        close, driver_error = self.connection.close, self.driver_error
+        if self._is_open():
+            self.connection.close = close_quietly
             close()
 
 
 class MysqlclientLink(PymysqlLink):
     package = "MySQLdb"
     converters = "converter"
+
+    def _is_open(self) -> bool:
+        """In version 2.2, `open` stays true for good after ping(True)."""
+        try:
+            self.connection.thread_id()
+        except self.driver_error:
+            return False
+        return bool(self.connection.open)
+
+    async def begin(self) -> None:
+        """After one ping(True), a statement after a loss would reconnect, and run outside the block."""
+        def query_or_close(sql: bytes) -> object:
+            try:
+                return query(sql)
+            except self.driver_error as error:
+                if error.args and error.args[0] in SERVER_IS_GONE:
+                    self.close()
+                raise
+
+        await super().begin()
+        query = self.connection.query
+        self._replace("query", query_or_close)
+
+    def send(self, sql: bytes, is_script: bool, wait_ms: int) -> TxReply:
+        """Unlike PyMySQL, it shows its socket, so a request can have a time limit."""
+        try:
+            watch = Watch(self.runtime, self.connection.fileno(), wait_ms)
+        except (self.driver_error, OSError) as error:
+            return lost(f"the connection has no socket: {error}")
+        try:
+            reply = super().send(sql, is_script, wait_ms)
+        finally:
+            is_in_time = watch.end()
+        return reply if is_in_time else lost(f"no answer within {wait_ms} ms")
 
 
 class AiomysqlLink(TaskLink, MariadbLink):
