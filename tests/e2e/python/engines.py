@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import functools
 import importlib.util
 
 import assent
@@ -46,6 +47,27 @@ def make_url(driver, bank):
 def transfer(session):
     session.get(Payer, 1).balance -= 10
     session.get(Payee, 1).balance += 10
+
+
+def fail_after(work):
+    def both(session):
+        work(session)
+        session.flush()
+        raise LookupError
+    return both
+
+
+def prepare_to_cut(banks, session):
+    """Return a function that ends the session's connection to the payees' database."""
+    ask, end = (("SELECT connection_id()", "KILL %s") if banks.is_mariadb
+                else ("SELECT pg_backend_pid()", "SELECT pg_terminate_backend(%s, 60000)"))
+    return functools.partial(sql, admin(banks.bank), end, banks.execute(session, ask).scalar())
+
+
+def execute_raw(connection, statement):
+    cursor = connection.cursor()
+    cursor.execute(statement)
+    cursor.close()
 
 
 class Banks:

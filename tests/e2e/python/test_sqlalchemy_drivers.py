@@ -2,12 +2,12 @@
 
 import concurrent.futures
 import contextlib
-import functools
 
 import assent
 import pytest
 from banks import MOVED, UNCHANGED, admin, count_prepared, sql, stopped, wait_until
-from engines import DRIVERS, MARIADB, POSTGRESQL, Payee, Payer, open_banks, transfer
+from engines import (DRIVERS, MARIADB, POSTGRESQL, Payee, Payer, execute_raw, fail_after, open_banks,
+                     prepare_to_cut, transfer)
 from sqlalchemy import event, exc, select, text
 from sqlalchemy.engine import Engine
 from sqlalchemy.orm import Session
@@ -17,14 +17,6 @@ from sqlalchemy.orm import Session
 def banks(request, client):
     with open_banks(request.param, client) as banks:
         yield banks
-
-
-def fail_after(work):
-    def both(session):
-        work(session)
-        session.flush()
-        raise LookupError
-    return both
 
 
 @pytest.mark.parametrize("url", DRIVERS + ["mariadb+pymysql", "mysql+mysqldb"])
@@ -66,13 +58,6 @@ IS_QUIET = ("SELECT count(*) = 0 FROM pg_stat_activity WHERE usename = 'app' AND
             "SELECT count(*) = 0 FROM information_schema.processlist WHERE user = 'app' AND command <> 'Sleep'")
 
 
-def prepare_to_cut(banks, session):
-    """Return a function that ends the session's connection to the payees' database."""
-    ask, end = (("SELECT connection_id()", "KILL %s") if banks.is_mariadb
-                else ("SELECT pg_backend_pid()", "SELECT pg_terminate_backend(%s, 60000)"))
-    return functools.partial(sql, admin(banks.bank), end, banks.execute(session, ask).scalar())
-
-
 @pytest.mark.parametrize("error", [assent.RolledBack, LookupError, exc.DBAPIError])
 def test_a_lost_connection(banks, error, caplog):
     def work(session):
@@ -87,7 +72,9 @@ def test_a_lost_connection(banks, error, caplog):
     with pytest.raises(error):
         banks.run(work)
     assert banks.balances() == UNCHANGED
-    assert not [record for record in caplog.records if record.name != "asyncio"]
+    # asyncpg drops a future if a COPY begins between the server's last message and the end of the connection.
+    assert not [record for record in caplog.records if not (
+        banks.b.dialect.driver == "asyncpg" and record.message.startswith("Future exception was never"))]
 
 
 def test_a_connection_that_is_lost_after_its_prepare(banks, caplog):
@@ -152,12 +139,6 @@ def test_the_first_statement_can_set_the_isolation_level(client, url):
 
     with open_banks(url, client) as banks:
         assert banks.run(work) == "serializable"
-
-
-def execute_raw(connection, statement):
-    cursor = connection.cursor()
-    cursor.execute(statement)
-    cursor.close()
 
 
 @pytest.mark.parametrize("url", DRIVERS)

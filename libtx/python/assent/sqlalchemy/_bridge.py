@@ -11,9 +11,9 @@ from sqlalchemy.engine import Connection, Engine
 from sqlalchemy.orm import Session
 
 from .. import AsyncTransaction, RolledBack, Transaction, UsageError
+from ._connections import (begin_adapter, commit_or_invalidate, explaining_early_listeners,
+                           find_driver_connection, is_autocommit, is_lost, is_mariadb, release, settle)
 from ._watch import Watch
-from ._connections import (begin_adapter, explaining_early_listeners, find_driver_connection, is_autocommit,
-                           is_lost, is_mariadb, release, settle)
 
 MAX_FLUSHES = 100  # like SQLAlchemy's commit, for listeners that keep making changes
 
@@ -41,6 +41,7 @@ class Bridge:
         self.listeners = contextlib.ExitStack()
         self.connections: list[Connection] = []  # without guests, which borrow one of these
         self.branches: dict[str, Connection] = {}  # by resource
+        self.has_autocommit = False
         self.stage = _Stage.WORKING
         self.failure: BaseException | None = None  # why the session rolls back
         self.held: BaseException | None = None  # has interrupted a commit that succeeded all the same
@@ -98,6 +99,7 @@ class Bridge:
             raise UsageError(f"{resource}: the session's connection is in an outer transaction, which "
                              "atomic() would commit. End that transaction first, or bind the session to the "
                              "engine. In a test that rolls back, use a client of assent.testing")
+        self.has_autocommit |= self.is_real and is_autocommit(connection)
         is_begun = self.is_real and begin_adapter(connection)
         conn = find_driver_connection(connection)
         with explaining_early_listeners(resource, connection):
@@ -114,6 +116,11 @@ class Bridge:
         if self.stage is _Stage.ROLLED_BACK:
             raise RolledBack("the session was rolled back or closed inside atomic(). To go on after an error, "
                              "use session.begin_nested()", self.transaction.id)
+
+    def before_statement(self) -> None:
+        """The program may have kept a connection. Once its branch is gone, AUTOCOMMIT applies again."""
+        if self.has_autocommit and self.failure is None:
+            self.check_alive()
 
     def find_resource(self, engine: Engine) -> str | None:
         """Copies from execution_options() share their engine's pool, even after dispose() has replaced it."""
@@ -151,11 +158,12 @@ class Bridge:
             raise UsageError(_NO_END)
         if self.stage is _Stage.COMMITTING:
             self.commit()
-        if self.is_real and connection in self.connections and is_lost(connection):
+        if self.is_real and connection in self.connections and (is_mariadb(connection) or is_lost(connection)):
             # The session must see a commit, to run its hooks and keep its new objects. But SQLAlchemy refuses
             # to commit an invalidated connection, and no event can skip the driver's commit() or hide its
-            # error. So invalidate it in place of that call.
-            connection.connection.commit = connection.invalidate
+            # error. So replace that call. MariaDB's drivers send it even without a transaction.
+            connection.connection.commit = lambda: commit_or_invalidate(connection)
+            self.listeners.callback(vars(connection.connection).pop, "commit", None)
 
     def commit(self) -> None:
         try:
@@ -179,7 +187,7 @@ class Bridge:
             try:
                 self.finish(self.transaction._end(commit))
             finally:
-                for connection in self.connections if self.is_real else ():
+                for connection in self.branches.values() if self.is_real else ():
                     settle(connection)
                 if not self.transaction.is_committed:
                     self.invalidate_lost()

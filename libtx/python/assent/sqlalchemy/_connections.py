@@ -10,6 +10,7 @@ from sqlalchemy.engine import Connection
 from .. import Error, UsageError
 
 ER_XAER_OUTSIDE = 1400
+HARMLESS = "SHOW transaction_isolation"  # takes no snapshot, so SET TRANSACTION can follow
 
 
 def find_driver_connection(connection: Connection) -> Any:
@@ -21,7 +22,8 @@ def is_mariadb(connection: Connection) -> bool:
 
 
 def is_autocommit(connection: Connection) -> bool:
-    """For PostgreSQL."""
+    if is_mariadb(connection):
+        return bool(find_driver_connection(connection).get_autocommit())
     return getattr(connection.connection.dbapi_connection, "autocommit", False) is True
 
 
@@ -43,7 +45,11 @@ def begin_adapter(connection: Connection) -> bool:
     if (connection.dialect.driver != "asyncpg" or is_autocommit(connection)
             or find_driver_connection(connection).is_in_transaction()):
         return False
-    connection.exec_driver_sql("SHOW transaction_isolation").close()
+    try:  # The program's listeners must not see it, because their SQL would precede the branch.
+        with contextlib.closing(connection.connection.cursor()) as cursor:
+            cursor.execute(HARMLESS)
+    except Exception:  # Let SQLAlchemy meet the error too. It translates that, and renews a stale pool.
+        connection.exec_driver_sql(HARMLESS).close()
     return True
 
 
@@ -57,6 +63,15 @@ def explaining_early_listeners(resource: str, connection: Connection) -> Iterato
                              "MariaDB cannot make that transaction a branch. Move the SQL to `begin` or "
                              "`after_begin`, or let the listener commit") from error
         raise
+
+
+def commit_or_invalidate(connection: Connection) -> None:
+    """Stands in for the driver's commit() after the outcome, which no lost connection may hide."""
+    if not is_lost(connection):
+        with contextlib.suppress(connection.dialect.dbapi.Error):
+            connection.connection.dbapi_connection.commit()
+            return
+    connection.invalidate()
 
 
 def release(connection: Connection) -> None:

@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from contextvars import ContextVar
 from typing import TYPE_CHECKING, Any
 
-from sqlalchemy import event
+from sqlalchemy import event, exc
 from sqlalchemy.engine import Connection, Engine
 from sqlalchemy.orm import Session
 
@@ -59,6 +59,7 @@ class Watch:
             return False
         self._followed.append(connection)
         _watches[connection] = self
+        _enable_events(connection.engine)
         return True
 
     def is_given(self, connection: Connection) -> bool:
@@ -81,7 +82,7 @@ class Watch:
             return bind
         bind = self._choose(bind)
         # The caller need not be the session. Only by connecting here do we know whose connection begins next.
-        if bind in self._guests or _has_listeners(bind, "begin"):
+        if bind in self._guests or (_has_listeners(bind, "begin") and self.bridge.find_resource(bind.engine)):
             self._connect(bind)
         return bind
 
@@ -132,20 +133,34 @@ def _has_listeners(target: Any, name: str) -> bool:
                for listener in getattr(target.dispatch, name))
 
 
+def _enable_events(engine: Engine) -> None:
+    """The listeners of the class `Connection` run only if the engine has one too. Other engines pay nothing."""
+    if _do_nothing not in list(engine.dispatch.engine_disposed):
+        try:
+            event.listen(engine, "engine_disposed", _do_nothing)
+        except exc.InvalidRequestError:  # Version 1.4 cannot add one to a copy of a copy.
+            event.listen(Engine, "engine_disposed", _do_nothing)
+
+
+def _do_nothing(engine: Engine) -> None:
+    pass
+
+
 # SQLAlchemy calls a class's listeners before an instance's, and a connection's before its engine's. These stay
 # for good: adding or removing a shared listener would disturb other threads, and version 1.4 cannot add one to
 # a single connection of an engine's copy.
-
-@event.listens_for(Engine, "engine_disposed")
-def _enable_events(engine: Engine) -> None:
-    """The listeners of the class `Connection` run only if the engine has a listener too."""
-
 
 @event.listens_for(Connection, "begin")
 def _on_begin(connection: Connection) -> None:
     if (connecting := _connecting.get()) is not None and connecting[1] is connection.engine:
         _connecting.set(None)  # The program's listeners may open other connections.
         connecting[0].bridge.on_begin(connection)
+
+
+@event.listens_for(Connection, "before_cursor_execute")
+def _before_statement(connection: Connection, *_: object) -> None:
+    if (watch := _watches.get(connection)) is not None:
+        watch.bridge.before_statement()
 
 
 @event.listens_for(Connection, "commit")
