@@ -264,3 +264,26 @@ assert after == before, (before, after)
 
 def test_the_import_costs_other_engines_nothing():
     python("-c", "import gc; gc.disable()" + COUNT_CALLS)
+
+
+def test_a_second_copy_cannot_switch_the_shared_connection_to_autocommit(banks):
+    def work(session):
+        transfer(session)
+        session.flush()
+        session.connection(bind_arguments={"bind": banks.sync_b.execution_options(color="red")},
+                           execution_options={"isolation_level": "AUTOCOMMIT"}).execute(text(CREDIT))
+
+    with pytest.raises(assent.UsageError, match="two copies.*isolation_level"):
+        banks.run(work)
+    assert banks.balances() == UNCHANGED
+
+
+def test_a_branch_cannot_switch_to_autocommit(banks):
+    def work(session):
+        transfer(session)
+        connect_payee(session).execution_options(isolation_level="AUTOCOMMIT").execute(text(CREDIT))
+
+    refusal = exc.InvalidRequestError if IS_2 or banks.is_async else assent.UsageError
+    with pytest.raises(refusal, match="isolation_level"):
+        banks.run(work)
+    assert banks.balances() == UNCHANGED

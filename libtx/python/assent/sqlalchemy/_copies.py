@@ -1,6 +1,6 @@
 """Lets copies of one engine share a connection, because a transaction has only one branch on a resource."""
 
-from collections.abc import Iterable
+from collections.abc import Container
 from typing import Any
 
 from sqlalchemy.engine import Connection, Engine
@@ -44,19 +44,24 @@ class _OwnersSavepoint:
 class Guest:
     """A `Connection` with the options of another copy of the engine, on the owner's database session."""
 
-    def __init__(self, owner: Connection, engine: Engine) -> None:
+    def __init__(self, resource: str, owner: Connection, engine: Engine) -> None:
+        def set_options(**options: Any) -> Any:
+            check_sharing(resource, options, has_listeners=False)
+            return type(owner).execution_options(self.connection, **options)
+
         self.owner = owner
         self.is_joining = False  # the session is adding it to a transaction or savepoint
         self.connection = type(owner)(engine, _Borrowed(owner))
         self.connection.begin_nested = self._begin_nested
+        self.connection.execution_options = set_options
 
     def _begin_nested(self) -> Any:
         return _OwnersSavepoint() if self.is_joining else self.owner.begin_nested()
 
 
-def check_sharing(resource: str, engines: Iterable[Engine], has_listeners: bool) -> None:
+def check_sharing(resource: str, options: Container[str], has_listeners: bool) -> None:
     """For copies whose options differ. A listener could turn an option into state, such as a tenant."""
-    modes = [mode for engine in engines for mode in _MODES if mode in engine.get_execution_options()]
+    modes = [mode for mode in _MODES if mode in options]
     if modes or has_listeners:
         why = f"one of them sets {modes[0]}" if modes else "listeners set up the connection for each of them"
         raise UsageError(f"{resource}: the session uses two copies of this engine with different options. They "

@@ -14,6 +14,7 @@ from sqlalchemy import event, exc
 from sqlalchemy.engine import Connection, Engine
 from sqlalchemy.orm import Session
 
+from .. import UsageError
 from ._copies import Guest, check_sharing
 
 if TYPE_CHECKING:
@@ -105,9 +106,10 @@ class Watch:
             if bind.get_execution_options() == owner.engine.get_execution_options():
                 return owner.engine
             engines = bind, owner.engine
-            check_sharing(resource, engines, _has_listeners(self._session, "after_begin") or any(
+            options = {*bind.get_execution_options(), *owner.engine.get_execution_options()}
+            check_sharing(resource, options, _has_listeners(self._session, "after_begin") or any(
                 _has_listeners(engine, name) for engine in engines for name in ("engine_connect", "begin")))
-            self._guests[bind] = Guest(owner, bind)
+            self._guests[bind] = Guest(resource, owner, bind)
         return bind
 
     def _connect(self, bind: Engine | Connection, *arguments: Any, **options: Any) -> Any:
@@ -161,6 +163,15 @@ def _on_begin(connection: Connection) -> None:
 def _before_statement(connection: Connection, *_: object) -> None:
     if (watch := _watches.get(connection)) is not None:
         watch.bridge.before_statement()
+
+
+@event.listens_for(Connection, "set_connection_execution_options")
+def _on_options(connection: Connection, options: dict[str, Any]) -> None:
+    """Version 2 refuses this itself. Version 1.4 copies the connection, and lets its driver end the branch."""
+    original = getattr(connection.get_transaction(), "connection", connection)
+    if "isolation_level" in options and original is not connection and original in _watches:
+        raise UsageError("isolation_level cannot change once the connection's branch has begun. Set it on the "
+                         "engine, or pass it to the first session.connection() in execution_options")
 
 
 @event.listens_for(Connection, "commit")
