@@ -130,7 +130,7 @@ def test_the_wrong_kind_of_client(banks, client):
         async with atomic(banks.client, Session(), {}):
             pass
 
-    with pytest.raises(TypeError, match="Use assent.AsyncClient"), atomic(client, banks.session, {}):
-        pass
+    with pytest.raises(TypeError, match="Use assent.AsyncClient"):
+        atomic(client, banks.session, {})  # before `async with` could complain about the result
     with pytest.raises(TypeError, match="Use assent.Client"):
         banks.finish(run())

@@ -17,7 +17,9 @@ from ._atomic import MIDDLEWARE, decorated_aliases
 from ._requests import check_middleware, find_request_aliases
 from ._settings import USE_TESTING_CLIENT, VENDORS, find_resource, make_client, read_settings
 
-_NOWHERE = f"ipc://{os.devnull}"  # A new client starts to connect at once.
+_NOWHERE = f"ipc://{os.devnull}"  # The check must contact no server.
+_WITHOUT_KEYS = ("Correct settings.ASSENT or the environment. On a machine that has no key on purpose, add "
+                 '"assent.E001" to SILENCED_SYSTEM_CHECKS.')
 _ADDRESS_OPTIONS = "host", "hostaddr", "port", "service", "unix_socket", "read_default_file"
 
 
@@ -42,7 +44,7 @@ def check_client(**_: object) -> list[Any]:
         if not _is_testing_client():  # It refuses to exist outside of a test run.
             make_client(coordinators=_NOWHERE).close()
     except (ImproperlyConfigured, Error) as error:
-        return [checks.Error(str(error), id="assent.E001")]
+        return [checks.Error(str(error), hint=_WITHOUT_KEYS, id="assent.E001")]
     return []
 
 

@@ -16,8 +16,8 @@ if TYPE_CHECKING:  # It needs greenlet, which a synchronous program may lack.
 __all__ = ["atomic"]
 
 # Flask-SQLAlchemy's default engine has the key None.
-_Engines: TypeAlias = "Mapping[str, Engine] | Mapping[str | None, Engine]"
-_AsyncEngines: TypeAlias = "Mapping[str, AsyncEngine] | Mapping[str | None, AsyncEngine]"
+_Engines: TypeAlias = "Mapping[Any, Engine]"
+_AsyncEngines: TypeAlias = "Mapping[Any, AsyncEngine]"
 
 
 @overload
@@ -49,6 +49,8 @@ def atomic(client: Client | AsyncClient, session: Any, engines: Mapping[Any, Any
     """
     if isinstance(client, AsyncClient):
         return _async_block(client, session, engines, name, wait)
+    if type(session).__name__ == "async_scoped_session" or hasattr(session, "sync_session"):
+        raise TypeError("the session is asynchronous. Use assent.AsyncClient with it, and `async with`")
     return _block(client, session, engines, name, wait)
 
 
@@ -78,14 +80,9 @@ def _find_session(given: Any, kind: type, scoped_kind: type) -> Any:
     session = given() if isinstance(given, scoped_kind) else given  # type: ignore[operator]
     if isinstance(session, kind):
         return session
-    given_kind = type(session).__name__
-    if isinstance(session, (Session, scoped_session)):
-        remedy = "Use assent.Client with it"
-    elif given_kind == "async_scoped_session" or hasattr(session, "sync_session"):
-        remedy = "Use assent.AsyncClient with it, and `async with`"
-    else:
-        remedy = "Call a sessionmaker to get one"
-    raise TypeError(f"expected {kind.__name__} or {scoped_kind.__name__}, not {given_kind}. {remedy}")
+    is_synchronous = isinstance(session, (Session, scoped_session))
+    raise TypeError(f"expected {kind.__name__} or {scoped_kind.__name__}, not {type(session).__name__}. "
+                    + ("Use assent.Client with it" if is_synchronous else "Call a sessionmaker to get one"))
 
 
 def _check_session(session: Session) -> None:
