@@ -1,8 +1,9 @@
 """The API for asyncio."""
 
 import contextlib
+import functools
 from collections.abc import AsyncIterator, Callable, Coroutine, Mapping, Sequence
-from typing import TYPE_CHECKING, Any, Self
+from typing import TYPE_CHECKING, Any, Self, TypeVar, cast
 
 from ._arguments import lock_arguments
 from ._backend import Outcome
@@ -14,10 +15,27 @@ from ._rows import Parameter, Rows
 if TYPE_CHECKING:
     from ._asyncio import Tasks
 
+Method = TypeVar("Method", bound=Callable[..., Coroutine[Any, Any, Any]])
+
 
 def _tasks() -> "Tasks":
     from ._asyncio import TASKS  # Importing asyncio imports ssl, which gevent must patch first.
     return TASKS
+
+
+def _must_be_awaited(method: Method) -> Method:
+    """A call without `await` does nothing, and the block would commit the rest."""
+    @functools.wraps(method)
+    async def run(self: "AsyncTransaction", *arguments: object, **keywords: object) -> object:
+        self._unawaited.remove(method.__name__)
+        return await method(self, *arguments, **keywords)
+
+    @functools.wraps(method)
+    def call(self: "AsyncTransaction", *arguments: object, **keywords: object) -> object:
+        self._unawaited.append(method.__name__)
+        return run(self, *arguments, **keywords)
+
+    return cast(Method, call)
 
 
 class AsyncLock(BaseLock):
@@ -39,6 +57,7 @@ class AsyncTransaction(BaseTransaction):
         super().__init__(core)
         self._tasks = _tasks()
         self._mutex = self._tasks.make_mutex()
+        self._unawaited: list[str] = []
 
     async def __aenter__(self) -> Self:
         await self._core.enter()
@@ -61,6 +80,8 @@ class AsyncTransaction(BaseTransaction):
             while not await take_turn():
                 self._core.interrupt()
             try:
+                for name in self._unawaited:
+                    self._core.veto(f"rolled back, because a call never ran. Write `await t.{name}(...)`")
                 await function(argument)
             finally:
                 self._mutex.release()
@@ -74,26 +95,31 @@ class AsyncTransaction(BaseTransaction):
 
         await self._tasks.protect(work())
 
+    @_must_be_awaited
     async def enlist(self, resource: str, connection: object) -> None:
         """Make a connection of asyncpg, or an `AsyncConnection` of psycopg, the branch on `resource`."""
         async with self._mutex:
             await self._core.enlist(resource, connection)
 
+    @_must_be_awaited
     async def execute(self, resource: str, statement: str, parameters: Sequence[Parameter] = ()) -> Rows:
         """See `Transaction.execute()`."""
         return (await self.execute_all({resource: (statement, parameters)}))[resource]
 
+    @_must_be_awaited
     async def execute_all(self, statements: Mapping[str, tuple[str, Sequence[Parameter]]], *,
                           last: bool = False) -> dict[str, Rows]:
         """See `Transaction.execute_all()`."""
         async with self._mutex:
             return await self._core.execute(statements, last)
 
+    @_must_be_awaited
     async def lock(self, name: str, *, wait_ms: int | None = None, shared: bool = False) -> None:
         """See `Transaction.lock()`."""
         async with self._mutex:
             await self._core.lock(name, shared, wait_ms)
 
+    @_must_be_awaited
     async def require(self, lock: AsyncLock) -> None:
         """See `Transaction.require()`."""
         async with self._mutex:
@@ -103,6 +129,7 @@ class AsyncTransaction(BaseTransaction):
         """See `Transaction.commit()`."""
         await self._finish(self._core.end_early, True)
 
+    @_must_be_awaited
     async def rollback(self) -> None:
         """See `Transaction.rollback()`."""
         await self._finish(self._core.end_early, False)

@@ -235,3 +235,18 @@ async def test_a_connection_that_is_closed_under_the_commit_leaves_its_number_to
         os.close(number)
     await until(lambda: count_sessions("xact_start IS NOT NULL") == 0)
     assert balances() == UNCHANGED
+
+
+@pytest.mark.filterwarnings("ignore:coroutine .* was never awaited")
+@pytest.mark.parametrize("name", ["enlist", "execute", "execute_all", "lock", "require", "rollback"])
+@in_loop
+async def test_a_forgotten_await_prevents_the_commit(name):
+    async with stage("psycopg") as (client, a, b):
+        arguments = dict(enlist=["bank_b", b], execute=["bank_b", "SELECT 1"], execute_all=[{}], lock=["job"],
+                         require=[None], rollback=[])
+        with pytest.raises(assent.RolledBack, match=f"await t.{name}") as caught:
+            async with client.transaction() as t:
+                await t.enlist("bank_a", a)
+                await a.execute(ADD.format(-10, 1))
+                getattr(t, name)(*arguments[name])
+    assert (balances(), caught.value.retryable) == (UNCHANGED, False)
