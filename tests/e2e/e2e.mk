@@ -24,7 +24,9 @@ run-postgresql:
 RELEASED := build/released
 build-upgrade: ; @tests/tools/install-deps && JOBS=$(JOBS) tests/e2e/upgrade/build-released $(RELEASED) && \
 	  $(MAKE) --no-print-directory -j$(JOBS) V=test all $(UPGRADES:$(B)/%=build/test/%)
-test-upgrade: build-upgrade ; @$(MAKE) --no-print-directory V=test run-upgrade
+test-upgrade: build-upgrade
+	@$(call python_run,test) test tests/e2e/python/released.py
+	@$(MAKE) --no-print-directory V=test run-upgrade
 run-upgrade:
 	@tests/e2e/upgrade/run $(RELEASED) $(B)/log-upgrade $(UPGRADES)
 
