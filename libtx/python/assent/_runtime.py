@@ -39,6 +39,13 @@ def run_now(work: Coroutine[Any, Any, T]) -> T:
     raise AssertionError("a synchronous call was suspended")
 
 
+def start_thread(function: Callable[..., None], *arguments: object) -> None:
+    """Start a real thread, even if gevent has patched the process."""
+    monkey = sys.modules.get("gevent.monkey")
+    start = monkey.get_original("_thread", "start_new_thread") if monkey else _thread.start_new_thread
+    start(function, arguments)
+
+
 class Runtime(abc.ABC):
     is_async = False
 
@@ -60,9 +67,6 @@ class Runtime(abc.ABC):
     @abc.abstractmethod
     def current(self) -> object:
         """Return the running thread, greenlet or task."""
-
-    def start_thread(self, function: Callable[[], None]) -> None:
-        _thread.start_new_thread(function, ())
 
     @abc.abstractmethod
     def owner(self) -> int:
@@ -107,13 +111,11 @@ class Job(Generic[T]):
     _value: T
 
     def __init__(self, function: Callable[[], T], owner: int) -> None:
-        monkey = sys.modules.get("gevent.monkey")
-        start = monkey.get_original("_thread", "start_new_thread") if monkey else _thread.start_new_thread
         # The thread has its own copy of the descriptor, so either side may be the first to close it.
         with contextlib.ExitStack() as undo:
             undo.callback(os.close, event := getattr(os, "eventfd")(0))  # Old stubs lack it.
             undo.callback(os.close, copy := os.dup(event))
-            start(self._work, (function, owner, copy))
+            start_thread(self._work, function, owner, copy)
             undo.pop_all()
         self.awaited = event, select.POLLIN
 

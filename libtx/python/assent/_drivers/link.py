@@ -19,7 +19,11 @@ class Purpose(enum.Enum):
 
 
 def _encode(text: str | bytes | None) -> bytes | None:
-    return text.encode(errors="replace") if isinstance(text, str) else text
+    if isinstance(text, str):
+        return text.encode(errors="replace")
+    if text is not None and not isinstance(text, bytes):  # ctypes would take a number for an address.
+        raise TypeError(f"the driver has returned {type(text).__name__} in place of text")
+    return text
 
 
 def succeeded(value: str | bytes | None, warned: bool = False) -> TxReply:
@@ -96,7 +100,7 @@ class Link(abc.ABC):
     async def give_back(self, is_clean: bool) -> None:
         """Undo `begin()` and `seize()`, however far they got, and even if the connection is closed.
 
-        `is_clean`: libtx has undone no write. The caller closes the connection if this raises.
+        `is_clean`: libtx has undone no write. If this raises, the caller closes the link and calls it again.
         """
 
     @abc.abstractmethod

@@ -141,7 +141,7 @@ class MysqlclientLink(PymysqlLink):
     def send(self, sql: bytes, is_script: bool, wait_ms: int) -> TxReply:
         """Unlike PyMySQL, it shows its socket, so a request can have a time limit."""
         try:
-            watch = Watch(self.runtime, self.connection.fileno(), wait_ms)
+            watch = Watch(self.connection.fileno(), wait_ms)
         except (self.driver_error, OSError) as error:
             return lost(f"the connection has no socket: {error}")
         try:

@@ -39,6 +39,7 @@ class Psycopg2Link(Link):
             self.refuse("the psycopg2 connection is in a transaction already; even a SELECT begins one. "
                         "Enlist it before its first statement, or call its commit() or rollback() first")
         self._cursor = conn.cursor(cursor_factory=names.cursor)
+        names.register_type(names.BYTES, self._cursor)  # in place of the program's own typecaster for text
 
     async def begin(self) -> None:
         conn = self.connection
@@ -60,7 +61,7 @@ class Psycopg2Link(Link):
             return lost("the connection is closed")
         notices: list[str] = []
         kept = conn.notices
-        watch = Watch(self.runtime, conn.fileno(), wait_ms)
+        watch = Watch(conn.fileno(), wait_ms)
         try:
             conn.notices = notices
             cursor.execute(sql)

@@ -1,11 +1,10 @@
 """Gives a blocking driver's request a time limit, by shutting its socket down."""
 
-import contextlib
 import ctypes
 import os
 import time
 
-from .._runtime import Runtime
+from .._runtime import start_thread
 
 TICK_MS = 200
 SHUT_RDWR = 2
@@ -19,14 +18,19 @@ _threads: dict[int, object] = {}
 class Watch:
     """Whoever removes it from `_deadlines` closes its copy of the descriptor, so nothing needs a lock."""
 
-    def __init__(self, runtime: Runtime, fd: int, wait_ms: int) -> None:
+    def __init__(self, fd: int, wait_ms: int) -> None:
         pid = os.getpid()
         self.fd = os.dup(fd)  # The driver closes its own if the connection breaks, and the number gets reused.
         self._deadlines = _deadlines.setdefault(pid, {})
         self._deadlines[self] = time.monotonic() + wait_ms / 1000
-        if _threads.setdefault(pid, self) is self:
-            with contextlib.suppress(RuntimeError):  # The interpreter is exiting.
-                runtime.start_thread(lambda: _patrol(pid, self))
+        try:
+            if _threads.setdefault(pid, self) is self:
+                start_thread(_patrol, pid, self)
+        except BaseException as failure:
+            if _threads.get(pid) is self:
+                _threads.pop(pid, None)  # so that the next request tries again
+            if not isinstance(failure, RuntimeError):  # The interpreter is exiting, or threads have run out.
+                raise
 
     def end(self) -> bool:
         """Return False if the time was over."""
@@ -45,6 +49,6 @@ def _patrol(pid: int, token: object) -> None:
             if deadline < time.monotonic() and deadlines.pop(watch, None) is not None:
                 _libc.shutdown(watch.fd, SHUT_RDWR)
                 _libc.close(watch.fd)
-        del _threads[pid]
+        _threads.pop(pid, None)
         if not deadlines or _threads.setdefault(pid, token) is not token:
             return
