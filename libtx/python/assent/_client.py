@@ -11,6 +11,7 @@ from ._core import Core
 from ._libtx import encode
 from ._rows import Parameter, Rows
 from ._runtime import find_runtime, run_now
+from .errors import Error
 
 
 class Lock(BaseLock):
@@ -46,15 +47,28 @@ class Transaction(BaseTransaction):
         return self._mutex
 
     def __enter__(self) -> Self:
-        with self._turn():
-            run_now(self._core.enter())
-        return self
+        try:
+            with self._turn():
+                run_now(self._core.enter())
+            return self
+        except BaseException as mishap:
+            self._recover(mishap)
+            raise
 
     def __exit__(self, kind: object, exception: BaseException | None, traceback: object) -> None:
-        if exception is not None and self._core.is_inherited():
-            return  # a forked child on its way out
-        with self._turn():
-            run_now(self._core.leave(exception))
+        try:
+            if exception is not None and self._core.is_inherited():
+                return  # a forked child on its way out
+            with self._turn():
+                run_now(self._core.leave(exception))
+        except BaseException as mishap:
+            self._recover(mishap)
+            raise
+
+    def _recover(self, mishap: BaseException) -> None:
+        if not isinstance(mishap, Error) and not self._core.is_inherited():
+            with self._mutex:
+                run_now(self._core.recover(mishap))
 
     def enlist(self, resource: str, connection: object) -> None:
         """Make a connection of psycopg, psycopg2, PyMySQL or mysqlclient the branch on `resource`.

@@ -2,9 +2,10 @@
 
 import abc
 import contextlib
+import logging
 import os
-from collections.abc import Iterator, Mapping, Sequence
-from typing import TYPE_CHECKING
+from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
+from typing import TYPE_CHECKING, TypeVar
 
 from ._arguments import lock_arguments
 from ._libtx import TxnStatement, encode
@@ -16,7 +17,10 @@ from .errors import CommittedWithError, Deadlock, Error, Hazard, Heuristic, InDo
 if TYPE_CHECKING:
     from ._backend import Holder
 
+T = TypeVar("T")
+
 _FINAL = Deadlock, Heuristic, Hazard, InDoubt, CommittedWithError
+_log = logging.getLogger("assent")
 
 
 class Core(abc.ABC):
@@ -81,7 +85,7 @@ class Core(abc.ABC):
 
     @abc.abstractmethod
     async def _free(self) -> None:
-        """Leave every connection idle or closed. It follows even a failed `_begin()`."""
+        """Leave every connection idle or closed. It follows even a failed `_begin()`, and may run twice."""
 
     def interrupt(self) -> None:
         """Make a call that waits for a lock or a statement end soon."""
@@ -124,17 +128,22 @@ class Core(abc.ABC):
         self._check_idle()
         self._is_busy = True
         try:
-            try:
-                await self._conclude(commit)
-                if commit and self._veto and self.verdict is None:
-                    self.verdict = RolledBack(self._veto, self._read_id())
-            finally:
-                await self._close()
-        except Exception as mishap:  # from a signal handler, for example
-            self._raise_outcome_instead(mishap)
+            await self._conclude(commit)
+            if commit and self._veto and self.verdict is None:
+                self.verdict = RolledBack(self._veto, self._read_id())
+            await self._close()
+        except BaseException as mishap:  # from a signal handler, for example
+            await self._close()
+            self._keep_outcome_visible(mishap)
             raise
         if self.verdict:
             raise self.verdict
+
+    async def recover(self, mishap: BaseException) -> None:
+        """Finish a block whose start or end a signal's handler has interrupted, however far that had got."""
+        if self.is_open and self._pid is not None:
+            await self.end(commit=False)
+        self._keep_outcome_visible(mishap)
 
     def announce(self) -> None:
         """Open the block of a framework, which calls `enter()` at the first use, or else `end_unbegun()`."""
@@ -145,7 +154,6 @@ class Core(abc.ABC):
         self._pid, self._id = os.getpid(), ""
         self.is_open, self._is_ended = False, True
         self.is_committed = self.is_completed = commit
-        self._is_ended = True
         note_begin(self)
 
     async def abandon(self) -> None:
@@ -155,15 +163,22 @@ class Core(abc.ABC):
 
     async def _close(self) -> None:
         self.is_open, self._is_ended = False, True
-        try:
+        if self._id is None:
             self._id = self._read_id()
-        finally:
-            await self._free()
+        await self._free()
 
     @property
     def is_undone(self) -> bool:
         """True if it is over, and none of its work is committed or can be."""
         return self._is_ended and not self.is_committed and isinstance(self.verdict, RolledBack | None)
+
+    def _keep_outcome_visible(self, mishap: BaseException) -> None:
+        """Nothing may replace Ctrl-C or a cancellation, so an outcome that needs attention rides along."""
+        if isinstance(mishap, Exception):
+            self._raise_outcome_instead(mishap)
+        elif isinstance(self.verdict, (InDoubt, Heuristic, Hazard)) and mishap.__cause__ is not self.verdict:
+            _log.error("%s hides this %s: %s", type(mishap).__name__, type(self.verdict).__name__, self.verdict)
+            mishap.__cause__ = self.verdict
 
     def _raise_outcome_instead(self, mishap: Exception) -> None:
         """Return only if `mishap` reports the outcome truly."""
@@ -200,24 +215,24 @@ class Core(abc.ABC):
         `is_begun`: the framework has just sent BEGIN to PostgreSQL, so there is no work to adopt.
         """
         encode("the resource", resource)
-        with self._working():
-            await self._enlist(resource, connection, is_managed, is_begun)
+        await self._alone(self._enlist, resource, connection, is_managed, is_begun)
 
     async def execute(self, statements: Mapping[str, tuple[str, Sequence[Parameter]]],
                       last: bool) -> dict[str, Rows]:
         made = {name: make_statement(name, text, values) for name, (text, values) in statements.items()}
-        with self._working():
-            return await self._execute(made, bool(last))
+        return await self._alone(self._execute, made, bool(last))
 
     async def lock(self, name: str, shared: bool, wait_ms: int | None) -> None:
-        with self._working(), self._vetoing():
-            await self._lock(*lock_arguments(name, shared, wait_ms))
+        self._check_idle()
+        with self._vetoing():
+            await self._alone(self._lock, *lock_arguments(name, shared, wait_ms))
 
     async def require(self, lock: object) -> None:
-        with self._working(), self._vetoing():
+        self._check_idle()
+        with self._vetoing():
             if (holder := getattr(lock, "_holder", None)) is None:
                 raise TypeError(f"expected the Lock from `with client.lock(...)`, not {type(lock).__name__}")
-            await self._require(holder)
+            await self._alone(self._require, holder)
 
     def veto(self, why: str) -> None:
         """Turn the commit into a rollback, which raises `RolledBack` with this text."""
@@ -242,12 +257,12 @@ class Core(abc.ABC):
         if self._is_busy:
             raise UsageError("another call on the transaction is still running; wait for it first")
 
-    @contextlib.contextmanager
-    def _working(self) -> Iterator[None]:
+    async def _alone(self, work: Callable[..., Awaitable[T]], *arguments: object) -> T:
+        """It is no context manager, because a signal's handler could keep one from clearing the flag."""
         self._check_idle()
         try:
             self._is_busy = True
-            yield
+            return await work(*arguments)
         finally:
             self._is_busy = False
 

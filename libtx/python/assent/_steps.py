@@ -1,5 +1,6 @@
 """The loop of libtx_step(3): it runs libtx's SQL on the program's connections."""
 
+import contextlib
 import ctypes
 import logging
 import select
@@ -40,6 +41,10 @@ class Steps:
         """True if `result` belongs to the last `run()`, even if that has raised."""
         return bool(self._request.action == TX_DONE)
 
+    def forget_result(self) -> None:
+        """If an exception keeps the next `run()` from starting, the last one's result must not count for it."""
+        self.result.code, self._request.action = UsageError.code, TX_DONE
+
     async def run(self, start: Callable[..., int], *arguments: object,
                   interrupt: Callable[[Any], None] | None = None) -> None:
         """Start an operation with a function of libtx, and run it to its end.
@@ -64,6 +69,8 @@ class Steps:
                 if self._at_work:  # Nobody knows what the driver has sent or read.
                     self._request.action = 0
                     self._answer(*self._at_work, lost(f"interrupted by {mishap!r}"))
+                if self._request.action == TX_WAIT:  # The replies below may be all that it waits for.
+                    self._request.action = 0
                 if interrupt:
                     interrupt(self.pointer)
                 self._receive()  # anyio cancels every wait anew, so none may ever return
@@ -154,7 +161,10 @@ class Steps:
             link.tx_conn.resource = None
             await link.give_back(is_clean)
         except BaseException as cause:
+            self._links.pop(link.tx_conn.address, None)
             link.close()
+            with contextlib.suppress(Exception):
+                await link.give_back(is_clean)  # its lock and guards
             if not isinstance(cause, Exception):
                 raise
             if not isinstance(cause, link.driver_error):  # The outcome reports a lost connection if it matters.

@@ -32,6 +32,7 @@ class LibtxCore(Core):
         self._steps = Steps(runtime, "txn")
         self._pointer = self._steps.pointer
         self._is_over = False  # libtx has ended every branch
+        self._lent: object = None  # A coroutine that is closed leaves its operation running until txn_free().
 
     async def _begin(self) -> None:
         self._client = self._acquire_client()
@@ -75,8 +76,9 @@ class LibtxCore(Core):
                              array, len(array), last)
             return {name: read_rows(statement.rows[0]) for name, statement in statements.items()}
         finally:
-            for statement in statements.values():
-                self._libtx.txn_rows_free(statement.rows[0])
+            if self._steps.is_done:  # Otherwise libtx's thread may still be writing them.
+                for statement in statements.values():
+                    self._libtx.txn_rows_free(statement.rows[0])
 
     def _export(self, resource: bytes) -> str:
         context = ctypes.create_string_buffer(TXN_CONTEXT_SIZE)
@@ -106,6 +108,7 @@ class LibtxCore(Core):
                 self._libtx.tx_set_owner(0)
 
         if owner := self.runtime.owner():
+            self._lent = arguments
             await self._run(start)
         else:
             self._call(blocking, *arguments)
@@ -153,6 +156,7 @@ class LibtxCore(Core):
         await self._run_end(False, self._libtx.txn_start_rollback)
 
     async def _run_end(self, commit: bool, start: Any, *arguments: object) -> None:
+        self._steps.forget_result()
         try:
             await self._steps.run(start, self._pointer, *arguments)
         finally:
@@ -187,5 +191,6 @@ class LibtxCore(Core):
             try:
                 await self._steps.give_back_all(self.is_committed)
             finally:
-                if self._client:
-                    await self._client.release(self.runtime)
+                client, self._client = self._client, None
+                if client:
+                    await client.release(self.runtime)

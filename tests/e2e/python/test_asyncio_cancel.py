@@ -4,13 +4,16 @@ import asyncio
 import contextlib
 import itertools
 import types
+import weakref
 
 import anyio
 import assent
 import pytest
 from aio import (ADD, BALANCE, POOLS, count_descriptors_and_threads, count_sessions, fetch, in_loop, move,
                  open_pools, stopped_backend, until)
-from banks import BANK_A, BANKS, MOVED, UNCHANGED, admin, balances, count_prepared, sql, stopped, txadmin
+from assent._libtx import libtx
+from banks import (BANK_A, BANKS, MOVED, UNCHANGED, admin, balances, before_next, count_prepared, sql, stopped,
+                   txadmin)
 
 
 @types.coroutine
@@ -296,3 +299,25 @@ async def test_a_wait_for_a_silent_database_ends(kind):
     async with assent.AsyncClient(**FOREVER) as client, open_pools(kind) as take, take() as (a, _):
         with stopped_backend(a):
             await cancel_when(after_turns(), repeatedly, enlist())  # After one, psycopg 3.2 awaits its reply.
+
+
+def test_a_task_that_is_destroyed_leaves_libtx_its_arguments(monkeypatch):
+    """The garbage collector closes the coroutines of a loop that has stopped, the innermost first."""
+    async def work():
+        async with assent.AsyncClient().transaction() as t:
+            await t.execute("bank_a", "SELECT pg_sleep(600)")
+
+    def start(pointer, statements, *others, function=libtx().txn_start_exec):
+        borrowed.append(weakref.ref(statements))
+        loop.stop()
+        return function(pointer, statements, *others)
+
+    borrowed, at_the_end, loop = [], [], asyncio.new_event_loop()
+    monkeypatch.setattr(libtx(), "txn_start_exec", start)
+    before_next(monkeypatch, "txn_free", lambda: at_the_end.append(borrowed[0]()))
+    loop.set_exception_handler(lambda *_: None)  # It would report the destroyed task.
+    task = loop.create_task(work())
+    loop.run_forever()
+    task.get_coro().close()
+    loop.close()
+    assert at_the_end != [None] and len(at_the_end) == 1

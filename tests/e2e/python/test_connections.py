@@ -291,3 +291,15 @@ def test_an_unfinished_stream_rolls_back(client, a, b):
     stream.close()
     assert balances() == UNCHANGED
     assert_usable(a)
+
+
+def test_ctrl_c_does_not_hide_a_heuristic_outcome(client, a, b, monkeypatch, caplog):
+    def interrupted(*arguments, function=libtx().txn_start_commit):
+        function(*arguments)
+        raise KeyboardInterrupt
+
+    monkeypatch.setattr(libtx(), "txn_start_commit", interrupted)
+    with pytest.raises(KeyboardInterrupt) as caught, client.transaction() as t:
+        move(t, a, b)
+        sql(a, "COMMIT")
+    assert isinstance(caught.value.__cause__, assent.Heuristic) and t.id in caplog.text

@@ -40,9 +40,11 @@ def commit_and_cancel_waits(t, conn):
     commit.result()
 
 
-def test_an_unconfirmed_prepare_is_no_vote(client, a, b):
+@pytest.mark.parametrize("messages", ["notice", "error"])
+def test_an_unconfirmed_prepare_is_no_vote(client, a, b, messages):
     with pytest.raises(assent.RolledBack, match="synchronous standby"), client.transaction() as t:
         move(t, a, b)
+        sql(b, f"SET client_min_messages = {messages}")
         commit_and_cancel_waits(t, b)
     assert balances() == UNCHANGED
 

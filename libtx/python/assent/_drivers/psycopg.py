@@ -57,7 +57,6 @@ class PsycopgLink(Link):
     kind = TX_POSTGRESQL
     abilities = TX_SCRIPT_VALUE | TX_WARNINGS
 
-    _has_lock = False
     _has_tpc = False
     _is_guarded = False
     _had_autocommit = False
@@ -69,6 +68,8 @@ class PsycopgLink(Link):
         super().__init__(resource, conn := unwrap(connection, "fileno"), purpose, runtime)
         self.driver_error = sys.modules["psycopg"].Error
         self._pgconn = conn.pgconn
+        self._lock = conn.lock
+        self._lock_attempts: list[bool] = []
         if conn.closed:
             self.refuse("the connection is closed")
         self.find_tx_conn(conn, self._pgconn.backend_pid)
@@ -88,8 +89,12 @@ class PsycopgLink(Link):
     async def _set_autocommit(self, value: bool) -> None:
         self.connection.autocommit = value
 
-    async def _try_lock(self) -> bool:
-        return bool(self.connection.lock.acquire(blocking=False))
+    async def _try_lock(self) -> None:
+        self._lock_attempts.extend(map(self._lock.acquire, [False]))  # No signal's handler can run in between.
+
+    @property
+    def _has_lock(self) -> bool:
+        return True in self._lock_attempts
 
     async def begin(self) -> None:
         conn = self.connection
@@ -106,8 +111,8 @@ class PsycopgLink(Link):
             await self._await(conn.tpc_begin("assent"))
             self.flags = TXN_BEGUN
         conn.add_notice_handler(self._note)
-        conn.commit = conn.rollback = self._forbid
         self._is_guarded = True
+        conn.commit = conn.rollback = self._forbid
 
     async def _refuse_own_block(self) -> None:
         """psycopg shows such a block only in the reason that it gives for refusing a change."""
@@ -162,6 +167,7 @@ class PsycopgLink(Link):
         if status == PGRES_FATAL_ERROR:
             sqlstate = result.error_field(PG_DIAG_SQLSTATE)
             text = result.error_field(PG_DIAG_MESSAGE_PRIMARY) or result.error_message
+            text = text.decode(self.connection.info.encoding, errors="replace")
             self._reply = failed(text, sqlstate) if sqlstate else lost(text)
         elif status == PGRES_TUPLES_OK and self._reply is None and result.ntuples and result.nfields:
             self._reply = succeeded(result.get_value(0, 0))
@@ -170,7 +176,7 @@ class PsycopgLink(Link):
 
     async def seize(self) -> bool:
         conn = self.connection
-        self._has_lock = await self._try_lock()
+        await self._try_lock()
         if self._has_lock and self._pgconn.transaction_status != PQTRANS_ACTIVE:
             return True
         with contextlib.suppress(self.driver_error):
@@ -179,7 +185,7 @@ class PsycopgLink(Link):
         deadline = time.monotonic() + CLEAN_UP_SECONDS
         while not self._has_lock and time.monotonic() < deadline:
             await self.runtime.wait([], LOCK_POLL_MS)
-            self._has_lock = await self._try_lock()
+            await self._try_lock()
         if self._pgconn.transaction_status == PQTRANS_ACTIVE:
             await self._discard_results(CLEAN_UP_SECONDS)
         return False
@@ -193,18 +199,24 @@ class PsycopgLink(Link):
             self.close()
 
     async def give_back(self, is_clean: bool) -> None:
-        conn, lock = self.connection, self.connection.lock
+        conn = self.connection
         try:
             if self._is_guarded:
+                vars(conn).pop("commit", None)
+                vars(conn).pop("rollback", None)
+                self._is_guarded = False
                 conn.remove_notice_handler(self._note)
-                del conn.commit, conn.rollback
             if (self._has_tpc or not is_clean) and not conn.closed:
-                conn.lock = _Passage(lock, self.runtime)
+                conn.lock = _Passage(self._lock, self.runtime)
                 await self._end_own_transaction(is_clean)
+            # psycopg looks for notifications only after a statement of its own.
+            while self._has_lock and not conn.closed and (notification := self._pgconn.notifies()):
+                self._pgconn.notify_handler(notification)
         finally:
-            conn.lock = lock
+            conn.lock = self._lock
             if self._has_lock:
-                lock.release()
+                self._lock_attempts = []
+                self._lock.release()
 
     async def _end_own_transaction(self, is_clean: bool) -> None:
         conn = self.connection
@@ -229,8 +241,8 @@ class AsyncPsycopgLink(PsycopgLink):
     async def _set_autocommit(self, value: bool) -> None:
         await self.connection.set_autocommit(value)
 
-    async def _try_lock(self) -> bool:
-        return not self.connection.lock.locked() and await self.connection.lock.acquire()
+    async def _try_lock(self) -> None:
+        self._lock_attempts.append(not self._lock.locked() and await self._lock.acquire())
 
     def disconnect(self) -> None:
         self._pgconn.finish()
