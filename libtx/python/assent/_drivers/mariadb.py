@@ -125,18 +125,26 @@ class MysqlclientLink(PymysqlLink):
         return bool(self.connection.open)
 
     async def begin(self) -> None:
-        """After one ping(True), a statement after a loss would reconnect, and run outside the block."""
-        def query_or_close(sql: bytes) -> object:
+        """After one ping(True), a statement after a loss would reconnect, and run outside the block.
+
+        So the loss repeats until libtx has the connection closed. Closing it now would make the cursor's
+        close() raise too, which hides the first error.
+        """
+        def query_unless_lost(sql: bytes) -> object:
+            if losses:
+                raise type(losses[0])(*losses[0].args)
             try:
                 return query(sql)
             except self.driver_error as error:
                 if error.args and error.args[0] in SERVER_IS_GONE:
-                    self.close()
+                    losses.append(error)
                 raise
+
+        losses: list[Exception] = []
 
         await super().begin()
         query = self.connection.query
-        self._replace("query", query_or_close)
+        self._replace("query", query_unless_lost)
 
     def send(self, sql: bytes, is_script: bool, wait_ms: int) -> TxReply:
         """Unlike PyMySQL, it shows its socket, so a request can have a time limit."""
