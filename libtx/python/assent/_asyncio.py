@@ -35,6 +35,18 @@ class Tasks(Cooperative):
         return asyncio.Lock()
 
     async def wait(self, awaited: Sequence[Awaited], timeout_ms: int) -> None:
+        """In a busy loop, a reply usually arrives during one round, and looking costs less than registering."""
+        if awaited and isinstance(awaited[0], tuple):
+            await asyncio.sleep(0)
+            poller = select.poll()
+            for each in awaited:
+                if isinstance(each, tuple):
+                    poller.register(*each)
+            if poller.poll(0):
+                return
+        await self._sleep(awaited, timeout_ms)
+
+    async def _sleep(self, awaited: Sequence[Awaited], timeout_ms: int) -> None:
         def wake(*_: object) -> None:
             if not woken.done():
                 woken.set_result(None)
