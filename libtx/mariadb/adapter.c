@@ -81,9 +81,9 @@ static bool mariadb_can_send(struct txn_branch *b)
     const struct mariadb_link *l = b->link;
 
     if (mysql_get_socket(l->conn) < 0)
-        return mariadb_branch_refuse_lost(b, "the connection is lost");
+        return branch_refuse_for_now(b, "the connection is lost");
     if (l->conn->status != MYSQL_STATUS_READY || (l->conn->server_status & SERVER_MORE_RESULTS_EXIST) != 0)
-        return mariadb_branch_refuse(b, "the connection is busy: a result was not read before the commit");
+        return branch_refuse(b, "the connection is busy: a result was not read before the commit");
     return true;
 }
 
@@ -105,7 +105,7 @@ static bool mariadb_ready(struct txn_branch *b)
     if (!mariadb_can_send(b))
         return false;
     return !mariadb_has_reconnected(l) ||
-           mariadb_branch_refuse(b, "the connection has reconnected since it was enlisted");
+           branch_refuse(b, "the connection has reconnected since it was enlisted");
 }
 
 static void mariadb_send(struct mariadb_link *l, enum mariadb_sql which)

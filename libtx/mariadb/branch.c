@@ -312,19 +312,5 @@ void mariadb_branch_take_status(struct txn_branch *b, enum branch_answer answer)
 {
     b->answer = answer;
     if (answer == ANSWER_NO)
-        (void)mariadb_branch_refuse_lost(b, "connection lost during XA COMMIT, the server did not commit");
-}
-
-bool mariadb_branch_refuse(struct txn_branch *b, const char *why)
-{
-    err_set(&b->cause, TX_EROLLBACK, "%s: %s", b->resource, why);
-    b->detail = cause_of_code(TX_EROLLBACK);
-    return false;
-}
-
-bool mariadb_branch_refuse_lost(struct txn_branch *b, const char *why)
-{
-    mariadb_branch_refuse(b, why);
-    b->detail.is_temporary = 1;
-    return false;
+        (void)branch_refuse_for_now(b, "connection lost during XA COMMIT, the server did not commit");
 }

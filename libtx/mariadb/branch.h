@@ -59,10 +59,6 @@ void mariadb_branch_abandon(struct txn_branch *b, struct mariadb_reply *r);
 
 /* Takes the answer of OP_STATUS. Unless it is NO, b->cause keeps the error of the lost commit. */
 void mariadb_branch_take_status(struct txn_branch *b, enum branch_answer answer);
-/* Sets b->cause for a branch that cannot vote, and returns false. */
-bool mariadb_branch_refuse(struct txn_branch *b, const char *why);
-/* The same for a lost connection, after which a retry can succeed. */
-bool mariadb_branch_refuse_lost(struct txn_branch *b, const char *why);
 /* Sets b->cause and b->detail from the reply to an operation that has failed. */
 void mariadb_branch_explain(struct txn_branch *b, const struct mariadb_reply *r);
 /* See struct branch_driver. */

@@ -146,7 +146,7 @@ static void mariadb_caller_take_status(struct txn_branch *b, enum branch_answer 
 
 static bool mariadb_caller_ready(struct txn_branch *b)
 {
-    return conn_is_usable(b) || mariadb_branch_refuse_lost(b, "the connection is lost");
+    return conn_is_usable(b) || branch_refuse_for_now(b, "the connection is lost");
 }
 
 static void mariadb_caller_start(struct txn_branch *b, enum branch_op op, uint64_t deadline_ms)

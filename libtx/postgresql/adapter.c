@@ -91,9 +91,9 @@ static bool pg_interrupt(struct txn_branch *b)
     PGconn *conn = pg_branch_conn(b);
 
     if (PQpipelineStatus(conn) != PQ_PIPELINE_OFF)
-        pg_refuse(b, "the connection is in pipeline mode; leave it before the commit");
+        branch_refuse(b, "the connection is in pipeline mode; leave it before the commit");
     else if (PQtransactionStatus(conn) == PQTRANS_ACTIVE)
-        pg_refuse(b, "the connection is busy: a result was not read or a COPY not ended before the commit");
+        branch_refuse(b, "the connection is busy: a result was not read or a COPY not ended before the commit");
     else
         return false;
     pg_quiesce(conn);
@@ -160,12 +160,12 @@ static bool pg_ready(struct txn_branch *b)
     char why[sizeof t->text + 96];
 
     if (PQstatus(pg_branch_conn(b)) != CONNECTION_OK)
-        return pg_refuse_for_now(b, "the connection is lost");
+        return branch_refuse_for_now(b, "the connection is lost");
     if (PQtransactionStatus(pg_branch_conn(b)) == PQTRANS_INTRANS)
         return true;
     snprintf(why, sizeof why, "a statement had failed: %s%s%s", t->text,
              *pg_advice(t->sqlstate) != '\0' ? "; " : "", pg_advice(t->sqlstate));
-    pg_refuse(b, why);
+    branch_refuse(b, why);
     b->detail = cause_of_database(t->sqlstate, 0);
     return false;
 }

@@ -13,20 +13,6 @@ int pg_check_version(int version, struct tx_error *e)
     return version >= PG_OLDEST ? TX_OK : err_set(e, TX_EINVAL, "the server is older than PostgreSQL 13");
 }
 
-bool pg_refuse(struct txn_branch *b, const char *why)
-{
-    err_set(&b->cause, TX_EROLLBACK, "%s: %s", b->resource, why);
-    b->detail = cause_of_code(TX_EROLLBACK);
-    return false;
-}
-
-bool pg_refuse_for_now(struct txn_branch *b, const char *why)
-{
-    pg_refuse(b, why);
-    b->detail.is_temporary = 1;
-    return false;
-}
-
 void pg_branch_explain(struct txn_branch *b, const struct pg_response *r)
 {
     pg_explain(&b->cause, b->resource, b->op, r);
@@ -145,7 +131,7 @@ static void pg_learn(struct txn_branch *b, const struct pg_response *r)
 void pg_branch_explain_unconfirmed(struct txn_branch *b)
 {
     if (b->op == OP_PREPARE)
-        pg_refuse_for_now(b, "prepare: its synchronous standby has not confirmed it");
+        branch_refuse_for_now(b, "prepare: its synchronous standby has not confirmed it");
     else
         err_set(&b->cause, TX_EINDOUBT,
                 "%s: committed, but its synchronous standby has not confirmed it; after a failover the change "
@@ -175,7 +161,7 @@ void pg_branch_take(struct txn_branch *b, const struct pg_response *r)
 
 void pg_branch_explain_uncommitted(struct txn_branch *b)
 {
-    pg_refuse_for_now(b, "connection lost during COMMIT, the server did not commit");
+    branch_refuse_for_now(b, "connection lost during COMMIT, the server did not commit");
 }
 
 void pg_branch_explain_fate(struct txn_branch *b, enum pg_fate fate)
@@ -191,6 +177,6 @@ void pg_branch_explain_fate(struct txn_branch *b, enum pg_fate fate)
                 "connection" PG_ENDED_REMEDY,
                 b->resource);
     else if (fate != PG_HELD)
-        pg_refuse(b, "its branch is rolled back, because ROLLBACK or a COMMIT that failed was sent on its "
-                     "connection, or the connection was closed" PG_ENDED_REMEDY);
+        branch_refuse(b, "its branch is rolled back, because ROLLBACK or a COMMIT that failed was sent on its "
+                         "connection, or the connection was closed" PG_ENDED_REMEDY);
 }

@@ -37,10 +37,6 @@ struct pg_branch {
 
 /* Returns TX_EINVAL if libtx cannot work with a server of this version. */
 int pg_check_version(int version, struct tx_error *e);
-/* Sets the branch's cause to `why` and returns false. */
-bool pg_refuse(struct txn_branch *b, const char *why);
-/* The same, if a retry of the transaction can succeed. */
-bool pg_refuse_for_now(struct txn_branch *b, const char *why);
 /* Sets b->cause and b->detail from the response to an operation that has failed. */
 void pg_branch_explain(struct txn_branch *b, const struct pg_response *r);
 /* Makes the branch known to deadlock detection. */

@@ -201,9 +201,11 @@ static void caller_refuse_begin(struct txn_branch *b)
     const struct pg_response *r = &((struct caller_link *)b->link)->response;
 
     if (strstr(r->text, GUARD_HAS_WORK) != NULL)
-        pg_refuse(b, "begin: " GUARD_HAS_WORK ", which is rolled back now; enlist it first, or with TXN_ADOPT");
+        branch_refuse(b, "begin: " GUARD_HAS_WORK
+                         ", which is rolled back now; enlist it first, or with TXN_ADOPT");
     else if (strcmp(r->sqlstate, "25P01") == 0)
-        pg_refuse(b, "begin: the connection is in no transaction; enlist it without TXN_ADOPT or TXN_BEGUN");
+        branch_refuse(b,
+                      "begin: the connection is in no transaction; enlist it without TXN_ADOPT or TXN_BEGUN");
     else
         pg_branch_explain(b, r);
     b->cause.code = r->lost ? TX_EIO : TX_ESTATEMENT;
@@ -326,13 +328,13 @@ static void caller_take_failure(struct txn_branch *b)
 
     caller_take_response(b);
     if (strstr(l->response.text, GUARD_MOVED) != NULL)
-        pg_refuse(b, "prepare: " GUARD_MOVED "; create a new tx_conn after each reconnect");
+        branch_refuse(b, "prepare: " GUARD_MOVED "; create a new tx_conn after each reconnect");
     if (!was_guarded)
         return;
     l->found = guard_read_error(l->response.sqlstate);
     b->was_ended |= l->found == FOUND_LEFT;
     if (strstr(l->response.text, GUARD_LEFT) != NULL)
-        pg_refuse(b, GUARD_LEFT ", was reset, or was used during the commit" PG_ENDED_REMEDY);
+        branch_refuse(b, GUARD_LEFT ", was reset, or was used during the commit" PG_ENDED_REMEDY);
     else if (b->op == OP_PREPARE) /* it may have only read, so that the next branch should be asked first */
         client_note_write(b->txn->client, b->resource, false);
 }
@@ -482,7 +484,7 @@ static bool caller_has_job(const struct caller_link *l)
 
 static bool caller_ready(struct txn_branch *b)
 {
-    return conn_is_usable(b) || pg_refuse_for_now(b, "the connection is lost");
+    return conn_is_usable(b) || branch_refuse_for_now(b, "the connection is lost");
 }
 
 static void caller_start(struct txn_branch *b, enum branch_op op, uint64_t deadline_ms)

@@ -4,6 +4,8 @@
 #include <assert.h>
 #include <stddef.h>
 
+#include "libtx/shared/util/err.h"
+
 static const struct {
     enum branch_op op;
     enum branch_answer answer;
@@ -76,4 +78,18 @@ const char *branch_op_name(enum branch_op op)
 const char *branch_op_text(enum branch_op op)
 {
     return op == OP_CHECK ? "check the connection" : op == OP_ASK ? "check for writes" : branch_op_name(op);
+}
+
+bool branch_refuse(struct txn_branch *b, const char *why)
+{
+    err_set(&b->cause, TX_EROLLBACK, "%s: %s", b->resource, why);
+    b->detail = cause_of_code(TX_EROLLBACK);
+    return false;
+}
+
+bool branch_refuse_for_now(struct txn_branch *b, const char *why)
+{
+    branch_refuse(b, why);
+    b->detail.is_temporary = 1;
+    return false;
 }

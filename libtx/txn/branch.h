@@ -139,4 +139,9 @@ const char *branch_op_name(enum branch_op op);
 /* Returns the name for an error message, whose reader does not know the operations. */
 const char *branch_op_text(enum branch_op op);
 
+/* Records `why` as the reason that the branch cannot go on, and returns false. */
+bool branch_refuse(struct txn_branch *b, const char *why);
+/* The same, if a retry of the transaction can succeed. */
+bool branch_refuse_for_now(struct txn_branch *b, const char *why);
+
 #endif
