@@ -79,7 +79,7 @@ static void watch(uv_poll_t **poll, int fd, int events, uv_poll_cb callback, voi
     if (*poll == NULL) {
         *poll = malloc(sizeof **poll);
         if (*poll == NULL || uv_poll_init(uv_default_loop(), *poll, fd) != 0)
-            abort(); /* as after any crash, the agents finish what is prepared */
+            abort(); /* the agents finish any prepared branches */
         (*poll)->data = data;
         uv_unref((uv_handle_t *)*poll); /* the loop ends when no worker's timer runs */
     }

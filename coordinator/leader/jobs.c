@@ -14,8 +14,8 @@
 #include "libtx/shared/util/json.h"
 #include "libtx/shared/util/utf8.h"
 
-/* The limits leave room for other questions, here and at the agent. Cancels count separately, so that jobs that
- * wait for a standby cannot keep a deadlock alive. */
+/* The limits leave room for other questions, here and at the agent. Cancels have their own limits.
+ * Otherwise jobs that wait for a standby could use up all slots, and no deadlock would be ended. */
 enum {
     JOB_LIMIT = PENDING_LIMIT / 4,
     JOB_RESOURCE_LIMIT = 16,

@@ -1,5 +1,5 @@
-/* branch: the rules of a direct MariaDB branch: which statement comes next, and what its reply means for the
- * vote and the outcome. Pure; a driver executes the statements.
+/* branch: chooses the next statement of a direct MariaDB branch, and turns its reply into a vote or an outcome.
+ * It does no I/O; a driver executes the statements.
  *
  * One operation is one statement on the connection. A branch writes its receipt (db/mariadb.h) last. Everybody
  * can see the receipt if and only if the branch is committed.

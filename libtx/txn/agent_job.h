@@ -1,5 +1,5 @@
-/* agent_job: asks a resource's agent for what needs a second database connection, which a caller's own driver
- * cannot give (libtx_step.h). The request goes through the leader, because an agent may not listen.
+/* agent_job: some work needs a second database connection, and libtx cannot open one with the caller's driver.
+ * So the resource's agent does it. The request goes through the leader, because an agent need not listen.
  *
  * Each request names its database. An agent that serves another one refuses, because it would otherwise call a
  * committed transaction rolled back.

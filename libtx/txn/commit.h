@@ -1,7 +1,7 @@
 /* commit: how a transaction ends. One state machine does both commit and rollback.
  *
  * It never blocks: commit_step() does what it can do now, and commit_wants() says what to poll for.
- * txn_commit() is a loop around the two, and txn_step() leaves that loop to its caller.
+ * txn_commit() calls both in a loop. With txn_step(), the application runs that loop.
  */
 #ifndef ASSENT_LIBTX_TXN_COMMIT_H
 #define ASSENT_LIBTX_TXN_COMMIT_H

@@ -1,5 +1,5 @@
-/* txn_end: what surrounds the state machine of commit.h, both in txn_commit() and in the step-wise interface.
- * Call the functions in their order, and commit_step() before the last one until it returns true. */
+/* txn_end: starts and finishes a commit or rollback, for the blocking and the step-wise interface.
+ * Call txn_end_prepare(), txn_end_begin(), then commit_step() until it returns true, then txn_end_finish(). */
 #ifndef ASSENT_LIBTX_TXN_TXN_END_H
 #define ASSENT_LIBTX_TXN_TXN_END_H
 
@@ -15,9 +15,10 @@ struct txn_end {
 /* Allocates what the commit or rollback needs, before anything irrevocable happens. Afterwards the transaction
  * cannot become a deadlock's victim. After TX_EINVAL and TX_ENOMEM it is still open. */
 int txn_end_prepare(struct txn *t, struct txn_end *end, bool commits, enum txn_return when, struct tx_error *e);
-/* Blocks while open_txns_is_cancelling(). Answers wake `w`. */
+/* Starts the state machine. If a victim's statement is being cancelled, it waits for that first. Replies from
+ * coordinators and agents will wake `w`. */
 void txn_end_begin(struct txn *t, struct txn_end *end, struct waiter *w);
-/* Makes the transaction over, counts it, and returns its result. */
+/* Marks the transaction as over, counts it, and returns its result. */
 int txn_end_finish(struct txn *t, struct txn_end *end, struct tx_error *e);
 
 #endif

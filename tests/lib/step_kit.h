@@ -25,7 +25,7 @@ void step_open_mariadb(struct step_conn *c, MYSQL *mariadb, bool shows_backend);
 /* Closes the connection, unless TX_CLOSE has done that, and frees the tx_conn. */
 void step_close(struct step_conn *c);
 
-/* A reply with room for its texts. It must not be copied. */
+/* A reply and the buffers for its texts. Do not copy it, because `reply` points into them. */
 struct step_reply {
     struct tx_reply reply;
     char text[4096], sqlstate[6];

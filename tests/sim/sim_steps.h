@@ -20,7 +20,7 @@ struct steps_connection {
     struct work_item *work;         /* the branch in the present transaction, or NULL */
     struct server_request *request; /* the one under way, or NULL */
     bool is_answered;
-    uint64_t id; /* of the struct tx_request */
+    uint64_t id; /* the request's id, for txn_reply() */
 };
 
 /* Returns whether this process uses the step-wise interface. */

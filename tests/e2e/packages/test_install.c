@@ -279,7 +279,7 @@ static void test_core_commits_alone(void **state)
         assert_int_equal(world_sql_number(kit.bank[i], "SELECT balance FROM accounts"), 2);
 }
 
-/* A program links one library, and its module the other. */
+/* The program links one of libtx and libtx-core, and loads a module that links the other. */
 static void test_both_libraries_in_one_process(void **state)
 {
     static const char *const libraries[2] = {"libtx", "libtx-core"};
