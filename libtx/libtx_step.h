@@ -26,15 +26,16 @@ extern "C" {
  * session, and create a new one after a reconnect. */
 typedef struct tx_conn tx_conn;
 
-enum tx_kind { TX_POSTGRESQL = 1, TX_MARIADB = 2 };
+/* TX_MYSQL also fits MariaDB: the library asks the server which one it is, once for each tx_conn. */
+enum tx_kind { TX_POSTGRESQL = 1, TX_MARIADB = 2, TX_MYSQL = 3 };
 
 /* What a driver can do. */
 enum tx_ability {
     /* PostgreSQL. Each of these saves a round trip. */
     TX_SCRIPT_VALUE = 1, /* the reply to a TX_SCRIPT has the value of the first statement that returns a row */
     TX_WARNINGS = 2,     /* the reply says whether the server has sent a WARNING */
-    /* MariaDB: a failed statement raises an exception, so the application cannot overlook it. If it goes on,
-     * the branch can still commit. */
+    /* MariaDB and MySQL: a failed statement raises an exception, so the application cannot overlook it. If it
+     * goes on, the branch can still commit. */
     TX_RAISES_ERRORS = 4,
 };
 
@@ -135,7 +136,7 @@ struct tx_reply {
     int warned;           /* with TX_WARNINGS: 1 if the server sent a WARNING during this request */
     const char *text;     /* the value, or the error's message; NULL if there is none */
     const char *sqlstate; /* TX_REPLY_ERROR from PostgreSQL */
-    unsigned number;      /* TX_REPLY_ERROR from MariaDB: the error's number */
+    unsigned number;      /* TX_REPLY_ERROR from MariaDB or MySQL: the error's number */
 };
 
 /* Answers the request with this id. The library copies the reply. Call txn_step() next.
@@ -149,7 +150,7 @@ TX_API int txn_reply(txn *t, uint64_t id, const struct tx_reply *reply, struct t
 struct tx_cause {
     char resource[64]; /* "": none is to blame */
     char sqlstate[6];  /* "": the database has given none */
-    unsigned number;   /* MariaDB's number for the error; 0: none */
+    unsigned number;   /* MariaDB's or MySQL's number for the error; 0: none */
     int is_temporary;  /* 1: nothing is committed, and running the whole transaction again can succeed */
 };
 
@@ -158,7 +159,8 @@ struct tx_cause {
 TX_API void txn_cause(const txn *t, struct tx_cause *cause, size_t size);
 
 /* Returns 1 if running a transaction again can get past this error of one of the application's own statements,
- * such as a serialization failure. Pass PostgreSQL's SQLSTATE and 0, or NULL and MariaDB's number. */
+ * such as a serialization failure. Pass PostgreSQL's SQLSTATE and 0, or NULL and MariaDB's or MySQL's number.
+ */
 TX_API int tx_is_temporary(const char *sqlstate, unsigned number);
 
 /* Tasks, greenlets and goroutines */

@@ -8,6 +8,7 @@
 #include "coordinator/leader/resources.h"
 #include "coordinator/leader/sessions.h"
 #include "coordinator/leader/transactions.h"
+#include "libtx/shared/db/mariadb_dialect.h"
 #include "libtx/shared/db/postgresql.h"
 #include "libtx/shared/util/crash_point.h"
 
@@ -147,7 +148,7 @@ static bool agents_known(const struct leader *ld)
 /* Agents of these kinds never end an application's database session, so they cannot resolve a staged branch. */
 static bool cannot_resolve_staged(const char *kind)
 {
-    return strcmp(kind, "mariadb") == 0 || strcmp(kind, KIND_SERVICE) == 0;
+    return mariadb_dialect_of_kind(kind) != NULL || strcmp(kind, KIND_SERVICE) == 0;
 }
 
 /* Sets t->reason if a branch's resource is unknown, lacks a needed agent, or cannot be staged. */

@@ -1,5 +1,6 @@
 /* agent_directory: see agent_directory.h. */
 #include "libtx/client/agent_directory.h"
+#include "libtx/shared/db/mariadb_dialect.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -134,9 +135,9 @@ static int list_adopt(struct directory *d, struct agent_list *l, const struct wi
     l->fallback = fallback;
     l->listed_ms = l->asked_ms = asked_ms;
     if (located->kind != NULL) /* an older coordinator reports none */
-        l->kind = strcmp(located->kind, "mariadb") == 0      ? RESOURCE_MARIADB
-                  : strcmp(located->kind, "postgresql") == 0 ? RESOURCE_POSTGRESQL
-                                                             : RESOURCE_OTHER;
+        l->kind = mariadb_dialect_of_kind(located->kind) != NULL ? RESOURCE_MARIADB
+                  : strcmp(located->kind, "postgresql") == 0     ? RESOURCE_POSTGRESQL
+                                                                 : RESOURCE_OTHER;
     return TX_OK;
 }
 

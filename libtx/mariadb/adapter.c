@@ -50,7 +50,7 @@ static void cancel_send(MYSQL *conn, unsigned long thread, uint64_t statement)
 {
     char sql[MARIADB_CANCEL_SQL_SIZE];
 
-    mariadb_cancel_sql(thread, statement, sql);
+    mariadb_cancel_sql(&dialect_mariadb, thread, statement, sql);
     if (mysql_send_query(conn, sql, strlen(sql)) == 0)
         (void)mysql_read_query_result(conn);
 }
@@ -274,6 +274,7 @@ static int mariadb_begin(struct txn_branch *b, struct tx_error *e)
     const struct mariadb_reply *r = &l->query.reply;
     int rc;
 
+    l->origin.dialect = &dialect_mariadb;
     l->origin.tls = mysql_get_ssl_cipher(l->conn) != NULL;
     l->greeted_thread = mysql_thread_id(l->conn);
     l->origin.enlisted_ms = clock_now_ms();

@@ -46,7 +46,7 @@ void mariadb_branch_name(struct txn_branch *b)
     struct mariadb_branch *m = b->link;
 
     xa_xid_format(&b->txn->id, b->number, m->facts.xid);
-    xa_xid_receipt(&b->txn->id, b->number, m->facts.receipt);
+    xa_xid_receipt(&dialect_mariadb, &b->txn->id, b->number, m->facts.receipt);
     xa_xid_key(&b->txn->id, b->number, m->facts.key);
 }
 

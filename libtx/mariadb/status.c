@@ -97,7 +97,7 @@ static struct mariadb_lost_commit mariadb_status_describe(const struct mariadb_s
 {
     const struct mariadb_origin *o = s->origin;
 
-    return (struct mariadb_lost_commit){o->identity, o->thread, o->stamp, now - o->enlisted_ms};
+    return (struct mariadb_lost_commit){o->dialect, o->identity, o->thread, o->stamp, now - o->enlisted_ms};
 }
 
 static void mariadb_status_ask(struct mariadb_status *s, uint64_t now)

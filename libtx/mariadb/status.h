@@ -18,6 +18,7 @@ struct mariadb_status;
 
 /* What libtx stored about the connection when it was enlisted. */
 struct mariadb_origin {
+    const struct mariadb_dialect *dialect;
     unsigned long thread;
     const char *identity; /* of the server (identity.h); borrowed */
     uint64_t stamp;       /* the value of MARIADB_STAMP */

@@ -82,7 +82,7 @@ static void check_start(struct maria_job *job, struct maria_conn *c)
 
     if (!gid_parse(t->gid, &id, &branch))
         abort();
-    xa_xid_receipt(&id, branch, insert);
+    xa_xid_receipt(&dialect_mariadb, &id, branch, insert);
     snprintf(receipt, sizeof receipt, "BEGIN NOT ATOMIC " XA_WHILE_IN_BRANCH "%s; END", insert);
     rm_mariadb_xid(t->gid, xid);
     for (int i = 0; i < CHECK_STATEMENTS; i++) {

@@ -96,7 +96,7 @@ static void maria_branch_receipt(const struct maria_branch *b, char sql[XA_RECEI
 
     if (!gid_parse(b->gid, &id, &branch))
         abort();
-    xa_xid_receipt(&id, branch, sql);
+    xa_xid_receipt(&dialect_mariadb, &id, branch, sql);
 }
 
 /* Does a one-phase commit as XA PREPARE and XA COMMIT in one request. It also writes the receipt that every

@@ -48,7 +48,7 @@ static void client_job_submit(struct rm *rm, const struct wire_job *m, const str
 
     j->job = *steps;
     j->job.base = (struct rm_job){.first = true, .dropped = client_job_dropped};
-    j->session = (struct mariadb_lost_commit){j->identity, m->backend, m->stamp, m->age_ms};
+    j->session = (struct mariadb_lost_commit){&dialect_mariadb, j->identity, m->backend, m->stamp, m->age_ms};
     j->statement = m->statement;
     j->done = done;
     j->arg = arg;
@@ -139,7 +139,7 @@ static void victim_start(struct maria_job *job, struct maria_conn *c)
         client_job_end(j, c, client_job_explain(j, RM_NOT_FOUND, "the victim's session is not on this server"));
         return;
     }
-    mariadb_cancel_sql(j->session.thread, j->statement, sql);
+    mariadb_cancel_sql(&dialect_mariadb, j->session.thread, j->statement, sql);
     rm_mariadb_send(c, batch, 1, false);
 }
 

@@ -74,7 +74,8 @@ void rm_mariadb_receipt_one_phase(char key[MARIA_RECEIPT_SIZE], char *sql, size_
     for (size_t i = 0; i < sizeof token; i++)
         tail += sprintf(tail, "%02x", token[i]);
     strcpy(tail, "'");
-    snprintf(sql, size, XA_RECEIPT_INSERT " RETURNING UNIX_TIMESTAMP(at), " MARIADB_FORCES_ONE_PHASE, key);
+    snprintf(sql, size, XA_RECEIPT_INSERT_FORMAT " RETURNING UNIX_TIMESTAMP(at), " MARIADB_FORCES_ONE_PHASE,
+             XA_RECEIPT_INSERT_ARGUMENTS(&dialect_mariadb, key));
 }
 
 /* For invalid evidence the key is the SQL value NULL, which matches no row. An empty key would match the row

@@ -291,7 +291,7 @@ static inline void session_prepare(MYSQL *my, char gid[GID_SIZE], int to, bool r
     assert_int_equal(session_try(my, "START", gid), 0);
     snprintf(sql, sizeof sql, "UPDATE accounts SET balance = balance + 1 WHERE id = %d", to);
     session_exec(my, sql);
-    xa_xid_receipt(&id, branch, sql);
+    xa_xid_receipt(&dialect_mariadb, &id, branch, sql);
     if (receipt)
         session_exec(my, sql);
     assert_int_equal(session_try(my, "END", gid), 0);

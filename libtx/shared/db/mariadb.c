@@ -84,12 +84,13 @@ void xa_xid_key(const struct txid *id, unsigned branch, char out[XA_KEY_SQL_SIZE
     strcpy(put_hex(stpcpy(out, "X'"), key, XA_KEY_SIZE), "'");
 }
 
-void xa_xid_receipt(const struct txid *id, unsigned branch, char out[XA_RECEIPT_SQL_SIZE])
+void xa_xid_receipt(const struct mariadb_dialect *d, const struct txid *id, unsigned branch,
+                    char out[XA_RECEIPT_SQL_SIZE])
 {
     char key[XA_KEY_SQL_SIZE];
 
     xa_xid_key(id, branch, key);
-    snprintf(out, XA_RECEIPT_SQL_SIZE, XA_RECEIPT_INSERT, key);
+    snprintf(out, XA_RECEIPT_SQL_SIZE, XA_RECEIPT_INSERT_FORMAT, XA_RECEIPT_INSERT_ARGUMENTS(d, key));
 }
 
 /* Looking up a lost one-phase commit */
@@ -114,8 +115,8 @@ void mariadb_look_up_session_sql(const struct mariadb_lost_commit *c, char out[M
     snprintf(out, MARIADB_LOOK_UP_SQL_SIZE,
              "SELECT " MARIADB_LOCATION
              ", (SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE ID = %" PRIu64 "), " MARIADB_STAMP
-             ", (SELECT VARIABLE_VALUE FROM information_schema.GLOBAL_STATUS WHERE VARIABLE_NAME = 'UPTIME')",
-             c->thread);
+             ", (SELECT VARIABLE_VALUE FROM %s WHERE VARIABLE_NAME = 'Uptime')",
+             c->thread, c->dialect->global_status);
 }
 
 /* Another stamp means a restart only if the server is younger than the transaction. An older one merely has the
@@ -143,10 +144,10 @@ void mariadb_look_up_receipt_sql(const struct mariadb_lost_commit *c, const char
                                  char out[MARIADB_LOOK_UP_SQL_SIZE])
 {
     snprintf(out, MARIADB_LOOK_UP_SQL_SIZE,
-             "SET STATEMENT time_zone = '+00:00' FOR SELECT COUNT(*), (SELECT COUNT(*) FROM assent.receipt"
+             "%sSELECT%s COUNT(*), (SELECT COUNT(*) FROM assent.receipt"
              " WHERE gid = '' AND at >= SYSDATE(3) - INTERVAL %" PRIu64
              " SECOND) FROM assent.receipt WHERE gid = %s",
-             age_seconds(c) + RECEIPT_SLACK, key);
+             c->dialect->utc_prefix, c->dialect->utc_hint, age_seconds(c) + RECEIPT_SLACK, key);
 }
 
 enum mariadb_receipt mariadb_look_up_judge_receipt(const char *found, const char *pruned)
@@ -157,8 +158,13 @@ enum mariadb_receipt mariadb_look_up_judge_receipt(const char *found, const char
                                                                : MARIADB_RECEIPT_MAYBE_PRUNED;
 }
 
-void mariadb_cancel_sql(uint64_t thread, uint64_t query, char out[MARIADB_CANCEL_SQL_SIZE])
+void mariadb_cancel_sql(const struct mariadb_dialect *d, uint64_t thread, uint64_t query,
+                        char out[MARIADB_CANCEL_SQL_SIZE])
 {
+    if (!d->has_compounds) {
+        snprintf(out, MARIADB_CANCEL_SQL_SIZE, "KILL QUERY %" PRIu64, thread);
+        return;
+    }
     snprintf(out, MARIADB_CANCEL_SQL_SIZE,
              "IF EXISTS (SELECT 1 FROM information_schema.PROCESSLIST WHERE ID = %" PRIu64
              " AND QUERY_ID = %" PRIu64 ") THEN KILL QUERY ID %" PRIu64 "; END IF",

@@ -1,5 +1,5 @@
-/* mariadb: facts about MariaDB that libtx and the agent share: a branch's name, the receipt that proves its
- * commit, error codes and settings. Pure; it needs no client library.
+/* mariadb: facts about MariaDB and MySQL that libtx and the agent share: a branch's name, the receipt that
+ * proves its commit, error codes and settings. Pure; it needs no client library.
  *
  * An xid consists of formatID 0x41535354 ("ASST"); gtrid: group, session, sequence and nonce, eight bytes each,
  * big-endian; bqual: the branch's number, two bytes, big-endian (X/Open XA, "The XID": at most 64 bytes each).
@@ -15,6 +15,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 
+#include "libtx/shared/db/mariadb_dialect.h"
 #include "libtx/shared/protocol/txid.h"
 
 enum {
@@ -42,16 +43,17 @@ bool xa_xid_parse_key(const void *key, size_t len, struct txid *id, unsigned *br
  * with SET timestamp, and a receipt that seems old is deleted early. (With the option sysdate-is-now the server
  * has no other time; the agent's test detects this.) UTC keeps the time unambiguous when daylight saving time
  * ends. */
-#define XA_RECEIPT_INSERT                    \
-    "SET STATEMENT time_zone = '+00:00' FOR" \
-    " INSERT INTO assent.receipt (gid, thread, at) VALUES (%s, CONNECTION_ID(), SYSDATE(3))"
+#define XA_RECEIPT_INSERT_FORMAT \
+    "%sINSERT%s INTO assent.receipt (gid, thread, at) VALUES (%s, CONNECTION_ID(), SYSDATE(3))"
+#define XA_RECEIPT_INSERT_ARGUMENTS(dialect, key) (dialect)->utc_prefix, (dialect)->utc_hint, (key)
 /* Guards the receipt's INSERT within BEGIN NOT ATOMIC. Outside a branch the receipt would be autocommitted, and
  * would prove a commit that never happened. libtx knows the error number as MARIADB_ENDED. */
 #define XA_WHILE_IN_BRANCH                                                                                   \
     "IF NOT @@in_transaction THEN SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = 30003, MESSAGE_TEXT = 'ended'; " \
     "END IF; "
 /* Writes the statement that inserts the receipt. */
-void xa_xid_receipt(const struct txid *id, unsigned branch, char out[XA_RECEIPT_SQL_SIZE]);
+void xa_xid_receipt(const struct mariadb_dialect *d, const struct txid *id, unsigned branch,
+                    char out[XA_RECEIPT_SQL_SIZE]);
 
 /* The server's error codes that libtx and the agent treat specially. MariaDB manual, "MariaDB
  * Error Code Reference". */
@@ -112,6 +114,7 @@ static inline bool mariadb_is_rolled_back(unsigned error)
  * A branch that was prepared on the way has no decision in the log, so recovery will roll it back. */
 
 struct mariadb_lost_commit {
+    const struct mariadb_dialect *dialect;
     const char *identity;   /* of the server (identity.h) */
     uint64_t thread, stamp; /* the session's id, and MARIADB_STAMP in it; 0: unknown */
     uint64_t age_ms;        /* at least the time since the branch began */
@@ -143,7 +146,11 @@ void mariadb_look_up_receipt_sql(const struct mariadb_lost_commit *c, const char
 enum mariadb_receipt mariadb_look_up_judge_receipt(const char *found, const char *pruned);
 
 enum { MARIADB_CANCEL_SQL_SIZE = 224 };
-/* Writes the statement that stops a session's query, unless the session has gone on to another one. */
-void mariadb_cancel_sql(uint64_t thread, uint64_t query, char out[MARIADB_CANCEL_SQL_SIZE]);
+/* Writes the statement that stops a session's query. With compound statements it does nothing if the session
+ * has gone on to another query. Without them it stops whatever the session executes. So the caller must then
+ * know that this is the session's server (MARIADB_STAMP), and that the session is still in the victim's branch.
+ */
+void mariadb_cancel_sql(const struct mariadb_dialect *d, uint64_t thread, uint64_t query,
+                        char out[MARIADB_CANCEL_SQL_SIZE]);
 
 #endif

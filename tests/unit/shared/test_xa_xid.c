@@ -65,7 +65,7 @@ static void spelling_is_fixed(void **state)
                              "X'0003',1095979860");
     xa_xid_key(&ids[1], 3, key);
     assert_string_equal(key, "X'00000000deadbeef000000000000000c000000000005464e0123456789abcdef0003'");
-    xa_xid_receipt(&ids[1], 3, receipt);
+    xa_xid_receipt(&dialect_mariadb, &ids[1], 3, receipt);
     assert_string_equal(
         receipt, "SET STATEMENT time_zone = '+00:00' FOR INSERT INTO assent.receipt (gid, thread, at) VALUES "
                  "(X'00000000deadbeef000000000000000c000000000005464e0123456789abcdef0003', "
