@@ -8,6 +8,7 @@
 #include <stdlib.h>
 
 #include "libtx/mariadb/branch.h"
+#include "libtx/mariadb/library.h"
 #include "libtx/mariadb/query.h"
 #include "libtx/mariadb/status.h"
 #include "libtx/shared/util/err.h"
@@ -236,8 +237,8 @@ int mariadb_check_free(MYSQL *conn, struct tx_error *e)
 {
     my_bool reconnects = 0;
 
-    if (mysql_send_query == NULL || mariadb_connection == NULL)
-        return err_set(e, TX_EINVAL, "the program is not linked with libmariadb");
+    if (mariadb_check_library(conn, e) != TX_OK)
+        return TX_EINVAL;
     if (conn == NULL || mysql_get_socket(conn) < 0)
         return err_set(e, TX_EINVAL, "the connection is closed");
     if (conn->status != MYSQL_STATUS_READY || (conn->server_status & SERVER_MORE_RESULTS_EXIST) != 0)

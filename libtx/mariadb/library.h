@@ -1,0 +1,12 @@
+/* library: checks which client library the program has. MariaDB's libmariadb and Oracle's libmysqlclient have
+ * functions of the same names, but lay out a MYSQL differently. */
+#ifndef ASSENT_LIBTX_MARIADB_LIBRARY_H
+#define ASSENT_LIBTX_MARIADB_LIBRARY_H
+
+#include "libtx/libtx_mariadb.h"
+
+/* Returns TX_EINVAL, with the remedy, unless libmariadb's functions and structures apply to `conn`, which may
+ * be NULL. Call it before any other use of the handle. */
+int mariadb_check_library(const MYSQL *conn, struct tx_error *e);
+
+#endif
