@@ -76,7 +76,8 @@ endef
 # T='wal e2e/mariadb' selects the programs whose source path or name contains one of these words. Only the command line
 # sets it, because the environment may have a T for another purpose.
 T :=
-candidates = $(if $(UNIT_ONLY),$(filter-out %/test_sim.c,$(UNIT_SOURCES)),$(E2E_SOURCES) $(UNIT_SOURCES))
+# The programs in tests/e2e/mysql need MySQL, so only `make test-mysql` runs them.
+candidates = $(if $(UNIT_ONLY),$(filter-out %/test_sim.c,$(UNIT_SOURCES)),$(filter-out tests/e2e/mysql/%,$(E2E_SOURCES)) $(UNIT_SOURCES))
 matches = $(strip $(foreach c,$(candidates),$(if $(findstring $(1),$(c))$(findstring $(1),$(call program,$(c))),$(c))))
 no_match = $(error T=$(1) matches no test program in $(if $(UNIT_ONLY),tests/unit (test_sim runs in `make test`),tests/unit or \
              tests/e2e). Give a part of its path, such as T=test_wal or T=unit/libtx. `make help` lists the other suites)

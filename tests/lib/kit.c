@@ -16,17 +16,19 @@ void kit_fail(const char *message)
     fail_msg("%s", message);
 }
 
-static void open_bank(struct kit *k, int i, bool mariadb, const char *const *settings)
+static void open_bank(struct kit *k, int i, const struct kit_options *o)
 {
     static const char *const names[2] = {"bank_a", "bank_b"};
-    const struct world_server_options options = {.mariadb = mariadb, .settings = settings};
+    const struct world_server_options options = {
+        .mariadb = o->mariadb, .settings = o->settings, .dialect = o->dialect};
 
-    k->bank[i] = world_server_new(k->world, names[i], &options);
+    k->bank[i] = world_server_new(k->world, names[i], i == 1 ? &options : NULL);
     world_accounts(k->bank[i], KIT_ACCOUNTS, KIT_BALANCE);
-    world_sql(k->bank[i], mariadb ? "CREATE TABLE receipts (name varchar(100) PRIMARY KEY)"
-                                  : "SET ROLE app;"
-                                    "CREATE TABLE receipts (name text PRIMARY KEY);"
-                                    "CREATE TABLE checked (id int UNIQUE DEFERRABLE INITIALLY DEFERRED)");
+    world_sql(k->bank[i], world_server_is_mariadb(k->bank[i])
+                              ? "CREATE TABLE receipts (name varchar(100) PRIMARY KEY)"
+                              : "SET ROLE app;"
+                                "CREATE TABLE receipts (name text PRIMARY KEY);"
+                                "CREATE TABLE checked (id int UNIQUE DEFERRABLE INITIALLY DEFERRED)");
 }
 
 /* Groups of coordinators */
@@ -211,7 +213,7 @@ void kit_open(struct kit *k, const char *name, const struct kit_options *options
         world_process_start_ready(k->coordinator, NULL);
     }
     for (int i = 0; i < 2; i++) {
-        open_bank(k, i, i == 1 && options->mariadb, i == 1 ? options->settings : NULL);
+        open_bank(k, i, options);
         if (options->no_agents)
             continue;
         k->agent[i] = world_agent_new(k->world, names[i], &k->bank[i], 1,

@@ -58,13 +58,14 @@ struct kit_options {
     /* Makes bank_b a MariaDB server. Its branches are remote, except with KIT_DIRECT and KIT_SINGLE. Cannot be
      * combined with `network`. */
     bool mariadb;
-    const char *const *settings; /* extra settings for bank_b's server, or NULL */
-    bool stock;                  /* adds the service "stock" as a third participant */
-    bool network;                /* see world_net.h */
-    bool disorder;               /* see world.h */
-    bool proxies;                /* see world.h */
-    size_t disk_bytes;           /* size of each node's disk; 0 for an ordinary directory */
-    bool watched;                /* world_process_fault() can be used on the nodes */
+    const struct mariadb_dialect *dialect; /* like `mariadb`, but exactly this server; see world.h */
+    const char *const *settings;           /* extra settings for bank_b's server, or NULL */
+    bool stock;                            /* adds the service "stock" as a third participant */
+    bool network;                          /* see world_net.h */
+    bool disorder;                         /* see world.h */
+    bool proxies;                          /* see world.h */
+    size_t disk_bytes;                     /* size of each node's disk; 0 for an ordinary directory */
+    bool watched;                          /* world_process_fault() can be used on the nodes */
     /* Sets nodes up as the manual does: a node's keys file lacks the later nodes, whose keys an operator
      * adds. */
     bool late_keys;

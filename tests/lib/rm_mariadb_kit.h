@@ -291,7 +291,7 @@ static inline void session_prepare(MYSQL *my, char gid[GID_SIZE], int to, bool r
     assert_int_equal(session_try(my, "START", gid), 0);
     snprintf(sql, sizeof sql, "UPDATE accounts SET balance = balance + 1 WHERE id = %d", to);
     session_exec(my, sql);
-    xa_xid_receipt(&dialect_mariadb, &id, branch, sql);
+    xa_xid_receipt(world_dialect(), &id, branch, sql);
     if (receipt)
         session_exec(my, sql);
     assert_int_equal(session_try(my, "END", gid), 0);
@@ -304,13 +304,13 @@ static inline int open_group(void **state)
 {
     struct world_options options = {.name = "rm-mariadb", .fail = kit_fail};
     /* From 11.4 on, a server without a certificate makes one for itself. */
-    struct world_server_options mariadb = {.mariadb = true, .settings = WORLD_ARGS("skip-ssl")};
+    struct world_server_options mariadb = {.mariadb = true, .settings = WORLD_ARGS("loose-skip-ssl")};
 
     (void)state;
     world = world_new(&options);
     bank = world_server_new(world, "bank", &mariadb);
     world_accounts(bank, 10, 100);
-    ops = rm_find("mariadb");
+    ops = rm_find(world_server_kind(bank));
     assert_non_null(ops);
     uv_loop_init(&loop);
     return 0;

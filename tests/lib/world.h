@@ -12,6 +12,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "libtx/shared/db/mariadb_dialect.h"
+
 enum { WORLD_PATH_SIZE = 512, WORLD_LINE_SIZE = 1024 };
 
 /* A NULL-terminated list of arguments, in place: world_admin(w, WORLD_ARGS("show", id)). */
@@ -192,11 +194,22 @@ void world_process_fault(struct world_process *p, struct world_fault fault);
 
 /* Database servers (world_server.c) */
 
+/* MySQL is installed in the directory $ASSENT_MYSQL_PREFIX. ASSENT_MYSQL=PREFIX names the directory too, and
+ * also puts MySQL in MariaDB's place, so that the same tests run on both. Both servers start without a binary
+ * log and without TLS, unless the settings have "log-bin" or certificates. */
+
+/* The dialect of the servers that the option `mariadb` makes. Its `kind` is that of their resources. */
+const struct mariadb_dialect *world_dialect(void);
+/* Whether MySQL stands in for MariaDB. */
+bool world_is_mysql(void);
+
 struct world_server_options {
-    bool mariadb;                       /* false means PostgreSQL */
+    bool mariadb;                       /* MariaDB or its stand-in; false means PostgreSQL */
     unsigned max_prepared_transactions; /* 0 means 200 */
     bool no_prepared_transactions;      /* sets max_prepared_transactions to 0 */
     const char *const *settings;        /* extra settings, such as "work_mem=64MB", or NULL */
+    /* Exactly this server, whatever `mariadb` and ASSENT_MYSQL say: &dialect_mariadb or &dialect_mysql. */
+    const struct mariadb_dialect *dialect;
 };
 
 /* Makes a server and starts it. It has the database bank and the users postgres or root (superuser), app (owner
@@ -210,7 +223,16 @@ void world_server_stop(struct world_server *s);  /* fast shutdown */
 void world_server_kill(struct world_server *s);  /* kill -9 of all its processes */
 const char *world_server_name(const struct world_server *s);
 unsigned world_server_port(const struct world_server *s);
-bool world_server_is_mariadb(const struct world_server *s);
+bool world_server_is_mariadb(const struct world_server *s);                       /* or MySQL */
+const struct mariadb_dialect *world_server_dialect(const struct world_server *s); /* NULL for PostgreSQL */
+const char *world_server_kind(const struct world_server *s);                      /* of its resource */
+/* Writes the path of a program that comes with a MariaDB or MySQL server to `out`, and returns it. `name` is
+ * MySQL's name for it, such as "mysql" or "mysqlbinlog". */
+const char *world_server_program(const struct world_server *s, const char *name, char out[WORLD_PATH_SIZE]);
+/* Runs a script of sql/ with the client of a MariaDB or MySQL server. `script` is "setup" or "in-doubt".
+ * `variables` is a SET statement. */
+struct world_output world_server_script(struct world_server *s, const char *user, const char *script,
+                                        const char *variables);
 const char *world_server_conninfo(const struct world_server *s, const char *user, char out[WORLD_PATH_SIZE]);
 /* Connects to the database bank of a PostgreSQL server. Returns NULL on failure. Close with PQfinish(). */
 PGconn *world_server_connect(const struct world_server *s, const char *user);

@@ -49,9 +49,10 @@ struct world_process {
 struct world_security;
 struct world_server;
 
-/* The operations that differ between PostgreSQL and MariaDB servers. */
+/* The operations that differ between PostgreSQL, MariaDB and MySQL servers. */
 struct world_engine {
     const char *kind;                                     /* the name in the agent's settings */
+    const struct mariadb_dialect *dialect;                /* NULL for PostgreSQL */
     int stop_signal;                                      /* for a fast shutdown */
     void (*make_data)(struct world *w, const char *path); /* creates a fresh data directory */
     void (*renew)(struct world *w, const char *data);     /* gives a copy its own identity; may be NULL */
@@ -68,7 +69,7 @@ struct world_engine {
     const char *series_sql; /* SQL that yields the rows i = 1 to %d */
 };
 
-extern const struct world_engine world_postgresql, world_mariadb;
+extern const struct world_engine world_postgresql, world_mariadb, world_mysql;
 
 /* Gives a PostgreSQL data directory a new system identifier. The server must be shut down. */
 void world_identity_renew(struct world *w, const char *data);

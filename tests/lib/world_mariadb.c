@@ -1,4 +1,5 @@
-/* world_mariadb: see world.h. MariaDB as an engine of the world's servers. */
+/* world_mariadb: see world.h. MariaDB and MySQL as engines of the world's servers. */
+#include <errno.h>
 #include <mysql.h>
 #include <signal.h>
 #include <stdio.h>
@@ -8,9 +9,17 @@
 
 #include "tests/lib/world_internal.h"
 
-enum { START_MS = 60000 };
+enum { INSTALL_MS = 180000 };
 
-static const char redo_size[] = "--innodb-log-file-size=8M";
+#define MARIADB_FLAGS "--innodb-log-file-size=8M"
+/* conda-forge's default character set is not Oracle's. */
+#define MYSQL_FLAGS                                                                                        \
+    "--innodb-redo-log-capacity=8M", "--innodb-log-buffer-size=4M", "--innodb-use-native-aio=off",         \
+        "--innodb-log-writer-threads=off", "--skip-log-bin", "--loose-mysqlx=off",                         \
+        "--auto-generate-certs=off", "--character-set-server=utf8mb4",                                     \
+        "--collation-server=utf8mb4_0900_ai_ci", "--performance-schema-digests-size=100",                  \
+        "--performance-schema-error-size=0", "--performance-schema-events-statements-history-long-size=0", \
+        "--performance-schema-events-transactions-history-long-size=0"
 
 static void find_program(struct world *w, const char *name, char out[WORLD_PATH_SIZE])
 {
@@ -25,48 +34,114 @@ static void find_program(struct world *w, const char *name, char out[WORLD_PATH_
     world_fail(w, "no MariaDB server is installed (no %s found)", name);
 }
 
-static void make_data(struct world *w, const char *path)
+static void find_mysql_program(struct world *w, const char *name, char out[WORLD_PATH_SIZE])
 {
-    char program[WORLD_PATH_SIZE], data[WORLD_PATH_SIZE + 32], temporary[WORLD_PATH_SIZE + 32];
+    const char *prefix = getenv(world_is_mysql() ? "ASSENT_MYSQL" : "ASSENT_MYSQL_PREFIX");
+
+    if (prefix == NULL)
+        world_fail(w, "this test needs MySQL. Run make test-mysql, or set ASSENT_MYSQL_PREFIX");
+    snprintf(out, WORLD_PATH_SIZE, "%s/bin/%s", prefix, name);
+    if (access(out, X_OK) != 0)
+        world_fail(w, "%s: %s", out, strerror(errno));
+}
+
+const char *world_server_program(const struct world_server *s, const char *name, char out[WORLD_PATH_SIZE])
+{
+    const char *rest = name + strlen("mysql");
+    char own[WORLD_NAME_SIZE];
+
+    if (s->engine == &world_mysql) {
+        find_mysql_program(s->world, name, out);
+        return out;
+    }
+    snprintf(own, sizeof own, "mariadb%s%s", strlen(rest) > 1 ? "-" : "", rest);
+    find_program(s->world, own, out);
+    return out;
+}
+
+/* Runs a program that fills the new data directory `path`. */
+static void install(struct world *w, const char *program, const char *path, const char *const *flags)
+{
+    char data[WORLD_PATH_SIZE + 32], temporary[WORLD_PATH_SIZE + 32];
     struct world_process *p;
 
-    find_program(w, "mariadb-install-db", program);
     world_server_directory(w, path);
     snprintf(data, sizeof data, "--datadir=%s", path);
     snprintf(temporary, sizeof temporary, "--tmpdir=%s", path); /* the servers' user cannot write to $TMPDIR */
-    p = world_process_new(w, "install-db",
-                          WORLD_ARGS(program, "--no-defaults", data, temporary,
-                                     "--auth-root-authentication-method=normal", "--skip-test-db",
-                                     "--skip-name-resolve", redo_size, "--innodb-flush-method=nosync"));
+    p = world_process_make(w, "install-db",
+                           WORLD_ARGS(program, "--no-defaults", data, temporary, "--skip-name-resolve",
+                                      "--innodb-flush-method=nosync"),
+                           flags);
     p->as_server_user = true;
     world_process_start(p, NULL);
-    if (world_process_wait(p, START_MS) != 0)
-        world_fail(w, "mariadb-install-db failed, see %s", p->log);
+    if (world_process_wait(p, INSTALL_MS) != 0)
+        world_fail(w, "%s failed, see %s", program, p->log);
+}
+
+static void make_mariadb_data(struct world *w, const char *path)
+{
+    char program[WORLD_PATH_SIZE];
+
+    find_program(w, "mariadb-install-db", program);
+    install(w, program, path,
+            WORLD_ARGS("--auth-root-authentication-method=normal", "--skip-test-db", MARIADB_FLAGS));
+}
+
+static void make_mysql_data(struct world *w, const char *path)
+{
+    char program[WORLD_PATH_SIZE], script[WORLD_PATH_SIZE + 16];
+    FILE *f;
+
+    snprintf(script, sizeof script, "%s.sql", path);
+    f = fopen(script, "we");
+    if (f == NULL)
+        world_fail(w, "%s: %s", script, strerror(errno));
+    fputs("CREATE USER root@'127.0.0.1';\nGRANT ALL ON *.* TO root@'127.0.0.1' WITH GRANT OPTION;\n", f);
+    fclose(f);
+    world_server_give(w, script);
+    find_mysql_program(w, "mysqld", program);
+    install(w, program, path, WORLD_ARGS("--initialize-insecure", "--init-file", script, MYSQL_FLAGS));
+}
+
+/* The server makes itself a new server_uuid when this file is missing. */
+static void renew_mysql(struct world *w, const char *data)
+{
+    char path[WORLD_PATH_SIZE + 16];
+
+    snprintf(path, sizeof path, "%s/auto.cnf", data);
+    if (unlink(path) != 0)
+        world_fail(w, "%s: %s", path, strerror(errno));
 }
 
 static void define_process(struct world_server *s, const struct world_server_options *o)
 {
     char program[WORLD_PATH_SIZE], data[WORLD_PATH_SIZE + 32], temporary[WORLD_PATH_SIZE + 32], port[32];
     char settings[WORLD_ARG_LIMIT][WORLD_PATH_SIZE];
+    const char *const *own = s->engine == &world_mysql ? WORLD_ARGS(MYSQL_FLAGS)
+                                                       : WORLD_ARGS(MARIADB_FLAGS, "--performance-schema=off");
     const char *more[WORLD_ARG_LIMIT] = {NULL};
+    size_t n = 0;
 
     if (s->world->options.network)
-        world_fail(s->world, "MariaDB servers are on the loopback address, which other hosts cannot reach");
-    find_program(s->world, "mariadbd", program);
+        world_fail(s->world, "%s servers are on the loopback address, which other hosts cannot reach",
+                   s->engine->dialect->name);
+    world_server_program(s, "mysqld", program);
     snprintf(data, sizeof data, "--datadir=%s", s->data);
     snprintf(temporary, sizeof temporary, "--tmpdir=%s", s->data);
     snprintf(port, sizeof port, "--port=%u", s->port);
-    for (size_t i = 0; o->settings != NULL && o->settings[i] != NULL && i + 1 < WORLD_ARG_LIMIT; i++) {
+    for (; own[n] != NULL; n++)
+        more[n] = own[n];
+    for (size_t i = 0; o->settings != NULL && o->settings[i] != NULL && n + 1 < WORLD_ARG_LIMIT; i++) {
         snprintf(settings[i], sizeof settings[i], "--%s", o->settings[i]);
-        more[i] = settings[i];
+        more[n++] = settings[i];
     }
     s->process = world_process_make(
         s->world, s->name,
-        WORLD_ARGS(program, "--no-defaults", data, temporary, port, "--bind-address=127.0.0.1",
-                   "--socket=socket", "--pid-file=pid", "--skip-name-resolve", "--innodb-buffer-pool-size=32M",
-                   redo_size, "--innodb-buffer-pool-load-at-startup=off",
-                   "--innodb-buffer-pool-dump-at-shutdown=off", "--performance-schema=off",
-                   "--max-connections=200", "--lock-wait-timeout=30", "--innodb-lock-wait-timeout=10",
+        WORLD_ARGS(program, "--no-defaults", data, temporary, "--skip-name-resolve", port,
+                   "--bind-address=127.0.0.1", "--socket=socket", "--pid-file=pid",
+                   "--innodb-buffer-pool-size=32M", "--innodb-buffer-pool-load-at-startup=off",
+                   "--innodb-buffer-pool-dump-at-shutdown=off", "--max-connections=200",
+                   "--lock-wait-timeout=30", "--innodb-lock-wait-timeout=10",
                    s->world->options.no_fsync ? "--innodb-flush-method=nosync" : "--innodb-flush-method=fsync"),
         more);
     s->process->as_server_user = true;
@@ -150,39 +225,57 @@ static long long prepared(struct world_server *s)
     return n;
 }
 
+struct world_output world_server_script(struct world_server *s, const char *user, const char *script,
+                                        const char *variables)
+{
+    char program[WORLD_PATH_SIZE], path[WORLD_PATH_SIZE + 64], port[32];
+
+    world_server_program(s, "mysql", program);
+    snprintf(port, sizeof port, "%u", s->port);
+    snprintf(path, sizeof path, "%s/../../sql/%s-%s.sql", s->world->build, script, s->engine->kind);
+    return world_run(
+        s->world,
+        WORLD_ARGS("/bin/sh", "-c",
+                   "exec \"$0\" --no-defaults -h 127.0.0.1 -P $1 -u \"$2\" --init-command=\"$3\" <\"$4\"",
+                   program, port, user, variables, path));
+}
+
 /* Sets the server up as a user would: the application's account and database by hand, the agent's by our
  * script. */
 static void set_up(struct world_server *s)
 {
-    char program[WORLD_PATH_SIZE], source[WORLD_PATH_SIZE + 64], port[32];
     struct world_output o;
 
     free(ask_in(s, NULL,
                 "CREATE USER app@'127.0.0.1'; CREATE DATABASE bank; GRANT ALL ON bank.* TO app@'127.0.0.1';"
                 "CREATE TABLE bank.accounts (id int PRIMARY KEY, balance bigint NOT NULL)"));
-    find_program(s->world, "mariadb", program);
-    snprintf(port, sizeof port, "--port=%u", s->port);
-    snprintf(source, sizeof source, "SOURCE %s/../../sql/setup-mariadb.sql", s->world->build);
-    o = world_run(s->world, WORLD_ARGS(program, "--no-defaults", "--host=127.0.0.1", port, "--user=root",
-                                       "--init-command=SET @agent = 'assent_agent@127.0.0.1', @applications = "
-                                       "'app@127.0.0.1', @databases = 'bank'",
-                                       "-e", source));
+    o = world_server_script(
+        s, "root", "setup",
+        "SET @agent = 'assent_agent@127.0.0.1', @applications = 'app@127.0.0.1', @databases = 'bank'");
     if (o.code != 0)
-        world_fail(s->world, "sql/setup-mariadb.sql: %s", o.error);
+        world_fail(s->world, "sql/setup-%s.sql: %s", s->engine->kind, o.error);
     world_output_release(&o);
+    free(ask(s, "ALTER USER assent_agent@'127.0.0.1' IDENTIFIED BY ''"));
 }
+
+#define SHARED_OPERATIONS                                                                           \
+    .stop_signal = SIGTERM, .define_process = define_process, .set_up = set_up, .accepts = accepts, \
+    .kill = kill_all, .end = kill_all, .conninfo = conninfo, .ask = ask, .prepared = prepared
 
 const struct world_engine world_mariadb = {
     .kind = "mariadb",
-    .stop_signal = SIGTERM,
-    .make_data = make_data,
-    .define_process = define_process,
-    .set_up = set_up,
-    .accepts = accepts,
-    .kill = kill_all,
-    .end = kill_all,
-    .conninfo = conninfo,
-    .ask = ask,
-    .prepared = prepared,
+    .dialect = &dialect_mariadb,
+    .make_data = make_mariadb_data,
     .series_sql = "SELECT seq AS i FROM seq_1_to_%d",
+    SHARED_OPERATIONS,
+};
+
+const struct world_engine world_mysql = {
+    .kind = "mysql",
+    .dialect = &dialect_mysql,
+    .make_data = make_mysql_data,
+    .renew = renew_mysql,
+    .series_sql = "SELECT i FROM JSON_TABLE(CONCAT('[', SUBSTRING(REPEAT(',0', %d), 2), ']'),"
+                  " '$[*]' COLUMNS (i FOR ORDINALITY)) t",
+    SHARED_OPERATIONS,
 };

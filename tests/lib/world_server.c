@@ -1,4 +1,4 @@
-/* world_server: see world.h. The code that PostgreSQL and MariaDB servers share. */
+/* world_server: see world.h. The code that all database servers share. */
 #include <assert.h>
 #include <errno.h>
 #include <pwd.h>
@@ -63,6 +63,26 @@ static void make_data(struct world_server *s)
 
 /* Starting and stopping */
 
+bool world_is_mysql(void)
+{
+    const char *prefix = getenv("ASSENT_MYSQL");
+
+    return prefix != NULL && *prefix != '\0';
+}
+
+const struct mariadb_dialect *world_dialect(void)
+{
+    return world_is_mysql() ? &dialect_mysql : &dialect_mariadb;
+}
+
+static const struct world_engine *choose_engine(const struct world_server_options *o)
+{
+    if (o->dialect == NULL && !o->mariadb)
+        return &world_postgresql;
+    return (o->dialect != NULL ? o->dialect : world_dialect()) == &dialect_mysql ? &world_mysql
+                                                                                 : &world_mariadb;
+}
+
 struct world_server *world_server_make(struct world *w, const char *name,
                                        const struct world_server_options *options)
 {
@@ -76,7 +96,7 @@ struct world_server *world_server_make(struct world *w, const char *name,
         options = &defaults;
     find_user(w);
     s->world = w;
-    s->engine = options->mariadb ? &world_mariadb : &world_postgresql;
+    s->engine = choose_engine(options);
     snprintf(s->name, sizeof s->name, "%s", name);
     snprintf(s->data, sizeof s->data, "%.*s/%s.db", WORLD_PATH_SIZE - WORLD_NAME_SIZE - 8, w->dir, s->name);
     s->port = world_port(w);
@@ -174,7 +194,17 @@ unsigned world_server_port(const struct world_server *s)
 
 bool world_server_is_mariadb(const struct world_server *s)
 {
-    return s->engine == &world_mariadb;
+    return s->engine->dialect != NULL;
+}
+
+const struct mariadb_dialect *world_server_dialect(const struct world_server *s)
+{
+    return s->engine->dialect;
+}
+
+const char *world_server_kind(const struct world_server *s)
+{
+    return s->engine->kind;
 }
 
 const char *world_server_conninfo(const struct world_server *s, const char *user, char out[WORLD_PATH_SIZE])

@@ -43,7 +43,7 @@ static void copy_data(struct world_server *s, struct world_server *of)
 struct world_server *world_server_copy(struct world *w, const char *name, struct world_server *of)
 {
     struct world_server *s =
-        world_server_make(w, name, &(struct world_server_options){.mariadb = of->engine == &world_mariadb});
+        world_server_make(w, name, &(struct world_server_options){.dialect = of->engine->dialect});
 
     copy_data(s, of);
     world_server_start(s);
@@ -132,7 +132,7 @@ void world_standby_promote(struct world_server *standby)
 
 void world_server_take_over(struct world_server *heir, struct world_server *dead)
 {
-    const char *key = heir->engine == &world_mariadb ? "--port=" : "port=";
+    const char *key = world_server_is_mariadb(heir) ? "--port=" : "port=";
     char **arg = heir->process->argv, port[32];
 
     if (world_process_running(heir->process))

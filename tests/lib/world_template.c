@@ -26,7 +26,7 @@ static int lock(struct world *w, const char *template)
 
 static void make(struct world *w, const struct world_engine *engine, const char *template)
 {
-    const struct world_server_options options = {.mariadb = engine == &world_mariadb};
+    const struct world_server_options options = {.dialect = engine->dialect};
     struct world_server *s = world_server_make(w, "template", &options);
 
     engine->make_data(w, s->data);

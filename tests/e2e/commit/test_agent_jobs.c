@@ -102,7 +102,7 @@ static struct app *write_branch(int i, int bank)
     struct app *a = begin(i, bank);
     char receipt[XA_RECEIPT_SQL_SIZE];
 
-    xa_xid_receipt(&dialect_mariadb, &t->id, a->branch.number, receipt);
+    xa_xid_receipt(world_dialect(), &t->id, a->branch.number, receipt);
     run(a, bank == PG ? ROW(1) : receipt);
     return a;
 }

@@ -143,7 +143,7 @@ static void test_refused_vote(void **state)
 
     (void)state;
     assert_true(txid_parse(txn_id(t), &id));
-    xa_xid_receipt(&dialect_mariadb, &id, 2, sql);
+    xa_xid_receipt(world_dialect(), &id, 2, sql);
     world_sql(kit.bank[1], "%s", sql);
     assert_int_equal(commit(t, &e), TX_EROLLBACK);
     assert_non_null(strstr(e.msg, "1062"));
@@ -406,7 +406,7 @@ static MYSQL *prepare_by_hand(const char *id_text, unsigned branch)
         fail_msg("connect: %s", mysql_error(my));
     for (size_t i = 0; i < sizeof verbs / sizeof *verbs; i++) {
         if (verbs[i] == NULL)
-            xa_xid_receipt(&dialect_mariadb, &id, branch, sql);
+            xa_xid_receipt(world_dialect(), &id, branch, sql);
         else
             snprintf(sql, sizeof sql, "%s %s", verbs[i], strncmp(verbs[i], "XA", 2) == 0 ? xid : "");
         if (mysql_query(my, sql) != 0)

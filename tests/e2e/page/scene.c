@@ -183,7 +183,7 @@ static void stick_in_mariadb(char *name)
 
     assert_true(txid_parse(txn_id(begin_lasting(name)), &id));
     xa_xid_format(&id, 1, xid);
-    xa_xid_receipt(&dialect_mariadb, &id, 1, receipt);
+    xa_xid_receipt(world_dialect(), &id, 1, receipt);
     snprintf(sql, sizeof sql,
              "BEGIN NOT ATOMIC XA START %s; UPDATE accounts SET balance = 0 WHERE id = %d; %s;"
              " XA END %s; XA PREPARE %s; END",

@@ -4,7 +4,8 @@
  *
  * Each server has the database `bank` with the table `accounts`, and the user `app`, who may create tables
  * there. MariaDB listens on 127.0.0.1, at STAGE_BANK_M_PORT. The administrator is `postgres`, or `root` on
- * MariaDB; admin() in banks.py connects as that user. No user needs a password. */
+ * MariaDB; admin() in banks.py connects as that user. No user needs a password. STAGE_BANK_M_KIND is `mysql` if
+ * MySQL stands in for MariaDB, otherwise `mariadb`. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -40,6 +41,7 @@ static struct world_server *open_mariadb_bank(struct world *w, const char *name,
 
     world_accounts(s, ACCOUNTS, BALANCE);
     export_number(port_variable, world_server_port(s));
+    setenv("STAGE_BANK_M_KIND", world_server_kind(s), 1);
     return s;
 }
 

@@ -1,0 +1,113 @@
+-- Prepares a MySQL server for Assent: creates the table of receipts and the agent's user, and grants rights. Run it
+-- once for each server, as root or as the administrator of a managed server. It needs no SUPER. It is safe to run it
+-- again.
+--
+--   mysql --init-command="SET @applications = 'app, billing', @databases = 'bank'" < setup-mysql.sql
+--
+-- Variables, all of them text:
+--   agent         the agent's user, as in GRANT                              [assent_agent@localhost]
+--   applications  users that prepare branches on their own connections,
+--                 as in GRANT, separated by commas                           [none]
+--   databases     databases in which applications execute statements
+--                 through the agent, separated by commas                     [none]
+--
+-- A new agent's user gets a random password that nobody knows. Set your own with ALTER USER … IDENTIFIED BY, or use
+-- auth_socket. An existing user keeps its password.
+--
+-- Receipts: each branch writes a row as its last statement before XA PREPARE. So everybody can see the row if and only
+-- if the branch is committed, which makes it the proof of the branch's outcome. Never delete rows by hand. The agent
+-- deletes old ones (its setting receipts), and records its progress in the row with the empty gid. The age of a receipt
+-- is measured by the server's own clock. So the server must not run with sysdate-is-now: an application's SET timestamp
+-- could then make a receipt look old.
+--
+-- The agent needs XA_RECOVER_ADMIN to list prepared branches. It needs PROCESS and three tables of performance_schema
+-- to read the lock waits from which the leader finds deadlocks. With CONNECTION_ADMIN it cancels the statement of a
+-- deadlock's victim, for programs that use the step-wise interface; if you may not grant that, the script goes on
+-- without it. XA COMMIT and XA ROLLBACK need no right in MySQL: every user who knows a branch's name can finish it.
+
+SET @agent = COALESCE(@agent, 'assent_agent@localhost');
+SET @applications = COALESCE(@applications, '');
+SET @databases = COALESCE(@databases, '');
+
+CREATE DATABASE IF NOT EXISTS assent;
+CREATE TABLE IF NOT EXISTS assent.receipt (
+    gid VARBINARY(64) NOT NULL PRIMARY KEY, -- gtrid and bqual
+    thread BIGINT UNSIGNED NOT NULL,        -- the session that wrote it
+    at TIMESTAMP(3) NOT NULL DEFAULT CURRENT_TIMESTAMP(3),
+    KEY (at)
+) ENGINE = InnoDB;
+
+-- MySQL has loops and handlers only in stored programs. These two exist while the script runs.
+DROP PROCEDURE IF EXISTS assent.setup_execute;
+DROP PROCEDURE IF EXISTS assent.setup;
+
+DELIMITER //
+-- For txadmin restore-point, which checks that binlog_do_db and binlog_ignore_db keep nothing out of the binary log that
+-- a restore needs. The statement got a new name in 8.2. The procedure chooses when it is called, so it survives an upgrade.
+CREATE PROCEDURE /*!80029 IF NOT EXISTS */ assent.binlog_status() SQL SECURITY DEFINER
+BEGIN
+    SET @assent_sql = IF(@@version REGEXP '^8[.][01][.]', 'SHOW MASTER STATUS', 'SHOW BINARY LOG STATUS');
+    PREPARE assent_statement FROM @assent_sql;
+    EXECUTE assent_statement;
+    DEALLOCATE PREPARE assent_statement;
+END //
+
+CREATE PROCEDURE assent.setup_execute(statement TEXT CHARACTER SET utf8mb4) SQL SECURITY INVOKER
+BEGIN
+    SET @assent_sql = statement;
+    PREPARE assent_statement FROM @assent_sql;
+    SET @assent_sql = NULL;
+    EXECUTE assent_statement;
+    DEALLOCATE PREPARE assent_statement;
+END //
+
+CREATE PROCEDURE assent.setup(agent TEXT CHARACTER SET utf8mb4, applications TEXT CHARACTER SET utf8mb4,
+                              rest TEXT CHARACTER SET utf8mb4) SQL SECURITY INVOKER
+BEGIN
+    DECLARE name TEXT CHARACTER SET utf8mb4;
+    DECLARE backslash TEXT CHARACTER SET utf8mb4 DEFAULT CHAR(92);
+
+    -- The password's beginning satisfies validate_password.
+    CALL assent.setup_execute(CONCAT('CREATE USER IF NOT EXISTS ', agent, ' IDENTIFIED BY ''AZaz09-+',
+                                     TO_BASE64(RANDOM_BYTES(18)), ''''));
+    CALL assent.setup_execute(CONCAT('GRANT XA_RECOVER_ADMIN, PROCESS ON *.* TO ', agent));
+    BEGIN
+        DECLARE CONTINUE HANDLER FOR 1045, 1227, 1698 BEGIN END;
+        CALL assent.setup_execute(CONCAT('GRANT CONNECTION_ADMIN ON *.* TO ', agent));
+    END;
+    CALL assent.setup_execute(CONCAT('GRANT SELECT ON performance_schema.data_lock_waits TO ', agent));
+    CALL assent.setup_execute(CONCAT('GRANT SELECT ON performance_schema.data_locks TO ', agent));
+    CALL assent.setup_execute(CONCAT('GRANT SELECT ON performance_schema.threads TO ', agent));
+    CALL assent.setup_execute(CONCAT('GRANT SELECT, INSERT, UPDATE, DELETE ON assent.receipt TO ', agent));
+    CALL assent.setup_execute(CONCAT('GRANT EXECUTE ON PROCEDURE assent.binlog_status TO ', agent));
+    IF applications <> '' THEN
+        CALL assent.setup_execute(CONCAT('GRANT SELECT, INSERT ON assent.receipt TO ', applications));
+    END IF;
+    WHILE rest <> '' DO
+        SET name = REPLACE(TRIM(SUBSTRING_INDEX(rest, ',', 1)), '`', '``');
+        -- GRANT takes a database's name as a pattern, unless partial_revokes is on.
+        IF NOT @@partial_revokes THEN
+            SET name = REPLACE(name, backslash, CONCAT(backslash, backslash));
+            SET name = REPLACE(REPLACE(name, '_', CONCAT(backslash, '_')), '%', CONCAT(backslash, '%'));
+        END IF;
+        CALL assent.setup_execute(CONCAT('GRANT SELECT, INSERT, UPDATE, DELETE, EXECUTE ON `', name, '`.* TO ', agent));
+        SET rest = IF(LOCATE(',', rest) = 0, '', SUBSTRING(rest, LOCATE(',', rest) + 1));
+    END WHILE;
+END //
+DELIMITER ;
+
+CALL assent.setup(@agent, @applications, @databases);
+DROP PROCEDURE assent.setup;
+DROP PROCEDURE assent.setup_execute;
+
+-- Without xa_detach_on_prepare, which came with 8.0.29, XA COMMIT can answer OK and commit nothing. Prepared branches
+-- survive a crash only if every commit is forced to disk.
+SET @assent_detaches = NULL /*!80029 , @assent_detaches = @@global.xa_detach_on_prepare */;
+SELECT CASE
+           WHEN @assent_detaches IS NULL THEN 'upgrade to MySQL 8.0.29 or later'
+           WHEN NOT @assent_detaches THEN 'set xa_detach_on_prepare = ON'
+           WHEN @@innodb_flush_log_at_trx_commit <> 1 THEN 'set innodb_flush_log_at_trx_commit = 1'
+           WHEN @@log_bin AND @@sync_binlog <> 1 THEN 'set sync_binlog = 1'
+           WHEN NOT @@performance_schema THEN 'set performance_schema = ON'
+           ELSE 'ready'
+       END AS next;
