@@ -79,6 +79,22 @@ def wait_until(condition):
         time.sleep(0.02)
 
 
+def growing_timeouts_ms():
+    """For a test whose timeout must not expire during its preparations. If it does, the test takes the next."""
+    yield from (500, 2000, 8000, 32000)
+    raise AssertionError("every timeout has expired too early")
+
+
+def kill_session(bank, session):
+    """Return when the session is gone."""
+    if bank == BANK_M:
+        sql(admin(bank), "KILL %s", session)
+        is_alive = "SELECT count(*) FROM information_schema.processlist WHERE id = %s"
+        wait_until(lambda: not sql(admin(bank), is_alive, session))
+    else:
+        assert sql(admin(bank), "SELECT pg_terminate_backend(%s, 120000)", session)
+
+
 def ask_stock(request):
     with socket.create_connection(("127.0.0.1", int(os.environ["STAGE_STOCK_PORT"]))) as service:
         service.sendall(f"{request}\n".encode())

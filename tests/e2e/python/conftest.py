@@ -9,6 +9,7 @@ import psycopg2
 import pytest
 import sqlalchemy
 from banks import BANK_A, BANK_B, BANK_M, BANKS, admin, ask_stock, count_prepared, sql, txadmin, wait_until
+from meddler import Meddler
 from sqlalchemy.orm import declarative_base
 
 # A row in this table makes PREPARE TRANSACTION wait for advisory lock 1.
@@ -38,6 +39,12 @@ def books(client):
     for bank in *BANKS, BANK_M:
         wait_until(lambda: count_prepared(bank) == 0)
         sql(admin(bank), "UPDATE accounts SET balance = 1000 WHERE balance <> 1000")
+
+
+@pytest.fixture
+def meddler(monkeypatch):
+    yield (meddler := Meddler(monkeypatch))
+    meddler.check()
 
 
 @pytest.fixture(params=[psycopg, psycopg2], ids=lambda module: module.__name__)

@@ -9,7 +9,7 @@ import assent
 import psycopg
 import sqlalchemy
 from assent.sqlalchemy import atomic
-from banks import BANK_A, BANK_B, BANK_M, admin, balances, sql
+from banks import BANK_A, BANK_B, BANK_M, admin, balances, kill_session, sql
 from sqlalchemy import event, text
 from sqlalchemy.ext.asyncio import AsyncSession, create_async_engine
 from sqlalchemy.orm import Session, declarative_base, sessionmaker
@@ -59,9 +59,8 @@ def fail_after(work):
 
 def prepare_to_cut(banks, session):
     """Return a function that ends the session's connection to the payees' database."""
-    ask, end = (("SELECT connection_id()", "KILL %s") if banks.is_mariadb
-                else ("SELECT pg_backend_pid()", "SELECT pg_terminate_backend(%s, 60000)"))
-    return functools.partial(sql, admin(banks.bank), end, banks.execute(session, ask).scalar())
+    ask = "SELECT connection_id()" if banks.is_mariadb else "SELECT pg_backend_pid()"
+    return functools.partial(kill_session, banks.bank, banks.execute(session, ask).scalar())
 
 
 def execute_raw(connection, statement):

@@ -6,7 +6,7 @@ import functools
 
 import psycopg
 import pytest
-from banks import BANK_A, BANK_B, BANK_M, MOVED, UNCHANGED, admin, balances, sql, wait_until
+from banks import BANK_A, BANK_B, BANK_M, MOVED, UNCHANGED, admin, balances, kill_session, sql, wait_until
 from drivers import DRIVERS, done, entered
 
 # conda-forge has no aiomysql for the newest Python.
@@ -64,12 +64,9 @@ class Scene:
     async def kill(self):
         """End the session of `conn` on the server."""
         if self.driver.is_mariadb:
-            sql(admin(BANK_M), "KILL %s", number := self.conn.thread_id())
-            is_alive = f"SELECT count(*) FROM information_schema.PROCESSLIST WHERE id = {number}"
-            wait_until(lambda: not sql(admin(BANK_M), is_alive))
+            kill_session(BANK_M, self.conn.thread_id())
         else:
-            pid = await self.sql("SELECT pg_backend_pid()")
-            assert sql(admin(BANK_A), "SELECT pg_terminate_backend(%s, 120000)", pid)
+            kill_session(BANK_A, await self.sql("SELECT pg_backend_pid()"))
 
     async def await_lock_wait(self):
         """Wait until the server has LOCK_OTHER, and cannot finish it."""

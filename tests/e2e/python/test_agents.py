@@ -6,7 +6,7 @@ import decimal
 
 import assent
 import pytest
-from banks import MOVED, UNCHANGED, ask_stock, balances, move, stopped
+from banks import MOVED, UNCHANGED, ask_stock, balances, growing_timeouts_ms, move, stopped
 
 
 @pytest.mark.parametrize("resource, statement", [("bank_a", "SELECT $1::text"), ("bank_m", "SELECT ?")])
@@ -71,12 +71,17 @@ def test_a_usage_error_leaves_the_transaction_usable(client, a, b):
 @pytest.mark.parametrize("resource, caught, outcome", [("bank_m", assent.Hazard, assent.Hazard),
                                                        ("bank_a", assent.Timeout, assent.RolledBack)])
 def test_a_procedure_without_an_answer(client, resource, caught, outcome):
-    with assent.Client(transaction_timeout_ms=1500) as hasty, contextlib.ExitStack() as stack:
-        with pytest.raises(outcome), hasty.transaction() as t:
-            t.execute(resource, "SELECT 1")
-            stack.enter_context(stopped("AGENT"))
-            with pytest.raises(caught):
-                t.execute(resource, "CALL anything()")
+    for timeout_ms in growing_timeouts_ms():
+        failure = None
+        with assent.Client(transaction_timeout_ms=timeout_ms) as hasty, contextlib.ExitStack() as stack:
+            with pytest.raises(assent.Error) as ending, hasty.transaction() as t:
+                t.execute(resource, "SELECT 1")
+                stack.enter_context(stopped("AGENT"))
+                with pytest.raises(assent.Error) as failure:
+                    t.execute(resource, "CALL anything()")
+        if failure:
+            break
+    assert (failure.type, ending.type) == (caught, outcome)
 
 
 def test_postgresql_mariadb_and_a_service_commit_together(client, a, b):

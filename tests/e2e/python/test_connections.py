@@ -1,6 +1,7 @@
 """Direct branches, with both drivers."""
 
 import asyncio
+import concurrent.futures
 import contextlib
 import gc
 import pickle
@@ -12,8 +13,7 @@ import psycopg
 import psycopg2
 import pytest
 from assent._libtx import libtx
-from banks import (BANK_A, BANK_B, MOVED, UNCHANGED, admin, assert_usable, balances, move, sql, stopped,
-                   wait_until)
+from banks import BANK_A, BANK_B, MOVED, UNCHANGED, admin, assert_usable, balances, move, sql, wait_until
 
 only_psycopg = pytest.mark.parametrize("driver", [psycopg])
 only_psycopg2 = pytest.mark.parametrize("driver", [psycopg2])
@@ -74,25 +74,29 @@ def test_a_later_error_does_not_hide_a_heuristic_outcome(client, a, b):
 
 @pytest.mark.parametrize("values, outcome, expected", [
     ("(1), (1)", assent.RolledBack, UNCHANGED), ("(NULL)", assent.CommittedWithError, MOVED)])
-def test_a_signal_handler_raises_during_the_commit(client, driver, a, b, values, outcome, expected):
+def test_a_signal_handler_raises_during_the_commit(client, driver, a, b, meddler, values, outcome, expected):
     """In psycopg2 the handler runs while the driver reads the vote, which is then lost."""
     def time_out(*_):
         raise TimeoutError
 
     def signal_and_resume():
         wait_until(lambda: sql(admin(BANK_B), "SELECT count(*) FROM pg_locks WHERE NOT granted"))
-        signal.pthread_kill(threading.main_thread().ident, signal.SIGUSR1)
-        sql(admin(BANK_B), "SELECT pg_advisory_unlock(1)")
+        try:
+            signal.pthread_kill(threading.main_thread().ident, signal.SIGUSR1)
+        finally:
+            sql(admin(BANK_B), "SELECT pg_advisory_unlock(1)")
 
-    if driver is psycopg2:
-        outcome, expected = assent.RolledBack, UNCHANGED
     previous = signal.signal(signal.SIGUSR1, time_out)
     sql(admin(BANK_B), "SELECT pg_advisory_lock(1)")
-    with pytest.raises(outcome) as caught, client.transaction() as t:
-        move(t, a, b)
-        sql(b, f"INSERT INTO gate VALUES (1); INSERT INTO once VALUES {values}")
-        (thread := threading.Thread(target=signal_and_resume)).start()
-    thread.join()
+    with concurrent.futures.ThreadPoolExecutor(1) as threads:
+        if driver is psycopg2:  # It blocks until the server has voted.
+            outcome, expected = assent.RolledBack, UNCHANGED
+            threads.submit(signal_and_resume)
+        else:
+            meddler.while_two_vote(signal_and_resume)
+        with pytest.raises(outcome) as caught, client.transaction() as t:
+            move(t, a, b)
+            sql(b, f"INSERT INTO gate VALUES (1); INSERT INTO once VALUES {values}")
     signal.signal(signal.SIGUSR1, previous)
     assert (type(caught.value.__cause__), balances()) == (TimeoutError, expected)
     assert b.closed == (driver is psycopg2)
@@ -197,11 +201,11 @@ def test_an_ignored_mishap_rolls_back(client, driver, a, b, mishap):
     assert balances() == UNCHANGED
 
 
-def test_in_doubt_and_the_look_up(a, b):
-    with assent.Client(commit_timeout_ms=3000) as client:
-        with client.transaction() as t:
+def test_in_doubt_and_the_look_up(client, a, b, meddler):
+    with assent.Client(commit_timeout_ms=500) as hasty:
+        with hasty.transaction() as t:
             move(t, a, b)
-            with stopped("COORDINATOR"), pytest.raises(assent.InDoubt) as caught:
+            with meddler.withholding_the_decision(), pytest.raises(assent.InDoubt) as caught:
                 t.commit()
         wait_until(lambda: client.outcome(caught.value.transaction_id) is not assent.Outcome.PENDING)
         assert (client.outcome(t.id), balances()) == (assent.Outcome.COMMITTED, MOVED)

@@ -12,7 +12,7 @@ import django
 import django_site
 import pytest
 from assent.django import atomic, get_client
-from banks import BANK_A, admin, before_next, python, sql, stopped, wait_until
+from banks import BANK_A, admin, before_next, kill_session, python, sql
 from django.core.exceptions import SynchronousOnlyOperation
 from django.db import (DatabaseError, IntegrityError, InterfaceError, close_old_connections, connections,
                        transaction)
@@ -38,13 +38,7 @@ def find_session(alias):
 
 
 def kill(alias, session):
-    conn = admin(BANKS[alias])
-    if alias == "bank_m":
-        sql(conn, "KILL %s", session)
-        wait_until(lambda: not sql(conn, "SELECT count(*) FROM information_schema.processlist WHERE id = %s",
-                                   session))
-    else:
-        assert sql(conn, "SELECT pg_terminate_backend(%s, 120000)", session)
+    kill_session(BANKS[alias], session)
 
 
 def assert_next_request_works():
@@ -120,14 +114,11 @@ def test_only_the_block_ends_the_transaction():
 
 
 @once
-def test_an_unknown_outcome_runs_no_hook():
-    with override_settings(ASSENT={"COMMIT_TIMEOUT_MS": 3000}):
-        with atomic(*ALL):  # A new client asks about its resources before it prepares a branch.
-            add_everywhere(1, account=3)
-        with contextlib.ExitStack() as outage, pytest.raises(assent.InDoubt), atomic(*ALL):
+def test_an_unknown_outcome_runs_no_hook(meddler):
+    with override_settings(ASSENT={"COMMIT_TIMEOUT_MS": 500}):
+        with meddler.withholding_the_decision(), pytest.raises(assent.InDoubt), atomic(*ALL):
             add_everywhere(1)
             transaction.on_commit(pytest.fail)
-            outage.enter_context(stopped("COORDINATOR"))
         assert gains() in ([0, 0, 0], [1, 1, 1])
     assert_next_request_works()
 

@@ -88,7 +88,7 @@ def test_a_deadlock(client):
 
 
 def test_an_unknown_outcome():
-    with assent.Client(commit_timeout_ms=1) as own, contextlib.ExitStack() as outage:
+    with assent.Client(commit_timeout_ms=200) as own, contextlib.ExitStack() as outage:
         with pytest.raises(assent.InDoubt) as caught, own.transaction() as t:
             t.export("stock")
             outage.enter_context(stopped("COORDINATOR"))

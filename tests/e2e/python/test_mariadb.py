@@ -5,7 +5,7 @@ import threading
 
 import assent
 import pytest
-from banks import BANK_M, MOVED, UNCHANGED, admin, sql
+from banks import BANK_M, MOVED, UNCHANGED, admin, growing_timeouts_ms, sql
 from drivers import done, entered
 from pymysql.constants import FIELD_TYPE
 from scene import DEBIT, MARIADB, READ, with_drivers
@@ -121,16 +121,19 @@ async def test_a_server_that_does_not_answer_does_not_hang_the_commit(s):
     def unlock():
         sql(admin(BANK_M), "UNLOCK TABLES")
 
-    rescue = threading.Timer(120, unlock)
-    async with entered(s.driver.make_client(transaction_timeout_ms=3000)) as client:
-        try:
-            rescue.start()
-            with pytest.raises(assent.RolledBack):
-                async with entered(client.transaction()) as t:
-                    await s.move(t)
-                    sql(admin(BANK_M), "FLUSH TABLES WITH READ LOCK")  # XA PREPARE waits for it
-            assert not rescue.finished.is_set()
-        finally:
-            rescue.cancel()
-            unlock()
+    for timeout_ms in growing_timeouts_ms():
+        rescue = threading.Timer(120, unlock)
+        async with entered(s.driver.make_client(transaction_timeout_ms=timeout_ms)) as client:
+            try:
+                rescue.start()
+                with pytest.raises(assent.RolledBack) as caught:
+                    async with entered(client.transaction()) as t:
+                        await s.move(t)
+                        sql(admin(BANK_M), "FLUSH TABLES WITH READ LOCK")  # XA PREPARE waits for it
+                assert not rescue.finished.is_set()
+            finally:
+                rescue.cancel()
+                unlock()
+        if "ms old" not in str(caught.value):
+            break
     assert s.balances() == UNCHANGED

@@ -10,8 +10,8 @@ import threading
 import assent
 import psycopg
 import pytest
-from banks import (BANK_A, BANK_B, BANKS, MOVED, UNCHANGED, admin, assert_usable, balances, before_next, move,
-                   python, sql, stopped, txadmin, wait_until)
+from banks import (BANK_A, BANK_B, BANKS, MOVED, UNCHANGED, admin, assert_usable, balances, before_next,
+                   growing_timeouts_ms, kill_session, move, python, sql, stopped, txadmin, wait_until)
 
 only_psycopg = pytest.mark.parametrize("driver", [psycopg])
 
@@ -83,6 +83,7 @@ def test_another_threads_statement_prevents_the_commit(client, driver, a, b, thr
         move(t, a, b)
         statement = threads.submit(sql, a, "SELECT pg_sleep(100)")
         wait_until(lambda: sql(admin(BANK_A), "SELECT bool_or(wait_event = 'PgSleep') FROM pg_stat_activity"))
+        wait_until(lambda: a.info.transaction_status == psycopg.pq.TransactionStatus.ACTIVE)
     assert isinstance(statement.exception(), driver.OperationalError)
     assert balances() == UNCHANGED
 
@@ -137,31 +138,47 @@ def test_waiting_statements_find_the_connection_as_it_was(client, a, b, threads,
         assert balances(2) == [1000, 1000 + written]
 
 
-def test_a_signal_handler_closes_a_connection_at_the_commit(client, a, b, threads):
-    def signal_and_resume(pid):
-        with pause:
-            wait_until(lambda: sql(admin(BANK_B), IS_IDLE, pid))
-            os.kill(os.getpid(), signal.SIGUSR1)
-
+@pytest.fixture
+def close_by_signal(b):
     previous = signal.signal(signal.SIGUSR1, lambda *_: b.close())
-    with contextlib.ExitStack() as pause, client.transaction() as t:
-        move(t, a, b)
-        pause.enter_context(stopped("COORDINATOR"))
-        threads.submit(signal_and_resume, b.info.backend_pid)
+    yield lambda: signal.raise_signal(signal.SIGUSR1)
     signal.signal(signal.SIGUSR1, previous)
+
+
+def test_a_signal_handler_closes_a_connection_at_the_commit(client, a, b, meddler, close_by_signal):
+    meddler.before_phase_two(close_by_signal)
+    with client.transaction() as t:
+        move(t, a, b)
     assert b.closed and balances() == MOVED
 
 
-def test_a_database_that_hangs_does_not_hang_the_commit(a, b):
-    pid = b.info.backend_pid
-    with assent.Client(transaction_timeout_ms=4000) as client:
-        try:
-            with pytest.raises(assent.RolledBack, match="bank_b"), client.transaction() as t:
-                move(t, a, b)
-                os.kill(pid, signal.SIGSTOP)
-        finally:
-            os.kill(pid, signal.SIGCONT)
-        assert (balances(), bool(b.closed)) == (UNCHANGED, True)
+@only_psycopg
+def test_a_signal_handler_closes_a_connection_whose_vote_is_unread(client, a, b, meddler, close_by_signal):
+    def close_once_prepared():
+        wait_until(lambda: sql(admin(BANK_B), IS_IDLE, b.info.backend_pid))
+        close_by_signal()
+
+    meddler.while_two_vote(close_once_prepared)
+    with pytest.raises(assent.RolledBack, match="bank_b: prepare: connection lost"), client.transaction() as t:
+        move(t, a, b)
+    assert b.closed and balances() == UNCHANGED
+
+
+def test_a_database_that_hangs_does_not_hang_the_commit(connect):
+    for timeout_ms in growing_timeouts_ms():
+        a, b = map(connect, BANKS)
+        pid = b.info.backend_pid
+        with assent.Client(transaction_timeout_ms=timeout_ms, commit_timeout_ms=4 * timeout_ms) as client:
+            try:
+                with pytest.raises(assent.RolledBack) as caught, client.transaction() as t:
+                    move(t, a, b)
+                    os.kill(pid, signal.SIGSTOP)
+            finally:
+                os.kill(pid, signal.SIGCONT)
+            assert balances() == UNCHANGED
+        if "ms old" not in str(caught.value) and not a.closed:
+            break
+    assert caught.match("bank_b") and b.closed
     assert_usable(a)
 
 
@@ -176,16 +193,13 @@ def test_close_lets_open_transactions_finish(a, b, threads):
     wait_until(lambda: "closing" not in txadmin("sessions"))
 
 
-def test_a_commit_that_an_agent_must_finish_is_no_error(a, b, threads, caplog):
+def test_a_commit_that_an_agent_must_finish_is_no_error(a, b, meddler, caplog):
     with assent.Client(commit_timeout_ms=4000) as client, client.transaction("Grüße\0" * 20) as t:
         move(t, a, b)
-        pid = b.info.backend_pid
-        with stopped("AGENT"):
-            with stopped("COORDINATOR"):
-                commit = threads.submit(t.commit)
-                wait_until(lambda: sql(admin(BANK_B), IS_IDLE, pid))
-                sql(admin(BANK_B), "SELECT pg_terminate_backend(%s)", pid)
-            commit.result()
+        with contextlib.ExitStack() as outage:
+            meddler.before_the_votes(lambda: outage.enter_context(stopped("AGENT")))
+            meddler.before_phase_two(lambda: kill_session(BANK_B, b.info.backend_pid))
+            t.commit()
             assert "Grüße?Grüße" in txadmin("show", t.id)
             assert client.stats().unfinished == 1
     assert (balances(), t.is_completed) == (MOVED, False)

@@ -1,12 +1,11 @@
 """A session over two engines."""
 
-import concurrent.futures
 import contextlib
 
 import assent
 import pytest
 from assent.sqlalchemy import atomic
-from banks import BANK_A, BANK_B, MOVED, UNCHANGED, admin, balances, sql, stopped, wait_until
+from banks import BANK_A, BANK_B, MOVED, UNCHANGED, admin, balances, sql
 from sqlalchemy import event, exc, text
 from sqlalchemy.orm import Session
 
@@ -107,21 +106,12 @@ def prepare_to_cut(session, orm):
     return lambda: sql(admin(BANK_B), "SELECT pg_terminate_backend(%s, 60000)", pid)
 
 
-def test_a_connection_that_is_lost_after_its_prepare(transfer, session, orm, caplog):
-    def cut_and_resume():
-        with pause:
-            wait_until(lambda: sql(admin(BANK_B), "SELECT count(*) FROM pg_prepared_xacts"))
-            wait_until(lambda: sql(admin(BANK_B), "SELECT count(*) = 0 FROM pg_stat_activity "
-                                                  "WHERE usename = 'app' AND state = 'active'"))
-            cut()
-
+def test_a_connection_that_is_lost_after_its_prepare(transfer, session, orm, meddler, caplog):
     commits = []
     event.listen(session, "after_commit", commits.append, once=True)
-    with concurrent.futures.ThreadPoolExecutor(1) as pool, contextlib.ExitStack() as pause, transfer():
+    with transfer():
         session.add(new := orm.AccountA(id=501, balance=0))
-        cut = prepare_to_cut(session, orm)
-        pause.enter_context(stopped("COORDINATOR"))
-        pool.submit(cut_and_resume)
+        meddler.before_phase_two(prepare_to_cut(session, orm))
     sql(admin(BANK_A), "DELETE FROM accounts WHERE id = 501")
     assert (balances(), commits, new in session) == (MOVED, [session], True)
     assert not [record for record in caplog.records if record.name.startswith("sqlalchemy")]
@@ -176,14 +166,14 @@ def test_a_listener_does_not_hide_a_failure(transfer, session, orm, name, statem
         execute_in_b(session, orm, statement)
 
 
-def test_a_listener_does_not_hide_a_doubt(session, orm):
-    with assent.Client(commit_timeout_ms=2000) as client, contextlib.ExitStack() as stack:
+def test_a_listener_does_not_hide_a_doubt(session, orm, meddler):
+    with assent.Client(commit_timeout_ms=500) as client, contextlib.ExitStack() as stack:
         with pytest.raises(assent.InDoubt):
             with atomic(client, session, {"bank_a": orm.engine_a, "bank_b": orm.engine_b}):
                 session.get(orm.AccountA, 1).balance -= 10
                 session.get(orm.AccountB, 1).balance += 10
                 stack.enter_context(failing(session, orm, "after_rollback"))
-                stack.enter_context(stopped("COORDINATOR"))
+                stack.enter_context(meddler.withholding_the_decision())
 
 
 def test_after_commit_follows_the_commit_of_an_agent(client, session):

@@ -67,9 +67,9 @@ def test_a_cancellation_at_each_suspension(banks, error, again):
         async with atomic(banks.client, banks.session, banks.engines):
             await banks.session.get(Payer, 1), await banks.session.get(Payee, 1)
 
-    moved, commits = 0, []
+    point, moved, commits, was_commit_cancelled = 0, 0, [], False
     event.listen(banks.maker, "after_commit", lambda session: commits.append(session.in_nested_transaction()))
-    for point in itertools.count():
+    while True:
         banks.finish(warm_up())
         begun, commits[:] = [], []
         is_cancelled = banks.finish(run(point))
@@ -80,9 +80,13 @@ def test_a_cancellation_at_each_suspension(banks, error, again):
         assert banks.is_mariadb or commits.count(False) == is_committed
         assert not banks.session.in_transaction()
         banks.check_pools()
-        if not is_cancelled:
+        was_commit_cancelled |= is_cancelled and is_committed
+        if not is_cancelled and (error or was_commit_cancelled):
             break
-    assert point > 5 and (moved == 0 if error else moved > 10)
+        # An early reply saves a suspension, so a run can end before the point that was to hit its commit.
+        point += 1 if is_cancelled else -1
+        assert moved < 1000
+    assert point > 5 and not (error and moved)
 
 
 def test_each_task_has_its_own_scoped_session(banks):

@@ -1,11 +1,8 @@
 """The same sessions on every driver, synchronous or not."""
 
-import concurrent.futures
-import contextlib
-
 import assent
 import pytest
-from banks import MOVED, UNCHANGED, admin, count_prepared, sql, stopped, wait_until
+from banks import MOVED, UNCHANGED
 from engines import (DRIVERS, MARIADB, POSTGRESQL, Payee, Payer, execute_raw, fail_after, open_banks,
                      prepare_to_cut, transfer)
 from sqlalchemy import event, exc, select, text
@@ -54,10 +51,6 @@ def test_savepoints_and_a_handled_integrity_error(banks):
     assert banks.balances() == MOVED
 
 
-IS_QUIET = ("SELECT count(*) = 0 FROM pg_stat_activity WHERE usename = 'app' AND state = 'active'",
-            "SELECT count(*) = 0 FROM information_schema.processlist WHERE user = 'app' AND command <> 'Sleep'")
-
-
 @pytest.mark.parametrize("error", [assent.RolledBack, LookupError, exc.DBAPIError])
 def test_a_lost_connection(banks, error, caplog):
     def work(session):
@@ -77,24 +70,15 @@ def test_a_lost_connection(banks, error, caplog):
         banks.b.dialect.driver == "asyncpg" and record.message.startswith("Future exception was never"))]
 
 
-def test_a_connection_that_is_lost_after_its_prepare(banks, caplog):
-    def cut_and_resume(cut):
-        with pause:
-            wait_until(lambda: count_prepared(banks.bank))
-            wait_until(lambda: sql(admin(banks.bank), IS_QUIET[banks.is_mariadb]))
-            cut()
-
+def test_a_connection_that_is_lost_after_its_prepare(banks, meddler, caplog):
     def work(session):
         transfer(session)
         session.flush()
-        cut = prepare_to_cut(banks, session)
-        pause.enter_context(stopped("COORDINATOR"))
-        pool.submit(cut_and_resume, cut)
+        meddler.before_phase_two(prepare_to_cut(banks, session))
 
     commits = []
     event.listen(banks.maker, "after_commit", commits.append)
-    with concurrent.futures.ThreadPoolExecutor(1) as pool, contextlib.ExitStack() as pause:
-        banks.run(work)
+    banks.run(work)
     assert (banks.balances(), len(commits)) == (MOVED, 1)
     assert not [record for record in caplog.records if record.name.startswith("sqlalchemy")]
 
