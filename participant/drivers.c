@@ -9,6 +9,7 @@
 static const struct rm_ops *const rm_table[] = {
     &rm_pg_ops,
     &rm_mariadb_ops,
+    &rm_mysql_ops,
 };
 
 const struct rm_ops *rm_find(const char *kind)

@@ -1,6 +1,7 @@
-/* commit_prepared: finds a prepared branch in MariaDB, commits it or rolls it back; see
+/* commit_prepared: finds a prepared branch, commits it or rolls it back; see
  * driver.h.
  *
+ * MariaDB:
  *   its connection is parked here ─▶ XA COMMIT or XA ROLLBACK on it
  *   otherwise ─▶ traces ─▶ its session is still connected: not now; if it is the agent's own, end it
  *                        ├─▶ already committed, or nothing there: that is the answer
@@ -10,6 +11,12 @@
  * prepared the branch ends at the same moment. XA RECOVER then does not list the branch until the server
  * restarts. The server answers XAER_NOTA for a branch that is still attached to a session, for one that is
  * finished, and for one that never existed.
+ *
+ * MySQL:
+ *   XA COMMIT or XA ROLLBACK ─▶ OK: that is the answer
+ *                            └▶ an error ─▶ traces; only that counts
+ *
+ * If two sessions finish a branch at once, one of them gets XAER_NOTA, possibly before the other is done.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -27,13 +34,14 @@
 enum { UPTIME_SLACK = 1 };
 
 enum maria_commit_prepared_phase {
-    PHASE_PARKED,  /* finishes the branch on the connection that prepared it */
-    PHASE_BEFORE,  /* reads the receipt before XA COMMIT or XA ROLLBACK */
-    PHASE_KILL,    /* ends the session that holds the branch */
-    PHASE_COMMAND, /* XA COMMIT or XA ROLLBACK is sent */
-    PHASE_AFTER,   /* reads the receipt after XA COMMIT or XA ROLLBACK */
-    PHASE_RECOVER, /* reads the receipt together with XA RECOVER */
-    PHASE_FIND,    /* only checks whether the branch is prepared */
+    PHASE_PARKED,   /* finishes the branch on the connection that prepared it */
+    PHASE_DETACHED, /* finishes a branch that belongs to no session */
+    PHASE_BEFORE,   /* reads the receipt before XA COMMIT or XA ROLLBACK */
+    PHASE_KILL,     /* ends the session that holds the branch */
+    PHASE_COMMAND,  /* XA COMMIT or XA ROLLBACK is sent */
+    PHASE_AFTER,    /* reads the receipt after XA COMMIT or XA ROLLBACK */
+    PHASE_RECOVER,  /* reads the receipt together with XA RECOVER */
+    PHASE_FIND,     /* only checks whether the branch is prepared */
 };
 
 struct maria_commit_prepared {
@@ -62,7 +70,9 @@ static void commit_prepared_end(struct maria_commit_prepared *p, enum rm_outcome
 {
     struct rm_answer a = {outcome, text, p->evidence[0] == '\0' ? NULL : p->evidence};
 
-    if (p->conn != NULL)
+    if (p->conn != NULL && p->phase == PHASE_DETACHED)
+        rm_mariadb_conn_release_counted(p->conn, true);
+    else if (p->conn != NULL)
         rm_mariadb_conn_release(p->conn, p->phase != PHASE_PARKED);
     p->done(p->arg, &a);
     free(p);
@@ -145,7 +155,8 @@ static void commit_prepared_start(struct maria_job *job, struct maria_conn *c)
     p->conn = c;
     switch (p->phase) {
     case PHASE_PARKED:
-        commit_prepared_send_command(p, PHASE_PARKED, NULL);
+    case PHASE_DETACHED:
+        commit_prepared_send_command(p, p->phase, NULL);
         return;
     case PHASE_FIND:
         commit_prepared_ask_prepared(p);
@@ -239,7 +250,10 @@ static void commit_prepared_tried(struct maria_commit_prepared *p, const struct 
     p->error = failed == NULL ? 0 : failed->error;
     if (failed != NULL)
         rm_mariadb_error_text(failed, p->text, sizeof p->text);
-    commit_prepared_send_traces(p, PHASE_AFTER);
+    if (failed == NULL && p->phase == PHASE_DETACHED)
+        commit_prepared_end(p, RM_DONE, NULL);
+    else
+        commit_prepared_send_traces(p, PHASE_AFTER);
 }
 
 /* Ends the job if the receipt shows a commit, or confirms the rollback. Otherwise reads the receipt again,
@@ -273,6 +287,19 @@ static void commit_prepared_is_listed(struct maria_commit_prepared *p, const str
         commit_prepared_end(p, RM_UNKNOWN, "the session that prepared it is still disconnecting");
 }
 
+/* Ends the job for a branch that still exists although it could not be finished, on a server that detaches. */
+static void commit_prepared_is_busy(struct maria_commit_prepared *p, const struct maria_traces *v)
+{
+    if (v->listed && p->error != MARIADB_NOTA)
+        commit_prepared_end(p, RM_FAILED, p->text);
+    else if (v->listed)
+        commit_prepared_end(p, RM_UNKNOWN,
+                            "another session is preparing or finishing it, or has prepared it with "
+                            "xa_detach_on_prepare off and is still connected");
+    else
+        commit_prepared_end(p, RM_UNKNOWN, "its session is still preparing it, or rolling it back");
+}
+
 static void commit_prepared_verified(struct maria_commit_prepared *p, const struct maria_reply *reply)
 {
     struct maria_traces v;
@@ -281,6 +308,8 @@ static void commit_prepared_verified(struct maria_commit_prepared *p, const stru
         commit_prepared_end(p, RM_UNKNOWN, "its receipt cannot be read");
     else if (v.committed)
         commit_prepared_is_committed(p);
+    else if (p->conn->rm->dialect->shared->detaches && (v.listed || v.written))
+        commit_prepared_is_busy(p, &v);
     else if (v.connected)
         commit_prepared_is_connected(p, v.thread);
     else if (v.listed)
@@ -307,8 +336,9 @@ static void commit_prepared_take_prepared(struct maria_commit_prepared *p, const
             snprintf(p->evidence, sizeof p->evidence, "thread=%" PRIu64, v.thread);
         commit_prepared_end(p, RM_DONE, NULL);
     } else if (p->is_staged) {
-        commit_prepared_end(p, RM_FAILED,
-                            "not prepared, and sessions of applications cannot be ended in MariaDB");
+        snprintf(p->text, sizeof p->text, "not prepared, and sessions of applications cannot be ended in %s",
+                 p->conn->rm->dialect->shared->name);
+        commit_prepared_end(p, RM_FAILED, p->text);
     } else if (rm_mariadb_value(reply, 0, 0) != NULL) {
         commit_prepared_send_kill(p, p->thread);
     } else if (v.written && !v.committed) {
@@ -334,6 +364,7 @@ static void commit_prepared_replied(struct maria_job *job, struct maria_conn *c,
     case PHASE_KILL:
         commit_prepared_killed(p);
         return;
+    case PHASE_DETACHED:
     case PHASE_COMMAND:
         commit_prepared_tried(p, reply);
         return;
@@ -381,7 +412,7 @@ static void commit_prepared_submit(struct maria_rm *rm, const struct rm_prepared
         snprintf(p->evidence, sizeof p->evidence, "%s", what->evidence);
     if (rm_mariadb_conn_unpark(rm, p->gid, &p->job))
         return;
-    p->phase = PHASE_BEFORE;
+    p->phase = rm->dialect->shared->detaches ? PHASE_DETACHED : PHASE_BEFORE;
     rm_pool_submit(&rm->pool, &p->job.base);
 }
 

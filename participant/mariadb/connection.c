@@ -1,9 +1,10 @@
 /* connection: one MariaDB connection on the loop: connecting, giving back, parking, closing; see
  * driver.h.
  *
- * A prepared branch keeps its connection, which is parked. If the connection breaks, the branch stays prepared.
- * A new branch waits while all unreserved connections are parked. Finishing a branch never waits for a running
- * one: a parked branch is finished on its own connection, and others on the reserved ones. */
+ * In MariaDB a prepared branch keeps its connection, which is parked. If the connection breaks, the branch
+ * stays prepared. A new branch waits while all unreserved connections are parked. Finishing a branch never
+ * waits for a running one: a parked branch is finished on its own connection, and others on the reserved ones.
+ */
 #include <assert.h>
 #include <inttypes.h>
 #include <netinet/in.h>
@@ -23,8 +24,6 @@
  * The agent checks its privileges by trying statements that need them. None of the statements touches a row.
  */
 
-#define RECEIPT_REMEDY "run sql/setup-mariadb.sql"
-
 /* The checks of a new session, in the order in which they are sent. */
 enum session_statement {
     SESSION_IN_SETTINGS,
@@ -35,68 +34,90 @@ enum session_statement {
     SESSION_IN_DELETE,
     SESSION_IN_PROCESS,
     SESSION_IN_RECOVER,
-    SESSION_IN_WRITES
+    SESSION_IN_WRITES,
+    SESSION_STATEMENTS
 };
 
-/* The columns of SESSION_IN_FACTS. */
-enum {
-    SERVER_THREAD,
-    SERVER_USER,
-    SERVER_TIME,
-    SERVER_FLUSH_SETTING,
-    SERVER_FORCES_LOG,
-    SERVER_SYNC_SETTING,
-    SERVER_FORCES_BINLOG,
-    SERVER_IS_GALERA,
-    SERVER_STAMP,
-    SERVER_LOCATION /* the first of MARIADB_LOCATION_COLUMNS */
-};
-
-static const struct {
-    const char *sql, *remedy;
-} session_statements[] = {
-    [SESSION_IN_SETTINGS] = {MARIA_SESSION_SQL, "the agent's session settings are refused"},
-    [SESSION_IN_FACTS] = {"SELECT CONNECTION_ID(), SUBSTRING_INDEX(USER(), '@', 1), UNIX_TIMESTAMP(),"
-                          " @@innodb_flush_log_at_trx_commit, " MARIADB_FORCES_LOG
-                          ", @@sync_binlog, " MARIADB_FORCES_BINLOG
-                          ", (SELECT VARIABLE_VALUE = 'ON' FROM information_schema.GLOBAL_VARIABLES"
-                          " WHERE VARIABLE_NAME = 'WSREP_ON'), " MARIADB_STAMP ", " MARIADB_LOCATION,
-                          "the server's settings cannot be read"},
-    [SESSION_IN_UPTIME] = {"SHOW GLOBAL STATUS LIKE 'Uptime'", "the server's uptime cannot be read"},
-    [SESSION_IN_RECEIPT] = {"SELECT gid, thread, at FROM assent.receipt WHERE FALSE", RECEIPT_REMEDY},
-    [SESSION_IN_INSERT] = {"INSERT INTO assent.receipt (gid, thread) SELECT '', 0 FROM DUAL WHERE FALSE"
-                           " ON DUPLICATE KEY UPDATE thread = 0",
-                           RECEIPT_REMEDY},
-    [SESSION_IN_DELETE] = {"DELETE FROM assent.receipt WHERE FALSE", RECEIPT_REMEDY},
-    [SESSION_IN_PROCESS] = {"SELECT trx_id FROM information_schema.INNODB_TRX LIMIT 1",
-                            "GRANT PROCESS ON *.* TO the agent's user, as sql/setup-mariadb.sql does"},
-    [SESSION_IN_RECOVER] = {"XA RECOVER", "the agent's user may not see what is prepared"},
-    [SESSION_IN_WRITES] = {MARIA_COUNTERS_SQL, "the session's counters cannot be read"},
-};
-
-enum { SESSION_STATEMENTS = sizeof session_statements / sizeof *session_statements };
 _Static_assert(SESSION_STATEMENTS <= (int)MARIA_RESULTS, "sent at once");
+
+struct session_check {
+    const char *sql, *remedy;
+};
+
+static struct session_check maria_session_check(const struct maria_dialect *d, enum session_statement i)
+{
+    const struct session_check checks[SESSION_STATEMENTS] = {
+        [SESSION_IN_SETTINGS] = {MARIA_SESSION_SQL, "the agent's session settings are refused"},
+        [SESSION_IN_FACTS] = {d->facts_sql, "the server's settings cannot be read"},
+        [SESSION_IN_UPTIME] = {"SHOW GLOBAL STATUS LIKE 'Uptime'", "the server's uptime cannot be read"},
+        [SESSION_IN_RECEIPT] = {"SELECT gid, thread, at FROM assent.receipt WHERE FALSE", d->receipt_remedy},
+        [SESSION_IN_INSERT] = {"INSERT INTO assent.receipt (gid, thread) SELECT '', 0 FROM DUAL WHERE FALSE"
+                               " ON DUPLICATE KEY UPDATE thread = 0",
+                               d->receipt_remedy},
+        [SESSION_IN_DELETE] = {"DELETE FROM assent.receipt WHERE FALSE", d->receipt_remedy},
+        [SESSION_IN_PROCESS] = {"SELECT trx_id FROM information_schema.INNODB_TRX LIMIT 1", d->process_remedy},
+        [SESSION_IN_RECOVER] = {"XA RECOVER", d->recover_remedy},
+        [SESSION_IN_WRITES] = {MARIA_COUNTERS_SQL, "the session's counters cannot be read"},
+    };
+
+    return checks[i];
+}
+
+/* Returns true if the server's greeting rules it out, and writes the reason to `out`. */
+static bool maria_greeting_refusal(struct maria_conn *c, char out[TEXT_LIMIT + 1])
+{
+    const struct mariadb_dialect *wanted = c->rm->dialect->shared,
+                                 *found = mariadb_connection(c->my) ? &dialect_mariadb : &dialect_mysql;
+    const char *version = mysql_get_server_info(c->my);
+
+    out[0] = '\0';
+    if (c->rm->settings.tls && mysql_get_ssl_cipher(c->my) == NULL)
+        snprintf(out, TEXT_LIMIT + 1, "the server does not offer TLS, which the settings ask for");
+    else if (mysql_get_server_version(c->my) < found->oldest_version)
+        snprintf(out, TEXT_LIMIT + 1, "the server is %.40s; %s %s or later is needed", version, found->name,
+                 found->oldest_text);
+    else if (found != wanted)
+        snprintf(
+            out, TEXT_LIMIT + 1,
+            "the server is %s %.*s: write the kind %s instead of %s. A registered resource keeps its kind, "
+            "so run txadmin resource remove %s, and add it again",
+            found->name, (int)strspn(version, "0123456789."), version, found->kind, wanted->kind,
+            c->rm->pool.options.name);
+    return out[0] != '\0';
+}
+
+/* Returns why the server's role or mode rules it out, or NULL. */
+static const char *maria_mode_refusal(const struct maria_reply *reply)
+{
+    if (rm_mariadb_is_true(reply, SESSION_IN_FACTS, SERVER_IS_GALERA))
+        return "the server is a node of a Galera cluster (wsrep_on), which has no XA: no branch can be "
+               "prepared "
+               "there";
+    if (rm_mariadb_is_true(reply, SESSION_IN_FACTS, SERVER_IS_MULTI_PRIMARY))
+        return "the server is in a replication group with several primaries, which do not share a prepared "
+               "branch's locks; set group_replication_single_primary_mode to ON";
+    if (rm_mariadb_is_true(reply, SESSION_IN_FACTS, SERVER_IS_READ_ONLY))
+        return "read_only is ON, as on a replica: branches must be prepared and finished on the primary. Point "
+               "the resource at the primary, or set read_only to OFF if this server was promoted";
+    if (rm_mariadb_is_true(reply, SESSION_IN_FACTS, SERVER_DOES_NOT_DETACH))
+        return "xa_detach_on_prepare is OFF: XA COMMIT can answer OK without committing; set it to ON";
+    return NULL;
+}
 
 /* Returns true if the agent cannot use this server, and writes the reason to `out`. */
 static bool maria_session_refusal(struct maria_conn *c, const struct maria_reply *reply,
                                   char out[TEXT_LIMIT + 1])
 {
     const struct maria_result *failed = rm_mariadb_failure(reply);
+    const char *mode = maria_mode_refusal(reply);
 
-    out[0] = '\0';
-    if (c->rm->settings.tls && mysql_get_ssl_cipher(c->my) == NULL)
-        snprintf(out, TEXT_LIMIT + 1, "the server does not offer TLS, which the settings ask for");
-    else if (!mariadb_connection(c->my) || mysql_get_server_version(c->my) < (unsigned long)MARIA_VERSION_MIN)
-        snprintf(out, TEXT_LIMIT + 1, "the server is %.40s; MariaDB 10.6 or later is needed",
-                 mysql_get_server_info(c->my));
+    if (maria_greeting_refusal(c, out))
+        return true;
+    if (mode != NULL)
+        snprintf(out, TEXT_LIMIT + 1, "%s", mode);
     else if (failed != NULL)
-        snprintf(out, TEXT_LIMIT + 1, "%s (%u: %.120s)", session_statements[reply->n - 1].remedy, failed->error,
-                 failed->text);
-    else if (rm_mariadb_is_true(reply, SESSION_IN_FACTS, SERVER_IS_GALERA))
-        snprintf(
-            out, TEXT_LIMIT + 1,
-            "the server is a node of a Galera cluster (wsrep_on), which has no XA: no branch can be prepared "
-            "there");
+        snprintf(out, TEXT_LIMIT + 1, "%s (%u: %.120s)",
+                 maria_session_check(c->rm->dialect, reply->n - 1).remedy, failed->error, failed->text);
     else if (!rm_mariadb_is_true(reply, SESSION_IN_FACTS, SERVER_FORCES_LOG))
         snprintf(out, TEXT_LIMIT + 1,
                  "innodb_flush_log_at_trx_commit is %s: prepared branches can be lost; set it to 1",
@@ -160,7 +181,7 @@ static void maria_session_begin(struct maria_conn *c)
     const char *sql[SESSION_STATEMENTS];
 
     for (unsigned i = 0; i < SESSION_STATEMENTS; i++)
-        sql[i] = session_statements[i].sql;
+        sql[i] = maria_session_check(c->rm->dialect, i).sql;
     c->own.replied = maria_session_replied;
     rm_mariadb_send(c, sql, SESSION_STATEMENTS, false);
 }
@@ -274,7 +295,10 @@ void rm_mariadb_conn_start(struct rm_conn *conn)
 static void maria_clean_replied(struct maria_job *job, struct maria_conn *c, const struct maria_reply *reply)
 {
     (void)job;
-    if (rm_mariadb_failure(reply) != NULL || !rm_mariadb_counters(reply, 2, &c->before)) {
+    c->before = (struct maria_counters){0};
+    c->is_before_stale = false;
+    if (rm_mariadb_failure(reply) != NULL ||
+        (!c->rm->dialect->has_coarse_counters && !rm_mariadb_counters(reply, 2, &c->before))) {
         rm_conn_lost(&c->base, "the session cannot be cleaned");
         return;
     }
@@ -287,16 +311,22 @@ static void maria_clean_replied(struct maria_job *job, struct maria_conn *c, con
 static void maria_conn_clean(struct maria_conn *c)
 {
     char use[272];
-    const char *const sql[] = {MARIA_SESSION_SQL, use, MARIA_COUNTERS_SQL};
+    const char *const sql[] = {c->rm->dialect->restore_sql, use, MARIA_COUNTERS_SQL};
 
     snprintf(use, sizeof use, "USE `%.256s`", c->rm->settings.dbname);
     rm_conn_enter(&c->base, RM_CONN_CLEANING);
     c->own.replied = maria_clean_replied;
     c->job = &c->own;
-    rm_mariadb_send_reset(c, sql, 3);
+    rm_mariadb_send_reset(c, sql, c->rm->dialect->has_coarse_counters ? 2 : 3);
 }
 
 void rm_mariadb_conn_release(struct maria_conn *c, bool clean)
+{
+    c->is_before_stale = c->rm->dialect->has_coarse_counters;
+    rm_mariadb_conn_release_counted(c, clean);
+}
+
+void rm_mariadb_conn_release_counted(struct maria_conn *c, bool clean)
 {
     assert(c->base.state == RM_CONN_WORKING && !c->in_flight);
     c->base.broken = c->base.broken || c->cancelled || rm_mariadb_result_limit_has_large_buffer(c) ||

@@ -1,4 +1,4 @@
-/* driver: MariaDB as a resource manager: the table of operations, opening and closing; see
+/* driver: MariaDB and MySQL as resource managers: the tables of operations, opening and closing; see
  * driver.h. */
 #include "participant/mariadb/driver.h"
 
@@ -39,13 +39,15 @@ static const struct rm_pool_ops rm_mariadb_pool_ops = {
 
 /* Opening and closing */
 
-static int rm_mariadb_open(struct rm **out, const struct rm_options *options, struct tx_error *e)
+static int maria_open(const struct maria_dialect *dialect, struct rm **out, const struct rm_options *options,
+                      struct tx_error *e)
 {
     struct maria_rm *rm = calloc(1, sizeof *rm);
     int rc;
 
     if (rm == NULL)
         return err_set(e, TX_ENOMEM, "no memory");
+    rm->dialect = dialect;
     rc = rm_mariadb_settings_parse(&rm->settings, options->settings, e);
     if (rc == TX_OK)
         rc = rm_pool_open(&rm->pool, &rm_mariadb_pool_ops, options, e);
@@ -56,36 +58,42 @@ static int rm_mariadb_open(struct rm **out, const struct rm_options *options, st
     return rc;
 }
 
+static int rm_mariadb_open(struct rm **out, const struct rm_options *options, struct tx_error *e)
+{
+    return maria_open(&maria_dialect_mariadb, out, options, e);
+}
+
+static int rm_mysql_open(struct rm **out, const struct rm_options *options, struct tx_error *e)
+{
+    return maria_open(&maria_dialect_mysql, out, options, e);
+}
+
 static void rm_mariadb_close(struct rm *rm, void (*closed)(void *arg), void *arg)
 {
     rm_pool_close(&maria_rm_of(rm)->pool, closed, arg);
 }
 
+#define MARIA_OPERATIONS                                                                                   \
+    .close = rm_mariadb_close, .begin = rm_mariadb_branch_begin, .exec = rm_mariadb_branch_exec,           \
+    .prepare = rm_mariadb_branch_prepare, .get_evidence = rm_mariadb_branch_get_evidence,                  \
+    .one_phase = rm_mariadb_branch_one_phase, .abandon = rm_mariadb_branch_abandon,                        \
+    .end = rm_mariadb_branch_end, .find_prepared = rm_mariadb_find_prepared, .commit = rm_mariadb_commit,  \
+    .rollback = rm_mariadb_rollback, .status = rm_mariadb_status, .look_up = rm_mariadb_look_up,           \
+    .cancel = rm_mariadb_cancel, .list = rm_mariadb_list, .committed = rm_mariadb_committed,               \
+    .inspect = rm_mariadb_inspect, .diagnose = rm_mariadb_diagnose, .check_setup = rm_mariadb_check_setup, \
+    .identify = rm_mariadb_identify, .lineage = rm_mariadb_check_lineage, .waits = rm_mariadb_waits,       \
+    .restore_point = rm_mariadb_restore_point
+
 const struct rm_ops rm_mariadb_ops = {
     .kind = "mariadb",
     .by_hand = "sql/in-doubt-mariadb.sql",
     .open = rm_mariadb_open,
-    .close = rm_mariadb_close,
-    .begin = rm_mariadb_branch_begin,
-    .exec = rm_mariadb_branch_exec,
-    .prepare = rm_mariadb_branch_prepare,
-    .get_evidence = rm_mariadb_branch_get_evidence,
-    .one_phase = rm_mariadb_branch_one_phase,
-    .abandon = rm_mariadb_branch_abandon,
-    .end = rm_mariadb_branch_end,
-    .find_prepared = rm_mariadb_find_prepared,
-    .commit = rm_mariadb_commit,
-    .rollback = rm_mariadb_rollback,
-    .status = rm_mariadb_status,
-    .look_up = rm_mariadb_look_up,
-    .cancel = rm_mariadb_cancel,
-    .list = rm_mariadb_list,
-    .committed = rm_mariadb_committed,
-    .inspect = rm_mariadb_inspect,
-    .diagnose = rm_mariadb_diagnose,
-    .check_setup = rm_mariadb_check_setup,
-    .identify = rm_mariadb_identify,
-    .lineage = rm_mariadb_check_lineage,
-    .waits = rm_mariadb_waits,
-    .restore_point = rm_mariadb_restore_point,
+    MARIA_OPERATIONS,
+};
+
+const struct rm_ops rm_mysql_ops = {
+    .kind = "mysql",
+    .by_hand = "sql/in-doubt-mysql.sql",
+    .open = rm_mysql_open,
+    MARIA_OPERATIONS,
 };

@@ -1,6 +1,7 @@
-/* driver: MariaDB (10.6 or later) as a resource manager. This header declares what the driver's files share.
+/* driver: MariaDB or MySQL as a resource manager. This header declares what the driver's files share.
  *
  *   driver.c            the table of operations, opening and closing; settings.c: the operator's settings
+ *   dialect.c           the SQL that differs between the two
  *   exec.c              a running branch: its statements, then prepare, one-phase commit or rollback
  *   commit_prepared.c   a prepared branch: find it, commit it or roll it back
  *   receipts.c          what receipts show about a branch; deleting old ones
@@ -15,10 +16,12 @@
  *
  * All these files follow some rules:
  *
- *   - The session that prepared a branch finishes it, so its connection is parked under the branch's gid. While
- *     that session is connected, no other one can finish the branch. If another session's XA COMMIT races with
- *     the disconnect, the server can answer OK and commit nothing. So the agent waits until the first session
- *     is gone, pauses, and then trusts only the receipt.
+ *   - In MariaDB, the session that prepared a branch finishes it, so its connection is parked under the
+ * branch's gid. While that session is connected, no other one can finish the branch. If another session's XA
+ * COMMIT races with the disconnect, the server can answer OK and commit nothing. So the agent waits until the
+ * first session is gone, pauses, and then trusts only the receipt.
+ *   - MySQL detaches a branch when it prepares it. Any session can finish it, and an OK can be trusted. The
+ *     former session may be doing other work, so the agent neither waits for it nor ends it.
  *   - A branch writes its receipt (mariadb.h) last of all. Everybody sees the receipt if and only if the
  *     branch is committed. At READ UNCOMMITTED it is visible earlier, and names the session that wrote it.
  *   - XAER_NOTA never means success.
@@ -35,11 +38,12 @@
 #include "libtx/shared/db/mariadb.h"
 #include "libtx/shared/protocol/txid.h"
 #include "libtx/shared/util/buf.h"
+#include "participant/mariadb/dialect.h"
 #include "participant/mariadb/settings.h"
 #include "participant/rm/pool.h"
 #include "participant/rm/rm.h"
 
-extern const struct rm_ops rm_mariadb_ops;
+extern const struct rm_ops rm_mariadb_ops, rm_mysql_ops;
 
 enum {
     MARIA_RESULTS = 10,            /* most statements in one request */
@@ -49,7 +53,6 @@ enum {
     MARIA_TRACES = 5, /* number of statements in rm_mariadb_traces_sql() */
     MARIA_TRACES_SQL_SIZE = 512,
     MARIA_SERVER_SIZE = 17, /* more of a server's identity does not fit into evidence */
-    MARIA_VERSION_MIN = 100600,
 };
 
 /* SQL: whether the agent may stop other users' statements. NULL: only its role could allow that, and the
@@ -88,6 +91,7 @@ struct maria_job {
 
 struct maria_rm {
     struct rm_pool pool; /* must be first, because it is cast to this struct */
+    const struct maria_dialect *dialect;
     struct maria_settings settings;
     bool pruning;
     uint64_t prune_at_ms;
@@ -171,6 +175,7 @@ struct maria_conn {
     char server[MARIA_SERVER_SIZE]; /* the beginning of the server's identity (identity.h); "": unknown */
     uint64_t server_since;          /* when the server started, in its own unix time */
     struct maria_counters before;   /* the session's counters before the current branch began */
+    bool is_before_stale;           /* a job may have advanced the counters since `before` was read */
     char gid[GID_SIZE];             /* the prepared branch that a parked connection holds */
 };
 
@@ -181,6 +186,8 @@ void rm_mariadb_conn_start(struct rm_conn *conn);
 
 /* Returns the job's connection to the pool. Set `clean` if the job has changed nothing in the session. */
 void rm_mariadb_conn_release(struct maria_conn *c, bool clean);
+/* The same for a job that has sent no query, so that a clean session's counters are unchanged. */
+void rm_mariadb_conn_release_counted(struct maria_conn *c, bool clean);
 /* Keeps the connection that has prepared `gid` out of use, until rm_mariadb_conn_unpark() takes it to finish
  * that branch. */
 void rm_mariadb_conn_park(struct maria_conn *c, const char *gid);
@@ -194,9 +201,9 @@ void rm_mariadb_conn_cancel(struct maria_conn *c);
 /* Sends up to MARIA_RESULTS statements. They run one after the other, up to the first that fails, or all of
  * them if `tolerant` is set. */
 void rm_mariadb_send(struct maria_conn *c, const char *const *sql, unsigned n, bool tolerant);
-/* Sends the application's statement, after one of the agent's own (NULL: none). The job gets its rows one by
- * one. */
-void rm_mariadb_send_statement(struct maria_conn *c, const char *before, const struct rm_statement *s);
+/* Sends the application's statement, after `n` of the agent's own. The job gets its rows one by one. */
+void rm_mariadb_send_statement(struct maria_conn *c, const char *const *before, unsigned n,
+                               const struct rm_statement *s);
 /* Resets the session, and then sends the statements. */
 void rm_mariadb_send_reset(struct maria_conn *c, const char *const *sql, unsigned n);
 /* Begins to connect c->my with c->password. `host`: an address or a name; NULL: the local socket. */
@@ -208,11 +215,9 @@ void rm_mariadb_io_release(struct maria_conn *c);
 
 /* The session: connection.c */
 
-/* SQL that gives a session the agent's own settings. */
-#define MARIA_SESSION_SQL "SET autocommit = 1, NAMES utf8mb4"
-/* SQL that reads a session's counters; rm_mariadb_counters() takes the answer. Internal temporary tables have
- * counters of their own. An application's temporary tables count here, so a branch that wrote only to those is
- * prepared like any other. */
+/* SQL that reads a session's counters; rm_mariadb_counters() takes the answer. MariaDB's internal temporary
+ * tables have counters of their own. An application's temporary tables count here, so a branch that wrote only
+ * to those is prepared like any other. */
 #define MARIA_COUNTERS_SQL                       \
     "SHOW SESSION STATUS WHERE Variable_name IN" \
     " ('Com_xa_end', 'Handler_delete', 'Handler_update', 'Handler_write')"
@@ -291,10 +296,11 @@ enum {
     MARIA_RECEIPT_SIZE = 2 * MARIA_TOKEN_SIZE + XA_KEY_SQL_SIZE,
     MARIA_RECEIPT_SQL_SIZE = 256, /* size of the SQL that inserts a receipt, without the key */
 };
-/* For a one-phase commit, adds a random suffix to `key` and builds the SQL that writes the receipt. After a
+/* For a one-phase commit, adds a random suffix to `key` and sends the request that writes the receipt. After a
  * restart of the agent, a duplicate request can begin another branch of the same name. The suffix keeps their
- * receipts apart. */
-void rm_mariadb_receipt_one_phase(char key[MARIA_RECEIPT_SIZE], char *sql, size_t size);
+ * receipts apart. The reply's last result has the receipt's time, and whether the server forces a one-phase
+ * commit. */
+void rm_mariadb_receipt_send_one_phase(struct maria_conn *c, char key[MARIA_RECEIPT_SIZE]);
 /* Ends the evidence of a one-phase commit, followed by maria_conn.server. Older agents omit and ignore it. */
 #define MARIA_EVIDENCE_SERVER " on="
 /* Reads the key (as SQL) and the time of the receipt that this evidence names. If it names none, the key is the

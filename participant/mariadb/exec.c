@@ -2,7 +2,7 @@
  * driver.h.
  *
  *   exec … exec ─┬─▶ prepare:  count writes ─▶ none: XA END, XA COMMIT ONE PHASE (read-only)
- *    (XA START)  │                          └▶ receipt, XA END, XA PREPARE; the connection is parked
+ *    (XA START)  │                          └▶ receipt, XA END, XA PREPARE; MariaDB's connection is parked
  *                ├─▶ evidence: count writes ─▶ receipt ─▶ one phase: XA END, XA COMMIT ONE PHASE; or, if the
  *                │             server does not force that to the disk, XA END, XA PREPARE, XA COMMIT
  *                └─▶ abandon:  XA END, XA ROLLBACK
@@ -29,6 +29,7 @@ struct maria_branch {
     struct maria_conn *conn; /* NULL while the branch has no connection */
     enum rm_branch_phase phase;
     bool failed;        /* a statement has failed */
+    bool has_written;   /* a statement has reported changed rows, so the counters need not be read */
     bool sent;          /* XA PREPARE or XA COMMIT may have taken effect */
     bool prepares;      /* a one-phase commit must prepare first, or a crash could undo it */
     bool asks_warnings; /* RM_BRANCH_CHECKING: the query in flight counts the statement's warnings */
@@ -96,7 +97,7 @@ static void maria_branch_receipt(const struct maria_branch *b, char sql[XA_RECEI
 
     if (!gid_parse(b->gid, &id, &branch))
         abort();
-    xa_xid_receipt(&dialect_mariadb, &id, branch, sql);
+    xa_xid_receipt(b->rm->dialect->shared, &id, branch, sql);
 }
 
 /* Does a one-phase commit as XA PREPARE and XA COMMIT in one request. It also writes the receipt that every
@@ -164,19 +165,6 @@ static void maria_branch_abandoned(struct maria_branch *b, const struct maria_re
 
 /* Preparing */
 
-void rm_mariadb_branch_prepare(struct rm_branch *branch, const char *gid, rm_answer_cb done, void *arg)
-{
-    struct maria_branch *b = (struct maria_branch *)branch;
-
-    assert(b->phase == RM_BRANCH_READY && strcmp(gid, b->gid) == 0);
-    b->common.done = done;
-    b->common.arg = arg;
-    if (b->failed)
-        maria_branch_refuse(b, NULL, b->failure);
-    else
-        maria_branch_count(b, RM_BRANCH_ASKING);
-}
-
 static void maria_branch_send_prepare(struct maria_branch *b)
 {
     char receipt[XA_RECEIPT_SQL_SIZE], end[XA_XID_SQL_SIZE + 16], prepare[XA_XID_SQL_SIZE + 16];
@@ -188,6 +176,21 @@ static void maria_branch_send_prepare(struct maria_branch *b)
     b->phase = RM_BRANCH_PREPARING;
     b->sent = true;
     rm_mariadb_send(b->conn, sql, 3, false);
+}
+
+void rm_mariadb_branch_prepare(struct rm_branch *branch, const char *gid, rm_answer_cb done, void *arg)
+{
+    struct maria_branch *b = (struct maria_branch *)branch;
+
+    assert(b->phase == RM_BRANCH_READY && strcmp(gid, b->gid) == 0);
+    b->common.done = done;
+    b->common.arg = arg;
+    if (b->failed)
+        maria_branch_refuse(b, NULL, b->failure);
+    else if (b->has_written)
+        maria_branch_send_prepare(b);
+    else
+        maria_branch_count(b, RM_BRANCH_ASKING);
 }
 
 static void maria_branch_counted(struct maria_branch *b, const struct maria_reply *reply)
@@ -212,8 +215,10 @@ static void maria_branch_prepared(struct maria_branch *b, const struct maria_rep
         return;
     }
     snprintf(b->common.evidence, sizeof b->common.evidence, "thread=%" PRIu64, c->thread);
-    b->conn = NULL;
-    rm_mariadb_conn_park(c, b->gid);
+    if (!b->rm->dialect->shared->detaches) {
+        b->conn = NULL;
+        rm_mariadb_conn_park(c, b->gid);
+    }
     maria_branch_over(b);
     rm_branch_answer(&b->common, RM_DONE, NULL, b->common.evidence);
 }
@@ -231,6 +236,12 @@ static void maria_branch_read_committed(struct maria_branch *b, const struct mar
 
 /* Committing in one phase */
 
+static void maria_branch_send_receipt(struct maria_branch *b)
+{
+    b->phase = RM_BRANCH_GETTING_EVIDENCE;
+    rm_mariadb_receipt_send_one_phase(b->conn, b->key);
+}
+
 void rm_mariadb_branch_get_evidence(struct rm_branch *branch, rm_answer_cb done, void *arg)
 {
     struct maria_branch *b = (struct maria_branch *)branch;
@@ -238,17 +249,10 @@ void rm_mariadb_branch_get_evidence(struct rm_branch *branch, rm_answer_cb done,
     assert(b->phase == RM_BRANCH_READY);
     b->common.evidence_done = done;
     b->common.evidence_arg = arg;
-    maria_branch_count(b, RM_BRANCH_COUNTING);
-}
-
-static void maria_branch_send_receipt(struct maria_branch *b)
-{
-    char sql[sizeof b->key + MARIA_RECEIPT_SQL_SIZE];
-    const char *const batch[] = {sql};
-
-    rm_mariadb_receipt_one_phase(b->key, sql, sizeof sql);
-    b->phase = RM_BRANCH_GETTING_EVIDENCE;
-    rm_mariadb_send(b->conn, batch, 1, false);
+    if (b->has_written && !b->failed)
+        maria_branch_send_receipt(b);
+    else
+        maria_branch_count(b, RM_BRANCH_COUNTING);
 }
 
 /* Reports that get_evidence() has failed. After that the branch can only be abandoned. */
@@ -293,7 +297,8 @@ static void maria_branch_counted_for_evidence(struct maria_branch *b, const stru
 
 static void maria_branch_receipt_written(struct maria_branch *b, const struct maria_reply *reply)
 {
-    const char *at = rm_mariadb_value(reply, 0, 0), *forced = rm_mariadb_value(reply, 0, 1);
+    const char *at = rm_mariadb_value(reply, reply->n - 1, 0),
+               *forced = rm_mariadb_value(reply, reply->n - 1, 1);
 
     if (maria_branch_abandons(b))
         return;
@@ -486,15 +491,18 @@ static int maria_branch_zoned(const struct maria_branch *b)
 static void maria_branch_executed(struct maria_branch *b, const struct maria_reply *reply)
 {
     const struct maria_result *last = &reply->results[reply->n - 1];
-    bool begun = b->thread != 0;
+    unsigned n_own = b->thread != 0 ? 0 : b->conn->is_before_stale ? 2 : 1;
 
     b->thread = b->conn->thread;
     b->since = b->conn->server_since;
-    if (!begun && reply->n == 1) {
+    if (reply->n <= n_own) {
         maria_branch_not_begun(b, last);
         return;
     }
+    if (n_own == 2)
+        (void)rm_mariadb_counters(reply, 0, &b->conn->before);
     b->result = *last;
+    b->has_written = b->has_written || (b->rm->dialect->has_coarse_counters && last->affected > 0);
     b->asks_warnings = last->error == 0 && maria_branch_zoned(b) != 0;
     if (b->asks_warnings) { /* the library does not report warnings that follow a prepared statement's rows */
         b->phase = RM_BRANCH_CHECKING;
@@ -517,9 +525,9 @@ static void maria_branch_warned(struct maria_branch *b, const struct maria_reply
                mariadb_statement_executes_others(b->common.statement.text)) {
         b->result.error = MARIADB_WRONG_ARGUMENTS;
         snprintf(b->result.text, sizeof b->result.text,
-                 "parameter %d may have lost its offset from UTC: MariaDB's times have none, and the "
+                 "parameter %d may have lost its offset from UTC: %s's times have none, and the "
                  "statement raised a warning or can hide one. Convert it, and pass it without an offset",
-                 maria_branch_zoned(b));
+                 maria_branch_zoned(b), b->rm->dialect->shared->name);
     }
     maria_branch_check_branch(b);
 }
@@ -552,11 +560,13 @@ static void maria_branch_start(struct maria_job *job, struct maria_conn *c)
 {
     struct maria_branch *b = maria_branch_of(job);
     char sql[XA_XID_SQL_SIZE + 16];
+    const char *const own[] = {MARIA_COUNTERS_SQL, sql};
+    unsigned skip = c->is_before_stale ? 0 : 1;
 
     b->conn = c;
     b->phase = RM_BRANCH_EXECUTING;
     snprintf(sql, sizeof sql, "XA START %s", b->xid);
-    rm_mariadb_send_statement(c, sql, &b->common.statement);
+    rm_mariadb_send_statement(c, own + skip, 2 - skip, &b->common.statement);
 }
 
 int rm_mariadb_branch_exec(struct rm_branch *branch, const struct rm_statement *s, rm_rows_cb done, void *arg,
@@ -581,7 +591,7 @@ int rm_mariadb_branch_exec(struct rm_branch *branch, const struct rm_statement *
         return TX_OK;
     }
     b->phase = RM_BRANCH_EXECUTING;
-    rm_mariadb_send_statement(b->conn, NULL, &b->common.statement);
+    rm_mariadb_send_statement(b->conn, NULL, 0, &b->common.statement);
     return TX_OK;
 }
 

@@ -48,7 +48,8 @@ static void client_job_submit(struct rm *rm, const struct wire_job *m, const str
 
     j->job = *steps;
     j->job.base = (struct rm_job){.first = true, .dropped = client_job_dropped};
-    j->session = (struct mariadb_lost_commit){&dialect_mariadb, j->identity, m->backend, m->stamp, m->age_ms};
+    j->session = (struct mariadb_lost_commit){maria_rm_of(rm)->dialect->shared, j->identity, m->backend,
+                                              m->stamp, m->age_ms};
     j->statement = m->statement;
     j->done = done;
     j->arg = arg;

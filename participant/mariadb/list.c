@@ -124,7 +124,7 @@ static void maria_list_ask_receipts(struct maria_list *l)
     buf_init(&sql);
     static const char select[] =
         "SELECT gid, thread, CAST((UNIX_TIMESTAMP(NOW(3)) - UNIX_TIMESTAMP(at)) * 1000 AS "
-        "INTEGER) FROM assent.receipt WHERE gid IN (''";
+        "SIGNED) FROM assent.receipt WHERE gid IN (''";
     buf_put_bytes(&sql, select, sizeof select - 1);
     for (size_t i = 0; i < l->n_read; i++) {
         rm_mariadb_key(l->entries[i].gid, key);

@@ -101,7 +101,8 @@ static bool bind_float(MYSQL_BIND *bind, const char *text, char room[BIND_ROOM])
 
 /* Binds a prepared statement's parameters by their types. Strings are borrowed from `s`. TX_ESTATEMENT: the
  * server has no type that holds a value. */
-static int bind_values(struct maria_bind *b, const struct rm_statement *s, struct tx_error *e)
+static int bind_values(struct maria_bind *b, const struct rm_statement *s, const char *server,
+                       struct tx_error *e)
 {
     bind_make(b, (unsigned)s->n_values);
     if (s->types != NULL)
@@ -114,15 +115,14 @@ static int bind_values(struct maria_bind *b, const struct rm_statement *s, struc
         bind_text(&b->binds[i], text == NULL ? "" : text);
         if (type == TXN_NUMBER && !bind_number(&b->binds[i], text, b->memory + (size_t)i * BIND_ROOM))
             return err_set(e, TX_ESTATEMENT,
-                           "parameter %d is not a number that MariaDB can hold exactly: at most %d digits. "
+                           "parameter %d is not a number that %s can hold exactly: at most %d digits. "
                            "Round it, or pass it as a float or as text",
-                           i + 1, VALUE_DIGITS_LIMIT);
+                           i + 1, server, VALUE_DIGITS_LIMIT);
         if (type == TXN_FLOAT && !bind_float(&b->binds[i], text, b->memory + (size_t)i * BIND_ROOM))
-            return err_set(
-                e, TX_ESTATEMENT,
-                "parameter %d is not a finite float. MariaDB has no NaN and no infinity; pass a null "
-                "or another value",
-                i + 1);
+            return err_set(e, TX_ESTATEMENT,
+                           "parameter %d is not a finite float. %s has no NaN and no infinity; pass a null "
+                           "or another value",
+                           i + 1, server);
     }
     return TX_OK;
 }
@@ -456,7 +456,7 @@ static enum maria_op io_stmt_prepared(struct maria_conn *c)
         io_error(c, MARIADB_WRONG_ARGUMENTS, text);
         return MARIA_STMT_CLOSE;
     }
-    if (bind_values(&c->bind, s, &e) != TX_OK) {
+    if (bind_values(&c->bind, s, c->rm->dialect->shared->name, &e) != TX_OK) {
         io_error(c, MARIADB_WRONG_ARGUMENTS, e.msg);
         return MARIA_STMT_CLOSE;
     }
@@ -664,10 +664,11 @@ void rm_mariadb_send(struct maria_conn *c, const char *const *sql, unsigned n, b
     io_send(c, sql, n);
 }
 
-void rm_mariadb_send_statement(struct maria_conn *c, const char *before, const struct rm_statement *s)
+void rm_mariadb_send_statement(struct maria_conn *c, const char *const *before, unsigned n,
+                               const struct rm_statement *s)
 {
     c->request = (struct maria_request){.statement = s};
-    io_send(c, &before, before == NULL ? 0 : 1);
+    io_send(c, before, n);
 }
 
 void rm_mariadb_send_reset(struct maria_conn *c, const char *const *sql, unsigned n)

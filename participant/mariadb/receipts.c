@@ -64,8 +64,11 @@ bool rm_mariadb_traces(const struct maria_conn *c, const struct maria_reply *rep
 
 /* The receipt of a commit in one phase */
 
-void rm_mariadb_receipt_one_phase(char key[MARIA_RECEIPT_SIZE], char *sql, size_t size)
+void rm_mariadb_receipt_send_one_phase(struct maria_conn *c, char key[MARIA_RECEIPT_SIZE])
 {
+    const struct maria_dialect *d = c->rm->dialect;
+    char insert[MARIA_RECEIPT_SIZE + MARIA_RECEIPT_SQL_SIZE], select[sizeof insert];
+    const char *const batch[] = {insert, select};
     unsigned char token[MARIA_TOKEN_SIZE];
     char *tail = key + strlen(key) - 1; /* points to the key's closing quote */
 
@@ -74,8 +77,17 @@ void rm_mariadb_receipt_one_phase(char key[MARIA_RECEIPT_SIZE], char *sql, size_
     for (size_t i = 0; i < sizeof token; i++)
         tail += sprintf(tail, "%02x", token[i]);
     strcpy(tail, "'");
-    snprintf(sql, size, XA_RECEIPT_INSERT_FORMAT " RETURNING UNIX_TIMESTAMP(at), " MARIADB_FORCES_ONE_PHASE,
-             XA_RECEIPT_INSERT_ARGUMENTS(&dialect_mariadb, key));
+    if (d->has_returning) {
+        snprintf(insert, sizeof insert, XA_RECEIPT_INSERT_FORMAT " RETURNING UNIX_TIMESTAMP(at), %s",
+                 XA_RECEIPT_INSERT_ARGUMENTS(d->shared, key), d->shared->forces_one_phase_sql);
+        rm_mariadb_send(c, batch, 1, false);
+        return;
+    }
+    snprintf(insert, sizeof insert, XA_RECEIPT_INSERT_FORMAT, XA_RECEIPT_INSERT_ARGUMENTS(d->shared, key));
+    /* The LIMIT overrides the application's sql_select_limit. */
+    snprintf(select, sizeof select, "SELECT UNIX_TIMESTAMP(at), %s FROM assent.receipt WHERE gid = %s LIMIT 1",
+             d->shared->forces_one_phase_sql, key);
+    rm_mariadb_send(c, batch, 2, false);
 }
 
 /* For invalid evidence the key is the SQL value NULL, which matches no row. An empty key would match the row
@@ -371,10 +383,10 @@ static void prune_start(struct maria_job *job, struct maria_conn *c)
     rm_mariadb_send(c, batch, 2, false);
 }
 
-/* The fixed join order forces the server to look up each row by its key. A table scan would wait
+/* The fixed join order and index force the server to look up each row by its key. A table scan would wait
  * for the receipts of branches in doubt. */
 static const char delete[] = "DELETE r FROM (SELECT NULL AS gid";
-static const char delete_end[] = ") k STRAIGHT_JOIN assent.receipt r ON r.gid = k.gid";
+static const char delete_end[] = ") k STRAIGHT_JOIN assent.receipt r FORCE INDEX (PRIMARY) ON r.gid = k.gid";
 
 static void prune_delete(struct maria_prune *p, MYSQL_RES *rows)
 {

@@ -1,0 +1,54 @@
+/* dialect: see dialect.h. */
+#include "participant/mariadb/dialect.h"
+
+#include "libtx/shared/db/identity.h"
+#include "libtx/shared/db/mariadb.h"
+
+_Static_assert(SERVER_DOES_NOT_DETACH - SERVER_LOCATION == MARIADB_LOCATION_COLUMNS, "enum maria_fact");
+
+/* Whether a variable has this value. The variable need not exist. */
+#define VARIABLE_IS(schema, name, comparison) \
+    "(SELECT VARIABLE_VALUE " comparison " FROM " schema " WHERE VARIABLE_NAME = '" name "')"
+#define MARIADB_VARIABLES "information_schema.GLOBAL_VARIABLES"
+#define MYSQL_VARIABLES "performance_schema.global_variables"
+
+#define FACTS(variables)                                                                               \
+    "SELECT CONNECTION_ID(), SUBSTRING_INDEX(USER(), '@', 1), UNIX_TIMESTAMP(),"                       \
+    " @@innodb_flush_log_at_trx_commit, " MARIADB_FORCES_LOG ", @@sync_binlog, " MARIADB_FORCES_BINLOG \
+    ", " VARIABLE_IS(variables, "WSREP_ON", "= 'ON'") ", " MARIADB_STAMP ", " MARIADB_LOCATION
+
+#define MAY_CANCEL(privilege, has_no_role)                                                               \
+    "IF(EXISTS (SELECT 1 FROM information_schema.USER_PRIVILEGES WHERE PRIVILEGE_TYPE = '" privilege "'" \
+    " AND REPLACE(GRANTEE, CHAR(39), SPACE(0)) = CURRENT_USER()), 1, IF(" has_no_role ", 0, NULL))"
+
+const struct maria_dialect maria_dialect_mariadb = {
+    .shared = &dialect_mariadb,
+    .has_returning = true,
+    .facts_sql = FACTS(MARIADB_VARIABLES),
+    .restore_sql = MARIA_SESSION_SQL,
+    .may_cancel_sql = MAY_CANCEL("CONNECTION ADMIN", "CURRENT_ROLE() IS NULL"),
+    .receipt_remedy = "run sql/setup-mariadb.sql",
+    .process_remedy = "GRANT PROCESS ON *.* TO the agent's user, as sql/setup-mariadb.sql does",
+    .recover_remedy = "the agent's user may not see what is prepared",
+    .cancel_remedy = "GRANT CONNECTION ADMIN ON *.* TO the agent's user, then restart the agent",
+};
+
+#define MYSQL_IS_IN_GROUP VARIABLE_IS(MYSQL_VARIABLES, "group_replication_group_name", "<> ''")
+#define MYSQL_HAS_MANY_PRIMARIES \
+    VARIABLE_IS(MYSQL_VARIABLES, "group_replication_single_primary_mode", "= 'OFF'")
+
+/* CONNECTION_ADMIN overrides read_only, so the server would not stop the agent from writing to a replica. And a
+ * reset gives the session the present global value of xa_detach_on_prepare. So `restore_sql` checks both again,
+ * without another request: autocommit cannot be set to NULL. */
+const struct maria_dialect maria_dialect_mysql = {
+    .shared = &dialect_mysql,
+    .has_coarse_counters = true,
+    .facts_sql = FACTS(MYSQL_VARIABLES) ", NOT @@xa_detach_on_prepare, @@read_only, " MYSQL_IS_IN_GROUP
+                                        " AND " MYSQL_HAS_MANY_PRIMARIES,
+    .restore_sql = "SET autocommit = IF(@@xa_detach_on_prepare AND NOT @@read_only, 1, NULL), NAMES utf8mb4",
+    .may_cancel_sql = MAY_CANCEL("CONNECTION_ADMIN", "CURRENT_ROLE() = 'NONE'"),
+    .receipt_remedy = "run sql/setup-mysql.sql",
+    .process_remedy = "GRANT PROCESS ON *.* TO the agent's user, as sql/setup-mysql.sql does",
+    .recover_remedy = "GRANT XA_RECOVER_ADMIN ON *.* TO the agent's user, as sql/setup-mysql.sql does",
+    .cancel_remedy = "GRANT CONNECTION_ADMIN ON *.* TO the agent's user, then restart the agent",
+};

@@ -1,0 +1,49 @@
+/* dialect: the agent's SQL and advice that differ between MariaDB and MySQL. The differences that libtx knows
+ * too are in mariadb_dialect.h. */
+#ifndef ASSENT_PARTICIPANT_MARIADB_DIALECT_H
+#define ASSENT_PARTICIPANT_MARIADB_DIALECT_H
+
+#include "libtx/shared/db/mariadb_dialect.h"
+
+/* The columns of maria_dialect.facts_sql. */
+enum maria_fact {
+    SERVER_THREAD,
+    SERVER_USER,
+    SERVER_TIME,
+    SERVER_FLUSH_SETTING,
+    SERVER_FORCES_LOG,
+    SERVER_SYNC_SETTING,
+    SERVER_FORCES_BINLOG,
+    SERVER_IS_GALERA,
+    SERVER_STAMP,
+    SERVER_LOCATION, /* the first of four */
+    /* A dialect may omit the rest, which then count as false. */
+    SERVER_DOES_NOT_DETACH = SERVER_LOCATION + 4,
+    SERVER_IS_READ_ONLY,
+    SERVER_IS_MULTI_PRIMARY,
+};
+
+struct maria_dialect {
+    const struct mariadb_dialect *shared;
+
+    /* Reading a session's counters costs more than a typical statement, and the server's own temporary tables
+     * count as writes. A reset sets the counters to zero. */
+    bool has_coarse_counters;
+    bool has_returning; /* INSERT … RETURNING exists */
+
+    const char *facts_sql;   /* what the agent checks in a new session */
+    const char *restore_sql; /* restores the agent's settings after a reset; fails if the session is unfit */
+    /* An expression: whether the agent may stop other users' statements. NULL: only its role could allow that,
+     * and the table does not show a role's privileges. */
+    const char *may_cancel_sql;
+
+    /* What the operator must do if the agent lacks a privilege */
+    const char *receipt_remedy, *process_remedy, *recover_remedy, *cancel_remedy;
+};
+
+extern const struct maria_dialect maria_dialect_mariadb, maria_dialect_mysql;
+
+/* SQL that gives a session the agent's own settings. */
+#define MARIA_SESSION_SQL "SET autocommit = 1, NAMES utf8mb4"
+
+#endif
