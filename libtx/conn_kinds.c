@@ -8,6 +8,7 @@
 static const struct conn_kind *const conn_kinds[] = {
     [TX_POSTGRESQL] = &pg_conn_kind,
     [TX_MARIADB] = &mariadb_conn_kind,
+    [TX_MYSQL] = &mysql_conn_kind,
 };
 
 int tx_conn_new(tx_conn **out, enum tx_kind kind, unsigned abilities, uint64_t backend, void *user,
@@ -17,7 +18,7 @@ int tx_conn_new(tx_conn **out, enum tx_kind kind, unsigned abilities, uint64_t b
     struct tx_conn *conn;
 
     if (k == NULL)
-        return err_set(error, TX_EINVAL, "kind: neither TX_POSTGRESQL nor TX_MARIADB");
+        return err_set(error, TX_EINVAL, "kind: not TX_POSTGRESQL, TX_MARIADB or TX_MYSQL");
     if ((abilities & ~(unsigned)(TX_SCRIPT_VALUE | TX_WARNINGS | TX_RAISES_ERRORS)) != 0)
         return err_set(error, TX_EINVAL, "abilities: 0x%x has a bit that libtx " TX_VERSION " does not know",
                        abilities);

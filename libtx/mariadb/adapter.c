@@ -45,15 +45,18 @@ static MYSQL *mariadb_copy_login(MYSQL *from, bool has_tls)
     return login;
 }
 
-/* Kills the statement if both its thread id and its query id match. So nothing happens if the statement is
- * over, or if the new connection leads to another server. */
-static void cancel_send(MYSQL *conn, unsigned long thread, uint64_t statement)
+/* Nothing happens if the new connection leads to another server. The session cannot have left the victim's
+ * branch, because the transaction's end waits for this thread. */
+static void cancel_send(MYSQL *conn, const struct mariadb_origin *origin, uint64_t statement)
 {
     char sql[MARIADB_CANCEL_SQL_SIZE];
+    struct mariadb_query q;
 
-    mariadb_cancel_sql(&dialect_mariadb, thread, statement, sql);
-    if (mysql_send_query(conn, sql, strlen(sql)) == 0)
-        (void)mysql_read_query_result(conn);
+    mariadb_query_run(&q, conn, "SELECT " MARIADB_STAMP " LIMIT 1");
+    if (!q.reply.rows || strtoull(q.reply.column[0], NULL, 10) != origin->stamp)
+        return;
+    mariadb_cancel_sql(origin->dialect, origin->thread, statement, sql);
+    mariadb_query_run(&q, conn, sql);
 }
 
 /* Kills the statement with this query id, from a second connection. Runs in its own thread. */
@@ -70,7 +73,7 @@ static void mariadb_cancel_statement(void *link, uint64_t statement)
     mariadb_copy_options(conn, l->login, l->origin.tls);
     (void)mysql_options(conn, MYSQL_OPT_READ_TIMEOUT, &seconds);
     if (mysql_real_connect(conn, to->host, to->user, to->password, NULL, to->port, to->unix_socket, 0) != NULL)
-        cancel_send(conn, l->origin.thread, statement);
+        cancel_send(conn, &l->origin, statement);
     mysql_close(conn);
 }
 
@@ -231,6 +234,11 @@ static const struct branch_driver mariadb_driver = {
 
 /* Enlisting a connection */
 
+static const struct mariadb_dialect *mariadb_find_dialect(MYSQL *conn)
+{
+    return mariadb_connection(conn) ? &dialect_mariadb : &dialect_mysql;
+}
+
 /* MYSQL_OPT_RECONNECT is refused because after a reconnect the application would continue outside the
  * branch. */
 int mariadb_check_free(MYSQL *conn, struct tx_error *e)
@@ -245,7 +253,7 @@ int mariadb_check_free(MYSQL *conn, struct tx_error *e)
         return err_set(e, TX_EINVAL, "the connection is busy: read its results first");
     if (mysql_get_optionv(conn, MYSQL_OPT_RECONNECT, &reconnects) != 0 || reconnects)
         return err_set(e, TX_EINVAL, "the connection has MYSQL_OPT_RECONNECT; switch it off");
-    return mariadb_branch_check_server(mariadb_connection(conn) ? mysql_get_server_version(conn) : 0,
+    return mariadb_branch_check_server(mariadb_find_dialect(conn), mysql_get_server_version(conn),
                                        mysql_get_server_info(conn), e);
 }
 
@@ -275,11 +283,11 @@ static int mariadb_begin(struct txn_branch *b, struct tx_error *e)
     const struct mariadb_reply *r = &l->query.reply;
     int rc;
 
-    l->origin.dialect = &dialect_mariadb;
+    l->origin.dialect = mariadb_find_dialect(l->conn);
     l->origin.tls = mysql_get_ssl_cipher(l->conn) != NULL;
     l->greeted_thread = mysql_thread_id(l->conn);
     l->origin.enlisted_ms = clock_now_ms();
-    mariadb_branch_name(b);
+    mariadb_branch_name(b, l->origin.dialect);
     mariadb_run(l, SQL_BEGIN);
     rc = mariadb_branch_take_begin(b, r, e);
     l->origin.thread = l->branch.facts.thread;

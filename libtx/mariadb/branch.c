@@ -8,14 +8,14 @@
 #include "libtx/shared/util/err.h"
 #include "libtx/txn/txn.h"
 
-enum { MARIADB_OLDEST = 100600 };
-
 /* Beginning */
 
-int mariadb_branch_check_server(unsigned long version, const char *name, struct tx_error *e)
+int mariadb_branch_check_server(const struct mariadb_dialect *d, unsigned long version, const char *name,
+                                struct tx_error *e)
 {
-    if (version < (unsigned long)MARIADB_OLDEST)
-        return err_set(e, TX_EINVAL, "the server is %.40s; MariaDB 10.6 or later is needed", name);
+    if (version < d->oldest_version)
+        return err_set(e, TX_EINVAL, "the server is %.40s; %s %s or later is needed", name, d->name,
+                       d->oldest_text);
     return TX_OK;
 }
 
@@ -28,7 +28,8 @@ int mariadb_branch_check_idle(bool in_transaction, struct tx_error *e)
     return TX_OK;
 }
 
-static int mariadb_check_durable(const struct mariadb_reply *r, struct tx_error *e)
+static int mariadb_check_settings(const struct mariadb_dialect *d, const struct mariadb_reply *r,
+                                  struct tx_error *e)
 {
     if (strcmp(r->column[BEGUN_FORCES_LOG], "1") != 0)
         return err_set(e, TX_EINVAL,
@@ -38,15 +39,20 @@ static int mariadb_check_durable(const struct mariadb_reply *r, struct tx_error 
         return err_set(
             e, TX_EINVAL,
             "the binary log is on and sync_binlog is not 1: prepared branches can be lost; set it to 1");
+    if (d->detaches && strcmp(r->column[BEGUN_DETACHES], "1") != 0)
+        return err_set(e, TX_EINVAL,
+                       "xa_detach_on_prepare is off: a commit can be lost; set it to ON, and reconnect");
     return TX_OK;
 }
 
-void mariadb_branch_name(struct txn_branch *b)
+void mariadb_branch_name(struct txn_branch *b, const struct mariadb_dialect *d)
 {
     struct mariadb_branch *m = b->link;
 
+    m->facts.dialect = d;
+    b->detaches = d->detaches;
     xa_xid_format(&b->txn->id, b->number, m->facts.xid);
-    xa_xid_receipt(&dialect_mariadb, &b->txn->id, b->number, m->facts.receipt);
+    xa_xid_receipt(d, &b->txn->id, b->number, m->facts.receipt);
     xa_xid_key(&b->txn->id, b->number, m->facts.key);
 }
 
@@ -63,12 +69,12 @@ int mariadb_branch_take_begin(struct txn_branch *b, const struct mariadb_reply *
         return err_set(e, TX_EINVAL, "XA START failed: %u %s", r->error, r->text);
     m->facts.begun = mariadb_sql_read_counts(r);
     m->facts.thread = strtoul(r->column[BEGUN_THREAD], NULL, 10);
-    m->facts.no_binlog = strcmp(r->column[BEGUN_NO_BINLOG], "1") == 0;
+    m->facts.no_binlog = !m->facts.dialect->detaches && strcmp(r->column[BEGUN_NO_BINLOG], "1") == 0;
     m->stamp = strtoull(r->column[BEGUN_STAMP], NULL, 10);
     for (int i = 0; i < MARIADB_LOCATION_COLUMNS; i++)
         location[i] = r->column[BEGUN_LOCATION + i];
     identity_format_mariadb(location, m->identity);
-    return mariadb_check_durable(r, e);
+    return mariadb_check_settings(m->facts.dialect, r, e);
 }
 
 const char *mariadb_branch_identity(struct txn_branch *b)
@@ -120,14 +126,15 @@ enum mariadb_sql mariadb_branch_start(struct txn_branch *b, enum branch_op op)
     struct mariadb_branch *m = b->link;
 
     m->tries = 0;
+    m->is_checking = op == OP_PREPARE && !m->counted && !m->facts.dialect->has_compounds;
     m->asking = op == OP_ROLLBACK && m->has_reconnected;
     switch (op) {
     case OP_ASK:
         return SQL_ASK;
     case OP_COMMIT_READ_ONLY:
-        return SQL_COMMIT_READ_ONLY;
+        return SQL_END_READ_ONLY;
     case OP_PREPARE:
-        return m->counted ? SQL_PREPARE : SQL_CHECK_AND_PREPARE;
+        return m->counted ? SQL_PREPARE : m->is_checking ? SQL_CHECK : SQL_CHECK_AND_PREPARE;
     case OP_COMMIT:
         return SQL_COMMIT;
     case OP_COMMIT_PREPARED:
@@ -140,6 +147,45 @@ enum mariadb_sql mariadb_branch_start(struct txn_branch *b, enum branch_op op)
     }
 }
 
+/* Whether the reply to SQL_ASK or SQL_CHECK forbids a commit: MARIADB_ENDED, MARIADB_FAILED or 0. */
+static unsigned mariadb_find_obstacle(const struct mariadb_facts *f, const struct mariadb_reply *r)
+{
+    if (strcmp(r->column[ASKED_SAME_SESSION], "1") != 0)
+        return MARIADB_ENDED;
+    return !f->allows_undo && mariadb_sql_read_counts(r).undone != f->begun.undone ? MARIADB_FAILED : 0;
+}
+
+static bool mariadb_has_written(const struct mariadb_facts *f, const struct mariadb_reply *r)
+{
+    return mariadb_sql_read_counts(r).writes != f->begun.writes;
+}
+
+/* Gives the reply to a vote without compound statements the error that a compound statement would have
+ * raised. */
+static void mariadb_test_conditions(struct txn_branch *b, struct mariadb_reply *r)
+{
+    struct mariadb_branch *m = b->link;
+    const struct mariadb_facts *f = &m->facts;
+    bool finds_no_branch =
+        r->error == MARIADB_NOTA || r->error == MARIADB_RMFAIL || r->error == MARIADB_NULL_KEY;
+
+    if (b->op == OP_COMMIT && m->tries > 0) /* it is rolling back */
+        return;
+    if (r->error != 0 && mariadb_is_rolled_back(r->error)) {
+        r->error = MARIADB_UNDONE;
+    } else if (finds_no_branch && f->for_any_driver && (r->is_midway || f->in_branch)) {
+        r->error = MARIADB_OTHER_SESSION;
+    } else if (r->error == 0 && m->is_checking) {
+        r->error = mariadb_find_obstacle(f, r);
+        if (r->error == 0 && !mariadb_has_written(f, r))
+            r->error = MARIADB_READ_ONLY;
+    } else if (r->error == 0 && r->rows) { /* SQL_END_READ_ONLY */
+        m->rolled_back = true;
+        if (strcmp(r->column[ASKED_SAME_SESSION], "1") != 0 || mariadb_has_written(f, r))
+            r->error = MARIADB_STRAYED;
+    }
+}
+
 /* Establishes from the reply to a prepare or commit whether the session was still in the branch, and translates
  * the server's XA errors to MARIADB_ENDED or MARIADB_UNDONE. A deadlock's victim is still in the branch, but
  * can only be rolled back. */
@@ -147,6 +193,8 @@ static void mariadb_take_vote(struct txn_branch *b, struct mariadb_reply *r)
 {
     struct mariadb_branch *m = b->link;
 
+    if (!m->facts.dialect->has_compounds)
+        mariadb_test_conditions(b, r);
     /* The driver may have sent the statement to the old session first. Then a one-phase commit is in doubt. A
      * branch that was prepared there must be rolled back by its agent. */
     if (r->error == MARIADB_OTHER_SESSION) {
@@ -155,9 +203,18 @@ static void mariadb_take_vote(struct txn_branch *b, struct mariadb_reply *r)
             r->error = MARIADB_ENDED;
         return;
     }
-    if (!m->in_branch && (r->error == MARIADB_NOTA || r->error == MARIADB_RMFAIL))
+    if (!m->facts.in_branch && (r->error == MARIADB_NOTA || r->error == MARIADB_RMFAIL))
         r->error = strstr(r->text, "ROLLBACK ONLY") != NULL ? MARIADB_UNDONE : MARIADB_ENDED;
-    m->in_branch = m->in_branch || (r->error != MARIADB_ENDED && !mariadb_is_lost(r->error));
+    m->facts.in_branch = m->facts.in_branch || (r->error != MARIADB_ENDED && !mariadb_is_lost(r->error));
+}
+
+/* Whether XA ROLLBACK has failed because the session is in another transaction. MySQL then has the error that
+ * it also has if the branch is still active, so the error of the preceding XA END decides. */
+static bool mariadb_is_elsewhere(const struct mariadb_branch *m, unsigned error)
+{
+    return error == MARIADB_OUTSIDE ||
+           (error == MARIADB_RMFAIL &&
+            (m->failure.error == MARIADB_NOTA || strstr(m->failure.text, "NON-EXISTING") != NULL));
 }
 
 /* Returns the next statement to try after an error. If OP_PREPARE finds that the branch wrote nothing, it
@@ -182,8 +239,8 @@ static enum mariadb_sql mariadb_sql_after_error(const struct txn_branch *b, unsi
         return SQL_END_AND_ROLLBACK;
     if (tries == 1)
         return SQL_XA_ROLLBACK;
-    if (tries == 2 && b->op == OP_ROLLBACK && (error == MARIADB_NOTA || error == MARIADB_OUTSIDE))
-        return m->in_branch ? SQL_CLEAN_UP : SQL_ASK;
+    if (tries == 2 && b->op == OP_ROLLBACK && (error == MARIADB_NOTA || mariadb_is_elsewhere(m, error)))
+        return m->facts.in_branch ? SQL_CLEAN_UP : SQL_ASK;
     return SQL_NONE;
 }
 
@@ -196,6 +253,11 @@ enum mariadb_sql mariadb_branch_continue(struct txn_branch *b, struct mariadb_re
         mariadb_take_vote(b, r);
     if (m->tries == 0)
         m->failure = *r;
+    if (m->is_checking) {
+        m->is_checking = false;
+        if (r->error == 0)
+            return SQL_PREPARE;
+    }
     if (r->error == 0 || r->error == MARIADB_ENDED || mariadb_is_lost(r->error) || m->asking)
         return SQL_NONE;
     next = mariadb_sql_after_error(b, r->error);
@@ -220,15 +282,14 @@ static void mariadb_take_ask(struct txn_branch *b, struct mariadb_reply *r)
 {
     struct mariadb_branch *m = b->link;
 
-    if (r->error == 0 && strcmp(r->column[ASKED_SAME_SESSION], "1") != 0)
-        r->error = MARIADB_ENDED;
-    else if (r->error == 0 && !m->facts.allows_undo &&
-             mariadb_sql_read_counts(r).undone != m->facts.begun.undone)
-        r->error = MARIADB_FAILED;
+    if (r->error == 0)
+        r->error = mariadb_find_obstacle(&m->facts, r);
+    else if (mariadb_is_rolled_back(r->error)) /* MySQL answers no query of a deadlock's victim */
+        r->error = MARIADB_UNDONE;
     b->answer = mariadb_judge(OP_ASK, r);
     if (b->answer != ANSWER_YES)
         return;
-    m->counted = mariadb_sql_read_counts(r).writes != m->facts.begun.writes;
+    m->counted = mariadb_has_written(&m->facts, r);
     if (m->counted)
         mariadb_voted(b, true);
     else
@@ -279,7 +340,8 @@ void mariadb_branch_explain(struct txn_branch *b, const struct mariadb_reply *r)
 bool mariadb_branch_finish(struct txn_branch *b, struct mariadb_reply *r)
 {
     const struct mariadb_branch *m = b->link;
-    bool finishing = b->op == OP_ROLLBACK || b->op == OP_COMMIT_PREPARED || b->op == OP_ROLLBACK_PREPARED;
+    bool is_prepared = b->op == OP_COMMIT_PREPARED || b->op == OP_ROLLBACK_PREPARED;
+    bool holds_branch = b->op == OP_ROLLBACK || (is_prepared && !b->detaches);
 
     if (m->asking) {
         mariadb_judge_ended(b, r);
@@ -296,12 +358,15 @@ bool mariadb_branch_finish(struct txn_branch *b, struct mariadb_reply *r)
             mariadb_voted(b, m->tries == 0);
     }
     mariadb_explain_answer(b, r);
-    return b->answer == ANSWER_LOST || (finishing && b->answer == ANSWER_NO);
+    return b->answer == ANSWER_LOST || (holds_branch && b->answer == ANSWER_NO);
 }
 
 void mariadb_branch_abandon(struct txn_branch *b, struct mariadb_reply *r)
 {
-    if (mariadb_is_lost(r->error)) {
+    /* A vote's own result is only its first half: see mariadb_test_conditions(). */
+    bool is_half = r->rows && (b->op == OP_PREPARE || b->op == OP_COMMIT_READ_ONLY);
+
+    if (mariadb_is_lost(r->error) || is_half) {
         r->error = MARIADB_LATE;
         strcpy(r->text, "no answer in time"); /* the commit appends the timeout's value */
     }

@@ -1,15 +1,15 @@
-/* branch: chooses the next statement of a direct MariaDB branch, and turns its reply into a vote or an outcome.
- * It does no I/O; a driver executes the statements.
+/* branch: chooses the next statement of a direct MariaDB or MySQL branch, and turns its reply into a vote or an
+ * outcome. It does no I/O; a driver executes the statements.
  *
- * One operation is one statement on the connection. A branch writes its receipt (db/mariadb.h) last. Everybody
- * can see the receipt if and only if the branch is committed.
+ * A statement here is one text of sql.h, which may take several requests. A branch writes its receipt
+ * (db/mariadb.h) last. Everybody can see the receipt if and only if the branch is committed.
  *
  * - After a failed statement the server would still prepare the branch, because it has undone only that
  *   statement. So libtx compares the session's counter of undone work (Handler_rollback), and the branch votes
  *   no. Other counters show whether the branch wrote. With TX_RAISES_ERRORS only those count. If the server has
  *   undone the whole branch, as for a deadlock's victim, it refuses the XA END with which every vote begins.
- * - The session that prepared a branch must finish it. If that fails, libtx ends the session, because the agent
- *   can do nothing while it exists.
+ * - Unless the dialect detaches, the session that prepared a branch must finish it. If that fails, libtx ends
+ * the session, because the agent can do nothing while it exists.
  * - An error does not prove that XA COMMIT did nothing: somebody may have killed the query just after the
  *   commit. So libtx rolls the branch back or looks for its receipt.
  * - Before a branch votes, its session must show that it is still in the branch.
@@ -24,10 +24,10 @@ struct mariadb_branch {
     struct mariadb_facts facts;
     uint64_t stamp;                       /* the value of MARIADB_STAMP */
     char identity[MARIADB_IDENTITY_SIZE]; /* identifies the server; see identity.h */
+    bool is_checking;                     /* the statement in flight is SQL_CHECK */
     unsigned tries;               /* further statements that this operation tried after the first one failed */
     bool rolled_back;             /* OP_COMMIT failed and has rolled the branch back */
     bool counted;                 /* OP_ASK has found that the branch wrote, and that no statement failed */
-    bool in_branch;               /* a statement has shown that the session is in the branch */
     bool asking;                  /* the statement in flight asks how the branch ended */
     struct mariadb_reply failure; /* OP_COMMIT: why the branch was rolled back */
     /* Hints that a driver may set before an operation */
@@ -37,11 +37,12 @@ struct mariadb_branch {
 
 /* Beginning. The functions that check return TX_EINVAL. */
 
-/* `version` is a number like 100600, or 0 if the server is not MariaDB. `name` is for the message. */
-int mariadb_branch_check_server(unsigned long version, const char *name, struct tx_error *e);
+/* `version` is a number like 100600. `name` is for the message. */
+int mariadb_branch_check_server(const struct mariadb_dialect *d, unsigned long version, const char *name,
+                                struct tx_error *e);
 int mariadb_branch_check_idle(bool in_transaction, struct tx_error *e);
 /* Derives the xid from the branch's transaction and number. SQL_BEGIN may follow. */
-void mariadb_branch_name(struct txn_branch *b);
+void mariadb_branch_name(struct txn_branch *b, const struct mariadb_dialect *d);
 /* Checks and stores the reply to SQL_BEGIN. After an error the driver must send SQL_END_AND_ROLLBACK. */
 int mariadb_branch_take_begin(struct txn_branch *b, const struct mariadb_reply *r, struct tx_error *e);
 

@@ -15,26 +15,54 @@ enum { MARIADB_SYNTAX_ERROR = 1064 };
 
 struct mariadb_caller {
     struct mariadb_branch branch;
-    enum mariadb_sql sent;    /* SQL_NONE: the operation ended without asking the server */
+    struct mariadb_call call; /* SQL_NONE: the operation ended without asking the server */
     struct txn_branch *owner; /* for the thread that cancels */
     struct job_target target; /* constant once the branch has begun */
     struct agent_job job;
+};
+
+/* The memory of a tx_conn of TX_MYSQL. */
+struct mysql_memory {
+    const struct mariadb_dialect *dialect; /* NULL: the server has not been asked */
 };
 
 _Static_assert((int)MARIADB_SQL_SIZE <= (int)CONN_SQL_SIZE, "a statement fits into a request");
 
 /* Requests and replies */
 
+static struct mysql_memory *mariadb_caller_memory(const struct txn_branch *b)
+{
+    struct tx_conn *conn = b->exchange->conn;
+
+    return conn != NULL && conn->kind == &mysql_conn_kind ? (struct mysql_memory *)conn->memory : NULL;
+}
+
+const struct mariadb_dialect *mariadb_caller_dialect(const struct txn_branch *b)
+{
+    const struct mysql_memory *memory = mariadb_caller_memory(b);
+
+    return memory == NULL ? &dialect_mariadb : memory->dialect != NULL ? memory->dialect : &dialect_mysql;
+}
+
+void mariadb_call_start(struct txn_branch *b, struct mariadb_call *call, enum mariadb_sql which,
+                        const char *sql)
+{
+    call->dialect = mariadb_caller_dialect(b);
+    call->sent = which;
+    mariadb_script_init(&call->script, sql);
+    conn_send(b, TX_QUERY, mariadb_script_take(&call->script));
+}
+
 static void mariadb_caller_send(struct txn_branch *b, enum mariadb_sql which)
 {
     struct mariadb_caller *l = b->link;
     char sql[MARIADB_SQL_SIZE];
 
-    l->sent = which;
+    l->call.sent = which;
     if (which == SQL_NONE)
         return;
     mariadb_sql_write(&l->branch.facts, which, sql);
-    conn_send(b, TX_QUERY, sql);
+    mariadb_call_start(b, &l->call, which, sql);
 }
 
 /* The protocol has 16 bits for an error's number. Drivers give their own errors no number, a negative one, or
@@ -44,14 +72,19 @@ static bool mariadb_caller_is_server_error(unsigned number)
     return number >= 1000 && number <= UINT16_MAX && number / 1000 != 2 && number / 1000 != 5;
 }
 
-bool mariadb_caller_receive(struct txn_branch *b, enum mariadb_sql sent, struct mariadb_reply *r)
+bool mariadb_call_step(struct txn_branch *b, struct mariadb_call *call, struct mariadb_reply *r)
 {
     const struct conn_reply *reply = conn_receive(b);
 
+    if (reply != NULL && reply->kind == TX_REPLY_OK && mariadb_script_has_more(&call->script)) {
+        conn_send(b, TX_QUERY, mariadb_script_take(&call->script));
+        reply = conn_receive(b); /* "lost" comes at once if the connection is closed */
+    }
     if (reply == NULL)
         return false;
     memset(r, 0, sizeof *r);
-    if (reply->kind == TX_REPLY_OK && mariadb_sql_split_value(sent, reply->text, r))
+    r->is_midway = call->script.taken > 1;
+    if (reply->kind == TX_REPLY_OK && mariadb_sql_split_value(call->dialect, call->sent, reply->text, r))
         return true;
     if (reply->kind == TX_REPLY_OK) {
         r->error = MARIADB_NO_VALUE;
@@ -72,34 +105,65 @@ bool mariadb_caller_receive(struct txn_branch *b, enum mariadb_sql sent, struct 
 
 /* OP_BEGIN */
 
-/* Turns "10.6.12-MariaDB" into 100600. */
-static unsigned long mariadb_caller_parse_version(const char *text)
+/* Returns the operation's first statement. */
+static enum mariadb_sql mariadb_caller_begin(struct txn_branch *b)
 {
-    char *end;
-    unsigned long major = strtoul(text, &end, 10);
+    const struct mysql_memory *memory = mariadb_caller_memory(b);
 
-    return major * 10000 + (*end == '.' ? strtoul(end + 1, NULL, 10) * 100 : 0);
+    mariadb_branch_name(b, mariadb_caller_dialect(b));
+    return memory != NULL && memory->dialect == NULL ? SQL_VERSION : SQL_BEGIN;
 }
 
-/* Only MariaDB can parse the statement, so its version need not have that name. */
+static int mariadb_caller_check_version(const struct mariadb_dialect *d, const char *version,
+                                        struct tx_error *e)
+{
+    return mariadb_branch_check_server(d, mariadb_dialect_parse_version(version), version, e);
+}
+
+static int mariadb_caller_learn_dialect(struct txn_branch *b, const struct mariadb_reply *r, struct tx_error *e)
+{
+    const struct mariadb_dialect *d = mariadb_dialect_of_version(r->column[0]);
+    struct mysql_memory *memory = mariadb_caller_memory(b);
+
+    if (r->error != 0)
+        return mariadb_branch_take_begin(b, r, e);
+    if (mariadb_caller_check_version(d, r->column[0], e) != TX_OK)
+        return TX_EINVAL;
+    if (memory != NULL)
+        memory->dialect = d;
+    return TX_OK;
+}
+
+/* Without compound statements only XA START itself notices an open transaction. */
+static bool mariadb_caller_was_not_idle(const struct mariadb_call *call, const struct mariadb_reply *r)
+{
+    if (call->dialect->has_compounds)
+        return r->error == MARIADB_NOT_IDLE;
+    return !r->is_midway && (r->error == MARIADB_OUTSIDE || r->error == MARIADB_RMFAIL);
+}
+
+/* Only MariaDB can parse a compound statement, so its version need not have that name. */
 static int mariadb_caller_check_begin(struct txn_branch *b, const struct mariadb_reply *r, struct tx_error *e)
 {
-    const char *version = r->column[BEGUN_VERSION];
+    const struct mariadb_caller *l = b->link;
 
-    if (r->error == MARIADB_SYNTAX_ERROR)
-        return mariadb_branch_check_server(0, "MySQL, or too old for BEGIN NOT ATOMIC", e);
-    if (mariadb_branch_check_idle(r->error == MARIADB_NOT_IDLE, e) != TX_OK)
+    if (r->error == MARIADB_SYNTAX_ERROR && mariadb_caller_memory(b) == NULL)
+        return err_set(e, TX_EINVAL,
+                       "the server is MySQL, or older than MariaDB %s; for MySQL, give tx_conn_new() the kind "
+                       "TX_MYSQL",
+                       dialect_mariadb.oldest_text);
+    if (mariadb_branch_check_idle(mariadb_caller_was_not_idle(&l->call, r), e) != TX_OK)
         return TX_EINVAL;
-    if (r->error == 0 &&
-        mariadb_branch_check_server(mariadb_caller_parse_version(version), version, e) != TX_OK)
+    if (r->error == 0 && mariadb_caller_check_version(l->call.dialect, r->column[BEGUN_VERSION], e) != TX_OK)
         return TX_EINVAL;
     return mariadb_branch_take_begin(b, r, e);
 }
 
-/* Returns the statement that must follow. */
+/* Takes the reply to SQL_VERSION or SQL_BEGIN. Returns the statement that must follow. */
 static enum mariadb_sql mariadb_caller_take_begin(struct txn_branch *b, const struct mariadb_reply *r)
 {
     struct mariadb_caller *l = b->link;
+    bool has_tried = l->call.sent == SQL_BEGIN;
     struct tx_error e;
 
     if (mariadb_is_lost(r->error)) {
@@ -108,12 +172,16 @@ static enum mariadb_sql mariadb_caller_take_begin(struct txn_branch *b, const st
         b->answer = ANSWER_LOST;
         return SQL_NONE;
     }
-    if (mariadb_caller_check_begin(b, r, &e) != TX_OK) {
+    if ((has_tried ? mariadb_caller_check_begin(b, r, &e) : mariadb_caller_learn_dialect(b, r, &e)) != TX_OK) {
+        bool may_have_begun =
+            r->is_midway || (r->error != MARIADB_SYNTAX_ERROR && !mariadb_caller_was_not_idle(&l->call, r));
+
         err_set(&b->cause, TX_ESTATEMENT, "%s: %s: %s", b->resource, branch_op_text(OP_BEGIN), e.msg);
         b->answer = ANSWER_NO;
-        return r->error == MARIADB_SYNTAX_ERROR || r->error == MARIADB_NOT_IDLE ? SQL_NONE
-                                                                                : SQL_END_AND_ROLLBACK;
+        return has_tried && may_have_begun ? SQL_END_AND_ROLLBACK : SQL_NONE;
     }
+    if (!has_tried)
+        return mariadb_caller_begin(b);
     l->owner = b;
     l->target = (struct job_target){
         .identity = l->branch.identity, .backend = l->branch.facts.thread, .stamp = l->branch.stamp};
@@ -156,8 +224,7 @@ static void mariadb_caller_start(struct txn_branch *b, enum branch_op op, uint64
     if (op == OP_BEGIN) {
         l->branch.facts.for_any_driver = true;
         l->branch.facts.allows_undo = (b->exchange->conn->abilities & TX_RAISES_ERRORS) != 0;
-        mariadb_branch_name(b);
-        mariadb_caller_send(b, SQL_BEGIN);
+        mariadb_caller_send(b, mariadb_caller_begin(b));
     } else if (op == OP_STATUS) {
         agent_job_start(&l->job, b, JOB_LOOK_UP, &l->target, deadline_ms);
     } else {
@@ -172,7 +239,8 @@ static enum mariadb_sql mariadb_caller_take_reply(struct txn_branch *b, struct m
     enum mariadb_sql next;
 
     if (b->op == OP_BEGIN)
-        return l->sent == SQL_BEGIN ? mariadb_caller_take_begin(b, r) : mariadb_caller_take_undo(b, r);
+        return l->call.sent == SQL_END_AND_ROLLBACK ? mariadb_caller_take_undo(b, r)
+                                                    : mariadb_caller_take_begin(b, r);
     next = mariadb_branch_continue(b, r);
     if (next == SQL_NONE && mariadb_branch_finish(b, r))
         conn_close(b);
@@ -191,9 +259,9 @@ static bool mariadb_caller_step(struct txn_branch *b)
         mariadb_caller_take_status(b, answer);
         return true;
     }
-    while (l->sent != SQL_NONE && mariadb_caller_receive(b, l->sent, &r))
+    while (l->call.sent != SQL_NONE && mariadb_call_step(b, &l->call, &r))
         mariadb_caller_send(b, mariadb_caller_take_reply(b, &r));
-    return l->sent == SQL_NONE;
+    return l->call.sent == SQL_NONE;
 }
 
 static size_t mariadb_caller_wants(struct txn_branch *b, struct pollfd *fd, uint64_t *until_ms)
@@ -216,14 +284,14 @@ static void mariadb_caller_abandon(struct txn_branch *b)
         mariadb_caller_take_status(b, ANSWER_LOST);
         return;
     }
-    if (l->sent == SQL_NONE)
+    if (l->call.sent == SQL_NONE)
         return;
     conn_close(b);
     if (b->op == OP_BEGIN) {
         (void)mariadb_caller_step(b);
         return;
     }
-    (void)mariadb_caller_receive(b, l->sent, &r);
+    (void)mariadb_call_step(b, &l->call, &r);
     mariadb_branch_abandon(b, &r);
 }
 
@@ -257,3 +325,7 @@ static const struct branch_driver mariadb_caller_driver = {
 const struct conn_kind mariadb_conn_kind = {.driver = &mariadb_caller_driver,
                                             .link_size = sizeof(struct mariadb_caller),
                                             .snapshot = &mariadb_snapshot_caller};
+const struct conn_kind mysql_conn_kind = {.driver = &mariadb_caller_driver,
+                                          .link_size = sizeof(struct mariadb_caller),
+                                          .memory_size = sizeof(struct mysql_memory),
+                                          .snapshot = &mariadb_snapshot_caller};

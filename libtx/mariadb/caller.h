@@ -1,15 +1,28 @@
-/* caller: direct MariaDB branches whose SQL the caller executes with its own driver (libtx_step.h). */
+/* caller: direct MariaDB and MySQL branches whose SQL the caller executes with its own driver (libtx_step.h).
+ */
 #ifndef ASSENT_LIBTX_MARIADB_CALLER_H
 #define ASSENT_LIBTX_MARIADB_CALLER_H
 
 #include "libtx/mariadb/sql.h"
 #include "libtx/txn/conn.h"
 
-extern const struct conn_kind mariadb_conn_kind;
+extern const struct conn_kind mariadb_conn_kind, mysql_conn_kind;
 extern const struct snapshot_driver mariadb_snapshot_caller;
 
-/* Takes the reply to `sent`; returns false while there is none. Closes the connection if the reply says that
- * the session is gone, because the driver might otherwise continue in a new one. */
-bool mariadb_caller_receive(struct txn_branch *b, enum mariadb_sql sent, struct mariadb_reply *r);
+/* A statement on its way through the caller. */
+struct mariadb_call {
+    const struct mariadb_dialect *dialect;
+    enum mariadb_sql sent; /* SQL_NONE: its result does not matter */
+    struct mariadb_script script;
+};
+
+/* Returns the dialect of the branch's tx_conn. It is MySQL's until the server has said otherwise. */
+const struct mariadb_dialect *mariadb_caller_dialect(const struct txn_branch *b);
+/* `sql` is the text of `which` in that dialect. */
+void mariadb_call_start(struct txn_branch *b, struct mariadb_call *call, enum mariadb_sql which,
+                        const char *sql);
+/* Continues the script, and returns true with its reply when it is over. Closes the connection if the reply
+ * says that the session is gone, because the driver might otherwise continue in a new one. */
+bool mariadb_call_step(struct txn_branch *b, struct mariadb_call *call, struct mariadb_reply *r);
 
 #endif

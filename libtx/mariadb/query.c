@@ -57,12 +57,26 @@ static void query_read(struct mariadb_query *q)
         query_error(q);
 }
 
+/* Sends the script's next request. Returns false if the query is over instead. */
+static bool query_continue(struct mariadb_query *q)
+{
+    const char *sql;
+
+    if (q->reply.error != 0 || !mariadb_script_has_more(&q->script))
+        return false;
+    q->reply.is_midway = q->script.taken > 0;
+    sql = mariadb_script_take(&q->script);
+    if (mysql_send_query(q->conn, sql, strlen(sql)) != 0)
+        query_error(q);
+    return q->reply.error == 0;
+}
+
 void mariadb_query_start(struct mariadb_query *q, MYSQL *conn, const char *sql)
 {
-    memset(q, 0, sizeof *q);
     q->conn = conn;
-    if (mysql_send_query(conn, sql, strlen(sql)) != 0)
-        query_error(q);
+    memset(&q->reply, 0, sizeof q->reply);
+    mariadb_script_init(&q->script, sql);
+    (void)query_continue(q);
 }
 
 bool mariadb_query_step(struct mariadb_query *q)
@@ -75,7 +89,7 @@ bool mariadb_query_step(struct mariadb_query *q)
     if (fd.fd >= 0 && poll(&fd, 1, 0) <= 0)
         return false;
     query_read(q);
-    return true;
+    return !query_continue(q);
 }
 
 void mariadb_query_wants(const struct mariadb_query *q, struct pollfd *fd)
@@ -93,8 +107,11 @@ void mariadb_query_abandon(struct mariadb_query *q)
 void mariadb_query_run(struct mariadb_query *q, MYSQL *conn, const char *sql)
 {
     mariadb_query_start(q, conn, sql);
-    if (q->reply.error == 0)
+    if (q->reply.error != 0)
+        return;
+    do
         query_read(q);
+    while (query_continue(q));
 }
 
 void mariadb_break(MYSQL *conn)

@@ -1,10 +1,10 @@
-/* query: executes one statement on a MYSQL without blocking.
+/* query: executes a statement or script (script.h) on a MYSQL without blocking.
  *
  * It sends the statement with mysql_send_query(), and watches the socket until something arrives. Then it reads
  * the whole answer at once. This works only if the answer is a single packet or a single short row, which the
  * server sends together. So a statement must not return rows and then continue to work: the library may already
- * have read ahead, and the socket would not show that. Several commands form one compound statement, which ends
- * at the first error. So the connection needs no multi-statements.
+ * have read ahead, and the socket would not show that. That rules out multi-statements, so a script's
+ * requests go one by one.
  */
 #ifndef ASSENT_LIBTX_MARIADB_QUERY_H
 #define ASSENT_LIBTX_MARIADB_QUERY_H
@@ -13,10 +13,12 @@
 #include <stdbool.h>
 
 #include "libtx/mariadb/reply.h"
+#include "libtx/mariadb/script.h"
 #include "libtx/mariadb/weak_symbols.h"
 
 struct mariadb_query {
     MYSQL *conn; /* borrowed */
+    struct mariadb_script script;
     struct mariadb_reply reply;
 };
 

@@ -19,7 +19,8 @@ enum branch_answer mariadb_judge(enum branch_op op, const struct mariadb_reply *
     return r->error == 0 ? ANSWER_YES : ANSWER_NO;
 }
 
-#define MARIADB_SETUP_REMEDY "run sql/setup-mariadb.sql with the connection's user among its @applications"
+#define MARIADB_SETUP_REMEDY \
+    "run sql/setup-mariadb.sql or setup-mysql.sql with the connection's user among its @applications"
 #define MARIADB_XA_REMEDY "leave XA, COMMIT and ROLLBACK on the connection to txn_commit() and txn_rollback()"
 
 static const struct {
@@ -46,6 +47,7 @@ static const struct {
     {MARIADB_NO_VALUE, "reply with the first value of the first row, unchanged"},
     {1792, "begin it without READ ONLY if it must write"},
     {1969, "see max_statement_time"},
+    {3024, "see max_execution_time"},
 };
 
 const char *mariadb_remedy(unsigned error)

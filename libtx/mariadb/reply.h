@@ -28,6 +28,7 @@ struct mariadb_reply {
     bool rows;      /* a row arrived; `column` has its first values, with "" for null */
     char column[MARIADB_COLUMNS][MARIADB_COLUMN_SIZE];
     char text[MARIADB_TEXT_SIZE]; /* the error's text */
+    bool is_midway;               /* earlier requests of the script have succeeded */
 };
 
 /* Returns true if this error means that the session is gone, and the answer with it. */

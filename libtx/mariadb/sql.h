@@ -1,7 +1,7 @@
-/* sql: the statements of a direct MariaDB branch, and the form of their results. Pure.
+/* sql: the statements of a direct MariaDB or MySQL branch, and the form of their results. Pure.
  *
- * A statement with several parts is a compound statement, which ends at the first error. All are ASCII, and
- * have nothing that a driver could take for a parameter.
+ * Each text is a script (script.h), which ends at the first error. All are ASCII, and have nothing that a
+ * driver could take for a parameter.
  */
 #ifndef ASSENT_LIBTX_MARIADB_SQL_H
 #define ASSENT_LIBTX_MARIADB_SQL_H
@@ -9,23 +9,28 @@
 #include <stdint.h>
 
 #include "libtx/mariadb/reply.h"
+#include "libtx/mariadb/script.h"
 #include "libtx/shared/db/identity.h"
-
-enum { MARIADB_SQL_SIZE = 2560 };
 
 enum mariadb_sql {
     SQL_NONE,
-    SQL_BEGIN,             /* returns enum begun_column */
-    SQL_ASK,               /* returns enum asked_column */
-    SQL_COMMIT_READ_ONLY,  /* for any driver, it fails with MARIADB_STRAYED if the counters have changed */
+    SQL_VERSION, /* only for any driver; MySQL's form runs on both servers */
+    SQL_BEGIN,   /* returns enum begun_column */
+    SQL_ASK,     /* returns enum asked_column */
+    /* For any driver it also checks the counters. It fails with MARIADB_STRAYED if they have changed; without
+     * compound statements it returns enum asked_column instead. */
+    SQL_END_READ_ONLY,
     SQL_CHECK_AND_PREPARE, /* fails with MARIADB_READ_ONLY or MARIADB_FAILED if the counters say so */
+    SQL_CHECK, /* its first half, for a dialect without compound statements; returns enum asked_column */
     SQL_PREPARE,
     SQL_COMMIT,
     SQL_END_AND_ROLLBACK,
     SQL_XA_COMMIT,
     SQL_XA_ROLLBACK,
     SQL_CLEAN_UP, /* a plain ROLLBACK */
-    SQL_LOCATE,   /* for a snapshot, and only for any driver; returns enum located_column */
+    /* For a snapshot, and only for any driver; returns enum located_column. MySQL's form runs on both servers,
+     * and fails in a transaction. */
+    SQL_LOCATE,
 };
 
 /* Both results begin with two columns for mariadb_sql_read_counts(). */
@@ -34,6 +39,7 @@ enum begun_column {
     BEGUN_FORCES_LOG = 2, /* the value of MARIADB_FORCES_LOG */
     BEGUN_FORCES_BINLOG,
     BEGUN_NO_BINLOG,
+    BEGUN_DETACHES = BEGUN_NO_BINLOG, /* takes its place if the dialect detaches */
     BEGUN_THREAD,
     BEGUN_STAMP,
     BEGUN_LOCATION,                                            /* the first column of MARIADB_LOCATION */
@@ -60,11 +66,13 @@ struct mariadb_counts {
 
 /* What the statements depend on. */
 struct mariadb_facts {
+    const struct mariadb_dialect *dialect;
     /* The driver is unknown: it returns only one value, and it may reconnect and repeat a statement at any
      * time. So a result is a single text for mariadb_sql_split_value(). A statement that could harm or mislead
-     * in another session fails there with MARIADB_OTHER_SESSION. */
+     * in another session fails there: a compound one with MARIADB_OTHER_SESSION. */
     bool for_any_driver;
     bool allows_undo; /* the branch may commit after a failed statement or ROLLBACK TO SAVEPOINT */
+    bool in_branch;   /* during the commit, a statement has shown that the session is in the branch */
     char xid[XA_XID_SQL_SIZE], receipt[XA_RECEIPT_SQL_SIZE], key[XA_KEY_SQL_SIZE];
     /* From the result of SQL_BEGIN */
     unsigned long thread;
@@ -76,7 +84,8 @@ void mariadb_sql_write(const struct mariadb_facts *f, enum mariadb_sql which, ch
 
 /* Fills in the reply's columns from the text that a statement for any driver has returned. Returns false if it
  * is not such a text. A statement without a result accepts every text. */
-bool mariadb_sql_split_value(enum mariadb_sql which, const char *value, struct mariadb_reply *r);
+bool mariadb_sql_split_value(const struct mariadb_dialect *d, enum mariadb_sql which, const char *value,
+                             struct mariadb_reply *r);
 
 struct mariadb_counts mariadb_sql_read_counts(const struct mariadb_reply *r);
 

@@ -65,6 +65,11 @@ enum branch_state branch_next(enum branch_op op, enum branch_answer answer)
     return branch_transitions[i].next;
 }
 
+bool branch_is_attached(const struct txn_branch *b)
+{
+    return b->driver->leave != NULL && !b->detaches;
+}
+
 const char *branch_op_name(enum branch_op op)
 {
     static const char *const names[] = {

@@ -109,6 +109,7 @@ struct txn_branch {
     bool wrote;         /* after OP_ASK or OP_PREPARE: the branch has written */
     bool is_identified; /* this commit has asked which database the agent serves (identify.h) */
     bool was_ended;     /* the program has ended it on its connection, so later statements may be committed */
+    bool detaches;      /* once it is prepared, it does not need the driver's leave() */
     bool rollback_pending; /* the rollback is unconfirmed, so the coordinator must order it */
     /* Why the branch failed; code 0: it has not. TX_EHEURISTIC: somebody else ended the branch before
      * txn_commit() or txn_rollback() did, and some of its work is committed. TX_EHAZARD: the same may have
@@ -134,6 +135,9 @@ struct txn_branch {
 /* Returns the branch's next state. Asserts that the table has a row for this operation and answer.
  */
 enum branch_state branch_next(enum branch_op op, enum branch_answer answer);
+
+/* Returns whether only its own database session can finish the prepared branch. */
+bool branch_is_attached(const struct txn_branch *b);
 
 const char *branch_op_name(enum branch_op op);
 /* Returns the name for an error message, whose reader does not know the operations. */

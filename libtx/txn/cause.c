@@ -12,20 +12,23 @@
 _Static_assert(NAME_LIMIT == 63 && sizeof((struct tx_cause){0}).resource == 64, "the patterns read a name");
 
 /* The errors that a retry can get past. PostgreSQL 15 manual, Appendix A; MariaDB manual, "MariaDB Error Code
- * Reference". Whole classes will not do: 08007 and 40003 mean an unknown outcome. */
+ * Reference"; MySQL manual, "Server Error Message Reference". Whole classes will not do: 08007 and 40003 mean
+ * an unknown outcome. */
 static const struct {
     int codes[4];
     const char *sqlstates[5];
-    unsigned numbers[6];
+    unsigned numbers[7];
 } temporary[] = {
     /* a conflict with another transaction */
-    {{TX_EDEADLOCK}, {"40001", "40P01"}, {1020, 1213, 1402, 1614}},
+    {{TX_EDEADLOCK}, {"40001", "40P01"}, {1020, 1213, 1402, 1614, 3058, 3101}},
     /* a wait has timed out */
-    {{TX_ELOCKED, TX_ETIMEOUT}, {"55P03"}, {1205, 1613}},
+    {{TX_ELOCKED, TX_ETIMEOUT}, {"55P03"}, {1205, 1613, 3572}},
     /* the connection is lost, or cannot be opened */
     {{TX_EUNREACHABLE}, {"08000", "08001", "08003", "08006"}, {2002, 2003, 2006, 2013, 2055}},
     /* the server restarts, or has ended the session */
-    {{TX_ENOTLEADER, TX_ESESSION}, {"57P01", "57P02", "57P03", "57P05", "25P03"}, {1053, 1152, 1927, 4031}},
+    {{TX_ENOTLEADER, TX_ESESSION},
+     {"57P01", "57P02", "57P03", "57P05", "25P03"},
+     {1053, 1152, 1927, 3169, 4031}},
     /* the server is full */
     {{TX_EBUSY}, {"53300"}, {1040}},
 };

@@ -273,7 +273,7 @@ bool commit_step_decide(struct commit *c)
  * commits a branch that only its own database session can finish (MariaDB). */
 static void commit_carry_out(struct commit *c, struct txn_branch *b)
 {
-    if (c->when == TXN_DECISION_LOGGED && b->driver->leave == NULL)
+    if (c->when == TXN_DECISION_LOGGED && !branch_is_attached(b))
         b->state = BRANCH_LEFT;
     else
         commit_start(c, b, OP_COMMIT_PREPARED);

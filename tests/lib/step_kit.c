@@ -127,7 +127,8 @@ void step_open_mariadb(struct step_conn *c, MYSQL *mariadb, bool shows_backend)
     struct tx_error error;
 
     *c = (struct step_conn){.mariadb = mariadb};
-    require(tx_conn_new(&c->conn, TX_MARIADB, 0, backend, c, &error), &error);
+    require(tx_conn_new(&c->conn, mariadb_connection(mariadb) ? TX_MARIADB : TX_MYSQL, 0, backend, c, &error),
+            &error);
 }
 
 static void disconnect(struct step_conn *c)

@@ -60,12 +60,14 @@ void xa_xid_receipt(const struct mariadb_dialect *d, const struct txid *id, unsi
 
 enum {
     MARIADB_DENIED = 1045,          /* wrong user or password */
+    MARIADB_NULL_KEY = 1048,        /* a column cannot be null */
     MARIADB_WRONG_ARGUMENTS = 1210, /* the values do not suit the statement */
     MARIADB_INTERRUPTED = 1317,     /* KILL QUERY has ended the statement */
     MARIADB_NOTA = 1397,            /* XAER_NOTA: this session can find no such branch */
     MARIADB_RMFAIL = 1399,          /* XAER_RMFAIL: not allowed in this state of the branch */
     MARIADB_OUTSIDE = 1400,         /* XAER_OUTSIDE: the session is in another transaction */
     MARIADB_RB_ROLLBACK = 1402,     /* XA_RBROLLBACK: the server has rolled the branch back */
+    MARIADB_IN_TRANSACTION = 1568,  /* SET TRANSACTION came too late */
     MARIADB_RB_TIMEOUT = 1613,
     MARIADB_RB_DEADLOCK = 1614,
     MARIADB_NO_SUCH_QUERY = 1957, /* KILL QUERY ID came too late */
@@ -77,7 +79,8 @@ enum {
  * aborted or killed connection, or an idle timeout. */
 static inline bool mariadb_ends_session(unsigned error)
 {
-    return (error >= 2000 && error < 3000) || error == 1053 || error == 1152 || error == 1927 || error == 4031;
+    return (error >= 2000 && error < 3000) || error == 1053 || error == 1152 || error == 1927 ||
+           error == 3169 || error == 4031;
 }
 
 /* Whether this answer to XA ROLLBACK (0: success) means that nothing of the branch is left. */

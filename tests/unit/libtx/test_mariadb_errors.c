@@ -72,10 +72,10 @@ static void assert_reported(unsigned error, const char *text, const char *messag
 static void names_the_remedy(void **state)
 {
     (void)state;
-    assert_reported(
-        1142, "INSERT command denied",
-        "bank_b: prepare: 1142 INSERT command denied; run sql/setup-mariadb.sql with the connection's user "
-        "among its @applications");
+    assert_reported(1142, "INSERT command denied",
+                    "bank_b: prepare: 1142 INSERT command denied; run sql/setup-mariadb.sql or setup-mysql.sql "
+                    "with the connection's user "
+                    "among its @applications");
     assert_reported(1213, "Deadlock found", "bank_b: prepare: 1213 Deadlock found; retry the transaction");
     assert_reported(1021, "Disk full", "bank_b: prepare: 1021 Disk full");
     assert_reported(2013, "gone", "bank_b: prepare: connection lost: 2013 gone");

@@ -1,0 +1,31 @@
+/* script: see script.h. */
+#include "libtx/mariadb/script.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#define COMPOUND "BEGIN NOT ATOMIC "
+
+void mariadb_script_init(struct mariadb_script *s, const char *sql)
+{
+    snprintf(s->sql, sizeof s->sql, "%s", sql);
+    s->rest = 0;
+    s->taken = 0;
+}
+
+bool mariadb_script_has_more(const struct mariadb_script *s)
+{
+    return s->sql[s->rest] != '\0';
+}
+
+const char *mariadb_script_take(struct mariadb_script *s)
+{
+    char *request = s->sql + s->rest;
+    char *end = strncmp(request, COMPOUND, strlen(COMPOUND)) == 0 ? NULL : strstr(request, "; ");
+
+    if (end != NULL)
+        *end = '\0';
+    s->rest += strlen(request) + (end != NULL ? 2 : 0);
+    s->taken++;
+    return request;
+}

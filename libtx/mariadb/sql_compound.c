@@ -1,0 +1,180 @@
+/* sql_compound: a branch's SQL for MariaDB. Each operation is one compound statement, which tests its own
+ * conditions and ends at the first error. */
+#include <stdio.h>
+#include <string.h>
+
+#include "libtx/mariadb/sql_internal.h"
+
+#define COUNTERS FROM_COUNTERS("information_schema.SESSION_STATUS")
+#define WRITES "SUM(IF(VARIABLE_NAME = 'HANDLER_ROLLBACK', 0, VARIABLE_VALUE))"
+
+/* It selects NOT @@log_bin, because the server returns 0 for a plain @@log_bin next to a SUM. */
+#define BEGUN BEGUN_WITH("NOT @@log_bin")
+
+/* The columns of SQL_ASK. Takes the key. */
+#define ASKED COUNTS ", " MARKER " <=> %s, @@in_transaction"
+
+/* Fails with an error of libtx's own. Takes its number. */
+#define FAIL(text) "SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = %d, MESSAGE_TEXT = '" text "'; "
+
+/* Selects the columns as one text of digits, hexadecimal digits and commas. The session's character set for
+ * results may be one in which even these are not ASCII, and its sql_select_limit may be 0. */
+#define SELECT_ONE_VALUE(columns, from) \
+    "SET STATEMENT character_set_results = utf8mb4 FOR SELECT CONCAT_WS(',', " columns ")" from " LIMIT 1"
+
+/* Statements with a result */
+
+/* For any driver the result comes last, because a driver may hide an error that follows a result. */
+static void mariadb_sql_begin(const struct mariadb_facts *f, char sql[MARIADB_SQL_SIZE])
+{
+    if (f->for_any_driver)
+        snprintf(sql, MARIADB_SQL_SIZE,
+                 "BEGIN NOT ATOMIC IF @@in_transaction THEN " FAIL(
+                     "not idle") "END IF; XA START %s; SET " MARKER
+                                 " = %s; " SELECT_ONE_VALUE(
+                                     BEGUN ", " MARIADB_LOCATION_AS(IN_HEX) ", " IN_HEX("@@version"),
+                                     COUNTERS) "; END",
+                 MARIADB_NOT_IDLE, f->xid, f->key);
+    else
+        snprintf(sql, MARIADB_SQL_SIZE,
+                 "BEGIN NOT ATOMIC SELECT " BEGUN ", " MARIADB_LOCATION ", " MARKER " := %s" COUNTERS
+                 "; XA START %s; END",
+                 f->key, f->xid);
+}
+
+static void mariadb_sql_ask(const struct mariadb_facts *f, char sql[MARIADB_SQL_SIZE])
+{
+    if (f->for_any_driver)
+        snprintf(sql, MARIADB_SQL_SIZE, SELECT_ONE_VALUE(ASKED, COUNTERS), f->key);
+    else
+        snprintf(sql, MARIADB_SQL_SIZE, "SELECT " ASKED COUNTERS, f->key);
+}
+
+/* Statements that end the branch. Each function writes the parts, without BEGIN NOT ATOMIC and END. */
+
+/* Returns the sum of the counters that stay the same in a branch that only reads, and sets *begun to its first
+ * value. */
+static const char *mariadb_sql_sum(const struct mariadb_facts *f, unsigned long long *begun)
+{
+    *begun = f->begun.writes + (f->allows_undo ? 0 : f->begun.undone);
+    return f->allows_undo ? WRITES : "SUM(VARIABLE_VALUE)";
+}
+
+/* The branch commits before the decision. With an unknown driver, a stray statement may have written since
+ * SQL_ASK. */
+static int mariadb_sql_commit_read_only(const struct mariadb_facts *f, char *to, size_t size)
+{
+    unsigned long long begun;
+    const char *sum = mariadb_sql_sum(f, &begun);
+    int n = 0;
+
+    if (f->for_any_driver)
+        n = snprintf(to, size,
+                     WHILE_IN_THIS_BRANCH "IF (SELECT %s" COUNTERS ") <> %llu THEN " FAIL("strayed") "END IF; ",
+                     f->xid, f->xid, sum, begun, MARIADB_STRAYED);
+    return n + snprintf(to + n, size - (size_t)n, "XA END %s; XA COMMIT %s ONE PHASE", f->xid, f->xid);
+}
+
+/* Begins a vote or commit. With both checks off, InnoDB loads an empty table without an undo log. An error then
+ * undoes the whole transaction, but the server still accepts XA END. So in that mode nothing may be undone. */
+static int mariadb_sql_check_branch(const struct mariadb_facts *f, char *to, size_t size)
+{
+    int n = snprintf(to, size, WHILE_IN_THIS_BRANCH, f->xid, f->xid);
+
+    if (!f->allows_undo)
+        return n;
+    return n + snprintf(to + n, size - (size_t)n,
+                        "IF NOT (@@unique_checks OR @@foreign_key_checks) THEN IF (SELECT " UNDONE COUNTERS
+                        ") <> %llu THEN " FAIL("failed") "END IF; END IF; ",
+                        (unsigned long long)f->begun.undone, MARIADB_FAILED);
+}
+
+static int mariadb_sql_prepare(const struct mariadb_facts *f, char *to, size_t size)
+{
+    int n = mariadb_sql_check_branch(f, to, size);
+
+    return n + snprintf(to + n, size - (size_t)n, "%s; XA END %s; XA PREPARE %s", f->receipt, f->xid, f->xid);
+}
+
+static int mariadb_sql_check_and_prepare(const struct mariadb_facts *f, char *to, size_t size)
+{
+    char has_failed[sizeof UNDONE + 32] = "FALSE";
+    unsigned long long begun;
+    const char *sum = mariadb_sql_sum(f, &begun);
+    int n = mariadb_sql_check_branch(f, to, size);
+
+    if (!f->allows_undo)
+        snprintf(has_failed, sizeof has_failed, UNDONE " <> %llu", (unsigned long long)f->begun.undone);
+    return n + snprintf(to + n, size - (size_t)n,
+                        "CASE (SELECT IF(%s, 'failed', IF(%s = %llu, 'nothing', 'wrote'))" COUNTERS ")"
+                        " WHEN 'failed' THEN " FAIL("failed") "WHEN 'nothing' THEN " FAIL(
+                            "nothing") "ELSE %s; XA END %s; XA PREPARE %s; END CASE",
+                        has_failed, sum, begun, MARIADB_FAILED, MARIADB_READ_ONLY, f->receipt, f->xid, f->xid);
+}
+
+/* Commits in one phase. If the server would not force such a commit to disk, the
+ * statement prepares the branch first; with a binary log, that depends on a setting that can change at any
+ * time. The statement continues if the application dies. If the server dies between the two steps, the
+ * coordinator has no record of the prepared branch, so its agent rolls it back together with its receipt. */
+static int mariadb_sql_commit(const struct mariadb_facts *f, char *to, size_t size)
+{
+    int n = mariadb_sql_check_branch(f, to, size);
+
+    n += snprintf(to + n, size - (size_t)n, "%s; XA END %s; ", f->receipt, f->xid);
+    if (f->no_binlog)
+        return n + snprintf(to + n, size - (size_t)n, "XA COMMIT %s ONE PHASE", f->xid);
+    return n + snprintf(to + n, size - (size_t)n,
+                        "IF " MARIADB_FORCES_ONE_PHASE " THEN XA COMMIT %s ONE PHASE; "
+                        "ELSE XA PREPARE %s; XA COMMIT %s; END IF",
+                        f->xid, f->xid, f->xid);
+}
+
+static int mariadb_sql_parts(const struct mariadb_facts *f, enum mariadb_sql which, char *to, size_t size)
+{
+    switch (which) {
+    case SQL_END_READ_ONLY:
+        return mariadb_sql_commit_read_only(f, to, size);
+    case SQL_CHECK_AND_PREPARE:
+        return mariadb_sql_check_and_prepare(f, to, size);
+    case SQL_PREPARE:
+        return mariadb_sql_prepare(f, to, size);
+    case SQL_COMMIT:
+        return mariadb_sql_commit(f, to, size);
+    default:
+        return mariadb_sql_write_ending(f, which, to, size);
+    }
+}
+
+/* Writes a compound statement. For any driver it first checks the session, for two reasons. A repeated commit
+ * finds no branch, and that would look like a refusal. And XA COMMIT from another session can answer OK without
+ * committing. SQL_END_AND_ROLLBACK needs no check, because XA END works only in the branch's own session. */
+static void mariadb_sql_compound(const struct mariadb_facts *f, enum mariadb_sql which,
+                                 char sql[MARIADB_SQL_SIZE])
+{
+    int n = snprintf(sql, MARIADB_SQL_SIZE, "BEGIN NOT ATOMIC ");
+
+    if (f->for_any_driver && which != SQL_END_AND_ROLLBACK)
+        n += snprintf(sql + n, MARIADB_SQL_SIZE - (size_t)n,
+                      "IF NOT (" MARKER
+                      " <=> %s AND CONNECTION_ID() = %lu) THEN " FAIL("other session") "END IF; ",
+                      f->key, f->thread, MARIADB_OTHER_SESSION);
+    n += mariadb_sql_parts(f, which, sql + n, MARIADB_SQL_SIZE - (size_t)n);
+    snprintf(sql + n, MARIADB_SQL_SIZE - (size_t)n, "; END");
+}
+
+void mariadb_sql_write_compound(const struct mariadb_facts *f, enum mariadb_sql which,
+                                char sql[MARIADB_SQL_SIZE])
+{
+    bool has_one_part = which == SQL_XA_COMMIT || which == SQL_XA_ROLLBACK || which == SQL_CLEAN_UP;
+
+    if (which == SQL_BEGIN)
+        mariadb_sql_begin(f, sql);
+    else if (which == SQL_ASK)
+        mariadb_sql_ask(f, sql);
+    else if (which == SQL_LOCATE)
+        strcpy(sql, SELECT_ONE_VALUE(MARIADB_LOCATION_AS(IN_HEX) ", " IN_HEX("@@in_transaction"), ""));
+    else if (has_one_part && !f->for_any_driver)
+        (void)mariadb_sql_parts(f, which, sql, MARIADB_SQL_SIZE);
+    else
+        mariadb_sql_compound(f, which, sql);
+}

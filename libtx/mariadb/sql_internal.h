@@ -1,0 +1,39 @@
+/* sql_internal: the pieces of SQL that both forms of a branch's statements share. */
+#ifndef ASSENT_LIBTX_MARIADB_SQL_INTERNAL_H
+#define ASSENT_LIBTX_MARIADB_SQL_INTERNAL_H
+
+#include "libtx/mariadb/sql.h"
+
+/* SELECT COUNTS FROM_COUNTERS(…) reads the session's counters in two columns: writes plus rollbacks, and
+ * rollbacks alone (UNDONE). MariaDB has separate counters for internal temporary tables. MySQL counts them as
+ * writes, so a branch that only reads may be prepared. Keep it short: apart from the commit, reading the
+ * counters takes most of the server's time for a branch, and each further CAST or IF adds a tenth. */
+#define UNDONE "SUM(IF(VARIABLE_NAME = 'HANDLER_ROLLBACK', VARIABLE_VALUE, 0))"
+#define COUNTS "SUM(VARIABLE_VALUE), " UNDONE
+#define FROM_COUNTERS(table)                 \
+    " FROM " table " WHERE VARIABLE_NAME IN" \
+    " ('HANDLER_DELETE', 'HANDLER_ROLLBACK', 'HANDLER_UPDATE', 'HANDLER_WRITE')"
+
+/* Fails unless the session is in exactly this branch; otherwise changes nothing. Takes the xid twice. */
+#define WHILE_IN_THIS_BRANCH "XA END %s; XA START %s RESUME; "
+
+/* A user variable that libtx sets when a branch begins. If it is missing later, the session was reset or
+ * reconnected. */
+#define MARKER "@assent_branch"
+
+/* The columns of SQL_BEGIN before the location. `own` is the column that differs between the dialects. */
+#define BEGUN_WITH(own) \
+    COUNTS ", " MARIADB_FORCES_LOG ", " MARIADB_FORCES_BINLOG ", " own ", CONNECTION_ID(), " MARIADB_STAMP
+
+/* A text as a column of a single value. CONCAT_WS would skip a null. */
+#define IN_HEX(text) "IFNULL(HEX(LEFT(CAST(" text " AS BINARY), 127)), '00')"
+
+/* Writes SQL_END_AND_ROLLBACK, SQL_XA_COMMIT, SQL_XA_ROLLBACK or SQL_CLEAN_UP, and returns its length. */
+int mariadb_sql_write_ending(const struct mariadb_facts *f, enum mariadb_sql which, char *to, size_t size);
+
+/* These implement mariadb_sql_write() for a dialect with compound statements, and for one without. */
+void mariadb_sql_write_compound(const struct mariadb_facts *f, enum mariadb_sql which,
+                                char sql[MARIADB_SQL_SIZE]);
+void mariadb_sql_write_plain(const struct mariadb_facts *f, enum mariadb_sql which, char sql[MARIADB_SQL_SIZE]);
+
+#endif

@@ -1,0 +1,113 @@
+/* sql_plain: a branch's SQL for MySQL, which has no compound statements. So the server cannot test a condition,
+ * and branch.c tests the result instead. A result always comes from the last statement.
+ *
+ * An unknown driver may reconnect between any two statements. In the new session each XA statement of a running
+ * branch fails, and so does the receipt's INSERT.
+ */
+#include <stdio.h>
+
+#include "libtx/mariadb/sql_internal.h"
+
+/* Takes the table's name. */
+#define COUNTERS FROM_COUNTERS("%s")
+
+/* Selects the columns as one binary string of digits, hexadecimal digits and commas. The session's character
+ * sets may be ones in which even these are not ASCII, and its sql_select_limit may be 0. */
+#define SELECT_ONE_VALUE(columns, from) \
+    "SELECT CAST(CONVERT(CONCAT_WS(',', " columns ") USING ascii) AS BINARY)" from " LIMIT 1"
+
+/* It also sets the marker. Takes the key and the dialect's detaches_sql. */
+#define BEGUN BEGUN_WITH("IF(LENGTH(" MARKER " := %s), %s, 0)")
+
+/* MySQL does not say whether a session is in a transaction, so assume that it is. Takes the key. */
+#define ASKED COUNTS ", " MARKER " <=> %s, 1"
+
+/* Fails in a transaction with MARIADB_IN_TRANSACTION, and otherwise changes nothing. */
+#define WHILE_IDLE "SET TRANSACTION ISOLATION LEVEL REPEATABLE READ; ROLLBACK AND NO CHAIN NO RELEASE; "
+
+static void plain_begin(const struct mariadb_facts *f, char *to, size_t size)
+{
+    const struct mariadb_dialect *d = f->dialect;
+
+    snprintf(to, size,
+             f->for_any_driver ? "XA START %s; " SELECT_ONE_VALUE(
+                                     BEGUN ", " MARIADB_LOCATION_AS(IN_HEX) ", " IN_HEX("@@version"), COUNTERS)
+                               : "XA START %s; SELECT " BEGUN ", " MARIADB_LOCATION COUNTERS " LIMIT 1",
+             f->xid, f->key, d->detaches_sql, d->session_status);
+}
+
+static void plain_ask(const struct mariadb_facts *f, char *to, size_t size)
+{
+    snprintf(to, size,
+             f->for_any_driver ? SELECT_ONE_VALUE(ASKED, COUNTERS) : "SELECT " ASKED COUNTERS " LIMIT 1",
+             f->key, f->dialect->session_status);
+}
+
+static size_t plain_check_branch(const struct mariadb_facts *f, char *to, size_t size)
+{
+    return f->in_branch ? 0 : (size_t)snprintf(to, size, WHILE_IN_THIS_BRANCH, f->xid, f->xid);
+}
+
+/* Outside the branch the receipt would be autocommitted, and would prove a commit that never happened. So in
+ * another session its key is null, and the INSERT fails with MARIADB_NULL_KEY. */
+static size_t plain_end_with_receipt(const struct mariadb_facts *f, char *to, size_t size)
+{
+    char key[2 * XA_KEY_SQL_SIZE + 96];
+    size_t n = plain_check_branch(f, to, size);
+
+    snprintf(key, sizeof key, "IF(" MARKER " <=> %s AND CONNECTION_ID() = %lu, %s, NULL)", f->key, f->thread,
+             f->key);
+    return n + (size_t)snprintf(to + n, size - n, XA_RECEIPT_INSERT_FORMAT "; XA END %s; ",
+                                XA_RECEIPT_INSERT_ARGUMENTS(f->dialect, key), f->xid);
+}
+
+/* With an unknown driver, a stray statement may have written since SQL_ASK, and the counters cannot be read
+ * between XA END and a commit. So the branch is rolled back, and the counters then show whether that has lost
+ * anything. */
+static void plain_end_read_only(const struct mariadb_facts *f, char *to, size_t size)
+{
+    size_t n = (size_t)snprintf(
+        to, size, f->for_any_driver ? "XA END %s; XA ROLLBACK %s; " : "XA END %s; XA COMMIT %s ONE PHASE",
+        f->xid, f->xid);
+
+    if (f->for_any_driver)
+        plain_ask(f, to + n, size - n);
+}
+
+void mariadb_sql_write_plain(const struct mariadb_facts *f, enum mariadb_sql which, char sql[MARIADB_SQL_SIZE])
+{
+    const size_t size = MARIADB_SQL_SIZE;
+    size_t n;
+
+    switch (which) {
+    case SQL_VERSION:
+        snprintf(sql, size, SELECT_ONE_VALUE(IN_HEX("@@version"), ""));
+        break;
+    case SQL_BEGIN:
+        plain_begin(f, sql, size);
+        break;
+    case SQL_ASK:
+        plain_ask(f, sql, size);
+        break;
+    case SQL_END_READ_ONLY:
+        plain_end_read_only(f, sql, size);
+        break;
+    case SQL_CHECK:
+        n = plain_check_branch(f, sql, size);
+        plain_ask(f, sql + n, size - n);
+        break;
+    case SQL_PREPARE:
+        n = plain_end_with_receipt(f, sql, size);
+        snprintf(sql + n, size - n, "XA PREPARE %s", f->xid);
+        break;
+    case SQL_COMMIT:
+        n = plain_end_with_receipt(f, sql, size);
+        snprintf(sql + n, size - n, "XA COMMIT %s ONE PHASE", f->xid);
+        break;
+    case SQL_LOCATE:
+        snprintf(sql, size, WHILE_IDLE SELECT_ONE_VALUE(MARIADB_LOCATION_AS(IN_HEX) ", '30'", ""));
+        break;
+    default:
+        (void)mariadb_sql_write_ending(f, which, sql, size);
+    }
+}
