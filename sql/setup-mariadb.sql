@@ -24,6 +24,8 @@
 -- that use the step-wise interface; if you may not grant that, the script goes on without it. XA RECOVER, XA COMMIT and
 -- XA ROLLBACK need no right in MariaDB: every user who can log in can list and finish any branch.
 
+/*!80000 SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT = 'This server is MySQL. Run setup-mysql.sql' */;
+
 SET @agent = COALESCE(@agent, 'assent_agent@localhost');
 SET @applications = COALESCE(@applications, '');
 SET @databases = COALESCE(@databases, '');
@@ -42,7 +44,9 @@ CREATE PROCEDURE IF NOT EXISTS assent.binlog_status() SQL SECURITY DEFINER SHOW 
 
 DELIMITER //
 BEGIN NOT ATOMIC
-    DECLARE rest TEXT DEFAULT @databases;
+    DECLARE rest TEXT CHARACTER SET utf8mb4 DEFAULT @databases;
+    DECLARE name TEXT CHARACTER SET utf8mb4;
+    DECLARE backslash TEXT CHARACTER SET utf8mb4 DEFAULT CHAR(92);
     DECLARE EXIT HANDLER FOR 1819 SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT =
         'This server validates passwords. Create the agent''s user with a password, then run this script again';
     EXECUTE IMMEDIATE CONCAT('CREATE USER IF NOT EXISTS ', @agent);
@@ -57,7 +61,10 @@ BEGIN NOT ATOMIC
         EXECUTE IMMEDIATE CONCAT('GRANT SELECT, INSERT ON assent.receipt TO ', @applications);
     END IF;
     WHILE rest <> '' DO
-        EXECUTE IMMEDIATE CONCAT('GRANT SELECT, INSERT, UPDATE, DELETE, EXECUTE, CREATE TEMPORARY TABLES ON `', TRIM(SUBSTRING_INDEX(rest, ',', 1)),
+        -- GRANT takes a database's name as a pattern.
+        SET name = REPLACE(REPLACE(TRIM(SUBSTRING_INDEX(rest, ',', 1)), '`', '``'), backslash, REPEAT(backslash, 2));
+        SET name = REPLACE(REPLACE(name, '_', CONCAT(backslash, '_')), '%', CONCAT(backslash, '%'));
+        EXECUTE IMMEDIATE CONCAT('GRANT SELECT, INSERT, UPDATE, DELETE, EXECUTE, CREATE TEMPORARY TABLES ON `', name,
                                  '`.* TO ', @agent);
         SET rest = IF(LOCATE(',', rest) = 0, '', SUBSTRING(rest, LOCATE(',', rest) + 1));
     END WHILE;

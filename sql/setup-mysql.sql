@@ -25,6 +25,8 @@
 -- deadlock's victim, for programs that use the step-wise interface; if you may not grant that, the script goes on
 -- without it. XA COMMIT and XA ROLLBACK need no right in MySQL: every user who knows a branch's name can finish it.
 
+/*M! SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT = 'This server is MariaDB. Run setup-mariadb.sql' */;
+
 SET @agent = COALESCE(@agent, 'assent_agent@localhost');
 SET @applications = COALESCE(@applications, '');
 SET @databases = COALESCE(@databases, '');
@@ -66,6 +68,8 @@ CREATE PROCEDURE assent.setup(agent TEXT CHARACTER SET utf8mb4, applications TEX
 BEGIN
     DECLARE name TEXT CHARACTER SET utf8mb4;
     DECLARE backslash TEXT CHARACTER SET utf8mb4 DEFAULT CHAR(92);
+    DECLARE EXIT HANDLER FOR 1410 SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT =
+        'One of the applications has no account on this server. Create it, then run this script again';
 
     -- The password's beginning satisfies validate_password.
     CALL assent.setup_execute(CONCAT('CREATE USER IF NOT EXISTS ', agent, ' IDENTIFIED BY ''AZaz09-+',

@@ -1,0 +1,197 @@
+/* test_sql_scripts: the scripts in sql/ for MariaDB and MySQL, on a server with a binary log. */
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "libtx/shared/db/mariadb.h"
+#include "tests/lib/kit.h"
+
+enum { DATABASE_DENIED = 1044, LOGIN_DENIED = 1045 };
+
+static struct kit kit; /* only its world is used */
+static struct world_server *bank;
+
+static int open_server(void **state)
+{
+    (void)state;
+    kit.world = world_new(&(struct world_options){.name = "scripts", .no_fsync = true, .fail = kit_fail});
+    bank = world_server_new(kit.world, "bank",
+                            &(struct world_server_options){
+                                .mariadb = true, .settings = WORLD_ARGS("log-bin=binlog", "sync-binlog=1")});
+    world_accounts(bank, 1, 100);
+    return 0;
+}
+
+static void assert_script(const char *user, const char *script, const char *variables, const char *part)
+{
+    struct world_output o = world_server_script(bank, user, script, variables);
+
+    if (o.code != 0 || strstr(o.text, part) == NULL)
+        fail_msg("%s: expected \"%s\", got: %s%s", variables, part, o.text, o.error);
+    world_output_release(&o);
+}
+
+/* Logs in without a password and runs `sql`. Returns the error's number, or 0. */
+static unsigned try_as(const char *user, const char *database, const char *sql)
+{
+    MYSQL *my = mysql_init(NULL);
+    unsigned number;
+
+    if (mysql_real_connect(my, "127.0.0.1", user, "", database, world_server_port(bank), NULL, 0) != NULL)
+        mysql_query(my, sql);
+    number = mysql_errno(my);
+    mysql_close(my);
+    return number;
+}
+
+static void assert_names_are_literal(const char *agent, const char *mode)
+{
+    static const char *const granted[] = {"my_shop", "5%", "a`b", "c\\d", "caf\xc3\xa9"};
+    char variables[256];
+
+    world_sql(bank, "CREATE USER %s@'127.0.0.1'", agent);
+    snprintf(variables, sizeof variables,
+             "SET NAMES utf8mb4, sql_mode = '%s', @agent = '%s@127.0.0.1',"
+             " @databases = CONCAT('my_shop, 5%%,a`b, caf\xc3\xa9, c', CHAR(92 USING utf8mb4), 'd')",
+             mode, agent);
+    assert_script("root", "setup", variables, "ready");
+    for (size_t i = 0; i < sizeof granted / sizeof *granted; i++) {
+        world_sql(bank, "CREATE DATABASE IF NOT EXISTS `%s`",
+                  strcmp(granted[i], "a`b") == 0 ? "a``b" : granted[i]);
+        assert_int_equal(try_as(agent, granted[i], "DO 0"), 0);
+    }
+    assert_int_equal(try_as(agent, "myxshop", "DO 0"), DATABASE_DENIED);
+    assert_int_equal(try_as(agent, "500", "DO 0"), DATABASE_DENIED);
+}
+
+static void test_a_database_name_is_no_pattern(void **state)
+{
+    (void)state;
+    assert_names_are_literal("plain", "");
+    assert_names_are_literal("ansi", "ANSI,NO_BACKSLASH_ESCAPES");
+}
+
+static void test_a_log_that_is_not_forced_is_reported(void **state)
+{
+    (void)state;
+    world_sql(bank, "SET GLOBAL innodb_flush_log_at_trx_commit = 2, GLOBAL sync_binlog = 0");
+    assert_script("root", "setup", "DO 0", "set innodb_flush_log_at_trx_commit = 1");
+    world_sql(bank, "SET GLOBAL innodb_flush_log_at_trx_commit = 1");
+    assert_script("root", "setup", "DO 0", "set sync_binlog = 1");
+    world_sql(bank, "SET GLOBAL sync_binlog = 1");
+}
+
+static bool shows_the_waiter(void *arg)
+{
+    struct world_output o = world_server_script(bank, "root", "in-doubt", "DO 0");
+    bool shows = strstr(o.text, arg) != NULL;
+
+    assert_string_equal(o.error, "");
+    world_output_release(&o);
+    world_sleep_ms(150); /* InnoDB refreshes INNODB_TRX only after 100 ms without a reader */
+    return shows;
+}
+
+static void test_a_branch_in_doubt_is_shown_with_its_waiter(void **state)
+{
+    static char blocked[] = "UPDATE accounts SET balance = 2";
+    const struct txid id = {0xabcd, 7, 42, 0x1234567890abcdef};
+    char xid[XA_XID_SQL_SIZE], receipt[XA_RECEIPT_SQL_SIZE];
+    MYSQL *waiter = kit_connect_mariadb(world_server_port(bank));
+
+    (void)state;
+    xa_xid_format(&id, 3, xid);
+    xa_xid_receipt(world_dialect(), &id, 3, receipt);
+    world_sql(bank, "XA START %s; UPDATE accounts SET balance = 1; %s; XA END %s; XA PREPARE %s", xid, receipt,
+              xid, xid);
+    assert_script("root", "in-doubt", "DO 0", "000000000000abcd-7-42-1234567890abcdef\t3\t");
+    assert_int_equal(mysql_query(waiter, "SET innodb_lock_wait_timeout = 1000"), 0);
+    assert_int_equal(mysql_send_query(waiter, blocked, strlen(blocked)), 0);
+    assert_true(world_wait(KIT_SETTLE_MS, shows_the_waiter, blocked));
+    world_sql(bank, "XA ROLLBACK %s", xid);
+    assert_int_equal(mysql_read_query_result(waiter), 0);
+    mysql_close(waiter);
+}
+
+/* MySQL */
+
+static void test_partial_revokes_leave_names_literal(void **state)
+{
+    (void)state;
+    world_sql(bank, "SET GLOBAL partial_revokes = ON");
+    assert_names_are_literal("partial", "");
+    world_sql(bank, "SET GLOBAL partial_revokes = OFF");
+}
+
+static void test_a_server_that_does_not_detach_is_reported(void **state)
+{
+    (void)state;
+    world_sql(bank, "SET GLOBAL xa_detach_on_prepare = OFF");
+    assert_script("root", "setup", "DO 0", "set xa_detach_on_prepare = ON");
+    world_sql(bank, "SET GLOBAL xa_detach_on_prepare = ON");
+}
+
+static void test_a_new_agent_needs_a_password(void **state)
+{
+    (void)state;
+    world_sql(bank, "INSTALL COMPONENT 'file://component_validate_password'");
+    assert_script("root", "setup", "SET @agent = 'anywhere'", "ready");
+    world_sql(bank, "UNINSTALL COMPONENT 'file://component_validate_password'");
+    assert_int_equal(try_as("anywhere", NULL, "DO 0"), LOGIN_DENIED);
+}
+
+static void test_an_unknown_application_is_explained(void **state)
+{
+    struct world_output o = world_server_script(bank, "root", "setup", "SET @applications = 'nobody'");
+
+    (void)state;
+    assert_int_equal(o.code, 1);
+    assert_non_null(strstr(o.error, "has no account"));
+    world_output_release(&o);
+}
+
+/* The administrator has its rights through a role, as on managed services, and lacks CONNECTION_ADMIN. */
+static void test_an_administrator_needs_no_super(void **state)
+{
+    static const char variables[] =
+        "SET @agent = 'managed', @applications = 'app@127.0.0.1', @databases = 'bank, my_shop'";
+
+    (void)state;
+    world_sql(bank,
+              "DROP DATABASE assent; CREATE ROLE owner; CREATE USER boss DEFAULT ROLE owner;"
+              "GRANT SELECT, INSERT, UPDATE, DELETE, CREATE, DROP, PROCESS, EXECUTE, CREATE TEMPORARY TABLES,"
+              " REPLICATION CLIENT, CREATE ROUTINE, ALTER ROUTINE, CREATE USER, XA_RECOVER_ADMIN"
+              " ON *.* TO owner WITH GRANT OPTION");
+    assert_script("boss", "setup", variables, "ready");
+    world_sql(bank, "ALTER USER managed IDENTIFIED BY ''");
+    assert_script("boss", "setup", variables, "ready");
+    assert_script("boss", "in-doubt", "DO 0", "Newest committed receipts");
+    assert_int_equal(try_as("managed", "bank", "XA RECOVER"), 0);
+    assert_int_equal(try_as("managed", "my_shop", "CALL assent.binlog_status()"), 0);
+    assert_int_equal(try_as("managed", NULL, "SELECT * FROM performance_schema.data_lock_waits"), 0);
+    assert_int_equal(
+        world_sql_number(bank,
+                         "SELECT COUNT(*) FROM information_schema.routines WHERE routine_schema = 'assent'"),
+        1);
+}
+
+int main(void)
+{
+    const struct CMUnitTest both[] = {
+        cmocka_unit_test(test_a_database_name_is_no_pattern),
+        cmocka_unit_test(test_a_log_that_is_not_forced_is_reported),
+        cmocka_unit_test(test_a_branch_in_doubt_is_shown_with_its_waiter),
+    };
+    const struct CMUnitTest mysql[] = {
+        cmocka_unit_test(test_partial_revokes_leave_names_literal),
+        cmocka_unit_test(test_a_server_that_does_not_detach_is_reported),
+        cmocka_unit_test(test_a_new_agent_needs_a_password),
+        cmocka_unit_test(test_an_unknown_application_is_explained),
+        cmocka_unit_test(test_an_administrator_needs_no_super),
+    };
+    int failed = cmocka_run_group_tests(both, open_server, NULL);
+
+    if (world_is_mysql() && bank != NULL)
+        failed += cmocka_run_group_tests(mysql, NULL, NULL);
+    return kit_close(&kit, failed);
+}
