@@ -259,8 +259,8 @@ make bench NAME=list  list the benchmarks; another NAME runs one
 make clean            remove build/
 
 docs/contributing.md describes the longer checks:
-  test-python test-python-newest test-upgrade test-postgresql test-page
-  test-monitoring test-deb test-paused-owner
+  test-python test-python-newest test-upgrade test-postgresql test-mysql
+  test-page test-monitoring test-deb test-paused-owner
   asan tsan memcheck mallocs fuzz coverage mutants
   sim sim-nightly soak model model-full proof systemd-score
 endef

@@ -17,6 +17,23 @@ test-postgresql: deps
 run-postgresql:
 	@tests/tools/run-postgresql $(B)/log-postgresql '$(POSTGRESQL)' $(VERSIONED)
 
+# MySQL
+
+# Runs tests with MySQL in MariaDB's place: every program in tests/e2e/mysql, and those below. NAME:PATTERN runs only the
+# matching cases. The server comes from conda-forge, and is installed in MYSQL_PREFIX once.
+MYSQL ?= 8.4
+MYSQL_PREFIX ?= build/mysql-$(MYSQL)
+MYSQL_TESTS := $(patsubst tests/e2e/mysql/test_%.c,%,$(wildcard tests/e2e/mysql/test_*.c))
+MYSQL_TESTS += sql_scripts
+MYSQL_PYTEST_ARGS :=
+MYSQL_PROGRAMS = $(foreach t,$(MYSQL_TESTS),build/test/tests/e2e/test_$(firstword $(subst :, ,$(t))))
+build-mysql: deps
+	@tests/tools/install-deps mysql $(MYSQL) $(abspath $(MYSQL_PREFIX)) && tests/tools/install-deps python
+	@$(MAKE) --no-print-directory -j$(JOBS) V=test build-python $(MYSQL_PROGRAMS)
+test-mysql: build-mysql
+	@tests/tools/in-temporary tests/tools/run-mysql build/test $(MYSQL_PREFIX) "$(MYSQL_PYTEST_ARGS)" \
+	  $(MYSQL_TESTS:%='build/test/tests/e2e/test_%')
+
 # Upgrades
 
 # Tests this version against each release: a rolling upgrade and downgrade, and the state that each leaves
@@ -86,5 +103,5 @@ test-deb: deb
 	@tests/tools/install-deps test-deb
 	@tests/e2e/packages/run $(STEPS)
 
-.PHONY: test-postgresql run-postgresql build-upgrade test-upgrade run-upgrade build-python test-python python-newest \
-        test-python-newest test-page run-page test-monitoring test-paused-owner test-deb
+.PHONY: test-postgresql run-postgresql build-mysql test-mysql build-upgrade test-upgrade run-upgrade build-python test-python \
+        python-newest test-python-newest test-page run-page test-monitoring test-paused-owner test-deb
