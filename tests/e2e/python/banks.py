@@ -19,6 +19,8 @@ BUILD = pathlib.Path(os.environ["ASSENT_BUILD"])
 BANKS = BANK_A, BANK_B = os.environ["STAGE_BANK_A"], os.environ["STAGE_BANK_B"]
 # Arguments for the connect() of PyMySQL and mysqlclient.
 BANK_M = dict(host="127.0.0.1", port=int(os.environ["STAGE_BANK_M_PORT"]), user="app", database="bank")
+IS_MYSQL = os.environ["STAGE_BANK_M_KIND"] == "mysql"
+ISOLATION = "@@transaction_isolation" if IS_MYSQL else "@@tx_isolation"
 UNCHANGED, MOVED = [1000, 1000], [990, 1010]
 
 
@@ -34,8 +36,10 @@ def postgresql_admin(bank):
 
 @functools.cache
 def mariadb_admin():
-    return pymysql.connect(**BANK_M | {"user": "root"}, autocommit=True,
-                           init_command="SET innodb_lock_wait_timeout = 60, tx_isolation = 'READ-COMMITTED'")
+    conn = pymysql.connect(**BANK_M | {"user": "root"}, autocommit=True,
+                           init_command="SET innodb_lock_wait_timeout = 60")
+    sql(conn, "SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED")
+    return conn
 
 
 def sql(conn, statement, *parameters):

@@ -12,13 +12,14 @@ import django
 import django_site
 import pytest
 from assent.django import atomic, get_client
-from banks import BANK_A, admin, before_next, kill_session, python, sql
+from banks import BANK_A, ISOLATION, admin, before_next, kill_session, python, sql
 from django.core.exceptions import SynchronousOnlyOperation
 from django.db import (DatabaseError, IntegrityError, InterfaceError, close_old_connections, connections,
                        transaction)
 from django.test import override_settings
 from django.utils.connection import ConnectionDoesNotExist
 from django_site import ALL, BANKS, NO_COORDINATOR, Account, add, add_everywhere, connected, gains, once
+from meddler import Meddler
 
 site, labels = django_site.site, django_site.labels
 pytestmark = pytest.mark.usefixtures("site")
@@ -114,9 +115,9 @@ def test_only_the_block_ends_the_transaction():
 
 
 @once
-def test_an_unknown_outcome_runs_no_hook(meddler):
+def test_an_unknown_outcome_runs_no_hook(monkeypatch):
     with override_settings(ASSENT={"COMMIT_TIMEOUT_MS": 500}):
-        with meddler.withholding_the_decision(), pytest.raises(assent.InDoubt), atomic(*ALL):
+        with Meddler(monkeypatch).withholding_the_decision(), pytest.raises(assent.InDoubt), atomic(*ALL):
             add_everywhere(1)
             transaction.on_commit(pytest.fail)
         assert gains() in ([0, 0, 0], [1, 1, 1])
@@ -163,7 +164,7 @@ def test_the_isolation_level_applies(monkeypatch):
         with atomic(*ALL):
             add_everywhere(1)
             assert sql(connections["bank_b"], "SHOW transaction_isolation") == "serializable"
-            assert sql(connections["bank_m"], "SELECT @@tx_isolation") == "SERIALIZABLE"
+            assert sql(connections["bank_m"], f"SELECT {ISOLATION}") == "SERIALIZABLE"
     assert gains() == [2, 2, 2]
 
 
