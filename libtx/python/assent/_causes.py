@@ -25,7 +25,7 @@ def _unwrap(cause: object) -> object:
 
 
 def read_codes(exception: BaseException) -> tuple[str | None, int | None]:
-    """Return PostgreSQL's SQLSTATE and MariaDB's number. The program's own exceptions have neither."""
+    """Return PostgreSQL's SQLSTATE and MariaDB's or MySQL's number. Other exceptions have neither."""
     packages = _find_packages(cause := _unwrap(exception))
     if packages & _POSTGRESQL_DRIVERS:
         return getattr(cause, "sqlstate", None) or getattr(cause, "pgcode", None), None

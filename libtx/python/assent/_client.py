@@ -90,7 +90,8 @@ class Transaction(BaseTransaction):
         After any `Error` but `UsageError`, the transaction cannot commit. If the arguments are rejected, with
         `UsageError`, `TypeError` or `ValueError`, nothing is sent and the transaction stays as it was.
 
-        Write parameters as $1, $2 for PostgreSQL, and as ? for MariaDB. They travel apart from the statement.
+        Write parameters as $1, $2 for PostgreSQL, and as ? for MariaDB and MySQL.
+        They travel apart from the statement.
 
         >>> with client.transaction() as t:
         ...     t.execute("bank_a", "SELECT balance, $1::text FROM accounts WHERE id = $2", ["it's", 1])

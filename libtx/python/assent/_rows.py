@@ -41,7 +41,7 @@ def _choose_type(number: int, value: object) -> int:
     if isinstance(value, (str, uuid.UUID, datetime.date, datetime.time)):
         return TXN_TEXT
     raise TypeError(f"parameter {number}: cannot send {type(value).__name__}; convert it to text. Pass bytes "
-                    "as value.hex(), with decode($1, 'hex') in PostgreSQL or UNHEX(?) in MariaDB")
+                    "as value.hex(), with decode($1, 'hex') in PostgreSQL or UNHEX(?) in MariaDB and MySQL")
 
 
 def _encode_parameter(number: int, value: object) -> TxnValue:
@@ -50,7 +50,7 @@ def _encode_parameter(number: int, value: object) -> TxnValue:
     if value is None:
         return TxnValue()
     if isinstance(value, bool):
-        value = int(value)  # the one spelling that both PostgreSQL and MariaDB accept
+        value = int(value)  # the one spelling that all databases accept
     return TxnValue(_choose_type(number, value), encode(f"parameter {number}", str(value)))
 
 

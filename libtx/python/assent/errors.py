@@ -7,7 +7,7 @@ class Error(Exception):
     `code` is libtx's number for the error, and `text` names the cause. `transaction_id` is None if the error
     belongs to no transaction, or if the coordinators have no record to look up.
 
-    `resource` is the one to blame, and `sqlstate` and `number` (MariaDB) are the database's own codes.
+    `resource` is the one to blame, and `sqlstate` and `number` (MariaDB, MySQL) are the database's own codes.
     Each is None if there is none. `retryable` says that nothing is committed, and that another run can succeed.
 
     >>> try:

@@ -9,13 +9,14 @@ import assent
 import psycopg
 import sqlalchemy
 from assent.sqlalchemy import atomic
-from banks import BANK_A, BANK_B, BANK_M, admin, balances, kill_session, sql
+from banks import BANK_A, BANK_B, BANK_M, IS_MYSQL, admin, balances, kill_session, sql
 from sqlalchemy import event, text
 from sqlalchemy.ext.asyncio import AsyncSession, create_async_engine
 from sqlalchemy.orm import Session, declarative_base, sessionmaker
 
 IS_2 = sqlalchemy.__version__ >= "2"
-SYNC = ["postgresql+psycopg2", *["postgresql+psycopg"] * IS_2, "mysql+pymysql", "mariadb+mysqldb"]
+DIALECT = "mysql" if IS_MYSQL else "mariadb"  # SQLAlchemy's dialect `mariadb` refuses MySQL.
+SYNC = ["postgresql+psycopg2", *["postgresql+psycopg"] * IS_2, "mysql+pymysql", f"{DIALECT}+mysqldb"]
 ASYNC = ["postgresql+asyncpg", *["postgresql+psycopg_async"] * IS_2,
          *["mysql+aiomysql"] * bool(importlib.util.find_spec("aiomysql"))]
 DRIVERS = SYNC + ASYNC

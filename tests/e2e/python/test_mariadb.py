@@ -1,14 +1,17 @@
-"""What is special about MariaDB's drivers."""
+"""What is special about the drivers of MariaDB and MySQL."""
 
 import contextlib
+import itertools
 import threading
 
 import assent
+import assent.testing
 import pytest
-from banks import BANK_M, MOVED, UNCHANGED, admin, growing_timeouts_ms, sql
+from assent._libtx import TX_MARIADB, TX_MYSQL, libtx
+from banks import BANK_M, IS_MYSQL, MOVED, UNCHANGED, admin, growing_timeouts_ms, sql, wait_until
 from drivers import done, entered
 from pymysql.constants import FIELD_TYPE
-from scene import DEBIT, MARIADB, READ, with_drivers
+from scene import CREDIT, DEBIT, LOCK_OTHER, MARIADB, READ, with_drivers
 
 pytestmark = pytest.mark.filterwarnings("ignore:.*reconnect:DeprecationWarning")
 
@@ -27,6 +30,69 @@ async def test_commits_after_a_handled_duplicate_key(s):
         with pytest.raises(s.driver.module.IntegrityError):
             await s.sql("INSERT INTO accounts VALUES (1, 0)")
     assert s.balances() == MOVED
+
+
+@pytest.mark.parametrize("greeting", [None, "5.5.30"])
+@with_drivers(*MARIADB)
+async def test_libtx_asks_for_the_server_unless_the_greeting_names_mariadb(s, greeting, monkeypatch):
+    def note_kind(pointer, kind, *others, function=libtx().tx_conn_new):
+        kinds.append(kind)
+        return function(pointer, kind, *others)
+
+    kinds = []
+    monkeypatch.setattr(libtx(), "tx_conn_new", note_kind)
+    if greeting:  # a proxy's
+        s.conn.get_server_info = lambda: greeting
+    await s.assert_moves()
+    assert kinds[0] == (TX_MYSQL if IS_MYSQL or greeting else TX_MARIADB)
+
+
+@pytest.mark.filterwarnings("error::pymysql.Warning")
+@with_drivers("aiomysql")
+async def test_assent_causes_no_warning(s):
+    """Only aiomysql turns the server's warnings into Python's."""
+    for client in s.client, assent.testing.AsyncClient():
+        for statement, partners, end in itertools.product([READ, DEBIT], range(2), ["commit", "rollback"]):
+            async with client.transaction() as t:
+                await s.enlist(t)
+                await s.sql(statement)
+                if partners:
+                    await t.enlist("bank_b", s.other)
+                    await s.other.execute(CREDIT)
+                await getattr(t, end)()
+        async with client.snapshot({s.resource: s.conn}):
+            await s.sql(READ)
+    assert (s.balances(), s.conn.closed) == ([960, 1040], False)
+
+
+@with_drivers(*MARIADB)
+async def test_retry_gets_past_nowait(s):
+    @assent.retry(attempts=2)
+    async def transfer():
+        async with s.transaction() as t:
+            await s.move(t)
+            try:
+                await s.sql(LOCK_OTHER + " NOWAIT")
+            except s.driver.errors as error:
+                numbers.append(error.args[0])
+                await done(blocker.rollback())
+                raise
+
+    numbers, blocker = [], await s.connect()
+    await s.sql(LOCK_OTHER, blocker)
+    await transfer()
+    assert (numbers, s.balances()) == ([3572 if IS_MYSQL else 1205], MOVED)
+
+
+@with_drivers(*MARIADB)
+async def test_the_server_ends_an_idle_session(s):
+    is_alive = f"SELECT count(*) FROM information_schema.processlist WHERE id = {s.conn.thread_id()}"
+    with pytest.raises(assent.RolledBack) as caught:
+        async with s.transaction() as t:
+            await s.move(t)
+            await s.sql("SET wait_timeout = 1")
+            wait_until(lambda: not sql(admin(BANK_M), is_alive))
+    assert (caught.value.resource, caught.value.retryable, s.balances()) == ("bank_m", True, UNCHANGED)
 
 
 @with_drivers(*MARIADB)

@@ -2,7 +2,7 @@
 
 import assent
 import pytest
-from banks import MOVED, UNCHANGED
+from banks import IS_MYSQL, ISOLATION, MOVED, UNCHANGED
 from engines import (DRIVERS, MARIADB, POSTGRESQL, Payee, Payer, execute_raw, fail_after, open_banks,
                      prepare_to_cut, transfer)
 from sqlalchemy import event, exc, select, text
@@ -16,7 +16,7 @@ def banks(request, client):
         yield banks
 
 
-@pytest.mark.parametrize("url", DRIVERS + ["mariadb+pymysql", "mysql+mysqldb"])
+@pytest.mark.parametrize("url", DRIVERS + ["mariadb+pymysql", "mysql+mysqldb"] * (not IS_MYSQL))
 def test_it_commits_and_rolls_back_without_a_warning(client, url, caplog):
     with open_banks(url, client, pool_pre_ping=True) as banks:
         log = banks.read_log()
@@ -108,7 +108,7 @@ def test_the_isolation_level_applies(client, url, where):
     level = {"isolation_level": "SERIALIZABLE"}
     with open_banks(url, client, **level if where == "engine" else {}) as banks:
         event.listen(banks.sync_b, "begin", lambda connection: None)
-        setting = "@@tx_isolation" if banks.is_mariadb else "current_setting('transaction_isolation')"
+        setting = ISOLATION if banks.is_mariadb else "current_setting('transaction_isolation')"
         if where == "copy":
             banks.session = banks.make_session(banks.b.execution_options(**level))
         assert [banks.run(work), banks.run(work)] == ["SERIALIZABLE"] * 2

@@ -1,11 +1,11 @@
-"""PyMySQL, mysqlclient and aiomysql. The first two block, so their branches take turns."""
+"""PyMySQL, mysqlclient and aiomysql, on MariaDB or MySQL. The first two block, so their branches take turns."""
 
 import contextlib
 import sys
 from collections.abc import Iterator
 from typing import Any, ClassVar, NoReturn
 
-from .._libtx import TX_MARIADB, TX_RAISES_ERRORS, TxReply
+from .._libtx import TX_MARIADB, TX_MYSQL, TX_RAISES_ERRORS, TxReply
 from .._runtime import Runtime
 from .link import Link, Purpose, failed, lost, succeeded, unwrap
 from .task_link import TaskLink
@@ -17,9 +17,9 @@ SERVER_IS_GONE = 2006, 2013  # CR_SERVER_GONE_ERROR, CR_SERVER_LOST
 
 
 class MariadbLink(Link):
-    """A branch begins with XA START, so MariaDB cannot adopt a transaction, not even a framework's."""
+    """A branch begins with XA START, so it cannot adopt a transaction, not even a framework's."""
 
-    kind = TX_MARIADB
+    kind = TX_MYSQL  # also fits MariaDB, at the price of one question per session
     abilities = TX_RAISES_ERRORS
     package: ClassVar[str]
     converters: ClassVar[str] = "decoders"  # the connection's attribute
@@ -31,6 +31,8 @@ class MariadbLink(Link):
         self._replaced: dict[str, Any] = {}  # the connection's own attributes; None: it uses its class's
         if not self._is_open():
             self.refuse("the connection is closed")
+        if "MariaDB" in conn.get_server_info():  # from the greeting, in which a proxy may name any server
+            self.kind = TX_MARIADB
         self._thread_id = conn.thread_id()
         self.find_tx_conn(conn, self._thread_id)
         # mysqlclient hides the status, and the others miss what a SELECT has begun. libtx refuses those.

@@ -63,8 +63,8 @@ def _check_alias(alias: str, is_real: bool) -> None:
         raise UsageError(f"{alias}: the connection is in a transaction that Django does not know of, such as "
                          "one from BEGIN as SQL. End that transaction first")
     if is_real and wrapper.vendor not in VENDORS:
-        raise UsageError(f"{alias}: Assent takes PostgreSQL and MariaDB, not {wrapper.display_name}. For "
-                         f"tests, put {USE_TESTING_CLIENT} into the test settings")
+        raise UsageError(f"{alias}: Assent takes PostgreSQL, MariaDB and MySQL, not {wrapper.display_name}. "
+                         f"For tests, put {USE_TESTING_CLIENT} into the test settings")
 
 
 def _explain(alias: str, cause: Exception, may_have_committed: bool) -> Error:

@@ -74,7 +74,7 @@ def _find_faults(alias: str, resources: dict[str, str]) -> Iterator[tuple[int, s
                'Set its "ASSENT_RESOURCE" to the name that the agent of its database has.')
     if connections[alias].vendor not in VENDORS and not _is_testing_client():
         yield (7, f"has the unsupported engine {options['ENGINE']}",
-               f"Use PostgreSQL or MariaDB. For tests, set {USE_TESTING_CLIENT}.")
+               f"Use PostgreSQL, MariaDB or MySQL. For tests, set {USE_TESTING_CLIENT}.")
     if options["ATOMIC_REQUESTS"] and MIDDLEWARE not in settings.MIDDLEWARE:
         yield (8, "has ATOMIC_REQUESTS, so assent.django.atomic() refuses it in a view",
                f'Add "{MIDDLEWARE}" to MIDDLEWARE.')

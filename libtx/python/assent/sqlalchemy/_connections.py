@@ -18,6 +18,7 @@ def find_driver_connection(connection: Connection) -> Any:
 
 
 def is_mariadb(connection: Connection) -> bool:
+    """Or MySQL. Either dialect can lead to either server."""
     return connection.dialect.name in ("mysql", "mariadb")
 
 
@@ -60,7 +61,7 @@ def explaining_early_listeners(resource: str, connection: Connection) -> Iterato
     except Error as error:
         if is_mariadb(connection) and (error.number == ER_XAER_OUTSIDE or "in a transaction" in error.text):
             raise UsageError(f"{resource}: a listener for `checkout` or `connect` has used a table, and "
-                             "MariaDB cannot make that transaction a branch. Move the SQL to `begin` or "
+                             "the server cannot make that transaction a branch. Move the SQL to `begin` or "
                              "`after_begin`, or let the listener commit") from error
         raise
 

@@ -14,6 +14,7 @@ from .._libtx import TX_POSTGRESQL, TX_REPLY_LOST, TX_REPLY_OK, TXN_ADOPT, TXN_B
 from .._runtime import IDLE_WAIT_MS, Runtime
 from ..errors import Error, RolledBack, StatementError, UsageError
 
+ER_VARIABLE_NOT_SETTABLE_IN_TRANSACTION = 1766
 NO_SAVEPOINT = "25P01", "3B001", 1305
 IN_FAILED_TRANSACTION = "25P02"
 READ_MARK = "SELECT current_setting('assent.testing', true)"
@@ -116,11 +117,23 @@ class LinkBranch(Branch):
                      reply.sqlstate.decode() if reply.sqlstate else None, reply.number or None,
                      reply.kind == TX_REPLY_LOST)
 
+    async def _is_in_mysql_transaction(self) -> bool:
+        """MySQL lacks @@in_transaction, but refuses to set some variables in a transaction."""
+        if b"MariaDB" in (await self._run("SELECT @@version") or b""):
+            return await self._run("SELECT @@in_transaction") != b"0"
+        try:
+            await self._run("SET SESSION session_track_gtids = @@SESSION.session_track_gtids")
+        except Failed as cause:
+            if cause.number == ER_VARIABLE_NOT_SETTABLE_IN_TRANSACTION:
+                return True
+            raise
+        return False
+
     async def begin(self) -> None:
         self._link.tx_conn.resource = self.resource
         await self._link.begin()
-        # MariaDB's BEGIN would commit it, and not every driver shows it.
-        if not self._is_postgresql and await self._run("SELECT @@in_transaction") != b"0":
+        # On MariaDB and MySQL, BEGIN would commit it, and not every driver shows it.
+        if not self._is_postgresql and await self._is_in_mysql_transaction():
             self._link.refuse("the connection is in a transaction already; end that first")
         self._is_open = True
         if self._is_snapshot and self._is_postgresql:
@@ -204,7 +217,7 @@ class SavepointBranch(Branch):
                          "block. Leave the block to commit, or raise an exception to roll back")
 
     async def _begin_outer(self) -> None:
-        """MariaDB accepts a savepoint outside of a transaction, and forgets it."""
+        """MariaDB and MySQL accept a savepoint outside of a transaction, and forget it."""
         await self._run(f"SAVEPOINT {self._mark}")
         await self._use_savepoint("RELEASE")
 
