@@ -109,6 +109,9 @@ $(B)/examples/mariadb: TX_LIBS += $(MARIADB_LIBS)
 $(B)/examples/event_loop: $(B)/examples/event_loop.o $(B)/libtx-core.a
 	$(say) LINK $@
 	$(Q)$(CC) $(ALL_LDFLAGS) -o $@ $^ $(PG_LIBS) -luv -lsodium
+$(B)/examples/mysql: $(B)/examples/mysql.o $(B)/libtx-core.a
+	$(say) LINK $@
+	$(Q)$(CC) $(ALL_LDFLAGS) -o $@ $^ $(PG_LIBS) $(MARIADB_LIBS) -lsodium
 $(B)/examples/%: $(B)/examples/%.o $(B)/libtx.a
 	$(say) LINK $@
 	$(Q)$(CC) $(ALL_LDFLAGS) -o $@ $^ $(TX_LIBS)

@@ -1,5 +1,5 @@
-/* mariadb: moves money from an account in a PostgreSQL database to an account in a MariaDB database. Both
- * balances change, or neither does, whatever crashes in between.
+/* mariadb: moves money from an account in a PostgreSQL database to an account in a MariaDB or MySQL
+ * database. Both balances change, or neither does, whatever crashes in between.
  *
  *   mariadb 'host=… dbname=…' HOST PORT USER PASSWORD DATABASE [AMOUNT]
  *
@@ -10,7 +10,7 @@
  * - a key with the role client, named by ASSENT_IDENTITY; or ASSENT_INSECURE=1 for local tests
  * - a coordinator (ASSENT_COORDINATORS, default tcp://127.0.0.1:7401)
  * - an agent that serves the two databases as the resources bank_a and bank_b
- * - sql/setup-mariadb.sql, run with USER among its @applications
+ * - sql/setup-mariadb.sql or sql/setup-mysql.sql, run with USER among its @applications
  * - in each database:
  *     CREATE TABLE accounts (id int PRIMARY KEY, balance bigint NOT NULL CHECK (balance >= 0));
  *     INSERT INTO accounts VALUES (1, 1000);

@@ -7,6 +7,11 @@
 
 #include <mysql.h>
 
+/* Oracle's libmysqlclient has the same names, but other structures. */
+#ifndef MARIADB_BASE_VERSION
+#error "Oracle's mysql.h: build with libmariadb, which also talks to MySQL, or use libtx_step.h with TX_MYSQL"
+#endif
+
 #include "libtx.h"
 
 #ifdef __cplusplus

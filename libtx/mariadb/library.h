@@ -5,8 +5,8 @@
 
 #include "libtx/libtx_mariadb.h"
 
-/* Returns TX_EINVAL, with the remedy, unless libmariadb's functions and structures apply to `conn`, which may
- * be NULL. Call it before any other use of the handle. */
+/* Returns TX_EINVAL, with the remedy, unless libmariadb's functions and structures apply to `conn`. Also
+ * refuses a handle that is NULL or not connected. Call it before any other use of the handle. */
 int mariadb_check_library(const MYSQL *conn, struct tx_error *e);
 
 #endif
