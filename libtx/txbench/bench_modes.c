@@ -2,7 +2,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 
 #include "libtx/libtx_pg.h"
 #include "libtx/txbench/bench.h"
@@ -14,14 +13,6 @@
 const char *const bench_mode_names[BENCH_MODES] = {"floor", "plain",  "journal",  "direct", "remote",
                                                    "clear", "logged", "parallel", "apart",  "large",
                                                    "eager", "alone",  "step",     "peer"};
-
-double bench_now(void)
-{
-    struct timespec t;
-
-    clock_gettime(CLOCK_MONOTONIC, &t);
-    return (double)t.tv_sec + (double)t.tv_nsec * 1e-9;
-}
 
 static void enter(struct bench_client *c, enum bench_step step)
 {

@@ -1,7 +1,16 @@
-/* bench_stats: percentiles and medians. */
+/* bench_stats: the clock, percentiles and medians. */
 #include <stdlib.h>
+#include <time.h>
 
 #include "libtx/txbench/bench.h"
+
+double bench_now(void)
+{
+    struct timespec t;
+
+    clock_gettime(CLOCK_MONOTONIC, &t);
+    return (double)t.tv_sec + (double)t.tv_nsec * 1e-9;
+}
 
 bool bench_sample(struct bench_samples *s, double seconds)
 {

@@ -19,11 +19,12 @@ endif
 # The programs
 
 BENCH_PROGRAMS := $(addprefix $(B)/tests/bench/,run_txbench decision_rate footprint failover recovery outage pause \
-                    bench_locks round_trips scrape_cost)
+                    bench_locks round_trips scrape_cost bench_mysql)
 $(BENCH_PROGRAMS): %: %.o $(B)/libtx/txbench/bench_stats.o $(B)/tests/all.a ; $(link_harness)
 $(B)/tests/bench/failover: $(call obj,$(wildcard tests/bench/failover_*.c))
 $(B)/tests/bench/outage: $(call obj,tests/bench/floor.c libtx/txbench/bench_cpu.c)
 $(B)/tests/bench/bench_locks: $(B)/tests/bench/etcd_lock.o
+$(B)/tests/bench/bench_mysql: $(call obj,tests/bench/mysql_transfer.c $(patsubst %,libtx/txbench/bench_%.c,cpu journal peer table))
 
 # Measurements with txbench
 
@@ -54,6 +55,9 @@ bench-deadlock: deps ## what deadlock detection costs
 
 bench-python: deps ## each Python driver beside hand-written two-phase commit in that driver
 	@$(call python_run,release) bench $(BENCH_ARGS)
+bench-mysql: deps ## a transfer between PostgreSQL and MySQL, beside hand-written XA and Bitronix
+	@tests/tools/install-deps peers && tests/tools/install-deps mysql $(MYSQL) $(abspath $(MYSQL_PREFIX)) >&2
+	@export ASSENT_MYSQL_PREFIX=$(abspath $(MYSQL_PREFIX)) && $(call released,bench/bench_mysql) $(BENCH_ARGS)
 bench-locks: export ASSENT_ETCD := $(CURDIR)/build/etcd/usr/bin
 bench-locks: deps ## named locks beside etcd's
 	@tests/bench/etcd --fetch && $(call released,bench/bench_locks) $(BENCH_ARGS)

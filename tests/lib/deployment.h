@@ -1,4 +1,4 @@
-/* deployment: coordinators, PostgreSQL servers and their agents, for the demonstration and the benchmarks.
+/* deployment: coordinators, database servers and their agents, for the demonstration and the benchmarks.
  * Unlike kit.h it needs no cmocka: errors end in world_fail(). */
 #ifndef ASSENT_TESTS_DEPLOYMENT_H
 #define ASSENT_TESTS_DEPLOYMENT_H
@@ -16,7 +16,8 @@ struct deployment_options {
     /* The databases of all servers together; 0 means one on each. Database i is on server i % servers. */
     unsigned databases;
     struct world_server_options server;
-    int accounts; /* in each database, which also has the table receipts (key bigint) */
+    const struct world_server_options *second_server; /* for bank_b instead of `server`, or NULL */
+    int accounts; /* in each database; PostgreSQL also gets the table receipts (key bigint) */
     long long balance;
     bool one_agent;                                            /* for all servers, instead of one for each */
     const char *const *coordinator_flags, *const *agent_flags; /* NULL: none */

@@ -1,6 +1,6 @@
 /*
- * Bitronix: txbench's transfer with Bitronix and PostgreSQL's JDBC driver, in a typical set-up: a pool of XA
- * connections for each database, and a journal on disk with forced writes.
+ * Bitronix: txbench's transfer with Bitronix, in a typical set-up: a pool of XA connections for each database, and a
+ * journal on disk with forced writes. It uses PostgreSQL's JDBC driver, and MariaDB Connector/J for MySQL.
  *
  * libtx/txbench/bench_peer.h describes the input and the output.
  */
@@ -19,7 +19,8 @@ import java.util.Random;
 public final class Bitronix {
     private static final int MOST_CLIENTS = 1000;
     private static final int WARM_UP_CLIENTS = 4;
-    private static final int WARM_UP_SECONDS = 30; // the JIT compiler must not compete with a measured run
+    // The JIT compiler must not compete with a measured run.
+    private static final int WARM_UP_SECONDS = Integer.getInteger("warmUpSeconds");
 
     private final PoolingDataSource[] banks = new PoolingDataSource[2];
     private final BitronixTransactionManager manager;
@@ -35,10 +36,11 @@ public final class Bitronix {
         configuration.setForceBatchingEnabled(true); // group commit
         configuration.setWarnAboutZeroResourceTransaction(false);
         for (int i = 0; i < 2; i++) {
-            String[] at = bank[i].split("/"); // host/port/database
+            String[] at = bank[i].split("/"); // host/port/database/kind
 
             banks[i] = new PoolingDataSource();
-            banks[i].setClassName("org.postgresql.xa.PGXADataSource");
+            banks[i].setClassName(
+                at[3].equals("mysql") ? "org.mariadb.jdbc.MariaDbDataSource" : "org.postgresql.xa.PGXADataSource");
             banks[i].setUniqueName("bank" + i);
             banks[i].setMaxPoolSize(MOST_CLIENTS);
             banks[i].setPreparedStatementCacheSize(8);
@@ -110,7 +112,7 @@ public final class Bitronix {
         for (Client c : all) {
             c.join();
             if (c.failure != null)
-                throw c.failure;
+                throw new Exception("a transfer has failed", c.failure);
             n += c.n;
         }
         double elapsed = (System.nanoTime() - start) / 1e9;
