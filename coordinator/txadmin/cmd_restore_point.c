@@ -261,7 +261,11 @@ static const char *without_text(const cJSON *point)
  * the operator must copy. */
 static void position_print(const cJSON *point, const cJSON *r)
 {
-    if (cJSON_HasObjectItem(r, "gtid"))
+    if (cJSON_HasObjectItem(r, "gtid") && cJSON_HasObjectItem(r, "wal_file"))
+        printf("\n%s: MySQL\n  Binary log: %s\n  Stop position: %s\n  GTID set: %s\n", json_text(r, "resource"),
+               json_text(r, "wal_file"), json_text(r, "lsn"),
+               *json_text(r, "gtid") != '\0' ? json_text(r, "gtid") : "none");
+    else if (cJSON_HasObjectItem(r, "gtid"))
         printf("\n%s: MariaDB\n  GTID position: %s\n", json_text(r, "resource"),
                *json_text(r, "gtid") != '\0' ? json_text(r, "gtid") : "none, the binary log was empty");
     else

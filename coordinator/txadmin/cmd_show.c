@@ -178,7 +178,7 @@ static void print_uncertain_blocking(const cJSON *branches)
                    "whose session has ended.\n",
                    json_text(b, "resource"));
         if (cJSON_IsTrue(json_member(inspection, "stale")))
-            printf("\nThe locks and blocked sessions in %s may be out of date: MariaDB refreshes them only if "
+            printf("\nThe locks and blocked sessions in %s may be out of date: InnoDB refreshes them only if "
                    "nobody has read them for 100 ms.\n",
                    json_text(b, "resource"));
     }

@@ -1,4 +1,4 @@
-/* check: tests a MariaDB resource for the operator; see driver.h.
+/* check: tests a MariaDB or MySQL resource for the operator; see driver.h.
  *
  * It goes through everything that a branch needs, on one of the pool's connections, whose session the pool has
  * already checked: whether the server forces its log to the disk, whether a receipt can be written, and whether
@@ -9,7 +9,7 @@
 
 #include "libtx/shared/db/mariadb.h"
 #include "libtx/shared/util/memory.h"
-#include "participant/mariadb/driver.h"
+#include "participant/mariadb/dialect_views.h"
 #include "participant/rm/report.h"
 
 enum check_statement {
@@ -71,9 +71,8 @@ static void check_start(struct maria_job *job, struct maria_conn *c)
                                                            [MARIA_CHECK_IN_END] = "END",
                                                            [MARIA_CHECK_IN_PREPARE] = "PREPARE",
                                                            [MARIA_CHECK_IN_ROLLBACK] = "ROLLBACK"};
-    const char *sql[CHECK_STATEMENTS] = {[MARIA_CHECK_IN_SERVER] =
-                                             "SELECT VERSION(), DATABASE(), CURRENT_USER(), " MARIADB_FORCES_LOG
-                                             " AND " MARIADB_FORCES_BINLOG ", " MARIA_MAY_CANCEL,
+    char server[512];
+    const char *sql[CHECK_STATEMENTS] = {[MARIA_CHECK_IN_SERVER] = server,
                                          [MARIA_CHECK_IN_RECEIPT] = receipt,
                                          [MARIA_CHECK_IN_PAST] = "SET timestamp = 1",
                                          [MARIA_CHECK_IN_CLOCK] = "SELECT SYSDATE() <> NOW()"};
@@ -82,8 +81,16 @@ static void check_start(struct maria_job *job, struct maria_conn *c)
 
     if (!gid_parse(t->gid, &id, &branch))
         abort();
-    xa_xid_receipt(&dialect_mariadb, &id, branch, insert);
+    snprintf(server, sizeof server,
+             "SELECT VERSION(), DATABASE(), CURRENT_USER(), " MARIADB_FORCES_LOG " AND " MARIADB_FORCES_BINLOG
+             ", %s",
+             c->rm->dialect->may_cancel_sql);
+    xa_xid_receipt(c->rm->dialect->shared, &id, branch, insert);
     snprintf(receipt, sizeof receipt, "BEGIN NOT ATOMIC " XA_WHILE_IN_BRANCH "%s; END", insert);
+    /* Without the guard, a receipt remains if XA START fails. It is harmless, because no transaction has this
+     * id. */
+    if (!c->rm->dialect->shared->has_compounds)
+        sql[MARIA_CHECK_IN_RECEIPT] = insert;
     rm_mariadb_xid(t->gid, xid);
     for (int i = 0; i < CHECK_STATEMENTS; i++) {
         if (commands[i] == NULL)
@@ -94,11 +101,11 @@ static void check_start(struct maria_job *job, struct maria_conn *c)
     rm_mariadb_send(c, sql, CHECK_STATEMENTS, true);
 }
 
-static void check_server(struct maria_check *t, const struct maria_reply *reply)
+static void check_server(struct maria_check *t, const struct maria_rm *rm, const struct maria_reply *reply)
 {
     char text[256];
 
-    snprintf(text, sizeof text, "MariaDB %.60s, database %.60s, as %.100s",
+    snprintf(text, sizeof text, "%s %.60s, database %.60s, as %.100s", rm->dialect->shared->name,
              rm_mariadb_text(reply, MARIA_CHECK_IN_SERVER, 0), rm_mariadb_text(reply, MARIA_CHECK_IN_SERVER, 1),
              rm_mariadb_text(reply, MARIA_CHECK_IN_SERVER, 2));
     rm_report_check(t->answer, "connection", text, NULL);
@@ -109,8 +116,9 @@ static void check_server(struct maria_check *t, const struct maria_reply *reply)
                         "SET GLOBAL innodb_flush_log_at_trx_commit = 1, sync_binlog = 1, and in the server's "
                         "configuration");
     /* The check passes, because commits work without the privilege. */
+    snprintf(text, sizeof text, MARIA_CANCEL_TEXT "; for that, %s", rm->dialect->cancel_remedy);
     if (strcmp(rm_mariadb_text(reply, MARIA_CHECK_IN_SERVER, 4), "0") == 0)
-        rm_report_check(t->answer, "deadlocks", MARIA_CANCEL_TEXT "; for that, " MARIA_CANCEL_REMEDY, NULL);
+        rm_report_check(t->answer, "deadlocks", text, NULL);
 }
 
 /* Finds the first statement in `of` that failed, and writes why to `text`. False: none has failed. */
@@ -139,16 +147,16 @@ static void check_clock(struct maria_check *t, const struct maria_reply *reply)
                         "take sysdate-is-now out of the server's options, and restart it");
 }
 
-static void check_branch(struct maria_check *t, const struct maria_reply *reply)
+static void check_branch(struct maria_check *t, const struct maria_rm *rm, const struct maria_reply *reply)
 {
     static const enum check_statement receipt[] = {MARIA_CHECK_IN_RECEIPT},
                                       branch[] = {MARIA_CHECK_IN_START, MARIA_CHECK_IN_END,
                                                   MARIA_CHECK_IN_PREPARE, MARIA_CHECK_IN_ROLLBACK};
-    char text[TEXT_LIMIT + 1];
+    char text[TEXT_LIMIT + 1], remedy[128];
 
+    snprintf(remedy, sizeof remedy, "%s for the user that the settings name", rm->dialect->receipt_remedy);
     if (find_failure(reply, receipt, 1, text))
-        rm_report_check(t->answer, "receipts", text,
-                        "run sql/setup-mariadb.sql for the user that the settings name");
+        rm_report_check(t->answer, "receipts", text, remedy);
     else
         check_clock(t, reply);
     if (find_failure(reply, branch, sizeof branch / sizeof *branch, text))
@@ -158,14 +166,39 @@ static void check_branch(struct maria_check *t, const struct maria_reply *reply)
         rm_report_check(t->answer, "prepare and roll back", "done with an empty branch", NULL);
 }
 
+static void check_finish(struct maria_check *t, struct maria_conn *c)
+{
+    rm_mariadb_conn_release(c, false); /* the session needs a reset, because its counters show writes */
+    check_end(t);
+}
+
+static void check_requirements(struct maria_job *job, struct maria_conn *c, const struct maria_reply *reply)
+{
+    const struct maria_views *views = rm_mariadb_views(c->rm);
+    struct maria_check *t = (struct maria_check *)job;
+    char text[TEXT_LIMIT + 1];
+
+    for (unsigned i = 0; i < views->n_requirements; i++) {
+        const struct maria_requirement *r = &views->requirements[i];
+
+        if (rm_mariadb_requirement_is_met(reply, i))
+            continue;
+        snprintf(text, sizeof text, "%s; %s", r->problem, r->remedy);
+        rm_report_check(t->answer, r->check, r->is_optional ? text : r->problem,
+                        r->is_optional ? NULL : r->remedy);
+    }
+    check_finish(t, c);
+}
+
 static void check_replied(struct maria_job *job, struct maria_conn *c, const struct maria_reply *reply)
 {
     struct maria_check *t = (struct maria_check *)job;
 
-    check_server(t, reply);
-    check_branch(t, reply);
-    rm_mariadb_conn_release(c, false); /* the session needs a reset, because its counters show writes */
-    check_end(t);
+    check_server(t, c->rm, reply);
+    check_branch(t, c->rm, reply);
+    job->replied = check_requirements;
+    if (!rm_mariadb_requirements_send(c))
+        check_finish(t, c);
 }
 
 void rm_mariadb_check_setup(struct rm *rm, const char *gid, rm_json_cb done, void *arg)

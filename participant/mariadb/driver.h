@@ -9,7 +9,9 @@
  *   list.c              the prepared branches, for recovery
  *   lineage.c           whether the server has the commits that were finished in the resource
  *   restore_point.c     restore points
- *   inspect.c, check.c  answers for the operator, and a test of the set-up
+ *   inspect.c           one branch and its locks, for the operator; waits.c: all lock waits, for the leader
+ *   diagnose.c, check.c the resource's problems, and a test of the set-up
+ *   dialect_views.c     how the two databases differ for the last five
  *   connection.c        one connection on the loop: connect, check, park, clean, close
  *   query.c             requests and their answers; the calls of the client library
  *   result.c            helpers that read results

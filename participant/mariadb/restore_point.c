@@ -5,30 +5,31 @@
 #include <string.h>
 
 #include "libtx/shared/util/utf8.h"
-#include "participant/mariadb/driver.h"
+#include "participant/mariadb/dialect_views.h"
 #include "participant/rm/report.h"
 
 /* The statements of a position, and the columns of each. */
 enum { POSITION_SERVER, POSITION_FILTERS };
 enum { SERVER_HAS_LOG, SERVER_GTID, SERVER_DATABASE };
-enum { FILTERS_DO = 2, FILTERS_IGNORE };
-
-/* The procedure runs SHOW MASTER STATUS, whose privilege would also let the agent read the whole log. */
-#define POSITION_SQL                                                                     \
-    {                                                                                    \
-        "SELECT @@log_bin, @@gtid_binlog_pos, DATABASE()", "CALL assent.binlog_status()" \
-    }
+enum { FILTERS_FILE, FILTERS_OFFSET, FILTERS_DO, FILTERS_IGNORE };
 
 #define FILTER_REMEDY "; remove that option and restart the server, then take a new backup"
 
-/* Returns whether a change of the receipts reaches the binary log. It leaves no row behind. */
-static const char probe_sql[] =
-    "BEGIN NOT ATOMIC DECLARE earlier TEXT DEFAULT @@last_gtid;"
-    " DECLARE EXIT HANDLER FOR SQLEXCEPTION BEGIN ROLLBACK AND NO CHAIN NO RELEASE; RESIGNAL; END;"
-    " START TRANSACTION; INSERT INTO assent.receipt (gid, thread) VALUES (CONCAT('probe ', CONNECTION_ID()), "
-    "0);"
-    " DELETE FROM assent.receipt WHERE gid = CAST(CONCAT('probe ', CONNECTION_ID()) AS BINARY);"
-    " COMMIT AND NO CHAIN NO RELEASE; SELECT @@last_gtid <> earlier; END";
+static void position_send(struct maria_conn *c, void *arg)
+{
+    const char *const sql[] = {rm_mariadb_views(c->rm)->position_sql, MARIA_BINLOG_STATUS};
+
+    (void)arg;
+    rm_mariadb_send(c, sql, 2, false);
+}
+
+static void probe_send(struct maria_conn *c, void *arg)
+{
+    const struct maria_views *views = rm_mariadb_views(c->rm);
+
+    (void)arg;
+    rm_mariadb_send(c, views->probe_sql, views->n_probe_sql, false);
+}
 
 static bool list_has(const char *list, const char *name)
 {
@@ -68,37 +69,58 @@ static bool log_is_incomplete(const struct maria_reply *reply, char why[TEXT_LIM
 static bool position_answer(const struct maria_conn *c, const struct maria_reply *reply, rm_json_cb done,
                             void *arg)
 {
+    bool needs_offset = rm_mariadb_views(c->rm)->restores_by_offset;
     char error[TEXT_LIMIT + 1], warning[2 * TEXT_LIMIT];
     cJSON *o;
 
-    (void)c;
     if (rm_mariadb_value(reply, POSITION_SERVER, SERVER_GTID) == NULL)
         return false;
     if (log_is_incomplete(reply, error)) {
         done(arg, NULL, error);
         return true;
     }
+    if (needs_offset && rm_mariadb_value(reply, POSITION_FILTERS, FILTERS_OFFSET) == NULL) {
+        rm_mariadb_error_text(rm_mariadb_failure(reply), error, sizeof error);
+        utf8_format(warning, sizeof warning,
+                    "the agent cannot read the binary log's position (%.150s); %s again", error,
+                    c->rm->dialect->receipt_remedy);
+        done(arg, NULL, warning);
+        return true;
+    }
     o = cJSON_CreateObject();
+    if (needs_offset) {
+        cJSON_AddStringToObject(o, "wal_file", rm_mariadb_text(reply, POSITION_FILTERS, FILTERS_FILE));
+        cJSON_AddStringToObject(o, "lsn", rm_mariadb_text(reply, POSITION_FILTERS, FILTERS_OFFSET));
+    }
     cJSON_AddStringToObject(o, "gtid", rm_mariadb_text(reply, POSITION_SERVER, SERVER_GTID));
     if (rm_mariadb_failure(reply) != NULL) {
         rm_mariadb_error_text(rm_mariadb_failure(reply), error, sizeof error);
         snprintf(warning, sizeof warning,
                  "the agent cannot check whether binlog_do_db or binlog_ignore_db filters the binary log (%s); "
-                 "run sql/setup-mariadb.sql again",
-                 error);
+                 "%s again",
+                 error, c->rm->dialect->receipt_remedy);
         cJSON_AddStringToObject(o, "warning", warning);
     }
     rm_report_send(o, "the agent is out of memory", done, arg);
     return true;
 }
 
+/* Another session's write can move the log too, but only if a further binlog_do_db lets it in. */
+static bool log_has_moved(const struct maria_reply *reply, unsigned last)
+{
+    return strcmp(rm_mariadb_text(reply, 0, FILTERS_FILE), rm_mariadb_text(reply, last, FILTERS_FILE)) != 0 ||
+           strcmp(rm_mariadb_text(reply, 0, FILTERS_OFFSET), rm_mariadb_text(reply, last, FILTERS_OFFSET)) != 0;
+}
+
 static bool probe_answer(const struct maria_conn *c, const struct maria_reply *reply, rm_json_cb done,
                          void *arg)
 {
-    (void)c;
-    if (rm_mariadb_value(reply, 0, 0) == NULL)
+    const struct maria_views *views = rm_mariadb_views(c->rm);
+    unsigned last = views->n_probe_sql - 1;
+
+    if (rm_mariadb_value(reply, last, 0) == NULL)
         return false;
-    if (rm_mariadb_is_true(reply, 0, 0))
+    if (views->restores_by_offset ? log_has_moved(reply, last) : rm_mariadb_is_true(reply, last, 0))
         done(arg, "{}", NULL);
     else
         done(arg, NULL,
@@ -113,7 +135,7 @@ static bool check_answer(const struct maria_conn *c, const struct maria_reply *r
                          void *arg)
 {
     static const struct maria_question probe = {
-        .n_sql = 1, .sql = {probe_sql}, .answer = probe_answer, .changes_session = true};
+        .send = probe_send, .answer = probe_answer, .changes_session = true};
     char why[TEXT_LIMIT + 1];
 
     if (*rm_mariadb_text(reply, POSITION_FILTERS, FILTERS_DO) == '\0' || log_is_incomplete(reply, why))
@@ -125,13 +147,16 @@ static bool check_answer(const struct maria_conn *c, const struct maria_reply *r
 void rm_mariadb_restore_point(struct rm *rm, enum point_step step, const char *target, rm_json_cb done,
                               void *arg)
 {
-    static const struct maria_question check = {.n_sql = 2, .sql = POSITION_SQL, .answer = check_answer};
-    static const struct maria_question create = {.n_sql = 2, .sql = POSITION_SQL, .answer = position_answer};
+    static const struct maria_question check = {.send = position_send, .answer = check_answer};
+    static const struct maria_question create = {.send = position_send, .answer = position_answer};
+    char error[TEXT_LIMIT + 1];
 
     (void)target;
     if (step != POINT_CHECK && step != POINT_CREATE) {
-        done(arg, NULL,
-             "MariaDB cannot pass a snapshot to another program; use a restore point, or tx_snapshot_open()");
+        snprintf(error, sizeof error,
+                 "%s cannot pass a snapshot to another program; use a restore point, or tx_snapshot_open()",
+                 maria_rm_of(rm)->dialect->shared->name);
+        done(arg, NULL, error);
         return;
     }
     rm_mariadb_ask(rm, step == POINT_CHECK ? &check : &create, done, arg);

@@ -1,0 +1,293 @@
+/* diagnose: finds a resource's problems for txadmin doctor; see driver.h. */
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "libtx/shared/util/json.h"
+#include "libtx/shared/util/memory.h"
+#include "libtx/shared/util/utf8.h"
+#include "participant/mariadb/dialect_views.h"
+#include "participant/mariadb/restore_point.h"
+#include "participant/rm/report.h"
+
+enum { DIAGNOSE_BRANCHES = 256, DIAGNOSE_NAMED = 10, DIAGNOSE_LIST_SIZE = 2048, DIAGNOSE_OLD_MS = 3600000 };
+
+struct maria_diagnosis {
+    struct maria_job job; /* must be first, because it is cast to this struct */
+    struct rm *rm;
+    const struct maria_views *views;
+    rm_json_cb done;
+    void *arg;
+    cJSON *answer;
+    bool has_binlog;
+    char prefix[GID_SIZE]; /* of the group's gids */
+};
+
+static void diagnose_end(struct maria_diagnosis *d)
+{
+    char *json = cJSON_PrintUnformatted(d->answer);
+
+    if (json != NULL)
+        utf8_repair(json);
+    d->done(d->arg, json, json == NULL ? "out of memory" : NULL);
+    cJSON_free(json);
+    cJSON_Delete(d->answer);
+    free(d);
+}
+
+/* Lists the first few branches of other groups if `foreign` is set, and otherwise this group's old ones. */
+static const char *format_branches(const struct rm_list *list, const char *prefix, bool foreign,
+                                   char text[DIAGNOSE_LIST_SIZE])
+{
+    int n = 0;
+
+    text[0] = '\0';
+    for (int k = 0; k < list->n; k++) {
+        const struct rm_found *found = &list->found[k];
+        bool ours = strncmp(found->gid, prefix, strlen(prefix)) == 0;
+        size_t at = strlen(text);
+
+        if (foreign ? ours : !ours || found->age_ms < DIAGNOSE_OLD_MS)
+            continue;
+        if (n < DIAGNOSE_NAMED)
+            snprintf(text + at, DIAGNOSE_LIST_SIZE - at, "%s%s (%" PRIu64 " s)", n > 0 ? ", " : "", found->gid,
+                     found->age_ms / 1000);
+        n++;
+    }
+    if (n > DIAGNOSE_NAMED)
+        snprintf(text + strlen(text), DIAGNOSE_LIST_SIZE - strlen(text), " and %d more", n - DIAGNOSE_NAMED);
+    return text;
+}
+
+static void diagnose_unexamined(struct maria_diagnosis *d, const struct rm_list *list)
+{
+    char text[128], remedy[128];
+
+    if (list->total <= DIAGNOSE_BRANCHES)
+        return;
+    snprintf(text, sizeof text, "only %d of %" PRIu32 " prepared branches were checked for their age and group",
+             list->n, list->total);
+    snprintf(remedy, sizeof remedy, "%s lists all of them", d->rm->ops->by_hand);
+    rm_report_finding(d->answer, "warning", "in doubt", text, remedy);
+}
+
+static void diagnose_branches(void *arg, const struct rm_list *list)
+{
+    struct maria_diagnosis *d = arg;
+    char gids[DIAGNOSE_LIST_SIZE];
+
+    if (list->n < 0) {
+        rm_report_finding(d->answer, "error", "in doubt", "XA RECOVER cannot be read", "see the agent's log");
+    } else {
+        rm_report_old_branches(d->answer, format_branches(list, d->prefix, false, gids), "purge");
+        rm_report_orphans(d->answer, format_branches(list, d->prefix, true, gids), d->rm->ops->by_hand);
+        diagnose_unexamined(d, list);
+    }
+    diagnose_end(d);
+}
+
+static void diagnose_forced_logs(struct maria_diagnosis *d, const struct maria_reply *reply)
+{
+    if (rm_mariadb_is_true(reply, 0, 3))
+        rm_report_finding(d->answer, "ok", "innodb_flush_log_at_trx_commit",
+                          "every commit is forced to the disk", NULL);
+    else
+        rm_report_finding(d->answer, "error", "innodb_flush_log_at_trx_commit",
+                          "prepared branches can be lost in a crash",
+                          "SET GLOBAL innodb_flush_log_at_trx_commit = 1, and in the server's configuration");
+    if (!rm_mariadb_is_true(reply, 0, 4))
+        rm_report_finding(d->answer, "error", "sync_binlog", "the binary log is on and not forced to the disk",
+                          "SET GLOBAL sync_binlog = 1, and in the server's configuration");
+    else if (rm_mariadb_is_true(reply, 0, 5))
+        rm_report_finding(d->answer, "ok", "sync_binlog", "the binary log is on, and forced to the disk", NULL);
+    else
+        rm_report_finding(d->answer, "ok", "sync_binlog", "the binary log is off", NULL);
+}
+
+static void diagnose_replicas(struct maria_diagnosis *d, const struct maria_reply *reply)
+{
+    const char *n = rm_mariadb_text(reply, 0, 6);
+    char text[256];
+
+    if (strcmp(n, "0") == 0) {
+        rm_report_finding(d->answer, "ok", "replicas", "none is connected", NULL);
+        return;
+    }
+    snprintf(text, sizeof text, "%.20s connected: %s", n, d->views->replicas_risk);
+    rm_report_finding(d->answer, "warning", "replicas", text, d->views->replicas_remedy);
+}
+
+static void diagnose_server(struct maria_diagnosis *d, const struct maria_reply *reply)
+{
+    char text[256];
+
+    snprintf(text, sizeof text, "%s %.60s, database %.60s, as %.100s",
+             maria_rm_of(d->rm)->dialect->shared->name, rm_mariadb_text(reply, 0, 0),
+             rm_mariadb_text(reply, 0, 1), rm_mariadb_text(reply, 0, 2));
+    rm_report_finding(d->answer, "ok", "connection", text, NULL);
+    diagnose_forced_logs(d, reply);
+    diagnose_replicas(d, reply);
+    if (strcmp(rm_mariadb_text(reply, 0, 7), "0") == 0)
+        rm_report_finding(d->answer, "warning", "deadlocks", MARIA_CANCEL_TEXT,
+                          maria_rm_of(d->rm)->dialect->cancel_remedy);
+    snprintf(text, sizeof text, "receipts reach back to %.40s",
+             rm_mariadb_value(reply, 1, 0) == NULL ? "now" : rm_mariadb_value(reply, 1, 0));
+    rm_report_finding(d->answer, "ok", "receipts", text, NULL);
+}
+
+static void diagnose_list(struct maria_diagnosis *d)
+{
+    rm_mariadb_list(d->rm, GID_PREFIX, "", DIAGNOSE_BRANCHES, diagnose_branches, d);
+}
+
+/* Takes the answer to POINT_CHECK. Its texts end with the remedy, after the last semicolon. */
+static void diagnose_binlog(void *arg, const char *json, const char *error)
+{
+    struct maria_diagnosis *d = arg;
+    cJSON *answer = json != NULL ? json_parse(json) : NULL;
+    char text[2 * TEXT_LIMIT], *remedy;
+
+    snprintf(text, sizeof text, "%s", error != NULL ? error : json_text(answer, "warning"));
+    cJSON_Delete(answer);
+    remedy = strrchr(text, ';');
+    if (remedy != NULL)
+        *remedy++ = '\0';
+    if (*text == '\0')
+        rm_report_finding(d->answer, "ok", "restore points", "can be created", NULL);
+    else
+        rm_report_finding(d->answer, "warning", "restore points", text,
+                          remedy != NULL ? remedy + strspn(remedy, " ") : "see the server's log");
+    diagnose_list(d);
+}
+
+/* Finds the non-transactional tables in the resource's database. If the binary log is on, the last column has
+ * the tables without a primary key. */
+static const char engines_sql[] =
+    "SELECT COUNT(*), SUBSTRING_INDEX(GROUP_CONCAT(TABLE_NAME ORDER BY TABLE_NAME), ',', 5),"
+    " IF(@@log_bin, (SELECT SUBSTRING_INDEX(GROUP_CONCAT(TABLE_NAME ORDER BY TABLE_NAME), ',', 5)"
+    " FROM information_schema.TABLES WHERE TABLE_SCHEMA = DATABASE() AND ENGINE = 'InnoDB' AND TABLE_NAME NOT "
+    "IN"
+    " (SELECT TABLE_NAME FROM information_schema.COLUMNS WHERE TABLE_SCHEMA = DATABASE() AND COLUMN_KEY = "
+    "'PRI')),"
+    " NULL)"
+    " FROM information_schema.TABLES WHERE TABLE_SCHEMA = DATABASE() AND TABLE_TYPE = 'BASE TABLE' AND ENGINE"
+    " NOT IN (SELECT ENGINE FROM information_schema.ENGINES WHERE TRANSACTIONS = 'YES')";
+
+static void diagnose_engines(struct maria_diagnosis *d, const struct maria_reply *reply)
+{
+    const char *n = rm_mariadb_text(reply, 2, 0);
+    char text[512];
+
+    if (strcmp(n, "0") == 0) {
+        rm_report_finding(d->answer, "ok", "engines", "all tables here are transactional", NULL);
+        return;
+    }
+    snprintf(text, sizeof text,
+             "%.20s tables without transactions, which keep what a branch wrote when it is rolled"
+             " back: %.400s",
+             n, rm_mariadb_text(reply, 2, 1));
+    rm_report_finding(d->answer, "warning", "engines", text,
+                      "ALTER TABLE ... ENGINE = InnoDB, or leave them alone in transactions");
+}
+
+/* The log has XA PREPARE and XA COMMIT apart. A replay that scans a table in between waits for the prepared
+ * branch's row, although the original statement did not. */
+static void diagnose_keys(struct maria_diagnosis *d, const struct maria_reply *reply)
+{
+    const char *tables = rm_mariadb_value(reply, 2, 2);
+    char text[512];
+
+    if (tables == NULL)
+        return;
+    snprintf(
+        text, sizeof text,
+        "a restore or a replica can get stuck at UPDATE or DELETE in tables without a primary key, such as "
+        "%.330s",
+        tables);
+    rm_report_finding(d->answer, "warning", "primary keys", text, "add a primary key, then take a new backup");
+}
+
+/* Continues without the connection. */
+static void diagnose_rest(struct maria_diagnosis *d, struct maria_conn *c)
+{
+    rm_mariadb_conn_release(c, true);
+    if (d->has_binlog) {
+        rm_mariadb_restore_point(d->rm, POINT_CHECK, "", diagnose_binlog, d);
+        return;
+    }
+    rm_report_finding(d->answer, "ok", "restore points", "not possible, because the binary log is off", NULL);
+    diagnose_list(d);
+}
+
+static void requirements_replied(struct maria_job *job, struct maria_conn *c, const struct maria_reply *reply)
+{
+    struct maria_diagnosis *d = (struct maria_diagnosis *)job;
+
+    for (unsigned i = 0; i < d->views->n_requirements; i++) {
+        const struct maria_requirement *r = &d->views->requirements[i];
+
+        if (!rm_mariadb_requirement_is_met(reply, i))
+            rm_report_finding(d->answer, r->is_optional ? "warning" : "error", r->check, r->problem, r->remedy);
+    }
+    diagnose_rest(d, c);
+}
+
+static void resource_replied(struct maria_job *job, struct maria_conn *c, const struct maria_reply *reply)
+{
+    struct maria_diagnosis *d = (struct maria_diagnosis *)job;
+    char error[TEXT_LIMIT + 1];
+
+    if (!rm_mariadb_all_done(reply, 3)) {
+        rm_mariadb_error_text(rm_mariadb_failure(reply), error, sizeof error);
+        rm_mariadb_conn_release(c, true);
+        cJSON_Delete(d->answer);
+        d->done(d->arg, NULL, error);
+        free(d);
+        return;
+    }
+    d->has_binlog = rm_mariadb_is_true(reply, 0, 5);
+    diagnose_server(d, reply);
+    diagnose_engines(d, reply);
+    diagnose_keys(d, reply);
+    job->replied = requirements_replied;
+    if (!rm_mariadb_requirements_send(c))
+        diagnose_rest(d, c);
+}
+
+static void resource_start(struct maria_job *job, struct maria_conn *c)
+{
+    char server[1024];
+    const char *const sql[] = {server, "SELECT MIN(at) FROM assent.receipt WHERE gid <> ''", engines_sql};
+
+    (void)job;
+    snprintf(server, sizeof server,
+             "SELECT VERSION(), DATABASE(), CURRENT_USER(), " MARIADB_FORCES_LOG ", " MARIADB_FORCES_BINLOG
+             ", @@log_bin, (SELECT COUNT(*) FROM information_schema.PROCESSLIST"
+             " WHERE COMMAND IN ('Binlog Dump', 'Binlog Dump GTID')), %s",
+             c->rm->dialect->may_cancel_sql);
+    rm_mariadb_send(c, sql, 3, false);
+}
+
+static void resource_dropped(struct rm_job *job, int code, const char *text)
+{
+    struct maria_diagnosis *d = (struct maria_diagnosis *)job;
+
+    (void)code;
+    rm_report_unreachable(d->answer, text);
+    diagnose_end(d);
+}
+
+void rm_mariadb_diagnose(struct rm *rm, const char *prefix, rm_json_cb done, void *arg)
+{
+    struct maria_diagnosis *d = memory_require(1, sizeof *d, "an inquiry");
+
+    *d = (struct maria_diagnosis){.job = {.start = resource_start, .replied = resource_replied},
+                                  .rm = rm,
+                                  .views = rm_mariadb_views(maria_rm_of(rm)),
+                                  .done = done,
+                                  .arg = arg,
+                                  .answer = cJSON_CreateObject()};
+    d->job.base = (struct rm_job){.first = true, .dropped = resource_dropped};
+    snprintf(d->prefix, sizeof d->prefix, "%s", prefix);
+    rm_pool_submit(&maria_rm_of(rm)->pool, &d->job.base);
+}
