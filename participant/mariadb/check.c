@@ -46,6 +46,13 @@ static const struct rm_remedy mariadb_connect_remedies[] = {
             "that certificate (txadmin resource alter); if neither changed, somebody may be "
             "intercepting the connection"},
     {"Galera", "use a server outside the Galera cluster"},
+    {"several primaries", "switch the replication group to a single primary"},
+    {"read_only", "use the primary (txadmin resource alter)"},
+    {"or later is needed", "upgrade the server"},
+    {"write the kind", "add the resource with the kind of its server"},
+    {"xa_detach_on_prepare", "SET PERSIST xa_detach_on_prepare = ON"},
+    {"setup-mysql.sql", "run sql/setup-mysql.sql for the user that the settings name; if a role has the "
+                        "privileges, activate it with SET DEFAULT ROLE"},
     {"Access denied",
      "put the user's password into the agent's passfile (passfile=…, MYSQL_PWD), and let the user "
      "in from the agent's host; REQUIRE SSL needs ssl-ca=FILE"},

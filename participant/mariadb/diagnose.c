@@ -67,7 +67,7 @@ static void diagnose_unexamined(struct maria_diagnosis *d, const struct rm_list 
         return;
     snprintf(text, sizeof text, "only %d of %" PRIu32 " prepared branches were checked for their age and group",
              list->n, list->total);
-    snprintf(remedy, sizeof remedy, "%s lists all of them", d->rm->ops->by_hand);
+    snprintf(remedy, sizeof remedy, "%s lists all of them", d->views->by_hand);
     rm_report_finding(d->answer, "warning", "in doubt", text, remedy);
 }
 
@@ -80,7 +80,7 @@ static void diagnose_branches(void *arg, const struct rm_list *list)
         rm_report_finding(d->answer, "error", "in doubt", "XA RECOVER cannot be read", "see the agent's log");
     } else {
         rm_report_old_branches(d->answer, format_branches(list, d->prefix, false, gids), "purge");
-        rm_report_orphans(d->answer, format_branches(list, d->prefix, true, gids), d->rm->ops->by_hand);
+        rm_report_orphans(d->answer, format_branches(list, d->prefix, true, gids), d->views->by_hand);
         diagnose_unexamined(d, list);
     }
     diagnose_end(d);

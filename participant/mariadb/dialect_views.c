@@ -60,6 +60,7 @@ static void mariadb_format_blocked(uint64_t thread, const char *key, char sql[MA
 }
 
 static const struct maria_views mariadb_views = {
+    .by_hand = "sql/in-doubt-mariadb.sql",
     /* The server writes an XA statement to the binary log before its engine executes it. After a crash in
      * between, a replica has executed a statement that this server has not. The branch then stays prepared on
      * the replica, or the statement arrives there twice (MDEV-21469, MDEV-33168). */
@@ -132,14 +133,13 @@ static const struct maria_requirement mysql_requirements[] = {
     {"xa_detach_on_prepare", "SELECT @@global.xa_detach_on_prepare",
      "it is off, so XA COMMIT can answer OK without committing", "SET PERSIST xa_detach_on_prepare = ON",
      false},
-    {"recovery", "XA RECOVER", "the agent may not list prepared branches",
-     "GRANT XA_RECOVER_ADMIN ON *.* TO the agent's user", false},
     {"lock waits", "SELECT @@performance_schema", MYSQL_LOCKS_OFF, MYSQL_LOCKS_OFF_REMEDY, true},
     {"lock waits", "SELECT 1 FROM performance_schema.data_lock_waits, performance_schema.data_locks LIMIT 0",
      MYSQL_LOCKS_DENIED, MYSQL_LOCKS_DENIED_REMEDY, true},
 };
 
 static const struct maria_views mysql_views = {
+    .by_hand = "sql/in-doubt-mysql.sql",
     .requirements = mysql_requirements,
     .n_requirements = sizeof mysql_requirements / sizeof *mysql_requirements,
     .replicas_risk =
@@ -176,11 +176,7 @@ bool rm_mariadb_requirements_send(struct maria_conn *c)
 
 bool rm_mariadb_requirement_is_met(const struct maria_reply *reply, unsigned i)
 {
-    /* The first column of XA RECOVER can be 0 too, but there are more. */
-    const struct maria_result *r = i < reply->n ? &reply->results[i] : NULL;
-
-    return r != NULL && r->error == 0 &&
-           (rm_mariadb_value(reply, i, 1) != NULL || strcmp(rm_mariadb_text(reply, i, 0), "0") != 0);
+    return i < reply->n && reply->results[i].error == 0 && strcmp(rm_mariadb_text(reply, i, 0), "0") != 0;
 }
 
 bool rm_mariadb_has_read_locks(const struct maria_conn *c, const struct maria_reply *reply, unsigned n,

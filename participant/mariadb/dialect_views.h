@@ -44,6 +44,7 @@ struct maria_requirement {
 };
 
 struct maria_views {
+    const char *by_hand; /* the script that lists prepared branches */
     const struct maria_requirement *requirements; /* at most MARIA_RESULTS */
     unsigned n_requirements;
     const char *replicas_risk, *replicas_remedy;

@@ -57,11 +57,6 @@ enum {
     MARIA_SERVER_SIZE = 17, /* more of a server's identity does not fit into evidence */
 };
 
-/* SQL: whether the agent may stop other users' statements. NULL: only its role could allow that, and the
- * table does not show a role's privileges. */
-#define MARIA_MAY_CANCEL                                                                                    \
-    "IF(EXISTS (SELECT 1 FROM information_schema.USER_PRIVILEGES WHERE PRIVILEGE_TYPE = 'CONNECTION ADMIN'" \
-    " AND REPLACE(GRANTEE, CHAR(39), SPACE(0)) = CURRENT_USER()), 1, IF(CURRENT_ROLE() IS NULL, 0, NULL))"
 #define MARIA_CANCEL_TEXT "the agent cannot cancel a deadlock's victim that uses the step-wise interface"
 #define MARIA_CANCEL_REMEDY "GRANT CONNECTION ADMIN ON *.* TO the agent's user, then restart the agent"
 
