@@ -11,6 +11,7 @@
 #include <sys/types.h>
 
 #include "coordinator/txadmin/txadmin.h"
+#include "libtx/shared/db/mariadb_dialect.h"
 #include "libtx/shared/net/keys.h"
 #include "libtx/shared/util/conninfo.h"
 
@@ -24,11 +25,15 @@ enum {
 #define SETUP_AGENT_ROLE "assent_agent"
 #define SETUP_EXAMPLE "'bank_a postgresql host=localhost dbname=bank'"
 
+/* These open an SQL comment whose text only the one server executes. */
+#define SETUP_ONLY_MARIADB "/*M!"
+#define SETUP_ONLY_MYSQL "/*!80000"
+
 struct setup_database {
     char name[NAME_LIMIT + 1];
     char kind[16];
-    bool is_mariadb;
-    char settings[SETUP_TEXT_SIZE];     /* the operator's connection settings, as keyword=value pairs */
+    const struct mariadb_dialect *dialect; /* NULL for PostgreSQL */
+    char settings[SETUP_TEXT_SIZE];        /* the operator's connection settings, as keyword=value pairs */
     char resolved[3 * SETUP_TEXT_SIZE]; /* the same after their defaults: the user, and a PostgreSQL service */
     char password[SETUP_TEXT_SIZE];     /* from the service or the passfile; empty if they have none */
 };

@@ -1,5 +1,5 @@
-/* setup_mariadb: reads a MariaDB server's settings as the agent will, and runs the mariadb client on exactly
- * that server. See setup.h. */
+/* setup_mariadb: reads the settings of a MariaDB or MySQL server as the agent will, and runs a client on
+ * exactly that server. See setup.h. */
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -34,7 +34,7 @@ int setup_read_mariadb(struct setup_database *d, const char *text, struct tx_err
     snprintf(d->resolved, sizeof d->resolved, "user=" SETUP_AGENT_ROLE " %s", d->settings);
     rc = rm_mariadb_settings_parse(&m, d->resolved, e);
     if (rc == TX_OK && m.dbname != NULL && strchr(m.dbname, ',') != NULL)
-        rc = err_set(e, TX_EINVAL, "a MariaDB dbname must not contain a comma");
+        rc = err_set(e, TX_EINVAL, "a %s dbname must not contain a comma", d->dialect->name);
     if (rc == TX_OK && m.passfile != NULL)
         rc = rm_mariadb_settings_password(&m, d->password, e);
     rm_mariadb_settings_release(&m);
@@ -46,6 +46,7 @@ int setup_read_mariadb(struct setup_database *d, const char *text, struct tx_err
 struct client_options {
     const char *argv[32];
     size_t n;
+    bool is_oracles;
     char port[8], password[SETUP_TEXT_SIZE], certificate[SETUP_TEXT_SIZE], key[SETUP_TEXT_SIZE];
 };
 
@@ -68,11 +69,12 @@ static void take_option(const char *line, const char *prefix, char out[SETUP_TEX
 }
 
 /* Takes the administrator's password and certificate from the option files. If that fails, the login does
- * without them. */
-static void read_option_files(struct client_options *c)
+ * without them. `flag` may be NULL. */
+static void read_option_files(struct client_options *c, const char *flag)
 {
-    FILE *f = setup_capture_program((const char *const[]){"my_print_defaults", "client", "client-server",
-                                                          "client-mariadb", "mysql", "mariadb-client", NULL});
+    FILE *f =
+        setup_capture_program((const char *const[]){"my_print_defaults", "client", "client-server",
+                                                    "client-mariadb", "mysql", "mariadb-client", flag, NULL});
     char line[SETUP_TEXT_SIZE];
 
     if (f == NULL)
@@ -85,50 +87,85 @@ static void read_option_files(struct client_options *c)
     fclose(f);
 }
 
-/* Without verification, the client falls back to clear text. The agent does not. */
-static const char is_encrypted[] =
-    "IF (SELECT variable_value = '' FROM information_schema.session_status WHERE variable_name = 'SSL_CIPHER')"
-    " THEN SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT = 'the settings require TLS, but the server has none'; END "
-    "IF";
+/* Either client can set up either server, but their options differ. `mysql` may be the name of both. */
+static bool find_client(struct client_options *c, const char *name)
+{
+    FILE *f = setup_capture_program((const char *const[]){name, "--no-defaults", "--version", NULL});
+    char line[SETUP_TEXT_SIZE];
+
+    if (f == NULL)
+        return false;
+    c->argv[0] = name;
+    c->is_oracles = fgets(line, sizeof line, f) != NULL && strstr(line, "-MariaDB") == NULL;
+    fclose(f);
+    return true;
+}
+
+/* One statement that fails with `message` if the server's condition holds. MySQL has IF only in stored
+ * programs, but it quotes a value that it rejects. The message must have no comma. */
+#define FAIL_IF(mariadb_condition, mysql_condition, message)                                                 \
+    SETUP_ONLY_MARIADB " IF " mariadb_condition " THEN SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT = '" message \
+                       "'; END IF */" SETUP_ONLY_MYSQL " SET sql_mode = IF(" mysql_condition ", '" message   \
+                       "', @@sql_mode) */"
+
+/* Without verification, MariaDB's client falls back to clear text. The agent does not. */
+#define IS_CLEAR(schema) \
+    "(SELECT variable_value = '' FROM " schema ".session_status WHERE variable_name = 'SSL_CIPHER')"
+static const char is_encrypted[] = FAIL_IF(IS_CLEAR("information_schema"), IS_CLEAR("performance_schema"),
+                                           "the settings require TLS but the server has none");
 
 /* A container or a tunnel may have the port, while the server behind the socket does not listen on it. */
-static const char has_usual_port[] =
-    "IF @@skip_networking OR @@port <> 3306 OR COALESCE(@@bind_address, '') NOT RLIKE"
-    " '(^|,)([*]|localhost|0[.]0[.]0[.]0|127[.]0[.]0[.]1|::1?)?(,|$)' THEN SIGNAL SQLSTATE '45000' SET "
-    "MESSAGE_TEXT ="
-    " 'the server at " MARIADB_SOCKET
-    " does not listen on localhost:3306. To log in over TCP, add --admin USER';"
-    " END IF";
+#define LACKS_USUAL_PORT                                                            \
+    "@@skip_networking OR @@port <> 3306 OR COALESCE(@@bind_address, '') NOT RLIKE" \
+    " '(^|,)([*]|localhost|0[.]0[.]0[.]0|127[.]0[.]0[.]1|::1?)?(,|$)'"
+static const char has_usual_port[] = FAIL_IF(
+    LACKS_USUAL_PORT, LACKS_USUAL_PORT,
+    "the server at " MARIADB_SOCKET " does not listen on localhost:3306. Add --admin USER to log in over TCP");
 
 /* Makes the client connect as the agent does, and as securely. */
 static void pass_connection(struct client_options *c, const struct maria_settings *m)
 {
+    bool verifies = m->ssl_verify && m->ssl_ca != NULL;
+
     snprintf(c->port, sizeof c->port, "%u", m->port);
     pass_option(c, "--host", m->host);
     pass_option(c, "--port", m->host != NULL ? c->port : NULL);
     pass_option(c, "--socket", m->unix_socket);
     pass_option(c, "--protocol", m->host != NULL ? "tcp" : "socket");
     if (m->tls) {
-        c->argv[c->n++] = "--ssl";
-        pass_option(c, "--ssl-ca", m->ssl_ca);
+        pass_option(c, "--ssl-ca", verifies || !c->is_oracles ? m->ssl_ca : NULL);
         pass_option(c, "--ssl-cert", m->ssl_cert != NULL ? m->ssl_cert : c->certificate);
         pass_option(c, "--ssl-key", m->ssl_cert != NULL ? m->ssl_key : c->key);
-        pass_option(c, "--init-command", is_encrypted);
     }
-    c->argv[c->n++] =
-        m->ssl_verify && m->ssl_ca != NULL ? "--ssl-verify-server-cert" : "--skip-ssl-verify-server-cert";
+    if (c->is_oracles && m->tls) {
+        c->argv[c->n++] = verifies ? "--ssl-mode=VERIFY_IDENTITY" : "--ssl-mode=REQUIRED";
+    } else if (c->is_oracles) {
+        c->argv[c->n++] = "--get-server-public-key"; /* for caching_sha2_password without TLS */
+    } else {
+        pass_option(c, "--init-command", m->tls ? is_encrypted : NULL);
+        if (m->tls)
+            c->argv[c->n++] = "--ssl";
+        c->argv[c->n++] = verifies ? "--ssl-verify-server-cert" : "--skip-ssl-verify-server-cert";
+    }
 }
 
-static int run_client(const struct setup *s, const struct maria_settings *m, FILE *script, struct tx_error *e)
+static int run_client(const struct setup *s, const char *kind, const struct maria_settings *m, FILE *script,
+                      struct tx_error *e)
 {
-    struct client_options c = {.argv = {"mariadb", "--no-defaults", "-N", "--connect-timeout=30"}, .n = 4};
+    struct client_options c = {.argv = {NULL, "--no-defaults", "-N", "--comments", "--connect-timeout=30"},
+                               .n = 5};
     bool by_socket = m->host != NULL && setup_is_loopback(m->host) && m->port == USUAL_PORT &&
                      setup_may_use_socket(s, MARIADB_SOCKET);
     bool needs_no_password = by_socket || (m->host == NULL && s->is_system && s->options->admin == NULL);
     bool has_password = getenv("MYSQL_PWD") != NULL;
     int rc;
 
-    read_option_files(&c);
+    if (!find_client(&c, kind) && !find_client(&c, "mariadb") && !find_client(&c, "mysql"))
+        return err_set(e, TX_EIO, "cannot run %s: it is not installed. Install MariaDB's or MySQL's client",
+                       kind);
+    read_option_files(&c, NULL);
+    if (strcmp(c.password, "*****") == 0) /* Oracle's my_print_defaults hides it */
+        read_option_files(&c, "--show");
     pass_option(&c, "--user", s->options->admin != NULL ? s->options->admin : "root");
     pass_option(&c, "--database", m->dbname);
     if (by_socket) {
@@ -138,7 +175,7 @@ static int run_client(const struct setup *s, const struct maria_settings *m, FIL
     } else {
         pass_connection(&c, m);
     }
-    /* Unlike psql, the mariadb client prompts for a password only with --password. */
+    /* Unlike psql, the client prompts for a password only with --password. */
     if (!has_password && !needs_no_password && isatty(STDIN_FILENO))
         c.argv[c.n++] = "--password";
     else if (!has_password && *c.password != '\0' && setenv("MYSQL_PWD", c.password, 1) != 0)
@@ -155,7 +192,7 @@ int setup_run_mariadb(const struct setup *s, const struct setup_database *d, FIL
     int rc = rm_mariadb_settings_parse(&m, d->resolved, e);
 
     if (rc == TX_OK)
-        rc = run_client(s, &m, script, e);
+        rc = run_client(s, d->kind, &m, script, e);
     rm_mariadb_settings_release(&m);
     return rc;
 }

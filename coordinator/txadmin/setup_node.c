@@ -129,7 +129,9 @@ int setup_open_node(struct setup *s, struct tx_error *e)
 
 static const char *password_file(const struct setup_database *d)
 {
-    return d->is_mariadb ? "mariadb.pass" : "postgresql.pass";
+    if (d->dialect == NULL)
+        return "postgresql.pass";
+    return d->dialect == &dialect_mysql ? "mysql.pass" : "mariadb.pass";
 }
 
 static int create_password(const struct setup *s, const struct setup_database *d, char out[SETUP_PASSWORD_SIZE],
@@ -141,7 +143,7 @@ static int create_password(const struct setup *s, const struct setup_database *d
     randombytes_buf(bytes, sizeof bytes);
     strcpy(out, PASSWORD_PREFIX);
     sodium_bin2hex(out + strlen(out), SETUP_PASSWORD_SIZE - strlen(out), bytes, sizeof bytes);
-    snprintf(line, sizeof line, "%s%s\n", d->is_mariadb ? "" : ANY_SERVER, out);
+    snprintf(line, sizeof line, "%s%s\n", d->dialect != NULL ? "" : ANY_SERVER, out);
     return setup_write_file(s, password_file(d), line, 0600, s->agent, e);
 }
 
@@ -153,10 +155,10 @@ int setup_load_password(const struct setup *s, const struct setup_database *d, c
     if (!setup_has_file(s, password_file(d)))
         return create_password(s, d, out, e);
     read_first_line(s, password_file(d), line);
-    if (sscanf(line, d->is_mariadb ? "%64[ -~]%c" : ANY_SERVER "%64[^:\\]%c", out, &excess) != 1)
+    if (sscanf(line, d->dialect != NULL ? "%64[ -~]%c" : ANY_SERVER "%64[^:\\]%c", out, &excess) != 1)
         return err_set(e, TX_EINVAL,
                        "%s/%s: the first line must be %sPASSWORD, with up to 64 letters and digits",
-                       s->directory, password_file(d), d->is_mariadb ? "" : ANY_SERVER);
+                       s->directory, password_file(d), d->dialect != NULL ? "" : ANY_SERVER);
     return TX_OK;
 }
 

@@ -15,7 +15,7 @@ static int read_settings(const struct setup *s, struct setup_database *d, const 
 
     if (secret_within(text))
         return err_set(e, TX_EINVAL, "leave the password out. Setup creates one, or uses your passfile=FILE");
-    rc = d->is_mariadb ? setup_read_mariadb(d, text, e) : setup_read_postgresql(s, d, text, e);
+    rc = d->dialect != NULL ? setup_read_mariadb(d, text, e) : setup_read_postgresql(s, d, text, e);
     return rc == TX_OK ? setup_check_pairs("the settings", d->settings, e) : rc;
 }
 
@@ -29,9 +29,9 @@ static int parse_database(const struct setup *s, struct setup_database *d, const
                        "a database is NAME KIND SETTINGS, as in " SETUP_EXAMPLE
                        ". NAME has up to %d letters, digits and _ . -",
                        NAME_LIMIT);
-    d->is_mariadb = strcmp(d->kind, "mariadb") == 0;
-    if (!d->is_mariadb && strcmp(d->kind, "postgresql") != 0)
-        return err_set(e, TX_EINVAL, "%s: the kind must be postgresql or mariadb, as in " SETUP_EXAMPLE,
+    d->dialect = mariadb_dialect_of_kind(d->kind);
+    if (d->dialect == NULL && strcmp(d->kind, "postgresql") != 0)
+        return err_set(e, TX_EINVAL, "%s: the kind must be postgresql, mariadb or mysql, as in " SETUP_EXAMPLE,
                        d->name);
     return read_settings(s, d, text + settings_at, e) == TX_OK ? TX_OK : err_wrap(e, TX_EINVAL, "%s", d->name);
 }
@@ -71,10 +71,10 @@ static int ask_for_database(struct setup *s, const char *name, struct tx_error *
 {
     char kind[SETUP_TEXT_SIZE], settings[SETUP_TEXT_SIZE], text[3 * SETUP_TEXT_SIZE];
 
-    if (ask_operator("  Kind, postgresql or mariadb", "postgresql", kind, e) != TX_OK)
+    if (ask_operator("  Kind, postgresql, mariadb or mysql", "postgresql", kind, e) != TX_OK)
         return TX_EINVAL;
-    snprintf(text, sizeof text, "host=localhost port=%d dbname=%s", strcmp(kind, "mariadb") == 0 ? 3306 : 5432,
-             name);
+    snprintf(text, sizeof text, "host=localhost port=%d dbname=%s",
+             mariadb_dialect_of_kind(kind) != NULL ? 3306 : 5432, name);
     if (ask_operator("  Settings", text, settings, e) != TX_OK)
         return TX_EINVAL;
     snprintf(text, sizeof text, "%s %s %s", name, kind, settings);

@@ -78,7 +78,7 @@ static void put_postgresql_preamble(FILE *f, const struct setup *s, const struct
           f);
 }
 
-/* MariaDB */
+/* MariaDB and MySQL */
 
 /* An account is a user and a host, so an application's user stands for all accounts of that name. */
 static void put_mariadb_applications(FILE *f, const struct setup *s)
@@ -90,7 +90,7 @@ static void put_mariadb_applications(FILE *f, const struct setup *s)
         put_quoted(f, "SET @name = ", textfile_trim(strsep(&rest, ",")), ";\n");
         fputs("SELECT CONCAT_WS(',', @applications, COALESCE(GROUP_CONCAT(QUOTE(user), '@', QUOTE(host)), "
               "QUOTE(@name)))\n"
-              "INTO @applications FROM mysql.user WHERE BINARY user = @name;\n",
+              "INTO @applications FROM mysql.user WHERE CAST(user AS BINARY) = @name;\n",
               f);
     }
 }
@@ -112,14 +112,33 @@ static const char create_mariadb_user[] =
     "END //\n"
     "DELIMITER ;\n\n";
 
+/* MySQL writes only the password's hash to its binary log. */
+static const char create_mysql_user[] =
+    "SET @statement = CONCAT('CREATE USER IF NOT EXISTS ', @agent, ' IDENTIFIED BY ', QUOTE(@password));\n"
+    "PREPARE create_user FROM @statement;\n"
+    "EXECUTE create_user;\n"
+    "DEALLOCATE PREPARE create_user;\n\n";
+
+/* Stops the script on the other server, before it changes anything. */
+static void put_kind_check(FILE *f, const struct setup_database *d)
+{
+    bool is_mysql = d->dialect == &dialect_mysql;
+    const struct mariadb_dialect *other = is_mysql ? &dialect_mariadb : &dialect_mysql;
+
+    fprintf(f, "%s SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT = 'This server is %s. Write %s as the kind' */;\n",
+            is_mysql ? SETUP_ONLY_MARIADB : SETUP_ONLY_MYSQL, other->name, other->kind);
+}
+
 static void put_mariadb_preamble(FILE *f, const struct setup *s, const struct setup_database *d,
                                  const char *password)
 {
     char value[SETUP_TEXT_SIZE];
     const char *host = setup_database_value(d, "host", NULL, value);
+    bool is_mysql = d->dialect == &dialect_mysql;
 
+    put_kind_check(f, d);
     /* With this sql_mode, backslashes are escape characters, and a GRANT to an unknown user fails. */
-    fputs("SET NAMES utf8mb4, sql_mode = 'NO_AUTO_CREATE_USER';\n", f);
+    fprintf(f, "SET NAMES utf8mb4, sql_mode = '%s';\n", is_mysql ? "" : "NO_AUTO_CREATE_USER");
     if (host != NULL && setup_is_loopback(host))
         put_quoted(f, "SET @host = IF(@@skip_name_resolve, ", strcmp(host, "::1") == 0 ? host : "127.0.0.1",
                    ", 'localhost');\n");
@@ -130,28 +149,28 @@ static void put_mariadb_preamble(FILE *f, const struct setup *s, const struct se
     put_quoted(f, "SET @databases = ", setup_database_value(d, "dbname", "", value), ";\n");
     put_mariadb_applications(f, s);
     put_quoted(f, "SET @password = ", password, ";\n");
-    fputs(create_mariadb_user, f);
+    fputs(is_mysql ? create_mysql_user : create_mariadb_user, f);
 }
 
 /* Running the script */
 
 static int put_script(FILE *f, const struct setup *s, const struct setup_database *d, struct tx_error *e)
 {
-    char password[SETUP_PASSWORD_SIZE], path[PATH_MAX];
+    char password[SETUP_PASSWORD_SIZE], name[sizeof d->kind + sizeof "setup-.sql"], path[PATH_MAX];
     FILE *installed;
     bool has_failed;
 
-    if (setup_find_file("../share/assent/sql", "../../sql",
-                        d->is_mariadb ? "setup-mariadb.sql" : "setup-postgresql.sql", path, e) != TX_OK ||
+    snprintf(name, sizeof name, "setup-%s.sql", d->kind);
+    if (setup_find_file("../share/assent/sql", "../../sql", name, path, e) != TX_OK ||
         (*d->password == '\0' && setup_load_password(s, d, password, e) != TX_OK))
         return e->code;
     installed = fopen(path, "re");
     if (installed == NULL)
         return err_set(e, TX_EIO, "cannot read %s: %s", path, strerror(errno));
     fprintf(f, "-- Resource %s: run this with %s as a superuser, in %s\n", d->name,
-            d->is_mariadb ? "mariadb" : "psql", d->settings);
-    (d->is_mariadb ? put_mariadb_preamble
-                   : put_postgresql_preamble)(f, s, d, *d->password != '\0' ? d->password : password);
+            d->dialect != NULL ? d->kind : "psql", d->settings);
+    (d->dialect != NULL ? put_mariadb_preamble
+                        : put_postgresql_preamble)(f, s, d, *d->password != '\0' ? d->password : password);
     for (int c; (c = fgetc(installed)) != EOF;)
         fputc(c, f);
     has_failed = ferror(installed) || fflush(f) != 0 || ferror(f);
@@ -173,7 +192,7 @@ int setup_prepare_database(const struct setup *s, const struct setup_database *d
     fprintf(s->progress, "Preparing %s\n", d->name);
     rc = put_script(script, s, d, e);
     rewind(script);
-    if (rc == TX_OK && (d->is_mariadb ? setup_run_mariadb : setup_run_psql)(s, d, script, &cause) != TX_OK)
+    if (rc == TX_OK && (d->dialect != NULL ? setup_run_mariadb : setup_run_psql)(s, d, script, &cause) != TX_OK)
         rc = err_set(e, cause.code,
                      "%s: %s. Correct that and run setup again. If the cause is unclear, check --database, "
                      "--applications and --admin, or use --print-sql",

@@ -48,6 +48,7 @@ static const struct command commands[] = {
      cmd_resource,
      "resource list                         same as txadmin resources\n"
      "resource add NAME KIND [\"SETTINGS\"]   define a resource; agents with --serve NAME open it\n"
+     "                                      KIND is postgresql, mariadb, mysql or service\n"
      "resource alter NAME \"SETTINGS\"        change its settings; agents reopen it\n"
      "resource remove NAME                  remove it; agents close it\n"
      "resource accept NAME                  keep its server, although doctor says that it lacks commits\n"
@@ -184,12 +185,12 @@ static const struct conf_key options[] = {
     {"lease", CONF_DURATION, &parsed.lock.lease_ms, NULL, "TIME",
      "release the lock if this process is silent for this long [30s]", 1000, 3600000, NULL},
     {"database", CONF_EACH, &parsed.setup, NULL, "TEXT",
-     "'NAME KIND SETTINGS'; KIND is postgresql or mariadb; repeat for each database", 0, 0,
+     "'NAME KIND SETTINGS'; KIND is postgresql, mariadb or mysql; repeat for each database", 0, 0,
      setup_collect_database},
     {"applications", CONF_STRING, &parsed.setup.applications, NULL, "LIST",
      "database users of your applications, separated by commas", 0, 0, NULL},
     {"admin", CONF_STRING, &parsed.setup.admin, NULL, "USER",
-     "database user that runs the SQL [postgres; root for MariaDB]", 0, 0, NULL},
+     "database user that runs the SQL [postgres; root for MariaDB and MySQL]", 0, 0, NULL},
     {"print-sql", CONF_BOOL, &parsed.setup.print_sql, NULL, NULL,
      "print the SQL instead of running it, and start nothing", 0, 0, NULL},
     {"directory", CONF_STRING, &parsed.setup.directory, NULL, "DIR",

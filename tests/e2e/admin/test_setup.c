@@ -11,7 +11,8 @@
 static struct kit kit; /* only its world and banks are used */
 static unsigned ports[2];
 
-/* Every command starts in the world's directory. The node's name needs quoting in settings and shell. */
+/* Every command starts in the world's directory. The node's name needs quoting in settings and shell.
+ * If bank_b is MySQL, the directory clients has Oracle's programs. */
 static const char prelude[] =
     "node=\"$PWD/it's #1\"; PATH=${1%/*}:$PATH; listen=tcp://127.0.0.1:$2; agent=tcp://127.0.0.1:$3;"
     "a=$4; b=$5; A=\"host=127.0.0.1 port=$4 dbname=bank\"; B=\"host=127.0.0.1 port=$5 dbname=bank\";"
@@ -20,6 +21,7 @@ static const char prelude[] =
     "txadmin setup --timeout 50s --directory \"$node\" \"$@\"; };"
     "add() { setup --applications app --database \"$@\"; };"
     "socket() { mariadb --no-defaults -N -h 127.0.0.1 -P $b -u root -e 'SELECT CONCAT(@@datadir, @@socket)'; };"
+    "export K=$7; PATH=$PWD/clients:$PATH;"
     "export HOME=$PWD ASSENT_COORDINATORS=ipc://$PWD/nobody; exec 2>&1; eval \"$6\"";
 
 static struct world_output run_in_shell(const char *command)
@@ -32,7 +34,7 @@ static struct world_output run_in_shell(const char *command)
         snprintf(text[i], sizeof text[i], "%u", numbers[i]);
     return world_run(kit.world, WORLD_ARGS("/bin/bash", "-ec", prelude, "bash",
                                            world_program(kit.world, "txadmin", program), text[0], text[1],
-                                           text[2], text[3], command));
+                                           text[2], text[3], command, world_server_kind(kit.bank[1])));
 }
 
 static void assert_command(const char *command, int code, const char *part)
@@ -55,6 +57,15 @@ static const char *tls_setting(const char *keyword, const char *type, char out[2
     return out;
 }
 
+static void link_client(const char *name)
+{
+    char program[WORLD_PATH_SIZE], command[2 * WORLD_PATH_SIZE];
+
+    snprintf(command, sizeof command, "mkdir -p clients; ln -s '%s' clients",
+             world_server_program(kit.bank[1], name, program));
+    assert_command(command, 0, "");
+}
+
 static int open_servers(void **state)
 {
     char certificate[2 * WORLD_PATH_SIZE], key[2 * WORLD_PATH_SIZE], plugins[2 * WORLD_PATH_SIZE];
@@ -71,12 +82,12 @@ static int open_servers(void **state)
                          &(struct world_server_options){
                              .settings = WORLD_ARGS("ssl=on", tls_setting("ssl_cert_file", "crt", certificate),
                                                     tls_setting("ssl_key_file", "key", key))});
-    kit.bank[1] =
-        world_server_new(kit.world, "bank_b",
-                         &(struct world_server_options){
-                             .mariadb = true,
-                             .settings = WORLD_ARGS(plugins, tls_setting("ssl-cert", "crt", certificate),
-                                                    tls_setting("ssl-key", "key", key))});
+    kit.bank[1] = world_server_new(
+        kit.world, "bank_b",
+        &(struct world_server_options){.mariadb = true,
+                                       .settings = WORLD_ARGS(world_is_mysql() ? "log-bin=binlog" : plugins,
+                                                              tls_setting("ssl-cert", "crt", certificate),
+                                                              tls_setting("ssl-key", "key", key))});
     for (size_t i = 0; i < 2; i++) {
         ports[i] = world_port(kit.world);
         world_accounts(kit.bank[i], 1, 1000);
@@ -86,6 +97,10 @@ static int open_servers(void **state)
     world_sql(kit.bank[1], "REVOKE ALL ON assent.receipt FROM app@'127.0.0.1'");
     world_sql(kit.bank[1], "DROP DATABASE assent");
     world_server_let_in(kit.bank[0], "host all assent_agent all scram-sha-256");
+    if (world_is_mysql()) {
+        link_client("mysql");
+        link_client("my_print_defaults");
+    }
     return 0;
 }
 
@@ -126,20 +141,20 @@ static void test_mistakes_change_nothing(void **state)
         {"setup", "name at least one database"},
         {"setup --database bank_a", "NAME KIND SETTINGS"},
         {"setup --database \"a,b postgresql $A\"", "NAME KIND SETTINGS"},
-        {"setup --database \"a oracle $A\"", "postgresql or mariadb"},
+        {"setup --database \"a oracle $A\"", "postgresql, mariadb or mysql"},
         {"setup --database \"a postgresql $A\"", "--applications"},
         {"setup --database \"a postgresql $A password=x\"", "leave the password out"},
         {"add \"a postgresql postgresql://u:x@127.0.0.1:$a/bank\"", "leave the password out"},
         {"add \"a postgresql $A service=typo\"", "service \"typo\" not found"},
         {"printf '[s]\\nhost=localhost\\nprot=1\\n' >bad; PGSERVICEFILE=bad add \"a postgresql $A service=s\"",
          "line 3"},
-        {"add \"a mariadb $B prot=1\"", "\"prot\" is not a keyword"},
-        {"add \"a mariadb $B unix_socket=$PWD/s\"", "either host or unix_socket"},
+        {"add \"a $K $B prot=1\"", "\"prot\" is not a keyword"},
+        {"add \"a $K $B unix_socket=$PWD/s\"", "either host or unix_socket"},
         {"setup --database \"a postgresql $A user='x\"", "keyword=value"},
         {"setup --database \"a postgresql $A options='\ninsecure=on'\"", "control characters"},
         {"setup --database 'a postgresql host=localhost'", "need a dbname"},
-        {"setup --database \"a mariadb $B,mysql\"", "comma"},
-        {"setup --database \"a mariadb $B\"'`'", "a name with `"},
+        {"setup --database \"a $K $B,mysql\"", "comma"},
+        {"setup --database \"a $K $B\"'`'", "a name with `"},
         {"setup --database=\"a postgresql $A\"{,}", "given twice"},
         {"setup --database={1..9}", "at most 8"},
         {"setup --json --insecure", "\"ok\":\tfalse"},
@@ -165,8 +180,7 @@ static void test_failed_sql_configures_nothing(void **state)
     (void)state;
     assert_command("setup --database \"a postgresql $A\" --applications nobody", 1,
                    "role \"nobody\" does not exist");
-    assert_command("setup --database \"b mariadb $B\" --applications nobody", 1,
-                   "check --database, --applications");
+    assert_command("setup --database \"b $K $B\" --applications nobody", 1, "check --database, --applications");
     assert_command("test ! -e \"$node/txagentd.conf\"", 0, "");
 }
 
@@ -186,15 +200,16 @@ static void test_a_second_run_adds_a_database(void **state)
     (void)state;
     assert_command("sha256sum \"$node\"/{*.key,*.pass,keys,txcoordd.pid} >sums;"
                    "printf 'connections = 8 # mine\\r\\n' >>\"$node/txagentd.conf\";"
-                   "setup --database \"bank_b mariadb $B\" --applications app >said || { cat said; false; };"
+                   "setup --database \"bank_b $K $B\" --applications app >said || { cat said; false; };"
                    "sha256sum -c sums; cat \"$node/txagentd.conf\"",
                    0, "connections = 8 # mine\n");
     assert_command(
         "eval \"$(grep '^  export' said)\"; txadmin resource test bank_a; txadmin resource test bank_b", 0,
         "receipts");
     assert_int_equal(
-        world_sql_number(kit.bank[1],
-                         "SELECT COUNT(*) FROM mysql.user WHERE user = 'assent_agent' AND password = ''"),
+        world_sql_number(
+            kit.bank[1],
+            "SELECT COUNT(*) FROM mysql.user WHERE user = 'assent_agent' AND authentication_string = ''"),
         0);
 }
 
@@ -217,8 +232,8 @@ static void test_printed_sql_works_and_quotes_names(void **state)
     assert_command(
         "roles=\"app, o'b\\n \\`x\\`;\";"
         "setup --print-sql --database \"shop postgresql $A dbname=shop\" --applications \"$roles\" >a.sql;"
-        "setup --print-sql --database \"bank_b mariadb $B\" --applications \"$roles\" >b.sql;"
-        "psql -Xq \"$A dbname=shop user=postgres\" <a.sql; mariadb --no-defaults -h 127.0.0.1 -P $5 -u root "
+        "setup --print-sql --database \"bank_b $K $B\" --applications \"$roles\" >b.sql;"
+        "psql -Xq \"$A dbname=shop user=postgres\" <a.sql; $K --no-defaults -h 127.0.0.1 -P $5 -u root "
         "<b.sql",
         0, "ready");
     assert_command("grep -c $(cut -d : -f 5 \"$node/postgresql.pass\") a.sql", 1, "0");
@@ -244,16 +259,16 @@ static void test_a_postgresql_administrator_with_a_password(void **state)
 static void test_a_mariadb_administrator_is_asked_for_the_password(void **state)
 {
     (void)state;
-    world_sql(kit.bank[1], "GRANT ALL ON *.* TO boss@localhost IDENTIFIED BY 'sesame', boss@'127.0.0.1' "
-                           "IDENTIFIED BY 'sesame' WITH GRANT OPTION");
-    assert_command(
-        "export node place; export -f setup;"
-        "socket=$(socket);"
-        "chmod o+x ${socket%/*};"
-        "for place in \"unix_socket=$socket dbname=bank\" \"$B\"; do "
-        "while echo sesame; do sleep 0.2; done | SHELL=/bin/bash script -qec "
-        "'setup --admin boss --applications app --database \"bank_b mariadb $place\"' /dev/null; done",
-        0, "Enter password");
+    world_sql(kit.bank[1],
+              "CREATE USER boss@localhost IDENTIFIED BY 'sesame', boss@'127.0.0.1' IDENTIFIED BY 'sesame';"
+              "GRANT ALL ON *.* TO boss@localhost, boss@'127.0.0.1' WITH GRANT OPTION");
+    assert_command("export node place; export -f setup;"
+                   "socket=$(socket);"
+                   "chmod o+x ${socket%/*};"
+                   "for place in \"unix_socket=$socket dbname=bank\" \"$B\"; do "
+                   "while echo sesame; do sleep 0.2; done | SHELL=/bin/bash script -qec "
+                   "'setup --admin boss --applications app --database \"bank_b $K $place\"' /dev/null; done",
+                   0, "Enter password");
 }
 
 /* Before each form, the agent loses a right that only a run of the script in its database gives back. */
@@ -308,7 +323,7 @@ static void test_a_new_role_gets_the_password_in_its_passfile(void **state)
 }
 
 /* Of the option file, only the administrator's password may count. */
-static void test_every_form_of_mariadb_settings(void **state)
+static void assert_every_form_of_settings(void)
 {
     static const char *const forms[] = {
         "unix_socket=$(socket) dbname=bank",
@@ -318,7 +333,6 @@ static void test_every_form_of_mariadb_settings(void **state)
     };
     char command[512];
 
-    (void)state;
     assert_command(
         "printf '%s\\n' [client] host=127.0.0.1 port=$a socket=$PWD/none protocol=tcp user=shop "
         "password=sesame "
@@ -327,13 +341,36 @@ static void test_every_form_of_mariadb_settings(void **state)
     for (size_t i = 0; i < sizeof forms / sizeof *forms; i++) {
         world_sql(kit.bank[1], "DROP PROCEDURE assent.binlog_status");
         snprintf(command, sizeof command,
-                 "MYSQL_HOST=127.0.0.1 MYSQL_TCP_PORT=$a add \"bank_b mariadb %s\" --admin boss", forms[i]);
+                 "MYSQL_HOST=127.0.0.1 MYSQL_TCP_PORT=$a add \"bank_b $K %s\" --admin boss", forms[i]);
         assert_command(command, 0, "The node is running");
         assert_int_equal(world_sql_number(kit.bank[1], "SELECT COUNT(*) FROM information_schema.routines WHERE "
                                                        "routine_name = 'binlog_status'"),
                          1);
     }
-    assert_command("rm .my.cnf; add \"bank_b mariadb host=localhost port=$b ssl-ca=tls-wrong.crt\"", 1, "TLS");
+    assert_command("rm .my.cnf; add \"bank_b $K host=localhost port=$b ssl-ca=tls-wrong.crt\"", 1, "SSL");
+}
+
+static void test_every_form_of_mariadb_settings(void **state)
+{
+    (void)state;
+    assert_every_form_of_settings();
+    if (world_is_mysql()) {
+        assert_command("mv clients unused; mysql --version", 0, "MariaDB");
+        assert_every_form_of_settings();
+        assert_command("mv unused clients", 0, "");
+    }
+}
+
+static void test_mysql_validates_passwords(void **state)
+{
+    (void)state;
+    world_sql(kit.bank[1], "INSTALL COMPONENT 'file://component_validate_password'");
+    assert_command("add \"bank_b mysql $B user=checked\"", 0, "The node is running");
+    assert_command("umask 077; echo simple >my.pass; add \"bank_b mysql $B user=own passfile=my.pass\"", 1,
+                   "password does not satisfy");
+    assert_command("echo \"It's 1 \\\\better\" >my.pass; add \"bank_b mysql $B user=own passfile=my.pass\"", 0,
+                   "The node is running");
+    assert_command("grep -a -e better -e \"$(cat \"$node/mysql.pass\")\" bank_b.db/binlog.0*", 1, "");
 }
 
 static void test_mariadb_validates_passwords(void **state)
@@ -343,11 +380,11 @@ static void test_mariadb_validates_passwords(void **state)
         "cc -shared -fPIC -o policy.so ${1%/*}/../../tests/e2e/admin/password_policy.c; chmod 755 policy.so", 0,
         "");
     world_sql(kit.bank[1], "INSTALL SONAME 'policy.so'");
-    assert_command("add \"bank_b mariadb $B user=checked\"", 0, "The node is running");
-    assert_command("umask 077; echo simple >my.pass; add \"bank_b mariadb $B user=own passfile=my.pass\"", 1,
+    assert_command("add \"bank_b $K $B user=checked\"", 0, "The node is running");
+    assert_command("umask 077; echo simple >my.pass; add \"bank_b $K $B user=own passfile=my.pass\"", 1,
                    "password validation rejects the agent's password");
-    assert_command("echo \"It's 1 \\\\better\" >my.pass; add \"bank_b mariadb $B user=own passfile=my.pass\"",
-                   0, "The node is running");
+    assert_command("echo \"It's 1 \\\\better\" >my.pass; add \"bank_b $K $B user=own passfile=my.pass\"", 0,
+                   "The node is running");
     assert_command("mariadb --no-defaults -h 127.0.0.1 -P $b -u root --init-command=\"SET @agent = 'by_hand'\" "
                    "<${1%/*}/../../sql/setup-mariadb.sql 2>&1 | grep ^ERROR",
                    0, "This server validates passwords");
@@ -412,7 +449,8 @@ int main(void)
         cmocka_unit_test(test_a_mariadb_administrator_is_asked_for_the_password),
         cmocka_unit_test(test_every_form_of_postgresql_settings),
         cmocka_unit_test(test_every_form_of_mariadb_settings),
-        cmocka_unit_test(test_mariadb_validates_passwords),
+        world_is_mysql() ? (struct CMUnitTest)cmocka_unit_test(test_mysql_validates_passwords)
+                         : (struct CMUnitTest)cmocka_unit_test(test_mariadb_validates_passwords),
         cmocka_unit_test(test_a_new_shell_finds_the_operators_key),
         cmocka_unit_test(test_a_purged_daemon_is_explained),
         cmocka_unit_test(test_an_existing_role_keeps_its_password),

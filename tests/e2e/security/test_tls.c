@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 
 #include "tests/lib/kit.h"
 
@@ -40,7 +41,7 @@ static void open_postgresql(void)
 static void open_mariadb(void)
 {
     char certificate[WORLD_PATH_SIZE + 32], key[WORLD_PATH_SIZE + 32], ca[WORLD_PATH_SIZE + 32];
-    const char *const settings[] = {certificate, key, ca, NULL}, *const none[] = {"skip-ssl", NULL};
+    const char *const settings[] = {certificate, key, ca, NULL}, *const none[] = {"loose-skip-ssl", NULL};
     struct world_server_options options = {.mariadb = true, .settings = settings};
 
     snprintf(certificate, sizeof certificate, "ssl-cert=%s", file("server", "crt"));
@@ -73,8 +74,9 @@ static int open_group(void **state)
     snprintf(home, sizeof home, "HOME=%s", world_dir(kit.world)); /* hides the user's own ~/.postgresql */
     world_process_start_ready(kit.agent[0], home);
     kit_assert_admin(&kit, WORLD_ARGS("resource", "add", "pg", "postgresql", "host=nowhere.invalid"), DONE, "");
-    kit_assert_admin(&kit, WORLD_ARGS("resource", "add", "maria", "mariadb", "host=nowhere.invalid user=x"),
-                     DONE, "");
+    kit_assert_admin(
+        &kit, WORLD_ARGS("resource", "add", "maria", world_server_kind(maria), "host=nowhere.invalid user=x"),
+        DONE, "");
     return 0;
 }
 
@@ -95,14 +97,13 @@ static void alter(const struct world_server *s, const char *host, const char *se
     kit_assert_admin(&kit, WORLD_ARGS("resource", "alter", resource_of(s), text), DONE, "");
 }
 
-/* Asserts that `resource test` and a remote transaction succeed with these settings. */
-static void assert_accepted(const struct world_server *s, const char *host, const char *settings)
+/* Asserts that `resource test` and a remote transaction succeed. */
+static void assert_works(const struct world_server *s, const char *settings)
 {
     tx_client *client;
     struct tx_error e;
     txn *t;
 
-    alter(s, host, settings);
     kit_await_admin(&kit, WORLD_ARGS("resource", "test", resource_of(s)), DONE, "ok");
     client = kit_client(&kit);
     t = kit_begin(client);
@@ -111,6 +112,12 @@ static void assert_accepted(const struct world_server *s, const char *host, cons
         fail_msg("%s: %s", settings, e.msg);
     txn_free(t);
     tx_client_close(client);
+}
+
+static void assert_accepted(const struct world_server *s, const char *host, const char *settings)
+{
+    alter(s, host, settings);
+    assert_works(s, settings);
 }
 
 /* Asserts that the agent cannot connect. Its log, `resources`, `doctor` and `resource test` must all report
@@ -262,6 +269,85 @@ static void test_mariadb_unverified(void **state)
     assert_refused(maria_plain, "127.0.0.1", "ssl=on", "does not offer TLS", "switch TLS on");
 }
 
+/* MySQL's caching_sha2_password. A new user is not in the server's cache, so its first login sends the password
+ * itself: over TLS, over the socket, or encrypted with the server's RSA key. */
+
+#define PASSWORD "It's longer than the 20 bytes of the server's nonce"
+
+/* Points the resource at a new user, whose passfile contains `password`. */
+static void log_in_anew(struct world_server *s, const char *user, const char *place, const char *password)
+{
+    char text[SETTINGS_SIZE], path[WORLD_PATH_SIZE];
+    struct world_output o;
+
+    world_sql(s, "CREATE USER %s IDENTIFIED WITH caching_sha2_password BY \"" PASSWORD "\"", user);
+    snprintf(text, sizeof text, "SET @agent = '%s', @databases = 'bank'", user);
+    o = world_server_script(s, "root", "setup", text);
+    assert_int_equal(o.code, 0);
+    world_output_release(&o);
+    snprintf(path, sizeof path, "%s/%s.pass", world_dir(kit.world), user);
+    o = world_run(kit.world, WORLD_ARGS("/bin/sh", "-c", "umask 077; echo \"$0\" >\"$1\"", password, path));
+    world_output_release(&o);
+    snprintf(text, sizeof text, "%s dbname=bank user=%s passfile=%s", place, user, path);
+    kit_assert_admin(&kit, WORLD_ARGS("resource", "alter", "maria", text), DONE, "");
+}
+
+struct login {
+    struct world_server *server;
+    const char *user, *type;
+};
+
+static bool has_session(void *arg)
+{
+    const struct login *l = arg;
+
+    return world_sql_number(
+               l->server,
+               "SELECT COUNT(*) FROM performance_schema.threads"
+               " WHERE processlist_user = '%s' AND connection_type = '%s' AND processlist_db = 'bank'",
+               l->user, l->type) > 0;
+}
+
+static void assert_first_login(struct login l, const char *place)
+{
+    log_in_anew(l.server, l.user, place, PASSWORD);
+    assert_true(world_wait(KIT_SETTLE_MS, has_session, &l));
+    assert_works(l.server, place);
+}
+
+static void test_mysql_first_login_with_tls(void **state)
+{
+    char place[SETTINGS_SIZE];
+
+    (void)state;
+    snprintf(place, sizeof place, "host=localhost port=%u ssl-ca=%s", world_server_port(maria),
+             file("right", "crt"));
+    assert_first_login((struct login){maria, "secure", "SSL/TLS"}, place);
+}
+
+static void test_mysql_first_login_without_tls(void **state)
+{
+    char place[SETTINGS_SIZE];
+
+    (void)state;
+    snprintf(place, sizeof place, "host=127.0.0.1 port=%u", world_server_port(maria_plain));
+    log_in_anew(maria_plain, "mistaken", place, "another");
+    kit_await_admin(&kit, WORLD_ARGS("resource", "test", "maria"), FINDINGS, "Access denied");
+    assert_first_login((struct login){maria_plain, "plain", "TCP/IP"}, place);
+}
+
+static void test_mysql_first_login_on_the_socket(void **state)
+{
+    char *directory = world_sql_text(maria_plain, "SELECT @@datadir"), place[SETTINGS_SIZE];
+
+    (void)state;
+    assert_int_equal(chmod(directory, 0711),
+                     0); /* even as root, the agent cannot enter another user's directory */
+    snprintf(place, sizeof place, "unix_socket=%ssocket", directory);
+    free(directory);
+    assert_first_login((struct login){maria_plain, "nearby", "Socket"}, place);
+}
+
 int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
@@ -278,7 +364,16 @@ int main(int argc, char **argv)
         cmocka_unit_test(test_mariadb_without_tls),
         cmocka_unit_test(test_mariadb_unverified),
     };
+    const struct CMUnitTest mysql[] = {
+        cmocka_unit_test(test_mysql_first_login_with_tls),
+        cmocka_unit_test(test_mysql_first_login_without_tls),
+        cmocka_unit_test(test_mysql_first_login_on_the_socket),
+    };
+    int failed;
 
     kit_main(argc, argv);
-    return kit_close(&kit, cmocka_run_group_tests(tests, open_group, NULL));
+    failed = cmocka_run_group_tests(tests, open_group, NULL);
+    if (world_is_mysql() && kit.agent[0] != NULL)
+        failed += cmocka_run_group_tests(mysql, NULL, NULL);
+    return kit_close(&kit, failed);
 }
