@@ -1,4 +1,4 @@
-/* libtx for MariaDB: direct branches on the application's own libmariadb connections.
+/* libtx for MariaDB and MySQL: direct branches on the application's own libmariadb connections.
  *
  * See the MariaDB manual: "XA Transactions". The program links libmariadb itself (-ltx -lmariadb).
  */
@@ -37,20 +37,20 @@ extern "C" {
  * afterwards is, or may be, committed. In this case txn_commit() and txn_rollback() return TX_EHEURISTIC or
  * TX_EHAZARD, and leave the connection alone.
  *
- * If the server writes a binary log, the library prepares even a transaction's only branch before it commits
+ * If MariaDB writes a binary log, the library prepares even a transaction's only branch before it commits
  * it, because such a server could otherwise lose the branch in a crash. That costs two more forced writes. It
  * is not needed if innodb_flush_log_at_trx_commit is 3.
  *
- * No other session can finish a branch while the session that prepared it is connected. So txn_commit()
- * finishes the branch itself, even with TXN_DECISION_LOGGED. If the session cannot finish the branch
- * (TX_EINDOUBT, an error at the end, results that the application had not read), the library ends the
+ * In MariaDB, no other session can finish a branch while the session that prepared it is connected. So
+ * txn_commit() finishes the branch itself, even with TXN_DECISION_LOGGED. If the session cannot finish the
+ * branch (TX_EINDOUBT, an error at the end, results that the application had not read), the library ends the
  * connection: the next call on it fails, and the application must open a new one.
  *
- * The user needs INSERT and SELECT on assent.receipt (sql/setup-mariadb.sql).
+ * The user needs INSERT and SELECT on assent.receipt (sql/setup-mariadb.sql, sql/setup-mysql.sql).
  *
  * TX_EINVAL: the connection is closed, busy, in a transaction, uses MYSQL_OPT_RECONNECT, or is enlisted twice;
- * the server is not MariaDB 10.6 or later, or its settings may lose prepared branches
- * (innodb_flush_log_at_trx_commit, sync_binlog).
+ * the server is older than MariaDB 10.6 or MySQL 8.0.29, or its settings may lose prepared branches
+ * (innodb_flush_log_at_trx_commit, sync_binlog, xa_detach_on_prepare).
  *
  * TX_EINVAL leaves the transaction as it was, without this branch. After TX_EREFUSED (more than 64 branches) or
  * TX_ENOMEM it can only be rolled back. */

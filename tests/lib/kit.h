@@ -73,6 +73,7 @@ struct kit_options {
 };
 
 /* Call this first in main(). In a client process it runs the client's job and exits. */
+/* It also leaves out the tests whose names end in _only_mariadb or _only_mysql, unless that is the server. */
 void kit_main(int argc, char **argv);
 /* Fails the running test. Use it as world_options.fail. */
 void kit_fail(const char *message);

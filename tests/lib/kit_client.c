@@ -241,6 +241,7 @@ void kit_main(int argc, char **argv)
     static const struct world_job jobs[] = {{"transfer", transfer_job}, {NULL, NULL}};
 
     world_client_main(argc, argv, jobs);
+    cmocka_set_skip_filter(world_is_mysql() ? "*_only_mariadb" : "*_only_mysql");
 }
 
 /* In the test */

@@ -130,6 +130,13 @@ static inline void assert_nothing_happened(const char *receipt)
     assert_int_equal(kit_receipts(&kit, receipt), 0);
 }
 
+/* The result for work that the application has committed outside the branch. MySQL's counters cannot prove a
+ * commit. */
+static inline int result_of_own_commit(void)
+{
+    return world_is_mysql() ? TX_EHAZARD : TX_EHEURISTIC;
+}
+
 static inline long long evidence_texts(void)
 {
     return world_sql_number(kit.bank[1], "SELECT COUNT(*) FROM assent.receipt");

@@ -206,8 +206,8 @@ static unsigned results_after_end(const struct scene *s, bool commits, const cha
 {
     unsigned exact = commits ? HEURISTIC : strcmp(command, "rollback") == 0 ? OK : ROLLED_BACK;
 
-    if ((s->traits & TRAIT_MARIADB) != 0 && !commits)
-        return HAZARD; /* the session's counters do not show whether it committed something else */
+    if ((s->traits & TRAIT_MARIADB) != 0 && (!commits || world_is_mysql()))
+        return HAZARD; /* the session's counters do not show what it has committed */
     if ((s->traits & TRAIT_STEPS) != 0 && is_pooled(&s->programs[0]))
         return exact | HAZARD; /* the evidence stays in a session that the connection no longer has */
     return exact;

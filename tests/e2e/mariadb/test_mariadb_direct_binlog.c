@@ -51,7 +51,7 @@ static void test_dies_after_the_answer(void **state)
 }
 
 /* With innodb_flush_log_at_trx_commit = 3, a single branch commits in one phase. */
-static void test_flushes_at_commit(void **state)
+static void test_flushes_at_commit_only_mariadb(void **state)
 {
     txn *t;
 
@@ -89,9 +89,14 @@ static void await(const char *state, const char *statement)
 /* Makes commits and prepares wait at `point` for a semi-synchronous replica that does not exist. */
 static void wait_for_replica(const char *point)
 {
+    if (world_is_mysql())
+        world_sql(kit.bank[1], "INSTALL PLUGIN rpl_semi_sync_source SONAME 'semisync_source.so'");
     world_sql(kit.bank[1],
-              "SET GLOBAL rpl_semi_sync_master_timeout = 60000, rpl_semi_sync_master_wait_no_slave = 1,"
-              " rpl_semi_sync_master_wait_point = %s, rpl_semi_sync_master_enabled = 1",
+              world_is_mysql()
+                  ? "SET GLOBAL rpl_semi_sync_source_timeout = 60000, rpl_semi_sync_source_wait_point = %s, "
+                    "rpl_semi_sync_source_enabled = 1"
+                  : "SET GLOBAL rpl_semi_sync_master_timeout = 60000, rpl_semi_sync_master_wait_no_slave = 1,"
+                    " rpl_semi_sync_master_wait_point = %s, rpl_semi_sync_master_enabled = 1",
               point);
 }
 
@@ -122,7 +127,7 @@ static MYSQL *start_held_commit(struct commit_fsm *c)
 }
 
 /* No decision was logged, so the agent rolls the branch back, and txn_commit() reports that. */
-static void test_dies_between_prepare_and_commit(void **state)
+static void test_dies_between_prepare_and_commit_only_mariadb(void **state)
 {
     struct commit_fsm c;
     MYSQL *backup = start_held_commit(&c);
@@ -157,7 +162,7 @@ static bool commit_is_interrupted(void *arg)
     return !is_waiting(&(struct waiting){"Waiting for backup lock", "XA COMMIT"});
 }
 
-static void test_killed_between_prepare_and_commit(void **state)
+static void test_killed_between_prepare_and_commit_only_mariadb(void **state)
 {
     static const char *const kills[] = {"KILL CONNECTION %lu", "KILL QUERY %lu"};
 
@@ -180,10 +185,10 @@ int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
         TEST(test_dies_after_the_answer),
-        TEST(test_flushes_at_commit),
-        TEST(test_dies_between_prepare_and_commit),
+        TEST(test_flushes_at_commit_only_mariadb),
+        TEST(test_dies_between_prepare_and_commit_only_mariadb),
         TEST(test_dies_before_the_answer),
-        TEST(test_killed_between_prepare_and_commit),
+        TEST(test_killed_between_prepare_and_commit_only_mariadb),
     };
 
     kit_main(argc, argv);

@@ -46,14 +46,14 @@ static void end_and_work(void (*end)(void), size_t i, bool commits)
 {
     txn *t = commits ? begin_both("before") : begin_single();
     struct tx_error e = {0};
-    int rc;
+    int rc, expected = works[i].code == TX_EHEURISTIC ? result_of_own_commit() : works[i].code;
 
     end();
     for (size_t k = 0; k < 3 && works[i].sql[k] != NULL; k++)
         query(my, works[i].sql[k]);
     rc = commits ? txn_commit(t, TXN_COMPLETED, &e) : txn_rollback(t, &e);
     txn_free(t);
-    if (rc != (commits || works[i].code != TX_EROLLBACK ? works[i].code : TX_OK))
+    if (rc != (commits || expected != TX_EROLLBACK ? expected : TX_OK))
         fail_msg("%s, %s: %d %s", works[i].name, commits ? "commit" : "rollback", rc, e.msg);
     assert_true(rc == TX_OK || strstr(e.msg, "bank_b") != NULL);
     query(my, "DO 1"); /* libtx has left the connection open */
@@ -89,7 +89,7 @@ static void test_single_branch_ended(void **state)
     (void)state;
     reset();
     query(my, WORK);
-    assert_int_equal(commit(t, &e), TX_EHEURISTIC);
+    assert_int_equal(commit(t, &e), result_of_own_commit());
     world_sql(kit.bank[1], "DELETE FROM receipts WHERE name = 'afterwards'");
     assert_nothing_happened("alone");
 }
@@ -127,7 +127,7 @@ static void test_ended_by_hand(void **state)
     assert_int_equal(end_by_hand("ROLLBACK", &e), TX_EHAZARD); /* libtx cannot know what ran next */
     assert_usable();
     assert_nothing_happened("by hand");
-    assert_int_equal(end_by_hand("COMMIT", &e), TX_EHEURISTIC);
+    assert_int_equal(end_by_hand("COMMIT", &e), result_of_own_commit());
     assert_usable();
     assert_int_equal(kit_receipts(&kit, "by hand"), 1);
     world_sql(kit.bank[1], "DELETE FROM receipts WHERE name = 'by hand'");
@@ -138,23 +138,26 @@ static void test_ended_by_hand(void **state)
 /* The server refuses these statements inside a branch, and the branch stays usable. */
 static void test_what_the_server_refuses(void **state)
 {
-    static const char *const refused[] = {
+    const char *const refused[] = {
         "COMMIT",
         "ROLLBACK",
         "COMMIT RELEASE",
         "ROLLBACK AND CHAIN",
         "BEGIN",
         "XA START 'other'",
-        "EXECUTE IMMEDIATE 'COMMIT'",
-        "BEGIN NOT ATOMIC ROLLBACK; END",
+        world_is_mysql() ? "EXECUTE ends" : "EXECUTE IMMEDIATE 'COMMIT'",
+        world_is_mysql() ? "CALL ends()" : "BEGIN NOT ATOMIC ROLLBACK; END",
         "CREATE TABLE d (id int)",
         "TRUNCATE receipts",
         "DROP TABLE IF EXISTS d",
         "LOCK TABLES accounts WRITE",
     };
-    txn *t = begin_both("refused");
+    txn *t;
 
     (void)state;
+    query(my, "PREPARE ends FROM 'COMMIT'");
+    query(my, "CREATE PROCEDURE ends() ROLLBACK");
+    t = begin_both("refused");
     for (size_t i = 0; i < sizeof refused / sizeof *refused; i++) {
         if (mysql_query(my, refused[i]) == 0 || mysql_errno(my) != 1399)
             fail_msg("%s: %u %s", refused[i], mysql_errno(my), mysql_error(my));

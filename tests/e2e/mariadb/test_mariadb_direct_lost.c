@@ -4,13 +4,18 @@
 
 #include "tests/lib/mariadb_direct_kit.h"
 
-/* Blocks all commits and prepares in the server until the returned connection is closed. */
+/* Blocks all commits and prepares in the server until the returned connection is closed. MySQL has only a lock
+ * that blocks the receipt before them. */
 static MYSQL *block_commits(void)
 {
     MYSQL *blocker = connect_root();
 
-    query(blocker, "BACKUP STAGE START");
-    query(blocker, "BACKUP STAGE BLOCK_COMMIT");
+    if (world_is_mysql()) {
+        query(blocker, "FLUSH TABLES WITH READ LOCK");
+    } else {
+        query(blocker, "BACKUP STAGE START");
+        query(blocker, "BACKUP STAGE BLOCK_COMMIT");
+    }
     return blocker;
 }
 
@@ -19,8 +24,8 @@ static bool is_blocked(void *arg)
     unsigned long thread = *(unsigned long *)arg;
 
     return world_sql_number(kit.bank[1],
-                            "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE ID = %lu AND STATE LIKE "
-                            "'Waiting for backup lock'",
+                            "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE ID = %lu AND STATE IN "
+                            "('Waiting for backup lock', 'Waiting for global read lock')",
                             thread) > 0;
 }
 
@@ -159,7 +164,8 @@ static void test_preparing_takes_too_long(void **state)
     assert_nothing_happened("hangs");
 }
 
-/* No decision arrives in time. libtx ends the MariaDB session, so that the agent can finish the branch. */
+/* No decision arrives in time. libtx ends a MariaDB session, so that the agent can finish the branch. A MySQL
+ * session stays connected. */
 static void test_in_doubt(void **state)
 {
     struct tx_client_options options = {.coordinators = world_coordinators(kit.world),
@@ -177,7 +183,7 @@ static void test_in_doubt(void **state)
     world_process_signal(kit.coordinator, SIGSTOP);
     assert_int_equal(commit(t, &e), TX_EINDOUBT);
     world_process_signal(kit.coordinator, SIGCONT);
-    assert_int_not_equal(mysql_ping(my), 0);
+    assert_int_equal(mysql_ping(my) == 0, world_dialect()->detaches);
     kit_assert_sound(&kit);
     receipts = kit_receipts(&kit, "in doubt");
     assert_true(receipts == 0 || receipts == 2);

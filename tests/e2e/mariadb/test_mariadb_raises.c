@@ -1,5 +1,5 @@
 /* test_mariadb_raises: MariaDB branches of a driver with TX_RAISES_ERRORS, and the causes of MariaDB's errors.
- * The server rolls back a whole transaction whose wait for a lock times out. */
+ * TX_MYSQL must fit both servers. The server rolls back a whole transaction whose wait for a lock times out. */
 #include <signal.h>
 
 #include "libtx/txn/txn.h"
@@ -12,10 +12,10 @@
 /* The ways in which a branch votes. */
 enum way { WAY_ONE_PHASE, WAY_ASKED, WAY_EXPECTED_TO_WRITE, WAYS };
 
-/* Statements that wait for account 1. All but the first hide their error. */
+/* Statements that wait for account 1. All but the first hide their error, but MySQL's DO does not. */
 static const char *const blocked[] = {
     "SELECT * FROM accounts WHERE id = 1 FOR UPDATE",
-    "BEGIN NOT ATOMIC DECLARE CONTINUE HANDLER FOR SQLEXCEPTION DO 0; DELETE FROM accounts WHERE id = 1; END",
+    "CALL hide_error()",
     "DO (SELECT balance FROM accounts WHERE id = 1 FOR UPDATE)",
 };
 
@@ -30,13 +30,15 @@ static int open_raises_group(void **state)
 
     (void)state;
     kit_open(&kit, "mariadb-raises", &(struct kit_options){.mariadb = true, .settings = settings});
+    world_sql(kit.bank[1], "CREATE PROCEDURE hide_error() BEGIN DECLARE CONTINUE HANDLER FOR SQLEXCEPTION DO 0;"
+                           " DELETE FROM accounts WHERE id = 1; END");
     return 0;
 }
 
 static void renew_conn(unsigned abilities)
 {
     tx_conn_free(conn.conn);
-    assert_int_equal(tx_conn_new(&conn.conn, TX_MARIADB, abilities, 0, &conn, &e), TX_OK);
+    assert_int_equal(tx_conn_new(&conn.conn, TX_MYSQL, abilities, 0, &conn, &e), TX_OK);
 }
 
 static int open_raises(void **state)
@@ -184,7 +186,7 @@ static void lose_branch(bool by_deadlock, const char *statement)
     query(other, "UPDATE accounts SET balance = 0 WHERE id IN (1, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12)");
     if (by_deadlock)
         assert_int_equal(mysql_send_query(other, waits, sizeof waits - 1), 0);
-    if (statement == blocked[0])
+    if (statement == blocked[0] || (statement == blocked[2] && world_is_mysql()))
         query_fails(statement, by_deadlock ? 1213 : 1205);
     else
         query(my, statement);
@@ -225,7 +227,7 @@ static void test_timed_out_branch_never_commits(void **state)
 }
 
 /* With both checks off, InnoDB loads an empty table without an undo log. An error then undoes the whole
- * transaction, but the server still accepts XA END. */
+ * transaction, but the server still accepts XA END. MySQL undoes only the statement. */
 static void test_failed_bulk_load_never_commits(void **state)
 {
     (void)state;
@@ -237,8 +239,8 @@ static void test_failed_bulk_load_never_commits(void **state)
         query(my, "SET unique_checks = 0, foreign_key_checks = 0");
         assert_int_not_equal(mysql_query(my, "INSERT INTO loaded VALUES (1), (1)"), 0);
         query(my, "INSERT INTO receipts VALUES ('later')");
-        assert_ends(t, TX_EROLLBACK, 0);
-        assert_cause(0, 0);
+        assert_ends(t, world_is_mysql() ? TX_OK : TX_EROLLBACK, world_is_mysql() ? 2 : 0);
+        assert_false(cause.is_temporary);
         t = begin(way);
         query(my, WRITE);
         assert_ends(t, TX_OK, 1);
@@ -270,7 +272,7 @@ static void test_no_retry_after_a_heuristic_outcome(void **state)
     query(my, WRITE);
     t->listed.is_victim = true;
     assert_int_equal(txn_start_rollback(t, &e), TX_OK);
-    assert_int_equal(step_run(t, &e), TX_EHEURISTIC);
+    assert_int_equal(step_run(t, &e), result_of_own_commit());
     assert_int_equal(txn_check(t, &e), TX_EDEADLOCK);
     txn_cause(t, &cause, sizeof cause);
     txn_free(t);

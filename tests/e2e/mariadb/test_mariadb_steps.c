@@ -1,5 +1,5 @@
-/* test_mariadb_steps: what is special to MariaDB when the caller executes the SQL (libtx_step.h). The server
- * writes a binary log. */
+/* test_mariadb_steps: what is special to MariaDB and MySQL when the caller executes the SQL (libtx_step.h). The
+ * server writes a binary log. */
 #include "libtx/shared/db/mariadb.h"
 #include "tests/lib/mariadb_direct_kit.h"
 #include "tests/lib/step_kit.h"
@@ -140,6 +140,12 @@ static bool await_query(txn *t, struct tx_request *r)
     return r->action == TX_QUERY;
 }
 
+/* The number of the request that commits a single branch. */
+static int commit_request(void)
+{
+    return world_dialect()->has_compounds ? 1 : 5;
+}
+
 /* Ends the transaction. Before statement number `at`, the session changes. With `repeats`, the old session has
  * executed that statement too. Returns false if there were fewer statements. */
 static bool end_in_other_session(txn *t, bool commits, int at, void (*change)(void), bool repeats)
@@ -210,7 +216,7 @@ static void test_work_in_other_session(void **state)
         query(my, is_open ? "BEGIN" : "DO 1");
         query(my, "INSERT INTO receipts VALUES ('afterwards')");
         (void)end(t, i % 3 != 2, &e);
-        assert_error(&e, is_open ? TX_EHAZARD : TX_EHEURISTIC, "left its branch");
+        assert_error(&e, is_open ? TX_EHAZARD : result_of_own_commit(), "left its branch");
         assert_non_null(conn.mariadb);
         query(my, "COMMIT");
         assert_int_equal(take_rows(), 1);
@@ -219,13 +225,13 @@ static void test_work_in_other_session(void **state)
 
 static void test_ended_by_hand(void **state)
 {
-    static const struct {
+    const struct {
         const char *verb, *suffix;
         int code, rows;
     } ends[] = {{NULL, NULL, TX_EROLLBACK, 0},
                 {"PREPARE", "", TX_EROLLBACK, 0},
                 {"ROLLBACK", "", TX_EHAZARD, 0},
-                {"COMMIT", " ONE PHASE", TX_EHEURISTIC, 1}};
+                {"COMMIT", " ONE PHASE", result_of_own_commit(), 1}};
     char xid[XA_XID_SQL_SIZE], sql[XA_XID_SQL_SIZE + 32];
     struct txid id;
 
@@ -271,7 +277,7 @@ static void test_victim_of_the_server(void **state)
 
 static void test_session_settings(void **state)
 {
-    static const char *const settings[] = {
+    const char *const settings[] = {
         "SET NAMES latin1",
         "SET NAMES binary",
         "SET character_set_results = utf16",
@@ -279,21 +285,22 @@ static void test_session_settings(void **state)
         "SET character_set_results = utf32",
         "SET autocommit = 0",
         "SET sql_select_limit = 0",
-        "SET sql_mode = 'ANSI,HIGH_NOT_PRECEDENCE,EMPTY_STRING_IS_NULL,NO_BACKSLASH_ESCAPES,TRADITIONAL'",
-        "SET sql_mode = ORACLE",
+        "SET sql_mode = 'ANSI,HIGH_NOT_PRECEDENCE,NO_BACKSLASH_ESCAPES,TRADITIONAL'",
+        world_is_mysql() ? "SET character_set_connection = utf16" : "SET sql_mode = EMPTY_STRING_IS_NULL",
+        world_is_mysql() ? "SET sql_safe_updates = 1" : "SET sql_mode = ORACLE",
     };
 
     (void)state;
     for (size_t i = 0; i < sizeof settings / sizeof *settings; i++) {
         query(my, settings[i]);
         assert_commits();
-        assert_true(
-            end_in_other_session(begin_writer(false), true, 1, reconnect, true)); /* needs the identity */
+        /* This needs the server's identity. */
+        assert_true(end_in_other_session(begin_writer(false), true, commit_request(), reconnect, true));
     }
 }
 
 /* In this character set, the server cannot parse SIGNAL. */
-static void test_statements_in_utf16(void **state)
+static void test_statements_in_utf16_only_mariadb(void **state)
 {
     (void)state;
     query(my, "SET character_set_connection = utf16");
@@ -310,7 +317,7 @@ static void test_in_a_transaction(void **state)
     query(my, "COMMIT");
     assert_int_equal(take_rows(), 1);
     query(my, "LOCK TABLES accounts READ");
-    assert_refused("XA START failed: 1400");
+    assert_refused(world_is_mysql() ? "is in a transaction" : "XA START failed: 1400");
     query(my, "UNLOCK TABLES");
     assert_commits();
 }
@@ -328,7 +335,7 @@ static void test_durability_settings(void **state)
     assert_commits();
 }
 
-static void test_old_server(void **state)
+static void test_old_server_only_mariadb(void **state)
 {
     static const char *const settings[] = {"version=10.5.27-MariaDB", NULL};
     const struct world_server_options options = {.mariadb = true, .settings = settings};
@@ -370,7 +377,8 @@ static void test_error_of_the_driver(void **state)
         txn *t = begin_writer(false);
 
         start_end(t, true);
-        run_with_reply(t, 1, (struct tx_reply){.kind = TX_REPLY_ERROR, .number = numbers[i]}, &e);
+        run_with_reply(t, commit_request(), (struct tx_reply){.kind = TX_REPLY_ERROR, .number = numbers[i]},
+                       &e);
         txn_free(t);
         assert_error(&e, TX_OK, "");
         assert_null(conn.mariadb);
@@ -394,12 +402,70 @@ static void test_mangled_value(void **state)
         assert_error(&e, TX_EROLLBACK, "is not the statement's value");
         txn_free(t);
         t = start_enlist();
-        run_with_reply(t, 0, reply, &e);
+        run_with_reply(t, world_dialect()->has_compounds ? 0 : 1, reply, &e);
         assert_int_equal(end(t, false, NULL), TX_OK);
         assert_error(&e, TX_ESTATEMENT, "is not the statement's value");
         assert_usable();
         assert_int_equal(take_rows(), 0);
     }
+}
+
+/* Only MySQL */
+
+static void test_detach_off_only_mysql(void **state)
+{
+    MYSQL *root = connect_root();
+    txn *t = kit_begin(client);
+    struct tx_error e;
+
+    (void)state;
+    query(root, "SET xa_detach_on_prepare = OFF");
+    assert_int_equal(txn_enlist_mariadb(t, "bank_b", root, &e), TX_EINVAL);
+    assert_error(&e, TX_EINVAL, "xa_detach_on_prepare is off");
+    txn_free(t);
+    step_close(&conn);
+    my = root;
+    step_open_mariadb(&conn, my, true);
+    assert_refused("xa_detach_on_prepare is off");
+    assert_usable();
+}
+
+/* The reply stands in for a server that is too old. */
+static void test_old_server_only_mysql(void **state)
+{
+    txn *t = start_enlist();
+    struct tx_error e;
+
+    (void)state;
+    run_with_reply(t, 0, (struct tx_reply){.kind = TX_REPLY_OK, .text = "382E302E3238"}, &e);
+    assert_error(&e, TX_ESTATEMENT, "the server is 8.0.28; MySQL 8.0.29 or later is needed");
+    assert_int_equal(end(t, false, NULL), TX_OK);
+    assert_commits();
+}
+
+static void test_wrong_kind_only_mysql(void **state)
+{
+    (void)state;
+    tx_conn_free(conn.conn);
+    assert_int_equal(tx_conn_new(&conn.conn, TX_MARIADB, 0, 0, &conn, NULL), TX_OK);
+    assert_refused("give tx_conn_new() the kind TX_MYSQL");
+    assert_usable();
+}
+
+/* The session is free after the prepare, so the agent commits the branch. */
+static void test_decision_logged_leaves_the_commit_only_mysql(void **state)
+{
+    txn *t = begin_writer(true);
+    struct tx_request r;
+
+    (void)state;
+    assert_int_equal(txn_start_commit(t, TXN_DECISION_LOGGED, NULL), TX_OK);
+    for (; await_query(t, &r); step_serve(t, &r))
+        assert_null(strstr(r.sql, "XA COMMIT"));
+    assert_int_equal(r.result.code, TX_OK);
+    txn_free(t);
+    assert_usable();
+    assert_int_equal(take_rows(), 1);
 }
 
 #define STEP_TEST(f) cmocka_unit_test_setup_teardown(f, open_steps, close_steps)
@@ -414,12 +480,16 @@ int main(int argc, char **argv)
         STEP_TEST(test_ended_by_hand),
         STEP_TEST(test_victim_of_the_server),
         STEP_TEST(test_session_settings),
-        STEP_TEST(test_statements_in_utf16),
         STEP_TEST(test_in_a_transaction),
         STEP_TEST(test_error_of_the_driver),
         STEP_TEST(test_mangled_value),
         STEP_TEST(test_durability_settings),
-        STEP_TEST(test_old_server),
+        STEP_TEST(test_statements_in_utf16_only_mariadb),
+        STEP_TEST(test_old_server_only_mariadb),
+        STEP_TEST(test_detach_off_only_mysql),
+        STEP_TEST(test_old_server_only_mysql),
+        STEP_TEST(test_wrong_kind_only_mysql),
+        STEP_TEST(test_decision_logged_leaves_the_commit_only_mysql),
     };
 
     kit_main(argc, argv);
