@@ -65,7 +65,7 @@ static int maria_settings_check(const struct maria_settings *s, struct tx_error 
     char password[MARIA_USER_SIZE];
 
     if (s->user == NULL)
-        return err_set(e, TX_EINVAL, "no user; write mariadb host=… dbname=… user=…");
+        return err_set(e, TX_EINVAL, "no user; write host=… dbname=… user=…");
     if ((s->host == NULL) == (s->unix_socket == NULL))
         return err_set(e, TX_EINVAL, "write either host or unix_socket, but not both");
     if (s->dbname != NULL && strchr(s->dbname, '`') != NULL)
@@ -86,7 +86,7 @@ int rm_mariadb_settings_parse(struct maria_settings *s, const char *text, struct
         after_password = strcmp(keyword, "password") == 0;
         if (!pair_read(&text, keyword, value))
             return err_set(e, TX_EINVAL,
-                           "the settings are not keyword=value; write mariadb host=… dbname=… user=…, and "
+                           "the settings are not keyword=value; write host=… dbname=… user=…, and "
                            "values with blanks in single quotes");
         rc = maria_settings_one(s, keyword, value, after_password, e);
     }

@@ -291,7 +291,7 @@ static inline void session_prepare(MYSQL *my, char gid[GID_SIZE], int to, bool r
     assert_int_equal(session_try(my, "START", gid), 0);
     snprintf(sql, sizeof sql, "UPDATE accounts SET balance = balance + 1 WHERE id = %d", to);
     session_exec(my, sql);
-    xa_xid_receipt(world_dialect(), &id, branch, sql);
+    xa_xid_receipt(world_server_dialect(bank), &id, branch, sql);
     if (receipt)
         session_exec(my, sql);
     assert_int_equal(session_try(my, "END", gid), 0);
@@ -300,19 +300,26 @@ static inline void session_prepare(MYSQL *my, char gid[GID_SIZE], int to, bool r
 
 /* set-up */
 
-static inline int open_group(void **state)
+/* `dialect` as in struct world_server_options. */
+static inline void open_world(const struct mariadb_dialect *dialect)
 {
     struct world_options options = {.name = "rm-mariadb", .fail = kit_fail};
     /* From 11.4 on, a server without a certificate makes one for itself. */
-    struct world_server_options mariadb = {.mariadb = true, .settings = WORLD_ARGS("loose-skip-ssl")};
+    struct world_server_options mariadb = {
+        .mariadb = true, .settings = WORLD_ARGS("loose-skip-ssl"), .dialect = dialect};
 
-    (void)state;
     world = world_new(&options);
     bank = world_server_new(world, "bank", &mariadb);
     world_accounts(bank, 10, 100);
     ops = rm_find(world_server_kind(bank));
     assert_non_null(ops);
     uv_loop_init(&loop);
+}
+
+static inline int open_group(void **state)
+{
+    (void)state;
+    open_world(NULL);
     return 0;
 }
 
@@ -346,6 +353,35 @@ static inline enum rm_outcome one_phase(struct rm_branch *w)
     seen.came = false;
     ops->one_phase(w, answered, NULL);
     return answer();
+}
+
+static inline enum rm_outcome look_for_work(const char *gid, struct rm_branch *w)
+{
+    seen.came = false;
+    ops->find_prepared(rm, &(struct rm_find_request){.gid = gid, .rm_branch = w}, answered, NULL);
+    return answer();
+}
+
+/* Runs the loop until the resource is down for this reason. */
+static inline void await_reason(const char *words)
+{
+    uint64_t end = world_now_ms() + TURNS_MS;
+
+    while (seen.up || strstr(seen.error, words) == NULL) {
+        if (world_now_ms() > end)
+            fail_msg("\"%s\" never says \"%s\"", seen.error, words);
+        seen.reported = false;
+        turn_until(&seen.reported);
+    }
+}
+
+static inline void assert_down(const char *settings, const char *words)
+{
+    close_rm();
+    open_rm(settings);
+    assert_false(seen.up);
+    if (strstr(seen.error, words) == NULL)
+        fail_msg("\"%s\" does not say \"%s\"", seen.error, words);
 }
 
 #define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)

@@ -416,11 +416,11 @@ static int bank_of(void **state)
 
 static bool has_waiter(void *arg)
 {
-    return world_sql_number(arg, "%s",
-                            world_server_is_mariadb(arg)
-                                ? "SELECT VARIABLE_VALUE FROM information_schema.GLOBAL_STATUS"
-                                  " WHERE VARIABLE_NAME = 'INNODB_ROW_LOCK_CURRENT_WAITS'"
-                                : "SELECT count(*) FROM pg_locks WHERE NOT granted") > 0;
+    if (!world_server_is_mariadb(arg))
+        return world_sql_number(arg, "SELECT count(*) FROM pg_locks WHERE NOT granted") > 0;
+    return world_sql_number(
+               arg, "SELECT VARIABLE_VALUE FROM %s WHERE VARIABLE_NAME = 'INNODB_ROW_LOCK_CURRENT_WAITS'",
+               world_dialect()->global_status) > 0;
 }
 
 static bool cancel_ends_wait(void *bank)
@@ -497,10 +497,13 @@ static void membership_in_the_applications_role_is_enough(void **state)
 /* It changes the agent's rights for good. */
 static void an_agent_without_the_right_logs_the_remedy(void **state)
 {
-    static const char *const revoke[] = {[PG] = "REVOKE app, pg_signal_backend FROM assent_agent",
-                                         [MARIA] =
-                                             "REVOKE CONNECTION ADMIN ON *.* FROM assent_agent@127.0.0.1"};
-    static const char *const remedy[] = {[PG] = "GRANT pg_signal_backend", [MARIA] = "GRANT CONNECTION ADMIN"};
+    const char *const revoke[] = {[PG] = "REVOKE app, pg_signal_backend FROM assent_agent",
+                                  [MARIA] = world_is_mysql()
+                                                ? "REVOKE CONNECTION_ADMIN ON *.* FROM assent_agent@127.0.0.1"
+                                                : "REVOKE CONNECTION ADMIN ON *.* FROM assent_agent@127.0.0.1"};
+    const char *const remedy[] = {[PG] = "GRANT pg_signal_backend",
+                                  [MARIA] =
+                                      world_is_mysql() ? "GRANT CONNECTION_ADMIN" : "GRANT CONNECTION ADMIN"};
     int bank = bank_of(state);
     struct world_output doctor = world_admin(kit.world, WORLD_ARGS("doctor"));
 

@@ -53,8 +53,7 @@ static void end_session(const struct scene *s)
     if (id != 0 && s->bank == PG)
         world_sql(kit.bank[PG], "SELECT pg_terminate_backend(%lld)", id);
     else if (id != 0)
-        world_sql(kit.bank[MARIADB],
-                  "BEGIN NOT ATOMIC DECLARE CONTINUE HANDLER FOR 1094 BEGIN END; KILL %lld; END", id);
+        world_sql(kit.bank[MARIADB], "CALL end_session(%lld)", id);
 }
 
 static void *execute(void *arg)
@@ -76,7 +75,7 @@ static void create_ends(txn *t)
     assert_true(txid_parse(txn_id(t), &id));
     xa_xid_format(&id, 1, xid);
     world_sql(kit.bank[MARIADB],
-              "CREATE OR REPLACE PROCEDURE ends() SQL SECURITY INVOKER BEGIN"
+              "DROP PROCEDURE IF EXISTS ends; CREATE PROCEDURE ends() SQL SECURITY INVOKER BEGIN"
               " INSERT INTO receipts VALUES ('ended'); XA END %s; XA COMMIT %s ONE PHASE; DO SLEEP(600); END",
               xid, xid);
 }
@@ -250,6 +249,8 @@ static int open_group(void **state)
 {
     (void)state;
     kit_open(&kit, "self_ending", &(struct kit_options){.mariadb = true});
+    world_sql(kit.bank[MARIADB], "CREATE PROCEDURE end_session(id bigint) BEGIN"
+                                 " DECLARE CONTINUE HANDLER FOR 1094 BEGIN END; KILL id; END");
     return 0;
 }
 

@@ -275,7 +275,9 @@ static void test_branch_that_a_procedure_commits(void **state)
         assert_true(txid_parse(txn_id(t), &id));
         xa_xid_format(&id, 1, xid);
         world_sql(kit.bank[1],
-                  "CREATE OR REPLACE PROCEDURE ends() BEGIN XA END %s; XA COMMIT %s ONE PHASE; END", xid, xid);
+                  "DROP PROCEDURE IF EXISTS ends; CREATE PROCEDURE ends() BEGIN XA END %s; XA COMMIT %s ONE "
+                  "PHASE; END",
+                  xid, xid);
         exec(t, "bank_b", "INSERT INTO receipts VALUES ('half')");
         exec(t, "bank_a", "INSERT INTO receipts VALUES ('half')");
         assert_int_equal(txn_exec(t, "bank_b", "CALL ends()", 0, NULL, NULL, &e), TX_EHEURISTIC);
@@ -415,7 +417,8 @@ static MYSQL *prepare_by_hand(const char *id_text, unsigned branch)
     return my;
 }
 
-/* MariaDB lets nobody else finish a branch while its session is connected. Afterwards the agent's scan does. */
+/* MariaDB lets nobody else finish a branch while its session is connected. Afterwards the agent's scan does. In
+ * MySQL the scan does not wait, and the session lives on. */
 static void test_branch_of_a_session_that_lives(void **state)
 {
     char id[KIT_ID_SIZE];
@@ -430,8 +433,13 @@ static void test_branch_of_a_session_that_lives(void **state)
     client = kit_client(&kit);
     my = prepare_by_hand(id, 7);
     world_process_start_ready(kit.agent[1], NULL);
-    world_sleep_ms(1500);
-    assert_int_equal(world_prepared_count(kit.bank[1]), 1);
+    if (world_dialect()->detaches) {
+        kit_assert_sound(&kit);
+    } else {
+        world_sleep_ms(1500);
+        assert_int_equal(world_prepared_count(kit.bank[1]), 1);
+    }
+    assert_int_equal(mysql_ping(my), 0);
     mysql_close(my);
     kit_assert_sound(&kit);
 }
@@ -513,7 +521,7 @@ static void test_resource_test(void **state)
     assert_int_equal(world_prepared_count(kit.bank[1]), 0);
     assert_int_equal(evidence_texts(), before);
     world_sql(kit.bank[1], "REVOKE INSERT ON assent.receipt FROM assent_agent@'127.0.0.1'");
-    kit_assert_admin(&kit, test, 3, "run sql/setup-mariadb.sql");
+    kit_assert_admin(&kit, test, 3, world_is_mysql() ? "run sql/setup-mysql.sql" : "run sql/setup-mariadb.sql");
     world_sql(kit.bank[1], "GRANT INSERT ON assent.receipt TO assent_agent@'127.0.0.1'");
     kit_assert_admin(&kit, test, 0, "can be written");
     world_sql(kit.bank[1], "SET GLOBAL innodb_flush_log_at_trx_commit = 2");

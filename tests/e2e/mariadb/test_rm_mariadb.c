@@ -87,7 +87,7 @@ static void test_procedures(void **state)
     struct rm_branch *w;
 
     (void)state;
-    world_sql(bank, "CREATE OR REPLACE PROCEDURE p(x int) BEGIN NOT ATOMIC SELECT x AS a; SELECT 2 AS b; "
+    world_sql(bank, "DROP PROCEDURE IF EXISTS p; CREATE PROCEDURE p(x int) BEGIN SELECT x AS a; SELECT 2 AS b; "
                     "UPDATE accounts SET balance = balance + 1 WHERE id = 1; END");
     w = begin(gid, "CALL p(1)");
     CELLS("a", "1");
@@ -110,19 +110,22 @@ static void test_statements_that_end_it(void **state)
                                           "/*!50000 XA */ END X'01'",
                                           "# x\nxa recover",
                                           "(COMMIT)",
-                                          "/*!999999 SELECT /* */ */ XA RECOVER"};
+                                          "/*!999999 SELECT /* */ */ XA RECOVER",
+                                          "/*M! SELECT /* */ XA RECOVER",
+                                          "/*+ SELECT */ COMMIT"};
     static const char *const failed[] = {"CREATE TABLE t (i int)", "LOCK TABLES accounts READ",
                                          "TRUNCATE accounts", "CALL commits()"};
     char gid[GID_SIZE];
     struct rm_branch *w = begin(gid, "SELECT 1");
 
     (void)state;
-    world_sql(bank, "CREATE OR REPLACE PROCEDURE commits() COMMIT");
+    world_sql(bank, "DROP PROCEDURE IF EXISTS commits; CREATE PROCEDURE commits() COMMIT");
     for (size_t i = 0; i < sizeof refused / sizeof *refused; i++)
         assert_int_equal(exec(w, refused[i]), TX_EREFUSED);
     assert_int_equal(exec(w, "SAVEPOINT s"), TX_OK);
     assert_int_equal(exec(w, "ROLLBACK TO SAVEPOINT s"), TX_OK);
-    assert_int_equal(exec(w, "BEGIN NOT ATOMIC SELECT 1; END"), TX_OK);
+    assert_int_equal(exec(w, "BEGIN NOT ATOMIC SELECT 1; END"),
+                     world_dialect()->has_compounds ? TX_OK : TX_ESTATEMENT);
     abandon(w);
     for (size_t i = 0; i < sizeof failed / sizeof *failed; i++) {
         w = begin(gid, "UPDATE accounts SET balance = 0 WHERE id = 1");
@@ -144,7 +147,8 @@ static void make_ending(const char *gid, const char *more)
     assert_true(gid_parse(gid, &id, &branch));
     xa_xid_format(&id, branch, xid);
     world_sql(bank,
-              "CREATE OR REPLACE PROCEDURE ends() SQL SECURITY INVOKER BEGIN XA END %s; XA COMMIT %s ONE "
+              "DROP PROCEDURE IF EXISTS ends; CREATE PROCEDURE ends() SQL SECURITY INVOKER BEGIN XA END %s; XA "
+              "COMMIT %s ONE "
               "PHASE; %s %s; END",
               xid, xid, more, strcmp(more, "XA START") == 0 ? xid : "");
 }
@@ -200,7 +204,7 @@ static void test_sessions_are_clean(void **state)
     struct rm_branch *w = begin(gid, "SET @secret = 1, sql_mode = 'ANSI', NAMES latin1, autocommit = 0");
 
     (void)state;
-    if (exec(w, "CREATE TEMPORARY TABLE scratch (i int)") != TX_OK)
+    if (!world_dialect()->detaches && exec(w, "CREATE TEMPORARY TABLE scratch (i int)") != TX_OK)
         fail_msg("%s", seen.text);
     assert_int_equal(exec(w, "USE information_schema"), TX_OK);
     assert_int_equal(exec(w, "SELECT CONNECTION_ID() AS id"), TX_OK);
@@ -250,15 +254,17 @@ static void test_prepare_and_roll_back(void **state)
 static void test_read_only(void **state)
 {
     static const char *const reads[] = {"SELECT * FROM accounts FOR UPDATE",
-                                        "SELECT id, COUNT(*) FROM accounts GROUP BY balance, id ORDER BY 2",
                                         "UPDATE accounts SET balance = 0 WHERE id = -1",
+                                        "SELECT id, COUNT(*) FROM accounts GROUP BY balance, id ORDER BY 2",
                                         "SELECT * FROM information_schema.tables"};
+    /* MySQL counts the rows of its own temporary tables as writes. */
+    size_t n = world_is_mysql() ? 2 : sizeof reads / sizeof *reads;
     long long receipts = world_sql_number(bank, "SELECT COUNT(*) FROM assent.receipt");
     char gid[GID_SIZE];
     struct rm_branch *w;
 
     (void)state;
-    for (size_t i = 0; i < sizeof reads / sizeof *reads; i++) {
+    for (size_t i = 0; i < n; i++) {
         w = begin(gid, reads[i]);
         assert_int_equal(prepare(w, gid), RM_READ_ONLY);
         ops->end(w);
@@ -408,9 +414,10 @@ static void test_deadlock_in_a_procedure(void **state)
     int loser;
 
     (void)state;
-    world_sql(bank, "CREATE OR REPLACE PROCEDURE goes_on(other int) BEGIN"
+    world_sql(bank, "DROP PROCEDURE IF EXISTS goes_on; CREATE PROCEDURE goes_on(other int) BEGIN"
                     " DECLARE CONTINUE HANDLER FOR SQLEXCEPTION BEGIN END;"
-                    " UPDATE accounts SET balance = 1 WHERE id = other; END");
+                    " UPDATE accounts SET balance = 1 WHERE id = other;"
+                    " UPDATE accounts SET balance = 1 WHERE id = other + 2; END");
     exec_at_once(w[0], "CALL goes_on(2)", &reported[0]);
     exec_at_once(w[1], "CALL goes_on(1)", &reported[1]);
     turn_until(&reported[0].came);
@@ -422,6 +429,7 @@ static void test_deadlock_in_a_procedure(void **state)
     assert_non_null(strstr(reported[loser].text, "victim of a deadlock"));
     ops->end(w[loser]);
     abandon(w[!loser]);
+    assert_int_equal(balance(3) + balance(4), 200);
 }
 
 static void test_abandon_stops_a_statement(void **state)
@@ -544,8 +552,9 @@ static void test_an_error_behind_rows_is_reported(void **state)
 {
     char gid[GID_SIZE];
     struct rm_branch *w = begin(gid, "SELECT 1");
-    int rc = exec_values(w, "SELECT (SELECT b.seq FROM seq_1_to_9 b WHERE b.seq < a.seq), ? FROM seq_1_to_9 a",
-                         1, (const char *[]){"x"});
+    int rc =
+        exec_values(w, "SELECT (SELECT b.id FROM accounts b WHERE b.id < a.id), ? FROM accounts a ORDER BY id",
+                    1, (const char *[]){"x"});
 
     (void)state;
     assert_int_equal(rc, TX_ESTATEMENT);

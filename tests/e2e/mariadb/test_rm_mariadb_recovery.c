@@ -142,13 +142,6 @@ static void test_work_is_lost_with_the_server(void **state)
     assert_int_equal(balance(1), 100);
 }
 
-static enum rm_outcome look_for_work(const char *gid, struct rm_branch *w)
-{
-    seen.came = false;
-    ops->find_prepared(rm, &(struct rm_find_request){.gid = gid, .rm_branch = w}, answered, NULL);
-    return answer();
-}
-
 /* Reconnects until the server assigns this connection id, and returns that session. */
 static MYSQL *session_numbered(const char *user, unsigned long number)
 {
@@ -194,19 +187,6 @@ static void test_number_of_a_lost_session(void **state)
     assert_int_equal(mysql_ping(my), 0);
     mysql_close(my);
     ops->end(w);
-}
-
-/* Runs the loop until the resource is down for this reason. */
-static void await_reason(const char *words)
-{
-    uint64_t end = world_now_ms() + TURNS_MS;
-
-    while (seen.up || strstr(seen.error, words) == NULL) {
-        if (world_now_ms() > end)
-            fail_msg("\"%s\" never says \"%s\"", seen.error, words);
-        seen.reported = false;
-        turn_until(&seen.reported);
-    }
 }
 
 /* If the reason changes while the resource stays down, the new reason is reported. */
@@ -416,7 +396,7 @@ static void test_inspect(void **state)
     if (!world_wait(KIT_SETTLE_MS, shows_who_waits, &b))
         fail_msg("nobody waits: %s", b.json);
     assert_non_null(strstr(b.json, "\"prepared\":true"));
-    assert_non_null(strstr(b.json, "\"connected\":true"));
+    assert_true(world_dialect()->detaches || strstr(b.json, "\"connected\":true") != NULL);
     assert_non_null(strstr(b.json, "prepared_at"));
     assert_non_null(strstr(b.json, "accounts"));
     mysql_close(my);
@@ -510,10 +490,11 @@ static void test_old_receipts_go(void **state)
     assert_int_equal(one_phase(w), RM_DONE);
     ops->end(w);
     close_rm();
+    world_accounts(bank, 1200, 100);
     world_sql(bank,
               "UPDATE assent.receipt SET at = at - INTERVAL 8 DAY;"
-              "INSERT INTO assent.receipt SELECT UNHEX(LPAD(HEX(seq), 68, '0')), 1, NOW() - INTERVAL 9 DAY "
-              "FROM bank.seq_1_to_1200");
+              "INSERT INTO assent.receipt SELECT UNHEX(LPAD(HEX(id), 68, '0')), 1, NOW() - INTERVAL 9 DAY "
+              "FROM accounts");
     session_exec(my, "BEGIN");
     session_exec(my, "INSERT INTO assent.receipt VALUES ('uncommitted', 77, NOW() - INTERVAL 10 DAY)");
     open_rm("receipts=6d");
@@ -565,20 +546,13 @@ static void test_pool_is_exhausted(void **state)
 
 /* settings and server requirements */
 
-static void assert_down(const char *settings, const char *words)
-{
-    close_rm();
-    open_rm(settings);
-    assert_false(seen.up);
-    if (strstr(seen.error, words) == NULL)
-        fail_msg("\"%s\" does not say \"%s\"", seen.error, words);
-}
-
 static void test_unfit_servers(void **state)
 {
+    const char *script = world_is_mysql() ? "setup-mysql.sql" : "setup-mariadb.sql";
+
     (void)state;
     assert_down("user=nobody", "nobody");
-    assert_down("user=app", "setup-mariadb.sql");
+    assert_down("user=app", script);
     assert_down("ssl=on", "TLS");
     assert_down("host=no.such.host.invalid", "resolved");
     world_sql(bank, "SET GLOBAL innodb_flush_log_at_trx_commit = 2");
@@ -588,7 +562,7 @@ static void test_unfit_servers(void **state)
         "SET GLOBAL innodb_flush_log_at_trx_commit = 1; REVOKE PROCESS ON *.* FROM assent_agent@127.0.0.1");
     assert_down("", "PROCESS");
     world_sql(bank, "GRANT PROCESS ON *.* TO assent_agent@127.0.0.1; RENAME TABLE assent.receipt TO assent.r");
-    assert_down("", "setup-mariadb.sql");
+    assert_down("", script);
     world_sql(bank, "RENAME TABLE assent.r TO assent.receipt");
 }
 
@@ -621,11 +595,7 @@ static void test_settings(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(test_attached_elsewhere),
         TEST(test_settled_only_by_being_prepared),
-        TEST(test_own_session_is_made_to_end),
-        TEST(test_commit_that_is_none),
-        TEST(test_without_a_receipt),
         TEST(test_crash_of_the_server),
         TEST(test_work_is_lost_with_the_server),
         TEST(test_number_of_a_lost_session),
@@ -638,10 +608,16 @@ int main(void)
         TEST(test_one_phase_left_prepared),
         TEST(test_another_server_cannot_deny_a_commit),
         TEST(test_old_receipts_go),
-        TEST(test_pool_is_exhausted),
         TEST(test_unfit_servers),
         TEST(test_settings),
+        /* In MariaDB a prepared branch belongs to its session. */
+        TEST(test_attached_elsewhere),
+        TEST(test_own_session_is_made_to_end),
+        TEST(test_commit_that_is_none),
+        TEST(test_without_a_receipt),
+        TEST(test_pool_is_exhausted),
     };
+    size_t n = sizeof tests / sizeof *tests - (world_dialect()->detaches ? 5 : 0);
 
-    return close_group(cmocka_run_group_tests(tests, open_group, NULL));
+    return close_group(_cmocka_run_group_tests("tests", tests, n, open_group, NULL));
 }

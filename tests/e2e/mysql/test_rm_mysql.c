@@ -1,0 +1,294 @@
+/* test_rm_mysql: the agent's resource manager against a real MySQL server: what differs from MariaDB. The tests
+ * in ../mariadb cover the rest. */
+#include "tests/lib/rm_mariadb_kit.h"
+
+#define WRITE "UPDATE accounts SET balance = balance + 1 WHERE id = 1"
+
+static int open_mysql(void **state)
+{
+    (void)state;
+    open_world(&dialect_mysql);
+    return 0;
+}
+
+/* Detached branches */
+
+/* The second user is the agent's own, whose session the agent would end in MariaDB. */
+static void test_former_session_is_left_alone(void **state)
+{
+    static const char *const users[] = {"app", "assent_agent"};
+    char gid[GID_SIZE];
+
+    (void)state;
+    for (int i = 0; i < 4; i++) {
+        MYSQL *my = session_new(users[i / 2]);
+        bool commit = i % 2 == 0;
+
+        world_accounts(bank, 10, 100);
+        session_prepare(my, gid, 1, true);
+        session_exec(my, "BEGIN");
+        session_exec(my, "UPDATE accounts SET balance = 7 WHERE id = 2");
+        assert_int_equal(look(gid), RM_DONE);
+        assert_int_equal(finish(gid, commit), RM_DONE);
+        assert_int_equal(finish(gid, commit), commit ? RM_DONE : RM_NOT_FOUND);
+        session_exec(my, "COMMIT");
+        assert_int_equal(balance(1), 100 + commit);
+        assert_int_equal(balance(2), 7);
+        mysql_close(my);
+    }
+}
+
+static void test_prepared_branches_hold_no_connection(void **state)
+{
+    char gids[2 * CONNECTIONS][GID_SIZE], sql[96];
+
+    (void)state;
+    for (int i = 0; i < 2 * CONNECTIONS; i++) {
+        struct rm_branch *w;
+
+        snprintf(sql, sizeof sql, "UPDATE accounts SET balance = 55 WHERE id = %d", i + 1);
+        w = begin(gids[i], sql);
+        assert_int_equal(prepare(w, gids[i]), RM_DONE);
+        ops->end(w);
+    }
+    for (int i = 0; i < 2 * CONNECTIONS; i++) {
+        assert_int_equal(finish(gids[i], true), RM_DONE);
+        assert_int_equal(balance(i + 1), 55);
+    }
+}
+
+/* The server answers 1397 for such a branch, as for one that never existed. */
+static void test_branch_that_is_being_prepared(void **state)
+{
+    MYSQL *my = session_new("assent_agent");
+    char gid[GID_SIZE], receipt[XA_RECEIPT_SQL_SIZE];
+    struct txid id;
+    unsigned branch;
+
+    (void)state;
+    new_gid(gid);
+    assert_true(gid_parse(gid, &id, &branch));
+    xa_xid_receipt(&dialect_mysql, &id, branch, receipt);
+    assert_int_equal(session_try(my, "START", gid), 0);
+    session_exec(my, receipt);
+    assert_int_equal(session_try(my, "END", gid), 0);
+    assert_int_equal(look(gid), RM_UNKNOWN);
+    assert_int_equal(finish(gid, false), RM_UNKNOWN);
+    assert_int_equal(finish(gid, true), RM_UNKNOWN);
+    assert_int_equal(session_try(my, "PREPARE", gid), 0);
+    assert_int_equal(finish(gid, false), RM_DONE);
+    mysql_close(my);
+}
+
+static void test_branch_that_stays_attached(void **state)
+{
+    MYSQL *my = session_new("root");
+    char gid[GID_SIZE];
+
+    (void)state;
+    session_exec(my, "SET xa_detach_on_prepare = OFF");
+    session_prepare(my, gid, 1, true);
+    assert_int_equal(finish(gid, true), RM_UNKNOWN);
+    assert_non_null(strstr(seen.text, "xa_detach_on_prepare"));
+    assert_int_equal(session_try(my, "COMMIT", gid), 0);
+    assert_int_equal(finish(gid, true), RM_DONE);
+    mysql_close(my);
+}
+
+/* The agent's command races with the opposite one. Whichever wins, the agent's answer agrees with the data. */
+static void test_two_sessions_finish_at_once(void **state)
+{
+    MYSQL *my = session_new("app");
+    char gid[GID_SIZE], xid[XA_XID_SQL_SIZE], sql[XA_XID_SQL_SIZE + 16];
+
+    (void)state;
+    for (int i = 0; i < 60; i++) {
+        long long before = balance(1);
+        bool commit = i % 2 == 0, has_lost;
+
+        session_prepare(my, gid, 1, true);
+        rm_mariadb_xid(gid, xid);
+        snprintf(sql, sizeof sql, "XA %s %s", commit ? "ROLLBACK" : "COMMIT", xid);
+        seen.came = false;
+        (commit ? ops->commit : ops->rollback)(rm, &(struct rm_prepared){.gid = gid}, answered, NULL);
+        for (int turns = i / 2 % 3; turns > 0; turns--)
+            uv_run(&loop, UV_RUN_NOWAIT);
+        has_lost = mysql_query(my, sql) == 0;
+        if (answer() == RM_UNKNOWN)
+            (void)finish_in_the_end(gid, commit);
+        assert_int_equal(seen.outcome, !has_lost ? RM_DONE : commit ? RM_HAZARD : RM_HEURISTIC_COMMIT);
+        assert_int_equal(balance(1), before + (commit != has_lost));
+    }
+    mysql_close(my);
+}
+
+/* Remote branches */
+
+static void test_temporary_tables_are_refused(void **state)
+{
+    char gid[GID_SIZE];
+    struct rm_branch *w = begin(gid, WRITE);
+
+    (void)state;
+    assert_int_equal(exec(w, "CREATE TEMPORARY TABLE scratch (i int)"), TX_ESTATEMENT);
+    assert_int_equal(prepare(w, gid), RM_REFUSED);
+    ops->end(w);
+}
+
+/* The agent's own queries fill temporary tables, which MySQL counts as writes. */
+static void test_reader_after_the_agents_queries(void **state)
+{
+    char gid[GID_SIZE];
+
+    (void)state;
+    for (int i = 0; i < 2 * CONNECTIONS; i++) {
+        struct rm_branch *w = begin(gid, "SELECT * FROM accounts");
+
+        assert_int_equal(prepare(w, gid), RM_READ_ONLY);
+        ops->end(w);
+        assert_int_equal(look(gid), RM_NOT_FOUND);
+    }
+}
+
+static long long status_requests(void)
+{
+    MYSQL *my = session_new("root");
+    MYSQL_RES *rows;
+    long long n;
+
+    session_exec(my, "SHOW GLOBAL STATUS LIKE 'Com_show_status'");
+    rows = mysql_store_result(my);
+    n = atoll(mysql_fetch_row(rows)[1]);
+    mysql_free_result(rows);
+    mysql_close(my);
+    return n;
+}
+
+/* Only new connections and the first branch after the search for old receipts read the counters. */
+static void test_writers_do_not_read_the_counters(void **state)
+{
+    enum { BRANCHES = 40 };
+    long long before = status_requests();
+    char gid[GID_SIZE];
+
+    (void)state;
+    for (int i = 0; i < BRANCHES; i++) {
+        struct rm_branch *w = begin(gid, WRITE);
+
+        assert_int_equal(prepare(w, gid), RM_DONE);
+        ops->end(w);
+        assert_int_equal(finish(gid, true), RM_DONE);
+    }
+    assert_true(status_requests() - before < BRANCHES / 2);
+}
+
+static void test_select_limit_of_the_application(void **state)
+{
+    char gid[GID_SIZE];
+    struct rm_branch *w = begin(gid, "SET sql_select_limit = 0");
+
+    (void)state;
+    assert_int_equal(prepare(w, gid), RM_READ_ONLY);
+    ops->end(w);
+    w = begin(gid, "SET sql_select_limit = 0");
+    assert_int_equal(exec(w, WRITE), TX_OK);
+    assert_int_equal(prove(w), RM_DONE);
+    assert_int_equal(one_phase(w), RM_DONE);
+    ops->end(w);
+}
+
+/* MySQL converts a time with an offset to the session's time zone. */
+static void test_time_with_an_offset(void **state)
+{
+    const struct rm_statement s = {
+        "INSERT INTO times VALUES (?, ?)", 2,
+        (const char *const[]){"2026-01-02 03:04:05+02:00", "2026-01-02 03:04:05+02:00"}, false,
+        (const uint8_t[]){TXN_ZONED_TIME, TXN_ZONED_TIME}};
+    char gid[GID_SIZE];
+    struct rm_branch *w;
+
+    (void)state;
+    world_sql(bank, "CREATE TABLE times (stamp timestamp, plain datetime)");
+    w = begin(gid, "SET time_zone = '+00:00'");
+    seen.rows_came = false;
+    assert_int_equal(ops->exec(w, &s, executed, NULL, NULL), TX_OK);
+    turn_until(&seen.rows_came);
+    assert_int_equal(seen.code, TX_OK);
+    assert_int_equal(exec(w, "SELECT 1 FROM times WHERE stamp = '2026-01-02 01:04:05' AND plain = stamp"),
+                     TX_OK);
+    assert_int_equal(seen.n, 1);
+    abandon(w);
+}
+
+/* Refusals */
+
+/* Sessions that are open when the setting changes must not serve further branches either. */
+static void assert_refused_with(const char *change, const char *undo, const char *words)
+{
+    char gid[GID_SIZE];
+    struct rm_branch *w;
+    int rc = TX_OK;
+
+    world_sql(bank, "%s", change);
+    for (int i = 0; i <= CONNECTIONS && rc == TX_OK; i++) {
+        new_gid(gid);
+        w = ops->begin(rm, gid, work_lost, NULL);
+        rc = exec(w, "SELECT 1");
+        if (rc == TX_OK)
+            abandon(w);
+        else
+            ops->end(w);
+    }
+    await_reason(words);
+    world_sql(bank, "%s", undo);
+    turn_until(&seen.up);
+}
+
+static void test_detach_off_is_refused(void **state)
+{
+    (void)state;
+    assert_refused_with("SET GLOBAL xa_detach_on_prepare = OFF", "SET GLOBAL xa_detach_on_prepare = ON",
+                        "xa_detach_on_prepare is OFF");
+}
+
+/* The server itself lets a user with CONNECTION_ADMIN write, unless super_read_only is on. */
+static void test_replica_is_refused(void **state)
+{
+    (void)state;
+    assert_refused_with("SET GLOBAL read_only = ON", "SET GLOBAL read_only = OFF", "read_only is ON");
+    assert_refused_with("SET GLOBAL super_read_only = ON", "SET GLOBAL read_only = OFF", "read_only is ON");
+}
+
+static void test_missing_right_to_recover(void **state)
+{
+    (void)state;
+    world_sql(bank, "REVOKE XA_RECOVER_ADMIN ON *.* FROM assent_agent@127.0.0.1");
+    assert_down("", "GRANT XA_RECOVER_ADMIN");
+    world_sql(bank, "GRANT XA_RECOVER_ADMIN ON *.* TO assent_agent@127.0.0.1");
+}
+
+static void test_wrong_kind(void **state)
+{
+    (void)state;
+    close_rm();
+    ops = &rm_mariadb_ops;
+    open_rm("");
+    ops = &rm_mysql_ops;
+    await_reason("write the kind mysql instead of mariadb");
+    await_reason("txadmin resource remove bank");
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(test_former_session_is_left_alone),    TEST(test_prepared_branches_hold_no_connection),
+        TEST(test_branch_that_is_being_prepared),   TEST(test_branch_that_stays_attached),
+        TEST(test_two_sessions_finish_at_once),     TEST(test_temporary_tables_are_refused),
+        TEST(test_reader_after_the_agents_queries), TEST(test_writers_do_not_read_the_counters),
+        TEST(test_select_limit_of_the_application), TEST(test_time_with_an_offset),
+        TEST(test_detach_off_is_refused),           TEST(test_replica_is_refused),
+        TEST(test_missing_right_to_recover),        TEST(test_wrong_kind),
+    };
+
+    return close_group(cmocka_run_group_tests(tests, open_mysql, NULL));
+}
