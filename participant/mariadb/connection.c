@@ -172,7 +172,7 @@ bool rm_mariadb_counters(const struct maria_reply *reply, unsigned i, struct mar
         *(strcmp(row[0], "Com_xa_end") == 0 ? &n->xa_ends : &n->writes) += strtoull(row[1], NULL, 10);
         counters++;
     }
-    return counters == 4;
+    return counters == MARIA_COUNTERS;
 }
 
 /* Checks the settings and privileges of a new session. Ends with rm_conn_ready() or rm_conn_lost(). */

@@ -27,6 +27,8 @@ const struct maria_dialect maria_dialect_mariadb = {
     .facts_sql = FACTS(MARIADB_VARIABLES),
     .restore_sql = MARIA_SESSION_SQL,
     .may_cancel_sql = MAY_CANCEL("CONNECTION ADMIN", "CURRENT_ROLE() IS NULL"),
+    .too_late_error = MARIADB_NO_SUCH_QUERY,
+    .kill_denied_error = MARIADB_KILL_DENIED,
     .receipt_remedy = "run sql/setup-mariadb.sql",
     .process_remedy = "GRANT PROCESS ON *.* TO the agent's user, as sql/setup-mariadb.sql does",
     .recover_remedy = "the agent's user may not see what is prepared",
@@ -39,14 +41,20 @@ const struct maria_dialect maria_dialect_mariadb = {
 
 /* CONNECTION_ADMIN overrides read_only, so the server would not stop the agent from writing to a replica. And a
  * reset gives the session the present global value of xa_detach_on_prepare. So `restore_sql` checks both again,
- * without another request: autocommit cannot be set to NULL. */
+ * without another request: autocommit cannot be set to 2. */
 const struct maria_dialect maria_dialect_mysql = {
     .shared = &dialect_mysql,
     .has_coarse_counters = true,
     .facts_sql = FACTS(MYSQL_VARIABLES) ", NOT @@xa_detach_on_prepare, @@read_only, " MYSQL_IS_IN_GROUP
                                         " AND " MYSQL_HAS_MANY_PRIMARIES,
-    .restore_sql = "SET autocommit = IF(@@xa_detach_on_prepare AND NOT @@read_only, 1, NULL), NAMES utf8mb4",
+    .restore_sql = "SET autocommit = IF(@@xa_detach_on_prepare AND NOT @@read_only, 1, 2), NAMES utf8mb4",
     .may_cancel_sql = MAY_CANCEL("CONNECTION_ADMIN", "CURRENT_ROLE() = 'NONE'"),
+    .wait_id_sql =
+        "SELECT " MYSQL_WAIT_ID " FROM performance_schema.data_lock_waits"
+        " JOIN information_schema.INNODB_TRX ON trx_id = REQUESTING_ENGINE_TRANSACTION_ID"
+" WHERE trx_mysql_thread_id = ",
+    .too_late_error = 1094,    /* unknown thread id */
+    .kill_denied_error = 1095, /* not the owner of the thread */
     .receipt_remedy = "run sql/setup-mysql.sql",
     .process_remedy = "GRANT PROCESS ON *.* TO the agent's user, as sql/setup-mysql.sql does",
     .recover_remedy = "GRANT XA_RECOVER_ADMIN ON *.* TO the agent's user, as sql/setup-mysql.sql does",

@@ -37,6 +37,11 @@ struct maria_dialect {
      * and the table does not show a role's privileges. */
     const char *may_cancel_sql;
 
+    /* Returns the id of the wait in which a session is, as `waits` reports it. The session's id goes at the
+     * end. NULL: the statement of mariadb_cancel_sql() checks that itself. */
+    const char *wait_id_sql;
+    unsigned too_late_error, kill_denied_error; /* of that statement */
+
     /* What the operator must do if the agent lacks a privilege */
     const char *receipt_remedy, *process_remedy, *recover_remedy, *cancel_remedy;
 };

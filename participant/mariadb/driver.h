@@ -52,7 +52,8 @@ enum {
     MARIA_WAIT_TIMEOUT_MS = 10000, /* how long a branch waits for a connection */
     MARIA_PRUNE_MS = 60000,        /* time between two searches for old receipts */
     MARIA_PRUNE_BATCH = 500,
-    MARIA_TRACES = 5, /* number of statements in rm_mariadb_traces_sql() */
+    MARIA_COUNTERS = 4, /* number of rows of MARIA_COUNTERS_SQL */
+    MARIA_TRACES = 5,   /* number of statements in rm_mariadb_traces_sql() */
     MARIA_TRACES_SQL_SIZE = 512,
     MARIA_SERVER_SIZE = 17, /* more of a server's identity does not fit into evidence */
 };

@@ -33,6 +33,7 @@ struct maria_branch {
     bool sent;          /* XA PREPARE or XA COMMIT may have taken effect */
     bool prepares;      /* a one-phase commit must prepare first, or a crash could undo it */
     bool asks_warnings; /* RM_BRANCH_CHECKING: the query in flight counts the statement's warnings */
+    bool asks_counters; /* the request in flight is that of maria_branch_count() */
     struct rm_branch_common common;
     /* The session's id and the server's start time. They are kept after the connection is gone, so that
      * find_prepared() can ask whether the session still exists. */
@@ -121,7 +122,29 @@ static void maria_branch_count(struct maria_branch *b, enum rm_branch_phase phas
     const char *const sql[] = {MARIA_COUNTERS_SQL};
 
     b->phase = phase;
+    b->asks_counters = true;
     rm_mariadb_send(b->conn, sql, 1, false);
+}
+
+/* SHOW takes no LIMIT, so the application's sql_select_limit can hide counters. In that case this asks for them
+ * again without the limit, and returns true. */
+static bool maria_branch_counts_again(struct maria_branch *b, const struct maria_reply *reply)
+{
+    static const char *const sql[] = {"SET @assent_limit = @@sql_select_limit, sql_select_limit = 100",
+                                      MARIA_COUNTERS_SQL, "SET sql_select_limit = @assent_limit"};
+    MYSQL_RES *rows = b->asks_counters ? reply->results[0].rows : NULL;
+
+    b->asks_counters = false;
+    if (rows == NULL || mysql_num_rows(rows) >= MARIA_COUNTERS)
+        return false;
+    rm_mariadb_send(b->conn, sql, 3, true);
+    return true;
+}
+
+/* Takes the counters from the reply to either request. */
+static bool maria_branch_counters(const struct maria_reply *reply, struct maria_counters *now)
+{
+    return rm_mariadb_counters(reply, reply->n == 1 ? 0 : 1, now) && rm_mariadb_failure(reply) == NULL;
 }
 
 /* Notes why the prepare or commit fails, and sends XA ROLLBACK. maria_branch_refused() then answers. */
@@ -197,7 +220,7 @@ static void maria_branch_counted(struct maria_branch *b, const struct maria_repl
 {
     struct maria_counters now;
 
-    if (!rm_mariadb_counters(reply, 0, &now))
+    if (!maria_branch_counters(reply, &now))
         maria_branch_refuse(b, rm_mariadb_failure(reply), NULL);
     else if (now.writes == b->conn->before.writes)
         maria_branch_commit(b, RM_BRANCH_COMMITTING_READS);
@@ -281,7 +304,7 @@ static void maria_branch_counted_for_evidence(struct maria_branch *b, const stru
 
     if (maria_branch_abandons(b))
         return;
-    if (b->failed || !rm_mariadb_counters(reply, 0, &now)) {
+    if (b->failed || !maria_branch_counters(reply, &now)) {
         maria_branch_refuse_evidence(b, rm_mariadb_failure(reply));
         return;
     }
@@ -499,7 +522,7 @@ static void maria_branch_executed(struct maria_branch *b, const struct maria_rep
         maria_branch_not_begun(b, last);
         return;
     }
-    if (n_own == 2)
+    if (n_own == 2) /* if counters are missing, the branch only looks like a writer */
         (void)rm_mariadb_counters(reply, 0, &b->conn->before);
     b->result = *last;
     b->has_written = b->has_written || (b->rm->dialect->has_coarse_counters && last->affected > 0);
@@ -545,7 +568,7 @@ static void maria_branch_checked(struct maria_branch *b, const struct maria_repl
     if (failed != NULL &&
         failed->error == MARIADB_INTERRUPTED) { /* a late KILL QUERY hit this check, so repeat it */
         maria_branch_count(b, RM_BRANCH_CHECKING);
-    } else if (!rm_mariadb_counters(reply, 0, &now) || now.xa_ends != b->conn->before.xa_ends) {
+    } else if (!maria_branch_counters(reply, &now) || now.xa_ends != b->conn->before.xa_ends) {
         b->conn->base.broken = true; /* later statements would not belong to this branch */
         maria_branch_gone(b, TX_EHEURISTIC, RM_ENDED_TEXT);
     } else if (b->result.error == 0 && !rm_mariadb_io_in_transaction(b->conn)) {
@@ -632,6 +655,8 @@ static void maria_branch_replied(struct maria_job *job, struct maria_conn *c, co
     struct maria_branch *b = maria_branch_of(job);
 
     (void)c;
+    if (maria_branch_counts_again(b, reply))
+        return;
     if (b->phase == RM_BRANCH_EXECUTING)
         maria_branch_executed(b, reply);
     else if (b->phase == RM_BRANCH_CHECKING && b->asks_warnings)

@@ -13,6 +13,7 @@ struct maria_client_job {
     struct maria_job job; /* must be first, because it is cast to this struct */
     struct mariadb_lost_commit session;
     uint64_t statement;
+    bool is_checking; /* the request in flight asks whether the victim still waits */
     rm_answer_cb done;
     void *arg;
     char identity[IDENTITY_LIMIT + 1], key[XA_KEY_SQL_SIZE], text[TEXT_LIMIT + 1];
@@ -128,34 +129,58 @@ void rm_mariadb_look_up(struct rm *rm, const struct wire_job *job, rm_answer_cb 
                       arg);
 }
 
-/* Cancelling a victim's statement */
+/* Cancelling a victim's statement
+ *
+ * MySQL can only stop whatever a session executes. So the agent first checks that the session is still in the
+ * wait for which it was chosen. */
+
+static void victim_kill(struct maria_client_job *j, struct maria_conn *c)
+{
+    char sql[MARIADB_CANCEL_SQL_SIZE];
+    const char *const batch[] = {sql};
+
+    j->is_checking = false;
+    mariadb_cancel_sql(j->session.dialect, j->session.thread, j->statement, sql);
+    rm_mariadb_send(c, batch, 1, false);
+}
+
+static void victim_check(struct maria_client_job *j, struct maria_conn *c)
+{
+    char sql[MARIA_TRACES_SQL_SIZE];
+    const char *const batch[] = {sql};
+
+    j->is_checking = true;
+    snprintf(sql, sizeof sql, "%s%" PRIu64 " LIMIT 1", c->rm->dialect->wait_id_sql, j->session.thread);
+    rm_mariadb_send(c, batch, 1, false);
+}
 
 static void victim_start(struct maria_job *job, struct maria_conn *c)
 {
     struct maria_client_job *j = (struct maria_client_job *)job;
-    char sql[MARIADB_CANCEL_SQL_SIZE];
-    const char *const batch[] = {sql};
 
-    if (j->session.stamp != 0 && j->session.stamp != c->stamp) {
+    if (j->session.stamp != 0 && j->session.stamp != c->stamp)
         client_job_end(j, c, client_job_explain(j, RM_NOT_FOUND, "the victim's session is not on this server"));
-        return;
-    }
-    mariadb_cancel_sql(&dialect_mariadb, j->session.thread, j->statement, sql);
-    rm_mariadb_send(c, batch, 1, false);
+    else if (c->rm->dialect->wait_id_sql != NULL)
+        victim_check(j, c);
+    else
+        victim_kill(j, c);
 }
 
 static void victim_replied(struct maria_job *job, struct maria_conn *c, const struct maria_reply *reply)
 {
     struct maria_client_job *j = (struct maria_client_job *)job;
+    const struct maria_dialect *d = c->rm->dialect;
     const struct maria_result *failed = rm_mariadb_failure(reply);
+    const char *wait = j->is_checking ? rm_mariadb_value(reply, 0, 0) : NULL;
 
-    if (failed == NULL || failed->error == MARIADB_NO_SUCH_QUERY) {
+    if (wait != NULL && strtoull(wait, NULL, 10) == j->statement) {
+        victim_kill(j, c);
+    } else if (failed == NULL || failed->error == d->too_late_error) {
         client_job_end(j, c, RM_DONE);
-    } else if (failed->error == MARIADB_KILL_DENIED) {
+    } else if (failed->error == d->kill_denied_error) {
         snprintf(j->text, sizeof j->text,
-                 "the statement of a deadlock's victim (thread %" PRIu64
-                 ") cannot be cancelled: " MARIA_CANCEL_REMEDY,
-                 j->session.thread);
+                 "the statement of a deadlock's victim (thread %" PRIu64 ") cannot be cancelled: %s",
+                 j->session.thread, d->cancel_remedy);
         client_job_end(j, c, RM_FAILED);
     } else {
         rm_mariadb_error_text(failed, j->text, sizeof j->text);

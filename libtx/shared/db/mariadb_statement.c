@@ -112,11 +112,15 @@ bool mariadb_statement_executes_others(const char *sql)
  * each leading executable comment. */
 bool mariadb_statement_ends_transaction(const char *sql)
 {
-    const char *inside;
+    const char *inside, *end;
 
     for (sql = maria_statement_skip(sql); (inside = maria_statement_executable(sql)) != NULL;
          sql = maria_statement_skip(sql)) {
         if (maria_statement_ends(sql))
+            return true;
+        /* For MySQL, a comment that begins with M! is an ordinary one, which does not nest. */
+        end = sql[2] == 'M' ? maria_statement_comment_end(inside, false) : NULL;
+        if (end != NULL && maria_statement_ends(end))
             return true;
         sql = maria_statement_comment_end(inside, true);
         if (sql == NULL)

@@ -424,6 +424,7 @@ static void test_deadlock_in_a_procedure(void **state)
     turn_until(&reported[1].came);
     loser = reported[1].code != TX_OK;
     assert_int_equal(reported[!loser].code, TX_OK);
+    print_message("%s\n", reported[loser].text);
     assert_int_equal(reported[loser].code, TX_EROLLBACK);
     assert_true(reported[loser].lost);
     assert_non_null(strstr(reported[loser].text, "victim of a deadlock"));
@@ -547,6 +548,24 @@ static void test_clock_of_the_application(void **state)
     world_accounts(bank, 10, 100);
 }
 
+static void test_select_limit_of_the_application(void **state)
+{
+    char gid[GID_SIZE];
+    struct rm_branch *w = begin(gid, "SET sql_select_limit = 0");
+
+    (void)state;
+    assert_int_equal(exec(w, "SELECT * FROM accounts"), TX_OK);
+    assert_int_equal(seen.n, 0);
+    assert_int_equal(prepare(w, gid), RM_READ_ONLY);
+    ops->end(w);
+    w = begin(gid, "SET sql_select_limit = 0");
+    assert_int_equal(exec(w, "UPDATE accounts SET balance = balance + 1 WHERE id = 1"), TX_OK);
+    assert_int_equal(prove(w), RM_DONE);
+    assert_int_equal(one_phase(w), RM_DONE);
+    ops->end(w);
+    world_accounts(bank, 10, 100);
+}
+
 /* The subquery fails at the third row, after the server has sent two. */
 static void test_an_error_behind_rows_is_reported(void **state)
 {
@@ -585,6 +604,7 @@ int main(void)
         TEST(test_one_phase),
         TEST(test_one_phase_proofs_differ),
         TEST(test_clock_of_the_application),
+        TEST(test_select_limit_of_the_application),
         TEST(test_an_error_behind_rows_is_reported),
     };
 

@@ -222,8 +222,6 @@ static void test_list(void **state)
     session_exec(my, "UPDATE accounts SET balance = 1 WHERE id = 9");
     session_try(my, "END", foreign);
     session_try(my, "PREPARE", foreign);
-    session_exec(my, "XA RECOVER");
-    mysql_free_result(mysql_store_result(my));
     assert_int_equal(list("assent-000000000000abcd-", "", 100), 3);
     assert_non_null(strstr(seen.gids, gids[1]));
     assert_non_null(strstr(seen.gids, "thread="));

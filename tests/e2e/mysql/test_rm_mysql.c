@@ -182,21 +182,6 @@ static void test_writers_do_not_read_the_counters(void **state)
     assert_true(status_requests() - before < BRANCHES / 2);
 }
 
-static void test_select_limit_of_the_application(void **state)
-{
-    char gid[GID_SIZE];
-    struct rm_branch *w = begin(gid, "SET sql_select_limit = 0");
-
-    (void)state;
-    assert_int_equal(prepare(w, gid), RM_READ_ONLY);
-    ops->end(w);
-    w = begin(gid, "SET sql_select_limit = 0");
-    assert_int_equal(exec(w, WRITE), TX_OK);
-    assert_int_equal(prove(w), RM_DONE);
-    assert_int_equal(one_phase(w), RM_DONE);
-    ops->end(w);
-}
-
 /* MySQL converts a time with an offset to the session's time zone. */
 static void test_time_with_an_offset(void **state)
 {
