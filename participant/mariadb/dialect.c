@@ -49,10 +49,9 @@ const struct maria_dialect maria_dialect_mysql = {
                                         " AND " MYSQL_HAS_MANY_PRIMARIES,
     .restore_sql = "SET autocommit = IF(@@xa_detach_on_prepare AND NOT @@read_only, 1, 2), NAMES utf8mb4",
     .may_cancel_sql = MAY_CANCEL("CONNECTION_ADMIN", "CURRENT_ROLE() = 'NONE'"),
-    .wait_id_sql =
-        "SELECT " MYSQL_WAIT_ID " FROM performance_schema.data_lock_waits"
-        " JOIN information_schema.INNODB_TRX ON trx_id = REQUESTING_ENGINE_TRANSACTION_ID"
-" WHERE trx_mysql_thread_id = ",
+    .wait_id_sql = "SELECT " MYSQL_WAIT_ID " FROM performance_schema.data_lock_waits"
+                   " JOIN information_schema.INNODB_TRX ON trx_id = REQUESTING_ENGINE_TRANSACTION_ID"
+                   " WHERE trx_mysql_thread_id = ",
     .too_late_error = 1094,    /* unknown thread id */
     .kill_denied_error = 1095, /* not the owner of the thread */
     .receipt_remedy = "run sql/setup-mysql.sql",

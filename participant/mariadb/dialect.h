@@ -51,4 +51,10 @@ extern const struct maria_dialect maria_dialect_mariadb, maria_dialect_mysql;
 /* SQL that gives a session the agent's own settings. */
 #define MARIA_SESSION_SQL "SET autocommit = 1, NAMES utf8mb4"
 
+/* MySQL has no id for a statement. This expression for a row of data_lock_waits is one for a wait: it is never
+ * 0, and differs for the session's next wait. */
+#define MYSQL_WAIT_ID                                                                                          \
+    "CRC32(CONCAT_WS(' ', REQUESTING_ENGINE_LOCK_ID, REQUESTING_ENGINE_TRANSACTION_ID, REQUESTING_EVENT_ID)) " \
+    "+ 1"
+
 #endif

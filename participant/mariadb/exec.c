@@ -34,6 +34,7 @@ struct maria_branch {
     bool prepares;      /* a one-phase commit must prepare first, or a crash could undo it */
     bool asks_warnings; /* RM_BRANCH_CHECKING: the query in flight counts the statement's warnings */
     bool asks_counters; /* the request in flight is that of maria_branch_count() */
+    bool is_victim;     /* maria_branch_count_victim() has sent its request */
     struct rm_branch_common common;
     /* The session's id and the server's start time. They are kept after the connection is gone, so that
      * find_prepared() can ask whether the session still exists. */
@@ -141,10 +142,14 @@ static bool maria_branch_counts_again(struct maria_branch *b, const struct maria
     return true;
 }
 
-/* Takes the counters from the reply to either request. */
+/* Takes the counters from the one statement of the request that returned rows. */
 static bool maria_branch_counters(const struct maria_reply *reply, struct maria_counters *now)
 {
-    return rm_mariadb_counters(reply, reply->n == 1 ? 0 : 1, now) && rm_mariadb_failure(reply) == NULL;
+    unsigned i = 0;
+
+    while (i < reply->n && reply->results[i].rows == NULL)
+        i++;
+    return rm_mariadb_counters(reply, i, now) && rm_mariadb_failure(reply) == NULL;
 }
 
 /* Notes why the prepare or commit fails, and sends XA ROLLBACK. maria_branch_refused() then answers. */
@@ -560,6 +565,17 @@ static void maria_branch_warned(struct maria_branch *b, const struct maria_reply
     "the server has rolled the branch back within the statement: it was the victim of a deadlock, or waited " \
     "too long for a lock; retry the transaction"
 
+/* MySQL shows a deadlock's victim no counters until it has sent XA ROLLBACK. */
+static void maria_branch_count_victim(struct maria_branch *b)
+{
+    char rollback[XA_XID_SQL_SIZE + 16];
+    const char *const sql[] = {rollback, "SET sql_select_limit = 100", MARIA_COUNTERS_SQL};
+
+    snprintf(rollback, sizeof rollback, "XA ROLLBACK %s", b->xid);
+    rm_mariadb_send(b->conn, sql, 3, false);
+    b->is_victim = true;
+}
+
 static void maria_branch_checked(struct maria_branch *b, const struct maria_reply *reply)
 {
     const struct maria_result *failed = rm_mariadb_failure(reply);
@@ -568,6 +584,8 @@ static void maria_branch_checked(struct maria_branch *b, const struct maria_repl
     if (failed != NULL &&
         failed->error == MARIADB_INTERRUPTED) { /* a late KILL QUERY hit this check, so repeat it */
         maria_branch_count(b, RM_BRANCH_CHECKING);
+    } else if (failed != NULL && mariadb_is_rolled_back(failed->error) && !b->is_victim) {
+        maria_branch_count_victim(b);
     } else if (!maria_branch_counters(reply, &now) || now.xa_ends != b->conn->before.xa_ends) {
         b->conn->base.broken = true; /* later statements would not belong to this branch */
         maria_branch_gone(b, TX_EHEURISTIC, RM_ENDED_TEXT);

@@ -81,6 +81,44 @@ static void test_values_are_parameters(void **state)
     free(big);
 }
 
+static int exec_typed(struct rm_branch *w, const char *sql, enum txn_type type, const char *value)
+{
+    const struct rm_statement s = {sql, 1, &value, false, (const uint8_t[]){(uint8_t)type}};
+
+    seen.rows_came = false;
+    assert_int_equal(ops->exec(w, &s, executed, NULL, NULL), TX_OK);
+    turn_until(&seen.rows_came);
+    return seen.code;
+}
+
+static void test_values_keep_their_types(void **state)
+{
+    static const struct {
+        const char *sql;
+        enum txn_type type;
+        const char *value, *result;
+    } cases[] = {
+        {"SELECT 9007199254740993 + ? AS v", TXN_NUMBER, "10", "9007199254741003"},
+        {"SELECT 1 + ? = 1.000000000000000001 AS v", TXN_NUMBER, "0.000000000000000001", "1"},
+        {"SELECT ? AS v", TXN_NUMBER, "18446744073709551615", "18446744073709551615"},
+        {"SELECT 1 + ? AS v", TXN_FLOAT, "0.5", "1.5"},
+        {"SELECT COUNT(*) AS v FROM accounts WHERE id = ?", TXN_NUMBER, "1.4", "0"},
+        {"SELECT COUNT(*) AS v FROM accounts WHERE id < ?", TXN_FLOAT, "1.4", "1"},
+        {"SELECT id AS v FROM accounts ORDER BY id LIMIT ?", TXN_NUMBER, "1", "1"},
+    };
+    char gid[GID_SIZE];
+    struct rm_branch *w = begin(gid, "SELECT 1");
+
+    (void)state;
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        assert_int_equal(exec_typed(w, cases[i].sql, cases[i].type, cases[i].value), TX_OK);
+        CELLS("v", cases[i].result);
+    }
+    assert_int_equal(exec_typed(w, "SELECT 1 + ?", TXN_FLOAT, "nan"), TX_ESTATEMENT);
+    assert_non_null(strstr(seen.text, world_dialect()->name));
+    abandon(w);
+}
+
 static void test_procedures(void **state)
 {
     char gid[GID_SIZE];
@@ -381,7 +419,7 @@ static void exec_at_once(struct rm_branch *w, const char *sql, struct reported *
 }
 
 /* The server rolls back one of the deadlocked branches, which must then vote no. */
-static void test_deadlock(void **state)
+static void assert_deadlock(const char *update_second, const char *update_first)
 {
     char gids[2][GID_SIZE];
     struct rm_branch *w[2] = {begin(gids[0], "UPDATE accounts SET balance = 1 WHERE id = 1"),
@@ -389,9 +427,8 @@ static void test_deadlock(void **state)
     struct reported reported[2] = {{.came = false}};
     int loser;
 
-    (void)state;
-    exec_at_once(w[0], "UPDATE accounts SET balance = 1 WHERE id = 2", &reported[0]);
-    exec_at_once(w[1], "UPDATE accounts SET balance = 1 WHERE id = 1", &reported[1]);
+    exec_at_once(w[0], update_second, &reported[0]);
+    exec_at_once(w[1], update_first, &reported[1]);
     turn_until(&reported[0].came);
     turn_until(&reported[1].came);
     loser = reported[1].code == TX_ESTATEMENT;
@@ -402,6 +439,15 @@ static void test_deadlock(void **state)
     assert_non_null(strstr(seen.text, "1213: Deadlock"));
     ops->end(w[loser]);
     abandon(w[!loser]);
+}
+
+static void test_deadlock(void **state)
+{
+    (void)state;
+    assert_deadlock("UPDATE accounts SET balance = 1 WHERE id = 2",
+                    "UPDATE accounts SET balance = 1 WHERE id = 1");
+    world_sql(bank, "CREATE PROCEDURE sets(other int) UPDATE accounts SET balance = 1 WHERE id = other");
+    assert_deadlock("CALL sets(2)", "CALL sets(1)");
 }
 
 /* The procedure ignores the error and continues after the server has rolled its transaction back. */
@@ -424,7 +470,6 @@ static void test_deadlock_in_a_procedure(void **state)
     turn_until(&reported[1].came);
     loser = reported[1].code != TX_OK;
     assert_int_equal(reported[!loser].code, TX_OK);
-    print_message("%s\n", reported[loser].text);
     assert_int_equal(reported[loser].code, TX_EROLLBACK);
     assert_true(reported[loser].lost);
     assert_non_null(strstr(reported[loser].text, "victim of a deadlock"));
@@ -586,6 +631,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_rows_are_text),
         TEST(test_values_are_parameters),
+        TEST(test_values_keep_their_types),
         TEST(test_procedures),
         TEST(test_statements_that_end_it),
         TEST(test_statement_that_ends_it_by_another),

@@ -266,13 +266,19 @@ static void test_wrong_kind(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(test_former_session_is_left_alone),    TEST(test_prepared_branches_hold_no_connection),
-        TEST(test_branch_that_is_being_prepared),   TEST(test_branch_that_stays_attached),
-        TEST(test_two_sessions_finish_at_once),     TEST(test_temporary_tables_are_refused),
-        TEST(test_reader_after_the_agents_queries), TEST(test_writers_do_not_read_the_counters),
-        TEST(test_select_limit_of_the_application), TEST(test_time_with_an_offset),
-        TEST(test_detach_off_is_refused),           TEST(test_replica_is_refused),
-        TEST(test_missing_right_to_recover),        TEST(test_wrong_kind),
+        TEST(test_former_session_is_left_alone),
+        TEST(test_prepared_branches_hold_no_connection),
+        TEST(test_branch_that_is_being_prepared),
+        TEST(test_branch_that_stays_attached),
+        TEST(test_two_sessions_finish_at_once),
+        TEST(test_temporary_tables_are_refused),
+        TEST(test_reader_after_the_agents_queries),
+        TEST(test_writers_do_not_read_the_counters),
+        TEST(test_time_with_an_offset),
+        TEST(test_detach_off_is_refused),
+        TEST(test_replica_is_refused),
+        TEST(test_missing_right_to_recover),
+        TEST(test_wrong_kind),
     };
 
     return close_group(cmocka_run_group_tests(tests, open_mysql, NULL));

@@ -126,6 +126,41 @@ static void test_unfit_servers(void **state)
     }
 }
 
+/* Refusals that depend on the resource's kind. test_rm_mysql has those for which one real server is enough. */
+static void test_kinds_and_versions(void **state)
+{
+#define FIT "agent|1000000|1|1|1|1|NULL|7|h|1|s|d|0|0|"
+    static const struct {
+        const char *kind, *version, *facts, *reason;
+    } servers[] = {
+        {"mysql", "8.0.29", FIT "NULL", ""},
+        {"mysql", "9.6.0", FIT "0", ""},
+        {"mysql", "8.0.28", FIT "NULL", "MySQL 8.0.29 or later is needed"},
+        {"mariadb", "5.7.44-log", FIT "NULL", "MySQL 8.0.29 or later is needed"},
+        {"mariadb", "8.4.2", FIT "NULL", "is MySQL 8.4.2: write the kind mysql instead of mariadb"},
+        {"mysql", NULL, FIT "NULL", "is MariaDB 10.11.6: write the kind mariadb instead of mysql"},
+        {"mysql", "8.4.2", FIT "1", "group_replication_single_primary_mode"},
+        {"mysql", "8.4.2", "agent|1000000|1|1|0|0|NULL", "sync_binlog is 0"},
+    };
+    const char *usual = kit_mariadb_facts;
+    struct kit_kind kind = kit_mariadb;
+    struct kit k;
+
+    (void)state;
+    for (size_t i = 0; i < sizeof servers / sizeof *servers; i++) {
+        kind.name = servers[i].kind;
+        kit_mariadb_facts = servers[i].facts;
+        kit_serve(&k, &kind, NULL);
+        db_mock_login(k.server)->version = servers[i].version;
+        assert_int_equal(kit_open(&k, NULL, 4), TX_OK);
+        kit_settle(&k);
+        kit_mariadb_facts = usual;
+        assert_int_equal(k.up, *servers[i].reason == '\0');
+        kit_assert_has(k.error, servers[i].reason);
+        kit_end(&k);
+    }
+}
+
 /* The statement of a session's set-up or reset that the server fails, and its answer. */
 static const char *failing_sql, *failing_answer;
 
@@ -344,6 +379,7 @@ int main(void)
         cmocka_unit_test(test_pool),
         cmocka_unit_test(test_waiting_ends),
         cmocka_unit_test(test_unfit_servers),
+        cmocka_unit_test(test_kinds_and_versions),
         cmocka_unit_test(test_missing_rights_name_their_remedy),
         cmocka_unit_test(test_a_session_that_is_not_clean_is_closed),
         cmocka_unit_test(test_the_password_file_is_read_for_each_connection),
