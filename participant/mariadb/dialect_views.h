@@ -26,12 +26,6 @@
 /* Among a wait's holders, this character and an InnoDB transaction's id stand for a detached branch. */
 #define MARIA_DETACHED "#"
 
-/* MySQL has no id for a statement. This expression for a row of data_lock_waits is one for a wait: it is never
- * 0, and differs for the session's next wait. */
-#define MYSQL_WAIT_ID                                                                                          \
-    "CRC32(CONCAT_WS(' ', REQUESTING_ENGINE_LOCK_ID, REQUESTING_ENGINE_TRANSACTION_ID, REQUESTING_EVENT_ID)) " \
-    "+ 1"
-
 enum { MARIA_BLOCKED_SQL_SIZE = 1536 };
 enum { BLOCKED_SESSION, BLOCKED_USER, BLOCKED_QUERY, BLOCKED_MS, BLOCKED_MODE, BLOCKED_TYPE, BLOCKED_TABLE };
 

@@ -59,7 +59,6 @@ enum {
 };
 
 #define MARIA_CANCEL_TEXT "the agent cannot cancel a deadlock's victim that uses the step-wise interface"
-#define MARIA_CANCEL_REMEDY "GRANT CONNECTION ADMIN ON *.* TO the agent's user, then restart the agent"
 
 struct maria_conn;
 
