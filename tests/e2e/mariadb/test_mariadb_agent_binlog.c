@@ -93,12 +93,15 @@ static void test_doctor_knows_the_binary_log(void **state)
     kit_assert_admin(&kit, doctor, 0, "the binary log is on, and forced to the disk");
     kit_assert_admin(&kit, doctor, 0, "none is connected");
     replica = read_binlog(my);
-    kit_assert_admin(&kit, doctor, 0, "1 connected: after a crash of this server a replica can stop");
+    kit_assert_admin(&kit, doctor, 0,
+                     world_is_mysql() ? "1 connected: a replica that lags"
+                                      : "1 connected: after a crash of this server a replica can stop");
     mariadb_rpl_close(replica);
     mysql_close(my);
     world_sql(kit.bank[1], "SET GLOBAL sync_binlog = 0");
     kit_assert_admin(&kit, doctor, 3, "SET GLOBAL sync_binlog = 1");
-    world_sql(kit.bank[1], "SET GLOBAL sync_binlog = 1, GLOBAL innodb_flush_log_at_trx_commit = 3");
+    world_sql(kit.bank[1], "SET GLOBAL sync_binlog = 1, GLOBAL innodb_flush_log_at_trx_commit = %d",
+              world_is_mysql() ? 1 : 3); /* only MariaDB has the value 3 */
     kit_assert_admin(&kit, doctor, 0, "every commit is forced to the disk");
     kit_assert_admin(&kit, WORLD_ARGS("resource", "test", "bank_b"), 0,
                      "prepared branches are forced to the disk");
