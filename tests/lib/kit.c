@@ -427,7 +427,8 @@ char *kit_all_receipts(struct kit *k, int bank)
 {
     return world_sql_text(k->bank[bank],
                           world_server_is_mariadb(k->bank[bank])
-                              ? "SELECT group_concat(name ORDER BY name SEPARATOR ' ') FROM receipts"
+                              ? "SELECT /*+ SET_VAR(group_concat_max_len = 1048576) */"
+                                " group_concat(name ORDER BY name SEPARATOR ' ') FROM receipts"
                               : "SELECT string_agg(name, ' ' ORDER BY name COLLATE \"C\") FROM receipts");
 }
 
