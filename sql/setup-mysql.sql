@@ -71,9 +71,13 @@ BEGIN
     DECLARE EXIT HANDLER FOR 1410 SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT =
         'One of the applications has no account on this server. Create it, then run this script again';
 
+    -- With IF NOT EXISTS and an existing user, MySQL 8.0 writes the password to the binary log in the place of its hash.
     -- The password's beginning satisfies validate_password.
-    CALL assent.setup_execute(CONCAT('CREATE USER IF NOT EXISTS ', agent, ' IDENTIFIED BY ''AZaz09-+',
-                                     TO_BASE64(RANDOM_BYTES(18)), ''''));
+    BEGIN
+        DECLARE CONTINUE HANDLER FOR 1396 BEGIN END;
+        CALL assent.setup_execute(CONCAT('CREATE USER ', agent, ' IDENTIFIED BY ''AZaz09-+',
+                                         TO_BASE64(RANDOM_BYTES(18)), ''''));
+    END;
     CALL assent.setup_execute(CONCAT('GRANT XA_RECOVER_ADMIN, PROCESS ON *.* TO ', agent));
     BEGIN
         DECLARE CONTINUE HANDLER FOR 1045, 1227, 1698 BEGIN END;

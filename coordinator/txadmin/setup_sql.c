@@ -112,9 +112,11 @@ static const char create_mariadb_user[] =
     "END //\n"
     "DELIMITER ;\n\n";
 
-/* MySQL writes only the password's hash to its binary log. */
+/* MySQL writes only the password's hash to its binary log. But with IF NOT EXISTS and an existing user, 8.0
+ * writes the password itself. */
 static const char create_mysql_user[] =
-    "SET @statement = CONCAT('CREATE USER IF NOT EXISTS ', @agent, ' IDENTIFIED BY ', QUOTE(@password));\n"
+    "SELECT IF(COUNT(*) > 0, 'DO 0', CONCAT('CREATE USER ', @agent, ' IDENTIFIED BY ', QUOTE(@password)))\n"
+    "INTO @statement FROM mysql.user WHERE CAST(CONCAT(QUOTE(user), '@', QUOTE(host)) AS BINARY) = @agent;\n"
     "PREPARE create_user FROM @statement;\n"
     "EXECUTE create_user;\n"
     "DEALLOCATE PREPARE create_user;\n\n";

@@ -370,7 +370,8 @@ static void test_mysql_validates_passwords(void **state)
                    "password does not satisfy");
     assert_command("echo \"It's 1 \\\\better\" >my.pass; add \"bank_b mysql $B user=own passfile=my.pass\"", 0,
                    "The node is running");
-    assert_command("grep -a -e better -e \"$(cat \"$node/mysql.pass\")\" bank_b.db/binlog.0*", 1, "");
+    assert_command("grep -a -e better -e \"AS 'AZaz\" -e \"$(cat \"$node/mysql.pass\")\" bank_b.db/binlog.0*",
+                   1, "");
 }
 
 static void test_mariadb_validates_passwords(void **state)

@@ -64,6 +64,8 @@ static void test_files(void **state)
         "usr/include/libtx.h",
         "usr/include/libtx_pg.h",
         "usr/include/libtx_mariadb.h",
+        "usr/share/assent/sql/setup-mysql.sql",
+        "usr/share/assent/sql/in-doubt-mysql.sql",
         "usr/include/libtx_participant.h",
         "usr/lib/libtx.so",
         "usr/lib/libtx.so.0",
