@@ -247,7 +247,7 @@ int mariadb_check_free(MYSQL *conn, struct tx_error *e)
 
     if (mariadb_check_library(conn, e) != TX_OK)
         return TX_EINVAL;
-    if (conn == NULL || mysql_get_socket(conn) < 0)
+    if (mysql_get_socket(conn) < 0)
         return err_set(e, TX_EINVAL, "the connection is closed");
     if (conn->status != MYSQL_STATUS_READY || (conn->server_status & SERVER_MORE_RESULTS_EXIST) != 0)
         return err_set(e, TX_EINVAL, "the connection is busy: read its results first");

@@ -22,8 +22,10 @@ static const struct mode {
     const char *name;
     bool (*transfer)(struct teller *c); /* NULL: the peer makes the run */
 } modes[] = {
-    {"journal", teller_by_journal},   {"bitronix", NULL},        {"multi", teller_direct_multi},
-    {"direct", teller_direct_single}, {"remote", teller_remote},
+    {"journal", teller_by_journal},
+    {"bitronix", NULL},
+    {"direct", teller_direct},
+    {"remote", teller_remote},
 };
 
 enum { MODES = sizeof modes / sizeof *modes, CLIENT_COUNTS = sizeof client_counts / sizeof *client_counts };

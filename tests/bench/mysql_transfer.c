@@ -136,28 +136,18 @@ bool teller_by_journal(struct teller *c)
     return run_both(c, pg_sql, mysql_sql);
 }
 
-static bool transfer_directly(struct teller *c, MYSQL *conn)
+bool teller_direct(struct teller *c)
 {
     struct payment p = choose_payment(c);
     struct tx_error e = {0, ""};
     txn *t = NULL;
     bool ok = txn_begin(c->client, &t, &e) == TX_OK && debit(c, &p) &&
               txn_enlist_pg(t, "bank_a", c->pg, &e) == TX_OK &&
-              txn_enlist_mariadb(t, "bank_b", conn, &e) == TX_OK && credit(c, conn, "", &p) &&
+              txn_enlist_mariadb(t, "bank_b", c->single, &e) == TX_OK && credit(c, c->single, "", &p) &&
               txn_commit(t, TXN_COMPLETED, &e) == TX_OK;
 
     txn_free(t);
     return ok || (e.code != TX_OK && fail(c, "libtx", e.msg));
-}
-
-bool teller_direct_multi(struct teller *c)
-{
-    return transfer_directly(c, c->multi);
-}
-
-bool teller_direct_single(struct teller *c)
-{
-    return transfer_directly(c, c->single);
 }
 
 bool teller_remote(struct teller *c)

@@ -12,7 +12,7 @@ enum { TELLER_ACCOUNTS = 100000 };
 struct teller {
     tx_client *client; /* borrowed */
     PGconn *pg;
-    MYSQL *multi, *single; /* with and without CLIENT_MULTI_STATEMENTS */
+    MYSQL *multi, *single; /* with CLIENT_MULTI_STATEMENTS, for hand-written XA, and without */
     unsigned id, seed;
     unsigned long long count; /* hand-written transfers so far; makes the xids unique */
     char error[512];          /* why the last call failed */
@@ -26,8 +26,7 @@ void teller_close(struct teller *c);
 
 /* Hand-written two-phase commit, on both servers at once, with the decision forced to bench_journal.h. */
 bool teller_by_journal(struct teller *c);
-bool teller_direct_multi(struct teller *c);
-bool teller_direct_single(struct teller *c);
+bool teller_direct(struct teller *c);
 bool teller_remote(struct teller *c);
 
 #endif

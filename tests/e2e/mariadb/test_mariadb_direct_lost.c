@@ -57,17 +57,23 @@ static void test_killed_while_preparing(void **state)
     assert_nothing_happened("killed");
 }
 
+static bool is_interrupted(void *thread)
+{
+    return !is_blocked(thread);
+}
+
+/* MySQL's lock also blocks the rollback, in another state. */
 static void test_query_killed_while_preparing(void **state)
 {
     struct commit_fsm c;
+    unsigned long thread = mysql_thread_id(my);
     MYSQL *blocker = start_blocked_commit(&c, begin_both("killed"));
-    int rc;
 
     (void)state;
-    world_sql(kit.bank[1], "KILL QUERY %lu", mysql_thread_id(my));
-    rc = end_commit(&c);
+    world_sql(kit.bank[1], "KILL QUERY %lu", thread);
+    assert_true(world_wait(KIT_SETTLE_MS, is_interrupted, &thread));
     mysql_close(blocker);
-    assert_int_equal(rc, TX_EROLLBACK);
+    assert_int_equal(end_commit(&c), TX_EROLLBACK);
     assert_usable();
     assert_nothing_happened("killed");
 }
