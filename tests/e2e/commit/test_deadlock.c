@@ -23,7 +23,9 @@ static int open_group(void **state)
                                         .nodes = 3,
                                         .coordinator_flags = patient,
                                         .agent_flags = no_flags,
-                                        .settings = WORLD_ARGS("innodb-lock-wait-timeout=60")};
+                                        .settings = WORLD_ARGS("innodb-lock-wait-timeout=60",
+                                                               "innodb-autoinc-lock-mode=1",
+                                                               "loose-information-schema-stats-expiry=0")};
     char twin[2 * WORLD_PATH_SIZE], conninfo[WORLD_PATH_SIZE];
 
     (void)state;
@@ -34,7 +36,7 @@ static int open_group(void **state)
     world_accounts(banks[PG_C], KIT_ACCOUNTS, KIT_BALANCE);
     for (int bank = PG_A; bank <= PG_C; bank += 2)
         world_sql(banks[bank], "ALTER DATABASE bank SET lock_timeout = '60s'");
-    snprintf(twin, sizeof twin, "--resource.bank_b2=mariadb %s",
+    snprintf(twin, sizeof twin, "--resource.bank_b2=%s %s", world_dialect()->kind,
              world_server_conninfo(banks[MARIA_B], "assent_agent", conninfo));
     world_process_start_ready(world_agent_new(kit.world, "agent_c", &banks[PG_C], 1, WORLD_ARGS(twin)), NULL);
     assert_true(world_wait(KIT_SETTLE_MS, banks_are_up, NULL));
@@ -296,8 +298,7 @@ static void *insert_slowly_and_wait(void *arg)
 {
     static const struct txn_statement both[] = {
         {.resource = "bank_a", .text = "UPDATE accounts SET balance = balance WHERE id = 1"},
-        {.resource = "bank_b",
-         .text = "INSERT INTO counted (n) SELECT SLEEP(IF(seq = 2, 3, 0)) FROM seq_1_to_2"}};
+        {.resource = "bank_b", .text = "INSERT INTO counted (n) SELECT SLEEP(IF(seq = 2, 3, 0)) FROM two"}};
     struct player *p = arg;
 
     p->rc = txn_exec_all(p->t, both, 2, 0, &p->error);
@@ -315,7 +316,8 @@ static bool has_inserted(void *bank)
 static void test_a_lock_that_ends_with_its_statement_makes_no_victim(void **state)
 {
     (void)state;
-    world_sql(banks[MARIA_B], "CREATE TABLE counted (id int AUTO_INCREMENT PRIMARY KEY, n int)");
+    world_sql(banks[MARIA_B], "CREATE TABLE counted (id int AUTO_INCREMENT PRIMARY KEY, n int);"
+                              "CREATE TABLE two (seq int PRIMARY KEY); INSERT INTO two VALUES (1), (2)");
     player_take(&players[0], PG_A, 1);
     player_begin(&players[1]);
     assert_int_equal(pthread_create(&players[1].thread, NULL, insert_slowly_and_wait, &players[1]), 0);

@@ -103,10 +103,11 @@ static int tear_down(void **state)
 /* The count for MariaDB comes from a status variable, because reading InnoDB's tables would affect them. */
 static long long waiting_in(int bank)
 {
-    return world_sql_number(banks[bank], "%s",
-                            bank == MARIA_B ? "SELECT VARIABLE_VALUE FROM information_schema.GLOBAL_STATUS"
-                                              " WHERE VARIABLE_NAME = 'INNODB_ROW_LOCK_CURRENT_WAITS'"
-                                            : "SELECT count(*) FROM pg_locks WHERE NOT granted");
+    if (bank != MARIA_B)
+        return world_sql_number(banks[bank], "SELECT count(*) FROM pg_locks WHERE NOT granted");
+    return world_sql_number(
+        banks[bank], "SELECT VARIABLE_VALUE FROM %s WHERE VARIABLE_NAME = 'INNODB_ROW_LOCK_CURRENT_WAITS'",
+        world_dialect()->global_status);
 }
 
 static bool has_waiters(void *arg)

@@ -1,6 +1,6 @@
 /* test_point_in_time: takes restore points under load, and restores the databases and the ledger to each of
- * them, as docs/restore-points.md describes. PostgreSQL recovers from its WAL archive, MariaDB from its binary
- * log, with the commands that the page prints. */
+ * them, as docs/restore-points.md describes. PostgreSQL recovers from its WAL archive, MariaDB or MySQL from
+ * its binary log, with the commands that the page prints. */
 #include <unistd.h>
 
 #include "tests/lib/manual.h"
@@ -8,7 +8,12 @@
 
 #define GRANT_APP "SET client_min_messages = warning; GRANT app TO assent_agent"
 
-#define MARIADB_SETTINGS WORLD_ARGS("log-bin=binlog", "sync-binlog=1", "binlog-format=ROW")
+#define AGENT "assent_agent@'127.0.0.1'"
+#define BINLOG_SETTINGS "log-bin=binlog", "sync-binlog=1", "binlog-format=ROW"
+
+/* Options that bank_b has besides. */
+static const char *gtid_settings[2];
+#define MARIADB_SETTINGS WORLD_ARGS(BINLOG_SETTINGS, gtid_settings[0], gtid_settings[1])
 
 enum { POINTS = 3 };
 
@@ -51,7 +56,8 @@ static void act(void *server, const char *host, const char *request)
         start_log_server(request + strlen(run));
     } else if (strcmp(request, "systemctl stop mariadb-logs") == 0) {
         assert_int_equal(world_process_stop(log_server), 0);
-    } else if (strcmp(request, "systemctl start mariadb") == 0) {
+    } else if (strcmp(request, "systemctl start mariadb") == 0 ||
+               strcmp(request, "systemctl start mysql") == 0) {
         world_server_start(server);
     } else {
         assert_string_equal(request, "systemctl restart mariadb");
@@ -93,6 +99,35 @@ static void follow(const char *heading, struct world_server *s, const char *gtid
     snprintf(logs, sizeof logs, "%s/mysql-logs", dir);
     snprintf(owner, sizeof owner, "%u", geteuid() == 0 ? kit.world->server_uid : geteuid());
     snprintf(port, sizeof port, "%u", world_port(kit.world));
+    manual_follow(
+        &(struct manual){
+            .world = kit.world, .page = "docs/restore-points.md", .words = words, .act = act, .arg = s},
+        heading);
+}
+
+/* The same for MySQL. */
+static void follow_mysql(const char *heading, struct world_server *s, const char *file, const char *offset)
+{
+    char client[2 * WORLD_PATH_SIZE], reader[2 * WORLD_PATH_SIZE], program[WORLD_PATH_SIZE];
+    char backup[WORLD_PATH_SIZE + 16], binlog[WORLD_PATH_SIZE + 16];
+    /* clang-format off */
+    const char *const words[] = {"mysql -", client,
+                                 "mysqlbinlog ", reader,
+                                 "/backup/binlog", binlog,
+                                 "/backup/", backup,
+                                 "/var/lib/mysql", s->data,
+                                 "binlog.000042", file,
+                                 "7654321", offset,
+                                 NULL};
+    /* clang-format on */
+
+    snprintf(client, sizeof client, "%s --no-defaults -uroot -h127.0.0.1 -P%u -",
+             world_server_program(s, "mysql", program), s->port);
+    snprintf(reader, sizeof reader, "%s --no-defaults ", world_server_program(s, "mysqlbinlog", program));
+    snprintf(backup, sizeof backup, "%s/backup/", world_dir(kit.world));
+    snprintf(binlog, sizeof binlog, "%s/binlog", kit.bank[1]->data);
+    if (access(backup, F_OK) != 0)
+        world_server_directory(kit.world, backup);
     manual_follow(
         &(struct manual){
             .world = kit.world, .page = "docs/restore-points.md", .words = words, .act = act, .arg = s},
@@ -192,8 +227,11 @@ static struct world_server *restore_bank(const cJSON *point, int i)
             .mariadb = mariadb,
             .settings =
                 mariadb ? MARIADB_SETTINGS : WORLD_ARGS(target, timeline, "recovery_target_action=promote")});
-    if (mariadb) {
-        follow("### 3. Restore each MariaDB server", s, bank_field(point, i, "gtid"));
+    if (mariadb && world_is_mysql()) {
+        follow_mysql("#### MySQL", s, bank_field(point, i, "wal_file"), bank_field(point, i, "lsn"));
+        assert_int_equal(world_sql_number(s, "SELECT sum(n) FROM gaps"), 10);
+    } else if (mariadb) {
+        follow("#### MariaDB", s, bank_field(point, i, "gtid"));
         assert_int_equal(world_sql_number(s, "SELECT sum(n) FROM keyless"), 30);
     } else {
         shell("cp -a \"$1.base\" \"$2\"; touch \"$2/recovery.signal\"", kit.bank[i]->data, s->data);
@@ -431,7 +469,10 @@ static void back_up_mariadb(void)
     client = kit_start_patient(&kit, "ASSENT_CRASH=client.all_prepared=stop");
     unsetenv("KIT_ROW");
     world_process_await(client, "client.all_prepared", KIT_SETTLE_MS);
-    follow("### Back up MariaDB", kit.bank[1], "");
+    if (world_is_mysql())
+        follow_mysql("### Back up MySQL", kit.bank[1], "", "");
+    else
+        follow("### Back up MariaDB", kit.bank[1], "");
     world_process_signal(client, SIGCONT);
     assert_int_equal(world_process_wait(client, KIT_SETTLE_MS), 0);
 }
@@ -451,6 +492,21 @@ static void update_beside_a_prepared_branch(void)
     mysql_close(my);
 }
 
+/* The replay of the branch checks the unique key, and locks gaps in it. The log is flushed, so that the replay
+ * needs several files. */
+static void insert_beside_a_prepared_branch(void)
+{
+    MYSQL *my = kit_connect_mariadb(world_server_port(kit.bank[1]));
+
+    world_sql(kit.bank[1], "CREATE TABLE keyless (n int); CREATE TABLE gaps (id int PRIMARY KEY, n int UNIQUE);"
+                           "INSERT INTO gaps VALUES (1, 1), (5, 5)");
+    execute(my, WORLD_ARGS("SET TRANSACTION ISOLATION LEVEL READ COMMITTED", "XA START 'x'",
+                           "DELETE FROM gaps WHERE id = 5", "INSERT INTO gaps VALUES (6, 5)", "XA END 'x'",
+                           "XA PREPARE 'x'"));
+    world_sql(kit.bank[1], "FLUSH BINARY LOGS; INSERT INTO gaps VALUES (4, 4); XA COMMIT 'x'");
+    mysql_close(my);
+}
+
 /* One client dies with both branches prepared, so the binary log ends with an open XA transaction. */
 static void test_with_mariadb(void **state)
 {
@@ -461,14 +517,21 @@ static void test_with_mariadb(void **state)
     load_start();
     assert_true(load_goes_on(KIT_SETTLE_MS));
     back_up_mariadb();
-    update_beside_a_prepared_branch();
+    (world_is_mysql() ? insert_beside_a_prepared_branch : update_beside_a_prepared_branch)();
     kit_assert_admin(&kit, WORLD_ARGS("doctor", "--json"), 0, "without a primary key");
     assert_true(load_goes_on(KIT_SETTLE_MS));
     kit_await_crash(kit_start_patient(&kit, "ASSENT_CRASH=client.all_prepared=kill"), "client.all_prepared");
     before = receipts_in(kit.bank[0]);
     point = txadmin_answer(WORLD_ARGS("restore-point", "mixed", PATIENT));
     kit_assert_admin(&kit, WORLD_ARGS("restore-point", "show", "mixed"), 0, bank_field(point, 1, "gtid"));
-    kit_assert_admin(&kit, WORLD_ARGS("snapshot"), 1, "bank_b: MariaDB cannot pass a snapshot");
+    if (world_is_mysql()) {
+        kit_assert_admin(&kit, WORLD_ARGS("restore-point", "show", "mixed"), 0,
+                         "MySQL\n  Binary log: binlog.0");
+        assert_int_equal(*bank_field(point, 1, "gtid") != '\0', gtid_settings[0] != NULL);
+    }
+    kit_assert_admin(&kit, WORLD_ARGS("snapshot"), 1,
+                     world_is_mysql() ? "bank_b: MySQL cannot pass a snapshot"
+                                      : "bank_b: MariaDB cannot pass a snapshot");
     lose_everything();
     assert_true(assert_restores(point, before, 0) >= 2);
     cJSON_Delete(point);
@@ -477,7 +540,7 @@ static void test_with_mariadb(void **state)
 /* Restarts bank_b with up to two more options, and expects this text from restore-point and from doctor. */
 static void assert_filter(const char *first, const char *second, int code, const char *text)
 {
-    static const char *settings[6] = {"log-bin=binlog", "sync-binlog=1", "binlog-format=ROW"};
+    static const char *settings[6] = {BINLOG_SETTINGS};
     struct world_server *s = kit.bank[1];
 
     settings[3] = first;
@@ -499,10 +562,14 @@ static void test_a_filtered_binary_log_is_refused(void **state)
     assert_filter("binlog-ignore-db=shop", "binlog-ignore-db=bank", 1,
                   "binlog_ignore_db keeps the database bank");
     assert_filter("binlog-ignore-db=bank2", NULL, 0, NULL);
-    world_sql(kit.bank[1], "DROP PROCEDURE assent.binlog_status");
-    kit_assert_admin(&kit, WORLD_ARGS("restore-point", "unchecked", PATIENT), 0,
-                     "Warning: the agent cannot check");
-    kit_assert_admin(&kit, WORLD_ARGS("doctor"), 0, "run sql/setup-mariadb.sql again");
+    world_sql(kit.bank[1], "REVOKE EXECUTE ON PROCEDURE assent.binlog_status FROM " AGENT);
+    /* MySQL's position comes from the procedure too. */
+    kit_assert_admin(&kit, WORLD_ARGS("restore-point", "unchecked", PATIENT), world_is_mysql(),
+                     world_is_mysql() ? "the agent cannot read" : "Warning: the agent cannot check");
+    kit_assert_admin(&kit, WORLD_ARGS("doctor", "--json"), 0,
+                     world_is_mysql() ? "run sql/setup-mysql.sql again" : "run sql/setup-mariadb.sql again");
+    if (world_is_mysql())
+        world_sql(kit.bank[1], "GRANT EXECUTE ON PROCEDURE assent.binlog_status TO " AGENT);
 }
 
 static int open_mariadb(void **state)
@@ -525,15 +592,24 @@ int main(int argc, char **argv)
         cmocka_unit_test(test_a_filtered_binary_log_is_refused),
         cmocka_unit_test(test_with_mariadb),
     };
-    int failed;
+    const struct CMUnitTest with_gtids[] = {
+        {.name = "test_with_mariadb_gtids", .test_func = test_with_mariadb}};
+    int failed = 0;
 
     kit_main(argc, argv);
-    failed = kit_close(&kit, cmocka_run_group_tests(postgresql, take_points, NULL));
+    if (!world_is_mysql())
+        failed = kit_close(&kit, cmocka_run_group_tests(postgresql, take_points, NULL));
     kit.world = NULL;
     for (int i = 0; i < POINTS; i++)
         cJSON_Delete(points[i]);
     cJSON_Delete(control);
     cJSON_Delete(in_recovery);
     cJSON_Delete(partial);
-    return kit_close(&kit, cmocka_run_group_tests(mariadb, open_mariadb, NULL)) || failed;
+    failed |= kit_close(&kit, cmocka_run_group_tests(mariadb, open_mariadb, NULL));
+    if (!world_is_mysql())
+        return failed;
+    kit.world = NULL;
+    gtid_settings[0] = "gtid-mode=ON";
+    gtid_settings[1] = "enforce-gtid-consistency=ON";
+    return kit_close(&kit, cmocka_run_group_tests(with_gtids, open_mariadb, NULL)) || failed;
 }
