@@ -102,20 +102,12 @@ static int try_the_lock(int wait_ms)
 
 /* Only the frozen program's own session can finish its MariaDB branch. Until then the transaction keeps its row
  * locks, and its named locks if it is committed. The operator kills the thread that `show` names. */
-static void explain_and_kill(const char *crash, long long receipts)
+static void explain_and_kill(const char *id, long long receipts)
 {
-    struct world_process *client;
-    const char *id = heard.results[0].id, *command;
-    uint64_t end = world_now_ms() + KIT_SETTLE_MS;
     char logged[KIT_ID_SIZE + 32];
+    const char *command;
     struct world_output o;
 
-    assert_int_equal(setenv("KIT_LOCK", "account 1", 1), 0);
-    client = kit_start_transfers(&kit, KIT_DIRECT, 1, crash);
-    while (heard.n == 0 || !world_process_stopped(client)) {
-        assert_true(world_now_ms() < end);
-        kit_hear(client, &heard, 5);
-    }
     kit_await_admin(&kit, WORLD_ARGS("show", id), 0, "is still connected");
     snprintf(logged, sizeof logged, "event=stuck transaction=%s", id);
     world_process_await(kit.agent[1], logged, KIT_SETTLE_MS);
@@ -131,6 +123,23 @@ static void explain_and_kill(const char *crash, long long receipts)
     assert_non_null(command);
     world_sql(kit.bank[1], "%.*s", (int)strcspn(command, "\n"), command);
     world_output_release(&o);
+}
+
+/* In MySQL the branch is detached, so the agent finishes it without an operator. */
+static void freeze(const char *crash, long long receipts)
+{
+    struct world_process *client;
+    const char *id = heard.results[0].id;
+    uint64_t end = world_now_ms() + KIT_SETTLE_MS;
+
+    assert_int_equal(setenv("KIT_LOCK", "account 1", 1), 0);
+    client = kit_start_transfers(&kit, KIT_DIRECT, 1, crash);
+    while (heard.n == 0 || !world_process_stopped(client)) {
+        assert_true(world_now_ms() < end);
+        kit_hear(client, &heard, 5);
+    }
+    if (!world_dialect()->detaches)
+        explain_and_kill(id, receipts);
     kit_assert_sound(&kit);
     assert_int_equal(kit_receipts(&kit, id), receipts);
     assert_int_equal(try_the_lock(KIT_SETTLE_MS), TX_OK);
@@ -141,13 +150,13 @@ static void explain_and_kill(const char *crash, long long receipts)
 static void test_frozen_after_the_decision(void **state)
 {
     (void)state;
-    explain_and_kill("ASSENT_CRASH=client.decided=stop", 2);
+    freeze("ASSENT_CRASH=client.decided=stop", 2);
 }
 
 static void test_frozen_before_the_decision(void **state)
 {
     (void)state;
-    explain_and_kill("ASSENT_CRASH=client.all_prepared=stop", 0);
+    freeze("ASSENT_CRASH=client.all_prepared=stop", 0);
 }
 
 static int open_group(void **state)

@@ -423,6 +423,6 @@ int main(int argc, char **argv)
     int code;
 
     kit_main(argc, argv);
-    code = kit_close(&kit, cmocka_run_group_tests(postgresql, open_postgresql, NULL));
+    code = world_is_mysql() ? 0 : kit_close(&kit, cmocka_run_group_tests(postgresql, open_postgresql, NULL));
     return code | kit_close(&kit, cmocka_run_group_tests(mariadb, open_mariadb, NULL));
 }
