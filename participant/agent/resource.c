@@ -31,6 +31,7 @@ static void resource_status(void *arg, bool up, const char *error)
     if (!o->current || r->agent->closing)
         return;
     r->up = up;
+    r->was_up = r->was_up || up;
     snprintf(r->error, sizeof r->error, "%s", error == NULL ? "" : error);
     resource_log(r, up ? LOG_INFO : LOG_WARN, up ? "up" : "down", r->error);
     agent_report_resources(r->agent);
@@ -106,7 +107,7 @@ void resource_close(struct resource *r)
     if (rm == NULL)
         return;
     r->rm = NULL;
-    r->up = false;
+    r->up = r->was_up = false;
     inspect_scanned(r, false);
     resource_end(r->ops, rm, r->instance);
 }
@@ -187,6 +188,9 @@ static bool resource_follow(struct resource *r, const struct wire_definition *d)
     char text[TEXT_LIMIT + 1] = "";
     struct tx_error e;
 
+    /* A resource of the wrong kind never connects, so it would wait forever for its last scan. */
+    if (ops != NULL && ops != r->ops && !r->was_up && !agent_is_busy(r))
+        resource_close(r);
     if (r->rm != NULL && (ops == NULL || ops != r->ops)) {
         /* The resource was removed and added again as another kind. The old one must close first. */
         resource_leave(r);

@@ -43,6 +43,7 @@ struct resource {
     struct rm *rm;            /* NULL: not open */
     struct rm_instance *instance;
     bool up;
+    bool was_up;                  /* at any time since it was last closed */
     bool leaving;                 /* removed from the registry, but not closed yet */
     char error[TEXT_LIMIT + 1];   /* why the resource is down */
     char problem[TEXT_LIMIT + 1]; /* what is wrong with the resource's definition; "" if nothing */
