@@ -282,7 +282,8 @@ int main(int argc, char **argv)
     for (int i = 0; i < CRASH_POINT_COUNT; i++)
         tests[i] = (struct CMUnitTest){names[i], test_kill, set_up_banks, NULL, (void *)&cases[i]};
     memcpy(tests + CRASH_POINT_COUNT, others, sizeof others);
-    failed = kit_close(&kit, cmocka_run_group_tests(tests, open_group, NULL));
+    /* The first group has only PostgreSQL, so a run for MySQL leaves it out. */
+    failed = world_is_mysql() ? 0 : kit_close(&kit, cmocka_run_group_tests(tests, open_group, NULL));
     mariadb = true;
     for (int i = 0; i < CRASH_POINT_COUNT; i++) {
         if (is_for_mariadb(&cases[i]))
