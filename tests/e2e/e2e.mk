@@ -28,6 +28,7 @@ MYSQL_TESTS += sql_scripts setup tls:test_m*
 MYSQL_TESTS += mariadb_direct mariadb_direct_ended mariadb_direct_lost mariadb_direct_binlog mariadb_steps mariadb_raises
 MYSQL_TESTS += point_in_time tx_snapshot deadlock:test_through_* lock_waits:*_stale_tables* alarms:test_frozen_*
 MYSQL_TESTS += drivers:*_mariadb.*
+MYSQL_TESTS += rm_mariadb rm_mariadb_recovery mariadb agent_jobs:*mariadb* mariadb_agent_binlog:test_one_phase*
 MYSQL_PYTEST_ARGS :=
 MYSQL_PROGRAMS = $(foreach t,$(MYSQL_TESTS),build/test/tests/e2e/test_$(firstword $(subst :, ,$(t))))
 build-mysql: deps
