@@ -446,8 +446,8 @@ static void test_deadlock(void **state)
     (void)state;
     assert_deadlock("UPDATE accounts SET balance = 1 WHERE id = 2",
                     "UPDATE accounts SET balance = 1 WHERE id = 1");
-    world_sql(bank, "CREATE PROCEDURE sets(other int) UPDATE accounts SET balance = 1 WHERE id = other");
-    assert_deadlock("CALL sets(2)", "CALL sets(1)");
+    world_sql(bank, "CREATE PROCEDURE touch(other int) UPDATE accounts SET balance = 1 WHERE id = other");
+    assert_deadlock("CALL touch(2)", "CALL touch(1)");
 }
 
 /* The procedure ignores the error and continues after the server has rolled its transaction back. */
