@@ -126,6 +126,7 @@ enum mariadb_sql mariadb_branch_start(struct txn_branch *b, enum branch_op op)
     struct mariadb_branch *m = b->link;
 
     m->tries = 0;
+    m->is_confirming = false;
     m->is_checking = op == OP_PREPARE && !m->counted && !m->facts.dialect->has_compounds;
     m->asking = op == OP_ROLLBACK && m->has_reconnected;
     switch (op) {
@@ -158,6 +159,13 @@ static unsigned mariadb_find_obstacle(const struct mariadb_facts *f, const struc
 static bool mariadb_has_written(const struct mariadb_facts *f, const struct mariadb_reply *r)
 {
     return mariadb_sql_read_counts(r).writes != f->begun.writes;
+}
+
+/* Whether the reply to SQL_ASK shows a reader, but somebody else's FLUSH STATUS may have erased its writes. */
+static bool mariadb_may_hide_writes(const struct mariadb_facts *f, const struct mariadb_reply *r)
+{
+    return f->dialect->flushes_all_counters && r->error == 0 && mariadb_find_obstacle(f, r) == 0 &&
+           !mariadb_has_written(f, r);
 }
 
 /* Gives the reply to a vote without compound statements the error that a compound statement would have
@@ -253,6 +261,10 @@ enum mariadb_sql mariadb_branch_continue(struct txn_branch *b, struct mariadb_re
         mariadb_take_vote(b, r);
     if (m->tries == 0)
         m->failure = *r;
+    if (b->op == OP_ASK && !m->is_confirming && mariadb_may_hide_writes(&m->facts, r)) {
+        m->is_confirming = true;
+        return SQL_CONFIRM_COUNTERS;
+    }
     if (m->is_checking) {
         m->is_checking = false;
         if (r->error == 0)
@@ -277,19 +289,19 @@ static void mariadb_voted(struct txn_branch *b, bool wrote)
 }
 
 /* Handles the reply to OP_ASK, which has the session's counters. Turns it into an error if a statement had
- * failed, or if the session was reset or reconnected. */
+ * failed, or if the session was reset or reconnected. Without its counters, a branch counts as a writer. */
 static void mariadb_take_ask(struct txn_branch *b, struct mariadb_reply *r)
 {
     struct mariadb_branch *m = b->link;
 
-    if (r->error == 0)
+    if (r->error == 0 && !m->is_confirming)
         r->error = mariadb_find_obstacle(&m->facts, r);
-    else if (mariadb_is_rolled_back(r->error)) /* MySQL answers no query of a deadlock's victim */
-        r->error = MARIADB_UNDONE;
+    else if (r->error != 0 && mariadb_is_rolled_back(r->error))
+        r->error = MARIADB_UNDONE; /* MySQL answers no query of a deadlock's victim */
     b->answer = mariadb_judge(OP_ASK, r);
     if (b->answer != ANSWER_YES)
         return;
-    m->counted = mariadb_has_written(&m->facts, r);
+    m->counted = m->is_confirming ? !r->rows : mariadb_has_written(&m->facts, r);
     if (m->counted)
         mariadb_voted(b, true);
     else

@@ -9,7 +9,7 @@
  *   no. Other counters show whether the branch wrote. With TX_RAISES_ERRORS only those count. If the server has
  *   undone the whole branch, as for a deadlock's victim, it refuses the XA END with which every vote begins.
  * - Unless the dialect detaches, the session that prepared a branch must finish it. If that fails, libtx ends
- * the session, because the agent can do nothing while it exists.
+ *   the session, because the agent can do nothing while it exists.
  * - An error does not prove that XA COMMIT did nothing: somebody may have killed the query just after the
  *   commit. So libtx rolls the branch back or looks for its receipt.
  * - Before a branch votes, its session must show that it is still in the branch.
@@ -25,11 +25,12 @@ struct mariadb_branch {
     uint64_t stamp;                       /* the value of MARIADB_STAMP */
     char identity[MARIADB_IDENTITY_SIZE]; /* identifies the server; see identity.h */
     bool is_checking;                     /* the statement in flight is SQL_CHECK */
+    bool is_confirming;                   /* the statement in flight is SQL_CONFIRM_COUNTERS */
     unsigned tries;               /* further statements that this operation tried after the first one failed */
-    bool rolled_back;             /* OP_COMMIT failed and has rolled the branch back */
+    bool rolled_back;             /* a vote or a failed commit has rolled the branch back */
     bool counted;                 /* OP_ASK has found that the branch wrote, and that no statement failed */
     bool asking;                  /* the statement in flight asks how the branch ended */
-    struct mariadb_reply failure; /* OP_COMMIT: why the branch was rolled back */
+    struct mariadb_reply failure; /* the reply to the operation's first try */
     /* Hints that a driver may set before an operation */
     bool has_reconnected;
     char last_error[MARIADB_TEXT_SIZE]; /* of the application's last call before the commit; "": none */

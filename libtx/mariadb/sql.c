@@ -20,7 +20,7 @@ int mariadb_sql_write_ending(const struct mariadb_facts *f, enum mariadb_sql whi
     case SQL_XA_ROLLBACK:
         return snprintf(to, size, "XA ROLLBACK %s", f->xid);
     default:
-        return snprintf(to, size, "ROLLBACK");
+        return snprintf(to, size, "ROLLBACK AND NO CHAIN NO RELEASE"); /* whatever completion_type says */
     }
 }
 
@@ -55,6 +55,10 @@ bool mariadb_sql_split_value(const struct mariadb_dialect *d, enum mariadb_sql w
     int columns = which == SQL_END_READ_ONLY && !d->has_compounds ? ASKED_COLUMNS : widths[which];
     int first_text = which == SQL_VERSION || which == SQL_LOCATE ? 0 : BEGUN_LOCATION;
 
+    if (which == SQL_CONFIRM_COUNTERS) {
+        r->rows = strcmp(value, STARTS) == 0;
+        return true;
+    }
     for (int i = 0; i < columns; i++) {
         size_t n = strcspn(value, ",");
 

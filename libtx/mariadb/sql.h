@@ -17,6 +17,8 @@ enum mariadb_sql {
     SQL_VERSION, /* only for any driver; MySQL's form runs on both servers */
     SQL_BEGIN,   /* returns enum begun_column */
     SQL_ASK,     /* returns enum asked_column */
+    /* Only if the dialect flushes all counters. Returns a row unless they were reset since SQL_BEGIN. */
+    SQL_CONFIRM_COUNTERS,
     /* For any driver it also checks the counters. It fails with MARIADB_STRAYED if they have changed; without
      * compound statements it returns enum asked_column instead. */
     SQL_END_READ_ONLY,
@@ -27,7 +29,7 @@ enum mariadb_sql {
     SQL_END_AND_ROLLBACK,
     SQL_XA_COMMIT,
     SQL_XA_ROLLBACK,
-    SQL_CLEAN_UP, /* a plain ROLLBACK */
+    SQL_CLEAN_UP, /* a ROLLBACK without XA */
     /* For a snapshot, and only for any driver; returns enum located_column. MySQL's form runs on both servers,
      * and fails in a transaction. */
     SQL_LOCATE,

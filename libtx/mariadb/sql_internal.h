@@ -17,6 +17,9 @@
 /* Fails unless the session is in exactly this branch; otherwise changes nothing. Takes the xid twice. */
 #define WHILE_IN_THIS_BRANCH "XA END %s; XA START %s RESUME; "
 
+/* A counter that is not 0 in a branch, unless it was reset. */
+#define STARTS "Com_xa_start"
+
 /* A user variable that libtx sets when a branch begins. If it is missing later, the session was reset or
  * reconnected. */
 #define MARKER "@assent_branch"

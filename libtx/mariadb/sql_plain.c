@@ -89,6 +89,9 @@ void mariadb_sql_write_plain(const struct mariadb_facts *f, enum mariadb_sql whi
     case SQL_ASK:
         plain_ask(f, sql, size);
         break;
+    case SQL_CONFIRM_COUNTERS: /* only SHOW has this counter */
+        snprintf(sql, size, "SHOW SESSION STATUS WHERE Variable_name = '" STARTS "' AND Value <> '0'");
+        break;
     case SQL_END_READ_ONLY:
         plain_end_read_only(f, sql, size);
         break;

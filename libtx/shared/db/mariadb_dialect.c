@@ -29,6 +29,7 @@ const struct mariadb_dialect dialect_mysql = {
     .oldest_version = 80029,
     .oldest_text = "8.0.29",
     .detaches = true,
+    .flushes_all_counters = true,
     .detaches_sql = "@@xa_detach_on_prepare",
     .forces_one_phase_sql = "TRUE",
     .session_status = "performance_schema.session_status",

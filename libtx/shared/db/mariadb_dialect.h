@@ -19,6 +19,8 @@ struct mariadb_dialect {
     bool detaches;
     /* BEGIN NOT ATOMIC, SET STATEMENT and @@in_transaction exist. */
     bool has_compounds;
+    /* FLUSH STATUS resets the counters of every session, not only those of its own. */
+    bool flushes_all_counters;
 
     /* SQL expressions */
     const char *detaches_sql; /* whether the session's settings agree with `detaches` */

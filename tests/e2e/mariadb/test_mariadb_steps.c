@@ -1,6 +1,7 @@
 /* test_mariadb_steps: what is special to MariaDB and MySQL when the caller executes the SQL (libtx_step.h). The
  * server writes a binary log. */
 #include "libtx/shared/db/mariadb.h"
+#include "libtx/txn/txn.h"
 #include "tests/lib/mariadb_direct_kit.h"
 #include "tests/lib/step_kit.h"
 
@@ -410,7 +411,62 @@ static void test_mangled_value(void **state)
     }
 }
 
+/* MySQL's FLUSH STATUS resets the counters of all sessions, so a new session looks as if it had only read. */
+static void test_flush_status_keeps_a_write(void **state)
+{
+    (void)state;
+    for (int is_logged = 0; is_logged < 2; is_logged++) {
+        txn *t = begin_writer(is_logged);
+
+        client_note_write(client, "bank_b", false);
+        world_sql(kit.bank[1], "FLUSH STATUS");
+        assert_int_equal(end(t, true, NULL), TX_OK);
+        assert_int_equal(take_rows(), 1);
+        renew_connection();
+    }
+}
+
+/* A reader would commit before the decision, and without a receipt. */
+static void test_flush_status_keeps_a_native_writer(void **state)
+{
+    txn *t = kit_begin(client);
+
+    (void)state;
+    assert_int_equal(txn_enlist_mariadb(t, "bank_b", my, NULL), TX_OK);
+    query(my, "INSERT INTO receipts VALUES ('native')");
+    client_note_write(client, "bank_b", false);
+    world_sql(kit.bank[1], "FLUSH STATUS");
+    assert_int_equal(txn_commit(t, TXN_COMPLETED, NULL), TX_OK);
+    txn_free(t);
+    assert_int_equal(take_rows(), 1);
+    assert_true(client_expects_write(client, "bank_b"));
+}
+
 /* Only MySQL */
+
+/* The server has ended the branch when the last request fails. A plain ROLLBACK would then begin a transaction,
+ * or end the session. */
+static void test_completion_type_only_mysql(void **state)
+{
+    const struct tx_reply killed = {.kind = TX_REPLY_ERROR, .number = MARIADB_INTERRUPTED};
+    struct tx_request r;
+
+    (void)state;
+    for (int releases = 0; releases < 2; releases++) {
+        txn *t = start_enlist();
+        bool has_ended = false;
+
+        query(my, releases ? "SET completion_type = 'RELEASE'" : "SET completion_type = 'CHAIN'");
+        assert_int_equal(step_run(t, NULL), TX_OK);
+        start_end(t, true);
+        for (; await_query(t, &r) && !has_ended; step_serve(t, &r))
+            has_ended = strstr(r.sql, "XA ROLLBACK") != NULL;
+        assert_int_equal(txn_reply(t, r.id, &killed, NULL), TX_OK);
+        assert_int_equal(step_run(t, NULL), TX_EROLLBACK);
+        txn_free(t);
+        assert_commits();
+    }
+}
 
 static void test_detach_off_only_mysql(void **state)
 {
@@ -483,9 +539,12 @@ int main(int argc, char **argv)
         STEP_TEST(test_in_a_transaction),
         STEP_TEST(test_error_of_the_driver),
         STEP_TEST(test_mangled_value),
+        STEP_TEST(test_flush_status_keeps_a_write),
+        STEP_TEST(test_flush_status_keeps_a_native_writer),
         STEP_TEST(test_durability_settings),
         STEP_TEST(test_statements_in_utf16_only_mariadb),
         STEP_TEST(test_old_server_only_mariadb),
+        STEP_TEST(test_completion_type_only_mysql),
         STEP_TEST(test_detach_off_only_mysql),
         STEP_TEST(test_old_server_only_mysql),
         STEP_TEST(test_wrong_kind_only_mysql),
