@@ -56,7 +56,9 @@ static void cancel_send(MYSQL *conn, const struct mariadb_origin *origin, uint64
     if (!q.reply.rows || strtoull(q.reply.column[0], NULL, 10) != origin->stamp)
         return;
     mariadb_cancel_sql(origin->dialect, origin->thread, statement, sql);
-    mariadb_query_run(&q, conn, sql);
+    /* mariadb_query_run() would split MariaDB's compound statement at its semicolon. */
+    if (mysql_send_query(conn, sql, strlen(sql)) == 0)
+        (void)mysql_read_query_result(conn);
 }
 
 /* Kills the statement with this query id, from a second connection. Runs in its own thread. */
