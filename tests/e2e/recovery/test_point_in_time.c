@@ -492,8 +492,8 @@ static void update_beside_a_prepared_branch(void)
     mysql_close(my);
 }
 
-/* The replay of the branch checks the unique key, and locks gaps in it. The log is flushed, so that the replay
- * needs several files. */
+/* The replay of the branch checks the unique key, and must leave no gap in it locked. The log is flushed, so
+ * that the replay needs several files. */
 static void insert_beside_a_prepared_branch(void)
 {
     MYSQL *my = kit_connect_mariadb(world_server_port(kit.bank[1]));
