@@ -35,6 +35,7 @@ enum session_statement {
     SESSION_IN_PROCESS,
     SESSION_IN_RECOVER,
     SESSION_IN_WRITES,
+    SESSION_IN_ROLE, /* last, because a dialect may lack it */
     SESSION_STATEMENTS
 };
 
@@ -58,6 +59,7 @@ static struct session_check maria_session_check(const struct maria_dialect *d, e
         [SESSION_IN_PROCESS] = {"SELECT trx_id FROM information_schema.INNODB_TRX LIMIT 1", d->process_remedy},
         [SESSION_IN_RECOVER] = {"XA RECOVER", d->recover_remedy},
         [SESSION_IN_WRITES] = {MARIA_COUNTERS_SQL, "the session's counters cannot be read"},
+        [SESSION_IN_ROLE] = {d->role_sql, d->receipt_remedy},
     };
 
     return checks[i];
@@ -86,6 +88,22 @@ static bool maria_greeting_refusal(struct maria_conn *c, char out[TEXT_LIMIT + 1
     return out[0] != '\0';
 }
 
+static const char read_only_text[] =
+    "read_only is ON, as on a replica: branches must be prepared and finished on the primary. Point the "
+    "resource at the primary, or set read_only to OFF if this server was promoted";
+
+/* Returns why the answer to role_sql, the reply's i-th statement, rules the server out, or NULL.
+ *
+ * A replica lists its source's prepared branches. MySQL lets any session finish them there, even with
+ * super_read_only. The source's branch would stay prepared, and replication would stop when that one ends. */
+static const char *maria_role_refusal(const struct maria_reply *reply, unsigned i)
+{
+    if (rm_mariadb_is_true(reply, i, ROLE_HAS_SOURCE))
+        return "the server is a replica: point the resource at its source. To promote it instead, let it apply "
+               "its relay log, then run STOP REPLICA and RESET REPLICA ALL";
+    return rm_mariadb_is_true(reply, i, ROLE_IS_READ_ONLY) ? read_only_text : NULL;
+}
+
 /* Returns why the server's role or mode rules it out, or NULL. */
 static const char *maria_mode_refusal(const struct maria_reply *reply)
 {
@@ -97,11 +115,10 @@ static const char *maria_mode_refusal(const struct maria_reply *reply)
         return "the server is in a replication group with several primaries, which do not share a prepared "
                "branch's locks; set group_replication_single_primary_mode to ON";
     if (rm_mariadb_is_true(reply, SESSION_IN_FACTS, SERVER_IS_READ_ONLY))
-        return "read_only is ON, as on a replica: branches must be prepared and finished on the primary. Point "
-               "the resource at the primary, or set read_only to OFF if this server was promoted";
+        return read_only_text;
     if (rm_mariadb_is_true(reply, SESSION_IN_FACTS, SERVER_DOES_NOT_DETACH))
         return "xa_detach_on_prepare is OFF: XA COMMIT can answer OK without committing; set it to ON";
-    return NULL;
+    return maria_role_refusal(reply, SESSION_IN_ROLE);
 }
 
 /* Returns true if the agent cannot use this server, and writes the reason to `out`. */
@@ -157,6 +174,7 @@ static void maria_session_replied(struct maria_job *job, struct maria_conn *c, c
     snprintf(c->rm->user, sizeof c->rm->user, "%s", rm_mariadb_value(reply, SESSION_IN_FACTS, SERVER_USER));
     c->server_since = strtoull(rm_mariadb_value(reply, SESSION_IN_FACTS, SERVER_TIME), NULL, 10) -
                       strtoull(rm_mariadb_value(reply, SESSION_IN_UPTIME, 1), NULL, 10);
+    c->role_checked_ms = rm_pool_now(c->base.pool);
     maria_session_note_server(c, reply);
     rm_conn_ready(&c->base);
 }
@@ -183,7 +201,7 @@ static void maria_session_begin(struct maria_conn *c)
     for (unsigned i = 0; i < SESSION_STATEMENTS; i++)
         sql[i] = maria_session_check(c->rm->dialect, i).sql;
     c->own.replied = maria_session_replied;
-    rm_mariadb_send(c, sql, SESSION_STATEMENTS, false);
+    rm_mariadb_send(c, sql, SESSION_STATEMENTS - (sql[SESSION_IN_ROLE] == NULL), false);
 }
 
 /* Connecting and disconnecting */
@@ -282,12 +300,48 @@ void rm_mariadb_conn_disconnect(struct rm_conn *conn, char why[TEXT_LIMIT + 1])
     rm_mariadb_io_release(c);
 }
 
+/* Starting a job */
+
+static void maria_conn_start_job(struct maria_conn *c)
+{
+    c->job = (struct maria_job *)c->base.job;
+    c->job->start(c->job, c);
+}
+
+/* After a refusal the idle connections are closed too, so that the resource goes down and shows the reason. */
+static void maria_role_replied(struct maria_job *job, struct maria_conn *c, const struct maria_reply *reply)
+{
+    const char *refusal =
+        rm_mariadb_all_done(reply, 1) ? maria_role_refusal(reply, 0) : "the server's role cannot be read";
+
+    (void)job;
+    if (refusal == NULL) {
+        c->role_checked_ms = rm_pool_now(c->base.pool);
+        maria_conn_start_job(c);
+        return;
+    }
+    for (struct rm_conn *other = c->base.pool->conns; other != NULL; other = other->next) {
+        if (other->state == RM_CONN_IDLE)
+            rm_conn_break(other);
+    }
+    rm_conn_lost(&c->base, refusal);
+}
+
+/* A switchover makes the server a replica while its connections stay open. So the short jobs, which find and
+ * finish branches, ask for its role again. Under load, MARIA_ROLE_MS saves most of them that round trip. */
 void rm_mariadb_conn_start(struct rm_conn *conn)
 {
     struct maria_conn *c = (struct maria_conn *)conn;
+    const char *const *sql = &c->rm->dialect->role_sql;
 
-    c->job = (struct maria_job *)conn->job;
-    c->job->start(c->job, c);
+    if (*sql == NULL || conn->job->is_long_running ||
+        rm_pool_now(conn->pool) < c->role_checked_ms + MARIA_ROLE_MS) {
+        maria_conn_start_job(c);
+        return;
+    }
+    c->own.replied = maria_role_replied;
+    c->job = &c->own;
+    rm_mariadb_send(c, sql, 1, false);
 }
 
 /* Releasing and parking a connection, and cancelling its statement */

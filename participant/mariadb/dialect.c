@@ -25,6 +25,7 @@ const struct maria_dialect maria_dialect_mariadb = {
     .shared = &dialect_mariadb,
     .has_returning = true,
     .facts_sql = FACTS(MARIADB_VARIABLES),
+    .server_variable = "server_id",
     .restore_sql = MARIA_SESSION_SQL,
     .may_cancel_sql = MAY_CANCEL("CONNECTION ADMIN", "CURRENT_ROLE() IS NULL"),
     .too_late_error = MARIADB_NO_SUCH_QUERY,
@@ -45,9 +46,14 @@ const struct maria_dialect maria_dialect_mariadb = {
 const struct maria_dialect maria_dialect_mysql = {
     .shared = &dialect_mysql,
     .has_coarse_counters = true,
+    .lists_one_phase = true,
     .facts_sql = FACTS(MYSQL_VARIABLES) ", NOT @@xa_detach_on_prepare, @@read_only, " MYSQL_IS_IN_GROUP
                                         " AND " MYSQL_HAS_MANY_PRIMARIES,
     .restore_sql = "SET autocommit = IF(@@xa_detach_on_prepare AND NOT @@read_only, 1, 2), NAMES utf8mb4",
+    /* A stopped replica counts too. A replication group's primary has the group's channels. */
+    .role_sql = "SELECT COUNT(*) > 0, @@read_only FROM performance_schema.replication_connection_configuration"
+                " WHERE LEFT(CHANNEL_NAME, 18) <> 'group_replication_'",
+    .server_variable = "server_uuid",
     .may_cancel_sql = MAY_CANCEL("CONNECTION_ADMIN", "CURRENT_ROLE() = 'NONE'"),
     .wait_id_sql = "SELECT " MYSQL_WAIT_ID " FROM performance_schema.data_lock_waits"
                    " JOIN information_schema.INNODB_TRX ON trx_id = REQUESTING_ENGINE_TRANSACTION_ID"

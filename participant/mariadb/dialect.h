@@ -23,15 +23,21 @@ enum maria_fact {
     SERVER_IS_MULTI_PRIMARY,
 };
 
+/* The columns of maria_dialect.role_sql. */
+enum maria_role { ROLE_HAS_SOURCE, ROLE_IS_READ_ONLY };
+
 struct maria_dialect {
     const struct mariadb_dialect *shared;
 
     /* Reading a session's counters costs more than a typical statement, and the server's own temporary tables
      * count as writes. A reset sets the counters to zero. */
     bool has_coarse_counters;
-    bool has_returning; /* INSERT … RETURNING exists */
+    bool lists_one_phase; /* XA RECOVER lists a branch during its XA COMMIT … ONE PHASE */
+    bool has_returning;   /* INSERT … RETURNING exists */
 
-    const char *facts_sql;   /* what the agent checks in a new session */
+    const char *facts_sql;       /* what the agent checks in a new session */
+    const char *role_sql;        /* whether the server is a replica; NULL: the agent does not ask */
+    const char *server_variable; /* distinguishes a server from its replicas */
     const char *restore_sql; /* restores the agent's settings after a reset; fails if the session is unfit */
     /* An expression: whether the agent may stop other users' statements. NULL: only its role could allow that,
      * and the table does not show a role's privileges. */

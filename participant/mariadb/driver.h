@@ -51,6 +51,7 @@ enum {
     MARIA_RESULTS = 10,            /* most statements in one request */
     MARIA_WAIT_TIMEOUT_MS = 10000, /* how long a branch waits for a connection */
     MARIA_PRUNE_MS = 60000,        /* time between two searches for old receipts */
+    MARIA_ROLE_MS = 100,           /* how long a connection trusts that its server is no replica */
     MARIA_PRUNE_BATCH = 500,
     MARIA_COUNTERS = 4, /* number of rows of MARIA_COUNTERS_SQL */
     MARIA_TRACES = 5,   /* number of statements in rm_mariadb_traces_sql() */
@@ -171,6 +172,7 @@ struct maria_conn {
     uint64_t stamp;                 /* the value of MARIADB_STAMP */
     char server[MARIA_SERVER_SIZE]; /* the beginning of the server's identity (identity.h); "": unknown */
     uint64_t server_since;          /* when the server started, in its own unix time */
+    uint64_t role_checked_ms;       /* the loop time at which the server last said that it is no replica */
     struct maria_counters before;   /* the session's counters before the current branch began */
     bool is_before_stale;           /* a job may have advanced the counters since `before` was read */
     char gid[GID_SIZE];             /* the prepared branch that a parked connection holds */

@@ -1,9 +1,9 @@
 /* lineage: whether the server has the commits that were finished in the resource; see
  * driver.h.
  *
- * A position is "SERVER_ID TIME GID": a server, and the receipt of a committed branch. A replica has another
- * server_id than its primary. A missing receipt counts as present if the server has deleted receipts of that
- * age. */
+ * A position is "SERVER TIME GID": a server, and the receipt of a committed branch. SERVER is the value of the
+ * dialect's server_variable, which differs between a replica and its primary. A missing receipt counts as
+ * present if the server has deleted receipts of that age. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -11,13 +11,14 @@
 #include "libtx/shared/util/memory.h"
 #include "participant/mariadb/driver.h"
 
-enum { NUMBER_SIZE = 24 };
+enum { NUMBER_SIZE = 24, SERVER_SIZE = 37 /* for a UUID */ };
 enum lineage_column { COLUMN_SERVER, COLUMN_OLD, COLUMN_WITNESS, COLUMN_CUTOFF };
 
 struct maria_lineage {
     rm_lineage_cb done;
     void *arg;
-    char server[NUMBER_SIZE], at[NUMBER_SIZE], gid[GID_SIZE]; /* the old position; "": it lacks that part */
+    const char *variable;
+    char server[SERVER_SIZE], at[NUMBER_SIZE], gid[GID_SIZE]; /* the old position; "": it lacks that part */
     char witness[GID_SIZE];
 };
 
@@ -43,8 +44,8 @@ static void maria_lineage_send(struct maria_conn *c, void *arg)
 
     lineage_key(l->gid, old);
     lineage_key(l->witness, witness);
-    snprintf(sql, sizeof sql, "SELECT @@server_id, " RECEIPT_TIME ", " RECEIPT_TIME ", " RECEIPT_TIME, old,
-             witness, "''");
+    snprintf(sql, sizeof sql, "SELECT @@%s, " RECEIPT_TIME ", " RECEIPT_TIME ", " RECEIPT_TIME, l->variable,
+             old, witness, "''");
     rm_mariadb_send(c, batch, 2, false);
 }
 
@@ -58,9 +59,9 @@ static void maria_lineage_judge(const struct maria_lineage *l, const struct mari
                                   .lacks_witness = l->witness[0] != '\0' && witness_at == NULL};
 
     if (l->gid[0] != '\0' && rm_mariadb_value(reply, 1, COLUMN_OLD) == NULL && !is_deleted)
-        snprintf(a.lacks, sizeof a.lacks, "it lacks the receipt of %s, which was committed on server_id %s",
-                 l->gid, l->server);
-    snprintf(a.position, sizeof a.position, "%.20s %.20s %s", server, witness_at != NULL ? witness_at : l->at,
+        snprintf(a.lacks, sizeof a.lacks, "it lacks the receipt of %s, which was committed on %s %s", l->gid,
+                 l->variable, l->server);
+    snprintf(a.position, sizeof a.position, "%.36s %.20s %s", server, witness_at != NULL ? witness_at : l->at,
              witness_at != NULL ? l->witness : l->gid);
     l->done(l->arg, &a, NULL);
 }
@@ -93,7 +94,8 @@ void rm_mariadb_check_lineage(struct rm *rm, const struct rm_lineage *question, 
 
     l->done = done;
     l->arg = arg;
-    if (sscanf(question->position, "%23s %23s %99s", l->server, l->at, l->gid) != 3)
+    l->variable = maria_rm_of(rm)->dialect->server_variable;
+    if (sscanf(question->position, "%36s %23s %99s", l->server, l->at, l->gid) != 3)
         l->at[0] = l->gid[0] = '\0';
     snprintf(l->witness, sizeof l->witness, "%s", question->gid);
     rm_mariadb_ask(rm, &ask, maria_lineage_failed, l);

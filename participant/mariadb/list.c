@@ -4,6 +4,9 @@
  * a branch is prepared and by which session. If a branch has no receipt and is still listed afterwards, Assent
  * did not prepare it, and it counts as old.
  *
+ * MySQL also lists a branch during its XA COMMIT … ONE PHASE, which may wait long for a replica. That branch is
+ * not in doubt. If both lists have it, then the process list shows its statement between them.
+ *
  * The agent looks up the receipts for one page plus LIST_SPARE, in case branches finish meanwhile. The totals
  * count all further branches as in doubt, without reading their age. */
 #include <stdio.h>
@@ -20,6 +23,7 @@ struct list_entry {
     uint64_t age_ms;
     /* `written`: the branch's receipt exists. `listed`: a second XA RECOVER still shows the branch. */
     bool written, listed;
+    bool is_committing; /* in one phase */
 };
 
 struct maria_list {
@@ -33,6 +37,11 @@ struct maria_list {
     size_t n, n_read; /* receipts are read for the first `n_read` of the `n` entries */
     bool receipts;    /* the query for the receipts has been sent */
 };
+
+static bool maria_list_has_one_phase(const struct maria_list *l)
+{
+    return l->conn->rm->dialect->lists_one_phase;
+}
 
 static void maria_list_count(struct rm_list *list, uint64_t age_ms)
 {
@@ -48,7 +57,7 @@ static void maria_list_fill(const struct maria_list *l, struct rm_found *found, 
     for (size_t i = 0; i < l->n_read; i++) {
         const struct list_entry *entry = &l->entries[i];
 
-        if (!entry->written && !entry->listed)
+        if (entry->is_committing || (!entry->listed && (!entry->written || maria_list_has_one_phase(l))))
             continue;
         maria_list_count(list, entry->age_ms);
         if (list->n < (int)l->limit)
@@ -118,7 +127,8 @@ static bool maria_list_take(struct maria_list *l, MYSQL_RES *rows)
 static void maria_list_ask_receipts(struct maria_list *l)
 {
     char key[XA_KEY_SQL_SIZE];
-    const char *batch[3];
+    const char *batch[4];
+    unsigned n = 2;
     struct buf sql;
 
     buf_init(&sql);
@@ -137,8 +147,10 @@ static void maria_list_ask_receipts(struct maria_list *l)
     l->receipts = true;
     batch[0] = "SET TRANSACTION ISOLATION LEVEL READ UNCOMMITTED";
     batch[1] = (const char *)sql.data;
-    batch[2] = "XA RECOVER";
-    rm_mariadb_send(l->conn, batch, 3, false);
+    if (maria_list_has_one_phase(l))
+        batch[n++] = "SELECT INFO FROM information_schema.PROCESSLIST WHERE INFO LIKE '%XA COMMIT % ONE PHASE'";
+    batch[n++] = "XA RECOVER";
+    rm_mariadb_send(l->conn, batch, n, false);
     buf_release(&sql);
 }
 
@@ -186,13 +198,29 @@ static void maria_list_take_again(struct maria_list *l, MYSQL_RES *rows)
     }
 }
 
+static void maria_list_take_committing(struct maria_list *l, MYSQL_RES *rows)
+{
+    char xid[XA_XID_SQL_SIZE];
+    MYSQL_ROW row;
+
+    for (size_t i = 0; rows != NULL && mysql_num_rows(rows) > 0 && i < l->n_read; i++) {
+        rm_mariadb_xid(l->entries[i].gid, xid);
+        mysql_data_seek(rows, 0);
+        while ((row = mysql_fetch_row(rows)) != NULL)
+            l->entries[i].is_committing |= strstr(row[0], xid) != NULL;
+    }
+}
+
 static void maria_list_receipts_known(struct maria_list *l, const struct maria_reply *reply)
 {
-    bool good = rm_mariadb_all_done(reply, 3);
+    unsigned n = maria_list_has_one_phase(l) ? 4 : 3;
+    bool good = rm_mariadb_all_done(reply, n);
 
     if (good) {
         maria_list_take_receipts(l, reply->results[1].rows);
-        maria_list_take_again(l, reply->results[2].rows);
+        if (maria_list_has_one_phase(l))
+            maria_list_take_committing(l, reply->results[2].rows);
+        maria_list_take_again(l, reply->results[n - 1].rows);
     }
     maria_list_end(l, good);
 }

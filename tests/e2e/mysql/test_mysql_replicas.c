@@ -1,0 +1,371 @@
+/* test_mysql_replicas: bank_b is a MySQL source with one replica, which takes over its address. Assent must
+ * finish the branches that arrived, report those that did not, and leave a replica's branches alone. MySQL
+ * would let it finish those even with super_read_only, and replication would then stop with error 1397.
+ *
+ * Each test has its own world. */
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "tests/lib/commit_kit.h"
+#include "tests/lib/kit.h"
+
+#define REPLICA "the server is a replica"
+#define LACKS "its server lacks commits"
+#define SETTINGS(id)                                                                                \
+    WORLD_ARGS("server-id=" #id, "log-bin=binlog", "relay-log=relay", "gtid-mode=ON",               \
+               "enforce-gtid-consistency=ON", "plugin-load=semisync_source.so;semisync_replica.so", \
+               "rpl-semi-sync-replica-enabled=ON")
+
+enum { FOREVER_MS = 2000000000, TIMEOUT_S = 4 };
+
+static struct kit kit;
+static struct world_server *source, *replica;
+
+/* Replication */
+
+static void follow(struct world_server *s, const struct world_server *leader)
+{
+    world_sql(s,
+              "CHANGE REPLICATION SOURCE TO SOURCE_HOST = '127.0.0.1', SOURCE_PORT = %u, SOURCE_USER = 'root',"
+              " SOURCE_AUTO_POSITION = 1, GET_SOURCE_PUBLIC_KEY = 1; START REPLICA",
+              world_server_port(leader));
+}
+
+static void catch_up(struct world_server *s, struct world_server *leader)
+{
+    char *all = world_sql_text(leader, "SELECT @@gtid_executed");
+
+    assert_int_equal(
+        world_sql_number(s, "SELECT WAIT_FOR_EXECUTED_GTID_SET('%s', %d)", all, KIT_SETTLE_MS / 1000), 0);
+    free(all);
+}
+
+static void wait_for_replica(const char *point, unsigned timeout_ms)
+{
+    world_sql(source,
+              "SET GLOBAL rpl_semi_sync_source_wait_point = %s, GLOBAL rpl_semi_sync_source_timeout = %u,"
+              " GLOBAL rpl_semi_sync_source_enabled = ON",
+              point, timeout_ms);
+}
+
+/* From now on, nothing reaches the replica. */
+static void cut_replica(void)
+{
+    catch_up(replica, source);
+    world_sql(replica, "STOP REPLICA");
+}
+
+static void promote(struct world_server *s)
+{
+    world_sql(s, "STOP REPLICA; RESET REPLICA ALL");
+}
+
+/* Kills bank_b's server, and restarts `heir` at its address. */
+static void replace_server(struct world_server *heir)
+{
+    world_server_kill(heir);
+    world_server_kill(kit.bank[1]);
+    world_server_take_over(heir, kit.bank[1]);
+    kit.bank[1] = heir;
+}
+
+static void fail_over(void)
+{
+    promote(replica);
+    replace_server(replica);
+}
+
+/* A short retention time makes the ledger forget the commits of a client that has died. */
+static int set_up(void **state)
+{
+    static const char *const forgetful[] = {"--retention", "1s", NULL};
+
+    (void)state;
+    kit_open(&kit, "mysql-replicas",
+             &(struct kit_options){.mariadb = true, .settings = SETTINGS(1), .coordinator_flags = forgetful});
+    source = kit.bank[1];
+    replica = world_server_new(kit.world, "replica",
+                               &(struct world_server_options){.mariadb = true, .settings = SETTINGS(2)});
+    follow(replica, source);
+    catch_up(replica, source);
+    kit_await_agents(&kit);
+    return 0;
+}
+
+static int tear_down(void **state)
+{
+    (void)state;
+    return kit_close(&kit, 0);
+}
+
+/* Transactions */
+
+/* Makes a transfer in an account of its own. The client dies at `point`, unless that is NULL. */
+static struct kit_commit_result transfer(const char *point)
+{
+    static struct kit_account account;
+    static unsigned row;
+    struct world_process *client;
+    char text[64];
+
+    snprintf(text, sizeof text, "%u", ++row);
+    setenv("KIT_ROW", text, 1);
+    snprintf(text, sizeof text, "ASSENT_CRASH=%s=kill", point != NULL ? point : "");
+    client = kit_start_transfers(&kit, KIT_DIRECT, 1, point != NULL ? text : NULL);
+    account.n = 0;
+    kit_hear(client, &account, KIT_SETTLE_MS);
+    assert_int_equal(world_process_wait(client, KIT_SETTLE_MS), point != NULL ? -SIGKILL : 0);
+    assert_int_equal(account.n, 1);
+    return account.results[0];
+}
+
+static void await_forgotten(const char *id)
+{
+    kit_await_admin(&kit, WORLD_ARGS("show", id), 1, "");
+    assert_int_equal(kit_receipts(&kit, id), 2);
+}
+
+static bool has_nothing_prepared(void *arg)
+{
+    (void)arg;
+    return world_prepared_count(kit.bank[0]) + world_prepared_count(kit.bank[1]) == 0;
+}
+
+/* kit_assert_sound() would also count the money on the other server. */
+static void assert_whole(void)
+{
+    static const char sum[] = "SELECT SUM(balance) FROM accounts";
+    char *receipts[2];
+
+    assert_true(world_wait(KIT_SETTLE_MS, has_nothing_prepared, NULL));
+    assert_int_equal(world_sql_number(kit.bank[0], sum) + world_sql_number(kit.bank[1], sum),
+                     2 * KIT_ACCOUNTS * KIT_BALANCE);
+    for (int i = 0; i < 2; i++)
+        receipts[i] = kit_all_receipts(&kit, i);
+    assert_string_equal(receipts[0], receipts[1]);
+    free(receipts[0]);
+    free(receipts[1]);
+}
+
+static void assert_held(const char *id)
+{
+    kit_await_admin(&kit, WORLD_ARGS("doctor"), 3, LACKS);
+    kit_await_admin(&kit, WORLD_ARGS("show", id), 0, "waits for an operator");
+    assert_true(world_prepared_count(kit.bank[1]) > 0);
+}
+
+/* The tests */
+
+/* The address moves before the promotion, and the replica crashes on the way. Later the old source returns,
+ * where the committed branch is still prepared. */
+static void test_semi_synchronous_failover(void **state)
+{
+    struct kit_commit_result decided, undecided;
+
+    (void)state;
+    wait_for_replica("AFTER_SYNC", FOREVER_MS);
+    assert_int_equal(transfer(NULL).rc, TX_OK);
+    world_process_kill(kit.agent[1]);
+    decided = transfer("client.decided");
+    undecided = transfer("client.all_prepared");
+    catch_up(replica, source);
+    replace_server(replica);
+    world_process_start_ready(kit.agent[1], NULL);
+    kit_await_admin(&kit, WORLD_ARGS("resources"), 0, REPLICA);
+    assert_int_equal(world_prepared_count(replica), 2);
+
+    promote(replica);
+    assert_whole();
+    await_forgotten(decided.id);
+    assert_int_equal(kit_receipts(&kit, undecided.id), 0);
+    kit_await_admin(&kit, WORLD_ARGS("doctor"), 0, "");
+
+    replace_server(source);
+    assert_held(decided.id);
+    kit_assert_admin(&kit, WORLD_ARGS("doctor"), 3, "server_uuid");
+}
+
+/* After its timeout the source answers without the replica, and without a warning. */
+static void test_a_branch_that_never_arrived_is_a_hazard(void **state)
+{
+    struct kit_commit_result t;
+
+    (void)state;
+    wait_for_replica("AFTER_SYNC", 1);
+    cut_replica();
+    world_process_kill(kit.agent[1]);
+    t = transfer("client.decided");
+    fail_over();
+    world_process_start_ready(kit.agent[1], NULL);
+    kit_await_admin(&kit, WORLD_ARGS("show", t.id), 0, "hazard");
+    kit_assert_admin(&kit, WORLD_ARGS("doctor"), 3, "whose databases may disagree");
+    assert_true(world_wait(KIT_SETTLE_MS, has_nothing_prepared, NULL));
+    assert_int_equal(kit_receipts(&kit, t.id), 1);
+}
+
+/* Replication is asynchronous. The ledger has forgotten the transaction, so recovery would roll it back. */
+static void test_only_the_prepare_arrived(void **state)
+{
+    struct kit_commit_result t;
+
+    (void)state;
+    world_process_kill(kit.agent[1]);
+    t = transfer("client.decided");
+    cut_replica();
+    world_process_start_ready(kit.agent[1], NULL);
+    await_forgotten(t.id);
+    fail_over();
+    assert_held(t.id);
+    kit_assert_admin(&kit, WORLD_ARGS("resolve", t.id, "commit", "--yes"), 0, "Decided: commit");
+    assert_whole();
+    kit_await_admin(&kit, WORLD_ARGS("resource", "accept", "bank_b", "--yes"), 0, "accepted");
+    assert_int_equal(transfer(NULL).rc, TX_OK);
+}
+
+/* The source becomes a replica while the agent keeps its connections. */
+static void test_switchover(void **state)
+{
+    struct kit_commit_result t;
+
+    (void)state;
+    assert_int_equal(transfer(NULL).rc, TX_OK);
+    world_process_signal(kit.agent[1], SIGSTOP);
+    t = transfer("client.decided");
+    catch_up(replica, source);
+    promote(replica);
+    follow(source, replica);
+    kit_await_admin(&kit, WORLD_ARGS("sessions"), 0, "expired");
+    world_process_signal(kit.agent[1], SIGCONT);
+    kit_await_admin(&kit, WORLD_ARGS("resources"), 0, REPLICA);
+    assert_int_equal(world_prepared_count(source), 1);
+    replace_server(replica);
+    assert_whole();
+    assert_int_equal(kit_receipts(&kit, t.id), 2);
+}
+
+/* Returns the session that waits for the replica, or 0. */
+static long long find_unacknowledged(void)
+{
+    return world_sql_number(source, "SELECT COALESCE(MAX(ID), 0) FROM information_schema.PROCESSLIST"
+                                    " WHERE STATE LIKE 'Waiting for semi-sync ACK%%'");
+}
+
+static bool is_unacknowledged(void *arg)
+{
+    (void)arg;
+    return find_unacknowledged() != 0;
+}
+
+/* The source has committed and the replica has not, so neither answer would be true. */
+static void test_an_unacknowledged_commit_in_one_phase_is_in_doubt(void **state)
+{
+    tx_client *client = kit_client(&kit);
+    txn *t = kit_begin(client);
+    struct commit_fsm c;
+
+    (void)state;
+    cut_replica();
+    wait_for_replica("AFTER_COMMIT", FOREVER_MS);
+    assert_int_equal(txn_exec(t, "bank_b", "INSERT INTO receipts VALUES ('alone')", 0, NULL, NULL, NULL),
+                     TX_OK);
+    start_commit(&c, t);
+    assert_true(world_wait(KIT_SETTLE_MS, is_unacknowledged, NULL));
+    fail_over();
+    assert_int_equal(end_commit(&c), TX_EINDOUBT);
+    assert_int_equal(kit_receipts(&kit, "alone"), 0);
+    tx_client_close(client);
+}
+
+/* The agent loses its session while XA PREPARE waits for the replica, and looks for the branch. */
+static void test_an_unacknowledged_prepare_is_no_vote(void **state)
+{
+    static const char sql[] = "INSERT INTO receipts VALUES ('both')";
+    tx_client *client = kit_client(&kit);
+    txn *t = kit_begin(client);
+    struct commit_fsm c;
+
+    (void)state;
+    cut_replica();
+    wait_for_replica("AFTER_SYNC", FOREVER_MS);
+    assert_int_equal(txn_exec(t, "bank_a", sql, 0, NULL, NULL, NULL), TX_OK);
+    assert_int_equal(txn_exec(t, "bank_b", sql, 0, NULL, NULL, NULL), TX_OK);
+    start_commit(&c, t);
+    assert_true(world_wait(KIT_SETTLE_MS, is_unacknowledged, NULL));
+    world_sql(source, "KILL %lld", find_unacknowledged());
+    assert_int_equal(end_commit(&c), TX_EROLLBACK);
+    fail_over();
+    assert_whole();
+    tx_client_close(client);
+}
+
+static bool is_overdue(void *arg)
+{
+    (void)arg;
+    return world_sql_number(source,
+                            "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE ID = %lld AND TIME > %d",
+                            find_unacknowledged(), TIMEOUT_S) > 0;
+}
+
+static bool is_rolling_back(void *arg)
+{
+    (void)arg;
+    return world_sql_number(source, "SELECT COUNT(*) FROM information_schema.PROCESSLIST"
+                                    " WHERE INFO LIKE 'XA ROLLBACK%%'") > 0;
+}
+
+/* XA RECOVER lists a branch during its XA COMMIT … ONE PHASE. After the transaction's timeout recovery would
+ * abort it, find its receipt, and report a heuristic commit. The rollback of an abandoned branch shows when the
+ * agent has read the list. */
+static void test_a_slow_commit_in_one_phase_is_not_in_doubt(void **state)
+{
+    const struct tx_client_options patient = {.coordinators = world_coordinators(kit.world),
+                                              .connect_timeout_ms = KIT_SETTLE_MS,
+                                              .transaction_timeout_ms = 1000 * TIMEOUT_S,
+                                              .commit_timeout_ms = 4 * KIT_SETTLE_MS};
+    MYSQL *my = kit_connect_mariadb(world_server_port(source));
+    struct commit_fsm c;
+    tx_client *client;
+    txn *t;
+
+    (void)state;
+    world_process_kill(kit.agent[1]);
+    (void)transfer("client.all_prepared");
+    cut_replica();
+    wait_for_replica("AFTER_SYNC", FOREVER_MS);
+    assert_int_equal(tx_client_open(&client, &patient, NULL), TX_OK);
+    t = kit_begin(client);
+    assert_int_equal(txn_enlist_mariadb(t, "bank_b", my, NULL), TX_OK);
+    assert_int_equal(mysql_query(my, "INSERT INTO accounts VALUES (0, 0)"), 0);
+    start_commit(&c, t);
+    assert_true(world_wait(KIT_SETTLE_MS, is_overdue, NULL));
+    assert_int_equal(world_prepared_count(source), 2);
+    world_process_start_ready(kit.agent[1], NULL);
+    assert_true(world_wait(KIT_SETTLE_MS, is_rolling_back, NULL));
+    world_sql(replica, "START REPLICA");
+    assert_int_equal(end_commit(&c), TX_OK);
+    tx_client_close(client);
+    mysql_close(my);
+    assert_whole();
+    kit_await_admin(&kit, WORLD_ARGS("sessions"), 0, "There are no sessions");
+    kit_await_admin(&kit, WORLD_ARGS("doctor"), 0, "");
+    assert_false(world_process_logged(kit.agent[1], "event=heuristic"));
+}
+
+#define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
+
+int main(int argc, char **argv)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(test_semi_synchronous_failover),
+        TEST(test_a_branch_that_never_arrived_is_a_hazard),
+        TEST(test_only_the_prepare_arrived),
+        TEST(test_switchover),
+        TEST(test_an_unacknowledged_commit_in_one_phase_is_in_doubt),
+        TEST(test_an_unacknowledged_prepare_is_no_vote),
+        TEST(test_a_slow_commit_in_one_phase_is_not_in_doubt),
+    };
+
+    kit_main(argc, argv);
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
