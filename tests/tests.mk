@@ -123,9 +123,12 @@ demo: deps
 run: deps ; @$(call released,demo/demo) --run
 
 # Random faults under load: make soak MINUTES=10 SEED=1. More options: build/test/tests/soak/soak --help.
+# WITH_MYSQL=1 makes one of the three servers MySQL, as `make test-mysql` installs it.
 soak: deps
+	@$(if $(WITH_MYSQL),tests/tools/install-deps mysql $(MYSQL) $(abspath $(MYSQL_PREFIX)))
 	@$(call build,test,soak/soak)
-	@build/test/tests/soak/soak --minutes $(or $(MINUTES),1) $(if $(SEED),--seed $(SEED)) $(SOAK_ARGS)
+	@$(if $(WITH_MYSQL),tests/tools/with-mysql $(MYSQL_PREFIX)) build/test/tests/soak/soak $(if $(WITH_MYSQL),--mysql on) \
+	  --minutes $(or $(MINUTES),1) $(if $(SEED),--seed $(SEED)) $(SOAK_ARGS)
 
 .PHONY: build-tests run-tests build-test build-asan test asan unit demo run soak
 

@@ -29,11 +29,12 @@ MYSQL_TESTS += mariadb_direct mariadb_direct_ended mariadb_direct_lost mariadb_d
 MYSQL_TESTS += point_in_time tx_snapshot deadlock:test_through_* lock_waits:*_stale_tables* alarms:test_frozen_*
 MYSQL_TESTS += drivers:*_mariadb.*
 MYSQL_TESTS += rm_mariadb rm_mariadb_recovery mariadb agent_jobs:*mariadb* mariadb_agent_binlog:test_one_phase*
+MYSQL_TESTS += soak
 MYSQL_PYTEST_ARGS :=
 MYSQL_PROGRAMS = $(foreach t,$(MYSQL_TESTS),build/test/tests/e2e/test_$(firstword $(subst :, ,$(t))))
 build-mysql: deps
 	@tests/tools/install-deps mysql $(MYSQL) $(abspath $(MYSQL_PREFIX)) && tests/tools/install-deps python
-	@$(MAKE) --no-print-directory -j$(JOBS) V=test build-python $(MYSQL_PROGRAMS)
+	@$(MAKE) --no-print-directory -j$(JOBS) V=test build-python build/test/tests/soak/soak $(MYSQL_PROGRAMS)
 test-mysql: build-mysql
 	@tests/tools/in-temporary tests/tools/run-mysql build/test $(MYSQL_PREFIX) "$(MYSQL_PYTEST_ARGS)" \
 	  $(MYSQL_TESTS:%='build/test/tests/e2e/test_%')

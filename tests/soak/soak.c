@@ -1,11 +1,11 @@
 /*
- * soak: injects random faults under load. `make soak MINUTES=n [SEED=s]`.
+ * soak: injects random faults under load. `make soak MINUTES=n [SEED=s] [WITH_MYSQL=1]`.
  *
- * Coordinators, three banks (one of them MariaDB), their agents and several kinds of clients run as processes.
- * They are killed, frozen, restarted, removed and added, often several at once. Clients record each attempt and
- * its result, and a checker keeps asking the coordinators for outcomes. At the end all processes are restarted
- * and must recover unaided. Then the banks, the clients' records and the coordinators must agree. After a
- * violation, soak prints the details, keeps its directory and exits with 1.
+ * Coordinators, three banks (PostgreSQL, MariaDB, and optionally MySQL), their agents and several kinds of
+ * clients run as processes. They are killed, frozen, restarted, removed and added, often several at once.
+ * Clients record each attempt and its result, and a checker keeps asking the coordinators for outcomes. At the
+ * end all processes are restarted and must recover unaided. Then the banks, the clients' records and the
+ * coordinators must agree. After a violation, soak prints the details, keeps its directory and exits with 1.
  *
  * The seed determines the faults, but their timing depends on the machine.
  */
@@ -160,18 +160,20 @@ static int soak(const struct soak_options *options)
 
 static void usage(FILE *out)
 {
-    fprintf(out, "usage: soak [OPTION...]\n"
-                 "Random faults under load against coordinators, three database servers and their agents.\n\n"
-                 "  --coordinators N   1, 3 or 5 [3]\n"
-                 "  --clients N        1 to 16 processes, of all kinds in turn [8]\n"
-                 "  --minutes N        how long faults go on [1]\n"
-                 "  --seconds N        the same in seconds\n"
-                 "  --seed N           what is random; printed at the start [the time]\n"
-                 "  --mariadb on|off   whether one of the servers is MariaDB, the others PostgreSQL [on]\n"
-                 "  --pause MS         of a client between two transactions, on average [10]\n"
-                 "  --json             the result for programs\n"
-                 "  --verbose          each fault as it happens\n"
-                 "  --forge            takes a receipt out of a bank at the end: the run must fail\n");
+    fprintf(out,
+            "usage: soak [OPTION...]\n"
+            "Random faults under load against coordinators, three database servers and their agents.\n\n"
+            "  --coordinators N   1, 3 or 5 [3]\n"
+            "  --clients N        1 to 16 processes, of all kinds in turn [8]\n"
+            "  --minutes N        how long faults go on [1]\n"
+            "  --seconds N        the same in seconds\n"
+            "  --seed N           what is random; printed at the start [the time]\n"
+            "  --mariadb on|off   whether one of the servers is MariaDB instead of PostgreSQL [on]\n"
+            "  --mysql on|off     whether another is MySQL, from the directory $ASSENT_MYSQL_PREFIX [off]\n"
+            "  --pause MS         of a client between two transactions, on average [10]\n"
+            "  --json             the result for programs\n"
+            "  --verbose          each fault as it happens\n"
+            "  --forge            takes a receipt out of a bank at the end: the run must fail\n");
 }
 
 static const struct option long_options[] = {
@@ -182,6 +184,7 @@ static const struct option long_options[] = {
     {"seed", required_argument, NULL, 's'},
     {"pause", required_argument, NULL, 'p'},
     {"mariadb", required_argument, NULL, 'd'},
+    {"mysql", required_argument, NULL, 'y'},
     {"json", no_argument, NULL, 'j'},
     {"verbose", no_argument, NULL, 'v'},
     {"forge", no_argument, NULL, 'f'},
@@ -223,6 +226,9 @@ static void take_option(struct soak_options *o, int c)
         break;
     case 'd':
         o->mariadb = take_switch(optarg);
+        break;
+    case 'y':
+        o->mysql = take_switch(optarg);
         break;
     case 'j':
         o->json = true;

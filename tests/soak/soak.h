@@ -18,6 +18,7 @@ enum {
     SOAK_NODES = 6, /* five members and a spare */
     SOAK_AGENTS = 4,
     SOAK_PARTS = SOAK_NODES + SOAK_AGENTS + BOOK_BANKS + BOOK_SLOTS,
+    SOAK_MYSQL = 1,   /* the index of the bank that may be a MySQL server */
     SOAK_MARIADB = 2, /* the index of the bank that may be a MariaDB server */
     SOAK_ACCOUNTS = 200,
     SOAK_BALANCE = 100000,
@@ -32,6 +33,7 @@ enum {
 struct soak_options {
     unsigned nodes, clients, seconds, pause_ms;
     uint64_t seed;
+    bool mysql;   /* bank_b is a MySQL server */
     bool mariadb; /* bank_c is a MariaDB server */
     bool json, verbose;
     bool forge; /* corrupts a bank at the end, to test that the checks notice */
@@ -112,6 +114,8 @@ void stage_open(struct soak *s);
 /* The n-th part of this kind. */
 struct part *stage_part(struct soak *s, enum chunk_kind kind, unsigned n);
 const char *part_name(const struct part *p, char out[64]);
+/* Writes the bank's address for a client (soak_bank.h). */
+void stage_locate(const struct world_server *bank, char out[WORLD_PATH_SIZE]);
 void stage_start_clients(struct soak *s);
 /* Notices processes that have ended, and restarts or resumes those that are due. Call it often. */
 void stage_tick(struct soak *s);

@@ -28,7 +28,7 @@ static bool connect_mariadb(struct bank *b)
         return false;
     mysql_options(b->my, MYSQL_OPT_CONNECT_TIMEOUT, &(unsigned){CONNECT_S});
     mysql_options(b->my, MYSQL_OPT_PROTOCOL, &(unsigned){MYSQL_PROTOCOL_TCP});
-    if (mysql_real_connect(b->my, "127.0.0.1", "app", "", "bank", port, NULL, 0) != NULL)
+    if (mysql_real_connect(b->my, "127.0.0.1", b->is_root ? "root" : "app", "", "bank", port, NULL, 0) != NULL)
         return true;
     bank_close(b);
     return false;

@@ -1,4 +1,5 @@
-/* soak_bank: an application's connection to a bank. It hides the differences between PostgreSQL and MariaDB. */
+/* soak_bank: an application's connection to a bank. It hides the differences between PostgreSQL and MariaDB.
+ * MySQL counts as MariaDB here. */
 #ifndef ASSENT_SOAK_BANK_H
 #define ASSENT_SOAK_BANK_H
 
@@ -17,6 +18,7 @@ enum { BANK_VALUE_SIZE = 32 };
 /* A connection that belongs to one thread. */
 struct bank {
     const char *where; /* the bank's address; borrowed */
+    bool is_root;      /* connects to MariaDB as root instead of app */
     PGconn *pg;        /* owned; NULL: not connected, or MariaDB */
     MYSQL *my;         /* owned; NULL: not connected, or PostgreSQL */
 };

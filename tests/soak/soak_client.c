@@ -192,7 +192,7 @@ static int bank_to_spoil(const struct worker *w, const struct plan *p)
     unsigned banks = p->banks;
 
     for (int i = 0; i < BOOK_BANKS; i++) {
-        if (p->purpose == FAIL_PREPARE && is_mariadb(w, i) && (p->banks & ~(1u << i)) != 0)
+        if (p->purpose == FAIL_PREPARE && is_mariadb(w, i) && (banks & ~(1u << i)) != 0)
             banks &= ~(1u << i);
     }
     return (banks & 4u) != 0 ? 2 : (banks & 2u) != 0 ? 1 : 0;

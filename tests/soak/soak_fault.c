@@ -4,9 +4,11 @@
  */
 #include <libpq-fe.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "tests/soak/soak.h"
+#include "tests/soak/soak_bank.h"
 
 enum {
     PAUSE_MS = 1200, /* the longest pause between two faults */
@@ -191,47 +193,71 @@ static bool stop_client(struct soak *s)
     return stopped(s, pick(s, PART_CLIENT));
 }
 
-/* Returns a running bank of this kind, or NULL. */
-static struct part *pick_server(struct soak *s, bool mariadb)
+/* Returns a running bank with this dialect (NULL: PostgreSQL), or NULL. */
+static struct part *pick_server(struct soak *s, const struct mariadb_dialect *dialect)
 {
-    struct part *p;
+    struct part *found[BOOK_BANKS];
+    unsigned n = 0;
 
-    if (!mariadb && !s->options.mariadb)
-        return pick(s, PART_SERVER);
-    p = stage_part(s, PART_SERVER, mariadb ? SOAK_MARIADB : soak_below(s, SOAK_MARIADB));
-    return p->state == PART_UP && world_server_is_mariadb(p->server) == mariadb ? p : NULL;
+    for (unsigned i = 0; i < BOOK_BANKS; i++) {
+        struct part *p = stage_part(s, PART_SERVER, i);
+
+        if (p->state == PART_UP && world_server_dialect(p->server) == dialect)
+            found[n++] = p;
+    }
+    return n > 0 ? found[soak_below(s, n)] : NULL;
 }
 
-static bool kill_server(struct soak *s)
+static bool kill_postgresql(struct soak *s)
 {
-    return killed(s, pick_server(s, false), DOWN_MS);
+    return killed(s, pick_server(s, NULL), DOWN_MS);
 }
 
 static bool kill_mariadb(struct soak *s)
 {
-    return killed(s, pick_server(s, true), DOWN_MS);
+    return killed(s, pick_server(s, &dialect_mariadb), DOWN_MS);
 }
 
-/* Kills random MariaDB sessions. The handler skips a session that has ended in the meantime. */
-static bool kill_sessions(struct soak *s)
+static bool kill_mysql(struct soak *s)
 {
-    struct part *p = pick_server(s, true);
-    long long n;
+    return killed(s, pick_server(s, &dialect_mysql), DOWN_MS);
+}
+
+/* Kills random sessions. KILL fails for a session that has ended in the meantime. */
+static bool kill_sessions(struct soak *s, const struct part *p)
+{
+    char where[WORLD_PATH_SIZE], sql[32], *ids;
+    struct bank root = {.where = where, .is_root = true};
+    unsigned n = 0;
 
     if (p == NULL)
         return false;
-    n = world_sql_number(p->server, "SET @n = 0; BEGIN NOT ATOMIC "
-                                    "DECLARE CONTINUE HANDLER FOR SQLEXCEPTION SET @n = @n - 1;"
-                                    "FOR one IN (SELECT id FROM information_schema.processlist "
-                                    "WHERE user IN ('app', 'assent_agent') AND rand() < 0.4) "
-                                    "DO SET @n = @n + 1; KILL one.id; END FOR; END; SELECT @n");
-    soak_event(s, "KILL in %s: %lld", world_server_name(p->server), n);
+    stage_locate(p->server, where);
+    ids = world_sql_text(p->server, "SELECT group_concat(id SEPARATOR ' ') FROM information_schema.processlist "
+                                    "WHERE user IN ('app', 'assent_agent') AND rand() < 0.4");
+    for (char *rest = ids; *rest != 0 && bank_connect(&root);) {
+        snprintf(sql, sizeof sql, "KILL %llu", strtoull(rest, &rest, 10));
+        n += bank_run(&root, sql) == TX_OK;
+    }
+    bank_close(&root);
+    free(ids);
+    soak_event(s, "KILL in %s: %u", world_server_name(p->server), n);
     return true;
+}
+
+static bool kill_mariadb_sessions(struct soak *s)
+{
+    return kill_sessions(s, pick_server(s, &dialect_mariadb));
+}
+
+static bool kill_mysql_sessions(struct soak *s)
+{
+    return kill_sessions(s, pick_server(s, &dialect_mysql));
 }
 
 static bool terminate_backends(struct soak *s)
 {
-    struct part *p = pick_server(s, false);
+    struct part *p = pick_server(s, NULL);
     PGconn *conn = p != NULL ? world_server_connect(p->server, "postgres") : NULL;
     PGresult *r;
 
@@ -309,10 +335,12 @@ static struct kind {
     {"client stopped and continued", freeze_client, 3, 0},
     {"client stopped beyond its session", freeze_client_long, 3, 0},
     {"client ended", stop_client, 3, 0},
-    {"kill -9 of a PostgreSQL server", kill_server, 4, 0},
+    {"kill -9 of a PostgreSQL server", kill_postgresql, 4, 0},
     {"PostgreSQL backends terminated", terminate_backends, 4, 0},
     {"kill -9 of the MariaDB server", kill_mariadb, 3, 0},
-    {"MariaDB sessions killed", kill_sessions, 3, 0},
+    {"MariaDB sessions killed", kill_mariadb_sessions, 3, 0},
+    {"kill -9 of the MySQL server", kill_mysql, 3, 0},
+    {"MySQL sessions killed", kill_mysql_sessions, 3, 0},
     {"ledger backed up", backup, 2, 0},
     {"operator looked around", look, 2, 0},
     {"several at once", storm, 2, 0},

@@ -10,12 +10,14 @@ enum { LINE_MS = 10000 };
 /* Transaction counts for one mode, or for all modes. */
 struct tally {
     unsigned long long tried, committed, aborted, doubt, unreported, late, purpose;
+    unsigned long long everywhere; /* committed in all banks at once */
 };
 
 static void tally_add(struct tally *t, const struct book_entry *e)
 {
     t->tried++;
     t->committed += e->reported == BOOK_COMMITTED;
+    t->everywhere += e->reported == BOOK_COMMITTED && e->banks == (1u << BOOK_BANKS) - 1;
     t->aborted += e->reported == BOOK_ABORTED;
     t->doubt += e->reported == BOOK_DOUBT;
     t->unreported += e->reported == BOOK_NOTHING;
@@ -119,7 +121,8 @@ static void print_table(struct soak *s, const struct tally *tally, struct gap ga
     for (int i = 0; i <= BOOK_MODES; i++)
         printf("# %-10s %10llu %10llu %12llu %12llu %9llu %10llu\n", tally_name(i), tally[i].tried,
                tally[i].committed, tally[i].aborted, tally[i].purpose, tally[i].doubt, tally[i].unreported);
-    printf("#\n# %-58s %8llu\n", "committed, but not finished everywhere in time", tally[BOOK_MODES].late);
+    printf("#\n# %-58s %8llu\n", "committed in all three banks at once", tally[BOOK_MODES].everywhere);
+    printf("# %-58s %8llu\n", "committed, but not finished everywhere in time", tally[BOOK_MODES].late);
     printf("# %-58s %8u\n", "look-ups during the run: committed", looked[BOOK_COMMITTED]);
     printf("# %-58s %8u\n", "                         rolled back", looked[BOOK_ABORTED]);
     printf("# %-58s %8u\n", "                         pending", looked[BOOK_DOUBT]);
@@ -156,6 +159,7 @@ static void print_json(struct soak *s, const struct tally *tally, struct gap gap
         item = cJSON_AddObjectToObject(list, tally_name(i));
         cJSON_AddNumberToObject(item, "begun", (double)tally[i].tried);
         cJSON_AddNumberToObject(item, "committed", (double)tally[i].committed);
+        cJSON_AddNumberToObject(item, "in_all_banks", (double)tally[i].everywhere);
         cJSON_AddNumberToObject(item, "late", (double)tally[i].late);
         cJSON_AddNumberToObject(item, "rolled_back", (double)tally[i].aborted);
         cJSON_AddNumberToObject(item, "on_purpose", (double)tally[i].purpose);

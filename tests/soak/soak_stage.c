@@ -1,6 +1,6 @@
 /*
- * soak_stage: starts, kills and restarts the processes of the soak test: three banks (bank_c may be MariaDB),
- * their agents (bank_b has two), the coordinators and the clients. See soak.h.
+ * soak_stage: starts, kills and restarts the processes of the soak test: three banks (bank_b may be MySQL, and
+ * bank_c MariaDB), their agents (bank_b has two), the coordinators and the clients. See soak.h.
  */
 #include <assert.h>
 #include <signal.h>
@@ -122,18 +122,29 @@ const char *part_name(const struct part *p, char out[64])
     return out;
 }
 
+/* Returns NULL if the bank is a PostgreSQL server. */
+static const struct mariadb_dialect *bank_dialect(const struct soak *s, unsigned i)
+{
+    if (s->options.mysql && i == SOAK_MYSQL)
+        return &dialect_mysql;
+    return s->options.mariadb && i == SOAK_MARIADB ? &dialect_mariadb : NULL;
+}
+
 static void open_bank(struct soak *s, unsigned i)
 {
-    static const char *const settings[] = {"innodb-lock-wait-timeout=1", NULL};
-    const struct world_server_options mariadb = {.mariadb = true, .settings = settings};
-    bool is_mariadb = s->options.mariadb && i == SOAK_MARIADB;
-    struct world_server *bank = world_server_new(s->world, bank_names[i], is_mariadb ? &mariadb : NULL);
+    const struct mariadb_dialect *dialect = bank_dialect(s, i);
+    /* MySQL has a binary log by default, and MariaDB has none. */
+    const struct world_server_options innodb = {
+        .dialect = dialect,
+        .settings =
+            WORLD_ARGS("innodb-lock-wait-timeout=1", dialect == &dialect_mysql ? "log-bin=binlog" : NULL)};
+    struct world_server *bank = world_server_new(s->world, bank_names[i], dialect != NULL ? &innodb : NULL);
     struct part *p = add_part(s, PART_SERVER, i, bank->process);
 
     p->server = bank;
     world_accounts(bank, SOAK_ACCOUNTS, SOAK_BALANCE);
     /* A lock timeout keeps clients from waiting forever for a row that an in-doubt branch holds. */
-    if (is_mariadb) {
+    if (dialect != NULL) {
         world_sql(bank, "CREATE TABLE receipts (id bigint PRIMARY KEY, delta bigint NOT NULL)");
         return;
     }
@@ -182,8 +193,7 @@ void stage_open(struct soak *s)
     }
 }
 
-/* Formats the bank's address for a client (soak_bank.h). */
-static void format_location(const struct world_server *bank, char out[WORLD_PATH_SIZE])
+void stage_locate(const struct world_server *bank, char out[WORLD_PATH_SIZE])
 {
     if (world_server_is_mariadb(bank))
         snprintf(out, WORLD_PATH_SIZE, BANK_MARIADB "%u", world_server_port(bank));
@@ -204,7 +214,7 @@ static void start_client(struct soak *s, unsigned slot)
     snprintf(seed, sizeof seed, "%llu", (unsigned long long)s->options.seed);
     snprintf(page->path, sizeof page->path, "%.400s/%s.told", world_dir(s->world), name);
     for (unsigned i = 0; i < BOOK_BANKS; i++)
-        format_location(stage_part(s, PART_SERVER, i)->server, where[i]);
+        stage_locate(stage_part(s, PART_SERVER, i)->server, where[i]);
     add_part(s, PART_CLIENT, slot,
              world_client_start(
                  s->world, name, NULL,

@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "tests/lib/assertions.h"
+#include "tests/lib/world.h"
 
 /* Finds ../soak/soak, relative to this program's directory. */
 static void soak_path(char *out, size_t size)
@@ -21,7 +22,7 @@ static void soak_path(char *out, size_t size)
     strcat(out, "/soak/soak");
 }
 
-static void run(const char *coordinators, const char *seconds, const char *mariadb)
+static void run(const char *coordinators, const char *seconds, const char *mariadb, const char *mysql)
 {
     char path[4096];
     int status;
@@ -32,8 +33,8 @@ static void run(const char *coordinators, const char *seconds, const char *maria
     pid = fork();
     assert_true(pid >= 0);
     if (pid == 0) {
-        execl(path, path, "--coordinators", coordinators, "--seconds", seconds, "--mariadb", mariadb,
-              (char *)NULL);
+        execl(path, path, "--coordinators", coordinators, "--seconds", seconds, "--mariadb", mariadb, "--mysql",
+              mysql, (char *)NULL);
         _exit(127);
     }
     assert_int_equal(waitpid(pid, &status, 0), pid);
@@ -44,20 +45,26 @@ static void run(const char *coordinators, const char *seconds, const char *maria
 static void test_three_coordinators_and_mariadb(void **state)
 {
     (void)state;
-    run("3", "25", "on");
+    run("3", "25", "on", "off");
+}
+
+static void test_postgresql_mariadb_and_mysql(void **state)
+{
+    (void)state;
+    run("3", "20", "on", "on");
 }
 
 /* A short run is enough to show that clients work with a list of five coordinators. */
 static void test_five_coordinators(void **state)
 {
     (void)state;
-    run("5", "8", "off");
+    run("5", "8", "off", "off");
 }
 
 static void test_one_coordinator(void **state)
 {
     (void)state;
-    run("1", "10", "off");
+    run("1", "10", "off", "off");
 }
 
 /* --forge deletes a receipt from one bank, outside any distributed transaction. */
@@ -86,6 +93,9 @@ int main(void)
         cmocka_unit_test(test_one_coordinator),
         cmocka_unit_test(test_falsified_bank_is_found),
     };
+    const struct CMUnitTest with_mysql[] = {cmocka_unit_test(test_postgresql_mariadb_and_mysql)};
 
+    if (world_is_mysql())
+        return cmocka_run_group_tests(with_mysql, NULL, NULL);
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
