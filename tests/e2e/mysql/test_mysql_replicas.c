@@ -17,7 +17,7 @@
                "enforce-gtid-consistency=ON", "plugin-load=semisync_source.so;semisync_replica.so", \
                "rpl-semi-sync-replica-enabled=ON")
 
-enum { FOREVER_MS = 2000000000, TIMEOUT_S = 4 };
+enum { FOREVER_MS = 2000000000, TIMEOUT_S = 4, FAILOVER_MS = 8000 };
 
 static struct kit kit;
 static struct world_server *source, *replica;
@@ -100,6 +100,18 @@ static int tear_down(void **state)
 }
 
 /* Transactions */
+
+static tx_client *open_client(unsigned commit_timeout_ms)
+{
+    const struct tx_client_options options = {.coordinators = world_coordinators(kit.world),
+                                              .connect_timeout_ms = KIT_SETTLE_MS,
+                                              .transaction_timeout_ms = 1000 * TIMEOUT_S,
+                                              .commit_timeout_ms = commit_timeout_ms};
+    tx_client *client;
+
+    assert_int_equal(tx_client_open(&client, &options, NULL), TX_OK);
+    return client;
+}
 
 /* Makes a transfer in an account of its own. The client dies at `point`, unless that is NULL. */
 static struct kit_commit_result transfer(const char *point)
@@ -260,7 +272,7 @@ static bool is_unacknowledged(void *arg)
 /* The source has committed and the replica has not, so neither answer would be true. */
 static void test_an_unacknowledged_commit_in_one_phase_is_in_doubt(void **state)
 {
-    tx_client *client = kit_client(&kit);
+    tx_client *client = open_client(FAILOVER_MS);
     txn *t = kit_begin(client);
     struct commit_fsm c;
 
@@ -319,10 +331,6 @@ static bool is_rolling_back(void *arg)
  * agent has read the list. */
 static void test_a_slow_commit_in_one_phase_is_not_in_doubt(void **state)
 {
-    const struct tx_client_options patient = {.coordinators = world_coordinators(kit.world),
-                                              .connect_timeout_ms = KIT_SETTLE_MS,
-                                              .transaction_timeout_ms = 1000 * TIMEOUT_S,
-                                              .commit_timeout_ms = 4 * KIT_SETTLE_MS};
     MYSQL *my = kit_connect_mariadb(world_server_port(source));
     struct commit_fsm c;
     tx_client *client;
@@ -333,7 +341,7 @@ static void test_a_slow_commit_in_one_phase_is_not_in_doubt(void **state)
     (void)transfer("client.all_prepared");
     cut_replica();
     wait_for_replica("AFTER_SYNC", FOREVER_MS);
-    assert_int_equal(tx_client_open(&client, &patient, NULL), TX_OK);
+    client = open_client(4 * KIT_SETTLE_MS);
     t = kit_begin(client);
     assert_int_equal(txn_enlist_mariadb(t, "bank_b", my, NULL), TX_OK);
     assert_int_equal(mysql_query(my, "INSERT INTO accounts VALUES (0, 0)"), 0);
