@@ -28,7 +28,7 @@ static void follow(struct world_server *s, const struct world_server *leader)
 {
     world_sql(s,
               "CHANGE REPLICATION SOURCE TO SOURCE_HOST = '127.0.0.1', SOURCE_PORT = %u, SOURCE_USER = 'root',"
-              " SOURCE_AUTO_POSITION = 1, GET_SOURCE_PUBLIC_KEY = 1; START REPLICA",
+              " SOURCE_SSL = 0, SOURCE_AUTO_POSITION = 1, GET_SOURCE_PUBLIC_KEY = 1; START REPLICA",
               world_server_port(leader));
 }
 
