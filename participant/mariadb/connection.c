@@ -187,7 +187,11 @@ bool rm_mariadb_counters(const struct maria_reply *reply, unsigned i, struct mar
 
     *n = (struct maria_counters){0};
     while (rows != NULL && (row = mysql_fetch_row(rows)) != NULL) {
-        *(strcmp(row[0], "Com_xa_end") == 0 ? &n->xa_ends : &n->writes) += strtoull(row[1], NULL, 10);
+        uint64_t *counter = strcmp(row[0], "Com_xa_end") == 0     ? &n->xa_ends
+                            : strcmp(row[0], "Com_xa_start") == 0 ? &n->xa_starts
+                                                                  : &n->writes;
+
+        *counter += strtoull(row[1], NULL, 10);
         counters++;
     }
     return counters == MARIA_COUNTERS;

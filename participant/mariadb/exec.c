@@ -152,6 +152,12 @@ static bool maria_branch_counters(const struct maria_reply *reply, struct maria_
     return rm_mariadb_counters(reply, i, now) && rm_mariadb_failure(reply) == NULL;
 }
 
+/* In MySQL, another session's FLUSH STATUS erases the branch's writes from the counters. */
+static bool maria_branch_has_only_read(const struct maria_branch *b, const struct maria_counters *now)
+{
+    return now->xa_starts != 0 && now->writes == b->conn->before.writes;
+}
+
 /* Notes why the prepare or commit fails, and sends XA ROLLBACK. maria_branch_refused() then answers. */
 static void maria_branch_refuse(struct maria_branch *b, const struct maria_result *r, const char *text)
 {
@@ -227,7 +233,7 @@ static void maria_branch_counted(struct maria_branch *b, const struct maria_repl
 
     if (!maria_branch_counters(reply, &now))
         maria_branch_refuse(b, rm_mariadb_failure(reply), NULL);
-    else if (now.writes == b->conn->before.writes)
+    else if (maria_branch_has_only_read(b, &now))
         maria_branch_commit(b, RM_BRANCH_COMMITTING_READS);
     else
         maria_branch_send_prepare(b);
@@ -313,7 +319,7 @@ static void maria_branch_counted_for_evidence(struct maria_branch *b, const stru
         maria_branch_refuse_evidence(b, rm_mariadb_failure(reply));
         return;
     }
-    if (now.writes != b->conn->before.writes) {
+    if (!maria_branch_has_only_read(b, &now)) {
         maria_branch_send_receipt(b);
         return;
     }

@@ -150,6 +150,23 @@ static void test_reader_after_the_agents_queries(void **state)
     }
 }
 
+/* DO reports no changed rows, and FLUSH STATUS resets the counters of all sessions. */
+static void test_writer_after_flush_status(void **state)
+{
+    char gid[GID_SIZE];
+    struct rm_branch *w;
+
+    (void)state;
+    world_accounts(bank, 10, 100);
+    world_sql(bank, "CREATE FUNCTION pay() RETURNS int DETERMINISTIC BEGIN " WRITE "; RETURN 1; END");
+    w = begin(gid, "DO pay()");
+    world_sql(bank, "FLUSH STATUS");
+    assert_int_equal(prepare(w, gid), RM_DONE);
+    ops->end(w);
+    assert_int_equal(finish(gid, false), RM_DONE);
+    assert_int_equal(balance(1), 100);
+}
+
 static long long status_requests(void)
 {
     MYSQL *my = session_new("root");
@@ -273,6 +290,7 @@ int main(void)
         TEST(test_two_sessions_finish_at_once),
         TEST(test_temporary_tables_are_refused),
         TEST(test_reader_after_the_agents_queries),
+        TEST(test_writer_after_flush_status),
         TEST(test_writers_do_not_read_the_counters),
         TEST(test_time_with_an_offset),
         TEST(test_detach_off_is_refused),

@@ -93,7 +93,8 @@ static inline const char *kit_begin_mariadb(unsigned connection, const char *sql
         {"INNODB_TRX", "()"},
         {"XA RECOVER", "()"},
         {"USE `bank`", "=0"},
-        {"SHOW SESSION STATUS", "(Com_xa_end|0)(Handler_delete|0)(Handler_update|0)(Handler_write|0)"},
+        {"SHOW SESSION STATUS",
+         "(Com_xa_end|0)(Com_xa_start|1)(Handler_delete|0)(Handler_update|0)(Handler_write|0)"},
     };
     static bool begins[64];
     static char facts[128];
