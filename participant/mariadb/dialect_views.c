@@ -142,9 +142,9 @@ static const struct maria_views mysql_views = {
     .by_hand = "sql/in-doubt-mysql.sql",
     .requirements = mysql_requirements,
     .n_requirements = sizeof mysql_requirements / sizeof *mysql_requirements,
-    .replicas_risk =
-        "a replica that lags lacks prepared branches and commits, and its promotion would lose them",
-    .replicas_remedy = "promote only a replica that has applied this server's whole binary log",
+    .replicas_risk = "a failover can lose branches, unless replication is semi-synchronous and never times out",
+    .replicas_remedy = "set rpl_semi_sync_source_wait_point = AFTER_SYNC and a very large "
+                       "rpl_semi_sync_source_timeout",
     .waits_sql = mysql_waits_sql,
     .format_blocked = mysql_format_blocked,
     .shows_locks_sql = "SELECT @@performance_schema",
