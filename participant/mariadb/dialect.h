@@ -34,6 +34,9 @@ struct maria_dialect {
     bool has_coarse_counters;
     bool lists_one_phase; /* XA RECOVER lists a branch during its XA COMMIT … ONE PHASE */
     bool has_returning;   /* INSERT … RETURNING exists */
+    /* The server converts a date and time with an offset. But it takes 03:04:05+02:00 for 2003-04-05 02:00,
+     * without a warning. */
+    bool reads_offsets;
 
     const char *facts_sql;       /* what the agent checks in a new session */
     const char *role_sql;        /* whether the server is a replica; NULL: the agent does not ask */

@@ -99,11 +99,18 @@ static bool bind_float(MYSQL_BIND *bind, const char *text, char room[BIND_ROOM])
     return end != text && *end == '\0' && isfinite(number);
 }
 
+static bool is_time_of_day(const char *text)
+{
+    return text[strspn(text, "0123456789")] == ':';
+}
+
 /* Binds a prepared statement's parameters by their types. Strings are borrowed from `s`. TX_ESTATEMENT: the
  * server has no type that holds a value. */
-static int bind_values(struct maria_bind *b, const struct rm_statement *s, const char *server,
+static int bind_values(struct maria_bind *b, const struct rm_statement *s, const struct maria_dialect *d,
                        struct tx_error *e)
 {
+    const char *server = d->shared->name;
+
     bind_make(b, (unsigned)s->n_values);
     if (s->types != NULL)
         b->memory = bind_alloc(b->n, BIND_ROOM);
@@ -122,6 +129,11 @@ static int bind_values(struct maria_bind *b, const struct rm_statement *s, const
             return err_set(e, TX_ESTATEMENT,
                            "parameter %d is not a finite float. %s has no NaN and no infinity; pass a null "
                            "or another value",
+                           i + 1, server);
+        if (type == TXN_ZONED_TIME && d->reads_offsets && is_time_of_day(text))
+            return err_set(e, TX_ESTATEMENT,
+                           "parameter %d is a time of day, which %s misreads because of its offset from UTC. "
+                           "Add a date, or convert it and pass it without an offset",
                            i + 1, server);
     }
     return TX_OK;
@@ -456,7 +468,7 @@ static enum maria_op io_stmt_prepared(struct maria_conn *c)
         io_error(c, MARIADB_WRONG_ARGUMENTS, text);
         return MARIA_STMT_CLOSE;
     }
-    if (bind_values(&c->bind, s, c->rm->dialect->shared->name, &e) != TX_OK) {
+    if (bind_values(&c->bind, s, c->rm->dialect, &e) != TX_OK) {
         io_error(c, MARIADB_WRONG_ARGUMENTS, e.msg);
         return MARIA_STMT_CLOSE;
     }

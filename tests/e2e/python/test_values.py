@@ -5,7 +5,7 @@ from decimal import Decimal
 
 import assent
 import pytest
-from banks import MOVED, UNCHANGED, balances
+from banks import IS_MYSQL, MOVED, UNCHANGED, balances
 
 EAST = datetime.timezone(datetime.timedelta(hours=2))
 MOMENT = datetime.datetime(2026, 1, 2, 3, 4, 5, tzinfo=EAST)
@@ -50,7 +50,10 @@ def select(client, resource, statement, *values):
     ("CONCAT(?, '')", MOMENT, "2026-01-02 03:04:05+02:00"),
 ])
 def test_mariadb_gets_exact_values(client, expression, value, result):
-    assert select(client, "bank_m", f"SELECT {expression}", value) == result
+    given = select(client, "bank_m", f"SELECT {expression}", value)
+    if IS_MYSQL and isinstance(value, (int, Decimal)):  # It pads a decimal result with zeros.
+        given, result = Decimal(given), Decimal(result)
+    assert given == result
 
 
 @pytest.mark.parametrize("value", [
@@ -79,8 +82,9 @@ def test_postgresql_infers_types(client, cast, value, result):
 @pytest.mark.parametrize("resource, statement, value", [
     ("bank_a", "SELECT $1::timestamp", MOMENT),
     ("bank_a", "SELECT $1::time", CLOCK),
-    ("bank_m", "SELECT CAST(? AS DATETIME)", MOMENT),
     ("bank_m", "SELECT CAST(? AS TIME)", CLOCK),
+] + (not IS_MYSQL) * [
+    ("bank_m", "SELECT CAST(? AS DATETIME)", MOMENT),
     ("bank_m", "SELECT ? + INTERVAL 1 DAY", MOMENT),
     ("bank_m", "SELECT UNIX_TIMESTAMP(?)", MOMENT),
     ("bank_m", "SELECT COUNT(*) FROM accounts WHERE NOW() > ?", MOMENT),
@@ -89,6 +93,16 @@ def test_postgresql_infers_types(client, cast, value, result):
 def test_no_offset_is_lost(client, resource, statement, value):
     with pytest.raises(assent.StatementError, match="parameter 1 .* its offset"), client.transaction() as t:
         t.execute(resource, statement, [value])
+
+
+if IS_MYSQL:
+    @pytest.mark.parametrize("expression, result", [
+        ("CAST(? AS DATETIME) = FROM_UNIXTIME(1767315845)", 1),
+        ("UNIX_TIMESTAMP(? + INTERVAL 1 SECOND)", 1767315846),
+        ("UNIX_TIMESTAMP(?)", 1767315845),
+    ])
+    def test_mysql_converts_an_offset_to_the_sessions_zone(client, expression, result):
+        assert Decimal(select(client, "bank_m", f"SELECT {expression}", MOMENT)) == result
 
 
 def test_a_last_statement_with_an_offset(client):
@@ -116,9 +130,8 @@ def test_a_time_whose_zone_has_no_offset(client):
     "18446744073709551615", "-9223372036854775808", "9" * 35 + "." + "9" * 30, "1e0 / 3", "1e15", "1e300",
     "ROUND(1e300, 2)", "ROUND(1e0 / 3, 5)", "CAST(1.1 AS FLOAT)", "CAST(16777216 AS FLOAT)",
     "TIME'-838:59:58.000001'", "TIME'-00:00:00.5'", "TIMESTAMP'0001-01-01 00:00:00.120'",
-    "DATE'0000-00-00'", "b'100000000'",
-    "REPEAT('x', 127)", "REPEAT('x', 128)",
-])
+    "b'100000000'", "REPEAT('x', 127)", "REPEAT('x', 128)",
+] + (not IS_MYSQL) * ["DATE'0000-00-00'"])
 def test_mariadb_returns_the_same_with_and_without_parameters(client, expression):
     statement = f"SELECT {expression} FROM DUAL"
     assert select(client, "bank_m", f"{statement} WHERE ?", 1) == select(client, "bank_m", statement)
