@@ -63,6 +63,10 @@ async def test_assent_causes_no_warning(s):
         async with client.snapshot({s.resource: s.conn}):
             await s.sql(READ)
     assert (s.balances(), s.conn.closed) == ([960, 1040], False)
+    async with s.transaction() as t:
+        await s.enlist(t)
+        with pytest.warns(s.driver.module.Warning, match="Division by 0"):
+            await s.sql("SELECT 1 / 0")
 
 
 @with_drivers(*MARIADB)

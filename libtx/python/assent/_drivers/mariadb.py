@@ -56,6 +56,12 @@ class MariadbLink(Link):
         self._replaced[name] = vars(self.connection).get(name)
         setattr(self.connection, name, method)
 
+    def _restore(self, name: str) -> None:
+        if name in self._replaced:
+            vars(self.connection).pop(name, None)
+            if (method := self._replaced.pop(name)) is not None:
+                setattr(self.connection, name, method)
+
     def _forbid(self) -> NoReturn:
         if self.purpose is Purpose.SNAPSHOT:
             self.refuse("the connection's begin(), commit() and rollback() cannot be used during a snapshot")
@@ -81,11 +87,8 @@ class MariadbLink(Link):
         return True  # These drivers cannot be shared between threads.
 
     async def give_back(self, is_clean: bool) -> None:
-        while self._replaced:
-            name, method = self._replaced.popitem()
-            vars(self.connection).pop(name, None)
-            if method is not None:
-                setattr(self.connection, name, method)
+        for name in list(self._replaced):
+            self._restore(name)
 
 
 class PymysqlLink(MariadbLink):
@@ -182,9 +185,21 @@ class AiomysqlLink(TaskLink, MariadbLink):
         query = self.connection.query
         self._replace("query", query_in_turn)
 
+    @contextlib.contextmanager
+    def _without_warnings(self) -> Iterator[None]:
+        """The cursor would fetch the server's warnings about libtx's SQL, and a filter may make them errors."""
+        async def show_none() -> None:
+            pass
+
+        self._replace("show_warnings", show_none)
+        try:
+            yield
+        finally:
+            self._restore("show_warnings")
+
     async def run(self, sql: str, is_script: bool) -> TxReply:
         try:
-            with self._without_converters():
+            with self._without_converters(), self._without_warnings():
                 cursor = await self.connection.cursor(self._cursor_class)
                 await cursor.execute(sql)
                 row = await cursor.fetchone()
