@@ -10,6 +10,7 @@ import pytest
 import sqlalchemy
 from banks import BANK_A, BANK_B, BANK_M, BANKS, admin, ask_stock, count_prepared, sql, txadmin, wait_until
 from meddler import Meddler
+from scenario_runs import start_scenarios
 from sqlalchemy.orm import declarative_base
 
 # A row in this table makes PREPARE TRANSACTION wait for advisory lock 1.
@@ -20,6 +21,23 @@ CREATE FUNCTION pass() RETURNS trigger LANGUAGE plpgsql
     AS 'BEGIN PERFORM pg_advisory_xact_lock(1); RETURN NULL; END';
 CREATE CONSTRAINT TRIGGER gate AFTER INSERT ON gate INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION pass()
 """
+
+
+def is_scenario(item):
+    return item.originalname == "test_scenario"
+
+
+@pytest.hookimpl(trylast=True)
+def pytest_collection_modifyitems(items):
+    items.sort(key=is_scenario)
+
+
+@pytest.fixture(scope="session", autouse=True)
+def read_scenarios(request, tmp_path_factory):
+    selected = [item.callspec.params for item in request.session.items if is_scenario(item)]
+    with start_scenarios([(each["adapter"], each["scenario"]) for each in selected],
+                         tmp_path_factory.mktemp("scenarios")) as read_output:
+        yield read_output
 
 
 @pytest.fixture(scope="session")

@@ -63,13 +63,17 @@ static void start_stock(struct world *w)
 
 static void open_stage(struct world *w, bool is_test)
 {
+    /* Many tests wait for the deadlock detector or for an agent's scan. */
+    static const char *const test_flags[] = {"--snapshot_clients=client", "--deadlock_timeout=200ms", NULL};
+    static const char *const agent_test_flags[] = {"--scan_interval=500ms", NULL};
+    static const char *const bench_flags[] = {"--snapshot_clients=client", NULL};
     struct world_server *banks[] = {open_bank(w, "bank_a", "STAGE_BANK_A"),
                                     open_bank(w, "bank_b", "STAGE_BANK_B"),
                                     open_mariadb_bank(w, "bank_m", "STAGE_BANK_M_PORT"), NULL};
     size_t n_banks = 3;
     char key[WORLD_PATH_SIZE], conninfo[WORLD_PATH_SIZE];
 
-    start_daemon(world_coordinator_new(w, "coordinator", WORLD_ARGS("--snapshot_clients=client")),
+    start_daemon(world_coordinator_new(w, "coordinator", is_test ? test_flags : bench_flags),
                  "STAGE_COORDINATOR_PID");
     if (is_test) {
         struct world_server *standby = world_standby_new(w, "standby", banks[1], false);
@@ -79,7 +83,8 @@ static void open_stage(struct world *w, bool is_test)
     } else {
         banks[n_banks++] = open_mariadb_bank(w, "bank_n", "STAGE_BANK_N_PORT");
     }
-    start_daemon(world_agent_new(w, "agent", banks, n_banks, NULL), "STAGE_AGENT_PID");
+    start_daemon(world_agent_new(w, "agent", banks, n_banks, is_test ? agent_test_flags : NULL),
+                 "STAGE_AGENT_PID");
     setenv("ASSENT_COORDINATORS", world_coordinators(w), 1);
     setenv("STAGE_OPERATOR_KEY", world_identity(w, "operator", key), 1);
 }
