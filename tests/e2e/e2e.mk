@@ -30,13 +30,17 @@ MYSQL_TESTS += point_in_time tx_snapshot deadlock:test_through_* lock_waits:*_st
 MYSQL_TESTS += drivers:*_mariadb.*
 MYSQL_TESTS += rm_mariadb rm_mariadb_recovery mariadb agent_jobs:*mariadb* mariadb_agent_binlog:test_one_phase*
 MYSQL_TESTS += soak
-MYSQL_PYTEST_ARGS :=
+# The newest mysqlclient has Oracle's library, and runs the shared scenarios. Only Debian has aiomysql.
+MYSQL_PYTEST_ARGS := -m 'not debian_only' \
+  -k '(mysql or maria or bank_m or django_requests) and not (test_scenario and pymysql or without_an_answer)'
+MYSQL_DEBIAN_PYTEST_ARGS := -k 'aiomysql and not test_scenario'
 MYSQL_PROGRAMS = $(foreach t,$(MYSQL_TESTS),build/test/tests/e2e/test_$(firstword $(subst :, ,$(t))))
-build-mysql: deps
+build-mysql: deps python-newest
 	@tests/tools/install-deps mysql $(MYSQL) $(abspath $(MYSQL_PREFIX)) && tests/tools/install-deps python
 	@$(MAKE) --no-print-directory -j$(JOBS) V=test build-python build/test/tests/soak/soak $(MYSQL_PROGRAMS)
 test-mysql: build-mysql
-	@tests/tools/in-temporary tests/tools/run-mysql build/test $(MYSQL_PREFIX) "$(MYSQL_PYTEST_ARGS)" \
+	@tests/tools/in-temporary tests/tools/run-mysql build/test $(MYSQL_PREFIX) \
+	  $(abspath $(NEWEST))/bin/python "$(MYSQL_PYTEST_ARGS)" "$(MYSQL_DEBIAN_PYTEST_ARGS)" \
 	  $(MYSQL_TESTS:%='build/test/tests/e2e/test_%')
 
 # Upgrades
