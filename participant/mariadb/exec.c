@@ -595,6 +595,9 @@ static void maria_branch_checked(struct maria_branch *b, const struct maria_repl
     } else if (!maria_branch_counters(reply, &now) || now.xa_ends != b->conn->before.xa_ends) {
         b->conn->base.broken = true; /* later statements would not belong to this branch */
         maria_branch_gone(b, TX_EHEURISTIC, RM_ENDED_TEXT);
+    } else if (now.xa_starts == 0 && !b->is_victim && !rm_mariadb_io_in_transaction(b->conn)) {
+        b->conn->base.broken = true;
+        maria_branch_gone(b, TX_EHAZARD, RM_UNCHECKED_TEXT ": FLUSH STATUS has reset the session's counters");
     } else if (b->result.error == 0 && !rm_mariadb_io_in_transaction(b->conn)) {
         b->conn->base.broken = true;
         maria_branch_gone(b, TX_EROLLBACK, VICTIM_TEXT);

@@ -167,6 +167,38 @@ static void test_writer_after_flush_status(void **state)
     assert_int_equal(balance(1), 100);
 }
 
+/* The procedure commits its branch, and then waits for a lock while the counters are reset. */
+static void test_branch_ended_before_flush_status(void **state)
+{
+    const struct rm_statement call = {.text = "CALL ends_and_waits()"};
+    long long before = balance(1);
+    MYSQL *my = session_new("root");
+    char gid[GID_SIZE], xid[XA_XID_SQL_SIZE];
+    struct rm_branch *w = begin(gid, WRITE);
+
+    (void)state;
+    rm_mariadb_xid(gid, xid);
+    world_sql(bank,
+              "CREATE PROCEDURE ends_and_waits() BEGIN XA END %s; XA COMMIT %s ONE PHASE;"
+              " DO GET_LOCK('flushed', -1); END",
+              xid, xid);
+    session_exec(my, "DO GET_LOCK('flushed', -1)");
+    seen.rows_came = false;
+    assert_int_equal(ops->exec(w, &call, executed, NULL, NULL), TX_OK);
+    for (uint64_t end = world_now_ms() + TURNS_MS;
+         world_sql_number(bank, "SELECT COUNT(*) FROM information_schema.PROCESSLIST"
+                                " WHERE STATE = 'User lock'") == 0;) {
+        assert_true(world_now_ms() < end);
+        uv_run(&loop, UV_RUN_NOWAIT);
+    }
+    session_exec(my, "FLUSH STATUS");
+    mysql_close(my);
+    turn_until(&seen.rows_came);
+    assert_int_equal(seen.code, TX_EHAZARD);
+    assert_int_equal(balance(1), before + 1);
+    ops->end(w);
+}
+
 static long long status_requests(void)
 {
     MYSQL *my = session_new("root");
@@ -291,6 +323,7 @@ int main(void)
         TEST(test_temporary_tables_are_refused),
         TEST(test_reader_after_the_agents_queries),
         TEST(test_writer_after_flush_status),
+        TEST(test_branch_ended_before_flush_status),
         TEST(test_writers_do_not_read_the_counters),
         TEST(test_time_with_an_offset),
         TEST(test_detach_off_is_refused),
