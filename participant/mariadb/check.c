@@ -53,6 +53,9 @@ static const struct rm_remedy mariadb_connect_remedies[] = {
     {"xa_detach_on_prepare", "SET PERSIST xa_detach_on_prepare = ON"},
     {"setup-mysql.sql", "run sql/setup-mysql.sql for the user that the settings name; if a role has the "
                         "privileges, activate it with SET DEFAULT ROLE"},
+    /* MySQL 8.4 also gives this answer, at random, for a user that does not exist. */
+    {"is not loaded", "check that the user exists for the agent's host, and that the server has the "
+                      "authentication plugin of that user (ALTER USER ... IDENTIFIED WITH)"},
     {"Access denied",
      "put the user's password into the agent's passfile (passfile=…, MYSQL_PWD), and let the user "
      "in from the agent's host; REQUIRE SSL needs ssl-ca=FILE"},

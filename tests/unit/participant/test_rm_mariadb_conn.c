@@ -319,6 +319,8 @@ static void test_logins(void **state)
     kit_assert_login(&kit_mariadb, (struct db_mock_login){"5.5.5-10.5.9-MariaDB", NULL}, "is 10.5.9", NULL);
     kit_assert_login(&kit_mariadb, (struct db_mock_login){NULL, "Access denied for agent"}, "Access denied",
                      "put the user's password");
+    kit_assert_login(&kit_mariadb, (struct db_mock_login){NULL, "Plugin 'mysql_native_password' is not loaded"},
+                     "is not loaded", "check that the user exists");
     for (int blank = 0; blank <= 1; blank++) {
         kit_serve(&k, &kit_mariadb, NULL);
         db_mock_login(k.server)->denial = "denied";
