@@ -361,7 +361,7 @@ static void test_every_form_of_mariadb_settings(void **state)
     }
 }
 
-static void test_mysql_validates_passwords(void **state)
+static void test_validates_passwords_only_mysql(void **state)
 {
     (void)state;
     world_sql(kit.bank[1], "INSTALL COMPONENT 'file://component_validate_password'");
@@ -374,7 +374,7 @@ static void test_mysql_validates_passwords(void **state)
                    1, "");
 }
 
-static void test_mariadb_validates_passwords(void **state)
+static void test_validates_passwords_only_mariadb(void **state)
 {
     (void)state;
     assert_command(
@@ -436,7 +436,7 @@ static void test_the_printed_command_stops_the_node(void **state)
     assert_true(world_wait(KIT_SETTLE_MS, daemons_have_ended, NULL));
 }
 
-int main(void)
+int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_mistakes_change_nothing),
@@ -450,8 +450,8 @@ int main(void)
         cmocka_unit_test(test_a_mariadb_administrator_is_asked_for_the_password),
         cmocka_unit_test(test_every_form_of_postgresql_settings),
         cmocka_unit_test(test_every_form_of_mariadb_settings),
-        world_is_mysql() ? (struct CMUnitTest)cmocka_unit_test(test_mysql_validates_passwords)
-                         : (struct CMUnitTest)cmocka_unit_test(test_mariadb_validates_passwords),
+        cmocka_unit_test(test_validates_passwords_only_mysql),
+        cmocka_unit_test(test_validates_passwords_only_mariadb),
         cmocka_unit_test(test_a_new_shell_finds_the_operators_key),
         cmocka_unit_test(test_a_purged_daemon_is_explained),
         cmocka_unit_test(test_an_existing_role_keeps_its_password),
@@ -461,5 +461,6 @@ int main(void)
         cmocka_unit_test(test_the_printed_command_stops_the_node),
     };
 
+    kit_main(argc, argv);
     return kit_close(&kit, cmocka_run_group_tests(tests, open_servers, end_daemons));
 }

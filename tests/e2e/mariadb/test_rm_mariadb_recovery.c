@@ -7,7 +7,7 @@
 
 /* branches of other sessions */
 
-static void test_attached_elsewhere(void **state)
+static void test_attached_elsewhere_only_mariadb(void **state)
 {
     MYSQL *my = session_new("app"), *other = session_new("root");
     char gid[GID_SIZE], second[GID_SIZE];
@@ -54,7 +54,7 @@ static void test_settled_only_by_being_prepared(void **state)
 
 /* A session of the agent's user still holds the branch, as after the loss of an agent's machine. It gets
  * killed. */
-static void test_own_session_is_made_to_end(void **state)
+static void test_own_session_is_made_to_end_only_mariadb(void **state)
 {
     MYSQL *my = session_new("assent_agent");
     char gid[GID_SIZE];
@@ -69,7 +69,7 @@ static void test_own_session_is_made_to_end(void **state)
 
 /* If the preparing session was reset, XA COMMIT from another session returns OK but commits nothing. The agent
  * must not trust that answer. The branch reappears when the server restarts. */
-static void test_commit_that_is_none(void **state)
+static void test_commit_that_is_none_only_mariadb(void **state)
 {
     MYSQL *my = session_new("app"), *other = session_new("root");
     char gid[GID_SIZE];
@@ -95,7 +95,7 @@ static void test_commit_that_is_none(void **state)
     world_accounts(bank, 10, 100);
 }
 
-static void test_without_a_receipt(void **state)
+static void test_without_a_receipt_only_mariadb(void **state)
 {
     MYSQL *my = session_new("app");
     char gid[GID_SIZE];
@@ -517,7 +517,7 @@ static void test_old_receipts_go(void **state)
 /* the pool */
 
 /* Prepared branches hold every connection that is available for statements. They can still be finished. */
-static void test_pool_is_exhausted(void **state)
+static void test_pool_is_exhausted_only_mariadb(void **state)
 {
     char gids[CONNECTIONS - 2][GID_SIZE], gid[GID_SIZE];
     struct rm_branch *w;
@@ -549,6 +549,8 @@ static void test_unfit_servers(void **state)
     const char *script = world_is_mysql() ? "setup-mysql.sql" : "setup-mariadb.sql";
 
     (void)state;
+    /* The user exists, because MySQL gives an unknown one a random method to log in, with varying errors. */
+    world_sql(bank, "CREATE USER nobody@127.0.0.1 IDENTIFIED BY 'unknown'");
     assert_down("user=nobody", "nobody");
     assert_down("user=app", script);
     assert_down("ssl=on", "TLS");
@@ -590,7 +592,7 @@ static void test_settings(void **state)
     }
 }
 
-int main(void)
+int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
         TEST(test_settled_only_by_being_prepared),
@@ -609,13 +611,13 @@ int main(void)
         TEST(test_unfit_servers),
         TEST(test_settings),
         /* In MariaDB a prepared branch belongs to its session. */
-        TEST(test_attached_elsewhere),
-        TEST(test_own_session_is_made_to_end),
-        TEST(test_commit_that_is_none),
-        TEST(test_without_a_receipt),
-        TEST(test_pool_is_exhausted),
+        TEST(test_attached_elsewhere_only_mariadb),
+        TEST(test_own_session_is_made_to_end_only_mariadb),
+        TEST(test_commit_that_is_none_only_mariadb),
+        TEST(test_without_a_receipt_only_mariadb),
+        TEST(test_pool_is_exhausted_only_mariadb),
     };
-    size_t n = sizeof tests / sizeof *tests - (world_dialect()->detaches ? 5 : 0);
 
-    return close_group(_cmocka_run_group_tests("tests", tests, n, open_group, NULL));
+    kit_main(argc, argv);
+    return close_group(cmocka_run_group_tests(tests, open_group, NULL));
 }
