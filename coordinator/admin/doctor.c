@@ -395,9 +395,8 @@ static void check_agent(const struct leader_resource *r, cJSON *findings)
                     r->agent, r->heard_ms / 1000);
     else if (!r->up)
         add_finding(findings, "error", "agent",
-                    "txadmin resource test NAME says what to do. Check that the server runs and admits "
-                    "the agent, and check address, user, password file (passfile) and TLS certificates. "
-                    "The agent keeps retrying",
+                    "txadmin resource test NAME says what to do, such as correcting a setting or the password "
+                    "file (passfile). The agent keeps retrying",
                     "its agent %s cannot reach it: %s", r->agent,
                     r->error != NULL ? r->error : "no reason given");
     else

@@ -535,11 +535,8 @@ static struct known_agent *agent_get(struct leader *ld, const struct caller *cal
 struct known_agent *agents_heard(struct leader *ld, const struct caller *caller, const struct reply_to *from,
                                  const struct wire_pull *m)
 {
-    struct known_agent *a;
+    struct known_agent *a = agent_get(ld, caller, from, m);
 
-    if (!resources_check_kinds(ld, caller, from, m))
-        return NULL;
-    a = agent_get(ld, caller, from, m);
     if (a == NULL)
         return NULL;
     a->number = m->number;
@@ -550,6 +547,7 @@ struct known_agent *agents_heard(struct leader *ld, const struct caller *caller,
     snprintf(a->address, sizeof a->address, "%s", m->address != NULL ? m->address : "");
     denials_take(ld, caller, from, m);
     resources_bind_agent(ld, a, caller, m);
+    resources_correct_kinds(ld, a);
     open_branches_take(ld, a, m);
     return a;
 }

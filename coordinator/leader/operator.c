@@ -263,7 +263,7 @@ static const struct leader_txn *undecided_txn_in(const struct leader *ld, const 
 }
 
 /* Finds a live agent that prevents removing the resource. With `prepared`, that is one that has seen prepared
- * branches in it; otherwise one that serves it from its own configuration. */
+ * branches in it; otherwise one that serves it from its own configuration, as the registered kind. */
 static const struct binding *blocking_binding(const struct leader *ld, const char *resource, bool prepared)
 {
     const struct served_resource *s;
@@ -275,7 +275,7 @@ static const struct binding *blocking_binding(const struct leader *ld, const cha
     DL_FOREACH2(s->bindings, binding, resource_next)
     {
         if (leader_agent_is_alive(ld, binding->agent) &&
-            (prepared ? binding->in_doubt > 0 : !binding->by_registry))
+            (prepared ? binding->in_doubt > 0 : !binding->by_registry && binding->kind_matches))
             return binding;
     }
     return NULL;

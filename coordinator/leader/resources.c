@@ -8,6 +8,7 @@
 #include "coordinator/auth/authorize.h"
 #include "coordinator/leader/balance.h"
 #include "coordinator/leader/task_lists.h"
+#include "libtx/shared/db/mariadb_dialect.h"
 
 enum {
     /* A definition is identified by its hash. This value stands for "no definition". */
@@ -39,7 +40,7 @@ static struct wire_definition definition_for(const struct leader *ld, const stru
     const struct ledger_resource *r = ledger_get_resource(ld->ledger, binding->served->name);
     const struct wire_definition none = {.name = binding->served->name, .hash = DEFINITION_NONE};
 
-    if (r == NULL || !r->declared || (!binding->by_registry && strcmp(r->kind, binding->kind) == 0))
+    if (r == NULL || (binding->by_registry ? !r->declared : strcmp(r->kind, binding->kind) == 0))
         return none;
     return (struct wire_definition){
         .name = r->name, .hash = definition_hash(r), .kind = r->kind, .settings = r->settings};
@@ -210,37 +211,48 @@ void resources_move_agent_last(struct known_agent *a)
 
 /* Agents' lists of resources */
 
-bool resources_check_kinds(struct leader *ld, const struct caller *caller, const struct reply_to *from,
-                           const struct wire_pull *m)
+static void register_resource(struct leader *ld, struct served_resource *s, const char *kind)
 {
-    for (size_t i = 0; i < m->n_resources; i++) {
-        const struct ledger_resource *known = ledger_get_resource(ld->ledger, m->resources[i].name);
-
-        if (m->resources[i].by_registry || known == NULL || known->declared ||
-            !authorize_serves(caller, known->name))
-            continue;
-        if (strcmp(known->kind, m->resources[i].kind) != 0) {
-            leader_reply_error(ld, from, TX_EREFUSED,
-                               "resource %s is registered as %s and agent %s calls it %s; give it another name "
-                               "or remove the old one (txadmin)",
-                               known->name, known->kind, m->name, m->resources[i].kind);
-            return false;
-        }
-    }
-    return true;
-}
-
-static void register_resource(struct leader *ld, const struct wire_resource *r)
-{
-    struct served_resource *s = resources_get(ld, r->name);
     struct record record = {.type = RECORD_ADD_RESOURCE};
 
-    if (s->adding || ledger_get_resource(ld->ledger, r->name) != NULL)
+    if (s->adding)
         return;
-    record.resource.name = r->name;
-    record.resource.kind = r->kind;
+    record.resource.name = s->name;
+    record.resource.kind = kind;
     s->adding = true;
     s->proposal_id = leader_log(ld, &record);
+}
+
+/* MariaDB and MySQL have the same branches and receipts, and an agent is up only if its server is of its kind.
+ * So the change is no greater than a new address in the agent's settings. An agent that has reached a server of
+ * the registered kind prevents it, and a new leader first gives such an agent the time to connect. */
+static bool is_kind_corrected(const struct leader *ld, const struct binding *binding)
+{
+    const struct ledger_resource *r;
+    const struct binding *other;
+
+    if (binding->kind_matches || binding->by_registry || !binding->up ||
+        ld->now - ld->leading_since < ld->options.agent_timeout_ms)
+        return false;
+    DL_FOREACH2(binding->served->bindings, other, resource_next)
+    {
+        if (other->kind_matches && other->up)
+            return false;
+    }
+    r = ledger_get_resource(ld->ledger, binding->served->name);
+    return r != NULL && !r->declared && mariadb_dialect_of_kind(r->kind) != NULL &&
+           mariadb_dialect_of_kind(binding->kind) != NULL;
+}
+
+void resources_correct_kinds(struct leader *ld, const struct known_agent *a)
+{
+    const struct binding *binding;
+
+    DL_FOREACH(a->bindings, binding)
+    {
+        if (is_kind_corrected(ld, binding))
+            register_resource(ld, binding->served, binding->kind);
+    }
 }
 
 static void binding_take(struct leader *ld, struct binding *binding, const struct wire_resource *r)
@@ -280,8 +292,8 @@ void resources_bind_agent(struct leader *ld, struct known_agent *a, const struct
 
         if (!authorize_serves(caller, r->name))
             continue;
-        if (r->by_registry == 0)
-            register_resource(ld, r);
+        if (r->by_registry == 0 && ledger_get_resource(ld->ledger, r->name) == NULL)
+            register_resource(ld, resources_get(ld, r->name), r->kind);
         binding_take(ld, binding_get(ld, a, r->name), r);
     }
     DL_FOREACH_SAFE(a->bindings, binding, next)
@@ -300,6 +312,7 @@ void resources_added(struct leader *ld, const char *name)
 
     if (s != NULL)
         s->adding = false;
+    ld->tasks_dirty = true; /* a corrected kind releases the tasks that waited for an agent */
     resources_changed(ld, name);
 }
 

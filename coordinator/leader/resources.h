@@ -22,16 +22,14 @@ bool resources_is_service(const struct binding *binding);
 /* Returns whether the agent's server has passed a check (lineage.h), and no agent has reconnected since. */
 bool resources_is_checked(const struct binding *binding);
 
-/* Returns false, and refuses the PULL, if the agent uses a registered name for a resource of another kind. That
- * is a mistake in a configuration, and would mix up the branches of two resources. If an operator declared the
- * resource, the PULL is accepted instead: the agent is sent the definition, and gets no tasks for the
- * resource. */
-bool resources_check_kinds(struct leader *ld, const struct caller *caller, const struct reply_to *from,
-                           const struct wire_pull *m);
 /* Binds the agent to each resource in its list that its key permits, and frees its other bindings. An empty
  * list changes nothing. */
 void resources_bind_agent(struct leader *ld, struct known_agent *a, const struct caller *caller,
                           const struct wire_pull *m);
+/* An agent gets no tasks for a resource that it has opened as another kind than the registered one, because
+ * that could mix up the branches of two resources. If the agent has only corrected "mariadb" to "mysql" or the
+ * reverse, this registers the new kind. */
+void resources_correct_kinds(struct leader *ld, const struct known_agent *a);
 /* Makes the agent the youngest for all its resources. Call it when the agent was gone, so that the one that
  * took its place stays the first. */
 void resources_move_agent_last(struct known_agent *a);

@@ -87,6 +87,7 @@ static void inspect_add_invalid_gids(struct agent *a, const char *name, cJSON *o
 static void inspect_done(void *arg, const char *json, const char *error)
 {
     struct agent_inspection *q = arg;
+    const struct resource *r = agent_resource(q->agent, q->resource);
     cJSON *o = json == NULL ? NULL : json_parse(json);
 
     DL_DELETE(q->agent->inspections, q);
@@ -94,6 +95,8 @@ static void inspect_done(void *arg, const char *json, const char *error)
         cJSON_AddStringToObject(o, "target", q->target);
     if (q->diagnose)
         inspect_add_invalid_gids(q->agent, q->resource, o);
+    if (r != NULL && !r->by_registry)
+        rm_report_redirect_remedies(o, r->name);
     inspect_reply(q->agent, &q->id, q->resource, o, o == NULL ? error : NULL);
     free(q);
 }
@@ -308,13 +311,20 @@ static void inspect_resource(struct agent *a, const struct txid *id, struct reso
     r->ops->diagnose(r->rm, prefix, inspect_done, q);
 }
 
-/* Answers the operator's test of a resource that is not open, with one failed check: its definition. */
-static void inspect_unopened(struct agent *a, const struct txid *id, const struct resource *r)
+/* Answers the operator's test with one failed check: the resource's definition. */
+static void inspect_bad_definition(struct agent *a, const struct txid *id, const struct resource *r)
 {
     cJSON *o = cJSON_CreateObject();
+    char remedy[2 * NAME_LIMIT + 192] =
+        "txadmin resource add, or alter; for another kind remove it and add it again";
 
-    rm_report_check(o, "definition", r->problem,
-                    "txadmin resource add, or alter; for another kind remove it and add it again");
+    if (!r->by_registry)
+        snprintf(
+            remedy, sizeof remedy,
+            "if the agent's kind is right, run txadmin resource remove %s, and the agent registers it anew. "
+            "Otherwise correct resource.%s in the agent's settings, and restart it",
+            r->name, r->name);
+    rm_report_check(o, "definition", r->problem, remedy);
     inspect_reply(a, id, r->name, o, NULL);
 }
 
@@ -326,8 +336,8 @@ static void inspect_check_setup(struct agent *a, const struct txid *id, struct r
     struct agent_inspection *q;
 
     (void)question;
-    if (r->rm == NULL) {
-        inspect_unopened(a, id, r);
+    if (r->rm == NULL || (!r->by_registry && r->problem[0] != '\0')) {
+        inspect_bad_definition(a, id, r);
     } else if (r->ops->check_setup == NULL) {
         inspect_reply(a, id, r->name, NULL, "this kind has no test");
     } else if (getrandom(&trial.nonce, sizeof trial.nonce, 0) != (ssize_t)sizeof trial.nonce) {

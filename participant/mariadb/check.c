@@ -26,6 +26,7 @@ enum check_statement {
 
 struct maria_check {
     struct maria_job job; /* must be first, because it is cast to this struct */
+    struct rm *rm;
     rm_json_cb done;
     void *arg;
     cJSON *answer;
@@ -48,11 +49,14 @@ static const struct rm_remedy mariadb_connect_remedies[] = {
     {"Galera", "use a server outside the Galera cluster"},
     {"several primaries", "switch the replication group to a single primary"},
     {"read_only", "use the primary (txadmin resource alter)"},
+    {"is a replica", "use the primary (txadmin resource alter)"},
+    {"prepared branches can be lost", "set it to 1 with SET GLOBAL, and in the server's configuration"},
     {"or later is needed", "upgrade the server"},
-    {"write the kind", "add the resource with the kind of its server"},
+    {"write the kind", "give the resource the kind of its server (txadmin resource remove, then add it again)"},
     {"xa_detach_on_prepare", "SET PERSIST xa_detach_on_prepare = ON"},
     {"setup-mysql.sql", "run sql/setup-mysql.sql for the user that the settings name; if a role has the "
                         "privileges, activate it with SET DEFAULT ROLE"},
+    {"setup-mariadb.sql", "run sql/setup-mariadb.sql for the user that the settings name"},
     /* MySQL 8.4 also gives this answer, at random, for a user that does not exist. */
     {"is not loaded", "check that the user exists for the agent's host, and that the server has the "
                       "authentication plugin of that user (ALTER USER ... IDENTIFIED WITH)"},
@@ -62,12 +66,27 @@ static const struct rm_remedy mariadb_connect_remedies[] = {
     {"", "start the server, or correct the settings (txadmin resource alter)"},
 };
 
+void rm_mariadb_connect_remedy(struct rm *rm, const char *why, char out[TEXT_LIMIT + 1])
+{
+    const char *remedy = rm_report_find_remedy(why, mariadb_connect_remedies);
+    /* An unknown user is denied, or fails in an authentication plugin that MySQL picks at random. */
+    bool is_login = strstr(why, "Access denied") != NULL || strstr(why, "_password") != NULL;
+
+    if (is_login && strstr(remedy, "sql/setup-") == NULL)
+        snprintf(out, TEXT_LIMIT + 1, "%s. If the user does not exist yet, %s", remedy,
+                 maria_rm_of(rm)->dialect->receipt_remedy);
+    else
+        snprintf(out, TEXT_LIMIT + 1, "%s", remedy);
+}
+
 static void check_dropped(struct rm_job *job, int code, const char *text)
 {
     struct maria_check *t = (struct maria_check *)job;
+    char remedy[TEXT_LIMIT + 1];
 
     (void)code;
-    rm_report_no_connection(t->answer, text, mariadb_connect_remedies);
+    rm_mariadb_connect_remedy(t->rm, text, remedy);
+    rm_report_check(t->answer, "connection", text, remedy);
     check_end(t);
 }
 
@@ -215,6 +234,7 @@ void rm_mariadb_check_setup(struct rm *rm, const char *gid, rm_json_cb done, voi
 {
     struct maria_check *t = memory_require(1, sizeof *t, "a test");
 
+    t->rm = rm;
     t->done = done;
     t->arg = arg;
     t->answer = cJSON_CreateObject();

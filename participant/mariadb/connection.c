@@ -79,12 +79,8 @@ static bool maria_greeting_refusal(struct maria_conn *c, char out[TEXT_LIMIT + 1
         snprintf(out, TEXT_LIMIT + 1, "the server is %.40s; %s %s or later is needed", version, found->name,
                  found->oldest_text);
     else if (found != wanted)
-        snprintf(
-            out, TEXT_LIMIT + 1,
-            "the server is %s %.*s: write the kind %s instead of %s. A registered resource keeps its kind, "
-            "so run txadmin resource remove %s, and add it again",
-            found->name, (int)strspn(version, "0123456789."), version, found->kind, wanted->kind,
-            c->rm->pool.options.name);
+        snprintf(out, TEXT_LIMIT + 1, "the server is %s %.*s: write the kind %s instead of %s", found->name,
+                 (int)strspn(version, "0123456789."), version, found->kind, wanted->kind);
     return out[0] != '\0';
 }
 

@@ -271,9 +271,11 @@ static void resource_start(struct maria_job *job, struct maria_conn *c)
 static void resource_dropped(struct rm_job *job, int code, const char *text)
 {
     struct maria_diagnosis *d = (struct maria_diagnosis *)job;
+    char remedy[TEXT_LIMIT + 1];
 
     (void)code;
-    rm_report_unreachable(d->answer, text);
+    rm_mariadb_connect_remedy(d->rm, text, remedy);
+    rm_report_finding(d->answer, "error", "connection", text, remedy);
     diagnose_end(d);
 }
 

@@ -78,7 +78,7 @@ static bool check_connect(struct pg_check *t)
         return true;
     }
     rm_pg_blocking_why(&t->conn, NULL, text, sizeof text);
-    rm_report_no_connection(t->answer, text, pg_connect_remedies);
+    rm_report_check(t->answer, "connection", text, rm_report_find_remedy(text, pg_connect_remedies));
     return false;
 }
 

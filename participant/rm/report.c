@@ -60,9 +60,8 @@ void rm_report_finding(cJSON *answer, const char *level, const char *check, cons
 
 void rm_report_unreachable(cJSON *answer, const char *why)
 {
-    rm_report_finding(
-        answer, "error", "connection", why,
-        "start the server, or correct its settings (txadmin resource alter, or the agent's --resource)");
+    rm_report_finding(answer, "error", "connection", why,
+                      "start the server, or correct its settings (txadmin resource alter)");
 }
 
 void rm_report_old_branches(cJSON *answer, const char *gids, const char *cleanup)
@@ -105,11 +104,35 @@ void rm_report_check(cJSON *answer, const char *check, const char *text, const c
     report_add_texts(entry, text, remedy);
 }
 
-void rm_report_no_connection(cJSON *answer, const char *why, const struct rm_remedy *remedies)
+const char *rm_report_find_remedy(const char *why, const struct rm_remedy *remedies)
 {
     while (strstr(why, remedies->part) == NULL)
         remedies++;
-    rm_report_check(answer, "connection", why, remedies->remedy);
+    return remedies->remedy;
+}
+
+static void redirect_remedies(cJSON *entries, const char *resource)
+{
+    char text[REPORT_TEXT_SIZE];
+    cJSON *entry;
+
+    cJSON_ArrayForEach(entry, entries)
+    {
+        const char *remedy = json_string(entry, "remedy");
+        const char *start = remedy == NULL ? NULL : strstr(remedy, "(txadmin resource ");
+
+        if (start == NULL)
+            continue;
+        snprintf(text, sizeof text, "%.*s(edit resource.%s in the agent's settings, and restart the agent%s",
+                 (int)(start - remedy), remedy, resource, start + strcspn(start, ")"));
+        cJSON_SetValuestring(cJSON_GetObjectItem(entry, "remedy"), text);
+    }
+}
+
+void rm_report_redirect_remedies(cJSON *answer, const char *resource)
+{
+    redirect_remedies(cJSON_GetObjectItem(answer, "checks"), resource);
+    redirect_remedies(cJSON_GetObjectItem(answer, "findings"), resource);
 }
 
 /* Lock waits */

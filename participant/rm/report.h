@@ -10,6 +10,10 @@
 /* Calls `done` with the answer and frees it. If `answer` is NULL, calls it with the error. */
 void rm_report_send(cJSON *answer, const char *error, rm_json_cb done, void *arg);
 
+/* A remedy names the command that changes a definition as "(txadmin resource …)". For a resource that the
+ * agent's own settings define, this replaces that command in the answer's checks and findings. */
+void rm_report_redirect_remedies(cJSON *answer, const char *resource);
+
 /* Helpers for rm_ops.diagnose() */
 
 /* Adds a finding. `level` is "ok", "warning" or "error"; `remedy` may be NULL. */
@@ -32,8 +36,8 @@ void rm_report_check(cJSON *answer, const char *check, const char *text, const c
 struct rm_remedy {
     const char *part, *remedy;
 };
-/* Adds a failed connection check with the first remedy that matches `why`. The last `part` must be "". */
-void rm_report_no_connection(cJSON *answer, const char *why, const struct rm_remedy *remedies);
+/* Returns the first remedy that matches `why`. The last `part` must be "". */
+const char *rm_report_find_remedy(const char *why, const struct rm_remedy *remedies);
 
 /* Helpers for rm_ops.waits(). Its answer says who waits for whose locks:
  *

@@ -297,7 +297,7 @@ static void test_kinds_that_disagree(void **state)
     world_process_start_ready(agent, NULL);
     world_process_await(agent, "the registry has it as oracle", KIT_SETTLE_MS);
     world_process_await(kit.agent[0], "this agent knows no kind oracle", KIT_SETTLE_MS);
-    kit_assert_admin(&kit, WORLD_ARGS("resource", "remove", "bank_a"), REFUSED, "--resource.bank_a");
+    kit_assert_admin(&kit, WORLD_ARGS("resource", "test", "bank_a"), FINDINGS, "correct resource.bank_a");
     assert_int_equal(world_process_stop(agent), 0);
     world_process_kill(kit.coordinator); /* a restart makes it forget the stopped agent */
     world_process_start_ready(kit.coordinator, NULL);

@@ -1,5 +1,6 @@
-/* test_mysql_kind: an operator has given a MySQL server the kind mariadb, and follows the agent's advice. */
+/* test_mysql_kind: an operator has set up a MySQL resource wrongly, and follows the agent's advice. */
 #include <stdio.h>
+#include <string.h>
 
 #include "tests/lib/kit.h"
 
@@ -24,27 +25,82 @@ static void test_registered_resource(void **state)
     kit_await_admin(&kit, WORLD_ARGS("resource", "test", "shop"), 0, "");
 }
 
-static struct world_process *start_configured(const char *name, const char *kind)
+/* Starts an agent whose own settings define `name`, and the healthy resource "other". */
+static struct world_process *start_configured(const char *name, const char *kind, const char *with)
 {
-    char flag[WORLD_PATH_SIZE + 64];
+    static unsigned started;
+    char flag[2 * WORLD_PATH_SIZE], other[2 * WORLD_PATH_SIZE], process[32];
     struct world_process *agent;
 
-    snprintf(flag, sizeof flag, "--resource.depot=%s %s", kind, settings);
-    agent = world_agent_new(kit.world, name, NULL, 0, WORLD_ARGS(flag));
+    snprintf(flag, sizeof flag, "--resource.%s=%s %s", name, kind, with);
+    snprintf(other, sizeof other, "--resource.other=mysql %s", settings);
+    snprintf(process, sizeof process, "configured%u", ++started);
+    agent = world_agent_new(kit.world, process, NULL, 0, WORLD_ARGS(flag, other));
     world_process_start_ready(agent, NULL);
     return agent;
 }
 
-static void test_resource_in_the_agents_settings(void **state)
+static void test_corrected_in_the_agents_settings(void **state)
 {
-    struct world_process *wrong = start_configured("wrong", "mariadb");
+    struct world_process *agent = start_configured("depot", "mariadb", settings);
 
     (void)state;
     await_advice("depot");
-    assert_int_equal(world_process_stop(wrong), 0);
-    kit_await_admin(&kit, WORLD_ARGS("resource", "remove", "depot"), 0, "");
-    (void)start_configured("right", "mysql");
+    assert_int_equal(world_process_stop(agent), 0);
+    agent = start_configured("depot", "mysql", settings);
     kit_await_admin(&kit, WORLD_ARGS("resource", "test", "depot"), 0, "");
+    kit_await_admin(&kit, WORLD_ARGS("resource", "test", "other"), 0, "");
+    assert_int_equal(world_process_stop(agent), 0);
+}
+
+static void test_disagreement_spares_other_resources(void **state)
+{
+    struct world_process *agent = start_configured("store", "postgresql", "host=/nonexistent");
+
+    (void)state;
+    kit_await_admin(&kit, WORLD_ARGS("resource", "test", "store"), 3, "");
+    assert_int_equal(world_process_stop(agent), 0);
+    agent = start_configured("store", "mysql", settings);
+    kit_await_admin(&kit, WORLD_ARGS("resource", "test", "store"), 3, "txadmin resource remove store");
+    kit_await_admin(&kit, WORLD_ARGS("resource", "test", "other"), 0, "");
+    kit_await_admin(&kit, WORLD_ARGS("resource", "remove", "store"), 0, "");
+    kit_await_admin(&kit, WORLD_ARGS("resource", "test", "store"), 0, "");
+    assert_int_equal(world_process_stop(agent), 0);
+}
+
+static void assert_advice(const char *const *command, const char *wanted, const char *unwanted)
+{
+    struct world_output o = world_admin(kit.world, command);
+
+    assert_non_null(strstr(o.text, wanted));
+    assert_null(strstr(o.text, unwanted));
+    world_output_release(&o);
+}
+
+static void test_remedy_names_the_agents_settings(void **state)
+{
+    struct world_process *agent = start_configured("yard", "mariadb", settings);
+
+    (void)state;
+    await_advice("yard");
+    assert_advice(WORLD_ARGS("resource", "test", "yard", "--json"), "resource.yard in", "txadmin resource");
+    assert_int_equal(world_process_stop(agent), 0);
+    agent = start_configured("shed", "postgresql", "host=/nonexistent");
+    kit_await_admin(&kit, WORLD_ARGS("resource", "test", "shed", "--json"), 3, "resource.shed in");
+    assert_int_equal(world_process_stop(agent), 0);
+}
+
+static void test_unknown_user_is_sent_to_the_script(void **state)
+{
+    char stranger[WORLD_PATH_SIZE];
+    struct world_process *agent;
+
+    (void)state;
+    world_server_conninfo(kit.bank[1], "stranger", stranger);
+    agent = start_configured("barn", "mysql", stranger);
+    kit_await_admin(&kit, WORLD_ARGS("resource", "test", "barn"), 3, "If the user does not exist");
+    assert_advice(WORLD_ARGS("resource", "test", "barn", "--json"), "setup-mysql.sql", "setup-mariadb.sql");
+    assert_int_equal(world_process_stop(agent), 0);
 }
 
 static int open_group(void **state)
@@ -59,7 +115,10 @@ int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_registered_resource),
-        cmocka_unit_test(test_resource_in_the_agents_settings),
+        cmocka_unit_test(test_corrected_in_the_agents_settings),
+        cmocka_unit_test(test_disagreement_spares_other_resources),
+        cmocka_unit_test(test_remedy_names_the_agents_settings),
+        cmocka_unit_test(test_unknown_user_is_sent_to_the_script),
     };
 
     kit_main(argc, argv);

@@ -212,10 +212,17 @@ static void test_privileges_may_come_from_a_role(void **state)
 
 static void test_detaching_must_be_on(void **state)
 {
+    struct world_output o;
+
     (void)state;
     world_sql(banks[MARIA_B], "SET GLOBAL xa_detach_on_prepare = OFF");
     kit_await_admin(&kit, WORLD_ARGS("doctor", "--json"), 3, "xa_detach_on_prepare");
     await_test(3, "SET PERSIST xa_detach_on_prepare = ON");
+    kit_await_admin(&kit, WORLD_ARGS("doctor", "--json"), 3, "cannot reach it: xa_detach_on_prepare");
+    o = world_admin(kit.world, WORLD_ARGS("doctor", "--json"));
+    assert_null(strstr(o.text, "start the server"));
+    assert_null(strstr(o.text, "the server runs"));
+    world_output_release(&o);
     world_sql(banks[MARIA_B], "SET GLOBAL xa_detach_on_prepare = ON");
     await_test(0, "done with an empty branch");
 }

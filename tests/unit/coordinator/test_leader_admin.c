@@ -161,14 +161,9 @@ static void test_agents_refused(void **state)
 {
     const struct leader_options options = {.max_agents = 1};
     struct kit *k = kit_new(&options);
-    const struct wire_resource wrong = {.name = "bank_a", .kind = "mariadb", .up = 1};
-    struct wire_message m = {.type = WIRE_PULL};
 
     (void)state;
     kit_expect_error(k, kit_pull_as(k, "agent-b", 2, true, NULL, 0), TX_EBUSY);
-    m.pull = (struct wire_pull){
-        .instance = 1, .number = ++k->pulled, .name = "agent-a", .n_resources = 1, .resources = &wrong};
-    kit_expect_error(k, kit_ask(k, &m), TX_EREFUSED);
     kit_pass(k, 11000); /* a dead agent frees its slot */
     (void)kit_pull_as(k, "agent-b", 2, true, NULL, 0);
     kit_turn(k);

@@ -113,6 +113,34 @@ static void test_agent_of_another_kind(void **state)
     kit_free(k);
 }
 
+/* Lets `agent` list bank_r with its own settings, and returns the registered kind afterwards. */
+static const char *offer(struct kit *k, const char *agent, const char *kind, bool up)
+{
+    const struct wire_resource r = {.name = "bank_r", .kind = kind, .up = up};
+    struct wire_message m = {.type = WIRE_PULL};
+
+    m.pull = (struct wire_pull){
+        .instance = 9, .number = ++k->pulled, .name = agent, .n_resources = 1, .resources = &r};
+    (void)kit_ask(k, &m);
+    kit_turn(k);
+    return ledger_get_resource(leader_ledger(k->d), "bank_r")->kind;
+}
+
+static void test_corrected_kind(void **state)
+{
+    struct kit *k = kit_new(NULL);
+
+    (void)state;
+    assert_string_equal(offer(k, "one", "mariadb", false), "mariadb");
+    assert_string_equal(offer(k, "two", "mysql", true), "mariadb"); /* the leader is new */
+    kit_pass(k, 11000);
+    assert_string_equal(offer(k, "two", "mysql", false), "mariadb");
+    assert_string_equal(offer(k, "two", "postgresql", true), "mariadb");
+    assert_string_equal(offer(k, "two", "mysql", true), "mysql");
+    assert_string_equal(offer(k, "one", "mariadb", true), "mysql"); /* "two" has reached a MySQL server */
+    kit_free(k);
+}
+
 static bool on_undeclared(void *arg, const struct leader_resource *r)
 {
     size_t *n = arg;
@@ -175,6 +203,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_definitions),
         cmocka_unit_test(test_agent_of_another_kind),
+        cmocka_unit_test(test_corrected_kind),
         cmocka_unit_test(test_view_of_undeclared),
         cmocka_unit_test(test_remove_served_resource),
     };

@@ -85,7 +85,7 @@ static const struct situation situations[] = {
     {DIAGNOSE,
      {"lost"},
      "<server>\n"
-     "error connection: lost; start the server, or correct its setting\n"},
+     "error connection: lost; start the server, or correct the setting\n"},
     {INSPECT,
      {ROW("1", "3"), "=0", "(9|1000000|agent)", "=0", "()", "=0", "(2024-01-01T00:00:00Z)", "=0", "(1)", "=0",
       "(7|app|UPDATE t|80|X|RECORD|t)"},
