@@ -21,14 +21,18 @@ static void add_node(struct admin_request *rq, const struct replog_status *log)
     cJSON_AddStringToObject(rq->answer, "role", leader_is_active(with->leader) ? "leader" : "follower");
     cJSON_AddStringToObject(rq->answer, "leader", leader_address(with->leader));
     cJSON_AddStringToObject(rq->answer, "listen", with->listen);
+    admin_add_text(rq->answer, "peer_address", group_peer_address(with->group));
     cJSON_AddStringToObject(rq->answer, "data_dir", with->data_dir);
     json_add_number(rq->answer, "uptime_ms", rq->now - with->started);
 }
 
-static void add_log(cJSON *answer, const struct replog_status *log)
+static void add_log(struct admin_request *rq, const struct replog_status *log)
 {
-    cJSON *o = cJSON_AddObjectToObject(answer, "log");
+    cJSON *o = cJSON_AddObjectToObject(rq->answer, "log");
+    char id[17];
 
+    snprintf(id, sizeof id, "%016" PRIx64, replog_log_id(rq->with->replog));
+    cJSON_AddStringToObject(o, "id", id);
     json_add_number(o, "term", log->term);
     json_add_number(o, "last_index", log->last_index);
     json_add_number(o, "commit_index", log->commit_index);
@@ -158,7 +162,7 @@ int admin_status(struct admin_request *rq, struct tx_error *e)
     (void)e;
     replog_get_status(rq->with->replog, &log);
     add_node(rq, &log);
-    add_log(rq->answer, &log);
+    add_log(rq, &log);
     add_traffic(rq);
     add_ledger(rq);
     add_counters(rq);

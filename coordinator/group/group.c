@@ -321,6 +321,11 @@ bool group_is_listening(const struct group *g)
     return g->options.peer_listen != NULL;
 }
 
+const char *group_peer_address(const struct group *g)
+{
+    return g->options.peer_address;
+}
+
 const char *group_refusal(const struct group *g, uint64_t id)
 {
     return transport_refusal(g->peers, id);

@@ -51,6 +51,8 @@ void group_members(void *group, const struct replog_member *members, size_t n);
 
 /* Whether peer_listen is set. Without it, no other node can join. */
 bool group_is_listening(const struct group *g);
+/* Returns the address at which other nodes reach this one, or NULL without peer_listen. */
+const char *group_peer_address(const struct group *g);
 /* Returns why the node was recently unreachable, or ""; see transport_refusal(). */
 const char *group_refusal(const struct group *g, uint64_t id);
 struct peer_traffic group_traffic(const struct group *g);

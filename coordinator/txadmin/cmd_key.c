@@ -72,6 +72,12 @@ enum exit_status cmd_keygen(const struct arguments *a)
     if (sodium_init() < 0)
         return request_report_error(a, EXIT_REFUSED,
                                     &(struct tx_error){TX_EIO, "libsodium cannot be used on this machine"});
+    if (a->kubernetes != NULL)
+        return keygen_kubernetes(a);
+    if (a->n_operands == 0) {
+        complain("usage: txadmin [OPTION...] keygen FILE, or txadmin keygen --kubernetes NAME");
+        return EXIT_USAGE;
+    }
     if (!whole && (a->name != NULL || a->role != NULL || a->resources != NULL))
         return request_report_error(
             a, EXIT_USAGE,

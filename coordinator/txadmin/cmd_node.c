@@ -313,6 +313,7 @@ enum exit_status cmd_node(const struct arguments *a)
 {
     static const struct action actions[] = {
         {"list", "", 1, 1, run_node_list},
+        {"form", " [--create] ADDRESS...", 2, OPERAND_LIMIT - 1, node_form},
         {"init", "", 1, 1, run_node_init},
         {"add", " ID PEER_ADDRESS", 3, 3, run_node_add},
         {"remove", " ID", 2, 2, run_node_remove},
@@ -323,6 +324,10 @@ enum exit_status cmd_node(const struct arguments *a)
 
     if (a->wait && strcmp(a->operands[0], "list") != 0) {
         complain("--wait applies only to node list");
+        return EXIT_USAGE;
+    }
+    if (a->create && strcmp(a->operands[0], "form") != 0) {
+        complain("--create applies only to node form");
         return EXIT_USAGE;
     }
     return action_run(a, "node", actions);

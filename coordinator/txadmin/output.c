@@ -1,6 +1,8 @@
 /* output: see output.h. */
 #include "coordinator/txadmin/output.h"
 
+#include <errno.h>
+#include <fcntl.h>
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -12,22 +14,57 @@
 
 static char last_complaint[1024];
 
-void complain(const char *format, ...)
+void complaint_print(void)
 {
     char line[sizeof last_complaint];
-    va_list args;
 
-    va_start(args, format);
-    utf8_vformat(last_complaint, sizeof last_complaint, format, args);
-    va_end(args);
     memcpy(line, last_complaint, sizeof line);
     utf8_make_line(line);
     fprintf(stderr, "txadmin: %s\n", line);
 }
 
+void complain(const char *format, ...)
+{
+    va_list args;
+
+    va_start(args, format);
+    utf8_vformat(last_complaint, sizeof last_complaint, format, args);
+    va_end(args);
+    complaint_print();
+}
+
 const char *complaint(void)
 {
     return last_complaint;
+}
+
+void complain_quietly(const char *format, ...)
+{
+    va_list args;
+
+    va_start(args, format);
+    utf8_vformat(last_complaint, sizeof last_complaint, format, args);
+    va_end(args);
+}
+
+bool output_is_redirected(const char *what, const char *redirection)
+{
+    bool is_closed = fcntl(STDOUT_FILENO, F_GETFD) < 0;
+
+    if (!is_closed && !isatty(STDOUT_FILENO))
+        return true;
+    complain("will not write %s to %s. Append \"%s\" to the command, and use no -t with kubectl, docker or ssh",
+             what, is_closed ? "a closed standard output" : "a terminal", redirection);
+    return false;
+}
+
+enum exit_status output_finish(void)
+{
+    if (fflush(stdout) == 0 && !ferror(stdout) &&
+        (fsync(STDOUT_FILENO) == 0 || errno == EINVAL || errno == EROFS))
+        return EXIT_DONE;
+    complain("cannot write to standard output: %s. The output is incomplete", strerror(errno));
+    return EXIT_REFUSED;
 }
 
 void clean_texts(cJSON *answer)

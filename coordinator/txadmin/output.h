@@ -8,6 +8,16 @@
 void complain(const char *format, ...) __attribute__((format(printf, 1, 2)));
 /* Returns the last text of complain(). */
 const char *complaint(void);
+/* Sets the text of complaint() without printing it. */
+void complain_quietly(const char *format, ...) __attribute__((format(printf, 1, 2)));
+/* Prints the text of complaint() as complain() does. */
+void complaint_print(void);
+
+/* For data that must not appear on a screen. If standard output is a terminal or closed, prints an error that
+ * names `what` and suggests `redirection`, and returns false. */
+bool output_is_redirected(const char *what, const char *redirection);
+/* Flushes standard output, to disk if it is a file. Prints an error if any write has failed. */
+enum exit_status output_finish(void);
 
 /* Replaces characters that could control the terminal, or break a table, in all texts of an answer. */
 void clean_texts(cJSON *answer);

@@ -92,17 +92,17 @@ static bool ask_once(struct asking *q, struct rpc *rpc)
     return q->answer == NULL || accept_answer(q, rpc);
 }
 
-static void complain_of_silence(const struct arguments *a, const struct rpc_attempts *attempts)
+static void describe_silence(const struct arguments *a, const struct rpc_attempts *attempts)
 {
     if (attempts->has_reached)
-        complain("no leader answered within %s%s: %s", age_text(a->timeout_ms),
-                 attempts->is_leaderless ? " (no majority)" : "", attempts->text);
+        complain_quietly("no leader answered within %s%s: %s", age_text(a->timeout_ms),
+                         attempts->is_leaderless ? " (no majority)" : "", attempts->text);
     else
-        complain("no coordinator can be reached at %s within %s; is txcoordd running?", a->coordinators,
-                 age_text(a->timeout_ms));
+        complain_quietly("no coordinator can be reached at %s within %s; is txcoordd running?", a->coordinators,
+                         age_text(a->timeout_ms));
 }
 
-static enum exit_status complain_of_rpc(struct asking *q, const struct rpc *rpc)
+static enum exit_status describe_failure(struct asking *q, const struct rpc *rpc)
 {
     int code = q->error.code;
     bool all_refused = code == TX_EREFUSED || (code == TX_EDENIED && rpc->reply.type != WIRE_ERROR);
@@ -110,11 +110,11 @@ static enum exit_status complain_of_rpc(struct asking *q, const struct rpc *rpc)
 
     rpcs_list_attempts(q->rpcs, &attempts);
     if (code == TX_ETIMEOUT || code == TX_EUNREACHABLE) {
-        complain_of_silence(q->arguments, &attempts);
+        describe_silence(q->arguments, &attempts);
         q->error.code = TX_EUNREACHABLE;
         return EXIT_SILENCE;
     }
-    complain("%s", all_refused ? attempts.text : q->error.msg);
+    complain_quietly("%s", all_refused ? attempts.text : q->error.msg);
     return code == TX_EDENIED ? EXIT_DENIED : EXIT_REFUSED;
 }
 
@@ -141,7 +141,7 @@ static enum exit_status ask_group(struct asking *q)
     if (q->unsure != NULL && (q->answer == NULL || q->is_passing))
         move_answer(&q->answer, &q->unsure);
     cJSON_Delete(q->unsure);
-    status = q->answer != NULL ? EXIT_DONE : complain_of_rpc(q, &rpc);
+    status = q->answer != NULL ? EXIT_DONE : describe_failure(q, &rpc);
     rpc_end(&rpc);
     return status;
 }
@@ -153,7 +153,7 @@ static enum exit_status connect_and_ask(struct asking *q)
 
     if (credentials_open(q->arguments, &security, &q->error) != TX_OK ||
         rpcs_new(&q->rpcs, q->arguments->coordinators, security, &q->error) != TX_OK) {
-        complain("%s", q->error.msg);
+        complain_quietly("%s", q->error.msg);
         q->error.code = TX_EINVAL;
         return EXIT_USAGE;
     }
@@ -181,7 +181,7 @@ enum exit_status request_report_error(const struct arguments *a, enum exit_statu
     return status;
 }
 
-enum exit_status request_exchange(const struct arguments *a, cJSON *question, cJSON **answer)
+enum exit_status request_try(const struct arguments *a, cJSON *question, cJSON **answer, struct tx_error *e)
 {
     char *text = cJSON_PrintUnformatted(question);
     struct asking q = {.arguments = a,
@@ -194,12 +194,24 @@ enum exit_status request_exchange(const struct arguments *a, cJSON *question, cJ
     if (text != NULL)
         status = connect_and_ask(&q);
     else
-        complain("out of memory");
+        complain_quietly("out of memory");
     cJSON_free(text);
     cJSON_Delete(question);
-    if (status != EXIT_DONE && a->json)
-        request_print_failure(q.error.code);
     *answer = q.answer;
+    *e = q.error;
+    return status;
+}
+
+enum exit_status request_exchange(const struct arguments *a, cJSON *question, cJSON **answer)
+{
+    struct tx_error e;
+    enum exit_status status = request_try(a, question, answer, &e);
+
+    if (status == EXIT_DONE)
+        return status;
+    complaint_print();
+    if (a->json)
+        request_print_failure(e.code);
     return status;
 }
 

@@ -13,6 +13,9 @@ cJSON *request_question(const char *command);
 enum exit_status request_ask(const struct arguments *a, cJSON *question, cJSON **answer);
 /* Like request_ask(), but also returns EXIT_DONE for an answer with "ok": false, and cleans no texts. */
 enum exit_status request_exchange(const struct arguments *a, cJSON *question, cJSON **answer);
+/* Like request_exchange(), but prints nothing. After a failure, complaint() has the message, and `e` the code.
+ */
+enum exit_status request_try(const struct arguments *a, cJSON *question, cJSON **answer, struct tx_error *e);
 /* Finishes what request_ask() does, after request_exchange() has returned EXIT_DONE. */
 enum exit_status request_check(const struct arguments *a, cJSON **answer);
 

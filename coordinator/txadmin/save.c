@@ -164,3 +164,22 @@ enum exit_status save_file(const char *path, enum exit_status (*fill)(void *arg,
     free(part);
     return status == EXIT_DONE ? save_sync_name(path) : status;
 }
+
+enum exit_status save_to_output(enum exit_status (*fill)(void *arg, FILE *f), void *arg)
+{
+    char *data = NULL;
+    size_t size = 0;
+    FILE *f = open_memstream(&data, &size);
+    enum exit_status status = f != NULL ? fill(arg, f) : EXIT_DONE;
+
+    if ((f == NULL || fclose(f) != 0 || data == NULL) && status == EXIT_DONE) {
+        complain("out of memory");
+        status = EXIT_REFUSED;
+    }
+    if (status == EXIT_DONE) {
+        fwrite(data, 1, size, stdout);
+        status = output_finish();
+    }
+    free(data);
+    return status;
+}

@@ -11,6 +11,9 @@
  * directory fails, the file exists. */
 enum exit_status save_file(const char *path, enum exit_status (*fill)(void *arg, FILE *f), void *arg);
 
+/* Like save_file(), for standard output. It writes nothing unless `fill` succeeds. */
+enum exit_status save_to_output(enum exit_status (*fill)(void *arg, FILE *f), void *arg);
+
 struct ledger_fetch {
     const struct arguments *arguments;
     const char *command;  /* the request that fetches one piece */

@@ -91,7 +91,8 @@ static const struct command commands[] = {
      "The exit status is 3 if there are errors, and 0 if there are only warnings."},
     {"backup", "FILE", 1, 1, "", "save the group's state to a file", cmd_backup,
      "If all nodes lose their data, txcoordd --restore FILE rebuilds the group. Decisions made after\n"
-     "the backup are missing then, so read the manual's backup.md before you restore."},
+     "the backup are missing then, so read the manual's backup.md before you restore.\n"
+     "If FILE is -, the backup goes to standard output. It is complete only if the exit status is 0."},
     {"restore-point", "NAME|list|show NAME", 1, 2, "dir without max-pause ",
      "mark a moment to which all databases can be restored", cmd_restore_point,
      "restore-point NAME        pause commits briefly, mark every database's log, and save the ledger\n"
@@ -107,10 +108,14 @@ static const struct command commands[] = {
      "It replaces {resource} and {snapshot} in COMMAND, and adds the snapshot's option to pg_dump:\n"
      "\n"
      "  txadmin snapshot -- pg_dump -U backup -Fc -f {resource}.dump"},
-    {"keygen", "FILE", 1, 1, "name role resources ", "create a key pair", cmd_keygen,
+    {"keygen", "FILE", 0, 1, "name role resources kubernetes ", "create a key pair", cmd_keygen,
      "Writes the secret key to FILE with mode 0600, and never overwrites a file. Prints the public key.\n"
      "With --name and --role it prints a whole line for a keys file. An agent's key also needs\n"
-     "--resources. This command needs no coordinator."},
+     "--resources. This command needs no coordinator.\n"
+     "\n"
+     "With --kubernetes it writes no file, and prints all keys of an installation as Secrets:\n"
+     "\n"
+     "  txadmin keygen --kubernetes assent | kubectl create -f -"},
     {"key", "list|add|revoke|show ...", 1, 5, "limit yes force ", "manage keys and their roles", cmd_key,
      "key list                            list the group's keys\n"
      "key add NAME ROLE KEY [RESOURCES]   accept a key, or give an agent's key more RESOURCES\n"
@@ -121,14 +126,17 @@ static const struct command commands[] = {
      "serve, or *. Separate several with commas. Revoking a client's key rolls back its undecided\n"
      "transactions. To replace a coordinator's key, add the new key under the same name, restart the\n"
      "node with it, and then revoke the old key."},
-    {"node", "list|init|add|...", 1, 4, "wait ", "manage the nodes of the group", cmd_node,
+    {"node", "list|form|add|...", 1, 7, "wait create ", "manage the nodes of the group", cmd_node,
      "node list [--wait]             list the nodes, the leader, and how far the others lag\n"
+     "node form ADDRESS...           make these nodes members of one group; safe to repeat\n"
      "node init                      start a new group on the waiting node that --coordinators names\n"
      "node add ID PEER_ADDRESS       add a node that runs with an empty data directory\n"
      "node remove ID                 remove a node, even a dead one\n"
      "node transfer [ID]             make this node the leader, or else the most up-to-date one\n"
      "node replace OLD NEW ADDRESS   add a node in place of another, even a dead one\n"
      "\n"
+     "node form takes the nodes' listen addresses, waits for them, and adds those that are missing. It never\n"
+     "removes a node. It starts a new group only with --create, and only if all nodes are empty.\n"
      "If a node has lost its data, remove it, start it with an empty data directory, and add it again.\n"
      "Run 1, 3 or 5 nodes: a group of 2 or 4 survives no more failures than one of 1 or 3."},
 };
@@ -168,6 +176,9 @@ static const struct conf_key options[] = {
      NULL},
     {"resources", CONF_STRING, &parsed.resources, NULL, "LIST", "resources that an agent may serve, or *", 0, 0,
      NULL},
+    {"kubernetes", CONF_STRING, &parsed.kubernetes, NULL, "NAME", "print Secrets for the Helm release NAME", 0,
+     0, NULL},
+    {"create", CONF_BOOL, &parsed.create, NULL, NULL, "let node form start a new group", 0, 0, NULL},
     {"dir", CONF_STRING, &parsed.dir, NULL, "DIR", "where restore points are stored [~/assent-restore-points]",
      0, 0, NULL},
     {"without", CONF_STRING, &parsed.without, NULL, "LIST", "leave out these resources, separated by commas", 0,

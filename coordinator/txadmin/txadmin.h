@@ -12,7 +12,7 @@
 #include "libtx/shared/util/json.h"
 
 enum {
-    OPERAND_LIMIT = 6, /* one more than any command takes, to detect too many */
+    OPERAND_LIMIT = 8, /* one more than any command takes, to detect too many */
     /* The most databases in one run of setup. This many names always fit into an agent key's list of resources.
      */
     SETUP_DATABASE_LIMIT = 8,
@@ -54,9 +54,9 @@ struct arguments {
     char *identity, *keys; /* NULL: the defaults in net/keys.h */
     bool insecure;
     /* Options of individual commands. */
-    bool all, in_doubt, yes, force, wait;
+    bool all, in_doubt, yes, force, wait, create;
     unsigned older_ms, limit;
-    char *resource, *resources, *name, *role;
+    char *resource, *resources, *name, *role, *kubernetes;
     struct setup_options setup;
     struct lock_options lock;
     char *dir, *without;
@@ -90,6 +90,9 @@ enum exit_status cmd_locks(const struct arguments *a);
 enum exit_status cmd_unlock(const struct arguments *a);
 /* Returns the exit status of the program that it ran, which may be any number. */
 enum exit_status cmd_lock(const struct arguments *a);
+/* node form, and keygen --kubernetes. The caller of the latter has initialized libsodium. */
+enum exit_status node_form(const struct arguments *a);
+enum exit_status keygen_kubernetes(const struct arguments *a);
 struct tx_error;
 /* Adds the value of one --database to a struct setup_options; the callback of a CONF_EACH option. */
 int setup_collect_database(void *options, const char *rest, const char *value, struct tx_error *e);

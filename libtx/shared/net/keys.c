@@ -41,24 +41,31 @@ static int write_all(int fd, const char *text)
     return fsync(fd);
 }
 
-int identity_write(const struct identity *i, const char *path, struct tx_error *e)
+void identity_format(const struct identity *i, char out[IDENTITY_TEXT_SIZE])
 {
     uint8_t seed[crypto_sign_SEEDBYTES];
-    char secret[KEY_TEXT_SIZE], public[KEY_TEXT_SIZE], text[256];
+    char secret[KEY_TEXT_SIZE], public[KEY_TEXT_SIZE];
+
+    crypto_sign_ed25519_sk_to_seed(seed, i->secret_key);
+    key_format(seed, secret);
+    key_format(i->public_key, public);
+    snprintf(out, IDENTITY_TEXT_SIZE, "# The secret of the key %s. Show it to nobody.\n%s%s\n", public,
+             secret_word, secret);
+    sodium_memzero(seed, sizeof seed);
+    sodium_memzero(secret, sizeof secret);
+}
+
+int identity_write(const struct identity *i, const char *path, struct tx_error *e)
+{
+    char text[IDENTITY_TEXT_SIZE];
     int fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600), failed;
 
     if (fd < 0)
         return err_set(e, TX_EIO, "%s: %s%s", path, strerror(errno),
                        errno == EEXIST ? "; a key is never overwritten: choose another name, or remove it"
                                        : "");
-    crypto_sign_ed25519_sk_to_seed(seed, i->secret_key);
-    key_format(seed, secret);
-    key_format(i->public_key, public);
-    snprintf(text, sizeof text, "# The secret of the key %s. Show it to nobody.\n%s%s\n", public, secret_word,
-             secret);
+    identity_format(i, text);
     failed = write_all(fd, text) < 0 || durable_try_sync_name(path) < 0 ? errno : 0;
-    sodium_memzero(seed, sizeof seed);
-    sodium_memzero(secret, sizeof secret);
     sodium_memzero(text, sizeof text);
     close(fd);
     if (failed == 0)

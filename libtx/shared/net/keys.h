@@ -22,6 +22,7 @@ enum {
     KEY_TEXT_SIZE = 44,    /* size of a key in base64, including the NUL */
     KEY_GRANT_LIMIT = 511, /* bytes of an agent's list of resources */
     ROLES_TEXT_SIZE = 64,
+    IDENTITY_TEXT_SIZE = 256,
 };
 
 /* The roles of a key, as a bit mask. docs/security.md lists what each role may do. */
@@ -40,6 +41,8 @@ struct identity {
 };
 
 void identity_generate(struct identity *i);
+/* Writes the content of a key file. The caller wipes it. */
+void identity_format(const struct identity *i, char out[IDENTITY_TEXT_SIZE]);
 /* Creates the file with mode 0600. TX_EIO: cannot write it, or it already exists. */
 int identity_write(const struct identity *i, const char *path, struct tx_error *e);
 /* Reads a key pair from a file. TX_EREFUSED: other users may read the file; TX_EINVAL: not a key file;
