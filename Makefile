@@ -40,6 +40,7 @@ PROGRAMS := $(B)/txcoordd $(B)/txagentd $(B)/txadmin $(B)/txbench
 LIBS     := $(B)/libtx.so $(B)/libtx.a $(B)/libtx-core.so $(B)/libtx-core.a
 
 all: check-raft $(PROGRAMS) $(LIBS) $(EXAMPLES)
+programs: $(PROGRAMS)
 
 # libraft before 0.22 loses acknowledged commits; refuse to build with it.
 check-raft:
@@ -162,8 +163,8 @@ pc_file = sed -e 's|@PREFIX@|$(PREFIX)|; s|@VERSION@|$(VERSION)|; s|@PG_CFLAGS@|
 COMPLETIONS := $(addprefix share/bash-completion/completions/,$(notdir $(PROGRAMS)))
 install_text := install -m644 /dev/stdin
 # These keep their paths below share/assent, so that the links between them work there.
-MANUAL := README.md LICENSE $(wildcard docs/*.* docs/man/* examples/*.* examples/*/* tests/*/README.md tests/*/*/README.md) \
-          tests/bench/bench.json
+MANUAL := README.md LICENSE $(wildcard docs/*.* docs/man/* tests/*/README.md tests/*/*/README.md) \
+          tests/bench/bench.json $(if $(wildcard examples),$(shell find examples -name __pycache__ -prune -o -type f -print))
 # OLD:NEW for each page that an earlier release installed. Its path stays, as a link.
 MOVED_PAGES := packages.md:install.md setup.md:install.md sizing.md:operations.md resources.md:databases.md \
                metrics.md:monitoring.md status-page.md:monitoring.md proof.md:guarantees.md testing.md:contributing.md \
@@ -234,6 +235,12 @@ wheel:
 	@ASSENT_LIBRARY=bundled $(PYTHON) -m pip wheel --quiet --no-build-isolation --no-index --wheel-dir build/wheel .
 	@ls build/wheel/*.whl
 
+# BASE replaces the Containerfile's base image, and ENGINE chooses buildah, podman or docker.
+IMAGE := localhost/assent:$(VERSION)
+BASE  :=
+image:
+	@libtx/packaging/image/build '$(IMAGE)' $(VERSION) build/image/assent.tar '$(BASE)'
+
 # What systemd thinks of the units: 0 is the safest, 10 the most exposed.
 systemd-score:
 	@mkdir -p $(B) && $(foreach u,$(UNIT_FILES),$(call unit,$(u).in) > $(B)/$(notdir $(u)) && \
@@ -249,6 +256,7 @@ make                  build the programs and the library, in build/release
 make install          install them; PREFIX=/usr/local DESTDIR= (also: uninstall)
 make deb              build Debian packages, in build/deb
 make wheel            build the Python wheel, in build/wheel
+make image            build the container image, in build/image; IMAGE= BASE=
 make deps             install the missing tools and servers with apt
 make demo             kill every part in turn while money moves; check the books
 make run              start servers and daemons to try by hand
@@ -271,5 +279,5 @@ help: ; @:$(info $(HELP))
 
 -include $(shell find $(B) -name '*.d' 2>/dev/null)
 
-.PHONY: all check-raft deps install uninstall install-python uninstall-python deb wheel systemd-score clean help
+.PHONY: all programs check-raft deps install uninstall install-python uninstall-python deb wheel image systemd-score clean help
 .SECONDARY:
