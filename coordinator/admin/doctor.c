@@ -396,7 +396,7 @@ static void check_agent(const struct leader_resource *r, cJSON *findings)
     else if (!r->up)
         add_finding(findings, "error", "agent",
                     "txadmin resource test NAME says what to do, such as correcting a setting or the password "
-                    "file (passfile). The agent keeps retrying",
+                    "file (password_file or passfile). The agent keeps retrying",
                     "its agent %s cannot reach it: %s", r->agent,
                     r->error != NULL ? r->error : "no reason given");
     else

@@ -140,7 +140,7 @@ static int check_settings(const char *settings, struct tx_error *e)
     if (secret_within(settings))
         return err_set(e, TX_EREFUSED,
                        "the settings contain a secret, which the registry must not store: name a file at the "
-                       "agent (passfile=…), or give the secret to the agent's process (txagentd(8), "
+                       "agent (password_file=…), or give the secret to the agent's process (txagentd(8), "
                        "RESOURCES)");
     for (const char *p = settings; *p != '\0'; p++) {
         if (iscntrl((unsigned char)*p))

@@ -35,8 +35,9 @@ void setup_put_pair(FILE *f, const char *keyword, const char *value)
 
 static bool is_relative_file(const char *keyword, const char *value)
 {
-    static const char *const files[] = {"passfile",    "unix_socket", "ssl-ca", "ssl-cert", "ssl-key",
-                                        "sslrootcert", "sslcert",     "sslkey", "sslcrl",   "sslcrldir"};
+    static const char *const files[] = {"passfile", "unix_socket", "ssl-ca",       "ssl-cert",
+                                        "ssl-key",  "sslrootcert", "sslcert",      "sslkey",
+                                        "sslcrl",   "sslcrldir",   "password_file"};
 
     /* @ begins an abstract socket's name, : follows an OpenSSL engine's, and "system" is OpenSSL's own store.
      */

@@ -257,7 +257,8 @@ static int configure_database(const struct setup *s, const struct setup_database
     if (setup_find_pair(d->settings, "user", NULL, value) == NULL &&
         strcmp(setup_database_value(d, "user", SETUP_AGENT_ROLE, value), SETUP_AGENT_ROLE) == 0)
         setup_put_pair(f, "user", SETUP_AGENT_ROLE);
-    if (setup_database_value(d, "passfile", NULL, value) == NULL && *d->password == '\0')
+    if (setup_database_value(d, "passfile", NULL, value) == NULL &&
+        setup_database_value(d, "password_file", NULL, value) == NULL && *d->password == '\0')
         setup_put_pair(f, "passfile", setup_path(s, password_file(d), path));
     fclose(f);
     snprintf(key, sizeof key, "resource.%s", d->name);

@@ -14,7 +14,8 @@ static int read_settings(const struct setup *s, struct setup_database *d, const 
     int rc;
 
     if (secret_within(text))
-        return err_set(e, TX_EINVAL, "leave the password out. Setup creates one, or uses your passfile=FILE");
+        return err_set(e, TX_EINVAL,
+                       "leave the password out. Setup creates one, or uses your password_file=FILE");
     rc = d->dialect != NULL ? setup_read_mariadb(d, text, e) : setup_read_postgresql(s, d, text, e);
     return rc == TX_OK ? setup_check_pairs("the settings", d->settings, e) : rc;
 }

@@ -7,6 +7,8 @@
 #include <unistd.h>
 
 #include "coordinator/txadmin/setup.h"
+#include "libtx/shared/util/secret_file.h"
+#include "participant/postgresql/settings.h"
 
 #define POSTGRESQL_SOCKETS "/var/run/postgresql" /* where Debian's servers have their sockets */
 
@@ -105,7 +107,7 @@ static void read_passfile(struct setup_database *d)
 
 static int resolve_settings(const struct setup *s, struct setup_database *d, struct tx_error *e)
 {
-    char service[SETUP_TEXT_SIZE], user[SETUP_TEXT_SIZE], dbname[SETUP_TEXT_SIZE];
+    char service[SETUP_TEXT_SIZE], user[SETUP_TEXT_SIZE], dbname[SETUP_TEXT_SIZE], path[SETUP_TEXT_SIZE];
     const char *named = setup_find_pair(d->settings, "service", NULL, service);
     FILE *f = fmemopen(d->resolved, sizeof d->resolved, "w");
     int rc;
@@ -120,15 +122,17 @@ static int resolve_settings(const struct setup *s, struct setup_database *d, str
     if (setup_database_value(d, "dbname", NULL, dbname) == NULL &&
         strcmp(setup_database_value(d, "user", SETUP_AGENT_ROLE, user), SETUP_AGENT_ROLE) == 0)
         return err_set(e, TX_EINVAL, "the settings need a dbname, as in " SETUP_EXAMPLE);
+    if (setup_database_value(d, "password_file", NULL, path) != NULL)
+        return secret_file_read_password(path, d->password, sizeof d->password, e);
     if (setup_database_value(d, "password", NULL, d->password) == NULL)
         read_passfile(d);
     return TX_OK;
 }
 
-int setup_read_postgresql(const struct setup *s, struct setup_database *d, const char *text, struct tx_error *e)
+static int put_settings(struct setup_database *d, const struct pg_settings *split, struct tx_error *e)
 {
     char *why = NULL;
-    PQconninfoOption *given = PQconninfoParse(text, &why);
+    PQconninfoOption *given = PQconninfoParse(split->conninfo, &why);
     FILE *f;
 
     if (given == NULL) {
@@ -145,7 +149,20 @@ int setup_read_postgresql(const struct setup *s, struct setup_database *d, const
     PQconninfoFree(given);
     if (f == NULL)
         return err_set(e, TX_ENOMEM, "out of memory");
-    return setup_close_text(f, sizeof d->settings, e) == TX_OK ? resolve_settings(s, d, e) : e->code;
+    if (*split->password_file != '\0')
+        setup_put_setting(f, "password_file", split->password_file);
+    return setup_close_text(f, sizeof d->settings, e);
+}
+
+int setup_read_postgresql(const struct setup *s, struct setup_database *d, const char *text, struct tx_error *e)
+{
+    struct pg_settings split;
+    int rc = rm_pg_settings_load(&split, text, e);
+
+    if (rc == TX_OK)
+        rc = put_settings(d, &split, e);
+    rm_pg_settings_release(&split);
+    return rc == TX_OK ? resolve_settings(s, d, e) : rc;
 }
 
 /* psql */

@@ -55,7 +55,7 @@ static const struct command commands[] = {
      "resource test NAME                    let its agents test it; exit status 3 if a check fails\n"
      "\n"
      "SETTINGS is one argument, such as \"host=db1 dbname=bank user=assent_agent\"; see txagentd(8).\n"
-     "It must not contain a password: name a file on the agent's machine with passfile=FILE."},
+     "It must not contain a password: name a file on the agent's machine with password_file=FILE."},
     {"sessions", "", 0, 0, "limit ", "list the sessions of applications", cmd_sessions,
      "SILENT is the time since the application's last message. When it reaches the session's timeout,\n"
      "the session expires and its undecided transactions are rolled back."},

@@ -61,7 +61,7 @@ static const struct rm_remedy mariadb_connect_remedies[] = {
     {"is not loaded", "check that the user exists for the agent's host, and that the server has the "
                       "authentication plugin of that user (ALTER USER ... IDENTIFIED WITH)"},
     {"Access denied",
-     "put the user's password into the agent's passfile (passfile=…, MYSQL_PWD), and let the user "
+     "put the user's password into the agent's password_file (or passfile, or MYSQL_PWD), and let the user "
      "in from the agent's host; REQUIRE SSL needs ssl-ca=FILE"},
     {"", "start the server, or correct the settings (txadmin resource alter)"},
 };

@@ -596,7 +596,7 @@ static void io_broken(struct maria_conn *c)
     }
     snprintf(text, sizeof text, "%s%s", mysql_errno(c->my) != 0 ? mysql_error(c->my) : "connection lost",
              mysql_errno(c->my) == MARIADB_DENIED && rm_mariadb_settings_has_trailing_blank(&c->rm->settings)
-                 ? "; the password in its passfile ends with a blank"
+                 ? "; the password in its file ends with a blank"
                  : "");
     rm_conn_lost(&c->base, text);
 }

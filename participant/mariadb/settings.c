@@ -2,14 +2,13 @@
 #include "participant/mariadb/settings.h"
 
 #include <ctype.h>
-#include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "libtx/shared/util/conf.h"
 #include "libtx/shared/util/conninfo.h"
-#include "libtx/shared/util/textfile.h"
+#include "libtx/shared/util/secret_file.h"
 
 enum { RECEIPTS_MIN_MS = 3600000 };
 
@@ -23,6 +22,7 @@ static struct conf_key maria_settings_key(struct maria_settings *s, const char *
         {.name = "user", .type = CONF_STRING, .target = &s->user},
         {.name = "password", .type = CONF_STRING, .target = &s->password},
         {.name = "passfile", .type = CONF_STRING, .target = &s->passfile},
+        {.name = "password_file", .type = CONF_STRING, .target = &s->passfile},
         {.name = "dbname", .type = CONF_STRING, .target = &s->dbname},
         {.name = "ssl", .type = CONF_BOOL, .target = &s->tls},
         {.name = "ssl-ca", .type = CONF_STRING, .target = &s->ssl_ca},
@@ -49,15 +49,21 @@ static int maria_settings_one(struct maria_settings *s, const char *keyword, con
     if (k.name == NULL && after_password)
         return err_set(e, TX_EINVAL,
                        "the password is followed by an unknown keyword; put a password with blanks into "
-                       "single quotes, or into a passfile");
+                       "single quotes, or into a password_file");
     if (k.name == NULL)
-        return err_set(
-            e, TX_EINVAL,
-            "\"%s\" is not a keyword; write host, port, unix_socket, user, password, passfile, dbname, "
-            "ssl, ssl-ca, ssl-cert, ssl-key, ssl-verify or receipts",
-            keyword);
+        return err_set(e, TX_EINVAL,
+                       "\"%s\" is not a keyword; write host, port, unix_socket, user, password, password_file, "
+                       "dbname, ssl, ssl-ca, ssl-cert, ssl-key, ssl-verify or receipts",
+                       keyword);
+    if (k.target == &s->passfile)
+        s->says_password_file = strcmp(keyword, "password_file") == 0;
     rc = conf_value_set(&k, NULL, value, e);
     return rc == TX_OK ? rc : err_wrap(e, rc, "%s", keyword);
+}
+
+static const char *maria_settings_file_keyword(const struct maria_settings *s)
+{
+    return s->says_password_file ? "password_file" : "passfile";
 }
 
 static int maria_settings_check(const struct maria_settings *s, struct tx_error *e)
@@ -71,7 +77,7 @@ static int maria_settings_check(const struct maria_settings *s, struct tx_error 
     if (s->dbname != NULL && strchr(s->dbname, '`') != NULL)
         return err_set(e, TX_EINVAL, "dbname: a name with ` is not possible");
     if (s->password != NULL && s->passfile != NULL)
-        return err_set(e, TX_EINVAL, "password and passfile; one of them is enough");
+        return err_set(e, TX_EINVAL, "password and %s; one of them is enough", maria_settings_file_keyword(s));
     return rm_mariadb_settings_password(s, password, e);
 }
 
@@ -103,38 +109,16 @@ void rm_mariadb_settings_release(struct maria_settings *s)
         free(strings[i]);
 }
 
-/* Takes the first line of the password file as the password. */
-static int take_password(void *arg, char *line, unsigned number, struct tx_error *e)
-{
-    char *out = arg;
-
-    if (number == 1 && strlen(line) >= MARIA_USER_SIZE)
-        return err_set(e, TX_EINVAL, "a password has at most %d bytes", MARIA_USER_SIZE - 1);
-    if (number == 1)
-        strcpy(out, line);
-    else if (*out == '\0' && *line != '\0')
-        return err_set(e, TX_EINVAL, "the password is expected in the first line, which is empty");
-    return TX_OK;
-}
-
 int rm_mariadb_settings_password(const struct maria_settings *s, char out[MARIA_USER_SIZE], struct tx_error *e)
 {
     const char *given = s->password != NULL ? s->password : getenv("MYSQL_PWD");
     int rc;
-    FILE *f;
 
     snprintf(out, MARIA_USER_SIZE, "%s", given == NULL ? "" : given);
     if (s->passfile == NULL)
         return TX_OK;
-    out[0] = '\0';
-    f = fopen(s->passfile, "re");
-    if (f == NULL)
-        return err_set(e, TX_EINVAL, "passfile %.100s: %s", s->passfile, strerror(errno));
-    rc = secret_check_file(fileno(f), e);
-    rc = rc == TX_OK ? textfile_each_line(f, s->passfile, take_password, out, e)
-                     : err_wrap(e, rc, "%.100s", s->passfile);
-    fclose(f);
-    return rc == TX_OK ? rc : err_wrap(e, rc, "passfile");
+    rc = secret_file_read_password(s->passfile, out, MARIA_USER_SIZE, e);
+    return rc == TX_OK ? rc : err_wrap(e, rc, "%s", maria_settings_file_keyword(s));
 }
 
 bool rm_mariadb_settings_has_trailing_blank(const struct maria_settings *s)

@@ -10,6 +10,7 @@ enum { MARIA_USER_SIZE = 256 };
 
 struct maria_settings {
     char *host, *user, *password, *passfile, *dbname, *unix_socket; /* each is NULL if the settings omit it */
+    bool says_password_file; /* `passfile` was given under its other keyword */
     char *ssl_ca, *ssl_cert, *ssl_key;
     unsigned port;
     bool tls, ssl_verify; /* TLS is required if the settings ask for it or name a certificate */

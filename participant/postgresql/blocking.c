@@ -31,11 +31,14 @@ struct pg_blocking rm_pg_blocking_new(unsigned within_ms)
 
 bool rm_pg_blocking_connect(struct pg_blocking *b, const char *settings, const char *name)
 {
-    const char *keywords[] = {"dbname", "fallback_application_name", "client_encoding", NULL};
-    const char *values[] = {settings, name, "UTF8", NULL};
     PostgresPollingStatusType status = PGRES_POLLING_WRITING;
+    struct pg_settings s;
 
-    b->pg = PQconnectStartParams(keywords, values, 1);
+    if (rm_pg_settings_load(&s, settings, &b->login_error) == TX_OK)
+        b->pg = PQconnectStartParams(
+            (const char *const[]){"dbname", "fallback_application_name", "client_encoding", "password", NULL},
+            (const char *const[]){s.conninfo, name, "UTF8", s.password, NULL}, 1);
+    rm_pg_settings_release(&s);
     while (status != PGRES_POLLING_OK) {
         if (b->pg == NULL || status == PGRES_POLLING_FAILED || PQstatus(b->pg) == CONNECTION_BAD ||
             !blocking_wait(b, status == PGRES_POLLING_READING ? POLLIN : POLLOUT))
@@ -71,7 +74,7 @@ void rm_pg_blocking_why(const struct pg_blocking *b, const PGresult *r, char *ou
     if (r != NULL)
         rm_pg_error_text(r, out, size);
     else if (b->pg == NULL)
-        snprintf(out, size, "out of memory");
+        snprintf(out, size, "%s", b->login_error.code != TX_OK ? b->login_error.msg : "out of memory");
     else
         rm_pg_one_line(PQstatus(b->pg) == CONNECTION_OK ? "" : PQerrorMessage(b->pg), out, size);
     if (out[0] == '\0')

@@ -35,6 +35,7 @@ static const char tls_only_remedy[] =
 
 /* What to do about a failed connection. A translated or unknown message gets the general advice at the end. */
 static const struct rm_remedy pg_connect_remedies[] = {
+    {"password_file: ", "correct that file on the agent's machine; the agent reads it for each new connection"},
     {"certificate verify failed",
      "its certificate is not signed by the CA in sslrootcert: correct sslrootcert (txadmin "
      "resource alter), or the server's ssl_cert_file; if neither changed, somebody may be "
@@ -53,7 +54,8 @@ static const struct rm_remedy pg_connect_remedies[] = {
     {"client certificate", "give the agent a certificate for its role (sslcert, sslkey), signed by what "
                            "the server's ssl_ca_file has"},
     {"private key file", "make it readable only by the agent's user (chmod 600)"},
-    {"password", "put the role's password into the agent's passfile (passfile=…, PGPASSFILE or ~/.pgpass), for "
+    {"password", "put the role's password into the agent's password_file, or into its passfile (passfile=…, "
+                 "PGPASSFILE or ~/.pgpass) for "
                  "this host, port, database and user; a blank at the end of its line counts as a part of it"},
     {"pg_hba.conf", "admit the agent's role: add a line for it to the server's pg_hba.conf, and reload"},
     {"does not exist", "correct dbname or user (txadmin resource alter), or make them: "

@@ -108,7 +108,7 @@ void rm_pg_conn_start(struct rm_conn *conn)
 void rm_pg_conn_disconnect(struct rm_conn *conn, char why[TEXT_LIMIT + 1])
 {
     struct pg_conn *c = (struct pg_conn *)conn;
-    const char *said = c->pg == NULL ? "" : PQerrorMessage(c->pg);
+    const char *said = c->pg == NULL ? c->login_error.msg : PQerrorMessage(c->pg);
 
     rm_pg_one_line(*said == '\0' ? why : said, why, TEXT_LIMIT + 1);
     for (int i = 0; i < c->reply.n; i++)
@@ -480,7 +480,7 @@ static void session_step(uv_poll_t *handle, int status, int events)
 
 /* Starts to connect. The operator's settings override the keys before "dbname", but not those after it. `hosts`
  * and `addresses` come from a DNS look-up; if they are NULL, the settings say where to connect. */
-static PGconn *session_dial(const char *settings, const char *hosts, const char *addresses)
+static PGconn *session_dial(const struct pg_settings *s, const char *hosts, const char *addresses)
 {
     const char *keys[] = {"fallback_application_name",
                           "keepalives_idle",
@@ -489,17 +489,23 @@ static PGconn *session_dial(const char *settings, const char *hosts, const char 
                           "tcp_user_timeout",
                           "dbname",
                           "client_encoding",
+                          "password",
                           hosts == NULL ? NULL : "host",
                           "hostaddr",
                           NULL};
-    const char *values[] = {"txagentd", "10", "5", "3", "30000", settings, "UTF8", hosts, addresses, NULL};
+    const char *values[] = {"txagentd", "10",        "5",   "3",       "30000", s->conninfo,
+                            "UTF8",     s->password, hosts, addresses, NULL};
 
     return PQconnectStartParams(keys, values, 1);
 }
 
 static void session_connect_to(struct pg_conn *c, const char *hosts, const char *addresses)
 {
-    c->pg = session_dial(c->rm->settings, hosts, addresses);
+    struct pg_settings s;
+
+    if (rm_pg_settings_load(&s, c->rm->settings, &c->login_error) == TX_OK)
+        c->pg = session_dial(&s, hosts, addresses);
+    rm_pg_settings_release(&s);
     if (c->pg != NULL)
         PQsetNoticeReceiver(c->pg, rm_pg_standby_notice, c);
     if (PQstatus(c->pg) == CONNECTION_BAD ||
@@ -547,10 +553,13 @@ void rm_pg_session_connect(struct rm_conn *conn)
 {
     struct pg_conn *c = (struct pg_conn *)conn;
     PQconninfoOption *options;
+    struct pg_settings s;
 
     c->rm = (struct pg_rm *)conn->pool;
     c->cache.limit = conn->pool->options.statement_cache;
-    options = PQconninfoParse(c->rm->settings, NULL);
+    options =
+        rm_pg_settings_split(&s, c->rm->settings, NULL) == TX_OK ? PQconninfoParse(s.conninfo, NULL) : NULL;
+    rm_pg_settings_release(&s);
     if (!rm_resolve(conn, session_host(options), session_resolved))
         session_connect_to(c, NULL, NULL);
     PQconninfoFree(options);

@@ -62,13 +62,24 @@ static int rm_pg_check_passfile(const PQconninfoOption *options, struct tx_error
             path = options->val;
     }
     snprintf(usual, sizeof usual, "%s/.pgpass", home != NULL ? home : "");
-    return textfile_check_plain(path != NULL ? path : usual, e);
+    return textfile_check_plain(path != NULL ? path : usual, e) == TX_OK ? TX_OK
+                                                                         : err_wrap(e, TX_EINVAL, "passfile");
+}
+
+static int rm_pg_check_sole_password(const PQconninfoOption *options, struct tx_error *e)
+{
+    for (; options->keyword != NULL; options++) {
+        if (options->val != NULL && *options->val != '\0' &&
+            (strcmp(options->keyword, "password") == 0 || strcmp(options->keyword, "passfile") == 0))
+            return err_set(e, TX_EINVAL, "%s and password_file; one of them is enough", options->keyword);
+    }
+    return TX_OK;
 }
 
 /* Checks the connection string. Omits libpq's error text, which could show part of an unquoted password. */
-static int rm_pg_check_settings(const char *settings, struct tx_error *e)
+static int rm_pg_check_settings(const struct pg_settings *s, struct tx_error *e)
 {
-    PQconninfoOption *parsed = PQconninfoParse(settings, NULL);
+    PQconninfoOption *parsed = PQconninfoParse(s->conninfo, NULL);
     int rc;
 
     if (parsed == NULL)
@@ -76,16 +87,20 @@ static int rm_pg_check_settings(const char *settings, struct tx_error *e)
             e, TX_EINVAL,
             "the settings are not a libpq connection string; write postgresql host=… dbname=… user=…, and "
             "values with blanks in single quotes");
-    rc = rm_pg_check_passfile(parsed, e);
+    rc = *s->password_file != '\0' ? rm_pg_check_sole_password(parsed, e) : rm_pg_check_passfile(parsed, e);
     PQconninfoFree(parsed);
-    return rc == TX_OK ? rc : err_wrap(e, rc, "passfile");
+    return rc;
 }
 
 static int rm_pg_open(struct rm **out, const struct rm_options *options, struct tx_error *e)
 {
     struct pg_rm *rm;
-    int rc = rm_pg_check_settings(options->settings, e);
+    struct pg_settings s;
+    int rc = rm_pg_settings_load(&s, options->settings, e);
 
+    if (rc == TX_OK)
+        rc = rm_pg_check_settings(&s, e);
+    rm_pg_settings_release(&s);
     if (rc != TX_OK)
         return rc;
     rm = calloc(1, sizeof *rm);

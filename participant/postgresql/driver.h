@@ -31,6 +31,7 @@
 #include "participant/postgresql/parallel_commit.h"
 #include "participant/postgresql/pool_size.h"
 #include "participant/postgresql/privileges.h"
+#include "participant/postgresql/settings.h"
 #include "participant/postgresql/statement_cache.h"
 #include "participant/rm/pool.h"
 
@@ -135,7 +136,7 @@ struct pg_job {
 
 struct pg_rm {
     struct rm_pool pool; /* must be first, because it is cast to this struct */
-    char *settings;      /* libpq's connection string; owned */
+    char *settings;      /* see settings.h; owned */
     struct pg_pool_size pool_size;
     struct pg_wrong_names wrong_names;
     char prefix[GID_SIZE]; /* the prefix of this group's gids, from the last list(); "": not known yet */
@@ -165,8 +166,9 @@ struct pg_conn {
     struct rm_conn base; /* must be first, because it is cast to this struct */
     struct pg_rm *rm;
     PGconn *pg;
-    struct pg_job *job; /* gets the results of the request in flight: the pool's job, or `own` */
-    struct pg_job own;  /* the job that opens or cleans the connection */
+    struct tx_error login_error; /* why `pg` is NULL, if the password file is at fault */
+    struct pg_job *job;          /* gets the results of the request in flight: the pool's job, or `own` */
+    struct pg_job own;           /* the job that opens or cleans the connection */
     bool in_flight;
     char role[PG_USER_SIZE]; /* the role from SET ROLE; "": the agent's own */
     bool cancelled;          /* a cancel request may still be on its way, and must not hit another job */
@@ -261,7 +263,8 @@ void rm_pg_pooler_tick(struct rm_pool *pool);
 /* A thread's own connection: blocking.c */
 
 struct pg_blocking {
-    PGconn *pg; /* the caller must PQfinish() it */
+    PGconn *pg;                  /* the caller must PQfinish() it */
+    struct tx_error login_error; /* as in struct pg_conn */
     unsigned within_ms;
     uint64_t deadline_ms; /* covers connecting and all statements */
 };

@@ -39,7 +39,8 @@ static void try_postgresql(const char *text)
 
     PQconninfoOption *parsed = PQconninfoParse(text, NULL);
 
-    fuzz_check(rm_find("postgresql")->open(&rm, &options, &e) == TX_EINVAL && *e.msg != '\0');
+    fuzz_check(rm_find("postgresql")->open(&rm, &options, &e) != TX_OK);
+    fuzz_check((e.code == TX_EINVAL || e.code == TX_EREFUSED) && *e.msg != '\0');
     for (const PQconninfoOption *o = parsed; o != NULL && o->keyword != NULL; o++) {
         if (strstr(o->keyword, "password") != NULL && o->val != NULL && *o->val != '\0')
             fuzz_check(secret_within(text));
@@ -69,9 +70,10 @@ void fuzz_settings_run(const uint8_t *data, size_t len)
     char *text = fuzz_text(data, len);
 
     /* The driver opens a passfile, which could block on a device. */
-    if (strstr(text, "/dev") == NULL && strstr(text, "/proc") == NULL)
+    if (strstr(text, "/dev") == NULL && strstr(text, "/proc") == NULL) {
         try_mariadb(text);
-    try_postgresql(text);
+        try_postgresql(text);
+    }
     try_http(text);
     free(text);
 }
@@ -82,6 +84,8 @@ void fuzz_settings_seed(struct fuzz_sink *to)
     fuzz_put_text(to,
                   "unix_socket = /run/mysqld.sock user=a\\ b receipts=2d ssl-verify=no ssl-cert=c ssl-key=k");
     fuzz_put_text(to, "user=u host=h passfile=/nowhere");
+    fuzz_put_text(to, "user='u'password_file='/no where'host=h");
+    fuzz_put_text(to, "postgres://u@h/bank?password_file=%2Fnowhere&port=1");
     fuzz_put_text(to, "host=h dbname=bank user=u sslmode=verify-full sslrootcert='/ca pem' connect_timeout=5");
     fuzz_put_text(to, "postgresql://user@host:5432/bank?sslmode=require&application_name=a%20b");
     fuzz_put_text(to, "password=a b=c");

@@ -13,7 +13,7 @@
 #include <sys/param.h>
 #include <unistd.h>
 
-#include "libtx/shared/util/conninfo.h"
+#include "libtx/shared/util/secret_file.h"
 #include "libtx/shared/util/textfile.h"
 
 enum {
@@ -91,14 +91,8 @@ static int take_token(void *arg, char *line, unsigned number, struct tx_error *e
 
 static int read_token(struct http_guard *g, const char *path, struct tx_error *e)
 {
-    FILE *f = fopen(path, "re");
-    int rc;
+    int rc = secret_file_each_line(path, take_token, g, e);
 
-    if (f == NULL)
-        return err_set(e, TX_EIO, "cannot read %s: %s", path, strerror(errno));
-    rc = secret_check_file(fileno(f), e);
-    rc = rc == TX_OK ? textfile_each_line(f, path, take_token, g, e) : err_wrap(e, rc, "%s", path);
-    fclose(f);
     if (rc == TX_OK && !g->has_token)
         return err_set(e, TX_EINVAL, "%s contains no token; " TOKEN_REMEDY, path);
     return rc;
@@ -176,6 +170,7 @@ struct http_visit {
     uint64_t deadline_ms;
     uint64_t id;
     char path[HTTP_PATH_LIMIT + 1];
+    bool is_anonymous; /* the request is a probe without the token */
     unsigned status;
     struct MHD_Response *response;
 };
@@ -283,6 +278,11 @@ static bool is_authorized(const struct http_guard *g, struct MHD_Connection *c)
     return is_admitted;
 }
 
+static bool needs_token(const char *path)
+{
+    return strcmp(path, "/healthz") != 0 && strcmp(path, "/readyz") != 0;
+}
+
 /* Refuses a request whose headers are not acceptable. HTTP/1.0 may omit Host, as the probes of load balancers
  * do. That is safe because a browser always sends it. */
 static enum MHD_Result check_headers(const struct http *h, struct MHD_Connection *c, const char *path,
@@ -294,7 +294,7 @@ static enum MHD_Result check_headers(const struct http *h, struct MHD_Connection
     if (!is_probe && !http_guard_knows_host(&h->guard, host))
         return http_refuse(c, MHD_HTTP_MISDIRECTED_REQUEST,
                            "Unknown host name. Use the IP address, or add the name to http_hosts.\n");
-    if (!is_authorized(&h->guard, c))
+    if (needs_token(path) && !is_authorized(&h->guard, c))
         return http_refuse(c, MHD_HTTP_UNAUTHORIZED,
                            "Send the content of http_token_file as a bearer token, or as the password.\n");
     if (strcmp(method, "GET") != 0 && strcmp(method, "HEAD") != 0)
@@ -310,7 +310,7 @@ static enum MHD_Result check_headers(const struct http *h, struct MHD_Connection
 static enum MHD_Result visit_advance(struct http *h, struct http_visit *v, const char *path)
 {
     struct MHD_Response *response;
-    bool waits;
+    bool waits, is_anonymous = !is_authorized(&h->guard, v->connection);
 
     pthread_mutex_lock(&h->lock);
     waits = v->state == VISIT_OPEN && !h->is_closing;
@@ -319,6 +319,7 @@ static enum MHD_Result visit_advance(struct http *h, struct http_visit *v, const
     visit_enter(v, waits ? VISIT_QUEUED : VISIT_OPEN);
     if (waits) {
         snprintf(v->path, sizeof v->path, "%s", path);
+        v->is_anonymous = is_anonymous;
         v->id = ++h->last_request_id;
         MHD_suspend_connection(v->connection);
         uv_async_send(&h->wake);
@@ -379,10 +380,23 @@ static void on_http_connection(void *arg, struct MHD_Connection *c, void **visit
 
 /* The following functions run on the daemon's loop. */
 
+/* Builds a response that reveals only the status. It ends the connection, so that nobody can keep one without
+ * the token. */
+static struct MHD_Response *response_new_anonymous(unsigned status)
+{
+    struct MHD_Response *r =
+        response_new(plain_answer(status, status == MHD_HTTP_OK ? "ok\n" : "unavailable\n"));
+
+    if (r == NULL || MHD_add_response_header(r, "Connection", "close") == MHD_YES)
+        return r;
+    MHD_destroy_response(r);
+    return NULL;
+}
+
 static void visit_answer(struct http_visit *v, struct http_response answer)
 {
     v->status = answer.status;
-    v->response = response_new(answer);
+    v->response = v->is_anonymous ? response_new_anonymous(answer.status) : response_new(answer);
     visit_enter(v, VISIT_ANSWERED);
     MHD_resume_connection(v->connection);
 }
@@ -424,6 +438,18 @@ static void http_dispatch(const struct http *h, struct http_request request)
     http_answer_text(&request, MHD_HTTP_NOT_FOUND, "No such page. Try /metrics, /healthz or /readyz.\n");
 }
 
+/* Lets all waiting anonymous requests for a path share one answer. So a flood of them takes no more turns than
+ * a single client does. */
+static void visit_gather(struct http *h, const struct http_visit *first)
+{
+    for (struct http_visit *v = h->visits; v < h->visits + HTTP_CONNECTION_LIMIT; v++) {
+        if (v->state == VISIT_QUEUED && v->is_anonymous && strcmp(v->path, first->path) == 0) {
+            v->state = VISIT_ROUTED;
+            v->id = first->id;
+        }
+    }
+}
+
 /* Takes the oldest queued request, as a copy, because its entry may be reused as soon as it is answered. */
 static bool visit_take_oldest(struct http *h, struct http_visit *copy)
 {
@@ -437,6 +463,8 @@ static bool visit_take_oldest(struct http *h, struct http_visit *copy)
     if (oldest != NULL) {
         oldest->state = VISIT_ROUTED;
         *copy = *oldest;
+        if (oldest->is_anonymous)
+            visit_gather(h, oldest);
     }
     pthread_mutex_unlock(&h->lock);
     return oldest != NULL;

@@ -3,6 +3,9 @@
  * libmicrohttpd's own thread reads and writes the sockets, and refuses what the guard does not allow. Only
  * the routes run on the daemon's loop, one at a time and with a pause in between. So neither a slow reader nor
  * a flood of requests holds up a commit. Call all functions on the loop.
+ *
+ * /healthz and /readyz need no token. Without it, a client gets the status of the route's answer, but not its
+ * body.
  */
 #ifndef ASSENT_DAEMON_HTTP_H
 #define ASSENT_DAEMON_HTTP_H

@@ -13,6 +13,7 @@
 
 #include "libtx/shared/protocol/protocol.h"
 #include "libtx/shared/util/durable.h"
+#include "libtx/shared/util/secret_file.h"
 #include "libtx/shared/util/textfile.h"
 
 enum { KEY_LINE = 1024, BASE64 = sodium_base64_VARIANT_URLSAFE_NO_PADDING };
@@ -74,19 +75,25 @@ int identity_write(const struct identity *i, const char *path, struct tx_error *
     return err_set(e, TX_EIO, "%s: %s", path, strerror(failed));
 }
 
-/* Refuses a file that has any of the permission bits in `mask`. For the error message, `what` says what these
- * bits would let other users do. */
-static int check_mode(int fd, const char *path, mode_t mask, const char *what, struct tx_error *e)
+/* A secret key must be private. Everybody may read a keys file, but only its owner may write it. */
+static int check_mode(int fd, const char *path, bool is_secret, struct tx_error *e)
 {
     struct stat st;
+    int rc;
 
     if (fstat(fd, &st) < 0)
         return err_set(e, TX_EIO, "%s: %s", path, strerror(errno));
     if (!S_ISREG(st.st_mode))
         return err_set(e, TX_EINVAL, "%s: is not a file", path);
-    if ((st.st_mode & mask) != 0)
-        return err_set(e, TX_EREFUSED, "%s: users other than its owner may %s (mode %03o): chmod %03o %s", path,
-                       what, st.st_mode & 0777U, st.st_mode & 0777U & ~mask, path);
+    if (is_secret) {
+        rc = secret_file_check(fd, e);
+        return rc == TX_OK ? rc : err_wrap(e, rc, "%s", path);
+    }
+    if ((st.st_mode & 022) != 0)
+        return err_set(e, TX_EREFUSED,
+                       "%s: users other than its owner may write this file, and so choose who is trusted (mode "
+                       "%03o): chmod %03o %s",
+                       path, st.st_mode & 0777U, st.st_mode & 0755U, path);
     return TX_OK;
 }
 
@@ -113,9 +120,9 @@ static int secret_line(void *arg, char *line, unsigned number, struct tx_error *
 }
 
 /* Checks the file with check_mode(), and opens it as *f. Takes ownership of `fd`, even on failure. */
-static int open_checked(FILE **f, int fd, const char *path, mode_t mask, const char *what, struct tx_error *e)
+static int open_checked(FILE **f, int fd, const char *path, bool is_secret, struct tx_error *e)
 {
-    int rc = check_mode(fd, path, mask, what, e);
+    int rc = check_mode(fd, path, is_secret, e);
 
     *f = rc == TX_OK ? fdopen(fd, "r") : NULL;
     if (*f != NULL)
@@ -139,7 +146,7 @@ int identity_load(struct identity *i, const char *path, struct tx_error *e)
 
     if (fd < 0)
         return err_set(e, errno == EACCES ? TX_EREFUSED : TX_EIO, "%s: %s", path, strerror(errno));
-    rc = open_checked(&f, fd, path, 077, "read this secret", e);
+    rc = open_checked(&f, fd, path, true, e);
     if (rc != TX_OK)
         return rc;
     rc = textfile_each_line(f, path, secret_line, &search, e);
@@ -401,7 +408,7 @@ int keyring_load(struct keyring *r, const char *path, struct tx_error *e)
     *r = (struct keyring){0};
     if (fd < 0)
         return err_set(e, TX_EIO, "%s: %s", path, strerror(errno));
-    rc = open_checked(&f, fd, path, 022, "write this file, and so choose who is trusted", e);
+    rc = open_checked(&f, fd, path, false, e);
     if (rc != TX_OK)
         return rc;
     rc = textfile_each_line(f, path, keyring_line, r, e);

@@ -1,7 +1,7 @@
 /* keys: a program's own key pair, and the public keys of others with their names and roles.
  *
  * A key pair is Ed25519 (RFC 8032). A public key is written as 43 characters of URL-safe base64. The key pair
- * is in a file that only its owner may read. A keys file lists whom a program trusts, one key per line:
+ * is in a private file (secret_file.h). A keys file lists whom a program trusts, one key per line:
  *
  *     # name    roles        key                                           resources
  *     node1     coordinator  pJ0vXX…

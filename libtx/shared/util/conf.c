@@ -13,6 +13,7 @@
 
 #include "libtx/shared/util/conf_line.h"
 #include "libtx/shared/util/conninfo.h"
+#include "libtx/shared/util/secret_file.h"
 #include "libtx/shared/util/textfile.h"
 #include "libtx/shared/util/utf8.h"
 
@@ -586,9 +587,10 @@ static int read_flags(struct conf_run *c, int argc, char **argv)
 static int apply_flag(const struct conf_run *c, const struct conf_entry *f)
 {
     if (secret_within(f->value))
-        return err_set(c->e, TX_EINVAL,
-                       "every user of this machine can see a password in a flag; name a file (passfile=…), set "
-                       "PGPASSWORD or MYSQL_PWD, or write it into the --config file, with mode 0600");
+        return err_set(
+            c->e, TX_EINVAL,
+            "every user of this machine can see a password in a flag; name a file (password_file=…), set "
+            "PGPASSWORD or MYSQL_PWD, or write it into the --config file, with mode 0600");
     return conf_value_set(f->key, f->rest, f->value, c->e);
 }
 
@@ -640,7 +642,7 @@ static int apply_entry(struct conf_run *c, const char *name, const char *value, 
         free(entry.rest);
         return err_set(c->e, TX_EINVAL, "\"%.60s\" is set in line %u already", name, before->line);
     }
-    if (secret_within(value) && secret_check_file(c->fd, c->e) != TX_OK)
+    if (secret_within(value) && secret_file_check(c->fd, c->e) != TX_OK)
         rc = TX_EINVAL;
     else if (entries_find(&c->flags, 0, &entry) == NULL)
         rc = set_from_file(&entry, c->e);

@@ -46,8 +46,8 @@ static int count_pairs(const char *text)
 /* Whether an empty value makes little sense for the keyword, and a # may begin one. */
 static bool is_free_text(const char *keyword)
 {
-    return strstr(keyword, "password") != NULL || strcmp(keyword, "user") == 0 ||
-           strstr(keyword, "name") != NULL;
+    return (strstr(keyword, "password") != NULL && strcmp(keyword, "password_file") != 0) ||
+           strcmp(keyword, "user") == 0 || strstr(keyword, "name") != NULL;
 }
 
 /* `pair` is the text of the pair whose value would contain the #. */
@@ -80,7 +80,8 @@ static enum hash_meaning weigh_hash(const char *value, const char *hash)
     for (const char *pair = next; pair < hash && pair_read(&next, keyword, text); pair = next) {
         if (next > hash)
             return weigh_hash_in_pair(pair, keyword, hash, has_passfile);
-        has_passfile = has_passfile || strcmp(keyword, "passfile") == 0;
+        has_passfile =
+            has_passfile || strcmp(keyword, "passfile") == 0 || strcmp(keyword, "password_file") == 0;
     }
     return HASH_COMMENT;
 }

@@ -2,10 +2,8 @@
 #include "libtx/shared/util/conninfo.h"
 
 #include <ctype.h>
-#include <errno.h>
 #include <stddef.h>
 #include <string.h>
-#include <sys/stat.h>
 
 /* Reads "keyword =" with optional whitespace, and advances *text past it. Returns false on a syntax error. */
 static bool pair_keyword(const char **text, char keyword[PAIR_KEYWORD_SIZE])
@@ -120,16 +118,4 @@ bool secret_within(const char *settings)
             return true;
     }
     return has_login(settings);
-}
-
-int secret_check_file(int fd, struct tx_error *e)
-{
-    struct stat st;
-
-    if (fstat(fd, &st) != 0)
-        return err_set(e, TX_EIO, "%s", strerror(errno));
-    if ((st.st_mode & (st.st_uid == 0 ? S_IWGRP | S_IXGRP | S_IRWXO : S_IRWXG | S_IRWXO)) == 0)
-        return TX_OK;
-    return err_set(e, TX_EREFUSED, "others may read it (mode %03o), and it contains a password; chmod 600 it",
-                   (unsigned)st.st_mode & 0777);
 }

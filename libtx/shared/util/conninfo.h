@@ -4,8 +4,6 @@
 
 #include <stdbool.h>
 
-#include "libtx/shared/util/err.h"
-
 enum { PAIR_KEYWORD_SIZE = 32, PAIR_VALUE_SIZE = 1024 };
 
 /* Reads the next pair and advances *text past it. Returns false at the end of the text, or if the pair is
@@ -19,9 +17,5 @@ bool pair_read(const char **text, char keyword[PAIR_KEYWORD_SIZE], char value[PA
 /* Returns whether the settings contain a password: password=… in the style of libpq and similar libraries, or
  * scheme://user:…@host. */
 bool secret_within(const char *settings);
-
-/* Checks that an open file is private. As in libpq, the group may read it if root owns it (PostgreSQL manual,
- * 34.19 "SSL Support"). Returns TX_EREFUSED if other users have access, or TX_EIO. */
-int secret_check_file(int fd, struct tx_error *e);
 
 #endif

@@ -133,7 +133,7 @@ static void test_what_add_refuses(void **state)
                      "txadmin resource alter bank_a");
     kit_assert_admin(&kit, WORLD_ARGS("resource", "add", "bank a", "postgresql"), REFUSED, "not a valid name");
     kit_assert_admin(&kit, WORLD_ARGS("resource", "add", "bank_x", "postgresql", "host=x password = hunter2"),
-                     REFUSED, "passfile=");
+                     REFUSED, "password_file=");
     kit_assert_admin(&kit,
                      WORLD_ARGS("resource", "add", "bank_x", "postgresql", "postgresql://a:hunter2@x/bank"),
                      REFUSED, "txagentd(8)");

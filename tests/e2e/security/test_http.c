@@ -45,11 +45,18 @@ static void test_answers_and_refusals(void **state)
         {"GET /healthz" LOCAL BEARER, " 200 OK"},
         {"HEAD /readyz?verbose" LOCAL BEARER, " 200 OK"},
         {"GET /metrics" LOCAL BEARER, "text/plain; version=0.0.4"},
-        {"GET /healthz" LOCAL "Authorization: Basic bWU6MDEyMzQ1Njc4OWFiY2RlZi10b2tlbg==\r\n", " 200 OK"},
-        {"GET /healthz" LOCAL "Authorization: Basic bWU6d3Jvbmc=\r\n", " 401 "},
-        {"GET /healthz" LOCAL "Authorization: Basic !\r\n", " 401 "},
+        {"GET /metrics" LOCAL "Authorization: Basic bWU6MDEyMzQ1Njc4OWFiY2RlZi10b2tlbg==\r\n", " 200 OK"},
+        {"GET /metrics" LOCAL "Authorization: Basic bWU6d3Jvbmc=\r\n", " 401 "},
+        {"GET /metrics" LOCAL "Authorization: Basic !\r\n", " 401 "},
         {"GET /metrics" LOCAL "Authorization: Bearer " MONITORED_TOKEN "x\r\n", " 401 "},
         {"GET /metrics" LOCAL, " 401 "},
+        {"GET /healthz HTTP/1.1\r\nHost: 10.244.0.7:7480\r\n", " 200 OK"},
+        {"HEAD /readyz HTTP/1.1\r\nHost: [fd00::7]:7480\r\n", " 200 OK"},
+        {"GET /healthz HTTP/1.1\r\nHost: other.example\r\n", " 421 "},
+        {"POST /healthz" LOCAL, " 405 "},
+        {"GET /healthz/../metrics" LOCAL, " 401 "},
+        {"GET /leaderz" LOCAL, " 401 "},
+        {"GET /healthz" LOCAL BEARER "\r\nGET /metrics" LOCAL, "ok\nHTTP/1.1 401 "},
         {"GET /" LOCAL, "WWW-Authenticate: Basic"},
         {"GET /healthz HTTP/1.1\r\nHost: tx1.example:80\r\n" BEARER, " 200 OK"},
         {"GET /healthz HTTP/1.1\r\nHost: other.example\r\n" BEARER, " 421 "},
@@ -192,6 +199,63 @@ static void test_a_waiting_node_without_a_token(void **state)
     assert_answer(&m, "GET /metrics HTTP/1.1\r\nHost: other.example\r\n", " 421 ");
 }
 
+static void test_only_the_token_reveals_why_a_node_is_not_ready(void **state)
+{
+    struct monitored m;
+
+    (void)state;
+    monitored_init(&m, world);
+    m.process = world_node_new(world, 3, false, WORLD_ARGS(MONITORED_FLAGS(&m)));
+    world_process_start(m.process, NULL);
+    world_process_await(m.process, "event=waiting", KIT_SETTLE_MS);
+    assert_answer(&m, "GET /readyz" LOCAL, " 503 ");
+    assert_answer(&m, "GET /readyz" LOCAL, "\r\n\r\nunavailable\n");
+    assert_answer(&m, "GET /readyz" LOCAL "Authorization: Bearer wrong\r\n", "\r\n\r\nunavailable\n");
+    assert_answer(&m, "GET /readyz" LOCAL BEARER, "not a member");
+    assert_answer(&m, "GET /readyz" LOCAL BEARER "\r\nGET /readyz" LOCAL, "\r\n\r\nunavailable\n");
+    assert_int_equal(world_process_stop(m.process), 0);
+}
+
+static void serve_counted(void *arg, const struct http_request *request)
+{
+    ++*(unsigned *)arg;
+    http_answer_text(request, 200, "ok\n");
+}
+
+/* The requests ask to keep their connections, which would let strangers occupy the endpoint for good. */
+static void test_probes_share_an_answer_and_keep_no_connection(void **state)
+{
+    struct pollfd fds[HTTP_PER_ADDRESS_LIMIT - 1];
+    const int n = sizeof fds / sizeof *fds;
+    unsigned calls = 0;
+    struct monitored m;
+    struct tx_error e;
+    struct http *http;
+    uv_loop_t loop;
+
+    (void)state;
+    monitored_init(&m, world);
+    assert_int_equal(uv_loop_init(&loop), 0);
+    assert_int_equal(
+        http_open(&http, &loop, &(struct http_settings){.listen = m.listen, .token_file = m.token_file}, &e),
+        TX_OK);
+    http_route(http, "/readyz", serve_counted, &calls);
+    for (int i = 0; i < n; i++)
+        fds[i] = (struct pollfd){monitored_send(&m, "GET /readyz" LOCAL "\r\n"), POLLIN, 0};
+    assert_answer(&m, "GET /metrics" LOCAL, " 401 "); /* needs no loop, and comes after the probes */
+    while (poll(fds, (nfds_t)n, 1) < n)
+        uv_run(&loop, UV_RUN_NOWAIT);
+    for (int i = 0; i < n; i++) {
+        const char *answer = monitored_receive(&m, fds[i].fd);
+
+        assert_true(strstr(answer, " 200 OK") != NULL && strstr(answer, "Connection: close") != NULL);
+    }
+    assert_in_range(calls, 1, n - 1);
+    http_close(http);
+    uv_run(&loop, UV_RUN_DEFAULT);
+    assert_int_equal(uv_loop_close(&loop), 0);
+}
+
 int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
@@ -202,6 +266,8 @@ int main(int argc, char **argv)
         cmocka_unit_test(test_a_full_endpoint_recovers_when_requests_time_out),
         cmocka_unit_test(test_a_port_in_use),
         cmocka_unit_test(test_a_waiting_node_without_a_token),
+        cmocka_unit_test(test_only_the_token_reveals_why_a_node_is_not_ready),
+        cmocka_unit_test(test_probes_share_an_answer_and_keep_no_connection),
     };
     bool failed;
 

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include "tests/lib/kit.h"
 
@@ -203,8 +204,8 @@ static void transfer(void)
 static bool all_up(void *up)
 {
     struct world_output o = world_admin(kit.world, WORLD_ARGS("--json", "resources"));
-    bool yes = strstr(o.text, *(bool *)up ? "\"up\":false" : "\"up\":true") == NULL &&
-               strstr(o.text, "bank_b") != NULL;
+    bool yes = strstr(o.text, *(bool *)up ? "\"up\":\tfalse" : "\"up\":\ttrue") == NULL &&
+               strstr(o.text, "\"up\":\t") != NULL && strstr(o.text, "bank_b") != NULL;
 
     world_output_release(&o);
     return yes;
@@ -255,6 +256,37 @@ static void test_in_a_password_file(void **state)
     assert_works((const char *const[]){of_pg, of_maria}, NULL);
 }
 
+/* Replaces the file as Kubernetes does, and lets the group read it if root owns it. */
+static void mount_password(const char *text, char path[2 * WORLD_PATH_SIZE])
+{
+    char draft[2 * WORLD_PATH_SIZE];
+
+    write_file("draft", geteuid() == 0 ? 0440 : 0400, text, draft);
+    assert_int_equal(rename(draft, in_world("password", path)), 0);
+}
+
+static void test_in_a_mounted_secret(void **state)
+{
+    char path[2 * WORLD_PATH_SIZE], setting[3 * WORLD_PATH_SIZE];
+
+    (void)state;
+    mount_password(SECRET, path);
+    snprintf(setting, sizeof setting, "password_file=%s", path);
+    assert_works((const char *const[]){setting, setting}, NULL);
+
+    mount_password("outdated", path);
+    world_process_start_ready(kit.agent[0], NULL);
+    await_resources(false);
+    mount_password("\nmisplaced", path);
+    kit_await_admin(&kit, WORLD_ARGS("resource", "test", "bank_a"), FINDINGS, "expected in the first line");
+    world_process_await(kit.agent[0], "password_file: ", KIT_SETTLE_MS);
+    mount_password("\xEF\xBB\xBF" SECRET "\r\n", path);
+    await_resources(true);
+    transfer();
+    assert_int_equal(world_process_stop(kit.agent[0]), 0);
+    assert_not_logged();
+}
+
 static void test_in_the_environment(void **state)
 {
     char maria[2 * WORLD_PATH_SIZE], of_maria[3 * WORLD_PATH_SIZE];
@@ -291,7 +323,7 @@ static void assert_flag_refused(const char *name, int bank, const char *settings
 static void test_in_a_flag(void **state)
 {
     (void)state;
-    assert_flag_refused("pg_flag", 0, "password=" SECRET, "passfile=");
+    assert_flag_refused("pg_flag", 0, "password=" SECRET, "password_file=");
     assert_flag_refused("my_flag", 1, "password = '" SECRET "'", "MYSQL_PWD");
     assert_flag_refused("url_flag", 0, "postgresql://u:" SECRET "@h/db", "PGPASSWORD");
 }
@@ -308,11 +340,11 @@ static void test_in_a_file_of_everybody(void **state)
 
     (void)state;
     assert_file_refused("open_pg", (const char *const[]){"password=" SECRET, ""},
-                        "resource.bank_a: others may read it");
+                        "resource.bank_a: others may read");
     assert_file_refused("open_my", (const char *const[]){"", "password=" SECRET},
-                        "resource.bank_b: others may read it");
+                        "resource.bank_b: others may read");
     snprintf(of_maria, sizeof of_maria, "passfile=%s", write_file("openpass", 0644, SECRET "\n", maria));
-    assert_file_refused("open_passfile", (const char *const[]){"", of_maria}, "openpass: others may read it");
+    assert_file_refused("open_passfile", (const char *const[]){"", of_maria}, "openpass: others may read");
 }
 
 /* libpq reads its password file itself, and takes a byte-order mark for the beginning of a host's name. */
@@ -354,7 +386,7 @@ static void test_in_the_registry(void **state)
 
     (void)state;
     assert_int_equal(o.code, REFUSED);
-    assert_non_null(strstr(o.error, "passfile="));
+    assert_non_null(strstr(o.error, "password_file="));
     assert_null(strstr(o.error, SECRET));
     world_output_release(&o);
     assert_not_logged();
@@ -369,6 +401,7 @@ int main(int argc, char **argv)
         TEST(test_in_the_environment),     TEST(test_in_a_flag),
         TEST(test_in_a_file_of_everybody), TEST(test_in_a_file_with_a_mark),
         TEST(test_in_a_wrong_place),       TEST(test_in_the_registry),
+        TEST(test_in_a_mounted_secret),
     };
 
     kit_main(argc, argv);

@@ -325,8 +325,7 @@ static void test_logins(void **state)
         kit_serve(&k, &kit_mariadb, NULL);
         db_mock_login(k.server)->denial = "denied";
         assert_int_equal(kit_open_with_passfile(&k, blank ? "secret \n" : "secret\n"), TX_OK);
-        assert_string_equal(k.error,
-                            blank ? "denied; the password in its passfile ends with a blank" : "denied");
+        assert_string_equal(k.error, blank ? "denied; the password in its file ends with a blank" : "denied");
         kit_end(&k);
     }
 }

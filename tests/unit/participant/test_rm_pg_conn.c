@@ -139,7 +139,7 @@ static void test_a_blocking_connection_has_a_deadline(void **state)
         rm_pg_blocking_connect(&b, pg_rm_of(k.rm)->settings, "test")); /* the mock server can't answer now */
     PQfinish(b.pg);
     assert_non_null(pg_rm_of(k.rm)->pool.conns);
-    b = (struct pg_blocking){((struct pg_conn *)pg_rm_of(k.rm)->pool.conns)->pg, 5000, 0};
+    b = (struct pg_blocking){.pg = ((struct pg_conn *)pg_rm_of(k.rm)->pool.conns)->pg, .within_ms = 5000};
     assert_null(rm_pg_blocking_exec(&b, "SELECT 1"));
     rm_pg_blocking_why(&b, NULL, why, sizeof why);
     assert_string_equal(why, "no answer within 5 s");

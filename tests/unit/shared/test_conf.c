@@ -204,7 +204,7 @@ static void a_password_is_no_flag(void **state)
     (void)state;
     for (size_t i = 0; i < sizeof flags / sizeof *flags; i++) {
         assert_int_equal(load(flags[i]), TX_EINVAL);
-        assert_non_null(strstr(error.msg, "passfile="));
+        assert_non_null(strstr(error.msg, "password_file="));
         assert_non_null(strstr(error.msg, "0600"));
         assert_null(strstr(error.msg, "hunter2"));
         assert_string_equal(each_seen, "");

@@ -90,7 +90,7 @@ static void test_a_secret_that_was_edited(void **state)
 
 static void test_a_secret_that_others_can_read_is_refused(void **state)
 {
-    static const mode_t modes[] = {0640, 0604, 0620, 0601, 0666};
+    static const mode_t modes[] = {0650, 0604, 0620, 0601, 0666};
     struct identity i;
     struct tx_error e = {0};
 
@@ -105,6 +105,33 @@ static void test_a_secret_that_others_can_read_is_refused(void **state)
     }
     assert_int_equal(chmod(path_of("b.key"), 0400), 0);
     assert_int_equal(identity_load(&i, path_of("b.key"), &e), TX_OK);
+}
+
+/* Kubernetes mounts a Secret as a link to a file of root, which the pod's group may read. */
+static void test_the_group_may_read_a_secret_of_root(void **state)
+{
+    static const mode_t modes[] = {0440, 0640};
+    struct identity i;
+    struct tx_error e = {0};
+
+    (void)state;
+    identity_generate(&i);
+    assert_int_equal(identity_write(&i, path_of("mounted.key"), &e), TX_OK);
+    assert_int_equal(symlink("mounted.key", path_of("link.key")), 0);
+    for (size_t m = 0; m < sizeof modes / sizeof *modes; m++) {
+        assert_int_equal(chmod(path_of("mounted.key"), modes[m]), 0);
+        assert_int_equal(identity_load(&i, path_of("link.key"), &e), geteuid() == 0 ? TX_OK : TX_EREFUSED);
+    }
+    if (geteuid() == 0) {
+        assert_int_equal(chown(path_of("mounted.key"), 1, 1), 0);
+        assert_int_equal(identity_load(&i, path_of("link.key"), &e), TX_EREFUSED);
+        assert_int_equal(chown(path_of("mounted.key"), 0, 1), 0);
+        assert_int_equal(chmod(path_of("mounted.key"), 0644), 0);
+        assert_int_equal(identity_load(&i, path_of("link.key"), &e), TX_EREFUSED);
+        assert_non_null(strstr(e.msg, "chmod 640")); /* 600 would lock the group's program out */
+    }
+    unlink(path_of("link.key"));
+    unlink(path_of("mounted.key"));
 }
 
 /* A short write does not set errno. */
@@ -422,6 +449,7 @@ int main(void)
         cmocka_unit_test(test_a_key_pair_comes_back),
         cmocka_unit_test(test_a_secret_that_was_edited),
         cmocka_unit_test(test_a_secret_that_others_can_read_is_refused),
+        cmocka_unit_test(test_the_group_may_read_a_secret_of_root),
         cmocka_unit_test(test_a_partly_written_key_is_an_error),
         cmocka_unit_test(test_what_is_no_key_file),
         cmocka_unit_test(test_text_of_a_key),

@@ -1,0 +1,72 @@
+/* secret_file: see secret_file.h. */
+#include "libtx/shared/util/secret_file.h"
+
+#include <errno.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+/* Chooses a remedy after which the program can still read the file. If root checks a file of root with another
+ * group, the file is probably meant for a program of that group. */
+static const char *remedy_for(const struct stat *st)
+{
+    if (st->st_uid == 0 && (geteuid() != 0 || st->st_gid != 0))
+        return "give it the program's group and chmod 640 it (Kubernetes: fsGroup, defaultMode 0440)";
+    if (st->st_uid == geteuid() || geteuid() == 0)
+        return "chmod 600 it";
+    return "chown it to the program's user and chmod 600 it";
+}
+
+int secret_file_check(int fd, struct tx_error *e)
+{
+    struct stat st;
+
+    if (fstat(fd, &st) != 0)
+        return err_set(e, TX_EIO, "%s", strerror(errno));
+    if ((st.st_mode & (st.st_uid == 0 ? S_IWGRP | S_IXGRP | S_IRWXO : S_IRWXG | S_IRWXO)) == 0)
+        return TX_OK;
+    return err_set(e, TX_EREFUSED, "others may read or change this secret (mode %03o); %s",
+                   (unsigned)st.st_mode & 0777, remedy_for(&st));
+}
+
+int secret_file_each_line(const char *path, textfile_line_cb take, void *arg, struct tx_error *e)
+{
+    FILE *f = fopen(path, "re");
+    int rc;
+
+    if (f == NULL)
+        return err_set(e, TX_EIO, "cannot read %.150s: %s", path, strerror(errno));
+    rc = secret_file_check(fileno(f), e);
+    rc = rc == TX_OK ? textfile_each_line(f, path, take, arg, e) : err_wrap(e, rc, "%.100s", path);
+    fclose(f);
+    return rc;
+}
+
+struct password {
+    char *text;
+    size_t size;
+};
+
+static int take_password(void *arg, char *line, unsigned number, struct tx_error *e)
+{
+    const struct password *p = arg;
+
+    if (number == 1 && strlen(line) >= p->size)
+        return err_set(e, TX_EINVAL, "a password has at most %zu bytes", p->size - 1);
+    if (number == 1)
+        strcpy(p->text, line);
+    else if (*p->text == '\0' && *line != '\0')
+        return err_set(e, TX_EINVAL, "the password is expected in the first line, which is empty");
+    return TX_OK;
+}
+
+int secret_file_read_password(const char *path, char *out, size_t size, struct tx_error *e)
+{
+    int rc;
+
+    *out = '\0';
+    rc = secret_file_each_line(path, take_password, &(struct password){out, size}, e);
+    if (rc == TX_EIO && e != NULL)
+        e->code = TX_EINVAL;
+    return rc == TX_EIO ? TX_EINVAL : rc;
+}

@@ -1,0 +1,26 @@
+/* settings: a PostgreSQL resource's settings are libpq's connection string or URI, plus password_file=PATH.
+ * libpq does not know that keyword, and refuses its own passfile if a group may read it. */
+#ifndef ASSENT_PARTICIPANT_POSTGRESQL_SETTINGS_H
+#define ASSENT_PARTICIPANT_POSTGRESQL_SETTINGS_H
+
+#include "libtx/shared/util/conninfo.h"
+#include "libtx/shared/util/err.h"
+
+enum { PG_PASSWORD_SIZE = 8192 /* cloud providers use long tokens as passwords */ };
+
+struct pg_settings {
+    char *conninfo;                      /* the settings without password_file; owned */
+    char password_file[PAIR_VALUE_SIZE]; /* "": none */
+    char password[PG_PASSWORD_SIZE];     /* "": none, which libpq ignores as a parameter */
+};
+
+/* Takes password_file out of the text, and leaves all other checks to libpq. Returns TX_OK or TX_ENOMEM. Call
+ * rm_pg_settings_release() in either case. */
+int rm_pg_settings_split(struct pg_settings *s, const char *text, struct tx_error *e);
+/* Like rm_pg_settings_split(), and reads the password. Errors as for secret_file_read_password(); an empty
+ * password is TX_EINVAL. */
+int rm_pg_settings_load(struct pg_settings *s, const char *text, struct tx_error *e);
+/* Frees the text and wipes the password. */
+void rm_pg_settings_release(struct pg_settings *s);
+
+#endif
