@@ -1,0 +1,145 @@
+{{/* The parts that several pods share. */}}
+
+{{/* Quotes an argument. Kubernetes would replace $(NAME) in it, and turns $$ into $. */}}
+{{- define "assent.argument" -}}
+{{- replace "$" "$$" . | quote -}}
+{{- end }}
+
+{{/* Turns a map of settings into flags. toJson keeps a large number out of exponent notation. */}}
+{{- define "assent.flags" -}}
+{{- range $name, $value := . }}
+- {{ include "assent.argument" (print "--" $name "=" (kindIs "string" $value | ternary $value (toJson $value))) }}
+{{- end }}
+{{- end }}
+
+{{/* (list $ COMPONENT) */}}
+{{- define "assent.podMetadata" -}}
+labels:
+  {{- include "assent.labels" . | nindent 2 }}
+{{- with (first .).Values.podAnnotations }}
+annotations:
+  {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- end }}
+
+{{- define "assent.pod" -}}
+automountServiceAccountToken: false
+enableServiceLinks: false
+{{- with .Values.podSecurityContext }}
+securityContext:
+  {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- range $field := list "imagePullSecrets" "nodeSelector" "tolerations" }}
+{{- with get $.Values $field }}
+{{ $field }}:
+  {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{- define "assent.container" -}}
+image: {{ print .Values.image.repository ":" (.Values.image.tag | default .Chart.AppVersion) | quote }}
+imagePullPolicy: {{ .Values.image.pullPolicy }}
+terminationMessagePolicy: FallbackToLogsOnError
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities: {drop: [ALL]}
+{{- end }}
+
+{{/* (list $ PORT) */}}
+{{- define "assent.httpFlags" -}}
+- --http_listen=*:{{ last . }}
+- --http_token_file=/etc/assent/http.token
+{{- if (first .).Values.http.tlsSecret }}
+- --http_tls_cert=/etc/assent/tls.crt
+- --http_tls_key=/etc/assent/tls.key
+{{- end }}
+{{- end }}
+
+{{/* The sources of a projected volume that hold the files of assent.httpFlags. */}}
+{{- define "assent.httpSources" -}}
+- secret:
+    name: {{ include "assent.secretPrefix" . }}-http
+    items: [{key: token, path: http.token}]
+{{- with .Values.http.tlsSecret }}
+- secret:
+    name: {{ quote . }}
+    items: [{key: tls.crt, path: tls.crt}, {key: tls.key, path: tls.key}]
+{{- end }}
+{{- end }}
+
+{{/* Only /healthz may restart a daemon: the reason for a failing /readyz is usually in another pod. */}}
+{{- define "assent.probes" -}}
+{{- $scheme := empty .Values.http.tlsSecret | ternary "HTTP" "HTTPS" -}}
+startupProbe:
+  httpGet: {path: /healthz, port: http, scheme: {{ $scheme }}}
+  periodSeconds: 2
+  timeoutSeconds: 5
+  failureThreshold: 150
+livenessProbe:
+  httpGet: {path: /healthz, port: http, scheme: {{ $scheme }}}
+  periodSeconds: 10
+  timeoutSeconds: 5
+  failureThreshold: 6
+readinessProbe:
+  httpGet: {path: /readyz, port: http, scheme: {{ $scheme }}}
+  periodSeconds: 2
+  timeoutSeconds: 5
+{{- end }}
+
+{{/* (list $ SPREAD COMPONENT). Nodes use anti-affinity, because the scheduler ignores all soft spread constraints
+     on a node that has no zone. */}}
+{{- define "assent.spread" -}}
+{{- $spread := index . 1 -}}
+{{- $labels := include "assent.selectorLabels" (list (first .) (last .)) -}}
+affinity:
+  podAntiAffinity:
+    {{- if eq $spread.nodes "required" }}
+    requiredDuringSchedulingIgnoredDuringExecution:
+      - topologyKey: kubernetes.io/hostname
+        labelSelector:
+          matchLabels:
+            {{- $labels | nindent 12 }}
+    {{- else }}
+    preferredDuringSchedulingIgnoredDuringExecution:
+      - weight: 100
+        podAffinityTerm:
+          topologyKey: kubernetes.io/hostname
+          labelSelector:
+            matchLabels:
+              {{- $labels | nindent 14 }}
+    {{- end }}
+topologySpreadConstraints:
+  - topologyKey: topology.kubernetes.io/zone
+    maxSkew: 1
+    whenUnsatisfiable: {{ eq $spread.zones "required" | ternary "DoNotSchedule" "ScheduleAnyway" }}
+    labelSelector:
+      matchLabels:
+        {{- $labels | nindent 8 }}
+{{- end }}
+
+{{/* (list $ ARGUMENTS): the specification of a pod that runs txadmin once, with the operator's key. */}}
+{{- define "assent.txadminPod" -}}
+{{- $root := first . -}}
+{{ include "assent.pod" $root }}
+restartPolicy: Never
+containers:
+  - name: txadmin
+    {{- include "assent.container" $root | nindent 4 }}
+    command: [txadmin]
+    args:
+      {{- toYaml (last .) | nindent 6 }}
+    env:
+      - {name: ASSENT_IDENTITY, value: /etc/assent/operator.key}
+    resources:
+      requests: {cpu: 10m, memory: 64Mi}
+      limits: {cpu: 500m, memory: 64Mi}
+    volumeMounts:
+      - {name: keys, mountPath: /etc/assent, readOnly: true}
+volumes:
+  - name: keys
+    secret:
+      secretName: {{ include "assent.secretPrefix" $root }}-operator
+      defaultMode: 288 # 0440
+{{- end }}

@@ -1,0 +1,122 @@
+{{- $component := list . "coordinator" -}}
+{{- $host := include "assent.host" (list . "$(NODE_ID)") -}}
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  {{- include "assent.metadata" $component | nindent 2 }}
+spec:
+  serviceName: {{ include "assent.fullname" . }}-coordinator
+  replicas: {{ include "assent.nodeCount" . }}
+  ordinals: {start: 1}
+  # No pod is ready without a majority, so none may wait for another. This also lets an upgrade replace a broken pod.
+  podManagementPolicy: Parallel
+  # Gives applications and agents time to find a restarted node before the next one stops.
+  minReadySeconds: 10
+  selector:
+    matchLabels:
+      {{- include "assent.selectorLabels" $component | nindent 6 }}
+  # Nothing in the template depends on the number of replicas, so growing restarts no node.
+  template:
+    metadata:
+      {{- include "assent.podMetadata" $component | nindent 6 }}
+    spec:
+      {{- include "assent.pod" . | nindent 6 }}
+      {{- include "assent.spread" (list . .Values.coordinators.spread "coordinator") | nindent 6 }}
+      containers:
+        - name: txcoordd
+          {{- include "assent.container" . | nindent 10 }}
+          command: [txcoordd]
+          args:
+            - --node_id=$(NODE_ID)
+            - --identity=/etc/assent/node$(NODE_ID).key
+            - --keys=/etc/assent/keys
+            - --data_dir=/var/lib/assent/data
+            - --listen=tcp://*:7401
+            - --advertise=tcp://{{ $host }}:7401
+            - --peer_listen=tcp://*:7402
+            - --peer_advertise=tcp://{{ $host }}:7402
+            {{- include "assent.httpFlags" (list . 7480) | nindent 12 }}
+            {{- if include "assent.isRestoring" . }}
+            - {{ include "assent.argument" (print "--restore=/restore/" .Values.restore.file) }}
+            {{- end }}
+            {{- include "assent.flags" .Values.coordinators.settings | trim | nindent 12 }}
+          env:
+            - name: NODE_ID
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.labels['apps.kubernetes.io/pod-index']
+            # For "kubectl exec POD -- txadmin". A coordinator is fully trusted even without this key.
+            - {name: ASSENT_IDENTITY, value: /etc/assent/operator.key}
+          ports:
+            - {name: assent, containerPort: 7401}
+            - {name: peer, containerPort: 7402}
+            - {name: http, containerPort: 7480}
+          {{- include "assent.probes" . | nindent 10 }}
+          resources:
+            {{- toYaml .Values.coordinators.resources | nindent 12 }}
+          volumeMounts:
+            - {name: data, mountPath: /var/lib/assent}
+            - {name: keys, mountPath: /etc/assent, readOnly: true}
+            {{- if include "assent.isRestoring" . }}
+            - {name: restore, mountPath: /restore, readOnly: true}
+            {{- end }}
+      volumes:
+        - name: keys
+          projected:
+            defaultMode: 288 # 0440
+            sources:
+              - secret:
+                  name: {{ include "assent.secretPrefix" . }}-coordinator
+              - secret:
+                  name: {{ include "assent.secretPrefix" . }}-operator
+                  items: [{key: operator.key, path: operator.key}]
+              {{- include "assent.httpSources" . | nindent 14 }}
+        {{- with .Values.restore.existingSecret }}
+        - name: restore
+          secret:
+            secretName: {{ quote . }}
+            defaultMode: 288
+        {{- end }}
+        {{- with .Values.restore.existingClaim }}
+        - name: restore
+          persistentVolumeClaim:
+            claimName: {{ quote . }}
+        {{- end }}
+  volumeClaimTemplates:
+    - apiVersion: v1
+      kind: PersistentVolumeClaim
+      metadata:
+        name: data
+      spec:
+        accessModes: [ReadWriteOnce]
+        {{- with .Values.coordinators.storage.className }}
+        storageClassName: {{ quote . }}
+        {{- end }}
+        resources:
+          requests:
+            storage: {{ .Values.coordinators.storage.size }}
+---
+apiVersion: v1
+kind: Service
+metadata:
+  {{- include "assent.metadata" $component | nindent 2 }}
+spec:
+  clusterIP: None
+  publishNotReadyAddresses: true # the nodes must find each other to become ready
+  selector:
+    {{- include "assent.selectorLabels" $component | nindent 4 }}
+  ports:
+    - {name: assent, port: 7401}
+    - {name: peer, port: 7402}
+    - {name: http, port: 7480}
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  {{- include "assent.metadata" $component | nindent 2 }}
+spec:
+  maxUnavailable: 1
+  unhealthyPodEvictionPolicy: AlwaysAllow
+  selector:
+    matchLabels:
+      {{- include "assent.selectorLabels" $component | nindent 6 }}

@@ -1,0 +1,51 @@
+{{- /*
+One Job makes all coordinators members of the group. It is not a hook: Helm would run that only after "--wait" has
+seen ready pods, and no pod is ready before the Job has run.
+
+Only the Job FULLNAME-create may create a group. Helm keeps it, like the volumes, and a finished Job never runs again.
+So a rollback, a second installation or a tool that renders every change as an installation creates no second group.
+*/ -}}
+{{- $fullname := include "assent.fullname" . -}}
+{{- $creates := and .Release.IsInstall .Values.group.create (not (include "assent.isRestoring" .)) -}}
+{{- if $creates -}}
+  {{- with lookup "batch/v1" "Job" .Release.Namespace (print $fullname "-create") -}}
+    {{- $creates = false -}}
+    {{- $remedy := printf "If no application uses an earlier group, run \"kubectl --namespace %s delete job %s-create\" and install again." $.Release.Namespace $fullname -}}
+    {{- $hasVolume := false -}}
+    {{- range $id := list 1 2 3 4 5 -}}
+      {{- if lookup "v1" "PersistentVolumeClaim" $.Release.Namespace (printf "data-%s-coordinator-%d" $fullname $id) -}}
+        {{- $hasVolume = true -}}
+      {{- end -}}
+    {{- end -}}
+    {{- if not (.status).succeeded -}}
+      {{- fail (print "An earlier installation did not finish creating its group. " $remedy " Otherwise set group.create=false.") -}}
+    {{- else if not $hasVolume -}}
+      {{- fail (print "An earlier installation created a group, and its volumes are gone. Restore a backup; see docs/kubernetes.md. " $remedy) -}}
+    {{- end -}}
+  {{- end -}}
+{{- end -}}
+{{- $addresses := include "assent.addresses" (list . (include "assent.nodeCount" .)) -}}
+{{- $arguments := concat (list "node" "form" "--timeout=10min") ($creates | ternary (list "--create") list) (list $addresses) -}}
+{{- $metadata := include "assent.podMetadata" (list . "form") -}}
+{{- $pod := include "assent.txadminPod" (list . $arguments) -}}
+apiVersion: batch/v1
+kind: Job
+metadata:
+  {{- if $creates }}
+  name: {{ $fullname }}-create
+  annotations:
+    helm.sh/resource-policy: keep
+  {{- else }}
+  # A Job cannot be changed, so each revision and each specification gets its own.
+  name: {{ $fullname }}-form-{{ print .Release.Revision $metadata $pod | sha256sum | trunc 8 }}
+  {{- end }}
+  namespace: {{ .Release.Namespace | quote }}
+  labels:
+    {{- include "assent.labels" (list . "form") | nindent 4 }}
+spec:
+  activeDeadlineSeconds: 3600 # a Job that is stuck must not act on a much later state
+  template:
+    metadata:
+      {{- $metadata | nindent 6 }}
+    spec:
+      {{- $pod | nindent 6 }}

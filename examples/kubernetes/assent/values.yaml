@@ -1,0 +1,90 @@
+# The manual for this chart is docs/kubernetes.md. No value is a secret: keys and passwords come from existing Secrets.
+
+image:
+  repository: localhost/assent # from "make image"; push it to your registry
+  tag: "" # default: the chart's appVersion
+  pullPolicy: IfNotPresent
+imagePullSecrets: []
+
+# The databases that the agents serve, by the names under which applications enlist them.
+databases: {}
+#  bank_a:
+#    kind: postgresql # or mariadb, mysql
+#    settings: host=db1 dbname=bank user=assent_agent
+#    passwordSecret: {name: bank-a, key: password}
+
+group:
+  # Whether "helm install" may create a new group. An upgrade never does. If your tool applies the output of
+  # "helm template", as Argo CD does, set this to false after the first installation.
+  create: true
+
+keys:
+  # The NAME that you gave to "txadmin keygen --kubernetes". Default: the release's full name.
+  secretPrefix: ""
+
+coordinators:
+  replicas: 3 # 1, 3 or 5
+  storage: # Kubernetes does not let an upgrade change these
+    size: 1Gi
+    className: "" # default: the cluster's default class
+  # "required" leaves a pod pending instead of putting two on one node, or of filling the zones unevenly.
+  spread:
+    nodes: preferred
+    zones: preferred
+  # Further settings of txcoordd; see docs/configuration.md.
+  settings:
+    election: 1s
+  resources:
+    requests: {cpu: 100m, memory: 256Mi}
+
+agents:
+  replicas: 2
+  # Further settings of txagentd, such as "connections: 32".
+  settings: {}
+  # Sources of a projected volume at /files, for certificates or named statements.
+  files: []
+  #  - configMap: {name: database-ca}
+  resources:
+    requests: {cpu: 100m, memory: 64Mi}
+
+# Starts the group from a file of "txadmin backup", in a Secret (up to 1 MiB) or on a PersistentVolumeClaim.
+# While one of the two is set, only the first coordinator runs. Unset it as soon as that one is ready.
+restore:
+  existingSecret: ""
+  existingClaim: ""
+  file: assent.backup # the Secret's key, or the path on the volume
+
+http:
+  # A Secret with tls.crt and tls.key. With it, metrics, probes and the status page use HTTPS.
+  tlsSecret: ""
+
+# These objects need the Prometheus Operator.
+monitoring:
+  labels: {} # the labels by which your Prometheus selects them
+  serviceMonitor:
+    enabled: false
+    tlsConfig: {} # with http.tlsSecret: the operator's tlsConfig, usually "ca" and "serverName"
+  rules:
+    enabled: false # the rules cover all groups that a Prometheus scrapes, so enable them in one release
+
+# Limits incoming connections. Both lists hold NetworkPolicy peers; an empty list admits nobody.
+networkPolicy:
+  enabled: false
+  clients: # applications, and agents outside this release
+    - podSelector: {} # all pods of the namespace
+  monitoring: [] # readers of the metrics and the status page
+
+# These apply to all pods.
+nodeSelector: {}
+tolerations: []
+podAnnotations: {}
+podSecurityContext: # on OpenShift, set the three numbers to null
+  runAsUser: 10001
+  runAsGroup: 10001
+  fsGroup: 10001
+  fsGroupChangePolicy: OnRootMismatch
+  runAsNonRoot: true
+  seccompProfile: {type: RuntimeDefault}
+
+clusterDomain: cluster.local
+fullnameOverride: ""
