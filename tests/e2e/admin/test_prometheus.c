@@ -1,5 +1,5 @@
-/* test_prometheus: a real Prometheus watches a group with the configuration and the rules that are installed.
- * Run it from the root of the source. */
+/* test_prometheus: a real Prometheus watches a group with the configuration, the rules and the dashboard
+ * that are installed. Run it from the root of the source. */
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -11,6 +11,8 @@
 /* Leaves out the disk, which may really be full on this machine. */
 #define FIRING "/api/v1/query?query=ALERTS{alertstate='firing',alertname!='AssentDiskNearlyFull'}"
 #define NOTHING "\"result\":[]"
+
+enum { SCRAPE_MS = 1000, DASHBOARD_WAIT_MS = 90000 };
 
 static struct monitored_group group;
 static struct monitored prometheus;
@@ -67,6 +69,28 @@ static void test_promtool_and_the_manual_agree_with_the_daemons(void **state)
     world_output_release(&o);
 }
 
+static bool dashboard_is_filled(void *arg)
+{
+    struct world_output *o = arg;
+
+    world_output_release(o);
+    *o = world_run(group.world, WORLD_ARGS(script_path("tests/e2e/admin/check-dashboard"), prometheus.listen));
+    if (o->code != 0)
+        world_sleep_ms(SCRAPE_MS);
+    return o->code == 0;
+}
+
+/* A rate needs two scrapes, and some metrics appear only after the agent's next scan. */
+static void test_each_query_of_the_dashboard_has_a_result(void **state)
+{
+    struct world_output o = {0};
+
+    (void)state;
+    if (!world_wait(DASHBOARD_WAIT_MS, dashboard_is_filled, &o))
+        fail_msg("%s", o.error);
+    world_output_release(&o);
+}
+
 static void test_the_daemons_die_one_by_one(void **state)
 {
     (void)state;
@@ -84,6 +108,7 @@ int main(int argc, char **argv)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_a_database_dies_and_returns),
         cmocka_unit_test(test_promtool_and_the_manual_agree_with_the_daemons),
+        cmocka_unit_test(test_each_query_of_the_dashboard_has_a_result),
         cmocka_unit_test(test_the_daemons_die_one_by_one),
     };
     bool failed;
