@@ -73,7 +73,7 @@ python-newest: ; @tests/tools/install-deps python-newest $(abspath $(NEWEST))
 test-python-newest: deps python-newest
 	@$(call python_run,test,$(abspath $(NEWEST))/bin/python) test -m 'not debian_only' $(PYTEST_ARGS)
 
-# The status page and the alert rules
+# The status page, the alert rules and the dashboard
 
 $(B)/tests/e2e/page/scene $(B)/tests/e2e/admin/test_prometheus: %: %.o $(B)/tests/lib/filter.o $(B)/tests/all.a
 	$(say) LINK $@
@@ -112,5 +112,12 @@ test-deb: deb
 	@tests/tools/install-deps test-deb
 	@tests/e2e/packages/run $(STEPS)
 
+# The container image. Without BASE, the base image is made from Debian's packages, so nothing is pulled.
+
+test-image: deps
+	@tests/tools/install-deps image && tests/tools/install-deps test-image
+	@base=$(or $(BASE),$$(libtx/packaging/image/base)) && $(MAKE) --no-print-directory image BASE="$$base"
+	@tests/e2e/image/run build/image/assent.tar
+
 .PHONY: test-postgresql run-postgresql build-mysql test-mysql build-upgrade test-upgrade run-upgrade build-python test-python \
-        python-newest test-python-newest test-page run-page test-monitoring test-paused-owner test-deb
+        python-newest test-python-newest test-page run-page test-monitoring test-paused-owner test-deb test-image
