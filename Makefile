@@ -60,7 +60,7 @@ $(B)/coordinator/http/page.o: $(addprefix coordinator/http/page.,html css js)
 
 $(B)/txcoordd: $(B)/coordinator/main.o $(COORD) $(SHARED) $(DAEMON)
 	$(say) LINK $@
-	$(Q)$(CC) $(ALL_LDFLAGS) -o $@ $^ -lraft -lmicrohttpd -luv -lcjson $(MSG_LIBS)
+	$(Q)$(CC) $(ALL_LDFLAGS) -o $@ $^ -lraft -lmicrohttpd -lgnutls -luv -lcjson $(MSG_LIBS)
 $(B)/txagentd: $(B)/participant/main.o $(AGENT) $(SHARED) $(DAEMON)
 	$(say) LINK $@
 	$(Q)$(CC) $(ALL_LDFLAGS) -o $@ $^ $(AGENT_LIBS)
@@ -120,7 +120,7 @@ $(B)/examples/%: $(B)/examples/%.o $(B)/libtx.a
 # Flags and libraries
 
 RAFT_MIN := 0.22.1
-PACKAGES := libpq libmariadb nanomsg libcjson libuv libsodium libmicrohttpd
+PACKAGES := libpq libmariadb nanomsg libcjson libuv libsodium libmicrohttpd gnutls
 FLAGS_release := -O2
 FLAGS_wheel   := -O2 -fstack-protector-strong -U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=2
 FLAGS_test    := -O1 -DASSENT_CRASH_POINTS
@@ -143,7 +143,7 @@ build/wheel/libtx-core.so: CORE_LIBS := -l:libsodium.a -Wl,--exclude-libs,ALL,-z
 PG_LIBS  := $(shell pkg-config --libs libpq 2>/dev/null)
 MARIADB_LIBS := $(shell pkg-config --libs libmariadb 2>/dev/null)
 TX_LIBS  := $(PG_LIBS) -luv -lcjson $(MSG_LIBS)
-AGENT_LIBS := -lmicrohttpd $(MARIADB_LIBS) $(TX_LIBS)
+AGENT_LIBS := -lmicrohttpd -lgnutls $(MARIADB_LIBS) $(TX_LIBS)
 
 # Prints one line per file; VERBOSE=1 shows the commands.
 Q    := $(if $(VERBOSE),,@)

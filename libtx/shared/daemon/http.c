@@ -13,6 +13,7 @@
 #include <sys/param.h>
 #include <unistd.h>
 
+#include "libtx/shared/daemon/http_tls.h"
 #include "libtx/shared/util/secret_file.h"
 #include "libtx/shared/util/textfile.h"
 
@@ -49,12 +50,13 @@ static bool parse_literal(union socket_address *out, const char *host, size_t n,
     return true;
 }
 
-/* Parses http_listen, with or without an http:// or tcp:// prefix. */
+/* Parses http_listen, with or without an http://, https:// or tcp:// prefix. */
 static bool parse_listen(union socket_address *out, const char *text)
 {
     static const char any[] = "0.0.0.0";
 
-    if (strncmp(text, "http://", 7) == 0 || strncmp(text, "tcp://", 6) == 0)
+    if (strncmp(text, "http://", 7) == 0 || strncmp(text, "https://", 8) == 0 ||
+        strncmp(text, "tcp://", 6) == 0)
         text = strchr(text, '/') + 2;
     if (strncmp(text, "*:", 2) == 0)
         return parse_literal(out, any, strlen(any), text + 1);
@@ -105,6 +107,11 @@ int http_guard_load(struct http_guard *g, const struct http_settings *settings, 
         return err_set(e, TX_EINVAL,
                        "http_listen: \"%s\" is not an IP address with a port; write 127.0.0.1:PORT, "
                        "[::1]:PORT, or *:PORT for all IPv4 addresses",
+                       settings->listen);
+    if ((settings->tls_cert == NULL) != (settings->tls_key == NULL))
+        return err_set(e, TX_EINVAL, "http_tls_cert and http_tls_key: set both for HTTPS, or neither");
+    if (settings->tls_cert == NULL && strncmp(settings->listen, "https://", 8) == 0)
+        return err_set(e, TX_EINVAL, "http_listen: %s requires http_tls_cert and http_tls_key",
                        settings->listen);
     if (!is_made_of(g->hosts, "-._, "))
         return err_set(e, TX_EINVAL,
@@ -165,6 +172,7 @@ struct http_visit {
     enum visit_state state;
     struct MHD_Connection *connection;
     int fd;
+    struct http_credentials *credentials; /* NULL without TLS */
     /* When the connection times out. libmicrohttpd's own timeout restarts with every byte, so it would never
      * end a very slow request. */
     uint64_t deadline_ms;
@@ -184,6 +192,7 @@ struct http_path {
 struct http {
     struct http_guard guard;
     struct MHD_Daemon *daemon;
+    struct http_tls *tls; /* NULL: plain HTTP. While `daemon` runs, only its thread uses this */
     int fd, open_handles;
     uv_async_t wake;
     uv_timer_t pause, sweep;
@@ -343,12 +352,14 @@ static enum MHD_Result on_http_request(void *arg, struct MHD_Connection *c, cons
     return *visit != NULL ? check_headers(arg, c, path, method, version) : MHD_NO;
 }
 
-static struct http_visit *visit_open(struct http *h, struct MHD_Connection *c)
+static struct http_visit *visit_open(struct http *h, struct MHD_Connection *c,
+                                     struct http_credentials *credentials)
 {
     for (struct http_visit *v = h->visits; v < h->visits + HTTP_CONNECTION_LIMIT; v++) {
         if (v->state != VISIT_FREE)
             continue;
         v->connection = c;
+        v->credentials = credentials;
         v->fd = MHD_get_connection_info(c, MHD_CONNECTION_INFO_CONNECTION_FD)->connect_fd;
         visit_enter(v, VISIT_OPEN);
         return v;
@@ -360,6 +371,7 @@ static void visit_close(struct http_visit *v)
 {
     if (v->response != NULL)
         MHD_destroy_response(v->response);
+    http_credentials_release(v->credentials);
     *v = (struct http_visit){.state = VISIT_FREE};
 }
 
@@ -369,10 +381,15 @@ static void on_http_connection(void *arg, struct MHD_Connection *c, void **visit
                                enum MHD_ConnectionNotificationCode code)
 {
     struct http *h = arg;
+    struct http_credentials *credentials = NULL;
 
+    /* This may read files, so it must not hold the lock. */
+    if (code == MHD_CONNECTION_NOTIFY_STARTED && h->tls != NULL)
+        credentials = http_tls_attach(
+            h->tls, MHD_get_connection_info(c, MHD_CONNECTION_INFO_GNUTLS_SESSION)->tls_session);
     pthread_mutex_lock(&h->lock);
     if (code == MHD_CONNECTION_NOTIFY_STARTED)
-        *visit = visit_open(h, c);
+        *visit = visit_open(h, c, credentials);
     else if (*visit != NULL)
         visit_close(*visit);
     pthread_mutex_unlock(&h->lock);
@@ -536,18 +553,42 @@ static int http_bind(struct http *h, const char *text, struct tx_error *e)
     return TX_EIO;
 }
 
+static int http_load_tls(struct http *h, const struct http_settings *settings, struct tx_error *e)
+{
+    if (settings->tls_cert == NULL)
+        return TX_OK;
+    if (MHD_is_feature_supported(MHD_FEATURE_TLS) != MHD_YES)
+        return err_set(e, TX_EINVAL,
+                       "http_tls_cert: this libmicrohttpd was built without TLS; install one that has it");
+    return http_tls_open(&h->tls, settings->tls_cert, settings->tls_key, e);
+}
+
+static struct MHD_Daemon *http_start_daemon(struct http *h)
+{
+    const bool has_tls = h->tls != NULL;
+    const struct MHD_OptionItem tls[] = {
+        {has_tls ? MHD_OPTION_HTTPS_PRIORITIES : MHD_OPTION_END, 0, (void *)(uintptr_t)HTTP_TLS_PRIORITIES},
+        {MHD_OPTION_HTTPS_MEM_CERT, 0, has_tls ? (void *)(uintptr_t)http_tls_cert(h->tls) : NULL},
+        {MHD_OPTION_HTTPS_MEM_KEY, 0, has_tls ? (void *)(uintptr_t)http_tls_key(h->tls) : NULL},
+        {MHD_OPTION_END, 0, NULL},
+    };
+
+    return MHD_start_daemon(
+        MHD_USE_POLL_INTERNAL_THREAD | MHD_ALLOW_SUSPEND_RESUME | (has_tls ? MHD_USE_TLS : 0), 0, NULL, NULL,
+        on_http_request, h, MHD_OPTION_LISTEN_SOCKET, h->fd, MHD_OPTION_CONNECTION_LIMIT,
+        (unsigned)HTTP_CONNECTION_LIMIT, MHD_OPTION_PER_IP_CONNECTION_LIMIT, (unsigned)HTTP_PER_ADDRESS_LIMIT,
+        MHD_OPTION_CONNECTION_MEMORY_LIMIT, (size_t)HTTP_REQUEST_LIMIT, MHD_OPTION_NOTIFY_CONNECTION,
+        on_http_connection, h, MHD_OPTION_ARRAY, tls, MHD_OPTION_END);
+}
+
 static int http_start(struct http *h, const struct http_settings *settings, struct tx_error *e)
 {
-    if (http_guard_load(&h->guard, settings, e) != TX_OK || http_bind(h, settings->listen, e) != TX_OK)
+    if (http_guard_load(&h->guard, settings, e) != TX_OK || http_load_tls(h, settings, e) != TX_OK ||
+        http_bind(h, settings->listen, e) != TX_OK)
         return e->code;
     http_route(h, "/healthz", serve_health, NULL);
     uv_timer_start(&h->sweep, on_http_sweep, HTTP_SWEEP_MS, HTTP_SWEEP_MS);
-    h->daemon = MHD_start_daemon(MHD_USE_POLL_INTERNAL_THREAD | MHD_ALLOW_SUSPEND_RESUME, 0, NULL, NULL,
-                                 on_http_request, h, MHD_OPTION_LISTEN_SOCKET, h->fd,
-                                 MHD_OPTION_CONNECTION_LIMIT, (unsigned)HTTP_CONNECTION_LIMIT,
-                                 MHD_OPTION_PER_IP_CONNECTION_LIMIT, (unsigned)HTTP_PER_ADDRESS_LIMIT,
-                                 MHD_OPTION_CONNECTION_MEMORY_LIMIT, (size_t)HTTP_REQUEST_LIMIT,
-                                 MHD_OPTION_NOTIFY_CONNECTION, on_http_connection, h, MHD_OPTION_END);
+    h->daemon = http_start_daemon(h);
     return h->daemon != NULL ? TX_OK : err_set(e, TX_EIO, "http_listen: cannot start: %s", strerror(errno));
 }
 
@@ -602,6 +643,7 @@ void http_close(struct http *h)
     http_expire(h, UINT64_MAX);
     if (h->daemon != NULL)
         MHD_stop_daemon(h->daemon);
+    http_tls_close(h->tls);
     uv_close((uv_handle_t *)&h->wake, on_http_closed);
     uv_close((uv_handle_t *)&h->pause, on_http_closed);
     uv_close((uv_handle_t *)&h->sweep, on_http_closed);

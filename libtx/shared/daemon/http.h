@@ -30,9 +30,9 @@ enum {
 
 struct http;
 
-/* The settings http_listen, http_token_file and http_hosts. Each may be NULL. */
+/* The settings whose names begin with http_. Each may be NULL. */
 struct http_settings {
-    char *listen, *token_file, *hosts;
+    char *listen, *token_file, *hosts, *tls_cert, *tls_key;
 };
 
 /* The rows for the HTTP settings in a daemon's table of struct conf_key. */
@@ -41,9 +41,13 @@ struct http_settings {
     {"http_listen", CONF_STRING, &(settings).listen, NULL, "IP:PORT", \
      "address to serve metrics and health checks on, over HTTP [off]", 0, 0, NULL}, \
     {"http_token_file", CONF_STRING, &(settings).token_file, NULL, "FILE", \
-     "file with the token that HTTP requests must send; required unless http_listen is loopback", 0, 0, NULL}, \
+     "file with the token for HTTP requests other than probes; required unless http_listen is loopback", 0, 0, NULL}, \
     {"http_hosts", CONF_STRING, &(settings).hosts, NULL, "NAME[,NAME]", \
-     "host names that HTTP requests may use, besides localhost and IP addresses", 0, 0, NULL}
+     "host names that HTTP requests may use, besides localhost and IP addresses", 0, 0, NULL}, \
+    {"http_tls_cert", CONF_STRING, &(settings).tls_cert, NULL, "FILE", \
+     "certificate chain in PEM format; with http_tls_key, the endpoint uses HTTPS", 0, 0, NULL}, \
+    {"http_tls_key", CONF_STRING, &(settings).tls_key, NULL, "FILE", \
+     "private key of http_tls_cert, in PEM format and without a passphrase", 0, 0, NULL}
 /* clang-format on */
 
 struct http_request {
@@ -66,7 +70,8 @@ struct http_response {
 typedef void (*http_route_cb)(void *arg, const struct http_request *request);
 
 /* Listens and serves /healthz. Without `listen` it succeeds with *out NULL. Borrows the settings. TX_EINVAL: a
- * setting is wrong, the message names it; TX_EREFUSED: the token is missing or not private; TX_EIO; TX_ENOMEM.
+ * setting is wrong, the message names it; TX_EREFUSED: the token is missing, or it or the key is not private;
+ * TX_EIO; TX_ENOMEM.
  */
 int http_open(struct http **out, uv_loop_t *loop, const struct http_settings *settings, struct tx_error *e);
 /* Serves GET and HEAD for `path`, which is borrowed. A final '*' matches any suffix. */

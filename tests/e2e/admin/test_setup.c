@@ -322,6 +322,15 @@ static void test_a_new_role_gets_the_password_in_its_passfile(void **state)
         0, "The node is running");
 }
 
+static void test_a_new_role_gets_the_password_in_its_password_file(void **state)
+{
+    (void)state;
+    world_server_let_in(kit.bank[0], "host all assent_agent,boss,bare all scram-sha-256");
+    assert_command("umask 077; printf %s 'a:b c' >bare.pass; PGPASSWORD=sesame add \"bank_a postgresql "
+                   "postgresql://bare@127.0.0.1:$a/bank?password_file=bare.pass\" --admin boss",
+                   0, "The node is running");
+}
+
 /* Of the option file, only the administrator's password may count. */
 static void assert_every_form_of_settings(void)
 {
@@ -457,6 +466,7 @@ int main(int argc, char **argv)
         cmocka_unit_test(test_an_existing_role_keeps_its_password),
         cmocka_unit_test(test_a_service_with_its_own_login),
         cmocka_unit_test(test_a_new_role_gets_the_password_in_its_passfile),
+        cmocka_unit_test(test_a_new_role_gets_the_password_in_its_password_file),
         cmocka_unit_test(test_a_taken_port_is_explained),
         cmocka_unit_test(test_the_printed_command_stops_the_node),
     };

@@ -129,6 +129,13 @@ static void test_stops_while_requests_wait(void **state)
         close(fds[i].fd);
 }
 
+static void close_endpoint(struct http *http, uv_loop_t *loop)
+{
+    http_close(http);
+    uv_run(loop, UV_RUN_DEFAULT);
+    assert_int_equal(uv_loop_close(loop), 0);
+}
+
 /* Leaves all requests unanswered until /last comes. Their late answers must not reach that one. */
 static void serve_only_last(void *arg, const struct http_request *request)
 {
@@ -164,9 +171,7 @@ static void test_a_full_endpoint_recovers_when_requests_time_out(void **state)
     for (int i = 0; i < HTTP_CONNECTION_LIMIT; i++)
         timeouts += strstr(monitored_receive(&m, fds[i]), " 504 ") != NULL;
     assert_true(timeouts > 0);
-    http_close(http);
-    uv_run(&loop, UV_RUN_DEFAULT);
-    assert_int_equal(uv_loop_close(&loop), 0);
+    close_endpoint(http, &loop);
 }
 
 static void test_a_port_in_use(void **state)
@@ -251,9 +256,7 @@ static void test_probes_share_an_answer_and_keep_no_connection(void **state)
         assert_true(strstr(answer, " 200 OK") != NULL && strstr(answer, "Connection: close") != NULL);
     }
     assert_in_range(calls, 1, n - 1);
-    http_close(http);
-    uv_run(&loop, UV_RUN_DEFAULT);
-    assert_int_equal(uv_loop_close(&loop), 0);
+    close_endpoint(http, &loop);
 }
 
 int main(int argc, char **argv)

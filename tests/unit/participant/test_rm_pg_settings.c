@@ -1,0 +1,78 @@
+/* test_rm_pg_settings: password_file is taken out of both forms of libpq's settings, and the rest stays. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/mman.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "participant/postgresql/driver.h"
+
+static void test_splitting(void **state)
+{
+    static const char *const cases[][3] = {
+        {"", "", ""},
+        {"host=h password_file=/p user=u", "host=h user=u", "/p"},
+        {"password_file = '/a b\\'' host=h", " host=h", "/a b'"},
+        {"host=h password_file='/p'user=u", "host=h user=u", "/p"},
+        {"password_file=/first password_file=/last", "", "/last"},
+        {"options='-c password_file=/p' host=h", "options='-c password_file=/p' host=h", ""},
+        {"host=h password_file='/open", "host=h password_file='/open", ""},
+        {"postgresql://u@h/db?password_file=%2Fa%20b", "postgresql://u@h/db", "/a b"},
+        {"postgres://h?password_file=/p&port=1", "postgres://h?port=1", "/p"},
+        {"postgres://h/?port=1&password_file=/p&user=u", "postgres://h/?port=1&user=u", "/p"},
+        {"postgres://u?password_file=p@h/db", "postgres://u?password_file=p@h/db", ""},
+        {"postgres://h?password_file=%zz", "postgres://h?password_file=%zz", ""},
+    };
+    struct pg_settings s;
+
+    (void)state;
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        assert_int_equal(rm_pg_settings_split(&s, cases[i][0], NULL), TX_OK);
+        assert_string_equal(s.conninfo, cases[i][1]);
+        assert_string_equal(s.password_file, cases[i][2]);
+        rm_pg_settings_release(&s);
+    }
+}
+
+static void test_refusals(void **state)
+{
+    static const struct {
+        const char *others, *content, *message;
+        mode_t mode;
+    } cases[] = {
+        {"password=hunter2", "hunter2", "password and password_file", 0600},
+        {"passfile=/p", "hunter2", "passfile and password_file", 0600},
+        {"", "\n", "is empty", 0600},
+        {"", "hunter2", "others may read", 0644},
+        {"unknown=1", "hunter2", "not a libpq connection string", 0600},
+    };
+    char settings[128];
+    struct tx_error e;
+    struct rm *rm;
+
+    (void)state;
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        int fd = memfd_create("password", MFD_CLOEXEC);
+
+        assert_true(dprintf(fd, "%s", cases[i].content) > 0 && fchmod(fd, cases[i].mode) == 0);
+        snprintf(settings, sizeof settings, "%s password_file=/proc/self/fd/%d", cases[i].others, fd);
+        assert_int_not_equal(rm_find("postgresql")->open(&rm, &(struct rm_options){.settings = settings}, &e),
+                             TX_OK);
+        assert_non_null(strstr(e.msg, cases[i].message));
+        assert_null(strstr(e.msg, "hunter2"));
+        close(fd);
+    }
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {cmocka_unit_test(test_splitting), cmocka_unit_test(test_refusals)};
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
