@@ -71,9 +71,10 @@ static void check_leader(struct admin_request *rq, cJSON *findings)
 {
     const char *leader = leader_address(rq->with->leader);
     const char *remedy, *outside = admin_outside(rq->with->replog, &remedy);
+    const char *earlier = group_earlier_warning(rq->with->group);
 
     if (outside != NULL)
-        add_finding(findings, "error", "leader", remedy, "%s", outside);
+        add_finding(findings, "error", "leader", earlier != NULL ? earlier : remedy, "%s", outside);
     else if (leader_is_active(rq->with->leader))
         add_finding(findings, "ok", "leader", NULL, "this node leads its group");
     else if (*leader != '\0')
@@ -110,8 +111,9 @@ static void check_other_groups(struct admin_request *rq, cJSON *findings)
     if (n.foreign_messages > 0)
         add_finding(findings, "error", "other group",
                     "was the data directory of this coordinator lost, or is its disk not mounted? Then stop "
-                    "it, and bring the data back. Otherwise give those programs the addresses of their own "
-                    "coordinators, and restart their agents",
+                    "it, and bring the data back or restore a backup. Otherwise give those programs the "
+                    "addresses of their own "
+                    "coordinators, and restart them",
                     "agents or applications have named transactions of another group (%016" PRIx64 ") since "
                     "this node started: %" PRIu64 " times; this group decides none of them",
                     n.foreign_group, n.foreign_messages);

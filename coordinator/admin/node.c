@@ -72,7 +72,8 @@ int admin_node_init(struct admin_request *rq, struct tx_error *e)
 {
     struct replog_status log;
     char group[17];
-    int rc = replog_bootstrap(rq->with->replog, e);
+    const char *earlier = group_earlier_warning(rq->with->group);
+    int rc = earlier != NULL ? err_set(e, TX_EREFUSED, "%s", earlier) : replog_bootstrap(rq->with->replog, e);
 
     if (rc != TX_OK)
         return rc;

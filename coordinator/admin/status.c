@@ -22,6 +22,7 @@ static void add_node(struct admin_request *rq, const struct replog_status *log)
     cJSON_AddStringToObject(rq->answer, "leader", leader_address(with->leader));
     cJSON_AddStringToObject(rq->answer, "listen", with->listen);
     admin_add_text(rq->answer, "peer_address", group_peer_address(with->group));
+    admin_add_text(rq->answer, "earlier_group", group_earlier_warning(with->group));
     cJSON_AddStringToObject(rq->answer, "data_dir", with->data_dir);
     json_add_number(rq->answer, "uptime_ms", rq->now - with->started);
 }

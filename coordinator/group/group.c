@@ -42,6 +42,7 @@ struct group {
     /* At the last warning about another group: the leader's count of messages that referred to one, and the
      * time. */
     uint64_t foreign_messages, complained_ms;
+    bool has_logged_earlier;
 };
 
 /* Like group_find(), for a caller that changes the node. */
@@ -164,6 +165,30 @@ static void warn_of_other_group(struct group *g)
     g->foreign_messages = n.foreign_messages;
 }
 
+const char *group_earlier_warning(const struct group *g)
+{
+    struct leader_counters n;
+
+    if (g->replog == NULL || replog_group(g->replog) != 0)
+        return NULL;
+    leader_count(g->leader, &n);
+    if (n.orphan_requests == 0)
+        return NULL;
+    return "programs of an earlier group have called this empty node, so it creates no group. Add it to "
+           "theirs, or restore a backup if all nodes have lost their data. To give that group up, stop "
+           "those programs and then restart the nodes";
+}
+
+static void warn_of_earlier_group(struct group *g)
+{
+    const char *warning = g->has_logged_earlier ? NULL : group_earlier_warning(g);
+
+    if (warning == NULL)
+        return;
+    g->has_logged_earlier = true;
+    log_line(LOG_WARN, "earlier_group", "text=\"%s\"", warning);
+}
+
 static void warn_of_name_clashes(struct group *g)
 {
     struct leader_name_clash n;
@@ -260,6 +285,7 @@ static void group_on_timer(uv_timer_t *timer)
     }
     group_send_keys(g);
     warn_of_other_group(g);
+    warn_of_earlier_group(g);
     warn_of_name_clashes(g);
     warn_of_move(g);
 }

@@ -133,6 +133,48 @@ static void not_leading(struct leader *ld, const struct reply_to *from)
                            (unsigned long long)ld->options.node_id);
 }
 
+/* Whether the request shows that its sender has worked with a group. */
+static bool is_from_group(const struct wire_message *m)
+{
+    switch (m->type) {
+    case WIRE_OPEN_SESSION:
+        return m->open_session.group != 0;
+    case WIRE_LOCATE:
+        return m->locate.group != 0;
+    case WIRE_HEARTBEAT:
+    case WIRE_CLOSE_SESSION:
+        return m->heartbeat.session != 0;
+    case WIRE_DECIDE:
+    case WIRE_RESOLVED:
+    case WIRE_LOCK:
+    case WIRE_JOB:
+    case WIRE_PULL: /* an agent sends it only to a node that has led */
+        return true;
+    default:
+        return false;
+    }
+}
+
+/* Whether a program that names `group`, or 0 for none, may work with this one. Counts it if not. */
+static bool check_caller_group(struct leader *ld, uint64_t group)
+{
+    return group == 0 || leader_check_group(ld, &(struct txid){.group = group});
+}
+
+/* A client stays with its group. Another one knows neither its decisions nor its locks, and the agents would
+ * not finish that group's branches. */
+static void take_open_session(struct leader *ld, const struct caller *caller, const struct reply_to *from,
+                              const struct wire_open_session *m)
+{
+    if (check_caller_group(ld, m->group))
+        sessions_open(ld, caller, from, m);
+    else
+        leader_reply_error(
+            ld, from, TX_EDENIED,
+            "the coordinator now belongs to another group. If it has lost its data, restore a backup; "
+            "to use the new group, restart this program");
+}
+
 static void take_pull(struct leader *ld, const struct caller *caller, const struct reply_to *from,
                       const struct wire_pull *m)
 {
@@ -170,6 +212,7 @@ void leader_request(struct leader *ld, uint64_t now, uint64_t wall, const struct
     set_time(ld, now, wall);
     ld->counters.requests++;
     ld->counters.agent_requests += m->type == WIRE_PULL || m->type == WIRE_LOCATE;
+    ld->counters.orphan_requests += ld->group == 0 && is_from_group(m);
     if (!ld->leading) {
         if (m->type != WIRE_OUTCOME || !lookups_answer_if_final(ld, from, &m->outcome))
             not_leading(ld, from);
@@ -177,7 +220,7 @@ void leader_request(struct leader *ld, uint64_t now, uint64_t wall, const struct
     }
     switch (m->type) {
     case WIRE_OPEN_SESSION:
-        sessions_open(ld, caller, from, &m->open_session);
+        take_open_session(ld, caller, from, &m->open_session);
         break;
     case WIRE_DECIDE:
         decide_request(ld, from, &m->decide);
@@ -192,6 +235,7 @@ void leader_request(struct leader *ld, uint64_t now, uint64_t wall, const struct
         lookups_request(ld, from, &m->outcome);
         break;
     case WIRE_LOCATE:
+        (void)check_caller_group(ld, m->locate.group); /* the agent itself refuses this group's tasks */
         locate_answer(ld, from, &m->locate);
         break;
     case WIRE_IDENTIFY:

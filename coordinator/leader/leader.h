@@ -352,6 +352,8 @@ struct leader_counters {
         recovered, heuristic, deadlocks;
     /* Counts messages about another group's transactions, and names the group of the last one. */
     uint64_t foreign_messages, foreign_group;
+    /* Counts the requests that arrived while this node had no group, from programs that have had one. */
+    uint64_t orphan_requests;
     size_t in_flight, agents;
     uint64_t answers;
     /* The part of `requests` and `answers` that concerns PULL and LOCATE. */

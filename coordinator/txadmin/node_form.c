@@ -25,6 +25,10 @@ enum {
      * name servers. */
     PATIENCE_MIN_MS = 1000,
     PATIENCE_MAX_MS = 8000,
+    FORM_QUIET_MS = 500, /* a shorter wait gets no progress message */
+    /* A group is created only on nodes that have run for this long. By then the programs of an earlier group
+     * have usually reconnected, and the nodes refuse. */
+    FORM_LISTEN_MS = 5000,
     FORM_TEXT_SIZE = 900,
 };
 
@@ -100,7 +104,9 @@ static enum progress form_ask(struct form *f, const char *address, unsigned time
 
 static enum progress form_ask_status(struct form *f, const char *address, cJSON **status)
 {
-    enum progress progress = form_ask(f, address, f->patience_ms, request_question("status"), status);
+    bool is_late = clock_now_ms() + f->patience_ms > f->deadline_ms;
+    enum progress progress =
+        form_ask(f, address, is_late ? PATIENCE_MIN_MS : f->patience_ms, request_question("status"), status);
 
     if (progress == FORM_DONE && (!json_is_true(*status, "ok") || number_of(*status, "node") == 0))
         return form_report(f, FORM_FAILED, "%s did not report its status: %s", address,
@@ -186,6 +192,7 @@ static enum progress form_step(struct form *f, const struct listed_node *n, cons
         return progress;
     if (json_is_true(answer, "ok")) {
         progress = FORM_STEPPED;
+        f->refused = NULL;
     } else {
         bool is_refused = !cJSON_IsNumber(code) || code->valueint == TX_EREFUSED || code->valueint == TX_EINVAL;
 
@@ -239,6 +246,12 @@ static enum progress form_create(struct form *f)
         return form_report(f, FORM_FAILED,
                            "none of these nodes belongs to a group. If they have lost their data, restore a "
                            "backup (txcoordd --restore). For a new installation, add --create");
+    for (size_t i = 0; i < f->n; i++) {
+        if (number_of(f->nodes[i].status, "uptime_ms") < FORM_LISTEN_MS)
+            return form_report(
+                f, FORM_WAITING,
+                "the nodes have just started, and programs of an earlier group may still call them");
+    }
     progress = form_step(f, founder, founder->address, request_question("node_init"));
     if (progress == FORM_STEPPED) {
         f->has_created = true;
@@ -339,6 +352,20 @@ static enum progress form_check_empty_voter(struct form *f, struct listed_node *
                        n->id, n->address, n->id);
 }
 
+/* The group learns a new member's address a moment after it has joined. A later run needs it if the member is
+ * down then. */
+static enum progress form_await_addresses(struct form *f)
+{
+    for (size_t i = 0; i < f->n; i++) {
+        const struct listed_node *n = &f->nodes[i];
+
+        if (f->added[i] != 0 && n->status != NULL && *json_text(form_find_voter(f, n), "address") == '\0')
+            return form_report(f, FORM_WAITING, "the leader has not recorded the address of node %" PRIu64,
+                               n->id);
+    }
+    return FORM_DONE;
+}
+
 static enum progress form_complete(struct form *f)
 {
     const struct listed_node *missing = NULL;
@@ -359,7 +386,7 @@ static enum progress form_complete(struct form *f)
             missing = n;
     }
     if (missing == NULL)
-        return FORM_DONE;
+        return form_await_addresses(f);
     return missing->status != NULL ? form_add(f, missing, address) : form_await_node(f, missing);
 }
 
@@ -376,21 +403,25 @@ static enum progress form_round(struct form *f)
 
 static enum progress form_run(struct form *f)
 {
-    char printed[FORM_TEXT_SIZE] = "";
-    uint64_t printed_ms = 0;
+    char reason[FORM_TEXT_SIZE] = "";
+    uint64_t print_ms = 0;
     enum progress progress;
 
     while ((progress = form_round(f)) == FORM_WAITING || progress == FORM_STEPPED) {
         uint64_t now = clock_now_ms();
 
         if (progress == FORM_STEPPED && now < f->deadline_ms + FORM_PROGRESS_MS)
-            continue;
+            continue; /* even a late step may have been the last one */
+        if (progress == FORM_STEPPED)
+            return form_report(f, FORM_WAITING, "the last change has not been checked");
         if (now >= f->deadline_ms)
             return FORM_WAITING;
-        if (f->refused == NULL && (strcmp(printed, f->text) != 0 || now - printed_ms >= FORM_PROGRESS_MS)) {
-            complain("waiting: %s", f->text);
-            memcpy(printed, f->text, sizeof printed);
-            printed_ms = now;
+        if (strcmp(reason, f->text) != 0) {
+            memcpy(reason, f->text, sizeof reason);
+            print_ms = now + FORM_QUIET_MS;
+        } else if (now >= print_ms) {
+            complain("waiting: %s", reason);
+            print_ms = now + FORM_PROGRESS_MS;
         }
         poll(NULL, 0, FORM_POLL_MS);
     }
@@ -495,8 +526,7 @@ enum exit_status node_form(const struct arguments *a)
     else if (progress == FORM_FAILED)
         complain("%s", f.text);
     else
-        complain("the group is not complete after %s: %s. Run this command again to continue",
-                 age_text(timeout_ms), f.text);
+        complain("gave up after %s: %s. Run this command again to continue", age_text(timeout_ms), f.text);
     if (progress != FORM_DONE && a->json)
         request_print_failure(f.code);
     for (size_t i = 0; i < f.n; i++)

@@ -37,7 +37,8 @@ static int session_ask(struct app_session *s, uint32_t timeout_ms, uint64_t *non
     m.open_session = (struct wire_open_session){.nonce = *nonce,
                                                 .session_timeout_ms = s->session_timeout_ms,
                                                 .transaction_timeout_ms = s->transaction_timeout_ms,
-                                                .name = s->name};
+                                                .name = s->name,
+                                                .group = s->group};
     rc = rpc_sync(&rpc, s->rpcs, &m, NULL, WIRE_SESSION, now + timeout_ms, &reply, e);
     if (rc == TX_OK) {
         *out = reply->session;

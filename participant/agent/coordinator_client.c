@@ -245,6 +245,7 @@ static void coord_ask(struct coordinator_client *p, struct coordinator_conn *con
     struct wire_message m = {.type = WIRE_LOCATE};
 
     m.locate.resource = p->options.probe;
+    m.locate.group = p->trusted.group;
     (void)coord_send_message(p, conn, &m);
 }
 

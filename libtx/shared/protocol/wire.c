@@ -20,6 +20,8 @@ static void encode_open_session(struct wire_writer *w, const struct wire_message
     buf_put_u32(w->to, m->open_session.session_timeout_ms);
     buf_put_u32(w->to, m->open_session.transaction_timeout_ms);
     wire_put_application(w, m->open_session.name);
+    if (w->version >= 9)
+        buf_put_u64(w->to, m->open_session.group);
 }
 
 static void decode_open_session(struct wire_reader *r, struct wire_message *m)
@@ -28,6 +30,7 @@ static void decode_open_session(struct wire_reader *r, struct wire_message *m)
     m->open_session.session_timeout_ms = wire_get_u32(r, "session timeout");
     m->open_session.transaction_timeout_ms = wire_get_u32(r, "transaction timeout");
     m->open_session.name = wire_get_application(r);
+    m->open_session.group = r->version >= 9 ? wire_get_u64(r, "group") : 0;
 }
 
 static void encode_session(struct wire_writer *w, const struct wire_message *m)
@@ -153,11 +156,14 @@ static void decode_outcome_is(struct wire_reader *r, struct wire_message *m)
 static void encode_locate(struct wire_writer *w, const struct wire_message *m)
 {
     wire_put_str(w, m->locate.resource, NAME_LIMIT);
+    if (w->version >= 9)
+        buf_put_u64(w->to, m->locate.group);
 }
 
 static void decode_locate(struct wire_reader *r, struct wire_message *m)
 {
     m->locate.resource = wire_get_name(r, "resource");
+    m->locate.group = r->version >= 9 ? wire_get_u64(r, "group") : 0;
 }
 
 static void encode_located(struct wire_writer *w, const struct wire_message *m)

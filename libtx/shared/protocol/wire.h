@@ -92,6 +92,7 @@ struct wire_open_session {
     uint64_t nonce;
     uint32_t session_timeout_ms, transaction_timeout_ms;
     const char *name; /* see wire_application_name_valid(); made plain before version 9 */
+    uint64_t group;   /* the group of the client's earlier sessions; 0: none, or before version 9 */
 };
 
 /* The addresses where the group's coordinators listen for clients, so that a client that knows one learns all
@@ -182,6 +183,7 @@ struct wire_outcome_is {
  * serves. */
 struct wire_locate {
     const char *resource;
+    uint64_t group; /* the group that an agent works for; 0: none yet, a client, or before version 9 */
 };
 
 struct wire_located_agent {

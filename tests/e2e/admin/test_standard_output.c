@@ -1,0 +1,169 @@
+/* test_standard_output: the commands that write their data to standard output: keygen --kubernetes, and
+ * backup -. */
+#include <fcntl.h>
+#include <sodium.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "tests/lib/kit.h"
+
+enum { DONE = 0, REFUSED = 1, USAGE = 2, SILENCE = 4 };
+
+static struct kit kit; /* only its world and its nodes */
+
+static int open_world(void **state)
+{
+    (void)state;
+    kit.world = world_new(&(struct world_options){.name = "output", .no_fsync = true, .fail = kit_fail});
+    return 0;
+}
+
+static int close_world(void **state)
+{
+    (void)state;
+    return world_free(kit.world, false) ? 0 : -1;
+}
+
+/* Runs txadmin in the world's directory. `words` is the rest of a shell command. */
+static void assert_shell(const char *words, int code, const char *error)
+{
+    char program[WORLD_PATH_SIZE], key[WORLD_PATH_SIZE], script[WORLD_LINE_SIZE];
+    struct world_output o;
+
+    snprintf(script, sizeof script, "p=$(realpath \"$1\") && cd \"$0\" && \"$p\" --identity \"$2\" %s", words);
+    o = world_run(kit.world, WORLD_ARGS("/bin/sh", "-c", script, world_dir(kit.world),
+                                        world_program(kit.world, "txadmin", program),
+                                        world_identity(kit.world, "operator", key)));
+    if (o.code != code || strstr(o.error, error) == NULL || *o.text != '\0')
+        fail_msg("%s: exit code %d: %s%s", words, o.code, o.text, o.error);
+    world_output_release(&o);
+}
+
+static void assert_needs_a_sound_output(const char *command)
+{
+    int terminal = posix_openpt(O_RDWR | O_NOCTTY | O_NONBLOCK);
+    char words[WORLD_LINE_SIZE], byte;
+
+    assert_true(terminal >= 0 && grantpt(terminal) == 0 && unlockpt(terminal) == 0);
+    snprintf(words, sizeof words, "%s >%s", command, ptsname(terminal));
+    assert_shell(words, USAGE, "to a terminal");
+    assert_true(read(terminal, &byte, 1) <= 0);
+    close(terminal);
+    snprintf(words, sizeof words, "%s >/dev/full", command);
+    assert_shell(words, REFUSED, "No space left on device");
+    snprintf(words, sizeof words, "%s >&-", command);
+    assert_shell(words, USAGE, "closed");
+    snprintf(words, sizeof words, "%s --json", command);
+    assert_shell(words, USAGE, "--json");
+}
+
+static void test_backup(void **state)
+{
+    char path[WORLD_PATH_SIZE];
+
+    (void)state;
+    kit.node[1] = world_node_new(kit.world, 1, true, NULL);
+    assert_shell("backup - --timeout=200ms", SILENCE, "no coordinator");
+    world_node_begin(kit.world, kit.node[1], 1);
+    kit_assert_admin(&kit, WORLD_ARGS("resource", "add", "stock", "service"), DONE, "");
+    assert_needs_a_sound_output("backup -");
+    assert_shell("backup - >piped && test ! -e ./-", DONE, "as of log index");
+    assert_shell("backup ./- >message && test -s ./-", DONE, "");
+    world_process_kill(kit.node[1]);
+    snprintf(path, sizeof path, "%s/piped", world_dir(kit.world));
+    world_node_restore(kit.world, kit.node[1], 1, path);
+    kit_assert_admin(&kit, WORLD_ARGS("resources"), DONE, "stock");
+}
+
+static void test_keygen_refusals(void **state)
+{
+    (void)state;
+    assert_needs_a_sound_output("keygen --kubernetes assent");
+    assert_shell("keygen --kubernetes Assent", USAGE, "not a valid name");
+    assert_shell("keygen --kubernetes=-a", USAGE, "not a valid name");
+    assert_shell("keygen --kubernetes a-", USAGE, "not a valid name");
+    assert_shell("keygen --kubernetes 'a\"\n b: c'", USAGE, "not a valid name");
+    assert_shell("keygen --kubernetes $(printf %054d 1)", USAGE, "not a valid name");
+    assert_shell("keygen --kubernetes $(printf %053d 1) | grep -q 'instance: \"0*1\"'", DONE, "");
+    assert_shell("keygen --kubernetes assent file", USAGE, "no FILE");
+    assert_shell("keygen", USAGE, "keygen FILE");
+}
+
+static const char *mounted(const char *secret, const char *file, char out[WORLD_PATH_SIZE])
+{
+    snprintf(out, WORLD_PATH_SIZE, "%.300s/%s.%s", world_dir(kit.world), secret, file);
+    return out;
+}
+
+/* Writes each value of each Secret to the file that mounted() names. Returns their number. */
+static unsigned mount_secrets(char *yaml)
+{
+    char secret[64] = "", file[64], encoded[4096], path[WORLD_PATH_SIZE], *rest;
+    unsigned n = 0;
+    bool is_data = false;
+
+    for (char *line = strtok_r(yaml, "\n", &rest); line != NULL; line = strtok_r(NULL, "\n", &rest)) {
+        uint8_t value[sizeof encoded];
+        size_t size;
+        int fd;
+
+        is_data = *line == ' ' ? is_data : strcmp(line, "data:") == 0;
+        if (sscanf(line, " name: \"shop-%63[^\"]", secret) == 1 || !is_data ||
+            sscanf(line, " %63[^:]: %4095s", file, encoded) != 2)
+            continue;
+        assert_int_equal(sodium_base642bin(value, sizeof value, encoded, strlen(encoded), NULL, &size, NULL,
+                                           sodium_base64_VARIANT_ORIGINAL),
+                         0);
+        fd = open(mounted(secret, file, path), O_WRONLY | O_CREAT | O_EXCL, 0400);
+        assert_int_equal(write(fd, value, size), size);
+        close(fd);
+        n++;
+    }
+    return n;
+}
+
+#define AS(secret, file) "--identity", mounted(secret, file, key), "--keys", mounted(secret, "keys", keys)
+
+static void test_the_secrets_run_an_installation(void **state)
+{
+    struct world_output o = world_admin(kit.world, WORLD_ARGS("keygen", "--kubernetes", "shop"));
+    struct world_server *bank = world_server_new(kit.world, "bank", NULL);
+    char key[WORLD_PATH_SIZE], keys[WORLD_PATH_SIZE], file[16];
+
+    (void)state;
+    assert_int_equal(o.code, DONE);
+    assert_string_equal(o.error, "");
+    assert_int_equal(mount_secrets(o.text), 15);
+    world_output_release(&o);
+    for (unsigned id = 1; id <= 5; id++) {
+        snprintf(file, sizeof file, "node%u.key", id);
+        kit.node[id] = world_node_new(kit.world, id, true, WORLD_ARGS(AS("coordinator", file)));
+        world_process_start(kit.node[id], NULL);
+        if (id == 1)
+            world_process_start(
+                world_agent_new(kit.world, "agent", &bank, 1, WORLD_ARGS(AS("agent", "agent.key"))), NULL);
+        if (id % 2 == 0)
+            continue;
+        kit_assert_admin(&kit,
+                         WORLD_ARGS(AS("operator", "operator.key"), "node", "form", "--create",
+                                    world_coordinators(kit.world)),
+                         DONE, "All listed nodes are members");
+        kit_await_admin(&kit, WORLD_ARGS(AS("spare-operator", "operator.key"), "doctor"), DONE, "9 are active");
+        kit_await_admin(&kit, WORLD_ARGS(AS("operator", "operator.key"), "doctor"), DONE, "served by agent");
+    }
+    kit_assert_admin(&kit, WORLD_ARGS(AS("client", "client.key"), "lock", "a", "--", "echo", "locked"), DONE,
+                     "locked");
+}
+
+#define TEST(f) cmocka_unit_test_setup_teardown(f, open_world, close_world)
+
+int main(int argc, char **argv)
+{
+    const struct CMUnitTest tests[] = {TEST(test_backup), TEST(test_keygen_refusals),
+                                       TEST(test_the_secrets_run_an_installation)};
+
+    kit_main(argc, argv);
+    return cmocka_run_group_tests(tests, NULL, NULL) != 0;
+}
