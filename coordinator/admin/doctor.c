@@ -113,7 +113,7 @@ static void check_other_groups(struct admin_request *rq, cJSON *findings)
                     "was the data directory of this coordinator lost, or is its disk not mounted? Then stop "
                     "it, and bring the data back or restore a backup. Otherwise give those programs the "
                     "addresses of their own "
-                    "coordinators, and restart them",
+                    "coordinators, and restart them. This error stays until the node restarts",
                     "agents or applications have named transactions of another group (%016" PRIx64 ") since "
                     "this node started: %" PRIu64 " times; this group decides none of them",
                     n.foreign_group, n.foreign_messages);

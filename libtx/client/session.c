@@ -22,7 +22,7 @@ enum {
 
 /* opening */
 
-/* Asks for a session with a new nonce. The mutex must not be held. */
+/* Asks for a session with a new nonce. The mutex must not be held; `opening` protects s->group. */
 static int session_ask(struct app_session *s, uint32_t timeout_ms, uint64_t *nonce, struct wire_session *out,
                        struct tx_error *e)
 {

@@ -73,6 +73,11 @@ WRAP(uint64_t, replog_group, const struct replog *r)
     return !at.begun ? __real_replog_group(r) : at.outside ? 0 : FUZZ_GROUP;
 }
 
+WRAP(uint64_t, replog_log_id, const struct replog *r)
+{
+    return at.begun ? 1 : __real_replog_log_id(r);
+}
+
 WRAP(int, replog_bootstrap, struct replog *r, struct tx_error *e)
 {
     if (!at.begun)
@@ -109,6 +114,16 @@ WRAP(void, replog_transfer, struct replog *r, uint64_t id, replog_membership_cb 
 WRAP(bool, group_is_listening, const struct group *g)
 {
     return at.begun || __real_group_is_listening(g);
+}
+
+WRAP(const char *, group_peer_address, const struct group *g)
+{
+    return at.begun ? "tcp://h:2" : __real_group_peer_address(g);
+}
+
+WRAP(const char *, group_earlier_warning, const struct group *g)
+{
+    return at.begun ? NULL : __real_group_earlier_warning(g);
 }
 
 WRAP(const char *, group_refusal, const struct group *g, uint64_t id)

@@ -142,7 +142,7 @@ static void test_usage(void **state)
     assert_admin(WORLD_ARGS("resolve", "0000000000000001-1-1-0000000000000001", "perhaps"), USAGE, "perhaps");
     assert_admin(WORLD_ARGS("show", "no id"), USAGE, "no id|not a transaction's id");
     assert_admin(WORLD_ARGS("forget", "foo"), USAGE, "foo");
-    assert_admin(WORLD_ARGS("help"), DONE, "node list|init|add|...\n");
+    assert_admin(WORLD_ARGS("help"), DONE, "node list|form|add|...\n");
     assert_admin(WORLD_ARGS("--coordinators", "tcp://127.0.0.1:1", "--timeout", "300ms", "status"), SILENCE,
                  "127.0.0.1:1");
 }
@@ -460,6 +460,9 @@ static void test_a_lost_data_directory_is_reported(void **state)
         world_process_kill(kit.agent[i]);
         world_process_start_ready(kit.agent[i], NULL);
     }
+    /* The agents of the mistaken group may have called, which doctor reports until a restart. */
+    world_process_kill(kit.coordinator);
+    kit_settle(&kit);
     await_json(WORLD_ARGS("transactions", "--in-doubt", "--resource", "bank_b"), id);
     await_json(WORLD_ARGS("transactions", "--in-doubt", "--resource", "bank_a"), id);
     assert_admin(WORLD_ARGS("resolve", id, "abort", "--yes"), DONE, "");
