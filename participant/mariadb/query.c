@@ -116,10 +116,10 @@ static int bind_values(struct maria_bind *b, const struct rm_statement *s, const
         b->memory = bind_alloc(b->n, BIND_ROOM);
     for (int i = 0; i < s->n_values; i++) {
         enum txn_type type = rm_value_type(s, i);
-        const char *text = s->values[i];
+        const char *text = s->values[i] == NULL ? "" : s->values[i];
 
-        b->nulls[i] = text == NULL;
-        bind_text(&b->binds[i], text == NULL ? "" : text);
+        b->nulls[i] = s->values[i] == NULL;
+        bind_text(&b->binds[i], text);
         if (type == TXN_NUMBER && !bind_number(&b->binds[i], text, b->memory + (size_t)i * BIND_ROOM))
             return err_set(e, TX_ESTATEMENT,
                            "parameter %d is not a number that %s can hold exactly: at most %d digits. "

@@ -196,7 +196,7 @@ static bool stop_client(struct soak *s)
 /* Returns a running bank with this dialect (NULL: PostgreSQL), or NULL. */
 static struct part *pick_server(struct soak *s, const struct mariadb_dialect *dialect)
 {
-    struct part *found[BOOK_BANKS];
+    struct part *found[BOOK_BANKS] = {NULL};
     unsigned n = 0;
 
     for (unsigned i = 0; i < BOOK_BANKS; i++) {
