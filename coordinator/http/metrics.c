@@ -17,6 +17,7 @@
 
 enum {
     DISK_WATCH_MS = 1000,
+    READY_LAG_ENTRIES = 1000, /* a follower may be this far behind under load, and still be ready */
 };
 
 /* Measuring the data directory */
@@ -100,16 +101,24 @@ void node_metrics_note_leader(struct node_metrics *m, uint64_t term, uint64_t le
 /* Returns the reason that /readyz reports, or NULL if the node is ready. */
 static const char *node_why_unready(const struct node_metrics_options *with)
 {
+    const struct group_node *self, *leader = group_find(with->group, leader_node_id(with->leader));
     struct replog_status log;
 
     replog_get_status(with->replog, &log);
+    self = group_find(with->group, log.node_id);
     if (with->unready_reason() != NULL)
         return with->unready_reason();
-    if (log.removed || group_find(with->group, log.node_id) == NULL)
+    if (log.removed || self == NULL)
         return "This node is not a member of a group. See txadmin help node.\n";
     if (group_voters_alive(with->group) <= group_voters(with->group) / 2)
         return "This node does not hear a majority of its group. Run txadmin doctor.\n";
-    return leader_node_id(with->leader) == 0 ? "This node knows no leader. Run txadmin doctor.\n" : NULL;
+    if (leader_node_id(with->leader) == 0)
+        return "This node knows no leader. Run txadmin doctor.\n";
+    /* A rolling restart stops the next node when this one is ready, and commits then depend on this one. */
+    if (leader != self && (!self->voter || leader == NULL || !leader->greeted ||
+                           leader->last_index > log.last_index + READY_LAG_ENTRIES))
+        return "This node is catching up with its leader. See txadmin node list.\n";
+    return NULL;
 }
 
 static void node_serve_readiness(void *arg, const struct http_request *request)
@@ -137,7 +146,7 @@ static void scrape_role(struct scrape *s, const struct node_metrics *m, const st
     scrape_sample(s, 1, "node=\"%" PRIu64 "\",group_id=\"%016" PRIx64 "\"", log->node_id,
                   replog_group(m->with.replog));
     scrape_number(s, "assent_ready", node_why_unready(&m->with) == NULL,
-                  "1 if this node knows a leader and hears a majority.");
+                  "1 if this node knows a leader, hears a majority and has caught up.");
     scrape_number(s, "assent_is_leader", leader_is_active(m->with.leader), "1 if this node leads.");
     scrape_number(s, "assent_leader_node", leader_node_id(m->with.leader),
                   "The leader's number; 0 if unknown.");

@@ -7,6 +7,7 @@
 #include "tests/lib/decisions.h"
 #include "tests/lib/doubts.h"
 #include "tests/lib/kit.h"
+#include "tests/lib/message_proxy.h"
 #include "tests/lib/monitored.h"
 
 #define BANK "{resource=\"bank_a\"}"
@@ -223,6 +224,43 @@ static void test_a_refused_agent_is_not_ready(void **state)
     assert_int_equal(world_process_stop(group.agent.process), 0);
 }
 
+static bool pass_small_messages(void *ctx, struct message_proxy *p, struct proxied_message *m)
+{
+    (void)ctx;
+    (void)p;
+    return m->len < 4096;
+}
+
+/* Node 3 knows its leader and gets the others' greetings, but not the entries that it has missed. */
+static void test_a_node_is_ready_only_after_catching_up(void **state)
+{
+    struct world *w = world_new(
+        &(struct world_options){.name = "catch_up", .no_fsync = true, .proxies = true, .fail = kit_fail});
+    struct decisions_options load = {.outstanding = 1, .count = 1100}; /* one at a time: an entry each */
+    struct monitored node[4];
+    struct tx_error e;
+    uint64_t done;
+
+    (void)state;
+    for (unsigned id = 1; id <= 3; id++) {
+        monitored_init(&node[id], w);
+        node[id].process =
+            world_node_new(w, id, id < 3, WORLD_ARGS(MONITORED_FLAGS(&node[id]), "--election=1min"));
+        (id == 1 ? world_node_begin : world_node_add)(w, node[id].process, id);
+    }
+    monitored_await(&node[3], "/readyz", " 200 OK");
+    message_proxy_set_faults(world_proxy(w, 3, true), &(struct message_faults){.lose = 1000});
+    load.coordinators = world_coordinators(w);
+    assert_int_equal(decisions_register(w, &e), TX_OK);
+    assert_int_equal(decisions_run(&load, &done, &e), TX_OK);
+
+    message_proxy_set_faults(world_proxy(w, 3, true), &(struct message_faults){.hook = pass_small_messages});
+    monitored_await(&node[3], "/readyz", "catching up");
+    message_proxy_set_faults(world_proxy(w, 3, true), NULL);
+    monitored_await(&node[3], "/readyz", " 200 OK");
+    assert_true(world_free(w, false));
+}
+
 static void test_a_snapshot(void **state)
 {
     struct world *w = world_new(&(struct world_options){.name = "snapshot", .fail = kit_fail});
@@ -258,6 +296,7 @@ int main(int argc, char **argv)
         cmocka_unit_test(test_nodes_fail),
         cmocka_unit_test(test_readiness_needs_a_majority),
         cmocka_unit_test(test_a_refused_agent_is_not_ready),
+        cmocka_unit_test(test_a_node_is_ready_only_after_catching_up),
         cmocka_unit_test(test_a_snapshot),
     };
     bool failed;
